@@ -229,9 +229,14 @@ func (l groupLog) DeleteRange(first, last uint64) error {
 		if err != nil {
 			return err
 		}
+		// A cursor that deletes skips every second key of a page that its transaction has written.
+		var indexes []uint64
 		c := b.Cursor()
 		for k, _ := c.Seek(indexKey(first)); k != nil && binary.BigEndian.Uint64(k) <= last; k, _ = c.Next() {
-			if err := c.Delete(); err != nil {
+			indexes = append(indexes, binary.BigEndian.Uint64(k))
+		}
+		for _, index := range indexes {
+			if err := b.Delete(indexKey(index)); err != nil {
 				return err
 			}
 		}

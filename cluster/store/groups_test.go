@@ -7,12 +7,14 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
+	"go.etcd.io/bbolt"
 
 	"github.com/raftvip/raftvip/cluster/state"
 )
@@ -356,4 +358,31 @@ func FuzzVoteRegion(f *testing.F) {
 			}
 		}
 	})
+}
+
+// Raft compacts a log while it appends to it, and the two writes may share a transaction.
+func TestDeleteRangeBesideAnAppend(t *testing.T) {
+	logs, err := openGroupLogs(filepath.Join(t.TempDir(), "logs"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer logs.db.Close()
+	log := groupLog{logs, []byte("g1.1")}
+	if err := errors.Join(logs.create(record("g1.1")), log.StoreLogs(entries(1, 9, 3))); err != nil {
+		t.Fatal(err)
+	}
+	appendOne := func(tx *bbolt.Tx) error {
+		return tx.Bucket(log.id).Bucket(logBucket).Put(indexKey(10), encodeEntry(entries(10, 10, 3)[0]))
+	}
+	logs.writes.do = func(changes []func(*bbolt.Tx) error) []error {
+		return logs.commit(slices.Insert(changes, 0, appendOne))
+	}
+	if err := log.DeleteRange(1, 6); err != nil {
+		t.Fatal(err)
+	}
+	for index := uint64(1); index <= 10; index++ {
+		if err := log.GetLog(index, new(raft.Log)); (err == nil) != (index > 6) {
+			t.Errorf("entry %d, after 1 to 6 were deleted: %v", index, err)
+		}
+	}
 }
