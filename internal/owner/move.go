@@ -47,9 +47,14 @@ func (o *Owner) Stay() { o.leaving.Store(false) }
 // done before. Then the gate is shut, the voters are freed and leadership goes over.
 // Where a guard silences the addresses they are deleted after that: to delete many
 // takes long, and if the hand-over fails they are there.
-func (o *Owner) handOver(ctx context.Context, to, reason string, manual bool) error {
+func (o *Owner) handOver(ctx context.Context, to, reason string, manual bool) (err error) {
+	began := o.now()
+	defer func() {
+		if err != nil {
+			o.retries.fail(began, o.now(), to)
+		}
+	}()
 	if err := o.seat.Prepare(ctx, to); err != nil {
-		o.pauseEnd = o.now() + handoverPause
 		return err
 	}
 	o.gate.Shut()
@@ -68,13 +73,11 @@ func (o *Owner) handOver(ctx context.Context, to, reason string, manual bool) er
 		err := o.keeper.WaitReleased(bounded)
 		cancel()
 		if err != nil {
-			o.pauseEnd = o.now() + handoverPause
 			return fmt.Errorf("not handed over, as addresses are still answering here: %w", err)
 		}
 	}
 	o.log.Info("handing over", "to", s.Nodes[to].Name, "reason", reason)
 	if err := o.seat.Transfer(ctx, to, reason, manual); err != nil {
-		o.pauseEnd = o.now() + handoverPause
 		return err
 	}
 	// Until now the VRRP peers were told that this node is master, as the member is

@@ -26,8 +26,6 @@ const LevelTransition = slog.LevelInfo + 2
 const (
 	// lookAgain is how often everything is looked at though nothing was told.
 	lookAgain = time.Second
-	// handoverPause is how long a failed hand-over is not tried again.
-	handoverPause = time.Second
 	// releaseWait bounds how long a hand-over waits for addresses to be deleted
 	// where no guard silences them.
 	releaseWait = 2 * time.Second
@@ -199,12 +197,12 @@ type Owner struct {
 	leaving atomic.Bool
 
 	// What follows belongs to the loop.
-	policy   policy.State
-	term     uint64 // the term that policy and held belong to,
-	leading  bool   // and whether this node led in it
-	held     bool   // moved here by an operator: nobody preempts
-	state    ownership
-	pauseEnd time.Duration // no hand-over before
+	policy  policy.State
+	term    uint64 // the term that policy and held belong to,
+	leading bool   // and whether this node led in it
+	held    bool   // moved here by an operator: nobody preempts
+	state   ownership
+	retries retries
 	// waitsFrom is since when others hand over first, 0 for not waiting.
 	waitsFrom time.Duration
 	hasTurn   bool          // to hand over; it is given back at the end of each round of the loop
@@ -325,7 +323,15 @@ func (o *Owner) turn(ctx context.Context) time.Duration {
 		// Where an operator moved the group to, nobody takes it from, also before the
 		// lease is confirmed and it is owned.
 		o.policy, in.decision = policy.Step(o.policy, now, self, o.state == owning || o.held, nodes)
-		in.handover = in.decision.Transfer && now >= o.pauseEnd
+		if in.decision.Transfer {
+			fit, _ := policy.Eligible(in.self)
+			in.decision, in.handover = o.retries.next(now, in.decision, fit, func(failed []string) policy.Decision {
+				others := slices.DeleteFunc(slices.Clone(nodes), func(n policy.Node) bool { return slices.Contains(failed, n.ID) })
+				_, d := policy.Step(o.policy, now, self, o.state == owning || o.held, others)
+				d.Reason += "; the hand-over to " + NameOf(s, failed[0]) + " failed"
+				return d
+			})
+		}
 		next = min(next, in.decision.NextCheck)
 	}
 	if in.handover && standing.LeaseUntil > now && o.state == owning && !o.mayHandOver(now) {

@@ -34,6 +34,7 @@ type fakeGroup struct {
 	looked func()
 	// unready is a third node, better than lb2, that refuses to take over; "" for none.
 	unready string
+	drained bool // this node is
 }
 
 func (g *fakeGroup) note(what string) {
@@ -83,7 +84,7 @@ func (g *fakeGroup) Decide(bool, bool, []string) {}
 func (g *fakeGroup) Candidates(*state.State, func(string) bool, bool) []policy.Node {
 	fit := policy.Node{Voter: true, Connected: true, CaughtUp: true, Ready: true}
 	self, other := fit, fit
-	self.ID, self.Name, self.Self, self.Priority = "id1", "lb1", true, 120
+	self.ID, self.Name, self.Self, self.Priority, self.Drained = "id1", "lb1", true, 120, g.drained
 	other.ID, other.Name, other.Priority = "id2", "lb2", 100
 	if g.other != nil {
 		g.other(&other)

@@ -1,0 +1,75 @@
+package owner
+
+import (
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/policy"
+	"github.com/raftvip/raftvip/vip"
+	"github.com/raftvip/raftvip/vip/viptest"
+)
+
+func TestRetries(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		fit   bool
+		nodes []string      // the eligible ones, the best first; all fail
+		takes time.Duration // until an attempt has failed
+		want  string        // node and ms of each attempt
+	}{
+		{"a fit leader asks the best node once a second", true, []string{"a", "b"}, 0, "a0 a1000 a2000"},
+		{"an unfit one pauses ever longer", false, []string{"a"}, 0, "a0 a50 a150 a350 a750 a1550 a2550 a3550"},
+		{"and only when all have failed", false, []string{"a", "b", "c"}, 0, "a0 b0 c0 a50 b50 c50 a150"},
+		{"slow failures keep nobody from being asked", false, []string{"a", "b", "c"}, 4 * time.Second, "a0 b4000 c8000 a12050"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			decide := func(without []string) policy.Decision {
+				i := slices.IndexFunc(c.nodes, func(id string) bool { return !slices.Contains(without, id) })
+				return policy.Decision{Transfer: i >= 0, To: c.nodes[max(i, 0)], NextCheck: time.Minute}
+			}
+			var r retries
+			// The second time the failures of an hour ago are forgotten.
+			for _, began := range []time.Duration{time.Hour, 2 * time.Hour} {
+				var got []string
+				for now := began; len(got) < len(strings.Fields(c.want)); {
+					d, due := r.next(now, decide(nil), c.fit, decide)
+					if !due {
+						now += d.NextCheck
+						continue
+					}
+					got = append(got, fmt.Sprint(d.To, (now-began).Milliseconds()))
+					r.fail(now, now+c.takes, d.To)
+					now += c.takes
+				}
+				if got := strings.Join(got, " "); got != c.want {
+					t.Errorf("attempts are %s, want %s", got, c.want)
+				}
+			}
+		})
+	}
+}
+
+// The addresses stay up until a node is found that takes them.
+func TestDrainedOwnerAsksTheNextNode(t *testing.T) {
+	g := &fakeGroup{unready: "id3", wake: make(chan struct{}), state: state.State{
+		ClusterID: "c", Nodes: map[string]state.NodeRecord{"id1": {ID: "id1", Name: "lb1"}, "id2": {ID: "id2", Name: "lb2"}},
+	}}
+	gate := oneGate{vip.NewGate(&viptest.Guard{}, 1, nil)}
+	g.o = New(Config{
+		Name: "default", Seat: g, Members: g, Gate: gate, Sink: NewSink(gate, 0), Keeper: noAddresses{}, Consent: g, Advice: g,
+		Log: slog.New(slog.DiscardHandler), Now: func() time.Duration { return time.Minute }, Silent: true, Beat: func() {},
+		Record: func(state.Move) {}, Claims: noClaims{}, Addresses: func(*state.State) Placed { return Placed{} },
+	})
+	g.o.turn(t.Context())
+	g.drained = true
+	g.o.turn(t.Context())
+	g.o.turn(t.Context())
+	if want := []string{"prepare, address up", "transfer to id2, saying nothing"}; !slices.Equal(g.did, want) {
+		t.Errorf("did %q, want %q", g.did, want)
+	}
+}
