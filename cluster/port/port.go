@@ -268,6 +268,9 @@ func (p *Port) serve(ctx context.Context, raw net.Conn, config *tls.Config, at *
 	if err != nil {
 		conn.Close()
 		if p.Refusals.failedHandshake(conn.RemoteAddr(), err, time.Now()) {
+			if pki.Refused(err) {
+				err = fmt.Errorf("%w: it expects the node that had this address before, its clock is off, or it trusts another secret or authority", err)
+			}
 			p.log.Warn("refused a connection", "peer", conn.RemoteAddr().String(), "reason", err)
 		}
 		return

@@ -4,11 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"os"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/pki"
 )
 
 func TestRefusalsAreNewsOnceAMinute(t *testing.T) {
@@ -57,5 +61,34 @@ func TestFailedHandshakesAreNewsByHostAndCause(t *testing.T) {
 		if got := r.failedHandshake(peer, err, time.Now()); got != tt.want {
 			t.Errorf("%v: got %v", err, got)
 		}
+	}
+}
+
+// lines passes on what is logged, as long as it has room.
+type lines chan string
+
+func (l lines) Write(line []byte) (int, error) {
+	select {
+	case l <- string(line):
+	default:
+	}
+	return len(line), nil
+}
+
+// The node that has replaced another is dialled in the name of that one for a moment.
+func TestDialForAnotherNodeIsExplained(t *testing.T) {
+	logged := make(lines, 1)
+	a, b := twoThatLog(t, slog.New(slog.NewTextHandler(logged, nil)))
+	if conn, err := a.DialNode(t.Context(), pki.ProtoAPI, b.ln.Addr().String(), "the one before b"); err == nil {
+		conn.Close()
+		t.Fatal("b is taken for another node")
+	}
+	select {
+	case line := <-logged:
+		if !strings.Contains(line, "it expects the node that had this address before") {
+			t.Errorf("logged %s", line)
+		}
+	case <-time.After(time.Minute):
+		t.Error("nothing is logged")
 	}
 }

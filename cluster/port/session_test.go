@@ -19,6 +19,11 @@ import (
 // two ports of one cluster, a and b, that run.
 func two(t *testing.T) (a, b *Port) {
 	t.Helper()
+	return twoThatLog(t, slog.New(slog.DiscardHandler))
+}
+
+func twoThatLog(t *testing.T, log *slog.Logger) (a, b *Port) {
+	t.Helper()
 	authority, err := pki.NewAuthority(pki.NewSecret())
 	if err != nil {
 		t.Fatal(err)
@@ -28,7 +33,7 @@ func two(t *testing.T) (a, b *Port) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p := New(ln, pki.NewCredentials(authority, name, nil), slog.New(slog.DiscardHandler),
+		p := New(ln, pki.NewCredentials(authority, name, nil), log,
 			func(string, string) error { return nil }, func(string) string { return "" }, func(netip.Addr) bool { return true })
 		ctx, cancel := context.WithCancel(context.Background())
 		done := make(chan error, 1)
