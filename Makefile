@@ -32,7 +32,7 @@ PACKAGES += python3-configobj python3-jsonpatch python3-netifaces python3-oauthl
 # Nothing of the machine or the folder is in what is built.
 GO_BUILD = CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -tags grpcnotrace -ldflags "-s -w -X main.version=$(VERSION)"
 
-.PHONY: build setup check vuln site lint-kubernetes test unit netns fuzz model sim sim-nodes kernels soak hostile linearizable mutations year demo chaos bench nightly clean
+.PHONY: build setup check vuln site lint-kubernetes test unit netns fuzz model sim sim-nodes kernels soak hostile linearizable cloud-faults mutations year demo chaos bench nightly clean
 
 # at_most fails where a program has more bytes than it may.
 at_most = size=$$(stat -c %s bin/$(1) 2>/dev/null || echo 0); [ $$size -le $(2) ] || \
@@ -136,12 +136,18 @@ soak: setup
 	RAFTVIP_SOAK=$(SOAK) $(E2E) -count=1 -parallel 2 -run 'TestSoak$$'
 
 # hostile has each attack of a stranger, a local user and a member last a minute; needs root.
+ATTACK_SECONDS ?= 60
 hostile: setup
-	RAFTVIP_HOSTILE_SECONDS=60 $(E2E) -count=1 -run 'Test(Hostile|TugOfWar|OutOfDescriptors)$$'
+	RAFTVIP_HOSTILE_SECONDS=$(ATTACK_SECONDS) $(E2E) -count=1 -run 'Test(Hostile|TugOfWar|OutOfDescriptors)$$'
 
 # linearizable checks twenty histories of concurrent changes under faults; needs root.
+HISTORIES ?= 20
 linearizable: setup
-	$(E2E) -count=20 -run 'TestLinearizable$$'
+	$(E2E) -count=$(HISTORIES) -run 'TestLinearizable$$'
+
+# cloud-faults does 200 faults to a cluster in an imitated cloud; needs root.
+cloud-faults: setup
+	RAFTVIP_CLOUD_FAULTS=$${RAFTVIP_CLOUD_FAULTS:-200} $(E2E) -count=1 -run 'TestCloudFaults$$'
 
 # mutations shows that each checker finds a planted fault; needs root. ARGS name checkers.
 mutations: setup
@@ -167,28 +173,11 @@ chaos: setup
 bench: setup
 	$(GO) run ./internal/bench $(ARGS)
 
-# nightly is what takes too long for every change.
+# nightly is what takes too long for every change; ARGS are -quick, for a cut of each part, and
+# the names of parts.
 nightly: PACKAGES += $(NIGHTLY)
 nightly: setup
-	$(MAKE) lint-packages
-	$(MAKE) test-packages
-	$(MAKE) reproducible
-	$(MAKE) demo
-	RAFTVIP_NETNS=1 $(GO) test -count=1 -tags nightly -timeout 30m -run TestAnsibleChanges ./internal/e2e
-	$(GO) test -count=1 -tags nightly -run TestAWSClient ./internal/cloudfake
-	cd internal/cloudfake/sdk && $(GO) test -count=1 ./...
-	RAFTVIP_NETNS=1 $(GO) test -count=1 -tags nightly -run TestExaBGP ./internal/bgp
-	RAFTVIP_NETNS=1 RAFTVIP_CLOUD_FAULTS=200 $(GO) test -count=1 -timeout 2h -run 'TestCloudFaults$$' ./internal/e2e
-	$(GO) test -count=1 -tags nightly -run TestNeutron ./internal/cloud/openstack
-	$(MAKE) sim
-	$(MAKE) sim-nodes ARGS="-seeds 1000 -faults 100"
-	$(MAKE) kernels
-	$(MAKE) kernels ARGS="-kernels 6.12 -suites netem"
-	$(MAKE) soak hostile linearizable mutations year chaos
-	$(MAKE) chaos ARGS="-groups 16 -guards bpf-tcx,nft -interval 5ms -keepalived=false"
-	$(MAKE) bench ARGS="-out bin/bench"
-	$(MAKE) bench ARGS="-out bin/bench/scale -sections scale -n 5"
-	$(MAKE) fuzz FUZZTIME=10m
+	.ci/nightly $(ARGS)
 
 clean:
 	rm -rf bin
