@@ -52,6 +52,8 @@ func (o *Owner) handOver(ctx context.Context, to, reason string, manual bool) (e
 	defer func() {
 		if err != nil {
 			o.retries.fail(began, o.now(), to)
+		} else {
+			o.retries = retries{}
 		}
 	}()
 	if err := o.seat.Prepare(ctx, to); err != nil {

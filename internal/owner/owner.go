@@ -325,10 +325,12 @@ func (o *Owner) turn(ctx context.Context) time.Duration {
 		o.policy, in.decision = policy.Step(o.policy, now, self, o.state == owning || o.held, nodes)
 		if in.decision.Transfer {
 			fit, _ := policy.Eligible(in.self)
-			in.decision, in.handover = o.retries.next(now, in.decision, fit, func(failed []string) policy.Decision {
+			in.decision, in.handover = o.retries.next(now, in.decision, fit, o.state == owning, func(failed []string) policy.Decision {
 				others := slices.DeleteFunc(slices.Clone(nodes), func(n policy.Node) bool { return slices.Contains(failed, n.ID) })
 				_, d := policy.Step(o.policy, now, self, o.state == owning || o.held, others)
-				d.Reason += "; the hand-over to " + NameOf(s, failed[0]) + " failed"
+				for _, id := range failed {
+					d.Reason += "; the hand-over to " + NameOf(s, id) + " failed"
+				}
 				return d
 			})
 		}

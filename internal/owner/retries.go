@@ -34,16 +34,20 @@ func (r *retries) fail(began, now time.Duration, to string) {
 }
 
 // next takes the policy's decision to hand over, and returns the one to act on. If that is not due
-// yet, its NextCheck is no later than the pause's end. fit tells whether the leader may own;
-// without is what the policy decides if some nodes are left out.
-func (r *retries) next(now time.Duration, d policy.Decision, fit bool, without func(ids []string) policy.Decision) (_ policy.Decision, due bool) {
-	since, pause := now-r.failedAt, handoverPause
+// yet, its NextCheck says when it is. fit tells whether the leader may own, and owns whether it
+// does; without is what the policy decides if some nodes are left out.
+func (r *retries) next(now time.Duration, d policy.Decision, fit, owns bool, without func(ids []string) policy.Decision) (_ policy.Decision, due bool) {
 	if len(r.failed) == 0 {
 		return d, true
 	}
+	since, pause := now-r.failedAt, handoverPause
 	if !fit && since < handoverPause {
 		if !slices.Contains(r.failed, d.To) {
 			return d, true
+		}
+		if owns { // it stops answering first, as each further attempt may take a timeout
+			d.NextCheck = time.Millisecond
+			return d, false
 		}
 		if other := without(r.failed); other.Transfer {
 			return other, true
@@ -54,6 +58,9 @@ func (r *retries) next(now time.Duration, d policy.Decision, fit bool, without f
 		d.NextCheck = min(d.NextCheck, pause-since)
 		return d, false
 	}
-	r.failed, r.pause = nil, min(2*pause, handoverPause)
+	r.failed = nil
+	if !fit {
+		r.pause = min(2*r.pause, handoverPause)
+	}
 	return d, true
 }

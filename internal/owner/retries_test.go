@@ -37,7 +37,7 @@ func TestRetries(t *testing.T) {
 			for _, began := range []time.Duration{time.Hour, 2 * time.Hour} {
 				var got []string
 				for now := began; len(got) < len(strings.Fields(c.want)); {
-					d, due := r.next(now, decide(nil), c.fit, decide)
+					d, due := r.next(now, decide(nil), c.fit, c.fit, decide)
 					if !due {
 						now += d.NextCheck
 						continue
@@ -54,7 +54,21 @@ func TestRetries(t *testing.T) {
 	}
 }
 
-// The addresses stay up until a node is found that takes them.
+// Failed preemptions do not lengthen the first pause of an owner that is drained then.
+func TestRetriesOfAnOwnerThatBecomesUnfit(t *testing.T) {
+	var r retries
+	d := policy.Decision{Transfer: true, To: "a", NextCheck: time.Minute}
+	nobody := func([]string) policy.Decision { return policy.Decision{} }
+	for now := time.Second; now <= 3*time.Second; now += time.Second {
+		r.next(now, d, true, true, nobody)
+		r.fail(now, now, d.To)
+	}
+	if d, due := r.next(3*time.Second, d, false, false, nobody); due || d.NextCheck != firstPause {
+		t.Errorf("due %v, in %v", due, d.NextCheck)
+	}
+}
+
+// It stops answering at the first failure, and waits neither for a pause nor for other groups.
 func TestDrainedOwnerAsksTheNextNode(t *testing.T) {
 	g := &fakeGroup{unready: "id3", wake: make(chan struct{}), state: state.State{
 		ClusterID: "c", Nodes: map[string]state.NodeRecord{"id1": {ID: "id1", Name: "lb1"}, "id2": {ID: "id2", Name: "lb2"}},
@@ -68,8 +82,16 @@ func TestDrainedOwnerAsksTheNextNode(t *testing.T) {
 	g.o.turn(t.Context())
 	g.drained = true
 	g.o.turn(t.Context())
+	g.o.turns = NewTurns(1)
+	g.o.turns.take()
+	if next := g.o.turn(t.Context()); next > time.Millisecond {
+		t.Errorf("pauses for %v", next)
+	}
 	g.o.turn(t.Context())
-	if want := []string{"prepare, address up", "transfer to id2, saying nothing"}; !slices.Equal(g.did, want) {
+	if want := []string{"prepare, others wait", "transfer to id2, saying nothing, others wait"}; !slices.Equal(g.did, want) {
 		t.Errorf("did %q, want %q", g.did, want)
+	}
+	if len(g.o.retries.failed) > 0 {
+		t.Errorf("%v are held to have failed when this node leads again", g.o.retries.failed)
 	}
 }
