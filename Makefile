@@ -102,7 +102,8 @@ netns:
 # fuzz gives each target FUZZTIME. FuzzAPI runs a daemon, and needs root.
 fuzz:
 	@for pkg in $$($(GO) list ./...); do \
-		for f in $$($(GO) test -list '^Fuzz' $$pkg | grep '^Fuzz' | grep -vx FuzzAPI); do \
+		targets=$$($(GO) test -list '^Fuzz' $$pkg) || exit 1; \
+		for f in $$(echo "$$targets" | grep '^Fuzz' | grep -vx FuzzAPI); do \
 			$(GO) test -run '^$$' -fuzz "^$$f\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 20x $$pkg || exit 1; \
 		done; \
 	done
@@ -147,7 +148,7 @@ linearizable: setup
 
 # cloud-faults does 200 faults to a cluster in an imitated cloud; needs root.
 cloud-faults: setup
-	RAFTVIP_CLOUD_FAULTS=$${RAFTVIP_CLOUD_FAULTS:-200} $(E2E) -count=1 -run 'TestCloudFaults$$'
+	RAFTVIP_CLOUD_FAULTS=$${RAFTVIP_CLOUD_FAULTS:-200} $(E2E) -count=1 -timeout 2h -run 'TestCloudFaults$$'
 
 # mutations shows that each checker finds a planted fault; needs root. ARGS name checkers.
 mutations: setup
@@ -177,7 +178,7 @@ bench: setup
 # the names of parts.
 nightly: PACKAGES += $(NIGHTLY)
 nightly: setup
-	.ci/nightly $(ARGS)
+	GO=$(GO) .ci/nightly $(ARGS)
 
 clean:
 	rm -rf bin
