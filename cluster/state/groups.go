@@ -129,8 +129,9 @@ func (s *State) ListOf(id string) []Instance {
 		return nil
 	}
 	var out []Instance
+	name := s.GroupName(id)
 	for _, in := range s.Instances {
-		if s.groupOf(in.Group) != id {
+		if cmp.Or(in.Group, DefaultGroup) != name {
 			continue
 		}
 		in.Addresses = slices.DeleteFunc(slices.Clone(in.Addresses), func(a Address) bool {
@@ -144,8 +145,9 @@ func (s *State) ListOf(id string) []Instance {
 
 // ComesFrom is the group that still has addresses which another one is to have, or "".
 func (s *State) ComesFrom(id string) string {
+	name := s.GroupName(id)
 	for _, in := range s.Instances {
-		if s.groupOf(in.Group) != id {
+		if cmp.Or(in.Group, DefaultGroup) != name {
 			continue
 		}
 		for _, a := range in.Addresses {
