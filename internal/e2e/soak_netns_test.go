@@ -1,6 +1,8 @@
 package e2e
 
 import (
+	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -12,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftvip/raftvip/cluster/backup"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/boottime"
 	"github.com/raftvip/raftvip/internal/testnet"
@@ -45,7 +48,8 @@ type soak struct {
 
 // TestSoak does faults and changes in a random order to clusters of three and five voters, with a
 // witness and two ownership groups. Promise P1 holds, each silence is charged to a fault within
-// its budget, and a daemon that is never restarted does not grow. "make soak" is the long form.
+// its budget, all nodes have the same bytes after each round of steps, and a daemon that is never
+// restarted does not grow. "make soak" is the long form.
 func TestSoak(t *testing.T) {
 	testnet.Require(t)
 	seed, sizes := uint64(1), []int{3}
@@ -65,6 +69,7 @@ func TestSoak(t *testing.T) {
 						return
 					}
 				}
+				testnet.MustWait(t, yearHolds, "the same states on all nodes", s.sameStates)
 			}
 		})
 	}
@@ -159,6 +164,28 @@ func (s *soak) whole() error {
 		}
 	}
 	return s.answering()
+}
+
+// sameStates tells whether the log of each group leads to the same bytes on all nodes.
+func (s *soak) sameStates() error {
+	var first map[string]string
+	for _, n := range s.c.Nodes {
+		var file api.Backup
+		if err := api.NewClient(n.Socket).Call(s.t.Context(), api.PathBackup, api.BackupRequest{}, &file); err != nil {
+			return fmt.Errorf("%s: %w", n.Name, err)
+		}
+		states := map[string]string{} // by group
+		for _, l := range get[*backup.Backup](s.t)(backup.Decode(get[[]byte](s.t)(base64.StdEncoding.DecodeString(file.Data)))).Logs {
+			states[l.State.Group] = string(get[[]byte](s.t)(json.Marshal(l.State)))
+		}
+		if first == nil {
+			first = states
+		}
+		if len(states) != 1+len(soakVIPs) || !maps.Equal(states, first) {
+			return fmt.Errorf("P4: %s has\n%s\nand not\n%s", n.Name, states, first)
+		}
+	}
+	return nil
 }
 
 // do makes a step, waits until the cluster is whole, and judges what was seen since the last one.
