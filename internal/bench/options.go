@@ -62,7 +62,7 @@ func parseOptions(args []string, out io.Writer) (options, error) {
 	f.DurationVar(&o.threshold, "stall", 10*time.Millisecond, "how long the machine may stand still in a clean trial; 5ms at least")
 	f.StringVar(&o.out, "out", "docs/bench", "where DATE-COMMIT.md and .json are written")
 	f.StringVar(&o.commit, "commit", "", "what is measured (default: ask git)")
-	f.BoolVar(&short, "quick", false, "a run of a few minutes; other flags given still count")
+	f.BoolVar(&short, "quick", false, "two trials of each, and fewer settings; other flags given still count")
 	if err := f.Parse(args); err != nil {
 		return o, err
 	}
