@@ -40,10 +40,13 @@ type PeerCaller interface {
 }
 
 // Prepared is the voter's side of Prepare. The one that is to take over refuses if it would not
-// stand for election.
+// stand for election, or could not win it.
 func (g *Group) Prepared(r Release) error {
 	if r.To == g.self {
 		if err := g.couldStand(r.Term); err != nil {
+			return err
+		}
+		if err := g.reachesMajority(); err != nil {
 			return err
 		}
 	}
@@ -81,6 +84,46 @@ func (g *Group) couldStand(term uint64) error {
 		return nil
 	}
 	return state.Refuse(state.CodeNotReady, "try again in a moment", "cannot take over: %s", why)
+}
+
+// reachesMajority refuses unless a majority of the voters answers on the connections that requests
+// for votes would take. A node that answers its leader again after a cut may find those in TCP's
+// back-off for seconds more.
+func (g *Group) reachesMajority() error {
+	others := g.otherVoters()
+	asked := make(chan error, 1)
+	if !g.background(func() {
+		// The refusal is to arrive before the leader's call ends.
+		_, err := g.call(context.Background(), others, "", min(g.patience(), callTimeout*3/4), func(_ context.Context, s raft.Server) error {
+			return g.trans.warm(s.ID, s.Address)
+		})
+		asked <- err
+	}) {
+		return state.Refuse(state.CodeNotReady, "", "this node is stopping")
+	}
+	if err := <-asked; err != nil {
+		return state.Refuse(state.CodeNotReady, "try again in a moment", "cannot take over: it could not ask for votes: %s", err)
+	}
+	return nil
+}
+
+// otherVoters are those of the newest configuration, without this node.
+func (g *Group) otherVoters() []raft.Server {
+	var others []raft.Server
+	for _, s := range g.Configuration().Servers {
+		if s.Suffrage == raft.Voter && string(s.ID) != g.self {
+			others = append(others, s)
+		}
+	}
+	return others
+}
+
+func idsOf(servers []raft.Server) []string {
+	ids := make([]string, len(servers))
+	for i, s := range servers {
+		ids[i] = string(s.ID)
+	}
+	return ids
 }
 
 // background begins f, which ends before the group does; false if that is ending.
@@ -136,16 +179,9 @@ func (g *Group) takeover(ctx context.Context, to string) (term uint64, target ra
 	if term == 0 {
 		return 0, target, nil, state.Refuse(state.CodeNotLeader, "", "this node does not lead group %s", g.name)
 	}
-	for _, s := range g.raft.GetConfiguration().Configuration().Servers {
-		if s.Suffrage != raft.Voter || string(s.ID) == g.self {
-			continue
-		}
-		others = append(others, s)
-		if string(s.ID) == to {
-			target = s
-		}
-	}
-	if target.ID == "" {
+	others = g.otherVoters()
+	at := slices.IndexFunc(others, func(s raft.Server) bool { return string(s.ID) == to })
+	if at < 0 {
 		return 0, target, nil, state.Refuse(state.CodeTransfer, `see "raftvip node list"`, "node %s is not another voter of group %s", g.nameOf(to), g.name)
 	}
 	if !g.inContact(to) {
@@ -154,12 +190,12 @@ func (g *Group) takeover(ctx context.Context, to string) (term uint64, target ra
 	if !g.caughtUp(ctx, term, to) {
 		return 0, target, nil, state.Refuse(state.CodeTransfer, `see "raftvip status"`, "node %s does not have the newest state yet", g.nameOf(to))
 	}
-	return term, target, others, nil
+	return term, others[at], others, nil
 }
 
 // Prepare does what a hand-over to a voter needs and what may take long, while this
-// node still owns: it makes sure that the voter is there and has the whole state, and
-// has all voters write the vote for it to their disks. It returns when the voter, and
+// node still owns: it makes sure that the voter is there, has the whole state and reaches a majority,
+// and has all voters write the vote for it to their disks. It returns when the voter, and
 // as many others as it needs, have done so or are about to. Nothing is decided by it.
 // Transfer is to follow.
 func (g *Group) Prepare(ctx context.Context, to string) error {
@@ -190,7 +226,8 @@ func (g *Group) Prepare(ctx context.Context, to string) error {
 		}
 		return g.peers.CallPrepare(ctx, string(s.ID), string(s.Address), release)
 	}
-	if _, err := g.call(ctx, others, to, tell); err != nil {
+	// The target makes a call of its own within this one.
+	if _, err := g.call(ctx, others, to, 2*g.patience(), tell); err != nil {
 		return state.Refuse(state.CodeTransfer, `see "raftvip status"; the owner stays`, "prepare the hand-over to %s: %s", g.nameOf(to), err)
 	}
 	return nil
@@ -213,15 +250,11 @@ func (g *Group) Transfer(ctx context.Context, to, reason string, manual bool) er
 		return err
 	}
 	release := Release{Group: g.name, Term: term, From: g.self, To: to, Reason: reason, Manual: manual}
-	ids := make([]string, len(others))
-	for i, s := range others {
-		ids[i] = string(s.ID)
-	}
-	release.Seq = g.fence.release(term, ids)
+	release.Seq = g.fence.release(term, idsOf(others))
 	freeing, cancel := context.WithCancel(ctx)
 	defer cancel()
 	h := &handing{to: target.ID, free: func() (stop func(), err error) {
-		return g.call(freeing, others, to, func(ctx context.Context, s raft.Server) error {
+		return g.call(freeing, others, to, g.patience(), func(ctx context.Context, s raft.Server) error {
 			return g.peers.CallRelease(ctx, string(s.ID), string(s.Address), release)
 		})
 	}}
@@ -326,11 +359,17 @@ func (g *Group) caughtUp(ctx context.Context, term uint64, id string) bool {
 	return true
 }
 
-// call tells something to voters, all at once, and returns when the target and, with
-// this node, a majority have answered, or the target has failed. The rest are not waited
-// for: the calls end with their own timeout. Stop ends them all and waits for it.
-func (g *Group) call(ctx context.Context, voters []raft.Server, target string, tell func(context.Context, raft.Server) error) (stop func(), err error) {
-	calls, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+// callTimeout ends a call to a voter that nobody waits for any more.
+const callTimeout = time.Second
+
+// patience is how long the voters' answers are waited for.
+func (g *Group) patience() time.Duration { return max(g.length(), 100*time.Millisecond) }
+
+// call tells something to voters, all at once, and returns when the target, if it is not "", and,
+// with this node, a majority have answered; or when the target has failed, or within is over. The
+// rest are not waited for: the calls end with their own timeout. Stop ends them all and waits for it.
+func (g *Group) call(ctx context.Context, voters []raft.Server, target string, within time.Duration, tell func(context.Context, raft.Server) error) (stop func(), err error) {
+	calls, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	g.calls.Go(func() {
 		select {
 		case <-g.ended:
@@ -351,10 +390,10 @@ func (g *Group) call(ctx context.Context, voters []raft.Server, target string, t
 	// A call that has ended sends nothing on a new connection any more, so that a
 	// voter that is restarted after it was bound again cannot hear of this release.
 	stop = func() { cancel(); sent.Wait() }
-	ctx, cancelWait := context.WithTimeout(ctx, max(g.length(), 100*time.Millisecond))
+	ctx, cancelWait := context.WithTimeout(ctx, within)
 	defer cancelWait()
 	needed := (len(voters) + 1) / 2 // with this node, a majority
-	reached := false
+	reached := target == ""
 	var failures []error
 	for range voters {
 		select {
@@ -373,10 +412,10 @@ func (g *Group) call(ctx context.Context, voters []raft.Server, target string, t
 				return stop, nil
 			}
 		case <-ctx.Done():
-			return stop, fmt.Errorf("voters were not told in time: %w", errors.Join(append(failures, ctx.Err())...))
+			return stop, fmt.Errorf("voters did not answer in time: %w", errors.Join(append(failures, ctx.Err())...))
 		}
 	}
-	return stop, fmt.Errorf("voters could not be told: %w", errors.Join(failures...))
+	return stop, fmt.Errorf("too few voters answered: %w", errors.Join(failures...))
 }
 
 // rebindPause is the time between two attempts to bind voters that did not answer.
@@ -386,7 +425,7 @@ const rebindPause = 200 * time.Millisecond
 // that has failed this leader has no lease before a majority is. It returns when
 // it has one, or when all have been asked; who is slow may still answer.
 func (g *Group) rebind(ctx context.Context, r Release, ask func(id string) bool) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	_, _, freed := g.fence.unbound()
 	var calls sync.WaitGroup
 	asked := make(chan struct{}, len(freed))

@@ -124,21 +124,15 @@ func (g *Group) letGo(ctx context.Context, term uint64, reason string) {
 		Signal(g.unbound)
 		g.changed.Notify()
 	}()
-	var others []raft.Server
-	var ids []string
-	for _, s := range g.raft.GetConfiguration().Configuration().Servers {
-		if s.Suffrage == raft.Voter && string(s.ID) != g.self {
-			others, ids = append(others, s), append(ids, string(s.ID))
-		}
-	}
+	others := g.otherVoters()
 	if len(others) == 0 {
 		return
 	}
 	to := g.successor(term, others)
 	g.log.Warn("leadership is given away", "term", term, "to", to.ID, "reason", reason)
 	release := Release{Group: g.name, Term: term, From: g.self, To: string(to.ID), Reason: reason}
-	release.Seq = g.fence.release(term, ids)
-	ctx, cancel := context.WithTimeout(ctx, max(g.length(), 100*time.Millisecond))
+	release.Seq = g.fence.release(term, idsOf(others))
+	ctx, cancel := context.WithTimeout(ctx, g.patience())
 	defer cancel()
 	var calls sync.WaitGroup
 	for _, s := range others {

@@ -263,6 +263,30 @@ func TestTargetThatWouldNotStandSaysSo(t *testing.T) {
 	})
 }
 
+// A node that was cut off answers its leader before its own connections work again. Its election
+// would be lost, and its term would depose the owner afterwards.
+func TestTargetWhoseRequestsStall(t *testing.T) {
+	for _, c := range []struct {
+		nodes, stalled int
+		moves          bool
+	}{{3, 2, false}, {3, 1, true}, {5, 3, false}, {5, 2, true}} {
+		directed(t, c.nodes, func(s *sim, owner *simHost, others []*simHost) {
+			target := others[0]
+			for _, h := range append([]*simHost{owner}, others[1:]...)[:c.stalled] {
+				s.net.change(target.name, h.name, func(l *simLink) { l.stalled = true })
+			}
+			err := owner.proc.group.Prepare(context.Background(), target.id)
+			switch {
+			case c.moves && err == nil:
+				s.handOver(owner, target)
+				s.within(s.hb/4, "the target owns", target.answers)
+			case c.moves, err == nil, !strings.Contains(err.Error(), "could not ask for votes"):
+				t.Errorf("%+v: prepared: %v", c, err)
+			}
+		})
+	}
+}
+
 // That the target has agreed a moment ago does not show that it still does.
 func TestTargetThatNoLongerAgreesIsNotPrepared(t *testing.T) {
 	directed(t, 3, func(s *sim, owner *simHost, others []*simHost) {

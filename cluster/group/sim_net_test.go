@@ -41,6 +41,8 @@ type simLink struct {
 	keep   bool          // what is sent into the cut arrives after it
 	delay  time.Duration // in addition to the usual one, at most
 	loss   float64
+	// stalled: Raft's requests get no answer, as on a connection in TCP's back-off. All else passes.
+	stalled bool
 }
 
 func newSimNet(seed uint64, timeout time.Duration) *simNet {
@@ -101,6 +103,17 @@ func (n *simNet) draw(from, to string) (delay time.Duration, lost bool, healed c
 		return delay, true, nil
 	}
 	return delay, n.rng.Float64() < l.loss, l.healed
+}
+
+func (n *simNet) stalled(from *simProc, address string) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	to := n.procs[address]
+	if to == nil {
+		return false
+	}
+	l := n.links[[2]string{from.host.name, to.host.name}]
+	return l != nil && l.stalled
 }
 
 // carry brings a message from one process to another; false if it never arrives.
@@ -244,6 +257,10 @@ func (s *simSeat) call(ctx context.Context, address string, handle func(to *simS
 // request sends a copy of req, which the caller may change after it gave up.
 func request[Req, Resp any](t *simTransport, target raft.ServerAddress, req *Req, resp *Resp, data []byte) error {
 	sent := *req
+	if net := t.seat.proc.host.net; net.stalled(t.seat.proc, string(target)) {
+		time.Sleep(net.timeout)
+		return errUnreachable
+	}
 	v, err := t.seat.call(context.Background(), string(target), func(to *simSeat) (any, error) {
 		return to.trans.deliver(t.seat.proc.speaker(), &sent, bytes.NewReader(data))
 	})
