@@ -138,7 +138,7 @@ func (n *Node) openOwnership(r state.GroupRecord) error {
 		Sink: n.sink(r.ID), Lateness: n.opts.Lateness, Inner: network, Logs: logs, Stable: disk.Votes, Snapshots: disk.Snapshots,
 		Peers: memberCalls{n.client, n.releases}, Changed: group.NewBroadcastTo(n.reconcileSoon), RaftLog: n.opts.RaftLog,
 		Order: n.order(r.ID), DiskFault: n.disk.Broken, TermSaved: disk.Votes.Saved, Reserve: disk.Votes.Reserve, Retimed: network.Retime, Beats: n.beats,
-		Barred: n.overText(), Held: !n.epochs.asked.Load(),
+		Barred: n.overText(), Held: !n.epochs.asked.Load(), Siblings: n.all,
 	}
 	here := slices.ContainsFunc(r.Voters, func(v state.GroupVoter) bool { return v.ID == n.opts.Identity.NodeID })
 	if here && !disk.Existing {

@@ -94,7 +94,8 @@ type Group struct {
 	// at another pace, a lease has begun, voters are to be bound again.
 	role, led, pace, hear, unbound chan struct{}
 
-	order func(lost string) []string // that of Options
+	order    func(lost string) []string // that of Options
+	siblings func() []*Group            // that of Options
 	// gaveUp: leadership was given away because this node could not own, and it has not
 	// owned since. obstacle says why it leads and does not own, or is "".
 	gaveUp   atomic.Bool
@@ -146,6 +147,8 @@ type Options struct {
 	First *state.State
 	// Beats sends the group's heartbeats together with those of others; nil for nobody.
 	Beats Beats
+	// Siblings returns all groups of this node, this one or not; nil for none.
+	Siblings func() []*Group
 	// between is what Raft gets for a transport, nil for the decorated one itself: a
 	// simulated machine is busy there.
 	between func(*leaseTransport) raft.Transport
@@ -178,6 +181,9 @@ func Open(p Options) (*Group, error) {
 	if p.First == nil {
 		p.First = state.New()
 	}
+	if p.Siblings == nil {
+		p.Siblings = func() []*Group { return nil }
+	}
 	f := newFence(p.Self, p.Now, p.Heartbeat.Promise(), lease.Length(p.Heartbeat.Counted()), term, p.Sink)
 	f.version, f.barred, f.held = p.Version, p.Barred, p.Held
 	if p.Begun {
@@ -186,7 +192,7 @@ func Open(p Options) (*Group, error) {
 	g := &Group{
 		name: p.Name, self: p.Self, lateness: p.Lateness, logs: p.Logs, log: p.Log.With("group", p.Name), now: p.Now, fence: f,
 		machine: newStateMachine(p.First, p.Changed, p.Log.With("group", p.Name)), leaders: make(chan bool, 16), ended: make(chan struct{}), changed: p.Changed, peers: p.Peers,
-		begun: p.Begun, heir: p.Heir, reserve: p.Reserve, retimed: p.Retimed, order: p.Order, reload: make(chan struct{}, 1),
+		begun: p.Begun, heir: p.Heir, reserve: p.Reserve, retimed: p.Retimed, order: p.Order, siblings: p.Siblings, reload: make(chan struct{}, 1),
 		role: make(chan struct{}, 1), led: make(chan struct{}, 1), pace: make(chan struct{}, 1), hear: make(chan struct{}, 1), unbound: make(chan struct{}, 1),
 	}
 	g.members, g.machine.logs = g.State, p.Logs

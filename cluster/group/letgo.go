@@ -94,7 +94,7 @@ func (g *Group) keepHearing(ctx context.Context) {
 		case ask && leads:
 			g.confirm(term)
 		case deaf && leads:
-			g.letGo(ctx, term, g.nameOf(g.self)+" did not hear a majority of the voters any more")
+			g.letGoDeaf(ctx, term)
 		}
 		if led := g.raft.CurrentTerm(); until <= g.now() && g.leads(led) {
 			next = min(next, g.keepInTouch(led))
@@ -115,34 +115,69 @@ func (g *Group) leads(term uint64) bool {
 // main loop may hang. It returns when the voters have been told, or could not be for as
 // long as a lease. If nobody is elected, those that answer again are bound again.
 func (g *Group) letGo(ctx context.Context, term uint64, reason string) {
-	end, ok := g.beginTransfer()
-	if !ok {
-		return
+	g.beginLetGo(term, reason)(ctx)
+}
+
+// letGoDeaf is letGo for a leader that is deaf, and for each other group of this node that hears no
+// majority either. Their leases would end up to a beat later, when the one idle connection to each
+// voter has been used, and a node that is deaf can open no other.
+func (g *Group) letGoDeaf(ctx context.Context, term uint64) {
+	reason := g.nameOf(g.self) + " did not hear a majority of the voters any more"
+	tells := []func(context.Context){g.beginLetGo(term, reason)}
+	for _, other := range g.siblings() {
+		if term, ok := other.unanswered(); ok {
+			tells = append(tells, other.beginLetGo(term, reason))
+		}
 	}
-	defer func() {
-		end()
-		Signal(g.unbound)
-		g.changed.Notify()
-	}()
+	var calls sync.WaitGroup
+	for _, tell := range tells {
+		calls.Go(func() { tell(ctx) })
+	}
+	calls.Wait()
+}
+
+// unanswered tells whether this node leads, has not released its lease, and has had no answer of a
+// majority for all but a beat of a lease. Answers count when they arrive: those that a busy machine
+// gets late show that it hears.
+func (g *Group) unanswered() (term uint64, ok bool) {
+	term, until := g.fence.until()
+	if until == 0 || !g.leads(term) {
+		return 0, false
+	}
+	now := g.now()
+	return term, touchEnds(now, g.won.in(term, now), g.length()-g.beatPace(), g.self, g.Voters(), g.trans.answers()) <= now
+}
+
+// beginLetGo gives the lease up, and returns the rest of letGo, which must be called.
+func (g *Group) beginLetGo(term uint64, reason string) (tell func(context.Context)) {
 	others := g.otherVoters()
 	if len(others) == 0 {
-		return
+		return func(context.Context) {}
+	}
+	end, ok := g.beginTransfer()
+	if !ok {
+		return func(context.Context) {}
 	}
 	to := g.successor(term, others)
 	g.log.Warn("leadership is given away", "term", term, "to", to.ID, "reason", reason)
 	release := Release{Group: g.name, Term: term, From: g.self, To: string(to.ID), Reason: reason}
 	release.Seq = g.fence.release(term, idsOf(others))
-	ctx, cancel := context.WithTimeout(ctx, g.patience())
-	defer cancel()
-	var calls sync.WaitGroup
-	for _, s := range others {
-		calls.Go(func() {
-			if err := g.peers.CallGiveUp(ctx, string(s.ID), string(s.Address), release); err != nil {
-				g.log.Debug("cannot tell that leadership is given away", "voter", s.ID, "error", err)
-			}
-		})
+	return func(ctx context.Context) {
+		ctx, cancel := context.WithTimeout(ctx, g.patience())
+		defer cancel()
+		var calls sync.WaitGroup
+		for _, s := range others {
+			calls.Go(func() {
+				if err := g.peers.CallGiveUp(ctx, string(s.ID), string(s.Address), release); err != nil {
+					g.log.Debug("cannot tell that leadership is given away", "voter", s.ID, "error", err)
+				}
+			})
+		}
+		calls.Wait() // none begins later, when a voter is bound again
+		end()
+		Signal(g.unbound)
+		g.changed.Notify()
 	}
-	calls.Wait() // none begins later, when a voter is bound again
 }
 
 // successor returns the voter that is told to stand: one with as much of the log as

@@ -1,9 +1,12 @@
 package group
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/bubble"
 )
 
 func TestHearing(t *testing.T) {
@@ -64,6 +67,61 @@ func TestDeafOwnerGivesUp(t *testing.T) {
 			}
 		})
 	}
+}
+
+// withTwoGroups runs a script on a cluster in which one host leads the default group and another.
+func withTwoGroups(t *testing.T, script func(s *sim, owner *simHost, first, second *Group)) {
+	t.Helper()
+	bubble.Test(t, func(t *testing.T) {
+		s := newSim(t, simOptions{seed: 1, nodes: 3, many: true})
+		defer s.end()
+		for len(s.dealt) == 0 {
+			s.dealTo("a")
+		}
+		s.quiet()
+		owner := s.hosts[0]
+		for _, seat := range owner.proc.all() {
+			if s.about = seat.id; s.leader() != owner {
+				s.give(s.leader(), owner)
+			}
+		}
+		s.quiet()
+		seats := owner.proc.all()
+		if len(seats) != 2 || !hasLease(seats[0].group) || !hasLease(seats[1].group) {
+			t.Fatalf("%s does not lead two groups", owner.name)
+		}
+		script(s, owner, seats[0].group, seats[1].group)
+		s.check()
+	})
+}
+
+func hasLease(g *Group) bool { return g.Standing().LeaseUntil > g.now() }
+
+// A group that has written since the last beat has a later lease. A deaf node can send one message.
+func TestDeafOwnerGivesAllGroupsUpTogether(t *testing.T) {
+	withTwoGroups(t, func(s *sim, owner *simHost, first, second *Group) {
+		s.within(s.hb, "the last beat is some time ago", func() bool {
+			s.write(owner, 1)
+			return first.Standing().LeaseUntil-second.Standing().LeaseUntil > s.hb/4
+		})
+		for _, o := range s.hosts[1:] {
+			s.net.change(o.name, owner.name, func(l *simLink) { l.cut(false) })
+		}
+		s.within(s.hb, "the earlier lease is released", func() bool { return second.Standing().LeaseUntil == 0 })
+		if hasLease(first) {
+			t.Error("the later lease is not")
+		}
+	})
+}
+
+func TestGroupThatIsAnsweredIsNotGivenUpWithAnother(t *testing.T) {
+	withTwoGroups(t, func(s *sim, _ *simHost, first, second *Group) {
+		term := first.Standing().Term
+		second.letGoDeaf(context.Background(), second.Standing().Term)
+		if s.advance(2 * s.hb); !hasLease(first) || first.Standing().Term != term || hasLease(second) {
+			t.Errorf("the groups stand at %+v and %+v", first.Standing(), second.Standing())
+		}
+	})
 }
 
 // A leader that will never own does not stay leader, and where nobody can own the nodes do

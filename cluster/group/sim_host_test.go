@@ -247,6 +247,12 @@ func (s *simSeat) begin(disk *simGroupDisk, o Options, log *slog.Logger) error {
 	o.Name, o.Self, o.Log, o.RaftLog, o.Now = s.id, s.proc.id, log, log, h.now
 	o.Sink, o.Inner, o.Peers, o.Order, o.between = s, s.trans, simPeers{s}, h.orderOf(s.id), h.between
 	o.Logs, o.Stable, o.Snapshots = disk.store, disk.store, disk.snaps
+	o.Siblings = func() (all []*Group) {
+		for _, seat := range s.proc.all() {
+			all = append(all, seat.group)
+		}
+		return all
+	}
 	if len(s.record.Voters) > 0 {
 		if err := Begin(o, s.record.Voters); err != nil {
 			return err

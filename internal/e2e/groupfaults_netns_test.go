@@ -221,6 +221,24 @@ func movesOf(ctx context.Context, n *Node, group string) ([]api.Move, error) {
 	return moves, err
 }
 
+// TestTargetThatReachesOnlyTheOwner: the second best node could not win an election. It refuses a
+// transfer while the owner still answers, and a drain goes to the third.
+func TestTargetThatReachesOnlyTheOwner(t *testing.T) {
+	c := newCluster(t, setup{nodes: 4})
+	must(t, c.separate(slowHeartbeat, groupInstance{name: "a", vips: []netip.Addr{vip4}, best: []int{0, 1, 2}}))
+	must(t, c.Begin(bounded(t, time.Minute), "--token-uses", "3"))
+	first, second, third := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	ownersNow(t, c, map[string]string{"a": first.Name})
+	for _, to := range append(c.Others(first), first) { // then all vote in the group
+		place(t, c, "a", to)
+	}
+	must(t, c.Lab.Split([]*testnet.Host{second.Host}, []*testnet.Host{third.Host, c.Nodes[3].Host}))
+	fails(t, first, 1, []string{second.Name + ": cannot take over: it could not ask for votes"}, "transfer", "-g", "a", second.Name)
+	answers(t, c, vip4, first)
+	run(t, first, "drain")
+	answers(t, c, vip4, third)
+}
+
 // TestFaultsWithFourGroups: whatever happens to a node moves its own groups, and no other.
 func TestFaultsWithFourGroups(t *testing.T) {
 	ins := []groupInstance{
