@@ -51,9 +51,9 @@ func (o *Owner) handOver(ctx context.Context, to, reason string, manual bool) (e
 	began := o.now()
 	defer func() {
 		if err != nil {
-			o.retries.fail(began, o.now(), to)
+			o.retries.Fail(began, o.now(), to)
 		} else {
-			o.retries = retries{}
+			o.retries = policy.Retries{}
 		}
 	}()
 	if err := o.seat.Prepare(ctx, to); err != nil {

@@ -202,7 +202,7 @@ type Owner struct {
 	leading bool   // and whether this node led in it
 	held    bool   // moved here by an operator: nobody preempts
 	state   ownership
-	retries retries
+	retries policy.Retries
 	// waitsFrom is since when others hand over first, 0 for not waiting.
 	waitsFrom time.Duration
 	hasTurn   bool          // to hand over; it is given back at the end of each round of the loop
@@ -322,17 +322,10 @@ func (o *Owner) turn(ctx context.Context) time.Duration {
 		}
 		// Where an operator moved the group to, nobody takes it from, also before the
 		// lease is confirmed and it is owned.
-		o.policy, in.decision = policy.Step(o.policy, now, self, o.state == owning || o.held, nodes)
+		holds := o.state == owning || o.held
+		o.policy, in.decision = policy.Step(o.policy, now, self, holds, nodes)
 		if in.decision.Transfer {
-			fit, _ := policy.Eligible(in.self)
-			in.decision, in.handover = o.retries.next(now, in.decision, fit, o.state == owning, func(failed []string) policy.Decision {
-				others := slices.DeleteFunc(slices.Clone(nodes), func(n policy.Node) bool { return slices.Contains(failed, n.ID) })
-				_, d := policy.Step(o.policy, now, self, o.state == owning || o.held, others)
-				for _, id := range failed {
-					d.Reason += "; the hand-over to " + NameOf(s, id) + " failed"
-				}
-				return d
-			})
+			in.decision, in.handover = o.retries.Next(in.decision, o.policy, now, self, holds, o.state == owning, nodes)
 		}
 		next = min(next, in.decision.NextCheck)
 	}

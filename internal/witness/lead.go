@@ -16,12 +16,8 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-const (
-	// handOverPause is how long a hand-over that has failed is not tried again.
-	handOverPause = time.Second
-	// stopWithin bounds the hand-overs of a witness that is stopping.
-	stopWithin = 500 * time.Millisecond
-)
+// stopWithin bounds the hand-overs of a witness that is stopping.
+const stopWithin = 500 * time.Millisecond
 
 // A lead is a group that this witness may be elected to lead: as the last resort, when it
 // has the newest log, or nobody else can. It hands the group over to the best node that may
@@ -36,7 +32,7 @@ type lead struct {
 	mu      sync.Mutex // one hand-over at a time
 	policy  policy.State
 	term    uint64
-	pausing time.Duration // no hand-over before
+	retries policy.Retries
 
 	view struct {
 		sync.Mutex
@@ -54,20 +50,25 @@ func (l *lead) look(ctx context.Context) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.term != standing.Term {
-		l.policy, l.term, l.pausing = policy.State{}, standing.Term, 0
+		l.policy, l.term, l.retries = policy.State{}, standing.Term, policy.Retries{}
 		l.log.Info("a witness leads, and hands over when another node can", "group", l.id, "term", standing.Term)
 	}
+	self, nodes := l.node.Self().NodeID, l.candidates()
 	var d policy.Decision
-	l.policy, d = policy.Step(l.policy, now, l.node.Self().NodeID, false, l.candidates())
+	l.policy, d = policy.Step(l.policy, now, self, false, nodes)
+	due := d.Transfer && standing.LeaseUntil > now
+	if due {
+		d, due = l.retries.Next(d, l.policy, now, self, false, false, nodes)
+	}
 	l.say(d.Reason)
-	if !d.Transfer || standing.LeaseUntil <= now || now < l.pausing {
+	if !due {
 		return min(d.NextCheck, time.Second/10)
 	}
 	if err := l.handOver(ctx, d.To, d.Reason, false); err != nil {
 		l.log.Warn("cannot hand over", "group", l.id, "error", err)
-		l.pausing = boottime.Now() + handOverPause
+		l.retries.Fail(now, boottime.Now(), d.To)
 	}
-	return time.Second / 10
+	return time.Second / 100
 }
 
 func (l *lead) say(why string) {

@@ -1,6 +1,7 @@
 package witness
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -38,6 +40,33 @@ type pairNode struct {
 	dir, address string
 	cancel       context.CancelFunc
 	done         chan error
+	// stalled: the node's own Raft requests are lost, and all else passes.
+	stalled atomic.Bool
+}
+
+func (n *pairNode) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := (&net.Dialer{ControlContext: from(n.address)}).DialContext(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	return &stallable{Conn: conn, node: n}, nil
+}
+
+// A stallable connection knows by the handshake whether it is for Raft's requests.
+type stallable struct {
+	net.Conn
+	node *pairNode
+	raft atomic.Bool
+}
+
+func (c *stallable) Write(b []byte) (int, error) {
+	if bytes.Contains(b, []byte(pki.ProtoGroups)) {
+		c.raft.Store(true)
+	}
+	if c.raft.Load() && c.node.stalled.Load() {
+		return len(b), nil
+	}
+	return c.Conn.Write(b)
 }
 
 // newPair founds the n-th pair, whose two nodes are started.
@@ -120,7 +149,7 @@ func (p *pair) start(i int, heartbeat time.Duration) {
 	log := testlog.New(p.t, id.Name)
 	n.Node, err = cluster.OpenNode(cluster.Options{
 		DataDir: data, Identity: id, Listen: n.address, Advertise: n.address, Heartbeat: heartbeat,
-		Content: func() []state.Instance { return nil }, Dial: (&net.Dialer{ControlContext: from(n.address)}).DialContext, Log: log, RaftLog: log,
+		Content: func() []state.Instance { return nil }, Dial: n.dial, Log: log, RaftLog: log,
 	})
 	if err != nil {
 		p.t.Fatal(err)

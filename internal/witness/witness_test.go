@@ -181,6 +181,37 @@ func TestVotesInAllGroups(t *testing.T) {
 	}
 }
 
+// Nobody owns while a witness leads, so it must not go on asking a best node that refuses.
+func TestWitnessHandsOverToTheNextNode(t *testing.T) {
+	w, _ := start(t, settings(t))
+	p := newPair(t, 0, time.Second)
+	add(t, w, p)
+	eventually(t, "three vote", func() bool { return p.voters() == 3 })
+	best, next := p.nodes[0], p.nodes[1]
+	handOver := func(name string) (term uint64) {
+		eventually(t, "a hand-over to "+name, func() bool {
+			from := p.leader(state.DefaultGroup)
+			if from == nil {
+				return false
+			}
+			g := from.Group(state.DefaultGroup)
+			term = g.Standing().Term
+			to, _ := from.State().NodeByName(name)
+			return from.Self().Name == name || g.Transfer(t.Context(), to.ID, "a test", false) == nil
+		})
+		return term
+	}
+	handOver(next.Self().Name)
+	best.stalled.Store(true)
+	for range 4 { // the best node is not asked if its report comes second
+		term := handOver("w")
+		eventually(t, "the next node leads again", func() bool {
+			s := next.Group(state.DefaultGroup).Standing()
+			return s.Leading && s.Term > term
+		})
+	}
+}
+
 // What is wrong with one cluster's directory is that cluster's, and is told.
 func TestDamagedDirectoryIsOneClusters(t *testing.T) {
 	s := settings(t)

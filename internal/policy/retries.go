@@ -1,0 +1,85 @@
+package policy
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// handoverPause is the time between two hand-overs that fail, for a leader that may own.
+	handoverPause = time.Second
+	// firstPause is that of a leader that may not own, whose addresses are silent meanwhile. It
+	// doubles up to handoverPause.
+	firstPause = 50 * time.Millisecond
+)
+
+// Retries says when, and to whom, a hand-over is tried after one has failed. A leader that may not
+// own asks one eligible node after the other, and pauses only when all have failed. The zero value
+// knows of no failure.
+type Retries struct {
+	failed   []string // IDs of the nodes that have failed since the last pause
+	failedAt time.Duration
+	pause    time.Duration // the next one of a leader that may not own
+}
+
+// Fail notes that the hand-over to a node has failed. Failures of long before it began are forgotten.
+func (r *Retries) Fail(began, now time.Duration, to string) {
+	if r.pause == 0 || began-r.failedAt > 2*handoverPause {
+		*r = Retries{pause: firstPause}
+	}
+	if r.failedAt = now; !slices.Contains(r.failed, to) {
+		r.failed = append(r.failed, to)
+	}
+}
+
+// Next takes a decision of [Step] to hand over, with the State that came with it and the same
+// arguments, and returns the decision to act on. If that is not due yet, its NextCheck says when it
+// is. answers tells whether the leader answers for the addresses now.
+func (r *Retries) Next(d Decision, s State, now time.Duration, self string, owning, answers bool, nodes []Node) (_ Decision, due bool) {
+	fit := slices.ContainsFunc(nodes, func(n Node) bool { ok, _ := Eligible(n); return n.Self && ok })
+	return r.next(now, d, fit, answers, func(failed []string) Decision {
+		var others []Node
+		why := ""
+		for _, n := range nodes {
+			if slices.Contains(failed, n.ID) {
+				why += "; the hand-over to " + n.Name + " failed"
+			} else {
+				others = append(others, n)
+			}
+		}
+		_, d := Step(s, now, self, owning, others)
+		d.Reason += why
+		return d
+	})
+}
+
+// next is Next. fit tells whether the leader may own, and owns whether it does; without is what is
+// decided if some nodes are left out.
+func (r *Retries) next(now time.Duration, d Decision, fit, owns bool, without func(ids []string) Decision) (_ Decision, due bool) {
+	if len(r.failed) == 0 {
+		return d, true
+	}
+	since, pause := now-r.failedAt, handoverPause
+	if !fit && since < handoverPause {
+		if !slices.Contains(r.failed, d.To) {
+			return d, true
+		}
+		if owns { // it stops answering first, as each further attempt may take a timeout
+			d.NextCheck = time.Millisecond
+			return d, false
+		}
+		if other := without(r.failed); other.Transfer {
+			return other, true
+		}
+		pause = r.pause
+	}
+	if since < pause {
+		d.NextCheck = min(d.NextCheck, pause-since)
+		return d, false
+	}
+	r.failed = nil
+	if !fit {
+		r.pause = min(2*r.pause, handoverPause)
+	}
+	return d, true
+}
