@@ -86,15 +86,20 @@ func (g *Group) couldStand(term uint64) error {
 	return state.Refuse(state.CodeNotReady, "try again in a moment", "cannot take over: %s", why)
 }
 
+// reachMax bounds the wait of reachesMajority, so that a node that stops has time to ask another.
+const reachMax = 300 * time.Millisecond
+
 // reachesMajority refuses unless a majority of the voters answers on the connections that requests
 // for votes would take. A node that answers its leader again after a cut may find those in TCP's
 // back-off for seconds more.
 func (g *Group) reachesMajority() error {
 	others := g.otherVoters()
+	if len(others) == 0 {
+		return nil
+	}
 	asked := make(chan error, 1)
 	if !g.background(func() {
-		// The refusal is to arrive before the leader's call ends.
-		_, err := g.call(context.Background(), others, "", min(g.patience(), callTimeout*3/4), func(_ context.Context, s raft.Server) error {
+		_, err := g.call(context.Background(), others, "", min(g.patience()/2, reachMax), func(_ context.Context, s raft.Server) error {
 			return g.trans.warm(s.ID, s.Address)
 		})
 		asked <- err
@@ -226,8 +231,7 @@ func (g *Group) Prepare(ctx context.Context, to string) error {
 		}
 		return g.peers.CallPrepare(ctx, string(s.ID), string(s.Address), release)
 	}
-	// The target makes a call of its own within this one.
-	if _, err := g.call(ctx, others, to, 2*g.patience(), tell); err != nil {
+	if _, err := g.call(ctx, others, to, g.patience(), tell); err != nil {
 		return state.Refuse(state.CodeTransfer, `see "raftvip status"; the owner stays`, "prepare the hand-over to %s: %s", g.nameOf(to), err)
 	}
 	return nil

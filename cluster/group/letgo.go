@@ -123,17 +123,23 @@ func (g *Group) letGo(ctx context.Context, term uint64, reason string) {
 // voter has been used, and a node that is deaf can open no other.
 func (g *Group) letGoDeaf(ctx context.Context, term uint64) {
 	reason := g.nameOf(g.self) + " did not hear a majority of the voters any more"
-	tells := []func(context.Context){g.beginLetGo(term, reason)}
+	groups, terms := []*Group{g}, []uint64{term}
 	for _, other := range g.siblings() {
-		if term, ok := other.unanswered(); ok {
-			tells = append(tells, other.beginLetGo(term, reason))
+		if term, ok := other.unanswered(); ok && other != g {
+			groups, terms = append(groups, other), append(terms, term)
 		}
 	}
-	var calls sync.WaitGroup
-	for _, tell := range tells {
-		calls.Go(func() { tell(ctx) })
+	var released, told sync.WaitGroup
+	released.Add(len(groups))
+	for i, group := range groups {
+		told.Go(func() {
+			tell := group.beginLetGo(terms[i], reason) // which may wait for the kernel
+			released.Done()
+			released.Wait()
+			tell(ctx)
+		})
 	}
-	calls.Wait()
+	told.Wait()
 }
 
 // unanswered tells whether this node leads, has not released its lease, and has had no answer of a

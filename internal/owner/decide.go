@@ -46,8 +46,8 @@ func decide(in ownInputs) (ownership, string) {
 		return standby, "this node does not lead any more, and knows no leader"
 	case !in.standing.Leading:
 		return standby, "another node leads"
-	case in.standing.LeaseUntil == 0 && in.was == owning: // with that of another group, by a node that is deaf
-		return standby, "the lease was given up: no majority of the voters answers"
+	case in.standing.LeaseUntil == 0 && in.was == owning:
+		return standby, "no majority of the voters supports the lease any more"
 	case in.standing.LeaseUntil == 0:
 		return standby, "no majority has confirmed this leader yet"
 	case in.standing.LeaseUntil <= in.now:

@@ -27,7 +27,7 @@ func TestDecide(t *testing.T) {
 		{"leads, lease valid, fit", base, owning, "best"},
 		{"no cluster", with(func(in *ownInputs) { in.founded = false }), standby, "not been founded"},
 		{"leading is not owning: no evidence yet", with(func(in *ownInputs) { in.standing.LeaseUntil = 0 }), standby, "no majority has confirmed"},
-		{"lease given up early", with(func(in *ownInputs) { in.standing.LeaseUntil, in.was = 0, owning }), standby, "was given up"},
+		{"lease given up early", with(func(in *ownInputs) { in.standing.LeaseUntil, in.was = 0, owning }), standby, "any more"},
 		{"lease ends at this instant", with(func(in *ownInputs) { in.standing.LeaseUntil = now }), standby, "lease has ended"},
 		{"lease without leadership", with(func(in *ownInputs) { in.standing.Leading, in.standing.LeaderID = false, "b" }), standby, "another node leads"},
 		{"elected without what it takes to own", with(func(in *ownInputs) {
