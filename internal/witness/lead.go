@@ -3,6 +3,7 @@ package witness
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -40,13 +41,25 @@ type lead struct {
 	}
 }
 
-// look hands the group over if this node leads it, and returns when to look again.
-func (l *lead) look(ctx context.Context) time.Duration {
-	standing, now := l.group.Standing(), boottime.Now()
-	if !standing.Leading {
-		l.say("another node leads")
-		return time.Second
+// lookAtAll hands over the groups that this node leads, and returns when to look again. None waits
+// for another, as a hand-over can take a timeout to fail.
+func lookAtAll(ctx context.Context, leads []*lead) time.Duration {
+	next := slices.Repeat([]time.Duration{time.Second}, len(leads)+1)
+	var looks sync.WaitGroup
+	for i, l := range leads {
+		if standing := l.group.Standing(); standing.Leading {
+			looks.Go(func() { next[i] = l.look(ctx, standing) })
+		} else {
+			l.say("another node leads")
+		}
 	}
+	looks.Wait()
+	return slices.Min(next)
+}
+
+// look hands over a group that this node leads, and returns when to look again.
+func (l *lead) look(ctx context.Context, standing group.Standing) time.Duration {
+	now := boottime.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.term != standing.Term {
@@ -117,7 +130,7 @@ func (l *lead) Move(ctx context.Context, r *owner.Request) error {
 	if !l.group.Standing().Leading {
 		return state.Refuse(state.CodeNotLeader, "try again", "this node does not lead any more")
 	}
-	to, why := r.To, ""
+	why := ""
 	nodes := l.candidates()
 	for _, n := range nodes {
 		if ok, reason := policy.Eligible(n); !ok && n.ID == r.To {
@@ -126,20 +139,21 @@ func (l *lead) Move(ctx context.Context, r *owner.Request) error {
 			why += "; " + n.Name + " " + reason
 		}
 	}
-	if best := policy.Rank(nodes, ""); to == "" && len(best) > 0 {
-		to = best[0]
+	targets := policy.Rank(nodes, "")
+	if r.To != "" {
+		targets = []string{r.To}
 	}
-	if to == "" && (r.Anyone || r.Leaves) {
-		to = anyVoter(nodes)
+	if voter := anyVoter(nodes); len(targets) == 0 && voter != "" && (r.Anyone || r.Leaves) {
+		targets = []string{voter}
 	}
-	if to == "" {
-		return state.Refuse(state.CodeTransfer, `see "raftvip status"`, "no other node can take over%s", why)
+	var err error = state.Refuse(state.CodeTransfer, `see "raftvip status"`, "no other node can take over%s", why)
+	for _, to := range targets {
+		if err = l.handOver(ctx, to, r.Reason, r.Manual); err == nil {
+			r.Moved = to
+			break
+		}
 	}
-	if err := l.handOver(ctx, to, r.Reason, r.Manual); err != nil {
-		return err
-	}
-	r.Moved = to
-	return nil
+	return err
 }
 
 // stop hands over to whoever can lead, so that the others need not wait for the end of a

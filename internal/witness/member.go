@@ -329,10 +329,7 @@ func (r *running) keepLeads(ctx context.Context) {
 	defer timer.Stop()
 	for {
 		changed := r.node.Changed()
-		next := time.Second
-		for _, l := range r.groups() {
-			next = min(next, l.look(ctx))
-		}
+		next := lookAtAll(ctx, r.groups())
 		if next == time.Second {
 			next = tick.Until(next)
 		}

@@ -56,14 +56,14 @@ func (n *pairNode) dial(ctx context.Context, network, address string) (net.Conn,
 type stallable struct {
 	net.Conn
 	node *pairNode
-	raft atomic.Bool
+	// raft counts the writes of such a one. The first two are the handshake, and pass: a dial that
+	// fails would have the next requests fail at once.
+	raft atomic.Int64
 }
 
 func (c *stallable) Write(b []byte) (int, error) {
-	if bytes.Contains(b, []byte(pki.ProtoGroups)) {
-		c.raft.Store(true)
-	}
-	if c.raft.Load() && c.node.stalled.Load() {
+	raft := c.raft.Load() > 0 || bytes.Contains(b, []byte(pki.ProtoGroups))
+	if raft && c.raft.Add(1) > 2 && c.node.stalled.Load() {
 		return len(b), nil
 	}
 	return c.Conn.Write(b)

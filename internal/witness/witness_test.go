@@ -2,6 +2,7 @@ package witness
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
@@ -12,6 +13,8 @@ import (
 	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/check"
+	"github.com/raftvip/raftvip/internal/hint"
 	"github.com/raftvip/raftvip/internal/testlog"
 )
 
@@ -181,34 +184,54 @@ func TestVotesInAllGroups(t *testing.T) {
 	}
 }
 
-// Nobody owns while a witness leads, so it must not go on asking a best node that refuses.
+// Nobody owns while a witness leads, so it must not go on asking a best node that refuses, however
+// many groups it leads.
 func TestWitnessHandsOverToTheNextNode(t *testing.T) {
 	w, _ := start(t, settings(t))
-	p := newPair(t, 0, time.Second)
+	p := newPair(t, 0, time.Second, "a", "b", "c", "d", "e", "f", "g")
 	add(t, w, p)
-	eventually(t, "three vote", func() bool { return p.voters() == 3 })
+	eventually(t, "it votes in all groups", func() bool { return statusOf(w, p.secret.ClusterID()).Groups == 8 && len(p.nodes[1].Groups()) == 8 })
 	best, next := p.nodes[0], p.nodes[1]
-	handOver := func(name string) (term uint64) {
-		eventually(t, "a hand-over to "+name, func() bool {
-			from := p.leader(state.DefaultGroup)
+	groups := next.Groups()
+	fit := hint.Hint{Groups: make(map[string]hint.GroupHint)}
+	fit.Check = check.Report{Ready: true, Priority: 100}
+	for _, g := range groups {
+		fit.Groups[g] = fit.GroupHint
+	}
+	said, err := json.Marshal(fit)
+	if err != nil {
+		t.Fatal(err)
+	}
+	best.SetHint(said)
+	next.SetHint(said)
+	handOver := func(group, name string) (term uint64) {
+		eventually(t, "a hand-over of "+group+" to "+name, func() bool {
+			from := p.leader(group)
 			if from == nil {
 				return false
 			}
-			g := from.Group(state.DefaultGroup)
+			g := from.Group(group)
 			term = g.Standing().Term
 			to, _ := from.State().NodeByName(name)
 			return from.Self().Name == name || g.Transfer(t.Context(), to.ID, "a test", false) == nil
 		})
 		return term
 	}
-	handOver(next.Self().Name)
+	for _, g := range groups {
+		handOver(g, next.Self().Name)
+	}
 	best.stalled.Store(true)
-	for range 4 { // the best node is not asked if its report comes second
-		term := handOver("w")
-		eventually(t, "the next node leads again", func() bool {
-			s := next.Group(state.DefaultGroup).Standing()
-			return s.Leading && s.Term > term
-		})
+	for range 3 { // the best node is not asked if its report comes second
+		terms := make(map[string]uint64)
+		for _, g := range groups {
+			terms[g] = handOver(g, "w")
+		}
+		for g, term := range terms {
+			eventually(t, "the next node leads "+g+" again", func() bool {
+				s := next.Group(g).Standing()
+				return s.Leading && s.Term > term
+			})
+		}
 	}
 }
 
