@@ -165,7 +165,7 @@ func (t *leaseTransport) preVote(rpc raft.RPC, req *raft.RequestPreVoteRequest) 
 	free := t.waitFree(key, 0)
 	if free && t.steer != nil && t.fence.self != candidate {
 		behind := t.steer.compare(req.LastLogTerm, req.LastLogIndex) < 0
-		free = t.waitFree(key, holdDelay(t.steer.order(), t.fence.self, candidate, t.promise(), behind))
+		free = t.waitFree(key, holdDelay(t.steer.order(), t.fence.self, candidate, t.steer.groups(), t.promise(), behind))
 	}
 	if !free {
 		rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: responseHeader(req.RPCHeader)}, nil)
@@ -184,7 +184,7 @@ func (t *leaseTransport) preVote(rpc raft.RPC, req *raft.RequestPreVoteRequest) 
 		}
 		// Both at once would each have the other's consent, vote for themselves, and
 		// wait for Raft's timer.
-		if left := t.ballot.yield(t.fence.now(), t.window(), t.yieldsTo(candidate)); left > 0 {
+		if left := t.ballot.yield(t.fence.now(), t.turn(), t.yieldsTo(candidate)); left > 0 {
 			t.sleep(left)
 			if t.fence.bound(key) > 0 {
 				refused := *resp

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/bubble"
 )
 
@@ -283,6 +284,34 @@ func TestTargetWhoseRequestsStall(t *testing.T) {
 			case c.moves, err == nil, !strings.Contains(err.Error(), "could not ask for votes"):
 				t.Errorf("%+v: prepared: %v", c, err)
 			}
+		})
+	}
+}
+
+// Where many groups elect at once each message waits behind those of the others. The best node
+// wins all the same, and at the first attempt.
+func TestBestNodeWinsAmongManyElections(t *testing.T) {
+	for seed := uint64(1); seed < 40; seed += 2 { // with these, elections are steered
+		bubble.Test(t, func(t *testing.T) {
+			s := newSim(t, simOptions{seed: seed, nodes: 3, hb: time.Second})
+			defer s.end()
+			s.quiet()
+			owner := s.owner()
+			term, order := owner.proc.raft.CurrentTerm(), s.order(owner.id)
+			for _, h := range s.hosts {
+				h.proc.group.trans.steer.groups = func() int { return state.MaxGroups }
+				for _, to := range s.hosts {
+					if h != owner && to != owner {
+						s.net.change(h.name, to.name, func(l *simLink) { l.delay = s.hb / 8 })
+					}
+				}
+			}
+			owner.freeze()
+			s.within(6*s.hb, "another owns", func() bool { return s.owner() != nil && s.owner() != owner })
+			if next := s.owner(); next.id != order[0] || next.proc.raft.CurrentTerm() != term+1 {
+				t.Errorf("seed %d: %s of %v owns in term %d, after %d", seed, next.id, order, next.proc.raft.CurrentTerm(), term)
+			}
+			s.check()
 		})
 	}
 }

@@ -29,6 +29,9 @@ const (
 	// windowMin and windowMax bound the time that an election is given: two round
 	// trips and the writes to disk of two nodes.
 	windowMin, windowMax = 15 * time.Millisecond, 50 * time.Millisecond
+	// perGroup is how much longer an election is given for each ownership group. When their
+	// owner dies all elect at once, and share the processors and the disk.
+	perGroup = 4 * time.Millisecond
 	// wakeEarly is how much sooner than the timeout Raft is told to look.
 	wakeEarly = time.Millisecond
 )
@@ -64,11 +67,17 @@ func standDelay(order []string, self string, voters int, heartbeat, leaderless t
 	return delay, true
 }
 
+// crowdDelay is how much longer an election is given where there are so many ownership groups. It
+// leaves room for what is held back to be answered within the candidate's round.
+func crowdDelay(groups int, heartbeat time.Duration) time.Duration {
+	return min(time.Duration(groups)*perGroup, heartbeat/4)
+}
+
 // holdDelay returns how long a voter that would do better than the candidate
 // holds back its pre-vote, so that it can stand itself. That is an election's time, as a busy
 // machine takes longer than a step; behind says that its log is older than the candidate's,
 // whose consent it then cannot have.
-func holdDelay(order []string, self, candidate string, heartbeat time.Duration, behind bool) time.Duration {
+func holdDelay(order []string, self, candidate string, groups int, heartbeat time.Duration, behind bool) time.Duration {
 	mine, theirs := slices.Index(order, self), slices.Index(order, candidate)
 	if mine < 0 || theirs < 0 || mine >= theirs {
 		return 0
@@ -77,7 +86,7 @@ func holdDelay(order []string, self, candidate string, heartbeat time.Duration, 
 	if behind {
 		return steps
 	}
-	return max(steps, min(heartbeat/4, windowMax)) // windowMin could outlast the candidate's round
+	return max(steps, min(heartbeat/4, windowMax)) + crowdDelay(groups, heartbeat) // windowMin could outlast the candidate's round
 }
 
 // keepDetecting makes Raft notice a silent leader one heartbeat timeout after it
@@ -265,6 +274,11 @@ func (t *leaseTransport) window() time.Duration {
 	return min(max(t.promise()/4, windowMin), windowMax)
 }
 
+// turn is how long a candidate that goes ahead is left alone.
+func (t *leaseTransport) turn() time.Duration {
+	return t.window() + crowdDelay(t.steer.groups(), t.promise())
+}
+
 // yieldsTo tells whether a candidate goes before this node. Nodes of which nothing
 // is known go by their names, so that two never yield to each other.
 func (t *leaseTransport) yieldsTo(candidate string) bool {
@@ -283,7 +297,7 @@ func (t *leaseTransport) yieldsTo(candidate string) bool {
 // the election. It returns an error if another has won meanwhile.
 func (t *leaseTransport) advance() error {
 	for {
-		left := t.ballot.advance(t.fence.now(), t.window())
+		left := t.ballot.advance(t.fence.now(), t.turn())
 		if left == 0 {
 			return nil
 		}
@@ -312,8 +326,9 @@ func (t *leaseTransport) sleep(d time.Duration) bool {
 type steering struct {
 	// order returns the nodes that may own, best first, without the lost leader.
 	order func() []string
-	// voters returns the number of voters.
-	voters func() int
+	// voters returns the number of voters, and groups that of the ownership groups beside the
+	// default one.
+	voters, groups func() int
 	// leaderless makes Raft forget a leader that this voter is not bound to any
 	// more, and waits a moment until it has.
 	leaderless func()
@@ -337,6 +352,7 @@ func (g *Group) steeringOf(order func(lost string) []string) *steering {
 			return order(nodeOf(lost))
 		},
 		voters:     func() int { return len(g.Voters()) },
+		groups:     func() int { return len(g.members().Groups) },
 		leaderless: g.leaderless,
 		standing:   func() bool { return g.raft.State() == raft.Candidate },
 		end:        g.end,

@@ -52,8 +52,20 @@ func TestHoldDelay(t *testing.T) {
 		{"w", "b", false, 0}, // a voter that cannot own has no claim
 		{"a", "w", false, 0}, // last resort: the log decides
 	} {
-		if got := holdDelay(order, tt.self, tt.candidate, h, tt.behind); got != tt.want {
+		if got := holdDelay(order, tt.self, tt.candidate, 0, h, tt.behind); got != tt.want {
 			t.Errorf("%s asked by %s: got %v, want %v", tt.self, tt.candidate, got, tt.want)
+		}
+	}
+}
+
+func TestCrowdDelay(t *testing.T) {
+	const ms = time.Millisecond
+	for _, tt := range []struct {
+		groups          int
+		heartbeat, want time.Duration
+	}{{0, 300 * ms, 0}, {4, 300 * ms, 16 * ms}, {64, 300 * ms, 75 * ms}, {64, 2000 * ms, 256 * ms}} {
+		if got := crowdDelay(tt.groups, tt.heartbeat); got != tt.want {
+			t.Errorf("%d groups at %v: got %v, want %v", tt.groups, tt.heartbeat, got, tt.want)
 		}
 	}
 }
