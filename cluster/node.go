@@ -471,9 +471,16 @@ func (n *Node) followState(ctx context.Context) {
 		if s.Founded() {
 			n.setTiming(s.Version, s.Heartbeat)
 			n.keep()
-			n.holders.KeepOnly(func(id string) bool { _, ok := s.Nodes[id]; return ok })
+			member := func(id string) bool { _, ok := s.Nodes[id]; return ok }
+			removed := func(id string) bool { _, ok := s.Removed[id]; return ok }
+			n.holders.KeepOnly(member)
 			n.diverged.KeepOnly(s.Nodes)
-			n.port.Book.KeepOnly(func(id string) bool { _, ok := s.Nodes[id]; return ok })
+			n.port.Book.KeepOnly(member)
+			n.port.Forget(removed)
+			for _, g := range n.all() {
+				g.Forget(removed)
+			}
+			maps.DeleteFunc(cut, func(id string, _ bool) bool { return !removed(id) })
 			for id, node := range s.Nodes {
 				n.holders.Claimed(id, node.Claim)
 			}

@@ -3,6 +3,8 @@ package group
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -107,6 +109,19 @@ func firstConfiguration(self, address string) raft.Configuration {
 	return raft.Configuration{Servers: []raft.Server{{
 		Suffrage: raft.Voter, ID: raft.ServerID(self), Address: raft.ServerAddress(address),
 	}}}
+}
+
+// Forget drops what nodes have answered that have been removed from the cluster and from this
+// group. Their IDs are never used again.
+func (g *Group) Forget(removed func(id string) bool) {
+	gone := func(id string) bool {
+		return removed(id) && !slices.Contains(idsOf(g.Configuration().Servers), id)
+	}
+	g.trans.answersMu.Lock()
+	maps.DeleteFunc(g.trans.matched, func(id string, _ matched) bool { return gone(id) })
+	maps.DeleteFunc(g.trans.answered, func(id string, _ time.Duration) bool { return gone(id) })
+	maps.DeleteFunc(g.trans.stored, func(id string, _ uint64) bool { return gone(id) })
+	g.trans.answersMu.Unlock()
 }
 
 // Warm uses a connection to a member, which opens one if there is none.

@@ -316,6 +316,19 @@ func TestBestNodeWinsAmongManyElections(t *testing.T) {
 	}
 }
 
+func TestRemovedNodeIsForgotten(t *testing.T) {
+	directed(t, 5, func(s *sim, owner *simHost, others []*simHost) {
+		g, gone, listed := owner.proc.group, others[0], others[1]
+		s.wanted(gone, false)
+		s.within(time.Minute, "it is removed", func() bool { return len(g.Voters()) == 4 })
+		s.advance(s.hb)
+		g.Forget(func(id string) bool { return id == gone.id || id == listed.id })
+		if g.HasLog(gone.id) || !g.HasLog(listed.id) || len(g.trans.answers()) != 3 {
+			t.Errorf("known are %v", g.trans.answers())
+		}
+	})
+}
+
 // That the target has agreed a moment ago does not show that it still does.
 func TestTargetThatNoLongerAgreesIsNotPrepared(t *testing.T) {
 	directed(t, 3, func(s *sim, owner *simHost, others []*simHost) {

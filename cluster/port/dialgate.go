@@ -3,6 +3,7 @@ package port
 import (
 	"context"
 	"errors"
+	"maps"
 	"sync"
 	"time"
 )
@@ -43,6 +44,16 @@ func (g *dialGates) gate(node string) *dialGate {
 		g.of[node] = &dialGate{busy: make(chan struct{}, 1)}
 	}
 	return g.of[node]
+}
+
+// Forget drops what is known of attempts to reach nodes that have been removed.
+func (p *Port) Forget(removed func(id string) bool) {
+	p.dials.mu.Lock()
+	maps.DeleteFunc(p.dials.of, func(id string, _ *dialGate) bool { return removed(id) })
+	p.dials.mu.Unlock()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	maps.DeleteFunc(p.earlier, func(id string, _ time.Time) bool { return removed(id) })
 }
 
 // through calls dial when it is its turn, within the context's time.

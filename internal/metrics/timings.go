@@ -3,11 +3,13 @@ package metrics
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	gometrics "github.com/hashicorp/go-metrics"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
 )
@@ -22,6 +24,9 @@ type Timings struct {
 
 type checkRun struct{ script, result string }
 
+// maxUnscrapedRuns is far more kinds of runs than the scripts of one file have.
+const maxUnscrapedRuns = 4096
+
 // NewTimings returns empty ones.
 func NewTimings() *Timings {
 	fast := func(name, help string) prometheus.HistogramOpts {
@@ -34,8 +39,8 @@ func NewTimings() *Timings {
 			commit:    prometheus.NewHistogram(fast("raft_commit_duration_seconds", "Time until a majority has an entry that this node proposed as leader.")),
 			write:     prometheus.NewHistogram(fast("raft_log_write_duration_seconds", "Time to write entries to the log in bbolt, with the sync.")),
 		},
-		roundTrips: histograms[string]{opts: fast("member_round_trip_seconds", "Time from a heartbeat of this node to the member's answer.")},
-		checks: histograms[checkRun]{opts: prometheus.HistogramOpts{
+		roundTrips: histograms[string]{most: state.MaxNodes, opts: fast("member_round_trip_seconds", "Time from a heartbeat of this node to the member's answer.")},
+		checks: histograms[checkRun]{most: maxUnscrapedRuns, opts: prometheus.HistogramOpts{
 			Name: "raftvip_check_duration_seconds", Help: "Runs of a check script, by their result before rise and fall.",
 		}},
 	}
@@ -100,11 +105,19 @@ func scriptsOf(st api.Status) map[string]check.Term {
 type histograms[K comparable] struct {
 	opts prometheus.HistogramOpts
 	all  sync.Map // K to prometheus.Histogram
+	// unscraped counts those that were made since the last scrape. Beyond most all are dropped, as
+	// only a scrape tells which are of no use any more.
+	unscraped atomic.Int64
+	most      int64
 }
 
 func (h *histograms[K]) observe(key K, took time.Duration) {
 	one, ok := h.all.Load(key)
 	if !ok {
+		if h.unscraped.Add(1) > h.most {
+			h.unscraped.Store(1)
+			h.all.Clear()
+		}
 		one, _ = h.all.LoadOrStore(key, prometheus.NewHistogram(h.opts))
 	}
 	one.(prometheus.Histogram).Observe(took.Seconds())
@@ -112,6 +125,7 @@ func (h *histograms[K]) observe(key K, took time.Duration) {
 
 // collect sends each histogram with its labels, and deletes those that get nil.
 func (h *histograms[K]) collect(out chan<- prometheus.Metric, labelsOf func(K) prometheus.Labels) {
+	h.unscraped.Store(0)
 	for key, one := range h.all.Range {
 		if labels := labelsOf(key.(K)); labels != nil {
 			prometheus.WrapCollectorWith(labels, one.(prometheus.Histogram)).Collect(out)

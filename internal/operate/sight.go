@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -112,13 +113,15 @@ type changeWatches struct {
 	all map[string]*changeWatch
 }
 
-func (c *changeWatches) of(group string) *changeWatch {
+// of returns the watch of a group, and forgets those of groups that have ended.
+func (c *changeWatches) of(group string, s *state.State) *changeWatch {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.all == nil {
 		c.all = make(map[string]*changeWatch)
 	}
 	if c.all[group] == nil {
+		maps.DeleteFunc(c.all, func(id string, _ *changeWatch) bool { _, ok := s.Groups[id]; return !ok && id != state.DefaultGroup })
 		c.all[group] = &changeWatch{}
 	}
 	return c.all[group]
@@ -132,7 +135,7 @@ func (srv *Server) sight(ctx context.Context, t Seat) sight {
 	for pause := settleLook; ; pause += pause / 2 {
 		changed := t.Group.Changed()
 		standing := t.Group.Standing()
-		quiet := srv.changes.of(t.ID).quiet(boottime.Now(), standing)
+		quiet := srv.changes.of(t.ID, srv.Node.State()).quiet(boottime.Now(), standing)
 		seen := srv.seeNow(t, standing, func(leader string, answer *api.Ownership) error { return srv.askOwner(ctx, t, leader, answer) })
 		switch {
 		case seen.owner != "", boottime.Now() >= end:
@@ -207,26 +210,29 @@ type questions struct {
 	places map[string]*semaphore.Weighted // by node ID
 }
 
-func (q *questions) of(leader string) *semaphore.Weighted {
+// of returns the places of one of the members, and forgets those of all other nodes.
+func (q *questions) of(leader string, members map[string]state.NodeRecord) *semaphore.Weighted {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.places == nil {
 		q.places = make(map[string]*semaphore.Weighted)
 	}
 	if q.places[leader] == nil {
+		maps.DeleteFunc(q.places, func(id string, _ *semaphore.Weighted) bool { _, ok := members[id]; return !ok })
 		q.places[leader] = semaphore.NewWeighted(askedAtOnce)
 	}
 	return q.places[leader]
 }
 
 func (srv *Server) askOwner(ctx context.Context, t Seat, leader string, answer *api.Ownership) error {
-	address := srv.Node.State().Nodes[leader].Address
+	members := srv.Node.State().Nodes
+	address := members[leader].Address
 	if address == "" {
 		return srv.noLeader()
 	}
 	ctx, cancel := context.WithTimeout(ctx, askOwnerWithin)
 	defer cancel()
-	places := srv.asking.of(leader)
+	places := srv.asking.of(leader, members)
 	err := places.Acquire(ctx, 1)
 	if err == nil {
 		defer places.Release(1)
@@ -265,7 +271,7 @@ func (srv *Server) ownership(_ context.Context, in api.OwnerRequest) (api.Owners
 			out.Reachable++
 		}
 	}
-	if out.Reachable < len(voters) && !srv.changes.of(t.ID).quiet(boottime.Now(), standing) {
+	if out.Reachable < len(voters) && !srv.changes.of(t.ID, srv.Node.State()).quiet(boottime.Now(), standing) {
 		out.Reachable = 0 // a new leader has not heard from everyone yet
 	}
 	for id, h := range srv.Hints.Seen() {
