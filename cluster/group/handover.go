@@ -86,8 +86,12 @@ func (g *Group) couldStand(term uint64) error {
 	return state.Refuse(state.CodeNotReady, "try again in a moment", "cannot take over: %s", why)
 }
 
-// reachMax bounds the wait of reachesMajority, so that a node that stops has time to ask another.
-const reachMax = 300 * time.Millisecond
+const (
+	// reachMax bounds the wait of reachesMajority, so that a node that stops has time to ask another.
+	reachMax = 300 * time.Millisecond
+	// prepareMin is the least time that Prepare has for its three round trips.
+	prepareMin = 150 * time.Millisecond
+)
 
 // reachesMajority refuses unless a majority of the voters answers on the connections that requests
 // for votes would take. A node that answers its leader again after a cut may find those in TCP's
@@ -231,7 +235,7 @@ func (g *Group) Prepare(ctx context.Context, to string) error {
 		}
 		return g.peers.CallPrepare(ctx, string(s.ID), string(s.Address), release)
 	}
-	if _, err := g.call(ctx, others, to, g.patience(), tell); err != nil {
+	if _, err := g.call(ctx, others, to, max(g.patience(), prepareMin), tell); err != nil {
 		return state.Refuse(state.CodeTransfer, `see "raftvip status"; the owner stays`, "prepare the hand-over to %s: %s", g.nameOf(to), err)
 	}
 	return nil

@@ -163,7 +163,7 @@ func (t *leaseTransport) preVote(rpc raft.RPC, req *raft.RequestPreVoteRequest) 
 	candidate := string(req.ID)
 	key := speakerOf(rpc, req.ID).Key()
 	free := t.waitFree(key, 0)
-	if free && t.steer != nil && t.fence.self != candidate {
+	if free && t.steer != nil && t.fence.self != candidate && t.mayStand() {
 		behind := t.steer.compare(req.LastLogTerm, req.LastLogIndex) < 0
 		free = t.waitFree(key, holdDelay(t.steer.order(), t.fence.self, candidate, t.steer.groups(), t.promise(), behind))
 	}
@@ -194,6 +194,11 @@ func (t *leaseTransport) preVote(rpc raft.RPC, req *raft.RequestPreVoteRequest) 
 		}
 		return r
 	})
+}
+
+// mayStand tells whether nothing but a promise keeps this node from standing for election.
+func (t *leaseTransport) mayStand() bool {
+	return t.fence.keptOut() == "" && (t.diskFault == nil || t.diskFault() == "")
 }
 
 // vote answers a candidate. While the promise runs Raft is not even asked, so
@@ -243,7 +248,7 @@ func ballotFor(id string) []byte { return []byte("node " + id) }
 // awaitRelease waits a moment until this voter may help candidate, which says that it
 // was handed the group: its request may be faster than the old leader's release.
 func (t *leaseTransport) awaitRelease(candidate string) {
-	timer := time.NewTimer(t.window())
+	timer := time.NewTimer(t.turn())
 	defer timer.Stop()
 	for {
 		freed := t.fence.freeing()

@@ -67,8 +67,8 @@ func standDelay(order []string, self string, voters int, heartbeat, leaderless t
 	return delay, true
 }
 
-// crowdDelay is how much longer an election is given where there are so many ownership groups. It
-// leaves room for what is held back to be answered within the candidate's round.
+// crowdDelay is how much longer an election is given where there are so many ownership groups. A
+// failover takes that much longer where the best node cannot win.
 func crowdDelay(groups int, heartbeat time.Duration) time.Duration {
 	return min(time.Duration(groups)*perGroup, heartbeat/4)
 }
@@ -276,6 +276,9 @@ func (t *leaseTransport) window() time.Duration {
 
 // turn is how long a candidate that goes ahead is left alone.
 func (t *leaseTransport) turn() time.Duration {
+	if t.steer == nil {
+		return t.window()
+	}
 	return t.window() + crowdDelay(t.steer.groups(), t.promise())
 }
 
