@@ -41,8 +41,8 @@ type lead struct {
 	}
 }
 
-// lookAtAll hands over the groups that this node leads, and returns when to look again. None waits
-// for another, as a hand-over can take a timeout to fail.
+// lookAtAll hands over the groups that this node leads, and returns when to look again. It tries
+// all at once, as a hand-over can take a timeout to fail.
 func lookAtAll(ctx context.Context, leads []*lead) time.Duration {
 	next := slices.Repeat([]time.Duration{time.Second}, len(leads)+1)
 	var looks sync.WaitGroup
@@ -146,14 +146,20 @@ func (l *lead) Move(ctx context.Context, r *owner.Request) error {
 	if voter := anyVoter(nodes); len(targets) == 0 && voter != "" && (r.Anyone || r.Leaves) {
 		targets = []string{voter}
 	}
-	var err error = state.Refuse(state.CodeTransfer, `see "raftvip status"`, "no other node can take over%s", why)
-	for _, to := range targets {
-		if err = l.handOver(ctx, to, r.Reason, r.Manual); err == nil {
-			r.Moved = to
-			break
-		}
+	if len(targets) == 0 {
+		return state.Refuse(state.CodeTransfer, `see "raftvip status"`, "no other node can take over%s", why)
 	}
-	return err
+	for i := 0; ; i++ {
+		err := l.handOver(ctx, targets[i], r.Reason, r.Manual)
+		if err == nil {
+			r.Moved = targets[i]
+			return nil
+		}
+		if !r.Anyone || i == len(targets)-1 || ctx.Err() != nil {
+			return err
+		}
+		l.log.Warn("cannot hand over", "group", l.id, "error", err)
+	}
 }
 
 // stop hands over to whoever can lead, so that the others need not wait for the end of a
