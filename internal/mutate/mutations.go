@@ -113,6 +113,16 @@ var mutations = []mutation{
 		e2e + "^TestHostile$/^noise", `\d{3,} lines were logged`,
 	},
 	{
+		"hostile-latency", "a change waits for nothing but its commit",
+		"internal/operate/tokens.go", "if in.TTL <= 0 ||", "if in.Uses == 1 && in.TTL == time.Hour { time.Sleep(5100 * time.Millisecond) }; if in.TTL <= 0 ||",
+		e2e + "^TestHostile$/^noise", `a change took [5-9]\.\d+s`,
+	},
+	{
+		"hostile-silence", "the kernel answers until the lease is renewed",
+		"internal/seat/seat.go", "owner.NewSink(t.gates, s.kernel.Lateness())", "owner.NewSink(t.gates, 1700*time.Millisecond)",
+		e2e + "^TestHostile$/^noise", `[\d.]+ was silent from \S+ for [\d.]+m?s`,
+	},
+	{
 		"fuzz", "a node's address has no control characters",
 		"cluster/admission.go", "state.CheckAddress(req.Address)", "error(nil)",
 		"test -count=1 -vet=off -ldflags=-w ./cluster -run ^FuzzJoin$", `accepted: \S+`,
