@@ -26,7 +26,8 @@ ip saddr %v ip daddr 10.99.0.0/24 tcp flags & (syn | ack) == syn counter
 		ip := o.Host.Addr4(testnet.Front).String()
 		restart := fmt.Sprintf("ip -4 address flush dev eth0 scope global; sleep 0.15; ip address add %s%s dev eth0", ip, own)
 		if own == "/32" {
-			restart += "; ip route add 10.99.0.0/24 dev eth0"
+			// "add" fails while the virtual address, alone on the link until now, has its prefix route.
+			restart += "; ip route append 10.99.0.0/24 dev eth0"
 		}
 		exec1(t, o.Host, "bash", "-c", restart+"; ip route replace default via "+gateway+" dev eth0")
 		now := owner(t, c, nil)
