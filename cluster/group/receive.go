@@ -245,10 +245,11 @@ func (t *leaseTransport) vote(rpc raft.RPC, req *raft.RequestVoteRequest) {
 // address: a node that has come to that of another one would get its vote a second time.
 func ballotFor(id string) []byte { return []byte("node " + id) }
 
-// awaitRelease waits a moment until this voter may help candidate, which says that it
-// was handed the group: its request may be faster than the old leader's release.
+// awaitRelease waits until this voter may help candidate, which says that it was handed the
+// group: its request may be faster than the old leader's release. It waits for half a promise, as
+// a refusal costs the candidate its election, and waiting costs nothing.
 func (t *leaseTransport) awaitRelease(candidate string) {
-	timer := time.NewTimer(t.turn())
+	timer := time.NewTimer(max(t.promise()/2, windowMin))
 	defer timer.Stop()
 	for {
 		freed := t.fence.freeing()

@@ -2,6 +2,7 @@ package group
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -311,6 +312,26 @@ func TestBestNodeWinsAmongManyElections(t *testing.T) {
 			if next := s.owner(); next.id != order[0] || next.proc.raft.CurrentTerm() != term+1 {
 				t.Errorf("seed %d: %s of %v owns in term %d, after %d", seed, next.id, order, next.proc.raft.CurrentTerm(), term)
 			}
+			s.check()
+		})
+	}
+}
+
+// With five voters the target needs a vote of a third node, which its request may reach long before
+// the release does.
+func TestTransferWithLateReleases(t *testing.T) {
+	for seed := range uint64(10) {
+		bubble.Test(t, func(t *testing.T) {
+			s := newSim(t, simOptions{seed: seed, nodes: 5, hb: time.Second})
+			defer s.end()
+			s.quiet()
+			owner := s.owner()
+			others := slices.DeleteFunc(slices.Clone(s.hosts), func(h *simHost) bool { return h == owner })
+			for _, h := range others[1:] {
+				s.net.change(owner.name, h.name, func(l *simLink) { l.delay = s.hb / 3 })
+			}
+			s.handOver(owner, others[0])
+			s.within(s.hb, "the target owns", others[0].answers)
 			s.check()
 		})
 	}

@@ -276,9 +276,6 @@ func (t *leaseTransport) window() time.Duration {
 
 // turn is how long a candidate that goes ahead is left alone.
 func (t *leaseTransport) turn() time.Duration {
-	if t.steer == nil {
-		return t.window()
-	}
 	return t.window() + crowdDelay(t.steer.groups(), t.promise())
 }
 
