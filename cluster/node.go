@@ -476,9 +476,9 @@ func (n *Node) followState(ctx context.Context) {
 			n.holders.KeepOnly(member)
 			n.diverged.KeepOnly(s.Nodes)
 			n.port.Book.KeepOnly(member)
-			n.port.Forget(removed)
+			n.port.ForgetRemoved(removed)
 			for _, g := range n.all() {
-				g.Forget(removed)
+				g.ForgetRemoved(removed)
 			}
 			maps.DeleteFunc(cut, func(id string, _ bool) bool { return !removed(id) })
 			for id, node := range s.Nodes {

@@ -84,8 +84,8 @@ func (g *Group) waitApplied(ctx context.Context, term uint64) bool {
 // not answered the last one of that term is not asked again.
 func (g *Group) confirm(term uint64) {
 	self := g.trans.EncodePeer(raft.ServerID(g.self), g.trans.LocalAddr())
-	for _, s := range g.raft.GetConfiguration().Configuration().Servers {
-		if s.Suffrage != raft.Voter || string(s.ID) == g.self || !g.beating.begin(s.ID, term) {
+	for _, s := range g.otherVoters() {
+		if !g.beating.begin(s.ID, term) {
 			continue
 		}
 		g.calls.Go(func() {

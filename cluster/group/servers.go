@@ -111,9 +111,9 @@ func firstConfiguration(self, address string) raft.Configuration {
 	}}}
 }
 
-// Forget drops what nodes have answered that have been removed from the cluster and from this
+// ForgetRemoved drops the answers of nodes that have been removed from the cluster and from this
 // group. Their IDs are never used again.
-func (g *Group) Forget(removed func(id string) bool) {
+func (g *Group) ForgetRemoved(removed func(id string) bool) {
 	gone := func(id string) bool {
 		return removed(id) && !slices.Contains(idsOf(g.Configuration().Servers), id)
 	}

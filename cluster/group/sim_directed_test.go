@@ -343,7 +343,7 @@ func TestRemovedNodeIsForgotten(t *testing.T) {
 		s.wanted(gone, false)
 		s.within(time.Minute, "it is removed", func() bool { return len(g.Voters()) == 4 })
 		s.advance(s.hb)
-		g.Forget(func(id string) bool { return id == gone.id || id == listed.id })
+		g.ForgetRemoved(func(id string) bool { return id == gone.id || id == listed.id })
 		if g.HasLog(gone.id) || !g.HasLog(listed.id) || len(g.trans.answers()) != 3 {
 			t.Errorf("known are %v", g.trans.answers())
 		}

@@ -46,8 +46,8 @@ func (g *dialGates) gate(node string) *dialGate {
 	return g.of[node]
 }
 
-// Forget drops what is known of attempts to reach nodes that have been removed.
-func (p *Port) Forget(removed func(id string) bool) {
+// ForgetRemoved drops what is known of attempts to reach nodes that have been removed.
+func (p *Port) ForgetRemoved(removed func(id string) bool) {
 	p.dials.mu.Lock()
 	maps.DeleteFunc(p.dials.of, func(id string, _ *dialGate) bool { return removed(id) })
 	p.dials.mu.Unlock()
