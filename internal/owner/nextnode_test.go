@@ -1,7 +1,6 @@
 package owner
 
 import (
-	"log/slog"
 	"reflect"
 	"slices"
 	"testing"
@@ -9,8 +8,6 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/policy"
-	"github.com/raftvip/raftvip/vip"
-	"github.com/raftvip/raftvip/vip/viptest"
 )
 
 // It stops answering at the first failure, and waits neither for a pause nor for other groups.
@@ -18,12 +15,7 @@ func TestDrainedOwnerAsksTheNextNode(t *testing.T) {
 	g := &fakeGroup{unready: "id3", wake: make(chan struct{}), state: state.State{
 		ClusterID: "c", Nodes: map[string]state.NodeRecord{"id1": {ID: "id1", Name: "lb1"}, "id2": {ID: "id2", Name: "lb2"}},
 	}}
-	gate := oneGate{vip.NewGate(&viptest.Guard{}, 1, nil)}
-	g.o = New(Config{
-		Name: "default", Seat: g, Members: g, Gate: gate, Sink: NewSink(gate, 0), Keeper: noAddresses{}, Consent: g, Advice: g,
-		Log: slog.New(slog.DiscardHandler), Now: func() time.Duration { return time.Minute }, Silent: true, Beat: func() {},
-		Record: func(state.Move) {}, Claims: noClaims{}, Addresses: func(*state.State) Placed { return Placed{} },
-	})
+	g.o = ownerOf(g)
 	g.o.turn(t.Context())
 	g.drained = true
 	g.o.turn(t.Context())

@@ -198,6 +198,16 @@ func TestStrayKeepsTheGateShut(t *testing.T) {
 	}
 }
 
+// ownerOf returns the owner of a group without addresses. Its clock stands at one minute.
+func ownerOf(g *fakeGroup) *Owner {
+	gate := oneGate{vip.NewGate(&viptest.Guard{}, 1, nil)}
+	return New(Config{
+		Name: "default", Seat: g, Members: g, Gate: gate, Sink: NewSink(gate, 0), Keeper: noAddresses{}, Consent: g, Advice: g,
+		Log: slog.New(slog.DiscardHandler), Now: func() time.Duration { return time.Minute }, Silent: true, Beat: func() {},
+		Record: func(state.Move) {}, Claims: noClaims{}, Addresses: func(*state.State) Placed { return Placed{} },
+	})
+}
+
 // Nodes report to a new leader at once, which may be before its first turn, and next after a
 // second. A report from before the election does not count.
 func TestReportBeforeTheFirstTurn(t *testing.T) {
@@ -206,12 +216,7 @@ func TestReportBeforeTheFirstTurn(t *testing.T) {
 			ClusterID: "c", Nodes: map[string]state.NodeRecord{"id1": {ID: "id1", Name: "lb1"}, "id2": {ID: "id2", Name: "lb2"}},
 		}}
 		g.other = func(n *policy.Node) { n.Priority, n.ReportAge = 200, age }
-		gate := oneGate{vip.NewGate(&viptest.Guard{}, 1, nil)}
-		g.o = New(Config{
-			Name: "default", Seat: g, Members: g, Gate: gate, Sink: NewSink(gate, 0), Keeper: noAddresses{}, Consent: g, Advice: g,
-			Log: slog.New(slog.DiscardHandler), Now: func() time.Duration { return time.Minute }, Silent: true, Beat: func() {},
-			Record: func(state.Move) {}, Claims: noClaims{}, Addresses: func(*state.State) Placed { return Placed{} },
-		})
+		g.o = ownerOf(g)
 		g.o.turn(t.Context())
 		if slices.Contains(g.did, "prepare") != want {
 			t.Errorf("elected 10ms ago, with a better node's report of %v ago: did %q", age, g.did)
