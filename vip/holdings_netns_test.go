@@ -197,6 +197,9 @@ func TestMoveOnKernel(t *testing.T) {
 					l.eventually("the other's up", up(two))
 				}
 				open(0, tt.before)
+				for _, gate := range gates {
+					gate.Settle() // the nft guard may write a lease after its address is up
+				}
 				a := l.ask(x)
 				time.Sleep(20 * time.Millisecond)
 
