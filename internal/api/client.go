@@ -57,6 +57,9 @@ func (c *Client) Call(ctx context.Context, path string, in, out any) error {
 	case PathStatus, PathHistory, PathVIPs, PathTokens:
 		within = statusWithin
 	}
+	if end, ok := ctx.Deadline(); ok {
+		within = min(within, max(time.Until(end), 0))
+	}
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	body, err := json.Marshal(in)
@@ -72,7 +75,7 @@ func (c *Client) Call(ctx context.Context, path string, in, out any) error {
 	}
 	resp, err := c.http.Do(req)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return WithHint(fmt.Errorf("%w within %s (control socket %s)", ErrNoAnswer, within, c.path),
+		return WithHint(fmt.Errorf("%w within %s (control socket %s)", ErrNoAnswer, within.Round(100*time.Millisecond), c.path),
 			"it is frozen or starved; its addresses are silent once its lease has ended: look at it with ps, or restart it")
 	}
 	if err != nil {
