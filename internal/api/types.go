@@ -147,7 +147,8 @@ type Ownership struct {
 	Term  uint64 `json:"term"`
 	// Moving: nobody owns, and that since a moment only.
 	Moving bool `json:"moving,omitempty"`
-	// Reachable is the number of voters that answer the leader, itself included.
+	// Reachable is the number of voters that answer the leader, itself included. It and Troubles
+	// are about the whole cluster, and only told for the default group.
 	Reachable int       `json:"reachable"`
 	Troubles  []Trouble `json:"troubles,omitempty"`
 }

@@ -175,15 +175,17 @@ func (r *Reader) Read(reports []Report) map[string]Seen {
 	for _, rep := range reports {
 		last := r.last[rep.NodeID]
 		if !bytes.Equal(last.raw, rep.Raw) {
-			last = readHint{raw: rep.Raw}
+			last = readHint{}
 			// A node of another version may send what this one cannot read; it is then
 			// a node that has not reported.
 			last.Known = json.Unmarshal(rep.Raw, &last.Hint) == nil
 			if !last.Known {
 				last.Hint = Hint{}
 			}
-			r.last[rep.NodeID] = last
 		}
+		// Also if they are equal: to compare a slice with itself costs nothing, whatever its length.
+		last.raw = rep.Raw
+		r.last[rep.NodeID] = last
 		s := last.Seen
 		s.Age, s.Offset, s.Applied = rep.Age, rep.Offset, rep.Applied
 		out[rep.NodeID] = s

@@ -46,7 +46,8 @@ type sight struct {
 	moving bool
 	// why says why the owner owns, why nobody does, or why it is not known.
 	why string
-	// reachable voters, 0: not known.
+	// reachable voters (0: not known) and troubles are the whole cluster's, and only in the
+	// sight of the default group.
 	reachable int
 	troubles  []api.Trouble
 }
@@ -162,12 +163,10 @@ func notAsked(string, *api.Ownership) error { return errNotAsked }
 func (srv *Server) seeNow(t Seat, standing group.Standing, ask func(leader string, answer *api.Ownership) error) sight {
 	self, s := srv.Node.Self(), t.State()
 	if standing.Leading {
-		own, err := srv.ownership(context.Background(), api.OwnerRequest{Group: t.named()})
-		if err == nil {
-			return sight{owner: own.Owner, known: true, moving: own.Moving, why: own.Why, reachable: own.Reachable, troubles: own.Troubles}
+		if own, err := srv.ownershipIn(t); err == nil {
+			return sightOf(own)
 		}
 	}
-	hints := srv.Hints.Seen()
 	in := sightInputs{
 		phase: srv.Node.Phase(), founded: s.Founded(), heard: standing.Heard, lease: lease.Length(s.Heartbeat.Counted()),
 		searched: srv.Quorum.leaderless(boottime.Now()),
@@ -177,26 +176,35 @@ func (srv *Server) seeNow(t Seat, standing group.Standing, ask func(leader strin
 		in.outdated = f.Text
 	}
 	if standing.LeaderID == "" || standing.LeaderID == self.NodeID {
-		seen := seenFromHere(in)
-		seen.troubles = srv.ownTroubles()
-		return seen
+		return srv.withOwnTroubles(t, seenFromHere(in))
 	}
 	in.leader = owner.NameOf(s, standing.LeaderID)
+	hints := srv.Hints.Seen()
 	in.owned = owner.OwnedIn(s, t.Name, standing.LeaderID, standing.Term, hint.Owns(hint.In(t.ID, hints)))
 	var answer api.Ownership
 	if in.asked = ask(standing.LeaderID, &answer); in.asked == nil {
-		return sight{owner: answer.Owner, known: true, moving: answer.Moving, why: answer.Why, reachable: answer.Reachable, troubles: mergeTroubles(answer.Troubles, srv.ownTroubles(), self.Name)}
+		return srv.withOwnTroubles(t, sightOf(answer))
 	}
 	seen := seenFromHere(in)
 	if seen.owner != "" {
 		seen.why = whyOwner(s, seen.owner)
 	}
-	for id, h := range hints {
-		if h.Age < aliveAge && id != self.NodeID {
-			seen.troubles = append(seen.troubles, h.Troubles(owner.NameOf(s, id))...)
-		}
+	if t.ID == state.DefaultGroup {
+		seen.troubles = reportedTroubles(s, hints)
 	}
-	seen.troubles = mergeTroubles(seen.troubles, srv.ownTroubles(), self.Name)
+	return srv.withOwnTroubles(t, seen)
+}
+
+// sightOf is the leader's word as a sight.
+func sightOf(own api.Ownership) sight {
+	return sight{owner: own.Owner, known: true, moving: own.Moving, why: own.Why, reachable: own.Reachable, troubles: own.Troubles}
+}
+
+// withOwnTroubles completes the sight of the default group by what this node knows of itself.
+func (srv *Server) withOwnTroubles(t Seat, seen sight) sight {
+	if t.ID == state.DefaultGroup {
+		seen.troubles = mergeTroubles(seen.troubles, srv.Hints.Troubles(), srv.Node.Self().Name)
+	}
 	return seen
 }
 
@@ -250,13 +258,18 @@ func (srv *Server) ownership(_ context.Context, in api.OwnerRequest) (api.Owners
 	if err != nil {
 		return api.Ownership{}, err
 	}
+	return srv.ownershipIn(t)
+}
+
+// ownershipIn refuses unless this node leads the group.
+func (srv *Server) ownershipIn(t Seat) (api.Ownership, error) {
 	standing := t.Group.Standing()
 	view := t.Owner.View()
 	self, s := srv.Node.Self(), t.State()
 	if !standing.Leading {
 		return api.Ownership{}, state.Refuse(state.CodeNotLeader, "try again", "node %s does not lead", self.Name)
 	}
-	out := api.Ownership{Why: view.Why, Term: standing.Term, Troubles: srv.ownTroubles()}
+	out := api.Ownership{Why: view.Why, Term: standing.Term}
 	if view.Owning && standing.LeaseUntil > boottime.Now() {
 		out.Owner, out.Why = self.Name, whyOwner(s, self.Name)
 		if out.Why != "" && view.Why != "" {
@@ -265,6 +278,9 @@ func (srv *Server) ownership(_ context.Context, in api.OwnerRequest) (api.Owners
 		out.Why += view.Why
 	}
 	out.Moving = out.Owner == "" && boottime.Now()-view.Since < settleAfter
+	if t.ID != state.DefaultGroup {
+		return out, nil
+	}
 	voters := srv.voters(s)
 	for _, answers := range voters {
 		if answers {
@@ -274,12 +290,7 @@ func (srv *Server) ownership(_ context.Context, in api.OwnerRequest) (api.Owners
 	if out.Reachable < len(voters) && !srv.changes.of(t.ID, srv.Node.State()).quiet(boottime.Now(), standing) {
 		out.Reachable = 0 // a new leader has not heard from everyone yet
 	}
-	for id, h := range srv.Hints.Seen() {
-		if h.Age < aliveAge && id != self.NodeID {
-			out.Troubles = append(out.Troubles, h.Troubles(owner.NameOf(s, id))...)
-		}
-	}
-	slices.SortFunc(out.Troubles, compareTroubles)
+	out.Troubles = mergeTroubles(reportedTroubles(s, srv.Hints.Seen()), srv.Hints.Troubles(), self.Name)
 	return out, nil
 }
 
@@ -293,8 +304,15 @@ func whyOwner(s *state.State, owner string) string {
 	return ""
 }
 
-// ownTroubles are this node's, as of its last hint.
-func (srv *Server) ownTroubles() []api.Trouble { return srv.Hints.Troubles() }
+// reportedTroubles are those of the nodes that are alive, in all groups.
+func reportedTroubles(s *state.State, hints map[string]hint.Seen) (all []api.Trouble) {
+	for id, h := range hints {
+		if h.Age < aliveAge {
+			all = append(all, h.Troubles(owner.NameOf(s, id))...)
+		}
+	}
+	return all
+}
 
 // mergeTroubles takes what a node knows of itself for what others say of it.
 func mergeTroubles(all, own []api.Trouble, self string) []api.Trouble {

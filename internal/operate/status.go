@@ -68,8 +68,9 @@ func (srv *Server) status(look func(Seat) sight, ask func() map[string]bool) api
 		Guard:   srv.guardStatus(),
 		Config:  srv.FileStatus(),
 	}
+	hints := srv.Hints.Seen()
 	for i, t := range shown {
-		st.Groups = append(st.Groups, srv.groupStatus(t, sights[i]))
+		st.Groups = append(st.Groups, srv.groupStatus(t, sights[i], hints))
 	}
 	asked.Wait()
 	// The troubles of all nodes are those of all groups.
@@ -153,11 +154,11 @@ func (srv *Server) ownerName(t Seat) string {
 	return ""
 }
 
-func (srv *Server) groupStatus(t Seat, seen sight) api.Group {
+func (srv *Server) groupStatus(t Seat, seen sight, hints map[string]hint.Seen) api.Group {
 	view, s, standing := t.Owner.View(), t.State(), t.Group.Standing()
 	g := api.Group{
 		Name: t.Name, Owner: seen.owner, Unknown: seen.owner == "" && !seen.known, Why: seen.why,
-		State: "standby", Term: standing.Term, Nodes: srv.groupNodes(t, seen.owner),
+		State: "standby", Term: standing.Term, Nodes: srv.groupNodes(t, seen.owner, hints),
 	}
 	switch {
 	case view.Owning:
@@ -211,8 +212,7 @@ func (srv *Server) groupStatus(t Seat, seen sight) api.Group {
 }
 
 // groupNodes are the members as the group's policy sees them, by name.
-func (srv *Server) groupNodes(t Seat, owner string) []api.GroupNode {
-	hints := srv.Hints.Seen()
+func (srv *Server) groupNodes(t Seat, owner string, hints map[string]hint.Seen) []api.GroupNode {
 	connected := func(id string) bool { return hints[id].Known && hints[id].Age < aliveAge }
 	told := hint.In(t.ID, hints)
 	var out []api.GroupNode

@@ -282,8 +282,15 @@ func Resolve(instances []state.Instance, c *config.Config, links []vip.Link, sit
 		iface string
 		lines map[netip.Addr]config.Address
 	}
+	asked := make(map[string]bool, len(instances))
+	for _, in := range instances {
+		asked[in.Name] = true
+	}
 	own := make(map[string]local)
 	for _, in := range c.Instances {
+		if !asked[in.Name] {
+			continue
+		}
 		l := local{iface: in.Interface, lines: make(map[netip.Addr]config.Address)}
 		for _, a := range in.Addresses {
 			l.lines[a.Prefix.Addr()] = a
