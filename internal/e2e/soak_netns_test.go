@@ -69,7 +69,7 @@ func TestSoak(t *testing.T) {
 						return
 					}
 				}
-				testnet.MustWait(t, yearHolds, "the same states on all nodes", s.sameStates)
+				s.mustAgree()
 			}
 		})
 	}
@@ -89,6 +89,7 @@ func beginSoak(t *testing.T, seed uint64, voters int) *soak {
 	s.found()
 	addOne(s.year, "--witness")
 	s.holds("the witness")
+	s.mustAgree()
 	s.watch()
 	testnet.MustWait(t, yearHolds, "answers", s.answering)
 	s.since = boottime.Now()
@@ -164,6 +165,17 @@ func (s *soak) whole() error {
 		}
 	}
 	return s.answering()
+}
+
+func (s *soak) mustAgree() {
+	s.t.Helper()
+	testnet.MustWait(s.t, yearHolds, "the same states on all nodes", func() error {
+		err := s.sameStates()
+		if err != nil {
+			time.Sleep(300 * time.Millisecond) // a backup of each node is much work
+		}
+		return err
+	})
 }
 
 // sameStates tells whether the log of each group leads to the same bytes on all nodes.

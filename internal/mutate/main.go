@@ -35,9 +35,9 @@ func run(ctx context.Context, checkers []string) error {
 			return fmt.Errorf("no checker %q: see docs/evidence/README.md", name)
 		}
 	}
-	// Guests and simulations have a time of their own, and run side by side. The others go by
-	// the real clock, and have the machine to themselves.
-	var guests, simulations, others []mutation
+	// Guests and simulations have a time of their own, and run side by side, as do checkers that
+	// only wait in vain. The others go by the real clock, and have the machine to themselves.
+	var guests, simulations, waiting, others []mutation
 	for _, m := range mutations {
 		switch {
 		case len(checkers) > 0 && !slices.Contains(checkers, m.checker):
@@ -45,13 +45,16 @@ func run(ctx context.Context, checkers []string) error {
 			guests = append(guests, m)
 		case strings.HasPrefix(m.command, inSimulation):
 			simulations = append(simulations, m)
+		case strings.HasPrefix(m.finding, inVain):
+			waiting = append(waiting, m)
 		default:
 			others = append(others, m)
 		}
 	}
-	inGuests := make(chan error, 1)
-	go func() { inGuests <- tryAll(ctx, guests) }()
-	return errors.Join(tryAll(ctx, simulations), <-inGuests, tryAll(ctx, others))
+	beside := make(chan error, 2)
+	go func() { beside <- tryAll(ctx, guests) }()
+	go func() { beside <- tryAll(ctx, waiting) }()
+	return errors.Join(tryAll(ctx, simulations), <-beside, <-beside, tryAll(ctx, others))
 }
 
 func tryAll(ctx context.Context, all []mutation) error {
@@ -78,8 +81,10 @@ func (m mutation) try(ctx context.Context) (finding string, err error) {
 	if err != nil {
 		return "", err
 	}
-	cmd := exec.CommandContext(ctx, "go", strings.Fields(m.command)...)
-	cmd.Env = append(os.Environ(), setting, "RAFTVIP_NETNS=1", "RAFTVIP_BINARY=")
+	words := strings.Fields(m.command)
+	first := slices.IndexFunc(words, func(w string) bool { return !strings.Contains(w, "=") })
+	cmd := exec.CommandContext(ctx, "go", words[first:]...)
+	cmd.Env = slices.Concat(os.Environ(), words[:first], []string{setting, "RAFTVIP_NETNS=1", "RAFTVIP_BINARY="})
 	out, err := cmd.CombinedOutput()
 	// A failure alone may be one of the build, or of something else.
 	if found := regexp.MustCompile(m.finding).Find(out); err != nil && found != nil {

@@ -5,7 +5,8 @@ type mutation struct {
 	checker, rule string
 	// old is replaced by new in the file.
 	file, old, new string
-	// command, the arguments of go, must fail with output that matches finding.
+	// command, the arguments of go after any NAME=VALUE for its environment, must fail with output
+	// that matches finding.
 	command, finding string
 }
 
@@ -14,6 +15,9 @@ const (
 	inSimulation = "run ./internal/sim "
 	simulate     = inSimulation + "-seed 1 -faults 60"
 	inGuest      = "run ./internal/vmtest -timeout 10m -kernels 5.10 -suites "
+
+	// inVain begins the finding of a checker that has waited for its whole time.
+	inVain = "wait for "
 
 	// wallClock reads the same as boottime.Now until somebody sets the time.
 	wallClock = `func() func() time.Duration {
@@ -85,6 +89,18 @@ var mutations = []mutation{
 		"growth", "the goroutines of a request end with it",
 		"internal/operate/status.go", "asked.Go(func() { answers = ask() })", "asked.Go(func() { answers = ask() }); for range 20 { go func() { select {} }() }",
 		e2e + "^TestSoak$", `goroutines grew.*`,
+	},
+	{
+		// The nodes compare the state of the default group themselves, and say so first.
+		"soak-states", "a command has the same effect on every node, in each group",
+		"cluster/group/fsm.go", applyCommand, `if m.state.Load().Group != "" { ` + applyOwnWay + "}; " + applyCommand,
+		e2e + "^TestSoak$", inVain + `the same states on all nodes.*P4: \S+`,
+	},
+	{
+		"year", "an address that was acknowledged is there",
+		"internal/operate/addresses.go", "srv.Node.Apply(ctx, state.Command{AddVIP:", "func(state.Command) error { return nil }(state.Command{AddVIP:",
+		// The first step of this seed is "vip add".
+		"RAFTVIP_YEAR_SEED=86 RAFTVIP_YEAR_PROBE_MS=20 " + e2e + "^TestYear$", inVain + `all nodes to tell the same after vip add.*addresses are.*`,
 	},
 	{
 		"linearizable", "a change is acknowledged only when it is committed",
