@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/testnet"
 )
 
@@ -116,6 +118,32 @@ func TestSeparateOwners(t *testing.T) {
 		must(t, n.Start())
 	}
 	get[map[string]*Node](t)(c.WaitOwners(ctx, 3, best))
+}
+
+// TestTroubleInOneGroup: a copy of one group's address that answers on a standby is in the status
+// of every node, whichever groups it leads.
+func TestTroubleInOneGroup(t *testing.T) {
+	c := newCluster(t, setup{nodes: 3, unjudged: true})
+	for i, n := range c.Nodes {
+		n.Config = get[string](t)(n.WriteFile("raftvip.conf", separateFile("separate", 100+50*btoi(i == 0), 100+50*btoi(i == 1))))
+	}
+	must(t, c.Begin(bounded(t, time.Minute)))
+	get[map[string]*Node](t)(c.WaitOwners(bounded(t, time.Minute), 3, map[string]string{"a": c.Nodes[0].Name, "b": c.Nodes[1].Name}))
+	for _, link := range []string{"lo", "eth0"} { // the guard leaves alone what is on two links
+		exec1(t, c.Nodes[2].Host, "ip", "address", "add", groupVIPs[1].String()+"/32", "dev", link)
+	}
+	stray := func(tr api.Trouble) bool {
+		return tr.Kind == api.TroubleStray && tr.Node == c.Nodes[2].Name && tr.Address == groupVIPs[1]
+	}
+	for _, n := range c.Nodes {
+		testnet.MustWait(t, 30*time.Second, n.Name+" to tell of the copy", func() error {
+			st, err := n.Status(t.Context())
+			if err == nil && !slices.ContainsFunc(st.Groups, func(g api.Group) bool { return slices.ContainsFunc(g.Troubles, stray) }) {
+				err = fmt.Errorf("%+v", st.Groups)
+			}
+			return err
+		})
+	}
 }
 
 func btoi(b bool) int {
