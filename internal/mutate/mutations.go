@@ -71,6 +71,11 @@ var mutations = []mutation{
 		inGuest + "vip -run ^TestNetnsTakeAndRelease$", `\d addresses carry our mark`,
 	},
 	{
+		"promises", "a move is written into the history",
+		"internal/seat/seat.go", "s.write(t, state.Command{Move: &m})", "",
+		inGuest + "promises -run ^TestPromises$/bpf-clsact/P5", `\S+ explains \d of \d moves`,
+	},
+	{
 		"devices", "the kernel's deadline is the end of the lease",
 		"internal/seat/seat.go", "owner.NewSink(t.gates, s.kernel.Lateness())", "owner.NewSink(t.gates, -5*time.Second)",
 		inGuest + "devices -run ^TestDevices$/vlan-on-bond/bpf", `P1 violated.*`,
@@ -137,6 +142,16 @@ var mutations = []mutation{
 		"hostile-silence", "the kernel answers until the lease is renewed",
 		"internal/seat/seat.go", "owner.NewSink(t.gates, s.kernel.Lateness())", "owner.NewSink(t.gates, 1700*time.Millisecond)",
 		e2e + "^TestHostile$/^noise", `[\d.]+ was silent from \S+ for [\d.]+m?s`,
+	},
+	{
+		"tug-of-war", "an address that is removed again and again is announced once a second",
+		"vip/tug.go", "tugAnnounce = time.Second", "tugAnnounce = 0",
+		e2e + "^TestTugOfWar$", `\d\d+ announcements in \S+`,
+	},
+	{
+		"descriptors", "a check that cannot be started for lack of descriptors has not failed",
+		"internal/shortage/shortage.go", "syscall.EMFILE, ", "",
+		e2e + "^TestOutOfDescriptors$", `moves: \S+|the owner is "\w*"`,
 	},
 	{
 		"fuzz", "a node's address has no control characters",
