@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -34,6 +35,22 @@ type metronome struct {
 	skipped atomic.Int64
 }
 
+// observersCPU is the processor that metronomes share unless they are given one: the last. Go's
+// runtime spins while it waits for another of its threads, and real-time threads that did so on all
+// processors at once would keep every ordinary thread of the machine from running for a second.
+var observersCPU = sync.OnceValue(func() int {
+	var set unix.CPUSet
+	_ = unix.SchedGetaffinity(0, &set)
+	last := -1
+	for cpu := range 1024 {
+		if set.IsSet(cpu) {
+			last = cpu
+		}
+	}
+	return last
+})
+
+// startMetronome starts one on a processor; -1 leaves the choice to it.
 func startMetronome(interval time.Duration, cpu int, beat func(now, late time.Duration)) *metronome {
 	m := &metronome{interval: interval, done: make(chan struct{})}
 	go m.run(cpu, beat)
@@ -44,7 +61,9 @@ func (m *metronome) run(cpu int, beat func(now, late time.Duration)) {
 	defer close(m.done)
 	// Not unlocked: the thread with its priority ends with this goroutine.
 	runtime.LockOSThread()
-	realtime()
+	if realtime() && cpu < 0 {
+		cpu = observersCPU()
+	}
 	if cpu >= 0 {
 		var set unix.CPUSet
 		set.Set(cpu)
@@ -82,7 +101,8 @@ func (m *metronome) stop() {
 	<-m.done
 }
 
-func realtime() {
+// realtime makes the calling thread urgent, and tells whether it has a real-time priority now.
+func realtime() bool {
 	attr := &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_FIFO, Priority: 1, Flags: unix.SCHED_FLAG_RESET_ON_FORK}
 	if runtime.NumCPU() == 1 || os.Getenv(EnvVM) == "1" {
 		// Go's runtime spins while it waits for another of its threads. With one processor a
@@ -90,9 +110,10 @@ func realtime() {
 		// Emulated processors are so slow that the observers alone would fill them.
 		attr.Policy, attr.Priority, attr.Nice, attr.Runtime = unix.SCHED_NORMAL, 0, -20, uint64(100*time.Microsecond)
 	}
-	_ = unix.SchedSetAttr(0, attr, 0)
+	err := unix.SchedSetAttr(0, attr, 0)
 	// The default slack of 50 us would be added to every sleep.
 	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, 1, 0, 0, 0)
+	return err == nil && attr.Policy == unix.SCHED_FIFO
 }
 
 func threadCPU() int64 {
