@@ -209,7 +209,8 @@ func TestNetnsLinkDownAndUp(t *testing.T) {
 	l.eventually("announced again", func() bool {
 		f4, _ := s.announcements("10.0.0.5")
 		f6, _ := s.announcements("fd00::5")
-		return len(f4) == 2 && len(f6) == 2
+		// IPv6 is announced as it is put back and as the link runs again, which may be one frame or two.
+		return len(f4) == 2 && (len(f6) == 2 || len(f6) == 3)
 	})
 	l.atPeer(func() {
 		_, found, err := vip.ProbeConflict(t.Context(), "p0", netip.MustParseAddr("fd00::5"))
