@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/boottime"
-	"golang.org/x/sys/unix"
 )
 
 // Stall is a time in which a processor did not run even a real-time thread that
@@ -36,12 +35,8 @@ func StartControl(over time.Duration) *ControlProbe {
 		over = 5 * time.Millisecond
 	}
 	c := &ControlProbe{over: over}
-	var set unix.CPUSet
-	_ = unix.SchedGetaffinity(0, &set)
-	for cpu := range 1024 {
-		if set.IsSet(cpu) {
-			c.ms = append(c.ms, startMetronome(2*time.Millisecond, cpu, func(now, late time.Duration) { c.beat(cpu, now, late) }))
-		}
+	for _, cpu := range allowedCPUs() {
+		c.ms = append(c.ms, startMetronome(2*time.Millisecond, cpu, func(now, late time.Duration) { c.beat(cpu, now, late) }))
 	}
 	return c
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"runtime"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -35,20 +34,18 @@ type metronome struct {
 	skipped atomic.Int64
 }
 
-// observersCPU is the processor that metronomes share unless they are given one: the last. Go's
-// runtime spins while it waits for another of its threads, and real-time threads that did so on all
-// processors at once would keep every ordinary thread of the machine from running for a second.
-var observersCPU = sync.OnceValue(func() int {
+// allowedCPUs are the processors that the calling thread may run on, in ascending order; none if
+// the kernel does not tell.
+func allowedCPUs() (cpus []int) {
 	var set unix.CPUSet
 	_ = unix.SchedGetaffinity(0, &set)
-	last := -1
 	for cpu := range 1024 {
 		if set.IsSet(cpu) {
-			last = cpu
+			cpus = append(cpus, cpu)
 		}
 	}
-	return last
-})
+	return cpus
+}
 
 // startMetronome starts one on a processor; -1 leaves the choice to it.
 func startMetronome(interval time.Duration, cpu int, beat func(now, late time.Duration)) *metronome {
@@ -61,8 +58,10 @@ func (m *metronome) run(cpu int, beat func(now, late time.Duration)) {
 	defer close(m.done)
 	// Not unlocked: the thread with its priority ends with this goroutine.
 	runtime.LockOSThread()
-	if realtime() && cpu < 0 {
-		cpu = observersCPU()
+	// Real-time metronomes share the last processor. Go's runtime spins while it waits for another
+	// of its threads, and on all processors at once that would stop the machine for a second.
+	if cpus := allowedCPUs(); realtime() && cpu < 0 && len(cpus) > 0 {
+		cpu = cpus[len(cpus)-1]
 	}
 	if cpu >= 0 {
 		var set unix.CPUSet
