@@ -1,5 +1,11 @@
-// Package group is one Raft group on one node: Raft itself, unchanged, the decorated
-// transport and the fence that apply the rules of the quorum lease to every message, the
-// elections that go to the best node first, and hand-over. Authority begins here: the
-// end of a lease is told to a LeaseSink, and to nobody else.
+// Package group runs one Raft group on one node. It applies the rules of the quorum lease to every
+// Raft message, lets the best node campaign first, and transfers leadership. The right to own
+// addresses originates here: only the group's [LeaseSink] is told when the lease is renewed or
+// revoked.
+//
+// The package requires github.com/hashicorp/raft v1.8.0 exactly. It does not fork that library,
+// but it writes three of its private fields through reflection, and it replaces its failure
+// detection, leader lease and network transport. A program that resolves another version still
+// compiles. [Open] then fails if one of the fields was renamed or changed its type, but it cannot
+// detect a change in their meaning. DESIGN.md in this directory has the details.
 package group

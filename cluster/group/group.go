@@ -89,7 +89,7 @@ type Group struct {
 	begun      bool // by this process, with a log that nobody had
 	heir       bool // see Options
 	detect     bool // notice a silent leader exactly one timeout after it was heard
-	// role, led, pace and unbound each hold a token after what they are named for: Raft
+	// role, led, pace, hear and unbound each hold a token after what they are named for: Raft
 	// has another role or leader, this node leads with a lease, heartbeats are to leave
 	// at another pace, a lease has begun, voters are to be bound again.
 	role, led, pace, hear, unbound chan struct{}
@@ -169,12 +169,12 @@ func raftConfig(self string, heartbeat time.Duration) *raft.Config {
 	c.TrailingLogs = 1024
 	c.MaxAppendEntries = maxAppend / maxCommand * 7 / 8 // what a peer takes in one message
 	c.NoLegacyTelemetry = true
-	// A leader that is removed steps down; the group is closed by run alone.
+	// A leader that is removed steps down; the group is closed by Run alone.
 	c.ShutdownOnRemove = false
 	return c
 }
 
-// Open opens the group's Raft. It does not run before run is called, but may
+// Open opens the group's Raft. It does not run before Run is called, but may
 // answer its peers already.
 func Open(p Options) (*Group, error) {
 	term, _ := p.Stable.GetUint64([]byte("CurrentTerm")) // an error is a store without one

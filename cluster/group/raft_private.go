@@ -1,5 +1,8 @@
 package group
 
+// This file is the only one that touches private fields of hashicorp/raft. DESIGN.md, "Private
+// fields", explains why the public API is not enough and what to check before an upgrade.
+
 import (
 	"fmt"
 	"reflect"
@@ -10,61 +13,75 @@ import (
 )
 
 const (
-	// restFor is how many heartbeat timeouts a follower's Raft rests, see Group.rest.
+	// raftVersion is the version of hashicorp/raft whose private fields this file knows.
+	raftVersion = "v1.8.0"
+	// restFor multiplies the heartbeat timeout of a follower while its leader is healthy.
 	restFor = 50
-	// noLease is Raft's own leader's lease, which is not used: see keepInTouch.
+	// noLease is long enough to disable Raft's own leader lease. keepInTouch replaces it.
 	noLease = 24 * time.Hour
 )
 
-// A tuner changes the timeouts of a Raft while it runs. Raft v1.8.0 reads all of them anew
-// whenever it sets a timer, but ReloadConfig lets nobody change the leader's lease, and
-// keeps the others in an order that is of no use here. The callers take turns.
+// A tuner changes the timeouts of a running Raft, which reads its configuration again whenever it
+// sets a timer. Raft.ReloadConfig cannot do this: it does not change LeaderLeaseTimeout, and it
+// requires LeaderLeaseTimeout <= HeartbeatTimeout <= ElectionTimeout. Reads use the public API.
+// Callers must serialize changes.
 type tuner struct {
-	conf *atomic.Value // of raft.Config
-	// follower and leader have the loops of these roles look at the heartbeat timeout at once.
+	raft *raft.Raft
+	conf *atomic.Value // Raft.conf, which holds a raft.Config
+	// follower and leader are Raft.followerNotifyCh and Raft.leaderNotifyCh.
 	follower, leader chan struct{}
 }
 
-// tunerOf finds these parts of a running Raft. One that keeps them elsewhere is found when
-// a group is opened, and in tests long before.
+// tunerOf finds the private fields of r. It detects a field that was renamed or changed its type.
+// It cannot detect a field that changed its meaning.
 func tunerOf(r *raft.Raft) (*tuner, error) {
-	t := &tuner{}
-	v := reflect.ValueOf(r).Elem()
-	conf := v.FieldByName("conf")
-	if !conf.IsValid() || conf.Type() != reflect.TypeFor[atomic.Value]() {
-		return nil, fmt.Errorf("this version of Raft keeps its configuration elsewhere")
+	conf, err := privateField[atomic.Value](r, "conf")
+	if err != nil {
+		return nil, err
 	}
-	t.conf = (*atomic.Value)(conf.Addr().UnsafePointer())
-	if _, ok := t.conf.Load().(raft.Config); !ok {
-		return nil, fmt.Errorf("this version of Raft keeps another configuration")
+	if _, ok := conf.Load().(raft.Config); !ok {
+		return nil, fmt.Errorf("hashicorp/raft %s is required: the field conf of this version holds no raft.Config", raftVersion)
 	}
-	for name, c := range map[string]*chan struct{}{"followerNotifyCh": &t.follower, "leaderNotifyCh": &t.leader} {
-		f := v.FieldByName(name)
-		if !f.IsValid() || f.Type() != reflect.TypeFor[chan struct{}]() {
-			return nil, fmt.Errorf("this version of Raft has no %s", name)
-		}
-		*c = *(*chan struct{})(f.Addr().UnsafePointer())
+	follower, err := privateField[chan struct{}](r, "followerNotifyCh")
+	if err != nil {
+		return nil, err
 	}
-	return t, nil
+	leader, err := privateField[chan struct{}](r, "leaderNotifyCh")
+	if err != nil {
+		return nil, err
+	}
+	return &tuner{raft: r, conf: conf, follower: *follower, leader: *leader}, nil
 }
 
-// timeout is the heartbeat timeout that Raft was given.
-func (t *tuner) timeout() time.Duration { return t.config().ElectionTimeout }
+// privateField returns a pointer to the named field of r, which must have type T.
+func privateField[T any](r *raft.Raft, name string) (*T, error) {
+	f, want := reflect.ValueOf(r).Elem().FieldByName(name), reflect.TypeFor[T]()
+	if !f.IsValid() || f.Type() != want {
+		return nil, fmt.Errorf("hashicorp/raft %s is required: this version has no field %s of type %v", raftVersion, name, want)
+	}
+	return (*T)(f.Addr().UnsafePointer()), nil
+}
+
+// timeout returns the group's heartbeat timeout. Raft's ElectionTimeout always equals it.
+func (t *tuner) timeout() time.Duration { return t.raft.ReloadableConfig().ElectionTimeout }
 
 func (t *tuner) config() raft.Config { return t.conf.Load().(raft.Config) }
 
-// set gives Raft a heartbeat timeout. It looks for a silent leader a little earlier: its
-// clock of the last contact starts a little after this package's.
+// set applies a heartbeat timeout. Raft's follower timeout is slightly shorter, because Raft
+// records contact with the leader slightly later than the fence does.
 func (t *tuner) set(timeout time.Duration) { t.store(timeout, timeout-wakeEarly, noLease) }
 
-// rest has Raft look for a silent leader rarely, and send heartbeats as rarely. It does so
-// until set.
+// rest lengthens Raft's HeartbeatTimeout until the next call of set. Raft then rarely checks for
+// leader failure, and would send heartbeats just as rarely.
 func (t *tuner) rest() { t.store(t.timeout(), restFor*t.timeout(), noLease) }
 
-// rests tells whether it does.
-func (t *tuner) rests() bool { c := t.config(); return c.HeartbeatTimeout > c.ElectionTimeout }
+// rests reports whether the longer HeartbeatTimeout is in effect.
+func (t *tuner) rests() bool {
+	c := t.raft.ReloadableConfig()
+	return c.HeartbeatTimeout > c.ElectionTimeout
+}
 
-// plain gives Raft the timeouts that it would accept from anybody.
+// plain applies timeouts that pass raft.ValidateConfig.
 func (t *tuner) plain(timeout time.Duration) { t.store(timeout, timeout, timeout) }
 
 func (t *tuner) store(election, heartbeat, lease time.Duration) {
@@ -73,7 +90,7 @@ func (t *tuner) store(election, heartbeat, lease time.Duration) {
 	t.conf.Store(c)
 }
 
-// wake has both loops look at the heartbeat timeout now.
+// wake makes a follower check its timeout now, and a leader send heartbeats now.
 func (t *tuner) wake() {
 	Signal(t.follower)
 	Signal(t.leader)

@@ -37,7 +37,7 @@ type networkTransport interface {
 // A leaseTransport decorates a Raft transport with the lease rules. It stamps
 // evidence before a request is sent, lets no vote leave that would break this
 // voter's promise, and ends this node's own lease before a granted vote or a
-// hand-over leaves. Raft itself is unchanged and knows nothing of it.
+// hand-over leaves. Raft knows nothing of these rules.
 type leaseTransport struct {
 	networkTransport
 	fence *fence
