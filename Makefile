@@ -65,7 +65,7 @@ bin/cloud-init.deb:
 # site writes the documentation to bin/site, and fails on a broken link.
 site: build
 	rm -rf bin/site
-	$(GO) run ./internal/site bin/raftvip bin/site
+	$(GO) run ./internal/lab/cmd/site bin/raftvip bin/site
 
 # lint-kubernetes validates the manifests against the API types of Kubernetes.
 lint-kubernetes:
@@ -96,8 +96,8 @@ unit:
 # tests, as they mostly wait.
 netns:
 	@[ "$$(id -u)" = 0 ] || { echo "error: the namespace tests must run as root" >&2; exit 1; }
-	RAFTVIP_NETNS=1 $(GO) test -count=1 -p 1 -timeout 40m ./vip/... ./vrrpcompat/... ./internal/testnet/... ./internal/bgp/... ./internal/check/... ./internal/cloud ./internal/daemon ./internal/doctor/... ./internal/chaos/... ./internal/bench/...
-	RAFTVIP_NETNS=1 $(GO) test -count=1 -parallel 3 -timeout 40m ./internal/e2e
+	RAFTVIP_NETNS=1 $(GO) test -count=1 -p 1 -timeout 40m ./vip/... ./vrrpcompat/... ./internal/testutil/netlab/... ./cmd/raftvip-bgp/internal/bgp/... ./internal/check/... ./cmd/raftvip-cloud/internal/cloud ./internal/daemon ./internal/doctor/... ./internal/lab/cmd/chaos/... ./internal/lab/cmd/bench/...
+	RAFTVIP_NETNS=1 $(GO) test -count=1 -parallel 3 -timeout 40m ./internal/lab/e2e
 
 # fuzz gives each target FUZZTIME. FuzzAPI runs a daemon, and needs root.
 fuzz:
@@ -111,7 +111,7 @@ fuzz:
 
 # model checks the lease rules with spin.
 model: setup
-	docs/model/check.sh
+	internal/lab/model/check.sh
 
 # sim runs 10 000 faults against real Raft in virtual time, and as many each against many groups
 # and against short logs.
@@ -120,15 +120,15 @@ sim:
 
 # sim-nodes runs whole nodes in virtual time, deterministically; ARGS are its flags, such as "-seed 7 -v".
 sim-nodes:
-	$(GO) run ./internal/sim $(ARGS)
+	$(GO) run ./internal/lab/cmd/sim $(ARGS)
 
 # kernels runs what depends on the kernel on Debian's kernels in QEMU; ARGS are its flags, such
 # as "-kernels 6.1 -suites guard". See docs/evidence/kernels.md.
 kernels: PACKAGES += qemu-system-arm
 kernels: setup
-	$(GO) run ./internal/vmtest $(ARGS)
+	$(GO) run ./internal/lab/cmd/vmtest $(ARGS)
 
-E2E = RAFTVIP_NETNS=1 $(GO) test ./internal/e2e -v -timeout 0
+E2E = RAFTVIP_NETNS=1 $(GO) test ./internal/lab/e2e -v -timeout 0
 
 # soak does random faults to two clusters for as long as SOAK says, such as 24h; needs root.
 # RAFTVIP_SEED=N replays their order.
@@ -152,27 +152,27 @@ cloud-faults: setup
 
 # mutations shows that each checker finds a planted fault; needs root. ARGS name checkers.
 mutations: setup
-	$(GO) run ./internal/mutate $(ARGS)
+	$(GO) run ./internal/lab/cmd/mutate $(ARGS)
 
 # year lives an operator's life with clusters of three and five nodes, drawn by seed; needs
 # root. RAFTVIP_YEAR_SEED=N replays one.
 year: setup
-	RAFTVIP_NETNS=1 RAFTVIP_YEAR_STEPS=$${RAFTVIP_YEAR_STEPS:-200} RAFTVIP_YEAR_SEEDS=$${RAFTVIP_YEAR_SEEDS:-10} $(GO) test -count=1 -v -run 'TestYear$$' -timeout 24h ./internal/e2e
+	RAFTVIP_NETNS=1 RAFTVIP_YEAR_STEPS=$${RAFTVIP_YEAR_STEPS:-200} RAFTVIP_YEAR_SEEDS=$${RAFTVIP_YEAR_SEEDS:-10} $(GO) test -count=1 -v -run 'TestYear$$' -timeout 24h ./internal/lab/e2e
 
 # demo shows the main job in namespaces; KEEP=1 leaves the cluster up.
 demo: PACKAGES = iproute2 nftables iputils-arping util-linux
 demo: setup
-	KEEP=$(KEEP) $(GO) run ./internal/demo
+	KEEP=$(KEEP) $(GO) run ./internal/lab/cmd/demo
 
 # chaos runs the fault matrix against raftvip with each guard and against keepalived;
 # ARGS are its flags, such as "-guards nft -trials 3".
 chaos: setup
-	$(GO) run ./internal/chaos $(ARGS)
+	$(GO) run ./internal/lab/cmd/chaos $(ARGS)
 
 # bench measures beside keepalived in the same run and writes docs/bench/DATE-COMMIT.md
 # and .json; ARGS are its flags, such as -quick. See docs/bench/README.md.
 bench: setup
-	$(GO) run ./internal/bench $(ARGS)
+	$(GO) run ./internal/lab/cmd/bench $(ARGS)
 
 # nightly is what takes too long for every change; ARGS are -quick, for a cut of each part, and
 # the names of parts.

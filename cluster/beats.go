@@ -14,7 +14,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/pki"
-	"github.com/raftvip/raftvip/internal/tick"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 const (
@@ -45,7 +45,7 @@ func (n *Node) dialBeat(ctx context.Context, node, address string) (beat.Conn, e
 
 // keepBeats keeps a connection for beats to every member.
 func (n *Node) keepBeats(ctx context.Context) {
-	ticks := tick.New(membershipInterval)
+	ticks := wait.NewTicker(membershipInterval)
 	defer ticks.Stop()
 	for {
 		members := n.State().Nodes

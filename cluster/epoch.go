@@ -16,9 +16,9 @@ import (
 	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/pki"
-	"github.com/raftvip/raftvip/internal/stamp"
-	"github.com/raftvip/raftvip/internal/tick"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 const (
@@ -153,7 +153,7 @@ func (n *Node) outdated() *identity.Finding {
 	if i := strings.LastIndexByte(from, '-'); i > 0 {
 		from = from[:i] // an ID is a name and what makes it one of its own
 	}
-	f.Text = fmt.Sprintf("the cluster was recovered without it and is in epoch %d, as %s told it on %s", s.Epoch.Number, from, stamp.Text(s.At))
+	f.Text = fmt.Sprintf("the cluster was recovered without it and is in epoch %d, as %s told it on %s", s.Epoch.Number, from, display.UTC(s.At))
 	if n.opts.Listener != nil { // a witness of many clusters
 		f.Hint = "raftvip witness remove --force, then raftvip witness add --replace"
 		return f
@@ -173,7 +173,7 @@ func (n *Node) overText() string {
 // keepEpochs has this node and others act on what is known of the cluster's epochs.
 func (n *Node) keepEpochs(ctx context.Context) {
 	n.askFirst(ctx)
-	ticks := tick.New(seekEvery)
+	ticks := wait.NewTicker(seekEvery)
 	defer ticks.Stop()
 	var calls sync.WaitGroup
 	defer calls.Wait()

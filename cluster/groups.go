@@ -15,8 +15,8 @@ import (
 	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
-	"github.com/raftvip/raftvip/internal/boottime"
-	"github.com/raftvip/raftvip/internal/tick"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // An ownership group beside the default one, as it runs on this node.
@@ -242,7 +242,7 @@ func (n *Node) keepGroups(ctx context.Context) error {
 		}
 		running.Wait()
 	}()
-	ticks := tick.New(membershipInterval)
+	ticks := wait.NewTicker(membershipInterval)
 	defer ticks.Stop()
 	for {
 		changed := n.Changed()

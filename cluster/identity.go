@@ -13,9 +13,9 @@ import (
 	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/internal/boottime"
 	"github.com/raftvip/raftvip/internal/pki"
-	"github.com/raftvip/raftvip/internal/tick"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 const (
@@ -99,7 +99,7 @@ func (n *Node) cut(nodeID string, boots []string) {
 // keepIdentities acts on what is found out about who holds which identity, and tells
 // the other members.
 func (n *Node) keepIdentities(ctx context.Context) {
-	ticks := tick.New(holdersEvery)
+	ticks := wait.NewTicker(holdersEvery)
 	defer ticks.Stop()
 	said := make(map[identity.Finding]bool)
 	tries, round := 0, 0

@@ -14,8 +14,8 @@ import (
 	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
-	"github.com/raftvip/raftvip/internal/boottime"
-	"github.com/raftvip/raftvip/internal/tick"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 const (
@@ -43,7 +43,7 @@ func (n *Node) reconcileSoon() {
 // keepMembership makes Raft's configuration follow the list of nodes while this
 // node leads: add, move, promote, remove, one change at a time.
 func (n *Node) keepMembership(ctx context.Context) {
-	ticks := tick.New(membershipInterval)
+	ticks := wait.NewTicker(membershipInterval)
 	defer ticks.Stop()
 	var settle settling
 	for {

@@ -25,10 +25,10 @@ import (
 	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
-	"github.com/raftvip/raftvip/internal/boottime"
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/pki"
-	"github.com/raftvip/raftvip/internal/tick"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // Options are what a Node is made from.
@@ -239,7 +239,7 @@ func OpenNode(o Options) (*Node, error) {
 		}
 	}
 	n.releases = &releases{groups: func() int { return len(n.State().Groups) }, send: n.sendReleases}
-	alarm, err := tick.NewAlarm()
+	alarm, err := wait.NewAlarm()
 	if err != nil {
 		ln.Close()
 		return nil, err

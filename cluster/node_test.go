@@ -18,7 +18,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
-	"github.com/raftvip/raftvip/internal/testlog"
+	"github.com/raftvip/raftvip/internal/testutil"
 
 	"github.com/raftvip/raftvip/internal/pki"
 )
@@ -77,7 +77,7 @@ func openMember(t testing.TB, dir, address string, peers ...string) (*member, er
 		},
 		Restart:  func() { group.Signal(m.again) },
 		Released: func(string, uint64, []netip.Addr) bool { return !m.keeps.Load() },
-		Log:      testlog.New(t, id.Name), RaftLog: testlog.New(t, id.Name),
+		Log:      testutil.Logger(t, id.Name), RaftLog: testutil.Logger(t, id.Name),
 	})
 	if err != nil {
 		data.Close()

@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/group"
-	"github.com/raftvip/raftvip/internal/bubble"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // TestReleasesOfOneMomentAreOneMessage: a node that is deaf has one connection for it.
 func TestReleasesOfOneMomentAreOneMessage(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		var mu sync.Mutex
 		sent := make(map[string][]int) // how many were in each message, by address
 		refused := errors.New("refused")

@@ -16,7 +16,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/internal/tick"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 const (
@@ -112,7 +112,7 @@ func (n *Node) wake() {
 
 // keepReporting sends this node's report to the leader.
 func (n *Node) keepReporting(ctx context.Context) {
-	ticks := tick.New(reportInterval)
+	ticks := wait.NewTicker(reportInterval)
 	defer ticks.Stop()
 	var pause time.Duration
 	for {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/internal/tick"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 const (
@@ -21,7 +21,7 @@ const (
 // hand-over nor an election is to begin with a handshake, which takes several
 // milliseconds. A member that is new, or whose process is, is called at once.
 func (n *Node) keepWarm(ctx context.Context) {
-	ticks := tick.New(membershipInterval)
+	ticks := wait.NewTicker(membershipInterval)
 	defer ticks.Stop()
 	last := make(map[string]warmed)
 	for spare := false; ; {

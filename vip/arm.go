@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/shortage"
+	"github.com/raftvip/raftvip/internal/sys/syserr"
 )
 
 // linksOf returns the links that the jobs are for, each once.
@@ -57,7 +57,7 @@ func (e *entry) unguarded(why error, now time.Duration) (changed bool) {
 func (k *Keeper) confirm(jobs []*job) {
 	bad := k.cfg.Guard.Attached(linksOf(jobs))
 	// Being short of something is no word about whether it is attached, as it was.
-	maps.DeleteFunc(bad, func(_ int, why error) bool { return shortage.Is(why) })
+	maps.DeleteFunc(bad, func(_ int, why error) bool { return syserr.ResourceExhausted(why) })
 	if len(bad) > 0 {
 		k.withdraw(jobs, bad)
 	}

@@ -5,6 +5,6 @@
 // until when (Gate).
 //
 // Instants are time.Duration since boot, CLOCK_BOOTTIME (package
-// internal/boottime); tests give another clock. DESIGN.md says what is
+// internal/sys/boottime); tests give another clock. DESIGN.md says what is
 // load-bearing and why.
 package vip

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/bubble"
+	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/vip"
 	"github.com/raftvip/raftvip/vip/viptest"
 )
@@ -15,7 +15,7 @@ import (
 // TestAnnouncedUntilHeard: on a silent link the burst is repeated with growing
 // intervals; when something is heard at last everything is announced anew.
 func TestAnnouncedUntilHeard(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		hearer := &viptest.Hearer{}
 		b := newBench(t, func(_ *bench, c *vip.KeeperConfig) { c.Hearing = hearer })
 		const eth0 = 2
@@ -61,7 +61,7 @@ func TestAnnouncedUntilHeard(t *testing.T) {
 
 // TestEchoesAreBounded: what a thousand addresses send on a silent link.
 func TestEchoesAreBounded(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		hearer := &viptest.Hearer{}
 		b := newBench(t, func(_ *bench, c *vip.KeeperConfig) { c.Hearing = hearer })
 		var addrs []string

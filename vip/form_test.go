@@ -7,14 +7,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/bubble"
+	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/vip"
 )
 
 // TestFormFollowsTheLink: what covers an address decides about its form whenever it
 // changes, and the address is there all the time.
 func TestFormFollowsTheLink(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.gate.Open(1)
 		b.gate.Renew(1, b.now()+time.Hour)
@@ -68,7 +68,7 @@ func TestFormFollowsTheLink(t *testing.T) {
 
 // TestFormChangeThatFails: the old form stays and is there until the new one works.
 func TestFormChangeThatFails(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.host.Unconfigure("eth0", "10.0.0.1/24")
 		synctest.Wait()
@@ -101,7 +101,7 @@ func TestFormChangeThatFails(t *testing.T) {
 // TestStandsBehindTheMachinesOwn: the first fitting address of a link is the source
 // of what the machine sends, so that ours stands behind one that came later.
 func TestStandsBehindTheMachinesOwn(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.own("10.0.0.5/24", "fd00::5/64")
 		b.trace.Take()
@@ -136,7 +136,7 @@ func TestStandsBehindTheMachinesOwn(t *testing.T) {
 // TestRemovedBeforeItIsKnown: somebody removes an address between the kernel's adding
 // it and the keeper's noting that.
 func TestRemovedBeforeItIsKnown(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		const each = 100 * time.Microsecond
 		var b *bench
 		removed := ""

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/boottime"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
 // A Gate is the single writer of one group's guard deadline. All stores happen

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/bubble"
+	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -23,7 +23,7 @@ var errAway = errors.New("the guard is not attached")
 
 // Nothing goes onto a link before the guard is attached to it, and then at once.
 func TestWaitsForTheGuard(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.guard.Detach(eth0Index, errAway)
 		b.own("10.0.0.5/24")
@@ -49,7 +49,7 @@ func TestWaitsForTheGuard(t *testing.T) {
 
 // What was added while the guard was lost is taken off again.
 func TestGuardLostWhileAdding(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		lost := false
 		b := newBench(t, func(b *bench, _ *vip.KeeperConfig) {
 			b.host.BeforeBatch = func(changes []vip.Change) {
@@ -77,7 +77,7 @@ func TestGuardLostWhileAdding(t *testing.T) {
 // A process that is short of descriptors cannot tell whether the guard is attached. It
 // was, and what was added stays.
 func TestShortWhileAdding(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, func(b *bench, _ *vip.KeeperConfig) {
 			b.host.BeforeBatch = func([]vip.Change) { b.guard.Detach(eth0Index, fmt.Errorf("ask: %w", syscall.EMFILE)) }
 		})
@@ -94,7 +94,7 @@ func TestShortWhileAdding(t *testing.T) {
 
 // What is to be taken off again and cannot be deleted is not let be.
 func TestGuardLostAndNotDeletable(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		lost := false
 		b := newBench(t, func(b *bench, _ *vip.KeeperConfig) {
 			b.host.BeforeBatch = func(changes []vip.Change) {
@@ -139,7 +139,7 @@ func TestGuardLostWhilePutting(t *testing.T) {
 		"requeue": func(b *bench) { b.host.Configure("eth0", "10.0.0.2/24"); time.Sleep(time.Second) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
+			testutil.Synctest(t, func(t *testing.T) {
 				var lost, armed atomic.Bool
 				b := newBench(t, func(b *bench, cfg *vip.KeeperConfig) {
 					cfg.Lifetime = 30 * time.Second
@@ -171,7 +171,7 @@ func TestGuardLostWhilePutting(t *testing.T) {
 
 // An address is not put further back while the guard is not attached, and then it is.
 func TestNoRequeueWithoutGuard(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.own("10.0.0.5/24")
 		b.guard.Detach(eth0Index, errAway)
@@ -193,7 +193,7 @@ func TestNoRequeueWithoutGuard(t *testing.T) {
 
 // The lifetime of an address is not prolonged where the guard is not attached.
 func TestNoRefreshWithoutGuard(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, func(_ *bench, cfg *vip.KeeperConfig) { cfg.Lifetime = 30 * time.Second })
 		b.own("10.0.0.5/24")
 		b.guard.Detach(eth0Index, errAway)
@@ -214,7 +214,7 @@ func TestNoRefreshWithoutGuard(t *testing.T) {
 
 // Shut waits for the kernel, and whether the gate is valid can be asked meanwhile.
 func TestShutWaitsForTheKernel(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.gate.Open(1)
 		b.gate.Renew(1, b.now()+time.Hour)

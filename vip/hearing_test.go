@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/bubble"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // air is where the listeners of a test hear something.
@@ -74,7 +74,7 @@ func (h eventHost) Watch(ctx context.Context, sink func(Event)) error {
 }
 
 func TestHearing(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		a := &air{listening: map[int]chan struct{}{}}
 		start := time.Now()
 		h := NewHearing(nil)

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/boottime"
-	"github.com/raftvip/raftvip/internal/testnet"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 	"github.com/raftvip/raftvip/vip"
 	"github.com/raftvip/raftvip/vip/guard"
 	"github.com/vishvananda/netlink"
@@ -81,14 +81,14 @@ func (l *lab) ask(addr netip.Addr) *asker {
 
 // between returns the answers to what was asked in that time, and how many questions
 // were not answered.
-func (a *asker) between(from, to time.Duration) (answers []testnet.Answer, not int) {
+func (a *asker) between(from, to time.Duration) (answers []netlab.Answer, not int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for i, at := range a.asked {
 		switch {
 		case at < from || at >= to:
 		case a.answered[i]:
-			answers = append(answers, testnet.Answer{At: at, VIP: a.addr, Holder: "this node", Probe: uint64(i + 1)})
+			answers = append(answers, netlab.Answer{At: at, VIP: a.addr, Holder: "this node", Probe: uint64(i + 1)})
 		default:
 			not++
 		}
@@ -97,12 +97,12 @@ func (a *asker) between(from, to time.Duration) (answers []testnet.Answer, not i
 }
 
 // as returns the answers of a node that answered all questions from then on.
-func (a *asker) as(holder string, from time.Duration) (answers []testnet.Answer) {
+func (a *asker) as(holder string, from time.Duration) (answers []netlab.Answer) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for i, at := range a.asked {
 		if at >= from {
-			answers = append(answers, testnet.Answer{At: at, VIP: a.addr, Holder: holder, Probe: uint64(i + 1)})
+			answers = append(answers, netlab.Answer{At: at, VIP: a.addr, Holder: holder, Probe: uint64(i + 1)})
 		}
 	}
 	return answers
@@ -145,7 +145,7 @@ func TestMoveOnKernel(t *testing.T) {
 		} {
 			t.Run(string(kind)+" "+tt.name, func(t *testing.T) {
 				l := newLab(t)
-				testnet.NeedsGuard(t, string(kind))
+				netlab.NeedsGuard(t, string(kind))
 				g, err := guard.Open(guard.Options{Kind: kind, Instance: "moves"})
 				l.must(err)
 				l.atClose(func() { _ = g.Close() })
@@ -232,7 +232,7 @@ func TestMoveOnKernel(t *testing.T) {
 					}
 				default:
 					during, _ := a.between(began, moved)
-					report := testnet.CheckP1(slices.Concat(before, during, after, a.as("another node", moved)), time.Millisecond)
+					report := netlab.CheckP1(slices.Concat(before, during, after, a.as("another node", moved)), time.Millisecond)
 					if err := report.Err(); err != nil {
 						t.Error(err)
 					}

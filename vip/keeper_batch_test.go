@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/bubble"
+	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/vip"
 	"github.com/raftvip/raftvip/vip/viptest"
 )
@@ -53,7 +53,7 @@ func manyBench(t *testing.T, hook func(b *bench, n int, changes []vip.Change)) *
 // The batches of an undisturbed take: 1, 4, 16, 64, 256 and the rest, the first
 // announcements of each before the next.
 func TestManyAreAddedInBatches(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		var sizes []int
 		b := manyBench(t, func(b *bench, n int, changes []vip.Change) {
 			sizes = append(sizes, len(changes))
@@ -85,7 +85,7 @@ func TestManyAreAddedInBatches(t *testing.T) {
 
 // A slow kernel gets small batches: what a release waits for.
 func TestSlowKernelGetsSmallBatches(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		largest := 0
 		b := newBench(t, func(b *bench, _ *vip.KeeperConfig) {
 			b.host.Delay = 100 * time.Microsecond
@@ -104,7 +104,7 @@ func TestSlowKernelGetsSmallBatches(t *testing.T) {
 }
 
 func TestOneOfABatchFails(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		fails := func(op string, _ int, p netip.Prefix) error {
 			if op != "links" && p.Addr().As4()[3]%10 == 0 { // 100 of 1000
@@ -154,7 +154,7 @@ func TestOneOfABatchFails(t *testing.T) {
 // Someone configures some of the addresses, and the kernel says so in the middle of
 // a batch.
 func TestForeignWithinABatch(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := manyBench(t, func(b *bench, n int, changes []vip.Change) {
 			if n == 3 {
 				b.host.ConfigureAs("eth0", changes[3].Address.Prefix.String(), 0)
@@ -181,7 +181,7 @@ func TestForeignWithinABatch(t *testing.T) {
 
 // A release in the middle of a take waits for one batch, not for the others.
 func TestReleaseDuringABatch(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := manyBench(t, func(b *bench, n int, _ []vip.Change) {
 			if n == 3 {
 				b.gate.Shut()
@@ -201,7 +201,7 @@ func TestReleaseDuringABatch(t *testing.T) {
 
 // And a take in the middle of a release.
 func TestTakeDuringABatchOfDeletions(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		deletions := 0
 		b := manyBench(t, func(b *bench, _ int, changes []vip.Change) {
 			if changes[0].Kind == vip.DeleteAddress {
@@ -229,7 +229,7 @@ func TestTakeDuringABatchOfDeletions(t *testing.T) {
 // The lease ends between two batches: what has been asked of the kernel is done,
 // and nothing after it.
 func TestLapseBetweenBatches(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := manyBench(t, func(b *bench, n int, _ []vip.Change) {
 			if n == 3 {
 				time.Sleep(2 * time.Second)

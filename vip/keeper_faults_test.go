@@ -15,13 +15,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/bubble"
+	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/vip"
 	"github.com/raftvip/raftvip/vip/viptest"
 )
 
 func TestFailedDeleteIsRetriedAndStaysArmed(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.own("10.0.0.5/24", "10.0.0.6/24")
 		b.trace.Take()
@@ -76,7 +76,7 @@ func (l *errorLog) Handle(_ context.Context, r slog.Record) error {
 func TestDeleteThatKeepsFailingIsReportedOnce(t *testing.T) {
 	for _, end := range []string{"works", "someone else", "wanted again"} {
 		t.Run(end, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
+			testutil.Synctest(t, func(t *testing.T) {
 				log, tries := &errorLog{}, 0
 				b := newBench(t, func(_ *bench, c *vip.KeeperConfig) { c.Logger = slog.New(log) })
 				b.own("10.0.0.5/24")
@@ -133,7 +133,7 @@ func TestDeleteThatKeepsFailingIsReportedOnce(t *testing.T) {
 
 // What fails is tried each second; a release does not wait for that.
 func TestReleaseDoesNotWaitForABackoff(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.own("10.0.0.5/24")
 		b.host.Fail(func(string, int, netip.Prefix) error { return errors.New("no") })
@@ -159,7 +159,7 @@ func TestReleaseDoesNotWaitForABackoff(t *testing.T) {
 }
 
 func TestRunDeletesBeforeItReturns(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.own("10.0.0.5/24", "fd00::5/64")
 		if err := b.end(); err != nil {
@@ -176,7 +176,7 @@ func TestRunDeletesBeforeItReturns(t *testing.T) {
 }
 
 func TestRunGivesUpDeletingAfterABound(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.own("10.0.0.5/24")
 		b.host.Fail(func(op string, _ int, _ netip.Prefix) error {
@@ -203,7 +203,7 @@ func TestRunGivesUpDeletingAfterABound(t *testing.T) {
 }
 
 func TestGuardRefusesNothingIsAdded(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.guard.FailArm(errors.New("map is full"))
 		b.own("10.0.0.5/24")
@@ -234,7 +234,7 @@ func thousand() (addrs []string) {
 func TestReleaseDoesNotWaitForALongTake(t *testing.T) {
 	for _, failing := range []bool{false, true} {
 		t.Run(fmt.Sprintf("failing=%v", failing), func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
+			testutil.Synctest(t, func(t *testing.T) {
 				tries := 0
 				b := newBench(t, func(b *bench, _ *vip.KeeperConfig) {
 					b.host.Delay = time.Millisecond
@@ -278,7 +278,7 @@ func TestNothingIsAddedOnceTheGateIsShut(t *testing.T) {
 		"lapsed": func(*bench) {},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
+			testutil.Synctest(t, func(t *testing.T) {
 				b := newBench(t, func(b *bench, _ *vip.KeeperConfig) { b.host.Delay = time.Millisecond })
 				b.gate.Open(1)
 				b.gate.Renew(1, b.now()+10500*time.Microsecond)
@@ -301,7 +301,7 @@ func TestNothingIsAddedOnceTheGateIsShut(t *testing.T) {
 }
 
 func TestLifetimeIsRefreshedOnlyWhileValid(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, func(_ *bench, c *vip.KeeperConfig) { c.Lifetime = 30 * time.Second })
 		b.own("10.0.0.5/24")
 		b.trace.Take()
@@ -322,7 +322,7 @@ func TestLifetimeIsRefreshedOnlyWhileValid(t *testing.T) {
 }
 
 func TestListChangesWhileOwning(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.own("10.0.0.5/24", "10.0.0.6/24")
 		b.trace.Take()
@@ -351,7 +351,7 @@ func TestListChangesWhileOwning(t *testing.T) {
 }
 
 func TestAnnounceErrorsAreReportedAndRetriedBySchedule(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		var fail atomic.Pointer[error]
 		var tries atomic.Int32
 		set := func(err error) { fail.Store(&err) }
@@ -388,7 +388,7 @@ func TestAnnounceErrorsAreReportedAndRetriedBySchedule(t *testing.T) {
 }
 
 func TestListingFailsAtFirst(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, func(b *bench, _ *vip.KeeperConfig) {
 			b.host.Fail(func(op string, _ int, _ netip.Prefix) error { return errors.New("no netlink") })
 		})
@@ -420,7 +420,7 @@ func (h lateHost) Watch(ctx context.Context, sink func(vip.Event)) error {
 
 // A listing that another goroutine began before an add says nothing about it.
 func TestSnapshotOlderThanAnAddIsNoLoss(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		deliver := make(chan struct{})
 		b := newBench(t, func(b *bench, c *vip.KeeperConfig) { c.Host = lateHost{b.host, deliver} })
 		b.own("10.0.0.5/24", "fd00::5/64")
@@ -442,7 +442,7 @@ func TestSnapshotOlderThanAnAddIsNoLoss(t *testing.T) {
 func TestJournalAndLeftovers(t *testing.T) {
 	for _, noMarks := range []bool{false, true} {
 		t.Run(fmt.Sprintf("noMarks=%v", noMarks), func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
+			testutil.Synctest(t, func(t *testing.T) {
 				path := filepath.Join(t.TempDir(), "addresses.json")
 				b := newBench(t, func(b *bench, c *vip.KeeperConfig) {
 					b.host.NoMarks = noMarks

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/bubble"
+	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -31,7 +31,7 @@ func guarded(t *testing.T) *bench {
 // A copy that someone else has configured answers only under the lease: it is
 // silent on a standby, serves on the owner, and is silent again after it.
 func TestForeignAddressUnderTheGuard(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := guarded(t)
 		b.host.Configure("eth0", "10.0.0.5/24")
 		b.h.Set(b.wanted(false, 0, "10.0.0.5/24", "10.0.0.6/24"))
@@ -71,7 +71,7 @@ func TestForeignAddressUnderTheGuard(t *testing.T) {
 }
 
 func TestForeignThatServesIsReplacedWhenItGoes(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := guarded(t)
 		b.host.Configure("eth0", "10.0.0.5/32") // just as ours would be
 		b.own("10.0.0.5/24")
@@ -85,7 +85,7 @@ func TestForeignThatServesIsReplacedWhenItGoes(t *testing.T) {
 
 // The lease is not valid: nothing is announced, and the copy is armed all the same.
 func TestForeignIsArmedBeforeTheLease(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := guarded(t)
 		b.host.Configure("eth0", "10.0.0.5/24")
 		b.gate.Open(1)
@@ -113,7 +113,7 @@ func TestForeignThatMustNotBeGuarded(t *testing.T) {
 		"guard is not attached": {"10.0.0.5/24", "eth1", "", "the guard is not on eth1"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
+			testutil.Synctest(t, func(t *testing.T) {
 				b := guarded(t)
 				ip, _, _ := strings.Cut(c.addr, "/")
 				b.host.Configure(c.link, c.addr)
@@ -143,7 +143,7 @@ func TestForeignThatMustNotBeGuarded(t *testing.T) {
 		})
 	}
 	t.Run("on another link only", func(t *testing.T) {
-		bubble.Test(t, func(t *testing.T) {
+		testutil.Synctest(t, func(t *testing.T) {
 			b := guarded(t)
 			b.host.Configure("lo", "10.0.0.5/32")
 			b.h.Set(b.wanted(false, 0, "10.0.0.5/24"))
@@ -155,7 +155,7 @@ func TestForeignThatMustNotBeGuarded(t *testing.T) {
 }
 
 func TestForeignThatTheGuardRefuses(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := guarded(t)
 		b.guard.FailArm(errors.New("map full"))
 		b.host.Configure("eth0", "10.0.0.5/24")
@@ -176,7 +176,7 @@ func TestForeignThatTheGuardRefuses(t *testing.T) {
 // it was owned, after a while where another node may still own it.
 func TestForeignIsFreedWhenItIsNoLongerListed(t *testing.T) {
 	for _, own := range []bool{true, false} {
-		bubble.Test(t, func(t *testing.T) {
+		testutil.Synctest(t, func(t *testing.T) {
 			b := guarded(t)
 			b.host.Configure("eth0", "10.0.0.5/24")
 			synctest.Wait()
@@ -214,7 +214,7 @@ func TestForeignOnARenamedLink(t *testing.T) {
 	ip := []netip.Addr{netip.MustParseAddr("10.0.0.5")}
 	for name, owns := range map[string]bool{"standby": false, "owner": true} {
 		t.Run(name, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
+			testutil.Synctest(t, func(t *testing.T) {
 				b := guarded(t)
 				b.host.Configure("eth0", "10.0.0.5/24")
 				if owns {
@@ -247,7 +247,7 @@ func TestForeignOnARenamedLink(t *testing.T) {
 		})
 	}
 	t.Run("not listed any more", func(t *testing.T) {
-		bubble.Test(t, func(t *testing.T) {
+		testutil.Synctest(t, func(t *testing.T) {
 			b := guarded(t)
 			b.host.Configure("eth0", "10.0.0.5/24")
 			b.h.Set(b.wanted(false, 0, "10.0.0.5/24"))

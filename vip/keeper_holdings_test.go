@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/bubble"
+	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -57,7 +57,7 @@ func (h half) state(ip string) vip.State {
 
 // TestOneWatch: however many Holdings there are, the kernel is watched once.
 func TestOneWatch(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		for i := range 5 {
 			h := half{b.keeper.Hold(vip.NewGate(b.guard, uint32(10+i), b.now)), b, nil}
@@ -71,7 +71,7 @@ func TestOneWatch(t *testing.T) {
 
 // TestHoldingsAreIndependent: what befalls one Holding is nothing to another.
 func TestHoldingsAreIndependent(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, func(_ *bench, c *vip.KeeperConfig) { c.Lifetime = 30 * time.Second })
 		one, two := b.first(), b.second()
 		for _, h := range []half{one, two} {
@@ -124,7 +124,7 @@ func TestHoldingsAreIndependent(t *testing.T) {
 
 // TestGuardRefusesOne: a group whose addresses cannot be armed holds up no other.
 func TestGuardRefusesOne(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		one, two := b.first(), b.second()
 		b.guard.FailArmGroup(3, errors.New("no room"))
@@ -169,7 +169,7 @@ func TestAddressMoves(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, listed := range []bool{false, true} { // by both for a while
-				bubble.Test(t, func(t *testing.T) {
+				testutil.Synctest(t, func(t *testing.T) {
 					b := newBench(t, func(b *bench, _ *vip.KeeperConfig) {
 						b.host.BeforeBatch = func(changes []vip.Change) {
 							for _, c := range changes {
@@ -224,7 +224,7 @@ func TestAddressMoves(t *testing.T) {
 // TestBothList: of two Holdings that list and own an address the one that has it keeps
 // it until it has let go, of the guard entry, too.
 func TestBothList(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		one, two := b.first(), b.second()
 		one.open(true, 1)
@@ -268,7 +268,7 @@ func TestBothList(t *testing.T) {
 // TestBothFail: of two Holdings that list and own an address that neither can put up, one
 // goes on trying.
 func TestBothFail(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		one, two := b.first(), b.second()
 		one.open(true, 1)
@@ -293,7 +293,7 @@ func TestBothFail(t *testing.T) {
 // TestRefreshedTogether: lifetimes whose refreshes are due at about the same time are
 // refreshed at once from then on.
 func TestRefreshedTogether(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, func(_ *bench, c *vip.KeeperConfig) { c.Lifetime = 30 * time.Second })
 		one, two := b.first(), b.second()
 		for _, h := range []half{one, two} {
@@ -314,7 +314,7 @@ func TestRefreshedTogether(t *testing.T) {
 
 // TestBeside: a Holding tells of the changes of those beside it, and of no others.
 func TestBeside(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		beside := half{b.h.Beside(vip.NewGate(b.guard, 5, b.now)), b, nil}
 		other := b.second()
@@ -343,7 +343,7 @@ func TestBeside(t *testing.T) {
 // TestMoveRefused: what the guard does not move is let go by the one and taken by the
 // other, and is under the guard all the time.
 func TestMoveRefused(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		one, two := b.first(), b.second()
 		one.open(true, 1)
@@ -363,7 +363,7 @@ func TestMoveRefused(t *testing.T) {
 // TestMoveToAnotherLink: an address whose next group has it on another link goes from
 // the one before it comes to the other.
 func TestMoveToAnotherLink(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		one, two := b.first(), b.second()
 		one.open(true, 1)
@@ -382,7 +382,7 @@ func TestMoveToAnotherLink(t *testing.T) {
 // TestLinkLocalOfTwoOwners: a link-local address on two links is two addresses, and the
 // guard knows each by its link, also when that is made anew.
 func TestLinkLocalOfTwoOwners(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		one, two := b.first(), b.second()
 		one.open(true, 1)
@@ -411,7 +411,7 @@ func TestLinkLocalOfTwoOwners(t *testing.T) {
 // TestGivenAwayIsNotReleased: what a Holding gave to one that does not own it is released
 // when it is off the kernel, and no sooner: there may be no guard.
 func TestGivenAwayIsNotReleased(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		one, two := b.first(), b.second()
 		one.open(true, 1)
@@ -440,7 +440,7 @@ func TestGivenAwayIsNotReleased(t *testing.T) {
 // TestCopyMoves: someone else's copy that is silent on a standby serves as soon as
 // another group, which lists the address as well, owns it.
 func TestCopyMoves(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, func(_ *bench, c *vip.KeeperConfig) {
 			c.Unguarded = func(string, netip.Addr) string { return "" }
 		})
@@ -464,7 +464,7 @@ func TestCopyMoves(t *testing.T) {
 // TestClose: a Holding that has been closed leaves nothing on the kernel and in the
 // guard, and its gate does nothing any more to the number, which may be another's.
 func TestClose(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		one, two := b.first(), b.second()
 		one.open(true, 1)
@@ -522,7 +522,7 @@ func TestClose(t *testing.T) {
 // TestNoHoldingWaitsForAnother: while a thousand addresses of one are added, the release
 // of another is done before the next batch, and what another takes comes first in it.
 func TestNoHoldingWaitsForAnother(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		var (
 			batches [][]vip.Change
 			during  func()

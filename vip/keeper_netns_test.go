@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/testnet"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 	"github.com/raftvip/raftvip/internal/vipaddr"
 	"github.com/raftvip/raftvip/vip"
 	"github.com/vishvananda/netlink"
@@ -304,7 +304,7 @@ func TestNetnsLifetime(t *testing.T) {
 
 func TestNetnsLeftovers(t *testing.T) {
 	l := newLab(t)
-	testnet.Needs(t, testnet.AddressProtocol)
+	netlab.Needs(t, netlab.AddressProtocol)
 	link, err := netlink.LinkByName("v0")
 	l.must(err)
 	change := func(kind vip.ChangeKind, link int, a vip.KernelAddress) error {

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/bubble"
+	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/vip"
 	"github.com/raftvip/raftvip/vip/viptest"
 )
@@ -116,7 +116,7 @@ func (b *bench) expectState(ip string, want vip.State) vip.AddressStatus {
 }
 
 func TestTakeAndReleaseOrder(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		w := b.wanted(true, 1, "10.0.0.5/24", "10.0.0.6/24", "fd00::5/64")
 		w.Schedule = vip.Schedule{Repeat: 2}
@@ -152,7 +152,7 @@ func TestTakeAndReleaseOrder(t *testing.T) {
 }
 
 func TestLoneAddressKeepsItsLength(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.own("10.7.0.5/24", "10.7.0.6/24", "10.0.0.5/24")
 		b.expectAddresses("10.7.0.5/24", "10.7.0.6/24", "10.0.0.5/32")
@@ -160,7 +160,7 @@ func TestLoneAddressKeepsItsLength(t *testing.T) {
 }
 
 func TestScheduleChecksGateBeforeEachAnnouncement(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		sent := 0
 		var b *bench
 		b = newBench(t, func(b2 *bench, _ *vip.KeeperConfig) {
@@ -221,7 +221,7 @@ func TestScheduleChecksGateBeforeEachAnnouncement(t *testing.T) {
 }
 
 func TestAnnouncementGap(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		var at []time.Duration
 		b := newBench(t, func(b *bench, _ *vip.KeeperConfig) {
 			b.ann.Hook = func(vip.Link, netip.Addr) error {
@@ -250,7 +250,7 @@ func TestAnnouncementGap(t *testing.T) {
 
 // What something else announces is on the interface, and no frame speaks of it.
 func TestQuietAddress(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.gate.Open(1)
 		b.gate.Renew(1, b.now()+24*time.Hour)
@@ -272,7 +272,7 @@ func TestQuietAddress(t *testing.T) {
 
 // Another router's claim is answered by bursts of their own length, and by none where that is 0.
 func TestCounter(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.gate.Open(1)
 		b.gate.Renew(1, b.now()+time.Hour)
@@ -309,7 +309,7 @@ func TestDoubtsAnnounceAgain(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
+			testutil.Synctest(t, func(t *testing.T) {
 				b := newBench(t, nil)
 				b.own("10.0.0.5/24")
 				b.trace.Take()
@@ -329,7 +329,7 @@ func flap(b *bench, down func(*vip.Link)) {
 }
 
 func TestRemovedBySomeoneElseComesBack(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.own("10.0.0.5/24")
 		b.trace.Take()
@@ -359,7 +359,7 @@ func TestRemovedBySomeoneElseComesBack(t *testing.T) {
 
 // TestNoTrackStaysAway: until the next ownership, or until the line does not say so any more.
 func TestNoTrackStaysAway(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.own()
 		w := b.wanted(true, 1, "10.0.0.5/24", "fd00::5/64")
@@ -391,7 +391,7 @@ func TestNoTrackStaysAway(t *testing.T) {
 }
 
 func TestIPv6ComesBackAfterLinkDown(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.own("fd00::5/64", "10.0.0.5/24")
 		b.trace.Take()
@@ -408,7 +408,7 @@ func TestIPv6ComesBackAfterLinkDown(t *testing.T) {
 }
 
 func TestMissingLinkDoesNotHoldUpOthers(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.gate.Open(1)
 		b.gate.Renew(1, b.now()+time.Hour)
@@ -435,7 +435,7 @@ func TestMissingLinkDoesNotHoldUpOthers(t *testing.T) {
 }
 
 func TestForeignAddressIsLeftAlone(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.host.Configure("eth0", "10.0.0.5/24")
 		b.host.Configure("lo", "10.0.0.6/32") // elsewhere it is the operator's business
@@ -481,7 +481,7 @@ func TestExistingUnderTheSamePrefixIsJudged(t *testing.T) {
 	// The mirror has not heard of the address yet when it is added.
 	for name, protocol := range map[string]uint8{"foreign": 0, "ours": vip.AddrProtocol} {
 		t.Run(name, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
+			testutil.Synctest(t, func(t *testing.T) {
 				b := newBench(t, nil)
 				b.host.BeforeAdd("eth0", "10.0.0.5/32", protocol)
 				b.own("10.0.0.5/24")

@@ -11,14 +11,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/bubble"
+	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/vip"
 )
 
 // Someone deletes the address every 10 ms for a while: it comes back all the time,
 // but neither the log nor the network is filled.
 func TestTugOfWarIsBounded(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		log := &errorLog{}
 		b := newBench(t, func(_ *bench, c *vip.KeeperConfig) { c.Logger = slog.New(log) })
 		b.gate.Open(1)
@@ -66,7 +66,7 @@ func TestTugOfWarIsBounded(t *testing.T) {
 func TestFailedAnnouncementsAreTriedAgain(t *testing.T) {
 	for name, err := range map[string]error{"refused": errors.New("operation not permitted"), "no room, for ever": vip.ErrBusy} {
 		t.Run(name, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
+			testutil.Synctest(t, func(t *testing.T) {
 				var mended atomic.Bool
 				var tries atomic.Int64
 				b := newBench(t, func(b *bench, _ *vip.KeeperConfig) {
@@ -114,7 +114,7 @@ func TestFailedAnnouncementsAreTriedAgain(t *testing.T) {
 // Claims of other machines are answered by one announcement each 10 s, however many
 // they are, and only while the address is served here.
 func TestDefendIsBounded(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		ip := netip.MustParseAddr("10.0.0.5")
 		b.keeper.Defend(2, ip)

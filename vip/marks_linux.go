@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/boottime"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
 // recentMarks stands in for IFA_PROTO on a kernel without it: it remembers what this process has

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/bubble"
+	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -31,7 +31,7 @@ func newVirtualBench(t *testing.T) *bench {
 // A link with a virtual MAC is up from before the first address until the last has gone,
 // and the machine's address on the interface beneath counts as on it.
 func TestLinkOnDemand(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newVirtualBench(t)
 		b.h.Set(virtual(true, 1, "10.0.0.5/24", "fd00::5/64"))
 		synctest.Wait()
@@ -58,7 +58,7 @@ func TestLinkOnDemand(t *testing.T) {
 
 // Who owns has the link on, whoever switches it off, and whatever refuses it at first.
 func TestLinkOnDemandIsKeptOn(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newVirtualBench(t)
 		busy := errors.New("another interface has this address")
 		b.host.Fail(func(op string, _ int, _ netip.Prefix) error {

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/boottime"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/vip"
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/testnet"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -130,7 +130,7 @@ func TestNetnsSourceOfLinkLocalPeer(t *testing.T) {
 	defer ln.Close()
 	d := net.Dialer{ControlContext: vip.Source{Virtual: func(netip.Addr) bool { return false }}.Control}
 	for _, zone := range []string{"lo", "1"} {
-		testnet.MustWait(t, 10*time.Second, "a connection in zone "+zone, func() error { // the local route follows the address
+		netlab.MustWait(t, 10*time.Second, "a connection in zone "+zone, func() error { // the local route follows the address
 			conn, err := d.DialContext(t.Context(), "tcp", "[fe80::77%"+zone+"]:7355")
 			if err != nil {
 				return err

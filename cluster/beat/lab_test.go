@@ -11,8 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/bubble"
-	"github.com/raftvip/raftvip/internal/testlog"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 const pace = 100 * time.Millisecond
@@ -152,7 +151,7 @@ func newLab(t *testing.T, voters ...string) *lab {
 	for _, v := range voters {
 		l.voters[v] = &voter{result: func(g Led) Result { return Result{Verdict: Agreed, Term: g.Term, LastLog: 5} }}
 	}
-	l.sender = NewSender(Options{Now: l.now, Log: testlog.New(t, "a"), Dial: func(_ context.Context, node, _ string) (Conn, error) {
+	l.sender = NewSender(Options{Now: l.now, Log: testutil.Logger(t, "a"), Dial: func(_ context.Context, node, _ string) (Conn, error) {
 		v := l.voters[node]
 		v.mu.Lock()
 		defer v.mu.Unlock()
@@ -199,4 +198,4 @@ func (l *lab) raft(group, node string, term uint64) {
 	})
 }
 
-func run(t *testing.T, f func(t *testing.T)) { bubble.Test(t, f) }
+func run(t *testing.T, f func(t *testing.T)) { testutil.Synctest(t, f) }

@@ -9,11 +9,11 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/internal/testlog"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 func TestDivergedStatesAreFound(t *testing.T) {
-	same := func() *stateMachine { return newStateMachine(state.New(), NewBroadcast(), testlog.New(t, "fsm")) }
+	same := func() *stateMachine { return newStateMachine(state.New(), NewBroadcast(), testutil.Logger(t, "fsm")) }
 	a, b := same(), same()
 	a.kept.Self, b.kept.Self = "a", "b"
 	put := func(m *stateMachine, index uint64, name string) {
@@ -54,7 +54,7 @@ func TestDivergedStatesAreFound(t *testing.T) {
 func TestOldStatesAreFreed(t *testing.T) {
 	for _, first := range []*state.State{state.New(), state.NewGroup(state.GroupRecord{ID: "other"})} {
 		first.ListVersion = 1 // founded
-		m := newStateMachine(first, NewBroadcast(), testlog.New(t, "fsm"))
+		m := newStateMachine(first, NewBroadcast(), testutil.Logger(t, "fsm"))
 		move := func(index uint64) {
 			data, err := state.EncodeCommand(state.Command{Move: &state.Move{To: "lb1"}}, first.FeatureLevel())
 			if refused := m.Apply(&raft.Log{Index: index, Data: data}); err != nil || refused != nil {

@@ -19,7 +19,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/raftlog"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
-	"github.com/raftvip/raftvip/internal/tick"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // A Standing is what one node knows of one group at one moment.
@@ -299,7 +299,7 @@ const lookAgain = time.Second
 // the whole process.
 func due(after time.Duration) time.Duration {
 	if after == lookAgain {
-		return tick.Until(lookAgain)
+		return wait.UntilAligned(lookAgain)
 	}
 	return after
 }

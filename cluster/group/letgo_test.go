@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/bubble"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 func TestHearing(t *testing.T) {
@@ -72,7 +72,7 @@ func TestDeafOwnerGivesUp(t *testing.T) {
 // withTwoGroups runs a script on a cluster in which one host leads the default group and another.
 func withTwoGroups(t *testing.T, script func(s *sim, owner *simHost, first, second *Group)) {
 	t.Helper()
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		s := newSim(t, simOptions{seed: 1, nodes: 3, many: true})
 		defer s.end()
 		for len(s.dealt) == 0 {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/raftvip/raftvip/internal/bubble"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // Planned moves: what is said, and what counts of it.
@@ -193,7 +193,7 @@ func TestVoteIsEvidenceOnlyIfItSaysSo(t *testing.T) {
 
 // A vote may be asked for before the old leader's release arrives.
 func TestVoteAwaitsTheRelease(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) { // it waits for a moment only, however busy the machine is
+	testutil.Synctest(t, func(t *testing.T) { // it waits for a moment only, however busy the machine is
 		r := newRig(t, 1).awake()
 		r.ask(entries(2, "b"))
 		time.AfterFunc(2*time.Millisecond, func() { r.fence.freed(2, 1) })

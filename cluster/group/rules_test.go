@@ -85,7 +85,7 @@ package group
 //	ID of an earlier group                     state.TestAddressesMoveBetweenGroups
 //	elected between a look at list and lease   owner.TestListIsAsNewAsTheLease
 //	left on the kernel from a list of before   owner.TestStrayKeepsTheGateShut
-//	address that is about to be put up         seat.TestReleasedWaitsForTheOwner
+//	address that is about to be put up         grouprunner.TestReleasedWaitsForTheOwner
 //	older list in a group's log                state.TestListOfAGroup, state.TestAddressIsInOneLog
 //	word of a leader that lags in default      state.TestDoneUpTo
 //	word of who does not lead any more         cluster.TestOnlyTheLeaderLetsGo

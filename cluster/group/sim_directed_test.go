@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/internal/bubble"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // directed runs a script on a cluster that has an owner.
 func directed(t *testing.T, nodes int, script func(s *sim, owner *simHost, others []*simHost)) {
 	t.Helper()
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		s := newSim(t, simOptions{seed: 1, nodes: nodes})
 		defer s.end()
 		s.quiet()
@@ -293,7 +293,7 @@ func TestTargetWhoseRequestsStall(t *testing.T) {
 // wins all the same, and at the first attempt.
 func TestBestNodeWinsAmongManyElections(t *testing.T) {
 	for seed := uint64(1); seed < 40; seed += 2 { // with these, elections are steered
-		bubble.Test(t, func(t *testing.T) {
+		testutil.Synctest(t, func(t *testing.T) {
 			s := newSim(t, simOptions{seed: seed, nodes: 3, hb: time.Second})
 			defer s.end()
 			s.quiet()
@@ -321,7 +321,7 @@ func TestBestNodeWinsAmongManyElections(t *testing.T) {
 // the release does.
 func TestTransferWithLateReleases(t *testing.T) {
 	for seed := range uint64(10) {
-		bubble.Test(t, func(t *testing.T) {
+		testutil.Synctest(t, func(t *testing.T) {
 			s := newSim(t, simOptions{seed: seed, nodes: 5, hb: time.Second})
 			defer s.end()
 			s.quiet()

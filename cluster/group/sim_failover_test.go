@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/raftvip/raftvip/internal/bubble"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // A busyTransport is a machine that has other work: Raft gets what came in a
@@ -68,7 +68,7 @@ func newBusyTransport(t *leaseTransport, seed uint64) raft.Transport {
 // answered each time, in heartbeat timeouts, and how often the best node won the
 // first election.
 func failovers(t *testing.T, nodes int, hb time.Duration, n int, fault func(*sim, *simHost)) (gaps []float64, bestFirst int) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		s := newSim(t, simOptions{seed: 1, nodes: nodes, hb: hb, busy: true})
 		defer s.end()
 		s.quiet()

@@ -13,11 +13,11 @@ import (
 	"github.com/raftvip/raftvip/cluster/raftlog"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
-	"github.com/raftvip/raftvip/internal/testlog"
+	"github.com/raftvip/raftvip/internal/testutil"
 
 	"github.com/hashicorp/raft"
 
-	"github.com/raftvip/raftvip/internal/testnet"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
 // A simHost is a machine: a clock, a disk and a kernel, which outlive the processes that
@@ -48,7 +48,7 @@ type simHost struct {
 
 	mu     sync.Mutex
 	gates  map[string]*simGate // by group
-	holds  []testnet.Hold      // that have ended
+	holds  []netlab.Hold       // that have ended
 	takes  int
 	held   time.Duration
 	thawed chan struct{} // not nil while the process is frozen
@@ -202,7 +202,7 @@ func (h *simHost) boot() *simProc {
 	}
 	var booted atomic.Bool // a disk that hangs now would only be a later start
 	defer booted.Store(true)
-	log := testlog.New(h.t, fmt.Sprintf("%s/%d", h.name, h.lives))
+	log := testutil.Logger(h.t, fmt.Sprintf("%s/%d", h.name, h.lives))
 	ctx, cancel := context.WithCancel(context.Background())
 	p.stop = cancel
 	disk := &simGroupDisk{store: h.store, snaps: h.snaps}
@@ -288,7 +288,7 @@ func (s *simSeat) run(ctx context.Context) error {
 func (p *simProc) bootRaw(ctx context.Context, mem *memStore) {
 	h := p.host
 	config := raftConfig(h.id, h.hb)
-	config.Logger = raftlog.New(testlog.New(h.t, h.name))
+	config.Logger = raftlog.New(testutil.Logger(h.t, h.name))
 	leading := make(chan bool, 16)
 	config.NotifyCh = leading
 	r, err := raft.NewRaft(config, newStateMachine(state.New(), p.changed, slog.New(slog.DiscardHandler)), mem, mem, h.snaps, p.trans)

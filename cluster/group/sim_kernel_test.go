@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/testnet"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
 // simVIP is the address that all hosts want to have, where there is one group.
@@ -62,13 +62,13 @@ func (h *simHost) expireLocked(g *simGate, now time.Duration) {
 
 func (h *simHost) endLocked(g *simGate, ip netip.Addr, at time.Duration) {
 	h.held += at - g.since[ip]
-	h.holds = append(h.holds, testnet.Hold{VIP: ip, Holder: h.name, From: g.since[ip], To: at})
+	h.holds = append(h.holds, netlab.Hold{VIP: ip, Holder: h.name, From: g.since[ip], To: at})
 	delete(g.since, ip)
 }
 
 // collect returns the holds up to now that may overlap one not yet seen, and
 // forgets those that are over.
-func (h *simHost) collect() []testnet.Hold {
+func (h *simHost) collect() []netlab.Hold {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now := h.trueNow()
@@ -79,7 +79,7 @@ func (h *simHost) collect() []testnet.Hold {
 	h.holds = nil
 	for _, g := range h.gates {
 		for ip, from := range g.since {
-			out = append(out, testnet.Hold{VIP: ip, Holder: h.name, From: from, To: now})
+			out = append(out, netlab.Hold{VIP: ip, Holder: h.name, From: from, To: now})
 		}
 	}
 	return out

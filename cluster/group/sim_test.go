@@ -16,12 +16,11 @@ import (
 	"github.com/raftvip/raftvip/cluster/raftlog"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
-	"github.com/raftvip/raftvip/internal/testlog"
+	"github.com/raftvip/raftvip/internal/testutil"
 
 	"github.com/hashicorp/raft"
 
-	"github.com/raftvip/raftvip/internal/bubble"
-	"github.com/raftvip/raftvip/internal/testnet"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
 const (
@@ -158,7 +157,7 @@ func simulate(t *testing.T, o simOptions) (stats simStats) {
 			panic(p)
 		}
 	}()
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		s := newSim(t, o)
 		defer s.end()
 		s.quiet()
@@ -254,7 +253,7 @@ func newSim(t *testing.T, o simOptions) *sim {
 	}
 	for _, h := range s.hosts {
 		config := raftConfig(h.id, hb)
-		config.Logger = raftlog.New(testlog.New(t, h.name))
+		config.Logger = raftlog.New(testutil.Logger(t, h.name))
 		trans := newSimSeat(&simProc{host: h, address: h.name + ":7355"}, state.DefaultGroup).trans
 		if err := raft.BootstrapCluster(config, h.store, h.store, h.snaps, trans, raft.Configuration{Servers: servers}); err != nil {
 			t.Fatal(err)
@@ -332,11 +331,11 @@ func (s *sim) check() {
 	if s.o.short {
 		s.compareLogs()
 	}
-	var holds []testnet.Hold
+	var holds []netlab.Hold
 	for _, h := range s.hosts {
 		holds = append(holds, h.collect()...)
 	}
-	rep := testnet.CheckHolds(holds)
+	rep := netlab.CheckHolds(holds)
 	if len(rep.Violations) == 0 {
 		return
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/internal/bubble"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // keepTiming founds the cluster, makes the changes of the heartbeat timeout that are
@@ -125,7 +125,7 @@ func TestChangeOfHeartbeatKeepsTheLease(t *testing.T) {
 		} {
 			t.Run(fmt.Sprintf("%d-nodes-%v", nodes, steps), func(t *testing.T) {
 				t.Parallel()
-				bubble.Test(t, func(t *testing.T) {
+				testutil.Synctest(t, func(t *testing.T) {
 					s := newSim(t, simOptions{seed: 1, nodes: nodes, hb: steps[0], busy: true})
 					defer s.end()
 					s.quiet()

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/boottime"
 	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
 // Dial opens an authenticated connection to whoever should answer at an address.

@@ -15,8 +15,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/boottime"
 	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
 // A Port is the one TCP port of a node: TLS 1.3 connections that carry Raft, the

@@ -3,7 +3,7 @@ package state
 import (
 	"fmt"
 
-	"github.com/raftvip/raftvip/internal/stamp"
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 // A Refusal is an answer of the cluster that an operator has to see: what is
@@ -61,5 +61,5 @@ func olderRefusal(name string, level, needed int) *Refusal {
 
 func RemovedRefusal(r RemovedNode) *Refusal {
 	return Refuse(CodeRemoved, "stop its daemon, clear its data dir, and join again with a new token",
-		"node %s was removed from the cluster on %s", r.Name, stamp.Text(r.At))
+		"node %s was removed from the cluster on %s", r.Name, display.UTC(r.At))
 }

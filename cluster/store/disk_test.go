@@ -12,11 +12,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/testlog"
+	"github.com/raftvip/raftvip/internal/testutil"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/raftvip/raftvip/internal/bubble"
 )
 
 // A fullStore is a log on a disk that may be full.
@@ -33,10 +31,10 @@ func (s fullStore) StoreLogs(logs []*raft.Log) error {
 }
 
 func TestLogFault(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		var full atomic.Bool
 		changes, tests := 0, 0
-		d := WatchDisk("/data", testlog.New(t, "a"), func() { changes++ }, func() error {
+		d := WatchDisk("/data", testutil.Logger(t, "a"), func() { changes++ }, func() error {
 			tests++
 			if full.Load() {
 				return syscall.ENOSPC
@@ -85,7 +83,7 @@ func TestLogFault(t *testing.T) {
 // A write that fails while the test succeeds is news that the test does not have.
 func TestLogFaultDuringATest(t *testing.T) {
 	var d *DiskWatch
-	d = WatchDisk("/data", testlog.New(t, "a"), func() {}, func() error {
+	d = WatchDisk("/data", testutil.Logger(t, "a"), func() {}, func() error {
 		d.Note("log", syscall.EIO, true)
 		return nil
 	})
@@ -99,7 +97,7 @@ func TestLogFaultDuringATest(t *testing.T) {
 // A node that has missed an entry may lead again, but not own before it has it.
 func TestLogFaultUntilCaughtUp(t *testing.T) {
 	changes := 0
-	d := WatchDisk("/data", testlog.New(t, "a"), func() { changes++ }, func() error { return nil })
+	d := WatchDisk("/data", testutil.Logger(t, "a"), func() { changes++ }, func() error { return nil })
 	log := &WatchedStore{raft.NewInmemStore(), d}
 	d.Note("log", syscall.ENOSPC, true)
 	if d.Broken() == "" {
@@ -129,7 +127,7 @@ func TestVoteFault(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := WatchDisk("/data", testlog.New(t, "a"), func() {}, s.Rewrite)
+	d := WatchDisk("/data", testutil.Logger(t, "a"), func() {}, s.Rewrite)
 	s.Failed = func(err error) { d.Note("vote", err, false) }
 	if err := s.SetUint64([]byte(keyCurrentTerm), 3); err != nil {
 		t.Fatal(err)

@@ -11,8 +11,8 @@ import (
 	"os/signal"
 	"syscall"
 
+	"github.com/raftvip/raftvip/cmd/raftvip-bgp/internal/bgp"
 	"github.com/raftvip/raftvip/internal/announce/driver"
-	"github.com/raftvip/raftvip/internal/bgp"
 )
 
 // version is set by the linker.

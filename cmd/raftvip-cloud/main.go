@@ -8,16 +8,16 @@ import (
 	"io"
 	"os"
 
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud/aws"
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud/azure"
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud/digitalocean"
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud/gcp"
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud/hetzner"
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud/oci"
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud/openstack"
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud/robot"
 	"github.com/raftvip/raftvip/internal/announce/driver"
-	"github.com/raftvip/raftvip/internal/cloud"
-	"github.com/raftvip/raftvip/internal/cloud/aws"
-	"github.com/raftvip/raftvip/internal/cloud/azure"
-	"github.com/raftvip/raftvip/internal/cloud/digitalocean"
-	"github.com/raftvip/raftvip/internal/cloud/gcp"
-	"github.com/raftvip/raftvip/internal/cloud/hetzner"
-	"github.com/raftvip/raftvip/internal/cloud/oci"
-	"github.com/raftvip/raftvip/internal/cloud/openstack"
-	"github.com/raftvip/raftvip/internal/cloud/robot"
 )
 
 // version is set by the linker.

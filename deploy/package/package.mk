@@ -37,9 +37,9 @@ PROGRAM_DIR ?= bin
 manual: build
 	@mkdir -p bin/manual
 	{ $(PROGRAM_DIR)/raftvip manual; sed -n '/^## /,$$p' docs/commands.md; } | \
-		$(GO) run ./internal/manual raftvip 8 'virtual IP addresses that survive without multicast' >bin/manual/raftvip.8
-	$(GO) run ./internal/manual raftvip.conf 5 'configuration of raftvip' <docs/configuration.md >bin/manual/raftvip.conf.5
-	$(foreach driver,$(DRIVERS),sed -s 's/^#/##/' $(PAGES_$(driver)) | $(GO) run ./internal/manual $(driver) 8 '$(WHAT_$(driver))' >bin/manual/$(driver).8 &&) true
+		$(GO) run ./internal/lab/cmd/manpage raftvip 8 'virtual IP addresses that survive without multicast' >bin/manual/raftvip.8
+	$(GO) run ./internal/lab/cmd/manpage raftvip.conf 5 'configuration of raftvip' <docs/configuration.md >bin/manual/raftvip.conf.5
+	$(foreach driver,$(DRIVERS),sed -s 's/^#/##/' $(PAGES_$(driver)) | $(GO) run ./internal/lab/cmd/manpage $(driver) 8 '$(WHAT_$(driver))' >bin/manual/$(driver).8 &&) true
 	for shell in bash zsh fish; do $(PROGRAM_DIR)/raftvip completion $$shell >bin/manual/raftvip.$$shell || exit 1; done
 
 # install never overwrites a configuration.
@@ -146,4 +146,4 @@ $(ROOTS):
 	mv $@.part $@
 
 test-packages: $(ROOTS)
-	RAFTVIP_NETNS=1 RAFTVIP_ROOTS=$$(echo $(ROOTS) | tr ' ' :) $(GO) test -count=1 -v -run 'TestPackage$$' -timeout 30m ./internal/e2e
+	RAFTVIP_NETNS=1 RAFTVIP_ROOTS=$$(echo $(ROOTS) | tr ' ' :) $(GO) test -count=1 -v -run 'TestPackage$$' -timeout 30m ./internal/lab/e2e

@@ -11,10 +11,10 @@ import (
 	"github.com/raftvip/raftvip/internal/announce/message"
 	"github.com/raftvip/raftvip/internal/announce/probe"
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/boottime"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/policy"
-	"github.com/raftvip/raftvip/internal/tick"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 const (
@@ -181,7 +181,7 @@ func (a *Announcers) turn(look bool) time.Duration {
 	case len(a.tasks) == 0 && !a.needed:
 		return time.Hour // a change of the file is told
 	case next >= lookAgain:
-		return tick.Until(lookAgain)
+		return wait.UntilAligned(lookAgain)
 	}
 	return max(next, time.Millisecond)
 }

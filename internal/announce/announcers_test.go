@@ -11,10 +11,10 @@ import (
 
 	"github.com/raftvip/raftvip/internal/announce/driver"
 	"github.com/raftvip/raftvip/internal/announce/message"
-	"github.com/raftvip/raftvip/internal/boottime"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/testlog"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // A fabric is a network with a driver for it, which runs in this process.
@@ -84,7 +84,7 @@ func newSite(t *testing.T, more string, fail map[message.Verb]*message.Error) *s
 	s := &site{fabric: &fabric{said: make(chan string, 100), fail: fail}, group: "g", file: read(t, "announce exec /driver\n"+more)}
 	released := make(chan struct{})
 	s.Announcers = New(Config{
-		Log: testlog.New(t, "lb1"), Node: "lb1", Runner: s.fabric, Note: func(string, string) {}, Changed: func() {},
+		Log: testutil.Logger(t, "lb1"), Node: "lb1", Runner: s.fabric, Note: func(string, string) {}, Changed: func() {},
 		File: s.config,
 		Instances: func() []Instance {
 			s.mu.Lock()

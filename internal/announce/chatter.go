@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/printable"
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 const (
@@ -60,5 +60,5 @@ func (c *chatter) say(line string) {
 		}
 		return
 	}
-	c.log.Info("driver says", "text", printable.Line(line[:min(len(line), maxSaid)]))
+	c.log.Info("driver says", "text", display.Line(line[:min(len(line), maxSaid)]))
 }

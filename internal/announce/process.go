@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/announce/message"
-	"github.com/raftvip/raftvip/internal/boottime"
 	"github.com/raftvip/raftvip/internal/check"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
 const (

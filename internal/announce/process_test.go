@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/announce/message"
-	"github.com/raftvip/raftvip/internal/boottime"
 	"github.com/raftvip/raftvip/internal/check"
-	"github.com/raftvip/raftvip/internal/testlog"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // command makes a driver of a shell script.
@@ -26,7 +26,7 @@ func command(t *testing.T, script string) *process {
 	served := make(chan struct{})
 	go func() { defer close(served); runner.Serve(ctx) }()
 	p := &process{
-		log: testlog.New(t, "lb1"), runner: runner, maySingle: true,
+		log: testutil.Logger(t, "lb1"), runner: runner, maySingle: true,
 		command: func() (check.Command, error) { return check.Command{Argv: []string{"/bin/sh", path}, Own: true}, nil },
 		hello:   message.Request{Do: message.Hello, Node: "lb1", DeadlineMS: 10_000},
 		lease:   func(string) level { return level{7, boottime.Now() + time.Minute} },

@@ -9,8 +9,8 @@ import (
 
 	"github.com/raftvip/raftvip/internal/announce/message"
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/boottime"
 	"github.com/raftvip/raftvip/internal/policy"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
 // A task is a unit, and how far it has come.

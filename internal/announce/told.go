@@ -11,9 +11,9 @@ import (
 
 	"github.com/raftvip/raftvip/internal/announce/message"
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/boottime"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/policy"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
 // Obstacles are what keeps addresses from being announced here. They are not changed any more.

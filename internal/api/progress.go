@@ -8,7 +8,7 @@ import (
 	"net/textproto"
 	"sync"
 
-	"github.com/raftvip/raftvip/internal/printable"
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 // progressHeader in a request asks for the steps of its work. Each step comes in the same header
@@ -31,7 +31,7 @@ func Progress(ctx context.Context, format string, args ...any) {
 	if !ok {
 		return
 	}
-	step := printable.Line(fmt.Sprintf(format, args...))
+	step := display.Line(fmt.Sprintf(format, args...))
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.w == nil || step == p.last {
@@ -64,7 +64,7 @@ func askProgress(req *http.Request, step func(string)) *http.Request {
 	req.Header.Set(progressHeader, "1")
 	return req.WithContext(httptrace.WithClientTrace(req.Context(), &httptrace.ClientTrace{
 		Got1xxResponse: func(_ int, h textproto.MIMEHeader) error {
-			step(printable.Line(h.Get(progressHeader)))
+			step(display.Line(h.Get(progressHeader)))
 			return nil
 		},
 	}))

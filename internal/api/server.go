@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/internal/printable"
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 // maxBody bounds a request or answer in bytes.
@@ -160,7 +160,7 @@ func decodeAnswer(resp *http.Response, out any) error {
 	if resp.StatusCode != http.StatusOK {
 		var r state.Refusal
 		if json.Unmarshal(body, &r) == nil && r.Message != "" {
-			printable.Value(&r)
+			display.Value(&r)
 			return &r
 		}
 		return fmt.Errorf("the daemon answered %s", resp.Status)
@@ -169,6 +169,6 @@ func decodeAnswer(resp *http.Response, out any) error {
 		return fmt.Errorf("read answer: %w", err)
 	}
 	// The daemon passes on what other nodes say of themselves.
-	printable.Value(out)
+	display.Value(out)
 	return nil
 }

@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/bubble"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 const ms = time.Millisecond
@@ -14,7 +14,7 @@ const ms = time.Millisecond
 // sim runs a test in virtual time.
 func sim(t *testing.T, name string, f func(t *testing.T)) {
 	t.Helper()
-	t.Run(name, func(t *testing.T) { bubble.Test(t, f) })
+	t.Run(name, func(t *testing.T) { testutil.Synctest(t, f) })
 }
 
 // TestSchedule: when scripts are run.
@@ -179,7 +179,7 @@ func TestTimeout(t *testing.T) {
 
 // TestLinkChanges: interfaces go and come.
 func TestLinkChanges(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, always(ok0), chk("a", 0))
 		b.want("ready, 100 = 100")
 		b.links.Set("eth0", false)
@@ -198,7 +198,7 @@ func TestLinkChanges(t *testing.T) {
 
 // TestMissingItems: what cannot be there is a fault of the instances that need it.
 func TestMissingItems(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, always(ok0), chk("a", 0))
 		b.want("ready, 100 = 100")
 		name := b.Report().Instances[0].Name
@@ -293,7 +293,7 @@ func TestReload(t *testing.T) {
 
 // TestChanged: a token after each change, and none without.
 func TestChanged(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, inTurn(ok0, ok0, ok0, fail1), chk("a", 6))
 		synctest.Wait()
 		token := func() bool {
@@ -329,7 +329,7 @@ func TestChanged(t *testing.T) {
 // TestStandstill: a run gets back, once, the time for which the machine stood
 // still, which shows by a timer that comes late.
 func TestStandstill(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		var got []status
 		r := newFakeRunner(always(hang))
 		w := newWorker("a", r, New(Config{}).log, func(s status) { got = append(got, s) }, command{script: chk("a", 0)})

@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/bubble"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // TestDebouncer: what is heard of eth0 at each second, + up, - down, . missing, and what
@@ -54,7 +54,7 @@ func TestDebouncer(t *testing.T) {
 
 // Nothing more is heard of an interface that stays down: it counts all the same, in time.
 func TestDelayedLinkInTheReport(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		links := NewFakeLinks("eth0")
 		delayed := func(down time.Duration) *config.Config {
 			return &config.Config{

@@ -15,8 +15,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/raftvip/raftvip/internal/sched"
-	"github.com/raftvip/raftvip/internal/shortage"
+	"github.com/raftvip/raftvip/internal/sys/sched"
+	"github.com/raftvip/raftvip/internal/sys/syserr"
 )
 
 // errStopped is the outcome of runs that the end of the runner has prevented.
@@ -166,7 +166,7 @@ func (r *execRunner) spawn(cmd *exec.Cmd, p *execProcess) (waitFunc, error) {
 // openFile is the command "</path": success is that the file can be opened.
 func openFile(path string) outcome {
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK|unix.O_NOCTTY, 0)
-	if shortage.Is(err) {
+	if syserr.ResourceExhausted(err) {
 		return outcome{starved: true, text: fmt.Sprintf("cannot be opened now: %s: %v", path, reason(err))}
 	}
 	if err != nil {

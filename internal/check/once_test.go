@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/bubble"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 func TestRunnerRuns(t *testing.T) {
@@ -62,7 +62,7 @@ func TestRunnerGivesUp(t *testing.T) {
 		"ends by itself":      {fakeRun{takes: time.Second, out: succeeded()}, time.Second, "succeeded"},
 		"ends with a failure": {fakeRun{takes: time.Second, out: exited(7)}, time.Second, "failed (exited with status 7)"},
 	} {
-		bubble.Test(t, func(t *testing.T) {
+		testutil.Synctest(t, func(t *testing.T) {
 			fake := newFakeRunner(always(c.run))
 			begin := time.Now()
 			got := (&Runner{fake}).Run(t.Context(), Command{Argv: []string{"x"}, Timeout: time.Minute})

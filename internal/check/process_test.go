@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/bubble"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // TestQuorum: at one second after another there are so many processes.
@@ -70,7 +70,7 @@ func TestProcessesInTheReport(t *testing.T) {
 			Instances: []*config.Instance{{Name: "VI", Priority: 100, TrackProcesses: []config.TrackRef{{Name: "lb", Weight: weight}}}},
 		}
 	}
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		counts := make(fakeProcesses)
 		k := New(Config{Config: track(0, 3*time.Second), Links: NewFakeLinks(), Processes: counts})
 		ctx, cancel := context.WithCancel(t.Context())

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/raftvip/raftvip/internal/shortage"
+	"github.com/raftvip/raftvip/internal/sys/syserr"
 )
 
 // A daemon in a sandbox has its scripts started by the script service, which runs outside of it.
@@ -104,7 +104,7 @@ func (r *execRunner) dialService(p *execProcess) (*net.UnixConn, error) {
 		}
 		conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: r.service, Net: "unix"})
 		switch {
-		case err == nil, shortage.Is(err):
+		case err == nil, syserr.ResourceExhausted(err):
 			return conn, err
 		case p.signalled(), time.Now().After(end):
 			return nil, fmt.Errorf("raftvip-scripts.service does not answer: %v", err)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/shortage"
+	"github.com/raftvip/raftvip/internal/sys/syserr"
 )
 
 // A command is what a runner runs: a script with the settings it depends on.
@@ -70,7 +70,7 @@ func timedOut(after time.Duration) outcome {
 }
 
 func notRun(err error) outcome {
-	if shortage.OfProcesses(err) || errors.Is(err, errServiceEnded) {
+	if syserr.ProcessesExhausted(err) || errors.Is(err, errServiceEnded) {
 		return outcome{starved: true, text: fmt.Sprintf("cannot be run now: %v", err)}
 	}
 	return outcome{text: fmt.Sprintf("failed (cannot run: %v)", err)}

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/raftvip/raftvip/internal/shortage"
+	"github.com/raftvip/raftvip/internal/sys/syserr"
 )
 
 // ServeScripts is the script service: it starts what processes of its own user ask for on the
@@ -43,7 +43,7 @@ func ServeScripts(ctx context.Context, path string, ready func()) error {
 			runs.Go(func() { r.serveRun(ctx, conn) })
 		case ctx.Err() != nil:
 			return nil
-		case shortage.Is(err):
+		case syserr.ResourceExhausted(err):
 			time.Sleep(serviceAgain)
 		default:
 			return fmt.Errorf("serve scripts: %w", err)

@@ -8,12 +8,12 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/raftvip/raftvip/internal/keepalived"
+	"github.com/raftvip/raftvip/internal/config/syntax"
 	"github.com/raftvip/raftvip/internal/vipaddr"
 )
 
 // addresses reads a virtual_ipaddress or virtual_ipaddress_excluded block.
-func (l *loader) addresses(n *keepalived.Node, excluded bool) []Address {
+func (l *loader) addresses(n *syntax.Node, excluded bool) []Address {
 	l.noMore(n, 0)
 	var out []Address
 	for _, line := range n.Block {
@@ -47,7 +47,7 @@ var effectiveWords = strings.Fields("dev brd broadcast scope label use_vmac peer
 const addressAllowed = "must be an IPv4 or IPv6 unicast address, with /LENGTH if wanted"
 
 // address reads one line: ADDRESS[/LENGTH] and options.
-func (l *loader) address(block string, line *keepalived.Node) (Address, bool) {
+func (l *loader) address(block string, line *syntax.Node) (Address, bool) {
 	words := line.Args()
 	if len(words) > 0 && isAddress(words[0].Text) {
 		l.errorf(line.Pos, "%s: second address %s on the line; write one address per line", block, shorten(words[0].Text))

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/raftvip/raftvip/internal/announce/message"
-	"github.com/raftvip/raftvip/internal/keepalived"
+	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
 // An Announcement is the word after announce.
@@ -79,14 +79,14 @@ func (c *Config) Announcers(instance string, ip netip.Addr, dev string) []Announ
 
 // announceStatements adds the keywords of an instance.
 func (l *loader) announceStatements(known map[string]statement, in *instanceBlock) {
-	known["announce"] = statement{many: true, read: func(n *keepalived.Node) {
+	known["announce"] = statement{many: true, read: func(n *syntax.Node) {
 		if len(n.Args()) == 0 {
 			l.errorf(n.Pos, "announce: missing value; must be %s", announceAllowed)
 			return
 		}
 		in.Announcers, _ = l.announcers(n.Pos, n.Words, in.Announcers)
 	}}
-	known["on_announce_failure"] = statement{read: func(n *keepalived.Node) {
+	known["on_announce_failure"] = statement{read: func(n *syntax.Node) {
 		if v := l.oneOf(n, string(FailureTransfer), string(FailureKeep), string(FailureFault)); v != "" {
 			in.OnAnnounceFailure = OnFailure(v)
 		}
@@ -94,11 +94,11 @@ func (l *loader) announceStatements(known map[string]statement, in *instanceBloc
 }
 
 // isAnnounce tells whether a word begins an announcer: in double quotes it is one of a driver's.
-func isAnnounce(w keepalived.Word) bool { return w.Text == "announce" && !w.Quoted }
+func isAnnounce(w syntax.Word) bool { return w.Text == "announce" && !w.Quoted }
 
 // announcers reads the rest of a line, the first word of which is announce, and adds what it
 // says to all.
-func (l *loader) announcers(pos Pos, words []keepalived.Word, all []Announcer) ([]Announcer, bool) {
+func (l *loader) announcers(pos Pos, words []syntax.Word, all []Announcer) ([]Announcer, bool) {
 	ok := true
 	for len(words) > 0 {
 		rest := words[1:]
@@ -120,7 +120,7 @@ func (l *loader) announcers(pos Pos, words []keepalived.Word, all []Announcer) (
 }
 
 // announcer reads what follows one announce.
-func (l *loader) announcer(pos Pos, words []keepalived.Word) (a Announcer, ok bool) {
+func (l *loader) announcer(pos Pos, words []syntax.Word) (a Announcer, ok bool) {
 	if len(words) == 0 {
 		l.errorf(pos, "announce: missing value; must be %s", announceAllowed)
 		return a, false
@@ -156,7 +156,7 @@ func (l *loader) announcer(pos Pos, words []keepalived.Word) (a Announcer, ok bo
 }
 
 // execAnnouncer reads "COMMAND" [USER [GROUP]].
-func (l *loader) execAnnouncer(a Announcer, words []keepalived.Word) (Announcer, bool) {
+func (l *loader) execAnnouncer(a Announcer, words []syntax.Word) (Announcer, bool) {
 	const keyword = "announce exec"
 	if len(words) == 0 || strings.TrimSpace(words[0].Text) == "" {
 		l.errorf(a.Pos, "%s: missing command; must be a command in double quotes", keyword)
@@ -184,12 +184,12 @@ func (l *loader) execAnnouncer(a Announcer, words []keepalived.Word) (Announcer,
 }
 
 // unquoted is a word with its escapes replaced.
-func unquoted(w keepalived.Word) string {
+func unquoted(w syntax.Word) string {
 	text := w.Text
 	if w.Quoted {
 		text = `"` + text + `"`
 	}
-	words, err := keepalived.SplitCommand(text)
+	words, err := syntax.SplitCommand(text)
 	if err != nil || len(words) != 1 {
 		return w.Text // it ends with a backslash, or has quotes of its own
 	}
@@ -311,7 +311,7 @@ type announcerBlock struct {
 }
 
 // newAnnouncer notes a block. It returns false if there is one of that name.
-func (l *loader) newAnnouncer(kind Announcement, n *keepalived.Node) (name string, ok bool) {
+func (l *loader) newAnnouncer(kind Announcement, n *syntax.Node) (name string, ok bool) {
 	if name, ok = l.name(n); !ok {
 		return "", false
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/announce/message"
-	"github.com/raftvip/raftvip/internal/keepalived"
+	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
 // A BGP is a bgp block.
@@ -20,7 +20,7 @@ type BGP struct {
 
 const asAllowed = "the number of an autonomous system, between 1 and 4294967295"
 
-func (l *loader) bgp(n *keepalived.Node) {
+func (l *loader) bgp(n *syntax.Node) {
 	name, ok := l.newAnnouncer(AnnounceBGP, n)
 	if !ok {
 		return
@@ -30,7 +30,7 @@ func (l *loader) bgp(n *keepalived.Node) {
 	var preferPos Pos
 	l.statements(ctxBGP, n.Block, map[string]statement{
 		"local_as": {read: l.setAS(&s.LocalAS)},
-		"router_id": {read: func(n *keepalived.Node) {
+		"router_id": {read: func(n *syntax.Node) {
 			const allowed = "an IPv4 address, or auto"
 			v, ok := l.value(n, allowed)
 			if !ok || v == "auto" {
@@ -43,7 +43,7 @@ func (l *loader) bgp(n *keepalived.Node) {
 			}
 			s.RouterID = a
 		}},
-		"hold_time": {read: func(n *keepalived.Node) {
+		"hold_time": {read: func(n *syntax.Node) {
 			const allowed = "whole seconds between 3s and 65535s"
 			if d, ok := l.duration(n, allowed, 3*time.Second, 65535*time.Second); ok && d%time.Second != 0 {
 				l.errorf(n.Pos, "hold_time %s: must be %s", d, allowed)
@@ -51,19 +51,19 @@ func (l *loader) bgp(n *keepalived.Node) {
 				s.HoldTime = d
 			}
 		}},
-		"prefer_epoch": {read: func(n *keepalived.Node) {
+		"prefer_epoch": {read: func(n *syntax.Node) {
 			preferPos = n.Pos
 			if v := l.oneOf(n, string(message.PreferMED), string(message.PreferLocalPref), string(message.PreferNone)); v != "" {
 				s.PreferEpoch = message.Preference(v)
 			}
 		}},
-		"linger": {read: func(n *keepalived.Node) {
+		"linger": {read: func(n *syntax.Node) {
 			if d, ok := l.duration(n, "between 0 and 60s, with unit, or without one in seconds", 0, time.Minute); ok {
 				s.Linger = d
 			}
 		}},
-		"communities": {many: true, read: func(n *keepalived.Node) { l.communities(n, s) }},
-		"neighbor":    {block: true, many: true, read: func(n *keepalived.Node) { l.neighbor(n, s) }},
+		"communities": {many: true, read: func(n *syntax.Node) { l.communities(n, s) }},
+		"neighbor":    {block: true, many: true, read: func(n *syntax.Node) { l.neighbor(n, s) }},
 	})
 	if l.brokenWithin(n.Pos, n.End) {
 		l.cfg.BGPs = append(l.cfg.BGPs, b)
@@ -85,8 +85,8 @@ func (l *loader) bgp(n *keepalived.Node) {
 }
 
 // setAS returns a reader of the number of an autonomous system.
-func (l *loader) setAS(to *uint32) func(*keepalived.Node) {
-	return func(n *keepalived.Node) {
+func (l *loader) setAS(to *uint32) func(*syntax.Node) {
+	return func(n *syntax.Node) {
 		s, ok := l.value(n, asAllowed)
 		if !ok {
 			return
@@ -101,7 +101,7 @@ func (l *loader) setAS(to *uint32) func(*keepalived.Node) {
 }
 
 // communities reads one line; several add up.
-func (l *loader) communities(n *keepalived.Node, s *message.BGP) {
+func (l *loader) communities(n *syntax.Node, s *message.BGP) {
 	const allowed = "communities such as 65000:1 or, with 32 bits each, 65000:1:2"
 	if len(n.Args()) == 0 {
 		l.errorf(n.Pos, "communities: missing value; must be %s", allowed)
@@ -122,7 +122,7 @@ func (l *loader) communities(n *keepalived.Node, s *message.BGP) {
 }
 
 // neighbor reads the block of a router.
-func (l *loader) neighbor(n *keepalived.Node, s *message.BGP) {
+func (l *loader) neighbor(n *syntax.Node, s *message.BGP) {
 	a, ok := l.plainAddress(n, "the IPv4 or IPv6 address of a router", false)
 	if !ok {
 		return
@@ -141,12 +141,12 @@ func (l *loader) neighbor(n *keepalived.Node, s *message.BGP) {
 	r := message.Neighbor{Address: a, Port: 179}
 	l.statements(ctxNeighbor, n.Block, map[string]statement{
 		"remote_as": {read: l.setAS(&r.RemoteAS)},
-		"port": {read: func(n *keepalived.Node) {
+		"port": {read: func(n *syntax.Node) {
 			if v, ok := l.integer(n, 1, 65535); ok {
 				r.Port = uint16(v)
 			}
 		}},
-		"source": {read: func(n *keepalived.Node) {
+		"source": {read: func(n *syntax.Node) {
 			v, ok := l.plainAddress(n, "an address of this node", false)
 			if ok && v.Is4() != a.Is4() {
 				l.errorf(n.Pos, "source %s: must be of the same family as neighbor %s", v, a)
@@ -155,17 +155,17 @@ func (l *loader) neighbor(n *keepalived.Node, s *message.BGP) {
 			}
 		}},
 		"password_file": {read: l.setSecretFile(&r.PasswordFile)},
-		"multihop": {read: func(n *keepalived.Node) {
+		"multihop": {read: func(n *syntax.Node) {
 			if v, ok := l.integer(n, 2, 255); ok {
 				r.Multihop = uint8(v)
 			}
 		}},
-		"ttl_security": {read: func(n *keepalived.Node) {
+		"ttl_security": {read: func(n *syntax.Node) {
 			if v, ok := l.integer(n, 1, 254); ok {
 				r.TTLSecurity = uint8(v)
 			}
 		}},
-		"bfd": {block: true, read: func(n *keepalived.Node) { r.BFD = l.bfd(n) }},
+		"bfd": {block: true, read: func(n *syntax.Node) { r.BFD = l.bfd(n) }},
 	})
 	switch {
 	case l.brokenWithin(n.Pos, n.End):
@@ -179,19 +179,19 @@ func (l *loader) neighbor(n *keepalived.Node, s *message.BGP) {
 	s.Neighbors = append(s.Neighbors, r)
 }
 
-func (l *loader) bfd(n *keepalived.Node) *message.BFD {
+func (l *loader) bfd(n *syntax.Node) *message.BFD {
 	l.noMore(n, 0)
 	b := &message.BFD{Interval: 300 * time.Millisecond, Multiplier: 3}
 	outer := l.block
 	defer func() { l.block = outer }()
 	l.block += " bfd"
 	l.statements(ctxBFD, n.Block, map[string]statement{
-		"interval": {read: func(n *keepalived.Node) {
+		"interval": {read: func(n *syntax.Node) {
 			if d, ok := l.duration(n, "between 10ms and 10s, with unit, or without one in seconds", 10*time.Millisecond, 10*time.Second); ok {
 				b.Interval = d
 			}
 		}},
-		"multiplier": {read: func(n *keepalived.Node) {
+		"multiplier": {read: func(n *syntax.Node) {
 			if v, ok := l.integer(n, 1, 255); ok {
 				b.Multiplier = uint8(v)
 			}

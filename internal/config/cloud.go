@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/announce/message"
-	"github.com/raftvip/raftvip/internal/keepalived"
+	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
 // A Cloud is a cloud block.
@@ -29,7 +29,7 @@ type Cloud struct {
 // addresses to it.
 const DefaultVerifyInterval = 30 * time.Second
 
-func (l *loader) cloud(n *keepalived.Node) {
+func (l *loader) cloud(n *syntax.Node) {
 	name, ok := l.newAnnouncer(AnnounceCloud, n)
 	if !ok {
 		return
@@ -39,7 +39,7 @@ func (l *loader) cloud(n *keepalived.Node) {
 	allowed := strings.Join(slices.Sorted(maps.Keys(message.CloudDrivers)), ", ")
 	driverWritten, before := false, len(l.diags)
 	l.statements(ctxCloud, n.Block, map[string]statement{
-		"driver": {read: func(n *keepalived.Node) {
+		"driver": {read: func(n *syntax.Node) {
 			driverWritten = true
 			v, ok := l.value(n, "one of "+allowed)
 			if _, known := message.CloudDrivers[v]; ok && !known {
@@ -54,20 +54,20 @@ func (l *loader) cloud(n *keepalived.Node) {
 		"credentials": {read: l.setSecretFile(&s.Credentials)},
 		"endpoint":    {read: l.setURL(&s.Endpoint)},
 		"metadata":    {read: l.setURL(&s.Metadata)},
-		"max_moves": {read: func(n *keepalived.Node) {
+		"max_moves": {read: func(n *syntax.Node) {
 			if v, ok := l.integer(n, 1, 3600); ok {
 				s.MaxMoves = v
 			}
 		}},
-		"fencing": {read: func(n *keepalived.Node) {
+		"fencing": {read: func(n *syntax.Node) {
 			s.Strict = l.oneOf(n, "fast", "strict") == "strict"
 		}},
-		"timeout": {read: func(n *keepalived.Node) {
+		"timeout": {read: func(n *syntax.Node) {
 			if d, ok := l.duration(n, "between 1s and 10m, with unit, or without one in seconds", time.Second, 10*time.Minute); ok {
 				c.Timeout = d
 			}
 		}},
-		"verify_interval": {read: func(n *keepalived.Node) {
+		"verify_interval": {read: func(n *syntax.Node) {
 			if d, ok := l.duration(n, "between 5s and 1h, with unit, or without one in seconds", 5*time.Second, time.Hour); ok {
 				c.VerifyInterval = d
 			}
@@ -83,8 +83,8 @@ func (l *loader) cloud(n *keepalived.Node) {
 }
 
 // autoWord returns a reader of a word, of which auto stands for none.
-func (l *loader) autoWord(to *string, allowed string) func(*keepalived.Node) {
-	return func(n *keepalived.Node) {
+func (l *loader) autoWord(to *string, allowed string) func(*syntax.Node) {
+	return func(n *syntax.Node) {
 		if v, ok := l.value(n, allowed); ok && v != "auto" {
 			*to = v
 		} else if ok {
@@ -94,8 +94,8 @@ func (l *loader) autoWord(to *string, allowed string) func(*keepalived.Node) {
 }
 
 // setSecretFile returns a reader of the path of a file with a secret, which the driver reads.
-func (l *loader) setSecretFile(to *string) func(*keepalived.Node) {
-	return func(n *keepalived.Node) {
+func (l *loader) setSecretFile(to *string) func(*syntax.Node) {
+	return func(n *syntax.Node) {
 		path, ok := l.path(n)
 		if !ok {
 			return
@@ -117,8 +117,8 @@ func (l *loader) setSecretFile(to *string) func(*keepalived.Node) {
 }
 
 // setURL returns a reader of an address of the web.
-func (l *loader) setURL(to *string) func(*keepalived.Node) {
-	return func(n *keepalived.Node) {
+func (l *loader) setURL(to *string) func(*syntax.Node) {
+	return func(n *syntax.Node) {
 		const allowed = "a URL such as https://api.example.com"
 		v, ok := l.value(n, allowed)
 		if !ok {

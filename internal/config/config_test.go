@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/keepalived"
+	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
 // load loads a file that must have no errors.
@@ -303,7 +303,7 @@ func TestDynamicInterfaces(t *testing.T) {
 // Diagnostics are in the order of the files, and lines within them.
 func TestOrderOfDiagnostics(t *testing.T) {
 	opt := machine()
-	opt.FS = keepalived.Rooted(fstest.MapFS{
+	opt.FS = syntax.Rooted(fstest.MapFS{
 		"main":  {Data: []byte("include z\ninclude a\nvrrp_instance I {\npriority 0\n}\nbogus\n")},
 		"z":     {Data: []byte("vrrp_script s {\n}\nbogus\n")},
 		"a":     {Data: []byte("}\nvrrp_instance J {\npriority x\n}\n")},

@@ -3,11 +3,11 @@ package config
 import (
 	"slices"
 
-	"github.com/raftvip/raftvip/internal/keepalived"
+	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
 // interfaceDelays reads interface_up_down_delays: lines of INTERFACE DOWN [UP].
-func (l *loader) interfaceDelays(n *keepalived.Node) {
+func (l *loader) interfaceDelays(n *syntax.Node) {
 	l.noMore(n, 0)
 	for _, line := range n.Block {
 		name, args := line.Keyword(), line.Args()

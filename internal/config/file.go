@@ -1,11 +1,11 @@
 package config
 
 import (
-	"github.com/raftvip/raftvip/internal/keepalived"
+	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
 // trackFile reads a track_file block at the top level.
-func (l *loader) trackFile(n *keepalived.Node) {
+func (l *loader) trackFile(n *syntax.Node) {
 	name, ok := l.name(n)
 	if !ok {
 		return
@@ -18,14 +18,14 @@ func (l *loader) trackFile(n *keepalived.Node) {
 	seq, written := l.seq, false
 	l.block = "track_file " + name
 	l.statements(ctxFile, n.Block, map[string]statement{
-		"file": {read: func(n *keepalived.Node) {
+		"file": {read: func(n *syntax.Node) {
 			written = true
 			if path, ok := l.path(n); ok {
 				f.Path = path
 			}
 		}},
 		"weight":    {read: l.setWeight(&f.Weight, &f.Reverse, trackFile.maxWeight())},
-		"init_file": {read: func(n *keepalived.Node) { l.initFile(n, f) }},
+		"init_file": {read: func(n *syntax.Node) { l.initFile(n, f) }},
 	})
 	if !written {
 		l.errorf(n.Pos, "track_file %s: no file; a line file PATH is required", shorten(name))
@@ -35,7 +35,7 @@ func (l *loader) trackFile(n *keepalived.Node) {
 }
 
 // initFile reads init_file [VALUE] [overwrite].
-func (l *loader) initFile(n *keepalived.Node, f *File) {
+func (l *loader) initFile(n *syntax.Node, f *File) {
 	f.Init, f.InitValue, f.Overwrite = true, 0, false
 	args := n.Args()
 	if len(args) > 0 && args[0].Text != "overwrite" {

@@ -3,48 +3,48 @@ package config
 import (
 	"time"
 
-	"github.com/raftvip/raftvip/internal/keepalived"
+	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
-func (l *loader) globalDefs(n *keepalived.Node) {
+func (l *loader) globalDefs(n *syntax.Node) {
 	l.noMore(n, 0)
 	g := &l.cfg.Global
 	known := map[string]statement{
-		"router_id": {read: func(n *keepalived.Node) {
+		"router_id": {read: func(n *syntax.Node) {
 			if v, ok := l.value(n, "a name for this node"); ok {
 				g.RouterID = v
 			}
 		}},
-		"script_user": {read: func(n *keepalived.Node) {
+		"script_user": {read: func(n *syntax.Node) {
 			if user, group, ok := l.userAndGroup(n); ok {
 				g.ScriptUser, g.ScriptGroup = user, group
 			}
 		}},
 		"enable_script_security": {read: l.setBareFlag(&g.EnableScriptSecurity)},
-		"default_interface": {read: func(n *keepalived.Node) {
+		"default_interface": {read: func(n *syntax.Node) {
 			if v, ok := l.value(n, "an interface name"); ok && l.interfaceName(n.Pos, n.Keyword(), v) {
 				g.DefaultInterface = v
 				l.defaultInterfaceWritten = true
 			}
 		}},
-		"dynamic_interfaces": {read: func(n *keepalived.Node) {
+		"dynamic_interfaces": {read: func(n *syntax.Node) {
 			if args := n.Args(); len(args) > 0 && args[0].Text == "allow_if_changes" {
 				g.DynamicInterfaces = true
 				return
 			}
 			l.setBareFlag(&g.DynamicInterfaces)(n)
 		}},
-		"vrrp_version": {read: func(n *keepalived.Node) {
+		"vrrp_version": {read: func(n *syntax.Node) {
 			if v, ok := l.integer(n, 2, 3); ok {
 				g.VRRPVersion = v
 			}
 		}},
-		"json_version": {read: func(n *keepalived.Node) {
+		"json_version": {read: func(n *syntax.Node) {
 			if v, ok := l.integer(n, 1, 2); ok {
 				g.JSONVersion = v
 			}
 		}},
-		"vrrp_min_garp": {read: func(n *keepalived.Node) {
+		"vrrp_min_garp": {read: func(n *syntax.Node) {
 			if v, ok := l.flag(n); ok && v {
 				g.GARP.MasterRepeat, g.GARP.MasterDelay = 1, 0
 			}
@@ -75,14 +75,14 @@ func (l *loader) garpStatements(known map[string]statement, prefix string, to *G
 		}
 	}
 	seconds := func(high string, store func(*GARP, time.Duration)) statement {
-		return statement{read: func(n *keepalived.Node) {
+		return statement{read: func(n *syntax.Node) {
 			if d, ok := l.seconds(n, "0", high); ok {
 				set(func(g *GARP) { store(g, d) })
 			}
 		}}
 	}
 	count := func(store func(*GARP, int)) statement {
-		return statement{read: func(n *keepalived.Node) {
+		return statement{read: func(n *syntax.Node) {
 			v, ok := l.integer(n, 0, 10000)
 			if !ok {
 				return
@@ -94,7 +94,7 @@ func (l *loader) garpStatements(known map[string]statement, prefix string, to *G
 			set(func(g *GARP) { store(g, v) })
 		}}
 	}
-	extra := statement{read: func(n *keepalived.Node) {
+	extra := statement{read: func(n *syntax.Node) {
 		words, d := n.Args(), time.Duration(0)
 		all := len(words) > 0 && words[0].Text == "all"
 		if all {
@@ -114,8 +114,8 @@ func (l *loader) garpStatements(known map[string]statement, prefix string, to *G
 	known[prefix+"garp_master_refresh_repeat"] = count(func(g *GARP, v int) { g.MasterRefreshRepeat = v })
 }
 
-func (l *loader) setSeconds(to *time.Duration, low, high string) func(*keepalived.Node) {
-	return func(n *keepalived.Node) {
+func (l *loader) setSeconds(to *time.Duration, low, high string) func(*syntax.Node) {
+	return func(n *syntax.Node) {
 		if d, ok := l.seconds(n, low, high); ok {
 			*to = d
 		}

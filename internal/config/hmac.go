@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/keepalived"
+	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
 // An HMAC (auth_hmac) authenticates advertisements of either version by a trailer behind them,
@@ -62,32 +62,32 @@ const (
 )
 
 // hmac reads auth_hmac. A key is never shown.
-func (l *loader) hmac(n *keepalived.Node, v *vrrpBlock) {
+func (l *loader) hmac(n *syntax.Node, v *vrrpBlock) {
 	l.noMore(n, 0)
 	h := &HMAC{Mode: HMACEnforce}
 	v.HMAC, v.hmacByTime = h, true
 	bad := false
 	l.statements(ctxHMAC, n.Block, map[string]statement{
-		"key": {many: true, read: func(n *keepalived.Node) {
+		"key": {many: true, read: func(n *syntax.Node) {
 			k, ok := l.hmacKey(n)
 			if slices.ContainsFunc(h.Keys, func(o HMACKey) bool { return o.ID == k.ID }) {
 				l.errorf(n.Pos, "key %d: there is one already", k.ID)
 			}
 			h.Keys, bad = append(h.Keys, k), bad || !ok
 		}},
-		"active_key": {read: func(n *keepalived.Node) {
+		"active_key": {read: func(n *syntax.Node) {
 			i, ok := l.integer(n, 1, 255)
 			h.Active, bad = i, bad || !ok
 		}},
-		"time_window": {read: func(n *keepalived.Node) {
+		"time_window": {read: func(n *syntax.Node) {
 			if i, ok := l.integer(n, 1, int(maxHMACWindow/time.Second)); ok {
 				h.Window = time.Duration(i) * time.Second
 			}
 		}},
-		"anti_replay": {read: func(n *keepalived.Node) {
+		"anti_replay": {read: func(n *syntax.Node) {
 			v.hmacByTime = l.oneOf(n, "time", "monotonic") != "monotonic"
 		}},
-		"mode": {read: func(n *keepalived.Node) {
+		"mode": {read: func(n *syntax.Node) {
 			if m := l.oneOf(n, string(HMACEnforce), string(HMACPermissive), string(HMACReceiveOnly)); m != "" {
 				h.Mode = HMACMode(m)
 			}
@@ -105,7 +105,7 @@ func (l *loader) hmac(n *keepalived.Node, v *vrrpBlock) {
 }
 
 // oneOf reads a word that must be one of those, or "".
-func (l *loader) oneOf(n *keepalived.Node, words ...string) string {
+func (l *loader) oneOf(n *syntax.Node, words ...string) string {
 	allowed := strings.Join(words, ", ")
 	s, ok := l.value(n, allowed)
 	if ok && !slices.Contains(words, s) {
@@ -116,7 +116,7 @@ func (l *loader) oneOf(n *keepalived.Node, words ...string) string {
 }
 
 // hmacKey reads ID and hex:DIGITS, file:PATH or the key itself.
-func (l *loader) hmacKey(n *keepalived.Node) (k HMACKey, ok bool) {
+func (l *loader) hmacKey(n *syntax.Node) (k HMACKey, ok bool) {
 	args := n.Args()
 	if len(args) < 2 {
 		l.errorf(n.Pos, "key: missing value; must be an ID of 1 to 255 and a key")
@@ -152,7 +152,7 @@ func (l *loader) hmacKey(n *keepalived.Node) (k HMACKey, ok bool) {
 	return k, true
 }
 
-func (l *loader) keyFile(n *keepalived.Node, path string) (string, error) {
+func (l *loader) keyFile(n *syntax.Node, path string) (string, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return "", err

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/keepalived"
+	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
 // A Hook is a command that is run when something has happened.
@@ -86,7 +86,7 @@ func (l *loader) hookStatements(known map[string]statement, pos Pos, to *Hooks) 
 
 // choice reads a flag for which there is a global setting, too.
 func (l *loader) choice(to **bool) statement {
-	return statement{read: func(n *keepalived.Node) {
+	return statement{read: func(n *syntax.Node) {
 		if v, ok := l.flag(n); ok {
 			*to = &v
 		}
@@ -98,7 +98,7 @@ func (l *loader) instanceHookStatements(known map[string]statement, pos Pos, to 
 	l.hookStatements(known, pos, to)
 	known["notify_master_rx_lower_pri"] = l.hook(&to.LowerPriority)
 	deleted := l.hook(&to.Deleted)
-	known["notify_deleted"] = statement{many: true, read: func(n *keepalived.Node) {
+	known["notify_deleted"] = statement{many: true, read: func(n *syntax.Node) {
 		to.TellDeleted = true
 		if len(n.Args()) > 0 {
 			deleted.read(n)
@@ -108,7 +108,7 @@ func (l *loader) instanceHookStatements(known map[string]statement, pos Pos, to 
 
 // hook reads a line KEYWORD "COMMAND" [USER [GROUP]]. Of several the first one counts.
 func (l *loader) hook(to **Hook) statement {
-	return statement{many: true, read: func(n *keepalived.Node) {
+	return statement{many: true, read: func(n *syntax.Node) {
 		if *to != nil {
 			l.warnf(n.Pos, "%s: already set at %s; the first one counts, as in keepalived", n.Keyword(), (*to).Pos)
 			return
@@ -139,7 +139,7 @@ func (l *loader) hook(to **Hook) statement {
 // onceStatements adds startup_script or shutdown_script, and its timeout.
 func (l *loader) onceStatements(known map[string]statement, keyword string, to *Once) {
 	known[keyword] = l.hook(&to.Hook)
-	known[keyword+"_timeout"] = statement{read: func(n *keepalived.Node) {
+	known[keyword+"_timeout"] = statement{read: func(n *syntax.Node) {
 		if args := n.Args(); len(args) > 0 {
 			if d, ok := parseSeconds(args[0].Text); ok && (d < time.Second || d > 1000*time.Second) {
 				l.takenAs(n, args[0].Text, formatSeconds(to.Timeout))
@@ -152,7 +152,7 @@ func (l *loader) onceStatements(known map[string]statement, keyword string, to *
 
 // fifoStatements adds a FIFO and the script that reads it.
 func (l *loader) fifoStatements(known map[string]statement, keyword string, f *FIFO) {
-	known[keyword] = statement{read: func(n *keepalived.Node) {
+	known[keyword] = statement{read: func(n *syntax.Node) {
 		args := n.Args()
 		if len(args) == 0 {
 			l.errorf(n.Pos, "%s: missing value; must be an absolute path, and a user and a group if wanted", keyword)

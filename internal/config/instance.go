@@ -4,7 +4,7 @@ import (
 	"maps"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/keepalived"
+	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
 // defaultScriptInterval is keepalived's (keepalived.conf(5), vrrp_script).
@@ -27,7 +27,7 @@ type instanceBlock struct {
 	tracked         trackLines
 }
 
-func (l *loader) vrrpInstance(n *keepalived.Node) {
+func (l *loader) vrrpInstance(n *syntax.Node) {
 	name, ok := l.name(n)
 	if !ok {
 		return
@@ -64,13 +64,13 @@ func (l *loader) vrrpInstance(n *keepalived.Node) {
 
 func (l *loader) instanceStatements(in *instanceBlock) map[string]statement {
 	known := map[string]statement{
-		"interface": {read: func(n *keepalived.Node) {
+		"interface": {read: func(n *syntax.Node) {
 			in.interfacePos = n.Pos
 			if v, ok := l.value(n, "an interface name"); ok && l.interfaceName(n.Pos, "interface", v) {
 				in.Interface = v
 			}
 		}},
-		"state": {many: true, read: func(n *keepalived.Node) {
+		"state": {many: true, read: func(n *syntax.Node) {
 			v, ok := l.value(n, "MASTER or BACKUP")
 			if in.InitialState != "" && ok && v != in.InitialState {
 				l.warnf(n.Pos, "state: both MASTER and BACKUP are written; MASTER counts, as in keepalived")
@@ -82,47 +82,47 @@ func (l *loader) instanceStatements(in *instanceBlock) map[string]statement {
 			}
 			in.InitialState = v
 		}},
-		"virtual_router_id": {read: func(n *keepalived.Node) {
+		"virtual_router_id": {read: func(n *syntax.Node) {
 			in.vridPos = n.Pos
 			if v, ok := l.integer(n, 1, 255); ok {
 				in.VirtualRouterID = v
 			}
 		}},
-		"priority": {read: func(n *keepalived.Node) {
+		"priority": {read: func(n *syntax.Node) {
 			in.priorityWritten = true
 			if v, ok := l.integer(n, 1, 255); ok {
 				in.Priority = v
 			}
 		}},
-		"advert_int": {read: func(n *keepalived.Node) {
+		"advert_int": {read: func(n *syntax.Node) {
 			in.advertPos = n.Pos
 			l.setSeconds(&in.AdvertInt, "0.01", "255")(n)
 		}},
 		"vrrp": {read: l.readVRRPMode},
-		"virtual_ipaddress": {block: true, many: true, read: func(n *keepalived.Node) {
+		"virtual_ipaddress": {block: true, many: true, read: func(n *syntax.Node) {
 			in.Addresses = append(in.Addresses, l.addresses(n, false)...)
 		}},
-		"virtual_ipaddress_excluded": {block: true, many: true, read: func(n *keepalived.Node) {
+		"virtual_ipaddress_excluded": {block: true, many: true, read: func(n *syntax.Node) {
 			in.Addresses = append(in.Addresses, l.addresses(n, true)...)
 		}},
 		"virtual_routes":       {block: true, many: true, read: l.routes(&in.Routes)},
 		"virtual_rules":        {block: true, many: true, read: l.rules(&in.Rules)},
 		"promote_secondaries":  {read: l.noValue}, // always so
 		"no_virtual_ipaddress": {read: l.setBareFlag(&in.noAddresses)},
-		"nopreempt": {read: func(n *keepalived.Node) {
+		"nopreempt": {read: func(n *syntax.Node) {
 			l.noValue(n)
 			in.NoPreempt, in.noPreemptPos = true, n.Pos
 		}},
-		"preempt": {read: func(n *keepalived.Node) {
+		"preempt": {read: func(n *syntax.Node) {
 			l.noValue(n)
 			in.NoPreempt, in.noPreemptPos = false, n.Pos
 		}},
-		"preempt_delay": {read: func(n *keepalived.Node) {
+		"preempt_delay": {read: func(n *syntax.Node) {
 			in.preemptDelayPos = n.Pos
 			l.setSeconds(&in.PreemptDelay, "0", "1000")(n)
 		}},
 		"dont_track_primary": {read: l.setBareFlag(&in.DontTrackPrimary)},
-		"use_vmac": {read: func(n *keepalived.Node) {
+		"use_vmac": {read: func(n *syntax.Node) {
 			l.noMore(n, 2)
 			var words []string
 			for _, a := range n.Args()[:min(len(n.Args()), 2)] {
@@ -131,7 +131,7 @@ func (l *loader) instanceStatements(in *instanceBlock) map[string]statement {
 			in.VMAC = l.useVMAC(n.Pos, words)
 		}},
 		"no_accept": {read: l.setBareFlag(&in.NoAccept)},
-		"accept": {read: func(n *keepalived.Node) {
+		"accept": {read: func(n *syntax.Node) {
 			accept := false
 			l.setBareFlag(&accept)(n)
 			in.NoAccept = in.NoAccept && !accept

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/config/syntax"
 	"github.com/raftvip/raftvip/internal/iproute"
-	"github.com/raftvip/raftvip/internal/keepalived"
 )
 
 // Options are what a configuration depends on besides its text. The hooks
@@ -32,7 +32,7 @@ type Options struct {
 	// machine.
 	Witness bool
 	// FS is where configuration files are read from. Default: the machine's.
-	FS keepalived.FileSystem
+	FS syntax.FileSystem
 	// Env looks up ${_ENV NAME}. Default: os.LookupEnv.
 	Env func(name string) (string, bool)
 
@@ -59,7 +59,7 @@ type Options struct {
 // returned, in file order; the configuration is nil if one of them is an error.
 func Load(path string, opt Options) (*Config, []Diagnostic) {
 	l := newLoader(opt)
-	tree, problems := keepalived.Parse(path, l.parserOptions())
+	tree, problems := syntax.Parse(path, l.parserOptions())
 	return l.load(tree, problems)
 }
 
@@ -67,7 +67,7 @@ func Load(path string, opt Options) (*Config, []Diagnostic) {
 // messages and to find includes.
 func LoadBytes(name string, data []byte, opt Options) (*Config, []Diagnostic) {
 	l := newLoader(opt)
-	tree, problems := keepalived.ParseBytes(name, data, l.parserOptions())
+	tree, problems := syntax.ParseBytes(name, data, l.parserOptions())
 	return l.load(tree, problems)
 }
 
@@ -75,7 +75,7 @@ func LoadBytes(name string, data []byte, opt Options) (*Config, []Diagnostic) {
 // it is reached. ok is false if the block itself cannot be used.
 func LoadRaft(path string, opt Options) (r Raft, ok bool) {
 	l := newLoader(opt)
-	tree, _ := keepalived.Parse(path, l.parserOptions())
+	tree, _ := syntax.Parse(path, l.parserOptions())
 	for _, n := range tree.Nodes {
 		if n.Keyword() == "raft" && n.HasBlock {
 			l.raft(n)
@@ -135,7 +135,7 @@ type loader struct {
 	scripts                 map[string]*scriptBlock
 	trackers                map[trackBlock]map[string]*tracker
 	instances               []*instanceBlock
-	globalVRRP              [][]*keepalived.Node // VRRP settings of each global_defs
+	globalVRRP              [][]*syntax.Node // VRRP settings of each global_defs
 	instanceNames           map[string]Pos
 	syncGroups              []*syncGroup
 	unprioritized           map[bool]uint32 // rules so far that say no priority, by IPv6 or not
@@ -166,11 +166,11 @@ func newLoader(opt Options) *loader {
 	}
 }
 
-func (l *loader) parserOptions() keepalived.Options {
-	return keepalived.Options{ConfigID: l.opt.ConfigID, Instance: l.opt.Instance, AllIncludes: l.opt.AllIncludes, FS: l.opt.FS, Env: l.opt.Env}
+func (l *loader) parserOptions() syntax.Options {
+	return syntax.Options{ConfigID: l.opt.ConfigID, Instance: l.opt.Instance, AllIncludes: l.opt.AllIncludes, FS: l.opt.FS, Env: l.opt.Env}
 }
 
-func (l *loader) load(tree *keepalived.Tree, problems []keepalived.Problem) (*Config, []Diagnostic) {
+func (l *loader) load(tree *syntax.Tree, problems []syntax.Problem) (*Config, []Diagnostic) {
 	for _, p := range problems {
 		if p.Warning {
 			l.warnf(p.Pos, "%s", p.Message)
@@ -190,7 +190,7 @@ func (l *loader) load(tree *keepalived.Tree, problems []keepalived.Problem) (*Co
 		"vrrp_script":              {block: true, many: true, read: l.vrrpScript},
 		"vrrp_instance":            {block: true, many: true, read: l.vrrpInstance},
 		"vrrp_sync_group":          {block: true, many: true, read: l.vrrpSyncGroup},
-		"static_ipaddress": {block: true, many: true, read: func(n *keepalived.Node) {
+		"static_ipaddress": {block: true, many: true, read: func(n *syntax.Node) {
 			l.cfg.Static.Addresses = append(l.cfg.Static.Addresses, l.addresses(n, false)...)
 		}},
 		"static_routes": {block: true, many: true, read: l.routes(&l.cfg.Static.Routes)},

@@ -6,7 +6,7 @@ import (
 	"testing/fstest"
 
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/keepalived"
+	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
 // machine returns the options of an imaginary machine lb1: interfaces lo, eth0 and
@@ -58,7 +58,7 @@ func machine() config.Options {
 	}
 	return config.Options{
 		HostName: "lb1.example.net",
-		FS:       keepalived.Rooted(fstest.MapFS{}),
+		FS:       syntax.Rooted(fstest.MapFS{}),
 		Env:      func(string) (string, bool) { return "", false },
 		LookPath: func(name string) (string, error) {
 			if _, ok := files["/usr/bin/"+name]; ok {

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/keepalived"
+	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
 // MailTLS says how mail is encrypted on its way to the server.
@@ -46,7 +46,7 @@ const defaultMailPort = "25"
 
 func (l *loader) mailStatements(known map[string]statement) {
 	m := &l.cfg.Mail
-	address := func(n *keepalived.Node, w keepalived.Word) (mail.Address, bool) {
+	address := func(n *syntax.Node, w syntax.Word) (mail.Address, bool) {
 		a, err := mail.ParseAddress(w.Text)
 		if err != nil {
 			// keepalived sends to names without a host, too.
@@ -58,7 +58,7 @@ func (l *loader) mailStatements(known map[string]statement) {
 		}
 		return *a, true
 	}
-	known["notification_email"] = statement{block: true, many: true, read: func(n *keepalived.Node) {
+	known["notification_email"] = statement{block: true, many: true, read: func(n *syntax.Node) {
 		for _, line := range n.Block {
 			for _, w := range line.Words {
 				if a, ok := address(n, w); ok {
@@ -67,14 +67,14 @@ func (l *loader) mailStatements(known map[string]statement) {
 			}
 		}
 	}}
-	known["notification_email_from"] = statement{read: func(n *keepalived.Node) {
+	known["notification_email_from"] = statement{read: func(n *syntax.Node) {
 		if _, ok := l.value(n, "a mail address"); ok {
 			if a, ok := address(n, n.Args()[0]); ok {
 				m.From = a
 			}
 		}
 	}}
-	known["smtp_server"] = statement{read: func(n *keepalived.Node) {
+	known["smtp_server"] = statement{read: func(n *syntax.Node) {
 		args := n.Args()
 		if len(args) == 0 {
 			l.errorf(n.Pos, "smtp_server: missing value; must be a host, and a port if wanted")
@@ -92,7 +92,7 @@ func (l *loader) mailStatements(known map[string]statement) {
 		m.Server = net.JoinHostPort(host, port)
 	}}
 	known["smtp_connect_timeout"] = statement{read: l.setSeconds(&m.Timeout, "0.001", "4294")}
-	known["smtp_helo_name"] = statement{read: func(n *keepalived.Node) {
+	known["smtp_helo_name"] = statement{read: func(n *syntax.Node) {
 		if v, ok := l.value(n, "a name"); ok {
 			m.HELO = v
 		}
@@ -105,7 +105,7 @@ func (l *loader) mailStatements(known map[string]statement) {
 // raftMailStatements adds what keepalived has no words for.
 func (l *loader) raftMailStatements(known map[string]statement) {
 	m := &l.cfg.Mail
-	known["smtp_tls"] = statement{read: func(n *keepalived.Node) {
+	known["smtp_tls"] = statement{read: func(n *syntax.Node) {
 		const allowed = "auto, starttls, tls or off"
 		v, ok := l.value(n, allowed)
 		switch t := MailTLS(v); {
@@ -116,13 +116,13 @@ func (l *loader) raftMailStatements(known map[string]statement) {
 			l.errorf(n.Pos, "smtp_tls %s: must be %s", shorten(v), allowed)
 		}
 	}}
-	known["smtp_user"] = statement{read: func(n *keepalived.Node) {
+	known["smtp_user"] = statement{read: func(n *syntax.Node) {
 		if v, ok := l.value(n, "a name"); ok {
 			m.User = v
 			l.mailUser = n.Pos
 		}
 	}}
-	known["smtp_password_file"] = statement{read: func(n *keepalived.Node) {
+	known["smtp_password_file"] = statement{read: func(n *syntax.Node) {
 		l.setPath(&m.PasswordFile)(n)
 		if l.mailUser == (Pos{}) {
 			l.mailUser = n.Pos

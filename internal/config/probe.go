@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/raftvip/raftvip/internal/keepalived"
+	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
 // A Probe is a probe block: a port at which a load balancer's health check is answered while
@@ -30,7 +30,7 @@ const (
 	ProbeHTTP ProbeResponse = "http" // any request gets the status 200
 )
 
-func (l *loader) probe(n *keepalived.Node) {
+func (l *loader) probe(n *syntax.Node) {
 	name, ok := l.newAnnouncer(AnnounceProbe, n)
 	if !ok {
 		return
@@ -38,7 +38,7 @@ func (l *loader) probe(n *keepalived.Node) {
 	p := &Probe{Pos: n.Pos, Name: name, Response: ProbeTCP}
 	listenWritten := false
 	l.statements(ctxProbe, n.Block, map[string]statement{
-		"listen": {read: func(n *keepalived.Node) {
+		"listen": {read: func(n *syntax.Node) {
 			listenWritten = true
 			const allowed = "ADDRESS:PORT, such as 0.0.0.0:61000, or :61000 for all addresses of both families"
 			v, ok := l.value(n, allowed)
@@ -55,7 +55,7 @@ func (l *loader) probe(n *keepalived.Node) {
 			}
 			p.Listen = at
 		}},
-		"response": {read: func(n *keepalived.Node) {
+		"response": {read: func(n *syntax.Node) {
 			if v := l.oneOf(n, string(ProbeTCP), string(ProbeHTTP)); v != "" {
 				p.Response = ProbeResponse(v)
 			}

@@ -3,11 +3,11 @@ package config
 import (
 	"strings"
 
-	"github.com/raftvip/raftvip/internal/keepalived"
+	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
 // trackProcess reads a vrrp_track_process block.
-func (l *loader) trackProcess(n *keepalived.Node) {
+func (l *loader) trackProcess(n *syntax.Node) {
 	name, ok := l.name(n)
 	if !ok {
 		return
@@ -18,10 +18,10 @@ func (l *loader) trackProcess(n *keepalived.Node) {
 	}
 	p := &Process{Pos: n.Pos, Name: name, Quorum: 1, QuorumMax: -1}
 	seq, quorumWritten := l.seq, false
-	var command *keepalived.Node
+	var command *syntax.Node
 	l.block = "vrrp_track_process " + name
 	l.statements(ctxProcess, n.Block, map[string]statement{
-		"process": {read: func(n *keepalived.Node) {
+		"process": {read: func(n *syntax.Node) {
 			command = n
 			if args := n.Args(); len(args) == 0 || args[0].Text == "" {
 				l.errorf(n.Pos, "process: missing value; must be the name of a process, and its arguments if wanted")
@@ -32,7 +32,7 @@ func (l *loader) trackProcess(n *keepalived.Node) {
 				p.Params = append(p.Params, w.Text)
 			}
 		}},
-		"param_match": {read: func(n *keepalived.Node) {
+		"param_match": {read: func(n *syntax.Node) {
 			switch v, ok := l.value(n, "initial or partial"); {
 			case !ok:
 			case v == string(MatchInitial), v == string(MatchPartial):
@@ -43,17 +43,17 @@ func (l *loader) trackProcess(n *keepalived.Node) {
 		}},
 		"full_command": {read: l.setBareFlag(&p.FullCommand)},
 		"weight":       {read: l.setWeight(&p.Weight, &p.Reverse, trackProcess.maxWeight())},
-		"quorum": {read: func(n *keepalived.Node) {
+		"quorum": {read: func(n *syntax.Node) {
 			if v, ok := l.integer(n, 1, 65535); ok {
 				p.Quorum, quorumWritten = v, true
 			}
 		}},
-		"quorum_max": {read: func(n *keepalived.Node) {
+		"quorum_max": {read: func(n *syntax.Node) {
 			if v, ok := l.integer(n, 0, 65535); ok {
 				p.QuorumMax = v
 			}
 		}},
-		"delay": {read: func(n *keepalived.Node) {
+		"delay": {read: func(n *syntax.Node) {
 			l.setSeconds(&p.ForkDelay, "0", "3600")(n)
 			p.TerminateDelay = p.ForkDelay
 		}},

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/keepalived"
+	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
 // DefaultPort is the TCP port of the cluster.
@@ -17,13 +17,13 @@ const DefaultPort = "7355"
 // maxSocketPath is the longest path that fits a Unix socket address.
 const maxSocketPath = 107
 
-func (l *loader) raft(n *keepalived.Node) {
+func (l *loader) raft(n *syntax.Node) {
 	l.noMore(n, 0)
 	r := &l.cfg.Raft
 	r.Pos = n.Pos
 	l.block = "raft"
 	known := map[string]statement{
-		"node_id": {read: func(n *keepalived.Node) {
+		"node_id": {read: func(n *syntax.Node) {
 			if v, ok := l.value(n, nodeIDAllowed); !ok {
 				return
 			} else if !validNodeID(v) {
@@ -32,31 +32,31 @@ func (l *loader) raft(n *keepalived.Node) {
 				r.NodeID = v
 			}
 		}},
-		"listen": {read: func(n *keepalived.Node) {
+		"listen": {read: func(n *syntax.Node) {
 			if v, ok := l.hostPort(n, "[HOST][:PORT]", true); ok {
 				r.Listen = v
 			}
 		}},
-		"advertise": {read: func(n *keepalived.Node) {
+		"advertise": {read: func(n *syntax.Node) {
 			if v, ok := l.hostPort(n, "HOST[:PORT]", false); ok {
 				r.Advertise = v
 			}
 		}},
 		"peers": {many: true, read: l.peers},
-		"secret_file": {read: func(n *keepalived.Node) {
+		"secret_file": {read: func(n *syntax.Node) {
 			if v, ok := l.path(n); ok {
 				r.SecretFile, r.SecretPos = v, n.Pos
 			}
 		}},
 		"data_dir": {read: l.setPath(&r.DataDir)},
-		"socket": {read: func(n *keepalived.Node) {
+		"socket": {read: func(n *syntax.Node) {
 			if v, ok := l.path(n); ok && len(v) > maxSocketPath {
 				l.errorf(n.Pos, "socket %s: path of %d bytes; must be at most %d bytes", shorten(v), len(v), maxSocketPath)
 			} else if ok {
 				r.Socket = v
 			}
 		}},
-		"socket_group": {read: func(n *keepalived.Node) {
+		"socket_group": {read: func(n *syntax.Node) {
 			if v, ok := l.value(n, "the name or number of a group"); ok {
 				r.SocketGroup = v
 			}
@@ -65,7 +65,7 @@ func (l *loader) raft(n *keepalived.Node) {
 		"heartbeat_timeout": {read: l.heartbeatTimeout},
 		"ownership":         {read: l.ownership},
 		"on_quorum_loss":    {read: l.fixed("release", "keep")},
-		"guard": {read: func(n *keepalived.Node) {
+		"guard": {read: func(n *syntax.Node) {
 			const allowed = "auto, bpf, bpf-tcx, bpf-clsact, nft, lifetime or off"
 			v, ok := l.value(n, allowed)
 			if ok && !slices.Contains([]string{"auto", "bpf", "bpf-tcx", "bpf-clsact", "nft", "lifetime", "off"}, v) {
@@ -74,7 +74,7 @@ func (l *loader) raft(n *keepalived.Node) {
 				r.Guard = v
 			}
 		}},
-		"metrics_listen": {read: func(n *keepalived.Node) {
+		"metrics_listen": {read: func(n *syntax.Node) {
 			if v, ok := l.value(n, "HOST:PORT, such as 127.0.0.1:7356"); !ok {
 				return
 			} else if _, port, err := net.SplitHostPort(v); err != nil || port == "" {
@@ -88,12 +88,12 @@ func (l *loader) raft(n *keepalived.Node) {
 		"guard_pin_dir": {read: l.setPath(&r.GuardPinDir)},
 		"witness":       {read: l.setFlag(&r.Witness)},
 		"tls":           {block: true, read: l.tls},
-		"remove_dead_after": {read: func(n *keepalived.Node) {
+		"remove_dead_after": {read: func(n *syntax.Node) {
 			if d, ok := l.duration(n, "between 10s and 8760h, with unit, or without one in seconds", 10*time.Second, 8760*time.Hour); ok {
 				r.RemoveDeadAfter = d
 			}
 		}},
-		"hook_timeout": {read: func(n *keepalived.Node) {
+		"hook_timeout": {read: func(n *syntax.Node) {
 			if d, ok := l.duration(n, "between 1s and 1h, with unit, or without one in seconds", time.Second, time.Hour); ok {
 				r.HookTimeout = d
 			}
@@ -104,7 +104,7 @@ func (l *loader) raft(n *keepalived.Node) {
 }
 
 // tls reads the files of the operator's own PKI.
-func (l *loader) tls(n *keepalived.Node) {
+func (l *loader) tls(n *syntax.Node) {
 	l.noMore(n, 0)
 	t := &l.cfg.Raft.TLS
 	l.cfg.Raft.TLSPos = n.Pos
@@ -119,8 +119,8 @@ func (l *loader) tls(n *keepalived.Node) {
 	}
 }
 
-func (l *loader) setPath(to *string) func(*keepalived.Node) {
-	return func(n *keepalived.Node) {
+func (l *loader) setPath(to *string) func(*syntax.Node) {
+	return func(n *syntax.Node) {
 		if v, ok := l.path(n); ok {
 			*to = v
 		}
@@ -128,7 +128,7 @@ func (l *loader) setPath(to *string) func(*keepalived.Node) {
 }
 
 // ownership reads who owns what.
-func (l *loader) ownership(n *keepalived.Node) {
+func (l *loader) ownership(n *syntax.Node) {
 	const allowed = "together or separate"
 	v, ok := l.value(n, allowed)
 	switch o := Ownership(v); {
@@ -141,8 +141,8 @@ func (l *loader) ownership(n *keepalived.Node) {
 }
 
 // fixed reads a keyword of which this version supports one value.
-func (l *loader) fixed(allowed, later string) func(*keepalived.Node) {
-	return func(n *keepalived.Node) {
+func (l *loader) fixed(allowed, later string) func(*syntax.Node) {
+	return func(n *syntax.Node) {
 		v, ok := l.value(n, allowed)
 		switch {
 		case !ok || v == allowed:
@@ -164,14 +164,14 @@ func validNodeID(s string) bool {
 
 const heartbeatAllowed = "between 20ms and 10s, with unit (as 300ms), or without one in seconds"
 
-func (l *loader) heartbeatTimeout(n *keepalived.Node) {
+func (l *loader) heartbeatTimeout(n *syntax.Node) {
 	if d, ok := l.duration(n, heartbeatAllowed, 20*time.Millisecond, 10*time.Second); ok {
 		l.cfg.Raft.HeartbeatTimeout, l.cfg.Raft.HeartbeatPos = d, n.Pos
 	}
 }
 
 // duration reads seconds, or a duration with its unit.
-func (l *loader) duration(n *keepalived.Node, allowed string, low, high time.Duration) (time.Duration, bool) {
+func (l *loader) duration(n *syntax.Node, allowed string, low, high time.Duration) (time.Duration, bool) {
 	s, ok := l.value(n, allowed)
 	if !ok {
 		return 0, false
@@ -190,7 +190,7 @@ func (l *loader) duration(n *keepalived.Node, allowed string, low, high time.Dur
 }
 
 // peers reads one line of peers; several lines add up.
-func (l *loader) peers(n *keepalived.Node) {
+func (l *loader) peers(n *syntax.Node) {
 	const form = "HOST[:PORT]"
 	if len(n.Args()) == 0 {
 		l.errorf(n.Pos, "peers: missing value; must be the %s of every node, separated by blanks", form)
@@ -208,7 +208,7 @@ func (l *loader) peers(n *keepalived.Node) {
 	}
 }
 
-func (l *loader) hostPort(n *keepalived.Node, form string, anyHost bool) (string, bool) {
+func (l *loader) hostPort(n *syntax.Node, form string, anyHost bool) (string, bool) {
 	s, ok := l.value(n, form)
 	if !ok {
 		return "", false

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/raftvip/raftvip/internal/config/syntax"
 	"github.com/raftvip/raftvip/internal/iproute"
-	"github.com/raftvip/raftvip/internal/keepalived"
 )
 
 // systemNames are the names of tables and the like on this machine.
@@ -19,7 +19,7 @@ func systemNames() iproute.Names { return iproute.Files(os.DirFS("/")) }
 const lastPriority = 16384
 
 // lines calls read with the words of each line of a block.
-func (l *loader) lines(n *keepalived.Node, read func(pos Pos, words []string)) {
+func (l *loader) lines(n *syntax.Node, read func(pos Pos, words []string)) {
 	l.noMore(n, 0)
 	for _, line := range n.Block {
 		l.seq++
@@ -57,8 +57,8 @@ func (l *loader) item(pos Pos, block string, words []string, warnings []string, 
 }
 
 // routes reads a virtual_routes or static_routes block.
-func (l *loader) routes(to *[]Route) func(*keepalived.Node) {
-	return func(n *keepalived.Node) {
+func (l *loader) routes(to *[]Route) func(*syntax.Node) {
+	return func(n *syntax.Node) {
 		l.lines(n, func(pos Pos, words []string) {
 			r, warnings, err := iproute.ParseRoute(words, l.opt.Names)
 			if l.item(pos, n.Keyword(), words, warnings, err) {
@@ -69,8 +69,8 @@ func (l *loader) routes(to *[]Route) func(*keepalived.Node) {
 }
 
 // rules reads a virtual_rules or static_rules block.
-func (l *loader) rules(to *[]Rule) func(*keepalived.Node) {
-	return func(n *keepalived.Node) {
+func (l *loader) rules(to *[]Rule) func(*syntax.Node) {
+	return func(n *syntax.Node) {
 		l.lines(n, func(pos Pos, words []string) {
 			r, warnings, err := iproute.ParseRule(words, l.opt.Names)
 			if !l.item(pos, n.Keyword(), words, warnings, err) {
@@ -91,7 +91,7 @@ func (l *loader) rules(to *[]Rule) func(*keepalived.Node) {
 }
 
 // trackGroup reads a track_group block.
-func (l *loader) trackGroup(n *keepalived.Node) {
+func (l *loader) trackGroup(n *syntax.Node) {
 	name, ok := l.name(n)
 	if !ok {
 		return

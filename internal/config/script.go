@@ -4,17 +4,17 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/keepalived"
+	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
 // scriptBlock is a script with what is needed until all blocks are read.
 type scriptBlock struct {
 	*Script
-	command *keepalived.Node
-	user    *keepalived.Node
+	command *syntax.Node
+	user    *syntax.Node
 }
 
-func (l *loader) vrrpScript(n *keepalived.Node) {
+func (l *loader) vrrpScript(n *syntax.Node) {
 	name, ok := l.name(n)
 	if !ok {
 		return
@@ -29,27 +29,27 @@ func (l *loader) vrrpScript(n *keepalived.Node) {
 	seq, timeoutWritten := l.seq, false
 	l.block = "vrrp_script " + name
 	l.statements(ctxScript, n.Block, map[string]statement{
-		"script": {read: func(n *keepalived.Node) {
+		"script": {read: func(n *syntax.Node) {
 			s.command = n
 			s.Argv = l.command(n)
 		}},
 		"interval": {read: l.setRunTime(&s.Interval)},
-		"timeout": {read: func(n *keepalived.Node) {
+		"timeout": {read: func(n *syntax.Node) {
 			timeoutWritten = true
 			l.setRunTime(&s.Timeout)(n)
 		}},
 		"weight": {read: l.setWeight(&s.Weight, &s.Reverse, trackScript.maxWeight())},
-		"rise": {read: func(n *keepalived.Node) {
+		"rise": {read: func(n *syntax.Node) {
 			if v, ok := l.positive(n, 1000000); ok {
 				s.Rise = v
 			}
 		}},
-		"fall": {read: func(n *keepalived.Node) {
+		"fall": {read: func(n *syntax.Node) {
 			if v, ok := l.positive(n, 1000000); ok {
 				s.Fall = v
 			}
 		}},
-		"user": {read: func(n *keepalived.Node) {
+		"user": {read: func(n *syntax.Node) {
 			if user, group, ok := l.userAndGroup(n); ok {
 				s.User, s.Group, s.user = user, group, n
 			}
@@ -68,8 +68,8 @@ func (l *loader) vrrpScript(n *keepalived.Node) {
 
 // setRunTime returns a reader of the interval or timeout of a script, which keepalived
 // takes as 1 s where it is 0.
-func (l *loader) setRunTime(to *time.Duration) func(*keepalived.Node) {
-	return func(n *keepalived.Node) {
+func (l *loader) setRunTime(to *time.Duration) func(*syntax.Node) {
+	return func(n *syntax.Node) {
 		if args := n.Args(); len(args) > 0 {
 			if d, ok := parseSeconds(args[0].Text); ok && d == 0 {
 				l.takenAs(n, args[0].Text, "1")
@@ -82,7 +82,7 @@ func (l *loader) setRunTime(to *time.Duration) func(*keepalived.Node) {
 }
 
 // command reads the command of a script line.
-func (l *loader) command(n *keepalived.Node) []string {
+func (l *loader) command(n *syntax.Node) []string {
 	argv, more := l.commandAndUser(n)
 	switch {
 	case argv == nil:
@@ -98,9 +98,9 @@ func (l *loader) command(n *keepalived.Node) []string {
 
 // commandAndUser reads the command of a line and the words that follow it. Arguments are
 // never shown in messages: they may hold passwords. argv is nil after an error.
-func (l *loader) commandAndUser(n *keepalived.Node) (argv, more []string) {
+func (l *loader) commandAndUser(n *syntax.Node) (argv, more []string) {
 	keyword := n.Keyword()
-	words, err := keepalived.SplitCommand(n.Raw)
+	words, err := syntax.SplitCommand(n.Raw)
 	if err != nil {
 		if !l.brokenWithin(n.Pos, n.Pos) { // a quote that is not closed has been found already
 			l.errorf(n.Pos, "%s: %v", keyword, err)
@@ -116,7 +116,7 @@ func (l *loader) commandAndUser(n *keepalived.Node) (argv, more []string) {
 
 // arguments splits a command, or returns nil after an error.
 func (l *loader) arguments(pos Pos, keyword, command string) []string {
-	argv, err := keepalived.SplitCommand(command)
+	argv, err := syntax.SplitCommand(command)
 	switch {
 	case err != nil:
 		l.errorf(pos, "%s: in the command: %v", keyword, err)
@@ -131,7 +131,7 @@ func (l *loader) arguments(pos Pos, keyword, command string) []string {
 }
 
 // fileToOpen reads the command "</PATH", which succeeds when the file can be opened.
-func (l *loader) fileToOpen(n *keepalived.Node, argv []string) []string {
+func (l *loader) fileToOpen(n *syntax.Node, argv []string) []string {
 	path := strings.TrimSpace(strings.Join(argv, " ")[1:])
 	if !strings.HasPrefix(path, "/") {
 		l.errorf(n.Pos, "%s <%s: must be the absolute path of a file to open", n.Keyword(), shorten(path))
@@ -147,7 +147,7 @@ func (l *loader) fileToOpen(n *keepalived.Node, argv []string) []string {
 }
 
 // userAndGroup reads USER [GROUP].
-func (l *loader) userAndGroup(n *keepalived.Node) (user, group string, ok bool) {
+func (l *loader) userAndGroup(n *syntax.Node) (user, group string, ok bool) {
 	args := n.Args()
 	if len(args) == 0 || args[0].Text == "" {
 		l.errorf(n.Pos, "%s: missing value; must be a user, and a group if wanted", n.Keyword())

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/raftvip/raftvip/internal/keepalived"
+	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
 // A statement is how one supported keyword is read.
@@ -15,11 +15,11 @@ type statement struct {
 	// many: the keyword may be repeated. Otherwise the last one counts, as in
 	// keepalived, with a warning; of a repeated block it is an error.
 	many bool
-	read func(*keepalived.Node)
+	read func(*syntax.Node)
 }
 
 // statements reads the statements of one block.
-func (l *loader) statements(ctx context, nodes []*keepalived.Node, known map[string]statement) {
+func (l *loader) statements(ctx context, nodes []*syntax.Node, known map[string]statement) {
 	seen := map[string]Pos{}
 	for _, n := range nodes {
 		l.seq++
@@ -56,7 +56,7 @@ var conflictMarkers = []string{"<<<<<<<", "|||||||", "=======", ">>>>>>>"}
 
 // notRead reports a statement that has no effect: by the table of keywords
 // that keepalived knows, else as unknown. A block is skipped as a whole.
-func (l *loader) notRead(ctx context, n *keepalived.Node, known map[string]statement) {
+func (l *loader) notRead(ctx context, n *syntax.Node, known map[string]statement) {
 	keyword := n.Keyword()
 	if slices.Contains(conflictMarkers, keyword) {
 		l.errorf(n.Pos, "%s: a conflict of two versions of the file is left here; must be resolved", keyword)
@@ -183,7 +183,7 @@ func distance(a, b string) int {
 // anyKnown reports whether a file has something at the top that raftvip or keepalived
 // knows. Another program's file, or one that was cut off, must not pass for a
 // configuration without addresses.
-func anyKnown(nodes []*keepalived.Node) bool {
+func anyKnown(nodes []*syntax.Node) bool {
 	for _, n := range nodes {
 		if _, ok := noEffect(ctxRoot, n.Keyword()); ok || supported[ctxRoot][n.Keyword()] {
 			return true

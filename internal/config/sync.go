@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/raftvip/raftvip/internal/keepalived"
+	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
 // maxGroups bounds the ownership groups of "ownership separate", beside the default one:
@@ -40,7 +40,7 @@ func (c *Config) SharesName(in *Instance) (member *Instance, shares bool) {
 type syncGroup struct {
 	Pos     Pos
 	Name    string
-	words   []keepalived.Word // of group
+	words   []syntax.Word // of group
 	members []*Instance
 	hooks   Hooks
 	// tracked is what counts for each member. With ownWeights keepalived lets the weights of
@@ -49,7 +49,7 @@ type syncGroup struct {
 	ownWeights bool
 }
 
-func (l *loader) vrrpSyncGroup(n *keepalived.Node) {
+func (l *loader) vrrpSyncGroup(n *syntax.Node) {
 	name, ok := l.name(n)
 	if !ok {
 		return
@@ -62,7 +62,7 @@ func (l *loader) vrrpSyncGroup(n *keepalived.Node) {
 	l.syncGroups = append(l.syncGroups, g)
 	l.block = "vrrp_sync_group " + name
 	known := map[string]statement{
-		"group": {block: true, read: func(n *keepalived.Node) {
+		"group": {block: true, read: func(n *syntax.Node) {
 			l.noMore(n, 0)
 			for _, line := range n.Block {
 				if line.HasBlock {

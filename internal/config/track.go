@@ -1,7 +1,7 @@
 package config
 
 import (
-	"github.com/raftvip/raftvip/internal/keepalived"
+	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
 // A trackBlock is the keyword of a block that names trackers.
@@ -50,7 +50,7 @@ type trackLines map[trackBlock][]trackLine
 
 func (l *loader) trackStatements(known map[string]statement, lines trackLines) {
 	for _, block := range trackBlocks {
-		known[string(block)] = statement{block: true, many: true, read: func(n *keepalived.Node) {
+		known[string(block)] = statement{block: true, many: true, read: func(n *syntax.Node) {
 			lines[block] = l.track(n, lines[block])
 		}}
 	}
@@ -58,7 +58,7 @@ func (l *loader) trackStatements(known map[string]statement, lines trackLines) {
 
 // track reads a trackBlock: lines of
 // NAME [weight N] [reverse|noreverse].
-func (l *loader) track(n *keepalived.Node, lines []trackLine) []trackLine {
+func (l *loader) track(n *syntax.Node, lines []trackLine) []trackLine {
 	block := trackBlock(n.Keyword())
 	l.noMore(n, 0)
 	for _, node := range n.Block {
@@ -82,7 +82,7 @@ func (l *loader) track(n *keepalived.Node, lines []trackLine) []trackLine {
 	return lines
 }
 
-func (l *loader) trackOptions(block trackBlock, node *keepalived.Node, line *trackLine) bool {
+func (l *loader) trackOptions(block trackBlock, node *syntax.Node, line *trackLine) bool {
 	words := node.Args()
 	ok := true
 	for i := 0; i < len(words); i++ {
@@ -110,8 +110,8 @@ func (l *loader) trackOptions(block trackBlock, node *keepalived.Node, line *tra
 }
 
 // setWeight returns a reader of the weight of a tracker, and of reverse after it.
-func (l *loader) setWeight(weight *int, reverse *bool, limit int) func(*keepalived.Node) {
-	return func(n *keepalived.Node) {
+func (l *loader) setWeight(weight *int, reverse *bool, limit int) func(*syntax.Node) {
+	return func(n *syntax.Node) {
 		args := n.Args()
 		if len(args) == 0 {
 			l.errorf(n.Pos, "weight: missing value; must be %s, and reverse if wanted", wholeNumber(-limit, limit))

@@ -5,13 +5,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/config/syntax"
 	"github.com/raftvip/raftvip/internal/iproute"
-	"github.com/raftvip/raftvip/internal/keepalived"
 	"github.com/raftvip/raftvip/internal/vipaddr"
 )
 
 // Pos is the place of a value in a configuration file.
-type Pos = keepalived.Pos
+type Pos = syntax.Pos
 
 // Severity tells an error, which prevents loading, from a warning.
 type Severity int

@@ -7,13 +7,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/keepalived"
+	"github.com/raftvip/raftvip/internal/config/syntax"
 	"github.com/raftvip/raftvip/internal/vipaddr"
 )
 
 // value returns the one value of a statement. allowed completes the message if
 // it is missing: "must be ...".
-func (l *loader) value(n *keepalived.Node, allowed string) (string, bool) {
+func (l *loader) value(n *syntax.Node, allowed string) (string, bool) {
 	args := n.Args()
 	if len(args) == 0 || args[0].Text == "" {
 		l.errorf(n.Pos, "%s: missing value; must be %s", n.Keyword(), allowed)
@@ -24,7 +24,7 @@ func (l *loader) value(n *keepalived.Node, allowed string) (string, bool) {
 }
 
 // noMore warns about values after the first count ones.
-func (l *loader) noMore(n *keepalived.Node, count int) {
+func (l *loader) noMore(n *syntax.Node, count int) {
 	if args := n.Args(); len(args) > count {
 		l.warnf(args[count].Pos, "%s: %s ignored; at most %s allowed here", n.Keyword(), display(args[count].Text), counted(count, "value"))
 	}
@@ -41,7 +41,7 @@ func counted(n int, noun string) string {
 }
 
 // integer reads a whole number.
-func (l *loader) integer(n *keepalived.Node, low, high int) (int, bool) {
+func (l *loader) integer(n *syntax.Node, low, high int) (int, bool) {
 	s, ok := l.value(n, wholeNumber(low, high))
 	if !ok {
 		return 0, false
@@ -59,7 +59,7 @@ func (l *loader) integerWord(pos Pos, keyword, s string, low, high int) (int, bo
 }
 
 // positive reads a whole number of at least 1. keepalived takes a smaller one as 1.
-func (l *loader) positive(n *keepalived.Node, high int) (int, bool) {
+func (l *loader) positive(n *syntax.Node, high int) (int, bool) {
 	s, ok := l.value(n, wholeNumber(1, high))
 	if !ok {
 		return 0, false
@@ -72,7 +72,7 @@ func (l *loader) positive(n *keepalived.Node, high int) (int, bool) {
 }
 
 // takenAs warns of a value in the place of which keepalived uses another one.
-func (l *loader) takenAs(n *keepalived.Node, written, used string) {
+func (l *loader) takenAs(n *syntax.Node, written, used string) {
 	l.warnf(n.Pos, "%s %s: taken as %s, as in keepalived", n.Keyword(), shorten(written), used)
 }
 
@@ -85,7 +85,7 @@ func wholeNumber(low, high int) string {
 
 // seconds reads a decimal number of seconds. low and high are in the form in
 // which they are shown.
-func (l *loader) seconds(n *keepalived.Node, low, high string) (time.Duration, bool) {
+func (l *loader) seconds(n *syntax.Node, low, high string) (time.Duration, bool) {
 	s, ok := l.value(n, fmt.Sprintf("between %s and %s seconds", low, high))
 	if !ok {
 		return 0, false
@@ -135,7 +135,7 @@ func parseSeconds(s string) (time.Duration, bool) {
 }
 
 // flag reads a keyword that is true when alone.
-func (l *loader) flag(n *keepalived.Node) (value, ok bool) {
+func (l *loader) flag(n *syntax.Node) (value, ok bool) {
 	if len(n.Args()) == 0 {
 		return true, true
 	}
@@ -155,15 +155,15 @@ func (l *loader) flag(n *keepalived.Node) (value, ok bool) {
 
 // setBareFlag returns a reader that stores true. keepalived gives these keywords no value
 // and ignores what follows, even "off".
-func (l *loader) setBareFlag(to *bool) func(*keepalived.Node) {
-	return func(n *keepalived.Node) {
+func (l *loader) setBareFlag(to *bool) func(*syntax.Node) {
+	return func(n *syntax.Node) {
 		l.noValue(n)
 		*to = true
 	}
 }
 
 // noValue warns of what follows a keyword that takes no value.
-func (l *loader) noValue(n *keepalived.Node) {
+func (l *loader) noValue(n *syntax.Node) {
 	if args := n.Args(); len(args) > 0 {
 		l.warnf(args[0].Pos, "%s: %s is ignored, as in keepalived: the keyword alone switches it on; leave the line out to switch it off", n.Keyword(), display(args[0].Text))
 	}
@@ -172,8 +172,8 @@ func (l *loader) noValue(n *keepalived.Node) {
 const booleans = "on, true or yes, off, false or no, or nothing (which means on)"
 
 // setFlag returns a reader that stores a flag.
-func (l *loader) setFlag(to *bool) func(*keepalived.Node) {
-	return func(n *keepalived.Node) {
+func (l *loader) setFlag(to *bool) func(*syntax.Node) {
+	return func(n *syntax.Node) {
 		if v, ok := l.flag(n); ok {
 			*to = v
 		}
@@ -181,7 +181,7 @@ func (l *loader) setFlag(to *bool) func(*keepalived.Node) {
 }
 
 // name returns the name of a block: the word after its keyword.
-func (l *loader) name(n *keepalived.Node) (string, bool) {
+func (l *loader) name(n *syntax.Node) (string, bool) {
 	args := n.Args()
 	if len(args) == 0 || args[0].Text == "" {
 		l.errorf(n.Pos, "%s: missing name; a name must stand between the keyword and {", n.Keyword())
@@ -202,7 +202,7 @@ func (l *loader) interfaceName(pos Pos, keyword, s string) bool {
 }
 
 // path reads an absolute path.
-func (l *loader) path(n *keepalived.Node) (string, bool) {
+func (l *loader) path(n *syntax.Node) (string, bool) {
 	s, ok := l.value(n, "an absolute path")
 	if !ok {
 		return "", false
@@ -210,7 +210,7 @@ func (l *loader) path(n *keepalived.Node) (string, bool) {
 	return l.absolute(n, s)
 }
 
-func (l *loader) absolute(n *keepalived.Node, s string) (string, bool) {
+func (l *loader) absolute(n *syntax.Node, s string) (string, bool) {
 	if !filepath.IsAbs(s) || strings.Contains(s, "\x00") {
 		l.errorf(n.Pos, "%s %s: must be an absolute path", n.Keyword(), shorten(s))
 		return "", false

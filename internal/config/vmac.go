@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/raftvip/raftvip/internal/keepalived"
+	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
 // A VMAC is an interface with a virtual MAC address, on which virtual addresses are
@@ -33,8 +33,8 @@ func (v *VMAC) text() string {
 const maxVMACPrefix = 9
 
 // vmacPrefix reads vmac_prefix and vmac_addr_prefix.
-func (l *loader) vmacPrefix(to *string) func(*keepalived.Node) {
-	return func(n *keepalived.Node) {
+func (l *loader) vmacPrefix(to *string) func(*syntax.Node) {
+	return func(n *syntax.Node) {
 		const allowed = "the beginning of an interface name, 1 to 9 bytes"
 		v, ok := l.value(n, allowed)
 		switch {

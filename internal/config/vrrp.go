@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/keepalived"
+	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
 // VRRPMode says what VRRP (RFC 9568, RFC 3768) is to an instance.
@@ -120,7 +120,7 @@ const vrrpAllowed = "off, hybrid or only"
 
 // vrrpMode finds the mode of an instance: other keywords depend on it, wherever it
 // stands. The last one counts, as with other keywords.
-func (l *loader) vrrpMode(block []*keepalived.Node) (mode VRRPMode, pos Pos) {
+func (l *loader) vrrpMode(block []*syntax.Node) (mode VRRPMode, pos Pos) {
 	if l.opt.AllVRRP {
 		mode = VRRPOnly
 	}
@@ -139,7 +139,7 @@ func (l *loader) vrrpMode(block []*keepalived.Node) (mode VRRPMode, pos Pos) {
 }
 
 // readVRRPMode checks the keyword itself.
-func (l *loader) readVRRPMode(n *keepalived.Node) {
+func (l *loader) readVRRPMode(n *syntax.Node) {
 	v, ok := l.value(n, vrrpAllowed)
 	if !ok {
 		return
@@ -155,58 +155,58 @@ func (l *loader) readVRRPMode(n *keepalived.Node) {
 // is off they have no effect, and nothing in them is looked at.
 func (l *loader) vrrpStatements(v *vrrpBlock) map[string]statement {
 	set := func(f func(*VRRP)) { v.set = append(v.set, f) }
-	at := func(read func(n *keepalived.Node)) statement {
-		return statement{read: func(n *keepalived.Node) {
+	at := func(read func(n *syntax.Node)) statement {
+		return statement{read: func(n *syntax.Node) {
 			v.positions[n.Keyword()] = n.Pos
 			read(n)
 		}}
 	}
 	flag := func(store func(*VRRP, bool)) statement {
-		return at(func(n *keepalived.Node) {
+		return at(func(n *syntax.Node) {
 			if b, ok := l.flag(n); ok {
 				set(func(r *VRRP) { store(r, b) })
 			}
 		})
 	}
-	source := at(func(n *keepalived.Node) {
+	source := at(func(n *syntax.Node) {
 		if a, ok := l.plainAddress(n, "an IPv4 or IPv6 address of this node", false); ok {
 			v.Source, v.sourceWord = a, n.Keyword()
 		}
 	})
 	known := map[string]statement{
-		"version": at(func(n *keepalived.Node) {
+		"version": at(func(n *syntax.Node) {
 			if i, ok := l.integer(n, 2, 3); ok {
 				v.Version, v.versionSet = i, true
 			}
 		}),
-		"authentication": {block: true, read: func(n *keepalived.Node) {
+		"authentication": {block: true, read: func(n *syntax.Node) {
 			v.positions[n.Keyword()] = n.Pos
 			l.authentication(n, v)
 		}},
-		"auth_hmac": {block: true, read: func(n *keepalived.Node) {
+		"auth_hmac": {block: true, read: func(n *syntax.Node) {
 			v.positions[n.Keyword()] = n.Pos
 			l.hmac(n, v)
 		}},
 		"unicast_src_ip": source,
 		"mcast_src_ip":   source,
 		"track_src_ip":   at(l.setBareFlag(&v.TrackSource)),
-		"unicast_peer": {block: true, many: true, read: func(n *keepalived.Node) {
+		"unicast_peer": {block: true, many: true, read: func(n *syntax.Node) {
 			if v.positions[n.Keyword()] == (Pos{}) {
 				v.positions[n.Keyword()] = n.Pos
 			}
 			l.unicastPeers(n, v)
 		}},
-		"unicast_ttl": at(func(n *keepalived.Node) {
+		"unicast_ttl": at(func(n *syntax.Node) {
 			if i, ok := l.integer(n, 0, 255); ok {
 				v.TTL = i
 			}
 		}),
-		"check_unicast_src": at(func(n *keepalived.Node) {
+		"check_unicast_src": at(func(n *syntax.Node) {
 			l.noValue(n)
 			set(func(r *VRRP) { r.CheckSource = true })
 		}),
 		"unicast_fault_no_peer": at(l.setBareFlag(&v.NoPeerIsFault)),
-		"mcast_dst_ip": at(func(n *keepalived.Node) {
+		"mcast_dst_ip": at(func(n *syntax.Node) {
 			if a, ok := l.plainAddress(n, "a multicast address", true); ok {
 				v.groupSet = a
 			}
@@ -218,12 +218,12 @@ func (l *loader) vrrpStatements(v *vrrpBlock) map[string]statement {
 		"higher_prio_send_advert": flag(func(r *VRRP, b bool) { r.HigherPrioSendAdvert = b }),
 		"owner_ignore_adverts":    flag(func(r *VRRP, b bool) { r.OwnerIgnoreAdverts = b }),
 		"strict_mode":             flag(func(r *VRRP, b bool) { r.Strict = b }),
-		"down_timer_adverts": at(func(n *keepalived.Node) {
+		"down_timer_adverts": at(func(n *syntax.Node) {
 			if i, ok := l.integer(n, 1, 100); ok {
 				set(func(r *VRRP) { r.DownTimerAdverts = i })
 			}
 		}),
-		"vrf": at(func(n *keepalived.Node) {
+		"vrf": at(func(n *syntax.Node) {
 			if s, ok := l.value(n, "the name of a VRF"); ok && l.interfaceName(n.Pos, "vrf", s) {
 				v.VRF = s
 			}
@@ -239,7 +239,7 @@ func (l *loader) vrrpStatements(v *vrrpBlock) map[string]statement {
 // vrrpGlobalStatements are those of global_defs.
 func (l *loader) vrrpGlobalStatements(g *vrrpGlobals) map[string]statement {
 	group := func(to *netip.Addr, want6 bool) statement {
-		return statement{read: func(n *keepalived.Node) {
+		return statement{read: func(n *syntax.Node) {
 			a, ok := l.plainAddress(n, "a multicast address", true)
 			if ok && a.Is6() != want6 {
 				l.errorf(n.Pos, "%s %s: wrong family; must be %s multicast address", n.Keyword(), a, map[bool]string{false: "an IPv4", true: "an IPv6"}[want6])
@@ -259,7 +259,7 @@ func (l *loader) vrrpGlobalStatements(g *vrrpGlobals) map[string]statement {
 		"vrrp_strict":                  {read: l.setBareFlag(&g.Strict)},
 		"v3_checksum_as_v2":            {read: l.setFlag(&g.PlainChecksum)},
 		"vrrp_startup_delay":           {read: l.setSeconds(&g.StartupDelay, "0", "4294")},
-		"vrrp_down_timer_adverts": {read: func(n *keepalived.Node) {
+		"vrrp_down_timer_adverts": {read: func(n *syntax.Node) {
 			if i, ok := l.integer(n, 1, 100); ok {
 				g.DownTimerAdverts = i
 			}
@@ -272,14 +272,14 @@ func (l *loader) vrrpGlobalStatements(g *vrrpGlobals) map[string]statement {
 }
 
 // lowerPrio are the keywords garp_lower_prio_* with a prefix.
-func (l *loader) lowerPrio(prefix string, set func(func(*LowerPrio))) map[string]func(*keepalived.Node) {
-	return map[string]func(*keepalived.Node){
-		prefix + "garp_lower_prio_delay": func(n *keepalived.Node) {
+func (l *loader) lowerPrio(prefix string, set func(func(*LowerPrio))) map[string]func(*syntax.Node) {
+	return map[string]func(*syntax.Node){
+		prefix + "garp_lower_prio_delay": func(n *syntax.Node) {
 			if d, ok := l.seconds(n, "0", "4294"); ok {
 				set(func(p *LowerPrio) { p.Delay = d })
 			}
 		},
-		prefix + "garp_lower_prio_repeat": func(n *keepalived.Node) {
+		prefix + "garp_lower_prio_repeat": func(n *syntax.Node) {
 			if i, ok := l.integer(n, 0, 10000); ok {
 				set(func(p *LowerPrio) { p.Repeat = i })
 			}
@@ -288,7 +288,7 @@ func (l *loader) lowerPrio(prefix string, set func(func(*LowerPrio))) map[string
 }
 
 // plainAddress reads an address without length or zone.
-func (l *loader) plainAddress(n *keepalived.Node, allowed string, multicast bool) (netip.Addr, bool) {
+func (l *loader) plainAddress(n *syntax.Node, allowed string, multicast bool) (netip.Addr, bool) {
 	s, ok := l.value(n, allowed)
 	if !ok {
 		return netip.Addr{}, false
@@ -315,12 +315,12 @@ func (l *loader) withoutLength(pos Pos, keyword, s string) string {
 const maxPassword = 8
 
 // authentication reads auth_type and auth_pass. The password is never shown.
-func (l *loader) authentication(n *keepalived.Node, v *vrrpBlock) {
+func (l *loader) authentication(n *syntax.Node, v *vrrpBlock) {
 	l.noMore(n, 0)
 	kind := ""
 	var pass string
 	l.statements(ctxAuthentication, n.Block, map[string]statement{
-		"auth_type": {read: func(n *keepalived.Node) {
+		"auth_type": {read: func(n *syntax.Node) {
 			const allowed = "PASS"
 			s, ok := l.value(n, allowed)
 			switch {
@@ -336,7 +336,7 @@ func (l *loader) authentication(n *keepalived.Node, v *vrrpBlock) {
 				kind = s
 			}
 		}},
-		"auth_pass": {read: func(n *keepalived.Node) {
+		"auth_pass": {read: func(n *syntax.Node) {
 			args := n.Args()
 			if len(args) == 0 || args[0].Text == "" {
 				l.errorf(n.Pos, "auth_pass: missing value; must be a password of 1 to 8 bytes")
@@ -368,7 +368,7 @@ func (l *loader) authentication(n *keepalived.Node, v *vrrpBlock) {
 }
 
 // unicastPeers reads lines of ADDRESS [min_ttl N] [max_ttl N].
-func (l *loader) unicastPeers(n *keepalived.Node, v *vrrpBlock) {
+func (l *loader) unicastPeers(n *syntax.Node, v *vrrpBlock) {
 	l.noMore(n, 0)
 	for _, line := range n.Block {
 		l.seq++
@@ -392,7 +392,7 @@ func (l *loader) unicastPeers(n *keepalived.Node, v *vrrpBlock) {
 	}
 }
 
-func (l *loader) peerOptions(line *keepalived.Node, p *VRRPPeer) bool {
+func (l *loader) peerOptions(line *syntax.Node, p *VRRPPeer) bool {
 	words := line.Args()
 	for i := 0; i < len(words); i++ {
 		to := map[string]*int{"min_ttl": &p.MinTTL, "max_ttl": &p.MaxTTL}[words[i].Text]

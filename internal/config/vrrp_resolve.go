@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/keepalived"
+	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
 // vrrpGlobalDefs reads the VRRP settings of global_defs if some instance speaks
@@ -31,8 +31,8 @@ func (l *loader) vrrpGlobalDefs() *vrrpGlobals {
 }
 
 // splitVRRP takes the statements that only VRRP uses out of a global_defs block.
-func (l *loader) splitVRRP(block []*keepalived.Node) (rest []*keepalived.Node) {
-	var vrrp []*keepalived.Node
+func (l *loader) splitVRRP(block []*syntax.Node) (rest []*syntax.Node) {
+	var vrrp []*syntax.Node
 	for _, n := range block {
 		if supportedVRRP[ctxGlobal][n.Keyword()] {
 			vrrp = append(vrrp, n)

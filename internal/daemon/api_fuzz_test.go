@@ -21,9 +21,9 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/nodefile"
+	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/pki"
-	"github.com/raftvip/raftvip/internal/testlog"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // envInside is the ID of the process that has a network namespace of its own.
@@ -195,9 +195,9 @@ type running struct {
 // start returns when the daemon leads, with all of its log applied.
 func start(t *testing.T, dir string) *running {
 	t.Helper()
-	d, err := New(nodefile.Settings{
+	d, err := New(configfile.Settings{
 		ConfigPath: filepath.Join(dir, "conf"), DataDir: filepath.Join(dir, "data"), Socket: filepath.Join(dir, "socket"),
-	}, testlog.New(t, "lb1"))
+	}, testutil.Logger(t, "lb1"))
 	must(t, err)
 	members := http.NewServeMux()
 	d.server.Routes(members, http.NewServeMux())

@@ -19,49 +19,49 @@ import (
 	"github.com/raftvip/raftvip/cluster/lease"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
-	"github.com/raftvip/raftvip/internal/advertise"
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/audit"
-	"github.com/raftvip/raftvip/internal/boottime"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/daemon/grouprunner"
+	"github.com/raftvip/raftvip/internal/daemon/reporting"
+	"github.com/raftvip/raftvip/internal/dataplane"
 	"github.com/raftvip/raftvip/internal/doctor"
-	"github.com/raftvip/raftvip/internal/hint"
-	"github.com/raftvip/raftvip/internal/kernel"
 	"github.com/raftvip/raftvip/internal/machine"
-	"github.com/raftvip/raftvip/internal/nodefile"
-	"github.com/raftvip/raftvip/internal/observe"
-	"github.com/raftvip/raftvip/internal/operate"
+	"github.com/raftvip/raftvip/internal/node/advertise"
+	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/pki"
-	"github.com/raftvip/raftvip/internal/place"
-	"github.com/raftvip/raftvip/internal/seat"
-	"github.com/raftvip/raftvip/internal/systemd"
+	"github.com/raftvip/raftvip/internal/placement"
+	"github.com/raftvip/raftvip/internal/server"
+	"github.com/raftvip/raftvip/internal/server/audit"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/sys/systemd"
 	"github.com/raftvip/raftvip/internal/vrrp"
 	"github.com/raftvip/raftvip/vip"
 )
 
 // A Daemon is one running raftvip.
 type Daemon struct {
-	settings nodefile.Settings
+	settings configfile.Settings
 	log      *slog.Logger
 	started  time.Time
 	begun    config.Raft // what the daemon was started with
 
 	data      *store.DataDir
-	file      *nodefile.File
-	kernel    *kernel.Kernel
+	file      *configfile.File
+	kernel    *dataplane.Kernel
 	node      *cluster.Node // nil without a cluster
 	checks    *check.Checks
-	places    *place.Places       // nil on a witness
-	seats     *seat.Seats         // nil without a cluster
+	places    *placement.Places   // nil on a witness
+	seats     *grouprunner.Seats  // nil without a cluster
 	plain     *vrrp.Plain         // nil on a witness
-	claims    *operate.Claims     // nil on a witness
+	claims    *server.Claims      // nil on a witness
 	reached   *advertise.Follower // nil without a cluster
-	observers *observe.Observers
-	timings   observe.Timings
-	quorum    *operate.QuorumWatch
-	server    *operate.Server
+	observers *reporting.Observers
+	timings   reporting.Timings
+	quorum    *server.QuorumWatch
+	server    *server.Server
 	socket    http.Handler
 	watch     *systemd.Watchdog
 
@@ -74,15 +74,15 @@ type Daemon struct {
 // New builds a daemon: it reads the configuration, opens the data directory, the
 // port, the guard and the control socket, and removes what an earlier run left.
 // Nothing runs before Run. logger may be nil.
-func New(s nodefile.Settings, logger *slog.Logger) (_ *Daemon, err error) {
+func New(s configfile.Settings, logger *slog.Logger) (_ *Daemon, err error) {
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)
 	}
 	d := &Daemon{
-		settings: s, log: logger, started: time.Now(), kernel: &kernel.Kernel{},
-		watch: systemd.NewWatchdog(), quorum: operate.NewQuorumWatch(logger), timings: observe.NewTimings(),
+		settings: s, log: logger, started: time.Now(), kernel: &dataplane.Kernel{},
+		watch: systemd.NewWatchdog(), quorum: server.NewQuorumWatch(logger), timings: reporting.NewTimings(),
 	}
-	d.file = nodefile.Open(s, logger)
+	d.file = configfile.Open(s, logger)
 	if d.data, err = store.OpenDataDir(d.file.Config().Raft.DataDir); err != nil {
 		return nil, dataDirHint(err)
 	}
@@ -127,15 +127,15 @@ func New(s nodefile.Settings, logger *slog.Logger) (_ *Daemon, err error) {
 
 // openKernel takes hold of the interfaces. A witness does not.
 func (d *Daemon) openKernel(guardKind string) (err error) {
-	d.kernel, err = kernel.Open(kernel.Config{
-		Guard: guardKind, PinDir: d.begun.GuardPinDir, Journal: filepath.Join(d.data.Path(), kernel.JournalFile),
+	d.kernel, err = dataplane.Open(dataplane.Config{
+		Guard: guardKind, PinDir: d.begun.GuardPinDir, Journal: filepath.Join(d.data.Path(), dataplane.JournalFile),
 		Lease: store.LongestLease(d.begun.DataDir), Log: d.log,
 	})
 	if err != nil {
-		d.kernel = &kernel.Kernel{}
+		d.kernel = &dataplane.Kernel{}
 		return err
 	}
-	d.places = place.New(place.Config{
+	d.places = placement.New(placement.Config{
 		Log: d.log, File: d.file.Config, Links: d.kernel.Links, Hearing: d.kernel.Hearing,
 		VMACs: d.vmacs, Virtual: d.kernel.VMACs, Unguarded: d.kernel.Unguarded,
 	})
@@ -154,25 +154,25 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) error {
 			return err
 		}
 	}
-	reached, err := advertise.Address(id, c, cache.Addresses, place.FileAddresses(c))
+	reached, err := advertise.Address(id, c, cache.Addresses, placement.FileAddresses(c))
 	if err != nil {
 		return err
 	}
 	if err := d.timings.FollowRaft(); err != nil {
 		return fmt.Errorf("measure Raft: %w", err)
 	}
-	d.seats = seat.New(d.kernel, d.file, d.log)
+	d.seats = grouprunner.New(d.kernel, d.file, d.log)
 	listen := advertise.Listen(id, c)
 	nodeMux, control := http.NewServeMux(), http.NewServeMux()
 	d.node, err = cluster.OpenNode(cluster.Options{
 		DataDir: d.data, Identity: id, External: external,
 		Listen: listen, Advertise: reached,
 		Peers: c.Raft.Peers, Heartbeat: c.Raft.HeartbeatTimeout, MinHeartbeat: minHeartbeat(d.kernel.Lateness()), Lateness: d.kernel.Lateness(),
-		Content: func() []state.Instance { return place.InstancesOf(d.file.Config()) },
+		Content: func() []state.Instance { return placement.InstancesOf(d.file.Config()) },
 		Order:   d.seats.Order,
 		Sink:    d.seats.Sink, Released: d.seats.Released, RoundTrip: d.timings.RoundTrip,
 		Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
-			dialer := net.Dialer{ControlContext: place.Source(d.node.Advertise(), d.isVirtual).Control}
+			dialer := net.Dialer{ControlContext: placement.Source(d.node.Advertise(), d.isVirtual).Control}
 			return dialer.DialContext(ctx, network, address)
 		},
 		Restart: func() { d.again.Store(true); d.leave() },
@@ -190,7 +190,7 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) error {
 	d.reached = advertise.NewFollower(advertise.Follower{
 		Node: d.node, File: d.file.Config, Log: d.log, Moved: d.claims.Moved,
 		Virtual: func() []netip.Addr {
-			return append(place.FileAddresses(d.file.Config()), d.node.State().VirtualAddresses()...)
+			return append(placement.FileAddresses(d.file.Config()), d.node.State().VirtualAddresses()...)
 		},
 	})
 	d.openServer()
@@ -204,7 +204,7 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) error {
 // openSeats makes what the seats share, and them. listen is HOST:PORT where this node
 // listens.
 func (d *Daemon) openSeats(listen string) {
-	parts := seat.Parts{
+	parts := grouprunner.Parts{
 		Node: d.node, Checks: d.checks, Places: d.places, Describe: d.describe, Watchdog: d.watch, IsVirtual: d.isVirtual,
 		Claims: func(group string) owner.Listener { return d.claims.Of(group) },
 		Loss:   func() owner.QuorumLoss { return d.quorum.Loss(boottime.Now()) }, Observe: d.observers.Look,
@@ -215,7 +215,7 @@ func (d *Daemon) openSeats(listen string) {
 		d.kernel.Hearing.Tell(func(int) { d.look() })
 		d.openPlain()
 		parts.Turned = d.plain.Turned
-		d.claims = operate.NewClaims(operate.ClaimsConfig{
+		d.claims = server.NewClaims(server.ClaimsConfig{
 			Reached: func() []string { return []string{d.node.Advertise(), listen} }, IsVirtual: d.isVirtual,
 			Log: d.log, Keeper: d.kernel.Keeper, Links: d.kernel.Links, Member: d.seats.MemberOf, Took: d.seats.Took,
 			Hybrid: func(a netip.Addr) bool { return vrrp.IsHybrid(d.node.State(), a) },
@@ -227,7 +227,7 @@ func (d *Daemon) openSeats(listen string) {
 
 // openServer makes what answers operators and members.
 func (d *Daemon) openServer() {
-	c := operate.Config{
+	c := server.Config{
 		Node: d.node, Data: d.data,
 		Seats: d.operated, Hints: d.seats, Describe: d.describe, Quorum: d.quorum,
 		Places: d.places, Links: d.kernel.Links, Claims: d.claims, Routers: d.virtualRouters, Checks: d.checks, Hooks: d.observers.Hooks.Runs, Items: d.observers.Problems, Announcers: d.observers.Announcers,
@@ -237,33 +237,33 @@ func (d *Daemon) openServer() {
 	if d.kernel.Guard != nil {
 		c.Guard, c.Platform = d.kernel.Guard, machine.OnPlatform()
 	}
-	d.server = operate.New(c)
+	d.server = server.New(c)
 	d.observers.Server = d.server
 }
 
 // openObservers makes what tells others what this node is.
 func (d *Daemon) openObservers() {
-	d.observers = observe.New(observe.Config{
+	d.observers = reporting.New(reporting.Config{
 		Log: d.log, File: d.file.Config, DataDir: d.data.Path(), Checks: d.checks, Node: d.node, Seats: d.seats, Timings: d.timings,
-		Routers: d.virtualRouters, Kernel: d.kernel.Routes, Static: func() []vip.Address { return place.Static(d.file.Config()) }, IsVirtual: d.isVirtual, Witness: d.kernel.Witness(), Listen: d.begun.MetricsListen,
+		Routers: d.virtualRouters, Kernel: d.kernel.Routes, Static: func() []vip.Address { return placement.Static(d.file.Config()) }, IsVirtual: d.isVirtual, Witness: d.kernel.Witness(), Listen: d.begun.MetricsListen,
 	})
 }
 
 // Dump writes one of the files that keepalived writes on a signal, and returns its path. what
 // is DATA, STATS or JSON.
 func (d *Daemon) Dump(what string) (path string, err error) {
-	return d.observers.Dump(observe.Dump(what))
+	return d.observers.Dump(reporting.Dump(what))
 }
 
 // operated are the seats as operators ask about them.
-func (d *Daemon) operated() []operate.Seat {
-	var out []operate.Seat
+func (d *Daemon) operated() []server.Seat {
+	var out []server.Seat
 	for _, t := range d.seats.All() {
 		g := d.node.Group(t.ID)
 		if g == nil {
 			continue
 		}
-		out = append(out, operate.Seat{
+		out = append(out, server.Seat{
 			ID: t.ID, Name: d.node.GroupName(t.ID), Group: g, Owner: t.Owner, Kept: t.Kept,
 			State: t.State, Report: t.Report, Apply: g.Apply,
 		})
@@ -272,8 +272,8 @@ func (d *Daemon) operated() []operate.Seat {
 }
 
 // virtualRouters are those of this node, for operators.
-func (d *Daemon) virtualRouters() []operate.Routers {
-	var out []operate.Routers
+func (d *Daemon) virtualRouters() []server.Routers {
+	var out []server.Routers
 	if d.seats != nil {
 		for _, t := range d.seats.All() {
 			out = append(out, t.Routers())
@@ -303,9 +303,9 @@ func (d *Daemon) memberAt(addr netip.Addr) string {
 // isVirtual reports whether an address is one of the cluster's or of this node's file.
 func (d *Daemon) isVirtual(ip netip.Addr) bool {
 	if d.node == nil {
-		return place.IsVirtual(ip, d.file.Config(), nil)
+		return placement.IsVirtual(ip, d.file.Config(), nil)
 	}
-	return place.IsVirtual(ip, d.file.Config(), d.node.State())
+	return placement.IsVirtual(ip, d.file.Config(), d.node.State())
 }
 
 // minHeartbeat is the heartbeat timeout at which a lease, shortened by the guard's
@@ -322,7 +322,7 @@ func (d *Daemon) Run(ctx context.Context, ready func()) error {
 	if d.node == nil {
 		return d.runStandalone(ctx, ready)
 	}
-	ln, err := nodefile.ListenSocket(d.begun, d.log)
+	ln, err := configfile.ListenSocket(d.begun, d.log)
 	if err != nil {
 		return err
 	}
@@ -427,7 +427,7 @@ func (d *Daemon) close() {
 }
 
 // describe adds what the daemon knows to this node's hint.
-func (d *Daemon) describe(h *hint.Hint) {
+func (d *Daemon) describe(h *health.Hint) {
 	h.Program = d.settings.Program
 	if d.node != nil {
 		h.DiskFault = d.node.DiskFault()

@@ -9,8 +9,8 @@ import (
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/operate"
 	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/server"
 )
 
 // ownIdentity reads who this node is, or makes it somebody from the peers and
@@ -23,7 +23,7 @@ func ownIdentity(data *store.DataDir, c *config.Config, log *slog.Logger) (store
 			return id, err
 		}
 		if c.Raft.SecretFile != "" {
-			configured, err := operate.ReadSecretFile(c.Raft.SecretFile)
+			configured, err := server.ReadSecretFile(c.Raft.SecretFile)
 			if err != nil {
 				log.Warn("the secret file cannot be compared with that of this node, which goes on", "error", err)
 				return id, nil
@@ -47,7 +47,7 @@ func ownIdentity(data *store.DataDir, c *config.Config, log *slog.Logger) (store
 		return id, api.WithHint(err,
 			`found a cluster with "raftvip init", enter one with "raftvip join HOST --token-file FILE", or give peers and secret_file in the raft block`)
 	}
-	secret, err := operate.ReadSecretFile(c.Raft.SecretFile)
+	secret, err := server.ReadSecretFile(c.Raft.SecretFile)
 	if err != nil {
 		return id, err
 	}

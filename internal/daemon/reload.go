@@ -8,9 +8,9 @@ import (
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/nodefile"
-	"github.com/raftvip/raftvip/internal/operate"
-	"github.com/raftvip/raftvip/internal/systemd"
+	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/server"
+	"github.com/raftvip/raftvip/internal/sys/systemd"
 )
 
 // Reload reads the file again, and puts all of it in force or nothing: what is the cluster's at
@@ -51,7 +51,7 @@ func (d *Daemon) Reload(ctx context.Context, force bool) (api.ReloadResult, erro
 // catchUp has a file compared with the cluster as it is now: a node that has just started, or
 // was cut off, would else find nothing to change. It returns a warning if that cannot be had,
 // as priorities and checks must be changeable without a quorum.
-func (d *Daemon) catchUp(ctx context.Context, r nodefile.Reading) []string {
+func (d *Daemon) catchUp(ctx context.Context, r configfile.Reading) []string {
 	if d.node == nil || r.Path == "" {
 		return nil
 	}
@@ -63,7 +63,7 @@ func (d *Daemon) catchUp(ctx context.Context, r nodefile.Reading) []string {
 
 // take puts a configuration in force, or says why not. It returns what has changed in the
 // cluster.
-func (d *Daemon) take(ctx context.Context, r nodefile.Reading, force bool) ([]string, error) {
+func (d *Daemon) take(ctx context.Context, r configfile.Reading, force bool) ([]string, error) {
 	if d.node == nil && !needsNoCluster(r.Config) {
 		return nil, errNeedsCluster
 	}
@@ -74,7 +74,7 @@ func (d *Daemon) take(ctx context.Context, r nodefile.Reading, force bool) ([]st
 		d.file.Take(r)
 		return nil, nil
 	}
-	external, err := operate.LoadTLS(r.Config.Raft.TLS, d.node.Self().Name)
+	external, err := server.LoadTLS(r.Config.Raft.TLS, d.node.Self().Name)
 	if err == nil && !force {
 		err = d.node.TryExternal(ctx, external)
 	}

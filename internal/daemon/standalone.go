@@ -12,12 +12,12 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/audit"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/nodefile"
-	"github.com/raftvip/raftvip/internal/operate"
-	"github.com/raftvip/raftvip/internal/systemd"
+	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/server"
+	"github.com/raftvip/raftvip/internal/server/audit"
+	"github.com/raftvip/raftvip/internal/sys/systemd"
 	"github.com/raftvip/raftvip/vip/guard"
 )
 
@@ -43,7 +43,7 @@ func (d *Daemon) openStandalone() error {
 	d.checks = check.New(check.Config{Config: d.file.Config(), Logger: d.log, Ran: d.timings.CheckRan, Observe: func() { d.observers.Look() }})
 	d.openObservers()
 	d.openPlain()
-	d.server = operate.New(operate.Config{
+	d.server = server.New(server.Config{
 		Places: d.places, Links: d.kernel.Links, Routers: d.virtualRouters, Checks: d.checks, Hooks: d.observers.Hooks.Runs, Items: d.observers.Problems,
 		File: d.file.Config, FileStatus: d.file.Status, Program: d.settings.Program, Started: d.started, Log: d.log,
 	})
@@ -76,7 +76,7 @@ func (d *Daemon) look() {
 
 // runStandalone is Run of a daemon without a cluster.
 func (d *Daemon) runStandalone(ctx context.Context, ready func()) error {
-	ln, err := nodefile.ListenSocket(d.begun, d.log)
+	ln, err := configfile.ListenSocket(d.begun, d.log)
 	if err != nil {
 		return err
 	}

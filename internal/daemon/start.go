@@ -10,15 +10,15 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/store"
-	"github.com/raftvip/raftvip/internal/advertise"
-	"github.com/raftvip/raftvip/internal/await"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/kernel"
-	"github.com/raftvip/raftvip/internal/nodefile"
-	"github.com/raftvip/raftvip/internal/operate"
-	"github.com/raftvip/raftvip/internal/place"
-	"github.com/raftvip/raftvip/internal/systemd"
-	"github.com/raftvip/raftvip/internal/tick"
+	"github.com/raftvip/raftvip/internal/daemon/startup"
+	"github.com/raftvip/raftvip/internal/dataplane"
+	"github.com/raftvip/raftvip/internal/node/advertise"
+	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/placement"
+	"github.com/raftvip/raftvip/internal/server"
+	"github.com/raftvip/raftvip/internal/sys/systemd"
+	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip/guard"
 )
 
@@ -33,8 +33,8 @@ const (
 // mounted disk, is waited for, since a voter that ends may cost the cluster its majority. The
 // control socket answers meanwhile what is waited for, and so do systemd and the log. now,
 // which may be nil, ends a pause.
-func Start(ctx context.Context, s nodefile.Settings, log *slog.Logger, now <-chan os.Signal) (*Daemon, error) {
-	var w *await.Waiting
+func Start(ctx context.Context, s configfile.Settings, log *slog.Logger, now <-chan os.Signal) (*Daemon, error) {
+	var w *startup.Waiting
 	defer func() { w.End() }()
 	for {
 		d, err := New(s, log)
@@ -42,7 +42,7 @@ func Start(ctx context.Context, s nodefile.Settings, log *slog.Logger, now <-cha
 			return d, err
 		}
 		if w == nil {
-			w = await.New(s, log)
+			w = startup.New(s, log)
 		}
 		w.Say(err)
 		systemd.Alive()
@@ -72,7 +72,7 @@ func ends(err error, waited bool) bool {
 	case errors.As(err, &moved), errors.As(err, &other), errors.Is(err, fs.ErrPermission):
 		return true
 	}
-	for _, end := range []error{store.ErrDamaged, store.ErrLogLost, store.ErrRolledBack, guard.ErrInUse, kernel.ErrNotPermitted, errOtherSecret} {
+	for _, end := range []error{store.ErrDamaged, store.ErrLogLost, store.ErrRolledBack, guard.ErrInUse, dataplane.ErrNotPermitted, errOtherSecret} {
 		if errors.Is(err, end) {
 			return true
 		}
@@ -83,7 +83,7 @@ func ends(err error, waited bool) bool {
 // awaitFile puts the configuration file in force as soon as it has none of the errors that it
 // had at the start.
 func (d *Daemon) awaitFile(ctx context.Context) {
-	ticks := tick.New(fileAgain)
+	ticks := wait.NewTicker(fileAgain)
 	defer ticks.Stop()
 	for d.file.Refused() != "" {
 		select {
@@ -105,7 +105,7 @@ func (d *Daemon) takesMended(c *config.Config) bool {
 	if d.node == nil {
 		return needsNoCluster(c)
 	}
-	external, err := operate.LoadTLS(c.Raft.TLS, d.node.Self().Name)
+	external, err := server.LoadTLS(c.Raft.TLS, d.node.Self().Name)
 	if err == nil {
 		d.node.SetExternal(external)
 	}
@@ -115,7 +115,7 @@ func (d *Daemon) takesMended(c *config.Config) bool {
 // mayListen looks whether this node has an address for the others, and one to listen on, before
 // anything is taken hold of.
 func mayListen(id store.Identity, c *config.Config) error {
-	if _, err := advertise.Address(id, c, nil, place.FileAddresses(c)); err != nil {
+	if _, err := advertise.Address(id, c, nil, placement.FileAddresses(c)); err != nil {
 		return err
 	}
 	ln, err := net.Listen("tcp", advertise.Listen(id, c))

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/dialerr"
+	"github.com/raftvip/raftvip/internal/doctor/dialerr"
 )
 
 // A Member is one node and what it said when it was asked.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/dialerr"
+	"github.com/raftvip/raftvip/internal/doctor/dialerr"
 )
 
 // cluster makes members between which everything works, each with eth0.

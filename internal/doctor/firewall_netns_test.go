@@ -7,13 +7,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftvip/raftvip/internal/testnet"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
 // TestFirewall loads rules as an operator writes them, and asks about packets between
 // this node, 10.99.0.11, and its peer, 10.99.0.12.
 func TestFirewall(t *testing.T) {
-	lab := testnet.ForTest(t, testnet.Options{Nodes: 1})
+	lab := netlab.ForTest(t, netlab.Options{Nodes: 1})
 	h := lab.Node(0)
 	var interfaces []Interface
 	if err := h.Do(func() (err error) {

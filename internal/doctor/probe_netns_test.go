@@ -7,18 +7,18 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/raftvip/raftvip/internal/testnet"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
 // probeAll has the nodes of a lab probe one another at their addresses of a family;
 // sessions says which probe each takes part in.
-func probeAll(t *testing.T, lab *testnet.Lab, six bool, sessions ...string) []Probed {
+func probeAll(t *testing.T, lab *netlab.Lab, six bool, sessions ...string) []Probed {
 	t.Helper()
 	peers := make(map[int]netip.AddrPort)
 	for i, h := range lab.Nodes() {
-		peers[i] = netip.AddrPortFrom(h.Addr4(testnet.Front), 7355)
+		peers[i] = netip.AddrPortFrom(h.Addr4(netlab.Front), 7355)
 		if six {
-			peers[i] = netip.AddrPortFrom(h.Addr6(testnet.Front), 7355)
+			peers[i] = netip.AddrPortFrom(h.Addr6(netlab.Front), 7355)
 		}
 	}
 	out := make([]Probed, len(peers))
@@ -54,7 +54,7 @@ func probeAll(t *testing.T, lab *testnet.Lab, six bool, sessions ...string) []Pr
 func TestProbe(t *testing.T) {
 	const ours, other = "00112233445566ff", "00112233445566fe"
 	for _, six := range []bool{false, true} {
-		lab := testnet.ForTest(t, testnet.Options{Nodes: 3})
+		lab := netlab.ForTest(t, netlab.Options{Nodes: 3})
 		got := probeAll(t, lab, six, ours, ours, other)
 		for i, from := range []int{1, 0} {
 			for _, c := range []struct {

@@ -11,7 +11,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/printable"
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 const (
@@ -185,7 +185,7 @@ func environment(now Present, before State) []string {
 		"RAFTVIP_PREVIOUS_STATE=" + string(before),
 		fmt.Sprintf("RAFTVIP_TERM=%d", now.Ownership.Term),
 		fmt.Sprintf("RAFTVIP_PRIORITY=%d", now.Priority),
-		"RAFTVIP_REASON=" + printable.Line(now.Reason),
+		"RAFTVIP_REASON=" + display.Line(now.Reason),
 		"RAFTVIP_ADDRESSES=" + strings.Join(addrs, " "),
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/tick"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 const (
@@ -105,7 +105,7 @@ func (h *Hooks) Run(ctx context.Context, released <-chan struct{}) {
 		h.look(ordinary, final, file)
 		timer.Stop()
 		if wanted(file) {
-			timer.Reset(tick.Until(time.Second))
+			timer.Reset(wait.UntilAligned(time.Second))
 		}
 		select {
 		case <-ctx.Done():

@@ -12,10 +12,9 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/bubble"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/testlog"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // A fakeRunner plays commands: each takes its time, or hangs, and has its status.
@@ -100,7 +99,7 @@ func newBench(t *testing.T, play func(command string, run int) (time.Duration, i
 		run: &fakeRunner{play: play, begin: time.Now(), runs: make(map[string]int), live: make(map[string]bool)},
 	}
 	b.Hooks = New(Config{
-		Log: testlog.New(t, "lb1"), Runner: b.run, Started: func() {}, Path: filepath.Join(t.TempDir(), "hooks.json"),
+		Log: testutil.Logger(t, "lb1"), Runner: b.run, Started: func() {}, Path: filepath.Join(t.TempDir(), "hooks.json"),
 		File:    func() *config.Config { b.mu.Lock(); defer b.mu.Unlock(); return b.file },
 		Present: func() []Present { b.mu.Lock(); defer b.mu.Unlock(); return append([]Present(nil), b.now...) },
 	})
@@ -152,7 +151,7 @@ func at(takes time.Duration, status int) func(string, int) (time.Duration, int) 
 }
 
 func TestOneAfterTheOther(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, at(3*time.Second, 0))
 		b.is(Backup, 1, time.Second)
 		b.is(Master, 2, time.Second)
@@ -165,7 +164,7 @@ func TestOneAfterTheOther(t *testing.T) {
 }
 
 func TestLatestStateCounts(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, at(3*time.Second, 0))
 		b.is(Backup, 1, time.Second)
 		b.is(Master, 2, 100*time.Millisecond)
@@ -179,7 +178,7 @@ func TestLatestStateCounts(t *testing.T) {
 
 // TestBackupComesFirst: also if this node is master before anybody has looked.
 func TestBackupComesFirst(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, at(time.Second, 0))
 		f := newFollower(b.Hooks)
 		for _, s := range []State{Unknown, Backup, Master} {
@@ -199,7 +198,7 @@ func TestBackupComesFirst(t *testing.T) {
 // A command that hangs is ended after its time, and run again as long as its state lasts;
 // it keeps the next state's waiting, and nothing else.
 func TestHangs(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, func(command string, run int) (time.Duration, int) {
 			if command == "A master" && run < 3 {
 				return hangs, 0
@@ -219,7 +218,7 @@ func TestHangs(t *testing.T) {
 
 func TestExitCodes(t *testing.T) {
 	for status, want := range map[int]string{0: "0s A master", 1: "0s A master", tryAgain: "0s A master\n1s A master\n3s A master\n7s A master"} {
-		bubble.Test(t, func(t *testing.T) {
+		testutil.Synctest(t, func(t *testing.T) {
 			b := newBench(t, at(0, status))
 			b.is(Master, 1, 10*time.Second)
 			b.want(strings.Split(want, "\n")...)
@@ -234,7 +233,7 @@ func TestExitCodes(t *testing.T) {
 // A daemon that stops waits until it has given everything up, ends what still runs after a
 // moment, and then runs notify_stop, for no longer than it may take.
 func TestStop(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, at(hangs, 0))
 		b.is(Master, 1, time.Second)
 		b.stop()
@@ -252,7 +251,7 @@ func TestStop(t *testing.T) {
 
 // startup_script is first, with a time of its own, and shutdown_script last.
 func TestStartupAndShutdown(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, func(command string, _ int) (time.Duration, int) {
 			if command == "start" {
 				return hangs, 0
@@ -273,7 +272,7 @@ func TestStartupAndShutdown(t *testing.T) {
 }
 
 func TestReload(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, at(0, 0))
 		b.is(Master, 1, time.Second)
 		change := func(f func(*config.Instance)) {
@@ -303,7 +302,7 @@ func TestReload(t *testing.T) {
 }
 
 func TestGroupsRunTheirOwn(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, at(0, 0), func(c *config.Config) {
 			c.Instances = append(c.Instances, &config.Instance{Name: "B"})
 			c.SyncGroups = []*config.SyncGroup{{Name: "G", Members: []string{"A", "B"}, Hooks: config.Hooks{Any: notify("all")}}}
@@ -325,7 +324,7 @@ func TestGroupsRunTheirOwn(t *testing.T) {
 }
 
 func TestEnvironment(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, at(0, 0))
 		b.is(Backup, 1, time.Second)
 		b.is(Master, 2, time.Second)
@@ -340,7 +339,7 @@ func TestEnvironment(t *testing.T) {
 // After a crash the command of the present state runs again, and learns which one had run
 // before.
 func TestRestart(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, at(0, 0))
 		b.is(Master, 1, time.Second)
 		kept, err := os.ReadFile(b.Path)
@@ -351,7 +350,7 @@ func TestRestart(t *testing.T) {
 		if err := os.WriteFile(b.Path, kept, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		r := openRecord(b.Path, testlog.New(t, "lb1"))
+		r := openRecord(b.Path, testutil.Logger(t, "lb1"))
 		if got := r.before(Subject{Instance, "A"}); got != Master || len(r.runs()) != 1 {
 			t.Errorf("%s, %+v", got, r.runs())
 		}
@@ -359,7 +358,7 @@ func TestRestart(t *testing.T) {
 			if err := os.WriteFile(b.Path, []byte(damaged), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			r := openRecord(b.Path, testlog.New(t, "lb1"))
+			r := openRecord(b.Path, testutil.Logger(t, "lb1"))
 			r.ran(api.Hook{Hook: "x"})
 			r.reached(Present{State: Backup})
 		}

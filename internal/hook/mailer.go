@@ -12,7 +12,7 @@ import (
 	"github.com/wneessen/go-mail"
 
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/printable"
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 const (
@@ -75,7 +75,7 @@ func letterOf(e Event, now Present, routerID string, at time.Time) (letter, bool
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s %s on %s: %s since %s.\n", what, e.Name, routerID, e.What, at.Format(time.RFC3339))
 	if now.Reason != "" {
-		fmt.Fprintf(&b, "Reason: %s\n", printable.Line(now.Reason))
+		fmt.Fprintf(&b, "Reason: %s\n", display.Line(now.Reason))
 	}
 	for _, a := range now.Addresses {
 		fmt.Fprintf(&b, "Address: %s\n", a)

@@ -22,7 +22,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/testlog"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // A mailServer is a small SMTP server (RFC 5321). It gives each mail to mails, as all that
@@ -116,7 +116,7 @@ func master(priority int) (Event, Present) {
 
 func startMailer(t *testing.T, m config.Mail) *mailer {
 	t.Helper()
-	out := newMailer(testlog.New(t, "lb1"), func() (config.Mail, string) { return m, "lb1" })
+	out := newMailer(testutil.Logger(t, "lb1"), func() (config.Mail, string) { return m, "lb1" })
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan struct{})
 	go func() { defer close(ended); out.run(ctx) }()
@@ -124,7 +124,7 @@ func startMailer(t *testing.T, m config.Mail) *mailer {
 		cancel()
 		select {
 		case <-ended:
-		case <-time.After(wait):
+		case <-time.After(testTimeout):
 			t.Error("the mailer does not end")
 		}
 	})
@@ -140,7 +140,7 @@ func oneMail(t *testing.T, s *mailServer, has ...string) {
 				t.Errorf("%q is not in\n%s", want, got)
 			}
 		}
-	case <-time.After(wait):
+	case <-time.After(testTimeout):
 		t.Fatal("no mail arrives")
 	}
 }
@@ -272,7 +272,7 @@ func TestMailServerHangs(t *testing.T) {
 	for range 10 * maxMails {
 		m.tell(e, now)
 	}
-	if took := time.Since(begin); took > wait {
+	if took := time.Since(begin); took > testTimeout {
 		t.Errorf("telling took %v", took)
 	}
 }
@@ -282,7 +282,7 @@ func TestMailRefused(t *testing.T) {
 	m := startMailer(t, mailTo(s.addr))
 	m.tell(master(100))
 	m.close()
-	for end := time.Now().Add(wait); len(m.letters) > 0; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(testTimeout); len(m.letters) > 0; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("a mail that is refused is kept")
 		}

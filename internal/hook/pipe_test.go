@@ -13,11 +13,11 @@ import (
 
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/testlog"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
-// wait bounds what a test waits for.
-const wait = 20 * time.Second
+// testTimeout bounds what a test waits for.
+const testTimeout = 20 * time.Second
 
 // A readRunner is a script that reads so many lines of the FIFO, and ends.
 type readRunner struct {
@@ -46,7 +46,7 @@ func openPipes(t *testing.T, runner Runner, fifo *config.FIFO) (h *Hooks, file *
 	t.Helper()
 	file = config.Default("lb1")
 	file.FIFOs = []*config.FIFO{fifo}
-	h = New(Config{Log: testlog.New(t, "lb1"), Runner: runner, File: func() *config.Config { return file }})
+	h = New(Config{Log: testutil.Logger(t, "lb1"), Runner: runner, File: func() *config.Config { return file }})
 	a := Subject{Instance, "A"}
 	h.known[a] = Present{Subject: a, State: Backup, Priority: 100}
 	h.followPipes(t.Context(), file)
@@ -66,7 +66,7 @@ func receive(t *testing.T, lines <-chan string, want ...string) {
 			if got != w {
 				t.Fatalf("got %q, want %q", got, w)
 			}
-		case <-time.After(wait):
+		case <-time.After(testTimeout):
 			t.Fatalf("waited too long for %q", w)
 		}
 	}
@@ -74,7 +74,7 @@ func receive(t *testing.T, lines <-chan string, want ...string) {
 
 func waitFIFO(t *testing.T, path string) {
 	t.Helper()
-	for end := time.Now().Add(wait); ; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(testTimeout); ; time.Sleep(time.Millisecond) {
 		st, err := os.Stat(path)
 		if err == nil && st.Mode() == fs.ModeNamedPipe|0o600 {
 			return
@@ -157,7 +157,7 @@ func TestFIFOScript(t *testing.T) {
 	receive(t, r.lines, `INSTANCE "A" BACKUP 100`)
 	select {
 	case <-h.woken:
-	case <-time.After(wait):
+	case <-time.After(testTimeout):
 		t.Fatal("nobody is told that the script has to be told again")
 	}
 	h.followPipes(t.Context(), file)

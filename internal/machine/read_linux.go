@@ -8,7 +8,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/raftvip/raftvip/internal/vmac"
+	"github.com/raftvip/raftvip/internal/sys/vmac"
 )
 
 // Read returns the facts of this machine, or of this network namespace of it.

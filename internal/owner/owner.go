@@ -15,7 +15,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/policy"
-	"github.com/raftvip/raftvip/internal/tick"
+	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -243,7 +243,7 @@ func (o *Owner) Run(ctx context.Context) error {
 		next := o.turn(ctx)
 		o.leaveTurn()
 		if next == lookAgain {
-			next = tick.Until(lookAgain)
+			next = wait.UntilAligned(lookAgain)
 		}
 		timer.Reset(next)
 		for waiting := true; waiting; {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/internal/bubble"
+	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/vip"
 	"github.com/raftvip/raftvip/vip/viptest"
 )
@@ -29,7 +29,7 @@ func TestPatience(t *testing.T) {
 		patience    time.Duration
 		least, most int
 	}{{0, 20, 30}, {10 * time.Millisecond, 1, 3}} {
-		bubble.Test(t, func(t *testing.T) {
+		testutil.Synctest(t, func(t *testing.T) {
 			g := &fakeGroup{state: state.State{}}
 			cluster := elsewhere{g, group.NewBroadcast()}
 			gate := oneGate{vip.NewGate(&viptest.Guard{}, 1, nil)}

@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/testca"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
-func issued(t *testing.T, ca *testca.CA, demands, name string, goodFor time.Duration) *External {
+func issued(t *testing.T, ca *testutil.CA, demands, name string, goodFor time.Duration) *External {
 	t.Helper()
 	cert, key := ca.Issue(t.TempDir(), name, goodFor)
 	e, err := LoadExternal(demands, cert, key)
@@ -20,7 +20,7 @@ func issued(t *testing.T, ca *testca.CA, demands, name string, goodFor time.Dura
 }
 
 func TestExternalIsDemandedBesideTheSecret(t *testing.T) {
-	ca, a := testca.New(t), newAuthority(t, NewSecret())
+	ca, a := testutil.NewCA(t), newAuthority(t, NewSecret())
 	strict := NewCredentials(a, "lb1-00000001", nil)
 	strict.SetExternal(issued(t, ca, ca.File, "lb1", time.Hour))
 	copied := issued(t, ca, "", "lb2", time.Hour)
@@ -35,7 +35,7 @@ func TestExternalIsDemandedBesideTheSecret(t *testing.T) {
 		{"shows one and demands none", a, issued(t, ca, "", "lb2", time.Hour), nil},
 		{"the secret alone", a, nil, ErrExternal},
 		{"the certificate alone", newAuthority(t, NewSecret()), issued(t, ca, "", "lb2", time.Hour), ErrOtherCluster},
-		{"of another authority", a, issued(t, testca.New(t), "", "lb2", time.Hour), ErrExternal},
+		{"of another authority", a, issued(t, testutil.NewCA(t), "", "lb2", time.Hour), ErrExternal},
 		{"of another node", a, issued(t, ca, "", "lb22", time.Hour), ErrExternal},
 		{"expired", a, issued(t, ca, "", "lb2", -time.Hour), ErrExternal},
 		{"a copy without its key", a, copied, ErrExternal},
@@ -67,7 +67,7 @@ func TestExternalIsDemandedBesideTheSecret(t *testing.T) {
 }
 
 func TestLoadExternalRefuses(t *testing.T) {
-	ca := testca.New(t)
+	ca := testutil.NewCA(t)
 	cert, key := ca.Issue(t.TempDir(), "lb1", time.Hour)
 	_, otherKey := ca.Issue(t.TempDir(), "lb1", time.Hour)
 	for name, files := range map[string][3]string{

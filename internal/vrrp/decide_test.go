@@ -8,7 +8,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/place"
+	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/vrrpcompat"
 	"github.com/raftvip/raftvip/vrrpcompat/vrrpnet"
 )
@@ -133,7 +133,7 @@ func TestSettingsOf(t *testing.T) {
 	if !reflect.DeepEqual(settingsOf(instanceFrom(t, "vrrp only\npriority 7")), settingsOf(instanceFrom(t, "vrrp only\npriority 9"))) {
 		t.Error("the priority is part of the settings")
 	}
-	if _, err := vrrpnet.NewRouter(s.config(place.Advertised(place.InstanceOf(in)), 1, nil, nil)); err != nil {
+	if _, err := vrrpnet.NewRouter(s.config(placement.Advertised(placement.InstanceOf(in)), 1, nil, nil)); err != nil {
 		t.Error(err)
 	}
 }

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/internal/boottime"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/place"
+	"github.com/raftvip/raftvip/internal/placement"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/vip"
 	"github.com/raftvip/raftvip/vrrpcompat"
 	"github.com/raftvip/raftvip/vrrpcompat/vrrpnet"
@@ -224,7 +224,7 @@ func forward(ctx context.Context, changed func() <-chan struct{}, wake func()) {
 // says that the instance speaks: a file that does not say so any more changes
 // nothing until the cluster has taken it over, too.
 func (h *Hybrid) configure(p *virtualRouter, in state.Instance, c *config.Config, owning bool, noSlot error) {
-	addrs := place.Advertised(in)
+	addrs := placement.Advertised(in)
 	file := speaking(c, in.Name)
 	switch {
 	case p.slot == nil:

@@ -14,7 +14,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/place"
+	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/vip"
 	"github.com/raftvip/raftvip/vrrpcompat"
 	"github.com/raftvip/raftvip/vrrpcompat/vrrpnet"
@@ -148,7 +148,7 @@ func TestHybridFollowsOwnership(t *testing.T) {
 	if len(r.routers) != 0 {
 		t.Fatal("a virtual router without an instance that speaks")
 	}
-	r.state.Instances = place.InstancesOf(r.conf)
+	r.state.Instances = placement.InstancesOf(r.conf)
 	r.known = map[string][]Member{"V": {{Source: netip.MustParseAddr("10.0.0.8")}}}
 	r.turn(false, true, false)
 	f := r.last()
@@ -196,7 +196,7 @@ func TestHybridFollowsOwnership(t *testing.T) {
 
 func TestHybridFollowsTheFile(t *testing.T) {
 	r := newRig(t)
-	r.state.Instances = place.InstancesOf(r.conf)
+	r.state.Instances = placement.InstancesOf(r.conf)
 	r.turn(false, false, false)
 	f := r.last()
 	f.become(vrrpcompat.Backup)
@@ -206,7 +206,7 @@ func TestHybridFollowsTheFile(t *testing.T) {
 	f.take()
 
 	// Another list, the same router.
-	r.state.Instances = place.InstancesOf(r.conf)
+	r.state.Instances = placement.InstancesOf(r.conf)
 	r.state.Instances[0].Addresses = slices.Clone(r.state.Instances[0].Addresses[1:])
 	if r.turn(true, false, true); f.take() != "addresses 10.0.0.1" || !r.up() {
 		t.Error("another list was not taken over in place")
@@ -252,7 +252,7 @@ func TestHybridFollowsTheFile(t *testing.T) {
 // without a free one must not own.
 func TestHybridSlots(t *testing.T) {
 	r := newRig(t)
-	r.state.Instances = place.InstancesOf(r.conf)
+	r.state.Instances = placement.InstancesOf(r.conf)
 	r.full = errors.New("no number left")
 	if r.turn(true, false, false); len(r.Faults()) != 1 || !strings.Contains(fmt.Sprint(r.Faults()), "no number left") {
 		t.Errorf("without a slot: %v", r.Faults())
@@ -296,7 +296,7 @@ func TestHybridSucceedsMember(t *testing.T) {
 	} {
 		r := newRig(t)
 		r.clock = time.Minute
-		r.state.Instances = place.InstancesOf(r.conf)
+		r.state.Instances = placement.InstancesOf(r.conf)
 		r.known = map[string][]Member{"V": {{netip.MustParseAddr("10.0.0.8"), c.master, c.age}}}
 		r.turn(false, true, false)
 		f := r.last()
@@ -319,7 +319,7 @@ func TestHybridSyncGroup(t *testing.T) {
 	if c == nil {
 		t.Fatal(diags)
 	}
-	r.conf, r.state.Instances = c, place.InstancesOf(c)
+	r.conf, r.state.Instances = c, placement.InstancesOf(c)
 	r.turn(true, false, false)
 	a, b := r.speakers[0], r.speakers[1]
 	a.st.Willing, b.st.Willing = true, false // another router is a better master of B
@@ -340,7 +340,7 @@ func TestHybridSyncGroup(t *testing.T) {
 // A node that cannot speak must not own.
 func TestHybridFaults(t *testing.T) {
 	r := newRig(t)
-	r.state.Instances = place.InstancesOf(r.conf)
+	r.state.Instances = placement.InstancesOf(r.conf)
 	r.file(t, "")
 	if r.turn(true, false, false); len(r.Faults()) != 1 || r.up() || len(r.speakers) != 0 {
 		t.Errorf("without it in the file: %v", r.Faults())

@@ -11,10 +11,10 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/boottime"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/tick"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip"
 	"github.com/raftvip/raftvip/vrrpcompat/vrrpnet"
 )
@@ -216,7 +216,7 @@ func (p *Plain) turn() time.Duration {
 	if len(p.routers) == 0 {
 		return time.Minute // whoever reads a file with one wakes this loop
 	}
-	return tick.Until(time.Second)
+	return wait.UntilAligned(time.Second)
 }
 
 func instanceReport(r check.Report, in *config.Instance) check.InstanceReport {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/place"
+	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/vip"
 	"github.com/raftvip/raftvip/vrrpcompat"
 	"github.com/raftvip/raftvip/vrrpcompat/vrrpnet"
@@ -83,7 +83,7 @@ func (vr *plainRouter) endSpeaker() {
 // examine finds out what there is to say about an instance but for what VRRP does.
 func (p *Plain) examine(vr *plainRouter, report check.InstanceReport) {
 	in := vr.instance
-	whole := place.InstanceOf(in)
+	whole := placement.InstanceOf(in)
 	addrs, faults := p.place(whole, p.vmacs())
 	priority := uint8(min(max(report.Effective, 1), 255))
 	if in.VRRP.NoPeerIsFault && len(in.VRRP.Peers) == 0 {
@@ -92,7 +92,7 @@ func (p *Plain) examine(vr *plainRouter, report check.InstanceReport) {
 	settings := settingsOf(in)
 	_, members := syncOf(p.config(), in)
 	settings.machine.Hybrid = members != nil
-	if err := p.configure(vr, settings, place.Advertised(whole), priority); err != nil {
+	if err := p.configure(vr, settings, placement.Advertised(whole), priority); err != nil {
 		faults = append(faults, err.Error())
 	}
 	vr.wanted = addrs
@@ -145,7 +145,7 @@ func (p *Plain) follow(vr *plainRouter) vip.Wanted {
 			vr.slot.gate.Renew(term, st.Until)
 		}
 	}
-	return vip.Wanted{Own: own, Term: term, Addresses: vr.wanted, Schedule: place.ScheduleOf(place.InstanceOf(vr.instance).GARP, false)}
+	return vip.Wanted{Own: own, Term: term, Addresses: vr.wanted, Schedule: placement.ScheduleOf(placement.InstanceOf(vr.instance).GARP, false)}
 }
 
 func cmpReason(why, reason string) string {

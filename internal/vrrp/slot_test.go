@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/bubble"
+	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/vip"
 	"github.com/raftvip/raftvip/vip/viptest"
 )
@@ -255,7 +255,7 @@ func TestHoldings(t *testing.T) {
 // TestHoldingsChangeHands: an address that becomes a slot's, or the group's own again,
 // is on the kernel all the time, and the slot's gate alone says whether it answers.
 func TestHoldingsChangeHands(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		trace := &viptest.Trace{}
 		host, guard := viptest.NewHost(trace, "eth0"), &viptest.Guard{Trace: trace}
 		start := time.Now()

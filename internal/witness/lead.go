@@ -10,10 +10,10 @@ import (
 	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/internal/boottime"
-	"github.com/raftvip/raftvip/internal/hint"
+	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/policy"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -27,7 +27,7 @@ type lead struct {
 	id    string
 	node  *cluster.Node
 	group *group.Group
-	hints func() map[string]hint.Seen
+	hints func() map[string]health.Seen
 	log   *slog.Logger
 
 	mu      sync.Mutex // one hand-over at a time
@@ -110,7 +110,7 @@ func (l *lead) candidates() []policy.Node {
 		ago, ok := l.group.Contact(id)
 		return ok && ago < max(s.Heartbeat.Current, time.Second)
 	}
-	return hint.Candidates(s, l.id, l.node.Self().NodeID, hint.In(l.id, l.hints()), votes, connected, false)
+	return health.Candidates(s, l.id, l.node.Self().NodeID, health.In(l.id, l.hints()), votes, connected, false)
 }
 
 // View implements operate.Owner: a witness owns nothing.

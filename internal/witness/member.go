@@ -23,17 +23,17 @@ import (
 	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
-	"github.com/raftvip/raftvip/internal/advertise"
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/audit"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/hint"
 	"github.com/raftvip/raftvip/internal/machine"
-	"github.com/raftvip/raftvip/internal/operate"
+	"github.com/raftvip/raftvip/internal/node/advertise"
+	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/pki"
-	"github.com/raftvip/raftvip/internal/tick"
+	"github.com/raftvip/raftvip/internal/server"
+	"github.com/raftvip/raftvip/internal/server/audit"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 const (
@@ -76,8 +76,8 @@ type member struct {
 // A running is a member's node while it takes part.
 type running struct {
 	node   *cluster.Node
-	server *operate.Server
-	hints  hint.Reader
+	server *server.Server
+	hints  health.Reader
 	log    *slog.Logger
 	// again: the node is to be opened anew when it has ended, as restart has it do.
 	again   atomic.Bool
@@ -232,9 +232,9 @@ func (m *member) open() (_ *store.DataDir, _ *running, err error) {
 	}
 	branch.Know(r.node.IsMemberAt)
 	branch.FollowNames(r.node.ServerNames)
-	r.server = operate.New(operate.Config{
-		Node: r.node, Data: data, Seats: r.seats, Hints: r, Describe: func(*hint.Hint) {}, Quorum: operate.NewQuorumWatch(m.log),
-		Routers: func() []operate.Routers { return nil }, Checks: noChecks,
+	r.server = server.New(server.Config{
+		Node: r.node, Data: data, Seats: r.seats, Hints: r, Describe: func(*health.Hint) {}, Quorum: server.NewQuorumWatch(m.log),
+		Routers: func() []server.Routers { return nil }, Checks: noChecks,
 		File: func() *config.Config { return &config.Config{} }, FileStatus: func() api.Config { return api.Config{} },
 		Reload: func(context.Context, bool) (api.ReloadResult, error) {
 			return api.ReloadResult{}, errors.New("a witness has no file")
@@ -242,7 +242,7 @@ func (m *member) open() (_ *store.DataDir, _ *running, err error) {
 		Leave: func() {}, Program: m.program, Started: m.started, Log: m.log,
 	})
 	r.server.Routes(members, http.NewServeMux())
-	told, err := json.Marshal(hint.Hint{GroupHint: hint.GroupHint{Check: noChecks.Report()}, Program: m.program})
+	told, err := json.Marshal(health.Hint{GroupHint: health.GroupHint{Check: noChecks.Report()}, Program: m.program})
 	if err != nil {
 		panic("witness: hint cannot be encoded: " + err.Error()) // plain data
 	}
@@ -276,11 +276,11 @@ func (r *running) order(_, lost string) []string {
 }
 
 // Seen implements operate's hints.
-func (r *running) Seen() map[string]hint.Seen {
+func (r *running) Seen() map[string]health.Seen {
 	reports := r.node.Reports()
-	out := make([]hint.Report, len(reports))
+	out := make([]health.Report, len(reports))
 	for i, rep := range reports {
-		out[i] = hint.Report{NodeID: rep.NodeID, Raw: rep.Hint, Age: rep.Age, Offset: rep.ClockOffset, Applied: rep.Applied}
+		out[i] = health.Report{NodeID: rep.NodeID, Raw: rep.Hint, Age: rep.Age, Offset: rep.ClockOffset, Applied: rep.Applied}
 	}
 	return r.hints.Read(out)
 }
@@ -312,10 +312,10 @@ func (r *running) groups() []*lead {
 	return out
 }
 
-func (r *running) seats() []operate.Seat {
-	var out []operate.Seat
+func (r *running) seats() []server.Seat {
+	var out []server.Seat
 	for _, l := range r.groups() {
-		out = append(out, operate.Seat{
+		out = append(out, server.Seat{
 			ID: l.id, Name: r.node.GroupName(l.id), Group: l.group, Owner: l, Kept: l,
 			State: l.state, Report: noChecks.Report, Apply: l.group.Apply,
 		})
@@ -331,7 +331,7 @@ func (r *running) keepLeads(ctx context.Context) {
 		changed := r.node.Changed()
 		next := lookAtAll(ctx, r.groups())
 		if next == time.Second {
-			next = tick.Until(next)
+			next = wait.UntilAligned(next)
 		}
 		timer.Reset(next)
 		select {

@@ -22,7 +22,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/pki"
-	"github.com/raftvip/raftvip/internal/testlog"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // A pair is a cluster of two nodes that wants a third vote. Each has an address of its own,
@@ -146,7 +146,7 @@ func (p *pair) start(i int, heartbeat time.Duration) {
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	log := testlog.New(p.t, id.Name)
+	log := testutil.Logger(p.t, id.Name)
 	n.Node, err = cluster.OpenNode(cluster.Options{
 		DataDir: data, Identity: id, Listen: n.address, Advertise: n.address, Heartbeat: heartbeat,
 		Content: func() []state.Instance { return nil }, Dial: n.dial, Log: log, RaftLog: log,

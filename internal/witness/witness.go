@@ -20,7 +20,7 @@ import (
 	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/audit"
+	"github.com/raftvip/raftvip/internal/server/audit"
 )
 
 // gcPercent is how much the heap may grow before it is collected, unless GOGC says so: what

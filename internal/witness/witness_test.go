@@ -14,14 +14,14 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
-	"github.com/raftvip/raftvip/internal/hint"
-	"github.com/raftvip/raftvip/internal/testlog"
+	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // start runs a witness in this process.
 func start(t testing.TB, s Settings) (*Witness, func()) {
 	t.Helper()
-	w, err := New(s, testlog.New(t, "witness"))
+	w, err := New(s, testutil.Logger(t, "witness"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -193,7 +193,7 @@ func TestWitnessHandsOverToTheNextNode(t *testing.T) {
 	eventually(t, "it votes in all groups", func() bool { return statusOf(w, p.secret.ClusterID()).Groups == 8 && len(p.nodes[1].Groups()) == 8 })
 	best, next := p.nodes[0], p.nodes[1]
 	groups := next.Groups()
-	fit := hint.Hint{Groups: make(map[string]hint.GroupHint)}
+	fit := health.Hint{Groups: make(map[string]health.GroupHint)}
 	fit.Check = check.Report{Ready: true, Priority: 100}
 	for _, g := range groups {
 		fit.Groups[g] = fit.GroupHint

@@ -14,8 +14,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/raftvip/raftvip/internal/boottime"
-	"github.com/raftvip/raftvip/internal/testnet"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
 var vips = []netip.Addr{vip4, vip6}
@@ -23,7 +23,7 @@ var vips = []netip.Addr{vip4, vip6}
 // tcxCount returns the number of tcx programs on a device of the current namespace.
 func tcxCount(t testing.TB, ifindex int, dir direction) int {
 	t.Helper()
-	if !testnet.TCX.Present() {
+	if !netlab.TCX.Present() {
 		return 0
 	}
 	q, err := link.QueryPrograms(link.QueryOptions{Target: ifindex, Attach: tcxAttachType(dir)})

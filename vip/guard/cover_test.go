@@ -11,7 +11,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/raftvip/raftvip/internal/boottime"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
 // setGroup opens or shuts group 1 and, with nft, waits until the kernel knows.

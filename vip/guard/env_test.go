@@ -16,7 +16,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/raftvip/raftvip/internal/testnet"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
 var (
@@ -42,13 +42,13 @@ func needKernel(t testing.TB, kinds ...Kind) {
 		t.Fatal("RAFTVIP_NETNS=1 needs root")
 	}
 	for _, k := range kinds {
-		testnet.NeedsGuard(t, string(k))
+		netlab.NeedsGuard(t, string(k))
 	}
 }
 
 // bestKind is the rung that the ladder must stop at on this kernel, and how many are above it.
 func bestKind() (k Kind, refused int) {
-	if testnet.TCX.Present() {
+	if netlab.TCX.Present() {
 		return BPFTCX, 0
 	}
 	return BPFClsact, 1
@@ -56,7 +56,7 @@ func bestKind() (k Kind, refused int) {
 
 // kindWithoutBPF is bestKind where eBPF cannot be used.
 func kindWithoutBPF() (k Kind, refused int) {
-	if testnet.NetdevEgress.Present() {
+	if netlab.NetdevEgress.Present() {
 		return NFT, 2
 	}
 	return Lifetime, 3

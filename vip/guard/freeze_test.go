@@ -20,7 +20,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/raftvip/raftvip/internal/boottime"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/vip"
 )
 

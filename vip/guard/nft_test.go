@@ -12,7 +12,7 @@ import (
 	"github.com/mdlayher/netlink/nltest"
 	"golang.org/x/sys/unix"
 
-	"github.com/raftvip/raftvip/internal/boottime"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
 func openNFTGuard(t testing.TB) (*netNS, *Guard, *nftBackend) {

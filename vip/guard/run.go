@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"github.com/raftvip/raftvip/internal/shortage"
-	"github.com/raftvip/raftvip/internal/tick"
+	"github.com/raftvip/raftvip/internal/sys/syserr"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // Run follows interfaces that come and go, checks every attachment every
@@ -27,7 +27,7 @@ func (g *Guard) Run(ctx context.Context) error {
 // follow checks at once, after every change of a link, and periodically. A failed
 // subscription leaves the periodic check.
 func (g *Guard) follow(ctx context.Context) error {
-	ticks := tick.New(g.opts.Recheck)
+	ticks := wait.NewTicker(g.opts.Recheck)
 	defer ticks.Stop()
 	var events <-chan netlink.LinkUpdate
 	if g.attaches() {
@@ -244,7 +244,7 @@ func (g *Guard) note(dev device, c change, err error) {
 		g.devices[dev.index] = s
 	}
 	s.Name = dev.name
-	if s.Attached && shortage.Is(err) {
+	if s.Attached && syserr.ResourceExhausted(err) {
 		// It was attached, and this is no word about whether it is still.
 		if s.Unchecked == "" {
 			g.log.Warn("cannot look after the guard now; it was attached when last looked at", "interface", dev.name, "err", err)

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/tick"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // look is how often it is looked whether all is there. On a router that has all routes of the
@@ -87,7 +87,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 		k.bring(wanted)
 		timer.Stop()
 		if more || len(wanted)+len(k.put) > 0 {
-			timer.Reset(max(tick.Until(look), shareOfTime*time.Since(began)))
+			timer.Reset(max(wait.UntilAligned(look), shareOfTime*time.Since(began)))
 		}
 		select {
 		case <-ctx.Done():

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/bubble"
 	"github.com/raftvip/raftvip/internal/iproute"
+	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -136,7 +136,7 @@ func TestKeeper(t *testing.T) {
 
 // TestRun: it is looked when that is asked for, and each second while anything may be wanted.
 func TestRun(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		var looks atomic.Int32
 		var more atomic.Bool
 		kernel := &fake{}

@@ -14,7 +14,7 @@ import (
 	"github.com/vishvananda/netns"
 
 	"github.com/raftvip/raftvip/internal/iproute"
-	"github.com/raftvip/raftvip/internal/testnet"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -136,7 +136,7 @@ func TestKernel(t *testing.T) {
 	}
 
 	add()
-	if !testnet.AddressProtocol.Present() { // nothing marks the two static addresses
+	if !netlab.AddressProtocol.Present() { // nothing marks the two static addresses
 		if err := errors.Join(n.Remove(items[0]), n.Remove(items[1])); err != nil {
 			t.Fatal(err)
 		}

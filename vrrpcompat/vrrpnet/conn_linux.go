@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/raftvip/raftvip/internal/vmac"
+	"github.com/raftvip/raftvip/internal/sys/vmac"
 	"github.com/raftvip/raftvip/vrrpcompat"
 )
 

@@ -12,17 +12,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/testnet"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 	"github.com/raftvip/raftvip/vrrpcompat"
 	"golang.org/x/sys/unix"
 )
 
 // mustOpen opens a Conn in the host; its sockets stay there.
-func mustOpen(t *testing.T, h *testnet.Host, o Options) *Conn {
+func mustOpen(t *testing.T, h *netlab.Host, o Options) *Conn {
 	t.Helper()
 	var c *Conn
 	// The kernel makes a link-local address some time after the carrier is there.
-	testnet.MustWait(t, 10*time.Second, "a source address", func() error {
+	netlab.MustWait(t, 10*time.Second, "a source address", func() error {
 		err := h.Do(func() (err error) { c, err = Open(o); return })
 		if err != nil && !errors.Is(err, ErrNoSource) {
 			t.Fatal(err)
@@ -54,21 +54,21 @@ func nothing(t *testing.T, c *Conn, why string) {
 }
 
 func TestConn(t *testing.T) {
-	l := testnet.ForTest(t, testnet.Options{Nodes: 2, PeerNetwork: true})
+	l := netlab.ForTest(t, netlab.Options{Nodes: 2, PeerNetwork: true})
 	a, b := l.Node(0), l.Node(1)
 	for _, ipv6 := range []bool{false, true} {
 		for _, unicast := range []bool{false, true} {
 			t.Run(fmt.Sprintf("ipv6=%v unicast=%v", ipv6, unicast), func(t *testing.T) {
-				at := func(h *testnet.Host) netip.Addr {
+				at := func(h *netlab.Host) netip.Addr {
 					switch {
 					case !ipv6:
-						return h.Addr4(testnet.Front)
+						return h.Addr4(netlab.Front)
 					case unicast:
-						return h.Addr6(testnet.Front)
+						return h.Addr6(netlab.Front)
 					}
 					return linkLocal(h)
 				}
-				options := func(vrid uint8, dev string, from, to *testnet.Host) Options {
+				options := func(vrid uint8, dev string, from, to *netlab.Host) Options {
 					o := Options{Interface: dev, IPv6: ipv6, VRID: vrid, TTL: 77}
 					if unicast {
 						o.Peers = []netip.Addr{at(from), at(to)} // it is not its own peer
@@ -169,10 +169,10 @@ func TestConn(t *testing.T) {
 // A peer that does not answer ARP holds packets up. Sending goes on at once, with an
 // error when there is no room left.
 func TestSendNeverWaits(t *testing.T) {
-	l := testnet.ForTest(t, testnet.Options{Nodes: 2})
+	l := netlab.ForTest(t, netlab.Options{Nodes: 2})
 	h := l.Node(0)
 	mustExec(t, h, "sysctl -qw net.ipv4.neigh.eth0.unres_qlen_bytes=100000000")
-	c := mustOpen(t, h, Options{Interface: "eth0", VRID: 1, Peers: []netip.Addr{l.VIP4(199), l.Node(1).Addr4(testnet.Front)}})
+	c := mustOpen(t, h, Options{Interface: "eth0", VRID: 1, Peers: []netip.Addr{l.VIP4(199), l.Node(1).Addr4(netlab.Front)}})
 	adv := vrrpcompat.Advertisement{Version: 3, VRID: 1, Priority: 1, Interval: time.Second}
 	for range 10000 {
 		sent, err := c.Send(adv, vrrpcompat.ChecksumPlain, vrrpcompat.HMAC{})
@@ -188,7 +188,7 @@ func TestSendNeverWaits(t *testing.T) {
 }
 
 func TestOpenErrors(t *testing.T) {
-	l := testnet.ForTest(t, testnet.Options{Nodes: 1})
+	l := netlab.ForTest(t, netlab.Options{Nodes: 1})
 	h := l.Node(0)
 	mustExec(t, h, `ip link add name bare type bridge; ip link set bare up
 		ip link add name down type bridge; ip addr add 10.1.1.1/24 dev down`)
@@ -200,7 +200,7 @@ func TestOpenErrors(t *testing.T) {
 		{"no such interface", Options{Interface: "none", VRID: 1}, ErrNoInterface},
 		{"switched off", Options{Interface: "down", VRID: 1}, ErrNoInterface},
 		{"without an address", Options{Interface: "bare", VRID: 1}, ErrNoSource},
-		{"virtual addresses only", Options{Interface: "eth0", VRID: 1, Virtual: []netip.Addr{h.Addr4(testnet.Front)}}, ErrNoSource},
+		{"virtual addresses only", Options{Interface: "eth0", VRID: 1, Virtual: []netip.Addr{h.Addr4(netlab.Front)}}, ErrNoSource},
 		{"foreign source", Options{Interface: "eth0", VRID: 1, Source: l.VIP4(1)}, ErrNoSource},
 		{"invalid", Options{Interface: "eth0"}, errOptions},
 	} {
@@ -218,7 +218,7 @@ func TestOpenErrors(t *testing.T) {
 	// No carrier is needed where that is asked for, and no interface where the source
 	// says which.
 	mustOpen(t, h, Options{Interface: "down", VRID: 1, IgnoreCarrier: true})
-	c := mustOpen(t, h, Options{VRID: 1, Source: h.Addr4(testnet.Front), Peers: []netip.Addr{l.VIP4(1)}})
+	c := mustOpen(t, h, Options{VRID: 1, Source: h.Addr4(netlab.Front), Peers: []netip.Addr{l.VIP4(1)}})
 	if c.Interface() != "eth0" {
 		t.Errorf("interface %q", c.Interface())
 	}

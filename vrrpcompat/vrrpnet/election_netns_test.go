@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/testnet"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 	"github.com/raftvip/raftvip/vrrpcompat"
 )
 
@@ -38,15 +38,15 @@ type rival struct {
 	version  vrrpcompat.Version
 	ipv6     bool
 	interval time.Duration
-	start    func(*testing.T, *testnet.Lab, *testnet.Host, rival)
+	start    func(*testing.T, *netlab.Lab, *netlab.Host, rival)
 	macvlan  bool // it speaks from an interface of its own for each router
 }
 
 // source is the address from which it speaks for a virtual router.
-func (v rival) source(h *testnet.Host, vrid uint8) netip.Addr {
+func (v rival) source(h *netlab.Host, vrid uint8) netip.Addr {
 	switch {
 	case !v.ipv6:
-		return h.Addr4(testnet.Front)
+		return h.Addr4(netlab.Front)
 	case v.macvlan:
 		return netip.MustParseAddr(fmt.Sprintf("fe80::8:%d", vrid))
 	}
@@ -63,7 +63,7 @@ var rivals = []rival{
 }
 
 // mustExec runs a shell script in the host.
-func mustExec(t *testing.T, h *testnet.Host, script string) string {
+func mustExec(t *testing.T, h *netlab.Host, script string) string {
 	t.Helper()
 	out, err := h.Exec(t.Context(), "sh", "-ec", script)
 	if err != nil {
@@ -73,7 +73,7 @@ func mustExec(t *testing.T, h *testnet.Host, script string) string {
 }
 
 // virtual is the virtual address of a VRID.
-func virtual(l *testnet.Lab, vrid uint8, ipv6 bool) netip.Addr {
+func virtual(l *netlab.Lab, vrid uint8, ipv6 bool) netip.Addr {
 	if ipv6 {
 		return netip.MustParseAddr(fmt.Sprintf("fe80::1:%d", vrid))
 	}
@@ -110,7 +110,7 @@ const keepalivedGlobals = `global_defs {
 }
 `
 
-func startKeepalived(t *testing.T, l *testnet.Lab, h *testnet.Host, v rival) {
+func startKeepalived(t *testing.T, l *netlab.Lab, h *netlab.Host, v rival) {
 	t.Helper()
 	needKeepalived(t)
 	config := keepalivedGlobals
@@ -123,7 +123,7 @@ func startKeepalived(t *testing.T, l *testnet.Lab, h *testnet.Host, v rival) {
 }
 
 // startFRR makes the macvlans that vrrpd needs, each with an address.
-func startFRR(t *testing.T, l *testnet.Lab, h *testnet.Host, v rival) {
+func startFRR(t *testing.T, l *netlab.Lab, h *netlab.Host, v rival) {
 	t.Helper()
 	config := "interface eth0\n"
 	for _, r := range relations {
@@ -142,7 +142,7 @@ func startFRR(t *testing.T, l *testnet.Lab, h *testnet.Host, v rival) {
 }
 
 // addMacvlan makes an interface with the MAC address of a virtual router.
-func addMacvlan(t *testing.T, h *testnet.Host, vrid uint8, ipv6 bool, addr netip.Addr) {
+func addMacvlan(t *testing.T, h *netlab.Host, vrid uint8, ipv6 bool, addr netip.Addr) {
 	t.Helper()
 	family, bits := 1, 32
 	if ipv6 {
@@ -164,8 +164,8 @@ func ourConfig(vrid, prio uint8, v rival, vip, source netip.Addr) routerConfig {
 }
 
 // linkLocal returns the address that the kernel gave the host.
-func linkLocal(h *testnet.Host) netip.Addr {
-	m := h.MAC(testnet.Front)
+func linkLocal(h *netlab.Host) netip.Addr {
+	m := h.MAC(netlab.Front)
 	// RFC 4291 appendix A.
 	return netip.AddrFrom16([16]byte{0: 0xfe, 1: 0x80, 8: m[0] ^ 2, 9: m[1], 10: m[2], 11: 0xff, 12: 0xfe, 13: m[3], 14: m[4], 15: m[5]})
 }
@@ -181,7 +181,7 @@ func (w *wire) settleUnlessStalled(r relation, should, other netip.Addr, interva
 		return
 	}
 	var master netip.Addr
-	testnet.MustWait(w.t, 30*time.Second, fmt.Sprintf("one master of router %d", r.vrid), func() error {
+	netlab.MustWait(w.t, 30*time.Second, fmt.Sprintf("one master of router %d", r.vrid), func() error {
 		var err error
 		if err = w.alone(r.vrid, should, interval); err == nil {
 			master = should
@@ -257,12 +257,12 @@ func TestSilence(t *testing.T) {
 // were master at the same time, as after a partition; at every relation of priority
 // and address (RFC 9568 sections 6.4.2 and 6.4.3).
 func TestElection(t *testing.T) {
-	testnet.Require(t)
+	netlab.Require(t)
 	t.Parallel()
 	for _, v := range rivals {
 		t.Run(v.name, func(t *testing.T) {
 			t.Parallel()
-			l := testnet.ForTest(t, testnet.Options{Nodes: 2})
+			l := netlab.ForTest(t, netlab.Options{Nodes: 2})
 			us, them := l.Node(0), l.Node(1)
 			w := watchWire(t, l.Observer(), "eth0")
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/testnet"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 	"github.com/raftvip/raftvip/vrrpcompat"
 )
 
@@ -26,7 +26,7 @@ func lastOf(t *testing.T, w *wire, vrid uint8, src netip.Addr) seen {
 // Takeover from a router that dies without a word comes after the down interval, of
 // one that says that it leaves long before (RFC 9568 sections 6.1 and 6.4).
 func TestTakeover(t *testing.T) {
-	testnet.Require(t)
+	netlab.Require(t)
 	t.Parallel()
 	for _, v := range []rival{
 		{"v2", vrrpcompat.V2, false, time.Second, nil, false},
@@ -35,7 +35,7 @@ func TestTakeover(t *testing.T) {
 	} {
 		t.Run(v.name, func(t *testing.T) {
 			t.Parallel()
-			l := testnet.ForTest(t, testnet.Options{Nodes: 2})
+			l := netlab.ForTest(t, netlab.Options{Nodes: 2})
 			needKeepalived(t)
 			us, them := l.Node(0), l.Node(1)
 			w := watchWire(t, l.Observer(), "eth0")
@@ -68,7 +68,7 @@ func TestTakeover(t *testing.T) {
 			}
 			w.settle(51, own, v.interval)
 			// Until it listens it cannot wait for us; then it hears us before we die.
-			testnet.MustWait(t, 10*time.Second, "keepalived to listen", logged(ka, "VRRP sockpool"))
+			netlab.MustWait(t, 10*time.Second, "keepalived to listen", logged(ka, "VRRP sockpool"))
 			time.Sleep(v.interval + v.interval/2)
 			rs.kill()
 			if got := gap(own, peer); got < down(250)-v.interval/10 {
@@ -81,7 +81,7 @@ func TestTakeover(t *testing.T) {
 			told := rs.do(order{Router: "r", Do: "shutdown"}).Told
 			w.first(51, own, "we to say that we leave", func(s seen) bool { return s.priority() == 0 })
 			gap(own, peer)
-			testnet.MustWait(t, 10*time.Second, "keepalived to have heard it", logged(ka, "Backup received priority 0 advertisement"))
+			netlab.MustWait(t, 10*time.Second, "keepalived to have heard it", logged(ka, "Backup received priority 0 advertisement"))
 			last := lastOf(t, w, 51, own)
 			if last.priority() != 0 {
 				t.Errorf("our last advertisement has priority %d", last.priority())
@@ -136,7 +136,7 @@ func TestTakeover(t *testing.T) {
 
 // killAll kills a keepalived so that it says nothing any more: its parent, frozen,
 // starts no new child, and its child does not see the parent die.
-func killAll(t *testing.T, ka *testnet.Proc) {
+func killAll(t *testing.T, ka *netlab.Proc) {
 	t.Helper()
 	tree := ka.Tree()
 	if err := ka.Stop(); err != nil {
@@ -152,7 +152,7 @@ func killAll(t *testing.T, ka *testnet.Proc) {
 }
 
 // logged tells whether a program has said something.
-func logged(p *testnet.Proc, text string) func() error {
+func logged(p *netlab.Proc, text string) func() error {
 	return func() error {
 		if !strings.Contains(p.Output(), text) {
 			return fmt.Errorf("no %q", text)
@@ -165,13 +165,13 @@ func logged(p *testnet.Proc, text string) func() error {
 // before it says anything.
 func TestThaw(t *testing.T) {
 	t.Parallel()
-	l := testnet.ForTest(t, testnet.Options{Nodes: 2})
+	l := netlab.ForTest(t, netlab.Options{Nodes: 2})
 	needKeepalived(t)
 	us, them := l.Node(0), l.Node(1)
 	w := watchWire(t, l.Observer(), "eth0")
 	const interval = 300 * time.Millisecond
 	v := rival{version: vrrpcompat.V3, interval: interval}
-	own, peer := us.Addr4(testnet.Front), them.Addr4(testnet.Front)
+	own, peer := us.Addr4(netlab.Front), them.Addr4(netlab.Front)
 	rs := startRouters(t, l, us, map[string]routerConfig{"r": ourConfig(52, 50, v, l.VIP4(152), netip.Addr{})})
 	// silentAfter waits until the peer alone speaks. We may have taken over once more, if
 	// it was held up, but not before a down interval.
@@ -231,12 +231,12 @@ func TestThaw(t *testing.T) {
 // keepalived that hears one continuous master.
 func TestHybrid(t *testing.T) {
 	t.Parallel()
-	l := testnet.ForTest(t, testnet.Options{Nodes: 3})
+	l := netlab.ForTest(t, netlab.Options{Nodes: 3})
 	needKeepalived(t)
 	w := watchWire(t, l.Observer(), "eth0")
 	const interval = 500 * time.Millisecond
 	v := rival{version: vrrpcompat.V3, interval: interval}
-	peer := l.Node(2).Addr4(testnet.Front)
+	peer := l.Node(2).Addr4(netlab.Front)
 	var rs []*routers
 	var own []netip.Addr
 	for _, h := range l.Nodes()[:2] {
@@ -244,7 +244,7 @@ func TestHybrid(t *testing.T) {
 		c.Machine.Hybrid = true
 		c.SinkDelay = 20 * time.Millisecond
 		rs = append(rs, startRouters(t, l, h, map[string]routerConfig{"r": c}))
-		own = append(own, h.Addr4(testnet.Front))
+		own = append(own, h.Addr4(netlab.Front))
 	}
 	for _, r := range rs {
 		r.do(order{Router: "r", Do: "fellows", Addrs: own})
@@ -293,7 +293,7 @@ func TestHybrid(t *testing.T) {
 	s = rs[1].do(order{Router: "r", Do: "disentitle"})
 	last := w.first(53, own[1], "to say that it leaves", func(s seen) bool { return s.priority() == 0 })
 	w.first(53, peer, "the peer to take over", func(s seen) bool { return s.at.After(last.at) })
-	testnet.MustWait(t, 10*time.Second, "keepalived to have heard it", logged(ka, "Backup received priority 0 advertisement"))
+	netlab.MustWait(t, 10*time.Second, "keepalived to have heard it", logged(ka, "Backup received priority 0 advertisement"))
 	if last := lastOf(t, w, 53, own[1]); last.priority() != 0 {
 		t.Errorf("the last advertisement has priority %d", last.priority())
 	}
@@ -309,10 +309,10 @@ func TestHybrid(t *testing.T) {
 // routers that have the same address.
 func TestDuplicates(t *testing.T) {
 	t.Parallel()
-	l := testnet.ForTest(t, testnet.Options{Nodes: 2})
+	l := netlab.ForTest(t, netlab.Options{Nodes: 2})
 	const interval = 200 * time.Millisecond
 	v := rival{version: vrrpcompat.V3, interval: interval}
-	both := []netip.Addr{l.Node(0).Addr4(testnet.Front), l.Node(1).Addr4(testnet.Front)}
+	both := []netip.Addr{l.Node(0).Addr4(netlab.Front), l.Node(1).Addr4(netlab.Front)}
 	// The kernel drops IPv4 packets from an address of its own before they get here.
 	shared, v6 := netip.MustParseAddr("fe80::9"), v
 	v6.ipv6 = true

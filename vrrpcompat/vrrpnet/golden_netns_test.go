@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/testnet"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 	"github.com/raftvip/raftvip/vrrpcompat"
 )
 
@@ -32,15 +32,15 @@ func withoutKernel(s seen) []byte {
 // what keepalived sends, and nothing in it is wrong to tcpdump.
 func TestGolden(t *testing.T) {
 	t.Parallel()
-	l := testnet.ForTest(t, testnet.Options{Nodes: 2})
+	l := netlab.ForTest(t, netlab.Options{Nodes: 2})
 	needKeepalived(t)
 	if _, err := exec.LookPath("tcpdump"); err != nil {
 		t.Fatal("tcpdump is not installed: make setup")
 	}
 	h, peer := l.Node(0), l.Node(1)
 	w := watchWire(t, h, "eth0")
-	own4, own6 := h.Addr4(testnet.Front), linkLocal(h)
-	peers := fmt.Sprintf("unicast_src_ip %v\n unicast_peer {\n %v\n }", own4, peer.Addr4(testnet.Front))
+	own4, own6 := h.Addr4(netlab.Front), linkLocal(h)
+	peers := fmt.Sprintf("unicast_src_ip %v\n unicast_peer {\n %v\n }", own4, peer.Addr4(netlab.Front))
 	const fast = 200 * time.Millisecond
 	cases := []struct {
 		vrid    uint8
@@ -57,7 +57,7 @@ func TestGolden(t *testing.T) {
 		{93, "version 3", vrrpcompat.V3, false, "", nil},
 		{94, "IPv6", vrrpcompat.V3, true, "", nil},
 		{95, "unicast", vrrpcompat.V3, false, peers, func(c *routerConfig) {
-			c.Expect.Peers = []vrrpcompat.Peer{{Address: peer.Addr4(testnet.Front)}}
+			c.Expect.Peers = []vrrpcompat.Peer{{Address: peer.Addr4(netlab.Front)}}
 		}},
 		{96, "virtual MAC", vrrpcompat.V3, false, "use_vmac", func(c *routerConfig) { c.Options.VMAC = &VMAC{} }},
 		{97, "virtual MAC, IPv6", vrrpcompat.V3, true, "use_vmac", func(c *routerConfig) { c.Options.VMAC = &VMAC{} }},
@@ -109,11 +109,11 @@ func TestGolden(t *testing.T) {
 	}
 
 	file := filepath.Join(l.Dir(), "ours.pcap")
-	dump, err := h.Tcpdump(testnet.Front, file, "proto 112 or ip6 proto 112")
+	dump, err := h.Tcpdump(netlab.Front, file, "proto 112 or ip6 proto 112")
 	if err != nil {
 		t.Fatal(err)
 	}
-	testnet.MustWait(t, 10*time.Second, "tcpdump to listen", logged(dump, "listening on"))
+	netlab.MustWait(t, 10*time.Second, "tcpdump to listen", logged(dump, "listening on"))
 	from = time.Now()
 	rs := startRouters(t, l, h, ours)
 	got := map[string][2][]byte{}
@@ -137,7 +137,7 @@ func TestGolden(t *testing.T) {
 	rs.end()
 	said(from, 98, false, true)
 	var out []byte
-	testnet.MustWait(t, 10*time.Second, "tcpdump to write the last packet", func() error {
+	netlab.MustWait(t, 10*time.Second, "tcpdump to write the last packet", func() error {
 		var err error
 		// Its end is cut off until the packet is written: that is no error yet.
 		if out, err = exec.Command("tcpdump", "-nn", "-vv", "-t", "-r", file).Output(); !regexp.MustCompile(`vrid 98, prio 0`).Match(out) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/testnet"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 	"github.com/raftvip/raftvip/vrrpcompat"
 )
 
@@ -15,7 +15,7 @@ import (
 // what fits takes part in the election, what does not is named with its sender.
 func TestMismatch(t *testing.T) {
 	t.Parallel()
-	l := testnet.ForTest(t, testnet.Options{Nodes: 2})
+	l := netlab.ForTest(t, netlab.Options{Nodes: 2})
 	needKeepalived(t)
 	us, them := l.Node(0), l.Node(1)
 	w := watchWire(t, l.Observer(), "eth0")
@@ -69,7 +69,7 @@ func TestMismatch(t *testing.T) {
 	if _, err := l.StartKeepalived(them, config); err != nil {
 		t.Fatal(err)
 	}
-	peer, own := them.Addr4(testnet.Front), us.Addr4(testnet.Front)
+	peer, own := them.Addr4(netlab.Front), us.Addr4(netlab.Front)
 	for _, c := range cases {
 		w.first(c.vrid, peer, "the peer to be master", func(seen) bool { return true })
 	}
@@ -123,19 +123,19 @@ func TestMismatch(t *testing.T) {
 // they can answer; and what is not from a peer has no say.
 func TestUnicast(t *testing.T) {
 	t.Parallel()
-	l := testnet.ForTest(t, testnet.Options{Nodes: 3})
+	l := netlab.ForTest(t, netlab.Options{Nodes: 3})
 	needKeepalived(t)
 	us, them, intruder := l.Node(0), l.Node(1), l.Node(2)
 	w := watchWire(t, us, "eth0")
 	const interval = 200 * time.Millisecond
 	v4, v6 := rival{version: vrrpcompat.V3, interval: interval}, rival{version: vrrpcompat.V3, ipv6: true, interval: interval}
-	addr := func(h *testnet.Host, v rival) netip.Addr {
+	addr := func(h *netlab.Host, v rival) netip.Addr {
 		if v.ipv6 {
-			return h.Addr6(testnet.Front)
+			return h.Addr6(netlab.Front)
 		}
-		return h.Addr4(testnet.Front)
+		return h.Addr4(netlab.Front)
 	}
-	from := func(h *testnet.Host, v rival, more string) string {
+	from := func(h *netlab.Host, v rival, more string) string {
 		return fmt.Sprintf("unicast_src_ip %v\n unicast_peer {\n %v\n }\n %s", addr(h, v), addr(us, v), more)
 	}
 	cases := []struct {
@@ -212,7 +212,7 @@ func TestUnicast(t *testing.T) {
 			t.Errorf("%s: sent to %v with TTL %d", c.name, said.dst, ttl)
 		}
 		// The peer yields: after some intervals only we speak.
-		testnet.MustWait(t, 20*time.Second, c.name+": the peer to yield", func() error {
+		netlab.MustWait(t, 20*time.Second, c.name+": the peer to yield", func() error {
 			since := time.Now().Add(-4 * interval)
 			for _, s := range w.of(c.vrid, addr(them, c.v)) {
 				if s.at.After(since) {

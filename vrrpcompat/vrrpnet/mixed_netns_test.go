@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/testnet"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 	"github.com/raftvip/raftvip/vrrpcompat"
 )
 
@@ -29,12 +29,12 @@ func (w *wire) masters(vrid uint8, interval time.Duration) []netip.Addr {
 // Three implementations are one virtual router. However they are cut off from one
 // another, each side has one master, its best; together again the best of all is.
 func TestThreeMixed(t *testing.T) {
-	testnet.Require(t)
+	netlab.Require(t)
 	t.Parallel()
 	needKeepalived(t)
 	const vrid, interval = 61, 500 * time.Millisecond
 	v := rival{version: vrrpcompat.V3, interval: interval}
-	l := testnet.ForTest(t, testnet.Options{Nodes: 3})
+	l := netlab.ForTest(t, netlab.Options{Nodes: 3})
 	us, ka, frr := l.Node(0), l.Node(1), l.Node(2)
 	vip := virtual(l, vrid, false)
 	w := watchWire(t, l.Observer(), "eth0")
@@ -49,21 +49,21 @@ func TestThreeMixed(t *testing.T) {
 	}
 	rs := startRouters(t, l, us, map[string]routerConfig{"r": ourConfig(vrid, 150, v, vip, netip.Addr{})})
 
-	masters := func(when string, want ...*testnet.Host) {
+	masters := func(when string, want ...*netlab.Host) {
 		t.Helper()
 		var addrs []netip.Addr
 		for _, h := range want {
-			addrs = append(addrs, h.Addr4(testnet.Front))
+			addrs = append(addrs, h.Addr4(netlab.Front))
 		}
 		slices.SortFunc(addrs, netip.Addr.Compare)
-		testnet.MustWait(t, 30*time.Second, fmt.Sprintf("%s: masters %v", when, addrs), func() error {
+		netlab.MustWait(t, 30*time.Second, fmt.Sprintf("%s: masters %v", when, addrs), func() error {
 			if got := w.masters(vrid, interval); !slices.Equal(got, addrs) {
 				return fmt.Errorf("masters are %v", got)
 			}
 			return nil
 		})
 	}
-	split := func(sides ...[]*testnet.Host) {
+	split := func(sides ...[]*netlab.Host) {
 		t.Helper()
 		for i, a := range sides {
 			for _, b := range sides[i+1:] {
@@ -73,14 +73,14 @@ func TestThreeMixed(t *testing.T) {
 			}
 		}
 	}
-	heal := func(best *testnet.Host) {
+	heal := func(best *netlab.Host) {
 		t.Helper()
 		if err := l.Heal(); err != nil {
 			t.Fatal(err)
 		}
 		masters("together again", best)
 	}
-	side := func(hosts ...*testnet.Host) []*testnet.Host { return hosts }
+	side := func(hosts ...*netlab.Host) []*netlab.Host { return hosts }
 
 	masters("at first", us)
 	split(side(us), side(ka, frr))

@@ -8,7 +8,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/raftvip/raftvip/internal/vmac"
+	"github.com/raftvip/raftvip/internal/sys/vmac"
 	"github.com/raftvip/raftvip/vrrpcompat"
 )
 

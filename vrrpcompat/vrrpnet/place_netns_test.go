@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/testnet"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 	"github.com/raftvip/raftvip/vrrpcompat"
 )
 
@@ -16,13 +16,13 @@ import (
 // changes its address. The peer is a keepalived of lower priority.
 func TestInterfaceComesAndGoes(t *testing.T) {
 	t.Parallel()
-	l := testnet.ForTest(t, testnet.Options{Nodes: 2})
+	l := netlab.ForTest(t, netlab.Options{Nodes: 2})
 	needKeepalived(t)
 	us, them := l.Node(0), l.Node(1)
 	w := watchWire(t, l.Observer(), "eth0")
 	const interval = 200 * time.Millisecond
 	v := rival{version: vrrpcompat.V3, interval: interval}
-	own, next, peer := l.VIP4(5), l.VIP4(6), them.Addr4(testnet.Front)
+	own, next, peer := l.VIP4(5), l.VIP4(6), them.Addr4(netlab.Front)
 	// A bridge, as virtual interfaces on it go with it.
 	add := fmt.Sprintf("ip link add v0 type bridge mcast_snooping 0; ip link set eth0 master v0; ip addr add %v/24 dev v0; ip link set v0 up", own)
 
@@ -162,7 +162,7 @@ func (r report) lastTold() (at time.Time) {
 }
 
 // setting reads a network setting in the host.
-func readSetting(t *testing.T, h *testnet.Host, name string) string {
+func readSetting(t *testing.T, h *netlab.Host, name string) string {
 	t.Helper()
 	return strings.TrimSpace(mustExec(t, h, "cat /proc/sys/net/ipv4/conf/"+name))
 }
@@ -170,19 +170,19 @@ func readSetting(t *testing.T, h *testnet.Host, name string) string {
 // A virtual MAC on our side, and on the other where keepalived has one as well: then
 // both have the same MAC address.
 func TestVMAC(t *testing.T) {
-	testnet.Require(t)
+	netlab.Require(t)
 	t.Parallel()
 	for _, ipv6 := range []bool{false, true} {
 		t.Run(fmt.Sprintf("ipv6=%v", ipv6), func(t *testing.T) {
 			t.Parallel()
-			l := testnet.ForTest(t, testnet.Options{Nodes: 2})
+			l := netlab.ForTest(t, netlab.Options{Nodes: 2})
 			needKeepalived(t)
 			us, them := l.Node(0), l.Node(1)
 			w := watchWire(t, l.Observer(), "eth0")
 			const interval = 200 * time.Millisecond
 			v := rival{version: vrrpcompat.V3, ipv6: ipv6, interval: interval}
 			own := v.source(us, 0)
-			base := us.MAC(testnet.Front).String()
+			base := us.MAC(netlab.Front).String()
 			virtualMAC := func(vrid int) string {
 				return fmt.Sprintf("00:00:5e:00:%02x:%02x", map[bool]int{false: 1, true: 2}[ipv6], vrid)
 			}
@@ -266,7 +266,7 @@ func TestVMAC(t *testing.T) {
 			} else {
 				mustExec(t, us, fmt.Sprintf("ip addr add %v/32 dev vrrp.71", vip))
 			}
-			testnet.MustWait(t, 10*time.Second, "the virtual address to be answered for", func() error {
+			netlab.MustWait(t, 10*time.Second, "the virtual address to be answered for", func() error {
 				who, err := l.Owners(vip)
 				if err == nil && !slices.Equal(who, []string{virtualMAC(71)}) {
 					err = fmt.Errorf("owners %v, want %s", who, virtualMAC(71))
@@ -303,7 +303,7 @@ func TestVMAC(t *testing.T) {
 // that it does not go with it.
 func TestVMACOnMacvlan(t *testing.T) {
 	t.Parallel()
-	l := testnet.ForTest(t, testnet.Options{Nodes: 2})
+	l := netlab.ForTest(t, netlab.Options{Nodes: 2})
 	us := l.Node(0)
 	w := watchWire(t, l.Observer(), "eth0")
 	const interval = 100 * time.Millisecond
@@ -335,7 +335,7 @@ func TestVMACOnMacvlan(t *testing.T) {
 // of the same virtual router, and one that another process uses now.
 func TestVMACOfOthers(t *testing.T) {
 	t.Parallel()
-	l := testnet.ForTest(t, testnet.Options{Nodes: 1})
+	l := netlab.ForTest(t, netlab.Options{Nodes: 1})
 	h := l.Node(0)
 	v := rival{version: vrrpcompat.V3, interval: 200 * time.Millisecond}
 	with := func(vrid uint8, vm *VMAC) map[string]routerConfig {

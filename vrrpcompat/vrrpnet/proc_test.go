@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/testnet"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 	"github.com/raftvip/raftvip/vrrpcompat"
 )
 
@@ -193,7 +193,7 @@ func (t testRouter) do(o order) report {
 // routers is the process, seen from the test.
 type routers struct {
 	t      *testing.T
-	proc   *testnet.Proc
+	proc   *netlab.Proc
 	socket string
 }
 
@@ -203,7 +203,7 @@ var socketSeq struct {
 }
 
 // startRouters starts a process with these routers in the host.
-func startRouters(t *testing.T, l *testnet.Lab, h *testnet.Host, all map[string]routerConfig) *routers {
+func startRouters(t *testing.T, l *netlab.Lab, h *netlab.Host, all map[string]routerConfig) *routers {
 	t.Helper()
 	socketSeq.Lock()
 	socketSeq.n++
@@ -213,12 +213,12 @@ func startRouters(t *testing.T, l *testnet.Lab, h *testnet.Host, all map[string]
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := h.Start(testnet.Cmd{Args: []string{"/proc/self/exe"}, Env: []string{envRouters + "=" + string(b)}, Name: "routers"})
+	p, err := h.Start(netlab.Cmd{Args: []string{"/proc/self/exe"}, Env: []string{envRouters + "=" + string(b)}, Name: "routers"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	r := &routers{t: t, proc: p, socket: c.Socket}
-	testnet.MustWait(t, 20*time.Second, "routers to start", func() error {
+	netlab.MustWait(t, 20*time.Second, "routers to start", func() error {
 		select {
 		case <-p.Done():
 			t.Fatalf("routers ended: %s", p.Tail(4000))
@@ -266,7 +266,7 @@ func (r *routers) status(name string) report {
 func (r *routers) wait(name, what string, ok func(report) error) report {
 	r.t.Helper()
 	var last report
-	testnet.MustWait(r.t, 20*time.Second, fmt.Sprintf("router %s: %s", name, what), func() error {
+	netlab.MustWait(r.t, 20*time.Second, fmt.Sprintf("router %s: %s", name, what), func() error {
 		var err error
 		if last, err = r.ask(order{Router: name, Do: "status"}); err != nil {
 			return err

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/boottime"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/vrrpcompat"
 )
 

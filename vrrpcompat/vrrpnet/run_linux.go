@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/boottime"
-	"github.com/raftvip/raftvip/internal/vmac"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/sys/vmac"
 	"github.com/raftvip/raftvip/vrrpcompat"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/testnet"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 	"github.com/raftvip/raftvip/vrrpcompat"
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
@@ -39,7 +39,7 @@ type wire struct {
 }
 
 // watchWire records on an interface of the host until the end of the test.
-func watchWire(t *testing.T, h *testnet.Host, dev string) *wire {
+func watchWire(t *testing.T, h *netlab.Host, dev string) *wire {
 	t.Helper()
 	w := &wire{t: t, done: make(chan struct{})}
 	err := h.Do(func() error {
@@ -135,7 +135,7 @@ func (w *wire) of(vrid uint8, src netip.Addr) []seen {
 func (w *wire) first(vrid uint8, src netip.Addr, what string, ok func(seen) bool) seen {
 	w.t.Helper()
 	var found seen
-	testnet.MustWait(w.t, 20*time.Second, what, func() error {
+	netlab.MustWait(w.t, 20*time.Second, what, func() error {
 		for _, s := range w.of(vrid, src) {
 			if ok(s) {
 				found = s
@@ -151,7 +151,7 @@ func (w *wire) first(vrid uint8, src netip.Addr, what string, ok func(seen) bool
 // intervals none other did.
 func (w *wire) settle(vrid uint8, src netip.Addr, interval time.Duration) {
 	w.t.Helper()
-	testnet.MustWait(w.t, 30*time.Second, fmt.Sprintf("%v alone to be master of router %d", src, vrid), func() error {
+	netlab.MustWait(w.t, 30*time.Second, fmt.Sprintf("%v alone to be master of router %d", src, vrid), func() error {
 		return w.alone(vrid, src, interval)
 	})
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/announce/message"
-	"github.com/raftvip/raftvip/internal/boottime"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
 // leases are those of the groups, as the daemon last said.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/announce/message"
-	"github.com/raftvip/raftvip/internal/boottime"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
 // A recorder is a driver that changes something as long as it may.

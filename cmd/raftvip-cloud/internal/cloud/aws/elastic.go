@@ -1,0 +1,81 @@
+package aws
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
+	"github.com/raftvip/raftvip/internal/announce/message"
+)
+
+// An association is where an elastic address leads.
+type association struct {
+	Public  string `xml:"publicIp"`
+	ID      string `xml:"associationId"` // "": nowhere
+	NIC     string `xml:"networkInterfaceId"`
+	Private string `xml:"privateIpAddress"`
+}
+
+// holder is the interface that e leads to as it should, or whatever it leads to otherwise.
+func (a association) holder(e elastic) string {
+	if e.private.IsValid() && a.Private != e.private.String() && a.NIC != "" {
+		return a.NIC + " at " + a.Private
+	}
+	return a.NIC
+}
+
+func (p *Provider) findElastic(ctx context.Context, e elastic) (nic, association, error) {
+	own, err := p.nic(ctx, e.device)
+	if err != nil {
+		return own, association{}, err
+	}
+	attempt := "look for " + e.allocation
+	var out struct {
+		All []association `xml:"addressesSet>item"`
+	}
+	if err := p.call(ctx, attempt, act("DescribeAddresses").list("AllocationId", e.allocation), &out); err != nil {
+		return own, association{}, err
+	}
+	if len(out.All) != 1 {
+		return own, association{}, cloud.Fault(attempt, errors.New("there is no such elastic address"), message.Config)
+	}
+	at := out.All[0]
+	if at.Public != e.public.String() {
+		return own, at, cloud.Fault("announce "+e.public.String(), fmt.Errorf("%s is %s", e.allocation, at.Public), message.Config)
+	}
+	return own, at, nil
+}
+
+// checkElastic asks whether the address may be associated. With what it is to lead to is left out: that
+// may be an address which moves as well, and is not here yet.
+func (p *Provider) checkElastic(ctx context.Context, e elastic) error {
+	own, _, err := p.findElastic(ctx, e)
+	if err != nil {
+		return err
+	}
+	ask := act("AssociateAddress").with("AllocationId", e.allocation).with("NetworkInterfaceId", own.id).with("AllowReassociation", "true")
+	return p.call(ctx, "associate "+e.public.String(), ask.dryRun(), nil)
+}
+
+// takeElastic has an elastic address lead to this machine. With fencing strict it is taken from
+// the association that was seen, which has an ID of its own, and then associated if nobody else
+// has done so.
+func (p *Provider) takeElastic(ctx context.Context, e elastic) (bool, error) {
+	own, at, err := p.findElastic(ctx, e)
+	if err != nil || at.holder(e) == own.id {
+		return false, err
+	}
+	if p.strict && at.ID != "" {
+		if err := p.call(ctx, fmt.Sprintf("take %s from %s", e.public, at.NIC), act("DisassociateAddress").with("AssociationId", at.ID), nil); err != nil {
+			return false, err
+		}
+	}
+	give := act("AssociateAddress").with("AllocationId", e.allocation).with("NetworkInterfaceId", own.id).with("AllowReassociation", strconv.FormatBool(!p.strict))
+	if e.private.IsValid() {
+		give.with("PrivateIpAddress", e.private.String())
+	}
+	err = p.call(ctx, fmt.Sprintf("associate %s with %s", e.public, own.id), give, nil)
+	return err == nil, err
+}

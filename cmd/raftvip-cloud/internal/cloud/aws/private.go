@@ -1,0 +1,227 @@
+package aws
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/feature/ec2/imds"
+
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
+	"github.com/raftvip/raftvip/internal/announce/message"
+)
+
+// confirmInterval is between two looks at the metadata for an address that was assigned.
+const confirmInterval = 200 * time.Millisecond
+
+// A nic is a network interface of this machine.
+type nic struct{ id, subnet, mac string }
+
+// nic finds the interface of a device; one without a MAC address, such as lo, stands for the
+// machine's first.
+func (p *Provider) nic(ctx context.Context, device string) (nic, error) {
+	var n nic
+	if device != "" {
+		i, err := net.InterfaceByName(device)
+		if err != nil {
+			return n, cloud.Fault("look for device "+device, err, message.Config)
+		}
+		n.mac = i.HardwareAddr.String()
+	}
+	var err error
+	if n.mac == "" {
+		if n.mac, err = p.metadata(ctx, "mac"); err != nil {
+			return n, err
+		}
+	}
+	if n.id, err = p.metadata(ctx, n.path("interface-id")); err != nil {
+		return n, fmt.Errorf("device %s (%s): %w", device, n.mac, err)
+	}
+	n.subnet, err = p.metadata(ctx, n.path("subnet-id"))
+	return n, err
+}
+
+func (n nic) path(item string) string { return "network/interfaces/macs/" + n.mac + "/" + item }
+
+func (p *Provider) metadata(ctx context.Context, path string) (string, error) {
+	out, err := p.meta.GetMetadata(ctx, &imds.GetMetadataInput{Path: path})
+	if err != nil {
+		return "", cloud.Fault("ask the metadata for "+path, err, classOfMetadata(err, message.Config))
+	}
+	defer out.Content.Close()
+	b, err := io.ReadAll(out.Content)
+	if err != nil {
+		return "", cloud.Fault("ask the metadata for "+path, err, message.Retryable)
+	}
+	return strings.TrimSpace(string(b)), nil
+}
+
+// An eni is a network interface, as EC2 has it.
+type eni struct {
+	ID          string   `xml:"networkInterfaceId"`
+	SourceCheck bool     `xml:"sourceDestCheck"`
+	IPv4        []string `xml:"privateIpAddressesSet>item>privateIpAddress"`
+	IPv6        []string `xml:"ipv6AddressesSet>item>ipv6Address"`
+}
+
+type enis struct {
+	All []eni `xml:"networkInterfaceSet>item"`
+}
+
+// holders asks which interfaces of the subnet have the addresses.
+func (p *Provider) holders(ctx context.Context, own nic, all []netip.Addr) (map[netip.Addr]string, error) {
+	found := make(map[netip.Addr]string)
+	for name, some := range byFamily(all) {
+		ask := act("DescribeNetworkInterfaces").
+			with("Filter.1.Name", "subnet-id").list("Filter.1.Value", own.subnet).
+			with("Filter.2.Name", name).list("Filter.2.Value", texts(some)...)
+		var out enis
+		if err := p.call(ctx, "look for who has "+strings.Join(texts(some), ", "), ask, &out); err != nil {
+			return nil, err
+		}
+		for _, i := range out.All {
+			for _, text := range append(i.IPv4, i.IPv6...) {
+				if a, err := netip.ParseAddr(text); err == nil {
+					found[a] = i.ID
+				}
+			}
+		}
+	}
+	return found, nil
+}
+
+// byFamily sorts addresses by the filter of DescribeNetworkInterfaces that is for them.
+func byFamily(all []netip.Addr) map[string][]netip.Addr {
+	by := make(map[string][]netip.Addr)
+	for _, a := range all {
+		name := "addresses.private-ip-address"
+		if a.Is6() {
+			name = "ipv6-addresses.ipv6-address"
+		}
+		by[name] = append(by[name], a)
+	}
+	return by
+}
+
+func texts(all []netip.Addr) []string {
+	var s []string
+	for _, a := range all {
+		s = append(s, a.String())
+	}
+	return s
+}
+
+// checkPrivate returns an error if the addresses are not of the subnet of the device.
+func (p *Provider) checkPrivate(ctx context.Context, device string, all []netip.Addr) error {
+	own, err := p.nic(ctx, device)
+	if err != nil {
+		return err
+	}
+	for _, a := range all {
+		item := "subnet-ipv4-cidr-block"
+		if a.Is6() {
+			item = "subnet-ipv6-cidr-blocks"
+		}
+		blocks, err := p.metadata(ctx, own.path(item))
+		if err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(strings.Fields(blocks), func(s string) bool {
+			block, err := netip.ParsePrefix(s)
+			return err == nil && block.Contains(a)
+		}) {
+			return &message.Error{Class: message.Config, Text: fmt.Sprintf("%s is not of subnet %s (%s), where %s is; an address moves between subnets by route",
+				a, own.subnet, strings.Join(strings.Fields(blocks), ", "), own.id)}
+		}
+	}
+	_, err = p.holders(ctx, own, all)
+	return err
+}
+
+// takePrivate has the addresses assigned to the interface of the device.
+func (p *Provider) takePrivate(ctx context.Context, device string, all []netip.Addr) (bool, error) {
+	own, err := p.nic(ctx, device)
+	if err != nil {
+		return false, err
+	}
+	holders, err := p.holders(ctx, own, all)
+	if err != nil {
+		return false, err
+	}
+	missing := slices.DeleteFunc(slices.Clone(all), func(a netip.Addr) bool { return holders[a] == own.id })
+	for _, some := range byFamily(missing) {
+		from := make(map[string][]netip.Addr)
+		for _, a := range some {
+			// AWS reassigns IPv4 addresses by itself, and IPv6 addresses never.
+			if id := holders[a]; id != "" && (p.strict || a.Is6()) {
+				from[id] = append(from[id], a)
+			}
+		}
+		for id, held := range from {
+			if err := p.unassign(ctx, id, held); err != nil {
+				return false, err
+			}
+		}
+		if err := p.assign(ctx, own, some); err != nil {
+			return false, err
+		}
+	}
+	if len(missing) == 0 {
+		return false, nil
+	}
+	return true, p.confirm(ctx, own, missing)
+}
+
+// unassign takes addresses of one family from another interface.
+func (p *Provider) unassign(ctx context.Context, id string, all []netip.Addr) error {
+	take := act("UnassignPrivateIpAddresses").list("PrivateIpAddress", texts(all)...)
+	if all[0].Is6() {
+		take = act("UnassignIpv6Addresses").list("Ipv6Addresses", texts(all)...)
+	}
+	return p.call(ctx, "take "+strings.Join(texts(all), ", ")+" from "+id, take.with("NetworkInterfaceId", id), nil)
+}
+
+// assign assigns addresses of one family.
+func (p *Provider) assign(ctx context.Context, own nic, all []netip.Addr) error {
+	give := act("AssignPrivateIpAddresses").list("PrivateIpAddress", texts(all)...).with("AllowReassignment", strconv.FormatBool(!p.strict))
+	if all[0].Is6() {
+		give = act("AssignIpv6Addresses").list("Ipv6Addresses", texts(all)...)
+	}
+	return p.call(ctx, "assign "+strings.Join(texts(all), ", ")+" to "+own.id, give.with("NetworkInterfaceId", own.id), nil)
+}
+
+// confirm waits until the metadata have the addresses: AWS moves them after it has answered.
+func (p *Provider) confirm(ctx context.Context, own nic, all []netip.Addr) error {
+	items := map[bool]string{false: "local-ipv4s", true: "ipv6s"} // by Is6
+	for {
+		missing := slices.Clone(all)
+		for is6, item := range items {
+			if !slices.ContainsFunc(all, func(a netip.Addr) bool { return a.Is6() == is6 }) {
+				continue
+			}
+			have, err := p.metadata(ctx, own.path(item))
+			if err != nil {
+				return err
+			}
+			for text := range strings.FieldsSeq(have) {
+				if a, err := netip.ParseAddr(text); err == nil {
+					missing = slices.DeleteFunc(missing, func(m netip.Addr) bool { return m == a })
+				}
+			}
+		}
+		if len(missing) == 0 {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return cloud.Fault("wait until "+own.id+" has "+strings.Join(texts(missing), ", "), context.Cause(ctx), message.Retryable)
+		case <-time.After(confirmInterval):
+		}
+	}
+}

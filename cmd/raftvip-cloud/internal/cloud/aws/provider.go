@@ -1,0 +1,156 @@
+// Package aws has Amazon VPC deliver addresses: private ones of a subnet, elastic ones, and any by
+// routes. Amazon's library finds credentials and signs; its package for EC2 itself takes 3 GB and
+// minutes to compile, for the few actions that are in query.go.
+package aws
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+	"github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/credentials/ec2rolecreds"
+	"github.com/aws/aws-sdk-go-v2/feature/ec2/imds"
+
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
+	"github.com/raftvip/raftvip/internal/announce/driver"
+	"github.com/raftvip/raftvip/internal/announce/message"
+)
+
+// Provider is a region of AWS, seen from one of its instances.
+type Provider struct {
+	client      *http.Client
+	endpoint    string
+	region      string
+	credentials aws.CredentialsProvider
+	signer      *v4.Signer
+	meta        *imds.Client
+	strict      bool
+}
+
+// New returns a provider. It asks the metadata for the region and the domain of AWS where these are not
+// set.
+func New(ctx context.Context, s message.Cloud, client *http.Client) (cloud.Provider, error) {
+	p := &Provider{
+		client: client, endpoint: s.Endpoint, region: s.Region, strict: s.Strict, signer: v4.NewSigner(),
+		meta: imds.New(imds.Options{Endpoint: s.Metadata}),
+	}
+	var err error
+	if p.region == "" {
+		if p.region, err = p.metadata(ctx, "placement/region"); err != nil {
+			return nil, err
+		}
+	}
+	if p.endpoint == "" {
+		domain, err := p.metadata(ctx, "services/domain")
+		if err != nil {
+			return nil, err
+		}
+		p.endpoint = "https://ec2." + p.region + "." + domain
+	}
+	if s.Credentials == "" {
+		p.credentials = aws.NewCredentialsCache(ec2rolecreds.New(func(o *ec2rolecreds.Options) { o.Client = p.meta }))
+		return p, nil
+	}
+	if _, err := driver.ReadPrivate(s.Credentials); err != nil {
+		return nil, err
+	}
+	file, err := config.LoadDefaultConfig(ctx, config.WithRegion(p.region), config.WithEC2IMDSEndpoint(s.Metadata),
+		config.WithSharedConfigFiles([]string{}), config.WithSharedCredentialsFiles([]string{s.Credentials}),
+		config.WithSharedConfigProfile(cmp.Or(s.Profile, "default")))
+	if err != nil {
+		return nil, cloud.Fault("read credentials "+s.Credentials, err, message.Config)
+	}
+	p.credentials = file.Credentials
+	return p, nil
+}
+
+// Preflight implements cloud.Provider. Whether private addresses may be assigned cannot be asked:
+// AWS has no dry run of that.
+func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
+	w, err := p.parse(all)
+	if err != nil {
+		return err
+	}
+	var errs []error
+	for device, addresses := range w.private {
+		errs = append(errs, p.checkPrivate(ctx, device, addresses))
+	}
+	for _, e := range w.elastic {
+		errs = append(errs, p.checkElastic(ctx, e))
+	}
+	for _, r := range w.routes {
+		errs = append(errs, p.checkRoutes(ctx, r))
+	}
+	return errors.Join(errs...)
+}
+
+// Observe implements cloud.Provider.
+func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Sight, error) {
+	w, err := p.parse(all)
+	if err != nil {
+		return cloud.Sight{}, err
+	}
+	sight := cloud.Sight{Here: true}
+	see := func(here, holder string) {
+		if here != holder && (sight.Here || sight.Holder == "") {
+			sight = cloud.Sight{Holder: holder}
+		}
+	}
+	for device, addresses := range w.private {
+		own, err := p.nic(ctx, device)
+		if err != nil {
+			return cloud.Sight{}, err
+		}
+		holders, err := p.holders(ctx, own, addresses)
+		if err != nil {
+			return cloud.Sight{}, err
+		}
+		for _, a := range addresses {
+			see(own.id, holders[a])
+		}
+	}
+	for _, e := range w.elastic {
+		own, at, err := p.findElastic(ctx, e)
+		if err != nil {
+			return cloud.Sight{}, err
+		}
+		see(own.id, at.holder(e))
+	}
+	for _, r := range w.routes {
+		own, found, err := p.findRoutes(ctx, r)
+		if err != nil {
+			return cloud.Sight{}, err
+		}
+		for _, table := range r.tables {
+			see(own.id, found[table])
+		}
+	}
+	return sight, nil
+}
+
+// Ensure implements cloud.Provider. Private addresses come first, as elastic ones may lead to them.
+func (p *Provider) Ensure(ctx context.Context, all []message.Address) (changed bool, err error) {
+	w, err := p.parse(all)
+	if err != nil {
+		return false, err
+	}
+	var errs []error
+	did := func(c bool, err error) {
+		changed = changed || c
+		errs = append(errs, err)
+	}
+	for device, addresses := range w.private {
+		did(p.takePrivate(ctx, device, addresses))
+	}
+	for _, e := range w.elastic {
+		did(p.takeElastic(ctx, e))
+	}
+	for _, r := range w.routes {
+		did(p.takeRoutes(ctx, r))
+	}
+	return changed, errors.Join(errs...)
+}

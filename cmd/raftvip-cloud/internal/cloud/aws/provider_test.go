@@ -1,0 +1,125 @@
+package aws_test
+
+import (
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud/aws"
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud/cloudtest"
+	"github.com/raftvip/raftvip/internal/announce/message"
+	"github.com/raftvip/raftvip/internal/testutil/cloudfake"
+)
+
+var (
+	private = cloudtest.Address("10.0.0.50", "private_ip")
+	six     = cloudtest.Address("2001:db8::50", "private_ip")
+	elastic = cloudtest.Address("198.51.100.7", "elastic_ip", "eipalloc-1")
+	routed  = cloudtest.Address("172.31.255.10", "route", "rtb-1", "rtb-2")
+)
+
+func settings(url, machine string) message.Cloud {
+	return message.Cloud{Name: "eu", Endpoint: url, Metadata: url + "?machine=" + machine}
+}
+
+func strict(url, machine string) message.Cloud {
+	s := settings(url, machine)
+	s.Strict = true
+	return s
+}
+
+// subnet has the machines lb1 and lb2. The second has these addresses, and one that must stay.
+func subnet(all ...message.Address) *cloudfake.AWS {
+	f := cloudfake.NewAWS(netip.MustParsePrefix("10.0.0.0/24"),
+		cloudfake.Machine{Name: "lb1", MAC: "02:00:00:00:00:01", Address: netip.MustParseAddr("10.0.0.1")},
+		cloudfake.Machine{Name: "lb2", MAC: "02:00:00:00:00:02", Address: netip.MustParseAddr("10.0.0.2")})
+	f.Give("lb2", netip.MustParseAddr("10.0.0.60"))
+	for _, a := range all {
+		f.Give("lb2", a.Address)
+	}
+	return f
+}
+
+var maker = cloud.Maker{New: aws.New, Reads: aws.Reads}
+
+func TestContract(t *testing.T) {
+	for name, c := range map[string]cloudtest.Contract{
+		"private address":         {Address: private, Settings: settings, Slow: true},
+		"private address, strict": {Address: private, Settings: strict, Slow: true},
+		"IPv6 address":            {Address: six, Settings: settings, Slow: true},
+		"elastic address":         {Address: elastic, Settings: settings},
+		"elastic address, strict": {Address: elastic, Settings: strict},
+		"route":                   {Address: cloudtest.Address("172.31.255.10", "route", "rtb-1"), Settings: settings},
+	} {
+		c.Maker, c.Self, c.Next = maker, "lb1", "lb2"
+		c.New = func() cloudtest.World { return subnet(c.Address) }
+		t.Run(name, c.Check)
+	}
+}
+
+// Both families, an elastic address and what it leads to come and go together.
+func TestTogether(t *testing.T) {
+	all := []message.Address{cloudtest.Address("198.51.100.7", "elastic_ip", "eipalloc-1", "to", "10.0.0.50"), private, six, routed}
+	f := subnet()
+	url := cloudtest.Serve(t, f)
+	lb1, lb2 := cloudtest.Start(t, maker, settings(url, "lb1")), cloudtest.Start(t, maker, settings(url, "lb2"))
+	for i, to := range []*cloudtest.Node{lb1, lb2, lb1} {
+		if a := to.Own(uint64(i+1), all...); !a.OK || !a.Changed {
+			t.Fatalf("move %d: %+v, %v", i, a, a.Error)
+		}
+		if a := to.Own(uint64(i+1), all...); !a.OK || a.Changed {
+			t.Errorf("once more: %+v, %v", a, a.Error)
+		}
+	}
+	if a := lb2.Ask(message.Observe, all...); !a.OK || a.Here || a.Holder != "eni-lb1" {
+		t.Errorf("the other machine sees %+v, %v", a, a.Error)
+	}
+}
+
+func TestFaults(t *testing.T) {
+	url := cloudtest.Serve(t, subnet())
+	elsewhere := settings(url, "lb1")
+	elsewhere.Region = "us-east-1"
+	for name, tt := range map[string]struct {
+		s     message.Cloud
+		a     message.Address
+		class message.Class
+		text  string
+	}{
+		"unknown word":     {settings(url, "lb1"), cloudtest.Address("10.0.0.50", "secondary_ip"), message.Config, "must be private_ip, "},
+		"unknown device":   {settings(url, "lb1"), message.Address{Address: private.Address, Device: "none0", Words: private.Words}, message.Config, "none0"},
+		"other subnet":     {settings(url, "lb1"), cloudtest.Address("10.0.1.50", "private_ip"), message.Config, "10.0.1.50 is not of subnet subnet-1 (10.0.0.0/24)"},
+		"other allocation": {settings(url, "lb1"), cloudtest.Address("198.51.100.8", "elastic_ip", "eipalloc-1"), message.Config, "eipalloc-1 is 198.51.100.7"},
+		"no such table":    {settings(url, "lb1"), cloudtest.Address("172.31.255.10", "route", "rtb-9"), message.Config, "rtb-9"},
+		"route, strict":    {strict(url, "lb1"), routed, message.Config, "fencing fast"},
+		"other region":     {elsewhere, private, message.Auth, "AuthFailure"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a := cloudtest.Start(t, maker, tt.s).Ask(message.Preflight, tt.a)
+			if a.OK || a.Error.Class != tt.class || !strings.Contains(a.Error.Text, tt.text) {
+				t.Errorf("%+v", a.Error)
+			}
+		})
+	}
+}
+
+// A profile with a key, in a file that others cannot read.
+func TestCredentialsFile(t *testing.T) {
+	s := settings(cloudtest.Serve(t, subnet()), "lb1")
+	s.Credentials, s.Profile = filepath.Join(t.TempDir(), "aws"), "vips"
+	if err := os.WriteFile(s.Credentials, []byte("[default]\naws_access_key_id = AKIA1\n\n[vips]\naws_access_key_id = AKIA2\naws_secret_access_key = secret\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if a := cloudtest.Start(t, maker, s).Ask(message.Preflight, private); !a.OK {
+		t.Error(a.Error)
+	}
+	if err := os.Chmod(s.Credentials, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if a := cloudtest.Start(t, maker, s).Ask(message.Preflight, private); a.OK || a.Error.Class != message.Config || strings.Contains(a.Error.Text, "secret") {
+		t.Errorf("readable for all: %+v", a)
+	}
+}

@@ -1,0 +1,206 @@
+// Package azure has Azure's virtual network deliver addresses, as IP configurations of network
+// interfaces or by routes (https://learn.microsoft.com/rest/api/virtualnetwork/). Azure's library for that
+// is not used: it takes a minute and more to compile, and would write back only what it knows of.
+package azure
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"golang.org/x/oauth2"
+	"golang.org/x/oauth2/clientcredentials"
+
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
+	"github.com/raftvip/raftvip/internal/announce/driver"
+	"github.com/raftvip/raftvip/internal/announce/message"
+)
+
+// Provider is a subscription, seen from one of its virtual machines.
+type Provider struct {
+	client   *http.Client // sends a token with each request
+	endpoint string
+	project  string // the subscription of the route tables
+	self     machine
+	moving   cloud.Turns // to change network interfaces
+}
+
+// A machine is this one, as the metadata have it.
+type machine struct {
+	ID           string `json:"resourceId"`
+	Name         string `json:"name"`
+	Group        string `json:"resourceGroupName"`
+	Subscription string `json:"subscriptionId"`
+}
+
+// New returns a provider. It asks the metadata which machine this is.
+func New(ctx context.Context, s message.Cloud, client *http.Client) (cloud.Provider, error) {
+	endpoint := strings.TrimRight(cmp.Or(s.Endpoint, "https://management.azure.com"), "/")
+	metadata := strings.TrimRight(cmp.Or(s.Metadata, "http://169.254.169.254"), "/") + "/metadata/"
+	asked := http.Header{"Metadata": {"true"}}
+	b, err := cloud.Metadata(ctx, client, metadata+"instance/compute?api-version=2021-02-01", asked)
+	if err != nil {
+		return nil, err
+	}
+	p := &Provider{endpoint: endpoint, moving: cloud.NewTurns()}
+	if err := json.Unmarshal(b, &p.self); err != nil {
+		return nil, cloud.Fault("read the metadata of this machine", err, message.Retryable)
+	}
+	tokens := cloud.MachineToken(client, metadata+"identity/oauth2/token?api-version=2018-02-01&resource="+endpoint+"/", asked)
+	if s.Credentials != "" {
+		if tokens, err = principal(s.Credentials, endpoint, client); err != nil {
+			return nil, err
+		}
+	}
+	p.client = &http.Client{Transport: &oauth2.Transport{Source: tokens, Base: client.Transport}}
+	p.project = cmp.Or(s.Project, p.self.Subscription)
+	return p, nil
+}
+
+// tokenPath ends the URL that a service principal gets its tokens from.
+const tokenPath = "/oauth2/v2.0/token"
+
+// principal has tokens for the secret of a service principal, in the form that "az ad sp
+// create-for-rbac --json-auth" prints.
+func principal(file, endpoint string, client *http.Client) (oauth2.TokenSource, error) {
+	b, err := driver.ReadPrivate(file)
+	if err != nil {
+		return nil, err
+	}
+	var key struct{ ClientID, ClientSecret, TenantID, ActiveDirectoryEndpointURL string }
+	if err := json.Unmarshal(b, &key); err != nil {
+		return nil, cloud.Fault("read credentials "+file, err, message.Config)
+	}
+	if key.ClientID == "" || key.ClientSecret == "" || key.TenantID == "" {
+		return nil, cloud.Fault("read credentials "+file, errors.New("clientId, clientSecret and tenantId must be there"), message.Config)
+	}
+	c := clientcredentials.Config{
+		ClientID: key.ClientID, ClientSecret: key.ClientSecret, AuthStyle: oauth2.AuthStyleInParams,
+		TokenURL: strings.TrimRight(cmp.Or(key.ActiveDirectoryEndpointURL, "https://login.microsoftonline.com"), "/") + "/" + key.TenantID + tokenPath,
+		Scopes:   []string{endpoint + "/.default"},
+	}
+	return c.TokenSource(context.WithValue(context.Background(), oauth2.HTTPClient, client)), nil
+}
+
+// Reads tells requests for a token from those that change something.
+func Reads(r *http.Request) bool {
+	return r.Method == http.MethodPost && strings.HasSuffix(r.URL.Path, tokenPath)
+}
+
+// wanted is what the words of addresses ask for.
+type wanted struct {
+	configured []message.Address
+	routes     []routed
+}
+
+// A routed address is to be reached by a route in this table of this resource group.
+type routed struct {
+	message.Address
+	group, table string
+}
+
+func (p *Provider) parse(all []message.Address) (wanted, error) {
+	var w wanted
+	for _, a := range all {
+		switch {
+		case len(a.Words) == 1 && a.Words[0] == "nic_ip":
+			w.configured = append(w.configured, a)
+		case len(a.Words) == 2 && a.Words[0] == "route":
+			r := routed{a, p.self.Group, a.Words[1]}
+			if group, table, ok := strings.Cut(a.Words[1], "/"); ok {
+				r.group, r.table = group, table
+			}
+			w.routes = append(w.routes, r)
+		default:
+			return w, cloud.Fault("announce "+a.Address.String(),
+				fmt.Errorf("%q: must be nic_ip or route [GROUP/]TABLE", strings.Join(a.Words, " ")), message.Config)
+		}
+	}
+	return w, nil
+}
+
+// look asks for all that the words name.
+func (p *Provider) look(ctx context.Context, all []message.Address) (wanted, network, error) {
+	w, err := p.parse(all)
+	if err != nil {
+		return w, network{}, err
+	}
+	n, err := p.network(ctx)
+	return w, n, err
+}
+
+// Preflight implements cloud.Provider. Whether something may be changed cannot be asked.
+func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
+	w, n, err := p.look(ctx, all)
+	if err != nil {
+		return err
+	}
+	var errs []error
+	for _, a := range w.configured {
+		errs = append(errs, n.check(a))
+	}
+	for _, r := range w.routes {
+		errs = append(errs, p.checkRoute(ctx, n, r))
+	}
+	return errors.Join(errs...)
+}
+
+// Observe implements cloud.Provider.
+func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Sight, error) {
+	w, n, err := p.look(ctx, all)
+	if err != nil {
+		return cloud.Sight{}, err
+	}
+	s := cloud.Sight{Here: true}
+	see := func(here bool, holder string) {
+		if !here && (s.Here || s.Holder == "") {
+			s = cloud.Sight{Holder: holder}
+		}
+	}
+	for _, a := range w.configured {
+		own, err := n.own(a.Device)
+		if err != nil {
+			return cloud.Sight{}, err
+		}
+		holder := n.holder(own, a.Address)
+		see(holder == own, holder.machine())
+	}
+	for _, r := range w.routes {
+		hop, err := n.hop(r)
+		if err != nil {
+			return cloud.Sight{}, err
+		}
+		found, err := p.findRoute(ctx, r)
+		if err != nil {
+			return cloud.Sight{}, err
+		}
+		see(found.holder() == hop, found.holder())
+	}
+	return s, nil
+}
+
+// Ensure implements cloud.Provider.
+func (p *Provider) Ensure(ctx context.Context, all []message.Address) (changed bool, err error) {
+	// Two changes of an interface at the same time would both be of the same version.
+	done, err := p.moving.Take(ctx)
+	if err != nil {
+		return false, err
+	}
+	defer done()
+	w, n, err := p.look(ctx, all)
+	if err != nil {
+		return false, err
+	}
+	changed, err = p.takeConfigured(ctx, n, w.configured)
+	errs := []error{err}
+	for _, r := range w.routes {
+		c, err := p.takeRoute(ctx, n, r)
+		changed = changed || c
+		errs = append(errs, err)
+	}
+	return changed, errors.Join(errs...)
+}

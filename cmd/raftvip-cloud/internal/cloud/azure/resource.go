@@ -1,0 +1,96 @@
+package azure
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
+	"github.com/raftvip/raftvip/internal/announce/message"
+)
+
+const (
+	// apiVersion is that of Microsoft.Network whose objects are read and written here.
+	apiVersion = "2024-05-01"
+	// pollInterval is between two looks at a change that goes on.
+	pollInterval = 500 * time.Millisecond
+)
+
+// get reads an object, named by its ID, or a page of a list, by its URL.
+func (p *Provider) get(ctx context.Context, attempt, id string, out any) error {
+	_, err := p.call(ctx, attempt, http.MethodGet, id, nil, nil, out)
+	return err
+}
+
+func (p *Provider) call(ctx context.Context, attempt, method, id string, header http.Header, in, out any) (http.Header, error) {
+	url := id
+	if !strings.HasPrefix(id, "http") {
+		url = p.endpoint + id + "?api-version=" + apiVersion
+	}
+	answer, content, err := cloud.SendJSON(ctx, p.client, attempt, method, url, header, in)
+	if err != nil {
+		return nil, err
+	}
+	if answer.StatusCode >= http.StatusBadRequest {
+		var says struct{ Error problem }
+		// What stands between may answer in a form of its own; then the status has to do.
+		_ = json.Unmarshal(content, &says)
+		return nil, cloud.Fault(attempt, fmt.Errorf("%s %w", answer.Status, says.Error), says.Error.class(cloud.ClassOf(answer.StatusCode)))
+	}
+	if err := json.Unmarshal(content, out); err != nil {
+		return nil, cloud.Fault(attempt, fmt.Errorf("read the answer: %w", err), message.Retryable)
+	}
+	return answer.Header, nil
+}
+
+// A problem is an error, as Azure words it.
+type problem struct{ Code, Message string }
+
+func (p problem) Error() string { return p.Code + ": " + p.Message }
+
+// class is other unless the code says more.
+func (p problem) class(other message.Class) message.Class {
+	switch p.Code {
+	case "PrivateIPAddressInUse", "PrivateIPAddressIsAllocated": // with the status 400
+		return message.Conflict
+	}
+	return other
+}
+
+// put writes an object as a whole, and waits until that is done. It is refused unless the object is
+// still of this version; "": unless there is none yet.
+func (p *Provider) put(ctx context.Context, attempt, id, version string, in any) error {
+	header := http.Header{"If-Match": {version}}
+	if version == "" {
+		header = http.Header{"If-None-Match": {"*"}}
+	}
+	header, err := p.call(ctx, attempt, http.MethodPut, id, header, in, &struct{}{})
+	if err != nil {
+		return err
+	}
+	at := header.Get("Azure-AsyncOperation")
+	for at != "" {
+		var o struct {
+			Status string
+			Error  problem
+		}
+		if err := p.get(ctx, attempt+": wait", at, &o); err != nil {
+			return err
+		}
+		switch o.Status {
+		case "Succeeded":
+			return nil
+		case "Failed", "Canceled":
+			return cloud.Fault(attempt, fmt.Errorf("%s %w", o.Status, o.Error), o.Error.class(message.Retryable))
+		}
+		select {
+		case <-ctx.Done():
+			return cloud.Fault(attempt+": wait", context.Cause(ctx), message.Retryable)
+		case <-time.After(pollInterval):
+		}
+	}
+	return nil
+}

@@ -1,0 +1,149 @@
+package cloudtest
+
+import (
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
+	"github.com/raftvip/raftvip/internal/announce/message"
+	"github.com/raftvip/raftvip/internal/testutil/cloudfake"
+)
+
+// A World is a fake cloud that says where everything in it is.
+type World interface {
+	http.Handler
+	Set(cloudfake.Faults)
+	Changes() int
+	// Holders says which machine has each address that can move; one that nobody has is not there.
+	Holders() map[string]string
+}
+
+// A Contract is what each provider keeps, whatever its cloud is.
+type Contract struct {
+	Maker cloud.Maker
+	// New is a cloud where Self, the first of the machines below, does not have the address, and where
+	// other things are to stay.
+	New     func() World
+	Address message.Address
+	// Self and Next are two machines, as Holders calls them. Next is "" where several may have the
+	// address at a time.
+	Self, Next string
+	// Settings completes those for a machine, given the URL of the cloud. Credentials is the content
+	// of the file.
+	Settings func(url, machine string) message.Cloud
+	Slow     bool // a change goes on after its answer
+	// Swaps: the cloud refuses a late request by itself, as somebody else has moved the address since.
+	Swaps bool
+	Tells bool // credentials that only allow GET are noticed before they are needed
+}
+
+// Check checks it.
+func (c Contract) Check(t *testing.T) {
+	t.Run("move", c.move)
+	t.Run("no answer", c.noAnswer)
+	t.Run("refused", c.refused)
+	if c.Next == "" {
+		return
+	}
+	t.Run("late, with the gate", func(t *testing.T) { c.late(t, true) })
+	t.Run("late, without the gate", func(t *testing.T) { c.late(t, false) })
+}
+
+func (c Contract) start(t *testing.T) (World, func(machine string) message.Cloud) {
+	w := c.New()
+	server := httptest.NewServer(w)
+	t.Cleanup(server.Close)
+	return w, func(machine string) message.Cloud {
+		s := c.Settings(server.URL, machine)
+		if s.Credentials != "" {
+			file := filepath.Join(t.TempDir(), "credentials")
+			if err := os.WriteFile(file, []byte(s.Credentials), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			s.Credentials = file
+		}
+		return s
+	}
+}
+
+func (c Contract) move(t *testing.T) {
+	w, settings := c.start(t)
+	w.Set(cloudfake.Faults{Steps: 2})
+	n := Start(t, c.Maker, settings(c.Self))
+	want := w.Holders()
+	if a := n.Ask(message.Preflight, c.Address); !a.OK {
+		t.Errorf("preflight: %v", a.Error)
+	}
+	ip := c.Address.Address.String()
+	if a := n.Ask(message.Observe, c.Address); !a.OK || a.Here || (a.Holder == "") != (want[ip] == "") {
+		t.Errorf("before: %+v, %v", a, a.Error)
+	}
+	if got := w.Holders(); !maps.Equal(got, want) || w.Changes() != 0 {
+		t.Errorf("looking has changed %v to %v", want, got)
+	}
+	if a := n.Own(1, c.Address); !a.OK || !a.Changed {
+		t.Errorf("ensure: %+v, %v", a, a.Error)
+	}
+	want[ip] = c.Self
+	if got := w.Holders(); !maps.Equal(got, want) {
+		t.Errorf("the addresses are with %v, want %v", got, want)
+	}
+	before := w.Changes()
+	if a := n.Own(1, c.Address); !a.OK || a.Changed || w.Changes() != before {
+		t.Errorf("ensure, once more: %+v, %v", a, a.Error)
+	}
+	if a := n.Ask(message.Observe, c.Address); !a.OK || !a.Here {
+		t.Errorf("after: %+v, %v", a, a.Error)
+	}
+}
+
+// noAnswer has a change carried out without an answer that says so, and then one that has no end.
+func (c Contract) noAnswer(t *testing.T) {
+	w, settings := c.start(t)
+	w.Set(cloudfake.Faults{Lose: 1})
+	n := Start(t, c.Maker, settings(c.Self))
+	fails(t, n.Own(1, c.Address), message.Retryable)
+	if a := n.Own(1, c.Address); !a.OK {
+		t.Errorf("once more: %v", a.Error)
+	}
+	if got := w.Holders()[c.Address.Address.String()]; got != c.Self {
+		t.Errorf("the address is with %q", got)
+	}
+
+	w, settings = c.start(t)
+	if c.Slow {
+		w.Set(cloudfake.Faults{Steps: -1})
+	} else {
+		w.Set(cloudfake.Faults{Hang: 1})
+	}
+	n = Start(t, c.Maker, settings(c.Self))
+	r := owned(1, []message.Address{c.Address})
+	r.DeadlineMS = (300 * time.Millisecond).Milliseconds()
+	fails(t, n.ask(r), message.Retryable)
+}
+
+func (c Contract) refused(t *testing.T) {
+	w, settings := c.start(t)
+	w.Set(cloudfake.Faults{Deny: true})
+	n := Start(t, c.Maker, settings(c.Self))
+	fails(t, n.Ask(message.Preflight, c.Address), message.Auth)
+	wrong := c.Address
+	wrong.Words = []string{"nonsense"}
+	fails(t, n.Ask(message.Preflight, wrong), message.Config)
+	if c.Tells {
+		w.Set(cloudfake.Faults{OnlyGet: true})
+		fails(t, Start(t, c.Maker, settings(c.Self)).Ask(message.Preflight, c.Address), message.Auth)
+	}
+}
+
+func fails(t *testing.T, a message.Answer, want message.Class) {
+	t.Helper()
+	if a.Error == nil || a.Error.Class != want {
+		t.Errorf("%+v, %v: want an error of class %s", a, a.Error, want)
+	}
+}

@@ -1,0 +1,154 @@
+package cloud
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"net/netip"
+	"net/url"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/announce/driver"
+	"github.com/raftvip/raftvip/internal/announce/message"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
+)
+
+// margin is how much of a lease must be left for a change to be sent. Leases last 18 ms to 9 s, 270 ms
+// by default, and one hears of each third of that, so an owner sees 6 ms or more at any time. The
+// margin is for what lies between a look at the lease and the first byte on the wire. None could cover
+// the seconds that a cloud may take to carry a request out: there the new owner's request comes
+// later and counts, or the new owner makes it good when it looks again.
+const margin = 2 * time.Millisecond
+
+// maxPause bounds for how long a provider is left alone that asks for it.
+const maxPause = 5 * time.Minute
+
+// A gate lets requests that change something through as long as the lease of those who ask lasts.
+type gate struct {
+	next  http.RoundTripper
+	reads func(*http.Request) bool // as Maker.Reads
+
+	mu    sync.Mutex
+	pause map[string]time.Duration // by host, until when it asked to be left alone, as boottime.Now
+}
+
+func newGate(reads func(*http.Request) bool) *gate {
+	return &gate{next: newTransport(), reads: reads, pause: make(map[string]time.Duration)}
+}
+
+// newTransport has one request at a time on a connection (HTTP/1.1), and the kernel throw away
+// what is not sent or confirmed when a connection is closed. So a request that is given up because
+// the lease has ended does not arrive later, when a node that was cut off is back.
+func newTransport() *http.Transport {
+	dialer := net.Dialer{Timeout: 3 * time.Second}
+	t := &http.Transport{
+		Proxy: proxy,
+		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+			c, err := dialer.DialContext(ctx, network, address)
+			if tcp, ok := c.(*net.TCPConn); ok {
+				err = tcp.SetLinger(0)
+			}
+			return c, err
+		},
+		TLSHandshakeTimeout: 3 * time.Second,
+		IdleConnTimeout:     time.Minute,
+		MaxIdleConnsPerHost: 4,
+		Protocols:           new(http.Protocols),
+	}
+	t.Protocols.SetHTTP1(true)
+	return t
+}
+
+// proxy is that of the environment, but never for metadata, which only this machine can ask for.
+func proxy(r *http.Request) (*url.URL, error) {
+	if a, err := netip.ParseAddr(r.URL.Hostname()); err == nil && a.IsLinkLocalUnicast() {
+		return nil, nil
+	}
+	return http.ProxyFromEnvironment(r)
+}
+
+// RoundTrip implements http.RoundTripper.
+func (g *gate) RoundTrip(r *http.Request) (*http.Response, error) {
+	if left := g.paused(r.URL.Host); left > 0 {
+		return nil, refuse(r, &message.Error{
+			Class: message.Throttled, RetryAfterMS: max(left.Milliseconds(), 1),
+			Text: fmt.Sprintf("%s asked to be left alone for another %s", r.URL.Host, left.Round(time.Second)),
+		})
+	}
+	if r.Method == http.MethodGet || r.Method == http.MethodHead || g.reads != nil && g.reads(r) {
+		return g.send(r)
+	}
+	permit, move := driver.PermitOf(r.Context()), moveOf(r.Context())
+	if err := cmp.Or(permit.Check(margin), move.check()); err != nil {
+		return nil, refuse(r, err)
+	}
+	// To connect takes a while, so once more when that is done: a closed connection takes no request.
+	trace := httptrace.ClientTrace{GotConn: func(c httptrace.GotConnInfo) {
+		if permit.Check(margin) != nil {
+			c.Conn.Close()
+		}
+	}}
+	answer, err := g.send(r.WithContext(httptrace.WithClientTrace(r.Context(), &trace)))
+	if err != nil {
+		move.count() // it may have arrived
+		return nil, cmp.Or(permit.Check(margin), err)
+	}
+	if answer.StatusCode < http.StatusBadRequest {
+		move.count()
+	}
+	return answer, nil
+}
+
+func refuse(r *http.Request, err error) error {
+	if r.Body != nil {
+		r.Body.Close()
+	}
+	return err
+}
+
+// send sends a request, and heeds it when the answer says to stay away (RFC 9110 10.2.3).
+func (g *gate) send(r *http.Request) (*http.Response, error) {
+	answer, err := g.next.RoundTrip(r)
+	if err != nil || answer.StatusCode != http.StatusTooManyRequests && answer.StatusCode != http.StatusServiceUnavailable {
+		return answer, err
+	}
+	if wait := retryAfter(answer.Header.Get("Retry-After"), time.Now()); wait > 0 {
+		g.mu.Lock()
+		g.pause[r.URL.Host] = boottime.Now() + min(wait, maxPause)
+		g.mu.Unlock()
+	}
+	return answer, nil
+}
+
+func (g *gate) paused(host string) time.Duration {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.pause[host] - boottime.Now()
+}
+
+// longestPause is how long the last of those that asked to be left alone is.
+func (g *gate) longestPause() time.Duration {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	longest := time.Duration(0)
+	for _, until := range g.pause {
+		longest = max(longest, until-boottime.Now())
+	}
+	return longest
+}
+
+// retryAfter reads a Retry-After header: seconds or a date.
+func retryAfter(header string, now time.Time) time.Duration {
+	if seconds, err := strconv.Atoi(header); err == nil {
+		return time.Duration(seconds) * time.Second
+	}
+	if at, err := http.ParseTime(header); err == nil {
+		return at.Sub(now)
+	}
+	return 0
+}

@@ -1,0 +1,144 @@
+package gcp
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
+	"github.com/raftvip/raftvip/internal/announce/message"
+)
+
+// A holder is an interface of another instance that has an address.
+type holder struct {
+	instance instance
+	nic      nic
+}
+
+// holders looks for the instances of the project that have the addresses. Only a list of all
+// instances tells: there is no question for an address.
+func (p *Provider) holders(ctx context.Context, m machine, own nic, some []aliased) ([]holder, error) {
+	var found []holder
+	query := url.Values{
+		"returnPartialSuccess": {"true"}, // a zone that is down must not keep an address from moving
+		"fields":               {"nextPageToken,items/*/instances(name,selfLink,networkInterfaces(name,fingerprint,subnetwork,aliasIpRanges))"},
+	}
+	for {
+		var page struct {
+			NextPageToken string
+			Items         map[string]struct{ Instances []instance }
+		}
+		if err := p.call(ctx, "look for who has "+texts(some), http.MethodGet, "projects/"+m.project+"/aggregated/instances?"+query.Encode(), nil, &page); err != nil {
+			return nil, err
+		}
+		for _, zone := range page.Items {
+			for _, i := range zone.Instances {
+				for _, n := range i.NetworkInterfaces {
+					if last(n.Subnetwork) == last(own.Subnetwork) && len(n.without(some)) < len(some) {
+						found = append(found, holder{i, n})
+					}
+				}
+			}
+		}
+		if page.NextPageToken == "" {
+			return found, nil
+		}
+		query.Set("pageToken", page.NextPageToken)
+	}
+}
+
+func texts(some []aliased) string {
+	var s []string
+	for _, a := range some {
+		s = append(s, a.address.String())
+	}
+	return strings.Join(s, ", ")
+}
+
+// takeAliases moves aliases to an interface of this machine. Each change carries the fingerprint of
+// the interface as it was seen: a late one, and one that knows of other aliases, is refused.
+func (p *Provider) takeAliases(ctx context.Context, m machine, own instance, n nic, some []aliased) (bool, error) {
+	missing := n.without(some)
+	if len(missing) == 0 {
+		return false, nil
+	}
+	holders, err := p.holders(ctx, m, n, missing)
+	if err != nil {
+		return false, err
+	}
+	for _, h := range holders {
+		rest := slices.DeleteFunc(slices.Clone(h.nic.Aliases), func(a alias) bool {
+			return slices.ContainsFunc(missing, func(w aliased) bool { return a.address() == w.address })
+		})
+		if len(rest) == len(h.nic.Aliases) {
+			return false, cloud.Fault("take "+texts(missing)+" from "+h.instance.Name, errors.New("it is in a range of addresses there, which stays whole"), message.Config)
+		}
+		if err := p.setAliases(ctx, "take "+texts(missing)+" from "+h.instance.Name, h.instance, h.nic, rest); err != nil {
+			return false, err
+		}
+	}
+	all := slices.Clone(n.Aliases)
+	for _, a := range missing {
+		all = append(all, alias{Range: netip.PrefixFrom(a.address, 32).String(), Of: a.of})
+	}
+	err = p.setAliases(ctx, "give "+texts(missing)+" to "+m.Name, own, n, all)
+	return err == nil, err
+}
+
+// address is that of an alias which is one address; the zero value: it is a range.
+func (a alias) address() netip.Addr {
+	if p, err := netip.ParsePrefix(a.Range); err == nil && p.IsSingleIP() {
+		return p.Addr()
+	}
+	ip, _ := netip.ParseAddr(a.Range)
+	return ip
+}
+
+func (p *Provider) setAliases(ctx context.Context, attempt string, i instance, n nic, all []alias) error {
+	return p.change(ctx, attempt, http.MethodPatch, i.SelfLink+"/updateNetworkInterface?networkInterface="+n.Name, struct {
+		Fingerprint string  `json:"fingerprint"`
+		Aliases     []alias `json:"aliasIpRanges"`
+	}{n.Fingerprint, append([]alias{}, all...)}) // an empty list, not null, which would change nothing
+}
+
+// checkAliases asks whether the machine may change its interface, and whether the addresses are of
+// the ranges named.
+func (p *Provider) checkAliases(ctx context.Context, m machine, n nic, some []aliased) error {
+	const needed = "compute.instances.updateNetworkInterface"
+	type permissions struct {
+		Permissions []string `json:"permissions"`
+	}
+	var granted permissions
+	if err := p.call(ctx, "ask for permissions on "+m.Name, http.MethodPost, m.path()+"/testIamPermissions", permissions{[]string{needed}}, &granted); err != nil {
+		return err
+	}
+	if !slices.Contains(granted.Permissions, needed) {
+		return cloud.Fault("give "+texts(some)+" to "+m.Name, errors.New("the role lacks "+needed), message.Auth)
+	}
+	var subnet struct {
+		Range     string `json:"ipCidrRange"`
+		Secondary []struct {
+			Name  string `json:"rangeName"`
+			Range string `json:"ipCidrRange"`
+		} `json:"secondaryIpRanges"`
+	}
+	if err := p.call(ctx, "look at subnet "+last(n.Subnetwork), http.MethodGet, n.Subnetwork, nil, &subnet); err != nil {
+		return err
+	}
+	ranges := map[string]string{"": subnet.Range}
+	for _, s := range subnet.Secondary {
+		ranges[s.Name] = s.Range
+	}
+	for _, a := range some {
+		in, err := netip.ParsePrefix(ranges[a.of])
+		if err != nil || !in.Contains(a.address) {
+			return cloud.Fault("announce "+a.address.String(), fmt.Errorf("range %q of subnet %s (%s) has no such address; others move by route", a.of, last(n.Subnetwork), ranges[a.of]), message.Config)
+		}
+	}
+	return nil
+}

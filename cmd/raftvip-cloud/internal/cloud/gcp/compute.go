@@ -1,0 +1,122 @@
+package gcp
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
+	"github.com/raftvip/raftvip/internal/announce/message"
+)
+
+// An instance is a machine of Compute Engine, as far as addresses are concerned.
+type instance struct {
+	Name              string
+	SelfLink          string
+	CanIPForward      bool `json:"canIpForward"`
+	NetworkInterfaces []nic
+}
+
+// A nic is a network interface of an instance. Its fingerprint changes with it.
+type nic struct {
+	Name        string
+	Fingerprint string
+	Subnetwork  string
+	Aliases     []alias `json:"aliasIpRanges"`
+}
+
+type alias struct {
+	Range string `json:"ipCidrRange"` // an address is with or without /32
+	Of    string `json:"subnetworkRangeName,omitempty"`
+}
+
+type route struct {
+	Name        string `json:"name"`
+	Description string `json:"description,omitempty"`
+	Network     string `json:"network"`
+	Destination string `json:"destRange"`
+	Priority    int    `json:"priority"` // the lowest wins
+	Instance    string `json:"nextHopInstance,omitempty"`
+}
+
+// An operation is a change that goes on after the answer.
+type operation struct {
+	SelfLink string
+	Status   string
+	Error    struct {
+		Errors []struct{ Code, Message string }
+	}
+}
+
+// call sends a request to the API; url is a path below it, or a link to an object, which is asked
+// for at the same endpoint, whatever host it names.
+func (p *Provider) call(ctx context.Context, attempt, method, url string, in, out any) error {
+	url = p.endpoint + "/" + url[max(strings.Index(url, "projects/"), 0):]
+	answer, content, err := cloud.SendJSON(ctx, p.client, attempt, method, url, nil, in)
+	if err != nil {
+		return err
+	}
+	if answer.StatusCode >= http.StatusBadRequest {
+		return refused(attempt, answer, content)
+	}
+	if err := json.Unmarshal(content, out); err != nil {
+		return cloud.Fault(attempt, fmt.Errorf("read the answer: %w", err), message.Retryable)
+	}
+	return nil
+}
+
+// refused is the fault of an answer that is an error.
+func refused(attempt string, answer *http.Response, content []byte) error {
+	var says struct {
+		Error struct {
+			Message string
+			Errors  []struct{ Reason string }
+		}
+	}
+	// What stands between may answer in a form of its own; then the status has to do.
+	_ = json.Unmarshal(content, &says)
+	class := cloud.ClassOf(answer.StatusCode)
+	if slices.ContainsFunc(says.Error.Errors, func(e struct{ Reason string }) bool { return strings.HasSuffix(e.Reason, "imitExceeded") }) {
+		class = message.Throttled // with the status 403
+	}
+	return cloud.Fault(attempt, fmt.Errorf("%s %s", answer.Status, says.Error.Message), class)
+}
+
+// change sends a request that changes something, and waits until that is done.
+func (p *Provider) change(ctx context.Context, attempt, method, url string, in any) error {
+	var o operation
+	if err := p.call(ctx, attempt, method, url, in, &o); err != nil {
+		return err
+	}
+	for o.Status != "DONE" {
+		// It answers when the operation is done, or after two minutes.
+		if err := p.call(ctx, attempt+": wait", http.MethodPost, o.SelfLink+"/wait", nil, &o); err != nil {
+			return err
+		}
+	}
+	var errs []error
+	class := message.Retryable
+	for _, e := range o.Error.Errors {
+		errs = append(errs, fmt.Errorf("%s: %s", e.Code, e.Message))
+		switch {
+		case strings.HasPrefix(e.Code, "IP_IN_USE"), strings.HasPrefix(e.Code, "RESOURCE_"):
+			class = message.Conflict
+		case strings.HasPrefix(e.Code, "INVALID_"), strings.HasPrefix(e.Code, "QUOTA_"):
+			class = message.Config
+		}
+	}
+	if errs == nil {
+		return nil
+	}
+	return cloud.Fault(attempt, errors.Join(errs...), class)
+}
+
+// Reads tells the requests whose method is POST that change nothing: those for a token, to wait, and
+// to ask for permissions.
+func Reads(r *http.Request) bool {
+	return r.Method == http.MethodPost && slices.ContainsFunc([]string{"/token", "/wait", "/testIamPermissions"}, func(end string) bool { return strings.HasSuffix(r.URL.Path, end) })
+}

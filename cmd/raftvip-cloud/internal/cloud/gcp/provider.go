@@ -1,0 +1,274 @@
+// Package gcp has Google's VPC deliver addresses, as alias IP ranges or by routes
+// (https://cloud.google.com/compute/docs/reference/rest/v1).
+package gcp
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"golang.org/x/oauth2"
+	"golang.org/x/oauth2/jwt"
+
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
+	"github.com/raftvip/raftvip/internal/announce/driver"
+	"github.com/raftvip/raftvip/internal/announce/message"
+)
+
+// Provider is a project, seen from one of its instances.
+type Provider struct {
+	client   *http.Client // sends a token with each request
+	plain    *http.Client
+	endpoint string
+	metadata string
+	project  string      // that of the network; "": the machine's
+	moving   cloud.Turns // to change network interfaces
+}
+
+// scope is what tokens are for; what they permit is said by roles.
+const scope = "https://www.googleapis.com/auth/compute"
+
+// New returns a provider. It sends nothing yet.
+func New(_ context.Context, s message.Cloud, client *http.Client) (cloud.Provider, error) {
+	p := &Provider{
+		plain: client, project: s.Project, moving: cloud.NewTurns(),
+		endpoint: strings.TrimRight(s.Endpoint, "/"), metadata: strings.TrimRight(s.Metadata, "/"),
+	}
+	if p.endpoint == "" {
+		p.endpoint = "https://compute.googleapis.com/compute/v1"
+	}
+	if p.metadata == "" {
+		p.metadata = "http://169.254.169.254"
+	}
+	p.metadata += "/computeMetadata/v1/"
+	tokens := cloud.MachineToken(client, p.metadata+"instance/service-accounts/default/token", flavor)
+	if s.Credentials != "" {
+		var err error
+		if tokens, err = account(s.Credentials, client); err != nil {
+			return nil, err
+		}
+	}
+	p.client = &http.Client{Transport: &oauth2.Transport{Source: tokens, Base: client.Transport}}
+	return p, nil
+}
+
+// flavor is asked for by the metadata server, so that no browser can be talked into a request.
+var flavor = http.Header{"Metadata-Flavor": {"Google"}}
+
+// account has tokens for the key of a service account.
+func account(file string, client *http.Client) (oauth2.TokenSource, error) {
+	attempt := "read credentials " + file
+	b, err := driver.ReadPrivate(file)
+	if err != nil {
+		return nil, err
+	}
+	var key struct {
+		Type     string
+		Email    string `json:"client_email"`
+		ID       string `json:"private_key_id"`
+		Key      string `json:"private_key"`
+		TokenURL string `json:"token_uri"`
+	}
+	if err := json.Unmarshal(b, &key); err != nil {
+		return nil, cloud.Fault(attempt, err, message.Config)
+	}
+	if key.Type != "service_account" {
+		return nil, cloud.Fault(attempt, fmt.Errorf("type %q: must be a key of a service_account", key.Type), message.Config)
+	}
+	c := jwt.Config{Email: key.Email, PrivateKeyID: key.ID, PrivateKey: []byte(key.Key), TokenURL: key.TokenURL, Scopes: []string{scope}}
+	return c.TokenSource(context.WithValue(context.Background(), oauth2.HTTPClient, client)), nil
+}
+
+// A machine is this one, as the metadata have it.
+type machine struct {
+	Name              string
+	Zone              string // projects/NUMBER/zones/NAME
+	NetworkInterfaces []struct{ MAC string }
+	project           string
+}
+
+func (m machine) path() string {
+	return "projects/" + m.project + "/zones/" + last(m.Zone) + "/instances/" + m.Name
+}
+
+// last is the last part of a URL, the name of what it is of.
+func last(url string) string { return url[strings.LastIndex(url, "/")+1:] }
+
+func (p *Provider) self(ctx context.Context) (machine, error) {
+	var m machine
+	b, err := cloud.Metadata(ctx, p.plain, p.metadata+"instance/?recursive=true", flavor)
+	if err != nil {
+		return m, err
+	}
+	if err := json.Unmarshal(b, &m); err != nil {
+		return m, cloud.Fault("read the metadata of this machine", err, message.Retryable)
+	}
+	b, err = cloud.Metadata(ctx, p.plain, p.metadata+"project/project-id", flavor)
+	m.project = string(b)
+	return m, err
+}
+
+// interfaceOf is the index of a device's network interface; one without a MAC address, such as lo,
+// stands for the machine's first.
+func (m machine) interfaceOf(device string) (int, error) {
+	if device == "" {
+		return 0, nil
+	}
+	d, err := net.InterfaceByName(device)
+	if err != nil {
+		return 0, cloud.Fault("look for device "+device, err, message.Config)
+	}
+	if len(d.HardwareAddr) == 0 {
+		return 0, nil
+	}
+	for i, n := range m.NetworkInterfaces {
+		if strings.EqualFold(n.MAC, d.HardwareAddr.String()) {
+			return i, nil
+		}
+	}
+	return 0, cloud.Fault("look for device "+device, errors.New("it is no network interface of the instance"), message.Config)
+}
+
+// wanted is what the words of addresses ask for.
+type wanted struct {
+	aliases map[string][]aliased // by device
+	routes  []routed
+}
+
+// An aliased address is to be an alias, of the subnet's range of this name; "": its primary one.
+type aliased struct {
+	address netip.Addr
+	of      string
+}
+
+// A routed address is to be reached by a route of this network.
+type routed struct {
+	address netip.Addr
+	network string
+}
+
+func parse(all []message.Address) (wanted, error) {
+	w := wanted{aliases: make(map[string][]aliased)}
+	for _, a := range all {
+		switch {
+		case len(a.Words) == 1 && a.Words[0] == "alias_ip" && a.Address.Is4():
+			w.aliases[a.Device] = append(w.aliases[a.Device], aliased{address: a.Address})
+		case len(a.Words) == 2 && a.Words[0] == "alias_ip" && a.Address.Is4():
+			w.aliases[a.Device] = append(w.aliases[a.Device], aliased{a.Address, a.Words[1]})
+		case len(a.Words) == 2 && a.Words[0] == "route":
+			w.routes = append(w.routes, routed{a.Address, a.Words[1]})
+		default:
+			return w, cloud.Fault("announce "+a.Address.String(),
+				fmt.Errorf("%q: must be alias_ip [RANGE], for IPv4, or route NETWORK", strings.Join(a.Words, " ")), message.Config)
+		}
+	}
+	return w, nil
+}
+
+// each has one function carried out for the aliases of each device, and another for each route.
+func (p *Provider) each(ctx context.Context, all []message.Address, aliases func(machine, instance, nic, []aliased) error, route func(machine, routed) error) error {
+	w, err := parse(all)
+	if err != nil {
+		return err
+	}
+	m, err := p.self(ctx)
+	if err != nil {
+		return err
+	}
+	var errs []error
+	for device, some := range w.aliases {
+		i, err := m.interfaceOf(device)
+		if err != nil {
+			return err
+		}
+		var own instance
+		if err := p.call(ctx, "look at "+m.Name, http.MethodGet, m.path(), nil, &own); err != nil {
+			return err
+		}
+		if i >= len(own.NetworkInterfaces) {
+			return cloud.Fault("look at "+m.Name, fmt.Errorf("it has no network interface %d", i), message.Retryable)
+		}
+		errs = append(errs, aliases(m, own, own.NetworkInterfaces[i], some))
+	}
+	for _, r := range w.routes {
+		errs = append(errs, route(m, r))
+	}
+	return errors.Join(errs...)
+}
+
+// Preflight implements cloud.Provider. Whether routes may be changed cannot be asked.
+func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
+	return p.each(ctx, all, func(m machine, _ instance, n nic, some []aliased) error {
+		return p.checkAliases(ctx, m, n, some)
+	}, func(m machine, r routed) error { return p.checkRoute(ctx, m, r) })
+}
+
+// Observe implements cloud.Provider.
+func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Sight, error) {
+	s := cloud.Sight{Here: true}
+	see := func(here bool, holder string) {
+		if !here && (s.Here || s.Holder == "") {
+			s = cloud.Sight{Holder: holder}
+		}
+	}
+	err := p.each(ctx, all, func(m machine, own instance, n nic, some []aliased) error {
+		missing := n.without(some)
+		if len(missing) == 0 {
+			return nil
+		}
+		holders, err := p.holders(ctx, m, n, missing)
+		if len(holders) == 0 {
+			see(false, "")
+		}
+		for _, h := range holders {
+			see(false, h.instance.Name)
+		}
+		return err
+	}, func(m machine, r routed) error {
+		best, _, err := p.findRoutes(ctx, m, r)
+		see(best.leadsTo(m), last(best.Instance))
+		return err
+	})
+	return s, err
+}
+
+// Ensure implements cloud.Provider.
+func (p *Provider) Ensure(ctx context.Context, all []message.Address) (changed bool, err error) {
+	// Two changes of an interface at the same time would both be of the same fingerprint.
+	done, err := p.moving.Take(ctx)
+	if err != nil {
+		return false, err
+	}
+	defer done()
+	err = p.each(ctx, all, func(m machine, own instance, n nic, some []aliased) error {
+		c, err := p.takeAliases(ctx, m, own, n, some)
+		changed = changed || c
+		return err
+	}, func(m machine, r routed) error {
+		c, err := p.takeRoute(ctx, m, r)
+		changed = changed || c
+		return err
+	})
+	return changed, err
+}
+
+// contains tells whether an alias is, or has, the address.
+func (a alias) contains(ip netip.Addr) bool {
+	if p, err := netip.ParsePrefix(a.Range); err == nil {
+		return p.Contains(ip)
+	}
+	return a.Range == ip.String()
+}
+
+// without are those of some that the interface has not.
+func (n nic) without(some []aliased) []aliased {
+	return slices.DeleteFunc(slices.Clone(some), func(w aliased) bool {
+		return slices.ContainsFunc(n.Aliases, func(a alias) bool { return a.contains(w.address) })
+	})
+}

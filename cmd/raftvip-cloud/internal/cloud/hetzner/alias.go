@@ -1,0 +1,156 @@
+package hetzner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/hetznercloud/hcloud-go/v2/hcloud"
+
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
+	"github.com/raftvip/raftvip/internal/announce/message"
+)
+
+// A network is a private network of this server, and what is wanted of it.
+type network struct {
+	*hcloud.Network
+	wanted  []netip.Addr
+	members []*hcloud.NetworkMember
+}
+
+// holder is the ID of whoever has an address as an alias, or 0.
+func (n network) holder(a netip.Addr) int64 {
+	for _, m := range n.members {
+		if slices.ContainsFunc(m.AliasIPs, func(ip net.IP) bool { return ip.Equal(a.AsSlice()) }) {
+			return m.ID
+		}
+	}
+	return 0
+}
+
+// members lists the servers in a network with their addresses there.
+func (p *Provider) members(ctx context.Context, n *hcloud.Network) ([]*hcloud.NetworkMember, error) {
+	m, err := p.api.Network.AllMembersWithOpts(ctx, n, hcloud.NetworkMemberListOpts{Type: []hcloud.NetworkMemberType{hcloud.NetworkMemberTypeServer}})
+	if err != nil {
+		return nil, fault("list members of network "+n.Name, err)
+	}
+	return m, nil
+}
+
+// findNetworks returns the networks that the addresses are in, with those who have addresses
+// there.
+func (p *Provider) findNetworks(ctx context.Context, self *hcloud.Server, all []message.Address) ([]network, error) {
+	if len(all) == 0 {
+		return nil, nil
+	}
+	attempt := fmt.Sprintf("look for server %d", self.ID)
+	server, _, err := p.api.Server.GetByID(ctx, self.ID)
+	if err != nil {
+		return nil, fault(attempt, err)
+	}
+	if server == nil {
+		return nil, cloud.Fault(attempt, errors.New("the project of the API token has no such server"), message.Config)
+	}
+	var found []network
+	left := all
+	for _, private := range server.PrivateNet {
+		n, _, err := p.api.Network.GetByID(ctx, private.Network.ID)
+		if err == nil && n == nil {
+			continue // it was deleted in the meantime
+		}
+		if err != nil {
+			return nil, fault(fmt.Sprintf("look for network %d", private.Network.ID), err)
+		}
+		of := network{Network: n}
+		left = slices.DeleteFunc(slices.Clone(left), func(a message.Address) bool {
+			in := n.IPRange.Contains(a.Address.AsSlice())
+			if in {
+				of.wanted = append(of.wanted, a.Address)
+			}
+			return in
+		})
+		if of.wanted == nil {
+			continue
+		}
+		if of.members, err = p.members(ctx, n); err != nil {
+			return nil, err
+		}
+		found = append(found, of)
+	}
+	if len(left) > 0 {
+		return nil, cloud.Fault("look for alias_ip "+left[0].Address.String(),
+			fmt.Errorf("server %s is in no private network that has it", server.Name), message.Config)
+	}
+	return found, nil
+}
+
+// move takes the wanted aliases from the servers that have them, and then adds them here: an
+// alias that another server has is refused. Each call replaces the whole list of a server, so all
+// else that is in it is sent again, as it was just before. One move runs at a time: two groups that
+// come here together would lose each other's aliases.
+func (p *Provider) move(ctx context.Context, self *hcloud.Server, n network) (changed bool, err error) {
+	done, err := p.moving.Take(ctx)
+	if err != nil {
+		return false, err
+	}
+	defer done()
+	for range len(n.members) + 1 {
+		if n.members, err = p.members(ctx, n.Network); err != nil {
+			return changed, err
+		}
+		server, aliases := n.next(self.ID)
+		if server == 0 {
+			return changed, nil
+		}
+		if err := p.setAliases(ctx, n, server, aliases); err != nil {
+			return changed, err
+		}
+		changed = true
+		if server == self.ID {
+			break // that is the last change
+		}
+	}
+	return changed, nil
+}
+
+// next is the change that brings the wanted aliases nearer to a server: another one that has some
+// of them loses those, or it has them added when nobody has them any more. 0: all are there.
+func (n network) next(self int64) (server int64, aliases []net.IP) {
+	wanted := func(ip net.IP) bool {
+		return slices.ContainsFunc(n.wanted, func(a netip.Addr) bool { return ip.Equal(a.AsSlice()) })
+	}
+	var own []net.IP
+	for _, m := range n.members {
+		if m.ID == self {
+			own = m.AliasIPs
+		} else if slices.ContainsFunc(m.AliasIPs, wanted) {
+			return m.ID, slices.DeleteFunc(slices.Clone(m.AliasIPs), wanted)
+		}
+	}
+	aliases = slices.Clone(own)
+	for _, a := range n.wanted {
+		if n.holder(a) != self {
+			aliases = append(aliases, a.AsSlice())
+		}
+	}
+	if len(aliases) == len(own) {
+		return 0, nil
+	}
+	return self, aliases
+}
+
+// setAliases replaces the aliases of a server in a network, and waits until that is done.
+func (p *Provider) setAliases(ctx context.Context, n network, server int64, all []net.IP) error {
+	attempt := fmt.Sprintf("set alias IPs of server %d in network %s to %v", server, n.Name, all)
+	action, _, err := p.api.Server.ChangeAliasIPs(ctx, &hcloud.Server{ID: server}, hcloud.ServerChangeAliasIPsOpts{Network: n.Network, AliasIPs: all})
+	if err == nil {
+		err = p.api.Action.WaitFor(ctx, action)
+	}
+	if err != nil {
+		return fault(attempt, err)
+	}
+	return nil
+}

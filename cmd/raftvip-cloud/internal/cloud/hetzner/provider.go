@@ -1,0 +1,181 @@
+// Package hetzner has Hetzner Cloud deliver floating IPs, and alias IPs of private networks.
+package hetzner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/hetznercloud/hcloud-go/v2/hcloud"
+	"github.com/hetznercloud/hcloud-go/v2/hcloud/metadata"
+
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
+	"github.com/raftvip/raftvip/internal/announce/driver"
+	"github.com/raftvip/raftvip/internal/announce/message"
+)
+
+// Provider is a project of Hetzner Cloud, seen from one of its servers.
+type Provider struct {
+	api    *hcloud.Client
+	meta   *metadata.Client
+	self   atomic.Int64 // the ID of this server; 0: not asked yet
+	moving cloud.Turns  // to move alias IPs
+}
+
+// New returns a provider. It sends nothing yet.
+func New(_ context.Context, c message.Cloud, client *http.Client) (cloud.Provider, error) {
+	token, err := driver.ReadSecret(c.Credentials)
+	if err != nil {
+		return nil, err
+	}
+	api := []hcloud.ClientOption{
+		hcloud.WithHTTPClient(client),
+		hcloud.WithToken(token),
+		hcloud.WithApplication("raftvip", ""),
+		hcloud.WithRetryOpts(hcloud.RetryOpts{MaxRetries: 0}),
+		hcloud.WithPollOpts(hcloud.PollOpts{BackoffFunc: hcloud.ExponentialBackoffWithOpts(hcloud.ExponentialBackoffOpts{
+			Base: 100 * time.Millisecond, Multiplier: 1.5, Cap: time.Second,
+		})}),
+	}
+	if c.Endpoint != "" {
+		api = append(api, hcloud.WithEndpoint(c.Endpoint))
+	}
+	own := *client // the metadata client sets its timeout
+	meta := []metadata.ClientOption{metadata.WithHTTPClient(&own)}
+	if c.Metadata != "" {
+		meta = append(meta, metadata.WithEndpoint(c.Metadata+"/hetzner/v1/metadata"))
+	}
+	return &Provider{api: hcloud.NewClient(api...), meta: metadata.NewClient(meta...), moving: cloud.NewTurns()}, nil
+}
+
+// Reads tells the requests of Preflight from those that change something.
+func Reads(r *http.Request) bool { return r.Method == http.MethodPut }
+
+// Preflight looks for the objects, and sends updates without content: they change nothing, and are
+// refused to a token that may only read.
+func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
+	s, err := p.look(ctx, all)
+	if err != nil {
+		return err
+	}
+	for _, f := range s.floating {
+		_, _, err := p.api.FloatingIP.Update(ctx, f, hcloud.FloatingIPUpdateOpts{})
+		if err := refused("change floating IP "+f.Name, err); err != nil {
+			return err
+		}
+	}
+	if len(s.networks) > 0 {
+		_, _, err := p.api.Server.Update(ctx, s.self, hcloud.ServerUpdateOpts{})
+		return refused(fmt.Sprintf("change server %d", s.self.ID), err)
+	}
+	return nil
+}
+
+// refused is the fault of an update without content, where it was for lack of permission.
+func refused(attempt string, err error) error {
+	if err != nil && class(err) == message.Auth {
+		return fault(attempt, err)
+	}
+	return nil
+}
+
+// Observe asks who has the addresses.
+func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Sight, error) {
+	s, err := p.look(ctx, all)
+	if err != nil {
+		return cloud.Sight{}, err
+	}
+	sight := cloud.Sight{Here: true}
+	see := func(holder int64) {
+		if holder == s.self.ID {
+			return
+		}
+		sight.Here = false
+		if holder != 0 && sight.Holder == "" {
+			sight.Holder = fmt.Sprintf("server %d", holder)
+		}
+	}
+	for _, f := range s.floating {
+		see(holder(f))
+	}
+	for _, n := range s.networks {
+		for _, a := range n.wanted {
+			see(n.holder(a))
+		}
+	}
+	return sight, nil
+}
+
+// Ensure assigns the floating IPs, and moves the alias IPs, that are not here.
+func (p *Provider) Ensure(ctx context.Context, all []message.Address) (bool, error) {
+	s, err := p.look(ctx, all)
+	if err != nil {
+		return false, err
+	}
+	changed, err := p.assign(ctx, s)
+	for _, n := range s.networks {
+		moved, e := p.move(ctx, s.self, n)
+		changed, err = changed || moved, errors.Join(err, e)
+	}
+	return changed, err
+}
+
+// A state is where the cloud delivers addresses now.
+type state struct {
+	self     *hcloud.Server // only its ID
+	floating []*hcloud.FloatingIP
+	networks []network
+}
+
+// look asks for the state of what the words of the addresses name.
+func (p *Provider) look(ctx context.Context, all []message.Address) (state, error) {
+	var floating, aliases []message.Address
+	for _, a := range all {
+		switch {
+		case len(a.Words) == 1 && a.Words[0] == "alias_ip":
+			aliases = append(aliases, a)
+		case (len(a.Words) == 1 || len(a.Words) == 2) && a.Words[0] == "floating_ip":
+			floating = append(floating, a)
+		default:
+			return state{}, cloud.Fault("announce "+a.Address.String(),
+				fmt.Errorf("%q: must be floating_ip [NAME] or alias_ip", strings.Join(a.Words, " ")), message.Config)
+		}
+	}
+	s := state{self: &hcloud.Server{ID: p.self.Load()}}
+	if s.self.ID == 0 {
+		id, err := p.meta.InstanceIDWithContext(ctx)
+		if err != nil {
+			return state{}, fault("ask the metadata for the ID of this server", err)
+		}
+		p.self.Store(id)
+		s.self.ID = id
+	}
+	var err error
+	if s.floating, err = p.findFloating(ctx, floating); err != nil {
+		return state{}, err
+	}
+	s.networks, err = p.findNetworks(ctx, s.self, aliases)
+	return s, err
+}
+
+func fault(attempt string, err error) error { return cloud.Fault(attempt, err, class(err)) }
+
+// class follows the codes in https://docs.hetzner.cloud/#errors, and that of an action that has
+// failed.
+func class(err error) message.Class {
+	var refused hcloud.Error
+	var failed hcloud.ActionError
+	switch {
+	case hcloud.IsError(err, hcloud.ErrorCodeIPNotAvailable):
+		return message.Conflict
+	case errors.As(err, &refused) && refused.Response() != nil:
+		return cloud.ClassOf(refused.Response().StatusCode)
+	case errors.As(err, &failed) && failed.Code == string(hcloud.ErrorCodeIPNotAvailable):
+		return message.Conflict
+	}
+	return message.Retryable
+}

@@ -1,0 +1,101 @@
+package hetzner_test
+
+import (
+	"errors"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud/cloudtest"
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud/hetzner"
+	"github.com/raftvip/raftvip/internal/announce/message"
+	"github.com/raftvip/raftvip/internal/testutil/cloudfake"
+)
+
+func settings(url, machine string) message.Cloud {
+	return message.Cloud{Endpoint: url, Metadata: url + "/machine/" + machine, Credentials: "token\n"}
+}
+
+func TestContract(t *testing.T) {
+	for name, c := range map[string]cloudtest.Contract{
+		"floating IP": {Address: cloudtest.Address("198.51.100.7", "floating_ip", "fip0")},
+		"alias IP":    {Address: cloudtest.Address("10.0.0.50", "alias_ip"), Swaps: true}, // what another server has is refused
+	} {
+		c.Maker, c.Settings, c.Self, c.Next, c.Slow = cloud.Maker{New: hetzner.New, Reads: hetzner.Reads}, settings, "1", "2", true
+		c.Tells = true
+		c.New = func() cloudtest.World {
+			return cloudfake.NewHetzner([]string{"198.51.100.7", "198.51.100.8"}, "10.0.0.50", "10.0.0.51")
+		}
+		t.Run(name, c.Check)
+	}
+}
+
+// provider is server 1 of a project, without a lease.
+func provider(t *testing.T, fake *cloudfake.Hetzner) cloud.Provider {
+	server := httptest.NewServer(fake)
+	t.Cleanup(server.Close)
+	s := settings(server.URL, "1")
+	s.Credentials = filepath.Join(t.TempDir(), "token")
+	if err := os.WriteFile(s.Credentials, []byte("token"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	p, err := hetzner.New(t.Context(), s, server.Client())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+// Groups that come to a server together write the same list of its aliases.
+func TestAliasesTogether(t *testing.T) {
+	all := []string{"10.0.0.50", "10.0.0.51", "10.0.0.52"}
+	fake := cloudfake.NewHetzner(nil, all...)
+	fake.Set(cloudfake.Faults{Steps: 1})
+	p := provider(t, fake)
+	errs := make([]error, len(all))
+	var running sync.WaitGroup
+	for i, a := range all {
+		running.Go(func() { _, errs[i] = p.Ensure(t.Context(), []message.Address{cloudtest.Address(a, "alias_ip")}) })
+	}
+	running.Wait()
+	if err := errors.Join(errs...); err != nil {
+		t.Error(err)
+	}
+	for _, a := range all {
+		if got := fake.Holders()[a]; got != "1" {
+			t.Errorf("%s is with server %q", a, got)
+		}
+	}
+}
+
+// An IPv6 floating IP is a network, which moves once for all of its addresses.
+func TestFloatingIPv6(t *testing.T) {
+	fake := cloudfake.NewHetzner([]string{"2001:db8:1::/64"})
+	all := []message.Address{cloudtest.Address("2001:db8:1::7", "floating_ip"), cloudtest.Address("2001:db8:1::8", "floating_ip")}
+	changed, err := provider(t, fake).Ensure(t.Context(), all)
+	if got := fake.Holders()["2001:db8:1::/64"]; !changed || err != nil || got != "1" || fake.Changes() != 1 {
+		t.Errorf("%v, %v: it is with server %s after %d changes", changed, err, got, fake.Changes())
+	}
+}
+
+// A server that takes part in an action may be locked for others.
+func TestFloatingIPsTogether(t *testing.T) {
+	all := []string{"198.51.100.7", "198.51.100.8", "198.51.100.9"}
+	fake := cloudfake.NewHetzner(all)
+	fake.Set(cloudfake.Faults{Steps: 1})
+	var wanted []message.Address
+	for _, a := range all {
+		wanted = append(wanted, cloudtest.Address(a, "floating_ip"))
+	}
+	if _, err := provider(t, fake).Ensure(t.Context(), wanted); err != nil {
+		t.Error(err)
+	}
+	for a, server := range fake.Holders() {
+		if server != "1" {
+			t.Errorf("%s is with server %s", a, server)
+		}
+	}
+}

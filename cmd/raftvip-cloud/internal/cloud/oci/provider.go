@@ -1,0 +1,167 @@
+// Package oci has the virtual cloud networks of Oracle deliver secondary private addresses.
+package oci
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
+	"github.com/raftvip/raftvip/internal/announce/message"
+)
+
+// Provider is a tenancy of Oracle Cloud Infrastructure, seen from one of its instances.
+type Provider struct {
+	settings message.Cloud
+	client   *http.Client
+	api      atomic.Pointer[api] // nil: not logged in yet
+}
+
+// New returns a provider. It sends nothing yet.
+func New(_ context.Context, c message.Cloud, client *http.Client) (cloud.Provider, error) {
+	c.Metadata = strings.TrimRight(cmp.Or(c.Metadata, "http://169.254.169.254"), "/")
+	return &Provider{settings: c, client: client}, nil
+}
+
+// Preflight looks for the addresses, and asks to move them if they are of a version that never was:
+// that changes nothing, and is refused for another reason to those who may not move them.
+func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
+	found, err := p.look(ctx, all)
+	if err != nil {
+		return err
+	}
+	for _, t := range found {
+		t.ETag = noVersion
+		err := p.api.Load().assign(ctx, t.private, t.to)
+		if refused := (*message.Error)(nil); errors.As(err, &refused) && refused.Class == message.Auth {
+			return err
+		}
+	}
+	return nil
+}
+
+// Observe asks which VNICs have the addresses.
+func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Sight, error) {
+	found, err := p.look(ctx, all)
+	if err != nil {
+		return cloud.Sight{}, err
+	}
+	i := slices.IndexFunc(found, func(t target) bool { return !t.here() })
+	if i < 0 {
+		return cloud.Sight{Here: true}, nil
+	}
+	return cloud.Sight{Holder: found[i].VNIC}, nil
+}
+
+// Ensure moves the addresses that other VNICs have. Each change names the version that was seen, so
+// one that comes late, after somebody else's, is refused.
+func (p *Provider) Ensure(ctx context.Context, all []message.Address) (changed bool, err error) {
+	found, err := p.look(ctx, all)
+	if err != nil {
+		return false, err
+	}
+	for _, t := range found {
+		if t.here() {
+			continue
+		}
+		e := p.api.Load().assign(ctx, t.private, t.to)
+		changed, err = changed || e == nil, errors.Join(err, e)
+	}
+	return changed, err
+}
+
+// A target is a private address and the VNIC here that is to have it.
+type target struct {
+	private
+	to string
+}
+
+func (t target) here() bool { return t.VNIC == t.to }
+
+func (p *Provider) look(ctx context.Context, all []message.Address) ([]target, error) {
+	for _, a := range all {
+		if !slices.Equal(a.Words, []string{"private_ip"}) || a.Address.Is6() {
+			return nil, cloud.Fault("announce "+a.Address.String(), fmt.Errorf("%q: must be private_ip, for an IPv4 address", strings.Join(a.Words, " ")), message.Config)
+		}
+	}
+	if p.api.Load() == nil {
+		a, err := login(ctx, p.settings, p.client)
+		if err != nil {
+			return nil, err
+		}
+		p.api.Store(a)
+	}
+	b, err := metadata(ctx, p.settings, p.client, "/vnics/")
+	if err != nil {
+		return nil, err
+	}
+	var vnics []vnic
+	if err := json.Unmarshal(b, &vnics); err != nil {
+		return nil, cloud.Fault("read the metadata of this instance", err, message.Retryable)
+	}
+	var found []target
+	for _, a := range all {
+		attempt := "look for private address " + a.Address.String()
+		i := slices.IndexFunc(vnics, func(v vnic) bool { return v.Subnet.Contains(a.Address) })
+		if i < 0 {
+			return nil, cloud.Fault(attempt, errors.New("no VNIC of this instance is in its subnet"), message.Config)
+		}
+		has, err := p.api.Load().find(ctx, vnics[i].ID, a.Address)
+		if err != nil {
+			return nil, err
+		}
+		found = append(found, target{has, vnics[i].ID})
+	}
+	return found, nil
+}
+
+// A vnic is as the metadata have it.
+type vnic struct {
+	ID     string       `json:"vnicId"`
+	Subnet netip.Prefix `json:"subnetCidrBlock"`
+}
+
+// A private address, of version ETag.
+type private struct {
+	ID      string `json:"id"`
+	Address string `json:"ipAddress"`
+	VNIC    string `json:"vnicId"`
+	ETag    string `json:"-"`
+}
+
+// find returns the private address that there is in the subnet of a VNIC.
+func (a *api) find(ctx context.Context, vnic string, ip netip.Addr) (private, error) {
+	attempt := "look for private address " + ip.String()
+	var in struct {
+		Subnet string `json:"subnetId"`
+	}
+	if _, err := a.ask(ctx, attempt, http.MethodGet, "/vnics/"+vnic, "", nil, &in); err != nil {
+		return private{}, err
+	}
+	var all []private
+	query := url.Values{"subnetId": {in.Subnet}, "ipAddress": {ip.String()}}
+	if _, err := a.ask(ctx, attempt, http.MethodGet, "/privateIps?"+query.Encode(), "", nil, &all); err != nil {
+		return private{}, err
+	}
+	if len(all) == 0 {
+		return private{}, cloud.Fault(attempt, errors.New("the subnet has none: add it once to the VNIC of any node, as a secondary private IP"), message.Config)
+	}
+	one := all[0]
+	var err error
+	one.ETag, err = a.ask(ctx, attempt, http.MethodGet, "/privateIps/"+one.ID, "", nil, &one)
+	return one, err
+}
+
+// assign moves a private address to a VNIC, if it is as it was seen.
+func (a *api) assign(ctx context.Context, p private, vnic string) error {
+	_, err := a.ask(ctx, fmt.Sprintf("assign private address %s to %s", p.Address, vnic), http.MethodPut, "/privateIps/"+p.ID, p.ETag, map[string]string{"vnicId": vnic}, nil)
+	return err
+}

@@ -1,0 +1,43 @@
+package oci_test
+
+import (
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud/cloudtest"
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud/oci"
+	"github.com/raftvip/raftvip/internal/announce/message"
+	"github.com/raftvip/raftvip/internal/testutil/cloudfake"
+)
+
+func TestContract(t *testing.T) {
+	key, err := rsa.GenerateKey(rand.Reader, 2048)
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := filepath.Join(t.TempDir(), "key.pem")
+	if err := os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)}), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	withFile := fmt.Sprintf("[DEFAULT]\nuser=ocid1.user.1\ntenancy=ocid1.tenancy.1\nfingerprint=20:3b\nregion=eu-frankfurt-1\nkey_file=%s\n", file)
+	for name, credentials := range map[string]string{"a file": withFile, "the role of the instance": ""} {
+		t.Run(name, cloudtest.Contract{
+			Maker:   cloud.Maker{New: oci.New, Reads: oci.Reads},
+			New:     func() cloudtest.World { return cloudfake.NewOCI("10.0.0.50", "10.0.0.51") },
+			Address: message.Address{Address: netip.MustParseAddr("10.0.0.50"), Words: []string{"private_ip"}},
+			Self:    "a", Next: "b", Swaps: true, Tells: true,
+			Settings: func(url, machine string) message.Cloud {
+				t.Setenv("OCI_SDK_AUTH_CLIENT_REGION_URL", url) // the library's own, for where tokens are
+				return message.Cloud{Endpoint: url, Metadata: url + "/machine/" + machine, Credentials: credentials}
+			},
+		}.Check)
+	}
+}

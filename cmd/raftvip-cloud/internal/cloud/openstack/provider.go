@@ -1,0 +1,196 @@
+// Package openstack has the network service of OpenStack (Neutron) deliver floating IPs, and
+// accept virtual addresses on the ports of their owners (allowed address pairs).
+package openstack
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/gophercloud/gophercloud/v2"
+	"github.com/gophercloud/gophercloud/v2/openstack"
+	"github.com/gophercloud/gophercloud/v2/openstack/config/clouds"
+
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
+	"github.com/raftvip/raftvip/internal/announce/driver"
+	"github.com/raftvip/raftvip/internal/announce/message"
+)
+
+// Provider is a project of an OpenStack cloud, seen from one of its machines.
+type Provider struct {
+	client   *http.Client
+	auth     gophercloud.AuthOptions
+	where    gophercloud.EndpointOpts
+	metadata string
+
+	network atomic.Pointer[gophercloud.ServiceClient] // nil: not logged in yet
+	self    atomic.Pointer[string]                    // the ID of this machine; nil: not asked yet
+}
+
+// New returns a provider. It sends nothing yet.
+func New(_ context.Context, c message.Cloud, client *http.Client) (cloud.Provider, error) {
+	b, err := driver.ReadPrivate(c.Credentials)
+	if err != nil {
+		return nil, err
+	}
+	// What is in the file counts, not the environment or other files.
+	options := []clouds.ParseOption{clouds.WithCloudsYAML(bytes.NewReader(b)), clouds.WithCloudName(cmp.Or(c.Profile, "openstack")), clouds.WithRegion(c.Region)}
+	if c.Endpoint != "" {
+		options = append(options, clouds.WithIdentityEndpoint(c.Endpoint))
+	}
+	auth, where, tls, err := clouds.Parse(options...)
+	if err == nil && (tls.RootCAs != nil || tls.Certificates != nil || tls.InsecureSkipVerify) {
+		err = errors.New("cacert, cert and verify have no effect: have the system trust the certificate (update-ca-certificates)")
+	}
+	if err != nil {
+		return nil, cloud.Fault("read credentials "+c.Credentials, err, message.Config)
+	}
+	auth.AllowReauth = auth.TokenID == ""
+	own := *client
+	own.Timeout = 10 * time.Second // the library looks for the network service without a deadline
+	return &Provider{client: &own, auth: auth, where: where, metadata: strings.TrimRight(cmp.Or(c.Metadata, "http://169.254.169.254"), "/")}, nil
+}
+
+// Reads tells logins from requests that change something.
+func Reads(r *http.Request) bool {
+	return r.Method == http.MethodPost && strings.HasSuffix(r.URL.Path, "/auth/tokens")
+}
+
+// Preflight looks for the floating IPs and for the ports that they are to lead to. Whether the role
+// of the credentials may change them shows only then.
+func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
+	s, err := p.look(ctx, all)
+	if err != nil {
+		return err
+	}
+	for _, w := range s.wanted {
+		if _, err := s.port(w.Address); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Observe asks which ports have the floating IPs, and whether the ports here accept the addresses.
+func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Sight, error) {
+	s, err := p.look(ctx, all)
+	if err != nil {
+		return cloud.Sight{}, err
+	}
+	for _, w := range s.wanted {
+		if here, holder := s.here(w); !here {
+			return cloud.Sight{Holder: holder}, nil
+		}
+	}
+	return cloud.Sight{Here: true}, nil
+}
+
+// Ensure changes what Observe finds wrong. Each change names the revision that was seen, so one
+// that comes late, after somebody else's, is refused.
+func (p *Provider) Ensure(ctx context.Context, all []message.Address) (changed bool, err error) {
+	s, err := p.look(ctx, all)
+	if err != nil {
+		return false, err
+	}
+	missing := make(map[string][]message.Address) // by the ID of the port that is to accept them
+	for _, w := range s.wanted {
+		if here, _ := s.here(w); here {
+			continue
+		}
+		port, e := s.port(w.Address)
+		switch {
+		case e != nil:
+		case w.floating != nil:
+			e = p.assign(ctx, s.network, w, port)
+			changed = changed || e == nil
+		default:
+			missing[port.ID] = append(missing[port.ID], w.Address)
+		}
+		err = errors.Join(err, e)
+	}
+	for _, port := range s.ports {
+		if more := missing[port.ID]; more != nil {
+			e := p.accept(ctx, s.network, port, more)
+			changed, err = changed || e == nil, errors.Join(err, e)
+		}
+	}
+	return changed, err
+}
+
+// login returns a client of the network service, which logs in again when its token has expired.
+func (p *Provider) login(ctx context.Context) (*gophercloud.ServiceClient, error) {
+	if n := p.network.Load(); n != nil {
+		return n, nil
+	}
+	attempt := "log in at " + p.auth.IdentityEndpoint
+	provider, err := openstack.NewClient(p.auth.IdentityEndpoint)
+	if err != nil {
+		return nil, cloud.Fault(attempt, err, message.Config)
+	}
+	provider.HTTPClient = *p.client
+	provider.UserAgent.Prepend("raftvip")
+	if err := openstack.Authenticate(ctx, provider, p.auth); err != nil {
+		return nil, fault(attempt, err)
+	}
+	n, err := openstack.NewNetworkV2(provider, p.where)
+	if err != nil {
+		return nil, fault("look for the network service in the catalog", err)
+	}
+	p.network.Store(n)
+	return n, nil
+}
+
+// id is that of this machine.
+func (p *Provider) id(ctx context.Context) (string, error) {
+	if id := p.self.Load(); id != nil {
+		return *id, nil
+	}
+	b, err := cloud.Metadata(ctx, p.client, p.metadata+"/openstack/latest/meta_data.json", nil)
+	if err != nil {
+		return "", err
+	}
+	var says struct{ UUID string }
+	if err := json.Unmarshal(b, &says); err != nil || says.UUID == "" {
+		return "", cloud.Fault("read the metadata of this machine", errors.New("there is no uuid in it"), message.Retryable)
+	}
+	p.self.Store(&says.UUID)
+	return says.UUID, nil
+}
+
+func fault(attempt string, err error) error {
+	cause := err
+	var login *gophercloud.ErrUnableToReauthenticate
+	if errors.As(err, &login) {
+		cause = login.ErrReauth
+	}
+	class := message.Retryable
+	var refused gophercloud.ErrUnexpectedResponseCode
+	var missing *gophercloud.ErrEndpointNotFound
+	switch {
+	case errors.As(cause, &refused):
+		class = cloud.ClassOf(refused.Actual)
+	case errors.As(cause, &missing):
+		class = message.Config
+	}
+	return cloud.Fault(attempt, err, class)
+}
+
+// parse tells whether an address is a floating IP by its words.
+func parse(a message.Address) (floating bool, err error) {
+	switch {
+	case slices.Equal(a.Words, []string{"floating_ip"}):
+		return true, nil
+	case slices.Equal(a.Words, []string{"allowed_address_pair"}):
+		return false, nil
+	}
+	return false, cloud.Fault("announce "+a.Address.String(),
+		fmt.Errorf("%q: must be floating_ip or allowed_address_pair", strings.Join(a.Words, " ")), message.Config)
+}

@@ -1,0 +1,155 @@
+// Package robot has Hetzner's network for dedicated servers deliver failover IPs, by the Robot
+// webservice (https://robot.hetzner.com/doc/webservice/en.html#failover).
+package robot
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
+	"github.com/raftvip/raftvip/internal/announce/driver"
+	"github.com/raftvip/raftvip/internal/announce/message"
+)
+
+// endpoint is where the webservice is.
+const endpoint = "https://robot-ws.your-server.de"
+
+// Provider is an account of Robot, seen from one of its servers.
+type Provider struct {
+	client         *http.Client
+	endpoint       string
+	user, password string
+	refused        atomic.Bool // these credentials were
+	addresses      func() ([]net.Addr, error)
+	self           atomic.Pointer[server] // nil: not asked yet
+}
+
+// New returns a provider. It sends nothing yet.
+func New(_ context.Context, c message.Cloud, client *http.Client) (cloud.Provider, error) {
+	credentials, err := driver.ReadSecret(c.Credentials)
+	if err != nil {
+		return nil, err
+	}
+	user, password, ok := strings.Cut(credentials, ":")
+	if !ok {
+		return nil, cloud.Fault("read credentials "+c.Credentials, errors.New("it must have USER:PASSWORD of the webservice"), message.Config)
+	}
+	return &Provider{client: client, endpoint: strings.TrimRight(cmp.Or(c.Endpoint, endpoint), "/"), user: user, password: password, addresses: net.InterfaceAddrs}, nil
+}
+
+// Preflight looks for the failover IPs and this server. A user of the webservice may do all that
+// it can, so nothing more is to be tried.
+func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
+	_, err := p.look(ctx, all)
+	return err
+}
+
+// Observe asks where the failover IPs lead.
+func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Sight, error) {
+	found, err := p.look(ctx, all)
+	if err != nil {
+		return cloud.Sight{}, err
+	}
+	i := slices.IndexFunc(found, func(f target) bool { return !f.here })
+	if i < 0 {
+		return cloud.Sight{Here: true}, nil
+	}
+	return cloud.Sight{Holder: found[i].Active}, nil
+}
+
+// Ensure switches the failover IPs that lead to another server. The webservice answers when one is
+// switched, after 40 to 60 s, so they are switched at the same time.
+func (p *Provider) Ensure(ctx context.Context, all []message.Address) (bool, error) {
+	found, err := p.look(ctx, all)
+	if err != nil {
+		return false, err
+	}
+	found = slices.DeleteFunc(found, func(t target) bool { return t.here })
+	errs := make([]error, len(found))
+	var running sync.WaitGroup
+	for i, t := range found {
+		running.Go(func() { errs[i] = p.point(ctx, t) })
+	}
+	running.Wait()
+	return slices.Contains(errs, nil), errors.Join(errs...)
+}
+
+// A target is a failover IP and where it is to lead.
+type target struct {
+	failover
+	to   string // the main address of this server, in the family of the failover IP
+	here bool
+}
+
+// look asks where the failover IPs lead that the addresses are of.
+func (p *Provider) look(ctx context.Context, all []message.Address) ([]target, error) {
+	for _, a := range all {
+		if !slices.Equal(a.Words, []string{"failover_ip"}) {
+			return nil, cloud.Fault("announce "+a.Address.String(), fmt.Errorf("%q: must be failover_ip", strings.Join(a.Words, " ")), message.Config)
+		}
+	}
+	var ips []failover
+	self, err := p.server(ctx)
+	if err == nil {
+		ips, err = p.failovers(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	var found []target
+	for _, a := range all {
+		attempt := "look for failover IP " + a.Address.String()
+		i := slices.IndexFunc(ips, func(f failover) bool { return f.has(a.Address) })
+		if i < 0 {
+			return nil, cloud.Fault(attempt, errors.New("the account has no such failover IP"), message.Config)
+		}
+		t := target{failover: ips[i], to: self.IP}
+		if a.Address.Is6() {
+			t.to = self.IPv6Net
+		}
+		if t.to == "" {
+			return nil, cloud.Fault(attempt, fmt.Errorf("server %d has no address of that family", self.Number), message.Config)
+		}
+		t.here = t.Active == t.to
+		if !slices.Contains(found, t) {
+			found = append(found, t)
+		}
+	}
+	return found, nil
+}
+
+// server finds this server among those of the account by the addresses of its interfaces.
+func (p *Provider) server(ctx context.Context) (server, error) {
+	if self := p.self.Load(); self != nil {
+		return *self, nil
+	}
+	all, err := p.servers(ctx)
+	if err != nil {
+		return server{}, err
+	}
+	const attempt = "look for this server in the account"
+	own, err := p.addresses()
+	if err != nil {
+		return server{}, cloud.Fault(attempt, err, message.Retryable)
+	}
+	for _, a := range own {
+		prefix, err := netip.ParsePrefix(a.String())
+		if err != nil {
+			continue
+		}
+		if i := slices.IndexFunc(all, func(s server) bool { return s.IP == prefix.Addr().String() }); i >= 0 {
+			p.self.Store(&all[i])
+			return all[i], nil
+		}
+	}
+	return server{}, cloud.Fault(attempt, errors.New("none of the addresses of its interfaces is the main IPv4 address of a server"), message.Config)
+}

@@ -1,0 +1,221 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/display"
+)
+
+func announceCommand(g *globals) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "announce",
+		Short: "What has the network deliver addresses where ARP cannot",
+	}
+	needCommand(c)
+	c.AddCommand(announceStatusCommand(g), announceCheckCommand(g), announceMoveCommand(g))
+	return c
+}
+
+func announceStatusCommand(g *globals) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "status",
+		Short: "Show to whom the network delivers addresses, and to whom it should",
+		Long: `Show, for each announcer of all nodes, to whom the network delivers the addresses, by
+what was seen last, and whether the node could have them moved to itself.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var st api.Status
+			if err := ask(cmd, g, api.PathStatus, struct{}{}, &st); err != nil {
+				return err
+			}
+			nodes := make(map[string][]api.Announcer)
+			var rows [][]string
+			var why []string
+			for _, n := range st.Nodes {
+				nodes[n.Name] = append([]api.Announcer{}, n.Announcers...)
+				for _, a := range n.Announcers {
+					rows = append(rows, append([]string{n.Name}, announcerRow(a)...))
+					why = append(why, announcerWhy(n.Name+": ", a)...)
+				}
+			}
+			if g.json {
+				return printJSON(cmd.OutOrStdout(), nodes)
+			}
+			if len(rows) == 0 {
+				fmt.Fprintln(cmd.OutOrStdout(), noAnnouncers)
+				return nil
+			}
+			table(cmd.OutOrStdout(), "NODE\t"+announcerHeader, rows)
+			for _, line := range why {
+				fmt.Fprintln(cmd.OutOrStdout(), line)
+			}
+			return nil
+		},
+	}
+	g.jsonFlag(c)
+	return c
+}
+
+const noAnnouncers = "all addresses are announced by ARP alone, or not at all"
+
+func announceCheckCommand(g *globals) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "check",
+		Short: "Look now whether this node could have the addresses delivered to it",
+		Long: `Look now whether this node could have the addresses delivered to it if it came to own
+them: credentials, permissions, what they name. It changes nothing. The exit code is 1
+if something is in the way.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var all []api.Announcer
+			if err := ask(cmd, g, api.PathAnnounceCheck, struct{}{}, &all); err != nil {
+				return err
+			}
+			code := exitOK
+			var rows [][]string
+			for _, a := range all {
+				if a.Unready != "" {
+					code = exitError
+				}
+				text := readyText(a)
+				if a.Unready != "" {
+					text += ": " + a.Unready
+				}
+				rows = append(rows, []string{a.Instance, a.Announcer, text})
+			}
+			switch {
+			case g.json:
+				if err := printJSON(cmd.OutOrStdout(), append([]api.Announcer{}, all...)); err != nil {
+					return err
+				}
+			case len(all) == 0:
+				fmt.Fprintln(cmd.OutOrStdout(), noAnnouncers)
+			default:
+				table(cmd.OutOrStdout(), "INSTANCE\tANNOUNCER\tCOULD TAKE THEM", rows)
+			}
+			if code != exitOK {
+				return quietError{code}
+			}
+			return nil
+		},
+	}
+	g.jsonFlag(c)
+	return c
+}
+
+func announceMoveCommand(g *globals) *cobra.Command {
+	dry := false
+	c := &cobra.Command{
+		Use:   "move --dry-run",
+		Short: "Show what would be asked if this node came to own the addresses",
+		Args:  cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if !dry {
+				return usageError{api.WithHint(fmt.Errorf("only with --dry-run: the network follows the owner by itself"), "to move the owner: raftvip transfer")}
+			}
+			return call(cmd, g, api.PathAnnouncePlan, struct{}{}, planText)
+		},
+	}
+	c.Flags().BoolVar(&dry, "dry-run", false, "change nothing")
+	g.jsonFlag(c)
+	return c
+}
+
+func planText(all []api.AnnouncerPlan) string {
+	if len(all) == 0 {
+		return noAnnouncers
+	}
+	var lines []string
+	for _, p := range all {
+		for _, a := range p.Request.Addresses {
+			line := fmt.Sprintf("%s: %s would be asked to deliver %s to %s", p.Request.Instance, p.Announcer, a.Address, p.Request.Node)
+			if len(a.Words) > 0 {
+				line += " (" + strings.Join(a.Words, " ") + ")"
+			}
+			lines = append(lines, line)
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
+const announcerHeader = "INSTANCE\tANNOUNCER\tADDRESSES\tOWNS\tHAS THEM\tLAST MOVED HERE\tCOULD TAKE THEM"
+
+func announcerRow(a api.Announcer) []string {
+	var addresses []string
+	for _, ip := range a.Addresses {
+		addresses = append(addresses, ip.String())
+	}
+	has, moved := "-", "-"
+	switch {
+	case a.Error != "":
+		has = "not known"
+	case a.Here:
+		has = "yes"
+	case a.Holder != "":
+		has = "no: " + a.Holder
+	case a.Wanted:
+		has = "not yet"
+	}
+	if !a.Ensured.IsZero() {
+		moved = display.Time(a.Ensured) + ", in " + seconds(a.Took)
+		if !a.Changed {
+			moved += ", was there"
+		}
+	}
+	return []string{a.Instance, a.Announcer, strings.Join(addresses, " "), yesNo(a.Wanted), has, moved, readyText(a)}
+}
+
+func readyText(a api.Announcer) string {
+	switch {
+	case a.Checked.IsZero():
+		return "not known yet"
+	case a.Unready != "":
+		return "no"
+	}
+	return "yes"
+}
+
+// announcerWhy says, in lines, what is wrong.
+func announcerWhy(who string, a api.Announcer) (lines []string) {
+	who += a.Announcer + ": "
+	if a.Error != "" {
+		lines = append(lines, display.Line(who+a.Error+" ("+a.Class+")"))
+	}
+	if a.Unready != "" && a.Unready != a.Error {
+		lines = append(lines, display.Line(who+"could not take them: "+a.Unready))
+	}
+	if a.Warning != "" {
+		lines = append(lines, display.Line(who+a.Warning))
+	}
+	return lines
+}
+
+func yesNo(b bool) string {
+	if b {
+		return "yes"
+	}
+	return "no"
+}
+
+// printAnnouncers shows those of this node.
+func printAnnouncers(w io.Writer, all []api.Announcer) {
+	if len(all) == 0 {
+		return
+	}
+	fmt.Fprintln(w)
+	var rows [][]string
+	for _, a := range all {
+		rows = append(rows, announcerRow(a))
+	}
+	table(w, announcerHeader, rows)
+	for _, a := range all {
+		for _, line := range announcerWhy("", a) {
+			fmt.Fprintln(w, line)
+		}
+	}
+}

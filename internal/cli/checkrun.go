@@ -1,0 +1,69 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/check"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/display"
+)
+
+// A checkRun is how one check went that "check-config --run" has run.
+type checkRun struct {
+	Script string  `json:"script"`
+	OK     bool    `json:"ok"`
+	Result string  `json:"result"`
+	Took   float64 `json:"took_seconds"`
+	Output string  `json:"output,omitempty"`
+}
+
+// runChecks runs each check that an instance tracks once, all at the same time, as the
+// users that they have in the file.
+func runChecks(ctx context.Context, c *config.Config) []checkRun {
+	used := make(map[string]bool)
+	for _, in := range c.Instances {
+		for _, t := range in.TrackScripts {
+			used[t.Name] = true
+		}
+	}
+	serving, stop := context.WithCancel(context.WithoutCancel(ctx))
+	runner, served := check.NewRunner(), make(chan struct{})
+	go func() { defer close(served); runner.Serve(serving) }()
+	defer func() { stop(); <-served }()
+
+	runs := []checkRun{}
+	for _, s := range c.Scripts {
+		if used[s.Name] {
+			runs = append(runs, checkRun{Script: s.Name})
+		}
+	}
+	var all sync.WaitGroup
+	for i := range runs {
+		for _, s := range c.Scripts {
+			if s.Name != runs[i].Script {
+				continue
+			}
+			all.Go(func() {
+				begun := time.Now()
+				r := runner.Run(ctx, check.Command{Argv: s.Argv, User: s.User, Group: s.Group, Global: c.Global, Timeout: s.Timeout})
+				runs[i].OK, runs[i].Result = r.Exited && r.Status == 0, r.Text
+				runs[i].Took, runs[i].Output = time.Since(begun).Seconds(), r.Output
+			})
+		}
+	}
+	all.Wait()
+	return runs
+}
+
+func printRuns(w io.Writer, runs []checkRun) {
+	for _, r := range runs {
+		fmt.Fprintf(w, "check %s: %s in %s\n", r.Script, r.Result, time.Duration(r.Took*float64(time.Second)).Round(time.Millisecond))
+		if r.Output != "" {
+			fmt.Fprintln(w, display.Text("    "+r.Output))
+		}
+	}
+}

@@ -1,0 +1,76 @@
+package cli
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
+)
+
+func configCommand(g *globals) *cobra.Command {
+	c := &cobra.Command{Use: "config", Short: "The configuration as it is understood, and as the cluster has it"}
+	c.AddCommand(configShowCommand(g), configDiffCommand(g))
+	needCommand(c)
+	return c
+}
+
+func configShowCommand(g *globals) *cobra.Command {
+	return &cobra.Command{
+		Use:   "show [FILE]",
+		Short: "Print a configuration with all defaults, and where each value comes from",
+		Long: `Print the configuration of this node, or that of FILE, with all definitions, includes
+and conditions resolved: each value with the file and line where it is written, or
+"default". What is printed is a configuration itself. Passwords are left out.`,
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 1 {
+				g.config = args[0]
+			}
+			c, _, err := g.settings().LoadConfig()
+			if err != nil {
+				return err
+			}
+			return config.Show(cmd.OutOrStdout(), c)
+		},
+	}
+}
+
+// diffResult is what config diff prints with --json.
+type diffResult struct {
+	File        string   `json:"file"`
+	Differences []string `json:"differences"`
+}
+
+func configDiffCommand(g *globals) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "diff",
+		Short: "Print how this node's file differs from what the cluster does",
+		Long: `Print how this node's configuration file, as the daemon read it last, differs from what
+the cluster does. The exit code is 1 if it does. "raftvip reload" proposes the file.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var st api.Status
+			if err := ask(cmd, g, api.PathStatus, struct{}{}, &st); err != nil {
+				return err
+			}
+			r := diffResult{File: st.Config.File, Differences: append([]string{}, st.Config.Drift...)}
+			if g.json {
+				if err := printJSON(cmd.OutOrStdout(), r); err != nil {
+					return err
+				}
+			} else {
+				for _, line := range r.Differences {
+					fmt.Fprintln(cmd.OutOrStdout(), line)
+				}
+			}
+			if len(r.Differences) > 0 {
+				return quietError{exitError}
+			}
+			return nil
+		},
+	}
+	g.jsonFlag(c)
+	return c
+}

@@ -1,0 +1,142 @@
+package cli
+
+import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
+)
+
+func debugCommand(g *globals) *cobra.Command {
+	c := &cobra.Command{Use: "debug", Short: "What a report of a fault needs"}
+	c.AddCommand(&cobra.Command{
+		Use:   "bundle [FILE]",
+		Short: "Collect what this node knows in one file, without secrets",
+		Long: `Collect what this node knows in FILE, a tar archive (default raftvip-HOST-TIME.tar.gz;
+"-" for standard output): status, history, the replicated state, metrics, the addresses and
+deadlines in the guard's maps, doctor's findings, the configuration as it is
+understood, without passwords, the log of the service, what the daemon's goroutines do,
+and interfaces, addresses, neighbours, routes, rules and packet filters of the machine. What
+cannot be had is named in it. It has addresses and names of your network: look at it before
+you give it to others.`,
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			host, err := os.Hostname()
+			if err != nil {
+				return err
+			}
+			name := fmt.Sprintf("raftvip-%s-%s", host, time.Now().UTC().Format("20060102T150405Z"))
+			path := name + ".tar.gz"
+			if len(args) == 1 {
+				path = args[0]
+			}
+			if path == "-" {
+				return writeBundle(cmd.OutOrStdout(), name, g.evidence(cmd))
+			}
+			f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+			if err != nil {
+				return fmt.Errorf("write bundle: %w", err)
+			}
+			if err := errors.Join(writeBundle(f, name, g.evidence(cmd)), f.Close()); err != nil {
+				return errors.Join(err, os.Remove(path))
+			}
+			fmt.Fprintln(cmd.OutOrStdout(), path)
+			return nil
+		},
+	})
+	needCommand(c)
+	return c
+}
+
+// A piece is a file of a bundle.
+type piece struct {
+	name string
+	read func() ([]byte, error)
+}
+
+// collectWithin bounds what each piece may take.
+const collectWithin = time.Minute
+
+// evidence is all that a bundle has.
+func (g *globals) evidence(cmd *cobra.Command) []piece {
+	asked := func(path string) func() ([]byte, error) {
+		return func() ([]byte, error) {
+			var answer json.RawMessage
+			err := g.client().Call(cmd.Context(), path, struct{}{}, &answer)
+			return answer, err
+		}
+	}
+	ran := func(argv ...string) piece {
+		return piece{strings.NewReplacer(" ", "-", "/", "").Replace(strings.Join(argv, " ")) + ".txt", func() ([]byte, error) {
+			ctx, cancel := context.WithTimeout(cmd.Context(), collectWithin)
+			defer cancel()
+			return exec.CommandContext(ctx, argv[0], argv[1:]...).CombinedOutput()
+		}}
+	}
+	return []piece{
+		{"version.txt", func() ([]byte, error) { return []byte(version + "\n"), nil }},
+		{"status.json", asked(api.PathStatus)},
+		{"history.json", asked(api.PathHistory)},
+		{"state.json", asked(api.PathDebugState)},
+		{"guard.json", asked(api.PathDebugGuard)},
+		{"metrics.txt", func() ([]byte, error) { return g.client().Text(cmd.Context(), "/metrics") }},
+		{"doctor.json", asked(api.PathDoctor)},
+		{"goroutines.txt", func() ([]byte, error) { return g.client().Text(cmd.Context(), api.PathGoroutines) }},
+		{"config.txt", func() ([]byte, error) {
+			c, _, err := g.settings().LoadConfig()
+			if err != nil {
+				return nil, err
+			}
+			var out bytes.Buffer
+			err = config.Show(&out, c)
+			return out.Bytes(), err
+		}},
+		ran("journalctl", "--no-pager", "-o", "short-iso-precise", "-n", "20000", "-u", "raftvip", "-u", "raftvip-scripts"),
+		ran("uname", "-a"),
+		ran("ip", "-details", "-statistics", "link"),
+		ran("ip", "address"),
+		ran("ip", "neighbour"),
+		ran("ip", "route", "show", "table", "all"),
+		ran("ip", "rule"),
+		ran("ip", "-6", "rule"),
+		ran("nft", "list", "ruleset"),
+		ran("sysctl", "net.ipv4.conf", "net.ipv6.conf"),
+	}
+}
+
+// writeBundle writes the pieces as files of one directory. One that cannot be had has the
+// reason in its place.
+func writeBundle(w io.Writer, dir string, pieces []piece) error {
+	zipped := gzip.NewWriter(w)
+	out := tar.NewWriter(zipped)
+	for _, p := range pieces {
+		body, err := p.read()
+		if err != nil {
+			body = fmt.Appendf(body, "\nerror: %v\n", err)
+		}
+		h := &tar.Header{Name: dir + "/" + p.name, Mode: 0o600, Size: int64(len(body)), ModTime: time.Now()}
+		if err = out.WriteHeader(h); err == nil {
+			_, err = out.Write(body)
+		}
+		if err != nil {
+			return fmt.Errorf("write bundle: %w", err)
+		}
+	}
+	if err := errors.Join(out.Close(), zipped.Close()); err != nil {
+		return fmt.Errorf("write bundle: %w", err)
+	}
+	return nil
+}

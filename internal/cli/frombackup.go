@@ -1,0 +1,229 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftvip/raftvip/cluster"
+	"github.com/raftvip/raftvip/cluster/backup"
+	"github.com/raftvip/raftvip/cluster/identity"
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/cluster/store"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/display"
+	"github.com/raftvip/raftvip/internal/node/advertise"
+	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/placement"
+	"github.com/raftvip/raftvip/internal/server"
+)
+
+// recoverFromBackup begins a cluster from a file, in the data directory of a daemon that
+// does not run.
+func recoverFromBackup(cmd *cobra.Command, g *globals, n *nodeFlags, file string, iKnow []string) error {
+	b, err := readBackup(file)
+	if err != nil {
+		return err
+	}
+	c, _, err := g.settings().LoadConfig()
+	if err != nil {
+		return err
+	}
+	data, err := store.OpenDataDir(c.Raft.DataDir)
+	if err != nil {
+		if errors.Is(err, store.ErrDataDirInUse) {
+			err = api.WithHint(err, "stop the daemon first: systemctl stop raftvip")
+		}
+		return err
+	}
+	defer data.Close()
+	old, err := data.Identity()
+	if err != nil && !errors.Is(err, store.ErrEmptyDataDir) {
+		return err
+	}
+	if n.name == "" {
+		n.name = c.Raft.NodeID
+		if old.ClusterID == b.ClusterID {
+			n.name = old.Name
+		}
+	}
+	if err := state.CheckName(n.name); err != nil {
+		return usageError{err}
+	}
+	secret, known, err := secretFor(b, data, c)
+	if err != nil {
+		return err
+	}
+	s := b.Default().State
+	w := cmd.ErrOrStderr()
+	var lost []string
+	for _, node := range s.SortedNodes() {
+		lost = append(lost, node.Name)
+	}
+	if known {
+		fmt.Fprintln(w, "asking all members of the backup whether they are there ...")
+		if alive := answering(cmd.Context(), s, secret); len(alive) > 0 {
+			return api.WithHint(fmt.Errorf("the cluster of the backup is not gone: %s", strings.Join(alive, ", ")),
+				"join it (raftvip join), recover it there (raftvip recover), or stop those daemons first")
+		}
+	}
+	fmt.Fprintf(w, `
+%s: cluster %s as %s had it %s
+
+%s begins it anew, and owns its %s. What has changed since is lost.
+Its members of then (%s) are none any more.
+
+THIS IS WRONG while any of them runs: two machines would answer for the addresses.
+`, file, b.ClusterID, b.Node, ago(time.Now(), b.Made), n.name, addressesOf(countAddresses(s)), strings.Join(lost, ", "))
+	if !known {
+		fmt.Fprintln(w, "\nwarning: the secret of the cluster is not known here. It gets a new one and another ID, its tokens end, and\nmembers of before that come back NEVER HEAR of this: keep them off, or clear their data dirs.")
+	}
+	if inUse := s.Secret.Fingerprint; known && inUse != "" && inUse != secret.Fingerprint() {
+		fmt.Fprintln(w, "\nwarning: the secret that is known here is not the one that the backup was made under. Unless it is the\nnewest, members of before that come back NEVER HEAR of this: keep them off, or clear their data dirs.")
+	}
+	fmt.Fprintln(w)
+	if len(iKnow) == 0 {
+		if err := confirm(cmd, []string{n.name}); err != nil {
+			return err
+		}
+	} else if len(iKnow) != 1 || iKnow[0] != n.name {
+		return usageError{fmt.Errorf("recover: --i-know %s: from a backup the only survivor is this node, %s", strings.Join(iKnow, ","), n.name)}
+	}
+
+	id := store.Identity{NodeID: store.NewNodeID(n.name), Name: n.name, Advertise: n.advertise, Witness: c.Raft.Witness, Listen: old.Listen}
+	virtual := placement.FileAddresses(c)
+	for _, in := range s.Instances {
+		for _, a := range in.Addresses {
+			virtual = append(virtual, a.Prefix.Addr())
+		}
+	}
+	if id.Chosen, err = advertise.Address(id, c, nil, virtual); err != nil {
+		return err
+	}
+	epoch, err := newestEpoch(s, data, old, b.ClusterID)
+	if err != nil {
+		return err
+	}
+	before, err := cluster.BeginEpoch(data, id, pki.Keyring{Primary: secret}, []*backup.Backup{b}, state.Renewal{
+		Epoch: epoch.Next(), At: time.Now().UTC(), ClusterID: secret.ClusterID(),
+		Nodes:  []state.NodeRecord{{ID: id.NodeID, Name: id.Name, Address: id.Chosen, Witness: id.Witness}},
+		Reason: fmt.Sprintf("recovered on %s from a backup of %s", n.name, display.UTC(b.Made)),
+	}, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return err
+	}
+	// It takes the place of what is there when the directory is opened again.
+	if err := data.Close(); err != nil {
+		return err
+	}
+	again, err := store.OpenDataDir(c.Raft.DataDir)
+	if err != nil {
+		return err
+	}
+	defer again.Close()
+	out := cmd.OutOrStdout()
+	fmt.Fprintf(out, "cluster %s: first node %s at %s, data in %s\n", secret.ClusterID(), id.Name, id.Chosen, again.Path())
+	if old.NodeID != "" {
+		fmt.Fprintf(out, "what was there before is in %s\n", before)
+	}
+	if !n.now {
+		fmt.Fprintf(out, "\nStart it here:\n\n    raftvip run            (or: systemctl enable --now raftvip)\n")
+	}
+	return n.startService(cmd.Context(), g, again, out, w)
+}
+
+func readBackup(path string) (*backup.Backup, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, fmt.Errorf("read backup: %w", err)
+	}
+	defer f.Close()
+	data, err := io.ReadAll(io.LimitReader(f, backup.MaxSize+1))
+	if err != nil {
+		return nil, fmt.Errorf("read backup: %w", err)
+	}
+	b, err := backup.Decode(data)
+	if errors.Is(err, backup.ErrNewer) {
+		err = api.WithHint(err, "install the version of raftvip that made it, or a newer one")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s cannot be used: %w", path, err)
+	}
+	return b, nil
+}
+
+// secretFor finds the newest secret of the backup's cluster: in the file, in the data directory,
+// or by secret_file. Without one the cluster gets a new one, and known is false.
+func secretFor(b *backup.Backup, data *store.DataDir, c *config.Config) (secret pki.Secret, known bool, err error) {
+	consider := func(s pki.Secret, err error) {
+		if err == nil && s.ClusterID() == b.ClusterID && (!known || s.Generation() > secret.Generation()) {
+			secret, known = s, true
+		}
+	}
+	consider(pki.ParseSecret(b.Secret))
+	consider(data.Secret())
+	fresh := pki.NewSecret()
+	if c.Raft.SecretFile != "" {
+		fresh, err = server.ReadSecretFile(c.Raft.SecretFile)
+		consider(fresh, err)
+	}
+	if known {
+		return secret, true, nil
+	}
+	return fresh, false, err
+}
+
+// answering says which members of a state answer, and where.
+func answering(ctx context.Context, s *state.State, secret pki.Secret) (alive []string) {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	var mu sync.Mutex
+	var asked sync.WaitGroup
+	for _, node := range s.SortedNodes() {
+		asked.Go(func() {
+			h, err := cluster.Ask(ctx, node.Address, secret, nil, store.NewNodeID("recover"))
+			if errors.Is(err, pki.ErrOtherSecret) || pki.Refused(err) {
+				h.Name = node.Name // it runs, with a rotated secret or a tls block
+			} else if err != nil {
+				return // gone, or another cluster's
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			alive = append(alive, fmt.Sprintf("%s answers at %s", h.Name, node.Address))
+		})
+	}
+	asked.Wait()
+	return alive
+}
+
+// newestEpoch is the newest that is known here of the cluster.
+func newestEpoch(s *state.State, data *store.DataDir, old store.Identity, clusterID string) (identity.Epoch, error) {
+	newest := s.Epoch
+	if old.ClusterID != clusterID {
+		return newest, nil
+	}
+	if newest.Before(old.Epoch) {
+		newest = old.Epoch
+	}
+	successor, err := data.Successor()
+	if err == nil && successor != nil && newest.Before(successor.Epoch) {
+		newest = successor.Epoch
+	}
+	return newest, err
+}
+
+func countAddresses(s *state.State) (n int) {
+	for _, in := range s.Instances {
+		n += len(in.Addresses)
+	}
+	return n
+}

@@ -1,0 +1,111 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/display"
+)
+
+func historyCommand(g *globals) *cobra.Command {
+	var filter historyFilter
+	var since string
+	c := &cobra.Command{
+		Use:   "history",
+		Short: "Show who owned the addresses, when and why",
+		Args:  cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if filter.last < 0 {
+				return usageError{fmt.Errorf("--last %d: must not be negative; 0 shows all", filter.last)}
+			}
+			if cmd.Flags().Changed("since") {
+				if filter.since, err = display.ParseSince(since, time.Now()); err != nil {
+					return usageError{fmt.Errorf("--since %w", err)}
+				}
+			}
+			var moves []api.Move
+			if err := ask(cmd, g, api.PathHistory, struct{}{}, &moves); err != nil {
+				return err
+			}
+			// A misspelt group must not look like one that has never moved.
+			if filter.group != "" && !slices.ContainsFunc(moves, func(m api.Move) bool { return m.Group == filter.group }) {
+				if _, err := askStatus(cmd, g, filter.group); err != nil {
+					return err
+				}
+			}
+			if g.json {
+				return printJSON(cmd.OutOrStdout(), filter.apply(moves))
+			}
+			several := slices.ContainsFunc(moves, func(m api.Move) bool { return m.Group != moves[0].Group })
+			printHistory(cmd.OutOrStdout(), filter.apply(moves), several)
+			return nil
+		},
+	}
+	g.jsonFlag(c)
+	c.Flags().IntVarP(&filter.last, "last", "n", 0, "only the last `N` (default all)")
+	c.Flags().StringVar(&since, "since", "", "only from `TIME` on: an age (90m, 7d), a local time (2026-03-01, \"2026-03-01 14:05\"), or RFC 3339")
+	groupFlag(c, &filter.group)
+	return c
+}
+
+// A historyFilter selects moves. Its zero value selects all.
+type historyFilter struct {
+	group string
+	since time.Time
+	last  int // of those that group and since leave
+}
+
+// apply never returns nil, which JSON would print as null.
+func (f historyFilter) apply(moves []api.Move) []api.Move {
+	out := []api.Move{}
+	for _, m := range moves {
+		if (f.group == "" || m.Group == f.group) && !m.At.Before(f.since) {
+			out = append(out, m)
+		}
+	}
+	if f.last > 0 && len(out) > f.last {
+		return out[len(out)-f.last:]
+	}
+	return out
+}
+
+func printHistory(w io.Writer, moves []api.Move, withGroup bool) {
+	head := "#\tWHEN\tTERM\tOWNER\tGAP\tWHY"
+	if withGroup {
+		head = "GROUP\t" + head
+	}
+	var rows [][]string
+	for _, m := range moves {
+		row := []string{
+			fmt.Sprint(m.Seq), display.TimeMillis(m.At), fmt.Sprint(m.Term),
+			dash(m.From) + " -> " + dash(m.To), gapText(m), m.Reason,
+		}
+		if withGroup {
+			row = append([]string{m.Group}, row...)
+		}
+		rows = append(rows, row)
+	}
+	table(w, head, rows)
+}
+
+// gapText is how long clients were without an answer, from the least to the most that
+// it can have been.
+func gapText(m api.Move) string {
+	most, least := seconds(m.Gap), seconds(m.GapLeast)
+	switch {
+	case m.To == "" || m.From == "" && m.Gap == 0:
+		return "-"
+	case m.Gap == 0:
+		return "unknown"
+	case m.GapLeast == 0:
+		return "up to " + most
+	case most == least:
+		return most
+	}
+	return least + " to " + most
+}

@@ -1,0 +1,372 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftvip/raftvip/cluster/store"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/dataplane"
+	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/placement"
+	"github.com/raftvip/raftvip/internal/server"
+	"github.com/raftvip/raftvip/internal/sys/vmac"
+	"github.com/raftvip/raftvip/vip"
+	"github.com/raftvip/raftvip/vip/guard"
+	"github.com/raftvip/raftvip/vip/route"
+)
+
+func checkConfigCommand(g *globals) *cobra.Command {
+	var nodes []string
+	var run bool
+	c := &cobra.Command{
+		Use:   "check-config [FILE]...",
+		Short: "Check a configuration file",
+		Long: `Check a configuration file, all of it, and print every problem with file and line,
+and the ownership groups: the instances of one always have the same owner.
+The exit code is 0 if it can be used, also with warnings, and 1 if not. Several files are
+those of several nodes: they are compared, and nothing is looked up on this machine.`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(nodes) > 0 || len(args) > 1 {
+				return checkNodes(cmd.OutOrStdout(), g, args, nodes)
+			}
+			path := g.settings().ConfigPath
+			if len(args) == 1 {
+				path = args[0]
+			}
+			return checkConfig(cmd.Context(), cmd.OutOrStdout(), g, path, run)
+		},
+	}
+	g.jsonFlag(c)
+	c.Flags().BoolVar(&run, "run", false, "run every check once too, and show how it went")
+	c.Flags().StringSliceVar(&nodes, "nodes", nil, "compare what one file says on each of these `NODES`, by its @ID lines")
+	return c
+}
+
+// checkResult is what check-config prints with --json.
+type checkResult struct {
+	File     string   `json:"file"`
+	OK       bool     `json:"ok"`
+	Errors   []string `json:"errors"`
+	Warnings []string `json:"warnings"`
+	// Ownership and Groups are who owns what; not in a file that cannot be used.
+	Ownership string            `json:"ownership,omitempty"`
+	Groups    []placement.Group `json:"groups,omitempty"`
+	// Checks are how the checks went, with --run.
+	Checks []checkRun `json:"checks,omitempty"`
+
+	said []string // errors and warnings in the order of the file
+}
+
+// checkNodes checks the files of several nodes, or one file as several nodes read it, and
+// what they say together.
+func checkNodes(w io.Writer, g *globals, paths, ids []string) error {
+	type result struct {
+		Files    []checkResult `json:"files"`
+		Together []string      `json:"together"`
+	}
+	r := result{Together: []string{}}
+	var nodes []config.NodeFile
+	type reading struct{ name, path, id string }
+	var readings []reading
+	for _, path := range paths {
+		readings = append(readings, reading{path, path, g.configID})
+	}
+	if len(ids) > 0 {
+		if len(paths) != 1 {
+			return usageError{errors.New("--nodes: goes with one file")}
+		}
+		readings = nil
+		for _, id := range ids {
+			readings = append(readings, reading{id, paths[0], id})
+		}
+	}
+	for _, one := range readings {
+		c, diags := config.Load(one.path, config.Options{ConfigID: one.id, HostName: one.id})
+		r.Files = append(r.Files, resultOf(one.name, c, diags))
+		if c != nil {
+			nodes = append(nodes, config.NodeFile{Name: one.name, Config: c})
+		}
+	}
+	usable := len(nodes) == len(readings)
+	if usable {
+		r.Together = append(r.Together, config.Compare(nodes)...)
+	}
+	if g.json {
+		if err := printJSON(w, r); err != nil {
+			return err
+		}
+	} else {
+		for _, f := range r.Files {
+			f.print(w)
+		}
+		for _, line := range r.Together {
+			fmt.Fprintln(w, "warning:", line)
+		}
+	}
+	if !usable {
+		return quietError{exitError}
+	}
+	return nil
+}
+
+func resultOf(path string, c *config.Config, diags []config.Diagnostic) checkResult {
+	r := checkResult{File: path, OK: c != nil && !config.HasErrors(diags), Errors: []string{}, Warnings: []string{}}
+	for _, d := range diags {
+		r.said = append(r.said, d.String())
+		if d.Severity == config.SeverityError {
+			r.Errors = append(r.Errors, d.String())
+		} else {
+			r.Warnings = append(r.Warnings, d.String())
+		}
+	}
+	if r.OK {
+		r.Ownership, r.Groups = string(c.Raft.Ownership), placement.GroupsOf(c)
+	}
+	return r
+}
+
+// print writes all that was said in the order of the file, and the ownership groups.
+func (r checkResult) print(w io.Writer) {
+	for _, line := range r.said {
+		fmt.Fprintln(w, line)
+	}
+	fmt.Fprintf(w, "%s: %s, %s\n", r.File, count(len(r.Errors), "error"), count(len(r.Warnings), "warning"))
+	for _, group := range r.Groups {
+		fmt.Fprintf(w, "ownership %s: group %s: %s\n", r.Ownership, group.Name, strings.Join(group.Instances, ", "))
+	}
+}
+
+// checkConfig checks a file, and with run runs each of its checks once.
+func checkConfig(ctx context.Context, w io.Writer, g *globals, path string, run bool) error {
+	if path == "" {
+		path = configfile.DefaultConfigPath
+	}
+	options := config.System(config.Options{ConfigID: g.configID, AllIncludes: g.allConfig})
+	seen, asked := checkedByDaemon(g, path)
+	options.MayCome = asked // what the machine lacks is for the daemon to say
+	c, diags := config.Load(path, options)
+	if asked {
+		diags = seen
+	}
+	if c != nil && !config.HasErrors(diags) {
+		diags = append(diags, checkMachine(c)...)
+	}
+	r := resultOf(path, c, diags)
+	if run && r.OK {
+		r.Checks = runChecks(ctx, c)
+	}
+	if g.json {
+		if err := printJSON(w, r); err != nil {
+			return err
+		}
+	} else {
+		r.print(w)
+		printRuns(w, r.Checks)
+		if r.OK {
+			if n := len(c.Raft.Peers); n > 0 && server.SurvivalWarning(n) != "" {
+				fmt.Fprintln(w, "warning:", server.SurvivalWarning(n))
+			} else if n == 0 && slices.ContainsFunc(c.Instances, inCluster) {
+				fmt.Fprintln(w, "if it is for two nodes:", server.ThirdVote)
+			}
+		}
+	}
+	if !r.OK {
+		return quietError{exitError}
+	}
+	return nil
+}
+
+// checkedByDaemon asks the daemon of this node, if one answers, what is wrong with a file. It
+// may see less of the machine than this command, or know that it needs none of it.
+func checkedByDaemon(g *globals, path string) ([]config.Diagnostic, bool) {
+	path, err := filepath.Abs(path)
+	if err != nil {
+		return nil, false
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), noDaemonWait)
+	defer cancel()
+	var got api.Checked
+	err = g.client().Call(ctx, api.PathCheck, api.CheckRequest{File: path, ConfigID: g.configID, AllIncludes: g.allConfig}, &got)
+	return got.Diagnostics, err == nil // otherwise the command looks itself
+}
+
+// checkMachine looks at what a file names outside of itself.
+func checkMachine(c *config.Config) (diags []config.Diagnostic) {
+	if c.Raft.SecretFile != "" {
+		_, err := server.ReadSecretFile(c.Raft.SecretFile)
+		d := config.Diagnostic{Pos: c.Raft.SecretPos, Severity: config.SeverityError}
+		switch {
+		case errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0:
+			d.Severity, d.Message = config.SeverityWarning, "secret_file: only root can look at it"
+			diags = append(diags, d)
+		case err != nil:
+			d.Message = fmt.Sprintf("secret_file: %s; %s", err, hintOf(err))
+			diags = append(diags, d)
+		}
+	}
+	if _, err := pki.LoadExternal(c.Raft.TLS.CA, c.Raft.TLS.Cert, c.Raft.TLS.Key); err != nil {
+		d := config.Diagnostic{Pos: c.Raft.TLSPos, Severity: config.SeverityError, Message: "tls: " + err.Error()}
+		if errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0 {
+			d.Severity, d.Message = config.SeverityWarning, "tls: only root can look at its files"
+		}
+		diags = append(diags, d)
+	}
+	off, err := server.OffSubnets(c)
+	if err != nil {
+		return diags // without interfaces there is nothing to compare with
+	}
+	for _, in := range c.Instances {
+		for _, a := range in.Addresses {
+			if text := off[a.Prefix.Addr()]; text != "" {
+				diags = append(diags, config.Diagnostic{Pos: a.Pos, Severity: config.SeverityWarning, Message: text})
+			}
+		}
+	}
+	return diags
+}
+
+// inCluster tells whether an instance is owned by a vote, rather than by VRRP alone.
+func inCluster(in *config.Instance) bool { return in.VRRP == nil || in.VRRP.Mode != config.VRRPOnly }
+
+func cleanupCommand(g *globals) *cobra.Command {
+	return &cobra.Command{
+		Use:   "cleanup",
+		Short: "Remove the addresses and guards that a dead daemon left",
+		Long: `Remove the addresses and guards that a dead daemon left in this network namespace, and
+its interfaces with a virtual MAC address.
+If its lease still runs, the addresses are removed when that has ended, since no other
+node can take them over earlier. It needs neither a daemon nor a data directory;
+addresses that raftvip did not add stay. It does nothing while a daemon runs. The
+guard of an address that is still on an interface stays and keeps it silent.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return cleanup(cmd, g)
+		},
+	}
+}
+
+func cleanup(cmd *cobra.Command, g *globals) error {
+	if err := requireRoot(); err != nil {
+		return api.WithHint(err, "run as root")
+	}
+	if err := noDaemon(cmd.Context(), g); err != nil {
+		return err
+	}
+	s := g.settings()
+	raft := s.Raft() // also of a file that has errors elsewhere
+	dir, pins := raft.DataDir, raft.GuardPinDir
+	journal := filepath.Join(dir, dataplane.JournalFile)
+	host, err := vip.OpenHost()
+	if err != nil {
+		return err
+	}
+	defer host.Close()
+	left, err := vip.Leftovers(host, journal)
+	if err != nil {
+		return err
+	}
+	options := guard.Options{PinDir: pins}
+	for _, l := range left {
+		options.Leftovers = append(options.Leftovers, l.Addr)
+	}
+	// Whoever runs holds the guard of this network namespace, whatever its socket is.
+	// Held here it keeps a daemon from starting meanwhile.
+	remains, err := guard.Seize(options)
+	if err != nil {
+		if errors.Is(err, guard.ErrInUse) {
+			err = api.WithHint(fmt.Errorf("a daemon is running in this network namespace: %w", err), "stop it first; it cleans up when it ends")
+		}
+		return err
+	}
+	defer remains.Close()
+	// No other node can own before the lease has ended. To be silent earlier would only
+	// have clients wait.
+	ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
+	defer stop()
+	if err := waiting(cmd.ErrOrStderr(), func() error { return remains.Await(ctx, store.LongestLease(dir)) }); err != nil {
+		return fmt.Errorf("wait for the dead daemon's lease to end, nothing was removed: %w", err)
+	}
+	routes, err := route.Open(host)
+	if err != nil {
+		return err
+	}
+	defer routes.Close()
+	also, routesErr := routes.RemoveLeftovers()
+	removed, err := vip.RemoveLeftovers(host, journal, nil)
+	for _, l := range removed {
+		fmt.Fprintf(cmd.OutOrStdout(), "removed %s from %s\n", l.Prefix, l.Link)
+	}
+	for _, name := range also {
+		fmt.Fprintf(cmd.OutOrStdout(), "removed %s\n", name)
+	}
+	interfaces, vmacErr := vmac.RemoveLeftovers()
+	for _, name := range interfaces {
+		fmt.Fprintf(cmd.OutOrStdout(), "removed interface %s\n", name)
+	}
+	// The guard goes last: until the addresses are gone it keeps them silent.
+	if err = errors.Join(err, vmacErr); err != nil {
+		return api.WithHint(fmt.Errorf("remove addresses: %w", err), "the guard stays and keeps them silent: remove them by hand (ip address del), then run raftvip cleanup again")
+	}
+	if err := remains.Remove(); err != nil {
+		if errors.Is(err, guard.ErrAddressLeft) {
+			err = api.WithHint(err, "nothing shows that raftvip put it there: remove it (ip address del), run raftvip cleanup again, then it may come back")
+		}
+		return err
+	}
+	return routesErr
+}
+
+// noDaemonWait bounds the question whether a daemon runs: one that is frozen takes
+// the question and does not answer.
+const noDaemonWait = 3 * time.Second
+
+// noDaemon returns an error unless nobody listens on the control socket.
+func noDaemon(ctx context.Context, g *globals) error {
+	ctx, cancel := context.WithTimeout(ctx, noDaemonWait)
+	defer cancel()
+	var st api.Status
+	err := g.client().Call(ctx, api.PathStatus, struct{}{}, &st)
+	switch {
+	case err == nil:
+		return api.WithHint(fmt.Errorf("a daemon is running here (node %s)", st.Node.Name), "stop it first; it cleans up when it ends")
+	case errors.Is(err, api.ErrNoDaemon):
+		return nil
+	}
+	return api.WithHint(fmt.Errorf("a daemon has the control socket but does not answer: %v", err), "end it first, with kill -9 if it is frozen")
+}
+
+func versionCommand(g *globals) *cobra.Command {
+	c := &cobra.Command{
+		Use: "version", Short: "Print the version", Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			v := struct {
+				Version string `json:"version"`
+				Go      string `json:"go"`
+				API     int    `json:"api"`
+			}{version, runtime.Version(), api.Version}
+			if g.json {
+				return printJSON(cmd.OutOrStdout(), v)
+			}
+			fmt.Fprintf(cmd.OutOrStdout(), "raftvip %s (%s)\n", v.Version, v.Go)
+			return nil
+		},
+	}
+	g.jsonFlag(c)
+	return c
+}

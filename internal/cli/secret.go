@@ -1,0 +1,88 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftvip/raftvip/cluster/store"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/pki"
+)
+
+func secretCommand(g *globals) *cobra.Command {
+	c := &cobra.Command{Use: "secret", Short: "Make, show or rotate the cluster secret"}
+	create := &cobra.Command{
+		Use:   "new [FILE]",
+		Short: "Make a cluster secret, for nodes that are configured with peers and secret_file",
+		Long: `Make a cluster secret and write it to FILE, which only its owner may read, or to
+standard output. Every node of the cluster needs the same one: copy it, as a secret.
+Whoever has it is a member. Clusters made with "raftvip init" have one already.`,
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			secret := pki.NewSecret()
+			if len(args) == 0 {
+				fmt.Fprintln(cmd.OutOrStdout(), secret.Text())
+				return nil
+			}
+			err := pki.WriteSecretFile(args[0], secret)
+			if errors.Is(err, fs.ErrExist) {
+				return api.WithHint(err, "it is left as it is; to found another cluster move it away first")
+			}
+			if err != nil {
+				return err
+			}
+			fmt.Fprintf(cmd.OutOrStdout(), "secret of cluster %s written to %s; copy it to the other nodes, with mode 600\n", secret.ClusterID(), args[0])
+			return nil
+		},
+	}
+	c.AddCommand(create, secretShowCommand(g), secretRotateCommand(g))
+	needCommand(c)
+	return c
+}
+
+func secretShowCommand(g *globals) *cobra.Command {
+	return &cobra.Command{
+		Use:   "show",
+		Short: "Print the secret that this node uses, as secret_file needs it",
+		Args:  cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c, _, err := g.settings().LoadConfig()
+			if err != nil {
+				return err
+			}
+			_, secret, _, err := store.PeekDataDir(c.Raft.DataDir)
+			if err != nil {
+				return err
+			}
+			_, err = fmt.Fprintln(cmd.OutOrStdout(), secret.Text())
+			return err
+		},
+	}
+}
+
+func secretRotateCommand(g *globals) *cobra.Command {
+	var in api.RotateRequest
+	c := &cobra.Command{
+		Use:   "rotate",
+		Short: "Replace the cluster secret on all members, while the addresses stay up",
+		Long: `Give all members a new secret and have them refuse the old one. Every member has to
+answer: remove those that are gone, or not trusted any more, first. The cluster keeps
+its ID. Join tokens end. A rotation that is interrupted goes on by itself.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return call(cmd, g, api.PathRotate, in, func(r api.Rotated) string {
+				text := fmt.Sprintf("all members use the new secret (fingerprint %s) and refuse the old one; join tokens have ended\n", r.Fingerprint)
+				if r.SecretFile != "" {
+					text += fmt.Sprintf("update secret_file on every node, and where you keep it: raftvip secret show > %s\n", r.SecretFile)
+				}
+				return text + "replace backups that were made with --with-secret"
+			})
+		},
+	}
+	c.Flags().BoolVar(&in.Force, "force", false, "the nodes that a recovery gave up will never run again with their data dirs")
+	g.jsonFlag(c)
+	return c
+}

@@ -1,0 +1,104 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster"
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/cluster/store"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/pki"
+)
+
+const (
+	// leaderWithin bounds how long a command waits for a cluster that has no leader yet, such
+	// as one that was founded a moment ago.
+	leaderWithin = 30 * time.Second
+	askAgain     = 250 * time.Millisecond
+)
+
+// waitOut calls f again while the cluster cannot answer yet, and says what it waits for.
+func waitOut(ctx context.Context, talk io.Writer, f func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, leaderWithin)
+	defer cancel()
+	told := ""
+	for {
+		err := f(ctx)
+		var r *state.Refusal
+		if !errors.As(err, &r) || r.Code != state.CodeNoLeader && r.Code != state.CodeNotReady && r.Code != state.CodeNotLeader {
+			return err
+		}
+		if r.Message != told {
+			told = r.Message
+			fmt.Fprintf(talk, "%s; waiting up to %s ...\n", r.Message, leaderWithin)
+		}
+		select {
+		case <-time.After(askAgain):
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+// admitted asks a member to admit this node, and waits for one whose cluster has no leader yet.
+func admitted(ctx context.Context, talk io.Writer, address string, token pki.Token, external *pki.External, req cluster.JoinRequest) (got cluster.JoinAnswer, secret pki.Secret, err error) {
+	err = waitOut(ctx, talk, func(ctx context.Context) error {
+		req.Clock = time.Now()
+		got, secret, err = cluster.Join(ctx, address, token, external, req)
+		return err
+	})
+	return got, secret, err
+}
+
+// startService is --now: it starts the systemd service and returns when the node takes part.
+func (n *nodeFlags) startService(ctx context.Context, g *globals, data *store.DataDir, out, talk io.Writer) error {
+	if !n.now {
+		return nil
+	}
+	data.Close() // the daemon is to have it
+	cmd := exec.CommandContext(ctx, "systemctl", "enable", "--now", "raftvip.service")
+	cmd.Stdout, cmd.Stderr = out, os.Stderr
+	if err := cmd.Run(); err != nil {
+		return api.WithHint(fmt.Errorf("start the systemd service: %w", err), "the data dir is ready; see: journalctl -u raftvip; or start the daemon with: raftvip run")
+	}
+	return waitOut(ctx, talk, func(ctx context.Context) error {
+		var st api.Status
+		if err := g.client().Call(ctx, api.PathStatus, struct{}{}, &st); err != nil {
+			return err
+		}
+		if waits := notYet(st); waits != "" {
+			return state.Refuse(state.CodeNoLeader, `it goes on by itself; see "raftvip status"`, "the daemon runs, but %s", waits)
+		}
+		fmt.Fprintf(out, "%s runs and votes\n", st.Node.Name)
+		return nil
+	})
+}
+
+// notYet says why the node that answers does not take part in its cluster, or is "".
+func notYet(st api.Status) string {
+	switch {
+	case st.Standalone:
+		return ""
+	case st.Phase != "":
+		return st.Phase
+	case st.Cluster.Leader == "":
+		return "the cluster has no leader yet"
+	}
+	for _, g := range st.Groups {
+		if g.Voters < st.Cluster.Voters {
+			return fmt.Sprintf("%d of %d voters vote in group %s yet", g.Voters, st.Cluster.Voters, g.Name)
+		}
+	}
+	for _, n := range st.Nodes {
+		if n.ID == st.Node.ID && (n.Role == "voter" || n.Role == "witness") {
+			return ""
+		}
+	}
+	return st.Node.Name + " has no vote yet"
+}

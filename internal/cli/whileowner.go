@@ -1,0 +1,201 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"os/signal"
+	"runtime"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
+)
+
+func runWhileOwnerCommand(g *globals) *cobra.Command {
+	w := whileOwner{}
+	c := &cobra.Command{
+		Use:   "run-while-owner COMMAND [ARG]...",
+		Short: "Run a command only while this node owns, for jobs that must run once in the cluster",
+		Long: `Run a command when this node owns the addresses, and end it when it does not any
+more: with SIGKILL, at the latest when the lease ends, also if the daemon is frozen or
+dead. It is started again with the next ownership. When the command ends by itself its
+exit code is returned. SIGTERM and SIGINT are passed on to it.
+
+Another node may own a moment after a planned move, and this command may itself be
+frozen. What must never be written by two therefore has to compare RAFTVIP_TERM, which
+is greater with each owner; RAFTVIP_GROUP has the name of the group.`,
+		Args: cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			w.argv, w.talk, w.client = args, cmd.ErrOrStderr(), g.client()
+			return w.run(cmd.Context())
+		},
+	}
+	c.Flags().SetInterspersed(false)
+	c.Flags().DurationVar(&w.grace, "grace", 0, "send SIGTERM first, and SIGKILL after this `TIME`: another node may own meanwhile")
+	groupFlag(c, &w.group)
+	return c
+}
+
+// A whileOwner runs a command while this node owns.
+type whileOwner struct {
+	argv   []string
+	group  string
+	grace  time.Duration
+	talk   io.Writer
+	client *api.Client
+
+	// What follows belongs to run.
+	job    *exec.Cmd     // nil: none runs
+	ended  chan error    // of the job
+	term   uint64        // in which it was started
+	until  time.Duration // end of the lease, as boottime.Now
+	lost   bool          // the job was told to end
+	expiry *time.Timer   // of the lease, or of the grace
+}
+
+// daemonAgain is the pause before a daemon that is gone is asked again.
+const daemonAgain = time.Second
+
+func (w *whileOwner) run(ctx context.Context) error {
+	// The kernel ends the job with the thread that has started it.
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	signals := make(chan os.Signal, 4)
+	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
+	defer signal.Stop(signals)
+	leases, refused := make(chan api.Lease), make(chan error, 1)
+	go func() { refused <- w.follow(ctx, leases) }()
+	w.expiry = time.NewTimer(time.Hour)
+	defer w.expiry.Stop()
+	for {
+		select {
+		case l := <-leases:
+			if err := w.look(l); err != nil {
+				return err
+			}
+		case <-w.expiry.C:
+			w.expired()
+		case err := <-w.ended:
+			if w.job = nil; !w.lost {
+				return exited(err)
+			}
+			fmt.Fprintln(w.talk, "this node does not own any more: the command was ended, and is started again when it does")
+		case s := <-signals:
+			if w.job == nil {
+				return quietError{128 + int(s.(syscall.Signal))}
+			}
+			w.signal(s.(syscall.Signal))
+		case err := <-refused:
+			return err
+		}
+	}
+}
+
+// follow passes leases on until ctx ends or the daemon refuses.
+func (w *whileOwner) follow(ctx context.Context, leases chan<- api.Lease) error {
+	told := false
+	for {
+		err := w.client.Leases(ctx, w.group, func(l api.Lease) {
+			told = false
+			select {
+			case leases <- l:
+			case <-ctx.Done():
+			}
+		})
+		if ctx.Err() != nil || !errors.Is(err, api.ErrNoDaemon) {
+			return err
+		}
+		if !told {
+			told = true
+			fmt.Fprintf(w.talk, "waiting for the daemon: %v\n", err)
+		}
+		select {
+		case <-time.After(daemonAgain):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// look starts or ends the command as a lease says.
+func (w *whileOwner) look(l api.Lease) error {
+	w.until = time.Duration(l.End * float64(time.Second))
+	left := w.until - boottime.Now()
+	switch owns := l.Owner && left > 0; {
+	case w.job != nil && !w.lost && (!owns || l.Term != w.term):
+		w.end()
+	case w.job != nil && !w.lost:
+		w.expiry.Reset(left)
+	case w.job == nil && owns:
+		if err := w.start(l); err != nil {
+			return err
+		}
+		w.expiry.Reset(left)
+	}
+	return nil
+}
+
+// expired ends the command when the lease is over, or kills it when its grace is.
+func (w *whileOwner) expired() {
+	switch left := w.until - boottime.Now(); {
+	case w.job == nil:
+	case w.lost:
+		w.signal(syscall.SIGKILL)
+	case left > 0:
+		w.expiry.Reset(left)
+	default:
+		w.end()
+	}
+}
+
+// end has the command end, as this node does not own any more.
+func (w *whileOwner) end() {
+	w.lost = true
+	if w.grace <= 0 {
+		w.signal(syscall.SIGKILL)
+		return
+	}
+	w.signal(syscall.SIGTERM)
+	w.expiry.Reset(w.grace)
+}
+
+// signal reaches all processes of the command. One that has ended already needs none.
+func (w *whileOwner) signal(s syscall.Signal) { _ = syscall.Kill(-w.job.Process.Pid, s) }
+
+func (w *whileOwner) start(l api.Lease) error {
+	c := exec.Command(w.argv[0], w.argv[1:]...)
+	c.Stdout, c.Stderr = os.Stdout, os.Stderr
+	if _, err := unix.IoctlGetTermios(0, unix.TCGETS); err != nil {
+		c.Stdin = os.Stdin // a terminal would stop a process that is not in its foreground
+	}
+	c.Env = append(os.Environ(), "RAFTVIP_GROUP="+l.Group, fmt.Sprintf("RAFTVIP_TERM=%d", l.Term))
+	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	if err := c.Start(); err != nil {
+		return fmt.Errorf("run while owner: %w", err)
+	}
+	w.job, w.term, w.lost, w.ended = c, l.Term, false, make(chan error, 1)
+	go func(ended chan<- error) { ended <- c.Wait() }(w.ended)
+	return nil
+}
+
+// exited passes on how a command has ended.
+func exited(err error) error {
+	var e *exec.ExitError
+	if !errors.As(err, &e) {
+		return err
+	}
+	if st := e.Sys().(syscall.WaitStatus); st.Signaled() {
+		return quietError{128 + int(st.Signal())}
+	}
+	return quietError{e.ExitCode()}
+}

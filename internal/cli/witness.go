@@ -1,0 +1,246 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/node/advertise"
+	"github.com/raftvip/raftvip/internal/witness"
+)
+
+// Defaults of the global flags for the commands of a witness for many clusters.
+const (
+	witnessDataDir = "/var/lib/raftvip-witness"
+	witnessSocket  = "/run/raftvip-witness/witness.sock"
+)
+
+// witnessFlags are those that the commands of a witness share.
+type witnessFlags struct {
+	*globals
+	listen string
+}
+
+func (w *witnessFlags) register(c *cobra.Command) {
+	c.Flags().StringVar(&w.listen, "listen", ":"+advertise.DefaultPort, "`[HOST]:PORT` for the members of all clusters")
+}
+
+func (w *witnessFlags) settings() (witness.Settings, error) {
+	host, err := os.Hostname()
+	if err != nil {
+		return witness.Settings{}, fmt.Errorf("read host name: %w", err)
+	}
+	short, _, _ := strings.Cut(host, ".")
+	s := w.globals.settings()
+	return witness.Settings{
+		DataDir: cmp.Or(s.DataDir, witnessDataDir), Socket: cmp.Or(s.Socket, witnessSocket),
+		Listen: cmp.Or(w.listen, ":"+advertise.DefaultPort), Host: short, Program: version,
+	}, nil
+}
+
+func witnessCommand(g *globals) *cobra.Command {
+	c := &cobra.Command{
+		Use: "witness", Short: "Vote in many clusters with one process",
+		Long: `Vote in many clusters with one process, as the third vote that lets two nodes survive
+a failure. It owns no address and needs no privileges. In these commands the data
+directory is ` + witnessDataDir + ` and the control socket
+` + witnessSocket + `, unless they are named.`,
+	}
+	c.AddCommand(witnessRunCommand(g), witnessAddCommand(g), witnessListCommand(g), witnessRemoveCommand(g))
+	needCommand(c)
+	return c
+}
+
+func witnessRunCommand(g *globals) *cobra.Command {
+	w := &witnessFlags{globals: g}
+	var level, format string
+	c := &cobra.Command{
+		Use: "run", Short: "Run the witness in the foreground", Args: cobra.NoArgs,
+		RunE: func(*cobra.Command, []string) error {
+			s, err := w.settings()
+			if err != nil {
+				return err
+			}
+			log, err := newLogger(os.Stderr, inJournal(os.Stderr, os.Getenv), level, format)
+			if err != nil {
+				return err
+			}
+			slog.SetDefault(log) // what libraries print, such as net/http, is logged too
+			ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
+			defer stop()
+			d, err := witness.New(s, log)
+			if err != nil {
+				return err
+			}
+			return d.Run(ctx, func() { log.Info("ready", "listen", s.Listen) })
+		},
+	}
+	w.register(c)
+	c.Flags().StringVar(&level, "log-level", "info", "debug, info, warn or error")
+	c.Flags().StringVar(&format, "log-format", "text", "text or json")
+	return c
+}
+
+func witnessAddCommand(g *globals) *cobra.Command {
+	w := &witnessFlags{globals: g}
+	var from tokenFlags
+	var in api.WitnessAdd
+	c := &cobra.Command{
+		Use: "add HOST[:PORT] --token-file FILE", Short: "Join one more cluster",
+		Long: `Exchange a join token for a vote in one more cluster, at any running member of it. The
+witness votes there at once, or from its start on if it does not run.`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			s, err := w.settings()
+			if err != nil {
+				return err
+			}
+			if in.Token, err = from.read("witness add", cmd.InOrStdin()); err != nil {
+				return err
+			}
+			in.Host, in.Token = args[0], strings.TrimSpace(in.Token)
+			fmt.Fprintf(cmd.ErrOrStderr(), "asking %s to admit this witness ...\n", in.Host)
+			var got api.WitnessCluster
+			err = api.NewClient(s.Socket).Call(cmd.Context(), api.PathWitnessAdd, in, &got)
+			if errors.Is(err, api.ErrNoDaemon) {
+				got, err = witness.AddAlone(cmd.Context(), s, in)
+			}
+			if err != nil {
+				return err
+			}
+			if g.json {
+				return printJSON(cmd.OutOrStdout(), got)
+			}
+			fmt.Fprintf(cmd.OutOrStdout(), "%s is admitted to cluster %s at %s\n", got.Name, got.Cluster, got.Address)
+			if got.State == api.WitnessStopped {
+				fmt.Fprintf(cmd.OutOrStdout(), "\nIt votes once the witness runs:\n\n    raftvip witness run    (or: systemctl enable --now raftvip-witness)\n\n")
+			}
+			return nil
+		},
+	}
+	w.register(c)
+	c.Flags().Lookup("listen").Usage = "`[HOST]:PORT` at which the witness will listen, if it does not run"
+	from.register(c)
+	c.Flags().StringVar(&in.Name, "name", "", "what to call this witness in that cluster (default: host name)")
+	c.Flags().StringVar(&in.Advertise, "advertise", "", "`HOST[:PORT]` at which that cluster's nodes reach it")
+	c.Flags().BoolVar(&in.Replace, "replace", false, "take the place of a dead member of the same name")
+	g.jsonFlag(c)
+	return c
+}
+
+func witnessListCommand(g *globals) *cobra.Command {
+	w := &witnessFlags{globals: g}
+	c := &cobra.Command{
+		Use: "list", Short: "List the clusters that it votes in", Args: cobra.NoArgs,
+		Long: `List the clusters that this witness votes in, and what is wrong with any. The exit code
+is 0 if it votes in all of them and hears their leaders, 1 if not, and 3 if it does not run.`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			s, err := w.settings()
+			if err != nil {
+				return err
+			}
+			var st api.WitnessStatus
+			err = api.NewClient(s.Socket).Call(cmd.Context(), api.PathWitnessList, struct{}{}, &st)
+			if errors.Is(err, api.ErrNoDaemon) {
+				st, err = witness.ListAlone(s)
+			}
+			if err != nil {
+				return err
+			}
+			if g.json {
+				err = printJSON(cmd.OutOrStdout(), st)
+			} else {
+				showWitness(cmd.OutOrStdout(), st)
+			}
+			if code := witnessExit(st); err == nil && code != exitOK {
+				return quietError{code}
+			}
+			return err
+		},
+	}
+	g.jsonFlag(c)
+	return c
+}
+
+func witnessExit(st api.WitnessStatus) int {
+	if !st.Running {
+		return exitNoDaemon
+	}
+	for _, c := range st.Clusters {
+		if c.State != api.WitnessVotes || len(c.Faults) > 0 {
+			return exitError
+		}
+	}
+	return exitOK
+}
+
+func showWitness(w io.Writer, st api.WitnessStatus) {
+	if len(st.Clusters) == 0 {
+		fmt.Fprintln(w, "no cluster yet; add one with: raftvip witness add HOST --token-file FILE")
+	} else {
+		var rows [][]string
+		for _, c := range st.Clusters {
+			leader, heard := cmp.Or(c.Leader, "-"), "-"
+			if c.LeaderHeard >= 0 && c.Leader != "" {
+				heard = seconds(c.LeaderHeard) + " ago"
+			}
+			rows = append(rows, []string{c.Cluster, c.Name, string(c.State), leader, heard, fmt.Sprint(c.Voters), strings.Join(c.Members, " ")})
+		}
+		table(w, "CLUSTER\tNAME\tSTATE\tLEADER\tHEARD\tVOTERS\tMEMBERS", rows)
+	}
+	for _, c := range st.Clusters {
+		for _, fault := range c.Faults {
+			fmt.Fprintf(w, "warning: cluster %s: %s\n", c.Cluster, fault)
+		}
+	}
+	if !st.Running {
+		fmt.Fprintln(w, "the witness does not run, and votes nowhere; start it with: systemctl start raftvip-witness (or: raftvip witness run)")
+	}
+}
+
+func witnessRemoveCommand(g *globals) *cobra.Command {
+	w := &witnessFlags{globals: g}
+	var in api.WitnessRemove
+	c := &cobra.Command{
+		Use: "remove CLUSTER", Short: "Leave a cluster, and forget it",
+		Long: `Leave a cluster, named by its ID in the list or by the beginning of that. What there is
+of it here, its secret included, is deleted once the cluster has confirmed that this
+witness is no member any more. If the witness does not run, the command takes part in
+that cluster for a moment.`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			s, err := w.settings()
+			if err != nil {
+				return err
+			}
+			in.Cluster = args[0]
+			var done api.Done
+			err = api.NewClient(s.Socket).Call(cmd.Context(), api.PathWitnessRemove, in, &done)
+			if errors.Is(err, api.ErrNoDaemon) {
+				done, err = witness.RemoveAlone(cmd.Context(), s, in)
+			}
+			if err != nil {
+				return err
+			}
+			if g.json {
+				return printJSON(cmd.OutOrStdout(), done)
+			}
+			fmt.Fprintln(cmd.OutOrStdout(), done.Message)
+			return nil
+		},
+	}
+	w.register(c)
+	c.Flags().BoolVar(&in.Force, "force", false, "forget it though the cluster does not confirm that")
+	g.jsonFlag(c)
+	return c
+}

@@ -1,0 +1,109 @@
+package grouprunner
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/check"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/owner"
+	"github.com/raftvip/raftvip/internal/placement"
+)
+
+// placed is what this node can do for a group, by its interfaces, its checks and VRRP.
+func (s *Seats) placed(t *Seat, list *state.State) (p owner.Placed) {
+	routers, checks := t.hybrid.Faults(), make(map[string][]string)
+	for _, in := range t.Report().Instances {
+		if len(in.Faults) > 0 {
+			checks[in.Name] = in.Faults
+		}
+	}
+	unannounced := s.Unannounced()
+	p.Unannounced = unannounced.Addresses
+	for name, texts := range unannounced.Faults {
+		if slices.ContainsFunc(list.Instances, func(in state.Instance) bool { return in.Name == name }) {
+			routers[name] = append(routers[name], texts...)
+		}
+	}
+	p.Addresses, p.Schedule, p.Faults, p.Outage = s.Places.Addresses(t.ID, t.gate.Group(), list, routers, checks)
+	if fault := s.file.Fault(); fault != "" {
+		p.Faults = append(p.Faults, fault)
+	}
+	return p
+}
+
+// groupReports keeps the groups' parts of a report while nothing changes that they are made
+// of: each owner asks at each turn, and to split takes a look at all instances.
+type groupReports struct {
+	mu      sync.Mutex
+	cluster *state.State
+	file    *config.Config
+	whole   check.Report
+	parts   map[string]check.Report // by the group's ID
+}
+
+// reportOf is what the checks say about the instances of a group.
+func (s *Seats) reportOf(id string) check.Report {
+	cluster, file, whole := s.Node.State(), s.file.Config(), s.Checks.Report()
+	if len(whole.Instances) == 0 {
+		return whole
+	}
+	r := &s.reports
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.cluster != cluster || r.file != file || !placement.Same(r.whole.Instances, whole.Instances) {
+		r.cluster, r.file, r.whole, r.parts = cluster, file, whole, make(map[string]check.Report)
+	}
+	part, ok := r.parts[id]
+	if !ok {
+		part = groupReport(whole, file, cluster, id)
+		r.parts[id] = part
+	}
+	return part
+}
+
+// groupReport is one group's part of a report. Instances with "vrrp only" are in no group,
+// and those that the cluster does not have are in the default one.
+func groupReport(whole check.Report, file *config.Config, cluster *state.State, id string) check.Report {
+	groups := map[string]string{"": state.DefaultGroup, state.DefaultGroup: state.DefaultGroup} // by name
+	for id, g := range cluster.Groups {
+		groups[g.Name] = id
+	}
+	in := make(map[string]string, len(cluster.Instances))
+	for _, i := range cluster.Instances {
+		if g, ok := groups[i.Group]; ok {
+			in[i.Name] = g
+		}
+		// A group goes by an instance's priority for as long as it holds an address of it. Else
+		// its owner would fall to the default priority before the others, and hand over.
+		if slices.ContainsFunc(i.Addresses, func(a state.Address) bool { return cluster.Holders[cluster.Key(i, a)].Group == id }) {
+			in[i.Name] = id
+		}
+	}
+	// A node that has just started knows no groups yet. With the priorities of all their
+	// instances it would be the best one for the default group, and be handed that.
+	early := !cluster.Founded() && file.Raft.Ownership == config.Separate
+	return splitReport(whole, file, func(name string) bool {
+		g, ok := in[name]
+		return ok && g == id || !ok && !early && id == state.DefaultGroup
+	})
+}
+
+// splitReport is the part of a report about the instances of a group.
+func splitReport(r check.Report, c *config.Config, ours func(instance string) bool) check.Report {
+	plain := make(map[string]bool)
+	for _, in := range c.Instances {
+		plain[in.Name] = in.VRRP != nil && in.VRRP.Mode == config.VRRPOnly
+	}
+	var part []check.InstanceReport
+	for _, i := range r.Instances {
+		if !plain[i.Name] && ours(i.Name) {
+			part = append(part, i)
+		}
+	}
+	if len(part) == len(r.Instances) {
+		return r
+	}
+	return check.Combine(part)
+}

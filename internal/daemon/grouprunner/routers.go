@@ -1,0 +1,59 @@
+package grouprunner
+
+import (
+	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/vrrp"
+	"github.com/raftvip/raftvip/vip"
+)
+
+// newHybrid makes the VRRP half of a seat's owner. The addresses of its instances are
+// beside those that move with the group alone. slow: no guard silences them.
+func (s *Seats) newHybrid(t *Seat, name string, slow bool) *vrrp.Hybrid {
+	return vrrp.NewHybrid(vrrp.HybridConfig{
+		Log: s.log.With("group", name), Holdings: t.Kept,
+		File: s.file.Config, Report: s.Checks.Report, Members: s.routers,
+		Hold: func() (*vip.Gate, vrrp.Holding, error) {
+			gate, err := s.kernel.NewGate()
+			if err != nil {
+				return nil, nil, err
+			}
+			return gate, t.holding.Beside(gate), nil
+		},
+		Free: s.kernel.FreeGate,
+		Slow: slow, IsVirtual: s.IsVirtual, Wake: t.sink.Notify,
+	})
+}
+
+// routers are what the other members are in hybrid instances, by name.
+func (s *Seats) routers() map[string][]vrrp.Member {
+	out := make(map[string][]vrrp.Member)
+	for id, h := range s.Seen() {
+		if id == s.Node.Self().NodeID {
+			continue
+		}
+		for name, v := range h.VRRP {
+			out[name] = append(out[name], vrrp.Member{Source: v.Source, Master: v.Master, Age: h.Age})
+		}
+	}
+	return out
+}
+
+// RoutersHere are what this node is in hybrid instances, by name, for its hint.
+func (s *Seats) RoutersHere() map[string]health.VirtualRouter {
+	out := make(map[string]health.VirtualRouter)
+	for _, t := range s.All() {
+		for name, m := range t.hybrid.Told() {
+			out[name] = health.VirtualRouter{Source: m.Source, Master: m.Master}
+		}
+	}
+	return out
+}
+
+// VMACs are the interfaces with a virtual MAC, by instance.
+func (s *Seats) VMACs() map[string]string {
+	out := make(map[string]string)
+	for _, t := range s.All() {
+		t.hybrid.AddVMACs(out)
+	}
+	return out
+}

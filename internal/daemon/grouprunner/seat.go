@@ -1,0 +1,339 @@
+package grouprunner
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/raftvip/raftvip/cluster/group"
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/check"
+	"github.com/raftvip/raftvip/internal/owner"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/vrrp"
+	"github.com/raftvip/raftvip/internal/wait"
+	"github.com/raftvip/raftvip/vip"
+)
+
+// A Seat is this node's in one ownership group: a gate, what stands beneath it, and the
+// loop that decides.
+type Seat struct {
+	ID    string       // of the group
+	Owner *owner.Owner // nil until the group runs
+	Kept  *vrrp.Holdings
+
+	gate    *vip.Gate
+	gates   *vrrp.Gates // with those of VRRP
+	sink    *owner.Sink
+	holding *vip.Holding // nil on a witness
+	hybrid  *vrrp.Hybrid // nil on a witness
+	members *members
+	advice  *advice
+	history chan state.Command // what is to be written into its history
+	stop    context.CancelFunc
+	ended   errgroup.Group // what runs until stop
+	// stopRouting ends VRRP's part, stopRecording the writing of the history.
+	stopRouting, stopRecording context.CancelFunc
+}
+
+// State is the replicated state of the cluster, with what the group may own, for people: that
+// of a node which was started without a majority is not known to be committed.
+func (t *Seat) State() *state.State {
+	if t.members.Node.State().Founded() {
+		return t.members.State()
+	}
+	s := *t.members.Known()
+	s.Instances = s.ListOf(t.ID)
+	return &s
+}
+
+// Report is what the checks say about the group's instances.
+func (t *Seat) Report() check.Report { return t.advice.report() }
+
+// Routers are the virtual routers of the group's instances with "vrrp hybrid".
+func (t *Seat) Routers() *vrrp.Hybrid { return t.hybrid }
+
+// ownPatience is the owners' patience beside the default group's.
+const ownPatience = 10 * time.Millisecond
+
+// Sink makes the seat of a group that is about to be opened, as far as its lease needs
+// it. Where the guard has no number left for another gate, nothing is ever owned by it.
+func (s *Seats) Sink(id string) group.LeaseSink {
+	s.mu.Lock()
+	before := s.all[id]
+	s.mu.Unlock()
+	if before != nil && before.Owner == nil {
+		return before.sink // it could not be opened, and that is tried again
+	}
+	t := &Seat{ID: id, history: make(chan state.Command, 64)}
+	gate, err := s.kernel.NewGate()
+	if err != nil {
+		s.log.Error("this node cannot own in a group", "group", id, "reason", err)
+		return barredSink{}
+	}
+	t.gate = gate
+	t.gates = vrrp.NewGates(t.gate)
+	t.sink = owner.NewSink(t.gates, s.kernel.Lateness())
+	if !s.kernel.Silences() {
+		t.sink.Release = func(ctx context.Context) error {
+			if kept := s.kept(t); kept != nil {
+				return kept.Release(ctx)
+			}
+			return nil // nothing was put up yet
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.all[id], s.sorted = t, nil
+	return t.sink
+}
+
+func (s *Seats) kept(t *Seat) *vrrp.Holdings {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return t.Kept
+}
+
+// A barredSink is that of a group in which this node never owns.
+type barredSink struct{}
+
+func (barredSink) Renew(uint64, time.Duration) {}
+func (barredSink) Revoke(uint64)               {}
+
+// open makes the rest of a seat: the Holding, VRRP's part and the loop that decides.
+func (s *Seats) open(t *Seat) {
+	g := s.Node.Group(t.ID)
+	if g == nil {
+		return // it has ended already
+	}
+	name := s.Node.GroupName(t.ID)
+	log := s.log.With("group", name)
+	kept := vrrp.NewHoldings(t.gates, vrrp.NoHolding{}, g.RefreshLease)
+	if !s.kernel.Witness() {
+		t.holding = s.kernel.Keeper.Hold(t.gate)
+		kept = vrrp.NewHoldings(t.gates, t.holding, g.RefreshLease)
+	}
+	s.mu.Lock()
+	t.Kept = kept
+	s.mu.Unlock()
+	t.members = &members{Node: s.Node, group: g, id: t.ID}
+	t.advice = &advice{s, t.ID}
+	patience := ownPatience
+	if t.ID == state.DefaultGroup {
+		patience = 0
+	}
+	c := owner.Config{
+		Patience: patience, Turns: s.turns,
+		Name: name, Seat: g, Members: t.members, Gate: t.gates, Sink: t.sink, Keeper: t.Kept, Advice: t.advice,
+		Log: log, Now: boottime.Now,
+		Addresses: func(list *state.State) owner.Placed { return s.placed(t, list) },
+		Record:    func(m state.Move) { s.write(t, state.Command{Move: &m}) },
+		Loss:      s.Loss,
+		Beat:      func() { s.Watchdog.Beat(t.ID) },
+	}
+	if !s.kernel.Witness() {
+		c.Silent = s.kernel.Silences()
+		c.Links = s.kernel.Links.Current
+		t.hybrid = s.newHybrid(t, name, !c.Silent)
+		if t.ID == state.DefaultGroup {
+			c.Turned = s.Turned
+		}
+	}
+	c.Consent, c.Claims = t.hybrid, s.Claims(t.ID) // nil ones, on a witness, do nothing
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t.Owner, s.sorted = owner.New(c), nil
+}
+
+// Run has a seat run for each group that runs here, until ctx ends: then each
+// releases and hands over. keeping ends later, when the addresses are to be gone, and
+// recording last.
+func (s *Seats) Run(ctx, keeping, recording context.Context) error {
+	failures := make(chan error, 1)
+	failed := func(err error) {
+		select {
+		case failures <- err:
+		default: // one is enough
+		}
+	}
+	ticks := wait.NewTicker(time.Second)
+	defer ticks.Stop()
+	for {
+		changed := s.Node.Changed()
+		here := s.Node.Groups()
+		for _, id := range here {
+			t := s.get(id)
+			if t == nil || t.stop != nil {
+				continue
+			}
+			if t.Owner == nil {
+				s.open(t)
+			}
+			if t.Owner == nil {
+				continue
+			}
+			s.run(ctx, keeping, recording, t, failed)
+		}
+		for _, t := range s.All() {
+			if t.ID != state.DefaultGroup && !slices.Contains(here, t.ID) {
+				s.close(keeping, t)
+			}
+		}
+		select {
+		case <-changed:
+		case <-ticks.C:
+		case <-s.Checks.Changed(): // it serves one reader, and any group may track the check
+			s.Wake()
+		case err := <-failures:
+			for _, t := range s.All() {
+				if t.stop != nil {
+					t.stop()
+					_ = t.ended.Wait() // nil
+				}
+			}
+			return err
+		case <-ctx.Done():
+			for _, t := range s.All() {
+				_ = t.ended.Wait() // nil
+			}
+			select {
+			case err := <-failures:
+				return err
+			default:
+				return nil
+			}
+		}
+	}
+}
+
+// run begins what runs for a seat.
+func (s *Seats) run(ctx, keeping, recording context.Context, t *Seat, failed func(error)) {
+	ctx, t.stop = context.WithCancel(ctx)
+	t.ended.Go(func() error {
+		if err := t.Owner.Run(ctx); err != nil {
+			failed(fmt.Errorf("owner: %w", err))
+		}
+		return nil
+	})
+	t.ended.Go(func() error { s.observe(ctx, t.Owner); return nil })
+	recording, t.stopRecording = context.WithCancel(recording)
+	s.histories.Go(func() error { s.writeHistory(recording, t); return nil })
+	if t.hybrid == nil {
+		return
+	}
+	keeping, t.stopRouting = context.WithCancel(keeping)
+	s.routing.Go(func() error {
+		if err := t.hybrid.Run(keeping); err != nil {
+			failed(fmt.Errorf("vrrp: %w", err))
+		}
+		return nil
+	})
+}
+
+// observe tells of the news of an owner until ctx ends.
+func (s *Seats) observe(ctx context.Context, o *owner.Owner) {
+	for {
+		changed := o.Changed()
+		s.Observe()
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// close ends the seat of a group that has ended: its addresses are off, or silent.
+func (s *Seats) close(ctx context.Context, t *Seat) {
+	t.stop()
+	_ = t.ended.Wait() // nil
+	t.stopRecording()
+	s.Watchdog.Forget(t.ID)
+	s.Places.Drop(t.ID)
+	s.told.drop(t.ID)
+	s.Claims(t.ID).Follow(nil)
+	if t.hybrid != nil {
+		t.hybrid.Follow(&state.State{}, false) // none of its instances is the cluster's any more
+		t.stopRouting()
+	}
+	s.mu.Lock()
+	delete(s.all, t.ID)
+	s.sorted = nil
+	s.mu.Unlock()
+	if t.holding == nil {
+		s.kernel.FreeGate(t.gate)
+		return
+	}
+	s.routing.Go(func() error {
+		// It lasts as long as an address cannot be deleted; until then the gate is shut and
+		// its number in the guard is not used again.
+		if err := t.holding.Close(ctx); err != nil {
+			s.log.Debug("addresses of a group that has ended", "group", t.ID, "error", err)
+			return nil
+		}
+		s.kernel.FreeGate(t.gate)
+		return nil
+	})
+}
+
+// WaitReleased waits, after the end of what Run was given as keeping, until VRRP's part has
+// ended and addresses of groups that are gone are off.
+func (s *Seats) WaitReleased() { _ = s.routing.Wait() } // nil: failures were told
+
+// WaitRecorded waits, after the end of recording, until nothing writes to a history.
+func (s *Seats) WaitRecorded() { _ = s.histories.Wait() } // nil
+
+// write queues something for a group's history; it never blocks the owner.
+func (s *Seats) write(t *Seat, c state.Command) {
+	select {
+	case t.history <- c:
+	default:
+		s.log.Error("history entry lost: the queue is full", entryOf(c)...)
+	}
+}
+
+// entryOf is what goes into the history, for the log.
+func entryOf(c state.Command) []any {
+	if c.Note != nil {
+		return []any{"to", c.Note.To, "note", c.Note.Note}
+	}
+	return []any{"to", c.Move.To, "reason", c.Move.Reason}
+}
+
+// writeHistory commits a group's queued entries while this node leads it.
+func (s *Seats) writeHistory(ctx context.Context, t *Seat) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case c := <-t.history:
+			g := s.Node.Group(t.ID)
+			if g == nil {
+				return // it has ended
+			}
+			bounded, cancel := context.WithTimeout(ctx, 5*time.Second)
+			c.At = time.Now()
+			err := g.Apply(bounded, c)
+			cancel()
+			if err != nil {
+				s.log.Warn("cannot write the history", append(entryOf(c), "error", err)...)
+			}
+		}
+	}
+}
+
+// letWent tells whether a Holding has nothing to do with any of these addresses. One that
+// it is still to have on a list would be put up at a take, also where it is absent now. Of a
+// link-local one, whose zone is its link as the cluster calls it, the group may keep the
+// same on another link.
+func letWent(st vip.Status, addresses []netip.Addr) bool {
+	return st.Applied && !slices.ContainsFunc(st.Addresses, func(a vip.AddressStatus) bool {
+		return (a.Wanted || a.State != vip.StateAbsent) && slices.ContainsFunc(addresses, func(gone netip.Addr) bool {
+			return gone.WithZone("") == a.Prefix.Addr() && (gone.Zone() == "" || !a.Wanted)
+		})
+	})
+}

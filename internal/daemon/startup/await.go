@@ -1,0 +1,84 @@
+// Package startup answers operators, systemd and the log in the place of a daemon that cannot
+// begin yet.
+package startup
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/sys/systemd"
+)
+
+// A Waiting stands in for a daemon that cannot begin yet: it answers what is waited for.
+type Waiting struct {
+	log  *slog.Logger
+	stop context.CancelFunc
+	all  sync.WaitGroup
+
+	mu     sync.Mutex
+	status api.Status
+}
+
+// New begins to answer on the control socket.
+func New(s configfile.Settings, log *slog.Logger) *Waiting {
+	r := s.Raft()
+	ctx, stop := context.WithCancel(context.Background())
+	w := &Waiting{log: log, stop: stop, status: api.Status{
+		API: api.Version, Program: s.Program, Node: api.Self{Name: r.NodeID, Started: time.Now().Format(time.RFC3339)},
+	}}
+	ln, err := configfile.ListenSocket(r, log)
+	if err != nil {
+		log.Warn("nobody can ask what is waited for", "error", err)
+		return w
+	}
+	mux := http.NewServeMux()
+	api.Handle(mux, api.PathStatus, func(context.Context, struct{}) (api.Status, error) { return w.now(), nil })
+	mux.HandleFunc("/", func(rw http.ResponseWriter, _ *http.Request) {
+		api.Answer(rw, nil, state.Refuse(state.CodeNotReady, `it goes on by itself; see "raftvip status"`, "this node cannot begin yet: %s", w.now().Phase))
+	})
+	w.all.Go(func() {
+		if err := api.Serve(ctx, ln, mux); err != nil {
+			log.Warn("nobody can ask what is waited for", "error", err)
+		}
+	})
+	return w
+}
+
+func (w *Waiting) now() api.Status {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.status
+}
+
+// Say tells what is waited for, once in the log.
+func (w *Waiting) Say(err error) {
+	text := strings.ReplaceAll(err.Error(), "\n", "; ")
+	w.mu.Lock()
+	news := w.status.Phase != text
+	w.status.Phase = text
+	w.mu.Unlock()
+	if news {
+		told := []any{"reason", text}
+		if hint := api.HintOf(err); hint != "" {
+			told = append(told, "hint", hint)
+		}
+		w.log.Warn("cannot begin yet, and tries again", told...)
+		systemd.Waiting(fmt.Sprintf("cannot begin yet: %s", text))
+	}
+}
+
+// End stops answering. A nil Waiting has nothing to end.
+func (w *Waiting) End() {
+	if w != nil {
+		w.stop()
+		w.all.Wait()
+	}
+}

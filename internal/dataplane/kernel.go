@@ -1,0 +1,302 @@
+// Package dataplane is what a node has of its kernel for virtual addresses: the interfaces, the
+// guard that silences an address when its gate is shut, and the keeper that puts addresses
+// up. It is told what may answer, and until when, by whoever has a gate.
+package dataplane
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/placement"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/sys/vmac"
+	"github.com/raftvip/raftvip/vip"
+	"github.com/raftvip/raftvip/vip/guard"
+	"github.com/raftvip/raftvip/vip/route"
+)
+
+// JournalFile is where, in the data directory, the addresses on the kernel are
+// noted if it keeps no mark of whose they are.
+const JournalFile = "addresses.json"
+
+// A Kernel is taken hold of by Open. The zero Kernel is that of a witness: it has no
+// addresses, and its gates keep nothing silent.
+type Kernel struct {
+	Host      vip.Host
+	Announcer vip.Announcer
+	Hearing   *vip.Hearing // listens where addresses are placed
+	Links     *placement.Links
+	Guard     Guard
+	Journal   *vip.Journal
+	VMACs     *VMACs
+	Keeper    *vip.Keeper // has the addresses of all gates, from Keep on
+	Routes    *route.Netlink
+
+	log     *slog.Logger
+	numbers guard.Numbers // of the gates
+	closers []func()      // of what Open has opened, in that order
+}
+
+// A Guard is a *guard.Guard, or its double in a simulation.
+type Guard interface {
+	vip.Guard
+	Run(context.Context) error
+	Kind() guard.Kind
+	Lateness() time.Duration
+	AddressLifetime() time.Duration
+	Covers(ifindex int) error
+	Listen(group uint32, at netip.AddrPort) (net.Listener, error)
+	TryListen(group uint32, at netip.AddrPort) error
+	Hush(group uint32)
+	Status() guard.Status
+	Entries() ([]guard.Entry, error)
+}
+
+// Over returns a Kernel of these parts, which it does not close. Its Guard is to be set before Keep.
+func Over(host vip.Host, announcer vip.Announcer, log *slog.Logger) *Kernel {
+	return &Kernel{Host: host, Announcer: announcer, Hearing: vip.NewHearing(log), Links: placement.NewLinks(host, log), VMACs: newVMACs(log), log: log}
+}
+
+// A Config says how to take hold of the kernel.
+type Config struct {
+	// Guard is a kind of guard, as in the file, and PinDir where it is pinned.
+	Guard, PinDir string
+	Journal       string // path of the journal
+	// Lease bounds the lease of an earlier run that was killed.
+	Lease time.Duration
+	Log   *slog.Logger
+}
+
+// Open takes hold of the interfaces: the guard first, which takes over what an earlier
+// run left shut and keeps out a second daemon, then left-overs go.
+func Open(c Config) (_ *Kernel, err error) {
+	if err := checkPrivileges(); err != nil {
+		return nil, err
+	}
+	kind, err := guard.ParseKind(c.Guard)
+	if err != nil {
+		return nil, err
+	}
+	host, err := vip.OpenHost()
+	if err != nil {
+		return nil, err
+	}
+	announcer := vip.NewAnnouncer()
+	k := Over(host, announcer, c.Log)
+	k.Journal, k.closers = vip.NewJournal(c.Journal), []func(){host.Close, func() { announcer.Close() }}
+	defer func() {
+		if err != nil {
+			k.Close()
+		}
+	}()
+	left, err := vip.Leftovers(k.Host, c.Journal)
+	if err != nil {
+		return nil, err
+	}
+	options := guard.Options{Kind: kind, PinDir: c.PinDir, Logger: c.Log, Leftovers: ips(left)}
+	if err := k.awaitLeases(options, c.Lease); err != nil {
+		return nil, fmt.Errorf("attach guard: %w", guardHint(err))
+	}
+	// Before the guard of that run goes: it lets nothing out of them.
+	interfaces, err := vmac.RemoveLeftovers()
+	for _, name := range interfaces {
+		c.Log.Warn("removed an interface with a virtual MAC address that an earlier run left", "interface", name)
+	}
+	if err != nil {
+		c.Log.Error("cannot remove what an earlier run left", "error", err)
+	}
+	g, err := guard.Open(options)
+	if err != nil {
+		return nil, fmt.Errorf("attach guard: %w", guardHint(err))
+	}
+	k.Guard = g
+	k.closers = append(k.closers, func() {
+		k.VMACs.close() // while the guard still lets nothing out of them
+		if err := g.Close(); err != nil {
+			k.log.Error("cannot detach the guard", "error", err)
+		}
+	})
+	if k.Silences() {
+		k.VMACs.guard = g
+	}
+	removed, err := vip.RemoveLeftovers(k.Host, c.Journal, c.Log)
+	for _, l := range removed {
+		c.Log.Warn("removed an address that an earlier run left", "vip", l.Prefix.String(), "interface", l.Link)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("remove left-over addresses: %w", err)
+	}
+	if k.Routes, err = route.Open(host); err != nil {
+		return nil, err
+	}
+	k.closers = append(k.closers, k.Routes.Close)
+	also, err := k.Routes.RemoveLeftovers()
+	for _, name := range also {
+		c.Log.Warn("removed what an earlier run left", "item", name)
+	}
+	if err != nil {
+		// It answers for no address, and is no reason not to vote.
+		c.Log.Error("cannot remove routes or rules that an earlier run left", "reason", err)
+	}
+	return k, nil
+}
+
+// Close lets go of what Open took hold of. The fields stay: whoever still looks at them
+// gets an error.
+func (k *Kernel) Close() {
+	for _, closer := range slices.Backward(k.closers) {
+		closer()
+	}
+}
+
+// Witness tells that there are no interfaces here, and never an address.
+func (k *Kernel) Witness() bool { return k.Host == nil }
+
+// Keep makes the keeper of all gates' addresses. member names the member that is reached
+// at an address, or is "".
+func (k *Kernel) Keep(member func(netip.Addr) string) {
+	k.Keeper = vip.NewKeeper(vip.KeeperConfig{
+		Host: k.Host, Announcer: k.Announcer, Guard: k.Guard, Logger: k.log, Journal: k.Journal,
+		Lifetime: k.Guard.AddressLifetime(), Hearing: k.Hearing,
+		Unguarded: func(link string, addr netip.Addr) string { return k.notToSilence(link, addr, member) },
+	})
+}
+
+// NewGate makes a gate with a number of its own in the guard. It fails if none is left.
+func (k *Kernel) NewGate() (*vip.Gate, error) {
+	number, err := k.numbers.Take()
+	if err != nil {
+		return nil, err
+	}
+	if k.Guard == nil {
+		return vip.NewGate(vip.NoGuard{}, number, nil), nil
+	}
+	return vip.NewGate(k.Guard, number, nil), nil
+}
+
+// FreeGate gives the number of a gate back, whose Holding has been closed.
+func (k *Kernel) FreeGate(gate *vip.Gate) {
+	if k.Guard != nil {
+		k.Guard.Hush(gate.Group())
+	}
+	k.numbers.Return(gate.Group())
+}
+
+// Silences tells whether the guard silences addresses the moment their gate is shut.
+func (k *Kernel) Silences() bool {
+	if k.Guard == nil {
+		return true
+	}
+	kind := k.Guard.Kind()
+	return kind != guard.Lifetime && kind != guard.Off
+}
+
+func ips(left []vip.Leftover) []netip.Addr {
+	var out []netip.Addr
+	for _, l := range left {
+		out = append(out, l.Addr)
+	}
+	return out
+}
+
+func guardHint(err error) error {
+	if errors.Is(err, guard.ErrInUse) {
+		return api.WithHint(err, "one daemon runs in each network namespace; stop the other one first")
+	}
+	return err
+}
+
+// awaitLeases lets the lease of a run that was killed end before its addresses are
+// silenced: no other node can own them earlier, so that clients would wait.
+func (k *Kernel) awaitLeases(options guard.Options, longest time.Duration) error {
+	if len(options.Leftovers) == 0 {
+		return nil
+	}
+	remains, err := guard.Seize(options)
+	if err != nil {
+		return err
+	}
+	defer remains.Close()
+	began := boottime.Now()
+	if err := remains.Await(context.Background(), longest); err != nil {
+		return err
+	}
+	if waited := boottime.Now() - began; waited > time.Millisecond {
+		k.log.Info("waited for the lease of an earlier run to end", "took", waited)
+	}
+	return nil
+}
+
+// Lateness is by how much a lease is shortened for the guard. Without a guard
+// nothing can make up for a dead daemon, and shortening would not help.
+func (k *Kernel) Lateness() time.Duration {
+	if k.Guard == nil || k.Guard.Lateness() == guard.Unbounded {
+		return 0
+	}
+	return k.Guard.Lateness()
+}
+
+// notToSilence says why an address that someone else has configured on the link must
+// not be put under the guard, or "".
+func (k *Kernel) notToSilence(link string, addr netip.Addr, member func(netip.Addr) string) string {
+	if kind := k.Guard.Kind(); kind == guard.Lifetime || kind == guard.Off {
+		return fmt.Sprintf("guard %s cannot silence it", kind)
+	}
+	if why := k.Unguarded(link); why != "" {
+		return why
+	}
+	if name := member(addr); name != "" {
+		return fmt.Sprintf("it is the address of member %s, which must not fall silent", name)
+	}
+	return ""
+}
+
+// Unguarded says why this node must not own an address on an interface: where the
+// guard is not attached nothing would silence it. Only "guard off" permits that.
+func (k *Kernel) Unguarded(link string) string {
+	for _, l := range k.Links.Current() {
+		if l.Name != link {
+			continue
+		}
+		if err := k.Guard.Covers(l.Index); err != nil {
+			return fmt.Sprintf("interface %s is not guarded: %v", link, err)
+		}
+	}
+	return ""
+}
+
+// ErrNotPermitted says that the process lacks a capability that owning takes.
+var ErrNotPermitted = errors.New("not permitted to put addresses on interfaces")
+
+// checkPrivileges says what is missing to put addresses on interfaces.
+func checkPrivileges() error {
+	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
+	var data [2]unix.CapUserData
+	if err := unix.Capget(&header, &data[0]); err != nil {
+		return fmt.Errorf("read capabilities: %w", err)
+	}
+	var missing []string
+	for _, c := range []struct {
+		bit  int
+		name string
+	}{{unix.CAP_NET_ADMIN, "CAP_NET_ADMIN"}, {unix.CAP_NET_RAW, "CAP_NET_RAW"}} {
+		if data[c.bit/32].Effective&(1<<(c.bit%32)) == 0 {
+			missing = append(missing, c.name)
+		}
+	}
+	if len(missing) > 0 {
+		return api.WithHint(fmt.Errorf("%w: %s missing", ErrNotPermitted, strings.Join(missing, " and ")),
+			"run as root, or by the systemd unit")
+	}
+	return nil
+}

@@ -1,0 +1,220 @@
+package dataplane
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/raftvip/raftvip/internal/placement"
+	"github.com/raftvip/raftvip/internal/sys/vmac"
+)
+
+// VMACs are the interfaces with virtual MAC addresses that owners use. They stand ready on
+// every node, switched off and under the guard, as attaching that takes too long for a
+// take-over; the keeper switches one on while this node owns.
+type VMACs struct {
+	log   *slog.Logger
+	guard interface {
+		SetVMAC(ifindex int, group uint32) error
+	} // nil: it judges no frames
+	wake chan struct{} // cap 1
+
+	mu     sync.Mutex
+	wanted map[uint32]map[placement.VirtualMAC][]string // by gate
+	made   map[placement.VirtualMAC]placement.Made      // replaced, never changed
+
+	// What follows belongs to Run, and to close after it.
+	there map[placement.VirtualMAC]*standing
+}
+
+type standing struct {
+	*vmac.Interface
+	gate uint32
+	odd  time.Time // since when not exactly one gate wants it
+}
+
+// outlived tells whether an interface has to go: one gate is to want it. An instance that
+// changes its ownership group is in both or in neither for a moment.
+func (s *standing) outlived(wanted bool, now time.Time) bool {
+	switch {
+	case wanted:
+		s.odd = time.Time{}
+	case s.odd.IsZero():
+		s.odd = now
+	}
+	return !wanted && now.Sub(s.odd) >= vmacsPeriod
+}
+
+// vmacsPeriod is how often the interfaces are looked at: others may remove them, and the
+// kernel does with the one beneath.
+const vmacsPeriod = time.Second
+
+func newVMACs(log *slog.Logger) *VMACs {
+	return &VMACs{
+		log: log, wake: make(chan struct{}, 1),
+		wanted: make(map[uint32]map[placement.VirtualMAC][]string), there: make(map[placement.VirtualMAC]*standing),
+	}
+}
+
+// Follow implements place.VirtualMACs.
+func (v *VMACs) Follow(gate uint32, want map[placement.VirtualMAC][]string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if len(want) == 0 && len(v.wanted[gate]) == 0 || maps.EqualFunc(v.wanted[gate], want, slices.Equal[[]string]) {
+		return
+	}
+	v.wanted[gate] = want
+	select {
+	case v.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Made implements place.VirtualMACs.
+func (v *VMACs) Made() map[placement.VirtualMAC]placement.Made {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.made
+}
+
+// Run makes and removes interfaces until ctx ends, and calls changed when others are there.
+// Those that are left stay for the addresses on them.
+func (v *VMACs) Run(ctx context.Context, changed func()) {
+	ticks := time.NewTicker(vmacsPeriod)
+	defer ticks.Stop()
+	for {
+		if v.look() {
+			changed()
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-v.wake:
+		case <-ticks.C:
+		}
+	}
+}
+
+// A wish is what the gates want of one interface.
+type wish struct {
+	names []string
+	gate  uint32
+	err   error // more than one gate wants it
+}
+
+func (v *VMACs) wishes() map[placement.VirtualMAC]wish {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	all := make(map[placement.VirtualMAC]wish)
+	for _, gate := range slices.Sorted(maps.Keys(v.wanted)) {
+		for key, names := range v.wanted[gate] {
+			w, taken := all[key]
+			if !taken {
+				w = wish{names: names, gate: gate}
+			} else {
+				w.err = fmt.Errorf("virtual MAC address %s on %s is wanted by instances with different owners: give them different values of virtual_router_id", key.Address, key.Base)
+			}
+			all[key] = w
+		}
+	}
+	return all
+}
+
+// look brings the interfaces in line with what is wanted, and reports whether that has
+// changed any.
+func (v *VMACs) look() (changed bool) {
+	wishes := v.wishes()
+	now := time.Now()
+	for key, at := range v.there {
+		w, wanted := wishes[key]
+		base, err := netlink.LinkByName(key.Base)
+		renamed := wanted && !slices.Contains(w.names, at.Name()) // in the file
+		if err != nil || renamed || !at.Present(base) || at.outlived(wanted && w.err == nil, now) {
+			v.remove(key)
+		} else if w.err != nil {
+			w.err, w.gate = nil, at.gate
+			wishes[key] = w
+		}
+	}
+	made := make(map[placement.VirtualMAC]placement.Made)
+	for key, w := range wishes {
+		name, err := v.stand(key, w)
+		if err != nil {
+			made[key] = placement.Made{Err: err.Error()}
+			continue
+		}
+		made[key] = placement.Made{Name: name}
+	}
+	for key, at := range v.there {
+		made[key] = placement.Made{Name: at.Name()} // also what nobody wants at the moment
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if maps.Equal(v.made, made) {
+		return false
+	}
+	v.made = made
+	return true
+}
+
+// stand has an interface stand ready under its gate, and returns its name, "" if the one
+// beneath is not there.
+func (v *VMACs) stand(key placement.VirtualMAC, w wish) (string, error) {
+	if w.err != nil {
+		return "", w.err
+	}
+	at := v.there[key]
+	if at != nil && at.gate == w.gate {
+		return at.Name(), nil
+	}
+	if at == nil {
+		address, err := net.ParseMAC(key.Address)
+		if err != nil {
+			return "", err
+		}
+		base, err := netlink.LinkByName(key.Base)
+		if errors.As(err, &netlink.LinkNotFoundError{}) {
+			return "", nil // it may yet come
+		}
+		if err != nil {
+			return "", fmt.Errorf("virtual MAC address %s on %s: %w", key.Address, key.Base, err)
+		}
+		made, err := vmac.Open(base, vmac.Spec{Names: w.names, Address: address, Use: "virtual MAC address", Down: true})
+		if err != nil {
+			return "", err
+		}
+		at = &standing{Interface: made}
+	}
+	// From now on nothing leaves it without a lease, whoever switches it on.
+	if v.guard != nil {
+		if err := v.guard.SetVMAC(at.Index(), w.gate); err != nil {
+			delete(v.there, key)
+			return "", errors.Join(err, at.Close())
+		}
+	}
+	at.gate = w.gate
+	v.there[key] = at
+	return at.Name(), nil
+}
+
+// close removes all interfaces, when Run has returned.
+func (v *VMACs) close() {
+	for key := range v.there {
+		v.remove(key)
+	}
+}
+
+func (v *VMACs) remove(key placement.VirtualMAC) {
+	if err := v.there[key].Close(); err != nil {
+		v.log.Error("cannot remove an interface with a virtual MAC address", "error", err)
+	}
+	delete(v.there, key)
+}

@@ -1,3 +1,0 @@
-// Package imports holds no code: its test keeps the import rules of the design,
-// each with its reason.
-package imports

@@ -1,0 +1,94 @@
+// Command mutate shows that the checkers can fail. For each it takes a rule out of the product, in
+// a copy that only the compiler sees, and demands that the checker names what is broken then. Its
+// arguments choose checkers; without any all are tried. It is run as root in the root of the
+// repository.
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/raftvip/raftvip/internal/lab/overlay"
+)
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := run(ctx, os.Args[1:])
+	stop()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "error:", err)
+		os.Exit(1)
+	}
+}
+
+func run(ctx context.Context, checkers []string) error {
+	for _, name := range checkers {
+		if !slices.ContainsFunc(mutations, func(m mutation) bool { return m.checker == name }) {
+			return fmt.Errorf("no checker %q: see docs/evidence/README.md", name)
+		}
+	}
+	// Guests and simulations have a time of their own, and run side by side, as do checkers that
+	// only wait in vain. The others go by the real clock, and have the machine to themselves.
+	var guests, simulations, waiting, others []mutation
+	for _, m := range mutations {
+		switch {
+		case len(checkers) > 0 && !slices.Contains(checkers, m.checker):
+		case strings.HasPrefix(m.command, inGuest):
+			guests = append(guests, m)
+		case strings.HasPrefix(m.command, inSimulation):
+			simulations = append(simulations, m)
+		case strings.HasPrefix(m.finding, inVain):
+			waiting = append(waiting, m)
+		default:
+			others = append(others, m)
+		}
+	}
+	beside := make(chan error, 2)
+	go func() { beside <- tryAll(ctx, guests) }()
+	go func() { beside <- tryAll(ctx, waiting) }()
+	return errors.Join(tryAll(ctx, simulations), <-beside, <-beside, tryAll(ctx, others))
+}
+
+func tryAll(ctx context.Context, all []mutation) error {
+	var errs []error
+	for _, m := range all {
+		fmt.Printf("%s, without the rule that %s ...\n", m.checker, m.rule)
+		if finding, err := m.try(ctx); err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", m.checker, err))
+		} else {
+			fmt.Printf("\t%s caught it: %s\n", m.checker, finding)
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// try returns what the checker says of the mutated product.
+func (m mutation) try(ctx context.Context) (finding string, err error) {
+	dir, err := os.MkdirTemp("", "raftvip-mutate-")
+	if err != nil {
+		return "", err
+	}
+	defer os.RemoveAll(dir)
+	setting, err := overlay.Write(dir, overlay.Patch{File: m.file, Old: m.old, New: m.new})
+	if err != nil {
+		return "", err
+	}
+	words := strings.Fields(m.command)
+	first := slices.IndexFunc(words, func(w string) bool { return !strings.Contains(w, "=") })
+	cmd := exec.CommandContext(ctx, "go", words[first:]...)
+	cmd.Env = slices.Concat(os.Environ(), words[:first], []string{setting, "RAFTVIP_NETNS=1", "RAFTVIP_BINARY="})
+	out, err := cmd.CombinedOutput()
+	// A failure alone may be one of the build, or of something else.
+	if found := regexp.MustCompile(m.finding).Find(out); err != nil && found != nil {
+		return string(found), nil
+	}
+	return "", fmt.Errorf("go %s does not fail with %q:\n%s", m.command, m.finding, out)
+}

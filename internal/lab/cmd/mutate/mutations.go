@@ -1,0 +1,167 @@
+package main
+
+// A mutation takes one rule out of the product.
+type mutation struct {
+	checker, rule string
+	// old is replaced by new in the file.
+	file, old, new string
+	// command, the arguments of go after any NAME=VALUE for its environment, must fail with output
+	// that matches finding.
+	command, finding string
+}
+
+const (
+	e2e          = "test -count=1 -vet=off -ldflags=-w ./internal/lab/e2e -run "
+	inSimulation = "run ./internal/lab/cmd/sim "
+	simulate     = inSimulation + "-seed 1 -faults 60"
+	inGuest      = "run ./internal/lab/cmd/vmtest -timeout 10m -kernels 5.10 -suites "
+
+	// inVain begins the finding of a checker that has waited for its whole time.
+	inVain = "wait for "
+
+	// wallClock reads the same as boottime.Now until somebody sets the time.
+	wallClock = `func() func() time.Duration {
+		boot := time.Now().Add(-boottime.Now()).Round(0)
+		return func() time.Duration { return time.Since(boot) }
+	}()`
+
+	applyCommand = "next, err := m.state.Load().Apply(c, entry.Index)"
+	applyOwnWay  = `if c.Move != nil { c.Move.Reason += fmt.Sprintf(" %p", m) }; `
+)
+
+var mutations = []mutation{
+	{
+		"prober", "the kernel's deadline is the end of the lease",
+		"internal/daemon/grouprunner/seat.go", "owner.NewSink(t.gates, s.kernel.Lateness())", "owner.NewSink(t.gates, -5*time.Second)",
+		e2e + "^TestOwnerKilled$ -count=3 -failfast", `P1 violated.*`,
+	},
+	{
+		"sim-P1", "the kernel's deadline is the end of the lease",
+		"internal/daemon/grouprunner/seat.go", "owner.NewSink(t.gates, s.kernel.Lateness())", "owner.NewSink(t.gates, -100*time.Millisecond)",
+		simulate, `P1 violated.*`,
+	},
+	{
+		"sim-P2", "a witness stands for election when it alone has the newest log",
+		"cluster/group/steer.go", "t.steer.aheadAt.Store(int64(t.fence.now()))", "",
+		inSimulation + "-seed 3 -faults 100", `P2: .*`,
+	},
+	{
+		"sim-P3", "each group goes by the priorities of its own instances",
+		"internal/daemon/grouprunner/report.go", "part = groupReport(whole, file, cluster, id)", "part = whole",
+		simulate, `P3: .*`,
+	},
+	{
+		"sim-P4", "a command has the same effect on every node",
+		"cluster/group/fsm.go", applyCommand, applyOwnWay + applyCommand,
+		simulate, `P4: .*`,
+	},
+	{
+		"sim-P5", "a move is written into the history",
+		"internal/daemon/grouprunner/seat.go", "s.write(t, state.Command{Move: &m})", "",
+		simulate, `P5: .*`,
+	},
+	{
+		"replay", "the simulated network draws by the seed alone",
+		"internal/lab/cmd/sim/world_test.go", "rand.NewPCG(*seed, 2)", "rand.NewPCG(*seed, uint64(os.Getpid()))",
+		inSimulation + "-seed 1 -faults 3", `seed 1 is not deterministic`,
+	},
+	{
+		"kernels", "raftvip knows its own addresses on a kernel without IFA_PROTO",
+		"vip/batch_linux.go", "ownMarks.note(changes)", "",
+		inGuest + "vip -run ^TestNetnsTakeAndRelease$", `\d addresses carry our mark`,
+	},
+	{
+		"promises", "a move is written into the history",
+		"internal/daemon/grouprunner/seat.go", "s.write(t, state.Command{Move: &m})", "",
+		inGuest + "promises -run ^TestPromises$/bpf-clsact/P5", `\S+ explains \d of \d moves`,
+	},
+	{
+		"devices", "the kernel's deadline is the end of the lease",
+		"internal/daemon/grouprunner/seat.go", "owner.NewSink(t.gates, s.kernel.Lateness())", "owner.NewSink(t.gates, -5*time.Second)",
+		inGuest + "devices -run ^TestDevices$/vlan-on-bond/bpf", `P1 violated.*`,
+	},
+	{
+		"clock", "a lease goes by a clock that cannot be set",
+		"cluster/open.go", "Now: boottime.Now", "Now: " + wallClock,
+		inGuest + "clock -run ^TestClockSteps$/-2h", `[\d.]+ was silent from \S+ for [\d.]+m?s`,
+	},
+	{
+		"ledger", "the kernel answers until the lease is renewed",
+		"internal/daemon/grouprunner/seat.go", "owner.NewSink(t.gates, s.kernel.Lateness())", "owner.NewSink(t.gates, 800*time.Millisecond)",
+		e2e + "^TestSoak$", `may cost .*? was silent`,
+	},
+	{
+		"growth", "the goroutines of a request end with it",
+		"internal/server/status.go", "asked.Go(func() { answers = ask() })", "asked.Go(func() { answers = ask() }); for range 20 { go func() { select {} }() }",
+		e2e + "^TestSoak$", `goroutines grew.*`,
+	},
+	{
+		// The nodes compare the state of the default group themselves, and say so first.
+		"soak-states", "a command has the same effect on every node, in each group",
+		"cluster/group/fsm.go", applyCommand, `if m.state.Load().Group != "" { ` + applyOwnWay + "}; " + applyCommand,
+		e2e + "^TestSoak$", inVain + `the same states on all nodes.*P4: \S+`,
+	},
+	{
+		"year", "an address that was acknowledged is there",
+		"internal/server/addresses.go", "srv.Node.Apply(ctx, state.Command{AddVIP:", "func(state.Command) error { return nil }(state.Command{AddVIP:",
+		// The first step of this seed is "vip add".
+		"RAFTVIP_YEAR_SEED=86 RAFTVIP_YEAR_PROBE_MS=20 " + e2e + "^TestYear$", inVain + `all nodes to tell the same after vip add.*addresses are.*`,
+	},
+	{
+		"linearizable", "a change is acknowledged only when it is committed",
+		"internal/server/addresses.go", "return api.Done{}, srv.Node.Apply(ctx, state.Command{DelVIP: &ip})",
+		"go srv.Node.Apply(context.Background(), state.Command{DelVIP: &ip}); return api.Done{}, nil",
+		e2e + "^TestLinearizable$ -count=5 -failfast", `not linearizable \(Illegal\)`,
+	},
+	{
+		"same-bytes", "a command has the same effect on every node",
+		"cluster/group/fsm.go", applyCommand, applyOwnWay + applyCommand,
+		e2e + "^TestLinearizable$", `P4: .*`,
+	},
+	{
+		"hostile", "strangers get few connections",
+		"internal/daemon/reporting/page.go", "maxPageConns = 256", "maxPageConns = 1 << 20",
+		e2e + "^TestHostile$/idle_at_the_page", `descriptors grew.*`,
+	},
+	{
+		"hostile-memory", "headers are small",
+		"internal/api/server.go", "maxHeader = 16 << 10", "maxHeader = 1 << 20",
+		e2e + "^TestHostile$/held_headers_at_the_page", `resident MiB grew.*`,
+	},
+	{
+		"hostile-log", "a refusal is logged once a minute",
+		"cluster/port/port.go", "refusalQuiet = time.Minute", "refusalQuiet = 0",
+		e2e + "^TestHostile$/^noise", `\d{3,} lines were logged`,
+	},
+	{
+		"hostile-latency", "a change waits for nothing but its commit",
+		"internal/server/tokens.go", "if in.TTL <= 0 ||", "if in.Uses == 1 && in.TTL == time.Hour { time.Sleep(5100 * time.Millisecond) }; if in.TTL <= 0 ||",
+		e2e + "^TestHostile$/^noise", `a change took [5-9]\.\d+s`,
+	},
+	{
+		"hostile-silence", "the kernel answers until the lease is renewed",
+		"internal/daemon/grouprunner/seat.go", "owner.NewSink(t.gates, s.kernel.Lateness())", "owner.NewSink(t.gates, 1700*time.Millisecond)",
+		e2e + "^TestHostile$/^noise", `[\d.]+ was silent from \S+ for [\d.]+m?s`,
+	},
+	{
+		"tug-of-war", "an address that is removed again and again is announced once a second",
+		"vip/tug.go", "tugAnnounce = time.Second", "tugAnnounce = 0",
+		e2e + "^TestTugOfWar$", `\d\d+ announcements in \S+`,
+	},
+	{
+		"descriptors", "a check that cannot be started for lack of descriptors has not failed",
+		"internal/sys/syserr/syserr.go", "syscall.EMFILE, ", "",
+		e2e + "^TestOutOfDescriptors$", `moves: \S+|the owner is "\w*"`,
+	},
+	{
+		"fuzz", "a node's address has no control characters",
+		"cluster/admission.go", "state.CheckAddress(req.Address)", "error(nil)",
+		"test -count=1 -vet=off -ldflags=-w ./cluster -run ^FuzzJoin$", `accepted: \S+`,
+	},
+	{
+		"fuzz-api", "a request that is refused changes nothing",
+		"internal/server/addresses.go", "return api.Done{}, srv.Node.Apply(ctx, state.Command{DelVIP: &ip})",
+		`srv.Node.Apply(ctx, state.Command{DelVIP: &ip}); return api.Done{}, state.Refuse(state.CodeNotFound, "", "no")`,
+		"test -count=5 -failfast -vet=off -ldflags=-w ./internal/daemon -run ^FuzzAPI$", `\S+ refuses .* and changes`,
+	},
+}

@@ -1,0 +1,113 @@
+// Command sim runs whole nodes through random faults in virtual time: cluster, TLS port and disks,
+// seats, owner loop, policy, checks and keeper as in the daemon, over a network and kernels in
+// memory. The simulation itself is this package's test with the tag sim. It is compiled with a
+// deterministic Go runtime, so that a seed reruns to the same step; the first seed is run twice
+// to prove that. sim is run in the root of the repository, with an installed Go: a toolchain that go
+// has downloaded is in the module cache, whose files cannot be replaced in a build.
+package main
+
+import (
+	"bytes"
+	"context"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/lab/overlay"
+)
+
+type options struct {
+	seed, seeds, faults int
+	verbose             bool
+}
+
+func main() {
+	var o options
+	flag.IntVar(&o.seed, "seed", 0, "the first seed (default: a random one)")
+	flag.IntVar(&o.seeds, "seeds", 1, "how many seeds; even ones have four nodes and a witness, odd ones in turn three nodes, and two and a witness")
+	flag.IntVar(&o.faults, "faults", 100, "how many faults for each seed")
+	flag.BoolVar(&o.verbose, "v", false, "print the faults, who answers, and the nodes' logs")
+	flag.Parse()
+	if o.seed == 0 {
+		o.seed = int(rand.Uint32())
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := run(ctx, o)
+	stop()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "error:", err)
+		os.Exit(1)
+	}
+}
+
+func run(ctx context.Context, o options) error {
+	fmt.Fprintln(os.Stderr, "building the simulation ...")
+	program, err := build(ctx)
+	if err != nil {
+		return err
+	}
+	var failed []int
+	for seed := o.seed; seed < o.seed+o.seeds; seed++ {
+		out, err := simulate(ctx, program, seed, o)
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		os.Stdout.Write(out)
+		if err != nil {
+			failed = append(failed, seed)
+		} else if seed == o.seed {
+			if again, _ := simulate(ctx, program, seed, o); !bytes.Equal(out, again) {
+				return fmt.Errorf("seed %d is not deterministic; its second run says:\n%s", seed, again)
+			}
+		}
+	}
+	if len(failed) > 0 {
+		return fmt.Errorf("seeds %v have failed; replay one with: go run ./internal/lab/cmd/sim -v -faults %d -seed %d", failed, o.faults, failed[0])
+	}
+	return nil
+}
+
+// build compiles the simulation and returns its path.
+func build(ctx context.Context) (string, error) {
+	goroot, err := exec.CommandContext(ctx, "go", "env", "GOROOT").Output()
+	if err != nil {
+		return "", fmt.Errorf("go env: %w", err)
+	}
+	dir, err := os.MkdirTemp("", "raftvip-sim-")
+	if err != nil {
+		return "", err
+	}
+	defer os.RemoveAll(dir)
+	setting, err := overlay.Write(dir, patches(strings.TrimSpace(string(goroot)))...)
+	if err != nil {
+		return "", err
+	}
+	program := filepath.Join("bin", "sim.test")
+	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-trimpath", "-ldflags", "-w", "-tags", "sim", "-o", program, "./internal/lab/cmd/sim")
+	cmd.Env = append(os.Environ(), setting, "CGO_ENABLED=0")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("build: %w: %s", err, out)
+	}
+	return program, nil
+}
+
+// simulate runs a seed in a process of its own, as what libraries cache would differ in a second run.
+func simulate(ctx context.Context, program string, seed int, o options) ([]byte, error) {
+	// A goroutine that never blocks stops virtual time. SIGQUIT shows which one it is.
+	ctx, cancel := context.WithTimeout(ctx, time.Minute+time.Duration(o.faults)*3*time.Second)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, program, "-test.run=^TestNodes$", fmt.Sprint("-seed=", seed), fmt.Sprint("-faults=", o.faults), fmt.Sprint("-trace=", o.verbose))
+	// The collector would preempt goroutines, so the test calls it when all are blocked. The
+	// nodes' disks are in memory, and post-quantum key exchange only costs time.
+	cmd.Env = []string{"GOMAXPROCS=1", "GOGC=off", "TMPDIR=/dev/shm", "TZ=UTC", "GODEBUG=tlsmlkem=0"}
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGQUIT) }
+	out, err := cmd.CombinedOutput()
+	return bytes.TrimSuffix(out, []byte("PASS\n")), err
+}

@@ -1,0 +1,278 @@
+//go:build sim
+
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"hash"
+	"hash/fnv"
+	"math/rand/v2"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"syscall"
+	"testing"
+	"testing/cryptotest"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/cluster/store"
+	"github.com/raftvip/raftvip/internal/check"
+	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
+)
+
+var (
+	seed      = flag.Uint64("seed", 1, "what everything is drawn by")
+	howMany   = flag.Int("faults", 100, "how many faults")
+	showTrace = flag.Bool("trace", false, "print the trace")
+)
+
+var vips = []netip.Addr{netip.MustParseAddr("192.0.2.101"), netip.MustParseAddr("192.0.2.102"), netip.MustParseAddr("192.0.2.103")}
+
+const (
+	heartbeat = 300 * time.Millisecond
+	// failoverWithin bounds how long after a single fault a fit node answers (P2); settledWithin how
+	// long it takes until that is the best one, also after many faults (P3).
+	failoverWithin = 3 * heartbeat
+	settledWithin  = 30 * time.Second
+	// deafWithin is failoverWithin for a deaf owner. Without an idle connection it cannot free its
+	// voters, and binds them until it resigns.
+	deafWithin = 6 * heartbeat
+	// maxConnections bounds those that are made from one settled state to the next.
+	maxConnections = 3000
+)
+
+// A world is the nodes of one seed, and the judge of what their kernels do.
+type world struct {
+	r         *rand.Rand
+	dir       string
+	net       *network
+	nodes     []*node
+	peers     []string
+	ownership string
+	// proposals are the commands that are not committed yet; refusal says why the first is not.
+	proposals []state.Command
+	refusal   error
+
+	step, moves int
+	connections int
+	trace       hash.Hash64
+	p1          netlab.HoldChecker
+	holders     map[netip.Addr][]*node
+}
+
+// TestNodes is one seed; see the command, which builds and runs it.
+func TestNodes(t *testing.T) {
+	cryptotest.SetGlobalRandom(t, *seed)
+	dir, err := os.MkdirTemp("", "raftvip-sim-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(*testing.T) {
+		began := time.Now()
+		w := newWorld(dir, 5-2*int(*seed%2), *seed%4 != 1)
+		for w.settle(); w.step < *howMany; w.settle() {
+			w.round()
+		}
+		w.end(0, "%d nodes, %d faults and %d takes in %v", len(w.nodes), w.step, w.moves, time.Since(began).Round(time.Second))
+	})
+}
+
+func newWorld(dir string, nodes int, witness bool) *world {
+	w := &world{
+		r: rand.New(rand.NewPCG(*seed, 1)), net: newNetwork(rand.New(rand.NewPCG(*seed, 2))),
+		dir: dir, ownership: "separate", trace: fnv.New64a(), holders: map[netip.Addr][]*node{},
+	}
+	w.net.connected = func() {
+		if w.connections++; w.connections > maxConnections {
+			w.fail("the nodes connect to one another without end")
+		}
+	}
+	secret := pki.NewSecret()
+	for i := 1; i <= nodes; i++ {
+		name := fmt.Sprint("n", i)
+		n := &node{
+			w: w, name: name, ip: netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}), dir: filepath.Join(dir, name), witness: witness && i == nodes,
+			priorities: make([]int, len(vips)), tracked: check.NewFakeLinks("eth0", "uplink", "backend"),
+		}
+		data, err := store.OpenDataDir(n.dir)
+		w.must(err)
+		id := store.Identity{ClusterID: secret.ClusterID(), NodeID: store.NewNodeID(name), Name: name, Witness: n.witness, Origin: store.OriginPeers}
+		w.must(errors.Join(data.Create(id, secret, store.Cache{}, nil), data.Close()))
+		w.nodes, w.peers = append(w.nodes, n), append(w.peers, n.address().String())
+	}
+	w.reconfigure()
+	for _, n := range w.nodes {
+		n.start()
+	}
+	return w
+}
+
+// Write takes a line of the trace, whose hash shows that two runs were the same.
+func (w *world) Write(line []byte) (int, error) {
+	stable := bytes.ReplaceAll(line, []byte(w.dir), nil)
+	w.trace.Write(stable)
+	if *showTrace {
+		os.Stdout.Write(stable)
+	}
+	return len(line), nil
+}
+
+func (w *world) say(format string, args ...any) {
+	fmt.Fprintf(w, "time=%s ### %s\n", time.Now().Format("2006-01-02T15:04:05.000000Z"), fmt.Sprintf(format, args...))
+}
+
+// end ends the process, from any goroutine: nodes that hang would not let a test return.
+func (w *world) end(code int, format string, args ...any) {
+	fmt.Printf("seed %d: %s; trace %016x\n", *seed, fmt.Sprintf(format, args...), w.trace.Sum64())
+	os.RemoveAll(w.dir)
+	syscall.Exit(code)
+}
+
+func (w *world) fail(format string, args ...any) {
+	w.end(1, "FAILED at fault %d: %s", w.step, fmt.Sprintf(format, args...))
+}
+
+func (w *world) must(err error) {
+	if err != nil {
+		w.fail("%v", err)
+	}
+}
+
+func (w *world) upTo(d time.Duration) time.Duration { return time.Duration(w.r.Int64N(int64(d))) }
+
+// answers is told by the kernels.
+func (w *world) answers(n *node, vip netip.Addr, yes bool) {
+	switch was := slices.Contains(w.holders[vip], n); {
+	case yes && !was:
+		w.say("%s answers for %v", n.name, vip)
+		w.holders[vip] = append(w.holders[vip], n)
+		w.p1.Begin(boottime.Now(), vip, n.name)
+		w.moves++
+	case was && !yes:
+		w.say("%s is silent for %v", n.name, vip)
+		w.holders[vip] = slices.DeleteFunc(w.holders[vip], func(o *node) bool { return o == n })
+		w.p1.End(boottime.Now(), vip, n.name)
+	}
+}
+
+// await lets time pass until the condition holds, and judges P1 meanwhile.
+func (w *world) await(within time.Duration, holds func() error) {
+	for end := time.Now().Add(within); ; time.Sleep(heartbeat / 6) {
+		w.must(w.p1.Check(boottime.Now()).Err())
+		if err := holds(); err == nil {
+			return
+		} else if time.Now().After(end) {
+			w.fail("%v after %v", err, within)
+		}
+	}
+}
+
+// round does one fault, which the cluster must get over while it lasts, or several that overlap.
+func (w *world) round() {
+	var heals []func()
+	within := failoverWithin
+	// Pauses of all scales: some faults fall into the hand-over that the last one has caused.
+	pause := func() { time.Sleep(w.upTo(4 * heartbeat >> w.r.IntN(9))) }
+	victims := w.r.Perm(len(w.nodes))[:1+w.r.IntN(3)]
+	for _, i := range victims {
+		n, f := w.nodes[i], faults[w.r.IntN(len(faults))]
+		w.step++
+		w.say("fault %d: %s, %s", w.step, f.name, n.name)
+		n.unfit = f.unfit
+		if f.name == "deaf" {
+			within = deafWithin
+		}
+		if heal := f.inject(w, n); heal != nil {
+			heals = append(heals, func() { w.say("healed: %s, %s", f.name, n.name); heal(); n.unfit, n.penalty = false, 0 })
+		} else {
+			heals = append(heals, func() {})
+		}
+		if len(victims) > 1 {
+			pause()
+		}
+	}
+	if len(victims) == 1 {
+		w.await(within, w.fitNodesAnswer)
+		w.await(settledWithin, w.bestNodesAnswer)
+	}
+	for _, i := range w.r.Perm(len(heals)) {
+		pause()
+		heals[i]()
+	}
+}
+
+// settle waits until all promises hold, and still do after leases of before have run out.
+func (w *world) settle() {
+	for _, pause := range []time.Duration{0, 2*time.Second + w.upTo(time.Second)} {
+		time.Sleep(pause)
+		w.await(settledWithin, func() error { return errors.Join(w.bestNodesAnswer(), w.nodesAgree()) })
+	}
+	w.connections = 0
+	synctest.Wait()
+	runtime.GC()
+}
+
+func (w *world) fitNodesAnswer() error {
+	for _, vip := range vips {
+		if all := w.holders[vip]; len(all) == 0 || all[0].unfit {
+			return fmt.Errorf("P2: no fit node answers for %v", vip)
+		}
+	}
+	return nil
+}
+
+func (w *world) bestNodesAnswer() error {
+	if err := w.fitNodesAnswer(); err != nil {
+		return err
+	}
+	for i, vip := range vips {
+		holder := w.holders[vip][0]
+		for _, n := range w.nodes {
+			if !n.witness && !n.unfit && n.priorities[i]-n.penalty > holder.priorities[i]-holder.penalty {
+				return fmt.Errorf("P3: %s answers for %v, and %s is better", holder.name, vip, n.name)
+			}
+		}
+	}
+	return nil
+}
+
+// nodesAgree: all vote in all groups, have the same state of each, and know why each owner is one.
+func (w *world) nodesAgree() error {
+	if len(w.proposals) > 0 {
+		return fmt.Errorf("a change is not committed: %w", w.refusal)
+	}
+	for _, n := range w.nodes {
+		for _, seat := range n.seats.All() {
+			g := n.cluster.Group(seat.ID)
+			if g == nil || len(g.Voters()) != len(w.nodes) {
+				return fmt.Errorf("%s: not all vote in %s", n.name, seat.ID)
+			}
+			if first := w.nodes[0].cluster.Group(seat.ID); first == nil || !sameBytes(g.State(), first.State()) {
+				return fmt.Errorf("P4: %s has another state of %s than n1", n.name, seat.ID)
+			}
+			s := seat.State()
+			for _, vip := range s.VirtualAddresses() {
+				if last := len(s.Moves) - 1; len(w.holders[vip]) > 0 && (last < 0 || s.Moves[last].To != w.holders[vip][0].name || s.Moves[last].Reason == "") {
+					return fmt.Errorf("P5: %s does not know why %s has %v", n.name, w.holders[vip][0].name, vip)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+func sameBytes(a, b any) bool {
+	x, errX := json.Marshal(a)
+	y, errY := json.Marshal(b)
+	return errX == nil && errY == nil && bytes.Equal(x, y)
+}

@@ -1,0 +1,180 @@
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
+)
+
+// TestAnnounceExec: the examples of docs/announce.md have a file, which stands for a cloud, name
+// the owner, whatever becomes of the owner before.
+func TestAnnounceExec(t *testing.T) {
+	for _, script := range []string{"one-shot.sh", "long-lived.py"} {
+		t.Run(script, func(t *testing.T) {
+			c := newCluster(t, setup{nodes: 3})
+			path := get[string](t)(filepath.Abs(filepath.Join("..", "..", "..", "deploy", "examples", "announce", script)))
+			file := filepath.Join(c.Lab.Dir(), "holder")
+			for _, n := range c.Nodes {
+				n.Config = get[string](t)(n.WriteFile("raftvip.conf", fmt.Sprintf(`vrrp_instance V {
+    interface eth0
+    virtual_router_id 51
+    virtual_ipaddress {
+        %s/24
+    }
+    announce arp announce exec "%s %s" root
+}
+`, vip4, path, file)))
+			}
+			must(t, c.Found(bounded(t, time.Minute)))
+			heldBy := func(n *Node) {
+				t.Helper()
+				netlab.MustWait(t, time.Minute, "the file to name "+n.Name, func() error {
+					b, err := os.ReadFile(file)
+					if err == nil && strings.TrimSpace(string(b)) != n.Name {
+						err = fmt.Errorf("it names %q", b)
+					}
+					return err
+				})
+			}
+			first := owner(t, c, nil)
+			heldBy(first)
+			announced(t, first)
+
+			run(t, first, "transfer")
+			second := owner(t, c, nil)
+			heldBy(second)
+
+			// Somebody else changes it.
+			must(t, os.WriteFile(file, []byte("stranger\n"), 0o600))
+			heldBy(second)
+			if !strings.Contains(second.Daemon().Output(), "holder=stranger") {
+				t.Errorf("the log does not say who had it:\n%s", second.Daemon().Tail(4000))
+			}
+
+			must(t, second.Kill())
+			third := nextOwner(t, c, second)
+			heldBy(third)
+			must(t, second.Start())
+			must(t, c.WaitFormed(bounded(t, time.Minute)))
+
+			// Whoever was frozen does not take it back when it goes on.
+			must(t, third.Daemon().Stop())
+			others := c.Others(third)
+			fourth, err := c.Lab.WaitOwner(bounded(t, 20*time.Second), vip4, others[0].Host, others[1].Host)
+			must(t, err)
+			heldBy(c.Node(fourth.Name()))
+			must(t, third.Daemon().Cont())
+			must(t, c.WaitFormed(bounded(t, time.Minute)))
+			heldBy(owner(t, c, nil))
+		})
+	}
+}
+
+// announced waits until a node says that its addresses are delivered to it, and how long that took.
+func announced(t *testing.T, n *Node) {
+	t.Helper()
+	netlab.MustWait(t, 30*time.Second, n.Name+" to tell of its announcer", func() error {
+		st, err := n.Status(t.Context())
+		if err != nil {
+			return err
+		}
+		if len(st.Announcers) != 1 || !st.Announcers[0].Here || !st.Announcers[0].Wanted || st.Announcers[0].Took <= 0 || st.Announcers[0].Unready != "" {
+			return fmt.Errorf("it tells %+v", st.Announcers)
+		}
+		history, err := n.History(t.Context())
+		if !slices.ContainsFunc(history, func(m api.Move) bool {
+			return m.To == n.Name && strings.Contains(m.Reason, "had V delivered here after")
+		}) {
+			err = errors.Join(err, fmt.Errorf("the history is %+v", history))
+		}
+		return err
+	})
+}
+
+// TestAnnounceFailure: the addresses go where they can be announced, and a node that could not take
+// them is known before.
+func TestAnnounceFailure(t *testing.T) {
+	c := newCluster(t, setup{nodes: 3})
+	for _, n := range c.Nodes {
+		driver := get[string](t)(n.WriteFile("driver.sh", fmt.Sprintf(`#!/bin/sh
+test -e %s/$RAFTVIP_DO && echo '{"ok": false, "error": {"class": "auth", "text": "denied"}}' || echo '{"ok": true, "here": true}'
+`, n.Dir)))
+		must(t, os.Chmod(driver, 0o755))
+		n.Config = get[string](t)(n.WriteFile("raftvip.conf", fmt.Sprintf("vrrp_instance V {\n interface eth0\n virtual_router_id 51\n virtual_ipaddress {\n  %s/24\n }\n announce arp\n announce exec %s root\n}\n", vip4, driver)))
+	}
+	must(t, c.Found(bounded(t, time.Minute)))
+	first := owner(t, c, nil)
+	others := c.Others(first)
+	announced(t, first)
+
+	// A standby that lacks what it needs.
+	get[string](t)(others[0].WriteFile("preflight", ""))
+	r := get[Result](t)(others[0].Run(t.Context(), "announce", "check"))
+	if r.Code != 1 || !strings.Contains(r.Stdout, "no: denied") {
+		t.Errorf("announce check: %v", r)
+	}
+	netlab.MustWait(t, 10*time.Second, "the owner to tell of it", func() error {
+		if out := run(t, first, "announce", "status"); !strings.Contains(out, "could not take them: denied") {
+			return errors.New(out)
+		}
+		r, err := first.Run(t.Context(), "status")
+		if err == nil && !strings.Contains(r.Stdout, others[0].Name+" is not preferred as owner: it can put up 0 of 1 addresses (10.99.0.100: could not be announced: exec") {
+			err = errors.New(r.Stdout)
+		}
+		return err
+	})
+
+	// An owner that cannot have the addresses delivered loses them to the one that could.
+	get[string](t)(first.WriteFile("ensure", ""))
+	run(t, first, "drain")
+	owner(t, c, others[1])
+	run(t, first, "undrain")
+	get[string](t)(others[1].WriteFile("ensure", ""))
+	run(t, others[1], "transfer", first.Name)
+	netlab.MustWait(t, 30*time.Second, "the history to say why it went back", func() error {
+		history, err := first.History(t.Context())
+		if !slices.ContainsFunc(history, func(m api.Move) bool {
+			return m.From == first.Name && m.To == others[1].Name && strings.Contains(m.Reason, "not announced: exec") && strings.Contains(m.Reason, "denied")
+		}) {
+			err = errors.Join(err, fmt.Errorf("%+v", history))
+		}
+		return err
+	})
+}
+
+// TestAnnounceHybrid: with vrrp hybrid the network follows the VRRP master too, whoever has the lease.
+func TestAnnounceHybrid(t *testing.T) {
+	c := newCluster(t, setup{nodes: 1, rivals: 1})
+	k, n := rivals(t, c)[0], c.Nodes[0]
+	asked := filepath.Join(n.Dir, "asked")
+	driver := get[string](t)(n.WriteFile("driver.sh", "#!/bin/sh\ncase $RAFTVIP_DO in ensure | release) echo $RAFTVIP_DO >>"+asked+" ;; esac\necho '{\"ok\": true, \"here\": true}'\n"))
+	must(t, os.Chmod(driver, 0o755))
+	in := hybridV(150)
+	in.More = []string{"announce arp", "announce exec " + driver + " root"}
+	configureAll(t, c, in)
+	must(t, c.Found(bounded(t, time.Minute)))
+	last := func(want string) {
+		t.Helper()
+		netlab.MustWait(t, 30*time.Second, want+" to be asked", func() error {
+			b, err := os.ReadFile(asked)
+			if err == nil && !strings.HasSuffix(string(b), want+"\n") {
+				err = fmt.Errorf("asked was %q", b)
+			}
+			return err
+		})
+	}
+	last("ensure")
+	k.start(t, hybridV(200))
+	k.owns(t, vip4)
+	last("release")
+	k.stop(t)
+	last("ensure")
+}

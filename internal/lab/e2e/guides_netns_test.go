@@ -1,0 +1,128 @@
+package e2e
+
+import (
+	"fmt"
+	"net/netip"
+	"path/filepath"
+	"regexp"
+	"testing"
+
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
+)
+
+// found makes a cluster of machines that have the package.
+func (f *fleet) found(machines []*netlab.Machine, initArgs string) {
+	f.t.Helper()
+	printed := f.run(machines[0], "raftvip init --now "+initArgs)
+	join := regexp.MustCompile(joinCommand.String() + ".*").FindString(printed) // as a user would paste it
+	for _, m := range machines[1:] {
+		f.run(m, join)
+	}
+	f.waitVoters(machines[0], "raftvip", len(machines))
+}
+
+func TestTutorial(t *testing.T) {
+	f := newFleet(t, 3)
+	f.distribute(quickDeb(t, "1.0"), "/raftvip_VERSION_amd64.deb")
+	f.guide("docs/tutorial.md").rest()
+}
+
+func TestTutorialInNamespaces(t *testing.T) {
+	f := newFleet(t, 1)
+	f.install()
+	g := f.guide("docs/tutorial-namespaces.md")
+	g.on["host"] = f.machines
+	g.next()
+	g.next()
+	f.waitVoters(f.machines[0], "raftvip --socket /run/lab/lb1.sock", 3)
+	g.rest()
+}
+
+// TestMigrationGuide types the commands of the page, and edits the files as its text says.
+// TestMigration judges what clients see meanwhile.
+func TestMigrationGuide(t *testing.T) {
+	f := newFleet(t, 3)
+	f.install()
+	lb1, lb2 := f.machines[0], f.machines[1]
+	instance := func(priority int, vrrp string) string {
+		return Instance{Name: "VI_1", VRID: 51, Priority: priority, AdvertInt: "1", Version: 2, VRRP: vrrp, VIPs: []netip.Addr{documentedVIP}}.Conf()
+	}
+	edit := func(m *netlab.Machine, priority int, vrrp string) {
+		must(t, m.WriteFile("/etc/raftvip/raftvip.conf", instance(priority, vrrp), 0o640))
+	}
+	for m, priority := range map[*netlab.Machine]int{lb1: 150, lb2: 100} {
+		must(t, m.WriteFile("/etc/keepalived/keepalived.conf", instance(priority, ""), 0o644))
+		f.run(m, "systemctl enable --now keepalived")
+	}
+	f.waitOwner(documentedVIP, lb1)
+	g := f.guide("docs/migration.md")
+	g.on["third"] = f.machines[2:]
+	for _, step := range []struct {
+		priority2 int
+		vrrp      string
+		owner     *netlab.Machine
+	}{
+		{140, "hybrid", lb1}, {140, "hybrid", lb1}, {160, "hybrid", lb2}, {160, "hybrid", lb2}, {160, "", lb2}, // steps 1 to 5
+		{160, "hybrid", lb2}, {160, "hybrid", lb2}, {100, "hybrid", lb1}, {100, "hybrid", lb1}, // steps 7 to 10
+	} {
+		edit(lb1, 150, step.vrrp)
+		edit(lb2, step.priority2, step.vrrp)
+		g.next()
+		f.waitOwner(documentedVIP, step.owner)
+	}
+}
+
+func TestOperationsGuide(t *testing.T) {
+	f := newFleet(t, 4)
+	f.install()
+	lb1, lb2, lb3, lb4 := f.machines[0], f.machines[1], f.machines[2], f.machines[3]
+	f.found(f.machines[:3], "--vip 192.0.2.10/24")
+	g := f.guide("docs/operations.md")
+	g.next()
+	f.run(lb1, "systemctl show --property Id keepalived | grep raftvip")
+
+	must(t, lb1.PowerOff())
+	must(t, lb2.PowerOff())
+	g.enter(lb3, typedCommand{line: "raftvip status >/dev/null; echo $?", output: fmt.Sprintln(exitNoLeader)})
+	g.next()
+	f.waitOwner(documentedVIP, lb3)
+
+	g.next()
+	must(t, lb4.Install(lb3.Path("/root/lb.backup"), "/root/lb.backup", 0o600))
+	must(t, lb3.PowerOff())
+	g.on["new"] = f.machines[3:]
+	g.next()
+	f.waitOwner(documentedVIP, lb4)
+	g.on[""] = g.on["new"]
+	g.next()
+}
+
+// TestReferenceGuides runs the pages whose commands need only a running pair of nodes.
+func TestReferenceGuides(t *testing.T) {
+	f := newFleet(t, 3)
+	f.install()
+	pair := f.machines[:2]
+	f.distribute(filepath.Join(repository, "deploy", "examples", "announce", "one-shot.sh"), "/etc/raftvip/one-shot.sh")
+	for _, m := range pair {
+		must(t, m.WriteFile("/etc/raftvip/raftvip.conf", `raft {
+    heartbeat_timeout 1s
+    metrics_listen :7356
+}
+vrrp_instance VI_1 {
+    virtual_router_id 51
+    virtual_ipaddress { 192.0.2.10/24 }
+    announce arp announce exec "/etc/raftvip/one-shot.sh /run/holder" root
+}
+`, 0o640))
+	}
+	f.found(pair, "")
+	witness := f.guide("docs/witness.md")
+	witness.on["tie"] = f.machines[2:]
+	witness.rest()
+	f.waitVoters(pair[0], "raftvip", 3)
+	f.run(pair[0], "stat --format %G /run/raftvip/raftvip.sock | grep -x raftvip") // the package has made the group
+	f.guide("docs/announce.md").rest()
+	f.guide("docs/configuration.md").rest()
+	f.guide("docs/security.md").rest()
+	f.waitVoters(pair[0], "raftvip", 3)
+}

@@ -1,0 +1,175 @@
+package e2e
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
+)
+
+// envScreenshots names the folder to which TestStatusPage writes the pictures of docs/img.
+const envScreenshots = "RAFTVIP_SCREENSHOTS"
+
+// TestStatusPage follows a cluster through a failover in a real browser.
+func TestStatusPage(t *testing.T) {
+	c := newObserved(t, setup{serial: true}, "")
+	lb2, lb3 := c.Nodes[1], c.Nodes[2]
+	b := startBrowser(t, c.Lab)
+	b.open(lb2)
+	b.shows("h1", "lb1 owns the addresses")
+	b.shows("#groups", "10.99.0.100/24", "held by lb1")
+	b.shows("#nodes", "108 = 102 + 6 chk_haproxy", "script chk_haproxy", "announcer probe lb", "delivers here")
+	b.eval(`getSelection().selectAllChildren(document.querySelector("#groups code"))`)
+
+	insistOnTransfer(t, lb3)
+	b.shows("h1", "lb3 owns")
+	down := get[string](t)(lb3.WriteFile("down", ""))
+	b.shows("#nodes", "chk_haproxy failing: +6 not counted")
+
+	b.shows("#history", shownFailover(t, c, b).Reason)
+	b.shows("#timeline", "lb1 from", "lb2 from", "gap: ")
+	b.shows("#nodes", "silent")
+	b.await(`(window.leases ??= new Set()).add(document.querySelector(".lease").textContent).size >= 3`)
+	b.await(`getSelection().toString() === "10.99.0.100/24"`) // it has outlived all updates
+	b.eval(`getSelection().empty()`)
+
+	checkLooks(t, b)
+	checkAccessible(t, b)
+
+	// What another machine says is text, whatever it looks like.
+	const markup = "<img src=x>"
+	must(t, os.Remove(down)) // or lb3 would hand the addresses back at once
+	b.shows("#nodes", "106 = 100 + 6 chk_haproxy")
+	must(t, api.NewClient(lb2.Socket).Call(t.Context(), api.PathTransfer, api.TransferRequest{Node: "lb3", Reason: markup}, new(api.TransferResult)))
+	b.shows("#history", markup)
+	b.await(`performance.getEntriesByType("resource").every((r) => r.name.startsWith(location.origin))`)
+
+	// A frozen daemon closes no connection.
+	must(t, lb2.Daemon().Stop())
+	b.shows("h1", "No answer from lb2")
+	must(t, lb2.Daemon().Cont())
+	b.shows("#live", "live")
+}
+
+// shownFailover kills lb1 as the owner, and has the page name lb2 within a second of its takeover.
+// A busy machine can keep the browser from the processor for that long, so it gets three attempts.
+func shownFailover(t *testing.T, c *Cluster, b *browser) api.Move {
+	t.Helper()
+	lb1, lb2 := c.Nodes[0], c.Nodes[1]
+	b.eval(`new MutationObserver(() => { if (document.title.startsWith("lb2 owns")) window.shownAt ??= Date.now() })
+		.observe(document.querySelector("h1"), {childList: true})`)
+	for attempt := 1; ; attempt++ {
+		b.shows("h1", "lb1 owns")
+		lastMove(t, c, lb1)
+		b.eval("delete window.shownAt")
+		must(t, lb1.Kill())
+		b.await("window.shownAt > 0")
+		move := lastMove(t, c, lb2)
+		took := time.UnixMilli(int64(b.eval("window.shownAt").(float64))).Sub(move.At)
+		if took <= time.Second || attempt == 3 {
+			within(t, fmt.Sprintf("attempt %d: showing the new owner", attempt), took, time.Second, 0)
+			return move
+		}
+		must(t, lb1.Start())
+	}
+}
+
+// TestStatusPageOfOtherNodes: several groups, a lost quorum, and a node without a cluster.
+func TestStatusPageOfOtherNodes(t *testing.T) {
+	c := newCluster(t, setup{nodes: 3, unprobed: true, serial: true})
+	const instance = "vrrp_instance %s {\ninterface eth0\nvirtual_router_id %d\n%s\nvirtual_ipaddress {\n10.99.0.%[2]d/24\n}\n}\n"
+	n1, n2, alone := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	c.Nodes = c.Nodes[:2]
+	for i, n := range c.Nodes {
+		n.Config = get[string](t)(n.WriteFile("raftvip.conf", "raft {\nownership separate\nheartbeat_timeout 1s\nmetrics_listen :7356\n}\n"+
+			fmt.Sprintf(instance, "web", 100, fmt.Sprint("priority ", 110-20*i))+fmt.Sprintf(instance, "mail", 101, fmt.Sprint("priority ", 90+20*i))))
+	}
+	alone.Config = get[string](t)(alone.WriteFile("raftvip.conf", "raft {\nmetrics_listen :7356\n}\n"+fmt.Sprintf(instance, "plain", 102, "vrrp only")))
+	must(t, alone.Start())
+	must(t, c.Begin(bounded(t, time.Minute)))
+	get[map[string]*Node](t)(c.WaitOwners(bounded(t, time.Minute), 2, map[string]string{"web": n1.Name, "mail": n2.Name}))
+
+	b := startBrowser(t, c.Lab)
+	b.open(n1)
+	b.shows("h1", "2 nodes own 2 groups")
+	b.shows("#groups", "web", "mail", "110 = 110")
+	b.await(`document.querySelectorAll("#timeline > svg").length === 2`)
+	must(t, n2.Kill())
+	b.shows("#warnings", "no quorum")
+	b.shows("#timeline", "may have stopped owning")
+	b.await(`document.querySelector("h1").className === "bad"`)
+
+	b.open(alone)
+	b.shows("#groups", "VRRP master", "10.99.0.102/24", "interface eth0")
+}
+
+// open loads the page of a node, as soon as the node serves it.
+func (b *browser) open(n *Node) {
+	b.t.Helper()
+	netlab.MustWait(b.t, time.Minute, "the listener of "+n.Name, func() error {
+		_, err := httpGet(b.proc.Host(), listenerOf(n), http.StatusOK)
+		return err
+	})
+	b.call("Page.navigate", devtoolsParams{"url": "http://" + listenerOf(n)}, nil)
+}
+
+// legible is true if all text has the contrast of WCAG 2, 1.4.3, against what is behind it.
+const legible = `(() => {
+	const luminance = (colour) => colour.match(/[\d.]+/g).slice(0, 3).map((c) => c / 255)
+		.map((c) => (c <= 0.04045 ? c / 12.92 : ((c + 0.055) / 1.055) ** 2.4))
+		.reduce((sum, c, i) => sum + c * [0.2126, 0.7152, 0.0722][i], 0.05);
+	const behind = (e) => getComputedStyle(e).backgroundColor === "rgba(0, 0, 0, 0)" ? behind(e.parentElement) : getComputedStyle(e).backgroundColor;
+	return [...document.querySelectorAll("body :not(:empty)")].every((e) => {
+		const ratio = luminance(getComputedStyle(e).color) / luminance(behind(e));
+		return Math.max(ratio, 1 / ratio) >= 4.5;
+	});
+})()`
+
+func checkLooks(t *testing.T, b *browser) {
+	t.Helper()
+	backgrounds := make(map[string]any)
+	for _, look := range []struct {
+		name, scheme string
+		width        int
+	}{{"light", "light", 1100}, {"dark", "dark", 1100}, {"phone", "light", 375}} {
+		b.emulate(look.width, look.scheme)
+		b.await(fmt.Sprintf(`document.documentElement.scrollWidth === %d && matchMedia("(prefers-color-scheme: %s)").matches`, look.width, look.scheme))
+		b.await(legible)
+		backgrounds[look.scheme] = b.eval("getComputedStyle(document.body).backgroundColor")
+		if dir := os.Getenv(envScreenshots); dir != "" {
+			b.screenshot(filepath.Join(dir, "status-"+look.name+".png"))
+		}
+	}
+	if backgrounds["light"] == backgrounds["dark"] {
+		t.Errorf("the schemes do not differ: %v", backgrounds)
+	}
+}
+
+// checkAccessible looks at what a screen reader is given, and walks the page by keyboard.
+func checkAccessible(t *testing.T, b *browser) {
+	t.Helper()
+	var tree struct {
+		Nodes []struct{ Role, Name struct{ Value string } }
+	}
+	b.call("Accessibility.getFullAXTree", nil, &tree)
+	var have []string
+	for _, n := range tree.Nodes {
+		have = append(have, n.Role.Value+":"+n.Name.Value)
+	}
+	for _, want := range []string{"status:", "main:", "heading:lb3", "region:Warnings", "columnheader:Reason", "link:Metrics"} {
+		if !slices.Contains(have, want) {
+			t.Errorf("a screen reader gets no %s in %q", want, have)
+		}
+	}
+	b.eval(`document.querySelector("#range").focus()`)
+	for _, next := range []string{"#moves", "footer a"} {
+		b.call("Input.dispatchKeyEvent", devtoolsParams{"type": "keyDown", "key": "Tab", "windowsVirtualKeyCode": 9}, nil)
+		b.await(fmt.Sprintf("document.activeElement.matches(%q)", next))
+	}
+}

@@ -1,0 +1,109 @@
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
+)
+
+// TestHealthCheck: a load balancer sees one node pass, the owner, whatever becomes of the one
+// before: moved on purpose, killed, frozen or cut off. The address is on the loopback, as behind a
+// load balancer that leaves packets as they are.
+func TestHealthCheck(t *testing.T) {
+	for _, guard := range []string{"auto", "nft"} {
+		t.Run(guard, func(t *testing.T) {
+			c := newCluster(t, setup{nodes: 3})
+			for _, n := range c.Nodes {
+				n.Config = get[string](t)(n.WriteFile("raftvip.conf", fmt.Sprintf(`raft {
+    guard %s
+    heartbeat_timeout 1s     # a busy machine moves nothing
+}
+probe lb {
+    listen 0.0.0.0:61000
+}
+vrrp_instance V {
+    interface eth0
+    virtual_ipaddress {
+        %s/32 dev lo announce probe lb
+    }
+}
+`, guard, vip4)))
+			}
+			must(t, c.Found(bounded(t, time.Minute)))
+			var hosts []*netlab.Host
+			for _, n := range c.Nodes {
+				hosts = append(hosts, n.Host)
+			}
+			// More often than any load balancer, to see two nodes pass for a short time too.
+			lb := c.Lab.Client(0).StartBalancer(netlab.BalancerOptions{Hosts: hosts, Port: 61000, Interval: 20 * time.Millisecond})
+			defer func() {
+				lb.Stop()
+				if err := netlab.CheckHolds(lb.Holds()).Err(); err != nil {
+					t.Errorf("two nodes passed at once: %v", err)
+				}
+			}()
+			// passes waits until of all nodes this one passes alone.
+			passes := func(n *Node) {
+				t.Helper()
+				netlab.MustWait(t, 20*time.Second, n.Name+" to pass alone", func() error {
+					for name, err := range lb.Next() {
+						if (err == nil) != (name == n.Host.Name()) {
+							return fmt.Errorf("%s: %v", name, err)
+						}
+					}
+					return nil
+				})
+			}
+			// refuses waits until a node's port is closed, and not silent.
+			refuses := func(n *Node) {
+				t.Helper()
+				netlab.MustWait(t, 10*time.Second, n.Name+" to refuse", func() error {
+					if err := lb.Next()[n.Host.Name()]; !errors.Is(err, syscall.ECONNREFUSED) {
+						return fmt.Errorf("it does not: %v", err)
+					}
+					return nil
+				})
+			}
+			first := owner(t, c, nil)
+			passes(first)
+
+			run(t, first, "transfer")
+			second := nextOwner(t, c, first)
+			passes(second)
+			refuses(first)
+
+			must(t, second.Kill())
+			third := nextOwner(t, c, second)
+			passes(third)
+			refuses(second)
+			must(t, second.Start())
+			must(t, c.WaitFormed(bounded(t, time.Minute)))
+
+			must(t, third.Daemon().Stop())
+			fourth := taker(t, c, c.Others(third))
+			passes(fourth)
+			must(t, third.Daemon().Cont())
+			must(t, c.WaitFormed(bounded(t, time.Minute)))
+
+			// The load balancer still reaches the old owner, and so do clients.
+			others := c.Others(fourth)
+			must(t, c.Lab.Split([]*netlab.Host{fourth.Host}, []*netlab.Host{others[0].Host, others[1].Host}))
+			passes(taker(t, c, others))
+		})
+	}
+}
+
+// taker waits until one of these nodes answers for the address, whatever the others' daemons do.
+func taker(t *testing.T, c *Cluster, some []*Node) *Node {
+	t.Helper()
+	var hosts []*netlab.Host
+	for _, n := range some {
+		hosts = append(hosts, n.Host)
+	}
+	h := get[*netlab.Host](t)(c.Lab.WaitOwner(bounded(t, 20*time.Second), vip4, hosts...))
+	return c.Node(h.Name())
+}

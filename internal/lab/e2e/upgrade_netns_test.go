@@ -1,0 +1,113 @@
+package e2e
+
+import (
+	"fmt"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
+)
+
+// previousRelease builds the program of the commit that deploy/previous-release names.
+func previousRelease(t *testing.T) string {
+	t.Helper()
+	netlab.Require(t)
+	commit := strings.TrimSpace(string(get[[]byte](t)(os.ReadFile("../../../deploy/previous-release"))))
+	dir := t.TempDir()
+	archive, program := filepath.Join(dir, "source.tar"), filepath.Join(dir, "raftvip")
+	for _, argv := range [][]string{
+		{"git", "-C", "../../..", "archive", "-o", archive, commit},
+		{"tar", "-C", dir, "-xf", archive},
+		{"go", "-C", dir, "build", "-buildvcs=false", "-ldflags", "-s -w -X main.version=previous", "-o", program, "./cmd/raftvip"},
+	} {
+		if out, err := exec.CommandContext(t.Context(), argv[0], argv[1:]...).CombinedOutput(); err != nil {
+			t.Fatalf("build the previous release (a shallow clone needs git fetch --unshallow): %v: %v\n%s", argv, err, out)
+		}
+	}
+	return program
+}
+
+// TestRollingUpgrade takes three nodes from the previous release to this one, back, and forth
+// again, each while it owns. The way back ends with the first use of a newer feature.
+func TestRollingUpgrade(t *testing.T) {
+	previous := previousRelease(t) // before the tests that run in parallel, which a compiler would stall
+	c := newCluster(t, setup{nodes: 3})
+	for _, n := range c.Nodes {
+		n.binary, n.Env = previous, []string{"RAFTVIP_RT_PRIORITY=1"} // as the unit has it
+	}
+	foundWith(t, c, "")
+	prober := get[*netlab.Prober](t)(c.Lab.StartProber(netlab.ProberOptions{VIPs: []netip.Addr{vip4}}))
+	defer prober.Stop()
+	control := netlab.StartControl(0)
+	defer control.Stop()
+
+	for round, program := range []string{c.binary, previous, c.binary} {
+		for i, n := range c.Nodes {
+			netlab.MustWait(t, time.Minute, "the move to "+n.Name, func() error {
+				_, err := n.Must(t.Context(), "transfer", n.Name)
+				return err
+			})
+			owner(t, c, n)
+			if round == 1 && i == 1 {
+				fails(t, n, 1, []string{c.Nodes[0].Name + " runs an older raftvip"}, "secret", "rotate")
+			}
+			get[time.Duration](t)(n.Stop())
+			n.binary = program
+			must(t, n.Start())
+			must(t, c.WaitFormed(bounded(t, time.Minute)))
+			newTicket(t, n) // a change that all versions have to apply alike
+			owner(t, c, nil, func(st api.Status) error {
+				if len(st.Findings) > 0 || (st.Nodes[i].Program == "previous") != (program == previous) {
+					return fmt.Errorf("%s runs %s; findings: %v", n.Name, st.Nodes[i].Program, st.Findings)
+				}
+				return nil
+			})
+		}
+	}
+	judgePlannedMoves(t, prober.Answers(), control)
+
+	n := c.Others(owner(t, c, nil))[0]
+	before := status(t, n).Cluster.FeatureLevel
+	run(t, n, "secret", "rotate")
+	if after := status(t, n).Cluster.FeatureLevel; before != state.AutomaticLevel || after != state.SecretLevel {
+		t.Errorf("the feature level went from %d to %d", before, after)
+	}
+	get[time.Duration](t)(n.Stop())
+	n.binary = previous
+	must(t, n.Start())
+	logsLine(t, n, "has format 2, this version of raftvip knows up to 1")
+	must(t, n.Kill())
+	n.binary = c.binary
+	must(t, n.Start())
+	must(t, c.WaitFormed(bounded(t, time.Minute)))
+}
+
+// judgePlannedMoves holds the gap at each change of the answering node against 50 ms, beside what
+// the machine stalled. The control probe misses stalls of the disk, so two moves may take longer,
+// though not as long as a failover.
+func judgePlannedMoves(t *testing.T, answers []netlab.Answer, control *netlab.ControlProbe) {
+	t.Helper()
+	var gaps, unexcused []time.Duration
+	for i := 1; i < len(answers); i++ {
+		if last, first := answers[i-1], answers[i]; last.Holder != first.Holder {
+			gaps = append(gaps, first.At-last.At)
+			unexcused = append(unexcused, first.At-last.At-control.Total(last.At, first.At))
+		}
+	}
+	if len(gaps) < 9 {
+		t.Fatalf("the prober saw %d moves in nine restarts of the owner", len(gaps))
+	}
+	slices.Sort(gaps)
+	slices.Sort(unexcused)
+	t.Logf("%d moves: median %v, worst %v", len(gaps), gaps[len(gaps)/2], gaps[len(gaps)-1])
+	within(t, "the third slowest move", unexcused[len(gaps)-3], 50*time.Millisecond, 0)
+	within(t, "the slowest move", unexcused[len(gaps)-1], patientHeartbeat/2, 0)
+}

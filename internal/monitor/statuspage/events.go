@@ -1,0 +1,118 @@
+package statuspage
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/api"
+)
+
+// Snapshot is one event of /events, and what the page shows.
+type Snapshot struct {
+	Now     time.Time  `json:"now"` // by this node's clock
+	Status  api.Status `json:"status"`
+	History []api.Move `json:"history"`
+}
+
+const (
+	// maxWatchers bounds the open streams.
+	maxWatchers = 64
+	// pace is how often a stream looks for a change, so that a storm of changes is no storm of
+	// events. It is no multiple of the usual heartbeat interval: each look would find the same lease.
+	pace = 120 * time.Millisecond
+	// refresh is how often the status is read though no change was signalled: ages go on.
+	refresh = time.Second
+	// writeWithin is how long a watcher may leave its stream unread.
+	writeWithin = 10 * time.Second
+)
+
+// A stream is one response of server-sent events (HTML, 9.2). It keeps its first error.
+type stream struct {
+	w   http.ResponseWriter
+	err error
+}
+
+func (s *stream) send(event string, v any) {
+	data, err := json.Marshal(v)
+	if err != nil {
+		s.err = err
+	}
+	s.write(fmt.Sprintf("event: %s\ndata: %s\n\n", event, data))
+}
+
+func (s *stream) write(text string) {
+	if s.err != nil {
+		return
+	}
+	out := http.NewResponseController(s.w)
+	_ = out.SetWriteDeadline(time.Now().Add(writeWithin)) // only a recorder in a test has none
+	if _, s.err = fmt.Fprint(s.w, text); s.err == nil {
+		s.err = out.Flush()
+	}
+}
+
+// follow calls tell at each pace until the watcher is gone. stale says that the status may differ
+// from that of the last call; it is true in the first.
+func (s *server) follow(w http.ResponseWriter, r *http.Request, tell func(out *stream, stale bool)) {
+	select {
+	case s.watchers <- struct{}{}:
+		defer func() { <-s.watchers }()
+	default:
+		answer(w, http.StatusServiceUnavailable, "%d others watch already", maxWatchers)
+		return
+	}
+	w.Header().Set("Content-Type", "text/event-stream")
+	w.Header().Set("Cache-Control", "no-store")
+	ticks := time.NewTicker(pace)
+	defer ticks.Stop()
+	var changed <-chan struct{}
+	var read time.Time
+	for out := (&stream{w: w}); out.err == nil; {
+		stale := time.Since(read) >= refresh
+		select {
+		case <-changed:
+			stale = true
+		default:
+		}
+		if stale {
+			changed, read = s.Changed(), time.Now()
+		}
+		tell(out, stale)
+		select {
+		case <-ticks.C:
+		case <-r.Context().Done():
+			return
+		}
+	}
+}
+
+// snapshots feeds the page: a Snapshot after each change, and between them this node's leases.
+func (s *server) snapshots(w http.ResponseWriter, r *http.Request) {
+	s.follow(w, r, func(out *stream, stale bool) {
+		if stale {
+			out.send("message", Snapshot{Now: time.Now(), Status: s.Status(), History: s.History()})
+		} else if leases := s.Leases(); len(leases) > 0 {
+			out.send("leases", leases)
+		}
+	})
+}
+
+// owners sends an api.OwnerEvent for each group at once, and then for each change of its owner.
+func (s *server) owners(w http.ResponseWriter, r *http.Request) {
+	told := make(map[string]api.OwnerEvent)
+	s.follow(w, r, func(out *stream, stale bool) {
+		if !stale {
+			return
+		}
+		for _, g := range s.Status().Groups {
+			last, ok := told[g.Name]
+			if !ok || last.Owner != g.Owner || last.Unknown != g.Unknown || g.Owner != "" && last.Term != g.Term {
+				told[g.Name] = api.OwnerEvent{At: time.Now(), Group: g.Name, Owner: g.Owner, Unknown: g.Unknown, Term: g.Term, Why: g.Why}
+				out.send("owner", told[g.Name])
+			}
+		}
+		out.write(":\n\n") // a comment, by which the watcher tells a quiet cluster from a frozen daemon
+	})
+}

@@ -1,0 +1,117 @@
+// Package statuspage serves what a node knows to people and programs that may look and not
+// change: a status page, the same as JSON and as events, and answers for load balancers
+// and monitoring. It reads the latest state and asks no other node.
+package statuspage
+
+import (
+	"embed"
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"net/http"
+
+	"github.com/raftvip/raftvip/internal/api"
+)
+
+//go:embed static
+var static embed.FS
+
+// A Source is what is shown.
+type Source struct {
+	// Status is what the node knows without asking others, History that of all groups.
+	Status  func() api.Status
+	History func() []api.Move
+	// Leases are the seconds left of this node's leases, by group.
+	Leases func() map[string]float64
+	// Changed is closed when something has changed.
+	Changed func() <-chan struct{}
+	// Alive says why the daemon does not do its work, or is nil.
+	Alive func() error
+	// Metrics answers scrapes.
+	Metrics http.Handler
+}
+
+type server struct {
+	Source
+	watchers chan struct{}
+}
+
+// Handler serves everything; it never changes anything.
+func Handler(s Source) http.Handler {
+	srv := &server{Source: s, watchers: make(chan struct{}, maxWatchers)}
+	files, err := fs.Sub(static, "static")
+	if err != nil {
+		panic("page: " + err.Error()) // it is built in
+	}
+	mux := http.NewServeMux()
+	mux.Handle("GET /", http.FileServerFS(files))
+	mux.Handle("GET /metrics", s.Metrics)
+	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, s.Status()) })
+	mux.HandleFunc("GET /v1/history", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, s.History()) })
+	mux.HandleFunc("GET /events", srv.snapshots)
+	mux.HandleFunc("GET "+api.PathEvents, srv.owners)
+	mux.HandleFunc("GET /healthz", srv.health)
+	mux.HandleFunc("GET /readyz", srv.ready)
+	mux.HandleFunc("GET /owner/{group}", srv.owner)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		h := w.Header()
+		h.Set("Content-Security-Policy", "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' data:; frame-ancestors 'none'; base-uri 'none'")
+		h.Set("X-Content-Type-Options", "nosniff")
+		h.Set("Referrer-Policy", "no-referrer")
+		mux.ServeHTTP(w, r)
+	})
+}
+
+func writeJSON(w http.ResponseWriter, v any) {
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Cache-Control", "no-store")
+	_ = json.NewEncoder(w).Encode(v) // a failure means that the caller is gone
+}
+
+func answer(w http.ResponseWriter, code int, format string, args ...any) {
+	w.Header().Set("Cache-Control", "no-store")
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	w.WriteHeader(code)
+	fmt.Fprintf(w, format+"\n", args...)
+}
+
+// health is for whoever restarts a daemon that hangs.
+func (s *server) health(w http.ResponseWriter, _ *http.Request) {
+	if err := s.Alive(); err != nil {
+		answer(w, http.StatusServiceUnavailable, "%v", err)
+		return
+	}
+	answer(w, http.StatusOK, "ok")
+}
+
+// ready tells whether the node takes part in its cluster.
+func (s *server) ready(w http.ResponseWriter, _ *http.Request) {
+	switch st := s.Status(); {
+	case st.Standalone:
+		answer(w, http.StatusOK, "ok: every instance is vrrp only")
+	case st.Phase != "":
+		answer(w, http.StatusServiceUnavailable, "not in the cluster yet: %s", st.Phase)
+	case st.Cluster.Leader == "":
+		answer(w, http.StatusServiceUnavailable, "no leader")
+	default:
+		answer(w, http.StatusOK, "ok: %s leads", st.Cluster.Leader)
+	}
+}
+
+// owner is 200 on the owner of a group alone. Nothing guards this answer in the kernel:
+// it is for monitoring, not for a load balancer's check.
+func (s *server) owner(w http.ResponseWriter, r *http.Request) {
+	name := r.PathValue("group")
+	for _, g := range s.Status().Groups {
+		switch {
+		case g.Name != name:
+		case g.State == "owner" && g.LeaseRemaining > 0:
+			answer(w, http.StatusOK, "owner in term %d", g.Term)
+			return
+		default:
+			answer(w, http.StatusServiceUnavailable, "not the owner: %s", g.Why)
+			return
+		}
+	}
+	answer(w, http.StatusNotFound, "no group %q", name)
+}

@@ -1,0 +1,160 @@
+package advertise
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/netip"
+	"time"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/raftvip/raftvip/cluster/store"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/wait"
+)
+
+const (
+	// lookEvery is how often this host's addresses are looked at when nothing tells of a
+	// change, and goneFor how long one has to be gone before another one is given to the
+	// other nodes: DHCP clients take theirs off and put it back.
+	lookEvery = 10 * time.Second
+	goneFor   = time.Second
+	// restPerAddress is the pause after a look, for each virtual address. Each of them makes an
+	// event when it is put up or renewed, and a look lists them all.
+	restPerAddress = 500 * time.Microsecond
+)
+
+// A Node is a cluster's member on this host.
+type Node interface {
+	Self() store.Identity
+	// Advertise is HOST:PORT that the other nodes have, Readdress changes it.
+	Advertise() string
+	Readdress(address string)
+	// LeftAddresses is told which addresses this host has.
+	LeftAddresses(has func(netip.Addr) bool)
+	// Reached are IP:PORT of other members.
+	Reached() []string
+}
+
+// A Follower gives the other nodes another address when the one that they have is none any
+// more.
+type Follower struct {
+	Node Node
+	// File is the node's file as last read, Virtual the virtual addresses.
+	File    func() *config.Config
+	Virtual func() []netip.Addr
+	// Moved is called after a change; nil for nobody.
+	Moved func()
+	Log   *slog.Logger
+
+	look    chan struct{} // holds a token if the addresses are to be looked at
+	gone    time.Time     // since when the present address was found to be gone
+	failure string        // that was logged last
+}
+
+// NewFollower returns a follower that does nothing before Run.
+func NewFollower(f Follower) *Follower {
+	f.look = make(chan struct{}, 1)
+	return &f
+}
+
+// Look has the addresses looked at again; it does not block.
+func (f *Follower) Look() {
+	select {
+	case f.look <- struct{}{}:
+	default: // that is to happen already
+	}
+}
+
+// Run follows this host's addresses until ctx ends.
+func (f *Follower) Run(ctx context.Context) {
+	watching := make(chan struct{})
+	go func() {
+		defer close(watching)
+		f.watch(ctx)
+	}()
+	defer func() { <-watching }()
+	ticks := wait.NewTicker(lookEvery)
+	defer ticks.Stop()
+	var again <-chan time.Time
+	for {
+		select {
+		case <-f.look:
+		case <-again:
+		case <-ticks.C:
+		case <-ctx.Done():
+			return
+		}
+		again = nil
+		if wait := f.follow(); wait > 0 {
+			again = time.After(wait)
+		}
+		select {
+		case <-time.After(min(time.Duration(len(f.Virtual()))*restPerAddress, goneFor)):
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (f *Follower) watch(ctx context.Context) {
+	for ctx.Err() == nil {
+		if err := Watch(ctx, f.Look); err != nil {
+			f.Log.Debug("cannot follow this host's addresses", "error", err)
+			select {
+			case <-time.After(lookEvery):
+			case <-ctx.Done():
+			}
+		}
+		f.Look() // for what was missed
+	}
+}
+
+// follow looks once, and returns when to look again, or 0.
+func (f *Follower) follow() (again time.Duration) {
+	has, err := Has()
+	if err != nil {
+		f.tell(err)
+		return 0
+	}
+	f.Node.LeftAddresses(func(ip netip.Addr) bool { return has[ip] })
+	id, present, c := f.Node.Self(), f.Node.Advertise(), f.File()
+	id.Chosen = present
+	next, err := Address(id, c, f.Node.Reached(), f.Virtual())
+	f.tell(err)
+	if err != nil || next == present {
+		f.gone = time.Time{}
+		return 0
+	}
+	if at, err := netip.ParseAddrPort(present); err == nil && !has[at.Addr().Unmap()] && c.Raft.Advertise == "" {
+		if f.gone.IsZero() {
+			f.gone = time.Now()
+		}
+		if left := goneFor - time.Since(f.gone); left > 0 {
+			return left
+		}
+	}
+	f.gone = time.Time{}
+	f.Log.Info("this node is reached at another address", "from", present, "to", next)
+	f.Node.Readdress(next)
+	if f.Moved != nil {
+		f.Moved()
+	}
+	return 0
+}
+
+// tell logs an error that is new.
+func (f *Follower) tell(err error) {
+	if errors.Is(err, netlink.ErrDumpInterrupted) {
+		f.Look() // the addresses have changed while they were listed
+		return
+	}
+	text := ""
+	if err != nil {
+		text = err.Error()
+	}
+	if text != "" && text != f.failure {
+		f.Log.Warn("no new address to give to the other nodes: they keep the last one", "address", f.Node.Advertise(), "error", err)
+	}
+	f.failure = text
+}

@@ -1,0 +1,315 @@
+package configfile
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/placement"
+	"github.com/raftvip/raftvip/internal/wait"
+)
+
+// A Cluster is what the file is compared with: a cluster.Node.
+type Cluster interface {
+	State() *state.State
+	// Known is State, or what the log says where nothing of it has been applied since the start.
+	Known() *state.State
+	Changed() <-chan struct{}
+}
+
+// A Store keeps over restarts what the file and the cluster last agreed on, and the files
+// that were last in force: a store.DataDir.
+type Store interface {
+	Base() (map[string]string, error)
+	WriteBase(map[string]string) error
+	LastConfig(into any) error
+	WriteLastConfig(any) error
+}
+
+// A File is this node's configuration file as it was last read, and what is to be said of
+// it. Its methods hold no lock while they ask others.
+type File struct {
+	settings Settings
+	log      *slog.Logger
+	cluster  Cluster // nil without one
+	store    Store
+
+	mu       sync.Mutex
+	config   *config.Config
+	path     string // "" for none
+	loadedAt time.Time
+	refused  error // why what was read last is not in force
+	// instead says what is in force since the start, as the file had errors then; "": the file
+	// was taken. useless: nothing that says how this node may own.
+	instead string
+	useless bool
+	read    Snapshot // of what is in force
+	drifted placement.Drift
+	// base is what the file and the cluster last agreed on, nil for never.
+	base placement.Content
+	// offered, if not nil, comes into force with what the cluster makes of it.
+	offered *offer
+
+	inForce func(*config.Config)
+}
+
+// Open reads the file for the first time. What the machine lacks, and errors, do not keep a
+// node from voting: Keep finds what to go on with.
+func Open(s Settings, log *slog.Logger) *File {
+	f := &File{settings: s, log: log, loadedAt: time.Now()}
+	if f.config, f.path, f.read, f.refused = s.load(true); f.refused != nil {
+		f.config, f.useless = s.bare(), true
+		f.instead = "this node votes, and cannot own: it has no earlier configuration"
+	}
+	return f
+}
+
+// Keep has the data directory keep what is in force. Where the file has errors, the last
+// configuration that had none is taken from there.
+func (f *File) Keep(kept Store) {
+	f.store = kept
+	if f.refused == nil {
+		f.keep(f.read)
+		return
+	}
+	var last Snapshot
+	if err := kept.LastConfig(&last); err != nil || len(last.Files) == 0 {
+		return
+	}
+	options := f.settings.options()
+	options.FS, options.MayCome = replay{last}, true
+	c, diags := config.Load(last.Path, options)
+	if c == nil {
+		f.log.Error("the last configuration cannot be used either", "error", &ConfigError{last.Path, diags})
+		return
+	}
+	c.Warnings = diags
+	f.config, f.read, f.useless = f.settings.override(c), last, false
+	f.instead = "this node runs with its last good configuration, of " + last.At.UTC().Format("2006-01-02 15:04:05 MST")
+}
+
+// keep writes a snapshot to the data directory, if it is news.
+func (f *File) keep(now Snapshot) {
+	var last Snapshot
+	if err := f.store.LastConfig(&last); err == nil && last.same(now) || len(now.Files) == 0 {
+		return
+	}
+	if err := f.store.WriteLastConfig(now); err != nil {
+		f.log.Error("cannot keep the configuration for a start with a file that has errors", "error", err)
+	}
+}
+
+// Explain adds the errors of the file to that of a start which failed without it.
+func (f *File) Explain(err error) error {
+	if f.refused == nil {
+		return err
+	}
+	return errors.Join(f.refused, err)
+}
+
+// Fault says why this node cannot own whatever its checks say, or is "".
+func (f *File) Fault() string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.useless {
+		return ""
+	}
+	return fmt.Sprintf("its configuration file %s has errors, and it has no earlier one", f.path)
+}
+
+// Mended reads the file again if it had errors at the start, and puts it in force once it has
+// none, as a start would now. It tells whether it has; fit may refuse it.
+func (f *File) Mended(fit func(*config.Config) bool) bool {
+	f.mu.Lock()
+	waits := f.instead != ""
+	f.mu.Unlock()
+	if !waits {
+		return false
+	}
+	r, err := f.Read()
+	if err != nil || !fit(r.Config) {
+		return false
+	}
+	f.Take(r)
+	return true
+}
+
+// Witness says that this node never owns, so that its machine need not have what the file names.
+func (f *File) Witness(yes bool) { f.settings.Witness = yes }
+
+// Check says what is wrong with any file as this process sees it and the machine: who asks may
+// see another one, and not know that the node is a witness.
+func (f *File) Check(_ context.Context, in api.CheckRequest) (api.Checked, error) {
+	s := f.settings
+	s.AllIncludes = in.AllIncludes
+	if in.ConfigID != "" {
+		s.ConfigID = in.ConfigID
+	}
+	_, diags := config.Load(in.File, s.options())
+	return api.Checked{Diagnostics: diags}, nil
+}
+
+// Notify has f called with each configuration that comes into force from now on, at that
+// instant. It must not block. It comes before all use by several goroutines.
+func (f *File) Notify(inForce func(*config.Config)) { f.inForce = inForce }
+
+// A Reading is a configuration that has been read and is not in force yet.
+type Reading struct {
+	Config *config.Config
+	Path   string // "" for none
+	of     Snapshot
+}
+
+// Read reads the file again, for Take or Propose. What the machine lacks is no error: it may
+// come, and is in Config.Absent.
+func (f *File) Read() (r Reading, err error) {
+	r.Config, r.Path, r.of, err = f.settings.load(true)
+	return r, err
+}
+
+// Join has the file compared with a cluster from now on. It comes before all use by
+// several goroutines.
+func (f *File) Join(c Cluster) (err error) {
+	f.cluster = c
+	f.base, err = f.store.Base()
+	return err
+}
+
+// Config is the configuration that is in force.
+func (f *File) Config() *config.Config {
+	f.settle()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.config
+}
+
+// Take puts a configuration in force that Read has returned.
+func (f *File) Take(r Reading) {
+	f.mu.Lock()
+	f.takeLocked(r)
+	f.mu.Unlock()
+	f.taken(r)
+}
+
+func (f *File) takeLocked(r Reading) {
+	f.config, f.path, f.read, f.loadedAt = r.Config, r.Path, r.of, time.Now()
+	f.refused, f.instead, f.useless, f.offered = nil, "", false, nil
+}
+
+func (f *File) taken(r Reading) {
+	if f.inForce != nil {
+		f.inForce(r.Config)
+	}
+	f.keep(r.of)
+}
+
+// Refuse notes why what was read is not in force.
+func (f *File) Refuse(err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.refused = err
+}
+
+// Status is what operators are told of the file.
+func (f *File) Status() api.Config {
+	drift := f.Drift()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	c := api.Config{File: f.path, LoadedAt: f.loadedAt, Warnings: texts(f.config.Warnings), Drift: drift}
+	c.Error = f.refusedLocked()
+	return c
+}
+
+// Refused says why what was read last is not in force, or is "".
+func (f *File) Refused() string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.refusedLocked()
+}
+
+func (f *File) refusedLocked() string {
+	switch {
+	case f.refused == nil:
+		return ""
+	case f.instead != "":
+		return f.instead + ". The file: " + f.refused.Error()
+	}
+	return f.refused.Error()
+}
+
+// Drift lists how the file differs from the cluster.
+func (f *File) Drift() []string {
+	if f.cluster == nil {
+		return nil
+	}
+	s := f.cluster.State()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !s.Founded() || f.path == "" {
+		return nil
+	}
+	return f.drifted.Lines(s, f.config, placement.HeartbeatOf(f.config))
+}
+
+func texts(diags []config.Diagnostic) []string {
+	var out []string
+	for _, w := range diags {
+		out = append(out, w.String())
+	}
+	return out
+}
+
+// agreed is what the file and the cluster last agreed on, nil for never.
+func (f *File) agreed() placement.Content {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.base
+}
+
+// agree remembers it over restarts.
+func (f *File) agree(c placement.Content) {
+	f.mu.Lock()
+	known := maps.Equal(f.base, c) && f.base != nil
+	f.base = c
+	f.mu.Unlock()
+	if known {
+		return
+	}
+	if err := f.store.WriteBase(c); err != nil {
+		f.log.Error("cannot remember what this node's file and the cluster agree on", "error", err)
+	}
+}
+
+// Follow notes when the file and the cluster agree, until ctx ends.
+func (f *File) Follow(ctx context.Context) {
+	ticks := wait.NewTicker(placement.LinkPoll)
+	defer ticks.Stop()
+	var seen struct {
+		instances []state.Instance
+		config    *config.Config
+		heartbeat time.Duration
+	}
+	for {
+		changed := f.cluster.Changed()
+		s, c := f.cluster.State(), f.Config()
+		if s.Founded() && (seen.config != c || !placement.Same(seen.instances, s.Instances) || seen.heartbeat != s.Heartbeat.Configured) {
+			seen.instances, seen.config, seen.heartbeat = s.Instances, c, s.Heartbeat.Configured
+			if file := placement.InstancesIn(c, s.Instances); len(file) > 0 && placement.Agree(placement.ClusterContent(s), placement.ContentOf(file, placement.HeartbeatOf(c))) {
+				f.agree(placement.ClusterContent(s))
+			}
+		}
+		select {
+		case <-changed:
+		case <-ticks.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}

@@ -1,0 +1,33 @@
+package configfile
+
+import (
+	"errors"
+	"reflect"
+	"strings"
+
+	"github.com/raftvip/raftvip/internal/doctor"
+)
+
+// maxDrift is how many differences a doctor is told.
+const maxDrift = 10
+
+// OnDisk looks at the file as a reload or a start will find it.
+func (f *File) OnDisk(s Settings) *doctor.File {
+	c, path, err := s.LoadConfig()
+	out := &doctor.File{Path: doctor.Clean(path)}
+	if err != nil {
+		out.Error, out.Errors = doctor.Clean(err.Error()), 1
+		if bad, ok := errors.AsType[*ConfigError](err); ok {
+			lines := strings.Split(bad.Error(), "\n")
+			out.Error, out.Errors = doctor.Clean(lines[0]), len(lines)
+		}
+	} else {
+		out.Unread = !reflect.DeepEqual(c, f.Config())
+	}
+	for _, text := range f.Drift() {
+		if len(out.Drift) < maxDrift {
+			out.Drift = append(out.Drift, doctor.Clean(text))
+		}
+	}
+	return out
+}

@@ -1,0 +1,123 @@
+// Package configfile has the configuration file of this node: what it says, whether it is in
+// force, how the cluster differs from it, and what of it is proposed to the cluster.
+package configfile
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
+)
+
+// Defaults of the global flags.
+const (
+	DefaultConfigPath = "/etc/raftvip/raftvip.conf"
+	DefaultDataDir    = "/var/lib/raftvip"
+	DefaultSocket     = "/run/raftvip/raftvip.sock"
+)
+
+// Settings say which configuration a daemon or command uses. Empty strings mean
+// that neither a flag nor the environment named one.
+type Settings struct {
+	ConfigPath string
+	ConfigID   string // selects @id lines; empty for the host name
+	// AllIncludes: a missing include is an error.
+	AllIncludes bool
+	DataDir     string
+	Socket      string
+	// Witness: the node never owns, so that its machine need not have what the file names.
+	Witness bool
+	// Program is the version of raftvip.
+	Program string
+}
+
+// A ConfigError lists all errors of a configuration file.
+type ConfigError struct {
+	Path        string
+	Diagnostics []config.Diagnostic
+}
+
+func (e *ConfigError) Error() string {
+	var lines []string
+	for _, d := range e.Diagnostics {
+		if d.Severity == config.SeverityError {
+			lines = append(lines, d.String())
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
+// LoadConfig reads the node's configuration. No file at the default path is the
+// default configuration, and its path is empty.
+func (s Settings) LoadConfig() (c *config.Config, path string, err error) {
+	c, path, _, err = s.load(false)
+	return c, path, err
+}
+
+func (s Settings) options() config.Options {
+	return config.System(config.Options{ConfigID: s.ConfigID, AllIncludes: s.AllIncludes, Witness: s.Witness})
+}
+
+// load is LoadConfig, with what was read. mayCome: what the machine lacks is no error.
+func (s Settings) load(mayCome bool) (c *config.Config, path string, read Snapshot, err error) {
+	path = s.ConfigPath
+	if path == "" {
+		if _, err := os.Stat(DefaultConfigPath); errors.Is(err, fs.ErrNotExist) {
+			host, err := os.Hostname()
+			if err != nil {
+				return nil, "", read, fmt.Errorf("read host name: %w", err)
+			}
+			return s.override(config.Default(host)), "", read, nil
+		}
+		path = DefaultConfigPath
+	}
+	files := newRecorder(path)
+	options := s.options()
+	options.FS, options.MayCome = files, mayCome
+	c, diags := config.Load(path, options)
+	if config.HasErrors(diags) || c == nil {
+		return nil, path, read, api.WithHint(&ConfigError{path, diags}, fmt.Sprintf("check the file with: raftvip check-config %s", path))
+	}
+	c.Warnings = diags
+	return s.override(c), path, files.Snapshot, nil
+}
+
+// Raft is who this node is and how it is reached, also where the file has errors elsewhere.
+func (s Settings) Raft() config.Raft {
+	if c, _, err := s.LoadConfig(); err == nil {
+		return c.Raft
+	}
+	return s.bare().Raft
+}
+
+// bare is the configuration of a node whose file cannot be used: its raft block, if that can,
+// and no instances.
+func (s Settings) bare() *config.Config {
+	host, _ := os.Hostname() // without one the file has to name the node
+	c := config.Default(host)
+	if r, ok := config.LoadRaft(cmp.Or(s.ConfigPath, DefaultConfigPath), s.options()); ok {
+		c.Raft = r
+	}
+	return s.override(c)
+}
+
+func (s Settings) override(c *config.Config) *config.Config {
+	if s.DataDir != "" {
+		c.Raft.DataDir = s.DataDir
+	}
+	if s.Socket != "" {
+		c.Raft.Socket = s.Socket
+	}
+	if c.Raft.DataDir == "" {
+		c.Raft.DataDir = DefaultDataDir
+	}
+	if c.Raft.Socket == "" {
+		c.Raft.Socket = DefaultSocket
+	}
+	return c
+}

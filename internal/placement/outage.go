@@ -1,0 +1,82 @@
+package placement
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/policy"
+	"github.com/raftvip/raftvip/vip"
+)
+
+// outage says which instances this node must not own because of faults, though it may own the
+// others. It is none where a fault counts for all: where no address would be left, and where
+// the cluster does not have the instance that has it. A vrrp_sync_group is in fault as a whole.
+func outage(instances []state.Instance, c *config.Config, faults map[string][]string) (out policy.Outage) {
+	groups := make(map[string]string) // vrrp_sync_group, by instance
+	for _, in := range c.Instances {
+		groups[in.Name] = in.SyncGroup
+	}
+	in := make(map[string]bool) // sync groups in fault
+	for name, texts := range faults {
+		if len(texts) == 0 {
+			continue
+		}
+		if !slices.ContainsFunc(instances, func(i state.Instance) bool { return i.Name == name }) {
+			return policy.Outage{}
+		}
+		in[groups[name]] = true
+	}
+	rest := 0
+	for _, i := range instances {
+		out.Total += len(i.Addresses)
+		if len(faults[i.Name]) == 0 && (groups[i.Name] == "" || !in[groups[i.Name]]) {
+			rest += len(i.Addresses)
+			continue
+		}
+		out.Instances = append(out.Instances, i.Name)
+		out.Addresses += len(i.Addresses)
+		if texts := faults[i.Name]; len(texts) > 0 {
+			out.Reason = cmp.Or(out.Reason, "instance "+i.Name+": "+texts[0])
+		}
+	}
+	if rest == 0 || out.Addresses == 0 {
+		return policy.Outage{}
+	}
+	return out
+}
+
+// join joins faults that are by instance.
+func join(a, b map[string][]string) map[string][]string {
+	if len(b) == 0 {
+		return a
+	}
+	out := maps.Clone(b)
+	for name, texts := range a {
+		out[name] = slices.Concat(texts, out[name])
+	}
+	return out
+}
+
+// without returns the addresses of a group but for those of some instances. It is the same
+// slice until something changes.
+func (p *Places) without(group string, now placed, out []string) []vip.Address {
+	if len(out) == 0 {
+		return now.addrs
+	}
+	if now.part != nil && slices.Equal(now.out, out) {
+		return now.part
+	}
+	now.out, now.part = out, make([]vip.Address, 0, len(now.addrs))
+	for i, a := range now.addrs {
+		if !slices.Contains(out, now.of[i]) {
+			now.part = append(now.part, a)
+		}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.placed[group] = now
+	return now.part
+}

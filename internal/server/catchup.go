@@ -1,0 +1,64 @@
+package server
+
+import (
+	"context"
+	"errors"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+)
+
+// indexAttempts is how often within leaderWait the leader is asked anew: one that is frozen or
+// cut off never answers, and has a successor soon.
+const indexAttempts = 3
+
+// CatchUp returns when this node's state has every change that was acknowledged before the call
+// (Raft thesis 6.4). It fails after leaderWait, and at once where no leader is to be expected;
+// the state may be old then.
+func (srv *Server) CatchUp(ctx context.Context) error {
+	if _, successor := srv.Node.Epoch(); successor != nil || srv.Node.Removed() {
+		return errors.New("the cluster goes on without this node")
+	}
+	if text, _ := srv.Quorum.state(); text != "" && srv.leadership().Standing().LeaderID == "" {
+		return srv.noLeader()
+	}
+	ctx, cancel := context.WithTimeout(ctx, leaderWait)
+	defer cancel()
+	index, err := srv.askIndex(ctx)
+	if err != nil {
+		return err
+	}
+	for {
+		changed := srv.Node.Changed()
+		if srv.Node.State().Version >= index {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return errors.New("this node has not caught up with the log")
+		}
+	}
+}
+
+func (srv *Server) askIndex(ctx context.Context) (index uint64, err error) {
+	for range indexAttempts {
+		attempt, cancel := context.WithTimeout(ctx, leaderWait/indexAttempts)
+		index, err = askLeader(attempt, srv, api.PathIndex, struct{}{}, srv.readIndex)
+		if cancel(); err == nil {
+			return index, nil
+		}
+	}
+	if _, refused := errors.AsType[*state.Refusal](err); !refused {
+		err = errors.New("the leader does not answer, or is of an older version")
+	}
+	return 0, err
+}
+
+// readIndex is the leader's side of CatchUp: the version of the newest state.
+func (srv *Server) readIndex(context.Context, struct{}) (uint64, error) {
+	if !srv.Node.Group(state.DefaultGroup).Current() {
+		return 0, srv.unconfirmed()
+	}
+	return srv.Node.State().Version, nil
+}

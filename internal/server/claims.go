@@ -1,0 +1,462 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/placement"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/vip"
+)
+
+const (
+	// handoverClaims is how long after this node has taken over a member's claim is no
+	// wonder: what the old owner sent may have waited in a queue.
+	handoverClaims = 3 * time.Second
+	// preemptionClaims is how long the claim of an address that VRRP routers share waits to be
+	// judged. A better router announces the address right after its advertisement, before
+	// this node has yielded: to defend it then would draw the clients to the backup.
+	preemptionClaims = time.Second
+	// claimTold is the least time between two lines about the claims of one address by
+	// one machine.
+	claimTold = time.Minute
+	// maxClaimLines bounds the lines in that time about members, and those about other machines:
+	// hardware addresses can be made up.
+	maxClaimLines = 16
+	// claimShown is how long after the last one claims are a warning.
+	claimShown = 10 * time.Minute
+	// maxClaims bounds the pairs of address and machine that are remembered, and
+	// maxClaimHints those that other nodes are told of.
+	maxClaims     = 64
+	maxClaimHints = 8
+	// claimHintPeriod is the least time between two changes of what others are told of
+	// claims that they know of: a report follows each.
+	claimHintPeriod = 5 * time.Second
+)
+
+// A claimant is one machine that claims one address which this node owns.
+type claimant struct {
+	addr netip.Addr
+	mac  string
+}
+
+// A claimSeen is what is known of its claims.
+type claimSeen struct {
+	claimant
+	link, port string
+	member     string // its name, "" for a machine that is no member
+	count      uint64
+	first      time.Time // by the wall clock, to be shown
+	lastAt     time.Time
+	last, told time.Duration
+}
+
+// A claimBook remembers who claims addresses of this node. It is pure.
+type claimBook struct {
+	seen   map[claimant]*claimSeen
+	total  uint64
+	hinted []health.Claim // what others were told at hintAt
+	hintAt time.Duration
+	// lines counts those of the log until linesEnd, by whether they are about members.
+	lines    map[bool]int
+	linesEnd time.Duration
+}
+
+// mayTell counts a line of the log, and reports whether it is within maxClaimLines.
+func (b *claimBook) mayTell(now time.Duration, member bool) bool {
+	if now >= b.linesEnd {
+		b.lines, b.linesEnd = map[bool]int{}, now+claimTold
+	}
+	b.lines[member]++
+	return b.lines[member] <= maxClaimLines
+}
+
+// exhausted reports whether mayTell allows no further line for now.
+func (b *claimBook) exhausted(member bool) bool { return b.lines[member] >= maxClaimLines }
+
+// note judges a claim of another machine that was heard at now (at by the wall
+// clock), member being its name if it is one. This node owns since took. counts is
+// false for one that is no wonder, tell true if it is worth a line in the log.
+func (b *claimBook) note(now, took time.Duration, at time.Time, by claimant, link, member string) (seen *claimSeen, counts, tell bool) {
+	if member != "" && now-took < handoverClaims {
+		return nil, false, false
+	}
+	b.total++
+	s := b.seen[by]
+	if s == nil {
+		if len(b.seen) >= maxClaims {
+			oldest := slices.MinFunc(slices.Collect(maps.Values(b.seen)), func(a, b *claimSeen) int { return cmp.Compare(a.last, b.last) })
+			delete(b.seen, oldest.claimant)
+		}
+		if b.seen == nil {
+			b.seen = make(map[claimant]*claimSeen)
+		}
+		s = &claimSeen{claimant: by, first: at}
+		b.seen[by] = s
+		tell = true
+	}
+	tell = (tell || now-s.told >= claimTold || s.member != member) && b.mayTell(now, member != "")
+	if tell {
+		s.told = now
+	}
+	s.link, s.member, s.last, s.lastAt = link, member, now, at
+	s.count++
+	return s, true, tell
+}
+
+// recent are the claims that are still a warning: those of members first, then the
+// newest.
+func (b *claimBook) recent(now time.Duration) []health.Claim {
+	var list []*claimSeen
+	for _, s := range b.seen {
+		if now-s.last < claimShown {
+			list = append(list, s)
+		}
+	}
+	slices.SortFunc(list, func(a, b *claimSeen) int {
+		if (a.member == "") != (b.member == "") {
+			return cmp.Compare(b.member, a.member)
+		}
+		return cmp.Or(cmp.Compare(b.last, a.last), a.addr.Compare(b.addr), cmp.Compare(a.mac, b.mac))
+	})
+	var out []health.Claim
+	for _, s := range list[:min(len(list), maxClaimHints)] {
+		out = append(out, health.Claim{Addr: s.addr, MAC: s.mac, Link: s.link, Port: s.port, Member: s.member, Count: s.count, First: s.first, Last: s.lastAt})
+	}
+	return out
+}
+
+// hints are what other nodes are to know. They do not change with each claim.
+func (b *claimBook) hints(now time.Duration) []health.Claim {
+	if b.hintAt == 0 || now-b.hintAt >= claimHintPeriod {
+		b.hinted, b.hintAt = b.recent(now), now
+	}
+	return b.hinted
+}
+
+// Claims hears who else claims the addresses that this node owns, tells operators,
+// and has the keeper defend them. It also hears who claims this node's own address.
+type Claims struct {
+	log      *slog.Logger
+	listener *vip.ClaimListener
+	// serves and defend are the keeper's.
+	serves func(link int, a netip.Addr) bool
+	defend func(link int, a netip.Addr)
+	// links are this node's interfaces; fresh, not more than a moment old.
+	links func(fresh bool) []vip.Link
+	// member names the member that has told to have this hardware address, "" for none.
+	member func(mac string) string
+	// took is when this node's ownership began.
+	took func() time.Duration
+	port func(link int, mac []byte) string
+
+	// hybrid is as in ClaimsConfig; the claims of such addresses wait in deferred.
+	hybrid   func(netip.Addr) bool
+	deferred chan deferredClaim
+
+	owned sync.Mutex
+	addrs map[string][]vip.Address // as last followed, by group
+
+	// reached and isVirtual are as in ClaimsConfig.
+	reached   func() []string
+	isVirtual func(netip.Addr) bool
+	moved     chan struct{} // holds a token when reached may be another one
+
+	listening    sync.Mutex
+	virtual, own []netip.Addr // what is listened for
+
+	mu    sync.Mutex
+	book  claimBook     // of virtual addresses
+	twins claimBook     // of this node's own
+	asked time.Duration // when fresh links were last asked for
+}
+
+// A deferredClaim is judged at due; see preemptionClaims.
+type deferredClaim struct {
+	vip.Claim
+	link string
+	due  time.Time
+}
+
+// A ClaimsConfig is what claims are heard with.
+type ClaimsConfig struct {
+	Log *slog.Logger
+	// Keeper has the addresses: it serves and defends them.
+	Keeper interface {
+		Serves(link int, a netip.Addr) bool
+		Defend(link int, a netip.Addr)
+	}
+	Links *placement.Links
+	// Member names the other member that has told to have this hardware address, "" for
+	// none.
+	Member func(mac string) string
+	// Took is when this node's ownership began, as boottime.Now.
+	Took func() time.Duration
+	// Reached are HOST:PORT where members reach this node now, and where it listens. Others'
+	// claims of them are told, if they are addresses of this machine and not virtual ones.
+	Reached   func() []string
+	IsVirtual func(netip.Addr) bool
+	// Hybrid tells whether an address is of an instance with "vrrp hybrid", so that a VRRP
+	// router outside the cluster may take it over.
+	Hybrid func(netip.Addr) bool
+}
+
+// NewClaims makes what listens on this node. It hears nothing before Run.
+func NewClaims(c ClaimsConfig) *Claims {
+	out := &Claims{
+		log: c.Log, serves: c.Keeper.Serves, defend: c.Keeper.Defend, member: c.Member, took: c.Took,
+		reached: c.Reached, isVirtual: c.IsVirtual, moved: make(chan struct{}, 1),
+		hybrid: c.Hybrid, deferred: make(chan deferredClaim, maxClaims),
+		port: func(link int, mac []byte) string { return vip.BridgePort(link, mac) },
+		links: func(fresh bool) []vip.Link {
+			if fresh {
+				return c.Links.Look()
+			}
+			return c.Links.Current()
+		},
+	}
+	out.listener = vip.NewClaimListener(c.Log, out.heard)
+	return out
+}
+
+// Run listens until ctx ends; it fails if it cannot.
+func (c *Claims) Run(ctx context.Context) error {
+	var all sync.WaitGroup
+	defer all.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	all.Go(func() { c.followOwn(ctx) })
+	all.Go(func() { c.judgeDeferred(ctx) })
+	return c.listener.Run(ctx)
+}
+
+// Of is for the owner of one group: it sets the addresses of that group to listen for.
+func (c *Claims) Of(group string) ClaimsOf { return ClaimsOf{c, group} }
+
+// ClaimsOf are the claims of the addresses of one group.
+type ClaimsOf struct {
+	claims *Claims
+	group  string
+}
+
+// Follow sets the addresses to listen for; none while nothing is owned. It is called
+// by the owner's loop at each turn.
+func (o ClaimsOf) Follow(addrs []vip.Address) {
+	c := o.claims
+	if c == nil {
+		return
+	}
+	c.owned.Lock()
+	defer c.owned.Unlock()
+	if placement.Same(c.addrs[o.group], addrs) {
+		return
+	}
+	if c.addrs == nil {
+		c.addrs = make(map[string][]vip.Address)
+	}
+	c.addrs[o.group] = addrs
+	var list []netip.Addr
+	for _, all := range c.addrs {
+		for _, a := range all {
+			list = append(list, a.Prefix.Addr())
+		}
+	}
+	slices.SortFunc(list, netip.Addr.Compare)
+	c.setVirtual(list)
+}
+
+// heard takes in one claim. It is called by the listener's goroutines. Nothing else is
+// asked while mu is held: those who are asked have locks of their own, and ask for the
+// hints beneath them.
+func (c *Claims) heard(claim vip.Claim) {
+	served := c.serves(claim.Link, claim.Addr)
+	if !served && !c.uses(claim, c.links(false)) {
+		return
+	}
+	now := boottime.Now()
+	link, own := ownClaim(claim, c.links(false))
+	fresh := false
+	if !own && c.mayAsk(now) {
+		// A link of ours may have a new hardware address.
+		links := c.links(true)
+		fresh = links != nil
+		link, own = ownClaim(claim, links)
+	}
+	if own {
+		return
+	}
+	if !served {
+		c.twin(claim, link, fresh)
+		return
+	}
+	if c.member(claim.MAC.String()) != "" || !c.hybrid(claim.Addr) {
+		c.judge(claim, link)
+		return
+	}
+	select {
+	case c.deferred <- deferredClaim{claim, link, time.Now().Add(preemptionClaims)}:
+	default: // those that wait will tell of a machine that claims so often
+	}
+}
+
+// judgeDeferred judges the deferred claims of addresses that this node has not yielded
+// meanwhile, until ctx ends.
+func (c *Claims) judgeDeferred(ctx context.Context) {
+	for {
+		var d deferredClaim
+		select {
+		case d = <-c.deferred:
+		case <-ctx.Done():
+			return
+		}
+		select {
+		case <-time.After(time.Until(d.due)):
+		case <-ctx.Done():
+			return
+		}
+		if c.serves(d.Link, d.Addr) {
+			c.judge(d.Claim, d.link)
+		}
+	}
+}
+
+// judge records another machine's claim of an address that this node serves on the named
+// link, and has the address defended.
+func (c *Claims) judge(claim vip.Claim, link string) {
+	now, mac := boottime.Now(), claim.MAC.String()
+	by := claimant{claim.Addr, mac}
+	member, took := c.member(mac), c.took()
+	c.mu.Lock()
+	seen, counts, tell := c.book.note(now, took, time.Now(), by, link, member)
+	var count uint64
+	if counts {
+		count = seen.count
+	}
+	c.mu.Unlock()
+	if !counts {
+		return
+	}
+	c.defend(claim.Link, claim.Addr)
+	if !tell {
+		return
+	}
+	c.tell(&c.book, seen, claim, func(port string) {
+		if member != "" {
+			c.log.Error("A MEMBER CLAIMS AN ADDRESS THAT THIS NODE OWNS", "vip", claim.Addr, "member", member, "mac", mac, "link", link, "port", port, "claims", count)
+		} else {
+			c.log.Warn("another machine claims an address that this node owns", "vip", claim.Addr, "mac", mac, "link", link, "port", port, "claims", count)
+		}
+	})
+}
+
+// tell finds the bridge port of a claim in the book, and has log write its line.
+func (c *Claims) tell(book *claimBook, seen *claimSeen, claim vip.Claim, log func(port string)) {
+	port := c.port(claim.Link, claim.MAC)
+	c.mu.Lock()
+	seen.port = port
+	if seen.count == 1 {
+		book.hintAt = 0 // others are told at once
+	}
+	last := book.exhausted(seen.member != "")
+	c.mu.Unlock()
+	log(port)
+	if last {
+		c.log.Warn("further claims are left out of the log for up to a minute; raftvip status shows the newest")
+	}
+}
+
+// mayAsk reports whether fresh links may be asked for at now, once a second.
+func (c *Claims) mayAsk(now time.Duration) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.asked > 0 && now-c.asked < time.Second {
+		return false
+	}
+	c.asked = now
+	return true
+}
+
+// ownClaim names the link that a claim came in on, and tells whether it is this
+// node's own.
+func ownClaim(claim vip.Claim, links []vip.Link) (link string, own bool) {
+	link = fmt.Sprint("interface ", claim.Link)
+	for _, l := range links {
+		if l.Index == claim.Link {
+			link = l.Name
+		}
+		own = own || slices.Equal(l.MAC, claim.MAC)
+	}
+	return link, own
+}
+
+// Hints are what other nodes are to know; a nil Claims has none. They do not change with each claim.
+func (c *Claims) Hints() []health.Claim {
+	if c == nil {
+		return nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.book.hints(boottime.Now())
+}
+
+// now are the claims as they are, and how many there were since the daemon began.
+func (c *Claims) now() (recent []health.Claim, total uint64) {
+	if c == nil {
+		return nil, 0
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.book.recent(boottime.Now()), c.book.total
+}
+
+// claimWarnings are about the claims that an owner hears. Those of members are the
+// most serious thing there is.
+func claimWarnings(nodes []api.Node, members bool) (w []string) {
+	for _, n := range nodes {
+		for _, c := range n.Claims {
+			switch {
+			case (c.Member != "") != members:
+			case members:
+				w = append(w, fmt.Sprintf("TWO NODES CLAIM %s: %s owns it, and %s", c.Address, n.Name, c.Seen))
+			default:
+				w = append(w, fmt.Sprintf("%s, which %s owns and defends: find that machine and take the address from it", c.Seen, n.Name))
+			}
+		}
+	}
+	return w
+}
+
+// apiClaims are claims for operators; they may be another node's word.
+func apiClaims(list []health.Claim) []api.Claim {
+	var out []api.Claim
+	for _, c := range list[:min(len(list), maxClaimHints)] {
+		out = append(out, api.Claim{
+			Address: c.Addr, MAC: doctor.Clean(c.MAC), Link: doctor.Clean(c.Link), Port: doctor.Clean(c.Port), Member: doctor.Clean(c.Member),
+			Count: c.Count, First: c.First, Last: c.Last, Seen: doctor.Clean(c.Text()),
+		})
+	}
+	return out
+}
+
+// claimTroubles are what a doctor is told.
+func claimTroubles(list []health.Claim) []doctor.Trouble {
+	var out []doctor.Trouble
+	for _, c := range list {
+		do := "find that machine and take the address from it"
+		if c.Member != "" {
+			do = "run raftvip status on " + c.Member + "; if it does not own, stop it and look at its interfaces"
+		}
+		out = append(out, doctor.Trouble{Interface: c.Link, Serious: true, Seen: doctor.Clean(c.Text()), Do: do})
+	}
+	return out
+}

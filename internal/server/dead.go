@@ -1,0 +1,96 @@
+package server
+
+import (
+	"context"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster"
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/server/audit"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/wait"
+)
+
+const (
+	// deadLook is how often the leader looks for dead members.
+	deadLook = time.Second
+	// minVoters is the number of voters that must answer for one to be removed as dead. Fewer
+	// survive no failure, and the return of the dead one would mend that.
+	minVoters = 3
+)
+
+// A liveness is what the leader knows of one member.
+type liveness struct {
+	node  state.NodeRecord
+	voter bool
+	heard bool
+}
+
+// A deadWatch measures for how long members have been silent during one term of this leader.
+type deadWatch struct {
+	term        uint64
+	silentSince map[string]time.Duration // by node ID
+}
+
+// step takes what is known at now, and returns a member that is due for removal. A drained
+// node never is: its operator expects it to be away.
+func (w *deadWatch) step(now time.Duration, term uint64, after time.Duration, members []liveness) (state.NodeRecord, bool) {
+	silent, answering := make(map[string]time.Duration), 0
+	for _, m := range members {
+		since, known := w.silentSince[m.node.ID]
+		switch {
+		case m.heard && m.voter:
+			answering++
+		case m.heard, m.node.Drained:
+		case known && term == w.term:
+			silent[m.node.ID] = since
+		default:
+			silent[m.node.ID] = now
+		}
+	}
+	w.term, w.silentSince = term, silent
+	for _, m := range members {
+		if since, ok := silent[m.node.ID]; ok && now-since >= after && (!m.voter || answering >= minVoters) {
+			return m.node, true
+		}
+	}
+	return state.NodeRecord{}, false
+}
+
+// RemoveDead removes members that have been silent for the remove_dead_after of this node's
+// file, while this node leads. It returns when ctx ends.
+func (srv *Server) RemoveDead(ctx context.Context) {
+	ticks := wait.NewTicker(deadLook)
+	defer ticks.Stop()
+	var watch deadWatch
+	for {
+		select {
+		case <-ticks.C:
+		case <-ctx.Done():
+			return
+		}
+		after := srv.File().Raft.RemoveDeadAfter
+		if after == 0 || !srv.leadership().Standing().Leading {
+			watch = deadWatch{}
+			continue
+		}
+		dead, due := watch.step(boottime.Now(), srv.leadership().Standing().Term, after, srv.liveness())
+		if !due {
+			continue
+		}
+		delete(watch.silentSince, dead.ID) // a removal that is refused waits as long again
+		_, _, err := srv.removeNode(ctx, api.NodeRequest{Node: dead.ID})
+		audit.Record(srv.Log, "node-remove", err, "remove_dead_after", after, "dead", dead.Name)
+	}
+}
+
+func (srv *Server) liveness() (members []liveness) {
+	s, suffrages, hints := srv.Node.State(), srv.Node.Suffrages(), srv.Hints.Seen()
+	answers := srv.voters(s)
+	for _, n := range s.SortedNodes() {
+		reports := hints[n.ID].Known && hints[n.ID].Age < aliveAge
+		members = append(members, liveness{node: n, voter: suffrages[n.ID] == cluster.SuffrageVoter, heard: answers[n.Name] || reports})
+	}
+	return members
+}

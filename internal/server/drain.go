@@ -1,0 +1,97 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/policy"
+)
+
+// askToDrain sends a drain to the leader, unless that may be too old to know of a group in it:
+// it would drain the whole node.
+func (srv *Server) askToDrain(ctx context.Context, in api.DrainRequest) (api.Done, error) {
+	if in.Group != "" {
+		if err := srv.Node.Understood(state.GroupDrainLevel); err != nil {
+			return api.Done{}, err
+		}
+	}
+	return askLeader(ctx, srv, api.PathDrain, in, asLeader(srv, srv.drain))
+}
+
+func (srv *Server) drain(ctx context.Context, in api.DrainRequest) (api.Done, error) {
+	seats, shown, where := srv.Seats(), srv.shown(), ""
+	if in.Group != "" {
+		t, err := srv.choose(in.Group)
+		if err == nil {
+			err = srv.Node.RaiseLevel(ctx, state.GroupDrainLevel)
+		}
+		if err != nil {
+			return api.Done{}, err
+		}
+		in.Group, seats, shown, where = t.Name, []Seat{t}, []Seat{t}, " in group "+t.Name
+	}
+	n, err := srv.setDrained(ctx, in, seats)
+	switch {
+	case err != nil:
+		return api.Done{}, err
+	case in.Drained:
+		return api.Done{Message: srv.drainedText(ctx, n, seats, where)}, nil
+	}
+	return api.Done{Message: srv.undrainedText(n, shown, where)}, nil
+}
+
+func (srv *Server) setDrained(ctx context.Context, in api.DrainRequest, seats []Seat) (state.NodeRecord, error) {
+	srv.changing.Lock()
+	defer srv.changing.Unlock()
+	s := srv.Node.State()
+	n, ok := s.NodeByName(in.Node)
+	if !ok {
+		return n, noNode(s, in.Node)
+	}
+	if in.Drained && !n.Drained {
+		if err := srv.refuseSilences(seats, n.ID, "to drain "+n.Name, in.Force); err != nil {
+			return n, err
+		}
+	}
+	return n, srv.Node.Apply(ctx, state.Command{Drain: &state.DrainCommand{NodeID: n.ID, Group: in.Group, Drained: in.Drained}})
+}
+
+// drainedText waits until a drained node has given up what it owns, and says what it has not.
+func (srv *Server) drainedText(ctx context.Context, n state.NodeRecord, seats []Seat, where string) string {
+	ctx, cancel := context.WithTimeout(ctx, ownsWithin)
+	defer cancel()
+	for {
+		changed := srv.Node.Changed()
+		var owned []string
+		for _, t := range seats {
+			if srv.ownerID(t) == n.ID {
+				owned = append(owned, t.Name)
+			}
+		}
+		if len(owned) == 0 {
+			return n.Name + " is drained and owns nothing" + where
+		}
+		select {
+		case <-changed:
+		case <-time.After(settleLook):
+		case <-ctx.Done():
+			return fmt.Sprintf("%s is drained, and still owns%s: see raftvip status", n.Name, ofGroups(owned))
+		}
+	}
+}
+
+// undrainedText says whether a node that is not drained any more may own.
+func (srv *Server) undrainedText(n state.NodeRecord, seats []Seat, where string) string {
+	for _, t := range seats {
+		for _, c := range srv.electable(t) {
+			c.Drained = false // this node's own state may be older than the leader's word
+			if ok, why := policy.Eligible(c); c.ID == n.ID && !ok {
+				return fmt.Sprintf("%s is not drained any more%s, but cannot own now: it %s", n.Name, where, why)
+			}
+		}
+	}
+	return n.Name + " may own again" + where
+}

@@ -1,0 +1,67 @@
+package server
+
+import (
+	"encoding/json"
+	"net/http"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
+)
+
+// leaseLookAgain is how often a lease is told though nothing is known to have changed.
+const leaseLookAgain = time.Second
+
+// leaseSoon is the same on a leader that does not own yet: the lease comes without a change.
+const leaseSoon = 20 * time.Millisecond
+
+// leases tells until when this node owns a group, a JSON object a line, for as long as
+// somebody reads: at once, when ownership begins or ends, and three times in each lease.
+func (srv *Server) leases(w http.ResponseWriter, r *http.Request) {
+	t, err := srv.choose(r.URL.Query().Get("group"))
+	if err != nil {
+		api.Answer(w, nil, err)
+		return
+	}
+	w.Header().Set("Content-Type", "application/jsonl")
+	out, flush := json.NewEncoder(w), http.NewResponseController(w)
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		changed := srv.Node.Changed()
+		standing, view := t.Group.Standing(), t.Owner.View()
+		l := api.Lease{Group: t.Name, Term: standing.Term}
+		next := leaseLookAgain
+		if left := standing.LeaseUntil - boottime.Now(); left > 0 && standing.Leading && view.Owning && view.Term == standing.Term {
+			l.Owner, l.End = true, standing.LeaseUntil.Seconds()
+			next = min(next, left/3)
+		} else if standing.Leading {
+			next = leaseSoon // it is about to own
+		}
+		if out.Encode(l) != nil || flush.Flush() != nil {
+			return // whoever asked is gone
+		}
+		timer.Reset(next)
+		select {
+		case <-changed:
+		case <-timer.C:
+		case <-r.Context().Done():
+			return
+		}
+	}
+}
+
+// LeasesLeft returns the seconds that are left of the lease of each group that this node owns,
+// by the group's name. It is much cheaper than a status.
+func (srv *Server) LeasesLeft() map[string]float64 {
+	if srv.Node == nil {
+		return nil
+	}
+	left := make(map[string]float64)
+	for _, t := range srv.Seats() {
+		if t.Owner.View().Owning {
+			left[t.Name] = max(t.Group.Standing().LeaseUntil-boottime.Now(), 0).Seconds()
+		}
+	}
+	return left
+}

@@ -1,0 +1,397 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster"
+	"github.com/raftvip/raftvip/cluster/group"
+	"github.com/raftvip/raftvip/cluster/port"
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/owner"
+)
+
+// transfer hands a group to a node.
+func (srv *Server) transfer(ctx context.Context, in api.TransferRequest) (api.TransferResult, error) {
+	started := time.Now()
+	r := &owner.Request{Reason: "requested with raftvip transfer", Manual: !in.Preemptible}
+	if in.Reason != "" {
+		r.Reason = in.Reason
+	}
+	if len(in.Reason) > maxHistoryText {
+		return api.TransferResult{}, state.Refuse(state.CodeBadRequest, "", "reason: must be at most %d bytes", maxHistoryText)
+	}
+	s := srv.Node.State()
+	if in.Node != "" {
+		n, ok := s.NodeByName(in.Node)
+		if !ok {
+			return api.TransferResult{}, noNode(s, in.Node)
+		}
+		r.To = n.ID
+	}
+	t, err := srv.seat(in.Group)
+	if err != nil {
+		return api.TransferResult{}, err
+	}
+	if err := t.Owner.Move(ctx, r); err != nil {
+		return api.TransferResult{}, err
+	}
+	return api.TransferResult{From: srv.Node.Self().Name, To: s.Nodes[r.Moved].Name, Took: time.Since(started).Seconds()}, nil
+}
+
+// ownsWithin bounds how long a command waits for what it has brought about to be so.
+const ownsWithin = 5 * time.Second
+
+// ownsSoon waits until a node to which a group was handed owns it, and says what there is
+// instead if it does not.
+func (srv *Server) ownsSoon(ctx context.Context, t Seat, name string) error {
+	for end := time.Now().Add(ownsWithin); ; {
+		seen := srv.sight(ctx, t)
+		switch {
+		case seen.owner == name || countAddresses(t.State().Instances) == 0:
+			return nil
+		case ctx.Err() != nil || time.Now().After(end):
+			owner := cmp.Or(seen.owner, "nobody")
+			return state.Refuse(state.CodeTransfer, `see "raftvip status"`, "handed over to %s, but %s owns: %s", name, owner, seen.why)
+		}
+		select {
+		case <-srv.Node.Changed():
+		case <-time.After(settleLook):
+		}
+	}
+}
+
+// peers takes over where an operator says that the other members are, for as long as this
+// node knows no leader.
+func (srv *Server) peers(_ context.Context, in api.PeersRequest) (api.Done, error) {
+	if len(in.Addresses) > state.MaxNodes {
+		return api.Done{}, state.Refuse(state.CodeBadRequest, "", "%d addresses: at most %d are allowed", len(in.Addresses), state.MaxNodes)
+	}
+	for _, a := range in.Addresses {
+		if err := state.CheckAddress(a); err != nil {
+			return api.Done{}, state.Refuse(state.CodeBadRequest, "", "%s", err)
+		}
+	}
+	return api.Done{}, srv.Node.SeekAt(in.Addresses)
+}
+
+func noNode(s *state.State, name string) error {
+	var names []string
+	for _, n := range s.SortedNodes() {
+		names = append(names, n.Name)
+	}
+	return state.Refuse(state.CodeNotFound, "the nodes are: "+strings.Join(names, ", "), "no node %s", name)
+}
+
+// ofGroups names groups in a sentence, where there are others than the default one.
+func ofGroups(names []string) string {
+	if slices.Equal(names, []string{state.DefaultGroup}) {
+		return ""
+	}
+	return " in group " + strings.Join(names, ", ")
+}
+
+func (srv *Server) nodeRemove(ctx context.Context, in api.NodeRequest) (api.Done, error) {
+	n, left, err := srv.removeNode(ctx, in)
+	if err != nil {
+		return api.Done{}, err
+	}
+	done := api.Done{Message: n.Name + " is no member any more"}
+	// One that leaves asks for itself, and is about to be cut off.
+	if port.PeerFromContext(ctx) != n.ID {
+		if votes := srv.awaitVoteless(ctx, n.ID); len(votes) > 0 {
+			done.Message += fmt.Sprintf(", but still counts as a voter%s: that ends when a majority has agreed; see raftvip status", ofGroups(votes))
+		}
+	}
+	if text := SurvivalWarning(left); text != "" {
+		done.Message += "; " + text
+	}
+	return done, nil
+}
+
+// votelessWithin bounds how long a removal waits for the vote to be gone.
+const votelessWithin = 10 * time.Second
+
+// awaitVoteless waits until a node that was removed votes in no group, and returns the names
+// of those in which it still does.
+func (srv *Server) awaitVoteless(ctx context.Context, id string) (votes []string) {
+	ctx, cancel := context.WithTimeout(ctx, votelessWithin)
+	defer cancel()
+	for {
+		votes = nil
+		for _, group := range srv.Node.Groups() {
+			if _, in := srv.Node.SuffragesIn(group)[id]; in {
+				votes = append(votes, srv.Node.State().GroupName(group))
+			}
+		}
+		if len(votes) == 0 {
+			return nil
+		}
+		select {
+		case <-time.After(settleLook): // Raft tells nobody of its configuration
+		case <-ctx.Done():
+			return votes
+		}
+	}
+}
+
+// removeNode takes a node from the members, and returns how many voters are left.
+func (srv *Server) removeNode(ctx context.Context, in api.NodeRequest) (n state.NodeRecord, left int, err error) {
+	srv.changing.Lock()
+	defer srv.changing.Unlock()
+	s := srv.Node.State()
+	n, ok := s.NodeByName(in.Node)
+	if !ok {
+		return n, 0, noNode(s, in.Node)
+	}
+	if n.ID == srv.Node.Self().NodeID {
+		if len(s.Nodes) == 1 {
+			return n, 0, state.Refuse(state.CodeLastVoter, "stop the daemon and delete its data dir to end the cluster",
+				"%s is the only node of the cluster", n.Name)
+		}
+		return n, 0, state.Refuse(state.CodeLastVoter, `move the group first: raftvip transfer`, "%s leads the cluster now", n.Name)
+	}
+	if err := srv.awaitQuorumWithout(ctx, s, n); err != nil {
+		return n, 0, err
+	}
+	if err := srv.refuseSilences(srv.Seats(), n.ID, "to remove "+n.Name, in.Force); err != nil {
+		return n, 0, err
+	}
+	left = len(srv.voters(s))
+	if srv.Node.Suffrages()[n.ID] == cluster.SuffrageVoter {
+		left--
+	}
+	return n, left, srv.Node.Apply(ctx, state.Command{RemoveNode: &n.ID})
+}
+
+// newLeader is how long a leader is given to hear its voters: one that has just been
+// elected, or handed the group, has heard of nobody.
+const newLeader = time.Second
+
+// awaitQuorumWithout refuses a removal after which, in some group, no majority of the voters
+// would answer, or which the leader of a group would have to carry out without itself. It
+// bears with a new leader, with a group that follows the removal before, and with one that
+// elects its leader.
+func (srv *Server) awaitQuorumWithout(ctx context.Context, s *state.State, removed state.NodeRecord) error {
+	began, heartbeat := time.Now(), s.Heartbeat.Current
+	for {
+		err := srv.refuseWithout(s, removed, srv.leadership().Contact)
+		if err == nil {
+			err = srv.refuseWithout(s, removed, srv.contactNow(ctx, s, removed.ID))
+		}
+		if err == nil {
+			return nil
+		}
+		within := newLeader
+		if slices.ContainsFunc(srv.Seats(), func(t Seat) bool { return electing(t.Group.Standing(), heartbeat) }) {
+			within += electionsWithin * heartbeat
+		}
+		if time.Since(began) > within {
+			return err
+		}
+		select {
+		case <-time.After(20 * time.Millisecond):
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+// electionsWithin is how many heartbeat timeouts a group is given to have a leader again.
+const electionsWithin = 3
+
+// electing tells whether a group is without a leader. Raft goes on naming the one of before
+// for a heartbeat timeout, and a leader is heard each third of one.
+func electing(g group.Standing, heartbeat time.Duration) bool {
+	return !g.Leading && (g.LeaderID == "" || g.Heard > heartbeat/2)
+}
+
+// A contact tells how long ago a member has answered, if it has.
+type contact func(id string) (ago time.Duration, ok bool)
+
+// recent tells whether a member counts as one that answers.
+func (c contact) recent(s *state.State, id string) bool {
+	ago, ok := c(id)
+	return ok && ago < max(s.Heartbeat.Current, time.Second)
+}
+
+// contactNow asks the members that have answered of late, but one, whether they still do: a
+// voter that died a moment ago would count towards the majority that a removal has to leave.
+func (srv *Server) contactNow(ctx context.Context, s *state.State, but string) contact {
+	there := srv.Node.Answer(ctx, func(id string) bool { return id != but && contact(srv.leadership().Contact).recent(s, id) })
+	return func(id string) (time.Duration, bool) { return 0, there[id] }
+}
+
+func (srv *Server) refuseWithout(s *state.State, removed state.NodeRecord, heard contact) error {
+	if err := srv.refuseLeader(s, removed); err != nil {
+		return err
+	}
+	for _, id := range srv.Node.Groups() {
+		voters := answering(s, srv.Node.Self().NodeID, srv.Node.SuffragesIn(id), heard)
+		if len(voters) == 0 {
+			continue // nothing of it is here yet
+		}
+		if silent, ok := quorumWithout(voters, removed.Name); !ok {
+			return noMajorityWithout(s, removed.Name, id, silent)
+		}
+	}
+	return nil
+}
+
+// refuseLeader keeps a group from losing its leader and, of two voters, the vote that the
+// next leader would need. One that does not answer leads nothing any more. The default
+// group's leader is who removes.
+func (srv *Server) refuseLeader(s *state.State, removed state.NodeRecord) error {
+	if !contact(srv.leadership().Contact).recent(s, removed.ID) {
+		return nil
+	}
+	for _, t := range srv.Seats() {
+		if t.ID != state.DefaultGroup && t.Group.Standing().LeaderID == removed.ID {
+			return state.Refuse(state.CodeLastVoter, "move it first: raftvip transfer -g "+t.Name, "%s leads group %s now", removed.Name, t.Name)
+		}
+	}
+	return nil
+}
+
+func noMajorityWithout(s *state.State, name, group string, silent []string) error {
+	where, hint := "", "bring these back, or remove them first: raftvip node remove "+silent[0]
+	if group != state.DefaultGroup {
+		where = " of group " + s.GroupName(group)
+	}
+	if _, member := s.NodeByName(silent[0]); !member {
+		hint = "try again: those that were removed are about to lose their votes"
+	}
+	return state.Refuse(state.CodeLastVoter, hint,
+		"without %s no majority of the voters%s would answer: %s silent", name, where, strings.Join(silent, ", "))
+}
+
+// voters tells of each voter of the default group, by name, whether it answers this leader.
+func (srv *Server) voters(s *state.State) map[string]bool {
+	return answering(s, srv.Node.Self().NodeID, srv.Node.Suffrages(), srv.leadership().Contact)
+}
+
+// answering tells of each voter, by name, whether it answers. One that was removed, and that
+// Raft has not removed yet, is cut off.
+func answering(s *state.State, self string, suffrages map[string]cluster.Suffrage, heard contact) map[string]bool {
+	out := make(map[string]bool)
+	for id, suffrage := range suffrages {
+		if suffrage != cluster.SuffrageVoter {
+			continue
+		}
+		node, member := s.Nodes[id]
+		if !member {
+			out[id] = false
+			continue
+		}
+		out[node.Name] = id == self || heard.recent(s, id)
+	}
+	return out
+}
+
+// quorumWithout tells whether the voters that answer are a majority of those that
+// are left when one is removed, and who is silent. Raft acts on a membership from
+// the moment it is proposed: without that majority nobody could ever confirm it.
+func quorumWithout(voters map[string]bool, removed string) (silent []string, ok bool) {
+	left, answering := 0, 0
+	for name, answers := range voters {
+		switch {
+		case name == removed:
+			continue
+		case answers:
+			answering++
+		default:
+			silent = append(silent, name)
+		}
+		left++
+	}
+	slices.Sort(silent)
+	return silent, 2*answering > left
+}
+
+func (srv *Server) nodePromote(ctx context.Context, in api.NodeRequest) (api.Done, error) {
+	s := srv.Node.State()
+	n, ok := s.NodeByName(in.Node)
+	if !ok {
+		return api.Done{}, noNode(s, in.Node)
+	}
+	if srv.Node.Suffrages()[n.ID] == cluster.SuffrageVoter {
+		if !srv.Node.Group(state.DefaultGroup).Current() {
+			return api.Done{}, srv.unconfirmed()
+		}
+		return api.Done{Message: n.Name + " is a voter already"}, nil
+	}
+	if !slices.ContainsFunc(srv.Node.Reports(), func(r cluster.SeenReport) bool {
+		return r.NodeID == n.ID && r.Age < aliveAge && r.Applied >= s.Version
+	}) {
+		return api.Done{}, state.Refuse(state.CodeNotReady, "start its daemon; it votes by itself once it has caught up",
+			"%s does not answer or does not have the whole state yet, and as a voter it could cost the cluster its majority", n.Name)
+	}
+	if err := srv.Node.Promote(n); err != nil {
+		return api.Done{}, err
+	}
+	return api.Done{Message: n.Name + " is a voter now"}, nil
+}
+
+// stay takes back that this node leaves.
+func (srv *Server) stay() {
+	for _, t := range srv.Seats() {
+		t.Owner.Stay()
+	}
+}
+
+// LeaveCluster removes this node and stops the daemon.
+func (srv *Server) LeaveCluster(ctx context.Context, in api.LeaveRequest) (api.Done, error) {
+	self := srv.Node.Self()
+	s := srv.Node.State()
+	if srv.leadership().Standing().Leading && len(s.Nodes) > 1 {
+		if err := srv.awaitQuorumWithout(ctx, s, s.Nodes[self.NodeID]); err != nil {
+			return api.Done{}, err
+		}
+		if err := srv.refuseSilences(srv.Seats(), self.NodeID, "to leave", in.Force); err != nil {
+			return api.Done{}, err
+		}
+	}
+	// The default group last: its leader removes this node.
+	for _, t := range slices.Backward(srv.Seats()) {
+		if !t.Group.Standing().Leading || len(s.Nodes) < 2 {
+			continue
+		}
+		api.Progress(ctx, "handing over%s", ofGroups([]string{t.Name}))
+		r := &owner.Request{Reason: self.Name + " leaves the cluster", Leaves: true, Anyone: in.Force}
+		if err := t.Owner.Move(ctx, r); err != nil {
+			srv.stay()
+			return api.Done{}, err
+		}
+	}
+	api.Progress(ctx, "asking the leader to remove %s", self.Name)
+	done, err := askToLeave(self.Name, func() (api.Done, error) {
+		return askLeader(ctx, srv, api.PathRemove, api.NodeRequest{Node: self.NodeID, Force: in.Force}, srv.nodeRemove)
+	})
+	if err != nil {
+		srv.stay()
+		return done, err
+	}
+	srv.Log.Info("left the cluster")
+	time.AfterFunc(50*time.Millisecond, srv.Leave)
+	return done, nil
+}
+
+// askToLeave asks for this node's removal, and again if there was no answer: the leader cuts a
+// removed node off, which may be before the answer has left.
+func askToLeave(name string, ask func() (api.Done, error)) (api.Done, error) {
+	done, err := ask()
+	if _, refused := errors.AsType[*state.Refusal](err); err == nil || refused {
+		return done, err
+	}
+	_, again := ask()
+	if r, refused := errors.AsType[*state.Refusal](again); again == nil || refused && (r.Code == state.CodeRemoved || r.Code == state.CodeNotFound) {
+		return api.Done{Message: name + " is no member any more"}, nil
+	}
+	return done, err
+}

@@ -1,0 +1,33 @@
+package server
+
+import (
+	"slices"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
+)
+
+// oppositeOwners warns where the files want the instances on several nodes, and one owns all.
+func oppositeOwners(st api.Status) []string {
+	if len(st.Groups) != 1 {
+		return nil
+	}
+	var names []string
+	var wants []config.Preference
+	for _, n := range st.Nodes {
+		want := config.Preference{Node: n.Name, Priorities: map[string]int{}}
+		for _, in := range n.Checks {
+			want.Priorities[in.Name] = in.Base
+			if !slices.Contains(names, in.Name) {
+				names = append(names, in.Name)
+			}
+		}
+		if len(n.Checks) > 0 { // else a witness, or not known
+			wants = append(wants, want)
+		}
+	}
+	if text := config.Opposite(wants, names); text != "" {
+		return []string{text}
+	}
+	return nil
+}

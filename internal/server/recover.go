@@ -1,0 +1,215 @@
+package server
+
+import (
+	"context"
+	"encoding/base64"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster"
+	"github.com/raftvip/raftvip/cluster/identity"
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/owner"
+)
+
+// A recoverySight is what a survivor has found out about its cluster.
+type recoverySight struct {
+	self string
+	// voters tells of each voter, by name, whether it answers and takes part, members of
+	// each other member whether it answers at all.
+	voters, members map[string]bool
+	// leader is where a member knows a leader to be, or "".
+	leader string
+	// later is a member of a later epoch, or "": the cluster goes on there.
+	later string
+	// barred says why this node may not speak for the cluster, or is nil.
+	barred *identity.Finding
+}
+
+// refuseRecovery says why the cluster is not to be recovered here, or returns nil.
+func refuseRecovery(in recoverySight) error {
+	answering := 0
+	var names []string
+	for name, answers := range in.voters {
+		if answers {
+			answering++
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	switch {
+	case in.later != "":
+		return state.Refuse(state.CodeAlreadyExists, `clear this node's data dir and join it: raftvip join --replace`,
+			"the cluster was recovered already: %s is in its new epoch", in.later)
+	case in.barred != nil && in.barred.Kind != identity.FindingSucceeded:
+		return state.Refuse(state.CodeIdentity, in.barred.Hint, "%s may not speak for the cluster: %s", in.self, in.barred.Text)
+	case in.leader != "":
+		return state.Refuse(state.CodeAlreadyExists, `see "raftvip status"; members that are gone are removed with "raftvip node remove"`,
+			"the cluster lives: it has a leader at %s", in.leader)
+	case 2*answering > len(in.voters):
+		return state.Refuse(state.CodeAlreadyExists, `see "raftvip status" and "raftvip doctor" for why they have no leader`,
+			"%s answer: %d of %d voters are a majority, and elect a leader by themselves", owner.ListOf(names), answering, len(in.voters))
+	}
+	return nil
+}
+
+// survivors are the members that answer, this one first.
+func (in recoverySight) survivors() []string {
+	var out []string
+	for name, answers := range in.members {
+		if answers && name != in.self {
+			out = append(out, name)
+		}
+	}
+	slices.Sort(out)
+	return append([]string{in.self}, out...)
+}
+
+// refuseNamed holds the survivors that an operator names to those that are there: whoever is
+// left out could help a majority that comes back.
+func refuseNamed(named, survivors []string) error {
+	for _, name := range named {
+		if !slices.Contains(survivors, name) {
+			return state.Refuse(state.CodeNotReady, "start it again, or leave it out if it is gone for good", "%.80s does not answer", name)
+		}
+	}
+	for _, name := range survivors {
+		if !slices.Contains(named, name) {
+			return state.Refuse(state.CodeBadRequest, "name all survivors: --i-know "+strings.Join(survivors, ","), "%s answers and is not named", name)
+		}
+	}
+	return nil
+}
+
+// recoverySight asks everybody.
+func (srv *Server) recoverySight(ctx context.Context) recoverySight {
+	s, self := srv.Node.Known(), srv.Node.Self()
+	own, _ := srv.Node.Epoch()
+	in := recoverySight{self: self.Name, voters: make(map[string]bool), members: map[string]bool{self.Name: true}, barred: srv.Node.Barred()}
+	hellos := srv.Node.Hellos(ctx)
+	in.leader = srv.Node.LeaderAddress()
+	for id, h := range hellos {
+		switch {
+		case own.Before(h.Epoch) && !h.Out:
+			in.later = h.Name
+		case h.NodeID == id:
+			in.members[owner.NameOf(s, id)] = true
+			if !h.Out && h.LeaderAddress != "" {
+				in.leader = h.LeaderAddress
+			}
+		}
+	}
+	for id, suffrage := range srv.Node.Suffrages() {
+		if suffrage == cluster.SuffrageVoter {
+			h, answers := hellos[id]
+			in.voters[owner.NameOf(s, id)] = id == self.NodeID && in.barred == nil || answers && h.NodeID == id && !h.Out
+		}
+	}
+	return in
+}
+
+// recoveryPlan says what it would mean to recover the cluster here.
+func (srv *Server) recoveryPlan(ctx context.Context) (api.RecoveryPlan, error) {
+	s, in := srv.Node.Known(), srv.recoverySight(ctx)
+	if !s.Founded() {
+		return api.RecoveryPlan{}, state.Refuse(state.CodeNotReady, `see "raftvip status"; a cluster is begun from a file with: raftvip recover --from-backup FILE`, "this node has no state of a cluster")
+	}
+	if err := refuseRecovery(in); err != nil {
+		return api.RecoveryPlan{}, err
+	}
+	p := api.RecoveryPlan{Node: in.self, Cluster: s.ClusterID, Voters: len(in.voters), Survivors: in.survivors(), Started: srv.Started}
+	if in.barred != nil {
+		p.Ended = in.barred.Text
+	}
+	reports := make(map[string]cluster.SeenReport)
+	for _, r := range srv.Node.Reports() {
+		reports[r.NodeID] = r
+	}
+	for _, n := range s.SortedNodes() {
+		if slices.Contains(p.Survivors, n.Name) {
+			continue
+		}
+		m := api.LostMember{Name: n.Name, Address: n.Address}
+		r, reported := reports[n.ID]
+		if reported {
+			m.Heard = time.Now().Add(-r.Age)
+		}
+		m.Older = reported && r.Level < epochsKnown || !reported && s.FeatureLevel() < epochsKnown
+		p.Lost = append(p.Lost, m)
+	}
+	for _, i := range s.Instances {
+		for _, a := range i.Addresses {
+			p.Addresses = append(p.Addresses, a.Prefix.Addr())
+		}
+	}
+	for _, name := range p.Survivors {
+		if n, ok := s.NodeByName(name); ok && n.Drained {
+			p.Drained = append(p.Drained, name)
+		}
+	}
+	return p, nil
+}
+
+// epochsKnown is the first feature level of programs that know of epochs.
+const epochsKnown = 4
+
+// recoverHere begins the cluster anew on this node.
+func (srv *Server) recoverHere(ctx context.Context, in api.RecoverRequest) (api.Recovered, error) {
+	srv.changing.Lock()
+	defer srv.changing.Unlock()
+	p, err := srv.recoveryPlan(ctx) // it may be another one than the operator has seen
+	if err != nil {
+		return api.Recovered{}, err
+	}
+	if err := refuseNamed(in.Survivors, p.Survivors); err != nil {
+		return api.Recovered{}, err
+	}
+	s := srv.Node.Known()
+	var others, lost []string
+	for _, name := range p.Survivors[1:] {
+		n, _ := s.NodeByName(name)
+		others = append(others, n.ID)
+	}
+	for _, m := range p.Lost {
+		lost = append(lost, m.Name)
+	}
+	reason := "quorum lost for good: recovered on " + p.Node
+	if len(lost) > 0 {
+		reason += " without " + owner.ListOf(lost)
+	}
+	before, err := srv.Node.Recover(ctx, others, reason)
+	return api.Recovered{Before: before, Survivors: p.Survivors}, err
+}
+
+// backup is this node's copy of the cluster's state.
+func (srv *Server) backup(ctx context.Context, in api.BackupRequest) (api.Backup, error) {
+	var warning string
+	if err := srv.CatchUp(ctx); err != nil {
+		warning = "the backup may lack the newest changes: " + err.Error()
+	}
+	b, err := srv.Node.Backup()
+	if err != nil {
+		return api.Backup{}, err
+	}
+	if in.Secret {
+		b.Secret = srv.Node.Secret().Text()
+	}
+	data, err := b.Encode()
+	if err != nil {
+		return api.Backup{}, err
+	}
+	return api.Backup{
+		Cluster: b.ClusterID, Node: b.Node, Nodes: len(b.Default().State.Nodes), Data: base64.StdEncoding.EncodeToString(data), Warning: warning,
+	}, nil
+}
+
+// lostWarnings tell of nodes that were given up with an earlier epoch and are back.
+func (srv *Server) lostWarnings() (w []string) {
+	for _, l := range srv.Node.Returned() {
+		w = append(w, fmt.Sprintf("%s at %s is back, without which the cluster was recovered, and takes no part: join it again (raftvip join --replace, there)", l.Name, l.Address))
+	}
+	return w
+}

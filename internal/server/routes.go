@@ -1,0 +1,196 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"sync/atomic"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/doctor/dialerr"
+)
+
+// Routes registers the API. The control socket gets all of it, the node port only
+// what members ask of each other.
+func (srv *Server) Routes(node, control *http.ServeMux) {
+	api.Handle(control, api.PathStatus, func(ctx context.Context, _ struct{}) (api.Status, error) { return srv.Status(ctx), nil })
+	api.HandlePeer(node, api.PathOwner, srv.ownership)
+	api.Handle(control, api.PathHistory, func(context.Context, struct{}) ([]api.Move, error) { return srv.History(), nil })
+	control.HandleFunc("GET "+api.PathLease, srv.leases)
+	srv.DebugRoutes(control)
+	api.Handle(control, api.PathVIPs, func(ctx context.Context, _ struct{}) ([]api.VIP, error) { return srv.vips(ctx), nil })
+	api.Handle(control, api.PathTokens, func(context.Context, struct{}) ([]api.Token, error) { return srv.tokens(), nil })
+	api.Handle(control, api.PathAnnounceCheck, func(ctx context.Context, _ struct{}) ([]api.Announcer, error) { return srv.Announcers.Check(ctx) })
+	api.Handle(control, api.PathAnnouncePlan, func(context.Context, struct{}) ([]api.AnnouncerPlan, error) { return srv.Announcers.Plan(), nil })
+	api.Handle(control, api.PathReload, func(ctx context.Context, in api.ReloadRequest) (api.ReloadResult, error) {
+		return srv.Reload(ctx, in.Force)
+	})
+	api.Handle(control, api.PathLeave, srv.LeaveCluster)
+	api.Handle(control, api.PathPlan, func(ctx context.Context, _ struct{}) (api.RecoveryPlan, error) { return srv.recoveryPlan(ctx) })
+	api.Handle(control, api.PathRecover, srv.recoverHere)
+	api.Handle(control, api.PathBackup, srv.backup)
+	api.Handle(control, api.PathPeers, srv.peers)
+
+	api.Handle(control, api.PathDrill, func(ctx context.Context, in api.DrillRequest) (api.DrillResult, error) {
+		t, err := srv.choose(in.Group)
+		if err != nil {
+			return api.DrillResult{}, err
+		}
+		return srv.drill(ctx, t)
+	})
+	api.HandlePeer(node, api.PathObserve, srv.observe)
+	srv.doctorRoutes(node, control)
+
+	leaderDoes(srv, node, control, api.PathLoss, srv.noteLoss)
+	api.HandlePeer(node, api.PathIndex, asLeader(srv, srv.readIndex))
+	// These are for the leader of the group that they name.
+	api.HandlePeer(node, api.PathNote, srv.noteMove)
+	api.HandlePeer(node, api.PathTransfer, srv.transfer)
+	api.Handle(control, api.PathTransfer, func(ctx context.Context, in api.TransferRequest) (api.TransferResult, error) {
+		t, err := srv.choose(in.Group)
+		if err != nil {
+			return api.TransferResult{}, err
+		}
+		if in.Reason != "" { // hooks, which run as root, are given the reason
+			if err := api.Require(ctx, api.RoleAdmin); err != nil {
+				return api.TransferResult{}, err
+			}
+		}
+		in.Group = t.named()
+		api.Progress(ctx, "asking the owner to hand over to %s", cmp.Or(in.Node, "the best other node"))
+		moved, err := inGroup(ctx, srv, t, api.PathTransfer, in, srv.transfer)
+		if err != nil {
+			return moved, err
+		}
+		api.Progress(ctx, "waiting until %s owns the addresses", moved.To)
+		return moved, srv.ownsSoon(ctx, t, moved.To)
+	})
+	api.HandlePeer(node, api.PathRotate, srv.beginRotation)
+	api.Handle(control, api.PathRotate, srv.rotateSecret)
+	api.HandlePeer(node, api.PathDrain, asLeader(srv, srv.drain))
+	api.Handle(control, api.PathDrain, srv.askToDrain)
+	leaderDoes(srv, node, control, api.PathVIPAdd, srv.vipAdd)
+	leaderDoes(srv, node, control, api.PathVIPDel, srv.vipDel)
+	leaderDoes(srv, node, control, api.PathRemove, srv.nodeRemove)
+	leaderDoes(srv, node, control, api.PathPromote, srv.nodePromote)
+	leaderDoes(srv, node, control, api.PathToken, srv.tokenCreate)
+	leaderDoes(srv, node, control, api.PathRevoke, srv.tokenRevoke)
+	leaderDoes(srv, node, control, api.PathConfig, srv.configure)
+}
+
+// leaderDoes registers a request that only the leader carries out: on the control
+// socket of another node it is sent on to the leader.
+func leaderDoes[In, Out any](srv *Server, node, control *http.ServeMux, path string, f func(context.Context, In) (Out, error)) {
+	here := asLeader(srv, f)
+	api.HandlePeer(node, path, here)
+	api.Handle(control, path, func(ctx context.Context, in In) (Out, error) {
+		return askLeader[In, Out](ctx, srv, path, in, here)
+	})
+}
+
+// asLeader has f carried out only while this node leads.
+func asLeader[In, Out any](srv *Server, f func(context.Context, In) (Out, error)) func(context.Context, In) (Out, error) {
+	return func(ctx context.Context, in In) (Out, error) {
+		var none Out
+		if !srv.leadership().Standing().Leading {
+			return none, state.Refuse(state.CodeNotLeader, "try again", "node %s does not lead", srv.Node.Self().Name)
+		}
+		current := srv.Node.Group(state.DefaultGroup).Current()
+		out, err := f(ctx, in)
+		// f may refuse by the state alone, without a commit that would show it to be stale.
+		if r, ok := errors.AsType[*state.Refusal](err); ok && !current && r.Code != state.CodeUncertain {
+			return none, srv.unconfirmed()
+		}
+		return out, err
+	}
+}
+
+// unconfirmed is the refusal of a leader that may have been replaced.
+func (srv *Server) unconfirmed() *state.Refusal {
+	return state.Refuse(state.CodeNoLeader, `see "raftvip status", and try again`, "no majority of the voters confirms that %s leads", srv.Node.Self().Name)
+}
+
+// leaderWait bounds how long a request waits for a leader to appear.
+const leaderWait = 3 * time.Second
+
+// askLeader carries a request out here or at the leader of the default group.
+func askLeader[In, Out any](ctx context.Context, srv *Server, path string, in In, here func(context.Context, In) (Out, error)) (Out, error) {
+	return inGroup(ctx, srv, srv.base(), path, in, here)
+}
+
+// askWho carries a request out here or at the leader that who names, and waits a moment
+// for one if there is none: elections take less. The error of who is for that.
+func askWho[In, Out any](ctx context.Context, srv *Server, who func() (leading bool, address string, none error), path string, in In, here func(context.Context, In) (Out, error)) (Out, error) {
+	deadline := time.Now().Add(leaderWait)
+	for {
+		var out Out
+		changed := srv.Node.Changed()
+		leading, address, err := who()
+		if leading {
+			out, err = here(ctx, in)
+		} else if address != "" && address != srv.Node.Advertise() {
+			err = srv.forward(ctx, address, func() bool { _, now, _ := who(); return now == address }, path, in, &out)
+		}
+		var r *state.Refusal
+		if !errors.As(err, &r) || r.Code != state.CodeNotLeader && r.Code != state.CodeNoLeader || time.Now().After(deadline) {
+			return out, err
+		}
+		api.Progress(ctx, "waiting up to %s for a leader", leaderWait)
+		select {
+		case <-changed:
+		case <-time.After(100 * time.Millisecond):
+		case <-ctx.Done():
+			return out, err
+		}
+	}
+}
+
+// forward sends a request on to the leader at an address; leads tells whether it still does.
+func (srv *Server) forward(ctx context.Context, address string, leads func() bool, path string, in, out any) error {
+	var sent atomic.Bool
+	asking, done := whileLeads(ctx, leads, sent.Load, srv.Node.Changed)
+	defer done()
+	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { sent.Store(true) }}
+	err := srv.Node.Call(httptrace.WithClientTrace(asking, trace), address, path, in, out)
+	switch {
+	case err == nil || ctx.Err() != nil || !errors.Is(context.Cause(asking), errLeaderGone):
+		return unanswered(err, address)
+	case sent.Load():
+		return api.WithHint(fmt.Errorf("%w: it may have done this, or not", errLeaderGone), `see "raftvip status", and try again`)
+	}
+	return srv.noLeader()
+}
+
+func (srv *Server) noLeader() *state.Refusal {
+	if phase := srv.Node.Phase(); phase != "" {
+		return state.Refuse(state.CodeNoLeader, `see "raftvip status"`, "this node is not in a cluster yet: %s", phase)
+	}
+	if !srv.Node.Known().Founded() {
+		return state.Refuse(state.CodeNoLeader, `see "raftvip status"`, "the cluster has not been founded yet")
+	}
+	if text, _ := srv.Quorum.state(); text != "" {
+		return state.Refuse(state.CodeNoLeader,
+			`see "raftvip status"; this node owns nothing until a majority of the voters is back`, "%s", text)
+	}
+	return state.Refuse(state.CodeNoLeader, `see "raftvip status", and try again`, "this node knows no leader now")
+}
+
+// unanswered says what it means that the leader was asked and gave no answer. Without a
+// connection nothing was asked, as of a leader that has just died: the next one is waited for.
+func unanswered(err error, address string) error {
+	var refused *state.Refusal
+	var dial *net.OpError
+	switch {
+	case err == nil, errors.As(err, &refused), errors.Is(err, errLeaderGone):
+		return err
+	case errors.As(err, &dial) && dial.Op == "dial":
+		return state.Refuse(state.CodeNoLeader, dialerr.CauseOf(err).Advice(address), "the leader cannot be reached: %s", oneLine(err))
+	}
+	return api.WithHint(fmt.Errorf("the leader gave no answer, and may have done this, or not: %w", err), `see "raftvip status", and try again`)
+}

@@ -1,0 +1,88 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/display"
+	"github.com/raftvip/raftvip/internal/pki"
+)
+
+const (
+	// rotatedWithin bounds how long an operator waits for the end of a rotation.
+	rotatedWithin = 35 * time.Second
+	// expiryWarning is how long before its end a certificate is warned of.
+	expiryWarning = 14 * 24 * time.Hour
+)
+
+// beginRotation is the leader's part of rotateSecret.
+func (srv *Server) beginRotation(ctx context.Context, in api.RotateRequest) (api.Rotated, error) {
+	if !srv.leadership().Standing().Leading {
+		return api.Rotated{}, state.Refuse(state.CodeNotLeader, "try again", "node %s does not lead", srv.Node.Self().Name)
+	}
+	srv.changing.Lock()
+	defer srv.changing.Unlock()
+	fingerprint, err := srv.Node.RotateSecret(ctx, in.Force)
+	return api.Rotated{Fingerprint: fingerprint}, err
+}
+
+// rotateSecret has the leader begin a rotation, and waits for its end on this node: the
+// connection to the leader is among those that a rotation replaces.
+func (srv *Server) rotateSecret(ctx context.Context, in api.RotateRequest) (api.Rotated, error) {
+	ctx, cancel := context.WithTimeout(ctx, rotatedWithin)
+	defer cancel()
+	out, err := askLeader(ctx, srv, api.PathRotate, in, srv.beginRotation)
+	if err != nil {
+		return out, err
+	}
+	out.SecretFile = srv.File().Raft.SecretFile
+	for {
+		waits := srv.Node.RotationWaits(out.Fingerprint)
+		if waits == "" {
+			return out, nil
+		}
+		api.Progress(ctx, "waiting for %s", waits)
+		select {
+		case <-time.After(settleLook):
+		case <-ctx.Done():
+			return out, state.Refuse(state.CodeUncertain, `start or remove a node that is down; the rotation then goes on by itself`, "the old secret is still accepted: the rotation waits for %s", waits)
+		}
+	}
+}
+
+// trustWarnings say what an operator has to do about the secret and the certificate.
+func (srv *Server) trustWarnings(s *state.State) (w []string) {
+	if s.Secret.Rotating {
+		if waits := srv.Node.RotationWaits(s.Secret.Fingerprint); waits != "" {
+			w = append(w, "the old secret is still accepted, and no node can join: the rotation waits for "+waits)
+		}
+	}
+	if path, secret := srv.File().Raft.SecretFile, srv.Node.Secret(); path != "" && secret.Generation() > 0 {
+		if written, err := pki.ReadSecretFile(path); err == nil && written != secret {
+			w = append(w, fmt.Sprintf("secret_file is out of date, so this node could not come back after the loss of its data dir: raftvip secret show > %s", path))
+		}
+	}
+	if err := srv.Node.External().Check(srv.Node.Self().Name, time.Now()); err != nil {
+		w = append(w, fmt.Sprintf("this node's certificate is not good (%s): replace it, then raftvip reload", err))
+	} else if end := srv.Node.External().Expires(); !end.IsZero() && time.Until(end) < expiryWarning {
+		w = append(w, fmt.Sprintf("this node's certificate is not accepted after %s: renew it, then raftvip reload", display.UTC(end)))
+	}
+	return w
+}
+
+// LoadTLS reads the files of a tls block, and checks that they are good now for the node of
+// that name. It returns nil without a block.
+func LoadTLS(files config.TLS, name string) (*pki.External, error) {
+	e, err := pki.LoadExternal(files.CA, files.Cert, files.Key)
+	if err == nil {
+		err = e.Check(name, time.Now())
+	}
+	if err != nil {
+		return nil, api.WithHint(fmt.Errorf("tls: %w", err), "cert must be valid, of the ca and for the name "+name+", and key of mode 600; see docs/security.md")
+	}
+	return e, nil
+}

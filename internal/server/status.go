@@ -1,0 +1,554 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster"
+	"github.com/raftvip/raftvip/cluster/group"
+	"github.com/raftvip/raftvip/cluster/identity"
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/owner"
+	"github.com/raftvip/raftvip/internal/placement"
+	"github.com/raftvip/raftvip/internal/policy"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/vrrp"
+	"github.com/raftvip/raftvip/vip/guard"
+)
+
+const (
+	// aliveAge is the age up to which a report says that its node is alive.
+	aliveAge = 3 * time.Second
+	// clockWarning is the difference of wall clocks that is worth a warning.
+	clockWarning = 10 * time.Second
+)
+
+// Status gathers everything this node knows, and asks the leader who owns.
+func (srv *Server) Status(ctx context.Context) api.Status {
+	return srv.status(func(t Seat) sight { return srv.sight(ctx, t) }, func() map[string]bool { return srv.silentAnswer(ctx) })
+}
+
+// StatusHere is Status without a question to anybody, for those who look often.
+func (srv *Server) StatusHere() api.Status {
+	if srv.Node == nil {
+		return srv.StandaloneStatus()
+	}
+	return srv.status(func(t Seat) sight { return srv.seeNow(t, t.Group.Standing(), notAsked) }, func() map[string]bool { return nil })
+}
+
+// status looks at each group, and asks which members of those that seem silent answer.
+func (srv *Server) status(look func(Seat) sight, ask func() map[string]bool) api.Status {
+	shown := srv.shown()
+	var answers map[string]bool
+	var asked sync.WaitGroup
+	asked.Go(func() { answers = ask() })
+	sights := eachSeat(shown, look)
+	base := srv.base()
+	s := srv.Node.Known()
+	standing := base.Group.Standing()
+	seen := sights[0]
+	if shown[0].ID != base.ID {
+		seen = look(base)
+	}
+	self := srv.Node.Self()
+	st := api.Status{
+		API: api.Version, Program: srv.Program, Phase: srv.Node.Phase(),
+		Node:    api.Self{Name: self.Name, ID: self.NodeID, Address: srv.Node.Advertise(), Started: srv.Started.Format(time.RFC3339)},
+		Cluster: srv.clusterStatus(s, standing, seen),
+		Guard:   srv.guardStatus(),
+		Config:  srv.FileStatus(),
+	}
+	hints := srv.Hints.Seen()
+	for i, t := range shown {
+		st.Groups = append(st.Groups, srv.groupStatus(t, sights[i], hints))
+	}
+	asked.Wait()
+	// The troubles of all nodes are those of all groups.
+	st.Groups[0].Troubles = seen.troubles
+	st.Nodes = srv.nodeStatus(s, standing, st.Groups, answers)
+	problemsFirst(st.Groups)
+	st.VRRP, st.Hooks, st.Announcers = srv.virtualRouters(), srv.hooks(), srv.Announcers.Status()
+	st.Findings = srv.Node.Findings()
+	st.Warnings = slices.Concat(identityWarnings(s, st.Findings), srv.warnings(st), srv.trustWarnings(s))
+	return st
+}
+
+// silentAnswer asks the members of which there is no fresh report whether they are there: it
+// is the leader that reports go to, and maybe there is none.
+func (srv *Server) silentAnswer(ctx context.Context) map[string]bool {
+	ctx, cancel := context.WithTimeout(ctx, askOwnerWithin)
+	defer cancel()
+	hints := srv.Hints.Seen()
+	return srv.Node.Answer(ctx, func(id string) bool { return !hints[id].Known || hints[id].Age >= aliveAge })
+}
+
+// identityWarnings say what is wrong with members' identities.
+func identityWarnings(s *state.State, findings []identity.Finding) []string {
+	var w []string
+	for _, f := range findings {
+		name := s.Nodes[f.Node].Name
+		if name == "" {
+			name = f.Node
+		}
+		effect := " and does not take part"
+		if f.Kind == identity.FindingDiverged {
+			effect = ""
+		}
+		w = append(w, fmt.Sprintf("IDENTITY of %s%s: %s; %s", name, effect, f.Text, f.Hint))
+	}
+	return w
+}
+
+func (srv *Server) clusterStatus(s *state.State, standing group.Standing, seen sight) api.Cluster {
+	c := api.Cluster{
+		ID: srv.Node.Self().ClusterID, Term: standing.Term, Version: s.Version,
+		HeartbeatTimeout: s.Heartbeat.Current.Seconds(), Reachable: seen.reachable, Epoch: s.Epoch.Number, FeatureLevel: s.FeatureLevel(),
+	}
+	if standing.LeaderID != "" {
+		c.Leader = owner.NameOf(s, standing.LeaderID)
+	}
+	for _, suffrage := range srv.Node.Suffrages() {
+		if suffrage == cluster.SuffrageVoter {
+			c.Voters++
+		}
+	}
+	unable := 0
+	for id, h := range srv.Hints.Seen() {
+		if srv.Node.Suffrages()[id] == cluster.SuffrageVoter && h.Age < aliveAge && h.DiskFault != "" {
+			unable++
+		}
+	}
+	c.Tolerates = tolerates(c.Voters, c.Reachable, unable)
+	return c
+}
+
+// tolerates is the number of voters of those that answer that may fail yet, nil if it is not
+// known who answers. Those that cannot write are of no use to a majority.
+func tolerates(voters, answering, unable int) *int {
+	if answering == 0 {
+		return nil
+	}
+	return new(max(answering-unable-(voters/2+1), 0))
+}
+
+// ownerName returns who owns in a group, as far as this node can tell without asking; "" also if
+// it cannot.
+func (srv *Server) ownerName(t Seat) string {
+	if t.Owner.View().Owning {
+		return srv.Node.Self().Name
+	}
+	s, standing := t.State(), t.Group.Standing()
+	if owner.OwnedIn(s, t.Name, standing.LeaderID, standing.Term, health.Owns(health.In(t.ID, srv.Hints.Seen()))) {
+		return owner.NameOf(s, standing.LeaderID)
+	}
+	return ""
+}
+
+func (srv *Server) groupStatus(t Seat, seen sight, hints map[string]health.Seen) api.Group {
+	view, s, standing := t.Owner.View(), t.State(), t.Group.Standing()
+	g := api.Group{
+		Name: t.Name, Owner: seen.owner, Unknown: seen.owner == "" && !seen.known, Why: seen.why,
+		State: "standby", Term: standing.Term, Nodes: srv.groupNodes(t, seen.owner, hints),
+	}
+	switch {
+	case view.Owning:
+		g.State = "owner"
+	case len(view.Faults) > 0, len(t.Report().Faults) > 0 && view.Outage.Addresses == 0:
+		g.State = "fault"
+	}
+	if left := standing.LeaseUntil - boottime.Now(); left > 0 {
+		g.LeaseRemaining = left.Seconds()
+	}
+	for _, suffrage := range srv.Node.SuffragesIn(t.ID) {
+		if suffrage == cluster.SuffrageVoter {
+			g.Voters++
+		}
+	}
+	type listed struct {
+		instance, dev string
+		ip            netip.Addr
+	}
+	placed := make(map[listed]placement.Placement)
+	if srv.Places != nil {
+		for _, p := range srv.Places.Place(s.Instances) {
+			placed[listed{p.Instance, p.Given, p.Address.Prefix.Addr()}] = p
+		}
+	}
+	kernel := t.Kept.Status()
+	g.NotRemoved = kernel.NotRemoved
+	_, g.ForeignClaims = srv.Claims.now()
+	for _, in := range s.Instances {
+		for _, a := range in.Addresses {
+			out := api.Address{Prefix: a.Prefix, Instance: in.Name, Excluded: a.Excluded, State: "absent"}
+			p := placed[listed{in.Name, a.Dev, a.Prefix.Addr()}]
+			out.Link = p.Link
+			if p.Err != nil {
+				out.Problem = p.Err.Error()
+			}
+			for _, k := range kernel.Addresses {
+				if k.Prefix.Addr() != a.Prefix.Addr() || p.Link != "" && k.Link != p.Link && a.Prefix.Addr().IsLinkLocalUnicast() {
+					continue
+				}
+				kept := vrrp.KeptAddress(in.Name, k)
+				out.Announced, out.State = kept.Announced, kept.State
+				if kept.Problem != "" {
+					out.Problem = kept.Problem
+				}
+			}
+			g.Addresses = append(g.Addresses, out)
+		}
+	}
+	return g
+}
+
+// groupNodes are the members as the group's policy sees them, by name.
+func (srv *Server) groupNodes(t Seat, owner string, hints map[string]health.Seen) []api.GroupNode {
+	connected := func(id string) bool { return hints[id].Known && hints[id].Age < aliveAge }
+	told := health.In(t.ID, hints)
+	var out []api.GroupNode
+	for _, n := range srv.candidates(t, hints, connected) {
+		v := api.GroupNode{Name: n.Name, Priority: n.Priority, Owner: owner != "" && n.Name == owner}
+		if n.Self {
+			v.Priority = t.Report().Priority
+		}
+		if h := told[n.ID]; h.Known {
+			v.Arithmetic = h.Check.Arithmetic()
+		}
+		v.Eligible, v.Why = policy.Eligible(n)
+		out = append(out, v)
+	}
+	slices.SortFunc(out, func(a, b api.GroupNode) int { return strings.Compare(a.Name, b.Name) })
+	return out
+}
+
+// arithmetic is how the priority of a node comes about, of which inDefault is what it says
+// of the default group: that in the one group there is, or none.
+func arithmetic(groups []api.Group, node string, inDefault string) string {
+	switch {
+	case len(groups) > 1:
+		return ""
+	case len(groups) == 0, groups[0].Name == state.DefaultGroup:
+		return inDefault
+	}
+	for _, n := range groups[0].Nodes {
+		if n.Name == node {
+			return n.Arithmetic
+		}
+	}
+	return ""
+}
+
+func (srv *Server) nodeStatus(s *state.State, standing group.Standing, groups []api.Group, answers map[string]bool) []api.Node {
+	hints := srv.Hints.Seen()
+	suffrages := srv.Node.Suffrages()
+	self := srv.Node.Self().NodeID
+	connected := func(id string) bool { return hints[id].Known && hints[id].Age < aliveAge }
+	views := make(map[string]policy.Node)
+	for _, n := range srv.candidates(srv.shown()[0], hints, connected) {
+		views[n.ID] = n
+	}
+	owns := make(map[string][]string) // groups, by the owner's name
+	for _, g := range groups {
+		if g.Owner != "" {
+			owns[g.Owner] = append(owns[g.Owner], g.Name)
+		}
+	}
+	var out []api.Node
+	for _, n := range s.SortedNodes() {
+		h := hints[n.ID]
+		v := api.Node{
+			Name: n.Name, ID: n.ID, Address: n.Address, Role: string(cluster.SuffrageNone),
+			Leader: n.ID == standing.LeaderID, Owner: len(owns[n.Name]) > 0, Owns: owns[n.Name], Drained: n.Drained, DrainedIn: s.DrainedIn(n),
+			ReportAge: -1, Priority: h.Check.Priority, Checks: h.Check.Instances,
+			ClockOffset: h.Offset.Seconds(), Drift: h.Drift, ConfigError: h.ConfigError, Program: h.Program,
+			DiskFault: doctor.Clean(h.DiskFault), Announcers: cleanAnnouncers(h.Announcers),
+		}
+		if r, ok := suffrages[n.ID]; ok {
+			v.Role = string(r)
+		}
+		if n.Witness && v.Role == string(cluster.SuffrageVoter) {
+			v.Role = "witness"
+		}
+		if h.Known {
+			v.ReportAge = h.Age.Seconds()
+			v.Alive = h.Age < aliveAge || n.ID == self
+			v.Arithmetic = arithmetic(groups, n.Name, h.Check.Arithmetic())
+		}
+		v.Answers = !v.Alive && answers[n.ID]
+		for _, in := range h.All() {
+			if in.Take != nil {
+				v.Missing += in.Take.Missing
+				v.MissingWhy = cmp.Or(v.MissingWhy, doctor.Clean(in.Take.String()))
+			}
+			for _, f := range in.Foreign {
+				v.Foreign = append(v.Foreign, api.ForeignCopy{Prefix: f.Prefix, Link: f.Link, Silent: f.Silent, Serves: f.Serves, Why: doctor.Clean(f.Why)})
+			}
+		}
+		if len(groups) > 1 || h.Check.Instances == nil {
+			v.Checks = nil
+			for _, in := range h.All() {
+				v.Checks = append(v.Checks, in.Check.Instances...)
+			}
+		}
+		v.Claims = apiClaims(h.Claims)
+		v.AddressClaims = apiTwins(n.Name, n.Name+" itself", h.Twins)
+		if n.ID == self {
+			heard, _ := srv.Claims.now()
+			v.Claims = apiClaims(heard)
+			v.AddressClaims = apiTwins(n.Name, "this one", srv.Claims.twinsNow())
+			v.Announcers = srv.Announcers.Status()
+		}
+		v.Eligible, v.Why = policy.Eligible(views[n.ID])
+		out = append(out, v)
+	}
+	return out
+}
+
+func (srv *Server) guardStatus() api.Guard {
+	if srv.Guard == nil {
+		return api.Guard{Kind: "none", Guarantee: "this node is a witness and never owns an address"}
+	}
+	g := srv.Guard.Status()
+	out := api.Guard{
+		Kind: string(g.Kind), Guarantee: g.Guarantee, Warnings: g.Warnings,
+		ClockSource: g.Clocksource, Dropped: g.Drops.Total, Lateness: g.Lateness.Seconds(),
+	}
+	if g.Lateness == guard.Unbounded {
+		out.Lateness = -1
+	}
+	for _, i := range g.Interfaces {
+		out.Interfaces = append(out.Interfaces, api.GuardInterface{Name: i.Name, Attached: i.Attached, Problem: i.Error})
+	}
+	for _, r := range g.Refused {
+		out.Refused = append(out.Refused, string(r.Kind)+": "+r.Reason)
+	}
+	return out
+}
+
+// warnings are what an operator should change.
+func (srv *Server) warnings(st api.Status) []string {
+	var w []string
+	answering := make(map[string]bool) // said already
+	add := func(format string, args ...any) { w = append(w, fmt.Sprintf(format, args...)) }
+	for _, n := range st.Nodes {
+		if n.DiskFault != "" && n.Alive {
+			add("%s CANNOT WRITE, and helps no majority until it can: %s", n.Name, n.DiskFault)
+		}
+	}
+	w = append(w, claimWarnings(st.Nodes, true)...)
+	w = append(w, twinWarnings(st.Nodes)...)
+	for _, n := range st.Nodes {
+		for _, f := range n.Foreign {
+			if f.Answers() {
+				add("%s ANSWERS FOR %s, whoever owns it: %s", n.Name, f.Prefix.Addr(), f.Why)
+				answering[f.Why] = true
+			}
+		}
+	}
+	w = append(w, ownershipWarnings(st, srv.Node.Known().Founded())...)
+	if srv.Quorum.lost() {
+		add("%s", lostHint)
+	}
+	w = append(w, heldBack(srv.Node.Known())...)
+	for _, n := range st.Nodes {
+		if err := srv.Node.ClockFault(n.ID); err != nil {
+			add("no new connection to %s can be made: %s", n.Name, err)
+		}
+		// Without a leader nobody passes reports on, and all others seem silent.
+		if age := time.Duration(n.ReportAge * float64(time.Second)); !n.Alive && age >= 0 && st.Cluster.Leader != "" {
+			text := "%s has been silent for %s"
+			if n.Answers {
+				text = "%s answers this node, but has not reached the leader for %s"
+			}
+			add(text, n.Name, age.Round(100*time.Millisecond))
+		}
+		w = append(w, takeWarnings(n, st.Node.Name)...)
+		w = append(w, announcerWarnings(n)...)
+		if n.ConfigError != "" {
+			add("%s: its configuration file is not in force: %s", n.Name, firstLine(n.ConfigError))
+		}
+		for _, in := range n.Checks {
+			for _, t := range in.Terms {
+				if t.Stale != "" {
+					add("%s: %s %s %s; its last result counts", n.Name, t.Kind, t.Name, t.Stale)
+				}
+			}
+		}
+		if len(n.Drift) > 0 {
+			add("%s: its file differs from the cluster (differences: %d; raftvip status there)", n.Name, len(n.Drift))
+		}
+		if off := time.Duration(n.ClockOffset * float64(time.Second)); off.Abs() > clockWarning {
+			add("%s: its clock is off by %s; ownership does not depend on it, but tokens and the history do", n.Name, off.Round(time.Second))
+		}
+	}
+	w = append(w, claimWarnings(st.Nodes, false)...)
+	{
+		for _, g := range st.Groups {
+			for _, t := range g.Troubles {
+				if t.Kind == api.TroubleStray && !t.Address.IsValid() && t.Node != st.Node.Name {
+					add("%s: %s; see raftvip status there", t.Node, t.Why)
+				}
+			}
+			if n := g.NotRemoved; n > 0 {
+				add("%d addresses CANNOT BE REMOVED from this node; only the guard keeps them silent: see the log, or take the interface down", n)
+			}
+			for _, a := range g.Addresses {
+				if a.Problem != "" && !answering[a.Problem] {
+					add("%s: %s", a.Prefix.Addr(), a.Problem)
+				}
+			}
+		}
+	}
+	w = append(w, srv.lostWarnings()...)
+	w = append(w, srv.levelWarnings()...)
+	w = append(w, srv.Places.Warnings()...)
+	w = append(w, srv.platformWarnings()...)
+	w = append(w, srv.itemWarnings()...)
+	if srv.File().Raft.OwnershipPos == (config.Pos{}) { // else it is meant
+		w = append(w, oppositeOwners(st)...)
+	}
+	w = append(w, vrrpWarnings(st.VRRP)...)
+	w = append(w, hookWarnings(st.Hooks)...)
+	w = append(w, st.Guard.Warnings...)
+	return slices.Compact(w)
+}
+
+// itemWarnings are about routes, rules and static addresses of this node.
+func (srv *Server) itemWarnings() []string {
+	if srv.Items == nil {
+		return nil
+	}
+	return srv.Items()
+}
+
+// levelWarnings tell of programs that do not fit the cluster: this one, if it is too
+// old to follow or cannot keep what it follows, and those that keep all others from what
+// newer ones can do.
+func (srv *Server) levelWarnings() (w []string) {
+	if fault := srv.Node.LogFault(); fault != "" && fault != srv.Node.DiskFault() {
+		w = append(w, fault)
+	}
+	if text := srv.Node.Unkept(); text != "" && srv.Node.DiskFault() == "" {
+		w = append(w, text)
+	}
+	s := srv.Node.Known()
+	for _, r := range srv.Node.Reports() {
+		if n, ok := s.Nodes[r.NodeID]; ok && max(r.Level, 1) < state.FeatureLevel {
+			w = append(w, fmt.Sprintf("%s runs an older raftvip: the cluster works at feature level %d until it is upgraded", n.Name, s.FeatureLevel()))
+		}
+	}
+	return w
+}
+
+// ownershipWarnings are about who owns and who is missing.
+func ownershipWarnings(st api.Status, founded bool) (w []string) {
+	add := func(format string, args ...any) { w = append(w, fmt.Sprintf(format, args...)) }
+	for _, g := range st.Groups {
+		what := "the addresses"
+		if len(st.Groups) > 1 {
+			what += " of group " + g.Name
+		}
+		switch {
+		case st.Phase != "" || !founded || len(g.Addresses) == 0 && st.Cluster.Leader != "":
+			// There is nothing to own, or the line "waiting" says why.
+		case st.Cluster.Leader == "":
+			add("%s", g.Why)
+		case g.Unknown:
+			add("who owns %s is not known here: %s", what, g.Why)
+		case g.Owner == "":
+			add("nobody owns %s: %s", what, g.Why)
+		}
+		if founded && g.Voters > 0 && g.Voters < st.Cluster.Voters {
+			add("%d of %d voters vote in group %s yet: until then it survives less", g.Voters, st.Cluster.Voters, g.Name)
+		}
+	}
+	c := st.Cluster
+	if text := SurvivalWarning(c.Voters); text != "" && st.Phase == "" && founded {
+		w = append(w, text)
+	}
+	if c.Tolerates != nil && c.Reachable < c.Voters {
+		add("%d of %d voters answer: %d more may fail", c.Reachable, c.Voters, *c.Tolerates)
+	}
+	return w
+}
+
+func (srv *Server) hooks() []api.Hook {
+	if srv.Hooks == nil {
+		return nil
+	}
+	return srv.Hooks()
+}
+
+// hookWarnings tell of commands that have failed when they ran last. They change nothing
+// about who owns.
+func hookWarnings(hooks []api.Hook) (w []string) {
+	for _, h := range hooks {
+		if h.Running || h.Exited && h.Status == 0 {
+			continue
+		}
+		text := h.Hook
+		if h.Name != "" {
+			text += " of " + h.Name
+		}
+		text += " " + h.Result
+		if h.Output != "" {
+			text += ": " + h.Output
+		}
+		w = append(w, text)
+	}
+	return w
+}
+
+// ThirdVote says what two nodes lack.
+const ThirdVote = `a pair needs a third vote. The cheapest is a witness, and one can vote for many clusters (raftvip witness add, docs/witness.md). ` +
+	`Without any there is "vrrp only", with which both nodes own the addresses when they do not hear each other`
+
+// SurvivalWarning says plainly when a cluster cannot survive the failure of a
+// voter, and what to do.
+func SurvivalWarning(voters int) string {
+	switch voters {
+	case 0:
+		return ""
+	case 1:
+		return "this cluster has one voter and cannot survive its failure: join two more nodes, or one and a witness, which owns no address"
+	case 2:
+		return "this cluster has two voters and cannot survive the failure of either: " + ThirdVote
+	}
+	return ""
+}
+
+func firstLine(s string) string {
+	for i, r := range s {
+		if r == '\n' {
+			return s[:i]
+		}
+	}
+	return s
+}
+
+// StandaloneStatus is Status of a daemon without a cluster.
+func (srv *Server) StandaloneStatus() api.Status {
+	c := srv.File()
+	st := api.Status{
+		API: api.Version, Program: srv.Program, Standalone: true,
+		Node:   api.Self{Name: c.Raft.NodeID, Started: srv.Started.Format(time.RFC3339)},
+		Config: srv.FileStatus(), VRRP: srv.virtualRouters(), Hooks: srv.hooks(),
+		Guard: api.Guard{Kind: string(guard.Off), Lateness: -1,
+			Guarantee: fmt.Sprintf("none: the addresses of a dead daemon vanish after %s", vrrp.PlainLifetime)},
+	}
+	st.Warnings = slices.Concat(vrrpWarnings(st.VRRP), hookWarnings(st.Hooks), srv.itemWarnings())
+	if c := st.Config; c.Error != "" {
+		st.Warnings = append(st.Warnings, "the configuration file is not in force: "+firstLine(c.Error))
+	}
+	return st
+}

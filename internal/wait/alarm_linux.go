@@ -1,0 +1,54 @@
+package wait
+
+import (
+	"fmt"
+	"os"
+	"syscall"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// An Alarm is a timer of the kernel (timerfd_create(2)). One that is set many times a
+// second costs an idle process less than a time.Timer: Go's scheduler is woken up once when
+// it rings, rather than several threads of it, and not at all at an instant that was put
+// off. It goes on while the machine is suspended.
+type Alarm struct {
+	file *os.File
+	raw  syscall.RawConn
+}
+
+// NewAlarm returns an alarm that is not set. It needs no Close: what is forgotten is freed.
+func NewAlarm() (*Alarm, error) {
+	fd, err := unix.TimerfdCreate(unix.CLOCK_BOOTTIME, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
+	if err != nil {
+		return nil, fmt.Errorf("make a timer: %w", err)
+	}
+	a := &Alarm{file: os.NewFile(uintptr(fd), "timer")}
+	if a.raw, err = a.file.SyscallConn(); err != nil {
+		return nil, fmt.Errorf("make a timer: %w", err)
+	}
+	return a, nil
+}
+
+// Set has the alarm ring after d, or at once, instead of when it was to ring before. It may
+// be called by any goroutine.
+func (a *Alarm) Set(d time.Duration) {
+	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(max(d, 1)))}
+	// An error means that the alarm is closed.
+	_ = a.raw.Control(func(fd uintptr) {
+		syscall.RawSyscall6(unix.SYS_TIMERFD_SETTIME, fd, 0, uintptr(unsafe.Pointer(&spec)), 0, 0, 0)
+	})
+}
+
+// Wait returns when the alarm has rung since it was waited for last. Only one goroutine may
+// wait.
+func (a *Alarm) Wait() {
+	var count [8]byte
+	// An error means that the alarm is closed.
+	_ = a.raw.Read(func(fd uintptr) bool {
+		_, _, errno := syscall.RawSyscall(unix.SYS_READ, fd, uintptr(unsafe.Pointer(&count)), uintptr(len(count)))
+		return errno != unix.EAGAIN && errno != unix.EINTR
+	})
+}
