@@ -118,6 +118,9 @@ func nameOf(t reflect.Type) string {
 	if t.PkgPath() == "" || pkg == "api" {
 		return t.Name()
 	}
+	if pkg == "syntax" {
+		pkg = "keepalived" // generated clients use the released name of the schema
+	}
 	return strings.ToUpper(pkg[:1]) + pkg[1:] + t.Name()
 }
 
