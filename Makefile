@@ -1,4 +1,5 @@
-# raftvip: everything that a developer runs. "make test" sets up what it needs.
+# Everything that a developer runs; CONTRIBUTING.md explains the targets. Only "make setup" and
+# "make demo" install packages.
 
 GO          ?= go
 VERSION     ?= $(shell git describe --tags --always --dirty --abbrev=9 2>/dev/null || echo devel)
@@ -6,33 +7,32 @@ STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.11.0
 FUZZTIME    ?= 5s
 
-# The size of the daemon may not pass this: what talks to clouds and routers is in programs of its
-# own, and costs it 1 MiB at most. It was 22.4 MB without announcers and 23.1 with them; the API's roles,
-# rotation, own PKI, message IDs and the scripts' service add 0.6.
+# Size limits in bytes. Code for clouds and routers belongs in the drivers, not in the daemon.
 CORE_MAX    := 24000000
-# The size of raftvip-bgp may not pass this: 12.8 MB and a tenth. It was 17.8 MB with the tracing of
-# gRPC, which calls methods by name, so that the linker keeps them all.
+# raftvip-bgp is built without gRPC's tracing. Tracing calls methods by name, so the linker would
+# keep all methods, 5 MB more.
 BGP_MAX     := 14200000
-# That of raftvip-cloud: 15.1 MB and a tenth. The libraries of the providers stay small as long as
-# nothing calls their methods by name, or their clients are in no Go interface.
+# The providers' libraries stay small as long as nothing calls their methods by name, and no Go
+# interface holds their clients.
 CLOUD_MAX   := 16600000
 
-# Debian packages that the tests and the model use.
-PACKAGES := systemd keepalived iproute2 nftables tcpdump iputils-arping procps util-linux frr bird2 spin gcc libc6-dev man-db prometheus
-PACKAGES += chromium curl fonts-dejavu-core tmux openapi-specification
-PACKAGES += e2fsprogs qemu-system-x86 cpio kmod xz-utils
-# And those that only the nightly tests use.
-NIGHTLY  := debootstrap lintian rpm awscli neutron-server exabgp qemu-system-arm
-
-# The tests of the image, the Ansible role and the manifests use these,
-PACKAGES += podman crun busybox-static curl ansible-core python3-apt python3-jsonschema python3-yaml
-# and cloud-init, which itself is not installed (see bin/cloud-init.deb), these.
-PACKAGES += python3-configobj python3-jsonpatch python3-netifaces python3-oauthlib python3-requests python3-serial
+# The Debian packages that each suite needs; "make setup FOR=netns" installs those of one suite.
+PACKAGES_race    := gcc libc6-dev
+PACKAGES_netns   := iproute2 nftables tcpdump iputils-arping procps util-linux e2fsprogs curl tmux
+PACKAGES_interop := $(PACKAGES_netns) keepalived frr bird2
+PACKAGES_deploy  := $(PACKAGES_interop) systemd man-db prometheus chromium fonts-dejavu-core openapi-specification
+PACKAGES_deploy  += podman crun busybox-static ansible-core python3-apt python3-jsonschema python3-yaml
+# cloud-init needs these. cloud-init itself is not installed: see bin/cloud-init.deb.
+PACKAGES_deploy  += python3-configobj python3-jsonpatch python3-netifaces python3-oauthlib python3-requests python3-serial
+PACKAGES_all     := $(PACKAGES_race) $(PACKAGES_deploy) spin qemu-system-x86 cpio kmod xz-utils
+PACKAGES_nightly := $(PACKAGES_all) debootstrap lintian rpm awscli neutron-server exabgp qemu-system-arm
+FOR              ?= all
+PACKAGES          = $(or $(PACKAGES_$(FOR)),$(error FOR=$(FOR): must be race, netns, interop, deploy, all or nightly))
 
 # Nothing of the machine or the folder is in what is built.
 GO_BUILD = CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -tags grpcnotrace -ldflags "-s -w -X main.version=$(VERSION)"
 
-.PHONY: build setup check vuln site lint-kubernetes test unit netns fuzz model sim sim-nodes kernels soak hostile linearizable cloud-faults mutations year demo chaos bench nightly clean
+.PHONY: build setup check vuln site lint-kubernetes test test-race test-netns test-interop test-deploy test-privileged test-all fuzz model sim sim-nodes kernels soak hostile linearizable cloud-faults mutations year demo chaos bench nightly clean
 
 # at_most fails where a program has more bytes than it may.
 at_most = size=$$(stat -c %s bin/$(1) 2>/dev/null || echo 0); [ $$size -le $(2) ] || \
@@ -71,33 +71,54 @@ site: build
 lint-kubernetes:
 	cd deploy/kubernetes/lint && $(GO) test -count=1 .
 
-# check is everything that needs no test run: format, vet, staticcheck, modules.
+# check runs the linters, and compares the API and the commands with the previous release.
 check:
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$unformatted" ]; then echo "gofmt would change:"; echo "$$unformatted"; exit 1; fi
-	$(GO) vet -tags vm,sim,nightly ./...
-	$(GO) run $(STATICCHECK) -tags vm,sim,nightly ./...
+	$(GO) vet -tags vm,sim,nightly,compat ./...
+	$(GO) run $(STATICCHECK) -tags vm,sim,nightly,compat ./...
 	$(GO) mod tidy -diff
 	$(GO) mod verify
+	$(GO) test -count=1 -tags compat ./internal/lab/compat
 
 # vuln looks for known vulnerabilities in the code that the programs call. It is no part of check,
 # as it needs the network for Go's vulnerability database.
 vuln:
 	$(GO) run $(GOVULNCHECK) ./cmd/...
 
-# test runs everything: unit tests with the race detector, then the tests that use
-# network namespaces, which need root.
-test: setup unit netns
+# test needs only Go. -short leaves out the tests that run several nodes in real time.
+test:
+	$(GO) test -short ./...
 
-unit:
-	GORACE="suppressions=$(CURDIR)/.ci/race" $(GO) test -race -timeout 25m ./...
+# GOTEST is go test that also fails on a skip, unless -allow-skip accepts the reason.
+GOTEST = $(GO) run ./internal/lab/cmd/gotest
 
-# Privileged tests are never skipped here: RAFTVIP_NETNS makes a skip a failure.
-# One package at a time, as they measure and share two cores with the kernel; of e2e three
-# tests, as they mostly wait.
-netns:
-	@[ "$$(id -u)" = 0 ] || { echo "error: the namespace tests must run as root" >&2; exit 1; }
-	RAFTVIP_NETNS=1 $(GO) test -count=1 -p 1 -timeout 40m ./vip/... ./vrrpcompat/... ./internal/testutil/netlab/... ./cmd/raftvip-bgp/internal/bgp/... ./internal/check/... ./cmd/raftvip-cloud/internal/cloud ./internal/daemon ./internal/doctor/... ./internal/lab/cmd/chaos/... ./internal/lab/cmd/bench/...
-	RAFTVIP_NETNS=1 $(GO) test -count=1 -parallel 3 -timeout 40m ./internal/lab/e2e
+# test-race runs every test that needs no root, with the race detector. The tests mostly wait, so
+# more packages run at once than there are processors.
+test-race:
+	GORACE="suppressions=$(CURDIR)/.ci/race" $(GOTEST) -allow-skip 'make test-|RAFTVIP_NETNS|needs root|only as a child' -- \
+		-race -vet=off -p 4 -timeout 25m ./...
+
+# The packages with tests that need root are found, not listed, so that none is forgotten.
+PRIVILEGED = $(addprefix ./,$(sort $(dir $(shell grep -rlE 'RAFTVIP_NETNS|netlab\.(Require|ForTest)|^package netlab' --include='*_test.go' cluster cmd internal vip vrrpcompat))))
+E2E_DIR   := ./internal/lab/e2e/
+# PARALLEL is how many end-to-end tests run at once. Each is a few daemons and a prober that wakes
+# every millisecond.
+PARALLEL  ?= 5
+AS_ROOT    = RAFTVIP_NETNS=1 RAFTVIP_SUITES=$(SUITES) $(GOTEST) -allow-skip 'is in another suite|only as a child|cannot end the hook for others' -- \
+	-count=1 -vet=off -timeout 40m
+
+test-netns test-interop test-deploy: test-%:
+	@$(MAKE) --no-print-directory test-privileged SUITES=$*
+
+# test-privileged runs the suites that SUITES lists; the default is all three.
+test-privileged:
+	@[ "$$(id -u)" = 0 ] || { echo "error: these tests make network namespaces and need root" >&2; exit 1; }
+	$(AS_ROOT) -p 2 $(filter-out $(E2E_DIR),$(PRIVILEGED))
+	$(AS_ROOT) -parallel $(PARALLEL) $(E2E_DIR)
+
+# test-all is everything that CI runs. It needs root and "make setup".
+test-all:
+	.ci/all
 
 # fuzz gives each target FUZZTIME. FuzzAPI runs a daemon, and needs root.
 fuzz:
@@ -110,7 +131,7 @@ fuzz:
 	RAFTVIP_NETNS=1 $(GO) test -run '^$$' -fuzz '^FuzzAPI$$' -fuzztime $(FUZZTIME) -fuzzminimizetime 20x ./internal/daemon
 
 # model checks the lease rules with spin.
-model: setup
+model:
 	internal/lab/model/check.sh
 
 # sim runs 10 000 faults against real Raft in virtual time, and as many each against many groups
@@ -123,9 +144,8 @@ sim-nodes:
 	$(GO) run ./internal/lab/cmd/sim $(ARGS)
 
 # kernels runs what depends on the kernel on Debian's kernels in QEMU; ARGS are its flags, such
-# as "-kernels 6.1 -suites guard". See docs/evidence/kernels.md.
-kernels: PACKAGES += qemu-system-arm
-kernels: setup
+# as "-kernels 6.1 -suites guard". See docs/testing.md.
+kernels:
 	$(GO) run ./internal/lab/cmd/vmtest $(ARGS)
 
 E2E = RAFTVIP_NETNS=1 $(GO) test ./internal/lab/e2e -v -timeout 0
@@ -133,30 +153,30 @@ E2E = RAFTVIP_NETNS=1 $(GO) test ./internal/lab/e2e -v -timeout 0
 # soak does random faults to two clusters for as long as SOAK says, such as 24h; needs root.
 # RAFTVIP_SEED=N replays their order.
 SOAK ?= 1h
-soak: setup
+soak:
 	RAFTVIP_SOAK=$(SOAK) $(E2E) -count=1 -parallel 2 -run 'TestSoak$$'
 
 # hostile has each attack of a stranger, a local user and a member last a minute; needs root.
 ATTACK_SECONDS ?= 60
-hostile: setup
+hostile:
 	RAFTVIP_HOSTILE_SECONDS=$(ATTACK_SECONDS) $(E2E) -count=1 -run 'Test(Hostile|TugOfWar|OutOfDescriptors)$$'
 
 # linearizable checks twenty histories of concurrent changes under faults; needs root.
 HISTORIES ?= 20
-linearizable: setup
+linearizable:
 	$(E2E) -count=$(HISTORIES) -run 'TestLinearizable$$'
 
 # cloud-faults does 200 faults to a cluster in an imitated cloud; needs root.
-cloud-faults: setup
+cloud-faults:
 	RAFTVIP_CLOUD_FAULTS=$${RAFTVIP_CLOUD_FAULTS:-200} $(E2E) -count=1 -timeout 2h -run 'TestCloudFaults$$'
 
 # mutations shows that each checker finds a planted fault; needs root. ARGS name checkers.
-mutations: setup
+mutations:
 	$(GO) run ./internal/lab/cmd/mutate $(ARGS)
 
 # year lives an operator's life with clusters of three and five nodes, drawn by seed; needs
 # root. RAFTVIP_YEAR_SEED=N replays one.
-year: setup
+year:
 	RAFTVIP_NETNS=1 RAFTVIP_YEAR_STEPS=$${RAFTVIP_YEAR_STEPS:-200} RAFTVIP_YEAR_SEEDS=$${RAFTVIP_YEAR_SEEDS:-10} $(GO) test -count=1 -v -run 'TestYear$$' -timeout 24h ./internal/lab/e2e
 
 # demo shows the main job in namespaces; KEEP=1 leaves the cluster up.
@@ -166,18 +186,17 @@ demo: setup
 
 # chaos runs the fault matrix against raftvip with each guard and against keepalived;
 # ARGS are its flags, such as "-guards nft -trials 3".
-chaos: setup
+chaos:
 	$(GO) run ./internal/lab/cmd/chaos $(ARGS)
 
-# bench measures beside keepalived in the same run and writes docs/bench/DATE-COMMIT.md
-# and .json; ARGS are its flags, such as -quick. See docs/bench/README.md.
-bench: setup
+# bench measures beside keepalived in the same run and writes bin/bench/DATE-COMMIT.md
+# and .json; ARGS are its flags, such as -quick. See docs/performance.md.
+bench:
 	$(GO) run ./internal/lab/cmd/bench $(ARGS)
 
-# nightly is what takes too long for every change; ARGS are -quick, for a cut of each part, and
+# nightly is what takes too long for every change, and needs "make setup FOR=nightly". ARGS are -quick, for a cut of each part, and
 # the names of parts.
-nightly: PACKAGES += $(NIGHTLY)
-nightly: setup
+nightly:
 	GO=$(GO) .ci/nightly $(ARGS)
 
 clean:

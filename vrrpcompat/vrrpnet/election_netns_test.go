@@ -257,7 +257,7 @@ func TestSilence(t *testing.T) {
 // were master at the same time, as after a partition; at every relation of priority
 // and address (RFC 9568 sections 6.4.2 and 6.4.3).
 func TestElection(t *testing.T) {
-	netlab.Require(t)
+	netlab.Require(t, netlab.Interop)
 	t.Parallel()
 	for _, v := range rivals {
 		t.Run(v.name, func(t *testing.T) {

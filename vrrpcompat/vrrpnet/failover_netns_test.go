@@ -26,7 +26,7 @@ func lastOf(t *testing.T, w *wire, vrid uint8, src netip.Addr) seen {
 // Takeover from a router that dies without a word comes after the down interval, of
 // one that says that it leaves long before (RFC 9568 sections 6.1 and 6.4).
 func TestTakeover(t *testing.T) {
-	netlab.Require(t)
+	netlab.Require(t, netlab.Interop)
 	t.Parallel()
 	for _, v := range []rival{
 		{"v2", vrrpcompat.V2, false, time.Second, nil, false},
@@ -164,6 +164,7 @@ func logged(p *netlab.Proc, text string) func() error {
 // A master that was frozen while a better one took over looks at what has arrived
 // before it says anything.
 func TestThaw(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
 	t.Parallel()
 	l := netlab.ForTest(t, netlab.Options{Nodes: 2})
 	needKeepalived(t)
@@ -230,6 +231,7 @@ func TestThaw(t *testing.T) {
 // Hybrid: two members of one cluster, of which Raft says who speaks, beside a
 // keepalived that hears one continuous master.
 func TestHybrid(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
 	t.Parallel()
 	l := netlab.ForTest(t, netlab.Options{Nodes: 3})
 	needKeepalived(t)

@@ -14,6 +14,7 @@ import (
 // Differences between our configuration and that of a keepalived that is master:
 // what fits takes part in the election, what does not is named with its sender.
 func TestMismatch(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
 	t.Parallel()
 	l := netlab.ForTest(t, netlab.Options{Nodes: 2})
 	needKeepalived(t)
@@ -122,6 +123,7 @@ func TestMismatch(t *testing.T) {
 // Unicast: to peers only, with the TTL that was asked for, from an address that
 // they can answer; and what is not from a peer has no say.
 func TestUnicast(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
 	t.Parallel()
 	l := netlab.ForTest(t, netlab.Options{Nodes: 3})
 	needKeepalived(t)

@@ -15,6 +15,7 @@ import (
 // The interface goes, comes back as another one, is switched off, loses its carrier,
 // changes its address. The peer is a keepalived of lower priority.
 func TestInterfaceComesAndGoes(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
 	t.Parallel()
 	l := netlab.ForTest(t, netlab.Options{Nodes: 2})
 	needKeepalived(t)
@@ -170,7 +171,7 @@ func readSetting(t *testing.T, h *netlab.Host, name string) string {
 // A virtual MAC on our side, and on the other where keepalived has one as well: then
 // both have the same MAC address.
 func TestVMAC(t *testing.T) {
-	netlab.Require(t)
+	netlab.Require(t, netlab.Interop)
 	t.Parallel()
 	for _, ipv6 := range []bool{false, true} {
 		t.Run(fmt.Sprintf("ipv6=%v", ipv6), func(t *testing.T) {

@@ -76,12 +76,11 @@ func TestAddressDeleted(t *testing.T) {
 	}
 }
 
-// bursts adds an address of each family, waits for its announcements and says what
-// is wrong with them.
-func bursts(t *testing.T, c *Cluster, capture *netlab.Capture, o *Node, try int) (problems []string) {
+// checkBursts adds an address of each family, and checks its announcements.
+func checkBursts(t *testing.T, c *Cluster, capture *netlab.Capture, o *Node) {
 	t.Helper()
 	kinds := map[netip.Addr][]netlab.Kind{
-		c.Lab.VIP4(110 + try): {netlab.GratuitousReq, netlab.GratuitousReply}, c.Lab.VIP6(110 + try): {netlab.UnsolicitedNA},
+		c.Lab.VIP4(111): {netlab.GratuitousReq, netlab.GratuitousReply}, c.Lab.VIP6(111): {netlab.UnsolicitedNA},
 	}
 	for a := range kinds {
 		run(t, o, "vip", "add", netip.PrefixFrom(a, map[bool]int{true: 24, false: 64}[a.Is4()]).String()+"@eth0")
@@ -105,10 +104,9 @@ func bursts(t *testing.T, c *Cluster, capture *netlab.Capture, o *Node, try int)
 			}
 		}
 		if pause := anns[5].At - anns[0].At; early != 5 || pause < 4900*time.Millisecond || pause > 6*time.Second {
-			problems = append(problems, fmt.Sprintf("%v: %d announcements at once, the next after %v; want 5, 5 s", a, early, pause))
+			t.Errorf("%v: %d announcements at once, the next after %v; want 5, 5 s", a, early, pause)
 		}
 	}
-	return problems
 }
 
 // TestBursts: five announcements now and five after five seconds, of each family,
@@ -116,25 +114,14 @@ func bursts(t *testing.T, c *Cluster, capture *netlab.Capture, o *Node, try int)
 func TestBursts(t *testing.T) {
 	c := newCluster(t, setup{nodes: 2, vips: []netip.Addr{vip4, vip6}})
 	for _, n := range c.Nodes {
-		n.RunArgs = []string{"--log-level", "debug"}
+		// A peer that misses a heartbeat starts a new burst. The timeout outlasts a busy machine's delays.
+		n.Config = get[string](t)(n.WriteFile("raftvip.conf", "raft {\n    heartbeat_timeout 3s\n}\n"))
 	}
 	capture := get[*netlab.Capture](t)(c.Lab.Client(0).StartCapture(netlab.Front))
 	must(t, c.Found(bounded(t, 60*time.Second), "--vip", vip4.String()+"/24@eth0", "--vip", vip6.String()+"/64@eth0"))
 	o := owner(t, c, nil)
 	must(t, c.WaitHeldBy(bounded(t, 5*time.Second), o, vip6))
-	for try := 1; ; try++ {
-		// A doubt, such as a peer that was silent for a moment, begins a new burst.
-		doubts := func() int { return strings.Count(o.Daemon().Output(), "announcing all addresses") }
-		before := doubts()
-		problems := bursts(t, c, capture, o, try)
-		if len(problems) == 0 {
-			break
-		}
-		if doubts() == before || try == 4 {
-			t.Fatalf("try %d, %d doubts: %s", try, doubts()-before, strings.Join(problems, "; "))
-		}
-		t.Logf("try %d, %d doubts: %s", try, doubts()-before, strings.Join(problems, "; "))
-	}
+	checkBursts(t, c, capture, o)
 	kinds := []netip.Addr{vip4, vip6}
 	// The prober asks by neighbour solicitation; so does a kernel that sends.
 	_, err := c.Lab.WaitOwner(bounded(t, 5*time.Second), vip6, o.Host)

@@ -17,6 +17,7 @@ import (
 // TestAnnounceExec: the examples of docs/announce.md have a file, which stands for a cloud, name
 // the owner, whatever becomes of the owner before.
 func TestAnnounceExec(t *testing.T) {
+	t.Parallel()
 	for _, script := range []string{"one-shot.sh", "long-lived.py"} {
 		t.Run(script, func(t *testing.T) {
 			c := newCluster(t, setup{nodes: 3})
@@ -152,6 +153,7 @@ test -e %s/$RAFTVIP_DO && echo '{"ok": false, "error": {"class": "auth", "text":
 
 // TestAnnounceHybrid: with vrrp hybrid the network follows the VRRP master too, whoever has the lease.
 func TestAnnounceHybrid(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
 	c := newCluster(t, setup{nodes: 1, rivals: 1})
 	k, n := rivals(t, c)[0], c.Nodes[0]
 	asked := filepath.Join(n.Dir, "asked")

@@ -53,6 +53,7 @@ func (c *controlNode) changesNothing(args string) {
 // TestAnsible: the shipped inventory gives three nodes and a witness, and a second play changes
 // nothing.
 func TestAnsible(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
 	c := newControlNode(t)
 	for _, command := range c.guide("docs/ansible.md").take() {
 		get[string](t)(c.shell(command.line))

@@ -6,10 +6,13 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
 // TestAnsibleChanges has the role refuse a bad file, reload, upgrade and restart a running cluster.
 func TestAnsibleChanges(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
 	c := newControlNode(t)
 	// The member with the lowest address founds the cluster: here the witness, whose file has no address.
 	get[string](t)(c.shell(`openssl rand -hex 32 >secret; sed -i 's/2\.11,/2.14,/; t; s/2\.14,/2.11,/' inventory.yml`))

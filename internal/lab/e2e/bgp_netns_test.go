@@ -19,6 +19,8 @@ var elsewhere = netip.MustParseAddr("192.0.2.50")
 // TestAnnounceBGP: a client behind a router reaches the owner, whoever that is; its routes come from
 // raftvip-bgp, or from a FRR that each node runs by itself.
 func TestAnnounceBGP(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
+	t.Parallel()
 	t.Run("raftvip-bgp", func(t *testing.T) {
 		c := newCluster(t, setup{nodes: 3, rivals: 1, vips: []netip.Addr{elsewhere}, unprobed: true})
 		must(t, BuildDriver(t.Context(), c.binary, "raftvip-bgp"))

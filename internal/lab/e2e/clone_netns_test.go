@@ -102,6 +102,7 @@ func TestCopyIsRefusedElsewhere(t *testing.T) {
 // TestTwoHoldersAreSilenced: nothing keeps the copy from starting. It is found, both
 // are silenced, and the rest goes on.
 func TestTwoHoldersAreSilenced(t *testing.T) {
+	t.Parallel()
 	for _, which := range []string{"owner", "voter"} {
 		t.Run(which, func(t *testing.T) {
 			c, spare := cloned(t)
@@ -201,6 +202,7 @@ func TestRolledBackNode(t *testing.T) {
 // virtual address is answered by two, and who hears the other says so: the original at
 // once, all when neighbours have heard of both.
 func TestCopyWithTheSameAddress(t *testing.T) {
+	t.Parallel()
 	for _, which := range []string{"owner", "voter"} {
 		t.Run(which, func(t *testing.T) {
 			c, spare := cloned(t)

@@ -57,6 +57,7 @@ func TestImageIsReproducible(t *testing.T) {
 // TestContainerGuide: the containers of docs/container.md use the eBPF guard, which outlives a
 // container that is killed.
 func TestContainerGuide(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
 	f := newFleet(t, 3)
 	f.withPodman()
 	g := f.guide("docs/container.md")
@@ -86,6 +87,7 @@ func TestContainerGuide(t *testing.T) {
 // TestContainerWithoutBPF: the guard is nft and status says why; process 1 reaps the orphans of
 // a check, and passes SIGTERM on.
 func TestContainerWithoutBPF(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
 	f := newFleet(t, 1)
 	f.withPodman()
 	m := f.machines[0]

@@ -38,9 +38,8 @@ exec keepalived --dont-fork --log-console --vrrp --use-file "$0"
 // TestCorpusOnKeepalived: keepalived takes the files of the corpus, and gives their instances the
 // priorities that raftvip does.
 func TestCorpusOnKeepalived(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
 	t.Parallel()
-	slots <- struct{}{}
-	defer func() { <-slots }()
 	host := netlab.ForTest(t, netlab.Options{Nodes: 1}).Nodes()[0]
 	files, err := filepath.Glob("../../config/testdata/corpus/*/*.conf")
 	if err != nil || len(files) == 0 {

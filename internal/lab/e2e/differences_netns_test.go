@@ -123,6 +123,8 @@ func addUplink(t *testing.T, h *netlab.Host) {
 // TestDifferences has a pair with keepalived, and one with raftvip and a witness, run the same file
 // through the same events, and compares what they tell and who answers.
 func TestDifferences(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
+	t.Parallel()
 	t.Run("keepalived", func(t *testing.T) {
 		c := newCluster(t, setup{nodes: 0, rivals: 2, unjudged: true, unprobed: true})
 		var pair []*teller

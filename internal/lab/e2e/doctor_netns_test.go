@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
@@ -60,21 +61,23 @@ func (e expectation) missed(r doctor.Report) (wrong []string) {
 	return wrong
 }
 
-// doctorTries is how often a machine that stalls for seconds, and so loses what doctor
-// looks for, is asked again.
-const doctorTries = 4
-
-// says fails the test unless doctor on a node says what is expected.
+// says fails the test unless doctor on a node says what is expected. A machine that stalls can lose
+// doctor's probes, so a wrong answer is asked for again, but only after a stall was measured.
 func says(t *testing.T, n *Node, want expectation) {
 	t.Helper()
+	const tries, excused = 4, 100 * time.Millisecond
+	control := netlab.StartControl(0)
+	defer control.Stop()
 	for try := 1; ; try++ {
+		from := boottime.Now()
 		r := examine(t, n)
 		wrong := want.missed(r)
 		if len(wrong) == 0 {
 			return
 		}
-		text := fmt.Sprintf("doctor on %s: %s:\n%s", n.Name, strings.Join(wrong, "\n"), listed(r))
-		if try == doctorTries {
+		stall := control.Total(from, boottime.Now())
+		text := fmt.Sprintf("doctor on %s, with stalls of %v: %s:\n%s", n.Name, stall, strings.Join(wrong, "\n"), listed(r))
+		if try == tries || stall < excused {
 			t.Error(text)
 			return
 		}
@@ -287,6 +290,7 @@ func TestDoctorWitness(t *testing.T) {
 // TestDoctorBesideKeepalived: a VRRP router on the same network takes no notice of the
 // probes.
 func TestDoctorBesideKeepalived(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
 	c := newFormed(t, setup{nodes: 3})
 	const conf = `global_defs {
  vrrp_garp_master_delay 0

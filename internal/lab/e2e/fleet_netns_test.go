@@ -34,8 +34,6 @@ func newFleet(t *testing.T, n int) *fleet {
 	t.Helper()
 	binary(t)
 	t.Parallel()
-	slots <- struct{}{}
-	t.Cleanup(func() { <-slots })
 	f := &fleet{t: t, ctx: bounded(t, 20*time.Minute)}
 	f.lab = netlab.ForTest(t, netlab.Options{Nodes: n, Subnet4: netip.PrefixFrom(documentedVIP, 24).Masked()})
 	f.machines = get[[]*netlab.Machine](t)(BootFrom(f.ctx, f.lab, "/", func(m *netlab.Machine) error {

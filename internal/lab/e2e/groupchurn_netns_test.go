@@ -15,6 +15,7 @@ import (
 // TestOwnershipChangesWhileAnOwnerIsLost: instances get owners of their own, and one owner
 // together again, while the owner of some is cut off or frozen.
 func TestOwnershipChangesWhileAnOwnerIsLost(t *testing.T) {
+	t.Parallel()
 	for _, frozen := range []bool{false, true} {
 		t.Run(map[bool]string{false: "cut off", true: "frozen"}[frozen], func(t *testing.T) {
 			c := newCluster(t, setup{nodes: 3, vips: groupVIPs[:3]})
@@ -72,9 +73,7 @@ func TestOwnershipChangesWhileAnOwnerIsLost(t *testing.T) {
 // the end each address is answered for.
 func TestGroupsUnderChurn(t *testing.T) {
 	const seconds = 15
-	seed := rand.Uint64()
-	r := rand.New(rand.NewPCG(seed, 1))
-	t.Logf("seed %d", seed)
+	r := rand.New(rand.NewPCG(seeded(t), 1))
 	c := newCluster(t, setup{nodes: 3, vips: groupVIPs})
 	names := []string{"a", "b", "c", "d"}
 	deal := func() map[string]string {

@@ -135,6 +135,7 @@ func (p *parts) apart(t *testing.T) {
 // while the owner of the first one is well, cut off, frozen, or has not heard of it. At no
 // time two answer for it (the prober judges that), and in the end the new owner does.
 func TestAddressMovesBetweenGroups(t *testing.T) {
+	t.Parallel()
 	start := func(t *testing.T) *parts {
 		c := newCluster(t, setup{nodes: 3, vips: groupVIPs[:3]})
 		p := &parts{c: c, a: groupVIPs[0], b: groupVIPs[1], x: groupVIPs[2]}
@@ -241,6 +242,7 @@ func TestTargetThatReachesOnlyTheOwner(t *testing.T) {
 
 // TestFaultsWithFourGroups: whatever happens to a node moves its own groups, and no other.
 func TestFaultsWithFourGroups(t *testing.T) {
+	t.Parallel()
 	ins := []groupInstance{
 		{name: "a", checked: true, vips: groupVIPs[:1], best: []int{0, 1, 2}},
 		{name: "b", checked: true, vips: groupVIPs[1:2], best: []int{1, 2, 0}},

@@ -294,6 +294,7 @@ func TestHeartbeatOfFourGroups(t *testing.T) {
 // TestVRRPBesideGroups: an instance with a group of its own goes on, whatever becomes of a
 // hybrid one and of one with VRRP alone beside it.
 func TestVRRPBesideGroups(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
 	c := newCluster(t, setup{nodes: 3, rivals: 1, vips: groupVIPs[:2]})
 	k := rivals(t, c)[0]
 	v := Instance{Name: "V", VRID: 51, Priority: 150, VIPs: groupVIPs[:1], VRRP: "hybrid"}

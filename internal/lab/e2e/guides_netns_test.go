@@ -22,12 +22,14 @@ func (f *fleet) found(machines []*netlab.Machine, initArgs string) {
 }
 
 func TestTutorial(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
 	f := newFleet(t, 3)
 	f.distribute(quickDeb(t, "1.0"), "/raftvip_VERSION_amd64.deb")
 	f.guide("docs/tutorial.md").rest()
 }
 
 func TestTutorialInNamespaces(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
 	f := newFleet(t, 1)
 	f.install()
 	g := f.guide("docs/tutorial-namespaces.md")
@@ -41,6 +43,7 @@ func TestTutorialInNamespaces(t *testing.T) {
 // TestMigrationGuide types the commands of the page, and edits the files as its text says.
 // TestMigration judges what clients see meanwhile.
 func TestMigrationGuide(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
 	f := newFleet(t, 3)
 	f.install()
 	lb1, lb2 := f.machines[0], f.machines[1]
@@ -73,6 +76,7 @@ func TestMigrationGuide(t *testing.T) {
 }
 
 func TestOperationsGuide(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
 	f := newFleet(t, 4)
 	f.install()
 	lb1, lb2, lb3, lb4 := f.machines[0], f.machines[1], f.machines[2], f.machines[3]
@@ -99,6 +103,7 @@ func TestOperationsGuide(t *testing.T) {
 
 // TestReferenceGuides runs the pages whose commands need only a running pair of nodes.
 func TestReferenceGuides(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
 	f := newFleet(t, 3)
 	f.install()
 	pair := f.machines[:2]

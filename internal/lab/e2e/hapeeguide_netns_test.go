@@ -24,10 +24,9 @@ const hapeeFile = "/etc/hapee-extras/hapee-vrrp.cfg"
 // TestHapeeGuide is docs/hapee.md and the guide itself, with the files that the module ships: first as
 // a pair, then with a witness.
 func TestHapeeGuide(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
 	path := binary(t)
 	t.Parallel()
-	slots <- struct{}{}
-	defer func() { <-slots }()
 	page := strings.Split(string(get[[]byte](t)(os.ReadFile(filepath.Join("..", "..", "..", "docs", "hapee.md")))), "\n## ")
 	g := &guided{lab: netlab.ForTest(t, netlab.Options{}), on: make(map[string]*netlab.Machine)}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)

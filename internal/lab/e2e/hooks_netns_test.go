@@ -101,6 +101,8 @@ func (n *Node) teller(t *testing.T, priority int) *teller {
 // TestHooksAsKeepalived: keepalived and raftvip run the same file through the same failures,
 // and tell the same with each.
 func TestHooksAsKeepalived(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
+	t.Parallel()
 	t.Run("keepalived", func(t *testing.T) {
 		c := newCluster(t, setup{nodes: 0, rivals: 2, unjudged: true, unprobed: true})
 		pair := rivals(t, c)
@@ -262,6 +264,7 @@ func TestHooksInCluster(t *testing.T) {
 // TestHooksHybrid: the owner of a cluster beside a VRRP router of higher priority stands by,
 // and is told to be master when that leaves.
 func TestHooksHybrid(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
 	c := newCluster(t, setup{nodes: 1, rivals: 1})
 	n, k := c.Nodes[0], rivals(t, c)[0]
 	l := listen(t, n.Host, filepath.Join(n.Dir, "told"))

@@ -19,6 +19,7 @@ func hybridV(priority int) Instance {
 // TestHybridYields: a keepalived of higher priority is master and respected, and
 // when it leaves the Raft owner, which was ready, has the address again.
 func TestHybridYields(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
 	c := newCluster(t, setup{nodes: 3, rivals: 1})
 	k := rivals(t, c)[0]
 	ourV := hybridV(150)
@@ -62,6 +63,7 @@ func TestHybridYields(t *testing.T) {
 // TestHybridContinues: whatever becomes of the Raft owner, a keepalived of lower
 // priority sees one master all the time.
 func TestHybridContinues(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
 	c := newCluster(t, setup{nodes: 3, rivals: 1})
 	k := rivals(t, c)[0]
 	in := hybridV(150)
@@ -159,6 +161,7 @@ func othersOwner(t *testing.T, c *Cluster, n *Node) {
 // TestHybridNoQuorum: an owner without a majority says that it leaves, and
 // keepalived takes over at once; when the majority is back, so is the owner.
 func TestHybridNoQuorum(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
 	c := newCluster(t, setup{nodes: 3, rivals: 1})
 	k := rivals(t, c)[0]
 	in := hybridV(150)
@@ -186,6 +189,7 @@ func TestHybridNoQuorum(t *testing.T) {
 
 // TestHybridLastNode: a cluster that is shut down says so.
 func TestHybridLastNode(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
 	c := newCluster(t, setup{nodes: 1, rivals: 1})
 	k := rivals(t, c)[0]
 	in := hybridV(150)
@@ -205,6 +209,7 @@ func TestHybridLastNode(t *testing.T) {
 // TestHybridInstances: one instance's loss of VRRP mastership does not touch
 // another, nor one without VRRP.
 func TestHybridInstances(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
 	other, plain := netip.MustParseAddr("10.99.0.101"), netip.MustParseAddr("10.99.0.102")
 	c := newCluster(t, setup{nodes: 2, rivals: 1, vips: []netip.Addr{vip4, other, plain}})
 	k := rivals(t, c)[0]
@@ -290,6 +295,7 @@ func TestHybridWithoutFile(t *testing.T) {
 
 // TestHybridIPv6: the same with IPv6, to unicast peers, on virtual MAC interfaces.
 func TestHybridIPv6(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
 	vip6 := netip.MustParseAddr("fd00:99::100")
 	c := newCluster(t, setup{nodes: 2, rivals: 1, vips: []netip.Addr{vip6}})
 	k := rivals(t, c)[0]

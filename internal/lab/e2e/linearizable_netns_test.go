@@ -23,7 +23,7 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// EnvSeed replays what TestLinearizable or TestSoak has drawn.
+// EnvSeed is the seed of a random test, to replay its faults.
 const EnvSeed = "RAFTVIP_SEED"
 
 func seeded(t *testing.T) uint64 {

@@ -109,6 +109,7 @@ func httpGet(from *netlab.Host, url string, status int) (string, error) {
 
 // TestPrometheus: a real server with the shipped rules follows a cluster through its moves.
 func TestPrometheus(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
 	c := newObserved(t, setup{serial: true}, "")
 	lb1, lb2, lb3, client := c.Nodes[0], c.Nodes[1], c.Nodes[2], c.Lab.Client(0)
 	config := fmt.Sprintf("global: {scrape_interval: 1s, evaluation_interval: 1s}\nrule_files: [%q]\nscrape_configs:\n- job_name: lb\n  static_configs:\n",

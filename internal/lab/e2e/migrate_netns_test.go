@@ -15,6 +15,7 @@ import (
 // TestMigration is docs/migration.md, step by step: a keepalived pair becomes a
 // raftvip cluster, and a keepalived pair again. A client prints what it noticed.
 func TestMigration(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
 	c := newCluster(t, setup{nodes: 3, names: []string{"lb1", "lb2", "third"}, unjudged: true})
 	lb1, lb2, third := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	k1, k2 := &rival{host: lb1.Host, lab: c.Lab}, &rival{host: lb2.Host, lab: c.Lab}

@@ -47,6 +47,7 @@ func hasProblem(t *testing.T, n *Node, instance, reason string, from netip.Addr,
 // TestVRRPMismatch: whatever differs between a keepalived and the cluster is named
 // in status, with the peer's address.
 func TestVRRPMismatch(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
 	c := newCluster(t, setup{nodes: 1, rivals: 1, unjudged: true})
 	n, k := c.Nodes[0], rivals(t, c)[0]
 	vip := func(i int) netip.Addr { return c.Lab.VIP4(i) }

@@ -33,7 +33,7 @@ var (
 // TestPackage: a package does what its users expect of one, from the first installation to the
 // last trace.
 func TestPackage(t *testing.T) {
-	netlab.Require(t)
+	netlab.Require(t, netlab.Deploy)
 	files := packagesOf(t, "deb", "1.0", "1.1")
 	t.Run("here", func(t *testing.T) { livesWith(t, "/", dpkg, files) })
 	for _, root := range filepath.SplitList(os.Getenv(EnvRoots)) {
@@ -90,8 +90,6 @@ func mayOwn(ctx context.Context, t *testing.T, machines []*netlab.Machine) {
 }
 
 func livesWith(t *testing.T, root string, p packager, files []string) {
-	slots <- struct{}{}
-	defer func() { <-slots }()
 	lab := netlab.ForTest(t, netlab.Options{})
 	ctx := bounded(t, 5*time.Minute)
 	installs := func(m *netlab.Machine, version int) error {

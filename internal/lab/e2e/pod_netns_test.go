@@ -114,6 +114,7 @@ func fakeAPIServer(t *testing.T, m *netlab.Machine) *atomic.Bool {
 // TestPods follows docs/kubernetes.md with Podman in the kubelet's place. The first node
 // answers alone and before its API server is ready; later the address follows a ready one.
 func TestPods(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
 	f := newFleet(t, 3)
 	f.withPodman()
 	for _, file := range []string{"raftvip.conf", "static-pod.yaml", "daemonset.yaml"} {

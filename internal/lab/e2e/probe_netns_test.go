@@ -14,6 +14,7 @@ import (
 // before: moved on purpose, killed, frozen or cut off. The address is on the loopback, as behind a
 // load balancer that leaves packets as they are.
 func TestHealthCheck(t *testing.T) {
+	t.Parallel()
 	for _, guard := range []string{"auto", "nft"} {
 		t.Run(guard, func(t *testing.T) {
 			c := newCluster(t, setup{nodes: 3})

@@ -23,10 +23,9 @@ var promptLine = regexp.MustCompile(`^(lb\d)# (.*?)(\s{2,}#.*)?$`)
 // TestQuickStart: the commands of README.md work as they are printed, one after the other
 // without a pause, on machines with systemd and the shipped unit.
 func TestQuickStart(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
 	path := binary(t)
 	t.Parallel()
-	slots <- struct{}{}
-	defer func() { <-slots }()
 	readme, err := os.ReadFile(filepath.Join("..", "..", "..", "README.md"))
 	if err != nil {
 		t.Fatal(err)

@@ -81,6 +81,7 @@ func TestAllRenumberedAtOnce(t *testing.T) {
 // TestAllMoveWithPeers: a new site, with the new addresses in everybody's file. They may be
 // those of other nodes before.
 func TestAllMoveWithPeers(t *testing.T) {
+	t.Parallel()
 	for name, address := range map[string]func(c *Cluster, i int) string{
 		"new addresses": func(_ *Cluster, i int) string { return at(i) },
 		"dealt anew":    func(c *Cluster, i int) string { return c.Nodes[(i+1)%3].Host.Addr4(netlab.Front).String() },
@@ -115,6 +116,7 @@ func TestAllMoveWithPeers(t *testing.T) {
 // TestAllMoveWithJoin: restored machines at a new site, of a cluster that was made with
 // tokens. One command on one node is enough, with its daemon or without.
 func TestAllMoveWithJoin(t *testing.T) {
+	t.Parallel()
 	for _, running := range []bool{true, false} {
 		t.Run(fmt.Sprintf("daemon runs %v", running), func(t *testing.T) {
 			c := newFormed(t, setup{nodes: 3})

@@ -16,6 +16,7 @@ var errNotYet = errors.New("not yet")
 // systemd runs or a supervisor's restart, clients wait no longer than without it: the
 // old kernel goes on answering until its lease ends, and no longer.
 func TestKilledThenCleaned(t *testing.T) {
+	t.Parallel()
 	const heartbeat = 2 * time.Second
 	for name, after := range map[string]func(*testing.T, *Node){
 		"cleanup": func(t *testing.T, n *Node) {
@@ -35,17 +36,9 @@ func TestKilledThenCleaned(t *testing.T) {
 			must(t, c.Found(bounded(t, 60*time.Second), "--vip", vip4.String()+"/24@eth0"))
 			client, err := c.Lab.Client(0).StartClient(netlab.ClientOptions{VIP: vip4})
 			must(t, err)
-			// Cleaned up at once it is nearly all of the timeout, each time. An election that
-			// needs a second round, which happens on a busy machine, is not what is looked for.
-			for try := 1; ; try++ {
-				gap, stall := killed(t, c, client, after)
-				if gap > heartbeat/2+stall && try < 3 {
-					t.Logf("try %d: %v", try, gap)
-					continue
-				}
-				within(t, "the client's outage", gap, heartbeat/2, stall)
-				return
-			}
+			// If the clean-up ended the lease at once, the outage would be most of the timeout.
+			gap, stall := killed(t, c, client, after)
+			within(t, "the client's outage", gap, heartbeat/2, stall)
 		})
 	}
 }

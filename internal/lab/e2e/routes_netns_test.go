@@ -96,6 +96,7 @@ func none(items string) bool { return items == "" }
 // TestRoutesAsKeepalived: the same file gives the same routes and rules. Others' removal is made
 // good, and nothing is left by a daemon that stops, or by one that was killed.
 func TestRoutesAsKeepalived(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
 	c := newCluster(t, setup{nodes: 1, rivals: 1, unjudged: true})
 	n, k := c.Nodes[0], rivals(t, c)[0]
 	complete := func(s string) bool { return strings.Count(s, "\n") == 16 }

@@ -56,10 +56,9 @@ vrrp_instance a {
 // TestSandbox: the shipped unit confines the daemon, which has its guards all the same, and not its
 // scripts, whose service comes, goes and comes back as the daemon needs it.
 func TestSandbox(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
 	path := binary(t)
 	t.Parallel()
-	slots <- struct{}{}
-	defer func() { <-slots }()
 	lab := netlab.ForTest(t, netlab.Options{Nodes: 1})
 	ctx := bounded(t, 5*time.Minute)
 	m := get[[]*netlab.Machine](t)(Boot(ctx, lab, path, shippedUnit))[0]

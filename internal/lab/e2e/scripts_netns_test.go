@@ -34,10 +34,9 @@ mv /run/seen.new /run/seen
 // TestScriptsSeeTheMachine: under the shipped unit a check may do what keepalived's may, and what
 // it has started outlives the daemon.
 func TestScriptsSeeTheMachine(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
 	path := binary(t)
 	t.Parallel()
-	slots <- struct{}{}
-	defer func() { <-slots }()
 	lab := netlab.ForTest(t, netlab.Options{Nodes: 1})
 	ctx := bounded(t, 3*time.Minute)
 	m := get[[]*netlab.Machine](t)(Boot(ctx, lab, path, shippedUnit))[0]
@@ -91,10 +90,9 @@ func TestScriptsSeeTheMachine(t *testing.T) {
 // TestHardened: in the sandbox that is offered, the daemon owns under the guard, and a check may
 // look at what it needs.
 func TestHardened(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
 	path := binary(t)
 	t.Parallel()
-	slots <- struct{}{}
-	defer func() { <-slots }()
 	lab := netlab.ForTest(t, netlab.Options{Nodes: 1})
 	ctx := bounded(t, 3*time.Minute)
 	m := get[[]*netlab.Machine](t)(Boot(ctx, lab, path, shippedUnit))[0]

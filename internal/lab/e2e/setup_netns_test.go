@@ -26,7 +26,7 @@ var built struct {
 
 func binary(t *testing.T) string {
 	t.Helper()
-	netlab.Require(t)
+	netlab.Require(t, netlab.Netns)
 	built.once.Do(func() {
 		if built.dir, built.err = os.MkdirTemp("", "raftvip-e2e-"); built.err != nil {
 			return
@@ -49,10 +49,6 @@ func TestMain(m *testing.M) {
 	}
 	os.Exit(code)
 }
-
-// slots bounds the tests that run at once: each is a few daemons and a prober
-// that wakes every millisecond.
-var slots = make(chan struct{}, 3)
 
 // setup describes the cluster of a test.
 type setup struct {
@@ -85,8 +81,6 @@ func newCluster(t *testing.T, s setup) *Cluster {
 	if !s.serial {
 		t.Parallel()
 	}
-	slots <- struct{}{}
-	t.Cleanup(func() { <-slots })
 	lab := netlab.ForTest(t, netlab.Options{Nodes: s.nodes + s.rivals, PeerNetwork: s.peerNetwork})
 	if len(s.vips) == 0 {
 		s.vips = []netip.Addr{vip4}

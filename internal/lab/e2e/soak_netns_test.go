@@ -51,7 +51,7 @@ type soak struct {
 // its budget, all nodes have the same bytes after each round of steps, and a daemon that is never
 // restarted does not grow. "make soak" is the long form.
 func TestSoak(t *testing.T) {
-	netlab.Require(t)
+	netlab.Require(t, netlab.Netns)
 	seed, sizes := uint64(1), []int{3}
 	var lasts time.Duration
 	if text := os.Getenv(EnvSoak); text != "" {
@@ -226,7 +226,7 @@ func (s *soak) do(step soakStep) {
 	}
 }
 
-// report logs the tables of docs/evidence/soak.md, and judges the elder's growth.
+// report logs the tables of docs/testing.md, and judges the elder's growth.
 func (s *soak) report(lasted time.Duration) {
 	charges, unexcused := netlab.Attribute(s.silences, s.excuses)
 	var b strings.Builder

@@ -19,7 +19,7 @@ import (
 // previousRelease builds the program of the commit that deploy/previous-release names.
 func previousRelease(t *testing.T) string {
 	t.Helper()
-	netlab.Require(t)
+	netlab.Require(t, netlab.Netns)
 	commit := strings.TrimSpace(string(get[[]byte](t)(os.ReadFile("../../../deploy/previous-release"))))
 	dir := t.TempDir()
 	archive, program := filepath.Join(dir, "source.tar"), filepath.Join(dir, "raftvip")
@@ -38,6 +38,7 @@ func previousRelease(t *testing.T) string {
 // TestRollingUpgrade takes three nodes from the previous release to this one, back, and forth
 // again, each while it owns. The way back ends with the first use of a newer feature.
 func TestRollingUpgrade(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
 	previous := previousRelease(t) // before the tests that run in parallel, which a compiler would stall
 	c := newCluster(t, setup{nodes: 3})
 	for _, n := range c.Nodes {

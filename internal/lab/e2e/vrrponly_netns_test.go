@@ -189,6 +189,8 @@ func TestVRRPOnlyReload(t *testing.T) {
 // TestVRRPOnlyBesideKeepalived: both versions and authentication, with keepalived
 // as master and as backup.
 func TestVRRPOnlyBesideKeepalived(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
+	t.Parallel()
 	for name, more := range map[string]Instance{
 		"version 2 with a password": {Version: 2, AdvertInt: "1", More: []string{"authentication {", "auth_type PASS", "auth_pass swordfish", "}"}},
 		"version 3, unicast":        {Version: 3},
@@ -230,6 +232,7 @@ func TestVRRPOnlyBesideKeepalived(t *testing.T) {
 // TestVRRPOnlySyncGroup: what is in one vrrp_sync_group with a keepalived as the peer moves
 // together, whoever has the fault.
 func TestVRRPOnlySyncGroup(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
 	c := newCluster(t, setup{nodes: 1, rivals: 1, unjudged: true})
 	n, k := c.Nodes[0], rivals(t, c)[0]
 	a, b := onlyV(150), onlyV(150)

@@ -41,7 +41,8 @@ func number(t *testing.T, env string, usual int) int {
 // in words with nothing changed; after each every node that runs tells what the model holds, and
 // promise P1 is judged over all of it. "make year" is the long form.
 func TestYear(t *testing.T) {
-	netlab.Require(t)
+	netlab.Require(t, netlab.Netns)
+	t.Parallel()
 	steps, seeds := number(t, EnvYearSteps, 4), number(t, EnvYearSeeds, 10)
 	var years []uint64
 	if one := os.Getenv(EnvYearSeed); one != "" {

@@ -14,6 +14,7 @@ import (
 	validator "github.com/santhosh-tekuri/jsonschema/v6"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
 var update = flag.Bool("update", false, "write docs/openapi.json")
@@ -42,6 +43,7 @@ func TestDocumentIsCurrent(t *testing.T) {
 }
 
 func TestDocumentIsOpenAPI(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
 	schema, err := validator.NewCompiler().Compile("/usr/share/openapi-specification/schemas/v3.0/schema.json")
 	if err != nil {
 		t.Fatalf("%v; make setup installs openapi-specification", err)

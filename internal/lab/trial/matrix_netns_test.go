@@ -24,7 +24,7 @@ var built struct {
 
 func setup(t *testing.T) (path, pinDir string) {
 	t.Helper()
-	netlab.Require(t)
+	netlab.Require(t, netlab.Netns)
 	built.once.Do(func() {
 		if built.dir, built.err = os.MkdirTemp("", "raftvip-chaos-"); built.err != nil {
 			return

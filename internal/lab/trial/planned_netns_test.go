@@ -25,7 +25,7 @@ func TestPlanned(t *testing.T) {
 	}
 }
 
-// try makes a trial, again if the machine stalled.
+// try makes a trial. It repeats a failed trial only if the control probe saw the machine stall.
 func try(t *testing.T, r *Rig, f Fault) {
 	t.Helper()
 	const tries = 10
@@ -35,7 +35,8 @@ func try(t *testing.T, r *Rig, f Fault) {
 		if res.Overlap > 0 {
 			t.Fatalf("%s: %+v", f.Name, res)
 		}
-		if stall := r.Control.Within(from-2*time.Second, boottime.Now()); stall > r.System.Detection()/10 {
+		good := err == nil && res.OK() && res.From == "n1" && res.During == "n2" && res.To == "n1" && res.Best == "n2" && res.Moves == 1
+		if stall := r.Control.Within(from-2*time.Second, boottime.Now()); !good && stall > r.System.Detection()/10 {
 			t.Logf("%s: the machine stalled for %v, %v", f.Name, stall, err)
 			continue
 		}
@@ -43,12 +44,12 @@ func try(t *testing.T, r *Rig, f Fault) {
 			t.Fatalf("%s: %v", f.Name, err)
 		}
 		t.Logf("%s: %s -> %s -> %s, gap %v, took %v", f.Name, res.From, res.During, res.To, res.Gap, res.Took)
-		if !res.OK() || res.From != "n1" || res.During != "n2" || res.To != "n1" || res.Best != "n2" || res.Moves != 1 {
+		if !good {
 			t.Errorf("%s: %+v", f.Name, res)
 		}
 		return
 	}
-	t.Logf("%s: not judged, as the machine stalled each time", f.Name)
+	t.Errorf("%s: not judged, because the machine stalled in each of %d attempts", f.Name, tries)
 }
 
 // TestLockedMoves: a planned move gives nothing away before the kernel is silent,

@@ -42,7 +42,7 @@ func mustTry(t *testing.T, r *Rig, f Fault) Result {
 	return res
 }
 
-// TestPromises judges each promise of docs/evidence with each guard, by the same faults.
+// TestPromises judges each promise of docs/testing.md with each guard, by the same faults.
 func TestPromises(t *testing.T) {
 	for _, guard := range []string{"bpf-tcx", "bpf-clsact", "nft", "lifetime"} {
 		t.Run(guard, func(t *testing.T) {

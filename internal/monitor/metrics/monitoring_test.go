@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
 const monitoring = "../../../deploy/monitoring/"
@@ -114,6 +116,7 @@ func TestDashboard(t *testing.T) {
 // promtool is in Debian's package prometheus, which "make setup" installs.
 func promtool(t *testing.T, args ...string) {
 	t.Helper()
+	netlab.Require(t, netlab.Deploy)
 	path, err := exec.LookPath("promtool")
 	if err != nil {
 		t.Fatalf("%v; make setup installs it", err)

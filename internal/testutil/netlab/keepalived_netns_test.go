@@ -14,6 +14,7 @@ import (
 // and its kernel goes on answering while the backup takes over. That the judge
 // can say guilty is what makes its "not guilty" worth something.
 func TestKeepalivedFrozenMasterViolatesP1(t *testing.T) {
+	Require(t, Interop)
 	l := ForTest(t, Options{Nodes: 2})
 	if _, err := exec.LookPath("keepalived"); err != nil {
 		t.Fatal("keepalived is not installed: make setup")

@@ -11,7 +11,7 @@ import (
 
 // TestObserversLeaveAProcessor: together, real-time metronomes cannot run on every processor.
 func TestObserversLeaveAProcessor(t *testing.T) {
-	Require(t)
+	Require(t, Netns)
 	taken := map[int]bool{}
 	for range 4 {
 		var attr *unix.SchedAttr

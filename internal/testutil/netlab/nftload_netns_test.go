@@ -7,7 +7,7 @@ import (
 
 // TestNFTLoad: the lock of nftables is really held for long, again and again.
 func TestNFTLoad(t *testing.T) {
-	Require(t)
+	Require(t, Netns)
 	lab := ForTest(t, Options{Nodes: 1})
 	l, err := lab.Nodes()[0].LoadNFTables()
 	if err != nil {

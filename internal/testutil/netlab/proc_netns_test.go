@@ -195,7 +195,7 @@ func TestCrashingProcess(t *testing.T) {
 }
 
 func TestSweep(t *testing.T) {
-	Require(t)
+	Require(t, Netns)
 	ForTest(t, Options{Nodes: 1}) // one that must survive
 	file := filepath.Join(t.TempDir(), "crashed")
 	cmd := exec.Command(os.Args[0], "-test.run", "^TestCrashingProcess$")

@@ -3,7 +3,6 @@ package netlab
 import (
 	"context"
 	"errors"
-	"os"
 	"time"
 )
 
@@ -11,6 +10,7 @@ import (
 // package testing.
 type TB interface {
 	Helper()
+	Name() string
 	Cleanup(func())
 	Context() context.Context
 	Errorf(format string, args ...any)
@@ -20,26 +20,11 @@ type TB interface {
 	Skipf(format string, args ...any)
 }
 
-// EnvNetns is set to 1 where tests in network namespaces must run.
-const EnvNetns = "RAFTVIP_NETNS"
-
-// Require skips the test unless tests in network namespaces were asked for, and
-// fails it if they were but cannot run: a skip is not to look like success.
-func Require(t TB) {
-	t.Helper()
-	if os.Getenv(EnvNetns) != "1" {
-		t.Skipf("set %s=1, as root, to run tests in network namespaces", EnvNetns)
-	}
-	if os.Geteuid() != 0 {
-		t.Fatalf("%s=1 but not root", EnvNetns)
-	}
-}
-
 // ForTest builds a lab for the test and closes it at the end. If the test fails,
 // the end of every program's output is logged.
 func ForTest(t TB, o Options) *Lab {
 	t.Helper()
-	Require(t)
+	Require(t, Netns)
 	l, err := New(t.Context(), o)
 	if err != nil {
 		t.Fatalf("%v", err)

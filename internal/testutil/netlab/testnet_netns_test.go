@@ -9,7 +9,7 @@ import (
 )
 
 func TestLabBuildsAndCleans(t *testing.T) {
-	Require(t)
+	Require(t, Netns)
 	start := time.Now()
 	l, err := New(t.Context(), Options{Nodes: 3, PeerNetwork: true})
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 // TestNewestOwner: whatever becomes of an owner and its route, the router sends everything to
 // the newest owner as soon as that is there.
 func TestNewestOwner(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
 	l := newLab(t)
 	l.startFRR()
 	n1, n2 := l.Node(0), l.Node(1)
@@ -82,6 +83,7 @@ func TestNewestOwner(t *testing.T) {
 // TestSessions: what a session may need beside a neighbor, with BIRD as the router: a password
 // and BFD to n1, and only IPv6 to n2.
 func TestSessions(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
 	l := newLab(t)
 	n1, n2 := l.Node(0), l.Node(1)
 	l.startBIRD(fmt.Sprintf(`protocol kernel { ipv6 { export all; }; }

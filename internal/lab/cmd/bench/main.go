@@ -3,7 +3,7 @@
 // both cost. It needs root. Results are written as Markdown and JSON, after each
 // step, with the targets of DESIGN.md beside them. A missed target is a result; the
 // exit code is 1 if two raftvip nodes answered for one address or if a step that
-// is not about keepalived alone could not be done. See docs/bench/README.md.
+// is not about keepalived alone could not be done. See docs/performance.md.
 package main
 
 import (

@@ -14,7 +14,7 @@ import (
 // TestCommand runs the whole command with one trial: results are written, and
 // nothing stays behind.
 func TestCommand(t *testing.T) {
-	netlab.Require(t)
+	netlab.Require(t, netlab.Netns)
 	dir := t.TempDir()
 	o := parse(t, "-sections", "gaps", "-n", "1", "-heartbeats", "300ms", "-adverts", "", "-commit", "test", "-out", dir)
 	if err := run(t.Context(), o); err != nil {

@@ -60,7 +60,7 @@ func parseOptions(args []string, out io.Writer) (options, error) {
 	f.DurationVar(&o.busyFor, "busy", time.Minute, "how long false failovers are counted")
 	f.DurationVar(&o.idleFor, "idle", 10*time.Second, "over how long idle processor time is measured")
 	f.DurationVar(&o.threshold, "stall", 10*time.Millisecond, "how long the machine may stand still in a clean trial; 5ms at least")
-	f.StringVar(&o.out, "out", "docs/bench", "where DATE-COMMIT.md and .json are written")
+	f.StringVar(&o.out, "out", "bin/bench", "where DATE-COMMIT.md and .json are written")
 	f.StringVar(&o.commit, "commit", "", "what is measured (default: ask git)")
 	f.BoolVar(&short, "quick", false, "two trials of each, and fewer settings; other flags given still count")
 	if err := f.Parse(args); err != nil {

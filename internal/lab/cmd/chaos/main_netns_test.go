@@ -16,7 +16,7 @@ import (
 // TestCommand runs the whole command with one fault: raftvip passes, keepalived is
 // caught, the results are written and nothing stays behind.
 func TestCommand(t *testing.T) {
-	netlab.Require(t)
+	netlab.Require(t, netlab.Interop)
 	file := filepath.Join(t.TempDir(), "chaos.json")
 	o := options{guards: "bpf-tcx", faults: "freeze", trials: 1, frozen: time.Second, keepalived: true, json: file, commit: "test"}
 	if err := run(t.Context(), o); err != nil {

@@ -23,8 +23,9 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// patience bounds the whole demonstration; it takes some ten seconds.
-const patience = 90 * time.Second
+// showTimeout bounds the demonstration, which takes about ten seconds. It does not include the
+// compiler, which can take minutes on a slow machine.
+const showTimeout = 90 * time.Second
 
 func main() { os.Exit(run()) }
 
@@ -61,13 +62,11 @@ func failed(err error, hint string) int {
 // demonstrate builds everything, shows it and removes it. after is called at the
 // end with everything still there.
 func demonstrate(ctx context.Context, after func(context.Context, *e2e.Cluster)) (err error) {
-	showing, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
 	started := time.Now()
 	say("raftvip demonstration: three nodes, one virtual address, and a client that")
 	say("asks the address for an answer every millisecond\n")
 
-	lab, err := netlab.New(showing, netlab.Options{Nodes: 3})
+	lab, err := netlab.New(ctx, netlab.Options{Nodes: 3})
 	if err != nil {
 		return err
 	}
@@ -78,11 +77,13 @@ func demonstrate(ctx context.Context, after func(context.Context, *e2e.Cluster))
 			say("\nEverything is removed again. It took %.0f s.", time.Since(started).Seconds())
 		}
 	}()
-	say("  building raftvip ...")
-	binary, err := e2e.Build(showing, lab.Dir())
+	say("  building raftvip; the first build can take a few minutes ...")
+	binary, err := e2e.Build(ctx, lab.Dir())
 	if err != nil {
 		return err
 	}
+	showing, cancel := context.WithTimeout(ctx, showTimeout)
+	defer cancel()
 	s := &show{Cluster: e2e.New(lab, binary), vip: lab.VIP4(100)}
 	if err := s.play(showing); err != nil {
 		s.blame()
