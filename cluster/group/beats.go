@@ -10,34 +10,34 @@ import (
 	"github.com/raftvip/raftvip/cluster/lease"
 )
 
-// Beats send the heartbeats of groups, see package beat. A beat is nothing but ordinary
-// heartbeats in one message: they are stamped before it is sent for the first time, and
-// the voter deals with each as if it had come alone.
+// Beats coalesces the heartbeats of several groups; see package beat. A beat is only a set of
+// ordinary heartbeats in one message. They are timestamped before the beat is first sent, and the
+// voter handles each one as if it had arrived alone.
 type Beats interface {
 	Follow(group string, source beat.Source)
-	// Leave ends what Follow began, and who waits in Exchange for that group.
+	// Leave undoes Follow, and ends all calls of Exchange that wait for that group.
 	Leave(group string)
 	Exchange(group, node, address string, term uint64) (beat.Result, error)
 }
 
-// A source is a group as what sends its heartbeats sees it.
-type source struct{ g *Group }
+// A beatSource presents a group to the sender of beats.
+type beatSource struct{ g *Group }
 
 // Pace implements beat.Source.
-func (s source) Pace() time.Duration { return s.g.beatPace() }
+func (s beatSource) Pace() time.Duration { return s.g.beatPace() }
 
 // Leads implements beat.Source.
-func (s source) Leads(term uint64) bool { return s.g.leads(term) }
+func (s beatSource) Leads(term uint64) bool { return s.g.leads(term) }
 
 // Mark implements beat.Source.
-func (s source) Mark(node string) uint64 { return s.g.trans.storedBy(node) }
+func (s beatSource) Mark(node string) uint64 { return s.g.trans.storedBy(node) }
 
 // Answered implements beat.Source.
-func (s source) Answered(node string, term uint64, sent time.Duration, stored uint64, r beat.Result) error {
+func (s beatSource) Answered(node string, term uint64, sent time.Duration, stored uint64, r beat.Result) error {
 	switch r.Verdict {
 	case beat.Unheard:
-		s.g.returned(term, node)
-		return nil // it says nothing: what is sent next does
+		s.g.followerRestarted(term, node)
+		return nil // not an acknowledgement; an ordinary heartbeat follows
 	case beat.Failed:
 		return fmt.Errorf("node %s: %s", node, r.Why)
 	}
@@ -45,7 +45,7 @@ func (s source) Answered(node string, term uint64, sent time.Duration, stored ui
 	return s.g.trans.answer(node, term, 0, sent, stored, &resp)
 }
 
-// answerOf is a result as Raft knows it.
+// answerOf converts the result of a beat into a Raft response.
 func answerOf(node string, r beat.Result) raft.AppendEntriesResponse {
 	return raft.AppendEntriesResponse{
 		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(node)},
@@ -53,19 +53,19 @@ func answerOf(node string, r beat.Result) raft.AppendEntriesResponse {
 	}
 }
 
-// Beaten is the voter's side of a beat: what from, which other nodes reach at address,
-// says of leading this group in term. Until Raft has accepted it as leader through its
-// main loop, this voter is bound, but does not agree.
+// Beaten is the voter's side of a coalesced heartbeat. from claims to lead this group in term, and
+// is reachable at address. Until Raft's main loop has accepted it as leader, this voter makes the
+// promise but does not acknowledge the heartbeat.
 func (g *Group) Beaten(from Speaker, address string, term uint64) (r beat.Result) {
 	defer func() {
-		if p := recover(); p != nil { // it ends this request, not the daemon
-			r = beat.Result{Verdict: beat.Failed, Why: fmt.Sprintf("%v: it made this node panic: %v", errMessage, p)}
+		if p := recover(); p != nil { // a panic ends this request, not the daemon
+			r = beat.Result{Verdict: beat.Failed, Why: fmt.Sprintf("%v: it caused a panic on this node: %v", errMessage, p)}
 		}
 	}()
-	return g.trans.beaten(from, address, term)
+	return g.trans.receiveBeat(from, address, term)
 }
 
-func (t *leaseTransport) beaten(from Speaker, address string, term uint64) beat.Result {
+func (t *leaseTransport) receiveBeat(from Speaker, address string, term uint64) beat.Result {
 	req := &raft.AppendEntriesRequest{
 		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(from.ID), Addr: []byte(address)},
 		Term:      term,
@@ -73,7 +73,7 @@ func (t *leaseTransport) beaten(from Speaker, address string, term uint64) beat.
 	if !t.admits(req) {
 		return beat.Result{Verdict: beat.Failed, Why: errNotMember.Error()}
 	}
-	if err := examine(req, t.own()); err != nil {
+	if err := validate(req, t.own()); err != nil {
 		return beat.Result{Verdict: beat.Failed, Why: err.Error()}
 	}
 	if !t.begin() {
@@ -84,20 +84,20 @@ func (t *leaseTransport) beaten(from Speaker, address string, term uint64) beat.
 		t.fence.heard(term, from.Key())
 		return beat.Result{Verdict: beat.Unheard}
 	}
-	a := t.heartbeat(raft.RPC{Command: req, Reader: &speech{from: from}}, req)
+	a := t.heartbeat(raft.RPC{Command: req, Reader: &senderReader{from: from}}, req)
 	resp, ok := a.Response.(*raft.AppendEntriesResponse)
 	switch {
 	case a.Error != nil:
 		return beat.Result{Verdict: beat.Failed, Why: a.Error.Error()}
 	case !ok:
-		return beat.Result{Verdict: beat.Failed, Why: "no answer"}
+		return beat.Result{Verdict: beat.Failed, Why: "no reply from Raft"}
 	case resp.Success:
 		return beat.Result{Verdict: beat.Agreed, Term: resp.Term, LastLog: resp.LastLog}
 	}
 	return beat.Result{Verdict: beat.Refused, Term: resp.Term, LastLog: resp.LastLog}
 }
 
-// begin counts a request that is dealt with; false means that the transport is closed.
+// begin registers a request that Close must wait for. It returns false if the transport is closed.
 func (t *leaseTransport) begin() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -108,22 +108,23 @@ func (t *leaseTransport) begin() bool {
 	return true
 }
 
-// beatShare is how many beats there are in a heartbeat timeout. At three a lease has 0.57
-// of the timeout left when the next beat is answered, and bears the loss of one.
+// beatShare is the number of beats per heartbeat timeout. With three, a lease still has 0.57 of the
+// timeout left when the next beat is acknowledged, and survives the loss of one beat.
 const beatShare = 3
 
-// HeartbeatSleep is how many beats Raft's heartbeats sleep through while all is well. Its
-// timer for the next one would else wake the node once more for each beat, member and group.
+// HeartbeatSleep is the number of beats for which Raft's heartbeat goroutines stay parked in a
+// healthy group. Their timers would otherwise wake the node once more for each beat, member and
+// group.
 const HeartbeatSleep = 100
 
-// beatPace is the time between two beats of the group. It follows the shorter timeout
-// while one replaces another, and what a lease is worth here.
+// beatPace returns the time between two beats of the group. It follows the shorter timeout during a
+// change, and the part of the lease that the sink can use.
 func (g *Group) beatPace() time.Duration {
 	promise, length := g.fence.timing()
 	return paceOfBeats(promise, length, g.lateness)
 }
 
-// paceOfBeats is a third of the timeout where the whole of a lease is of use.
+// paceOfBeats returns a third of the timeout if the whole lease is usable, and less otherwise.
 func paceOfBeats(promise, length, lateness time.Duration) time.Duration {
 	usable := min(lease.Length(promise), length) - lateness
 	return max(time.Duration(float64(usable)/lease.Margin)/beatShare, time.Millisecond)

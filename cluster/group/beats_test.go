@@ -12,7 +12,7 @@ import (
 
 // beaten is what a beat of a leader makes of the rig, which has another leader's log.
 func (r *rig) beaten(term uint64, leader string) beat.Result {
-	return r.trans.beaten(Speaker{ID: leader}, leader, term)
+	return r.trans.receiveBeat(Speaker{ID: leader}, leader, term)
 }
 
 // TestBeatBindsAndDoesNotAgreeBeforeItIsFollowed: Raft must not learn of a leader from two
@@ -31,7 +31,7 @@ func TestBeatBindsAndDoesNotAgreeBeforeItIsFollowed(t *testing.T) {
 	if fast > 0 || r.raftAsked() > asked {
 		t.Error("Raft has heard of it")
 	}
-	if r.fence.bound("c") <= 0 {
+	if r.fence.promiseLeft("c") <= 0 {
 		t.Error("the voter is not bound")
 	}
 	r.ask(entries(2, "b"))
@@ -40,7 +40,7 @@ func TestBeatBindsAndDoesNotAgreeBeforeItIsFollowed(t *testing.T) {
 		t.Errorf("of the leader that is followed: %+v", got)
 	}
 	r.pass(rigPromise - 1)
-	if r.fence.bound("c") <= 0 {
+	if r.fence.promiseLeft("c") <= 0 {
 		t.Error("the voter is not bound any more")
 	}
 	if got := r.beaten(2, "c"); got.Verdict != beat.Unheard {
@@ -72,9 +72,9 @@ func TestBeatIsAnsweredAsAHeartbeatIs(t *testing.T) {
 	r.trans.SetHeartbeatHandler(func(rpc raft.RPC) {
 		rpc.Respond(&raft.AppendEntriesResponse{Term: 4, Success: true}, nil)
 	})
-	r.fence.freed(4, 1)
+	r.fence.releaseReceived(4, 1)
 	r.beaten(4, "b")
-	if left := r.fence.bound("c"); left > 0 {
+	if left := r.fence.promiseLeft("c"); left > 0 {
 		t.Errorf("a beat of a released term binds for %v", left)
 	}
 	r.trans.Close()
@@ -89,7 +89,7 @@ func TestAnswerToABeatIsEvidenceOfItsSending(t *testing.T) {
 	r := newRig(t, 1).awake()
 	r.fence.lead(2)
 	g := &Group{trans: r.trans, now: r.now}
-	s := source{g}
+	s := beatSource{g}
 	sent := r.now()
 	r.pass(40 * time.Millisecond)
 	for _, no := range []beat.Result{

@@ -11,14 +11,14 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 )
 
-// Apply commits a command. A refusal by the state machine is returned as it is.
+// Apply commits a command. If the state machine refuses the command, Apply returns that refusal.
 func (g *Group) Apply(ctx context.Context, c state.Command) error {
 	b, err := state.EncodeCommand(c, g.machine.state.Load().FeatureLevel())
 	if err != nil {
 		return err
 	}
 	if len(b) > maxCommand {
-		return state.Refuse(state.CodeBadRequest, "", "the change takes %d bytes in the cluster's log, allowed are %d", len(b), maxCommand)
+		return state.Refuse(state.CodeBadRequest, "", "the change needs %d bytes in the cluster's log; the limit is %d", len(b), maxCommand)
 	}
 	future := g.raft.Apply(b, enqueueTimeout(ctx))
 	if err := g.awaitCommit(ctx, future); err != nil {
@@ -28,17 +28,18 @@ func (g *Group) Apply(ctx context.Context, c state.Command) error {
 	return refused
 }
 
-// Barrier returns when State has every command that Apply was given before, also those whose
-// callers have stopped waiting. Only the leader can; an error means that nothing has changed.
+// Barrier returns when State reflects every command that was passed to Apply before, including
+// those whose callers stopped waiting. It works only on the leader. An error means that nothing
+// changed.
 func (g *Group) Barrier(ctx context.Context) error {
 	err := g.awaitCommit(ctx, g.raft.Barrier(enqueueTimeout(ctx)))
 	if r, ok := errors.AsType[*state.Refusal](err); ok && r.Code == state.CodeUncertain {
-		return state.Refuse(state.CodeNoLeader, `see "raftvip status", and try again`, "no majority of the voters confirms the leader")
+		return state.Refuse(state.CodeNoLeader, `see "raftvip status", and try again`, "a majority of the voters did not confirm the leader")
 	}
 	return err
 }
 
-// enqueueTimeout is how long Raft may take to accept an entry.
+// enqueueTimeout returns how long Raft may take to accept an entry.
 func enqueueTimeout(ctx context.Context) time.Duration {
 	if d, ok := ctx.Deadline(); ok {
 		return time.Until(d)
@@ -46,7 +47,7 @@ func enqueueTimeout(ctx context.Context) time.Duration {
 	return 5 * time.Second
 }
 
-// awaitCommit waits until an entry is applied here, and tells the voters that it is committed.
+// awaitCommit waits until an entry is applied locally, then sends the commit index to the voters.
 func (g *Group) awaitCommit(ctx context.Context, future raft.Future) (err error) {
 	done := make(chan error, 1)
 	go func() { done <- future.Error() }()
@@ -54,17 +55,17 @@ func (g *Group) awaitCommit(ctx context.Context, future raft.Future) (err error)
 	case err = <-done:
 	case <-ctx.Done():
 		return state.Refuse(state.CodeUncertain, "see \"raftvip status\" for the nodes that are not reachable",
-			"the cluster did not confirm the change in time: no majority of the voters answers; it may still take effect when one does")
+			"a majority of the voters did not confirm the change in time; it may still take effect when they respond")
 	}
 	switch {
 	case errors.Is(err, raft.ErrLeadershipLost):
-		return state.Refuse(state.CodeUncertain, "look whether it took effect before you repeat it",
+		return state.Refuse(state.CodeUncertain, "check whether the change took effect before you repeat it",
 			"the leader changed while the change was being written: it may or may not have taken effect")
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return state.Refuse(state.CodeNotLeader, "try again", "the leader has just changed")
 	case err != nil:
 		return fmt.Errorf("commit to the cluster's log: %w", err)
 	}
-	g.spread()
+	g.sendCommitIndex()
 	return nil
 }

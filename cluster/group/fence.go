@@ -7,21 +7,19 @@ import (
 	"github.com/raftvip/raftvip/cluster/lease"
 )
 
-// A LeaseSink is told of a group's lease synchronously, by the goroutine that
-// learnt of it. Renew must not block. Revoke returns when nothing of that term
-// answers any more; where the kernel is slow to obey, it waits, until the end of the
-// lease at the latest.
+// A LeaseSink receives the changes of a group's lease. It is called synchronously, by the goroutine
+// that learned of the change. Renew must not block. Revoke returns only when no address is served
+// under that term any more. If the kernel is slow, Revoke waits, at most until the lease ends.
 type LeaseSink interface {
-	// Renew says that the lease of term now runs until the given instant.
+	// Renew extends the lease of term to the given instant.
 	Renew(term uint64, until time.Duration)
-	// Revoke says that no lease of term or of an older term is valid any more.
+	// Revoke invalidates the leases of term and of all older terms.
 	Revoke(term uint64)
 }
 
-// A fence is one node's side of the lease in one group, both as a voter (its
-// promise) and as a leader (its ledger). Every rule that makes ownership
-// exclusive is applied under its one lock, so that a renewal in flight can never
-// overtake a revocation.
+// A fence holds one node's lease state in one group: its promise as a voter and its ledger as a
+// leader. Every rule that makes ownership exclusive is applied under its single lock, so that a
+// renewal in flight can never overtake a revocation.
 type fence struct {
 	self string
 	now  func() time.Duration
@@ -30,62 +28,60 @@ type fence struct {
 	mu      sync.Mutex
 	promise lease.Promise
 	ledger  lease.Ledger
-	// length is the lease that the voters' promises support, by the state of version.
+	// length is the lease length that the voters' promises support, as of state version.
 	length  time.Duration
 	version uint64
-	// grew is when length last grew, and shortest the shortest that it was before.
+	// grew is when length last grew, and shortest is the smallest length before that.
 	grew, shortest time.Duration
-	// longUntil is the latest end of a lease by a length that is not counted on any more.
+	// longUntil is the latest possible end of a lease that used an earlier, greater length.
 	longUntil time.Duration
 	// newest is the newest term that this node has heard of or helped.
 	newest uint64
-	// voters are those of the latest configuration in the log; nil if this is not
-	// known, and has to be read.
+	// voters are the voters of the latest configuration in the log. Nil means unknown, and
+	// readVoters is used.
 	voters []string
-	// readVoters reads them from Raft; nil until Raft runs.
+	// readVoters reads the voters from Raft. It is nil until Raft runs.
 	readVoters func() []string
-	// leading is the term in which this node leads and has caught up, or 0.
+	// leading is the term in which this node leads and has applied its log, or 0.
 	leading uint64
-	// leadingSince is when that began.
+	// leadingSince is when leading was set.
 	leadingSince time.Duration
-	// heardAt is when a leader was last heard, or a vote bound this voter.
+	// heardAt is when a leader was last heard, or when a vote started a promise.
 	heardAt time.Duration
-	// leaders are the two leaders that were heard last, the newest first. Nothing is
-	// decided by them: they are for the history.
+	// leaders are the last two leaders heard, newest first. They are used only for the history.
 	leaders [2]HeardLeader
-	// firstHeard is when the first of them was first heard in its term.
+	// firstHeard is when leaders[0] was first heard in its term.
 	firstHeard time.Duration
-	// member tells whether a node is a member of the cluster, in a group whose log does not
-	// say so itself; nil in one whose log does. See counts.
+	// member reports whether a node is a cluster member. It is nil in the group whose own log holds
+	// the membership. See isMember.
 	member func(id string) bool
-	// barred says why this node takes part in nothing any more, or is "".
-	barred string
-	// held: this process might not know yet that the cluster has begun another epoch without
-	// it. Until then it neither stands for election nor owns.
-	held bool
-	// freedC is closed at the next release.
-	freedC chan struct{}
-	// silence fires a promise after a leader was heard, and lapse at the end of the lease.
-	// While all is well they are put off, and wake nobody.
-	silence, lapse *time.Timer
+	// fencedOut says why this node may no longer take part in the group, or is "".
+	fencedOut string
+	// startupHold is set while this process may be unaware that the cluster was recovered without
+	// it. Meanwhile the node neither campaigns nor owns.
+	startupHold bool
+	// releaseC is closed when the next release arrives.
+	releaseC chan struct{}
+	// leaderTimer fires one promise length after the leader was last heard, and leaseTimer when the
+	// lease ends. In a healthy group both are reset before they fire, and cause no wake-ups.
+	leaderTimer, leaseTimer *time.Timer
 }
 
-// newFence begins at the start of the process. The term is the newest one that
-// this node took part in before.
+// newFence returns the fence of a process that has just started. term is the newest term that the
+// node took part in before.
 func newFence(self string, now func() time.Duration, promise, length time.Duration, term uint64, sink LeaseSink) *fence {
 	return &fence{
 		self: self, now: now, sink: sink, length: length, shortest: length,
-		promise: lease.NewPromise(now(), promise, term),
-		newest:  term,
-		heardAt: now(),
-		freedC:  make(chan struct{}),
-		silence: time.NewTimer(0), lapse: time.NewTimer(0),
+		promise:     lease.NewPromise(now(), promise, term),
+		newest:      term,
+		heardAt:     now(),
+		releaseC:    make(chan struct{}),
+		leaderTimer: time.NewTimer(0), leaseTimer: time.NewTimer(0),
 	}
 }
 
-// SetTiming changes the promise made from now on and the lease counted on to those
-// of the replicated state of a version. The newest state counts, whoever comes with
-// it and when: an older one is ignored.
+// setTiming applies the promise and lease lengths from a version of the replicated state. The
+// newest version wins, regardless of the order of the calls.
 func (f *fence) setTiming(version uint64, promise, length time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -101,51 +97,51 @@ func (f *fence) setTiming(version uint64, promise, length time.Duration) {
 	case length > f.length:
 		f.grew, f.shortest = f.now(), min(f.shortest, f.length)
 	case f.leading == 0:
-		// Who has not applied the log yet may have counted on promises of long ago. Whom
-		// a leader counts on while it changes them promises the longer one until that
-		// leader has said that they are changed.
+		// A node that had not applied its log may have recorded acknowledgements with an outdated,
+		// longer promise. An established leader needs no such correction: during a timeout change,
+		// its voters keep the longer promise until it commits the end of the change.
 		f.ledger.Shorten(length)
 	}
 	f.length = length
 }
 
-// shortened tells whether every lease that this node counted by a longer promise has
-// ended. Before that no voter may go over to the shorter one: it promises for that long
-// again when it is started again, having forgotten the one that runs.
+// shortened reports whether every lease that relied on a longer promise has ended. No voter may
+// switch to the shorter promise before that: after a restart it would forget the running promise
+// and wait only for the shorter one.
 func (f *fence) shortened() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.now() >= f.longUntil
 }
 
-// timing returns the promise that this node makes and the lease that it counts on.
+// timing returns the current promise length and lease length.
 func (f *fence) timing() (promise, length time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.promise.Length(), f.length
 }
 
-// lastsLocked is the lease that a request sent at sent, and agreed to by now,
-// supports: the shortest of those counted on meanwhile. A voter that heard it before
-// it knew of a longer promise has made the shorter one.
-func (f *fence) lastsLocked(sent time.Duration) time.Duration {
+// leaseLengthLocked returns the lease length that a request supports if it was sent at sent and is
+// acknowledged now. That is the shortest length in force meanwhile, because the voter may have
+// received the request before it learned of a longer promise.
+func (f *fence) leaseLengthLocked(sent time.Duration) time.Duration {
 	if sent <= f.grew {
 		return min(f.length, f.shortest)
 	}
 	return f.length
 }
 
-// heard notes that a leader was heard, before Raft can answer it.
+// heard records a message from a leader. It must be called before Raft can reply.
 func (f *fence) heard(term uint64, leader string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if term < f.newest {
-		return // Raft will refuse it, and it must not bind this voter
+		return // Raft will reject it, and it must not start a promise
 	}
 	now := f.now()
 	f.newest = term
 	f.heardAt = now
-	f.silence.Reset(f.promise.Length())
+	f.leaderTimer.Reset(f.promise.Length())
 	f.promise.Heard(now, term, leader)
 	node := nodeOf(leader)
 	if last := &f.leaders[0]; last.NodeID != node || last.Term != term {
@@ -155,80 +151,78 @@ func (f *fence) heard(term uint64, leader string) {
 	f.leaders[0] = HeardLeader{NodeID: node, Term: term, At: now}
 }
 
-// followed is for how long the leader that was heard last has led, as far as this node
-// has heard it.
+// followed returns for how long this node received messages from its last leader.
 func (f *fence) followed() time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.leaders[0].At - f.firstHeard
 }
 
-// unled tells whether nobody has led this group yet, as far as this voter knows, or stood
-// for it with its help.
-func (f *fence) unled() bool {
+// neverLed reports whether this voter has neither heard of a leader of this group nor helped a
+// candidate.
+func (f *fence) neverLed() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.newest <= firstTerm
 }
 
-// missLeader ends the wait for a leader.
-func (f *fence) missLeader() {
+// expireLeader acts as if the leader had been silent for a whole timeout.
+func (f *fence) expireLeader() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.heardAt = f.now() - f.promise.Length()
 }
 
-// lastHeard is the time since a leader was last heard.
+// lastHeard returns the time since a leader was last heard.
 func (f *fence) lastHeard() time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.now() - f.heardAt
 }
 
-// bound returns for how long this voter must not help candidate; zero or less
-// means it is free.
-func (f *fence) bound(candidate string) time.Duration {
+// promiseLeft returns for how long this voter must not help candidate. Zero or less means that it
+// may.
+func (f *fence) promiseLeft(candidate string) time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.barred != "" {
-		return max(f.promise.Length(), time.Second) // and it never ends
+	if f.fencedOut != "" {
+		return max(f.promise.Length(), time.Second) // never counts down
 	}
-	if f.held && nodeOf(candidate) == f.self {
-		return max(f.promise.Length(), time.Second) // and unhold ends it
+	if f.startupHold && nodeOf(candidate) == f.self {
+		return max(f.promise.Length(), time.Second) // until endStartupHold
 	}
 	return f.promise.Bound(f.now(), candidate)
 }
 
-// keptOut says why this node does not stand for election whatever it has promised, or is "".
-func (f *fence) keptOut() string {
+// campaignBlocker returns why this node cannot campaign, apart from its promise, or "".
+func (f *fence) campaignBlocker() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
-	case f.barred != "":
-		return f.barred
-	case f.held:
+	case f.fencedOut != "":
+		return f.fencedOut
+	case f.startupHold:
 		return "it has just started"
-	case !f.counts(f.self):
-		return "it has just started, or is no member any more"
+	case !f.isMember(f.self):
+		return "it has just started, or is no longer a member"
 	}
 	return ""
 }
 
-// grants decides whether a vote that Raft has granted may leave this node. Its
-// own lease of any older term ends first; then the promise is looked at again,
-// as a leader may have been heard while Raft was writing the vote to disk. With
-// follow this voter promises to follow the candidate from now on, and bound tells
-// whether it does.
-func (f *fence) grants(term uint64, candidate string, follow bool) (leaves, bound bool) {
+// grants decides whether a vote that Raft has granted may be sent. It first revokes this node's
+// lease of any older term. It then checks the promise again, because a leader may have been heard
+// while Raft wrote the vote to disk. With follow, this voter tries to promise to the candidate from
+// now on, and promised reports whether it did.
+func (f *fence) grants(term uint64, candidate string, follow bool) (send, promised bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.newest = max(f.newest, term)
 	f.revokeLocked(term - 1)
 	now := f.now()
-	if f.barred != "" || f.promise.Bound(now, candidate) > 0 {
+	if f.fencedOut != "" || f.promise.Bound(now, candidate) > 0 {
 		return false, false
 	}
-	// A voter that has heard of a newer term has nothing to promise in this one.
+	// A voter that knows a newer term cannot promise anything in this one.
 	if follow && term == f.newest && f.promise.Voted(now, term, candidate) {
 		f.heardAt = now
 		return true, true
@@ -236,42 +230,42 @@ func (f *fence) grants(term uint64, candidate string, follow bool) (leaves, boun
 	return true, false
 }
 
-// campaigns decides whether a request for votes in term may leave this node. From
-// then on this node helps no older term: both under one lock, as it may be asked
-// to be bound again in the same moment.
+// campaigns decides whether this node may send a vote request for term. From then on it helps no
+// older term. The check and the update share one lock, because the old leader may be asking for a
+// renewed promise at the same moment.
 func (f *fence) campaigns(term uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.barred != "" || f.held || f.promise.Bound(f.now(), f.self) > 0 {
+	if f.fencedOut != "" || f.startupHold || f.promise.Bound(f.now(), f.self) > 0 {
 		return false
 	}
 	f.newest = max(f.newest, term)
 	return true
 }
 
-// agrees decides whether Raft's consent to a request of the leader of term may
-// leave this node. It may not if this node has helped a later term since the
-// leader was heard: the leader would count on a promise that was not given.
+// agrees decides whether Raft's acknowledgement to the leader of term may be sent. It may not if
+// this node has helped a later term since the request arrived: the leader would count on a promise
+// that was never made.
 func (f *fence) agrees(term uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return term >= f.newest && f.barred == ""
+	return term >= f.newest && f.fencedOut == ""
 }
 
-// bar ends this node's part in the group for good, as voter and as leader: it is not
-// the only one that holds its identity, or has forgotten what it had promised.
-func (f *fence) bar(why string) {
+// fenceOut permanently ends this node's part in the group, as voter and as leader. Either another
+// machine has the same identity, or this node has lost its record of what it promised.
+func (f *fence) fenceOut(why string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.barred = why
+	f.fencedOut = why
 	f.revokeLocked(max(f.newest, f.leading))
 }
 
-// unhold lets this node stand for election, and own.
-func (f *fence) unhold() {
+// endStartupHold lets this node campaign and own.
+func (f *fence) endStartupHold() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.held = false
+	f.startupHold = false
 	f.renewLocked()
 }
 
@@ -290,32 +284,32 @@ func (f *fence) revokeLocked(term uint64) {
 	f.sink.Revoke(term)
 }
 
-// lead notes that this node leads in term and has applied everything that was
-// committed before: only now may its lease be used.
+// lead records that this node leads in term and has applied all earlier committed entries. Only
+// then may its lease be used.
 func (f *fence) lead(term uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.barred != "" {
+	if f.fencedOut != "" {
 		return
 	}
 	f.leading, f.leadingSince = term, f.now()
 	f.newest = max(f.newest, term)
-	// Raft notes a configuration after it is stored, and setVoters comes in between:
-	// what is read here is the latest, or setVoters comes after it.
+	// Raft stores a configuration, which calls setVoters, before it publishes it. So either this
+	// reads the latest voters, or setVoters comes afterwards.
 	f.voters = f.votersLocked()
 	f.renewLocked()
 }
 
-// setVoters notes the voters of a configuration that is in the log or in an installed
-// snapshot now: it counts from then on (Raft thesis, 4.1). Raft's main loop alone
-// stores those, so that the last call is the one that counts.
+// setVoters records the voters of a configuration that was just stored in the log or installed with
+// a snapshot. It takes effect at once (Raft thesis, 4.1). Only Raft's main loop stores
+// configurations, so the last call is the current one.
 func (f *fence) setVoters(voters []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.voters = voters
 }
 
-// forgetVoters is called when Raft goes back to an older configuration.
+// forgetVoters is called when Raft reverts to an older configuration.
 func (f *fence) forgetVoters() { f.setVoters(nil) }
 
 func (f *fence) votersLocked() []string {
@@ -325,32 +319,31 @@ func (f *fence) votersLocked() []string {
 	return f.voters
 }
 
-// acknowledged notes that voter agreed, in term, to a request sent at sent.
+// acknowledged records that voter acknowledged, in term, a request that was sent at sent.
 func (f *fence) acknowledged(term uint64, voter string, sent time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.counts(voter) && f.ledger.Acknowledge(term, voter, sent, f.lastsLocked(sent)) {
+	if f.isMember(voter) && f.ledger.Acknowledge(term, voter, sent, f.leaseLengthLocked(sent)) {
 		f.renewLocked()
 	}
 }
 
-// counts tells whether a lease may rest on a node. How long voters promise is in the log
-// of the default group, which waits for its members before it counts on a change. In
-// another group a node may still vote that was removed there and knows of no change since:
-// a leader that knows of one does not count on it, and a voter that knows of one does not
-// follow it (leaseTransport.admits).
-func (f *fence) counts(id string) bool { return f.member == nil || f.member(id) }
+// isMember reports whether a lease may rely on a node. The promise length is in the default group's
+// log, and a change takes effect only when all members have it. A removed node may still be a voter
+// in another group, and it misses all later changes. So a leader that knows of the removal does not
+// count that node, and a voter that knows does not follow it (see admits).
+func (f *fence) isMember(id string) bool { return f.member == nil || f.member(id) }
 
-// alone tells whether this node leads and is a majority by itself, so that nobody's
-// acknowledgement renews its lease.
+// alone reports whether this node leads as the only voter. No acknowledgement then renews its
+// lease.
 func (f *fence) alone() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.leading != 0 && len(f.votersLocked()) == 1
 }
 
-// tick renews the lease by what is known now.
-func (f *fence) tick() {
+// renew recomputes the lease and reports it to the sink.
+func (f *fence) renew() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.renewLocked()
@@ -362,17 +355,17 @@ func (f *fence) renewLocked() {
 	}
 	if until := f.untilLocked(); until > 0 {
 		f.sink.Renew(f.leading, until)
-		f.lapse.Reset(until - f.now())
+		f.leaseTimer.Reset(until - f.now())
 	}
 }
 
 func (f *fence) untilLocked() time.Duration {
-	if f.leading == 0 || !f.counts(f.self) {
+	if f.leading == 0 || !f.isMember(f.self) {
 		return 0
 	}
-	// A lone voter needs nobody's vote to lead, so that its promise did not keep
-	// it from winning; it keeps it from owning.
-	if f.held || f.promise.Bound(f.now(), f.self) > 0 {
+	// A sole voter wins without requesting votes, so its promise could not delay its election. The
+	// promise delays its ownership instead.
+	if f.startupHold || f.promise.Bound(f.now(), f.self) > 0 {
 		return 0
 	}
 	return f.ledger.Until(f.leading, f.now(), f.self, f.votersLocked(), f.length)
@@ -392,9 +385,9 @@ func (f *fence) since() time.Duration {
 	return f.leadingSince
 }
 
-// release gives the lease of term up, locally and at once, and returns the number
-// of this release. These voters, and no others, may then be told; what they say in
-// this term does not count before they are bound again.
+// release gives up the local lease of term at once and returns the sequence number of the release.
+// Only the given voters may then be sent the release. Their acknowledgements in this term do not
+// count until they renew their promises.
 func (f *fence) release(term uint64, voters []string) (seq uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -403,17 +396,16 @@ func (f *fence) release(term uint64, voters []string) (seq uint64) {
 	return seq
 }
 
-// released tells whether the lease of term is given up, so that the leadership
-// may be handed over.
+// released reports whether the lease of term was given up, so that leadership may be transferred.
 func (f *fence) released(term uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.ledger.Released(term)
 }
 
-// unbound returns the voters that still have to promise again after a hand-over
-// that failed, the term, and the number of that release.
-func (f *fence) unbound() (term, seq uint64, voters []string) {
+// releasedVoters returns the term, the sequence number of its last release, and the voters that
+// have not renewed their promises since.
+func (f *fence) releasedVoters() (term, seq uint64, voters []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.leading == 0 {
@@ -423,48 +415,48 @@ func (f *fence) unbound() (term, seq uint64, voters []string) {
 	return f.leading, seq, voters
 }
 
-// bind notes that voter took this release back at a request sent at sent.
-func (f *fence) bind(term, seq uint64, voter string, sent time.Duration) {
+// promiseRenewed records that voter confirmed the withdrawal of a release, requested at sent.
+func (f *fence) promiseRenewed(term, seq uint64, voter string, sent time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.counts(voter) && f.ledger.Bind(term, seq, voter, sent, f.lastsLocked(sent)) {
+	if f.isMember(voter) && f.ledger.Bind(term, seq, voter, sent, f.leaseLengthLocked(sent)) {
 		f.renewLocked()
 	}
 }
 
-// speaks tells whether a node may speak for the leader of term here.
-func (f *fence) speaks(term uint64, leader string) bool {
+// isLeader reports whether this voter accepts leader as the leader of term.
+func (f *fence) isLeader(term uint64, leader string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.promise.Speaks(term, leader)
 }
 
-// freed is the voter's side of a release: the leader of term answers no more.
-func (f *fence) freed(term, seq uint64) {
+// releaseReceived is the voter's side of a release: the leader of term has stopped serving.
+func (f *fence) releaseReceived(term, seq uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.newest = max(f.newest, term)
 	f.promise.Release(term, seq)
-	close(f.freedC)
-	f.freedC = make(chan struct{})
+	close(f.releaseC)
+	f.releaseC = make(chan struct{})
 }
 
-// freeing is closed when the next release is heard of.
-func (f *fence) freeing() <-chan struct{} {
+// nextRelease returns a channel that is closed when the next release arrives.
+func (f *fence) nextRelease() <-chan struct{} {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.freedC
+	return f.releaseC
 }
 
-// rebind is the voter's side of taking a release back; false refuses.
-func (f *fence) rebind(term, seq uint64, leader string) bool {
+// renewPromise is the voter's side of withdrawing a release. It returns false to refuse.
+func (f *fence) renewPromise(term, seq uint64, leader string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.barred == "" && f.counts(nodeOf(leader)) && f.promise.Rebind(f.now(), term, seq, f.newest, leader)
+	return f.fencedOut == "" && f.isMember(nodeOf(leader)) && f.promise.Rebind(f.now(), term, seq, f.newest, leader)
 }
 
-// contact returns the time since the latest request, in the term that this node
-// leads, that voter has acknowledged.
+// contact returns the age of the newest request that voter acknowledged in the term that this node
+// leads.
 func (f *fence) contact(voter string) (time.Duration, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -15,29 +15,29 @@ import (
 
 // A stateMachine applies the log to the replicated state (raft.FSM).
 type stateMachine struct {
-	// group is the ID of the ownership group whose state it is, "" for the default one.
+	// group is the ID of the ownership group, or "" for the default group.
 	group string
 	state atomic.Pointer[state.State]
-	// applied is the index of the newest command applied, or less.
+	// applied is at most the index of the newest applied command.
 	applied atomic.Uint64
 	changed *Broadcast
 	log     *slog.Logger
 
-	// kept are the newest states, to compare with those of other nodes.
+	// kept holds the newest states, for comparison with other nodes.
 	kept *state.Divergence
 
-	// halted says why nothing is applied any more, nil while all is.
+	// halted says why entries are no longer applied, or is nil.
 	halted atomic.Pointer[error]
-	// opening: Raft is being opened and tries one snapshot after the other.
+	// opening is set while Raft is being opened and tries each snapshot in turn.
 	opening atomic.Bool
 
-	// logs is the log that a snapshot replaces the beginning of; nil for none.
+	// logs is the log whose start a snapshot replaces, or nil.
 	logs raft.LogStore
-	// newest is the last entry of the newest snapshot that was taken or restored; nil for none.
+	// newest is the last entry of the newest snapshot that was taken or restored, or nil.
 	newest atomic.Pointer[identity.Position]
 }
 
-// newStateMachine begins with a state; a group's first one says whose it is.
+// newStateMachine starts from the state first, which also names the group.
 func newStateMachine(first *state.State, changed *Broadcast, log *slog.Logger) *stateMachine {
 	m := &stateMachine{group: first.Group, changed: changed, log: log, kept: &state.Divergence{}}
 	m.opening.Store(true)
@@ -53,7 +53,7 @@ func (m *stateMachine) snapshotEnd() identity.Position {
 	return identity.Position{}
 }
 
-// snapshotted notes a snapshot. One of this node's own may be complete after a later one of a leader.
+// snapshotted records a snapshot. A local snapshot may complete after a newer one from the leader.
 func (m *stateMachine) snapshotted(end identity.Position) {
 	for {
 		if old := m.newest.Load(); old != nil && old.Index >= end.Index || m.newest.CompareAndSwap(old, &end) {
@@ -62,24 +62,24 @@ func (m *stateMachine) snapshotted(end identity.Position) {
 	}
 }
 
-// keep remembers a state for comparison. Members report only the default group's.
+// keep records a state for comparison. Members report only the default group's state.
 func (m *stateMachine) keep(index uint64, s *state.State) {
 	if m.group == "" {
 		m.kept.Keep(index, s)
 	}
 }
 
-// halt ends applying: what follows would be applied to a state that is not the
-// cluster's. Only a whole state ends it, or a program that understands more.
+// halt stops applying entries, because they would be applied to a state that differs from the
+// cluster's. Only a snapshot or a newer version of the program resumes it.
 func (m *stateMachine) halt(err error) {
 	if old := m.stopped(); old == nil || old.Error() != err.Error() {
-		m.log.Error("cannot follow the replicated state: this node neither leads nor owns", "error", err)
+		m.log.Error("cannot apply the replicated state: this node will not lead or own addresses", "error", err)
 	}
 	m.halted.Store(&err)
 	m.changed.Notify()
 }
 
-// stopped says why nothing is applied, or is nil.
+// stopped returns why entries are no longer applied, or nil.
 func (m *stateMachine) stopped() error {
 	if p := m.halted.Load(); p != nil {
 		return *p
@@ -87,9 +87,9 @@ func (m *stateMachine) stopped() error {
 	return nil
 }
 
-// Apply implements raft.FSM. It returns nil or the error by which the command was
-// refused; a refused command leaves the state as it was, on every node. A command that
-// only a newer program understands is not refused: this node stops there.
+// Apply implements raft.FSM. It returns nil, or the error with which the command was refused. A
+// refused command leaves the state unchanged on every node. A command that only a newer version
+// understands is not refused: this node halts at it.
 func (m *stateMachine) Apply(entry *raft.Log) any {
 	if err := m.stopped(); err != nil {
 		return err
@@ -115,8 +115,8 @@ func (m *stateMachine) Apply(entry *raft.Log) any {
 	return nil
 }
 
-// Snapshot implements raft.FSM. Raft counts entries as applied that were not, where
-// this node has stopped: a snapshot would hide that for good.
+// Snapshot implements raft.FSM. It fails on a halted node: Raft counts the skipped entries as
+// applied, and a snapshot would hide the gap permanently.
 func (m *stateMachine) Snapshot() (raft.FSMSnapshot, error) {
 	if err := m.stopped(); err != nil {
 		return nil, err
@@ -128,25 +128,26 @@ func (m *stateMachine) Snapshot() (raft.FSMSnapshot, error) {
 func (m *stateMachine) Restore(r io.ReadCloser) error {
 	defer r.Close()
 	if err := m.stopped(); err != nil && m.opening.Load() {
-		return err // an older snapshot is no way round a newer one
+		return err // an older snapshot must not replace an unreadable newer one
 	}
 	end := endOf(r)
 	s, err := state.Read(r)
 	if err == nil && s.Group != m.group {
-		err = fmt.Errorf("it is of group %.80q, and this is %q", s.Group, m.group)
+		err = fmt.Errorf("the snapshot belongs to group %.80q, not to group %q", s.Group, m.group)
 	}
 	if err != nil {
 		err = fmt.Errorf("read snapshot of the replicated state: %w", err)
 		m.halt(err)
 		return err
 	}
-	// Restore is the place for this: Raft's main loop waits for it, and it runs again at each start,
-	// so that a crash after the installation leaves no replaced entry behind.
+	// The replaced entries are deleted here because Raft's main loop waits for Restore, and because
+	// Restore runs again at each start. A crash after the installation therefore leaves none
+	// behind.
 	if m.logs != nil {
 		if err := dropReplaced(m.logs, end); err != nil {
 			err = fmt.Errorf("delete the log up to entry %d, which a snapshot replaces: %w", end.Index, err)
 			if m.opening.Load() {
-				m.halt(err) // Raft would go on with an older snapshot
+				m.halt(err) // Raft would continue with an older snapshot
 			}
 			return err
 		}
@@ -154,11 +155,11 @@ func (m *stateMachine) Restore(r io.ReadCloser) error {
 	m.state.Store(s)
 	m.snapshotted(end)
 	m.keep(s.Version, s)
-	// Commands after the last change of the state, up to the end of the snapshot, were
-	// refused. They are in the log and come again to nobody.
+	// Any commands between the last change of the state and the end of the snapshot were refused.
+	// They may still be in the log, but Raft never applies them again.
 	m.applied.Store(max(s.Version, end.Index))
 	if m.stopped() != nil {
-		m.log.Info("following the replicated state again")
+		m.log.Info("applying the replicated state again")
 		m.halted.Store(nil)
 	}
 	m.changed.Notify()
@@ -179,29 +180,29 @@ func (s snapshot) Persist(sink raft.SnapshotSink) error {
 // Release implements raft.FSMSnapshot.
 func (snapshot) Release() {}
 
-// A Broadcast wakes everyone who waits for a change. Waiters read the newest
-// value after waking, so no change can be missed, though several may be seen as one.
+// A Broadcast wakes all goroutines that wait for a change. Waiters read the newest value after they
+// wake. They cannot miss a change, but may see several changes as one.
 type Broadcast struct {
 	mu sync.Mutex
 	ch chan struct{}
-	// then, if not nil, is called at each change, and does not block.
+	// then, if not nil, is called at each change. It must not block.
 	then func()
 }
 
+// NewBroadcast returns a Broadcast without a callback.
 func NewBroadcast() *Broadcast { return &Broadcast{ch: make(chan struct{})} }
 
-// NewBroadcastTo is a broadcast that also calls then, which must not block, at each
-// change.
+// NewBroadcastTo returns a Broadcast that also calls then at each change. then must not block.
 func NewBroadcastTo(then func()) *Broadcast { return &Broadcast{ch: make(chan struct{}), then: then} }
 
-// Wait returns a channel that is closed at the next notify. Take it before
-// reading the value.
+// Wait returns a channel that is closed at the next Notify. Call it before reading the value.
 func (b *Broadcast) Wait() <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.ch
 }
 
+// Notify wakes all current waiters.
 func (b *Broadcast) Notify() {
 	b.mu.Lock()
 	defer b.mu.Unlock()

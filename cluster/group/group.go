@@ -22,23 +22,24 @@ import (
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
-// A Standing is what one node knows of one group at one moment.
+// A Standing is the status of a group, as one node sees it at one moment.
 type Standing struct {
 	Group string
-	// Leading: this node leads in Term and has applied everything committed before.
+	// Leading is set if this node leads in Term and has applied all earlier committed entries.
 	Leading bool
 	Term    uint64
-	// Since is when it began to lead, on the clock of LeaseUntil; 0 unless it is Leading.
+	// Since is when this node began to lead, on the clock of LeaseUntil. It is 0 unless Leading is
+	// set.
 	Since time.Duration
 	// LeaderID is the leader that this node knows of, or "".
 	LeaderID string
-	// LeaseUntil is the end of this node's own lease, 0 for none. It is in the
-	// past once the lease has ended.
+	// LeaseUntil is the end of this node's lease, or 0 if it has none. It is in the past once the
+	// lease has expired.
 	LeaseUntil time.Duration
-	// Obstacle says why this node leads and has had no lease for longer than that
-	// takes, or is "".
+	// Obstacle says why this node leads but has not obtained a lease in the expected time, or is
+	// "".
 	Obstacle string
-	// Heard is the time since a leader was last heard; for the leader itself, 0.
+	// Heard is the time since this node last heard from a leader. It is 0 on the leader.
 	Heard time.Duration
 }
 
@@ -76,14 +77,14 @@ type Group struct {
 	// members is that of Options, or the group's own state.
 	members func() *state.State
 
-	tuner  *tuner
-	reload chan struct{} // holds a token during a change of Raft's timeouts
-	won    victory
-	told   told
+	timers     *raftTimers
+	reload     chan struct{} // holds a token during a change of Raft's timeouts
+	won        electionWin
+	commitSent commitSent
 	// unsteady is the instant, by now, up to which Raft's heartbeats may leave at the
 	// pace of before a change.
-	unsteady atomic.Int64
-	beating  beats
+	unsteady   atomic.Int64
+	confirming confirmations
 	// leaveBeats has no more beats sent about this group.
 	leaveBeats func()
 	begun      bool // by this process, with a log that nobody had
@@ -102,14 +103,15 @@ type Group struct {
 	obstacle atomic.Pointer[string]
 }
 
+// Options configures a group. Open, Found and Begin take the same options.
 type Options struct {
 	Name, Self string
 	Log        *slog.Logger
 	Now        func() time.Duration
 	Heartbeat  state.HeartbeatSetting
-	Version    uint64 // of the state that heartbeat is from
+	Version    uint64 // version of the state that Heartbeat was read from
 	Sink       LeaseSink
-	// Lateness is by how much the sink shortens a lease.
+	// Lateness is the time by which the sink shortens a lease.
 	Lateness  time.Duration
 	Inner     networkTransport
 	Logs      raft.LogStore
@@ -118,39 +120,39 @@ type Options struct {
 	Peers     PeerCaller
 	Changed   *Broadcast
 	RaftLog   *slog.Logger
-	// Order returns the nodes that may own, best first, without a lost leader; nil
-	// leaves elections to Raft's own timers.
+	// Order returns the eligible nodes, best first, without the lost leader. If it is nil, Raft's
+	// own timers decide who campaigns.
 	Order func(lost string) []string
-	// DiskFault says why this node cannot write what Raft must remember, or ""; nil
-	// for a disk that is not watched.
+	// DiskFault says why this node cannot persist Raft's state, or returns "". It is nil if the
+	// disk is not monitored.
 	DiskFault func() string
-	// Reserve writes a vote ahead of an election that is about to be held, see
-	// store.VoteStore; nil for a store that cannot.
+	// Reserve writes a vote ahead of a planned election; see store.VoteStore. It is nil if the
+	// store cannot do that.
 	Reserve func(term uint64, candidate []byte) error
-	// TermSaved tells whether the term is written; nil for a store that does not fail.
+	// TermSaved reports whether the current term is on disk. It is nil if the store cannot fail.
 	TermSaved func() bool
-	// Retimed is told of a changed heartbeat timeout; nil for nobody.
+	// Retimed, if not nil, is called when the heartbeat timeout changes.
 	Retimed func(heartbeat time.Duration)
-	// Members returns the state that says who the members are and what they promise, where
-	// that is not this group's own; nil where it is.
+	// Members returns the state that holds the membership and the promise length. It is nil if that
+	// is the group's own state.
 	Members func() *state.State
-	// Barred says why this node takes part in nothing, from the beginning; "" where it does.
+	// Barred, if not "", fences this node out of the group from the start, and says why.
 	Barred string
-	// Begun: this process has begun the group's log, so that no voter has promised anything
-	// in it before it knows of the group.
+	// Begun means bootstrapped: this process wrote the first entry of the group's log. A voter
+	// cannot have promised anything in a group before it knew of that group.
 	Begun bool
-	// Heir: this node owns what the group is to own, and is to lead it first.
+	// Heir marks the preferred first leader: this node already owns the group's addresses.
 	Heir bool
-	// Held keeps this node from standing for election and from owning until Unhold.
+	// Held starts the group in a start-up hold: this node neither campaigns nor owns until Unhold.
 	Held bool
-	// First is the state before the first entry of the log, nil for an empty one.
+	// First is the state before the first log entry. Nil means an empty state.
 	First *state.State
-	// Beats sends the group's heartbeats together with those of others; nil for nobody.
+	// Beats, if not nil, coalesces the group's heartbeats with those of other groups.
 	Beats Beats
-	// Siblings returns all groups of this node, this one or not; nil for none.
+	// Siblings, if not nil, returns all groups of this node. It may include this group.
 	Siblings func() []*Group
-	// between is what Raft gets for a transport, nil for the decorated one itself: a
-	// simulated machine is busy there.
+	// between, if not nil, wraps the transport that Raft gets. The simulation uses it to delay
+	// messages as a busy machine would.
 	between func(*leaseTransport) raft.Transport
 }
 
@@ -161,23 +163,23 @@ func raftConfig(self string, heartbeat time.Duration) *raft.Config {
 	c.HeartbeatTimeout = heartbeat
 	c.ElectionTimeout = heartbeat
 	c.LeaderLeaseTimeout = heartbeat
-	// How often followers hear of the commit index when nothing is written, which costs a
-	// request to each: it is told to them when there is news, see spread.
+	// An idle leader sends the commit index to every follower this often. The interval can be long,
+	// because sendCommitIndex sends each change at once.
 	c.CommitTimeout = 5 * time.Second
 	c.SnapshotInterval = 2 * time.Minute
 	c.SnapshotThreshold = 1024
 	c.TrailingLogs = 1024
-	c.MaxAppendEntries = maxAppend / maxCommand * 7 / 8 // what a peer takes in one message
+	c.MaxAppendEntries = maxAppend / maxCommand * 7 / 8 // must fit into one message
 	c.NoLegacyTelemetry = true
-	// A leader that is removed steps down; the group is closed by Run alone.
+	// A removed leader only steps down. Run alone shuts the group down.
 	c.ShutdownOnRemove = false
 	return c
 }
 
-// Open opens the group's Raft. It does not run before Run is called, but may
-// answer its peers already.
+// Open opens the group's Raft. The group may reply to its peers at once, but it gets no lease until
+// Run is called.
 func Open(p Options) (*Group, error) {
-	term, _ := p.Stable.GetUint64([]byte("CurrentTerm")) // an error is a store without one
+	term, _ := p.Stable.GetUint64([]byte("CurrentTerm")) // an error means that no term is stored
 	if p.First == nil {
 		p.First = state.New()
 	}
@@ -185,9 +187,9 @@ func Open(p Options) (*Group, error) {
 		p.Siblings = func() []*Group { return nil }
 	}
 	f := newFence(p.Self, p.Now, p.Heartbeat.Promise(), lease.Length(p.Heartbeat.Counted()), term, p.Sink)
-	f.version, f.barred, f.held = p.Version, p.Barred, p.Held
+	f.version, f.fencedOut, f.startupHold = p.Version, p.Barred, p.Held
 	if p.Begun {
-		f.promise = lease.NewPromise(p.Now()-p.Heartbeat.Promise(), p.Heartbeat.Promise(), term) // over
+		f.promise = lease.NewPromise(p.Now()-p.Heartbeat.Promise(), p.Heartbeat.Promise(), term) // already expired
 	}
 	g := &Group{
 		name: p.Name, self: p.Self, lateness: p.Lateness, logs: p.Logs, log: p.Log.With("group", p.Name), now: p.Now, fence: f,
@@ -202,7 +204,7 @@ func Open(p Options) (*Group, error) {
 	}
 	g.trans = newLeaseTransport(p.Inner, f, func() time.Duration { promise, _ := f.timing(); return promise })
 	g.trans.diskFault, g.trans.termSaved = g.unable(p.DiskFault), p.TermSaved
-	g.trans.ordinary = func(id string) { g.told.forget(raft.ServerID(id)) }
+	g.trans.ordinary = func(id string) { g.commitSent.forget(raft.ServerID(id)) }
 	if p.Beats != nil {
 		g.trans.exchange = func(node, address string, term uint64) (beat.Result, error) {
 			return p.Beats.Exchange(p.Name, node, address, term)
@@ -228,10 +230,10 @@ func Open(p Options) (*Group, error) {
 	}
 	g.machine.opening.Store(false)
 	g.raft = r
-	if g.tuner, err = tunerOf(r); err != nil {
+	if g.timers, err = newRaftTimers(r); err != nil {
 		return nil, errors.Join(fmt.Errorf("open group %s: %w", p.Name, err), r.Shutdown().Error())
 	}
-	g.tuner.set(config.HeartbeatTimeout)
+	g.timers.set(config.HeartbeatTimeout)
 	f.mu.Lock()
 	f.readVoters = g.Voters
 	f.mu.Unlock()
@@ -256,7 +258,7 @@ func Open(p Options) (*Group, error) {
 	g.trans.view.Store(&view)
 	g.leaveBeats = func() {}
 	if p.Beats != nil {
-		p.Beats.Follow(p.Name, source{g})
+		p.Beats.Follow(p.Name, beatSource{g})
 		g.leaveBeats = func() { p.Beats.Leave(p.Name) }
 	}
 	g.trans.start()
@@ -276,7 +278,7 @@ func (g *Group) unable(diskFault func() string) func() string {
 	}
 }
 
-// openRaft turns the panics by which Raft and bbolt report damaged pages into errors.
+// openRaft converts the panics with which Raft and bbolt report damaged pages into errors.
 func openRaft(c *raft.Config, m raft.FSM, logs raft.LogStore, stable raft.StableStore, snaps raft.SnapshotStore, t raft.Transport) (r *raft.Raft, err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -291,20 +293,19 @@ func (g *Group) Voters() []string {
 	return votersOf(g.raft.GetConfiguration().Configuration())
 }
 
-// lookAgain is how often what is told by observations, which Raft may drop, is
-// looked at without one.
-const lookAgain = time.Second
+// pollInterval is how often Raft's state is polled, because Raft may drop observations.
+const pollInterval = time.Second
 
-// due is when to look again after a time. What looks now and then looks at the ticks of
-// the whole process.
-func due(after time.Duration) time.Duration {
-	if after == lookAgain {
-		return wait.UntilAligned(lookAgain)
+// alignPoll returns a timer duration. It aligns pollInterval with the other periodic timers of the
+// process, so that an idle daemon wakes only once, and leaves other durations unchanged.
+func alignPoll(after time.Duration) time.Duration {
+	if after == pollInterval {
+		return wait.UntilAligned(pollInterval)
 	}
 	return after
 }
 
-// Run follows leadership until ctx ends, then shuts Raft down.
+// Run tracks leadership and maintains the lease until ctx ends. It then shuts Raft down.
 func (g *Group) Run(ctx context.Context) error {
 	observed := make(chan raft.Observation, 64)
 	observer := raft.NewObserver(observed, false, func(o *raft.Observation) bool {
@@ -317,21 +318,21 @@ func (g *Group) Run(ctx context.Context) error {
 	g.raft.RegisterObserver(observer)
 	defer g.raft.DeregisterObserver(observer)
 
-	look := time.NewTimer(0)
-	defer look.Stop()
+	poll := time.NewTimer(0)
+	defer poll.Stop()
 	var tasks errgroup.Group
 	defer tasks.Wait()
-	binding, stopBinding := context.WithCancel(ctx)
-	defer stopBinding()
-	var binder errgroup.Group
-	binder.Go(func() error { g.keepBinding(binding); return nil })
-	binder.Go(func() error { g.keepPace(binding); return nil })
-	binder.Go(func() error { g.keepHearing(binding); return nil })
+	loopCtx, stopLoops := context.WithCancel(ctx)
+	defer stopLoops()
+	var loops errgroup.Group
+	loops.Go(func() error { g.retryPromiseRenewal(loopCtx); return nil })
+	loops.Go(func() error { g.sendExtraHeartbeats(loopCtx); return nil })
+	loops.Go(func() error { g.watchLease(loopCtx); return nil })
 	if g.detect {
-		binder.Go(func() error { g.keepDetecting(binding); return nil })
+		loops.Go(func() error { g.detectLeaderFailure(loopCtx); return nil })
 	}
 	if g.begun {
-		binder.Go(func() error { g.electFirst(binding); return nil })
+		loops.Go(func() error { g.electFirst(loopCtx); return nil })
 	}
 	cancel := func() {}
 	defer func() { cancel() }()
@@ -341,17 +342,17 @@ func (g *Group) Run(ctx context.Context) error {
 			g.fence.revoke(g.raft.CurrentTerm())
 			cancel()
 			tasks.Wait()
-			// Raft does not answer a hand-over that it was asked for before it shut down.
+			// Raft never completes a leadership transfer that is pending at its shutdown.
 			g.mu.Lock()
 			g.closing = true
 			g.mu.Unlock()
 			g.transfers.Wait()
-			// Raft waits at its shutdown for the heartbeats that are under way.
+			// Raft's shutdown waits for its heartbeats, which may be parked in a beat.
 			g.leaveBeats()
-			// Raft closes the transport; it must do so while requests can still be
-			// answered, or its own goroutines wait for them.
+			// Raft closes the transport. Requests must still be answered until then, or Raft's
+			// goroutines would wait for them.
 			err := g.raft.Shutdown().Error()
-			binder.Wait()
+			loops.Wait()
 			close(g.ended)
 			g.calls.Wait()
 			return errors.Join(err, g.trans.Close())
@@ -360,37 +361,37 @@ func (g *Group) Run(ctx context.Context) error {
 				g.won.in(g.raft.CurrentTerm(), g.now())
 				Signal(g.hear)
 			} else {
-				g.stepDown()
+				g.leadershipLost()
 			}
 			Signal(g.role)
 			cancel()
 			tasks.Wait()
 			if !leading {
-				g.stepDown() // assume may have finished in between
+				g.leadershipLost() // establish may have finished since the first call
 				g.changed.Notify()
 				continue
 			}
-			var assuming context.Context
-			assuming, cancel = context.WithCancel(ctx)
-			tasks.Go(func() error { g.assume(assuming); return nil })
+			var establishing context.Context
+			establishing, cancel = context.WithCancel(ctx)
+			tasks.Go(func() error { g.establish(establishing); return nil })
 		case <-observed:
 			g.changed.Notify()
 			Signal(g.role)
 		case <-g.led:
-		case <-look.C:
+		case <-poll.C:
 			Signal(g.role)
-			g.spread()
+			g.sendCommitIndex()
 		}
-		g.fence.tick()
-		next := lookAgain
+		g.fence.renew()
+		next := pollInterval
 		if g.fence.alone() {
 			next = max(g.length()/5, time.Millisecond)
 		}
-		look.Reset(due(next))
+		poll.Reset(alignPoll(next))
 	}
 }
 
-// Close closes a group that was opened and does not run.
+// Close closes a group that was opened but is not running.
 func (g *Group) Close() error {
 	g.leaveBeats()
 	err := g.raft.Shutdown().Error()
@@ -398,7 +399,7 @@ func (g *Group) Close() error {
 	return errors.Join(err, g.trans.Close())
 }
 
-// Signal leaves a token; one that is there already says the same.
+// Signal sends on c without blocking. If c is full, the pending signal has the same meaning.
 func Signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -406,10 +407,9 @@ func Signal(c chan struct{}) {
 	}
 }
 
-// stepDown ends the lease of the term that this node led. It is called some time
-// after the fact: this node may have won a later term meanwhile, and that lease
-// stays.
-func (g *Group) stepDown() {
+// leadershipLost ends the lease of the term that this node led. It runs some time after the loss.
+// If this node has won a later term since, it keeps that term's lease.
+func (g *Group) leadershipLost() {
 	term, _ := g.fence.until()
 	if g.raft.State() == raft.Leader && g.raft.CurrentTerm() == term {
 		return
@@ -427,7 +427,7 @@ func (g *Group) length() time.Duration {
 	return g.fence.length
 }
 
-// Standing returns what this node knows of the group now.
+// Standing returns the status of the group, as this node sees it now.
 func (g *Group) Standing() Standing {
 	term, until := g.fence.until()
 	_, leader := g.raft.LeaderWithID()
@@ -444,50 +444,50 @@ func (g *Group) Standing() Standing {
 	return s
 }
 
-// Changed returns a channel that is closed when the group's state or standing changes. Take
-// it before reading them.
+// Changed returns a channel that is closed when the group's state or status changes. Call it before
+// reading them.
 func (g *Group) Changed() <-chan struct{} { return g.changed.Wait() }
 
 // Name returns the group's name.
 func (g *Group) Name() string { return g.name }
 
-// State returns the newest replicated state that is applied here. It is not changed.
+// State returns the newest replicated state that this node has applied. The state is immutable.
 func (g *Group) State() *state.State { return g.machine.state.Load() }
 
-// States are the hashes of the default group's newest states, for a comparison among members.
+// States returns the hashes of the default group's newest states, which members compare.
 func (g *Group) States() *state.Divergence { return g.machine.kept }
 
-// Stopped says why this node does not follow the log any more, or is nil.
+// Stopped returns why this node has stopped applying the log, or nil.
 func (g *Group) Stopped() error { return g.machine.stopped() }
 
-// Leader returns the leader that this node knows of, and where it is, or "".
+// Leader returns the ID and address of the leader that this node knows of, or empty strings.
 func (g *Group) Leader() (nodeID, address string) {
 	at, id := g.raft.LeaderWithID()
 	return string(id), string(at)
 }
 
-// Position returns how far this node has come: its newest term, and its log's last index.
+// Position returns this node's current term and last log index.
 func (g *Group) Position() identity.Position {
 	return identity.Position{Term: g.raft.CurrentTerm(), Index: g.raft.LastIndex()}
 }
 
-// Watch has it noted how far other nodes are known to have come.
+// Watch makes the group record in h which votes and entries other nodes have acknowledged.
 func (g *Group) Watch(h *identity.Holders) { g.trans.acked.Store(&h) }
 
-// Speaks tells whether this node follows a process in a term, by what it has heard.
-func (g *Group) Speaks(term uint64, process string) bool { return g.fence.speaks(term, process) }
+// Speaks reports whether process is this node's leader in term, judged by the messages received.
+func (g *Group) Speaks(term uint64, process string) bool { return g.fence.isLeader(term, process) }
 
-// Bound returns for how long this voter's promises keep it from voting for a node.
-func (g *Group) Bound(nodeID string) time.Duration { return g.fence.bound(nodeID) }
+// Bound returns the remaining promise time, during which this voter must not vote for the node.
+func (g *Group) Bound(nodeID string) time.Duration { return g.fence.promiseLeft(nodeID) }
 
-// Barred says why this node takes part in nothing any more, or is "".
+// Barred returns why this node is fenced out of the group, or "".
 func (g *Group) Barred() string {
 	g.fence.mu.Lock()
 	defer g.fence.mu.Unlock()
-	return g.fence.barred
+	return g.fence.fencedOut
 }
 
-// Streams returns how many connections there are on which a node may speak Raft.
+// Streams returns the number of inbound Raft connections from a node.
 func (g *Group) Streams(nodeID string) int {
 	inner, ok := g.trans.networkTransport.(interface{ streamsFrom(string) int })
 	if !ok {
@@ -496,63 +496,62 @@ func (g *Group) Streams(nodeID string) int {
 	return inner.streamsFrom(nodeID)
 }
 
-// Unfit says why this node does not stand for election, or is "".
+// Unfit returns the fault that keeps this node from campaigning, or "".
 func (g *Group) Unfit() string { return g.trans.diskFault() }
 
-// Raft returns the group's Raft, whose leadership grants nothing.
+// Raft returns the group's Raft. Raft leadership alone does not permit a node to own addresses.
 func (g *Group) Raft() *raft.Raft { return g.raft }
 
-// Shortened tells whether no lease runs any more that is longer than the present
-// timing grants.
+// Shortened reports whether all leases that relied on an earlier, longer promise have ended.
 func (g *Group) Shortened() bool { return g.fence.shortened() }
 
-// RefreshLease tells the sink the present end of the lease: of use to an owner
-// that has just opened its gate and would else wait for the next acknowledgement.
-func (g *Group) RefreshLease() { g.fence.tick() }
+// RefreshLease reports the current end of the lease to the sink. An owner that has just opened its
+// gate calls it, to avoid waiting for the next acknowledgement.
+func (g *Group) RefreshLease() { g.fence.renew() }
 
-// Contact returns the time since a voter last acknowledged this leader.
+// Contact returns the age of the newest request from this leader that a voter has acknowledged.
 func (g *Group) Contact(nodeID string) (time.Duration, bool) { return g.fence.contact(nodeID) }
 
-// LastRelease returns the last hand-over that this node was told of and how long ago.
+// LastRelease returns the last release that this node received, and its age.
 func (g *Group) LastRelease() (Release, time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.release, g.now() - g.releaseAt
 }
 
-// A HeardLeader is another node that led, as this one has heard it.
+// A HeardLeader is another node from which this node has received messages as leader.
 type HeardLeader struct {
 	NodeID string
 	Term   uint64
-	// At is when it was last heard.
+	// At is when the last message arrived.
 	At time.Duration
 }
 
-// HeardLeaders returns the two leaders that this node has heard last, the newest
-// first; the zero value for none.
+// HeardLeaders returns the last two leaders that this node heard from, newest first. Unused
+// elements are zero.
 func (g *Group) HeardLeaders() [2]HeardLeader {
 	g.fence.mu.Lock()
 	defer g.fence.mu.Unlock()
 	return g.fence.leaders
 }
 
-// Bar ends this node's part in the group, as it may not speak for its identity.
+// Bar fences this node out of the group, because it may no longer use its identity.
 func (g *Group) Bar(why string) {
-	g.fence.bar(why)
+	g.fence.fenceOut(why)
 	Signal(g.led)
 	g.changed.Notify()
 }
 
-// Unhold ends what Options.Held began.
+// Unhold ends the start-up hold; see Options.Held.
 func (g *Group) Unhold() {
-	g.fence.unhold()
+	g.fence.endStartupHold()
 	Signal(g.role)
 	Signal(g.hear)
 	g.changed.Notify()
 }
 
-// Holder returns the leader that this node heard last, its term, and how long
-// ago: what a new leader knows of the one before it.
+// Holder returns the last leader that this node heard from, its term, and the time since. On a new
+// leader, that is its predecessor.
 func (g *Group) Holder() (nodeID string, term uint64, ago time.Duration) {
 	g.fence.mu.Lock()
 	defer g.fence.mu.Unlock()

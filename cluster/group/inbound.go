@@ -20,22 +20,21 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 )
 
-// What comes in over Raft connections. The bytes are those of raft.NetworkTransport. That
-// one trusts whoever connects with any amount of memory, any name in a header and the time
-// of Raft's main loop.
+// Limits for inbound Raft connections. The wire format is that of raft.NetworkTransport, which lets
+// any peer use unlimited memory, put any name in a header, and block Raft's main loop.
 const (
-	// arriveTimeout bounds how long a message may take to arrive once it has begun.
+	// arriveTimeout limits the time from the first byte of a message to its last.
 	arriveTimeout = 10 * time.Second
-	// progressTimeout bounds each pause while a snapshot arrives.
+	// progressTimeout limits each pause while a snapshot arrives.
 	progressTimeout = 5 * time.Second
-	// snapshotTimeout bounds the arrival of a whole snapshot.
+	// snapshotTimeout limits the arrival of a whole snapshot.
 	snapshotTimeout = 2 * time.Minute
-	// maxSnapshot bounds a snapshot of the replicated state in bytes.
+	// maxSnapshot limits the size of a snapshot in bytes.
 	maxSnapshot = state.MaxState
-	// maxLarge is how many messages over maxSmall are held at a time.
+	// maxLarge limits how many messages larger than maxSmall are in memory at once.
 	maxLarge = 4
-	// maxStreams is how many Raft connections one member may have: the sender keeps
-	// poolSize idle, and uses some for heartbeats, logs and votes at once.
+	// maxStreams limits the Raft connections of one member. A sender keeps poolSize of them idle,
+	// and uses several at once for heartbeats, entries and votes.
 	maxStreams = 32
 )
 
@@ -48,13 +47,13 @@ const (
 	wireRequestPreVote
 )
 
-// An inbound receives a group's requests, and is the other half of an outbound. Each
-// message is bounded before it is decoded, speaks for the member whose certificate
-// the connection has shown, and cannot take more down than its own connection.
+// An inbound receives the requests that a peer's outbound sends. It checks the size of each message
+// before decoding it, and requires the sender to match the connection's certificate. A bad message
+// ends only its own connection.
 type inbound struct {
 	layer net.Listener
 	log   *slog.Logger
-	// snapshot checks the content of a snapshot before Raft sees it.
+	// snapshot validates the content of a snapshot before Raft sees it.
 	snapshot func([]byte) error
 
 	consumer chan raft.RPC
@@ -65,19 +64,19 @@ type inbound struct {
 	mu        sync.Mutex
 	closed    bool
 	heartbeat func(raft.RPC)
-	streams   map[net.Conn]string // with the member's ID
+	streams   map[net.Conn]string // the value is the member's ID
 	wg        sync.WaitGroup
 }
 
-// A Speaker is who a Raft connection was authenticated as.
+// A Speaker is the authenticated sender on a Raft connection.
 type Speaker struct {
 	ID string
-	// Boot is that of the Run, "" for a program that knows of none.
+	// Boot identifies the sender's process (see identity.Run). It is "" if the sender has none.
 	Boot string
 }
 
-// Key tells the runs of a node apart where promises are concerned: they are made to a
-// process, as another one with the same name may be on another machine.
+// Key identifies the process to which a promise is made. The node ID is not enough, because a
+// process with the same ID may run on another machine.
 func (s Speaker) Key() string {
 	if s.Boot == "" {
 		return s.ID
@@ -85,24 +84,24 @@ func (s Speaker) Key() string {
 	return s.ID + "#" + s.Boot
 }
 
-// nodeOf returns the node of a key.
+// nodeOf returns the node ID within a Speaker's key.
 func nodeOf(key string) string {
 	id, _, _ := strings.Cut(key, "#")
 	return id
 }
 
-// speakerOf returns whose request it is; id is what its header says, for requests that
-// did not come from a network.
+// speakerOf returns the sender of a request. For a request that did not come from the network, it
+// uses id, which is from the header.
 func speakerOf(rpc raft.RPC, id []byte) Speaker {
-	if s, ok := rpc.Reader.(*speech); ok {
+	if s, ok := rpc.Reader.(*senderReader); ok {
 		return s.from
 	}
 	return Speaker{ID: string(id)}
 }
 
-// A speech is the Reader of every request from the network: what Raft reads of a
-// snapshot, and whose request it is.
-type speech struct {
+// A senderReader is the Reader of every request from the network. It carries the authenticated
+// sender, and the content of a snapshot.
+type senderReader struct {
 	io.Reader
 	from Speaker
 }
@@ -120,7 +119,7 @@ func receiveOn(layer net.Listener, log *slog.Logger, snapshot func([]byte) error
 		for {
 			conn, err := layer.Accept()
 			if err != nil {
-				return // closed; nothing else ends a queue of connections
+				return // Accept fails only when the listener is closed
 			}
 			in.begin(conn)
 		}
@@ -128,7 +127,7 @@ func receiveOn(layer net.Listener, log *slog.Logger, snapshot func([]byte) error
 	return in
 }
 
-// begin serves a connection, unless its member has too many.
+// begin serves a connection, unless its member already has too many.
 func (in *inbound) begin(conn net.Conn) {
 	from := Speaker{}
 	if t, ok := conn.(*port.Conn); ok {
@@ -158,16 +157,16 @@ func (in *inbound) begin(conn net.Conn) {
 	}()
 }
 
-// errMessage marks what only a broken or hostile member sends.
+// errMessage marks a message that only a faulty or hostile member would send.
 var errMessage = errors.New("invalid message")
 
-// serve answers one connection's requests until it ends. A panic is its end, and not
-// the daemon's.
+// serve replies to the requests of one connection until it ends. A panic ends the connection, not
+// the daemon.
 func (in *inbound) serve(conn net.Conn, from Speaker) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			err = fmt.Errorf("%w: it made this node panic: %v", errMessage, p)
-			in.log.Error("panic while answering a member", "member", from.ID, "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
+			err = fmt.Errorf("%w: it caused a panic on this node: %v", errMessage, p)
+			in.log.Error("panic while handling a request from a member", "member", from.ID, "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
 		}
 	}()
 	r, w := bufio.NewReader(conn), bufio.NewWriter(conn)
@@ -200,7 +199,7 @@ func (in *inbound) serve(conn net.Conn, from Speaker) (err error) {
 	}
 }
 
-// read takes one request from a connection. free gives back what it holds.
+// read reads one request from a connection. free releases the request's slot for large messages.
 func (in *inbound) read(conn net.Conn, r *bufio.Reader, kind byte, from Speaker) (rpc raft.RPC, heartbeat bool, free func(), err error) {
 	conn.SetReadDeadline(time.Now().Add(arriveTimeout))
 	held := false
@@ -223,7 +222,7 @@ func (in *inbound) read(conn net.Conn, r *bufio.Reader, kind byte, from Speaker)
 			held = true
 			return nil
 		case <-time.After(arriveTimeout):
-			return fmt.Errorf("%w: too many large ones at once", errMessage)
+			return fmt.Errorf("%w: too many large messages at once", errMessage)
 		case <-in.done:
 			return raft.ErrTransportShutdown
 		}
@@ -240,8 +239,8 @@ func (in *inbound) read(conn net.Conn, r *bufio.Reader, kind byte, from Speaker)
 	case wireInstallSnapshot:
 		rpc.Command = &raft.InstallSnapshotRequest{}
 	case wireTimeoutNow:
-		// A hand-over needs none: see Group.Released.
-		return rpc, false, free, fmt.Errorf("%w: TimeoutNow, which no member sends", errMessage)
+		// Transfers do not use this message; see Group.Released.
+		return rpc, false, free, fmt.Errorf("%w: TimeoutNow is not accepted from the network", errMessage)
 	default:
 		return rpc, false, free, fmt.Errorf("%w: unknown kind %d", errMessage, kind)
 	}
@@ -256,17 +255,17 @@ func (in *inbound) read(conn net.Conn, r *bufio.Reader, kind byte, from Speaker)
 	}
 	header := rpc.Command.(raft.WithRPCHeader).GetRPCHeader()
 	if string(header.ID) != from.ID {
-		return rpc, false, free, fmt.Errorf("%w: it speaks for node %q", errMessage, clip(string(header.ID)))
+		return rpc, false, free, fmt.Errorf("%w: the header names node %q, which is not the sender", errMessage, clip(string(header.ID)))
 	}
-	said := &speech{Reader: bytes.NewReader(nil), from: from}
+	content := &senderReader{Reader: bytes.NewReader(nil), from: from}
 	switch req := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
 		heartbeat = isHeartbeat(req)
 	case *raft.InstallSnapshotRequest:
 		if req.Size < 0 || req.Size > maxSnapshot {
-			return rpc, false, free, fmt.Errorf("%w: a snapshot of %d bytes, allowed are %d", errMessage, req.Size, maxSnapshot)
+			return rpc, false, free, fmt.Errorf("%w: a snapshot of %d bytes; the limit is %d", errMessage, req.Size, maxSnapshot)
 		}
-		// All of it is here before Raft, which would wait for it in its main loop.
+		// Read the whole snapshot first. Raft would wait for it in its main loop.
 		if err := grow(); err != nil {
 			return rpc, false, free, err
 		}
@@ -277,15 +276,15 @@ func (in *inbound) read(conn net.Conn, r *bufio.Reader, kind byte, from Speaker)
 		if err := in.snapshot(data); err != nil {
 			return rpc, false, free, fmt.Errorf("%w: %w", errMessage, err)
 		}
-		said.Reader = bytes.NewReader(data)
+		content.Reader = bytes.NewReader(data)
 	}
 	conn.SetReadDeadline(time.Time{})
-	rpc.Reader = said
+	rpc.Reader = content
 	return rpc, heartbeat, free, nil
 }
 
-// checkSnapshot tells whether a snapshot is one. What only a newer program understands
-// passes: this node says so then, and stops.
+// checkSnapshot validates a snapshot. It accepts one that only a newer version understands, so that
+// this node reports the problem and halts.
 func checkSnapshot(b []byte) error {
 	_, err := state.Read(bytes.NewReader(b))
 	if _, newer := errors.AsType[*state.NewerError](err); newer {
@@ -294,7 +293,7 @@ func checkSnapshot(b []byte) error {
 	return err
 }
 
-// clip shortens what a peer wrote to what a log line can bear.
+// clip truncates text from a peer to a length that suits a log line.
 func clip(s string) string {
 	if len(s) > 64 {
 		return s[:64] + "..."
@@ -302,13 +301,13 @@ func clip(s string) string {
 	return s
 }
 
-// isHeartbeat tells whether raft.NetworkTransport would take a request for one.
+// isHeartbeat reports whether raft.NetworkTransport would treat a request as a heartbeat.
 func isHeartbeat(req *raft.AppendEntriesRequest) bool {
 	return req.Term != 0 && len(req.Addr) > 0 &&
 		req.PrevLogEntry == 0 && req.PrevLogTerm == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0
 }
 
-// readSnapshot reads size bytes, as long as they keep coming.
+// readSnapshot reads size bytes. It fails if the sender pauses or takes too long.
 func readSnapshot(conn net.Conn, r io.Reader, size int64) ([]byte, error) {
 	end := time.Now().Add(snapshotTimeout)
 	var buf bytes.Buffer
@@ -325,7 +324,7 @@ func readSnapshot(conn net.Conn, r io.Reader, size int64) ([]byte, error) {
 	return buf.Bytes(), nil
 }
 
-// dispatch gives a request to whoever receives, and waits for the answer.
+// dispatch passes a request to the heartbeat handler or the consumer, and waits for the reply.
 func (in *inbound) dispatch(rpc raft.RPC, heartbeat bool) raft.RPCResponse {
 	answers := make(chan raft.RPCResponse, 1)
 	rpc.RespChan = answers
@@ -360,7 +359,7 @@ func (in *inbound) SetHeartbeatHandler(handle func(raft.RPC)) {
 	in.heartbeat = handle
 }
 
-// streamsFrom returns how many connections of a node there are.
+// streamsFrom returns the number of connections from a node.
 func (in *inbound) streamsFrom(id string) int {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -377,7 +376,7 @@ func (in *inbound) count(id string) int {
 	return n
 }
 
-// Close waits for the connections' ends.
+// Close closes the listener and all connections, and waits for their handlers.
 func (in *inbound) Close() error {
 	in.mu.Lock()
 	if !in.closed {

@@ -25,7 +25,7 @@ func FuzzRequest(f *testing.F) {
 		rpc, _, free, err := in.read(conn, bufio.NewReader(bytes.NewReader(body)), kind, Speaker{ID: "b"})
 		if err == nil {
 			free()
-			err = examine(rpc.Command, logView{term: 7, termAt: func(uint64) uint64 { return 0 }})
+			err = validate(rpc.Command, logView{term: 7, termAt: func(uint64) uint64 { return 0 }})
 		}
 		if len(in.large) > 0 {
 			t.Error("the place for a large message is kept")
@@ -50,7 +50,7 @@ func FuzzAnswer(f *testing.F) {
 		var appended raft.AppendEntriesResponse
 		for _, resp := range []any{new(raft.RequestVoteResponse), new(raft.RequestPreVoteResponse), new(raft.InstallSnapshotResponse), &appended} {
 			s := stream{r: bufio.NewReader(bytes.NewReader(b))}
-			if s.answer(resp) != nil || resp != &appended || examineAnswer("b", appended.RPCHeader, appended.Term, own) != nil {
+			if s.receive(resp) != nil || resp != &appended || validateReply("b", appended.RPCHeader, appended.Term, own) != nil {
 				continue
 			}
 			if id := string(appended.ID); id != "" && id != "b" || appended.Term > math.MaxUint64/2 {

@@ -8,8 +8,8 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 )
 
-// FollowList puts what this group may own by a state of the default group into its own log,
-// if that has something else. Only the leader can. The state may be an old one.
+// FollowList commits to this group's log the addresses that it may own according to s, a state of
+// the default group, if they differ. It works only on the leader. s may be outdated.
 func (g *Group) FollowList(ctx context.Context, s *state.State) error {
 	if has := g.State(); s.FeatureLevel() > has.FeatureLevel() {
 		if err := g.Apply(ctx, state.Command{Raise: &state.RaiseCommand{Level: s.FeatureLevel()}}); err != nil {

@@ -13,28 +13,27 @@ type network struct {
 	*inbound
 	*outbound
 	self raft.ServerID
-	// address is where other nodes reach this one now.
+	// address returns this node's current advertised address.
 	address func() string
 }
 
-// NewNetwork makes a transport over stream for the node self. address is where other nodes
-// reach it now, and heartbeat the present timeout, see Retime. log is told of members that
-// send what no member should.
+// NewNetwork returns a transport over stream for the node self. address returns the node's current
+// advertised address. heartbeat is the current heartbeat timeout; see Retime. Invalid messages from
+// members are logged to log.
 func NewNetwork(stream *port.StreamLayer, self string, address func() string, heartbeat time.Duration, log *slog.Logger) *network {
 	return &network{receiveOn(stream, log, checkSnapshot), newOutbound(stream.Dial, heartbeat), raft.ServerID(self), address}
 }
 
-// Close implements raft.WithClose. It waits for the connections' ends.
+// Close implements raft.WithClose. It waits until the connections have ended.
 func (n *network) Close() error {
 	n.outbound.close()
 	return n.inbound.Close()
 }
 
-// LocalAddr implements raft.Transport: the address is the advertised one rather than the
-// one listened on.
+// LocalAddr implements raft.Transport. It returns the advertised address, not the listen address.
 func (n *network) LocalAddr() raft.ServerAddress { return raft.ServerAddress(n.address()) }
 
-// EncodePeer implements raft.Transport. Raft knows its own address from when it was opened.
+// EncodePeer implements raft.Transport. It corrects this node's address, which Raft read only once.
 func (n *network) EncodePeer(id raft.ServerID, address raft.ServerAddress) []byte {
 	if id == n.self {
 		return []byte(n.address())

@@ -15,33 +15,33 @@ import (
 )
 
 const (
-	// poolSize is how many idle connections to each node are kept.
+	// poolSize is the number of idle connections kept to each node.
 	poolSize = 4
-	// snapshotShare is how much of a snapshot is given the time of one answer.
+	// A snapshot gets one extra reply timeout for every snapshotShare bytes.
 	snapshotShare = 256 << 10
 )
 
-// answerTimeout is how long an answer is waited for: a connection that has gone
-// silent is given up and dialled anew, rather than left to TCP's back-off.
+// answerTimeout returns how long to wait for a reply. After that the connection is closed and
+// dialled again, which is faster than waiting for TCP's backoff.
 func answerTimeout(heartbeat time.Duration) time.Duration {
 	return max(2*heartbeat, 500*time.Millisecond)
 }
 
-// An outbound sends a group's requests, and is the other half of an inbound. The bytes are
-// those of raft.NetworkTransport, which gives each connection a buffer of 256 KiB: with many
-// groups that would be most of what a node holds in memory.
+// An outbound sends a group's requests to a peer's inbound. The wire format is that of
+// raft.NetworkTransport. That type allocates 256 KiB for each connection, which with many groups
+// would be most of a node's memory.
 type outbound struct {
 	dial func(nodeID, address string, timeout time.Duration) (net.Conn, error)
-	// heartbeat is the present timeout.
+	// heartbeat is the current heartbeat timeout.
 	heartbeat atomic.Int64
 
 	mu     sync.Mutex
 	closed bool
-	open   map[*stream]bool // true while it is idle
+	open   map[*stream]bool // the value is true while the stream is idle
 }
 
-// A stream is a connection on which one request at a time is answered. It is kept for the
-// node and the address that it was opened for: nobody else who is found there is asked.
+// A stream is a connection that carries one request at a time. It is reused only for the same node
+// and address, so that another node at that address is never asked by mistake.
 type stream struct {
 	net.Conn
 	r       *bufio.Reader
@@ -56,13 +56,13 @@ func newOutbound(dial func(nodeID, address string, timeout time.Duration) (net.C
 	return o
 }
 
-// Retime says how long answers are waited for, as a heartbeat timeout.
+// Retime sets the heartbeat timeout, from which the reply timeout is derived.
 func (o *outbound) Retime(heartbeat time.Duration) { o.heartbeat.Store(int64(heartbeat)) }
 
 func (o *outbound) timeout() time.Duration { return answerTimeout(time.Duration(o.heartbeat.Load())) }
 
-// take returns an idle stream to a node, or a new one.
-func (o *outbound) take(node raft.ServerID, address raft.ServerAddress) (*stream, error) {
+// get returns an idle stream to a node, or dials a new one.
+func (o *outbound) get(node raft.ServerID, address raft.ServerAddress) (*stream, error) {
 	o.mu.Lock()
 	for s, idle := range o.open {
 		if e, ok := s.Conn.(interface{ Ended() bool }); idle && ok && e.Ended() {
@@ -92,8 +92,8 @@ func (o *outbound) take(node raft.ServerID, address raft.ServerAddress) (*stream
 	return s, nil
 }
 
-// leave gives a stream back; one that is not good any more, or one too many, is closed.
-func (o *outbound) leave(s *stream, good bool) {
+// put returns a stream to the pool. It closes the stream if it is unusable or the pool is full.
+func (o *outbound) put(s *stream, good bool) {
 	o.mu.Lock()
 	idle := 0
 	for other, is := range o.open {
@@ -108,32 +108,32 @@ func (o *outbound) leave(s *stream, good bool) {
 	}
 	o.mu.Unlock()
 	if !good {
-		s.Close() // which may have to say so
+		s.Close() // outside the lock, because closing may write to the peer
 	}
 }
 
-// errAnswered is what a node answered instead of a response.
+// errAnswered is an error that the peer sent in place of a response.
 type errAnswered string
 
 // Error implements error.
 func (e errAnswered) Error() string { return string(e) }
 
-// call sends one request, and what follows it, and waits for the answer.
+// call sends one request, then the content of follows if that is not nil, and waits for the reply.
 func (o *outbound) call(id raft.ServerID, target raft.ServerAddress, kind byte, args, resp any, follows io.Reader, within time.Duration) error {
-	s, err := o.take(id, target)
+	s, err := o.get(id, target)
 	if err != nil {
 		return err
 	}
-	s.SetDeadline(time.Now().Add(within)) // one that is closed says so when it is used
-	if err = s.ask(kind, args, follows); err == nil {
-		err = s.answer(resp)
+	s.SetDeadline(time.Now().Add(within)) // if the stream is closed, the next write fails
+	if err = s.send(kind, args, follows); err == nil {
+		err = s.receive(resp)
 	}
 	_, answered := errors.AsType[errAnswered](err)
-	o.leave(s, (err == nil || answered) && follows == nil)
+	o.put(s, (err == nil || answered) && follows == nil)
 	return err
 }
 
-func (s *stream) ask(kind byte, args any, follows io.Reader) error {
+func (s *stream) send(kind byte, args any, follows io.Reader) error {
 	if err := s.w.WriteByte(kind); err != nil {
 		return err
 	}
@@ -148,16 +148,16 @@ func (s *stream) ask(kind byte, args any, follows io.Reader) error {
 	return s.w.Flush()
 }
 
-// answer reads an error's text and a response, both of which are there always.
-func (s *stream) answer(resp any) error {
+// receive reads a reply, which always consists of an error text and a response.
+func (s *stream) receive(resp any) error {
 	var text string
 	for _, value := range []any{&text, resp} {
 		b, err := readValue(s.r, maxSmall, nil)
 		if err != nil {
-			return fmt.Errorf("read answer: %w", err)
+			return fmt.Errorf("read reply: %w", err)
 		}
 		if err := codec.NewDecoderBytes(b, plainCodec).Decode(value); err != nil {
-			return fmt.Errorf("read answer: %w", err)
+			return fmt.Errorf("read reply: %w", err)
 		}
 	}
 	if text != "" {
@@ -181,12 +181,12 @@ func (o *outbound) RequestPreVote(id raft.ServerID, target raft.ServerAddress, a
 	return o.call(id, target, wireRequestPreVote, args, resp, nil, o.timeout())
 }
 
-// InstallSnapshot implements raft.Transport. A large snapshot has more time.
+// InstallSnapshot implements raft.Transport. The timeout grows with the size of the snapshot.
 func (o *outbound) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	return o.call(id, target, wireInstallSnapshot, args, resp, data, o.timeout()*time.Duration(1+args.Size/snapshotShare))
 }
 
-// TimeoutNow implements raft.Transport. No member sends it: see Group.Released.
+// TimeoutNow implements raft.Transport. The message is never sent; see Group.Released.
 func (o *outbound) TimeoutNow(raft.ServerID, raft.ServerAddress, *raft.TimeoutNowRequest, *raft.TimeoutNowResponse) error {
 	return errNotReleased
 }

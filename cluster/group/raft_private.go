@@ -15,26 +15,26 @@ import (
 const (
 	// raftVersion is the version of hashicorp/raft whose private fields this file knows.
 	raftVersion = "v1.8.0"
-	// restFor multiplies the heartbeat timeout of a follower while its leader is healthy.
-	restFor = 50
-	// noLease is long enough to disable Raft's own leader lease. keepInTouch replaces it.
+	// relaxFactor multiplies the heartbeat timeout of a follower while its leader is healthy.
+	relaxFactor = 50
+	// noLease is long enough to disable Raft's own leader lease. checkQuorum replaces it.
 	noLease = 24 * time.Hour
 )
 
-// A tuner changes the timeouts of a running Raft, which reads its configuration again whenever it
+// raftTimers changes the timeouts of a running Raft, which reads its configuration again whenever it
 // sets a timer. Raft.ReloadConfig cannot do this: it does not change LeaderLeaseTimeout, and it
 // requires LeaderLeaseTimeout <= HeartbeatTimeout <= ElectionTimeout. Reads use the public API.
 // Callers must serialize changes.
-type tuner struct {
+type raftTimers struct {
 	raft *raft.Raft
 	conf *atomic.Value // Raft.conf, which holds a raft.Config
 	// follower and leader are Raft.followerNotifyCh and Raft.leaderNotifyCh.
 	follower, leader chan struct{}
 }
 
-// tunerOf finds the private fields of r. It detects a field that was renamed or changed its type.
+// newRaftTimers finds the private fields of r. It detects a field that was renamed or changed its type.
 // It cannot detect a field that changed its meaning.
-func tunerOf(r *raft.Raft) (*tuner, error) {
+func newRaftTimers(r *raft.Raft) (*raftTimers, error) {
 	conf, err := privateField[atomic.Value](r, "conf")
 	if err != nil {
 		return nil, err
@@ -50,7 +50,7 @@ func tunerOf(r *raft.Raft) (*tuner, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &tuner{raft: r, conf: conf, follower: *follower, leader: *leader}, nil
+	return &raftTimers{raft: r, conf: conf, follower: *follower, leader: *leader}, nil
 }
 
 // privateField returns a pointer to the named field of r, which must have type T.
@@ -63,35 +63,35 @@ func privateField[T any](r *raft.Raft, name string) (*T, error) {
 }
 
 // timeout returns the group's heartbeat timeout. Raft's ElectionTimeout always equals it.
-func (t *tuner) timeout() time.Duration { return t.raft.ReloadableConfig().ElectionTimeout }
+func (t *raftTimers) timeout() time.Duration { return t.raft.ReloadableConfig().ElectionTimeout }
 
-func (t *tuner) config() raft.Config { return t.conf.Load().(raft.Config) }
+func (t *raftTimers) config() raft.Config { return t.conf.Load().(raft.Config) }
 
 // set applies a heartbeat timeout. Raft's follower timeout is slightly shorter, because Raft
 // records contact with the leader slightly later than the fence does.
-func (t *tuner) set(timeout time.Duration) { t.store(timeout, timeout-wakeEarly, noLease) }
+func (t *raftTimers) set(timeout time.Duration) { t.store(timeout, timeout-wakeEarly, noLease) }
 
-// rest lengthens Raft's HeartbeatTimeout until the next call of set. Raft then rarely checks for
+// relax lengthens Raft's HeartbeatTimeout until the next call of set. Raft then rarely checks for
 // leader failure, and would send heartbeats just as rarely.
-func (t *tuner) rest() { t.store(t.timeout(), restFor*t.timeout(), noLease) }
+func (t *raftTimers) relax() { t.store(t.timeout(), relaxFactor*t.timeout(), noLease) }
 
-// rests reports whether the longer HeartbeatTimeout is in effect.
-func (t *tuner) rests() bool {
+// relaxed reports whether the longer HeartbeatTimeout is in effect.
+func (t *raftTimers) relaxed() bool {
 	c := t.raft.ReloadableConfig()
 	return c.HeartbeatTimeout > c.ElectionTimeout
 }
 
-// plain applies timeouts that pass raft.ValidateConfig.
-func (t *tuner) plain(timeout time.Duration) { t.store(timeout, timeout, timeout) }
+// setValid applies timeouts that pass raft.ValidateConfig.
+func (t *raftTimers) setValid(timeout time.Duration) { t.store(timeout, timeout, timeout) }
 
-func (t *tuner) store(election, heartbeat, lease time.Duration) {
+func (t *raftTimers) store(election, heartbeat, lease time.Duration) {
 	c := t.config()
 	c.ElectionTimeout, c.HeartbeatTimeout, c.LeaderLeaseTimeout = election, heartbeat, lease
 	t.conf.Store(c)
 }
 
 // wake makes a follower check its timeout now, and a leader send heartbeats now.
-func (t *tuner) wake() {
+func (t *raftTimers) wake() {
 	Signal(t.follower)
 	Signal(t.leader)
 }

@@ -42,7 +42,7 @@ func TestPrivateFieldsOfRaft(t *testing.T) {
 	if _, err := privateField[int](r, "missing"); err == nil {
 		t.Error("a missing field was accepted")
 	}
-	timers, err := tunerOf(r)
+	timers, err := newRaftTimers(r)
 	if err != nil {
 		t.Fatal(err)
 	}

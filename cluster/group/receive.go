@@ -7,15 +7,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// SetHeartbeatHandler implements raft.Transport. Heartbeats bypass Raft's main
-// loop, so that a slow disk does not look like a dead leader, but only those of
-// a leader that the main loop has accepted: Raft must not learn of a leader from
-// two goroutines.
+// SetHeartbeatHandler implements raft.Transport. Heartbeats bypass Raft's main loop, so that a slow
+// disk does not look like a dead leader. This applies only to a leader that the main loop has
+// accepted, because Raft must not learn of a leader from two goroutines.
 func (t *leaseTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	t.handle.Store(&handle)
 	t.networkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		req, ok := rpc.Command.(*raft.AppendEntriesRequest)
-		if !ok || !t.admits(req) || examine(req, t.own()) != nil || !t.follows(req.Term, speakerOf(rpc, req.ID)) {
+		if !ok || !t.admits(req) || validate(req, t.own()) != nil || !t.follows(req.Term, speakerOf(rpc, req.ID)) {
 			t.receive(rpc)
 			return
 		}
@@ -23,21 +22,21 @@ func (t *leaseTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	})
 }
 
-// admits tells whether a request is a member's, as far as this node's own state says. One
-// that was removed may still lead or stand in a group whose configuration it is in.
+// admits reports whether the sender of a request is a member according to this node's state. A
+// removed node may still lead or campaign in a group whose configuration lists it.
 func (t *leaseTransport) admits(request any) bool {
 	r, ok := request.(raft.WithRPCHeader)
-	return !ok || t.fence.counts(string(r.GetRPCHeader().ID))
+	return !ok || t.fence.isMember(string(r.GetRPCHeader().ID))
 }
 
-// follows tells whether Raft has accepted a leader of term through its main loop.
+// follows reports whether Raft's main loop has accepted from as the leader of term.
 func (t *leaseTransport) follows(term uint64, from Speaker) bool {
 	following := t.following.Load()
 	f := t.followed.Load()
 	return f != nil && *f == leaderTerm{term, from.Key()} && following != nil && (*following)()
 }
 
-// heartbeat gives Raft a heartbeat of the leader that it follows.
+// heartbeat passes a heartbeat from the accepted leader to Raft's fast path.
 func (t *leaseTransport) heartbeat(rpc raft.RPC, req *raft.AppendEntriesRequest) raft.RPCResponse {
 	t.fence.heard(req.Term, speakerOf(rpc, req.ID).Key())
 	answers := make(chan raft.RPCResponse, 1)
@@ -46,13 +45,13 @@ func (t *leaseTransport) heartbeat(rpc raft.RPC, req *raft.AppendEntriesRequest)
 	select {
 	case r := <-answers:
 		return t.agree(req.Term, r)
-	default: // Raft answers before it returns, unless it is shut down
+	default: // the handler replies before it returns, unless Raft is shut down
 		return raft.RPCResponse{Error: raft.ErrTransportShutdown}
 	}
 }
 
-// receive applies the rules to one request from a peer and gives it to Raft. It
-// does not wait for the answer.
+// receive applies the lease rules to a peer's request and passes it to Raft. It does not wait for
+// the reply.
 func (t *leaseTransport) receive(rpc raft.RPC) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -64,8 +63,8 @@ func (t *leaseTransport) receive(rpc raft.RPC) {
 	go func() {
 		defer t.wg.Done()
 		defer func() {
-			if p := recover(); p != nil { // it ends this request, not the daemon
-				rpc.Respond(nil, fmt.Errorf("%w: it made this node panic: %v", errMessage, p))
+			if p := recover(); p != nil { // a panic ends this request, not the daemon
+				rpc.Respond(nil, fmt.Errorf("%w: it caused a panic on this node: %v", errMessage, p))
 			}
 		}()
 		own := t.own()
@@ -73,7 +72,7 @@ func (t *leaseTransport) receive(rpc raft.RPC) {
 			rpc.Respond(nil, errNotMember)
 			return
 		}
-		if err := examine(rpc.Command, own); err != nil {
+		if err := validate(rpc.Command, own); err != nil {
 			rpc.Respond(nil, err)
 			return
 		}
@@ -95,7 +94,7 @@ func (t *leaseTransport) receive(rpc raft.RPC) {
 		case *raft.InstallSnapshotRequest:
 			t.fence.heard(req.Term, speakerOf(rpc, req.ID).Key())
 			if req.LastLogIndex <= own.commit && req.Term >= own.term {
-				// All of it is here, and Raft would go back to it.
+				// This node has committed all of it, and Raft would roll back to the snapshot.
 				rpc.RespChan <- t.agree(req.Term, raft.RPCResponse{Response: &raft.InstallSnapshotResponse{Term: req.Term, Success: true}})
 				return
 			}
@@ -107,7 +106,7 @@ func (t *leaseTransport) receive(rpc raft.RPC) {
 		case *raft.RequestVoteRequest:
 			t.vote(rpc, req)
 		case *raft.TimeoutNowRequest:
-			// Raft would stand for election again although it has won already.
+			// Raft would campaign again even if it has already won.
 			if following := t.following.Load(); following != nil && !(*following)() {
 				rpc.Respond(&raft.TimeoutNowResponse{}, nil)
 				return
@@ -127,20 +126,20 @@ func (t *leaseTransport) own() logView {
 	return logView{}
 }
 
-// agree withholds Raft's consent to the leader of term if this node has helped a
-// later one meanwhile. A refusal passes: the leader learns the newer term from it.
+// agree withholds Raft's acknowledgement to the leader of term if this node has since helped a
+// later term. A rejection is sent, so that the leader learns the newer term.
 func (t *leaseTransport) agree(term uint64, r raft.RPCResponse) raft.RPCResponse {
-	consent := false
+	accepted := false
 	switch resp := r.Response.(type) {
 	case *raft.AppendEntriesResponse:
-		consent = resp.Success
+		accepted = resp.Success
 	case *raft.InstallSnapshotResponse:
-		consent = resp.Success
+		accepted = resp.Success
 	}
 	switch {
-	case !consent || r.Error != nil:
+	case !accepted || r.Error != nil:
 	case !t.fence.agrees(term):
-		return raft.RPCResponse{Error: errMovedOn}
+		return raft.RPCResponse{Error: errLaterTerm}
 	case !t.saved():
 		return raft.RPCResponse{Error: errTerm}
 	}
@@ -151,10 +150,9 @@ func (t *leaseTransport) agree(term uint64, r raft.RPCResponse) raft.RPCResponse
 // consents to nothing in it.
 func (t *leaseTransport) saved() bool { return t.termSaved == nil || t.termSaved() }
 
-// preVote answers a peer that asks whether it could win. A question that comes a
-// little before this voter's promise ends is held until then, as a refusal would
-// cost the candidate a whole new random timeout, and a moment longer if this node
-// would do better itself.
+// preVote replies to a pre-vote request. A request that arrives shortly before this voter's promise
+// ends is delayed until then, because a rejection would cost the candidate another random timeout.
+// It is delayed a little longer if this node is the better candidate.
 func (t *leaseTransport) preVote(rpc raft.RPC, req *raft.RequestPreVoteRequest) {
 	if req.Term == 0 { // see warm
 		rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: responseHeader(req.RPCHeader)}, nil)
@@ -162,12 +160,12 @@ func (t *leaseTransport) preVote(rpc raft.RPC, req *raft.RequestPreVoteRequest) 
 	}
 	candidate := string(req.ID)
 	key := speakerOf(rpc, req.ID).Key()
-	free := t.waitFree(key, 0)
-	if free && t.steer != nil && t.fence.self != candidate && t.mayStand() {
+	allowed := t.awaitPromiseEnd(key, 0)
+	if allowed && t.steer != nil && t.fence.self != candidate && t.mayCampaign() {
 		behind := t.steer.compare(req.LastLogTerm, req.LastLogIndex) < 0
-		free = t.waitFree(key, holdDelay(t.steer.order(), t.fence.self, candidate, t.steer.groups(), t.promise(), behind))
+		allowed = t.awaitPromiseEnd(key, preVoteDelay(t.steer.order(), t.fence.self, candidate, t.steer.groups(), t.promise(), behind))
 	}
-	if !free {
+	if !allowed {
 		rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: responseHeader(req.RPCHeader)}, nil)
 		return
 	}
@@ -175,18 +173,18 @@ func (t *leaseTransport) preVote(rpc raft.RPC, req *raft.RequestPreVoteRequest) 
 		t.pass(rpc, nil)
 		return
 	}
-	t.steer.leaderless()
+	t.steer.dropStaleLeader()
 	t.pass(rpc, func(r raft.RPCResponse) raft.RPCResponse {
 		resp, ok := r.Response.(*raft.RequestPreVoteResponse)
 		if !ok || r.Error != nil || !resp.Granted || candidate == t.fence.self {
 			t.compareLogs(req.LastLogTerm, req.LastLogIndex)
 			return r
 		}
-		// Both at once would each have the other's consent, vote for themselves, and
-		// wait for Raft's timer.
-		if left := t.ballot.yield(t.fence.now(), t.turn(), t.yieldsTo(candidate)); left > 0 {
+		// If two nodes granted each other's pre-vote at once, each would vote for itself, and both
+		// would wait for Raft's timer.
+		if left := t.ballot.yield(t.fence.now(), t.campaignWindow(), t.yieldsTo(candidate)); left > 0 {
 			t.sleep(left)
-			if t.fence.bound(key) > 0 {
+			if t.fence.promiseLeft(key) > 0 {
 				refused := *resp
 				refused.Granted = false
 				r.Response = &refused
@@ -196,33 +194,32 @@ func (t *leaseTransport) preVote(rpc raft.RPC, req *raft.RequestPreVoteRequest) 
 	})
 }
 
-// mayStand tells whether nothing but a promise keeps this node from standing for election.
-func (t *leaseTransport) mayStand() bool {
-	return t.fence.keptOut() == "" && (t.diskFault == nil || t.diskFault() == "")
+// mayCampaign reports whether this node could campaign, apart from its promise.
+func (t *leaseTransport) mayCampaign() bool {
+	return t.fence.campaignBlocker() == "" && (t.diskFault == nil || t.diskFault() == "")
 }
 
-// vote answers a candidate. While the promise runs Raft is not even asked, so
-// that its term and its vote stay as they are.
+// vote replies to a vote request. While the promise runs, the request does not reach Raft, so
+// Raft's term and vote do not change.
 func (t *leaseTransport) vote(rpc raft.RPC, req *raft.RequestVoteRequest) {
 	key := speakerOf(rpc, req.ID).Key()
 	if req.LeadershipTransfer {
 		t.awaitRelease(key)
 	}
-	if t.fence.bound(key) > 0 {
+	if t.fence.promiseLeft(key) > 0 {
 		rpc.Respond(&raft.RequestVoteResponse{RPCHeader: responseHeader(req.RPCHeader)}, nil)
 		return
 	}
-	// The promise has run out or was freed, and it alone decides: Raft would go
-	// on refusing until its own randomized timer says that the leader is gone.
-	// The flag makes it ignore that timer and nothing else.
+	// The promise has expired or was released, and only the promise decides. Raft would keep
+	// rejecting candidates until its own random timer declares the leader dead. The transfer flag
+	// makes Raft ignore that timer, and has no other effect.
 	asked := *req
 	asked.LeadershipTransfer = true
-	asked.Addr = ballotFor(string(req.ID))
+	asked.Addr = voteKey(string(req.ID))
 	rpc.Command = &asked
-	// A hand-over is expected to succeed, so its candidate may count on this vote as
-	// on an answer to its first heartbeat, and owns one round trip sooner. In other
-	// elections the vote is not worth so much: of a candidate that loses, it would keep
-	// this voter from the next one.
+	// A transfer is expected to succeed, so this vote also counts as an acknowledged heartbeat. The
+	// candidate then owns one round trip sooner. In other elections the cost is too high: a promise
+	// to a losing candidate would keep this voter out of the next election.
 	follow := req.LeadershipTransfer && string(req.ID) != t.fence.self
 	t.pass(rpc, func(r raft.RPCResponse) raft.RPCResponse {
 		resp, ok := r.Response.(*raft.RequestVoteResponse)
@@ -230,34 +227,34 @@ func (t *leaseTransport) vote(rpc raft.RPC, req *raft.RequestVoteRequest) {
 			t.compareLogs(req.LastLogTerm, req.LastLogIndex)
 			return r
 		}
-		said := *resp
-		leaves, bound := t.fence.grants(req.Term, key, follow && resp.Term == req.Term)
-		said.Granted, said.Peers = leaves, nil
-		if bound {
-			said.Peers = votedAndBound
+		reply := *resp
+		send, promised := t.fence.grants(req.Term, key, follow && resp.Term == req.Term)
+		reply.Granted, reply.Peers = send, nil
+		if promised {
+			reply.Peers = votePromised
 		}
-		r.Response = &said
+		r.Response = &reply
 		return r
 	})
 }
 
-// ballotFor is the candidate as Raft writes it down with a vote. Raft itself takes the
-// address: a node that has come to that of another one would get its vote a second time.
-func ballotFor(id string) []byte { return []byte("node " + id) }
+// voteKey returns the name under which Raft records a vote for a candidate. Raft would use the
+// address, and a node that took over another node's address would then get that vote a second time.
+func voteKey(id string) []byte { return []byte("node " + id) }
 
-// awaitRelease waits until this voter may help candidate, which says that it was handed the
-// group: its request may be faster than the old leader's release. It waits for half a promise, as
-// a refusal costs the candidate its election, and waiting costs nothing.
+// awaitRelease waits until this voter may help a candidate that is the target of a transfer. The
+// vote request can overtake the old leader's release. The wait lasts up to half a promise, because
+// a rejection costs the candidate its election and waiting costs nothing.
 func (t *leaseTransport) awaitRelease(candidate string) {
 	timer := time.NewTimer(max(t.promise()/2, windowMin))
 	defer timer.Stop()
 	for {
-		freed := t.fence.freeing()
-		if t.fence.bound(candidate) <= 0 {
+		released := t.fence.nextRelease()
+		if t.fence.promiseLeft(candidate) <= 0 {
 			return
 		}
 		select {
-		case <-freed:
+		case <-released:
 		case <-timer.C:
 			return
 		case <-t.done:
@@ -266,12 +263,13 @@ func (t *leaseTransport) awaitRelease(candidate string) {
 	}
 }
 
-// responseHeader answers in the protocol version of the request.
+// responseHeader returns a header with the protocol version of the request.
 func responseHeader(h raft.RPCHeader) raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: h.ProtocolVersion}
 }
 
-// pass gives a request to Raft and its answer, changed by after, to the peer.
+// pass gives a request to Raft and sends the reply to the peer. after, if not nil, filters the
+// reply.
 func (t *leaseTransport) pass(rpc raft.RPC, after func(raft.RPCResponse) raft.RPCResponse) {
 	answers := make(chan raft.RPCResponse, 1)
 	inner := rpc

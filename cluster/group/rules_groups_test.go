@@ -26,7 +26,7 @@ func TestLeaseOfAGroupRestsOnMembers(t *testing.T) {
 		t.Error("a removed voter's consent is a lease")
 	}
 	seq := r.fence.release(2, []string{"b"})
-	r.fence.bind(2, seq, "b", r.now())
+	r.fence.promiseRenewed(2, seq, "b", r.now())
 	if _, until := r.fence.until(); until != 0 {
 		t.Error("a removed voter that is bound again is a lease")
 	}
@@ -53,7 +53,7 @@ func TestVoterOfAGroupFollowsMembers(t *testing.T) {
 	if r.beaten(2, "b"); fast != 1 {
 		t.Fatal("a member is not followed")
 	}
-	r.fence.freed(2, 1)
+	r.fence.releaseReceived(2, 1)
 	removed = true
 	asked := r.raftAsked()
 	for what, request := range map[string]any{
@@ -75,10 +75,10 @@ func TestVoterOfAGroupFollowsMembers(t *testing.T) {
 	if fast != 1 || r.raftAsked() != asked {
 		t.Error("Raft has heard of it")
 	}
-	if r.fence.rebind(2, 1, "b") {
+	if r.fence.renewPromise(2, 1, "b") {
 		t.Error("bound again to it")
 	}
-	if r.fence.bound("c") > 0 {
+	if r.fence.promiseLeft("c") > 0 {
 		t.Error("the voter is bound to it")
 	}
 	if !granted(r.ask(vote(3, "c"))) {

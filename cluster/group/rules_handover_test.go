@@ -16,7 +16,7 @@ import (
 func TestNoHandOverBeforeRelease(t *testing.T) {
 	r := newRig(t, 1).awake().leads(2)
 	timeoutNow := func() error {
-		r.trans.handing.Store(&handing{to: "b", free: func() (func(), error) { return func() {}, nil }})
+		r.trans.transfer.Store(&pendingTransfer{to: "b", release: func() (func(), error) { return func() {}, nil }})
 		return r.trans.TimeoutNow("b", "b", &raft.TimeoutNowRequest{}, &raft.TimeoutNowResponse{})
 	}
 	if err := timeoutNow(); !errors.Is(err, errNotReleased) {
@@ -29,7 +29,7 @@ func TestNoHandOverBeforeRelease(t *testing.T) {
 	if err := timeoutNow(); err != nil {
 		t.Errorf("released: %v", err)
 	}
-	r.fence.bind(2, seq, "c", r.now())
+	r.fence.promiseRenewed(2, seq, "c", r.now())
 	if err := timeoutNow(); !errors.Is(err, errNotReleased) {
 		t.Errorf("after the release was taken back: %v", err)
 	}
@@ -38,12 +38,12 @@ func TestNoHandOverBeforeRelease(t *testing.T) {
 // Raft may ask late, when the hand-over was given up and the voters are bound again.
 func TestNoReleaseAfterTheHandOverIsOver(t *testing.T) {
 	freed, stopped := 0, 0
-	h := &handing{to: "b", free: func() (func(), error) { freed++; return func() { stopped++ }, nil }}
+	h := &pendingTransfer{to: "b", release: func() (func(), error) { freed++; return func() { stopped++ }, nil }}
 	r := newRig(t, 1).awake().leads(2)
 	timeoutNow := func(id raft.ServerID) error {
 		return r.trans.TimeoutNow(id, "b", &raft.TimeoutNowRequest{}, &raft.TimeoutNowResponse{})
 	}
-	r.trans.handing.Store(h)
+	r.trans.transfer.Store(h)
 	if err := timeoutNow("b"); !errors.Is(err, errNotReleased) || freed != 0 {
 		t.Errorf("with a lease: %v, freed %d times", err, freed)
 	}
@@ -58,7 +58,7 @@ func TestNoReleaseAfterTheHandOverIsOver(t *testing.T) {
 	if err := timeoutNow("b"); !errors.Is(err, errNotReleased) || freed != 1 || stopped != 1 {
 		t.Errorf("over: %v, freed %d times, calls ended %d times", err, freed, stopped)
 	}
-	r.trans.handing.Store(nil)
+	r.trans.transfer.Store(nil)
 	if err := timeoutNow("b"); !errors.Is(err, errNotReleased) || len(r.net.sent) != 1 {
 		t.Errorf("nothing under way: %v, sent %v", err, r.net.sent[1:])
 	}
@@ -92,7 +92,7 @@ func TestFailedHandOverComesBackOnlyThroughRebind(t *testing.T) {
 	if _, until := r.fence.until(); until != 0 {
 		t.Error("an acknowledgement of a voter that is free gave a lease")
 	}
-	r.fence.bind(2, seq, "c", r.now())
+	r.fence.promiseRenewed(2, seq, "c", r.now())
 	if _, until := r.fence.until(); until != r.now()+rigLength {
 		t.Errorf("bound again: lease until %v", until)
 	}
@@ -108,11 +108,11 @@ func TestFailedHandOverComesBackOnlyThroughRebind(t *testing.T) {
 func TestOldReleaseDoesNotFreeARestartedVoter(t *testing.T) {
 	// It had promised the leader of term 7, and has forgotten it.
 	r := newRig(t, 7)
-	r.fence.freed(6, 1)
+	r.fence.releaseReceived(6, 1)
 	if granted(r.ask(vote(8, "c"))) {
 		t.Error("freed by a release that is older than the term it knows")
 	}
-	r.fence.freed(7, 1)
+	r.fence.releaseReceived(7, 1)
 	if !granted(r.ask(vote(8, "c"))) {
 		t.Error("not freed by the release of the term it knows")
 	}
@@ -125,15 +125,15 @@ func TestVoterInAHandOverIsBound(t *testing.T) {
 	handover.LeadershipTransfer = true
 	said := func(a raft.RPCResponse) bool {
 		resp, ok := a.Response.(*raft.RequestVoteResponse)
-		return ok && bytes.Equal(resp.Peers, votedAndBound)
+		return ok && bytes.Equal(resp.Peers, votePromised)
 	}
 	r := newRig(t, 1).awake()
 	r.ask(entries(2, "b"))
-	r.fence.freed(2, 1)
+	r.fence.releaseReceived(2, 1)
 	if a := r.ask(handover); !granted(a) || !said(a) {
 		t.Fatalf("answered %+v, want a vote that binds", a.Response)
 	}
-	if granted(r.ask(vote(4, "b"))) || r.fence.bound("b") != rigPromise {
+	if granted(r.ask(vote(4, "b"))) || r.fence.promiseLeft("b") != rigPromise {
 		t.Error("c may count on this voter, and it helps b")
 	}
 	if a := r.ask(handover); said(a) {
@@ -141,8 +141,8 @@ func TestVoterInAHandOverIsBound(t *testing.T) {
 	}
 	// Another election: nobody counts on the vote.
 	r = newRig(t, 1).awake()
-	if a := r.ask(vote(3, "c")); !granted(a) || said(a) || r.fence.bound("b") > 0 {
-		t.Errorf("answered %+v, bound for %v: want a plain vote", a.Response, r.fence.bound("b"))
+	if a := r.ask(vote(3, "c")); !granted(a) || said(a) || r.fence.promiseLeft("b") > 0 {
+		t.Errorf("answered %+v, bound for %v: want a plain vote", a.Response, r.fence.promiseLeft("b"))
 	}
 	// The leader of a later term is heard while Raft writes the vote.
 	r = newRig(t, 1).awake()
@@ -159,7 +159,7 @@ func TestVoterInAHandOverIsBound(t *testing.T) {
 	// Raft says no.
 	r = newRig(t, 1).awake()
 	r.raft = func(any) any { return &raft.RequestVoteResponse{Term: 3} }
-	if a := r.ask(handover); granted(a) || said(a) || r.fence.bound("b") > 0 {
+	if a := r.ask(handover); granted(a) || said(a) || r.fence.promiseLeft("b") > 0 {
 		t.Error("bound by a vote that was not given")
 	}
 }
@@ -170,11 +170,11 @@ func TestVoteIsEvidenceOnlyIfItSaysSo(t *testing.T) {
 		resp raft.RequestVoteResponse
 		want bool
 	}{
-		{"binds", raft.RequestVoteResponse{Term: 3, Granted: true, Peers: votedAndBound}, true},
+		{"binds", raft.RequestVoteResponse{Term: 3, Granted: true, Peers: votePromised}, true},
 		{"plain", raft.RequestVoteResponse{Term: 3, Granted: true}, false},
 		{"of another version", raft.RequestVoteResponse{Term: 3, Granted: true, Peers: []byte("peers")}, false},
-		{"refused", raft.RequestVoteResponse{Term: 3, Peers: votedAndBound}, false},
-		{"of another term", raft.RequestVoteResponse{Term: 4, Granted: true, Peers: votedAndBound}, false},
+		{"refused", raft.RequestVoteResponse{Term: 3, Peers: votePromised}, false},
+		{"of another term", raft.RequestVoteResponse{Term: 4, Granted: true, Peers: votePromised}, false},
 	} {
 		r := newRig(t, 1).awake()
 		r.net.voted = &c.resp
@@ -196,7 +196,7 @@ func TestVoteAwaitsTheRelease(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) { // it waits for a moment only, however busy the machine is
 		r := newRig(t, 1).awake()
 		r.ask(entries(2, "b"))
-		time.AfterFunc(2*time.Millisecond, func() { r.fence.freed(2, 1) })
+		time.AfterFunc(2*time.Millisecond, func() { r.fence.releaseReceived(2, 1) })
 		handover := vote(3, "c")
 		handover.LeadershipTransfer = true
 		if !granted(r.ask(handover)) {

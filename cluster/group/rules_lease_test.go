@@ -99,7 +99,7 @@ func TestHeartbeatFastPath(t *testing.T) {
 	r.pass(rigPromise - 1)
 	beat(4, "b")
 	r.pass(rigPromise - 1)
-	if r.fence.bound("c") <= 0 {
+	if r.fence.promiseLeft("c") <= 0 {
 		t.Error("a heartbeat on the fast path did not bind")
 	}
 }
@@ -127,7 +127,7 @@ func TestAcknowledgementIsWithheld(t *testing.T) {
 		return inner(command)
 	}
 	for _, command := range []any{entries(2, "b"), snapshotOf(2, "b")} {
-		if a := r.ask(command); !errors.Is(a.Error, errMovedOn) {
+		if a := r.ask(command); !errors.Is(a.Error, errLaterTerm) {
 			t.Errorf("%T: answered %+v, %v", command, a.Response, a.Error)
 		}
 	}
@@ -144,7 +144,7 @@ func TestAcknowledgementIsWithheld(t *testing.T) {
 	})
 	answers := make(chan raft.RPCResponse, 1)
 	r.net.heartbeat(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: from("b"), Term: 4}, RespChan: answers})
-	if a := <-answers; !errors.Is(a.Error, errMovedOn) {
+	if a := <-answers; !errors.Is(a.Error, errLaterTerm) {
 		t.Errorf("heartbeat: answered %+v, %v", a.Response, a.Error)
 	}
 }
@@ -174,7 +174,7 @@ func TestLoneVoterKeepsItsPromise(t *testing.T) {
 		t.Error("owns while bound to another node")
 	}
 	r.pass(rigPromise)
-	r.fence.tick()
+	r.fence.renew()
 	if r.sink.until != r.now()+rigLength {
 		t.Errorf("lease until %v after the promise", r.sink.until)
 	}

@@ -102,11 +102,11 @@ func TestVoteIsWithheldAfterHearingALeader(t *testing.T) {
 func TestCandidateIsNotBoundAgain(t *testing.T) {
 	r := newRig(t, 1).awake()
 	r.ask(entries(2, "b"))
-	r.fence.freed(2, 1)
+	r.fence.releaseReceived(2, 1)
 	if err := r.trans.RequestVote("c", "c", vote(3, "a"), &raft.RequestVoteResponse{}); err != nil {
 		t.Fatal(err)
 	}
-	if r.fence.rebind(2, 1, "b") {
+	if r.fence.renewPromise(2, 1, "b") {
 		t.Error("bound to b in term 2, having asked for votes in term 3")
 	}
 }
@@ -116,7 +116,7 @@ func TestPromiseIsMadeToARun(t *testing.T) {
 	r := newRig(t, 1).awake()
 	as := func(boot string, command any) raft.RPCResponse {
 		answers := make(chan raft.RPCResponse, 1)
-		r.net.consumer <- raft.RPC{Command: command, RespChan: answers, Reader: &speech{from: Speaker{ID: "b", Boot: boot}}}
+		r.net.consumer <- raft.RPC{Command: command, RespChan: answers, Reader: &senderReader{from: Speaker{ID: "b", Boot: boot}}}
 		return <-answers
 	}
 	as("1111111111111111", entries(2, "b"))
@@ -135,12 +135,12 @@ func TestPromiseIsMadeToARun(t *testing.T) {
 // members whether the cluster has gone on without it.
 func TestHeldNodeNeitherStandsNorOwns(t *testing.T) {
 	r := newRig(t, 1).awake()
-	r.fence.held = true
+	r.fence.startupHold = true
 	if !granted(r.ask(vote(2, "b"))) {
 		t.Error("did not vote")
 	}
 	r.pass(10 * rigPromise)
-	if r.fence.bound("a") <= 0 || r.fence.campaigns(3) {
+	if r.fence.promiseLeft("a") <= 0 || r.fence.campaigns(3) {
 		t.Error("stands for election")
 	}
 	if err := r.send(3); err != nil {
@@ -150,18 +150,18 @@ func TestHeldNodeNeitherStandsNorOwns(t *testing.T) {
 	if _, until := r.fence.until(); until != 0 || r.sink.until != 0 {
 		t.Error("has a lease")
 	}
-	r.fence.unhold()
+	r.fence.endStartupHold()
 	if _, until := r.fence.until(); until == 0 || r.sink.until != until {
 		t.Error("has no lease afterwards")
 	}
-	if r.fence.bound("a") > 0 {
+	if r.fence.promiseLeft("a") > 0 {
 		t.Error("does not stand afterwards")
 	}
 }
 
 func TestBarredNodeTakesNoPart(t *testing.T) {
 	r := newRig(t, 1).awake().leads(2)
-	r.fence.bar("two hold its identity")
+	r.fence.fenceOut("two hold its identity")
 	if _, until := r.fence.until(); until != 0 || r.sink.until != 0 {
 		t.Error("still has a lease")
 	}
@@ -187,12 +187,12 @@ func TestBarredNodeTakesNoPart(t *testing.T) {
 	r.pass(10 * rigPromise)
 	leaves, _ := r.fence.grants(7, "c", false)
 	for what, yes := range map[string]bool{
-		"is free to help":         r.fence.bound("c") <= 0,
+		"is free to help":         r.fence.promiseLeft("c") <= 0,
 		"lets a vote leave":       leaves,
 		"asks for votes":          r.fence.campaigns(8),
 		"lets consent leave":      r.fence.agrees(9),
-		"is bound again":          r.fence.rebind(9, 1, "c"),
-		"is free after a release": func() bool { r.fence.freed(9, 2); return r.fence.bound("c") <= 0 }(),
+		"is bound again":          r.fence.renewPromise(9, 1, "c"),
+		"is free after a release": func() bool { r.fence.releaseReceived(9, 2); return r.fence.promiseLeft("c") <= 0 }(),
 	} {
 		if yes {
 			t.Errorf("barred, and %s", what)

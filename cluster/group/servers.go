@@ -17,15 +17,15 @@ func (g *Group) Configuration() raft.Configuration {
 	return g.raft.GetConfiguration().Configuration()
 }
 
-// HasLog tells whether this node leads and another has all that is committed. A voter that lacks
-// it could not stand for election (Raft thesis, 4.2.1). Changed tells when a nonvoter gets there.
+// HasLog reports whether this node leads and the given node has all committed entries. A voter
+// without them could not campaign (Raft thesis, 4.2.1). Changed fires when a nonvoter catches up.
 func (g *Group) HasLog(nodeID string) bool {
 	term, _ := g.fence.until()
 	return term != 0 && g.trans.matches(term, nodeID) >= g.raft.CommitIndex()
 }
 
-// SetServer adds a server, or changes its address or suffrage; only the leader can. It
-// waits for at most the time given until the change can begin.
+// SetServer adds a server, or changes its address or suffrage. It works only on the leader. wait
+// limits the time until Raft accepts the change.
 func (g *Group) SetServer(s raft.Server, wait time.Duration) error {
 	if s.Suffrage == raft.Voter {
 		return g.awaitChange(g.raft.AddVoter(s.ID, s.Address, 0, wait), wait)
@@ -33,56 +33,55 @@ func (g *Group) SetServer(s raft.Server, wait time.Duration) error {
 	return g.awaitChange(g.raft.AddNonvoter(s.ID, s.Address, 0, wait), wait)
 }
 
-// changeWithin is how long a change of the configuration may take from its begin on.
+// changeWithin is how long a configuration change may take after Raft has accepted it.
 const changeWithin = 10 * time.Second
 
-// awaitChange waits for a change of the configuration, and no longer than the group lives:
-// Raft v1.8.0 may leave one unanswered that it was asked for in the moment of its
-// shutdown.
+// awaitChange waits for a configuration change, but not beyond the group's shutdown. Raft v1.8.0
+// may never complete a change that is requested while it shuts down.
 func (g *Group) awaitChange(f raft.Future, wait time.Duration) error {
 	done := make(chan error, 1)
-	go func() { done <- f.Error() }() // nobody can wait for what is never answered
+	go func() { done <- f.Error() }() // may block forever
 	select {
 	case err := <-done:
 		return err
 	case <-g.ended:
 		return raft.ErrRaftShutdown
 	case <-time.After(wait + changeWithin):
-		return fmt.Errorf("it has not taken effect in %v: no majority of the voters answers", wait+changeWithin)
+		return fmt.Errorf("the change did not take effect within %v: no reply from a majority of the voters", wait+changeWithin)
 	}
 }
 
-// RemoveServer takes a server out of the configuration; only the leader can.
+// RemoveServer removes a server from the configuration. It works only on the leader.
 func (g *Group) RemoveServer(nodeID string, wait time.Duration) error {
 	return g.awaitChange(g.raft.RemoveServer(raft.ServerID(nodeID), 0, wait), wait)
 }
 
-// Bootstrap founds the group with this node, at an address, as its only voter. It fails
-// with raft.ErrCantBootstrap if there is a log.
+// Bootstrap bootstraps the open group with this node, at address, as its only voter. It returns
+// raft.ErrCantBootstrap if a log exists.
 func (g *Group) Bootstrap(address string) error {
 	g.reload <- struct{}{}
 	defer func() { <-g.reload }()
-	timeout := g.tuner.timeout()
-	g.tuner.plain(timeout) // Raft looks at them once more
-	defer g.tuner.set(timeout)
+	timeout := g.timers.timeout()
+	g.timers.setValid(timeout) // bootstrapping validates the timeouts
+	defer g.timers.set(timeout)
 	return g.raft.BootstrapCluster(firstConfiguration(g.self, address)).Error()
 }
 
-// Found writes the first entry of a group's log, before it is opened: this node, at an
-// address, is its only voter.
+// Found bootstraps a group that is not open yet. It writes the first log entry, with this node, at
+// address, as the only voter.
 func Found(p Options, address string) error {
 	config := raftConfig(p.Self, p.Heartbeat.Current)
 	config.Logger = raftlog.New(p.RaftLog)
 	err := raft.BootstrapCluster(config, p.Logs, p.Stable, p.Snapshots, p.Inner, firstConfiguration(p.Self, address))
 	if err != nil {
-		return fmt.Errorf("found cluster: %w", err)
+		return fmt.Errorf("bootstrap cluster: %w", err)
 	}
 	return nil
 }
 
-// Begin writes the first entry of an ownership group's log, the same on every node, before
-// it is opened. A log that has begun is left as it is; the caller has seen to it that there
-// is no snapshot in place of one.
+// Begin bootstraps an ownership group that is not open yet. It writes the first log entry, which is
+// the same on every node. It leaves an existing log unchanged. The caller must make sure that no
+// snapshot has replaced the log.
 func Begin(p Options, first []state.GroupVoter) error {
 	config := raftConfig(p.Self, p.Heartbeat.Promise())
 	config.Logger = raftlog.New(p.RaftLog)
@@ -92,15 +91,15 @@ func Begin(p Options, first []state.GroupVoter) error {
 	}
 	err := raft.BootstrapCluster(config, p.Logs, p.Stable, p.Snapshots, p.Inner, c)
 	if errors.Is(err, raft.ErrCantBootstrap) {
-		// Raft writes the term first: a beginning that was cut short in between left a term
-		// without a log, with which this node would never stand.
+		// Raft writes the term first. An interrupted bootstrap leaves a term without a log, and
+		// this node would never campaign.
 		var last uint64
 		if last, err = p.Logs.LastIndex(); err == nil && last == 0 {
 			err = p.Logs.StoreLog(&raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(c)})
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("begin group %s: %w", p.Name, err)
+		return fmt.Errorf("bootstrap group %s: %w", p.Name, err)
 	}
 	return nil
 }
@@ -111,8 +110,8 @@ func firstConfiguration(self, address string) raft.Configuration {
 	}}}
 }
 
-// ForgetRemoved drops the answers of nodes that have been removed from the cluster and from this
-// group. Their IDs are never used again.
+// ForgetRemoved drops the replication records of nodes that were removed from both the cluster and
+// this group. Their IDs are never reused.
 func (g *Group) ForgetRemoved(removed func(id string) bool) {
 	gone := func(id string) bool {
 		return removed(id) && !slices.Contains(idsOf(g.Configuration().Servers), id)
@@ -124,7 +123,7 @@ func (g *Group) ForgetRemoved(removed func(id string) bool) {
 	g.trans.answersMu.Unlock()
 }
 
-// Warm uses a connection to a member, which opens one if there is none.
+// Warm sends a probe to a member, which opens a connection if none is open.
 func (g *Group) Warm(nodeID, address string) error {
 	if err := g.trans.warm(raft.ServerID(nodeID), raft.ServerAddress(address)); err != nil {
 		return fmt.Errorf("keep a connection to %s: %w", nodeID, err)

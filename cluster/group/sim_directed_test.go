@@ -140,7 +140,7 @@ func TestFailedTransferBringsTheLeaseBack(t *testing.T) {
 							return false
 						}
 					}
-					_, _, unbound := g.fence.unbound()
+					_, _, unbound := g.fence.releasedVoters()
 					return len(unbound) == 0 && l.answers()
 				})
 				// So that the lease survives the loss of the one it came back by.
@@ -191,7 +191,7 @@ func TestHeartbeatsPassSlowDisks(t *testing.T) {
 // A leadership that ended is noticed late, after a later one was won.
 func TestLateStepDownKeepsALaterTerm(t *testing.T) {
 	directed(t, 3, func(s *sim, owner *simHost, _ []*simHost) {
-		owner.proc.group.stepDown()
+		owner.proc.group.leadershipLost()
 		if _, until := owner.proc.group.fence.until(); until == 0 {
 			t.Error("the lease of the present term was revoked")
 		}
@@ -244,7 +244,7 @@ func TestTargetThatWouldNotStandSaysSo(t *testing.T) {
 		others[1].freeze() // its answer is not waited for
 		f := target.proc.group.fence
 		f.mu.Lock()
-		f.held = true
+		f.startupHold = true
 		f.mu.Unlock()
 		if err := owner.proc.group.Prepare(context.Background(), target.id); err == nil || !strings.Contains(err.Error(), "has just started") {
 			t.Errorf("prepared: %v", err)
@@ -369,7 +369,7 @@ func TestNextTargetAfterARefusal(t *testing.T) {
 	directed(t, 3, func(s *sim, owner *simHost, others []*simHost) {
 		f := others[0].proc.group.fence
 		f.mu.Lock()
-		f.held = true
+		f.startupHold = true
 		f.mu.Unlock()
 		s.net.change(others[1].name, owner.name, func(l *simLink) { l.delay = 5 * time.Millisecond })
 		for range 5 {

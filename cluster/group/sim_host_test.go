@@ -264,12 +264,12 @@ func (s *simSeat) begin(disk *simGroupDisk, o Options, log *slog.Logger) error {
 	}
 	s.group, s.raft = g, g.raft
 	// Small logs, so that snapshots are installed.
-	c := g.tuner.config()
+	c := g.timers.config()
 	c.SnapshotThreshold, c.SnapshotInterval, c.TrailingLogs = 64, time.Second, 128
 	if h.short {
 		c.SnapshotThreshold, c.SnapshotInterval, c.TrailingLogs = 4, h.hb, 12
 	}
-	g.tuner.conf.Store(c)
+	g.timers.conf.Store(c)
 	return nil
 }
 

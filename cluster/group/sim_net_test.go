@@ -220,7 +220,7 @@ func (t *simTransport) Close() error { return nil }
 // raft.NetworkTransport does: heartbeats go to their handler.
 func (t *simTransport) deliver(from Speaker, command any, reader io.Reader) (any, error) {
 	answers := make(chan raft.RPCResponse, 1)
-	rpc := raft.RPC{Command: command, Reader: &speech{Reader: reader, from: from}, RespChan: answers}
+	rpc := raft.RPC{Command: command, Reader: &senderReader{Reader: reader, from: from}, RespChan: answers}
 	t.mu.Lock()
 	heartbeat := t.heartbeat
 	t.mu.Unlock()
@@ -305,7 +305,7 @@ type simPeers struct{ seat *simSeat }
 
 func (p simPeers) CallPrepare(ctx context.Context, _, address string, r Release) error {
 	_, err := p.seat.call(ctx, address, func(to *simSeat) (any, error) {
-		if !to.group.fence.speaks(r.Term, p.seat.proc.speaker().Key()) {
+		if !to.group.fence.isLeader(r.Term, p.seat.proc.speaker().Key()) {
 			return nil, state.Refuse(state.CodeNotLeader, "", "this voter does not follow the sender")
 		}
 		return nil, to.group.Prepared(r)
@@ -319,7 +319,7 @@ func (p simPeers) CallGiveUp(ctx context.Context, id, address string, r Release)
 
 func (p simPeers) CallRelease(ctx context.Context, _, address string, r Release) error {
 	_, err := p.seat.call(ctx, address, func(to *simSeat) (any, error) {
-		if !to.group.fence.speaks(r.Term, p.seat.proc.speaker().Key()) {
+		if !to.group.fence.isLeader(r.Term, p.seat.proc.speaker().Key()) {
 			return nil, state.Refuse(state.CodeNotLeader, "", "this voter does not follow the sender")
 		}
 		return nil, to.group.Released(r)
@@ -329,7 +329,7 @@ func (p simPeers) CallRelease(ctx context.Context, _, address string, r Release)
 
 func (p simPeers) CallRebind(ctx context.Context, _, address string, r Release) error {
 	_, err := p.seat.call(ctx, address, func(to *simSeat) (any, error) {
-		if !to.group.fence.speaks(r.Term, p.seat.proc.speaker().Key()) {
+		if !to.group.fence.isLeader(r.Term, p.seat.proc.speaker().Key()) {
 			return nil, state.Refuse(state.CodeNotLeader, "", "this voter does not follow the sender")
 		}
 		if !to.group.Rebound(r, p.seat.proc.speaker().Key()) {

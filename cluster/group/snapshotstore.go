@@ -10,9 +10,9 @@ import (
 	"github.com/raftvip/raftvip/cluster/identity"
 )
 
-// A groupSnapshots is a store of snapshots that tells the fence of the configuration
-// in each one that is installed, and the state machine where in the log each one ends
-// that it takes or restores. Raft tells neither of them.
+// groupSnapshots wraps a snapshot store to report what Raft does not. It gives the fence the
+// configuration of each installed snapshot. It gives the state machine the last entry of each
+// snapshot that is taken or restored.
 type groupSnapshots struct {
 	raft.SnapshotStore
 	fence      *fence
@@ -20,9 +20,8 @@ type groupSnapshots struct {
 	machine    *stateMachine
 }
 
-// Create implements raft.SnapshotStore. Raft's main loop calls it for what a leader has
-// sent, so that what is installed and what is appended to the log come one after the
-// other; what this node takes of its own state changes no configuration.
+// Create implements raft.SnapshotStore. For a snapshot from the leader, Raft's main loop calls it,
+// so installations and appends are ordered. A local snapshot changes no configuration.
 func (s groupSnapshots) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
 	sink, err := s.SnapshotStore.Create(version, index, term, configuration, configurationIndex, trans)
 	switch {
@@ -43,7 +42,7 @@ func (s groupSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	return meta, &snapshotReader{r, identity.Position{Term: meta.Term, Index: meta.Index}}, nil
 }
 
-// A notingSink says when the snapshot is complete.
+// A notingSink calls complete when the snapshot has been written.
 type notingSink struct {
 	raft.SnapshotSink
 	complete func()
@@ -58,7 +57,7 @@ func (s *notingSink) Close() error {
 	return nil
 }
 
-// A snapshotReader is the content of a snapshot, and its last entry.
+// A snapshotReader is the content of a snapshot, together with its last entry.
 type snapshotReader struct {
 	io.ReadCloser
 	end identity.Position
@@ -79,9 +78,10 @@ func endOf(r io.ReadCloser) identity.Position {
 	}
 }
 
-// dropReplaced deletes what a log has up to the end of a snapshot, unless it has that very entry
-// (Raft thesis, figure 5.3). Raft keeps it, though it may never have been committed, and would
-// replicate it as a leader. What follows the snapshot is left to Raft, which knows of it.
+// dropReplaced deletes the log up to the end of a snapshot, unless the log has the snapshot's last
+// entry (Raft thesis, figure 5.3). Raft keeps those entries although they may never have been
+// committed, and would replicate them as leader. Raft itself handles the entries after the
+// snapshot.
 func dropReplaced(logs raft.LogStore, end identity.Position) error {
 	first, err := logs.FirstIndex()
 	if err != nil || first == 0 || first > end.Index {
@@ -101,15 +101,16 @@ func dropReplaced(logs raft.LogStore, end identity.Position) error {
 	return logs.DeleteRange(first, min(last, end.Index))
 }
 
-// reachesInto tells whether an append begins in the snapshot that ends at end, or just after it.
+// reachesInto reports whether an append starts within, or just after, the snapshot that ends at
+// end.
 func reachesInto(req *raft.AppendEntriesRequest, end identity.Position) bool {
 	return end.Index > 0 && req.PrevLogEntry <= end.Index
 }
 
-// afterSnapshot returns what Raft is to get of an append that reachesInto a snapshot. Raft looks for
-// the entry before the new ones in its log, and at the snapshot only while that is its newest
-// entry: after one lost answer or failed write it would refuse every append for ever. So the entries
-// in the snapshot, which are committed, are left out, and its last one is compared here.
+// afterSnapshot rewrites an append that reachesInto a snapshot. Raft looks for the previous entry
+// in its log, and checks the snapshot only while the log has nothing newer. After one lost reply or
+// failed write it would reject every append forever. So afterSnapshot removes the entries that the
+// snapshot covers, which are committed, and compares the snapshot's last entry itself.
 func afterSnapshot(req *raft.AppendEntriesRequest, end identity.Position) *raft.AppendEntriesRequest {
 	known := min(end.Index-req.PrevLogEntry, uint64(len(req.Entries)))
 	last := identity.Position{Term: req.PrevLogTerm, Index: req.PrevLogEntry + known}
@@ -117,17 +118,17 @@ func afterSnapshot(req *raft.AppendEntriesRequest, end identity.Position) *raft.
 		last.Term = req.Entries[known-1].Term
 	}
 	if last.Index == end.Index && last != end {
-		return req // of a leader whose term is over: Raft refuses it
+		return req // from a deposed leader: Raft rejects it
 	}
 	rest := *req
 	rest.PrevLogEntry, rest.PrevLogTerm, rest.Entries = 0, 0, req.Entries[known:]
-	// What follows the request's entries in this log may be another leader's.
+	// Local entries beyond the request may be from another leader, and must not be committed.
 	rest.LeaderCommitIndex = min(req.LeaderCommitIndex, req.PrevLogEntry+uint64(len(req.Entries)))
 	return &rest
 }
 
-// excludeSnapshots keeps Raft from being given another snapshot until done is called: an append that
-// Raft does not check must not come after a later one than it was compared with.
+// excludeSnapshots keeps other snapshots from Raft until done is called. Raft does not check a
+// rewritten append, so no newer snapshot may be installed between the comparison and the append.
 func (t *leaseTransport) excludeSnapshots() (done func()) {
 	select {
 	case t.snapshotTurn <- struct{}{}:
@@ -137,13 +138,13 @@ func (t *leaseTransport) excludeSnapshots() (done func()) {
 	}
 }
 
-// installs are the snapshots that leaders have sent and Raft has not answered for.
+// installs counts the snapshots from leaders that Raft has not replied to yet.
 type installs struct {
 	mu   sync.Mutex
 	sent map[[2]uint64]int // by term and index
 }
 
-// begin notes one; what it returns notes its end.
+// begin records a snapshot until end is called.
 func (i *installs) begin(term, index uint64) (end func()) {
 	key := [2]uint64{term, index}
 	add := func(n int) {

@@ -13,26 +13,25 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Steering decides who stands for election first and when. It changes nothing of
-// who may win: Raft's rules and the voters' promises do. A node that ignored all
-// of it would be slower, not wrong.
+// Steering decides which node campaigns first, and when. It does not affect which node may win:
+// Raft's rules and the voters' promises decide that. A node that ignored steering would be slower,
+// but still safe.
 const (
-	// rankStep is the time by which a node lets the next better one go first. It
-	// has to cover a pre-vote, a vote and their writes to disk.
+	// rankStep is the head start of each node over the next worse one. It must cover a pre-vote, a
+	// vote and their disk writes.
 	rankStep      = 5 * time.Millisecond
 	rankStepShort = 2 * time.Millisecond // for heartbeat timeouts under 100 ms
-	// lastResort is how many heartbeat timeouts without a leader a node that cannot
-	// own waits before it stands for election: it may be the only one with the
-	// newest log.
+	// lastResort is how many heartbeat timeouts an ineligible node waits without a leader before it
+	// campaigns. It may be the only node with the newest log.
 	lastResort    = 3
 	lastResortMin = 300 * time.Millisecond
-	// windowMin and windowMax bound the time that an election is given: two round
-	// trips and the writes to disk of two nodes.
+	// windowMin and windowMax limit the time allowed for an election, which takes two round trips
+	// and disk writes on two nodes.
 	windowMin, windowMax = 15 * time.Millisecond, 50 * time.Millisecond
-	// perGroup is how much longer an election is given for each ownership group. When their
-	// owner dies all elect at once, and share the processors and the disk.
+	// perGroup is the extra election time for each ownership group. When their owner dies, all
+	// groups hold elections at once and compete for CPU and disk.
 	perGroup = 4 * time.Millisecond
-	// wakeEarly is how much sooner than the timeout Raft is told to look.
+	// wakeEarly is how much shorter Raft's follower timeout is than the heartbeat timeout.
 	wakeEarly = time.Millisecond
 )
 
@@ -43,10 +42,10 @@ func stepOf(heartbeat time.Duration) time.Duration {
 	return rankStep
 }
 
-// standDelay returns how long a node waits before it asks for pre-votes, and
-// whether it may ask at all now. order is the nodes that may own, best first, the
-// lost leader left out; an empty order means that nothing is known.
-func standDelay(order []string, self string, voters int, heartbeat, leaderless time.Duration) (delay time.Duration, stand bool) {
+// campaignDelay returns how long a node waits before it requests pre-votes, and whether it may
+// campaign now. order lists the eligible nodes, best first, without the lost leader. An empty order
+// means that nothing is known about them.
+func campaignDelay(order []string, self string, voters int, heartbeat, leaderless time.Duration) (delay time.Duration, campaign bool) {
 	if len(order) == 0 {
 		return 0, true
 	}
@@ -59,25 +58,25 @@ func standDelay(order []string, self string, voters int, heartbeat, leaderless t
 	}
 	delay = time.Duration(rank) * stepOf(heartbeat)
 	if voters > 3 {
-		// Followers hear the leader at different moments, up to a fifth of the
-		// timeout apart. With more than three voters the others are a majority
-		// without the best node, so they let it notice first.
+		// With more than three voters, the others form a majority without the best node, so they
+		// give it time to notice the failure first. Beats reach all followers together. Raft's own
+		// heartbeats, which are the fallback, arrive up to a fifth of the timeout apart.
 		delay += heartbeat / 5
 	}
 	return delay, true
 }
 
-// crowdDelay is how much longer an election is given where there are so many ownership groups. A
-// failover takes that much longer where the best node cannot win.
-func crowdDelay(groups int, heartbeat time.Duration) time.Duration {
+// contentionDelay returns the extra election time for this many ownership groups. If the best node
+// cannot win, failover takes that much longer.
+func contentionDelay(groups int, heartbeat time.Duration) time.Duration {
 	return min(time.Duration(groups)*perGroup, heartbeat/4)
 }
 
-// holdDelay returns how long a voter that would do better than the candidate
-// holds back its pre-vote, so that it can stand itself. That is an election's time, as a busy
-// machine takes longer than a step; behind says that its log is older than the candidate's,
-// whose consent it then cannot have.
-func holdDelay(order []string, self, candidate string, groups int, heartbeat time.Duration, behind bool) time.Duration {
+// preVoteDelay returns how long a voter that ranks above the candidate delays its pre-vote, so that
+// it can campaign itself. The delay is a whole election window, because a busy machine needs more
+// than one rank step. If the voter's log is older than the candidate's (behind), it cannot get that
+// candidate's vote, and the delay is only the rank steps.
+func preVoteDelay(order []string, self, candidate string, groups int, heartbeat time.Duration, behind bool) time.Duration {
 	mine, theirs := slices.Index(order, self), slices.Index(order, candidate)
 	if mine < 0 || theirs < 0 || mine >= theirs {
 		return 0
@@ -86,14 +85,13 @@ func holdDelay(order []string, self, candidate string, groups int, heartbeat tim
 	if behind {
 		return steps
 	}
-	return max(steps, min(heartbeat/4, windowMax)) + crowdDelay(groups, heartbeat) // windowMin could outlast the candidate's round
+	return max(steps, min(heartbeat/4, windowMax)) + contentionDelay(groups, heartbeat) // windowMin could outlast the candidate's round
 }
 
-// keepDetecting makes Raft notice a silent leader one heartbeat timeout after it
-// was last heard, rather than at the next of its own timers, which are drawn
-// between one and two timeouts.
-func (g *Group) keepDetecting(ctx context.Context) {
-	timer := g.fence.silence // which is put off each time that a leader is heard
+// detectLeaderFailure makes Raft notice a failed leader exactly one heartbeat timeout after its
+// last message. Raft's own timers are random, between one and two timeouts.
+func (g *Group) detectLeaderFailure(ctx context.Context) {
+	timer := g.fence.leaderTimer // reset by each message from the leader
 	defer timer.Stop()
 	for {
 		select {
@@ -102,59 +100,58 @@ func (g *Group) keepDetecting(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		heartbeat := g.tuner.timeout()
+		heartbeat := g.timers.timeout()
 		left := heartbeat - g.fence.lastHeard()
 		switch {
 		case g.raft.State() != raft.Follower:
-			g.stir()
-			timer.Reset(due(lookAgain))
+			g.restoreTimeout()
+			timer.Reset(alignPoll(pollInterval))
 		case left > 0:
-			g.rest()
+			g.relaxTimeout()
 			timer.Reset(left)
 		default:
 			if since := time.Since(g.raft.LastContact()); since < heartbeat-wakeEarly {
 				timer.Reset(heartbeat - wakeEarly - since)
 				continue
 			}
-			g.expire()
+			g.checkLeaderNow()
 			timer.Reset(heartbeat / 2)
 		}
 	}
 }
 
-// expire makes Raft look at once whether its leader is silent, by its own last contact. It
-// does not rest again before a leader is heard.
-func (g *Group) expire() {
+// checkLeaderNow makes Raft compare its last contact with the leader to the normal timeout at once.
+// The timeout is not relaxed again until a leader is heard.
+func (g *Group) checkLeaderNow() {
 	g.reload <- struct{}{}
 	defer func() { <-g.reload }()
-	g.tuner.set(g.tuner.timeout())
-	g.tuner.wake()
+	g.timers.set(g.timers.timeout())
+	g.timers.wake()
 }
 
-// rest has the Raft of a follower, which hears its leader, leave the silence of that one to
-// keepDetecting: its own timers would wake an idle node twice in a timeout for each group.
-func (g *Group) rest() {
+// relaxTimeout lengthens Raft's follower timeout while the leader is healthy. detectLeaderFailure
+// does that job instead. Raft's timers would wake an idle node twice per timeout for each group.
+func (g *Group) relaxTimeout() {
 	g.reload <- struct{}{}
 	defer func() { <-g.reload }()
-	if !g.tuner.rests() {
-		g.tuner.rest()
+	if !g.timers.relaxed() {
+		g.timers.relax()
 	}
 }
 
-// stir ends a rest: a leader's heartbeats leave at the pace of that timeout.
-func (g *Group) stir() {
+// restoreTimeout undoes relaxTimeout, because a leader paces its heartbeats by the same timeout.
+func (g *Group) restoreTimeout() {
 	g.reload <- struct{}{}
 	defer func() { <-g.reload }()
-	if g.tuner.rests() {
-		g.tuner.set(g.tuner.timeout())
-		g.tuner.wake()
+	if g.timers.relaxed() {
+		g.timers.set(g.timers.timeout())
+		g.timers.wake()
 	}
 }
 
-// stand waits for this node's turn to ask for pre-votes. It returns an error if
-// it is not to ask: a leader is back, others are to go first, or this node could
-// not write down that it leads.
-func (t *leaseTransport) stand() error {
+// awaitCampaignTurn waits until this node may request pre-votes. It returns an error if the node
+// must not campaign: a leader is back, other nodes go first, or this node cannot persist its state.
+func (t *leaseTransport) awaitCampaignTurn() error {
 	if t.diskFault != nil {
 		if fault := t.diskFault(); fault != "" {
 			return fmt.Errorf("%w: %s", errDisk, fault)
@@ -162,33 +159,33 @@ func (t *leaseTransport) stand() error {
 	}
 	s := t.steer
 	if s == nil {
-		if t.fence.bound(t.fence.self) > 0 {
+		if t.fence.promiseLeft(t.fence.self) > 0 {
 			return errPromised
 		}
 		return nil
 	}
 	heartbeat := t.promise()
-	delay, stand := standDelay(s.order(), t.fence.self, s.voters(), heartbeat, t.fence.lastHeard())
-	if !stand {
-		if !t.awaitNeed() {
-			return errUnfit
+	delay, campaign := campaignDelay(s.order(), t.fence.self, s.voters(), heartbeat, t.fence.lastHeard())
+	if !campaign {
+		if !t.awaitOlderCandidate() {
+			return errIneligible
 		}
-		delay = t.window() // another node that may own could still win
+		delay = t.window() // an eligible node could still win
 		if s.voters() > 3 {
-			delay += heartbeat / 5 // as in standDelay
+			delay += heartbeat / 5 // as in campaignDelay
 		}
 	}
-	if !t.waitFree(t.fence.self, delay) {
+	if !t.awaitPromiseEnd(t.fence.self, delay) {
 		return errPromised
 	}
 	return nil
 }
 
-// awaitNeed waits, for the longest round of Raft's election, until a candidate has asked whose log
-// is older than this node's. That one cannot have this node's vote: a node that cannot own has to
-// lead then, and pass its log on.
-func (t *leaseTransport) awaitNeed() bool {
-	for end := t.fence.now() + 2*t.promise(); t.fence.now() < end && t.steer.standing(); {
+// awaitOlderCandidate waits, for at most Raft's longest election round, for a request from a
+// candidate whose log is older than this node's. That candidate cannot get this node's vote. This
+// node must then lead and replicate its log, even though it is ineligible.
+func (t *leaseTransport) awaitOlderCandidate() bool {
+	for end := t.fence.now() + 2*t.promise(); t.fence.now() < end && t.steer.isCandidate(); {
 		if at := time.Duration(t.steer.aheadAt.Load()); at > 0 && t.fence.now()-at <= t.fence.lastHeard() {
 			return true
 		}
@@ -199,25 +196,25 @@ func (t *leaseTransport) awaitNeed() bool {
 	return false
 }
 
-// compare is positive if this node's log is newer than one that ends there, and negative if it is
-// older (Raft thesis 3.6.1).
+// compare returns a positive number if this node's log is newer than a log that ends at lastTerm
+// and lastIndex, and a negative number if it is older (Raft thesis, 3.6.1).
 func (s *steering) compare(lastTerm, lastIndex uint64) int {
 	term, index := s.end()
 	return cmp.Or(cmp.Compare(term, lastTerm), cmp.Compare(index, lastIndex))
 }
 
-// compareLogs notes for awaitNeed if a candidate's log ends before this node's.
+// compareLogs records for awaitOlderCandidate that a candidate's log is older than this node's.
 func (t *leaseTransport) compareLogs(lastTerm, lastIndex uint64) {
 	if t.steer != nil && t.steer.compare(lastTerm, lastIndex) > 0 {
 		t.steer.aheadAt.Store(int64(t.fence.now()))
 	}
 }
 
-// waitFree waits for delay, and until this voter's promise lets it help candidate.
-// It returns false if that is not soon, or not any more.
-func (t *leaseTransport) waitFree(candidate string, delay time.Duration) bool {
+// awaitPromiseEnd waits for delay, and until this voter's promise allows it to help candidate. It
+// returns false if more than half a promise remains, also after a renewal during the wait.
+func (t *leaseTransport) awaitPromiseEnd(candidate string, delay time.Duration) bool {
 	for first := true; ; first = false {
-		wait := t.fence.bound(candidate)
+		wait := t.fence.promiseLeft(candidate)
 		switch {
 		case wait > t.promise()/2:
 			return false
@@ -233,18 +230,18 @@ func (t *leaseTransport) waitFree(candidate string, delay time.Duration) bool {
 	}
 }
 
-// A ballot keeps two nodes from standing against each other. Each would have the
-// other's pre-vote, and then vote for itself: nobody wins, and Raft waits for one
-// to two timeouts. So a node that has told a better one to go ahead does not go
-// ahead itself for a while, and one that has gone ahead does not encourage others.
+// A ballot prevents split votes. Two candidates that grant each other's pre-vote both vote for
+// themselves. Neither wins, and Raft waits one to two timeouts. Therefore a node that has granted a
+// pre-vote to a better node delays its own election, and a node that has started its election
+// delays its pre-votes to others.
 type ballot struct {
 	mu sync.Mutex
-	// advancedUntil and yieldedUntil end those whiles.
+	// advancedUntil ends the delay of pre-votes, and yieldedUntil the delay of the own election.
 	advancedUntil, yieldedUntil time.Duration
 }
 
-// advance is called when another node's consent is about to reach this one's Raft.
-// It returns how long a better candidate is still given; 0 goes ahead.
+// advance is called before a granted pre-vote reaches this node's Raft. It returns how long to wait
+// for a better candidate. If it returns 0, this node starts its election.
 func (b *ballot) advance(now, window time.Duration) (left time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -255,8 +252,8 @@ func (b *ballot) advance(now, window time.Duration) (left time.Duration) {
 	return 0
 }
 
-// yield is called when this node's consent is about to leave for a candidate. It
-// returns how long it has to wait because this node has gone ahead itself.
+// yield is called before this node sends a granted pre-vote. It returns how long to delay the reply
+// because this node has started its own election.
 func (b *ballot) yield(now, window time.Duration, better bool) (left time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -269,18 +266,18 @@ func (b *ballot) yield(now, window time.Duration, better bool) (left time.Durati
 	return 0
 }
 
-// window is the time that an election is given.
+// window returns the time allowed for an election.
 func (t *leaseTransport) window() time.Duration {
 	return min(max(t.promise()/4, windowMin), windowMax)
 }
 
-// turn is how long a candidate that goes ahead is left alone.
-func (t *leaseTransport) turn() time.Duration {
-	return t.window() + crowdDelay(t.steer.groups(), t.promise())
+// campaignWindow returns how long other nodes stay out of a candidate's election.
+func (t *leaseTransport) campaignWindow() time.Duration {
+	return t.window() + contentionDelay(t.steer.groups(), t.promise())
 }
 
-// yieldsTo tells whether a candidate goes before this node. Nodes of which nothing
-// is known go by their names, so that two never yield to each other.
+// yieldsTo reports whether candidate ranks above this node. Unranked nodes are ordered by ID, so
+// that two nodes never yield to each other.
 func (t *leaseTransport) yieldsTo(candidate string) bool {
 	order := t.steer.order()
 	mine, theirs := slices.Index(order, t.fence.self), slices.Index(order, candidate)
@@ -293,21 +290,21 @@ func (t *leaseTransport) yieldsTo(candidate string) bool {
 	return theirs < mine
 }
 
-// advance returns when this node may go on from a pre-vote that it was granted to
-// the election. It returns an error if another has won meanwhile.
+// advance waits until this node may proceed from a granted pre-vote to the election. It returns an
+// error if another node has won meanwhile.
 func (t *leaseTransport) advance() error {
 	for {
-		left := t.ballot.advance(t.fence.now(), t.turn())
+		left := t.ballot.advance(t.fence.now(), t.campaignWindow())
 		if left == 0 {
 			return nil
 		}
-		if !t.sleep(left) || t.fence.bound(t.fence.self) > 0 {
+		if !t.sleep(left) || t.fence.promiseLeft(t.fence.self) > 0 {
 			return errPromised
 		}
 	}
 }
 
-// sleep waits; false means that the transport closes.
+// sleep waits for d. It returns false if the transport closes first.
 func (t *leaseTransport) sleep(d time.Duration) bool {
 	if d <= 0 {
 		return true
@@ -331,10 +328,10 @@ type steering struct {
 	voters, groups func() int
 	// leaderless makes Raft forget a leader that this voter is not bound to any
 	// more, and waits a moment until it has.
-	leaderless func()
+	dropStaleLeader func()
 	// standing tells whether Raft is a candidate; end returns where its log ends.
-	standing func() bool
-	end      func() (term, index uint64)
+	isCandidate func() bool
+	end         func() (term, index uint64)
 	// aheadAt is when a candidate with an older log has last asked, or 0.
 	aheadAt atomic.Int64
 }
@@ -343,7 +340,7 @@ type steering struct {
 func (g *Group) steeringOf(order func(lost string) []string) *steering {
 	return &steering{
 		order: func() []string {
-			if g.begun && g.fence.unled() {
+			if g.begun && g.fence.neverLed() {
 				return nil // nobody has said yet what it could do for a new group
 			}
 			g.fence.mu.Lock()
@@ -351,20 +348,20 @@ func (g *Group) steeringOf(order func(lost string) []string) *steering {
 			g.fence.mu.Unlock()
 			return order(nodeOf(lost))
 		},
-		voters:     func() int { return len(g.Voters()) },
-		groups:     func() int { return len(g.members().Groups) },
-		leaderless: g.leaderless,
-		standing:   func() bool { return g.raft.State() == raft.Candidate },
-		end:        g.end,
+		voters:          func() int { return len(g.Voters()) },
+		groups:          func() int { return len(g.members().Groups) },
+		dropStaleLeader: g.dropStaleLeader,
+		isCandidate:     func() bool { return g.raft.State() == raft.Candidate },
+		end:             g.end,
 	}
 }
 
-// leaderless makes Raft forget a leader that this voter is not bound to any more,
-// and waits until it has. Raft notes its last contact when it has dealt with a
-// message, this package when it comes in: on a busy machine that is some
-// milliseconds later, and until then Raft refuses to be asked.
-func (g *Group) leaderless() {
-	heartbeat := g.tuner.timeout()
+// dropStaleLeader makes Raft forget a leader to which this voter's promise has ended, and waits
+// briefly until it has. The fence records contact when a message arrives, but Raft only after
+// processing it. On a busy machine that is milliseconds later, and until then Raft rejects
+// pre-votes.
+func (g *Group) dropStaleLeader() {
+	heartbeat := g.timers.timeout()
 	for end := g.now() + max(heartbeat/4, windowMin); g.now() < end; {
 		if _, id := g.raft.LeaderWithID(); id == "" || g.raft.State() == raft.Leader {
 			return
@@ -379,17 +376,17 @@ func (g *Group) leaderless() {
 			}
 			continue
 		}
-		g.expire()
+		g.checkLeaderNow()
 		if !g.trans.sleep(wakeEarly) {
 			return
 		}
 	}
 }
 
-// forgetLeader clears the leader that a candidate's Raft names. A candidate that is sent a snapshot
-// notes the sender as its leader and stays a candidate; only followers forget a silent leader, so it
-// would refuse pre-votes for ever. Raft is given an append without a sender, after an entry that no
-// log has: it becomes a follower of nobody, and refuses the append.
+// forgetLeader clears the leader that Raft remembers while it is a candidate. A candidate that
+// receives a snapshot records the sender as its leader but remains a candidate. Only followers time
+// out a leader, so it would reject pre-votes forever. The forged append has no sender and follows
+// an entry that no log has: Raft becomes a follower without a leader, and rejects the append.
 func (g *Group) forgetLeader() {
 	g.trans.pass(raft.RPC{
 		Command:  &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, Term: g.raft.CurrentTerm(), PrevLogEntry: math.MaxUint64},

@@ -26,12 +26,12 @@ func TestStandDelay(t *testing.T) {
 		{"unfit waits", order, "w", 3, h, 0, false},
 		{"unfit, last resort", order, "w", 3, 3 * h, 0, true},
 	} {
-		delay, stand := standDelay(tt.order, tt.self, tt.voters, h, tt.leaderless)
+		delay, stand := campaignDelay(tt.order, tt.self, tt.voters, h, tt.leaderless)
 		if delay != tt.delay || stand != tt.stand {
 			t.Errorf("%s: got %v %v, want %v %v", tt.name, delay, stand, tt.delay, tt.stand)
 		}
 	}
-	if _, stand := standDelay(order, "w", 3, 20*time.Millisecond, 100*time.Millisecond); stand {
+	if _, stand := campaignDelay(order, "w", 3, 20*time.Millisecond, 100*time.Millisecond); stand {
 		t.Error("last resort at a short timeout came before its minimum")
 	}
 }
@@ -52,7 +52,7 @@ func TestHoldDelay(t *testing.T) {
 		{"w", "b", false, 0}, // a voter that cannot own has no claim
 		{"a", "w", false, 0}, // last resort: the log decides
 	} {
-		if got := holdDelay(order, tt.self, tt.candidate, 0, h, tt.behind); got != tt.want {
+		if got := preVoteDelay(order, tt.self, tt.candidate, 0, h, tt.behind); got != tt.want {
 			t.Errorf("%s asked by %s: got %v, want %v", tt.self, tt.candidate, got, tt.want)
 		}
 	}
@@ -64,7 +64,7 @@ func TestCrowdDelay(t *testing.T) {
 		groups          int
 		heartbeat, want time.Duration
 	}{{0, 300 * ms, 0}, {4, 300 * ms, 16 * ms}, {64, 300 * ms, 75 * ms}, {64, 2000 * ms, 256 * ms}} {
-		if got := crowdDelay(tt.groups, tt.heartbeat); got != tt.want {
+		if got := contentionDelay(tt.groups, tt.heartbeat); got != tt.want {
 			t.Errorf("%d groups at %v: got %v, want %v", tt.groups, tt.heartbeat, got, tt.want)
 		}
 	}

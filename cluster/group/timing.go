@@ -8,27 +8,27 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 )
 
-// SetTiming applies the heartbeat setting of the replicated state of a version. A
-// state that is older than one that was applied before changes nothing.
+// SetTiming applies the heartbeat setting from the given version of the replicated state. It
+// ignores a version that is older than one already applied.
 //
-// Voters promise the longer of the old and the new value, so that Raft's timeouts are
-// the longer one too. A leader counts on the shorter: until all voters have changed
-// it keeps its lease by heartbeats of its own (keepPace).
+// During a change, voters promise the longer of the old and new timeouts, and Raft uses the longer
+// one too. The leader counts on the shorter one. Until all voters have changed, it keeps its lease
+// with extra heartbeats.
 func (g *Group) SetTiming(version uint64, h state.HeartbeatSetting) {
 	g.fence.setTiming(version, h.Promise(), lease.Length(h.Counted()))
 	Signal(g.pace)
 	g.reload <- struct{}{}
 	defer func() { <-g.reload }()
-	heartbeat, _ := g.fence.timing() // a later caller may have been faster
-	was := g.tuner.timeout()
+	heartbeat, _ := g.fence.timing() // a later caller may have overtaken this one
+	was := g.timers.timeout()
 	if was == heartbeat {
 		return
 	}
-	// Raft's heartbeats of before may be waited for up to a fifth of the old timeout, and
-	// evidence for the new lease there is none.
+	// Raft may still sleep for up to a fifth of the old timeout before its next heartbeat, and no
+	// acknowledgement supports the new lease yet.
 	g.unsteady.Store(int64(g.now() + max(was, heartbeat)))
-	g.tuner.set(heartbeat)
-	g.tuner.wake()
+	g.timers.set(heartbeat)
+	g.timers.wake()
 	Signal(g.role)
 	if g.retimed != nil {
 		g.retimed(heartbeat)
@@ -36,23 +36,22 @@ func (g *Group) SetTiming(version uint64, h state.HeartbeatSetting) {
 	Signal(g.pace)
 }
 
-// paceShare is the share of its length at which a lease is renewed, while Raft's own
-// heartbeats do not suffice.
+// paceShare is the number of extra heartbeats per lease, while Raft's own are too rare.
 const paceShare = 7
 
-// paceOf decides whether a leader needs heartbeats besides Raft's, and when to look
-// again. Raft's leave at the pace of its own timeout, which is the longer one while a
-// change is under way, and after it for a while that of before.
-func paceOf(now, until, promise, length, unsteady time.Duration) (beat bool, next time.Duration) {
+// needsExtraHeartbeat decides whether a leader needs a heartbeat in addition to Raft's, and when to
+// decide again. Raft paces heartbeats by its own timeout. During a change that is the longer
+// timeout, and for a while afterwards it is the previous one.
+func needsExtraHeartbeat(now, until, promise, length, unsteady time.Duration) (beat bool, next time.Duration) {
 	if length >= lease.Length(promise) && now >= unsteady {
-		return false, lookAgain
+		return false, pollInterval
 	}
-	// The lease may still be one of before the timeout grew.
+	// The running lease may date from before the timeout grew.
 	return true, max(min(length, until-now)/paceShare, min(length/paceShare, 5*time.Millisecond))
 }
 
-// keepPace sends the heartbeats that paceOf asks for.
-func (g *Group) keepPace(ctx context.Context) {
+// sendExtraHeartbeats sends the heartbeats that needsExtraHeartbeat calls for.
+func (g *Group) sendExtraHeartbeats(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -62,14 +61,14 @@ func (g *Group) keepPace(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		next := lookAgain
+		next := pollInterval
 		if term, until := g.fence.until(); term != 0 {
 			var beat bool
 			promise, length := g.fence.timing()
-			if beat, next = paceOf(g.now(), until, promise, length, time.Duration(g.unsteady.Load())); beat && g.leads(term) {
+			if beat, next = needsExtraHeartbeat(g.now(), until, promise, length, time.Duration(g.unsteady.Load())); beat && g.leads(term) {
 				g.confirm(term)
 			}
 		}
-		timer.Reset(due(next))
+		timer.Reset(alignPoll(next))
 	}
 }

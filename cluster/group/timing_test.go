@@ -13,7 +13,7 @@ func TestPaceOf(t *testing.T) {
 		beat                              bool
 		next                              time.Duration
 	}{
-		{"nothing changes", 200 * ms, 300 * ms, 270 * ms, 0, false, lookAgain},
+		{"nothing changes", 200 * ms, 300 * ms, 270 * ms, 0, false, pollInterval},
 		{"a longer promise begins", 200 * ms, 7000 * ms, 270 * ms, 0, true, 200 * ms / paceShare},
 		{"the lease still has the length of before", 200 * ms, 7000 * ms, 6300 * ms, 7000 * ms, true, 200 * ms / paceShare},
 		{"and then the new one", 6300 * ms, 7000 * ms, 6300 * ms, 7000 * ms, true, 900 * ms},
@@ -21,7 +21,7 @@ func TestPaceOf(t *testing.T) {
 		{"lease ended", -50 * ms, 7000 * ms, 270 * ms, 0, true, 5 * ms},
 		{"the shortest", -50 * ms, 300 * ms, 18 * ms, 0, true, 18 * ms / paceShare},
 	} {
-		beat, next := paceOf(time.Hour, time.Hour+c.left, c.promise, c.length, time.Hour+c.unsteadyIn)
+		beat, next := needsExtraHeartbeat(time.Hour, time.Hour+c.left, c.promise, c.length, time.Hour+c.unsteadyIn)
 		if beat != c.beat || next != c.next {
 			t.Errorf("%s: %v, look again after %v; want %v, %v", c.name, beat, next, c.beat, c.next)
 		}

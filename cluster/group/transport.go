@@ -16,28 +16,27 @@ import (
 	"github.com/raftvip/raftvip/cluster/identity"
 )
 
-// Errors by which the decorated transport keeps a message from leaving.
+// Errors with which the transport withholds a message.
 var (
-	errPromised    = errors.New("this voter has promised not to stand for election yet")
-	errUnfit       = errors.New("this node cannot own and lets others stand for election first")
-	errDisk        = errors.New("this node does not stand for election")
-	errTerm        = errors.New("this voter cannot write down the term")
-	errMovedOn     = errors.New("this voter has moved on to a later term")
-	errNotMember   = errors.New("the sender is not a member of the cluster, by this voter's state")
-	errNotReleased = errors.New("leadership is not handed over before the lease is released")
+	errPromised    = errors.New("this node cannot campaign until its promise to the last leader has ended")
+	errIneligible  = errors.New("this node is not eligible to own addresses and lets other nodes campaign first")
+	errDisk        = errors.New("this node cannot campaign")
+	errTerm        = errors.New("this voter cannot write the current term to disk")
+	errLaterTerm   = errors.New("this voter is already in a later term")
+	errNotMember   = errors.New("this voter does not know the sender as a member of the cluster")
+	errNotReleased = errors.New("cannot transfer leadership before the lease is released")
 )
 
-// networkTransport is what the decorator needs of the transport below it.
+// networkTransport is the transport that a leaseTransport wraps.
 type networkTransport interface {
 	raft.Transport
 	raft.WithPreVote
 	raft.WithClose
 }
 
-// A leaseTransport decorates a Raft transport with the lease rules. It stamps
-// evidence before a request is sent, lets no vote leave that would break this
-// voter's promise, and ends this node's own lease before a granted vote or a
-// hand-over leaves. Raft knows nothing of these rules.
+// A leaseTransport applies the lease rules to a Raft transport. It timestamps each request before
+// sending it, withholds any vote that would break this voter's promise, and ends this node's lease
+// before a vote or a leadership transfer is sent. Raft knows nothing of these rules.
 type leaseTransport struct {
 	networkTransport
 	fence *fence
@@ -82,7 +81,7 @@ type leaseTransport struct {
 	acked atomic.Pointer[*identity.Holders]
 
 	// handing is the hand-over under way, or nil.
-	handing atomic.Pointer[handing]
+	transfer atomic.Pointer[pendingTransfer]
 
 	answersMu sync.Mutex
 	matched   map[string]matched       // by node ID
@@ -95,13 +94,13 @@ type leaseTransport struct {
 	// snapshotTurn holds a token between excludeSnapshots and its end.
 	snapshotTurn chan struct{}
 
-	resignation resignation
+	forcedStepDown forcedStepDown
 
 	// ordinary is told of each heartbeat to a node that goes by itself.
 	ordinary func(id string)
 }
 
-// matched is the log index up to which a node was found to have its leader's log.
+// matched is the index up to which a node's log matches that of the leader of term.
 type matched struct{ term, index uint64 }
 
 type leaderTerm struct {
@@ -117,7 +116,7 @@ func newLeaseTransport(inner networkTransport, f *fence, promise func() time.Dur
 	}
 }
 
-// start begins to receive; Close ends it and waits.
+// start begins to receive requests. Close stops that and waits for them.
 func (t *leaseTransport) start() {
 	t.wg.Add(1)
 	go func() {
@@ -149,8 +148,8 @@ func (t *leaseTransport) Close() error {
 // Consumer implements raft.Transport.
 func (t *leaseTransport) Consumer() <-chan raft.RPC { return t.consumer }
 
-// AppendEntriesPipeline implements raft.Transport. Pipelining is refused so that
-// there is one place that stamps evidence; the log is tiny.
+// AppendEntriesPipeline implements raft.Transport. It refuses pipelining, so that requests are
+// timestamped in one place. The log is too small to need it.
 func (t *leaseTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
@@ -160,7 +159,7 @@ func (t *leaseTransport) AppendEntries(id raft.ServerID, target raft.ServerAddre
 	if !isHeartbeat(args) {
 		return t.append(id, target, args, resp)
 	}
-	if over, _ := t.resignation.of(args.Term); t.exchange != nil && !over {
+	if over, _ := t.forcedStepDown.of(args.Term); t.exchange != nil && !over {
 		r, err := t.exchange(string(id), string(target), args.Term)
 		if !errors.Is(err, beat.ErrOrdinary) {
 			*resp = answerOf(string(id), r)
@@ -171,11 +170,11 @@ func (t *leaseTransport) AppendEntries(id raft.ServerID, target raft.ServerAddre
 	return t.heartbeatTo(id, target, args, resp)
 }
 
-// maxRepeats bounds how often an append is repeated before it is left to Raft. Each one takes a
-// stream of a node whose disk hangs.
+// maxRepeats limits the retries of an append before Raft gets the error. Each retry occupies one
+// stream on a node whose disk hangs.
 const maxRepeats = maxStreams / 2
 
-// append sends a request by itself.
+// append sends one request directly, outside a beat.
 func (t *leaseTransport) append(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	index := args.PrevLogEntry + uint64(len(args.Entries))
 	sent := t.fence.now()
@@ -185,7 +184,7 @@ func (t *leaseTransport) append(id raft.ServerID, target raft.ServerAddress, arg
 		sent = t.fence.now()
 		err = t.networkTransport.AppendEntries(id, target, args, resp)
 		if _, refused := errors.AsType[errAnswered](err); refused {
-			break // Raft may have something else to send by now
+			break // Raft may have a different request to send by now
 		}
 	}
 	if err != nil {
@@ -198,21 +197,22 @@ func (t *leaseTransport) append(id raft.ServerID, target raft.ServerAddress, arg
 	return err
 }
 
-// storedBy returns how many committed entries a node has said to have.
+// storedBy returns the highest committed index that a node has acknowledged.
 func (t *leaseTransport) storedBy(id string) uint64 {
 	t.answersMu.Lock()
 	defer t.answersMu.Unlock()
 	return t.stored[id]
 }
 
-// answer takes the answer to a request of term, with entries up to index or none for 0,
-// that was sent at sent, when the node had said to have stored entries.
+// answer processes the reply to a request of term that was sent at sent. index is the request's
+// last entry, or 0. stored is the result of storedBy from before the request was sent.
 func (t *leaseTransport) answer(id string, term, index uint64, sent time.Duration, stored uint64, resp *raft.AppendEntriesResponse) error {
-	if err := examineAnswer(raft.ServerID(id), resp.RPCHeader, resp.Term, term); err != nil {
+	if err := validateReply(raft.ServerID(id), resp.RPCHeader, resp.Term, term); err != nil {
 		return err
 	}
 	if resp.LastLog < stored && resp.LastLog > 0 {
-		// Said before the request was sent: it has lost committed entries.
+		// The node acknowledged them before this request was sent, so it has lost committed
+		// entries.
 		if h := t.acked.Load(); h != nil {
 			(*h).Lost(id)
 		}
@@ -237,12 +237,13 @@ func (t *leaseTransport) answer(id string, term, index uint64, sent time.Duratio
 	return nil
 }
 
-// awaitAnswer waits until a node that a request did not reach answers heartbeats
-// again, so that the request can be repeated. It returns false if that is not to
-// be. Raft itself waits twice as long after each failure, up to 20 s: a node that
-// was away for a minute would not have the newest log, and so could not own, for as
-// long after it is back. And where nothing more is written, Raft tries again only after its
-// commit timeout.
+// awaitAnswer waits until an unreachable node replies to heartbeats again, so that the failed
+// request can be retried. It returns false if Raft no longer replicates to the node, or if the
+// transport closes.
+//
+// Raft's own backoff doubles up to 20 s. A node that was down for a minute would lack the newest
+// log, and so could not own, for that long after its return. If nothing more is written, Raft also
+// retries only after its commit timeout.
 func (t *leaseTransport) awaitAnswer(id raft.ServerID, target raft.ServerAddress) bool {
 	failed := t.fence.now()
 	for t.sleep(max(t.promise()/5, time.Millisecond)) {
@@ -259,7 +260,7 @@ func (t *leaseTransport) awaitAnswer(id raft.ServerID, target raft.ServerAddress
 	return false
 }
 
-// answeredSince tells whether a node has answered an append since an instant.
+// answeredSince reports whether a node has replied to an append after since.
 func (t *leaseTransport) answeredSince(id string, since time.Duration) bool {
 	t.answersMu.Lock()
 	defer t.answersMu.Unlock()
@@ -267,7 +268,7 @@ func (t *leaseTransport) answeredSince(id string, since time.Duration) bool {
 	return ok && at > since
 }
 
-// matches returns the log index up to which a node has the log of the leader of term.
+// matches returns the index up to which a node's log matches that of the leader of term.
 func (t *leaseTransport) matches(term uint64, id string) uint64 {
 	t.answersMu.Lock()
 	defer t.answersMu.Unlock()
@@ -282,7 +283,7 @@ func (t *leaseTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAdd
 	sent := t.fence.now()
 	err := t.networkTransport.InstallSnapshot(id, target, args, resp, data)
 	if err == nil {
-		err = examineAnswer(id, resp.RPCHeader, resp.Term, args.Term)
+		err = validateReply(id, resp.RPCHeader, resp.Term, args.Term)
 	}
 	if err != nil || !resp.Success || resp.Term != args.Term {
 		return err
@@ -303,37 +304,37 @@ func (t *leaseTransport) RequestVote(id raft.ServerID, target raft.ServerAddress
 		return errPromised
 	}
 	var sent time.Duration
-	err := again(func() error {
-		*resp = raft.RequestVoteResponse{} // of the attempt before
+	err := retryClosed(func() error {
+		*resp = raft.RequestVoteResponse{} // discard the previous attempt's reply
 		sent = t.fence.now()
 		return t.networkTransport.RequestVote(id, target, args, resp)
 	})
 	if err == nil {
-		err = examineAnswer(id, resp.RPCHeader, resp.Term, args.Term)
+		err = validateReply(id, resp.RPCHeader, resp.Term, args.Term)
 	}
 	if h := t.acked.Load(); h != nil && err == nil && resp.Granted && resp.Term == args.Term {
 		(*h).Acknowledged(string(id), "", identity.Position{Term: args.Term})
 	}
-	if err == nil && resp.Granted && resp.Term == args.Term && bytes.Equal(resp.Peers, votedAndBound) {
+	if err == nil && resp.Granted && resp.Term == args.Term && bytes.Equal(resp.Peers, votePromised) {
 		t.fence.acknowledged(args.Term, string(id), sent)
 	}
 	return err
 }
 
-// votedAndBound is what a voter puts into its vote if it has promised to follow the
-// candidate as it would follow a leader. It is said, not taken for granted: a voter
-// may have reasons not to, and programs of other versions know nothing of it. The
-// field is one that Raft fills for peers of protocol version 0 only.
-var votedAndBound = []byte("raftvip: bound")
+// votePromised marks a vote with which the voter has promised to follow the candidate as it would
+// follow a leader. The mark must be explicit: a voter may be unable to promise, and other versions
+// of raftvip do not know the rule. It travels in the field Peers, which Raft uses only for protocol
+// version 0.
+var votePromised = []byte("raftvip: bound")
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *leaseTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	if err := t.stand(); err != nil {
+	if err := t.awaitCampaignTurn(); err != nil {
 		return err
 	}
-	err := again(func() error { return t.networkTransport.RequestPreVote(id, target, args, resp) })
+	err := retryClosed(func() error { return t.networkTransport.RequestPreVote(id, target, args, resp) })
 	if err == nil {
-		err = examineAnswer(id, resp.RPCHeader, resp.Term, args.Term)
+		err = validateReply(id, resp.RPCHeader, resp.Term, args.Term)
 	}
 	if err != nil {
 		return err
@@ -344,10 +345,10 @@ func (t *leaseTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddr
 	return nil
 }
 
-// again makes a call once more for each connection that its peer had closed while
-// it was idle: Raft's transport finds that out by using it, and takes it for a
-// refusal, which costs an election. The call must not mind to be made twice.
-func again(call func() error) error {
+// retryClosed retries a call once for each pooled connection that the peer may have closed while it
+// was idle. The transport notices that only when it uses the connection. Raft would take the error
+// for a refusal, which costs an election. The call must be idempotent.
+func retryClosed(call func() error) error {
 	var err error
 	for range poolSize + 1 {
 		err = call()
@@ -358,28 +359,28 @@ func again(call func() error) error {
 	return err
 }
 
-// warm sees to it that there is an open connection to a voter: what is asked of it
-// in an election or a hand-over is not to begin with a handshake. It asks for a
-// pre-vote in term 0, which no election has, and which the other end answers itself.
+// warm makes sure that a connection to a voter is open, so that an election or a transfer does not
+// start with a handshake. It requests a pre-vote for term 0. No election has that term, and the
+// peer's transport replies without involving Raft.
 func (t *leaseTransport) warm(id raft.ServerID, target raft.ServerAddress) error {
 	req := &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{
 		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(t.fence.self), Addr: t.EncodePeer(raft.ServerID(t.fence.self), t.LocalAddr()),
 	}}
-	return again(func() error {
+	return retryClosed(func() error {
 		return t.networkTransport.RequestPreVote(id, target, req, &raft.RequestPreVoteResponse{})
 	})
 }
 
 // TimeoutNow implements raft.Transport.
 func (t *leaseTransport) TimeoutNow(id raft.ServerID, _ raft.ServerAddress, _ *raft.TimeoutNowRequest, _ *raft.TimeoutNowResponse) error {
-	// Raft starts a hand-over only when this package asks for it, and that
-	// releases first. The check is here because being wrong would be a second owner.
+	// Raft starts a transfer only at this package's request, which releases the lease first. The
+	// check is repeated here because a mistake would create a second owner.
 	if term, _ := t.fence.until(); term != 0 && !t.fence.released(term) {
 		return errNotReleased
 	}
-	h := t.handing.Load()
+	h := t.transfer.Load()
 	if h == nil || h.to != id {
-		return errNotReleased // Raft asks late: that hand-over was given up
+		return errNotReleased // Raft asks late, after the transfer was abandoned
 	}
-	return h.begin() // and the release is the TimeoutNow
+	return h.begin() // the release takes the place of TimeoutNow
 }

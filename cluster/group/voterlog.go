@@ -2,9 +2,8 @@ package group
 
 import "github.com/hashicorp/raft"
 
-// A voterLog is a log that tells the fence of every configuration stored in it. The
-// lease has to be counted with the voters of the moment, at every acknowledgement,
-// and to ask Raft for them each time makes garbage.
+// A voterLog reports every configuration that is stored in the log to the fence. Each
+// acknowledgement needs the current voters, and asking Raft every time would allocate.
 type voterLog struct {
 	raft.LogStore
 	fence *fence
@@ -26,9 +25,8 @@ func (l *voterLog) StoreLogs(logs []*raft.Log) error {
 // StoreLog implements raft.LogStore.
 func (l *voterLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
-// DeleteRange implements raft.LogStore. Raft deletes the end of its log where a
-// leader's differs, and goes back to the configuration before; it deletes the
-// beginning when that is in a snapshot, and nothing changes.
+// DeleteRange implements raft.LogStore. When Raft truncates a conflicting suffix, it reverts to the
+// previous configuration. When it compacts a prefix into a snapshot, the voters do not change.
 func (l *voterLog) DeleteRange(first, last uint64) error {
 	if newest, err := l.LastIndex(); err != nil || last >= newest {
 		defer l.fence.forgetVoters()
@@ -36,7 +34,7 @@ func (l *voterLog) DeleteRange(first, last uint64) error {
 	return l.LogStore.DeleteRange(first, last)
 }
 
-// votersOf returns the IDs of a configuration's voters; never nil.
+// votersOf returns the IDs of a configuration's voters. The result is never nil.
 func votersOf(c raft.Configuration) []string {
 	ids := []string{}
 	for _, s := range c.Servers {

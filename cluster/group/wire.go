@@ -9,24 +9,24 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 )
 
-// Bounds of one value on a Raft connection. The bytes are looked at before anything
-// is decoded: a decoder makes eight bytes or more out of each one-byte nil.
+// Limits for one value on a Raft connection. They are checked before decoding, because the decoder
+// allocates eight bytes or more for each one-byte nil.
 const (
-	// maxWireElements bounds the elements of all lists and maps of a message.
+	// maxWireElements limits the total number of list and map elements in a message.
 	maxWireElements = 16 << 10
 	maxWireDepth    = 8
-	// maxAppend bounds an AppendEntries request in bytes, maxSmall any other message.
+	// maxAppend limits an AppendEntries request in bytes, and maxSmall any other message.
 	maxAppend = 8 << 20
 	maxSmall  = 256 << 10
 )
 
 var (
 	errWireSize  = errors.New("message is too long")
-	errWireShape = errors.New("message has too many parts")
+	errWireShape = errors.New("message has too many elements")
 )
 
-// The codecs are shared, as each learns every type anew by reflection. requestCodec writes
-// times as Raft's own transport does.
+// The codecs are shared, because each new one inspects every type by reflection. requestCodec
+// encodes times as Raft's own transport does.
 var (
 	plainCodec   = &codec.MsgpackHandle{}
 	requestCodec = func() *codec.MsgpackHandle {
@@ -36,12 +36,11 @@ var (
 	}()
 )
 
-// readStep is how many bytes readValue makes room for before they have arrived.
+// readStep is how many bytes readValue allocates before they have arrived.
 const readStep = 512
 
-// readValue reads one msgpack value from r, without understanding it, and returns its
-// bytes. It reads no byte after it. grow is called before more than maxSmall is held;
-// nil for no such step.
+// readValue returns the bytes of one msgpack value from r, without decoding it or reading past it.
+// grow, if not nil, is called before the value exceeds maxSmall.
 func readValue(r io.Reader, limit int, grow func() error) ([]byte, error) {
 	var buf []byte
 	take := func(n int) ([]byte, error) {
@@ -54,7 +53,7 @@ func readValue(r io.Reader, limit int, grow func() error) ([]byte, error) {
 				return nil, err
 			}
 		}
-		// What is held grows with what has arrived, not with what was announced.
+		// Allocate according to the bytes received, not the announced size.
 		for has := at; has < at+n; has = len(buf) {
 			buf = slices.Grow(buf, min(at+n-has, max(has, readStep)))
 			buf = buf[:min(at+n, cap(buf))]
@@ -77,7 +76,7 @@ func readValue(r io.Reader, limit int, grow func() error) ([]byte, error) {
 		}
 		return n, err
 	}
-	left, elements := []int{1}, 0 // values to come, in each list and map that is open
+	left, elements := []int{1}, 0 // left counts the values still expected in each open list or map
 	for len(left) > 0 {
 		if left[len(left)-1] == 0 {
 			left = left[:len(left)-1]
@@ -121,7 +120,7 @@ func readValue(r io.Reader, limit int, grow func() error) ([]byte, error) {
 			children, err = size(2 << (kind - 0xde))
 			children *= 2
 		default:
-			err = fmt.Errorf("byte %#x begins no value", kind)
+			err = fmt.Errorf("byte %#x does not start a msgpack value", kind)
 		}
 		if err != nil {
 			return nil, err
@@ -130,7 +129,7 @@ func readValue(r io.Reader, limit int, grow func() error) ([]byte, error) {
 			return nil, err
 		}
 		if elements += children; elements > maxWireElements || children > maxWireElements || len(left) > maxWireDepth {
-			return nil, fmt.Errorf("%w: at most %d, %d deep", errWireShape, maxWireElements, maxWireDepth)
+			return nil, fmt.Errorf("%w: the limits are %d elements and a depth of %d", errWireShape, maxWireElements, maxWireDepth)
 		}
 		left = append(left, children)
 	}

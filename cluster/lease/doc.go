@@ -1,14 +1,12 @@
-// Package lease is the arithmetic of the quorum lease: until when an owner may
-// answer, and what a voter promises so that nobody else may before. It is pure:
-// no clock, goroutine, socket or logger. Instants are durations since boot
-// (CLOCK_BOOTTIME) and have a meaning on one machine only.
+// Package lease computes the quorum lease: how long an owner may serve its addresses, and how long
+// a voter must refuse other candidates. It is pure: it has no clock, goroutine, socket or logger.
+// Instants are durations since boot (CLOCK_BOOTTIME) and are meaningful on one machine only.
 //
-// The argument, in short. A leader of term T asks a voter, at instant s of the
-// leader's clock, to go on following. The voter gets the question at some later
-// moment and from then on, for the promise P by its own clock, helps nobody else
-// to become leader. If the voter says yes, the leader may count on it until
-// s + L, because s is before the moment at which P began and L is so much
-// shorter than P that the difference of clock rates cannot eat it. While a
-// majority is so bound, no other node can win an election, as any winner needs a
-// vote of at least one bound voter. DESIGN.md of the folder above has it in full.
+// The safety argument, in short: the leader of term T sends a heartbeat at instant s of its own
+// clock. A voter receives it later, and then helps no other node to become leader for the promise
+// length P, measured on the voter's clock. If the voter acknowledges the heartbeat, the leader may
+// count on that voter until s + L. This is safe because s precedes the start of the promise, and
+// because L is shorter than P by more than the clock rates can differ. While a majority is under
+// such a promise, no other node can win an election: it would need the vote of at least one of
+// them. cluster/DESIGN.md has the full argument.
 package lease

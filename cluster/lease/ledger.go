@@ -6,66 +6,65 @@ import (
 	"time"
 )
 
-// Margin is the share of a voter's promise that a leader may count on: the lease
-// is Margin times the promise. The rest pays for two things. Clock rates: NTP
-// slews by at most 500 ppm in ntpd and about 8 percent in chrony's default, so
-// two nodes may differ by as much. Scheduling: none is needed for correctness, as
-// evidence is stamped before it is sent and the end is enforced per packet, but a
-// timer that ends ownership in user space (no guard) may be late by this much.
+// Margin is the ratio of the lease length to the promise length. The remainder covers differences
+// in clock rate: ntpd slews a clock by at most 500 ppm and chrony by about 8 percent by default, so
+// two nodes can differ by that much.
+//
+// Scheduling delays need no margin, because a request is timestamped before it is sent and the end
+// of the lease is enforced per packet. Without a guard, however, a user-space timer ends ownership,
+// and the remainder is how late that timer may fire.
 const Margin = 0.9
 
-// Length returns the lease that a promise of this length supports.
+// Length returns the lease length that a promise of the given length supports.
 func Length(promise time.Duration) time.Duration {
 	return time.Duration(float64(promise) * Margin)
 }
 
-// A Ledger is a leader's record of its voters' acknowledgements: the evidence
-// from which the end of its lease follows. The zero Ledger is ready and grants
-// nothing. It is not safe for concurrent use.
+// A Ledger is a leader's record of its voters' acknowledgements, from which it computes the end of
+// its lease. The zero Ledger is ready to use and grants no lease. It is not safe for concurrent
+// use.
 type Ledger struct {
-	// term is the leader's term that the evidence belongs to.
+	// term is the term of the acknowledgements.
 	term uint64
-	// newest is each voter's evidence.
-	newest map[string]evidence
-	// unbound are the voters that were told "released" in this term and have not
-	// promised again since.
-	unbound map[string]bool
-	// revoked: no evidence of this or an older term ever counts again.
+	// newest holds the newest acknowledgement of each voter.
+	newest map[string]ack
+	// releasedVoters were released in this term and have not renewed their promise since.
+	releasedVoters map[string]bool
+	// revoked is the newest revoked term. No acknowledgement up to that term counts again.
 	revoked uint64
-	// released: the lease of the current term is given up until Bind.
+	// released is set from Release until Bind. The current term has no lease meanwhile.
 	released bool
 	// releases counts the calls of Release.
 	releases uint64
 }
 
-// evidence is what one voter has agreed to.
-type evidence struct {
-	// sent is the latest instant at which a request that it acknowledged was sent.
+// An ack is the newest request that one voter has acknowledged.
+type ack struct {
+	// sent is when the leader sent the request.
 	sent time.Duration
-	// lasts is how far beyond the instant of sending its promise supports a lease:
-	// the longest of all that it acknowledged, counted from sent.
+	// lasts is how long after sent the voter's promise supports a lease. It covers the latest end
+	// of all requests that the voter has acknowledged.
 	lasts time.Duration
 }
 
-// Acknowledge records that voter, in term, agreed to a request sent at sent, and
-// that its promise then supports a lease of this length. It tells whether the
-// evidence counts. Evidence of a newer term starts an empty record; evidence of an
-// older or revoked one is late and is dropped.
+// Acknowledge records that voter acknowledged, in term, a request that was sent at sent, and that
+// its promise supports a lease of the given length. It reports whether the acknowledgement counts.
+// A newer term starts an empty record. An acknowledgement from an older or revoked term is dropped.
 //
-// The length belongs to the evidence: a voter that learns of a longer promise gives
-// it with what it hears from then on, and one that learns of a shorter promise
-// still keeps the one that runs.
+// Each acknowledgement has its own length. A voter that learns of a longer promise length applies
+// it only to later requests. A voter that learns of a shorter one keeps the promise that is
+// running.
 func (l *Ledger) Acknowledge(term uint64, voter string, sent, length time.Duration) bool {
 	if term <= l.revoked || term < l.term {
 		return false
 	}
 	if term > l.term {
 		l.term = term
-		l.newest = make(map[string]evidence)
-		l.unbound = nil
+		l.newest = make(map[string]ack)
+		l.releasedVoters = nil
 		l.released = false
 	}
-	if l.unbound[voter] {
+	if l.releasedVoters[voter] {
 		return false
 	}
 	old, ok := l.newest[voter]
@@ -75,21 +74,21 @@ func (l *Ledger) Acknowledge(term uint64, voter string, sent, length time.Durati
 	if ok {
 		length = max(length, old.sent+old.lasts-sent)
 	}
-	l.newest[voter] = evidence{sent, length}
+	l.newest[voter] = ack{sent, length}
 	return true
 }
 
-// Shorten lets no evidence so far support a lease of more than length: it was taken
-// for that of longer promises than the voters gave.
+// Shorten limits the lease that each recorded acknowledgement supports to length. The leader calls
+// it when it has assumed longer promises than the voters made.
 func (l *Ledger) Shorten(length time.Duration) {
 	for voter, e := range l.newest {
-		l.newest[voter] = evidence{e.sent, min(e.lasts, length)}
+		l.newest[voter] = ack{e.sent, min(e.lasts, length)}
 	}
 }
 
-// Until returns the end of the lease in term: the latest instant up to which a
-// majority of voters supports it. self counts, if it is a voter, as acknowledging
-// now, for length. Zero means no lease.
+// Until returns the end of the lease in term: the latest instant that a majority of voters
+// supports. If self is a voter, it counts as having acknowledged at now, for length. Zero means no
+// lease.
 func (l *Ledger) Until(term uint64, now time.Duration, self string, voters []string, length time.Duration) time.Duration {
 	if term <= l.revoked || len(voters) == 0 {
 		return 0
@@ -116,63 +115,62 @@ func (l *Ledger) Until(term uint64, now time.Duration, self string, voters []str
 	return ends[len(ends)-majority]
 }
 
-// Revoke ends the lease of term and of all older terms for good: late replies
-// cannot revive it.
+// Revoke permanently ends the lease of term and of all older terms. Late replies cannot revive it.
 func (l *Ledger) Revoke(term uint64) {
 	if term > l.revoked {
 		l.revoked = term
 	}
 }
 
-// Release gives up the lease of term, and the promises of these voters with it:
-// none of their acknowledgements counts until they have promised again (Bind). It
-// is what precedes telling the voters "released, term T", and they must be told no
-// others than these. It returns the number of this release.
+// Release gives up the lease of term and returns the sequence number of this release.
+// Acknowledgements from the given voters do not count until they renew their promise (see Bind).
+// The leader must call Release before it sends the release to any voter, and must send it to these
+// voters only.
 func (l *Ledger) Release(term uint64, voters []string) (seq uint64) {
 	if term < l.term {
 		return 0
 	}
 	if term > l.term {
 		l.term = term
-		l.newest = make(map[string]evidence)
+		l.newest = make(map[string]ack)
 	}
 	l.released = true
 	l.releases++
-	l.unbound = make(map[string]bool, len(voters))
+	l.releasedVoters = make(map[string]bool, len(voters))
 	for _, v := range voters {
-		l.unbound[v] = true
+		l.releasedVoters[v] = true
 	}
 	clear(l.newest)
 	return l.releases
 }
 
-// Bind records that voter took back the release of term that has this number, at
-// a request sent at sent: it has promised again, which is evidence like any
-// other, for a lease of this length. It tells whether that counts; what a voter says of an earlier release
-// does not.
+// Bind records a renewed promise: voter has confirmed, in reply to a request sent at sent, that
+// release seq of term is withdrawn. The reply supports a lease of the given length, like any other
+// acknowledgement. Bind reports whether the reply counts. A reply about an earlier release does
+// not.
 func (l *Ledger) Bind(term, seq uint64, voter string, sent, length time.Duration) bool {
-	if term != l.term || term <= l.revoked || seq != l.releases || !l.unbound[voter] {
+	if term != l.term || term <= l.revoked || seq != l.releases || !l.releasedVoters[voter] {
 		return false
 	}
-	delete(l.unbound, voter)
+	delete(l.releasedVoters, voter)
 	l.released = false
-	l.newest[voter] = evidence{sent, length}
+	l.newest[voter] = ack{sent, length}
 	return true
 }
 
-// Unbound returns the voters that were told of a release in term and have not
-// promised again, sorted, and the number of that release.
+// Unbound returns the released voters of term that have not renewed their promise, sorted, and the
+// sequence number of that release.
 func (l *Ledger) Unbound(term uint64) (seq uint64, voters []string) {
 	if term != l.term || term <= l.revoked {
 		return 0, nil
 	}
-	return l.releases, slices.Sorted(maps.Keys(l.unbound))
+	return l.releases, slices.Sorted(maps.Keys(l.releasedVoters))
 }
 
-// Released tells whether the lease of term is given up by Release and not taken back.
+// Released reports whether the lease of term was released and the release was not withdrawn.
 func (l *Ledger) Released(term uint64) bool { return term == l.term && l.released }
 
-// Newest returns the latest instant in term that voter has acknowledged.
+// Newest returns the send time of the newest request that voter has acknowledged in term.
 func (l *Ledger) Newest(term uint64, voter string) (time.Duration, bool) {
 	if term != l.term {
 		return 0, false

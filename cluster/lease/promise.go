@@ -2,21 +2,21 @@ package lease
 
 import "time"
 
-// A Promise is a voter's word to the leader that it follows: for the promise's
-// length after it last heard that leader, it helps nobody else to become leader,
-// and does not stand for election itself. It is not safe for concurrent use.
+// A Promise is a voter's commitment to its leader. For the promise length after it last heard from
+// that leader, the voter helps no other node to become leader and does not campaign. It is not safe
+// for concurrent use.
 type Promise struct {
-	length   time.Duration
-	holder   string
-	term     uint64
-	until    time.Duration
-	elected  bool    // the holder is not yet known to lead: it was voted for
-	released release // the newest one heard of
-	rebound  release // the newest one taken back
-	freedBy  string  // who said released
+	length     time.Duration
+	holder     string
+	term       uint64
+	until      time.Duration
+	elected    bool    // the holder got this voter's vote, but is not yet known to lead
+	released   release // the newest release received
+	withdrawn  release // the newest release withdrawn
+	releasedBy string  // the leader that sent the release
 }
 
-// A release is one of those that the leader of a term has said, counted by it.
+// A release is identified by its term and by the sequence number that the leader gave it.
 type release struct {
 	term, seq uint64
 }
@@ -25,39 +25,40 @@ func (r release) before(o release) bool {
 	return r.term < o.term || r.term == o.term && r.seq < o.seq
 }
 
-// NewPromise returns the promise of a voter whose process started at start and
-// has taken part in terms up to term. For one length it is bound to nobody in
-// particular: a restarted voter has forgotten whom it last heard.
+// NewPromise returns the promise of a voter whose process started at start and whose newest term is
+// term. A restarted voter has forgotten its last leader, so for one promise length it helps no
+// candidate at all.
 func NewPromise(start, length time.Duration, term uint64) Promise {
 	return Promise{length: length, until: start + length, term: term}
 }
 
-// SetLength changes the length of promises made from now on. A promise that runs
-// is never shortened.
+// SetLength changes the length of future promises. It never shortens a running promise.
 func (p *Promise) SetLength(length time.Duration) { p.length = length }
 
-// Length returns the length of promises made from now on.
+// Length returns the length of future promises.
 func (p *Promise) Length() time.Duration { return p.length }
 
-// Heard notes at now that the leader of term was heard. It must be called before
-// the leader can get an answer. A leader of an older term than the newest one
-// heard, or one that has released its term, binds nobody.
+// Heard records a message from the leader of term at now, which renews the promise. It must be
+// called before the leader can get a reply. A leader gets no promise if a newer term is known, or
+// if it has released its term.
 func (p *Promise) Heard(now time.Duration, term uint64, leader string) {
 	if term < p.term || term <= p.released.term {
 		return
 	}
 	if term == p.term && p.holder != "" && p.holder != leader && !p.elected {
-		return // a term has one leader: whoever else speaks in it binds nobody
+		return // a term has one leader, so another sender gets no promise
 	}
 	p.term, p.holder, p.elected = term, leader, false
 	p.until = max(p.until, now+p.length)
 }
 
-// Voted notes at now that this voter votes for candidate in term, before the vote can
-// leave, and tells whether it is bound by that as if it had heard the candidate lead.
-// The caller has made sure that it is free. A candidate that wins may then count on
-// this voter from the moment at which it asked. Of one that loses the promise runs
-// out, or goes to the leader of that term as soon as that one is heard.
+// Voted records this voter's vote for candidate in term at now. It must be called before the vote
+// is sent, and the caller must have checked that no promise is running. It reports whether the vote
+// starts a promise, as a message from a leader would.
+//
+// A candidate that wins may then count on this voter from the moment it requested the vote. If the
+// candidate loses, the promise expires, or passes to the leader of that term when that leader is
+// heard.
 func (p *Promise) Voted(now time.Duration, term uint64, candidate string) bool {
 	if term <= p.term || term <= p.released.term || p.until > now {
 		return false
@@ -67,48 +68,48 @@ func (p *Promise) Voted(now time.Duration, term uint64, candidate string) bool {
 	return true
 }
 
-// Speaks tells whether leader may give up and take back the lease of term: this voter
-// follows it in that term, or was freed by it. Whoever else says so is no leader, or
-// one that this voter has yet to hear of.
+// Speaks reports whether leader is authorized to release the lease of term and to withdraw that
+// release: this voter follows it in that term, or was released by it. Any other sender is not the
+// leader, or is a leader that this voter has not heard from yet.
 func (p *Promise) Speaks(term uint64, leader string) bool {
 	if leader == "" {
 		return false
 	}
-	return p.term == term && p.holder == leader || p.released.term == term && p.freedBy == leader
+	return p.term == term && p.holder == leader || p.released.term == term && p.releasedBy == leader
 }
 
-// Release notes that the leader of term has given its lease up, for the seq-th
-// time, and answers no more. It frees this voter unless it has since heard of a
-// newer term, or taken that very release back: messages overtake one another. A
-// voter that is bound only because it has just started is freed too: it knows
-// that it has promised nothing in a newer term, and a leader of term was elected
-// when no lease of an older one was left.
+// Release records that the leader of term has given up its lease and stopped serving, in its
+// release number seq. It ends the promise. Messages can be reordered, so the release is ignored if
+// this voter knows a newer term, or if this release was already withdrawn.
+//
+// A release also ends the promise that follows a restart. The voter knows that it promised nothing
+// in a newer term, and the leader of term was elected only after all older leases had ended.
 func (p *Promise) Release(term, seq uint64) {
 	r := release{term, seq}
-	if term < p.term || !p.rebound.before(r) {
+	if term < p.term || !p.withdrawn.before(r) {
 		return
 	}
 	if p.released.before(r) {
 		p.released = r
 	}
 	if p.holder != "" {
-		p.freedBy = p.holder
+		p.releasedBy = p.holder
 	}
 	p.until = 0
 	p.holder, p.elected = "", false
 }
 
-// Rebind takes back the seq-th release of term, and all before it, at the request
-// of its leader. It is refused (false) if this voter has helped a later term
-// meanwhile, or heard of a later release; newest is the newest term it has voted
-// in or heard of. If it is not refused this voter is bound.
+// Rebind renews the promise to leader, which withdraws release seq of term and all earlier
+// releases. newest is the newest term that this voter has voted in or heard of. Rebind returns
+// false if this voter has since helped a later term or received a later release. If it returns
+// true, the promise is running.
 func (p *Promise) Rebind(now time.Duration, term, seq, newest uint64, leader string) bool {
 	r := release{term, seq}
 	if newest > term || p.term > term || r.before(p.released) {
 		return false
 	}
-	if p.rebound.before(r) {
-		p.rebound = r
+	if p.withdrawn.before(r) {
+		p.withdrawn = r
 	}
 	if p.released.term == term {
 		p.released = release{}
@@ -117,8 +118,8 @@ func (p *Promise) Rebind(now time.Duration, term, seq, newest uint64, leader str
 	return p.holder == leader && p.term == term
 }
 
-// Bound returns how long, from now, this voter must not help candidate; zero or
-// less means it is free. A node that it follows already may always be helped.
+// Bound returns the remaining promise time, during which this voter must not help candidate. Zero
+// or less means that it may. The voter may always help the node that it already follows.
 func (p *Promise) Bound(now time.Duration, candidate string) time.Duration {
 	if p.holder != "" && p.holder == candidate {
 		return 0
@@ -126,5 +127,5 @@ func (p *Promise) Bound(now time.Duration, candidate string) time.Duration {
 	return p.until - now
 }
 
-// Holder returns the node that the promise was given to, or "" for none.
+// Holder returns the node that holds the promise, or "", and the promise's term.
 func (p *Promise) Holder() (leader string, term uint64) { return p.holder, p.term }

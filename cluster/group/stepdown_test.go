@@ -33,9 +33,9 @@ func TestHearing(t *testing.T) {
 		{"a hand-over, or no lease yet", []look{{1270, 0, 2, false, false}, {1400, 0, 2, false, false}, {1500, 0, 2, false, false}, {1600, 0, 2, false, false}}},
 		{"no leader", []look{{1270, 0, 0, false, false}, {1400, 1270, 0, false, false}, {1500, 1270, 0, false, false}}},
 	} {
-		var h hearing
+		var h isolationCheck
 		for i, l := range c.looks {
-			ask, deaf, next := h.look(l.now*ms, l.term, l.until*ms, promise)
+			ask, deaf, next := h.step(l.now*ms, l.term, l.until*ms, promise)
 			if ask != l.ask || deaf != l.deaf || next <= 0 {
 				t.Errorf("%s: look %d: ask %v, deaf %v, next after %v; want %v, %v", c.name, i+1, ask, deaf, next, l.ask, l.deaf)
 			}
@@ -57,7 +57,7 @@ func TestDeafOwnerGivesUp(t *testing.T) {
 				next = s.owner()
 				return next != nil && next != owner
 			})
-			if r, _ := next.proc.group.LastRelease(); r.Term != term || !strings.Contains(r.Reason, "did not hear") {
+			if r, _ := next.proc.group.LastRelease(); r.Term != term || !strings.Contains(r.Reason, "stopped receiving replies") {
 				t.Errorf("the new owner knows of %+v", r)
 			}
 			s.net.healAll()
@@ -117,7 +117,7 @@ func TestDeafOwnerGivesAllGroupsUpTogether(t *testing.T) {
 func TestGroupThatIsAnsweredIsNotGivenUpWithAnother(t *testing.T) {
 	withTwoGroups(t, func(s *sim, _ *simHost, first, second *Group) {
 		term := first.Standing().Term
-		second.letGoDeaf(context.Background(), second.Standing().Term)
+		second.stepDownIsolated(context.Background(), second.Standing().Term)
 		if s.advance(2 * s.hb); !hasLease(first) || first.Standing().Term != term || hasLease(second) {
 			t.Errorf("the groups stand at %+v and %+v", first.Standing(), second.Standing())
 		}
@@ -132,9 +132,9 @@ func TestLeaderThatCannotOwnGivesUp(t *testing.T) {
 		unable.store.unreadable.Store(true)
 		s.handOver(owner, unable)
 		s.within(time.Second, "it leads", func() bool { return s.leader() == unable })
-		s.within(assumeMin+time.Second, "another owns", func() bool { return s.owner() != nil && s.owner() != unable })
+		s.within(establishMin+time.Second, "another owns", func() bool { return s.owner() != nil && s.owner() != unable })
 		now := s.owner()
-		if r, _ := now.proc.group.LastRelease(); r.From != unable.id || !strings.Contains(r.Reason, "could not own: its log is not applied") {
+		if r, _ := now.proc.group.LastRelease(); r.From != unable.id || !strings.Contains(r.Reason, "could not own addresses: it has not applied its whole log") {
 			t.Errorf("the new owner knows of %+v", r)
 		}
 		for _, h := range s.hosts {
@@ -178,8 +178,8 @@ func TestLeaderThatCannotOwnGivesUpAnotherTime(t *testing.T) {
 				s.advance(100 * time.Millisecond)
 				return s.leader() == unable
 			})
-			s.within(assumeMin+time.Second, "another owns", func() bool { return s.owner() != nil && s.owner() != unable })
-			s.advance(3 * assumeMin)
+			s.within(establishMin+time.Second, "another owns", func() bool { return s.owner() != nil && s.owner() != unable })
+			s.advance(3 * establishMin)
 		}
 
 		// Nobody can. Then all but the one that leads can.
@@ -197,6 +197,6 @@ func TestLeaderThatCannotOwnGivesUpAnotherTime(t *testing.T) {
 		for _, h := range s.hosts {
 			h.store.unreadable.Store(h == leader)
 		}
-		s.within(giveUpAgain, "another owns", func() bool { return s.owner() != nil && s.owner() != leader })
+		s.within(stuckRetry, "another owns", func() bool { return s.owner() != nil && s.owner() != leader })
 	})
 }

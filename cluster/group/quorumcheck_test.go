@@ -24,7 +24,7 @@ func TestTouchEnds(t *testing.T) {
 		{"a leader that is no voter", []string{"b", "c", "d"}, map[string]time.Duration{"b": 99 * s, "c": 98 * s}, 99 * s},
 		{"no configuration", nil, nil, 101 * s},
 	} {
-		if got := touchEnds(100*s, 90*s, s, "a", tt.voters, tt.answered); got != tt.want {
+		if got := quorumContactEnd(100*s, 90*s, s, "a", tt.voters, tt.answered); got != tt.want {
 			t.Errorf("%s: %v, want %v", tt.name, got, tt.want)
 		}
 	}
@@ -33,7 +33,7 @@ func TestTouchEnds(t *testing.T) {
 // TestVictoryIsOfItsTerm: a leader that has just won is not silent since its last victory.
 func TestVictoryIsOfItsTerm(t *testing.T) {
 	const s = time.Second
-	var v victory
+	var v electionWin
 	for _, tt := range []struct {
 		term      uint64
 		now, want time.Duration

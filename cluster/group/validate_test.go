@@ -48,11 +48,11 @@ func TestExamine(t *testing.T) {
 		{"snapshot", snapshotOf(7, "b"), true},
 		{"snapshot of a later term than its leader's", &raft.InstallSnapshotRequest{RPCHeader: from("b"), SnapshotVersion: 1, Term: 7, LastLogIndex: 3, LastLogTerm: 8, Configuration: snapshotOf(1, "b").Configuration}, false},
 	} {
-		if err := examine(tt.req, own); (err == nil) != tt.ok || err != nil && !errors.Is(err, errMessage) {
+		if err := validate(tt.req, own); (err == nil) != tt.ok || err != nil && !errors.Is(err, errMessage) {
 			t.Errorf("%s: %v", tt.name, err)
 		}
 	}
-	if err := examine(entries(1<<40, "b"), logView{}); err != nil {
+	if err := validate(entries(1<<40, "b"), logView{}); err != nil {
 		t.Errorf("a node that knows no term refuses the cluster's: %v", err)
 	}
 }

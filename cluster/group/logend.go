@@ -11,20 +11,20 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 )
 
-// Last is where this node's log ends, and the state after its last entry. Entries that are
-// not known to be committed count: it is for when nobody is left who could tell.
+// Last returns the end of this node's log and the state after its last entry. It includes entries
+// that are not known to be committed: it is meant for recovery, when no majority is left to decide.
 func (g *Group) Last() (backup.Log, error) {
 	if err := g.machine.stopped(); err != nil {
 		return backup.Log{}, err
 	}
-	snapshot := g.machine.snapshotEnd() // the log may be empty up to there
+	snapshot := g.machine.snapshotEnd() // the log may lack the entries up to here
 	l := backup.Log{Newest: g.raft.CurrentTerm(), State: g.State()}
 	l.Term, l.Index = g.end()
 	first, err := g.logs.FirstIndex()
 	if err != nil {
 		return l, fmt.Errorf("read log of group %s: %w", g.name, err)
 	}
-	// What came after the last change, and is applied, was refused and is refused again.
+	// Applied commands after the last change of the state were refused, and are refused again here.
 	for i := max(l.State.Version+1, snapshot.Index+1, first); i <= l.Index; i++ {
 		var entry raft.Log
 		if err := g.logs.GetLog(i, &entry); err != nil {
@@ -38,7 +38,7 @@ func (g *Group) Last() (backup.Log, error) {
 			return l, err
 		}
 		if err != nil {
-			continue // as every node does
+			continue // every node skips it
 		}
 		if next, err := l.State.Apply(c, i); err == nil {
 			l.State = next
@@ -47,11 +47,11 @@ func (g *Group) Last() (backup.Log, error) {
 	return l, nil
 }
 
-// end returns term and index of the last entry, also of one that is in a snapshot.
+// end returns the term and index of the last entry, even if that entry is in a snapshot.
 func (g *Group) end() (term, index uint64) {
-	stats := g.raft.Stats() // Raft has no other way to the snapshot's term
+	stats := g.raft.Stats() // Raft exposes the snapshot's term only here
 	number := func(name string) uint64 {
-		n, _ := strconv.ParseUint(stats[name], 10, 64) // it formats numbers only
+		n, _ := strconv.ParseUint(stats[name], 10, 64) // Raft formats these values as numbers
 		return n
 	}
 	if index = number("last_log_index"); index > number("last_snapshot_index") {

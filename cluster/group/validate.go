@@ -11,59 +11,58 @@ import (
 )
 
 const (
-	// termReach is how far a term may be ahead of the newest one known here. Terms
-	// grow by elections: that many take half a year at one each second.
+	// termReach is how far a term may be ahead of the newest local term. Terms grow by elections,
+	// and that many take half a year at one election per second.
 	termReach = 1 << 24
-	// maxEntries bounds the entries of one request; Raft sends 64.
+	// maxEntries limits the entries in one request. Raft sends 64 by default.
 	maxEntries = 256
-	// maxEntry bounds one entry of the log in bytes, maxCommand what is put into it.
+	// maxEntry limits a received log entry in bytes, and maxCommand a proposed command.
 	maxEntry   = 1 << 20
 	maxCommand = maxEntry * 3 / 4
-	// maxServers bounds the servers of a configuration.
+	// maxServers limits the servers in a configuration.
 	maxServers = 128
 )
 
-// A logView is what this node's own log says, by which requests are examined.
+// A logView is the part of this node's Raft state against which requests are validated.
 type logView struct {
-	// term is the newest that this node has taken part in; 0 for a node that knows none.
+	// term is the newest term that this node has taken part in, or 0.
 	term uint64
 	// commit is the index up to which the log is known to be committed.
 	commit uint64
-	// termAt returns the term of an entry of the log, 0 for one that is not in it.
+	// termAt returns the term of a log entry, or 0 if the log does not have it.
 	termAt func(index uint64) uint64
 	// snapshot is the last entry of the newest snapshot.
 	snapshot identity.Position
 }
 
-// examine tells what is wrong with a request of a member. Raft believes what it is
-// told: it takes any term for its own, follows a nil entry, stores what it cannot
-// decode, and then neither runs nor starts again.
-func examine(command any, own logView) error {
+// validate checks a member's request. Raft trusts its peers: it adopts any term, dereferences a nil
+// entry, and stores entries that it cannot decode. It can then neither run nor restart.
+func validate(command any, own logView) error {
 	switch req := command.(type) {
 	case *raft.AppendEntriesRequest:
-		return examineAppend(req, own)
+		return validateAppend(req, own)
 	case *raft.InstallSnapshotRequest:
-		return examineSnapshot(req, own)
+		return validateSnapshot(req, own)
 	case *raft.RequestVoteRequest:
-		return errors.Join(examineHeader(req.RPCHeader), examineTerm(req.Term, own), examinePosition(req.LastLogIndex, req.LastLogTerm))
+		return errors.Join(validateHeader(req.RPCHeader), validateTerm(req.Term, own), validatePosition(req.LastLogIndex, req.LastLogTerm))
 	case *raft.RequestPreVoteRequest:
-		return errors.Join(examineHeader(req.RPCHeader), examineTerm(req.Term, own), examinePosition(req.LastLogIndex, req.LastLogTerm))
+		return errors.Join(validateHeader(req.RPCHeader), validateTerm(req.Term, own), validatePosition(req.LastLogIndex, req.LastLogTerm))
 	case *raft.TimeoutNowRequest:
-		return nil // this node's own, see Group.Released
+		return nil // generated locally; see Group.Released
 	}
 	return fmt.Errorf("%w: unknown request %T", errMessage, command)
 }
 
-func examineHeader(h raft.RPCHeader) error {
+func validateHeader(h raft.RPCHeader) error {
 	if !state.NodeID.Match(h.ID) {
-		return fmt.Errorf("%w: it names no node", errMessage)
+		return fmt.Errorf("%w: the header has no valid node ID", errMessage)
 	}
-	return examineAddress(string(h.Addr))
+	return validateAddress(string(h.Addr))
 }
 
-func examineAddress(a string) error {
+func validateAddress(a string) error {
 	if len(a) > state.MaxAddress {
-		return fmt.Errorf("%w: an address of %d bytes, at most %d are allowed", errMessage, len(a), state.MaxAddress)
+		return fmt.Errorf("%w: an address of %d bytes; the limit is %d", errMessage, len(a), state.MaxAddress)
 	}
 	for _, c := range []byte(a) {
 		if c <= ' ' || c >= 0x7f {
@@ -73,28 +72,28 @@ func examineAddress(a string) error {
 	return nil
 }
 
-// examineTerm tells whether a term can have been reached.
-func examineTerm(term uint64, own logView) error {
+// validateTerm checks that elections could have reached term.
+func validateTerm(term uint64, own logView) error {
 	if term > identity.MaxTerm || own.term > 0 && term > own.term && term-own.term > termReach {
 		return fmt.Errorf("%w: term %d cannot be reached from term %d", errMessage, term, own.term)
 	}
 	return nil
 }
 
-func examinePosition(index, term uint64) error {
+func validatePosition(index, term uint64) error {
 	if index > identity.MaxTerm || term > identity.MaxTerm {
-		return fmt.Errorf("%w: no log has entry %d of term %d", errMessage, index, term)
+		return fmt.Errorf("%w: entry %d of term %d is out of range", errMessage, index, term)
 	}
 	return nil
 }
 
-func examineAppend(req *raft.AppendEntriesRequest, own logView) error {
-	if err := errors.Join(examineHeader(req.RPCHeader), examineTerm(req.Term, own),
-		examinePosition(req.PrevLogEntry, req.PrevLogTerm), examinePosition(req.LeaderCommitIndex, 0)); err != nil {
+func validateAppend(req *raft.AppendEntriesRequest, own logView) error {
+	if err := errors.Join(validateHeader(req.RPCHeader), validateTerm(req.Term, own),
+		validatePosition(req.PrevLogEntry, req.PrevLogTerm), validatePosition(req.LeaderCommitIndex, 0)); err != nil {
 		return err
 	}
 	if len(req.Entries) > maxEntries {
-		return fmt.Errorf("%w: %d entries, allowed are %d", errMessage, len(req.Entries), maxEntries)
+		return fmt.Errorf("%w: %d entries; the limit is %d", errMessage, len(req.Entries), maxEntries)
 	}
 	term := req.PrevLogTerm
 	for i, e := range req.Entries {
@@ -106,31 +105,31 @@ func examineAppend(req *raft.AppendEntriesRequest, own logView) error {
 		case e.Term < term || e.Term > req.Term || e.Term == 0:
 			return fmt.Errorf("%w: an entry of term %d after term %d, from the leader of term %d", errMessage, e.Term, term, req.Term)
 		case len(e.Data) > maxEntry || len(e.Extensions) > maxEntry:
-			return fmt.Errorf("%w: an entry of %d bytes, allowed are %d", errMessage, max(len(e.Data), len(e.Extensions)), maxEntry)
+			return fmt.Errorf("%w: an entry of %d bytes; the limit is %d", errMessage, max(len(e.Data), len(e.Extensions)), maxEntry)
 		}
 		term = e.Term
 		switch e.Type {
 		case raft.LogCommand, raft.LogNoop, raft.LogBarrier:
 		case raft.LogConfiguration:
-			if err := examineConfiguration(e.Data); err != nil {
+			if err := validateConfiguration(e.Data); err != nil {
 				return err
 			}
 		default:
 			return fmt.Errorf("%w: an entry of type %d", errMessage, e.Type)
 		}
-		// No leader lacks what is committed (Raft thesis, 3.5).
+		// A leader has every committed entry (Raft thesis, 3.5).
 		if e.Index <= own.commit && req.Term >= own.term {
 			if mine := own.termAt(e.Index); mine != 0 && mine != e.Term {
-				return fmt.Errorf("%w: entry %d is of term %d, the committed one of term %d", errMessage, e.Index, e.Term, mine)
+				return fmt.Errorf("%w: entry %d has term %d, but the committed entry has term %d", errMessage, e.Index, e.Term, mine)
 			}
 		}
 	}
 	return nil
 }
 
-func examineSnapshot(req *raft.InstallSnapshotRequest, own logView) error {
-	err := errors.Join(examineHeader(req.RPCHeader), examineTerm(req.Term, own), examinePosition(req.LastLogIndex, req.LastLogTerm),
-		examinePosition(req.ConfigurationIndex, 0), examineConfiguration(req.Configuration))
+func validateSnapshot(req *raft.InstallSnapshotRequest, own logView) error {
+	err := errors.Join(validateHeader(req.RPCHeader), validateTerm(req.Term, own), validatePosition(req.LastLogIndex, req.LastLogTerm),
+		validatePosition(req.ConfigurationIndex, 0), validateConfiguration(req.Configuration))
 	switch {
 	case err != nil:
 		return err
@@ -142,21 +141,21 @@ func examineSnapshot(req *raft.InstallSnapshotRequest, own logView) error {
 	return nil
 }
 
-// examineConfiguration tells whether Raft can use a configuration.
-func examineConfiguration(b []byte) (err error) {
+// validateConfiguration checks that Raft can use an encoded configuration.
+func validateConfiguration(b []byte) (err error) {
 	defer func() {
-		if p := recover(); p != nil { // raft.DecodeConfiguration knows no other way
+		if p := recover(); p != nil { // raft.DecodeConfiguration reports errors by panicking
 			err = fmt.Errorf("%w: a configuration that cannot be read: %v", errMessage, p)
 		}
 	}()
-	// One value and nothing after it, and not one that only looks small.
+	// Require exactly one value, within the limits that bound the decoder's memory.
 	r := bytes.NewReader(b)
 	if _, err := readValue(r, maxEntry, nil); err != nil || r.Len() > 0 {
 		return fmt.Errorf("%w: a configuration that cannot be read", errMessage)
 	}
 	c := raft.DecodeConfiguration(b)
 	if len(c.Servers) > maxServers {
-		return fmt.Errorf("%w: a configuration of %d servers, allowed are %d", errMessage, len(c.Servers), maxServers)
+		return fmt.Errorf("%w: a configuration of %d servers; the limit is %d", errMessage, len(c.Servers), maxServers)
 	}
 	voters := 0
 	ids, addresses := make(map[raft.ServerID]bool), make(map[raft.ServerAddress]bool)
@@ -164,7 +163,7 @@ func examineConfiguration(b []byte) (err error) {
 		if s.Suffrage < raft.Voter || s.Suffrage > raft.Staging || !state.NodeID.MatchString(string(s.ID)) || s.Address == "" {
 			return fmt.Errorf("%w: a configuration with server %q", errMessage, clip(string(s.ID)))
 		}
-		if err := examineAddress(string(s.Address)); err != nil {
+		if err := validateAddress(string(s.Address)); err != nil {
 			return err
 		}
 		if ids[s.ID] || addresses[s.Address] {
@@ -181,11 +180,11 @@ func examineConfiguration(b []byte) (err error) {
 	return nil
 }
 
-// examineAnswer tells what is wrong with a member's answer: Raft steps down at any
-// newer term, and may take it for its own.
-func examineAnswer(asked raft.ServerID, h raft.RPCHeader, term, own uint64) error {
+// validateReply checks a member's reply. Raft steps down at any newer term, and may adopt that
+// term.
+func validateReply(asked raft.ServerID, h raft.RPCHeader, term, own uint64) error {
 	if len(h.ID) > 0 && raft.ServerID(h.ID) != asked {
-		return fmt.Errorf("%w: node %s was asked, node %q answered", errMessage, asked, clip(string(h.ID)))
+		return fmt.Errorf("%w: the request went to node %s, but node %q replied", errMessage, asked, clip(string(h.ID)))
 	}
-	return examineTerm(term, logView{term: own})
+	return validateTerm(term, logView{term: own})
 }

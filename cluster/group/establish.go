@@ -1,0 +1,154 @@
+package group
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// establish turns Raft leadership into a lease. All earlier committed entries must be applied
+// first, so that the owner acts on the newest address list. A fully applied log satisfies that at
+// once. Otherwise establish waits for the first commit of this term, which needs a disk write on a
+// majority.
+func (g *Group) establish(ctx context.Context) {
+	term := g.raft.CurrentTerm()
+	// The term could belong to another leader, if this node has lost and won again since the
+	// notification. Voters would take a heartbeat in that term for that leader's.
+	if !g.leads(term) {
+		return
+	}
+	g.restoreTimeout()
+	g.confirm(term)
+	within := g.establishTimeout()
+	began := g.now()
+	if !g.await(ctx, term, within, "it has not applied its whole log", g.waitApplied) {
+		return
+	}
+	if left := within - (g.now() - began); left > 0 {
+		within = left // both waits share one timeout
+	}
+	g.log.Info("became leader", "term", term)
+	if s := g.members(); s.Founded() {
+		g.SetTiming(s.Version, s.Heartbeat) // before a lease is computed from it
+	}
+	g.fence.lead(term)
+	Signal(g.led)
+	Signal(g.pace)
+	Signal(g.hear)
+	Signal(g.unbound) // in case the voters were released before
+	g.changed.Notify()
+	within += max(g.fence.promiseLeft(g.self), 0) // a sole voter is elected before its promise ends
+	if !g.await(ctx, term, within, "no majority of the voters has acknowledged a heartbeat yet", g.awaitLease) {
+		return
+	}
+	g.gaveUp.Store(false)
+	g.setObstacle("")
+}
+
+const (
+	// appliedPoll is how often a new leader checks whether its log is applied.
+	appliedPoll = time.Millisecond
+	// appliedLate is when it logs that it is still waiting.
+	appliedLate = time.Second
+)
+
+// waitApplied returns true when all earlier committed entries are applied, and false if leadership
+// ends first. It avoids Raft's Barrier, which in v1.8.0 may never return when leadership is lost.
+func (g *Group) waitApplied(ctx context.Context, term uint64) bool {
+	began, logged := g.now(), false
+	for {
+		done := g.appliedAll()
+		if ctx.Err() != nil || !g.leads(term) {
+			return false
+		}
+		if done {
+			return true
+		}
+		if !logged && g.now()-began > appliedLate {
+			logged = true
+			g.log.Warn("elected, but cannot commit yet: no majority of the voters has written the log", "term", term)
+		}
+		select {
+		case <-time.After(appliedPoll):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// confirm sends a heartbeat to each voter at once. Raft's own first heartbeat comes up to a fifth
+// of the timeout later, or after a disk write. The message is an ordinary heartbeat, so this node
+// must have won term. confirm skips a voter that has not replied to its previous heartbeat in that
+// term.
+func (g *Group) confirm(term uint64) {
+	self := g.trans.EncodePeer(raft.ServerID(g.self), g.trans.LocalAddr())
+	for _, s := range g.otherVoters() {
+		if !g.confirming.begin(s.ID, term) {
+			continue
+		}
+		g.calls.Go(func() {
+			defer g.confirming.end(s.ID, term)
+			req := &raft.AppendEntriesRequest{
+				RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(g.self), Addr: self},
+				Term:      term,
+			}
+			// An error means that the voter did not reply. Raft keeps trying.
+			_ = g.trans.append(s.ID, s.Address, req, &raft.AppendEntriesResponse{})
+		})
+	}
+}
+
+// confirmations holds, for each voter, the newest term in which a confirm heartbeat is in flight.
+type confirmations struct {
+	mu   sync.Mutex
+	term map[raft.ServerID]uint64
+}
+
+func (b *confirmations) begin(id raft.ServerID, term uint64) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.term[id] >= term {
+		return false
+	}
+	if b.term == nil {
+		b.term = make(map[raft.ServerID]uint64)
+	}
+	b.term[id] = term
+	return true
+}
+
+func (b *confirmations) end(id raft.ServerID, term uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.term[id] == term {
+		delete(b.term, id)
+	}
+}
+
+// appliedAll reports whether every command in the log is applied. An elected leader's log holds
+// everything that earlier leaders committed (Raft thesis, 3.5, Leader Completeness), so nothing is
+// missing then. Entries that were compacted are in a snapshot, which is applied.
+func (g *Group) appliedAll() bool {
+	first, err := g.logs.FirstIndex()
+	if err != nil {
+		return false
+	}
+	last := g.raft.LastIndex()
+	for i := max(g.machine.applied.Load()+1, first); i <= last; i++ {
+		var entry raft.Log
+		if err := g.logs.GetLog(i, &entry); err != nil || entry.Type == raft.LogCommand {
+			return false
+		}
+	}
+	return true
+}
+
+// termAt returns the term of a log entry, or 0 if the log does not have it.
+func (g *Group) termAt(index uint64) uint64 {
+	var entry raft.Log
+	if err := g.logs.GetLog(index, &entry); err != nil {
+		return 0
+	}
+	return entry.Term
+}

@@ -1,0 +1,495 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/raftvip/raftvip/cluster/state"
+)
+
+// A Release is the message with which a leader gives up its lease and releases its voters from
+// their promises.
+type Release struct {
+	Group string `json:"group"`
+	Term  uint64 `json:"term"`
+	// Seq numbers the releases of one term. Messages can be reordered, and a withdrawn release must
+	// not end a voter's promise.
+	Seq  uint64 `json:"seq"`
+	From string `json:"from"` // node ID
+	To   string `json:"to"`   // node ID
+	// Reason is recorded in the history.
+	Reason string `json:"reason"`
+	// Manual is set if an operator requested the transfer. No node may preempt the new owner.
+	Manual bool `json:"manual,omitempty"`
+}
+
+// A PeerCaller sends the lease messages to another voter.
+type PeerCaller interface {
+	CallPrepare(ctx context.Context, id, address string, r Release) error
+	CallRelease(ctx context.Context, id, address string, r Release) error
+	// CallGiveUp sends the release of a leader that steps down without waiting for replies. That
+	// leader may receive nothing, and may be releasing other groups too.
+	CallGiveUp(ctx context.Context, id, address string, r Release) error
+	// CallRebind asks a voter to renew its promise. It must fail if a different node replies,
+	// because the reply supports the lease.
+	CallRebind(ctx context.Context, id, address string, r Release) error
+}
+
+// Prepared is the voter's side of Prepare. The target of the transfer refuses if it would not
+// campaign, or could not win.
+func (g *Group) Prepared(r Release) error {
+	if r.To == g.self {
+		if err := g.checkCanCampaign(r.Term); err != nil {
+			return err
+		}
+		if err := g.reachesMajority(); err != nil {
+			return err
+		}
+	}
+	if g.reserve == nil {
+		return nil
+	}
+	servers := g.raft.GetConfiguration().Configuration().Servers
+	if !slices.ContainsFunc(servers, func(s raft.Server) bool { return string(s.ID) == r.To }) {
+		return state.Refuse(state.CodeNotFound, "", "this voter does not know node %s as a member yet", r.To)
+	}
+	candidate := voteKey(r.To)
+	if r.To == g.self { // Raft records its vote for itself under this name
+		candidate = g.trans.EncodePeer(raft.ServerID(g.self), g.trans.LocalAddr())
+	}
+	written := make(chan error, 1)
+	if !g.background(func() { written <- g.reserve(r.Term+1, candidate) }) {
+		return state.Refuse(state.CodeNotReady, "", "this node is stopping")
+	}
+	select {
+	case err := <-written:
+		return err
+	case <-time.After(g.length() / 3):
+		return nil // a slow disk may delay the transfer, but must not prevent it
+	}
+}
+
+// checkCanCampaign refuses if this node would not campaign when the leader of term releases it.
+func (g *Group) checkCanCampaign(term uint64) error {
+	why := g.fence.campaignBlocker()
+	switch {
+	case why != "":
+	case g.raft.CurrentTerm() != term || g.raft.State() != raft.Follower:
+		why = fmt.Sprintf("it does not follow the leader of term %d yet", term)
+	default:
+		return nil
+	}
+	return state.Refuse(state.CodeNotReady, "try again in a moment", "cannot take over: %s", why)
+}
+
+const (
+	// reachMax limits reachesMajority, so that a stopping leader has time to try another target.
+	reachMax = 300 * time.Millisecond
+	// prepareMin is the minimum time allowed for the three round trips of Prepare.
+	prepareMin = 150 * time.Millisecond
+)
+
+// reachesMajority refuses unless a majority of the voters replies on the connections that vote
+// requests would use. After a partition, those connections can stay in TCP backoff for seconds
+// after the node replies to its leader again.
+func (g *Group) reachesMajority() error {
+	others := g.otherVoters()
+	if len(others) == 0 {
+		return nil
+	}
+	asked := make(chan error, 1)
+	if !g.background(func() {
+		_, err := g.call(context.Background(), others, "", min(g.callWait()/2, reachMax), func(_ context.Context, s raft.Server) error {
+			return g.trans.warm(s.ID, s.Address)
+		})
+		asked <- err
+	}) {
+		return state.Refuse(state.CodeNotReady, "", "this node is stopping")
+	}
+	if err := <-asked; err != nil {
+		return state.Refuse(state.CodeNotReady, "try again in a moment", "cannot take over: it could not ask for votes: %s", err)
+	}
+	return nil
+}
+
+// otherVoters returns the voters of the latest configuration, without this node.
+func (g *Group) otherVoters() []raft.Server {
+	var others []raft.Server
+	for _, s := range g.Configuration().Servers {
+		if s.Suffrage == raft.Voter && string(s.ID) != g.self {
+			others = append(others, s)
+		}
+	}
+	return others
+}
+
+func idsOf(servers []raft.Server) []string {
+	ids := make([]string, len(servers))
+	for i, s := range servers {
+		ids[i] = string(s.ID)
+	}
+	return ids
+}
+
+// background begins f, which ends before the group does; false if that is ending.
+func (g *Group) background(f func()) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.closing {
+		g.calls.Go(f)
+	}
+	return !g.closing
+}
+
+// Released is the voter's side of a leadership transfer. The target campaigns at once: the release
+// takes the place of TimeoutNow. If the target cannot campaign, its promise still ends, and it
+// returns the reason. The leader then withdraws the release without waiting for an election.
+func (g *Group) Released(r Release) error {
+	g.mu.Lock()
+	g.release, g.releaseAt = r, g.now()
+	g.mu.Unlock()
+	g.fence.releaseReceived(r.Term, r.Seq)
+	// Other voters yield to the target, and the target delays its pre-votes to other candidates.
+	if r.To != g.self {
+		g.trans.ballot.yield(g.now(), g.trans.window(), true)
+		return nil
+	}
+	g.trans.ballot.advance(g.now(), g.trans.window())
+	if g.raft.CurrentTerm() > r.Term {
+		return nil // a duplicate release: the election has already started
+	}
+	if err := g.checkCanCampaign(r.Term); err != nil {
+		return err
+	}
+	if g.fence.promiseLeft(g.self) > 0 {
+		return state.Refuse(state.CodeNotReady, "try again in a moment", "cannot take over: %s", errPromised)
+	}
+	g.restoreTimeout()
+	g.trans.receive(raft.RPC{
+		Command:  &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(g.self)}},
+		RespChan: make(chan raft.RPCResponse, 1),
+	})
+	return nil
+}
+
+// Rebound is the voter's side of withdrawing a release: it renews the promise, or returns false.
+func (g *Group) Rebound(r Release, from string) bool {
+	return g.trans.saved() && g.fence.renewPromise(r.Term, r.Seq, from)
+}
+
+// checkTransfer returns what a transfer to a voter needs. It refuses if the transfer would be slow.
+func (g *Group) checkTransfer(ctx context.Context, to string) (term uint64, target raft.Server, others []raft.Server, err error) {
+	term, _ = g.fence.until()
+	if term == 0 {
+		return 0, target, nil, state.Refuse(state.CodeNotLeader, "", "this node does not lead group %s", g.name)
+	}
+	others = g.otherVoters()
+	at := slices.IndexFunc(others, func(s raft.Server) bool { return string(s.ID) == to })
+	if at < 0 {
+		return 0, target, nil, state.Refuse(state.CodeTransfer, `see "raftvip node list"`, "node %s is not another voter of group %s", g.nameOf(to), g.name)
+	}
+	if !g.inContact(to) {
+		return 0, target, nil, state.Refuse(state.CodeTransfer, `see "raftvip status"`, "node %s does not respond to the leader", g.nameOf(to))
+	}
+	if !g.caughtUp(ctx, term, to) {
+		return 0, target, nil, state.Refuse(state.CodeTransfer, `see "raftvip status"`, "node %s has not replicated the whole log yet", g.nameOf(to))
+	}
+	return term, others[at], others, nil
+}
+
+// Prepare does the slow part of a leadership transfer while this node still owns the addresses. It
+// checks that the target is reachable, has the whole state and reaches a majority. It also asks all
+// voters to write their vote for the target to disk. It returns when the target and enough other
+// voters have done so, or are about to.
+//
+// Prepare commits nobody to anything. Call Transfer next.
+func (g *Group) Prepare(ctx context.Context, to string) error {
+	g.mu.Lock()
+	if g.closing {
+		g.mu.Unlock()
+		return state.Refuse(state.CodeNotLeader, "", "this node is stopping")
+	}
+	g.transfers.Add(1)
+	g.mu.Unlock()
+	defer g.transfers.Done()
+	term, target, others, err := g.checkTransfer(ctx, to)
+	if err != nil {
+		return err
+	}
+	release := Release{Group: g.name, Term: term, From: g.self, To: to}
+	g.background(func() {
+		if err := g.Prepared(release); err != nil {
+			g.log.Debug("cannot write the vote ahead", "error", err)
+		}
+	})
+	send := func(ctx context.Context, s raft.Server) error {
+		// The target may have restarted since the replies that checkTransfer relied on.
+		if s.ID == target.ID {
+			if err := g.sendCommit(term, s); err != nil {
+				return err
+			}
+		}
+		return g.peers.CallPrepare(ctx, string(s.ID), string(s.Address), release)
+	}
+	if _, err := g.call(ctx, others, to, max(g.callWait(), prepareMin), send); err != nil {
+		return state.Refuse(state.CodeTransfer, `the owner has not changed; see "raftvip status"`, "prepare the transfer to %s: %s", g.nameOf(to), err)
+	}
+	return nil
+}
+
+// Transfer transfers leadership to a voter. The caller has already stopped serving the group's
+// addresses, or its guard stops when the lease sink is told. The order is: revoke the local lease,
+// start Raft's transfer, then release the voters, which also makes the target campaign. If the
+// transfer fails, the voters renew their promises and the lease returns.
+func (g *Group) Transfer(ctx context.Context, to, reason string, manual bool) error {
+	end, ok := g.beginTransfer()
+	if !ok {
+		return state.Refuse(state.CodeTransfer, "try again in a moment", "a leadership transfer is already in progress")
+	}
+	defer end()
+
+	term, target, others, err := g.checkTransfer(ctx, to)
+	if err != nil {
+		return err
+	}
+	release := Release{Group: g.name, Term: term, From: g.self, To: to, Reason: reason, Manual: manual}
+	release.Seq = g.fence.release(term, idsOf(others))
+	releasing, cancel := context.WithCancel(ctx)
+	defer cancel()
+	h := &pendingTransfer{to: target.ID, release: func() (stop func(), err error) {
+		return g.call(releasing, others, to, g.callWait(), func(ctx context.Context, s raft.Server) error {
+			return g.peers.CallRelease(ctx, string(s.ID), string(s.Address), release)
+		})
+	}}
+	g.trans.transfer.Store(h)
+	err = g.raft.LeadershipTransferToServer(target.ID, target.Address).Error()
+	g.trans.transfer.Store(nil)
+	cancel()
+	stop := h.end()
+	if err == nil {
+		// Raft has stepped down, so no voter will renew its promise in this term. The release calls
+		// keep running: a voter that has not received one may be needed for the election.
+		g.fence.revoke(term)
+		return nil
+	}
+	stop()
+	Signal(g.unbound) // retry the voters that do not reply now
+	g.renewPromises(context.WithoutCancel(ctx), release, func(string) bool { return true })
+	return state.Refuse(state.CodeTransfer, `the owner has not changed; see "raftvip status"`, "transfer leadership to %s: %s", g.nameOf(to), err)
+}
+
+// beginTransfer notes that leadership is being given to somebody, which one at a time
+// may do, and not when the group closes (false). end says that it is over.
+func (g *Group) beginTransfer() (end func(), ok bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.transfer || g.closing {
+		return nil, false
+	}
+	g.transfer = true
+	g.transfers.Add(1)
+	return func() {
+		g.mu.Lock()
+		g.transfer = false
+		g.mu.Unlock()
+		g.transfers.Done()
+	}, true
+}
+
+// A pendingTransfer is the part of a transfer that starts when Raft calls TimeoutNow. Raft may call
+// it late, after it has abandoned the transfer.
+type pendingTransfer struct {
+	to      raft.ServerID
+	release func() (stop func(), err error)
+
+	mu   sync.Mutex
+	over bool
+	stop func() // nil until release has run
+}
+
+// begin releases the voters, at most once.
+func (h *pendingTransfer) begin() error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.over || h.stop != nil {
+		return errNotReleased
+	}
+	stop, err := h.release()
+	h.stop = stop
+	return err
+}
+
+// end prevents a later begin. The returned function cancels the release calls and waits for them.
+func (h *pendingTransfer) end() (stop func()) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.over = true
+	if h.stop == nil {
+		return func() {}
+	}
+	return h.stop
+}
+
+// inContact reports whether a voter has replied within one lease length. It waits briefly for a
+// voter that is renewing its promise after a failed transfer, because the renewal waited only for a
+// majority.
+func (g *Group) inContact(id string) bool {
+	for end := g.now() + g.trans.window(); ; {
+		_, _, released := g.fence.releasedVoters()
+		if ago, ok := g.fence.contact(id); ok && ago <= g.length() {
+			return true
+		}
+		if !slices.Contains(released, id) || g.now() >= end || !g.trans.sleep(time.Millisecond) {
+			return false
+		}
+	}
+}
+
+// caughtUp waits briefly until a voter has the whole log. A transfer to a lagging voter is slow.
+// Worse, in Raft v1.8.0 a second transfer to an unresponsive voter may never end, and the leader
+// could then never commit again.
+func (g *Group) caughtUp(ctx context.Context, term uint64, id string) bool {
+	for end := g.now() + g.length()/2; g.trans.matches(term, id) < g.raft.LastIndex(); {
+		if g.now() >= end {
+			return false
+		}
+		select {
+		case <-time.After(time.Millisecond):
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return true
+}
+
+// callTimeout ends a call to a voter, even if its caller has stopped waiting.
+const callTimeout = time.Second
+
+// callWait returns how long to wait for the voters' replies.
+func (g *Group) callWait() time.Duration { return max(g.length(), 100*time.Millisecond) }
+
+// call runs send for all voters in parallel. It succeeds when a majority, counting this node, has
+// replied, and also the target unless that is "". It fails when the target fails, when too few
+// voters reply, or after within. The remaining calls continue until callTimeout. stop cancels them
+// and waits for them.
+func (g *Group) call(ctx context.Context, voters []raft.Server, target string, within time.Duration, send func(context.Context, raft.Server) error) (stop func(), err error) {
+	calls, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
+	g.calls.Go(func() {
+		select {
+		case <-g.ended:
+			cancel()
+		case <-calls.Done():
+		}
+	})
+	type answer struct {
+		id  string
+		err error
+	}
+	answers := make(chan answer, len(voters))
+	var sent sync.WaitGroup
+	for _, s := range voters {
+		sent.Go(func() { answers <- answer{string(s.ID), send(calls, s)} })
+	}
+	g.calls.Go(func() { sent.Wait(); cancel() })
+	// A finished call cannot open a new connection. So a voter that renews its promise and then
+	// restarts cannot receive this release afterwards.
+	stop = func() { cancel(); sent.Wait() }
+	ctx, cancelWait := context.WithTimeout(ctx, within)
+	defer cancelWait()
+	needed := (len(voters) + 1) / 2 // a majority, together with this node
+	reached := target == ""
+	var failures []error
+	for range voters {
+		select {
+		case a := <-answers:
+			if a.err != nil {
+				failure := fmt.Errorf("%s: %w", g.nameOf(a.id), a.err)
+				if a.id == target {
+					return stop, failure
+				}
+				failures = append(failures, failure)
+				continue
+			}
+			needed--
+			reached = reached || a.id == target
+			if reached && needed <= 0 {
+				return stop, nil
+			}
+		case <-ctx.Done():
+			return stop, fmt.Errorf("the voters did not reply in time: %w", errors.Join(append(failures, ctx.Err())...))
+		}
+	}
+	return stop, fmt.Errorf("too few voters replied: %w", errors.Join(failures...))
+}
+
+// renewalPause is the time between attempts to renew the promises of unresponsive voters.
+const renewalPause = 200 * time.Millisecond
+
+// renewPromises asks the released voters to renew their promises. After a failed transfer, the
+// leader has no lease until a majority has. It returns when the lease is back, or when all calls
+// have ended. Slow voters may still reply after it returns.
+func (g *Group) renewPromises(ctx context.Context, r Release, ask func(id string) bool) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	_, _, released := g.fence.releasedVoters()
+	var calls sync.WaitGroup
+	asked := make(chan struct{}, len(released))
+	n := 0
+	for _, s := range g.raft.GetConfiguration().Configuration().Servers {
+		if string(s.ID) == g.self || !slices.Contains(released, string(s.ID)) || !ask(string(s.ID)) {
+			continue
+		}
+		n++
+		calls.Go(func() {
+			sent := g.now()
+			if err := g.peers.CallRebind(ctx, string(s.ID), string(s.Address), r); err != nil {
+				g.log.Debug("cannot withdraw the release", "voter", s.ID, "error", err)
+			} else {
+				g.fence.promiseRenewed(r.Term, r.Seq, string(s.ID), sent)
+			}
+			asked <- struct{}{}
+		})
+	}
+	g.calls.Go(func() { calls.Wait(); cancel() })
+	for range n {
+		<-asked
+		if _, until := g.fence.until(); until > g.now() {
+			break
+		}
+	}
+	g.changed.Notify()
+}
+
+// retryPromiseRenewal repeats renewPromises for unreachable voters until all have renewed or this
+// node no longer leads. It asks only voters that have replied recently. The request alone renews a
+// voter's promise, and that promise is useless if the leader cannot receive the reply.
+func (g *Group) retryPromiseRenewal(ctx context.Context) {
+	for {
+		select {
+		case <-g.unbound:
+		case <-ctx.Done():
+			return
+		}
+		select {
+		case <-time.After(renewalPause):
+		case <-ctx.Done():
+			return
+		}
+		g.mu.Lock()
+		term, seq, released := g.fence.releasedVoters()
+		under := g.transfer
+		g.mu.Unlock()
+		if len(released) == 0 {
+			continue
+		}
+		Signal(g.unbound) // check again later
+		if !under {
+			since := g.now() - g.length()
+			g.renewPromises(ctx, Release{Group: g.name, Term: term, Seq: seq, From: g.self}, func(id string) bool { return g.trans.answeredSince(id, since) })
+		}
+	}
+}
