@@ -7,53 +7,53 @@ import (
 	"github.com/raftvip/raftvip/internal/policy"
 )
 
-// ownership is what one node is to one group.
+// ownership is this node's role in one group.
 type ownership int
 
-// Ownerships. The zero value is the safe one.
+// The zero value is the safe one.
 const (
 	standby ownership = iota
 	owning
 )
 
-// ownInputs are everything that ownership follows from.
+// ownInputs are all the inputs of the ownership decision.
 type ownInputs struct {
 	standing group.Standing
 	now      time.Duration
 	founded  bool
-	// self is this node as the policy sees it, decision what the policy says.
+	// self is the policy's view of this node, and decision is the policy's result.
 	self     policy.Node
 	decision policy.Decision
-	// stray is an address of no list that would answer when the gate is opened, or "".
+	// stray is an unlisted address that the kernel would answer for if the gate opened, or "".
 	stray string
-	// was is the ownership before.
+	// was is the ownership before this decision.
 	was ownership
-	// waits: a hand-over is to be tried when those of other groups are over.
+	// waits is set when a handover is due but waits for the handovers of other groups.
 	waits bool
-	// handover: a hand-over to another node is to be tried now.
+	// handover is set when a handover to another node is to be tried now.
 	handover bool
 }
 
-// decide says whether this node owns the group. Leading is not owning: the lease
-// must be valid and the node must be fit. The reason is for people.
+// decide returns whether this node owns the group, and the reason for display. Leadership is not
+// enough: the lease must be valid and the node must be eligible.
 func decide(in ownInputs) (ownership, string) {
 	switch {
 	case !in.founded:
 		return standby, "the cluster has not been founded yet"
 	case in.standing.Obstacle != "":
-		return standby, "this node was elected and cannot own: " + in.standing.Obstacle
+		return standby, "this node was elected but cannot own: " + in.standing.Obstacle
 	case !in.standing.Leading && in.standing.LeaderID == "":
-		return standby, "this node does not lead any more, and knows no leader"
+		return standby, "this node is not the leader, and no leader is known"
 	case !in.standing.Leading:
-		return standby, "another node leads"
+		return standby, "another node is the leader"
 	case in.standing.LeaseUntil == 0 && in.was == owning:
-		return standby, "no majority of the voters supports the lease any more"
+		return standby, "the lease is no longer backed by a majority of the voters"
 	case in.standing.LeaseUntil == 0:
-		return standby, "no majority has confirmed this leader yet"
+		return standby, "elected, but no majority has acknowledged a heartbeat yet"
 	case in.standing.LeaseUntil <= in.now:
-		return standby, "the lease has ended: no majority of the voters answers"
+		return standby, "the lease has expired: no majority of the voters is responding"
 	case in.stray != "":
-		return standby, in.stray + ", which is not this group's any more, is still on this node"
+		return standby, in.stray + " no longer belongs to this group but has not been removed from this node yet"
 	case in.decision.Release:
 		return standby, in.decision.Reason
 	case in.handover:

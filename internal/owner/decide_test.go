@@ -26,17 +26,17 @@ func TestDecide(t *testing.T) {
 	}{
 		{"leads, lease valid, fit", base, owning, "best"},
 		{"no cluster", with(func(in *ownInputs) { in.founded = false }), standby, "not been founded"},
-		{"leading is not owning: no evidence yet", with(func(in *ownInputs) { in.standing.LeaseUntil = 0 }), standby, "no majority has confirmed"},
-		{"lease given up early", with(func(in *ownInputs) { in.standing.LeaseUntil, in.was = 0, owning }), standby, "any more"},
-		{"lease ends at this instant", with(func(in *ownInputs) { in.standing.LeaseUntil = now }), standby, "lease has ended"},
-		{"lease without leadership", with(func(in *ownInputs) { in.standing.Leading, in.standing.LeaderID = false, "b" }), standby, "another node leads"},
+		{"leading is not owning: no evidence yet", with(func(in *ownInputs) { in.standing.LeaseUntil = 0 }), standby, "no majority has acknowledged"},
+		{"lease given up early", with(func(in *ownInputs) { in.standing.LeaseUntil, in.was = 0, owning }), standby, "no longer backed"},
+		{"lease ends at this instant", with(func(in *ownInputs) { in.standing.LeaseUntil = now }), standby, "lease has expired"},
+		{"lease without leadership", with(func(in *ownInputs) { in.standing.Leading, in.standing.LeaderID = false, "b" }), standby, "another node is the leader"},
 		{"elected without what it takes to own", with(func(in *ownInputs) {
 			in.standing = group.Standing{Term: 3, LeaderID: "a", Obstacle: "its log cannot be applied"}
-		}), standby, "elected and cannot own: its log cannot be applied"},
-		{"no leader", with(func(in *ownInputs) { in.standing.Leading = false }), standby, "knows no leader"},
+		}), standby, "elected but cannot own: its log cannot be applied"},
+		{"no leader", with(func(in *ownInputs) { in.standing.Leading = false }), standby, "no leader is known"},
 		{"policy: nobody may own", with(func(in *ownInputs) { in.decision = policy.Decision{Release: true, Reason: "fault"} }), standby, "fault"},
-		{"an address of another group is still here", with(func(in *ownInputs) { in.stray = "192.0.2.9" }), standby, "192.0.2.9, which is not"},
-		{"and this node owned before", with(func(in *ownInputs) { in.stray, in.was = "192.0.2.9", owning }), standby, "192.0.2.9, which is not"},
+		{"an address of another group is still here", with(func(in *ownInputs) { in.stray = "192.0.2.9" }), standby, "192.0.2.9 no longer belongs"},
+		{"and this node owned before", with(func(in *ownInputs) { in.stray, in.was = "192.0.2.9", owning }), standby, "192.0.2.9 no longer belongs"},
 		{"to be handed over", with(func(in *ownInputs) { in.handover = true }), standby, "best"},
 		{"in fault", with(func(in *ownInputs) { in.self.Faults = []string{"eth0 is down"} }), standby, "eth0 is down"},
 		{"drained", with(func(in *ownInputs) { in.self.Drained = true }), standby, "drained"},
@@ -45,7 +45,7 @@ func TestDecide(t *testing.T) {
 		{"the same, not owning", with(func(in *ownInputs) { in.self.Drained, in.waits = true, true }), standby, "drained"},
 		{"the same, and the lease has ended", with(func(in *ownInputs) {
 			in.was, in.waits, in.standing.LeaseUntil = owning, true, now
-		}), standby, "lease has ended"},
+		}), standby, "lease has expired"},
 		{"witness", with(func(in *ownInputs) { in.self.Witness = true }), standby, "witness"},
 		{"checks without a result, not owning", with(func(in *ownInputs) { in.self.Ready = false }), standby, "first result"},
 		{"checks without a result, owning (after a reload)", with(func(in *ownInputs) { in.self.Ready, in.was = false, owning }), owning, "best"},
@@ -73,7 +73,7 @@ func TestChooseTarget(t *testing.T) {
 	}{
 		{"", "lb3", ""},
 		{"lb2", "lb2", ""},
-		{"lb1", "", "leads already, and does not own yet"},
+		{"lb1", "", "leads already but does not own the addresses yet"},
 		{"lb4", "", "is drained"},
 		{"lb9", "", "no node lb9"},
 	} {
@@ -105,7 +105,7 @@ func TestNewReign(t *testing.T) {
 		{"leads again at once", 5, true, group.Standing{Term: 7, Leading: true}, true},
 		{"stepped down in its term", 5, true, group.Standing{Term: 5}, true},
 	} {
-		if got := newReign(tt.term, tt.leading, tt.now); got != tt.want {
+		if got := leadershipChanged(tt.term, tt.leading, tt.now); got != tt.want {
 			t.Errorf("%s: %v", tt.name, got)
 		}
 	}

@@ -1,7 +1,9 @@
-// Package owner decides, for one group, whether this node owns it, and brings that about
-// in the order that is safe. It is where the lease of package cluster/group becomes
-// addresses of package vip: the sink carries the lease to the gate on the goroutine that
-// learnt of it, and the loop opens the gate, has the addresses put up and taken down, and
-// hands over. What it needs it asks for by small interfaces. Of advice it takes what the
-// policy makes of it: that can move the group, and never permits what the lease does not.
+// Package owner decides whether this node owns a group, and applies the decision in a safe order.
+//
+// It connects the lease of package cluster/group to the addresses of package vip. A Sink passes
+// lease renewals and revocations to the gate on the caller's goroutine. The Owner loop opens the
+// gate, has the addresses added and removed, and hands the group over to other nodes.
+//
+// The members' health reports reach the loop only through package policy. They can move a group,
+// but they never permit what the lease does not.
 package owner

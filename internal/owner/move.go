@@ -11,25 +11,24 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// Leaving is the one of View.Faults that an operator has asked for.
+// Leaving is the entry in View.Faults of a node that an operator is removing from the cluster.
 const Leaving = "it is leaving the cluster"
 
 // A Request asks the loop to hand the group over.
 type Request struct {
-	To     string // node ID, "" for the best
+	To     string // node ID; "" selects the best node
 	Reason string
-	Manual bool // an operator asks: nobody preempts afterwards
-	// Leaves: this node leaves for good. The group is not given back to it, and whoever is
-	// best may take it from the node that it goes to.
+	Manual bool // requested by an operator: the target is not preempted afterwards
+	// Leaves means that this node is leaving the cluster. The group is not given back to it, and a
+	// better node may preempt the target.
 	Leaves bool
-	// Anyone: if nobody else may own, any voter that answers shall lead.
+	// Anyone makes any reachable voter the leader if no other node is eligible to own.
 	Anyone bool
 	done   chan error
-	Moved  string // node ID, set before done
+	Moved  string // node ID of the target; set before Move returns
 }
 
-// Move has the loop hand the group over, and returns when it has or cannot. It sets
-// r.moved.
+// Move asks the loop to hand the group over and waits for the result. It sets r.Moved.
 func (o *Owner) Move(ctx context.Context, r *Request) error {
 	r.done = make(chan error, 1)
 	select {
@@ -40,73 +39,75 @@ func (o *Owner) Move(ctx context.Context, r *Request) error {
 	}
 }
 
-// Stay takes back that this node leaves the cluster.
+// Stay cancels the effect of Request.Leaves.
 func (o *Owner) Stay() { o.leaving.Store(false) }
 
-// handOver is a planned move. What can be done before the addresses fall silent is
-// done before. Then the gate is shut, the voters are freed and leadership goes over.
-// Where a guard silences the addresses they are deleted after that: to delete many
-// takes long, and if the hand-over fails they are there.
+// handOver performs a planned move. All possible preparation happens while the addresses are still
+// served. Then the gate is shut, the voters are released from their promise, and leadership is
+// transferred.
+//
+// If a guard silences the addresses, they are deleted only after the transfer. Deleting many
+// addresses is slow, and they are still in place if the transfer fails.
 func (o *Owner) handOver(ctx context.Context, to, reason string, manual bool) (err error) {
-	began := o.now()
+	began := o.cfg.Now()
 	defer func() {
 		if err != nil {
-			o.retries.Fail(began, o.now(), to)
+			o.retries.Fail(began, o.cfg.Now(), to)
 		} else {
 			o.retries = policy.Retries{}
 		}
 	}()
-	if err := o.seat.Prepare(ctx, to); err != nil {
+	if err := o.cfg.Seat.Prepare(ctx, to); err != nil {
 		return err
 	}
-	o.gate.Shut()
+	o.cfg.Gate.Shut()
 	was := o.state
 	if was == owning {
-		o.ceaseOwning("the hand-over to " + NameOf(o.members.State(), to) + " failed")
+		o.ceaseOwning("the hand-over to " + NameOf(o.cfg.Members.State(), to) + " failed")
 	}
 	o.setView("handing over: "+reason, nil)
-	s := o.members.State()
-	if !o.silent {
-		placed := o.addresses(s)
-		o.keeper.Set(vip.Wanted{Own: false, Addresses: placed.Addresses, Schedule: placed.Schedule})
+	s := o.cfg.Members.State()
+	if !o.cfg.Silent {
+		placed := o.cfg.Addresses(s)
+		o.cfg.Keeper.Set(vip.Wanted{Own: false, Addresses: placed.Addresses, Schedule: placed.Schedule})
 	}
-	if was == owning && !o.silent {
+	if was == owning && !o.cfg.Silent {
 		bounded, cancel := context.WithTimeout(ctx, releaseWait)
-		err := o.keeper.WaitReleased(bounded)
+		err := o.cfg.Keeper.WaitReleased(bounded)
 		cancel()
 		if err != nil {
-			return fmt.Errorf("not handed over, as addresses are still answering here: %w", err)
+			return fmt.Errorf("handover cancelled because the addresses are still active on this node: %w", err)
 		}
 	}
-	o.log.Info("handing over", "to", s.Nodes[to].Name, "reason", reason)
-	if err := o.seat.Transfer(ctx, to, reason, manual); err != nil {
+	o.cfg.Log.Info("handing over", "to", s.Nodes[to].Name, "reason", reason)
+	if err := o.cfg.Seat.Transfer(ctx, to, reason, manual); err != nil {
 		return err
 	}
-	// Until now the VRRP peers were told that this node is master, as the member is
-	// from now on: they see one master all the time.
-	o.consent.Decide(false, true, nil)
+	// This node advertised itself as VRRP master until now, and the new owner does from now on, so
+	// the VRRP peers see one master throughout.
+	o.cfg.Consent.Decide(false, true, nil)
 	return nil
 }
 
-// request carries out a move that was asked for, and answers.
+// request performs a requested move and sends the result to r.done.
 func (o *Owner) request(ctx context.Context, r *Request) {
-	standing := o.seat.Standing()
+	standing := o.cfg.Seat.Standing()
 	if !standing.Leading {
-		r.done <- state.Refuse(state.CodeNotLeader, "try again", "this node does not lead any more")
+		r.done <- state.Refuse(state.CodeNotLeader, "try again", "this node is no longer the leader")
 		return
 	}
-	s := o.members.State()
-	if r.To == o.members.Self().NodeID && o.state == owning {
-		// It has what it is to get, and keeps it as if it had been moved here.
-		o.held, r.Moved = o.held || r.Manual, r.To
+	s := o.cfg.Members.State()
+	if r.To == o.cfg.Members.Self().NodeID && o.state == owning {
+		// The target already owns the group. It keeps the group as if it had been moved here.
+		o.leader.pinned, r.Moved = o.leader.pinned || r.Manual, r.To
 		r.done <- nil
 		return
 	}
 	nodes := o.candidates(s)
 	if r.Leaves {
-		// Whoever leads then would give the group back.
+		// Report a fault, or the next leader would give the group back.
 		o.leaving.Store(true)
-		o.publishHint([]string{Leaving})
+		o.publishReport([]string{Leaving})
 	}
 	to, err := chooseTarget(s, nodes, r.To)
 	if err != nil && r.Anyone {
@@ -121,7 +122,7 @@ func (o *Owner) request(ctx context.Context, r *Request) {
 	r.done <- err
 }
 
-// chooseTarget finds the node that a requested move goes to.
+// chooseTarget validates the target of a requested move, or selects the best one if to is "".
 func chooseTarget(s *state.State, nodes []policy.Node, to string) (string, error) {
 	if to == "" {
 		for _, id := range policy.Rank(nodes, "") {
@@ -145,21 +146,21 @@ func chooseTarget(s *state.State, nodes []policy.Node, to string) (string, error
 			if ok, why := policy.Eligible(n); !ok {
 				return "", state.Refuse(state.CodeTransfer, `see "raftvip status"`, "%s cannot own: it %s", n.Name, why)
 			}
-			return "", state.Refuse(state.CodeTransfer, `see "raftvip status"`, "%s leads already, and does not own yet", n.Name)
+			return "", state.Refuse(state.CodeTransfer, `see "raftvip status"`, "%s leads already but does not own the addresses yet", n.Name)
 		}
 		if ok, why := policy.Eligible(n); !ok {
 			return "", state.Refuse(state.CodeTransfer, `see "raftvip status"`, "%s cannot take over: it %s", n.Name, why)
 		}
-		// The group would come back at once.
+		// The policy would move the group straight back.
 		if n.Take.Missing > missingHere(nodes) {
-			return "", state.Refuse(state.CodeTransfer, `mend that first; see "raftvip status"`, "%s %s, fewer than here", n.Name, n.Take)
+			return "", state.Refuse(state.CodeTransfer, `fix that first; see "raftvip status"`, "%s %s, fewer than this node", n.Name, n.Take)
 		}
 		return to, nil
 	}
 	return "", state.Refuse(state.CodeNotFound, `see "raftvip node list"`, "no node %s", to)
 }
 
-// anyVoter is a voter that answers and could lead, or "": the addresses stay silent.
+// anyVoter returns a reachable voter that could lead without serving the addresses, or "".
 func anyVoter(nodes []policy.Node) string {
 	for _, n := range nodes {
 		if !n.Self && n.Voter && n.Connected {
@@ -169,7 +170,7 @@ func anyVoter(nodes []policy.Node) string {
 	return ""
 }
 
-// missingHere is how many addresses this node does not get up.
+// missingHere returns how many addresses this node cannot bring up.
 func missingHere(nodes []policy.Node) int {
 	for _, n := range nodes {
 		if n.Self {
@@ -188,34 +189,35 @@ func isSelf(nodes []policy.Node, id string) bool {
 	return false
 }
 
-// shutdown releases and hands over, so that others need not wait for the lease.
+// shutdown releases the addresses and hands over, so that other nodes need not wait for the lease
+// to expire.
 func (o *Owner) shutdown() {
-	s := o.members.State()
-	// The best node would be given the group back as long as it is seen.
-	o.publishHint([]string{"it is stopping"})
-	// Who still speaks when this returns has nobody to hand over to.
-	defer o.consent.Decide(false, false, nil)
+	s := o.cfg.Members.State()
+	// Report a fault. Otherwise the best node would get the group back while it is still reachable.
+	o.publishReport([]string{"it is stopping"})
+	// If VRRP still advertises when shutdown returns, there is no successor.
+	defer o.cfg.Consent.Decide(false, false, nil)
 	release := func() {
-		o.gate.Shut()
+		o.cfg.Gate.Shut()
 		o.state = standby
-		placed := o.addresses(s)
-		o.keeper.Set(vip.Wanted{Own: false, Addresses: placed.Addresses, Schedule: placed.Schedule})
+		placed := o.cfg.Addresses(s)
+		o.cfg.Keeper.Set(vip.Wanted{Own: false, Addresses: placed.Addresses, Schedule: placed.Schedule})
 	}
 	defer release()
-	standing := o.seat.Standing()
+	standing := o.cfg.Seat.Standing()
 	if !standing.Leading || len(s.Nodes) < 2 {
 		return
 	}
-	queued, cancel := context.WithTimeout(context.Background(), shutdownTurn)
+	queued, cancel := context.WithTimeout(context.Background(), shutdownSlotWait)
 	defer cancel()
-	o.hasTurn = o.turns.await(queued)
+	o.slot.held = o.slot.slots.acquire(queued)
 	ctx, cancel := context.WithTimeout(context.Background(), shutdownHandover)
 	defer cancel()
 	to, err := o.handOverToAny(ctx, s)
-	o.leaveTurn()
+	o.slot.release()
 	if err != nil {
 		if !errors.Is(err, context.Canceled) {
-			o.log.Warn("stopping without a hand-over: the others wait for the lease to end", "error", err)
+			o.cfg.Log.Warn("stopping without a handover; the other nodes must wait for the lease to expire", "error", err)
 		}
 		return
 	}
@@ -223,19 +225,19 @@ func (o *Owner) shutdown() {
 	o.awaitSuccessor(context.Background(), s.Nodes[to].Name, standing.Term)
 }
 
-// handOverToAny gives the group of a node that stops to the best node that takes it, as no
-// later turn can try again.
+// handOverToAny tries the candidates in order of rank until one accepts the group. It is for
+// shutdown, when no later iteration can retry.
 func (o *Owner) handOverToAny(ctx context.Context, s *state.State) (to string, err error) {
 	nodes := o.candidates(s)
 	if to, err = chooseTarget(s, nodes, ""); err != nil {
-		o.log.Warn("stopping, and nobody answers until this node is back", "reason", err)
-		// Nobody is fit to own, but somebody can lead until then.
+		o.cfg.Log.Warn("stopping with no eligible successor; the addresses are down until this node returns", "reason", err)
+		// No node is eligible to own, but one can lead in the meantime.
 		if to = anyVoter(nodes); to == "" {
 			return "", err
 		}
 	}
 	for {
-		err = o.handOver(ctx, to, o.members.Self().Name+" is stopping", false)
+		err = o.handOver(ctx, to, o.cfg.Members.Self().Name+" is stopping", false)
 		if err == nil || ctx.Err() != nil {
 			return to, err
 		}
@@ -244,21 +246,21 @@ func (o *Owner) handOverToAny(ctx context.Context, s *state.State) (to string, e
 		if none != nil {
 			return to, err
 		}
-		o.log.Warn("cannot hand over", "reason", "this node is stopping", "error", err)
+		o.cfg.Log.Warn("cannot hand over", "reason", "this node is stopping", "error", err)
 		to = next
 	}
 }
 
-// awaitSuccessor waits a moment until the history says that the addresses are up
-// elsewhere. Until then this voter may be needed for a majority. And what a daemon
-// does when it ends takes locks of the kernel that containers on one machine share.
+// awaitSuccessor waits briefly for the history entry that says the addresses are up on the new
+// owner. Until then this voter may be needed for a majority. In addition, the daemon's clean-up
+// takes kernel locks, which containers on one machine share with the new owner.
 func (o *Owner) awaitSuccessor(ctx context.Context, name string, term uint64) {
 	ctx, cancel := context.WithTimeout(ctx, successorWait)
 	defer cancel()
 	for {
-		changed := o.seat.Changed()
-		if moves := o.members.State().Moves; slices.ContainsFunc(moves[max(0, len(moves)-8):], func(m state.Move) bool {
-			return m.Group == o.name && m.To == name && m.Term > term
+		changed := o.cfg.Seat.Changed()
+		if moves := o.cfg.Members.State().Moves; slices.ContainsFunc(moves[max(0, len(moves)-8):], func(m state.Move) bool {
+			return m.Group == o.cfg.Name && m.To == name && m.Term > term
 		}) {
 			return
 		}

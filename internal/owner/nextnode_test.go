@@ -16,15 +16,15 @@ func TestDrainedOwnerAsksTheNextNode(t *testing.T) {
 		ClusterID: "c", Nodes: map[string]state.NodeRecord{"id1": {ID: "id1", Name: "lb1"}, "id2": {ID: "id2", Name: "lb2"}},
 	}}
 	g.o = ownerOf(g)
-	g.o.turn(t.Context())
+	g.o.step(t.Context())
 	g.drained = true
-	g.o.turn(t.Context())
-	g.o.turns = NewTurns(1)
-	g.o.turns.take()
-	if next := g.o.turn(t.Context()); next > time.Millisecond {
+	g.o.step(t.Context())
+	g.o.slot.slots = NewTurns(1)
+	g.o.slot.slots.tryAcquire()
+	if next := g.o.step(t.Context()); next > time.Millisecond {
 		t.Errorf("pauses for %v", next)
 	}
-	g.o.turn(t.Context())
+	g.o.step(t.Context())
 	if want := []string{"prepare, others wait", "transfer to id2, saying nothing, others wait"}; !slices.Equal(g.did, want) {
 		t.Errorf("did %q, want %q", g.did, want)
 	}

@@ -10,33 +10,33 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// A Sink carries the lease of a group to its gates, on the goroutine that
-// learnt of it: a renewal or a revocation never waits for the owner loop.
+// A Sink passes a group's lease to its gates on the caller's goroutine, so that a renewal or a
+// revocation never waits for the ownership loop.
 type Sink struct {
 	gate Gate
-	// lateness is by how much the guard may silence the addresses late; the lease
-	// is shortened by it.
+	// lateness is the longest delay with which the guard silences the addresses. The lease is
+	// shortened by it.
 	lateness time.Duration
-	// wake tells the owner loop that the lease has changed; one token is enough,
-	// since the loop reads the newest state.
+	// wake tells the loop that the lease has changed. One token is enough, because the loop reads
+	// the latest state.
 	wake chan struct{}
-	// renewed is until when the gates were last told that the lease is valid.
+	// renewed is the lease expiry that was last passed to the gates.
 	renewed atomic.Int64
-	// lapse has the owner's loop turn when the lease is over that the gates were told of.
+	// lapse wakes the loop at that expiry.
 	lapse *time.Timer
-	// latest is the latest end of a lease that it was told of, not shortened: after it
-	// nobody needs to be silent for the sake of a promise.
+	// latest is the latest lease expiry received, not shortened. After it, no promise requires this
+	// node to be silent.
 	latest atomic.Int64
-	// Release has the addresses off the kernel when it returns nil. It is set before
-	// anything runs, and nil where the guard silences them with the gate.
+	// Release removes the addresses from the kernel; they are gone if it returns nil. It must be
+	// set before the group runs. It is nil if shutting the gate silences the addresses.
 	Release func(context.Context) error
 }
 
-// until is the end of the lease that the kernel knows, or of the last one.
+// until returns the expiry of the current or last lease, as the kernel knows it.
 func (s *Sink) until() time.Duration { return time.Duration(s.renewed.Load()) }
 
-// NewSink makes the sink of a gate. lateness is by how much the guard may silence the
-// addresses late.
+// NewSink returns the sink of a gate. lateness is the longest delay with which the guard silences
+// the addresses.
 func NewSink(gate Gate, lateness time.Duration) *Sink {
 	s := &Sink{gate: gate, lateness: lateness, wake: make(chan struct{}, 1)}
 	s.lapse = time.AfterFunc(time.Hour, s.Notify)
@@ -47,10 +47,10 @@ func NewSink(gate Gate, lateness time.Duration) *Sink {
 // Renew implements group.LeaseSink.
 func (s *Sink) Renew(term uint64, until time.Duration) {
 	if latest := s.latest.Load(); int64(until) > latest {
-		s.latest.CompareAndSwap(latest, int64(until)) // one goroutine at a time renews
+		s.latest.CompareAndSwap(latest, int64(until)) // only one goroutine renews at a time
 	}
 	if open, ok := s.gate.Term(); !ok || open != term {
-		// Not owning (yet): the loop decides whether to open the gate.
+		// This node does not own in this term. The loop decides whether to open the gate.
 		s.Notify()
 		return
 	}
@@ -59,9 +59,10 @@ func (s *Sink) Renew(term uint64, until time.Duration) {
 	s.lapse.Reset(until - s.lateness - boottime.Now() + time.Millisecond)
 }
 
-// Revoke implements group.LeaseSink: when it returns, the kernel is silent. It
-// waits for that where the guard is not immediate, until the end of the lease at the
-// latest. Somebody else may have shut the gate and be waiting himself.
+// Revoke implements group.LeaseSink. When it returns, the kernel no longer answers for the
+// addresses. If the guard is not immediate, Revoke waits, at most until the lease expires. It also
+// waits if the gate is already shut, because the goroutine that shut it may still be waiting for
+// the kernel.
 func (s *Sink) Revoke(term uint64) {
 	defer s.Notify()
 	open, ok := s.gate.Term()
@@ -73,12 +74,12 @@ func (s *Sink) Revoke(term uint64) {
 	default:
 		return
 	}
-	s.deleted()
+	s.awaitRemoval()
 }
 
-// deleted waits until the addresses are off the kernel, where the guard does not
-// silence them. If they cannot be deleted, their lifetime ends them with the lease.
-func (s *Sink) deleted() {
+// awaitRemoval waits until the addresses are removed from the kernel, if the guard does not silence
+// them. If they cannot be removed, their lifetime expires with the lease.
+func (s *Sink) awaitRemoval() {
 	if s.Release == nil {
 		return
 	}
@@ -89,9 +90,9 @@ func (s *Sink) deleted() {
 		if err == nil {
 			return
 		}
-		pause := time.Millisecond // The owner's loop, which did not know yet, wanted them again.
+		pause := time.Millisecond // The loop, unaware of the revocation, has wanted them again.
 		if !errors.Is(err, vip.ErrOwned) {
-			pause = time.Hour // Nobody can delete them.
+			pause = time.Hour // Removal is impossible; wait for the lease to expire.
 		}
 		select {
 		case <-ctx.Done():
@@ -101,10 +102,10 @@ func (s *Sink) deleted() {
 	}
 }
 
-// Notify has the owner's loop turn at once.
+// Notify makes the ownership loop run an iteration at once.
 func (s *Sink) Notify() {
 	select {
 	case s.wake <- struct{}{}:
-	default: // the loop has not taken the last token yet
+	default: // a wake-up is already pending
 	}
 }

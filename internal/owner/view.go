@@ -8,28 +8,28 @@ import (
 	"github.com/raftvip/raftvip/internal/policy"
 )
 
-// A View is what others may know of the loop.
+// A View is a snapshot of the ownership loop's state, for other goroutines.
 type View struct {
 	Owning   bool
-	Why      string        // why it owns, or does not
+	Why      string        // why this node owns the group, or does not
 	Since    time.Duration // when Owning last changed, as boottime.Now
-	LastTurn time.Duration // as boottime.Now; 0: the loop has not turned yet
-	Faults   []string      // why it cannot own, but for those that its checks find
-	// Outage is what it does not own, or would not, though the rest.
+	LastTurn time.Duration // last loop iteration, as boottime.Now; 0 before the first
+	Faults   []string      // why this node cannot own, excluding failed health checks
+	// Outage is the part of the group that this node must not own. It may own the rest.
 	Outage policy.Outage
-	// Owner is the node ID of the last owner that this node knows of, and Term its term; ""
-	// and 0 for none.
+	// Owner and Term are the node ID and term of the last owner known to this node. Both are zero
+	// if no owner is known.
 	Owner string
 	Term  uint64
-	// Announced: it owns, and its addresses are up and announced, but for those that do
-	// not come up.
+	// Announced is set when this node owns the group and every address that can come up is up and
+	// announced.
 	Announced bool
-	// Version and ListVersion are those of the state whose addresses the Keeper was told last.
+	// Version and ListVersion identify the state whose addresses were last passed to the Keeper.
 	Version, ListVersion uint64
 }
 
-// FaultsOf are why this node cannot own an instance, of which checks are those that its checks
-// find for the group.
+// FaultsOf returns the reasons why this node cannot own an instance. checks are the faults that the
+// health checks report for the group.
 func (v View) FaultsOf(instance string, checks []string) []string {
 	switch {
 	case v.Outage.Addresses == 0:
@@ -40,31 +40,31 @@ func (v View) FaultsOf(instance string, checks []string) []string {
 	return v.Faults
 }
 
-// news tells whether observers are to look at a view who have seen another one. That this
-// node has begun to own is none before it is announced: until then nobody is to take the
-// processor from those who do that.
-func (v View) news(old View) bool {
+// differs reports whether observers that have seen old must be woken for v. A takeover is withheld
+// until the addresses are announced, so that observers do not take CPU time from the announcement.
+func (v View) differs(old View) bool {
 	if v.Owning && !v.Announced {
 		return false
 	}
-	return old.LastTurn == 0 || v.Owning != old.Owning || v.Owner != old.Owner || v.Term != old.Term || !slices.Equal(v.Faults, old.Faults) || !slices.Equal(v.Outage.Instances, old.Outage.Instances)
+	return old.LastTurn == 0 || v.Owning != old.Owning || v.Owner != old.Owner || v.Term != old.Term ||
+		!slices.Equal(v.Faults, old.Faults) || !slices.Equal(v.Outage.Instances, old.Outage.Instances)
 }
 
-// views are the latest View, and those who wait for a newer one.
-type views struct {
-	mu      sync.Mutex
-	latest  View
-	told    View // as of the last close of changed
-	changed chan struct{}
+// A publisher holds the latest View and wakes the observers that wait for a newer one.
+type publisher struct {
+	mu       sync.Mutex
+	latest   View
+	notified View // the view when changed was last closed
+	changed  chan struct{}
 }
 
-// tell closes the channel of Changed if there is news. It is called when a turn has done
-// all that it had to.
-func (v *views) tell() {
+// notify wakes the observers if the view has changed for them. The loop calls it at the end of an
+// iteration, after all urgent work.
+func (v *publisher) notify() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.latest.news(v.told) {
-		v.told = v.latest
+	if v.latest.differs(v.notified) {
+		v.notified = v.latest
 		close(v.changed)
 		v.changed = make(chan struct{})
 	}
@@ -73,26 +73,26 @@ func (v *views) tell() {
 func (o *Owner) setView(why string, faults []string) {
 	o.views.mu.Lock()
 	defer o.views.mu.Unlock()
-	now, since := o.now(), o.views.latest.Since
+	now, since := o.cfg.Now(), o.views.latest.Since
 	if o.views.latest.Owning != (o.state == owning) {
 		since = now
 	}
 	o.views.latest = View{
 		Owning: o.state == owning, Why: why, Since: since, LastTurn: now, Faults: faults, Outage: o.outage,
-		Owner: o.known.id, Term: o.known.term, Announced: o.state == owning && o.upAt > 0,
+		Owner: o.periods.latest.id, Term: o.periods.latest.term, Announced: o.state == owning && o.periods.upAt > 0,
 		Version: o.version, ListVersion: o.listVersion,
 	}
 }
 
-// View returns what the loop last decided.
+// View returns the latest decision of the loop.
 func (o *Owner) View() View {
 	o.views.mu.Lock()
 	defer o.views.mu.Unlock()
 	return o.views.latest
 }
 
-// Changed returns a channel that is closed when observers are to look at View again: at
-// another owner, term or fault. Take it before calling View: then nothing is missed.
+// Changed returns a channel that is closed when the owner, the term or the faults change. Call it
+// before View, so that no change is missed.
 func (o *Owner) Changed() <-chan struct{} {
 	o.views.mu.Lock()
 	defer o.views.mu.Unlock()

@@ -37,7 +37,7 @@ func TestTaken(t *testing.T) {
 		{name: "someone else's copy serves", at: long, a: vip.AddressStatus{State: vip.StateBorrowed, Why: "x"}},
 		{name: "still coming", a: vip.AddressStatus{State: vip.StateAbsent}, unsettled: 10500 * ms},
 		{name: "still coming, and seen again", at: []time.Duration{10000 * ms, 10400 * ms}, a: vip.AddressStatus{State: vip.StateAbsent}, unsettled: 10500 * ms},
-		{name: "never came", at: long, a: vip.AddressStatus{State: vip.StateAbsent}, missing: "fd00::1: it is not there yet"},
+		{name: "never came", at: long, a: vip.AddressStatus{State: vip.StateAbsent}, missing: "fd00::1: not added yet"},
 		{name: "failed a moment ago", a: vip.AddressStatus{State: vip.StateFailed, Err: denied}, unsettled: 10500 * ms},
 		{name: "failed for a while", at: long, a: vip.AddressStatus{State: vip.StateFailed, Err: denied}, missing: "fd00::1: permission denied"},
 		{name: "foreign and cannot serve", at: long, a: vip.AddressStatus{State: vip.StateForeign, Why: "foreign"}, missing: "fd00::1: foreign"},
@@ -61,10 +61,10 @@ func TestTaken(t *testing.T) {
 		tt.a.Address, tt.a.Wanted = takeAddress("fd00::1/64"), true
 		// Of an address that was taken from the list nothing is expected.
 		kept := []vip.AddressStatus{tt.a, {Address: takeAddress("10.0.0.9/24"), State: vip.StateRemoving, Present: true}}
-		var tk takes
+		var tk addressMonitor
 		var got policy.Take
 		for _, now := range tt.at {
-			got = tk.taken(now, nil, []vip.Link{tt.link}, kept, func(netip.Addr) bool { return tt.waits })
+			got = tk.failed(now, nil, []vip.Link{tt.link}, kept, func(netip.Addr) bool { return tt.waits })
 		}
 		if got.Reason != tt.missing || (got.Missing == 1) != (tt.missing != "") || tk.unsettled != tt.unsettled {
 			t.Errorf("%s: %+v, look again at %v; want missing %q, %v", tt.name, got, tk.unsettled, tt.missing, tt.unsettled)
@@ -73,7 +73,7 @@ func TestTaken(t *testing.T) {
 
 	// One that is new in the list, or that VRRP gives only now, has its time too, however
 	// long the node has owned.
-	var tk takes
+	var tk addressMonitor
 	a := vip.AddressStatus{Address: takeAddress("fd00::1/64"), Wanted: true}
 	waits := true
 	for _, st := range []struct {
@@ -82,7 +82,7 @@ func TestTaken(t *testing.T) {
 		missing int
 	}{{10 * time.Second, true, 0}, {20 * time.Second, true, 0}, {30 * time.Second, false, 0}, {30*time.Second + 499*ms, false, 0}, {30*time.Second + 500*ms, false, 1}} {
 		waits = st.waits
-		if got := tk.taken(st.at, nil, nil, []vip.AddressStatus{a}, func(netip.Addr) bool { return waits }); got.Missing != st.missing {
+		if got := tk.failed(st.at, nil, nil, []vip.AddressStatus{a}, func(netip.Addr) bool { return waits }); got.Missing != st.missing {
 			t.Errorf("at %v: %+v, want %d missing", st.at, got, st.missing)
 		}
 	}
@@ -90,29 +90,29 @@ func TestTaken(t *testing.T) {
 
 // TestTakenOneByOne: many addresses take the kernel longer than one is waited for.
 func TestTakenOneByOne(t *testing.T) {
-	var tk takes
+	var tk addressMonitor
 	kept := make([]vip.AddressStatus, 4)
 	for i := range kept {
 		kept[i] = vip.AddressStatus{Address: takeAddress(fmt.Sprintf("fd00::%d/64", i+1)), Wanted: true}
 	}
-	look := func(at time.Duration) int {
-		return tk.taken(at, nil, []vip.Link{upLink()}, kept, func(netip.Addr) bool { return false }).Missing
+	check := func(at time.Duration) int {
+		return tk.failed(at, nil, []vip.Link{upLink()}, kept, func(netip.Addr) bool { return false }).Missing
 	}
 	for i := range 3 {
 		kept[i].State, kept[i].Present = vip.StatePresent, true
-		if got := look(time.Duration(i+1) * TakePatience); got != 0 {
+		if got := check(time.Duration(i+1) * TakePatience); got != 0 {
 			t.Errorf("%d missing while they come", got)
 		}
 	}
-	if got := look(4 * TakePatience); got != 1 {
+	if got := check(4 * TakePatience); got != 1 {
 		t.Errorf("%d missing when no more come, want 1", got)
 	}
 }
 
 func TestForeseen(t *testing.T) {
 	addrs := []vip.Address{takeAddress("10.0.0.1/24"), takeAddress("fd00::1/64"), takeAddress("fd00::2/64")}
-	copyOf := func(silent bool, mute string) []vip.AddressStatus {
-		return []vip.AddressStatus{{Address: addrs[0], Wanted: true, Foreign: addrs[0].Prefix, Silent: silent, Mute: mute, Why: "a copy"}}
+	copyOf := func(unreachable bool, mute string) []vip.AddressStatus {
+		return []vip.AddressStatus{{Address: addrs[0], Wanted: true, Foreign: addrs[0].Prefix, Silent: unreachable, Mute: mute, Why: "a copy"}}
 	}
 	for _, tt := range []struct {
 		name    string
@@ -134,7 +134,7 @@ func TestForeseen(t *testing.T) {
 		if tt.change != nil {
 			tt.change(&l)
 		}
-		if got := foreseen(addrs, nil, []vip.Link{l}, tt.kept); got.Wanted != 3 || got.Missing != tt.missing || got.Reason != tt.reason {
+		if got := predict(addrs, nil, []vip.Link{l}, tt.kept); got.Wanted != 3 || got.Missing != tt.missing || got.Reason != tt.reason {
 			t.Errorf("%s: %+v, want %d missing: %s", tt.name, got, tt.missing, tt.reason)
 		}
 	}
@@ -145,15 +145,15 @@ func TestUnannounced(t *testing.T) {
 	addrs := []vip.Address{takeAddress("10.0.0.1/24"), takeAddress("10.0.0.2/24")}
 	why := map[netip.Addr]string{addrs[0].Prefix.Addr(): "not announced"}
 	const want = "10.0.0.1: not announced"
-	if got := foreseen(addrs, why, []vip.Link{upLink()}, nil); got.Missing != 1 || got.Reason != want {
+	if got := predict(addrs, why, []vip.Link{upLink()}, nil); got.Missing != 1 || got.Reason != want {
 		t.Errorf("before a take: %+v", got)
 	}
-	var tk takes
+	var tk addressMonitor
 	var kept []vip.AddressStatus
 	for _, a := range addrs {
 		kept = append(kept, vip.AddressStatus{Address: a, Wanted: true, Present: true, State: vip.StatePresent})
 	}
-	if got := tk.taken(time.Second, why, []vip.Link{upLink()}, kept, func(netip.Addr) bool { return false }); got.Missing != 1 || got.Reason != want || tk.unsettled != 0 {
+	if got := tk.failed(time.Second, why, []vip.Link{upLink()}, kept, func(netip.Addr) bool { return false }); got.Missing != 1 || got.Reason != want || tk.unsettled != 0 {
 		t.Errorf("as owner: %+v", got)
 	}
 }
@@ -162,12 +162,12 @@ func TestUnannounced(t *testing.T) {
 func TestUntrackedAddress(t *testing.T) {
 	a := takeAddress("fd00::1/64")
 	a.NoTrack = true
-	if got := foreseen([]vip.Address{a}, nil, []vip.Link{{Name: "eth0"}}, nil); got.Missing != 0 {
+	if got := predict([]vip.Address{a}, nil, []vip.Link{{Name: "eth0"}}, nil); got.Missing != 0 {
 		t.Errorf("before a take: %+v", got)
 	}
-	var tk takes
+	var tk addressMonitor
 	for _, now := range []time.Duration{time.Second, time.Minute} {
-		if got := tk.taken(now, nil, nil, []vip.AddressStatus{{Address: a, Wanted: true, State: vip.StateFailed}}, func(netip.Addr) bool { return false }); got.Missing != 0 {
+		if got := tk.failed(now, nil, nil, []vip.AddressStatus{{Address: a, Wanted: true, State: vip.StateFailed}}, func(netip.Addr) bool { return false }); got.Missing != 0 {
 			t.Errorf("at %v: %+v", now, got)
 		}
 	}
@@ -179,7 +179,7 @@ func TestForeseenOnVirtualMAC(t *testing.T) {
 	base, virtual := upLink(), vip.Link{Index: 9, Name: "vrrp.51"}
 	a := takeAddress("10.0.0.1/24")
 	a.Link, a.Base = virtual.Name, base.Name
-	if got := foreseen([]vip.Address{a}, nil, []vip.Link{base, virtual}, nil); got.Missing != 0 {
+	if got := predict([]vip.Address{a}, nil, []vip.Link{base, virtual}, nil); got.Missing != 0 {
 		t.Errorf("both as on a standby: %+v", got)
 	}
 	cause := causeOf([]vip.Address{a}, []vip.Link{base, virtual})
@@ -188,7 +188,7 @@ func TestForeseenOnVirtualMAC(t *testing.T) {
 		t.Errorf("a take changes the cause: %q, was %q", got, cause)
 	}
 	base.Running = false
-	if got := foreseen([]vip.Address{a}, nil, []vip.Link{base, virtual}, nil); got.Missing != 1 || got.Reason != "10.0.0.1: interface eth0 is down" {
+	if got := predict([]vip.Address{a}, nil, []vip.Link{base, virtual}, nil); got.Missing != 1 || got.Reason != "10.0.0.1: interface eth0 is down" {
 		t.Errorf("no carrier beneath: %+v", got)
 	}
 }

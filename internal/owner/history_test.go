@@ -49,20 +49,20 @@ func TestAccount(t *testing.T) {
 		least  time.Duration
 	}{
 		{"the owner died", with(members(moved(8, "", "lb2")), func(in *takeover) {
-			in.before, in.heard = tenure{"id2", 8, up - 335*ms}, heard("id2", 8, 330*ms)
-		}), "lb2", "election: lb2 was not heard for 330ms", 335 * ms, 65 * ms},
+			in.before, in.heard = period{"id2", 8, up - 335*ms}, heard("id2", 8, 330*ms)
+		}), "lb2", "election: lb2 was silent for 330ms", 335 * ms, 65 * ms},
 		{"the owner died and could not be known to be silent at the end of its lease", with(members(moved(8, "", "lb2")), func(in *takeover) {
-			in.before, in.heard, in.lease = tenure{"id2", 8, up - 335*ms}, heard("id2", 8, 330*ms), -1
-		}), "lb2", "election: lb2 was not heard for 330ms", 335 * ms, 0},
+			in.before, in.heard, in.lease = period{"id2", 8, up - 335*ms}, heard("id2", 8, 330*ms), -1
+		}), "lb2", "election: lb2 was silent for 330ms", 335 * ms, 0},
 		{"the owner died before it could be written down", with(members(moved(7, "", "lb3")), func(in *takeover) {
-			in.before, in.heard = tenure{"id2", 8, up - 335*ms}, heard("id2", 8, 330*ms)
-		}), "lb2", "election: lb2 was not heard for 330ms", 335 * ms, 65 * ms},
+			in.before, in.heard = period{"id2", 8, up - 335*ms}, heard("id2", 8, 330*ms)
+		}), "lb2", "election: lb2 was silent for 330ms", 335 * ms, 65 * ms},
 		{"handed over", with(members(moved(8, "", "lb2")), func(in *takeover) {
-			in.before, in.heard = tenure{"id2", 8, up - 4*ms}, heard("id2", 8, 4*ms)
+			in.before, in.heard = period{"id2", 8, up - 4*ms}, heard("id2", 8, 4*ms)
 			in.release, in.releasedAt = group.Release{Term: 8, From: "id2", To: "id1", Reason: "lb2 is drained"}, up-3*ms
 		}), "lb2", "lb2 is drained", 3 * ms, 3 * ms},
 		{"handed over by a leader that did not own: the gap is the owner's", with(members(moved(7, "", "lb3")), func(in *takeover) {
-			in.before, in.heard = tenure{"id3", 7, up - 35*time.Second}, heard("id2", 8, 4*ms)
+			in.before, in.heard = period{"id3", 7, up - 35*time.Second}, heard("id2", 8, 4*ms)
 			in.release, in.releasedAt = group.Release{Term: 8, From: "id2", To: "id1", Reason: "fault of lb2: eth0 is down"}, up-85*ms
 		}), "lb3", "handed over by lb2, which led without owning: fault of lb2: eth0 is down", 35 * time.Second, 35*time.Second - 270*ms},
 		{"handed over by a leader that did not own, to a node that was restarted", with(members(moved(7, "", "lb3")), func(in *takeover) {
@@ -70,53 +70,53 @@ func TestAccount(t *testing.T) {
 			in.release, in.releasedAt = group.Release{Term: 8, From: "id2", To: "id1", Reason: "fault of lb2: eth0 is down"}, up-85*ms
 		}), "lb3", "handed over by lb2, which led without owning: fault of lb2: eth0 is down", 0, 0},
 		{"a leader in between that did not own died", with(members(moved(7, "", "lb3")), func(in *takeover) {
-			in.before, in.heard = tenure{"id3", 7, up - 35*time.Second}, heard("id2", 8, 330*ms)
-		}), "lb3", "election: lb2, which led without owning, was not heard for 330ms", 35 * time.Second, 35*time.Second - 270*ms},
+			in.before, in.heard = period{"id3", 7, up - 35*time.Second}, heard("id2", 8, 330*ms)
+		}), "lb3", "election: lb2, which led without owning, was silent for 330ms", 35 * time.Second, 35*time.Second - 270*ms},
 		{"regained", with(members(moved(8, "", "lb1")), func(in *takeover) {
-			in.before, in.stopped = tenure{"id1", 8, up - 500*ms}, "the lease has ended"
-		}), "lb1", "lease regained: nobody else took over since this node stopped owning (the lease has ended)", 500 * ms, 500 * ms},
+			in.before, in.stopped = period{"id1", 8, up - 500*ms}, "the lease has ended"
+		}), "lb1", "lease regained: no other node took over in the meantime (the lease has ended)", 500 * ms, 500 * ms},
 		{"regained in the term that was handed over to it", with(members(moved(9, "lb2", "lb1")), func(in *takeover) {
-			in.before, in.heard, in.stopped = tenure{"id1", 9, up - 500*ms}, heard("id2", 8, 60*time.Second), "the lease has ended"
+			in.before, in.heard, in.stopped = period{"id1", 9, up - 500*ms}, heard("id2", 8, 60*time.Second), "the lease has ended"
 			in.release, in.releasedAt = group.Release{Term: 8, From: "id2", To: "id1", Reason: "requested with raftvip transfer"}, up-60*time.Second
-		}), "lb1", "lease regained: nobody else took over since this node stopped owning (the lease has ended)", 500 * ms, 500 * ms},
+		}), "lb1", "lease regained: no other node took over in the meantime (the lease has ended)", 500 * ms, 500 * ms},
 		{"undrained in the term that was handed over to it", with(members(moved(9, "lb2", "lb1"), moved(9, "lb1", "")), func(in *takeover) {
-			in.before, in.heard, in.stopped = tenure{"id1", 9, up - 3*time.Second}, heard("id2", 8, 60*time.Second), "lb1 is drained; no other node is eligible"
+			in.before, in.heard, in.stopped = period{"id1", 9, up - 3*time.Second}, heard("id2", 8, 60*time.Second), "lb1 is drained; no other node is eligible"
 			in.release, in.releasedAt = group.Release{Term: 8, From: "id2", To: "id1", Reason: "requested with raftvip transfer"}, up-60*time.Second
-		}), "", "owns again: nobody owned since it stopped (lb1 is drained; no other node is eligible)", 3 * time.Second, 3 * time.Second},
+		}), "", "owns again: the group had no owner since this node stopped owning it (lb1 is drained; no other node is eligible)", 3 * time.Second, 3 * time.Second},
 		{"had owned, and another led in between: that is no regaining", with(members(moved(7, "", "lb1")), func(in *takeover) {
-			in.before, in.heard, in.stopped = tenure{"id1", 7, up - 5*time.Second}, heard("id2", 8, 330*ms), "x"
-		}), "lb1", "election: lb2, which led without owning, was not heard for 330ms", 5 * time.Second, 5 * time.Second},
+			in.before, in.heard, in.stopped = period{"id1", 7, up - 5*time.Second}, heard("id2", 8, 330*ms), "x"
+		}), "lb1", "election: lb2, which led without owning, was silent for 330ms", 5 * time.Second, 5 * time.Second},
 		{"had owned, and another owned in between without being able to write it down", with(members(moved(7, "", "lb1")), func(in *takeover) {
-			in.before, in.heard = tenure{"id2", 8, up - 335*ms}, heard("id2", 8, 330*ms)
-		}), "lb2", "election: lb2 was not heard for 330ms", 335 * ms, 65 * ms},
+			in.before, in.heard = period{"id2", 8, up - 335*ms}, heard("id2", 8, 330*ms)
+		}), "lb2", "election: lb2 was silent for 330ms", 335 * ms, 65 * ms},
 		{"the history knows a later owner than this node has heard", with(members(moved(8, "", "lb3")), func(in *takeover) {
-			in.before = tenure{"id1", 7, up - 5*time.Second}
+			in.before = period{"id1", 7, up - 5*time.Second}
 		}), "lb3", "election after a restart of lb1", 0, 0},
 		{"nobody owned: the owner had given up in its term", with(members(moved(8, "", "lb2"), moved(8, "lb2", "")), func(in *takeover) {
-			in.before, in.heard = tenure{"id2", 8, up - 60*time.Second}, heard("id2", 8, 330*ms)
-		}), "", "election: lb2 was not heard for 330ms", 60 * time.Second, 60*time.Second - 270*ms},
+			in.before, in.heard = period{"id2", 8, up - 60*time.Second}, heard("id2", 8, 330*ms)
+		}), "", "election: lb2 was silent for 330ms", 60 * time.Second, 60*time.Second - 270*ms},
 		{"first", with(members(), func(*takeover) {}), "", "first owner of the cluster", 0, 0},
 		{"first of another group", with(members(), func(in *takeover) { in.group = "a" }), "", "first owner of the group", 0, 0},
 		{"restarted", with(members(moved(8, "", "lb2")), func(*takeover) {}), "lb2", "election after a restart of lb1", 0, 0},
 		{"restarted, and was owner", with(members(moved(8, "", "lb1")), func(*takeover) {}), "lb1", "election after a restart of lb1", 0, 0},
 		{"after a loss of the quorum, in which this node owned to the end", with(members(moved(8, "", "lb1")), func(in *takeover) {
-			in.before, in.stopped = tenure{"id1", 8, up - 35*time.Second}, "the lease has ended"
+			in.before, in.stopped = period{"id1", 8, up - 35*time.Second}, "the lease has ended"
 			in.loss = QuorumLoss{Since: up - 35*time.Second, Until: up - 20*ms, Missing: []string{"lb2", "lb3"}}
-		}), "lb1", "quorum is back after 35s: lb2 and lb3 had not answered", 35 * time.Second, 35 * time.Second},
+		}), "lb1", "quorum is back after 35s: lb2 and lb3 had been unreachable", 35 * time.Second, 35 * time.Second},
 		{"after a loss of the quorum, by the other survivor: it does not blame the owner", with(members(moved(8, "", "lb2")), func(in *takeover) {
-			in.before, in.heard = tenure{"id2", 8, up - 35*time.Second}, heard("id2", 8, 35*time.Second)
+			in.before, in.heard = period{"id2", 8, up - 35*time.Second}, heard("id2", 8, 35*time.Second)
 			in.loss = QuorumLoss{Since: up - 35*time.Second, Until: up - 20*ms, Missing: []string{"lb3"}}
-		}), "lb2", "quorum is back after 35s: lb3 had not answered", 35 * time.Second, 35*time.Second - 270*ms},
+		}), "lb2", "quorum is back after 35s: lb3 had been unreachable", 35 * time.Second, 35*time.Second - 270*ms},
 		{"a loss of long ago says nothing", with(members(moved(8, "", "lb2")), func(in *takeover) {
-			in.before, in.heard = tenure{"id2", 8, up - 335*ms}, heard("id2", 8, 330*ms)
+			in.before, in.heard = period{"id2", 8, up - 335*ms}, heard("id2", 8, 330*ms)
 			in.loss = QuorumLoss{Since: up - 90*time.Second, Until: up - 80*time.Second, Missing: []string{"lb3"}}
-		}), "lb2", "election: lb2 was not heard for 330ms", 335 * ms, 65 * ms},
+		}), "lb2", "election: lb2 was silent for 330ms", 335 * ms, 65 * ms},
 		{"a member that was removed has a name yet", with(members(moved(7, "", "old9")), func(in *takeover) {
-			in.before, in.heard = tenure{"id9", 8, up - 335*ms}, heard("id9", 8, 330*ms)
-		}), "old9", "election: old9 was not heard for 330ms", 335 * ms, 65 * ms},
+			in.before, in.heard = period{"id9", 8, up - 335*ms}, heard("id9", 8, 330*ms)
+		}), "old9", "election: old9 was silent for 330ms", 335 * ms, 65 * ms},
 	} {
-		got := tt.in.account()
-		if want := (account{tt.from, tt.reason, tt.gap, tt.least}); got != want {
+		got := tt.in.summarize()
+		if want := (summary{tt.from, tt.reason, tt.gap, tt.least}); got != want {
 			t.Errorf("%s:\n got %+v\nwant %+v", tt.name, got, want)
 		}
 	}
@@ -126,10 +126,10 @@ func TestAccount(t *testing.T) {
 func TestAccountAfterLoss(t *testing.T) {
 	got := takeover{
 		state: members(moved(7, "", "lb3")), group: "default", self: "id1", term: 9, took: time.Minute, arrived: time.Minute,
-		before: tenure{"id3", 7, 20 * time.Second}, loss: QuorumLoss{Since: 20 * time.Second, Until: 59 * time.Second, Missing: []string{"lb3", "lb2"}},
+		before: period{"id3", 7, 20 * time.Second}, loss: QuorumLoss{Since: 20 * time.Second, Until: 59 * time.Second, Missing: []string{"lb3", "lb2"}},
 		release: group.Release{Term: 8, From: "id2", To: "id1", Reason: "lb2 is a witness"}, releasedAt: time.Minute - ms,
-	}.account()
-	want := "quorum is back after 39s: lb3 and lb2 had not answered; handed over by lb2, which led without owning: lb2 is a witness"
+	}.summarize()
+	want := "quorum is back after 39s: lb3 and lb2 had been unreachable; handed over by lb2, which led without owning: lb2 is a witness"
 	if got.reason != want || got.gap != 40*time.Second {
 		t.Errorf("got %+v, want %q", got, want)
 	}
@@ -172,14 +172,14 @@ func TestHeardOwner(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
 		s     *state.State
-		known tenure
-		want  tenure
+		known period
+		want  period
 	}{
-		{"both owned", members(moved(7, "", "lb3"), moved(8, "lb3", "lb2")), tenure{}, tenure{"id2", 8, 9 * time.Second}},
-		{"the one before owned", members(moved(7, "", "lb3")), tenure{}, tenure{"id3", 7, 5 * time.Second}},
-		{"known from before", members(), tenure{"id1", 6, time.Second}, tenure{"id1", 6, time.Second}},
-		{"heard again", members(moved(8, "", "lb2")), tenure{"id2", 8, 3 * time.Second}, tenure{"id2", 8, 9 * time.Second}},
-		{"own and newer", members(moved(8, "", "lb2"), moved(9, "lb2", "lb1")), tenure{"id1", 9, 4 * time.Second}, tenure{"id1", 9, 4 * time.Second}},
+		{"both owned", members(moved(7, "", "lb3"), moved(8, "lb3", "lb2")), period{}, period{"id2", 8, 9 * time.Second}},
+		{"the one before owned", members(moved(7, "", "lb3")), period{}, period{"id3", 7, 5 * time.Second}},
+		{"known from before", members(), period{"id1", 6, time.Second}, period{"id1", 6, time.Second}},
+		{"heard again", members(moved(8, "", "lb2")), period{"id2", 8, 3 * time.Second}, period{"id2", 8, 9 * time.Second}},
+		{"own and newer", members(moved(8, "", "lb2"), moved(9, "lb2", "lb1")), period{"id1", 9, 4 * time.Second}, period{"id1", 9, 4 * time.Second}},
 	} {
 		if got := heardOwner(tt.known, tt.s, "default", heard, nobody); got != tt.want {
 			t.Errorf("%s: got %+v, want %+v", tt.name, got, tt.want)

@@ -13,56 +13,56 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// TakePatience is how long an address of an owner may fail to be up before that
-// counts: the keeper tries again after 10 ms, 20, 40 and so on, and what passes by
-// itself is no reason to move.
+// TakePatience is how long an owner's address may be down before it counts as failed. The Keeper
+// retries after 10 ms, 20 ms, 40 ms and so on, and a transient error is no reason to move.
 const TakePatience = 500 * time.Millisecond
 
-// announceTries is the number of announcements that have to fail in a row to count.
+// announceTries is the number of consecutive failed announcements that counts as a failure.
 const announceTries = 3
 
-// takes watches how many of the group's addresses this node has up, or could put up.
-// It belongs to the owner's loop.
-type takes struct {
+// An addressMonitor tracks how many of the group's addresses this node has up, or could bring up.
+// Only the ownership loop uses it.
+type addressMonitor struct {
 	memory policy.Takes
-	now    policy.Take // as last told
-	// foreign are others' copies of the addresses, as last seen.
+	now    policy.Take // the latest result
+	// foreign are the copies of the addresses that other software configured, as last seen.
 	foreign []vip.AddressStatus
-	// notRemoved is how many addresses cannot be taken off the kernel.
+	// notRemoved is the number of addresses that cannot be removed from the kernel.
 	notRemoved int
-	// unsettled: some address is not up and still has time for it; look again at.
+	// unsettled is when the grace period of an address that is not up ends, or 0.
 	unsettled time.Duration
-	// missed is since when an owner's addresses have been seen not to be up.
+	// missed records when each of the owner's addresses was first seen down.
 	missed map[netip.Addr]time.Duration
-	// up is how many of them were up then.
+	// up is the number of addresses that were up at the last check.
 	up int
 
-	// unannounced says of addresses why the network does not deliver them here, as looked at last.
+	// unannounced holds, by address, why the network does not deliver it here, as of the last
+	// check.
 	unannounced map[netip.Addr]string
 
-	// cause is kept until what it was made of is replaced.
+	// cause caches causeOf(addrs, links) until either slice is replaced.
 	cause string
 	addrs []vip.Address
 	links []vip.Link
 
-	// What was looked at last, and until when that is good enough: to ask the keeper
-	// about a thousand addresses takes its lock.
+	// The other inputs of the last check, and when its result expires. The result is cached because
+	// reading the status of a thousand addresses holds the Keeper's lock.
 	owned bool
 	kept  <-chan struct{}
 	until time.Duration
 }
 
-// same tells whether two slices are one: nobody changes the elements of those that
-// are compared here.
+// same reports whether a and b are the same slice. That implies equal content, because the slices
+// compared here are never modified.
 func same[T any](a, b []T) bool {
 	return len(a) == len(b) && unsafe.SliceData(a) == unsafe.SliceData(b)
 }
 
-// takesPeriod is how often the addresses are looked at though no change was told.
-const takesPeriod = time.Second
+// monitorInterval is how often the addresses are checked when no change is signalled.
+const monitorInterval = time.Second
 
-// look judges the addresses as the keeper and the interfaces show them.
-func (t *takes) look(now time.Duration, owns bool, addrs []vip.Address, unannounced map[netip.Addr]string, links []vip.Link, keeper Keeper) {
+// check evaluates the addresses from the Keeper's status and the state of the interfaces.
+func (t *addressMonitor) check(now time.Duration, owns bool, addrs []vip.Address, unannounced map[netip.Addr]string, links []vip.Link, keeper Keeper) {
 	changed := keeper.Changed()
 	known := same(t.addrs, addrs) && same(t.links, links)
 	if known && owns == t.owned && changed == t.kept && now < t.until && maps.Equal(t.unannounced, unannounced) {
@@ -78,20 +78,20 @@ func (t *takes) look(now time.Duration, owns bool, addrs []vip.Address, unannoun
 	t.notRemoved = st.NotRemoved
 	var seen policy.Take
 	if owns {
-		seen = t.taken(now, unannounced, links, kept, keeper.Waits)
+		seen = t.failed(now, unannounced, links, kept, keeper.Waits)
 	} else {
-		seen, t.unsettled, t.missed, t.up = foreseen(addrs, unannounced, links, kept), 0, nil, 0
+		seen, t.unsettled, t.missed, t.up = predict(addrs, unannounced, links, kept), 0, nil, 0
 	}
 	t.memory, t.now = t.memory.Look(now, owns, t.cause, seen)
 	t.foreign = foreignCopies(kept)
-	t.until = now + takesPeriod
+	t.until = now + monitorInterval
 	if t.unsettled > 0 {
 		t.until = min(t.until, t.unsettled)
 	}
 }
 
-// causeOf is a text that changes when a take that failed is worth another try: other
-// addresses are wanted, or their interfaces are in another state.
+// causeOf returns a fingerprint that changes when a failed takeover is worth retrying: the wanted
+// addresses or the state of their interfaces have changed.
 func causeOf(addrs []vip.Address, links []vip.Link) string {
 	var b strings.Builder
 	used := make(map[string]bool)
@@ -107,7 +107,7 @@ func causeOf(addrs []vip.Address, links []vip.Link) string {
 	return b.String()
 }
 
-// obstacles gathers what is in the way of addresses.
+// obstacles counts the addresses that cannot come up and keeps the first reason.
 type obstacles struct {
 	first string
 	n     int
@@ -127,9 +127,9 @@ func (o obstacles) take(wanted int) policy.Take {
 	return t
 }
 
-// taken says which of an owner's addresses are not up, and have had the time for it
-// since that was seen first.
-func (t *takes) taken(now time.Duration, unannounced map[netip.Addr]string, links []vip.Link, kept []vip.AddressStatus, waits func(netip.Addr) bool) policy.Take {
+// failed returns the owner's addresses that are still down after TakePatience, counted from when
+// each was first seen down.
+func (t *addressMonitor) failed(now time.Duration, unannounced map[netip.Addr]string, links []vip.Link, kept []vip.AddressStatus, waits func(netip.Addr) bool) policy.Take {
 	var in obstacles
 	byName := linksByName(links)
 	wanted := 0
@@ -141,7 +141,7 @@ func (t *takes) taken(now time.Duration, unannounced map[netip.Addr]string, link
 			up++
 		}
 	}
-	// The kernel takes a thousand one by one. As long as some come, the others are not late.
+	// The kernel adds addresses one by one. While that makes progress, the rest are not late.
 	comes := up > t.up
 	t.up = up
 	for _, a := range kept {
@@ -171,7 +171,7 @@ func (t *takes) taken(now time.Duration, unannounced map[netip.Addr]string, link
 			if t.unsettled == 0 || until < t.unsettled {
 				t.unsettled = until
 			}
-		case a.State == vip.StateWaiting && !a.Unguarded: // which is the lease's business
+		case a.State == vip.StateWaiting && !a.Unguarded: // waiting for the lease is not an address failure
 		default:
 			in.add(ip, why)
 		}
@@ -179,19 +179,19 @@ func (t *takes) taken(now time.Duration, unannounced map[netip.Addr]string, link
 	return in.take(wanted)
 }
 
-// coming reports whether some address of an owner may yet come up.
+// coming reports whether any of the owner's addresses may still come up.
 func coming(kept []vip.AddressStatus, waits func(netip.Addr) bool) bool {
 	return slices.ContainsFunc(kept, func(a vip.AddressStatus) bool { return Coming(a) && !waits(a.Prefix.Addr()) })
 }
 
-// Coming reports whether an owner's address is not up, and nothing is known to be in the way.
-// An interface with a virtual MAC address may still be in the making.
+// Coming reports whether an owner's address is not up yet and has no known obstacle. An interface
+// with a virtual MAC address may still be waiting to be created.
 func Coming(a vip.AddressStatus) bool {
 	open := a.Why == "" || a.State == vip.StateWaiting || a.State == vip.StateNoLink && a.OnDemand
 	return a.Wanted && !a.Up() && a.Err == nil && open
 }
 
-// Hindrance says why an owner's address does not serve as it should, or "".
+// Hindrance returns why an owner's address is not served properly, or "".
 func Hindrance(a vip.AddressStatus) string {
 	switch {
 	case a.Contested:
@@ -201,7 +201,7 @@ func Hindrance(a vip.AddressStatus) string {
 	case !a.Up() && a.Why != "":
 		return a.Why
 	case !a.Up():
-		return "it is not there yet"
+		return "not added yet"
 	case a.AnnounceErr != nil && a.AnnounceFailures >= announceTries:
 		return a.AnnounceErr.Error()
 	}
@@ -216,9 +216,9 @@ func linksByName(links []vip.Link) map[string]vip.Link {
 	return byName
 }
 
-// foreseen says which addresses would not come up here, by what can be seen without
-// a take. What is not known to fail is tried.
-func foreseen(addrs []vip.Address, unannounced map[netip.Addr]string, links []vip.Link, kept []vip.AddressStatus) policy.Take {
+// predict returns the addresses that would fail on this node, as far as that is visible without a
+// takeover. An address that is not known to fail is assumed to work.
+func predict(addrs []vip.Address, unannounced map[netip.Addr]string, links []vip.Link, kept []vip.AddressStatus) policy.Take {
 	var in obstacles
 	byName := linksByName(links)
 	foreign := make(map[netip.Addr]string)
@@ -239,7 +239,7 @@ func foreseen(addrs []vip.Address, unannounced map[netip.Addr]string, links []vi
 			in.add(ip, why)
 		case ok && ip.Is6() && l.NoIPv6:
 			in.add(ip, "IPv6 is disabled on "+a.Link+" (net.ipv6.conf."+a.Link+".disable_ipv6)")
-		case known && !below.Running: // one that is not known is a fault, or comes with the mastership
+		case known && !below.Running: // an unknown interface is a fault, or is created on takeover
 			in.add(ip, "interface "+below.Name+" is down")
 		case unannounced[ip] != "":
 			in.add(ip, unannounced[ip])
@@ -248,10 +248,10 @@ func foreseen(addrs []vip.Address, unannounced map[netip.Addr]string, links []vi
 	return in.take(len(addrs))
 }
 
-// maxForeign bounds what a node tells of others' copies.
+// maxForeign limits the number of foreign copies that a node reports.
 const maxForeign = 16
 
-// foreignCopies are those among the addresses, the ones that answer first.
+// foreignCopies returns the addresses that have a foreign copy. Copies that answer come first.
 func foreignCopies(kept []vip.AddressStatus) []vip.AddressStatus {
 	var out []vip.AddressStatus
 	for _, a := range kept {

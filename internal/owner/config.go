@@ -1,0 +1,146 @@
+package owner
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/group"
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/cluster/store"
+	"github.com/raftvip/raftvip/internal/policy"
+	"github.com/raftvip/raftvip/vip"
+)
+
+// A RaftGroup is the part of a group.Group that the ownership loop needs.
+type RaftGroup interface {
+	Standing() group.Standing
+	Prepare(ctx context.Context, to string) error
+	Transfer(ctx context.Context, to, reason string, manual bool) error
+	RefreshLease()
+	Contact(nodeID string) (time.Duration, bool)
+	LastRelease() (group.Release, time.Duration)
+	HeardLeaders() [2]group.HeardLeader
+	// Changed returns a channel that is closed when the group's state or status changes.
+	Changed() <-chan struct{}
+}
+
+// Members is the part of a cluster.Node that the ownership loop needs.
+type Members interface {
+	State() *state.State
+	Changed() <-chan struct{}
+	Self() store.Identity
+	// LogFault returns why this node cannot apply the replicated log, or "".
+	LogFault() string
+}
+
+// A Gate lets the kernel answer for the addresses in one term and until a deadline. It combines the
+// group's gates of package vip. Shut and Settle return once the kernel has complied.
+type Gate interface {
+	Term() (uint64, bool)
+	Open(term uint64) bool
+	Renew(term uint64, until time.Duration)
+	Shut()
+	Settle()
+}
+
+// A Keeper adds and removes the addresses. It combines the group's vip.Holding values.
+type Keeper interface {
+	Set(vip.Wanted)
+	WaitReleased(context.Context) error
+	Status() vip.Status
+	Changed() <-chan struct{}
+	Announce(reason string)
+	// Waits reports whether an address stays down because Consent vetoes it.
+	Waits(netip.Addr) bool
+}
+
+// Consent is VRRP's veto. It can keep an address down that the lease permits.
+type Consent interface {
+	// Follow applies the replicated state.
+	Follow(s *state.State, owning bool)
+	// Decide reports whether this node owns the group. out lists the instances that an owner leaves
+	// out. successor is true if another member takes over.
+	Decide(own, successor bool, out []string)
+}
+
+// Placed is a group's configuration resolved against this node's interfaces.
+type Placed struct {
+	Addresses []vip.Address
+	Schedule  vip.Schedule
+	// Faults are the reasons why this node must not own the group, excluding failed health checks.
+	Faults []string
+	// Outage is the part of the group that this node must not own. It may own the rest.
+	Outage policy.Outage
+	// Unannounced holds, by address, why the network does not or would not deliver it here.
+	Unannounced map[netip.Addr]string
+}
+
+// A Listener watches for address conflicts on the owned addresses. Follow(nil) stops it.
+type Listener interface{ Follow([]vip.Address) }
+
+// Advice is the exchange of health reports between members. A report can start or prevent a
+// handover, but never brings an address up.
+type Advice interface {
+	// Publish sends this node's report to the other members.
+	Publish(Told)
+	// Candidates returns the members as input for the policy, with this node as last published.
+	// connected reports whether a node is reachable. held disables preemption.
+	Candidates(s *state.State, connected func(nodeID string) bool, held bool) []policy.Node
+	// Owns reports whether a node's report says that it owns the group in the term.
+	Owns(nodeID string, term uint64) bool
+	// Unguarded reports whether a node's report says that no guard silences its addresses.
+	Unguarded(nodeID string) bool
+}
+
+// Told is the ownership loop's part of this node's health report.
+type Told struct {
+	// Faults are the reasons why this node cannot own, excluding failed health checks.
+	Faults []string
+	// Out lists the instances that this node must not own. It may own the rest.
+	Out    []string
+	Owning bool
+	Term   uint64 // the term in which this node owns
+	// Take describes the addresses that cannot come up here, or is nil. Foreign lists copies of the
+	// addresses that other software configured. NotRemoved counts the addresses that cannot be
+	// removed.
+	Take       *policy.Take
+	Foreign    []vip.AddressStatus
+	NotRemoved int
+}
+
+// Config holds the dependencies and settings of an Owner.
+type Config struct {
+	Name    string // name of the group
+	Seat    RaftGroup
+	Members Members
+	Gate    Gate
+	Sink    *Sink // the sink of Gate
+	Keeper  Keeper
+	Consent Consent
+	Claims  Listener
+	Advice  Advice
+	Log     *slog.Logger
+	// Silent is true if the guard silences the addresses as soon as the gate is shut. A handover
+	// then need not wait for their deletion.
+	Silent bool
+	// Addresses resolves the group's addresses on this node.
+	Addresses func(*state.State) Placed
+	// Links returns this node's interfaces. It is nil on a node that never has addresses.
+	Links func() []vip.Link
+	// Record writes a history entry. It must not block.
+	Record func(state.Move)
+	// Beat is called in each loop iteration, to feed the watchdog.
+	Beat func()
+	// Loss, if not nil, returns the most recent loss of quorum.
+	Loss func() QuorumLoss
+	// Turned, if not nil, is called in each loop iteration, because something may have changed.
+	Turned func()
+	// Patience is how long the loop may delay its reaction to a change elsewhere in the cluster, to
+	// batch it with later ones. With many groups, each change in one wakes all loops.
+	Patience time.Duration
+	// Turns is shared by all owners of a node.
+	Turns Turns
+	Now   func() time.Duration // as boottime.Now
+}

@@ -1,0 +1,212 @@
+package owner
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/group"
+	"github.com/raftvip/raftvip/cluster/state"
+)
+
+// This file builds the history entry of a takeover: the previous owner, how long clients went
+// unanswered, and why this node owns now. Unknown values are omitted, because a wrong number is
+// worse than none.
+
+// A period is one node's ownership in one term, as far as this node knows it.
+type period struct {
+	id   string // node ID; "" if no owner is known
+	term uint64
+	// last is the latest instant at which the node is known to have owned the group.
+	last time.Duration
+}
+
+// periods is the loop's record of who owned the group and when.
+type periods struct {
+	latest     period        // the newest period known to this node
+	previous   period        // the period before this node's own
+	began      time.Duration // when this node's own period began
+	upAt       time.Duration // when all addresses that can come up were up; 0 until then
+	recorded   bool          // the takeover has been written to the history
+	stopReason string        // why this node last stopped owning
+}
+
+// later returns the newer of t and o.
+func (t period) later(o period) period {
+	if o.term > t.term || o.term == t.term && (t.id == "" || o.id == t.id && o.last > t.last) {
+		return o
+	}
+	return t
+}
+
+// OwnedIn reports whether node id owned the named group in a term. The history decides if it has an
+// entry for the term. Otherwise says, the node's own report, decides.
+func OwnedIn(s *state.State, name, id string, term uint64, says func(nodeID string, term uint64) bool) bool {
+	if id == "" || term == 0 {
+		return false
+	}
+	for _, m := range slices.Backward(s.Moves) {
+		if m.Group != name || m.Loss || m.Term > term {
+			continue
+		}
+		if m.Term < term {
+			break // the history has no entry for the term yet
+		}
+		return m.To != "" && m.To == s.Nodes[id].Name
+	}
+	return says(id, term)
+}
+
+// heardOwner updates the known owner from the last leaders that this node heard from.
+func heardOwner(known period, s *state.State, name string, heard [2]group.HeardLeader, says func(nodeID string, term uint64) bool) period {
+	for _, l := range []group.HeardLeader{heard[1], heard[0]} {
+		if OwnedIn(s, name, l.NodeID, l.Term, says) {
+			known = known.later(period{id: l.NodeID, term: l.Term, last: l.At})
+		}
+	}
+	return known
+}
+
+// A QuorumLoss is an interval during which no majority of the voters was reachable.
+type QuorumLoss struct {
+	At           time.Time     // wall clock time of Since
+	Since, Until time.Duration // as boottime.Now
+	Missing      []string      // names of the unreachable voters
+}
+
+// A takeover is everything known at the moment this node has brought the addresses up.
+type takeover struct {
+	state *state.State
+	group string
+	self  string // node ID
+	term  uint64
+	// took is when ownership began, and arrived is when the addresses were up.
+	took, arrived time.Duration
+	// before is the previous owner. If that is this node, stopped says why it stopped owning.
+	before  period
+	stopped string
+	// release is the last handover that this node was informed of, at releasedAt.
+	release    group.Release
+	releasedAt time.Duration
+	heard      [2]group.HeardLeader
+	loss       QuorumLoss // the most recent one, or the zero value
+	// lease is how long the previous owner's kernel may have answered after that node was last
+	// heard from. A negative value means no limit.
+	lease time.Duration
+}
+
+// A summary is the content of a takeover's history entry.
+type summary struct {
+	from, reason string
+	// gap and least are the upper and lower bound of the time that clients went unanswered. Zero
+	// means unknown.
+	gap, least time.Duration
+}
+
+// summarize explains how this node became the owner. The metrics package classifies reasons by
+// their first words, including reasons stored by older versions, so those words must not change.
+func (t takeover) summarize() summary {
+	last, recorded := t.state.LastMove(t.group)
+	var a summary
+	// Either source can be newer. The history may name an owner that this node never heard from,
+	// and this node may know an owner that could no longer write its entry.
+	switch {
+	case t.before.id != "" && (!recorded || t.before.term > last.Term):
+		a.from = NameOf(t.state, t.before.id)
+	case recorded:
+		a.from = last.To
+	}
+	known := t.before.id != "" && (!recorded || t.before.term >= last.Term)
+	if known {
+		a.gap = t.arrived - t.before.last
+		if a.least = a.gap; t.before.id != t.self {
+			a.least = max(a.gap-t.lease, 0)
+		}
+		if t.lease < 0 {
+			a.least = 0
+		}
+	}
+	// If this node already owned in this term, the handover that began the term is not the cause.
+	again := known && t.before.id == t.self && t.before.term == t.term
+	planned := t.release.To == t.self && t.release.Term+1 == t.term && !again
+	lost := t.loss.Missing != nil && known && t.loss.Until > t.before.last
+	heard := t.heard[0]
+	switch {
+	case planned && known && t.release.From == t.before.id && t.release.Term == t.before.term:
+		a.gap = t.arrived - t.releasedAt
+		a.least = a.gap
+		a.reason = t.release.Reason
+		return a
+	case planned:
+		a.reason = fmt.Sprintf("handed over by %s, which led without owning: %s", NameOf(t.state, t.release.From), t.release.Reason)
+	case lost:
+		// The reason is added below.
+	case !recorded && t.before.id == "":
+		a.reason = "first owner of the cluster"
+		if t.group != state.DefaultGroup {
+			a.reason = "first owner of the group"
+		}
+	case again && recorded && last.To == "":
+		// This node kept its lease: without one, it could not have recorded that it stopped.
+		a.reason = "owns again: the group had no owner since this node stopped owning it"
+		if t.stopped != "" {
+			a.reason += " (" + t.stopped + ")"
+		}
+	case t.before.id == t.self && known && heard.Term <= t.before.term:
+		a.reason = "lease regained: no other node took over in the meantime"
+		if t.stopped != "" {
+			a.reason += " (" + t.stopped + ")"
+		}
+	case heard.NodeID != "" && heard.NodeID != t.self && heard.Term < t.term:
+		who := NameOf(t.state, heard.NodeID)
+		if heard.NodeID != t.before.id || heard.Term != t.before.term {
+			who += ", which led without owning,"
+		}
+		a.reason = fmt.Sprintf("election: %s was silent for %s", who, (t.took - heard.At).Round(time.Millisecond))
+	default:
+		a.reason = "election after a restart of " + NameOf(t.state, t.self)
+	}
+	if lost {
+		back := fmt.Sprintf("quorum is back after %s: %s had been unreachable", RoundTime(t.loss.Until-t.loss.Since), ListOf(t.loss.Missing))
+		a.reason = strings.TrimSuffix(back+"; "+a.reason, "; ")
+	}
+	return a
+}
+
+// NameOf returns the display name of a node, including a node that has been removed.
+func NameOf(s *state.State, id string) string {
+	if n, ok := s.Nodes[id]; ok && n.Name != "" {
+		return n.Name
+	}
+	if n, ok := s.Removed[id]; ok && n.Name != "" {
+		return n.Name
+	}
+	if id == "" {
+		return "an unknown node"
+	}
+	return id
+}
+
+// ListOf joins names for use in a sentence: "a, b and c".
+func ListOf(names []string) string {
+	switch n := len(names); n {
+	case 0:
+		return "nobody"
+	case 1:
+		return names[0]
+	default:
+		return strings.Join(names[:n-1], ", ") + " and " + names[n-1]
+	}
+}
+
+// RoundTime rounds a duration for display.
+func RoundTime(d time.Duration) time.Duration {
+	switch {
+	case d >= 10*time.Second:
+		return d.Round(time.Second)
+	case d >= time.Second:
+		return d.Round(100 * time.Millisecond)
+	}
+	return d.Round(time.Millisecond)
+}

@@ -1,0 +1,87 @@
+package owner
+
+import (
+	"context"
+	"time"
+)
+
+// Turns is a semaphore that limits how many groups of one node are handed over at a time. A
+// handover is a chain of short waits, and concurrent handovers lengthen each other's. A nil Turns
+// sets no limit.
+type Turns chan struct{}
+
+// NewTurns returns a semaphore with n slots.
+func NewTurns(n int) Turns { return make(Turns, n) }
+
+// slotWait limits how long an owner postpones its handover while it waits for a slot.
+const slotWait = time.Second
+
+// tryAcquire takes a slot if one is free.
+func (t Turns) tryAcquire() bool {
+	if t == nil {
+		return true
+	}
+	select {
+	case t <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
+
+// acquire waits for a slot. It returns false, without a slot, if ctx ends first.
+func (t Turns) acquire(ctx context.Context) bool {
+	if t == nil {
+		return true
+	}
+	select {
+	case t <- struct{}{}:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// release frees a slot.
+func (t Turns) release() {
+	if t != nil {
+		<-t
+	}
+}
+
+// A handoverSlot is one owner's use of the node's Turns.
+type handoverSlot struct {
+	slots        Turns
+	waitingSince time.Duration // 0 if the owner is not waiting
+	held         bool          // released at the end of each loop iteration
+}
+
+// ready reports whether the handover may start now: a slot was free, or the owner has waited for
+// slotWait and proceeds without one.
+func (s *handoverSlot) ready(now time.Duration) bool {
+	if s.waitingSince == 0 {
+		s.waitingSince = now
+	}
+	if s.held = s.held || s.slots.tryAcquire(); !s.held && now-s.waitingSince < slotWait {
+		return false
+	}
+	s.waitingSince = 0
+	return true
+}
+
+// awaited returns the channel on which a send acquires the slot, or nil if the owner is not
+// waiting.
+func (s *handoverSlot) awaited() Turns {
+	if s.waitingSince == 0 {
+		return nil
+	}
+	return s.slots
+}
+
+// release frees the slot if this owner holds one.
+func (s *handoverSlot) release() {
+	if s.held {
+		s.held = false
+		s.slots.release()
+	}
+}

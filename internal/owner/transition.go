@@ -1,0 +1,116 @@
+package owner
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+
+	"github.com/raftvip/raftvip/cluster/group"
+	"github.com/raftvip/raftvip/cluster/lease"
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/vip"
+)
+
+// becomeOwner opens the gate for the term and brings the addresses up. If this node already owns in
+// that term, it only applies changes of the address list.
+func (o *Owner) becomeOwner(term uint64, why string, addrs []vip.Address, schedule vip.Schedule) {
+	if open, ok := o.cfg.Gate.Term(); !ok || open != term {
+		o.cfg.Gate.Open(term)
+		o.cfg.Seat.RefreshLease()
+	}
+	// Nothing that can block may come before this point, because the addresses are still down.
+	o.cfg.Consent.Decide(true, false, o.outage.Instances)
+	o.cfg.Keeper.Set(vip.Wanted{Own: true, Term: term, Addresses: addrs, Schedule: schedule})
+	if o.state != owning {
+		o.state = owning
+		o.periods.began, o.periods.previous = o.cfg.Now(), o.periods.latest
+		o.periods.upAt, o.periods.recorded = 0, false
+		o.monitor.missed = nil
+		o.periods.latest = period{id: o.cfg.Members.Self().NodeID, term: term, last: o.cfg.Now()}
+		o.cfg.Log.Log(context.Background(), LevelTransition, "owner", "transition", "standby to owner", "term", term, "reason", why)
+	}
+	o.recordTakeover(term)
+}
+
+// checkAddresses evaluates how many of the addresses are up on this node, or could be.
+func (o *Owner) checkAddresses(addrs []vip.Address, unannounced map[netip.Addr]string) {
+	if o.cfg.Links == nil {
+		return
+	}
+	o.monitor.check(o.cfg.Now(), o.state == owning, addrs, unannounced, o.cfg.Links(), o.cfg.Keeper)
+}
+
+// recordTakeover writes the history entry once each address is up or known to have failed.
+func (o *Owner) recordTakeover(term uint64) {
+	if o.periods.recorded {
+		return
+	}
+	k := o.cfg.Keeper.Status()
+	if !k.Applied {
+		return
+	}
+	if o.periods.upAt == 0 && !coming(k.Addresses, o.cfg.Keeper.Waits) {
+		o.periods.upAt = o.cfg.Now()
+	}
+	take := o.outage.In(o.monitor.failed(o.cfg.Now(), nil, nil, k.Addresses, o.cfg.Keeper.Waits))
+	if o.monitor.unsettled > 0 {
+		return
+	}
+	if o.periods.upAt == 0 {
+		o.periods.upAt = o.cfg.Now()
+	}
+	o.periods.recorded = true
+	s := o.cfg.Members.State()
+	entry := o.explain(s, term)
+	if take.Missing > 0 {
+		entry.reason += fmt.Sprintf("; %d of %d addresses up; %s", take.Wanted-take.Missing, take.Wanted, take.Reason)
+		o.cfg.Log.Error("not all addresses are up", "term", term, "up", take.Wanted-take.Missing, "wanted", take.Wanted, "reason", take.Reason)
+	}
+	o.cfg.Record(state.Move{
+		Group: o.cfg.Name, Term: term, From: entry.from, To: o.cfg.Members.Self().Name,
+		Reason: entry.reason, Gap: entry.gap, GapLeast: entry.least,
+	})
+}
+
+// explain collects the facts for the history entry of this takeover.
+func (o *Owner) explain(s *state.State, term uint64) summary {
+	r, ago := o.cfg.Seat.LastRelease()
+	now := o.cfg.Now()
+	t := takeover{
+		state: s, group: o.cfg.Name, self: o.cfg.Members.Self().NodeID, term: term, took: o.periods.began, arrived: o.periods.upAt,
+		before: o.periods.previous, stopped: o.periods.stopReason, release: r, releasedAt: now - ago, heard: o.cfg.Seat.HeardLeaders(),
+		lease: lease.Length(s.Heartbeat.Counted()),
+	}
+	if o.cfg.Loss != nil {
+		t.loss = o.cfg.Loss()
+	}
+	if o.cfg.Advice.Unguarded(o.periods.previous.id) {
+		t.lease = -1 // only the expiry of the address lifetimes silences that node
+	}
+	return t.summarize()
+}
+
+// ceaseOwning records that this node has stopped owning. The gate must already be shut.
+func (o *Owner) ceaseOwning(why string) {
+	o.state, o.periods.stopReason = standby, why
+	o.periods.latest.last = o.cfg.Now()
+	if until := o.cfg.Sink.until(); until > 0 {
+		o.periods.latest.last = min(o.periods.latest.last, until) // the kernel stopped answering then
+	}
+}
+
+// becomeStandby silences the addresses at once and has them deleted. VRRP resigns, unless another
+// member takes over.
+func (o *Owner) becomeStandby(why string, addrs []vip.Address, schedule vip.Schedule, standing group.Standing) {
+	if o.state == owning {
+		o.cfg.Gate.Shut()
+		o.ceaseOwning(why)
+		o.cfg.Log.Log(context.Background(), LevelTransition, "not owner any more", "transition", "owner to standby", "reason", why)
+		if s := o.standing(); s.Leading && s.LeaseUntil > o.cfg.Now() {
+			// This node is still the leader, so only it can record that the group has no owner.
+			o.cfg.Record(state.Move{Group: o.cfg.Name, Term: s.Term, From: o.cfg.Members.Self().Name, Reason: why})
+		}
+	}
+	o.cfg.Keeper.Set(vip.Wanted{Own: false, Addresses: addrs, Schedule: schedule})
+	o.cfg.Consent.Decide(false, !standing.Leading && standing.LeaderID != "", nil)
+}
