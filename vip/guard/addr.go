@@ -8,13 +8,13 @@ import (
 	"strconv"
 )
 
-// An address is known by itself. An IPv6 link-local one is another address on each link
-// (RFC 4291 2.5.6), and is known by its link too: its zone is the interface's number, as in
-// fe80::1%2.
+// An IPv6 link-local address is a different address on each link (RFC 4291 2.5.6). This package
+// identifies one by its zone, which holds the interface index, as in fe80::1%2. Other addresses
+// have no zone.
 
 func isLinkLocal(a netip.Addr) bool { return a.Is6() && a.IsLinkLocalUnicast() }
 
-// canonical returns an address as it is known here.
+// canonical returns a in the form that this package uses as a key.
 func canonical(a netip.Addr) netip.Addr {
 	if a = a.Unmap(); !isLinkLocal(a) {
 		return a.WithZone("")
@@ -22,7 +22,7 @@ func canonical(a netip.Addr) netip.Addr {
 	return a
 }
 
-// onLink is an address as the kernel lists it.
+// onLink converts an address listed by the kernel on an interface to canonical form.
 func onLink(ip net.IP, ifindex int) (a netip.Addr, ok bool) {
 	a, ok = netip.AddrFromSlice(ip)
 	if a = a.Unmap(); isLinkLocal(a) {
@@ -31,7 +31,7 @@ func onLink(ip net.IP, ifindex int) (a netip.Addr, ok bool) {
 	return a, ok
 }
 
-// linkOf returns the number of a link-local address's interface, 0 if it is not known.
+// linkOf returns the interface index of a link-local address, or 0 if it is unknown.
 func linkOf(a netip.Addr) uint32 {
 	n, err := strconv.ParseUint(a.Zone(), 10, 31)
 	if err != nil {
@@ -40,26 +40,26 @@ func linkOf(a netip.Addr) uint32 {
 	return uint32(n)
 }
 
-// checkAddr tells whether an address can be armed.
+// checkAddr returns an error if a cannot be armed.
 func checkAddr(a netip.Addr) error {
 	switch {
 	case !a.IsValid() || a.IsUnspecified() || a.IsMulticast():
-		return fmt.Errorf("%v is not an address of a host", a)
+		return fmt.Errorf("%v is not a unicast address", a)
 	case !isLinkLocal(a):
 		return nil
 	case linkOf(a) == 0:
-		return fmt.Errorf("%v is link-local and comes without the number of its interface", a)
+		return fmt.Errorf("link-local address %v has no interface index as its zone", a)
 	case binary.NativeEndian.Uint32(a.AsSlice()[keyLink:]) != 0:
-		return fmt.Errorf("%v is link-local and not in fe80::/64 (RFC 4291 2.5.6)", a)
+		return fmt.Errorf("link-local address %v is not in fe80::/64 (RFC 4291 2.5.6)", a)
 	}
 	return nil
 }
 
-// keyLink is where the key of a link-local address has the number of its interface. The
-// address itself is 0 there.
+// keyLink is the offset of the interface index in the key of a link-local address. The address
+// itself is zero at that offset.
 const keyLink = 4
 
-// keyOf is the key of an address in the map of the eBPF gate.
+// keyOf returns the key of an address in the eBPF address map.
 func keyOf(a netip.Addr) [16]byte {
 	key := a.As16()
 	if isLinkLocal(a) {
@@ -76,14 +76,14 @@ func addrOf(key [16]byte) netip.Addr {
 	}
 	link := binary.NativeEndian.Uint32(key[keyLink:])
 	binary.NativeEndian.PutUint32(key[keyLink:], 0)
-	if a = netip.AddrFrom16(key); link != 0 { // 0: an older raftvip did not note it
+	if a = netip.AddrFrom16(key); link != 0 { // older versions stored no index
 		a = a.WithZone(strconv.Itoa(int(link)))
 	}
 	return a
 }
 
-// among returns what an address is called in a listing of the kernel's, nothing if it is
-// not there. A link-local one whose interface is not known may be there several times.
+// among returns the entries of a kernel listing that match a. A link-local address without a zone
+// can match on several interfaces.
 func among(listed map[netip.Addr]bool, a netip.Addr) (out []netip.Addr) {
 	if a = canonical(a); !isLinkLocal(a) || a.Zone() != "" {
 		if listed[a] {

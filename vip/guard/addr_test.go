@@ -33,7 +33,7 @@ func TestKeysOfAddresses(t *testing.T) {
 	if got, want := addrOf(netip.MustParseAddr("fe80::1").As16()), netip.MustParseAddr("fe80::1"); got != want {
 		t.Errorf("without a link: %s", got)
 	}
-	for text, want := range map[string]string{"fe80::1": "number of its interface", "fe80::1%eth0": "number of its interface", "fe80::5:0:0:0:1%2": "fe80::/64", "ff02::1%2": "not an address of a host", "::": "not an address of a host"} {
+	for text, want := range map[string]string{"fe80::1": "no interface index", "fe80::1%eth0": "no interface index", "fe80::5:0:0:0:1%2": "fe80::/64", "ff02::1%2": "not a unicast address", "::": "not a unicast address"} {
 		if err := checkAddr(netip.MustParseAddr(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", text, err, want)
 		}

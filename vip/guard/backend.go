@@ -7,41 +7,42 @@ import (
 	"time"
 )
 
-// A backend is one mechanism. Except for setDeadline, which may be called at any
-// time and never blocks, settle and attached, its methods are serialised by Guard: arm and disarm among
-// themselves, ensure, detach, finish and close among themselves.
+// A backend is one guard mechanism.
+//
+// setDeadline, settle, attached and cover may be called at any time, and setDeadline never blocks.
+// Guard serialises arm and disarm under one lock, and ensure, detach, finish and close under
+// another.
 type backend interface {
 	kind() Kind
-	// arm makes the addresses depend on the deadline of the group. Arming an address
-	// again moves it to that group.
+	// arm puts the addresses under the group's deadline. An address that is already armed moves to
+	// that group.
 	arm(group uint32, addrs []netip.Addr) error
-	// disarm frees the addresses; one that is not armed is no error.
+	// disarm stops guarding the addresses. It ignores addresses that are not armed.
 	disarm(group uint32, addrs []netip.Addr) error
 	setDeadline(group uint32, sinceBoot time.Duration)
-	// settle returns when the kernel obeys the latest deadline of the group, or when
-	// every deadline that it was ever given is over. It may be called at any time.
+	// settle returns when the kernel enforces the group's latest deadline, or when every deadline
+	// ever set for the group has passed.
 	settle(group uint32)
-	// attached asks the kernel whether the device has the mechanism now. It may be
-	// called at any time.
+	// attached asks the kernel whether the mechanism is attached to the device now.
 	attached(ifindex int) error
 	// ensure attaches to the device, or checks and repairs the attachment.
 	ensure(dev device) (change, error)
-	// detach undoes ensure; gone says that the device does not exist any more.
+	// detach undoes ensure. gone means that the device no longer exists.
 	detach(ifindex int, gone bool) error
 	// finish is called once, after the first round of ensure.
 	finish() error
 	vmacSupported() bool
-	// cover has a TCP socket that is about to listen at an address answer for the group:
-	// attach is called with the socket before it listens, uncover when it and its
-	// connections are closed. It may be called at any time.
+	// cover puts a TCP socket that is about to listen at an address under the group's deadline.
+	// Call attach before the socket listens, and uncover after the socket and its connections are
+	// closed.
 	cover(group uint32, at netip.AddrPort) (attach func(fd int) error, uncover func() error, err error)
 	drops() (Drops, error)
-	// run does what the mechanism needs a goroutine for, until ctx ends.
+	// run does the mechanism's background work until ctx ends.
 	run(ctx context.Context) error
 	// close removes everything from the kernel.
 	close() error
-	// abandon lets go of what is the process's own and leaves the kernel as it is, as
-	// the end of the process does.
+	// abandon frees the process's resources and leaves the kernel state in place, as a process exit
+	// would.
 	abandon()
 }
 
@@ -52,18 +53,18 @@ const (
 	unchanged change = iota
 	adopted          // taken over from an earlier process
 	attached
-	repaired // somebody had removed or overtaken it
+	repaired // another program had removed it or moved ahead of it
 )
 
 func (c change) String() string {
 	return [...]string{"unchanged", "adopted", "attached", "repaired"}[c]
 }
 
-// A device is an interface that the guard watches.
+// A device is an interface that the guard attaches to.
 type device struct {
 	index int
 	name  string
-	// vmac marks a device that carries the virtual MAC of group only.
+	// vmac marks a device that carries only the virtual MAC address of group.
 	vmac  bool
 	group uint32
 }
@@ -74,8 +75,8 @@ type hook struct {
 	dir     direction
 }
 
-// A nullBackend guards nothing by itself: with Lifetime the address lifetime does,
-// set by whoever adds the address; with Off nothing does.
+// A nullBackend filters no packets. With Lifetime, the only guard is the address lifetime, which
+// the code that adds the address sets. With Off, there is no guard.
 type nullBackend Kind
 
 func (b nullBackend) kind() Kind                      { return Kind(b) }

@@ -14,22 +14,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// An attacher puts programs in front of a device's packets and keeps them there
-// when the daemon dies.
+// An attacher attaches programs to a device so that they stay attached when the daemon dies.
 type attacher interface {
-	// ensure makes p the first program of the device and direction. It does nothing
-	// if that is so already.
+	// ensure makes p the first program of the device and direction, if it is not already.
 	ensure(dev device, dir direction, p *program) (change, error)
-	// detach undoes ensure. A device that is gone took its programs with it.
+	// detach undoes ensure. The kernel has already removed the programs of a device that is gone.
 	detach(ifindex int, dir direction, gone bool) error
 	// attached asks the kernel whether the program is the first of the device and
 	// direction now. It may be called at any time.
 	attached(ifindex int, dir direction) error
-	// finish is called once after the first round of ensure. It removes what an
-	// earlier process left on devices that are not wanted any more.
+	// finish is called once, after the first round of ensure. It removes an earlier process's
+	// programs from devices that are no longer wanted.
 	finish(m *gateMaps) error
 	close() error
-	// abandon lets go of descriptors and leaves the kernel as it is.
+	// abandon closes the descriptors and leaves the kernel state in place.
 	abandon()
 }
 
@@ -42,8 +40,8 @@ type bpfBackend struct {
 
 	mu      sync.Mutex
 	vmac    map[uint32]*program      // egress programs by group
-	sockets map[uint32]*ebpf.Program // programs of sockets by group
-	// noSockets is why sockets cannot be silenced, nil if they can.
+	sockets map[uint32]*ebpf.Program // socket programs by group
+	// noSockets is the reason why sockets cannot be silenced, or nil if they can.
 	noSockets error
 }
 
@@ -54,8 +52,8 @@ func newBPFBackend(name Kind, now func() time.Duration) (_ *bpfBackend, err erro
 			b.release()
 		}
 	}()
-	// Matters before Linux 5.11 (by its documentation) and fails without CAP_BPF,
-	// which creating the maps then reports better.
+	// The memlock limit is documented to matter only before Linux 5.11. The call fails without
+	// CAP_BPF, but creating the maps reports that more clearly.
 	_ = rlimit.RemoveMemlock()
 	if b.maps, err = newGateMaps(); err != nil {
 		return nil, err
@@ -91,7 +89,7 @@ func (b *bpfBackend) setDeadline(group uint32, sinceBoot time.Duration) {
 	b.maps.setDeadline(group, sinceBoot)
 }
 
-// settle has nothing to wait for: programs read the deadline that was stored.
+// settle need not wait, because the programs read the stored deadline directly.
 func (b *bpfBackend) settle(uint32) {}
 
 func (b *bpfBackend) attached(ifindex int) error {
@@ -108,7 +106,7 @@ func (b *bpfBackend) ensure(dev device) (change, error) {
 	if err != nil {
 		return unchanged, err
 	}
-	// Egress first: it alone keeps the address from being answered.
+	// Attach egress first: it is enough by itself to stop the address from answering.
 	c, err := b.att.ensure(dev, egress, out)
 	if err != nil {
 		return c, err
@@ -117,8 +115,8 @@ func (b *bpfBackend) ensure(dev device) (change, error) {
 	return max(c, c2), err
 }
 
-// egressProgram returns the program for the device, loading that of a virtual MAC
-// when it is first wanted.
+// egressProgram returns the egress program for the device. The program for a virtual MAC address is
+// loaded on first use.
 func (b *bpfBackend) egressProgram(dev device) (*program, error) {
 	if !dev.vmac {
 		return b.progs[egress], nil
@@ -136,8 +134,8 @@ func (b *bpfBackend) egressProgram(dev device) (*program, error) {
 	return p, nil
 }
 
-// cover has the socket run a program for each packet that is for it, the first ones of
-// connections too; what it accepts inherits the program. It ends with the socket.
+// cover attaches a program to the socket. The kernel runs it for every packet to the socket,
+// including SYNs, and accepted connections inherit it. It is removed with the socket.
 func (b *bpfBackend) cover(group uint32, _ netip.AddrPort) (attach func(fd int) error, uncover func() error, err error) {
 	if b.noSockets != nil {
 		return nil, nil, b.noSockets
@@ -190,7 +188,7 @@ func (b *bpfBackend) abandon() {
 	b.release()
 }
 
-// release lets go of programs and maps without detaching.
+// release closes the programs and maps without detaching them.
 func (b *bpfBackend) release() {
 	for _, p := range b.progs {
 		if p != nil {

@@ -12,21 +12,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Directories tried for pins when none is given. The second is a bpffs mounted by
-// raftvip itself.
+// Default locations for pins. raftvip mounts the second one itself.
 const (
 	systemPinDir = "/sys/fs/bpf"
 	ownMount     = "/run/raftvip/bpf"
 )
 
-// pidNSInit is the inode of the initial process namespace (linux/proc_ns.h,
-// PROC_PID_INIT_INO).
+// pidNSInit is the inode of the initial PID namespace (PROC_PID_INIT_INO in linux/proc_ns.h).
 const pidNSInit = 0xEFFFFFFC
 
 // A pinDir is the directory of one instance in a bpffs.
 type pinDir struct {
 	path string
-	// parents may be removed when empty: those made by raftvip.
+	// parents are the directories that raftvip created and may remove when they are empty.
 	parents []string
 	mounted string // bpffs to unmount when empty, or ""
 }
@@ -38,7 +36,7 @@ type pinBase struct {
 	mount   string
 }
 
-// pinBases lists the places for pins, the given one first.
+// pinBases lists the locations for pins, the configured one first.
 func pinBases(given string) []pinBase {
 	var bases []pinBase
 	if given != "" {
@@ -49,9 +47,9 @@ func pinBases(given string) []pinBase {
 		pinBase{dir: ownMount, mount: ownMount})
 }
 
-// instanceDir is the name of the directory of an instance. Daemons in several
-// namespaces share one bpffs and may have equal interface numbers, hence the inode
-// of the namespace. (bpffs refuses names with a dot.)
+// instanceDir returns the directory name of an instance. The name includes the inode of the network
+// namespace, because daemons in several namespaces share one bpffs and may have equal interface
+// indexes. The separator is '@' because bpffs refuses names with a dot.
 func instanceDir(instance string, netns uint64) string {
 	return fmt.Sprintf("%s@%d", instance, netns)
 }
@@ -63,16 +61,17 @@ func splitInstanceDir(name string) (instance string, netns uint64, ok bool) {
 	return instance, n, found && err == nil
 }
 
-// openPinDir finds and makes the directory of an instance. The error tells of every
-// place that was tried. With noted it is only for maps, as notes to a later process:
-// then no bpffs is mounted for it, and one that ends with a container is as good.
-func openPinDir(given, instance string, netns uint64, noted bool) (*pinDir, error) {
+// openPinDir finds or creates the directory of an instance. The error lists every location tried.
+//
+// If mapsOnly is set, the directory only passes maps to a later process. Then no bpffs is mounted,
+// and a bpffs that disappears with its container is acceptable.
+func openPinDir(given, instance string, netns uint64, mapsOnly bool) (*pinDir, error) {
 	var errs []error
 	for _, b := range pinBases(given) {
-		if noted {
+		if mapsOnly {
 			b.mount = ""
 		}
-		p, err := b.open(noted || given != "" && b.dir == given, instanceDir(instance, netns))
+		p, err := b.open(mapsOnly || given != "" && b.dir == given, instanceDir(instance, netns))
 		if err == nil {
 			return p, nil
 		}
@@ -84,10 +83,10 @@ func openPinDir(given, instance string, netns uint64, noted bool) (*pinDir, erro
 func (b pinBase) open(given bool, name string) (*pinDir, error) {
 	p := &pinDir{path: filepath.Join(b.dir, name), parents: b.parents}
 	if !given {
-		// A bpffs of a container ends with the container, and the pinned links with
-		// it, although the addresses may live on in a shared network namespace.
-		// Filters at clsact do not have this weakness.
-		if err := hostProcesses(); err != nil {
+		// A container's bpffs disappears with the container, and so do the pinned links, while the
+		// addresses may survive in a shared network namespace. clsact filters do not have this
+		// weakness.
+		if err := requireHostPIDNS(); err != nil {
 			return nil, fmt.Errorf("%s: %w", b.dir, err)
 		}
 	}
@@ -97,7 +96,7 @@ func (b pinBase) open(given bool, name string) (*pinDir, error) {
 		}
 	}
 	root := b.dir
-	for _, dir := range b.parents { // The bpffs is above them.
+	for _, dir := range b.parents { // The bpffs is mounted above these.
 		root = filepath.Dir(dir)
 	}
 	if err := isBPFFS(root); err != nil {
@@ -117,14 +116,14 @@ func (b pinBase) open(given bool, name string) (*pinDir, error) {
 	return p, nil
 }
 
-// hostProcesses reports an error in a process namespace other than the initial one.
-func hostProcesses() error {
+// requireHostPIDNS returns an error unless the process is in the initial PID namespace.
+func requireHostPIDNS() error {
 	var st unix.Stat_t
 	if err := unix.Stat("/proc/self/ns/pid", &st); err != nil {
-		return fmt.Errorf("stat process namespace: %w", err)
+		return fmt.Errorf("stat PID namespace: %w", err)
 	}
 	if st.Ino != pidNSInit {
-		return errors.New("not used in a container, where pins end with it (a pin directory that is the host's can be configured)")
+		return errors.New("not used in a container, because the pins would disappear with it (configure a pin directory in the host's bpffs instead)")
 	}
 	return nil
 }
@@ -140,8 +139,8 @@ func isBPFFS(dir string) error {
 	return nil
 }
 
-// mountBPFFS mounts a bpffs for raftvip. In a mount namespace of its own the mount,
-// and the pins, would end with the daemon, so only the first process's will do.
+// mountBPFFS mounts a bpffs for raftvip. It works only in the mount namespace of PID 1. In a
+// private mount namespace, the mount and the pins would disappear with the daemon.
 func mountBPFFS(dir string) error {
 	var self, first unix.Stat_t
 	if err := unix.Stat("/proc/self/ns/mnt", &self); err != nil {
@@ -151,7 +150,7 @@ func mountBPFFS(dir string) error {
 		return fmt.Errorf("mount %s: cannot tell whether the mount would outlive the daemon: %w", dir, err)
 	}
 	if self.Ino != first.Ino {
-		return fmt.Errorf("mount %s: not in a private mount namespace, where it ends with the daemon", dir)
+		return fmt.Errorf("mount %s: the daemon has a private mount namespace, so the mount would disappear when it exits", dir)
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("mount %s: %w", dir, err)
@@ -162,7 +161,7 @@ func mountBPFFS(dir string) error {
 	return nil
 }
 
-// pinMaps pins the maps, in place of those of an earlier process.
+// pinMaps pins the maps, replacing those of an earlier process.
 func (p *pinDir) pinMaps(m *gateMaps) error {
 	for name, of := range map[string]*ebpf.Map{vipsPin: m.vips, deadlinesPin: m.deadlines} {
 		pin := filepath.Join(p.path, name)
@@ -176,8 +175,8 @@ func (p *pinDir) pinMaps(m *gateMaps) error {
 	return nil
 }
 
-// remove takes away the maps, the directory, and the parents and the mount
-// that nobody else uses.
+// remove deletes the pinned maps and the directory. It also removes the parent directories and the
+// mount if they are unused.
 func (p *pinDir) remove() error {
 	for _, name := range []string{vipsPin, deadlinesPin} {
 		if err := os.Remove(filepath.Join(p.path, name)); err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -188,7 +187,7 @@ func (p *pinDir) remove() error {
 		return fmt.Errorf("remove pin directory: %w", err)
 	}
 	for _, dir := range p.parents {
-		_ = os.Remove(dir) // Fails while another instance is in it.
+		_ = os.Remove(dir) // Fails while another instance uses it.
 	}
 	if p.mounted != "" {
 		if left, err := os.ReadDir(p.mounted); err == nil && len(left) == 0 && isBPFFS(p.mounted) == nil {

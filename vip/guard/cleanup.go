@@ -16,20 +16,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A Remains is what dead processes of an instance left in this network namespace.
-// Until it is closed nobody can open a guard of the instance.
+// Remains is the kernel state that dead processes of an instance left in this network namespace. It
+// holds the instance lock, so no guard of the instance can be opened until Close.
 type Remains struct {
 	opts   Options
-	one    string // the instance to be removed, "" for all
+	one    string // the instance to remove; "" for all
 	ns     *netNS
 	nl     *netlink.Handle
 	lockFD int
 }
 
-// Seize takes hold of what is left, and changes nothing. Options.Instance says what
-// Remove is limited to ("" means all instances), Options.PinDir adds a place to look
-// for pins, Options.Leftovers are as for Open. The error is ErrInUse if a process of
-// the instance runs, stopped ones too.
+// Seize locks an instance's leftover state without changing it.
+//
+// Options.Instance limits Remove to one instance; "" means all. Options.PinDir adds a location to
+// search for pins. Options.Leftovers has the same meaning as for Open. Seize returns ErrInUse if a
+// process of the instance exists, even a stopped one.
 func Seize(opts Options) (_ *Remains, err error) {
 	r := &Remains{one: opts.Instance, lockFD: -1}
 	if err := opts.complete(); err != nil {
@@ -53,7 +54,7 @@ func Seize(opts Options) (_ *Remains, err error) {
 	return r, nil
 }
 
-// Close lets go.
+// Close releases the instance lock.
 func (r *Remains) Close() {
 	if r.nl != nil {
 		r.nl.Close()
@@ -66,15 +67,17 @@ func (r *Remains) Close() {
 	}
 }
 
-// soleLook is how often Await looks whether addresses have gone by their lifetime.
-const soleLook = 20 * time.Millisecond
+// expiryPoll is how often Await checks whether the address lifetimes have expired.
+const expiryPoll = 20 * time.Millisecond
 
-// Await returns when the leases of the dead process have ended: as long as they last
-// its kernel answers rightly, and whoever removes the addresses earlier has clients
-// wait for a successor that is still bound. longest is the longest that a lease can
-// last from now: Await never waits longer, and as long where a guard is there whose
-// deadlines cannot be read. Where addresses are guarded by their lifetime alone it
-// waits until they have gone. It returns early only if ctx ends, with its error.
+// Await returns when the leases of the dead process have expired. Until then the kernel is entitled
+// to answer. Removing the addresses earlier would only make clients wait, because no other node can
+// take over before the lease expires.
+//
+// longest is the longest time that a lease can last from now. Await never waits longer, and it
+// waits that long if it finds a guard whose deadlines it cannot read. If the addresses are guarded
+// only by their lifetime, it waits until they are gone. It returns early, with an error, only if
+// ctx ends.
 func (r *Remains) Await(ctx context.Context, longest time.Duration) error {
 	end := r.opts.Now() + longest
 	e := survey(r.nl, r.ns, r.opts.PinDir, r.opts.Instance, r.opts.Now)
@@ -89,15 +92,14 @@ func (r *Remains) Await(ctx context.Context, longest time.Duration) error {
 	}
 	end = min(end, r.opts.Now()+soleLifetime+lifetimeSlack)
 	for r.opts.Now() < end && r.expiring() {
-		if err := sleep(ctx, soleLook); err != nil {
+		if err := sleep(ctx, expiryPoll); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// expiring reports whether one of the left addresses has a lifetime that it would
-// have as its only guard.
+// expiring reports whether a leftover address has the short lifetime of the Lifetime guard.
 func (r *Remains) expiring() bool {
 	list, err := listAddresses(r.nl, nil)
 	return err == nil && slices.ContainsFunc(list, func(a netlink.Addr) bool {
@@ -122,21 +124,20 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// Remove is Cleanup of what was seized.
+// Remove is like Cleanup, for the seized state.
 func (r *Remains) Remove() error {
 	return cleanup(r.opts, r.one, r.ns, r.nl, map[string]bool{r.opts.Instance: true})
 }
 
-// Cleanup removes from the caller's network namespace everything that guards of
-// dead processes left: pinned links and maps, filters, qdiscs, tables. It needs no
-// other state. Options.Instance limits it to one instance ("" means all),
-// Options.PinDir adds a place to look for pins, Options.Leftovers are as for Open;
-// the other options are not used.
+// Cleanup removes everything that the guards of dead processes left in the caller's network
+// namespace: pinned links and maps, filters, qdiscs and tables. It needs no other state.
 //
-// Two things are left alone and reported after everything else has been done: what
-// belongs to a running process, stopped ones too, as ErrInUse; and the guard of an
-// address that is still on an interface, as ErrAddressLeft. Remove the addresses
-// first.
+// Options.Instance limits it to one instance; "" means all. Options.PinDir adds a location to
+// search for pins. Options.Leftovers has the same meaning as for Open. Other options are ignored.
+//
+// Cleanup skips two things and reports them after it has removed the rest. The guard of a process
+// that still exists, even a stopped one, gives ErrInUse. The guard of an address that is still on
+// an interface gives ErrAddressLeft, so remove the addresses first.
 func Cleanup(opts Options) error {
 	one := opts.Instance
 	if err := opts.complete(); err != nil {
@@ -155,7 +156,7 @@ func Cleanup(opts Options) error {
 	return cleanup(opts, one, ns, nl, map[string]bool{})
 }
 
-// cleanup is Cleanup; held has the instances whose lock the caller has already.
+// cleanup implements Cleanup. held lists the instances that the caller has already locked.
 func cleanup(opts Options, one string, ns *netNS, nl *netlink.Handle, held map[string]bool) error {
 	var locked []int
 	defer func() {
@@ -196,8 +197,7 @@ func cleanup(opts Options, one string, ns *netNS, nl *netlink.Handle, held map[s
 	return errors.Join(errs...)
 }
 
-// cleanPins removes the pin directories of instances of this namespace that match,
-// but not the one at keep.
+// cleanPins removes the pin directories of the matching instances in this namespace, except keep.
 func cleanPins(given string, ns *netNS, keep string, match func(instance string) bool) error {
 	var errs []error
 	for _, b := range pinBases(given) {
@@ -208,7 +208,7 @@ func cleanPins(given string, ns *netNS, keep string, match func(instance string)
 		for _, e := range entries {
 			p := pinDir{path: filepath.Join(b.dir, e.Name()), parents: b.parents, mounted: b.mount}
 			instance, inode, ok := splitInstanceDir(e.Name())
-			// A namespace that is gone took its devices, so all links are dead.
+			// If the other namespace is gone, so are its devices, and all its links are dead.
 			if !ok || p.path == keep || inode != ns.inode && !deadLinks(p.path) {
 				continue
 			}
@@ -221,8 +221,7 @@ func cleanPins(given string, ns *netNS, keep string, match func(instance string)
 	return errors.Join(errs...)
 }
 
-// deadLinks says whether there are pinned links in dir, and all have lost their
-// device.
+// deadLinks reports whether dir has pinned links and all of them have lost their device.
 func deadLinks(dir string) bool {
 	paths, _ := filepath.Glob(filepath.Join(dir, "link_*"))
 	for _, path := range paths {
@@ -239,8 +238,8 @@ func deadLinks(dir string) bool {
 	return len(paths) > 0
 }
 
-// ifName returns the name of an interface of the calling thread's namespace, "" if
-// there is none.
+// ifName returns the name of an interface in the calling thread's namespace, or "" if the interface
+// does not exist.
 func ifName(index int) string {
 	i, err := net.InterfaceByIndex(index)
 	if err != nil {

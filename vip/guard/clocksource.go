@@ -16,9 +16,9 @@ func clocksource() string {
 	return strings.TrimSpace(string(b))
 }
 
-// clocksourceWarning tells of a clock that stands still while the hypervisor pauses
-// this machine: a lease then runs on afterwards for what was left of it. No clock
-// in the guest can mend this.
+// clocksourceWarning returns a warning for clock sources that stand still while the hypervisor
+// pauses the machine. After such a pause, a lease runs on for the time that it had left. No clock
+// in the guest can correct this.
 func clocksourceWarning(source string) string {
 	switch {
 	case source == "kvm-clock", strings.HasPrefix(source, "hyperv"), source == "xen":

@@ -15,36 +15,34 @@ import (
 const (
 	// filterPrefix begins the name of every filter of raftvip.
 	filterPrefix = "raftvip/"
-	// ownQdisc ends the name of a filter on a qdisc that raftvip made, and may
-	// therefore delete when it is empty. It must outlive the process, and a qdisc has
-	// no room for a note.
+	// ownQdisc is the name suffix of a filter on a qdisc that raftvip created and may therefore
+	// delete when it is empty. This fact must outlive the process, and a qdisc has no field for it.
 	ownQdisc = "+qdisc"
-	// filterPriority is the first there is.
+	// filterPriority is the highest priority.
 	filterPriority = 1
 )
 
-// A clsactAttacher attaches by cls_bpf filters in direct-action mode (Linux 4.5 by
-// its documentation). They stay when the process dies and need no bpffs, but go
-// when anybody deletes the qdisc.
+// A clsactAttacher attaches cls_bpf filters in direct-action mode (documented since Linux 4.5). The
+// filters survive the process and need no bpffs, but disappear if the qdisc is deleted.
 type clsactAttacher struct {
 	nl       *netlink.Handle
 	instance string
-	// pins are where the maps are noted for a later process, which may not be
-	// permitted to read them through the filters; nil if there is no bpffs.
+	// pins is where the maps are pinned for a later process, which may lack the privilege to read
+	// them through the filters. It is nil if there is no bpffs.
 	pins   *pinDir
-	qdiscs map[int]bool // by interface: made by raftvip
+	qdiscs map[int]bool // by interface: whether raftvip created the qdisc
 	held   map[hook]bool
 
 	mu    sync.Mutex
-	progs map[hook]int // program in the filter
+	progs map[hook]int // ID of the program in each filter
 }
 
 func newClsactAttacher(nl *netlink.Handle, instance string, pins *pinDir) *clsactAttacher {
 	return &clsactAttacher{nl: nl, instance: instance, pins: pins, qdiscs: map[int]bool{}, held: map[hook]bool{}, progs: map[hook]int{}}
 }
 
-// note notes the program of a hook; 0 is none.
-func (a *clsactAttacher) note(k hook, id int) {
+// record stores the program ID of a hook; 0 deletes it.
+func (a *clsactAttacher) record(k hook, id int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if id == 0 {
@@ -71,8 +69,8 @@ func (a *clsactAttacher) attached(ifindex int, dir direction) error {
 	return nil
 }
 
-// firstFilter returns the first filter, not counting other instances of raftvip:
-// they either drop a packet or hand it on.
+// firstFilter returns the first filter. It skips those of other raftvip instances, which either
+// drop a packet or pass it to the next filter.
 func firstFilter(filters []netlink.Filter, instance string) netlink.Filter {
 	for _, f := range filters {
 		if inst, _ := filterInstance(f); inst == "" || inst == instance {
@@ -89,16 +87,15 @@ func clsactParent(dir direction) uint32 {
 	return netlink.HANDLE_MIN_EGRESS
 }
 
-// filterHandle is the first handle of an instance. Others use small numbers, and
-// replacing a filter with their handle would evict it.
+// filterHandle returns the first handle that an instance tries. It is large because other software
+// uses small handles, and reusing one would replace that software's filter.
 func filterHandle(instance string) uint32 {
 	h := fnv.New32a()
 	h.Write([]byte(instance))
 	return 0x72760000 | h.Sum32()&0xfff0
 }
 
-// filterInstance returns the instance that a filter belongs to, "" for a filter of
-// somebody else.
+// filterInstance returns the raftvip instance that a filter belongs to, or "" for a foreign filter.
 func filterInstance(f netlink.Filter) (instance string, madeQdisc bool) {
 	b, ok := f.(*netlink.BpfFilter)
 	if !ok {
@@ -111,7 +108,7 @@ func filterInstance(f netlink.Filter) (instance string, madeQdisc bool) {
 	return strings.CutSuffix(name, ownQdisc)
 }
 
-// filters lists the filters of a hook in the order in which they run, only chain 0.
+// clsactFilters lists the filters in chain 0 of a hook, in the order in which they run.
 func clsactFilters(nl *netlink.Handle, ifindex int, dir direction) ([]netlink.Filter, error) {
 	all, err := nl.FilterList(linkByIndex(ifindex), clsactParent(dir))
 	if err != nil {
@@ -127,7 +124,7 @@ func clsactFilters(nl *netlink.Handle, ifindex int, dir direction) ([]netlink.Fi
 	return out, nil
 }
 
-// linkByIndex is enough of a link for calls that only look at the index.
+// linkByIndex returns a minimal link for calls that use only the index.
 func linkByIndex(ifindex int) netlink.Link {
 	return &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: ifindex}}
 }
@@ -142,7 +139,7 @@ func (a *clsactAttacher) ensure(dev device, dir direction, p *program) (change, 
 		return c, fmt.Errorf("program info: %w", err)
 	}
 	id, _ := info.ID()
-	a.note(hook{dev.index, dir}, int(id))
+	a.record(hook{dev.index, dir}, int(id))
 	return c, nil
 }
 
@@ -172,15 +169,15 @@ func (a *clsactAttacher) ensureFilter(dev device, dir direction, p *program) (ch
 		if mine[0].Id == int(id) {
 			return unchanged, nil
 		}
-		// The exchange is atomic.
+		// The replacement is atomic.
 		if err := a.replace(dev.index, dir, p, mine[0].Handle); err != nil {
 			return unchanged, err
 		}
 		a.held[k] = true
 		return adopted, nil
 	}
-	// The kernel puts a new filter before the others of its priority. The old ones go
-	// after it has come, so there is no gap.
+	// The kernel inserts a new filter ahead of the others of its priority. The old filters are
+	// deleted afterwards, so there is no gap.
 	handle := filterHandle(a.instance)
 	for used[handle] {
 		handle++
@@ -190,7 +187,7 @@ func (a *clsactAttacher) ensureFilter(dev device, dir direction, p *program) (ch
 	}
 	for _, f := range mine {
 		if err := a.nl.FilterDel(f); err != nil {
-			return repaired, fmt.Errorf("tc: delete overtaken filter: %w", err)
+			return repaired, fmt.Errorf("tc: delete displaced filter: %w", err)
 		}
 	}
 	if a.held[k] || len(mine) > 0 {
@@ -217,7 +214,7 @@ func (a *clsactAttacher) ensureQdisc(ifindex int) error {
 			}
 			return nil
 		case "ingress":
-			return errors.New("tc: a qdisc of type ingress is in the place of clsact")
+			return errors.New("tc: the interface has an ingress qdisc, which conflicts with clsact")
 		}
 	}
 	if err := a.nl.QdiscAdd(&netlink.Clsact{QdiscAttrs: clsactAttrs(ifindex)}); err != nil {
@@ -231,8 +228,7 @@ func clsactAttrs(ifindex int) netlink.QdiscAttrs {
 	return netlink.QdiscAttrs{LinkIndex: ifindex, Handle: netlink.MakeHandle(0xffff, 0), Parent: netlink.HANDLE_CLSACT}
 }
 
-// qdiscIsOurs says whether any filter of raftvip on the qdisc carries the note that
-// raftvip made it.
+// qdiscIsOurs reports whether a raftvip filter on the qdisc has the ownQdisc suffix.
 func (a *clsactAttacher) qdiscIsOurs(ifindex int) (bool, error) {
 	for _, dir := range []direction{ingress, egress} {
 		fs, err := clsactFilters(a.nl, ifindex, dir)
@@ -266,7 +262,7 @@ func (a *clsactAttacher) replace(ifindex int, dir direction, p *program, handle 
 		DirectAction: true,
 	})
 	if err != nil {
-		return fmt.Errorf("tc: put filter at priority %d: %w", filterPriority, err)
+		return fmt.Errorf("tc: add filter at priority %d: %w", filterPriority, err)
 	}
 	return nil
 }
@@ -276,7 +272,7 @@ func (a *clsactAttacher) detach(ifindex int, dir direction, gone bool) error {
 		return nil
 	}
 	delete(a.held, hook{ifindex, dir})
-	a.note(hook{ifindex, dir}, 0)
+	a.record(hook{ifindex, dir}, 0)
 	if gone {
 		delete(a.qdiscs, ifindex)
 		return nil
@@ -310,7 +306,7 @@ func removeFilters(nl *netlink.Handle, ifindex int, dir direction, match func(in
 	return errors.Join(errs...)
 }
 
-// removeQdisc deletes the clsact qdisc if raftvip made it and nobody uses it.
+// removeQdisc deletes the clsact qdisc if raftvip created it and it has no filters.
 func removeQdisc(nl *netlink.Handle, ifindex int, made bool) error {
 	if !made {
 		return nil
@@ -331,10 +327,10 @@ func removeQdisc(nl *netlink.Handle, ifindex int, made bool) error {
 	return nil
 }
 
-// finish removes what an earlier process left on devices that are not wanted now.
+// finish pins the maps and removes an earlier process's filters from unwanted devices.
 func (a *clsactAttacher) finish(m *gateMaps) error {
 	if a.pins != nil {
-		// Without the note a later process has to ask for more rights, or to be told.
+		// Without the pins, a later process needs more privileges or Options.Leftovers.
 		if err := a.pins.pinMaps(m); err != nil {
 			_ = a.pins.remove()
 			a.pins = nil
@@ -346,8 +342,8 @@ func (a *clsactAttacher) finish(m *gateMaps) error {
 	})
 }
 
-// removeClsact removes, on all devices, the filters of raftvip that match, and the
-// qdiscs that it made.
+// removeClsact removes the matching raftvip filters from all devices, and the qdiscs that raftvip
+// created.
 func removeClsact(nl *netlink.Handle, match func(ifindex int, instance string) bool) error {
 	links, err := listLinks(nl)
 	if err != nil {
@@ -392,11 +388,11 @@ func (a *clsactAttacher) close() error {
 	return errors.Join(errs...)
 }
 
-// abandon has nothing to let go of: filters need no descriptor.
+// abandon does nothing, because filters need no descriptor.
 func (a *clsactAttacher) abandon() {}
 
-// clsactProgram returns a program that a filter of an instance, left by an earlier
-// process, runs; false if there is no filter of it.
+// clsactProgram returns the program of a filter that an earlier process of the instance left. It
+// returns false if there is no such filter.
 func clsactProgram(nl *netlink.Handle, instance string) (ebpf.ProgramID, bool, error) {
 	links, err := listLinks(nl)
 	if err != nil {

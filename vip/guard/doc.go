@@ -1,9 +1,14 @@
-// Package guard makes the kernel stop answering for a virtual address when the
-// lease of its group ends, with no help from the daemon: stopped, killed, starved
-// or swapped out, the daemon need not run for the address to fall silent.
+// Package guard makes the Linux kernel stop answering for a virtual IP address when a lease
+// expires. The kernel enforces the deadline by itself, so the address goes silent even if the
+// process is stopped, killed, starved or swapped out.
 //
-// Arm puts addresses under guard, SetDeadline moves a group's deadline, Disarm
-// takes them out again. The mechanism is chosen by Open, by really attaching and
-// testing it: eBPF at tcx with a pinned link, eBPF at clsact, nftables, or the
-// lifetime of the address itself. DESIGN.md gives the reasons.
+// [Open] selects a mechanism by attaching and testing it: eBPF at tcx with a pinned link, eBPF at
+// clsact, nftables, or the lifetime of the address. [Guard.Arm] puts addresses under the deadline
+// of a numbered group, [Guard.SetDeadline] moves that deadline, and [Guard.Disarm] stops guarding
+// the addresses.
+//
+// An armed address "answers" while its group's deadline is in the future. After the deadline it is
+// "silent" or "shut": it is still configured, but the kernel drops its packets.
+//
+// DESIGN.md gives the reasons for the design and lists what the guard does not cover.
 package guard

@@ -10,14 +10,14 @@ import (
 // An Entry is one address in the maps of the eBPF guard.
 type Entry struct {
 	Address netip.Addr `json:"address"`
-	// Slot is where its deadline is; the addresses of a group share one.
+	// Slot is the index of the address's deadline. The addresses of a group share one slot.
 	Slot uint32 `json:"slot"`
-	// Deadline is when the kernel stops answering for it, on CLOCK_BOOTTIME; 0 if it is shut.
+	// Deadline is when the kernel stops answering, on CLOCK_BOOTTIME. It is 0 if the gate is shut.
 	Deadline time.Duration `json:"deadline_since_boot_ns"`
 }
 
-// Entries reads the maps back from the kernel, sorted by address. Guards other than eBPF have
-// none. Arming waits meanwhile, so this is for debugging and not for monitoring.
+// Entries reads the eBPF maps from the kernel and returns their entries, sorted by address. Other
+// mechanisms have none. It blocks Arm while it runs, so use it for debugging, not for monitoring.
 func (g *Guard) Entries() ([]Entry, error) {
 	g.arming.Lock()
 	defer g.arming.Unlock()

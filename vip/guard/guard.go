@@ -18,34 +18,33 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
-// Options say how to open a guard. The zero value is right for one daemon per
-// network namespace.
+// Options configure a Guard. The zero value suits one daemon per network namespace.
 type Options struct {
-	// Kind is the mechanism; "" is Auto.
+	// Kind selects the mechanism. The default is Auto.
 	Kind Kind
-	// Instance tells the daemons of one network namespace apart: letters, digits,
-	// '_' and '-', at most 64. Default "raftvip". The inode of the namespace is added
-	// where daemons of several namespaces could meet (the bpffs).
+	// Instance distinguishes the daemons of one network namespace. It has at most 64 letters,
+	// digits, '_' and '-'. The default is "raftvip". In the bpffs, which namespaces share, the
+	// namespace's inode is appended.
 	Instance string
-	// PinDir is a directory in a bpffs for the pins of tcx links. Default
-	// /sys/fs/bpf/raftvip, else a bpffs mounted at /run/raftvip/bpf; both only outside
-	// of containers, where they outlive the daemon.
+	// PinDir is a directory in a bpffs for pinning tcx links. The default is /sys/fs/bpf/raftvip,
+	// or else a bpffs mounted at /run/raftvip/bpf. The defaults are used only outside containers,
+	// where they outlive the daemon.
 	PinDir string
-	// Interfaces limits the guard to Ethernet interfaces whose name matches one of
-	// these patterns (path.Match). Empty means all but the ports of bridges.
+	// Interfaces limits the guard to Ethernet interfaces whose name matches one of these patterns
+	// (see path.Match). The default is all except bridge ports.
 	Interfaces []string
-	// NoLocal leaves the loopback out, so that this host itself goes on reaching an
-	// address whose lease is over.
+	// NoLocal leaves the loopback interface unguarded, so that this host can still reach an address
+	// whose lease has expired.
 	NoLocal bool
-	// Leftovers are addresses that an earlier process may have left on interfaces,
-	// beside those that its guard has armed. Those that are really there are shut from
-	// the start, until they are gone; link-local ones without a zone on every interface.
+	// Leftovers are addresses that an earlier process may have left on interfaces, in addition to
+	// those that its guard armed. Those that are present are silent from the start until they are
+	// removed. A link-local address without a zone matches on every interface.
 	Leftovers []netip.Addr
-	// Recheck is the period of checks of all attachments. Default 3 s.
+	// Recheck is the interval between checks of all attachments. The default is 3 s.
 	Recheck time.Duration
-	// Logger gets transitions. Nil means discard.
+	// Logger receives state changes. Nil discards them.
 	Logger *slog.Logger
-	// Now reads CLOCK_BOOTTIME. Default boottime.Now.
+	// Now reads CLOCK_BOOTTIME. The default is the system's clock.
 	Now func() time.Duration
 }
 
@@ -63,7 +62,7 @@ func (o *Options) complete() error {
 		o.Instance = defaultInstance
 	}
 	if !instanceName.MatchString(o.Instance) {
-		return fmt.Errorf("guard instance %q: allowed are 1 to 64 letters, digits, '_' and '-'", o.Instance)
+		return fmt.Errorf("guard instance %q: must be 1 to 64 letters, digits, '_' or '-'", o.Instance)
 	}
 	for _, p := range o.Interfaces {
 		if _, err := path.Match(p, ""); err != nil {
@@ -82,7 +81,8 @@ func (o *Options) complete() error {
 	return nil
 }
 
-// A Guard is an attached mechanism. Its methods may be called from any goroutine.
+// A Guard is a mechanism attached to the interfaces of one network namespace. It is safe for
+// concurrent use.
 type Guard struct {
 	opts   Options
 	log    *slog.Logger
@@ -95,15 +95,15 @@ type Guard struct {
 	refused  []Refusal
 	warnings []string
 
-	// placing is held for reading by who puts addresses on an interface, see Hold, and
-	// for writing while one is detached from.
+	// placing is read-locked while addresses are added to an interface (see Hold), and write-locked
+	// while the guard detaches from one.
 	placing sync.RWMutex
 
-	// arming serialises changes of addresses. It is never held while attaching, which
-	// may take long; arming is part of a takeover.
+	// arming serialises changes of the armed addresses. Arming is part of a takeover, so this lock
+	// is never held while attaching, which can be slow.
 	arming sync.Mutex
 	armed  map[netip.Addr]uint32
-	old    []netip.Addr // kept shut by the guard of an earlier process, see retire
+	old    []netip.Addr // kept silent by the guard of an earlier process; see retire
 
 	listening sync.Mutex
 	listeners map[*listener]struct{}
@@ -113,20 +113,20 @@ type Guard struct {
 	vmacs     map[int]uint32 // interface -> group
 	closed    bool
 
-	// state guards what Status shows; it is never held over a system call.
+	// state protects the fields that Status reports. It is never held during a system call.
 	state   sync.Mutex
 	devices map[int]*InterfaceStatus
 	checked time.Duration
 	repairs int
 }
 
-// Open attaches the best mechanism that really works here and is allowed by
-// Options.Kind. All deadlines are 0, so nothing armed is answered. What an earlier
-// process of the instance left behind is taken over without a gap. With Auto it
-// fails only if nothing at all can be done; look at Status for what it became.
+// Open attaches the best mechanism that Options.Kind allows and that works on this machine. All
+// deadlines start at 0, so armed addresses are silent. The guard of an earlier process of the
+// instance is taken over without a gap. With Auto, Open falls back as far as Lifetime; Status
+// reports the result.
 //
-// Errors: ErrInUse; wrong options; none of the allowed mechanisms works, each with
-// the call that failed.
+// Open fails with ErrInUse if another process has the instance open. It also fails if the options
+// are invalid, or if no allowed mechanism works; that error names the failed call of each one.
 func Open(opts Options) (_ *Guard, err error) {
 	if err := opts.complete(); err != nil {
 		return nil, err
@@ -153,25 +153,26 @@ func Open(opts Options) (_ *Guard, err error) {
 	if g.nl, err = netlink.NewHandle(unix.NETLINK_ROUTE); err != nil {
 		return nil, fmt.Errorf("open rtnetlink: %w", err)
 	}
-	if err = g.climb(); err != nil {
+	if err = g.selectBackend(); err != nil {
 		return nil, err
 	}
 	g.report()
 	return g, nil
 }
 
-// Arm puts addresses under the deadline of a group, which is left as it is: for a
-// group without a deadline they are shut at once. Arm before the address is added
-// to an interface. Arming again is no error; an address armed for another group is.
-// After an error some of the addresses may be armed.
+// Arm puts addresses under a group's deadline, without changing the deadline. If the group has
+// none, the addresses are silent at once. Call Arm before adding an address to an interface.
 //
-// An IPv6 link-local address is another one on each link: here and in Move and Disarm its
-// zone is the number of its interface, as in fe80::1%2.
+// Arming an address again is allowed, but not for a different group. After an error, some of the
+// addresses may be armed.
+//
+// In Arm, Move and Disarm, an IPv6 link-local address must have its interface index as the zone, as
+// in fe80::1%2, because it is a different address on each link.
 func (g *Guard) Arm(group uint32, addrs []netip.Addr) error {
 	if group >= MaxGroups {
-		return fmt.Errorf("guard: arm: group %d; allowed are 0 to %d", group, MaxGroups-1)
+		return fmt.Errorf("guard: arm: group %d is out of range 0 to %d", group, MaxGroups-1)
 	}
-	// Whoever takes an address has removed what was left of it.
+	// The caller has already removed any leftover copy of an address that it arms.
 	if err := g.retire(addrs); err != nil {
 		return fmt.Errorf("guard: arm: remove the guard of an earlier process: %w", err)
 	}
@@ -208,15 +209,15 @@ func (g *Guard) Arm(group uint32, addrs []netip.Addr) error {
 	return nil
 }
 
-// Move puts addresses that are armed for one group under the deadline of another one.
-// For each of them the kernel obeys the old deadline, and from one packet to the next the
-// new one: never neither. (With nft a group's first address is silent until its lease is
-// written, which takes less than a millisecond.) One that is not armed, or for a third
-// group, is an error, and nothing is changed. After another error some may have been
-// moved, and the call may be repeated.
+// Move transfers armed addresses from one group's deadline to another's. Every packet is checked
+// against either the old or the new deadline. With NFT, a group's first address is silent until the
+// group's lease is written, which takes less than a millisecond.
+//
+// If an address is not armed, or is armed for a third group, Move returns an error and changes
+// nothing. After any other error, some addresses may have moved, and the call can be repeated.
 func (g *Guard) Move(from, to uint32, addrs []netip.Addr) error {
 	if to >= MaxGroups {
-		return fmt.Errorf("guard: move: group %d; allowed are 0 to %d", to, MaxGroups-1)
+		return fmt.Errorf("guard: move: group %d is out of range 0 to %d", to, MaxGroups-1)
 	}
 	g.arming.Lock()
 	defer g.arming.Unlock()
@@ -242,9 +243,9 @@ func (g *Guard) Move(from, to uint32, addrs []netip.Addr) error {
 	return nil
 }
 
-// Disarm takes addresses out again. Do this only when they are gone from all
-// interfaces: from now on the kernel answers for them. An address that is not armed
-// is no error; one of another group is, and stays armed.
+// Disarm stops guarding addresses. Call it only after they are removed from all interfaces, or the
+// kernel will answer for them. It ignores addresses that are not armed. An address of another group
+// is an error and stays armed.
 func (g *Guard) Disarm(group uint32, addrs []netip.Addr) error {
 	g.arming.Lock()
 	defer g.arming.Unlock()
@@ -276,15 +277,15 @@ func (g *Guard) Disarm(group uint32, addrs []netip.Addr) error {
 	return errors.Join(errs...)
 }
 
-// SetDeadline moves the deadline of a group to a time on CLOCK_BOOTTIME; 0 shuts it.
-// It never blocks, makes no system call and allocates nothing. With eBPF it is
-// one atomic store and in force when it returns. With nftables the latest value is
-// handed to the kernel by a goroutine: at once, but after a transaction already
-// going on, and never later than the old deadline does the kernel shut by itself.
-// Whoever has to know that the kernel is shut calls Settle.
+// SetDeadline sets a group's deadline to a time on CLOCK_BOOTTIME; 0 silences the group. It never
+// blocks, makes no system call and does not allocate.
 //
-// One writer per group: who gives up a lease must make sure that no renewal in
-// flight stores after its 0.
+// With eBPF it is one atomic store, in force on return. With nftables, a goroutine writes the
+// latest value to the kernel as soon as any running transaction has finished; the kernel goes
+// silent at the old deadline at the latest. Call Settle to wait until the kernel is silent.
+//
+// Each group must have one writer at a time. A caller that stores 0 must ensure that no concurrent
+// renewal stores after it.
 func (g *Guard) SetDeadline(group uint32, sinceBoot time.Duration) {
 	if group >= MaxGroups {
 		return // Nothing can be armed for it.
@@ -292,36 +293,34 @@ func (g *Guard) SetDeadline(group uint32, sinceBoot time.Duration) {
 	g.backend.setDeadline(group, sinceBoot)
 }
 
-// Settle returns when the kernel obeys the deadline that was stored last for the
-// group. It waits for whoever has the lock of nftables, but never longer than until
-// the latest deadline that was ever stored, when the kernel is shut by itself. The
-// eBPF guards have nothing to wait for; Lifetime and Off neither, as there the kernel
-// is silent only when the address is gone.
+// Settle returns when the kernel enforces the deadline that was last set for the group. With
+// nftables it may wait for other users of the nftables lock, but at most until the latest deadline
+// ever set, when the kernel goes silent by itself. With eBPF it returns at once. It also returns at
+// once with Lifetime and Off, where an address is silent only after it is removed.
 func (g *Guard) Settle(group uint32) {
 	if group < MaxGroups {
 		g.backend.settle(group)
 	}
 }
 
-// errNotAttached: the kernel does not have the mechanism on the device, or behind
-// somebody else's.
+// errNotAttached means that the mechanism is missing from a device, or runs after a foreign
+// program.
 var errNotAttached = errors.New("the guard is not attached")
 
-// Hold makes certain that the guard is attached to each of these interfaces, by
-// number, now, and keeps it from being taken off them by this process until release
-// is called. bad has those where it is not, and why: no address may be put there.
-// The kinds that judge no frames are good everywhere.
+// Hold checks that the guard is attached to the interfaces with these indexes, and keeps this
+// process from detaching it until release is called. bad maps each unguarded interface to the
+// reason; do not add addresses to those. Lifetime and Off accept every interface.
 //
-// An interface made anew has another number, so that who looked it up by name does
-// not take it for the old one. One made anew with the same number is told by Attached
-// after the address was put.
+// A re-created interface normally has a new index, so it is not mistaken for the old one of the
+// same name. To detect one that was re-created with the same index, call Attached after adding the
+// address.
 func (g *Guard) Hold(ifindexes []int) (bad map[int]error, release func()) {
 	g.placing.RLock()
 	return g.Attached(ifindexes), g.placing.RUnlock
 }
 
-// Attached asks the kernel and returns, of these interfaces, those that the guard is
-// not attached to now, and why.
+// Attached asks the kernel which of these interfaces are unguarded now, and returns them with the
+// reason.
 func (g *Guard) Attached(ifindexes []int) (bad map[int]error) {
 	if !g.attaches() {
 		return nil
@@ -345,25 +344,24 @@ func (g *Guard) Attached(ifindexes []int) (bad map[int]error) {
 	return bad
 }
 
-// Lateness returns the longest time for which the kernel may go on answering after
-// a deadline, packets already in a queue apart. A timing that promises one owner
-// must add it. Unbounded for Off.
+// Lateness returns the longest time for which the kernel may keep answering after a deadline, not
+// counting packets that are already queued. Timing that guarantees a single owner must allow for
+// it. It is Unbounded for Off.
 func (g *Guard) Lateness() time.Duration { return g.backend.kind().lateness() }
 
-// AddressLifetime returns the valid lifetime that guarded addresses must be given
-// and refreshed with, a third of it apart: 30 s beneath a packet guard, 2 s where it
-// is the only guard, 0 (no lifetime) for Off.
+// AddressLifetime returns the valid lifetime that the caller must give guarded addresses, and
+// refresh at a third of that interval. It is 30 s with a packet filter, 2 s with Lifetime, and 0
+// (unlimited) with Off.
 func (g *Guard) AddressLifetime() time.Duration { return g.backend.kind().addressLifetime() }
 
 // Kind returns the mechanism in use.
 func (g *Guard) Kind() Kind { return g.backend.kind() }
 
-// SetVMAC says that an interface carries the virtual MAC of a group and nothing
-// else: after the deadline nothing at all leaves it. It is an error for the kinds that
-// judge no frames.
+// SetVMAC declares that an interface carries only the virtual MAC address of a group. After the
+// group's deadline, no frame leaves that interface. SetVMAC fails with Lifetime and Off.
 func (g *Guard) SetVMAC(ifindex int, group uint32) error {
 	if group >= MaxGroups {
-		return fmt.Errorf("guard: vmac: group %d; allowed are 0 to %d", group, MaxGroups-1)
+		return fmt.Errorf("guard: vmac: group %d is out of range 0 to %d", group, MaxGroups-1)
 	}
 	if !g.backend.vmacSupported() {
 		return fmt.Errorf("guard: vmac: not supported by %s", g.Kind())
@@ -380,7 +378,7 @@ func (g *Guard) SetVMAC(ifindex int, group uint32) error {
 	g.vmacs[ifindex] = group
 	dev := device{index: ifindex, name: link.Attrs().Name, group: group, vmac: true}
 	c, err := g.backend.ensure(dev)
-	g.note(dev, c, err)
+	g.record(dev, c, err)
 	if err != nil {
 		return fmt.Errorf("guard: vmac: %s: %w", dev.name, err)
 	}
@@ -395,14 +393,15 @@ func (g *Guard) isClosed() bool {
 	return g.closed
 }
 
-// ErrAddressLeft means that an armed address is still on an interface, so that the
-// guard that keeps it shut stays.
-var ErrAddressLeft = errors.New("the guard stays until it is gone")
+// ErrAddressLeft means that an armed address is still on an interface, so the guard that silences
+// it was left in place.
+var ErrAddressLeft = errors.New("the guard stays in place until the address is removed")
 
-// Close takes everything out of the kernel, unless an armed address is still on an
-// interface: then the guard stays there, shut, as after the death of the process,
-// for the next Open or Cleanup to find, and the error, ErrAddressLeft, names the
-// address. Call it when Run has returned.
+// Close removes the guard from the kernel. Call it after Run has returned.
+//
+// If an armed address is still on an interface, Close instead leaves the guard in place and shut,
+// as a crash would, for the next Open or Cleanup to find. It then returns an error that wraps
+// ErrAddressLeft and names the address.
 func (g *Guard) Close() error {
 	g.state.Lock()
 	was := g.closed
@@ -412,7 +411,7 @@ func (g *Guard) Close() error {
 		return nil
 	}
 	g.closeListeners(func(*listener) bool { return true })
-	g.attaching.Lock() // Always before arming.
+	g.attaching.Lock() // Lock order: attaching before arming.
 	defer g.attaching.Unlock()
 	g.placing.Lock()
 	defer g.placing.Unlock()
@@ -435,8 +434,8 @@ func (g *Guard) Close() error {
 	return nil
 }
 
-// shut stores 0 for every group that has an armed address, and returns when the
-// kernel is shut. The caller holds arming.
+// shut sets the deadline of every group with an armed address to 0 and waits until the kernel
+// enforces that. The caller holds arming.
 func (g *Guard) shut() {
 	groups := map[uint32]bool{}
 	for _, group := range g.armed {
@@ -450,7 +449,7 @@ func (g *Guard) shut() {
 	}
 }
 
-// release lets go of what is the process's own.
+// release closes the process's descriptors.
 func (g *Guard) release() {
 	if g.nl != nil {
 		g.nl.Close()

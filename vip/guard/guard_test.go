@@ -16,7 +16,7 @@ func TestParseKind(t *testing.T) {
 		}
 	}
 	for _, in := range []string{"BPF", "none", "ebpf "} {
-		if _, err := ParseKind(in); err == nil || !strings.Contains(err.Error(), "allowed are") {
+		if _, err := ParseKind(in); err == nil || !strings.Contains(err.Error(), "use auto, bpf") {
 			t.Errorf("ParseKind(%q): %v", in, err)
 		}
 	}
@@ -160,7 +160,7 @@ func TestArmManyAtOnce(t *testing.T) {
 			}
 		}
 	}
-	if got, _, err := mapsEstate(m.vips, nil); err != nil || len(got) != len(addrs) {
+	if got, _, err := mapsResidue(m.vips, nil); err != nil || len(got) != len(addrs) {
 		t.Errorf("%d addresses, %v; want %d", len(got), err, len(addrs))
 	}
 }

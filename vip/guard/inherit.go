@@ -16,20 +16,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// An estate is what a dead process of an instance has left in the kernel.
-type estate struct {
-	// guarded: a mechanism that judges packets is in place, whose armed addresses are
-	// addrs, as far as they could be read.
+// A residue is the state that a dead process of an instance left in the kernel.
+type residue struct {
+	// guarded is set if a packet filter is in place. addrs are its armed addresses, as far as they
+	// could be read.
 	guarded bool
 	addrs   []netip.Addr
-	// until is when the last lease of an armed address ends, on CLOCK_BOOTTIME; 0 if
-	// there is none. It is not known if unread is not nil.
+	// until is when the last lease of an armed address expires, on CLOCK_BOOTTIME, or 0 if there is
+	// no lease. It is unreliable if unread is not nil.
 	until  time.Duration
-	unread error // why not all could be read
+	unread error // why some of the state could not be read
 }
 
-// add takes over what one mechanism has left.
-func (e *estate) add(addrs []netip.Addr, until time.Duration) {
+// add merges the state that one mechanism left.
+func (e *residue) add(addrs []netip.Addr, until time.Duration) {
 	e.guarded = true
 	for _, a := range addrs {
 		if a = canonical(a); a.IsValid() && !slices.Contains(e.addrs, a) {
@@ -39,30 +39,30 @@ func (e *estate) add(addrs []netip.Addr, until time.Duration) {
 	e.until = max(e.until, until)
 }
 
-// survey reads what earlier processes of an instance left, by whatever mechanism.
-func survey(nl *netlink.Handle, ns *netNS, pinDir, instance string, now func() time.Duration) estate {
-	var e estate
-	noted := false // somewhere in a bpffs, which is enough for filters too
+// survey reads the state that earlier processes of an instance left, for all mechanisms.
+func survey(nl *netlink.Handle, ns *netNS, pinDir, instance string, now func() time.Duration) residue {
+	var e residue
+	pinned := false // the maps were read from a bpffs, so the filters need not be readable
 	var errs []error
 	for _, b := range pinBases(pinDir) {
-		addrs, until, found, err := pinnedEstate(filepath.Join(b.dir, instanceDir(instance, ns.inode)))
+		addrs, until, found, err := pinnedResidue(filepath.Join(b.dir, instanceDir(instance, ns.inode)))
 		if found {
 			e.add(addrs, until)
 		}
-		noted = noted || found && err == nil
+		pinned = pinned || found && err == nil
 		errs = append(errs, err)
 	}
 	program, found, err := clsactProgram(nl, instance)
 	if found {
 		var addrs []netip.Addr
 		var until time.Duration
-		if addrs, until, err = programEstate(program); err != nil && noted {
+		if addrs, until, err = programResidue(program); err != nil && pinned {
 			err = nil
 		}
 		e.add(addrs, until)
 	}
 	errs = append(errs, err)
-	addrs, left, found, err := nftEstate(ns, nftTableName(instance))
+	addrs, left, found, err := nftResidue(ns, nftTableName(instance))
 	if found {
 		until := time.Duration(0)
 		if left > 0 {
@@ -74,11 +74,9 @@ func survey(nl *netlink.Handle, ns *netNS, pinDir, instance string, now func() t
 	return e
 }
 
-// inherit returns the addresses that must be shut from the first instant: those
-// that an earlier process of this instance left armed, by whatever mechanism, or
-// that the caller names, if they are on an interface now. Otherwise exchanging its
-// programs for ours, which know no address yet, would open the gate for the
-// addresses it left.
+// inherit returns the addresses that must be silent from the start: those that are on an interface
+// and were armed by an earlier process of this instance, or are in Options.Leftovers. Without this,
+// replacing the old programs by new ones with an empty map would open the gate for them.
 func (g *Guard) inherit() ([]netip.Addr, error) {
 	e := survey(g.nl, g.ns, g.opts.PinDir, g.opts.Instance, g.opts.Now)
 	candidates := slices.Concat(g.opts.Leftovers, e.addrs)
@@ -101,18 +99,18 @@ func (g *Guard) inherit() ([]netip.Addr, error) {
 	return out, errors.Join(e.unread, err)
 }
 
-// pinnedEstate reads the pin directory of an earlier process: the maps that it
-// pinned, else those of the programs of its links.
-func pinnedEstate(dir string) (addrs []netip.Addr, until time.Duration, found bool, err error) {
+// pinnedResidue reads the pin directory of an earlier process. It prefers the pinned maps, and
+// falls back to the maps of the pinned links' programs.
+func pinnedResidue(dir string) (addrs []netip.Addr, until time.Duration, found bool, err error) {
 	if m, err := ebpf.LoadPinnedMap(filepath.Join(dir, vipsPin), nil); err == nil {
 		defer m.Close()
 		d, err := ebpf.LoadPinnedMap(filepath.Join(dir, deadlinesPin), nil)
 		if err != nil {
-			addrs, _, readErr := mapsEstate(m, nil)
+			addrs, _, readErr := mapsResidue(m, nil)
 			return addrs, 0, true, errors.Join(fmt.Errorf("bpf: deadlines of an earlier process: %w", err), readErr)
 		}
 		defer d.Close()
-		addrs, until, err = mapsEstate(m, d)
+		addrs, until, err = mapsResidue(m, d)
 		return addrs, until, true, err
 	}
 	entries, err := os.ReadDir(dir)
@@ -130,16 +128,16 @@ func pinnedEstate(dir string) (addrs []netip.Addr, until time.Duration, found bo
 		info, err := lk.Info()
 		lk.Close()
 		if err == nil {
-			addrs, until, err = programEstate(info.Program)
+			addrs, until, err = programResidue(info.Program)
 			return addrs, until, true, err
 		}
 	}
 	return nil, 0, false, nil
 }
 
-// programEstate is mapsEstate of the maps of a program of an earlier process. The
-// kernel opens objects by number for CAP_SYS_ADMIN only.
-func programEstate(id ebpf.ProgramID) ([]netip.Addr, time.Duration, error) {
+// programResidue reads the maps of an earlier process's program. Opening eBPF objects by ID needs
+// CAP_SYS_ADMIN.
+func programResidue(id ebpf.ProgramID) ([]netip.Addr, time.Duration, error) {
 	p, err := ebpf.NewProgramFromID(id)
 	if err != nil {
 		return nil, 0, fmt.Errorf("bpf: open program %d of an earlier process: %w", id, err)
@@ -167,12 +165,12 @@ func programEstate(id ebpf.ProgramID) ([]netip.Addr, time.Duration, error) {
 	if vips == nil {
 		return nil, 0, nil // An older version's program of a virtual MAC has no addresses.
 	}
-	return mapsEstate(vips, deadlines)
+	return mapsResidue(vips, deadlines)
 }
 
-// mapsEstate returns the armed addresses in the maps of an earlier process and the
-// latest deadline among their groups.
-func mapsEstate(vips, deadlines *ebpf.Map) (addrs []netip.Addr, until time.Duration, err error) {
+// mapsResidue returns the armed addresses in the maps of an earlier process, and the latest
+// deadline of their groups.
+func mapsResidue(vips, deadlines *ebpf.Map) (addrs []netip.Addr, until time.Duration, err error) {
 	if vips.KeySize() != 16 || vips.ValueSize() != vipsEntryGroup {
 		return nil, 0, errors.New("bpf: not an address map of raftvip")
 	}
@@ -233,8 +231,8 @@ func addressesOn(nl *netlink.Handle, on netlink.Link) (map[netip.Addr]bool, erro
 	return out, nil
 }
 
-// stillThere returns those of the addresses that are on an interface, sorted. What
-// cannot be found out is there.
+// stillThere returns those of addrs that are on an interface, sorted. If the addresses cannot be
+// listed, all count as present.
 func stillThere(nl *netlink.Handle, addrs []netip.Addr) []netip.Addr {
 	if len(addrs) == 0 {
 		return nil
@@ -250,9 +248,8 @@ func stillThere(nl *netlink.Handle, addrs []netip.Addr) []netip.Addr {
 	return out
 }
 
-// sweep disarms inherited addresses that have gone from all interfaces: an entry
-// must outlive its address, but no longer, or a router would drop what it forwards
-// to the new owner.
+// sweep disarms inherited addresses that are no longer on any interface. An entry must outlive its
+// address, but not for long, or a router would drop the packets that it forwards to the new owner.
 func (g *Guard) sweep() error {
 	if len(g.inheritedNow()) == 0 {
 		return nil
@@ -277,7 +274,7 @@ func (g *Guard) sweep() error {
 	return errors.Join(errs...)
 }
 
-// inheritedNow returns the inherited addresses that nobody has armed or freed since.
+// inheritedNow returns the inherited addresses that have not been armed or disarmed since.
 func (g *Guard) inheritedNow() []netip.Addr {
 	g.arming.Lock()
 	defer g.arming.Unlock()

@@ -9,8 +9,8 @@ import (
 // A Kind names a mechanism, or a choice among mechanisms.
 type Kind string
 
-// Kinds. Auto tries BPFTCX, BPFClsact, NFT and Lifetime in this order; BPF tries
-// the first two. The others are exactly what they say or an error.
+// Auto tries BPFTCX, BPFClsact, NFT and Lifetime, in that order. BPF tries the first two. Every
+// other kind selects one mechanism, with no fallback.
 const (
 	Auto      Kind = "auto"
 	BPF       Kind = "bpf"
@@ -21,27 +21,25 @@ const (
 	Off       Kind = "off"
 )
 
-// Unbounded is the lateness of a guard that never stops anything (Off). Do not
-// calculate with it.
+// Unbounded is the lateness of Off, which never silences an address. Arithmetic on it overflows.
 const Unbounded = time.Duration(math.MaxInt64)
 
 const (
-	// underLifetime is the address lifetime used beneath a packet guard: the
-	// address itself goes when the daemon has been dead this long.
-	underLifetime = 30 * time.Second
-	// soleLifetime is the address lifetime where it is the only guard. The unit of
-	// the kernel is the second; 1 s would leave no time to refresh.
+	// backstopLifetime is the address lifetime used with a packet filter. The kernel removes the
+	// address when the daemon has been dead this long.
+	backstopLifetime = 30 * time.Second
+	// soleLifetime is the address lifetime when it is the only guard. The kernel counts in seconds,
+	// and 1 s would leave no time to refresh it.
 	soleLifetime = 2 * time.Second
 	// lifetimeSlack is the time the kernel may take to remove an expired address
 	// (net/ipv4/devinet.c check_lifetime; up to 0.39 s seen on Linux 6.18).
 	lifetimeSlack = time.Second
-	// packetLateness is claimed of the packet guards: the check is made for each
-	// packet when it passes, so only packets already past it can still leave.
+	// packetLateness is the lateness stated for packet filters. They check each packet as it
+	// passes, so only packets that have already passed can still leave.
 	packetLateness = time.Millisecond
 )
 
-// ParseKind reads a kind as written in the configuration file. The empty string
-// is Auto.
+// ParseKind parses a kind as written in the configuration file. The empty string means Auto.
 func ParseKind(s string) (Kind, error) {
 	switch k := Kind(s); k {
 	case "":
@@ -49,11 +47,11 @@ func ParseKind(s string) (Kind, error) {
 	case Auto, BPF, BPFTCX, BPFClsact, NFT, Lifetime, Off:
 		return k, nil
 	}
-	return "", fmt.Errorf("guard %q is unknown; allowed are auto, bpf, bpf-tcx, bpf-clsact, nft, lifetime, off", s)
+	return "", fmt.Errorf("guard %q is unknown; use auto, bpf, bpf-tcx, bpf-clsact, nft, lifetime or off", s)
 }
 
-// rungs returns the mechanisms to try for k, best first.
-func (k Kind) rungs() []Kind {
+// candidates returns the mechanisms to try for k, best first.
+func (k Kind) candidates() []Kind {
 	switch k {
 	case "", Auto:
 		return []Kind{BPFTCX, BPFClsact, NFT, Lifetime}
@@ -77,12 +75,11 @@ func (k Kind) lateness() time.Duration {
 	}
 }
 
-// addressLifetime returns the valid lifetime that addresses must be given;
-// 0 means none.
+// addressLifetime returns the valid lifetime that addresses must be given; 0 means unlimited.
 func (k Kind) addressLifetime() time.Duration {
 	switch k {
 	case BPFTCX, BPFClsact, NFT:
-		return underLifetime
+		return backstopLifetime
 	case Lifetime:
 		return soleLifetime
 	default:
@@ -90,13 +87,13 @@ func (k Kind) addressLifetime() time.Duration {
 	}
 }
 
-// guarantee says in words what k does.
+// guarantee describes, for operators, what k guarantees.
 func (k Kind) guarantee() string {
 	switch k {
 	case BPFTCX, BPFClsact:
 		return "after the lease deadline the kernel drops every frame to the address and every frame claiming it, whatever the state of the daemon; frames queued before may still leave"
 	case NFT:
-		return "the kernel drops frames to and from the address some milliseconds before the lease deadline, whatever the state of the daemon, as long as nobody flushes the nftables ruleset; suspend of the machine is not counted"
+		return "the kernel drops frames to and from the address some milliseconds before the lease deadline, whatever the state of the daemon, unless the nftables ruleset is flushed; time in system suspend is not counted"
 	case Lifetime:
 		return "the kernel removes the address within seconds after the lease deadline; until then two nodes may answer"
 	default:

@@ -8,8 +8,8 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// listLinks lists the links of the handle's namespace. The kernel marks a listing
-// that changed meanwhile as incomplete; it is repeated.
+// listLinks lists the links of the handle's namespace. It retries if the kernel reports that the
+// links changed during the dump.
 func listLinks(nl *netlink.Handle) ([]netlink.Link, error) {
 	var (
 		links []netlink.Link
@@ -27,14 +27,13 @@ func listLinks(nl *netlink.Handle) ([]netlink.Link, error) {
 	return links, nil
 }
 
-// selectDevices returns the devices to attach to: all with an Ethernet header that
-// match one of the patterns (all if there is none), and the loopback if local.
+// selectDevices returns the devices to attach to: the Ethernet devices that match one of the
+// patterns (all, if there are no patterns), and the loopback if local is set.
 //
-// Attaching to the addresses' own interface would not do: the kernel answers ARP
-// for its addresses on every interface and takes in packets for them on any.
-// Ports of a bridge are left out unless a pattern names them: what comes in there
-// for this host passes the bridge device, and what is for others must not be
-// dropped.
+// Attaching only to an address's own interface is not enough, because the kernel answers ARP and
+// accepts packets for its addresses on every interface. Bridge ports are left out unless a pattern
+// matches them. Their packets for this host also pass the bridge device, and their packets for
+// other hosts must not be dropped.
 func selectDevices(links []netlink.Link, patterns []string, local bool) []device {
 	bridge := map[int]bool{}
 	for _, l := range links {

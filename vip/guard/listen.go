@@ -13,28 +13,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrNotSilenced means that nothing in the kernel would silence a socket when the lease
-// ends.
+// ErrNotSilenced means that the mechanism cannot silence a socket when the lease expires.
 var ErrNotSilenced = errors.New("the kernel would not silence a listening socket at the end of the lease")
 
-// answerAgain bounds for how long the kernel by itself repeats what was answered before the
-// deadline and got lost: the first packet of a connection once, after a second, and what
-// was sent on one for this long.
-const answerAgain = 2 * time.Second
+// retransmitLimit limits how long the kernel retransmits data that was sent before the deadline and
+// lost. A SYN-ACK is retransmitted once, after a second.
+const retransmitLimit = 2 * time.Second
 
-// Listen opens a TCP socket that answers while the deadline of a group is ahead. After it
-// the kernel answers nobody there, on connections that were accepted before neither,
-// whatever this process does. When this process ends, the port is closed, and refuses.
-// 0.0.0.0 is every IPv4 address, [::] every address of both kinds.
+// Listen opens a TCP socket that answers only until a group's deadline. After the deadline the
+// kernel is silent on the socket and on its accepted connections, whatever this process does. When
+// the process exits, the port is closed and refuses connections. 0.0.0.0 means every IPv4 address,
+// and [::] every IPv4 and IPv6 address.
 //
-// Close the connections before the listener: with nft they are silenced as long as that is
-// open. Whoever closes the guard, or has its group end (Hush), closes it too.
+// Close the connections before the listener, because NFT silences them only while the listener is
+// open. Guard.Close and Hush also close the listener.
 //
-// With Off nothing is silenced, and it is opened all the same. Errors: ErrNotSilenced with
-// Lifetime, syscall.EADDRINUSE, and what the kernel refuses.
+// With Off, the socket is opened but never silenced. With Lifetime, Listen fails with
+// ErrNotSilenced. Other errors, such as syscall.EADDRINUSE, come from the kernel.
 func (g *Guard) Listen(group uint32, at netip.AddrPort) (net.Listener, error) {
 	if group >= MaxGroups {
-		return nil, fmt.Errorf("guard: listen: group %d; allowed are 0 to %d", group, MaxGroups-1)
+		return nil, fmt.Errorf("guard: listen: group %d is out of range 0 to %d", group, MaxGroups-1)
 	}
 	g.listening.Lock()
 	defer g.listening.Unlock()
@@ -56,8 +54,8 @@ func (g *Guard) Listen(group uint32, at netip.AddrPort) (net.Listener, error) {
 	return l, nil
 }
 
-// TryListen does all that Listen does but to listen, so that nobody is answered: it returns the
-// error that Listen would.
+// TryListen returns the error that Listen would return. It binds a socket but does not listen, so
+// no client is answered.
 func (g *Guard) TryListen(group uint32, at netip.AddrPort) error {
 	g.listening.Lock()
 	defer g.listening.Unlock()
@@ -74,7 +72,7 @@ func (g *Guard) TryListen(group uint32, at netip.AddrPort) error {
 	return nil
 }
 
-// bind binds a socket, and closes it. Somebody else who listens there is noticed.
+// bind binds a socket and closes it again. It fails if another socket listens at the address.
 func bind(at netip.AddrPort, attach func(fd int) error) error {
 	ip, family := at.Addr(), unix.AF_INET6
 	var sa unix.Sockaddr
@@ -108,12 +106,12 @@ func (g *Guard) listen(at netip.AddrPort, attach func(fd int) error) (l net.List
 			setErr = errors.Join(
 				attach(int(fd)),
 				unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_SYNCNT, 1),
-				unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(answerAgain.Milliseconds())),
+				unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(retransmitLimit.Milliseconds())),
 			)
 		})
 		return errors.Join(err, setErr)
 	}}
-	// No program can be attached to a socket of Multipath TCP, which is Go's default.
+	// Go enables Multipath TCP by default, but no program can be attached to such a socket.
 	c.SetMultipathTCP(false)
 	network := "tcp"
 	if at.Addr().Is4() {
@@ -126,7 +124,7 @@ func (g *Guard) listen(at netip.AddrPort, attach func(fd int) error) (l net.List
 	return l, err
 }
 
-// Hush closes the sockets that listen for a group. Its number may be another's then.
+// Hush closes a group's listeners. Call it before the group's number is reused.
 func (g *Guard) Hush(group uint32) {
 	g.closeListeners(func(l *listener) bool { return l.group == group })
 }
@@ -157,7 +155,7 @@ type listener struct {
 	err     error
 }
 
-// Close closes the port, and has it judged no more.
+// Close closes the port and stops guarding it.
 func (l *listener) Close() error {
 	l.once.Do(func() {
 		l.err = errors.Join(l.Listener.Close(), l.uncover())

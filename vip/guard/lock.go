@@ -18,20 +18,18 @@ var ErrInUse = errors.New("guard instance is in use by a running process")
 
 const (
 	lockPrefix = "@raftvip-guard/"
-	// lockTries is how often an instance is tried before it is taken to be in use: two
-	// processes that begin in the same moment see each other, and both step back.
+	// lockTries is the number of attempts before an instance counts as in use. Two processes that
+	// start at the same moment see each other, and both back off.
 	lockTries = 4
 )
 
-// lockInstance makes the instance the caller's own until the descriptor is closed
-// or the process ends.
+// lockInstance locks the instance until the descriptor is closed or the process exits.
 //
-// The lock is an abstract socket: it belongs to a network namespace, as the guard
-// does, whatever file systems the processes see, and leaves no file behind. But any
-// user may bind any abstract name. So each process binds a name that nobody can
-// guess, and the lock is held if the kernel lists another socket of the instance
-// that root, or the caller's own user, has made. Those of other users count for
-// nothing.
+// The lock is an abstract socket. Like the guard, it belongs to the network namespace whatever file
+// systems the processes see, and it leaves no file behind. But any user may bind any abstract name.
+// So each process binds an unguessable name, and the instance is in use if the kernel lists another
+// socket of the instance that belongs to root or to the caller's user. Sockets of other users are
+// ignored.
 func lockInstance(ns *netNS, instance string) (fd int, err error) {
 	fd = -1
 	err = ns.do(func() error {
@@ -67,8 +65,8 @@ func tryLock(instance string) (fd int, err error) {
 	}
 	sockets, err := unixSockets()
 	if err != nil {
-		// A kernel that does not tell whose a socket is: then the plain name is the lock,
-		// and whoever has bound it counts.
+		// This kernel cannot list sockets with their owners. Use the plain name as the lock,
+		// whichever user binds it.
 		unix.Close(s)
 		if s, err = unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0); err != nil {
 			return -1, fmt.Errorf("lock guard instance: %w", err)
@@ -86,17 +84,16 @@ func tryLock(instance string) (fd int, err error) {
 	return s, nil
 }
 
-// A unixSocket is a socket with an abstract name, which is written with '@' first.
+// A unixSocket is a socket with an abstract name, written with a leading '@'.
 type unixSocket struct {
 	name string
-	// uid is of the user that made it, as seen from the caller's user namespace; known
-	// is false on kernels before 5.3 (by their documentation).
+	// uid is the socket's owner, as seen from the caller's user namespace. known is false if the
+	// kernel does not report it (documented since Linux 5.3).
 	uid   uint32
 	known bool
 }
 
-// holds reports whether one of the sockets is somebody's lock called name. mine is
-// the caller's own.
+// holds reports whether another process holds the lock called name. mine is the caller's socket.
 func holds(sockets []unixSocket, name, mine string, uid uint32) bool {
 	for _, s := range sockets {
 		if s.name == mine || s.name != name && !strings.HasPrefix(s.name, name+"/") {

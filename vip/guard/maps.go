@@ -12,13 +12,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// MaxGroups is the number of groups; valid group numbers are below it.
+// MaxGroups is the number of groups. Group numbers range from 0 to MaxGroups-1.
 const MaxGroups = 500
 
 // MaxAddresses is the number of addresses that can be armed at once.
 const MaxAddresses = 8192
 
-// The deadline array is one page. Slots above MaxGroups are the package's own.
+// The deadline array is one page. Slots from MaxGroups up are reserved for this package.
 const (
 	slots          = 512
 	slotInherited  = 510 // addresses armed by an earlier process; always shut
@@ -45,7 +45,7 @@ func newGateMaps() (_ *gateMaps, err error) {
 	create := func(spec ebpf.MapSpec) (*ebpf.Map, error) {
 		mp, err := ebpf.NewMap(&spec)
 		if errors.Is(err, unix.EPERM) {
-			// The library's own text blames the memlock limit alone, which is rarely the cause.
+			// The library's error blames only the memlock limit, which is rarely the cause.
 			return nil, fmt.Errorf("bpf: create map %s: %w (it needs CAP_BPF, and before Linux 5.11 enough RLIMIT_MEMLOCK)", spec.Name, unix.EPERM)
 		}
 		if err != nil {
@@ -53,8 +53,8 @@ func newGateMaps() (_ *gateMaps, err error) {
 		}
 		return mp, nil
 	}
-	// The hash is allocated at once (about 0.5 MiB), so that arming cannot fail for
-	// want of memory during a takeover.
+	// The hash map is preallocated (about 0.5 MiB), so that arming cannot run out of memory during
+	// a takeover.
 	if m.vips, err = create(ebpf.MapSpec{Name: "raftvip_addr", Type: ebpf.Hash, KeySize: 16, ValueSize: vipsEntryGroup, MaxEntries: MaxAddresses}); err != nil {
 		return nil, err
 	}
@@ -72,8 +72,8 @@ func newGateMaps() (_ *gateMaps, err error) {
 	return m, nil
 }
 
-// setDeadline is one atomic store: no call, no lock. (Map.Memory of the library is
-// a copy without such a promise.)
+// setDeadline is one atomic store, with no system call and no lock. The library's Map.Memory copies
+// bytes and does not guarantee atomicity.
 func (m *gateMaps) setDeadline(slot uint32, sinceBoot time.Duration) {
 	atomic.StoreUint64(&m.cells[slot], uint64(max(sinceBoot, 0)))
 }
@@ -85,8 +85,8 @@ func (m *gateMaps) put(a netip.Addr, slot uint32) error {
 	return nil
 }
 
-// putAll is put of many with one system call: a takeover waits for it. Kernels
-// before 5.6 need one for each.
+// putAll is put for many addresses in one system call, because a takeover waits for it. Kernels
+// before 5.6 need one call per address.
 func (m *gateMaps) putAll(addrs []netip.Addr, slot uint32) error {
 	if len(addrs) > 1 {
 		keys, values := make([][16]byte, len(addrs)), make([]uint32, len(addrs))
@@ -143,13 +143,13 @@ func (m *gateMaps) resetDrops() error {
 	return nil
 }
 
-// close lets go of the maps; attached programs keep their own reference. A
-// setDeadline that is still running, or comes later, must not fault: the page is
-// replaced by plain memory in one step and never unmapped.
+// close closes the maps; attached programs keep their own references. A concurrent or later
+// setDeadline must not fault, so the page is atomically replaced by anonymous memory and never
+// unmapped.
 func (m *gateMaps) close() {
 	if m.cells != nil {
 		_, err := unix.MmapPtr(-1, 0, unsafe.Pointer(m.cells), cellsSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_FIXED)
-		_ = err // The old page stays then, which is as safe.
+		_ = err // On failure the old page stays mapped, which is equally safe.
 	}
 	for _, mp := range []*ebpf.Map{m.vips, m.deadlines, m.drops} {
 		if mp != nil {

@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A netNS is the network namespace that a guard was opened in. Attaching works on
-// the namespace of the calling thread (tcx, clsact, sockets), and Go moves
-// goroutines between threads, so all such calls go through do.
+// A netNS is the network namespace that a guard was opened in. tcx, clsact and socket calls act on
+// the calling thread's namespace, and Go moves goroutines between threads, so all such calls go
+// through do.
 type netNS struct {
 	file  *os.File
 	inode uint64
@@ -33,8 +33,8 @@ func currentNetNS() (*netNS, error) {
 
 func (n *netNS) close() { n.file.Close() }
 
-// do calls fn on a thread of the namespace. The daemon lives in one namespace, so
-// normally nothing is switched and no privilege is needed.
+// do calls fn on a thread in the namespace. The daemon runs in one namespace, so normally no switch
+// and no privilege is needed.
 func (n *netNS) do(fn func() error) error {
 	runtime.LockOSThread()
 	var st unix.Stat_t
@@ -59,6 +59,6 @@ func (n *netNS) do(fn func() error) error {
 	err = fn()
 	if backErr := unix.Setns(int(old.Fd()), unix.CLONE_NEWNET); backErr == nil {
 		runtime.UnlockOSThread()
-	} // Else the thread stays locked and ends with its goroutine.
+	} // Otherwise the thread stays locked and exits with its goroutine.
 	return err
 }

@@ -20,11 +20,11 @@ const nftTablePrefix = "raftvip_"
 
 func nftTableName(instance string) string { return nftTablePrefix + instance }
 
-// nftWriteRetry is the time after which a failed write of leases is tried again.
+// nftWriteRetry is the delay before a failed write of the leases is retried.
 const nftWriteRetry = 5 * time.Millisecond
 
-// An nftBackend guards by an nftables table of family netdev (egress hook: Linux
-// 5.16 by its documentation). A lease is a set element that times out.
+// An nftBackend guards with an nftables table of family netdev, whose egress hook is documented
+// since Linux 5.16. A lease is a set element with a timeout.
 type nftBackend struct {
 	ns      *netNS
 	table   *nftables.Table
@@ -32,38 +32,38 @@ type nftBackend struct {
 	log     *slog.Logger
 	damaged func(what string)
 
-	// deadlines are the wanted ones, by group; dirty says that the kernel may have
-	// another; latest is the latest that was ever wanted, so that after it no lease of
-	// the kernel is left. They are all that setDeadline touches.
+	// deadlines are the wanted deadlines, by group. dirty means that the kernel may have a
+	// different one. latest is the latest deadline ever wanted; after it, the kernel has no lease
+	// left. setDeadline touches only these fields and wake.
 	deadlines [MaxGroups]atomic.Int64
 	latest    [MaxGroups]atomic.Int64
 	dirty     [MaxGroups]atomic.Bool
 	wake      chan struct{}
-	writer    chan struct{} // closed when the writer has ended
-	quit      chan struct{} // closed to end it
+	writer    chan struct{} // closed when the writer has exited
+	quit      chan struct{} // closed to stop the writer
 	once      sync.Once
 
-	// asked counts the questions of settle, by group; obeyed is the latest of them
-	// after which the kernel was given what was wanted. news is closed, and made anew,
-	// when that has grown.
-	asked  [MaxGroups]atomic.Uint64
-	obeyed [MaxGroups]atomic.Uint64
-	newsMu sync.Mutex
-	news   chan struct{}
+	// settleRequested counts the calls of settle, by group. settleDone is the highest of those
+	// numbers after which the wanted deadline was written to the kernel. settled is closed and
+	// replaced whenever settleDone grows.
+	settleRequested [MaxGroups]atomic.Uint64
+	settleDone      [MaxGroups]atomic.Uint64
+	settledMu       sync.Mutex
+	settled         chan struct{}
 
-	mu      sync.Mutex // all below, and the connection
+	mu      sync.Mutex // protects the following fields and the connection
 	conn    *nftables.Conn
-	socket  *netlink.Conn // that of conn
+	socket  *netlink.Conn // the socket of conn
 	armed   map[netip.Addr]uint32
 	groups  map[uint32]bool // groups that have a gate
-	sockets []*covered      // as in the chain of sockets
+	sockets []*covered      // the sockets in the guard_sockets chain
 	devs    map[int]string  // interface -> name, as in the base chains
-	vmacs   map[int]uint32  // interface -> group of whose virtual MAC it is, likewise
+	vmacs   map[int]uint32  // interface -> group of its virtual MAC, as in the base chains
 	ticket  uint16
 }
 
-// openNFT makes the table, with the inherited addresses shut in it, in place of
-// one that an earlier process left, and tests that its timeouts work.
+// openNFT creates the table with the inherited addresses silenced, replacing the table of an
+// earlier process. It then tests that timeouts work.
 func openNFT(ns *netNS, opts Options, log *slog.Logger, damaged func(string), inherited []netip.Addr) (*nftBackend, error) {
 	b := &nftBackend{
 		ns:      ns,
@@ -74,7 +74,7 @@ func openNFT(ns *netNS, opts Options, log *slog.Logger, damaged func(string), in
 		wake:    make(chan struct{}, 1),
 		writer:  make(chan struct{}),
 		quit:    make(chan struct{}),
-		news:    make(chan struct{}),
+		settled: make(chan struct{}),
 		armed:   map[netip.Addr]uint32{},
 		groups:  map[uint32]bool{},
 		devs:    map[int]string{},
@@ -91,7 +91,7 @@ func openNFT(ns *netNS, opts Options, log *slog.Logger, damaged func(string), in
 	}
 	if err := b.selfTest(); err != nil {
 		if len(inherited) > 0 {
-			b.disconnect() // The table keeps them shut, as that of the earlier process did.
+			b.disconnect() // Keep the table: it silences them, as the earlier table did.
 			return nil, err
 		}
 		return nil, errors.Join(err, b.destroy())
@@ -102,8 +102,8 @@ func openNFT(ns *netNS, opts Options, log *slog.Logger, damaged func(string), in
 
 func (b *nftBackend) kind() Kind { return NFT }
 
-// flush sends the batch as one transaction. After an error the connection is made
-// anew, as acknowledgements may still wait in it.
+// flush sends the batch as one transaction. After an error it drops the connection, which may still
+// hold unread acknowledgements.
 func (b *nftBackend) flush(what string) error {
 	if err := b.conn.Flush(); err != nil {
 		b.disconnect()
@@ -140,7 +140,7 @@ func (b *nftBackend) transact(what string, build func() error) error {
 		return err
 	}
 	if err := build(); err != nil {
-		b.disconnect() // The connection keeps what was built.
+		b.disconnect() // Discard the partial batch, which the connection holds.
 		return fmt.Errorf("nft: %s: %w", what, err)
 	}
 	return b.flush(what)
@@ -194,7 +194,7 @@ func (b *nftBackend) armChunk(group uint32, addrs []netip.Addr) error {
 	}
 	if !b.groups[group] {
 		b.groups[group] = true
-		b.touch(group) // A deadline set before had no place to go.
+		b.touch(group) // An earlier deadline could not be written without the gate.
 	}
 	for _, a := range append(moved, fresh...) {
 		b.armed[a] = group
@@ -272,52 +272,52 @@ func (b *nftBackend) touch(group uint32) {
 	}
 }
 
-// settle waits for the writer, who may wait for others' transactions, and no longer
-// than the kernel can go on answering by itself.
+// settle waits for the writer, which may be waiting for other programs' transactions. It waits at
+// most until the kernel's lease expires by itself.
 func (b *nftBackend) settle(group uint32) {
 	left := func() time.Duration { return time.Duration(b.latest[group].Load()) - b.now() }
 	if left() <= 0 {
 		return
 	}
-	asked := b.asked[group].Add(1)
+	request := b.settleRequested[group].Add(1)
 	b.touch(group)
 	for {
-		b.newsMu.Lock()
-		news := b.news
-		b.newsMu.Unlock()
+		b.settledMu.Lock()
+		settled := b.settled
+		b.settledMu.Unlock()
 		wait := left()
-		if b.obeyed[group].Load() >= asked || wait <= 0 {
+		if b.settleDone[group].Load() >= request || wait <= 0 {
 			return
 		}
 		timer := time.NewTimer(wait)
 		select {
-		case <-news:
+		case <-settled:
 		case <-timer.C:
 		}
 		timer.Stop()
 	}
 }
 
-// answer notes that the kernel was given what was wanted for these groups when
-// their questions were asked, or later.
-func (b *nftBackend) answer(questions map[uint32]uint64, groups []uint32) {
-	answered := false
+// acknowledge completes the settle requests of groups, whose deadlines were written to the kernel
+// after those requests were made.
+func (b *nftBackend) acknowledge(requests map[uint32]uint64, groups []uint32) {
+	advanced := false
 	for _, group := range groups {
-		if n, ok := questions[group]; ok && b.obeyed[group].Swap(n) != n {
-			answered = true
+		if n, ok := requests[group]; ok && b.settleDone[group].Swap(n) != n {
+			advanced = true
 		}
 	}
-	if !answered {
+	if !advanced {
 		return
 	}
-	b.newsMu.Lock()
-	close(b.news)
-	b.news = make(chan struct{})
-	b.newsMu.Unlock()
+	b.settledMu.Lock()
+	close(b.settled)
+	b.settled = make(chan struct{})
+	b.settledMu.Unlock()
 }
 
-// write is the writer: it hands deadlines to the kernel until quit is closed, of
-// each group only the latest.
+// write is the writer goroutine. It writes each group's latest deadline to the kernel until quit is
+// closed.
 func (b *nftBackend) write() {
 	defer close(b.writer)
 	retry := time.NewTimer(0)
@@ -326,7 +326,7 @@ func (b *nftBackend) write() {
 	for {
 		select {
 		case <-b.quit:
-			b.writeDirty() // A last 0 must not be lost.
+			b.writeDirty() // A final deadline of 0 must not be lost.
 			return
 		case <-b.wake:
 		case <-retry.C:
@@ -338,7 +338,7 @@ func (b *nftBackend) write() {
 		if (err != nil) != failing {
 			failing = err != nil
 			if failing {
-				b.log.Error("guard cannot write leases; addresses fall silent", "err", err)
+				b.log.Error("guard cannot write leases; the addresses will stop answering", "err", err)
 			} else {
 				b.log.Info("guard writes leases again")
 			}
@@ -356,7 +356,7 @@ func (b *nftBackend) run(ctx context.Context) error {
 	return nil
 }
 
-// attached looks for the two chains of the device. They are bound to its name.
+// attached checks the device's two base chains, which are bound to the device's name.
 func (b *nftBackend) attached(ifindex int) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -369,7 +369,7 @@ func (b *nftBackend) attached(ifindex int) error {
 		return err
 	}
 	if now != name {
-		return fmt.Errorf("%w: interface %d was %q when it was attached to and is %q", errNotAttached, ifindex, name, now)
+		return fmt.Errorf("%w: interface %d was renamed from %q to %q", errNotAttached, ifindex, name, now)
 	}
 	return b.hooked(ifindex)
 }
@@ -383,7 +383,7 @@ func (b *nftBackend) ensure(dev device) (change, error) {
 	}
 	complete := have[inChain(dev.index)] && have[outChain(dev.index)]
 	if complete {
-		// A failed question is no reason to replace chains, which may let a packet through.
+		// A failed query is no reason to replace the chains: that may let a packet through.
 		if err := b.hooked(dev.index); errors.Is(err, errNotAttached) {
 			complete = false
 		} else if err != nil {
@@ -481,7 +481,7 @@ func (b *nftBackend) destroy() error {
 	return err
 }
 
-// withNFT calls fn with a connection of its own in the namespace.
+// withNFT calls fn with a new connection in the namespace.
 func withNFT(ns *netNS, fn func(c *nftables.Conn) error) error {
 	var c *nftables.Conn
 	err := ns.do(func() (err error) {
@@ -514,7 +514,7 @@ func cleanTables(ns *netNS, match func(instance string) bool) error {
 	})
 }
 
-// ignoreMissing drops errors that mean that there is no nftables or nothing in it.
+// ignoreMissing drops errors that mean that nftables is unavailable or the object does not exist.
 func ignoreMissing(err error) error {
 	for _, none := range []error{unix.ENOENT, unix.EOPNOTSUPP, unix.EAFNOSUPPORT, unix.EPROTONOSUPPORT, unix.EINVAL} {
 		if errors.Is(err, none) {
@@ -524,9 +524,9 @@ func ignoreMissing(err error) error {
 	return err
 }
 
-// nftEstate returns the addresses armed in the table that an earlier process left,
-// and for how long its last lease goes on.
-func nftEstate(ns *netNS, table string) (addrs []netip.Addr, left time.Duration, found bool, err error) {
+// nftResidue returns the addresses armed in the table of an earlier process, and the remaining time
+// of its longest lease.
+func nftResidue(ns *netNS, table string) (addrs []netip.Addr, left time.Duration, found bool, err error) {
 	err = withNFT(ns, func(c *nftables.Conn) error {
 		tables, err := c.ListTablesOfFamily(nftables.TableFamilyNetdev)
 		if err != nil {

@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// hooked returns nil if both base chains of an interface are on a device. That they exist does not
-// say so: Debian's Linux 6.12 keeps the chains of a deleted device, on no device. It is called
-// with mu held.
+// hooked returns nil if both base chains of an interface are attached to a device. Their existence
+// does not prove that: Debian's Linux 6.12 keeps the chains of a deleted device, unattached. The
+// caller holds mu.
 func (b *nftBackend) hooked(ifindex int) error {
 	if err := b.connect(); err != nil {
 		return err
@@ -27,7 +27,7 @@ func (b *nftBackend) hooked(ifindex int) error {
 	return nil
 }
 
-// hasDevice asks for a chain by hand, as package nftables leaves the device out of what it reads.
+// hasDevice queries a chain with a raw netlink message, because package nftables omits the device.
 func (b *nftBackend) hasDevice(chain string) (has bool, err error) {
 	request := netlink.NewAttributeEncoder()
 	request.String(unix.NFTA_CHAIN_TABLE, b.table.Name)

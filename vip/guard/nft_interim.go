@@ -7,14 +7,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// interimSuffix ends the name of an instance's interim table. No instance's name has a dot.
+// interimSuffix ends the name of an instance's interim table. Instance names cannot contain a dot.
 const interimSuffix = ".interim"
 
-// takeOver makes the table in place of that of an earlier process, on the same devices.
+// takeOver replaces the table of an earlier process, on the same devices.
 //
-// The transaction is atomic, but a packet's way through two tables is not: it can pass the new
-// one just before that is in force, and the old one just after. So an interim table keeps the
-// inherited addresses shut from before the exchange until after it.
+// The transaction is atomic, but a packet's path through two tables is not. A packet can pass the
+// new table just before the commit and the old table just after it, and be checked by neither. So
+// an interim table silences the inherited addresses from before the replacement until after it.
 func (b *nftBackend) takeOver() error {
 	devs := b.oldDevices()
 	interim := &nftBackend{
@@ -29,14 +29,14 @@ func (b *nftBackend) takeOver() error {
 		err = b.rebuild(devs)
 		awaitPackets()
 	}
-	// Also where none was made: a process that died in here has left its own.
+	// Destroy it even if this call created none: a process that died here left its own.
 	return cmp.Or(err, interim.destroy())
 }
 
 // membarrierGlobal is MEMBARRIER_CMD_GLOBAL of membarrier(2).
 const membarrierGlobal = 1
 
-// awaitPackets returns when the packets that processors are working on have passed their hooks,
-// which run under RCU: the call waits for a grace period. Where it is refused (nohz_full,
-// seccomp) a packet would have to stand still for a whole transaction to get through.
+// awaitPackets returns when all packets in flight have passed their hooks. Hooks run under RCU, and
+// the system call waits for a grace period. If the call is refused (nohz_full, seccomp), a packet
+// would still have to stall for a whole transaction to get through.
 func awaitPackets() { _, _, _ = unix.Syscall(unix.SYS_MEMBARRIER, membarrierGlobal, 0, 0) }

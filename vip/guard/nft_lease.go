@@ -12,33 +12,33 @@ import (
 )
 
 const (
-	// ticketLife bounds the time between reading the clock and the kernel starting
-	// the timeout that was calculated from it. A lease is shortened by as much, so it
-	// is never late.
+	// ticketLife limits the time between reading the clock and the kernel starting the timeout
+	// calculated from that reading. Each lease is shortened by the same amount, so it never expires
+	// late.
 	ticketLife = 40 * time.Millisecond
-	// ticketTries is the number of tickets drawn before giving up for now.
+	// ticketTries is the number of tickets tried before a write fails.
 	ticketTries = 4
-	// leaseChunk is the number of groups per transaction; every message of one is
-	// acknowledged into a socket buffer of limited size.
+	// leaseChunk is the number of groups per transaction. The kernel acknowledges every message
+	// into a socket buffer of limited size.
 	leaseChunk = 16
 )
 
-// writeDirty hands the latest deadlines to the kernel. Groups that could not be
-// written stay dirty.
+// writeDirty writes the latest deadlines to the kernel. Groups that could not be written stay
+// dirty.
 func (b *nftBackend) writeDirty() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var shut, open []uint32
-	questions := map[uint32]uint64{} // of settle, that this answers
+	requests := map[uint32]uint64{} // the settle requests that this write completes
 	for i := range b.dirty {
 		if !b.dirty[i].Swap(false) {
 			continue
 		}
 		group := uint32(i)
-		// Read before the deadline, which was stored before the question was asked.
-		questions[group] = b.asked[i].Load()
+		// Read the request before the deadline, which was stored before the request was made.
+		requests[group] = b.settleRequested[i].Load()
 		if !b.groups[group] {
-			continue // Nothing was ever armed; arming asks again.
+			continue // Nothing was ever armed; arm marks the group dirty again.
 		}
 		if time.Duration(b.deadlines[i].Load())-b.now() <= ticketLife {
 			shut = append(shut, group)
@@ -60,18 +60,18 @@ func (b *nftBackend) writeDirty() error {
 				errs = append(errs, err)
 				for _, g := range part {
 					b.dirty[g].Store(true)
-					delete(questions, g)
+					delete(requests, g)
 				}
 			}
 		}
 	}
 	write(shut, b.shutLeases)
 	if len(shut) > 0 && len(open) > 0 {
-		// Who waits for silence does not wait for others' leases.
-		b.answer(questions, shut)
+		// A caller that waits for silence need not wait for other groups' renewals.
+		b.acknowledge(requests, shut)
 	}
 	write(open, b.openLeases)
-	b.answer(questions, slices.Collect(maps.Keys(questions)))
+	b.acknowledge(requests, slices.Collect(maps.Keys(requests)))
 	return errors.Join(errs...)
 }
 
@@ -80,7 +80,7 @@ func (b *nftBackend) tableMissing() bool {
 	return err == nil && len(have) == 0
 }
 
-// leaseElements are the elements of a lease, one per protocol.
+// leaseElements returns the elements of a lease, one per protocol.
 func leaseElements(timeout time.Duration) []nftables.SetElement {
 	var out []nftables.SetElement
 	for _, proto := range []uint16{unix.ETH_P_IP, unix.ETH_P_ARP, unix.ETH_P_IPV6} {
@@ -89,9 +89,9 @@ func leaseElements(timeout time.Duration) []nftables.SetElement {
 	return out
 }
 
-// clearLease adds to the batch the removal of a lease that may or may not be there. Deleting
-// a missing element would fail the transaction, and one that is added only to be deleted
-// is seen by packets while the transaction commits.
+// clearLease adds the removal of a lease, which may be absent, to the batch. It flushes the set.
+// Deleting a missing element would fail the transaction, and an element added only to be deleted is
+// visible to packets during the commit.
 func (b *nftBackend) clearLease(group uint32) { b.conn.FlushSet(b.leaseSet(group)) }
 
 // shutLeases ends the leases of the groups now.
@@ -106,12 +106,14 @@ func (b *nftBackend) shutLeases(groups []uint32) error {
 
 // openLeases sets the leases of the groups to their deadlines.
 //
-// A timeout is relative: a daemon that is stopped between reading the clock and
-// sending, or waits for the lock of nftables, would set it too late. So it first puts
-// a ticket into the kernel that lives for ticketLife, then reads the clock, and takes
-// the ticket back in the transaction that sets the leases. An expired element cannot
-// be deleted, and then the whole transaction fails. Adding an element that is there
-// does not refresh it (a silent no-op), so each is deleted and added.
+// Timeouts are relative. If the daemon is stopped between reading the clock and sending, or waits
+// for the nftables lock, the lease would expire too late. So the daemon first adds a ticket, an
+// element that lives for ticketLife. It then reads the clock, and deletes the ticket in the
+// transaction that sets the leases. An expired element cannot be deleted, so a late transaction
+// fails as a whole.
+//
+// Adding an existing element silently leaves its timeout unchanged, so each lease is removed and
+// added again.
 func (b *nftBackend) openLeases(groups []uint32) error {
 	var err error
 	for range ticketTries {
@@ -146,7 +148,7 @@ func (b *nftBackend) openOnce(groups []uint32) error {
 	})
 }
 
-// drawTicket puts a new ticket into the kernel and returns its key.
+// drawTicket adds a new ticket to the kernel and returns its key.
 func (b *nftBackend) drawTicket() ([]byte, error) {
 	b.ticket++
 	key := be16(b.ticket)
@@ -156,8 +158,8 @@ func (b *nftBackend) drawTicket() ([]byte, error) {
 	return key, err
 }
 
-// selfTest makes sure that on this kernel a lease can be set, prolonged and ended,
-// and that a ticket that has expired stops a transaction.
+// selfTest checks that this kernel can set, extend and end a lease, and that an expired ticket
+// fails a transaction.
 func (b *nftBackend) selfTest() error {
 	const group = MaxGroups - 1
 	defer b.deadlines[group].Store(0)
@@ -197,10 +199,9 @@ func (b *nftBackend) selfTest() error {
 	})
 }
 
-// testTicket makes sure that a ticket which has expired cannot be taken back. The
-// kernel counts timeouts in ticks, and while the processor that counts them is held
-// up, as a virtual one may be, a ticket outlives its time. A kernel that does not
-// expire them at all accepts every one, so only that is an error.
+// testTicket checks that an expired ticket cannot be deleted. The kernel counts timeouts in
+// jiffies, so a ticket can outlive its time while the CPU that counts them is stalled, as a virtual
+// CPU may be. The test therefore fails only if every ticket is accepted.
 func (b *nftBackend) testTicket() error {
 	more := 5 * time.Millisecond
 	for range ticketTries {
@@ -217,7 +218,7 @@ func (b *nftBackend) testTicket() error {
 			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("nft: self-test: take back an expired ticket: %w", err)
+			return fmt.Errorf("nft: self-test: delete an expired ticket: %w", err)
 		}
 	}
 	return errors.New("nft: self-test: expired tickets were accepted")

@@ -11,16 +11,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A covered socket is known by the address that it listens at: what it sends comes from
-// there, and nothing else does while it listens.
+// A covered socket is identified by its listening address. Its packets have that source, and no
+// other packets do while it listens.
 type covered struct {
 	at    netip.AddrPort
 	group uint32
 }
 
-// cover has what the socket sends pass the gate of the group, from before it listens. What
-// comes to it is not judged, and resets pass: so that the kernel closes the port when the
-// process has died and the table is still there.
+// cover sends the socket's outgoing packets through the group's gate, starting before it listens.
+// Incoming packets and outgoing resets are not filtered, so that the port refuses connections if
+// the process has died and the table remains.
 func (b *nftBackend) cover(group uint32, at netip.AddrPort) (attach func(fd int) error, uncover func() error, err error) {
 	s := &covered{at, group}
 	if err := b.setSockets(func(all []*covered) []*covered { return append(all, s) }); err != nil {
@@ -34,7 +34,7 @@ func (b *nftBackend) cover(group uint32, at netip.AddrPort) (attach func(fd int)
 	return func(int) error { return nil }, uncover, nil
 }
 
-// setSockets changes the list of covered sockets, and the chain that judges them.
+// setSockets changes the list of covered sockets and the chain that filters them.
 func (b *nftBackend) setSockets(change func([]*covered) []*covered) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -42,7 +42,7 @@ func (b *nftBackend) setSockets(change func([]*covered) []*covered) error {
 	b.sockets = change(slices.Clone(before))
 	err := b.writeSockets()
 	if errors.Is(err, unix.ENOENT) {
-		err = b.restore("table missing") // with the sockets
+		err = b.restore("table missing") // also writes the sockets
 	}
 	if err != nil {
 		b.sockets = before
@@ -50,7 +50,7 @@ func (b *nftBackend) setSockets(change func([]*covered) []*covered) error {
 	return err
 }
 
-// writeSockets writes the chain anew in one transaction.
+// writeSockets rewrites the chain in one transaction.
 func (b *nftBackend) writeSockets() error {
 	fresh := map[uint32]bool{}
 	err := b.transact("guard listening sockets", func() error {
@@ -71,7 +71,7 @@ func (b *nftBackend) writeSockets() error {
 	}
 	for group := range fresh {
 		b.groups[group] = true
-		b.touch(group) // A deadline set before had no place to go.
+		b.touch(group) // An earlier deadline could not be written without the gate.
 	}
 	return nil
 }
@@ -86,7 +86,7 @@ func (b *nftBackend) addSockets() {
 	for _, s := range b.sockets {
 		var e []expr.Any
 		ip := s.at.Addr()
-		if ip.Is4() || !ip.IsUnspecified() { // [::] is IPv4 as well
+		if ip.Is4() || !ip.IsUnspecified() { // [::] includes IPv4
 			proto, off := uint16(unix.ETH_P_IP), uint32(12)
 			if ip.Is6() {
 				proto, off = unix.ETH_P_IPV6, 8

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The table, as nft(8) would write it. The rules are plain ones because the listing
-// of nft 1.0.6 aborts on cleverer ones that a program can make:
+// The table, in the syntax of nft(8). The rules are deliberately simple, because nft 1.0.6 aborts
+// when it lists some of the more compact rules that a program can create.
 //
 //	table netdev raftvip_NAME {
 //	    map addr4 { type ipv4_addr : verdict; elements = { 10.0.0.1 : jump gate_0 } }
@@ -31,12 +31,14 @@ import (
 //	    chain out_3 { type filter hook egress device "vrrp.51" priority -500; jump gate_0; jump guard_out }
 //	}
 //
-// An element of a lease set exists for each protocol, as a rule can only look up
-// something of the packet. ARP is judged going out only: nftables cannot compare
-// sender with target, so it could not let in the new owner's announcement. The same
-// goes for neighbour solicitations, whose answer is stopped. The rule for the target
-// of an advertisement is listed with "@th,64,128", which nft 1.0.6 does not read
-// back; without it an announcement from another source would leave.
+// A lease set has one element per protocol, because a rule can only look up a field of the packet.
+//
+// ARP is filtered only on egress. nftables cannot compare sender with target, so an ingress rule
+// would also drop the new owner's announcement. Neighbour solicitations are treated in the same
+// way: the reply is dropped.
+//
+// The rule for the target of a neighbour advertisement is listed as "@th,64,128", which nft 1.0.6
+// cannot parse again. Without that rule, an announcement from another source address would get out.
 const (
 	nftIn    = "guard_in"
 	nftOut   = "guard_out"
@@ -94,7 +96,7 @@ func (b *nftBackend) leaseSet(group uint32) *nftables.Set {
 
 func be16(v uint16) []byte { return binary.BigEndian.AppendUint16(nil, v) }
 
-// rebuild makes the whole table anew in one transaction, with no lease in it.
+// rebuild replaces the whole table in one transaction. The new table has no leases.
 func (b *nftBackend) rebuild(devs map[int]string) error {
 	groups := map[uint32]bool{}
 	byGroup := map[uint32][]netip.Addr{}
@@ -146,10 +148,10 @@ func (b *nftBackend) rebuild(devs map[int]string) error {
 		case len(left) < len(devs):
 			return b.rebuild(left)
 		case len(devs) == 0 || groups[slotInherited]:
-			// What keeps addresses shut now is not exchanged for less.
+			// Do not replace a table that silences inherited addresses by one without devices.
 			return err
 		}
-		return b.rebuild(nil) // The check attaches them one by one.
+		return b.rebuild(nil) // Guard.Check attaches the devices one by one.
 	}
 	b.groups, b.devs = groups, devs
 	if b.devs == nil {
@@ -172,8 +174,8 @@ func (b *nftBackend) remaining(devs map[int]string) map[int]string {
 	return left
 }
 
-// restore makes the table anew after somebody has deleted it (nft flush ruleset),
-// and asks for the leases to be written again.
+// restore rebuilds the table after another program deleted it (nft flush ruleset), and has the
+// leases written again.
 func (b *nftBackend) restore(why string) error {
 	if err := b.rebuild(b.devs); err != nil {
 		return err
@@ -205,8 +207,7 @@ func (b *nftBackend) addGate(group uint32) error {
 	return nil
 }
 
-// addRules writes the two chains that judge packets. Offsets: RFC 826, 791, 8200,
-// 4861.
+// addRules writes the chains that filter packets. Offsets are from RFC 826, 791, 8200 and 4861.
 func (b *nftBackend) addRules() {
 	var (
 		network   = expr.PayloadBaseNetworkHeader
@@ -246,7 +247,7 @@ func (b *nftBackend) addRules() {
 		}
 		b.conn.AddRule(r)
 	}
-	// byLink is vmap of a link-local address on the link that the packet is on.
+	// byLink is like vmap, for a link-local address on the packet's interface.
 	byLink := func(link expr.MetaKey, base expr.PayloadBase, off uint32) []expr.Any {
 		return []expr.Any{
 			&expr.Meta{Key: link, Register: unix.NFT_REG32_00},
@@ -277,7 +278,7 @@ func (b *nftBackend) delAddresses(group uint32, addrs []netip.Addr) error {
 	return b.eachMap(group, addrs, b.conn.SetDeleteElements)
 }
 
-// eachMap calls do with the elements of the addresses, for each map that has some.
+// eachMap sorts the addresses by map, and calls do for each map that gets elements.
 func (b *nftBackend) eachMap(group uint32, addrs []netip.Addr, do func(*nftables.Set, []nftables.SetElement) error) error {
 	elements := map[string][]nftables.SetElement{}
 	for _, a := range addrs {
@@ -295,8 +296,8 @@ func (b *nftBackend) eachMap(group uint32, addrs []netip.Addr, do func(*nftables
 	return nil
 }
 
-// addDevice adds the base chains of a device. What leaves one with a virtual MAC passes
-// the gate of its group first, whatever it is.
+// addDevice adds the base chains of a device. On a device with a virtual MAC address, every
+// outgoing frame passes the group's gate first.
 func (b *nftBackend) addDevice(dev device) {
 	out := []string{nftOut}
 	if dev.vmac {
@@ -322,7 +323,7 @@ func (b *nftBackend) addDevice(dev device) {
 	}
 }
 
-// delDevice deletes the base chains of a device, as far as they are there.
+// delDevice deletes those base chains of a device that exist.
 func (b *nftBackend) delDevice(ifindex int, have map[string]bool) {
 	for _, name := range []string{inChain(ifindex), outChain(ifindex)} {
 		if have[name] {
@@ -333,7 +334,7 @@ func (b *nftBackend) delDevice(ifindex int, have map[string]bool) {
 	}
 }
 
-// chains returns the names of the chains of the table, none if there is no table.
+// chains returns the names of the table's chains. The result is empty if the table is missing.
 func (b *nftBackend) chains() (map[string]bool, error) {
 	if err := b.connect(); err != nil {
 		return nil, err
@@ -352,8 +353,8 @@ func (b *nftBackend) chains() (map[string]bool, error) {
 	return have, nil
 }
 
-// oldDevices returns the devices that the table of an earlier process is attached
-// to, as far as they exist: interface -> name.
+// oldDevices returns the existing devices that the table of an earlier process is attached to, as a
+// map from index to name.
 func (b *nftBackend) oldDevices() map[int]string {
 	have, err := b.chains()
 	if err != nil || len(have) == 0 {

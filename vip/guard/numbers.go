@@ -5,15 +5,14 @@ import (
 	"sync"
 )
 
-// Numbers gives out the numbers of groups, each to one gate at a time: those of ownership
-// groups and of virtual routers come from the same. The zero value is ready; the first
-// number is 0.
+// Numbers allocates group numbers, each to one gate at a time. Ownership groups and virtual routers
+// share one pool. The zero value is ready to use, and the first number is 0.
 type Numbers struct {
 	mu    sync.Mutex
 	taken [MaxGroups]bool
 }
 
-// Take returns the lowest number that nobody has. It fails if there is none.
+// Take allocates the lowest free number. It fails if all are in use.
 func (n *Numbers) Take() (uint32, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -23,11 +22,11 @@ func (n *Numbers) Take() (uint32, error) {
 			return uint32(i), nil
 		}
 	}
-	return 0, fmt.Errorf("the guard has no number left: ownership groups and instances with vrrp hybrid can be %d together", MaxGroups)
+	return 0, fmt.Errorf("the guard has no number left: at most %d ownership groups and instances with vrrp hybrid can exist in total", MaxGroups)
 }
 
-// Return gives a number back. Nothing may be armed for it any more, and its gate must
-// not store another deadline: as when its vip.Holding has been closed.
+// Return frees a number. No address may still be armed for it, and its gate must not store another
+// deadline. Closing the number's vip.Holding ensures both.
 func (n *Numbers) Return(number uint32) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -8,19 +8,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Verdicts. The pass verdict hands the packet to the next program of the chain
-// (TCX_NEXT, TC_ACT_UNSPEC; linux/bpf.h, linux/pkt_cls.h). TC_ACT_OK would end the
-// chain and silently disable the programs of others.
+// Verdicts. verdictPass hands the packet to the next program of the chain (TCX_NEXT in linux/bpf.h,
+// TC_ACT_UNSPEC in linux/pkt_cls.h). TC_ACT_OK would end the chain and silently disable other
+// software's programs.
 const (
 	verdictPass uint32 = 0xffffffff
 	verdictDrop uint32 = 2
 )
 
-// socketDrop is what a program on a socket answers to drop the packet: none of it is kept.
-// verdictPass keeps all of it.
+// socketDrop is the drop verdict of a socket filter, whose result is the number of bytes to keep.
+// There, verdictPass keeps the whole packet.
 const socketDrop uint32 = 0
 
-// A direction is a hook. Its value is its index in the drop counter.
+// A direction is ingress or egress. Its value is its index in the drop counter.
 type direction uint32
 
 const (
@@ -42,21 +42,20 @@ const (
 	skbIfindex     = 40
 )
 
-// Places on the stack, relative to the frame pointer. The map keys must be
-// aligned to 4.
+// Stack offsets, relative to the frame pointer. Map keys must be aligned to 4 bytes.
 const (
-	stackKey     = -16 // address, 16 bytes, as keyOf makes it
+	stackKey     = -16 // address in the format of keyOf, 16 bytes
 	stackIndex   = -20 // array index, 4 bytes
 	stackScratch = -24 // header field just read, up to 4 bytes
 	stackSPA     = -28 // ARP sender protocol address
 )
 
-// maxTags is the number of in-band VLAN tags that are looked through. The kernel
-// strips any number of tags with VLAN 0 (net/core/dev.c, check_vlan_id); a frame
-// with more of them than this is dropped, as nothing honest sends one.
+// maxTags is the number of in-band VLAN tags that the program skips. The kernel strips any number
+// of tags with VLAN 0 (net/core/dev.c, check_vlan_id). A frame with more than maxTags of them is
+// dropped, because no legitimate sender produces one.
 const maxTags = 4
 
-// registers kept over helper calls: the packet, the offset in it and a value.
+// Registers preserved across helper calls: the packet, the offset in it, and a value.
 const (
 	rSkb = asm.R6
 	rOff = asm.R7
@@ -67,7 +66,7 @@ const (
 type gate struct {
 	maps  *gateMaps
 	dir   direction
-	drop  uint32 // the verdict
+	drop  uint32 // the drop verdict of this program type
 	insns asm.Instructions
 	label string // for the next instruction
 }
@@ -82,7 +81,7 @@ func (g *gate) add(ins ...asm.Instruction) {
 	}
 }
 
-// at names the next instruction.
+// at labels the next instruction.
 func (g *gate) at(label string) {
 	if g.label != "" {
 		panic("guard: two labels on one instruction")
@@ -90,9 +89,8 @@ func (g *gate) at(label string) {
 	g.label = label
 }
 
-// load copies n bytes at packet offset rOff+off to the stack and goes to fail
-// where the packet is too short. bpf_skb_load_bytes also reads non-linear packets,
-// which direct access cannot.
+// load copies n bytes at packet offset rOff+off to the stack, and jumps to fail if the packet is
+// too short. It uses bpf_skb_load_bytes, which unlike direct access also reads non-linear packets.
 func (g *gate) load(off int32, stack int32, n int32, fail string) {
 	g.add(
 		asm.Mov.Reg(asm.R1, rSkb),
@@ -115,7 +113,7 @@ func (g *gate) load16(off int32, fail string) {
 	)
 }
 
-// key4 makes ::ffff:a.b.c.d of the IPv4 address at rOff+off.
+// key4 builds the key ::ffff:a.b.c.d from the IPv4 address at rOff+off.
 func (g *gate) key4(off int32) {
 	g.add(
 		asm.StoreImm(asm.RFP, stackKey, 0, asm.Word),
@@ -126,8 +124,8 @@ func (g *gate) key4(off int32) {
 	g.load(off, stackKey+12, 4, "pass")
 }
 
-// key6 is keyOf the IPv6 address at rOff+off, on the link that the packet is on. next
-// labels what follows.
+// key6 builds the key (see keyOf) of the IPv6 address at rOff+off on the packet's interface. It
+// labels the following instruction next.
 func (g *gate) key6(off int32, next string) {
 	g.load(off, stackKey, 16, "pass")
 	g.add(
@@ -141,7 +139,7 @@ func (g *gate) key6(off int32, next string) {
 	g.at(next)
 }
 
-// lookup leaves a pointer to the value in R0 and goes to miss if there is none.
+// lookup leaves a pointer to the value in R0, or jumps to miss if there is none.
 func (g *gate) lookup(m *ebpf.Map, stack int32, miss string) {
 	g.add(
 		asm.LoadMapPtr(asm.R1, m.FD()),
@@ -152,9 +150,9 @@ func (g *gate) lookup(m *ebpf.Map, stack int32, miss string) {
 	)
 }
 
-// deadline drops if the group whose number is at stackIndex has expired, and goes
-// to open otherwise. A missing slot is expired. The clock is read after the
-// deadline, so a slow run errs to the closed side.
+// deadline drops the packet if the group at stackIndex has expired, and otherwise jumps to open. A
+// missing slot counts as expired. The clock is read after the deadline, so a slow run errs towards
+// dropping.
 func (g *gate) deadline(open string) {
 	g.lookup(g.maps.deadlines, stackIndex, "drop")
 	g.add(
@@ -165,8 +163,8 @@ func (g *gate) deadline(open string) {
 	)
 }
 
-// check drops if the address at stackKey is armed and its group has expired, and
-// goes to open otherwise.
+// check drops the packet if the address at stackKey is armed and its group has expired, and
+// otherwise jumps to open.
 func (g *gate) check(open string) {
 	g.lookup(g.maps.vips, stackKey, open)
 	g.add(
@@ -176,9 +174,9 @@ func (g *gate) check(open string) {
 	g.deadline(open)
 }
 
-// tags moves rOff to the network header and puts the EtherType into rVal. A frame
-// of a VLAN other than 0 belongs to another link, where it is judged on the VLAN
-// device; priority tags (VLAN 0) are looked through, as the kernel answers them.
+// tags moves rOff to the network header and loads the EtherType into rVal. A frame of a VLAN other
+// than 0 passes, because it is filtered on its VLAN device. Priority tags (VLAN 0) are skipped,
+// because the kernel answers such frames.
 func (g *gate) tags() {
 	g.add(
 		asm.LoadMem(asm.R0, rSkb, skbVLANPresent, asm.Word),
@@ -212,8 +210,8 @@ func (g *gate) tags() {
 	g.add(asm.Add.Imm(rOff, 2))
 }
 
-// arp judges an ARP packet (RFC 826; sender address at 14, target at 24). An
-// announcement (sender = target) may come in: this node must learn the new owner.
+// arp filters an ARP packet (RFC 826; sender address at offset 14, target at 24). An incoming
+// announcement (sender = target) passes, because this node must learn the new owner.
 func (g *gate) arp() {
 	if g.dir == egress {
 		g.key4(14)
@@ -230,7 +228,7 @@ func (g *gate) arp() {
 	g.check("pass")
 }
 
-// ip4 judges the destination coming in, the source going out (RFC 791).
+// ip4 checks the destination address on ingress and the source address on egress (RFC 791).
 func (g *gate) ip4() {
 	off := int32(16)
 	if g.dir == egress {
@@ -240,10 +238,10 @@ func (g *gate) ip4() {
 	g.check("pass")
 }
 
-// ip6 judges the address like ip4 (RFC 8200) and then the target of a neighbour
-// solicitation coming in or a neighbour advertisement going out (RFC 4861 4.3,
-// 4.4), which is at 48. An ICMPv6 header behind extension headers is not looked
-// for: the kernel's own advertisements have none, and its answer is stopped there.
+// ip6 checks the address like ip4 (RFC 8200). It then checks the target, at offset 48, of an
+// incoming neighbour solicitation or an outgoing neighbour advertisement (RFC 4861 4.3, 4.4). It
+// does not look for ICMPv6 behind extension headers: the kernel's own advertisements have none, so
+// the reply is dropped on egress.
 func (g *gate) ip6() {
 	off, ndType := int32(24), int32(135)
 	if g.dir == egress {
@@ -266,7 +264,7 @@ func (g *gate) ip6() {
 	g.check("pass")
 }
 
-// end is the code of the two verdicts.
+// end emits the code of the two verdicts.
 func (g *gate) end() {
 	g.at("drop")
 	g.add(asm.StoreImm(asm.RFP, stackIndex, int64(g.dir), asm.Word))
@@ -282,10 +280,10 @@ func (g *gate) end() {
 	g.add(asm.Mov.Imm(asm.R0, -1), asm.Return())
 }
 
-// judge is the code that judges a frame by the addresses in it.
-func (g *gate) judge() {
-	// Without CAP_PERFMON, as in a container, the verifier refuses a program that hands
-	// uninitialised stack to a helper, even to one that only writes there.
+// filter emits the code that checks the addresses in a frame.
+func (g *gate) filter() {
+	// Without CAP_PERFMON, as in a container, the verifier rejects a program that passes
+	// uninitialised stack to a helper, even if the helper only writes to it.
 	for at := int16(stackSPA); at < 0; at += 4 {
 		g.add(asm.StoreImm(asm.RFP, at, 0, asm.Word))
 	}
@@ -307,14 +305,14 @@ func (g *gate) judge() {
 func gateProgram(m *gateMaps, dir direction) asm.Instructions {
 	g := &gate{maps: m, dir: dir, drop: verdictDrop}
 	g.add(asm.Mov.Reg(rSkb, asm.R1))
-	g.judge()
+	g.filter()
 	return g.insns
 }
 
-// vmacProgram assembles the egress program of a device that carries the virtual
-// MAC of one group: after the group's deadline nothing leaves, because any frame
-// (router solicitation, MLD report) moves the MAC in the switches. Before it, frames are
-// judged as elsewhere: somebody may have put another group's address there.
+// vmacProgram assembles the egress program of a device that carries one group's virtual MAC
+// address. After the group's deadline it drops every frame, because any frame (a router
+// solicitation, an MLD report) moves the MAC address in the switches. Before the deadline it
+// filters as usual, because another group's address may have been added to the device.
 func vmacProgram(m *gateMaps, group uint32) asm.Instructions {
 	g := &gate{maps: m, dir: egress, drop: verdictDrop}
 	g.add(
@@ -323,12 +321,12 @@ func vmacProgram(m *gateMaps, group uint32) asm.Instructions {
 	)
 	g.deadline("lease")
 	g.at("lease")
-	g.judge()
+	g.filter()
 	return g.insns
 }
 
-// socketProgram assembles the program of a socket that answers for one group: after the
-// group's deadline nothing reaches it.
+// socketProgram assembles the filter of one group's socket. After the group's deadline, no packet
+// reaches the socket.
 func socketProgram(m *gateMaps, group uint32) asm.Instructions {
 	g := &gate{maps: m, dir: ingress, drop: socketDrop}
 	g.add(asm.StoreImm(asm.RFP, stackIndex, int64(group), asm.Word))
@@ -340,8 +338,8 @@ func socketProgram(m *gateMaps, group uint32) asm.Instructions {
 // programPrefix begins the name of every program.
 const programPrefix = "raftvip_"
 
-// A program is a loaded program that can be loaded once more: a hook does not take
-// the same one twice, not even while it is moved.
+// A program is a loaded program that can be loaded a second time. A hook does not accept the same
+// program twice, even briefly while it is moved to the head of the chain.
 type program struct {
 	*ebpf.Program
 	name  string
@@ -356,13 +354,13 @@ func newProgram(name string, insns func() asm.Instructions) (*program, error) {
 	return &program{p, name, insns}, nil
 }
 
-// again loads the program a second time.
-func (p *program) again() (*ebpf.Program, error) {
+// loadCopy loads the program a second time.
+func (p *program) loadCopy() (*ebpf.Program, error) {
 	return loadProgram(p.name, ebpf.SchedCLS, p.insns())
 }
 
-// loadProgram gives a program to the kernel. The licence is not the GPL: no helper
-// used here asks for it.
+// loadProgram loads a program into the kernel. The licence need not be the GPL, because no helper
+// used here requires it.
 func loadProgram(name string, of ebpf.ProgramType, insns asm.Instructions) (*ebpf.Program, error) {
 	p, err := ebpf.NewProgram(&ebpf.ProgramSpec{
 		Name:         name,

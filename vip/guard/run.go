@@ -14,9 +14,8 @@ import (
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
-// Run follows interfaces that come and go, checks every attachment every
-// Options.Recheck and repairs it. It returns nil when ctx ends; the guard stays in
-// force until Close.
+// Run attaches the guard to new interfaces, and checks and repairs all attachments at the interval
+// Options.Recheck. It returns nil when ctx ends. The guard stays in force until Close.
 func (g *Guard) Run(ctx context.Context) error {
 	eg, ctx := errgroup.WithContext(ctx)
 	eg.Go(func() error { return g.backend.run(ctx) })
@@ -24,8 +23,8 @@ func (g *Guard) Run(ctx context.Context) error {
 	return eg.Wait()
 }
 
-// follow checks at once, after every change of a link, and periodically. A failed
-// subscription leaves the periodic check.
+// follow runs Check at once, after every link event, and periodically. If the subscription fails,
+// the periodic check remains.
 func (g *Guard) follow(ctx context.Context) error {
 	ticks := wait.NewTicker(g.opts.Recheck)
 	defer ticks.Stop()
@@ -43,7 +42,7 @@ func (g *Guard) follow(ctx context.Context) error {
 			if last = text; text != "" {
 				g.log.Warn("guard check failed", "err", text)
 			} else {
-				g.log.Info("guard check is good again")
+				g.log.Info("guard check succeeds again")
 			}
 		}
 		select {
@@ -55,20 +54,20 @@ func (g *Guard) follow(ctx context.Context) error {
 			}
 		case _, ok := <-events:
 			if !ok {
-				events = nil // Reopened at the next tick; the check makes up for losses.
+				events = nil // Resubscribe at the next tick; Check covers the lost events.
 			}
 			drain(events)
 		}
 	}
 }
 
-// attaches says whether the mechanism attaches to devices at all.
+// attaches reports whether the mechanism attaches to devices, that is, filters packets.
 func (g *Guard) attaches() bool {
 	k := g.Kind()
 	return k != Lifetime && k != Off
 }
 
-// drain skips events that one check will answer together.
+// drain discards queued events, because one check covers them all.
 func drain(events <-chan netlink.LinkUpdate) {
 	for {
 		select {
@@ -82,9 +81,9 @@ func drain(events <-chan netlink.LinkUpdate) {
 	}
 }
 
-// subscribe returns link events until ctx ends, nil if there are none to be had.
+// subscribe returns link events until ctx ends, or nil if it cannot subscribe.
 func (g *Guard) subscribe(ctx context.Context) <-chan netlink.LinkUpdate {
-	g.attaching.Lock() // Close must not take the namespace away.
+	g.attaching.Lock() // Keeps Close from closing the namespace.
 	defer g.attaching.Unlock()
 	if g.isClosed() {
 		return nil
@@ -106,8 +105,7 @@ func (g *Guard) subscribe(ctx context.Context) <-chan netlink.LinkUpdate {
 	return ch
 }
 
-// Check checks and repairs all attachments now. The error names every interface
-// that is not guarded.
+// Check verifies and repairs all attachments now. The error names every unguarded interface.
 func (g *Guard) Check() error {
 	g.attaching.Lock()
 	defer g.attaching.Unlock()
@@ -133,7 +131,7 @@ func (g *Guard) reconcile() error {
 	}
 	wanted := map[int]bool{}
 	var errs []error
-	devices, err := g.holding(links, selectDevices(links, g.opts.Interfaces, !g.opts.NoLocal))
+	devices, err := g.withInherited(links, selectDevices(links, g.opts.Interfaces, !g.opts.NoLocal))
 	if err != nil {
 		return err
 	}
@@ -145,7 +143,7 @@ func (g *Guard) reconcile() error {
 			wanted[dev.index], exists[dev.index] = false, false
 			continue
 		}
-		g.note(dev, c, err)
+		g.record(dev, c, err)
 		errs = append(errs, err)
 	}
 	attachedAll := errors.Join(errs...) == nil
@@ -154,7 +152,7 @@ func (g *Guard) reconcile() error {
 			continue
 		}
 		if exists[i] && !attachedAll {
-			continue // What comes in its place may be what could not be attached to.
+			continue // The device that replaces this one may be the one that failed to attach.
 		}
 		if err := g.leave(i, exists[i]); err != nil {
 			errs = append(errs, err)
@@ -166,10 +164,10 @@ func (g *Guard) reconcile() error {
 	return errors.Join(errs...)
 }
 
-// holding adds to the wanted devices those that have an address that an earlier
-// process left armed: its guard may be on them, and stays as long. The caller holds
+// withInherited adds to wanted the devices that have an address inherited from an earlier process.
+// That process's guard may be on them, and must stay as long as the address does. The caller holds
 // attaching.
-func (g *Guard) holding(links []netlink.Link, wanted []device) ([]device, error) {
+func (g *Guard) withInherited(links []netlink.Link, wanted []device) ([]device, error) {
 	inherited := g.inheritedNow()
 	if len(inherited) == 0 {
 		return wanted, nil
@@ -195,15 +193,14 @@ func (g *Guard) holding(links []netlink.Link, wanted []device) ([]device, error)
 	return wanted, nil
 }
 
-// leave detaches from a device that is not wanted any more, such as one that became
-// a port of a bridge. It waits while an armed address is on it. The caller holds
-// attaching.
+// leave detaches from a device that is no longer wanted, such as one that became a bridge port. It
+// does nothing while an armed address is on the device. The caller holds attaching.
 func (g *Guard) leave(ifindex int, exists bool) error {
 	g.placing.Lock()
 	defer g.placing.Unlock()
 	if !exists && !g.vanished(ifindex) {
-		// It was made anew with its number meanwhile, and may have an address by now. The
-		// next check is due.
+		// The device was re-created with the same index and may already have an address. The next
+		// check handles it.
 		return nil
 	}
 	if exists {
@@ -228,14 +225,14 @@ func (g *Guard) leave(ifindex int, exists bool) error {
 	return nil
 }
 
-// vanished says whether the device has gone since it was listed.
+// vanished reports whether the device has been removed since it was listed.
 func (g *Guard) vanished(ifindex int) bool {
 	_, err := g.nl.LinkByIndex(ifindex)
 	return errors.As(err, &netlink.LinkNotFoundError{})
 }
 
-// note records the result for a device and logs changes.
-func (g *Guard) note(dev device, c change, err error) {
+// record stores the result of ensure for a device and logs changes.
+func (g *Guard) record(dev device, c change, err error) {
 	g.state.Lock()
 	defer g.state.Unlock()
 	s := g.devices[dev.index]
@@ -245,9 +242,9 @@ func (g *Guard) note(dev device, c change, err error) {
 	}
 	s.Name = dev.name
 	if s.Attached && syserr.ResourceExhausted(err) {
-		// It was attached, and this is no word about whether it is still.
+		// Resource exhaustion says nothing about the attachment, so keep the last result.
 		if s.Unchecked == "" {
-			g.log.Warn("cannot look after the guard now; it was attached when last looked at", "interface", dev.name, "err", err)
+			g.log.Warn("cannot check the guard now; it was attached at the last check", "interface", dev.name, "err", err)
 		}
 		s.Unchecked = err.Error()
 		return
@@ -265,18 +262,18 @@ func (g *Guard) note(dev device, c change, err error) {
 	case repaired:
 		s.Repairs++
 		g.repairs++
-		g.log.Warn("guard was removed or overtaken by somebody else; attached again", "interface", dev.name, "kind", g.backend.kind())
+		g.log.Warn("guard was removed or displaced by another program; attached again", "interface", dev.name, "kind", g.backend.kind())
 	case attached, adopted:
 		g.log.Info("guard "+c.String(), "interface", dev.name, "kind", g.backend.kind())
 	}
 }
 
-// damaged counts and logs damage that a backend has found and mended by itself.
+// damaged counts and logs damage that a backend has found and repaired.
 func (g *Guard) damaged(what string) {
 	g.state.Lock()
 	g.repairs++
 	g.state.Unlock()
-	g.log.Warn("guard was damaged by somebody else and has been restored", "what", what, "kind", NFT)
+	g.log.Warn("guard was damaged by another program and has been restored", "what", what, "kind", NFT)
 }
 
 func (g *Guard) known() []int {
@@ -298,7 +295,7 @@ func (g *Guard) forget(ifindex int) {
 	delete(g.devices, ifindex)
 }
 
-// Status describes the guard now.
+// Status returns the current state of the guard.
 func (g *Guard) Status() Status {
 	k := g.Kind()
 	s := Status{
@@ -336,7 +333,7 @@ func (g *Guard) Status() Status {
 		if !d.Attached {
 			s.Warnings = append(s.Warnings, fmt.Sprintf("interface %s is not guarded: %s", d.Name, d.Error))
 		} else if d.Unchecked != "" {
-			s.Warnings = append(s.Warnings, fmt.Sprintf("interface %s: cannot look whether the guard is still attached: %s", d.Name, d.Unchecked))
+			s.Warnings = append(s.Warnings, fmt.Sprintf("interface %s: cannot check whether the guard is still attached: %s", d.Name, d.Unchecked))
 		}
 	}
 	slices.SortFunc(s.Interfaces, func(a, b InterfaceStatus) int { return a.Index - b.Index })
@@ -346,7 +343,7 @@ func (g *Guard) Status() Status {
 // report logs what Open has chosen.
 func (g *Guard) report() {
 	for _, r := range g.refused {
-		g.log.Warn("guard refused", "kind", r.Kind, "reason", r.Reason)
+		g.log.Warn("guard mechanism is unavailable", "kind", r.Kind, "reason", r.Reason)
 	}
 	for _, w := range g.warnings {
 		g.log.Warn("guard: " + w)
@@ -354,9 +351,8 @@ func (g *Guard) report() {
 	g.log.Info("guard open", "kind", g.Kind(), "instance", g.opts.Instance, "interfaces", len(g.devices))
 }
 
-// Covers returns why frames of the interface are not judged by the guard, as of the
-// last check; nil if they are. The kinds that judge no frames cover every interface
-// as far as they cover any.
+// Covers returns nil if the guard was attached to the interface at the last check, and otherwise
+// the reason why not. Lifetime and Off do not depend on interfaces and always return nil.
 func (g *Guard) Covers(ifindex int) error {
 	if !g.attaches() {
 		return nil

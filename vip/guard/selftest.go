@@ -25,7 +25,7 @@ func selfTestFrame() []byte {
 	return f
 }
 
-// A testRun runs a program once and returns an error unless it answers want.
+// A testRun runs a program once and returns an error unless the verdict is want.
 type testRun func(what string, want uint32) error
 
 func runs(p *ebpf.Program, name string) testRun {
@@ -35,16 +35,15 @@ func runs(p *ebpf.Program, name string) testRun {
 			return fmt.Errorf("bpf: self-test: run program %s: %w", name, err)
 		}
 		if got != want {
-			return fmt.Errorf("bpf: self-test: %s, program %s answered %d instead of %d (is this process in a time namespace?)", what, name, int32(got), int32(want))
+			return fmt.Errorf("bpf: self-test: %s, program %s returned %d instead of %d (is this process in a time namespace?)", what, name, int32(got), int32(want))
 		}
 		return nil
 	}
 }
 
-// selfTest runs the loaded programs over the real maps (BPF_PROG_TEST_RUN) and
-// compares the kernel's clock with now. A daemon in a time namespace reads a
-// CLOCK_BOOTTIME other than the kernel's; unnoticed, its leases would end early or
-// never.
+// selfTest runs the loaded programs on the real maps (BPF_PROG_TEST_RUN) to compare the kernel's
+// clock with now. A daemon in a time namespace reads a different CLOCK_BOOTTIME than the kernel. If
+// that went unnoticed, its leases would expire early or never.
 func selfTest(m *gateMaps, progs [2]*program, now func() time.Duration) error {
 	for _, dir := range []direction{ingress, egress} {
 		run := runs(progs[dir].Program, dir.String())
@@ -65,7 +64,7 @@ func selfTest(m *gateMaps, progs [2]*program, now func() time.Duration) error {
 	return nil
 }
 
-// testSocket is selfTest for the program of a socket.
+// testSocket is selfTest for the socket filter.
 func testSocket(m *gateMaps, now func() time.Duration) error {
 	p, err := loadProgram(programPrefix+"test", ebpf.SocketFilter, socketProgram(m, slotSelfTest))
 	if err != nil {
@@ -75,8 +74,8 @@ func testSocket(m *gateMaps, now func() time.Duration) error {
 	return testDeadline(m, runs(p, "socket"), socketDrop, now)
 }
 
-// testDeadline makes sure that a program which goes by the deadline of slotSelfTest
-// answers drop after it, and only then.
+// testDeadline checks that a program that uses the deadline of slotSelfTest drops packets after the
+// deadline, and only then.
 func testDeadline(m *gateMaps, run testRun, drop uint32, now func() time.Duration) error {
 	defer m.setDeadline(slotSelfTest, 0)
 	m.setDeadline(slotSelfTest, 0)
@@ -87,8 +86,7 @@ func testDeadline(m *gateMaps, run testRun, drop uint32, now func() time.Duratio
 	if err := run("deadline 1us ago", drop); err != nil {
 		return err
 	}
-	// On a busy machine the run itself may come too late, which proves nothing and is
-	// repeated.
+	// On a busy machine the run may start after the deadline. That proves nothing, so repeat it.
 	const ahead, tries = 5 * time.Millisecond, 50
 	for range tries {
 		end := now() + ahead

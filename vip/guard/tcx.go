@@ -13,22 +13,21 @@ import (
 	"github.com/cilium/ebpf/link"
 )
 
-// vipsPin and deadlinesPin are the names of the pinned maps in a pin directory. A
-// later process reads there what it must keep shut, and until when a lease lasts.
+// vipsPin and deadlinesPin are the names of the pinned maps in a pin directory. They tell a later
+// process which addresses to keep silent, and when the leases expire.
 const (
 	vipsPin      = "addresses"
 	deadlinesPin = "deadlines"
 )
 
-// A tcxAttacher attaches by tcx links (Linux 6.6 by its documentation) pinned in a
-// bpffs. Without the pin the link, and with it the guard, would end with the
-// process: it would fail open.
+// A tcxAttacher attaches tcx links (documented since Linux 6.6) and pins them in a bpffs. An
+// unpinned link is removed when the process exits, so the guard would fail open.
 type tcxAttacher struct {
 	ns     *netNS
 	pins   *pinDir
-	shared bool // somebody else has maps in the directory of the pins
+	shared bool // another mechanism has its maps in the pin directory
 
-	mu    sync.Mutex // links, never held while attaching
+	mu    sync.Mutex // protects links; never held while attaching
 	links map[hook]*tcxLink
 }
 
@@ -102,7 +101,7 @@ func (a *tcxAttacher) ensure(dev device, dir direction, p *program) (change, err
 	return done, nil
 }
 
-// use makes p the program of the link. The exchange is atomic.
+// use makes p the link's program. The replacement is atomic.
 func (l *tcxLink) use(p *ebpf.Program) error {
 	info, err := p.Info()
 	if err != nil {
@@ -119,9 +118,8 @@ func (l *tcxLink) use(p *ebpf.Program) error {
 	return nil
 }
 
-// adopt returns the link that an earlier process pinned for k, if it is still
-// attached there. Interface numbers are used again, also in other namespaces, so
-// the pin alone proves nothing.
+// adopt returns the link that an earlier process pinned for k, if it is still attached there. The
+// pin alone proves nothing, because interface indexes are reused, also in other namespaces.
 func (a *tcxAttacher) adopt(k hook) *tcxLink {
 	lk, err := link.LoadPinnedLink(a.path(k), nil)
 	if err != nil {
@@ -135,13 +133,13 @@ func (a *tcxAttacher) adopt(k hook) *tcxLink {
 			}
 		}
 	}
-	// A dead link, or one of a device that has moved away: of no use to anybody.
+	// The link is dead, or its device has moved to another namespace.
 	lk.Unpin()
 	lk.Close()
 	return nil
 }
 
-// chain returns what is attached to a hook, in the order in which it runs.
+// chain returns the programs attached to a hook, in the order in which they run.
 func (a *tcxAttacher) chain(k hook) ([]link.AttachedProgram, error) {
 	q, err := link.QueryPrograms(link.QueryOptions{Target: k.ifindex, Attach: tcxAttachType(k.dir)})
 	if err != nil {
@@ -155,8 +153,8 @@ func isLink(p link.AttachedProgram, id link.ID) bool {
 	return ok && got == id
 }
 
-// first says whether the link is the first of its chain, not counting other
-// instances of raftvip: they either drop a packet or hand it on.
+// first reports whether the link is first in its chain. It skips other raftvip instances, which
+// either drop a packet or pass it to the next program.
 func (a *tcxAttacher) first(k hook, id link.ID) (bool, error) {
 	chain, err := a.chain(k)
 	if err != nil {
@@ -173,8 +171,8 @@ func (a *tcxAttacher) first(k hook, id link.ID) (bool, error) {
 	return false, nil
 }
 
-// isRaftvip says whether a program is one of this package, by its name. The kernel
-// tells only those who have CAP_SYS_ADMIN; to others it is somebody else's.
+// isRaftvip reports whether a program's name marks it as this package's. Reading the name needs
+// CAP_SYS_ADMIN; without that, every program counts as foreign.
 func isRaftvip(id ebpf.ProgramID) bool {
 	p, err := ebpf.NewProgramFromID(id)
 	if err != nil {
@@ -185,7 +183,7 @@ func isRaftvip(id ebpf.ProgramID) bool {
 	return err == nil && strings.HasPrefix(info.Name, programPrefix)
 }
 
-// attach makes a new link at the head of the chain and pins it.
+// attach creates a link at the head of the chain and pins it.
 func (a *tcxAttacher) attach(k hook, p *ebpf.Program, pin string) error {
 	lk, err := link.AttachTCX(link.TCXOptions{
 		Interface: k.ifindex,
@@ -198,7 +196,7 @@ func (a *tcxAttacher) attach(k hook, p *ebpf.Program, pin string) error {
 	}
 	info, err := lk.Info()
 	if err == nil {
-		os.Remove(pin) // The left-over of an interrupted repair.
+		os.Remove(pin) // Left over from an interrupted repair.
 		err = lk.Pin(pin)
 	}
 	if err != nil {
@@ -209,11 +207,11 @@ func (a *tcxAttacher) attach(k hook, p *ebpf.Program, pin string) error {
 	return nil
 }
 
-// reattach puts a new link at the head before it takes the old one away; links
-// cannot be moved. The new link starts with a copy of the program, as the old one
-// still has the original.
+// reattach adds a new link at the head of the chain and then removes the old one, because links
+// cannot be moved. The new link starts with a copy of the program, since the old link still has the
+// original.
 func (a *tcxAttacher) reattach(k hook, old *tcxLink, p *program) error {
-	second, err := p.again()
+	second, err := p.loadCopy()
 	if err != nil {
 		return err
 	}
@@ -222,7 +220,7 @@ func (a *tcxAttacher) reattach(k hook, old *tcxLink, p *program) error {
 		return err
 	}
 	if err := dropLink(old.link); err != nil {
-		return fmt.Errorf("bpf: remove overtaken tcx link: %w", err)
+		return fmt.Errorf("bpf: remove displaced tcx link: %w", err)
 	}
 	l := a.held(k)
 	if err := l.link.Pin(a.path(k)); err != nil {
@@ -231,11 +229,11 @@ func (a *tcxAttacher) reattach(k hook, old *tcxLink, p *program) error {
 	return l.use(p.Program)
 }
 
-// dropLink detaches, unpins and closes. Detaching first makes the end certain: the
-// kernel may put off releasing an unpinned link.
+// dropLink detaches, unpins and closes a link. It detaches explicitly because the kernel may delay
+// releasing an unpinned link.
 func dropLink(lk link.Link) error {
 	if d, ok := lk.(interface{ Detach() error }); ok {
-		// Fails on a link whose device is gone, which has nothing to detach.
+		// This fails if the device is gone, but then there is nothing to detach.
 		_ = d.Detach()
 	}
 	err := lk.Unpin()
@@ -258,7 +256,7 @@ func (a *tcxAttacher) detach(ifindex int, dir direction, _ bool) error {
 	return nil
 }
 
-// finish removes pins that nobody holds and pins the new maps.
+// finish removes the pins of links that this process has not adopted, and pins the new maps.
 func (a *tcxAttacher) finish(m *gateMaps) error {
 	held := map[string]bool{}
 	for k := range a.links {
@@ -268,8 +266,8 @@ func (a *tcxAttacher) finish(m *gateMaps) error {
 	return errors.Join(err, a.pins.pinMaps(m))
 }
 
-// attached looks at the link alone: whether somebody has put a program before it is
-// for the check. Only what is in links is open, so its descriptor is not closed meanwhile.
+// attached checks only the link itself; ensure detects a program that was inserted ahead of it.
+// Holding mu keeps the link in links, so its descriptor stays open.
 func (a *tcxAttacher) attached(ifindex int, dir direction) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -281,7 +279,7 @@ func (a *tcxAttacher) attached(ifindex int, dir direction) error {
 	if err != nil {
 		return fmt.Errorf("bpf: tcx link: %w", err)
 	}
-	// The interface of a link is 0 when it has gone.
+	// The link's interface index becomes 0 when the interface is removed.
 	if t := info.TCX(); t == nil || t.Ifindex != uint32(ifindex) {
 		return errNotAttached
 	}
@@ -299,7 +297,7 @@ func (a *tcxAttacher) close() error {
 	return errors.Join(errs...)
 }
 
-// abandon closes the links; their pins keep them.
+// abandon closes the links. Their pins keep them attached.
 func (a *tcxAttacher) abandon() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -328,7 +326,7 @@ func removePinnedLinks(dir string, match func(name string) bool) error {
 			err = dropLink(lk)
 		}
 		if err != nil {
-			// Without the pin the kernel lets go of whatever it was.
+			// Removing the pin makes the kernel release the object, whatever it is.
 			if rmErr := os.Remove(path); rmErr != nil && !errors.Is(rmErr, os.ErrNotExist) {
 				errs = append(errs, fmt.Errorf("bpf: remove pinned link %s: %w", path, errors.Join(err, rmErr)))
 			}

@@ -7,21 +7,21 @@ import (
 	"slices"
 )
 
-// climb tries the allowed mechanisms in order and keeps the first that attaches to
-// every device and passes its test. Nothing is inferred from versions.
-func (g *Guard) climb() error {
+// selectBackend tries the allowed mechanisms in order. It keeps the first one that attaches to
+// every device and passes its self-test. It infers nothing from kernel versions.
+func (g *Guard) selectBackend() error {
 	inherited, err := g.inherit()
 	if err != nil {
-		g.warn(fmt.Sprintf("what an earlier process has armed cannot all be read, so that only the addresses marked as raftvip's are kept shut: %v", err))
+		g.warn(fmt.Sprintf("cannot read all addresses that an earlier process armed; only addresses marked as raftvip's are kept silent: %v", err))
 	}
 	var (
 		errs   []error
 		failed []backend
 		opened bool
 	)
-	// One that failed half-way may have taken over the programs of an earlier process.
-	// It stays, shut, until another is in its place; where none is, it goes with the
-	// rest of what that process left.
+	// A mechanism that failed half-way may already have replaced the programs of an earlier
+	// process. It stays in place, shut, until another mechanism is attached. If none is, it is
+	// removed later with the rest of that process's state.
 	defer func() {
 		for _, b := range failed {
 			if !opened || !g.attaches() && len(inherited) > 0 {
@@ -30,20 +30,21 @@ func (g *Guard) climb() error {
 			}
 			g.keepPins(b)
 			if err := b.close(); err != nil {
-				g.warn(fmt.Sprintf("remove refused %s: %v", b.kind(), err))
+				g.warn(fmt.Sprintf("cannot remove the unusable mechanism %s: %v", b.kind(), err))
 			}
 		}
 	}()
-	for _, k := range g.opts.Kind.rungs() {
+	for _, k := range g.opts.Kind.candidates() {
 		b, err := g.try(k, inherited)
 		if err == nil {
 			opened = true
-			// Only now that ours is attached may what other mechanisms left go. One that
-			// attaches nothing leaves it until the addresses are gone.
+			// The state of other mechanisms may be removed only now that this one is attached.
+			// Lifetime and Off attach nothing, so they keep that state until the addresses are
+			// gone.
 			if !g.attaches() && len(inherited) > 0 {
 				g.old = inherited
 			} else if err := g.removeOthers(k); err != nil {
-				g.warn(fmt.Sprintf("what an earlier process left could not all be removed: %v", err))
+				g.warn(fmt.Sprintf("cannot remove all state of an earlier process: %v", err))
 			}
 			g.describe()
 			return nil
@@ -54,22 +55,21 @@ func (g *Guard) climb() error {
 		g.refused = append(g.refused, Refusal{Kind: k, Reason: err.Error()})
 		errs = append(errs, fmt.Errorf("%s: %w", k, err))
 	}
-	// What was attached by those that failed is of no use if there is nothing to shut.
+	// The failed mechanisms can be removed if they have no address to keep silent.
 	if len(inherited) == 0 && g.nothingLeft() {
 		opened = true
 	}
-	return fmt.Errorf("guard: nothing works: %w", errors.Join(errs...))
+	return fmt.Errorf("guard: no mechanism works: %w", errors.Join(errs...))
 }
 
-// nothingLeft reports whether no earlier process has left anything armed, as far as
-// this can be known.
+// nothingLeft reports whether it is certain that no address of an earlier process is still on an
+// interface.
 func (g *Guard) nothingLeft() bool {
 	e := survey(g.nl, g.ns, g.opts.PinDir, g.opts.Instance, g.opts.Now)
 	return e.unread == nil && len(stillThere(g.nl, slices.Concat(e.addrs, g.opts.Leftovers))) == 0
 }
 
-// keepPins keeps a refused mechanism from removing the directory that the one in use
-// has its maps in.
+// keepPins prevents a failed mechanism from removing the pin directory of the mechanism in use.
 func (g *Guard) keepPins(b backend) {
 	if bpf, ok := b.(*bpfBackend); ok {
 		if t, ok := bpf.att.(*tcxAttacher); ok && t.pins.path == g.pinPath {
@@ -78,7 +78,8 @@ func (g *Guard) keepPins(b backend) {
 	}
 }
 
-// try opens one mechanism. A backend that comes with an error is to be closed.
+// try opens one mechanism. If it returns both a backend and an error, the caller must close the
+// backend.
 func (g *Guard) try(k Kind, inherited []netip.Addr) (backend, error) {
 	var (
 		b   backend
@@ -113,7 +114,7 @@ func (g *Guard) openBPF(k Kind) (backend, error) {
 		return nil, err
 	}
 	if k == BPFClsact {
-		// Without a bpffs it works as well, but for the note to the next process.
+		// clsact works without a bpffs, but then cannot pin its maps for the next process.
 		pins, err := openPinDir(g.opts.PinDir, g.opts.Instance, g.ns.inode, true)
 		if err == nil {
 			g.pinPath = pins.path
@@ -131,7 +132,7 @@ func (g *Guard) openBPF(k Kind) (backend, error) {
 	return b, nil
 }
 
-// start shuts the inherited addresses and attaches to the devices, in this order.
+// start silences the inherited addresses and only then attaches to the devices.
 func (g *Guard) start(inherited []netip.Addr) error {
 	if err := g.backend.arm(slotInherited, inherited); err != nil {
 		return err
@@ -148,8 +149,8 @@ func (g *Guard) start(inherited []netip.Addr) error {
 	return g.backend.finish()
 }
 
-// probe attaches to the loopback, which is everywhere, so that a mechanism that
-// cannot attach is found out even where there is no device yet.
+// probe attaches to the loopback interface, which always exists. This detects a mechanism that
+// cannot attach even if there is no other device yet.
 func (g *Guard) probe() error {
 	lo, err := g.nl.LinkByName("lo")
 	if err != nil {
@@ -183,9 +184,9 @@ func (g *Guard) removeOthers(k Kind) error {
 	return errors.Join(errs...)
 }
 
-// retire removes the guard of an earlier process, which was left to keep its
-// addresses shut, when they are gone but for those that are about to be armed anew.
-// It does nothing if there is none.
+// retire removes an earlier process's guard that was kept to silence its addresses. It does so once
+// all those addresses are gone, ignoring the ones in arming. It does nothing if there is no such
+// guard.
 func (g *Guard) retire(arming []netip.Addr) error {
 	g.arming.Lock()
 	old := slices.DeleteFunc(slices.Clone(g.old), func(a netip.Addr) bool { return slices.Contains(arming, a) })
@@ -196,7 +197,7 @@ func (g *Guard) retire(arming []netip.Addr) error {
 	}
 	if there := stillThere(g.nl, old); len(there) > 0 {
 		if len(arming) > 0 {
-			return fmt.Errorf("the guard of an earlier process keeps %v shut, still on an interface: %w", there, ErrAddressLeft)
+			return fmt.Errorf("the guard of an earlier process still silences %v, which is on an interface: %w", there, ErrAddressLeft)
 		}
 		return nil
 	}
@@ -221,9 +222,9 @@ func (g *Guard) describe() {
 	}
 	switch k {
 	case NFT:
-		g.warn("guard nft is weaker than eBPF: whoever flushes the ruleset opens it, and on a busy machine a lease below 1 s may lapse although the owner is well")
+		g.warn("guard nft is weaker than eBPF: flushing the nftables ruleset disables it, and on a busy machine a lease shorter than 1 s may expire although the owner is healthy")
 	case Lifetime:
-		g.warn("guard lifetime is weaker than eBPF: after a lease two nodes may answer for seconds")
+		g.warn("guard lifetime is weaker than eBPF: two nodes may answer for several seconds after a lease expires")
 	case Off:
 		g.warn("guard off: a stopped or dead daemon leaves its addresses answering, and two nodes may answer")
 	}
