@@ -13,8 +13,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/cluster/lease"
 	"github.com/raftvip/raftvip/cluster/state"
@@ -315,108 +313,6 @@ func minHeartbeat(lateness time.Duration) time.Duration {
 	return time.Duration(float64(lateness) / (lease.Margin / 2)).Round(time.Millisecond)
 }
 
-// Run works until ctx ends, then releases, hands over, and returns. ready is
-// called once everything listens and ownership has been looked at.
-func (d *Daemon) Run(ctx context.Context, ready func()) error {
-	defer d.close()
-	if d.node == nil {
-		return d.runStandalone(ctx, ready)
-	}
-	ln, err := configfile.ListenSocket(d.begun, d.log)
-	if err != nil {
-		return err
-	}
-	defer d.observers.ServeHooks()()
-	ctx, d.leave = context.WithCancel(ctx)
-	defer d.leave()
-
-	// The order of the end: ownership is released and handed over first, while
-	// everything still works; then the addresses are confirmed gone, and notify_stop has
-	// run; then the cluster is left; the guard goes last.
-	ownerCtx := ctx
-	keeperCtx, stopKeeper := context.WithCancel(context.WithoutCancel(ctx))
-	defer stopKeeper()
-	nodeCtx, stopNode := context.WithCancel(context.WithoutCancel(ctx))
-	defer stopNode()
-
-	// A part that fails ends the daemon in the same order.
-	var failures errs
-	part := func(name string, f func() error) func() error {
-		return func() error {
-			if err := f(); err != nil {
-				failures.add(fmt.Errorf("%s: %w", name, err))
-			}
-			d.leave()
-			return nil
-		}
-	}
-	var owners, keepers, nodes errgroup.Group
-	nodes.Go(part("cluster", func() error { return d.node.Run(nodeCtx) }))
-	nodes.Go(part("control socket", func() error { return api.Serve(nodeCtx, ln, audit.Requests(d.log, d.socket)) }))
-	nodes.Go(part("page", func() error { d.observers.ServePage(nodeCtx); return nil }))
-	nodes.Go(part("configuration file", func() error { d.awaitFile(nodeCtx); <-nodeCtx.Done(); return nil }))
-	nodes.Go(part("own address", func() error { d.reached.Run(nodeCtx); return nil }))
-	nodes.Go(part("base", func() error { d.file.Follow(nodeCtx); return nil }))
-	nodes.Go(part("quorum", func() error { d.server.WatchQuorum(nodeCtx); return nil }))
-	nodes.Go(part("dead nodes", func() error { d.server.RemoveDead(nodeCtx); return nil }))
-	if k := d.kernel; !k.Witness() {
-		keepers.Go(part("addresses", func() error { return k.Keeper.Run(keeperCtx) }))
-		keepers.Go(part("claims", func() error { return d.claims.Run(keeperCtx) }))
-		keepers.Go(part("hearing", func() error { return k.Hearing.Run(keeperCtx, k.Host) }))
-		keepers.Go(part("interfaces", func() error { k.Links.Run(keeperCtx); return nil }))
-		keepers.Go(part("routes", func() error { return d.observers.Routes.Run(keeperCtx) }))
-		keepers.Go(part("guard", func() error { return k.Guard.Run(keeperCtx) }))
-		keepers.Go(part("virtual MAC addresses", func() error { k.VMACs.Run(keeperCtx, d.look); return nil }))
-	}
-	if d.plain != nil {
-		owners.Go(part("vrrp only", func() error { return d.plain.Run(ownerCtx) }))
-	}
-	owners.Go(part("checks", func() error { return d.checks.Run(ownerCtx) }))
-	owners.Go(part("owner", func() error { return d.seats.Run(ownerCtx, keeperCtx, nodeCtx) }))
-	owners.Go(part("ready", func() error {
-		d.announceReady(ownerCtx, ready)
-		<-ownerCtx.Done()
-		return nil
-	}))
-	released := make(chan struct{})
-	keepers.Go(func() error { d.observers.Hooks.Run(ownerCtx, released); return nil })
-	keepers.Go(func() error { d.observers.Announcers.Run(released); return nil })
-
-	owners.Wait()
-	if d.Again() {
-		systemd.Alive() // the next one says so when its loops turn
-	} else {
-		systemd.Stopping()
-	}
-	close(released)
-	stopKeeper()
-	keepers.Wait()
-	d.seats.WaitReleased()
-	stopNode()
-	nodes.Wait()
-	d.seats.WaitRecorded()
-	return failures.join()
-}
-
-// Again tells, when Run has ended, that the data directory has become another node's, and
-// that a new daemon is to go on with that.
-func (d *Daemon) Again() bool { return d.again.Load() }
-
-// announceReady tells systemd and the caller when the loop has turned once.
-func (d *Daemon) announceReady(ctx context.Context, ready func()) {
-	for !d.seats.HasTurned() {
-		select {
-		case <-time.After(5 * time.Millisecond):
-		case <-ctx.Done():
-			return
-		}
-	}
-	systemd.Ready()
-	if ready != nil {
-		ready()
-	}
-}
-
 // close closes what New opened. The fields stay: a request whose connection was cut may
 // still be looking at them, and then gets an error.
 func (d *Daemon) close() {
@@ -460,28 +356,8 @@ func nodeHint(err error) error {
 		return api.WithHint(err, "choose another address with listen in the raft block, or find who has it with: ss -ltnp")
 	case errors.As(err, &moved):
 		return api.WithHint(err, `if its node runs nowhere else any more: raftvip node move-here; else join this machine as a node of its own, with an empty data dir`)
-	case errors.Is(err, store.ErrRolledBack):
-		return api.WithHint(err, `this node must not vote under its old identity: move the data dir away and come back with "raftvip join --replace" (with peers and secret_file, just start it)`)
-	case errors.Is(err, store.ErrLogLost):
+	case errors.Is(err, store.ErrRolledBack), errors.Is(err, store.ErrLogLost):
 		return api.WithHint(err, `this node must not vote under its old identity: move the data dir away and come back with "raftvip join --replace" (with peers and secret_file, just start it)`)
 	}
 	return err
-}
-
-// errs gathers errors from several goroutines.
-type errs struct {
-	mu  sync.Mutex
-	all []error
-}
-
-func (e *errs) add(err error) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.all = append(e.all, err)
-}
-
-func (e *errs) join() error {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return errors.Join(e.all...)
 }

@@ -3,21 +3,15 @@ package daemon
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"slices"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/server"
-	"github.com/raftvip/raftvip/internal/server/audit"
-	"github.com/raftvip/raftvip/internal/sys/systemd"
 	"github.com/raftvip/raftvip/vip/guard"
 )
 
@@ -74,64 +68,10 @@ func (d *Daemon) look() {
 	}
 }
 
-// runStandalone is Run of a daemon without a cluster.
-func (d *Daemon) runStandalone(ctx context.Context, ready func()) error {
-	ln, err := configfile.ListenSocket(d.begun, d.log)
-	if err != nil {
-		return err
-	}
-	defer d.observers.ServeHooks()()
-	ctx, d.leave = context.WithCancel(ctx)
-	defer d.leave()
-	// The socket answers until the addresses are gone.
-	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
-	defer stopServing()
-	var failures errs
-	part := func(name string, f func() error) func() error {
-		return func() error {
-			if err := f(); err != nil {
-				failures.add(fmt.Errorf("%s: %w", name, err))
-			}
-			d.leave()
-			return nil
-		}
-	}
-	var parts, servers errgroup.Group
-	servers.Go(part("control socket", func() error { return api.Serve(serving, ln, audit.Requests(d.log, d.socket)) }))
-	servers.Go(part("page", func() error { d.observers.ServePage(serving); return nil }))
-	servers.Go(part("configuration file", func() error { d.awaitFile(serving); <-serving.Done(); return nil }))
-	servers.Go(part("hearing", func() error { return d.kernel.Hearing.Run(serving, d.kernel.Host) }))
-	servers.Go(part("routes", func() error { return d.observers.Routes.Run(serving) }))
-	servers.Go(part("interfaces", func() error { d.kernel.Links.Run(serving); return nil }))
-	parts.Go(part("vrrp only", func() error { return d.plain.Run(ctx) }))
-	parts.Go(part("checks", func() error { return d.checks.Run(ctx) }))
-	parts.Go(part("ready", func() error { d.minds(ctx, ready); return nil }))
-	released := make(chan struct{})
-	servers.Go(func() error { d.observers.Hooks.Run(ctx, released); return nil })
-	parts.Wait()
-	systemd.Stopping()
-	close(released)
-	stopServing()
-	servers.Wait()
-	return failures.join()
-}
-
-// minds tells when everything has been looked at once, and passes on what the
-// checks find.
-func (d *Daemon) minds(ctx context.Context, ready func()) {
-	poll := time.NewTicker(5 * time.Millisecond)
-	defer poll.Stop()
-	for !d.plain.Ready() {
-		select {
-		case <-poll.C:
-		case <-ctx.Done():
-			return
-		}
-	}
-	systemd.Ready()
-	if ready != nil {
-		ready()
-	}
+// driveStandalone signals readiness, feeds the watchdog, and wakes the virtual routers when a check
+// changes. In a cluster the ownership loops do that.
+func (d *Daemon) driveStandalone(ctx context.Context, ready func()) {
+	signalReady(ctx, d.plain.Ready, ready)
 	beat := time.NewTicker(time.Second)
 	defer beat.Stop()
 	for {

@@ -1,0 +1,116 @@
+package daemon
+
+import (
+	"context"
+	"net"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/server/audit"
+	"github.com/raftvip/raftvip/internal/sys/systemd"
+)
+
+// readyPoll is how often a starting daemon checks whether its loops have run once.
+const readyPoll = 5 * time.Millisecond
+
+// Run works until ctx ends or a task fails. It then releases the addresses, hands over, and
+// returns. ready is called once everything listens and each ownership loop has run once.
+func (d *Daemon) Run(ctx context.Context, ready func()) error {
+	defer d.close() // the guard is closed last
+	ln, err := configfile.ListenSocket(d.begun, d.log)
+	if err != nil {
+		return err
+	}
+	defer d.observers.ServeHooks()()
+	s := newSupervisor(ctx)
+	d.leave = s.shutDown
+	tasks := d.commonTasks(s, ln)
+	if d.node != nil {
+		tasks = append(tasks, d.clusterTasks(s, ready)...)
+	} else {
+		tasks = append(tasks, task{"ready", phaseOwnership, infallible(func(ctx context.Context) { d.driveStandalone(ctx, ready) })})
+	}
+	return s.run(tasks, d.phaseStopped)
+}
+
+// Again reports, after Run has returned, that the data directory now belongs to another identity.
+// The caller then starts a new daemon with it.
+func (d *Daemon) Again() bool { return d.again.Load() }
+
+// commonTasks are the tasks of a daemon with or without a cluster.
+func (d *Daemon) commonTasks(s *supervisor, ln net.Listener) []task {
+	tasks := []task{
+		{"control socket", phaseCluster, func(ctx context.Context) error { return api.Serve(ctx, ln, audit.Requests(d.log, d.socket)) }},
+		{"status page", phaseCluster, infallible(d.observers.ServePage)},
+		{"configuration file", phaseCluster, infallible(func(ctx context.Context) { d.awaitFile(ctx); <-ctx.Done() })},
+		{"hooks", phaseAddresses, infallible(func(ctx context.Context) {
+			d.observers.Hooks.Run(s.context(phaseOwnership), ctx.Done())
+			<-ctx.Done()
+		})},
+		{"checks", phaseOwnership, d.checks.Run},
+	}
+	if k := d.kernel; !k.Witness() {
+		tasks = append(tasks,
+			task{"link traffic", phaseAddresses, func(ctx context.Context) error { return k.Hearing.Run(ctx, k.Host) }},
+			task{"interfaces", phaseAddresses, infallible(k.Links.Run)},
+			task{"routes", phaseAddresses, d.observers.Routes.Run},
+			task{"vrrp only", phaseOwnership, d.plain.Run},
+		)
+	}
+	return tasks
+}
+
+// clusterTasks are the further tasks of a cluster member.
+func (d *Daemon) clusterTasks(s *supervisor, ready func()) []task {
+	tasks := []task{
+		{"cluster", phaseCluster, d.node.Run},
+		{"node address", phaseCluster, infallible(d.reached.Run)},
+		{"configuration base", phaseCluster, infallible(d.file.Follow)},
+		{"quorum", phaseCluster, infallible(d.server.WatchQuorum)},
+		{"dead nodes", phaseCluster, infallible(d.server.RemoveDead)},
+		{"announcers", phaseAddresses, infallible(func(ctx context.Context) { d.observers.Announcers.Run(ctx.Done()); <-ctx.Done() })},
+		{"owner", phaseOwnership, func(ctx context.Context) error {
+			return d.seats.Run(ctx, s.context(phaseAddresses), s.context(phaseCluster))
+		}},
+		{"ready", phaseOwnership, infallible(func(ctx context.Context) { signalReady(ctx, d.seats.HasTurned, ready); <-ctx.Done() })},
+	}
+	if k := d.kernel; !k.Witness() {
+		tasks = append(tasks,
+			task{"addresses", phaseAddresses, k.Keeper.Run},
+			task{"address conflicts", phaseAddresses, d.claims.Run},
+			task{"guard", phaseAddresses, k.Guard.Run},
+			task{"virtual MAC addresses", phaseAddresses, infallible(func(ctx context.Context) { k.VMACs.Run(ctx, d.look) })},
+		)
+	}
+	return tasks
+}
+
+// phaseStopped does what must happen between two phases of the shutdown.
+func (d *Daemon) phaseStopped(p phase) {
+	switch {
+	case p == phaseOwnership && d.Again():
+		systemd.Alive() // the next daemon reports readiness when its loops run
+	case p == phaseOwnership:
+		systemd.Stopping()
+	case p == phaseAddresses && d.seats != nil:
+		d.seats.WaitReleased()
+	case p == phaseCluster && d.seats != nil:
+		d.seats.WaitRecorded()
+	}
+}
+
+// signalReady notifies systemd and the caller as soon as isReady holds. ready may be nil.
+func signalReady(ctx context.Context, isReady func() bool, ready func()) {
+	for !isReady() {
+		select {
+		case <-time.After(readyPoll):
+		case <-ctx.Done():
+			return
+		}
+	}
+	systemd.Ready()
+	if ready != nil {
+		ready()
+	}
+}
