@@ -20,6 +20,19 @@ type Beats interface {
 	Exchange(group, node, address string, term uint64) (beat.Result, error)
 }
 
+// beatOptions are the parts of Options that concern beats.
+type beatOptions struct {
+	sender   Beats         // Options.Beats
+	lateness time.Duration // Options.Lateness
+}
+
+// leaveBeats removes this group from future beats.
+func (g *Group) leaveBeats() {
+	if g.beats.sender != nil {
+		g.beats.sender.Leave(g.name)
+	}
+}
+
 // A beatSource presents a group to the sender of beats.
 type beatSource struct{ g *Group }
 
@@ -73,7 +86,7 @@ func (t *leaseTransport) receiveBeat(from Speaker, address string, term uint64) 
 	if !t.admits(req) {
 		return beat.Result{Verdict: beat.Failed, Why: errNotMember.Error()}
 	}
-	if err := validate(req, t.own()); err != nil {
+	if err := validate(req, t.group.logView()); err != nil {
 		return beat.Result{Verdict: beat.Failed, Why: err.Error()}
 	}
 	if !t.begin() {
@@ -121,7 +134,7 @@ const HeartbeatSleep = 100
 // change, and the part of the lease that the sink can use.
 func (g *Group) beatPace() time.Duration {
 	promise, length := g.fence.timing()
-	return paceOfBeats(promise, length, g.lateness)
+	return paceOfBeats(promise, length, g.beats.lateness)
 }
 
 // paceOfBeats returns a third of the timeout if the whole lease is usable, and less otherwise.

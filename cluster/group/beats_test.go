@@ -120,7 +120,7 @@ func TestHeartbeatLeavesInABeat(t *testing.T) {
 	r := newRig(t, 1).awake()
 	answer := error(nil)
 	var terms []uint64
-	r.trans.exchange = func(_, _ string, term uint64) (beat.Result, error) {
+	r.group.exchange = func(_, _ string, term uint64) (beat.Result, error) {
 		terms = append(terms, term)
 		return beat.Result{Verdict: beat.Refused, Term: 8}, answer
 	}

@@ -74,7 +74,7 @@ func (g *Group) followerRestarted(term uint64, id string) {
 
 // sendCommitAsync runs sendCommit in the background. If it fails, Raft sends the index later.
 func (g *Group) sendCommitAsync(term uint64, s raft.Server) {
-	g.background(func() { _ = g.sendCommit(term, s) })
+	g.activity.background(func() { _ = g.sendCommit(term, s) })
 }
 
 // sendCommit sends an empty append with the commit index, as an idle Raft leader does. It is

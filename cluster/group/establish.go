@@ -34,16 +34,16 @@ func (g *Group) establish(ctx context.Context) {
 		g.SetTiming(s.Version, s.Heartbeat) // before a lease is computed from it
 	}
 	g.fence.lead(term)
-	Signal(g.led)
-	Signal(g.pace)
-	Signal(g.hear)
-	Signal(g.unbound) // in case the voters were released before
+	Signal(g.wake.renew)
+	Signal(g.wake.pace)
+	Signal(g.wake.lease)
+	Signal(g.wake.released) // in case the voters were released before
 	g.changed.Notify()
 	within += max(g.fence.promiseLeft(g.self), 0) // a sole voter is elected before its promise ends
 	if !g.await(ctx, term, within, "no majority of the voters has acknowledged a heartbeat yet", g.awaitLease) {
 		return
 	}
-	g.gaveUp.Store(false)
+	g.stuck.steppedDown.Store(false)
 	g.setObstacle("")
 }
 
@@ -87,7 +87,7 @@ func (g *Group) confirm(term uint64) {
 		if !g.confirming.begin(s.ID, term) {
 			continue
 		}
-		g.calls.Go(func() {
+		g.activity.calls.Go(func() {
 			defer g.confirming.end(s.ID, term)
 			req := &raft.AppendEntriesRequest{
 				RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(g.self), Addr: self},

@@ -39,7 +39,7 @@ func (g *Group) electFirst(ctx context.Context) {
 			return
 		}
 	}
-	if !g.heir && len(servers) > 1 && !g.trans.sleep(max(g.length()/preferredShare, 2*g.trans.window())) {
+	if !g.election.preferred && len(servers) > 1 && !g.trans.sleep(max(g.length()/preferredShare, 2*g.trans.window())) {
 		return
 	}
 	if !g.fence.neverLed() {
@@ -47,7 +47,7 @@ func (g *Group) electFirst(ctx context.Context) {
 	}
 	g.fence.expireLeader()
 	g.checkLeaderNow()
-	Signal(g.role) // check again in case the election fails
+	Signal(g.wake.role) // check again in case the election fails
 }
 
 // awaitBootstrap polls a voter until it replies for this group.

@@ -5,15 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/raftvip/raftvip/cluster/beat"
 	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/cluster/lease"
 	"github.com/raftvip/raftvip/cluster/raftlog"
@@ -45,62 +41,50 @@ type Standing struct {
 
 // A Group is one Raft group on one node.
 type Group struct {
-	name    string
-	self    string
-	log     *slog.Logger
-	now     func() time.Duration
-	fence   *fence
-	trans   *leaseTransport
-	machine *stateMachine
-	raft    *raft.Raft
-	logs    raft.LogStore
-	leaders chan bool
-	changed *Broadcast
-	// lateness is that of Options.
-	lateness time.Duration
-	peers    PeerCaller
-	// reserve writes a vote ahead; nil for a store that cannot.
-	reserve func(term uint64, candidate []byte) error
+	// These fields do not change after Open.
+	name, self string
+	log        *slog.Logger
+	now        func() time.Duration
+	changed    *Broadcast
+	raft       *raft.Raft
+	logs       raft.LogStore
+	peers      PeerCaller
+	members    func() *state.State // Options.Members, or the group's own state
+	siblings   func() []*Group     // Options.Siblings
+	election   electionOptions
+	beats      beatOptions
+	wake       wakeups
 
-	mu sync.Mutex
-	// release is the last one heard of, and when.
-	release   Release
-	releaseAt time.Duration
-	transfer  bool // a hand-over is under way
-	closing   bool // nothing begins any more that transfers or calls count
+	// Each of these parts synchronizes its own state.
+	fence       *fence
+	trans       *leaseTransport
+	machine     *stateMachine
+	timers      *raftTimers
+	retiming    retiming
+	activity    activity
+	lastRelease lastRelease
+	won         electionWin
+	commitSent  commitSent
+	confirming  confirmations
+	stuck       stuckLeader
+}
 
-	transfers sync.WaitGroup // hand-overs under way
-	calls     sync.WaitGroup // lease messages under way
-	ended     chan struct{}  // closed when the group shuts down: nobody waits for calls then
+// wakeups are the channels that wake the loops of Run. All but leadership are used with Signal.
+type wakeups struct {
+	leadership chan bool     // Raft's NotifyCh
+	role       chan struct{} // Raft's role or leader may have changed: detectLeaderFailure
+	renew      chan struct{} // this node began to lead, or was fenced out: Run
+	pace       chan struct{} // extra heartbeats may be needed: sendExtraHeartbeats
+	lease      chan struct{} // a lease may have begun: watchLease
+	released   chan struct{} // voters may have to renew their promises: retryPromiseRenewal
+}
 
-	retimed func(heartbeat time.Duration)
-	// members is that of Options, or the group's own state.
-	members func() *state.State
-
-	timers     *raftTimers
-	reload     chan struct{} // holds a token during a change of Raft's timeouts
-	won        electionWin
-	commitSent commitSent
-	// unsteady is the instant, by now, up to which Raft's heartbeats may leave at the
-	// pace of before a change.
-	unsteady   atomic.Int64
-	confirming confirmations
-	// leaveBeats has no more beats sent about this group.
-	leaveBeats func()
-	begun      bool // by this process, with a log that nobody had
-	heir       bool // see Options
-	detect     bool // notice a silent leader exactly one timeout after it was heard
-	// role, led, pace, hear and unbound each hold a token after what they are named for: Raft
-	// has another role or leader, this node leads with a lease, heartbeats are to leave
-	// at another pace, a lease has begun, voters are to be bound again.
-	role, led, pace, hear, unbound chan struct{}
-
-	order    func(lost string) []string // that of Options
-	siblings func() []*Group            // that of Options
-	// gaveUp: leadership was given away because this node could not own, and it has not
-	// owned since. obstacle says why it leads and does not own, or is "".
-	gaveUp   atomic.Bool
-	obstacle atomic.Pointer[string]
+func newWakeups() wakeups {
+	signal := func() chan struct{} { return make(chan struct{}, 1) }
+	return wakeups{
+		leadership: make(chan bool, 16),
+		role:       signal(), renew: signal(), pace: signal(), lease: signal(), released: signal(),
+	}
 }
 
 // Options configures a group. Open, Found and Begin take the same options.
@@ -191,27 +175,27 @@ func Open(p Options) (*Group, error) {
 	if p.Begun {
 		f.promise = lease.NewPromise(p.Now()-p.Heartbeat.Promise(), p.Heartbeat.Promise(), term) // already expired
 	}
+	log := p.Log.With("group", p.Name)
 	g := &Group{
-		name: p.Name, self: p.Self, lateness: p.Lateness, logs: p.Logs, log: p.Log.With("group", p.Name), now: p.Now, fence: f,
-		machine: newStateMachine(p.First, p.Changed, p.Log.With("group", p.Name)), leaders: make(chan bool, 16), ended: make(chan struct{}), changed: p.Changed, peers: p.Peers,
-		begun: p.Begun, heir: p.Heir, reserve: p.Reserve, retimed: p.Retimed, order: p.Order, siblings: p.Siblings, reload: make(chan struct{}, 1),
-		role: make(chan struct{}, 1), led: make(chan struct{}, 1), pace: make(chan struct{}, 1), hear: make(chan struct{}, 1), unbound: make(chan struct{}, 1),
+		name: p.Name, self: p.Self, log: log, now: p.Now, changed: p.Changed,
+		logs: p.Logs, peers: p.Peers, siblings: p.Siblings,
+		election: electionOptions{order: p.Order, reserve: p.Reserve, bootstrapped: p.Begun, preferred: p.Heir},
+		beats:    beatOptions{sender: p.Beats, lateness: p.Lateness},
+		wake:     newWakeups(),
+		fence:    f,
+		machine:  newStateMachine(p.First, p.Changed, log),
+		retiming: retiming{notify: p.Retimed},
+		activity: activity{ended: make(chan struct{})},
 	}
 	g.members, g.machine.logs = g.State, p.Logs
 	if p.Members != nil {
 		g.members = p.Members
 		f.member = func(id string) bool { _, ok := p.Members().Nodes[id]; return ok }
 	}
-	g.trans = newLeaseTransport(p.Inner, f, func() time.Duration { promise, _ := f.timing(); return promise })
-	g.trans.diskFault, g.trans.termSaved = g.unable(p.DiskFault), p.TermSaved
-	g.trans.ordinary = func(id string) { g.commitSent.forget(raft.ServerID(id)) }
-	if p.Beats != nil {
-		g.trans.exchange = func(node, address string, term uint64) (beat.Result, error) {
-			return p.Beats.Exchange(p.Name, node, address, term)
-		}
-	}
+	view := &liveView{g: g, diskFault: p.DiskFault, saved: p.TermSaved}
+	g.trans = newLeaseTransport(p.Inner, f, view, func() time.Duration { promise, _ := f.timing(); return promise })
 	config := raftConfig(p.Self, p.Heartbeat.Promise())
-	config.NotifyCh = g.leaders
+	config.NotifyCh = g.wake.leadership
 	config.Logger = raftlog.New(p.RaftLog)
 	var trans raft.Transport = g.trans
 	if p.between != nil {
@@ -238,44 +222,14 @@ func Open(p Options) (*Group, error) {
 	f.readVoters = g.Voters
 	f.mu.Unlock()
 	if p.Order != nil {
-		g.trans.steer, g.detect = g.steeringOf(p.Order), true
+		g.trans.steer = &steering{electorate: groupElectorate{g}}
 	}
-	following := func() bool { return r.State() == raft.Follower }
-	g.trans.following.Store(&following)
-	replicating := func(id raft.ServerID, at raft.ServerAddress) bool {
-		return r.State() == raft.Leader && slices.ContainsFunc(r.GetConfiguration().Configuration().Servers, func(s raft.Server) bool { return s.ID == id && s.Address == at })
-	}
-	g.trans.replicating.Store(&replicating)
-	appended := func(id string) {
-		if !slices.Contains(g.Voters(), id) && g.HasLog(id) {
-			g.changed.Notify()
-		}
-	}
-	g.trans.appended.Store(&appended)
-	view := func() logView {
-		return logView{term: r.CurrentTerm(), commit: max(r.CommitIndex(), r.AppliedIndex()), termAt: g.termAt, snapshot: g.machine.snapshotEnd()}
-	}
-	g.trans.view.Store(&view)
-	g.leaveBeats = func() {}
+	view.opened.Store(true)
 	if p.Beats != nil {
 		p.Beats.Follow(p.Name, beatSource{g})
-		g.leaveBeats = func() { p.Beats.Leave(p.Name) }
 	}
 	g.trans.start()
 	return g, nil
-}
-
-// unable says why this node is not to lead, or "".
-func (g *Group) unable(diskFault func() string) func() string {
-	return func() string {
-		if err := g.machine.stopped(); err != nil {
-			return err.Error()
-		}
-		if diskFault == nil {
-			return ""
-		}
-		return diskFault()
-	}
 }
 
 // openRaft converts the panics with which Raft and bbolt report damaged pages into errors.
@@ -328,10 +282,10 @@ func (g *Group) Run(ctx context.Context) error {
 	loops.Go(func() error { g.retryPromiseRenewal(loopCtx); return nil })
 	loops.Go(func() error { g.sendExtraHeartbeats(loopCtx); return nil })
 	loops.Go(func() error { g.watchLease(loopCtx); return nil })
-	if g.detect {
+	if g.election.order != nil {
 		loops.Go(func() error { g.detectLeaderFailure(loopCtx); return nil })
 	}
-	if g.begun {
+	if g.election.bootstrapped {
 		loops.Go(func() error { g.electFirst(loopCtx); return nil })
 	}
 	cancel := func() {}
@@ -343,27 +297,24 @@ func (g *Group) Run(ctx context.Context) error {
 			cancel()
 			tasks.Wait()
 			// Raft never completes a leadership transfer that is pending at its shutdown.
-			g.mu.Lock()
-			g.closing = true
-			g.mu.Unlock()
-			g.transfers.Wait()
+			g.activity.drainTransfers()
 			// Raft's shutdown waits for its heartbeats, which may be parked in a beat.
 			g.leaveBeats()
 			// Raft closes the transport. Requests must still be answered until then, or Raft's
 			// goroutines would wait for them.
 			err := g.raft.Shutdown().Error()
 			loops.Wait()
-			close(g.ended)
-			g.calls.Wait()
+			close(g.activity.ended)
+			g.activity.calls.Wait()
 			return errors.Join(err, g.trans.Close())
-		case leading := <-g.leaders:
+		case leading := <-g.wake.leadership:
 			if leading {
 				g.won.in(g.raft.CurrentTerm(), g.now())
-				Signal(g.hear)
+				Signal(g.wake.lease)
 			} else {
 				g.leadershipLost()
 			}
-			Signal(g.role)
+			Signal(g.wake.role)
 			cancel()
 			tasks.Wait()
 			if !leading {
@@ -376,10 +327,10 @@ func (g *Group) Run(ctx context.Context) error {
 			tasks.Go(func() error { g.establish(establishing); return nil })
 		case <-observed:
 			g.changed.Notify()
-			Signal(g.role)
-		case <-g.led:
+			Signal(g.wake.role)
+		case <-g.wake.renew:
 		case <-poll.C:
-			Signal(g.role)
+			Signal(g.wake.role)
 			g.sendCommitIndex()
 		}
 		g.fence.renew()
@@ -395,7 +346,7 @@ func (g *Group) Run(ctx context.Context) error {
 func (g *Group) Close() error {
 	g.leaveBeats()
 	err := g.raft.Shutdown().Error()
-	close(g.ended)
+	close(g.activity.ended)
 	return errors.Join(err, g.trans.Close())
 }
 
@@ -432,7 +383,7 @@ func (g *Group) Standing() Standing {
 	term, until := g.fence.until()
 	_, leader := g.raft.LeaderWithID()
 	s := Standing{Group: g.name, Leading: term != 0, Term: term, LeaderID: string(leader), LeaseUntil: until}
-	if why := g.obstacle.Load(); why != nil {
+	if why := g.stuck.obstacle.Load(); why != nil {
 		s.Obstacle = *why
 	}
 	if s.Leading {
@@ -497,7 +448,7 @@ func (g *Group) Streams(nodeID string) int {
 }
 
 // Unfit returns the fault that keeps this node from campaigning, or "".
-func (g *Group) Unfit() string { return g.trans.diskFault() }
+func (g *Group) Unfit() string { return g.trans.group.fault() }
 
 // Raft returns the group's Raft. Raft leadership alone does not permit a node to own addresses.
 func (g *Group) Raft() *raft.Raft { return g.raft }
@@ -514,9 +465,8 @@ func (g *Group) Contact(nodeID string) (time.Duration, bool) { return g.fence.co
 
 // LastRelease returns the last release that this node received, and its age.
 func (g *Group) LastRelease() (Release, time.Duration) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.release, g.now() - g.releaseAt
+	release, at := g.lastRelease.get()
+	return release, g.now() - at
 }
 
 // A HeardLeader is another node from which this node has received messages as leader.
@@ -538,15 +488,15 @@ func (g *Group) HeardLeaders() [2]HeardLeader {
 // Bar fences this node out of the group, because it may no longer use its identity.
 func (g *Group) Bar(why string) {
 	g.fence.fenceOut(why)
-	Signal(g.led)
+	Signal(g.wake.renew)
 	g.changed.Notify()
 }
 
 // Unhold ends the start-up hold; see Options.Held.
 func (g *Group) Unhold() {
 	g.fence.endStartupHold()
-	Signal(g.role)
-	Signal(g.hear)
+	Signal(g.wake.role)
+	Signal(g.wake.lease)
 	g.changed.Notify()
 }
 

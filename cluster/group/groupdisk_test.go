@@ -12,7 +12,7 @@ import (
 func TestFaultyNodeDoesNotStand(t *testing.T) {
 	r := newRig(t, 1).awake()
 	fault := "cannot write the log in /data: no space left on device"
-	r.trans.diskFault = func() string { return fault }
+	r.group.diskFault = func() string { return fault }
 	ask := func() error {
 		return r.trans.RequestPreVote("b", "b", &raft.RequestPreVoteRequest{RPCHeader: from("a"), Term: 2}, &raft.RequestPreVoteResponse{})
 	}

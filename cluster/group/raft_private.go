@@ -24,12 +24,15 @@ const (
 // raftTimers changes the timeouts of a running Raft, which reads its configuration again whenever it
 // sets a timer. Raft.ReloadConfig cannot do this: it does not change LeaderLeaseTimeout, and it
 // requires LeaderLeaseTimeout <= HeartbeatTimeout <= ElectionTimeout. Reads use the public API.
-// Callers must serialize changes.
+// A caller must hold the lock while it changes a timeout.
 type raftTimers struct {
 	raft *raft.Raft
 	conf *atomic.Value // Raft.conf, which holds a raft.Config
 	// follower and leader are Raft.followerNotifyCh and Raft.leaderNotifyCh.
 	follower, leader chan struct{}
+	// token is the lock. A goroutine that waits on a sync.Mutex would stop the virtual clock of
+	// testing/synctest, and Bootstrap holds this lock while it waits for Raft.
+	token chan struct{}
 }
 
 // newRaftTimers finds the private fields of r. It detects a field that was renamed or changed its type.
@@ -50,7 +53,7 @@ func newRaftTimers(r *raft.Raft) (*raftTimers, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &raftTimers{raft: r, conf: conf, follower: *follower, leader: *leader}, nil
+	return &raftTimers{raft: r, conf: conf, follower: *follower, leader: *leader, token: make(chan struct{}, 1)}, nil
 }
 
 // privateField returns a pointer to the named field of r, which must have type T.
@@ -61,6 +64,9 @@ func privateField[T any](r *raft.Raft, name string) (*T, error) {
 	}
 	return (*T)(f.Addr().UnsafePointer()), nil
 }
+
+func (t *raftTimers) lock()   { t.token <- struct{}{} }
+func (t *raftTimers) unlock() { <-t.token }
 
 // timeout returns the group's heartbeat timeout. Raft's ElectionTimeout always equals it.
 func (t *raftTimers) timeout() time.Duration { return t.raft.ReloadableConfig().ElectionTimeout }

@@ -14,7 +14,7 @@ func (t *leaseTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	t.handle.Store(&handle)
 	t.networkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		req, ok := rpc.Command.(*raft.AppendEntriesRequest)
-		if !ok || !t.admits(req) || validate(req, t.own()) != nil || !t.follows(req.Term, speakerOf(rpc, req.ID)) {
+		if !ok || !t.admits(req) || validate(req, t.group.logView()) != nil || !t.follows(req.Term, speakerOf(rpc, req.ID)) {
 			t.receive(rpc)
 			return
 		}
@@ -31,9 +31,8 @@ func (t *leaseTransport) admits(request any) bool {
 
 // follows reports whether Raft's main loop has accepted from as the leader of term.
 func (t *leaseTransport) follows(term uint64, from Speaker) bool {
-	following := t.following.Load()
 	f := t.followed.Load()
-	return f != nil && *f == leaderTerm{term, from.Key()} && following != nil && (*following)()
+	return f != nil && *f == leaderTerm{term, from.Key()} && t.group.isFollower()
 }
 
 // heartbeat passes a heartbeat from the accepted leader to Raft's fast path.
@@ -67,7 +66,7 @@ func (t *leaseTransport) receive(rpc raft.RPC) {
 				rpc.Respond(nil, fmt.Errorf("%w: it caused a panic on this node: %v", errMessage, p))
 			}
 		}()
-		own := t.own()
+		own := t.group.logView()
 		if !t.admits(rpc.Command) {
 			rpc.Respond(nil, errNotMember)
 			return
@@ -82,7 +81,7 @@ func (t *leaseTransport) receive(rpc raft.RPC) {
 			t.fence.heard(req.Term, from)
 			if !isHeartbeat(req) && reachesInto(req, own.snapshot) {
 				defer t.excludeSnapshots()()
-				rpc.Command = afterSnapshot(req, t.own().snapshot)
+				rpc.Command = afterSnapshot(req, t.group.logView().snapshot)
 			}
 			t.pass(rpc, func(r raft.RPCResponse) raft.RPCResponse {
 				r = t.agree(req.Term, r)
@@ -107,7 +106,7 @@ func (t *leaseTransport) receive(rpc raft.RPC) {
 			t.vote(rpc, req)
 		case *raft.TimeoutNowRequest:
 			// Raft would campaign again even if it has already won.
-			if following := t.following.Load(); following != nil && !(*following)() {
+			if !t.group.isFollower() {
 				rpc.Respond(&raft.TimeoutNowResponse{}, nil)
 				return
 			}
@@ -116,14 +115,6 @@ func (t *leaseTransport) receive(rpc raft.RPC) {
 			t.pass(rpc, nil)
 		}
 	}()
-}
-
-// own is the view of this node's log; empty until Raft runs.
-func (t *leaseTransport) own() logView {
-	if view := t.view.Load(); view != nil {
-		return (*view)()
-	}
-	return logView{}
 }
 
 // agree withholds Raft's acknowledgement to the leader of term if this node has since helped a
@@ -140,15 +131,11 @@ func (t *leaseTransport) agree(term uint64, r raft.RPCResponse) raft.RPCResponse
 	case !accepted || r.Error != nil:
 	case !t.fence.agrees(term):
 		return raft.RPCResponse{Error: errLaterTerm}
-	case !t.saved():
+	case !t.group.termSaved():
 		return raft.RPCResponse{Error: errTerm}
 	}
 	return r
 }
-
-// saved tells whether this voter would know the term again after a restart. If not, it
-// consents to nothing in it.
-func (t *leaseTransport) saved() bool { return t.termSaved == nil || t.termSaved() }
 
 // preVote replies to a pre-vote request. A request that arrives shortly before this voter's promise
 // ends is delayed until then, because a rejection would cost the candidate another random timeout.
@@ -196,7 +183,7 @@ func (t *leaseTransport) preVote(rpc raft.RPC, req *raft.RequestPreVoteRequest) 
 
 // mayCampaign reports whether this node could campaign, apart from its promise.
 func (t *leaseTransport) mayCampaign() bool {
-	return t.fence.campaignBlocker() == "" && (t.diskFault == nil || t.diskFault() == "")
+	return t.fence.campaignBlocker() == "" && t.group.fault() == ""
 }
 
 // vote replies to a vote request. While the promise runs, the request does not reach Raft, so

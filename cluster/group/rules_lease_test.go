@@ -153,7 +153,7 @@ func TestAcknowledgementIsWithheld(t *testing.T) {
 func TestNoConsentInATermThatIsNotWritten(t *testing.T) {
 	r := newRig(t, 1).awake()
 	saved := false
-	r.trans.termSaved = func() bool { return saved }
+	r.group.saved = func() bool { return saved }
 	for _, command := range []any{entries(2, "b"), snapshotOf(2, "b")} {
 		if a := r.ask(command); !errors.Is(a.Error, errTerm) {
 			t.Errorf("%T: answered %+v, %v", command, a.Response, a.Error)

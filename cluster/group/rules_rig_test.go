@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/raftvip/raftvip/cluster/beat"
 )
 
 const (
@@ -20,6 +22,7 @@ type rig struct {
 	t     *testing.T
 	fence *fence
 	trans *leaseTransport
+	group *rigGroup
 	sink  *recordingSink
 	net   *rigNet
 	peers []string // voters
@@ -30,6 +33,42 @@ type rig struct {
 	// raft answers what the transport passes on; asked counts.
 	raft  func(command any) any
 	asked []any
+}
+
+// A rigGroup is the groupView of a healthy group with an empty log. Tests set the hooks that they
+// need.
+type rigGroup struct {
+	following, saved func() bool
+	diskFault        func() string
+	exchange         func(node, address string, term uint64) (beat.Result, error)
+	appended         func(node string)
+}
+
+func (g *rigGroup) isFollower() bool    { return g.following != nil && g.following() }
+func (g *rigGroup) termSaved() bool     { return g.saved == nil || g.saved() }
+func (g *rigGroup) logView() logView    { return logView{} }
+func (g *rigGroup) sendingAlone(string) {}
+
+func (g *rigGroup) replicatesTo(raft.ServerID, raft.ServerAddress) bool { return false }
+
+func (g *rigGroup) fault() string {
+	if g.diskFault == nil {
+		return ""
+	}
+	return g.diskFault()
+}
+
+func (g *rigGroup) exchangeBeat(node, address string, term uint64) (beat.Result, error) {
+	if g.exchange == nil {
+		return beat.Result{}, beat.ErrOrdinary
+	}
+	return g.exchange(node, address, term)
+}
+
+func (g *rigGroup) replicated(node string) {
+	if g.appended != nil {
+		g.appended(node)
+	}
 }
 
 // newRig starts a voter's process that has taken part in terms up to term.
@@ -51,9 +90,8 @@ func newRig(t *testing.T, term uint64) *rig {
 		}
 		return nil
 	}
-	r.trans = newLeaseTransport(r.net, r.fence, func() time.Duration { return rigPromise })
-	following := func() bool { r.mu.Lock(); defer r.mu.Unlock(); return r.following }
-	r.trans.following.Store(&following)
+	r.group = &rigGroup{following: func() bool { r.mu.Lock(); defer r.mu.Unlock(); return r.following }}
+	r.trans = newLeaseTransport(r.net, r.fence, r.group, func() time.Duration { return rigPromise })
 	done := make(chan struct{})
 	go func() {
 		for {

@@ -44,7 +44,7 @@ func (g *Group) awaitChange(f raft.Future, wait time.Duration) error {
 	select {
 	case err := <-done:
 		return err
-	case <-g.ended:
+	case <-g.activity.ended:
 		return raft.ErrRaftShutdown
 	case <-time.After(wait + changeWithin):
 		return fmt.Errorf("the change did not take effect within %v: no reply from a majority of the voters", wait+changeWithin)
@@ -59,8 +59,8 @@ func (g *Group) RemoveServer(nodeID string, wait time.Duration) error {
 // Bootstrap bootstraps the open group with this node, at address, as its only voter. It returns
 // raft.ErrCantBootstrap if a log exists.
 func (g *Group) Bootstrap(address string) error {
-	g.reload <- struct{}{}
-	defer func() { <-g.reload }()
+	g.timers.lock()
+	defer g.timers.unlock()
 	timeout := g.timers.timeout()
 	g.timers.setValid(timeout) // bootstrapping validates the timeouts
 	defer g.timers.set(timeout)

@@ -300,7 +300,8 @@ func TestBestNodeWinsAmongManyElections(t *testing.T) {
 			owner := s.owner()
 			term, order := owner.proc.raft.CurrentTerm(), s.order(owner.id)
 			for _, h := range s.hosts {
-				h.proc.group.trans.steer.groups = func() int { return state.MaxGroups }
+				steer := h.proc.group.trans.steer
+				steer.electorate = crowded{steer.electorate}
 				for _, to := range s.hosts {
 					if h != owner && to != owner {
 						s.net.change(h.name, to.name, func(l *simLink) { l.delay = s.hb / 8 })
@@ -399,3 +400,8 @@ func TestNodeWhoseDiskWasSlowCatchesUpAtOnce(t *testing.T) {
 		}
 	})
 }
+
+// crowded is an electorate with as many groups as a cluster may have.
+type crowded struct{ electorate }
+
+func (crowded) groups() int { return state.MaxGroups }

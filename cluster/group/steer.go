@@ -96,7 +96,7 @@ func (g *Group) detectLeaderFailure(ctx context.Context) {
 	for {
 		select {
 		case <-timer.C:
-		case <-g.role:
+		case <-g.wake.role:
 		case <-ctx.Done():
 			return
 		}
@@ -123,8 +123,8 @@ func (g *Group) detectLeaderFailure(ctx context.Context) {
 // checkLeaderNow makes Raft compare its last contact with the leader to the normal timeout at once.
 // The timeout is not relaxed again until a leader is heard.
 func (g *Group) checkLeaderNow() {
-	g.reload <- struct{}{}
-	defer func() { <-g.reload }()
+	g.timers.lock()
+	defer g.timers.unlock()
 	g.timers.set(g.timers.timeout())
 	g.timers.wake()
 }
@@ -132,8 +132,8 @@ func (g *Group) checkLeaderNow() {
 // relaxTimeout lengthens Raft's follower timeout while the leader is healthy. detectLeaderFailure
 // does that job instead. Raft's timers would wake an idle node twice per timeout for each group.
 func (g *Group) relaxTimeout() {
-	g.reload <- struct{}{}
-	defer func() { <-g.reload }()
+	g.timers.lock()
+	defer g.timers.unlock()
 	if !g.timers.relaxed() {
 		g.timers.relax()
 	}
@@ -141,8 +141,8 @@ func (g *Group) relaxTimeout() {
 
 // restoreTimeout undoes relaxTimeout, because a leader paces its heartbeats by the same timeout.
 func (g *Group) restoreTimeout() {
-	g.reload <- struct{}{}
-	defer func() { <-g.reload }()
+	g.timers.lock()
+	defer g.timers.unlock()
 	if g.timers.relaxed() {
 		g.timers.set(g.timers.timeout())
 		g.timers.wake()
@@ -152,10 +152,8 @@ func (g *Group) restoreTimeout() {
 // awaitCampaignTurn waits until this node may request pre-votes. It returns an error if the node
 // must not campaign: a leader is back, other nodes go first, or this node cannot persist its state.
 func (t *leaseTransport) awaitCampaignTurn() error {
-	if t.diskFault != nil {
-		if fault := t.diskFault(); fault != "" {
-			return fmt.Errorf("%w: %s", errDisk, fault)
-		}
+	if fault := t.group.fault(); fault != "" {
+		return fmt.Errorf("%w: %s", errDisk, fault)
 	}
 	s := t.steer
 	if s == nil {
@@ -319,42 +317,56 @@ func (t *leaseTransport) sleep(d time.Duration) bool {
 	}
 }
 
-// A steering is what the transport asks to steer an election.
+// electionOptions are the parts of Options that concern elections.
+type electionOptions struct {
+	order        func(lost string) []string                // Options.Order
+	reserve      func(term uint64, candidate []byte) error // Options.Reserve
+	bootstrapped bool                                      // Options.Begun
+	preferred    bool                                      // Options.Heir
+}
+
+// steering is the transport's state for ordering the candidates.
 type steering struct {
-	// order returns the nodes that may own, best first, without the lost leader.
-	order func() []string
-	// voters returns the number of voters, and groups that of the ownership groups beside the
-	// default one.
-	voters, groups func() int
-	// leaderless makes Raft forget a leader that this voter is not bound to any
-	// more, and waits a moment until it has.
-	dropStaleLeader func()
-	// standing tells whether Raft is a candidate; end returns where its log ends.
-	isCandidate func() bool
-	end         func() (term, index uint64)
-	// aheadAt is when a candidate with an older log has last asked, or 0.
+	electorate
+	// aheadAt is when a candidate with an older log last sent a request, or 0.
 	aheadAt atomic.Int64
 }
 
-// steeringOf makes a group's steering.
-func (g *Group) steeringOf(order func(lost string) []string) *steering {
-	return &steering{
-		order: func() []string {
-			if g.begun && g.fence.neverLed() {
-				return nil // nobody has said yet what it could do for a new group
-			}
-			g.fence.mu.Lock()
-			lost, _ := g.fence.promise.Holder()
-			g.fence.mu.Unlock()
-			return order(nodeOf(lost))
-		},
-		voters:          func() int { return len(g.Voters()) },
-		groups:          func() int { return len(g.members().Groups) },
-		dropStaleLeader: g.dropStaleLeader,
-		isCandidate:     func() bool { return g.raft.State() == raft.Candidate },
-		end:             g.end,
-	}
+// An electorate is what steering needs from the group.
+type electorate interface {
+	// order returns the eligible nodes, best first, without the lost leader.
+	order() []string
+	// voters returns the number of voters.
+	voters() int
+	// groups returns the number of ownership groups, without the default group.
+	groups() int
+	// isCandidate reports whether Raft is a candidate.
+	isCandidate() bool
+	// end returns the term and index of the last log entry.
+	end() (term, index uint64)
+	// dropStaleLeader is Group.dropStaleLeader.
+	dropStaleLeader()
 }
+
+// A groupElectorate is the electorate of an open Group.
+type groupElectorate struct{ g *Group }
+
+func (e groupElectorate) order() []string {
+	g := e.g
+	if g.election.bootstrapped && g.fence.neverLed() {
+		return nil // no node has reported its priority for a new group yet
+	}
+	g.fence.mu.Lock()
+	lost, _ := g.fence.promise.Holder()
+	g.fence.mu.Unlock()
+	return g.election.order(nodeOf(lost))
+}
+
+func (e groupElectorate) voters() int               { return len(e.g.Voters()) }
+func (e groupElectorate) groups() int               { return len(e.g.members().Groups) }
+func (e groupElectorate) isCandidate() bool         { return e.g.raft.State() == raft.Candidate }
+func (e groupElectorate) end() (term, index uint64) { return e.g.end() }
+func (e groupElectorate) dropStaleLeader()          { e.g.dropStaleLeader() }
 
 // dropStaleLeader makes Raft forget a leader to which this voter's promise has ended, and waits
 // briefly until it has. The fence records contact when a message arrives, but Raft only after

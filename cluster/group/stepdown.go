@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -81,7 +82,7 @@ func (g *Group) watchLease(ctx context.Context) {
 	for {
 		select {
 		case <-timer.C:
-		case <-g.hear:
+		case <-g.wake.lease:
 		case <-ctx.Done():
 			return
 		}
@@ -159,7 +160,7 @@ func (g *Group) beginStepDown(term uint64, reason string) (send func(context.Con
 	if len(others) == 0 {
 		return func(context.Context) {}
 	}
-	end, ok := g.beginTransfer()
+	end, ok := g.activity.beginTransfer()
 	if !ok {
 		return func(context.Context) {}
 	}
@@ -180,7 +181,7 @@ func (g *Group) beginStepDown(term uint64, reason string) (send func(context.Con
 		}
 		calls.Wait() // so that no release is sent after a voter has renewed its promise
 		end()
-		Signal(g.unbound)
+		Signal(g.wake.released)
 		g.changed.Notify()
 	}
 }
@@ -188,8 +189,8 @@ func (g *Group) beginStepDown(term uint64, reason string) (send func(context.Con
 // successor returns the voter that should campaign: the best among those with the longest log.
 func (g *Group) successor(term uint64, others []raft.Server) raft.Server {
 	var order []string
-	if g.order != nil {
-		order = g.order(g.self)
+	if g.election.order != nil {
+		order = g.election.order(g.self)
 	}
 	rank := func(s raft.Server) int {
 		if i := slices.Index(order, string(s.ID)); i >= 0 {
@@ -224,13 +225,21 @@ func (g *Group) await(ctx context.Context, term uint64, within time.Duration, ob
 	}
 }
 
+// stuckLeader records that this node was elected but could not obtain a lease.
+type stuckLeader struct {
+	// steppedDown is set if the node stepped down for that reason and has not owned since.
+	steppedDown atomic.Bool
+	// obstacle says why the node leads but does not own. Nil and "" mean that nothing is wrong.
+	obstacle atomic.Pointer[string]
+}
+
 // stepDownStuck steps down in a term in which this node cannot own. If no node can own, leadership
 // must not circulate. So a node that has not owned since it last stepped down stays leader until
 // the retry. The exception is a node that has since followed a leader for longer than a
 // stuck leader would have lasted, because the situation has then changed.
 func (g *Group) stepDownStuck(ctx context.Context, term uint64, obstacle string, retry bool) {
 	g.setObstacle(obstacle)
-	if g.gaveUp.Swap(true) && !retry && g.fence.followed() < 2*g.establishTimeout() {
+	if g.stuck.steppedDown.Swap(true) && !retry && g.fence.followed() < 2*g.establishTimeout() {
 		g.log.Warn("re-elected after stepping down, but still cannot own addresses", "term", term, "reason", obstacle)
 		return
 	}
@@ -246,7 +255,7 @@ func (g *Group) nameOf(id string) string {
 }
 
 func (g *Group) setObstacle(why string) {
-	if old := g.obstacle.Swap(&why); old == nil || *old != why {
+	if old := g.stuck.obstacle.Swap(&why); old == nil || *old != why {
 		g.changed.Notify()
 	}
 }

@@ -2,11 +2,19 @@ package group
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/lease"
 	"github.com/raftvip/raftvip/cluster/state"
 )
+
+// retiming holds what follows from a change of the heartbeat timeout.
+type retiming struct {
+	notify func(heartbeat time.Duration) // Options.Retimed
+	// unsteady is the instant until which Raft may still send heartbeats at the previous pace.
+	unsteady atomic.Int64
+}
 
 // SetTiming applies the heartbeat setting from the given version of the replicated state. It
 // ignores a version that is older than one already applied.
@@ -16,9 +24,9 @@ import (
 // with extra heartbeats.
 func (g *Group) SetTiming(version uint64, h state.HeartbeatSetting) {
 	g.fence.setTiming(version, h.Promise(), lease.Length(h.Counted()))
-	Signal(g.pace)
-	g.reload <- struct{}{}
-	defer func() { <-g.reload }()
+	Signal(g.wake.pace)
+	g.timers.lock()
+	defer g.timers.unlock()
 	heartbeat, _ := g.fence.timing() // a later caller may have overtaken this one
 	was := g.timers.timeout()
 	if was == heartbeat {
@@ -26,14 +34,14 @@ func (g *Group) SetTiming(version uint64, h state.HeartbeatSetting) {
 	}
 	// Raft may still sleep for up to a fifth of the old timeout before its next heartbeat, and no
 	// acknowledgement supports the new lease yet.
-	g.unsteady.Store(int64(g.now() + max(was, heartbeat)))
+	g.retiming.unsteady.Store(int64(g.now() + max(was, heartbeat)))
 	g.timers.set(heartbeat)
 	g.timers.wake()
-	Signal(g.role)
-	if g.retimed != nil {
-		g.retimed(heartbeat)
+	Signal(g.wake.role)
+	if g.retiming.notify != nil {
+		g.retiming.notify(heartbeat)
 	}
-	Signal(g.pace)
+	Signal(g.wake.pace)
 }
 
 // paceShare is the number of extra heartbeats per lease, while Raft's own are too rare.
@@ -57,7 +65,7 @@ func (g *Group) sendExtraHeartbeats(ctx context.Context) {
 	for {
 		select {
 		case <-timer.C:
-		case <-g.pace:
+		case <-g.wake.pace:
 		case <-ctx.Done():
 			return
 		}
@@ -65,7 +73,7 @@ func (g *Group) sendExtraHeartbeats(ctx context.Context) {
 		if term, until := g.fence.until(); term != 0 {
 			var beat bool
 			promise, length := g.fence.timing()
-			if beat, next = needsExtraHeartbeat(g.now(), until, promise, length, time.Duration(g.unsteady.Load())); beat && g.leads(term) {
+			if beat, next = needsExtraHeartbeat(g.now(), until, promise, length, time.Duration(g.retiming.unsteady.Load())); beat && g.leads(term) {
 				g.confirm(term)
 			}
 		}

@@ -51,7 +51,7 @@ func (g *Group) Prepared(r Release) error {
 			return err
 		}
 	}
-	if g.reserve == nil {
+	if g.election.reserve == nil {
 		return nil
 	}
 	servers := g.raft.GetConfiguration().Configuration().Servers
@@ -63,7 +63,7 @@ func (g *Group) Prepared(r Release) error {
 		candidate = g.trans.EncodePeer(raft.ServerID(g.self), g.trans.LocalAddr())
 	}
 	written := make(chan error, 1)
-	if !g.background(func() { written <- g.reserve(r.Term+1, candidate) }) {
+	if !g.activity.background(func() { written <- g.election.reserve(r.Term+1, candidate) }) {
 		return state.Refuse(state.CodeNotReady, "", "this node is stopping")
 	}
 	select {
@@ -103,7 +103,7 @@ func (g *Group) reachesMajority() error {
 		return nil
 	}
 	asked := make(chan error, 1)
-	if !g.background(func() {
+	if !g.activity.background(func() {
 		_, err := g.call(context.Background(), others, "", min(g.callWait()/2, reachMax), func(_ context.Context, s raft.Server) error {
 			return g.trans.warm(s.ID, s.Address)
 		})
@@ -136,23 +136,30 @@ func idsOf(servers []raft.Server) []string {
 	return ids
 }
 
-// background begins f, which ends before the group does; false if that is ending.
-func (g *Group) background(f func()) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if !g.closing {
-		g.calls.Go(f)
-	}
-	return !g.closing
+// lastRelease records the last release that this node received.
+type lastRelease struct {
+	mu      sync.Mutex
+	release Release
+	at      time.Duration
+}
+
+func (l *lastRelease) set(r Release, at time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.release, l.at = r, at
+}
+
+func (l *lastRelease) get() (r Release, at time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.release, l.at
 }
 
 // Released is the voter's side of a leadership transfer. The target campaigns at once: the release
 // takes the place of TimeoutNow. If the target cannot campaign, its promise still ends, and it
 // returns the reason. The leader then withdraws the release without waiting for an election.
 func (g *Group) Released(r Release) error {
-	g.mu.Lock()
-	g.release, g.releaseAt = r, g.now()
-	g.mu.Unlock()
+	g.lastRelease.set(r, g.now())
 	g.fence.releaseReceived(r.Term, r.Seq)
 	// Other voters yield to the target, and the target delays its pre-votes to other candidates.
 	if r.To != g.self {
@@ -179,7 +186,7 @@ func (g *Group) Released(r Release) error {
 
 // Rebound is the voter's side of withdrawing a release: it renews the promise, or returns false.
 func (g *Group) Rebound(r Release, from string) bool {
-	return g.trans.saved() && g.fence.renewPromise(r.Term, r.Seq, from)
+	return g.trans.group.termSaved() && g.fence.renewPromise(r.Term, r.Seq, from)
 }
 
 // checkTransfer returns what a transfer to a voter needs. It refuses if the transfer would be slow.
@@ -209,20 +216,17 @@ func (g *Group) checkTransfer(ctx context.Context, to string) (term uint64, targ
 //
 // Prepare commits nobody to anything. Call Transfer next.
 func (g *Group) Prepare(ctx context.Context, to string) error {
-	g.mu.Lock()
-	if g.closing {
-		g.mu.Unlock()
+	end, ok := g.activity.beginPrepare()
+	if !ok {
 		return state.Refuse(state.CodeNotLeader, "", "this node is stopping")
 	}
-	g.transfers.Add(1)
-	g.mu.Unlock()
-	defer g.transfers.Done()
+	defer end()
 	term, target, others, err := g.checkTransfer(ctx, to)
 	if err != nil {
 		return err
 	}
 	release := Release{Group: g.name, Term: term, From: g.self, To: to}
-	g.background(func() {
+	g.activity.background(func() {
 		if err := g.Prepared(release); err != nil {
 			g.log.Debug("cannot write the vote ahead", "error", err)
 		}
@@ -247,7 +251,7 @@ func (g *Group) Prepare(ctx context.Context, to string) error {
 // start Raft's transfer, then release the voters, which also makes the target campaign. If the
 // transfer fails, the voters renew their promises and the lease returns.
 func (g *Group) Transfer(ctx context.Context, to, reason string, manual bool) error {
-	end, ok := g.beginTransfer()
+	end, ok := g.activity.beginTransfer()
 	if !ok {
 		return state.Refuse(state.CodeTransfer, "try again in a moment", "a leadership transfer is already in progress")
 	}
@@ -278,27 +282,9 @@ func (g *Group) Transfer(ctx context.Context, to, reason string, manual bool) er
 		return nil
 	}
 	stop()
-	Signal(g.unbound) // retry the voters that do not reply now
+	Signal(g.wake.released) // retry the voters that do not reply now
 	g.renewPromises(context.WithoutCancel(ctx), release, func(string) bool { return true })
 	return state.Refuse(state.CodeTransfer, `the owner has not changed; see "raftvip status"`, "transfer leadership to %s: %s", g.nameOf(to), err)
-}
-
-// beginTransfer notes that leadership is being given to somebody, which one at a time
-// may do, and not when the group closes (false). end says that it is over.
-func (g *Group) beginTransfer() (end func(), ok bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.transfer || g.closing {
-		return nil, false
-	}
-	g.transfer = true
-	g.transfers.Add(1)
-	return func() {
-		g.mu.Lock()
-		g.transfer = false
-		g.mu.Unlock()
-		g.transfers.Done()
-	}, true
 }
 
 // A pendingTransfer is the part of a transfer that starts when Raft calls TimeoutNow. Raft may call
@@ -379,9 +365,9 @@ func (g *Group) callWait() time.Duration { return max(g.length(), 100*time.Milli
 // and waits for them.
 func (g *Group) call(ctx context.Context, voters []raft.Server, target string, within time.Duration, send func(context.Context, raft.Server) error) (stop func(), err error) {
 	calls, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
-	g.calls.Go(func() {
+	g.activity.calls.Go(func() {
 		select {
-		case <-g.ended:
+		case <-g.activity.ended:
 			cancel()
 		case <-calls.Done():
 		}
@@ -395,7 +381,7 @@ func (g *Group) call(ctx context.Context, voters []raft.Server, target string, w
 	for _, s := range voters {
 		sent.Go(func() { answers <- answer{string(s.ID), send(calls, s)} })
 	}
-	g.calls.Go(func() { sent.Wait(); cancel() })
+	g.activity.calls.Go(func() { sent.Wait(); cancel() })
 	// A finished call cannot open a new connection. So a voter that renews its promise and then
 	// restarts cannot receive this release afterwards.
 	stop = func() { cancel(); sent.Wait() }
@@ -454,7 +440,7 @@ func (g *Group) renewPromises(ctx context.Context, r Release, ask func(id string
 			asked <- struct{}{}
 		})
 	}
-	g.calls.Go(func() { calls.Wait(); cancel() })
+	g.activity.calls.Go(func() { calls.Wait(); cancel() })
 	for range n {
 		<-asked
 		if _, until := g.fence.until(); until > g.now() {
@@ -470,7 +456,7 @@ func (g *Group) renewPromises(ctx context.Context, r Release, ask func(id string
 func (g *Group) retryPromiseRenewal(ctx context.Context) {
 	for {
 		select {
-		case <-g.unbound:
+		case <-g.wake.released:
 		case <-ctx.Done():
 			return
 		}
@@ -479,15 +465,17 @@ func (g *Group) retryPromiseRenewal(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		g.mu.Lock()
-		term, seq, released := g.fence.releasedVoters()
-		under := g.transfer
-		g.mu.Unlock()
+		var (
+			term, seq uint64
+			released  []string
+		)
+		// One consistent read: the release of a running transfer must not be withdrawn.
+		transferring := g.activity.transferringDuring(func() { term, seq, released = g.fence.releasedVoters() })
 		if len(released) == 0 {
 			continue
 		}
-		Signal(g.unbound) // check again later
-		if !under {
+		Signal(g.wake.released) // check again later
+		if !transferring {
 			since := g.now() - g.length()
 			g.renewPromises(ctx, Release{Group: g.name, Term: term, Seq: seq, From: g.self}, func(id string) bool { return g.trans.answeredSince(id, since) })
 		}

@@ -40,24 +40,21 @@ type networkTransport interface {
 type leaseTransport struct {
 	networkTransport
 	fence *fence
-	// exchange has a heartbeat sent with the next beat to a node, and returns the answer;
-	// nil where there are no beats.
-	exchange func(node, address string, term uint64) (beat.Result, error)
-	// handle is Raft's handler of heartbeats; nil until Raft runs.
-	handle atomic.Pointer[func(raft.RPC)]
-	// promise is the heartbeat timeout, for how long a vote may be held back.
+	group groupView
+	// promise returns the heartbeat timeout, from which the delays of votes are derived.
 	promise func() time.Duration
-	// steer is nil where elections are left to Raft's timers.
+	// steer is nil if Raft's own timers decide who campaigns.
 	steer *steering
-	// DiskFault is that of Options.
-	diskFault func() string
-	// TermSaved is that of Options.
-	termSaved func() bool
-	// following tells whether Raft is a follower now; nil until Raft runs.
-	following atomic.Pointer[func() bool]
-	// followed is the leader and term that Raft has accepted through its main
-	// loop; only their heartbeats may take the fast path.
+
+	// handle is Raft's heartbeat handler. It is nil until Raft runs.
+	handle atomic.Pointer[func(raft.RPC)]
+	// followed is the leader and term that Raft's main loop has accepted. Only their heartbeats
+	// may take the fast path.
 	followed atomic.Pointer[leaderTerm]
+	// acked records what other nodes have acknowledged. It is nil until Group.Watch is called.
+	acked atomic.Pointer[*identity.Holders]
+	// transfer is the leadership transfer in progress, or nil.
+	transfer atomic.Pointer[pendingTransfer]
 
 	consumer chan raft.RPC
 	done     chan struct{}
@@ -66,38 +63,16 @@ type leaseTransport struct {
 	closed bool
 	wg     sync.WaitGroup
 
-	// replicating tells whether Raft leads and a node at an address is one of its members; nil
-	// until Raft runs.
-	replicating atomic.Pointer[func(raft.ServerID, raft.ServerAddress) bool]
+	answersMu sync.Mutex // guards the three maps, whose keys are node IDs
+	matched   map[string]matched
+	answered  map[string]time.Duration // time of the last reply
+	stored    map[string]uint64        // highest committed index acknowledged
 
-	// appended is told of a node that has taken entries or a snapshot; nil until Raft runs.
-	appended atomic.Pointer[func(id string)]
-
-	// view reads this node's own log, by which requests are examined; nil until Raft runs.
-	view atomic.Pointer[func() logView]
-
-	// acked notes how far other nodes are known to have come; nil until the node has an
-	// identity that is watched.
-	acked atomic.Pointer[*identity.Holders]
-
-	// handing is the hand-over under way, or nil.
-	transfer atomic.Pointer[pendingTransfer]
-
-	answersMu sync.Mutex
-	matched   map[string]matched       // by node ID
-	answered  map[string]time.Duration // by node ID, when it last answered
-	stored    map[string]uint64        // by node ID, committed entries that it has said to have
-
-	ballot ballot
-
-	installing installs
-	// snapshotTurn holds a token between excludeSnapshots and its end.
-	snapshotTurn chan struct{}
-
+	ballot         ballot
 	forcedStepDown forcedStepDown
-
-	// ordinary is told of each heartbeat to a node that goes by itself.
-	ordinary func(id string)
+	installing     installs
+	// snapshotTurn holds a token while excludeSnapshots is in effect.
+	snapshotTurn chan struct{}
 }
 
 // matched is the index up to which a node's log matches that of the leader of term.
@@ -108,10 +83,10 @@ type leaderTerm struct {
 	leader string
 }
 
-func newLeaseTransport(inner networkTransport, f *fence, promise func() time.Duration) *leaseTransport {
+func newLeaseTransport(inner networkTransport, f *fence, group groupView, promise func() time.Duration) *leaseTransport {
 	return &leaseTransport{
-		networkTransport: inner, fence: f, promise: promise,
-		consumer: make(chan raft.RPC), done: make(chan struct{}), snapshotTurn: make(chan struct{}, 1), ordinary: func(string) {},
+		networkTransport: inner, fence: f, group: group, promise: promise,
+		consumer: make(chan raft.RPC), done: make(chan struct{}), snapshotTurn: make(chan struct{}, 1),
 		matched: make(map[string]matched), answered: make(map[string]time.Duration), stored: make(map[string]uint64),
 	}
 }
@@ -159,14 +134,14 @@ func (t *leaseTransport) AppendEntries(id raft.ServerID, target raft.ServerAddre
 	if !isHeartbeat(args) {
 		return t.append(id, target, args, resp)
 	}
-	if over, _ := t.forcedStepDown.of(args.Term); t.exchange != nil && !over {
-		r, err := t.exchange(string(id), string(target), args.Term)
+	if over, _ := t.forcedStepDown.of(args.Term); !over {
+		r, err := t.group.exchangeBeat(string(id), string(target), args.Term)
 		if !errors.Is(err, beat.ErrOrdinary) {
 			*resp = answerOf(string(id), r)
 			return err
 		}
 	}
-	t.ordinary(string(id))
+	t.group.sendingAlone(string(id))
 	return t.heartbeatTo(id, target, args, resp)
 }
 
@@ -191,8 +166,8 @@ func (t *leaseTransport) append(id raft.ServerID, target raft.ServerAddress, arg
 		return err
 	}
 	err = t.answer(string(id), args.Term, index, sent, stored, resp)
-	if appended := t.appended.Load(); appended != nil && err == nil && len(args.Entries) > 0 {
-		(*appended)(string(id))
+	if err == nil && len(args.Entries) > 0 {
+		t.group.replicated(string(id))
 	}
 	return err
 }
@@ -227,7 +202,7 @@ func (t *leaseTransport) answer(id string, term, index uint64, sent time.Duratio
 	t.answered[id] = t.fence.now()
 	if agreed && index > 0 {
 		t.matched[id] = matched{term, index}
-		if committed := min(index, t.own().commit); committed > t.stored[id] {
+		if committed := min(index, t.group.logView().commit); committed > t.stored[id] {
 			t.stored[id] = committed
 			if h := t.acked.Load(); h != nil {
 				(*h).Acknowledged(id, "", identity.Position{Index: committed})
@@ -247,7 +222,7 @@ func (t *leaseTransport) answer(id string, term, index uint64, sent time.Duratio
 func (t *leaseTransport) awaitAnswer(id raft.ServerID, target raft.ServerAddress) bool {
 	failed := t.fence.now()
 	for t.sleep(max(t.promise()/5, time.Millisecond)) {
-		if replicating := t.replicating.Load(); replicating == nil || !(*replicating)(id, target) {
+		if !t.group.replicatesTo(id, target) {
 			return false
 		}
 		t.answersMu.Lock()
@@ -292,9 +267,7 @@ func (t *leaseTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAdd
 	t.answersMu.Lock()
 	t.matched[string(id)] = matched{args.Term, args.LastLogIndex}
 	t.answersMu.Unlock()
-	if appended := t.appended.Load(); appended != nil {
-		(*appended)(string(id))
-	}
+	t.group.replicated(string(id))
 	return nil
 }
 

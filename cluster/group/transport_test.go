@@ -22,7 +22,7 @@ func TestVoteIsAskedForOnANewConnection(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	trans := newLeaseTransport(inner, newFence("n1", func() time.Duration { return time.Hour }, 0, 0, 1, &recordingSink{}), func() time.Duration { return time.Second })
+	trans := newLeaseTransport(inner, newFence("n1", func() time.Duration { return time.Hour }, 0, 0, 1, &recordingSink{}), &rigGroup{}, func() time.Duration { return time.Second })
 	defer trans.Close()
 	ask := func() error {
 		return trans.RequestVote("n2", address, &raft.RequestVoteRequest{Term: 2}, &raft.RequestVoteResponse{})
@@ -46,8 +46,7 @@ func TestSnapshotCountsAsCatchingUp(t *testing.T) {
 	r := newRig(t, 1).awake()
 	r.fence.lead(2)
 	var had uint64 // when the group was told
-	appended := func(id string) { had = r.trans.matches(2, id) }
-	r.trans.appended.Store(&appended)
+	r.group.appended = func(id string) { had = r.trans.matches(2, id) }
 	if err := r.trans.InstallSnapshot("b", "b", &raft.InstallSnapshotRequest{Term: 2, LastLogIndex: 9}, &raft.InstallSnapshotResponse{}, nil); err != nil {
 		t.Fatal(err)
 	}
