@@ -70,7 +70,7 @@ func ValidateDials(dials []Dial, targets []string) error {
 	}
 	for _, d := range dials {
 		if !slices.Contains(targets, d.To) {
-			return fmt.Errorf("a connection to %.80q, which is none of the nodes", d.To)
+			return fmt.Errorf("a connection to %.80q, which is not one of the nodes", d.To)
 		}
 		t.add(d.Error, string(d.Cause), d.PayloadError)
 	}
@@ -139,17 +139,17 @@ func (e *examination) pairs(f func(from, to numbered)) {
 // silence names the members that could not be asked, or not for all.
 func (e *examination) silence(asker string) {
 	for _, m := range e.silent {
-		e.add(Finding{Check: CheckMember, Node: m.Name, Peer: asker, Result: Fail, Seen: "cannot be asked: " + m.Error,
+		e.add(Finding{Check: CheckMember, Node: m.Name, Peer: asker, Result: Fail, Seen: "did not respond: " + m.Error,
 			Do: m.Cause.Advice(m.Address)})
 	}
 	for _, m := range e.members {
 		switch {
 		case m.DialError != "":
-			e.add(Finding{Check: CheckMember, Node: m.Name, Result: Fail, Seen: "did not try to reach the others: " + m.DialError, Do: "try again"})
+			e.add(Finding{Check: CheckMember, Node: m.Name, Result: Fail, Seen: "did not test its connections to the other nodes: " + m.DialError, Do: "run raftvip doctor again"})
 		case m.ProbeError != "":
-			e.add(Finding{Check: CheckMember, Node: m.Name, Result: Fail, Seen: "took no part in the probe: " + m.ProbeError, Do: "try again"})
+			e.add(Finding{Check: CheckMember, Node: m.Name, Result: Fail, Seen: "did not run the network probe: " + m.ProbeError, Do: "run raftvip doctor again"})
 		default:
-			e.add(Finding{Check: CheckMember, Node: m.Name, Result: OK, Seen: "answers"})
+			e.add(Finding{Check: CheckMember, Node: m.Name, Result: OK, Seen: "responds"})
 		}
 	}
 }
@@ -175,8 +175,8 @@ func (e *examination) tcp() {
 			f.Result, f.Seen = Fail, fmt.Sprintf("cannot connect to %s: %s", to.Address, d.Error)
 			f.Do = d.Cause.Advice(to.Address)
 		case d.PayloadError != "":
-			f.Result, f.Seen = Fail, fmt.Sprintf("connected to %s, but %d KiB at once do not pass: %s", to.Address, PayloadSize>>10, d.PayloadError)
-			f.Do = "a link on the way loses large packets: make the MTU the same everywhere, and let ICMP \"packet too big\" through"
+			f.Result, f.Seen = Fail, fmt.Sprintf("connected to %s, but a transfer of %d KiB failed: %s", to.Address, PayloadSize>>10, d.PayloadError)
+			f.Do = "a link on the path drops large packets: set the same MTU everywhere, and allow ICMP \"packet too big\""
 		default:
 			f.Seen = fmt.Sprintf("connected in %s, round trip %s", short(d.Connected), short(d.RTT))
 		}
@@ -217,7 +217,7 @@ func (e *examination) clocks() {
 				f.Seen = fmt.Sprintf("the clocks agree within %s", short(ahead.Abs()+within))
 			}
 			if f.Result != OK {
-				f.Do = "set both by NTP: ownership does not depend on it, but tokens, certificates and the history do"
+				f.Do = "synchronise both clocks with NTP; tokens, certificates and the history need the right time, ownership does not"
 			}
 			e.add(f)
 		}
@@ -237,8 +237,8 @@ func (e *examination) mtus() {
 							small, large, peer = b.Name, a.Name, y
 						}
 						e.add(Finding{Check: CheckMTU, Node: small, Peer: large, Interface: peer.Name, Result: Warn,
-							Seen: fmt.Sprintf("the MTU is %d, that of %s in the same subnet is %d", min(x.MTU, y.MTU), large, max(x.MTU, y.MTU)),
-							Do:   "give all interfaces of a subnet the same MTU: longer packets are lost without a word"})
+							Seen: fmt.Sprintf("the MTU is %d, but %s in the same subnet has MTU %d", min(x.MTU, y.MTU), large, max(x.MTU, y.MTU)),
+							Do:   "set the same MTU on all interfaces of the subnet; larger packets are dropped without an error"})
 					}
 				}
 			}
@@ -254,17 +254,17 @@ func (e *examination) mtus() {
 		arrived := func(k Kind) bool { return to.Probed.seen(k, six, from.number, "", "") != 0 }
 		switch {
 		case arrived(UnicastFull):
-			f.Seen = fmt.Sprintf("packets of %d bytes arrive whole", full.Size)
+			f.Seen = fmt.Sprintf("packets of %d bytes arrive unfragmented", full.Size)
 		case arrived(UnicastUDP) && full.Rounds == 0:
 			f.Result, f.Seen = Warn, fmt.Sprintf("packets of %d bytes cannot be sent: %s", full.Size, full.Error)
-			f.Do = "see the MTU of the routes between the two"
+			f.Do = "check the MTU of the routes between the two nodes"
 		case arrived(UnicastUDP):
 			f.Result, f.Seen = Warn, fmt.Sprintf("packets of %d bytes, the MTU of %s, do not arrive; small ones do", full.Size, from.Name)
-			f.Do = "make the MTU the same on the whole way: TCP adapts, but clients and UDP may not"
+			f.Do = "set the same MTU on the whole path; TCP adapts, but clients and UDP may not"
 		default:
-			f.Seen = fmt.Sprintf("not known: UDP to %s does not arrive, which raftvip does not need; TCP carries large amounts", to.Address)
+			f.Seen = fmt.Sprintf("path MTU unknown: UDP to %s does not arrive; raftvip does not need UDP, and large TCP transfers work", to.Address)
 			if d, ok := from.dial(to.ID); !ok || d.Error != "" || d.PayloadError != "" {
-				f.Seen = fmt.Sprintf("not known: UDP to %s does not arrive", to.Address)
+				f.Seen = fmt.Sprintf("path MTU unknown: UDP to %s does not arrive", to.Address)
 			}
 		}
 		e.add(f)
@@ -299,8 +299,8 @@ func (e *examination) binding() {
 					continue
 				}
 				e.add(Finding{Check: CheckSysctl, Node: m.Name, Peer: owner.Name, Result: Warn,
-					Seen: fmt.Sprintf("%s is 0, and a service on %s listens on %s alone: here it cannot start before the address has come", setting, owner.Name, service),
-					Do:   "sysctl -w " + setting + "=1, or let the service listen on all addresses"})
+					Seen: fmt.Sprintf("%s is 0, and a service on %s listens only on %s: on this node that service cannot start until the node owns the address", setting, owner.Name, service),
+					Do:   "sysctl -w " + setting + "=1, or make the service listen on all addresses"})
 			}
 		}
 	}

@@ -251,7 +251,7 @@ const maxInterfaceName = 15
 func CheckInterfaceName(name string) error {
 	if name == "" || len(name) > maxInterfaceName || name == "." || name == ".." || !utf8.ValidString(name) ||
 		strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) || unicode.IsSpace(r) || r == '/' || r == ':' }) {
-		return fmt.Errorf("%.40q is no name of an interface", name)
+		return fmt.Errorf("%.40q is not a valid interface name", name)
 	}
 	return nil
 }

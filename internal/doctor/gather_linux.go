@@ -211,7 +211,7 @@ func fsyncTime(dir string) (time.Duration, error) {
 		err     error
 	}
 	if !writing.CompareAndSwap(false, true) {
-		return 0, errors.New("an earlier write has not ended yet")
+		return 0, errors.New("an earlier test write has not finished yet")
 	}
 	done := make(chan result, 1)
 	go func() {

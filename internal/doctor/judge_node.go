@@ -36,26 +36,26 @@ func (n *notes) add(check Check, iface string, result Result, do, format string,
 
 func (n *notes) interfaces(f Facts) {
 	for _, m := range f.Missing {
-		n.add(CheckInterface, "", Fail, "give the node an address in that subnet, or name the interface with dev in its file", "virtual address %s", m)
+		n.add(CheckInterface, "", Fail, "give the node an address in that subnet, or set the interface with dev in its configuration file", "virtual address %s", m)
 	}
 	for _, i := range f.Interfaces {
 		switch {
 		case !i.Up:
 			n.add(CheckInterface, i.Name, Fail, "ip link set "+i.Name+" up", "the interface is down")
 		case !i.Running:
-			n.add(CheckInterface, i.Name, Fail, "look at the cable, or at the virtual machine's network", "the interface has no carrier")
+			n.add(CheckInterface, i.Name, Fail, "check the cable, or the virtual machine's network", "the interface has no carrier")
 		default:
 			n.add(CheckInterface, i.Name, OK, "", "up, MTU %d%s", i.MTU, vipCount(i.VIPs))
 		}
 	}
-	const advertise = "name the node's own address with --advertise, or with advertise in the raft block"
+	const advertise = "set the node's address with --advertise, or with advertise in the raft block"
 	switch {
 	case len(f.Interfaces) > 0:
 	case f.Address == "":
-		n.add(CheckInterface, "", Warn, advertise, "this node has no address that other nodes could reach it at")
+		n.add(CheckInterface, "", Warn, advertise, "this node has no address at which other nodes can reach it")
 	default:
 		n.add(CheckInterface, "", Warn, advertise+"; behind NAT this is normal",
-			"no interface has the address %s, at which the others reach this node", f.Address)
+			"no interface has the address %s, which this node advertises to the other nodes", f.Address)
 	}
 }
 
@@ -69,7 +69,7 @@ func (n *notes) addresses(f Facts) {
 		n.add(CheckAddress, a.Interface, result, a.Do, "%s", a.Seen)
 	}
 	if len(f.Troubles) == 0 && !f.Witness {
-		n.add(CheckAddress, "", OK, "", "nothing is known to be wrong with virtual addresses here")
+		n.add(CheckAddress, "", OK, "", "no problem with virtual addresses is known on this node")
 	}
 }
 
@@ -105,13 +105,13 @@ func (n *notes) sysctls(f Facts) {
 			n.add(CheckSysctl, i.Name, result, do, format, args...)
 		}
 		allOf := func(name string) string {
-			return ` (and net.ipv4.conf.all.` + name + `, as the greater of both counts)`
+			return ` (and net.ipv4.conf.all.` + name + `; the kernel uses the greater of the two values)`
 		}
 
 		switch several := f.Others > 0 || len(f.Interfaces) > 1; {
 		case i.RPFilter == 1 && several:
 			add(Warn, set("rp_filter", 2)+allOf("rp_filter"),
-				"rp_filter is 1 (strict) and the node has other interfaces: packets to a virtual address are dropped when the way back to their sender is through another interface")
+				"rp_filter is 1 (strict) and the node has other interfaces: packets to a virtual address are dropped if the route back to the sender uses another interface")
 		case i.RPFilter == 1:
 			add(OK, "", "rp_filter is 1 (strict), which is harmless with one interface")
 		default:
@@ -124,13 +124,13 @@ func (n *notes) sysctls(f Facts) {
 		switch {
 		case i.ARPFilter > 0 && (f.Others > 0 || len(f.Interfaces) > 1):
 			add(Warn, set("arp_filter", 0)+allOf("arp_filter"),
-				"arp_filter is 1 and the node has other interfaces: ARP for a virtual address is not answered when the way back to the asker is through another interface")
+				"arp_filter is 1 and the node has other interfaces: ARP requests for a virtual address get no reply if the route back to the sender uses another interface")
 		default:
 			add(OK, "", "arp_filter is %d", i.ARPFilter)
 		}
 		// Both are harmless: an owner may name a virtual address in its ARP, and
 		// whoever does not own is silenced by the guard.
-		add(OK, "", "arp_announce is %d, accept_local is %d; raftvip works with any", i.ARPAnnounce, i.AcceptLocal)
+		add(OK, "", "arp_announce is %d, accept_local is %d; raftvip works with any value", i.ARPAnnounce, i.AcceptLocal)
 	}
 }
 
@@ -144,16 +144,16 @@ func (n *notes) arpIgnore(i Interface, do string) {
 	}
 	switch {
 	case i.ARPIgnore == 2 && len(alone) > 0:
-		n.add(CheckSysctl, i.Name, Fail, do, "arp_ignore is 2: the node answers only askers in the subnet of the address, and %s is a subnet of its own, so ARP for it is never answered",
+		n.add(CheckSysctl, i.Name, Fail, do, "arp_ignore is 2: the node replies only to ARP requests from the subnet of the address; %s has no other host in its subnet, so it never gets an ARP reply",
 			strings.Join(alone[:min(len(alone), 3)], ", "))
 	case i.ARPIgnore == 2:
-		n.add(CheckSysctl, i.Name, Warn, do, "arp_ignore is 2: the node answers only askers whose own address is in the subnet of the virtual one")
+		n.add(CheckSysctl, i.Name, Warn, do, "arp_ignore is 2: the node replies only to ARP requests from the subnet of the virtual address")
 	case i.ARPIgnore == 3:
-		n.add(CheckSysctl, i.Name, Warn, do, "arp_ignore is 3: virtual addresses of scope host are not answered for")
+		n.add(CheckSysctl, i.Name, Warn, do, "arp_ignore is 3: the node does not reply to ARP requests for virtual addresses of scope host")
 	case i.ARPIgnore == 8:
-		n.add(CheckSysctl, i.Name, Fail, do, "arp_ignore is 8: the node answers ARP for none of its addresses, so that nobody would reach a virtual address here")
+		n.add(CheckSysctl, i.Name, Fail, do, "arp_ignore is 8: the node replies to no ARP request, so clients cannot reach a virtual address on it")
 	case i.ARPIgnore > 3:
-		n.add(CheckSysctl, i.Name, Warn, do, "arp_ignore is %d, which has no meaning that is known here", i.ARPIgnore)
+		n.add(CheckSysctl, i.Name, Warn, do, "arp_ignore is %d, a value that raftvip does not know", i.ARPIgnore)
 	default:
 		n.add(CheckSysctl, i.Name, OK, "", "arp_ignore is %d", i.ARPIgnore)
 	}
@@ -164,24 +164,24 @@ func (n *notes) firewall(f Facts) {
 	for _, l := range f.Filters {
 		switch {
 		case !l.Certain:
-			n.add(CheckFirewall, "", OK, "", "%s may be dropped by %s; the probes say whether it is", l.Packet, l.Rule)
+			n.add(CheckFirewall, "", OK, "", "%s may be dropped by %s; the network probes show whether it is", l.Packet, l.Rule)
 			continue
 		case l.Port:
-			n.add(CheckFirewall, "", Fail, "accept raftvip's TCP port between the nodes", "%s is dropped by %s", l.Packet, l.Rule)
+			n.add(CheckFirewall, "", Fail, "allow raftvip's TCP port between the nodes", "%s is dropped by %s", l.Packet, l.Rule)
 		default:
-			n.add(CheckFirewall, "", Warn, "raftvip itself does not need it; for VRRP accept protocol 112 between the nodes", "%s is dropped by %s", l.Packet, l.Rule)
+			n.add(CheckFirewall, "", Warn, "for VRRP, allow protocol 112 between the nodes; raftvip itself does not need it", "%s is dropped by %s", l.Packet, l.Rule)
 		}
 		dropped++
 	}
 	if len(f.LegacyTables) > 0 {
-		n.add(CheckFirewall, "", Warn, "look with iptables-legacy -S (ip6tables-legacy -S), or move the rules to nftables; the probes say what really passes",
+		n.add(CheckFirewall, "", Warn, "check the rules with iptables-legacy -S (ip6tables-legacy -S), or move them to nftables; the network probes show which packets pass",
 			"iptables-legacy is in use (%s): its rules cannot be read", strings.Join(f.LegacyTables, ", "))
 	}
 	switch {
 	case f.FilterError != "" && f.Witness:
-		n.add(CheckFirewall, "", OK, "", "the nftables rules of this witness were not looked at: %s", f.FilterError)
+		n.add(CheckFirewall, "", OK, "", "the nftables rules of this witness were not checked: %s", f.FilterError)
 	case f.FilterError != "":
-		n.add(CheckFirewall, "", Warn, "run as root; the probes say what really passes", "the nftables rules cannot be read: %s", f.FilterError)
+		n.add(CheckFirewall, "", Warn, "run as root; the network probes show which packets pass", "the nftables rules cannot be read: %s", f.FilterError)
 	case dropped == 0:
 		n.add(CheckFirewall, "", OK, "", "no nftables rule is known to drop raftvip's port or protocol 112")
 	}
@@ -192,10 +192,10 @@ func (n *notes) guard(f Facts) {
 		return
 	}
 	for _, p := range f.Guard.Problems {
-		n.add(CheckGuard, "", Fail, "see the daemon's log; addresses on that interface are not owned", "not attached: %s", p)
+		n.add(CheckGuard, "", Fail, "see the daemon's log; until the guard is attached, the node does not own addresses on that interface", "not attached: %s", p)
 	}
 	if f.Guard.Weak {
-		n.add(CheckGuard, "", Warn, `let the daemon use eBPF (CAP_BPF, /sys/fs/bpf) or nftables; "raftvip status" says why it does not`, "guard %s: %s", f.Guard.Kind, f.Guard.Guarantee)
+		n.add(CheckGuard, "", Warn, `allow the daemon to use eBPF (CAP_BPF, /sys/fs/bpf) or nftables; "raftvip status" shows why they are not used`, "guard %s: %s", f.Guard.Kind, f.Guard.Guarantee)
 		return
 	}
 	n.add(CheckGuard, "", OK, "", "guard %s", f.Guard.Kind)
@@ -206,13 +206,13 @@ func (n *notes) privileges(f Facts) {
 	needed := slices.Contains(f.Lacking, "CAP_NET_ADMIN") || slices.Contains(f.Lacking, "CAP_NET_RAW")
 	switch {
 	case f.Witness && needed:
-		n.add(CheckPrivileges, "", OK, "", "the witness runs without %s, which it does not need; it cannot send or hear probes of protocol 112 nor read the firewall", lacks)
+		n.add(CheckPrivileges, "", OK, "", "the witness runs without %s and does not need more; doctor cannot probe protocol 112 or read the firewall there", lacks)
 	case f.Witness || len(f.Lacking) == 0:
-		n.add(CheckPrivileges, "", OK, "", "nothing lacks that the node needs")
+		n.add(CheckPrivileges, "", OK, "", "the node has all capabilities that it needs")
 	case needed:
-		n.add(CheckPrivileges, "", Fail, "run as root, or by the systemd unit", "%s lacking: the node cannot put addresses on interfaces", lacks)
+		n.add(CheckPrivileges, "", Fail, "run the daemon as root, or with the systemd unit", "missing %s: the node cannot add addresses to interfaces", lacks)
 	default:
-		n.add(CheckPrivileges, "", Warn, "grant it, as the systemd unit does", "%s lacking: the guard cannot use eBPF", lacks)
+		n.add(CheckPrivileges, "", Warn, "grant the capability, as the systemd unit does", "missing %s: the guard cannot use eBPF", lacks)
 	}
 }
 
@@ -221,19 +221,19 @@ func (n *notes) privileges(f Facts) {
 func (n *notes) clock(f Facts) {
 	switch s := f.ClockSource; {
 	case s == "kvm-clock", strings.HasPrefix(s, "hyperv"), s == "xen":
-		n.add(CheckClock, "", Warn, "use clocksource tsc where the host has it",
-			"clock source %s hides a pause of this virtual machine: after one, the address may be answered for the rest of the lease", s)
+		n.add(CheckClock, "", Warn, "use clocksource tsc if the host supports it",
+			"clock source %s hides a pause of this virtual machine: after a pause, the node may serve the address for the rest of its old lease", s)
 	case s != "":
 		n.add(CheckClock, "", OK, "", "clock source %s", s)
 	}
 	switch f.Sync {
 	case SyncNo:
 		n.add(CheckClock, "", Warn, "run chrony or systemd-timesyncd: tokens, certificates and the history need the right time",
-			"the kernel says that nobody synchronises the clock")
+			"the kernel reports that the clock is not synchronised")
 	case SyncYes:
 		n.add(CheckClock, "", OK, "", "the clock is synchronised")
 	default:
-		n.add(CheckClock, "", OK, "", "whether the clock is synchronised cannot be asked from here; see how far the nodes are apart")
+		n.add(CheckClock, "", OK, "", "cannot read whether the clock is synchronised; compare the clock offsets between the nodes instead")
 	}
 }
 
@@ -248,10 +248,10 @@ func (n *notes) disk(f Facts) {
 	}
 	switch {
 	case f.FsyncError != "":
-		n.add(CheckDisk, "", Fail, "make room, or make the directory writable for the daemon", "cannot write to the data dir: %s", f.FsyncError)
+		n.add(CheckDisk, "", Fail, "free disk space, or make the directory writable for the daemon", "cannot write to the data dir: %s", f.FsyncError)
 	case f.Heartbeat > 0 && f.Fsync >= f.Heartbeat:
-		n.add(CheckDisk, "", Warn, "put the data dir on a faster disk, or lengthen heartbeat_timeout",
-			"a write to %s took %s, longer than the heartbeat timeout (%s): elections may need several tries", f.DataDir, took, short(f.Heartbeat))
+		n.add(CheckDisk, "", Warn, "put the data dir on a faster disk, or increase heartbeat_timeout",
+			"a write to %s took %s, longer than the heartbeat timeout (%s): elections may need several attempts", f.DataDir, took, short(f.Heartbeat))
 	case f.Fsync >= slowDisk:
 		n.add(CheckDisk, "", Warn, "put the data dir on a faster disk", "a write to %s took %s", f.DataDir, took)
 	default:
@@ -271,19 +271,19 @@ func (n *notes) file(f Facts) {
 		if c.Errors > 1 {
 			more = fmt.Sprintf(" (and %d more)", c.Errors-1)
 		}
-		n.add(CheckConfig, "", Fail, "mend it before the daemon is started again: raftvip check-config "+c.Path+" there", "the file on the disk cannot be used: %s%s", c.Error, more)
+		n.add(CheckConfig, "", Fail, "fix the file before the daemon restarts; run raftvip check-config "+c.Path+" on that node", "the configuration file on disk has errors: %s%s", c.Error, more)
 	case c.Unread:
-		n.add(CheckConfig, "", Warn, "raftvip reload there", "%s has been changed since the daemon read it", c.Path)
+		n.add(CheckConfig, "", Warn, "run raftvip reload on that node", "%s has been changed since the daemon read it", c.Path)
 	}
 	if len(c.Drift) > 0 {
-		n.add(CheckConfig, "", Warn, "raftvip reload on the node whose file is right; see raftvip status there", "the file differs from the cluster: %s", strings.Join(c.Drift, "; "))
+		n.add(CheckConfig, "", Warn, "run raftvip reload on the node that has the correct file; raftvip status on each node lists its differences", "the file differs from the cluster: %s", strings.Join(c.Drift, "; "))
 	}
 	switch {
 	case c.Errors > 0, c.Unread, len(c.Drift) > 0:
 	case c.Path == "":
 		n.add(CheckConfig, "", OK, "", "there is no configuration file")
 	default:
-		n.add(CheckConfig, "", OK, "", "%s can be used, and is in effect", c.Path)
+		n.add(CheckConfig, "", OK, "", "%s is valid and in effect", c.Path)
 	}
 }
 

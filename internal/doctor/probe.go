@@ -102,7 +102,7 @@ func (p Probed) Validate(nodes int) error {
 	t := texts{}
 	for _, s := range p.Sent {
 		if s.Kind == 0 || s.Kind >= kinds || s.To < 0 || s.To >= nodes || s.Rounds >= 1<<Rounds {
-			return fmt.Errorf("probe of kind %d to node %d, rounds %#x: there is no such", s.Kind, s.To, s.Rounds)
+			return fmt.Errorf("invalid probe: kind %d to node %d, rounds %#x", s.Kind, s.To, s.Rounds)
 		}
 		if s.Interface != "" && CheckInterfaceName(s.Interface) != nil {
 			return CheckInterfaceName(s.Interface)
@@ -113,7 +113,7 @@ func (p Probed) Validate(nodes int) error {
 	}
 	for _, s := range p.Seen {
 		if s.Kind == 0 || s.Kind >= kinds || s.From < 0 || s.From >= nodes || s.Rounds >= 1<<Rounds {
-			return fmt.Errorf("probe of kind %d from node %d, rounds %#x: there is no such", s.Kind, s.From, s.Rounds)
+			return fmt.Errorf("invalid probe: kind %d from node %d, rounds %#x", s.Kind, s.From, s.Rounds)
 		}
 		for _, name := range []string{s.FromInterface, s.Interface} {
 			if err := CheckInterfaceName(name); err != nil {

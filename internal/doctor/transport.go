@@ -66,8 +66,8 @@ func (w way) untested(kind Kind) string {
 
 // Advice that both kinds of VRRP share.
 const (
-	notTried = "run the daemon as root, or by the systemd unit, and see that the interface is up and has an address"
-	lost     = "VRRP takes some lost packets for a dead master: find where they are lost, or use another transport"
+	notTried = "run the daemon as root or with the systemd unit, and check that the interface is up and has an address"
+	lost     = "VRRP treats a few lost packets as a dead master: find where they are lost, or use another transport"
 )
 
 // multicast judges what arrived of what was sent to the groups.
@@ -77,7 +77,7 @@ func (e *examination) multicast() {
 	for i, a := range owners {
 		for _, b := range owners[i+1:] {
 			if a.ProbeError == "" && b.ProbeError == "" && !slices.ContainsFunc(ways, func(w way) bool { return w.from.ID == a.ID && w.to.ID == b.ID }) {
-				e.add(Finding{Check: CheckMulticast, Node: a.Name, Peer: b.Name, Result: Warn, Seen: "the two share no subnet: multicast cannot pass, and a virtual address cannot move between them",
+				e.add(Finding{Check: CheckMulticast, Node: a.Name, Peer: b.Name, Result: Warn, Seen: "the two nodes share no subnet: multicast cannot pass, and a virtual address cannot move between them",
 					Do: "put the nodes that own addresses into one subnet; a witness may be anywhere"})
 			}
 		}
@@ -94,23 +94,23 @@ func (e *examination) multicast() {
 			}
 			f.Do = notTried
 		case vrrp.lossy():
-			f.Seen = fmt.Sprintf("protocol 112 to %s arrives with gaps: %d of %d", group, vrrp.count(), Rounds)
+			f.Seen = fmt.Sprintf("protocol 112 to %s loses packets: %d of %d arrived", group, vrrp.count(), Rounds)
 			f.Do = lost
 		case vrrp != 0:
 			f.Result = OK
 			f.Seen = fmt.Sprintf("protocol 112 to %s arrives on %s", group, w.in.Name)
 		case udp != 0:
 			f.Seen = fmt.Sprintf("protocol 112 to %s does not arrive on %s, UDP to the same group does: something drops protocol 112", group, w.in.Name)
-			f.Do = "look for a firewall rule or security group about protocol 112; raftvip itself does not need it"
+			f.Do = "look for a firewall rule or security group that blocks protocol 112; raftvip itself does not need it"
 		default:
 			f.Seen = fmt.Sprintf("nothing sent to %s arrives on %s", group, w.in.Name)
-			f.Do = "multicast does not pass, as in most clouds; it is no matter of IGMP snooping, which leaves 224.0.0.0/24 alone. raftvip itself does not need it; keepalived peers need unicast_peer"
+			f.Do = "the network does not forward multicast, as in most clouds. IGMP snooping is not the cause: it does not filter 224.0.0.0/24. raftvip itself does not need multicast; keepalived peers need unicast_peer"
 			if w.six {
-				f.Do = "multicast does not pass, as in most clouds, or MLD snooping has not learnt the group. raftvip itself does not need it; keepalived peers need unicast_peer"
+				f.Do = "the network does not forward multicast, as in most clouds, or MLD snooping has not learnt the group. raftvip itself does not need multicast; keepalived peers need unicast_peer"
 			}
 		}
 		if by := w.filtered(); by != "" && f.Do != "" {
-			f.Do = "see the firewall of " + by + " below; raftvip itself does not need it"
+			f.Do = "see the firewall of " + by + " below; raftvip itself does not need multicast"
 		}
 		e.add(f)
 	}
@@ -149,19 +149,19 @@ func (e *examination) unicast() {
 		}
 		switch got := to.Probed.seen(UnicastVRRP, six, from.number, "", ""); {
 		case !ok:
-			f.Seen = "protocol 112 was not tried: the two have no addresses of the same family"
-			f.Do = "let all nodes advertise addresses of the same family, and names that can be looked up"
+			f.Seen = "protocol 112 was not tried: the two nodes have no addresses of the same family"
+			f.Do = "make all nodes advertise addresses of the same family, and check that their host names resolve"
 		case why != "":
 			f.Seen = fmt.Sprintf("protocol 112 was not tried (%s)", why)
 			f.Do = notTried
 		case got == 0:
-			f.Seen = "protocol 112 from address to address does not arrive"
-			f.Do = "look for a firewall rule or security group about protocol 112; raftvip itself does not need it"
+			f.Seen = "unicast protocol 112 does not arrive"
+			f.Do = "look for a firewall rule or security group that blocks protocol 112; raftvip itself does not need it"
 		case got.lossy():
-			f.Seen = fmt.Sprintf("protocol 112 from address to address arrives with gaps: %d of %d", got.count(), Rounds)
+			f.Seen = fmt.Sprintf("unicast protocol 112 loses packets: %d of %d arrived", got.count(), Rounds)
 			f.Do = lost
 		default:
-			f.Result, f.Seen = OK, "protocol 112 from address to address arrives"
+			f.Result, f.Seen = OK, "unicast protocol 112 arrives"
 		}
 		e.add(f)
 	})
@@ -171,13 +171,16 @@ func (e *examination) unicast() {
 func (e *examination) verdict(silent []string) (Transport, string) {
 	owners := e.owners()
 	among := "between all " + fmt.Sprint(len(owners)) + " nodes"
+	if len(owners) == 2 {
+		among = "between both nodes"
+	}
 	if len(silent) > 0 {
 		among = fmt.Sprintf("between the %d nodes that answered (not %s)", len(owners), names(silent))
 	}
 	if len(owners) < 2 {
-		text := "which transport works cannot be told with one node"
+		text := "cannot test transports with only one node"
 		if len(silent) > 0 {
-			text = "which transport works cannot be told: " + names(silent) + " did not answer"
+			text = "cannot test transports: " + names(silent) + " did not answer"
 		}
 		return TransportUnknown, text
 	}
@@ -272,7 +275,7 @@ func ExamineAlone(why Finding, self Member, peers []Member) Report {
 		}
 	}
 	if lacks := self.Facts.Lacking; len(lacks) > 0 {
-		e.add(Finding{Check: CheckPrivileges, Node: self.Name, Result: Warn, Seen: "doctor runs without " + strings.Join(lacks, ", ") + " and cannot look at everything", Do: "run as root"})
+		e.add(Finding{Check: CheckPrivileges, Node: self.Name, Result: Warn, Seen: "doctor runs without " + strings.Join(lacks, ", ") + " and cannot run all checks", Do: "run as root"})
 	}
 	e.tcp()
 	for _, p := range peers {
@@ -288,9 +291,9 @@ func ExamineAlone(why Finding, self Member, peers []Member) Report {
 		names = append(names, p.Name)
 	}
 	r.Silent = names
-	r.Verdict = "which transport works cannot be told without a daemon that is in the cluster: it asks the other members and probes with them"
+	r.Verdict = "cannot test transports: the probes need a running daemon that is a member of the cluster"
 	if len(peers) > 0 && !slices.ContainsFunc(e.findings, func(f Finding) bool { return f.Check == CheckTCP && f.Result != OK }) {
-		r.Verdict = "TCP (raftvip's own) works from here to " + strings.Join(names, ", ") + "; whether VRRP does cannot be told without a daemon that is in the cluster"
+		r.Verdict = "TCP (raftvip's own) works from here to " + strings.Join(names, ", ") + "; testing VRRP needs a running daemon that is a member of the cluster"
 	}
 	return r
 }

@@ -70,23 +70,23 @@ func (c Cause) Advice(address string) string {
 	}
 	switch c {
 	case Refused:
-		return "nothing listens at " + address + ": start the daemon there (systemctl start raftvip), or name the port that it has"
+		return "nothing listens at " + address + ": start the daemon there (systemctl start raftvip), or give the port that it listens on"
 	case Silent:
-		return "is the machine of " + address + " up, and does every firewall on the way let TCP port " + port + " through?"
+		return "check that the machine at " + address + " is up, and that every firewall on the path allows TCP port " + port
 	case Unreachable:
-		return "is the machine of " + address + " up, and is there a route to it? Some firewalls answer like this, too: let TCP port " + port + " through"
+		return "check that the machine at " + address + " is up and that there is a route to it; a firewall can also cause this error, so allow TCP port " + port
 	case Name:
-		return "see why the name has no address (DNS, /etc/hosts), or give an address instead"
+		return "check why the host name does not resolve (DNS, /etc/hosts), or give an IP address instead"
 	case Closed:
-		return "see the log of the daemon at " + address + ", or what else listens there"
+		return "see the log of the daemon at " + address + ", and check that no other program listens on that port"
 	case Secret:
-		return "compare the cluster that raftvip status shows on both: a node of another cluster joins this one with an empty data dir"
+		return "compare the cluster IDs that raftvip status shows on both nodes; to join this cluster, a node of another cluster needs an empty data dir"
 	case Rotated:
-		return "the node with the old secret joins again with an empty data dir; a secret_file needs what raftvip secret show prints on a member"
+		return "join the node with the old secret again, with an empty data dir; if it uses secret_file, update that file from raftvip secret show on a member"
 	case Certificate:
 		return "compare the tls blocks of both nodes, and see the log of the daemon at " + address
 	case Clock:
-		return "set both clocks by NTP"
+		return "synchronise both clocks with NTP"
 	}
 	return "see the log of the daemon at " + address
 }
