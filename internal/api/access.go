@@ -109,7 +109,7 @@ func Require(ctx context.Context, role Role) error {
 }
 
 // HintNoAccess is the hint for a user who is no operator.
-const HintNoAccess = "run as root, or as a member of group " + DefaultGroup + " (or of the file's socket_group)"
+const HintNoAccess = "run as root, or as a member of group " + DefaultGroup + " (or of the group that socket_group sets)"
 
 // Forbidden reports whether the daemon refused a request because of the caller's role.
 func Forbidden(err error) bool {

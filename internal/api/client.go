@@ -12,6 +12,8 @@ import (
 	"net/http"
 	"syscall"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 // ErrNoDaemon: no daemon answers on the control socket.
@@ -75,8 +77,8 @@ func (c *Client) Call(ctx context.Context, path string, in, out any) error {
 	}
 	resp, err := c.http.Do(req)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return WithHint(fmt.Errorf("%w within %s (control socket %s)", ErrNoAnswer, within.Round(100*time.Millisecond), c.path),
-			"it is frozen or starved; its addresses are silent once its lease has ended: look at it with ps, or restart it")
+		return WithHint(fmt.Errorf("%w within %s (control socket %s)", ErrNoAnswer, display.Duration(within.Round(100*time.Millisecond)), c.path),
+			"the daemon is frozen or short of CPU, and stops serving its addresses when its lease ends; check it with ps, or restart it")
 	}
 	if err != nil {
 		return c.failed(err)

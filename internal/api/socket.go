@@ -23,11 +23,11 @@ func ListenSocket(path string) (net.Listener, error) { return Access{}.Listen(pa
 // on any more is replaced.
 func (a Access) Listen(path string) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return nil, fmt.Errorf("make control socket: %w", err)
+		return nil, fmt.Errorf("create control socket: %w", err)
 	}
 	if conn, err := net.DialTimeout("unix", path, time.Second); err == nil {
 		conn.Close()
-		return nil, fmt.Errorf("make control socket %s: another raftvip daemon answers on it", path)
+		return nil, fmt.Errorf("create control socket %s: another raftvip daemon is listening on it", path)
 	} else if errors.Is(err, syscall.ECONNREFUSED) {
 		if err := os.Remove(path); err != nil {
 			return nil, fmt.Errorf("remove stale control socket: %w", err)
@@ -38,11 +38,11 @@ func (a Access) Listen(path string) (net.Listener, error) {
 	ln, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
 	syscall.Umask(old)
 	if err != nil {
-		return nil, fmt.Errorf("make control socket: %w", err)
+		return nil, fmt.Errorf("create control socket: %w", err)
 	}
 	if err := a.share(path); err != nil {
 		ln.Close()
-		return nil, fmt.Errorf("make control socket: %w", err)
+		return nil, fmt.Errorf("create control socket: %w", err)
 	}
 	return &controlListener{UnixListener: ln, access: a}, nil
 }

@@ -1,6 +1,5 @@
-// Package api is the operator's interface to a daemon: the types, the server side
-// on the control socket and on the node port, and the client. What is printed
-// with --json are these types.
+// Package api defines the daemon's HTTP API: the request and response types, the server side for
+// the control socket and the node port, and the client. Commands print these types with --json.
 package api
 
 import (

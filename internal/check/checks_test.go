@@ -58,7 +58,7 @@ func TestSchedule(t *testing.T) {
 		b := newBench(t, always(hang), &config.Script{Name: "a", Argv: []string{"a"}})
 		b.at(2500 * ms)
 		b.wantStarts("a", "0s 1s 2s")
-		b.want("ready, 100 = 100, script a timed out after 1s")
+		b.want("ready, 100, script a timed out after 1s")
 		b.end()
 	})
 }
@@ -68,7 +68,7 @@ func TestResults(t *testing.T) {
 	sim(t, "not ready until the first result", func(t *testing.T) {
 		b := newBench(t, always(fakeRun{takes: 300 * ms, out: succeeded()}), chk("a", 6), chk("b", 0))
 		b.at(299 * ms)
-		b.want("unready, 100 = 100 (a has no result yet)")
+		b.want("unready, 100 (a has no result yet)")
 		b.at(300 * ms)
 		b.want("ready, 106 = 100 + 6 a")
 		b.wantLog(1, `level=INFO msg="VRRP_Script(a) succeeded" script=a`)
@@ -80,43 +80,43 @@ func TestResults(t *testing.T) {
 	sim(t, "or until its timeout", func(t *testing.T) {
 		b := newBench(t, always(hang), chk("a", 6, within(400*ms)))
 		b.at(399 * ms)
-		b.want("unready, 100 = 100 (a has no result yet)")
+		b.want("unready, 100 (a has no result yet)")
 		b.at(400 * ms)
-		b.want("ready, 100 = 100 (a failing: +6 not counted)")
+		b.want("ready, 100 (a is failing, would add 6)")
 		b.wantLog(1, `level=WARN msg="VRRP_Script(a) timed out after 400ms" script=a`)
 		b.end()
 	})
 	sim(t, "fall and rise", func(t *testing.T) {
 		b := newBench(t, inTurn(ok0, fail1, fail1, ok0, ok0, ok0), chk("a", 0, riseFall(3, 2)))
 		b.at(1 * time.Second)
-		b.want("ready, 100 = 100")
+		b.want("ready, 100")
 		b.at(2 * time.Second)
-		b.want("ready, 100 = 100, script a failed (exited with status 1)")
+		b.want("ready, 100, script a failed (exited with status 1)")
 		b.at(4 * time.Second)
-		b.want("ready, 100 = 100, script a failed (exited with status 1)")
+		b.want("ready, 100, script a failed (exited with status 1)")
 		b.at(5 * time.Second)
-		b.want("ready, 100 = 100")
+		b.want("ready, 100")
 		b.wantLog(1, `msg="VRRP_Script(a) failed (exited with status 1)" script=a`)
 		b.wantLog(2, `msg="VRRP_Script(a) succeeded"`)
 		b.end()
 	})
 	sim(t, "fall 3, fails from the start: down at once", func(t *testing.T) {
 		b := newBench(t, always(fail1), chk("a", 0, riseFall(3, 3)))
-		b.want("ready, 100 = 100, script a failed (exited with status 1)")
+		b.want("ready, 100, script a failed (exited with status 1)")
 		b.end()
 	})
 	sim(t, "the first failure by timeout counts at the timeout (measured: sleep 10, interval 2, timeout 1, fall 2)", func(t *testing.T) {
 		b := newBench(t, always(hang), chk("a", 0, every(2*time.Second), riseFall(1, 2)))
 		b.at(time.Second)
-		b.want("ready, 100 = 100, script a timed out after 1s")
+		b.want("ready, 100, script a timed out after 1s")
 		b.end()
 	})
 	sim(t, "the reason follows when the kind of failure changes", func(t *testing.T) {
 		b := newBench(t, inTurn(fail1, fakeRun{out: exited(2)}, fakeRun{out: signalled(9)}), chk("a", 0))
 		b.at(1 * time.Second)
-		b.want("ready, 100 = 100, script a failed (exited with status 2)")
+		b.want("ready, 100, script a failed (exited with status 2)")
 		b.at(2 * time.Second)
-		b.want("ready, 100 = 100, script a failed due to signal 9 (killed)")
+		b.want("ready, 100, script a failed due to signal 9 (killed)")
 		b.wantLog(1, "VRRP_Script(a) failed")
 		b.end()
 	})
@@ -125,7 +125,7 @@ func TestResults(t *testing.T) {
 		c := testConfig(chk("a", 0), chk("b", 0))
 		c.Scripts = c.Scripts[:1]
 		b.Reload(c)
-		b.want("ready, 100 = 100, script b is not defined")
+		b.want("ready, 100, script b is not defined")
 		b.end()
 	})
 }
@@ -135,19 +135,19 @@ func TestTimeout(t *testing.T) {
 	sim(t, "deaf to SIGTERM: killed two seconds later", func(t *testing.T) {
 		b := newBench(t, inTurn(fakeRun{never: true, deaf: true}, ok0), chk("a", 0))
 		b.at(time.Second)
-		b.want("ready, 100 = 100, script a timed out after 1s")
+		b.want("ready, 100, script a timed out after 1s")
 		b.wantStarts("a", "0s")
 		b.at(3 * time.Second)
 		b.wantStarts("a", "0s 3s")
-		b.want("ready, 100 = 100")
+		b.want("ready, 100")
 		b.end()
 	})
 	sim(t, "cannot be killed: each interval is a failure, so fall is reached", func(t *testing.T) {
 		b := newBench(t, inTurn(ok0, fakeRun{never: true, immortal: true}), chk("a", 0, riseFall(1, 3)))
 		b.at(3 * time.Second)
-		b.want("ready, 100 = 100")
+		b.want("ready, 100")
 		b.at(4 * time.Second)
-		b.want("ready, 100 = 100, script a timed out after 1s")
+		b.want("ready, 100, script a timed out after 1s")
 		b.at(30 * time.Second)
 		b.wantStarts("a", "0s 1s")
 		b.wantLog(1, "timed out")
@@ -159,13 +159,13 @@ func TestTimeout(t *testing.T) {
 	sim(t, "the outcome of a run that timed out does not count again", func(t *testing.T) {
 		b := newBench(t, inTurn(ok0, hang, ok0), chk("a", 0, riseFall(1, 2)))
 		b.at(2500 * ms)
-		b.want("ready, 100 = 100")
+		b.want("ready, 100")
 		b.end()
 	})
 	sim(t, "what was written before the timeout is shown", func(t *testing.T) {
 		b := newBench(t, always(fakeRun{never: true, printed: "connecting"}), chk("a", 0))
 		b.at(time.Second)
-		b.want("ready, 100 = 100, script a timed out after 1s: connecting")
+		b.want("ready, 100, script a timed out after 1s: connecting")
 		b.end()
 	})
 	sim(t, "ending: scripts are ended first", func(t *testing.T) {
@@ -181,14 +181,14 @@ func TestTimeout(t *testing.T) {
 func TestLinkChanges(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, always(ok0), chk("a", 0))
-		b.want("ready, 100 = 100")
+		b.want("ready, 100")
 		b.links.Set("eth0", false)
-		b.want("ready, 100 = 100, interface eth0 is down")
+		b.want("ready, 100, interface eth0 is down")
 		b.links.Remove("eth0")
-		b.want("ready, 100 = 100, interface eth0 does not exist")
+		b.want("ready, 100, interface eth0 does not exist")
 		b.links.Set("eth0", true)
 		b.links.Set("eth7", true)
-		b.want("ready, 100 = 100")
+		b.want("ready, 100")
 		b.wantLog(1, `level=WARN msg="interface eth0 is down" interface=eth0`)
 		b.wantLog(1, `level=INFO msg="interface eth0 is up"`)
 		b.wantLog(0, "eth7")
@@ -200,12 +200,12 @@ func TestLinkChanges(t *testing.T) {
 func TestMissingItems(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, always(ok0), chk("a", 0))
-		b.want("ready, 100 = 100")
+		b.want("ready, 100")
 		name := b.Report().Instances[0].Name
 		b.Miss([]Missing{{Name: "route x", Why: "unreachable", Instances: []string{name}}, {Name: "route y", Instances: []string{"other"}}})
-		b.want("ready, 100 = 100, static route x cannot be there: unreachable")
+		b.want("ready, 100, static route x cannot be there: unreachable")
 		b.Miss(nil)
-		b.want("ready, 100 = 100")
+		b.want("ready, 100")
 		b.end()
 	})
 }
@@ -226,11 +226,11 @@ func TestReload(t *testing.T) {
 	})
 	sim(t, "a failing one stays failing and needs rise successes", func(t *testing.T) {
 		b := newBench(t, inTurn(fail1, ok0), chk("a", 0, riseFall(3, 1)))
-		b.want("ready, 100 = 100, script a failed (exited with status 1)")
+		b.want("ready, 100, script a failed (exited with status 1)")
 		b.Reload(testConfig(chk("a", 0, riseFall(2, 1))))
-		b.want("ready, 100 = 100, script a failed (exited with status 1)")
+		b.want("ready, 100, script a failed (exited with status 1)")
 		b.at(time.Second)
-		b.want("ready, 100 = 100")
+		b.want("ready, 100")
 		b.end()
 	})
 	sim(t, "running scripts are killed and started anew, never two at once", func(t *testing.T) {
@@ -239,10 +239,10 @@ func TestReload(t *testing.T) {
 		b.Reload(testConfig(chk("a", 0, within(time.Minute))))
 		b.at(2400 * ms)
 		b.wantStarts("a", "0s")
-		b.want("unready, 100 = 100")
+		b.want("unready, 100")
 		b.at(2500 * ms)
 		b.wantStarts("a", "0s 2.5s")
-		b.want("ready, 100 = 100")
+		b.want("ready, 100")
 		b.end()
 	})
 	sim(t, "a killed run does not count, unless it cannot be ended within the timeout", func(t *testing.T) {
@@ -250,9 +250,9 @@ func TestReload(t *testing.T) {
 		b.at(1500 * ms)
 		b.Reload(testConfig(chk("a", 0, within(5*time.Second))))
 		b.at(6400 * ms)
-		b.want("ready, 100 = 100")
+		b.want("ready, 100")
 		b.at(6500 * ms)
-		b.want("ready, 100 = 100, script a timed out after 5s")
+		b.want("ready, 100, script a timed out after 5s")
 		b.end()
 	})
 	sim(t, "new and removed scripts", func(t *testing.T) {
@@ -365,12 +365,12 @@ func TestStarved(t *testing.T) {
 	sim(t, "good stays good, and is marked", func(t *testing.T) {
 		b := newBench(t, inTurn(ok0, short, short, short, ok0), chk("a", 0))
 		b.at(2500 * ms)
-		b.want("ready, 100 = 100")
+		b.want("ready, 100")
 		if got := stale(b); got != "cannot be run now: too many open files" {
 			t.Errorf("stale: %q", got)
 		}
 		b.at(4500 * ms)
-		b.want("ready, 100 = 100")
+		b.want("ready, 100")
 		if got := stale(b); got != "" {
 			t.Errorf("stale: %q", got)
 		}
@@ -381,19 +381,19 @@ func TestStarved(t *testing.T) {
 	sim(t, "bad stays bad", func(t *testing.T) {
 		b := newBench(t, inTurn(fail1, short), chk("a", 0))
 		b.at(3500 * ms)
-		b.want("ready, 100 = 100, script a failed (exited with status 1)")
+		b.want("ready, 100, script a failed (exited with status 1)")
 		b.end()
 	})
 	sim(t, "a failure counts again once it can be run", func(t *testing.T) {
 		b := newBench(t, inTurn(ok0, short, fail1), chk("a", 0))
 		b.at(2500 * ms)
-		b.want("ready, 100 = 100, script a failed (exited with status 1)")
+		b.want("ready, 100, script a failed (exited with status 1)")
 		b.end()
 	})
 	sim(t, "it is no first result", func(t *testing.T) {
 		b := newBench(t, always(short), chk("a", 6))
 		b.at(2500 * ms)
-		b.want("unready, 100 = 100 (a has no result yet)")
+		b.want("unready, 100 (a has no result yet)")
 		b.end()
 	})
 }

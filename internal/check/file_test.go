@@ -47,16 +47,16 @@ func TestFileInTheReport(t *testing.T) {
 		{100, 10, 1, false, "110 = 100 + 10 f", "", ""},
 		{100, 10, 3, true, "70 = 100 - 30 f", "", "f is 10: 100 to 70"},
 		{100, -7, 3, true, "121 = 100 + 21 f", "", ""},
-		{100, 0, 1, false, "100 = 100", "", ""},
+		{100, 0, 1, false, "100", "", ""},
 		{100, 400, 1, false, "254 = 100 + 253 f (353, limited to 254)", "", ""},
 		{100, -253, 1, false, "1 = 100 - 253 f (-153, limited to 1)", "", "f is -253: 100 to 1"},
 		{100, -254, 1, false, "1 = 100 - 253 f (-153, limited to 1)", "file f is -254: with its weight less than -253", "f is -254: 100 to 1"},
-		{100, 0, 0, false, "100 = 100", "", ""},
-		{100, 10, 0, false, "100 = 100", "file f is 10", ""},
-		{100, 10, 0, true, "100 = 100", "", ""},
-		{100, 0, 0, true, "100 = 100", "file f is 0 (reverse: that is the fault)", ""},
-		{255, -400, 1, false, "255 = 255 (255 is the address owner: weights do not count)", "", ""},
-		{255, 1, 0, false, "255 = 255", "file f is 1", ""},
+		{100, 0, 0, false, "100", "", ""},
+		{100, 10, 0, false, "100", "file f is 10", ""},
+		{100, 10, 0, true, "100", "", ""},
+		{100, 0, 0, true, "100", "file f is 0 (reverse: that is the fault)", ""},
+		{255, -400, 1, false, "255 (255 is the address owner: weights do not count)", "", ""},
+		{255, 1, 0, false, "255", "file f is 1", ""},
 	}
 	for _, tt := range tests {
 		in := config.Instance{Priority: tt.base, TrackFiles: []config.TrackRef{{Name: "f", Weight: tt.weight, Reverse: tt.reverse}}}

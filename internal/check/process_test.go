@@ -84,16 +84,16 @@ func TestProcessesInTheReport(t *testing.T) {
 				t.Errorf("got ready %v, %s, faults %q; want %v, %s, %q", r.Ready, r.Arithmetic(), r.Faults, ready, arithmetic, fault)
 			}
 		}
-		want(false, "100 = 100", "")
+		want(false, "100", "")
 		counts <- 2
-		want(true, "100 = 100", "")
+		want(true, "100", "")
 		counts <- 0
-		want(true, "100 = 100", "") // a reload of haproxy
+		want(true, "100", "") // a reload of haproxy
 		time.Sleep(4 * time.Second)
-		want(true, "100 = 100", "process lb is not running")
+		want(true, "100", "process lb is not running")
 
 		k.Reload(track(20, 0))
-		want(true, "100 = 100 (lb failing: +20 not counted)", "")
+		want(true, "100 (lb is failing, would add 20)", "")
 		counts <- 1
 		want(true, "120 = 100 + 20 lb", "")
 		counts <- -1 // that nobody can count is no fault of the service
@@ -103,10 +103,10 @@ func TestProcessesInTheReport(t *testing.T) {
 		}
 		time.Sleep(2 * resubscribeDelay)
 		counts <- 0
-		want(true, "100 = 100 (lb failing: +20 not counted)", "")
+		want(true, "100 (lb is failing, would add 20)", "")
 
 		k.Reload(&config.Config{Instances: []*config.Instance{{Name: "VI", Priority: 100}}})
-		want(true, "100 = 100", "")
+		want(true, "100", "")
 		select {
 		case counts <- 1:
 			t.Error("still followed")

@@ -154,12 +154,16 @@ func (r *InstanceReport) finish() {
 // Arithmetic shows how the effective priority comes about: the base, the terms
 // that are applied, and in parentheses what is missing. Examples:
 //
+//	101
 //	107 = 101 + 6 chk_lb
-//	97 = 101 - 4 chk_sshd (chk_lb failing: +6 not counted)
+//	97 = 101 - 4 chk_sshd (chk_lb is failing, would add 6)
 //	254 = 250 + 50 chk_lb (300, limited to 254)
 func (r InstanceReport) Arithmetic() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%d = %d", r.Effective, r.Base)
+	fmt.Fprint(&b, r.Effective)
+	if slices.ContainsFunc(r.Terms, func(t Term) bool { return t.Applied != 0 }) {
+		fmt.Fprintf(&b, " = %d", r.Base)
+	}
 	var notes []string
 	weighted := false
 	for _, t := range r.Terms {
@@ -174,11 +178,11 @@ func (r InstanceReport) Arithmetic() string {
 			notes = append(notes, t.Name+" has no result yet")
 		case missing <= 0:
 		case t.OK:
-			notes = append(notes, fmt.Sprintf("%s ok (reverse): +%d not counted", t.Name, missing))
+			notes = append(notes, fmt.Sprintf("%s ok (reverse), would add %d if it failed", t.Name, missing))
 		case t.Kind == KindInterface:
-			notes = append(notes, fmt.Sprintf("%s down: +%d not counted", t.Name, missing))
+			notes = append(notes, fmt.Sprintf("%s is down, would add %d", t.Name, missing))
 		default:
-			notes = append(notes, fmt.Sprintf("%s failing: +%d not counted", t.Name, missing))
+			notes = append(notes, fmt.Sprintf("%s is failing, would add %d", t.Name, missing))
 		}
 	}
 	switch {

@@ -33,25 +33,25 @@ func TestPriority(t *testing.T) {
 		degraded bool
 		unready  bool
 	}{
-		{name: "nothing tracked", base: 100, want: "100 = 100", total: 100},
+		{name: "nothing tracked", base: 100, want: "100", total: 100},
 		{name: "positive weight is added while OK", base: 101, track: []config.TrackRef{script("a", 6)},
 			want: "107 = 101 + 6 a", total: 107},
 		{name: "and not while KO", base: 101, track: []config.TrackRef{script("f", 6)},
-			want: "101 = 101 (f failing: +6 not counted)", total: 101, degraded: true},
+			want: "101 (f is failing, would add 6)", total: 101, degraded: true},
 		{name: "negative weight is subtracted while KO", base: 101, track: []config.TrackRef{script("f", -4)},
 			want: "97 = 101 - 4 f", total: 97, degraded: true},
 		{name: "and not while OK", base: 101, track: []config.TrackRef{script("a", -4)},
-			want: "101 = 101", total: 101},
+			want: "101", total: 101},
 		{name: "weights add up", base: 101, track: []config.TrackRef{script("a", 6), script("f", -4), script("f2", 2)},
-			want: "103 = 101 + 6 a - 4 f (f2 failing: +2 not counted)", total: 103, degraded: true},
+			want: "103 = 101 + 6 a - 4 f (f2 is failing, would add 2)", total: 103, degraded: true},
 		{name: "reverse, positive: subtracted while OK (observed)", base: 100, track: []config.TrackRef{script("a", 6, true)},
 			want: "94 = 100 - 6 a", total: 94, degraded: true},
 		{name: "reverse, positive: nothing while KO (observed)", base: 100, track: []config.TrackRef{script("f", 6, true)},
-			want: "100 = 100", total: 100},
+			want: "100", total: 100},
 		{name: "reverse, negative: added while KO (observed)", base: 100, track: []config.TrackRef{script("f", -6, true)},
 			want: "106 = 100 + 6 f", total: 106},
 		{name: "reverse, negative: nothing while OK (observed)", base: 100, track: []config.TrackRef{script("a", -6, true)},
-			want: "100 = 100 (a ok (reverse): +6 not counted)", total: 100, degraded: true},
+			want: "100 (a ok (reverse), would add 6 if it failed)", total: 100, degraded: true},
 		{name: "limited to 254", base: 250, track: []config.TrackRef{script("a", 50)},
 			want: "254 = 250 + 50 a (300, limited to 254)", total: 300},
 		{name: "limited to 1", base: 20, track: []config.TrackRef{script("f", -50)},
@@ -59,32 +59,32 @@ func TestPriority(t *testing.T) {
 		{name: "the sum is kept unlimited: +50 and -60 on 250 is 240", base: 250, track: []config.TrackRef{script("a", 50), script("f", -60)},
 			want: "240 = 250 + 50 a - 60 f", total: 240, degraded: true},
 		{name: "base 255 is never changed", base: 255, track: []config.TrackRef{script("f", -60), script("a", 6)},
-			want: "255 = 255 (255 is the address owner: weights do not count)", total: 255},
+			want: "255 (255 is the address owner: weights do not count)", total: 255},
 		{name: "base 255: an unweighted failure is a fault", base: 255, track: []config.TrackRef{script("f", 0)},
-			want: "255 = 255", total: 255, faults: []string{"script f failed (exited with status 1)"}},
+			want: "255", total: 255, faults: []string{"script f failed (exited with status 1)"}},
 		{name: "weight 0: KO is a fault", base: 100, track: []config.TrackRef{script("f", 0)},
-			want: "100 = 100", total: 100, faults: []string{"script f failed (exited with status 1)"}},
-		{name: "weight 0: OK is none", base: 100, track: []config.TrackRef{script("a", 0)}, want: "100 = 100", total: 100},
-		{name: "every fault counts", base: 100, track: []config.TrackRef{script("f", 0), script("f2", 0)}, want: "100 = 100", total: 100,
+			want: "100", total: 100, faults: []string{"script f failed (exited with status 1)"}},
+		{name: "weight 0: OK is none", base: 100, track: []config.TrackRef{script("a", 0)}, want: "100", total: 100},
+		{name: "every fault counts", base: 100, track: []config.TrackRef{script("f", 0), script("f2", 0)}, want: "100", total: 100,
 			faults: []string{"script f failed (exited with status 1)", "script f2 failed (exited with status 1)"}},
 		{name: "reverse with weight 0: OK is the fault", base: 100, track: []config.TrackRef{script("a", 0, true)},
-			want: "100 = 100", total: 100, faults: []string{"script a succeeded (reverse: that is the fault)"}},
-		{name: "reverse with weight 0: KO is none", base: 100, track: []config.TrackRef{script("f", 0, true)}, want: "100 = 100", total: 100},
+			want: "100", total: 100, faults: []string{"script a succeeded (reverse: that is the fault)"}},
+		{name: "reverse with weight 0: KO is none", base: 100, track: []config.TrackRef{script("f", 0, true)}, want: "100", total: 100},
 		{name: "no result yet: nothing subtracted either (observed)", base: 100, track: []config.TrackRef{script("n", -6)},
-			want: "100 = 100 (n has no result yet)", total: 100, unready: true},
+			want: "100 (n has no result yet)", total: 100, unready: true},
 		{name: "no result yet: not OK, not ready", base: 100, track: []config.TrackRef{script("n", 6)},
-			want: "100 = 100 (n has no result yet)", total: 100, unready: true},
+			want: "100 (n has no result yet)", total: 100, unready: true},
 		{name: "no result yet, weight 0: not ready, but no fault", base: 100, track: []config.TrackRef{script("n", 0)},
-			want: "100 = 100", total: 100, unready: true},
+			want: "100", total: 100, unready: true},
 		{name: "no result yet, reverse: no fault either", base: 100, track: []config.TrackRef{script("n", 0, true)},
-			want: "100 = 100", total: 100, unready: true},
+			want: "100", total: 100, unready: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := evaluate(&config.Instance{Name: "VI", Priority: tt.base, TrackScripts: tt.track}, states, nil, links{})
 			if got := r.Arithmetic(); got != tt.want {
 				t.Errorf("Arithmetic = %q, want %q", got, tt.want)
 			}
-			if !strings.HasPrefix(tt.want, jsonNumber(r.Effective)+" ") || r.Total != tt.total {
+			if !strings.HasPrefix(tt.want+" ", jsonNumber(r.Effective)+" ") || r.Total != tt.total {
 				t.Errorf("effective %d, total %d; want %s, %d", r.Effective, r.Total, tt.want, tt.total)
 			}
 			if !reflect.DeepEqual(r.Faults, tt.faults) || r.Degraded != tt.degraded || r.Ready == tt.unready {
@@ -140,17 +140,17 @@ func TestInterfaces(t *testing.T) {
 		faults []string
 		ready  bool
 	}{
-		{"own interface up", config.Instance{Interface: "eth0"}, ifs, "100 = 100", nil, true},
-		{"own interface down is a fault", config.Instance{Interface: "eth1"}, ifs, "100 = 100", []string{"interface eth1 is down"}, true},
-		{"own interface missing is a fault", config.Instance{Interface: "eth9"}, ifs, "100 = 100", []string{"interface eth9 does not exist"}, true},
-		{"unless dont_track_primary", config.Instance{Interface: "eth1", DontTrackPrimary: true}, ifs, "100 = 100", nil, true},
-		{"no interface named", config.Instance{}, ifs, "100 = 100", nil, true},
+		{"own interface up", config.Instance{Interface: "eth0"}, ifs, "100", nil, true},
+		{"own interface down is a fault", config.Instance{Interface: "eth1"}, ifs, "100", []string{"interface eth1 is down"}, true},
+		{"own interface missing is a fault", config.Instance{Interface: "eth9"}, ifs, "100", []string{"interface eth9 does not exist"}, true},
+		{"unless dont_track_primary", config.Instance{Interface: "eth1", DontTrackPrimary: true}, ifs, "100", nil, true},
+		{"no interface named", config.Instance{}, ifs, "100", nil, true},
 		{"track_interface without weight: down is a fault", config.Instance{TrackInterfaces: []config.TrackRef{{Name: "eth1"}}}, ifs,
-			"100 = 100", []string{"interface eth1 is down"}, true},
+			"100", []string{"interface eth1 is down"}, true},
 		{"track_interface with weight", config.Instance{TrackInterfaces: []config.TrackRef{{Name: "eth1", Weight: -2}, {Name: "eth0", Weight: 5}}}, ifs,
 			"103 = 100 - 2 eth1 + 5 eth0", nil, true},
 		{"positive weight, down", config.Instance{TrackInterfaces: []config.TrackRef{{Name: "eth1", Weight: 2}}}, ifs,
-			"100 = 100 (eth1 down: +2 not counted)", nil, true},
+			"100 (eth1 is down, would add 2)", nil, true},
 		{"own interface with a weight: still a fault when down (observed)",
 			config.Instance{Interface: "eth1", TrackInterfaces: []config.TrackRef{{Name: "eth1", Weight: -2}}}, ifs,
 			"98 = 100 - 2 eth1", []string{"interface eth1 is down"}, true},
@@ -159,8 +159,8 @@ func TestInterfaces(t *testing.T) {
 			"98 = 100 - 2 eth1", nil, true},
 		{"own interface named again without weight counts once",
 			config.Instance{Interface: "eth1", TrackInterfaces: []config.TrackRef{{Name: "eth1"}}}, ifs,
-			"100 = 100", []string{"interface eth1 is down"}, true},
-		{"links not known yet: not ready, no fault", config.Instance{Interface: "eth0"}, nil, "100 = 100", nil, false},
+			"100", []string{"interface eth1 is down"}, true},
+		{"links not known yet: not ready, no fault", config.Instance{Interface: "eth0"}, nil, "100", nil, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			tt.inst.Priority = 100
@@ -210,10 +210,10 @@ func TestCombine(t *testing.T) {
 		return evaluate(&config.Instance{Name: name, Priority: base, TrackScripts: track}, map[string]status{"a": good}, nil, links{})
 	}
 	r := Combine([]InstanceReport{inst("A", 101, script("a", 6)), inst("B", 90)})
-	if got, want := r.Arithmetic(), "197 = sum of A: 107 = 101 + 6 a, B: 90 = 90"; got != want {
+	if got, want := r.Arithmetic(), "197 = sum of A: 107 = 101 + 6 a, B: 90"; got != want {
 		t.Errorf("Arithmetic = %q, want %q", got, want)
 	}
-	if got, want := Combine(r.Instances[1:]).Arithmetic(), "90 = 90"; got != want {
+	if got, want := Combine(r.Instances[1:]).Arithmetic(), "90"; got != want {
 		t.Errorf("Arithmetic = %q, want %q", got, want)
 	}
 	if got, want := Combine(nil).Arithmetic(), "100 (default: no instance configured)"; got != want {

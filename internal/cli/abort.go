@@ -52,14 +52,14 @@ func abortReport(profile string) string {
 		return 3
 	}
 	slices.SortStableFunc(stacks, func(a, b string) int { return rank(a) - rank(b) })
-	lines := []string{"aborted, as by a watchdog: the ownership loops did not turn in time. Where the program was, the loops first:"}
+	lines := []string{"aborted by SIGABRT, which systemd's watchdog sends when an ownership loop hangs. Goroutine stacks follow, ownership loops first:"}
 	for _, stack := range stacks {
 		of := strings.Split(stack, "\n")
 		if len(of) > stackLines {
 			of = append(of[:stackLines], "#\t...")
 		}
 		if len(lines)+len(of) >= abortLines {
-			lines = append(lines, "and more")
+			lines = append(lines, "further stacks omitted")
 			break
 		}
 		lines = append(lines, of...)

@@ -14,7 +14,7 @@ import (
 func announceCommand(g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "announce",
-		Short: "What has the network deliver addresses where ARP cannot",
+		Short: "Inspect the announcers that move addresses where ARP does not work",
 	}
 	needCommand(c)
 	c.AddCommand(announceStatusCommand(g), announceCheckCommand(g), announceMoveCommand(g))
@@ -24,9 +24,9 @@ func announceCommand(g *globals) *cobra.Command {
 func announceStatusCommand(g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status",
-		Short: "Show to whom the network delivers addresses, and to whom it should",
-		Long: `Show, for each announcer of all nodes, to whom the network delivers the addresses, by
-what was seen last, and whether the node could have them moved to itself.`,
+		Short: "Show which node the network delivers each address to, and which node owns it",
+		Long: `Show every announcer of every node: where the network delivered its addresses at the
+last check, and whether the node could move them to itself.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var st api.Status
@@ -61,15 +61,15 @@ what was seen last, and whether the node could have them moved to itself.`,
 	return c
 }
 
-const noAnnouncers = "all addresses are announced by ARP alone, or not at all"
+const noAnnouncers = "no announcers are configured: addresses are announced by ARP only, or not at all"
 
 func announceCheckCommand(g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "check",
-		Short: "Look now whether this node could have the addresses delivered to it",
-		Long: `Look now whether this node could have the addresses delivered to it if it came to own
-them: credentials, permissions, what they name. It changes nothing. The exit code is 1
-if something is in the way.`,
+		Short: "Check that this node's announcers could move the addresses to it",
+		Long: `Check that this node's announcers could move the addresses to it if it became the
+owner: credentials, permissions and the resources that they refer to. Nothing is
+changed. The exit code is 1 if a check fails.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var all []api.Announcer
@@ -96,7 +96,7 @@ if something is in the way.`,
 			case len(all) == 0:
 				fmt.Fprintln(cmd.OutOrStdout(), noAnnouncers)
 			default:
-				table(cmd.OutOrStdout(), "INSTANCE\tANNOUNCER\tCOULD TAKE THEM", rows)
+				table(cmd.OutOrStdout(), "INSTANCE\tANNOUNCER\tREADY", rows)
 			}
 			if code != exitOK {
 				return quietError{code}
@@ -112,11 +112,11 @@ func announceMoveCommand(g *globals) *cobra.Command {
 	dry := false
 	c := &cobra.Command{
 		Use:   "move --dry-run",
-		Short: "Show what would be asked if this node came to own the addresses",
+		Short: "Show the requests that the announcers would send if this node became the owner",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !dry {
-				return usageError{api.WithHint(fmt.Errorf("only with --dry-run: the network follows the owner by itself"), "to move the owner: raftvip transfer")}
+				return usageError{api.WithHint(fmt.Errorf("announce move needs --dry-run: the announcers follow the owner automatically"), "to move the addresses to another node: raftvip transfer")}
 			}
 			return call(cmd, g, api.PathAnnouncePlan, struct{}{}, planText)
 		},
@@ -143,7 +143,7 @@ func planText(all []api.AnnouncerPlan) string {
 	return strings.Join(lines, "\n")
 }
 
-const announcerHeader = "INSTANCE\tANNOUNCER\tADDRESSES\tOWNS\tHAS THEM\tLAST MOVED HERE\tCOULD TAKE THEM"
+const announcerHeader = "INSTANCE\tANNOUNCER\tADDRESSES\tOWNER\tDELIVERED HERE\tLAST MOVED HERE\tREADY"
 
 func announcerRow(a api.Announcer) []string {
 	var addresses []string
@@ -153,7 +153,7 @@ func announcerRow(a api.Announcer) []string {
 	has, moved := "-", "-"
 	switch {
 	case a.Error != "":
-		has = "not known"
+		has = "unknown"
 	case a.Here:
 		has = "yes"
 	case a.Holder != "":
@@ -164,7 +164,7 @@ func announcerRow(a api.Announcer) []string {
 	if !a.Ensured.IsZero() {
 		moved = display.Time(a.Ensured) + ", in " + seconds(a.Took)
 		if !a.Changed {
-			moved += ", was there"
+			moved += ", no change needed"
 		}
 	}
 	return []string{a.Instance, a.Announcer, strings.Join(addresses, " "), yesNo(a.Wanted), has, moved, readyText(a)}
@@ -173,7 +173,7 @@ func announcerRow(a api.Announcer) []string {
 func readyText(a api.Announcer) string {
 	switch {
 	case a.Checked.IsZero():
-		return "not known yet"
+		return "not checked yet"
 	case a.Unready != "":
 		return "no"
 	}
@@ -187,7 +187,7 @@ func announcerWhy(who string, a api.Announcer) (lines []string) {
 		lines = append(lines, display.Line(who+a.Error+" ("+a.Class+")"))
 	}
 	if a.Unready != "" && a.Unready != a.Error {
-		lines = append(lines, display.Line(who+"could not take them: "+a.Unready))
+		lines = append(lines, display.Line(who+"not ready: "+a.Unready))
 	}
 	if a.Warning != "" {
 		lines = append(lines, display.Line(who+a.Warning))

@@ -19,8 +19,8 @@ func TestPrintAnnouncers(t *testing.T) {
 	})
 	got := strings.Join(strings.Fields(b.String()), " ")
 	for _, want := range []string{
-		"V bgp tor yes yes ", ", in 250ms yes V cloud aws yes no: i-7 - no W exec /x yes not known - no X exec /x no - - not known yet",
-		" bgp tor: one of two routers does not answer cloud aws: could not take them: denied exec /x: failed (retryable)",
+		"V bgp tor yes yes ", ", in 250ms yes V cloud aws yes no: i-7 - no W exec /x yes unknown - no X exec /x no - - not checked yet",
+		" bgp tor: one of two routers does not answer cloud aws: not ready: denied exec /x: failed (retryable)",
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q is not in %s", want, b.String())

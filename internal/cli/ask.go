@@ -24,7 +24,7 @@ func waiting(talk io.Writer, f func() error) error {
 		case err := <-done:
 			return err
 		case <-tick.C:
-			fmt.Fprintf(talk, "still waiting, %s so far ...\n", time.Since(start).Round(time.Second))
+			fmt.Fprintf(talk, "still waiting, %s so far ...\n", display.Duration(time.Since(start).Round(time.Second)))
 		}
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor/dialerr"
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/node/advertise"
@@ -67,9 +68,9 @@ type nodeFlags struct {
 }
 
 func (n *nodeFlags) register(c *cobra.Command) {
-	c.Flags().StringVar(&n.name, "name", "", "what to call this `NODE` (default: node_id of the file, else the host name)")
+	c.Flags().StringVar(&n.name, "name", "", "name of this `NODE` (default: node_id in the configuration file, else the host name)")
 	c.Flags().StringVar(&n.advertise, "advertise", "", "`HOST[:PORT]` at which the other nodes reach this one")
-	c.Flags().BoolVar(&n.now, "now", false, "enable and start the systemd service too")
+	c.Flags().BoolVar(&n.now, "now", false, "also enable and start the systemd service")
 }
 
 // prepare opens the data directory and makes sure that it is nobody's.
@@ -87,7 +88,7 @@ func (n *nodeFlags) prepare(g *globals) (*store.DataDir, *config.Config, error) 
 	data, err := store.OpenDataDir(c.Raft.DataDir)
 	if err != nil {
 		if errors.Is(err, store.ErrDataDirInUse) {
-			err = api.WithHint(err, "a daemon runs with this data dir; name another one with --data-dir")
+			err = api.WithHint(err, "a daemon is running with this data dir; choose another directory with --data-dir")
 		}
 		return nil, nil, err
 	}
@@ -110,13 +111,13 @@ func ownPort(id store.Identity, c *config.Config) error {
 		return ln.Close()
 	}
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return api.WithHint(&cluster.PortInUseError{Address: listen, Err: err}, "find who has it with: ss -ltnp; or choose another one with listen in the raft block")
+		return api.WithHint(&cluster.PortInUseError{Address: listen, Err: err}, "find the process that uses the port: ss -ltnp; or choose another port with listen in the raft block")
 	}
 	return nil // an address that is not there yet may come
 }
 
 func otherCluster(err *store.OtherClusterError) error {
-	return api.WithHint(err, fmt.Sprintf(`to go on as that node run "raftvip run"; to make this a new node, leave that cluster first (raftvip leave) and move %s away`, err.Path))
+	return api.WithHint(err, fmt.Sprintf(`to continue as that node, run "raftvip run"; to create a new node, leave that cluster first (raftvip leave) and move %s away`, err.Path))
 }
 
 func initCommand(g *globals) *cobra.Command {
@@ -127,10 +128,10 @@ func initCommand(g *globals) *cobra.Command {
 	var uses int
 	c := &cobra.Command{
 		Use:   "init",
-		Short: "Found a cluster: this is its first node",
-		Long: `Found a cluster: make its secret, this node's identity and a join token in the
-data directory. The cluster begins when the daemon runs. Virtual addresses come
-from --vip and from the configuration file, if there is one.`,
+		Short: "Create a cluster with this node as its first member",
+		Long: `Create a cluster: write its secret, this node's identity and a join token to the data
+directory. The cluster starts when the daemon runs. Virtual addresses come from --vip
+and from the configuration file, if there is one.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return initCluster(cmd, g, &n, vips, force, ttl, uses)
@@ -138,15 +139,16 @@ from --vip and from the configuration file, if there is one.`,
 	}
 	n.register(c)
 	c.Flags().StringArrayVar(&vips, "vip", nil, "virtual `ADDRESS[/LENGTH][@INTERFACE]`; may be repeated")
-	c.Flags().BoolVar(&force, "force", false, "take virtual addresses even if another machine answers for them")
-	c.Flags().DurationVar(&ttl, "token-ttl", time.Hour, "how long the printed join token is good")
-	c.Flags().IntVar(&uses, "token-uses", 2, "for how many nodes the printed join token is good")
+	c.Flags().BoolVar(&force, "force", false, "use the virtual addresses even if another machine answers for them")
+	c.Flags().DurationVar(&ttl, "token-ttl", time.Hour, "how long the printed join token is valid")
+	c.Flags().Lookup("token-ttl").DefValue = display.Duration(ttl)
+	c.Flags().IntVar(&uses, "token-uses", 2, "how many nodes can join with the printed token")
 	return c
 }
 
 func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, force bool, ttl time.Duration, uses int) error {
 	if ttl <= 0 || ttl > server.MaxTokenTTL || uses < 1 || uses > server.MaxTokenUses {
-		return usageError{fmt.Errorf("--token-ttl must be over 0 and at most %s, --token-uses 1 to %d", server.MaxTokenTTL, server.MaxTokenUses)}
+		return usageError{fmt.Errorf("--token-ttl must be more than 0 and at most %s, and --token-uses must be 1 to %d", display.Duration(server.MaxTokenTTL), server.MaxTokenUses)}
 	}
 	seed, addrs, err := seedOf(vips)
 	if err != nil {
@@ -171,7 +173,7 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, fo
 				dev = in.Interface
 			}
 			if slices.Contains(given, a.Prefix.Addr()) {
-				return usageError{fmt.Errorf("--vip %s: the address is in the configuration file too; leave it out here", a.Prefix.Addr())}
+				return usageError{fmt.Errorf("--vip %s: the address is also in the configuration file; omit it here", a.Prefix.Addr())}
 			}
 			if in.VRRP == nil {
 				probes = append(probes, state.Address{Prefix: a.Prefix, Dev: dev})
@@ -235,7 +237,7 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, fo
 	} else {
 		fmt.Fprintf(out, "\nStart it here:\n\n    raftvip run            (or: systemctl enable --now raftvip)\n")
 	}
-	fmt.Fprintf(out, "\nThen, within %s, on each of %d other nodes:\n\n    %s\n\n", ttl, uses, join)
+	fmt.Fprintf(out, "\nThen, within %s, on up to %s:\n\n    %s\n\n", display.Duration(ttl), count(uses, "other node"), join)
 	if text := server.PlatformWarning(machine.OnPlatform(), c, append(s.Instances, placement.InstancesOf(c)...)); text != "" {
 		warnings = append(warnings, text)
 	}
@@ -256,7 +258,7 @@ func seedOf(vips []string) (seed seedAddresses, addrs []netip.Addr, err error) {
 		}
 		for _, a := range addrs {
 			if a == prefix.Addr() {
-				return seed, nil, usageError{fmt.Errorf("--vip %s: the address is named twice", a)}
+				return seed, nil, usageError{fmt.Errorf("--vip %s: the address is given twice", a)}
 			}
 		}
 		seed.addresses = append(seed.addresses, state.Address{Prefix: prefix, Dev: dev})
@@ -272,15 +274,15 @@ type tokenFlags struct{ file, text string }
 const maxTokenFile = 4096
 
 func (f *tokenFlags) register(c *cobra.Command) {
-	c.Flags().StringVar(&f.file, "token-file", "", "read the join token of init or token create from `FILE`, - for standard input (or RAFTVIP_TOKEN)")
-	c.Flags().StringVar(&f.text, "token", "", "the join `TOKEN` itself, where nobody else is on the machine")
+	c.Flags().StringVar(&f.file, "token-file", "", "read the join token from `FILE`; - is standard input (default: RAFTVIP_TOKEN)")
+	c.Flags().StringVar(&f.text, "token", "", "the join `TOKEN` itself; other users of this machine can see it in the process list")
 }
 
 // read returns the token that a command was given.
 func (f *tokenFlags) read(command string, stdin io.Reader) (string, error) {
 	switch {
 	case f.file != "" && f.text != "":
-		return "", usageError{fmt.Errorf("%s: --token and --token-file exclude each other", command)}
+		return "", usageError{fmt.Errorf("%s: --token and --token-file cannot be used together", command)}
 	case f.text != "":
 		return f.text, nil
 	case f.file == "":
@@ -305,7 +307,7 @@ func (f *tokenFlags) read(command string, stdin io.Reader) (string, error) {
 		if name == "-" {
 			name = "standard input"
 		}
-		return "", api.WithHint(fmt.Errorf("read token: %s is empty", name), `make one on a member with "raftvip token create"`)
+		return "", api.WithHint(fmt.Errorf("read token: %s is empty", name), `create a token on a member with "raftvip token create"`)
 	}
 	return string(b), nil
 }
@@ -317,11 +319,14 @@ func joinCommand(g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "join HOST[:PORT] --token-file FILE",
 		Short: "Make this node a member of a running cluster",
-		Long: `Exchange a join token for membership at any running member. The data directory is
-prepared; the node takes part when the daemon runs. The token is read from a file or,
-as "-", from standard input; on a command line every user of the machine can see it
-while the command runs. A witness votes and never
-owns an address: a small third machine that lets two nodes survive a failure.`,
+		Long: `Join a cluster by presenting a join token to any running member. The command prepares
+the data directory; the node starts voting when its daemon runs.
+
+The token is read from a file, or from standard input if FILE is "-". With --token,
+every user of the machine can see it while the command runs.
+
+A witness votes but never owns an address. It is a small third machine that lets a pair
+of nodes survive a failure.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return join(cmd, g, &n, args[0], from, witness, replace)
@@ -330,7 +335,7 @@ owns an address: a small third machine that lets two nodes survive a failure.`,
 	n.register(c)
 	from.register(c)
 	c.Flags().BoolVar(&witness, "witness", false, "vote, but never own an address")
-	c.Flags().BoolVar(&replace, "replace", false, "take the place of a dead member of the same name")
+	c.Flags().BoolVar(&replace, "replace", false, "replace a dead member of the same name")
 	return c
 }
 
@@ -360,7 +365,7 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 	defer cancel()
 	fmt.Fprintf(cmd.ErrOrStderr(), "asking %s to admit %s ...\n", address, n.name)
 	if replace {
-		fmt.Fprintf(cmd.ErrOrStderr(), "a member of that name has to be silent for %s before its place is given away\n", cluster.LostAfter)
+		fmt.Fprintf(cmd.ErrOrStderr(), "a member of that name is replaced only after it has been silent for %s\n", cluster.LostAfter)
 	}
 	err = cluster.Reach(ctx, address)
 	if err != nil {
@@ -386,9 +391,9 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 	})
 	switch {
 	case errors.Is(err, cluster.ErrOtherToken):
-		return api.WithHint(err, fmt.Sprintf("make one on a member of that cluster: raftvip token create (on %s)", host))
+		return api.WithHint(err, fmt.Sprintf("create a token on a member of that cluster: raftvip token create (on %s)", host))
 	case errors.Is(err, pki.ErrClock):
-		return api.WithHint(err, "set both clocks by NTP, then join again")
+		return api.WithHint(err, "synchronise both clocks with NTP, then join again")
 	case err != nil:
 		return err
 	}

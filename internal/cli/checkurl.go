@@ -17,7 +17,7 @@ func checkURLCommand() *cobra.Command {
 	var timeout time.Duration
 	c := &cobra.Command{
 		Use:   "check-url URL",
-		Short: "Check a service, as a vrrp_script where there is no curl",
+		Short: "Check a URL or TCP port; for vrrp_script on systems without curl",
 		Long: `Exit with 0 if an http:// or https:// URL answers a GET with a status of 200 to 399,
 or if tcp://HOST:PORT accepts a connection, and with 1 if not. It follows no redirect
 and uses no proxy. It is meant as a vrrp_script in the container image.`,
@@ -32,7 +32,7 @@ and uses no proxy. It is meant as a vrrp_script in the container image.`,
 		},
 	}
 	c.Flags().BoolVarP(&insecure, "insecure", "k", false, "do not verify the server's certificate")
-	c.Flags().DurationVar(&timeout, "timeout", 3*time.Second, "fail without an answer after `TIME`")
+	c.Flags().DurationVar(&timeout, "timeout", 3*time.Second, "fail if there is no response within `TIME`")
 	return c
 }
 

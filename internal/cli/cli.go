@@ -100,9 +100,9 @@ func hintOf(err error) string {
 	case errors.As(err, &usage):
 		return `see "raftvip help"`
 	case errors.Is(err, api.ErrNoDaemon):
-		return "start it with: systemctl start raftvip (or: raftvip run); another daemon's socket is named with --socket"
+		return "start it with: systemctl start raftvip (or: raftvip run); if it uses another control socket, give that with --socket"
 	case errors.Is(err, pki.ErrOpenPermissions):
-		return "let nobody but its owner read it: chmod 600"
+		return "make the file readable only by its owner: chmod 600"
 	case errors.Is(err, fs.ErrPermission):
 		return "run as root"
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 func configCommand(g *globals) *cobra.Command {
-	c := &cobra.Command{Use: "config", Short: "The configuration as it is understood, and as the cluster has it"}
+	c := &cobra.Command{Use: "config", Short: "Show the effective configuration, or compare it with the cluster's"}
 	c.AddCommand(configShowCommand(g), configDiffCommand(g))
 	needCommand(c)
 	return c
@@ -21,8 +21,8 @@ func configShowCommand(g *globals) *cobra.Command {
 		Use:   "show [FILE]",
 		Short: "Print a configuration with all defaults, and where each value comes from",
 		Long: `Print the configuration of this node, or that of FILE, with all definitions, includes
-and conditions resolved: each value with the file and line where it is written, or
-"default". What is printed is a configuration itself. Passwords are left out.`,
+and conditions resolved. Each value is marked with the file and line that set it, or
+with "default". The output is itself a valid configuration. Passwords are omitted.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
@@ -46,9 +46,10 @@ type diffResult struct {
 func configDiffCommand(g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "diff",
-		Short: "Print how this node's file differs from what the cluster does",
-		Long: `Print how this node's configuration file, as the daemon read it last, differs from what
-the cluster does. The exit code is 1 if it does. "raftvip reload" proposes the file.`,
+		Short: "Print how this node's configuration file differs from the cluster's configuration",
+		Long: `Print how this node's configuration file, as the daemon last read it, differs from the
+cluster's configuration. The exit code is 1 if they differ. "raftvip reload" proposes
+the file to the cluster.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var st api.Status

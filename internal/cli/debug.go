@@ -21,17 +21,21 @@ import (
 )
 
 func debugCommand(g *globals) *cobra.Command {
-	c := &cobra.Command{Use: "debug", Short: "What a report of a fault needs"}
+	c := &cobra.Command{Use: "debug", Short: "Collect information for a bug report"}
 	c.AddCommand(&cobra.Command{
 		Use:   "bundle [FILE]",
-		Short: "Collect what this node knows in one file, without secrets",
-		Long: `Collect what this node knows in FILE, a tar archive (default raftvip-HOST-TIME.tar.gz;
-"-" for standard output): status, history, the replicated state, metrics, the addresses and
-deadlines in the guard's maps, doctor's findings, the configuration as it is
-understood, without passwords, the log of the service, what the daemon's goroutines do,
-and interfaces, addresses, neighbours, routes, rules and packet filters of the machine. What
-cannot be had is named in it. It has addresses and names of your network: look at it before
-you give it to others.`,
+		Short: "Write this node's diagnostics to one archive, without secrets",
+		Long: `Write this node's diagnostics to FILE, a tar archive (default raftvip-HOST-TIME.tar.gz;
+"-" for standard output).
+
+The archive holds the status, history, replicated state, metrics, the addresses and
+deadlines in the guard's maps, doctor's findings, the effective configuration without
+passwords, the service's log, the daemon's goroutine stacks, and the machine's
+interfaces, addresses, neighbours, routes, rules and packet filters. An item that cannot
+be collected holds the error instead.
+
+The archive contains addresses and names of your network. Review it before you share
+it.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			host, err := os.Hostname()

@@ -27,16 +27,16 @@ func doctorCommand(g *globals) *cobra.Command {
 	var all bool
 	c := &cobra.Command{
 		Use:   "doctor",
-		Short: "Find out what is wrong with the network and the nodes, and which transport works",
-		Long: `Have every member look at itself and probe the way to the others: TCP, MTU, clocks,
-multicast and protocol 112, firewall rules, kernel settings, guard, disk. The last
-line says which transport works here: multicast VRRP, only unicast VRRP, or only
-TCP, which is all that raftvip itself needs. A few packets are sent to members and
-to the groups of VRRP; nothing is changed.
+		Short: "Diagnose the nodes and the network, and find out which transport works",
+		Long: `Make every member check itself and probe its paths to the other members: TCP, MTU,
+clocks, multicast, protocol 112, firewall rules, kernel settings, guard and disk. The
+last line says which transport works: multicast VRRP, only unicast VRRP, or only TCP.
+raftvip itself needs only TCP. A few packets are sent to the members and to the VRRP
+multicast groups; nothing is changed.
 
-Without a running daemon only this node is looked at, and whether TCP reaches the
-others that it knows. The exit code is 0 if nothing failed (warnings do not count),
-1 if something did, and 2 if doctor could not run.`,
+Without a running daemon, doctor checks only this node and its TCP connections to the
+members that it knows. The exit code is 0 if no check failed (warnings do not count), 1
+if a check failed, and 2 if doctor could not run.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r, err := examine(cmd.Context(), cmd.ErrOrStderr(), g)
@@ -54,13 +54,13 @@ others that it knows. The exit code is 0 if nothing failed (warnings do not coun
 		},
 	}
 	g.jsonFlag(c)
-	c.Flags().BoolVarP(&all, "all", "a", false, "show also what is as it should be")
+	c.Flags().BoolVarP(&all, "all", "a", false, "also show the checks that passed")
 	return c
 }
 
 // examine asks the daemon, or looks alone where there is none that answers.
 func examine(ctx context.Context, talk io.Writer, g *globals) (doctor.Report, error) {
-	fmt.Fprintln(talk, "asking the daemon to examine all members; this takes some seconds ...")
+	fmt.Fprintln(talk, "asking the daemon to examine all members; this takes a few seconds ...")
 	var r doctor.Report
 	alone := false
 	err := waiting(talk, func() error {
@@ -77,20 +77,20 @@ func examine(ctx context.Context, talk io.Writer, g *globals) (doctor.Report, er
 	finding := doctor.Finding{Check: doctor.CheckDaemon, Result: doctor.Warn}
 	switch {
 	case alone:
-		finding.Result, finding.Seen = doctor.OK, "the daemon has no cluster, as every instance is vrrp only: there are no members to ask"
+		finding.Result, finding.Seen = doctor.OK, "the daemon has no cluster because every instance is vrrp only; there are no other members to check"
 	case errors.Is(err, fs.ErrPermission):
-		return r, api.WithHint(err, api.HintNoAccess+": only who may use the daemon may look at the node")
+		return r, api.WithHint(err, api.HintNoAccess+"; doctor needs access to the daemon's control socket")
 	case errors.Is(err, api.ErrNoDaemon):
-		finding.Seen = "no daemon is running here: only this node and the way to the others were looked at"
+		finding.Seen = "no daemon is running here: only this node and its connections to the others were checked"
 		finding.Do = "start it (systemctl start raftvip, or raftvip run) and run doctor again"
 	case errors.Is(err, api.ErrNoAnswer):
-		finding.Result, finding.Seen = doctor.Fail, "the daemon does not answer: only this node and the way to the others were looked at"
-		finding.Do = "it is frozen or starved: look at it with ps, or restart it"
+		finding.Result, finding.Seen = doctor.Fail, "the daemon does not answer: only this node and its connections to the others were checked"
+		finding.Do = "the daemon is frozen or short of CPU; check it with ps, or restart it"
 	default:
 		return r, err
 	}
 	if !alone {
-		fmt.Fprintln(talk, "no daemon answers; looking at this node alone ...")
+		fmt.Fprintln(talk, "no daemon answers; checking only this node ...")
 	}
 	err = waiting(talk, func() (err error) {
 		r, err = examineAlone(ctx, g.settings(), finding)

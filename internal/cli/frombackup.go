@@ -70,25 +70,25 @@ func recoverFromBackup(cmd *cobra.Command, g *globals, n *nodeFlags, file string
 		lost = append(lost, node.Name)
 	}
 	if known {
-		fmt.Fprintln(w, "asking all members of the backup whether they are there ...")
+		fmt.Fprintln(w, "checking whether any member in the backup is still running ...")
 		if alive := answering(cmd.Context(), s, secret); len(alive) > 0 {
-			return api.WithHint(fmt.Errorf("the cluster of the backup is not gone: %s", strings.Join(alive, ", ")),
-				"join it (raftvip join), recover it there (raftvip recover), or stop those daemons first")
+			return api.WithHint(fmt.Errorf("the cluster of the backup is still running: %s", strings.Join(alive, ", ")),
+				"join it (raftvip join), recover it on one of those nodes (raftvip recover), or stop those daemons first")
 		}
 	}
 	fmt.Fprintf(w, `
-%s: cluster %s as %s had it %s
+%s: backup of cluster %s, made on %s %s
 
-%s begins it anew, and owns its %s. What has changed since is lost.
-Its members of then (%s) are none any more.
+%s will restart the cluster from this backup, and own its %s. Changes made after the
+backup are lost. The members in the backup (%s) are removed from the cluster.
 
-THIS IS WRONG while any of them runs: two machines would answer for the addresses.
+THIS IS WRONG while any of them is running: two machines would serve the addresses.
 `, file, b.ClusterID, b.Node, ago(time.Now(), b.Made), n.name, addressesOf(countAddresses(s)), strings.Join(lost, ", "))
 	if !known {
-		fmt.Fprintln(w, "\nwarning: the secret of the cluster is not known here. It gets a new one and another ID, its tokens end, and\nmembers of before that come back NEVER HEAR of this: keep them off, or clear their data dirs.")
+		fmt.Fprintln(w, "\nwarning: this node does not have the cluster's secret. The cluster gets a new secret and a new ID, and its\njoin tokens become invalid. Former members that come back NEVER LEARN of this recovery: keep them off, or\nclear their data dirs.")
 	}
 	if inUse := s.Secret.Fingerprint; known && inUse != "" && inUse != secret.Fingerprint() {
-		fmt.Fprintln(w, "\nwarning: the secret that is known here is not the one that the backup was made under. Unless it is the\nnewest, members of before that come back NEVER HEAR of this: keep them off, or clear their data dirs.")
+		fmt.Fprintln(w, "\nwarning: this node's secret differs from the one in use when the backup was made. Unless it is the newest\nsecret, former members that come back NEVER LEARN of this recovery: keep them off, or clear their data dirs.")
 	}
 	fmt.Fprintln(w)
 	if len(iKnow) == 0 {
@@ -96,7 +96,7 @@ THIS IS WRONG while any of them runs: two machines would answer for the addresse
 			return err
 		}
 	} else if len(iKnow) != 1 || iKnow[0] != n.name {
-		return usageError{fmt.Errorf("recover: --i-know %s: from a backup the only survivor is this node, %s", strings.Join(iKnow, ","), n.name)}
+		return usageError{fmt.Errorf("recover: --i-know %s: with --from-backup the only survivor is this node, %s", strings.Join(iKnow, ","), n.name)}
 	}
 
 	id := store.Identity{NodeID: store.NewNodeID(n.name), Name: n.name, Advertise: n.advertise, Witness: c.Raft.Witness, Listen: old.Listen}
@@ -133,7 +133,7 @@ THIS IS WRONG while any of them runs: two machines would answer for the addresse
 	out := cmd.OutOrStdout()
 	fmt.Fprintf(out, "cluster %s: first node %s at %s, data in %s\n", secret.ClusterID(), id.Name, id.Chosen, again.Path())
 	if old.NodeID != "" {
-		fmt.Fprintf(out, "what was there before is in %s\n", before)
+		fmt.Fprintf(out, "the previous contents of the data dir are in %s\n", before)
 	}
 	if !n.now {
 		fmt.Fprintf(out, "\nStart it here:\n\n    raftvip run            (or: systemctl enable --now raftvip)\n")
@@ -153,7 +153,7 @@ func readBackup(path string) (*backup.Backup, error) {
 	}
 	b, err := backup.Decode(data)
 	if errors.Is(err, backup.ErrNewer) {
-		err = api.WithHint(err, "install the version of raftvip that made it, or a newer one")
+		err = api.WithHint(err, "install the version of raftvip that wrote the backup, or a newer one")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s cannot be used: %w", path, err)

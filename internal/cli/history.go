@@ -17,7 +17,7 @@ func historyCommand(g *globals) *cobra.Command {
 	var since string
 	c := &cobra.Command{
 		Use:   "history",
-		Short: "Show who owned the addresses, when and why",
+		Short: "Show which node owned the addresses, when and why",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if filter.last < 0 {
@@ -47,8 +47,8 @@ func historyCommand(g *globals) *cobra.Command {
 		},
 	}
 	g.jsonFlag(c)
-	c.Flags().IntVarP(&filter.last, "last", "n", 0, "only the last `N` (default all)")
-	c.Flags().StringVar(&since, "since", "", "only from `TIME` on: an age (90m, 7d), a local time (2026-03-01, \"2026-03-01 14:05\"), or RFC 3339")
+	c.Flags().IntVarP(&filter.last, "last", "n", 0, "show only the last `N` entries (default all)")
+	c.Flags().StringVar(&since, "since", "", "show only entries since `TIME`: an age (90m, 7d), a local time (2026-03-01, \"2026-03-01 14:05\"), or RFC 3339")
 	groupFlag(c, &filter.group)
 	return c
 }

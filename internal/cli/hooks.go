@@ -26,5 +26,5 @@ func printHooks(w io.Writer, hooks []api.Hook) {
 		}
 		rows = append(rows, []string{h.Hook, dash(h.Name), dash(h.State), display.Time(h.At), took, display.Line(result)})
 	}
-	table(w, "HOOK\tOF\tRUN FOR\tLAST RUN\tTOOK\tRESULT", rows)
+	table(w, "HOOK\tNAME\tSTATE\tLAST RUN\tTOOK\tRESULT", rows)
 }

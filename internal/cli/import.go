@@ -18,15 +18,17 @@ func importCommand(g *globals) *cobra.Command {
 	var dir string
 	c := &cobra.Command{
 		Use:   "import FILE...",
-		Short: "Make raftvip's files of keepalived's",
-		Long: `Read the keepalived files of one or all nodes of a cluster, and say what changes in
-meaning and what to do next. With --out each file is written to a directory, as it
-is, with a raft block that has the nodes' addresses where the file names them
-(unicast_peer), and "ownership separate" where the nodes share the work.`,
+		Short: "Convert keepalived configuration files to raftvip's",
+		Long: `Read the keepalived files of one node or of all nodes of a cluster, and report what
+behaves differently and what to do next.
+
+With --out, each file is copied unchanged to a directory, with a raft block added. The
+block lists the nodes' addresses if the file has them (unicast_peer), and sets
+"ownership separate" if the nodes share the load.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return importFiles(cmd.OutOrStdout(), g, args, dir) },
 	}
-	c.Flags().StringVar(&dir, "out", "", "write the new files to `DIR`, which must be there")
+	c.Flags().StringVar(&dir, "out", "", "write the new files to the existing directory `DIR`")
 	return c
 }
 
@@ -38,10 +40,10 @@ func importFiles(w io.Writer, g *globals, paths []string, dir string) error {
 			fmt.Fprintln(w, d)
 		}
 		if c == nil {
-			return api.WithHint(fmt.Errorf("%s has errors, nothing was written", path), "mend them, then import again")
+			return api.WithHint(fmt.Errorf("%s has errors, nothing was written", path), "fix the errors and run import again")
 		}
 		if _, has := c.Written["raft/node_id"]; has || c.Raft.Pos.Line > 0 {
-			return fmt.Errorf("%s has a raft block already: it is raftvip's", path)
+			return fmt.Errorf("%s already has a raft block, so it needs no import", path)
 		}
 		nodes = append(nodes, config.NodeFile{Name: path, Config: c})
 		if c, _ := config.Load(path, config.Options{ConfigID: g.configID, AllVRRP: true}); c != nil {
@@ -63,16 +65,16 @@ func importFiles(w io.Writer, g *globals, paths []string, dir string) error {
 		}
 		fmt.Fprintf(w, "%s: written from %s\n", to, paths[i])
 		if files := nodes[i].Config.Files; len(files) > 1 {
-			fmt.Fprintf(w, "%s: it includes %s: copy these to the same place beside it\n", to, strings.Join(files[1:], ", "))
+			fmt.Fprintf(w, "%s: it includes %s; copy these files to the same relative paths\n", to, strings.Join(files[1:], ", "))
 		}
 	}
 	fmt.Fprintln(w, "\nNext: put each file on its node as /etc/raftvip/raftvip.conf, and")
 	if known {
 		fmt.Fprintln(w, "  put one secret on all nodes:  raftvip secret new /etc/raftvip/secret, then copy it\n  start raftvip on all nodes:   systemctl enable --now raftvip")
 	} else {
-		fmt.Fprintln(w, "  found the cluster:            raftvip init --now\n  then on the others:           the raftvip join command that init prints")
+		fmt.Fprintln(w, "  create the cluster:           raftvip init --now\n  then on the others:           the raftvip join command that init prints")
 	}
-	fmt.Fprintln(w, "To move a running pair without an interruption follow docs/migration.md.")
+	fmt.Fprintln(w, "To migrate a running pair without an interruption, follow docs/migration.md.")
 	return nil
 }
 

@@ -30,16 +30,16 @@ var ignoredFlags = []struct {
 	reason      string
 }{
 	{"vrrp", "P", false, ""},
-	{"check", "C", false, "raftvip has no health checkers of LVS"},
+	{"check", "C", false, "raftvip has no LVS health checkers"},
 	{"no_bfd", "B", false, ""},
 	{"all", "", false, ""},
-	{"log-facility", "S", true, "raftvip logs to stderr; with systemd the journal has it"},
+	{"log-facility", "S", true, "raftvip logs to stderr, which systemd sends to the journal"},
 	{"no-syslog", "G", false, ""},
-	{"log-file", "g", true, "raftvip logs to stderr: redirect that"},
+	{"log-file", "g", true, "raftvip logs to stderr; redirect stderr to the file"},
 	{"flush-log-file", "", false, ""},
 	{"umask", "u", true, ""},
 	{"release-vips", "X", false, ""},
-	{"dont-release-vrrp", "V", false, "raftvip always takes its addresses off when it ends: another node has them then"},
+	{"dont-release-vrrp", "V", false, "raftvip always removes its addresses when it stops, because another node takes them over"},
 	{"dont-release-ipvs", "I", false, ""},
 	{"dont-respawn", "R", false, ""},
 	{"vrrp_pid", "r", true, ""},
@@ -60,10 +60,10 @@ func (k *keepalivedFlags) register(root *cobra.Command) {
 	f.CountVarP(&k.logDetail, "log-detail", "D", "log more; twice: debug")
 	f.StringVarP(&k.configTest, "config-test", "t", "", "check the configuration and exit; -t=`FILE` writes the result to a file")
 	f.Lookup("config-test").NoOptDefVal = "-"
-	f.StringVarP(&k.pidFile, "pid", "p", "", "write the process number to `FILE`")
-	f.BoolVarP(&k.allConfig, "all-config", "e", false, "a missing include is an error")
-	f.StringVarP(&k.namespace, "namespace", "s", "", "network namespace; run raftvip in it instead")
-	f.StringVar(&k.signum, "signum", "", "print the number of the signal for `WHAT`: STOP, RELOAD, DATA, STATS or JSON")
+	f.StringVarP(&k.pidFile, "pid", "p", "", "write the process ID to `FILE`")
+	f.BoolVarP(&k.allConfig, "all-config", "e", false, "treat a missing include as an error")
+	f.StringVarP(&k.namespace, "namespace", "s", "", "not supported: start raftvip inside the network namespace instead")
+	f.StringVar(&k.signum, "signum", "", "print the signal number for `WHAT`: STOP, RELOAD, DATA, STATS or JSON")
 	f.BoolVarP(&k.version, "version", "v", false, "print the version")
 	for _, i := range ignoredFlags {
 		if i.value {
@@ -93,7 +93,7 @@ func keepalivedArgs(args []string) []string {
 func (k *keepalivedFlags) run(cmd *cobra.Command, g *globals) error {
 	if k.useFile != "" {
 		if g.config != "" && g.config != k.useFile {
-			return usageError{errors.New("--use-file and --config name two files")}
+			return usageError{errors.New("--use-file and --config name different files")}
 		}
 		g.config = k.useFile
 	}
@@ -105,7 +105,7 @@ func (k *keepalivedFlags) run(cmd *cobra.Command, g *globals) error {
 	case k.signum != "":
 		return printSignal(cmd, k.signum)
 	case k.namespace != "":
-		return api.WithHint(usageError{errors.New("-s: raftvip runs in the network namespace that it is started in")},
+		return api.WithHint(usageError{errors.New("-s is not supported: raftvip runs in the network namespace that it is started in")},
 			fmt.Sprintf("start it with: ip netns exec %s raftvip run", k.namespace))
 	case k.configTest != "":
 		return k.test(cmd, g)

@@ -37,10 +37,12 @@ func checkConfigCommand(g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "check-config [FILE]...",
 		Short: "Check a configuration file",
-		Long: `Check a configuration file, all of it, and print every problem with file and line,
-and the ownership groups: the instances of one always have the same owner.
-The exit code is 0 if it can be used, also with warnings, and 1 if not. Several files are
-those of several nodes: they are compared, and nothing is looked up on this machine.`,
+		Long: `Check a configuration file and print every problem with its file and line. Also print
+the ownership groups; the instances of one group always have the same owner. The exit
+code is 0 if the file is usable, even with warnings, and 1 if it is not.
+
+Several files are taken as the files of several nodes. They are compared with each
+other, and nothing is looked up on this machine.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(nodes) > 0 || len(args) > 1 {
 				return checkNodes(cmd.OutOrStdout(), g, args, nodes)
@@ -53,8 +55,8 @@ those of several nodes: they are compared, and nothing is looked up on this mach
 		},
 	}
 	g.jsonFlag(c)
-	c.Flags().BoolVar(&run, "run", false, "run every check once too, and show how it went")
-	c.Flags().StringSliceVar(&nodes, "nodes", nil, "compare what one file says on each of these `NODES`, by its @ID lines")
+	c.Flags().BoolVar(&run, "run", false, "also run every check once, and show the results")
+	c.Flags().StringSliceVar(&nodes, "nodes", nil, "read one file as each of these `NODES` would, by its @ID lines, and compare the results")
 	return c
 }
 
@@ -89,7 +91,7 @@ func checkNodes(w io.Writer, g *globals, paths, ids []string) error {
 	}
 	if len(ids) > 0 {
 		if len(paths) != 1 {
-			return usageError{errors.New("--nodes: goes with one file")}
+			return usageError{errors.New("--nodes needs exactly one file")}
 		}
 		readings = nil
 		for _, id := range ids {
@@ -182,7 +184,7 @@ func checkConfig(ctx context.Context, w io.Writer, g *globals, path string, run 
 			if n := len(c.Raft.Peers); n > 0 && server.SurvivalWarning(n) != "" {
 				fmt.Fprintln(w, "warning:", server.SurvivalWarning(n))
 			} else if n == 0 && slices.ContainsFunc(c.Instances, inCluster) {
-				fmt.Fprintln(w, "if it is for two nodes:", server.ThirdVote)
+				fmt.Fprintln(w, "if this file is for two nodes:", server.ThirdVote)
 			}
 		}
 	}
@@ -213,7 +215,7 @@ func checkMachine(c *config.Config) (diags []config.Diagnostic) {
 		d := config.Diagnostic{Pos: c.Raft.SecretPos, Severity: config.SeverityError}
 		switch {
 		case errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0:
-			d.Severity, d.Message = config.SeverityWarning, "secret_file: only root can look at it"
+			d.Severity, d.Message = config.SeverityWarning, "secret_file: not checked, because only root can read it"
 			diags = append(diags, d)
 		case err != nil:
 			d.Message = fmt.Sprintf("secret_file: %s; %s", err, hintOf(err))
@@ -223,7 +225,7 @@ func checkMachine(c *config.Config) (diags []config.Diagnostic) {
 	if _, err := pki.LoadExternal(c.Raft.TLS.CA, c.Raft.TLS.Cert, c.Raft.TLS.Key); err != nil {
 		d := config.Diagnostic{Pos: c.Raft.TLSPos, Severity: config.SeverityError, Message: "tls: " + err.Error()}
 		if errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0 {
-			d.Severity, d.Message = config.SeverityWarning, "tls: only root can look at its files"
+			d.Severity, d.Message = config.SeverityWarning, "tls: not checked, because only root can read its files"
 		}
 		diags = append(diags, d)
 	}
@@ -247,13 +249,14 @@ func inCluster(in *config.Instance) bool { return in.VRRP == nil || in.VRRP.Mode
 func cleanupCommand(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "cleanup",
-		Short: "Remove the addresses and guards that a dead daemon left",
-		Long: `Remove the addresses and guards that a dead daemon left in this network namespace, and
-its interfaces with a virtual MAC address.
-If its lease still runs, the addresses are removed when that has ended, since no other
-node can take them over earlier. It needs neither a daemon nor a data directory;
-addresses that raftvip did not add stay. It does nothing while a daemon runs. The
-guard of an address that is still on an interface stays and keeps it silent.`,
+		Short: "Remove the addresses and guards that a dead daemon left behind",
+		Long: `Remove the addresses, guards and virtual MAC interfaces that a dead daemon left in this
+network namespace. If the daemon's lease has not expired, the command waits for that,
+because no other node can take over earlier.
+
+It needs neither a daemon nor a data directory, and does nothing while a daemon runs.
+Addresses that raftvip did not add are not removed. If an address is still on an
+interface, its guard stays and stops the node from serving it.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return cleanup(cmd, g)
@@ -290,7 +293,7 @@ func cleanup(cmd *cobra.Command, g *globals) error {
 	remains, err := guard.Seize(options)
 	if err != nil {
 		if errors.Is(err, guard.ErrInUse) {
-			err = api.WithHint(fmt.Errorf("a daemon is running in this network namespace: %w", err), "stop it first; it cleans up when it ends")
+			err = api.WithHint(fmt.Errorf("a daemon is running in this network namespace: %w", err), "stop the daemon first; it cleans up when it stops")
 		}
 		return err
 	}
@@ -300,7 +303,7 @@ func cleanup(cmd *cobra.Command, g *globals) error {
 	ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
 	if err := waiting(cmd.ErrOrStderr(), func() error { return remains.Await(ctx, store.LongestLease(dir)) }); err != nil {
-		return fmt.Errorf("wait for the dead daemon's lease to end, nothing was removed: %w", err)
+		return fmt.Errorf("nothing was removed: wait for the dead daemon's lease to expire: %w", err)
 	}
 	routes, err := route.Open(host)
 	if err != nil {
@@ -321,11 +324,11 @@ func cleanup(cmd *cobra.Command, g *globals) error {
 	}
 	// The guard goes last: until the addresses are gone it keeps them silent.
 	if err = errors.Join(err, vmacErr); err != nil {
-		return api.WithHint(fmt.Errorf("remove addresses: %w", err), "the guard stays and keeps them silent: remove them by hand (ip address del), then run raftvip cleanup again")
+		return api.WithHint(fmt.Errorf("remove addresses: %w", err), "the guard stays and stops the node from serving them; remove them by hand (ip address del), then run raftvip cleanup again")
 	}
 	if err := remains.Remove(); err != nil {
 		if errors.Is(err, guard.ErrAddressLeft) {
-			err = api.WithHint(err, "nothing shows that raftvip put it there: remove it (ip address del), run raftvip cleanup again, then it may come back")
+			err = api.WithHint(err, "raftvip has no record of adding that address; remove it (ip address del), run raftvip cleanup again, then add it back if you need it")
 		}
 		return err
 	}
@@ -344,11 +347,11 @@ func noDaemon(ctx context.Context, g *globals) error {
 	err := g.client().Call(ctx, api.PathStatus, struct{}{}, &st)
 	switch {
 	case err == nil:
-		return api.WithHint(fmt.Errorf("a daemon is running here (node %s)", st.Node.Name), "stop it first; it cleans up when it ends")
+		return api.WithHint(fmt.Errorf("a daemon is running here (node %s)", st.Node.Name), "stop the daemon first; it cleans up when it stops")
 	case errors.Is(err, api.ErrNoDaemon):
 		return nil
 	}
-	return api.WithHint(fmt.Errorf("a daemon has the control socket but does not answer: %v", err), "end it first, with kill -9 if it is frozen")
+	return api.WithHint(fmt.Errorf("a daemon has the control socket but does not answer: %v", err), "stop the daemon first, with kill -9 if it is frozen")
 }
 
 func versionCommand(g *globals) *cobra.Command {

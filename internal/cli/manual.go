@@ -34,7 +34,7 @@ func writeCommands(w io.Writer, c *cobra.Command) {
 			continue
 		}
 		if sub.Name() == "completion" { // cobra's own is about how to install it, which packages do
-			fmt.Fprint(w, "### raftvip completion bash|fish|zsh\n\nPrint what the shell needs to complete commands, nodes, groups and addresses.\n\n")
+			fmt.Fprint(w, "### raftvip completion bash|fish|zsh\n\nPrint the shell's completion script for commands, nodes, groups and addresses.\n\n")
 			continue
 		}
 		if sub.HasAvailableSubCommands() {

@@ -19,17 +19,17 @@ import (
 
 // groupFlag is for commands that are about one ownership group.
 func groupFlag(c *cobra.Command, group *string) {
-	c.Flags().StringVarP(group, "group", "g", "", "the ownership `GROUP`, where there are several (ownership separate)")
+	c.Flags().StringVarP(group, "group", "g", "", "the ownership `GROUP`, if there are several (ownership separate)")
 }
 
 func transferCommand(g *globals) *cobra.Command {
 	var in api.TransferRequest
 	c := &cobra.Command{
 		Use:   "transfer [NODE]",
-		Short: "Move the addresses now, to a node or to the best one",
-		Long: `Move the addresses now, to a node or to the best other one. They stay there, also
-when another node has a higher priority, until a check fails there or the next move.
-With ownership separate each group has an owner of its own: name one with --group.`,
+		Short: "Move the addresses to the given node, or to the best other node",
+		Long: `Move the addresses to NODE, or to the best other node. They stay there until a check
+fails on that node or until the next move, even if another node has a higher priority.
+With "ownership separate" each group has its own owner; choose the group with --group.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
@@ -37,7 +37,7 @@ With ownership separate each group has an owner of its own: name one with --grou
 			}
 			return call(cmd, g, api.PathTransfer, in, func(r api.TransferResult) string {
 				if r.From == r.To {
-					return r.To + " owns already: nothing was moved"
+					return r.To + " is already the owner; nothing was moved"
 				}
 				return fmt.Sprintf("moved from %s to %s; handing over took %s", r.From, r.To, seconds(r.Took))
 			})
@@ -53,9 +53,9 @@ func drillCommand(g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "drill",
 		Short: "Move the addresses to the best other node and back, and measure the gap",
-		Long: `Move the addresses to the best other node and back, while a third node asks the
-network every millisecond who answers for the first address. The gaps that it saw
-are printed and recorded in the history.`,
+		Long: `Move the addresses to the best other node and back. Meanwhile a third node probes the
+first address every millisecond. The gaps that it measures are printed and recorded in
+the history.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return call(cmd, g, api.PathDrill, in, func(r api.DrillResult) string {
@@ -85,16 +85,16 @@ func nodeOrSelf(cmd *cobra.Command, g *globals, args []string) (string, error) {
 }
 
 func drainCommand(g *globals) *cobra.Command {
-	return setDrain(g, true, "drain [NODE]", "Keep a node from owning, and move the addresses away from it")
+	return setDrain(g, true, "drain [NODE]", "Move the addresses away from a node, and stop it from owning any")
 }
 
 func undrainCommand(g *globals) *cobra.Command {
-	return setDrain(g, false, "undrain [NODE]", "Let a drained node own again")
+	return setDrain(g, false, "undrain [NODE]", "Allow a drained node to own addresses again")
 }
 
 // forceSilence is the flag of commands that may leave nobody who answers.
 func forceSilence(c *cobra.Command, force *bool) {
-	c.Flags().BoolVar(force, "force", false, "even if no node is left that may own: all addresses fall silent")
+	c.Flags().BoolVar(force, "force", false, "proceed even if no eligible node remains, so that no node serves the addresses")
 }
 
 func setDrain(g *globals, drained bool, use, short string) *cobra.Command {
@@ -163,7 +163,7 @@ func vipCommand(g *globals) *cobra.Command {
 			})
 		},
 	}
-	add.Flags().StringVar(&in.Instance, "instance", "", "`INSTANCE` to add it to (default: default)")
+	add.Flags().StringVar(&in.Instance, "instance", "", "add the address to `INSTANCE` (default \"default\")")
 	add.Flags().BoolVar(&in.Force, "force", false, "add it even if another machine answers for it")
 	g.jsonFlag(add)
 	var forceDel bool
@@ -180,7 +180,7 @@ func vipCommand(g *globals) *cobra.Command {
 			})
 		},
 	}
-	del.Flags().BoolVar(&forceDel, "force", false, "even if it is the last one")
+	del.Flags().BoolVar(&forceDel, "force", false, "delete it even if it is the last virtual address")
 	g.jsonFlag(del)
 	c.AddCommand(list, add, del)
 	needCommand(c)
@@ -190,11 +190,12 @@ func vipCommand(g *globals) *cobra.Command {
 func moveHereCommand(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "move-here",
-		Short: "Bind a data directory that came from another machine to this one",
-		Long: `Bind the data directory to this machine: its node lives here from now on, and nowhere
-else. The other members stop listening to the machine where it was. Say it only if
-no daemon runs, or will run again, with a copy of the directory elsewhere. The daemon
-must not run here either while it is said.`,
+		Short: "Bind a data directory that was moved from another machine to this machine",
+		Long: `Bind the data directory to this machine. From then on the other members accept its node
+only from this machine, and ignore the previous one.
+
+Use this command only if no daemon runs, or will ever run again, with a copy of the
+directory elsewhere. Stop the daemon on this machine first.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, _, err := g.settings().LoadConfig()
@@ -221,12 +222,14 @@ must not run here either while it is said.`,
 func peersCommand(g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "peers HOST[:PORT]...",
-		Short: "Say where the other nodes are, after all have got other addresses",
-		Long: `Tell this node where the other nodes are now, when all of them have got other
-addresses at once and no node finds another one. It asks there who they are, and they
-tell one another the rest: one node that knows a majority is enough, and to say it on
-each does no harm. It works with and without the daemon. With peers in the
-configuration file, change them there instead.`,
+		Short: "Tell this node the addresses of the other nodes, after all of them have changed",
+		Long: `Tell this node the new addresses of the other nodes. Use it when all nodes have changed
+their addresses at once and cannot find each other.
+
+The node contacts those addresses, and the members then pass the new addresses on. It is
+enough for one node to reach a majority; running the command on every node does no harm.
+It works whether or not the daemon is running. If the configuration file lists peers,
+change them there instead.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			in := api.PeersRequest{}
@@ -262,7 +265,7 @@ func storePeers(out io.Writer, g *globals, in api.PeersRequest) error {
 	}
 	defer data.Close()
 	if _, err := data.Identity(); err != nil {
-		return api.WithHint(err, `found a cluster with "raftvip init", or enter one with "raftvip join"`)
+		return api.WithHint(err, `create a cluster with "raftvip init", or join one with "raftvip join"`)
 	}
 	if err := data.WriteSeeds(in.Addresses); err != nil {
 		return err
@@ -303,9 +306,9 @@ func nodeCommand(g *globals) *cobra.Command {
 		return sub
 	}
 	var removal, promotion api.NodeRequest
-	remove := request("remove NODE", "Remove a member, dead or alive; it cannot come back under its old identity", api.PathRemove, &removal)
+	remove := request("remove NODE", "Remove a member, running or not; it cannot rejoin with its old identity", api.PathRemove, &removal)
 	forceSilence(remove, &removal.Force)
-	c.AddCommand(moveHereCommand(g), list, peersCommand(g), remove, request("promote NODE", "Make a non-voter that has caught up a voter now", api.PathPromote, &promotion))
+	c.AddCommand(moveHereCommand(g), list, peersCommand(g), remove, request("promote NODE", "Make a non-voter that has caught up a voter immediately", api.PathPromote, &promotion))
 	needCommand(c)
 	return c
 }
@@ -314,13 +317,13 @@ func leaveCommand(g *globals) *cobra.Command {
 	var in api.LeaveRequest
 	c := &cobra.Command{
 		Use: "leave", Short: "Leave the cluster and stop the daemon",
-		Long: `Leave the cluster and stop the daemon. Its identity is used up: a daemon that is
-started again, by systemd too, only says so. To join again later, move the data
-directory away first.`,
+		Long: `Leave the cluster and stop the daemon. The node's identity cannot be used again: if the
+daemon is restarted, by hand or by systemd, it only reports that the node has left. To
+join again later, move the data directory away first.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return call(cmd, g, api.PathLeave, in, func(d api.Done) string {
-				return d.Message + "; under systemd: systemctl disable --now raftvip"
+				return d.Message + "; if systemd runs the daemon, also run: systemctl disable --now raftvip"
 			})
 		},
 	}
@@ -330,18 +333,19 @@ directory away first.`,
 }
 
 func tokenCommand(g *globals) *cobra.Command {
-	c := &cobra.Command{Use: "token", Short: "Make, list or revoke join tokens"}
+	c := &cobra.Command{Use: "token", Short: "Create, list or revoke join tokens"}
 	var in api.TokenRequest
 	create := &cobra.Command{
-		Use: "create", Short: "Make a token with which a node may join", Args: cobra.NoArgs,
+		Use: "create", Short: "Create a token that lets a node join", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return call(cmd, g, api.PathToken, in, func(t api.Token) string {
-				return fmt.Sprintf("Good for %s until %s. On the new node:\n\n    %s\n", count(t.Uses, "node"), display.Time(t.Expires), t.Join)
+				return fmt.Sprintf("Valid for %s until %s. On the new node:\n\n    %s\n", count(t.Uses, "node"), display.Time(t.Expires), t.Join)
 			})
 		},
 	}
-	create.Flags().DurationVar(&in.TTL, "ttl", time.Hour, "how long it is good")
-	create.Flags().IntVar(&in.Uses, "uses", 1, "for how many nodes it is good")
+	create.Flags().DurationVar(&in.TTL, "ttl", time.Hour, "how long the token is valid")
+	create.Flags().Lookup("ttl").DefValue = display.Duration(in.TTL)
+	create.Flags().IntVar(&in.Uses, "uses", 1, "how many nodes can join with the token")
 	g.jsonFlag(create)
 	list := &cobra.Command{
 		Use: "list", Short: "List the tokens that are not used up", Args: cobra.NoArgs,
@@ -355,7 +359,7 @@ func tokenCommand(g *globals) *cobra.Command {
 			}
 			var rows [][]string
 			for _, t := range tokens {
-				state := "good until " + display.Time(t.Expires)
+				state := "valid until " + display.Time(t.Expires)
 				if time.Now().After(t.Expires) {
 					state = "expired " + display.Time(t.Expires)
 				}
@@ -367,7 +371,7 @@ func tokenCommand(g *globals) *cobra.Command {
 	}
 	g.jsonFlag(list)
 	revoke := &cobra.Command{
-		Use: "revoke TOKEN", Short: "Revoke a token, by its name in the list", Args: cobra.ExactArgs(1),
+		Use: "revoke TOKEN", Short: "Revoke a token, by the name that token list shows", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return call(cmd, g, api.PathRevoke, api.TokenRevoke{ID: args[0]}, func(api.Done) string {
 				return "token " + args[0] + " revoked"
@@ -384,12 +388,13 @@ func reloadCommand(g *globals) *cobra.Command {
 	var in api.ReloadRequest
 	c := &cobra.Command{
 		Use:   "reload",
-		Short: "Read the configuration again and propose its cluster-wide part",
-		Long: `Have the daemon read its configuration again. What concerns this node (priority,
-checks, interfaces) needs no quorum; addresses and timing are proposed to the
-cluster, which asks the network first whether somebody has a new address. A file
-with an error changes nothing. One that would undo newer changes of the cluster, or
-take away the last address or the last node that may own, is refused without --force.`,
+		Short: "Reload the configuration file and propose its cluster-wide settings",
+		Long: `Make the daemon read its configuration file again. Node-local settings (priority,
+checks, interfaces) apply without a quorum. Addresses and timing are proposed to the
+cluster, which first checks that no other machine uses a new address.
+
+A file with an error changes nothing. Without --force, a file is refused if it would
+undo newer changes in the cluster, remove the last address, or leave no eligible node.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return call(cmd, g, api.PathReload, in, func(r api.ReloadResult) string {
@@ -411,7 +416,7 @@ take away the last address or the last node that may own, is refused without --f
 			})
 		},
 	}
-	c.Flags().BoolVar(&in.Force, "force", false, "take new addresses even if another machine answers for them, and do what leaves no address or undoes newer changes")
+	c.Flags().BoolVar(&in.Force, "force", false, "apply the file even if another machine answers for a new address, no address or eligible node remains, or newer changes are undone")
 	g.jsonFlag(c)
 	return c
 }

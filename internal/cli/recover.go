@@ -24,10 +24,10 @@ func backupCommand(g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "backup [FILE]",
 		Short: "Write the cluster's state to a file",
-		Long: `Write the cluster's state to a new file that only its owner may read: members,
-virtual addresses, settings, tokens and history, as this node has them; - is standard
-output. "raftvip recover --from-backup FILE" begins the cluster anew from it. Without
---with-secret the file does not let anybody into the cluster.`,
+		Long: `Write this node's copy of the cluster's state to a new file that only its owner can
+read: members, virtual addresses, settings, tokens and history. FILE "-" is standard
+output. "raftvip recover --from-backup FILE" restores the cluster from the file. Without
+--with-secret, the file gives no access to the cluster.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			file := ""
@@ -37,7 +37,7 @@ output. "raftvip recover --from-backup FILE" begins the cluster anew from it. Wi
 			return writeBackup(cmd, g, file, in)
 		},
 	}
-	c.Flags().BoolVar(&in.Secret, "with-secret", false, "with the cluster secret: whoever has the file is a member")
+	c.Flags().BoolVar(&in.Secret, "with-secret", false, "include the cluster secret; anyone who has the file can then act as a member")
 	g.jsonFlag(c)
 	return c
 }
@@ -72,7 +72,7 @@ func writeBackup(cmd *cobra.Command, g *globals, file string, in api.BackupReque
 			Secret  bool   `json:"secret"`
 		}{file, b.Cluster, b.Nodes, in.Secret})
 	}
-	fmt.Fprintf(cmd.OutOrStdout(), "%s: cluster %s with %s, as %s has it\n", file, b.Cluster, count(b.Nodes, "node"), b.Node)
+	fmt.Fprintf(cmd.OutOrStdout(), "%s: cluster %s with %s, copied from %s\n", file, b.Cluster, count(b.Nodes, "node"), b.Node)
 	return nil
 }
 
@@ -80,7 +80,7 @@ func writeBackup(cmd *cobra.Command, g *globals, file string, in api.BackupReque
 func writeNew(path string, data []byte) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {
-		return api.WithHint(fmt.Errorf("write backup: %s is there already", path), "name another file, or remove that one")
+		return api.WithHint(fmt.Errorf("write backup: %s already exists", path), "choose another file name, or remove that file")
 	}
 	if err != nil {
 		return fmt.Errorf("write backup: %w", err)
@@ -98,39 +98,40 @@ func recoverCommand(g *globals) *cobra.Command {
 	var n nodeFlags
 	c := &cobra.Command{
 		Use:   "recover",
-		Short: "Begin the cluster anew after its majority is lost for good",
-		Long: `Begin the cluster anew on this node, with the members that are left, when a majority
-of the voters is lost for good: their machines are off or their disks are gone, and stay
-so. Addresses, settings, tokens and history stay, and what this node had is kept in its
-data directory. The lost nodes cannot come back as what they were.
+		Short: "Restart the cluster with the surviving nodes after a majority is lost permanently",
+		Long: `Restart the cluster on this node with the surviving members. Use this command only when
+a majority of the voters is lost permanently: their machines are off or their disks are
+gone, and they will stay so. Addresses, settings, tokens and history are kept, and this
+node's previous state is saved in its data directory. The lost nodes cannot return with
+their old identities.
 
-Nobody can tell from here a node that is off from one that is cut off. If the others are
-alive behind a broken network they go on answering, beside this node, until they hear of
-it. So it says what it has found and asks; --i-know names the survivors instead. While a
-majority answers it refuses.
+This node cannot tell a node that is off from a node that is cut off. If the others are
+running behind a broken network, they and this node both serve the addresses until they
+learn of the recovery. The command therefore shows what it found and asks for
+confirmation; --i-know names the survivors instead. It refuses while a majority answers.
 
-With --from-backup this node begins the cluster from a file of "raftvip backup"; its
-daemon must not run.`,
+With --from-backup, this node restores the cluster from a file written by "raftvip
+backup". Its daemon must not be running.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if from != "" {
 				return recoverFromBackup(cmd, g, &n, from, iKnow)
 			}
 			if n != (nodeFlags{}) {
-				return usageError{errors.New("recover: --name, --advertise and --now are for --from-backup")}
+				return usageError{errors.New("recover: --name, --advertise and --now need --from-backup")}
 			}
 			return recoverHere(cmd, g, iKnow)
 		},
 	}
-	c.Flags().StringSliceVar(&iKnow, "i-know", nil, "do not ask: the `NODES` that are left, separated by commas; all others are gone for good")
-	c.Flags().StringVar(&from, "from-backup", "", "begin the cluster from `FILE`, here")
+	c.Flags().StringSliceVar(&iKnow, "i-know", nil, "skip the confirmation: the surviving `NODES`, separated by commas; all other members are lost permanently")
+	c.Flags().StringVar(&from, "from-backup", "", "restore the cluster on this node from the backup `FILE`")
 	n.register(c)
 	g.jsonFlag(c)
 	return c
 }
 
 func recoverHere(cmd *cobra.Command, g *globals, iKnow []string) error {
-	fmt.Fprintln(cmd.ErrOrStderr(), "asking all members whether they are there ...")
+	fmt.Fprintln(cmd.ErrOrStderr(), "checking which members are reachable ...")
 	var p api.RecoveryPlan
 	if err := ask(cmd, g, api.PathPlan, struct{}{}, &p); err != nil {
 		return err
@@ -147,7 +148,7 @@ func recoverHere(cmd *cobra.Command, g *globals, iKnow []string) error {
 	if err := ask(cmd, g, api.PathRecover, api.RecoverRequest{Survivors: iKnow}, &r); err != nil {
 		return err
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "the cluster begins anew on %s; what it had is kept in %s\nwaiting until every lease of before has ended ...\n", p.Node, r.Before)
+	fmt.Fprintf(cmd.ErrOrStderr(), "restarting the cluster on %s; its previous state is saved in %s\nwaiting until all earlier leases have expired ...\n", p.Node, r.Before)
 	st, err := awaitRecovered(cmd.Context(), g, len(r.Survivors))
 	if err != nil {
 		return err
@@ -167,7 +168,7 @@ func recoverHere(cmd *cobra.Command, g *globals, iKnow []string) error {
 	for _, w := range st.Warnings {
 		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", w)
 	}
-	fmt.Fprintln(cmd.ErrOrStderr(), `new machines, and the lost ones with an empty data dir, join as ever: raftvip token create`)
+	fmt.Fprintln(cmd.ErrOrStderr(), `to add new machines, or the lost ones with an empty data dir, start with: raftvip token create`)
 	return nil
 }
 
@@ -181,14 +182,14 @@ func addressesOf(n int) string {
 // explainRecovery says what a recovery means, and who is missed since when.
 func explainRecovery(w io.Writer, p api.RecoveryPlan, now time.Time) {
 	if p.Ended != "" {
-		fmt.Fprintf(w, "\n%s takes no part: %s.\nNobody answers who is in that epoch.\n\n", p.Node, p.Ended)
+		fmt.Fprintf(w, "\n%s cannot vote or own addresses: %s.\nNo member of that epoch answers.\n\n", p.Node, p.Ended)
 	} else {
 		fmt.Fprintf(w, "\ncluster %s has lost its majority: %d of %d voters are needed.\n\n", p.Cluster, p.Voters/2+1, p.Voters)
 	}
 	fmt.Fprintf(w, "left:  %s\n", strings.Join(p.Survivors, ", "))
 	var older []string
 	for _, m := range p.Lost {
-		since := "not heard since the daemon here was started " + ago(now, p.Started)
+		since := "not heard since this node's daemon started " + ago(now, p.Started)
 		if !m.Heard.IsZero() {
 			since = "last heard " + ago(now, m.Heard)
 		}
@@ -198,30 +199,30 @@ func explainRecovery(w io.Writer, p api.RecoveryPlan, now time.Time) {
 		}
 	}
 	fmt.Fprintf(w, `
-%s begins the cluster anew with those that are left, and owns its %s.
-Those that are gone are no members any more. If one comes back with its data it takes
-no part, and has to join again.
+%s will restart the cluster with the surviving nodes, and own its %s.
+The lost nodes are removed from the cluster. If one comes back with its data, it cannot
+vote or own addresses, and has to join again.
 
-THIS IS WRONG if they are alive and only cut off from here: they go on answering for the
-addresses, and two machines answer at once until they hear of this. Make sure that they
-are off.
+THIS IS WRONG if the lost nodes are running and only cut off from this node: they keep
+serving the addresses, so two machines serve them until those nodes learn of the
+recovery. Make sure that they are off.
 `, p.Node, addressesOf(len(p.Addresses)))
 	if len(older) > 0 {
-		fmt.Fprintf(w, "\nwarning: %s may run an older raftvip, which never hears of this: keep it off until it is upgraded\n", strings.Join(older, ", "))
+		fmt.Fprintf(w, "\nwarning: %s may run an older raftvip that cannot learn of a recovery; keep it off until it is upgraded\n", strings.Join(older, ", "))
 	}
 	if len(p.Drained) > 0 {
-		fmt.Fprintf(w, "\nwarning: drained, and owns nothing until \"raftvip undrain\": %s\n", strings.Join(p.Drained, ", "))
+		fmt.Fprintf(w, "\nwarning: these nodes are drained and own nothing until you run \"raftvip undrain\": %s\n", strings.Join(p.Drained, ", "))
 	}
 	fmt.Fprintln(w)
 }
 
 func ago(now, at time.Time) string {
-	return fmt.Sprintf("%s ago (%s)", now.Sub(at).Round(time.Second), display.Time(at))
+	return fmt.Sprintf("%s ago (%s)", display.Duration(now.Sub(at).Round(time.Second)), display.Time(at))
 }
 
 // confirm has the operator type the names of the survivors.
 func confirm(cmd *cobra.Command, survivors []string) error {
-	fmt.Fprintf(cmd.ErrOrStderr(), "To go on, type the names of those that are left (%s): ", strings.Join(survivors, " "))
+	fmt.Fprintf(cmd.ErrOrStderr(), "To continue, type the names of the surviving nodes (%s): ", strings.Join(survivors, " "))
 	line, err := bufio.NewReader(io.LimitReader(cmd.InOrStdin(), 4096)).ReadString('\n')
 	fmt.Fprintln(cmd.ErrOrStderr())
 	typed := strings.FieldsFunc(line, func(r rune) bool { return r == ' ' || r == ',' || r == '\n' || r == '\r' || r == '\t' })
@@ -231,7 +232,7 @@ func confirm(cmd *cobra.Command, survivors []string) error {
 		return nil
 	}
 	if err != nil && line == "" {
-		return usageError{fmt.Errorf("recover: nobody confirmed; in a script: --i-know %s", strings.Join(survivors, ","))}
+		return usageError{fmt.Errorf("recover: no confirmation on standard input; in a script, use --i-know %s", strings.Join(survivors, ","))}
 	}
 	return api.WithHint(errors.New("not confirmed: nothing was changed"), "type exactly: "+strings.Join(survivors, " "))
 }
@@ -255,7 +256,7 @@ func awaitRecovered(ctx context.Context, g *globals, members int) (api.Status, e
 			if st.Cluster.Leader == "" || st.Cluster.Epoch == 0 {
 				why = "it has no leader yet"
 			} else if st.Cluster.Voters < members {
-				why = fmt.Sprintf("%d of %d survivors vote yet", st.Cluster.Voters, members)
+				why = fmt.Sprintf("only %d of %d survivors are voters", st.Cluster.Voters, members)
 			}
 			for _, gr := range st.Groups {
 				if gr.Owner == "" && len(gr.Addresses) > 0 && why == "" {
@@ -271,7 +272,7 @@ func awaitRecovered(ctx context.Context, g *globals, members int) (api.Status, e
 		select {
 		case <-time.After(200 * time.Millisecond):
 		case <-ctx.Done():
-			return st, api.WithHint(fmt.Errorf("the cluster was begun anew, and after %s %s", recoverWithin, why), `see "raftvip status" and the daemon's log`)
+			return st, api.WithHint(fmt.Errorf("the cluster was restarted, but is not ready after %s: %s", display.Duration(recoverWithin), why), `see "raftvip status" and the daemon's log`)
 		}
 	}
 }

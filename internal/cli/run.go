@@ -26,15 +26,15 @@ func runCommand(g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "run",
 		Short: "Run the daemon in the foreground",
-		Long: `Run the daemon in the foreground. SIGTERM and SIGINT release the addresses, hand
-over and end; SIGHUP reads the configuration again. SIGUSR1 and SIGUSR2 write
-/tmp/keepalived.data and .stats as keepalived does.`,
+		Long: `Run the daemon in the foreground. On SIGTERM or SIGINT it releases the addresses, hands
+over to another node and exits. On SIGHUP it reloads the configuration. On SIGUSR1 and
+SIGUSR2 it writes /tmp/keepalived.data and /tmp/keepalived.stats, as keepalived does.`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error { return runDaemon(g, o) },
 	}
 	c.Flags().StringVar(&o.level, "log-level", "info", "debug, info, warn or error")
 	c.Flags().StringVar(&o.format, "log-format", "text", "text or json")
-	c.Flags().StringVar(&o.pidFile, "pid-file", "", "write the process number to `FILE`, and remove it at the end")
+	c.Flags().StringVar(&o.pidFile, "pid-file", "", "write the process ID to `FILE`, and remove the file on exit")
 	return c
 }
 
@@ -93,7 +93,7 @@ func runDaemon(g *globals, o runOptions) error {
 		return usageError{err}
 	}
 	if err := sched.Apply(urgent); err != nil {
-		log.Warn("not as urgent as asked for", "error", err)
+		log.Warn("cannot set scheduling priority or lock memory", "error", err)
 	}
 	reportAborts(os.Stderr, inJournal(os.Stderr, os.Getenv))
 	// Signals count from now on: a SIGTERM during start must not leave anything.
@@ -114,7 +114,7 @@ func runDaemon(g *globals, o runOptions) error {
 			return err
 		}
 		if err != nil {
-			log.Error("while the daemon began anew", "error", err)
+			log.Error("error while restarting the daemon", "error", err)
 		}
 	}
 }
@@ -132,7 +132,7 @@ func runOnce(ctx context.Context, g *globals, o runOptions, log *slog.Logger, hu
 		// The daemon has its data directory to itself from here on, so that the file of one
 		// that runs is never overwritten.
 		if err := writePID(o.pidFile); err != nil {
-			log.Error("cannot write the process number", "file", o.pidFile, "error", err)
+			log.Error("cannot write the PID file", "file", o.pidFile, "error", err)
 		}
 		defer os.Remove(o.pidFile)
 	}

@@ -13,7 +13,7 @@ import (
 // serveScriptsCommand is what raftvip-scripts.service runs.
 func serveScriptsCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "serve-scripts SOCKET", Short: "Start the scripts of a daemon that is in a sandbox", Args: cobra.ExactArgs(1), Hidden: true,
+		Use: "serve-scripts SOCKET", Short: "Run scripts on behalf of a sandboxed daemon", Args: cobra.ExactArgs(1), Hidden: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
 			defer stop()

@@ -13,13 +13,14 @@ import (
 )
 
 func secretCommand(g *globals) *cobra.Command {
-	c := &cobra.Command{Use: "secret", Short: "Make, show or rotate the cluster secret"}
+	c := &cobra.Command{Use: "secret", Short: "Create, show or rotate the cluster secret"}
 	create := &cobra.Command{
 		Use:   "new [FILE]",
-		Short: "Make a cluster secret, for nodes that are configured with peers and secret_file",
-		Long: `Make a cluster secret and write it to FILE, which only its owner may read, or to
-standard output. Every node of the cluster needs the same one: copy it, as a secret.
-Whoever has it is a member. Clusters made with "raftvip init" have one already.`,
+		Short: "Create a cluster secret, for nodes that are configured with peers and secret_file",
+		Long: `Create a cluster secret and write it to FILE, which only its owner can read, or to
+standard output. Every node of the cluster needs the same secret. Copy it securely:
+anyone who has it can act as a member. A cluster created with "raftvip init" already has
+a secret.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			secret := pki.NewSecret()
@@ -29,7 +30,7 @@ Whoever has it is a member. Clusters made with "raftvip init" have one already.`
 			}
 			err := pki.WriteSecretFile(args[0], secret)
 			if errors.Is(err, fs.ErrExist) {
-				return api.WithHint(err, "it is left as it is; to found another cluster move it away first")
+				return api.WithHint(err, "the file was not changed; to create another cluster, move it away first")
 			}
 			if err != nil {
 				return err
@@ -46,7 +47,7 @@ Whoever has it is a member. Clusters made with "raftvip init" have one already.`
 func secretShowCommand(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show",
-		Short: "Print the secret that this node uses, as secret_file needs it",
+		Short: "Print this node's cluster secret, in the format of secret_file",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, _, err := g.settings().LoadConfig()
@@ -68,21 +69,21 @@ func secretRotateCommand(g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "rotate",
 		Short: "Replace the cluster secret on all members, while the addresses stay up",
-		Long: `Give all members a new secret and have them refuse the old one. Every member has to
-answer: remove those that are gone, or not trusted any more, first. The cluster keeps
-its ID. Join tokens end. A rotation that is interrupted goes on by itself.`,
+		Long: `Give all members a new secret and make them refuse the old one. Every member must be
+reachable, so first remove members that are lost or no longer trusted. The cluster keeps
+its ID. Join tokens become invalid. An interrupted rotation continues automatically.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return call(cmd, g, api.PathRotate, in, func(r api.Rotated) string {
-				text := fmt.Sprintf("all members use the new secret (fingerprint %s) and refuse the old one; join tokens have ended\n", r.Fingerprint)
+				text := fmt.Sprintf("all members use the new secret (fingerprint %s) and refuse the old one; all join tokens are now invalid\n", r.Fingerprint)
 				if r.SecretFile != "" {
-					text += fmt.Sprintf("update secret_file on every node, and where you keep it: raftvip secret show > %s\n", r.SecretFile)
+					text += fmt.Sprintf("update secret_file on every node, and any copy that you keep: raftvip secret show > %s\n", r.SecretFile)
 				}
 				return text + "replace backups that were made with --with-secret"
 			})
 		},
 	}
-	c.Flags().BoolVar(&in.Force, "force", false, "the nodes that a recovery gave up will never run again with their data dirs")
+	c.Flags().BoolVar(&in.Force, "force", false, "confirm that the nodes lost in a recovery will never run again with their data dirs")
 	g.jsonFlag(c)
 	return c
 }

@@ -40,9 +40,9 @@ func dump(d *daemon.Daemon, s os.Signal, log *slog.Logger) {
 			continue
 		}
 		if path, err := d.Dump(name); err != nil {
-			log.Error("cannot write what was asked for by a signal", "error", err)
+			log.Error("cannot write the dump file that a signal requested", "error", err)
 		} else {
-			log.Info("written, as asked for by a signal", "file", path)
+			log.Info("wrote the dump file that a signal requested", "file", path)
 		}
 	}
 }

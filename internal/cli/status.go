@@ -18,14 +18,20 @@ func statusCommand(g *globals) *cobra.Command {
 	var only string
 	c := &cobra.Command{
 		Use:   "status",
-		Short: "Show the cluster, who owns the addresses, and why",
-		Long: `Show the cluster, who owns the addresses, and why. The exit code is for monitoring,
-on any node: 0 if the owner answers for all addresses and nobody else does; 4 if this
-node knows no leader; 5 if nobody owns the addresses; 6 if this node cannot tell who
-does; 7 if an address is on a node that does not own it and not kept silent there, or
-another machine has claimed it within the last 30 s; 8 if the owner does not answer
-for one; 1 if two machines hold one node's identity, a node was put back to an older
-state, or states differ. The worst one that applies is given, in this order.`,
+		Short: "Show the cluster, which node owns the addresses, and why",
+		Long: `Show the cluster, which node owns the addresses, and why.
+
+The exit code is meant for monitoring, on any node. The first that applies is returned:
+
+  4  this node knows no leader
+  5  no node owns the addresses
+  6  this node cannot tell which node owns them
+  7  a node that is not the owner has an address and its guard does not block it,
+     or another machine claimed an address within the last 30 s
+  8  the owner does not serve one of the addresses
+  1  two machines use one node's identity, a node was restored to an older state,
+     or the replicated state differs between nodes
+  0  the owner serves all addresses, and no other machine does`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if watch {
@@ -48,7 +54,7 @@ state, or states differ. The worst one that applies is given, in this order.`,
 		},
 	}
 	g.jsonFlag(c)
-	c.Flags().BoolVar(&watch, "watch", false, "a live view with the last moves; into a pipe or with --json, the status each second")
+	c.Flags().BoolVar(&watch, "watch", false, "show a live view with the latest moves; in a pipe or with --json, print the status every second")
 	groupFlag(c, &only)
 	return c
 }
@@ -153,6 +159,7 @@ func printStatus(w io.Writer, st api.Status, asJSON bool) error {
 	if len(st.Warnings) > 0 {
 		fmt.Fprintln(w)
 	}
+	st = withoutRepeatedFindings(st)
 	if st.Standalone {
 		fmt.Fprintf(w, "node      %s\ncluster   none: every instance is vrrp only\n", st.Node.Name)
 		printVRRP(w, st.VRRP)
@@ -194,6 +201,25 @@ func printStatus(w io.Writer, st api.Status, asJSON bool) error {
 	return nil
 }
 
+// withoutRepeatedFindings replaces the text of each identity finding by a reference to its
+// warning. A barred node gives that text as the reason for everything that it cannot do.
+func withoutRepeatedFindings(st api.Status) api.Status {
+	var pairs []string
+	for _, f := range st.Findings {
+		pairs = append(pairs, f.Text, "see the identity problem above")
+	}
+	refer := strings.NewReplacer(pairs...).Replace
+	st.Phase = refer(st.Phase)
+	st.Groups, st.Nodes = slices.Clone(st.Groups), slices.Clone(st.Nodes)
+	for i := range st.Groups {
+		st.Groups[i].Why = refer(st.Groups[i].Why)
+	}
+	for i := range st.Nodes {
+		st.Nodes[i].Why = refer(st.Nodes[i].Why)
+	}
+	return st
+}
+
 // votersText says how many voters there are and how many may fail, as far as it is known.
 func votersText(c api.Cluster) string {
 	text := count(c.Voters, "voter")
@@ -201,7 +227,7 @@ func votersText(c api.Cluster) string {
 	case c.Tolerates == nil:
 		return text
 	case c.Reachable < c.Voters:
-		text += fmt.Sprintf(", %d of them answer", c.Reachable)
+		text += fmt.Sprintf(", %d reachable", c.Reachable)
 	}
 	if *c.Tolerates == 0 {
 		return text + ", survives no further loss"
@@ -293,7 +319,7 @@ func unownedWhy(groups []api.Group) (lines []string) {
 func ownerText(g api.Group) string {
 	switch {
 	case g.Unknown:
-		return "not known here"
+		return "unknown to this node"
 	case g.Owner == "":
 		return "nobody"
 	}
@@ -338,10 +364,10 @@ func nodeState(n api.Node) string {
 	switch {
 	case !n.Alive:
 		if n.Answers && n.ReportAge < 0 {
-			return "answers, no report yet"
+			return "reachable, no report yet"
 		}
 		if n.Answers {
-			return "answers, last report " + seconds(n.ReportAge) + " ago"
+			return "reachable, last report " + seconds(n.ReportAge) + " ago"
 		}
 		if n.ReportAge < 0 {
 			return "unknown"

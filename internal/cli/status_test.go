@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/internal/api"
 )
 
@@ -63,8 +64,8 @@ func TestStatusText(t *testing.T) {
 		want string
 	}{
 		{api.Cluster{Voters: 3, Reachable: 3, Tolerates: new(1)}, "3 voters, survives the loss of 1"},
-		{api.Cluster{Voters: 3, Reachable: 2, Tolerates: new(0)}, "3 voters, 2 of them answer, survives no further loss"},
-		{api.Cluster{Voters: 5, Reachable: 4, Tolerates: new(1)}, "5 voters, 4 of them answer, survives the loss of 1"},
+		{api.Cluster{Voters: 3, Reachable: 2, Tolerates: new(0)}, "3 voters, 2 reachable, survives no further loss"},
+		{api.Cluster{Voters: 5, Reachable: 4, Tolerates: new(1)}, "5 voters, 4 reachable, survives the loss of 1"},
 		{api.Cluster{Voters: 1, Reachable: 1, Tolerates: new(0)}, "1 voter, survives no further loss"},
 		{api.Cluster{Voters: 3}, "3 voters"},
 	} {
@@ -74,7 +75,7 @@ func TestStatusText(t *testing.T) {
 	}
 	var out strings.Builder
 	printGroup(&out, api.Group{Unknown: true, Why: "lb2 does not say", State: "standby"})
-	if got := out.String(); !strings.HasPrefix(got, "owner     not known here\nwhy       lb2 does not say\n") {
+	if got := out.String(); !strings.HasPrefix(got, "owner     unknown to this node\nwhy       lb2 does not say\n") {
 		t.Errorf("got %q", got)
 	}
 	out.Reset()
@@ -92,10 +93,10 @@ func TestStatusText(t *testing.T) {
 		t.Errorf("why nobody owns: %q", why)
 	}
 	st := api.Status{
-		Groups: []api.Group{{Name: "a"}, {Name: "b", Nodes: []api.GroupNode{{Name: "lb1", Priority: 120, Arithmetic: "120 = 120"}}}},
+		Groups: []api.Group{{Name: "a"}, {Name: "b", Nodes: []api.GroupNode{{Name: "lb1", Priority: 120, Arithmetic: "120"}}}},
 		Nodes:  []api.Node{{Name: "lb1"}},
 	}
-	if err := keepGroup(&st, "b"); err != nil || st.Nodes[0].Arithmetic != "120 = 120" {
+	if err := keepGroup(&st, "b"); err != nil || st.Nodes[0].Arithmetic != "120" {
 		t.Errorf("priority in one group: %+v, %v", st.Nodes, err)
 	}
 	for _, tt := range []struct {
@@ -112,5 +113,26 @@ func TestStatusText(t *testing.T) {
 		if got := gapText(tt.m); got != tt.want {
 			t.Errorf("%+v: %q, want %q", tt.m, got, tt.want)
 		}
+	}
+}
+
+func TestStatusShowsAnIdentityProblemOnce(t *testing.T) {
+	const text = "the cluster was recovered without it"
+	st := api.Status{
+		Phase: text, Cluster: api.Cluster{ID: "c1"},
+		Findings: []identity.Finding{{Text: text}},
+		Warnings: []string{"IDENTITY PROBLEM: lb2 cannot vote or own addresses: " + text},
+		Groups:   []api.Group{{Name: "default", Unknown: true, Why: text}},
+		Nodes:    []api.Node{{Name: "lb2", Alive: true, Why: "fault: " + text}},
+	}
+	var out strings.Builder
+	if err := printStatus(&out, st, false); err != nil {
+		t.Fatal(err)
+	}
+	if n := strings.Count(out.String(), text); n != 1 {
+		t.Errorf("the problem is shown %d times:\n%s", n, &out)
+	}
+	if st.Groups[0].Why != text {
+		t.Errorf("the caller's status was changed: %q", st.Groups[0].Why)
 	}
 }

@@ -19,7 +19,7 @@ func printVRRP(w io.Writer, all []api.VirtualRouter) {
 	for _, v := range all {
 		mode := v.Mode
 		if v.Mode == "hybrid" && v.Entitled {
-			mode += ", speaks"
+			mode += ", advertising"
 		}
 		rows = append(rows, []string{
 			v.Instance, mode, fmt.Sprintf("%d on %s", v.VRID, dash(v.Interface)), v.State, fmt.Sprint(v.Priority), masterText(v),
@@ -30,7 +30,7 @@ func printVRRP(w io.Writer, all []api.VirtualRouter) {
 		if v.Why != "" {
 			fmt.Fprintf(w, "%s: %s\n", v.Instance, v.Why)
 		}
-		fmt.Fprintf(w, "%s: version %d, every %s, %s\n", v.Instance, v.Version, seconds(v.AdvertInt), wayText(v))
+		fmt.Fprintf(w, "%s: version %d, advertisement interval %s, %s\n", v.Instance, v.Version, seconds(v.AdvertInt), wayText(v))
 		if v.Mode == "only" {
 			printPlain(w, v)
 		}
@@ -76,7 +76,7 @@ func speakerText(a netip.Addr, node string) string {
 // wayText says how advertisements travel.
 func wayText(v api.VirtualRouter) string {
 	if !v.Source.IsValid() {
-		return "silent"
+		return "not advertising"
 	}
 	var to []string
 	for _, d := range v.Destinations {

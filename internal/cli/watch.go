@@ -100,8 +100,8 @@ func (w watcher) look(ctx context.Context) frame {
 func verdict(st api.Status, now time.Time) (text, style string) {
 	if code := exitOf(st, now); code != exitOK {
 		return map[int]string{
-			exitNoQuorum: "no leader", exitNobody: "nobody owns", exitUnknown: "owner not known",
-			exitStray: "an address answers where it should not", exitDown: "an address does not answer",
+			exitNoQuorum: "no leader", exitNobody: "no owner", exitUnknown: "owner unknown",
+			exitStray: "an address is served by a machine that does not own it", exitDown: "an address is not served",
 		}[code], styleBad
 	}
 	if len(st.Warnings) > 0 {

@@ -23,15 +23,17 @@ func runWhileOwnerCommand(g *globals) *cobra.Command {
 	w := whileOwner{}
 	c := &cobra.Command{
 		Use:   "run-while-owner COMMAND [ARG]...",
-		Short: "Run a command only while this node owns, for jobs that must run once in the cluster",
-		Long: `Run a command when this node owns the addresses, and end it when it does not any
-more: with SIGKILL, at the latest when the lease ends, also if the daemon is frozen or
-dead. It is started again with the next ownership. When the command ends by itself its
-exit code is returned. SIGTERM and SIGINT are passed on to it.
+		Short: "Run a command only while this node is the owner, for jobs that must run on one node",
+		Long: `Start a command when this node becomes the owner of the addresses, and kill it with
+SIGKILL when the node stops being the owner. That happens at the latest when the lease
+expires, even if the daemon is frozen or dead. The command is started again when the
+node next becomes the owner. If the command exits by itself, its exit code is returned.
+SIGTERM and SIGINT are passed on to it.
 
-Another node may own a moment after a planned move, and this command may itself be
-frozen. What must never be written by two therefore has to compare RAFTVIP_TERM, which
-is greater with each owner; RAFTVIP_GROUP has the name of the group.`,
+Another node may become the owner immediately after a planned move, and run-while-owner
+may itself be frozen. A resource that must never have two writers therefore has to
+compare RAFTVIP_TERM, which increases with each owner. RAFTVIP_GROUP holds the name of
+the group.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			w.argv, w.talk, w.client = args, cmd.ErrOrStderr(), g.client()
@@ -39,7 +41,7 @@ is greater with each owner; RAFTVIP_GROUP has the name of the group.`,
 		},
 	}
 	c.Flags().SetInterspersed(false)
-	c.Flags().DurationVar(&w.grace, "grace", 0, "send SIGTERM first, and SIGKILL after this `TIME`: another node may own meanwhile")
+	c.Flags().DurationVar(&w.grace, "grace", 0, "send SIGTERM first, and SIGKILL after `TIME`; another node may be the owner in between")
 	groupFlag(c, &w.group)
 	return c
 }
@@ -89,7 +91,7 @@ func (w *whileOwner) run(ctx context.Context) error {
 			if w.job = nil; !w.lost {
 				return exited(err)
 			}
-			fmt.Fprintln(w.talk, "this node does not own any more: the command was ended, and is started again when it does")
+			fmt.Fprintln(w.talk, "this node is no longer the owner: the command was stopped, and restarts when the node is the owner again")
 		case s := <-signals:
 			if w.job == nil {
 				return quietError{128 + int(s.(syscall.Signal))}

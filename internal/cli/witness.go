@@ -32,7 +32,7 @@ type witnessFlags struct {
 }
 
 func (w *witnessFlags) register(c *cobra.Command) {
-	c.Flags().StringVar(&w.listen, "listen", ":"+advertise.DefaultPort, "`[HOST]:PORT` for the members of all clusters")
+	c.Flags().StringVar(&w.listen, "listen", ":"+advertise.DefaultPort, "`[HOST]:PORT` to listen on for the members of all clusters")
 }
 
 func (w *witnessFlags) settings() (witness.Settings, error) {
@@ -51,10 +51,10 @@ func (w *witnessFlags) settings() (witness.Settings, error) {
 func witnessCommand(g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "witness", Short: "Vote in many clusters with one process",
-		Long: `Vote in many clusters with one process, as the third vote that lets two nodes survive
-a failure. It owns no address and needs no privileges. In these commands the data
-directory is ` + witnessDataDir + ` and the control socket
-` + witnessSocket + `, unless they are named.`,
+		Long: `Vote in many clusters with one process. A witness is the third vote that lets a pair of
+nodes survive a failure. It owns no address and needs no privileges. For these commands
+the default data directory is ` + witnessDataDir + `,
+and the default control socket is ` + witnessSocket + `.`,
 	}
 	c.AddCommand(witnessRunCommand(g), witnessAddCommand(g), witnessListCommand(g), witnessRemoveCommand(g))
 	needCommand(c)
@@ -97,8 +97,8 @@ func witnessAddCommand(g *globals) *cobra.Command {
 	var in api.WitnessAdd
 	c := &cobra.Command{
 		Use: "add HOST[:PORT] --token-file FILE", Short: "Join one more cluster",
-		Long: `Exchange a join token for a vote in one more cluster, at any running member of it. The
-witness votes there at once, or from its start on if it does not run.`,
+		Long: `Join one more cluster by presenting a join token to any running member of it. A running
+witness votes there immediately; otherwise it votes when it starts.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s, err := w.settings()
@@ -129,11 +129,11 @@ witness votes there at once, or from its start on if it does not run.`,
 		},
 	}
 	w.register(c)
-	c.Flags().Lookup("listen").Usage = "`[HOST]:PORT` at which the witness will listen, if it does not run"
+	c.Flags().Lookup("listen").Usage = "`[HOST]:PORT` that the witness will listen on; used only if it is not running"
 	from.register(c)
-	c.Flags().StringVar(&in.Name, "name", "", "what to call this witness in that cluster (default: host name)")
+	c.Flags().StringVar(&in.Name, "name", "", "name of this witness in that cluster (default: host name)")
 	c.Flags().StringVar(&in.Advertise, "advertise", "", "`HOST[:PORT]` at which that cluster's nodes reach it")
-	c.Flags().BoolVar(&in.Replace, "replace", false, "take the place of a dead member of the same name")
+	c.Flags().BoolVar(&in.Replace, "replace", false, "replace a dead member of the same name")
 	g.jsonFlag(c)
 	return c
 }
@@ -141,9 +141,10 @@ witness votes there at once, or from its start on if it does not run.`,
 func witnessListCommand(g *globals) *cobra.Command {
 	w := &witnessFlags{globals: g}
 	c := &cobra.Command{
-		Use: "list", Short: "List the clusters that it votes in", Args: cobra.NoArgs,
-		Long: `List the clusters that this witness votes in, and what is wrong with any. The exit code
-is 0 if it votes in all of them and hears their leaders, 1 if not, and 3 if it does not run.`,
+		Use: "list", Short: "List the clusters that this witness votes in", Args: cobra.NoArgs,
+		Long: `List the clusters that this witness votes in, and their problems. The exit code is 0 if
+the witness votes in all of them and hears their leaders, 1 if it does not, and 3 if it
+is not running.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			s, err := w.settings()
 			if err != nil {
@@ -204,7 +205,7 @@ func showWitness(w io.Writer, st api.WitnessStatus) {
 		}
 	}
 	if !st.Running {
-		fmt.Fprintln(w, "the witness does not run, and votes nowhere; start it with: systemctl start raftvip-witness (or: raftvip witness run)")
+		fmt.Fprintln(w, "the witness is not running, so it votes in no cluster; start it with: systemctl start raftvip-witness (or: raftvip witness run)")
 	}
 }
 
@@ -212,11 +213,11 @@ func witnessRemoveCommand(g *globals) *cobra.Command {
 	w := &witnessFlags{globals: g}
 	var in api.WitnessRemove
 	c := &cobra.Command{
-		Use: "remove CLUSTER", Short: "Leave a cluster, and forget it",
-		Long: `Leave a cluster, named by its ID in the list or by the beginning of that. What there is
-of it here, its secret included, is deleted once the cluster has confirmed that this
-witness is no member any more. If the witness does not run, the command takes part in
-that cluster for a moment.`,
+		Use: "remove CLUSTER", Short: "Leave a cluster and delete its data from this witness",
+		Long: `Leave a cluster. CLUSTER is the ID that "raftvip witness list" shows, or a prefix of
+it. The cluster's data on this witness, including its secret, is deleted once the
+cluster has confirmed the removal. If the witness is not running, the command connects
+to that cluster briefly in its place.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s, err := w.settings()
@@ -240,7 +241,7 @@ that cluster for a moment.`,
 		},
 	}
 	w.register(c)
-	c.Flags().BoolVar(&in.Force, "force", false, "forget it though the cluster does not confirm that")
+	c.Flags().BoolVar(&in.Force, "force", false, "delete the cluster's data even if the cluster does not confirm the removal")
 	g.jsonFlag(c)
 	return c
 }

@@ -1,22 +1,20 @@
-// Package doctor finds out whether a network and its nodes are fit for raftvip, and
-// which transport works between them: multicast VRRP, unicast VRRP, or only the TCP
-// that raftvip itself uses.
+// Package doctor checks whether a network and its nodes are suitable for raftvip, and which
+// transport works between the nodes: multicast VRRP, unicast VRRP, or only the TCP that raftvip
+// itself uses.
 //
-// Each node gathers [Facts] about itself and takes part in a [Probe]: for some
-// seconds it listens for numbered datagrams of the other members and sends its own.
-// One node puts together what all of them say ([Examine]), which is pure: from the
-// same observations come the same findings.
+// Each node gathers [Facts] about itself and takes part in a [Probe]: for a few seconds it sends
+// numbered datagrams and listens for those of the other members. One node combines all results in
+// [Examine], which is pure: the same observations give the same findings.
 //
 // # What is sent
 //
-// Only addresses of members are contacted, and the two link-local groups of VRRP, on
-// interfaces that carry a member's own subnet or a virtual address. Every packet is
-// sent a few times, once. There are two kinds:
+// A probe contacts only the addresses of members and VRRP's two link-local multicast groups. It
+// uses only interfaces that carry a member's own subnet or a virtual address. Each packet is sent a
+// few times per run. There are two kinds:
 //
-//   - UDP. Switches forward 224.0.0.0/24 whatever IGMP snooping has learnt (RFC 4541
-//     2.1.2), so that a group of that range which does not arrive is not a matter of
-//     snooping.
-//   - IP protocol 112, VRRP's own, because a firewall that drops it lets UDP through.
-//     Its first byte says version 15, type 15, and its VRID is 0, which no virtual
-//     router has: RFC 9568 7.1 has every router discard it.
+//   - UDP. Switches forward 224.0.0.0/24 regardless of IGMP snooping (RFC 4541 2.1.2), so
+//     snooping is not the cause if a packet to that range is lost.
+//   - IP protocol 112, which VRRP uses, because a firewall may drop it and still pass UDP.
+//     The packet has version 15, type 15 and VRID 0, which no virtual router uses, so
+//     RFC 9568 7.1 requires every router to discard it.
 package doctor

@@ -113,10 +113,10 @@ func TestVerdict(t *testing.T) {
 		{"all but TCP", func(m []Member) { dialFails(&m[0], "id3", "no answer"); dialFails(&m[2], "id1", "no answer") }, TransportMulticast,
 			"multicast VRRP works between all 3 nodes; raftvip's own TCP does NOT work from lb1 to lb3 and lb3 to lb1"},
 		{"one silent", func(m []Member) { m[2].Error = "no answer" }, TransportMulticast, "multicast VRRP works between the 2 nodes that answered (not lb3); raftvip's own TCP works"},
-		{"all silent", func(m []Member) { m[1].Error, m[2].Error = "no answer", "no answer" }, TransportUnknown, "which transport works cannot be told: lb2 and lb3 did not answer"},
+		{"all silent", func(m []Member) { m[1].Error, m[2].Error = "no answer", "no answer" }, TransportUnknown, "cannot test transports: lb2 and lb3 did not answer"},
 		{"no probe", func(m []Member) { m[1].ProbeError = "busy" }, TransportTCP, "TCP (raftvip's own) works between all 3 nodes; VRRP was not tried"},
-		{"a witness that hears nothing", func(m []Member) { makeWitness(&m[2]); m[2].Probed.Seen = nil }, TransportMulticast, "multicast VRRP works between all 2 nodes; raftvip's own TCP works"},
-		{"one that may own", func(m []Member) { makeWitness(&m[1]); makeWitness(&m[2]) }, TransportUnknown, "which transport works cannot be told with one node"},
+		{"a witness that hears nothing", func(m []Member) { makeWitness(&m[2]); m[2].Probed.Seen = nil }, TransportMulticast, "multicast VRRP works between both nodes; raftvip's own TCP works"},
+		{"one that may own", func(m []Member) { makeWitness(&m[1]); makeWitness(&m[2]) }, TransportUnknown, "cannot test transports with only one node"},
 		{"IPv6 lost, IPv4 address", func(m []Member) {
 			m[0].Probed.Seen = slices.DeleteFunc(m[0].Probed.Seen, func(s Seen) bool { return s.Six })
 		}, TransportMulticast, "multicast VRRP works"},
@@ -130,7 +130,7 @@ func TestVerdict(t *testing.T) {
 		{"other subnet, witness", func(m []Member) {
 			makeWitness(&m[2])
 			m[2].Facts.Interfaces[0].Addresses = prefixes("10.9.0.3/24")
-		}, TransportMulticast, "between all 2 nodes"},
+		}, TransportMulticast, "between both nodes"},
 		{"multicast only beside the addresses", func(m []Member) {
 			for i := range m {
 				back := eth0(fmt.Sprintf("192.168.0.%d/24", i+1))
@@ -165,16 +165,16 @@ func TestExamine(t *testing.T) {
 		change func([]Member)
 		want   Finding // Seen and Do are parts
 	}{
-		{"silent", func(m []Member) { m[1].Error = "no answer within 3s" }, want{Check: CheckMember, Node: "lb2", Peer: "lb1", Result: Fail, Seen: "cannot be asked: no answer", Do: "10.0.0.2:7355"}},
+		{"silent", func(m []Member) { m[1].Error = "no answer within 3s" }, want{Check: CheckMember, Node: "lb2", Peer: "lb1", Result: Fail, Seen: "did not respond: no answer", Do: "10.0.0.2:7355"}},
 		{"reached by another all the same", func(m []Member) { m[1].Error = "x" }, want{Check: CheckTCP, Node: "lb3", Peer: "lb2", Result: OK, Seen: "connected"}},
-		{"no dialling", func(m []Member) { m[1].Dials, m[1].DialError = nil, "gone" }, want{Check: CheckMember, Node: "lb2", Result: Fail, Seen: "did not try to reach the others: gone", Do: "again"}},
-		{"no probing", func(m []Member) { m[1].Probed, m[1].ProbeError = Probed{}, "busy" }, want{Check: CheckMember, Node: "lb2", Result: Fail, Seen: "took no part in the probe: busy", Do: "again"}},
+		{"no dialling", func(m []Member) { m[1].Dials, m[1].DialError = nil, "gone" }, want{Check: CheckMember, Node: "lb2", Result: Fail, Seen: "did not test its connections to the other nodes: gone", Do: "again"}},
+		{"no probing", func(m []Member) { m[1].Probed, m[1].ProbeError = Probed{}, "busy" }, want{Check: CheckMember, Node: "lb2", Result: Fail, Seen: "did not run the network probe: busy", Do: "again"}},
 		{"port closed", func(m []Member) { dialFails(&m[0], "id3", "connection refused", dialerr.Refused) },
 			want{Check: CheckTCP, Node: "lb1", Peer: "lb3", Result: Fail, Seen: "cannot connect to 10.0.0.3:7355: connection refused", Do: "start the daemon there"}},
 		{"another cluster on the port", func(m []Member) { dialFails(&m[0], "id3", "another secret", dialerr.Secret) },
 			want{Check: CheckTCP, Node: "lb1", Peer: "lb3", Result: Fail, Seen: "cannot connect to 10.0.0.3:7355: another secret", Do: "a node of another cluster"}},
 		{"a file that is broken", func(m []Member) { m[1].Facts.File = &File{Path: "/f", Error: "/f:3: priority 300", Errors: 2} },
-			want{Check: CheckConfig, Node: "lb2", Result: Fail, Seen: "cannot be used: /f:3: priority 300 (and 1 more)", Do: "raftvip check-config /f"}},
+			want{Check: CheckConfig, Node: "lb2", Result: Fail, Seen: "has errors: /f:3: priority 300 (and 1 more)", Do: "raftvip check-config /f"}},
 		{"a file that was not read", func(m []Member) { m[1].Facts.File = &File{Path: "/f", Unread: true} },
 			want{Check: CheckConfig, Node: "lb2", Result: Warn, Seen: "/f has been changed since", Do: "raftvip reload"}},
 		{"drift", func(m []Member) {
@@ -182,17 +182,17 @@ func TestExamine(t *testing.T) {
 		},
 			want{Check: CheckConfig, Node: "lb2", Result: Warn, Seen: "differs from the cluster: a: 10.0.0.9", Do: "raftvip reload"}},
 		{"a good file", func(m []Member) { m[1].Facts.File = &File{Path: "/f"} },
-			want{Check: CheckConfig, Node: "lb2", Result: OK, Seen: "/f can be used, and is in effect"}},
+			want{Check: CheckConfig, Node: "lb2", Result: OK, Seen: "/f is valid and in effect"}},
 		{"black hole", func(m []Member) { m[0].Dials[0].PayloadError = "no answer within 3s" },
-			want{Check: CheckTCP, Node: "lb1", Peer: "lb2", Result: Fail, Seen: "64 KiB at once do not pass", Do: "MTU"}},
-		{"clock", func(m []Member) { m[1].Clock = ClockReading{-time.Minute, time.Millisecond} }, want{Check: CheckClock, Node: "lb1", Peer: "lb2", Result: Warn, Seen: "the clock of lb2 is 1m0s behind (within 1ms)", Do: "NTP"}},
+			want{Check: CheckTCP, Node: "lb1", Peer: "lb2", Result: Fail, Seen: "a transfer of 64 KiB failed", Do: "MTU"}},
+		{"clock", func(m []Member) { m[1].Clock = ClockReading{-time.Minute, time.Millisecond} }, want{Check: CheckClock, Node: "lb1", Peer: "lb2", Result: Warn, Seen: "the clock of lb2 is 1m behind (within 1ms)", Do: "NTP"}},
 		{"clocks of others", func(m []Member) {
 			m[1].Clock, m[2].Clock = ClockReading{-6 * time.Second, time.Millisecond}, ClockReading{6 * time.Second, time.Millisecond}
 		}, want{Check: CheckClock, Node: "lb2", Peer: "lb3", Result: Warn, Seen: "the clock of lb3 is 12s ahead (within 2ms)", Do: "NTP"}},
-		{"clock far off", func(m []Member) { m[1].Clock.Ahead = time.Hour }, want{Check: CheckClock, Node: "lb1", Peer: "lb2", Result: Fail, Seen: "1h0m0s ahead", Do: "NTP"}},
+		{"clock far off", func(m []Member) { m[1].Clock.Ahead = time.Hour }, want{Check: CheckClock, Node: "lb1", Peer: "lb2", Result: Fail, Seen: "1h ahead", Do: "NTP"}},
 		{"clock not sure", func(m []Member) { m[1].Clock = ClockReading{11 * time.Second, 2 * time.Second} }, want{Check: CheckClock, Node: "lb1", Peer: "lb2", Result: OK, Seen: "11s ahead (within 2s)"}},
 		{"clocks agree", func(m []Member) { m[1].Clock = ClockReading{time.Millisecond, 2 * time.Millisecond} }, want{Check: CheckClock, Node: "lb1", Peer: "lb2", Result: OK, Seen: "agree within 3ms"}},
-		{"MTU differs", func(m []Member) { m[2].Facts.Interfaces[0].MTU = 1400 }, want{Check: CheckMTU, Node: "lb3", Peer: "lb1", Interface: "eth0", Result: Warn, Seen: "the MTU is 1400, that of lb1 in the same subnet is 1500", Do: "same MTU"}},
+		{"MTU differs", func(m []Member) { m[2].Facts.Interfaces[0].MTU = 1400 }, want{Check: CheckMTU, Node: "lb3", Peer: "lb1", Interface: "eth0", Result: Warn, Seen: "the MTU is 1400, but lb1 in the same subnet has MTU 1500", Do: "same MTU"}},
 		{"jumbo frames lost", func(m []Member) { lose(&m[1], 0, UnicastFull) }, want{Check: CheckMTU, Node: "lb1", Peer: "lb2", Result: Warn, Seen: "packets of 1500 bytes, the MTU of lb1, do not arrive; small ones do", Do: "MTU"}},
 		{"not sent", func(m []Member) {
 			lose(&m[1], 0, UnicastFull)
@@ -202,8 +202,8 @@ func TestExamine(t *testing.T) {
 				}
 			}
 		}, want{Check: CheckMTU, Node: "lb1", Peer: "lb2", Result: Warn, Seen: "cannot be sent: message too long", Do: "routes"}},
-		{"UDP closed", func(m []Member) { lose(&m[1], 0, UnicastFull, UnicastUDP) }, want{Check: CheckMTU, Node: "lb1", Peer: "lb2", Result: OK, Seen: "not known: UDP to 10.0.0.2:7355 does not arrive, which raftvip does not need; TCP carries"}},
-		{"no multicast", loseMulticast, want{Check: CheckMulticast, Node: "lb2", Peer: "lb3", Interface: "eth0", Result: Warn, Seen: "nothing sent to 224.0.0.18 arrives on eth0", Do: "no matter of IGMP snooping"}},
+		{"UDP closed", func(m []Member) { lose(&m[1], 0, UnicastFull, UnicastUDP) }, want{Check: CheckMTU, Node: "lb1", Peer: "lb2", Result: OK, Seen: "path MTU unknown: UDP to 10.0.0.2:7355 does not arrive; raftvip does not need UDP, and large TCP transfers work"}},
+		{"no multicast", loseMulticast, want{Check: CheckMulticast, Node: "lb2", Peer: "lb3", Interface: "eth0", Result: Warn, Seen: "nothing sent to 224.0.0.18 arrives on eth0", Do: "IGMP snooping is not the cause"}},
 		{"no multicast by IPv6", loseMulticast, want{Check: CheckMulticast, Node: "lb2", Peer: "lb3", Interface: "eth0", Result: Warn, Seen: "nothing sent to ff02::12 arrives on eth0", Do: "MLD snooping"}},
 		{"by a rule", func(m []Member) {
 			loseMulticast(m)
@@ -214,7 +214,7 @@ func TestExamine(t *testing.T) {
 			for i := range m[1].Probed.Seen {
 				m[1].Probed.Seen[i].Rounds = 0b101
 			}
-		}, want{Check: CheckMulticast, Node: "lb1", Peer: "lb2", Interface: "eth0", Result: Warn, Seen: "arrives with gaps: 2 of 3", Do: "lost"}},
+		}, want{Check: CheckMulticast, Node: "lb1", Peer: "lb2", Interface: "eth0", Result: Warn, Seen: "loses packets: 2 of 3", Do: "lost"}},
 		{"not permitted", func(m []Member) {
 			m[1].Probed.Unable = []Unable{{Kind: MulticastVRRP, Why: "not permitted (CAP_NET_RAW)"}}
 			lose(&m[1], -1, MulticastVRRP)
@@ -223,7 +223,7 @@ func TestExamine(t *testing.T) {
 		{"unicast dropped", func(m []Member) { lose(&m[1], 0, UnicastVRRP) }, want{Check: CheckUnicast, Node: "lb1", Peer: "lb2", Result: Warn, Seen: "does not arrive", Do: "protocol 112"}},
 		{"families", func(m []Member) { m[0].Probed.Sent = nil }, want{Check: CheckUnicast, Node: "lb1", Peer: "lb2", Result: Warn, Seen: "no addresses of the same family", Do: "same family"}},
 		{"service on an address", func(m []Member) { m[0].Facts.Services = []netip.AddrPort{netip.MustParseAddrPort("10.0.0.100:443")} },
-			want{Check: CheckSysctl, Node: "lb2", Peer: "lb1", Result: Warn, Seen: "net.ipv4.ip_nonlocal_bind is 0, and a service on lb1 listens on 10.0.0.100:443 alone", Do: "ip_nonlocal_bind=1"}},
+			want{Check: CheckSysctl, Node: "lb2", Peer: "lb1", Result: Warn, Seen: "net.ipv4.ip_nonlocal_bind is 0, and a service on lb1 listens only on 10.0.0.100:443", Do: "ip_nonlocal_bind=1"}},
 	}
 	for _, c := range cases {
 		m := cluster(3)
@@ -312,7 +312,7 @@ func TestExamineAlone(t *testing.T) {
 	if r = ExamineAlone(why, all[0], nil); r.Count(Fail) > 0 || r.Count(Warn) != 2 {
 		t.Errorf("%+v", r)
 	}
-	if !strings.Contains(r.Verdict, "cannot be told without a daemon that is in the cluster") || r.Count(Fail) > 0 {
+	if !strings.Contains(r.Verdict, "the probes need a running daemon that is a member of the cluster") || r.Count(Fail) > 0 {
 		t.Errorf("%+v", r)
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 // judgeNode finds what there is to say of one node alone.
@@ -291,7 +293,7 @@ func (n *notes) file(f Facts) {
 func short(d time.Duration) string {
 	switch d = d.Abs(); {
 	case d >= 10*time.Second:
-		return d.Round(time.Second).String()
+		return display.Duration(d.Round(time.Second))
 	case d >= time.Second:
 		return d.Round(10 * time.Millisecond).String()
 	case d >= time.Millisecond:

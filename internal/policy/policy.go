@@ -1,10 +1,9 @@
-// Package policy decides, on the leader of an ownership group, whether the
-// group should move to another node. It is pure: no clock, no goroutine, no
-// log. Its words and rules are those of keepalived (priority, preempt,
-// nopreempt, preempt_delay), except where [Step] says otherwise.
+// Package policy decides, on the leader of an ownership group, whether the group should move to
+// another node. It is pure: it has no clock, goroutine or log. It follows keepalived's terms and
+// rules (priority, preempt, nopreempt, preempt_delay), except where [Step] says otherwise.
 //
-// What it decides is advice. It can start a hand-over and can forbid owning,
-// but it never grants ownership: that is the lease's business.
+// A decision is advice. It can start a hand-over or forbid ownership, but only the lease grants
+// ownership.
 package policy
 
 import (
@@ -110,7 +109,7 @@ func Eligible(n Node) (bool, string) {
 		case !n.Connected:
 			return false, "is not connected"
 		case n.ReportAge > MaxReportAge:
-			return false, fmt.Sprintf("last report is %s old", n.ReportAge.Round(100*time.Millisecond))
+			return false, fmt.Sprintf("has sent no report for %s", inSeconds(n.ReportAge.Round(100*time.Millisecond)))
 		case !n.CaughtUp:
 			return false, "has not caught up with the log"
 		}
@@ -124,9 +123,9 @@ func Eligible(n Node) (bool, string) {
 // waits says that the node's checks have not all given a result.
 func (n Node) waits() string {
 	if n.Awaited == "" {
-		return "waits for the first result of its checks"
+		return "is waiting for the first result of its checks"
 	}
-	return "waits for the first result of " + n.Awaited
+	return "is waiting for the first result of " + n.Awaited
 }
 
 // Rank returns the IDs of the eligible nodes, the best first: those that clients are
@@ -172,4 +171,13 @@ func ranked(nodes []Node, owner string) []Node {
 		return cmp.Or(strings.Compare(a.Tie, b.Tie), strings.Compare(a.ID, b.ID))
 	})
 	return out
+}
+
+// inSeconds formats a duration of a minute or more in whole seconds, the unit of preempt_delay:
+// "300s" instead of "5m0s".
+func inSeconds(d time.Duration) string {
+	if d < time.Minute {
+		return d.String()
+	}
+	return fmt.Sprintf("%.0fs", d.Seconds())
 }

@@ -162,7 +162,7 @@ func leave(why string, candidates []Node) Decision {
 		return Decision{Reason: why + "; no other node is eligible", NextCheck: idleCheck}
 	}
 	best := candidates[0]
-	why = fmt.Sprintf("%s; best eligible %s with priority %d", why, best.name(), best.Priority)
+	why = fmt.Sprintf("%s; the best eligible node is %s with priority %d", why, best.name(), best.Priority)
 	if best.Take.Missing > 0 {
 		why += ", which " + best.Take.can()
 	}
@@ -226,9 +226,9 @@ func compare(s *State, now time.Duration, self Node, owning bool, candidates []N
 		case n.Held:
 			held = fmt.Sprintf("an operator moved the addresses to %s: they stay until a check fails or the next move", self.name())
 		case n.NoPreempt:
-			held = "has nopreempt"
+			held = "is configured with nopreempt"
 		case left > 0:
-			held = fmt.Sprintf("must wait %s more (preempt_delay %s)", left.Round(time.Millisecond), n.PreemptDelay)
+			held = fmt.Sprintf("must wait %s more (preempt_delay %s)", inSeconds(left.Round(time.Millisecond)), inSeconds(n.PreemptDelay))
 			d.NextCheck = min(d.NextCheck, left)
 		}
 		what := fmt.Sprintf("%s has priority %d, higher than %d of %s", n.name(), n.Priority, self.Priority, self.name())
@@ -249,7 +249,7 @@ func compare(s *State, now time.Duration, self Node, owning bool, candidates []N
 	switch {
 	case waiting != "":
 	case self.Take.Missing > 0:
-		d.Reason = fmt.Sprintf("%s %s; no eligible node can put up more", self.name(), self.Take.asOf(owning))
+		d.Reason = fmt.Sprintf("%s %s; no eligible node can add more", self.name(), self.Take.asOf(owning))
 	default:
 		d.Reason = fmt.Sprintf("no eligible node is better than %s with priority %d%s", self.name(), self.Priority, unable)
 	}

@@ -24,7 +24,7 @@ func (t Take) has() string {
 }
 
 func (t Take) can() string {
-	return fmt.Sprintf("can put up %d of %d addresses (%s)", t.Wanted-t.Missing, t.Wanted, t.Reason)
+	return fmt.Sprintf("can add %d of %d addresses (%s)", t.Wanted-t.Missing, t.Wanted, t.Reason)
 }
 
 // asOf is has for an owner and can for others.

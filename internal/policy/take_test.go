@@ -20,23 +20,23 @@ func TestStepByTakes(t *testing.T) {
 		reason   string
 	}{
 		{name: "to one that can, at once, whatever the priorities", nodes: []Node{node("a", 150, missing(1)), node("b", 100, noPreempt, delayed(time.Hour))},
-			transfer: "b", reason: "a has 3 of 4 addresses up" + some + "; best eligible b with priority 100"},
+			transfer: "b", reason: "a has 3 of 4 addresses up" + some + "; the best eligible node is b with priority 100"},
 		{name: "to the best of those that can", nodes: []Node{node("a", 150, missing(1)), node("b", 100), node("c", 140, missing(1)), node("d", 120)},
-			transfer: "d", reason: "a has 3 of 4 addresses up" + some + "; best eligible d with priority 120"},
-		{name: "to one that can put up more, if nobody can all", nodes: []Node{node("a", 150, missing(3)), node("b", 100, missing(1))},
-			transfer: "b", reason: "a has 1 of 4 addresses up" + some + "; best eligible b with priority 100, which can put up 3 of 4 addresses" + some},
+			transfer: "d", reason: "a has 3 of 4 addresses up" + some + "; the best eligible node is d with priority 120"},
+		{name: "to one that can add more, if nobody can all", nodes: []Node{node("a", 150, missing(3)), node("b", 100, missing(1))},
+			transfer: "b", reason: "a has 1 of 4 addresses up" + some + "; the best eligible node is b with priority 100, which can add 3 of 4 addresses" + some},
 		{name: "all fail alike: stay and say so", nodes: []Node{node("a", 100, missing(1)), node("b", 100, missing(1)), node("c", 150, missing(2))},
-			reason: "a has 3 of 4 addresses up" + some + "; no eligible node can put up more"},
+			reason: "a has 3 of 4 addresses up" + some + "; no eligible node can add more"},
 		{name: "all fail alike: the priority decides", nodes: []Node{node("a", 100, missing(1)), node("b", 101, missing(1))},
 			transfer: "b", reason: "b has priority 101, higher than 100 of a"},
 		{name: "not to one that cannot, however high its priority", nodes: []Node{node("a", 100), node("b", 150, missing(1))},
-			reason: "no eligible node is better than a with priority 100; b can put up 3 of 4 addresses" + some},
+			reason: "no eligible node is better than a with priority 100; b can add 3 of 4 addresses" + some},
 		{name: "a fault weighs more: to one that cannot put all up", nodes: []Node{node("a", 100, faulty("x")), node("b", 150, missing(1))},
-			transfer: "b", reason: "fault of a: x; best eligible b with priority 150, which can put up 3 of 4 addresses" + some},
+			transfer: "b", reason: "fault of a: x; the best eligible node is b with priority 150, which can add 3 of 4 addresses" + some},
 		{name: "not to one in fault", nodes: []Node{node("a", 100, missing(1)), node("b", 150, faulty("x"))},
-			reason: "a has 3 of 4 addresses up" + some + "; no eligible node can put up more"},
+			reason: "a has 3 of 4 addresses up" + some + "; no eligible node can add more"},
 		{name: "before it owns", idle: true, nodes: []Node{node("a", 100, missing(1)), node("b", 90)},
-			transfer: "b", reason: "a can put up 3 of 4 addresses" + some + "; best eligible b with priority 90"},
+			transfer: "b", reason: "a can add 3 of 4 addresses" + some + "; the best eligible node is b with priority 90"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			s, _ := Step(State{}, 5*sec, "a", !tt.idle, nil)
@@ -161,10 +161,10 @@ func TestOutageInTake(t *testing.T) {
 		want string
 	}{
 		{Outage{}, Take{Wanted: 5}, ""},
-		{Outage{}, Take{Wanted: 5, Missing: 1, Reason: "x"}, "can put up 4 of 5 addresses (x)"},
-		{out, Take{Wanted: 3}, "can put up 3 of 5 addresses (instance B: eth1 is down)"},
-		{out, Take{Wanted: 5}, "can put up 3 of 5 addresses (instance B: eth1 is down)"}, // an owner that has not let go yet
-		{out, Take{Wanted: 3, Missing: 1, Reason: "x"}, "can put up 2 of 5 addresses (instance B: eth1 is down; x)"},
+		{Outage{}, Take{Wanted: 5, Missing: 1, Reason: "x"}, "can add 4 of 5 addresses (x)"},
+		{out, Take{Wanted: 3}, "can add 3 of 5 addresses (instance B: eth1 is down)"},
+		{out, Take{Wanted: 5}, "can add 3 of 5 addresses (instance B: eth1 is down)"}, // an owner that has not let go yet
+		{out, Take{Wanted: 3, Missing: 1, Reason: "x"}, "can add 2 of 5 addresses (instance B: eth1 is down; x)"},
 	} {
 		if got := tt.out.In(tt.take).String(); got != tt.want {
 			t.Errorf("%+v of %+v: %q", tt.take, tt.out, got)

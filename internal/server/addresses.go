@@ -121,8 +121,8 @@ func (srv *Server) probeNew(ctx context.Context, s *state.State, instances []sta
 func notANodes(s *state.State, ip netip.Addr) error {
 	for _, n := range s.SortedNodes() {
 		if at, err := netip.ParseAddrPort(n.Address); err == nil && at.Addr().Unmap() == ip {
-			return state.Refuse(state.CodeAddressInUse, "choose an address that no machine has of its own",
-				"address %s is that of node %s", ip, n.Name)
+			return state.Refuse(state.CodeAddressInUse, "choose an address that is not the address of any machine",
+				"address %s is the address of node %s", ip, n.Name)
 		}
 	}
 	return nil
@@ -137,7 +137,7 @@ func (srv *Server) vipAdd(ctx context.Context, in api.VIPRequest) (api.Done, err
 		in.Instance = "default"
 	}
 	if len(in.Instance) > maxInstanceName || strings.ContainsFunc(in.Instance, func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsPrint(r) }) {
-		return api.Done{}, state.Refuse(state.CodeBadRequest, "", "instance %.80q: must be at most %d characters and no blanks", in.Instance, maxInstanceName)
+		return api.Done{}, state.Refuse(state.CodeBadRequest, "", "instance %.80q: must be at most %d characters, without spaces", in.Instance, maxInstanceName)
 	}
 	if err := vipaddr.CheckLink(in.Prefix, in.Dev); err != nil {
 		return api.Done{}, state.Refuse(state.CodeBadRequest, "", "virtual address %.80q: %s", in.Prefix, err)
@@ -175,7 +175,7 @@ func (srv *Server) vipAdd(ctx context.Context, in api.VIPRequest) (api.Done, err
 			continue
 		}
 		if seen := srv.sight(ctx, t); seen.owner == "" {
-			done.Warnings = append(done.Warnings, fmt.Sprintf("nobody answers for %s yet: %s", in.Prefix.Addr(), seen.why))
+			done.Warnings = append(done.Warnings, fmt.Sprintf("no node serves %s yet: %s", in.Prefix.Addr(), seen.why))
 		}
 	}
 	return done, err
@@ -196,7 +196,7 @@ func probe(ctx context.Context, links []vip.Link, a state.Address, force bool) (
 		alone = alone || l.Name == link && l.NoARP
 		for _, k := range l.Addresses {
 			if k.Prefix.Addr() == a.Prefix.Addr() && k.Protocol != vip.AddrProtocol {
-				return "", state.Refuse(state.CodeAddressInUse, "choose an address that no machine has of its own; if keepalived has it, stop that first, or repeat with --force",
+				return "", state.Refuse(state.CodeAddressInUse, "choose an address that is not the address of any machine; if keepalived added it, stop keepalived first, or repeat with --force",
 					"address %s is already on %s of this machine", a.Prefix.Addr(), l.Name)
 			}
 		}
@@ -207,10 +207,10 @@ func probe(ctx context.Context, links []vip.Link, a state.Address, force bool) (
 	mac, found, err := vip.ProbeConflict(ctx, link, a.Prefix.Addr())
 	switch {
 	case err != nil:
-		return "", state.Refuse(state.CodeBadRequest, "repeat with --force to add it without asking",
-			"cannot ask the network whether %s is in use: %s", a.Prefix.Addr(), err)
+		return "", state.Refuse(state.CodeBadRequest, "repeat with --force to add it without this check",
+			"cannot check whether %s is in use on the network: %s", a.Prefix.Addr(), err)
 	case found:
-		return "", state.Refuse(state.CodeAddressInUse, "take it from that machine first, or repeat with --force",
+		return "", state.Refuse(state.CodeAddressInUse, "remove it from that machine first, or repeat with --force",
 			"address %s is already on another machine: %s answers for it on %s", a.Prefix.Addr(), mac, link)
 	}
 	return link, nil
@@ -267,7 +267,7 @@ func (srv *Server) vipDel(ctx context.Context, in api.VIPRequest) (api.Done, err
 			"there is no virtual address %s; there is %s", onDev(in.Prefix, in.Dev), onDev(a.Prefix, a.Dev))
 	}
 	if ok && countAddresses(s.Instances) == 1 {
-		if err := refuseEmpty(s.Instances, nil, "this", in.Force); err != nil {
+		if err := refuseEmpty(s.Instances, nil, "deleting this address", in.Force); err != nil {
 			return api.Done{}, err
 		}
 	}
@@ -299,4 +299,4 @@ func (srv *Server) vips(ctx context.Context) []api.VIP {
 }
 
 // errMoved: the cluster's configuration is another one than the file was judged by.
-var errMoved = state.Refuse(state.CodeMoved, "try again", "the cluster's configuration has just changed")
+var errMoved = state.Refuse(state.CodeMoved, "try again", "the cluster's configuration changed during this request")

@@ -19,39 +19,41 @@ func cleanAnnouncers(all []api.Announcer) []api.Announcer {
 	return out
 }
 
-// announcerTrouble says what is wrong with an announcer of a node, or "". serious: it is the
-// owner's.
-func announcerTrouble(a api.Announcer) (text string, serious bool) {
+// announcerProblem words what is wrong with an announcer of the named node; ok is false if
+// nothing is. A problem is serious on the owner.
+func announcerProblem(node string, a api.Announcer) (p problem, ok bool) {
+	p.fix = "fix the cause, then run raftvip announce check on " + node
 	switch {
 	case a.Wanted && a.Error != "":
-		return fmt.Sprintf("%s fails for %s: %s", a.Announcer, a.Instance, a.Error), true
+		p.what, p.serious = fmt.Sprintf("%s fails for %s: %s", a.Announcer, a.Instance, a.Error), true
 	case a.Wanted && a.Holder != "":
-		return fmt.Sprintf("%s: the network delivers the addresses of %s to %s", a.Announcer, a.Instance, a.Holder), true
+		p.what, p.serious = fmt.Sprintf("%s: the network delivers the addresses of %s to %s", a.Announcer, a.Instance, a.Holder), true
 	case !a.Wanted && a.Unready != "":
-		return fmt.Sprintf("%s could not have the addresses of %s delivered there: %s", a.Announcer, a.Instance, a.Unready), false
+		p.what = fmt.Sprintf("%s is not ready to take over the addresses of %s: %s", a.Announcer, a.Instance, a.Unready)
 	case a.Warning != "":
-		return fmt.Sprintf("%s: %s", a.Announcer, a.Warning), false
+		p.what = fmt.Sprintf("%s: %s", a.Announcer, a.Warning)
 	}
-	return "", false
+	return p, p.what != ""
 }
 
-// announcerWarnings tell of announcers that fail, or would, where nothing else says so yet.
+// announcerWarnings returns a node's announcer problems, except those that its missing
+// addresses already explain.
 func announcerWarnings(n api.Node) (w []string) {
 	for _, a := range n.Announcers {
-		text, _ := announcerTrouble(a)
+		p, ok := announcerProblem(n.Name, a)
 		said := a.Error != "" && strings.Contains(n.MissingWhy, a.Error) || a.Unready != "" && strings.Contains(n.MissingWhy, a.Unready)
-		if text != "" && !said {
-			w = append(w, n.Name+": "+text)
+		if ok && !said {
+			w = append(w, n.Name+": "+p.warning())
 		}
 	}
 	return w
 }
 
-// announcerTroubles are what a doctor is told of them.
-func announcerTroubles(all []api.Announcer) (out []doctor.Trouble) {
+// announcerTroubles returns the named node's announcer problems, for doctor.
+func announcerTroubles(node string, all []api.Announcer) (out []doctor.Trouble) {
 	for _, a := range all {
-		if text, serious := announcerTrouble(a); text != "" {
-			out = append(out, doctor.Trouble{Serious: serious, Seen: doctor.Clean(text), Do: "mend that, then raftvip announce check there"})
+		if p, ok := announcerProblem(node, a); ok {
+			out = append(out, p.trouble())
 		}
 	}
 	return out

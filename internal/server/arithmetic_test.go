@@ -15,12 +15,12 @@ func TestArithmetic(t *testing.T) {
 		groups []api.Group
 		want   string
 	}{
-		{nil, "100 = 100"},
-		{[]api.Group{in("default", "90 = 90")}, "100 = 100"},
-		{[]api.Group{in("a", "90 = 90")}, "90 = 90"},
-		{[]api.Group{in("a", "90 = 90"), in("b", "80 = 80")}, ""},
+		{nil, "100"},
+		{[]api.Group{in("default", "90")}, "100"},
+		{[]api.Group{in("a", "90")}, "90"},
+		{[]api.Group{in("a", "90"), in("b", "80")}, ""},
 	} {
-		if got := arithmetic(c.groups, "lb1", "100 = 100"); got != c.want {
+		if got := arithmetic(c.groups, "lb1", "100"); got != c.want {
 			t.Errorf("%+v: %q, want %q", c.groups, got, c.want)
 		}
 	}

@@ -17,7 +17,7 @@ const indexAttempts = 3
 // the state may be old then.
 func (srv *Server) CatchUp(ctx context.Context) error {
 	if _, successor := srv.Node.Epoch(); successor != nil || srv.Node.Removed() {
-		return errors.New("the cluster goes on without this node")
+		return errors.New("this node is no longer a member of the cluster")
 	}
 	if text, _ := srv.Quorum.state(); text != "" && srv.leadership().Standing().LeaderID == "" {
 		return srv.noLeader()
@@ -50,7 +50,7 @@ func (srv *Server) askIndex(ctx context.Context) (index uint64, err error) {
 		}
 	}
 	if _, refused := errors.AsType[*state.Refusal](err); !refused {
-		err = errors.New("the leader does not answer, or is of an older version")
+		err = errors.New("the leader does not answer, or runs an older version")
 	}
 	return 0, err
 }

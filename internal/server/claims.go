@@ -371,7 +371,7 @@ func (c *Claims) tell(book *claimBook, seen *claimSeen, claim vip.Claim, log fun
 	c.mu.Unlock()
 	log(port)
 	if last {
-		c.log.Warn("further claims are left out of the log for up to a minute; raftvip status shows the newest")
+		c.log.Warn("not logging further address claims for up to a minute; raftvip status shows the newest")
 	}
 }
 
@@ -419,17 +419,30 @@ func (c *Claims) now() (recent []health.Claim, total uint64) {
 	return c.book.recent(boottime.Now()), c.book.total
 }
 
-// claimWarnings are about the claims that an owner hears. Those of members are the
-// most serious thing there is.
+// claimProblem words another machine's claim of an address that the named node owns.
+func claimProblem(owner string, c api.Claim) problem {
+	if c.Member != "" {
+		return problem{
+			link: c.Link, serious: true,
+			what: fmt.Sprintf("TWO NODES CLAIM %s: %s owns it, and %s", c.Address, owner, c.Seen),
+			fix:  "run raftvip status on " + c.Member + "; if that node is not the owner, stop its daemon and check its interfaces",
+		}
+	}
+	return problem{
+		link: c.Link, serious: true,
+		what: fmt.Sprintf("%s; %s owns and defends the address", c.Seen, owner),
+		fix:  "find that machine and remove the address from it",
+	}
+}
+
+// claimWarnings returns the status warnings about claims by members, or those about claims by
+// other machines. Status shows the claims of members first: they mean that two nodes serve one
+// address.
 func claimWarnings(nodes []api.Node, members bool) (w []string) {
 	for _, n := range nodes {
 		for _, c := range n.Claims {
-			switch {
-			case (c.Member != "") != members:
-			case members:
-				w = append(w, fmt.Sprintf("TWO NODES CLAIM %s: %s owns it, and %s", c.Address, n.Name, c.Seen))
-			default:
-				w = append(w, fmt.Sprintf("%s, which %s owns and defends: find that machine and take the address from it", c.Seen, n.Name))
+			if (c.Member != "") == members {
+				w = append(w, claimProblem(n.Name, c).warning())
 			}
 		}
 	}
@@ -448,15 +461,10 @@ func apiClaims(list []health.Claim) []api.Claim {
 	return out
 }
 
-// claimTroubles are what a doctor is told.
-func claimTroubles(list []health.Claim) []doctor.Trouble {
-	var out []doctor.Trouble
-	for _, c := range list {
-		do := "find that machine and take the address from it"
-		if c.Member != "" {
-			do = "run raftvip status on " + c.Member + "; if it does not own, stop it and look at its interfaces"
-		}
-		out = append(out, doctor.Trouble{Interface: c.Link, Serious: true, Seen: doctor.Clean(c.Text()), Do: do})
+// claimTroubles returns the claims that the named node has heard, for doctor.
+func claimTroubles(owner string, list []health.Claim) (out []doctor.Trouble) {
+	for _, c := range apiClaims(list) {
+		out = append(out, claimProblem(owner, c).trouble())
 	}
 	return out
 }

@@ -114,7 +114,7 @@ func TestClaimsHeard(t *testing.T) {
 			t.Errorf("warnings %q, want %q", w, want)
 		}
 	}
-	if n := len(claimTroubles(got)); n != 2 {
+	if n := len(claimTroubles("lb1", got)); n != 2 {
 		t.Errorf("%d troubles", n)
 	}
 }
@@ -170,7 +170,7 @@ func TestFloodOfClaims(t *testing.T) {
 	for i := range byte(100) {
 		c.judge(vip.Claim{Addr: netip.MustParseAddr("10.0.0.100"), MAC: net.HardwareAddr{2, 0, 0, 0, 0, i}}, "eth0")
 	}
-	for line, want := range map[string]int{"another machine claims": maxClaimLines, "left out": 1, "A MEMBER CLAIMS": 1} {
+	for line, want := range map[string]int{"another machine claims": maxClaimLines, "not logging further": 1, "A MEMBER CLAIMS": 1} {
 		if got := strings.Count(log.String(), line); got != want {
 			t.Errorf("%d lines with %q, want %d", got, line, want)
 		}

@@ -128,9 +128,9 @@ func ownerFinding(self, group string, addresses int, seen sight) doctor.Finding 
 	case seen.owner == "" && addresses == 0:
 		f.Seen = "there is no virtual address"
 	case seen.owner == "" && seen.known:
-		f.Result, f.Seen, f.Do = doctor.Fail, "nobody owns "+what+": "+doctor.Clean(seen.why), "see raftvip status"
+		f.Result, f.Seen, f.Do = doctor.Fail, "nobody owns "+what+": "+doctor.Clean(seen.why), "run raftvip status for details"
 	case seen.owner == "":
-		f.Result, f.Seen, f.Do = doctor.Fail, "who owns "+what+" is not known here: "+doctor.Clean(seen.why), "ask another node: raftvip status there"
+		f.Result, f.Seen, f.Do = doctor.Fail, "this node does not know who owns "+what+": "+doctor.Clean(seen.why), "run raftvip status on another node"
 	}
 	return f
 }
@@ -210,7 +210,7 @@ func (srv *Server) askFacts(ctx context.Context, m *doctor.Member) error {
 		return err
 	}
 	if err := m.Facts.Validate(); err != nil {
-		return fmt.Errorf("what it says of itself makes no sense: %w", err)
+		return fmt.Errorf("the node sent an invalid report: %w", err)
 	}
 	// Who it is stands in the cluster's state, whatever it says.
 	m.Facts.Name, m.Facts.Address, m.Facts.Witness = m.Name, m.Address, m.Witness
@@ -223,20 +223,17 @@ func (srv *Server) doctorFacts(ctx context.Context) (doctor.Facts, error) {
 	f.File = srv.CheckFile()
 	if err == nil && srv.Places != nil {
 		heard, _ := srv.Claims.now()
-		f.Troubles = claimTroubles(heard)
+		f.Troubles = claimTroubles(srv.Node.Self().Name, heard)
 		for _, t := range srv.Seats() {
 			f.Troubles = append(f.Troubles, addressTroubles(t.Kept.Status(), t.Owner.View().Owning)...)
 		}
-		f.Troubles = append(f.Troubles, announcerTroubles(srv.Announcers.Status())...)
-		f.Troubles = append(f.Troubles, srv.platformTroubles()...)
+		f.Troubles = append(f.Troubles, announcerTroubles(srv.Node.Self().Name, srv.Announcers.Status())...)
+		f.Troubles = append(f.Troubles, asTroubles(srv.platformProblems())...)
 		f.Troubles = f.Troubles[:min(len(f.Troubles), maxTroubles)]
 		f.Troubles = append(f.Troubles, srv.frontTroubles(ctx)...)
 		f.Troubles = append(f.Troubles, twinTroubles(srv.Node.Self().Name, srv.Claims.twinsNow())...)
 	}
-	for _, i := range srv.Node.Findings() {
-		name := srv.Node.Known().Nodes[i.Node].Name
-		f.Identities = append(f.Identities, doctor.Trouble{Serious: true, Seen: name + ": " + i.Text, Do: i.Hint})
-	}
+	f.Identities = asTroubles(identityProblems(srv.Node.Known(), srv.Node.Findings()))
 	return f, err
 }
 
@@ -386,7 +383,7 @@ func (srv *Server) doctorProbe(ctx context.Context, in api.DoctorProbe) (doctor.
 		return doctor.Probed{}, err
 	}
 	if !srv.probing.TryLock() {
-		return doctor.Probed{}, state.Refuse(state.CodeNotReady, "try again in some seconds", "%s takes part in another probe", srv.Node.Self().Name)
+		return doctor.Probed{}, state.Refuse(state.CodeNotReady, "try again in a few seconds", "%s is busy with another network probe", srv.Node.Self().Name)
 	}
 	defer srv.probing.Unlock()
 	plan := doctor.Plan{Session: in.Session, Self: -1, Nodes: len(nodes), Peers: make(map[int]netip.AddrPort)}

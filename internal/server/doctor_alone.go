@@ -71,11 +71,11 @@ func (srv *Server) doctorUnfounded(ctx context.Context) (doctor.Report, error) {
 	}
 	why := srv.Node.Phase()
 	if why == "" {
-		why = "it waits for the others to found one, or for a leader"
+		why = "it is waiting for the other nodes to bootstrap the cluster, or for a leader"
 	}
 	return a.examine(ctx, doctor.Finding{
 		Check: doctor.CheckDaemon, Node: a.id.Name, Result: doctor.Warn,
-		Seen: "this node is in no cluster yet: " + doctor.Clean(why), Do: "only this node and the way to the others were looked at",
+		Seen: "this node is not in a cluster yet: " + doctor.Clean(why), Do: "run raftvip doctor again when the node has joined; only this node and its connections to the others were checked",
 	})
 }
 

@@ -52,7 +52,7 @@ func (srv *Server) setDrained(ctx context.Context, in api.DrainRequest, seats []
 		return n, noNode(s, in.Node)
 	}
 	if in.Drained && !n.Drained {
-		if err := srv.refuseSilences(seats, n.ID, "to drain "+n.Name, in.Force); err != nil {
+		if err := srv.refuseSilences(seats, n.ID, "draining "+n.Name, in.Force); err != nil {
 			return n, err
 		}
 	}
@@ -78,7 +78,7 @@ func (srv *Server) drainedText(ctx context.Context, n state.NodeRecord, seats []
 		case <-changed:
 		case <-time.After(settleLook):
 		case <-ctx.Done():
-			return fmt.Sprintf("%s is drained, and still owns%s: see raftvip status", n.Name, ofGroups(owned))
+			return fmt.Sprintf("%s is drained, but still owns addresses%s; see raftvip status", n.Name, ofGroups(owned))
 		}
 	}
 }
@@ -89,9 +89,9 @@ func (srv *Server) undrainedText(n state.NodeRecord, seats []Seat, where string)
 		for _, c := range srv.electable(t) {
 			c.Drained = false // this node's own state may be older than the leader's word
 			if ok, why := policy.Eligible(c); c.ID == n.ID && !ok {
-				return fmt.Sprintf("%s is not drained any more%s, but cannot own now: it %s", n.Name, where, why)
+				return fmt.Sprintf("%s is no longer drained%s, but cannot own addresses yet: it %s", n.Name, where, why)
 			}
 		}
 	}
-	return n.Name + " may own again" + where
+	return n.Name + " may own addresses again" + where
 }

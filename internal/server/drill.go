@@ -62,7 +62,7 @@ func (srv *Server) drill(ctx context.Context, t Seat) (api.DrillResult, error) {
 			len(result.Moves)+1, leg.from, leg.to, observer.Name, result.Address, address.watchFor())
 		done, err := srv.drillLeg(ctx, t, observer, address, leg.from, leg.to, leg.to == home)
 		if err != nil && len(result.Moves) > 0 {
-			err = fmt.Errorf("the addresses moved to %s, and not back: %w", target.Name, err)
+			err = fmt.Errorf("the addresses moved to %s, but did not move back: %w", target.Name, err)
 		}
 		if err != nil {
 			return result, err
@@ -128,7 +128,7 @@ func (srv *Server) drillNodes(t Seat, home string) (target, observer state.NodeR
 			return target, n, nil
 		}
 	}
-	return target, observer, state.Refuse(state.CodeNotReady, "a drill needs a third node that is no witness, to measure from",
+	return target, observer, state.Refuse(state.CodeNotReady, "a drill needs a third node to measure from; a witness cannot measure",
 		"no third node can watch the address")
 }
 
@@ -160,7 +160,7 @@ func (srv *Server) drillLeg(ctx context.Context, t Seat, observer state.NodeReco
 	select {
 	case <-timer.C:
 	case s := <-answers:
-		return leg, fmt.Errorf("watch %s from %s: %w", address.Prefix.Addr(), observer.Name, errors.Join(s.err, errors.New("it ended too soon")))
+		return leg, fmt.Errorf("watch %s from %s: %w", address.Prefix.Addr(), observer.Name, errors.Join(s.err, errors.New("the measurement ended before the move began")))
 	case <-ctx.Done():
 		return leg, ctx.Err()
 	}
@@ -174,11 +174,11 @@ func (srv *Server) drillLeg(ctx context.Context, t Seat, observer state.NodeReco
 	}
 	if s.o.Answers == 0 {
 		return leg, state.Refuse(state.CodeNotReady, `see "raftvip doctor"`,
-			"moved to %s, but %s saw nobody answer for %s", to, observer.Name, address.Prefix.Addr())
+			"moved to %s, but %s got no reply from %s", to, observer.Name, address.Prefix.Addr())
 	}
 	if silent := time.Duration(s.o.Silent * float64(time.Second)); address.routed && silent > time.Second {
 		return leg, state.Refuse(state.CodeNotReady, `see "raftvip announce status"`,
-			"moved to %s, but %s has had no answer from %s for %s", to, observer.Name, address.Prefix.Addr(), silent.Round(100*time.Millisecond))
+			"moved to %s, but %s has had no reply from %s for %s", to, observer.Name, address.Prefix.Addr(), silent.Round(100*time.Millisecond))
 	}
 	if err := srv.answersInFront(to, observer.Name, address.Prefix.Addr(), s.o.Holders); err != nil {
 		return leg, err
@@ -209,8 +209,8 @@ func (srv *Server) answersInFront(owner, observer string, ip netip.Addr, holders
 			srv.Describe(&h)
 		}
 		if len(h.Fronts) > 0 && len(h.Fronts) < placement.MaxMACs && !slices.Contains(h.Fronts, last) {
-			return state.Refuse(state.CodeNotReady, "name the right interface for it on "+owner+", with dev in the file there",
-				"%s sees %s answer for %s from %s, but it is on another interface there (%s), where this network hears no announcement",
+			return state.Refuse(state.CodeNotReady, "set the right interface with dev in the configuration file of "+owner,
+				"%s sees %s reply for %s from %s, but the owner has the address on another interface (%s), so its announcements do not reach this network",
 				observer, owner, ip, last, strings.Join(h.Fronts, ", "))
 		}
 	}
@@ -250,7 +250,7 @@ func (srv *Server) waitOwner(ctx context.Context, t Seat, name string) error {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return fmt.Errorf("%s was not seen to own within %s", name, drillSettle)
+			return fmt.Errorf("%s did not become the owner within %s", name, drillSettle)
 		}
 	}
 }
@@ -258,7 +258,7 @@ func (srv *Server) waitOwner(ctx context.Context, t Seat, name string) error {
 // observe asks the network who answers for an address.
 func (srv *Server) observe(ctx context.Context, in api.ObserveRequest) (api.Observation, error) {
 	if srv.Places == nil {
-		return api.Observation{}, state.Refuse(state.CodeBadRequest, "", "this node has no network of the addresses")
+		return api.Observation{}, state.Refuse(state.CodeBadRequest, "", "this node is a witness and cannot watch a virtual address")
 	}
 	if in.For <= 0 || in.For > observeMax {
 		return api.Observation{}, state.Refuse(state.CodeBadRequest, "", "observation of %s: must be over 0 and at most %s", in.For, observeMax)
@@ -267,7 +267,7 @@ func (srv *Server) observe(ctx context.Context, in api.ObserveRequest) (api.Obse
 	case srv.observing <- struct{}{}:
 		defer func() { <-srv.observing }()
 	default:
-		return api.Observation{}, state.Refuse(state.CodeNotReady, "try again in a moment", "this node observes an address already, %d times at once", observeAtOnce)
+		return api.Observation{}, state.Refuse(state.CodeNotReady, "try again in a moment", "this node is already running %d measurements, which is the limit", observeAtOnce)
 	}
 	for _, p := range srv.Places.Resolve(srv.Node.State().Instances) {
 		if p.Address.Prefix.Addr() != in.Address {

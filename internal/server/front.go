@@ -30,7 +30,7 @@ func (srv *Server) frontTroubles(ctx context.Context) (out []doctor.Trouble) {
 	ask := make(map[string]netip.Addr)
 	for _, p := range places {
 		link := p.Carrier()
-		t := doctor.Trouble{Interface: link, Do: "name its interface with dev in the node's file"}
+		t := doctor.Trouble{Interface: link, Do: "set the interface of the address with dev in the node's configuration file"}
 		if t.Interface != "" && doctor.CheckInterfaceName(t.Interface) != nil {
 			t.Interface = ""
 		}
@@ -46,7 +46,7 @@ func (srv *Server) frontTroubles(ctx context.Context) (out []doctor.Trouble) {
 			t.Seen = doctor.Clean(fmt.Sprintf("%s: %s", p.Address.Prefix.Addr(), p.Warning))
 		case offSubnet(p.Address, link, srv.Links.Current()) != "":
 			t.Seen = doctor.Clean(offSubnet(p.Address, link, srv.Links.Current()))
-			t.Do = "nothing, if a router has a route to it; else give it an address of that network, or another interface"
+			t.Do = "if a router has a route to this address, ignore this warning; otherwise choose an address in the interface's subnet, or another interface"
 		default:
 			continue
 		}
@@ -104,12 +104,12 @@ func judgeAnswer(owner string, macs []string, link string, ip netip.Addr, mac ne
 	t.Interface = link
 	switch {
 	case !found:
-		t.Seen = doctor.Clean(fmt.Sprintf("nobody answers for %s here, though %s owns it", ip, owner))
-		t.Do = "see that the interface is on the network of " + doctor.Clean(owner) + "'s, and what stands between them"
+		t.Seen = doctor.Clean(fmt.Sprintf("%s gets no ARP or NDP reply on this interface, although %s owns it", ip, owner))
+		t.Do = "check that this interface is on the same network as " + doctor.Clean(owner) + ", and that nothing between the two nodes drops ARP or NDP"
 	case !slices.Contains(macs, mac.String()):
 		t.Serious = true
-		t.Seen = doctor.Clean(fmt.Sprintf("%s answers for %s here, but %s has it on another interface (%s), whose announcements are not heard here", mac, ip, owner, strings.Join(macs, ", ")))
-		t.Do = "name the right interface for it on " + doctor.Clean(owner) + ", with dev in the file there"
+		t.Seen = doctor.Clean(fmt.Sprintf("%s replies for %s on this interface, but %s has the address on another interface (%s), so its announcements do not reach this network", mac, ip, owner, strings.Join(macs, ", ")))
+		t.Do = "set the right interface with dev in the configuration file of " + doctor.Clean(owner)
 	default:
 		return t, false
 	}

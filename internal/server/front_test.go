@@ -19,8 +19,8 @@ func TestJudgeAnswer(t *testing.T) {
 		says    string
 	}{
 		{"the owner, from where it announces", own, true, false, false, ""},
-		{"another interface or machine", other, true, true, true, "02:00:00:00:00:02 answers for 10.0.0.5 here, but n1 has it on another interface (02:00:00:00:00:01)"},
-		{"nobody", nil, false, true, false, "nobody answers for 10.0.0.5 here, though n1 owns it"},
+		{"another interface or machine", other, true, true, true, "02:00:00:00:00:02 replies for 10.0.0.5 on this interface, but n1 has the address on another interface (02:00:00:00:00:01)"},
+		{"nobody", nil, false, true, false, "10.0.0.5 gets no ARP or NDP reply on this interface, although n1 owns it"},
 	} {
 		got, bad := judgeAnswer("n1", []string{own.String()}, "eth0", ip, tt.mac, tt.found)
 		if bad != tt.bad || bad && (got.Serious != tt.serious || got.Interface != "eth0" || got.Do == "" || !strings.Contains(got.Seen, tt.says)) {

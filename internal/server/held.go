@@ -28,7 +28,7 @@ func heldBack(s *state.State) (warnings []string) {
 		if more := len(held[w]) - 1; more > 0 {
 			which += fmt.Sprintf(" and %d more", more)
 		}
-		warnings = append(warnings, fmt.Sprintf("%s: group %s is to have it, and group %s has not given it up yet", which, w.to, w.from))
+		warnings = append(warnings, fmt.Sprintf("%s: moving to group %s, but group %s has not released it yet", which, w.to, w.from))
 	}
 	return warnings
 }

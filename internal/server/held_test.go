@@ -28,8 +28,8 @@ func TestHeldBack(t *testing.T) {
 		},
 	}
 	want := []string{
-		"192.0.2.3 and 1 more: group b is to have it, and group a has not given it up yet",
-		"192.0.2.5: group default is to have it, and group b has not given it up yet",
+		"192.0.2.3 and 1 more: moving to group b, but group a has not released it yet",
+		"192.0.2.5: moving to group default, but group b has not released it yet",
 	}
 	if got := heldBack(s); !slices.Equal(got, want) {
 		t.Errorf("got %q", got)

@@ -102,11 +102,11 @@ func (srv *Server) nodeRemove(ctx context.Context, in api.NodeRequest) (api.Done
 	if err != nil {
 		return api.Done{}, err
 	}
-	done := api.Done{Message: n.Name + " is no member any more"}
+	done := api.Done{Message: n.Name + " is no longer a member"}
 	// One that leaves asks for itself, and is about to be cut off.
 	if port.PeerFromContext(ctx) != n.ID {
 		if votes := srv.awaitVoteless(ctx, n.ID); len(votes) > 0 {
-			done.Message += fmt.Sprintf(", but still counts as a voter%s: that ends when a majority has agreed; see raftvip status", ofGroups(votes))
+			done.Message += fmt.Sprintf(", but still counts as a voter%s until a majority commits the change; see raftvip status", ofGroups(votes))
 		}
 	}
 	if text := SurvivalWarning(left); text != "" {
@@ -152,15 +152,15 @@ func (srv *Server) removeNode(ctx context.Context, in api.NodeRequest) (n state.
 	}
 	if n.ID == srv.Node.Self().NodeID {
 		if len(s.Nodes) == 1 {
-			return n, 0, state.Refuse(state.CodeLastVoter, "stop the daemon and delete its data dir to end the cluster",
+			return n, 0, state.Refuse(state.CodeLastVoter, "to end the cluster, stop the daemon and delete its data dir",
 				"%s is the only node of the cluster", n.Name)
 		}
-		return n, 0, state.Refuse(state.CodeLastVoter, `move the group first: raftvip transfer`, "%s leads the cluster now", n.Name)
+		return n, 0, state.Refuse(state.CodeLastVoter, `move the leadership to another node first: raftvip transfer`, "%s is the leader of the cluster", n.Name)
 	}
 	if err := srv.awaitQuorumWithout(ctx, s, n); err != nil {
 		return n, 0, err
 	}
-	if err := srv.refuseSilences(srv.Seats(), n.ID, "to remove "+n.Name, in.Force); err != nil {
+	if err := srv.refuseSilences(srv.Seats(), n.ID, "removing "+n.Name, in.Force); err != nil {
 		return n, 0, err
 	}
 	left = len(srv.voters(s))
@@ -253,22 +253,22 @@ func (srv *Server) refuseLeader(s *state.State, removed state.NodeRecord) error 
 	}
 	for _, t := range srv.Seats() {
 		if t.ID != state.DefaultGroup && t.Group.Standing().LeaderID == removed.ID {
-			return state.Refuse(state.CodeLastVoter, "move it first: raftvip transfer -g "+t.Name, "%s leads group %s now", removed.Name, t.Name)
+			return state.Refuse(state.CodeLastVoter, "move the group to another node first: raftvip transfer -g "+t.Name, "%s is the leader of group %s", removed.Name, t.Name)
 		}
 	}
 	return nil
 }
 
 func noMajorityWithout(s *state.State, name, group string, silent []string) error {
-	where, hint := "", "bring these back, or remove them first: raftvip node remove "+silent[0]
+	where, hint := "", "start the silent nodes again, or remove them first: raftvip node remove "+silent[0]
 	if group != state.DefaultGroup {
 		where = " of group " + s.GroupName(group)
 	}
 	if _, member := s.NodeByName(silent[0]); !member {
-		hint = "try again: those that were removed are about to lose their votes"
+		hint = "try again in a moment; nodes that were just removed still count as voters"
 	}
 	return state.Refuse(state.CodeLastVoter, hint,
-		"without %s no majority of the voters%s would answer: %s silent", name, where, strings.Join(silent, ", "))
+		"without %s no majority of the voters%s would be reachable; silent: %s", name, where, strings.Join(silent, ", "))
 }
 
 // voters tells of each voter of the default group, by name, whether it answers this leader.
@@ -324,13 +324,13 @@ func (srv *Server) nodePromote(ctx context.Context, in api.NodeRequest) (api.Don
 		if !srv.Node.Group(state.DefaultGroup).Current() {
 			return api.Done{}, srv.unconfirmed()
 		}
-		return api.Done{Message: n.Name + " is a voter already"}, nil
+		return api.Done{Message: n.Name + " is already a voter"}, nil
 	}
 	if !slices.ContainsFunc(srv.Node.Reports(), func(r cluster.SeenReport) bool {
 		return r.NodeID == n.ID && r.Age < aliveAge && r.Applied >= s.Version
 	}) {
-		return api.Done{}, state.Refuse(state.CodeNotReady, "start its daemon; it votes by itself once it has caught up",
-			"%s does not answer or does not have the whole state yet, and as a voter it could cost the cluster its majority", n.Name)
+		return api.Done{}, state.Refuse(state.CodeNotReady, "start its daemon; the node becomes a voter automatically when it has caught up",
+			"%s does not answer or has not caught up yet; making it a voter could cost the cluster its majority", n.Name)
 	}
 	if err := srv.Node.Promote(n); err != nil {
 		return api.Done{}, err
@@ -353,7 +353,7 @@ func (srv *Server) LeaveCluster(ctx context.Context, in api.LeaveRequest) (api.D
 		if err := srv.awaitQuorumWithout(ctx, s, s.Nodes[self.NodeID]); err != nil {
 			return api.Done{}, err
 		}
-		if err := srv.refuseSilences(srv.Seats(), self.NodeID, "to leave", in.Force); err != nil {
+		if err := srv.refuseSilences(srv.Seats(), self.NodeID, "leaving the cluster", in.Force); err != nil {
 			return api.Done{}, err
 		}
 	}
@@ -391,7 +391,7 @@ func askToLeave(name string, ask func() (api.Done, error)) (api.Done, error) {
 	}
 	_, again := ask()
 	if r, refused := errors.AsType[*state.Refusal](again); again == nil || refused && (r.Code == state.CodeRemoved || r.Code == state.CodeNotFound) {
-		return api.Done{Message: name + " is no member any more"}, nil
+		return api.Done{Message: name + " is no longer a member"}, nil
 	}
 	return done, err
 }

@@ -11,7 +11,7 @@ import (
 const answerWait = 10 * time.Second
 
 // errLeaderGone is why such a request is given up.
-var errLeaderGone = errors.New("the node that was asked does not lead any more, and does not answer")
+var errLeaderGone = errors.New("the node that received the request is no longer the leader and does not answer")
 
 // whileLeads returns a context that ends when leads has been false for a while, or at once if the
 // request is not sent yet: a dial to a machine without power outlasts the election. changed is

@@ -7,28 +7,29 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/machine"
 )
 
-// PlatformWarning names addresses of these instances that the network of the platform does not
-// deliver to whoever announces them, and what to do, or is "". The file is the node's.
+// PlatformWarning warns of addresses that this node's file announces only by ARP on a cloud
+// platform that ignores ARP. It returns "" if there are none.
 func PlatformWarning(p machine.Platform, file *config.Config, instances []state.Instance) string {
-	if text := unheard(p, onlyByARP(file, instances)); text != "" {
-		return text + "; " + p.Deliver()
+	if problems := arpIgnored(p, onlyByARP(file, instances)); len(problems) > 0 {
+		return problems[0].warning()
 	}
 	return ""
 }
 
-func unheard(p machine.Platform, byARP []netip.Addr) string {
+// arpIgnored returns one problem for all of the addresses, or nil if the platform honours ARP.
+func arpIgnored(p machine.Platform, byARP []netip.Addr) []problem {
 	if p == "" || len(byARP) == 0 {
-		return ""
+		return nil
 	}
-	what, verb := byARP[0].String(), "is"
+	which, verb := byARP[0].String(), "is"
 	if more := len(byARP) - 1; more > 0 {
-		what, verb = fmt.Sprintf("%s and %d more", what, more), "are"
+		which, verb = fmt.Sprintf("%s and %d more", which, more), "are"
 	}
-	return fmt.Sprintf("%s %s announced by ARP alone, of which the network of %s takes no notice: clients do not reach the owner", what, verb, p)
+	what := fmt.Sprintf("%s %s announced only by ARP, which the %s network ignores: clients cannot reach the owner", which, verb, p)
+	return []problem{{serious: true, what: what, fix: p.Deliver()}}
 }
 
 // onlyByARP are the addresses that the file has announced by ARP and nothing else, though something
@@ -45,18 +46,7 @@ func onlyByARP(file *config.Config, instances []state.Instance) (out []netip.Add
 	return out
 }
 
-// platformWarnings are about the network that this node is in.
-func (srv *Server) platformWarnings() []string {
-	if text := PlatformWarning(srv.Platform, srv.File(), srv.Node.Known().Instances); text != "" {
-		return []string{text}
-	}
-	return nil
-}
-
-// platformTroubles are what a doctor is told of it.
-func (srv *Server) platformTroubles() []doctor.Trouble {
-	if text := unheard(srv.Platform, onlyByARP(srv.File(), srv.Node.Known().Instances)); text != "" {
-		return []doctor.Trouble{{Serious: true, Seen: text, Do: srv.Platform.Deliver()}}
-	}
-	return nil
+// platformProblems returns what is wrong with announcing on this node's cloud platform.
+func (srv *Server) platformProblems() []problem {
+	return arpIgnored(srv.Platform, onlyByARP(srv.File(), srv.Node.Known().Instances))
 }

@@ -19,7 +19,7 @@ func TestPlatformWarning(t *testing.T) {
 		by   []config.Announcer // in the file; nil: it does not have the instance
 		want string
 	}{
-		{"ARP on AWS", machine.AWS, []config.Announcer{arp}, "10.0.0.50 is announced by ARP alone, of which the network of AWS takes no notice"},
+		{"ARP on AWS", machine.AWS, []config.Announcer{arp}, "10.0.0.50 is announced only by ARP, which the AWS network ignores"},
 		{"an address of a command", machine.AWS, nil, "announce cloud aws private_ip"},
 		{"a probe beside it", machine.Azure, []config.Announcer{arp, probe}, ""},
 		{"another network", "", []config.Announcer{arp}, ""},

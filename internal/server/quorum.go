@@ -12,6 +12,7 @@ import (
 	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/wait"
@@ -28,7 +29,7 @@ const (
 )
 
 // lostHint is what to do when there is no quorum.
-const lostHint = `start the missing ones again; if they are gone for good, and only then: raftvip recover (docs/operations.md)`
+const lostHint = `start the missing nodes again; only if they are lost permanently, run raftvip recover (docs/operations.md)`
 
 // A QuorumWatch says on every node that is left, and once for each change, that there
 // is no majority of the voters, and who is missing.
@@ -68,7 +69,7 @@ func (q quorumSight) noneCan() bool { return 2*len(q.missing) <= q.voters && !q.
 func (q quorumSight) String() string {
 	switch {
 	case q.led:
-		return fmt.Sprintf("no leader is heard here, though other members know one; %d of %d voters answer", q.voters-len(q.missing), q.voters)
+		return fmt.Sprintf("this node cannot hear the leader, although other members know one; %d of %d voters answer", q.voters-len(q.missing), q.voters)
 	case !q.lost():
 		return fmt.Sprintf("no leader, though %d of %d voters answer", q.voters-len(q.missing), q.voters)
 	}
@@ -257,7 +258,7 @@ const lossSlack = 10 * time.Second
 func lossMove(s *state.State, group string, in api.LossRequest, own owner.QuorumLoss, now time.Time) (state.Move, error) {
 	end := in.At.Add(in.For)
 	if in.For <= 0 || end.After(now.Add(lossSlack)) || len(in.Missing) == 0 {
-		return state.Move{}, state.Refuse(state.CodeBadRequest, "", "a loss of the quorum must have been, and somebody missing")
+		return state.Move{}, state.Refuse(state.CodeBadRequest, "", "a quorum loss must be in the past and name at least one missing node")
 	}
 	for _, name := range in.Missing {
 		if _, ok := s.NodeByName(name); !ok {
@@ -283,7 +284,7 @@ func lossMove(s *state.State, group string, in api.LossRequest, own owner.Quorum
 	}
 	return state.Move{
 		Group: group, Term: before.Term, From: before.To, At: in.At, Loss: true,
-		Reason: fmt.Sprintf("quorum lost for %s: %s did not answer", owner.RoundTime(in.For), owner.ListOf(in.Missing)),
+		Reason: fmt.Sprintf("quorum lost for %s: %s did not answer", display.Duration(owner.RoundTime(in.For)), owner.ListOf(in.Missing)),
 	}, nil
 }
 

@@ -91,8 +91,8 @@ func TestQuorumSight(t *testing.T) {
 		{4, 2, false, true, true, "no quorum: 2 of 4 voters answer"},
 		{4, 3, false, true, false, "no quorum: 1 of 4 voters answer"},
 		{1, 1, false, true, false, "no quorum: 0 of 1 voters answer"},
-		{3, 2, true, false, false, "no leader is heard here, though other members know one; 1 of 3 voters answer"},
-		{3, 1, true, false, false, "no leader is heard here, though other members know one; 2 of 3 voters answer"},
+		{3, 2, true, false, false, "this node cannot hear the leader, although other members know one; 1 of 3 voters answer"},
+		{3, 1, true, false, false, "this node cannot hear the leader, although other members know one; 2 of 3 voters answer"},
 	} {
 		q := quorumSight{voters: tt.voters, led: tt.led}
 		for i := range tt.missing {
@@ -134,9 +134,9 @@ func TestLossMove(t *testing.T) {
 		{"the leader knows of a later one only", []state.Move{take(0, 7, "lb1")}, api.LossRequest{At: after(10), For: 15 * time.Second, Missing: []string{"lb2", "lb3"}}, own, "", ""},
 		{"somebody took the addresses meanwhile: the node was cut off", []state.Move{take(0, 7, "lb1"), take(61, 8, "lb2")}, in, own, "", ""},
 		{"what moved meanwhile was another group", []state.Move{take(0, 7, "lb1"), other}, in, own, "lb1 7", ""},
-		{"it has not been", nil, api.LossRequest{At: in.At, Missing: in.Missing}, own, "", "must have been"},
-		{"nobody is missing", nil, api.LossRequest{At: in.At, For: in.For}, own, "", "somebody missing"},
-		{"it lasts", nil, api.LossRequest{At: after(100), For: time.Hour, Missing: in.Missing}, own, "", "must have been"},
+		{"it has not been", nil, api.LossRequest{At: in.At, Missing: in.Missing}, own, "", "must be in the past"},
+		{"nobody is missing", nil, api.LossRequest{At: in.At, For: in.For}, own, "", "at least one missing node"},
+		{"it lasts", nil, api.LossRequest{At: after(100), For: time.Hour, Missing: in.Missing}, own, "", "must be in the past"},
 		{"no such node", nil, api.LossRequest{At: in.At, For: in.For, Missing: []string{"lb7"}}, own, "", "no node lb7"},
 	} {
 		m, err := lossMove(withHistory(tt.moves...), "default", tt.in, tt.own, after(97))

@@ -43,15 +43,15 @@ func refuseRecovery(in recoverySight) error {
 	switch {
 	case in.later != "":
 		return state.Refuse(state.CodeAlreadyExists, `clear this node's data dir and join it: raftvip join --replace`,
-			"the cluster was recovered already: %s is in its new epoch", in.later)
+			"the cluster was recovered already: %s is a member of the recovered cluster", in.later)
 	case in.barred != nil && in.barred.Kind != identity.FindingSucceeded:
-		return state.Refuse(state.CodeIdentity, in.barred.Hint, "%s may not speak for the cluster: %s", in.self, in.barred.Text)
+		return state.Refuse(state.CodeIdentity, in.barred.Hint, "%s cannot recover the cluster: %s", in.self, in.barred.Text)
 	case in.leader != "":
-		return state.Refuse(state.CodeAlreadyExists, `see "raftvip status"; members that are gone are removed with "raftvip node remove"`,
-			"the cluster lives: it has a leader at %s", in.leader)
+		return state.Refuse(state.CodeAlreadyExists, `see "raftvip status"; remove lost members with "raftvip node remove"`,
+			"the cluster needs no recovery: it has a leader at %s", in.leader)
 	case 2*answering > len(in.voters):
-		return state.Refuse(state.CodeAlreadyExists, `see "raftvip status" and "raftvip doctor" for why they have no leader`,
-			"%s answer: %d of %d voters are a majority, and elect a leader by themselves", owner.ListOf(names), answering, len(in.voters))
+		return state.Refuse(state.CodeAlreadyExists, `run "raftvip status" and "raftvip doctor" to find out why they have no leader`,
+			"the cluster needs no recovery: %s answer, and %d of %d voters are a majority that can elect a leader", owner.ListOf(names), answering, len(in.voters))
 	}
 	return nil
 }
@@ -73,12 +73,12 @@ func (in recoverySight) survivors() []string {
 func refuseNamed(named, survivors []string) error {
 	for _, name := range named {
 		if !slices.Contains(survivors, name) {
-			return state.Refuse(state.CodeNotReady, "start it again, or leave it out if it is gone for good", "%.80s does not answer", name)
+			return state.Refuse(state.CodeNotReady, "start it again, or leave it out if it is lost permanently", "%.80s does not answer", name)
 		}
 	}
 	for _, name := range survivors {
 		if !slices.Contains(named, name) {
-			return state.Refuse(state.CodeBadRequest, "name all survivors: --i-know "+strings.Join(survivors, ","), "%s answers and is not named", name)
+			return state.Refuse(state.CodeBadRequest, "name all survivors: --i-know "+strings.Join(survivors, ","), "%s answers, but is not named as a survivor", name)
 		}
 	}
 	return nil
@@ -115,7 +115,7 @@ func (srv *Server) recoverySight(ctx context.Context) recoverySight {
 func (srv *Server) recoveryPlan(ctx context.Context) (api.RecoveryPlan, error) {
 	s, in := srv.Node.Known(), srv.recoverySight(ctx)
 	if !s.Founded() {
-		return api.RecoveryPlan{}, state.Refuse(state.CodeNotReady, `see "raftvip status"; a cluster is begun from a file with: raftvip recover --from-backup FILE`, "this node has no state of a cluster")
+		return api.RecoveryPlan{}, state.Refuse(state.CodeNotReady, `see "raftvip status"; to restore a cluster from a backup, run raftvip recover --from-backup FILE`, "this node has no cluster state to recover from")
 	}
 	if err := refuseRecovery(in); err != nil {
 		return api.RecoveryPlan{}, err
@@ -209,7 +209,7 @@ func (srv *Server) backup(ctx context.Context, in api.BackupRequest) (api.Backup
 // lostWarnings tell of nodes that were given up with an earlier epoch and are back.
 func (srv *Server) lostWarnings() (w []string) {
 	for _, l := range srv.Node.Returned() {
-		w = append(w, fmt.Sprintf("%s at %s is back, without which the cluster was recovered, and takes no part: join it again (raftvip join --replace, there)", l.Name, l.Address))
+		w = append(w, fmt.Sprintf("%s at %s is back, but the cluster was recovered without it, so it cannot vote or own addresses; run raftvip join --replace on that node", l.Name, l.Address))
 	}
 	return w
 }

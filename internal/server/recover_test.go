@@ -27,12 +27,12 @@ func TestRefuseRecovery(t *testing.T) {
 		"two of five":                       {recoverySight{voters: voters("lb1 lb2 -lb3 -lb4 -lb5")}, ""},
 		"half of four":                      {recoverySight{voters: voters("lb1 lb2 -lb3 -lb4")}, ""},
 		"one of two":                        {recoverySight{voters: voters("lb1 -lb2")}, ""},
-		"two of three":                      {recoverySight{voters: voters("lb1 lb2 -lb3")}, "lb1 and lb2 answer: 2 of 3 voters are a majority"},
+		"two of three":                      {recoverySight{voters: voters("lb1 lb2 -lb3")}, "lb1 and lb2 answer, and 2 of 3 voters are a majority"},
 		"the only one":                      {recoverySight{voters: voters("lb1")}, "majority"},
 		"one that others follow":            {recoverySight{voters: voters("lb1 -lb2 -lb3"), leader: "10.0.0.2:7355"}, "leader at 10.0.0.2:7355"},
 		"recovered elsewhere":               {recoverySight{voters: voters("-lb1 -lb2 -lb3"), later: "lb3", barred: finding(identity.FindingSucceeded)}, "recovered already: lb3"},
 		"recovered where nobody is left":    {recoverySight{voters: voters("-lb1 -lb2 -lb3"), barred: finding(identity.FindingSucceeded)}, ""},
-		"a copy that runs beside the other": {recoverySight{voters: voters("-lb1 -lb2 -lb3"), barred: finding(identity.FindingTwo)}, "may not speak for the cluster: why"},
+		"a copy that runs beside the other": {recoverySight{voters: voters("-lb1 -lb2 -lb3"), barred: finding(identity.FindingTwo)}, "cannot recover the cluster: why"},
 	} {
 		err := refuseRecovery(c.in)
 		r, refused := errors.AsType[*state.Refusal](err)
@@ -54,9 +54,9 @@ func TestSurvivorsAreNamed(t *testing.T) {
 	for named, says := range map[string]string{
 		"lb2 lb1 w":     "",
 		"w lb1 lb2":     "",
-		"lb2 lb1":       "w answers and is not named",
+		"lb2 lb1":       "w answers, but is not named as a survivor",
 		"lb2 lb1 w lb3": "lb3 does not answer",
-		"":              "lb2 answers and is not named",
+		"":              "lb2 answers, but is not named as a survivor",
 	} {
 		err := refuseNamed(strings.Fields(named), survivors)
 		if says == "" && err != nil || says != "" && (err == nil || !strings.Contains(err.Error(), says)) {

@@ -99,7 +99,7 @@ func asLeader[In, Out any](srv *Server, f func(context.Context, In) (Out, error)
 	return func(ctx context.Context, in In) (Out, error) {
 		var none Out
 		if !srv.leadership().Standing().Leading {
-			return none, state.Refuse(state.CodeNotLeader, "try again", "node %s does not lead", srv.Node.Self().Name)
+			return none, state.Refuse(state.CodeNotLeader, "try again", "node %s is not the leader", srv.Node.Self().Name)
 		}
 		current := srv.Node.Group(state.DefaultGroup).Current()
 		out, err := f(ctx, in)
@@ -113,7 +113,7 @@ func asLeader[In, Out any](srv *Server, f func(context.Context, In) (Out, error)
 
 // unconfirmed is the refusal of a leader that may have been replaced.
 func (srv *Server) unconfirmed() *state.Refusal {
-	return state.Refuse(state.CodeNoLeader, `see "raftvip status", and try again`, "no majority of the voters confirms that %s leads", srv.Node.Self().Name)
+	return state.Refuse(state.CodeNoLeader, `see "raftvip status", and try again`, "%s was elected leader, but no majority of the voters has acknowledged its heartbeats", srv.Node.Self().Name)
 }
 
 // leaderWait bounds how long a request waits for a leader to appear.
@@ -162,7 +162,7 @@ func (srv *Server) forward(ctx context.Context, address string, leads func() boo
 	case err == nil || ctx.Err() != nil || !errors.Is(context.Cause(asking), errLeaderGone):
 		return unanswered(err, address)
 	case sent.Load():
-		return api.WithHint(fmt.Errorf("%w: it may have done this, or not", errLeaderGone), `see "raftvip status", and try again`)
+		return api.WithHint(fmt.Errorf("%w; the change may have been applied", errLeaderGone), `see "raftvip status", and try again`)
 	}
 	return srv.noLeader()
 }
@@ -178,7 +178,7 @@ func (srv *Server) noLeader() *state.Refusal {
 		return state.Refuse(state.CodeNoLeader,
 			`see "raftvip status"; this node owns nothing until a majority of the voters is back`, "%s", text)
 	}
-	return state.Refuse(state.CodeNoLeader, `see "raftvip status", and try again`, "this node knows no leader now")
+	return state.Refuse(state.CodeNoLeader, `see "raftvip status", and try again`, "this node knows no leader")
 }
 
 // unanswered says what it means that the leader was asked and gave no answer. Without a
@@ -192,5 +192,5 @@ func unanswered(err error, address string) error {
 	case errors.As(err, &dial) && dial.Op == "dial":
 		return state.Refuse(state.CodeNoLeader, dialerr.CauseOf(err).Advice(address), "the leader cannot be reached: %s", oneLine(err))
 	}
-	return api.WithHint(fmt.Errorf("the leader gave no answer, and may have done this, or not: %w", err), `see "raftvip status", and try again`)
+	return api.WithHint(fmt.Errorf("no response from the leader; the change may have been applied: %w", err), `see "raftvip status", and try again`)
 }

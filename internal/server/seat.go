@@ -85,7 +85,7 @@ func (srv *Server) seat(id string) (Seat, error) {
 			return t, nil
 		}
 	}
-	return Seat{}, state.Refuse(state.CodeNotFound, "", "no group %.80q runs here", id)
+	return Seat{}, state.Refuse(state.CodeNotFound, "", "group %.80q does not run on this node", id)
 }
 
 // choose finds the group that an operator names. Without a name it is the only one that
@@ -100,7 +100,7 @@ func (srv *Server) choose(name string) (Seat, error) {
 		if len(shown) == 1 {
 			return shown[0], nil
 		}
-		return Seat{}, state.Refuse(state.CodeBadRequest, "name one with -g: "+strings.Join(names, ", "), "there are %d groups, each with an owner of its own", len(shown))
+		return Seat{}, state.Refuse(state.CodeBadRequest, "choose one with -g: "+strings.Join(names, ", "), "there are %d groups, each with its own owner", len(shown))
 	}
 	for _, t := range srv.Seats() {
 		if t.Name == name || t.ID == name {
@@ -175,7 +175,7 @@ func (srv *Server) noLeaderOf(t Seat) error {
 	if t.ID == state.DefaultGroup {
 		return srv.noLeader()
 	}
-	return state.Refuse(state.CodeNoLeader, `see "raftvip status", and try again`, "this node knows no leader of group %s now", t.Name)
+	return state.Refuse(state.CodeNoLeader, `see "raftvip status", and try again`, "this node knows no leader of group %s", t.Name)
 }
 
 // awaitLeader bears with an election, and refuses if nobody leads the group then.

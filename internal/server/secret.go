@@ -22,7 +22,7 @@ const (
 // beginRotation is the leader's part of rotateSecret.
 func (srv *Server) beginRotation(ctx context.Context, in api.RotateRequest) (api.Rotated, error) {
 	if !srv.leadership().Standing().Leading {
-		return api.Rotated{}, state.Refuse(state.CodeNotLeader, "try again", "node %s does not lead", srv.Node.Self().Name)
+		return api.Rotated{}, state.Refuse(state.CodeNotLeader, "try again", "node %s is not the leader", srv.Node.Self().Name)
 	}
 	srv.changing.Lock()
 	defer srv.changing.Unlock()
@@ -49,7 +49,7 @@ func (srv *Server) rotateSecret(ctx context.Context, in api.RotateRequest) (api.
 		select {
 		case <-time.After(settleLook):
 		case <-ctx.Done():
-			return out, state.Refuse(state.CodeUncertain, `start or remove a node that is down; the rotation then goes on by itself`, "the old secret is still accepted: the rotation waits for %s", waits)
+			return out, state.Refuse(state.CodeUncertain, `start or remove any node that is down; the rotation then continues automatically`, "the old secret is still accepted: the rotation waits for %s", waits)
 		}
 	}
 }
@@ -63,13 +63,13 @@ func (srv *Server) trustWarnings(s *state.State) (w []string) {
 	}
 	if path, secret := srv.File().Raft.SecretFile, srv.Node.Secret(); path != "" && secret.Generation() > 0 {
 		if written, err := pki.ReadSecretFile(path); err == nil && written != secret {
-			w = append(w, fmt.Sprintf("secret_file is out of date, so this node could not come back after the loss of its data dir: raftvip secret show > %s", path))
+			w = append(w, fmt.Sprintf("secret_file is out of date, so this node could not rejoin after losing its data dir; update it: raftvip secret show > %s", path))
 		}
 	}
 	if err := srv.Node.External().Check(srv.Node.Self().Name, time.Now()); err != nil {
-		w = append(w, fmt.Sprintf("this node's certificate is not good (%s): replace it, then raftvip reload", err))
+		w = append(w, fmt.Sprintf("this node's certificate is not valid (%s); replace it, then run raftvip reload", err))
 	} else if end := srv.Node.External().Expires(); !end.IsZero() && time.Until(end) < expiryWarning {
-		w = append(w, fmt.Sprintf("this node's certificate is not accepted after %s: renew it, then raftvip reload", display.UTC(end)))
+		w = append(w, fmt.Sprintf("this node's certificate expires at %s; renew it, then run raftvip reload", display.UTC(end)))
 	}
 	return w
 }
@@ -82,7 +82,7 @@ func LoadTLS(files config.TLS, name string) (*pki.External, error) {
 		err = e.Check(name, time.Now())
 	}
 	if err != nil {
-		return nil, api.WithHint(fmt.Errorf("tls: %w", err), "cert must be valid, of the ca and for the name "+name+", and key of mode 600; see docs/security.md")
+		return nil, api.WithHint(fmt.Errorf("tls: %w", err), "cert must be valid, signed by ca and issued for the name "+name+", and key must have mode 600; see docs/security.md")
 	}
 	return e, nil
 }

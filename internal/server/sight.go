@@ -77,17 +77,17 @@ func seenFromHere(in sightInputs) sight {
 	case !in.founded:
 		return sight{known: true, why: "the cluster has not been founded yet"}
 	case in.leader == "" && in.quorum == "":
-		return sight{why: fmt.Sprintf("no leader since %s: an election may be under way", owner.RoundTime(in.searched))}
+		return sight{why: fmt.Sprintf("no leader for %s; an election may be in progress", display.Duration(owner.RoundTime(in.searched)))}
 	case in.leader == "" && in.noneCan:
-		return sight{known: true, why: in.quorum + "; the addresses are silent"}
+		return sight{known: true, why: in.quorum + "; no node serves the addresses"}
 	case in.leader == "":
-		return sight{why: in.quorum + "; this node owns nothing, and cannot tell whether the others do"}
+		return sight{why: in.quorum + "; this node owns nothing, and cannot tell whether another node does"}
 	case in.owned && in.heard < in.lease:
 		return sight{owner: in.leader, known: true}
 	case in.asked != nil:
-		return sight{why: fmt.Sprintf("%s leads, and does not say whether it owns: %s", in.leader, oneLine(in.asked))}
+		return sight{why: fmt.Sprintf("%s is the leader, but has not confirmed that it owns the addresses: %s", in.leader, oneLine(in.asked))}
 	}
-	return sight{why: in.leader + " leads, and is not known to own"}
+	return sight{why: in.leader + " is the leader, but has not reported that it owns the addresses"}
 }
 
 // A changeWatch tells how long ago the leader or its term has changed.
@@ -154,7 +154,7 @@ func (srv *Server) sight(ctx context.Context, t Seat) sight {
 }
 
 // errNotAsked stands for the answer of a leader that was not asked.
-var errNotAsked = errors.New("it was not asked")
+var errNotAsked = errors.New("this view does not query other nodes")
 
 // notAsked is in the place of a question to the leader.
 func notAsked(string, *api.Ownership) error { return errNotAsked }
@@ -267,7 +267,7 @@ func (srv *Server) ownershipIn(t Seat) (api.Ownership, error) {
 	view := t.Owner.View()
 	self, s := srv.Node.Self(), t.State()
 	if !standing.Leading {
-		return api.Ownership{}, state.Refuse(state.CodeNotLeader, "try again", "node %s does not lead", self.Name)
+		return api.Ownership{}, state.Refuse(state.CodeNotLeader, "try again", "node %s is not the leader", self.Name)
 	}
 	out := api.Ownership{Why: view.Why, Term: standing.Term}
 	if view.Owning && standing.LeaseUntil > boottime.Now() {

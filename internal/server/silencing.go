@@ -17,7 +17,7 @@ import (
 // maintenance, is more likely than the wish.
 
 // silenceHint is what the operator can do instead.
-const silenceHint = `let another node own first (see "raftvip status"), or repeat with --force`
+const silenceHint = `make another node eligible first (see "raftvip status"), or repeat with --force`
 
 // lastEligible tells whether a node is the only one that may own, and if so, what
 // keeps the others from it. A node that may not own is no last one: the addresses do
@@ -54,7 +54,7 @@ func refuseSilence(s *state.State, nodes []policy.Node, owner, id, what, where s
 	}
 	if others, last := lastEligible(nodes, id, owner); last {
 		return state.Refuse(state.CodeSilences, silenceHint,
-			"%s would silence all addresses%s: no other node may own (%s)", what, where, others)
+			"%s would silence all addresses%s: no other node can own them (%s)", what, where, others)
 	}
 	return nil
 }
@@ -70,7 +70,7 @@ func refuseEmpty(have, want []state.Instance, what string, force bool) error {
 		which = "all virtual addresses"
 	}
 	return state.Refuse(state.CodeSilences, "add another address first, or repeat with --force",
-		"%s would take away %s: %s", what, which, strings.Join(addressTexts(have), ", "))
+		"%s would remove %s: %s", what, which, strings.Join(addressTexts(have), ", "))
 }
 
 func countAddresses(instances []state.Instance) int {
@@ -134,7 +134,7 @@ func (srv *Server) RefuseUnfit(c *config.Config, force bool) error {
 		if why == "" {
 			continue
 		}
-		if err := refuseSilence(t.State(), srv.candidates(t, hints, connected), srv.ownerID(t), self.NodeID, "to take this file ("+why+")", where, false); err != nil {
+		if err := refuseSilence(t.State(), srv.candidates(t, hints, connected), srv.ownerID(t), self.NodeID, "loading this file ("+why+")", where, false); err != nil {
 			return err
 		}
 	}

@@ -34,18 +34,18 @@ func TestRefuseSilence(t *testing.T) {
 		refuse string // part of the message, "" for done
 	}{
 		{"another one may own", one, []policy.Node{fit("lb1"), fit("lb2"), witness}, "lb1", "lb1", false, ""},
-		{"the others are drained and a witness", one, []policy.Node{fit("lb1"), drained, witness}, "lb1", "lb1", false, "no other node may own (lb2 is drained; tie is a witness)"},
+		{"the others are drained and a witness", one, []policy.Node{fit("lb1"), drained, witness}, "lb1", "lb1", false, "no other node can own them (lb2 is drained; tie is a witness)"},
 		{"the other one is in fault", one, []policy.Node{fit("lb1"), failing}, "lb1", "lb1", false, "lb2 fault: script chk failed"},
 		{"the other one does not answer", one, []policy.Node{fit("lb1"), silent}, "lb1", "lb1", false, "lb2 is not connected"},
-		{"the other one has not reported for long", one, []policy.Node{fit("lb1"), old}, "lb1", "lb1", false, "lb2 last report"},
+		{"the other one has not reported for long", one, []policy.Node{fit("lb1"), old}, "lb1", "lb1", false, "lb2 has sent no report for 60s"},
 		{"the only node", one, []policy.Node{fit("lb1")}, "lb1", "lb1", false, "it is the only node"},
 		{"asked for", one, []policy.Node{fit("lb1")}, "lb1", "lb1", true, ""},
 		{"no address", none, []policy.Node{fit("lb1")}, "lb1", "lb1", false, ""},
 		{"one that may not own anyway", one, []policy.Node{fit("lb1"), failing}, "lb2", "lb1", false, ""},
 		{"nobody may own before", one, []policy.Node{drained, witness}, "lb2", "", false, ""},
-		{"the last one, which does not own yet", one, []policy.Node{fit("lb1"), drained}, "lb1", "", false, "no other node may own"},
+		{"the last one, which does not own yet", one, []policy.Node{fit("lb1"), drained}, "lb1", "", false, "no other node can own them"},
 		{"the owner whose checks begin anew, the other one", one, []policy.Node{unready, fit("lb2")}, "lb2", "lb1", false, ""},
-		{"the owner whose checks begin anew", one, []policy.Node{unready, drained}, "lb1", "lb1", false, "no other node may own"},
+		{"the owner whose checks begin anew", one, []policy.Node{unready, drained}, "lb1", "lb1", false, "no other node can own them"},
 	} {
 		err := refuseSilence(tt.s, tt.nodes, tt.owner, tt.id, "to drain it", "", tt.force)
 		checkRefusal(t, tt.name, err, state.CodeSilences, tt.refuse)

@@ -16,6 +16,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/owner"
@@ -79,7 +80,7 @@ func (srv *Server) status(look func(Seat) sight, ask func() map[string]bool) api
 	problemsFirst(st.Groups)
 	st.VRRP, st.Hooks, st.Announcers = srv.virtualRouters(), srv.hooks(), srv.Announcers.Status()
 	st.Findings = srv.Node.Findings()
-	st.Warnings = slices.Concat(identityWarnings(s, st.Findings), srv.warnings(st), srv.trustWarnings(s))
+	st.Warnings = withIdentityWarnings(s, st.Findings, append(srv.warnings(st), srv.trustWarnings(s)...))
 	return st
 }
 
@@ -92,21 +93,27 @@ func (srv *Server) silentAnswer(ctx context.Context) map[string]bool {
 	return srv.Node.Answer(ctx, func(id string) bool { return !hints[id].Known || hints[id].Age >= aliveAge })
 }
 
-// identityWarnings say what is wrong with members' identities.
-func identityWarnings(s *state.State, findings []identity.Finding) []string {
-	var w []string
+// identityProblems words what is wrong with the identities of members.
+func identityProblems(s *state.State, findings []identity.Finding) (out []problem) {
 	for _, f := range findings {
-		name := s.Nodes[f.Node].Name
-		if name == "" {
-			name = f.Node
-		}
-		effect := " and does not take part"
+		effect := "cannot vote or own addresses"
 		if f.Kind == identity.FindingDiverged {
-			effect = ""
+			effect = "has diverged"
 		}
-		w = append(w, fmt.Sprintf("IDENTITY of %s%s: %s; %s", name, effect, f.Text, f.Hint))
+		what := fmt.Sprintf("IDENTITY PROBLEM: %s %s: %s", cmp.Or(s.Nodes[f.Node].Name, f.Node), effect, f.Text)
+		out = append(out, problem{serious: true, what: what, fix: f.Hint})
 	}
-	return w
+	return out
+}
+
+// withIdentityWarnings puts the identity problems before the other warnings. It drops the other
+// warnings that only repeat one: a barred node gives the same text as the reason for its missing
+// leader and for its log fault.
+func withIdentityWarnings(s *state.State, findings []identity.Finding, others []string) []string {
+	others = slices.DeleteFunc(others, func(w string) bool {
+		return slices.ContainsFunc(findings, func(f identity.Finding) bool { return strings.HasSuffix(w, f.Text) })
+	})
+	return append(asWarnings(identityProblems(s, findings)), others...)
 }
 
 func (srv *Server) clusterStatus(s *state.State, standing group.Standing, seen sight) api.Cluster {
@@ -342,7 +349,7 @@ func (srv *Server) warnings(st api.Status) []string {
 	add := func(format string, args ...any) { w = append(w, fmt.Sprintf(format, args...)) }
 	for _, n := range st.Nodes {
 		if n.DiskFault != "" && n.Alive {
-			add("%s CANNOT WRITE, and helps no majority until it can: %s", n.Name, n.DiskFault)
+			add("%s CANNOT WRITE to its data dir and does not count towards a majority until it can: %s", n.Name, n.DiskFault)
 		}
 	}
 	w = append(w, claimWarnings(st.Nodes, true)...)
@@ -350,7 +357,7 @@ func (srv *Server) warnings(st api.Status) []string {
 	for _, n := range st.Nodes {
 		for _, f := range n.Foreign {
 			if f.Answers() {
-				add("%s ANSWERS FOR %s, whoever owns it: %s", n.Name, f.Prefix.Addr(), f.Why)
+				add("%s ANSWERS FOR %s even when it is not the owner: %s", n.Name, f.Prefix.Addr(), f.Why)
 				answering[f.Why] = true
 			}
 		}
@@ -362,7 +369,7 @@ func (srv *Server) warnings(st api.Status) []string {
 	w = append(w, heldBack(srv.Node.Known())...)
 	for _, n := range st.Nodes {
 		if err := srv.Node.ClockFault(n.ID); err != nil {
-			add("no new connection to %s can be made: %s", n.Name, err)
+			add("cannot open new connections to %s: %s", n.Name, err)
 		}
 		// Without a leader nobody passes reports on, and all others seem silent.
 		if age := time.Duration(n.ReportAge * float64(time.Second)); !n.Alive && age >= 0 && st.Cluster.Leader != "" {
@@ -370,7 +377,7 @@ func (srv *Server) warnings(st api.Status) []string {
 			if n.Answers {
 				text = "%s answers this node, but has not reached the leader for %s"
 			}
-			add(text, n.Name, age.Round(100*time.Millisecond))
+			add(text, n.Name, display.Duration(age.Round(100*time.Millisecond)))
 		}
 		w = append(w, takeWarnings(n, st.Node.Name)...)
 		w = append(w, announcerWarnings(n)...)
@@ -380,15 +387,15 @@ func (srv *Server) warnings(st api.Status) []string {
 		for _, in := range n.Checks {
 			for _, t := range in.Terms {
 				if t.Stale != "" {
-					add("%s: %s %s %s; its last result counts", n.Name, t.Kind, t.Name, t.Stale)
+					add("%s: %s %s %s; its last result still applies", n.Name, t.Kind, t.Name, t.Stale)
 				}
 			}
 		}
 		if len(n.Drift) > 0 {
-			add("%s: its file differs from the cluster (differences: %d; raftvip status there)", n.Name, len(n.Drift))
+			add("%s: its file differs from the cluster (differences: %d); run raftvip status on that node to list them", n.Name, len(n.Drift))
 		}
 		if off := time.Duration(n.ClockOffset * float64(time.Second)); off.Abs() > clockWarning {
-			add("%s: its clock is off by %s; ownership does not depend on it, but tokens and the history do", n.Name, off.Round(time.Second))
+			add("%s: its clock is off by %s; synchronise it with NTP, because tokens and the history need the right time (ownership does not)", n.Name, display.Duration(off.Round(time.Second)))
 		}
 	}
 	w = append(w, claimWarnings(st.Nodes, false)...)
@@ -396,11 +403,11 @@ func (srv *Server) warnings(st api.Status) []string {
 		for _, g := range st.Groups {
 			for _, t := range g.Troubles {
 				if t.Kind == api.TroubleStray && !t.Address.IsValid() && t.Node != st.Node.Name {
-					add("%s: %s; see raftvip status there", t.Node, t.Why)
+					add("%s: %s; run raftvip status on that node", t.Node, t.Why)
 				}
 			}
 			if n := g.NotRemoved; n > 0 {
-				add("%d addresses CANNOT BE REMOVED from this node; only the guard keeps them silent: see the log, or take the interface down", n)
+				add("%d addresses CANNOT BE REMOVED from this node, and only the guard stops it from serving them; see the log, or take the interface down", n)
 			}
 			for _, a := range g.Addresses {
 				if a.Problem != "" && !answering[a.Problem] {
@@ -412,7 +419,7 @@ func (srv *Server) warnings(st api.Status) []string {
 	w = append(w, srv.lostWarnings()...)
 	w = append(w, srv.levelWarnings()...)
 	w = append(w, srv.Places.Warnings()...)
-	w = append(w, srv.platformWarnings()...)
+	w = append(w, asWarnings(srv.platformProblems())...)
 	w = append(w, srv.itemWarnings()...)
 	if srv.File().Raft.OwnershipPos == (config.Pos{}) { // else it is meant
 		w = append(w, oppositeOwners(st)...)
@@ -444,7 +451,7 @@ func (srv *Server) levelWarnings() (w []string) {
 	s := srv.Node.Known()
 	for _, r := range srv.Node.Reports() {
 		if n, ok := s.Nodes[r.NodeID]; ok && max(r.Level, 1) < state.FeatureLevel {
-			w = append(w, fmt.Sprintf("%s runs an older raftvip: the cluster works at feature level %d until it is upgraded", n.Name, s.FeatureLevel()))
+			w = append(w, fmt.Sprintf("%s runs an older raftvip: the cluster stays at feature level %d until that node is upgraded", n.Name, s.FeatureLevel()))
 		}
 	}
 	return w
@@ -464,12 +471,12 @@ func ownershipWarnings(st api.Status, founded bool) (w []string) {
 		case st.Cluster.Leader == "":
 			add("%s", g.Why)
 		case g.Unknown:
-			add("who owns %s is not known here: %s", what, g.Why)
+			add("this node does not know who owns %s: %s", what, g.Why)
 		case g.Owner == "":
 			add("nobody owns %s: %s", what, g.Why)
 		}
 		if founded && g.Voters > 0 && g.Voters < st.Cluster.Voters {
-			add("%d of %d voters vote in group %s yet: until then it survives less", g.Voters, st.Cluster.Voters, g.Name)
+			add("group %s has only %d of %d voters so far; it tolerates fewer failures", g.Name, g.Voters, st.Cluster.Voters)
 		}
 	}
 	c := st.Cluster
@@ -477,7 +484,7 @@ func ownershipWarnings(st api.Status, founded bool) (w []string) {
 		w = append(w, text)
 	}
 	if c.Tolerates != nil && c.Reachable < c.Voters {
-		add("%d of %d voters answer: %d more may fail", c.Reachable, c.Voters, *c.Tolerates)
+		add("%d of %d voters answer; further failures tolerated: %d", c.Reachable, c.Voters, *c.Tolerates)
 	}
 	return w
 }
@@ -510,8 +517,8 @@ func hookWarnings(hooks []api.Hook) (w []string) {
 }
 
 // ThirdVote says what two nodes lack.
-const ThirdVote = `a pair needs a third vote. The cheapest is a witness, and one can vote for many clusters (raftvip witness add, docs/witness.md). ` +
-	`Without any there is "vrrp only", with which both nodes own the addresses when they do not hear each other`
+const ThirdVote = `a pair needs a third vote. The cheapest is a witness; one witness can vote in many clusters (raftvip witness add, docs/witness.md). ` +
+	`The alternative is "vrrp only", where both nodes own the addresses whenever they cannot reach each other`
 
 // SurvivalWarning says plainly when a cluster cannot survive the failure of a
 // voter, and what to do.
@@ -520,7 +527,7 @@ func SurvivalWarning(voters int) string {
 	case 0:
 		return ""
 	case 1:
-		return "this cluster has one voter and cannot survive its failure: join two more nodes, or one and a witness, which owns no address"
+		return "this cluster has one voter and cannot survive its failure: join two more nodes, or one node and a witness (a voter that owns no address)"
 	case 2:
 		return "this cluster has two voters and cannot survive the failure of either: " + ThirdVote
 	}
@@ -544,7 +551,7 @@ func (srv *Server) StandaloneStatus() api.Status {
 		Node:   api.Self{Name: c.Raft.NodeID, Started: srv.Started.Format(time.RFC3339)},
 		Config: srv.FileStatus(), VRRP: srv.virtualRouters(), Hooks: srv.hooks(),
 		Guard: api.Guard{Kind: string(guard.Off), Lateness: -1,
-			Guarantee: fmt.Sprintf("none: the addresses of a dead daemon vanish after %s", vrrp.PlainLifetime)},
+			Guarantee: fmt.Sprintf("none: if the daemon dies, its addresses expire after %s", vrrp.PlainLifetime)},
 	}
 	st.Warnings = slices.Concat(vrrpWarnings(st.VRRP), hookWarnings(st.Hooks), srv.itemWarnings())
 	if c := st.Config; c.Error != "" {

@@ -24,9 +24,9 @@ func offSubnet(a state.Address, name string, links []vip.Link) string {
 				subnets = append(subnets, k.Subnet.String())
 			}
 		}
-		has := "it has none of this family"
+		has := "the interface has no subnet of this family"
 		if len(subnets) > 0 {
-			has = "it has " + strings.Join(subnets, ", ")
+			has = "the interface has " + strings.Join(subnets, ", ")
 		}
 		return fmt.Sprintf("%s is in no subnet of %s (%s): only machines with a route to it will reach it", a.Prefix.Addr(), name, has)
 	}

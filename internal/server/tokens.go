@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/pki"
 )
 
@@ -21,10 +22,10 @@ const (
 
 func (srv *Server) tokenCreate(ctx context.Context, in api.TokenRequest) (api.Token, error) {
 	if in.TTL <= 0 || in.TTL > MaxTokenTTL {
-		return api.Token{}, state.Refuse(state.CodeBadRequest, "give it with --ttl, such as --ttl 1h", "token lifetime %s: must be over 0 and at most %s", in.TTL, MaxTokenTTL)
+		return api.Token{}, state.Refuse(state.CodeBadRequest, "set it with --ttl, such as --ttl 1h", "token lifetime %s: must be more than 0 and at most %s", display.Duration(in.TTL), display.Duration(MaxTokenTTL))
 	}
 	if in.Uses < 1 || in.Uses > MaxTokenUses {
-		return api.Token{}, state.Refuse(state.CodeBadRequest, "give them with --uses", "token uses %d: must be 1 to %d", in.Uses, MaxTokenUses)
+		return api.Token{}, state.Refuse(state.CodeBadRequest, "set the number with --uses", "token uses %d: must be 1 to %d", in.Uses, MaxTokenUses)
 	}
 	token, record, err := srv.newToken(in)
 	if err != nil {
@@ -88,5 +89,5 @@ func ReadSecretFile(path string) (pki.Secret, error) {
 	case errors.Is(err, fs.ErrPermission):
 		return secret, err
 	}
-	return secret, api.WithHint(err, "copy the file of another node or, for the first one, make it with: raftvip secret new "+path)
+	return secret, api.WithHint(err, "copy the file from another node or, on the first node, create it with: raftvip secret new "+path)
 }

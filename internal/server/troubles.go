@@ -19,9 +19,9 @@ func takeWarnings(n api.Node, here string) (w []string) {
 		}
 	}
 	if n.Missing > 0 && (n.Owner || n.Name == here || len(n.Foreign) == 0) {
-		verb := "is not preferred as owner: it"
+		verb := "is not preferred as owner because it"
 		if n.Owner {
-			verb = "owns, but"
+			verb = "is the owner, but"
 		}
 		w = append(w, fmt.Sprintf("%s %s %s", n.Name, verb, n.MissingWhy))
 	}
@@ -35,22 +35,22 @@ const maxTroubles = 32
 func addressTroubles(st vip.Status, owns bool) []doctor.Trouble {
 	var out []doctor.Trouble
 	add := func(a vip.AddressStatus, serious bool, do, format string, args ...any) {
-		out = append(out, doctor.Trouble{Interface: a.Link, Serious: serious, Seen: doctor.Clean(fmt.Sprintf(format, args...)), Do: do})
+		out = append(out, problem{link: a.Link, serious: serious, what: fmt.Sprintf(format, args...), fix: do}.trouble())
 	}
 	for _, a := range st.Addresses {
 		remove := fmt.Sprintf("ip address del %s dev %s", a.Foreign, a.Link)
 		switch ip := a.Prefix.Addr(); {
 		case a.DeleteFailures > 0:
-			add(a, true, "see the daemon's log; the guard keeps it silent", "%s cannot be removed: %v", ip, a.Err)
+			add(a, true, "see the daemon's log; the guard stops the node from serving the address", "%s cannot be removed: %v", ip, a.Err)
 		case a.Foreign.IsValid() && !a.Silent:
-			add(a, true, remove, "%s was configured by someone else, and the node answers for it whoever owns it: %s", a.Foreign, a.Why)
+			add(a, true, remove, "%s was configured by someone else, and the node answers for it even when it is not the owner: %s", a.Foreign, a.Why)
 		case a.Foreign.IsValid() && a.Mute != "":
 			add(a, true, remove, "%s was configured by someone else, and %s", a.Foreign, a.Mute)
 		case a.Foreign.IsValid():
-			add(a, false, remove, "%s was configured by someone else; the guard lets it answer only while the node owns it", a.Foreign)
+			add(a, false, remove, "%s was configured by someone else; the guard lets the node serve it only while the node owns it", a.Foreign)
 		case !owns || !a.Wanted || a.State == vip.StateWaiting:
 		case a.Contested:
-			add(a, true, "find what removes it (NetworkManager, networkd, a script) and keep it from that", "%s: %s", ip, a.Why)
+			add(a, true, "find the program that removes the address (NetworkManager, networkd, a script) and stop it from doing so", "%s: %s", ip, a.Why)
 		case owner.Hindrance(a) != "" && !a.Up():
 			add(a, true, "see raftvip status", "%s is not up: %s", ip, owner.Hindrance(a))
 		case owner.Hindrance(a) != "":

@@ -18,7 +18,7 @@ func TestAddressTroubles(t *testing.T) {
 		serious bool
 		seen    string
 	}{
-		{"a copy that answers", false, vip.AddressStatus{State: vip.StateForeign, Foreign: p}, true, "whoever owns it"},
+		{"a copy that answers", false, vip.AddressStatus{State: vip.StateForeign, Foreign: p}, true, "even when it is not the owner"},
 		{"a silent copy", false, vip.AddressStatus{State: vip.StateForeign, Foreign: p, Silent: true}, false, "only while the node owns it"},
 		{"contested", true, vip.AddressStatus{State: vip.StatePresent, Present: true, Contested: true, Why: "tug"}, true, "tug"},
 		{"failed", true, vip.AddressStatus{State: vip.StateFailed, Err: errors.New("no")}, true, "is not up: no"},

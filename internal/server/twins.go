@@ -157,7 +157,13 @@ func (c *Claims) ownAddresses(ctx context.Context) (addrs []netip.Addr, ok bool)
 	return addrs, ok
 }
 
-const twinDoes = "if one is a copy of the other, stop the copy, and see raftvip node move-here; else give one of them another address"
+// twinProblem words another machine's use of a node's own address.
+func twinProblem(c api.Claim) problem {
+	return problem{
+		link: c.Link, serious: true, what: c.Seen,
+		fix: "if one machine is a clone of the other, stop the clone and see raftvip node move-here; otherwise give one of them another address",
+	}
+}
 
 // apiTwins are twins for operators; they may be another node's word.
 func apiTwins(node, itself string, list []health.Claim) []api.Claim {
@@ -172,17 +178,16 @@ func apiTwins(node, itself string, list []health.Claim) []api.Claim {
 func twinWarnings(nodes []api.Node) (w []string) {
 	for _, n := range nodes {
 		for _, c := range n.AddressClaims {
-			w = append(w, c.Seen+"; "+twinDoes)
+			w = append(w, twinProblem(c).warning())
 		}
 	}
 	return w
 }
 
-// twinTroubles are what a doctor is told.
-func twinTroubles(node string, list []health.Claim) []doctor.Trouble {
-	var out []doctor.Trouble
-	for _, c := range list {
-		out = append(out, doctor.Trouble{Interface: c.Link, Serious: true, Seen: doctor.Clean(c.TwinText(node, node+" itself")), Do: twinDoes})
+// twinTroubles returns the other uses of the named node's own address, for doctor.
+func twinTroubles(node string, list []health.Claim) (out []doctor.Trouble) {
+	for _, c := range apiTwins(node, node+" itself", list) {
+		out = append(out, twinProblem(c).trouble())
 	}
 	return out
 }

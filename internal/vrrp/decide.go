@@ -44,7 +44,7 @@ type hybridDecision struct {
 func decideHybrid(in hybridInputs) hybridDecision {
 	switch {
 	case !in.own:
-		return hybridDecision{handedOver: in.successor, why: "another node is the Raft owner, or none is"}
+		return hybridDecision{handedOver: in.successor, why: "this node is not the Raft owner"}
 	case !in.speaks:
 		return hybridDecision{up: true, why: "Raft owner"}
 	case in.fault != "":

@@ -25,15 +25,15 @@ func TestDecideHybrid(t *testing.T) {
 		want hybridDecision // without why
 		why  string
 	}{
-		"neither leads nor speaks":                  {hybridInputs{speaks: true, started: true}, hybridDecision{}, "another node is the Raft owner"},
-		"master without a lease is nothing":         {hybridInputs{speaks: true, started: true, master: true}, hybridDecision{}, "another node"},
-		"a member takes over":                       {hybridInputs{speaks: true, started: true, master: true, successor: true}, hybridDecision{handedOver: true}, "another node"},
+		"neither leads nor speaks":                  {hybridInputs{speaks: true, started: true}, hybridDecision{}, "this node is not the Raft owner"},
+		"master without a lease is nothing":         {hybridInputs{speaks: true, started: true, master: true}, hybridDecision{}, "not the Raft owner"},
+		"a member takes over":                       {hybridInputs{speaks: true, started: true, master: true, successor: true}, hybridDecision{handedOver: true}, "not the Raft owner"},
 		"owner, nothing heard yet":                  {owner, hybridDecision{entitled: true}, "listening"},
 		"owner beside a better master":              {with(func(in *hybridInputs) { in.other = "192.0.2.1 with priority 200" }), hybridDecision{entitled: true}, "ready to take over from VRRP master 192.0.2.1 with priority 200"},
 		"owner and master":                          {with(func(in *hybridInputs) { in.master = true }), hybridDecision{entitled: true, up: true}, "Raft owner and VRRP master"},
 		"master, though another was heard as well":  {with(func(in *hybridInputs) { in.master, in.other = true, "x" }), hybridDecision{entitled: true, up: true}, "VRRP master"},
 		"owner of an instance that does not speak":  {with(func(in *hybridInputs) { in.speaks = false }), hybridDecision{up: true}, "Raft owner"},
-		"no VRRP and not the owner":                 {hybridInputs{successor: true}, hybridDecision{handedOver: true}, "another node"},
+		"no VRRP and not the owner":                 {hybridInputs{successor: true}, hybridDecision{handedOver: true}, "not the Raft owner"},
 		"a virtual router that cannot work":         {with(func(in *hybridInputs) { in.master, in.fault = true, "no socket" }), hybridDecision{}, "no socket"},
 		"another instance of its group cannot be":   {with(func(in *hybridInputs) { in.master, in.waitsFor = true, "B" }), hybridDecision{}, "instance B of the same vrrp_sync_group"},
 		"vrrp_startup_delay":                        {with(func(in *hybridInputs) { in.master, in.started = true, false }), hybridDecision{}, "vrrp_startup_delay"},

@@ -62,7 +62,7 @@ func RemoveAlone(ctx context.Context, s Settings, in api.WitnessRemove) (done ap
 		m := w.members[id]
 		w.mu.Unlock()
 		if err := m.awaitLeader(ctx); err != nil && !in.Force {
-			return api.WithHint(err, fmt.Sprintf("try again when it has a leader; to forget it here all the same: --force, and on a member: raftvip node remove %s", m.status().Name))
+			return api.WithHint(err, fmt.Sprintf("try again when the cluster has a leader; to delete it from this witness anyway, use --force and run on a member: raftvip node remove %s", m.status().Name))
 		}
 		done, err = w.Remove(ctx, in)
 		return err
@@ -85,7 +85,7 @@ func (m *member) awaitLeader(ctx context.Context) error {
 		select {
 		case <-time.After(20 * time.Millisecond):
 		case <-ctx.Done():
-			return fmt.Errorf("cluster %s cannot be asked: no leader is heard within %s", m.cluster, leaderWithin)
+			return fmt.Errorf("cannot reach cluster %s: no leader was heard within %s", m.cluster, leaderWithin)
 		}
 	}
 }

@@ -1,4 +1,5 @@
-// Package witness is a process that votes in many clusters and owns in none: in each it is
-// a node with an identity, a secret and a directory of its own, behind one port. What it is
-// elected to lead it hands over; it has no gate that could let an address answer.
+// Package witness implements a process that votes in many clusters and owns no addresses. In each
+// cluster it is a separate node with its own identity, secret and directory; all share one port. If
+// it is elected leader it transfers the leadership. It has no lease gate, so it cannot serve an
+// address.
 package witness

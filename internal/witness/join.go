@@ -30,7 +30,7 @@ func (r *root) join(ctx context.Context, in api.WitnessAdd, host, listen string)
 		in.Name = host
 	}
 	if err := state.CheckName(in.Name); err != nil {
-		return "", state.Refuse(state.CodeBadRequest, "give another one with --name", "%s", err)
+		return "", state.Refuse(state.CodeBadRequest, "choose another name with --name", "%s", err)
 	}
 	member := advertise.WithPort(in.Host)
 	if err := state.CheckAddress(member); err != nil {
@@ -46,7 +46,7 @@ func (r *root) join(ctx context.Context, in api.WitnessAdd, host, listen string)
 	defer cancel()
 	if err := cluster.Reach(ctx, member); err != nil {
 		_, port, _ := net.SplitHostPort(member)
-		return "", api.WithHint(err, "is the daemon running there, and does a firewall let TCP port "+port+" through?")
+		return "", api.WithHint(err, "check that the daemon is running there, and that every firewall on the path allows TCP port "+port)
 	}
 	id := store.Identity{NodeID: store.NewNodeID(in.Name), Name: in.Name, Advertise: in.Advertise, Local: advertise.Local(in.Advertise), Witness: true, Origin: store.OriginJoin}
 	if id.Chosen, err = reachedAt(id, listen, []string{member}); err != nil {
@@ -61,9 +61,9 @@ func (r *root) join(ctx context.Context, in api.WitnessAdd, host, listen string)
 	})
 	switch {
 	case errors.Is(err, cluster.ErrOtherToken):
-		return "", api.WithHint(err, fmt.Sprintf("make one on a member of that cluster: raftvip token create (on %s)", in.Host))
+		return "", api.WithHint(err, fmt.Sprintf("create a token on a member of that cluster: raftvip token create (on %s)", in.Host))
 	case errors.Is(err, pki.ErrClock):
-		return "", api.WithHint(err, "set both clocks by NTP, then try again")
+		return "", api.WithHint(err, "synchronise both clocks with NTP, then try again")
 	case err != nil:
 		return "", err
 	}

@@ -64,7 +64,7 @@ func (l *lead) look(ctx context.Context, standing group.Standing) time.Duration 
 	defer l.mu.Unlock()
 	if l.term != standing.Term {
 		l.policy, l.term, l.retries = policy.State{}, standing.Term, policy.Retries{}
-		l.log.Info("a witness leads, and hands over when another node can", "group", l.id, "term", standing.Term)
+		l.log.Info("this witness is the leader; it hands over as soon as another node is eligible", "group", l.id, "term", standing.Term)
 	}
 	self, nodes := l.node.Self().NodeID, l.candidates()
 	var d policy.Decision
@@ -128,7 +128,7 @@ func (l *lead) Move(ctx context.Context, r *owner.Request) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.group.Standing().Leading {
-		return state.Refuse(state.CodeNotLeader, "try again", "this node does not lead any more")
+		return state.Refuse(state.CodeNotLeader, "try again", "this node is no longer the leader")
 	}
 	why := ""
 	nodes := l.candidates()
@@ -171,7 +171,7 @@ func (l *lead) stop() {
 	ctx, cancel := context.WithTimeout(context.Background(), stopWithin)
 	defer cancel()
 	if err := l.Move(ctx, &owner.Request{Reason: l.node.Self().Name + " is stopping", Anyone: true}); err != nil {
-		l.log.Warn("stopping without a hand-over: the others wait until this witness is not heard any more", "group", l.id, "error", err)
+		l.log.Warn("stopping without a hand-over: the other nodes elect a leader after the heartbeat timeout", "group", l.id, "error", err)
 	}
 }
 

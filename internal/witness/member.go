@@ -104,7 +104,7 @@ func (m *member) keep(ctx context.Context) {
 			return
 		}
 		if err == nil {
-			err = errors.New("it has ended without a reason")
+			err = errors.New("it stopped without reporting an error")
 		}
 		m.mu.Lock()
 		news := m.fault == nil || m.fault.Error() != err.Error()
@@ -165,7 +165,7 @@ func (m *member) takePart(ctx context.Context) error {
 }
 
 // errAgain ends a node that is to go on under another identity.
-var errAgain = errors.New("the cluster is in another epoch")
+var errAgain = errors.New("the cluster was recovered and is in a new epoch")
 
 // follow gives the other nodes another address when this host has another one.
 func (m *member) follow(n *cluster.Node) *advertise.Follower {
@@ -237,7 +237,7 @@ func (m *member) open() (_ *store.DataDir, _ *running, err error) {
 		Routers: func() []server.Routers { return nil }, Checks: noChecks,
 		File: func() *config.Config { return &config.Config{} }, FileStatus: func() api.Config { return api.Config{} },
 		Reload: func(context.Context, bool) (api.ReloadResult, error) {
-			return api.ReloadResult{}, errors.New("a witness has no file")
+			return api.ReloadResult{}, errors.New("a witness has no configuration file")
 		},
 		Leave: func() {}, Program: m.program, Started: m.started, Log: m.log,
 	})
@@ -257,9 +257,9 @@ func withHint(err error) error {
 	var moved *store.OtherMachineError
 	switch {
 	case errors.As(err, &moved):
-		return api.WithHint(err, `if this witness runs nowhere else any more: raftvip node move-here --data-dir `+moved.Path+`; else remove the cluster here and add it anew`)
+		return api.WithHint(err, `if this witness no longer runs anywhere else: raftvip node move-here --data-dir `+moved.Path+`; otherwise remove the cluster from this witness and add it again`)
 	case errors.Is(err, store.ErrRolledBack), errors.Is(err, store.ErrLogLost):
-		return api.WithHint(err, `it must not vote there under its old identity: raftvip witness remove --force, then raftvip witness add --replace`)
+		return api.WithHint(err, `this witness must not vote there under its old identity: run raftvip witness remove --force, then raftvip witness add --replace`)
 	}
 	return err
 }
@@ -355,9 +355,9 @@ func (m *member) leave(ctx context.Context) (string, error) {
 	m.mu.Unlock()
 	switch {
 	case r == nil && fault != nil:
-		return "", fmt.Errorf("this witness does not take part in cluster %s: %w", m.cluster, fault)
+		return "", fmt.Errorf("this witness does not vote in cluster %s: %w", m.cluster, fault)
 	case r == nil:
-		return "", fmt.Errorf("this witness does not take part in cluster %s yet", m.cluster)
+		return "", fmt.Errorf("this witness does not vote in cluster %s yet", m.cluster)
 	case r.node.Removed():
 		return "the cluster had removed it already", nil
 	}
@@ -456,5 +456,5 @@ func find(all []string, begins string) (string, error) {
 	case len(found) == 0:
 		return "", state.Refuse(state.CodeNotFound, `see "raftvip witness list"`, "this witness votes in no cluster %.40q", begins)
 	}
-	return "", state.Refuse(state.CodeBadRequest, "give more of it", "%q may be any of %s", begins, strings.Join(found, ", "))
+	return "", state.Refuse(state.CodeBadRequest, "give more characters of the cluster ID", "%q matches several clusters: %s", begins, strings.Join(found, ", "))
 }

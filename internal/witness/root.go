@@ -31,14 +31,14 @@ type root struct {
 func openRoot(path string) (*root, error) {
 	lock, err := store.OpenDataDir(path)
 	if errors.Is(err, store.ErrDataDirInUse) {
-		return nil, api.WithHint(err, "a witness runs with this data dir, and does not answer on the control socket that was asked: name that with --socket, or another directory with --data-dir")
+		return nil, api.WithHint(err, "a witness is running with this data dir, but not on this control socket; give its socket with --socket, or another directory with --data-dir")
 	} else if err != nil {
 		return nil, err
 	}
 	if id, err := lock.Identity(); err == nil {
 		lock.Close()
 		return nil, api.WithHint(fmt.Errorf("data dir %s belongs to node %s of cluster %s", path, id.Name, id.ClusterID),
-			"a witness for many clusters needs a directory of its own: name it with --data-dir")
+			"a witness for many clusters needs its own directory; set it with --data-dir")
 	}
 	if err := os.MkdirAll(filepath.Join(path, clustersDir), 0o700); err != nil {
 		lock.Close()

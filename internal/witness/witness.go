@@ -66,7 +66,7 @@ func New(s Settings, log *slog.Logger) (*Witness, error) {
 	ln, err := cluster.Listen(s.Listen)
 	if err != nil {
 		r.Close()
-		return nil, api.WithHint(err, "choose another one with --listen, or find who has it with: ss -ltnp")
+		return nil, api.WithHint(err, "choose another port with --listen, or find the process that uses it: ss -ltnp")
 	}
 	return &Witness{
 		settings: s, log: log, root: r, members: make(map[string]*member),
@@ -104,7 +104,7 @@ func (w *Witness) Run(ctx context.Context, ready func()) error {
 func (w *Witness) run(ctx context.Context, only *string, work func(context.Context) error) error {
 	defer w.root.Close()
 	if err := w.root.sweep(); err != nil {
-		w.log.Error("cannot delete what is left of a cluster", "error", err)
+		w.log.Error("cannot delete the remaining files of a cluster", "error", err)
 	}
 	ids, err := clusters(w.root.path)
 	if err != nil {
@@ -187,10 +187,10 @@ func (w *Witness) Remove(ctx context.Context, in api.WitnessRemove) (api.Done, e
 	switch {
 	case err != nil && !in.Force:
 		return api.Done{}, api.WithHint(fmt.Errorf("cluster %s still counts this witness's vote: %w", id, err),
-			strings.TrimPrefix(api.HintOf(err)+"; ", "; ")+"to forget it here all the same: --force, and on a member: raftvip node remove "+name)
+			strings.TrimPrefix(api.HintOf(err)+"; ", "; ")+"to delete the cluster from this witness anyway, use --force and run on a member: raftvip node remove "+name)
 	case err != nil:
-		w.log.Warn("forgetting a cluster that has not confirmed it", "cluster", id, "error", err)
-		message = fmt.Sprintf("the cluster has not confirmed it (%s): run there: raftvip node remove %s", err, name)
+		w.log.Warn("deleting a cluster that has not confirmed the removal of this witness", "cluster", id, "error", err)
+		message = fmt.Sprintf("the cluster has not confirmed the removal (%s); run on a member: raftvip node remove %s", err, name)
 	}
 	m.stop()
 	<-m.ended
@@ -201,7 +201,7 @@ func (w *Witness) Remove(ctx context.Context, in api.WitnessRemove) (api.Done, e
 		return api.Done{}, err
 	}
 	w.log.Info("left a cluster", "cluster", id)
-	return api.Done{Message: fmt.Sprintf("cluster %s is forgotten here; %s", id, message)}, nil
+	return api.Done{Message: fmt.Sprintf("cluster %s is deleted from this witness; %s", id, message)}, nil
 }
 
 // Status is what is known of all clusters.

@@ -1,4 +1,4 @@
-// Package dialerr tells apart why a node could not be reached, so that the advice fits.
+// Package dialerr classifies why a node could not be reached, and gives advice for each cause.
 package dialerr
 
 import (

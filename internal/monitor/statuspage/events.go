@@ -60,7 +60,7 @@ func (s *server) follow(w http.ResponseWriter, r *http.Request, tell func(out *s
 	case s.watchers <- struct{}{}:
 		defer func() { <-s.watchers }()
 	default:
-		answer(w, http.StatusServiceUnavailable, "%d others watch already", maxWatchers)
+		answer(w, http.StatusServiceUnavailable, "too many clients: %d event streams are already open", maxWatchers)
 		return
 	}
 	w.Header().Set("Content-Type", "text/event-stream")

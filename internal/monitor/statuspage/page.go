@@ -1,6 +1,6 @@
-// Package statuspage serves what a node knows to people and programs that may look and not
-// change: a status page, the same as JSON and as events, and answers for load balancers
-// and monitoring. It reads the latest state and asks no other node.
+// Package statuspage serves a read-only view of a node: the status page, the same data as JSON and
+// as server-sent events, and health endpoints for load balancers and monitoring. It reads this
+// node's latest state and never queries another node.
 package statuspage
 
 import (

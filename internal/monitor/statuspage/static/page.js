@@ -72,7 +72,7 @@ function verdict(st) {
   const unowned = groups.filter((g) => !g.owner && !g.owner_unknown);
   if (!groups.length) return ["No virtual address yet", "warn"];
   if (unowned.length) return ["No owner for " + what(unowned), "bad"];
-  if (groups.some((g) => !g.owner)) return ["This node cannot tell who owns", "bad"];
+  if (groups.some((g) => !g.owner)) return ["This node cannot tell which node is the owner", "bad"];
   const owners = [...new Set(groups.map((g) => g.owner))];
   const who = owners.length === 1 ? owners[0] + " owns " : owners.length + " nodes own ";
   return [who + what(groups), st.groups.some((g) => g.troubles?.length) ? "bad" : health];
@@ -103,7 +103,7 @@ function leaseGauge(left) {
 function groupCard(g, st) {
   const several = st.groups.length > 1;
   const state = g.owner ? ["owner " + g.owner, "good"] : [g.owner_unknown ? "owner not known" : "no owner", "bad"];
-  const holder = g.owner || (g.owner_unknown ? "no node known here" : "nobody");
+  const holder = g.owner || (g.owner_unknown ? "an unknown node" : "nobody");
   const lease = g.state === "owner" ? el("span", { class: "lease", id: "lease-" + g.name }, leaseGauge(g.lease_remaining_seconds)) : "held by " + holder;
   return card(several || g.name !== "default" ? g.name : "All addresses", state, g.why, [
     row("Lease, term " + g.term, lease, "soft"),
@@ -147,7 +147,7 @@ function nodeCard(n, st) {
   const note = n.address + (n.name === st.node.name ? " · this node" : "");
   // The checks that a silent node reported last would pass for its present state.
   if (!n.alive) return card(n.name, nodeState(n), note, [row("Last report", n.report_age_seconds < 0 ? "none" : duration(n.report_age_seconds) + " ago")]);
-  if (n.role === "witness") return card(n.name, nodeState(n), note, [row("Votes, and never owns")]);
+  if (n.role === "witness") return card(n.name, nodeState(n), note, [row("Votes, but never owns an address")]);
   const checks = new Map((n.checks ?? []).flatMap((i) => i.terms ?? []).map((t) => [t.kind + " " + t.name, t]));
   return card(n.name, nodeState(n), note, [
     !n.eligible && row("Cannot own", n.why, "warn"),
@@ -212,7 +212,7 @@ function showHistory() {
     el("td", {}, groups.length > 1 && m.group + ": ", m.loss ? "no quorum" : m.to || "nobody"),
     el("td", {}, gapText(m)),
     el("td", {}, localTimes(m.reason))));
-  patch($("history"), rows.length ? rows : [el("tr", {}, el("td", { colspan: 4 }, "Nothing has moved in this time."))]);
+  patch($("history"), rows.length ? rows : [el("tr", {}, el("td", { colspan: 4 }, "No moves in this period."))]);
 }
 
 function showVerdict([text, health], live) {
@@ -254,7 +254,7 @@ function connect() {
     clearTimeout(silence);
     events.close();
     showVerdict([`No answer from ${latest?.status.node.name ?? "this node"}`, "bad"], false);
-    if (latest) setText("cluster", `What follows is out of date: it is from ${clock(latest.now)}. Ask another node.`);
+    if (latest) setText("cluster", `This page is out of date: it shows the state at ${clock(latest.now)}. Open it on another node.`);
     setTimeout(connect, RECONNECT_MS);
   }
   events.onerror = lost;
