@@ -2,7 +2,7 @@
 
 package vrrpnet
 
-import "github.com/raftvip/raftvip/internal/vmac"
+import "github.com/raftvip/raftvip/internal/sys/vmac"
 
 // ErrVMACTaken reports that an interface which raftvip did not create already has the name or the
 // address of a virtual MAC interface. [Open] wraps it. It is not marked as deprecated, because

@@ -1,0 +1,16 @@
+// Package compat tests raftvip's two promises to its users: released interfaces keep working, and
+// data written by an older version stays readable. It contains only tests.
+//
+// The files in testdata/surface list the released commands, flags, configuration keywords, routes,
+// JSON fields, metrics and message IDs. A test fails if an entry is gone; additions pass. At a
+// release, add the new entries with:
+//
+//	go test ./internal/lab/compat -record
+//
+// Recording never removes a line. It does not find hidden commands and flags; add those by hand.
+//
+// The archives in testdata/written hold data directories and backups written by older binaries.
+// At a release, add one with testdata/written/record.sh.
+//
+// The comparison of the Go API needs the git history, so it runs only with "-tags compat".
+package compat

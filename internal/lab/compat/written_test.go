@@ -1,0 +1,257 @@
+package compat
+
+import (
+	"archive/tar"
+	"bytes"
+	"cmp"
+	"compress/gzip"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster"
+	"github.com/raftvip/raftvip/cluster/backup"
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/cluster/store"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/machine"
+	"github.com/raftvip/raftvip/internal/pki"
+)
+
+func must[T any](v T, err error) func(*testing.T) T {
+	return func(t *testing.T) T {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return v
+	}
+}
+
+// unpack extracts an archive of record.sh into a temporary directory.
+func unpack(t *testing.T, archive string) string {
+	dir := t.TempDir()
+	files := tar.NewReader(must(gzip.NewReader(bytes.NewReader(read(t, archive))))(t))
+	for {
+		header, err := files.Next()
+		if errors.Is(err, io.EOF) {
+			return dir
+		} else if err != nil {
+			t.Fatal(err)
+		}
+		path, mode := filepath.Join(dir, header.Name), header.FileInfo().Mode()
+		if mode.IsDir() {
+			err = os.Mkdir(path, mode.Perm())
+		} else {
+			err = os.WriteFile(path, must(io.ReadAll(files))(t), mode.Perm())
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// A report is what the old version itself printed about its cluster before it was stopped.
+type report struct {
+	status  api.Status
+	history []api.Move
+	tokens  []api.Token
+	vips    []api.VIP
+}
+
+func readReport(t *testing.T, dir string) report {
+	var r report
+	for name, into := range map[string]any{"status": &r.status, "history": &r.history, "tokens": &r.tokens, "vips": &r.vips} {
+		if err := json.Unmarshal(read(t, filepath.Join(dir, name+".json")), into); err != nil {
+			t.Fatalf("%s.json: %v", name, err)
+		}
+	}
+	if len(r.status.Nodes) != 2 || len(r.history) < 4 || len(r.tokens) < 2 || len(r.vips) != 4 {
+		t.Fatalf("the archive lacks content that record.sh creates: %+v", r)
+	}
+	return r
+}
+
+// Each fact is one line that is the same whether it comes from a report or from a state.
+
+func moveFact(group string, seq, term uint64, at time.Time, from, to, reason string) string {
+	return fmt.Sprintf("move %d of %s in term %d at %d from %q to %q: %s", seq, group, term, at.Unix(), from, to, reason)
+}
+
+func tokenFact(id string, expires time.Time, uses int) string {
+	return fmt.Sprintf("token %s until %d for %d nodes", id, expires.Unix(), uses)
+}
+
+// content lists the facts that survive a recovery from a backup.
+func (r report) content() []string {
+	facts := []string{"cluster " + r.status.Cluster.ID, fmt.Sprint("heartbeat ", r.status.Cluster.HeartbeatTimeout)}
+	for _, g := range r.status.Groups {
+		facts = append(facts, "group "+g.Name)
+	}
+	for _, v := range r.vips {
+		facts = append(facts, fmt.Sprintf("address %s of %s", v.Prefix, v.Instance))
+	}
+	for _, token := range r.tokens {
+		facts = append(facts, tokenFact(token.ID, token.Expires, token.Uses))
+	}
+	for _, m := range r.history {
+		facts = append(facts, moveFact(m.Group, m.Seq, m.Term, m.At, m.From, m.To, m.Reason))
+	}
+	return facts
+}
+
+// all adds the members and their drains to content.
+func (r report) all() []string {
+	facts := r.content()
+	for _, n := range r.status.Nodes {
+		facts = append(facts, fmt.Sprintf("node %s %s at %s drained %t", n.Name, n.ID, n.Address, n.Drained))
+		for _, group := range n.DrainedIn {
+			facts = append(facts, "node "+n.Name+" drained in "+group)
+		}
+	}
+	return facts
+}
+
+// requireFacts fails for each wanted fact that is not in the logs of b.
+func requireFacts(t *testing.T, b *backup.Backup, want []string) {
+	t.Helper()
+	s := b.Default().State
+	facts := []string{"cluster " + s.ClusterID, fmt.Sprint("heartbeat ", s.Heartbeat.Current.Seconds())}
+	for _, n := range s.Nodes {
+		facts = append(facts, fmt.Sprintf("node %s %s at %s drained %t", n.Name, n.ID, n.Address, n.Drained))
+	}
+	for _, d := range s.GroupDrains {
+		facts = append(facts, "node "+d.Node+" drained in "+d.Group)
+	}
+	for _, id := range s.GroupIDs() {
+		facts = append(facts, "group "+s.GroupName(id))
+	}
+	for _, in := range s.Instances {
+		for _, a := range in.Addresses {
+			facts = append(facts, fmt.Sprintf("address %s of %s", a.Prefix, in.Name))
+		}
+	}
+	for _, token := range s.Tokens {
+		facts = append(facts, tokenFact(token.ID, token.Expires, token.Uses))
+	}
+	for _, log := range b.Logs {
+		for _, m := range log.State.Moves {
+			facts = append(facts, moveFact(s.GroupName(cmp.Or(log.State.Group, state.DefaultGroup)), m.Seq, m.Term, m.At, m.From, m.To, m.Reason))
+		}
+	}
+	for _, fact := range want {
+		if !slices.Contains(facts, fact) {
+			t.Errorf("%s has lost: %s", b.Node, fact)
+		}
+	}
+}
+
+// A network maps the recorded addresses of the nodes to listeners on the loopback interface.
+type network map[string]net.Listener
+
+func (n network) dial(ctx context.Context, protocol, address string) (net.Conn, error) {
+	ln, ok := n[address]
+	if !ok {
+		return nil, fmt.Errorf("no test node has address %s", address)
+	}
+	return new(net.Dialer).DialContext(ctx, protocol, ln.Addr().String())
+}
+
+// open opens the node in a data directory. The node runs from the call of start to the end of the
+// test.
+func (n network) open(t *testing.T, dir, address string) (node *cluster.Node, start func()) {
+	data := must(store.OpenDataDir(dir))(t)
+	t.Cleanup(func() { data.Close() })
+	n[address] = must(net.Listen("tcp", "127.0.0.1:0"))(t)
+	node = must(cluster.OpenNode(cluster.Options{
+		DataDir: data, Identity: must(data.Identity())(t), Advertise: address, Listener: n[address], Dial: n.dial,
+		Machine: func() machine.Facts { return machine.Facts{} }, // matches any recorded machine
+		Log:     slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
+	}))(t)
+	return node, func() {
+		done := make(chan error, 1)
+		go func() { done <- node.Run(t.Context()) }()
+		t.Cleanup(func() {
+			if err := <-done; err != nil {
+				t.Errorf("run %s: %v", dir, err)
+			}
+		})
+	}
+}
+
+// requireCommit waits until the nodes have elected a leader and have all applied a new entry.
+func requireCommit(t *testing.T, nodes ...*cluster.Node) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	token := state.TokenRecord{ID: "0123456789ab", Hash: strings.Repeat("0", 64), Created: time.Now(), Expires: time.Now().Add(time.Hour), Uses: 1}
+	var err error
+	for i := 0; slices.ContainsFunc(nodes, func(n *cluster.Node) bool { return n.State().Tokens[token.ID].ID == "" }); i++ {
+		if ctx.Err() != nil {
+			t.Fatalf("the cluster commits nothing; last error: %v", err)
+		}
+		err = nodes[i%len(nodes)].Apply(ctx, state.Command{PutToken: &token})
+		time.Sleep(20 * time.Millisecond)
+	}
+}
+
+// TestDataDirectories opens the data directories of each old version, finds all that the old
+// version reported, and runs the cluster from them.
+func TestDataDirectories(t *testing.T) {
+	for _, version := range []string{"c9b7863", "262af67", "5ed6bda"} {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			dir := unpack(t, "testdata/written/"+version+".tar.gz")
+			r, lan := readReport(t, dir), network{}
+			var nodes []*cluster.Node
+			var starts []func()
+			for _, member := range r.status.Nodes {
+				node, start := lan.open(t, filepath.Join(dir, member.Name), member.Address)
+				requireFacts(t, must(node.Backup())(t), r.all())
+				nodes = append(nodes, node)
+				starts = append(starts, start)
+			}
+			for _, start := range starts {
+				start()
+			}
+			requireCommit(t, nodes...)
+		})
+	}
+}
+
+// TestBackups reads the backup of each old version and recovers a cluster from it. Versions
+// c9b7863 and 262af67 had no backups.
+func TestBackups(t *testing.T) {
+	for _, version := range []string{"5ed6bda"} {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			dir := unpack(t, "testdata/written/"+version+".tar.gz")
+			r := readReport(t, dir)
+			b := must(backup.Decode(read(t, filepath.Join(dir, "backup"))))(t)
+			requireFacts(t, b, r.all())
+
+			member := state.NodeRecord{ID: store.NewNodeID("lb3"), Name: "lb3", Address: "192.0.2.3:7355"}
+			data := must(store.OpenDataDir(filepath.Join(dir, member.Name)))(t)
+			must(cluster.BeginEpoch(data, store.Identity{}, pki.Keyring{Primary: must(pki.ParseSecret(b.Secret))(t)}, []*backup.Backup{b},
+				state.Renewal{Epoch: b.Default().State.Epoch.Next(), At: time.Now(), Nodes: []state.NodeRecord{member}, Reason: "test"},
+				slog.New(slog.DiscardHandler)))(t)
+			if err := data.Close(); err != nil {
+				t.Fatal(err)
+			}
+			node, start := network{}.open(t, data.Path(), member.Address)
+			requireFacts(t, must(node.Backup())(t), r.content())
+			start()
+			requireCommit(t, node)
+		})
+	}
+}
