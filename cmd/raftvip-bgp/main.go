@@ -13,10 +13,11 @@ import (
 
 	"github.com/raftvip/raftvip/cmd/raftvip-bgp/internal/bgp"
 	"github.com/raftvip/raftvip/internal/announce/driver"
+	"github.com/raftvip/raftvip/internal/sys/buildinfo"
 )
 
 // version is set by the linker.
-var version = "devel"
+var version = buildinfo.Unknown
 
 const usage = `raftvip-bgp is started by the raftvip daemon for each "bgp" block of its configuration.
 It reads requests from standard input and writes answers to standard output, a JSON object on a line.
@@ -34,7 +35,7 @@ func run(args []string) int {
 		fmt.Print(usage)
 		return 0
 	case len(args) == 1 && args[0] == "--version":
-		fmt.Println("raftvip-bgp", version)
+		fmt.Println("raftvip-bgp", buildinfo.Version(version))
 		return 0
 	default:
 		fmt.Fprintf(os.Stderr, "error: %q is not known\nhint: see \"raftvip-bgp --help\"\n", args[0])

@@ -18,10 +18,11 @@ import (
 	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud/openstack"
 	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud/robot"
 	"github.com/raftvip/raftvip/internal/announce/driver"
+	"github.com/raftvip/raftvip/internal/sys/buildinfo"
 )
 
 // version is set by the linker.
-var version = "devel"
+var version = buildinfo.Unknown
 
 // providers are those that a "cloud" block can name as its driver.
 var providers = map[string]cloud.Maker{
@@ -50,7 +51,7 @@ func run(args []string, in io.Reader, out, talk io.Writer) int {
 		fmt.Fprint(out, usage)
 		return 0
 	case len(args) == 1 && args[0] == "--version":
-		fmt.Fprintln(out, "raftvip-cloud", version)
+		fmt.Fprintln(out, "raftvip-cloud", buildinfo.Version(version))
 		return 0
 	case len(args) > 0:
 		fmt.Fprintf(talk, "error: %q is not known\nhint: see \"raftvip-cloud --help\"\n", args[0])

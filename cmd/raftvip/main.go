@@ -7,14 +7,15 @@ import (
 	"runtime"
 
 	"github.com/raftvip/raftvip/internal/cli"
+	"github.com/raftvip/raftvip/internal/sys/buildinfo"
 )
 
 // version is set by the linker.
-var version = "devel"
+var version = buildinfo.Unknown
 
 func main() {
 	// Go samples allocations in any program that can dump its goroutines. Nothing reads the
 	// samples here, and their tables never shrink.
 	runtime.MemProfileRate = 0
-	os.Exit(cli.Main(version, os.Args[1:]))
+	os.Exit(cli.Main(buildinfo.Version(version), os.Args[1:]))
 }
