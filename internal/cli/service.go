@@ -17,13 +17,13 @@ import (
 )
 
 const (
-	// leaderWithin bounds how long a command waits for a cluster that has no leader yet, such
-	// as one that was founded a moment ago.
+	// leaderWithin limits how long a command waits for a cluster that has no leader yet, such
+	// as a newly created one.
 	leaderWithin = 30 * time.Second
 	askAgain     = 250 * time.Millisecond
 )
 
-// waitOut calls f again while the cluster cannot answer yet, and says what it waits for.
+// waitOut retries f while the cluster is not ready, and prints each new reason for waiting.
 func waitOut(ctx context.Context, talk io.Writer, f func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, leaderWithin)
 	defer cancel()
@@ -46,7 +46,7 @@ func waitOut(ctx context.Context, talk io.Writer, f func(context.Context) error)
 	}
 }
 
-// admitted asks a member to admit this node, and waits for one whose cluster has no leader yet.
+// admitted asks a member to admit this node. It retries while the cluster has no leader.
 func admitted(ctx context.Context, talk io.Writer, address string, token pki.Token, external *pki.External, req cluster.JoinRequest) (got cluster.JoinAnswer, secret pki.Secret, err error) {
 	err = waitOut(ctx, talk, func(ctx context.Context) error {
 		req.Clock = time.Now()
@@ -56,16 +56,20 @@ func admitted(ctx context.Context, talk io.Writer, address string, token pki.Tok
 	return got, secret, err
 }
 
-// startService is --now: it starts the systemd service and returns when the node takes part.
+// startService implements --now. It installs the systemd service if necessary, starts it, and
+// returns when the node is a voter.
 func (n *nodeFlags) startService(ctx context.Context, g *globals, data *store.DataDir, out, talk io.Writer) error {
 	if !n.now {
 		return nil
 	}
-	data.Close() // the daemon is to have it
+	data.Close() // release the lock for the daemon
+	if err := installMissingUnits(ctx, talk); err != nil {
+		return api.WithHint(fmt.Errorf("install the systemd service: %w", err), "the data directory is ready; start the daemon with: raftvip run")
+	}
 	cmd := exec.CommandContext(ctx, "systemctl", "enable", "--now", "raftvip.service")
 	cmd.Stdout, cmd.Stderr = out, os.Stderr
 	if err := cmd.Run(); err != nil {
-		return api.WithHint(fmt.Errorf("start the systemd service: %w", err), "the data dir is ready; see: journalctl -u raftvip; or start the daemon with: raftvip run")
+		return api.WithHint(fmt.Errorf("start the systemd service: %w", err), "the data directory is ready; see: journalctl -u raftvip; or start the daemon with: raftvip run")
 	}
 	return waitOut(ctx, talk, func(ctx context.Context) error {
 		var st api.Status
@@ -73,14 +77,14 @@ func (n *nodeFlags) startService(ctx context.Context, g *globals, data *store.Da
 			return err
 		}
 		if waits := notYet(st); waits != "" {
-			return state.Refuse(state.CodeNoLeader, `it goes on by itself; see "raftvip status"`, "the daemon runs, but %s", waits)
+			return state.Refuse(state.CodeNoLeader, `the daemon keeps trying; see "raftvip status"`, "the daemon is running, but %s", waits)
 		}
 		fmt.Fprintf(out, "%s runs and votes\n", st.Node.Name)
 		return nil
 	})
 }
 
-// notYet says why the node that answers does not take part in its cluster, or is "".
+// notYet returns why the node is not yet a full member of its cluster, or "" if it is one.
 func notYet(st api.Status) string {
 	switch {
 	case st.Standalone:
