@@ -1,4 +1,4 @@
-# What users install: "make install", "make packages", "make release".
+# What users install: "make install", "make deb", "make packages", "make release".
 #
 # raftvip has packages, and each driver that it starts has its own. A further driver needs its name
 # in DRIVERS, and what it is and where it is documented in the two variables with its name.
@@ -28,7 +28,7 @@ PACKAGE_VERSION ?= $(shell git describe --tags --abbrev=9 --match 'v[0-9]*' 2>/d
 SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct)
 export PACKAGE_VERSION SOURCE_DATE_EPOCH MAINTAINER
 
-.PHONY: manual install packages package images release reproducible lint-packages test-packages $(PROGRAMS:%=install-%)
+.PHONY: manual install deb packages package images release reproducible lint-packages test-packages $(PROGRAMS:%=install-%)
 
 # PROGRAM_DIR has the programs that are installed; a build for another processor has its own.
 PROGRAM_DIR ?= bin
@@ -46,6 +46,7 @@ manual: build
 install: manual $(PROGRAMS:%=install-%)
 
 DOC = $(DESTDIR)$(PREFIX)/share/doc/raftvip
+INSTALL_DOCS = $(GO) run ./internal/lab/cmd/installdocs $(DESTDIR)$(PREFIX)/share/doc
 # An installation below /usr has its configuration in /etc, as the program looks for it there.
 ETC = $(DESTDIR)/etc
 
@@ -63,7 +64,8 @@ install-raftvip:
 	install -D -m 644 bin/manual/raftvip.zsh $(DESTDIR)$(PREFIX)/share/zsh/site-functions/_raftvip
 	install -D -m 644 bin/manual/raftvip.fish $(DESTDIR)$(PREFIX)/share/fish/vendor_completions.d/raftvip.fish
 	install -d $(DOC)/monitoring
-	install -m 644 README.md docs/*.md deploy/hardened.conf $(DOC)
+	$(INSTALL_DOCS) raftvip
+	install -m 644 deploy/hardened.conf $(DOC)
 	cp -R deploy/examples $(DOC)
 	install -m 644 $(filter-out %_test.yml %.go,$(wildcard deploy/monitoring/*)) $(DOC)/monitoring
 	install -D -m 644 deploy/package/raftvip.conf $(DESTDIR)$(PREFIX)/share/raftvip/raftvip.conf
@@ -77,7 +79,13 @@ $(DRIVERS:%=install-%): install-%:
 	install -D -m 755 $(PROGRAM_DIR)/$* $(DESTDIR)$(PREFIX)/sbin/$*
 	install -d $(DESTDIR)$(PREFIX)/share/man/man8 $(DESTDIR)$(PREFIX)/share/doc/$*
 	gzip -9nc bin/manual/$*.8 >$(DESTDIR)$(PREFIX)/share/man/man8/$*.8.gz
-	install -m 644 $(PAGES_$*) $(DESTDIR)$(PREFIX)/share/doc/$*
+	$(INSTALL_DOCS) $* $(PAGES_$*)
+
+# deb writes the Debian package of raftvip for this machine to DIST, without the drivers.
+deb:
+	$(MAKE) --no-print-directory manual DRIVERS=
+	@mkdir -p $(DIST)
+	$(MAKE) --no-print-directory package PROGRAM=raftvip PACKAGE_ARCH=$$($(GO) env GOHOSTARCH) FORMATS=deb
 
 # packages writes those of all PROGRAMS, for each of ARCHES in each of FORMATS, to DIST.
 packages: manual
