@@ -10,44 +10,43 @@ import (
 	"github.com/raftvip/raftvip/internal/vipaddr"
 )
 
-// AddrProtocol is the address protocol number (IFA_PROTO, Linux 5.18) of every
-// address that raftvip adds, and so the proof that an address is ours. The kernel
-// itself uses 1 to 3; 118 is the letter v. Never change it: addresses left by an
-// older raftvip carry it.
+// AddrProtocol is the address protocol number (IFA_PROTO, Linux 5.18) of every address that raftvip
+// adds. It proves that an address is raftvip's. The kernel itself uses 1 to 3; 118 is the letter v.
+// The value must never change, because addresses left by older versions carry it.
 const AddrProtocol = 118
 
-// An Address is one wanted virtual address, resolved to a link.
+// An Address is a wanted virtual address, resolved to an interface.
 type Address struct {
-	// Prefix is the address with its length as written.
+	// Prefix is the address with its configured prefix length.
 	Prefix netip.Prefix
 	// Link is the name of the interface.
 	Link string
-	// Base is the interface beneath Link, where Link has a virtual MAC address: what the
-	// machine has there counts as on Link. OnDemand: Link is up only while this node owns.
+	// Base is the parent interface of Link if Link has a virtual MAC address. The machine's
+	// addresses on Base count as being on Link. OnDemand means that Link is up only while this node
+	// owns the address.
 	Base     string
 	OnDemand bool
 	// Broadcast is the IPv4 broadcast address, or invalid for none. See
 	// ParseBroadcast.
 	Broadcast netip.Addr
-	// Scope is the IPv4 address scope (rtnetlink(7)), 0 is global. The kernel takes
-	// the scope of an IPv6 address from the address. See ParseScope.
+	// Scope is the IPv4 address scope (rtnetlink(7)); 0 is global. The kernel derives the scope of
+	// an IPv6 address from the address. See ParseScope.
 	Scope uint8
-	// Label is the IPv4 label (ifname alias), under 16 bytes, or empty.
+	// Label is the IPv4 label (interface alias), shorter than 16 bytes, or empty.
 	Label string
 	vipaddr.Options
-	// Schedule says when to announce the address; the zero value means that of the
-	// Wanted.
+	// Schedule says when to announce the address. The zero value selects Wanted.Schedule.
 	Schedule Schedule
 }
 
-// Carrier is the interface through which the address reaches its network: Base if there is
-// one, else Link. The latter may be switched on, or made, only when this node owns.
+// Carrier returns the interface through which the address reaches its network: Base if set,
+// otherwise Link. A Link with a Base may be down or missing while this node does not own.
 func (a Address) Carrier() string { return cmp.Or(a.Base, a.Link) }
 
 func (a Address) String() string { return a.Prefix.String() + " dev " + a.Link }
 
-// Addr is the address itself. An IPv6 link-local one is another address on each link (RFC
-// 4291 2.5.6), and has its link as zone.
+// Addr returns the IP address. An IPv6 link-local address is a different address on each link (RFC
+// 4291 2.5.6), so it has the interface name as its zone.
 func (a Address) Addr() netip.Addr { return addrOn(a.Prefix.Addr(), a.Link) }
 
 func addrOn(ip netip.Addr, link string) netip.Addr {
@@ -59,7 +58,7 @@ func addrOn(ip netip.Addr, link string) netip.Addr {
 
 func isLinkLocal(ip netip.Addr) bool { return ip.Is6() && ip.IsLinkLocalUnicast() }
 
-// guardAddr is an address on a link as a Guard knows it.
+// guardAddr returns an address in the form that a Guard expects.
 func guardAddr(ip netip.Addr, link int) netip.Addr {
 	if isLinkLocal(ip) {
 		return ip.WithZone(strconv.Itoa(link))
@@ -75,42 +74,41 @@ type key struct {
 	ip   netip.Addr
 }
 
-// samePlacing reports whether a and b are put on the kernel alike. When they are
-// announced, and what becomes of one that others remove, does not matter for that.
+// samePlacing reports whether a and b have the same kernel configuration. It ignores the
+// announcement schedule and NoTrack.
 func (a Address) samePlacing(b Address) bool {
 	a.Schedule, b.Schedule = Schedule{}, Schedule{}
 	a.NoTrack, b.NoTrack = false, false
 	return a == b
 }
 
-// A Schedule says when an address is announced while it is owned: keepalived's
-// garp_master_* settings, with a refresh that is on by default.
+// A Schedule says when an owned address is announced. It corresponds to keepalived's garp_master_*
+// settings, except that the refresh is on by default.
 type Schedule struct {
-	// Repeat is the number of announcements of a burst; a burst is sent on takeover
-	// and after every doubt.
+	// Repeat is the number of announcements in a burst. A burst is sent on takeover, and whenever
+	// the neighbours' caches may have become stale.
 	Repeat int
-	// Delay is the time to the second burst; 0 means none.
+	// Delay is the time until the second burst; 0 means no second burst.
 	Delay time.Duration
-	// Refresh is the period of further announcements; 0 means none.
+	// Refresh is the interval of further announcements; 0 means none.
 	Refresh time.Duration
 	// RefreshRepeat is the number of announcements per refresh.
 	RefreshRepeat int
-	// Interval and GNAInterval are the least gaps between two ARP or two NA frames on
-	// one interface.
+	// Interval and GNAInterval are the minimum gaps between two gratuitous ARPs, and between two
+	// neighbour advertisements, on one interface.
 	Interval    time.Duration
 	GNAInterval time.Duration
-	// Quiet: it is not announced at all, as something else than ARP makes the network deliver
-	// the address.
+	// Quiet disables announcements, for networks that deliver the address by other means than ARP.
 	Quiet bool
 }
 
-// DefaultSchedule is 5 announcements now and again after 5 s (as keepalived), then
-// one every 60 s (keepalived: none).
+// DefaultSchedule returns a schedule of 5 announcements at once and again after 5 s, as in
+// keepalived, and then one every 60 s, which keepalived does not send.
 func DefaultSchedule() Schedule {
 	return Schedule{Repeat: 5, Delay: 5 * time.Second, Refresh: time.Minute, RefreshRepeat: 1}
 }
 
-// gap returns the least time between two announcements of addr's family.
+// gap returns the minimum time between two announcements of addr's family.
 func (s Schedule) gap(addr netip.Addr) time.Duration {
 	if addr.Is4() {
 		return s.Interval
@@ -118,16 +116,17 @@ func (s Schedule) gap(addr netip.Addr) time.Duration {
 	return s.GNAInterval
 }
 
-// kernelForm returns how a is put on the kernel. covered says that the machine has
-// an address of its own there (see coveredBy): then ours is a single address that
-// brings no route and can be no other address's primary (a /24 that becomes primary
-// is the source of what the machine sends, and takes its secondaries along when
-// deleted). Otherwise the address is put as written, with its prefix route, so that
-// a lone address in a subnet of its own works.
+// kernelForm returns how a is configured in the kernel.
 //
-// IPv6 has no duplicate address detection, which would delay the takeover by a
-// second and fail against a peer that is still there, and preferred lifetime 0 unless
-// asked for, without which the address became the source of all outgoing IPv6 traffic.
+// covered means that the machine has its own address in the subnet (see coveredBy). The virtual
+// address is then a host address, which has no prefix route and cannot become a primary. (A /24
+// that becomes primary is the source of the machine's traffic, and its deletion removes its
+// secondaries.) Otherwise the address is added as configured, with its prefix route, so that it
+// works alone in its subnet.
+//
+// IPv6 addresses skip duplicate address detection, which would delay the takeover by a second and
+// fail while the previous owner still has the address. Their preferred lifetime is 0 unless
+// configured otherwise, or they would become the source of all outgoing IPv6 traffic.
 func (a Address) kernelForm(covered bool, lifetime time.Duration) KernelAddress {
 	k := KernelAddress{
 		Prefix:    a.Prefix,
@@ -140,7 +139,7 @@ func (a Address) kernelForm(covered bool, lifetime time.Duration) KernelAddress 
 	switch {
 	case a.Peer.IsValid():
 		k.Prefix, k.Peer = netip.PrefixFrom(a.Prefix.Addr(), a.Peer.Bits()), a.Peer.Addr()
-	case covered && a.ManageTemporary: // the kernel takes it with the length of a subnet only
+	case covered && a.ManageTemporary: // the kernel requires a subnet's prefix length for this flag
 		k.NoPrefixRoute = true
 	case covered:
 		k.Prefix = netip.PrefixFrom(a.Prefix.Addr(), a.Prefix.Addr().BitLen())
@@ -155,26 +154,24 @@ func (a Address) kernelForm(covered bool, lifetime time.Duration) KernelAddress 
 	return k
 }
 
-// StaticForm returns how a is put on the kernel as an address of the machine itself: as
-// written, for ever, and marked with that protocol number.
+// StaticForm returns the kernel form of a as one of the machine's own addresses: with the
+// configured prefix, no lifetime, and the given protocol number.
 func (a Address) StaticForm(protocol uint8) KernelAddress {
 	k := a.kernelForm(false, 0)
 	k.Protocol = protocol
 	return k
 }
 
-// coveredBy reports whether k, someone else's address on the link of a, is the
-// machine's own address in a's subnet: its subnet contains a, or it is in the subnet
-// that a is written with, as a single address with a gateway on the link is. Another
-// copy of a itself says nothing.
+// coveredBy reports whether k, a foreign address on a's link, is the machine's own address in a's
+// subnet. That is so if k's subnet contains a, or if a's configured subnet contains k, as with a
+// host address whose gateway is on the link. Another copy of a itself does not count.
 func (a Address) coveredBy(k KernelAddress) bool {
 	ip, own := a.Prefix.Addr(), k.Prefix.Addr()
 	return own != ip && (k.Subnet.Contains(ip) || a.Prefix.Contains(own))
 }
 
-// ParseScope returns the number of an address scope as written in a file: "" or
-// "global", "site", "link", "host", "nowhere", or 0 to 255 (rtnetlink(7),
-// RT_SCOPE_*).
+// ParseScope parses an address scope as written in a configuration file: "" or "global", "site",
+// "link", "host", "nowhere", or 0 to 255 (RT_SCOPE_* in rtnetlink(7)).
 func ParseScope(s string) (uint8, error) {
 	switch s {
 	case "", "global":
@@ -195,8 +192,8 @@ func ParseScope(s string) (uint8, error) {
 	return uint8(n), nil
 }
 
-// ParseBroadcast returns the broadcast address of prefix as written in a file: ""
-// or "-" for none, "+" for the last address of the subnet, or an IPv4 address.
+// ParseBroadcast parses the broadcast address of prefix as written in a configuration file: "" or
+// "-" for none, "+" for the last address of the subnet, or an IPv4 address.
 func ParseBroadcast(s string, prefix netip.Prefix) (netip.Addr, error) {
 	if s == "" || s == "-" {
 		return netip.Addr{}, nil

@@ -6,11 +6,10 @@ import (
 	"time"
 )
 
-// busyPause is the time after which a frame is tried again that found the transmit
-// queue full.
+// busyPause is the delay before a frame is retried after the transmit queue was full.
 const busyPause = time.Millisecond
 
-// busyMax is how long a queue is believed to be full.
+// busyMax is how long a full transmit queue is tolerated before it counts as a failure.
 const busyMax = time.Second
 
 // schedule returns the announcement schedule of e. It is called with mu held.
@@ -23,20 +22,20 @@ func (k *Keeper) schedule(e *entry) Schedule {
 	return DefaultSchedule()
 }
 
-// echoes are the instants after a burst at which it is repeated, one announcement
-// each, as long as nothing has been heard on the link: a port that does not forward
-// yet swallows the burst, and forwards after 30 s at the latest by default.
+// echoes are the times after a burst at which one more announcement is sent, as long as no traffic
+// has been seen on the link. A switch port that is not forwarding yet drops the burst. With default
+// settings it forwards after 30 s at the latest.
 var echoes = [...]time.Duration{time.Second, 2 * time.Second, 4 * time.Second, 8 * time.Second, 16 * time.Second, 32 * time.Second}
 
-// echoing sets when the next echo is due after i of them. It is called with mu held.
-func (k *Keeper) echoing(e *entry, i int) {
-	e.echo, e.echoAt = i, 0
-	if i < len(echoes) && k.cfg.Hearing != nil && !k.cfg.Hearing.Heard(e.at.link) {
-		e.echoAt = e.echoFrom + echoes[i]
+// scheduleEcho sets the time of the next echo after i echoes. It is called with mu held.
+func (k *Keeper) scheduleEcho(e *entry, i int) {
+	e.announce.echo.index, e.announce.echo.at = i, 0
+	if i < len(echoes) && k.cfg.Hearing != nil && !k.cfg.Hearing.Heard(e.kernel.at.link) {
+		e.announce.echo.at = e.announce.echo.from + echoes[i]
 	}
 }
 
-// A burst is repeat announcements of each address, and as many after delay, if that is not 0.
+// A burst is repeat announcements of each address, sent again after delay unless that is 0.
 type burst struct {
 	repeat int
 	delay  time.Duration
@@ -50,40 +49,40 @@ func (k *Keeper) announce(e *entry, now time.Duration) {
 
 // start starts a burst of e. It is called with mu held.
 func (k *Keeper) start(e *entry, now time.Duration, b burst) {
-	e.burst, e.echoFrom = b, now
-	k.echoing(e, 0)
+	e.announce.burst, e.announce.echo.from = b, now
+	k.scheduleEcho(e, 0)
 	k.send(e, now)
 	if b.delay > 0 {
-		e.secondAt = now + b.delay
+		e.announce.secondAt = now + b.delay
 	}
 }
 
 // send queues the announcements of the latest burst of e. It is called with mu held.
 func (k *Keeper) send(e *entry, now time.Duration) {
-	k.announceTimes(e, e.burst.repeat)
-	e.secondAt, e.refreshAt = 0, 0
+	k.announceTimes(e, e.announce.burst.repeat)
+	e.announce.secondAt, e.announce.refreshAt = 0, 0
 	if s := k.schedule(e); s.Refresh > 0 {
-		e.refreshAt = now + s.Refresh
+		e.announce.refreshAt = now + s.Refresh
 	}
 }
 
 // announceTimes queues n announcements of e. It is called with mu held.
 func (k *Keeper) announceTimes(e *entry, n int) {
-	l := k.mirror.links[e.at.link]
+	l := k.mirror.links[e.kernel.at.link]
 	if l == nil || !l.announceable() || k.schedule(e).Quiet {
 		return
 	}
 	if !l.Running {
-		// A burst follows as soon as it runs.
-		e.announceErr = errors.New("interface " + l.Name + " is down")
+		// A burst follows as soon as the link is running.
+		e.announce.result.err = errors.New("interface " + l.Name + " is down")
 		return
 	}
-	k.loop.queue.start(laneOf(e.at.link, e.ip()), e, n, k.schedule(e).gap(e.ip()))
+	k.loop.queue.start(laneOf(e.kernel.at.link, e.ip()), e, n, k.schedule(e).gap(e.ip()))
 }
 
-// sendDue sends the announcements that are due, with freshOnly only the first of
-// each address. It looks at the wanted state and at the gate before each frame, and
-// reports whether it stopped because Set was called.
+// sendDue sends the announcements that are due; with freshOnly, only the first of each address. It
+// checks the wanted state and the gate before each frame. It reports whether it stopped because Set
+// was called.
 func (k *Keeper) sendDue(freshOnly bool, seq uint64) (stale bool) {
 	q := k.loop.queue
 	for {
@@ -96,7 +95,7 @@ func (k *Keeper) sendDue(freshOnly bool, seq uint64) (stale bool) {
 			return false
 		}
 		k.mu.Lock()
-		l := k.mirror.links[e.at.link]
+		l := k.mirror.links[e.kernel.at.link]
 		var link Link
 		if l != nil {
 			link = l.Link
@@ -114,7 +113,7 @@ func (k *Keeper) sendDue(freshOnly bool, seq uint64) (stale bool) {
 		}
 		err := k.cfg.Announcer.Announce(link, e.ip())
 		if errors.Is(err, ErrBusy) && !k.busyTooLong(e, now) {
-			q.pause(laneOf(e.at.link, e.ip()), e, gap, now+busyPause)
+			q.pause(laneOf(e.kernel.at.link, e.ip()), e, gap, now+busyPause)
 			continue
 		}
 		k.mu.Lock()
@@ -123,12 +122,12 @@ func (k *Keeper) sendDue(freshOnly bool, seq uint64) (stale bool) {
 	}
 }
 
-// defendInterval is the least time between two announcements that answer another
-// machine's claim of an address (RFC 5227 2.4 c, DEFEND_INTERVAL).
+// defendInterval is the minimum time between two announcements that answer an address conflict (RFC
+// 5227 2.4 c, DEFEND_INTERVAL).
 const defendInterval = 10 * time.Second
 
-// Serves reports whether addr is on the link with that index by the Keeper's doing, is
-// to be announced, and may be now.
+// Serves reports whether this node serves addr on the link with that index now: the address is
+// owned, is up on that link, and its gate is valid.
 func (k *Keeper) Serves(link int, addr netip.Addr) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -146,85 +145,83 @@ func (k *Keeper) serving(link int, addr netip.Addr) *entry {
 		return nil
 	}
 	for e := k.byAddr[addrOn(addr, l.Name)]; e != nil; e = e.next {
-		if e.h.wanted.Own && e.want.Link == l.Name && e.serves() && e.at.link == link {
+		if e.h.wanted.Own && e.want.Link == l.Name && e.serves() && e.kernel.at.link == link {
 			return e
 		}
 	}
 	return nil
 }
 
-// Defend answers another machine's claim of an address that the Keeper serves: by one
-// announcement, and not more often than each 10 s for one address, however many claims
-// there are. It never blocks.
+// Defend answers another machine's claim of a served address with one announcement. It sends at
+// most one per address every 10 s, however many claims arrive. It never blocks.
 func (k *Keeper) Defend(link int, addr netip.Addr) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	e := k.serving(link, addr)
-	if e == nil || e.defendAt > 0 {
+	if e == nil || e.defence.dueAt > 0 {
 		return
 	}
-	e.defendAt = k.now()
-	if e.defended > 0 {
-		e.defendAt = max(e.defendAt, e.defendedAt+defendInterval)
+	e.defence.dueAt = k.now()
+	if e.defence.count > 0 {
+		e.defence.dueAt = max(e.defence.dueAt, e.defence.lastAt+defendInterval)
 	}
 	k.wake()
 }
 
-// Failed announcements are tried again by a new burst after announceRetry, twice that
-// and so on, up to announceRetryMax. That announceTold of them have failed in a row, or
-// do not any more, is told as a change.
+// A failed announcement is retried with a new burst after announceRetry. The delay doubles up to
+// announceRetryMax. Changed is signalled when announceFailLimit consecutive attempts have failed,
+// and again on recovery.
 const (
-	announceRetry    = 100 * time.Millisecond
-	announceRetryMax = 5 * time.Second
-	announceTold     = 3
+	announceRetry     = 100 * time.Millisecond
+	announceRetryMax  = 5 * time.Second
+	announceFailLimit = 3
 )
 
-// announceAgain notes a failed announcement and when the next burst is due. The
-// frames of one burst count as one. It is called with mu held.
+// announceAgain records a failed announcement and schedules the next burst. The frames of one burst
+// count as one failure. It is called with mu held.
 func (k *Keeper) announceAgain(e *entry, now time.Duration) {
-	if e.announceFailures > 0 && now-e.announceFailedAt < announceRetry/2 {
+	if e.announce.result.failures > 0 && now-e.announce.result.failedAt < announceRetry/2 {
 		return
 	}
-	e.announceFailures++
-	e.announceFailedAt = now
-	at := now + min(announceRetry<<min(e.announceFailures-1, 10), announceRetryMax)
-	if e.secondAt == 0 || at < e.secondAt {
-		e.secondAt = at
+	e.announce.result.failures++
+	e.announce.result.failedAt = now
+	at := now + min(announceRetry<<min(e.announce.result.failures-1, 10), announceRetryMax)
+	if e.announce.secondAt == 0 || at < e.announce.secondAt {
+		e.announce.secondAt = at
 	}
-	k.loop.announceAt = min(k.loop.announceAt, e.secondAt)
-	if e.announceFailures == announceTold {
+	k.loop.announceAt = min(k.loop.announceAt, e.announce.secondAt)
+	if e.announce.result.failures == announceFailLimit {
 		e.h.notify()
 	}
 }
 
-// busyTooLong reports whether the queue has had no room for e for so long that it is
-// no queue that is full: what drops the frames of a packet socket (tc, nftables) looks
-// the same.
+// busyTooLong reports whether the transmit queue has refused e for so long that it is probably not
+// just full. A drop by tc or nftables looks the same to a packet socket.
 func (k *Keeper) busyTooLong(e *entry, now time.Duration) bool {
-	if e.busySince == 0 {
-		e.busySince = now
+	if e.announce.result.busySince == 0 {
+		e.announce.result.busySince = now
 	}
-	return now-e.busySince >= busyMax
+	return now-e.announce.result.busySince >= busyMax
 }
 
-// announced notes the outcome of one announcement. A frame that cannot be sent is
-// not repeated by itself; another burst is. It is called with mu held.
+// announced records the result of one announcement. A failed frame is not resent; a new burst is
+// scheduled instead. It is called with mu held.
 func (k *Keeper) announced(e *entry, err error, now time.Duration) {
 	if err != nil {
 		e.h.counters.AnnounceErrors++
-		if e.announceErr == nil || e.announceErr.Error() != err.Error() {
+		if e.announce.result.err == nil || e.announce.result.err.Error() != err.Error() {
 			e.h.log.Warn("address not announced", "vip", e.ip(), "link", e.want.Link, "reason", err)
 		}
-		e.announceErr = err
+		e.announce.result.err = err
 		k.announceAgain(e, now)
 		return
 	}
-	if e.announceFailures >= announceTold {
+	if e.announce.result.failures >= announceFailLimit {
 		e.h.notify()
 	}
-	e.announceErr, e.announceFailures, e.busySince = nil, 0, 0
-	e.announced++
-	e.lastAnnounced = now
+	e.announce.result.err, e.announce.result.failures, e.announce.result.busySince = nil, 0, 0
+	e.announce.result.sent++
+	e.announce.result.sentAt = now
 	if e.ip().Is4() {
 		e.h.counters.Announced4++
 	} else {

@@ -17,10 +17,9 @@ import (
 // sendBuffer holds the frames of a burst for a thousand addresses on a slow link.
 const sendBuffer = 4 << 20
 
-// PacketAnnouncer is the Announcer of the network namespace that it is first used
-// in. One packet socket serves all links: it is bound to none, so that a link that
-// comes back under another index needs nothing, and it receives nothing. It must
-// be closed.
+// PacketAnnouncer is the Announcer for the network namespace in which it is first used. One unbound
+// packet socket serves all links, so a link that is re-created needs no action. The socket receives
+// nothing. The caller must call Close.
 type PacketAnnouncer struct {
 	mu   sync.Mutex
 	conn *packet.Conn // nil if not open
@@ -29,8 +28,7 @@ type PacketAnnouncer struct {
 
 var _ Announcer = (*PacketAnnouncer)(nil)
 
-// NewAnnouncer returns an announcer that opens its socket when it is needed, or by
-// Prepare.
+// NewAnnouncer returns an announcer that opens its socket on first use, or in Prepare.
 func NewAnnouncer() *PacketAnnouncer { return &PacketAnnouncer{} }
 
 // Prepare opens the socket now, which needs CAP_NET_RAW.
@@ -52,7 +50,7 @@ func (p *PacketAnnouncer) open() error {
 	if p.conn != nil {
 		return nil
 	}
-	// Interface index 0 is none in particular, protocol 0 receives nothing.
+	// Interface index 0 binds to no interface, and protocol 0 receives nothing.
 	conn, err := packet.Listen(&net.Interface{}, packet.Raw, 0, nil)
 	if err != nil {
 		if errors.Is(err, unix.EPERM) {
@@ -86,9 +84,8 @@ func (p *PacketAnnouncer) close() error {
 	return conn.Close()
 }
 
-// Announce sends one gratuitous ARP or unsolicited neighbour advertisement out of
-// the link, with the link's hardware address. It returns ErrBusy if the transmit
-// queue is full, and never waits.
+// Announce sends one gratuitous ARP or unsolicited neighbour advertisement on the link, from the
+// link's MAC address. It never waits: it returns ErrBusy if the transmit queue is full.
 func (p *PacketAnnouncer) Announce(link Link, addr netip.Addr) error {
 	if len(link.MAC) != 6 {
 		return fmt.Errorf("announce %s: interface %s has no Ethernet address", addr, link.Name)
@@ -117,21 +114,19 @@ func (p *PacketAnnouncer) Announce(link Link, addr netip.Addr) error {
 	case errors.Is(err, unix.EAGAIN), errors.Is(err, unix.ENOBUFS):
 		return fmt.Errorf("announce %s on %s: %w", addr, link.Name, ErrBusy)
 	case errors.Is(err, unix.ENETDOWN), errors.Is(err, unix.ENXIO), errors.Is(err, unix.ENODEV):
-		// The link's trouble, not the socket's.
+		// The link failed; the socket is still usable.
 	default:
 		_ = p.close()
 	}
 	return fmt.Errorf("announce %s on %s: %w", addr, link.Name, err)
 }
 
-// send hands the frame to the link, or returns EAGAIN. It is called with mu held.
+// send passes the frame to the link, or returns EAGAIN. It is called with mu held.
 //
-// packet.Conn.WriteTo cannot take its place. It waits for room in a full queue, so
-// that the frame would leave some time after the gate was read; a write deadline
-// shortens that and does not rule it out, and one that has passed keeps every frame
-// from being sent. And it sends out of the link that its Conn is bound to, so that
-// each link, and each new one of an old name, would need a socket of its own,
-// opened on the way of a takeover.
+// packet.Conn.WriteTo is unsuitable for two reasons. It waits for room in a full queue, so the
+// frame could leave long after the gate was checked; a write deadline only shortens that wait, and
+// an expired one blocks every frame. It also sends only on the link that its Conn is bound to, so
+// every link, including a re-created one, would need its own socket, opened during a takeover.
 func (p *PacketAnnouncer) send(link int, etherType ethernet.EtherType, frame []byte) error {
 	var proto [2]byte // in network order, see packet(7)
 	binary.BigEndian.PutUint16(proto[:], uint16(etherType))
@@ -140,7 +135,7 @@ func (p *PacketAnnouncer) send(link int, etherType ethernet.EtherType, frame []b
 	var sent error
 	err := p.raw.Write(func(fd uintptr) bool {
 		sent = unix.Sendto(int(fd), frame, 0, to)
-		return true // not again, whatever came of it
+		return true // never retry, whatever the result
 	})
 	if err != nil {
 		return err

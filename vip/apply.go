@@ -8,18 +8,17 @@ import (
 	"time"
 )
 
-// removeAll does the removals of jobs, and reports whether it stopped because Set
-// was called.
+// removeAll performs the removals of jobs. It reports whether it stopped because Set was called.
 func (k *Keeper) removeAll(jobs []*job, seq uint64) (stale bool) {
 	start := k.now()
-	var gone []place
+	var gone []linkAddr
 	var count tally
 	defer func() {
 		k.setErr("address journal", k.cfg.Journal.remove(gone))
 		count.log("addresses removed", k.now()-start)
 	}()
 	changes := make([]Change, 0, len(jobs))
-	owners := make([]*job, 0, len(jobs)) // of each change
+	owners := make([]*job, 0, len(jobs)) // the job of each change
 	failed := map[*job]bool{}
 	k.mu.Lock()
 	for _, j := range jobs {
@@ -37,7 +36,7 @@ func (k *Keeper) removeAll(jobs []*job, seq uint64) (stale bool) {
 		n := size.of(len(changes))
 		k.mu.Lock()
 		for _, c := range changes[:n] {
-			k.deletes[placeOf(c)]++
+			k.deletes[linkAddrOf(c)]++
 		}
 		k.mu.Unlock()
 		began := k.now()
@@ -46,7 +45,7 @@ func (k *Keeper) removeAll(jobs []*job, seq uint64) (stale bool) {
 		size.took(n, now-began)
 		k.mu.Lock()
 		for i, c := range changes[:n] {
-			j, p, err := owners[i], placeOf(c), errorOf(errs, i)
+			j, p, err := owners[i], linkAddrOf(c), errorOf(errs, i)
 			if err != nil {
 				k.undelete(p) // no event will follow
 			}
@@ -68,7 +67,7 @@ func (k *Keeper) removeAll(jobs []*job, seq uint64) (stale bool) {
 	return false
 }
 
-// A tally counts what was done for each Holding.
+// A tally counts changes per Holding.
 type tally []struct {
 	h *Holding
 	n int
@@ -93,27 +92,26 @@ func (t tally) log(what string, took time.Duration) {
 	}
 }
 
-// undelete takes back that a deletion's event is to come. It is called with mu held.
-func (k *Keeper) undelete(p place) {
+// undelete cancels the expectation of a deletion event. It is called with mu held.
+func (k *Keeper) undelete(p linkAddr) {
 	if k.deletes[p]--; k.deletes[p] <= 0 {
 		delete(k.deletes, p)
 	}
 }
 
-func placeOf(c Change) place { return place{link: c.Link, prefix: c.Address.Prefix} }
+func linkAddrOf(c Change) linkAddr { return linkAddr{link: c.Link, prefix: c.Address.Prefix} }
 
-// deleteFailed notes a failed attempt to delete. It is logged once, however often
-// it is repeated and whatever the kernel says the next time; the status counts. It
-// is called with mu held.
-func (k *Keeper) deleteFailed(e *entry, p place, err error, now time.Duration) {
-	if e.deleteFailures == 0 {
-		e.backoff = 0 // that of an add
+// deleteFailed records a failed deletion. Only the first failure is logged, even if the error
+// changes; the status has the count. It is called with mu held.
+func (k *Keeper) deleteFailed(e *entry, p linkAddr, err error, now time.Duration) {
+	if e.retry.deleteFailures == 0 {
+		e.retry.backoff = 0 // reset the backoff of earlier adds
 	}
 	err = fmt.Errorf("delete %s: %w", p.prefix, err)
-	e.failed(err, now)
-	e.deleteFailures++
+	e.retry.failed(err, now)
+	e.retry.deleteFailures++
 	e.h.counters.DeleteFailures++
-	if e.deleteFailures == 1 {
+	if e.retry.deleteFailures == 1 {
 		e.h.log.Error("ADDRESS NOT REMOVED", "vip", p.prefix, "link", e.want.Link, "reason", err)
 	}
 	if e.setState(StateRemoving, "cannot be deleted", now) {
@@ -121,39 +119,37 @@ func (k *Keeper) deleteFailed(e *entry, p place, err error, now time.Duration) {
 	}
 }
 
-// deletable notes that nothing of e fails to be deleted (any more). It is called
-// with mu held.
+// deletable records that e has no failing deletion. It is called with mu held.
 func (k *Keeper) deletable(e *entry, how string) {
-	if e.deleteFailures > 0 {
-		e.h.log.Info(how, "vip", e.ip(), "link", e.want.Link, "failures", e.deleteFailures)
+	if e.retry.deleteFailures > 0 {
+		e.h.log.Info(how, "vip", e.ip(), "link", e.want.Link, "failures", e.retry.deleteFailures)
 	}
-	e.deleteFailures = 0
-	e.succeeded()
+	e.retry.deleteFailures = 0
+	e.retry.succeeded()
 }
 
-// removed notes that the place is empty now. It is called with mu held.
-func (k *Keeper) removed(e *entry, p place, now time.Duration) {
+// removed records that the address at p is gone. It is called with mu held.
+func (k *Keeper) removed(e *entry, p linkAddr, now time.Duration) {
 	k.mirror.remove(p.link, p.prefix)
 	e.h.counters.Removed++
-	if !e.placed || e.at == p {
+	if !e.kernel.placed || e.kernel.at == p {
 		k.loop.queue.drop(e)
 	}
-	if e.placed && e.at == p {
-		e.placed, e.lost = false, false
-		e.secondAt, e.refreshAt, e.echoAt = 0, 0, 0
+	if e.kernel.placed && e.kernel.at == p {
+		e.kernel.placed, e.lost.missing = false, false
+		e.announce.secondAt, e.announce.refreshAt, e.announce.echo.at = 0, 0, 0
 	}
 	e.h.log.Debug("address removed", "vip", p.prefix, "link", e.want.Link)
-	// The next look sets the state; it follows at once.
+	// The next pass, which follows at once, sets the state.
 }
 
-// addAll arms, records and adds the addresses of jobs, in batches, each announced
-// once as soon as its batch is there. start is now. It reports whether it stopped because Set was
-// called.
+// addAll arms, journals and adds the addresses of jobs in batches, and announces each address once
+// as soon as its batch is in the kernel. start is the current time. It reports whether it stopped
+// because Set was called.
 //
-// None goes onto a link whose guard is not attached to it now: the link may have
-// been made anew, or become the port of a bridge, before the guard knows of it. That
-// is looked at before the first and after the last, as a link can also be made anew
-// with its old number.
+// No address is added to a link that the guard is not attached to. The link may have been
+// re-created, or become a bridge port, before the guard noticed. The attachment is checked before
+// the first add and again after the last, because a link can be re-created with its old index.
 func (k *Keeper) addAll(jobs []*job, start time.Duration, seq uint64) (stale bool) {
 	if jobs = k.arm(jobs, start); len(jobs) == 0 {
 		return false
@@ -170,25 +166,25 @@ func (k *Keeper) addAll(jobs []*job, start time.Duration, seq uint64) (stale boo
 	return k.addGuarded(jobs, start, seq)
 }
 
-// addGuarded is addAll of jobs that are armed, on links that are guarded.
+// addGuarded is addAll for jobs that are armed and whose links are guarded.
 func (k *Keeper) addGuarded(jobs []*job, start time.Duration, seq uint64) (stale bool) {
-	records := map[place]string{}
+	records := map[linkAddr]string{}
 	if k.cfg.Journal != nil {
 		for _, j := range jobs {
 			records[j.target] = j.e.want.Link
 		}
 	}
-	// A full disk must not keep the service from being taken over; the lifetime
-	// still ends what a crash leaves behind.
+	// A full disk must not prevent a takeover. The address lifetime still removes what a crash
+	// leaves behind.
 	k.setErr("address journal", k.cfg.Journal.add(records))
 
-	// What others do about the change, and the log, comes after the last address: they
-	// would take the time, and the lock, of the next one.
+	// Notify and log only after the last address. Observers would otherwise compete with the
+	// remaining adds for CPU time and the lock.
 	var count tally
-	told := holdingsOf(jobs)
+	changed := holdingsOf(jobs)
 	defer func() {
 		k.mu.Lock()
-		for _, h := range told {
+		for _, h := range changed {
 			h.notify()
 		}
 		k.mu.Unlock()
@@ -242,29 +238,29 @@ func (k *Keeper) addGuarded(jobs []*job, start time.Duration, seq uint64) (stale
 	return false
 }
 
-// placed notes that the address of the job is on the kernel, and reports whether
-// that is worth a line in the log. It is called with mu held.
-func (k *Keeper) placed(j *job, now time.Duration) (told bool) {
+// placed records that the job's address is in the kernel, and reports whether that is worth
+// logging. It is called with mu held.
+func (k *Keeper) placed(j *job, now time.Duration) (loud bool) {
 	e := j.e
 	burst, once := true, false
-	reform := e.placed && e.at.link == j.target.link
+	reform := e.kernel.placed && e.kernel.at.link == j.target.link
 	k.mirror.add(j.target.link, k.seen(j.form))
-	e.placed, e.at, e.spec, e.form = true, j.target, e.want, j.form
-	e.succeeded()
+	e.kernel.placed, e.kernel.at, e.kernel.spec, e.kernel.form = true, j.target, e.want, j.form
+	e.retry.succeeded()
 	if reform {
-		e.h.log.Info("address put in another form, as the link's own addresses have changed", "vip", j.form.Prefix, "link", e.want.Link)
-		e.setState(StatePresent, e.tug.why(), now)
-		return true // it was there all the time, and the neighbours know
+		e.h.log.Info("address reconfigured because the interface's own addresses changed", "vip", j.form.Prefix, "link", e.want.Link)
+		e.setState(StatePresent, e.lost.removals.why(), now)
+		return true // the address never left, so it needs no announcement
 	}
 	e.h.counters.Added++
-	if e.lost {
-		e.lost = false
-		e.readded++
-		e.readdedAt = now
+	if e.lost.missing {
+		e.lost.missing = false
+		e.lost.readded++
+		e.lost.readdedAt = now
 		e.h.counters.Readded++
-		burst, once = e.tug.announce(now)
+		burst, once = e.lost.removals.announce(now)
 		if burst {
-			e.h.log.Warn("address put back", "vip", e.ip(), "link", e.want.Link, "reason", e.lostWhy)
+			e.h.log.Warn("address put back", "vip", e.ip(), "link", e.want.Link, "reason", e.lost.why)
 		}
 	} else {
 		e.h.log.Debug("address added", "vip", j.form.Prefix, "link", e.want.Link)
@@ -272,7 +268,7 @@ func (k *Keeper) placed(j *job, now time.Duration) (told bool) {
 	if k.cfg.Lifetime > 0 && e.h.lifeAt == 0 {
 		e.h.lifeAt = now + k.cfg.Lifetime/3
 	}
-	e.setState(StatePresent, e.tug.why(), now)
+	e.setState(StatePresent, e.lost.removals.why(), now)
 	switch {
 	case burst:
 		k.announce(e, now)
@@ -282,16 +278,15 @@ func (k *Keeper) placed(j *job, now time.Duration) (told bool) {
 	return burst
 }
 
-// seen is an address of ours as the Host lists it.
+// seen returns one of our addresses as the Host lists it.
 func (k *Keeper) seen(form KernelAddress) KernelAddress {
 	return KernelAddress{Prefix: form.Prefix, Subnet: form.Subnet, Peer: form.Peer, Protocol: AddrProtocol}
 }
 
-// requeueAll puts the addresses of jobs, which are single IPv4 ones, behind the
-// others' addresses of their links. The kernel has no call for that, and appends
-// what is new: so the address is put there once more with another length, taken off
-// and put back as it was, and is there all the time. It reports whether it stopped
-// because Set was called.
+// requeueAll moves the addresses of jobs, which are IPv4 host addresses, behind the other addresses
+// of their links. The kernel has no call for that, but appends new addresses. So each address is
+// added with a second prefix length, then deleted and added again, and is never absent. It reports
+// whether it stopped because Set was called.
 func (k *Keeper) requeueAll(jobs []*job, seq uint64) (stale bool) {
 	bad, release := k.cfg.Guard.Hold(linksOf(jobs))
 	defer release()
@@ -300,21 +295,21 @@ func (k *Keeper) requeueAll(jobs []*job, seq uint64) (stale bool) {
 			return false
 		}
 		k.mu.Lock()
-		j.e.requeuedAt = k.now() // later
+		j.e.kernel.requeuedAt = k.now() // retry later
 		k.mu.Unlock()
 		return true
 	})
 	put := jobs
 	defer func() { k.confirm(put) }()
-	records := map[place]string{}
+	records := map[linkAddr]string{}
 	changes := make([]Change, 0, requeueSteps*len(jobs))
 	for _, j := range jobs {
 		steps := requeueing(j)
-		records[placeOf(steps[0])] = j.e.want.Link
+		records[linkAddrOf(steps[0])] = j.e.want.Link
 		changes = append(changes, steps...)
 	}
 	k.setErr("address journal", k.cfg.Journal.add(records))
-	var gone []place
+	var gone []linkAddr
 	defer func() { k.setErr("address journal", k.cfg.Journal.remove(gone)) }()
 	for len(jobs) > 0 {
 		n := min(len(jobs), requeueBatch)
@@ -336,7 +331,7 @@ func (k *Keeper) requeueAll(jobs []*job, seq uint64) (stale bool) {
 		k.mu.Lock()
 		for _, c := range batch {
 			if c.Kind == DeleteAddress {
-				k.deletes[placeOf(c)]++
+				k.deletes[linkAddrOf(c)]++
 			}
 		}
 		k.mu.Unlock()
@@ -345,23 +340,23 @@ func (k *Keeper) requeueAll(jobs []*job, seq uint64) (stale bool) {
 		k.mu.Lock()
 		for i, c := range batch {
 			if c.Kind == DeleteAddress && errorOf(errs, i) != nil {
-				k.undelete(placeOf(c)) // no event will follow
+				k.undelete(linkAddrOf(c)) // no event will follow
 			}
 		}
 		for i, j := range part {
-			j.e.requeuedAt = now
+			j.e.kernel.requeuedAt = now
 			first := requeueSteps * i
 			if errorOf(errs, first+3) == nil {
-				gone = append(gone, placeOf(batch[first+3]))
+				gone = append(gone, linkAddrOf(batch[first+3]))
 			}
 			switch err := errorOf(errs, first+2); {
 			case errorOf(errs, first) == nil && errorOf(errs, first+1) == nil && err == nil:
 				k.mirror.remove(j.target.link, j.form.Prefix)
 				k.mirror.add(j.target.link, k.seen(j.form))
-				j.e.h.log.Debug("address put behind the link's own", "vip", j.form.Prefix, "link", j.e.want.Link)
+				j.e.h.log.Debug("address moved behind the interface's own addresses", "vip", j.form.Prefix, "link", j.e.want.Link)
 			default:
-				k.loop.reload = true // whatever is there now, it is judged
-				j.e.h.log.Warn("address not put behind the link's own", "vip", j.form.Prefix, "link", j.e.want.Link, "reason", errors.Join(errs[first:first+requeueSteps]...))
+				k.loop.reload = true // reread the kernel's state and decide again
+				j.e.h.log.Warn("cannot move an address behind the interface's own addresses", "vip", j.form.Prefix, "link", j.e.want.Link, "reason", errors.Join(errs[first:first+requeueSteps]...))
 			}
 		}
 		k.mu.Unlock()
@@ -369,7 +364,7 @@ func (k *Keeper) requeueAll(jobs []*job, seq uint64) (stale bool) {
 	return false
 }
 
-// requeueing returns the steps that put the address of a job behind the others.
+// requeueing returns the changes that move a job's address behind the others.
 func requeueing(j *job) []Change {
 	beside := j.form
 	beside.Prefix = netip.PrefixFrom(j.e.ip(), j.form.Prefix.Bits()-1)
@@ -382,39 +377,38 @@ func requeueing(j *job) []Change {
 }
 
 const (
-	// requeueSteps is the number of changes for each address in requeueAll, requeueBatch
-	// that of addresses for each request to the kernel.
+	// requeueSteps is the number of changes per address in requeueAll. requeueBatch is the number
+	// of addresses per request to the kernel.
 	requeueSteps = 4
 	requeueBatch = 32
 )
 
-// addFailed notes a failed attempt to add. It is called with mu held.
+// addFailed records a failed attempt to add an address. It is called with mu held.
 func (k *Keeper) addFailed(j *job, err error, now time.Duration) {
 	e := j.e
 	if errors.Is(err, ErrExists) || errors.Is(err, ErrGone) {
-		// The kernel has gone on without the mirror: look again before judging. The
-		// first time that happens it is no failure.
+		// The mirror is out of date, so reread it before deciding. The first such error is not a
+		// failure.
 		k.loop.reload = true
-		if e.lastErr == nil {
-			e.lastErr, e.retryAt = err, now
+		if e.retry.lastErr == nil {
+			e.retry.lastErr, e.retry.at = err, now
 			return
 		}
 	}
 	err = fmt.Errorf("add %s: %w", j.form.Prefix, err)
 	e.h.counters.AddFailures++
-	if e.failed(err, now) {
+	if e.retry.failed(err, now) {
 		e.h.log.Error("address not added", "vip", j.form.Prefix, "link", e.want.Link, "reason", err)
 	}
-	if e.placed { // in another form, for the time being
+	if e.kernel.placed { // still present in its previous form
 		e.setState(StatePresent, err.Error(), now)
 		return
 	}
 	e.setState(StateFailed, err.Error(), now)
 }
 
-// refreshLifetimes starts the lifetimes of all addresses anew of which that is due, and
-// with them those that would be soon. It reports whether it stopped because Set was
-// called.
+// refreshLifetimes renews the address lifetimes that are due, and those that soon will be. It
+// reports whether it stopped because Set was called.
 func (k *Keeper) refreshLifetimes(seq uint64) (stale bool) {
 	now := k.now()
 	k.loop.lifeAt = never
@@ -430,7 +424,7 @@ func (k *Keeper) refreshLifetimes(seq uint64) (stale bool) {
 		}
 		n := len(jobs)
 		for _, e := range h.entries {
-			if e.placed && e.listed {
+			if e.kernel.placed && e.listed {
 				v, form := k.view(e, true)
 				if v.put {
 					jobs = append(jobs, &job{e: e, target: v.target, form: form})
@@ -456,7 +450,7 @@ func (k *Keeper) refreshLifetimes(seq uint64) (stale bool) {
 			k.loop.lifeAt = min(k.loop.lifeAt, h.lifeAt)
 		}
 	}()
-	// A refresh puts an address where it is not, too.
+	// A refresh also adds a missing address, so it needs the guard too.
 	bad, release := k.cfg.Guard.Hold(linksOf(jobs))
 	defer release()
 	if len(bad) > 0 {
@@ -474,7 +468,7 @@ func (k *Keeper) refreshLifetimes(seq uint64) (stale bool) {
 	for size := newBatchSize(addBatch); len(jobs) > 0; {
 		n := size.of(len(jobs))
 		if k.seq.Load() != seq {
-			again(jobs, now) // the rest at the next pass
+			again(jobs, now) // refresh the rest in the next pass
 			return true
 		}
 		began := k.now()
@@ -498,17 +492,16 @@ func (k *Keeper) refreshLifetimes(seq uint64) (stale bool) {
 	return false
 }
 
-// refreshed notes what became of the refresh of a lifetime. It is called with mu
-// held.
+// refreshed records the result of a lifetime refresh. It is called with mu held.
 func (k *Keeper) refreshed(j *job, err error, now time.Duration) {
 	if err == nil {
-		j.e.lastErr = nil
+		j.e.retry.lastErr = nil
 		return
 	}
 	j.e.h.lifeAt = min(j.e.h.lifeAt, now+maxBackoff)
 	err = fmt.Errorf("refresh lifetime of %s: %w", j.form.Prefix, err)
-	if j.e.lastErr == nil {
+	if j.e.retry.lastErr == nil {
 		j.e.h.log.Error("address lifetime not refreshed", "vip", j.form.Prefix, "reason", err)
 	}
-	j.e.lastErr = err
+	j.e.retry.lastErr = err
 }

@@ -42,34 +42,34 @@ func (k *Keeper) guarded(jobs []*job, bad map[int]error, now time.Duration) []*j
 	return out
 }
 
-// unguarded puts an add off until the guard is attached to the link. It reports
-// whether the state is another one.
+// unguarded postpones an add until the guard is attached to the link. It reports whether the state
+// changed.
 func (e *entry) unguarded(why error, now time.Duration) (changed bool) {
-	e.backoff = min(max(2*e.backoff, minUnguarded), maxUnguarded)
-	e.retryAt = now + e.backoff
+	e.retry.backoff = min(max(2*e.retry.backoff, minUnguarded), maxUnguarded)
+	e.retry.at = now + e.retry.backoff
 	changed = e.setState(StateWaiting, "interface "+e.want.Link+" is not guarded: "+why.Error(), now)
-	e.noGuard = true
+	e.report.noGuard = true
 	return changed
 }
 
-// confirm looks again whether the guard is attached to the links where the jobs have
-// put their addresses, and takes off what is not guarded.
+// confirm checks again that the guard is attached to the links of jobs, and removes the addresses
+// from unguarded links.
 func (k *Keeper) confirm(jobs []*job) {
 	bad := k.cfg.Guard.Attached(linksOf(jobs))
-	// Being short of something is no word about whether it is attached, as it was.
+	// Resource exhaustion says nothing about the attachment, which existed a moment ago.
 	maps.DeleteFunc(bad, func(_ int, why error) bool { return syserr.ResourceExhausted(why) })
 	if len(bad) > 0 {
 		k.withdraw(jobs, bad)
 	}
 }
 
-// withdraw takes the addresses of jobs off links that the guard is not attached to.
+// withdraw removes the addresses of jobs from links that the guard is not attached to.
 func (k *Keeper) withdraw(jobs []*job, bad map[int]error) {
 	var out []*job
 	k.mu.Lock()
 	for _, j := range jobs {
-		if bad[j.target.link] != nil && j.e.placed && j.e.at == j.target {
-			out = append(out, &job{e: j.e, step: step{remove: []place{j.target}}, target: j.target})
+		if bad[j.target.link] != nil && j.e.kernel.placed && j.e.kernel.at == j.target {
+			out = append(out, &job{e: j.e, step: step{remove: []linkAddr{j.target}}, target: j.target})
 		}
 	}
 	k.mu.Unlock()
@@ -77,17 +77,17 @@ func (k *Keeper) withdraw(jobs []*job, bad map[int]error) {
 		return
 	}
 	for link, why := range bad {
-		k.log.Error("guard lost while addresses were put; they are removed", "link", link, "reason", why)
+		k.log.Error("guard was lost while addresses were being added; removing them", "link", link, "reason", why)
 	}
 	slices.Reverse(out)
-	for k.removeAll(out, k.seq.Load()) { // until Set is not called meanwhile
+	for k.removeAll(out, k.seq.Load()) { // repeat if a concurrent Set interrupts it
 	}
 	now := k.now()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, j := range out {
-		if j.e.placed {
-			j.e.spec = Address{} // As it is there it is wrong, and deleting is tried again.
+		if j.e.kernel.placed {
+			j.e.kernel.spec = Address{} // Mark it as wrongly configured, so that deletion is retried.
 		} else {
 			j.e.unguarded(bad[j.target.link], now)
 		}
@@ -98,15 +98,14 @@ func (k *Keeper) withdraw(jobs []*job, bad map[int]error) {
 	k.wake()
 }
 
-// arm installs the guard entries of the jobs, with one call for each Holding, and
-// returns those whose entry is there. What the guard refuses one Holding does not hold up
-// another.
+// arm installs the guard entries of jobs, with one call per Holding, and returns the jobs that are
+// armed. A guard error for one Holding does not delay another.
 func (k *Keeper) arm(jobs []*job, now time.Duration) (armed []*job) {
 	armed = jobs
 	for _, h := range holdingsOf(jobs) {
 		var (
 			addrs, entries []netip.Addr
-			before         []netip.Addr // on a link that has been made anew since
+			before         []netip.Addr // entries for a link that has since been re-created
 		)
 		for _, j := range jobs {
 			have := k.loop.armed[j.e.addr()]
@@ -128,7 +127,7 @@ func (k *Keeper) arm(jobs []*job, now time.Duration) (armed []*job) {
 		}
 		h.setErr("guard", err)
 		k.mu.Lock()
-		// Also after an error: some may be there, and disarming is harmless.
+		// Record them even after an error: some may be armed, and disarming is harmless.
 		for i, addr := range addrs {
 			k.loop.armed[addr] = arming{h, entries[i], err == nil}
 		}
@@ -138,7 +137,7 @@ func (k *Keeper) arm(jobs []*job, now time.Duration) (armed []*job) {
 					return false
 				}
 				h.counters.AddFailures++
-				j.e.failed(fmt.Errorf("arm the guard: %w", err), now)
+				j.e.retry.failed(fmt.Errorf("arm the guard: %w", err), now)
 				j.e.setState(StateFailed, "the guard refuses it: "+err.Error(), now)
 				return true
 			})
@@ -149,8 +148,8 @@ func (k *Keeper) arm(jobs []*job, now time.Duration) (armed []*job) {
 	return armed
 }
 
-// guardForeign puts what someone else has configured under the guard and, where that
-// is to serve and the lease is valid, announces it.
+// guardForeign arms foreign copies. If a copy is to serve and the lease is valid, it also announces
+// the copy.
 func (k *Keeper) guardForeign(jobs []*job, now time.Duration) {
 	k.arm(jobs, now)
 	k.mu.Lock()
@@ -161,17 +160,17 @@ func (k *Keeper) guardForeign(jobs []*job, now time.Duration) {
 		switch {
 		case !armed && !j.step.borrow:
 			e.setState(StateForeign, fmt.Sprintf("%s is configured on %s by someone else: THIS NODE ANSWERS FOR IT WITHOUT OWNING IT, as the guard refuses it (%v); remove it: %s",
-				e.foreign, e.want.Link, e.lastErr, view{foreign: e.foreign, linkName: e.want.Link}.deletion()), now)
+				e.foreign.prefix, e.want.Link, e.retry.lastErr, view{foreign: e.foreign.prefix, linkName: e.want.Link}.deletion()), now)
 		case !armed:
 		case !j.step.borrow:
-			e.succeeded()
-			e.silent = true
-			e.h.log.Warn("someone else's copy of an address is kept silent", "vip", e.foreign, "link", e.want.Link)
+			e.retry.succeeded()
+			e.foreign.silent = true
+			e.h.log.Warn("foreign copy of an address is silenced by the guard", "vip", e.foreign.prefix, "link", e.want.Link)
 		case e.h.valid && e.h.gate.Valid(k.now()):
-			e.succeeded()
-			e.borrowed, e.silent, e.at, e.lost = true, true, j.target, false
-			e.setState(StateBorrowed, "", now) // the next look says more
-			e.h.log.Warn("someone else's copy of an address serves", "vip", e.foreign, "link", e.want.Link)
+			e.retry.succeeded()
+			e.kernel.borrowed, e.foreign.silent, e.kernel.at, e.lost.missing = true, true, j.target, false
+			e.setState(StateBorrowed, "", now) // the next pass fills in the reason
+			e.h.log.Warn("foreign copy of an address is used to serve it", "vip", e.foreign.prefix, "link", e.want.Link)
 			k.announce(e, now)
 		}
 	}
@@ -180,15 +179,13 @@ func (k *Keeper) guardForeign(jobs []*job, now time.Duration) {
 	}
 }
 
-// freeAfter is how long someone else's copy of an address stays in the guard after
-// the address was taken from the list of a node that does not own it: the owner may
-// not have heard of that yet.
+// freeAfter is how long a standby keeps a foreign copy armed after the address was removed from its
+// list. The owner may not have learned of the removal yet.
 const freeAfter = 5 * time.Second
 
-// disarm removes the guard entries of addresses that are neither owned nor on
-// their link any more, by whoever's hand: while something answers, the guard stays.
-// What is someone else's alone and not in the list any more is the operator's own
-// again. It returns when to try again, or never.
+// disarm removes the guard entries of addresses that are neither owned nor on their link. An entry
+// stays while any copy could answer. The exception is a foreign copy of an address that is no
+// longer listed, which belongs to the operator again. It returns when to try again, or never.
 func (k *Keeper) disarm(now time.Duration) time.Duration {
 	if len(k.loop.armed) == 0 {
 		return never
@@ -207,7 +204,7 @@ func (k *Keeper) disarm(now time.Duration) time.Duration {
 			if l := k.mirror.link(e.want.Link); l != nil {
 				on = len(l.addrs[e.ip()])
 			}
-			copied := k.mirror.has(e.copyAt.link, e.copyAt.prefix)
+			copied := k.mirror.has(e.foreign.at.link, e.foreign.at.prefix)
 			there := on > 0 || copied
 			if there && !e.listed && copied && on <= 1 {
 				free := e.unlistedAt + freeAfter
@@ -215,7 +212,7 @@ func (k *Keeper) disarm(now time.Duration) time.Duration {
 					next = min(next, free)
 				}
 			}
-			if h.wanted.Own && e.listed || e.placed || e.state == StateRemoving && e.lastErr != nil || there {
+			if h.wanted.Own && e.listed || e.kernel.placed || e.report.state == StateRemoving && e.retry.lastErr != nil || there {
 				keep[e.addr()] = true
 			}
 		}
@@ -245,15 +242,15 @@ func (k *Keeper) disarm(now time.Duration) time.Duration {
 			delete(k.loop.armed, addr)
 		}
 		k.mu.Unlock()
-		next = now // what was held by the guard alone is forgotten at the next look
+		next = now // the next pass forgets entries that only the guard held
 	}
 	return next
 }
 
-// unguarded says why someone else's copy of ip on the link is not to be put under the
-// guard, or "". The guard judges an address on whatever link it is, unless it is a
-// link-local one: what an operator has on another link, such as a load balancer's real
-// server on lo, would fall silent too. It is called with mu held.
+// unguarded returns why a foreign copy of ip on the link must not be armed, or "". The guard
+// filters an address on all links, unless it is link-local. Arming would therefore also silence the
+// operator's copy on another link, such as a load balancer's real server on lo. It is called with
+// mu held.
 func (k *Keeper) unguarded(l *mirrorLink, ip netip.Addr) string {
 	if k.cfg.Unguarded == nil {
 		return "no guard can silence it"

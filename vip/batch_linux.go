@@ -12,26 +12,26 @@ import (
 )
 
 const (
-	// maxBatch bounds the messages of one system call. The kernel answers each that
-	// fails, about 1 KiB of its memory, and changeBuffer has room for all.
+	// maxBatch limits the messages per system call. The kernel's reply to each failed message takes
+	// about 1 KiB, and changeBuffer has room for all of them.
 	maxBatch     = largestBatch
 	changeBuffer = 1 << 20
-	// answerTimeout bounds waiting for an answer that the kernel gives before the send
+	// answerTimeout limits the wait for a reply, which the kernel normally queues before the send
 	// returns.
 	answerTimeout = 5000 // ms
 )
 
-// errNoAnswer is for a change of which the kernel said neither that it worked nor
-// that it failed. Whoever tries again is told: the address exists, or is gone.
-var errNoAnswer = errors.New("the kernel's answer was lost")
+// errNoAnswer means that the result of a change is unknown. A retry reveals it, as ErrExists or
+// ErrGone.
+var errNoAnswer = errors.New("the kernel's reply was lost")
 
 // Change implements Host.
 func (h *Netlink) Change(changes []Change) []error {
 	promote := map[int]bool{}
 	for _, c := range changes {
 		if a := c.Address.Prefix; a.Addr().Is4() && !a.IsSingleIP() {
-			// The end of a primary address takes its secondaries along, which may be the
-			// operator's, unless promote_secondaries is set.
+			// Deleting a primary address also deletes its secondaries, which may be the operator's,
+			// unless promote_secondaries is set.
 			if c.Kind == DeleteAddress {
 				promote[c.Link] = true
 			} else if !c.Address.NoPrefixRoute {
@@ -68,9 +68,8 @@ func (h *Netlink) Change(changes []Change) []error {
 	return errs
 }
 
-// A changeSocket sends changes of addresses, many with one system call, and only
-// the last of them asks for an acknowledgement: the kernel answers a failure in any
-// case, and what it does not answer has worked.
+// A changeSocket sends many address changes in one system call. Only the last one asks for an
+// acknowledgement. The kernel always replies to a failure, so no reply means success.
 type changeSocket struct {
 	mu      sync.Mutex
 	s       *nl.NetlinkSocket
@@ -84,12 +83,11 @@ func openChangeSocket() (*changeSocket, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The kernel's own words about an error, without a copy of the request; old
-	// kernels have neither.
+	// Ask for the kernel's error text, without a copy of the request. Old kernels support neither.
 	_ = s.SetExtAck(true)
 	_ = unix.SetsockoptInt(s.GetFd(), unix.SOL_NETLINK, unix.NETLINK_CAP_ACK, 1)
-	// Forcing needs CAP_NET_ADMIN, as the changes do. With the usual buffer some
-	// answers of a batch that fails as a whole are lost, and it is tried again.
+	// Forcing the size needs CAP_NET_ADMIN, as the changes do. With the default buffer, some
+	// replies to a batch that fails as a whole are lost, and the batch is retried.
 	_ = s.SetReceiveBufferSize(changeBuffer, true)
 	return &changeSocket{s: s, answer: make([]byte, 64<<10)}, nil
 }
@@ -117,7 +115,7 @@ func (c *changeSocket) do(changes []Change) []error {
 	for !answered[n-1] {
 		size, err := c.receive(!lost)
 		if errors.Is(err, unix.ENOBUFS) {
-			lost = true // and go on reading: some answers are there
+			lost = true // keep reading: some replies did arrive
 			continue
 		}
 		if err != nil {
@@ -190,11 +188,11 @@ func fill(n int, err error) []error {
 	return errs
 }
 
-// An answerMessage is NLMSG_ERROR: what became of one message.
+// An answerMessage is an NLMSG_ERROR: the result of one request message.
 type answerMessage struct {
 	seq   uint32
 	errno unix.Errno // 0 for an acknowledgement
-	text  string     // the kernel's words, or empty
+	text  string     // the kernel's error text, or empty
 }
 
 // nextAnswer takes the next answer from a datagram, passing over other messages.
@@ -217,8 +215,8 @@ func nextAnswer(b []byte) (m answerMessage, rest []byte, ok bool) {
 	return m, nil, false
 }
 
-// answerText returns the kernel's words about an error. b begins with the request,
-// of which only the header is there if flags has NLM_F_CAPPED.
+// answerText returns the kernel's error text. b begins with the request, or only its header if
+// flags has NLM_F_CAPPED.
 func answerText(flags uint16, b []byte) string {
 	if flags&unix.NLM_F_ACK_TLVS == 0 || len(b) < unix.SizeofNlMsghdr {
 		return ""

@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// A lane is what one gap (garp_interval, gna_interval) is kept on: a link and a
-// family.
+// A lane is a link and an address family: the unit to which garp_interval and gna_interval apply.
 type lane struct {
 	link int
 	is6  bool
@@ -14,28 +13,27 @@ type lane struct {
 
 func laneOf(link int, addr netip.Addr) lane { return lane{link: link, is6: addr.Is6()} }
 
-// A burstQueue holds the announcements that are still to be sent, in the order in
-// which they go out: the first of every address before the second of any (round
-// robin), lanes taking turns, gaps kept per lane. It is pure: it takes now and
-// sends nothing.
+// A burstQueue holds the pending announcements in sending order. The first announcement of every
+// address precedes the second of any (round robin), lanes alternate, and each lane keeps its gap.
+// It is pure: it is given the time and sends nothing.
 type burstQueue[T comparable] struct {
 	lanes []*burstLane[T]
 	byKey map[lane]*burstLane[T]
-	items map[T]*burstItem[T] // those with some left
+	items map[T]*burstItem[T] // items with announcements left
 	turn  int
 }
 
 type burstLane[T comparable] struct {
 	fresh []*burstItem[T] // not announced yet in this burst
 	again []*burstItem[T]
-	live  int           // items of the two with some left
+	live  int           // items in fresh and again with announcements left
 	at    time.Duration // no frame before this instant
 }
 
 type burstItem[T comparable] struct {
 	x    T
 	gap  time.Duration
-	left int // 0 for one that was dropped and is passed over
+	left int // 0 for a dropped item, which is skipped
 	lane *burstLane[T]
 }
 
@@ -43,8 +41,8 @@ func newBurstQueue[T comparable]() *burstQueue[T] {
 	return &burstQueue[T]{byKey: map[lane]*burstLane[T]{}, items: map[T]*burstItem[T]{}}
 }
 
-// start asks for n announcements of x. An x that has some left already gets no
-// more than n in all, so that several reasons at once do not add up.
+// start requests n announcements of x. Pending announcements of x count towards n, so that
+// simultaneous requests do not add up.
 func (q *burstQueue[T]) start(l lane, x T, n int, gap time.Duration) {
 	if n <= 0 {
 		return
@@ -106,15 +104,14 @@ func (bl *burstLane[T]) take(freshOnly bool) *burstItem[T] {
 	return nil
 }
 
-// forget removes an item that is in no list, or is to be passed over.
+// forget removes an item, or marks it to be skipped if it is still in a list.
 func (q *burstQueue[T]) forget(it *burstItem[T]) {
 	it.left = 0
 	it.lane.live--
 	delete(q.items, it.x)
 }
 
-// pause keeps the lane silent until at and asks for x once more: the frame could
-// not be sent just now.
+// pause suspends the lane until at, and requeues the announcement of x that could not be sent.
 func (q *burstQueue[T]) pause(l lane, x T, gap, at time.Duration) {
 	n := 1
 	if it := q.items[x]; it != nil {

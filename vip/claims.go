@@ -10,18 +10,18 @@ import (
 	"golang.org/x/net/bpf"
 )
 
-// A Claim is a frame by which some machine says that an address is its own: an ARP
-// packet with the address as its sender's (RFC 5227 1.1), or a neighbour advertisement
-// for it. Someone who only asks whether the address is taken claims nothing.
+// A Claim is evidence of a possible address conflict: a frame in which a machine asserts that it
+// has an address. That is an ARP packet with the address as sender (RFC 5227 1.1), or a neighbour
+// advertisement for it. A probe for the address is not a claim.
 type Claim struct {
 	Addr netip.Addr
-	// MAC is the hardware address that the frame wants the neighbours to believe in.
+	// MAC is the hardware address that the frame asks the neighbours to use.
 	MAC net.HardwareAddr
-	// Link is the index of the interface that it came in on.
+	// Link is the index of the interface that received the frame.
 	Link int
 }
 
-// arpClaim returns what the ARP packet of a frame's payload claims.
+// arpClaim returns the claim in an ARP packet.
 func arpClaim(b []byte) (c Claim, ok bool) {
 	var p arp.Packet
 	if p.UnmarshalBinary(b) != nil || !isEthernetARP(p) || !p.SenderIP.Is4() || p.SenderIP.IsUnspecified() {
@@ -30,9 +30,9 @@ func arpClaim(b []byte) (c Claim, ok bool) {
 	return Claim{Addr: p.SenderIP, MAC: slices.Clone(p.SenderHardwareAddr)}, true
 }
 
-// naClaim returns what an ICMPv6 message claims that came with the hop limit. One
-// that names no hardware address leaves it to the frame, which a socket for messages
-// does not have: it changes nobody's mind who has another one (RFC 4861 7.2.5).
+// naClaim returns the claim in an ICMPv6 message that arrived with the given hop limit. It ignores
+// an advertisement without a link-layer address option. An ICMPv6 socket does not see the frame's
+// source, and such an advertisement does not replace a cached address (RFC 4861 7.2.5).
 func naClaim(icmp []byte, hopLimit int) (c Claim, ok bool) {
 	if hopLimit != ndHopLimit || len(icmp) < 2 || icmp[1] != 0 {
 		return c, false
@@ -53,12 +53,12 @@ func naClaim(icmp []byte, hopLimit int) (c Claim, ok bool) {
 	return c, false
 }
 
-// maxFiltered is the number of addresses that the kernel compares one by one; of more,
-// all ARP packets are read.
+// maxFiltered is the most addresses that the kernel filter compares. With more, it passes all ARP
+// packets.
 const maxFiltered = 1500
 
-// claimFilter is what the kernel passes to the socket that listens for ARP: what is
-// for this node's own LAN, with one of the addresses as its sender's.
+// claimFilter returns the filter of the ARP socket. It passes packets of this node's own LAN whose
+// sender is one of addrs.
 func claimFilter(addrs []netip.Addr) []bpf.RawInstruction {
 	const (
 		packetOtherHost = 3  // PACKET_OTHERHOST of packet(7)

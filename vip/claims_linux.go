@@ -21,9 +21,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Listening has to be cheap also where somebody floods the network with claims: after
-// claimBatch frames it pauses for claimPause, and the kernel drops what does not fit
-// into a small buffer.
+// Listening must stay cheap during a flood of claims. The reader pauses for claimPause after
+// claimBatch frames, and the kernel drops what does not fit into a small buffer.
 const (
 	claimBatch  = 32
 	claimPause  = 100 * time.Millisecond
@@ -32,9 +31,9 @@ const (
 	claimReopen = 5 * time.Second
 )
 
-// A ClaimListener hears who claims addresses in the network namespace that it runs
-// in. It uses one socket for ARP and one for neighbour discovery, neither bound to a
-// link, so that links may come and go; ordinary packets never reach them.
+// A ClaimListener detects address conflicts in its network namespace. It uses one socket for ARP
+// and one for neighbour discovery. Neither is bound to a link, so links may come and go. Ordinary
+// packets never reach these sockets.
 type ClaimListener struct {
 	log  *slog.Logger
 	sink func(Claim)
@@ -45,9 +44,8 @@ type ClaimListener struct {
 	nd    *ipv6.PacketConn // nil while closed
 }
 
-// NewClaimListener returns a listener for no address. sink is called for each claim
-// of an address that is listened for, by two goroutines, this node's own claims
-// included. logger may be nil.
+// NewClaimListener returns a listener that watches no address yet. Two goroutines call sink for
+// every claim of a watched address, including this node's own claims. logger may be nil.
 func NewClaimListener(logger *slog.Logger, sink func(Claim)) *ClaimListener {
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)
@@ -55,8 +53,7 @@ func NewClaimListener(logger *slog.Logger, sink func(Claim)) *ClaimListener {
 	return &ClaimListener{log: logger, sink: sink}
 }
 
-// Listen sets the addresses to listen for, in place of those before. It makes a few
-// system calls, and does not block.
+// Listen replaces the set of watched addresses. It makes a few system calls and does not block.
 func (l *ClaimListener) Listen(addrs []netip.Addr) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -67,7 +64,7 @@ func (l *ClaimListener) Listen(addrs []netip.Addr) {
 	l.filter()
 }
 
-// filter tells the kernel what to pass. It is called with mu held.
+// filter updates the kernel's socket filters. It is called with mu held.
 func (l *ClaimListener) filter() {
 	list, six := make([]netip.Addr, 0, len(l.addrs)), false
 	for a := range l.addrs {
@@ -98,7 +95,7 @@ func (l *ClaimListener) wants(a netip.Addr) bool {
 	return l.addrs[a]
 }
 
-// Run listens until ctx ends. What cannot be opened is tried again.
+// Run listens until ctx ends. It retries sockets that cannot be opened.
 func (l *ClaimListener) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	wg.Go(func() { l.keepReading(ctx, "ARP", l.readARP) })
@@ -115,7 +112,7 @@ func (l *ClaimListener) keepReading(ctx context.Context, what string, read func(
 		}
 		if text := err.Error(); text != told {
 			told = text
-			l.log.Warn("cannot hear who else claims the addresses by "+what, "reason", err)
+			l.log.Warn("cannot detect address conflicts from "+what, "reason", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -170,8 +167,8 @@ func (l *ClaimListener) readARP(ctx context.Context) error {
 	}
 }
 
-// receive waits for one frame and returns its length and the index of its link,
-// which packet.Conn does not tell.
+// receive waits for one frame and returns its length and its link index, which packet.Conn does not
+// report.
 func receive(raw syscall.RawConn, buf []byte) (n, link int, err error) {
 	var from unix.Sockaddr
 	var received error
@@ -183,7 +180,7 @@ func receive(raw syscall.RawConn, buf []byte) (n, link int, err error) {
 	case err != nil:
 		return 0, 0, err
 	case errors.Is(received, unix.ENETDOWN), errors.Is(received, unix.EINTR):
-		return 0, 0, nil // a link's trouble, not the socket's
+		return 0, 0, nil // a link failed; the socket is still usable
 	case received != nil:
 		return 0, 0, received
 	}
@@ -193,9 +190,8 @@ func receive(raw syscall.RawConn, buf []byte) (n, link int, err error) {
 	return n, link, nil
 }
 
-// readND reads neighbour advertisements until ctx ends or an error occurs, which it
-// returns. They come over a socket for ICMPv6 rather than one for frames, which would
-// look at each IPv6 packet of the machine.
+// readND reads neighbour advertisements until ctx ends or an error occurs, which it returns. It
+// uses an ICMPv6 socket, because a packet socket would inspect every IPv6 packet of the machine.
 func (l *ClaimListener) readND(ctx context.Context) error {
 	conn, err := net.ListenPacket("ip6:ipv6-icmp", "::")
 	if err != nil {
@@ -255,8 +251,8 @@ func pause(ctx context.Context) {
 	}
 }
 
-// BridgePort returns the name of the port behind which the bridge with the index
-// link has last seen mac, or "" if link is no bridge or it does not know.
+// BridgePort returns the name of the port on which the bridge with index link last saw mac. It
+// returns "" if link is not a bridge or does not know mac.
 func BridgePort(link int, mac net.HardwareAddr) string {
 	entries, err := netlink.NeighList(0, unix.AF_BRIDGE)
 	if err != nil {

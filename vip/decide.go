@@ -5,31 +5,30 @@ import (
 	"net/netip"
 )
 
-// A State says where an address stands on this node.
+// A State is the condition of an address on this node.
 type State int
 
-// The states of an address. Zero is the safe one: not on the kernel.
+// The states of an address. The zero value is the safe one: not in the kernel.
 const (
-	// StateAbsent: not on the kernel, and need not be.
+	// StateAbsent means that the address is not in the kernel and need not be.
 	StateAbsent State = iota
-	// StatePresent: on the kernel by our hand.
+	// StatePresent means that the Keeper has added the address.
 	StatePresent
-	// StateWaiting: owned, but the gate is not valid, or the guard is not attached to
-	// the link, so nothing is touched.
+	// StateWaiting means that the address is owned, but the gate is not valid or the guard is not
+	// attached to the link. The Keeper changes nothing.
 	StateWaiting
-	// StateNoLink: owned, but the link does not exist or, for IPv6, is down.
+	// StateNoLink means that the address is owned, but its link is missing or, for IPv6, down.
 	StateNoLink
-	// StateForeign: configured on this link by someone else, and left alone: while not
-	// owned, and while owned where it cannot serve (see StateBorrowed).
+	// StateForeign means that other software has configured the address on this link, and the
+	// Keeper leaves that copy in place. The address is not owned, or the copy cannot serve.
 	StateForeign
-	// StateBorrowed: owned, and configured on this link by someone else. That copy is
-	// the service: it is guarded and announced as our own would be, and stays when the
-	// address is given up, silenced by the guard.
+	// StateBorrowed means that the address is owned and a foreign copy serves it. The copy is
+	// guarded and announced like the Keeper's own. It stays after a release, silenced by the guard.
 	StateBorrowed
-	// StateFailed: owned, but adding it fails; it is tried again.
+	// StateFailed means that the address is owned but cannot be added. The Keeper retries.
 	StateFailed
-	// StateRemoving: still on the kernel where it must not be, since it is not owned
-	// or has to be elsewhere; removing is tried again. The most serious state there is.
+	// StateRemoving means that the address is still in the kernel although it is not owned or
+	// belongs elsewhere. The Keeper retries the deletion. This is the most serious state.
 	StateRemoving
 )
 
@@ -42,60 +41,60 @@ func (s State) String() string {
 	return stateNames[s]
 }
 
-// A place is one address on one link of the kernel.
-type place struct {
+// A linkAddr is one address on one link in the kernel.
+type linkAddr struct {
 	link   int
 	prefix netip.Prefix
 }
 
-// A view is all that matters for one wanted address at one instant.
+// A view is the input of decide for one wanted address at one instant.
 type view struct {
 	own  bool // the group is owned and the address is in its list
 	gate bool // the gate is valid
 	is6  bool
-	// linkName, link: link is nil if it does not exist.
+	// link is nil if the interface linkName does not exist.
 	linkName string
 	link     *Link
-	// ours are the places of this IP that are provably ours, foreign another's
-	// address with this IP on the wanted link (invalid if there is none).
-	ours    []place
+	// ours are the copies of this IP that are provably ours. foreign is another program's copy on
+	// the wanted link, or invalid.
+	ours    []linkAddr
 	foreign netip.Prefix
-	// unguarded says why the foreign address cannot be put under the guard, mute why the
-	// kernel does not answer for it; both are empty if there is nothing to say.
+	// unguarded is why the foreign copy cannot be armed, and mute is why the kernel does not answer
+	// for it. Each is empty if it does not apply.
 	unguarded, mute string
-	// target is where and with which length the address has to be; put says that it
-	// was put there in this process's life, as now wanted.
-	target place
+	// target is the wanted link and prefix. put means that this process added the address there, as
+	// it is wanted now.
+	target linkAddr
 	put    bool
-	// changed: the address at target was put there, but is now wanted with another
-	// label, scope or broadcast address, which the kernel cannot change in place.
+	// changed means that the address at target is now wanted with another label, scope or broadcast
+	// address, which the kernel cannot change in place.
 	changed bool
-	// reform: it was put on the link in this process's life as now wanted, but in
-	// another form than what covers it now asks for.
+	// reform means that this process added the address as wanted, but the link's own addresses now
+	// call for another form (see kernelForm).
 	reform bool
-	// behind: someone else's address was put on the link after ours, and ours would be
-	// the source of traffic that is the machine's own.
+	// behind means that a foreign address was added to the link after ours, so ours would be the
+	// source of the machine's own traffic.
 	behind bool
 }
 
-// deletion is the command that removes the foreign address.
+// deletion returns the command that removes the foreign copy.
 func (v view) deletion() string {
 	return fmt.Sprintf("ip address del %s dev %s", v.foreign, v.linkName)
 }
 
 // A step is what to do about one address.
 type step struct {
-	remove  []place // first
-	add     bool    // the address is not there
-	adopt   bool    // the address is there and ours, but is to be written anew
-	requeue bool    // the address is there, and is to stand behind the others of the link
-	guard   bool    // a foreign address is there and has to be in the guard
-	borrow  bool    // it is to serve; guard is set too
-	state   State   // as it is before the step is done
-	why     string  // for the operator; empty if all is well
+	remove  []linkAddr // first
+	add     bool       // the address is not there
+	adopt   bool       // the address is there and ours, but must be rewritten
+	requeue bool       // the address must move behind the link's other addresses
+	guard   bool       // a foreign copy must be armed
+	borrow  bool       // the foreign copy is to serve; guard is set too
+	state   State      // the state before the step is performed
+	why     string     // for the operator; empty if all is well
 }
 
-// decide is the whole policy of what to put on and take off the kernel.
+// decide is the whole policy for adding and removing an address.
 func decide(v view) step {
 	if !v.own {
 		s := step{remove: v.ours}
@@ -104,7 +103,7 @@ func decide(v view) step {
 			s.state = StateRemoving
 		case v.foreign.IsValid() && v.unguarded == "":
 			s.state, s.guard = StateForeign, true
-			s.why = fmt.Sprintf("%s is configured on %s by someone else; the guard keeps it silent while this node does not own it; to be rid of it: %s",
+			s.why = fmt.Sprintf("%s is configured on %s by someone else; the guard silences it while this node is not the owner; to remove it: %s",
 				v.foreign, v.linkName, v.deletion())
 		case v.foreign.IsValid():
 			s.state = StateForeign
@@ -114,7 +113,7 @@ func decide(v view) step {
 		return s
 	}
 	atTarget := false
-	var stray []place
+	var stray []linkAddr
 	for _, p := range v.ours {
 		if v.link != nil && p == v.target && !v.changed {
 			atTarget = true
@@ -124,8 +123,8 @@ func decide(v view) step {
 	}
 	switch {
 	case !v.gate:
-		// A lease that has lapsed is not a reason to take the address off, only to
-		// leave everything alone; the owner of the gate decides about ownership.
+		// An expired lease is no reason to remove the address, only to change nothing. The gate's
+		// owner decides about ownership.
 		if atTarget && v.put || v.reform {
 			return step{state: StatePresent, why: "the lease is not valid"}
 		}
@@ -133,8 +132,8 @@ func decide(v view) step {
 	case v.link == nil:
 		return step{remove: stray, state: StateNoLink, why: "interface " + v.linkName + " does not exist"}
 	case !atTarget && v.reform && !v.is6:
-		// The new form stands beside the old one, which goes at the next look, so that
-		// the address is there all the time.
+		// Add the new form beside the old one, which the next pass removes, so that the address is
+		// never absent.
 		return step{add: true, state: StatePresent}
 	case !atTarget && v.foreign.IsValid() && v.unguarded != "":
 		return step{remove: stray, state: StateForeign,
@@ -144,13 +143,13 @@ func decide(v view) step {
 			why: fmt.Sprintf("%s is already configured on %s by someone else, and %s; remove it: %s", v.foreign, v.linkName, v.mute, v.deletion())}
 	case !atTarget && v.foreign.IsValid() && len(stray) == 0:
 		return step{guard: true, borrow: true, state: StateBorrowed,
-			why: fmt.Sprintf("%s is configured on %s by someone else; it serves, and will stay, silent, when this node gives the address up", v.foreign, v.linkName)}
+			why: fmt.Sprintf("%s is configured on %s by someone else; that copy serves the address, and stays in place, silenced, when this node releases it", v.foreign, v.linkName)}
 	case !atTarget && v.is6 && !v.link.Up:
-		// The kernel takes it, but with a lifetime it gets no local route when the link
-		// comes up, and would not answer.
+		// The kernel accepts the address on a link that is down. But an address with a lifetime
+		// then gets no local route when the link comes up, and would not answer.
 		return step{remove: stray, state: StateNoLink, why: "interface " + v.linkName + " is down"}
 	case len(stray) > 0:
-		// One thing at a time: the next look decides about the target.
+		// One change at a time: the next pass handles the target.
 		if atTarget && v.put {
 			return step{remove: stray, state: StatePresent}
 		}
@@ -163,7 +162,7 @@ func decide(v view) step {
 		return step{requeue: true, state: StatePresent}
 	case v.foreign.IsValid():
 		return step{state: StatePresent,
-			why: fmt.Sprintf("%s was configured on %s by someone else as well: it will stay when this node gives the address up", v.foreign, v.linkName)}
+			why: fmt.Sprintf("%s was also configured on %s by someone else; that copy stays in place when this node releases the address", v.foreign, v.linkName)}
 	}
 	return step{state: StatePresent}
 }

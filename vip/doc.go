@@ -1,10 +1,16 @@
-// Package vip makes the kernel match the wanted virtual addresses of an
-// ownership group and announces them. It is the only package that puts an
-// address on an interface, and the only one that opens route and packet sockets
-// for that. It knows nothing about Raft: it is told what to own (Keeper.Set) and
-// until when (Gate).
+// Package vip adds virtual IP addresses to Linux interfaces, announces them with gratuitous ARP and
+// neighbour advertisements, and removes them again. It knows nothing about Raft. The caller says
+// which addresses to own and until when.
 //
-// Instants are time.Duration since boot, CLOCK_BOOTTIME (package
-// internal/sys/boottime); tests give another clock. DESIGN.md says what is
-// load-bearing and why.
+// A [Keeper] is the address reconciler: one loop that makes the kernel match the wanted state. A
+// [Holding] is one set of addresses in a Keeper, and [Holding.Set] gives it a wanted state. Each
+// Holding has a [Gate], which carries its lease deadline. The Keeper adds and announces addresses
+// only while the gate is valid. A [Guard], implemented by package vip/guard, makes the kernel
+// enforce the same deadline even if the process hangs.
+//
+// A foreign copy is a listed address that other software has configured on the same interface. The
+// Keeper never deletes one.
+//
+// Instants are durations since boot on CLOCK_BOOTTIME. Package viptest has a fake [Host], Guard and
+// [Announcer] for tests. DESIGN.md explains the invariants.
 package vip

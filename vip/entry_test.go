@@ -15,7 +15,7 @@ func TestNewAddressIsNew(t *testing.T) {
 	h.wanted.Addresses = append(h.wanted.Addresses, Address{Prefix: netip.MustParsePrefix("10.0.0.2/24"), Link: "eth0"})
 	h.listEntries(9 * time.Second)
 	for i, want := range []time.Duration{5 * time.Second, 9 * time.Second} {
-		if got := h.entries[i].since; got != want {
+		if got := h.entries[i].report.since; got != want {
 			t.Errorf("%v is absent since %v, want %v", h.entries[i].want.Prefix, got, want)
 		}
 	}

@@ -26,8 +26,8 @@ func gratuitousARP(mac net.HardwareAddr, addr netip.Addr) ([]byte, error) {
 	return arpRequest(mac, addr, ethernet.Broadcast, addr)
 }
 
-// arpProbe returns the frame that asks whether someone has addr (RFC 5227 2.1.1):
-// sender protocol address 0.0.0.0, so that nobody's cache is changed.
+// arpProbe returns the frame that asks whether addr is in use (RFC 5227 2.1.1). Its sender protocol
+// address is 0.0.0.0, so it changes no ARP cache.
 func arpProbe(mac net.HardwareAddr, addr netip.Addr) ([]byte, error) {
 	return arpRequest(mac, netip.IPv4Unspecified(), make(net.HardwareAddr, 6), addr)
 }
@@ -67,10 +67,9 @@ func dadSolicit(mac net.HardwareAddr, addr netip.Addr) ([]byte, error) {
 	return icmp6Frame(mac, netip.IPv6Unspecified(), group, &ndp.NeighborSolicitation{TargetAddress: addr})
 }
 
-// icmp6Frame returns the frame that carries m to the multicast group. The IPv6
-// header is written here: golang.org/x/net/ipv6 only reads them, and ndp.Conn,
-// which leaves it to the kernel, needs a socket for each source address, and that
-// only once the address is there.
+// icmp6Frame returns the frame that carries m to the multicast group. It writes the IPv6 header
+// itself. golang.org/x/net/ipv6 only parses headers, and ndp.Conn needs a socket per source
+// address, which can be opened only after the address is added.
 func icmp6Frame(mac net.HardwareAddr, src, group netip.Addr, m ndp.Message) ([]byte, error) {
 	icmp, err := ndp.MarshalMessageChecksum(m, src, group)
 	if err != nil {
@@ -94,7 +93,7 @@ func etherFrame(to, from net.HardwareAddr, etherType ethernet.EtherType, payload
 	if err != nil {
 		return nil, err
 	}
-	// It has been padded to Ethernet's least length, which is the driver's business.
+	// Remove the padding to Ethernet's minimum length, which is the driver's job.
 	return b[:etherLen+len(payload)], nil
 }
 

@@ -7,30 +7,30 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
-// A Gate is the single writer of one group's guard deadline. All stores happen
-// under one mutex and belong to one opening, so that a renewal that was
-// calculated before Shut and arrives after it changes nothing.
+// A Gate is the single writer of one group's guard deadline. Every store happens under one mutex
+// and belongs to one opening, so a renewal that was calculated before Shut and arrives after it has
+// no effect.
 //
-// A term names one period of ownership. The Raft term is enough as long as
-// evidence gathered before a Shut still counts after the next Open of the same
-// term; a caller that gives voters their promise back while it stays leader must
-// use a counter that also grows with each release.
+// A term identifies one period of ownership. The Raft term is enough if acknowledgements received
+// before a Shut are still valid after the next Open of the same term. A caller that releases the
+// voters from their promise while it stays leader must use a counter that also grows with each
+// release.
 type Gate struct {
 	guard Guard
 	group uint32
 	now   func() time.Duration
 
 	mu       sync.Mutex
-	valid    func() // called when the gate turns valid, with mu held; nil for nobody
+	valid    func() // called with mu held when the gate turns valid; may be nil
 	open     bool
-	ended    bool          // for good: the number may be another gate's
+	ended    bool          // shut permanently; another gate may have its number
 	term     uint64        // highest term opened
 	deadline time.Duration // as stored in the guard
 	openings uint64        // times the gate turned from not valid to valid
 }
 
-// NewGate returns a shut gate of the group and stores its deadline 0. A nil guard
-// means NoGuard, a nil clock means boottime.Now.
+// NewGate returns a shut gate for the group and sets the group's deadline to 0. A nil guard means
+// NoGuard. A nil clock means CLOCK_BOOTTIME.
 func NewGate(guard Guard, group uint32, now func() time.Duration) *Gate {
 	if guard == nil {
 		guard = NoGuard{}
@@ -45,15 +45,15 @@ func NewGate(guard Guard, group uint32, now func() time.Duration) *Gate {
 // Group returns the group's number in the guard.
 func (g *Gate) Group() uint32 { return g.group }
 
-// onValid has f, which may not block, called each time the gate turns valid.
+// onValid registers f to be called whenever the gate turns valid. f must not block.
 func (g *Gate) onValid(f func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.valid = f
 }
 
-// end shuts the gate for good. Nothing that comes later touches the group's deadline:
-// its number may be another gate's by then.
+// end shuts the gate permanently. Later calls do not touch the group's deadline, because another
+// gate may have its number by then.
 func (g *Gate) end() {
 	g.mu.Lock()
 	g.open = false
@@ -63,9 +63,9 @@ func (g *Gate) end() {
 	g.guard.Settle(g.group)
 }
 
-// Open permits renewals of this term. The deadline stays 0, and the gate not
-// valid, until the first Renew. Open of the term that is open already changes
-// nothing; a term lower than one opened before is refused and false returned.
+// Open permits renewals for this term. The deadline stays 0, and the gate invalid, until the first
+// Renew. Opening the term that is already open changes nothing. Open returns false for a term lower
+// than an earlier one, and after the gate's Holding is closed.
 func (g *Gate) Open(term uint64) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -75,16 +75,17 @@ func (g *Gate) Open(term uint64) bool {
 	if g.open && term == g.term {
 		return true
 	}
-	// A new term starts from nothing: the old one's deadline is not its evidence.
+	// A new term must not inherit the previous term's deadline.
 	g.store(0)
 	g.open, g.term = true, term
 	return true
 }
 
-// Renew moves the deadline to until. It is ignored unless the gate is open for
-// exactly this term, and if it would move the deadline back. until is evidence
-// plus lease length, never now plus lease length: a thawed process so stores an
-// instant that has passed. It reports whether the deadline was stored.
+// Renew moves the deadline forward to until and reports whether it did. It does nothing unless the
+// gate is open for exactly this term.
+//
+// until must be the send time of the acknowledged heartbeat plus the lease length, never the
+// current time plus the lease length. A process that was paused then stores a time in the past.
 func (g *Gate) Renew(term uint64, until time.Duration) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -103,13 +104,13 @@ func (g *Gate) Renew(term uint64, until time.Duration) bool {
 	return true
 }
 
-// Shut has the kernel shut before it returns. Nothing opens the gate before the
-// next Open.
+// Shut silences the addresses and returns when the kernel has complied. The gate stays shut until
+// the next Open.
 func (g *Gate) Shut() { ShutAll(g) }
 
-// ShutAll shuts gates at the same time. It waits for the kernel, if the guard has
-// to, only when all deadlines are stored, and never longer than until the latest of
-// them. A gate that somebody else has just shut is waited for, too.
+// ShutAll shuts several gates together. It stores all deadlines first and then waits for the
+// kernel, if the guard needs that, at most until the latest lease expires. It also waits for a gate
+// that another goroutine has just shut.
 func ShutAll(gates ...*Gate) {
 	for _, g := range gates {
 		g.mu.Lock()
@@ -117,14 +118,14 @@ func ShutAll(gates ...*Gate) {
 		g.store(0)
 		g.mu.Unlock()
 	}
-	// Not under the mutex: whether the gate is valid is asked meanwhile.
+	// Wait without the mutex, so that Valid does not block meanwhile.
 	for _, g := range gates {
 		g.guard.Settle(g.group)
 	}
 }
 
-// Settle returns when the kernel obeys what was stored last: a gate that somebody
-// else has just shut is silent then.
+// Settle returns when the kernel enforces the last stored deadline. If another goroutine has just
+// shut the gate, the addresses are silent by then.
 func (g *Gate) Settle() { g.guard.Settle(g.group) }
 
 // Valid reports whether the group may answer and announce at now.
@@ -134,7 +135,7 @@ func (g *Gate) Valid(now time.Duration) bool {
 	return g.open && g.deadline > now
 }
 
-// Deadline returns the stored deadline; 0 is shut.
+// Deadline returns the stored deadline; 0 means shut.
 func (g *Gate) Deadline() time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -158,8 +159,8 @@ func (g *Gate) Lease() (term uint64, until time.Duration) {
 	return g.term, g.deadline
 }
 
-// state returns Valid(now) and the number of times the gate has turned valid. A
-// changed number means that the gate was not valid for a while: a doubt.
+// state returns Valid(now) and how often the gate has turned valid. A changed count means that the
+// gate was invalid for a while, so the addresses must be announced again.
 func (g *Gate) state(now time.Duration) (valid bool, openings uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -5,38 +5,38 @@ import (
 	"time"
 )
 
-// A Guard is the kernel-enforced lease: while now is not before the deadline of
-// an address's group, the kernel neither answers for the address nor lets a frame
-// out that claims it, whatever this process does. Package vip/guard has the
-// implementations.
+// A Guard makes the kernel enforce leases. From the deadline of an address's group on, the kernel
+// neither answers for the address nor sends a frame that claims it, whatever this process does.
+// Package vip/guard implements it.
 //
-// An IPv6 link-local address is another one on each link: its zone is the link's index.
+// An IPv6 link-local address has its link's index as the zone, because it is a different address on
+// each link.
 type Guard interface {
-	// Arm installs entries for addrs. The deadline of the group is left as it is;
-	// a group never used before is shut. Arming twice is no error.
+	// Arm installs entries for addrs without changing the group's deadline. A new group is shut.
+	// Arming an address twice is allowed.
 	Arm(group uint32, addrs []netip.Addr) error
-	// Disarm removes the entries of addrs. An address that is not armed is no error.
+	// Disarm removes the entries of addrs. It ignores addresses that are not armed.
 	Disarm(group uint32, addrs []netip.Addr) error
-	// Move puts addrs, armed for one group, under another one's deadline: for each there
-	// is no moment in which it is under neither. One that is not armed is an error. After
-	// an error some may have been moved, and none is without a guard.
+	// Move transfers armed addresses to another group's deadline. Each address is under one of the
+	// two deadlines at all times. An address that is not armed is an error. After an error, some
+	// addresses may have moved, but none is unguarded.
 	Move(from, to uint32, addrs []netip.Addr) error
-	// SetDeadline stores the instant at which the group falls silent; 0 is shut. It
-	// must never block.
+	// SetDeadline stores the instant at which the group goes silent; 0 means shut. It must never
+	// block.
 	SetDeadline(group uint32, sinceBoot time.Duration)
-	// Settle returns when the kernel obeys the deadline stored last: after a 0 it is
-	// silent. It may wait, but never longer than until the latest deadline stored.
+	// Settle returns when the kernel enforces the last stored deadline. It may wait, but at most
+	// until the latest deadline ever stored.
 	Settle(group uint32)
-	// Hold returns those of the links, by index, where the kernel would not judge
-	// frames now, and why; no address may be put there. Of the others the guard is not
-	// taken off until release is called.
+	// Hold returns the links, by index, on which the kernel would not filter frames now, with the
+	// reason. No address may be added to those. The guard stays attached to the other links until
+	// release is called.
 	Hold(links []int) (bad map[int]error, release func())
-	// Attached asks the kernel again what Hold did.
+	// Attached repeats the check of Hold, without holding anything.
 	Attached(links []int) (bad map[int]error)
 }
 
-// NoGuard is the Guard of a node without one (guard off, or address lifetime
-// alone): nothing is enforced by the kernel.
+// NoGuard is a Guard that enforces nothing. It is for nodes whose guard is off, or is only the
+// address lifetime.
 type NoGuard struct{}
 
 // Arm does nothing.
@@ -54,8 +54,8 @@ func (NoGuard) SetDeadline(uint32, time.Duration) {}
 // Settle does nothing.
 func (NoGuard) Settle(uint32) {}
 
-// Hold finds every link as good.
+// Hold accepts every link.
 func (NoGuard) Hold([]int) (map[int]error, func()) { return nil, func() {} }
 
-// Attached finds every link as good.
+// Attached accepts every link.
 func (NoGuard) Attached([]int) map[int]error { return nil }

@@ -13,44 +13,43 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
-// A Hearer tells on which links another machine has been heard since the link last
-// began to run. A port of a switch that does not forward yet (spanning tree: up to 30 s)
-// swallows what is sent, and nothing is heard on it.
+// A Hearer detects link traffic: it reports whether a frame of another machine has arrived since a
+// link last started running. A switch port that is not forwarding yet (up to 30 s with spanning
+// tree) drops announcements, and no traffic arrives on it.
 type Hearer interface {
-	// Heard reports whether that is so. It is true for a link that nobody listens on.
+	// Heard reports whether traffic has arrived on the link. It is true for an unwatched link.
 	Heard(link int) bool
-	// Forget says that the link has just begun to run. It may not wait for anything.
+	// Forget records that the link has just started running. It must not block.
 	Forget(link int)
-	// Tell has f called, from any goroutine, each time something is heard on a link for
-	// the first time.
+	// Tell registers f to be called, from any goroutine, when the first traffic arrives on a link.
 	Tell(f func(link int))
 }
 
-// Settle is how long a link may be silent after it has begun to run before that is
-// taken for how it is: longer than a spanning tree takes by default.
+// Settle is how long a link may stay without traffic after it starts running before that counts as
+// normal. It is longer than spanning tree takes with default settings.
 const Settle = 40 * time.Second
 
-// Hearing is the Hearer of this network namespace. It listens on the links that Follow
-// names, and only until something is heard there.
+// Hearing is link traffic detection for this network namespace; it implements Hearer. It listens on
+// the links given to Follow, each only until traffic arrives.
 type Hearing struct {
 	log    *slog.Logger
 	now    func() time.Duration
 	listen func(ctx context.Context, l Link, ask netip.Addr) error
 
-	mu     sync.Mutex
-	ask    map[string]netip.Addr // followed links by name
-	links  map[int]*heardLink
-	tell   []func(int)
-	change chan struct{}
+	mu        sync.Mutex
+	ask       map[string]netip.Addr // followed links by name
+	links     map[int]*heardLink
+	callbacks []func(int)
+	change    chan struct{}
 }
 
 var _ Hearer = (*Hearing)(nil)
 
 type heardLink struct {
 	Link
-	since time.Duration // it began to run
+	since time.Duration // when the link started running
 	heard bool
-	stop  context.CancelFunc // of the listener; nil if there is none
+	stop  context.CancelFunc // stops the listener; nil if there is none
 }
 
 // NewHearing returns a Hearing that follows no link. log may be nil.
@@ -61,8 +60,9 @@ func NewHearing(log *slog.Logger) *Hearing {
 	return &Hearing{log: log, now: boottime.Now, listen: listenOnce, links: map[int]*heardLink{}, change: make(chan struct{}, 1)}
 }
 
-// Follow sets the links to listen on, by name, each with an address to ask for, as
-// its owner answers; an invalid one where nothing is to be sent. It never blocks.
+// Follow sets the links to listen on, by name. Each has an address to probe for, so that the
+// address's owner replies even on a quiet network. An invalid address means no probes. Follow never
+// blocks.
 func (h *Hearing) Follow(ask map[string]netip.Addr) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -106,12 +106,12 @@ func (h *Hearing) Forget(link int) {
 func (h *Hearing) Tell(f func(int)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.tell = append(h.tell, f)
+	h.callbacks = append(h.callbacks, f)
 }
 
-// Settling says which of the links that are asked on have begun to run less than
-// Settle ago and are silent yet, or "". One that does not run counts: whoever asks may
-// have heard already that it has come up.
+// Settling describes the probed links that started running less than Settle ago and have no traffic
+// yet, or returns "". A link that is not running counts too, because the caller may already know
+// that it has come up.
 func (h *Hearing) Settling() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -129,7 +129,7 @@ func (h *Hearing) Settling() string {
 		return ""
 	}
 	slices.Sort(names)
-	return "has heard nobody yet on " + strings.Join(names, ", ") + ", which has just come up"
+	return "has seen no traffic yet on " + strings.Join(names, ", ") + ", which has just come up"
 }
 
 // Run listens until ctx ends.
@@ -142,7 +142,7 @@ func (h *Hearing) Run(ctx context.Context, host Host) error {
 	all.Go(func() {
 		for ctx.Err() == nil {
 			if err := host.Watch(ctx, h.observe); err != nil {
-				h.log.Error("watching links fails", "reason", err)
+				h.log.Error("cannot watch the interfaces for traffic detection", "reason", err)
 			}
 			select {
 			case <-ctx.Done():
@@ -173,7 +173,7 @@ func (h *Hearing) Run(ctx context.Context, host Host) error {
 	}
 }
 
-// observe takes over one event of the kernel.
+// observe applies one kernel event.
 func (h *Hearing) observe(ev Event) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -224,7 +224,7 @@ func (h *Hearing) set(n Link) {
 	l.Link = n
 }
 
-// hear listens on one link until something is heard or ctx ends.
+// hear listens on one link until traffic arrives or ctx ends.
 func (h *Hearing) hear(ctx context.Context, link Link, ask netip.Addr) {
 	for told := false; ; {
 		err := h.listen(ctx, link, ask)
@@ -253,7 +253,7 @@ func (h *Hearing) hear(ctx context.Context, link Link, ask netip.Addr) {
 	l.heard = true
 	l.stop()
 	l.stop = nil
-	tell := slices.Clone(h.tell)
+	tell := slices.Clone(h.callbacks)
 	h.mu.Unlock()
 	h.log.Debug("another machine is heard", "link", link.Name)
 	for _, f := range tell {

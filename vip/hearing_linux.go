@@ -15,13 +15,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// askEvery is the time between two questions while nothing is heard.
+// askEvery is the interval between probes while no traffic arrives.
 const askEvery = time.Second
 
-// listenOnce returns nil as soon as a frame of another machine has come in, and asks
-// for an address meanwhile, as a prober does: nobody's caches are changed. What a
-// switch says of itself (BPDUs, LLDP, IGMP and MLD queries) is not heard, as it comes
-// through ports that do not forward.
+// listenOnce returns nil as soon as a frame of another machine arrives. Meanwhile it probes for the
+// address ask, which changes no neighbour cache. It ignores a switch's own frames (BPDUs, LLDP,
+// IGMP and MLD queries), because those also arrive on ports that do not forward.
 func listenOnce(ctx context.Context, l Link, ask netip.Addr) error {
 	filter, err := bpf.Assemble(fromOthers(l.MAC))
 	if err != nil {
@@ -49,7 +48,7 @@ func listenOnce(ctx context.Context, l Link, ask netip.Addr) error {
 	}
 	buf := make([]byte, 64)
 	for {
-		if question != nil { // one that cannot be sent is one without answer
+		if question != nil { // a send error counts as no reply
 			_, _ = conn.WriteTo(question, &packet.Addr{HardwareAddr: question[:6]})
 		}
 		if err := conn.SetReadDeadline(time.Now().Add(askEvery)); err != nil {
@@ -70,9 +69,8 @@ func listenOnce(ctx context.Context, l Link, ask netip.Addr) error {
 	}
 }
 
-// fromOthers accepts ARP, and IPv4 and IPv6 that are no multicast other than neighbour
-// discovery, in frames without a VLAN tag that came in from another hardware address
-// than mac.
+// fromOthers returns a filter for incoming untagged frames from a MAC address other than mac. It
+// accepts ARP, neighbour discovery, and IPv4 and IPv6 packets that are not multicast.
 func fromOthers(mac net.HardwareAddr) []bpf.Instruction {
 	const reject = 255
 	p := []bpf.Instruction{

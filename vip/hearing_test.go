@@ -110,7 +110,7 @@ func TestHearing(t *testing.T) {
 			}
 			told = nil
 		}
-		const up0 = "has heard nobody yet on eth0, which has just come up"
+		const up0 = "has seen no traffic yet on eth0, which has just come up"
 
 		sink(Event{Kind: Snapshot, Links: []Link{link(0, true), link(1, true), {Index: 2, Name: "tun0", Up: true, Running: true}}})
 		expect(nil, map[int]bool{0: true, 1: true, 2: true, 9: true}, "") // nobody asks

@@ -11,55 +11,54 @@ import (
 	"time"
 )
 
-// A Holding is the addresses beneath one gate: those of an ownership group, or of a
-// virtual router beneath it. Several are independent of each other, but for an address
-// that more than one of them lists: one has it at a time (see Set).
+// A Holding is an address set under one gate: the addresses of an ownership group, or of one of its
+// virtual routers. Holdings are independent, except that an address listed by several belongs to
+// one at a time (see Set).
 type Holding struct {
 	k     *Keeper
 	gate  *Gate
 	log   *slog.Logger
-	order int // of Hold
-	// tells is another one whose Changed tells of this one's changes as well, or nil.
-	tells *Holding
+	order int // position in the order of creation
+	// parent is the Holding whose Changed also signals this one's changes, or nil.
+	parent *Holding
 
-	// What follows is written with k.mu held.
+	// The following fields are written with k.mu held.
 	wanted   Wanted
 	seq      uint64 // calls of Set so far
-	applied  uint64 // the seq that the loop has looked at last
+	applied  uint64 // the latest seq that the loop has processed
 	ended    bool   // Close was called
-	gone     bool   // and nothing is left
+	gone     bool   // closed, and nothing is left
 	entries  []*entry
 	byKey    map[key]*entry // wanted ones in order, then others still held
-	given    []*entry       // those that another Holding has now, and may have to delete
+	given    []*entry       // entries moved to another Holding, which may have to delete them
 	again    string         // reason to announce everything again, or empty
-	counter  burst          // asked for by Counter
+	counter  burst          // requested by Counter
 	errs     map[string]error
 	changed  chan struct{}
 	counters Counters
 
-	// What follows belongs to the Run goroutine.
-	followed uint64 // the seq whose list the entries follow
-	own      bool   // as looked at last
-	valid    bool   // it owns, and its gate was valid
+	// The following fields belong to the Run goroutine.
+	followed uint64 // the seq whose list the entries reflect
+	own      bool   // wanted.Own as of the last pass
+	valid    bool   // owned, and the gate was valid in the last pass
 	opened   uint64 // how often the gate had turned valid
 	openings uint64 // the same, as of the last announcement of everything
 	term     uint64
 	lifeAt   time.Duration // next refresh of lifetimes, 0 for none
 }
 
-// Hold returns a new Holding, which wants nothing, beneath a gate that no other has. It
-// may be called at any time.
+// Hold returns a new, empty Holding under gate, which no other Holding may use. It may be called at
+// any time.
 func (k *Keeper) Hold(gate *Gate) *Holding { return k.hold(gate, nil) }
 
-// Beside is Hold for addresses whose changes h tells, too: its Changed is closed for
-// those of either.
+// Beside is like Hold, but h.Changed also signals the changes of the new Holding.
 func (h *Holding) Beside(gate *Gate) *Holding { return h.k.hold(gate, h) }
 
-func (k *Keeper) hold(gate *Gate, tells *Holding) *Holding {
+func (k *Keeper) hold(gate *Gate, parent *Holding) *Holding {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	h := &Holding{
-		k: k, gate: gate, log: k.log.With("group", gate.group), order: k.held, tells: tells,
+		k: k, gate: gate, log: k.log.With("group", gate.group), order: k.held, parent: parent,
 		byKey: map[key]*entry{}, errs: map[string]error{}, changed: make(chan struct{}),
 	}
 	k.held++
@@ -68,24 +67,22 @@ func (k *Keeper) hold(gate *Gate, tells *Holding) *Holding {
 	return h
 }
 
-// Set gives the Holding a new wanted state, in place of the one before. It never
-// blocks. A caller that gives the addresses up shuts the gate first.
+// Set replaces the wanted state. It never blocks. To release the addresses, shut the gate first.
 //
-// Of several Holdings that list an address the one that has it keeps it: on the kernel
-// and in the guard. When it does not list it any more, the address becomes another's
-// at once, with its guard entry: it stays on the kernel if that one owns it, answers
-// from that moment under that one's gate alone, and else goes. An address that is taken
-// from one list before it is in another one's is removed in between; SetAll does both at
-// once.
+// If several Holdings list an address, the one that has it keeps it, in the kernel and in the
+// guard. When that Holding stops listing it, the address and its guard entry pass to another at
+// once. If the other Holding owns it, the address stays in the kernel and from then on answers
+// under the other gate alone. Otherwise it is removed. An address that leaves one list before it
+// enters another is removed in between; use SetAll to change both lists at once.
 func (h *Holding) Set(w Wanted) { SetAll(Want{h, w}) }
 
-// A Want is what a Holding is to bring about.
+// A Want pairs a Holding with its wanted state, for SetAll.
 type Want struct {
 	Holding *Holding
 	Wanted  Wanted
 }
 
-// SetAll is Set for several Holdings of one Keeper at the same instant.
+// SetAll calls Set atomically on several Holdings of one Keeper.
 func SetAll(wants ...Want) {
 	if len(wants) == 0 {
 		return
@@ -115,8 +112,8 @@ func equalWanted(a, b Wanted) bool {
 	return a.Own == b.Own && a.Term == b.Term && a.Schedule == b.Schedule && slices.Equal(a.Addresses, b.Addresses)
 }
 
-// Announce asks for a new burst for all addresses that are present: after any doubt
-// about what the neighbours believe, such as a healed partition. It never blocks.
+// Announce requests a new burst for all present addresses. Call it when the neighbours' caches may
+// be stale, for example after a partition has healed. It never blocks.
 func (h *Holding) Announce(reason string) {
 	h.k.mu.Lock()
 	defer h.k.mu.Unlock()
@@ -124,8 +121,8 @@ func (h *Holding) Announce(reason string) {
 	h.k.wake()
 }
 
-// Counter asks for announcements of all addresses that are present, repeat of each now and,
-// unless delay is 0, again after it: another router has claimed them. It never blocks.
+// Counter answers another router that has claimed the addresses. It requests repeat announcements
+// of each present address now, and again after delay unless that is 0. It never blocks.
 func (h *Holding) Counter(repeat int, delay time.Duration) {
 	h.k.mu.Lock()
 	defer h.k.mu.Unlock()
@@ -133,8 +130,7 @@ func (h *Holding) Counter(repeat int, delay time.Duration) {
 	h.k.wake()
 }
 
-// Release gives the addresses up and waits as WaitReleased does. The list stays as
-// it is.
+// Release stops owning the addresses and waits like WaitReleased. It keeps the address list.
 func (h *Holding) Release(ctx context.Context) error {
 	h.k.mu.Lock()
 	if h.wanted.Own && !h.k.closing {
@@ -146,10 +142,10 @@ func (h *Holding) Release(ctx context.Context) error {
 	return h.WaitReleased(ctx)
 }
 
-// WaitReleased waits until the latest Set has been looked at and every address that
-// this Holding has put on the kernel is off it, or is owned by another Holding. It
-// returns ErrOwned if the addresses are to be owned (again), and an error naming those
-// that are still there if ctx ends or Run has given up.
+// WaitReleased waits until the Keeper has processed the latest Set, and every address that this
+// Holding added has been removed or is owned by another Holding. It returns ErrOwned if the wanted
+// state is to own the addresses. If ctx ends or Run returns first, the error names the remaining
+// addresses.
 func (h *Holding) WaitReleased(ctx context.Context) error {
 	for {
 		h.k.mu.Lock()
@@ -175,12 +171,13 @@ func (h *Holding) WaitReleased(ctx context.Context) error {
 	}
 }
 
-// Close ends the Holding. Its gate is shut, for good, and its addresses go from the
-// kernel and from the guard, unless other Holdings list them, which then have them. It
-// returns nil when nothing is left, so that the group's number in the guard can be used
-// for another gate: at once for one that owns nothing, and after 5 s at most where
-// someone else's copies of the addresses are in the guard. If ctx ends first the error
-// names what is there; the work goes on, and Close may be called again.
+// Close shuts the gate permanently and removes the addresses from the kernel and the guard.
+// Addresses that other Holdings list pass to those.
+//
+// It returns nil when nothing is left, and the group's number can then be used for another gate.
+// That is at once if the Holding owns nothing, and within 5 s if foreign copies are armed. If ctx
+// ends first, the error names the remaining addresses. The removal continues, and Close may be
+// called again.
 func (h *Holding) Close(ctx context.Context) error {
 	h.gate.end()
 	h.k.mu.Lock()
@@ -212,11 +209,10 @@ func (h *Holding) released() bool {
 	return h.applied == h.seq && !slices.ContainsFunc(h.entries, (*entry).isPresent) && !slices.ContainsFunc(h.given, (*entry).isUnowned)
 }
 
-// isPresent reports whether the address is on the kernel by our hand, or has to go
-// from there.
-func (e *entry) isPresent() bool { return e.placed || e.state == StateRemoving }
+// isPresent reports whether the Keeper has the address in the kernel, or still has to remove it.
+func (e *entry) isPresent() bool { return e.kernel.placed || e.report.state == StateRemoving }
 
-// isUnowned reports whether an address that another Holding has now has to go.
+// isUnowned reports whether an address that moved to another Holding still has to be removed.
 func (e *entry) isUnowned() bool { return e.isPresent() && !(e.h.wanted.Own && e.listed) }
 
 // present names the addresses still on the kernel. It is called with mu held.
@@ -249,14 +245,13 @@ func fewOf(names []string) string {
 func (h *Holding) notify() {
 	close(h.changed)
 	h.changed = make(chan struct{})
-	if h.tells != nil {
-		h.tells.notify()
+	if h.parent != nil {
+		h.parent.notify()
 	}
 	h.k.notify()
 }
 
-// err joins what is wrong with the Keeper as a whole and with the Holding. It is called
-// with mu held.
+// err joins the errors of the Keeper and of the Holding. It is called with mu held.
 func (h *Holding) err() error {
 	if len(h.k.errs) == 0 && len(h.errs) == 0 {
 		return nil
@@ -270,8 +265,7 @@ func (h *Holding) err() error {
 	return errors.Join(errs...)
 }
 
-// setErr records what is wrong with a part of the Holding, nil for nothing, and logs
-// changes.
+// setErr records the error of a part of the Holding, or nil, and logs changes.
 func (h *Holding) setErr(part string, err error) {
 	h.k.mu.Lock()
 	defer h.k.mu.Unlock()

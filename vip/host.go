@@ -10,33 +10,33 @@ import (
 
 // Errors of a Host, to be tested with errors.Is.
 var (
-	// ErrExists: the address is on the link already.
+	// ErrExists means that the address is already on the link.
 	ErrExists = errors.New("address exists")
-	// ErrGone: the address or its link is not there (any more).
+	// ErrGone means that the address or its link does not exist.
 	ErrGone = errors.New("address or link does not exist")
 )
 
-// A Host is the part of the kernel that this package changes and watches.
-// OpenHost returns the real one, viptest.Host is the double.
+// A Host is the part of the kernel that this package changes and watches. OpenHost returns the real
+// one, and viptest.Host is a fake.
 type Host interface {
 	// Links returns all links with their addresses.
 	Links() ([]Link, error)
-	// Change makes the changes in order, as one request to the kernel as far as
-	// possible. One that fails does not keep the others from being made. It returns an
-	// error for each change, nil where it worked; or nil alone if all worked.
+	// Change applies the changes in order, in as few kernel requests as possible. A failed change
+	// does not stop the others. It returns nil if all succeeded, and otherwise one error per
+	// change, nil for each success.
 	Change(changes []Change) []error
-	// SetUp switches a link on or off. The error is ErrGone if it is not there.
+	// SetUp sets a link up or down. It returns ErrGone if the link does not exist.
 	SetUp(link int, up bool) error
-	// Watch calls sink, one call at a time, with a Snapshot and then with every
-	// change, until ctx ends (it then returns nil) or an error makes further changes
-	// unseen. Lost changes are made up for by another Snapshot.
+	// Watch calls sink, one call at a time, with a Snapshot and then with every change. After lost
+	// events it sends another Snapshot. It returns nil when ctx ends, or an error if it can no
+	// longer see changes.
 	Watch(ctx context.Context, sink func(Event)) error
-	// Marks reports whether the kernel keeps KernelAddress.Protocol. If not, a Host
-	// shows it only for what this process has put there, and the journal tells the next one.
+	// Marks reports whether the kernel stores KernelAddress.Protocol. If not, the Host reports it
+	// only for addresses that this process added, and a Journal informs the next process.
 	Marks() bool
 }
 
-// A Change is one thing to do to the address of a link.
+// A Change is one operation on an address of a link.
 type Change struct {
 	Kind    ChangeKind
 	Link    int
@@ -49,15 +49,14 @@ type ChangeKind int
 // The kinds of changes. The zero value is invalid.
 const (
 	_ ChangeKind = iota
-	// AddAddress puts an address on the link. The error is ErrExists if the same
-	// address with the same length is there, and ErrGone if the link is not.
+	// AddAddress adds an address to the link. It fails with ErrExists if the link has the same
+	// address and prefix length, and with ErrGone if the link does not exist.
 	AddAddress
-	// RefreshAddress starts the lifetime and the mark of an address anew, and adds the
-	// address if it is not there.
+	// RefreshAddress renews the lifetime and the protocol mark of an address. It adds the address
+	// if it is missing.
 	RefreshAddress
-	// DeleteAddress removes exactly this address. The error is ErrGone if the address
-	// or its link is not there. Other addresses stay, also where the kernel would take
-	// secondary addresses along.
+	// DeleteAddress removes exactly this address, and keeps secondary addresses that the kernel
+	// would remove with it. It fails with ErrGone if the address or its link does not exist.
 	DeleteAddress
 )
 
@@ -75,53 +74,50 @@ type Link struct {
 	Name  string
 	// MAC is empty for a link without Ethernet addresses.
 	MAC net.HardwareAddr
-	// Up is the administrative state (IFF_UP), Running also has a carrier.
+	// Up is the administrative state (IFF_UP). Running means up and with a carrier.
 	Up      bool
 	Running bool
 	// NoARP is true where neighbours are not resolved (loopback, dummy, tun).
 	NoARP bool
-	// Port: the link is a port of a bridge, bond or team, and what is for this node
-	// passes that.
+	// Port is true for a port of a bridge, bond or team. Traffic for this node passes the master.
 	Port bool
-	// Forwards6: the link forwards IPv6, which makes the node a router. A router whose
-	// advertisement says otherwise is dropped from its neighbours' default routers (RFC
-	// 4861 7.2.5).
+	// Forwards6 is true if the link forwards IPv6, which makes the node a router. Neighbours remove
+	// a default router whose advertisement lacks the router flag (RFC 4861 7.2.5).
 	Forwards6 bool
-	// NoIPv6: the link takes no IPv6 addresses, as IPv6 is disabled on it or its MTU is
-	// too small.
+	// NoIPv6 is true if the link accepts no IPv6 addresses, because IPv6 is disabled on it or its
+	// MTU is too small.
 	NoIPv6 bool
-	// Addresses are all addresses of the link, ours and others'. A Link in an Event
-	// has none.
+	// Addresses lists all addresses of the link, whoever added them. It is empty in Event.Link.
 	Addresses []KernelAddress
 }
 
-// announceable reports whether frames are to be sent for the addresses of the link.
+// announceable reports whether announcements make sense on the link.
 func (l Link) announceable() bool { return len(l.MAC) == 6 && !l.NoARP }
 
-// A KernelAddress is an address as it is, or is to be, on a link.
+// A KernelAddress is an address as it is, or should be, configured on a link.
 type KernelAddress struct {
 	// Prefix is the local address with the length of its subnet.
 	Prefix netip.Prefix
-	// Subnet is what the address says about its link: Prefix masked, or the peer's
-	// subnet on a point-to-point link. A Change does not use it.
+	// Subnet is the network that the address puts on the link: Prefix masked, or the peer's subnet
+	// on a point-to-point link. A Change ignores it.
 	Subnet netip.Prefix
 	// Peer is the other end of a point-to-point link, or invalid.
 	Peer netip.Addr
-	// Protocol is the mark, see AddrProtocol; 0 is none.
+	// Protocol marks which software added the address (see AddrProtocol); 0 means unmarked.
 	Protocol uint8
 	// Lifetime is the time after which the kernel removes the address, in whole
 	// seconds; 0 is never. Links leaves it 0.
 	Lifetime time.Duration
-	// NoPrefixRoute and NoDAD are the flags of that name; Deprecated is a preferred
-	// lifetime of 0. Home and ManageTemporary are those of vipaddr.Options. Links leaves
-	// them false.
+	// NoPrefixRoute and NoDAD are the kernel flags of those names. Deprecated sets a preferred
+	// lifetime of 0. Home and ManageTemporary are the flags home and mngtmpaddr of ip-address(8).
+	// Links leaves all of these false.
 	NoPrefixRoute   bool
 	NoDAD           bool
 	Deprecated      bool
 	Home            bool
 	ManageTemporary bool
-	// Tentative: duplicate address detection is not over, or has failed (DADFailed); the
-	// kernel does not answer for such an address. A Change does not use them.
+	// Tentative means that duplicate address detection has not finished, or has failed (DADFailed).
+	// The kernel does not answer for such an address. A Change ignores both fields.
 	Tentative bool
 	DADFailed bool
 	// Broadcast, Scope and Label are IPv4 only; zero values mean none, global, none.
@@ -131,13 +127,12 @@ type KernelAddress struct {
 	Label     string
 }
 
-// subnet is what Subnet follows from.
+// subnet computes the value of Subnet.
 func (a KernelAddress) subnet() netip.Prefix {
 	return netip.PrefixFrom(a.farEnd(), a.Prefix.Bits()).Masked()
 }
 
-// farEnd is the address that the kernel compares with the subnet: that of the peer, if there
-// is one.
+// farEnd returns the address that determines the subnet: the peer's, if there is one.
 func (a KernelAddress) farEnd() netip.Addr {
 	if a.Peer.IsValid() {
 		return a.Peer

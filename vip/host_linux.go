@@ -16,20 +16,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Netlink is the Host of the process's network namespace. It must be closed.
+// Netlink is the Host for the process's network namespace. The caller must call Close.
 type Netlink struct {
 	changes *changeSocket
-	list    map[int]*nl.SocketHandle // a listing does not hold up a change
+	list    map[int]*nl.SocketHandle // a separate socket, so that a dump does not delay a change
 	linger  linger
 	marks   bool
-	// primaries has the links with any; promoteMu guards it.
+	// primaries holds the links that have such addresses; promoteMu protects it.
 	primaries map[int]*primaries
 }
 
 var _ Host = (*Netlink)(nil)
 
-// OpenHost opens the kernel's route interface. Listing and watching need no
-// privilege, changes need CAP_NET_ADMIN.
+// OpenHost opens rtnetlink sockets. Listing and watching need no privilege. Changes need
+// CAP_NET_ADMIN.
 func OpenHost() (*Netlink, error) {
 	h := &Netlink{marks: kernelMarks(), primaries: map[int]*primaries{}}
 	var err error
@@ -41,7 +41,7 @@ func OpenHost() (*Netlink, error) {
 		h.changes.close()
 		return nil, fmt.Errorf("open route netlink socket: %w", err)
 	}
-	// The kernel's own words about an error; old kernels have none.
+	// Ask for the kernel's error text, which old kernels lack.
 	_ = s.SetExtAck(true)
 	h.list = map[int]*nl.SocketHandle{unix.NETLINK_ROUTE: {Socket: s}}
 	return h, nil
@@ -56,9 +56,8 @@ func (h *Netlink) Close() {
 	}
 }
 
-// Marks reports whether the kernel is 5.18 or newer, the first with IFA_PROTO. A
-// distribution's kernel with the feature but an older number uses the journal as
-// well, which is harmless.
+// Marks reports whether the kernel is 5.18 or newer, and so has IFA_PROTO. An older kernel with a
+// backport of the feature also uses the journal, which is harmless.
 func (h *Netlink) Marks() bool { return h.marks }
 
 func kernelMarks() bool {
@@ -121,8 +120,7 @@ func (h *Netlink) SetUp(link int, up bool) error {
 	return err
 }
 
-// dump lists what, and lists again, at most three times more, when the kernel says
-// that something changed meanwhile.
+// dump lists kernel objects. It retries up to three times if they changed during the dump.
 func (h *Netlink) dump(what, answer uint16, filter nl.NetlinkRequestData, each func([]byte) error) error {
 	var msgs [][]byte
 	for range 4 {
@@ -137,8 +135,7 @@ func (h *Netlink) dump(what, answer uint16, filter nl.NetlinkRequestData, each f
 		if !errors.Is(err, nl.ErrDumpInterrupted) {
 			return err
 		}
-		// A listing that stays inconsistent is used all the same: changes arrive as
-		// events as well.
+		// A dump that stays inconsistent is used anyway, because the changes also arrive as events.
 	}
 	var errs []error
 	for _, m := range msgs {
@@ -151,10 +148,9 @@ func (h *Netlink) dump(what, answer uint16, filter nl.NetlinkRequestData, each f
 
 var promoteMu sync.Mutex
 
-// promoteSecondaries makes the links keep secondary addresses when their primary is
-// deleted, and returns what puts the settings back (ip-sysctl: promote_secondaries).
-// Where it cannot, as with a read-only /proc/sys, it does nothing: the address has
-// to go, whatever goes with it.
+// promoteSecondaries makes the links keep secondary addresses when their primary is deleted
+// (promote_secondaries in ip-sysctl), and returns a function that restores the settings. It ignores
+// failures, such as a read-only /proc/sys: the address must be deleted whatever goes with it.
 func promoteSecondaries(links map[int]bool) (restore func()) {
 	promoteMu.Lock()
 	were := map[string][]byte{}
@@ -177,11 +173,11 @@ func promoteSecondaries(links map[int]bool) (restore func()) {
 	}
 }
 
-// A primaries are the addresses of ours on a link that can be primaries, and what
-// promote_secondaries was before: they may expire when this process is dead or
-// frozen, and must not take others along then either.
+// primaries holds our addresses on a link that can become primaries, and the earlier value of
+// promote_secondaries. These addresses may expire while this process is dead or frozen, and must
+// not remove secondaries then either.
 type primaries struct {
-	path, was string // nothing to put back if empty
+	path, was string // empty if there is nothing to restore
 	put       map[netip.Prefix]bool
 }
 
@@ -204,7 +200,7 @@ func (h *Netlink) keepSecondaries(link int, p netip.Prefix) {
 	on.put[p] = true
 }
 
-// forgetPrimary puts promote_secondaries back with the last address that needs it.
+// forgetPrimary restores promote_secondaries when the last address that needs it is gone.
 func (h *Netlink) forgetPrimary(link int, p netip.Prefix) {
 	promoteMu.Lock()
 	defer promoteMu.Unlock()

@@ -10,15 +10,15 @@ import (
 type job struct {
 	e      *entry
 	step   step
-	target place // of a foreign address, where that is
+	target linkAddr // for a foreign copy, the location of that copy
 	form   KernelAddress
 }
 
-// inOrder puts the jobs of a Holding that has few before those of one that has many,
-// which take longer, and of each IPv4 before IPv6, of which each address costs the
-// kernel more than the last. The order is kept otherwise.
+// inOrder sorts jobs so that the quick ones come first: Holdings with few jobs before those with
+// many, and within each, IPv4 before IPv6, which gets slower with every address. The sort is
+// stable.
 func inOrder(jobs []*job) {
-	var count map[*Holding]int // nil: they are all of one
+	var count map[*Holding]int // nil if all jobs belong to one Holding
 	for _, j := range jobs {
 		if j.e.h != jobs[0].e.h {
 			count = make(map[*Holding]int)

@@ -12,29 +12,27 @@ import (
 	"sync"
 )
 
-// A Journal is the file that remembers which addresses are ours on kernels that do
-// not keep the address protocol number (Host.Marks). It is written before an
-// address is added. Several Keepers share one Journal.
+// A Journal is a file that records raftvip's addresses on kernels that do not store the address
+// protocol number (see Host.Marks). It is written before an address is added. Several Keepers may
+// share one Journal.
 //
-// The file is replaced by rename and not synced: it has to survive the death of
-// the process, not that of the machine, after which its addresses are gone anyway
-// and the boot id in it no longer fits.
+// The file is replaced by rename and is not synced. It has to survive a crash of the process, but
+// not of the machine: after a reboot the addresses are gone and its boot ID no longer matches.
 type Journal struct {
 	path string
 
 	mu      sync.Mutex
-	entries map[place]string // -> link name
+	entries map[linkAddr]string // -> link name
 }
 
-// NewJournal returns an empty journal that will be written to path. It does not
-// touch the file: RemoveLeftovers reads the one of the last run, and removes it.
+// NewJournal returns an empty journal that will be written to path. It does not touch the file.
+// RemoveLeftovers reads and removes the file of the previous run.
 func NewJournal(path string) *Journal {
-	return &Journal{path: path, entries: map[place]string{}}
+	return &Journal{path: path, entries: map[linkAddr]string{}}
 }
 
-// journalFile is the format of the file. BootID and Netns say where the entries
-// hold: interface indexes and addresses mean nothing after a reboot or in another
-// network namespace.
+// journalFile is the file format. BootID and Netns say where the entries are valid, because
+// interface indexes and addresses mean nothing after a reboot or in another network namespace.
 type journalFile struct {
 	Version   int            `json:"version"`
 	BootID    string         `json:"boot_id"`
@@ -50,8 +48,8 @@ type journalEntry struct {
 
 const journalVersion = 1
 
-// has reports whether the place is recorded. A nil journal has nothing.
-func (j *Journal) has(p place) bool {
+// has reports whether p is recorded. A nil journal is empty.
+func (j *Journal) has(p linkAddr) bool {
 	if j == nil {
 		return false
 	}
@@ -61,8 +59,8 @@ func (j *Journal) has(p place) bool {
 	return ok
 }
 
-// add records the places, with their link names, in one write.
-func (j *Journal) add(places map[place]string) error {
+// add records the addresses, with their link names, in one write.
+func (j *Journal) add(places map[linkAddr]string) error {
 	if j == nil || len(places) == 0 {
 		return nil
 	}
@@ -81,8 +79,8 @@ func (j *Journal) add(places map[place]string) error {
 	return j.write()
 }
 
-// remove forgets the places, in one write.
-func (j *Journal) remove(places []place) error {
+// remove forgets the addresses, in one write.
+func (j *Journal) remove(places []linkAddr) error {
 	if j == nil {
 		return nil
 	}
@@ -129,8 +127,8 @@ func (j *Journal) write() error {
 	return nil
 }
 
-// readJournal returns the entries of the file that still hold here and now: none
-// if there is no file, or if it is of another boot or network namespace.
+// readJournal returns the entries of the file. It returns none if the file is missing, or comes
+// from another boot or network namespace.
 func readJournal(path string) ([]journalEntry, error) {
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -13,36 +13,34 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
-// ErrOwned is returned by WaitReleased while the group is to be owned.
-var ErrOwned = errors.New("the group is to be owned")
+// ErrOwned is returned by WaitReleased if the wanted state is to own the addresses.
+var ErrOwned = errors.New("the addresses are still wanted on this node")
 
-// ErrBusy is returned by an Announcer whose queue is full: the same frame is to be
-// sent a moment later.
+// ErrBusy is returned by an Announcer whose transmit queue is full. The Keeper retries shortly.
 var ErrBusy = errors.New("transmit queue is full")
 
-// An Announcer sends one announcement of addr, which is on the link: a gratuitous
-// ARP or an unsolicited neighbour advertisement. It must not block.
+// An Announcer sends one gratuitous ARP or unsolicited neighbour advertisement for addr on the
+// link. It must not block.
 type Announcer interface {
 	Announce(link Link, addr netip.Addr) error
 }
 
-// A Wanted is what a Holding is to bring about.
+// Wanted is the wanted state of a Holding.
 type Wanted struct {
-	// Own: the addresses are to be on the kernel, as far as the gate is valid.
-	// Otherwise none of them.
+	// Own is true if the addresses should be in the kernel; they are added while the gate is valid.
+	// If it is false, all of them are removed.
 	Own bool
-	// Term names the period of ownership. Another term means that someone else may
-	// have owned the addresses in between, so that all are announced again.
+	// Term identifies the period of ownership. When it changes, all addresses are announced again,
+	// because another node may have owned them in between.
 	Term uint64
-	// Addresses is the whole list, also while not owned. Of several with the same IP
-	// and link the first counts.
+	// Addresses is the complete list, whether owned or not. Of several entries with the same IP and
+	// link, the first counts.
 	Addresses []Address
-	// Schedule is for addresses without their own; the zero value means
-	// DefaultSchedule.
+	// Schedule applies to addresses without their own. The zero value means DefaultSchedule.
 	Schedule Schedule
 }
 
-// KeeperConfig is what NewKeeper needs.
+// KeeperConfig configures a Keeper. Host and Announcer are required.
 type KeeperConfig struct {
 	Host      Host
 	Announcer Announcer
@@ -50,148 +48,63 @@ type KeeperConfig struct {
 	Guard Guard
 	// Logger may be nil.
 	Logger *slog.Logger
-	// Journal is shared by all Keepers of a Host; nil means none. It is used only if
-	// the host does not keep marks.
+	// Journal is shared by all Keepers of a Host, and may be nil. It is used only if Host.Marks is
+	// false.
 	Journal *Journal
-	// Hearing tells on which links announcements may be heard; nil means on all.
+	// Hearing reports which links forward traffic. Nil means that all do.
 	Hearing Hearer
-	// Lifetime is the lifetime of addresses on the kernel, in whole seconds; it is
-	// started anew each third of it while the gate is valid. 0 means forever.
+	// Lifetime is the valid lifetime of the addresses, in whole seconds; 0 means unlimited. It is
+	// refreshed at a third of that interval while the gate is valid.
 	Lifetime time.Duration
-	// ReleaseWithin bounds the time that Run goes on trying to delete after its
-	// context has ended. Default 5 s.
+	// ReleaseWithin limits how long Run keeps trying to delete addresses after its context has
+	// ended. The default is 5 s.
 	ReleaseWithin time.Duration
-	// Unguarded says why the guard cannot, or must not, silence an address that someone
-	// else has configured on the link of that name; empty if it can. It must not block.
-	// Nil means that it never can.
+	// Unguarded returns why the guard cannot, or must not, silence a foreign copy of addr on the
+	// named link, or "" if it can. It must not block. If it is nil, foreign copies are never
+	// silenced.
 	Unguarded func(link string, addr netip.Addr) string
-	// Now is the clock, nil means boottime.Now.
+	// Now is the clock. Nil means CLOCK_BOOTTIME.
 	Now func() time.Duration
 }
 
-// A Keeper makes the kernel match what its Holdings want: one for each Host and Guard.
-// Run does all the work in one goroutine; the other methods may be called from any.
+// A Keeper is the address reconciler: it makes the kernel match the wanted state of its Holdings.
+// Use one Keeper per Host and Guard. Run makes all changes from one goroutine, and the other
+// methods are safe for concurrent use.
 type Keeper struct {
 	cfg  KeeperConfig
 	now  func() time.Duration
 	log  *slog.Logger
 	kick chan struct{}
-	// seq counts calls of Set of all Holdings. It is written under mu; the loop reads it
-	// between two operations, so that a release never waits for a long list to be added,
-	// be it another Holding's.
+	// seq counts the calls of Set on all Holdings. It is written under mu. The loop reads it
+	// between operations, so a release never waits for a long list to be added, even another
+	// Holding's.
 	seq atomic.Uint64
 
-	mu       sync.Mutex
-	holdings []*Holding // in the order of Hold
-	held     int        // calls of Hold so far
-	closing  bool       // Run is releasing for good
-	stopped  bool       // Run has returned
-	mirror   *mirror
-	byAddr   map[netip.Addr]*entry // of each Address.Addr the entry that came last; see entry.next
-	rivals   map[netip.Addr]bool   // addresses that are entries of several Holdings
-	doubt    map[int]bool          // links whose addresses are to be announced again
-	deletes  map[place]int         // our deletions whose event is still to come
-	errs     map[string]error      // what is wrong, by part
-	changed  chan struct{}         // nil: nobody has asked for it
-	// reloading: the loop is listing the kernel's state; events are kept in missed to
-	// be repeated on top of it. A Snapshot ends it.
+	mu         sync.Mutex
+	holdings   []*Holding // in the order of Hold
+	held       int        // calls of Hold so far
+	closing    bool       // Run is releasing everything before it returns
+	stopped    bool       // Run has returned
+	mirror     *mirror
+	byAddr     map[netip.Addr]*entry // the newest entry of each Address.Addr; see entry.next
+	rivals     map[netip.Addr]bool   // addresses that are entries of several Holdings
+	reannounce map[int]bool          // links whose addresses are to be announced again
+	deletes    map[linkAddr]int      // our deletions whose event has not arrived yet
+	errs       map[string]error      // current errors, by part
+	changed    chan struct{}         // nil until Changed is called
+	// reloading is set while the loop lists the kernel's state. Events are kept in missed, to be
+	// replayed on top of that list. A Snapshot ends the reload.
 	reloading bool
 	missed    []Event
-	behind    bool // the last Snapshot lacks an address that we put
-	// adding: addresses are being added; overtaken: meanwhile something was removed,
-	// which may be what the kernel has just added.
+	behind    bool // the last Snapshot lacks an address that we added
+	// adding is set while addresses are being added. overtaken means that an address was removed
+	// meanwhile, possibly one that was just added.
 	adding, overtaken bool
 
-	loop loopState // of the Run goroutine alone
+	loop loopState // belongs to the Run goroutine
 }
 
-// An entry is one address, wanted or still held. It is written by the Run
-// goroutine, or an event, with mu held.
-type entry struct {
-	h      *Holding
-	want   Address
-	listed bool
-	// next is another entry of the same address: on another link, or of another Holding,
-	// which rival says.
-	next  *entry
-	rival bool
-	// moved: it was another Holding's until now, so that it is to be announced.
-	moved bool
-
-	// placed: we put the address at at, as form, when spec was wanted, and it was not
-	// removed since.
-	placed bool
-	at     place
-	form   KernelAddress
-	spec   Address
-	// borrowed: someone else's address at at serves in place of ours.
-	borrowed bool
-	// requeuedAt is when it was last put behind the others' addresses of its link.
-	requeuedAt time.Duration
-	// around is what others' addresses mean for it, as of their version.
-	around surroundings
-	// lost: the address went away without our doing since it was placed.
-	lost    bool
-	lostWhy string
-	// left: it has NoTrack and was removed by someone else.
-	left bool
-	// unlistedAt is when it was last taken from the list.
-	unlistedAt time.Duration
-	// foreign is someone else's copy on the wanted link, invalid if there is none; silent
-	// says that the guard has an entry for it and works there.
-	// mute is why the kernel does not use it.
-	foreign netip.Prefix
-	silent  bool
-	mute    string
-	// copyAt is where such a copy was seen last. It may be on a link that has another
-	// name by now.
-	copyAt place
-
-	state State
-	why   string
-	since time.Duration
-	// noGuard: it waits for the guard, not for the lease.
-	noGuard bool
-
-	lastErr error
-	backoff time.Duration
-	retryAt time.Duration // no attempt before
-	// deleteFailures counts the failed attempts to delete since the last that worked;
-	// more than 0 is StateRemoving.
-	deleteFailures int
-
-	burst         burst         // the latest
-	secondAt      time.Duration // second burst, 0 for none
-	echoFrom      time.Duration // the burst that echoes repeat began
-	echo          int           // index of the next in echoes
-	echoAt        time.Duration // next echo, 0 for none
-	refreshAt     time.Duration // next refresh, 0 for none
-	announced     uint64
-	lastAnnounced time.Duration
-	announceErr   error
-	// announceFailures counts failed announcements in a row, the last at announceFailedAt.
-	announceFailures int
-	announceFailedAt time.Duration
-	// defendAt is when a claim of another machine is to be answered, 0 for none; defended
-	// counts the answers, the last was at defendedAt.
-	defendAt   time.Duration
-	defended   uint64
-	defendedAt time.Duration
-	busySince  time.Duration // 0: the last frame did not find the queue full
-	readded    uint64
-	readdedAt  time.Duration
-	tug        tug
-}
-
-func (e *entry) ip() netip.Addr { return e.want.Prefix.Addr() }
-
-// addr tells the address from others on the node.
-func (e *entry) addr() netip.Addr { return e.want.Addr() }
-
-// serves reports whether the address at e.at is to be announced.
-func (e *entry) serves() bool { return e.placed || e.borrowed }
-
-// NewKeeper returns a Keeper that wants nothing. It starts nothing.
+// NewKeeper returns a Keeper without Holdings. It starts nothing; call Run.
 func NewKeeper(cfg KeeperConfig) *Keeper {
 	if cfg.Guard == nil {
 		cfg.Guard = NoGuard{}
@@ -212,16 +125,16 @@ func NewKeeper(cfg KeeperConfig) *Keeper {
 		cfg.Journal = nil
 	}
 	k := &Keeper{
-		cfg:     cfg,
-		now:     cfg.Now,
-		log:     cfg.Logger,
-		kick:    make(chan struct{}, 1),
-		byAddr:  map[netip.Addr]*entry{},
-		rivals:  map[netip.Addr]bool{},
-		doubt:   map[int]bool{},
-		deletes: map[place]int{},
-		errs:    map[string]error{},
-		loop:    loopState{queue: newBurstQueue[*entry](), armed: map[netip.Addr]arming{}, raised: map[int]bool{}},
+		cfg:        cfg,
+		now:        cfg.Now,
+		log:        cfg.Logger,
+		kick:       make(chan struct{}, 1),
+		byAddr:     map[netip.Addr]*entry{},
+		rivals:     map[netip.Addr]bool{},
+		reannounce: map[int]bool{},
+		deletes:    map[linkAddr]int{},
+		errs:       map[string]error{},
+		loop:       loopState{queue: newBurstQueue[*entry](), armed: map[netip.Addr]arming{}, raised: map[int]bool{}},
 	}
 	if cfg.Hearing != nil {
 		cfg.Hearing.Tell(k.heard)
@@ -229,18 +142,17 @@ func NewKeeper(cfg KeeperConfig) *Keeper {
 	return k
 }
 
-// heard notes that another machine was heard on a link for the first time since it runs:
-// what was announced before may have been swallowed.
+// heard records the first traffic on a link since it started running. The switch may have dropped
+// earlier announcements.
 func (k *Keeper) heard(link int) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.doubt[link] = true
+	k.reannounce[link] = true
 	k.wake()
 }
 
-// Run does the work until ctx ends. It then deletes all addresses of all Holdings and
-// returns nil, or an error naming what it could not delete in time. It must be
-// called once.
+// Run reconciles until ctx ends. It then deletes the addresses of all Holdings and returns nil, or
+// an error that names those it could not delete within ReleaseWithin. It must be called only once.
 func (k *Keeper) Run(ctx context.Context) error {
 	// Changes are watched until the last address is gone.
 	watchCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -261,7 +173,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	return k.finish()
 }
 
-// finish releases for good.
+// finish releases all addresses permanently.
 func (k *Keeper) finish() error {
 	k.mu.Lock()
 	for _, h := range k.holdings {
@@ -295,7 +207,7 @@ func (k *Keeper) finish() error {
 	}
 }
 
-// never is the instant of something that is not to happen.
+// never is an instant that is never reached.
 const never = time.Duration(1<<63 - 1)
 
 // sleep waits until the instant at, for something to do, or for the end of ctx.
@@ -317,7 +229,7 @@ func (k *Keeper) sleep(ctx context.Context, at time.Duration) {
 	}
 }
 
-// wake makes the loop look again. It never blocks.
+// wake makes the loop run another pass. It never blocks.
 func (k *Keeper) wake() {
 	select {
 	case k.kick <- struct{}{}:
@@ -325,7 +237,7 @@ func (k *Keeper) wake() {
 	}
 }
 
-// notifyAll tells of a change that concerns every Holding. It is called with mu held.
+// notifyAll signals a change that concerns every Holding. It is called with mu held.
 func (k *Keeper) notifyAll() {
 	for _, h := range k.holdings {
 		h.notify()
@@ -341,8 +253,7 @@ func (k *Keeper) notify() {
 	}
 }
 
-// Changed returns a channel that is closed at the next change that the Changed of some
-// Holding tells.
+// Changed returns a channel that is closed at the next change of any Holding.
 func (k *Keeper) Changed() <-chan struct{} {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -352,7 +263,7 @@ func (k *Keeper) Changed() <-chan struct{} {
 	return k.changed
 }
 
-// setErr records what is wrong with a part, nil for nothing, and logs changes.
+// setErr records the error of a part, or nil, and logs changes.
 func (k *Keeper) setErr(part string, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -361,8 +272,8 @@ func (k *Keeper) setErr(part string, err error) {
 	}
 }
 
-// setErr notes in errs what is wrong with a part, nil for nothing, and reports whether
-// that is news, which is logged.
+// setErr records the error of a part in errs, or nil. It logs a change and reports whether there
+// was one.
 func setErr(errs map[string]error, part string, err error, log *slog.Logger) (news bool) {
 	old := errs[part]
 	if err == nil {

@@ -11,22 +11,23 @@ import (
 	"time"
 )
 
-// A Leftover is an address of an earlier run that was removed.
+// A Leftover is an address that an earlier run left on an interface.
 type Leftover struct {
 	Link   string
 	Prefix netip.Prefix
-	// Addr is the address as a Guard knows it.
+	// Addr is the address in the form that a Guard expects.
 	Addr netip.Addr
 }
 
-// RemoveLeftovers removes all addresses that are provably raftvip's: those with
-// the address protocol number, and, on a kernel that does not keep it, those in
-// the journal at journalPath (empty: none). It is for the start of the daemon,
-// before any Keeper runs and with the guard shut, and for the clean-up command,
-// never beside a running daemon. An address that anyone else has configured stays.
+// RemoveLeftovers removes all addresses that are provably raftvip's: those marked with AddrProtocol
+// and, if the kernel does not store that, those in the journal at journalPath (which may be empty).
+// Addresses that other software configured stay.
 //
-// It goes on after an error and returns what was removed together with all errors;
-// the journal file is removed only if there was none.
+// Call it at start-up, with the guard shut and before any Keeper runs, or from a clean-up command.
+// Never call it while a daemon is running.
+//
+// It continues after an error, and returns the removed addresses together with all errors. It
+// deletes the journal file only if there was no error.
 func RemoveLeftovers(host Host, journalPath string, logger *slog.Logger) ([]Leftover, error) {
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)
@@ -59,8 +60,8 @@ func RemoveLeftovers(host Host, journalPath string, logger *slog.Logger) ([]Left
 	return removed, errors.Join(errs...)
 }
 
-// Leftovers returns what RemoveLeftovers would remove, and changes nothing. The
-// guard is told of it before it takes over from that of the earlier run.
+// Leftovers returns what RemoveLeftovers would remove, and changes nothing. Pass the result to the
+// guard before it takes over from the guard of the earlier run.
 func Leftovers(host Host, journalPath string) ([]Leftover, error) {
 	changes, names, err := leftovers(host, journalPath, slog.New(slog.DiscardHandler))
 	if err != nil {
@@ -80,23 +81,23 @@ func leftovers(host Host, journalPath string, logger *slog.Logger) (changes []Ch
 	if err != nil {
 		return nil, nil, err
 	}
-	recorded := map[place]bool{}
+	recorded := map[linkAddr]bool{}
 	if journalPath != "" && !host.Marks() {
 		entries, err := readJournal(journalPath)
 		if err != nil {
-			// A damaged journal must not keep the daemon from starting: it is what a
-			// crash of the machine leaves, and then there are no leftovers.
+			// A damaged journal must not prevent start-up. It results from a crash of the machine,
+			// after which there are no leftovers.
 			logger.Warn("address journal ignored", "reason", err)
 		}
 		for _, e := range entries {
-			recorded[place{link: e.Index, prefix: e.Address}] = true
+			recorded[linkAddr{link: e.Index, prefix: e.Address}] = true
 		}
 	}
 	names = map[int]string{}
 	for _, l := range links {
 		names[l.Index] = l.Name
 		for _, a := range l.Addresses {
-			if a.Protocol == AddrProtocol || recorded[place{link: l.Index, prefix: a.Prefix}] {
+			if a.Protocol == AddrProtocol || recorded[linkAddr{link: l.Index, prefix: a.Prefix}] {
 				changes = append(changes, Change{Kind: DeleteAddress, Link: l.Index, Address: a})
 			}
 		}
@@ -104,7 +105,7 @@ func leftovers(host Host, journalPath string, logger *slog.Logger) (changes []Ch
 	return changes, names, nil
 }
 
-// deletePersistently tries three times within 30 ms, and returns an error for each.
+// deletePersistently tries three times within 30 ms, and returns one error per change.
 func deletePersistently(host Host, changes []Change) []error {
 	errs := make([]error, len(changes))
 	left := make([]int, len(changes)) // indexes of those still to be deleted

@@ -10,26 +10,25 @@ import (
 )
 
 const (
-	// lingerFrom is the number of IPv6 addresses deleted together from which their
-	// groups are kept. The first batch of a long list has as many.
+	// lingerFrom is the number of IPv6 addresses that must be deleted together for their groups to
+	// be kept. It equals the first batch of a long list.
 	lingerFrom = deleteBatch
-	// lingerFor is how long they are kept after the last.
+	// lingerFor is how long the groups are kept after the last deletion.
 	lingerFor = time.Minute
-	// lingerJoins bounds the memberships of one socket, which are in a list, and in
-	// the memory that it may use for options (net.core.optmem_max).
+	// lingerJoins limits the memberships per socket. The kernel keeps them in a list, and counts
+	// them against net.core.optmem_max.
 	lingerJoins = 200
 )
 
-// A linger stays in the solicited-node groups of IPv6 addresses (RFC 4291 2.7.1) for
-// some time after they were deleted.
+// A linger stays in the solicited-node groups of IPv6 addresses (RFC 4291 2.7.1) for some time
+// after the addresses are deleted.
 //
-// The kernel remembers for one or two seconds each group that the last member has
-// left, to report that it has. And for every address that is added it goes through
-// all groups of the link, and for each of these through all those left (ipv6_mc_up,
-// mld_del_delrec): a thousand addresses that come back within these seconds take
-// the processor for two seconds, and the network's state for as long. With the
-// groups kept it is a quarter of a second. To be in a group without the address
-// means to receive solicitations that nobody answers.
+// The kernel remembers each group that it has left for one or two seconds, in order to report that.
+// For every address that is added, it walks all groups of the link, and for each of those all
+// recently left groups (ipv6_mc_up, mld_del_delrec). Re-adding a thousand addresses within those
+// seconds then occupies a CPU, and locks the network configuration, for two seconds. With the
+// groups kept, it takes a quarter of a second. The price is receiving solicitations that go
+// unanswered.
 type linger struct {
 	mu     sync.Mutex
 	socks  []int
@@ -44,14 +43,14 @@ type lingerGroup struct {
 	ip   [16]byte
 }
 
-// solicitedNode returns the multicast address that the neighbours ask for addr at.
+// solicitedNode returns the multicast address to which neighbours send solicitations for addr.
 func solicitedNode(addr netip.Addr) [16]byte {
 	a := addr.As16()
 	return [16]byte{0: 0xff, 1: 0x02, 11: 0x01, 12: 0xff, 13: a[13], 14: a[14], 15: a[15]}
 }
 
-// before is called before the changes are made, and joins the groups of the IPv6
-// addresses that they delete. What fails makes a later take slower and is no error.
+// before joins the groups of the IPv6 addresses that changes will delete. It ignores failures,
+// which only slow down a later takeover.
 func (l *linger) before(changes []Change) {
 	var groups []lingerGroup
 	for _, c := range changes {
@@ -115,7 +114,7 @@ func (l *linger) end() {
 	l.socks, l.groups = nil, nil
 }
 
-// close leaves all groups for good.
+// close leaves all groups and stops the timer.
 func (l *linger) close() {
 	l.mu.Lock()
 	if l.timer != nil {

@@ -11,12 +11,11 @@ const (
 	// minBackoff and maxBackoff bound the time between two attempts at one address.
 	minBackoff = 10 * time.Millisecond
 	maxBackoff = time.Second
-	// minUnguarded and maxUnguarded bound the time between two looks whether the guard
-	// is attached to a link by now, which takes it 4 to 520 ms.
+	// minUnguarded and maxUnguarded bound the time between two checks whether the guard has
+	// attached to a link. Attaching takes 4 to 520 ms.
 	minUnguarded = 2 * time.Millisecond
 	maxUnguarded = 100 * time.Millisecond
-	// requeuePause is the least time between two times that one address is put behind
-	// the others' addresses of its link.
+	// requeuePause is the minimum time between two moves of one address behind the link's others.
 	requeuePause = time.Second
 )
 
@@ -27,31 +26,31 @@ type loopState struct {
 	armRetry  time.Duration
 	moveRetry time.Duration
 	lifeAt    time.Duration // next refresh of the lifetimes of a Holding whose gate is valid, or never
-	reload    bool          // the mirror has to be read anew
-	// announceAt is when an announcement that failed is to be tried again, or never.
+	reload    bool          // the mirror must be reread
+	// announceAt is when a failed announcement is retried, or never.
 	announceAt time.Duration
-	raised     map[int]bool // links on demand that were switched on
+	raised     map[int]bool // on-demand links that the Keeper has set up
 }
 
-// An arming is the guard entry of an address, and so says who has the address. It is
+// An arming is the guard entry of an address. It determines which Holding has the address. It is
 // written with mu held.
 type arming struct {
 	h  *Holding
 	as netip.Addr // see guardAddr
-	ok bool       // it is there; else that is not certain
+	ok bool       // the entry certainly exists
 }
 
-// covers tells whether the guard has an entry for an address on a link.
+// covers reports whether the guard has an entry for an address on a link.
 func (a arming) covers(ip netip.Addr, link int) bool { return a.ok && a.as == guardAddr(ip, link) }
 
-// pass does everything that is due and returns the instant of the next look. It
-// returns early, asking for another look at once, when Set was called meanwhile.
+// pass does everything that is due and returns when the next pass is. If Set is called meanwhile,
+// it returns early and asks for another pass at once.
 func (k *Keeper) pass() (next time.Duration) {
 	now := k.now()
 	if wait := k.ensureMirror(); wait > 0 {
 		return now + wait
 	}
-	seq, jobs, moves, next := k.look(now)
+	seq, jobs, moves, next := k.plan(now)
 	if len(moves) > 0 {
 		k.moveAll(moves, now)
 		return now
@@ -74,8 +73,8 @@ func (k *Keeper) pass() (next time.Duration) {
 		k.guardForeign(guards, now)
 		next = now
 	}
-	// Last to first: of the IPv4 addresses of one subnet the first is the kernel's
-	// primary, and to delete it with secondaries left takes 8 ms of a thousand.
+	// Delete last to first. The first IPv4 address of a subnet is the kernel's primary, and
+	// deleting a primary that has a thousand secondaries takes 8 ms.
 	slices.Reverse(removes)
 	inOrder(removes)
 	inOrder(adds)
@@ -84,7 +83,7 @@ func (k *Keeper) pass() (next time.Duration) {
 			return now
 		}
 		now = k.now()
-		next = now // what was in the way may have gone
+		next = now // an obstacle to an add may be gone
 	}
 	if len(adds) > 0 {
 		if k.addAll(adds, now, seq) {
@@ -98,7 +97,7 @@ func (k *Keeper) pass() (next time.Duration) {
 		}
 		next = now
 	}
-	next = min(next, k.disarm(now), k.switchLinks(now)) // no take waits for that
+	next = min(next, k.disarm(now), k.switchLinks(now)) // last, so that no takeover waits for it
 	if now >= k.loop.lifeAt && k.refreshLifetimes(seq) {
 		return now
 	}
@@ -114,8 +113,8 @@ func (k *Keeper) pass() (next time.Duration) {
 	return next
 }
 
-// ensureMirror reads the kernel's state if it is not known, or known to be behind,
-// and returns how long to wait if nothing is known at all.
+// ensureMirror reads the kernel's state if the mirror is missing or out of date. It returns how
+// long to wait before the mirror can be used.
 func (k *Keeper) ensureMirror() (wait time.Duration) {
 	k.mu.Lock()
 	if k.mirror != nil && !k.loop.reload && !k.behind {
@@ -141,8 +140,8 @@ func (k *Keeper) ensureMirror() (wait time.Duration) {
 	case err == nil:
 		k.loop.reload = false
 		k.mirror = newMirror(links)
-		// What happened during the listing may be in it or not; repeating it leads to
-		// the present either way.
+		// The list may or may not include the changes made while it was read. Replaying them gives
+		// the current state either way.
 		for _, ev := range missed {
 			k.mirror.apply(ev)
 		}
@@ -158,9 +157,10 @@ func (k *Keeper) ensureMirror() (wait time.Duration) {
 	return 0
 }
 
-// look takes over the inbox, decides about every address, and returns what to do.
-// It changes nothing outside the Keeper. Moves come first: there are no jobs with them.
-func (k *Keeper) look(now time.Duration) (seq uint64, jobs []job, moves []*move, next time.Duration) {
+// plan applies the latest wanted states, decides about every address, and returns the work to do.
+// It changes nothing outside the Keeper. Moves take precedence: if there are any, it returns no
+// jobs.
+func (k *Keeper) plan(now time.Duration) (seq uint64, jobs []job, moves []*move, next time.Duration) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	seq, next = k.seq.Load(), never
@@ -174,7 +174,7 @@ func (k *Keeper) look(now time.Duration) (seq uint64, jobs []job, moves []*move,
 	}
 	k.loop.lifeAt = never
 	for _, h := range k.holdings {
-		jobs, next = k.lookAt(h, now, jobs, next)
+		jobs, next = k.planHolding(h, now, jobs, next)
 	}
 	for _, h := range k.holdings {
 		if n := len(h.given); n > 0 {
@@ -184,7 +184,7 @@ func (k *Keeper) look(now time.Duration) (seq uint64, jobs []job, moves []*move,
 			}
 		}
 	}
-	clear(k.doubt)
+	clear(k.reannounce)
 	k.holdings = slices.DeleteFunc(k.holdings, func(h *Holding) bool {
 		h.gone = h.ended && len(h.entries) == 0 && h.applied == h.seq
 		if h.gone {
@@ -195,7 +195,7 @@ func (k *Keeper) look(now time.Duration) (seq uint64, jobs []job, moves []*move,
 	return seq, jobs, nil, next
 }
 
-// follow takes over the latest Set. It is called with mu held.
+// follow applies the latest Set. It is called with mu held.
 func (h *Holding) follow(now time.Duration) {
 	own := h.wanted.Own
 	if h.followed != h.seq {
@@ -204,15 +204,15 @@ func (h *Holding) follow(now time.Duration) {
 		if own != h.own {
 			h.own = own
 			for _, e := range h.entries {
-				e.retryAt = 0 // a release does not wait for anything
-				if e.left {
-					e.left, e.lost = false, false
+				e.retry.at = 0 // a release does not wait for a backoff
+				if e.lost.untracked {
+					e.lost.untracked, e.lost.missing = false, false
 				}
 			}
 		}
 		if !own {
 			for _, e := range h.entries {
-				e.borrowed = false
+				e.kernel.borrowed = false
 			}
 		}
 	}
@@ -223,15 +223,15 @@ func (h *Holding) follow(now time.Duration) {
 	h.valid = h.valid && own
 }
 
-// lookAt is look for one Holding. It is called with mu held.
-func (k *Keeper) lookAt(h *Holding, now time.Duration, jobs []job, next time.Duration) ([]job, time.Duration) {
+// planHolding is plan for one Holding. It is called with mu held.
+func (k *Keeper) planHolding(h *Holding, now time.Duration, jobs []job, next time.Duration) ([]job, time.Duration) {
 	changed, valid := h.applied != h.seq, h.valid
 	h.applied = h.seq
-	everything, counter := k.doubtAll(h), h.counter
+	everything, counter := k.mustReannounce(h), h.counter
 	h.counter = burst{}
 
 	for _, e := range h.entries {
-		if e.serves() && !k.mirror.has(e.at.link, e.at.prefix) {
+		if e.serves() && !k.mirror.has(e.kernel.at.link, e.kernel.at.prefix) {
 			k.lose(e)
 		}
 		if e.rival && k.holder(e.addr()) != h {
@@ -240,36 +240,36 @@ func (k *Keeper) lookAt(h *Holding, now time.Duration, jobs []job, next time.Dur
 		}
 		v, form := k.view(e, valid)
 		s := decide(v)
-		if e.left = e.left && e.want.NoTrack; e.left && s.add {
-			s = step{state: StateAbsent, why: "removed by someone else; no_track leaves it away until this node owns it anew"}
+		if e.lost.untracked = e.lost.untracked && e.want.NoTrack; e.lost.untracked && s.add {
+			s = step{state: StateAbsent, why: "removed by someone else; because of no_track it is not added again until this node's next takeover"}
 		}
-		k.lookAtForeign(e, v, &s)
-		if e.tug.total > 0 {
-			k.lookAtTug(e, now, &s)
+		k.checkForeign(e, v, &s)
+		if e.lost.removals.total > 0 {
+			k.reportContest(e, now, &s)
 		}
-		if e.tug.total > 0 {
-			next = min(next, e.tug.last()+tugWindow)
+		if e.lost.removals.total > 0 {
+			next = min(next, e.lost.removals.last()+contestWindow)
 		}
-		if e.deleteFailures > 0 && len(s.remove) == 0 {
+		if e.retry.deleteFailures > 0 && len(s.remove) == 0 {
 			k.deletable(e, "address that could not be removed is gone or wanted again")
 		}
-		stuck := e.deleteFailures > 0
+		stuck := e.retry.deleteFailures > 0
 		if s.requeue {
-			if since := now - e.requeuedAt; e.requeuedAt > 0 && since < requeuePause {
-				next, s.requeue = min(next, e.requeuedAt+requeuePause), false
+			if since := now - e.kernel.requeuedAt; e.kernel.requeuedAt > 0 && since < requeuePause {
+				next, s.requeue = min(next, e.kernel.requeuedAt+requeuePause), false
 			} else {
 				jobs = append(jobs, job{e: e, step: s, target: v.target, form: form})
 			}
 		}
 		if s.add || s.adopt || s.guard || len(s.remove) > 0 {
 			// Failed adds do not hold up a removal.
-			if e.retryAt > now && stuck == (len(s.remove) > 0) {
-				next = min(next, e.retryAt)
+			if e.retry.at > now && stuck == (len(s.remove) > 0) {
+				next = min(next, e.retry.at)
 				continue
 			}
-			if pause := e.tug.pause(); s.add && e.readdedAt > 0 && now-e.readdedAt < pause {
-				next = min(next, e.readdedAt+pause)
-				changed = e.setState(StateFailed, cmp.Or(e.tug.why(), "removed again and again"), now) || changed
+			if pause := e.lost.removals.pause(); s.add && e.lost.readdedAt > 0 && now-e.lost.readdedAt < pause {
+				next = min(next, e.lost.readdedAt+pause)
+				changed = e.setState(StateFailed, cmp.Or(e.lost.removals.why(), "removed again and again"), now) || changed
 				continue
 			}
 			if jobs == nil {
@@ -277,64 +277,64 @@ func (k *Keeper) lookAt(h *Holding, now time.Duration, jobs []job, next time.Dur
 			}
 			target := v.target
 			if s.borrow {
-				target = place{link: v.link.Index, prefix: v.foreign}
+				target = linkAddr{link: v.link.Index, prefix: v.foreign}
 			}
 			jobs = append(jobs, job{e: e, step: s, target: target, form: form})
 		}
-		if !s.add && !s.adopt && !s.borrow && !stuck { // else it stays StateRemoving until that works
+		if !s.add && !s.adopt && !s.borrow && !stuck { // a stuck address stays StateRemoving
 			changed = e.setState(s.state, s.why, now) || changed
 			if s.state != StatePresent && len(s.remove) == 0 && !s.guard {
-				e.succeeded() // there is nothing left to try
+				e.retry.succeeded() // there is nothing left to try
 			}
 		}
 		if !e.serves() {
-			e.defendAt, e.moved = 0, false
+			e.defence.dueAt, e.announce.moved = 0, false
 			k.loop.queue.drop(e)
 			continue
 		}
 		if !valid {
 			continue
 		}
-		if e.defendAt > 0 && now >= e.defendAt {
+		if e.defence.dueAt > 0 && now >= e.defence.dueAt {
 			k.announceTimes(e, 1)
-			e.defended++
-			e.defendAt, e.defendedAt = 0, now
+			e.defence.count++
+			e.defence.dueAt, e.defence.lastAt = 0, now
 		}
 		switch {
-		case everything || e.moved || k.doubt[e.at.link]:
-			e.moved = false
+		case everything || e.announce.moved || k.reannounce[e.kernel.at.link]:
+			e.announce.moved = false
 			k.announce(e, now)
 		case counter.repeat > 0:
 			k.start(e, now, counter)
-		case e.secondAt > 0 && now >= e.secondAt:
+		case e.announce.secondAt > 0 && now >= e.announce.secondAt:
 			k.send(e, now)
-		case e.refreshAt > 0 && now >= e.refreshAt:
+		case e.announce.refreshAt > 0 && now >= e.announce.refreshAt:
 			s := k.schedule(e)
 			k.announceTimes(e, s.RefreshRepeat)
-			e.refreshAt = now + s.Refresh
-		case e.echoAt > 0 && now >= e.echoAt:
+			e.announce.refreshAt = now + s.Refresh
+		case e.announce.echo.at > 0 && now >= e.announce.echo.at:
 			k.announceTimes(e, 1)
-			k.echoing(e, e.echo+1)
+			k.scheduleEcho(e, e.announce.echo.index+1)
 		}
-		if e.echoAt > 0 {
-			next = min(next, e.echoAt)
+		if e.announce.echo.at > 0 {
+			next = min(next, e.announce.echo.at)
 		}
-		if e.secondAt > 0 {
-			next = min(next, e.secondAt)
+		if e.announce.secondAt > 0 {
+			next = min(next, e.announce.secondAt)
 		}
-		if e.refreshAt > 0 {
-			next = min(next, e.refreshAt)
+		if e.announce.refreshAt > 0 {
+			next = min(next, e.announce.refreshAt)
 		}
-		if e.defendAt > 0 {
-			next = min(next, e.defendAt)
+		if e.defence.dueAt > 0 {
+			next = min(next, e.defence.dueAt)
 		}
 	}
 	h.entries = slices.DeleteFunc(h.entries, func(e *entry) bool {
-		gone := !e.listed && !e.placed && (e.state == StateAbsent || e.state == StateForeign) && k.loop.armed[e.addr()].h != h
+		gone := !e.listed && !e.kernel.placed && (e.report.state == StateAbsent || e.report.state == StateForeign) && k.loop.armed[e.addr()].h != h
 		if gone {
 			delete(h.byKey, e.want.key())
 			k.unindex(e)
-			changed = true // who waits for the address to be free may have it now
+			changed = true // another Holding may be waiting for the address
 		}
 		return gone
 	})
@@ -347,11 +347,11 @@ func (k *Keeper) lookAt(h *Holding, now time.Duration, jobs []job, next time.Dur
 	return jobs, next
 }
 
-// doubtAll reports whether every present address of h has to be announced again. It is
-// called with mu held.
-func (k *Keeper) doubtAll(h *Holding) bool {
+// mustReannounce reports whether every present address of h must be announced again. It is called
+// with mu held.
+func (k *Keeper) mustReannounce(h *Holding) bool {
 	if !h.valid {
-		// A later opening is a doubt of its own, and nothing is to be sent before it.
+		// Nothing may be sent now, and the next opening triggers a new announcement anyway.
 		k.loop.queue.dropAll(h.entries)
 		h.again = ""
 		return false
@@ -384,7 +384,7 @@ func (h *Holding) listEntries(now time.Duration) {
 		e := h.byKey[a.key()]
 		fresh := e == nil
 		if fresh {
-			e = &entry{h: h, since: now}
+			e = &entry{h: h, report: reportedState{since: now}}
 			h.byKey[a.key()] = e
 		}
 		if e.listed {
@@ -406,10 +406,10 @@ func (h *Holding) listEntries(now time.Duration) {
 	}
 }
 
-// list notes what is wanted of e. It is called with mu held.
+// list records the wanted configuration of e. It is called with mu held.
 func (e *entry) list(a Address) {
 	if !e.want.samePlacing(a) {
-		e.retryAt, e.backoff = 0, 0
+		e.retry.at, e.retry.backoff = 0, 0
 	}
 	e.listed, e.want = true, a
 }
@@ -418,8 +418,8 @@ func (e *entry) list(a Address) {
 func (k *Keeper) view(e *entry, valid bool) (view, KernelAddress) {
 	ip := e.ip()
 	v := view{own: e.h.wanted.Own && e.listed, gate: valid, is6: ip.Is6(), linkName: e.want.Link}
-	if e.placed {
-		v.ours = append(v.ours, e.at)
+	if e.kernel.placed {
+		v.ours = append(v.ours, e.kernel.at)
 	}
 	l := k.mirror.link(e.want.Link)
 	if l == nil {
@@ -432,9 +432,9 @@ func (k *Keeper) view(e *entry, valid bool) (view, KernelAddress) {
 		v.link = &raised
 	}
 	for _, a := range l.addrs[ip] {
-		p := place{link: l.Index, prefix: a.Prefix}
+		p := linkAddr{link: l.Index, prefix: a.Prefix}
 		switch {
-		case e.placed && p == e.at:
+		case e.kernel.placed && p == e.kernel.at:
 		case a.Protocol == AddrProtocol || k.cfg.Journal.has(p):
 			v.ours = append(v.ours, p)
 		default:
@@ -442,90 +442,65 @@ func (k *Keeper) view(e *entry, valid bool) (view, KernelAddress) {
 			if a.DADFailed {
 				v.mute = "another node answers for it (duplicate address detection has failed), so that the kernel does not use it"
 			} else if a.Tentative {
-				v.mute = "its duplicate address detection is not over"
+				v.mute = "its duplicate address detection has not finished"
 			}
 		}
 	}
-	if v.foreign.IsValid() && !e.borrowed {
+	if v.foreign.IsValid() && !e.kernel.borrowed {
 		v.unguarded = k.unguarded(l, ip)
 	}
-	around := k.around(e, l)
+	around := k.coverageOf(e, l)
 	form := e.want.kernelForm(around.covered, k.cfg.Lifetime)
-	if e.placed && e.at.link == l.Index {
+	if e.kernel.placed && e.kernel.at.link == l.Index {
 		if v.is6 && form.NoPrefixRoute {
-			// It cannot stand there twice with two lengths, but its route can go.
-			form.Prefix, form.Subnet = e.form.Prefix, e.form.Subnet
+			// IPv6 cannot have one address with two prefix lengths, but its route can be dropped.
+			form.Prefix, form.Subnet = e.kernel.form.Prefix, e.kernel.form.Subnet
 		}
-		same := e.spec.samePlacing(e.want)
-		v.put = same && form == e.form
-		v.reform = same && form != e.form
+		same := e.kernel.spec.samePlacing(e.want)
+		v.put = same && form == e.kernel.form
+		v.reform = same && form != e.kernel.form
 		v.changed = !same
 		v.behind = v.put && form.Prefix.IsSingleIP() && !form.Peer.IsValid() && around.last4 > l.order[form.Prefix]
 	}
-	v.target = place{link: l.Index, prefix: form.Prefix}
+	v.target = linkAddr{link: l.Index, prefix: form.Prefix}
 	return v, form
 }
 
-// lookAtForeign notes what is known of someone else's copy of e's address and leaves
-// in s only what is still to be done about it. It is called with mu held.
-func (k *Keeper) lookAtForeign(e *entry, v view, s *step) {
+// checkForeign records the state of a foreign copy of e's address, and removes from s the actions
+// that are already done. It is called with mu held.
+func (k *Keeper) checkForeign(e *entry, v view, s *step) {
 	armed := v.link != nil && k.loop.armed[e.addr()].covers(e.ip(), v.link.Index)
-	if e.borrowed && !s.borrow && s.state != StateWaiting {
-		e.borrowed = false
+	if e.kernel.borrowed && !s.borrow && s.state != StateWaiting {
+		e.kernel.borrowed = false
 	}
 	if !e.listed {
-		s.guard = false // it is the operator's again, see disarm
+		s.guard = false // the copy belongs to the operator again; see disarm
 	}
-	e.foreign, e.silent, e.mute = v.foreign, false, v.mute
+	e.foreign.prefix, e.foreign.silent, e.foreign.mute = v.foreign, false, v.mute
 	if !v.foreign.IsValid() {
 		return
 	}
-	e.copyAt = place{v.link.Index, v.foreign}
-	e.silent = armed && k.cfg.Unguarded != nil && k.cfg.Unguarded(v.linkName, e.ip()) == ""
+	e.foreign.at = linkAddr{v.link.Index, v.foreign}
+	e.foreign.silent = armed && k.cfg.Unguarded != nil && k.cfg.Unguarded(v.linkName, e.ip()) == ""
 	switch {
 	case !s.guard:
-	case s.borrow && !(armed && e.borrowed && e.at == place{v.link.Index, v.foreign}):
+	case s.borrow && !(armed && e.kernel.borrowed && e.kernel.at == linkAddr{v.link.Index, v.foreign}):
 	case !s.borrow && !armed:
 	default:
 		s.guard, s.borrow = false, false
 	}
 }
 
-// lookAtTug tells the operator what becomes of a tug of war. It is called with mu
-// held.
-func (k *Keeper) lookAtTug(e *entry, now time.Duration, s *step) {
-	if e.tug.settle(now) {
-		e.h.log.Info("address is not removed by others any more", "vip", e.ip(), "link", e.want.Link)
+// reportContest logs and reports that another program keeps removing the address. It is called with
+// mu held.
+func (k *Keeper) reportContest(e *entry, now time.Duration, s *step) {
+	if e.lost.removals.settle(now) {
+		e.h.log.Info("address is no longer being removed by another program", "vip", e.ip(), "link", e.want.Link)
 	}
-	if e.tug.remind(now) {
-		e.h.log.Warn("address is still being removed", "vip", e.ip(), "link", e.want.Link, "reason", e.tug.why())
+	if e.lost.removals.remind(now) {
+		e.h.log.Warn("address is still being removed", "vip", e.ip(), "link", e.want.Link, "reason", e.lost.removals.why())
 	}
 	if s.state == StatePresent && s.why == "" {
-		s.why = e.tug.why()
+		s.why = e.lost.removals.why()
 	}
 }
-
-// setState reports whether it changed anything.
-func (e *entry) setState(s State, why string, now time.Duration) bool {
-	e.noGuard = false
-	if e.state == s && e.why == why {
-		return false
-	}
-	if e.state != s {
-		e.since = now
-	}
-	e.state, e.why = s, why
-	return true
-}
-
-// failed notes a failed attempt and when to try again. It reports whether the error
-// is another one than before, and so worth a line in the log.
-func (e *entry) failed(err error, now time.Duration) (first bool) {
-	first = e.lastErr == nil || e.lastErr.Error() != err.Error()
-	e.lastErr = err
-	e.backoff = min(max(2*e.backoff, minBackoff), maxBackoff)
-	e.retryAt = now + e.backoff
-	return first
-}
-
-func (e *entry) succeeded() { e.lastErr, e.backoff, e.retryAt = nil, 0, 0 }

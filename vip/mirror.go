@@ -7,10 +7,9 @@ import (
 	"sync/atomic"
 )
 
-// A mirror is the last known state of the kernel's links and addresses, indexed so
-// that a takeover of a thousand addresses needs no dump and no search. It may lag
-// behind: every action that relies on it gets an error it can handle (ErrExists,
-// ErrGone) where the kernel has gone on.
+// A mirror is the last known state of the kernel's links and addresses. It is indexed so that a
+// takeover of a thousand addresses needs no dump and no search. It may lag behind the kernel. An
+// action based on stale data then gets an error that the Keeper handles (ErrExists, ErrGone).
 type mirror struct {
 	links  map[int]*mirrorLink
 	byName map[string]int
@@ -19,17 +18,15 @@ type mirror struct {
 type mirrorLink struct {
 	Link  // Addresses is not used
 	addrs map[netip.Addr][]KernelAddress
-	// others are those that are not marked as ours; version is another number whenever
-	// they are other ones.
+	// others are the addresses not marked as ours. version changes whenever they change.
 	others  []KernelAddress
 	version uint64
-	// order is larger the further back an IPv4 address stands in the kernel's list,
-	// whose first fitting one is the source of what the machine sends.
+	// order gives the position of each IPv4 address in the kernel's list; larger is further back.
+	// The first suitable address in that list is the source of the machine's traffic.
 	order map[netip.Prefix]uint64
 }
 
-// versions numbers what mirrors hold, so that nothing of an older mirror is taken
-// for that of a newer one.
+// versions is shared by all mirrors, so that a version of an old mirror never matches a new one.
 var versions atomic.Uint64
 
 func newMirrorLink() *mirrorLink {
@@ -56,10 +53,10 @@ func (m *mirror) link(name string) *mirrorLink {
 	return m.links[i]
 }
 
-// apply takes over an event other than Snapshot. changed is false if all of it was
-// known. doubt is true if the neighbours of the link may have to be told again
-// where our addresses are: it is running again, or has another hardware address.
-func (m *mirror) apply(e Event) (changed, doubt bool) {
+// apply applies an event other than Snapshot. changed is false if the event was already known.
+// reannounce is true if the link is running again or has a new MAC address, so that its neighbours'
+// caches may be stale.
+func (m *mirror) apply(e Event) (changed, reannounce bool) {
 	switch e.Kind {
 	case LinkChanged:
 		return true, m.setLink(e.Link)
@@ -92,9 +89,9 @@ func (m *mirror) apply(e Event) (changed, doubt bool) {
 	return false, false
 }
 
-// doubts returns the links of next that neighbours may have to be told about again,
+// linksToReannounce returns the links of next that are running again or have a new MAC address,
 // compared with m.
-func (m *mirror) doubts(next *mirror) (links []int) {
+func (m *mirror) linksToReannounce(next *mirror) (links []int) {
 	for i, n := range next.links {
 		l := m.links[i]
 		if n.Running && (l == nil || !l.Running || !bytes.Equal(l.MAC, n.MAC)) {
@@ -104,22 +101,22 @@ func (m *mirror) doubts(next *mirror) (links []int) {
 	return links
 }
 
-func (m *mirror) setLink(n Link) (doubt bool) {
+func (m *mirror) setLink(n Link) (reannounce bool) {
 	n.Addresses = nil
 	l := m.links[n.Index]
 	if l == nil {
 		l = newMirrorLink()
 		m.links[n.Index] = l
-		doubt = n.Running
+		reannounce = n.Running
 	} else {
-		doubt = n.Running && (!l.Running || !bytes.Equal(l.MAC, n.MAC))
+		reannounce = n.Running && (!l.Running || !bytes.Equal(l.MAC, n.MAC))
 		if l.Name != n.Name && m.byName[l.Name] == n.Index {
 			delete(m.byName, l.Name)
 		}
 	}
 	l.Link = n
 	m.byName[n.Name] = n.Index
-	return doubt
+	return reannounce
 }
 
 func (m *mirror) add(link int, a KernelAddress) {
@@ -136,7 +133,7 @@ func (m *mirror) add(link int, a KernelAddress) {
 		l.version = versions.Add(1)
 	}
 	if a.Prefix.Addr().Is4() {
-		if !had { // else it was written anew where it stands
+		if !had { // a rewritten address keeps its position
 			order = versions.Add(1)
 		}
 		l.order[a.Prefix] = order
@@ -166,7 +163,7 @@ func (m *mirror) remove(link int, p netip.Prefix) {
 }
 
 // peer returns the other end of an address, or an invalid one.
-func (m *mirror) peer(p place) netip.Addr {
+func (m *mirror) peer(p linkAddr) netip.Addr {
 	if l := m.links[p.link]; l != nil {
 		for _, a := range l.addrs[p.prefix.Addr()] {
 			if a.Prefix == p.prefix {

@@ -7,20 +7,21 @@ import (
 	"time"
 )
 
-// One Holding has an address at a time: the one that its guard entry is for, if there is
-// one. The kernel answers for an address on whatever link it is, but for a link-local one.
+// An address belongs to one Holding at a time: the one with its guard entry, if there is one. This
+// holds across links, because the kernel answers for an address on every link unless it is
+// link-local.
 
-// index notes that e is an entry of its address. It is called with mu held.
+// index adds e to the entries of its address. It is called with mu held.
 func (k *Keeper) index(e *entry) {
 	addr := e.addr()
 	e.next = k.byAddr[addr]
 	k.byAddr[addr] = e
 	if e.next != nil {
-		k.reckon(addr)
+		k.updateRivals(addr)
 	}
 }
 
-// unindex is the end of e. It is called with mu held.
+// unindex removes e from the entries of its address. It is called with mu held.
 func (k *Keeper) unindex(e *entry) {
 	addr := e.addr()
 	if first := k.byAddr[addr]; first == e && e.next == nil {
@@ -36,14 +37,13 @@ func (k *Keeper) unindex(e *entry) {
 		}
 	}
 	if e.rival {
-		k.reckon(addr)
+		k.updateRivals(addr)
 	}
 	e.next, e.rival = nil, false
 }
 
-// reckon notes whether several Holdings have entries of an address. It is called with mu
-// held.
-func (k *Keeper) reckon(addr netip.Addr) {
+// updateRivals records whether several Holdings have an entry for addr. It is called with mu held.
+func (k *Keeper) updateRivals(addr netip.Addr) {
 	first, rival := k.byAddr[addr], false
 	for e := first; e != nil; e = e.next {
 		rival = rival || e.h != first.h
@@ -58,8 +58,8 @@ func (k *Keeper) reckon(addr netip.Addr) {
 	}
 }
 
-// claim says how much it is e's Holding that is to have the address.
-func (e *entry) claim() int {
+// rank orders the Holdings that compete for an address; the highest gets it.
+func (e *entry) rank() int {
 	switch {
 	case !e.listed:
 		return 0
@@ -71,15 +71,15 @@ func (e *entry) claim() int {
 	return 1
 }
 
-// claimant returns the Holding, other than one, that is to have an address that no
-// other has; nil if none lists it. It is called with mu held.
+// claimant returns the best Holding for addr, excluding than, or nil if no other lists it. It is
+// called with mu held.
 func (k *Keeper) claimant(addr netip.Addr, than *Holding) *Holding {
 	var best *entry
 	for e := k.byAddr[addr]; e != nil; e = e.next {
-		if e.h == than || e.claim() == 0 {
+		if e.h == than || e.rank() == 0 {
 			continue
 		}
-		if best == nil || cmp.Or(cmp.Compare(e.claim(), best.claim()), cmp.Compare(best.h.order, e.h.order)) > 0 {
+		if best == nil || cmp.Or(cmp.Compare(e.rank(), best.rank()), cmp.Compare(best.h.order, e.h.order)) > 0 {
 			best = e
 		}
 	}
@@ -97,38 +97,37 @@ func (k *Keeper) holder(addr netip.Addr) *Holding {
 	if h := k.claimant(addr, nil); h != nil {
 		return h
 	}
-	return k.byAddr[addr].h // what is left of it is looked at by one of them, too
+	return k.byAddr[addr].h // one Holding must still clean up what is left
 }
 
-// leaveToRival notes that another Holding has the address of e, and reports whether that
-// changes its state. It is called with mu held.
+// leaveToRival records that another Holding has e's address, and reports whether e's state changed.
+// It is called with mu held.
 func (e *entry) leaveToRival(now time.Duration) (changed bool) {
-	e.foreign, e.silent, e.mute, e.defendAt = netip.Prefix{}, false, "", 0
-	e.deleteFailures = 0
-	e.succeeded()
+	e.foreign.prefix, e.foreign.silent, e.foreign.mute, e.defence.dueAt = netip.Prefix{}, false, "", 0
+	e.retry.deleteFailures = 0
+	e.retry.succeeded()
 	if e.h.wanted.Own && e.listed {
-		return e.setState(StateWaiting, "another group of this node has it yet", now)
+		return e.setState(StateWaiting, "another group on this node still has the address", now)
 	}
 	return e.setState(StateAbsent, "", now)
 }
 
-// A move is addresses that become another Holding's.
+// A move transfers addresses from one Holding to another.
 type move struct {
 	from, to *Holding
-	// entries: the one before does not list them any more, and they go with what is known
-	// of them. Otherwise it does not own, and has nothing of them but the guard entry.
+	// entries is set if from no longer lists the addresses, and their entries move with them.
+	// Otherwise from does not own them and has only their guard entries.
 	entries bool
 	addrs   []netip.Addr
 }
 
-// moves returns what is to become another Holding's, and when to look again. It is
-// called with mu held.
+// moves returns the pending moves and when to check again. It is called with mu held.
 func (k *Keeper) moves(now time.Duration) (moves []*move, next time.Duration) {
 	if now < k.loop.moveRetry {
 		return nil, k.loop.moveRetry
 	}
 	for addr := range k.rivals {
-		// Without a guard entry that is certainly there nothing is on the kernel.
+		// An address that is not certainly armed was not added, so there is nothing to move.
 		a := k.loop.armed[addr]
 		if !a.ok {
 			continue
@@ -144,7 +143,7 @@ func (k *Keeper) moves(now time.Duration) (moves []*move, next time.Duration) {
 			}
 		}
 		if listed && (present || a.h.wanted.Own || !to.wanted.Own) {
-			continue // it keeps it
+			continue // the current Holding keeps it
 		}
 		i := slices.IndexFunc(moves, func(m *move) bool { return m.from == a.h && m.to == to && m.entries == !listed })
 		if i < 0 {
@@ -156,9 +155,9 @@ func (k *Keeper) moves(now time.Duration) (moves []*move, next time.Duration) {
 	return moves, never
 }
 
-// moveAll makes the moves: first in the guard, from when on the kernel obeys the other
-// gate, then here. What the guard refuses is let go by the one Holding and taken by the
-// other.
+// moveAll performs the moves, first in the guard and then in the Keeper. The kernel obeys the new
+// gate from the first step on. If the guard refuses, the old Holding releases the addresses and the
+// new one adds them.
 func (k *Keeper) moveAll(moves []*move, now time.Duration) {
 	for _, m := range moves {
 		slices.SortFunc(m.addrs, netip.Addr.Compare)
@@ -185,10 +184,10 @@ func (k *Keeper) moveAll(moves []*move, now time.Duration) {
 	}
 }
 
-// transfer gives the entries of a move, with all that is known of them, to the other
-// Holding, in place of those that it has. It is called with mu held.
+// transfer gives the entries of a move, with their state, to the new Holding, replacing its own
+// entries for those addresses. It is called with mu held.
 func (k *Keeper) transfer(m *move) {
-	in := make(map[*entry]*entry) // place of
+	in := make(map[*entry]*entry) // replaced entry -> replacement
 	count := 0
 	for _, addr := range m.addrs {
 		for e := k.byAddr[addr]; e != nil; e = e.next {
@@ -196,7 +195,7 @@ func (k *Keeper) transfer(m *move) {
 				continue
 			}
 			delete(m.from.byKey, e.want.key())
-			e.h, e.moved = m.to, true
+			e.h, e.announce.moved = m.to, true
 			if old := m.to.byKey[e.want.key()]; old != nil {
 				in[old] = e
 				e.list(old.want)
@@ -205,7 +204,7 @@ func (k *Keeper) transfer(m *move) {
 				m.to.entries = append(m.to.entries, e)
 			}
 			m.to.byKey[e.want.key()] = e
-			if e.placed {
+			if e.kernel.placed {
 				m.from.given = append(m.from.given, e)
 				count++
 			}
@@ -219,7 +218,7 @@ func (k *Keeper) transfer(m *move) {
 		}
 	}
 	for _, addr := range m.addrs {
-		k.reckon(addr)
+		k.updateRivals(addr)
 	}
 	if m.to.own && m.to.lifeAt == 0 && k.cfg.Lifetime > 0 {
 		m.to.lifeAt = max(m.from.lifeAt, 1) // at once, if it is not known

@@ -12,14 +12,14 @@ import (
 	"time"
 )
 
-// An Observation is what one node saw of an address on the network.
+// An Observation is the result of probing an address repeatedly from one node.
 type Observation struct {
-	// Asked and Answers count questions and answers.
+	// Asked and Answers count the probes and the replies.
 	Asked, Answers int
-	// Gaps are the longest times between two answers, longest first, at most ten;
-	// the time to the first and after the last answer counts.
+	// Gaps are the longest times without a reply, longest first, at most ten. They include the time
+	// before the first reply and after the last.
 	Gaps []time.Duration
-	// Silent is how long before the end the last answer came.
+	// Silent is the time from the last reply to the end of the observation.
 	Silent time.Duration
 	// Holders are the hardware addresses that answered, in order of appearance.
 	Holders []net.HardwareAddr
@@ -58,12 +58,12 @@ func (w *watch) end() Observation {
 // maxGaps bounds Observation.Gaps.
 const maxGaps = 10
 
-// Observe asks on the link who has addr, each interval, until ctx ends. It changes
-// nobody's caches (RFC 5227 probes, RFC 4862 solicitations), and needs CAP_NET_RAW.
-// Its resolution is the interval; a pause of this process looks like a gap.
+// Observe probes for addr on the link at each interval until ctx ends. The probes (RFC 5227, RFC
+// 4862) change no neighbour cache. It needs CAP_NET_RAW. The resolution is the interval, and a
+// pause of this process looks like a gap.
 func Observe(ctx context.Context, link string, addr netip.Addr, interval time.Duration) (Observation, error) {
 	addr = addr.Unmap().WithZone("")
-	q, err := openQuestion(link, addr)
+	q, err := openProber(link, addr)
 	if err != nil {
 		return Observation{}, fmt.Errorf("observe %s on %s: %w", addr, link, err)
 	}
@@ -72,7 +72,7 @@ func Observe(ctx context.Context, link string, addr netip.Addr, interval time.Du
 	w := newWatch(interval)
 	for ctx.Err() == nil {
 		next := time.Now().Add(interval)
-		// A question that cannot be sent (link down, queue full) is one without answer.
+		// A probe that cannot be sent (link down, queue full) counts as unanswered.
 		_, err := q.conn.WriteTo(q.frame, q.to)
 		w.seen.Asked++
 		if err := q.conn.SetReadDeadline(next); err != nil {

@@ -7,13 +7,11 @@ import (
 	"time"
 )
 
-// A virtual MAC address is another node's while that owns. So its link (Address.OnDemand)
-// is up here only while this node does: from before the first address is put there, under
-// a valid gate, until the last has gone. That the guard lets nothing out of it after the
-// lease does not depend on this.
+// A virtual MAC address belongs to the current owner. So its link (Address.OnDemand) is up only
+// while this node owns: it is set up under a valid gate before the first address is added, and set
+// down after the last is removed. The guard silences the link after the lease regardless.
 
-// raise switches on what links the jobs need and are up on demand, and returns the jobs
-// that have theirs.
+// raise sets up the on-demand links that jobs need, and returns the jobs whose link is ready.
 func (k *Keeper) raise(jobs []*job, now time.Duration) []*job {
 	if !slices.ContainsFunc(jobs, func(j *job) bool { return j.e.want.OnDemand }) {
 		return jobs
@@ -40,15 +38,15 @@ func (k *Keeper) raise(jobs []*job, now time.Duration) []*job {
 	})
 }
 
-// raiseLink switches the link of a on, unless it is.
+// raiseLink sets the link of a up, unless it already is.
 func (k *Keeper) raiseLink(link int, a Address) error {
 	again := k.loop.raised[link]
 	k.mu.Lock()
 	l, base := k.mirror.links[link], k.mirror.link(a.Base)
 	up := again && l != nil && l.Up
 	if l != nil && !up {
-		// The event may come before or after the first announcement, and is to cause no second one.
-		// Where somebody else had switched the link off, the event has its addresses announced.
+		// The link event may arrive before or after the first announcement, and must not cause a
+		// second one. But if another program had set the link down, the event must trigger one.
 		l.Up, l.Running = true, !again && (base == nil || base.Running)
 	}
 	k.mu.Unlock()
@@ -57,13 +55,13 @@ func (k *Keeper) raiseLink(link int, a Address) error {
 	}
 	if err := k.cfg.Host.SetUp(link, true); err != nil {
 		k.noteDown(link)
-		return fmt.Errorf("switch %s on: %w", a.Link, err)
+		return fmt.Errorf("set interface %s up: %w", a.Link, err)
 	}
 	k.loop.raised[link] = true
 	return nil
 }
 
-// noteDown writes into the mirror that a link is off, without waiting for an event.
+// noteDown marks a link as down in the mirror, without waiting for the event.
 func (k *Keeper) noteDown(link int) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -72,8 +70,8 @@ func (k *Keeper) noteDown(link int) {
 	}
 }
 
-// switchLinks switches off what links on demand have no address any more, and on again
-// those that somebody else has switched off. It returns when to try again, or never.
+// switchLinks sets on-demand links down when they have no address left, and up again if another
+// program has set them down. It returns when to try again, or never.
 func (k *Keeper) switchLinks(now time.Duration) time.Duration {
 	if len(k.loop.raised) == 0 {
 		return never
@@ -83,7 +81,7 @@ func (k *Keeper) switchLinks(now time.Duration) time.Duration {
 	k.mu.Lock()
 	for _, h := range k.holdings {
 		for _, e := range h.entries {
-			link := e.at.link
+			link := e.kernel.at.link
 			if !e.serves() {
 				l := k.mirror.link(e.want.Link)
 				if l == nil || !e.listed || !h.wanted.Own {
@@ -110,7 +108,7 @@ func (k *Keeper) switchLinks(now time.Duration) time.Duration {
 	k.mu.Unlock()
 	var errs []error
 	for _, link := range off {
-		if err := k.raiseLink(link, used[link]); !errors.Is(err, ErrGone) { // the watch tells of that
+		if err := k.raiseLink(link, used[link]); !errors.Is(err, ErrGone) { // the watcher reports a missing link
 			errs = append(errs, err)
 		}
 	}
@@ -127,7 +125,7 @@ func (k *Keeper) switchLinks(now time.Duration) time.Duration {
 
 func (k *Keeper) lowerLink(link int) error {
 	if err := k.cfg.Host.SetUp(link, false); err != nil && !errors.Is(err, ErrGone) {
-		return fmt.Errorf("switch interface %d off: %w", link, err)
+		return fmt.Errorf("set interface %d down: %w", link, err)
 	}
 	delete(k.loop.raised, link)
 	k.noteDown(link)

@@ -14,7 +14,7 @@ import (
 
 var errNotLinux = errors.New("virtual addresses need Linux")
 
-// Netlink is the Host of Linux.
+// Netlink is the Host on Linux. It is unavailable on this system.
 type Netlink struct{ Host }
 
 // OpenHost fails: only Linux is supported.
@@ -23,7 +23,7 @@ func OpenHost() (*Netlink, error) { return nil, errNotLinux }
 // Close does nothing.
 func (*Netlink) Close() {}
 
-// PacketAnnouncer is the Announcer of Linux.
+// PacketAnnouncer is the Announcer on Linux. It always fails on this system.
 type PacketAnnouncer struct{}
 
 // NewAnnouncer returns an announcer that always fails.
@@ -46,7 +46,7 @@ func ProbeConflict(context.Context, string, netip.Addr) (net.HardwareAddr, bool,
 // Control fails: only Linux is supported.
 func (Source) Control(context.Context, string, string, syscall.RawConn) error { return errNotLinux }
 
-// An Observation is what one node saw of an address on the network.
+// An Observation is the result of probing an address repeatedly from one node.
 type Observation struct {
 	Asked, Answers int
 	Gaps           []time.Duration
@@ -54,20 +54,20 @@ type Observation struct {
 	Holders        []net.HardwareAddr
 }
 
-// Observe is for Linux only.
+// Observe fails: only Linux is supported.
 func Observe(context.Context, string, netip.Addr, time.Duration) (Observation, error) {
 	return Observation{}, errNotLinux
 }
 
-// Reach is for Linux only.
+// Reach fails: only Linux is supported.
 func Reach(context.Context, netip.Addr, time.Duration) (Observation, error) {
 	return Observation{}, errNotLinux
 }
 
-// ClaimListener hears nothing.
+// ClaimListener detects no conflicts on this system.
 type ClaimListener struct{}
 
-// NewClaimListener returns a listener that hears nothing.
+// NewClaimListener returns a listener that never calls its sink.
 func NewClaimListener(*slog.Logger, func(Claim)) *ClaimListener { return &ClaimListener{} }
 
 // Listen does nothing.
@@ -79,7 +79,7 @@ func (*ClaimListener) Run(ctx context.Context) error {
 	return nil
 }
 
-// BridgePort knows no bridges.
+// BridgePort returns "".
 func BridgePort(int, net.HardwareAddr) string { return "" }
 
 func listenOnce(context.Context, Link, netip.Addr) error { return errNotLinux }

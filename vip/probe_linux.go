@@ -16,27 +16,27 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A conflict probe asks probeCount times, probeGap apart, and listens for probeGap
-// after the last: RFC 5227 2.1.1 and RFC 4862 5.4 with the waits shortened from
-// seconds, for a LAN and a person at a prompt.
+// A conflict probe is sent probeCount times, probeGap apart, and waits probeGap after the last.
+// This follows RFC 5227 2.1.1 and RFC 4862 5.4, with shorter waits for a LAN and an interactive
+// user.
 const (
 	probeCount = 3
 	probeGap   = 200 * time.Millisecond
 )
 
-// errNoEthernet is of a link on which nobody can be asked, such as lo.
+// errNoEthernet means that the link cannot be probed, like lo.
 var errNoEthernet = errors.New("the interface has no Ethernet address")
 
-// ProbeConflict asks on the link whether another node answers for addr, and returns
-// its hardware address. It takes about 600 ms if nobody does, and changes nobody's
-// caches. The link must exist and be up, and CAP_NET_RAW is needed. On one without
-// an Ethernet address, such as lo, nobody else can be.
+// ProbeConflict checks whether another machine on the link answers for addr, and returns its MAC
+// address. It takes about 600 ms if none does, and changes no neighbour cache. It needs
+// CAP_NET_RAW, and the link must exist and be up. A link without an Ethernet address, such as lo,
+// has no conflicts.
 func ProbeConflict(ctx context.Context, link string, addr netip.Addr) (mac net.HardwareAddr, found bool, err error) {
 	fail := func(err error) (net.HardwareAddr, bool, error) {
 		return nil, false, fmt.Errorf("probe for %s on %s: %w", addr, link, err)
 	}
 	addr = addr.Unmap().WithZone("")
-	q, err := openQuestion(link, addr)
+	q, err := openProber(link, addr)
 	switch {
 	case errors.Is(err, errNoEthernet):
 		return nil, false, nil
@@ -54,33 +54,33 @@ func ProbeConflict(ctx context.Context, link string, addr netip.Addr) (mac net.H
 	return nil, false, nil
 }
 
-// A question is a socket on a link and the frame that asks there for an address.
-type question struct {
+// A prober is a socket on a link and the frame that probes for an address there.
+type prober struct {
 	conn  *packet.Conn
 	frame []byte
 	to    net.Addr
 	own   []string // hardware addresses of this node
 }
 
-// openQuestion prepares to ask on the link who has addr.
-func openQuestion(link string, addr netip.Addr) (question, error) {
+// openProber prepares to probe for addr on the link.
+func openProber(link string, addr netip.Addr) (prober, error) {
 	host, err := OpenHost()
 	if err != nil {
-		return question{}, err
+		return prober{}, err
 	}
 	links, err := host.Links()
 	host.Close()
 	if err != nil {
-		return question{}, err
+		return prober{}, err
 	}
 	l, err := findLink(links, link)
 	switch {
 	case err != nil:
-		return question{}, err
+		return prober{}, err
 	case len(l.MAC) != 6:
-		return question{}, errNoEthernet
+		return prober{}, errNoEthernet
 	case !l.Running:
-		return question{}, errors.New("the interface is down")
+		return prober{}, errors.New("the interface is down")
 	}
 	frame, err := arpProbe(l.MAC, addr)
 	etherType := ethernet.EtherTypeARP
@@ -89,18 +89,17 @@ func openQuestion(link string, addr netip.Addr) (question, error) {
 		etherType = ethernet.EtherTypeIPv6
 	}
 	if err != nil {
-		return question{}, err
+		return prober{}, err
 	}
 	conn, err := packet.Listen(&net.Interface{Index: l.Index}, packet.Raw, int(etherType), &packet.Config{Filter: forThisNode})
 	if err != nil {
-		return question{}, fmt.Errorf("open packet socket: %w", err)
+		return prober{}, fmt.Errorf("open packet socket: %w", err)
 	}
-	return question{conn: conn, frame: frame, to: &packet.Addr{HardwareAddr: frame[:6]}, own: localMACs(links)}, nil
+	return prober{conn: conn, frame: frame, to: &packet.Addr{HardwareAddr: frame[:6]}, own: localMACs(links)}, nil
 }
 
-// forThisNode lets in what is for this node's own LAN. The rest, of a VLAN without
-// a device here, arrives as a packet for another host, which packet.Addr does not
-// tell.
+// forThisNode passes only frames of this node's own LAN. Frames of a VLAN that has no device here
+// arrive with the packet type "other host", which packet.Addr does not report.
 var forThisNode = mustAssemble(
 	bpf.LoadExtension{Num: bpf.ExtType},
 	bpf.JumpIf{Cond: bpf.JumpLessThan, Val: unix.PACKET_OTHERHOST, SkipFalse: 1},

@@ -83,8 +83,8 @@ func TestSiteStays(t *testing.T) {
 		{name: "a second one comes", was: Site{Link: "eth0"}, links: []Link{eth0, mgmt}, want: "eth0", warning: "several interfaces have an address in its subnet (eth0, eth1); it stays on eth0"},
 		{name: "one with a longer subnet comes", was: Site{Link: "eth0"}, links: []Link{eth0, on("eth1", "10.1.2.8/28")}, want: "eth0", warning: "(eth1, eth0); it stays on eth0"},
 		{name: "two others", was: Site{Link: "eth9"}, links: []Link{eth0, mgmt}, err: "several"},
-		{name: "its own address is lost", was: Site{Link: "eth0"}, links: []Link{bare}, want: "eth0", warning: "eth0 has no address in its subnet any more; it stays"},
-		{name: "lost, and two others have one", was: Site{Link: "eth0"}, links: []Link{bare, mgmt, on("eth2", "10.1.2.7/24")}, want: "eth0", warning: "it stays"},
+		{name: "its own address is lost", was: Site{Link: "eth0"}, links: []Link{bare}, want: "eth0", warning: "eth0 no longer has an address in its subnet; the address stays"},
+		{name: "lost, and two others have one", was: Site{Link: "eth0"}, links: []Link{bare, mgmt, on("eth2", "10.1.2.7/24")}, want: "eth0", warning: "the address stays"},
 		{name: "lost, and another has one", was: Site{Link: "eth0"}, links: []Link{bare, mgmt}, want: "eth0", warning: "it moves there after 30s"},
 		{name: "lost a while ago", was: Site{Link: "eth0", lostAt: 71 * second}, links: []Link{bare, mgmt}, want: "eth0", warning: "it moves there after 30s"},
 		{name: "lost long ago", was: Site{Link: "eth0", lostAt: 70 * second}, links: []Link{bare, mgmt}, want: "eth1"},
@@ -93,10 +93,10 @@ func TestSiteStays(t *testing.T) {
 		{name: "it was removed", was: Site{Link: "eth0"}, links: []Link{mgmt}, want: "eth1"},
 		{name: "it was removed, and nothing is left", was: Site{Link: "eth0"}, links: []Link{on("lo")}, err: "no interface has an address in its subnet"},
 
-		{name: "named, on another network", dev: "eth0", links: []Link{other, mgmt}, want: "", err: "wrong interface: eth0 has no address in 10.1.2.0/24; eth1 has"},
-		{name: "named, on no network", dev: "eth0", links: []Link{bare, mgmt}, err: "eth1 has"},
-		{name: "named, without a length, on another network", dev: "eth0", prefix: "10.1.2.3/32", links: []Link{other, mgmt}, err: "eth0 has no address in 10.1.2.0/24; eth1 has"},
-		{name: "named, own address lost", was: Site{Link: "eth0"}, dev: "eth0", links: []Link{bare, mgmt}, want: "eth0", warning: "eth0 has no address in 10.1.2.0/24; eth1 has; it stays"},
+		{name: "named, on another network", dev: "eth0", links: []Link{other, mgmt}, want: "", err: "wrong interface: eth0 has no address in 10.1.2.0/24, but eth1 does"},
+		{name: "named, on no network", dev: "eth0", links: []Link{bare, mgmt}, err: "eth1 does"},
+		{name: "named, without a length, on another network", dev: "eth0", prefix: "10.1.2.3/32", links: []Link{other, mgmt}, err: "eth0 has no address in 10.1.2.0/24, but eth1 does"},
+		{name: "named, own address lost", was: Site{Link: "eth0"}, dev: "eth0", links: []Link{bare, mgmt}, want: "eth0", warning: "eth0 has no address in 10.1.2.0/24, but eth1 does; the address stays"},
 		{name: "named, in no subnet of the machine", dev: "eth0", prefix: "198.51.100.5/24", links: []Link{eth0, mgmt}, want: "eth0"},
 		{name: "named, both are right", dev: "eth0", links: []Link{eth0, mgmt}, want: "eth0"},
 		{name: "named, single own address in the subnet as written", dev: "eth0", links: []Link{on("eth0", "10.1.2.9/32"), mgmt}, want: "eth0"},
@@ -204,8 +204,8 @@ func TestParseScopeAndBroadcast(t *testing.T) {
 func TestDecide(t *testing.T) {
 	up := &Link{Index: 2, Name: "eth0", Up: true, Running: true}
 	down := &Link{Index: 2, Name: "eth0"}
-	target := place{2, pfx("10.0.0.5/32")}
-	stray := place{2, pfx("10.0.0.5/24")}
+	target := linkAddr{2, pfx("10.0.0.5/32")}
+	stray := linkAddr{2, pfx("10.0.0.5/24")}
 	foreign := pfx("10.0.0.5/16")
 	tests := []struct {
 		name string
@@ -213,35 +213,35 @@ func TestDecide(t *testing.T) {
 		want step // why is not compared, only whether it is empty
 	}{
 		{"nothing wanted, nothing there", view{link: up}, step{}},
-		{"not owned: ours goes", view{link: up, gate: true, ours: []place{target}, target: target, put: true}, step{remove: []place{target}, state: StateRemoving}},
-		{"not owned, gate not valid: ours goes all the same", view{link: up, ours: []place{target, stray}, target: target}, step{remove: []place{target, stray}, state: StateRemoving}},
-		{"not owned, link gone: what is left goes", view{ours: []place{target}}, step{remove: []place{target}, state: StateRemoving}},
+		{"not owned: ours goes", view{link: up, gate: true, ours: []linkAddr{target}, target: target, put: true}, step{remove: []linkAddr{target}, state: StateRemoving}},
+		{"not owned, gate not valid: ours goes all the same", view{link: up, ours: []linkAddr{target, stray}, target: target}, step{remove: []linkAddr{target, stray}, state: StateRemoving}},
+		{"not owned, link gone: what is left goes", view{ours: []linkAddr{target}}, step{remove: []linkAddr{target}, state: StateRemoving}},
 		{"not owned: a foreign address is put under the guard", view{link: up, foreign: foreign}, step{guard: true, state: StateForeign, why: "x"}},
 		{"not owned: a foreign address that no guard can silence is reported", view{link: up, foreign: foreign, unguarded: "no"}, step{state: StateForeign, why: "x"}},
 
 		{"owned: add", view{own: true, gate: true, link: up, target: target}, step{add: true}},
 		{"owned, gate not valid: nothing is touched", view{own: true, link: up, target: target}, step{state: StateWaiting, why: "x"}},
-		{"owned, gate not valid: what is there stays", view{own: true, link: up, target: target, ours: []place{target}, put: true}, step{state: StatePresent, why: "x"}},
-		{"owned, gate not valid: strays stay too", view{own: true, link: up, target: target, ours: []place{stray}}, step{state: StateWaiting, why: "x"}},
-		{"owned and there", view{own: true, gate: true, link: up, target: target, ours: []place{target}, put: true}, step{state: StatePresent}},
-		{"owned, there by an earlier hand of ours: written anew", view{own: true, gate: true, link: up, target: target, ours: []place{target}}, step{adopt: true}},
-		{"owned, there with another length: that goes first", view{own: true, gate: true, link: up, target: target, ours: []place{stray}}, step{remove: []place{stray}}},
-		{"owned, there twice: the other goes", view{own: true, gate: true, link: up, target: target, ours: []place{target, stray}, put: true}, step{remove: []place{stray}, state: StatePresent}},
-		{"owned, to have another form: that stands beside it first", view{own: true, gate: true, link: up, target: target, ours: []place{stray}, reform: true}, step{add: true, state: StatePresent}},
-		{"owned, to have another form, gate not valid: as it is", view{own: true, link: up, target: target, ours: []place{stray}, reform: true}, step{state: StatePresent, why: "x"}},
-		{"owned, IPv6 to have another length: goes first", view{own: true, gate: true, is6: true, link: up, target: target, ours: []place{stray}, reform: true}, step{remove: []place{stray}}},
-		{"owned, to have another route: written anew", view{own: true, gate: true, is6: true, link: up, target: target, ours: []place{target}, reform: true}, step{adopt: true}},
-		{"owned, to go behind, foreign beside it: left alone", view{own: true, gate: true, link: up, target: target, ours: []place{target}, put: true, behind: true, foreign: foreign}, step{state: StatePresent, why: "x"}},
-		{"owned, before an address of the machine: goes behind it", view{own: true, gate: true, link: up, target: target, ours: []place{target}, put: true, behind: true}, step{requeue: true, state: StatePresent}},
-		{"owned, there with another label: goes first", view{own: true, gate: true, link: up, target: target, ours: []place{target}, changed: true}, step{remove: []place{target}}},
+		{"owned, gate not valid: what is there stays", view{own: true, link: up, target: target, ours: []linkAddr{target}, put: true}, step{state: StatePresent, why: "x"}},
+		{"owned, gate not valid: strays stay too", view{own: true, link: up, target: target, ours: []linkAddr{stray}}, step{state: StateWaiting, why: "x"}},
+		{"owned and there", view{own: true, gate: true, link: up, target: target, ours: []linkAddr{target}, put: true}, step{state: StatePresent}},
+		{"owned, there by an earlier hand of ours: written anew", view{own: true, gate: true, link: up, target: target, ours: []linkAddr{target}}, step{adopt: true}},
+		{"owned, there with another length: that goes first", view{own: true, gate: true, link: up, target: target, ours: []linkAddr{stray}}, step{remove: []linkAddr{stray}}},
+		{"owned, there twice: the other goes", view{own: true, gate: true, link: up, target: target, ours: []linkAddr{target, stray}, put: true}, step{remove: []linkAddr{stray}, state: StatePresent}},
+		{"owned, to have another form: that stands beside it first", view{own: true, gate: true, link: up, target: target, ours: []linkAddr{stray}, reform: true}, step{add: true, state: StatePresent}},
+		{"owned, to have another form, gate not valid: as it is", view{own: true, link: up, target: target, ours: []linkAddr{stray}, reform: true}, step{state: StatePresent, why: "x"}},
+		{"owned, IPv6 to have another length: goes first", view{own: true, gate: true, is6: true, link: up, target: target, ours: []linkAddr{stray}, reform: true}, step{remove: []linkAddr{stray}}},
+		{"owned, to have another route: written anew", view{own: true, gate: true, is6: true, link: up, target: target, ours: []linkAddr{target}, reform: true}, step{adopt: true}},
+		{"owned, to go behind, foreign beside it: left alone", view{own: true, gate: true, link: up, target: target, ours: []linkAddr{target}, put: true, behind: true, foreign: foreign}, step{state: StatePresent, why: "x"}},
+		{"owned, before an address of the machine: goes behind it", view{own: true, gate: true, link: up, target: target, ours: []linkAddr{target}, put: true, behind: true}, step{requeue: true, state: StatePresent}},
+		{"owned, there with another label: goes first", view{own: true, gate: true, link: up, target: target, ours: []linkAddr{target}, changed: true}, step{remove: []linkAddr{target}}},
 		{"owned, foreign address: it serves", view{own: true, gate: true, link: up, target: target, foreign: foreign}, step{guard: true, borrow: true, state: StateBorrowed, why: "x"}},
 		{"owned, foreign address, gate not valid: it is kept silent", view{own: true, link: up, target: target, foreign: foreign}, step{guard: true, state: StateWaiting, why: "x"}},
 		{"owned, foreign address that no guard can silence: left alone", view{own: true, gate: true, link: up, target: target, foreign: foreign, unguarded: "no"}, step{state: StateForeign, why: "x"}},
 		{"owned, foreign address that the kernel does not answer for: does not serve", view{own: true, gate: true, is6: true, link: up, target: target, foreign: foreign, mute: "dad"}, step{guard: true, state: StateForeign, why: "x"}},
-		{"owned, foreign address and a stray of ours: the stray goes first", view{own: true, gate: true, link: up, target: target, foreign: foreign, ours: []place{stray}}, step{remove: []place{stray}}},
-		{"owned, foreign beside ours: ours stays, said", view{own: true, gate: true, link: up, target: target, ours: []place{target}, put: true, foreign: foreign}, step{state: StatePresent, why: "x"}},
+		{"owned, foreign address and a stray of ours: the stray goes first", view{own: true, gate: true, link: up, target: target, foreign: foreign, ours: []linkAddr{stray}}, step{remove: []linkAddr{stray}}},
+		{"owned, foreign beside ours: ours stays, said", view{own: true, gate: true, link: up, target: target, ours: []linkAddr{target}, put: true, foreign: foreign}, step{state: StatePresent, why: "x"}},
 		{"owned, no link", view{own: true, gate: true, target: target}, step{state: StateNoLink, why: "x"}},
-		{"owned, link renamed: the old place is cleared", view{own: true, gate: true, ours: []place{target}}, step{remove: []place{target}, state: StateNoLink, why: "x"}},
+		{"owned, link renamed: the old place is cleared", view{own: true, gate: true, ours: []linkAddr{target}}, step{remove: []linkAddr{target}, state: StateNoLink, why: "x"}},
 		{"owned, link down: IPv4 is added", view{own: true, gate: true, link: down, target: target}, step{add: true}},
 		{"owned, link down: IPv6 waits", view{own: true, gate: true, is6: true, link: down, target: target}, step{state: StateNoLink, why: "x"}},
 	}

@@ -9,42 +9,40 @@ import (
 	"time"
 )
 
-// ErrNoLink: the named interface does not exist on this node (yet).
+// ErrNoLink means that the named interface does not exist on this node.
 var ErrNoLink = errors.New("interface does not exist")
 
-// ErrWrongLink: the named interface is on another network than the address.
+// ErrWrongLink means that the named interface is on another network than the address.
 var ErrWrongLink = errors.New("wrong interface")
 
-// moveAfter is how long the address of a link that has lost its own address in the
-// subnet stays there while another link has one: longer than a network restart.
+// moveAfter is how long an address stays on a link that has lost its own address in the subnet,
+// while another link has one. It is longer than a network restart.
 const moveAfter = 30 * time.Second
 
-// Resolve returns the name of the link that the address of prefix belongs on: dev
-// if not empty, else the instance's interface, else the one link that has an
-// address whose subnet covers it (the longest subnet wins, a link that is up
-// before one that is down; raftvip's own addresses do not count).
+// Resolve returns the name of the interface for a virtual address. That is dev if set, otherwise
+// instanceInterface if set, otherwise the one link that has an address in the same subnet. The
+// longest subnet wins, and a link that is up wins over one that is down. raftvip's own addresses do
+// not count.
 //
-// If a named link does not exist, its name is returned together with ErrNoLink: a
-// Keeper takes the address and waits for the link. If it has no address in the
-// subnet and another link has, the error is ErrWrongLink: the clients are there.
+// If the named link does not exist, Resolve returns its name with ErrNoLink; a Keeper accepts the
+// address and waits for the link. If the named link has no address in the subnet but another link
+// does, the error is ErrWrongLink, because the clients are on that other link.
 func Resolve(prefix netip.Prefix, dev, instanceInterface string, links []Link) (string, error) {
 	s, _, err := Site{}.Resolve(0, prefix, dev, instanceInterface, links)
 	return s.Link, err
 }
 
-// A Site is where an address was placed on this node. Whoever keeps it from one
-// Resolve to the next has an address that stays where it is: what is no longer clear
-// is a reason not to place an address, and none to give it up. The zero Site is that
-// of an address that was never placed.
+// A Site is the interface that an address was resolved to on this node. Keeping it between calls of
+// Resolve makes the choice sticky: ambiguity prevents placing a new address, but does not remove a
+// placed one. The zero Site stands for an address that was never placed.
 type Site struct {
 	// Link is the name of the link.
 	Link string
-	// lostAt is since when only other links have an address in the subnet; 0 for not.
+	// lostAt is the time since which only other links have an address in the subnet, or 0.
 	lostAt time.Duration
 }
 
-// Until returns when to call Resolve again though nothing has changed, and 0 for
-// never.
+// Until returns when Resolve must be called again even if nothing changes, or 0 for never.
 func (s Site) Until() time.Duration {
 	if s.lostAt == 0 {
 		return 0
@@ -52,11 +50,13 @@ func (s Site) Until() time.Duration {
 	return s.lostAt + moveAfter
 }
 
-// Resolve is the function of that name for an address that may have been placed
-// before. The link it was on is kept while it is there, up and no port of another,
-// and has an address in the subnet; if it has none, while no other has one either,
-// or until moveAfter is over. warning says what would be an error if the address
-// had not been placed. now is any monotonic time above 0.
+// Resolve is like the function Resolve, for an address that may already be placed. now is any
+// monotonic time above 0.
+//
+// The address keeps its link while that link exists, is up, is not a port, and has an address in
+// the subnet. If the link loses that address, the virtual address moves after 30 s, provided that
+// exactly one other link qualifies. warning describes a condition that would be an error for an
+// address that was not yet placed.
 func (s Site) Resolve(now time.Duration, prefix netip.Prefix, dev, instanceInterface string, links []Link) (next Site, warning string, err error) {
 	addr := prefix.Addr()
 	name := dev
@@ -74,7 +74,7 @@ func (s Site) Resolve(now time.Duration, prefix netip.Prefix, dev, instanceInter
 		case right == "":
 			return next, "", nil
 		case s.Link == name:
-			return next, right + "; it stays", nil
+			return next, right + "; the address stays where it is", nil
 		}
 		return next, "", fmt.Errorf("%s: %w: %s", addr, ErrWrongLink, right)
 	}
@@ -97,17 +97,17 @@ func (s Site) Resolve(now time.Duration, prefix netip.Prefix, dev, instanceInter
 	if i := slices.IndexFunc(links, func(l Link) bool { return l.Name == s.Link && l.Up && !l.Port }); s.Link != "" && i >= 0 {
 		switch covers := coveringBits(links[i].Addresses, addr) >= 0; {
 		case covers:
-			return Site{Link: s.Link}, fmt.Sprintf("several interfaces have an address in its subnet (%s); it stays on %s; name that with dev",
+			return Site{Link: s.Link}, fmt.Sprintf("several interfaces have an address in its subnet (%s); it stays on %s; choose one with dev",
 				linkNames(with(best, links[i])), s.Link), nil
 		case len(best) != 1:
-			return Site{Link: s.Link}, s.Link + " has no address in its subnet any more; it stays", nil
+			return Site{Link: s.Link}, s.Link + " no longer has an address in its subnet; the address stays where it is", nil
 		}
 		next = Site{Link: s.Link, lostAt: s.lostAt}
 		if next.lostAt == 0 {
 			next.lostAt = now
 		}
 		if now < next.Until() {
-			return next, fmt.Sprintf("%s has no address in its subnet any more, %s has; it moves there after %s", s.Link, best[0].Name, moveAfter), nil
+			return next, fmt.Sprintf("%s no longer has an address in its subnet, but %s does; it moves there after %s", s.Link, best[0].Name, moveAfter), nil
 		}
 	}
 	switch len(best) {
@@ -127,9 +127,8 @@ func with(links []Link, l Link) []Link {
 	return append(links[:len(links):len(links)], l)
 }
 
-// betterThan says that the named link has no address in the subnet of prefix and
-// which other has, or returns "". It says nothing where the address may well belong
-// on no subnet of the machine: then only the name tells, as with keepalived.
+// betterThan returns a message if the named link has no address in the subnet of prefix but another
+// link does, or "". If no link has one, the configured name is trusted, as in keepalived.
 func betterThan(named Link, prefix netip.Prefix, links []Link) string {
 	addr := prefix.Addr()
 	if !named.announceable() || addr.IsLinkLocalUnicast() {
@@ -147,7 +146,7 @@ func betterThan(named Link, prefix netip.Prefix, links []Link) string {
 		}
 		for _, k := range l.Addresses {
 			if k.Protocol != AddrProtocol && k.Prefix.Addr() != addr && covers(k, addr) {
-				return fmt.Sprintf("%s has no address in %s; %s has", named.Name, k.Subnet, l.Name)
+				return fmt.Sprintf("%s has no address in %s, but %s does", named.Name, k.Subnet, l.Name)
 			}
 		}
 	}
@@ -166,8 +165,9 @@ func coveringBits(addrs []KernelAddress, addr netip.Addr) int {
 	return bits
 }
 
-// Reaches reports whether the link's neighbours would ask it for an address: whether it has an
-// own one whose subnet covers it. It is true where there are no neighbours to ask.
+// Reaches reports whether the link's neighbours would resolve addr on it, that is, whether the link
+// has its own address in a subnet that contains addr. It is also true for link-local addresses and
+// for links without neighbour resolution.
 func (l Link) Reaches(addr netip.Addr) bool {
 	return !l.announceable() || addr.IsLinkLocalUnicast() || coveringBits(l.Addresses, addr) >= 0
 }

@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// vishvananda/netlink v1.3.1 knows no IFA_PROTO, and cannot say "valid for ever,
-// preferred 0" on a 32-bit machine, so that the address messages of rtnetlink(7)
-// are built and read here, on top of its nl package.
+// This file builds and parses the address messages of rtnetlink(7) on top of package nl.
+// vishvananda/netlink v1.3.1 lacks IFA_PROTO, and cannot express "valid forever, preferred 0" on a
+// 32-bit machine.
 
 // ifaProto is IFA_PROTO of linux/if_addr.h.
 const ifaProto = 11
@@ -178,8 +178,9 @@ func parseAddrMessage(b []byte) (link int, a KernelAddress, err error) {
 	if !a.Prefix.IsValid() || !a.Subnet.IsValid() {
 		return 0, a, fmt.Errorf("address message without a valid address")
 	}
-	// Ours always have a lifetime: one without is an operator's, put there after ours had gone.
-	if b[2]&unix.IFA_F_PERMANENT == 0 && ownMarks.has(place{link: int(index), prefix: a.Prefix}) {
+	// Ours always have a lifetime. A permanent address was added by an operator after ours was
+	// gone.
+	if b[2]&unix.IFA_F_PERMANENT == 0 && ownMarks.has(linkAddr{link: int(index), prefix: a.Prefix}) {
 		a.Protocol = AddrProtocol
 	}
 	return int(index), a, nil

@@ -5,27 +5,27 @@ import (
 	"net/netip"
 )
 
-// A Source keeps what this node says to other machines from leaving with a virtual
-// address as its source: the guard drops that when the lease ends, and the next
-// owner gets the answers. Its methods may be called from any goroutine.
+// A Source keeps this node's outgoing connections from using a virtual address as their source. The
+// guard would drop such packets when the lease expires, and the replies would go to the next owner.
+// It is safe for concurrent use.
 type Source struct {
-	// Virtual reports whether an address is a virtual one. Besides, those that carry
-	// AddrProtocol are. It must be set.
+	// Virtual reports whether an address is virtual. It must be set. Addresses marked with
+	// AddrProtocol are never chosen as a replacement either.
 	Virtual func(netip.Addr) bool
-	// Preferred is the address at which others reach this node, taken first if the
-	// node has it; invalid for none.
+	// Preferred is the address at which other nodes reach this one. It is the first choice as a
+	// replacement if the node has it. It may be invalid.
 	Preferred netip.Addr
 }
 
-// choose returns the address to send from to dst where the kernel would take chosen,
-// which is a virtual one: the preferred one, else one on the interface of chosen
-// whose subnet has dst, else any of that interface, else any other. It returns an
-// error if the node has no address of its own of that family.
+// choose returns a source address for dst to replace chosen, the virtual address that the kernel
+// would use. In order of preference, that is Preferred, an address on chosen's interface whose
+// subnet contains dst, any address on that interface, or any other address. It fails if the node
+// has no address of its own in that family.
 func (s Source) choose(chosen, dst netip.Addr, links []Link) (netip.Addr, error) {
 	var best netip.Addr
 	rank := 0
 	for _, l := range links {
-		there := false // chosen is
+		there := false // chosen is on this link
 		for _, a := range l.Addresses {
 			there = there || a.Prefix.Addr() == chosen
 		}
@@ -49,7 +49,7 @@ func (s Source) choose(chosen, dst netip.Addr, links []Link) (netip.Addr, error)
 		}
 	}
 	if rank == 0 {
-		return best, fmt.Errorf("this node has no address of its own to reach %s from, only virtual ones", dst)
+		return best, fmt.Errorf("cannot reach %s: this node has only virtual addresses to send from", dst)
 	}
 	return best, nil
 }

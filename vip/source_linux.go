@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Control is for net.Dialer.ControlContext. It binds the socket to the address that the kernel
-// would send from, or to an own one where that is virtual. No socket is left unbound, as the
-// kernel would choose again when it connects, and the addresses may have changed by then.
+// Control is for net.Dialer.ControlContext. It binds the socket to the source address that the
+// kernel would choose, or to one of the node's own if that is virtual. It always binds, because the
+// kernel would otherwise choose again on connect, when the addresses may have changed.
 func (s Source) Control(_ context.Context, _, address string, c syscall.RawConn) error {
 	dst, err := netip.ParseAddrPort(address)
 	if err != nil {
@@ -54,8 +54,8 @@ func (s Source) insteadOf(chosen, dst netip.Addr) (netip.Addr, error) {
 	return s.choose(chosen, dst, links)
 }
 
-// kernelSource returns the address that the kernel would send from to dst; for that nothing is
-// sent. An error is that of the system call, such as ENETUNREACH.
+// kernelSource returns the source address that the kernel would use for dst, without sending
+// anything. It returns the error of the system call, such as ENETUNREACH.
 func kernelSource(dst netip.AddrPort) (netip.Addr, error) {
 	conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(dst))
 	if err != nil {

@@ -52,7 +52,7 @@ func TestNetnsConnectionsComeFromOwnAddresses(t *testing.T) {
 			t.Fatalf("not the case that was meant: from %s, %v", got, err)
 		}
 		if tt.own == "10.0.0.1" {
-			if _, err := dial(tt.to, guarded); err == nil || !strings.Contains(err.Error(), "no address of its own") {
+			if _, err := dial(tt.to, guarded); err == nil || !strings.Contains(err.Error(), "only virtual addresses") {
 				t.Errorf("without an own address: %v", err)
 			}
 			l.ip("addr add 10.0.0.1/24 dev v0")

@@ -8,38 +8,35 @@ import (
 
 // Status is the state of a Holding at one instant.
 type Status struct {
-	// Group is the number of its gate in the guard.
+	// Group is the number of the Holding's gate in the guard.
 	Group uint32
-	// Own and Term are the latest wanted ones; Applied is false while the Keeper has
-	// not yet looked at them.
+	// Own and Term come from the latest Wanted. Applied is false until the Keeper has processed it.
 	Own     bool
 	Term    uint64
 	Applied bool
-	// Addresses are the wanted ones in their order, then those that are no longer
-	// wanted but still on the kernel.
+	// Addresses lists the wanted addresses in order, then those that are no longer wanted but still
+	// in the kernel.
 	Addresses []AddressStatus
-	// NotRemoved counts the addresses that have to go from the kernel and cannot be
-	// deleted: something to wake people up for. It is retried until it works, at
-	// least once a second.
+	// NotRemoved counts the addresses that must leave the kernel but cannot be deleted. Alert on
+	// any value above 0. The Keeper retries at least once a second.
 	NotRemoved int
-	// Err is what is wrong with the Keeper as a whole, or all of the Holding: the kernel
-	// cannot be watched, the guard refuses entries, the journal cannot be written.
+	// Err reports problems of the whole Keeper or Holding: the kernel cannot be watched, the guard
+	// refuses entries, or the journal cannot be written.
 	Err error
 	Counters
 }
 
-// Counters only grow.
+// Counters are the cumulative counts of a Holding.
 type Counters struct {
-	// Announced4 and Announced6 are the announcements sent, AnnounceErrors those that
-	// could not be.
+	// Announced4 and Announced6 count the announcements sent. AnnounceErrors counts failed ones.
 	Announced4     uint64
 	Announced6     uint64
 	AnnounceErrors uint64
-	// Added, Removed are addresses put on and taken off the kernel.
+	// Added and Removed count the addresses added to and removed from the kernel.
 	Added   uint64
 	Removed uint64
-	// Readded are addresses that were removed by someone else, or lost with their
-	// link, and put back.
+	// Readded counts the addresses that were restored after another program removed them, or after
+	// they were lost with their link.
 	Readded uint64
 	// AddFailures and DeleteFailures are failed attempts. A failed delete is the most
 	// serious error of this package.
@@ -50,49 +47,48 @@ type Counters struct {
 // AddressStatus is the state of one address.
 type AddressStatus struct {
 	Address
-	// Wanted is false for an address that was taken from the list and is still there.
+	// Wanted is false for an address that was removed from the list but is still there.
 	Wanted bool
 	State  State
-	// Present is true while the address is on the kernel by our hand, whatever State.
+	// Present is true while the Keeper has the address in the kernel, whatever the State.
 	Present bool
-	// Foreign is a copy that someone else has configured on the link, invalid if there
-	// is none. Silent: the guard has an entry for it, so that it answers no longer than
-	// the lease of the group.
+	// Foreign is a copy that other software has configured on the link, or invalid. Silent is true
+	// if the guard has armed that copy, so that it answers only during the group's lease.
 	Foreign netip.Prefix
 	Silent  bool
-	// Mute says why the kernel does not use the copy, empty if it does.
+	// Mute is the reason why the kernel does not use the foreign copy, or empty.
 	Mute string
-	// Unguarded: it waits for the guard of its link, not for the lease.
+	// Unguarded is true if the address waits for the guard to attach to its link, not for the
+	// lease.
 	Unguarded bool
 	// Since is when State began.
 	Since time.Duration
-	// Announced counts announcements sent, LastAnnounced is the latest or 0.
+	// Announced counts the announcements sent. LastAnnounced is the time of the latest, or 0.
 	Announced     uint64
 	LastAnnounced time.Duration
 	// Readded counts as in Counters.
 	Readded uint64
 	// Defended counts the announcements that answered another machine's claims.
 	Defended uint64
-	// Contested: someone else removes the address again and again. Why says so, too.
+	// Contested is true if another program keeps removing the address. Why has the details.
 	Contested bool
-	// Why explains State where all is not well.
+	// Why explains State if there is a problem.
 	Why string
-	// DeleteFailures counts the failed attempts to delete it in a row, 0 if none is
-	// outstanding.
+	// DeleteFailures counts consecutive failed deletions. It is 0 if no deletion is outstanding.
 	DeleteFailures int
 	// Err is the last error of adding, refreshing or deleting; nil once it succeeds.
 	Err error
-	// AnnounceErr is the error of the last announcement; nil once one was sent.
-	// AnnounceFailures counts the failed attempts in a row, frames of one burst once.
+	// AnnounceErr is the error of the last announcement, or nil if it was sent. AnnounceFailures
+	// counts consecutive failures; the frames of one burst count once.
 	AnnounceErr      error
 	AnnounceFailures int
 }
 
-// Up reports whether the address answers on this node under its lease: it is there
-// by our hand or, where someone else configured it, serves in place of ours.
+// Up reports whether the address answers on this node under its lease, either because the Keeper
+// added it or because a foreign copy serves it.
 func (a AddressStatus) Up() bool { return a.Present || a.State == StateBorrowed }
 
-// Status returns the present state of all Holdings.
+// Status returns the current state of all Holdings.
 func (k *Keeper) Status() []Status {
 	k.mu.Lock()
 	holdings := slices.Clone(k.holdings)
@@ -104,12 +100,12 @@ func (k *Keeper) Status() []Status {
 	return all
 }
 
-// Status returns the present state.
+// Status returns the current state of the Holding.
 func (h *Holding) Status() Status {
 	h.k.mu.Lock()
 	n := len(h.entries)
 	h.k.mu.Unlock()
-	// The room for a thousand is found without the lock: a take needs that.
+	// Allocate without the lock, which a takeover of a thousand addresses needs.
 	addrs := make([]AddressStatus, 0, n)
 	h.k.mu.Lock()
 	defer h.k.mu.Unlock()
@@ -123,7 +119,7 @@ func (h *Holding) Status() Status {
 		Addresses: addrs,
 	}
 	for _, e := range h.entries {
-		if e.deleteFailures > 0 {
+		if e.retry.deleteFailures > 0 {
 			s.NotRemoved++
 		}
 		s.Addresses = append(s.Addresses, e.status())
@@ -136,30 +132,30 @@ func (e *entry) status() AddressStatus {
 	return AddressStatus{
 		Address:        e.want,
 		Wanted:         e.listed,
-		State:          e.state,
-		Present:        e.placed,
-		Foreign:        e.foreign,
-		Silent:         e.silent,
-		Mute:           e.mute,
-		Unguarded:      e.noGuard,
-		Since:          e.since,
-		Announced:      e.announced,
-		LastAnnounced:  e.lastAnnounced,
-		Readded:        e.readded,
-		Contested:      e.tug.war,
-		Defended:       e.defended,
-		Why:            e.why,
-		DeleteFailures: e.deleteFailures,
-		Err:            e.lastErr,
-		AnnounceErr:    e.announceErr,
+		State:          e.report.state,
+		Present:        e.kernel.placed,
+		Foreign:        e.foreign.prefix,
+		Silent:         e.foreign.silent,
+		Mute:           e.foreign.mute,
+		Unguarded:      e.report.noGuard,
+		Since:          e.report.since,
+		Announced:      e.announce.result.sent,
+		LastAnnounced:  e.announce.result.sentAt,
+		Readded:        e.lost.readded,
+		Contested:      e.lost.removals.contested,
+		Defended:       e.defence.count,
+		Why:            e.report.why,
+		DeleteFailures: e.retry.deleteFailures,
+		Err:            e.retry.lastErr,
+		AnnounceErr:    e.announce.result.err,
 
-		AnnounceFailures: e.announceFailures,
+		AnnounceFailures: e.announce.result.failures,
 	}
 }
 
-// Changed returns a channel that is closed at the next change of an address's
-// state or when the latest Wanted has been looked at. Take the channel first, then
-// read Status. Counters alone do not close it.
+// Changed returns a channel that is closed when the state of an address changes, or when the Keeper
+// has processed the latest Wanted. Call it before Status, so that no change is missed. A change of
+// the counters alone does not close it.
 func (h *Holding) Changed() <-chan struct{} {
 	h.k.mu.Lock()
 	defer h.k.mu.Unlock()

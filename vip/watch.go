@@ -26,7 +26,7 @@ func (k *Keeper) watch(ctx context.Context) {
 	}
 }
 
-// observe takes over one event of the kernel.
+// observe applies one kernel event.
 func (k *Keeper) observe(ev Event) {
 	if ev.Kind == Snapshot {
 		k.setErr("watching addresses", nil)
@@ -36,15 +36,15 @@ func (k *Keeper) observe(ev Event) {
 	if ev.Kind == Snapshot {
 		next := newMirror(ev.Links)
 		if k.mirror != nil {
-			for _, i := range k.mirror.doubts(next) {
+			for _, i := range k.mirror.linksToReannounce(next) {
 				k.running(i)
 			}
 		}
 		k.mirror = next
-		// It may be older than what we did while it was taken. Before that is called a
-		// loss, the loop looks for itself, when it is doing nothing else.
+		// The snapshot may predate our own recent changes. Before the loop treats a missing address
+		// as lost, it lists the addresses itself, while it is changing nothing.
 		k.behind = slices.ContainsFunc(k.holdings, func(h *Holding) bool {
-			return slices.ContainsFunc(h.entries, func(e *entry) bool { return e.placed && !next.has(e.at.link, e.at.prefix) })
+			return slices.ContainsFunc(h.entries, func(e *entry) bool { return e.kernel.placed && !next.has(e.kernel.at.link, e.kernel.at.prefix) })
 		})
 		clear(k.deletes)
 		k.reloading, k.missed = false, nil
@@ -54,10 +54,10 @@ func (k *Keeper) observe(ev Event) {
 	if k.mirror == nil {
 		return
 	}
-	p := place{link: ev.Link.Index, prefix: ev.Address.Prefix}
+	p := linkAddr{link: ev.Link.Index, prefix: ev.Address.Prefix}
 	if ev.Kind == AddressAdded || ev.Kind == AddressRemoved {
-		// Events lag behind what we do ourselves: what comes before the event of our
-		// own deletion is older than the mirror.
+		// Events lag behind our own changes. Any event that precedes the event of our own deletion
+		// is older than the mirror.
 		if n := k.deletes[p]; n > 0 {
 			if ev.Kind == AddressRemoved {
 				if n--; n == 0 {
@@ -72,8 +72,8 @@ func (k *Keeper) observe(ev Event) {
 	if k.reloading {
 		k.missed = append(k.missed, ev)
 	}
-	changed, doubt := k.mirror.apply(ev)
-	if doubt {
+	changed, reannounce := k.mirror.apply(ev)
+	if reannounce {
 		k.running(ev.Link.Index)
 	}
 	if ev.Kind == AddressRemoved && k.adding {
@@ -81,52 +81,52 @@ func (k *Keeper) observe(ev Event) {
 	}
 	if ev.Kind == AddressRemoved && changed {
 		for e := k.byAddr[addrOn(p.prefix.Addr(), k.mirror.links[p.link].Name)]; e != nil; e = e.next {
-			if e.serves() && e.at == p {
+			if e.serves() && e.kernel.at == p {
 				k.lose(e)
 			}
 		}
 	}
-	if changed || doubt {
+	if changed || reannounce {
 		k.wake()
 	}
 }
 
-// running notes that a link has begun to run, or has another hardware address. It is
-// called with mu held.
+// running records that a link has started running or has a new MAC address. It is called with mu
+// held.
 func (k *Keeper) running(link int) {
-	k.doubt[link] = true
+	k.reannounce[link] = true
 	if k.cfg.Hearing != nil {
 		k.cfg.Hearing.Forget(link)
 	}
 }
 
-// lose notes that the address of e has gone from the kernel without our doing. It
-// is called with mu held.
+// lose records that e's address has left the kernel without the Keeper deleting it. It is called
+// with mu held.
 func (k *Keeper) lose(e *entry) {
-	borrowed := e.borrowed
-	e.placed, e.borrowed = false, false
+	borrowed := e.kernel.borrowed
+	e.kernel.placed, e.kernel.borrowed = false, false
 	if !e.h.wanted.Own || !e.listed {
 		return
 	}
-	e.lost = true
-	e.lostWhy = "removed by someone else, or expired"
+	e.lost.missing = true
+	e.lost.why = "removed by someone else, or expired"
 	if borrowed {
-		e.lostWhy = "someone else's copy, which served, was removed"
+		e.lost.why = "the foreign copy that served it was removed"
 	}
-	if l := k.mirror.links[e.at.link]; l == nil || !l.Up {
-		e.lostWhy = "lost with its link"
+	if l := k.mirror.links[e.kernel.at.link]; l == nil || !l.Up {
+		e.lost.why = "lost with its link"
 	}
-	told, began := true, false
-	if l := k.mirror.links[e.at.link]; l != nil && l.Up {
+	loud, began := true, false
+	if l := k.mirror.links[e.kernel.at.link]; l != nil && l.Up {
 		now := k.now()
-		told, began = e.tug.removed(now)
+		loud, began = e.lost.removals.removed(now)
 		expired := k.cfg.Lifetime > 0 && now > e.h.lifeAt+k.cfg.Lifetime/3
-		e.left = e.want.NoTrack && !borrowed && !expired
+		e.lost.untracked = e.want.NoTrack && !borrowed && !expired
 	}
-	if told {
-		e.h.log.Warn("address has gone from the kernel", "vip", e.ip(), "link", e.want.Link, "reason", e.lostWhy)
+	if loud {
+		e.h.log.Warn("address has gone from the kernel", "vip", e.ip(), "link", e.want.Link, "reason", e.lost.why)
 	}
 	if began {
-		e.h.log.Error("ADDRESS IS REMOVED AGAIN AND AGAIN", "vip", e.ip(), "link", e.want.Link, "reason", e.tug.why())
+		e.h.log.Error("ANOTHER PROGRAM KEEPS REMOVING AN ADDRESS", "vip", e.ip(), "link", e.want.Link, "reason", e.lost.removals.why())
 	}
 }

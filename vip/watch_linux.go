@@ -16,7 +16,7 @@ import (
 // 1000 messages of some 200 bytes, each accounted with its overhead.
 const watchBuffer = 4 << 20
 
-// gather is the time that changes wait for more of them when they come in numbers.
+// gather is how long the reader lets events accumulate when many arrive.
 const gather = time.Millisecond
 
 // Watch implements Host. Links and addresses come over one socket, so that their
@@ -30,7 +30,7 @@ func (h *Netlink) Watch(ctx context.Context, sink func(Event)) error {
 	defer s.Close()
 	// Forcing needs CAP_NET_ADMIN; a smaller buffer means more snapshots.
 	_ = s.SetReceiveBufferSize(watchBuffer, true)
-	// A file of our own, which can be waited for with a deadline.
+	// Duplicate the descriptor as an os.File, which supports read deadlines.
 	fd, err := unix.FcntlInt(uintptr(s.GetFd()), unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {
 		return fmt.Errorf("watch addresses: %w", err)
@@ -49,10 +49,9 @@ func (h *Netlink) Watch(ctx context.Context, sink func(Event)) error {
 	return nil
 }
 
-// follow reads changes until ctx ends, upon which f has a deadline that has passed.
-// The first change is read at once; those that follow it closely are left to
-// gather: during a take there are a thousand, and to wake up for each would take
-// the processors that the take needs.
+// follow reads events until ctx ends, which expires the read deadline of f. It reads the first
+// event at once and lets those that follow closely accumulate. A takeover can produce a thousand
+// events, and waking up for each would take CPU time from it.
 func (h *Netlink) follow(ctx context.Context, f *os.File, sink func(Event)) error {
 	raw, err := f.SyscallConn()
 	if err != nil {

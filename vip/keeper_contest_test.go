@@ -40,7 +40,7 @@ func TestTugOfWarIsBounded(t *testing.T) {
 		}
 		synctest.Wait()
 		s := b.h.Status().Addresses[0]
-		if !s.Contested || !strings.Contains(s.Why, "removes it again and again: ") {
+		if !s.Contested || !strings.Contains(s.Why, "keeps removing it (") {
 			t.Errorf("status %+v", s)
 		}
 		if adds := b.trace.Count("add"); adds < int(lasts/time.Second) || adds > int(lasts/(200*time.Millisecond))+20 {
