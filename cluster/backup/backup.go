@@ -1,5 +1,5 @@
-// Package backup reads and writes the one file that a cluster can be begun from anew: its
-// replicated state, and the history and terms of its ownership groups.
+// Package backup reads and writes backup files. A backup holds everything needed to recover a
+// cluster: its replicated state, and the history and terms of its ownership groups.
 package backup
 
 import (
@@ -19,55 +19,55 @@ import (
 	"github.com/raftvip/raftvip/internal/pki"
 )
 
-// The file is a line with magic and version, a line with the hash of the rest, and the rest:
-// a Backup as JSON, compressed.
+// A backup file has a line with the magic string and the version, a line with the SHA-256 of the
+// body, and the body: a Backup as gzip-compressed JSON.
 const (
 	magic   = "raftvip-backup/"
 	version = "1"
-	// MaxSize bounds a file in bytes, and maxContent what is in it.
+	// MaxSize limits the size of a file in bytes, and maxContent its size after decompression.
 	MaxSize    = 64 << 20
 	maxContent = 256 << 20
 )
 
-// Errors by which a file is refused.
+// Errors that Decode wraps.
 var (
-	ErrForeign = errors.New("it is no backup of raftvip")
-	ErrDamaged = errors.New("it is damaged or cut off")
-	ErrNewer   = errors.New("it was made by a newer version of raftvip")
+	ErrForeign = errors.New("the file is not a raftvip backup")
+	ErrDamaged = errors.New("the backup is damaged or truncated")
+	ErrNewer   = errors.New("the backup was made by a newer version of raftvip")
 )
 
-// A Backup is what one node knows of its cluster.
+// A Backup is one node's copy of the cluster's replicated state.
 type Backup struct {
 	ClusterID string    `json:"cluster_id"`
-	Node      string    `json:"node"` // name of the one that made it
+	Node      string    `json:"node"` // name of the node that made the backup
 	Made      time.Time `json:"made"`
-	// Secret is the cluster secret, or "".
+	// Secret is the cluster secret, or "" if the backup was made without it.
 	Secret string `json:"secret,omitempty"`
-	// Logs are those of all groups, the default one first.
+	// Logs has one entry for each group. The default group is first.
 	Logs []Log `json:"logs"`
 }
 
-// A Log is where one group's log ends on a node.
+// A Log describes the end of one group's Raft log on a node.
 type Log struct {
-	// Term and Index are those of the last entry.
+	// Term and Index identify the last entry.
 	Term  uint64 `json:"term"`
 	Index uint64 `json:"index"`
-	// Newest is the newest term that the node has taken part in.
+	// Newest is the highest term in which the node has taken part.
 	Newest uint64 `json:"newest"`
-	// State is the one after the last entry.
+	// State is the state after the last entry is applied.
 	State *state.State `json:"-"`
 }
 
-// Newer tells whether a log has entries that another one lacks (Raft thesis, 3.6.1).
+// Newer reports whether l is more up to date than o (Raft thesis, 3.6.1).
 func (l Log) Newer(o Log) bool {
 	return cmp.Or(cmp.Compare(l.Term, o.Term), cmp.Compare(l.Index, o.Index)) > 0
 }
 
-// Default is the log of the default group.
+// Default returns the log of the default group.
 func (b *Backup) Default() Log { return b.Logs[0] }
 
-// Newest is the newest log of a group in any of several backups, with the newest term of
-// all; ok is false if none has one.
+// Newest returns a group's most up-to-date log among several backups. Its Newest field is the
+// highest of all these backups. ok is false if no backup has a log of the group.
 func Newest(group string, all []*Backup) (newest Log, ok bool) {
 	term := uint64(0)
 	for _, b := range all {
@@ -85,7 +85,7 @@ func Newest(group string, all []*Backup) (newest Log, ok bool) {
 	return newest, ok
 }
 
-// logJSON is a Log on disk.
+// logJSON is the encoding of a Log in the file.
 type logJSON struct {
 	Log
 	State json.RawMessage `json:"state"`
@@ -96,7 +96,7 @@ type backupJSON struct {
 	Logs []logJSON `json:"logs"`
 }
 
-// Encode returns the content of the file.
+// Encode returns the content of the backup file.
 func (b *Backup) Encode() ([]byte, error) {
 	out := backupJSON{Backup: *b}
 	for _, l := range b.Logs {
@@ -115,7 +115,7 @@ func (b *Backup) Encode() ([]byte, error) {
 	return append([]byte(magic+version+"\n"+hex.EncodeToString(sum[:])+"\n"), packed.Bytes()...), nil
 }
 
-// Decode reads the content of a file. Its errors match one of those above.
+// Decode parses a backup file. Its errors wrap ErrForeign, ErrDamaged or ErrNewer.
 func Decode(data []byte) (*Backup, error) {
 	rest, ok := bytes.CutPrefix(data, []byte(magic))
 	if !ok {
@@ -126,7 +126,7 @@ func Decode(data []byte) (*Backup, error) {
 	case !ok || len(v) > 8:
 		return nil, ErrDamaged
 	case string(v) != version:
-		return nil, fmt.Errorf("%w: its format is %q, this one knows %q", ErrNewer, v, version)
+		return nil, fmt.Errorf("%w: its format is %q, but this version supports %q", ErrNewer, v, version)
 	}
 	want, packed, _ := bytes.Cut(rest, []byte("\n"))
 	if sum := sha256.Sum256(packed); string(want) != hex.EncodeToString(sum[:]) {
@@ -160,7 +160,7 @@ func Decode(data []byte) (*Backup, error) {
 	return &b, b.check()
 }
 
-// check tells whether a cluster can be begun from it.
+// check returns an error if a cluster cannot be recovered from b.
 func (b *Backup) check() error {
 	bad := func(format string, args ...any) error {
 		return fmt.Errorf("%w: %s", ErrDamaged, fmt.Sprintf(format, args...))
@@ -171,19 +171,19 @@ func (b *Backup) check() error {
 	for i, l := range b.Logs {
 		switch {
 		case (i == 0) != (l.State.Group == ""):
-			return bad("log %d is of group %.80q", i+1, l.State.Group)
+			return bad("log %d belongs to the wrong group %.80q", i+1, l.State.Group)
 		case max(l.Term, l.Index, l.Newest, l.State.Version) > identity.MaxTerm:
-			return bad("a log that ends at entry %d of term %d", l.Index, l.Term)
+			return bad("a log ends at the invalid index %d or term %d", l.Index, l.Term)
 		}
 	}
 	if id := b.Default().State.ClusterID; id == "" || id != b.ClusterID {
-		return bad("it is of cluster %.80q, and its state of %.80q", b.ClusterID, id)
+		return bad("its cluster ID is %.80q, but its state has cluster ID %.80q", b.ClusterID, id)
 	}
 	if b.Secret == "" {
 		return nil
 	}
 	if secret, err := pki.ParseSecret(b.Secret); err != nil || secret.ClusterID() != b.ClusterID {
-		return bad("its secret is not that of cluster %.80q", b.ClusterID)
+		return bad("its secret does not belong to cluster %.80q", b.ClusterID)
 	}
 	return nil
 }

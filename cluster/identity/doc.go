@@ -1,4 +1,4 @@
-// Package identity tells which processes hold the members' identities: two that hold the
-// same one, and one whose disk has less than its node had acknowledged, are found here.
-// It is pure.
+// Package identity tracks which process holds each member's identity. It detects two processes with
+// the same identity, and a node whose disk was rolled back to less than the node had acknowledged.
+// The package does no I/O.
 package identity

@@ -9,40 +9,40 @@ import (
 	"strings"
 )
 
-// An Epoch is the life of a cluster between two losses of its majority for good. The zero
-// value is the first one. Every node of a later one has an identity of its own in it, so
-// that what was promised to, or by, a node of an earlier one binds nobody.
+// An Epoch is a recovery generation. A cluster starts a new epoch when it is recovered after the
+// permanent loss of its majority. The zero value is the first epoch. Every node gets a new identity
+// in a new epoch, so vote promises from an earlier epoch do not apply.
 type Epoch struct {
 	Number uint64 `json:"number,omitempty"`
-	// Mark is random: survivors that do not hear each other may begin an epoch of the same
-	// number, and then one of the two is the later one, by its mark.
+	// Mark is a random tie-breaker. Survivors that cannot reach each other may start epochs with
+	// the same number; the epoch with the greater mark is the later one.
 	Mark string `json:"mark,omitempty"`
 }
 
-// Next returns an epoch after e that nobody else has begun.
+// Next returns a new, unique epoch that is later than e.
 func (e Epoch) Next() Epoch {
 	var b [8]byte
 	rand.Read(b[:])
 	return Epoch{Number: e.Number + 1, Mark: hex.EncodeToString(b[:])}
 }
 
-// Before tells whether o succeeds e.
+// Before reports whether e is earlier than o.
 func (e Epoch) Before(o Epoch) bool {
 	return cmp.Or(cmp.Compare(e.Number, o.Number), cmp.Compare(e.Mark, o.Mark)) < 0
 }
 
-// epochReach is how much later than the newest known an epoch can be that is believed. There
-// has to be a next one after any that a member can have others believe.
+// epochReach limits how far ahead a reported epoch may be. Without a limit, a member could report
+// the highest possible number and so prevent any further recovery.
 const epochReach = 1 << 10
 
-// GoesOnIn tells whether a node of e that hears of o has to take it for a later epoch of
-// its cluster.
+// GoesOnIn reports whether a node in epoch e must accept o as a later epoch of its cluster.
 func (e Epoch) GoesOnIn(o Epoch) bool { return e.Before(o) && o.Number-e.Number <= epochReach }
 
-// IsZero tells whether it is the first epoch of a cluster.
+// IsZero reports whether e is the first epoch of a cluster.
 func (e Epoch) IsZero() bool { return e == Epoch{} }
 
-// Text is an epoch as certificates have it, "" for the first one; ParseEpoch reads it.
+// Text returns the form of e that is used in certificates, which is "" for the first epoch.
+// ParseEpoch parses it.
 func (e Epoch) Text() string {
 	if e.IsZero() {
 		return ""
@@ -50,7 +50,7 @@ func (e Epoch) Text() string {
 	return fmt.Sprintf("%d.%s", e.Number, e.Mark)
 }
 
-// ParseEpoch reads the text of an epoch. What can be none is ok false.
+// ParseEpoch parses the result of Epoch.Text. ok is false if the text is invalid.
 func ParseEpoch(text string) (e Epoch, ok bool) {
 	if text == "" {
 		return Epoch{}, true

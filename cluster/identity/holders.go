@@ -9,41 +9,41 @@ import (
 	"time"
 )
 
-// A HolderNote is what nodes tell one another of one run of an identity.
+// A HolderNote is the information that nodes exchange about one run of an identity.
 type HolderNote struct {
 	Run
-	// After are the boots that were known when this run last proved to be alive.
+	// After lists the boot IDs that were already known when this run last proved to be alive.
 	After []string `json:"after,omitempty"`
-	// Acknowledged is how far it is known to have come, Prior how far those before it
-	// that are forgotten.
+	// Acknowledged is the known progress of this run. Prior is the progress of earlier runs that
+	// are no longer tracked.
 	Acknowledged Position `json:"acknowledged,omitzero"`
 	Prior        Position `json:"prior,omitzero"`
-	// Back: it was found to have less than it had acknowledged.
+	// Back is set if the run was found to have less than it had acknowledged.
 	Back bool `json:"back,omitempty"`
 }
 
-// An IdentityNote is what nodes tell one another of one identity.
+// An IdentityNote is the information that nodes exchange about one identity.
 type IdentityNote struct {
 	Runs []HolderNote `json:"runs,omitempty"`
 }
 
 const (
-	// maxRuns bounds what is remembered, and told, of one identity.
+	// maxRuns limits the runs that are tracked and reported for one identity.
 	maxRuns = 8
-	// maxIdentities bounds the identities in a message: twice as many as Raft can have servers.
+	// maxIdentities limits the identities in a message to twice the number of Raft servers.
 	maxIdentities = 256
 )
 
-// Holders knows which processes hold the members' identities. That there are two is
-// found by order: a process that completes a handshake which began after another one
-// was known to exist is later than that one, in the sense that it was alive after the
-// other's start. Of two processes that follow one another on one machine only the
-// second can be; two that are each later than the other run at the same time.
+// Holders tracks which processes hold the members' identities.
+//
+// It detects duplicates by order. Process B is "after" process A if B completes a handshake that
+// began when A was already known; B was then alive after A started. If B replaced A on one machine,
+// only B can be after A. If each is after the other, both run at the same time.
 type Holders struct {
 	self string
 	Run  Run
 	now  func() time.Duration
-	// news is called without the lock when something was found out.
+	// news is called, without the lock, when the tracked information has changed.
 	news func()
 
 	mu  sync.Mutex
@@ -52,23 +52,25 @@ type Holders struct {
 
 type identity struct {
 	runs  []*holding // oldest known first
-	claim uint64     // the newest known
-	two   uint64     // 1 + the claim that two were found to hold, or 0
+	claim uint64     // the highest known claim
+	two   uint64     // 1 + the claim that two processes were found to share, or 0
 }
 
 type holding struct {
 	Run
 	since time.Duration
 	after map[string]bool
-	// acked is how far it is known to have come: votes it has given and committed
-	// entries it has said to have. prior is that of the runs before it which are
-	// forgotten. back: it was seen to have less than it had acknowledged itself.
+	// acked is the run's known progress: votes that it cast and committed entries that it
+	// confirmed. prior is the progress of earlier runs that are no longer tracked. back is set if
+	// the run was seen with less than it had acknowledged itself.
 	acked, prior Position
 	back         bool
-	// addresses are where it has answered.
+	// addresses lists where the run has responded.
 	addresses []string
 }
 
+// New returns a Holders for the node self, whose current process is run. now is a monotonic
+// clock, and news is called after each change.
 func New(self string, run Run, now func() time.Duration, news func()) *Holders {
 	h := &Holders{self: self, Run: run, now: now, news: news, ids: make(map[string]*identity)}
 	h.ids[self] = &identity{claim: run.Claim, runs: []*holding{{Run: run, since: now(), after: make(map[string]bool)}}}
@@ -95,12 +97,12 @@ func (v *identity) find(boot string) *holding {
 	return nil
 }
 
-// past tells whether a run was followed by another one, as far as is known.
+// past reports whether r is known to have been replaced by another run.
 func (v *identity) past(r *holding) bool {
 	return slices.ContainsFunc(v.runs, func(o *holding) bool { return o.follows(r) })
 }
 
-// newest returns the boot of the newest run: the last one known that is not past.
+// newest returns the boot ID of the last known run that has not been replaced.
 func (v *identity) newest() (boot string) {
 	for _, r := range v.runs {
 		if !v.past(r) && r.Claim == v.claim {
@@ -110,8 +112,8 @@ func (v *identity) newest() (boot string) {
 	return boot
 }
 
-// only returns the boot of the run that is there now, or "" where it may be either of
-// several: one that is heard of late may come before one that is known.
+// only returns the boot ID of the current run, or "" if several runs could be current. The order of
+// discovery does not decide, because an earlier run may be discovered late.
 func (v *identity) only() (boot string) {
 	for _, r := range v.runs {
 		switch {
@@ -125,7 +127,7 @@ func (v *identity) only() (boot string) {
 	return boot
 }
 
-// add notes a run that was not known.
+// add starts to track a new run.
 func (v *identity) add(run Run, now time.Duration) *holding {
 	if len(v.runs) >= maxRuns {
 		i := slices.IndexFunc(v.runs, v.past)
@@ -146,9 +148,9 @@ func (v *identity) add(run Run, now time.Duration) *holding {
 	return r
 }
 
-// staysForgotten tells whether a note is of a past run for which there is no room, and passes what
-// that had acknowledged on to its successors. Adding it would displace another run, which the next
-// note would bring back as news, without end.
+// staysForgotten reports whether n describes a replaced run for which there is no room. If so, it
+// passes that run's progress on to its successors. Adding the run would evict another one, which
+// the next note would add again, in an endless cycle.
 func (v *identity) staysForgotten(n HolderNote) (past bool) {
 	concurrent := func(r *holding) bool { return r.after[n.Boot] && slices.Contains(n.After, r.Boot) }
 	if len(v.runs) < maxRuns || n.Claim > v.claim || slices.ContainsFunc(v.runs, concurrent) {
@@ -165,11 +167,11 @@ func (v *identity) staysForgotten(n HolderNote) (past bool) {
 	return past
 }
 
-// follows tells whether a run came after another one, as far as is known.
+// follows reports whether r is known to have replaced o.
 func (r *holding) follows(o *holding) bool { return r != o && r.after[o.Boot] && !o.after[r.Boot] }
 
-// missing returns what the runs before r had acknowledged, if r started with less: it
-// began on an older state of the disk.
+// missing returns the progress of the runs before r, and whether r has less. In that case r started
+// from an older state of the disk.
 func (v *identity) missing(r *holding) (acked Position, missing bool) {
 	acked = r.prior
 	for _, o := range v.runs {
@@ -180,11 +182,11 @@ func (v *identity) missing(r *holding) (acked Position, missing bool) {
 	return acked, r.back || r.Start.behind(acked)
 }
 
-// judge looks for two runs at once.
+// judge detects two concurrent runs.
 func (v *identity) judge() {
 	for i, a := range v.runs {
 		for _, b := range v.runs[i+1:] {
-			// Of two claims the higher one is the operator's word.
+			// If the claims differ, the operator has chosen the run with the higher claim.
 			if a.Claim == b.Claim && a.after[b.Boot] && b.after[a.Boot] {
 				v.two = max(v.two, a.Claim+1)
 			}
@@ -192,7 +194,7 @@ func (v *identity) judge() {
 	}
 }
 
-// state is what other nodes are told when it changes.
+// state returns a summary. Other nodes are informed when it changes.
 func (v *identity) state() string {
 	var b strings.Builder
 	fmt.Fprint(&b, v.claim, v.two)
@@ -203,9 +205,9 @@ func (v *identity) state() string {
 	return b.String()
 }
 
-// Met notes that a handshake with a node is complete which began at begun; address is
-// where it was dialled, or "". It returns the boots of the node's other runs whose
-// connections are to be closed, so that those who are alive say so.
+// Met records a completed handshake with a node. The handshake started at begun, and address is the
+// dialled address or "". Met returns the boot IDs of the node's other runs. The caller must close
+// their connections, so that any run that is still alive reconnects and proves it.
 func (h *Holders) Met(id string, run Run, begun time.Duration, address string) (others []string) {
 	h.mu.Lock()
 	v := h.of(id)
@@ -237,8 +239,7 @@ func (h *Holders) Met(id string, run Run, begun time.Duration, address string) (
 	return others
 }
 
-// selfAliveLocked: this process is alive after every other one of its name that it
-// knows of.
+// selfAliveLocked records that this process is alive after every other known run of its identity.
 func (h *Holders) selfAliveLocked() {
 	v := h.ids[h.self]
 	mine := v.find(h.Run.Boot)
@@ -252,8 +253,8 @@ func (h *Holders) selfAliveLocked() {
 	}
 }
 
-// Learn takes over what another node knows. It returns, by node, the boots whose
-// connections are to be closed.
+// Learn merges the notes of another node. It returns, by node ID, the boot IDs whose connections
+// the caller must close.
 func (h *Holders) Learn(notes map[string]IdentityNote, member func(id string) bool) (others map[string][]string) {
 	others = make(map[string][]string)
 	h.mu.Lock()
@@ -310,10 +311,11 @@ func (h *Holders) Learn(notes map[string]IdentityNote, member func(id string) bo
 	return others
 }
 
-// Acknowledged notes how far a run of a node is known to have come. A later one that
-// starts with less on its disk has lost some of it. An empty boot stands for the run
-// that is there now: nothing is noted where that is not known, as a run that is taken
-// for a later one would have lost what it has acknowledged itself.
+// Acknowledged records the progress of a run. A later run that starts with less on its disk has
+// been rolled back.
+//
+// An empty boot means the current run. If the current run is not known, nothing is recorded:
+// crediting an earlier run with the current run's progress would make the node look rolled back.
 func (h *Holders) Acknowledged(id, boot string, p Position) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -329,7 +331,7 @@ func (h *Holders) Acknowledged(id, boot string, p Position) {
 	}
 }
 
-// Lost notes that the run of a node that is there now has less than it had acknowledged.
+// Lost records that the current run of a node has less than it had acknowledged.
 func (h *Holders) Lost(id string) {
 	h.mu.Lock()
 	news := false
@@ -345,7 +347,7 @@ func (h *Holders) Lost(id string) {
 	}
 }
 
-// Remember takes over what was known of a node before this process started.
+// Remember restores what was known about a node before this process started.
 func (h *Holders) Remember(id string, p Past) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -354,7 +356,7 @@ func (h *Holders) Remember(id string, p Past) {
 	}
 }
 
-// Pasts returns what is to be remembered of each node.
+// Pasts returns the progress of each other node, for storing on disk.
 func (h *Holders) Pasts() map[string]Past {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -373,7 +375,7 @@ func (h *Holders) Pasts() map[string]Past {
 	return out
 }
 
-// Claimed notes a claim that is in the replicated state.
+// Claimed records a claim from the replicated state.
 func (h *Holders) Claimed(id string, claim uint64) {
 	h.mu.Lock()
 	v := h.of(id)
@@ -385,7 +387,7 @@ func (h *Holders) Claimed(id string, claim uint64) {
 	}
 }
 
-// Claim returns the newest claim to an identity that is known.
+// Claim returns the highest known claim of an identity.
 func (h *Holders) Claim(id string) uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -395,8 +397,8 @@ func (h *Holders) Claim(id string) uint64 {
 	return 0
 }
 
-// Barred says why a process may not speak for its node in Raft, or returns nil. An
-// empty boot stands for the process that is there now, whichever it is.
+// Barred returns why a process is fenced out of Raft, or nil if it is not. An empty boot means the
+// node's current process.
 func (h *Holders) Barred(id, boot string) *Finding {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -419,13 +421,13 @@ func (h *Holders) barredLocked(id string, v *identity, boot string) *Finding {
 	r := v.find(boot)
 	if r != nil && v.two <= v.claim && r.Claim >= v.claim {
 		if acked, missing := v.missing(r); missing {
-			return &Finding{Node: id, Kind: FindingBack, Text: fmt.Sprintf("it was put back to an older state: its disk ended at entry %d and term %d, and it had acknowledged entry %d and term %d",
+			return &Finding{Node: id, Kind: FindingBack, Text: fmt.Sprintf("its disk was rolled back: the disk ends at entry %d and term %d, but the node had acknowledged entry %d and term %d",
 				r.Start.Index, r.Start.Term, acked.Index, acked.Term), Hint: hintBack}
 		}
 	}
 	switch {
 	case v.two > v.claim:
-		return &Finding{Node: id, Kind: FindingTwo, Text: "two processes hold its identity at the same time: its data dir was copied, or its machine", Hint: hintHolders}
+		return &Finding{Node: id, Kind: FindingTwo, Text: "two processes hold its identity at the same time: its data directory or its machine was copied", Hint: hintHolders}
 	case r == nil:
 		return nil
 	case r.Claim < v.claim:
@@ -436,7 +438,7 @@ func (h *Holders) barredLocked(id string, v *identity, boot string) *Finding {
 	return nil
 }
 
-// Findings returns what is wrong with whom now, by node ID.
+// Findings returns the current problems, sorted by node ID.
 func (h *Holders) Findings() []Finding {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -456,7 +458,7 @@ func (h *Holders) Findings() []Finding {
 	return out
 }
 
-// Notes is what this node tells others.
+// Notes returns the information that this node sends to other nodes.
 func (h *Holders) Notes() map[string]IdentityNote {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -465,7 +467,7 @@ func (h *Holders) Notes() map[string]IdentityNote {
 		var note IdentityNote
 		for _, r := range v.runs {
 			n := HolderNote{Run: r.Run, Acknowledged: r.acked, Prior: r.prior, Back: r.back}
-			for _, o := range v.runs { // what is forgotten is not told
+			for _, o := range v.runs { // runs that are no longer tracked are left out
 				if r.after[o.Boot] {
 					n.After = append(n.After, o.Boot)
 				}
@@ -477,8 +479,8 @@ func (h *Holders) Notes() map[string]IdentityNote {
 	return out
 }
 
-// Unsettled returns, by node, the addresses at which runs of it answered that may
-// still be alive beside another one.
+// Unsettled returns, by node ID, the addresses of runs that may still be alive next to another run
+// of the same node.
 func (h *Holders) Unsettled() map[string][]string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -498,7 +500,7 @@ func (h *Holders) Unsettled() map[string][]string {
 	return out
 }
 
-// KeepOnly forgets nodes that are no members.
+// KeepOnly forgets the nodes that are not members.
 func (h *Holders) KeepOnly(member func(id string) bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -9,38 +9,39 @@ import (
 	"strings"
 )
 
-// A Run is one process that holds a node's identity. It is in the certificate that
-// the process has made for itself, so that every connection shows it.
+// A Run is a process incarnation: one process that holds a node's identity. The process puts its
+// Run into its own certificate, so peers see it on every connection.
 type Run struct {
-	// Boot is random: no other process has it, unless it is a copy of this one's memory.
+	// Boot is a random ID of the process. Only a copy of the process's memory has the same ID.
 	Boot string `json:"boot"`
-	// Claim counts how often an operator has said that the identity lives on another
-	// machine now. Whoever has a lower one than is known is not the node any more.
+	// Claim counts how often an operator has moved the identity to another machine. A process with
+	// a lower claim than the highest known one no longer represents the node.
 	Claim uint64 `json:"claim,omitempty"`
-	// Start is what the process found on its disk.
+	// Start is the position that the process found on its disk at start-up.
 	Start Position `json:"start"`
 }
 
-// MaxTerm is the newest term and the last index that a node may speak of: there must be
-// another one after it.
+// MaxTerm is the highest term and log index that a node may report. It leaves room for later ones.
 const MaxTerm = 1 << 60
 
-// A Position is how far a node has come: the newest term that it may have voted in,
-// and the end of its log.
+// A Position is a node's progress: the highest term in which it may have voted, and the last index
+// of its log.
 type Position struct {
 	Term  uint64 `json:"term,omitempty"`
 	Index uint64 `json:"index,omitempty"`
 }
 
-// behind tells whether a node at p lacks some of what was acknowledged up to q.
+// behind reports whether a node at p lacks something that was acknowledged up to q.
 func (p Position) behind(q Position) bool { return p.Term < q.Term || p.Index < q.Index }
 
+// Sane reports whether the term and the index are at most MaxTerm.
 func (p Position) Sane() bool { return p.Term <= MaxTerm && p.Index <= MaxTerm }
 
 func (p Position) or(q Position) Position {
 	return Position{max(p.Term, q.Term), max(p.Index, q.Index)}
 }
 
+// NewBoot returns a random value for Run.Boot.
 func NewBoot() string {
 	var b [8]byte
 	rand.Read(b[:])
@@ -49,12 +50,13 @@ func NewBoot() string {
 
 var bootText = regexp.MustCompile(`^[0-9a-f]{16}$`)
 
-// Text is a run as the certificate has it; ParseRun reads it. A program from before
-// there were runs has none, and is not told apart from others of its name.
+// Text returns the form of r that is used in certificates. ParseRun parses it. Older versions of
+// raftvip send no Run, so their processes cannot be told apart.
 func (r Run) Text() string {
 	return fmt.Sprintf("%s.%d.%d.%d", r.Boot, r.Claim, r.Start.Term, r.Start.Index)
 }
 
+// ParseRun parses the result of Run.Text and reports whether the text is valid.
 func ParseRun(text string) (Run, bool) {
 	parts := strings.Split(text, ".")
 	if len(parts) != 4 || !bootText.MatchString(parts[0]) {
@@ -71,7 +73,7 @@ func ParseRun(text string) (Run, bool) {
 	return Run{Boot: parts[0], Claim: n[0], Start: Position{n[1], n[2]}}, true
 }
 
-// A Past is how far one run of a node had come, as others remember it on disk.
+// A Past is the progress of one run of a node, as other nodes store it on disk.
 type Past struct {
 	Run
 	Acknowledged Position `json:"acknowledged"`

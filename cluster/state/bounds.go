@@ -14,38 +14,38 @@ import (
 	"github.com/raftvip/raftvip/internal/vipaddr"
 )
 
-// Bounds of the replicated state. They hold in the state machine, from feature level 2
-// on, whatever a member proposes: what one can grow without end all have to keep.
+// Limits of the replicated state. From feature level 2 on, the state machine enforces them for
+// every proposal, because every node must store whatever one member adds.
 const (
-	// MaxGroupName is the longest name of a group in bytes: one length byte precedes it
-	// on the wire.
+	// MaxGroupName is the maximum length of a group name in bytes. The wire format has one byte for
+	// the length.
 	MaxGroupName = 255
-	// MaxNodes is far above what Raft is good for.
+	// MaxNodes is far above the cluster size that suits Raft.
 	MaxNodes = 64
-	// MaxRemoved is how many removed nodes are told why they are refused; the oldest
-	// are forgotten, and then are strangers.
+	// MaxRemoved is the number of removed nodes that are told why they are refused. Older ones are
+	// forgotten and then treated as unknown peers.
 	MaxRemoved = 256
-	// MaxInstances and MaxAddresses are those of all members together.
+	// MaxInstances and MaxAddresses apply to the whole cluster.
 	MaxInstances = 1024
 	MaxAddresses = 4096
-	// MaxTokens is how many join tokens there may be, MaxTokenUses for how many nodes
-	// one may be good.
+	// MaxTokens limits the number of join tokens, and MaxTokenUses the nodes that can join with one
+	// token.
 	MaxTokens    = 256
 	MaxTokenUses = 100
-	// MaxInstanceName and MaxText bound a name and a text of the history in bytes.
+	// MaxInstanceName and MaxText limit an instance name and a history text, in bytes.
 	MaxInstanceName = 255
 	MaxText         = 1000
-	// MinHeartbeat and MaxHeartbeat bound the failure detection time. An operator may
-	// ask for 10 s at most; a guard may need more.
+	// MinHeartbeat and MaxHeartbeat limit the failure detection time. An operator may configure at
+	// most 10 s, but a guard may need more.
 	MinHeartbeat = 20 * time.Millisecond
 	MaxHeartbeat = time.Minute
 )
 
-// bounded tells whether the bounds hold in this state; a log from before them says what
-// it said.
+// bounded reports whether the limits apply to this state. Log entries from before the limits
+// existed must keep their effect.
 func (s *State) bounded() bool { return s.Level >= 2 }
 
-// printable replaces what a terminal would act on, and cuts a text to so many bytes.
+// printable replaces control characters and truncates text to most bytes.
 func printable(text string, most int) string {
 	text = strings.Map(func(r rune) rune {
 		if r == utf8.RuneError || !unicode.IsPrint(r) {
@@ -64,7 +64,7 @@ func printable(text string, most int) string {
 	return text[:cut] + more
 }
 
-// checkText refuses a name that is too long or does something to a terminal.
+// checkText rejects a name that is too long or contains control characters.
 func checkText(what, text string, most int) error {
 	if len(text) > most || printable(text, most) != text {
 		return Refuse(CodeBadRequest, "", "%s %q: must be at most %d bytes of printable text", what, printable(text, 80), most)
@@ -72,7 +72,7 @@ func checkText(what, text string, most int) error {
 	return nil
 }
 
-// checkInstance tells whether an instance can be one.
+// checkInstance validates an instance.
 func checkInstance(in Instance) error {
 	if in.Name == "" {
 		return Refuse(CodeBadRequest, "", "an instance has no name")
@@ -100,12 +100,12 @@ func checkInstance(in Instance) error {
 	return nil
 }
 
-// checkGARP bounds the announcements as a file does (seconds to 4294, packets to 10000).
+// checkGARP applies the same limits as the configuration file: 4294 seconds and 10000 packets.
 func checkGARP(g GARP) error {
 	const longest, most = 4294 * time.Second, 10000
 	for _, d := range []time.Duration{g.MasterDelay, g.MasterRefresh, g.Interval, g.GNAInterval} {
 		if d < 0 || d > longest+time.Second {
-			return fmt.Errorf("announcements each %s: must be 0 to %s", d, longest)
+			return fmt.Errorf("announcement interval %s: must be 0 to %s", d, longest)
 		}
 	}
 	for _, k := range []int{g.MasterRepeat, g.MasterRefreshRepeat} {
@@ -116,8 +116,8 @@ func checkGARP(g GARP) error {
 	return nil
 }
 
-// checkVIP tells whether an address can be a virtual one. Whether it needs an interface
-// to be named is known where it is added: an instance may name one for all.
+// checkVIP validates a virtual address. It does not require an interface, because the instance may
+// name one for all of its addresses.
 func checkVIP(a Address) error {
 	err := vipaddr.Check(a.Prefix)
 	if err == nil && a.Dev != "" {
@@ -142,7 +142,7 @@ func checkVIP(a Address) error {
 	return nil
 }
 
-// checkInstances tells whether all instances together are within bounds.
+// checkInstances validates each instance and the limits on their total.
 func checkInstances(all []Instance) error {
 	if len(all) > MaxInstances {
 		return Refuse(CodeBadRequest, "", "%d instances: at most %d are allowed", len(all), MaxInstances)
@@ -167,21 +167,21 @@ func checkHeartbeat(d time.Duration) error {
 	return nil
 }
 
-// checkToken tells whether a record can be that of a token.
+// checkToken validates a token record.
 func (s *State) checkToken(t TokenRecord) error {
 	if t.ID == "" || len(t.ID) > MaxTokenID || len(t.Hash) > MaxProof || checkText("token", t.ID+t.Hash, MaxTokenID+MaxProof) != nil {
-		return Refuse(CodeBadRequest, "", "token %q is none", printable(t.ID, 80))
+		return Refuse(CodeBadRequest, "", "token %q is invalid", printable(t.ID, 80))
 	}
 	if t.Uses < 1 || t.Uses > MaxTokenUses {
-		return Refuse(CodeBadRequest, "", "token %s: must be good for 1 to %d nodes", t.ID, MaxTokenUses)
+		return Refuse(CodeBadRequest, "", "token %s: must be valid for 1 to %d nodes", t.ID, MaxTokenUses)
 	}
 	if _, known := s.Tokens[t.ID]; !known && len(s.Tokens) >= MaxTokens {
-		return Refuse(CodeBadRequest, `revoke some first, see "raftvip token list"`, "there are %d join tokens, and no more are allowed", len(s.Tokens))
+		return Refuse(CodeBadRequest, `revoke some first, see "raftvip token list"`, "the cluster already has the maximum of %d join tokens", len(s.Tokens))
 	}
 	return nil
 }
 
-// forgetRemoved drops the oldest of the removed nodes that are too many.
+// forgetRemoved drops the oldest removed nodes beyond MaxRemoved.
 func (s *State) forgetRemoved() {
 	if len(s.Removed) <= MaxRemoved {
 		return
@@ -194,6 +194,7 @@ func (s *State) forgetRemoved() {
 	}
 }
 
+// MaxTokenID and MaxProof limit the ID and the hash of a token, in bytes.
 const (
 	MaxTokenID = 64
 	MaxProof   = 128

@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// A Command is one change of the replicated state: exactly one field is set, next
-// to At. Times in it are the proposer's, so that all nodes compute the same.
+// A Command is one change of the replicated state. Exactly one operation is set, in addition to At.
+// All times come from the proposer, so that every node computes the same state.
 type Command struct {
 	At time.Time `json:"at"`
-	// Level is the feature level that the command needs, 0 for the first one. See
-	// FeatureLevel for what a new field has to say.
+	// Level is the feature level that the command needs, or 0 for the first level. See FeatureLevel
+	// for how to add a field.
 	Level int `json:"level,omitempty"`
 
 	Found      *Founding      `json:"found,omitempty"`
@@ -36,32 +36,32 @@ type Command struct {
 	Retire     *string        `json:"retire,omitempty" level:"6"` // fingerprint of the secret that stays
 	ForgetLost *struct{}      `json:"forget_lost,omitempty" level:"6"`
 
-	// Voters are the IDs of the nodes that a group begins with which the command makes.
+	// Voters are the node IDs of the initial voters of any group that the command creates.
 	Voters []string `json:"voters,omitempty" level:"3,drop"`
 }
 
-// A Founding is the first state of a cluster.
+// A Founding bootstraps a cluster with its initial state.
 type Founding struct {
 	ClusterID string        `json:"cluster_id"`
 	Node      NodeRecord    `json:"node"`
 	Heartbeat time.Duration `json:"heartbeat"`
 	Instances []Instance    `json:"instances"`
 	Tokens    []TokenRecord `json:"tokens,omitempty"`
-	// Level is the feature level of the founder; 0 is the first one.
+	// Level is the feature level of the first node; 0 means the first level.
 	Level int `json:"level,omitempty" level:"2"`
 }
 
 // A JoinCommand admits a node.
 type JoinCommand struct {
 	Node NodeRecord `json:"node"`
-	// TokenID is that of the newcomer's token; a node that has shown
-	// the cluster secret needs none.
+	// TokenID identifies the joining node's token. A node that has proved knowledge of the cluster
+	// secret needs no token.
 	TokenID string `json:"token_id,omitempty"`
 	Trusted bool   `json:"trusted,omitempty"`
-	// Level is the feature level that the newcomer understands; 0 is the first one.
+	// Level is the feature level that the joining node supports; 0 means the first level.
 	Level int `json:"level,omitempty" level:"2,drop"`
-	// Replace is the ID of the lost member whose name and place the newcomer takes, or
-	// "". It is removed by the same entry that uses the token, or not at all.
+	// Replace is the ID of the lost member that the joining node replaces, or "". Removing the
+	// member and using the token are one atomic change.
 	Replace string `json:"replace,omitempty" level:"2"`
 }
 
@@ -69,17 +69,18 @@ type JoinCommand struct {
 type DrainCommand struct {
 	NodeID  string `json:"node_id"`
 	Drained bool   `json:"drained"`
-	// Group is the name of the one group that is meant. Without it the drains in single groups end.
+	// Group limits the command to the group with this name. A command without a group also clears
+	// the node's drains in single groups.
 	Group string `json:"group,omitempty" level:"6"`
 }
 
-// A Configuration is the cluster-wide part of a node's file.
+// A Configuration is the cluster-wide part of a node's configuration file.
 type Configuration struct {
 	Heartbeat time.Duration `json:"heartbeat,omitempty"` // 0: leave as it is
 	Instances []Instance    `json:"instances"`
 }
 
-// A VIPCommand adds one address to an instance, which is made if it is not there.
+// A VIPCommand adds one address to an instance, and creates the instance if necessary.
 type VIPCommand struct {
 	Instance string  `json:"instance"`
 	Group    string  `json:"group"`
@@ -87,15 +88,15 @@ type VIPCommand struct {
 	GARP     GARP    `json:"garp"`
 }
 
-// A NoteCommand adds a remark to the newest move of a group to a node.
+// A NoteCommand adds a remark to a group's latest move to the given node.
 type NoteCommand struct {
 	Group string `json:"group"`
 	To    string `json:"to"` // node name
 	Note  string `json:"note"`
 }
 
-// Apply returns the state after the command, or a refusal and no state. It is
-// pure, and the same on every node.
+// Apply returns the state after the command, or nil and a refusal. It does not change s, and gives
+// the same result on every node.
 func (s *State) Apply(c Command, index uint64) (*State, error) {
 	n := s.clone()
 	n.Version = index
@@ -105,7 +106,7 @@ func (s *State) Apply(c Command, index uint64) (*State, error) {
 	if s.Group != "" {
 		c = Command{Level: c.Level, At: c.At, Move: c.Move, Note: c.Note, Raise: c.Raise, List: c.List}
 	}
-	// A first list may need a level that the group was not made with.
+	// A group's first list may need a higher level than the group was created with.
 	if !s.Founded() && c.Found == nil && c.List == nil && (s.Group == "" || c.Raise == nil) {
 		return nil, Refuse(CodeNotReady, "", "the cluster has not been founded yet")
 	}
@@ -114,13 +115,13 @@ func (s *State) Apply(c Command, index uint64) (*State, error) {
 	case c.Found != nil:
 		err = n.found(*c.Found, c.At)
 	case s.Secret.Rotating && (c.Join != nil || c.PutToken != nil):
-		err = s.RefuseRotating() // a newcomer would have only one of the two secrets
+		err = s.RefuseRotating() // a joining node would get only one of the two secrets
 	case c.Join != nil:
 		err = n.join(*c.Join, c.At)
 	case c.PutNode != nil:
 		put := *c.PutNode
 		if old, ok := s.Nodes[put.ID]; ok && s.FeatureLevel() >= 2 {
-			put.Drained = old.Drained // it may have changed since the proposer looked
+			put.Drained = old.Drained // it may have changed since the proposer read it
 		}
 		err = n.putNode(put)
 	case c.RemoveNode != nil:
@@ -179,7 +180,7 @@ func (s *State) Apply(c Command, index uint64) (*State, error) {
 	return n, nil
 }
 
-// group names an ownership group, beside the default one, that the command is about.
+// group returns the name of a non-default ownership group that the command affects, or "".
 func (c Command) group() string {
 	var all []Instance
 	switch {
@@ -235,7 +236,7 @@ func (s *State) join(j JoinCommand, at time.Time) error {
 		switch {
 		case !ok || t.Uses <= 0:
 			return Refuse(CodeWrongToken, `make a new one on a member with "raftvip token create"`,
-				"this cluster does not know the token: it is used up, revoked or wrong")
+				"the cluster does not know the token: it is used up, revoked or wrong")
 		case at.After(t.Expires):
 			return Refuse(CodeExpiredToken, `make a new one on a member with "raftvip token create"`,
 				"the token expired %s ago", at.Sub(t.Expires).Round(time.Second))
@@ -249,17 +250,17 @@ func (s *State) join(j JoinCommand, at time.Time) error {
 	}
 	if old, ok := s.Nodes[j.Replace]; ok {
 		if old.Name != j.Node.Name || old.ID == j.Node.ID {
-			return Refuse(CodeBadRequest, "", "%s cannot take the place of %s", j.Node.Name, old.Name)
+			return Refuse(CodeBadRequest, "", "%s cannot replace %s", j.Node.Name, old.Name)
 		}
 		if err := s.removeNode(old.ID, at); err != nil {
 			return err
 		}
 	}
 	for _, other := range s.Nodes {
-		// It would acknowledge for the node that was there.
+		// The new node's acknowledgements would be credited to the member at that address.
 		if s.Level >= 2 && other.ID != j.Node.ID && other.Address == j.Node.Address {
-			return Refuse(CodeAddressInUse, fmt.Sprintf(`if %s is gone: raftvip node remove %s; if this is it, join under its name with --replace`, other.Name, other.Name),
-				"the address %s is that of member %s", other.Address, other.Name)
+			return Refuse(CodeAddressInUse, fmt.Sprintf(`if %s is gone: raftvip node remove %s; if this is the same node, join under its name with --replace`, other.Name, other.Name),
+				"address %s is in use by member %s", other.Address, other.Name)
 		}
 	}
 	if old, ok := s.Nodes[j.Node.ID]; ok {
@@ -282,12 +283,12 @@ func (s *State) putNode(n NodeRecord) error {
 			return Refuse(CodeBadRequest, "", "%s", err)
 		}
 		if _, known := s.Nodes[n.ID]; !known && len(s.Nodes) >= MaxNodes {
-			return Refuse(CodeBadRequest, "", "the cluster has %d nodes, and no more are allowed", len(s.Nodes))
+			return Refuse(CodeBadRequest, "", "the cluster already has the maximum of %d nodes", len(s.Nodes))
 		}
 	}
 	for _, other := range s.Nodes {
 		if s.bounded() && other.ID != n.ID && (other.ID == n.Name || other.Name == n.ID) {
-			return Refuse(CodeNameTaken, "choose another name with --name", "%s is the identity of one node and the name of another", n.Name)
+			return Refuse(CodeNameTaken, "choose another name with --name", "%s is the ID of one node and the name of another", n.Name)
 		}
 		if other.ID != n.ID && other.Name == n.Name {
 			return Refuse(CodeNameTaken,
@@ -352,14 +353,14 @@ func (s *State) configure(c Configuration) error {
 	return nil
 }
 
-// setHeartbeat begins a change of the heartbeat timeout. Previous is what some
-// voter may still use, and a second change must not forget it.
+// setHeartbeat starts a change of the heartbeat timeout. Some voter may still use Previous, so a
+// second change must wait until the first is complete.
 func (s *State) setHeartbeat(d time.Duration) error {
 	if s.Heartbeat.Previous != s.Heartbeat.Current {
-		return Refuse(CodeNotReady, "try again when all nodes run", "an earlier change of heartbeat_timeout has not reached every node yet")
+		return Refuse(CodeNotReady, "try again when all nodes are running", "an earlier change of heartbeat_timeout has not reached every node yet")
 	}
 	if d <= 0 {
-		return Refuse(CodeBadRequest, "", "heartbeat_timeout %s: must be over 0", d)
+		return Refuse(CodeBadRequest, "", "heartbeat_timeout %s: must be greater than 0", d)
 	}
 	if s.bounded() {
 		if err := checkHeartbeat(d); err != nil {
@@ -394,7 +395,7 @@ func (s *State) addVIP(v VIPCommand) error {
 	return nil
 }
 
-// delVIP deletes an address. Of several that are alike the zone names the interface.
+// delVIP deletes an address. If the address is on several links, its zone names the interface.
 func (s *State) delVIP(ip netip.Addr) error {
 	ip, link, alike := ip.WithZone(""), ip.Zone(), 0
 	for _, in := range s.Instances {
@@ -405,7 +406,7 @@ func (s *State) delVIP(ip netip.Addr) error {
 		}
 	}
 	if alike > 1 {
-		return Refuse(CodeBadRequest, `name the interface: "raftvip vip del ADDRESS@INTERFACE"`, "%d virtual addresses are %s, each on a link of its own", alike, ip)
+		return Refuse(CodeBadRequest, `name the interface: "raftvip vip del ADDRESS@INTERFACE"`, "%d virtual addresses on different links match %s", alike, ip)
 	}
 	s.ownInstances()
 	for i := range s.Instances {
@@ -448,7 +449,7 @@ func (s *State) note(c NoteCommand) error {
 	return Refuse(CodeNotFound, "", "no move of group %s to %s", c.Group, c.To)
 }
 
-// dropExpired forgets tokens that nobody can use any more.
+// dropExpired deletes the tokens that expired more than a day ago.
 func (s *State) dropExpired(at time.Time) {
 	for id, t := range s.Tokens {
 		if at.Sub(t.Expires) > 24*time.Hour {

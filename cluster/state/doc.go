@@ -1,4 +1,4 @@
-// Package state is what the nodes of a cluster agree on, and the commands that change
-// it. It is pure: applying the same commands in the same order gives the same state on
-// every node, whatever it runs.
+// Package state defines the replicated state of a cluster and the commands that change it. It is
+// deterministic: the same commands in the same order give the same state on every node, whichever
+// version of raftvip the node runs.
 package state

@@ -5,19 +5,19 @@ import "slices"
 // GroupDrainLevel is the first feature level at which a node can be drained in one group.
 const GroupDrainLevel = 6
 
-// A GroupDrain keeps a node from owning in one group. Both go by name, so that it outlasts
-// join --replace and a recovery; it ends with the node or the group.
+// A GroupDrain stops a node from owning one group. It uses names rather than IDs, so it survives
+// join --replace and a recovery. It is deleted with the node or the group.
 type GroupDrain struct {
 	Node  string `json:"node" level:"6"`
 	Group string `json:"group" level:"6"`
 }
 
-// Drained tells whether an operator keeps a node from owning in the group with this ID.
+// Drained reports whether an operator has drained a node in the group with this ID.
 func (s *State) Drained(n NodeRecord, group string) bool {
 	return n.Drained || slices.Contains(s.GroupDrains, GroupDrain{n.Name, s.GroupName(group)})
 }
 
-// DrainedIn returns the names of the single groups in which a node is drained.
+// DrainedIn returns the names of the groups in which a node is drained individually.
 func (s *State) DrainedIn(n NodeRecord) (groups []string) {
 	for _, d := range s.GroupDrains {
 		if d.Node == n.Name {
@@ -58,7 +58,7 @@ func (s *State) hasGroupNamed(name string) bool {
 	return name == DefaultGroup
 }
 
-// pruneDrains forgets the drains of nodes and groups that are gone.
+// pruneDrains deletes the drains of nodes and groups that no longer exist.
 func (s *State) pruneDrains() {
 	s.GroupDrains = slices.DeleteFunc(s.GroupDrains, func(d GroupDrain) bool {
 		_, member := s.NodeByName(d.Node)

@@ -9,35 +9,35 @@ import (
 	"github.com/raftvip/raftvip/cluster/identity"
 )
 
-// epochLevel is the first feature level with epochs after the first one.
+// epochLevel is the first feature level that supports recovery epochs.
 const epochLevel = 4
 
-// A LostNode is a member of an earlier epoch that was given up with its majority. It may be
-// alive, and is to be told.
+// A LostNode is a member of an earlier epoch that was left out of a recovery. It may still be
+// alive, and must then be informed of the new epoch.
 type LostNode struct {
 	ID      string    `json:"id"`
 	Name    string    `json:"name"`
-	Address string    `json:"address"` // HOST:PORT where it was last
-	At      time.Time `json:"at"`      // when it was given up
+	Address string    `json:"address"` // its last HOST:PORT
+	At      time.Time `json:"at"`      // time of the recovery
 }
 
-// A Renewal is what a new epoch begins with, beside the state of before.
+// A Renewal holds the parameters of a recovery, which starts a new epoch from an old state.
 type Renewal struct {
 	Epoch identity.Epoch
 	At    time.Time
-	// Nodes are its members, with identities that were never used before. The first one
-	// begins it, and is its only voter then.
+	// Nodes are the members of the new epoch, with new node IDs. The first node starts the epoch
+	// and is its only initial voter.
 	Nodes []NodeRecord
-	// Reason is for the history.
+	// Reason is recorded in the history.
 	Reason string
-	// ClusterID is another one where the secret of before is not known, "" where it is: then
-	// tokens are worth nothing, and nobody can be told.
+	// ClusterID is a new cluster ID if the old secret is not known, and otherwise "". With a new
+	// ID, the old tokens are invalid and lost nodes cannot be informed.
 	ClusterID string
 }
 
-// Renew returns the state with which an epoch begins, at an entry of the log. Addresses,
-// settings, tokens and history stay. Nobody of before is a member any more, and no group of
-// before owns anything, so that each address belongs to the group that is to have it.
+// Renew returns the initial state of a new epoch, at the given log index. Addresses, settings,
+// tokens and history are kept. All old members are removed. No group owns anything yet, so each
+// address goes directly to its configured group.
 func (s *State) Renew(r Renewal, index uint64) (*State, error) {
 	n := s.clone()
 	n.Version, n.Epoch = index, r.Epoch
@@ -92,9 +92,9 @@ func (s *State) Renew(r Renewal, index uint64) (*State, error) {
 	return n, nil
 }
 
-// RenewGroup returns the state with which the log of an ownership group begins in the epoch
-// of s, at an entry of that log. was is its state of before, or nil: of that only the history
-// stays, as the list may be older or newer than s.
+// RenewGroup returns the initial state of an ownership group in the epoch of s, at the given index
+// of the group's log. was is the group's old state, or nil. Only its history is kept, because its
+// address list may be older or newer than s.
 func (s *State) RenewGroup(id string, was *State, index uint64) *State {
 	g := NewGroup(s.Groups[id])
 	if was != nil {
@@ -104,8 +104,8 @@ func (s *State) RenewGroup(id string, was *State, index uint64) *State {
 	return g
 }
 
-// isBack forgets that a node is lost whose name or address a member has: its machine is
-// back, or is another one.
+// isBack deletes the lost nodes that have n's name or address. Their machine has returned or has
+// been replaced.
 func (s *State) isBack(n NodeRecord) {
 	s.Lost = slices.DeleteFunc(slices.Clone(s.Lost), func(l LostNode) bool { return l.Name == n.Name || l.Address == n.Address })
 	if len(s.Lost) == 0 {

@@ -10,62 +10,61 @@ import (
 	"slices"
 )
 
-// MaxGroups bounds the ownership groups beside the default one. Each is a Raft group of
-// its own, with its own elections: what is tested, and far more than the nodes that they
-// are spread over.
+// MaxGroups limits the ownership groups in addition to the default group. Each is a Raft group with
+// its own elections. The limit is the tested size, and far exceeds the usual number of nodes.
 const MaxGroups = 64
 
-// GroupID matches the IDs of the groups that makeGroups makes.
+// GroupID matches the ID of any ownership group other than the default group.
 var GroupID = regexp.MustCompile(`^g[0-9]{1,20}\.[0-9]{1,4}$`)
 
-// A GroupRecord is one ownership group beside the default one. Its first configuration is
-// part of the log entry that made it, so that no two nodes can begin it differently, and
-// a node that was away begins it as the others did.
+// A GroupRecord describes an ownership group other than the default group. The log entry that
+// creates the group includes its initial Raft configuration. Every node therefore bootstraps the
+// group in the same way, even a node that was down at the time.
 type GroupRecord struct {
-	// ID names the group in logs and on the wire. No later group gets it again, also not
-	// one of the same name.
+	// ID identifies the group in logs and on the wire. It is never reused, not even for a group
+	// with the same name.
 	ID   string `json:"id"`
 	Name string `json:"name"`
-	// Created is the version of the state that has it first.
+	// Created is the first version of the state that contains the group.
 	Created uint64 `json:"created"`
-	// Level is the feature level that the group's own log begins with.
+	// Level is the initial feature level of the group's own log.
 	Level int `json:"level"`
-	// Voters are the nodes of its first configuration.
+	// Voters are the nodes of the group's initial Raft configuration.
 	Voters []GroupVoter `json:"voters"`
 }
 
-// A GroupVoter is one node of a group's first configuration.
+// A GroupVoter is one node of a group's initial Raft configuration.
 type GroupVoter struct {
 	ID      string `json:"id"`
 	Address string `json:"address"` // HOST:PORT
 }
 
-// A Holder is the group that may own an address. An address is in the list of no other
-// group until that group has said that it does not own it any more.
+// A Holder is the group that may own an address. The address enters no other group's list until
+// this group has confirmed that it released the address.
 type Holder struct {
 	Group string `json:"group"` // ID
-	// Leaving is the version of the state from which on the group is not to own the
-	// address any more, or 0 as long as it is.
+	// Leaving is the version of the state from which the group must release the address, or 0 if
+	// the group keeps it.
 	Leaving uint64 `json:"leaving,omitempty"`
 }
 
-// A ListCommand is for the log of an ownership group: what it may own, as of a version of
-// the default group's state. A list that is not newer than the one before is refused, so
-// that a leader that lags in the default group's log cannot bring back an address that
-// the group has given away.
+// A ListCommand goes into the log of an ownership group. It lists the addresses that the group may
+// own at a version of the default group's state. A list that is not newer than the previous one is
+// refused. A leader that lags in the default group's log therefore cannot bring back an address
+// that the group has released.
 type ListCommand struct {
 	Version   uint64     `json:"version"`
 	Instances []Instance `json:"instances"`
 }
 
-// A FreeCommand says that a group has a list of that version or of a newer one in its log,
-// and that its owner answers for nothing that is not in it.
+// A FreeCommand confirms that a group's log has a list of at least this version, and that the
+// group's owner serves no address outside that list.
 type FreeCommand struct {
 	Group   string `json:"group"` // ID
 	Version uint64 `json:"version"`
 }
 
-// NewGroup is the state of an ownership group before the first entry of its log.
+// NewGroup returns the state of an ownership group before the first entry of its log.
 func NewGroup(r GroupRecord) *State {
 	s := New()
 	s.Group, s.Level, s.Format = r.ID, r.Level, formatOf(r.Level)
@@ -85,7 +84,7 @@ func (s *State) groupOf(name string) string {
 	return ""
 }
 
-// GroupName is what operators call a group, "" for one that is not known.
+// GroupName returns the name of the group with this ID, or "" if the group is unknown.
 func (s *State) GroupName(id string) string {
 	if id == DefaultGroup {
 		return id
@@ -93,13 +92,13 @@ func (s *State) GroupName(id string) string {
 	return s.Groups[id].Name
 }
 
-// GroupByName finds the ownership group that instances name so.
+// GroupByName returns the ID of the ownership group with this name.
 func (s *State) GroupByName(name string) (id string, ok bool) {
 	id = s.groupOf(name)
 	return id, id != ""
 }
 
-// GroupIDs are those of all groups: the default one, then the others by name.
+// GroupIDs returns the IDs of all groups: the default group, then the others sorted by name.
 func (s *State) GroupIDs() []string {
 	ids := slices.SortedFunc(maps.Keys(s.Groups), func(a, b string) int {
 		return cmp.Or(cmp.Compare(s.Groups[a].Name, s.Groups[b].Name), cmp.Compare(a, b))
@@ -107,7 +106,7 @@ func (s *State) GroupIDs() []string {
 	return append([]string{DefaultGroup}, ids...)
 }
 
-// wantedBy tells which group each address is to be in, by its Key.
+// wantedBy maps the Key of each address to the ID of its configured group.
 func (s *State) wantedBy(instances []Instance) map[netip.Addr]string {
 	out := make(map[netip.Addr]string)
 	for _, in := range instances {
@@ -119,8 +118,8 @@ func (s *State) wantedBy(instances []Instance) map[netip.Addr]string {
 	return out
 }
 
-// ListOf is what a group may own: its instances, without the addresses that another group
-// still has. It is the slice of the state where that is the whole of it.
+// ListOf returns the instances that a group may own, without the addresses that another group still
+// holds. If the default group is the only group, the result shares memory with s.
 func (s *State) ListOf(id string) []Instance {
 	if len(s.Groups) == 0 && len(s.Holders) == 0 {
 		if id == DefaultGroup {
@@ -143,7 +142,7 @@ func (s *State) ListOf(id string) []Instance {
 	return out
 }
 
-// ComesFrom is the group that still has addresses which another one is to have, or "".
+// ComesFrom returns the ID of a group that still holds addresses configured for group id, or "".
 func (s *State) ComesFrom(id string) string {
 	name := s.GroupName(id)
 	for _, in := range s.Instances {
@@ -159,8 +158,8 @@ func (s *State) ComesFrom(id string) string {
 	return ""
 }
 
-// Leaves is the version that a group's list has to have, at least, before the group is
-// done with what it gives away; 0 if it gives nothing away.
+// Leaves returns the lowest list version with which a group can complete the release of its leaving
+// addresses, or 0 if no address is leaving.
 func (s *State) Leaves(id string) (version uint64) {
 	for _, h := range s.Holders {
 		if h.Group == id {
@@ -170,8 +169,8 @@ func (s *State) Leaves(id string) (version uint64) {
 	return version
 }
 
-// ListDue tells whether a group whose own state is has needs a new list in its log, made
-// of this state of the default group.
+// ListDue reports whether an ownership group needs a new list in its log. has is the group's own
+// state, and s is the state of the default group.
 func (s *State) ListDue(has *State) bool {
 	switch {
 	case s.Version <= has.ListVersion: // this node lags in the default group's log
@@ -183,10 +182,10 @@ func (s *State) ListDue(has *State) bool {
 	return len(list) != len(has.Instances) || len(list) > 0 && !reflect.DeepEqual(list, has.Instances)
 }
 
-// DoneUpTo is the version of the default group's state up to which a group is done with
-// what it gives away, once that is off its leader's kernel, or 0. list is the version of
-// the list in the group's log. What a list takes away that is newer than this state is not
-// looked for there.
+// DoneUpTo returns the version of the default group's state for which a group can confirm the
+// release of its leaving addresses, or 0. The addresses must first be removed from the leader's
+// kernel. list is the version of the list in the group's log. The result never exceeds s.Version,
+// because addresses that a newer list removes have not been checked in the kernel.
 func (s *State) DoneUpTo(id string, list uint64) uint64 {
 	version, leaves := min(list, s.Version), s.Leaves(id)
 	if leaves == 0 || version < leaves {
@@ -195,7 +194,7 @@ func (s *State) DoneUpTo(id string, list uint64) uint64 {
 	return version
 }
 
-// LeavingAddresses are those that a group gives away, in order, as Key.
+// LeavingAddresses returns the sorted Keys of the addresses that a group must release.
 func (s *State) LeavingAddresses(id string) []netip.Addr {
 	var out []netip.Addr
 	for ip, h := range s.Holders {
@@ -207,12 +206,12 @@ func (s *State) LeavingAddresses(id string) []netip.Addr {
 	return out
 }
 
-// groupsLevel is the first feature level with groups beside the default one. Before that
-// everything is the default group's, whatever an instance says.
+// groupsLevel is the first feature level with several groups. Below it, the default group owns
+// every instance, whichever group the instance names.
 const groupsLevel = 3
 
-// regroup makes the groups and the holders of addresses follow the instances, which were
-// before before. voters are the nodes that a new group begins with.
+// regroup updates the groups and the address holders after a change of the instances. before is the
+// old list of instances, and voters are the initial voters of any new group.
 func (s *State) regroup(before []Instance, index uint64, voters []string) error {
 	if s.FeatureLevel() < groupsLevel {
 		return nil
@@ -225,7 +224,7 @@ func (s *State) regroup(before []Instance, index uint64, voters []string) error 
 	s.keyHolders(was, want)
 	for ip, id := range was {
 		if id == "" {
-			id = DefaultGroup // a group from before there were any
+			id = DefaultGroup // the group was named before groups were supported
 		}
 		h, known := s.Holders[ip]
 		if !known {
@@ -242,7 +241,7 @@ func (s *State) regroup(before []Instance, index uint64, voters []string) error 
 	for _, ip := range slices.SortedFunc(maps.Keys(want), netip.Addr.Compare) {
 		h, known := s.Holders[ip]
 		switch _, had := was[ip]; {
-		case had: // above
+		case had: // handled by the previous loop
 		case !known:
 			s.hold(ip, s.holderOf(ip, want[ip]))
 		case h.Group == want[ip]:
@@ -251,12 +250,12 @@ func (s *State) regroup(before []Instance, index uint64, voters []string) error 
 	}
 	s.dropGroups()
 	if len(s.Holders) > 2*MaxAddresses {
-		return Refuse(CodeNotReady, `see "raftvip status" for the groups without an owner`, "%d virtual addresses have been taken from a group and are not given up yet", len(s.Holders))
+		return Refuse(CodeNotReady, `see "raftvip status" for the groups without an owner`, "%d virtual addresses were removed from their groups but have not been released yet", len(s.Holders))
 	}
 	return nil
 }
 
-// hold notes who may own an address. That of the default group goes without saying.
+// hold records which group may own an address. The default group needs no entry.
 func (s *State) hold(ip netip.Addr, h Holder) {
 	if h == (Holder{Group: DefaultGroup}) {
 		delete(s.Holders, ip)
@@ -268,7 +267,7 @@ func (s *State) hold(ip netip.Addr, h Holder) {
 	s.Holders[ip] = h
 }
 
-// makeGroups makes the groups that instances name.
+// makeGroups creates the missing groups that instances name.
 func (s *State) makeGroups(index uint64, voters []string) error {
 	made := 0
 	for _, in := range s.Instances {
@@ -277,7 +276,7 @@ func (s *State) makeGroups(index uint64, voters []string) error {
 		}
 		if len(s.Groups) >= MaxGroups {
 			return Refuse(CodeTooMany, "put instances into one vrrp_sync_group each, or use ownership together",
-				"instance %s would be ownership group %d, and each is a Raft group of its own: at most %d are allowed", in.Name, len(s.Groups)+1, MaxGroups)
+				"instance %s would need ownership group number %d, but at most %d are allowed, because each is a separate Raft group", in.Name, len(s.Groups)+1, MaxGroups)
 		}
 		made++
 		g := GroupRecord{ID: fmt.Sprintf("g%d.%d", index, made), Name: in.Group, Created: index, Level: s.FeatureLevel()}
@@ -287,7 +286,7 @@ func (s *State) makeGroups(index uint64, voters []string) error {
 			}
 		}
 		if len(g.Voters) == 0 {
-			return Refuse(CodeNotReady, "", "ownership group %s: none of the nodes that it was to begin with is a member", in.Group)
+			return Refuse(CodeNotReady, "", "ownership group %s: none of its initial voters is a member", in.Group)
 		}
 		if s.Groups == nil {
 			s.Groups = make(map[string]GroupRecord)
@@ -297,7 +296,7 @@ func (s *State) makeGroups(index uint64, voters []string) error {
 	return nil
 }
 
-// dropGroups forgets groups that no instance names and that hold nothing any more.
+// dropGroups deletes the groups that no instance names and that hold no address.
 func (s *State) dropGroups() {
 	keep := make(map[string]bool)
 	for _, in := range s.Instances {
@@ -309,7 +308,7 @@ func (s *State) dropGroups() {
 	maps.DeleteFunc(s.Groups, func(id string, _ GroupRecord) bool { return !keep[id] })
 }
 
-// free gives what a group has let go of to the groups that are to have it.
+// free assigns the addresses that a group has released to their configured groups.
 func (s *State) free(f FreeCommand) error {
 	if f.Group != DefaultGroup {
 		if _, ok := s.Groups[f.Group]; !ok {
@@ -331,7 +330,7 @@ func (s *State) free(f FreeCommand) error {
 		}
 	}
 	if len(freed) == 0 {
-		return Refuse(CodeBadRequest, "", "group %s gives nothing away at version %d", f.Group, f.Version)
+		return Refuse(CodeBadRequest, "", "group %s has no addresses to release at version %d", f.Group, f.Version)
 	}
 	s.dropGroups()
 	return nil
@@ -349,8 +348,8 @@ func (s *State) list(l ListCommand) error {
 	return nil
 }
 
-// inGroup tells whether a command belongs into the log of an ownership group: the rest of
-// the state is in the log of the default one.
+// inGroup reports whether a command may go into the log of an ownership group. All other commands
+// belong in the log of the default group.
 func (c Command) inGroup() bool {
 	return c.List != nil || c.Move != nil || c.Note != nil || c.Raise != nil
 }

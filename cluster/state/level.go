@@ -9,30 +9,29 @@ import (
 	"strings"
 )
 
-// FeatureLevel is the newest level of the replicated state and its commands that this
-// program understands. A field that is added to a Command, or to what is in one, says
-// in its tag from which level on it may be used:
+// FeatureLevel is the highest level of the replicated state and its commands that this program
+// supports. A new field of a Command, or of a type within it, needs a tag with its first level:
 //
 //	Quiet bool `json:"quiet,omitempty" level:"2"`       // refused below level 2
 //	Seen  bool `json:"seen,omitempty" level:"2,drop"`   // left out below level 2
 //
-// The state's level is the lowest of its members', and the leader raises it when all
-// of them report a higher one, see AutomaticLevel.
+// The state's level is the lowest level of its members. The leader raises it when all members
+// report a higher one; see AutomaticLevel.
 const FeatureLevel = 6
 
-// AutomaticLevel is as far as the leader raises the level by itself. Higher ones are reached
-// when an operator first uses what they add, so that an upgrade can be undone until then.
+// AutomaticLevel is the highest level that the leader sets on its own. A higher level is set when
+// an operator first uses one of its features, so an upgrade can be undone until then.
 const AutomaticLevel = 5
 
-// formatOf is the State.Format of a state of a level. A program that does not know the
-// format refuses the whole state; level 1 is from before there were levels.
+// formatOf returns the State.Format for a feature level. A program refuses a state whose format it
+// does not know. Level 1 stands for the versions without feature levels.
 func formatOf(level int) int { return min(max(level, 1), Format) }
 
-// A NewerError says that this program is too old for what it has met.
+// A NewerError reports data that only a newer version of raftvip can read.
 type NewerError struct {
-	// What it was, such as "log entry 17".
+	// What names the data, such as "log entry 17".
 	What string
-	// Why names what this program does not know.
+	// Why names the feature that this program does not support.
 	Why string
 }
 
@@ -40,9 +39,8 @@ func (e *NewerError) Error() string {
 	return fmt.Sprintf("this node is older than its cluster: %s: %s; install the version of raftvip that the other nodes run", e.What, e.Why)
 }
 
-// DecodeStrictly reads the JSON of one value and nothing else. A field that this
-// program does not know is an error: to do without it would be to act on another
-// state than the nodes that know it.
+// DecodeStrictly decodes exactly one JSON value. An unknown field is an error, because ignoring it
+// would give this node a different state from the nodes that know the field.
 func DecodeStrictly(data []byte, into any) error {
 	d := json.NewDecoder(bytes.NewReader(data))
 	d.DisallowUnknownFields()
@@ -55,18 +53,18 @@ func DecodeStrictly(data []byte, into any) error {
 	return nil
 }
 
-// Unknown shortens encoding/json's words for what was not understood.
+// Unknown returns the text of an encoding/json error without the package prefix.
 func Unknown(err error) string { return strings.TrimPrefix(err.Error(), "json: ") }
 
-// DecodeCommand reads a log entry. A *NewerError says that a newer program may
-// understand it; any other error, that none does.
+// DecodeCommand decodes a log entry. It returns a *NewerError if a newer version may understand the
+// entry. Any other error means that the entry is invalid.
 func DecodeCommand(data []byte, index uint64) (Command, error) {
 	var c Command
 	what := fmt.Sprintf("log entry %d", index)
 	if !json.Valid(data) {
-		return Command{}, Refuse(CodeBadRequest, "", "%s is no command", what)
+		return Command{}, Refuse(CodeBadRequest, "", "%s is not a valid command", what)
 	}
-	// The level first: it explains a field that is not known.
+	// Check the level first, because it explains an unknown field.
 	var needs struct {
 		Level int `json:"level"`
 	}
@@ -80,7 +78,7 @@ func DecodeCommand(data []byte, index uint64) (Command, error) {
 	return c, nil
 }
 
-// tagOf reads a field's level tag; level 1 is a field without one.
+// tagOf parses a field's level tag. A field without the tag has level 1.
 func tagOf(f reflect.StructField) (level int, drop bool) {
 	text, drop := strings.CutSuffix(f.Tag.Get("level"), ",drop")
 	if text == "" {
@@ -128,7 +126,7 @@ func levelOf(v reflect.Value) (level int, field string) {
 	return level, field
 }
 
-// dropAbove zeroes the fields that are left out where the level is lower.
+// dropAbove zeroes the fields with the drop option that need a higher level.
 func dropAbove(v reflect.Value, level int) {
 	switch v.Kind() {
 	case reflect.Pointer:
@@ -162,18 +160,18 @@ func jsonName(f reflect.StructField) string {
 	return name
 }
 
-// EncodeCommand writes a command for a cluster of a level, or refuses one that some
-// member would not understand.
+// EncodeCommand encodes a command for a cluster at the given feature level. It refuses a command
+// that some member would not understand.
 func EncodeCommand(c Command, level int) ([]byte, error) {
 	if c.Found != nil {
-		level = max(level, c.Found.Level) // the state begins with it
+		level = max(level, c.Found.Level) // the initial level of the state
 	}
 	if level < FeatureLevel {
 		b, err := json.Marshal(c)
 		if err != nil {
 			return nil, fmt.Errorf("encode command: %w", err)
 		}
-		c = Command{} // a copy, of which the caller's values are no part
+		c = Command{} // work on a deep copy, to leave the caller's values unchanged
 		if err := json.Unmarshal(b, &c); err != nil {
 			return nil, fmt.Errorf("encode command: %w", err)
 		}
@@ -185,7 +183,7 @@ func EncodeCommand(c Command, level int) ([]byte, error) {
 	}
 	if needs > level && c.Found == nil {
 		return nil, Refuse(CodeOlderMember, `"raftvip status" names the nodes that run an older version; upgrade or remove them`,
-			"not every member can do this yet: %s needs feature level %d, and the cluster works at %d", field, needs, level)
+			"not every member can do this yet: %s needs feature level %d, but the cluster is at level %d", field, needs, level)
 	}
 	if needs > 1 {
 		c.Level = needs
@@ -200,17 +198,17 @@ func EncodeCommand(c Command, level int) ([]byte, error) {
 // A RaiseCommand raises the state's level.
 type RaiseCommand struct {
 	Level int `json:"level"`
-	// Nodes are the IDs of the members that are known to understand it. One that is
-	// admitted meanwhile may not.
+	// Nodes are the IDs of the members known to support the level. The command fails if another
+	// member has joined in the meantime.
 	Nodes []string `json:"nodes"`
 }
 
-// FeatureLevel is the level that every member understands.
+// FeatureLevel returns the level that every member supports.
 func (s *State) FeatureLevel() int { return max(s.Level, 1) }
 
 func (s *State) raise(r RaiseCommand) error {
 	if r.Level <= s.FeatureLevel() {
-		return Refuse(CodeBadRequest, "", "feature level %d: the cluster works at %d already", r.Level, s.FeatureLevel())
+		return Refuse(CodeBadRequest, "", "feature level %d: the cluster is already at level %d", r.Level, s.FeatureLevel())
 	}
 	known := make(map[string]bool)
 	for _, id := range r.Nodes {
@@ -218,7 +216,7 @@ func (s *State) raise(r RaiseCommand) error {
 	}
 	for id, n := range s.Nodes {
 		if !known[id] {
-			return Refuse(CodeNotReady, "", "feature level %d: %s has not said that it understands it", r.Level, n.Name)
+			return Refuse(CodeNotReady, "", "feature level %d: %s has not reported support for it", r.Level, n.Name)
 		}
 	}
 	s.Level, s.Format = r.Level, formatOf(r.Level)

@@ -9,20 +9,19 @@ import (
 	"strings"
 )
 
-// nodeName is what a node may be called: it appears in host lists, certificates
-// and log lines.
+// nodeName matches a valid node name. Names appear in host lists, certificates and log lines.
 var nodeName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9_.-]{0,62})$`)
 
-// NodeID is a name and what NewNodeID adds to it.
+// NodeID matches a valid node ID: a name and the suffix that store.NewNodeID adds.
 var NodeID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,80}$`)
 
-// nodeIDSuffix is what NewNodeID adds to a name.
+// nodeIDSuffix matches the suffix that store.NewNodeID adds to a name.
 var nodeIDSuffix = regexp.MustCompile(`^-[0-9a-f]{8}$`)
 
-// hostName is what may stand for an address (RFC 1123, 2.1), and underscores.
+// hostName matches a host name (RFC 1123, 2.1), and also allows underscores.
 var hostName = regexp.MustCompile(`^[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?(\.[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?)*\.?$`)
 
-// zoneName is an interface in a link-local address.
+// zoneName matches the interface name in a link-local address.
 var zoneName = regexp.MustCompile(`^[A-Za-z0-9_.-]{1,15}$`)
 
 // maxHost is the longest host name (RFC 1035, 2.3.4).
@@ -31,7 +30,7 @@ const maxHost = 253
 // MaxAddress is the longest HOST:PORT of a node in bytes.
 const MaxAddress = maxHost + len("[]:65535")
 
-// CheckName tells whether name can be a node's name.
+// CheckName returns an error if name is not a valid node name.
 func CheckName(name string) error {
 	if !nodeName.MatchString(name) {
 		return fmt.Errorf("node name %.80q: must be 1 to 63 letters, digits, dots, dashes or underscores and begin with a letter or digit", name)
@@ -39,8 +38,8 @@ func CheckName(name string) error {
 	return nil
 }
 
-// CheckOwnID tells whether id can be the identity that a node of this name has made
-// for itself. One that is somebody else's name would be taken for that node.
+// CheckOwnID returns an error unless id has the form that a node with this name generates. An ID
+// equal to another node's name would be mistaken for that node.
 func CheckOwnID(name, id string) error {
 	rest, ok := strings.CutPrefix(id, name)
 	if !ok || !nodeIDSuffix.MatchString(rest) {
@@ -49,8 +48,8 @@ func CheckOwnID(name, id string) error {
 	return nil
 }
 
-// CheckAddress tells whether address can be where a node is reached: HOST:PORT, HOST
-// being an IP address of one machine or a host name.
+// CheckAddress returns an error unless address is a valid HOST:PORT of a node. HOST must be a
+// unicast IP address or a host name.
 func CheckAddress(address string) error {
 	bad := func(why string) error {
 		return fmt.Errorf("node address %.80q: %s", address, why)
@@ -67,7 +66,7 @@ func CheckAddress(address string) error {
 	}
 	ip, err := netip.ParseAddr(host)
 	if err != nil {
-		// What looks like an IPv4 address and is none would be asked of name servers.
+		// Reject a malformed IPv4 address, which would otherwise be looked up in DNS.
 		if len(host) > maxHost || !hostName.MatchString(host) || strings.Trim(host, "0123456789.") == "" {
 			return bad("the host is neither an IP address nor a host name")
 		}
@@ -75,11 +74,11 @@ func CheckAddress(address string) error {
 	}
 	switch {
 	case ip.Is4In6():
-		return bad("write the IPv4 address as such: " + ip.Unmap().String())
+		return bad("write it as an IPv4 address: " + ip.Unmap().String())
 	case ip.IsUnspecified(), ip.IsMulticast(), ip == netip.AddrFrom4([4]byte{255, 255, 255, 255}):
-		return bad("is not the address of one machine")
+		return bad("is not a unicast address")
 	case ip.Zone() != "" && !zoneName.MatchString(ip.Zone()):
-		return bad("no interface has such a name")
+		return bad("the zone is not a valid interface name")
 	}
 	return nil
 }
@@ -94,7 +93,7 @@ func AddressIP(address string) (netip.Addr, bool) {
 	return ip.Unmap(), err == nil
 }
 
-// checkNode tells whether a record can be that of a node.
+// checkNode validates a node record.
 func checkNode(n NodeRecord) error {
 	if err := CheckName(n.Name); err != nil {
 		return err

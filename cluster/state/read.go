@@ -6,14 +6,14 @@ import (
 	"io"
 )
 
-// MaxState bounds a state as it is written, in bytes: far more than the bounds of its
-// parts allow.
+// MaxState limits the size of an encoded state in bytes. It is far above what the other limits
+// allow.
 const MaxState = 16 << 20
 
-// Write writes a state as snapshots and backups have it.
+// Write encodes the state in the format of snapshots and backups.
 func (s *State) Write(w io.Writer) error { return json.NewEncoder(w).Encode(s) }
 
-// Read reads a state. A *NewerError says that a newer program may understand it.
+// Read decodes a state. It returns a *NewerError if a newer version may understand the data.
 func Read(r io.Reader) (*State, error) {
 	data, err := io.ReadAll(io.LimitReader(r, MaxState+1))
 	if err != nil {
@@ -40,7 +40,7 @@ func Read(r io.Reader) (*State, error) {
 		}
 		return nil, err
 	}
-	// Null in the file is no map, and commands write into these.
+	// JSON null decodes to a nil map, but commands write to these maps.
 	fresh := New()
 	if s.Nodes == nil {
 		s.Nodes = fresh.Nodes

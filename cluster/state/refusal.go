@@ -6,17 +6,17 @@ import (
 	"github.com/raftvip/raftvip/internal/display"
 )
 
-// A Refusal is an answer of the cluster that an operator has to see: what is
-// wrong and what to do next. It travels between nodes unchanged.
+// A Refusal is an error for an operator: why the cluster refused a request, and what to do next.
+// Nodes forward it unchanged.
 type Refusal struct {
-	// Code is stable and for programs, such as "name_taken".
+	// Code is a stable identifier for programs, such as "name_taken".
 	Code string `json:"code"`
 	// Message says what was refused and why; Hint says what to do next, or is empty.
 	Message string `json:"message"`
 	Hint    string `json:"hint,omitempty"`
 }
 
-// Codes of refusals.
+// Refusal codes.
 const (
 	CodeNoLeader      = "no_leader"
 	CodeNotLeader     = "not_leader"
@@ -38,27 +38,28 @@ const (
 	CodeOlderMember   = "older_member"
 	CodeAlreadyExists = "already_exists"
 	CodeIdentity      = "identity"
-	// CodeSilences: it would leave nobody who answers, and CodeOlder: it would undo
-	// newer changes. Both are done if asked for with force.
+	// CodeSilences means that no node would be left to serve the addresses. CodeOlder means that
+	// the request would undo newer changes. The force option overrides both.
 	CodeSilences = "silences"
 	CodeOlder    = "older"
-	// CodeMoved: the state is another one than the request was made for.
+	// CodeMoved means that the state has changed since the request was prepared.
 	CodeMoved = "moved"
 )
 
 func (r *Refusal) Error() string { return r.Message }
 
-// Refuse makes a refusal.
+// Refuse returns a Refusal with a formatted message.
 func Refuse(code, hint, format string, args ...any) *Refusal {
 	return &Refusal{Code: code, Message: fmt.Sprintf(format, args...), Hint: hint}
 }
 
-// olderRefusal keeps a node out that would not understand the state.
+// olderRefusal refuses a node that would not understand the state.
 func olderRefusal(name string, level, needed int) *Refusal {
-	return Refuse(CodeOlderMember, "install the version of raftvip there that the members run",
+	return Refuse(CodeOlderMember, "upgrade that node to the version of raftvip that the members run",
 		"%s runs an older raftvip than the cluster: it knows feature level %d, and %d is needed", name, max(level, 1), needed)
 }
 
+// RemovedRefusal returns the refusal for a node that was removed from the cluster.
 func RemovedRefusal(r RemovedNode) *Refusal {
 	return Refuse(CodeRemoved, "stop its daemon, clear its data dir, and join again with a new token",
 		"node %s was removed from the cluster on %s", r.Name, display.UTC(r.At))

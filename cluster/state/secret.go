@@ -5,27 +5,29 @@ import "slices"
 // SecretLevel is the first feature level at which the cluster secret can be rotated.
 const SecretLevel = 6
 
-// maxFingerprint bounds the fingerprint of a secret in bytes.
+// maxFingerprint limits the length of a secret's fingerprint in bytes.
 const maxFingerprint = 64
 
 // A SecretRecord says which cluster secret is in use. It is zero before the first rotation.
 // The secret itself is never in the log.
 type SecretRecord struct {
 	Fingerprint string `json:"fingerprint" level:"6"`
-	// Rotating: some member may still use the previous secret, so all accept it.
+	// Rotating is set while some member may still use the previous secret. All members accept both
+	// secrets during that time.
 	Rotating bool `json:"rotating,omitempty" level:"6"`
 }
 
-// A RotateCommand has all members use another secret.
+// A RotateCommand switches all members to a new secret.
 type RotateCommand struct {
-	// From is the fingerprint in the state that the proposer saw, To that of the new secret.
+	// From is the fingerprint in the state that the proposer saw. To is the fingerprint of the new
+	// secret.
 	From string `json:"from,omitempty" level:"6"`
 	To   string `json:"to" level:"6"`
 	// Nodes are the IDs of the members that have the new secret on their disks.
 	Nodes []string `json:"nodes" level:"6"`
 }
 
-// RefuseRotating refuses what has to wait for the end of a rotation, or returns nil.
+// RefuseRotating returns a refusal while a secret rotation is in progress, and otherwise nil.
 func (s *State) RefuseRotating() error {
 	if !s.Secret.Rotating {
 		return nil
@@ -53,7 +55,7 @@ func (s *State) rotate(r RotateCommand) error {
 	return nil
 }
 
-// retire ends the rotation to the secret with a fingerprint.
+// retire completes the rotation to the secret with this fingerprint.
 func (s *State) retire(fingerprint string) error {
 	if fingerprint != s.Secret.Fingerprint {
 		return Refuse(CodeMoved, "", "the secret was rotated meanwhile")

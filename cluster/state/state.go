@@ -10,80 +10,79 @@ import (
 	"github.com/raftvip/raftvip/cluster/identity"
 )
 
-// StateFormat is the newest version of the replicated state that this program reads.
-// It writes the one that the members of the cluster can read (formatOf).
+// Format is the newest format of the replicated state that this program reads. The program writes
+// the format that all members of the cluster can read.
 const Format = 3
 
-// maxMoves bounds the ownership history.
+// maxMoves limits the length of the ownership history.
 const maxMoves = 500
 
-// A State is the replicated state: what all nodes act on, at one version. A State
-// that has been published is never changed.
+// A State is one version of the replicated state. A State is immutable once it has been published.
 type State struct {
 	Format    int    `json:"format"`
 	ClusterID string `json:"cluster_id"`
-	// Level is the feature level that all members understand; 0 is the first one.
+	// Level is the feature level that all members support; 0 means the first level.
 	Level int `json:"level,omitempty" level:"2"`
 	// Version is the log index of the last change.
 	Version uint64 `json:"version"`
 	// Heartbeat is the failure detection time.
 	Heartbeat HeartbeatSetting `json:"heartbeat"`
-	// Nodes are the members and those that are joining, by node ID.
+	// Nodes are the members and the joining nodes, by node ID.
 	Nodes map[string]NodeRecord `json:"nodes"`
-	// Removed are the nodes that may not come back under their old identity.
+	// Removed are the nodes that may not rejoin with their old identity.
 	Removed   map[string]RemovedNode `json:"removed,omitempty"`
 	Instances []Instance             `json:"instances"`
 	Tokens    map[string]TokenRecord `json:"tokens,omitempty"`
 	// Moves is the ownership history, oldest first.
 	Moves []Move `json:"moves,omitempty"`
-	// Groups are the ownership groups beside the default one, by ID, and Holders the
-	// groups that may own an address; the default group holds what is not in it.
+	// Groups are the ownership groups other than the default group, by ID. Holders maps an address
+	// to the group that may own it. The default group holds every address without an entry.
 	Groups  map[string]GroupRecord `json:"groups,omitempty" level:"3"`
 	Holders map[netip.Addr]Holder  `json:"holders,omitempty" level:"3"`
-	// Group is the ID of the ownership group whose own state this is, or "" for that of the
-	// default one. ListVersion is the version of the default group's state that its
-	// instances are from, 0 before the first list.
+	// Group is the ID of the ownership group that this state belongs to, or "" for the default
+	// group. ListVersion is the version of the default group's state from which Instances was
+	// copied, or 0 before the first list.
 	Group       string `json:"group,omitempty" level:"3"`
 	ListVersion uint64 `json:"list_version,omitempty" level:"3"`
-	// Epoch is the cluster's, and Lost are the nodes that were given up when it began.
+	// Epoch is the cluster's recovery generation. Lost are the nodes that were left out of a
+	// recovery.
 	Epoch identity.Epoch `json:"epoch,omitzero" level:"4"`
 	Lost  []LostNode     `json:"lost,omitempty" level:"4"`
 	// Secret says which cluster secret is in use.
 	Secret SecretRecord `json:"secret,omitzero" level:"6"`
-	// GroupDrains are the drains that are not of a whole node.
+	// GroupDrains are the drains that apply to a single group.
 	GroupDrains []GroupDrain `json:"group_drains,omitempty" level:"6"`
 }
 
-// A HeartbeatSetting is the failure detection time while it changes: a voter
-// promises the longer of the two and a leader counts on the shorter, until every
-// voter is known to have the new one.
+// A HeartbeatSetting is the failure detection time, including a change in progress. Until every
+// voter is known to have the new value, voters promise the longer of the two values and the leader
+// relies on the shorter.
 type HeartbeatSetting struct {
-	// Configured is what the operator asked for. Current is longer if some node's
-	// guard needs it to be.
+	// Configured is the operator's setting. Current is longer if some node's guard needs more time.
 	Configured time.Duration `json:"configured"`
 	Current    time.Duration `json:"current"`
 	Previous   time.Duration `json:"previous"`
 }
 
-// Promise is how long a voter is bound after hearing its leader.
+// Promise returns how long a voter refuses to vote after it has heard from its leader.
 func (h HeartbeatSetting) Promise() time.Duration { return max(h.Current, h.Previous) }
 
-// Counted is the promise that a leader may count on.
+// Counted returns the length of the promise on which a leader may rely.
 func (h HeartbeatSetting) Counted() time.Duration { return min(h.Current, h.Previous) }
 
 // A NodeRecord is one node of the cluster.
 type NodeRecord struct {
-	// ID is the node's identity: it belongs to one data directory and is never used again.
+	// ID is the node's identity. It belongs to one data directory and is never reused.
 	ID string `json:"id"`
-	// Name is what the operator calls the node; no two nodes share one.
+	// Name is the operator's name for the node. It is unique in the cluster.
 	Name string `json:"name"`
 	// Address is HOST:PORT where other nodes reach it.
 	Address string `json:"address"`
-	// Witness: votes, but never owns an address.
+	// Witness is set for a node that votes but never owns an address.
 	Witness bool `json:"witness,omitempty"`
-	// Claim counts the moves of the identity to another machine; see Run.
+	// Claim counts the moves of the identity to another machine; see identity.Run.
 	Claim uint64 `json:"claim,omitempty" level:"2,drop"`
-	// Drained: the operator says that it is not to own.
+	// Drained is set if an operator has stopped the node from owning addresses.
 	Drained bool      `json:"drained,omitempty"`
 	Joined  time.Time `json:"joined"`
 }
@@ -99,21 +98,22 @@ type Instance struct {
 	Name string `json:"name"`
 	// Group is the ownership group.
 	Group string `json:"group"`
-	// FromFile: a node's file brought it in, and a reload may take it away again.
+	// FromFile is set if the instance came from a configuration file, so that a reload may remove
+	// it.
 	FromFile        bool `json:"from_file,omitempty"`
 	VirtualRouterID int  `json:"virtual_router_id,omitempty"`
-	// VRRP is "hybrid" where the owner also speaks VRRP on the wire and needs its
-	// consent, or "".
+	// VRRP is "hybrid" if the owner also runs VRRP and must be the VRRP master to serve, and
+	// otherwise "".
 	VRRP      string    `json:"vrrp,omitempty"`
 	Addresses []Address `json:"addresses"`
 	GARP      GARP      `json:"garp"`
-	// VMAC is the MAC address at which the addresses without Dev are, whoever owns, or "" for
-	// the owner's own.
+	// VMAC is the virtual MAC address for the addresses without Dev, on every owner. If it is "",
+	// each owner uses its own MAC address.
 	VMAC string `json:"vmac,omitempty" level:"4,drop"`
 }
 
-// An Address is one virtual address as all nodes know it. Dev and Label are
-// what the node that brought it in said; a node's own file may say otherwise.
+// An Address is the cluster-wide record of one virtual address. Dev and Label come from the node
+// that added the address. Each node's configuration file may override them.
 type Address struct {
 	Prefix   netip.Prefix `json:"prefix"`
 	Excluded bool         `json:"excluded,omitempty"`
@@ -123,10 +123,10 @@ type Address struct {
 	Label    string       `json:"label,omitempty"`
 	// Options are its vipaddr.Options, as text.
 	Options string `json:"options,omitempty" level:"4,drop"`
-	// VMAC is as that of the instance, for this address.
+	// VMAC is like Instance.VMAC, but for this address only.
 	VMAC string `json:"vmac,omitempty" level:"4,drop"`
-	// Added: a command brought it in, also where its instance is a file's, and no reload
-	// takes it away.
+	// Added is set if a command added the address. A reload never removes it, even if its instance
+	// came from a file.
 	Added bool `json:"added,omitempty" level:"2,drop"`
 }
 
@@ -138,16 +138,16 @@ type GARP struct {
 	MasterRefreshRepeat int           `json:"master_refresh_repeat"`
 	Interval            time.Duration `json:"interval,omitempty"`
 	GNAInterval         time.Duration `json:"gna_interval,omitempty"`
-	// Extra is another period of refreshes, of addresses with a virtual MAC address; ExtraAll:
-	// of all.
+	// Extra is an additional refresh period for addresses with a virtual MAC address. ExtraAll
+	// applies it to all addresses.
 	Extra    time.Duration `json:"extra,omitempty" level:"4,drop"`
 	ExtraAll bool          `json:"extra_all,omitempty" level:"4,drop"`
 }
 
-// A TokenRecord is what the cluster keeps of a join token.
+// A TokenRecord is the cluster's record of a join token.
 type TokenRecord struct {
 	ID string `json:"id"`
-	// Hash is of the token's secret; the secret itself is never stored.
+	// Hash is the hash of the token's secret. The secret itself is never stored.
 	Hash    string    `json:"hash"`
 	Created time.Time `json:"created"`
 	Expires time.Time `json:"expires"`
@@ -161,24 +161,25 @@ type Move struct {
 	Seq   uint64 `json:"seq"`
 	Group string `json:"group"`
 	Term  uint64 `json:"term"`
-	// From and To are node names; empty means nobody.
+	// From and To are node names; "" means no owner.
 	From string    `json:"from"`
 	To   string    `json:"to"`
 	At   time.Time `json:"at"`
-	// Reason says why, in words.
+	// Reason explains the move to operators.
 	Reason string `json:"reason"`
-	// Gap is the longest time that clients can have been without an answer, as the new
-	// owner knows it: from the last instant at which it knows that the old one owned to
-	// the moment when its own addresses were up. Zero means unknown.
+	// Gap is the new owner's upper bound on the outage that clients saw. It runs from the last
+	// instant at which the old owner is known to have served until the new owner's addresses were
+	// up. Zero means unknown.
 	Gap time.Duration `json:"gap,omitempty"`
-	// GapLeast is the shortest: the kernel of an owner whose daemon alone has died
-	// answers to the end of its lease.
+	// GapLeast is the lower bound. It differs from Gap because, if only the daemon dies, the old
+	// owner's kernel serves until the lease ends.
 	GapLeast time.Duration `json:"gap_least,omitempty" level:"2,drop"`
-	// Loss: no majority of the voters was there. It is recorded when there is one
-	// again, At being when it began, and says nothing of who owns since.
+	// Loss marks a loss of quorum rather than a move. It is recorded when quorum returns, and At is
+	// the start of the loss. It says nothing about the current owner.
 	Loss bool `json:"loss,omitempty" level:"2"`
 }
 
+// New returns the empty state from which a log starts.
 func New() *State {
 	return &State{
 		Format: formatOf(1),
@@ -186,9 +187,9 @@ func New() *State {
 	}
 }
 
-// clone returns a copy that may be changed, but for its instances: whoever changes
-// those takes copies of them first (ownInstances), so that readers can tell by the
-// slice that nothing has changed. The history, the largest part, is shared likewise.
+// clone returns a copy that may be modified, except for Instances and Moves, which are shared. Call
+// ownInstances before modifying Instances. Sharing lets readers see from the slice that the
+// instances have not changed, and avoids copying the history, which is the largest part.
 func (s *State) clone() *State {
 	c := *s
 	c.Nodes = maps.Clone(s.Nodes)
@@ -200,7 +201,7 @@ func (s *State) clone() *State {
 	return &c
 }
 
-// ownInstances makes the instances of a clone its own.
+// ownInstances gives a clone its own copy of the instances.
 func (s *State) ownInstances() {
 	s.Instances = slices.Clone(s.Instances)
 	for i := range s.Instances {
@@ -208,11 +209,10 @@ func (s *State) ownInstances() {
 	}
 }
 
-// Founded tells whether there is something in this state to act on: a cluster, or a
-// group's first list.
+// Founded reports whether the state has content: a bootstrapped cluster, or a group's first list.
 func (s *State) Founded() bool { return s.ClusterID != "" || s.ListVersion > 0 }
 
-// NodeByName finds a member by the operator's name for it, or by its ID.
+// NodeByName finds a member by name or by ID.
 func (s *State) NodeByName(name string) (NodeRecord, bool) {
 	if n, ok := s.Nodes[name]; ok {
 		return n, true
@@ -225,7 +225,7 @@ func (s *State) NodeByName(name string) (NodeRecord, bool) {
 	return NodeRecord{}, false
 }
 
-// SortedNodes returns the members by name.
+// SortedNodes returns the members, sorted by name.
 func (s *State) SortedNodes() []NodeRecord {
 	return slices.SortedFunc(maps.Values(s.Nodes), func(a, b NodeRecord) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
@@ -254,7 +254,7 @@ func (s *State) AddressOf(ip netip.Addr) (Instance, Address, bool) {
 	return Instance{}, Address{}, false
 }
 
-// VirtualAddresses returns all of them.
+// VirtualAddresses returns the virtual addresses of all instances.
 func (s *State) VirtualAddresses() []netip.Addr {
 	var out []netip.Addr
 	for _, in := range s.Instances {
@@ -265,6 +265,6 @@ func (s *State) VirtualAddresses() []netip.Addr {
 	return out
 }
 
-// DefaultGroup is the group that holds the replicated state and, unless told
-// otherwise, owns every instance.
+// DefaultGroup is the Raft group that holds the replicated state. It also owns every instance that
+// names no other group.
 const DefaultGroup = "default"

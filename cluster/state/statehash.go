@@ -13,13 +13,13 @@ import (
 	"github.com/raftvip/raftvip/cluster/identity"
 )
 
-// keptStates is how many states are kept for comparison: a report is some seconds old,
-// and states follow one another in bursts.
+// keptStates is the number of recent states kept for comparison. A report may be some seconds old,
+// and changes come in bursts.
 const keptStates = 32
 
-// A Divergence compares this node's replicated state with what others report of theirs
-// at the same entry of the log. States that differ were made of different logs: some
-// node has forgotten what it had acknowledged, and followed another leader.
+// A Divergence compares this node's replicated state with the hashes that other nodes report for
+// the same log index. Different states come from different logs: some node has lost entries that it
+// had acknowledged, and has followed another leader.
 type Divergence struct {
 	Self string
 
@@ -30,16 +30,16 @@ type Divergence struct {
 
 type keptState struct {
 	index uint64
-	state *State // until its sum is asked for
+	state *State // nil once sum has been computed
 	sum   string
 }
 
-// Keep remembers the state after an entry of the log.
+// Keep stores the state at a log index.
 func (d *Divergence) Keep(index uint64, s *State) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if k := len(d.kept); k > 0 && d.kept[k-1].index >= index {
-		d.kept = nil // a snapshot went back
+		d.kept = nil // a snapshot restored an earlier index
 	}
 	if len(d.kept) >= keptStates {
 		d.kept = slices.Delete(d.kept, 0, 1)
@@ -47,7 +47,7 @@ func (d *Divergence) Keep(index uint64, s *State) {
 	d.kept = append(d.kept, keptState{index: index, state: s})
 }
 
-// Newest returns the newest entry and the hash of the state after it.
+// Newest returns the latest stored log index and the hash of its state.
 func (d *Divergence) Newest() (index uint64, sum string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -65,7 +65,7 @@ func (k *keptState) sumLocked() string {
 	return k.sum
 }
 
-// Compare takes what another node reports, and tells whether that is news.
+// Compare checks another node's state hash and reports whether the findings have changed.
 func (d *Divergence) Compare(node, name string, index uint64, sum string) bool {
 	if sum == "" || node == d.Self {
 		return false
@@ -89,29 +89,31 @@ func (d *Divergence) Compare(node, name string, index uint64, sum string) bool {
 	}
 	d.found[node] = identity.Finding{
 		Node: node, Kind: identity.FindingDiverged,
-		Text: fmt.Sprintf("the replicated state of %s is another one than this node's after the same entry %d", name, index),
-		Hint: `compare "raftvip vip list" on all nodes; the node that differs from the others is to clear its data dir and join again: raftvip join --replace`,
+		Text: fmt.Sprintf("the replicated state of %s differs from this node's state at log entry %d", name, index),
+		Hint: `compare "raftvip vip list" on all nodes; on the node that differs from the others, clear the data directory and join again: raftvip join --replace`,
 	}
 	return true
 }
 
-// KeepOnly forgets nodes that are no members.
+// KeepOnly forgets the nodes that are not members.
 func (d *Divergence) KeepOnly(nodes map[string]NodeRecord) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	maps.DeleteFunc(d.found, func(id string, _ identity.Finding) bool { _, ok := nodes[id]; return !ok })
 }
 
+// Findings returns the nodes whose state differs, sorted by node ID.
 func (d *Divergence) Findings() []identity.Finding {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return slices.SortedFunc(maps.Values(d.found), func(a, b identity.Finding) int { return cmp.Compare(a.Node, b.Node) })
 }
 
-// hash is the same on all nodes with the same state, whatever way they came to it.
+// hash returns the same value on all nodes with the same state, whether it came from the log or
+// from a snapshot.
 func (s *State) hash() string {
 	c := *s
-	c.Format = 0 // what a snapshot was written in, not what it says
+	c.Format = 0 // the format describes the encoding, not the content
 	b, err := json.Marshal(&c)
 	if err != nil {
 		return ""

@@ -2,10 +2,10 @@ package store
 
 import "sync"
 
-// A batch does at once what several ask for while the same thing is being done: one
-// fdatasync for all that have written before it began.
+// A batch combines the requests that arrive while an earlier call is in progress. For example, one
+// fdatasync serves all callers that wrote before it started.
 type batch[T any] struct {
-	// do does all of it and returns an error for each, or one for all.
+	// do executes the requests. It returns one error for each request, or a single error for all.
 	do func([]T) []error
 
 	mu      sync.Mutex
@@ -16,11 +16,11 @@ type batch[T any] struct {
 type asked[T any] struct {
 	what T
 	done chan error
-	// lead is closed for the one that is to do what waits.
+	// lead is closed if this caller must execute the next batch.
 	lead chan struct{}
 }
 
-// add returns when what was asked for has been done, in a call of do that began later.
+// add returns when the request has been executed by a call of do that started after add.
 func (b *batch[T]) add(what T) error {
 	a := asked[T]{what, make(chan error, 1), make(chan struct{})}
 	b.mu.Lock()
@@ -39,8 +39,8 @@ func (b *batch[T]) add(what T) error {
 	b.waiting = nil
 	b.mu.Unlock()
 	b.run(all)
-	// The next round is the first one's of those who wait: who has what it asked for does
-	// not stay to serve them, as they may be followed by others without end.
+	// The first waiting caller executes the next batch. This caller must not stay to do it, because
+	// further requests could keep it busy for ever.
 	b.mu.Lock()
 	if b.busy = len(b.waiting) > 0; b.busy {
 		close(b.waiting[0].lead)

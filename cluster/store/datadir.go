@@ -38,78 +38,82 @@ type Origin string
 
 // Origins.
 const (
-	// OriginInit: made by init; the node founds the cluster when it first runs.
+	// OriginInit means that "raftvip init" created the directory. The node bootstraps the cluster
+	// on its first run.
 	OriginInit Origin = "init"
-	// OriginJoin: made by join; a member adds the node when it first runs.
+	// OriginJoin means that "raftvip join" created the directory. A member adds the node on its
+	// first run.
 	OriginJoin Origin = "join"
-	// OriginPeers: made by the daemon from the peers and secret_file of its file.
+	// OriginPeers means that the daemon created the directory from the peers and secret_file
+	// settings.
 	OriginPeers Origin = "peers"
-	// OriginRecover: made by recover; the node has begun an epoch with what was left.
+	// OriginRecover means that "raftvip recover" created the directory to start a new epoch.
 	OriginRecover Origin = "recover"
 )
 
-// An Identity is who a node is. It is made with its data directory and never
-// changes; a node that has lost its directory is another node.
+// An Identity identifies a node. It is created with the data directory and lasts as long. A node
+// that has lost its directory is a new node.
 type Identity struct {
 	Format    int    `json:"format"`
 	ClusterID string `json:"cluster_id"`
 	NodeID    string `json:"node_id"`
 	Name      string `json:"name"`
-	// Advertise is HOST:PORT given to the other nodes, as the operator said, or
-	// empty if the daemon is to choose.
+	// Advertise is the HOST:PORT that the operator gave for other nodes to use, or "" if the daemon
+	// chooses one.
 	Advertise string `json:"advertise,omitempty"`
-	// Local: Advertise was an address of this host. Others, of a translator, are not looked for.
+	// Local is set if Advertise was an address of this host. Other addresses, such as those of a
+	// NAT gateway, are not expected on a local interface.
 	Local bool `json:"local,omitempty"`
-	// Chosen is the HOST:PORT that init or join chose. It holds as long as this
-	// host has the address: a node whose address has changed chooses anew.
+	// Chosen is the HOST:PORT that init or join chose. It is used as long as this host has the
+	// address; otherwise the node chooses again.
 	Chosen string `json:"chosen,omitempty"`
 	// Listen is HOST:PORT to listen on, or empty for the default.
 	Listen  string `json:"listen,omitempty"`
 	Witness bool   `json:"witness,omitempty"`
 	Origin  Origin `json:"origin"`
-	// HasLog is set before the Raft log is first written. With it set, a missing
-	// log is lost votes, and the node must not take part under this identity.
+	// HasLog is set before the Raft log is first written. If it is set and the log is missing,
+	// votes have been lost, and the node must not take part under this identity.
 	HasLog bool `json:"has_log,omitempty"`
-	// Epoch is the cluster's in which the node is a member; see identity.Epoch.
+	// Epoch is the recovery generation in which the node is a member.
 	Epoch identity.Epoch `json:"epoch,omitzero"`
 }
 
-// Formats of a data directory. It has the oldest one that can hold its content, so that an
-// upgrade can be undone.
+// Formats of a data directory. A directory uses the oldest format that can hold its content, so
+// that an upgrade can be undone.
 const (
 	firstFormat = 1
-	// keyringFormat: the secret has been rotated, or is about to be.
+	// keyringFormat is needed once a rotation of the secret has started.
 	keyringFormat = 2
-	// identityFormat is the newest one that this program reads.
+	// identityFormat is the newest format that this program reads.
 	identityFormat = keyringFormat
 )
 
-// NewNodeID returns an identity for a node of this name that was never used before.
+// NewNodeID returns a new random node ID for a node with this name.
 func NewNodeID(name string) string {
 	var b [4]byte
 	rand.Read(b[:])
 	return name + "-" + hex.EncodeToString(b[:])
 }
 
-// A Cache is what a node remembers of its cluster between runs, until it hears
-// it anew: where the others are and what it has promised.
+// A Cache holds what a node needs after a restart until it hears from the cluster: the addresses of
+// the other members, and the length of its own vote promise.
 type Cache struct {
 	// Addresses are HOST:PORT of the other members.
 	Addresses []string `json:"addresses,omitempty"`
-	// Heartbeat is the setting in force when it was written.
+	// Heartbeat is the setting that was in force when the cache was written.
 	Heartbeat state.HeartbeatSetting `json:"heartbeat"`
-	// Version is that of the replicated state that it was written from, or 0. The log
-	// reaches at least that far as long as it is whole.
+	// Version is the version of the replicated state when the cache was written, or 0. An intact
+	// log reaches at least this index.
 	Version uint64 `json:"version,omitempty"`
-	// Past is how far the members are known to have come, by node ID.
+	// Past is the known progress of each member, by node ID.
 	Past map[string]identity.Past `json:"past,omitempty"`
-	// Members are HOST:PORT where each other member may be reached, by node ID, the likely
-	// one first. Names are the addresses of host names at which members have answered.
+	// Members lists each other member's possible HOST:PORT by node ID, the most likely first. Names
+	// maps host names to the IP addresses at which members have responded.
 	Members map[string][]string   `json:"members,omitempty"`
 	Names   map[string]netip.Addr `json:"names,omitempty"`
 }
 
-// A Seed is what init leaves for the first run: the content of the new cluster.
+// A Seed is the initial content of a new cluster. "raftvip init" stores it for the first run.
 type Seed struct {
 	Instances []state.Instance    `json:"instances,omitempty"`
 	Tokens    []state.TokenRecord `json:"tokens,omitempty"`
@@ -123,17 +127,17 @@ type DataDir struct {
 
 // Errors of data directories.
 var (
-	// ErrEmptyDataDir: the directory belongs to no cluster.
+	// ErrEmptyDataDir means that the directory belongs to no cluster.
 	ErrEmptyDataDir = errors.New("the data dir belongs to no cluster yet")
-	// ErrDataDirInUse: another process has the directory open.
+	// ErrDataDirInUse means that another process has the directory open.
 	ErrDataDirInUse = errors.New("another raftvip process uses the data dir")
-	// ErrDamaged says that a file of the data directory cannot be understood.
+	// ErrDamaged means that a file of the data directory cannot be parsed.
 	ErrDamaged = errors.New("damaged")
-	// ErrLogLost: the identity is there, the Raft log is not.
+	// ErrLogLost means that the identity exists but the Raft log is missing or damaged.
 	ErrLogLost = errors.New("the Raft log is missing or damaged")
 )
 
-// OpenDataDir makes the directory if needed and locks it against other processes.
+// OpenDataDir creates the directory if necessary and locks it against other processes.
 func OpenDataDir(path string) (*DataDir, error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return nil, fmt.Errorf("open data dir: %w", err)
@@ -142,7 +146,7 @@ func OpenDataDir(path string) (*DataDir, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open data dir: %w", err)
 	}
-	// A daemon that is being restarted may need a moment to let go.
+	// A daemon that is being restarted may need a moment to release the lock.
 	for deadline := time.Now().Add(time.Second); ; {
 		err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 		if !errors.Is(err, unix.EWOULDBLOCK) || time.Now().After(deadline) {
@@ -165,8 +169,8 @@ func OpenDataDir(path string) (*DataDir, error) {
 	return d, nil
 }
 
-// PeekDataDir reads who the node of a data directory is, without locking or changing
-// it, for commands that only look. The errors are those of Identity, Secret and Cache.
+// PeekDataDir reads a data directory without locking or changing it, for read-only commands. It
+// returns the same errors as the methods Identity, Secret and Cache.
 func PeekDataDir(path string) (Identity, pki.Secret, Cache, error) {
 	d := &DataDir{path: path}
 	id, err := d.Identity()
@@ -184,10 +188,10 @@ func PeekDataDir(path string) (Identity, pki.Secret, Cache, error) {
 // Close unlocks the directory.
 func (d *DataDir) Close() error { return d.lock.Close() }
 
-// Path is the directory's path.
+// Path returns the directory's path.
 func (d *DataDir) Path() string { return d.path }
 
-// Identity reads who this node is; ErrEmptyDataDir if it is nobody yet.
+// Identity reads the node's identity. The error wraps ErrEmptyDataDir if there is none yet.
 func (d *DataDir) Identity() (Identity, error) {
 	var id Identity
 	if err := d.read(identityFile, &id); err != nil {
@@ -205,9 +209,8 @@ func (d *DataDir) Identity() (Identity, error) {
 	return id, nil
 }
 
-// Create makes the directory belong to a cluster: identity, secret, and what else
-// the first run needs. The identity is written last, so that a crash leaves an
-// empty directory rather than half a node.
+// Create initialises the directory with an identity, the secret and the data for the first run. It
+// writes the identity last, so that after a crash the directory counts as empty.
 func (d *DataDir) Create(id Identity, secret pki.Secret, cache Cache, seed *Seed) error {
 	if old, err := d.Identity(); err == nil {
 		return &OtherClusterError{Path: d.path, Existing: old}
@@ -238,7 +241,7 @@ func (d *DataDir) Create(id Identity, secret pki.Secret, cache Cache, seed *Seed
 	return d.write(identityFile, id)
 }
 
-// An OtherClusterError says that a data directory is somebody's already.
+// An OtherClusterError reports that a data directory already belongs to a node.
 type OtherClusterError struct {
 	Path     string
 	Existing Identity
@@ -254,10 +257,10 @@ func (d *DataDir) Secret() (pki.Secret, error) {
 	return k.Primary, err
 }
 
-// Keyring reads the cluster secret and those that are accepted beside it.
+// Keyring reads the cluster secret and the other secrets that are accepted during a rotation.
 func (d *DataDir) Keyring() (pki.Keyring, error) { return pki.ReadKeyring(d.file(secretFile)) }
 
-// WriteKeyring stores them. A crash leaves the old keyring or the new one.
+// WriteKeyring stores the keyring. A crash leaves either the old keyring or the new one.
 func (d *DataDir) WriteKeyring(k pki.Keyring) error {
 	id, err := d.Identity()
 	if err != nil {
@@ -272,7 +275,7 @@ func (d *DataDir) WriteKeyring(k pki.Keyring) error {
 	return d.writeBytes(secretFile, []byte(k.Text()))
 }
 
-// Seed reads what init left; a missing file is an empty seed.
+// Seed reads the seed that "raftvip init" stored. It returns an empty seed if there is none.
 func (d *DataDir) Seed() (Seed, error) {
 	var s Seed
 	if err := d.read(seedFile, &s); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -289,7 +292,7 @@ func (d *DataDir) DropSeed() error {
 	return nil
 }
 
-// Cache reads what this node remembers; a missing file is an empty cache.
+// Cache reads the cache. It returns an empty cache if there is none.
 func (d *DataDir) Cache() (Cache, error) {
 	var c Cache
 	if err := d.read(cacheFile, &c); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -298,8 +301,8 @@ func (d *DataDir) Cache() (Cache, error) {
 	return c, nil
 }
 
-// Seeds reads where an operator has said that the other nodes are now, HOST:PORT; a
-// missing file is nobody.
+// Seeds reads the HOST:PORT addresses that an operator gave for the other nodes. It returns nil if
+// there are none.
 func (d *DataDir) Seeds() ([]string, error) {
 	var s []string
 	if err := d.read(seedsFile, &s); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -308,15 +311,14 @@ func (d *DataDir) Seeds() ([]string, error) {
 	return s, nil
 }
 
-// WriteSeeds stores it.
+// WriteSeeds stores the addresses that Seeds returns.
 func (d *DataDir) WriteSeeds(addresses []string) error { return d.write(seedsFile, addresses) }
 
-// longestLease bounds a lease where the node's timing is not known.
+// longestLease is the upper bound of a lease if the node's timing is not known.
 const longestLease = 10 * time.Second
 
-// LongestLease is the longest that the lease of a node that has just died can last: no
-// voter promises for longer than the heartbeat timeout. It does not take hold of the data
-// directory.
+// LongestLease returns how long the lease of a node that has just died can last. No voter promises
+// more than the heartbeat timeout. LongestLease does not lock the data directory.
 func LongestLease(dir string) time.Duration {
 	c, err := (&DataDir{path: dir}).Cache()
 	if promise := c.Heartbeat.Promise(); err == nil && promise > 0 {
@@ -325,8 +327,8 @@ func LongestLease(dir string) time.Duration {
 	return longestLease
 }
 
-// Base reads what this node's configuration file and its cluster last agreed on, for
-// the daemon to judge files by; a missing file is nil.
+// Base reads the settings on which this node's configuration file and the cluster last agreed. The
+// daemon compares new files with them. Base returns nil if none are stored.
 func (d *DataDir) Base() (map[string]string, error) {
 	var c map[string]string
 	if err := d.read(baseFile, &c); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -335,11 +337,11 @@ func (d *DataDir) Base() (map[string]string, error) {
 	return c, nil
 }
 
-// WriteBase stores it.
+// WriteBase stores the settings that Base returns.
 func (d *DataDir) WriteBase(c map[string]string) error { return d.write(baseFile, c) }
 
-// LastConfig reads the configuration files that this node last ran with. A missing file is
-// none.
+// LastConfig decodes the configuration files of the node's last run. It leaves into unchanged if
+// none are stored.
 func (d *DataDir) LastConfig(into any) error {
 	if err := d.read(configFile, into); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -347,13 +349,13 @@ func (d *DataDir) LastConfig(into any) error {
 	return nil
 }
 
-// WriteLastConfig stores them.
+// WriteLastConfig stores the value that LastConfig decodes.
 func (d *DataDir) WriteLastConfig(c any) error { return d.write(configFile, c) }
 
-// WriteCache stores what this node remembers.
+// WriteCache stores the cache.
 func (d *DataDir) WriteCache(c Cache) error { return d.write(cacheFile, c) }
 
-// MarkLog notes in the identity that a Raft log exists from now on.
+// MarkLog records in the identity that a Raft log exists from now on.
 func (d *DataDir) MarkLog() error {
 	id, err := d.Identity()
 	if err != nil {
@@ -363,13 +365,13 @@ func (d *DataDir) MarkLog() error {
 	return d.write(identityFile, id)
 }
 
-// MarkLocal notes in the identity that the address which an operator gave is this host's.
+// MarkLocal records in the identity that the advertised address belongs to this host.
 func (d *DataDir) MarkLocal(id Identity) (Identity, error) {
 	id.Local = true
 	return id, d.write(identityFile, id)
 }
 
-// GroupDir is where a group's log and snapshots are.
+// GroupDir returns the directory of a group's log and snapshots.
 func (d *DataDir) GroupDir(group string) string { return filepath.Join(d.path, RaftDir, group) }
 
 func (d *DataDir) file(name string) string { return filepath.Join(d.path, name) }

@@ -15,37 +15,39 @@ import (
 )
 
 const (
-	// diskTestEvery is how often a node that could not write tries whether it can.
+	// diskTestEvery is the interval of test writes after a write has failed.
 	diskTestEvery = time.Second
-	// diskTestSize is more room than a change of the log takes, so that a disk with
-	// a few blocks left is not found well only to fail at the next write.
+	// diskTestSize is larger than a log write, so that a disk with only a few free blocks does not
+	// pass the test and then fail again.
 	diskTestSize = 256 << 10
-	// behindTests is how many tests in a row end a fault although nobody has sent
-	// what was missed: Raft's longest pause between two attempts is 10 s.
+	// behindTests is the number of consecutive successful tests that clear a fault even though no
+	// leader has resent the missed entries. Raft's longest retry interval is 10 s.
 	behindTests = 15
 )
 
-// A DiskWatch knows whether this node can write what Raft must remember. A leader
-// whose log fails steps down, and would win again and fail again: with a fault
-// noted here a node neither stands for election nor may own.
+// A DiskWatch tracks whether this node can write Raft's persistent state. A leader whose log fails
+// steps down, but would win the next election and fail again. A node with a disk fault therefore
+// neither campaigns nor owns addresses.
 type DiskWatch struct {
 	dir     string
 	log     *slog.Logger
 	changed func()
-	// test tries to write, after a failure.
+	// test makes a test write after a failure.
 	test  func() error
 	every time.Duration
-	wake  chan struct{} // a fault has begun
+	wake  chan struct{} // signals a new fault
 
 	mu     sync.Mutex
 	fault  string
 	failed uint64 // writes that have failed
-	good   int    // tests that have succeeded since
-	// behind: an entry was not written, and none has been since. Who leads sends it
-	// again, after a pause that may last for seconds, and cannot hand over before.
+	good   int    // successful tests since the last failure
+	// behind is set from a failed write of entries until the next successful one. The leader may
+	// take seconds to resend the entries, and cannot transfer leadership to this node before that.
 	behind bool
 }
 
+// WatchDisk returns a DiskWatch for dir. It calls changed when the fault changes, and test to
+// make a test write.
 func WatchDisk(dir string, log *slog.Logger, changed func(), test func() error) *DiskWatch {
 	return &DiskWatch{dir: dir, log: log, changed: changed, test: test, every: diskTestEvery, wake: make(chan struct{}, 1)}
 }
@@ -59,8 +61,8 @@ func (d *DiskWatch) wrote() {
 	d.tell(ended)
 }
 
-// endLocked ends a fault that is over. One write alone does not show that: the
-// next one may be larger.
+// endLocked clears the fault if it is over. One successful write is not enough, because the next
+// write may be larger.
 func (d *DiskWatch) endLocked() bool {
 	if d.fault == "" || d.good == 0 || d.behind && d.good < behindTests {
 		return false
@@ -76,8 +78,7 @@ func (d *DiskWatch) tell(ended bool) {
 	}
 }
 
-// Note is called when a write of the log or the vote has failed; entry says that
-// it was one of entries.
+// Note records a failed write of the log or the vote. entry is true for a write of log entries.
 func (d *DiskWatch) Note(what string, err error, entry bool) {
 	reason := err.Error()
 	if errno, ok := errors.AsType[syscall.Errno](err); ok {
@@ -93,23 +94,23 @@ func (d *DiskWatch) Note(what string, err error, entry bool) {
 	if !news {
 		return
 	}
-	d.log.Error(fault+": this node cannot lead, nor confirm what a leader asks", "error", err)
+	d.log.Error(fault+": this node can neither lead nor acknowledge a leader", "error", err)
 	d.changed()
 	select {
 	case d.wake <- struct{}{}:
-	default: // the test is under way
+	default: // Run has already been woken
 	}
 }
 
-// Fault says why this node cannot write, or is "".
+// Fault returns why this node cannot write, or "".
 func (d *DiskWatch) Fault() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.fault
 }
 
-// Broken is Fault until a test has succeeded: then a node may stand for election,
-// or nobody would where all had failed.
+// Broken is like Fault, but returns "" as soon as one test write has succeeded. The node may then
+// campaign. Otherwise a cluster in which every disk had failed would never elect a leader.
 func (d *DiskWatch) Broken() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -119,7 +120,8 @@ func (d *DiskWatch) Broken() string {
 	return d.fault
 }
 
-// Run ends a fault when a test succeeds.
+// Run makes test writes during a fault and clears the fault when they succeed. It returns when ctx
+// is done.
 func (d *DiskWatch) Run(ctx context.Context) {
 	tick := time.NewTicker(d.every)
 	defer tick.Stop()
@@ -154,7 +156,7 @@ func (d *DiskWatch) try() {
 	}
 	d.mu.Lock()
 	first, ended := false, false
-	if d.failed == before && d.fault != "" { // else one has failed, or the fault has ended, meanwhile
+	if d.failed == before && d.fault != "" { // otherwise a write failed or the fault ended during the test
 		d.good++
 		if ended = d.endLocked(); !ended {
 			first = d.good == 1
@@ -168,13 +170,13 @@ func (d *DiskWatch) try() {
 	}
 }
 
-// TestWrite tells whether a file system has room and takes it.
+// TestWrite returns an error unless the file system of dir has free space and accepts writes.
 func TestWrite(dir string) error {
 	f, err := os.OpenFile(filepath.Join(dir, "test.new"), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return fmt.Errorf("test disk: %w", err)
 	}
-	// Without its name nothing is left, however this ends.
+	// Unlink the file first, so that even a crash leaves nothing behind.
 	err = os.Remove(f.Name())
 	if err == nil {
 		_, err = f.Write(make([]byte, diskTestSize))
@@ -185,7 +187,7 @@ func TestWrite(dir string) error {
 	return nil
 }
 
-// A WatchedStore is a log whose failures are noted.
+// A WatchedStore is a log store that reports its failures to a DiskWatch.
 type WatchedStore struct {
 	raft.LogStore
 	Disk *DiskWatch

@@ -1,4 +1,4 @@
-// Package store keeps what a node must not forget: its identity and secret, Raft's log
-// and snapshots, and the vote. It notices what is lost, what is another machine's, and a
-// disk that cannot be written.
+// Package store keeps a node's persistent data: its identity, the cluster secret, and Raft's log,
+// snapshots and votes. It detects lost data, a data directory from another machine, and a disk that
+// cannot be written.
 package store

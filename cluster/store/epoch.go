@@ -15,30 +15,30 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 )
 
-// successorFile says that the cluster has begun a later epoch than the node's own.
+// successorFile records that the cluster has started a later epoch than the node's own.
 const successorFile = "successor.json"
 
-// A Successor is the newest epoch that a node has heard of, if that is later than its own:
-// from then on the node neither votes nor owns.
+// A Successor is the newest epoch that a node has learned of, if that is later than its own. A node
+// with a successor neither votes nor owns addresses.
 type Successor struct {
 	Epoch identity.Epoch `json:"epoch"`
-	// From says who told, At when.
+	// From names the source of the information, and At is the time it arrived.
 	From string    `json:"from"`
 	At   time.Time `json:"at"`
-	// Invited is who the node is to be in that epoch, nil if it is given up. The epoch may
-	// not have begun yet.
+	// Invited is the node's identity in the new epoch, or nil if the node was left out. The epoch
+	// may not have started yet.
 	Invited *Invitation `json:"invited,omitempty"`
 }
 
-// An Invitation has a node take part in the next epoch.
+// An Invitation asks a node to take part in the next epoch.
 type Invitation struct {
 	NodeID string `json:"node_id"`
-	// Founder is HOST:PORT of the node that begins the epoch.
+	// Founder is the HOST:PORT of the node that starts the epoch.
 	Founder   string                 `json:"founder"`
 	Heartbeat state.HeartbeatSetting `json:"heartbeat"`
 }
 
-// Successor reads it, nil for none.
+// Successor reads the stored successor. It returns nil if there is none.
 func (d *DataDir) Successor() (*Successor, error) {
 	var s Successor
 	err := d.read(successorFile, &s)
@@ -51,7 +51,7 @@ func (d *DataDir) Successor() (*Successor, error) {
 	return &s, nil
 }
 
-// WriteSuccessor stores it; nil takes it back.
+// WriteSuccessor stores the successor, or deletes it if s is nil.
 func (d *DataDir) WriteSuccessor(s *Successor) error {
 	if s != nil {
 		return d.write(successorFile, s)
@@ -62,7 +62,7 @@ func (d *DataDir) WriteSuccessor(s *Successor) error {
 	return syncDir(d.path)
 }
 
-// SetEpoch notes the epoch that a node without a log has been admitted to.
+// SetEpoch records the epoch to which a node without a log has been admitted.
 func (d *DataDir) SetEpoch(e identity.Epoch) error {
 	id, err := d.Identity()
 	if err != nil || id.Epoch == e {
@@ -72,14 +72,14 @@ func (d *DataDir) SetEpoch(e identity.Epoch) error {
 	return d.write(identityFile, id)
 }
 
-// A FirstLog is a group's log at the begin of an epoch: a snapshot, with one voter.
+// A FirstLog is a group's log at the start of an epoch: a snapshot with one voter.
 type FirstLog struct {
 	Term  uint64
 	State *state.State
 }
 
-// BeginLogs writes the logs of all groups, the default one's first, into a directory
-// without any. Address is where the node is reached, their only voter.
+// BeginLogs writes the logs of all groups into a directory that has none. The default group must be
+// first in logs. node and address identify the only voter.
 func (d *DataDir) BeginLogs(node, address string, logs []FirstLog, log *slog.Logger) (err error) {
 	voter := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(node), Address: raft.ServerAddress(address)}}}
 	dir := d.GroupDir(state.DefaultGroup)
@@ -138,7 +138,7 @@ func writeSnapshot(into raft.SnapshotStore, l FirstLog, c raft.Configuration) er
 	return sink.Close()
 }
 
-// peersByAddress is as much of a transport as a snapshot needs.
+// peersByAddress implements the part of raft.Transport that a snapshot store uses.
 type peersByAddress struct{ raft.Transport }
 
 // EncodePeer implements raft.Transport.

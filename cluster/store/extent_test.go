@@ -22,8 +22,8 @@ func TestExtentWhole(t *testing.T) {
 		{"a snapshot alone", extent{lastTerm: 2, snapshot: 7}, true, 7, ""},
 		{"a snapshot that is newer than the log", extent{first: 1, last: 3, lastTerm: 2, snapshot: 7}, true, 7, ""},
 		{"empty", extent{}, true, 0, "is empty"},
-		{"shorter than it was", extent{first: 1, last: 8, lastTerm: 2}, true, 9, "ends at entry 8, and this node had applied entry 9"},
-		{"older snapshot", extent{lastTerm: 2, snapshot: 8}, true, 9, "ends at entry 8, and this node had applied entry 9"},
+		{"shorter than it was", extent{first: 1, last: 8, lastTerm: 2}, true, 9, "ends at entry 8, but this node had applied entry 9"},
+		{"older snapshot", extent{lastTerm: 2, snapshot: 8}, true, 9, "ends at entry 8, but this node had applied entry 9"},
 		{"no snapshot", extent{first: 8, last: 12, lastTerm: 2}, true, 9, "begins at entry 8, and the snapshot"},
 		{"too old a snapshot", extent{first: 8, last: 12, lastTerm: 2, snapshot: 6}, true, 9, "begins at entry 8, and the snapshot"},
 	} {

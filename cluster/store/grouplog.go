@@ -13,17 +13,17 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 )
 
-// The logs of the ownership groups are in one file, so that entries of several groups
-// that wait at the same moment are written with one sync: when a node dies, all of its
-// groups elect at once. In the file each group has a bucket with its record and its log.
+// The logs of all ownership groups share one file, so that one sync covers concurrent writes of
+// several groups. This matters when a node dies and all of its groups hold elections at once. Each
+// group has a bucket with its record and its log.
 var (
 	recordKey = []byte("record")
-	endedKey  = []byte("ended") // the version of the state that has the group no more
-	goneKey   = []byte("gone")  // everything else of it is removed
+	endedKey  = []byte("ended") // the first version of the state without the group
+	goneKey   = []byte("gone")  // set once the group's other data is removed
 	logBucket = []byte("log")
 )
 
-// groupLogs is that file.
+// groupLogs is the shared log file of the ownership groups.
 type groupLogs struct {
 	db     *bbolt.DB
 	writes batch[func(*bbolt.Tx) error]
@@ -66,16 +66,16 @@ func (l *groupLogs) commit(changes []func(*bbolt.Tx) error) []error {
 
 func (l *groupLogs) update(change func(*bbolt.Tx) error) error { return l.writes.add(change) }
 
-// A groupEntry is what the file says of a group.
+// A groupEntry is the stored metadata of a group.
 type groupEntry struct {
 	record state.GroupRecord
-	// ended is the version of the default group's state that has the group no more, or 0;
-	// gone: nothing but this is left of it.
+	// ended is the first version of the default group's state without the group, or 0. gone is set
+	// if only this entry is left of the group.
 	ended uint64
 	gone  bool
 }
 
-// groups lists them, by ID.
+// groups returns the stored groups by ID.
 func (l *groupLogs) groups() (map[string]groupEntry, error) {
 	out := make(map[string]groupEntry)
 	err := l.db.View(func(tx *bbolt.Tx) error {
@@ -94,7 +94,7 @@ func (l *groupLogs) groups() (map[string]groupEntry, error) {
 	return out, err
 }
 
-// create makes a group's log, if it is not there.
+// create creates a group's log if it does not exist.
 func (l *groupLogs) create(r state.GroupRecord) error {
 	text, err := json.Marshal(r)
 	if err != nil {
@@ -114,8 +114,7 @@ func (l *groupLogs) create(r state.GroupRecord) error {
 	return nil
 }
 
-// end notes that a group is to be removed. A group is gone when its log is; forget removes
-// what says so.
+// end marks a group for removal. remove then deletes its log, and forget deletes the mark.
 func (l *groupLogs) end(id string, version uint64) error {
 	return l.change(id, func(b *bbolt.Bucket) error { return b.Put(endedKey, indexKey(version)) })
 }
@@ -246,8 +245,8 @@ func (l groupLog) DeleteRange(first, last uint64) error {
 
 func indexKey(index uint64) []byte { return binary.BigEndian.AppendUint64(nil, index) }
 
-// An entry on the disk: index, term, type, time in nanoseconds, length of the extensions,
-// extensions, data.
+// An entry on disk consists of index, term, type, time in nanoseconds, length of the extensions,
+// extensions and data.
 const entryHeader = 8 + 8 + 1 + 8 + 4
 
 func encodeEntry(e *raft.Log) []byte {
@@ -272,13 +271,13 @@ func decodeEntry(b []byte, into *raft.Log) error {
 	extensions := binary.BigEndian.Uint32(b[25:])
 	rest := b[entryHeader:]
 	if uint64(len(rest)) < uint64(extensions) {
-		return fmt.Errorf("%w: an entry that is cut off", ErrLogLost)
+		return fmt.Errorf("%w: an entry is truncated", ErrLogLost)
 	}
 	*into = raft.Log{Index: binary.BigEndian.Uint64(b), Term: binary.BigEndian.Uint64(b[8:]), Type: raft.LogType(b[16])}
 	if at := int64(binary.BigEndian.Uint64(b[17:])); at != 0 {
 		into.AppendedAt = time.Unix(0, at)
 	}
-	// Copies: the bytes are the file's, and only during the transaction.
+	// Copy the bytes, because they are valid only during the transaction.
 	if extensions > 0 {
 		into.Extensions = append([]byte(nil), rest[:extensions]...)
 	}

@@ -24,10 +24,10 @@ const (
 	groupVotesFile = "votes"
 )
 
-// ErrGroupEnded: the group has ended, and this node has removed what it had of it.
+// ErrGroupEnded means that the group was deleted and this node has removed its data.
 var ErrGroupEnded = errors.New("the group has ended")
 
-// Groups are what Raft keeps on the disk of the ownership groups beside the default one.
+// Groups is Raft's persistent state for the ownership groups other than the default group.
 type Groups struct {
 	data     *DataDir
 	dir      string
@@ -36,25 +36,23 @@ type Groups struct {
 	votes    *groupVotes
 	sameBoot bool
 	records  map[string]state.GroupRecord
-	// ended are the groups that were removed, with the version of the default group's
-	// state that had them no more. A node that starts again sees the states of before once
-	// more, one after the other. It must not begin such a group anew: it has forgotten its
-	// votes there, and its log, which others may not have got.
+	// ended maps each removed group to the first version of the default group's state without it. A
+	// restarted node replays older states, and must not create such a group again: it has deleted
+	// its votes and its log, which other nodes may not have received.
 	ended map[string]uint64
 }
 
-// A GroupStore is what Raft keeps of one of them.
+// A GroupStore is Raft's persistent state for one ownership group.
 type GroupStore struct {
 	Log       raft.LogStore
 	Votes     *VoteStore
 	Snapshots raft.SnapshotStore
-	// Existing: there was a log, or a snapshot, before.
+	// Existing is set if a log or a snapshot already existed.
 	Existing bool
 }
 
-// OpenGroups opens the files, or makes them. A group whose vote is there and whose log is
-// not, or the other way round, is an error that is ErrLogLost. So is a directory that has
-// had groups and has lost a file.
+// OpenGroups opens or creates the files of the ownership groups. The error wraps ErrLogLost if a
+// group has a vote but no log or the reverse, or if the directory had groups and has lost a file.
 func (d *DataDir) OpenGroups(raftLog *slog.Logger) (_ *Groups, err error) {
 	dir := d.GroupDir(groupsDir)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -85,7 +83,7 @@ func (d *DataDir) OpenGroups(raftLog *slog.Logger) (_ *Groups, err error) {
 		switch {
 		case e.gone:
 			g.ended[id] = e.ended
-		case e.ended > 0: // its removal was cut short
+		case e.ended > 0: // its removal was interrupted
 			if err := g.Drop(id, e.ended); err != nil {
 				return nil, err
 			}
@@ -93,28 +91,28 @@ func (d *DataDir) OpenGroups(raftLog *slog.Logger) (_ *Groups, err error) {
 			g.records[id] = e.record
 		}
 	}
-	// All of them before this boot is noted: what was written ahead of a vote before another
-	// boot counts as given, also if this process ends before it opens the group.
+	// Load all votes before recording this boot. A vote reserved before a reboot must count as
+	// cast, even if this process ends before it opens the group.
 	for _, id := range g.votes.ids() {
 		_, known := g.records[id]
 		votes, err := g.votes.open(id, false, g.sameBoot)
 		if known && (err == nil || errors.Is(err, ErrLogLost)) {
-			continue // Open tells
+			continue // Open reports the error
 		}
 		if err != nil {
 			return nil, err
 		}
 		if term, _ := votes.GetUint64([]byte(keyCurrentTerm)); term > 0 {
-			return nil, fmt.Errorf("log of group %s: %w: it is not there, and this node took part in term %d", id, ErrLogLost, term)
+			return nil, fmt.Errorf("log of group %s: %w: it does not exist, but this node took part in term %d", id, ErrLogLost, term)
 		}
-		if err := g.votes.drop(id); err != nil { // it was being made
+		if err := g.votes.drop(id); err != nil { // its creation was interrupted
 			return nil, err
 		}
 	}
 	return g, noteBoot(dir)
 }
 
-// Records are the groups that have a log here, by ID.
+// Records returns the groups that have a log on this node, sorted by ID.
 func (g *Groups) Records() []state.GroupRecord {
 	out := slices.Collect(maps.Values(g.records))
 	slices.SortFunc(out, func(a, b state.GroupRecord) int {
@@ -126,8 +124,7 @@ func (g *Groups) Records() []state.GroupRecord {
 	return out
 }
 
-// Open opens what there is of a group, or makes it. Of one that was dropped the error is
-// ErrGroupEnded.
+// Open opens or creates the store of a group. It returns ErrGroupEnded for a dropped group.
 func (g *Groups) Open(r state.GroupRecord) (s GroupStore, err error) {
 	if err := checkGroupID(r.ID); err != nil {
 		return s, err
@@ -140,7 +137,7 @@ func (g *Groups) Open(r state.GroupRecord) (s GroupStore, err error) {
 		if err := g.data.noteGroups(); err != nil {
 			return s, err
 		}
-		// The vote first: alone, without a term, it is nothing.
+		// Create the vote first. A vote without a log or a term is harmless after a crash.
 		if s.Votes, err = g.votes.open(r.ID, true, g.sameBoot); err != nil {
 			return s, err
 		}
@@ -167,33 +164,33 @@ func (g *Groups) Open(r state.GroupRecord) (s GroupStore, err error) {
 			return s, err
 		}
 		if term, _ := s.Votes.GetUint64([]byte(keyCurrentTerm)); term > 0 && have.empty() && len(r.Voters) > 0 {
-			// Raft takes part in no term before there is a configuration in the log, and this
-			// node may have got its first one from a leader: then it voted for nobody.
+			// Raft takes part in no term before its log has a configuration. This node may have
+			// been about to get its first configuration from a leader, and then it has not voted.
 			if s.Votes.MayHaveVotedIn() > 0 {
-				return s, fmt.Errorf("log of group %s: %w: it is empty, and this node voted in term %d", r.ID, ErrLogLost, s.Votes.MayHaveVotedIn())
+				return s, fmt.Errorf("log of group %s: %w: it is empty, but this node voted in term %d", r.ID, ErrLogLost, s.Votes.MayHaveVotedIn())
 			}
 		}
 	}
 	return s, s.Votes.atLeast(have.lastTerm)
 }
 
-// checkGroupID keeps from the disk what no state machine has made: an ID is the name of a
-// directory.
+// checkGroupID rejects an ID that the state machine cannot have created, because the ID is used as
+// a directory name.
 func checkGroupID(id string) error {
 	if !state.GroupID.MatchString(id) {
-		return fmt.Errorf("%.80q is not the ID of a group", id)
+		return fmt.Errorf("%.80q is not a valid group ID", id)
 	}
 	return nil
 }
 
-// hadGroups tells whether this node ever took part in an ownership group: then the file of
-// their logs, or of their votes, is lost if it is not there.
+// hadGroups reports whether this node ever took part in an ownership group. If so, a missing log
+// file or vote file means lost data.
 func (d *DataDir) hadGroups() bool {
 	_, err := os.Lstat(d.file(hadGroupsFile))
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// noteGroups notes it, before the first one is made.
+// noteGroups records that this node has groups. It is called before the first group is created.
 func (d *DataDir) noteGroups() error {
 	if d.hadGroups() {
 		return nil
@@ -210,9 +207,8 @@ func (d *DataDir) noteGroups() error {
 
 func (g *Groups) snapshots(id string) string { return filepath.Join(g.dir, id) }
 
-// Drop removes what there is of a group that is not in the default group's state of this
-// version any more, but for the note that it has ended. Cut short, it is done again at the
-// next start.
+// Drop removes the data of a group that this version of the default group's state no longer has.
+// Only a marker remains. An interrupted Drop is repeated at the next start.
 func (g *Groups) Drop(id string, version uint64) error {
 	if err := checkGroupID(id); err != nil {
 		return err
@@ -235,8 +231,8 @@ func (g *Groups) Drop(id string, version uint64) error {
 	return nil
 }
 
-// Forget removes the notes of groups that had ended at a version of the default group's
-// state: the one with which this node starts, so that it sees no older one again.
+// Forget removes the markers of groups that ended up to this version of the default group's state.
+// version must be the one from which the node starts, so that it never replays an older state.
 func (g *Groups) Forget(version uint64) error {
 	for id, at := range g.ended {
 		if at > version {
@@ -250,7 +246,7 @@ func (g *Groups) Forget(version uint64) error {
 	return nil
 }
 
-// TestWrite tries to write where Raft writes, without a change of what it has written.
+// TestWrite checks that the groups' files can be written, without changing their content.
 func (g *Groups) TestWrite() error {
 	if err := TestWrite(g.dir); err != nil {
 		return err

@@ -12,21 +12,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The terms and votes of the ownership groups are in one file, so that the votes of
-// several groups that wait at the same moment are written with one sync. Each group has a
-// region: a block that names it, and the two slots of a VoteStore.
+// The terms and votes of all ownership groups share one file, so that one sync covers concurrent
+// votes of several groups. Each group has a region: a block with its ID, and the two slots of a
+// VoteStore.
 const (
 	voteRegion  = 3 * voteSlot
 	regionMagic = "rvipgrp1"
 )
 
-// groupVotes is that file.
+// groupVotes is the shared vote file of the ownership groups.
 type groupVotes struct {
 	file  *os.File
 	syncs batch[struct{}]
 
 	mu      sync.Mutex
-	regions map[string]int64 // where a group's is, by ID
+	regions map[string]int64 // offset of each group's region, by ID
 	free    []int64
 	size    int64
 }
@@ -77,7 +77,8 @@ func decodeRegion(b []byte) (id string, ok bool) {
 	return string(b[n+1 : end]), true
 }
 
-// open returns a group's vote, and makes it if fresh says that there is no log either.
+// open returns a group's vote store. If fresh is true, meaning that there is no log, it creates a
+// missing store.
 func (v *groupVotes) open(id string, fresh, sameBoot bool) (*VoteStore, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -98,8 +99,8 @@ func (v *groupVotes) open(id string, fresh, sameBoot bool) (*VoteStore, error) {
 	return s, nil
 }
 
-// makeLocked makes a region. It belongs to the group when its first block is written,
-// which is last: a crash leaves a free region, or a whole one.
+// makeLocked allocates a region. It writes the block with the group's ID last, so that a crash
+// leaves either a free region or a complete one.
 func (v *groupVotes) makeLocked(id string) (at int64, err error) {
 	at = v.size
 	if n := len(v.free); n > 0 {
@@ -112,7 +113,7 @@ func (v *groupVotes) makeLocked(id string) (at int64, err error) {
 	if err := s.write(true); err != nil {
 		return 0, err
 	}
-	if err := v.file.Sync(); err != nil { // its size, too
+	if err := v.file.Sync(); err != nil { // also syncs the file size
 		return 0, err
 	}
 	if _, err := v.file.WriteAt(encodeRegion(id), at); err != nil {
@@ -130,7 +131,7 @@ func (v *groupVotes) makeLocked(id string) (at int64, err error) {
 	return at, nil
 }
 
-// drop forgets a group's vote.
+// drop deletes a group's vote.
 func (v *groupVotes) drop(id string) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -150,7 +151,7 @@ func (v *groupVotes) drop(id string) error {
 	return nil
 }
 
-// ids are the groups that have a vote.
+// ids returns the groups that have a vote.
 func (v *groupVotes) ids() []string {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -17,20 +17,20 @@ const (
 	VoidFile    = "void.json"
 )
 
-// A binding is what the data directory remembers of its machine.
+// A binding records the machine to which the data directory belongs.
 type binding struct {
 	machine.Facts
-	// Claim counts the moves to another machine; see Run.
+	// Claim counts the moves to another machine; see identity.Run.
 	Claim uint64    `json:"claim,omitempty"`
 	At    time.Time `json:"at"`
 }
 
-// An OtherMachineError says that the data directory was used on another machine, so
-// that its node may be alive there.
+// An OtherMachineError reports that the data directory belongs to another machine, where its node
+// may still be running.
 type OtherMachineError struct {
 	Path string
 	Node string
-	// Differs says by what.
+	// Differs describes how the machines differ.
 	Differs string
 }
 
@@ -38,7 +38,7 @@ func (e *OtherMachineError) Error() string {
 	return fmt.Sprintf("data dir %s of node %s belongs to another machine: this one has %s", e.Path, e.Node, e.Differs)
 }
 
-// ErrRolledBack: the directory is an older state of its node, which has acknowledged more.
+// ErrRolledBack means that the directory has less than its node had acknowledged.
 var ErrRolledBack = errors.New("the data dir is older than what its node has acknowledged")
 
 // bind ties the directory to this machine.
@@ -46,8 +46,9 @@ func (d *DataDir) bind(now machine.Facts, claim uint64) error {
 	return d.write(machineFile, binding{Facts: now, Claim: claim, At: time.Now().UTC()})
 }
 
-// Claim returns the directory's claim if it is on its machine, and notes what is new of
-// that. A directory from before there were bindings is bound to the machine it is found on.
+// Claim checks that the directory is on its own machine, records any new facts about the machine,
+// and returns the directory's claim: the number of moves to another machine. A directory from a
+// version without bindings is bound to the current machine.
 func (d *DataDir) Claim(node string, now machine.Facts) (uint64, error) {
 	var f identity.Finding
 	if err := d.read(VoidFile, &f); err == nil {
@@ -71,8 +72,8 @@ func (d *DataDir) Claim(node string, now machine.Facts) (uint64, error) {
 	return b.Claim, nil
 }
 
-// NoteMachine remembers the machine's interfaces: at the next start one of them is to
-// be known, and the process that runs is on its machine.
+// NoteMachine records the machine's current interfaces, so that the next start recognises one of
+// them. It checks nothing, because a running process is on its own machine.
 func (d *DataDir) NoteMachine(now machine.Facts) error {
 	var b binding
 	if err := d.read(machineFile, &b); err != nil {
@@ -85,9 +86,8 @@ func (d *DataDir) NoteMachine(now machine.Facts) error {
 	return nil
 }
 
-// MoveHere binds the directory to this machine. It is an operator's word that its node
-// lives here from now on and nowhere else: other members do not listen to the one that
-// was there before any more.
+// MoveHere binds the directory to this machine. With it, an operator declares that the node runs
+// only here from now on. Other members then ignore the node on the previous machine.
 func (d *DataDir) MoveHere() error {
 	if _, err := d.Identity(); err != nil {
 		return err
@@ -99,5 +99,5 @@ func (d *DataDir) MoveHere() error {
 	return d.bind(machine.Read(), b.Claim+1)
 }
 
-// MarkVoid notes that the directory must not be used any more.
+// MarkVoid records that the directory must not be used again.
 func (d *DataDir) MarkVoid(why identity.Finding) error { return d.write(VoidFile, why) }

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A BoundedLog takes no more entries when the logs of its cluster have what they may take of
-// a disk that others need as well. Raft goes on when it has removed old ones.
+// A BoundedLog refuses new entries while the logs of its cluster exceed their quota on a shared
+// disk. Raft continues after it has compacted old entries.
 type BoundedLog struct {
 	raft.LogStore
 	Max  int64        // bytes
@@ -32,22 +32,22 @@ func (l *BoundedLog) StoreLogs(logs []*raft.Log) error {
 // StoreLog implements raft.LogStore.
 func (l *BoundedLog) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
 
-// usedIn is what is in use of a file of bbolt. One that cannot be looked at counts as empty:
-// the write that follows tells.
+// usedIn returns the bytes in use in a bbolt file. A file that cannot be examined counts as empty;
+// the following write reports the error.
 func usedIn(path string, s bbolt.Stats) int64 {
 	var at unix.Stat_t
 	if err := unix.Stat(path, &at); err != nil {
 		return 0
 	}
-	return at.Blocks*512 - int64(s.FreeAlloc) // its size is what bbolt has mapped
+	return at.Blocks*512 - int64(s.FreeAlloc) // the file size is only what bbolt has mapped
 }
 
-// UsedBy is what the log in a group's directory has in use.
+// UsedBy returns the bytes that the log in a group's directory uses.
 func (s stores) UsedBy(dir string) int64 {
 	return usedIn(filepath.Join(dir, "raft.db"), s.Log.Stats())
 }
 
-// Used is what the logs of all groups beside the default one have in use.
+// Used returns the bytes that the logs of all groups except the default group use.
 func (g *Groups) Used() int64 {
 	return usedIn(filepath.Join(g.dir, groupLogsFile), g.logs.db.Stats())
 }

@@ -11,22 +11,23 @@ import (
 	"time"
 )
 
-// What a directory holds of its node is replaced as a whole: by the node's next identity, or
-// by nothing. The new content is made complete beside the old one, and takes its place when
-// the directory is opened next, in steps each of which is done again if it was cut short.
+// A node's data is replaced as a whole, either by the data of its next identity or by nothing. The
+// new content is first written next to the old content. It takes effect when the directory is next
+// opened, in steps that are repeated if they were interrupted.
 const (
 	nextPrefix   = "next-"   // complete, and the old content is still in its place
-	comingPrefix = "coming-" // the old content is away
+	comingPrefix = "coming-" // the old content has been moved away
 	beforePrefix = "before-" // the old content; it is kept
 	unfinished   = ".new"
 )
 
-// ofNode are the files that belong to a node's identity. The others are the machine's, such
-// as what is on its kernel.
+// ofNode lists the files that belong to a node's identity. The other files belong to the machine,
+// such as the record of what is configured in its kernel.
 var ofNode = []string{secretFile, cacheFile, seedFile, machineFile, VoidFile, hadGroupsFile, successorFile, RaftDir, identityFile}
 
-// Replace prepares what the directory holds when it is opened next; fill writes it into an
-// empty one. It returns where the present content will be then.
+// Replace prepares new content, which takes effect when the directory is next opened. fill writes
+// the content into an empty directory. Replace returns the path to which the old content will be
+// moved.
 func (d *DataDir) Replace(fill func(next *DataDir) error) (before string, err error) {
 	stamp := time.Now().UTC().Format("20060102-150405.000")
 	next := &DataDir{path: d.file(nextPrefix + stamp + unfinished)}
@@ -51,7 +52,7 @@ func (d *DataDir) Replace(fill func(next *DataDir) error) (before string, err er
 	return d.file(beforePrefix + stamp), syncDir(d.path)
 }
 
-// settle ends a replacement that is prepared or was cut short.
+// settle completes a prepared or interrupted replacement.
 func (d *DataDir) settle() error {
 	entries, err := os.ReadDir(d.path)
 	if err != nil {
@@ -73,7 +74,7 @@ func (d *DataDir) settle() error {
 	return nil
 }
 
-// putAway moves the old content, then the new one into its place.
+// putAway moves the old content away and then moves the new content into place.
 func (d *DataDir) putAway(stamp string) error {
 	before := d.file(beforePrefix + stamp)
 	if err := os.MkdirAll(before, 0o700); err != nil {
@@ -87,7 +88,7 @@ func (d *DataDir) putAway(stamp string) error {
 	if err := errors.Join(syncDir(before), syncDir(d.path)); err != nil {
 		return err
 	}
-	// From here on what is in place is new.
+	// After this rename, every file in place belongs to the new content.
 	if err := os.Rename(d.file(nextPrefix+stamp), d.file(comingPrefix+stamp)); err != nil {
 		return err
 	}
@@ -103,7 +104,7 @@ func (d *DataDir) putInPlace(stamp string) error {
 	if err != nil {
 		return err
 	}
-	// The identity last, as in Create.
+	// Move the identity last, as in Create.
 	slices.SortStableFunc(entries, func(a, b fs.DirEntry) int {
 		return slices.Index(ofNode, a.Name()) - slices.Index(ofNode, b.Name())
 	})

@@ -18,18 +18,18 @@ import (
 	berrors "go.etcd.io/bbolt/errors"
 )
 
-// stores are what Raft keeps of one group on the disk.
+// stores is Raft's persistent state for one group.
 type stores struct {
 	Log       *raftboltdb.BoltStore
 	Votes     *VoteStore
 	Snapshots raft.SnapshotStore
-	// Existing: there was a log, or a snapshot, before.
+	// Existing is set if a log or a snapshot already existed.
 	Existing bool
 }
 
-// Open opens what is in a group's directory, or makes it. hasLog tells that there
-// was a log, and applied is the index of an entry that was applied once: if less is
-// there, the error is ErrLogLost.
+// Open opens or creates the stores in a group's directory. hasLog says that a log existed, and
+// applied is the index of an entry that the node has applied. If less is found, the error wraps
+// ErrLogLost.
 func Open(dir string, hasLog bool, applied uint64, log *slog.Logger) (s stores, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return s, fmt.Errorf("open log: %w", err)
@@ -61,15 +61,15 @@ func Open(dir string, hasLog bool, applied uint64, log *slog.Logger) (s stores, 
 	return s, err
 }
 
-// Close closes them.
+// Close closes the log and the vote store.
 func (s stores) Close() error { return errors.Join(s.Log.Close(), s.Votes.Close()) }
 
-// openVotes opens the term and vote beside a log.
+// openVotes opens the vote store that belongs to a log.
 func openVotes(dir string, have extent, hasLog bool) (*VoteStore, error) {
 	path := filepath.Join(dir, "vote")
 	fresh := have.empty() && !hasLog
 	if fresh {
-		// A node without a log was never a voter: a founding, or a joining, was cut short.
+		// A node without a log was never a voter. Its bootstrap or join was interrupted.
 		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, fmt.Errorf("open vote: %w", err)
 		}
@@ -98,18 +98,18 @@ func OpenStore(path string) (s *raftboltdb.BoltStore, err error) {
 	return s, nil
 }
 
-// openError says what it means that bbolt cannot open a file.
+// openError classifies an error from opening a bbolt file.
 func openError(path string, err error) error {
 	switch {
 	case errors.Is(err, berrors.ErrVersionMismatch):
 		return fmt.Errorf("open log: %w", &state.NewerError{What: path, Why: "its format is that of another version"})
 	case errors.Is(err, berrors.ErrTimeout), isErrno(err):
-		return fmt.Errorf("open log %s: %w", path, err) // it is all there: no room, no descriptors, not permitted
+		return fmt.Errorf("open log %s: %w", path, err) // no data is lost: out of space, descriptors or permission
 	}
 	return fmt.Errorf("open log %s: %w: %w", path, ErrLogLost, err)
 }
 
-// isErrno tells whether an error is the system's word rather than a library's.
+// isErrno reports whether err is a system call error other than EIO, which indicates damage.
 func isErrno(err error) bool {
 	_, is := errors.AsType[syscall.Errno](err)
 	return is && !errors.Is(err, syscall.EIO)

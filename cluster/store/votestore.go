@@ -13,39 +13,40 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A VoteStore keeps Raft's term and vote (raft.StableStore): three small values
-// that are written several times in each election, with the address down. One
-// record and one fdatasync take a fraction of what a B+tree's commit does.
+// A VoteStore stores Raft's term and vote, and implements raft.StableStore. These three small
+// values are written several times in each election, while the address is down. One record and one
+// fdatasync take a fraction of the time of a B+tree commit.
 //
-// The file has two slots, so that a write that is cut off leaves the one before it. The log itself is in raft-boltdb.
+// The file has two slots, so an interrupted write leaves the previous record intact. The log itself
+// is in raft-boltdb.
 type VoteStore struct {
-	// Failed is told of each write that fails; nil for nobody. Set before the first one.
+	// Failed, if not nil, is called for each failed write. Set it before the first write.
 	Failed func(error)
 
-	// file has the slots from base on. Several stores may share it; sync has written to
-	// disk, when it returns, what was written to the file before.
+	// file holds the slots at offset base. Several stores may share the file. When sync returns,
+	// all earlier writes to the file are on disk.
 	file   *os.File
 	base   int64
 	sync   func() error
-	shared bool // and whoever shares it closes it
+	shared bool // the owner of a shared file closes it
 
 	mu      sync.Mutex
 	seq     uint64
 	synced  int64 // slot whose content is on disk
 	current voteRecord
-	// unsure: a write has failed, and nobody knows what of it is on disk.
+	// unsure is set after a failed write, when the content on disk is unknown.
 	unsure bool
-	// behind: the term could not be written, and nothing has been since.
+	// behind is set from a failed write of the term until the next successful write.
 	behind bool
 }
 
-// voteRecord is Raft's state that must survive a crash (Raft thesis, figure 3.1),
-// and the vote that is written ahead of an election that is about to be held.
+// voteRecord is Raft's state that must survive a crash (Raft thesis, figure 3.1), and the vote that
+// is reserved for an imminent election.
 type voteRecord struct {
 	term uint64
 	vote ballotPaper
-	// ahead is on disk as soon as Reserve returns. It is of a later term than vote, or
-	// it is that vote, or it is over.
+	// ahead is the reserved vote. It is on disk when Reserve returns. It is for a later term than
+	// vote, or is equal to vote, or is obsolete.
 	ahead ballotPaper
 }
 
@@ -56,7 +57,7 @@ type ballotPaper struct {
 
 const (
 	voteMagic    = "rvipvot2"
-	voteMagic1   = "rvipvote" // of files without a vote written ahead; read, not written
+	voteMagic1   = "rvipvote" // old format without a reserved vote; only read
 	voteSlot     = 4096       // a slot never shares a disk block with the other one
 	voteHeader   = 8 + 8      // sequence, term
 	paperHeader  = 8 + 2      // term, length of the candidate
@@ -73,9 +74,9 @@ const (
 // errNotFound has the text that Raft expects of a store without the key.
 var errNotFound = errors.New("not found")
 
-// openVoteStore opens the file, or makes it if fresh says that there is no log
-// either. A file that is missing beside a log is a lost vote. sameBoot says that the
-// machine has not crashed since the file was written last.
+// openVoteStore opens the vote file. If fresh is true, meaning that there is no log, it creates a
+// missing file. A missing file next to a log means a lost vote. sameBoot says that the machine has
+// not crashed since the file was last written.
 func openVoteStore(path string, fresh, sameBoot bool) (*VoteStore, error) {
 	f, err := os.OpenFile(path, os.O_RDWR, 0o600)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -95,14 +96,14 @@ func openVoteStore(path string, fresh, sameBoot bool) (*VoteStore, error) {
 	return s, nil
 }
 
-// ownVote is a store that has a file for itself.
+// ownVote returns a store that does not share its file.
 func ownVote(f *os.File) *VoteStore {
 	return &VoteStore{file: f, sync: func() error { return unix.Fdatasync(int(f.Fd())) }}
 }
 
 func makeVoteStore(path string) (*VoteStore, error) {
-	// Made complete under another name first, so that a crash never leaves a file
-	// without a valid slot. Its full length lets later writes change no metadata.
+	// Write the file under another name first, so that a crash never leaves a file without a valid
+	// slot. Give it its full length, so that later writes change no metadata.
 	f, err := os.OpenFile(path+".new", os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("make vote: %w", err)
@@ -125,7 +126,7 @@ func makeVoteStore(path string) (*VoteStore, error) {
 	return s, nil
 }
 
-// load takes the newest valid slot.
+// load reads the newest valid slot.
 func (s *VoteStore) load(sameBoot bool) error {
 	found := false
 	buf := make([]byte, voteSlot)
@@ -150,16 +151,16 @@ func (s *VoteStore) load(sameBoot bool) error {
 	return nil
 }
 
-// found is the record as a process has to take it that finds it on disk. Of a vote that
-// was written ahead nobody knows whether it was given, if its term was reached, and
-// that it was reached is not on disk after the crash of a machine. Such a vote counts as
-// given, and its term as reached: whoever has voted in a term follows no older one.
+// found returns the record that a new process must assume when it finds r on disk. If the term of a
+// reserved vote was reached, the vote may have been cast. After a machine crash, the disk does not
+// show whether that term was reached. In both cases the vote counts as cast and its term as
+// reached, because a node that has voted in a term must not follow a leader of an older term.
 func (r voteRecord) found(sameBoot bool) (now voteRecord, changed bool) {
 	switch {
 	case r.ahead.term == 0:
 		return r, false
 	case r.ahead.term > r.term && sameBoot:
-		return r, false // it was not reached
+		return r, false // the reserved term was not reached
 	case r.ahead.term >= r.term && r.ahead.term > r.vote.term:
 		return voteRecord{term: r.ahead.term, vote: r.ahead}, true
 	}
@@ -216,14 +217,14 @@ func decodeVote(b []byte) (seq uint64, r voteRecord, ok bool) {
 	return seq, r, true
 }
 
-// write stores the current record: so that it survives the process, and with sync
-// also the machine.
+// write stores the current record. It then survives a crash of the process, and with sync also a
+// crash of the machine.
 func (s *VoteStore) write(sync bool) (err error) {
 	defer func() {
 		s.unsure = err != nil || s.unsure && !sync
 		s.behind = s.behind && err != nil
 	}()
-	// The slot that is known to be on disk is left alone until the other one is.
+	// Do not overwrite the synced slot until the other slot is synced.
 	slot := 1 - s.synced
 	if _, err := s.file.WriteAt(encodeVote(s.seq+1, s.current), s.base+slot*voteSlot); err != nil {
 		return fmt.Errorf("write vote: %w", err)
@@ -259,13 +260,13 @@ func (s *VoteStore) changeLocked(sync bool, f func(*voteRecord)) error {
 	return err
 }
 
-// Rewrite writes what is written already, to see whether it can be.
+// Rewrite writes the current record again, to test whether the file can be written.
 func (s *VoteStore) Rewrite() error { return s.change(true, func(*voteRecord) {}) }
 
-// Reserve writes the vote for candidate in term before it is asked for, so that Raft
-// need not wait for the disk when it gives it. It promises nothing: Raft may vote for
-// another one, or not at all. Only after a crash, when nobody knows whether the vote
-// was given, it counts as given (found).
+// Reserve writes a vote for candidate in term before the vote is requested, so that Raft need not
+// wait for the disk when it votes. A reservation is not a promise: Raft may vote for another
+// candidate, or not at all. It counts as a cast vote only after a crash, when the outcome is
+// unknown.
 func (s *VoteStore) Reserve(term uint64, candidate []byte) error {
 	if len(candidate) == 0 || len(candidate) > maxCandidate {
 		return fmt.Errorf("write vote: candidate of %d bytes; must be 1 to %d", len(candidate), maxCandidate)
@@ -290,7 +291,7 @@ func (s *VoteStore) Set(key, val []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if ahead := s.current.ahead; ahead.term > 0 && ahead.term == s.current.vote.term && !s.unsure && bytes.Equal(ahead.candidate, val) {
-		s.current.vote.candidate = bytes.Clone(val) // and it is on disk
+		s.current.vote.candidate = bytes.Clone(val) // Reserve has already written it to disk
 		return nil
 	}
 	return s.changeLocked(true, func(r *voteRecord) {
@@ -301,9 +302,9 @@ func (s *VoteStore) Set(key, val []byte) error {
 	})
 }
 
-// atLeast makes the term the current one if that is older. The log may be ahead of it
-// after the crash of a machine, as a term without a vote is not synced, and a node
-// that has an entry of a term must not follow the leader of an older one.
+// atLeast raises the current term to term. After a machine crash the log may be ahead of the stored
+// term, because a term without a vote is not synced. A node that has an entry of a term must not
+// follow a leader of an older term.
 func (s *VoteStore) atLeast(term uint64) error {
 	if now, _ := s.GetUint64([]byte(keyCurrentTerm)); now >= term {
 		return nil
@@ -311,14 +312,14 @@ func (s *VoteStore) atLeast(term uint64) error {
 	return s.change(true, func(r *voteRecord) { r.term = term })
 }
 
-// Saved tells whether the term would be known to a process that is started now.
+// Saved reports whether the current term would survive a restart of the process.
 func (s *VoteStore) Saved() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return !s.behind
 }
 
-// MayHaveVotedIn returns the newest term in which this node has voted or may have.
+// MayHaveVotedIn returns the highest term in which this node has voted or reserved a vote.
 func (s *VoteStore) MayHaveVotedIn() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -335,37 +336,36 @@ func (s *VoteStore) Get(key []byte) ([]byte, error) {
 	return bytes.Clone(s.current.vote.candidate), nil
 }
 
-// SetUint64 implements raft.StableStore. Neither value waits for the disk.
+// SetUint64 implements raft.StableStore. It never waits for a sync.
 //
-// The term of a vote is followed by its candidate before the vote leaves, so it is
-// only kept in memory until then: a crash in between forgets a vote nobody got.
+// The term of a vote is kept only in memory, because Raft sets the candidate before it sends the
+// vote. A crash in between loses a vote that no candidate received.
 //
-// A term without a vote is written, so that it survives the death of the process,
-// but not synced. The crash of the machine may lose it, and then: this node cannot
-// vote twice in a term, as votes are synced with theirs, or were before (Reserve), and
-// are not given to another one after a crash; no candidate of that term
-// or an older one can win with its help, as a majority's votes of that term are on
-// disk and refuse it; a term of which it has a part of the log it knows from that
-// (atLeast); and the promise of a started process, which the term is for
-// as well, has long ended when a machine has booted.
+// A term without a vote is written but not synced. It survives a crash of the process, but a crash
+// of the machine may lose it. That is safe for four reasons. First, this node cannot vote twice in
+// a term: a vote is synced with its term or was reserved, and does not go to another candidate
+// after a crash. Second, no candidate of that or an older term can win with this node's help,
+// because a majority has votes of that term on disk and refuses it. Third, the node recovers any
+// term of which it has log entries (atLeast). Fourth, the start-up promise of a process, which also
+// uses the term, has long ended when a machine has rebooted.
 //
-// A term that cannot be written is kept in memory, and is no error: Raft would take
-// down the process. This node then has no part in that term (saved), as it might forget
-// it: it neither votes, as votes are written with their term, nor consents to a leader.
+// A term that cannot be written is kept in memory. SetUint64 returns no error then, because Raft
+// would panic. The node might forget that term, so it takes no part in it (see Saved). It does not
+// vote, because a vote is written with its term, and it does not acknowledge a leader.
 func (s *VoteStore) SetUint64(key []byte, val uint64) error {
 	switch string(key) {
 	case keyCurrentTerm:
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if err := s.changeLocked(false, func(r *voteRecord) { r.term = val }); err != nil {
-			s.current.term, s.behind = val, true // and the failure was told
+			s.current.term, s.behind = val, true // changeLocked has reported the failure
 		}
 		return nil
 	case keyLastVoteTerm:
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if val != s.current.vote.term {
-			// Without its candidate the old vote must not look like one of the new term.
+			// Clear the candidate, so that the old vote does not look like a vote in the new term.
 			s.current.vote = ballotPaper{term: val}
 		}
 		return nil
