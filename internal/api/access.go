@@ -33,11 +33,11 @@ func (r Role) String() string { return [...]string{"none", "reader", "operator",
 // CodeForbidden is the code of the refusal that a caller gets whose role is too low.
 const CodeForbidden = "forbidden"
 
-// DefaultGroup is the group whose members are operators, on machines that have it.
-const DefaultGroup = "raftvip"
+// DefaultSocketGroup is the Unix group whose members are operators, if the machine has it.
+const DefaultSocketGroup = "raftvip"
 
-// RoleFor returns the lowest role that may request a path. A path that is not listed here is
-// for admins, so a new request is closed until somebody opens it.
+// RoleFor returns the lowest role that may request a path. A path that is not listed here needs
+// RoleAdmin, so a new request is closed by default.
 //
 // An operator must not be able to become root, here or on another member. That rules out every
 // request that has the daemon read a file (check-config, reload), leads to the cluster secret
@@ -56,7 +56,8 @@ func RoleFor(path string) Role {
 	return RoleAdmin
 }
 
-// Access says who beside admins may use a control socket. The zero value admits nobody else.
+// Access says which users other than admins may use a control socket. The zero value admits only
+// admins.
 type Access struct {
 	// Operators is the ID of the group whose members are operators, nil for none.
 	Operators *uint32
@@ -64,14 +65,14 @@ type Access struct {
 	ReadAll bool
 }
 
-// NewAccess resolves the operators' group: a name, a number, or "" for DefaultGroup, which need
+// NewAccess resolves the operators' group: a name, a number, or "" for DefaultSocketGroup, which need
 // not exist. With an error the result is still usable, and has no operators.
 func NewAccess(group string, readAll bool) (Access, error) {
 	a := Access{ReadAll: readAll}
 	id, err := strconv.ParseUint(group, 10, 32)
 	if err != nil {
 		var g *user.Group
-		if g, err = user.LookupGroup(cmp.Or(group, DefaultGroup)); err == nil {
+		if g, err = user.LookupGroup(cmp.Or(group, DefaultSocketGroup)); err == nil {
 			id, err = strconv.ParseUint(g.Gid, 10, 32)
 		}
 	}
@@ -108,8 +109,8 @@ func Require(ctx context.Context, role Role) error {
 	return state.Refuse(CodeForbidden, HintNoAccess, "permission denied: only root and the control socket's group may do this")
 }
 
-// HintNoAccess is the hint for a user who is no operator.
-const HintNoAccess = "run as root, or as a member of group " + DefaultGroup + " (or of the group that socket_group sets)"
+// HintNoAccess is the hint for a user who is not an operator.
+const HintNoAccess = "run as root, or as a member of group " + DefaultSocketGroup + " (or of the group that socket_group sets)"
 
 // Forbidden reports whether the daemon refused a request because of the caller's role.
 func Forbidden(err error) bool {

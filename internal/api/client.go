@@ -16,22 +16,23 @@ import (
 	"github.com/raftvip/raftvip/internal/display"
 )
 
-// ErrNoDaemon: no daemon answers on the control socket.
+// ErrNoDaemon means that nothing listens on the control socket.
 var ErrNoDaemon = errors.New("no raftvip daemon is running here")
 
-// ErrNoAnswer: the daemon is there and does not answer.
+// ErrNoAnswer means that the daemon accepted the connection but did not answer in time.
 var ErrNoAnswer = errors.New("the daemon does not answer")
 
-// answerWithin bounds how long a command waits for the daemon; drills and moves
-// take some seconds by themselves.
+// answerWithin limits how long a command waits for the daemon. Drills and moves take several
+// seconds.
 const answerWithin = 45 * time.Second
 
-// statusWithin is the same for what a daemon only has to read from memory.
+// statusWithin is the limit for requests that the daemon answers from memory.
 const statusWithin = 5 * time.Second
 
 // A Client talks to the daemon on a control socket.
 type Client struct {
-	// Progress, if not nil, is told during Call what the daemon waits for, on another goroutine.
+	// Progress, if not nil, receives each step that the daemon waits for during Call. It is called
+	// on another goroutine.
 	Progress func(step string)
 
 	path string
@@ -50,9 +51,9 @@ func NewClient(path string) *Client {
 	}}}
 }
 
-// Call posts in and reads the answer into out. Errors match ErrNoDaemon if nobody
-// listens, fs.ErrPermission if the socket belongs to somebody else, and are a
-// *cluster.Refusal if the cluster refused.
+// Call posts in and decodes the response into out. The error matches ErrNoDaemon if nothing
+// listens, and fs.ErrPermission if the caller may not use the socket. It is a *state.Refusal if the
+// daemon or the cluster refused the request.
 func (c *Client) Call(ctx context.Context, path string, in, out any) error {
 	within := answerWithin
 	switch path {
@@ -87,7 +88,7 @@ func (c *Client) Call(ctx context.Context, path string, in, out any) error {
 	return decodeAnswer(resp, out)
 }
 
-// failed says why the daemon could not be called.
+// failed translates the error of a request that got no response.
 func (c *Client) failed(err error) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED):
@@ -98,7 +99,7 @@ func (c *Client) failed(err error) error {
 	return fmt.Errorf("call daemon: %w", err)
 }
 
-// Text reads an answer that is text.
+// Text gets a plain-text response.
 func (c *Client) Text(ctx context.Context, path string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusWithin)
 	defer cancel()

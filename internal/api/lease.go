@@ -14,14 +14,14 @@ type Lease struct {
 	Group string `json:"group"`
 	Owner bool   `json:"owner"`
 	Term  uint64 `json:"term"`
-	// End is when the lease ends unless it is renewed, in seconds since boot as in /proc/uptime;
-	// 0 where this node does not own.
+	// End is when the lease expires unless it is renewed, in seconds since boot as in /proc/uptime.
+	// It is 0 if this node is not the owner.
 	End float64 `json:"lease_end"`
 }
 
-// Leases calls f with the lease of a group again and again: when ownership begins or ends and
-// with each renewal that counts. The group is "" where there is one only. It returns when ctx
-// ends, and an error that is ErrNoDaemon when the daemon does not answer any more.
+// Leases calls f with the lease of a group when ownership begins or ends, and as the lease is
+// renewed. The group may be "" if there is only one. Leases returns when ctx ends, or with an error
+// that matches ErrNoDaemon when the daemon closes the stream.
 func (c *Client) Leases(ctx context.Context, group string, f func(Lease)) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://raftvip"+PathLease+"?group="+url.QueryEscape(group), nil)
 	if err != nil {
@@ -46,5 +46,5 @@ func (c *Client) Leases(ctx context.Context, group string, f func(Lease)) error 
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	return ErrNoDaemon // it has ended
+	return ErrNoDaemon // the daemon closed the stream
 }

@@ -5,20 +5,19 @@ import (
 	"time"
 )
 
-// ObserveRequest asks a node to ask the network, every millisecond, who answers
-// for an address.
+// ObserveRequest makes a node probe an address every millisecond and record which machines reply.
 type ObserveRequest struct {
 	Address netip.Addr    `json:"address"`
 	For     time.Duration `json:"for"`
-	// Routed asks by echo requests, wherever the network delivers them, rather than by ARP.
+	// Routed probes with echo requests, which can cross routers, instead of ARP.
 	Routed bool `json:"routed,omitempty"`
 }
 
 // Observation is what a node saw on the network.
 type Observation struct {
-	// Gaps are the times without an answer, longest first, at most ten.
+	// Gaps are the periods without a reply, longest first, at most ten.
 	Gaps []float64 `json:"gaps_seconds"`
-	// Silent is how long before the end the last answer came.
+	// Silent is the time from the last reply to the end of the observation.
 	Silent float64 `json:"silent_seconds,omitempty"`
 	// Holders are the hardware addresses that answered, in order of appearance.
 	Holders []string `json:"holders"`

@@ -17,12 +17,12 @@ import (
 // maxBody bounds a request or answer in bytes.
 const maxBody = 4 << 20
 
-// maxHeader bounds a request's header in bytes. With net/http's megabyte, strangers on
-// metrics_listen could hold hundreds of MiB.
+// maxHeader limits a request's header in bytes. With net/http's default of one megabyte,
+// unauthenticated clients of metrics_listen could hold hundreds of MiB.
 const maxHeader = 16 << 10
 
-// Paths of the operator's API. Those under PathLeader are carried out by the
-// leader; a daemon that does not lead asks it.
+// Paths of the operator's API. The leader executes those under PathLeader; other daemons forward
+// them to it.
 const (
 	PathStatus   = "/v1/status"
 	PathHistory  = "/v1/history"
@@ -56,7 +56,7 @@ const (
 	PathIndex    = PathLeader + "read-index"
 )
 
-// Paths of what has the network deliver addresses beside ARP.
+// Paths of the announcers, which move addresses by other means than ARP.
 const (
 	PathAnnounceCheck = "/v1/announce/check"
 	PathAnnouncePlan  = "/v1/announce/plan"
@@ -78,14 +78,14 @@ const (
 	PathDoctorProbe   = PathDoctor + "/probe"
 )
 
-// Handle registers a typed handler for POST requests of the control socket. A field
-// that it does not know is an error: it would be an option that does nothing.
+// Handle registers a typed handler for POST requests on the control socket. An unknown field is an
+// error, because it would be an option without effect.
 func Handle[In, Out any](mux *http.ServeMux, path string, f func(context.Context, In) (Out, error)) {
 	register(mux, path, true, f)
 }
 
-// HandlePeer is Handle for the node port, where the other side may be newer during
-// an upgrade: what this version does not know it does without.
+// HandlePeer is Handle for the node port. It ignores unknown fields, because the peer may run a
+// newer version during an upgrade.
 func HandlePeer[In, Out any](mux *http.ServeMux, path string, f func(context.Context, In) (Out, error)) {
 	register(mux, path, false, f)
 }
@@ -168,7 +168,7 @@ func decodeAnswer(resp *http.Response, out any) error {
 	if err := json.Unmarshal(body, out); err != nil {
 		return fmt.Errorf("read answer: %w", err)
 	}
-	// The daemon passes on what other nodes say of themselves.
+	// The response may hold text from other nodes, so make it safe for a terminal.
 	display.Value(out)
 	return nil
 }

@@ -47,8 +47,8 @@ func (a Access) Listen(path string) (net.Listener, error) {
 	return &controlListener{UnixListener: ln, access: a}, nil
 }
 
-// share lets those connect who have a role. The file's mode is only the first barrier: a daemon
-// without CAP_CHOWN lets everybody connect, and tells them apart by their credentials alone.
+// share lets the users that have a role connect. The file mode is only the first barrier: a daemon
+// without CAP_CHOWN lets every user connect, and relies on the peer credentials alone.
 func (a Access) share(path string) error {
 	switch {
 	case a == Access{}:

@@ -13,8 +13,8 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 )
 
-// Version is the version of these types. It grows when a field changes its
-// meaning or goes away; new fields do not change it.
+// Version is the version of these types. It increases when a field changes its meaning or is
+// removed, but not when a field is added.
 const Version = 1
 
 // Status is everything a daemon knows about its cluster.
@@ -22,29 +22,28 @@ type Status struct {
 	API     int    `json:"api"`
 	Program string `json:"program"` // version of raftvip
 	Node    Self   `json:"node"`
-	// Phase says what a node that is not a member yet waits for, or "".
+	// Phase says what the node is waiting for if it is not a member yet, and is otherwise "".
 	Phase   string  `json:"phase,omitempty"`
 	Cluster Cluster `json:"cluster"`
 	Groups  []Group `json:"groups"`
 	Nodes   []Node  `json:"nodes"`
 	Guard   Guard   `json:"guard"`
 	Config  Config  `json:"config"`
-	// Standalone: the daemon has no cluster, as all its instances are "vrrp only".
+	// Standalone is true if the daemon has no cluster, because all its instances are "vrrp only".
 	Standalone bool `json:"standalone,omitempty"`
-	// VRRP are the instances that speak VRRP on this node.
+	// VRRP lists the instances that use VRRP on this node.
 	VRRP []VirtualRouter `json:"vrrp,omitempty"`
-	// Hooks are the last runs of the commands that this node's file names for changes of
-	// state.
+	// Hooks holds the last run of each hook command in this node's configuration.
 	Hooks []Hook `json:"hooks,omitempty"`
-	// Announcers are what has the network deliver addresses to this node, beside ARP.
+	// Announcers lists this node's announcers other than ARP.
 	Announcers []Announcer `json:"announcers,omitempty"`
-	// Findings are what is wrong with members' identities and states, as peers see it.
+	// Findings lists identity conflicts and diverged state that the members have detected.
 	Findings []identity.Finding `json:"findings,omitempty"`
-	// Warnings are what an operator should change, worst first.
+	// Warnings lists the problems that an operator should fix, worst first.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// Self is the node that answers.
+// Self is the node that answered the request.
 type Self struct {
 	Name    string `json:"name"`
 	ID      string `json:"id"`
@@ -58,17 +57,16 @@ type Cluster struct {
 	Leader  string `json:"leader"` // node name, "" for none
 	Term    uint64 `json:"term"`
 	Version uint64 `json:"version"` // of the replicated state
-	// FeatureLevel is the one that the cluster works at. No program that knows only lower ones
-	// can be a member.
+	// FeatureLevel is the feature level that the cluster uses. A program that supports only lower
+	// levels cannot be a member.
 	FeatureLevel int `json:"feature_level"`
-	// Epoch counts how often the cluster was recovered after it had lost its majority.
+	// Epoch counts how often the cluster was recovered after losing its majority.
 	Epoch  uint64 `json:"epoch,omitempty"`
 	Voters int    `json:"voters"`
-	// Reachable is the number of voters that answer the leader now; not there if that is
-	// not known.
+	// Reachable is the number of voters that answer the leader now. It is omitted if unknown.
 	Reachable int `json:"reachable,omitempty"`
-	// Tolerates is the number of voters that may fail from now on with the cluster going
-	// on; nil if it is not known who answers.
+	// Tolerates is the number of further voters that can fail without stopping the cluster. It is
+	// nil if the reachable voters are unknown.
 	Tolerates        *int    `json:"tolerates,omitempty"`
 	HeartbeatTimeout float64 `json:"heartbeat_timeout_seconds"`
 }
@@ -76,78 +74,78 @@ type Cluster struct {
 // Group is one ownership group.
 type Group struct {
 	Name  string `json:"name"`
-	Owner string `json:"owner"` // node name, "" for nobody
-	// Unknown: this node cannot tell who owns; Owner is "" then.
+	Owner string `json:"owner"` // node name, "" if there is no owner
+	// Unknown is true if this node cannot tell which node is the owner; Owner is then "".
 	Unknown bool `json:"owner_unknown,omitempty"`
-	// Why says why the owner is the owner, why there is none, or why it is not known.
+	// Why explains why that node is the owner, why there is no owner, or why the owner is unknown.
 	Why string `json:"why"`
-	// State is this node's own: "owner", "standby", "releasing" or "fault".
+	// State is this node's state in the group: "owner", "standby", "releasing" or "fault".
 	State string `json:"state"`
-	// Term is the newest that this node knows of in the group. It grows with each owner,
+	// Term is the newest Raft term of the group that this node knows. It increases with each owner,
 	// and each group has its own.
 	Term uint64 `json:"term"`
-	// LeaseRemaining is what is left of this node's own lease, 0 for none.
+	// LeaseRemaining is the time left of this node's lease, or 0 if it has no lease.
 	LeaseRemaining float64   `json:"lease_remaining_seconds"`
 	Addresses      []Address `json:"addresses"`
-	// Voters is how many nodes vote in the group. A node that has joined votes in each
-	// group as soon as it has that group's log.
+	// Voters is the number of nodes that vote in the group. A new member votes in a group as soon
+	// as it has that group's log.
 	Voters int `json:"voters,omitempty"`
-	// Nodes are the members as candidates of this group.
+	// Nodes lists the members as candidates for owning this group.
 	Nodes []GroupNode `json:"nodes,omitempty"`
-	// NotRemoved is the number of addresses that this node cannot take off the
-	// kernel: the most serious trouble there is.
+	// NotRemoved is the number of addresses that this node cannot remove from the kernel. This is
+	// the most serious fault.
 	NotRemoved int `json:"not_removed,omitempty"`
-	// ForeignClaims counts other machines' claims of the addresses that this node has
-	// heard while it owned, since the daemon began.
+	// ForeignClaims counts the claims of its addresses by other machines that this node has heard
+	// as the owner, since the daemon started.
 	ForeignClaims uint64 `json:"foreign_claims"`
-	// Troubles are addresses on any node that do not answer where they should, or do
-	// where they should not.
+	// Troubles lists, for all nodes, the addresses that are not served where they should be, or are
+	// served where they should not be.
 	Troubles []Trouble `json:"troubles,omitempty"`
 }
 
-// GroupNode is a member as a candidate of one group.
+// GroupNode is a member as a candidate for owning one group.
 type GroupNode struct {
 	Name     string `json:"name"`
 	Priority int    `json:"priority"` // effective
-	// Arithmetic shows how it comes about, "" where the node has not told.
+	// Arithmetic shows how the priority is calculated. It is "" if the node has not reported.
 	Arithmetic string `json:"arithmetic,omitempty"`
 	Owner      bool   `json:"owner,omitempty"`
 	Eligible   bool   `json:"eligible"`
-	Why        string `json:"why,omitempty"` // it is not eligible
+	Why        string `json:"why,omitempty"` // the reason if it is not eligible
 }
 
 // Kinds of troubles.
 const (
-	// TroubleDown: the owner does not answer for addresses.
+	// TroubleDown means that the owner does not serve some addresses.
 	TroubleDown = "down"
-	// TroubleStray: the address is on a node that does not own it, and nothing keeps it
-	// silent there, or it cannot be removed.
+	// TroubleStray means that a node other than the owner has the address and no guard blocks it,
+	// or that the address cannot be removed.
 	TroubleStray = "stray"
 )
 
-// Trouble is what is wrong with addresses on one node for longer than a moment.
+// Trouble is a lasting problem with addresses on one node.
 type Trouble struct {
-	Node string `json:"node"` // its name
-	// Address is the one that it is about, if it is one.
+	Node string `json:"node"` // node name
+	// Address is the affected address, if there is only one.
 	Address netip.Addr `json:"address,omitzero"`
 	Kind    string     `json:"kind"`
 	Why     string     `json:"why"`
 }
 
-// OwnerRequest asks the leader of a group who owns in it.
+// OwnerRequest asks the leader of a group for the group's owner.
 type OwnerRequest struct {
 	Group string `json:"group,omitempty"` // ID, "" for the default one
 }
 
-// Ownership is the leader's word on who owns.
+// Ownership is the leader's answer to an OwnerRequest.
 type Ownership struct {
-	Owner string `json:"owner"` // node name, "" for nobody
+	Owner string `json:"owner"` // node name, "" if there is no owner
 	Why   string `json:"why"`
 	Term  uint64 `json:"term"`
-	// Moving: nobody owns, and that since a moment only.
+	// Moving is true if the group has only just lost its owner, so a hand-over may be in progress.
 	Moving bool `json:"moving,omitempty"`
-	// Reachable is the number of voters that answer the leader, itself included. It and Troubles
-	// are about the whole cluster, and only told for the default group.
+	// Reachable is the number of voters that answer the leader, including the leader. It and
+	// Troubles describe the whole cluster, and are set only for the default group.
 	Reachable int       `json:"reachable"`
 	Troubles  []Trouble `json:"troubles,omitempty"`
 }
@@ -157,10 +155,10 @@ type Address struct {
 	Prefix   netip.Prefix `json:"prefix"`
 	Instance string       `json:"instance"`
 	Excluded bool         `json:"excluded,omitempty"`
-	// Link is where this node puts it, or would.
+	// Link is the interface that this node adds the address to as the owner.
 	Link string `json:"link,omitempty"`
-	// State is this node's own: "present", "absent", or "foreign" where it is there by
-	// someone else's hand and does not serve.
+	// State is the address's state on this node: "present", "absent", or "foreign" if another
+	// program added it and the node does not serve it.
 	State     string `json:"state"`
 	Problem   string `json:"problem,omitempty"`
 	Announced uint64 `json:"announced"`
@@ -175,108 +173,111 @@ type Node struct {
 	Role   string `json:"role"`
 	Leader bool   `json:"leader"`
 	Owner  bool   `json:"owner"`
-	// Owns are the groups that it owns.
+	// Owns lists the groups that the node owns.
 	Owns    []string `json:"owns,omitempty"`
 	Drained bool     `json:"drained"`
-	// DrainedIn are the single groups in which it is drained.
+	// DrainedIn lists the individual groups in which the node is drained.
 	DrainedIn []string `json:"drained_in,omitempty"`
-	// Alive: it has reported within the last seconds.
+	// Alive is true if the node has reported within the last few seconds.
 	Alive bool `json:"alive"`
-	// Answers: no fresh report of it is known, and it answers this node all the same.
+	// Answers is true if the node has no recent report, but answers a direct request from this
+	// node.
 	Answers bool `json:"answers,omitempty"`
-	// DiskFault says why it cannot write its log, or is empty.
+	// DiskFault says why the node cannot write its log, or is empty.
 	DiskFault string `json:"disk_fault,omitempty"`
-	// ReportAge is the age of its newest report, -1 if there is none.
+	// ReportAge is the age of the node's newest report, or -1 if there is none.
 	ReportAge float64 `json:"report_age_seconds"`
-	// Eligible: it may own; Why says why not.
+	// Eligible is true if the node may own addresses; otherwise Why gives the reason.
 	Eligible bool   `json:"eligible"`
 	Why      string `json:"why,omitempty"`
 	Priority int    `json:"priority"`
-	// Missing is how many of the addresses the node, as owner, does not get up, or is
-	// known not to get up if it were; MissingWhy says which and why. Others that can put
-	// up more are preferred.
+	// Missing is the number of addresses that the node fails to add as the owner, or is known to be
+	// unable to add. MissingWhy says which and why. A node that can add more addresses is
+	// preferred.
 	Missing    int    `json:"addresses_missing,omitempty"`
 	MissingWhy string `json:"addresses_missing_why,omitempty"`
-	// Foreign are copies of the addresses that someone else has configured on the node.
+	// Foreign lists the virtual addresses that another program has configured on the node.
 	Foreign []ForeignCopy `json:"foreign,omitempty"`
-	// Claims are other machines' claims of addresses that the node owns, of the last ten
-	// minutes: those of members first.
+	// Claims lists other machines' claims, within the last ten minutes, of addresses that the node
+	// owns. Those by members come first.
 	Claims []Claim `json:"claims,omitempty"`
-	// AddressClaims are other machines' claims of the address at which members reach the
-	// node, as it heard them itself within the last ten minutes.
+	// AddressClaims lists other machines' claims of the node's own address, as the node heard them
+	// within the last ten minutes.
 	AddressClaims []Claim `json:"address_claims,omitempty"`
-	// Announcers are what the node says of its own.
+	// Announcers is the state of the node's announcers, as the node reports it.
 	Announcers []Announcer `json:"announcers,omitempty"`
-	// Arithmetic shows how the priority comes about, such as "107 = 101 + 6 chk_lb". It is
-	// "" where there are several groups: see GroupNode.
+	// Arithmetic shows how the priority is calculated, such as "107 = 101 + 6 chk_lb". It is "" if
+	// there are several groups; see GroupNode.
 	Arithmetic string                 `json:"arithmetic"`
 	Checks     []check.InstanceReport `json:"checks,omitempty"`
-	// ClockOffset is how far its wall clock is ahead of the leader's.
+	// ClockOffset is how far the node's wall clock is ahead of the leader's.
 	ClockOffset float64  `json:"clock_offset_seconds"`
 	Drift       []string `json:"drift,omitempty"`
 	ConfigError string   `json:"config_error,omitempty"`
 	Program     string   `json:"program,omitempty"`
 }
 
-// Claim is what one machine claims whose address it is not.
+// Claim is an address conflict: another machine uses an address that belongs to the node.
 type Claim struct {
 	Address netip.Addr `json:"address"`
 	MAC     string     `json:"mac"`
-	// Link is the node's interface on which the claims came in, Port the port of that
-	// bridge, if it is one and knows.
+	// Link is the node's interface that received the claims. Port is the bridge port, if that
+	// interface is a bridge and the port is known.
 	Link string `json:"link"`
 	Port string `json:"port,omitempty"`
 	// Member is the name of the machine if it is another member.
 	Member string `json:"member,omitempty"`
-	// Count is the number of claims heard, First and Last by the node's clock.
+	// Count is the number of claims heard. First and Last are by the node's clock.
 	Count uint64    `json:"count"`
 	First time.Time `json:"first"`
 	Last  time.Time `json:"last"`
-	// Seen says all that in words.
+	// Seen describes the conflict as text.
 	Seen string `json:"seen"`
 }
 
-// Announcer is what has the network deliver an instance's addresses to their owner, where ARP
-// cannot, as one node knows it.
+// Announcer is one node's view of an announcer, which makes the network deliver an instance's
+// addresses to their owner where ARP cannot.
 type Announcer struct {
 	Instance  string       `json:"instance"`
 	Announcer string       `json:"announcer"` // such as "cloud aws"
 	Addresses []netip.Addr `json:"addresses,omitempty"`
-	// Wanted: the node owns them. Here: by what was seen last they are delivered to it; Holder is
-	// who has them otherwise, as the network calls it.
+	// Wanted is true if the node owns the addresses. Here is true if the network delivered them to
+	// the node at the last check. Otherwise Holder is the machine that has them, by the network's
+	// name for it.
 	Wanted bool   `json:"wanted"`
 	Here   bool   `json:"here"`
 	Holder string `json:"holder,omitempty"`
-	// Ensured is when the node last had them moved to itself, or found that they were there, Took
-	// how long that took. Changed: something had to be moved.
+	// Ensured is when the node last moved the addresses to itself, or confirmed that it had them.
+	// Took is how long that took. Changed is true if an address had to be moved.
 	Ensured time.Time `json:"ensured,omitzero"`
 	Took    float64   `json:"took_seconds,omitempty"`
 	Changed bool      `json:"changed,omitempty"`
-	// Warning is what people should see to though the announcer does its work, or "".
+	// Warning is a problem that does not stop the announcer from working, or "".
 	Warning string `json:"warning,omitempty"`
-	// Error is that of the last request, with its class, or "".
+	// Error is the error of the last request, or "". Class is the class of that error.
 	Error string `json:"error,omitempty"`
 	Class string `json:"class,omitempty"`
-	// Checked is when the node last looked whether it could have them moved, Unready why it could
-	// not, or "".
+	// Checked is when the node last checked that it could move the addresses to itself. Unready
+	// says why it could not, or is "".
 	Checked time.Time `json:"checked,omitzero"`
 	Unready string    `json:"unready,omitempty"`
-	// Errors counts those since the daemon began, by class.
+	// Errors counts the errors since the daemon started, by class.
 	Errors map[string]uint64 `json:"errors,omitempty"`
 }
 
-// AnnouncerPlan is what an announcer would be asked.
+// AnnouncerPlan is the request that an announcer would get if this node became the owner.
 type AnnouncerPlan struct {
 	Announcer string          `json:"announcer"`
 	Request   message.Request `json:"request"`
 }
 
-// ForeignCopy is a virtual address that someone else has configured on a node.
+// ForeignCopy is a virtual address that another program has configured on a node.
 type ForeignCopy struct {
 	Prefix netip.Prefix `json:"prefix"`
 	Link   string       `json:"link"`
-	// Silent: the guard lets it answer only under the lease; otherwise the node answers
-	// for it whoever owns it. Serves: it answers now, as the node owns it.
+	// Silent is true if the guard lets the node serve the copy only under its lease; otherwise the
+	// node serves it even when it is not the owner. Serves is true if the node serves it now as the
+	// owner.
 	Silent bool   `json:"silent"`
 	Serves bool   `json:"serves"`
 	Why    string `json:"why"`
@@ -290,11 +291,12 @@ type Guard struct {
 	Kind      string   `json:"kind"`
 	Guarantee string   `json:"guarantee"`
 	Warnings  []string `json:"warnings,omitempty"`
-	// Interfaces are where it is attached.
+	// Interfaces lists the interfaces that the guard covers.
 	Interfaces []GuardInterface `json:"interfaces,omitempty"`
-	// Refused says why better kinds are not used.
+	// Refused says why stronger kinds of guard are not used.
 	Refused []string `json:"refused,omitempty"`
-	// Lateness is by how much the kernel may answer late, at worst; -1: without end.
+	// Lateness is the longest time that the kernel may serve an address after the lease has
+	// expired, or -1 if there is no limit.
 	Lateness    float64 `json:"lateness_seconds"`
 	ClockSource string  `json:"clock_source,omitempty"`
 	Dropped     uint64  `json:"dropped"`
@@ -311,21 +313,21 @@ type GuardInterface struct {
 type Config struct {
 	File     string    `json:"file,omitempty"`
 	LoadedAt time.Time `json:"loaded_at,omitzero"`
-	// Error is why the last reload changed nothing, or "".
+	// Error is why the last reload was rejected, or "".
 	Error    string   `json:"error,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
-	// Drift are the differences from what the cluster does, one per line.
+	// Drift lists the differences between the file and the cluster's configuration.
 	Drift []string `json:"drift,omitempty"`
 }
 
-// CheckRequest asks what is wrong with a configuration file, as the daemon would read it.
+// CheckRequest makes the daemon check a configuration file as it would read it.
 type CheckRequest struct {
 	File        string `json:"file"` // absolute path
 	ConfigID    string `json:"config_id,omitempty"`
 	AllIncludes bool   `json:"all_includes,omitempty"`
 }
 
-// Checked is what it says, in the order of the file.
+// Checked is the result of a CheckRequest, in the order of the file.
 type Checked struct {
 	Diagnostics []config.Diagnostic `json:"diagnostics"`
 }
@@ -339,12 +341,12 @@ type Move struct {
 	From   string    `json:"from"`
 	To     string    `json:"to"`
 	Reason string    `json:"reason"`
-	// Gap is the longest and GapLeast the shortest time that clients can have been
-	// without an answer, as the new owner knows it; 0: not known.
+	// Gap is the longest and GapLeast the shortest time that clients can have been without service,
+	// as far as the new owner knows. Each is 0 if unknown.
 	Gap      float64 `json:"gap_seconds"`
 	GapLeast float64 `json:"gap_least_seconds"`
-	// Loss: there was no majority of the voters from At on. It is written down when
-	// there is one again, so that it may have a higher number than what came after it.
+	// Loss is true if the cluster had no quorum from At on. The entry is recorded when the quorum
+	// is back, so its sequence number may be higher than those of later events.
 	Loss bool `json:"loss,omitempty"`
 }
 
@@ -357,20 +359,20 @@ type VIP struct {
 	Owner    string       `json:"owner"`
 }
 
-// TransferRequest asks for a planned move; an empty Node means the best one.
+// TransferRequest asks for a planned move. An empty Node selects the best other node.
 type TransferRequest struct {
-	// Group is the ID or name of the group, "" for the only one.
+	// Group is the ID or name of the group; it may be "" if there is only one.
 	Group string `json:"group,omitempty"`
 	Node  string `json:"node,omitempty"`
-	// Reason is for the history; empty means that an operator asked.
+	// Reason is recorded in the history. If empty, the history says that an operator asked.
 	Reason string `json:"reason,omitempty"`
-	// Preemptible: a better node may take over from the new owner as usual.
+	// Preemptible allows a node with a higher priority to take over from the new owner.
 	Preemptible bool `json:"preemptible,omitempty"`
 }
 
 // DrillRequest asks for a drill of a group.
 type DrillRequest struct {
-	// Group is its ID or name, "" for the only one.
+	// Group is the ID or name of the group; it may be "" if there is only one.
 	Group string `json:"group,omitempty"`
 }
 
@@ -381,7 +383,7 @@ type NoteRequest struct {
 	Note  string `json:"note"`
 }
 
-// LossRequest has the leader write down that there was no quorum.
+// LossRequest makes the leader record a quorum loss in the history.
 type LossRequest struct {
 	At  time.Time     `json:"at"` // when it began
 	For time.Duration `json:"for"`
@@ -389,21 +391,21 @@ type LossRequest struct {
 	Missing []string `json:"missing"`
 }
 
-// RecoveryPlan says what it means to recover a cluster whose majority is lost for good.
+// RecoveryPlan describes the effect of recovering a cluster whose majority is lost permanently.
 type RecoveryPlan struct {
-	Node    string `json:"node"` // that would begin it anew
+	Node    string `json:"node"` // the node that would restart the cluster
 	Cluster string `json:"cluster"`
 	Voters  int    `json:"voters"`
-	// Ended says why the cluster is over on this node, where it was recovered without it and
-	// nobody answers who takes part in that; "" elsewhere.
+	// Ended is set if the cluster was already recovered without this node and no member of the
+	// recovered cluster answers. It describes that recovery.
 	Ended string `json:"ended,omitempty"`
-	// Survivors are the names of the members that answer, Node first.
+	// Survivors lists the names of the members that answer, starting with Node.
 	Survivors []string     `json:"survivors"`
 	Lost      []LostMember `json:"lost"`
 	Addresses []netip.Addr `json:"addresses"`
-	// Drained are the survivors that may not own.
+	// Drained lists the survivors that are drained and so cannot own addresses.
 	Drained []string `json:"drained,omitempty"`
-	// Started is when the daemon began: of before it knows nothing of who was heard.
+	// Started is when the daemon started. It does not know which members were heard before then.
 	Started time.Time `json:"started"`
 }
 
@@ -411,13 +413,13 @@ type RecoveryPlan struct {
 type LostMember struct {
 	Name    string `json:"name"`
 	Address string `json:"address"`
-	// Heard is when it was heard last, zero if that was before the daemon began.
+	// Heard is when the member was last heard, or zero if that was before the daemon started.
 	Heard time.Time `json:"heard,omitzero"`
-	// Older: it may run a version of raftvip that does not find out about a recovery.
+	// Older is true if the member may run a version of raftvip that cannot learn of a recovery.
 	Older bool `json:"older,omitempty"`
 }
 
-// RecoverRequest recovers the cluster with these members, by their names.
+// RecoverRequest recovers the cluster with the named members.
 type RecoverRequest struct {
 	Survivors []string `json:"survivors"`
 }
@@ -425,23 +427,23 @@ type RecoverRequest struct {
 // Recovered says what a recovery did.
 type Recovered struct {
 	Survivors []string `json:"survivors"`
-	// Before is the directory with what the node had.
+	// Before is the directory that holds the node's previous state.
 	Before string `json:"before"`
 }
 
 // BackupRequest asks for the cluster's state as a file.
 type BackupRequest struct {
-	// Secret: with the cluster secret.
+	// Secret includes the cluster secret in the file.
 	Secret bool `json:"secret,omitempty"`
 }
 
-// Backup is that file.
+// Backup is a backup file with a summary of its contents.
 type Backup struct {
 	Cluster string `json:"cluster"`
-	Node    string `json:"node"`  // that made it
-	Nodes   int    `json:"nodes"` // members in it
+	Node    string `json:"node"`  // the node that made it
+	Nodes   int    `json:"nodes"` // number of members in it
 	Data    string `json:"data"`  // base64
-	// Warning says why it may lack the newest changes, or is "".
+	// Warning says why the backup may lack the newest changes, or is "".
 	Warning string `json:"warning,omitempty"`
 }
 
@@ -457,27 +459,27 @@ type TransferResult struct {
 type DrainRequest struct {
 	Node    string `json:"node"`
 	Drained bool   `json:"drained"`
-	// Group limits it to one ownership group.
+	// Group limits the request to one ownership group.
 	Group string `json:"group,omitempty"`
-	// Force does it though no node is left that may own.
+	// Force drains the node even if no eligible node remains.
 	Force bool `json:"force,omitempty"`
 }
 
 // NodeRequest names a node.
 type NodeRequest struct {
 	Node string `json:"node"`
-	// Force removes it though no node is left that may own.
+	// Force removes the node even if no eligible node remains.
 	Force bool `json:"force,omitempty"`
 }
 
-// PeersRequest says where other members are now.
+// PeersRequest gives the current addresses of other members.
 type PeersRequest struct {
 	Addresses []string `json:"addresses"` // HOST:PORT
 }
 
-// LeaveRequest has the node leave the cluster.
+// LeaveRequest makes the node leave the cluster.
 type LeaveRequest struct {
-	// Force does it though no node is left that may own.
+	// Force leaves even if no eligible node remains.
 	Force bool `json:"force,omitempty"`
 }
 
@@ -486,21 +488,21 @@ type VIPRequest struct {
 	Prefix   netip.Prefix `json:"prefix"`
 	Instance string       `json:"instance,omitempty"`
 	Dev      string       `json:"dev,omitempty"`
-	// Exact deletes it only if it is configured like this: with this length, and on Dev
-	// if that is named.
+	// Exact deletes the address only if it is configured with this prefix length, and on Dev if
+	// that is set.
 	Exact bool `json:"exact,omitempty"`
-	// Force adds it though another machine answers for it, or deletes it though it is
+	// Force adds the address even if another machine answers for it, or deletes it even if it is
 	// the last one.
 	Force bool `json:"force,omitempty"`
 }
 
-// TokenRequest makes a join token.
+// TokenRequest creates a join token.
 type TokenRequest struct {
 	TTL  time.Duration `json:"ttl"`
 	Uses int           `json:"uses"`
 }
 
-// Token is a join token; Text only in the answer that made it.
+// Token is a join token. Its text appears only in the response that created it.
 type Token struct {
 	ID      string    `json:"id"`
 	Text    string    `json:"text,omitempty"`
@@ -515,10 +517,10 @@ type TokenRevoke struct {
 	ID string `json:"id"`
 }
 
-// ReloadRequest has the file read again.
+// ReloadRequest makes the daemon read its configuration file again.
 type ReloadRequest struct {
-	// Force takes new addresses though another machine answers for them, and does what
-	// leaves no address, or no node that may own, or undoes newer changes.
+	// Force applies the file even if another machine answers for a new address, no address or
+	// eligible node remains, or newer changes are undone.
 	Force bool `json:"force,omitempty"`
 }
 
@@ -526,12 +528,12 @@ type ReloadRequest struct {
 type ConfigureRequest struct {
 	Configuration state.Configuration `json:"configuration"`
 	Force         bool                `json:"force,omitempty"`
-	// Seen, if not empty, is a hash of the cluster's configuration that the file was
-	// judged by; with another one the request is refused.
+	// Seen, if not empty, is the hash of the cluster's configuration that the file was compared
+	// with. The request is refused if the configuration has changed since.
 	Seen string `json:"seen,omitempty"`
 }
 
-// Configured says what was changed, one per line.
+// Configured lists the changes that were made.
 type Configured struct {
 	Changes []string `json:"changes,omitempty"`
 }
@@ -539,20 +541,20 @@ type Configured struct {
 // ReloadResult says what a reload did.
 type ReloadResult struct {
 	File string `json:"file"`
-	// Here is what is otherwise in the file than in the one before, one per line, Changes what
-	// has changed in the cluster.
+	// Here lists how the file differs from its previous version. Changes lists what changed in the
+	// cluster.
 	Here     []string `json:"here,omitempty"`
 	Changes  []string `json:"changes,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// Done is the answer of a request that has no other result.
+// Done is the response to a request that has no other result.
 type Done struct {
 	Message  string   `json:"message,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// DrillResult is what a drill found.
+// DrillResult is what a drill measured.
 type DrillResult struct {
 	Address  netip.Addr `json:"address"`
 	Observer string     `json:"observer"` // node name
@@ -563,9 +565,10 @@ type DrillResult struct {
 type DrillLeg struct {
 	From string `json:"from"`
 	To   string `json:"to"`
-	// Gap is the longest time without an answer that the observer saw.
+	// Gap is the longest time without a reply that the observer saw.
 	Gap float64 `json:"gap_seconds"`
-	// Holders are how many machines answered during the move: 2 is one after the other.
+	// Holders is the number of machines that replied during the move; 2 means the old owner and
+	// then the new one.
 	Holders int `json:"holders"`
 }
 
@@ -574,20 +577,20 @@ type DoctorTime struct {
 	Clock time.Time `json:"clock"`
 }
 
-// DoctorPayload is data that only has to pass, and is sent back.
+// DoctorPayload is test data that the receiver sends back.
 type DoctorPayload struct {
 	Padding string `json:"padding"`
 }
 
-// DoctorDial has a member connect to others, named by their IDs.
+// DoctorDial makes a member connect to other members, given by their IDs.
 type DoctorDial struct {
 	To []string `json:"to"`
 }
 
-// DoctorProbe has a member take part in a probe: it listens and sends at once.
+// DoctorProbe makes a member take part in a network probe, in which it both sends and listens.
 type DoctorProbe struct {
 	// Session is 16 hexadecimal digits.
 	Session string `json:"session"`
-	// Nodes are the IDs of those that take part; their order is their number.
+	// Nodes lists the IDs of the participants. A node's index is its number in the probe.
 	Nodes []string `json:"nodes"`
 }

@@ -6,22 +6,23 @@ import (
 	"github.com/raftvip/raftvip/internal/check"
 )
 
-// VirtualRouter is one instance that speaks VRRP, as this node sees it.
+// VirtualRouter is one instance that uses VRRP, as this node sees it.
 type VirtualRouter struct {
 	Instance string `json:"instance"`
 	// Mode is "hybrid" or "only".
 	Mode string `json:"mode"`
 	VRID int    `json:"virtual_router_id"`
-	// State is "master", "backup", "initialize" or "fault", Why says why.
+	// State is "master", "backup", "initialize" or "fault". Why gives the reason.
 	State string `json:"state"`
 	Why   string `json:"why,omitempty"`
-	// Up: the addresses are to answer here.
+	// Up is true if this node should serve the addresses.
 	Up bool `json:"up"`
-	// Losses counts how often the instance has lost the mastership here, Claims how often
-	// it heard another master of lower priority while it was master.
+	// Losses counts how often the instance stopped being master on this node. Claims counts how
+	// often it heard another master of lower priority while it was master.
 	Losses uint64 `json:"losses"`
 	Claims uint64 `json:"claims"`
-	// Entitled: this node may speak. In a hybrid cluster only the Raft owner may.
+	// Entitled is true if this node may send advertisements. In a hybrid cluster only the Raft
+	// owner may.
 	Entitled  bool       `json:"entitled"`
 	Priority  int        `json:"priority"`
 	Version   int        `json:"version"`
@@ -29,25 +30,25 @@ type VirtualRouter struct {
 	Interface string     `json:"interface"`
 	VMAC      string     `json:"vmac,omitempty"`
 	Source    netip.Addr `json:"source,omitzero"`
-	// Destinations are the group or the peers.
+	// Destinations holds the multicast group or the unicast peers.
 	Destinations []netip.Addr `json:"destinations,omitempty"`
-	// Master is another router that is master.
+	// Master is the VRRP master, if that is another router.
 	Master *VRRPMaster `json:"master,omitempty"`
-	// Sent and NotSent are advertisements to a destination.
+	// Sent and NotSent count advertisements, once for each destination.
 	Sent    uint64 `json:"sent"`
 	NotSent uint64 `json:"not_sent"`
-	// Received are all packets of this virtual router, Dropped those without effect,
-	// by reason.
+	// Received counts all packets for this virtual router. Dropped counts the ignored ones, by
+	// reason.
 	Received uint64            `json:"received"`
 	Dropped  map[string]uint64 `json:"dropped,omitempty"`
-	// Problems are what other routers send that does not fit, newest first.
+	// Problems lists mismatches in the advertisements of other routers, newest first.
 	Problems []VRRPProblem `json:"problems,omitempty"`
-	// Guarantee says whether promise P1 holds.
+	// Guarantee says whether at most one node can serve the addresses at a time.
 	Guarantee string `json:"guarantee"`
-	// Check is how the priority comes about.
+	// Check shows how the priority is calculated.
 	Check *check.InstanceReport `json:"check,omitempty"`
-	// Addresses are those of an instance with "vrrp only"; the others are with their
-	// group.
+	// Addresses is set for an instance with "vrrp only". The addresses of other instances are
+	// listed with their group.
 	Addresses []Address `json:"addresses,omitempty"`
 }
 
@@ -60,7 +61,7 @@ type VRRPMaster struct {
 	AdvertInt float64 `json:"advert_int_seconds"`
 }
 
-// VRRPProblem is one thing that is wrong with what another router sends.
+// VRRPProblem is one mismatch in the advertisements of another router.
 type VRRPProblem struct {
 	// Reason is a stable word, such as "version", "auth_data", "interval",
 	// "address_list", "vrid_collision" or "duplicate_speaker".
@@ -68,11 +69,11 @@ type VRRPProblem struct {
 	From   netip.Addr `json:"from"`
 	// Node is the sender's name if it is a member of this cluster.
 	Node string `json:"node,omitempty"`
-	// Text says what it means.
+	// Text describes the mismatch.
 	Text  string `json:"text"`
 	Count uint64 `json:"count"`
 	// Age is the time since it was last seen.
 	Age float64 `json:"age_seconds"`
-	// Dropped: the packets had no effect here.
+	// Dropped is true if this node ignored the packets.
 	Dropped bool `json:"dropped"`
 }

@@ -9,28 +9,28 @@ const (
 	PathWitnessRemove = "/v1/witness/remove"
 )
 
-// A WitnessAdd has a witness join one more cluster.
+// A WitnessAdd makes a witness join one more cluster.
 type WitnessAdd struct {
-	// Host is HOST[:PORT] of a member, Token one that was made there.
+	// Host is the HOST[:PORT] of a member, and Token is a join token of its cluster.
 	Host  string `json:"host"`
 	Token string `json:"token"`
-	// Name is what the witness is called in that cluster, Advertise HOST[:PORT] at which
-	// its members reach it; empty for what the witness chooses.
+	// Name is the witness's name in that cluster, and Advertise is the HOST[:PORT] at which the
+	// members reach it. If either is empty, the witness chooses it.
 	Name      string `json:"name,omitempty"`
 	Advertise string `json:"advertise,omitempty"`
-	// Replace takes the place of a dead member of the same name.
+	// Replace replaces a dead member of the same name.
 	Replace bool `json:"replace,omitempty"`
 }
 
-// A WitnessRemove has it leave one.
+// A WitnessRemove makes a witness leave a cluster.
 type WitnessRemove struct {
-	// Cluster is an ID as WitnessCluster has it, or the beginning of one.
+	// Cluster is a cluster ID as in WitnessCluster, or a prefix of one.
 	Cluster string `json:"cluster"`
-	// Force forgets the cluster though that does not confirm that the witness is out.
+	// Force deletes the cluster's data even if the cluster does not confirm the removal.
 	Force bool `json:"force,omitempty"`
 }
 
-// WitnessState says what a witness is to a cluster.
+// WitnessState is the state of a witness in one cluster.
 type WitnessState string
 
 // States of a witness in a cluster.
@@ -39,7 +39,7 @@ const (
 	WitnessJoining  WitnessState = "joining"    // it is admitted and does not vote yet
 	WitnessNoLeader WitnessState = "leaderless" // it votes, and hears no leader
 	WitnessRemoved  WitnessState = "removed"    // the cluster has removed it
-	WitnessFault    WitnessState = "fault"      // it does not take part, for a reason of its own
+	WitnessFault    WitnessState = "fault"      // a local fault stops it from voting
 	WitnessStopped  WitnessState = "stopped"    // no daemon runs
 )
 
@@ -55,9 +55,9 @@ type WitnessCluster struct {
 	LeaderHeard float64  `json:"leader_heard"`
 	Voters      int      `json:"voters"`
 	Members     []string `json:"members,omitempty"`
-	// Groups is how many ownership groups it votes in.
+	// Groups is the number of ownership groups that the witness votes in.
 	Groups int `json:"groups"`
-	// Disk is what its log takes, in bytes.
+	// Disk is the size of the witness's log for this cluster, in bytes.
 	Disk   int64    `json:"disk"`
 	Faults []string `json:"faults,omitempty"`
 }
@@ -69,7 +69,7 @@ type WitnessStatus struct {
 	Running bool      `json:"running"`
 	Listen  string    `json:"listen,omitempty"`
 	Started time.Time `json:"started,omitzero"`
-	// Memory is what the process has of the machine's, in bytes.
+	// Memory is the memory that the process uses, in bytes.
 	Memory   int64            `json:"memory,omitempty"`
 	Clusters []WitnessCluster `json:"clusters"`
 }
