@@ -14,6 +14,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/announce/message"
 	"github.com/raftvip/raftvip/internal/check"
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 // A session is one run of a driver's command, from its start to its end.
@@ -151,7 +152,7 @@ func (s *session) ask(ctx context.Context, r message.Request) (message.Answer, e
 				return message.Answer{}, s.err
 			}
 		case <-late.C:
-			why := fmt.Sprintf("the driver did not answer %s within %s and was killed", r.Do, deadline)
+			why := fmt.Sprintf("the driver did not answer %s within %s and was killed", r.Do, display.Duration(deadline))
 			s.stop(why)
 			return message.Answer{}, errors.New(why)
 		case <-ctx.Done():

@@ -56,9 +56,9 @@ func TestRunnerGivesUp(t *testing.T) {
 		took time.Duration
 		text string
 	}{
-		"heeds SIGTERM":       {fakeRun{never: true}, time.Minute, "timed out after 1m0s"},
-		"does not":            {fakeRun{never: true, deaf: true}, time.Minute + killGrace, "timed out after 1m0s"},
-		"cannot be ended":     {fakeRun{never: true, immortal: true}, time.Minute + killGrace + giveUp, "timed out after 1m0s, and cannot be killed"},
+		"heeds SIGTERM":       {fakeRun{never: true}, time.Minute, "timed out after 1m"},
+		"does not":            {fakeRun{never: true, deaf: true}, time.Minute + killGrace, "timed out after 1m"},
+		"cannot be ended":     {fakeRun{never: true, immortal: true}, time.Minute + killGrace + giveUp, "timed out after 1m, and cannot be killed"},
 		"ends by itself":      {fakeRun{takes: time.Second, out: succeeded()}, time.Second, "succeeded"},
 		"ends with a failure": {fakeRun{takes: time.Second, out: exited(7)}, time.Second, "failed (exited with status 7)"},
 	} {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/sys/syserr"
 )
 
@@ -66,7 +67,7 @@ func signalled(sig syscall.Signal) outcome {
 }
 
 func timedOut(after time.Duration) outcome {
-	return outcome{text: fmt.Sprintf("timed out after %v", after)}
+	return outcome{text: fmt.Sprintf("timed out after %s", display.Duration(after))}
 }
 
 func notRun(err error) outcome {
