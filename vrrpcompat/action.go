@@ -1,23 +1,21 @@
 package vrrpcompat
 
-// An Action is what a [Machine] wants to be done. Actions are done in order, each
-// before the next. The set is closed: SendAdvertisement, BecomeMaster,
-// BecomeBackup, Announce.
+// An Action is a request from a [Machine] to its caller. The caller must complete the actions in
+// order. The only actions are SendAdvertisement, BecomeMaster, BecomeBackup and Announce.
 type Action interface{ action() }
 
-// SendAdvertisement sends an advertisement with this priority.
+// SendAdvertisement asks the caller to send an advertisement with this priority.
 type SendAdvertisement struct{ Priority uint8 }
 
-// BecomeMaster puts the virtual addresses up and announces them.
+// BecomeMaster asks the caller to add the virtual addresses and announce them.
 type BecomeMaster struct{ Reason string }
 
-// BecomeBackup takes the virtual addresses down. It is also what a machine says
-// when it starts as Backup, and when a master is shut down (its state is then
-// Initialize).
+// BecomeBackup asks the caller to remove the virtual addresses. A machine also returns it when it
+// starts as Backup, and when a master is shut down and goes to Initialize.
 type BecomeBackup struct{ Reason string }
 
-// Announce announces the addresses of a master again (gratuitous ARP, unsolicited
-// neighbour advertisement): another router claimed them.
+// Announce asks a master's caller to announce the addresses again (gratuitous ARP, unsolicited
+// neighbour advertisement), because another router claimed them.
 type Announce struct{}
 
 func (SendAdvertisement) action() {}

@@ -19,28 +19,27 @@ const (
 // Protocol is the IP protocol number of VRRP (RFC 9568 section 5.1.1.4).
 const Protocol = 112
 
-// TTL is what the time to live or hop limit of a packet to the multicast group
-// has to be (RFC 9568 sections 5.1.1.3 and 5.1.2.3).
+// TTL is the required time to live or hop limit of a multicast advertisement (RFC 9568 sections
+// 5.1.1.3 and 5.1.2.3).
 const TTL = 255
 
-// Priorities with a meaning of their own (RFC 9568 section 5.2.4).
+// Priorities with a special meaning (RFC 9568 section 5.2.4).
 const (
-	PriorityLeaving = 0   // the master stops taking part
+	PriorityLeaving = 0   // the master is resigning
 	PriorityOwner   = 255 // the router's own addresses are the virtual ones
 )
 
-// Group4 and Groups6 are the multicast groups of the protocol (RFC 9568
-// sections 5.1.1.2 and 5.1.2.2).
+// Group4 and Group6 are the multicast groups of VRRP (RFC 9568 sections 5.1.1.2 and 5.1.2.2).
 var (
 	Group4 = netip.AddrFrom4([4]byte{224, 0, 0, 18})
 	Group6 = netip.AddrFrom16([16]byte{0: 0xff, 1: 0x02, 15: 0x12})
 )
 
-// Authentication types of version 2 (RFC 2338 section 5.3.6; RFC 3768 keeps the
-// field and withdraws all but none). Version 3 has none.
+// Authentication types of version 2 (RFC 2338 section 5.3.6). RFC 3768 keeps the field but
+// withdraws all types except AuthNone. Version 3 has no authentication field.
 const (
 	AuthNone uint8 = 0
-	AuthPass uint8 = 1 // a password in clear
+	AuthPass uint8 = 1 // a clear-text password
 	AuthAH   uint8 = 2 // an IPsec authentication header; not supported
 )
 
@@ -62,24 +61,24 @@ type Advertisement struct {
 	Interval time.Duration
 	// Addresses are the virtual addresses, at most 255, all of one family.
 	Addresses []netip.Addr
-	// AuthType and Auth are of version 2 only.
+	// AuthType and Auth exist only in version 2.
 	AuthType uint8
 	Auth     [8]byte
-	// Sequence is the number in the trailer of an HMAC, or 0 without one.
+	// Sequence is the sequence number of the HMAC trailer, or 0 if there is no trailer.
 	Sequence uint64
 }
 
-// Password returns the authentication data for a password: only its first eight
-// bytes count, as in keepalived.
+// Password returns the authentication data for a password. As in keepalived, only the first eight
+// bytes count.
 func Password(s string) [8]byte {
 	var auth [8]byte
 	copy(auth[:], s)
 	return auth
 }
 
-// Append appends the packet, without an IP header, to b. src and dst are the
-// addresses of the IP header; they decide the family and are part of the
-// checksum where sum says so. The errors name the field that has no encoding.
+// Append encodes the advertisement, without an IP header, and appends it to b. src and dst are the
+// addresses of the IP header. They determine the family and may be part of the checksum (see
+// Checksum). An error names the field that cannot be encoded.
 func (a Advertisement) Append(b []byte, src, dst netip.Addr, sum Checksum) ([]byte, error) {
 	src, dst = bare(src), bare(dst)
 	if err := a.validate(src, dst); err != nil {
@@ -132,7 +131,7 @@ func (a Advertisement) validate(src, dst netip.Addr) error {
 	return nil
 }
 
-// ValidInterval returns an error if version has no encoding for the interval.
+// ValidInterval returns an error if the version cannot encode the interval.
 func ValidInterval(version Version, interval time.Duration) error {
 	switch {
 	case version == V2 && (interval < time.Second || interval > 255*time.Second || interval%time.Second != 0):
@@ -143,11 +142,11 @@ func ValidInterval(version Version, interval time.Duration) error {
 	return nil
 }
 
-// Parse reads the structure of a packet that came without its IP header; ipv6
-// tells the family of that header. It returns the length of the packet, which may
-// be less than len(b): padding is tolerated. The drop is DropLength, DropVersion
-// or DropType, in this order; nothing else is checked, not even the checksum.
-// The result does not refer to b.
+// Parse decodes a packet without its IP header. ipv6 gives the family of that header. The returned
+// length may be less than len(b), because padding is allowed. The result does not refer to b.
+//
+// Parse checks only for DropLength, DropVersion and DropType, in that order. It does not verify the
+// checksum; use [Expect.Check] for received packets.
 func Parse(b []byte, ipv6 bool) (a Advertisement, length int, drop Drop) {
 	a, length, drop = parse(b, ipv6)
 	if drop == DropNone && b[0]&0xf != typeAdvertisement {
@@ -159,7 +158,7 @@ func Parse(b []byte, ipv6 bool) (a Advertisement, length int, drop Drop) {
 	return a, length, DropNone
 }
 
-// parse is Parse without the check of the type, which comes late in keepalived.
+// parse is Parse without the type check, which keepalived makes later.
 func parse(b []byte, ipv6 bool) (a Advertisement, length int, drop Drop) {
 	if len(b) < headerLen {
 		return a, 0, DropLength
@@ -196,5 +195,5 @@ func parse(b []byte, ipv6 bool) (a Advertisement, length int, drop Drop) {
 	return a, length, DropNone
 }
 
-// bare returns an address as it is on the wire: without a zone, and IPv4 as such.
+// bare returns an address as it is on the wire: without a zone, and not IPv4-mapped.
 func bare(a netip.Addr) netip.Addr { return a.Unmap().WithZone("") }

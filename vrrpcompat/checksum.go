@@ -5,17 +5,16 @@ import (
 	"net/netip"
 )
 
-// A Checksum is a way to calculate the checksum of version 3 over IPv4, about
-// which implementations differ. Version 2 and IPv6 have one way each, and for
-// them the value does not matter.
+// A Checksum selects how the checksum of version 3 over IPv4 is calculated, which differs between
+// implementations. It is ignored for version 2 and for IPv6.
 type Checksum uint8
 
 const (
-	// ChecksumPseudoHeader includes a pseudo-header with the addresses of the IP
-	// header: what RFC 5798 was read to mean, and keepalived's default.
+	// ChecksumPseudoHeader includes a pseudo-header with the IP addresses. This is a common reading
+	// of RFC 5798, and keepalived's default.
 	ChecksumPseudoHeader Checksum = iota
-	// ChecksumPlain is over the packet only, as in version 2: RFC 9568 section
-	// 5.2.8, keepalived's v3_checksum_as_v2.
+	// ChecksumPlain covers only the packet, as in version 2. This is RFC 9568 section 5.2.8, and
+	// keepalived's v3_checksum_as_v2.
 	ChecksumPlain
 )
 
@@ -27,7 +26,7 @@ func (c Checksum) String() string {
 	return "pseudo-header"
 }
 
-// of returns the form that counts for a version and a family.
+// of returns the form that applies to a version and a family.
 func (c Checksum) of(version Version, src netip.Addr) Checksum {
 	switch {
 	case version == V2:

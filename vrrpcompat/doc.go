@@ -1,12 +1,15 @@
-// Package vrrpcompat speaks VRRP version 3 (RFC 9568) and version 2 (RFC 3768) as
-// keepalived does: the packets, the checks of what was received, and the state
-// machine of one virtual router. It is pure: no socket, clock, goroutine or log.
-// Times are of any monotonic clock of the caller.
+// Package vrrpcompat implements VRRP version 3 (RFC 9568) and version 2 (RFC 3768) in a way that
+// interoperates with keepalived. [Advertisement] encodes packets, [Expect] validates received ones,
+// and [Machine] is the state machine of one virtual router.
 //
-// The RFC's "Active" is called Master here, as in keepalived, its configuration
-// and its notify scripts.
+// The package is pure: it has no socket, clock, goroutine or log. The caller passes times from any
+// monotonic clock. Package vrrpnet adds the sockets and timers.
 //
-// In the hybrid mode a whole raftvip cluster is one virtual router. Raft says
-// which node may speak (it is entitled), and this machine says whether that node
-// is master beside the routers that are not of the cluster. See [Machine.Entitle].
+// The RFC's state "Active" is called Master here, as in keepalived's configuration and notify
+// scripts.
+//
+// In hybrid mode, a whole raftvip cluster acts as one VRRP router. Raft chooses the node that may
+// advertise; that node is "entitled". The other cluster members are its "fellows". The Machine
+// decides whether the entitled node is master among the routers outside the cluster. See
+// [Machine.Entitle].
 package vrrpcompat

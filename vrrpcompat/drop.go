@@ -3,17 +3,17 @@ package vrrpcompat
 // A Drop is the reason why a packet was not accepted. The zero Drop is DropNone.
 type Drop uint8
 
-// The reasons, in the order in which [Expect.Check] and [Sequence.Admit] look for them.
+// The reasons, in the order in which [Expect.Check] and [Sequence.Admit] check them.
 const (
 	DropNone          Drop = iota // accepted
-	DropLength                    // shorter than the packet has to be
-	DropVRID                      // of another virtual router on this network; not an error
-	DropOwn                       // from our own address: looped back, or the address is in use twice
-	DropAddressOwner              // we have priority 255 and listen to nobody
+	DropLength                    // too short
+	DropVRID                      // for another virtual router on this network; not an error
+	DropOwn                       // from this router's own address: looped back, or a duplicate address
+	DropAddressOwner              // this router has priority 255 and ignores all advertisements
 	DropTTL                       // multicast, and the TTL or hop limit is not 255: forwarded by a router
 	DropVersion                   // not the version that is configured
-	DropUnsigned                  // without the trailer of an HMAC, which is enforced
-	DropHMAC                      // not signed with a key that is configured, or changed
+	DropUnsigned                  // no HMAC trailer, although HMAC is enforced
+	DropHMAC                      // not signed with a configured key, or modified
 	DropAuthType                  // version 2: not the authentication type that is configured
 	DropAuthData                  // version 2: not the password that is configured
 	DropInterval                  // version 2: not the interval that is configured; version 3: zero
@@ -22,12 +22,12 @@ const (
 	DropChecksumForm              // version 3 over IPv4: v3_checksum_as_v2 differs
 	DropNotUnicast                // multicast, but unicast peers are configured
 	DropNotMulticast              // unicast or to another group, but multicast is configured
-	DropVRIDCollision             // none of the addresses is ours: two virtual routers with one VRID
-	DropAddressList               // the address list differs, and that is configured to matter
+	DropVRIDCollision             // no address in common: two virtual routers share a VRID
+	DropAddressList               // the address list is empty, or differs and AddressList.Strict is set
 	DropSource                    // not from a unicast peer
 	DropPeerTTL                   // below min_ttl or above max_ttl of the unicast peer
-	DropStale                     // signed, and the sender's clock is too far from ours: or it is kept from long ago
-	DropReplay                    // signed, and said before
+	DropStale                     // signed, but the timestamp is outside HMAC.Window
+	DropReplay                    // signed, but the sequence number is not new
 	drops             = iota
 )
 
@@ -74,11 +74,11 @@ func Drops() []Drop {
 	return all
 }
 
-// A Mismatch is a difference between an accepted packet and our configuration.
-// It does not prevent an election, but should be seen by an operator.
+// A Mismatch is a difference between an accepted packet and this router's configuration. It does
+// not prevent an election, but an operator should see it.
 type Mismatch uint8
 
-// The differences. The zero Mismatch is none.
+// The kinds of mismatch. The zero value is MismatchNone.
 const (
 	MismatchNone      Mismatch = iota
 	MismatchAddresses          // the address lists differ; keepalived up to 2.3.2 drops our packets
@@ -99,19 +99,19 @@ func (m Mismatch) String() string {
 	return "unknown"
 }
 
-// Mismatches returns all differences but MismatchNone.
+// Mismatches returns all kinds except MismatchNone.
 func Mismatches() []Mismatch { return []Mismatch{MismatchAddresses, MismatchInterval} }
 
-// Counters count what became of received packets. The zero Counters are ready.
-// They are not safe for concurrent use; a copy is a snapshot.
+// Counters counts received packets by outcome. The zero value is ready to use. It is not safe for
+// concurrent use; a copy is a snapshot.
 type Counters struct {
 	received   uint64
 	drops      [drops]uint64
 	mismatches [mismatches]uint64
 }
 
-// Count records what Check said of one packet, and what Mismatch said of it if it
-// was accepted.
+// Count records one packet, with its result from [Expect.Check] and, if it was accepted, from
+// [Expect.Mismatches].
 func (c *Counters) Count(d Drop, ms ...Mismatch) {
 	c.received++
 	if int(d) < len(c.drops) {

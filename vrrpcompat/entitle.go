@@ -6,17 +6,16 @@ import (
 	"time"
 )
 
-// Entitle tells a hybrid machine that Raft has made this node the owner. fellow
-// says that the master that was heard last is a member of our own cluster, as far
-// as the caller knows beyond SetFellows.
+// Entitle tells a hybrid machine that Raft has made this node the owner. fellow is true if the
+// caller knows, beyond SetFellows, that the last master heard is a member of this cluster.
 //
-// The machine becomes master at once where that takes nothing from a router that
-// should keep it: if nobody is master, or a fellow is (Raft has decided between
-// us; the other routers go on seeing one master), or a router that we may preempt.
-// Otherwise it stays Backup, ready to take over: beside a better router, and while
-// it does not yet know, as any router after its start or after a router of
-// another party has resigned (the others of higher priority come first). Calling
-// it again looks again.
+// The machine becomes master at once if there is no master, if it may preempt the master, or if the
+// master is a cluster member. In the last case Raft has already decided, and the other routers keep
+// seeing one master.
+//
+// Otherwise it stays Backup, ready to take over. That happens if a better router is master, if the
+// machine has only just started, or if a router outside the cluster has just resigned, so that
+// others of higher priority come first. Calling Entitle again repeats the evaluation.
 func (m *Machine) Entitle(now time.Duration, fellow bool) []Action {
 	if !m.config.Hybrid {
 		return nil
@@ -34,12 +33,12 @@ func (m *Machine) Entitle(now time.Duration, fellow bool) []Action {
 	return nil
 }
 
-// Willing tells whether a hybrid machine is master, or would be if it were entitled now.
+// Willing reports whether a hybrid machine is master, or would be if it were entitled now.
 func (m *Machine) Willing(now time.Duration) bool {
 	return m.config.Hybrid && (m.state == Master || m.state == Backup && m.claim(now, false) != "")
 }
 
-// claim says by which right a Backup may become master at once, or is "".
+// claim returns the reason why a Backup may become master at once, or "".
 func (m *Machine) claim(now time.Duration, fellow bool) string {
 	s := m.master
 	switch {
@@ -48,7 +47,7 @@ func (m *Machine) claim(now time.Duration, fellow bool) string {
 	case m.vacant:
 		return "owns the group, and no other master was heard"
 	case fellow || s.known && m.isFellow(s.addr):
-		return "owns the group, in succession to a member"
+		return "owns the group, and takes over from a cluster member"
 	case !s.known || s.resigned:
 		return ""
 	case m.beats(s.priority, s.addr) || m.config.NoPreempt:
@@ -56,13 +55,13 @@ func (m *Machine) claim(now time.Duration, fellow bool) string {
 	case s.priority < m.config.Priority && m.delayed(now):
 		return ""
 	}
-	return fmt.Sprintf("owns the group, and preempts %s of priority %d with %d", s.addr, s.priority, m.config.Priority)
+	return fmt.Sprintf("owns the group, and preempts %s (priority %d) with priority %d", s.addr, s.priority, m.config.Priority)
 }
 
-// Disentitle tells a hybrid machine that this node is no longer the owner. If a
-// fellow takes over now (handedOver) it falls silent, and the others hear the
-// fellow next. Otherwise a master says that it leaves, after its addresses are
-// down, so that a router of another party takes over in its skew time.
+// Disentitle tells a hybrid machine that this node is no longer the owner. If a cluster member
+// takes over (handedOver), the machine just stops advertising, and the other routers hear that
+// member next. Otherwise a master removes its addresses and then advertises priority 0, so that a
+// router outside the cluster takes over within its skew time.
 func (m *Machine) Disentitle(now time.Duration, handedOver bool) []Action {
 	if !m.config.Hybrid || !m.entitled {
 		return nil
@@ -82,10 +81,9 @@ func (m *Machine) Disentitle(now time.Duration, handedOver bool) []Action {
 	return []Action{BecomeBackup{Reason: "no longer owns the group"}, SendAdvertisement{Priority: PriorityLeaving}}
 }
 
-// watch keeps track of who is master while we are not entitled: whoever speaks,
-// except that a better router that still lives remains it. The last advertisement
-// of a master that has just lost may come after the first of the one it lost to.
-// Among members of our own cluster the priority decides nothing.
+// watch tracks the master while this machine is not entitled. The latest sender is the master,
+// unless a better router is still alive: the last advertisement of a defeated master may arrive
+// after the first of the winner. Between cluster members, priority is ignored.
 func (m *Machine) watch(now time.Duration, a Advertisement, src netip.Addr) {
 	s := m.master
 	switch {
@@ -102,8 +100,8 @@ func (m *Machine) watch(now time.Duration, a Advertisement, src netip.Addr) {
 	}
 }
 
-// receiveFellow: Raft decides among members of our cluster, so an entitled machine
-// never yields to one.
+// receiveFellow handles an advertisement from a cluster member. Raft decides between members, so an
+// entitled machine never yields to one.
 func (m *Machine) receiveFellow(now time.Duration, a Advertisement, src netip.Addr) []Action {
 	switch {
 	case m.state == Master && a.Priority == PriorityLeaving:
@@ -115,19 +113,19 @@ func (m *Machine) receiveFellow(now time.Duration, a Advertisement, src netip.Ad
 		if a.Priority != PriorityLeaving {
 			m.duplicate.heard(now, src, m.DownInterval())
 		}
-		return nil // a router of another party is master, and we respect it
+		return nil // a router outside the cluster is master
 	}
-	return m.becomeMaster(now, fmt.Sprintf("owns the group, in succession to member %s", src))
+	return m.becomeMaster(now, fmt.Sprintf("owns the group, and takes over from cluster member %s", src))
 }
 
-// A duplicate is a fellow that advertises while we are entitled.
+// A duplicate is a cluster member that advertises while this machine is entitled.
 type duplicate struct {
 	addr          netip.Addr
 	since, latest time.Duration
 	count         uint64
 }
 
-// heard counts an advertisement; after a silence of gap it is a new story.
+// heard counts an advertisement. After a silence longer than gap, it starts a new count.
 func (d *duplicate) heard(now time.Duration, src netip.Addr, gap time.Duration) {
 	if d.count == 0 || now-d.latest > gap {
 		*d = duplicate{since: now}
@@ -136,11 +134,10 @@ func (d *duplicate) heard(now time.Duration, src netip.Addr, gap time.Duration) 
 	d.count++
 }
 
-// Duplicate returns the member of our own cluster that goes on advertising while
-// we are entitled (of several the last), since when, and how many advertisements
-// were heard. Those under way when the group was handed over are not reported:
-// only what lasts for an advertisement interval, until a silence of a down
-// interval.
+// Duplicate returns the cluster member that keeps advertising while this machine is entitled, since
+// when, and how many advertisements arrived. Of several, it returns the latest. To ignore packets
+// in flight during a handover, a member is reported only after it has advertised for one interval.
+// It is no longer reported after a down interval of silence.
 func (m *Machine) Duplicate(now time.Duration) (addr netip.Addr, since time.Duration, count uint64, ok bool) {
 	d := m.duplicate
 	if d.count == 0 || d.latest-d.since < m.config.Interval || now-d.latest > m.DownInterval() {

@@ -15,70 +15,66 @@ type Datagram struct {
 	TTL         int // IPv4 time to live or IPv6 hop limit
 }
 
-// A Peer is a router that is spoken to by unicast.
+// A Peer is a unicast peer.
 type Peer struct {
 	Address netip.Addr
-	// MinTTL and MaxTTL are the range of the TTL in which its packets are
-	// accepted. A MaxTTL of 0 means 255.
+	// MinTTL and MaxTTL are the range of TTLs accepted from the peer. A MaxTTL of 0 means 255.
 	MinTTL, MaxTTL int
 }
 
-// Expect is what a virtual router is configured for: the packets that it accepts.
+// Expect describes the packets that a virtual router accepts.
 type Expect struct {
 	Version Version
 	VRID    uint8
-	// IPv6 tells the family of the virtual router.
+	// IPv6 selects the address family of the virtual router.
 	IPv6 bool
-	// Source is the address that we send from, to know our own packets by. The
-	// zero Addr knows none.
+	// Source is this router's source address, used to recognise its own packets. The zero Addr
+	// disables that check.
 	Source netip.Addr
-	// AddressOwner: nobody is listened to, because we have priority 255 (RFC 9568
-	// section 7.1; keepalived's owner_ignore_adverts). Without it two owners of
-	// one address are told apart by their source addresses.
+	// AddressOwner drops all advertisements, as a router of priority 255 does (RFC 9568 section
+	// 7.1; keepalived's owner_ignore_adverts). Without it, the source addresses break the tie
+	// between two owners.
 	AddressOwner bool
-	// Interval between advertisements. In version 2 it must be the peers' as well.
+	// Interval is the time between advertisements. In version 2, all routers must use the same.
 	Interval time.Duration
-	// AuthType and Auth are of version 2.
+	// AuthType and Auth exist only in version 2.
 	AuthType uint8
 	Auth     [8]byte
 	// HMAC authenticates advertisements of both versions.
 	HMAC HMAC
-	// Checksum is the form that is accepted for version 3 over IPv4; with
-	// AnyChecksum both are.
+	// Checksum is the form accepted for version 3 over IPv4. AnyChecksum accepts both forms.
 	Checksum    Checksum
 	AnyChecksum bool
 	// Group is the multicast group; the zero Addr means Group4 or Group6.
 	Group netip.Addr
-	// Peers, if there are any, are spoken to by unicast instead of the group.
-	// Their packets are accepted from any source, unless CheckUnicastSource
-	// (keepalived's check_unicast_src) or a TTL range of any peer is given.
+	// Peers, if any, are reached by unicast instead of the multicast group. Packets are accepted
+	// from any source, unless CheckUnicastSource (keepalived's check_unicast_src) is set or a peer
+	// has a TTL range.
 	Peers              []Peer
 	CheckUnicastSource bool
 	Addresses          AddressList
 }
 
-// An AddressList is the list of the virtual addresses and how much a difference
-// to a packet's list matters. The order never does.
+// An AddressList holds the virtual addresses, and says how to treat a packet with a different list.
+// The order of addresses never matters.
 //
-// The default is to accept a packet with another list and to name the difference
-// (see [Expect.Mismatches]), as RFC 9568 section 7.1 and keepalived from 2.3.3 do:
-// who drops it becomes a second master while lists are being changed. If there is
-// no address in common, though, the sender does not serve our addresses, and the
-// packet is dropped as a collision of VRIDs.
+// By default such a packet is accepted and the difference is reported (see [Expect.Mismatches]), as
+// in RFC 9568 section 7.1 and keepalived from 2.3.3. A router that dropped it would become a second
+// master while the lists are being changed. But a packet with no address in common is dropped as a
+// VRID collision, because its sender does not serve these addresses.
 type AddressList struct {
 	Addresses []netip.Addr
-	// Skip compares nothing (keepalived's skip_check_adv_addr).
+	// Skip disables the comparison (keepalived's skip_check_adv_addr).
 	Skip bool
 	// Strict drops every packet with another list, unless it is from the address
 	// owner: RFC 3768 section 7.1, keepalived up to 2.3.2.
 	Strict bool
 }
 
-// Check tells whether a packet is accepted. The checks are those of RFC 9568
-// section 7.1 in keepalived's order: length, VRID, own address, address owner,
-// TTL, version, HMAC, authentication, interval, type, checksum, multicast or unicast,
-// address list, unicast peer and its TTL. The Advertisement is zero if the packet
-// is dropped.
+// Check validates a received packet. It makes the checks of RFC 9568 section 7.1 in keepalived's
+// order: length, VRID, own address, address owner, TTL, version, HMAC, authentication, interval,
+// type, checksum, multicast or unicast, address list, and unicast peer with its TTL. The
+// Advertisement is zero if the packet is dropped.
 func (e *Expect) Check(d Datagram) (Advertisement, Drop) {
 	a, drop := e.check(d)
 	if drop != DropNone {
@@ -112,7 +108,7 @@ func (e *Expect) check(d Datagram) (Advertisement, Drop) {
 		return a, drop
 	}
 	if a.Sequence != 0 && e.IPv6 {
-		length += trailerLen // which the checksum is over
+		length += trailerLen // the IPv6 checksum covers the trailer
 	}
 	if e.Version == V2 {
 		if a.AuthType != e.AuthType {
@@ -209,7 +205,7 @@ func contains(all []netip.Addr, addr netip.Addr) bool {
 	return slices.ContainsFunc(all, func(a netip.Addr) bool { return bare(a) == bare(addr) })
 }
 
-// equal tells whether both lists have the same addresses.
+// equal reports whether both lists have the same addresses.
 func (l *AddressList) equal(a Advertisement) bool {
 	if len(a.Addresses) != len(l.Addresses) {
 		return false
@@ -222,8 +218,8 @@ func (l *AddressList) equal(a Advertisement) bool {
 	return !slices.ContainsFunc(l.Addresses, func(own netip.Addr) bool { return !contains(a.Addresses, own) })
 }
 
-// Mismatches returns the differences of a packet that Check accepted. A router
-// that is leaving (priority 0) is not told from one that stays.
+// Mismatches returns how a packet that Check accepted differs from the configuration. It treats a
+// packet of priority 0 like any other.
 func (e *Expect) Mismatches(a Advertisement) []Mismatch {
 	var found []Mismatch
 	if !e.Addresses.Skip && !e.Addresses.equal(a) {

@@ -9,34 +9,34 @@ import (
 	"time"
 )
 
-// An HMAC authenticates advertisements by a trailer behind them
-// (draft-cassen-vrrp-auth-hmac, as in keepalived from 2.4.2): all routers of a virtual router
-// have the same keys. The zero value authenticates nothing.
+// An HMAC authenticates advertisements with a trailer (draft-cassen-vrrp-auth-hmac, as in
+// keepalived from 2.4.2). All routers of a virtual router share the keys. The zero value disables
+// authentication.
 type HMAC struct {
 	Keys []Key
-	// Active is the ID of the key to sign with. Others are for advertisements that come in.
+	// Active is the ID of the signing key. The other keys only verify.
 	Active uint8
 	Mode   HMACMode
-	// Window is how far the clocks of two routers may be apart: what is older, or of the
-	// future, is dropped. 0 looks only at the order of what a router says.
+	// Window is the maximum difference between two routers' clocks. Advertisements dated further in
+	// the past or future are dropped. With 0, only their order is checked.
 	Window time.Duration
 }
 
-// A Key is 32 to 64 bytes that all routers share under an ID of 1 to 255.
+// A Key is a shared secret of 32 to 64 bytes, with an ID from 1 to 255.
 type Key struct {
 	ID     uint8
 	Secret string
 }
 
-// An HMACMode says what a router does while not all have the keys yet.
+// An HMACMode allows keys to be rolled out to one router at a time.
 type HMACMode uint8
 
 const (
-	// HMACEnforce signs, and drops what is not signed.
+	// HMACEnforce signs advertisements and drops unsigned ones.
 	HMACEnforce HMACMode = iota
-	// HMACPermissive signs, and accepts what is not signed.
+	// HMACPermissive signs advertisements and accepts unsigned ones.
 	HMACPermissive
-	// HMACReceiveOnly does not sign, and accepts what is not signed.
+	// HMACReceiveOnly does not sign advertisements, and accepts unsigned ones.
 	HMACReceiveOnly
 )
 
@@ -56,8 +56,8 @@ func (h *HMAC) secret(id uint8) (string, bool) {
 	return h.Keys[i].Secret, true
 }
 
-// digest is over a header that tells whose advertisement it is, and the packet up to the HMAC, in
-// which the checksum counts as 0: over IPv6 that is calculated last.
+// digest covers a pseudo-header that identifies the sender, and the packet up to the HMAC. The
+// checksum counts as 0, because over IPv6 it is calculated last.
 func digest(secret string, packet []byte, src netip.Addr) []byte {
 	src = bare(src)
 	header := [20]byte{4, packet[0] >> 4, packet[1]}
@@ -74,7 +74,8 @@ func digest(secret string, packet []byte, src netip.Addr) []byte {
 	return m.Sum(nil)[:hmacLen]
 }
 
-// Seal appends the trailer to an encoded advertisement from src to dst. seq is of [Sequence].
+// Seal appends the HMAC trailer to an encoded advertisement from src to dst. seq comes from
+// [Sequence.Next]. Without an active key, or with HMACReceiveOnly, it returns packet unchanged.
 func (h *HMAC) Seal(packet []byte, src, dst netip.Addr, seq uint64) []byte {
 	secret, ok := h.secret(h.Active)
 	if !ok || h.Mode == HMACReceiveOnly {
@@ -83,13 +84,13 @@ func (h *HMAC) Seal(packet []byte, src, dst netip.Addr, seq uint64) []byte {
 	packet = append(packet, hmacSHA256, h.Active, 0, 0)
 	packet = binary.BigEndian.AppendUint64(packet, seq)
 	packet = append(packet, digest(secret, packet, src)...)
-	if src, dst = bare(src), bare(dst); src.Is6() { // the checksum of IPv6 is over all that is sent
+	if src, dst = bare(src), bare(dst); src.Is6() { // the IPv6 checksum covers the trailer
 		binary.BigEndian.PutUint16(packet[6:], checksum(packet, src, dst, ChecksumPseudoHeader))
 	}
 	return packet
 }
 
-// check looks at the trailer behind the first length bytes of a packet, if there is one, and
+// check verifies the trailer that follows the first length bytes of a packet, if there is one, and
 // returns its sequence number.
 func (h *HMAC) check(packet []byte, length int, src netip.Addr) (seq uint64, drop Drop) {
 	switch {
@@ -110,15 +111,15 @@ func (h *HMAC) check(packet []byte, length int, src netip.Addr) (seq uint64, dro
 	return binary.BigEndian.Uint64(trailer[4:]), DropNone
 }
 
-// A Sequence numbers what a router signs, and tells from its numbers what others have said
-// before. Numbers are times: seconds since 1970 in the upper half, then 1/65536 s, then a
-// count; they are compared as serial numbers (RFC 1982).
+// A Sequence numbers the advertisements that a router signs, and detects replays among those it
+// receives. A number is a timestamp: seconds since 1970 in the upper 32 bits, then 1/65536 s, then
+// a counter. Numbers are compared as serial numbers (RFC 1982). The zero value is ready to use.
 type Sequence struct {
 	said  uint64
 	heard map[netip.Addr]uint64
 }
 
-// maxSenders bounds the routers whose numbers are remembered: those that have the keys.
+// maxSenders limits the senders whose numbers are remembered. Only holders of a key count.
 const maxSenders = 64
 
 func sequenceOf(t time.Time) uint64 {
@@ -127,14 +128,14 @@ func sequenceOf(t time.Time) uint64 {
 
 func after(a, b uint64) bool { return int64(a-b) > 0 }
 
-// far tells whether a number is further from now than the clocks may be apart.
+// far reports whether a number's timestamp is outside the window around now.
 func (h *HMAC) far(now time.Time, seq uint64) bool {
 	apart := time.Duration(int32(uint32(now.Unix())-uint32(seq>>32))) * time.Second
 	return h.Window > 0 && (apart > h.Window || apart < -h.Window)
 }
 
-// Next returns the number of the next advertisement. It grows, unless the clock was put back
-// by more than others would accept.
+// Next returns the number for the next advertisement. Numbers increase, unless the clock was set
+// back by more than the window.
 func (s *Sequence) Next(h *HMAC, now time.Time) uint64 {
 	switch clock := sequenceOf(now); {
 	case s.said == 0, after(clock, s.said), h.far(now, s.said):
@@ -145,7 +146,8 @@ func (s *Sequence) Next(h *HMAC, now time.Time) uint64 {
 	return s.said
 }
 
-// Admit tells whether an advertisement of a router that was signed is a new one.
+// Admit checks the sequence number of a signed advertisement. It returns DropStale, DropReplay or
+// DropNone.
 func (s *Sequence) Admit(h *HMAC, now time.Time, from netip.Addr, seq uint64) Drop {
 	if h.far(now, seq) {
 		return DropStale

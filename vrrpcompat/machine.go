@@ -34,36 +34,34 @@ func (s State) String() string {
 // master is dead: RFC 9568 section 6.1.
 const DefaultDownTimerAdverts = 3
 
-// A MachineConfig is what a [Machine] is configured for. The words are those of
-// RFC 9568 section 6.1 and of keepalived.
+// MachineConfig configures a [Machine]. The terms are those of RFC 9568 section 6.1 and of
+// keepalived.
 type MachineConfig struct {
 	Version  Version
 	Priority uint8         // 1 to 255
 	Interval time.Duration // between advertisements, see Advertisement
-	Source   netip.Addr    // the address that we send from; breaks ties
-	// NoPreempt leaves a living master of lower priority in place.
+	Source   netip.Addr    // this router's source address; breaks ties
+	// NoPreempt leaves a live master of lower priority in place.
 	NoPreempt bool
-	// PreemptDelay leaves it in place for this long, counted from its first
-	// advertisement.
+	// PreemptDelay leaves such a master in place for this long after its first advertisement.
 	PreemptDelay time.Duration
-	// Accept: a master that is not the address owner accepts packets that are
-	// addressed to the virtual addresses.
+	// Accept makes a master that is not the address owner accept packets sent to the virtual
+	// addresses.
 	Accept bool
 	// DownTimerAdverts is the number of missed advertisements after which the
 	// master is dead; 0 means DefaultDownTimerAdverts.
 	DownTimerAdverts int
-	// LowerPrioNoAdvert: a master does not answer an advertisement of lower
-	// priority with its own at once.
+	// LowerPrioNoAdvert stops a master from answering an advertisement of lower priority at once.
 	LowerPrioNoAdvert bool
-	// HigherPrioSendAdvert: a master that yields sends one more advertisement.
+	// HigherPrioSendAdvert makes a master send one more advertisement when it yields.
 	HigherPrioSendAdvert bool
-	// Hybrid: the machine takes part only while it is entitled.
+	// Hybrid lets the machine become master only while it is entitled (see Machine.Entitle).
 	Hybrid bool
 }
 
-// A Machine is one virtual router on one interface. It is not safe for concurrent
-// use. The times that it is given must not go backwards. After each call that
-// takes a time, Deadline may have changed.
+// A Machine is the state machine of one virtual router on one interface. It is not safe for
+// concurrent use. The times passed to it must not go backwards. Every call that takes a time may
+// change Deadline.
 type Machine struct {
 	config   MachineConfig
 	state    State
@@ -78,8 +76,8 @@ type Machine struct {
 	interval time.Duration
 	// master is the master that was accepted last, while we are Backup.
 	master speaker
-	// vacant: it is known that nobody but us has been master since we were, or for
-	// a whole down interval. A machine that has just started does not know.
+	// vacant means that no other router has been master since this one was, or for a whole down
+	// interval. It is false after start-up, when that is unknown.
 	vacant bool
 	// preemptAt is the end of the preempt delay while delaying.
 	preemptAt time.Duration
@@ -96,8 +94,8 @@ type speaker struct {
 	heardAt  time.Duration
 }
 
-// NewMachine returns a machine in state Initialize. It panics if the configuration
-// is not valid: that is for the caller to have checked.
+// NewMachine returns a machine in state Initialize. It panics if the version, priority or interval
+// is invalid, so the caller must validate them.
 func NewMachine(c MachineConfig) *Machine {
 	if c.Version != V2 && c.Version != V3 {
 		panic(fmt.Sprintf("vrrpcompat: version %d: must be 2 or 3", c.Version))
@@ -118,25 +116,24 @@ func NewMachine(c MachineConfig) *Machine {
 // State returns the state of the machine.
 func (m *Machine) State() State { return m.state }
 
-// Entitled tells whether the machine may become master: always without Hybrid.
+// Entitled reports whether the machine may become master. It is always true without Hybrid.
 func (m *Machine) Entitled() bool { return m.entitled }
 
 // Priority returns the priority with which a master advertises.
 func (m *Machine) Priority() uint8 { return m.config.Priority }
 
-// Accepts tells whether packets to the virtual addresses are accepted now: by a
-// master that is the address owner or has Accept (RFC 9568 section 6.4.3).
+// Accepts reports whether packets to the virtual addresses are accepted now. That needs a master
+// that is the address owner or has Accept set (RFC 9568 section 6.4.3).
 func (m *Machine) Accepts() bool {
 	return m.state == Master && (m.config.Priority == PriorityOwner || m.config.Accept)
 }
 
-// Deadline returns the time at which Expire has to be called, if any.
+// Deadline returns when Expire must be called next. ok is false if no timer is running.
 func (m *Machine) Deadline() (at time.Duration, ok bool) { return m.deadline, m.ticking }
 
-// Master returns the other router that is master as far as is known, with the
-// interval of its advertisements and the time of the last one. A router that has
-// resigned or was not heard for the down interval is not returned, nor is any
-// while we are master.
+// Master returns the other router that is known to be master, with its advertisement interval and
+// the time of its last advertisement. ok is false if that router has resigned or has been silent
+// for the down interval, and while this machine is master.
 func (m *Machine) Master() (addr netip.Addr, priority uint8, interval, heardAt time.Duration, ok bool) {
 	if s := m.master; m.state == Backup && s.known && !s.resigned {
 		return s.addr, s.priority, m.interval, s.heardAt, true
@@ -144,11 +141,10 @@ func (m *Machine) Master() (addr netip.Addr, priority uint8, interval, heardAt t
 	return netip.Addr{}, 0, 0, 0, false
 }
 
-// SkewTime returns Skew_Time: how much a router of this priority waits beyond the
-// missed advertisements, so that the best one is first. Version 2 counts it in
-// parts of a second (RFC 3768 section 6.1), version 3 in parts of the master's
-// interval (RFC 9568 section 6.1). Like keepalived it is not rounded to
-// centiseconds: at short intervals several priorities would be one.
+// SkewTime returns Skew_Time, the extra wait after missed advertisements that lets the router of
+// highest priority take over first. It is a fraction of a second in version 2 (RFC 3768 section
+// 6.1), and of the master's interval in version 3 (RFC 9568 section 6.1). As in keepalived, it is
+// not rounded to centiseconds, which would merge priorities at short intervals.
 func SkewTime(version Version, priority uint8, interval time.Duration) time.Duration {
 	if version == V2 {
 		interval = time.Second
@@ -171,8 +167,8 @@ func (m *Machine) startTimer(at time.Duration) { m.deadline, m.ticking = at, tru
 
 func (m *Machine) stopTimer() { m.deadline, m.ticking = 0, false }
 
-// SetFellows tells the addresses from which members of our own cluster advertise.
-// Only a hybrid machine looks at them.
+// SetFellows sets the source addresses of the other cluster members. Only a hybrid machine uses
+// them.
 func (m *Machine) SetFellows(addrs []netip.Addr) {
 	m.fellows = m.fellows[:0]
 	for _, a := range addrs {
@@ -184,12 +180,12 @@ func (m *Machine) isFellow(addr netip.Addr) bool {
 	return m.config.Hybrid && slices.Contains(m.fellows, addr)
 }
 
-// SetSource changes the address that we send from.
+// SetSource changes this router's source address.
 func (m *Machine) SetSource(addr netip.Addr) { m.config.Source = bare(addr) }
 
-// Reconfigure changes everything but Source, and goes on in the same state. A Master tells the
-// others at once, as its interval may be another one. What is not hybrid any more is entitled;
-// what has become hybrid stays so.
+// Reconfigure changes all settings except Source and keeps the state. A Master advertises at once,
+// because its interval may have changed. A machine that stops being hybrid becomes entitled. One
+// that becomes hybrid stays entitled.
 func (m *Machine) Reconfigure(now time.Duration, c MachineConfig) []Action {
 	next := NewMachine(c).config
 	next.Source = m.config.Source
@@ -206,9 +202,9 @@ func (m *Machine) Reconfigure(now time.Duration, c MachineConfig) []Action {
 	return m.SetPriority(now, next.Priority)
 }
 
-// SetPriority changes the priority, 1 to 255; 0 counts as 1. A Master says it with
-// its next advertisement; a Backup uses it from the next one that it hears. An
-// entitled Backup that becomes the address owner (255) is master at once.
+// SetPriority changes the priority, 1 to 255; 0 counts as 1. A Master uses it in its next
+// advertisement, and a Backup for the next one that it receives. An entitled Backup that becomes
+// the address owner (255) becomes master at once.
 func (m *Machine) SetPriority(now time.Duration, p uint8) []Action {
 	m.config.Priority = max(p, 1)
 	if p == PriorityOwner && m.state == Backup && m.entitled {

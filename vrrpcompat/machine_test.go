@@ -338,10 +338,10 @@ func TestReasons(t *testing.T) {
 		}
 		return fmt.Sprint(actions)
 	}
-	if got, want := reason(expire(m, 0)), "no advertisement of 10.0.0.9 with a priority to respect for 3.609s"; got != want {
+	if got, want := reason(expire(m, 0)), "no advertisement from master 10.0.0.9 for 3.609s, or only ones of lower priority"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
-	if got, want := reason(m.Receive(10*sec, heard(120, sec), higher)), "10.0.0.9 has priority 120, ours is 100"; got != want {
+	if got, want := reason(m.Receive(10*sec, heard(120, sec), higher)), "10.0.0.9 has priority 120; this router has 100"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 	m.Receive(11*sec, heard(0, sec), higher)

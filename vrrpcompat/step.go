@@ -20,9 +20,9 @@ func (m *Machine) Startup(now time.Duration) []Action {
 	return []Action{BecomeBackup{Reason: "started"}}
 }
 
-// Shutdown takes a machine back to Initialize. A Master first takes its addresses
-// down and only then says that it leaves: a router of high priority and short
-// interval takes over in less than a millisecond.
+// Shutdown returns a machine to Initialize. A Master first removes its addresses and only then
+// advertises priority 0, because a router of high priority and short interval takes over in less
+// than a millisecond.
 func (m *Machine) Shutdown(now time.Duration) []Action {
 	var actions []Action
 	if m.state == Master {
@@ -37,14 +37,14 @@ func (m *Machine) Shutdown(now time.Duration) []Action {
 	return actions
 }
 
-// Expire is to be called when Deadline has come. It does nothing before.
+// Expire handles the timer. Call it when Deadline is reached; before that it does nothing.
 func (m *Machine) Expire(now time.Duration) []Action {
 	if !m.ticking || now < m.deadline {
 		return nil
 	}
 	switch {
 	case m.state == Master:
-		// Keep the beat if we are a little late, and do not catch up after a pause.
+		// Keep the schedule after a small delay, but do not catch up after a pause.
 		next := m.deadline + m.config.Interval
 		if next <= now {
 			next = now + m.config.Interval
@@ -67,19 +67,19 @@ func (m *Machine) whyExpired(now time.Duration) string {
 	case s.resigned:
 		return fmt.Sprintf("%s resigned", s.addr)
 	default:
-		return fmt.Sprintf("no advertisement of %s with a priority to respect for %s", s.addr, (now - s.heardAt).Round(time.Millisecond))
+		return fmt.Sprintf("no advertisement from master %s for %s, or only ones of lower priority", s.addr, (now - s.heardAt).Round(time.Millisecond))
 	}
 }
 
-// Receive takes an advertisement that Expect.Check has accepted, from src.
+// Receive handles an advertisement from src that Expect.Check has accepted.
 func (m *Machine) Receive(now time.Duration, a Advertisement, src netip.Addr) []Action {
 	src = bare(src)
 	switch {
 	case m.state == Initialize:
 		return nil
 	case src == m.config.Source:
-		// Our own, or a duplicate of our address: there is no winner, and to answer
-		// would be to answer ourselves.
+		// This is our own packet, or our address is duplicated. Neither router can win, and a reply
+		// could loop forever.
 		return nil
 	case !m.entitled:
 		m.watch(now, a, src)
@@ -112,8 +112,8 @@ func (m *Machine) receiveBackup(now time.Duration, a Advertisement, src netip.Ad
 	}
 }
 
-// delayed tells whether a living master of lower priority is to be left in place
-// because of the preempt delay, which starts with its first advertisement.
+// delayed reports whether the preempt delay still protects a live master of lower priority. The
+// delay starts with that master's first advertisement.
 func (m *Machine) delayed(now time.Duration) bool {
 	if m.config.PreemptDelay <= 0 {
 		return false
@@ -136,7 +136,7 @@ func (m *Machine) receiveMaster(now time.Duration, a Advertisement, src netip.Ad
 		}
 		m.becomeBackup(0)
 		m.follow(now, a, src)
-		reason := fmt.Sprintf("%s has priority %d, ours is %d", src, a.Priority, m.config.Priority)
+		reason := fmt.Sprintf("%s has priority %d; this router has %d", src, a.Priority, m.config.Priority)
 		return append(actions, BecomeBackup{Reason: reason})
 	}
 	var actions []Action
@@ -152,8 +152,8 @@ func (m *Machine) assert(now time.Duration) []Action {
 	return []Action{SendAdvertisement{Priority: m.config.Priority}}
 }
 
-// beats tells whether another router is better than we are: higher priority, or
-// the same and the higher address in network byte order.
+// beats reports whether another router wins against this one: it has a higher priority, or the same
+// priority and a higher address in network byte order.
 func (m *Machine) beats(priority uint8, addr netip.Addr) bool {
 	return priority > m.config.Priority || priority == m.config.Priority && addr.Compare(m.config.Source) > 0
 }

@@ -1,3 +1,4 @@
-// Package route keeps on the kernel what goes with virtual addresses, but answers for nobody:
-// routes, rules, and the static addresses of a node. It is told what is to be there.
+// Package route maintains the kernel state that accompanies virtual addresses but needs no lease:
+// routes, rules, no_accept filters and a node's static addresses. A [Keeper] makes the kernel match
+// the list of items that its caller wants.
 package route

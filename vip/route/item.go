@@ -8,31 +8,30 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// Protocol is the mark of raftvip's routes and rules (RTA_PROTOCOL, FRA_PROTOCOL), as
-// vip.AddrProtocol is that of its virtual addresses. StaticProtocol is that of static
-// addresses, which are the machine's own for whoever asks. Never change them: what an older
-// raftvip left has them.
+// Protocol marks raftvip's routes and rules (RTA_PROTOCOL, FRA_PROTOCOL), as vip.AddrProtocol marks
+// its virtual addresses. StaticProtocol marks static addresses, which count as the machine's own.
+// The values must never change, because state left by older versions carries them.
 const (
 	Protocol       = vip.AddrProtocol
 	StaticProtocol = vip.AddrProtocol + 1
 )
 
-// An Item is one thing on the kernel: the one of its fields that is set. The zero Item
-// stands for all.
+// An Item is one object in the kernel. Exactly one of Address, Route, Rule and Refused is set. In a
+// Problem, the zero Item stands for all items.
 type Item struct {
-	Address *vip.Address // static
+	Address *vip.Address // a static address
 	Route   *iproute.Route
 	Rule    *iproute.Rule
-	// Refused is an address whose packets are forwarded, but neither taken by this node nor
-	// sent from it (no_accept). It need not be there.
+	// Refused is an address with no_accept: its packets are forwarded, but this node neither
+	// accepts nor sends any. The address need not be configured.
 	Refused netip.Addr
-	// Owner is the instance that it goes with, or "" for the node itself.
+	// Owner is the instance that the item belongs to, or "" for the node itself.
 	Owner string
-	// Barred is why it must not be there, nil if it may.
+	// Barred, if not nil, is the reason why the item must not be installed.
 	Barred error
 }
 
-// String is the item as in a file, after what it is.
+// String returns the kind of the item, followed by the item as written in a configuration file.
 func (i Item) String() string {
 	switch {
 	case i.Address != nil:
@@ -47,34 +46,32 @@ func (i Item) String() string {
 	return "all routes and rules"
 }
 
-// once tells whether the item stays away when it is removed by others, or by the kernel when
-// its time is over.
+// once reports whether the item is not restored after it is removed by other software or expires.
 func (i Item) once() bool {
 	return i.Route != nil && (i.Route.NoTrack || i.Route.Expires > 0) || i.Rule != nil && i.Rule.NoTrack
 }
 
 // Errors of a Kernel, to be tested with errors.Is.
 var (
-	// ErrExists: it is there, by whoever's hand.
+	// ErrExists means that the item already exists, whoever added it.
 	ErrExists = errors.New("exists")
-	// ErrGone: it is not there, or its interface is not.
+	// ErrGone means that the item or its interface does not exist.
 	ErrGone = errors.New("does not exist")
 )
 
-// A Kernel is what items are put on. Open returns the real one.
+// A Kernel adds and removes items. Open returns the real one.
 type Kernel interface {
-	// Missing returns those of the items that may not be there. The kernel removes IPv4
-	// routes with an address or a link and tells nobody.
+	// Missing returns the items that may be absent. It must be polled, because the kernel sends no
+	// event when it removes IPv4 routes along with an address or a link.
 	Missing([]Item) ([]Item, error)
-	// Add puts an item there. The error is ErrExists if it is there already, or something
-	// that is in its way.
+	// Add adds an item. It returns ErrExists if the item, or a conflicting one, already exists.
 	Add(Item) error
-	// Remove takes away what Add has put there. The error is ErrGone if it is not there.
+	// Remove removes an item that Add added. It returns ErrGone if the item does not exist.
 	Remove(Item) error
 }
 
-// inTheWay tells whether what is there instead of the item may be another one: others' routes
-// and rules are told from ours by their mark, and so are never removed as ours.
+// inTheWay reports whether ErrExists may refer to an object of other software. Otherwise the mark
+// distinguishes our routes and rules, so foreign ones are never removed as ours.
 func (i Item) inTheWay() bool {
 	return i.Address != nil || i.Route != nil && i.Route.Order == iproute.Add
 }

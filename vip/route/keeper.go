@@ -13,30 +13,29 @@ import (
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
-// look is how often it is looked whether all is there. On a router that has all routes of the
-// Internet the kernel takes long to find ours: shareOfTime bounds what that costs.
+// pollInterval is how often the items are checked. On a router with a full Internet table, the
+// kernel is slow to find ours, so checks are limited to one part in shareOfTime of the time.
 const (
-	look        = time.Second
-	shareOfTime = 50
-	// remind is the time between two lines in the log about an item that others remove again
-	// and again.
+	pollInterval = time.Second
+	shareOfTime  = 50
+	// remind is the minimum time between log lines about an item that is removed repeatedly.
 	remind = time.Minute
 )
 
-// Config is what a Keeper goes by.
+// Config configures a Keeper. All fields are required.
 type Config struct {
 	Kernel Kernel
-	// Wanted returns what is to be there, in that order: a route comes after the addresses
-	// that it needs. more: other items may be wanted later without a call of Look.
+	// Wanted returns the wanted items in the order in which to add them: a route comes after the
+	// addresses that it needs. more is true if the list may change without a call of Look.
 	Wanted func() (items []Item, more bool)
-	// Told is called when there are other Problems than before.
+	// Told is called when the Problems change.
 	Told func([]Problem)
-	// Looked is called when other items than before have been Tried.
+	// Looked is called when the set of Tried items changes.
 	Looked func()
 	Log    *slog.Logger
 }
 
-// A Problem is an item that cannot be put there, or taken away.
+// A Problem is an item that cannot be added or removed.
 type Problem struct {
 	Item Item
 	Err  error
@@ -44,15 +43,15 @@ type Problem struct {
 
 func (p Problem) String() string { return fmt.Sprintf("%s: %s", p.Item, p.Err) }
 
-// A Keeper has the kernel have what is wanted, for as long as it is.
+// A Keeper is the reconciler for items: it adds the wanted ones and removes the rest of its own.
 type Keeper struct {
 	Config
 	woken chan struct{} // cap 1
 
-	// What follows belongs to Run.
-	put  []Item // in the order in which they were
-	news bool   // there are other problems
-	// restored is when it was last said that an item was put back.
+	// The following fields belong to Run.
+	put  []Item // the added items, in the order of adding
+	news bool   // the problems have changed
+	// restored is when the restoration of each item was last logged.
 	restored map[string]time.Time
 
 	mu       sync.Mutex
@@ -60,34 +59,34 @@ type Keeper struct {
 	tried    map[string]bool    // keys are the items that were wanted last
 }
 
-// NewKeeper returns a Keeper that has put nothing there. It starts nothing.
+// NewKeeper returns a Keeper with no items. It starts nothing; call Run.
 func NewKeeper(c Config) *Keeper {
 	return &Keeper{Config: c, woken: make(chan struct{}, 1), problems: map[string]Problem{}, restored: map[string]time.Time{}}
 }
 
-// Look says that something else may be wanted. It never blocks. A nil Keeper has nothing to
-// look at.
+// Look tells the Keeper that the wanted items may have changed. It never blocks, and does nothing
+// on a nil Keeper.
 func (k *Keeper) Look() {
 	if k == nil {
 		return
 	}
 	select {
 	case k.woken <- struct{}{}:
-	default: // it has not looked since the last one
+	default: // a wake-up is already pending
 	}
 }
 
-// Run works until ctx ends, and then removes everything.
+// Run reconciles until ctx ends, and then removes all items that it added.
 func (k *Keeper) Run(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
 		wanted, more := k.Wanted()
 		began := time.Now()
-		k.bring(wanted)
+		k.reconcile(wanted)
 		timer.Stop()
 		if more || len(wanted)+len(k.put) > 0 {
-			timer.Reset(max(wait.UntilAligned(look), shareOfTime*time.Since(began)))
+			timer.Reset(max(wait.UntilAligned(pollInterval), shareOfTime*time.Since(began)))
 		}
 		select {
 		case <-ctx.Done():
@@ -98,19 +97,19 @@ func (k *Keeper) Run(ctx context.Context) error {
 	}
 }
 
-// end removes everything, and tries again what fails.
+// end removes all items, with retries.
 func (k *Keeper) end() error {
 	for range 3 {
-		if k.bring(nil); len(k.put) == 0 {
+		if k.reconcile(nil); len(k.put) == 0 {
 			return nil
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
-	return fmt.Errorf("still there: %s", k.put[0])
+	return fmt.Errorf("cannot remove %s", k.put[0])
 }
 
-// bring removes what is not wanted any more, the last first, and adds what is missing.
-func (k *Keeper) bring(wanted []Item) {
+// reconcile removes the unwanted items in reverse order, and adds the missing ones.
+func (k *Keeper) reconcile(wanted []Item) {
 	want := make(map[string]bool, len(wanted))
 	for _, i := range wanted {
 		want[i.String()] = i.Barred == nil
@@ -136,7 +135,7 @@ func (k *Keeper) bring(wanted []Item) {
 			}
 			continue
 		}
-		there := err != nil || !absent[name] // where nothing is known, nothing is done
+		there := err != nil || !absent[name] // add nothing if the check failed
 		if !there && !(had[name] && i.once()) {
 			there = k.add(i, had[name])
 		}
@@ -163,7 +162,8 @@ func (k *Keeper) bring(wanted []Item) {
 	}
 }
 
-// Tried tells whether an item is wanted and there, or one of the Problems.
+// Tried reports whether the Keeper has processed a wanted item: it is in the kernel, or is one of
+// the Problems.
 func (k *Keeper) Tried(i Item) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -171,24 +171,24 @@ func (k *Keeper) Tried(i Item) bool {
 	return tried
 }
 
-// add reports whether the item is there by our hand. had: it was.
+// add reports whether the Keeper now owns the item in the kernel. had means that it did before.
 func (k *Keeper) add(i Item, had bool) bool {
 	err := k.Kernel.Add(i)
 	switch {
 	case err == nil && had:
 		if name := i.String(); time.Since(k.restored[name]) >= remind {
 			k.restored[name] = time.Now()
-			k.Log.Warn("put back what was removed by others or with its interface", "item", name)
+			k.Log.Warn("restored a route, rule or address that was removed by another program or with its interface", "item", name)
 		}
 	case err == nil:
 		k.tell("added", i)
 	case errors.Is(err, ErrExists) && (had || !i.inTheWay()):
 		err = nil
 	case errors.Is(err, ErrExists) && i.Address != nil:
-		k.note(i, nil) // the machine has it without us, and keeps it
+		k.note(i, nil) // the machine already has the address, and keeps it
 		return false
 	case errors.Is(err, ErrExists):
-		err = fmt.Errorf("there is another route to it, and the line says add: %w", err)
+		err = fmt.Errorf("another route to this destination exists, and the configuration says add: %w", err)
 	}
 	k.note(i, err)
 	return err == nil || had
@@ -215,7 +215,7 @@ func (k *Keeper) tell(what string, i Item) {
 	k.Log.Info(what, about...)
 }
 
-// note keeps what is wrong with an item, nil for nothing, and logs changes.
+// note records the error of an item, or nil, and logs changes.
 func (k *Keeper) note(i Item, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -224,11 +224,11 @@ func (k *Keeper) note(i Item, err error) {
 	case err == nil && had:
 		delete(k.problems, name)
 		k.news = true
-		k.Log.Info("works again", "item", name)
+		k.Log.Info("problem with a route, rule or address is resolved", "item", name)
 	case err != nil && (!had || old.Err.Error() != err.Error()):
 		k.problems[name] = Problem{i, err}
 		k.news = true
-		k.Log.Error("cannot be changed on the kernel", "item", name, "reason", err)
+		k.Log.Error("cannot change a route, rule or address in the kernel", "item", name, "reason", err)
 	}
 }
 
@@ -242,7 +242,7 @@ func (k *Keeper) forget(kept func(name string) bool) {
 	})
 }
 
-// Problems are those of now, ordered by item.
+// Problems returns the current problems, ordered by item.
 func (k *Keeper) Problems() []Problem {
 	if k == nil {
 		return nil

@@ -71,7 +71,7 @@ func TestKeeper(t *testing.T) {
 	k := NewKeeper(Config{Kernel: kernel, Log: slog.New(slog.NewTextHandler(&log, nil)), Looked: func() { looked++ }, Told: func(all []Problem) {
 		told = append(told, fmt.Sprint(all))
 	}})
-	want := func(items ...Item) { k.bring(items) }
+	want := func(items ...Item) { k.reconcile(items) }
 	once := Item{Route: &iproute.Route{Text: "o", Tracking: iproute.Tracking{NoTrack: true}}}
 
 	want(routeItem("a"), routeItem("b"), ruleItem("r"), once)
@@ -84,7 +84,7 @@ func TestKeeper(t *testing.T) {
 		want(routeItem("a"), ruleItem("r"), once, routeItem("c"))
 		kernel.took(t, "put back, but for no_track", "+route a +rule r +route c")
 	}
-	if n := strings.Count(log.String(), "put back"); n != 3 {
+	if n := strings.Count(log.String(), "restored a route"); n != 3 {
 		t.Errorf("%d lines about what was put back, want one for each item:\n%s", n, &log)
 	}
 
@@ -173,7 +173,7 @@ func TestOthersItems(t *testing.T) {
 	adding := Item{Route: &iproute.Route{Text: "a add", Order: iproute.Add}}
 	kernel := &fake{fail: map[string]error{address.String(): ErrExists, adding.String(): ErrExists}}
 	k := NewKeeper(Config{Kernel: kernel, Log: slog.New(slog.DiscardHandler), Told: func([]Problem) {}, Looked: func() {}})
-	k.bring([]Item{address, adding})
+	k.reconcile([]Item{address, adding})
 	if got := k.Problems(); len(k.put) != 0 || len(got) != 1 || !strings.Contains(got[0].String(), "another route") {
 		t.Errorf("put %v, problems %v", k.put, got)
 	}

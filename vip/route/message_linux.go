@@ -15,9 +15,9 @@ import (
 	"github.com/raftvip/raftvip/internal/iproute"
 )
 
-// netlink.Route and netlink.Rule v1.3.1 lack what files may say: locked metrics, source
-// prefixes, expiry, l3mdev, and more. So the messages of rtnetlink(7) are built here, of the
-// library's parts.
+// This file builds the messages of rtnetlink(7) from the library's parts. netlink.Route and
+// netlink.Rule in v1.3.1 lack attributes that a configuration may use: locked metrics, source
+// prefixes, expiry, l3mdev and more.
 
 // Attributes that neither library knows.
 const rtaExpires = 23 // RTA_EXPIRES of linux/rtnetlink.h
@@ -99,7 +99,7 @@ func tableOf(r *iproute.Route) (uint32, error) {
 	return unix.RT_TABLE_MAIN, nil
 }
 
-// hopsMessage says where a route leads: in the message itself if there is one way.
+// hopsMessage encodes a route's next hops. A single hop goes into the message itself.
 func hopsMessage(r *iproute.Route, m *nl.RtMsg) ([]nl.NetlinkRequestData, error) {
 	var ways []byte
 	for _, h := range r.Hops {
@@ -245,7 +245,7 @@ func readListed(b []byte) (listed, error) {
 	return l, nil
 }
 
-// asked is what a deletion is for, as if it were listed.
+// asked parses a deletion request as if it were a listed item.
 func asked(deletion []nl.NetlinkRequestData) (listed, error) {
 	var b []byte
 	for _, d := range deletion {
@@ -263,8 +263,8 @@ func (l listed) key(rule bool) string {
 	return string(bytes.TrimRight(l.attrs[kind], "\x00")) // the kernel leaves out what is 0
 }
 
-// is tells whether the kernel lists what a deletion asks for: all that it names is there. The
-// ways of a route with several are not compared, as the kernel adds to them.
+// is reports whether l has every attribute of the deletion request want. Multipath next hops are
+// not compared, because the kernel adds to them.
 func (l listed) is(want listed) bool {
 	if want.Family != l.Family || want.Type != l.Type || want.Tos != l.Tos || want.Dst_len != l.Dst_len || want.Src_len != l.Src_len {
 		return false

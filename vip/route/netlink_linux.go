@@ -14,7 +14,7 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// Netlink is the Kernel of the process's network namespace. It must be closed.
+// Netlink is the Kernel for the process's network namespace. The caller must call Close.
 type Netlink struct {
 	host    vip.Host // for addresses
 	sockets map[int]*nl.SocketHandle
@@ -22,14 +22,14 @@ type Netlink struct {
 
 var _ Kernel = (*Netlink)(nil)
 
-// Open opens the kernel's interface to routes and rules.
+// Open opens an rtnetlink socket for routes and rules. Static addresses are changed through host.
 func Open(host vip.Host) (*Netlink, error) {
 	s, err := nl.GetNetlinkSocketAt(netns.None(), netns.None(), unix.NETLINK_ROUTE)
 	if err != nil {
 		return nil, fmt.Errorf("open route netlink socket: %w", err)
 	}
-	_ = s.SetExtAck(true) // the kernel's own words about an error; old kernels have none
-	// A listing has ours alone, which the kernel finds faster; else they are chosen here.
+	_ = s.SetExtAck(true) // ask for the kernel's error text, which old kernels lack
+	// Strict checking makes the kernel filter dumps by our mark, which is faster. list filters too.
 	_ = unix.SetsockoptInt(s.GetFd(), unix.SOL_NETLINK, unix.NETLINK_GET_STRICT_CHK, 1)
 	return &Netlink{host: host, sockets: map[int]*nl.SocketHandle{unix.NETLINK_ROUTE: {Socket: s}}}, nil
 }
@@ -129,7 +129,7 @@ func (n *Netlink) Missing(items []Item) ([]Item, error) {
 			continue
 		}
 		if i.Address != nil {
-			missing = append(missing, i) // as Add looks
+			missing = append(missing, i) // Add finds out whether it exists
 			continue
 		}
 		of, deletion := kind{rule: i.Rule != nil}, []nl.NetlinkRequestData(nil)
@@ -177,7 +177,7 @@ func (n *Netlink) list(of kind) ([]listed, error) {
 	req := nl.NewNetlinkRequest(ask, unix.NLM_F_DUMP)
 	req.Sockets = n.sockets
 	req.AddData(&m)
-	// One that changes meanwhile is another program's.
+	// An interrupted dump is acceptable: the change was another program's.
 	messages, err := req.Execute(unix.NETLINK_ROUTE, uint16(found))
 	if errors.Is(err, unix.EAFNOSUPPORT) || errors.Is(err, unix.EOPNOTSUPP) {
 		return nil, nil // a kernel without IPv6, or without rules
@@ -198,9 +198,9 @@ func (n *Netlink) list(of kind) ([]listed, error) {
 	return out, nil
 }
 
-// RemoveLeftovers removes the routes, rules and static addresses of an earlier run, and
-// returns what they were. It goes on after an error. It is never called beside a running
-// daemon.
+// RemoveLeftovers removes the routes, rules, static addresses and no_accept filters of an earlier
+// run, and returns their descriptions. It continues after an error. Never call it while a daemon is
+// running.
 func (n *Netlink) RemoveLeftovers() (removed []string, err error) {
 	var errs []error
 	for _, of := range []kind{{rule: true}, {rule: true, six: true}, {}, {six: true}} {

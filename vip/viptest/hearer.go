@@ -6,7 +6,8 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// A Hearer is a network that is silent until Hear. The zero value is ready.
+// A Hearer is a fake vip.Hearer whose links have no traffic until Hear is called. The zero value is
+// ready to use.
 type Hearer struct {
 	mu    sync.Mutex
 	heard map[int]bool
@@ -36,7 +37,7 @@ func (h *Hearer) Tell(f func(int)) {
 	h.tell = append(h.tell, f)
 }
 
-// Hear has another machine heard on a link.
+// Hear simulates traffic from another machine on a link.
 func (h *Hearer) Hear(link int) {
 	h.mu.Lock()
 	if h.heard == nil {

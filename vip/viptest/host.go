@@ -12,18 +12,16 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// A Host is a kernel with links and addresses in memory. Lines in its Trace: "add
-// PREFIX LINK", "refresh PREFIX LINK", "delete PREFIX LINK", each only if it
-// succeeded.
+// A Host is a fake kernel with links and addresses in memory. It traces each successful change as
+// "add PREFIX LINK", "refresh PREFIX LINK" or "delete PREFIX LINK".
 type Host struct {
 	Trace *Trace
-	// NoMarks makes it a kernel that does not keep the address protocol number. Set
-	// it before use.
+	// NoMarks simulates a kernel that does not store the address protocol number. Set it before
+	// use.
 	NoMarks bool
 	// Delay is how long each change takes. Set it before use.
 	Delay time.Duration
-	// BeforeBatch, if not nil, is called with what each Change is about to do. Set it
-	// before use.
+	// BeforeBatch, if not nil, is called with the argument of each Change. Set it before use.
 	BeforeBatch func([]vip.Change)
 
 	mu       sync.Mutex
@@ -54,7 +52,7 @@ func (w *watcher) put(e vip.Event) {
 
 var _ vip.Host = (*Host)(nil)
 
-// NewHost returns a host with a running Ethernet link of each name.
+// NewHost returns a host with a running Ethernet link of each name. trace may be nil.
 func NewHost(trace *Trace, links ...string) *Host {
 	h := &Host{Trace: trace, watchers: map[*watcher]struct{}{}, expiry: map[string]*time.Timer{}}
 	for _, name := range links {
@@ -63,7 +61,7 @@ func NewHost(trace *Trace, links ...string) *Host {
 	return h
 }
 
-// AddLink makes a running link and returns its index.
+// AddLink creates a running link and returns its index.
 func (h *Host) AddLink(name string) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -87,8 +85,7 @@ func (h *Host) RemoveLink(name string) {
 	h.tell(vip.Event{Kind: vip.LinkRemoved, Link: vip.Link{Index: l.Index}})
 }
 
-// ChangeLink changes a link. As in the kernel, its IPv6 addresses go when it is
-// taken down.
+// ChangeLink changes a link. As in the kernel, setting it down removes its IPv6 addresses.
 func (h *Host) ChangeLink(name string, change func(*vip.Link)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -107,7 +104,7 @@ func (h *Host) ChangeLink(name string, change func(*vip.Link)) {
 	}
 }
 
-// Configure puts an address on the link by someone else's hand.
+// Configure adds an address to the link, as another program would.
 func (h *Host) Configure(link, prefix string) {
 	h.ConfigureAs(link, prefix, 0)
 }
@@ -121,7 +118,7 @@ func (h *Host) ConfigureAs(link, prefix string, protocol uint8) {
 	h.put(l, vip.KernelAddress{Prefix: p, Subnet: p.Masked(), Protocol: protocol})
 }
 
-// Unconfigure takes an address off the link by someone else's hand.
+// Unconfigure removes an address from the link, as another program would.
 func (h *Host) Unconfigure(link, prefix string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -157,16 +154,16 @@ func (h *Host) Address(link, prefix string) (vip.KernelAddress, bool) {
 	return vip.KernelAddress{}, false
 }
 
-// Fail sets a function that is asked before each change ("add", "refresh",
-// "delete") and before "links"; an error it returns is the result. Nil for none.
+// Fail sets a function that is called before each operation: "add", "refresh", "delete", "up",
+// "down" and "links". If it returns an error, the operation fails with it. Nil removes it.
 func (h *Host) Fail(f func(op string, link int, p netip.Prefix) error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.fail = f
 }
 
-// BeforeAdd puts an address on the link at the moment of the next add, so
-// that the caller of that has had no chance to hear of it.
+// BeforeAdd adds an address to the link just before the next add, so that the caller of that add
+// has not seen its event.
 func (h *Host) BeforeAdd(link, prefix string, protocol uint8) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

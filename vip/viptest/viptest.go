@@ -1,6 +1,6 @@
-// Package viptest has doubles of what package vip needs from the kernel: a Host, a
-// Guard and an Announcer that write what happens to them into one Trace, so that a
-// test can judge the order. They work inside a testing/synctest bubble.
+// Package viptest provides fakes for package vip: a Host, a Guard, an Announcer and a Hearer. The
+// first three write to one Trace, so that a test can check the order of events. All work under
+// testing/synctest.
 package viptest
 
 import (
@@ -15,7 +15,7 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// A Trace is a list of what happened, in order. The zero value is ready for use.
+// A Trace is an ordered list of events. The zero value is ready to use.
 type Trace struct {
 	mu     sync.Mutex
 	events []string
@@ -53,9 +53,9 @@ func (t *Trace) Count(prefix string) int {
 	return n
 }
 
-// A Guard remembers what is armed and the deadlines. Lines: "arm IP,IP",
-// "disarm IP,IP", "move GROUP GROUP IP,IP"; deadlines are not traced. As the real one it
-// refuses what belongs to another group.
+// A Guard is a fake vip.Guard that stores the armed addresses and the deadlines. It traces "arm
+// IP,IP", "disarm IP,IP" and "move GROUP GROUP IP,IP", but not deadlines. Like the real guard, it
+// refuses addresses of another group.
 type Guard struct {
 	Trace *Trace
 
@@ -152,7 +152,7 @@ func (g *Guard) SetDeadline(group uint32, sinceBoot time.Duration) {
 	g.deadlines[group] = sinceBoot
 }
 
-// Settle calls what OnSettle has set.
+// Settle calls the function set by OnSettle, if any.
 func (g *Guard) Settle(group uint32) {
 	g.mu.Lock()
 	settled := g.settled
@@ -162,7 +162,7 @@ func (g *Guard) Settle(group uint32) {
 	}
 }
 
-// OnSettle sets what Settle waits for.
+// OnSettle sets a function for Settle to call, for example to make it block.
 func (g *Guard) OnSettle(f func(group uint32)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -185,8 +185,7 @@ func (g *Guard) Attached(links []int) map[int]error {
 	return bad
 }
 
-// Detach makes the guard be missing on a link, with the reason; nil attaches it
-// again.
+// Detach makes the guard report a link as unguarded, with the reason why. Nil attaches it again.
 func (g *Guard) Detach(link int, why error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -215,14 +214,14 @@ func (g *Guard) Armed() []netip.Addr {
 	return addrs
 }
 
-// FailArm makes Arm return err, nil for no longer.
+// FailArm makes Arm return err. Nil restores it.
 func (g *Guard) FailArm(err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.armErr = err
 }
 
-// FailArmGroup makes Arm for one group return err, nil for no longer.
+// FailArmGroup makes Arm return err for one group. Nil restores it.
 func (g *Guard) FailArmGroup(group uint32, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -232,7 +231,7 @@ func (g *Guard) FailArmGroup(group uint32, err error) {
 	g.groupErr[group] = err
 }
 
-// FailMove makes Move return err, nil for no longer.
+// FailMove makes Move return err. Nil restores it.
 func (g *Guard) FailMove(err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -247,11 +246,11 @@ func join(addrs []netip.Addr) string {
 	return strings.Join(s, ",")
 }
 
-// An Announcer traces "announce IP LINK".
+// An Announcer is a fake vip.Announcer that traces "announce IP LINK".
 type Announcer struct {
 	Trace *Trace
-	// Hook, if not nil, is called with each announcement; its error is returned and
-	// then nothing is traced. Set it before use.
+	// Hook, if not nil, is called for each announcement. If it returns an error, Announce fails
+	// with it and traces nothing. Set it before use.
 	Hook func(link vip.Link, addr netip.Addr) error
 }
 

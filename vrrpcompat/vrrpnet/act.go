@@ -10,9 +10,8 @@ import (
 	"github.com/raftvip/raftvip/vrrpcompat"
 )
 
-// apply does what the machine wants. Losing the mastership comes before everything
-// else, in whatever order the machine names it: while an advertisement that says so
-// is under way, nothing may answer here any more.
+// apply performs the machine's actions. It handles BecomeBackup first, whatever the order: this
+// node must have stopped answering before an advertisement says so.
 func (r *Router) apply(actions []vrrpcompat.Action) {
 	for _, a := range actions {
 		if a, ok := a.(vrrpcompat.BecomeBackup); ok {
@@ -58,9 +57,9 @@ func (r *Router) enter(reason string) {
 // advertise sends an advertisement now.
 func (r *Router) advertise(priority uint8) {
 	if r.conn == nil {
-		return // there is no way to say it
+		return // no socket
 	}
-	// Before it is sent: a router that hears it counts from later.
+	// Read the clock before sending, so that receivers start their timers later.
 	now := boottime.Now()
 	a := advertisement(r.expect, priority)
 	a.Sequence = r.sequence.Next(&r.expect.HMAC, time.Now())
@@ -75,27 +74,26 @@ func (r *Router) advertise(priority uint8) {
 		if r.stat.SendError == nil {
 			r.say(slog.LevelWarn, "VRRP advertisement not sent", "error", err)
 		}
-		r.poke(r.look) // the interface may be another one
+		r.poke(r.recheck) // the interface may be another one
 	}
 	r.stat.SendError = err
 	if sent == 0 && err != nil {
 		return
 	}
-	r.said = said{at: now, priority: priority, ok: true}
+	r.lastSent = sentAdvert{at: now, priority: priority, ok: true}
 	if r.m.State() == vrrpcompat.Master && priority != vrrpcompat.PriorityLeaving {
 		r.stat.Until = now + time.Duration(r.machine.DownTimerAdverts)*r.machine.Interval
 		r.sink.Renew(r.stat.Until)
 	}
 }
 
-// maxBatch bounds how much is looked at before the timer has its turn. It is more
-// than the socket's queue holds, so that all that waited is looked at.
+// maxBatch limits the packets handled before the timer runs. It exceeds the socket's queue, so all
+// waiting packets are handled.
 const maxBatch = 1024
 
-// receiveAll takes all that has arrived. What follows from it is done when all of it
-// has been seen, and once: after a pause of this process a hundred advertisements
-// may wait, of which the last is from a better master, and none but the last is
-// worth an answer. Only the loss of the mastership does not wait.
+// receiveAll handles all waiting packets and then performs the resulting actions once. After a
+// pause of this process a hundred advertisements may be waiting, and only the last needs an answer.
+// Only the loss of mastership is applied immediately.
 func (r *Router) receiveAll() {
 	var pending []vrrpcompat.Action
 	for range maxBatch {
@@ -104,7 +102,7 @@ func (r *Router) receiveAll() {
 		}
 		d, ok, err := r.conn.next()
 		if err != nil {
-			r.poke(r.look)
+			r.poke(r.recheck)
 		}
 		if err != nil || !ok {
 			break
@@ -122,8 +120,8 @@ func (r *Router) receiveAll() {
 	r.apply(pending)
 }
 
-// lose does what must not wait, and returns all actions: what came before the loss
-// is known by it. Telling the Sink twice is harmless, but not needed.
+// lose applies a loss of mastership at once. It returns all actions, so that coalesce can discard
+// those from before the loss.
 func (r *Router) lose(actions []vrrpcompat.Action) []vrrpcompat.Action {
 	for _, a := range actions {
 		if a, ok := a.(vrrpcompat.BecomeBackup); ok {
@@ -133,9 +131,8 @@ func (r *Router) lose(actions []vrrpcompat.Action) []vrrpcompat.Action {
 	return actions
 }
 
-// coalesce adds to the actions that are still to be done those that come next. What
-// a master wanted before it lost is not done, and nothing is done twice. The loss
-// itself has been done.
+// coalesce appends next to the pending actions, without duplicates. A loss of mastership discards
+// the earlier actions; lose has already applied the loss itself.
 func coalesce(pending, next []vrrpcompat.Action) []vrrpcompat.Action {
 	isLoss := func(a vrrpcompat.Action) bool { _, ok := a.(vrrpcompat.BecomeBackup); return ok }
 	if slices.ContainsFunc(next, isLoss) {
@@ -149,7 +146,7 @@ func coalesce(pending, next []vrrpcompat.Action) []vrrpcompat.Action {
 	return pending
 }
 
-// An outlook is what a router thinks of the others, as far as a change of it is worth telling.
+// An outlook is the part of a router's view of its peers whose changes Changed signals.
 type outlook struct {
 	master  Speaker
 	willing bool
@@ -160,8 +157,8 @@ func (r *Router) outlook() outlook {
 	return outlook{Speaker{Addr: addr, Priority: priority, Interval: interval}, r.m.Willing(boottime.Now())}
 }
 
-// check counts a packet and notes what is wrong with it; ok tells whether it is for
-// the machine.
+// check validates and counts a packet, and records any problem. ok is true if the machine should
+// receive it.
 func (r *Router) check(now time.Duration, d vrrpcompat.Datagram) (a vrrpcompat.Advertisement, ok bool) {
 	a, drop := r.expect.Check(d)
 	if drop == vrrpcompat.DropNone && a.Sequence != 0 {
@@ -171,7 +168,7 @@ func (r *Router) check(now time.Duration, d vrrpcompat.Datagram) (a vrrpcompat.A
 		r.counters.Count(drop)
 		switch drop {
 		case vrrpcompat.DropAddressOwner:
-			return a, false // it is as it should be
+			return a, false // expected, so not worth a note
 		case vrrpcompat.DropOwn:
 			r.note(now, Note{Reason: r.own(now, d), Sender: d.Source, Dropped: true})
 		default:
@@ -190,11 +187,11 @@ func (r *Router) check(now time.Duration, d vrrpcompat.Datagram) (a vrrpcompat.A
 // loopTime is how long an advertisement may take to come back.
 const loopTime = 20 * time.Millisecond
 
-// own tells our own advertisement, which a network may bring back at once, from that
-// of another router with our address. One that advertises in the same moment with
-// the same priority is told apart only when the clocks have drifted.
+// own distinguishes our own advertisement, looped back by the network, from that of another router
+// with our address. If that router advertises at the same moment with the same priority, it is
+// detected only once the clocks have drifted.
 func (r *Router) own(now time.Duration, d vrrpcompat.Datagram) string {
-	if r.said.ok && now-r.said.at < loopTime && len(d.Payload) > 2 && d.Payload[2] == r.said.priority {
+	if r.lastSent.ok && now-r.lastSent.at < loopTime && len(d.Payload) > 2 && d.Payload[2] == r.lastSent.priority {
 		return ReasonLooped
 	}
 	return ReasonSameAddress
@@ -204,6 +201,6 @@ func (r *Router) note(now time.Duration, n Note) {
 	if !r.notes.add(now, n) {
 		return
 	}
-	r.say(slog.LevelWarn, "odd VRRP packet", "reason", n.Reason, "sender", n.Sender.String(), "detail", n.Detail, "dropped", n.Dropped)
+	r.say(slog.LevelWarn, "unexpected VRRP packet", "reason", n.Reason, "sender", n.Sender.String(), "detail", n.Detail, "dropped", n.Dropped)
 	r.notify()
 }

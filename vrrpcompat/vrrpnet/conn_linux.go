@@ -15,13 +15,12 @@ import (
 	"github.com/raftvip/raftvip/vrrpcompat"
 )
 
-// A Conn sends and receives the advertisements of one virtual router on one
-// interface. It is bound to the interface and the source address that were there
-// when it was opened; [Conn.Check] tells when they are not any more. Its methods
-// may be called from several goroutines.
+// A Conn sends and receives the advertisements of one virtual router on one interface. It is bound
+// to the interface and source address that it was opened with; [Conn.Check] reports when those
+// change. It is safe for concurrent use.
 type Conn struct {
 	opts  Options
-	at    place
+	at    binding
 	in    *socket
 	out   *socket
 	vmac  *vmac.Interface // nil without
@@ -34,10 +33,11 @@ type Conn struct {
 	err     error
 }
 
-// Open opens the sockets, after making the virtual MAC interface if there is to be
-// one. The error wraps [ErrNoInterface] or [ErrNoSource] while the interface cannot
-// be used, which may end, and [vmac.ErrTaken] where a virtual MAC cannot be ours.
-// It needs CAP_NET_RAW, and CAP_NET_ADMIN for a virtual MAC.
+// Open creates the virtual MAC interface, if one is configured, and opens the sockets. It needs
+// CAP_NET_RAW, and CAP_NET_ADMIN for a virtual MAC.
+//
+// The error wraps [ErrNoInterface] or [ErrNoSource] if the interface is unusable for now, and
+// [vmac.ErrTaken] if the virtual MAC interface belongs to other software.
 func Open(o Options) (*Conn, error) {
 	o, err := o.ready()
 	if err != nil {
@@ -50,9 +50,9 @@ func Open(o Options) (*Conn, error) {
 	return c, err
 }
 
-// open is Open with a virtual MAC that an earlier Conn had: it is kept if it is
-// still right, with the addresses on it, and closed if not. After an error it is
-// returned, if it is still there.
+// open is Open with the virtual MAC interface of an earlier Conn. It reuses that interface, with
+// its addresses, if it is still correct, and otherwise closes it. It returns the interface even
+// after an error, if it still exists.
 func open(o Options, kept *vmac.Interface) (*Conn, *vmac.Interface, error) {
 	at, err := o.locate()
 	if err != nil {
@@ -99,9 +99,8 @@ func (c *Conn) openSockets() error {
 	if !c.opts.unicast() {
 		group = c.opts.Group
 		if c.vmac != nil {
-			// A frame from the virtual MAC, which is how another router speaks, is given
-			// by the kernel to our interface with the same MAC and not to the base; one
-			// from any other MAC is given to both.
+			// The kernel delivers a frame from the virtual MAC, as another master sends it, only to
+			// our interface with the same MAC and not to the base. Other frames reach both.
 			in = link{c.vmac.Index(), c.vmac.Name()}
 		}
 	}
@@ -126,8 +125,8 @@ func (c *Conn) closeSockets() {
 	}
 }
 
-// Close ends a Receive that waits, closes the sockets and removes the virtual MAC
-// interface, with any address that is still on it.
+// Close interrupts a waiting Receive, closes the sockets, and removes the virtual MAC interface
+// with any addresses on it.
 func (c *Conn) Close() error {
 	c.closing.Do(func() {
 		c.closeSockets()
@@ -141,12 +140,11 @@ func (c *Conn) Close() error {
 // Source returns the address that advertisements are sent from.
 func (c *Conn) Source() netip.Addr { return c.at.source }
 
-// Interface returns the name of the interface that the virtual router is on, below
-// a virtual MAC.
+// Interface returns the name of the virtual router's interface. With a virtual MAC, that is the
+// parent interface.
 func (c *Conn) Interface() string { return c.at.base.Attrs().Name }
 
-// VMAC returns the name of the virtual MAC's interface, where the virtual addresses
-// belong, or "" without one.
+// VMAC returns the name of the virtual MAC interface, on which the virtual addresses belong, or "".
 func (c *Conn) VMAC() string {
 	if c.vmac == nil {
 		return ""
@@ -154,8 +152,8 @@ func (c *Conn) VMAC() string {
 	return c.vmac.Name()
 }
 
-// Destinations returns where advertisements are sent to: the group, or the peers
-// other than this router.
+// Destinations returns the addresses that advertisements are sent to: the multicast group, or the
+// peers other than this router.
 func (c *Conn) Destinations() []netip.Addr {
 	if c.opts.unicast() {
 		return slices.Clone(c.peers)
@@ -163,15 +161,15 @@ func (c *Conn) Destinations() []netip.Addr {
 	return []netip.Addr{c.opts.Group}
 }
 
-// Send sends the advertisement, signed if h says so, to the group or to every peer. It does not wait: the
-// error wraps [ErrQueueFull] where there was no room. What could be sent is sent in
-// any case; sent is the number of destinations.
+// Send sends the advertisement, signed according to h, to every destination, and returns how many
+// sends succeeded. A failed destination does not stop the others. Send never waits; the error wraps
+// [ErrQueueFull] if the send queue was full.
 func (c *Conn) Send(a vrrpcompat.Advertisement, sum vrrpcompat.Checksum, h vrrpcompat.HMAC) (sent int, err error) {
 	var errs []error
 	for _, dst := range c.Destinations() {
 		payload, err := a.Append(nil, c.at.source, dst, sum)
 		if err != nil {
-			return sent, err // it has no encoding, for any destination
+			return sent, err // encoding would fail for every destination
 		}
 		payload = h.Seal(payload, c.at.source, dst, a.Sequence)
 		if err := c.sendTo(payload, dst); err != nil {
@@ -190,11 +188,10 @@ func (c *Conn) sendTo(payload []byte, dst netip.Addr) error {
 	return nil
 }
 
-// Receive waits for the next packet of this virtual router on this interface. The
-// payload is the caller's. What was sent to another address than Destinations is
-// returned as well: it is for the checks to refuse and to name it. The error is
-// that of ctx, or wraps net.ErrClosed after Close. Only one Receive waits at a
-// time.
+// Receive waits for the next packet of this virtual router on this interface. The caller owns the
+// payload. Packets to an unexpected destination are returned too, so that the caller's checks can
+// reject and report them. The error is that of ctx, or wraps net.ErrClosed after Close. Only one
+// Receive may wait at a time.
 func (c *Conn) Receive(ctx context.Context) (vrrpcompat.Datagram, error) {
 	for {
 		if err := c.wait(ctx); err != nil {
@@ -237,21 +234,19 @@ func (c *Conn) next() (d vrrpcompat.Datagram, ok bool, err error) {
 	}
 }
 
-// Check asks the kernel whether the interface and the source address are still
-// those that the Conn was opened with. If not, it has to be closed, and another to
-// be opened. The error wraps [ErrNoInterface] or [ErrNoSource] if there is nothing
-// to open it on now, and [ErrMoved] if there is.
+// Check asks the kernel whether the interface and source address are still those that the Conn was
+// opened with. If not, close the Conn and open a new one. The error wraps [ErrMoved] if that is
+// possible now, and otherwise [ErrNoInterface] or [ErrNoSource].
 func (c *Conn) Check() error { return c.check(c.opts) }
 
-// check is Check with other options than the Conn was opened with: it has to be opened anew
-// where these are another way to speak.
+// check is Check against new options. The Conn must also be reopened if they need other sockets.
 func (c *Conn) check(o Options) error {
 	at, err := o.locate()
 	if err != nil {
 		return err
 	}
 	if !o.speaksAs(c.opts) {
-		return fmt.Errorf("%w: it speaks in another way", ErrMoved)
+		return fmt.Errorf("%w: the multicast group, TTL or peers were reconfigured", ErrMoved)
 	}
 	if !at.same(c.at) {
 		return fmt.Errorf("%w: was %v on %s, is %v on %s", ErrMoved, c.at.source, c.Interface(), at.source, at.base.Attrs().Name)
@@ -262,6 +257,5 @@ func (c *Conn) check(o Options) error {
 	return nil
 }
 
-// ErrMoved says that a router's interface or source address is another one than
-// before.
+// ErrMoved means that a router's interface or source address has changed.
 var ErrMoved = errors.New("interface or source address changed")

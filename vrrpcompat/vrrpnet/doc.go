@@ -1,5 +1,5 @@
-// Package vrrpnet owns the sockets of VRRP on Linux and runs a virtual router over
-// them: package vrrpcompat decides, this one listens, waits and sends.
+// Package vrrpnet runs a VRRP virtual router on Linux. Package vrrpcompat makes the decisions, and
+// this package provides the sockets and timers.
 //
 //   - [Conn] sends and receives advertisements of one virtual router: IP protocol
 //     112, by multicast or to unicast peers, over IPv4 or IPv6.
@@ -7,7 +7,7 @@
 //     advertisements leave from the virtual router's MAC address (RFC 9568
 //     section 7.3). The virtual addresses belong on it; nothing here adds one.
 //   - [Router] runs a [vrrpcompat.Machine] over a Conn, opens it again when the
-//     interface comes back, and keeps what an operator wants to know.
+//     interface comes back, and reports its status.
 //
-// All of it works in the network namespace of the process.
+// Everything works in the network namespace of the process.
 package vrrpnet

@@ -10,44 +10,43 @@ import (
 	"github.com/raftvip/raftvip/vrrpcompat"
 )
 
-// A Note is something wrong, or at least odd, with what another router sends.
+// A Note records a problem with the packets of one sender.
 type Note struct {
 	// Reason is the name of a vrrpcompat.Drop or vrrpcompat.Mismatch, or one of
 	// ReasonLooped and ReasonSameAddress instead of "own".
 	Reason string
-	// Sender is the address that it came from. Anyone on the network can write any
-	// address there.
+	// Sender is the packets' source address. It can be forged by any host on the network.
 	Sender netip.Addr
-	// Detail says what was received, where that helps; it never has a password.
+	// Detail describes the offending field, if that helps. It never contains a password.
 	Detail string
-	// Dropped: the packets had no effect. Otherwise they were accepted all the same.
+	// Dropped is true if the packets were ignored, and false if they were accepted anyway.
 	Dropped bool
-	// Count is how often it was seen, First and Last when, by CLOCK_BOOTTIME.
+	// Count is the number of packets. First and Last are their times on CLOCK_BOOTTIME.
 	Count       uint64
 	First, Last time.Duration
 }
 
-// Reasons of a Note instead of vrrpcompat.DropOwn.
+// Reasons that a Note uses in place of vrrpcompat.DropOwn.
 const (
-	// ReasonLooped: the network brought our own advertisement back.
+	// ReasonLooped means that the network returned this router's own advertisement.
 	ReasonLooped = "looped_back"
-	// ReasonSameAddress: another router advertises from our own address. Over IPv4 the
-	// kernel drops such packets as it does all from an address of its own, unless they
-	// come to a virtual MAC.
+	// ReasonSameAddress means that another router advertises from this router's address. Over IPv4
+	// the kernel drops packets from its own addresses, unless they arrive on a virtual MAC
+	// interface.
 	ReasonSameAddress = "same_address"
 )
 
-// maxNotes bounds what forged senders can make us remember.
+// maxNotes limits the memory that forged senders can use.
 const maxNotes = 16
 
-// noteAgain is the silence after which a note is worth another line in the log.
+// noteAgain is the silence after which a note is logged again.
 const noteAgain = 10 * time.Minute
 
 // notes are the latest notes, one for each reason and sender.
 type notes []Note
 
-// add counts n, and tells whether it is new or was not seen for long. When there is
-// no room for a new one, the one that was not seen for longest is forgotten.
+// add counts n, and reports whether it is new or has not been seen for noteAgain. If the list is
+// full, it replaces the note seen least recently.
 func (all *notes) add(now time.Duration, n Note) (fresh bool) {
 	at := slices.IndexFunc(*all, func(x Note) bool {
 		return x.Reason == n.Reason && x.Sender == n.Sender && x.Dropped == n.Dropped

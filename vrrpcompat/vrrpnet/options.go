@@ -16,54 +16,53 @@ import (
 // sends them: precedence "internetwork control".
 const trafficClass = 0xc0
 
-// Options say where and how a virtual router speaks.
+// Options say where and how a virtual router sends and receives advertisements.
 type Options struct {
-	// Interface is where advertisements leave and arrive. It may be empty for a
-	// unicast router with a Source: then it is the interface that has this address.
+	// Interface is the interface for advertisements. It may be empty for a unicast router with a
+	// Source, and is then the interface that has that address.
 	Interface string
-	// VRF is the VRF that the interface with Source is in, or "" for any.
+	// VRF is the VRF in which to look for Source, or "" for any.
 	VRF string
-	// IPv6 makes it a router for IPv6 addresses.
+	// IPv6 selects the address family.
 	IPv6 bool
 	// VRID is the virtual router's number, 1 to 255.
 	VRID uint8
 	// Group is the multicast address; default vrrpcompat.Group4 or Group6.
 	Group netip.Addr
-	// Source is the address to send from, which the machine must have
-	// (mcast_src_ip, unicast_src_ip). Default: for IPv4 the interface's primary
-	// address; for IPv6 its link-local address, or towards peers that are not
-	// link-local its first global address if it has one.
+	// Source is the address to send from (mcast_src_ip, unicast_src_ip). The machine must have it.
+	// The default for IPv4 is the interface's primary address. The default for IPv6 is its
+	// link-local address, or its first global address if a peer is not link-local.
 	Source netip.Addr
 	// Virtual are the virtual addresses, which are never chosen as Source.
 	Virtual []netip.Addr
-	// IsVirtual reports whether an address is a virtual one of another router here,
-	// which is not a source either; nil for none.
+	// IsVirtual, if not nil, reports whether an address belongs to another virtual router on this
+	// machine. Such an address is never the source either.
 	IsVirtual func(netip.Addr) bool `json:"-"`
-	// Peers, if there are any, are sent to instead of the group.
+	// Peers, if any, receive advertisements by unicast instead of the multicast group.
 	Peers []netip.Addr
-	// TTL is the TTL or hop limit towards peers, 1 to 255; 0 means 255, and [SystemTTL]
-	// what the kernel gives other packets.
+	// TTL is the TTL or hop limit for unicast, 1 to 255. 0 means 255, and [SystemTTL] the kernel's
+	// default.
 	TTL int
-	// VMAC, if not nil, asks for an interface with the virtual router's MAC address.
+	// VMAC, if not nil, creates an interface with the virtual router's MAC address.
 	VMAC *VMAC
-	// IgnoreCarrier has an interface count as usable without a carrier and while
-	// it is switched off (dont_track_primary).
+	// IgnoreCarrier treats the interface as usable even if it is down or has no carrier
+	// (dont_track_primary).
 	IgnoreCarrier bool
 }
 
-// SystemTTL is the TTL of packets for which nobody has chosen one (ip(7), IP_TTL).
+// SystemTTL selects the kernel's default TTL (IP_TTL in ip(7)).
 const SystemTTL = -1
 
-// VMAC describes the interface with the virtual router's MAC address: a macvlan on
-// Options.Interface that exchanges nothing with its siblings (private mode).
+// VMAC describes the interface with the virtual router's MAC address. It is a macvlan in private
+// mode on Options.Interface.
 type VMAC struct {
-	// Name of the interface; default as keepalived: PREFIX.VRID, or what comes next
-	// when that name is taken. Prefix is vmac.DefaultPrefix if it is empty.
+	// Name is the interface name. As in keepalived, the default is PREFIX.VRID, or the next free
+	// name. An empty Prefix means keepalived's default prefix.
 	Name, Prefix string
 	// Address is the MAC address; default the virtual router's (RFC 9568, 7.3).
 	Address net.HardwareAddr
-	// TransmitBase sends from the base interface and its own MAC address
-	// (vmac_xmit_base). Advertisements to unicast peers always are.
+	// TransmitBase sends from the base interface and its MAC address (vmac_xmit_base). Unicast
+	// advertisements are always sent that way.
 	TransmitBase bool
 }
 
@@ -147,8 +146,8 @@ func (o Options) speaksAs(p Options) bool {
 // unicast tells whether there are peers, so that the group is not used.
 func (o Options) unicast() bool { return len(o.Peers) > 0 }
 
-// transmitsVMAC tells whether advertisements leave from the virtual MAC. To a peer
-// they never do: it would learn this machine's own address at the virtual MAC.
+// transmitsVMAC reports whether advertisements are sent from the virtual MAC. Unicast ones never
+// are, because the peer would map this machine's own address to the virtual MAC.
 func (o Options) transmitsVMAC() bool {
 	return o.VMAC != nil && !o.VMAC.TransmitBase && !o.unicast()
 }

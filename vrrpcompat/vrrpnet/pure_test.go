@@ -187,12 +187,12 @@ func TestVRF(t *testing.T) {
 }
 
 func TestSamePlace(t *testing.T) {
-	at := func(index int, name, source string) place {
-		return place{base: &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: index, Name: name}}, source: ip(source)}
+	at := func(index int, name, source string) binding {
+		return binding{base: &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: index, Name: name}}, source: ip(source)}
 	}
 	p := at(2, "eth0", "10.0.0.1")
 	for _, x := range []struct {
-		q    place
+		q    binding
 		want bool
 	}{
 		{at(2, "eth0", "10.0.0.1"), true},
@@ -452,15 +452,15 @@ func TestOwnOrSameAddress(t *testing.T) {
 	d := vrrpcompat.Datagram{Payload: []byte{0x31, 51, 100}}
 	for _, x := range []struct {
 		name string
-		said said
+		said sentAdvert
 		want string
 	}{
-		{"never spoke", said{}, ReasonSameAddress},
-		{"just now", said{at: 9990 * time.Millisecond, priority: 100, ok: true}, ReasonLooped},
-		{"with another priority", said{at: 9990 * time.Millisecond, priority: 99, ok: true}, ReasonSameAddress},
-		{"some time ago", said{at: 9900 * time.Millisecond, priority: 100, ok: true}, ReasonSameAddress},
+		{"never spoke", sentAdvert{}, ReasonSameAddress},
+		{"just now", sentAdvert{at: 9990 * time.Millisecond, priority: 100, ok: true}, ReasonLooped},
+		{"with another priority", sentAdvert{at: 9990 * time.Millisecond, priority: 99, ok: true}, ReasonSameAddress},
+		{"some time ago", sentAdvert{at: 9900 * time.Millisecond, priority: 100, ok: true}, ReasonSameAddress},
 	} {
-		r.said = x.said
+		r.lastSent = x.said
 		if got := r.own(10*time.Second, d); got != x.want {
 			t.Errorf("%s: %s", x.name, got)
 		}

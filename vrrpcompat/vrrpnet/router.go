@@ -14,45 +14,40 @@ import (
 	"github.com/raftvip/raftvip/vrrpcompat"
 )
 
-// A Sink is told synchronously, by the goroutine that learnt of it, what the owner
-// of the addresses must not learn late. Its methods must not block, and must not
-// call the Router.
+// A Sink receives the events that the owner of the addresses must not learn late. The Router calls
+// it synchronously. Its methods must not block and must not call the Router.
 type Sink interface {
-	// Renew says that an advertisement was sent: no router that heard it and has the
-	// same timing takes over before until, by CLOCK_BOOTTIME, unless it is a better
-	// one. An owner that is silent from then on, whatever became of this process,
-	// does not answer beside its successor. It may be called while the owner does not
-	// know yet that this router is master.
+	// Renew reports that an advertisement was sent. A router with the same timing that received it
+	// does not take over before until, on CLOCK_BOOTTIME, unless it has a better priority. An owner
+	// that goes silent at that time, whatever happens to this process, never answers together with
+	// its successor. Renew may be called before the owner knows that this router is master.
 	Renew(until time.Duration)
-	// Backup says that this router is not master (any more), also when it was not
-	// before. It returns when nothing answers. The other routers are told only after
-	// that.
+	// Backup reports that this router is not master, even if it was not master before. It must
+	// return only when the addresses no longer answer. The other routers are informed after that.
 	Backup(reason string)
 }
 
-// Config describes a Router. What several parts of it need is given once: the
-// version, the interval and the priority in Machine; VRID, family and group in
-// Options; addresses, authentication, form of the checksum and peers in Expect.
-// Source addresses are those of the socket.
+// Config configures a Router. Settings that several parts need are read from one place: version,
+// interval and priority from Machine; VRID, family and multicast group from Options; addresses,
+// authentication, checksum form and peers from Expect. The source address is that of the socket.
 type Config struct {
 	Options Options
 	Machine vrrpcompat.MachineConfig
 	Expect  vrrpcompat.Expect
-	Sink    Sink         // nil: nobody
-	Log     *slog.Logger // nil: nowhere
+	Sink    Sink         // may be nil
+	Log     *slog.Logger // may be nil
 }
 
-// A Router runs one virtual router: a [vrrpcompat.Machine] over a [Conn]. It
-// starts in Initialize and leaves it while it has a socket. Its methods may be
-// called from several goroutines, before and during Run; none of them waits for
-// the network.
+// A Router runs one virtual router: a [vrrpcompat.Machine] over a [Conn]. It is in state Initialize
+// whenever it has no socket. It is safe for concurrent use, before and during Run, and no method
+// other than Run waits for the network.
 type Router struct {
 	opts    Options
 	machine vrrpcompat.MachineConfig // as configured
 	sink    Sink
 	log     *slog.Logger
 	wake    chan struct{} // cap 1: the deadline may have changed
-	look    chan struct{} // cap 1: the interface may have changed
+	recheck chan struct{} // cap 1: the interface may have changed
 
 	mu       sync.Mutex
 	m        *vrrpcompat.Machine
@@ -65,20 +60,20 @@ type Router struct {
 	counters vrrpcompat.Counters
 	notes    notes
 	lines    []line
-	said     said
+	lastSent sentAdvert
 	sequence vrrpcompat.Sequence
 	stat     Status // State, Since, Reason and counts; see Status()
 }
 
-// said is the last advertisement that we sent.
-type said struct {
+// sentAdvert is the last advertisement that the router sent.
+type sentAdvert struct {
 	at       time.Duration
 	priority uint8
 	ok       bool
 }
 
-// NewRouter returns a router that does nothing until Run. The error lists all that
-// is wrong with the configuration.
+// NewRouter returns a router that does nothing until Run. The error lists the problems of the
+// configuration.
 func NewRouter(c Config) (*Router, error) {
 	o, e, m := c.Options, c.Expect, c.Machine
 	o.Peers = nil
@@ -110,12 +105,12 @@ func NewRouter(c Config) (*Router, error) {
 	}
 	r := &Router{
 		opts: o, machine: m, expect: e, sink: c.Sink, log: c.Log,
-		wake: make(chan struct{}, 1), look: make(chan struct{}, 1),
+		wake: make(chan struct{}, 1), recheck: make(chan struct{}, 1),
 		m: vrrpcompat.NewMachine(m), changed: make(chan struct{}),
 		down: errors.New("not started"),
 	}
 	if r.sink == nil {
-		r.sink = deaf{}
+		r.sink = noSink{}
 	}
 	if r.log == nil {
 		r.log = slog.New(slog.DiscardHandler)
@@ -125,17 +120,16 @@ func NewRouter(c Config) (*Router, error) {
 	return r, nil
 }
 
-// deaf is the Sink of nobody.
-type deaf struct{}
+// noSink is the Sink that ignores all events.
+type noSink struct{}
 
-func (deaf) Renew(time.Duration) {}
-func (deaf) Backup(string)       {}
+func (noSink) Renew(time.Duration) {}
+func (noSink) Backup(string)       {}
 
-// validAddresses finds out by encoding it whether an advertisement can have what is
-// configured.
+// validAddresses checks that the configuration fits into an advertisement, by encoding one.
 func validAddresses(e vrrpcompat.Expect, ipv6 bool) error {
 	if vrrpcompat.ValidInterval(e.Version, e.Interval) != nil || e.VRID == 0 {
-		return nil // said already
+		return nil // already reported
 	}
 	any := netip.IPv4Unspecified()
 	if ipv6 {
@@ -155,16 +149,15 @@ func advertisement(e vrrpcompat.Expect, priority uint8) vrrpcompat.Advertisement
 	}
 }
 
-// Changed returns a channel that is closed at the next change of what Status
-// returns, other than counts and times. Take it before calling Status: then no
-// change is missed, however slow the reader is.
+// Changed returns a channel that is closed at the next change of Status, other than counts and
+// times. Call it before Status, so that no change is missed.
 func (r *Router) Changed() <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.changed
 }
 
-// Status returns the present state.
+// Status returns the current state.
 func (r *Router) Status() Status {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -194,9 +187,9 @@ func (r *Router) SetPriority(p uint8) {
 	})
 }
 
-// Reconfigure changes how the router speaks while it goes on as what it is: a master stays
-// master. The virtual router itself (VRID, family, interface, virtual MAC) and the Sink have to
-// be as they were. After an error nothing has changed.
+// Reconfigure changes the router's settings and keeps its state, so a master stays master. The
+// VRID, family, interface, virtual MAC and Sink must not change. After an error, nothing has
+// changed.
 func (r *Router) Reconfigure(c Config) error {
 	next, err := NewRouter(c)
 	if err != nil {
@@ -209,21 +202,21 @@ func (r *Router) Reconfigure(c Config) error {
 	if !r.closed {
 		r.apply(r.m.Reconfigure(boottime.Now(), next.machine))
 	}
-	r.poke(r.look) // other sockets may be needed
+	r.poke(r.recheck) // other sockets may be needed
 	r.poke(r.wake)
 	r.notify()
 	return nil
 }
 
-// SetFellows tells the addresses from which members of our own cluster advertise.
+// SetFellows sets the source addresses of the other cluster members.
 func (r *Router) SetFellows(addrs []netip.Addr) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.m.SetFellows(addrs)
 }
 
-// SetAddresses changes the virtual addresses that are advertised and expected. The
-// error says why they cannot be; then nothing changes.
+// SetAddresses changes the virtual addresses that are advertised and expected. After an error,
+// nothing has changed.
 func (r *Router) SetAddresses(addrs []netip.Addr) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -236,7 +229,7 @@ func (r *Router) SetAddresses(addrs []netip.Addr) error {
 		return err
 	}
 	r.expect = e
-	r.poke(r.look)
+	r.poke(r.recheck)
 	return nil
 }
 
@@ -249,22 +242,21 @@ func (r *Router) options() Options {
 	return o
 }
 
-// Entitle tells a hybrid router that Raft has made this node the owner; fellow that
-// the master heard last is known to be a member of our cluster. See
-// vrrpcompat.Machine.Entitle.
+// Entitle tells a hybrid router that Raft has made this node the owner. fellow is true if the last
+// master heard is known to be a cluster member. See [vrrpcompat.Machine.Entitle].
 func (r *Router) Entitle(fellow bool) {
 	r.step(func(now time.Duration) []vrrpcompat.Action {
 		if !r.m.Entitled() {
 			r.notify()
 		}
-		r.receiveAll() // who is master, as of now
+		r.receiveAll() // learn the current master first
 		return r.m.Entitle(now, fellow)
 	})
 }
 
-// Disentitle tells a hybrid router that this node is not the owner any more;
-// handedOver that a member of our cluster takes over now. When it returns the Sink
-// has been told and the last advertisement, if there has to be one, is sent.
+// Disentitle tells a hybrid router that this node is no longer the owner. handedOver is true if a
+// cluster member takes over. When it returns, the Sink has been called and any final advertisement
+// has been sent.
 func (r *Router) Disentitle(handedOver bool) {
 	r.step(func(now time.Duration) []vrrpcompat.Action {
 		if r.m.Entitled() {
@@ -274,8 +266,8 @@ func (r *Router) Disentitle(handedOver bool) {
 	})
 }
 
-// Shutdown leaves the election until Startup: a master says so with priority 0,
-// after the Sink has been told.
+// Shutdown leaves the election until Startup. A master calls the Sink and then advertises priority
+// 0.
 func (r *Router) Shutdown() {
 	r.step(func(now time.Duration) []vrrpcompat.Action {
 		r.off = true
@@ -328,7 +320,7 @@ func (r *Router) leave(now time.Duration, reason string) []vrrpcompat.Action {
 func (r *Router) poke(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
-	default: // it has not been seen yet, and will be
+	default: // a wake-up is already pending
 	}
 }
 
@@ -338,8 +330,7 @@ func (r *Router) notify() {
 	r.changed = make(chan struct{})
 }
 
-// A line is a line for the log, which is written without the lock: a log that is
-// slow to take it must not hold the router up.
+// A line is a log line that is written after unlocking, so that a slow log cannot delay the router.
 type line struct {
 	level slog.Level
 	text  string

@@ -18,31 +18,32 @@ const (
 	// retryOpen is how often a router without a socket tries to get one, besides
 	// whenever the kernel says that something has changed.
 	retryOpen = time.Second
-	// lookPause is the least time between two looks at the interface: a host that
-	// starts a hundred containers changes links all the time.
-	lookPause = 20 * time.Millisecond
+	// checkPause is the minimum time between two checks of the interface. A host that starts a
+	// hundred containers changes links all the time.
+	checkPause = 20 * time.Millisecond
 )
 
-// pauseAfter returns how long not to look after this error, even if something
-// changes. An attempt that came as far as changing something is what was notified.
+// pauseAfter returns how long to ignore link events after this error. A failed attempt that changed
+// something causes such events itself.
 func pauseAfter(err error) time.Duration {
 	if err == nil || errors.Is(err, ErrNoInterface) || errors.Is(err, ErrNoSource) {
-		return lookPause
+		return checkPause
 	}
 	return retryOpen
 }
 
-// Run runs the router until ctx ends, and returns when it is silent, its sockets are
-// closed and its virtual MAC interface is removed. A master then has told the Sink
-// first and the other routers, with priority 0, after that. An interface that cannot
-// be used is waited for. The error is about what could not be undone at the end. A
-// Router can be run once.
+// Run runs the router until ctx ends. It waits for the interface whenever that is unusable. A
+// Router can be run only once.
+//
+// At the end, a master calls the Sink and then advertises priority 0. Run returns when the sockets
+// are closed and the virtual MAC interface is removed. The error reports a failure of that
+// clean-up.
 func (r *Router) Run(ctx context.Context) error {
 	var tasks sync.WaitGroup
-	tasks.Go(func() { watch(ctx, func() { r.poke(r.look) }) })
-	tasks.Go(func() { r.beat(ctx) })
+	tasks.Go(func() { watch(ctx, func() { r.poke(r.recheck) }) })
+	tasks.Go(func() { r.runTimer(ctx) })
 	var kept *vmac.Interface
-	tasks.Go(func() { kept = r.mind(ctx, &tasks) })
+	tasks.Go(func() { kept = r.maintainConn(ctx, &tasks) })
 	<-ctx.Done()
 
 	r.mu.Lock()
@@ -64,16 +65,15 @@ func (r *Router) Run(ctx context.Context) error {
 	return nil
 }
 
-// beat calls the machine whenever its timer has run out.
+// runTimer calls the machine whenever its timer expires.
 //
-// A late timer is no proof that nobody spoke. The process may have been frozen, or
-// the machine suspended, and the kernel has kept what arrived meanwhile. So before
-// the timer counts, all of that is looked at, in one go under the lock that the
-// reader needs as well: a master that a better one has replaced becomes Backup
-// without another advertisement, and a Backup whose master did speak waits on. The
-// clock is CLOCK_BOOTTIME, which goes on in suspend. The runtime's timers do not,
-// but the first packet that arrives wakes the reader.
-func (r *Router) beat(ctx context.Context) {
+// An expired timer does not prove that no advertisement arrived. The process may have been frozen,
+// or the machine suspended, while the kernel queued packets. So all waiting packets are handled
+// first, under the lock that the reader also needs. A master that a better one has replaced then
+// becomes Backup without advertising again, and a Backup whose master did advertise keeps waiting.
+// The clock is CLOCK_BOOTTIME, which runs during suspend. The runtime's timers do not, but the
+// first packet wakes the reader.
+func (r *Router) runTimer(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -105,8 +105,8 @@ func (r *Router) beat(ctx context.Context) {
 // read receives from one Conn until it is closed.
 func (r *Router) read(ctx context.Context, c *Conn) {
 	for {
-		// It waits without taking anything: whoever has the lock takes all that there is,
-		// so that nothing has been taken and not been looked at when the timer runs out.
+		// Wait without reading. Packets are read only under the lock, so none is read but unhandled
+		// when the timer expires.
 		err := c.wait(ctx)
 		if ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 			return
@@ -118,7 +118,7 @@ func (r *Router) read(ctx context.Context, c *Conn) {
 		}
 		r.receiveAll()
 		if err != nil {
-			r.poke(r.look)
+			r.poke(r.recheck)
 		}
 		r.unlock()
 		r.poke(r.wake)
@@ -126,17 +126,16 @@ func (r *Router) read(ctx context.Context, c *Conn) {
 			select {
 			case <-ctx.Done():
 				return
-			case <-time.After(lookPause):
+			case <-time.After(checkPause):
 			}
 		}
 	}
 }
 
-// mind keeps the router supplied with a Conn for as long as the interface can be
-// used, and takes the machine to Initialize while there is none. It alone asks the
-// kernel, which may take its time, and holds the lock only for what comes of it. It
-// returns the virtual MAC that is left.
-func (r *Router) mind(ctx context.Context, tasks *sync.WaitGroup) (kept *vmac.Interface) {
+// maintainConn keeps a Conn open while the interface is usable, and takes the machine to Initialize
+// while it is not. Only this goroutine queries the kernel, which can be slow, and it holds the lock
+// only to apply the result. It returns the remaining virtual MAC interface.
+func (r *Router) maintainConn(ctx context.Context, tasks *sync.WaitGroup) (kept *vmac.Interface) {
 	var conn *Conn
 	for {
 		var err error
@@ -147,7 +146,7 @@ func (r *Router) mind(ctx context.Context, tasks *sync.WaitGroup) (kept *vmac.In
 				conn.closeSockets()
 				conn = nil
 			}
-			// Any other error is of the question, not of the interface: ask again.
+			// Any other error means that the query failed, so retry it.
 		}
 		if conn == nil && ctx.Err() == nil {
 			if conn, kept, err = open(r.options(), kept); err == nil {
@@ -168,7 +167,7 @@ func (r *Router) mind(ctx context.Context, tasks *sync.WaitGroup) (kept *vmac.In
 		case <-ctx.Done():
 			return kept
 		case <-retry:
-		case <-r.look:
+		case <-r.recheck:
 			select {
 			case <-ctx.Done():
 				return kept
@@ -188,12 +187,12 @@ func (r *Router) install(c *Conn) bool {
 	r.conn, r.down = c, nil
 	r.m.SetSource(c.Source())
 	r.expect.Source = c.Source()
-	r.said = said{}
+	r.lastSent = sentAdvert{}
 	r.say(slog.LevelInfo, "VRRP socket open", "interface", c.Interface(), "source", c.Source().String(), "destinations", fmt.Sprint(c.Destinations()))
 	r.notify()
 	if r.m.State() == vrrpcompat.Master {
-		// Only the source address has changed: the others are to know the new one before
-		// they miss the old.
+		// Only the source address has changed. Advertise it before the other routers miss the old
+		// one.
 		r.advertise(r.m.Priority())
 	}
 	r.apply(r.start(boottime.Now()))
@@ -214,7 +213,7 @@ func (r *Router) release(c *Conn, why error) {
 	}
 }
 
-// without notes that there is no Conn to be had.
+// without records that no Conn can be opened.
 func (r *Router) without(why error) {
 	r.mu.Lock()
 	defer r.unlock()

@@ -14,9 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrQueueFull says that an advertisement was not sent because the machine's send
-// queue was full. Waiting for room would hold the virtual router up, so the next
-// advertisement has to make up for it.
+// ErrQueueFull means that an advertisement was not sent because the send queue was full. Waiting
+// would delay the virtual router, so the next advertisement has to make up for it.
 var ErrQueueFull = errors.New("send queue full")
 
 // A socket is a raw socket of protocol 112 on one interface. It never blocks.

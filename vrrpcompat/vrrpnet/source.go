@@ -6,7 +6,7 @@ import (
 	"net/netip"
 )
 
-// ErrNoSource says that the interface has no address to send from (any more).
+// ErrNoSource means that the interface has no usable source address.
 var ErrNoSource = errors.New("no source address")
 
 // An address is what the kernel says of one of the machine's addresses.
@@ -59,7 +59,7 @@ func (o Options) source(all []address, index int) (address, error) {
 		}
 	}
 	if rank == 0 {
-		return address{}, fmt.Errorf("%w: the interface has none of its own", ErrNoSource)
+		return address{}, fmt.Errorf("%w: the interface has no usable address of its own", ErrNoSource)
 	}
 	return best, nil
 }

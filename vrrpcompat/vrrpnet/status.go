@@ -7,33 +7,32 @@ import (
 	"github.com/raftvip/raftvip/vrrpcompat"
 )
 
-// Status is what a Router does, at one instant. Its times are of CLOCK_BOOTTIME.
+// Status is a snapshot of a Router. Its times are on CLOCK_BOOTTIME.
 type Status struct {
-	// State and since when and why it is so.
+	// State is the current state. Since and Reason say when and why the router entered it.
 	State  vrrpcompat.State
 	Since  time.Duration
 	Reason string
-	// Master counts how often the router became master. A reader that sees another
-	// count than before has missed a change and, in between, the loss of the first.
+	// Masters counts how often the router became master. A reader that sees the count change
+	// between two Master states has missed a loss of mastership.
 	Masters uint64
 	// Until is the earliest time at which a router that heard our last advertisement
 	// may take over; see Sink.Renew. Zero while not master.
 	Until time.Duration
-	// Announcements counts how often the addresses have to be announced again while
-	// master, because another router claimed them.
+	// Announcements counts how often the master had to announce its addresses again because another
+	// router claimed them.
 	Announcements uint64
 
 	Priority uint8
 	Entitled bool
-	// Willing: the router is master, or a hybrid one that would be if it were entitled.
+	// Willing is true for a hybrid router that is master, or would be if it were entitled.
 	Willing bool
 	// Other is the other router that is master, if any is known.
 	Other *Speaker
-	// Duplicate is a member of our own cluster that advertises too while this node is
-	// entitled.
+	// Duplicate is a cluster member that also advertises while this node is entitled, or nil.
 	Duplicate *Duplicate
 
-	// Down says why there is no socket; nil if there is one.
+	// Down is the reason why there is no socket, or nil.
 	Down error
 	// Interface, VMAC (or ""), Source and Destinations are those of the socket.
 	Interface    string
@@ -41,14 +40,13 @@ type Status struct {
 	Source       netip.Addr
 	Destinations []netip.Addr
 
-	// Sent and NotSent count advertisements per destination, and QueueFull those of
-	// NotSent for which the machine's queue had no room. SendError is the last error,
-	// until one could be sent again.
+	// Sent and NotSent count advertisements per destination. QueueFull is the part of NotSent that
+	// found the send queue full. SendError is the error of the last send, or nil.
 	Sent, NotSent, QueueFull uint64
 	SendError                error
-	// Received is what became of what was received.
+	// Received counts the received packets by outcome.
 	Received vrrpcompat.Counters
-	// Notes are oddities of other routers' packets, at most 16, in no order.
+	// Notes are problems with other routers' packets: at most 16, in no particular order.
 	Notes []Note
 }
 
@@ -60,7 +58,7 @@ type Speaker struct {
 	HeardAt  time.Duration
 }
 
-// A Duplicate is a router that should be silent.
+// A Duplicate is a cluster member that advertises although it is not entitled.
 type Duplicate struct {
 	Addr  netip.Addr
 	Since time.Duration

@@ -1,5 +1,5 @@
-// Package guardtest is a guard for the tests of other packages: it records calls and
-// knows at any time whether an address would be answered.
+// Package guardtest provides a fake guard for tests. It records calls and reports whether a kernel
+// would answer for an address.
 package guardtest
 
 import (
@@ -11,11 +11,11 @@ import (
 	"time"
 )
 
-// A Call is one call of a method, in words: "arm 1 [10.0.0.1]", "disarm 1
-// [10.0.0.1]", "deadline 1 2s", "listen 1 0.0.0.0:61000".
+// A Call is one recorded method call, such as "arm 1 [10.0.0.1]", "disarm 1 [10.0.0.1]", "deadline
+// 1 2s" or "listen 1 0.0.0.0:61000".
 type Call string
 
-// A Fake is a guard without a kernel. The zero value is ready.
+// A Fake is an in-memory guard. The zero value is ready to use.
 type Fake struct {
 	mu        sync.Mutex
 	calls     []Call
@@ -24,7 +24,7 @@ type Fake struct {
 	fail      map[string]error
 }
 
-// Arm records the call.
+// Arm records the call and arms the addresses.
 func (f *Fake) Arm(group uint32, addrs []netip.Addr) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -44,7 +44,7 @@ func (f *Fake) Arm(group uint32, addrs []netip.Addr) error {
 	return nil
 }
 
-// Disarm records the call.
+// Disarm records the call and disarms the addresses.
 func (f *Fake) Disarm(group uint32, addrs []netip.Addr) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -61,7 +61,7 @@ func (f *Fake) Disarm(group uint32, addrs []netip.Addr) error {
 	return nil
 }
 
-// Move records the call.
+// Move records the call and moves the addresses to the other group.
 func (f *Fake) Move(from, to uint32, addrs []netip.Addr) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -78,7 +78,7 @@ func (f *Fake) Move(from, to uint32, addrs []netip.Addr) error {
 	return nil
 }
 
-// SetDeadline records the call.
+// SetDeadline records the call and stores the deadline.
 func (f *Fake) SetDeadline(group uint32, sinceBoot time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -89,16 +89,16 @@ func (f *Fake) SetDeadline(group uint32, sinceBoot time.Duration) {
 	f.deadlines[group] = sinceBoot
 }
 
-// Settle does nothing: what is stored is in force.
+// Settle does nothing, because a stored deadline applies at once.
 func (f *Fake) Settle(uint32) {}
 
-// Hold finds every interface guarded.
+// Hold reports every interface as guarded.
 func (f *Fake) Hold([]int) (map[int]error, func()) { return nil, func() {} }
 
-// Attached finds every interface guarded.
+// Attached reports every interface as guarded.
 func (f *Fake) Attached([]int) map[int]error { return nil }
 
-// Listen records the call and opens the port, which nothing silences.
+// Listen records the call and opens a real listener, which is never silenced.
 func (f *Fake) Listen(group uint32, at netip.AddrPort) (net.Listener, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -109,7 +109,7 @@ func (f *Fake) Listen(group uint32, at netip.AddrPort) (net.Listener, error) {
 	return net.Listen("tcp", at.String())
 }
 
-// TryListen finds out whether Listen would fail.
+// TryListen calls Listen and closes the listener again.
 func (f *Fake) TryListen(group uint32, at netip.AddrPort) error {
 	l, err := f.Listen(group, at)
 	if err != nil {
@@ -118,7 +118,8 @@ func (f *Fake) TryListen(group uint32, at netip.AddrPort) error {
 	return l.Close()
 }
 
-// Fail makes "arm", "disarm", "move" or "listen" return err from now on; nil ends it.
+// Fail makes the method "arm", "disarm", "move" or "listen" return err from now on. A nil err
+// restores it.
 func (f *Fake) Fail(method string, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -158,9 +159,8 @@ func (f *Fake) Deadline(group uint32) time.Duration {
 	return f.deadlines[group]
 }
 
-// Answers says whether a kernel with this guard would answer for an address that is
-// on an interface, at an instant of CLOCK_BOOTTIME: it is not armed, or the deadline
-// of its group is ahead.
+// Answers reports whether a kernel with this guard would answer for a configured address at the
+// instant now: the address is not armed, or its group's deadline is still ahead.
 func (f *Fake) Answers(a netip.Addr, now time.Duration) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

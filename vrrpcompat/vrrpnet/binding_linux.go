@@ -10,26 +10,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrNoInterface says that the interface does not exist or cannot be used now: it
-// is switched off or has no carrier. It may come back.
+// ErrNoInterface means that the interface does not exist, is down or has no carrier. The condition
+// may be temporary.
 var ErrNoInterface = errors.New("interface not usable")
 
-// A place is where in this machine a virtual router is: what a Conn was opened
-// with. When the kernel's answer differs, the Conn has to be opened again.
-type place struct {
+// A binding is the interface and source address that a Conn was opened with. If they change, the
+// Conn must be reopened.
+type binding struct {
 	base   netlink.Link // never nil
 	source netip.Addr
 }
 
 // same tells whether sockets opened at p are still right at q.
-func (p place) same(q place) bool {
+func (p binding) same(q binding) bool {
 	return p.base.Attrs().Index == q.base.Attrs().Index &&
 		p.base.Attrs().Name == q.base.Attrs().Name && p.source == q.source
 }
 
 // locate asks the kernel where a router with these options is now.
-func (o Options) locate() (place, error) {
-	var p place
+func (o Options) locate() (binding, error) {
+	var p binding
 	var index int
 	if o.Interface != "" {
 		link, err := netlink.LinkByName(o.Interface)
