@@ -11,8 +11,8 @@ import (
 
 	"github.com/raftvip/raftvip/internal/announce/driver"
 	"github.com/raftvip/raftvip/internal/announce/message"
-	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/testutil"
 )
@@ -44,7 +44,7 @@ func (f *fabric) Do(ctx context.Context, r message.Request) (message.Answer, err
 
 func (f *fabric) Lapsed(group string) { f.said <- "lapsed " + group }
 
-func (f *fabric) Run(ctx context.Context, c check.Command) check.Result {
+func (f *fabric) Run(ctx context.Context, c script.Command) script.Result {
 	defer c.Streams.In.Close()
 	defer c.Streams.Out.Close()
 	ctx, kill := context.WithCancel(ctx)
@@ -53,9 +53,9 @@ func (f *fabric) Run(ctx context.Context, c check.Command) check.Result {
 	f.kill = kill
 	f.mu.Unlock()
 	if err := driver.Serve(ctx, c.Streams.In, c.Streams.Out, f); err != nil {
-		return check.Result{Text: err.Error()}
+		return script.Result{Text: err.Error()}
 	}
-	return check.Result{Exited: true, Text: "succeeded"}
+	return script.Result{Exited: true, Text: "succeeded"}
 }
 
 // A site is a node beside it.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/raftvip/raftvip/internal/announce/message"
 	"github.com/raftvip/raftvip/internal/announce/probe"
-	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/script"
 )
 
 // A Driver carries out what is asked of an announcer, for all instances that name it.
@@ -79,8 +79,8 @@ func (a *Announcers) kindOf(file *config.Config, by config.Announcer, instance s
 		k.timeout = file.Raft.HookTimeout
 		k.settings = [2]any{by.Driver.Argv, file.Global}
 		k.open = func() Driver {
-			p := a.process(title(by), k.timeout, message.Settings{}, func() (check.Command, error) {
-				return check.Command{Argv: by.Driver.Argv, User: by.Driver.User, Group: by.Driver.Group, Global: file.Global}, nil
+			p := a.process(title(by), k.timeout, message.Settings{}, func() (script.Command, error) {
+				return script.Command{Argv: by.Driver.Argv, User: by.Driver.User, Group: by.Driver.Group, Policy: file.Global.ScriptPolicy()}, nil
 			})
 			p.maySingle = true
 			return p
@@ -94,15 +94,15 @@ func (a *Announcers) kindOf(file *config.Config, by config.Announcer, instance s
 func (a *Announcers) part(k kind, by config.Announcer, program string, s message.Settings) kind {
 	k.settings = s
 	k.open = func() Driver {
-		return a.process(title(by), k.timeout, s, func() (check.Command, error) {
+		return a.process(title(by), k.timeout, s, func() (script.Command, error) {
 			path, err := findProgram(program)
-			return check.Command{Argv: []string{path}, Own: true}, err
+			return script.Command{Argv: []string{path}, Own: true}, err
 		})
 	}
 	return k
 }
 
-func (a *Announcers) process(name string, timeout time.Duration, s message.Settings, command func() (check.Command, error)) *process {
+func (a *Announcers) process(name string, timeout time.Duration, s message.Settings, command func() (script.Command, error)) *process {
 	p := &process{
 		log: a.Log.With("announcer", name), runner: a.Runner, command: command, lease: a.leaseOf,
 		hello: message.Request{Do: message.Hello, Node: a.Node, Settings: &s, DeadlineMS: timeout.Milliseconds()},
@@ -120,12 +120,12 @@ func findProgram(name string) (string, error) {
 	own, err := os.Executable()
 	beside := filepath.Dir(own)
 	if err == nil {
-		if path, err := check.LookupCommand(filepath.Join(beside, name)); err == nil {
+		if path, err := script.LookupCommand(filepath.Join(beside, name)); err == nil {
 			return path, nil
 		}
 	}
 	for _, at := range []string{name, filepath.Join(libexec, name)} {
-		if path, err := check.LookupCommand(at); err == nil {
+		if path, err := script.LookupCommand(at); err == nil {
 			return path, nil
 		}
 	}

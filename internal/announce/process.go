@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/announce/message"
-	"github.com/raftvip/raftvip/internal/check"
+	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
@@ -28,9 +28,9 @@ const (
 	lastStart = time.Minute
 )
 
-// A Runner runs commands: a check.Runner.
+// A Runner runs commands: a script.Executor.
 type Runner interface {
-	Run(context.Context, check.Command) check.Result
+	Run(context.Context, script.Command) script.Result
 }
 
 // A process is a driver that runs beside the daemon. It is started when it is asked first, and
@@ -39,7 +39,7 @@ type Runner interface {
 type process struct {
 	log     *slog.Logger
 	runner  Runner
-	command func() (check.Command, error)
+	command func() (script.Command, error)
 	hello   message.Request
 	// lease is what this node is to a group now.
 	lease func(group string) level
@@ -206,7 +206,7 @@ func (p *process) start(single bool, r message.Request) (*session, error) {
 		c.Env = environment(r)
 	}
 	s := newSession(p, toDriver, fromDriver, single)
-	c.Streams = &check.Streams{In: in, Out: out, Err: &chatter{log: p.log}}
+	c.Streams = &script.Streams{In: in, Out: out, Err: &chatter{log: p.log}}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -228,7 +228,7 @@ func (p *process) start(single bool, r message.Request) (*session, error) {
 }
 
 // ended notes the end of a process.
-func (p *process) ended(s *session, r check.Result, ran time.Duration) {
+func (p *process) ended(s *session, r script.Result, ran time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.all, s)

@@ -9,25 +9,25 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/announce/message"
-	"github.com/raftvip/raftvip/internal/check"
+	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // command makes a driver of a shell script.
-func command(t *testing.T, script string) *process {
+func command(t *testing.T, text string) *process {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "driver.sh")
-	if err := os.WriteFile(path, []byte(script), 0o600); err != nil {
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	runner := check.NewRunner()
+	runner := script.NewExecutor()
 	ctx, stop := context.WithCancel(context.Background())
 	served := make(chan struct{})
 	go func() { defer close(served); runner.Serve(ctx) }()
 	p := &process{
 		log: testutil.Logger(t, "lb1"), runner: runner, maySingle: true,
-		command: func() (check.Command, error) { return check.Command{Argv: []string{"/bin/sh", path}, Own: true}, nil },
+		command: func() (script.Command, error) { return script.Command{Argv: []string{"/bin/sh", path}, Own: true}, nil },
 		hello:   message.Request{Do: message.Hello, Node: "lb1", DeadlineMS: 10_000},
 		lease:   func(string) level { return level{7, boottime.Now() + time.Minute} },
 		died:    func() {},
@@ -125,7 +125,7 @@ func TestProcessPauses(t *testing.T) {
 // A runs runner counts what it is asked to run.
 type runs int
 
-func (r *runs) Run(context.Context, check.Command) check.Result { *r++; return check.Result{} }
+func (r *runs) Run(context.Context, script.Command) script.Result { *r++; return script.Result{} }
 
 // What waits for its turn when the level changes is not asked any more: no command is started for it.
 func TestProcessIsNotAskedLate(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/announce/message"
-	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/display"
+	"github.com/raftvip/raftvip/internal/script"
 )
 
 // A session is one run of a driver's command, from its start to its end.
@@ -48,7 +48,7 @@ func newSession(p *process, in, out *os.File, single bool) *session {
 }
 
 // run runs the command until it ends.
-func (s *session) run(c check.Command) {
+func (s *session) run(c script.Command) {
 	ctx, kill := context.WithCancel(context.Background())
 	defer kill()
 	s.mu.Lock()
@@ -82,7 +82,7 @@ func (s *session) run(c check.Command) {
 }
 
 // why says why the driver is gone.
-func (s *session) why(r check.Result) error {
+func (s *session) why(r script.Result) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {

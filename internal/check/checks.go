@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/script"
 )
 
 // resubscribeDelay is the pause before a failed LinkSource is watched again.
@@ -158,15 +159,15 @@ func (k *Checks) Reload(c *config.Config) {
 func (k *Checks) Run(ctx context.Context) error {
 	r := k.runner
 	if r == nil {
-		real := newExecRunner()
+		real := script.NewExecutor()
 		forking, stop := context.WithCancel(context.WithoutCancel(ctx))
 		ended := make(chan struct{})
-		go func() { defer close(ended); real.run(forking) }()
+		go func() { defer close(ended); real.Serve(forking) }()
 		defer func() {
 			stop() // after the workers have ended their scripts
 			select {
 			case <-ended:
-			case <-time.After(giveUp): // it hangs executing something
+			case <-time.After(script.KillTimeout): // it hangs executing something
 			}
 		}()
 		r = real
@@ -202,7 +203,7 @@ func (k *Checks) Run(ctx context.Context) error {
 			}
 		}
 		for name, s := range used {
-			cmd := command{script: s, global: cfg.Global}
+			cmd := command{script: s, policy: cfg.Global.ScriptPolicy()}
 			if w, exists := workers[name]; exists {
 				w.update(cmd)
 				continue

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/testutil"
 )
 
@@ -26,13 +27,13 @@ func TestSchedule(t *testing.T) {
 		b.end()
 	})
 	sim(t, "the interval counts from the tick, not from the end", func(t *testing.T) {
-		b := newBench(t, always(fakeRun{takes: 700 * ms, out: succeeded()}), chk("a", 0))
+		b := newBench(t, always(fakeRun{takes: 700 * ms, out: script.Succeeded()}), chk("a", 0))
 		b.at(3500 * ms)
 		b.wantStarts("a", "0s 1s 2s 3s")
 		b.end()
 	})
 	sim(t, "a tick is skipped while the last run is there, and said once", func(t *testing.T) {
-		b := newBench(t, always(fakeRun{takes: 1500 * ms, out: succeeded()}), chk("a", 0, within(5*time.Second)))
+		b := newBench(t, always(fakeRun{takes: 1500 * ms, out: script.Succeeded()}), chk("a", 0, within(5*time.Second)))
 		b.at(7500 * ms)
 		b.wantStarts("a", "0s 2s 4s 6s")
 		b.wantLog(1, "VRRP_Script(a) is still running")
@@ -66,7 +67,7 @@ func TestSchedule(t *testing.T) {
 // TestResults: what results do to the report, with the log lines.
 func TestResults(t *testing.T) {
 	sim(t, "not ready until the first result", func(t *testing.T) {
-		b := newBench(t, always(fakeRun{takes: 300 * ms, out: succeeded()}), chk("a", 6), chk("b", 0))
+		b := newBench(t, always(fakeRun{takes: 300 * ms, out: script.Succeeded()}), chk("a", 6), chk("b", 0))
 		b.at(299 * ms)
 		b.want("unready, 100 (a has no result yet)")
 		b.at(300 * ms)
@@ -112,7 +113,7 @@ func TestResults(t *testing.T) {
 		b.end()
 	})
 	sim(t, "the reason follows when the kind of failure changes", func(t *testing.T) {
-		b := newBench(t, inTurn(fail1, fakeRun{out: exited(2)}, fakeRun{out: signalled(9)}), chk("a", 0))
+		b := newBench(t, inTurn(fail1, fakeRun{out: script.Exited(2)}, fakeRun{out: script.Signalled(9)}), chk("a", 0))
 		b.at(1 * time.Second)
 		b.want("ready, 100, script a failed (exited with status 2)")
 		b.at(2 * time.Second)
@@ -171,8 +172,8 @@ func TestTimeout(t *testing.T) {
 	sim(t, "ending: scripts are ended first", func(t *testing.T) {
 		b := newBench(t, always(fakeRun{never: true, deaf: true}), chk("a", 0, within(time.Minute)))
 		b.at(time.Second)
-		if d := b.end(); d != killGrace {
-			t.Errorf("Run took %v to end, want %v", d, killGrace)
+		if d := b.end(); d != script.KillGrace {
+			t.Errorf("Run took %v to end, want %v", d, script.KillGrace)
 		}
 	})
 }
@@ -256,7 +257,7 @@ func TestReload(t *testing.T) {
 		b.end()
 	})
 	sim(t, "new and removed scripts", func(t *testing.T) {
-		b := newBench(t, always(fakeRun{takes: 10 * ms, out: exited(1)}), chk("a", -5), chk("b", -7))
+		b := newBench(t, always(fakeRun{takes: 10 * ms, out: script.Exited(1)}), chk("a", -5), chk("b", -7))
 		b.at(20 * ms)
 		b.want("ready, 88 = 100 - 5 a - 7 b")
 		b.Reload(testConfig(chk("b", -7), chk("c", -9)))
@@ -353,7 +354,7 @@ func TestStandstill(t *testing.T) {
 
 // TestStarved: the last result counts while a script cannot be run.
 func TestStarved(t *testing.T) {
-	short := fakeRun{out: outcome{starved: true, text: "cannot be run now: too many open files"}}
+	short := fakeRun{out: script.Outcome{Starved: true, Text: "cannot be run now: too many open files"}}
 	stale := func(b *bench) string {
 		for _, term := range b.Report().Instances[0].Terms {
 			if term.Kind == KindScript {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/script"
 )
 
 // A fakeRunner plays processes: each run takes its time and has its outcome as
@@ -29,7 +30,7 @@ type fakeRunner struct {
 // A fakeRun is one run: it ends after takes (0: at once) with out, or never.
 type fakeRun struct {
 	takes time.Duration
-	out   outcome
+	out   script.Outcome
 	never bool
 	// deaf: SIGTERM does nothing. immortal: SIGKILL neither.
 	deaf, immortal bool
@@ -37,7 +38,7 @@ type fakeRun struct {
 }
 
 type fakeProcess struct {
-	end  chan outcome
+	end  chan script.Outcome
 	sigs chan syscall.Signal
 	run  fakeRun
 }
@@ -46,16 +47,16 @@ func newFakeRunner(play func(name string, run int) fakeRun) *fakeRunner {
 	return &fakeRunner{begin: time.Now(), play: play, starts: make(map[string][]time.Duration), live: make(map[string]int), quit: make(chan struct{})}
 }
 
-func (r *fakeRunner) start(c command) process {
+func (r *fakeRunner) Start(c script.Command) script.Process {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	name := c.script.Name
+	name := c.Argv[0]
 	run := r.play(name, len(r.starts[name]))
 	r.starts[name] = append(r.starts[name], time.Since(r.begin))
 	if r.live[name]++; r.live[name] > 1 {
 		r.twice = true
 	}
-	p := &fakeProcess{end: make(chan outcome, 1), sigs: make(chan syscall.Signal, 8), run: run}
+	p := &fakeProcess{end: make(chan script.Outcome, 1), sigs: make(chan syscall.Signal, 8), run: run}
 	go func() {
 		var timer <-chan time.Time
 		if !run.never {
@@ -73,7 +74,7 @@ func (r *fakeRunner) start(c command) process {
 				if sig == syscall.SIGTERM && run.deaf || run.immortal {
 					continue
 				}
-				out = signalled(sig)
+				out = script.Signalled(sig)
 				break wait
 			}
 		}
@@ -95,9 +96,9 @@ func (r *fakeRunner) started(name string) string {
 	return strings.Join(at, " ")
 }
 
-func (p *fakeProcess) done() <-chan outcome        { return p.end }
-func (p *fakeProcess) signal(sig syscall.Signal)   { p.sigs <- sig }
-func (p *fakeProcess) output() string              { return p.run.printed }
+func (p *fakeProcess) Done() <-chan script.Outcome { return p.end }
+func (p *fakeProcess) Signal(sig syscall.Signal)   { p.sigs <- sig }
+func (p *fakeProcess) Output() string              { return p.run.printed }
 func always(run fakeRun) func(string, int) fakeRun { return func(string, int) fakeRun { return run } }
 
 // inTurn plays the runs one after the other, the last one for ever.
@@ -224,7 +225,7 @@ func riseFall(rise, fall int) func(*config.Script) {
 }
 
 var (
-	ok0   = fakeRun{out: succeeded()}
-	fail1 = fakeRun{out: exited(1)}
+	ok0   = fakeRun{out: script.Succeeded()}
+	fail1 = fakeRun{out: script.Exited(1)}
 	hang  = fakeRun{never: true}
 )

@@ -9,18 +9,14 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// needRoot skips a test that needs root. With RAFTVIP_NETNS set it fails
-// instead, so that a machine meant to run such tests cannot skip them unseen.
+// needRoot skips a test that needs root, or fails it if such tests were requested.
 func needRoot(t *testing.T) {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		if os.Getenv("RAFTVIP_NETNS") != "" {
-			t.Fatal("needs root")
-		}
-		t.Skip("needs root")
-	}
+	netlab.Require(t, netlab.Netns)
 }
 
 // await receives from states until one is as wanted.
@@ -77,7 +73,7 @@ func TestNetlinkLinks(t *testing.T) {
 		}
 	}()
 	if err := <-ready; err != nil {
-		t.Skipf("no network namespace: %v", err)
+		t.Fatalf("no network namespace: %v", err)
 	}
 	defer close(commands)
 	do := func(f func() error) {

@@ -65,9 +65,10 @@ func FuzzParseProcessEvent(f *testing.F) {
 // where it tells nothing.
 func TestKernelProcesses(t *testing.T) {
 	t.Run("connector", func(t *testing.T) {
+		needRoot(t)
 		events, err := listenToProcesses(t.Context())
 		if err != nil {
-			t.Skipf("the kernel does not tell: %v", err)
+			t.Fatalf("listen to the process connector: %v", err)
 		}
 		events.close()
 		countProcesses(t, false, func() error { return nil })

@@ -10,7 +10,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 )
 
-func script(name string, weight int, reverse ...bool) config.TrackRef {
+func scriptRef(name string, weight int, reverse ...bool) config.TrackRef {
 	return config.TrackRef{Name: name, Weight: weight, Reverse: len(reverse) > 0}
 }
 
@@ -34,49 +34,49 @@ func TestPriority(t *testing.T) {
 		unready  bool
 	}{
 		{name: "nothing tracked", base: 100, want: "100", total: 100},
-		{name: "positive weight is added while OK", base: 101, track: []config.TrackRef{script("a", 6)},
+		{name: "positive weight is added while OK", base: 101, track: []config.TrackRef{scriptRef("a", 6)},
 			want: "107 = 101 + 6 a", total: 107},
-		{name: "and not while KO", base: 101, track: []config.TrackRef{script("f", 6)},
+		{name: "and not while KO", base: 101, track: []config.TrackRef{scriptRef("f", 6)},
 			want: "101 (f is failing, would add 6)", total: 101, degraded: true},
-		{name: "negative weight is subtracted while KO", base: 101, track: []config.TrackRef{script("f", -4)},
+		{name: "negative weight is subtracted while KO", base: 101, track: []config.TrackRef{scriptRef("f", -4)},
 			want: "97 = 101 - 4 f", total: 97, degraded: true},
-		{name: "and not while OK", base: 101, track: []config.TrackRef{script("a", -4)},
+		{name: "and not while OK", base: 101, track: []config.TrackRef{scriptRef("a", -4)},
 			want: "101", total: 101},
-		{name: "weights add up", base: 101, track: []config.TrackRef{script("a", 6), script("f", -4), script("f2", 2)},
+		{name: "weights add up", base: 101, track: []config.TrackRef{scriptRef("a", 6), scriptRef("f", -4), scriptRef("f2", 2)},
 			want: "103 = 101 + 6 a - 4 f (f2 is failing, would add 2)", total: 103, degraded: true},
-		{name: "reverse, positive: subtracted while OK (observed)", base: 100, track: []config.TrackRef{script("a", 6, true)},
+		{name: "reverse, positive: subtracted while OK (observed)", base: 100, track: []config.TrackRef{scriptRef("a", 6, true)},
 			want: "94 = 100 - 6 a", total: 94, degraded: true},
-		{name: "reverse, positive: nothing while KO (observed)", base: 100, track: []config.TrackRef{script("f", 6, true)},
+		{name: "reverse, positive: nothing while KO (observed)", base: 100, track: []config.TrackRef{scriptRef("f", 6, true)},
 			want: "100", total: 100},
-		{name: "reverse, negative: added while KO (observed)", base: 100, track: []config.TrackRef{script("f", -6, true)},
+		{name: "reverse, negative: added while KO (observed)", base: 100, track: []config.TrackRef{scriptRef("f", -6, true)},
 			want: "106 = 100 + 6 f", total: 106},
-		{name: "reverse, negative: nothing while OK (observed)", base: 100, track: []config.TrackRef{script("a", -6, true)},
+		{name: "reverse, negative: nothing while OK (observed)", base: 100, track: []config.TrackRef{scriptRef("a", -6, true)},
 			want: "100 (a ok (reverse), would add 6 if it failed)", total: 100, degraded: true},
-		{name: "limited to 254", base: 250, track: []config.TrackRef{script("a", 50)},
+		{name: "limited to 254", base: 250, track: []config.TrackRef{scriptRef("a", 50)},
 			want: "254 = 250 + 50 a (300, limited to 254)", total: 300},
-		{name: "limited to 1", base: 20, track: []config.TrackRef{script("f", -50)},
+		{name: "limited to 1", base: 20, track: []config.TrackRef{scriptRef("f", -50)},
 			want: "1 = 20 - 50 f (-30, limited to 1)", total: -30, degraded: true},
-		{name: "the sum is kept unlimited: +50 and -60 on 250 is 240", base: 250, track: []config.TrackRef{script("a", 50), script("f", -60)},
+		{name: "the sum is kept unlimited: +50 and -60 on 250 is 240", base: 250, track: []config.TrackRef{scriptRef("a", 50), scriptRef("f", -60)},
 			want: "240 = 250 + 50 a - 60 f", total: 240, degraded: true},
-		{name: "base 255 is never changed", base: 255, track: []config.TrackRef{script("f", -60), script("a", 6)},
+		{name: "base 255 is never changed", base: 255, track: []config.TrackRef{scriptRef("f", -60), scriptRef("a", 6)},
 			want: "255 (255 is the address owner: weights do not count)", total: 255},
-		{name: "base 255: an unweighted failure is a fault", base: 255, track: []config.TrackRef{script("f", 0)},
+		{name: "base 255: an unweighted failure is a fault", base: 255, track: []config.TrackRef{scriptRef("f", 0)},
 			want: "255", total: 255, faults: []string{"script f failed (exited with status 1)"}},
-		{name: "weight 0: KO is a fault", base: 100, track: []config.TrackRef{script("f", 0)},
+		{name: "weight 0: KO is a fault", base: 100, track: []config.TrackRef{scriptRef("f", 0)},
 			want: "100", total: 100, faults: []string{"script f failed (exited with status 1)"}},
-		{name: "weight 0: OK is none", base: 100, track: []config.TrackRef{script("a", 0)}, want: "100", total: 100},
-		{name: "every fault counts", base: 100, track: []config.TrackRef{script("f", 0), script("f2", 0)}, want: "100", total: 100,
+		{name: "weight 0: OK is none", base: 100, track: []config.TrackRef{scriptRef("a", 0)}, want: "100", total: 100},
+		{name: "every fault counts", base: 100, track: []config.TrackRef{scriptRef("f", 0), scriptRef("f2", 0)}, want: "100", total: 100,
 			faults: []string{"script f failed (exited with status 1)", "script f2 failed (exited with status 1)"}},
-		{name: "reverse with weight 0: OK is the fault", base: 100, track: []config.TrackRef{script("a", 0, true)},
+		{name: "reverse with weight 0: OK is the fault", base: 100, track: []config.TrackRef{scriptRef("a", 0, true)},
 			want: "100", total: 100, faults: []string{"script a succeeded (reverse: that is the fault)"}},
-		{name: "reverse with weight 0: KO is none", base: 100, track: []config.TrackRef{script("f", 0, true)}, want: "100", total: 100},
-		{name: "no result yet: nothing subtracted either (observed)", base: 100, track: []config.TrackRef{script("n", -6)},
+		{name: "reverse with weight 0: KO is none", base: 100, track: []config.TrackRef{scriptRef("f", 0, true)}, want: "100", total: 100},
+		{name: "no result yet: nothing subtracted either (observed)", base: 100, track: []config.TrackRef{scriptRef("n", -6)},
 			want: "100 (n has no result yet)", total: 100, unready: true},
-		{name: "no result yet: not OK, not ready", base: 100, track: []config.TrackRef{script("n", 6)},
+		{name: "no result yet: not OK, not ready", base: 100, track: []config.TrackRef{scriptRef("n", 6)},
 			want: "100 (n has no result yet)", total: 100, unready: true},
-		{name: "no result yet, weight 0: not ready, but no fault", base: 100, track: []config.TrackRef{script("n", 0)},
+		{name: "no result yet, weight 0: not ready, but no fault", base: 100, track: []config.TrackRef{scriptRef("n", 0)},
 			want: "100", total: 100, unready: true},
-		{name: "no result yet, reverse: no fault either", base: 100, track: []config.TrackRef{script("n", 0, true)},
+		{name: "no result yet, reverse: no fault either", base: 100, track: []config.TrackRef{scriptRef("n", 0, true)},
 			want: "100", total: 100, unready: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -105,15 +105,15 @@ func TestLowered(t *testing.T) {
 		track []config.TrackRef
 		want  string
 	}{
-		{"all is well", 101, []config.TrackRef{script("a", 6)}, ""},
-		{"no result yet", 101, []config.TrackRef{script("n", 6)}, ""},
-		{"positive weight", 100, []config.TrackRef{script("f", 6), script("a", 1)}, "f failing: 107 to 101"},
-		{"negative weight", 106, []config.TrackRef{script("f", -5)}, "f failing: 106 to 101"},
-		{"two", 100, []config.TrackRef{script("f", 6), script("f2", -5)}, "f failing, f2 failing: 106 to 95"},
-		{"reverse", 100, []config.TrackRef{script("a", 6, true)}, "a ok (reverse): 100 to 94"},
-		{"weight 0 is a fault", 100, []config.TrackRef{script("f", 0)}, ""},
-		{"limited", 250, []config.TrackRef{script("f", 50)}, "f failing: 254 to 250"},
-		{"255 is never lowered", 255, []config.TrackRef{script("f", 6)}, ""},
+		{"all is well", 101, []config.TrackRef{scriptRef("a", 6)}, ""},
+		{"no result yet", 101, []config.TrackRef{scriptRef("n", 6)}, ""},
+		{"positive weight", 100, []config.TrackRef{scriptRef("f", 6), scriptRef("a", 1)}, "f failing: 107 to 101"},
+		{"negative weight", 106, []config.TrackRef{scriptRef("f", -5)}, "f failing: 106 to 101"},
+		{"two", 100, []config.TrackRef{scriptRef("f", 6), scriptRef("f2", -5)}, "f failing, f2 failing: 106 to 95"},
+		{"reverse", 100, []config.TrackRef{scriptRef("a", 6, true)}, "a ok (reverse): 100 to 94"},
+		{"weight 0 is a fault", 100, []config.TrackRef{scriptRef("f", 0)}, ""},
+		{"limited", 250, []config.TrackRef{scriptRef("f", 50)}, "f failing: 254 to 250"},
+		{"255 is never lowered", 255, []config.TrackRef{scriptRef("f", 6)}, ""},
 	} {
 		r := evaluate(&config.Instance{Name: "VI", Priority: tt.base, TrackScripts: tt.track}, states, nil, links{})
 		if got := r.Lowered(); got != tt.want {
@@ -121,7 +121,7 @@ func TestLowered(t *testing.T) {
 		}
 	}
 	two := Combine([]InstanceReport{
-		evaluate(&config.Instance{Name: "A", Priority: 100, TrackScripts: []config.TrackRef{script("f", 6)}}, states, nil, links{}),
+		evaluate(&config.Instance{Name: "A", Priority: 100, TrackScripts: []config.TrackRef{scriptRef("f", 6)}}, states, nil, links{}),
 		evaluate(&config.Instance{Name: "B", Priority: 100}, states, nil, links{}),
 	})
 	if got := two.Lowered(); got != "A: f failing: 106 to 100" {
@@ -179,7 +179,7 @@ func TestInterfaces(t *testing.T) {
 func TestFaultShowsOutput(t *testing.T) {
 	f := failing
 	f.output = "connecting\ncurl: (7) Failed to connect"
-	r := evaluate(&config.Instance{Priority: 100, TrackScripts: []config.TrackRef{script("chk_lb", 0)}}, map[string]status{"chk_lb": f}, nil, links{})
+	r := evaluate(&config.Instance{Priority: 100, TrackScripts: []config.TrackRef{scriptRef("chk_lb", 0)}}, map[string]status{"chk_lb": f}, nil, links{})
 	if want := []string{"script chk_lb failed (exited with status 1): curl: (7) Failed to connect"}; !reflect.DeepEqual(r.Faults, want) {
 		t.Errorf("faults %q, want %q", r.Faults, want)
 	}
@@ -209,7 +209,7 @@ func TestCombine(t *testing.T) {
 	inst := func(name string, base int, track ...config.TrackRef) InstanceReport {
 		return evaluate(&config.Instance{Name: name, Priority: base, TrackScripts: track}, map[string]status{"a": good}, nil, links{})
 	}
-	r := Combine([]InstanceReport{inst("A", 101, script("a", 6)), inst("B", 90)})
+	r := Combine([]InstanceReport{inst("A", 101, scriptRef("a", 6)), inst("B", 90)})
 	if got, want := r.Arithmetic(), "197 = sum of A: 107 = 101 + 6 a, B: 90"; got != want {
 		t.Errorf("Arithmetic = %q, want %q", got, want)
 	}
@@ -227,7 +227,7 @@ func TestReportJSON(t *testing.T) {
 	f.since = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	r := Combine([]InstanceReport{evaluate(&config.Instance{
 		Name: "VI", Priority: 101, Interface: "eth0", PreemptDelay: time.Second,
-		TrackScripts: []config.TrackRef{script("chk", 6), script("g", 0)},
+		TrackScripts: []config.TrackRef{scriptRef("chk", 6), scriptRef("g", 0)},
 	}, map[string]status{"chk": good, "g": f}, nil, links{})})
 	b, err := json.Marshal(r)
 	if err != nil {
@@ -242,18 +242,7 @@ func TestReportJSON(t *testing.T) {
 	}
 }
 
-func TestPrintable(t *testing.T) {
-	for in, want := range map[string]string{
-		" a\tb\r\n":            "a b",
-		"\x1b[31mred\x00":      "[31mred",
-		"half \xc3":            "half ?",
-		"one\ntwo\n":           "one\ntwo",
-		strings.Repeat("x", 9): "xxxxxxxxx",
-	} {
-		if got := printable([]byte(in)); got != want {
-			t.Errorf("printable(%q) = %q, want %q", in, got, want)
-		}
-	}
+func TestLastLine(t *testing.T) {
 	if got := lastLine("a\n" + strings.Repeat("é", 100)); got != strings.Repeat("é", 60)+"..." {
 		t.Errorf("lastLine = %q", got)
 	}

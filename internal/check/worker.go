@@ -6,19 +6,29 @@ import (
 	"log/slog"
 	"syscall"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/script"
 )
 
 const (
-	// killGrace is the time between SIGTERM and SIGKILL, killAgain that to each
-	// further SIGKILL (keepalived: the same).
-	killGrace = 2 * time.Second
+	// killAgain is the time between two SIGKILLs, as in keepalived.
 	killAgain = 10 * time.Second
-	// giveUp is how long a worker that stops waits for a process after SIGKILL.
-	giveUp = time.Second
 	// lateness is how late the timer of a timeout may come before this process, or
 	// the machine, must be taken to have stood still.
 	lateness = 50 * time.Millisecond
 )
+
+// A command is a script with the global settings that apply to it.
+type command struct {
+	script *config.Script
+	policy script.Policy
+}
+
+// A runner starts commands. It is a *script.Executor, except in tests that simulate time.
+type runner interface {
+	Start(script.Command) script.Process
+}
 
 // A worker runs one script at its interval and counts the results. There is one
 // for each script name in use; it outlives reloads. All fields belong to the
@@ -29,7 +39,7 @@ type worker struct {
 	log     *slog.Logger
 	publish func(status) // takes over the new state; must not block
 	// ran is Config.Ran.
-	ran func(script string, ok bool, took time.Duration)
+	ran func(name string, ok bool, took time.Duration)
 
 	cmd     command
 	count   counter
@@ -40,9 +50,9 @@ type worker struct {
 	limit *time.Timer // the timeout of the run
 	kill  *time.Timer // the next SIGKILL
 
-	run     process   // nil: none is running
-	begun   time.Time // of run
-	limitAt time.Time // when limit shall fire
+	run     script.Process // nil: none is running
+	begun   time.Time      // of run
+	limitAt time.Time      // when limit shall fire
 	// ending: the run was sent SIGTERM. ignore: its outcome no longer matters.
 	ending bool
 	ignore bool
@@ -103,9 +113,9 @@ func (w *worker) loop(ctx context.Context) {
 		if w.due && w.run == nil {
 			w.start()
 		}
-		var done <-chan outcome
+		var done <-chan script.Outcome
 		if w.run != nil {
-			done = w.run.done()
+			done = w.run.Done()
 			// After a standstill several channels are ready. The outcome counts first:
 			// a script that ended in time has not timed out.
 			select {
@@ -129,7 +139,7 @@ func (w *worker) loop(ctx context.Context) {
 				w.overran()
 			}
 		case <-w.kill.C:
-			w.run.signal(syscall.SIGKILL)
+			w.run.Signal(syscall.SIGKILL)
 			w.kill.Reset(killAgain)
 		case cmd := <-w.updates:
 			w.reload(cmd)
@@ -141,7 +151,7 @@ func (w *worker) loop(ctx context.Context) {
 func (w *worker) start() {
 	w.due, w.missed, w.waited, w.ending, w.ignore = false, false, false, false, false
 	w.begun = time.Now()
-	w.run = w.runner.start(w.cmd)
+	w.run = w.runner.Start(script.Command{Argv: w.cmd.script.Argv, User: w.cmd.script.User, Group: w.cmd.script.Group, Policy: w.cmd.policy})
 	w.setLimit(w.timeout())
 }
 
@@ -151,7 +161,7 @@ func (w *worker) setLimit(d time.Duration) {
 }
 
 // ended takes over the outcome of a run.
-func (w *worker) ended(out outcome) {
+func (w *worker) ended(out script.Outcome) {
 	w.run = nil
 	w.limit.Stop()
 	w.kill.Stop()
@@ -191,8 +201,8 @@ func (w *worker) overran() {
 		w.setLimit(min(late, w.timeout()))
 		return
 	}
-	out := timedOut(w.timeout())
-	out.output = w.run.output()
+	out := script.TimedOut(w.timeout())
+	out.Output = w.run.Output()
 	w.ignore = true
 	if w.missed {
 		w.due = true
@@ -206,8 +216,8 @@ func (w *worker) overran() {
 func (w *worker) terminate() {
 	if !w.ending {
 		w.ending = true
-		w.run.signal(syscall.SIGTERM)
-		w.kill.Reset(killGrace)
+		w.run.Signal(syscall.SIGTERM)
+		w.kill.Reset(script.KillGrace)
 	}
 }
 
@@ -234,29 +244,29 @@ func (w *worker) stop() {
 		return
 	}
 	w.terminate()
-	for wait := killGrace; ; wait = giveUp {
+	for wait := script.KillGrace; ; wait = script.KillTimeout {
 		w.kill.Reset(wait)
 		select {
-		case <-w.run.done():
+		case <-w.run.Done():
 			return
 		case <-w.kill.C:
-			if wait == giveUp {
+			if wait == script.KillTimeout {
 				w.log.Warn(fmt.Sprintf("VRRP_Script(%s) cannot be ended", w.name), "script", w.name)
 				return
 			}
-			w.run.signal(syscall.SIGKILL)
+			w.run.Signal(syscall.SIGKILL)
 		}
 	}
 }
 
 // result counts the result of a run, and makes known what follows from it.
-func (w *worker) result(out outcome) {
-	if out.starved {
+func (w *worker) result(out script.Outcome) {
+	if out.Starved {
 		w.keep(out)
 		return
 	}
 	if w.ran != nil {
-		w.ran(w.name, out.ok, time.Since(w.begun))
+		w.ran(w.name, out.OK, time.Since(w.begun))
 	}
 	if !w.starved.IsZero() {
 		w.log.Info(fmt.Sprintf("VRRP_Script(%s) can be run again", w.name), "script", w.name)
@@ -266,37 +276,37 @@ func (w *worker) result(out outcome) {
 			w.publish(w.state)
 		}
 	}
-	changed := w.count.add(out.ok)
-	if out.ok != w.count.ok {
+	changed := w.count.add(out.OK)
+	if out.OK != w.count.ok {
 		return // it takes more of them to change the state
 	}
-	if !changed && out.text == w.state.detail {
+	if !changed && out.Text == w.state.detail {
 		return // only the output may differ, which is not worth a report
 	}
 	if changed {
 		w.state.since = time.Now().Round(0)
-		msg := fmt.Sprintf("VRRP_Script(%s) %s", w.name, out.text)
-		if out.ok {
+		msg := fmt.Sprintf("VRRP_Script(%s) %s", w.name, out.Text)
+		if out.OK {
 			w.log.Info(msg, "script", w.name)
 		} else {
-			w.log.Warn(msg, "script", w.name, "output", out.output)
+			w.log.Warn(msg, "script", w.name, "output", out.Output)
 		}
 	}
 	w.state.known, w.state.ok = true, w.count.ok
-	w.state.detail, w.state.output = out.text, out.output
+	w.state.detail, w.state.output = out.Text, out.Output
 	w.publish(w.state)
 }
 
 // keep keeps the last result where the script could not be run for want of descriptors,
 // memory or processes: that says nothing about the service, and all nodes may be in
 // the same need. It is told, and marked.
-func (w *worker) keep(out outcome) {
+func (w *worker) keep(out script.Outcome) {
 	if w.starved.IsZero() {
 		w.starved = time.Now().Round(0)
-		w.log.Warn(fmt.Sprintf("VRRP_Script(%s) %s; its last result counts until it can", w.name, out.text), "script", w.name)
+		w.log.Warn(fmt.Sprintf("VRRP_Script(%s) %s; its last result counts until it can", w.name, out.Text), "script", w.name)
 	}
-	if w.state.known && w.state.stale != out.text {
-		w.state.stale = out.text
+	if w.state.known && w.state.stale != out.Text {
+		w.state.stale = out.Text
 		w.publish(w.state)
 	}
 }

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
+	"github.com/raftvip/raftvip/internal/script"
 )
 
 // A checkRun is how one check went that "check-config --run" has run.
@@ -31,7 +31,7 @@ func runChecks(ctx context.Context, c *config.Config) []checkRun {
 		}
 	}
 	serving, stop := context.WithCancel(context.WithoutCancel(ctx))
-	runner, served := check.NewRunner(), make(chan struct{})
+	runner, served := script.NewExecutor(), make(chan struct{})
 	go func() { defer close(served); runner.Serve(serving) }()
 	defer func() { stop(); <-served }()
 
@@ -49,7 +49,7 @@ func runChecks(ctx context.Context, c *config.Config) []checkRun {
 			}
 			all.Go(func() {
 				begun := time.Now()
-				r := runner.Run(ctx, check.Command{Argv: s.Argv, User: s.User, Group: s.Group, Global: c.Global, Timeout: s.Timeout})
+				r := runner.Run(ctx, script.Command{Argv: s.Argv, User: s.User, Group: s.Group, Policy: c.Global.ScriptPolicy(), Timeout: s.Timeout})
 				runs[i].OK, runs[i].Result = r.Exited && r.Status == 0, r.Text
 				runs[i].Took, runs[i].Output = time.Since(begun).Seconds(), r.Output
 			})

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/raftvip/raftvip/internal/check"
+	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/sys/systemd"
 )
 
@@ -21,7 +21,7 @@ func serveScriptsCommand() *cobra.Command {
 			// which scripts would inherit.
 			_, stopHangups := signal.NotifyContext(ctx, syscall.SIGHUP)
 			defer stopHangups()
-			return check.ServeScripts(ctx, args[0], systemd.Ready)
+			return script.ServeScripts(ctx, args[0], systemd.Ready)
 		},
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/raftvip/raftvip/internal/script"
 )
 
 // Shells understand what other programs get as plain arguments.
@@ -91,7 +93,7 @@ func (l *loader) notExecutable(text []byte) string {
 	if l.opt.Lstat == nil {
 		return ""
 	}
-	if _, _, err := l.walk(strings.TrimSuffix(words[0], "\r")); err != nil {
+	if _, err := l.walk(strings.TrimSuffix(words[0], "\r")); err != nil {
 		return fmt.Sprintf("its interpreter does not exist: %s (keepalived would take that for a success)", shorten(words[0]))
 	}
 	if strings.HasSuffix(string(line), "\r") {
@@ -114,7 +116,7 @@ func actsOnKeepalived(text string) string {
 // closedTo says what on the way to a program is closed to the user that it runs as, or "".
 // Where a group may pass nobody knows here who is in it, and it counts as open.
 func (l *loader) closedTo(c command, path string) string {
-	user := cmp.Or(c.user, l.cfg.Global.ScriptUser, defaultScriptUser)
+	user := cmp.Or(c.user, l.cfg.Global.ScriptUser, script.DefaultUser)
 	if l.opt.LookupUser == nil {
 		return ""
 	}
@@ -123,7 +125,7 @@ func (l *loader) closedTo(c command, path string) string {
 		return ""
 	}
 	at := "/"
-	for _, part := range append([]string{""}, split(path)...) {
+	for _, part := range append([]string{""}, script.SplitPath(path)...) {
 		at = filepath.Join(at, part)
 		st, err := l.opt.Lstat(at)
 		if err != nil || st.Mode&fs.ModeSymlink != 0 {

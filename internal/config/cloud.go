@@ -104,7 +104,8 @@ func (l *loader) setSecretFile(to *string) func(*syntax.Node) {
 		if l.opt.Lstat == nil {
 			return
 		}
-		st, _, err := l.walk(path)
+		p, err := l.walk(path)
+		st := p.File
 		switch {
 		case err != nil:
 			l.absentf(n.Pos, func() []string { return nil }, "%s: %v; must be there, with mode 600", n.Keyword(), err)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/script"
 )
 
 // The reference file loads without a word, and has every keyword that has an
@@ -103,12 +104,12 @@ func TestDocumentationExamples(t *testing.T) {
 	below, _ := filepath.Glob("../../docs/*/*.md")
 	here := machine() // with the interfaces and files that they name
 	here.InterfaceExists = func(string) bool { return true }
-	here.Lstat = func(path string) (config.FileStat, error) {
+	here.Lstat = func(path string) (script.FileStat, error) {
 		if strings.HasPrefix(path, "/etc/raftvip/") {
-			return config.FileStat{Mode: 0o700}, nil
+			return script.FileStat{Mode: 0o700}, nil
 		}
 		if strings.HasPrefix("/etc/raftvip", path) {
-			return config.FileStat{Mode: fs.ModeDir | 0o755}, nil
+			return script.FileStat{Mode: fs.ModeDir | 0o755}, nil
 		}
 		return machine().Lstat(path)
 	}

@@ -1,15 +1,16 @@
 package config
 
 import (
+	"reflect"
 	"slices"
 	"strings"
 )
 
 // Supported lists the keywords that have an effect, by block.
-func Supported() map[string][]string { return byBlock(supported) }
+func Supported() map[string][]string { return byBlock(supported()) }
 
 // SupportedVRRP lists those that have one only where an instance speaks VRRP.
-func SupportedVRRP() map[string][]string { return byBlock(supportedVRRP) }
+func SupportedVRRP() map[string][]string { return byBlock(new(loader).supportedVRRP()) }
 
 // Keywords lists all of keepalived's that are known, by block. Of a family such as lvs_* nothing is
 // listed.
@@ -70,11 +71,11 @@ func add[T any](out map[string]map[string]string, block context, settings []sett
 		out[string(block)] = map[string]string{}
 	}
 	for _, s := range settings {
-		out[string(block)][s.keyword] = s.field
+		out[string(block)][s.keyword] = fieldOf(reflect.TypeFor[T](), s.field)
 	}
 }
 
-func byBlock(table map[context]map[string]bool) map[string][]string {
+func byBlock(table keywordTable) map[string][]string {
 	out := map[string][]string{}
 	for ctx, keywords := range table {
 		for k := range keywords {
@@ -82,4 +83,25 @@ func byBlock(table map[context]map[string]bool) map[string][]string {
 		}
 	}
 	return out
+}
+
+// fieldOf returns "Type.Field" for a field of t, or of a struct in t. It returns "" if there is none.
+func fieldOf(t reflect.Type, name string) string {
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	if t.Kind() != reflect.Struct {
+		return ""
+	}
+	if f, ok := t.FieldByName(name); ok && len(f.Index) == 1 {
+		return t.Name() + "." + name
+	}
+	for f := range t.Fields() {
+		if f.Type.Kind() == reflect.Struct {
+			if found := fieldOf(f.Type, name); found != "" {
+				return found
+			}
+		}
+	}
+	return ""
 }

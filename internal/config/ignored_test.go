@@ -1,15 +1,23 @@
 package config_test
 
 import (
+	"bytes"
+	"encoding/json"
 	"go/ast"
+	"go/importer"
 	"go/parser"
 	"go/token"
-	"io/fs"
+	"go/types"
+	"io"
+	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // resolved are keywords whose values are used up in this package: they decide what other
@@ -51,6 +59,8 @@ var lists = map[string]string{
 	"startup_script": "Startup", "startup_script_timeout": "Timeout", "shutdown_script": "Shutdown", "shutdown_script_timeout": "Timeout",
 	"announce": "Announcers", "cloud": "Clouds", "bgp": "BGPs", "probe": "Probes", "neighbor": "Neighbors", "bfd": "BFD", "tls": "TLS",
 	"group": "SyncGroup", "unicast_peer": "Peers", "authentication": "Password", "auth_hmac": "HMAC", "mcast_src_ip": "Source", "vrrp_startup_delay": "StartupDelay",
+	"weight":      "TrackRef.Weight", // the default for each line that tracks the block
+	"script_user": "Global.ScriptPolicy", "enable_script_security": "Global.ScriptPolicy",
 	"global_defs": "Global", "vrrp_script": "Scripts", "vrrp_instance": "Instances", "vrrp_sync_group": "SyncGroup", "raft": "Raft",
 }
 
@@ -81,35 +91,69 @@ func TestNothingIsAcceptedAndIgnored(t *testing.T) {
 	}
 }
 
-// selectedOutside are the names of fields that the program selects, but for this package.
+// A listed is a package as "go list" describes it.
+type listed struct {
+	ImportPath, Dir, Export string
+	GoFiles, Deps           []string
+}
+
+// selectedOutside returns the fields of the configuration that the programs select outside this
+// package, each as "Type.Field" and as "Field". It goes by types, so a field of the same name in
+// another struct does not count.
 func selectedOutside(t *testing.T) map[string]bool {
 	t.Helper()
+	const (
+		module   = "github.com/raftvip/raftvip/"
+		own      = module + "internal/config"
+		settings = module + "internal/announce/message" // the part that drivers get
+	)
+	out, err := exec.Command("go", "list", "-export", "-deps", "-json=ImportPath,Dir,Export,GoFiles,Deps", module+"cmd/...").Output()
+	testutil.Must(t, err)
+	all := make(map[string]listed)
+	for d := json.NewDecoder(bytes.NewReader(out)); d.More(); {
+		var p listed
+		testutil.Must(t, d.Decode(&p))
+		all[p.ImportPath] = p
+	}
+	fset := token.NewFileSet()
+	checker := types.Config{Importer: importer.ForCompiler(fset, "gc", func(path string) (io.ReadCloser, error) { return os.Open(all[path].Export) })}
 	selected := make(map[string]bool)
-	root := filepath.Join("..", "..")
-	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
-		if err != nil {
-			return err
+	for _, p := range all {
+		if !strings.HasPrefix(p.ImportPath, module) || p.ImportPath == own || !slices.Contains(p.Deps, settings) {
+			continue
 		}
-		if d.IsDir() && (path == filepath.Join(root, "internal", "config") || d.Name() == "testdata" || d.Name() == "e2e" || d.Name() == "chaos") {
-			return filepath.SkipDir
+		var files []*ast.File
+		for _, name := range p.GoFiles {
+			file, err := parser.ParseFile(fset, filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution)
+			testutil.Must(t, err)
+			files = append(files, file)
 		}
-		if d.IsDir() || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
-			return nil
-		}
-		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
-		if err != nil {
-			return err
-		}
-		ast.Inspect(file, func(n ast.Node) bool {
-			if s, ok := n.(*ast.SelectorExpr); ok {
-				selected[s.Sel.Name] = true
+		info := types.Info{Selections: make(map[*ast.SelectorExpr]*types.Selection)}
+		_, err := checker.Check(p.ImportPath, fset, files, &info)
+		testutil.Must(t, err)
+		for _, s := range info.Selections {
+			if pkg := s.Obj().Pkg(); pkg != nil && (pkg.Path() == own || pkg.Path() == settings) {
+				selected[s.Obj().Name()], selected[declarer(s)+"."+s.Obj().Name()] = true, true
 			}
-			return true
-		})
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
+		}
 	}
 	return selected
+}
+
+// declarer names the type that declares a selected field or method.
+func declarer(s *types.Selection) string {
+	base := func(t types.Type) types.Type {
+		if p, ok := t.(*types.Pointer); ok {
+			return p.Elem()
+		}
+		return t
+	}
+	t := base(s.Recv())
+	for _, i := range s.Index()[:len(s.Index())-1] {
+		t = base(t.Underlying().(*types.Struct).Field(i).Type())
+	}
+	if named, ok := t.(*types.Named); ok {
+		return named.Obj().Name()
+	}
+	return ""
 }

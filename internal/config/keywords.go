@@ -46,56 +46,6 @@ func (c context) where() string {
 	return "a " + string(c) + " block"
 }
 
-// supported names the keywords that have an effect, to say where a misplaced
-// one belongs.
-var supported = map[context]map[string]bool{
-	ctxRoot: words("global_defs vrrp_script track_file vrrp_track_file track_process vrrp_track_process interface_up_down_delays vrrp_instance vrrp_sync_group static_ipaddress static_routes static_rules track_group raft cloud bgp probe"),
-	ctxGlobal: words(`router_id json_version script_user enable_script_security default_interface dynamic_interfaces
-		vrrp_version vrrp_min_garp vrrp_garp_master_delay vrrp_garp_master_repeat vrrp_garp_master_refresh
-		vrrp_garp_master_refresh_repeat vrrp_garp_extra_if vrrp_vmac_garp_intvl vrrp_garp_interval vrrp_gna_interval vmac_prefix vmac_addr_prefix
-		notification_email notification_email_from smtp_server smtp_connect_timeout smtp_helo_name smtp_alert
-		smtp_alert_vrrp no_email_faults notify_fifo notify_fifo_script vrrp_notify_fifo vrrp_notify_fifo_script
-		vrrp_notify_priority_changes startup_script startup_script_timeout shutdown_script shutdown_script_timeout`),
-	ctxInstance: words(`state interface virtual_router_id priority advert_int virtual_ipaddress
-		virtual_ipaddress_excluded no_virtual_ipaddress virtual_routes virtual_rules promote_secondaries track_script track_process track_file track_interface nopreempt preempt
-		preempt_delay dont_track_primary accept no_accept use_vmac use_vmac_addr garp_master_delay garp_master_repeat garp_master_refresh
-		garp_master_refresh_repeat garp_extra_if vmac_garp_intvl vrrp notify_master notify_backup notify_fault notify_stop notify notify_deleted
-		notify_master_rx_lower_pri smtp_alert notify_priority_changes announce on_announce_failure`),
-	ctxScript: words("script interval timeout weight rise fall user"),
-	ctxRaft: words(`node_id listen advertise peers secret_file data_dir socket heartbeat_timeout
-		socket_group socket_read_all
-		ownership guard guard_pin_dir witness metrics_listen on_quorum_loss tls remove_dead_after hook_timeout smtp_tls smtp_user smtp_password_file`),
-	ctxTLS:      words("ca cert key"),
-	ctxFile:     words("file weight init_file"),
-	ctxCloud:    words("driver region project credentials profile endpoint metadata max_moves fencing timeout verify_interval"),
-	ctxBGP:      words("local_as router_id hold_time prefer_epoch linger communities neighbor"),
-	ctxNeighbor: words("remote_as port source password_file multihop ttl_security bfd"),
-	ctxBFD:      words("interval multiplier"),
-	ctxProbe:    words("listen response"),
-	ctxProcess:  words("process param_match full_command weight quorum quorum_max delay fork_delay terminate_delay"),
-	ctxSync:     words("group track_script track_process track_file track_interface sync_group_tracking_weight notify_master notify_backup notify_fault notify_stop notify smtp_alert notify_priority_changes"),
-}
-
-// supportedVRRP names the keywords that have an effect only where an instance
-// has "vrrp hybrid" or "vrrp only"; of global_defs, where any has.
-var supportedVRRP = map[context]map[string]bool{
-	ctxGlobal: words(`vrrp_mcast_group4 vrrp_mcast_group6 vrrp_skip_check_adv_addr vrrp_check_unicast_src
-		vrrp_lower_prio_no_advert vrrp_higher_prio_send_advert vrrp_owner_ignore_adverts vrrp_strict vrrp_garp_lower_prio_delay vrrp_garp_lower_prio_repeat
-		v3_checksum_as_v2 vrrp_startup_delay vrrp_down_timer_adverts`),
-	ctxInstance: words(`version authentication auth_hmac unicast_src_ip mcast_src_ip track_src_ip unicast_peer
-		unicast_ttl check_unicast_src unicast_fault_no_peer mcast_dst_ip vmac_xmit_base v3_checksum_as_v2
-		skip_check_adv_addr lower_prio_no_advert higher_prio_send_advert owner_ignore_adverts strict_mode
-		down_timer_adverts garp_lower_prio_delay garp_lower_prio_repeat native_ipv6 vrf`),
-}
-
-func words(s string) map[string]bool {
-	m := map[string]bool{}
-	for _, w := range strings.Fields(s) {
-		m[w] = true
-	}
-	return m
-}
-
 func noEffectMessage(keyword, reason string) string {
 	s := keyword + ": accepted, has no effect in this version"
 	if reason != "" {

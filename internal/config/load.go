@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/config/syntax"
 	"github.com/raftvip/raftvip/internal/iproute"
+	"github.com/raftvip/raftvip/internal/script"
 )
 
 // Options are what a configuration depends on besides its text. The hooks
@@ -42,7 +43,7 @@ type Options struct {
 	LookPath func(name string) (string, error)
 	// Lstat describes a file without following a symbolic link. With it,
 	// scripts must exist, be executable, and pass enable_script_security.
-	Lstat func(path string) (FileStat, error)
+	Lstat func(path string) (script.FileStat, error)
 	// Head returns the first bytes of a file, up to 256. Without it interpreters are
 	// not known.
 	Head func(path string) ([]byte, error)
@@ -127,6 +128,9 @@ type loader struct {
 	// absent is what the machine lacks.
 	absent []absence
 
+	// declared, if not nil, collects the statements of each block that is read.
+	declared keywordTable
+
 	// block is the one that is read, such as "vrrp_instance VI_1".
 	block string
 	// seq numbers statements in the order they are read, across files.
@@ -180,7 +184,26 @@ func (l *loader) load(tree *syntax.Tree, problems []syntax.Problem) (*Config, []
 	}
 	l.cfg.Files = tree.Files
 
-	l.statements(ctxRoot, tree.Nodes, map[string]statement{
+	known := l.rootStatements()
+	l.statements(ctxRoot, tree.Nodes, known)
+	if !anyKnown(tree.Nodes, known) && !HasErrors(l.diags) && len(tree.Files) > 0 {
+		l.diags = nil // each line is unknown
+		l.errorf(Pos{File: tree.Files[0], Line: 1}, "there is no block in this file that raftvip knows, such as vrrp_instance or raft: it is empty, or no configuration file")
+	}
+	l.resolve()
+	l.judgeAbsent()
+
+	sortDiagnostics(l.diags, tree.Files)
+	l.diags = distinct(l.diags) // a line of a sync group is judged for each instance
+	if HasErrors(l.diags) {
+		return nil, l.diags
+	}
+	l.cfg.Warnings = l.diags
+	return l.cfg, l.diags
+}
+
+func (l *loader) rootStatements() map[string]statement {
+	return map[string]statement{
 		"global_defs":              {block: true, many: true, read: l.globalDefs},
 		"interface_up_down_delays": {block: true, many: true, read: l.interfaceDelays},
 		"track_file":               {block: true, many: true, read: l.trackFile},
@@ -200,19 +223,5 @@ func (l *loader) load(tree *syntax.Tree, problems []syntax.Problem) (*Config, []
 		"cloud":         {block: true, many: true, read: l.cloud},
 		"bgp":           {block: true, many: true, read: l.bgp},
 		"probe":         {block: true, many: true, read: l.probe},
-	})
-	if !anyKnown(tree.Nodes) && !HasErrors(l.diags) && len(tree.Files) > 0 {
-		l.diags = nil // each line is unknown
-		l.errorf(Pos{File: tree.Files[0], Line: 1}, "there is no block in this file that raftvip knows, such as vrrp_instance or raft: it is empty, or no configuration file")
 	}
-	l.resolve()
-	l.judgeAbsent()
-
-	sortDiagnostics(l.diags, tree.Files)
-	l.diags = distinct(l.diags) // a line of a sync group is judged for each instance
-	if HasErrors(l.diags) {
-		return nil, l.diags
-	}
-	l.cfg.Warnings = l.diags
-	return l.cfg, l.diags
 }

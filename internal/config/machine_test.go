@@ -7,13 +7,14 @@ import (
 
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/config/syntax"
+	"github.com/raftvip/raftvip/internal/script"
 )
 
 // machine returns the options of an imaginary machine lb1: interfaces lo, eth0 and
 // eth1, users root, nobody and haproxy, and the files below.
 func machine() config.Options {
 	const dir, link = fs.ModeDir | 0o755, fs.ModeSymlink | 0o777
-	files := map[string]config.FileStat{
+	files := map[string]script.FileStat{
 		"/":                     {Mode: dir},
 		"/bin":                  {Mode: link, Target: "usr/bin"},
 		"/usr":                  {Mode: dir},
@@ -66,11 +67,11 @@ func machine() config.Options {
 			}
 			return "", errors.New("not found")
 		},
-		Lstat: func(path string) (config.FileStat, error) {
+		Lstat: func(path string) (script.FileStat, error) {
 			if st, ok := files[path]; ok {
 				return st, nil
 			}
-			return config.FileStat{}, fs.ErrNotExist
+			return script.FileStat{}, fs.ErrNotExist
 		},
 		Head: func(path string) ([]byte, error) {
 			return []byte(map[string]string{

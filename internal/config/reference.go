@@ -19,15 +19,16 @@ type BlockKeywords struct {
 // Reference returns the loader's keyword tables, from which the documentation is generated.
 func Reference() []BlockKeywords {
 	var blocks []BlockKeywords
+	onlyVRRP := new(loader).supportedVRRP()
 	for _, ctx := range contexts {
 		b := BlockKeywords{
 			Block:     string(ctx),
-			Supported: slices.Sorted(maps.Keys(supported[ctx])),
-			VRRPOnly:  slices.Sorted(maps.Keys(supportedVRRP[ctx])),
+			Supported: slices.Sorted(maps.Keys(supported()[ctx])),
+			VRRPOnly:  slices.Sorted(maps.Keys(onlyVRRP[ctx])),
 			Ignored:   make(map[string][]string),
 		}
 		for _, keyword := range slices.Sorted(maps.Keys(noEffectTable[ctx])) {
-			if reason := noEffectTable[ctx][keyword]; !supportedVRRP[ctx][keyword] {
+			if reason := noEffectTable[ctx][keyword]; !onlyVRRP.has(ctx, keyword) {
 				b.Ignored[reason] = append(b.Ignored[reason], keyword)
 			}
 		}

@@ -20,6 +20,9 @@ type statement struct {
 
 // statements reads the statements of one block.
 func (l *loader) statements(ctx context, nodes []*syntax.Node, known map[string]statement) {
+	if l.declared != nil {
+		l.declared[ctx] = known
+	}
 	seen := map[string]Pos{}
 	for _, n := range nodes {
 		l.seq++
@@ -76,7 +79,7 @@ func (l *loader) notRead(ctx context, n *syntax.Node, known map[string]statement
 	}
 	hint, meant := suggestion(ctx, keyword, known)
 	message := fmt.Sprintf("unknown %s %s", what, display(keyword))
-	if _, effective := known[meant]; effective || supportedVRRP[ctx][meant] || ctx.own() {
+	if _, effective := known[meant]; effective || l.supportedVRRP().has(ctx, meant) || ctx.own() {
 		// Its author counts on the effect of what was meant.
 		l.errorf(n.Pos, "%s%s", message, hint)
 		return
@@ -113,7 +116,7 @@ func suggestion(ctx context, keyword string, known map[string]statement) (text, 
 	}
 	// A keyword of another block is misplaced, not misspelt.
 	for _, other := range contexts {
-		if other != ctx && supported[other][keyword] {
+		if other != ctx && supported().has(other, keyword) {
 			return fmt.Sprintf("; it belongs in %s", other.where()), ""
 		}
 	}
@@ -183,9 +186,10 @@ func distance(a, b string) int {
 // anyKnown reports whether a file has something at the top that raftvip or keepalived
 // knows. Another program's file, or one that was cut off, must not pass for a
 // configuration without addresses.
-func anyKnown(nodes []*syntax.Node) bool {
+func anyKnown(nodes []*syntax.Node, known map[string]statement) bool {
 	for _, n := range nodes {
-		if _, ok := noEffect(ctxRoot, n.Keyword()); ok || supported[ctxRoot][n.Keyword()] {
+		_, read := known[n.Keyword()]
+		if _, ok := noEffect(ctxRoot, n.Keyword()); ok || read {
 			return true
 		}
 	}

@@ -9,14 +9,16 @@ import (
 	"os/user"
 	"strconv"
 	"syscall"
+
+	"github.com/raftvip/raftvip/internal/script"
 )
 
 // System returns opt with all hooks set to check against this machine.
 func System(opt Options) Options {
 	opt.Names = systemNames()
 	opt.LookPath = exec.LookPath
-	opt.Lstat = lstat
-	opt.Head = Head
+	opt.Lstat = script.Lstat
+	opt.Head = script.Head
 	opt.Text = func(path string) ([]byte, error) { return begin(path, 64<<10) }
 	opt.InterfaceExists = func(name string) bool {
 		_, err := net.InterfaceByName(name)
@@ -59,9 +61,6 @@ func lookupID(name string, lookup func() (string, error)) (uint32, error) {
 	return uint32(id), nil
 }
 
-// Head returns the first bytes of a regular file, up to 256.
-func Head(path string) ([]byte, error) { return begin(path, 256) }
-
 func begin(path string, most int64) ([]byte, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
@@ -69,18 +68,4 @@ func begin(path string, most int64) ([]byte, error) {
 	}
 	defer f.Close()
 	return io.ReadAll(io.LimitReader(f, most))
-}
-
-func lstat(path string) (FileStat, error) {
-	info, err := os.Lstat(path)
-	if err != nil {
-		return FileStat{}, err
-	}
-	st := FileStat{Mode: info.Mode(), UID: ownerUID(info)}
-	if info.Mode()&os.ModeSymlink != 0 {
-		if st.Target, err = os.Readlink(path); err != nil {
-			return FileStat{}, err
-		}
-	}
-	return st, nil
 }

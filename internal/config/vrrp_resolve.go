@@ -33,8 +33,9 @@ func (l *loader) vrrpGlobalDefs() *vrrpGlobals {
 // splitVRRP takes the statements that only VRRP uses out of a global_defs block.
 func (l *loader) splitVRRP(block []*syntax.Node) (rest []*syntax.Node) {
 	var vrrp []*syntax.Node
+	onlyVRRP := l.supportedVRRP()
 	for _, n := range block {
-		if supportedVRRP[ctxGlobal][n.Keyword()] {
+		if onlyVRRP.has(ctxGlobal, n.Keyword()) {
 			vrrp = append(vrrp, n)
 		} else {
 			rest = append(rest, n)

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
+	"github.com/raftvip/raftvip/internal/script"
 )
 
 const (
@@ -24,9 +24,9 @@ const (
 	tryAgain = 75
 )
 
-// A Runner runs commands: a check.Runner.
+// A Runner runs commands: a script.Executor.
 type Runner interface {
-	Run(context.Context, check.Command) check.Result
+	Run(context.Context, script.Command) script.Result
 }
 
 // A follower runs the commands of one subject, one after the other. When it falls behind
@@ -148,9 +148,9 @@ func (f *follower) run(ctx context.Context, now Present, c call) (ended bool) {
 	entry := api.Hook{Kind: now.Kind, Name: now.Name, Hook: c.hook.Keyword, State: string(now.State), At: time.Now().Round(0), Running: true}
 	f.record.ran(entry)
 	begun := time.Now()
-	r := f.runner.Run(ctx, check.Command{
+	r := f.runner.Run(ctx, script.Command{
 		Argv: append(c.hook.Argv[:len(c.hook.Argv):len(c.hook.Argv)], c.words...), User: c.hook.User, Group: c.hook.Group,
-		Global: file.Global, Env: environment(now, f.record.before(now.Subject)), Timeout: file.Raft.HookTimeout,
+		Policy: file.Global.ScriptPolicy(), Env: environment(now, f.record.before(now.Subject)), Timeout: file.Raft.HookTimeout,
 	})
 	entry.Running, entry.Took = false, time.Since(begun).Seconds()
 	entry.Exited, entry.Status, entry.Result, entry.Output = r.Exited, r.Status, r.Text, lastLine(r.Output)

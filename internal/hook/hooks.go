@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -246,7 +246,7 @@ func (h *Hooks) once(ctx context.Context, o config.Once) {
 	entry := api.Hook{Hook: o.Keyword, At: time.Now().Round(0), Running: true}
 	h.record.ran(entry)
 	begun := time.Now()
-	r := h.Runner.Run(ctx, check.Command{Argv: o.Argv, User: o.User, Group: o.Group, Global: h.File().Global, Timeout: o.Timeout})
+	r := h.Runner.Run(ctx, script.Command{Argv: o.Argv, User: o.User, Group: o.Group, Policy: h.File().Global.ScriptPolicy(), Timeout: o.Timeout})
 	entry.Running, entry.Took = false, time.Since(begun).Seconds()
 	entry.Exited, entry.Status, entry.Result, entry.Output = r.Exited, r.Status, r.Text, lastLine(r.Output)
 	h.record.ran(entry)

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/testutil"
 )
 
@@ -33,7 +33,7 @@ type fakeRunner struct {
 // hangs is longer than any timeout.
 const hangs = 1000 * time.Hour
 
-func (r *fakeRunner) Run(ctx context.Context, c check.Command) check.Result {
+func (r *fakeRunner) Run(ctx context.Context, c script.Command) script.Result {
 	command := strings.Join(c.Argv, " ")
 	env := strings.Join(c.Env, "\n")
 	subject, _, _ := strings.Cut(env, "\n")
@@ -56,11 +56,11 @@ func (r *fakeRunner) Run(ctx context.Context, c check.Command) check.Result {
 	}
 	select {
 	case <-time.After(takes):
-		return check.Result{Exited: true, Status: status, Text: fmt.Sprint("exited ", status), Output: "one\nlast\n"}
+		return script.Result{Exited: true, Status: status, Text: fmt.Sprint("exited ", status), Output: "one\nlast\n"}
 	case <-limit:
-		return check.Result{Text: "timed out"}
+		return script.Result{Text: "timed out"}
 	case <-ctx.Done():
-		return check.Result{Text: "was ended"}
+		return script.Result{Text: "was ended"}
 	}
 }
 

@@ -17,8 +17,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/script"
 )
 
 const (
@@ -192,9 +192,9 @@ func (p *pipe) make() (*os.File, error) {
 	if err == nil && st.Mode()&fs.ModeNamedPipe == 0 {
 		err = fmt.Errorf("%s exists and is no FIFO", p.file.Path)
 	}
-	var id check.Identity
+	var id script.Identity
 	if err == nil {
-		id, err = check.ScriptIdentity(&config.Script{User: p.file.User, Group: p.file.Group}, p.global)
+		id, err = p.global.ScriptPolicy().Identity(p.file.User, p.file.Group)
 	}
 	if err == nil && !id.Own {
 		if err = f.Chown(id.UID, id.GID); err != nil {
@@ -217,8 +217,8 @@ func (p *pipe) read(ctx context.Context, h *Hooks) {
 		entry := api.Hook{Hook: s.Keyword, At: time.Now().Round(0), Running: true}
 		h.record.ran(entry)
 		begun := time.Now()
-		r := h.Runner.Run(ctx, check.Command{
-			Argv: append(s.Argv[:len(s.Argv):len(s.Argv)], p.file.Path), User: s.User, Group: s.Group, Global: p.global,
+		r := h.Runner.Run(ctx, script.Command{
+			Argv: append(s.Argv[:len(s.Argv):len(s.Argv)], p.file.Path), User: s.User, Group: s.Group, Policy: p.global.ScriptPolicy(),
 		})
 		entry.Running, entry.Took = false, time.Since(begun).Seconds()
 		entry.Exited, entry.Status, entry.Result, entry.Output = r.Exited, r.Status, r.Text, lastLine(r.Output)

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/testutil"
 )
 
@@ -25,10 +25,10 @@ type readRunner struct {
 	each  int
 }
 
-func (r readRunner) Run(ctx context.Context, c check.Command) check.Result {
+func (r readRunner) Run(ctx context.Context, c script.Command) script.Result {
 	f, err := os.Open(c.Argv[len(c.Argv)-1])
 	if err != nil {
-		return check.Result{Text: err.Error()}
+		return script.Result{Text: err.Error()}
 	}
 	defer f.Close()
 	s := bufio.NewScanner(f)
@@ -38,7 +38,7 @@ func (r readRunner) Run(ctx context.Context, c check.Command) check.Result {
 		}
 		r.lines <- s.Text()
 	}
-	return check.Result{Exited: true}
+	return script.Result{Exited: true}
 }
 
 // openPipes has the hooks of a file that tell of one instance.

@@ -15,6 +15,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/daemon/grouprunner"
 	"github.com/raftvip/raftvip/internal/hook"
+	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/server"
 	"github.com/raftvip/raftvip/internal/sys/systemd"
 	"github.com/raftvip/raftvip/vip"
@@ -60,14 +61,14 @@ type Observers struct {
 	Routes *route.Keeper
 	// Server has what operators are told; it is set before anything is served.
 	Server *server.Server
-	runner *check.Runner // of hooks
+	runner *script.Executor // of hooks
 	// masters are the instances that this node was master of, for Routes.
 	masters map[string]bool
 }
 
 // New makes them. Nothing runs yet.
 func New(c Config) *Observers {
-	o := &Observers{Config: c, runner: check.NewRunner()}
+	o := &Observers{Config: c, runner: script.NewExecutor()}
 	o.Hooks = hook.New(hook.Config{
 		Log: c.Log, File: c.File, Present: func() []hook.Present { return routed(c.File(), o.present(), o.Routes.Tried) }, Runner: o.runner, Started: c.Checks.Started, Say: systemd.Status,
 		Path: filepath.Join(c.DataDir, hooksFile),

@@ -1,4 +1,4 @@
-package check
+package script
 
 import (
 	"encoding/json"
@@ -57,7 +57,7 @@ func convertAll[To, From string | []byte](all []From) []To {
 }
 
 // spawnRemote is spawn by the script service.
-func (r *execRunner) spawnRemote(cmd *exec.Cmd, p *execProcess) (waitFunc, error) {
+func (r *Executor) spawnRemote(cmd *exec.Cmd, p *execProcess) (waitFunc, error) {
 	conn, err := r.dialService(p)
 	if err != nil {
 		return nil, err
@@ -95,7 +95,7 @@ func (r *execRunner) spawnRemote(cmd *exec.Cmd, p *execProcess) (waitFunc, error
 
 // dialService connects to the script service. It gives up when the run is signalled: a hook that
 // has been called off must not begin later.
-func (r *execRunner) dialService(p *execProcess) (*net.UnixConn, error) {
+func (r *Executor) dialService(p *execProcess) (*net.UnixConn, error) {
 	for end := time.Now().Add(serviceWithin); ; time.Sleep(serviceAgain) {
 		select {
 		case <-r.stopped:

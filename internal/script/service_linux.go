@@ -1,4 +1,4 @@
-package check
+package script
 
 import (
 	"context"
@@ -33,8 +33,8 @@ func ServeScripts(ctx context.Context, path string, ready func()) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	runs.Go(func() { <-ctx.Done(); ln.Close() })
-	r := newExecRunner()
-	runs.Go(func() { r.run(ctx) })
+	r := NewExecutor()
+	runs.Go(func() { r.Serve(ctx) })
 	ready()
 	for {
 		conn, err := ln.AcceptUnix()
@@ -52,12 +52,12 @@ func ServeScripts(ctx context.Context, path string, ready func()) error {
 }
 
 // serveRun carries out the run of one connection.
-func (r *execRunner) serveRun(ctx context.Context, conn *net.UnixConn) {
+func (r *Executor) serveRun(ctx context.Context, conn *net.UnixConn) {
 	var relaying sync.WaitGroup
 	defer relaying.Wait()
 	defer conn.Close()
 	p := &execProcess{}
-	defer context.AfterFunc(ctx, func() { conn.Close(); p.signal(syscall.SIGKILL) })()
+	defer context.AfterFunc(ctx, func() { conn.Close(); p.Signal(syscall.SIGKILL) })()
 
 	var result spawnResult
 	in := json.NewDecoder(conn)
@@ -65,7 +65,7 @@ func (r *execRunner) serveRun(ctx context.Context, conn *net.UnixConn) {
 	if err == nil {
 		relaying.Go(func() {
 			for sig := syscall.Signal(0); in.Decode(&sig) == nil; {
-				p.signal(sig)
+				p.Signal(sig)
 			}
 			// A child of the daemon would get the same from the kernel when the daemon is gone.
 			// It does nothing to a script that has ended, nor to what that has left running.
@@ -81,7 +81,7 @@ func (r *execRunner) serveRun(ctx context.Context, conn *net.UnixConn) {
 	}
 }
 
-func (r *execRunner) spawnRequested(conn *net.UnixConn, in *json.Decoder, p *execProcess) (*os.Process, waitFunc, error) {
+func (r *Executor) spawnRequested(conn *net.UnixConn, in *json.Decoder, p *execProcess) (*os.Process, waitFunc, error) {
 	if !sameUser(conn) {
 		return nil, nil, syscall.EACCES
 	}

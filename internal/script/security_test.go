@@ -1,4 +1,4 @@
-package check
+package script
 
 import (
 	"os"
@@ -8,29 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
-
-func write(t *testing.T, path, text string, mode os.FileMode) string {
-	t.Helper()
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Chmod(path, mode); err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // errorHas checks that err is nil for an empty want, and else contains it.
 func errorHas(t *testing.T, err error, want string) {
@@ -47,23 +26,25 @@ func TestCheckScriptSecurity(t *testing.T) {
 	needRoot(t)
 	dir := t.TempDir()
 	file := func(name string, mode os.FileMode) string {
-		return write(t, filepath.Join(dir, name), "#!/bin/sh\n", mode)
+		return testutil.WriteFile(t, filepath.Join(dir, name), "#!/bin/sh\n", mode)
 	}
 	link := func(name, target string) string {
 		p := filepath.Join(dir, name)
-		must(t, os.MkdirAll(filepath.Dir(p), 0o755))
-		must(t, os.Symlink(target, p))
+		testutil.Must(t, os.MkdirAll(filepath.Dir(p), 0o755))
+		testutil.Must(t, os.Symlink(target, p))
 		return p
 	}
 	safe := file("safe/ok.sh", 0o755)
 	open := file("open/ok.sh", 0o755)
-	must(t, os.Chmod(filepath.Dir(open), 0o777))
+	testutil.Must(t, os.Chmod(filepath.Dir(open), 0o777))
 	sticky := file("sticky/ok.sh", 0o755)
-	must(t, os.Chmod(filepath.Dir(sticky), 0o777|os.ModeSticky))
+	testutil.Must(t, os.Chmod(filepath.Dir(sticky), 0o777|os.ModeSticky))
 	foreign := file("foreign/ok.sh", 0o755)
-	must(t, os.Chown(foreign, 65534, -1))
+	testutil.Must(t, os.Chown(foreign, 65534, -1))
 	foreignDir := file("foreigndir/ok.sh", 0o755)
-	must(t, os.Chown(filepath.Dir(foreignDir), 65534, -1))
+	testutil.Must(t, os.Chown(filepath.Dir(foreignDir), 65534, -1))
+	foreignLink := link("sticky/foreign", safe)
+	testutil.Must(t, os.Lchown(foreignLink, 65534, -1))
 	setuid := file("open/setuid", 0o755|os.ModeSetuid)
 
 	for _, tt := range []struct {
@@ -73,15 +54,15 @@ func TestCheckScriptSecurity(t *testing.T) {
 		want string
 	}{
 		{"owned by root, not writable", safe, 0, ""},
-		{"file writable for group", file("safe/g.sh", 0o775), 0, "is insecure: is writable for group or others (mode 0775)"},
-		{"file writable for others", file("safe/o.sh", 0o757), 0, "mode 0757"},
-		{"directory writable", open, 0, filepath.Dir(open) + " is writable for group or others (mode 0777)"},
+		{"file writable for group", file("safe/g.sh", 0o775), 0, "g.sh is writable by group or others"},
+		{"file writable for others", file("safe/o.sh", 0o757), 0, "o.sh is writable by group or others"},
+		{"directory writable", open, 0, filepath.Dir(open) + " is writable by group or others"},
 		{"sticky directory passes", sticky, 0, ""},
 		{"sticky does not help a file", file("safe/t.sh", 0o777|os.ModeSticky), 0, "is writable"},
-		{"file of another user", foreign, 0, "is owned by user 65534, not by root"},
-		{"directory of another user", foreignDir, 0, filepath.Dir(foreignDir) + " is owned by user 65534"},
+		{"file of another user", foreign, 0, "ok.sh is not owned by root"},
+		{"directory of another user", foreignDir, 0, filepath.Dir(foreignDir) + " is not owned by root"},
 		{"not run as root", open, 65534, ""},
-		{"setuid root counts as run as root", setuid, 65534, "is writable for group or others"},
+		{"setuid root counts as run as root", setuid, 65534, "is writable by group or others"},
 		{"missing", filepath.Join(dir, "none"), 0, "no such file or directory"},
 		{"directory", dir, 0, "is not a regular file"},
 		{"relative", "ok.sh", 0, "is not an absolute path"},
@@ -90,18 +71,19 @@ func TestCheckScriptSecurity(t *testing.T) {
 		{"what the link leads through is checked", link("links/c", open), 0, filepath.Dir(open) + " is writable"},
 		{"a link in an open directory", link("open/d", safe), 0, filepath.Dir(open) + " is writable"},
 		{"a linked directory on the way", link("links/e", filepath.Dir(safe)) + "/ok.sh", 0, ""},
+		{"another user's link in a sticky directory", foreignLink, 0, foreignLink + " is not owned by root"},
 		{"a loop", link("links/f", "f"), 0, "too many"},
 		{"merged /usr: /bin/sh is fine", "/bin/sh", 0, ""},
 	} {
-		t.Run(tt.name, func(t *testing.T) { errorHas(t, CheckScriptSecurity(tt.path, tt.uid), tt.want) })
+		t.Run(tt.name, func(t *testing.T) { errorHas(t, checkSecurity(tt.path, nil, tt.uid), tt.want) })
 	}
 }
 
 func TestLookupCommand(t *testing.T) {
 	dir := t.TempDir()
-	cmd := write(t, filepath.Join(dir, "bin/cmd"), "", 0o755)
-	plain := write(t, filepath.Join(dir, "bin/plain"), "", 0o644)
-	second := write(t, filepath.Join(dir, "second/plain"), "", 0o755)
+	cmd := testutil.WriteFile(t, filepath.Join(dir, "bin/cmd"), "", 0o755)
+	plain := testutil.WriteFile(t, filepath.Join(dir, "bin/plain"), "", 0o644)
+	second := testutil.WriteFile(t, filepath.Join(dir, "second/plain"), "", 0o755)
 	t.Setenv("PATH", strings.Join([]string{".", filepath.Join(dir, "none"), filepath.Join(dir, "bin"), filepath.Join(dir, "second")}, ":"))
 	for _, tt := range []struct{ name, argv0, want, err string }{
 		{"absolute", cmd, cmd, ""},
@@ -121,7 +103,7 @@ func TestLookupCommand(t *testing.T) {
 			}
 		})
 	}
-	must(t, os.Unsetenv("PATH"))
+	testutil.Must(t, os.Unsetenv("PATH"))
 	if got, err := LookupCommand("sh"); err != nil || !strings.HasSuffix(got, "/sh") {
 		t.Errorf("without PATH: %q, %v", got, err)
 	}
@@ -129,31 +111,31 @@ func TestLookupCommand(t *testing.T) {
 
 func TestScriptIdentity(t *testing.T) {
 	me, err := user.Current()
-	must(t, err)
+	testutil.Must(t, err)
 	for _, tt := range []struct {
 		name   string
-		script config.Script
-		global config.Global
+		script Command
+		global Policy
 		uid    string
 		err    string
 	}{
-		{name: "the script's user", script: config.Script{User: "nobody"}, global: config.Global{ScriptUser: "root"}, uid: "65534"},
-		{name: "by number", script: config.Script{User: "65534"}, uid: "65534"},
-		{name: "script_user", global: config.Global{ScriptUser: "nobody"}, uid: "65534"},
+		{name: "the script's user", script: Command{User: "nobody"}, global: Policy{User: "root"}, uid: "65534"},
+		{name: "by number", script: Command{User: "65534"}, uid: "65534"},
+		{name: "script_user", global: Policy{User: "nobody"}, uid: "65534"},
 		{name: "the daemon's own", uid: me.Uid},
-		{name: "unknown user", script: config.Script{User: "no-such-user"}, err: "look up user no-such-user: user: unknown user"},
-		{name: "unknown group", script: config.Script{User: "nobody", Group: "no-such-group"}, err: "look up group no-such-group: group: unknown group"},
+		{name: "unknown user", script: Command{User: "no-such-user"}, err: "look up user no-such-user: user: unknown user"},
+		{name: "unknown group", script: Command{User: "nobody", Group: "no-such-group"}, err: "look up group no-such-group: group: unknown group"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			id, err := ScriptIdentity(&tt.script, tt.global)
+			id, err := tt.global.Identity(tt.script.User, tt.script.Group)
 			errorHas(t, err, tt.err)
 			if err == nil && strconv.Itoa(id.UID) != tt.uid {
 				t.Errorf("identity %+v, want uid %s", id, tt.uid)
 			}
 		})
 	}
-	if _, err := user.Lookup(defaultUser); err != nil && os.Geteuid() == 0 {
-		_, err := ScriptIdentity(&config.Script{}, config.Global{EnableScriptSecurity: true})
+	if _, err := user.Lookup(DefaultUser); err != nil && os.Geteuid() == 0 {
+		_, err := Policy{Secure: true}.Identity("", "")
 		errorHas(t, err, "enable_script_security is set")
 	}
 }

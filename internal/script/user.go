@@ -1,4 +1,4 @@
-package check
+package script
 
 import (
 	"errors"
@@ -7,17 +7,15 @@ import (
 	"os/user"
 	"slices"
 	"strconv"
-
-	"github.com/raftvip/raftvip/internal/config"
 )
 
-// defaultUser is the user that scripts run as if none is configured and it exists
+// DefaultUser is the user that scripts run as if none is configured and it exists
 // (keepalived.conf(5), script_user).
-const defaultUser = "keepalived_script"
+const DefaultUser = "keepalived_script"
 
 // errNoDefaultUser is the refusal to run as root what nobody said should.
 var errNoDefaultUser = errors.New("no user to run it as: enable_script_security is set, script_user is not, " +
-	"and user " + defaultUser + " does not exist")
+	"and user " + DefaultUser + " does not exist")
 
 // An Identity is the user and the groups that a script runs as.
 type Identity struct {
@@ -88,25 +86,25 @@ func daemonIdentity() Identity {
 	return own
 }
 
-// ScriptIdentity returns the identity that a script runs as: its own user and
-// group, else script_user, else user keepalived_script if it exists, else the
-// daemon's. The last is refused to root under enable_script_security.
-func ScriptIdentity(s *config.Script, g config.Global) (Identity, error) {
+// Identity returns the identity that a script runs as: its own user and group, else script_user,
+// else keepalived_script if that user exists, else the daemon's user. Under enable_script_security
+// a script does not fall back to root.
+func (p Policy) Identity(userName, groupName string) (Identity, error) {
 	switch {
-	case s.User != "":
-		return LookupIdentity(s.User, s.Group)
-	case g.ScriptUser != "":
-		return LookupIdentity(g.ScriptUser, g.ScriptGroup)
+	case userName != "":
+		return LookupIdentity(userName, groupName)
+	case p.User != "":
+		return LookupIdentity(p.User, p.Group)
 	}
 	own := daemonIdentity()
 	if own.UID != 0 {
 		return own, nil // it could not become anybody else
 	}
-	id, err := LookupIdentity(defaultUser, "")
+	id, err := LookupIdentity(DefaultUser, "")
 	if unknown := (user.UnknownUserError)(""); !errors.As(err, &unknown) {
 		return id, err
 	}
-	if g.EnableScriptSecurity {
+	if p.Secure {
 		return Identity{}, errNoDefaultUser
 	}
 	return own, nil

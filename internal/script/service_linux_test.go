@@ -1,4 +1,4 @@
-package check
+package script
 
 import (
 	"context"
@@ -9,6 +9,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // scriptSocket has the runners that are made from now on use a script service.
@@ -26,61 +28,63 @@ func serveScripts(t *testing.T, path string) (stop func()) {
 	go func() { ended <- ServeScripts(ctx, path, func() { close(ready) }) }()
 	stop = sync.OnceFunc(func() {
 		cancel()
-		if err := receive(t, ended, "the service to end"); err != nil {
+		if err := testutil.Receive(t, ended, "the service to end"); err != nil {
 			t.Error(err)
 		}
 	})
 	t.Cleanup(stop)
-	receive(t, ready, "the service to listen")
+	testutil.Receive(t, ready, "the service to listen")
 	return stop
 }
 
-func ownScript(t *testing.T, text string) command {
+func ownScript(t *testing.T, text string) Command {
 	t.Helper()
 	return sh(t, text).as(strconv.Itoa(os.Geteuid()))
 }
 
 // sleeper starts a script that does not end by itself, and returns a wait for its end.
-func sleeper(t *testing.T, r *execRunner) (p process, awaitEnd func()) {
+func sleeper(t *testing.T, r *Executor) (p Process, awaitEnd func()) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "pid")
-	p = r.start(ownScript(t, "echo $$ >"+file+"; exec sleep 100"))
-	pid := pidIn(t, file)
-	return p, func() { eventually(t, "the script to end", func() bool { return syscall.Kill(pid, 0) != nil }) }
+	p = r.Start(ownScript(t, "echo $$ >"+file+"; exec sleep 100"))
+	pid := testutil.PIDIn(t, file)
+	return p, func() {
+		testutil.Eventually(t, "the script to end", func() bool { return syscall.Kill(pid, 0) != nil })
+	}
 }
 
 func TestServiceGivesTheSameOutcomes(t *testing.T) {
 	local := newExec(t)
 	serveScripts(t, scriptSocket(t))
 	remote := newExec(t)
-	for name, c := range map[string]command{
+	for name, c := range map[string]Command{
 		"success":        ownScript(t, "true"),
 		"output":         ownScript(t, "echo out; echo err >&2; exit 3"),
 		"signal":         ownScript(t, "kill -9 $$"),
 		"surroundings":   ownScript(t, "cat; pwd; umask; env | sort | cksum; ls /proc/self/fd; exit 1"),
 		"no UTF-8":       cmd("/bin/sh", "-c", `printf %s "$0" | cksum; exit 1`, "\xff"),
-		"no interpreter": cmd(write(t, filepath.Join(t.TempDir(), "x"), "#!/no/such\n", 0o755)),
+		"no interpreter": cmd(testutil.WriteFile(t, filepath.Join(t.TempDir(), "x"), "#!/no/such\n", 0o755)),
 		"another user":   cmd("/bin/sh", "-c", "id; exit 1").as("nobody"),
 	} {
-		if got, want := receive(t, remote.start(c).done(), name), receive(t, local.start(c).done(), name); got != want {
+		if got, want := testutil.Receive(t, remote.Start(c).Done(), name), testutil.Receive(t, local.Start(c).Done(), name); got != want {
 			t.Errorf("%s: %+v, want %+v", name, got, want)
 		}
 	}
 	p, _ := sleeper(t, remote)
-	p.signal(syscall.SIGKILL)
-	if got := receive(t, p.done(), "the killed script"); got != signalled(syscall.SIGKILL) {
+	p.Signal(syscall.SIGKILL)
+	if got := testutil.Receive(t, p.Done(), "the killed script"); got != Signalled(syscall.SIGKILL) {
 		t.Errorf("killed: %+v", got)
 	}
 }
 
 func TestServiceEndsScriptsOfADaemonThatIsGone(t *testing.T) {
 	serveScripts(t, scriptSocket(t))
-	r := newExecRunner()
+	r := NewExecutor()
 	ctx, cancel := context.WithCancel(t.Context())
-	go r.run(ctx)
+	go r.Serve(ctx)
 	p, awaitEnd := sleeper(t, r)
 	cancel()
-	receive(t, p.done(), "the run to be given up")
+	testutil.Receive(t, p.Done(), "the run to be given up")
 	awaitEnd()
 }
 
@@ -90,16 +94,16 @@ func TestServiceThatIsAway(t *testing.T) {
 	p, awaitEnd := sleeper(t, r)
 	stop()
 	awaitEnd()
-	if got := receive(t, p.done(), "the lost run"); !got.starved {
+	if got := testutil.Receive(t, p.Done(), "the lost run"); !got.Starved {
 		t.Errorf("a run that was lost counts: %+v", got)
 	}
-	if got := receive(t, r.start(cmd("/bin/true")).done(), "the run"); got.starved || !strings.Contains(got.text, "does not answer") {
+	if got := testutil.Receive(t, r.Start(cmd("/bin/true")).Done(), "the run"); got.Starved || !strings.Contains(got.Text, "does not answer") {
 		t.Errorf("without the service: %+v", got)
 	}
-	p = r.start(cmd("/bin/false"))
-	eventually(t, "the run to wait", func() bool { return p.output() != "" })
+	p = r.Start(cmd("/bin/false"))
+	testutil.Eventually(t, "the run to wait", func() bool { return p.Output() != "" })
 	serveScripts(t, path)
-	if got := receive(t, p.done(), "the run"); got != exited(1) {
+	if got := testutil.Receive(t, p.Done(), "the run"); got != Exited(1) {
 		t.Errorf("with the service back: %+v", got)
 	}
 }

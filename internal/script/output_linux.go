@@ -1,11 +1,13 @@
-package check
+package script
 
 import (
 	"errors"
 	"io"
 	"os"
+	"strings"
 	"sync"
 	"time"
+	"unicode"
 
 	"golang.org/x/sys/unix"
 )
@@ -156,4 +158,20 @@ func (k *pipeKeeper) close() {
 	}
 	k.mu.Unlock()
 	k.wg.Wait()
+}
+
+// printable makes output of a script fit to be shown: valid UTF-8 without
+// control characters other than line ends, and without space around it.
+func printable(b []byte) string {
+	s := strings.ToValidUTF8(string(b), "?")
+	s = strings.Map(func(r rune) rune {
+		switch {
+		case r == '\n':
+			return r
+		case unicode.IsControl(r):
+			return ' '
+		}
+		return r
+	}, s)
+	return strings.TrimSpace(s)
 }

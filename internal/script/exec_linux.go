@@ -1,4 +1,4 @@
-package check
+package script
 
 import (
 	"context"
@@ -22,13 +22,13 @@ import (
 // errStopped is the outcome of runs that the end of the runner has prevented.
 var errStopped = errors.New("shutting down")
 
-// An execRunner runs commands as processes.
+// An Executor runs commands as processes.
 //
 // All are forked by one operating system thread that lives as long as the
 // runner: the parent-death signal is sent when the thread that forked ends, not
 // the process (prctl(2), PR_SET_PDEATHSIG), and the Go runtime is free to end
 // any thread that is not locked to a goroutine.
-type execRunner struct {
+type Executor struct {
 	forks   chan fork
 	stopped chan struct{} // closed when the forking thread is gone
 	pipes   pipeKeeper
@@ -41,26 +41,26 @@ type fork struct {
 	result chan error
 }
 
-func newExecRunner() *execRunner {
-	return &execRunner{forks: make(chan fork), stopped: make(chan struct{}), service: os.Getenv(EnvScriptSocket)}
+// NewExecutor returns an Executor. It runs commands only while Serve runs.
+func NewExecutor() *Executor {
+	return &Executor{forks: make(chan fork), stopped: make(chan struct{}), service: os.Getenv(EnvScriptSocket)}
 }
 
-// run forks on behalf of start until ctx ends. Commands that still run then get
+// Serve forks on behalf of Start until ctx ends. Commands that still run then get
 // SIGTERM from the kernel.
-func (r *execRunner) run(ctx context.Context) {
+func (r *Executor) Serve(ctx context.Context) {
 	runtime.LockOSThread()
 	if unix.Gettid() == unix.Getpid() {
 		// The main thread, which the runtime never ends. Another goroutine cannot
 		// get it while it is locked.
 		ended := make(chan struct{})
-		go func() { defer close(ended); r.run(ctx) }()
+		go func() { defer close(ended); r.Serve(ctx) }()
 		<-ended
 		runtime.UnlockOSThread()
 		return
 	}
-	// Never unlocked, so that the thread ends with this goroutine. What the daemon's
-	// urgency is for does not include its scripts; one that cannot lay it off has
-	// them run with it.
+	// Never unlocked, so that the thread ends with this goroutine. Scripts are not to inherit
+	// the daemon's high priority; if the thread cannot drop it, they do.
 	_ = sched.Ordinary()
 	defer r.pipes.close()
 	defer close(r.stopped)
@@ -74,12 +74,13 @@ func (r *execRunner) run(ctx context.Context) {
 	}
 }
 
-func (r *execRunner) start(c command) process {
-	p := &execProcess{end: make(chan outcome, 1)}
+// Start starts a command and does not block. A failure to start is an outcome like any other.
+func (r *Executor) Start(c Command) Process {
+	p := &execProcess{end: make(chan Outcome, 1)}
 	go func() {
 		out := r.perform(c, p)
-		if !out.ok || c.told {
-			out.output = p.output()
+		if !out.OK || c.keepOutput {
+			out.Output = p.Output()
 		}
 		p.end <- out
 	}()
@@ -88,10 +89,10 @@ func (r *execRunner) start(c command) process {
 
 // perform does everything about one run; each step of it can block for long when
 // a file system or a directory service hangs.
-func (r *execRunner) perform(c command, p *execProcess) outcome {
-	begun := sync.OnceFunc(c.streams.close)
+func (r *Executor) perform(c Command, p *execProcess) Outcome {
+	begun := sync.OnceFunc(c.Streams.close)
 	defer begun()
-	argv := c.script.Argv
+	argv := c.Argv
 	if len(argv) == 0 || argv[0] == "" {
 		return notRun(errors.New("empty command"))
 	}
@@ -110,12 +111,12 @@ func (r *execRunner) perform(c command, p *execProcess) outcome {
 		cmd.Stdout, cmd.Stderr = written, written
 	}
 	var output io.Writer = &p.tail
-	if s := c.streams; s != nil {
+	if s := c.Streams; s != nil {
 		cmd.Stdin, cmd.Stdout = s.In, s.Out
 		output = io.MultiWriter(output, s.Err)
 	}
 	spawn := r.spawn
-	if r.service != "" && !c.own {
+	if r.service != "" && !c.Own {
 		spawn = r.spawnRemote
 	}
 	wait, err := spawn(cmd, p)
@@ -134,18 +135,18 @@ func (r *execRunner) perform(c command, p *execProcess) outcome {
 	case err != nil:
 		return notRun(err)
 	case st.Signaled():
-		return signalled(st.Signal())
+		return Signalled(st.Signal())
 	case st.ExitStatus() != 0:
-		return exited(st.ExitStatus())
+		return Exited(st.ExitStatus())
 	}
-	return succeeded()
+	return Succeeded()
 }
 
 // A waitFunc waits for the end of a command.
 type waitFunc func() (syscall.WaitStatus, error)
 
 // spawn starts a command as a child of this process, and has p signal it.
-func (r *execRunner) spawn(cmd *exec.Cmd, p *execProcess) (waitFunc, error) {
+func (r *Executor) spawn(cmd *exec.Cmd, p *execProcess) (waitFunc, error) {
 	f := fork{cmd: cmd, result: make(chan error, 1)}
 	select {
 	case <-r.stopped:
@@ -164,36 +165,33 @@ func (r *execRunner) spawn(cmd *exec.Cmd, p *execProcess) (waitFunc, error) {
 }
 
 // openFile is the command "</path": success is that the file can be opened.
-func openFile(path string) outcome {
+func openFile(path string) Outcome {
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK|unix.O_NOCTTY, 0)
 	if syserr.ResourceExhausted(err) {
-		return outcome{starved: true, text: fmt.Sprintf("cannot be opened now: %s: %v", path, reason(err))}
+		return Outcome{Starved: true, Text: fmt.Sprintf("cannot be opened now: %s: %v", path, reason(err))}
 	}
 	if err != nil {
-		return outcome{text: fmt.Sprintf("failed (cannot open %s: %v)", path, reason(err))}
+		return Outcome{Text: fmt.Sprintf("failed (cannot open %s: %v)", path, reason(err))}
 	}
 	f.Close()
-	return succeeded()
+	return Succeeded()
 }
 
 // prepare makes the command ready to be started: what to run, as whom, and in
 // what surroundings.
-func prepare(c command) (*exec.Cmd, error) {
-	path, err := LookupCommand(c.script.Argv[0])
+func prepare(c Command) (*exec.Cmd, error) {
+	path, err := LookupCommand(c.Argv[0])
 	if err != nil {
 		return nil, err
 	}
 	id := daemonIdentity()
-	if !c.own {
-		if id, err = ScriptIdentity(c.script, c.global); err != nil {
+	if !c.Own {
+		if id, err = c.Policy.Identity(c.User, c.Group); err != nil {
 			return nil, err
 		}
 	}
-	if c.global.EnableScriptSecurity {
-		if err := CheckScriptSecurity(path, id.UID); err != nil {
-			return nil, err
-		}
-		if err := checkNamed(path, c.script.Argv[1:], id.UID); err != nil {
+	if c.Policy.Secure {
+		if err := checkSecurity(path, c.Argv[1:], id.UID); err != nil {
 			return nil, err
 		}
 	}
@@ -207,7 +205,7 @@ func prepare(c command) (*exec.Cmd, error) {
 			as.Groups = append(as.Groups, uint32(g))
 		}
 	}
-	return scriptCmd(path, c.script.Argv, append(environment(), c.env...), as), nil
+	return scriptCmd(path, c.Argv, append(environment(), c.Env...), as), nil
 }
 
 // scriptCmd is a script that runs as a user, or as this process does if that is nil.
@@ -234,9 +232,9 @@ func (e noInterpreterError) Error() string { return string(e) + ": its interpret
 // Unwrap gives what the kernel said, for the script service to pass on.
 func (noInterpreterError) Unwrap() error { return syscall.ENOENT }
 
-// An execProcess is one run by an execRunner.
+// An execProcess is one run by an Executor.
 type execProcess struct {
-	end  chan outcome
+	end  chan Outcome
 	tail tail
 
 	mu   sync.Mutex
@@ -244,11 +242,11 @@ type execProcess struct {
 	sent syscall.Signal       // last signal asked for
 }
 
-func (p *execProcess) done() <-chan outcome { return p.end }
+func (p *execProcess) Done() <-chan Outcome { return p.end }
 
-func (p *execProcess) output() string { return p.tail.text() }
+func (p *execProcess) Output() string { return p.tail.text() }
 
-func (p *execProcess) signal(sig syscall.Signal) {
+func (p *execProcess) Signal(sig syscall.Signal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.sent = sig

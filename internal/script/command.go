@@ -1,0 +1,105 @@
+package script
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"syscall"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/display"
+	"github.com/raftvip/raftvip/internal/sys/syserr"
+)
+
+// A Policy has the global settings that apply to all scripts.
+type Policy struct {
+	// User and Group are those of script_user.
+	User, Group string
+	// Secure is enable_script_security.
+	Secure bool
+}
+
+// A Command says what to run, and as which user.
+type Command struct {
+	Argv []string
+	// User and Group override those of the policy.
+	User, Group string
+	Policy      Policy
+	// Own marks a program of raftvip itself. It runs as the daemon's user.
+	Own bool
+	// Env has KEY=VALUE pairs, which are added to the environment.
+	Env []string
+	// Timeout is the time after which Run stops the command; 0 means no limit.
+	Timeout time.Duration
+	// Streams connect the caller to the command. With nil the command reads from /dev/null.
+	Streams *Streams
+
+	// keepOutput also keeps the output of a command that succeeds.
+	keepOutput bool
+}
+
+// Streams are the standard streams of a command.
+type Streams struct {
+	// In and Out are the command's ends of two pipes. This package closes them once the command
+	// has started or has failed to start.
+	In, Out *os.File
+	// Err receives the command's standard error. It must not block.
+	Err io.Writer
+}
+
+func (s *Streams) close() {
+	if s != nil {
+		s.In.Close()
+		s.Out.Close()
+	}
+}
+
+// A Process is one run of a command.
+type Process interface {
+	// Done delivers the outcome once, when the command has ended.
+	Done() <-chan Outcome
+	// Signal signals the command's process group. No process of the group outlives a run that was
+	// signalled.
+	Signal(syscall.Signal)
+	// Output returns the end of what the command has written so far.
+	Output() string
+}
+
+// An Outcome is the result of one run.
+type Outcome struct {
+	OK bool
+	// Status is the exit status, or 0 if the command did not exit.
+	Status int
+	// Text continues the sentence "script NAME ...", in keepalived's words.
+	Text   string
+	Output string
+	// Starved means that the machine lacked the resources to run the command. That says nothing
+	// about the service that the command checks.
+	Starved bool
+}
+
+// Succeeded is the outcome of a command that exited with status 0.
+func Succeeded() Outcome { return Outcome{OK: true, Text: "succeeded"} }
+
+// Exited is the outcome of a command that exited with another status.
+func Exited(status int) Outcome {
+	return Outcome{Status: status, Text: fmt.Sprintf("failed (exited with status %d)", status)}
+}
+
+// Signalled is the outcome of a command that a signal ended.
+func Signalled(sig syscall.Signal) Outcome {
+	return Outcome{Text: fmt.Sprintf("failed due to signal %d (%v)", int(sig), sig)}
+}
+
+// TimedOut is the outcome of a command that ran for too long.
+func TimedOut(after time.Duration) Outcome {
+	return Outcome{Text: fmt.Sprintf("timed out after %s", display.Duration(after))}
+}
+
+func notRun(err error) Outcome {
+	if syserr.ProcessesExhausted(err) || errors.Is(err, errServiceEnded) {
+		return Outcome{Starved: true, Text: fmt.Sprintf("cannot be run now: %v", err)}
+	}
+	return Outcome{Text: fmt.Sprintf("failed (cannot run: %v)", err)}
+}
