@@ -227,7 +227,7 @@ func (d *Daemon) openSeats(listen string) {
 func (d *Daemon) openServer() {
 	c := server.Config{
 		Node: d.node, Data: d.data,
-		Seats: d.operated, Hints: d.seats, Describe: d.describe, Quorum: d.quorum,
+		Groups: d.operated, Hints: d.seats, Describe: d.describe, Quorum: d.quorum,
 		Places: d.places, Links: d.kernel.Links, Claims: d.claims, Routers: d.virtualRouters, Checks: d.checks, Hooks: d.observers.Hooks.Runs, Items: d.observers.Problems, Announcers: d.observers.Announcers,
 		File: d.file.Config, FileStatus: d.file.Status, CheckFile: func() *doctor.File { return d.file.OnDisk(d.settings) }, Reload: d.Reload, Leave: func() { d.leave() },
 		Program: d.settings.Program, Started: d.started, Log: d.log,
@@ -254,14 +254,14 @@ func (d *Daemon) Dump(what string) (path string, err error) {
 }
 
 // operated are the seats as operators ask about them.
-func (d *Daemon) operated() []server.Seat {
-	var out []server.Seat
+func (d *Daemon) operated() []server.GroupView {
+	var out []server.GroupView
 	for _, t := range d.seats.All() {
 		g := d.node.Group(t.ID)
 		if g == nil {
 			continue
 		}
-		out = append(out, server.Seat{
+		out = append(out, server.GroupView{
 			ID: t.ID, Name: d.node.GroupName(t.ID), Group: g, Owner: t.Owner, Kept: t.Kept,
 			State: t.State, Report: t.Report, Apply: g.Apply,
 		})

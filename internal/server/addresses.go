@@ -18,13 +18,13 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// Configure has the cluster do what a node's file says, here or at the leader. What the
-// leader refuses is a *state.Refusal.
+// Configure applies the cluster-wide part of a node's file, on this node if it leads and otherwise
+// on the leader. A refusal by the leader is a *state.Refusal.
 func (srv *Server) Configure(ctx context.Context, in api.ConfigureRequest) (api.Configured, error) {
 	return askLeader(ctx, srv, api.PathConfig, in, srv.configure)
 }
 
-// configure takes over the cluster-wide part of a node's file.
+// configure is the leader's side of Configure.
 func (srv *Server) configure(ctx context.Context, in api.ConfigureRequest) (api.Configured, error) {
 	srv.changing.Lock()
 	defer srv.changing.Unlock()
@@ -32,7 +32,8 @@ func (srv *Server) configure(ctx context.Context, in api.ConfigureRequest) (api.
 	if err := checkAddresses(c.Instances); err != nil {
 		return api.Configured{}, err
 	}
-	// The whole list is written, so it must have what an abandoned request is still committing.
+	// The command replaces the whole list, so wait for anything that an abandoned request is still
+	// committing.
 	if err := srv.Node.Group(state.DefaultGroup).Barrier(ctx); err != nil {
 		return api.Configured{}, err
 	}
@@ -58,7 +59,7 @@ func (srv *Server) configure(ctx context.Context, in api.ConfigureRequest) (api.
 		return api.Configured{}, err
 	}
 	if !reflect.DeepEqual(srv.Node.State().Instances, s.Instances) {
-		return api.Configured{}, errMoved // another node has led while the network was asked
+		return api.Configured{}, errMoved // another leader changed the list during the probes
 	}
 	if err := srv.Node.Apply(ctx, state.Command{Configure: &c}); err != nil {
 		return api.Configured{}, err
@@ -69,8 +70,7 @@ func (srv *Server) configure(ctx context.Context, in api.ConfigureRequest) (api.
 	}, nil
 }
 
-// checkAddresses refuses what cannot be a virtual address before the network is asked
-// about it.
+// checkAddresses rejects invalid virtual addresses before they are probed.
 func checkAddresses(instances []state.Instance) error {
 	for _, in := range instances {
 		for _, a := range in.Addresses {
@@ -82,13 +82,12 @@ func checkAddresses(instances []state.Instance) error {
 	return nil
 }
 
-// probesAtOnce is how many addresses the network is asked about at a time: each
-// takes 0.6 s and a socket.
+// probesAtOnce limits concurrent conflict probes. Each takes 0.6 s and a socket.
 const probesAtOnce = 100
 
-// probeNew asks the network about the addresses that the cluster does not have
-// yet, all at once: a typing error in a file must not take another machine's.
-// An address without an interface here is for the other nodes to use.
+// probeNew probes, in parallel, the addresses that the cluster does not have yet, so that a typing
+// error in a file cannot take another machine's address. It skips an address that has no interface
+// on this node, because other nodes may use it.
 func (srv *Server) probeNew(ctx context.Context, s *state.State, instances []state.Instance, force bool) error {
 	if srv.Places == nil || force {
 		return nil
@@ -116,8 +115,8 @@ func (srv *Server) probeNew(ctx context.Context, s *state.State, instances []sta
 	return tasks.Wait()
 }
 
-// notANodes refuses a virtual address at which a member is reached: its owner would
-// cut that member off.
+// notANodes rejects a member's own address as a virtual address: the owner would cut that member
+// off.
 func notANodes(s *state.State, ip netip.Addr) error {
 	for _, n := range s.SortedNodes() {
 		if at, err := netip.ParseAddrPort(n.Address); err == nil && at.Addr().Unmap() == ip {
@@ -131,7 +130,7 @@ func notANodes(s *state.State, ip netip.Addr) error {
 // maxInstanceName is the longest name of an instance that vip add makes.
 const maxInstanceName = 64
 
-// vipAdd adds an address, after asking the network whether somebody has it.
+// vipAdd adds an address after probing that no other machine uses it.
 func (srv *Server) vipAdd(ctx context.Context, in api.VIPRequest) (api.Done, error) {
 	if in.Instance == "" {
 		in.Instance = "default"
@@ -165,24 +164,24 @@ func (srv *Server) vipAdd(ctx context.Context, in api.VIPRequest) (api.Done, err
 			done.Warnings = append(done.Warnings, text)
 		}
 	}
-	srv.changing.Lock() // or a reload that is under way would write its list without the address
+	srv.changing.Lock() // otherwise a concurrent reload would write its list without the address
 	err = srv.Node.Apply(ctx, state.Command{AddVIP: &state.VIPCommand{
 		Instance: in.Instance, Group: group, Address: address, GARP: placement.DefaultGARP(),
 	}})
 	srv.changing.Unlock()
-	for _, t := range srv.Seats() {
+	for _, t := range srv.Groups() {
 		if err != nil || t.Name != cmp.Or(group, state.DefaultGroup) {
 			continue
 		}
-		if seen := srv.sight(ctx, t); seen.owner == "" {
+		if seen := srv.viewOwnership(ctx, t); seen.owner == "" {
 			done.Warnings = append(done.Warnings, fmt.Sprintf("no node serves %s yet: %s", in.Prefix.Addr(), seen.why))
 		}
 	}
 	return done, err
 }
 
-// probe refuses an address that has no interface or that another machine answers
-// for (RFC 5227), where neighbours can be asked. It returns the interface.
+// probe returns the interface of an address. It rejects an address that has no interface, or that
+// another machine answers for (RFC 5227) on a link with neighbours.
 func probe(ctx context.Context, links []vip.Link, a state.Address, force bool) (string, error) {
 	link, err := vip.Resolve(a.Prefix, a.Dev, "", links)
 	if err != nil {
@@ -202,7 +201,7 @@ func probe(ctx context.Context, links []vip.Link, a state.Address, force bool) (
 		}
 	}
 	if alone {
-		return link, nil // nobody answers on a loopback or in a tunnel
+		return link, nil // a loopback or tunnel has no neighbours to ask
 	}
 	mac, found, err := vip.ProbeConflict(ctx, link, a.Prefix.Addr())
 	switch {
@@ -216,8 +215,8 @@ func probe(ctx context.Context, links []vip.Link, a state.Address, force bool) (
 	return link, nil
 }
 
-// ProbeAddresses is probe for commands that run without a daemon. The first address
-// that cannot be had is the error; warnings are about those that few would reach.
+// ProbeAddresses is probe for commands that run without a daemon. It returns the error of the first
+// unusable address, and a warning for each address outside its interface's subnets.
 func ProbeAddresses(ctx context.Context, addrs []state.Address, force bool) (warnings []string, err error) {
 	host, err := vip.OpenHost()
 	if err != nil {
@@ -260,7 +259,7 @@ func (srv *Server) vipDel(ctx context.Context, in api.VIPRequest) (api.Done, err
 	srv.changing.Lock()
 	defer srv.changing.Unlock()
 	ip, s := in.Prefix.Addr(), srv.Node.State()
-	onLink := ip.Is6() && ip.IsLinkLocalUnicast() // there may be one on each
+	onLink := ip.Is6() && ip.IsLinkLocalUnicast() // each link may have the same link-local address
 	_, a, ok := s.AddressOf(ip)
 	if ok && in.Exact && (a.Prefix != in.Prefix || in.Dev != "" && a.Dev != in.Dev && !onLink) {
 		return api.Done{}, state.Refuse(state.CodeNotFound, "delete it with: raftvip vip del "+ip.String(),
@@ -280,12 +279,12 @@ func (srv *Server) vipDel(ctx context.Context, in api.VIPRequest) (api.Done, err
 func (srv *Server) vips(ctx context.Context) []api.VIP {
 	s := srv.Node.Known()
 	owners := make(map[string]string) // by group
-	shown := srv.shown()
-	for i, seen := range eachSeat(shown, func(t Seat) sight {
+	shown := srv.shownGroups()
+	for i, seen := range eachGroup(shown, func(t GroupView) ownershipView {
 		if countAddresses(t.State().Instances) == 0 {
-			return sight{}
+			return ownershipView{}
 		}
-		return srv.sight(ctx, t)
+		return srv.viewOwnership(ctx, t)
 	}) {
 		owners[shown[i].Name] = seen.owner
 	}
@@ -298,5 +297,5 @@ func (srv *Server) vips(ctx context.Context) []api.VIP {
 	return out
 }
 
-// errMoved: the cluster's configuration is another one than the file was judged by.
+// errMoved means that the cluster's configuration changed after the file was compared with it.
 var errMoved = state.Refuse(state.CodeMoved, "try again", "the cluster's configuration changed during this request")

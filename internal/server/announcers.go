@@ -8,7 +8,7 @@ import (
 	"github.com/raftvip/raftvip/internal/doctor"
 )
 
-// cleanAnnouncers are what another member says of its own, fit to be shown.
+// cleanAnnouncers makes another member's announcer states safe to display.
 func cleanAnnouncers(all []api.Announcer) []api.Announcer {
 	out := make([]api.Announcer, len(all))
 	for i, a := range all {

@@ -8,18 +8,18 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 )
 
-// indexAttempts is how often within leaderWait the leader is asked anew: one that is frozen or
-// cut off never answers, and has a successor soon.
+// indexAttempts is the number of requests to the leader within leaderWait. A frozen or partitioned
+// leader never answers, but soon has a successor.
 const indexAttempts = 3
 
 // CatchUp returns when this node's state has every change that was acknowledged before the call
-// (Raft thesis 6.4). It fails after leaderWait, and at once where no leader is to be expected;
-// the state may be old then.
+// (Raft thesis 6.4). It fails after leaderWait, or immediately if no leader can be expected. After
+// a failure the state may be stale.
 func (srv *Server) CatchUp(ctx context.Context) error {
 	if _, successor := srv.Node.Epoch(); successor != nil || srv.Node.Removed() {
 		return errors.New("this node is no longer a member of the cluster")
 	}
-	if text, _ := srv.Quorum.state(); text != "" && srv.leadership().Standing().LeaderID == "" {
+	if text, _ := srv.Quorum.state(); text != "" && srv.defaultRaft().Standing().LeaderID == "" {
 		return srv.noLeader()
 	}
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)

@@ -20,27 +20,26 @@ import (
 )
 
 const (
-	// handoverClaims is how long after this node has taken over a member's claim is no
-	// wonder: what the old owner sent may have waited in a queue.
+	// handoverClaims is how long after a takeover a member's claim is ignored: the old owner's
+	// packets may have waited in a queue.
 	handoverClaims = 3 * time.Second
-	// preemptionClaims is how long the claim of an address that VRRP routers share waits to be
-	// judged. A better router announces the address right after its advertisement, before
-	// this node has yielded: to defend it then would draw the clients to the backup.
+	// preemptionClaims delays the handling of a claim of an address that is shared with VRRP
+	// routers. A better router announces the address right after its advertisement, before this
+	// node has yielded. Defending the address then would draw the clients to the backup.
 	preemptionClaims = time.Second
-	// claimTold is the least time between two lines about the claims of one address by
-	// one machine.
-	claimTold = time.Minute
-	// maxClaimLines bounds the lines in that time about members, and those about other machines:
-	// hardware addresses can be made up.
+	// claimLogEvery is the minimum time between two log lines about one address and machine.
+	claimLogEvery = time.Minute
+	// maxClaimLines limits the log lines per claimLogEvery, separately for members and for other
+	// machines, because MAC addresses can be forged.
 	maxClaimLines = 16
-	// claimShown is how long after the last one claims are a warning.
+	// claimShown is how long a warning stays after the last claim.
 	claimShown = 10 * time.Minute
-	// maxClaims bounds the pairs of address and machine that are remembered, and
-	// maxClaimHints those that other nodes are told of.
+	// maxClaims limits the remembered pairs of address and machine, and maxClaimHints those that
+	// are reported to other nodes.
 	maxClaims     = 64
 	maxClaimHints = 8
-	// claimHintPeriod is the least time between two changes of what others are told of
-	// claims that they know of: a report follows each.
+	// claimHintPeriod is the minimum time between two updates of claims that were already reported,
+	// because each update causes a health report.
 	claimHintPeriod = 5 * time.Second
 )
 
@@ -50,44 +49,44 @@ type claimant struct {
 	mac  string
 }
 
-// A claimSeen is what is known of its claims.
+// A claimSeen summarises the claims of one claimant.
 type claimSeen struct {
 	claimant
 	link, port string
-	member     string // its name, "" for a machine that is no member
+	member     string // node name, "" if the machine is not a member
 	count      uint64
-	first      time.Time // by the wall clock, to be shown
+	first      time.Time // wall clock, for display only
 	lastAt     time.Time
 	last, told time.Duration
 }
 
-// A claimBook remembers who claims addresses of this node. It is pure.
-type claimBook struct {
+// A claimRecord remembers the machines that claim this node's addresses. It is pure.
+type claimRecord struct {
 	seen   map[claimant]*claimSeen
 	total  uint64
-	hinted []health.Claim // what others were told at hintAt
+	hinted []health.Claim // as reported to other nodes at hintAt
 	hintAt time.Duration
-	// lines counts those of the log until linesEnd, by whether they are about members.
+	// lines counts the log lines until linesEnd; the key is whether they are about members.
 	lines    map[bool]int
 	linesEnd time.Duration
 }
 
-// mayTell counts a line of the log, and reports whether it is within maxClaimLines.
-func (b *claimBook) mayTell(now time.Duration, member bool) bool {
+// mayLog counts a log line, and reports whether it is within maxClaimLines.
+func (b *claimRecord) mayLog(now time.Duration, member bool) bool {
 	if now >= b.linesEnd {
-		b.lines, b.linesEnd = map[bool]int{}, now+claimTold
+		b.lines, b.linesEnd = map[bool]int{}, now+claimLogEvery
 	}
 	b.lines[member]++
 	return b.lines[member] <= maxClaimLines
 }
 
-// exhausted reports whether mayTell allows no further line for now.
-func (b *claimBook) exhausted(member bool) bool { return b.lines[member] >= maxClaimLines }
+// exhausted reports whether mayLog allows no further line for now.
+func (b *claimRecord) exhausted(member bool) bool { return b.lines[member] >= maxClaimLines }
 
-// note judges a claim of another machine that was heard at now (at by the wall
-// clock), member being its name if it is one. This node owns since took. counts is
-// false for one that is no wonder, tell true if it is worth a line in the log.
-func (b *claimBook) note(now, took time.Duration, at time.Time, by claimant, link, member string) (seen *claimSeen, counts, tell bool) {
+// note records a claim heard at now, which is at by the wall clock. member is the claimant's node
+// name or "", and took is when this node became the owner. counts is false for a claim that a
+// hand-over explains. tell is true if the claim should be logged.
+func (b *claimRecord) note(now, took time.Duration, at time.Time, by claimant, link, member string) (seen *claimSeen, counts, tell bool) {
 	if member != "" && now-took < handoverClaims {
 		return nil, false, false
 	}
@@ -105,7 +104,7 @@ func (b *claimBook) note(now, took time.Duration, at time.Time, by claimant, lin
 		b.seen[by] = s
 		tell = true
 	}
-	tell = (tell || now-s.told >= claimTold || s.member != member) && b.mayTell(now, member != "")
+	tell = (tell || now-s.told >= claimLogEvery || s.member != member) && b.mayLog(now, member != "")
 	if tell {
 		s.told = now
 	}
@@ -114,9 +113,8 @@ func (b *claimBook) note(now, took time.Duration, at time.Time, by claimant, lin
 	return s, true, tell
 }
 
-// recent are the claims that are still a warning: those of members first, then the
-// newest.
-func (b *claimBook) recent(now time.Duration) []health.Claim {
+// recent returns the claims that still cause a warning: those of members first, then the newest.
+func (b *claimRecord) recent(now time.Duration) []health.Claim {
 	var list []*claimSeen
 	for _, s := range b.seen {
 		if now-s.last < claimShown {
@@ -136,25 +134,27 @@ func (b *claimBook) recent(now time.Duration) []health.Claim {
 	return out
 }
 
-// hints are what other nodes are to know. They do not change with each claim.
-func (b *claimBook) hints(now time.Duration) []health.Claim {
+// hints returns the claims to report to other nodes. The result changes at most once per
+// claimHintPeriod.
+func (b *claimRecord) hints(now time.Duration) []health.Claim {
 	if b.hintAt == 0 || now-b.hintAt >= claimHintPeriod {
 		b.hinted, b.hintAt = b.recent(now), now
 	}
 	return b.hinted
 }
 
-// Claims hears who else claims the addresses that this node owns, tells operators,
-// and has the keeper defend them. It also hears who claims this node's own address.
+// Claims detects address conflicts. It reports other machines that claim an address which this node
+// owns, and makes the keeper defend the address. It also reports machines that claim this node's
+// own address.
 type Claims struct {
 	log      *slog.Logger
 	listener *vip.ClaimListener
 	// serves and defend are the keeper's.
 	serves func(link int, a netip.Addr) bool
 	defend func(link int, a netip.Addr)
-	// links are this node's interfaces; fresh, not more than a moment old.
+	// links returns this node's interfaces. With fresh set, it bypasses the cache.
 	links func(fresh bool) []vip.Link
-	// member names the member that has told to have this hardware address, "" for none.
+	// member returns the name of the member that has reported this MAC address, or "".
 	member func(mac string) string
 	// took is when this node's ownership began.
 	took func() time.Duration
@@ -165,20 +165,20 @@ type Claims struct {
 	deferred chan deferredClaim
 
 	owned sync.Mutex
-	addrs map[string][]vip.Address // as last followed, by group
+	addrs map[string][]vip.Address // the last argument of Follow, by group
 
 	// reached and isVirtual are as in ClaimsConfig.
 	reached   func() []string
 	isVirtual func(netip.Addr) bool
-	moved     chan struct{} // holds a token when reached may be another one
+	moved     chan struct{} // signals that the result of reached may have changed
 
 	listening    sync.Mutex
-	virtual, own []netip.Addr // what is listened for
+	virtual, own []netip.Addr // the addresses listened for
 
-	mu    sync.Mutex
-	book  claimBook     // of virtual addresses
-	twins claimBook     // of this node's own
-	asked time.Duration // when fresh links were last asked for
+	mu         sync.Mutex
+	book       claimRecord   // claims of virtual addresses
+	duplicates claimRecord   // claims of this node's own addresses
+	asked      time.Duration // when fresh links were last asked for
 }
 
 // A deferredClaim is judged at due; see preemptionClaims.
@@ -188,7 +188,7 @@ type deferredClaim struct {
 	due  time.Time
 }
 
-// A ClaimsConfig is what claims are heard with.
+// A ClaimsConfig holds the dependencies of Claims.
 type ClaimsConfig struct {
 	Log *slog.Logger
 	// Keeper has the addresses: it serves and defends them.
@@ -197,21 +197,20 @@ type ClaimsConfig struct {
 		Defend(link int, a netip.Addr)
 	}
 	Links *placement.Links
-	// Member names the other member that has told to have this hardware address, "" for
-	// none.
+	// Member returns the name of the other member that has reported this MAC address, or "".
 	Member func(mac string) string
 	// Took is when this node's ownership began, as boottime.Now.
 	Took func() time.Duration
-	// Reached are HOST:PORT where members reach this node now, and where it listens. Others'
-	// claims of them are told, if they are addresses of this machine and not virtual ones.
+	// Reached returns each HOST:PORT at which members reach this node or at which it listens.
+	// Claims of these are reported if they are addresses of this machine and not virtual.
 	Reached   func() []string
 	IsVirtual func(netip.Addr) bool
-	// Hybrid tells whether an address is of an instance with "vrrp hybrid", so that a VRRP
+	// Hybrid reports whether an address belongs to an instance with "vrrp hybrid", so that a VRRP
 	// router outside the cluster may take it over.
 	Hybrid func(netip.Addr) bool
 }
 
-// NewClaims makes what listens on this node. It hears nothing before Run.
+// NewClaims returns a conflict detector. It does not listen until Run is called.
 func NewClaims(c ClaimsConfig) *Claims {
 	out := &Claims{
 		log: c.Log, serves: c.Keeper.Serves, defend: c.Keeper.Defend, member: c.Member, took: c.Took,
@@ -240,17 +239,17 @@ func (c *Claims) Run(ctx context.Context) error {
 	return c.listener.Run(ctx)
 }
 
-// Of is for the owner of one group: it sets the addresses of that group to listen for.
+// Of returns the handle through which one group's owner sets the addresses to listen for.
 func (c *Claims) Of(group string) ClaimsOf { return ClaimsOf{c, group} }
 
-// ClaimsOf are the claims of the addresses of one group.
+// ClaimsOf is the part of Claims for one group.
 type ClaimsOf struct {
 	claims *Claims
 	group  string
 }
 
-// Follow sets the addresses to listen for; none while nothing is owned. It is called
-// by the owner's loop at each turn.
+// Follow sets the addresses to listen for, which is none while the node is not the owner. The
+// owner's loop calls it in every iteration.
 func (o ClaimsOf) Follow(addrs []vip.Address) {
 	c := o.claims
 	if c == nil {
@@ -275,9 +274,8 @@ func (o ClaimsOf) Follow(addrs []vip.Address) {
 	c.setVirtual(list)
 }
 
-// heard takes in one claim. It is called by the listener's goroutines. Nothing else is
-// asked while mu is held: those who are asked have locks of their own, and ask for the
-// hints beneath them.
+// heard handles one claim, on a goroutine of the listener. It calls no callback while holding mu:
+// the callees have their own locks, and call Hints while holding them.
 func (c *Claims) heard(claim vip.Claim) {
 	served := c.serves(claim.Link, claim.Addr)
 	if !served && !c.uses(claim, c.links(false)) {
@@ -296,7 +294,7 @@ func (c *Claims) heard(claim vip.Claim) {
 		return
 	}
 	if !served {
-		c.twin(claim, link, fresh)
+		c.noteDuplicateIP(claim, link, fresh)
 		return
 	}
 	if c.member(claim.MAC.String()) != "" || !c.hybrid(claim.Addr) {
@@ -305,7 +303,7 @@ func (c *Claims) heard(claim vip.Claim) {
 	}
 	select {
 	case c.deferred <- deferredClaim{claim, link, time.Now().Add(preemptionClaims)}:
-	default: // those that wait will tell of a machine that claims so often
+	default: // the queue is full, and the queued claims will report the conflict
 	}
 }
 
@@ -350,7 +348,7 @@ func (c *Claims) judge(claim vip.Claim, link string) {
 	if !tell {
 		return
 	}
-	c.tell(&c.book, seen, claim, func(port string) {
+	c.logClaim(&c.book, seen, claim, func(port string) {
 		if member != "" {
 			c.log.Error("A MEMBER CLAIMS AN ADDRESS THAT THIS NODE OWNS", "vip", claim.Addr, "member", member, "mac", mac, "link", link, "port", port, "claims", count)
 		} else {
@@ -359,13 +357,13 @@ func (c *Claims) judge(claim vip.Claim, link string) {
 	})
 }
 
-// tell finds the bridge port of a claim in the book, and has log write its line.
-func (c *Claims) tell(book *claimBook, seen *claimSeen, claim vip.Claim, log func(port string)) {
+// logClaim looks up and records the bridge port of a claim, and calls log with it.
+func (c *Claims) logClaim(book *claimRecord, seen *claimSeen, claim vip.Claim, log func(port string)) {
 	port := c.port(claim.Link, claim.MAC)
 	c.mu.Lock()
 	seen.port = port
 	if seen.count == 1 {
-		book.hintAt = 0 // others are told at once
+		book.hintAt = 0 // report the first claim immediately
 	}
 	last := book.exhausted(seen.member != "")
 	c.mu.Unlock()
@@ -375,7 +373,7 @@ func (c *Claims) tell(book *claimBook, seen *claimSeen, claim vip.Claim, log fun
 	}
 }
 
-// mayAsk reports whether fresh links may be asked for at now, once a second.
+// mayAsk limits fresh listings of the links to one per second.
 func (c *Claims) mayAsk(now time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -386,8 +384,8 @@ func (c *Claims) mayAsk(now time.Duration) bool {
 	return true
 }
 
-// ownClaim names the link that a claim came in on, and tells whether it is this
-// node's own.
+// ownClaim returns the name of the link that received a claim, and whether this node sent the claim
+// itself.
 func ownClaim(claim vip.Claim, links []vip.Link) (link string, own bool) {
 	link = fmt.Sprint("interface ", claim.Link)
 	for _, l := range links {
@@ -399,7 +397,8 @@ func ownClaim(claim vip.Claim, links []vip.Link) (link string, own bool) {
 	return link, own
 }
 
-// Hints are what other nodes are to know; a nil Claims has none. They do not change with each claim.
+// Hints returns the claims to report to other nodes, or nil if c is nil. The result does not change
+// with each claim.
 func (c *Claims) Hints() []health.Claim {
 	if c == nil {
 		return nil
@@ -409,7 +408,7 @@ func (c *Claims) Hints() []health.Claim {
 	return c.book.hints(boottime.Now())
 }
 
-// now are the claims as they are, and how many there were since the daemon began.
+// now returns the recent claims, and the total since the daemon started.
 func (c *Claims) now() (recent []health.Claim, total uint64) {
 	if c == nil {
 		return nil, 0
@@ -449,7 +448,7 @@ func claimWarnings(nodes []api.Node, members bool) (w []string) {
 	return w
 }
 
-// apiClaims are claims for operators; they may be another node's word.
+// apiClaims converts claims for the API. It cleans their text, which may come from another node.
 func apiClaims(list []health.Claim) []api.Claim {
 	var out []api.Claim
 	for _, c := range list[:min(len(list), maxClaimHints)] {

@@ -21,7 +21,7 @@ func TestClaimBook(t *testing.T) {
 	a := netip.MustParseAddr("10.0.0.100")
 	wall := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	const took = 100 * time.Second
-	var b claimBook
+	var b claimRecord
 	for i, st := range []struct {
 		at           time.Duration
 		mac, member  string

@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// deadLook is how often the leader looks for dead members.
-	deadLook = time.Second
-	// minVoters is the number of voters that must answer for one to be removed as dead. Fewer
-	// survive no failure, and the return of the dead one would mend that.
+	// deadPoll is how often the leader checks for dead members.
+	deadPoll = time.Second
+	// minVoters is the number of voters that must answer before a dead voter is removed. Fewer
+	// voters tolerate no failure, and the dead voter's return would restore that tolerance.
 	minVoters = 3
 )
 
@@ -33,8 +33,8 @@ type deadWatch struct {
 	silentSince map[string]time.Duration // by node ID
 }
 
-// step takes what is known at now, and returns a member that is due for removal. A drained
-// node never is: its operator expects it to be away.
+// step updates the watch and returns a member that is due for removal. A drained node is never due,
+// because its operator expects it to be away.
 func (w *deadWatch) step(now time.Duration, term uint64, after time.Duration, members []liveness) (state.NodeRecord, bool) {
 	silent, answering := make(map[string]time.Duration), 0
 	for _, m := range members {
@@ -61,7 +61,7 @@ func (w *deadWatch) step(now time.Duration, term uint64, after time.Duration, me
 // RemoveDead removes members that have been silent for the remove_dead_after of this node's
 // file, while this node leads. It returns when ctx ends.
 func (srv *Server) RemoveDead(ctx context.Context) {
-	ticks := wait.NewTicker(deadLook)
+	ticks := wait.NewTicker(deadPoll)
 	defer ticks.Stop()
 	var watch deadWatch
 	for {
@@ -71,15 +71,15 @@ func (srv *Server) RemoveDead(ctx context.Context) {
 			return
 		}
 		after := srv.File().Raft.RemoveDeadAfter
-		if after == 0 || !srv.leadership().Standing().Leading {
+		if after == 0 || !srv.defaultRaft().Standing().Leading {
 			watch = deadWatch{}
 			continue
 		}
-		dead, due := watch.step(boottime.Now(), srv.leadership().Standing().Term, after, srv.liveness())
+		dead, due := watch.step(boottime.Now(), srv.defaultRaft().Standing().Term, after, srv.liveness())
 		if !due {
 			continue
 		}
-		delete(watch.silentSince, dead.ID) // a removal that is refused waits as long again
+		delete(watch.silentSince, dead.ID) // after a refusal, wait the full time again
 		_, _, err := srv.removeNode(ctx, api.NodeRequest{Node: dead.ID})
 		audit.Record(srv.Log, "node-remove", err, "remove_dead_after", after, "dead", dead.Name)
 	}

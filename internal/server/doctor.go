@@ -22,12 +22,12 @@ import (
 )
 
 const (
-	// doctorFacts bounds how long a member may take to look at itself.
+	// doctorFacts limits how long a member may take to check itself.
 	doctorFacts = 6 * time.Second
 	// doctorDial bounds one connection, and doctorPayload the large data on it.
 	doctorDial    = 3 * time.Second
 	doctorPayload = 3 * time.Second
-	// doctorLatency bounds the way of a question and its answer between members.
+	// doctorLatency allows for a round trip between members.
 	doctorLatency = 2 * time.Second
 	// clockReadings is how often a member's clock is read; the quickest answer counts.
 	clockReadings = 3
@@ -50,12 +50,12 @@ func (srv *Server) doctorRoutes(node, control *http.ServeMux) {
 	api.HandlePeer(node, api.PathDoctorProbe, srv.doctorProbe)
 }
 
-// doctor examines the cluster: it asks all members at once, one question after the
-// other, and puts together what they say.
+// doctor examines the cluster. It sends each request to all members in parallel, one request after
+// the other, and combines the results.
 func (srv *Server) doctor(ctx context.Context) (doctor.Report, error) {
 	s := srv.Node.Known()
 	if !s.Founded() {
-		return srv.doctorUnfounded(ctx)
+		return srv.doctorBeforeBootstrap(ctx)
 	}
 	nodes := s.SortedNodes()
 	if len(nodes) > doctor.MaxNodes {
@@ -105,8 +105,8 @@ func (srv *Server) doctor(ctx context.Context) (doctor.Report, error) {
 		return doctor.Report{}, err
 	}
 	r := doctor.Examine(srv.Node.Self().NodeID, members)
-	shown := srv.shown()
-	for i, seen := range eachSeat(shown, func(t Seat) sight { return srv.sight(ctx, t) }) {
+	shown := srv.shownGroups()
+	for i, seen := range eachGroup(shown, func(t GroupView) ownershipView { return srv.viewOwnership(ctx, t) }) {
 		name := ""
 		if len(shown) > 1 {
 			name = shown[i].Name
@@ -117,8 +117,8 @@ func (srv *Server) doctor(ctx context.Context) (doctor.Report, error) {
 	return r, nil
 }
 
-// ownerFinding is about who owns.
-func ownerFinding(self, group string, addresses int, seen sight) doctor.Finding {
+// ownerFinding reports whether a group has an owner.
+func ownerFinding(self, group string, addresses int, seen ownershipView) doctor.Finding {
 	what := "the addresses"
 	if group != "" {
 		what += " of group " + group
@@ -135,10 +135,10 @@ func ownerFinding(self, group string, addresses int, seen sight) doctor.Finding 
 	return f
 }
 
-// oneLine makes an error fit for a finding: it may hold what another machine said.
+// oneLine makes an error safe to display, because it may hold text from another machine.
 func oneLine(err error) string { return doctor.Clean(err.Error()) }
 
-// eachMember calls f at once for all members that can be asked.
+// eachMember calls f in parallel for all members that have answered so far.
 func (srv *Server) eachMember(members []doctor.Member, f func(*doctor.Member)) {
 	var all sync.WaitGroup
 	for i := range members {
@@ -157,16 +157,16 @@ func askMember[In, Out any](ctx context.Context, srv *Server, m *doctor.Member, 
 		*out, err = here(ctx, in)
 		return err
 	}
-	err = onceKnown(ctx, func() error { return srv.Node.Call(ctx, m.Address, path, in, out) })
+	err = retryUntilKnown(ctx, func() error { return srv.Node.Call(ctx, m.Address, path, in, out) })
 	if errors.Is(err, context.DeadlineExceeded) {
 		return noAnswer(within)
 	}
 	return err
 }
 
-// onceKnown asks again while a member that has just started does not know this node yet, as
-// it has not read the cluster's log to the end.
-func onceKnown(ctx context.Context, ask func() error) error {
+// retryUntilKnown repeats ask while a member does not know this node yet. That happens after a
+// start, until the member has applied the cluster's log.
+func retryUntilKnown(ctx context.Context, ask func() error) error {
 	var unknown *state.Refusal
 	for {
 		err := ask()
@@ -184,7 +184,7 @@ func onceKnown(ctx context.Context, ask func() error) error {
 	}
 }
 
-// noAnswer is a deadline that has passed, for people.
+// noAnswer is context.DeadlineExceeded with a readable message.
 type noAnswer time.Duration
 
 func (n noAnswer) Error() string { return fmt.Sprintf("no answer within %s", time.Duration(n)) }
@@ -212,26 +212,26 @@ func (srv *Server) askFacts(ctx context.Context, m *doctor.Member) error {
 	if err := m.Facts.Validate(); err != nil {
 		return fmt.Errorf("the node sent an invalid report: %w", err)
 	}
-	// Who it is stands in the cluster's state, whatever it says.
+	// Take the member's identity from the cluster's state, not from its own report.
 	m.Facts.Name, m.Facts.Address, m.Facts.Witness = m.Name, m.Address, m.Witness
 	return nil
 }
 
-// doctorFacts looks at this node.
+// doctorFacts checks this node.
 func (srv *Server) doctorFacts(ctx context.Context) (doctor.Facts, error) {
 	f, err := doctor.Gather(srv.doctorSubject(ctx))
 	f.File = srv.CheckFile()
 	if err == nil && srv.Places != nil {
 		heard, _ := srv.Claims.now()
 		f.Troubles = claimTroubles(srv.Node.Self().Name, heard)
-		for _, t := range srv.Seats() {
+		for _, t := range srv.Groups() {
 			f.Troubles = append(f.Troubles, addressTroubles(t.Kept.Status(), t.Owner.View().Owning)...)
 		}
 		f.Troubles = append(f.Troubles, announcerTroubles(srv.Node.Self().Name, srv.Announcers.Status())...)
 		f.Troubles = append(f.Troubles, asTroubles(srv.platformProblems())...)
 		f.Troubles = f.Troubles[:min(len(f.Troubles), maxTroubles)]
-		f.Troubles = append(f.Troubles, srv.frontTroubles(ctx)...)
-		f.Troubles = append(f.Troubles, twinTroubles(srv.Node.Self().Name, srv.Claims.twinsNow())...)
+		f.Troubles = append(f.Troubles, srv.clientLinkTroubles(ctx)...)
+		f.Troubles = append(f.Troubles, duplicateIPTroubles(srv.Node.Self().Name, srv.Claims.duplicateIPs())...)
 	}
 	f.Identities = asTroubles(identityProblems(srv.Node.Known(), srv.Node.Findings()))
 	return f, err
@@ -303,7 +303,7 @@ func resolve(ctx context.Context, address string) (netip.AddrPort, error) {
 	return netip.AddrPortFrom(found[0].Unmap(), uint16(number)), nil
 }
 
-// doctorDial connects to members, all at once, by connections of their own.
+// doctorDial connects to members in parallel, each over a new connection.
 func (srv *Server) doctorDial(ctx context.Context, in api.DoctorDial) ([]doctor.Dial, error) {
 	targets, err := srv.membersOf(in.To)
 	if err != nil {
@@ -318,8 +318,8 @@ func (srv *Server) doctorDial(ctx context.Context, in api.DoctorDial) ([]doctor.
 	return out, nil
 }
 
-// membersOf returns the members with these IDs. Nobody else is ever contacted, so a
-// request names nodes rather than addresses.
+// membersOf returns the members with these IDs. Requests name nodes instead of addresses, so that
+// doctor can contact only members.
 func (srv *Server) membersOf(ids []string) ([]state.NodeRecord, error) {
 	if len(ids) > doctor.MaxNodes {
 		return nil, state.Refuse(state.CodeBadRequest, "", "%d nodes: must be at most %d", len(ids), doctor.MaxNodes)
@@ -364,7 +364,7 @@ func (srv *Server) dialMember(ctx context.Context, n state.NodeRecord) doctor.Di
 	return out
 }
 
-// dialError says why, without the address, which the finding has.
+// dialError returns the error's text without the address, which the finding already has.
 func dialError(err error, address string, within time.Duration) string {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Sprintf("no answer within %s", within)

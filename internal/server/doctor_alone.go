@@ -17,10 +17,9 @@ import (
 	"github.com/raftvip/raftvip/internal/pki"
 )
 
-// DoctorAlone examines this node without its daemon: what can be seen from here, and
-// whether the other nodes that are known can be reached. daemon says what is wrong with
-// the daemon. Nothing is changed.
-// advertise is the address at which others are told to reach it, as far as it knows one.
+// DoctorAlone examines this node without its daemon, and checks that the nodes it knows are
+// reachable. It changes nothing. advertise returns the address at which other nodes reach this
+// node, if it has one. daemon is the finding about the daemon.
 func DoctorAlone(ctx context.Context, c *config.Config, advertise func(id store.Identity, peers []string) string, daemon doctor.Finding) (doctor.Report, error) {
 	a := alone{}
 	var cache store.Cache
@@ -53,8 +52,8 @@ func DoctorAlone(ctx context.Context, c *config.Config, advertise func(id store.
 	return a.examine(ctx, daemon)
 }
 
-// doctorUnfounded examines a node whose daemon runs and is in no cluster yet.
-func (srv *Server) doctorUnfounded(ctx context.Context) (doctor.Report, error) {
+// doctorBeforeBootstrap examines a node whose daemon runs but is not in a cluster yet.
+func (srv *Server) doctorBeforeBootstrap(ctx context.Context) (doctor.Report, error) {
 	secret, err := srv.Data.Secret()
 	if err != nil {
 		return doctor.Report{}, err
@@ -94,12 +93,12 @@ func fileVIPs(c *config.Config) []doctor.VIP {
 	return out
 }
 
-// An alone node knows others only from its file and from earlier.
+// An alone is a node that knows its peers only from its file and from its data dir's cache.
 type alone struct {
 	id        store.Identity
 	secret    pki.Secret
 	external  *pki.External
-	trusted   bool // there is a secret to show
+	trusted   bool // the node has a secret to authenticate with
 	advertise string
 	peers     []string // HOST:PORT, maybe this node's own and some twice
 	subject   doctor.Subject

@@ -10,8 +10,8 @@ import (
 	"github.com/raftvip/raftvip/internal/policy"
 )
 
-// askToDrain sends a drain to the leader, unless that may be too old to know of a group in it:
-// it would drain the whole node.
+// askToDrain forwards a drain to the leader. It refuses to drain a single group if the leader may
+// be too old to support that, because such a leader would drain the whole node.
 func (srv *Server) askToDrain(ctx context.Context, in api.DrainRequest) (api.Done, error) {
 	if in.Group != "" {
 		if err := srv.Node.Understood(state.GroupDrainLevel); err != nil {
@@ -22,28 +22,28 @@ func (srv *Server) askToDrain(ctx context.Context, in api.DrainRequest) (api.Don
 }
 
 func (srv *Server) drain(ctx context.Context, in api.DrainRequest) (api.Done, error) {
-	seats, shown, where := srv.Seats(), srv.shown(), ""
+	groups, shown, where := srv.Groups(), srv.shownGroups(), ""
 	if in.Group != "" {
-		t, err := srv.choose(in.Group)
+		t, err := srv.groupByName(in.Group)
 		if err == nil {
 			err = srv.Node.RaiseLevel(ctx, state.GroupDrainLevel)
 		}
 		if err != nil {
 			return api.Done{}, err
 		}
-		in.Group, seats, shown, where = t.Name, []Seat{t}, []Seat{t}, " in group "+t.Name
+		in.Group, groups, shown, where = t.Name, []GroupView{t}, []GroupView{t}, " in group "+t.Name
 	}
-	n, err := srv.setDrained(ctx, in, seats)
+	n, err := srv.setDrained(ctx, in, groups)
 	switch {
 	case err != nil:
 		return api.Done{}, err
 	case in.Drained:
-		return api.Done{Message: srv.drainedText(ctx, n, seats, where)}, nil
+		return api.Done{Message: srv.drainedText(ctx, n, groups, where)}, nil
 	}
 	return api.Done{Message: srv.undrainedText(n, shown, where)}, nil
 }
 
-func (srv *Server) setDrained(ctx context.Context, in api.DrainRequest, seats []Seat) (state.NodeRecord, error) {
+func (srv *Server) setDrained(ctx context.Context, in api.DrainRequest, groups []GroupView) (state.NodeRecord, error) {
 	srv.changing.Lock()
 	defer srv.changing.Unlock()
 	s := srv.Node.State()
@@ -52,21 +52,21 @@ func (srv *Server) setDrained(ctx context.Context, in api.DrainRequest, seats []
 		return n, noNode(s, in.Node)
 	}
 	if in.Drained && !n.Drained {
-		if err := srv.refuseSilences(seats, n.ID, "draining "+n.Name, in.Force); err != nil {
+		if err := srv.refuseSilences(groups, n.ID, "draining "+n.Name, in.Force); err != nil {
 			return n, err
 		}
 	}
 	return n, srv.Node.Apply(ctx, state.Command{Drain: &state.DrainCommand{NodeID: n.ID, Group: in.Group, Drained: in.Drained}})
 }
 
-// drainedText waits until a drained node has given up what it owns, and says what it has not.
-func (srv *Server) drainedText(ctx context.Context, n state.NodeRecord, seats []Seat, where string) string {
+// drainedText waits until a drained node owns nothing, and returns the message for the operator.
+func (srv *Server) drainedText(ctx context.Context, n state.NodeRecord, groups []GroupView, where string) string {
 	ctx, cancel := context.WithTimeout(ctx, ownsWithin)
 	defer cancel()
 	for {
 		changed := srv.Node.Changed()
 		var owned []string
-		for _, t := range seats {
+		for _, t := range groups {
 			if srv.ownerID(t) == n.ID {
 				owned = append(owned, t.Name)
 			}
@@ -76,18 +76,18 @@ func (srv *Server) drainedText(ctx context.Context, n state.NodeRecord, seats []
 		}
 		select {
 		case <-changed:
-		case <-time.After(settleLook):
+		case <-time.After(settlePoll):
 		case <-ctx.Done():
 			return fmt.Sprintf("%s is drained, but still owns addresses%s; see raftvip status", n.Name, ofGroups(owned))
 		}
 	}
 }
 
-// undrainedText says whether a node that is not drained any more may own.
-func (srv *Server) undrainedText(n state.NodeRecord, seats []Seat, where string) string {
-	for _, t := range seats {
+// undrainedText returns the message for the operator, which says whether the node is eligible.
+func (srv *Server) undrainedText(n state.NodeRecord, groups []GroupView, where string) string {
+	for _, t := range groups {
 		for _, c := range srv.electable(t) {
-			c.Drained = false // this node's own state may be older than the leader's word
+			c.Drained = false // this node's state may not have the undrain yet
 			if ok, why := policy.Eligible(c); c.ID == n.ID && !ok {
 				return fmt.Sprintf("%s is no longer drained%s, but cannot own addresses yet: it %s", n.Name, where, why)
 			}

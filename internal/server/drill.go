@@ -19,27 +19,26 @@ import (
 )
 
 const (
-	// observeEvery is the time between two questions of an observer.
+	// observeEvery is the time between two probes of an observer.
 	observeEvery = time.Millisecond
-	// observeLead is how long an observer asks before a move begins, and observeTail
-	// after it is done.
+	// observeLead is how long an observer probes before a move begins, and observeTail how long
+	// after it has ended.
 	observeLead = 300 * time.Millisecond
 	observeTail = 500 * time.Millisecond
-	// reachEvery is the same where an address is asked for over routers, and observeRouted how
-	// long a move is watched there.
+	// reachEvery is the time between two probes of a routed address, and observeRouted is how long
+	// its move is watched.
 	reachEvery    = 5 * time.Millisecond
 	observeRouted = 12 * time.Second
 	// observeMax bounds one observation.
 	observeMax = 30 * time.Second
-	// observeAtOnce bounds how many are under way: each asks every millisecond.
+	// observeAtOnce limits concurrent observations, because each probes every millisecond.
 	observeAtOnce = 2
 	// drillSettle bounds how long a drill waits for a move to be seen by this node.
 	drillSettle = 5 * time.Second
 )
 
-// drill moves a group to the best other node and back, while a third node asks
-// the network who answers.
-func (srv *Server) drill(ctx context.Context, t Seat) (api.DrillResult, error) {
+// drill moves a group to the best other node and back, while a third node probes an address.
+func (srv *Server) drill(ctx context.Context, t GroupView) (api.DrillResult, error) {
 	if err := srv.awaitLeader(ctx, t); err != nil {
 		return api.DrillResult{}, err
 	}
@@ -75,7 +74,7 @@ func (srv *Server) drill(ctx context.Context, t Seat) (api.DrillResult, error) {
 // A subject is the address that a drill watches.
 type subject struct {
 	state.Address
-	// routed: its owner is not announced by ARP, so that it is watched by whether it is reached.
+	// routed means that the address is not announced by ARP, so it is probed with echo requests.
 	routed bool
 }
 
@@ -87,8 +86,8 @@ func (a subject) watchFor() time.Duration {
 	return observeLead + drillSettle/2 + observeTail
 }
 
-// watched is the first address that is announced by ARP, which is the finer measure, or else
-// the first.
+// watched returns the first address that is announced by ARP, which allows a finer measurement.
+// Without one it returns the first address.
 func watched(s *state.State, file *config.Config) (subject, error) {
 	var first *subject
 	for _, in := range s.Instances {
@@ -107,9 +106,9 @@ func watched(s *state.State, file *config.Config) (subject, error) {
 	return *first, nil
 }
 
-// drillNodes chooses where to go and who watches: the best eligible node, and one
-// that takes no part in the move and is on the network of the address.
-func (srv *Server) drillNodes(t Seat, home string) (target, observer state.NodeRecord, err error) {
+// drillNodes chooses the target, which is the best eligible node, and the observer, which takes no
+// part in the move and is on the network of the address.
+func (srv *Server) drillNodes(t GroupView, home string) (target, observer state.NodeRecord, err error) {
 	s := t.State()
 	hints := srv.Hints.Seen()
 	connected := func(id string) bool { return hints[id].Known && hints[id].Age < aliveAge }
@@ -132,9 +131,8 @@ func (srv *Server) drillNodes(t Seat, home string) (target, observer state.NodeR
 		"no third node can watch the address")
 }
 
-// drillLeg is one of the two moves. The way home ends the drill: from then on a
-// better node may preempt again.
-func (srv *Server) drillLeg(ctx context.Context, t Seat, observer state.NodeRecord, address subject, from, to string, home bool) (api.DrillLeg, error) {
+// drillLeg makes one of the two moves. After the move back, a better node may preempt again.
+func (srv *Server) drillLeg(ctx context.Context, t GroupView, observer state.NodeRecord, address subject, from, to string, home bool) (api.DrillLeg, error) {
 	leg := api.DrillLeg{From: from, To: to}
 	watching, stop := context.WithTimeout(ctx, observeMax)
 	type seen struct {
@@ -180,7 +178,7 @@ func (srv *Server) drillLeg(ctx context.Context, t Seat, observer state.NodeReco
 		return leg, state.Refuse(state.CodeNotReady, `see "raftvip announce status"`,
 			"moved to %s, but %s has had no reply from %s for %s", to, observer.Name, address.Prefix.Addr(), silent.Round(100*time.Millisecond))
 	}
-	if err := srv.answersInFront(to, observer.Name, address.Prefix.Addr(), s.o.Holders); err != nil {
+	if err := srv.checkReplyingLink(to, observer.Name, address.Prefix.Addr(), s.o.Holders); err != nil {
 		return leg, err
 	}
 	if len(s.o.Gaps) > 0 {
@@ -191,10 +189,10 @@ func (srv *Server) drillLeg(ctx context.Context, t Seat, observer state.NodeReco
 	return leg, srv.waitOwner(ctx, t, to)
 }
 
-// answersInFront refuses a move that only looks good: the new owner answers on any of
-// its interfaces (the weak host model), but announces on the one that the address is
-// on, and clients elsewhere go on asking the node before.
-func (srv *Server) answersInFront(owner, observer string, ip netip.Addr, holders []string) error {
+// checkReplyingLink rejects a move that only appears to work. The new owner replies on any of its
+// interfaces (the weak host model), but announces only on the interface that has the address.
+// Clients on another network keep sending to the previous owner.
+func (srv *Server) checkReplyingLink(owner, observer string, ip netip.Addr, holders []string) error {
 	if len(holders) == 0 {
 		return nil
 	}
@@ -218,7 +216,7 @@ func (srv *Server) answersInFront(owner, observer string, ip netip.Addr, holders
 }
 
 // noteDrill adds the measured gap to the history.
-func (srv *Server) noteDrill(ctx context.Context, t Seat, to string, leg api.DrillLeg, observer string) {
+func (srv *Server) noteDrill(ctx context.Context, t GroupView, to string, leg api.DrillLeg, observer string) {
 	_, err := inGroup(ctx, srv, t, api.PathNote, api.NoteRequest{
 		Group: t.named(), To: to, Note: fmt.Sprintf("%s saw a gap of %s", observer, time.Duration(leg.Gap*float64(time.Second)).Round(100*time.Microsecond)),
 	}, srv.noteMove)
@@ -231,7 +229,7 @@ func (srv *Server) noteMove(ctx context.Context, in api.NoteRequest) (api.Done, 
 	if len(in.Note) > maxHistoryText {
 		return api.Done{}, state.Refuse(state.CodeBadRequest, "", "note: must be at most %d bytes", maxHistoryText)
 	}
-	t, err := srv.seat(in.Group)
+	t, err := srv.groupByID(in.Group)
 	if err != nil {
 		return api.Done{}, err
 	}
@@ -239,7 +237,7 @@ func (srv *Server) noteMove(ctx context.Context, in api.NoteRequest) (api.Done, 
 }
 
 // waitOwner waits until this node has heard that a node owns.
-func (srv *Server) waitOwner(ctx context.Context, t Seat, name string) error {
+func (srv *Server) waitOwner(ctx context.Context, t GroupView, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, drillSettle)
 	defer cancel()
 	for {
@@ -255,7 +253,7 @@ func (srv *Server) waitOwner(ctx context.Context, t Seat, name string) error {
 	}
 }
 
-// observe asks the network who answers for an address.
+// observe probes an address and records which machines reply.
 func (srv *Server) observe(ctx context.Context, in api.ObserveRequest) (api.Observation, error) {
 	if srv.Places == nil {
 		return api.Observation{}, state.Refuse(state.CodeBadRequest, "", "this node is a witness and cannot watch a virtual address")

@@ -9,13 +9,13 @@ import (
 // maxHistoryText is the longest text that a request may add to the history.
 const maxHistoryText = 200
 
-// History is that of all groups that run here.
+// History returns the history of all groups that run on this node.
 func (srv *Server) History() []api.Move {
 	if srv.Node == nil {
 		return nil
 	}
 	var out []api.Move
-	for _, t := range srv.Seats() {
+	for _, t := range srv.Groups() {
 		for _, m := range t.State().Moves {
 			out = append(out, api.Move{
 				Seq: m.Seq, At: m.At, Group: m.Group, Term: m.Term, From: m.From, To: m.To, Reason: m.Reason,
@@ -23,15 +23,15 @@ func (srv *Server) History() []api.Move {
 			})
 		}
 	}
-	// Each group's are in its order; those of several go by the clocks of their leaders.
-	if len(srv.Seats()) > 1 {
+	// Each group's entries are already in order. Merge the groups by their leaders' clocks.
+	if len(srv.Groups()) > 1 {
 		slices.SortStableFunc(out, func(a, b api.Move) int { return a.At.Compare(b.At) })
 	}
 	inOrder(out)
 	return out
 }
 
-// inOrder puts losses of the quorum, which are written down late, where they belong.
+// inOrder moves each quorum loss, which is recorded late, to the time at which it began.
 func inOrder(moves []api.Move) {
 	for i, m := range moves {
 		for k := i; m.Loss && k > 0 && moves[k-1].At.After(m.At); k-- {

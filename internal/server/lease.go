@@ -9,16 +9,17 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
-// leaseLookAgain is how often a lease is told though nothing is known to have changed.
-const leaseLookAgain = time.Second
+// leaseResend is how often a lease is sent even without a known change.
+const leaseResend = time.Second
 
-// leaseSoon is the same on a leader that does not own yet: the lease comes without a change.
+// leaseSoon replaces leaseResend on a leader that is not the owner yet, because gaining the lease
+// signals no change.
 const leaseSoon = 20 * time.Millisecond
 
-// leases tells until when this node owns a group, a JSON object a line, for as long as
-// somebody reads: at once, when ownership begins or ends, and three times in each lease.
+// leases streams this node's lease of a group as JSON lines until the client disconnects. It sends
+// one immediately, when ownership begins or ends, and three times per lease.
 func (srv *Server) leases(w http.ResponseWriter, r *http.Request) {
-	t, err := srv.choose(r.URL.Query().Get("group"))
+	t, err := srv.groupByName(r.URL.Query().Get("group"))
 	if err != nil {
 		api.Answer(w, nil, err)
 		return
@@ -31,7 +32,7 @@ func (srv *Server) leases(w http.ResponseWriter, r *http.Request) {
 		changed := srv.Node.Changed()
 		standing, view := t.Group.Standing(), t.Owner.View()
 		l := api.Lease{Group: t.Name, Term: standing.Term}
-		next := leaseLookAgain
+		next := leaseResend
 		if left := standing.LeaseUntil - boottime.Now(); left > 0 && standing.Leading && view.Owning && view.Term == standing.Term {
 			l.Owner, l.End = true, standing.LeaseUntil.Seconds()
 			next = min(next, left/3)
@@ -39,7 +40,7 @@ func (srv *Server) leases(w http.ResponseWriter, r *http.Request) {
 			next = leaseSoon // it is about to own
 		}
 		if out.Encode(l) != nil || flush.Flush() != nil {
-			return // whoever asked is gone
+			return // the client has disconnected
 		}
 		timer.Reset(next)
 		select {
@@ -58,7 +59,7 @@ func (srv *Server) LeasesLeft() map[string]float64 {
 		return nil
 	}
 	left := make(map[string]float64)
-	for _, t := range srv.Seats() {
+	for _, t := range srv.Groups() {
 		if t.Owner.View().Owning {
 			left[t.Name] = max(t.Group.Standing().LeaseUntil-boottime.Now(), 0).Seconds()
 		}

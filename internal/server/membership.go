@@ -35,7 +35,7 @@ func (srv *Server) transfer(ctx context.Context, in api.TransferRequest) (api.Tr
 		}
 		r.To = n.ID
 	}
-	t, err := srv.seat(in.Group)
+	t, err := srv.groupByID(in.Group)
 	if err != nil {
 		return api.TransferResult{}, err
 	}
@@ -45,14 +45,14 @@ func (srv *Server) transfer(ctx context.Context, in api.TransferRequest) (api.Tr
 	return api.TransferResult{From: srv.Node.Self().Name, To: s.Nodes[r.Moved].Name, Took: time.Since(started).Seconds()}, nil
 }
 
-// ownsWithin bounds how long a command waits for what it has brought about to be so.
+// ownsWithin limits how long a command waits for a change of owner to take effect.
 const ownsWithin = 5 * time.Second
 
-// ownsSoon waits until a node to which a group was handed owns it, and says what there is
-// instead if it does not.
-func (srv *Server) ownsSoon(ctx context.Context, t Seat, name string) error {
+// ownsSoon waits until the target of a hand-over is the owner. Otherwise its error names the actual
+// owner.
+func (srv *Server) ownsSoon(ctx context.Context, t GroupView, name string) error {
 	for end := time.Now().Add(ownsWithin); ; {
-		seen := srv.sight(ctx, t)
+		seen := srv.viewOwnership(ctx, t)
 		switch {
 		case seen.owner == name || countAddresses(t.State().Instances) == 0:
 			return nil
@@ -62,13 +62,13 @@ func (srv *Server) ownsSoon(ctx context.Context, t Seat, name string) error {
 		}
 		select {
 		case <-srv.Node.Changed():
-		case <-time.After(settleLook):
+		case <-time.After(settlePoll):
 		}
 	}
 }
 
-// peers takes over where an operator says that the other members are, for as long as this
-// node knows no leader.
+// peers accepts the addresses of other members from an operator. They are used while this node
+// knows no leader.
 func (srv *Server) peers(_ context.Context, in api.PeersRequest) (api.Done, error) {
 	if len(in.Addresses) > state.MaxNodes {
 		return api.Done{}, state.Refuse(state.CodeBadRequest, "", "%d addresses: at most %d are allowed", len(in.Addresses), state.MaxNodes)
@@ -103,7 +103,7 @@ func (srv *Server) nodeRemove(ctx context.Context, in api.NodeRequest) (api.Done
 		return api.Done{}, err
 	}
 	done := api.Done{Message: n.Name + " is no longer a member"}
-	// One that leaves asks for itself, and is about to be cut off.
+	// A node that leaves sends this request itself and is about to be disconnected, so do not wait.
 	if port.PeerFromContext(ctx) != n.ID {
 		if votes := srv.awaitVoteless(ctx, n.ID); len(votes) > 0 {
 			done.Message += fmt.Sprintf(", but still counts as a voter%s until a majority commits the change; see raftvip status", ofGroups(votes))
@@ -134,7 +134,7 @@ func (srv *Server) awaitVoteless(ctx context.Context, id string) (votes []string
 			return nil
 		}
 		select {
-		case <-time.After(settleLook): // Raft tells nobody of its configuration
+		case <-time.After(settlePoll): // Raft does not signal configuration changes
 		case <-ctx.Done():
 			return votes
 		}
@@ -160,7 +160,7 @@ func (srv *Server) removeNode(ctx context.Context, in api.NodeRequest) (n state.
 	if err := srv.awaitQuorumWithout(ctx, s, n); err != nil {
 		return n, 0, err
 	}
-	if err := srv.refuseSilences(srv.Seats(), n.ID, "removing "+n.Name, in.Force); err != nil {
+	if err := srv.refuseSilences(srv.Groups(), n.ID, "removing "+n.Name, in.Force); err != nil {
 		return n, 0, err
 	}
 	left = len(srv.voters(s))
@@ -170,18 +170,17 @@ func (srv *Server) removeNode(ctx context.Context, in api.NodeRequest) (n state.
 	return n, left, srv.Node.Apply(ctx, state.Command{RemoveNode: &n.ID})
 }
 
-// newLeader is how long a leader is given to hear its voters: one that has just been
-// elected, or handed the group, has heard of nobody.
+// newLeader is the time that a leader gets to hear from its voters. A leader that has just been
+// elected or handed the group has heard from none of them.
 const newLeader = time.Second
 
-// awaitQuorumWithout refuses a removal after which, in some group, no majority of the voters
-// would answer, or which the leader of a group would have to carry out without itself. It
-// bears with a new leader, with a group that follows the removal before, and with one that
-// elects its leader.
+// awaitQuorumWithout refuses a removal that would leave any group without a reachable majority, or
+// that would remove a group's leader. It retries for a short time, to allow for a new leader, for
+// an earlier removal that a group is still applying, and for an election.
 func (srv *Server) awaitQuorumWithout(ctx context.Context, s *state.State, removed state.NodeRecord) error {
 	began, heartbeat := time.Now(), s.Heartbeat.Current
 	for {
-		err := srv.refuseWithout(s, removed, srv.leadership().Contact)
+		err := srv.refuseWithout(s, removed, srv.defaultRaft().Contact)
 		if err == nil {
 			err = srv.refuseWithout(s, removed, srv.contactNow(ctx, s, removed.ID))
 		}
@@ -189,7 +188,7 @@ func (srv *Server) awaitQuorumWithout(ctx context.Context, s *state.State, remov
 			return nil
 		}
 		within := newLeader
-		if slices.ContainsFunc(srv.Seats(), func(t Seat) bool { return electing(t.Group.Standing(), heartbeat) }) {
+		if slices.ContainsFunc(srv.Groups(), func(t GroupView) bool { return electing(t.Group.Standing(), heartbeat) }) {
 			within += electionsWithin * heartbeat
 		}
 		if time.Since(began) > within {
@@ -206,13 +205,13 @@ func (srv *Server) awaitQuorumWithout(ctx context.Context, s *state.State, remov
 // electionsWithin is how many heartbeat timeouts a group is given to have a leader again.
 const electionsWithin = 3
 
-// electing tells whether a group is without a leader. Raft goes on naming the one of before
-// for a heartbeat timeout, and a leader is heard each third of one.
+// electing reports whether a group has no leader. Raft keeps naming the previous leader for a
+// heartbeat timeout, while a live leader is heard every third of that timeout.
 func electing(g group.Standing, heartbeat time.Duration) bool {
 	return !g.Leading && (g.LeaderID == "" || g.Heard > heartbeat/2)
 }
 
-// A contact tells how long ago a member has answered, if it has.
+// A contact returns how long ago a member last answered; ok is false if it never has.
 type contact func(id string) (ago time.Duration, ok bool)
 
 // recent tells whether a member counts as one that answers.
@@ -221,10 +220,10 @@ func (c contact) recent(s *state.State, id string) bool {
 	return ok && ago < max(s.Heartbeat.Current, time.Second)
 }
 
-// contactNow asks the members that have answered of late, but one, whether they still do: a
-// voter that died a moment ago would count towards the majority that a removal has to leave.
+// contactNow checks that the members that answered recently, except one, still answer. Otherwise a
+// voter that has just died would count towards the majority that a removal must leave.
 func (srv *Server) contactNow(ctx context.Context, s *state.State, but string) contact {
-	there := srv.Node.Answer(ctx, func(id string) bool { return id != but && contact(srv.leadership().Contact).recent(s, id) })
+	there := srv.Node.Answer(ctx, func(id string) bool { return id != but && contact(srv.defaultRaft().Contact).recent(s, id) })
 	return func(id string) (time.Duration, bool) { return 0, there[id] }
 }
 
@@ -235,7 +234,7 @@ func (srv *Server) refuseWithout(s *state.State, removed state.NodeRecord, heard
 	for _, id := range srv.Node.Groups() {
 		voters := answering(s, srv.Node.Self().NodeID, srv.Node.SuffragesIn(id), heard)
 		if len(voters) == 0 {
-			continue // nothing of it is here yet
+			continue // this node has none of the group's log yet
 		}
 		if silent, ok := quorumWithout(voters, removed.Name); !ok {
 			return noMajorityWithout(s, removed.Name, id, silent)
@@ -244,14 +243,14 @@ func (srv *Server) refuseWithout(s *state.State, removed state.NodeRecord, heard
 	return nil
 }
 
-// refuseLeader keeps a group from losing its leader and, of two voters, the vote that the
-// next leader would need. One that does not answer leads nothing any more. The default
-// group's leader is who removes.
+// refuseLeader refuses to remove a group's leader. With two voters the group would also lose the
+// vote that the next leader needs. A node that does not answer no longer counts as a leader. The
+// default group is skipped, because its leader executes the removal.
 func (srv *Server) refuseLeader(s *state.State, removed state.NodeRecord) error {
-	if !contact(srv.leadership().Contact).recent(s, removed.ID) {
+	if !contact(srv.defaultRaft().Contact).recent(s, removed.ID) {
 		return nil
 	}
-	for _, t := range srv.Seats() {
+	for _, t := range srv.Groups() {
 		if t.ID != state.DefaultGroup && t.Group.Standing().LeaderID == removed.ID {
 			return state.Refuse(state.CodeLastVoter, "move the group to another node first: raftvip transfer -g "+t.Name, "%s is the leader of group %s", removed.Name, t.Name)
 		}
@@ -271,13 +270,13 @@ func noMajorityWithout(s *state.State, name, group string, silent []string) erro
 		"without %s no majority of the voters%s would be reachable; silent: %s", name, where, strings.Join(silent, ", "))
 }
 
-// voters tells of each voter of the default group, by name, whether it answers this leader.
+// voters reports, by name, whether each voter of the default group answers this leader.
 func (srv *Server) voters(s *state.State) map[string]bool {
-	return answering(s, srv.Node.Self().NodeID, srv.Node.Suffrages(), srv.leadership().Contact)
+	return answering(s, srv.Node.Self().NodeID, srv.Node.Suffrages(), srv.defaultRaft().Contact)
 }
 
-// answering tells of each voter, by name, whether it answers. One that was removed, and that
-// Raft has not removed yet, is cut off.
+// answering reports, by name, whether each voter answers. A removed member that is still in Raft's
+// configuration is disconnected, so it counts as silent.
 func answering(s *state.State, self string, suffrages map[string]cluster.Suffrage, heard contact) map[string]bool {
 	out := make(map[string]bool)
 	for id, suffrage := range suffrages {
@@ -294,9 +293,9 @@ func answering(s *state.State, self string, suffrages map[string]cluster.Suffrag
 	return out
 }
 
-// quorumWithout tells whether the voters that answer are a majority of those that
-// are left when one is removed, and who is silent. Raft acts on a membership from
-// the moment it is proposed: without that majority nobody could ever confirm it.
+// quorumWithout reports whether the answering voters are a majority after one voter is removed, and
+// lists the silent ones. Raft uses a configuration as soon as it is proposed, so without that
+// majority the change could never commit.
 func quorumWithout(voters map[string]bool, removed string) (silent []string, ok bool) {
 	left, answering := 0, 0
 	for name, answers := range voters {
@@ -338,9 +337,9 @@ func (srv *Server) nodePromote(ctx context.Context, in api.NodeRequest) (api.Don
 	return api.Done{Message: n.Name + " is a voter now"}, nil
 }
 
-// stay takes back that this node leaves.
+// stay cancels this node's intent to leave, in all groups.
 func (srv *Server) stay() {
-	for _, t := range srv.Seats() {
+	for _, t := range srv.Groups() {
 		t.Owner.Stay()
 	}
 }
@@ -349,16 +348,16 @@ func (srv *Server) stay() {
 func (srv *Server) LeaveCluster(ctx context.Context, in api.LeaveRequest) (api.Done, error) {
 	self := srv.Node.Self()
 	s := srv.Node.State()
-	if srv.leadership().Standing().Leading && len(s.Nodes) > 1 {
+	if srv.defaultRaft().Standing().Leading && len(s.Nodes) > 1 {
 		if err := srv.awaitQuorumWithout(ctx, s, s.Nodes[self.NodeID]); err != nil {
 			return api.Done{}, err
 		}
-		if err := srv.refuseSilences(srv.Seats(), self.NodeID, "leaving the cluster", in.Force); err != nil {
+		if err := srv.refuseSilences(srv.Groups(), self.NodeID, "leaving the cluster", in.Force); err != nil {
 			return api.Done{}, err
 		}
 	}
 	// The default group last: its leader removes this node.
-	for _, t := range slices.Backward(srv.Seats()) {
+	for _, t := range slices.Backward(srv.Groups()) {
 		if !t.Group.Standing().Leading || len(s.Nodes) < 2 {
 			continue
 		}
@@ -382,8 +381,8 @@ func (srv *Server) LeaveCluster(ctx context.Context, in api.LeaveRequest) (api.D
 	return done, nil
 }
 
-// askToLeave asks for this node's removal, and again if there was no answer: the leader cuts a
-// removed node off, which may be before the answer has left.
+// askToLeave requests this node's removal, and repeats the request if it gets no answer. The leader
+// disconnects a removed node, possibly before the answer is sent.
 func askToLeave(name string, ask func() (api.Done, error)) (api.Done, error) {
 	done, err := ask()
 	if _, refused := errors.AsType[*state.Refusal](err); err == nil || refused {

@@ -59,8 +59,8 @@ func TestLeaderOfAGroupIsNotRemoved(t *testing.T) {
 		"it leads nothing":              {fixedGroup{leader: "a"}, fixedGroup{leader: "a"}, false},
 		"it led a group, and is silent": {fixedGroup{leader: "a", silent: true}, fixedGroup{leader: "b"}, false},
 	} {
-		srv := New(Config{Seats: func() []Seat {
-			return []Seat{{ID: state.DefaultGroup, Group: c.base}, {ID: "g1.1", Name: "web", Group: c.other}}
+		srv := New(Config{Groups: func() []GroupView {
+			return []GroupView{{ID: state.DefaultGroup, Group: c.base}, {ID: "g1.1", Name: "web", Group: c.other}}
 		}})
 		var r *state.Refusal
 		if err := srv.refuseLeader(s, b); errors.As(err, &r) != c.refused || c.refused && !strings.Contains(r.Hint, "-g web") {

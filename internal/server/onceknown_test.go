@@ -28,7 +28,7 @@ func TestOnceKnown(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 950*time.Millisecond)
 			defer cancel()
 			asked := 0
-			err := onceKnown(ctx, func() error {
+			err := retryUntilKnown(ctx, func() error {
 				asked++
 				return tt.answers[min(asked, len(tt.answers))-1]
 			})

@@ -7,7 +7,8 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 )
 
-// oppositeOwners warns where the files want the instances on several nodes, and one owns all.
+// oppositeOwners warns if the priorities prefer different nodes for different instances, although
+// one node owns all instances.
 func oppositeOwners(st api.Status) []string {
 	if len(st.Groups) != 1 {
 		return nil

@@ -32,8 +32,8 @@ func arpIgnored(p machine.Platform, byARP []netip.Addr) []problem {
 	return []problem{{serious: true, what: what, fix: p.Deliver()}}
 }
 
-// onlyByARP are the addresses that the file has announced by ARP and nothing else, though something
-// else could: that is so of all but link-local ones.
+// onlyByARP returns the addresses that the file announces only by ARP. It omits link-local
+// addresses, for which there is no other way.
 func onlyByARP(file *config.Config, instances []state.Instance) (out []netip.Addr) {
 	for _, in := range instances {
 		for _, a := range in.Addresses {

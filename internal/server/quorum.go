@@ -19,10 +19,10 @@ import (
 )
 
 const (
-	// quorumLook is how often a node without a leader asks who is there.
-	quorumLook = time.Second
-	// leaderlessAfter is how long there is no leader before that is more than an
-	// election; at least three heartbeat timeouts.
+	// quorumPollEvery is how often a node without a leader polls the voters.
+	quorumPollEvery = time.Second
+	// leaderlessAfter is how long a missing leader is taken for an ordinary election. At least
+	// three heartbeat timeouts are allowed.
 	leaderlessAfter = time.Second
 	// remindEvery is how often a node says again that there is no quorum.
 	remindEvery = time.Minute
@@ -31,19 +31,20 @@ const (
 // lostHint is what to do when there is no quorum.
 const lostHint = `start the missing nodes again; only if they are lost permanently, run raftvip recover (docs/operations.md)`
 
-// A QuorumWatch says on every node that is left, and once for each change, that there
-// is no majority of the voters, and who is missing.
+// A QuorumWatch logs, on every remaining node and once per change, that the cluster has no quorum
+// and which voters are missing.
 type QuorumWatch struct {
 	log *slog.Logger
 
 	mu sync.Mutex
 	// since is when there was last a leader, or when the watch began.
 	since time.Duration
-	// told is what was logged and not yet taken back, noneCan whether nobody can own.
+	// told is the last warning logged, or "" once there is a leader again. noneCan is true if no
+	// node can own.
 	told    string
 	toldAt  time.Duration
 	noneCan bool
-	now     owner.QuorumLoss // under way; missing is nil if there is none
+	now     owner.QuorumLoss // the current loss; Missing is nil if there is none
 	last    owner.QuorumLoss // the last one that ended
 }
 
@@ -52,21 +53,21 @@ func NewQuorumWatch(logger *slog.Logger) *QuorumWatch {
 	return &QuorumWatch{log: logger, since: boottime.Now()}
 }
 
-// A quorumSight is what a node without a leader has found out.
-type quorumSight struct {
+// A quorumPoll is the result of polling the voters.
+type quorumPoll struct {
 	voters  int
 	missing []string // voters that do not answer, by name
 	led     bool     // some member knows a leader
 }
 
-// lost tells whether the voters that answer are no majority.
-func (q quorumSight) lost() bool { return 2*(q.voters-len(q.missing)) <= q.voters && !q.led }
+// lost reports whether the voters that answer are fewer than a majority, and none knows a leader.
+func (q quorumPoll) lost() bool { return 2*(q.voters-len(q.missing)) <= q.voters && !q.led }
 
-// noneCan tells that nobody can own: neither those that answer, which know no leader,
-// nor the others, which are no majority.
-func (q quorumSight) noneCan() bool { return 2*len(q.missing) <= q.voters && !q.led }
+// noneCan reports that no node can own: the answering voters know no leader, and the missing voters
+// are not a majority.
+func (q quorumPoll) noneCan() bool { return 2*len(q.missing) <= q.voters && !q.led }
 
-func (q quorumSight) String() string {
+func (q quorumPoll) String() string {
 	switch {
 	case q.led:
 		return fmt.Sprintf("this node cannot hear the leader, although other members know one; %d of %d voters answer", q.voters-len(q.missing), q.voters)
@@ -97,9 +98,8 @@ func (q *QuorumWatch) leaderless(now time.Duration) time.Duration {
 	return now - q.since
 }
 
-// saw notes what was found without a leader, and logs what is new, and each minute that the
-// quorum is still lost.
-func (q *QuorumWatch) saw(now time.Duration, wall time.Time, s quorumSight) {
+// saw records a poll. It logs a changed result, and repeats a quorum loss every minute.
+func (q *QuorumWatch) saw(now time.Duration, wall time.Time, s quorumPoll) {
 	slices.Sort(s.missing)
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -117,15 +117,15 @@ func (q *QuorumWatch) saw(now time.Duration, wall time.Time, s quorumSight) {
 	if q.now.Missing == nil {
 		q.now = owner.QuorumLoss{At: wall.Add(q.since - now), Since: q.since}
 	}
-	// All that were missing at some time have their part in it.
+	// Record every voter that was missing at any time during the loss.
 	for _, name := range s.missing {
 		q.now.Missing = appendNew(q.now.Missing, name)
 	}
 	slices.Sort(q.now.Missing)
 }
 
-// Loss is the last loss of the quorum that is over, also one that ends just now: the
-// leader of the first term after it asks. now is as boottime.Now.
+// Loss returns the last quorum loss. A loss in progress is returned as ending now, because the
+// caller is the leader of the first term after it. now is as boottime.Now.
 func (q *QuorumWatch) Loss(now time.Duration) owner.QuorumLoss {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -137,8 +137,7 @@ func (q *QuorumWatch) Loss(now time.Duration) owner.QuorumLoss {
 	return q.last
 }
 
-// state is what was last said of a cluster without a leader, or "", and whether nobody
-// can own.
+// state returns the current warning about a missing leader, or "", and whether no node can own.
 func (q *QuorumWatch) state() (text string, noneCan bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -152,15 +151,15 @@ func (q *QuorumWatch) lost() bool {
 	return q.now.Missing != nil
 }
 
-// WatchQuorum asks who is there while there is no leader, and has a loss of the quorum
-// written down when it is over. It returns when ctx ends.
+// WatchQuorum polls the voters while there is no leader, and has a quorum loss recorded in the
+// history when it ends. It returns when ctx ends.
 func (srv *Server) WatchQuorum(ctx context.Context) {
-	ticks := wait.NewTicker(quorumLook)
+	ticks := wait.NewTicker(quorumPollEvery)
 	defer ticks.Stop()
 	reported := boottime.Now()
 	for {
 		changed := srv.Node.Changed()
-		s, standing := srv.Node.Known(), srv.leadership().Standing()
+		s, standing := srv.Node.Known(), srv.defaultRaft().Standing()
 		_, successor := srv.Node.Epoch()
 		_, member := s.Nodes[srv.Node.Self().NodeID]
 		switch now := boottime.Now(); {
@@ -173,7 +172,7 @@ func (srv *Server) WatchQuorum(ctx context.Context) {
 				}
 			}
 		case srv.Quorum.leaderless(now) > max(leaderlessAfter, 3*s.Heartbeat.Promise()):
-			srv.askWhoIsThere(ctx, s)
+			srv.pollVoters(ctx, s)
 		}
 		for waiting := true; waiting; {
 			select {
@@ -181,8 +180,8 @@ func (srv *Server) WatchQuorum(ctx context.Context) {
 				waiting = false
 			case <-changed:
 				changed = srv.Node.Changed()
-				// A leader that comes or goes is not to be missed.
-				waiting = srv.leadership().Standing().LeaderID == standing.LeaderID
+				// Stop waiting when the leader changes, so that no change is missed.
+				waiting = srv.defaultRaft().Standing().LeaderID == standing.LeaderID
 			case <-ctx.Done():
 				return
 			}
@@ -190,12 +189,12 @@ func (srv *Server) WatchQuorum(ctx context.Context) {
 	}
 }
 
-func (srv *Server) askWhoIsThere(ctx context.Context, s *state.State) {
+func (srv *Server) pollVoters(ctx context.Context, s *state.State) {
 	answers, led := srv.Node.Answering(ctx)
-	if srv.leadership().Standing().LeaderID != "" || ctx.Err() != nil {
+	if srv.defaultRaft().Standing().LeaderID != "" || ctx.Err() != nil {
 		return
 	}
-	sight := quorumSight{led: led}
+	sight := quorumPoll{led: led}
 	for id, suffrage := range srv.Node.Suffrages() {
 		if suffrage != cluster.SuffrageVoter {
 			continue
@@ -208,7 +207,7 @@ func (srv *Server) askWhoIsThere(ctx context.Context, s *state.State) {
 	srv.Quorum.saw(boottime.Now(), time.Now(), sight)
 }
 
-// reportLoss has the leader write a loss down; false means to try again.
+// reportLoss asks the leader to record a loss. It returns false if the call should be retried.
 func (srv *Server) reportLoss(ctx context.Context, s *state.State, l owner.QuorumLoss) bool {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
@@ -219,7 +218,7 @@ func (srv *Server) reportLoss(ctx context.Context, s *state.State, l owner.Quoru
 	return err == nil || refusedForGood(err)
 }
 
-// refusedForGood tells whether an answer to a report of a loss will stay the same.
+// refusedForGood reports whether retrying a report of a loss cannot succeed.
 func refusedForGood(err error) bool {
 	refused, ok := errors.AsType[*state.Refusal](err)
 	if !ok {
@@ -232,15 +231,15 @@ func refusedForGood(err error) bool {
 	return false
 }
 
-// noteLoss writes down, once, that there was no quorum. A node that was cut off from
-// the others cannot tell that from a loss; this leader can, if it was there.
+// noteLoss records a quorum loss once. A partitioned node cannot tell its partition from a loss,
+// but the leader can if it was running at the time.
 func (srv *Server) noteLoss(ctx context.Context, in api.LossRequest) (api.Done, error) {
 	srv.changing.Lock()
 	defer srv.changing.Unlock()
 	s := srv.Node.State()
 	own := srv.Quorum.Loss(boottime.Now())
 	if srv.Started.After(in.At) {
-		own = owner.QuorumLoss{At: in.At, Until: in.For, Missing: in.Missing} // it cannot say
+		own = owner.QuorumLoss{At: in.At, Until: in.For, Missing: in.Missing} // this daemon was not running, so trust the report
 	}
 	move, err := lossMove(s, state.DefaultGroup, in, own, time.Now())
 	if err != nil || move.Group == "" {
@@ -249,12 +248,11 @@ func (srv *Server) noteLoss(ctx context.Context, in api.LossRequest) (api.Done, 
 	return api.Done{}, srv.Node.Apply(ctx, state.Command{Move: &move})
 }
 
-// lossSlack is by how much the clocks of nodes may differ for what they say of a loss
-// to be of the same one.
+// lossSlack is the clock difference up to which two nodes' reports describe the same loss.
 const lossSlack = 10 * time.Second
 
-// lossMove is the entry of the history for a loss of the quorum, or none if there is
-// one, or there was a quorum: own is the leader's own last loss.
+// lossMove returns the history entry for a quorum loss. It returns the zero Move if the loss is
+// already recorded, or if there was a quorum. own is the leader's own last loss.
 func lossMove(s *state.State, group string, in api.LossRequest, own owner.QuorumLoss, now time.Time) (state.Move, error) {
 	end := in.At.Add(in.For)
 	if in.For <= 0 || end.After(now.Add(lossSlack)) || len(in.Missing) == 0 {
@@ -279,7 +277,7 @@ func lossMove(s *state.State, group string, in api.LossRequest, own owner.Quorum
 		case m.At.Before(in.At):
 			before = m
 		case m.To != "" && m.At.Before(end.Add(-lossSlack/10)):
-			return state.Move{}, nil // somebody has taken the addresses, which takes a quorum
+			return state.Move{}, nil // a node took the addresses, which needs a quorum
 		}
 	}
 	return state.Move{

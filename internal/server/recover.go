@@ -15,22 +15,22 @@ import (
 	"github.com/raftvip/raftvip/internal/owner"
 )
 
-// A recoverySight is what a survivor has found out about its cluster.
-type recoverySight struct {
+// A recoverySurvey is what a survivor has found out about its cluster.
+type recoverySurvey struct {
 	self string
-	// voters tells of each voter, by name, whether it answers and takes part, members of
-	// each other member whether it answers at all.
+	// voters reports, by name, whether each voter answers and can vote. members reports whether
+	// each member answers at all.
 	voters, members map[string]bool
-	// leader is where a member knows a leader to be, or "".
+	// leader is the address of a leader that some member knows, or "".
 	leader string
-	// later is a member of a later epoch, or "": the cluster goes on there.
+	// later is the name of a member that is already in a later epoch, or "".
 	later string
-	// barred says why this node may not speak for the cluster, or is nil.
+	// barred says why this node is fenced out of the cluster, or is nil.
 	barred *identity.Finding
 }
 
 // refuseRecovery says why the cluster is not to be recovered here, or returns nil.
-func refuseRecovery(in recoverySight) error {
+func refuseRecovery(in recoverySurvey) error {
 	answering := 0
 	var names []string
 	for name, answers := range in.voters {
@@ -57,7 +57,7 @@ func refuseRecovery(in recoverySight) error {
 }
 
 // survivors are the members that answer, this one first.
-func (in recoverySight) survivors() []string {
+func (in recoverySurvey) survivors() []string {
 	var out []string
 	for name, answers := range in.members {
 		if answers && name != in.self {
@@ -68,8 +68,8 @@ func (in recoverySight) survivors() []string {
 	return append([]string{in.self}, out...)
 }
 
-// refuseNamed holds the survivors that an operator names to those that are there: whoever is
-// left out could help a majority that comes back.
+// refuseNamed requires the operator to name exactly the members that answer. A member that is left
+// out could join the lost nodes in a majority if they come back.
 func refuseNamed(named, survivors []string) error {
 	for _, name := range named {
 		if !slices.Contains(survivors, name) {
@@ -84,11 +84,11 @@ func refuseNamed(named, survivors []string) error {
 	return nil
 }
 
-// recoverySight asks everybody.
-func (srv *Server) recoverySight(ctx context.Context) recoverySight {
+// surveyRecovery asks all members for their state.
+func (srv *Server) surveyRecovery(ctx context.Context) recoverySurvey {
 	s, self := srv.Node.Known(), srv.Node.Self()
 	own, _ := srv.Node.Epoch()
-	in := recoverySight{self: self.Name, voters: make(map[string]bool), members: map[string]bool{self.Name: true}, barred: srv.Node.Barred()}
+	in := recoverySurvey{self: self.Name, voters: make(map[string]bool), members: map[string]bool{self.Name: true}, barred: srv.Node.Barred()}
 	hellos := srv.Node.Hellos(ctx)
 	in.leader = srv.Node.LeaderAddress()
 	for id, h := range hellos {
@@ -113,7 +113,7 @@ func (srv *Server) recoverySight(ctx context.Context) recoverySight {
 
 // recoveryPlan says what it would mean to recover the cluster here.
 func (srv *Server) recoveryPlan(ctx context.Context) (api.RecoveryPlan, error) {
-	s, in := srv.Node.Known(), srv.recoverySight(ctx)
+	s, in := srv.Node.Known(), srv.surveyRecovery(ctx)
 	if !s.Founded() {
 		return api.RecoveryPlan{}, state.Refuse(state.CodeNotReady, `see "raftvip status"; to restore a cluster from a backup, run raftvip recover --from-backup FILE`, "this node has no cluster state to recover from")
 	}
@@ -156,11 +156,11 @@ func (srv *Server) recoveryPlan(ctx context.Context) (api.RecoveryPlan, error) {
 // epochsKnown is the first feature level of programs that know of epochs.
 const epochsKnown = 4
 
-// recoverHere begins the cluster anew on this node.
+// recoverHere restarts the cluster on this node in a new epoch.
 func (srv *Server) recoverHere(ctx context.Context, in api.RecoverRequest) (api.Recovered, error) {
 	srv.changing.Lock()
 	defer srv.changing.Unlock()
-	p, err := srv.recoveryPlan(ctx) // it may be another one than the operator has seen
+	p, err := srv.recoveryPlan(ctx) // the plan may have changed since the operator saw it
 	if err != nil {
 		return api.Recovered{}, err
 	}
@@ -206,7 +206,7 @@ func (srv *Server) backup(ctx context.Context, in api.BackupRequest) (api.Backup
 	}, nil
 }
 
-// lostWarnings tell of nodes that were given up with an earlier epoch and are back.
+// lostWarnings warns of nodes that a recovery removed and that have come back.
 func (srv *Server) lostWarnings() (w []string) {
 	for _, l := range srv.Node.Returned() {
 		w = append(w, fmt.Sprintf("%s at %s is back, but the cluster was recovered without it, so it cannot vote or own addresses; run raftvip join --replace on that node", l.Name, l.Address))

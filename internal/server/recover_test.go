@@ -20,19 +20,19 @@ func TestRefuseRecovery(t *testing.T) {
 	}
 	finding := func(kind identity.FindingKind) *identity.Finding { return &identity.Finding{Kind: kind, Text: "why"} }
 	for name, c := range map[string]struct {
-		in   recoverySight
+		in   recoverySurvey
 		says string // "" where it may be
 	}{
-		"one of three":                      {recoverySight{voters: voters("lb1 -lb2 -lb3")}, ""},
-		"two of five":                       {recoverySight{voters: voters("lb1 lb2 -lb3 -lb4 -lb5")}, ""},
-		"half of four":                      {recoverySight{voters: voters("lb1 lb2 -lb3 -lb4")}, ""},
-		"one of two":                        {recoverySight{voters: voters("lb1 -lb2")}, ""},
-		"two of three":                      {recoverySight{voters: voters("lb1 lb2 -lb3")}, "lb1 and lb2 answer, and 2 of 3 voters are a majority"},
-		"the only one":                      {recoverySight{voters: voters("lb1")}, "majority"},
-		"one that others follow":            {recoverySight{voters: voters("lb1 -lb2 -lb3"), leader: "10.0.0.2:7355"}, "leader at 10.0.0.2:7355"},
-		"recovered elsewhere":               {recoverySight{voters: voters("-lb1 -lb2 -lb3"), later: "lb3", barred: finding(identity.FindingSucceeded)}, "recovered already: lb3"},
-		"recovered where nobody is left":    {recoverySight{voters: voters("-lb1 -lb2 -lb3"), barred: finding(identity.FindingSucceeded)}, ""},
-		"a copy that runs beside the other": {recoverySight{voters: voters("-lb1 -lb2 -lb3"), barred: finding(identity.FindingTwo)}, "cannot recover the cluster: why"},
+		"one of three":                      {recoverySurvey{voters: voters("lb1 -lb2 -lb3")}, ""},
+		"two of five":                       {recoverySurvey{voters: voters("lb1 lb2 -lb3 -lb4 -lb5")}, ""},
+		"half of four":                      {recoverySurvey{voters: voters("lb1 lb2 -lb3 -lb4")}, ""},
+		"one of two":                        {recoverySurvey{voters: voters("lb1 -lb2")}, ""},
+		"two of three":                      {recoverySurvey{voters: voters("lb1 lb2 -lb3")}, "lb1 and lb2 answer, and 2 of 3 voters are a majority"},
+		"the only one":                      {recoverySurvey{voters: voters("lb1")}, "majority"},
+		"one that others follow":            {recoverySurvey{voters: voters("lb1 -lb2 -lb3"), leader: "10.0.0.2:7355"}, "leader at 10.0.0.2:7355"},
+		"recovered elsewhere":               {recoverySurvey{voters: voters("-lb1 -lb2 -lb3"), later: "lb3", barred: finding(identity.FindingSucceeded)}, "recovered already: lb3"},
+		"recovered where nobody is left":    {recoverySurvey{voters: voters("-lb1 -lb2 -lb3"), barred: finding(identity.FindingSucceeded)}, ""},
+		"a copy that runs beside the other": {recoverySurvey{voters: voters("-lb1 -lb2 -lb3"), barred: finding(identity.FindingTwo)}, "cannot recover the cluster: why"},
 	} {
 		err := refuseRecovery(c.in)
 		r, refused := errors.AsType[*state.Refusal](err)
@@ -46,7 +46,7 @@ func TestRefuseRecovery(t *testing.T) {
 }
 
 func TestSurvivorsAreNamed(t *testing.T) {
-	in := recoverySight{self: "lb2", members: map[string]bool{"lb1": true, "lb2": true, "lb3": false, "w": true}}
+	in := recoverySurvey{self: "lb2", members: map[string]bool{"lb1": true, "lb2": true, "lb3": false, "w": true}}
 	survivors := in.survivors()
 	if !slices.Equal(survivors, []string{"lb2", "lb1", "w"}) {
 		t.Fatalf("survivors %q", survivors)

@@ -14,8 +14,8 @@ import (
 	"github.com/raftvip/raftvip/internal/node/health"
 )
 
-// problemFresh is the age up to which an oddity of another router is worth a
-// warning: at any interval of VRRP but the longest it would have been seen again.
+// problemFresh is how long a mismatch in another router's advertisements causes a warning. At all
+// but the longest VRRP intervals, a lasting mismatch recurs within that time.
 const problemFresh = time.Minute
 
 // virtualRouters is the status of all instances that speak VRRP on this node.
@@ -35,7 +35,7 @@ func (srv *Server) virtualRouters() []api.VirtualRouter {
 	return out
 }
 
-// speakerNames are the nodes by the addresses from which they speak VRRP.
+// speakerNames maps the VRRP source addresses of the members to their names.
 func speakerNames(s *state.State, hints map[string]health.Seen) map[netip.Addr]string {
 	out := make(map[netip.Addr]string)
 	for id, h := range hints {

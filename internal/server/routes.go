@@ -38,7 +38,7 @@ func (srv *Server) Routes(node, control *http.ServeMux) {
 	api.Handle(control, api.PathPeers, srv.peers)
 
 	api.Handle(control, api.PathDrill, func(ctx context.Context, in api.DrillRequest) (api.DrillResult, error) {
-		t, err := srv.choose(in.Group)
+		t, err := srv.groupByName(in.Group)
 		if err != nil {
 			return api.DrillResult{}, err
 		}
@@ -53,11 +53,11 @@ func (srv *Server) Routes(node, control *http.ServeMux) {
 	api.HandlePeer(node, api.PathNote, srv.noteMove)
 	api.HandlePeer(node, api.PathTransfer, srv.transfer)
 	api.Handle(control, api.PathTransfer, func(ctx context.Context, in api.TransferRequest) (api.TransferResult, error) {
-		t, err := srv.choose(in.Group)
+		t, err := srv.groupByName(in.Group)
 		if err != nil {
 			return api.TransferResult{}, err
 		}
-		if in.Reason != "" { // hooks, which run as root, are given the reason
+		if in.Reason != "" { // the reason is passed to hooks, which run as root
 			if err := api.Require(ctx, api.RoleAdmin); err != nil {
 				return api.TransferResult{}, err
 			}
@@ -84,8 +84,8 @@ func (srv *Server) Routes(node, control *http.ServeMux) {
 	leaderDoes(srv, node, control, api.PathConfig, srv.configure)
 }
 
-// leaderDoes registers a request that only the leader carries out: on the control
-// socket of another node it is sent on to the leader.
+// leaderDoes registers a request that only the leader executes. Other nodes forward it from their
+// control socket to the leader.
 func leaderDoes[In, Out any](srv *Server, node, control *http.ServeMux, path string, f func(context.Context, In) (Out, error)) {
 	here := asLeader(srv, f)
 	api.HandlePeer(node, path, here)
@@ -94,16 +94,17 @@ func leaderDoes[In, Out any](srv *Server, node, control *http.ServeMux, path str
 	})
 }
 
-// asLeader has f carried out only while this node leads.
+// asLeader wraps f so that it runs only while this node leads.
 func asLeader[In, Out any](srv *Server, f func(context.Context, In) (Out, error)) func(context.Context, In) (Out, error) {
 	return func(ctx context.Context, in In) (Out, error) {
 		var none Out
-		if !srv.leadership().Standing().Leading {
+		if !srv.defaultRaft().Standing().Leading {
 			return none, state.Refuse(state.CodeNotLeader, "try again", "node %s is not the leader", srv.Node.Self().Name)
 		}
 		current := srv.Node.Group(state.DefaultGroup).Current()
 		out, err := f(ctx, in)
-		// f may refuse by the state alone, without a commit that would show it to be stale.
+		// f may refuse based on the local state alone, without a commit that would reveal a stale
+		// leader.
 		if r, ok := errors.AsType[*state.Refusal](err); ok && !current && r.Code != state.CodeUncertain {
 			return none, srv.unconfirmed()
 		}
@@ -119,14 +120,15 @@ func (srv *Server) unconfirmed() *state.Refusal {
 // leaderWait bounds how long a request waits for a leader to appear.
 const leaderWait = 3 * time.Second
 
-// askLeader carries a request out here or at the leader of the default group.
+// askLeader executes a request on the leader of the default group, which may be this node.
 func askLeader[In, Out any](ctx context.Context, srv *Server, path string, in In, here func(context.Context, In) (Out, error)) (Out, error) {
-	return inGroup(ctx, srv, srv.base(), path, in, here)
+	return inGroup(ctx, srv, srv.defaultGroup(), path, in, here)
 }
 
-// askWho carries a request out here or at the leader that who names, and waits a moment
-// for one if there is none: elections take less. The error of who is for that.
-func askWho[In, Out any](ctx context.Context, srv *Server, who func() (leading bool, address string, none error), path string, in In, here func(context.Context, In) (Out, error)) (Out, error) {
+// callLeader executes a request on the leader that the who callback names, which may be this node.
+// Without a leader it waits up to leaderWait, which is longer than an election. If no leader
+// appears in time, it returns the error from who.
+func callLeader[In, Out any](ctx context.Context, srv *Server, who func() (leading bool, address string, none error), path string, in In, here func(context.Context, In) (Out, error)) (Out, error) {
 	deadline := time.Now().Add(leaderWait)
 	for {
 		var out Out
@@ -181,8 +183,8 @@ func (srv *Server) noLeader() *state.Refusal {
 	return state.Refuse(state.CodeNoLeader, `see "raftvip status", and try again`, "this node knows no leader")
 }
 
-// unanswered says what it means that the leader was asked and gave no answer. Without a
-// connection nothing was asked, as of a leader that has just died: the next one is waited for.
+// unanswered translates the error of a request to the leader. A failed dial, as to a leader that
+// has just died, means that nothing was sent, so the caller can wait for the next leader.
 func unanswered(err error, address string) error {
 	var refused *state.Refusal
 	var dial *net.OpError

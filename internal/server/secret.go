@@ -21,7 +21,7 @@ const (
 
 // beginRotation is the leader's part of rotateSecret.
 func (srv *Server) beginRotation(ctx context.Context, in api.RotateRequest) (api.Rotated, error) {
-	if !srv.leadership().Standing().Leading {
+	if !srv.defaultRaft().Standing().Leading {
 		return api.Rotated{}, state.Refuse(state.CodeNotLeader, "try again", "node %s is not the leader", srv.Node.Self().Name)
 	}
 	srv.changing.Lock()
@@ -47,7 +47,7 @@ func (srv *Server) rotateSecret(ctx context.Context, in api.RotateRequest) (api.
 		}
 		api.Progress(ctx, "waiting for %s", waits)
 		select {
-		case <-time.After(settleLook):
+		case <-time.After(settlePoll):
 		case <-ctx.Done():
 			return out, state.Refuse(state.CodeUncertain, `start or remove any node that is down; the rotation then continues automatically`, "the old secret is still accepted: the rotation waits for %s", waits)
 		}

@@ -20,15 +20,13 @@ import (
 	"github.com/raftvip/raftvip/vip/guard"
 )
 
-// Routers are virtual routers that tell what they are. names are the nodes by the
-// addresses from which they speak.
+// Routers reports the status of virtual routers. names maps VRRP source addresses to node names.
 type Routers interface {
 	Status(names map[netip.Addr]string) []api.VirtualRouter
 }
 
-// A Config is what a server answers from. A daemon without a cluster has no node
-// and none of what comes with it; a witness has no guard, places, links, claims and
-// virtual routers.
+// A Config holds the dependencies of a Server. A daemon without a cluster has no Node and nothing
+// that depends on one. A witness has no Guard, Places, Links, Claims or Routers.
 type Config struct {
 	Node *cluster.Node
 	Data *store.DataDir
@@ -37,14 +35,14 @@ type Config struct {
 		Status() guard.Status
 		Entries() ([]guard.Entry, error)
 	}
-	// Seats are this node's in the ownership groups, the default group's first.
-	Seats func() []Seat
-	// Hints are what the members say of themselves, and what is wrong on this node.
+	// Groups returns the ownership groups on this node, the default group first.
+	Groups func() []GroupView
+	// Hints gives the members' health reports, and this node's own troubles.
 	Hints interface {
 		Seen() map[string]health.Seen // by node ID
 		Troubles() []api.Trouble
 	}
-	// Describe adds what the daemon knows to this node's hint.
+	// Describe adds the daemon's state to this node's health report.
 	Describe func(*health.Hint)
 	Quorum   *QuorumWatch
 	Places   *placement.Places
@@ -55,14 +53,14 @@ type Config struct {
 	Checks  interface{ Report() check.Report }
 	// Hooks are the last runs of this node's hooks; nil where it has none.
 	Hooks func() []api.Hook
-	// Items are what is wrong with routes, rules and static addresses; nil where there are none.
+	// Items returns the problems with routes, rules and static addresses. It may be nil.
 	Items func() []string
-	// Announcers are this node's, beside ARP; nil where it has none.
+	// Announcers holds this node's announcers other than ARP. It may be nil.
 	Announcers *announce.Announcers
-	// File is the node's file as last read, FileStatus what is to be said of it.
+	// File returns the configuration as last read, and FileStatus its errors, warnings and drift.
 	File       func() *config.Config
 	FileStatus func() api.Config
-	// CheckFile looks at the file as it is on the disk.
+	// CheckFile checks the configuration file as it is now on disk.
 	CheckFile func() *doctor.File
 	// Reload reads the file again; Leave ends the daemon.
 	Reload func(ctx context.Context, force bool) (api.ReloadResult, error)
@@ -79,10 +77,10 @@ type Server struct {
 	Config
 
 	changes  changeWatches
-	asking   questions
-	changing sync.Mutex // one request at a time that changes or may silence the addresses
-	probing  sync.Mutex // one probe at a time: what one member can ask for stays bounded
-	// observing are the observations under way.
+	asking   leaderLimits
+	changing sync.Mutex // serialises requests that change or may silence the addresses
+	probing  sync.Mutex // one network probe at a time, to bound what a member can request
+	// observing is a semaphore for the running observations.
 	observing chan struct{}
 }
 

@@ -12,22 +12,22 @@ import (
 	"github.com/raftvip/raftvip/internal/policy"
 )
 
-// What an operator asks for may leave nobody who answers. That is refused unless it
-// was asked for with --force: a typing error, or the second node of two in one
-// maintenance, is more likely than the wish.
+// A request may leave no node that serves the addresses. Such a request is refused without --force,
+// because it is more likely a typing error, or maintenance on the second node of a pair, than
+// intended.
 
 // silenceHint is what the operator can do instead.
 const silenceHint = `make another node eligible first (see "raftvip status"), or repeat with --force`
 
-// lastEligible tells whether a node is the only one that may own, and if so, what
-// keeps the others from it. A node that may not own is no last one: the addresses do
-// not depend on it.
+// lastEligible reports whether a node is the only eligible one, and if so, why the others are not
+// eligible. A node that is not eligible itself is never the last: the addresses do not depend on
+// it.
 func lastEligible(nodes []policy.Node, id, owner string) (others string, last bool) {
 	counts := false
 	var why []string
 	for _, n := range nodes {
 		if n.ID == owner {
-			n.Ready = true // it goes on while its checks begin anew after a reload
+			n.Ready = true // the owner keeps serving while its checks restart after a reload
 		}
 		ok, reason := policy.Eligible(n)
 		switch {
@@ -46,8 +46,8 @@ func lastEligible(nodes []policy.Node, id, owner string) (others string, last bo
 	return strings.Join(why, "; "), counts
 }
 
-// refuseSilence refuses what would take the last node that may own, unless there is
-// no address or the operator insists.
+// refuseSilence refuses a change that would remove the last eligible node, unless there are no
+// addresses or force is set.
 func refuseSilence(s *state.State, nodes []policy.Node, owner, id, what, where string, force bool) error {
 	if force || countAddresses(s.Instances) == 0 {
 		return nil
@@ -59,7 +59,7 @@ func refuseSilence(s *state.State, nodes []policy.Node, owner, id, what, where s
 	return nil
 }
 
-// refuseEmpty refuses a list of instances without an address where there were some.
+// refuseEmpty refuses a change that would remove all addresses, unless force is set.
 func refuseEmpty(have, want []state.Instance, what string, force bool) error {
 	before := countAddresses(have)
 	if force || before == 0 || countAddresses(want) > 0 {
@@ -97,9 +97,9 @@ func addressTexts(instances []state.Instance) []string {
 	return out
 }
 
-// unfit says, by instance, why this node could not own it with a file: an address has no
-// interface, or the machine lacks something that the file names.
-func (srv *Server) unfit(s *state.State, c *config.Config) map[string]string {
+// ineligibleWith returns, by instance, why this node could not own it with the given file: an
+// address has no interface, or the machine lacks something that the file names.
+func (srv *Server) ineligibleWith(s *state.State, c *config.Config) map[string]string {
 	out := make(map[string]string)
 	for _, a := range c.Absent {
 		for _, name := range a.Instances {
@@ -114,14 +114,14 @@ func (srv *Server) unfit(s *state.State, c *config.Config) map[string]string {
 	return out
 }
 
-// RefuseUnfit refuses a file with which this node could not own any more what no other may, with
-// state.CodeSilences.
+// RefuseUnfit rejects, with state.CodeSilences, a file that would make this node ineligible when it
+// is the last eligible node.
 func (srv *Server) RefuseUnfit(c *config.Config, force bool) error {
 	if srv.Node == nil || srv.Places == nil || force {
 		return nil
 	}
 	s := srv.Node.State()
-	had, has := srv.unfit(s, srv.File()), srv.unfit(s, c)
+	had, has := srv.ineligibleWith(s, srv.File()), srv.ineligibleWith(s, c)
 	maps.DeleteFunc(has, func(name, _ string) bool { return had[name] != "" })
 	if len(has) == 0 {
 		return nil
@@ -129,7 +129,7 @@ func (srv *Server) RefuseUnfit(c *config.Config, force bool) error {
 	self := srv.Node.Self()
 	hints := srv.Hints.Seen()
 	connected := func(id string) bool { return hints[id].Known && hints[id].Age < aliveAge }
-	for _, t := range srv.Seats() {
+	for _, t := range srv.Groups() {
 		why, where := silenced(t.State().Instances, has)
 		if why == "" {
 			continue
@@ -141,8 +141,8 @@ func (srv *Server) RefuseUnfit(c *config.Config, force bool) error {
 	return nil
 }
 
-// silenced says why some of a group's instances would be silent, by the reasons of each, and
-// which if not all.
+// silenced returns why some of a group's instances could not be served, given the reason for each.
+// where names those instances unless all are affected.
 func silenced(instances []state.Instance, unfit map[string]string) (why, where string) {
 	var names []string
 	for _, in := range instances {

@@ -36,25 +36,25 @@ const (
 
 // Status gathers everything this node knows, and asks the leader who owns.
 func (srv *Server) Status(ctx context.Context) api.Status {
-	return srv.status(func(t Seat) sight { return srv.sight(ctx, t) }, func() map[string]bool { return srv.silentAnswer(ctx) })
+	return srv.status(func(t GroupView) ownershipView { return srv.viewOwnership(ctx, t) }, func() map[string]bool { return srv.probeSilent(ctx) })
 }
 
-// StatusHere is Status without a question to anybody, for those who look often.
+// StatusHere is Status without requests to other nodes, for callers that poll often.
 func (srv *Server) StatusHere() api.Status {
 	if srv.Node == nil {
 		return srv.StandaloneStatus()
 	}
-	return srv.status(func(t Seat) sight { return srv.seeNow(t, t.Group.Standing(), notAsked) }, func() map[string]bool { return nil })
+	return srv.status(func(t GroupView) ownershipView { return srv.viewNow(t, t.Group.Standing(), notAsked) }, func() map[string]bool { return nil })
 }
 
-// status looks at each group, and asks which members of those that seem silent answer.
-func (srv *Server) status(look func(Seat) sight, ask func() map[string]bool) api.Status {
-	shown := srv.shown()
+// status builds the status. look finds each group's owner, and ask probes the silent members.
+func (srv *Server) status(look func(GroupView) ownershipView, ask func() map[string]bool) api.Status {
+	shown := srv.shownGroups()
 	var answers map[string]bool
 	var asked sync.WaitGroup
 	asked.Go(func() { answers = ask() })
-	sights := eachSeat(shown, look)
-	base := srv.base()
+	sights := eachGroup(shown, look)
+	base := srv.defaultGroup()
 	s := srv.Node.Known()
 	standing := base.Group.Standing()
 	seen := sights[0]
@@ -74,7 +74,7 @@ func (srv *Server) status(look func(Seat) sight, ask func() map[string]bool) api
 		st.Groups = append(st.Groups, srv.groupStatus(t, sights[i], hints))
 	}
 	asked.Wait()
-	// The troubles of all nodes are those of all groups.
+	// Only the default group's view has troubles, and they cover all groups.
 	st.Groups[0].Troubles = seen.troubles
 	st.Nodes = srv.nodeStatus(s, standing, st.Groups, answers)
 	problemsFirst(st.Groups)
@@ -84,9 +84,9 @@ func (srv *Server) status(look func(Seat) sight, ask func() map[string]bool) api
 	return st
 }
 
-// silentAnswer asks the members of which there is no fresh report whether they are there: it
-// is the leader that reports go to, and maybe there is none.
-func (srv *Server) silentAnswer(ctx context.Context) map[string]bool {
+// probeSilent checks which members without a recent report still answer. Reports go through the
+// leader, and there may be no leader.
+func (srv *Server) probeSilent(ctx context.Context) map[string]bool {
 	ctx, cancel := context.WithTimeout(ctx, askOwnerWithin)
 	defer cancel()
 	hints := srv.Hints.Seen()
@@ -116,7 +116,7 @@ func withIdentityWarnings(s *state.State, findings []identity.Finding, others []
 	return append(asWarnings(identityProblems(s, findings)), others...)
 }
 
-func (srv *Server) clusterStatus(s *state.State, standing group.Standing, seen sight) api.Cluster {
+func (srv *Server) clusterStatus(s *state.State, standing group.Standing, seen ownershipView) api.Cluster {
 	c := api.Cluster{
 		ID: srv.Node.Self().ClusterID, Term: standing.Term, Version: s.Version,
 		HeartbeatTimeout: s.Heartbeat.Current.Seconds(), Reachable: seen.reachable, Epoch: s.Epoch.Number, FeatureLevel: s.FeatureLevel(),
@@ -139,8 +139,8 @@ func (srv *Server) clusterStatus(s *state.State, standing group.Standing, seen s
 	return c
 }
 
-// tolerates is the number of voters of those that answer that may fail yet, nil if it is not
-// known who answers. Those that cannot write are of no use to a majority.
+// tolerates returns how many more voters may fail, or nil if the answering voters are unknown.
+// Voters that cannot write do not count towards a majority.
 func tolerates(voters, answering, unable int) *int {
 	if answering == 0 {
 		return nil
@@ -148,9 +148,8 @@ func tolerates(voters, answering, unable int) *int {
 	return new(max(answering-unable-(voters/2+1), 0))
 }
 
-// ownerName returns who owns in a group, as far as this node can tell without asking; "" also if
-// it cannot.
-func (srv *Server) ownerName(t Seat) string {
+// ownerName returns the owner of a group as far as this node can tell without asking, or "".
+func (srv *Server) ownerName(t GroupView) string {
 	if t.Owner.View().Owning {
 		return srv.Node.Self().Name
 	}
@@ -161,7 +160,7 @@ func (srv *Server) ownerName(t Seat) string {
 	return ""
 }
 
-func (srv *Server) groupStatus(t Seat, seen sight, hints map[string]health.Seen) api.Group {
+func (srv *Server) groupStatus(t GroupView, seen ownershipView, hints map[string]health.Seen) api.Group {
 	view, s, standing := t.Owner.View(), t.State(), t.Group.Standing()
 	g := api.Group{
 		Name: t.Name, Owner: seen.owner, Unknown: seen.owner == "" && !seen.known, Why: seen.why,
@@ -219,7 +218,7 @@ func (srv *Server) groupStatus(t Seat, seen sight, hints map[string]health.Seen)
 }
 
 // groupNodes are the members as the group's policy sees them, by name.
-func (srv *Server) groupNodes(t Seat, owner string, hints map[string]health.Seen) []api.GroupNode {
+func (srv *Server) groupNodes(t GroupView, owner string, hints map[string]health.Seen) []api.GroupNode {
 	connected := func(id string) bool { return hints[id].Known && hints[id].Age < aliveAge }
 	told := health.In(t.ID, hints)
 	var out []api.GroupNode
@@ -238,8 +237,8 @@ func (srv *Server) groupNodes(t Seat, owner string, hints map[string]health.Seen
 	return out
 }
 
-// arithmetic is how the priority of a node comes about, of which inDefault is what it says
-// of the default group: that in the one group there is, or none.
+// arithmetic returns the calculation of a node's priority in the only shown group, or "" if there
+// are several groups. inDefault is the calculation for the default group.
 func arithmetic(groups []api.Group, node string, inDefault string) string {
 	switch {
 	case len(groups) > 1:
@@ -261,7 +260,7 @@ func (srv *Server) nodeStatus(s *state.State, standing group.Standing, groups []
 	self := srv.Node.Self().NodeID
 	connected := func(id string) bool { return hints[id].Known && hints[id].Age < aliveAge }
 	views := make(map[string]policy.Node)
-	for _, n := range srv.candidates(srv.shown()[0], hints, connected) {
+	for _, n := range srv.candidates(srv.shownGroups()[0], hints, connected) {
 		views[n.ID] = n
 	}
 	owns := make(map[string][]string) // groups, by the owner's name
@@ -308,11 +307,11 @@ func (srv *Server) nodeStatus(s *state.State, standing group.Standing, groups []
 			}
 		}
 		v.Claims = apiClaims(h.Claims)
-		v.AddressClaims = apiTwins(n.Name, n.Name+" itself", h.Twins)
+		v.AddressClaims = apiDuplicateIPs(n.Name, n.Name+" itself", h.Twins)
 		if n.ID == self {
 			heard, _ := srv.Claims.now()
 			v.Claims = apiClaims(heard)
-			v.AddressClaims = apiTwins(n.Name, "this one", srv.Claims.twinsNow())
+			v.AddressClaims = apiDuplicateIPs(n.Name, "this one", srv.Claims.duplicateIPs())
 			v.Announcers = srv.Announcers.Status()
 		}
 		v.Eligible, v.Why = policy.Eligible(views[n.ID])
@@ -345,7 +344,7 @@ func (srv *Server) guardStatus() api.Guard {
 // warnings are what an operator should change.
 func (srv *Server) warnings(st api.Status) []string {
 	var w []string
-	answering := make(map[string]bool) // said already
+	answering := make(map[string]bool) // problems that already have a warning
 	add := func(format string, args ...any) { w = append(w, fmt.Sprintf(format, args...)) }
 	for _, n := range st.Nodes {
 		if n.DiskFault != "" && n.Alive {
@@ -353,7 +352,7 @@ func (srv *Server) warnings(st api.Status) []string {
 		}
 	}
 	w = append(w, claimWarnings(st.Nodes, true)...)
-	w = append(w, twinWarnings(st.Nodes)...)
+	w = append(w, duplicateIPWarnings(st.Nodes)...)
 	for _, n := range st.Nodes {
 		for _, f := range n.Foreign {
 			if f.Answers() {
@@ -366,7 +365,7 @@ func (srv *Server) warnings(st api.Status) []string {
 	if srv.Quorum.lost() {
 		add("%s", lostHint)
 	}
-	w = append(w, heldBack(srv.Node.Known())...)
+	w = append(w, pendingGroupMoves(srv.Node.Known())...)
 	for _, n := range st.Nodes {
 		if err := srv.Node.ClockFault(n.ID); err != nil {
 			add("cannot open new connections to %s: %s", n.Name, err)
@@ -421,7 +420,7 @@ func (srv *Server) warnings(st api.Status) []string {
 	w = append(w, srv.Places.Warnings()...)
 	w = append(w, asWarnings(srv.platformProblems())...)
 	w = append(w, srv.itemWarnings()...)
-	if srv.File().Raft.OwnershipPos == (config.Pos{}) { // else it is meant
+	if srv.File().Raft.OwnershipPos == (config.Pos{}) { // otherwise the operator chose it
 		w = append(w, oppositeOwners(st)...)
 	}
 	w = append(w, vrrpWarnings(st.VRRP)...)
@@ -438,9 +437,8 @@ func (srv *Server) itemWarnings() []string {
 	return srv.Items()
 }
 
-// levelWarnings tell of programs that do not fit the cluster: this one, if it is too
-// old to follow or cannot keep what it follows, and those that keep all others from what
-// newer ones can do.
+// levelWarnings warns if this node cannot apply or store the cluster's log, and of members whose
+// older version keeps the cluster at a lower feature level.
 func (srv *Server) levelWarnings() (w []string) {
 	if fault := srv.Node.LogFault(); fault != "" && fault != srv.Node.DiskFault() {
 		w = append(w, fault)
@@ -457,7 +455,7 @@ func (srv *Server) levelWarnings() (w []string) {
 	return w
 }
 
-// ownershipWarnings are about who owns and who is missing.
+// ownershipWarnings warns of groups without a known owner, and of missing voters.
 func ownershipWarnings(st api.Status, founded bool) (w []string) {
 	add := func(format string, args ...any) { w = append(w, fmt.Sprintf(format, args...)) }
 	for _, g := range st.Groups {
@@ -496,8 +494,7 @@ func (srv *Server) hooks() []api.Hook {
 	return srv.Hooks()
 }
 
-// hookWarnings tell of commands that have failed when they ran last. They change nothing
-// about who owns.
+// hookWarnings warns of hooks whose last run failed. A failed hook does not affect ownership.
 func hookWarnings(hooks []api.Hook) (w []string) {
 	for _, h := range hooks {
 		if h.Running || h.Exited && h.Status == 0 {
@@ -516,7 +513,7 @@ func hookWarnings(hooks []api.Hook) (w []string) {
 	return w
 }
 
-// ThirdVote says what two nodes lack.
+// ThirdVote is the advice for a cluster of two nodes.
 const ThirdVote = `a pair needs a third vote. The cheapest is a witness; one witness can vote in many clusters (raftvip witness add, docs/witness.md). ` +
 	`The alternative is "vrrp only", where both nodes own the addresses whenever they cannot reach each other`
 

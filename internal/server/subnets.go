@@ -11,8 +11,8 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// offSubnet says of an address on a link that no neighbour there would ask for it, or
-// returns "". It may be meant so: a router can have a route to it.
+// offSubnet returns a warning if an address is in no subnet of its interface, or "". That can be
+// intended, because a router may have a route to the address.
 func offSubnet(a state.Address, name string, links []vip.Link) string {
 	for _, l := range links {
 		if l.Name != name || l.Reaches(a.Prefix.Addr()) {

@@ -48,8 +48,8 @@ func (srv *Server) newToken(in api.TokenRequest) (pki.Token, state.TokenRecord, 
 	return NewToken(secret, in.TTL, in.Uses)
 }
 
-// JoinCommand is what to run on a new node. echo is the shell's own: the token is in no
-// command line that other users of the machine can see.
+// JoinCommand returns the command to run on a new node. echo is a shell builtin, so the token does
+// not appear in the process list.
 func JoinCommand(address, token string) string {
 	return fmt.Sprintf("echo %s | raftvip join %s --token-file -", token, address)
 }

@@ -9,9 +9,8 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// takeWarnings tell of copies that others have configured on a node and that are
-// harmless, and of what keeps addresses from being up there. What concerns this node's
-// own addresses is said with them.
+// takeWarnings warns of a node's harmless foreign copies, and of addresses that it cannot add. This
+// node's own foreign copies are omitted, because they are reported with its addresses.
 func takeWarnings(n api.Node, here string) (w []string) {
 	for _, f := range n.Foreign {
 		if n.Name != here && !f.Answers() {
@@ -28,7 +27,7 @@ func takeWarnings(n api.Node, here string) (w []string) {
 	return w
 }
 
-// maxTroubles bounds what a node tells a doctor of its addresses.
+// maxTroubles limits the address problems that a node reports to doctor.
 const maxTroubles = 32
 
 // addressTroubles are what is wrong with the addresses on this node.

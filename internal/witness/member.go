@@ -233,7 +233,7 @@ func (m *member) open() (_ *store.DataDir, _ *running, err error) {
 	branch.Know(r.node.IsMemberAt)
 	branch.FollowNames(r.node.ServerNames)
 	r.server = server.New(server.Config{
-		Node: r.node, Data: data, Seats: r.seats, Hints: r, Describe: func(*health.Hint) {}, Quorum: server.NewQuorumWatch(m.log),
+		Node: r.node, Data: data, Groups: r.seats, Hints: r, Describe: func(*health.Hint) {}, Quorum: server.NewQuorumWatch(m.log),
 		Routers: func() []server.Routers { return nil }, Checks: noChecks,
 		File: func() *config.Config { return &config.Config{} }, FileStatus: func() api.Config { return api.Config{} },
 		Reload: func(context.Context, bool) (api.ReloadResult, error) {
@@ -312,10 +312,10 @@ func (r *running) groups() []*lead {
 	return out
 }
 
-func (r *running) seats() []server.Seat {
-	var out []server.Seat
+func (r *running) seats() []server.GroupView {
+	var out []server.GroupView
 	for _, l := range r.groups() {
-		out = append(out, server.Seat{
+		out = append(out, server.GroupView{
 			ID: l.id, Name: r.node.GroupName(l.id), Group: l.group, Owner: l, Kept: l,
 			State: l.state, Report: noChecks.Report, Apply: l.group.Apply,
 		})

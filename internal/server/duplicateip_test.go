@@ -55,7 +55,7 @@ func TestTwins(t *testing.T) {
 	} {
 		c.heard(none)
 	}
-	if got := c.twinsNow(); len(got) != 0 {
+	if got := c.duplicateIPs(); len(got) != 0 {
 		t.Fatalf("twins: %+v", got)
 	}
 	c.asked = 0 // a second later
@@ -65,7 +65,7 @@ func TestTwins(t *testing.T) {
 	c.heard(vip.Claim{Addr: own, MAC: mac(7), Link: 2}) // the links were listed before: may be a new one
 	c.asked = 0
 	c.heard(vip.Claim{Addr: own, MAC: mac(9), Link: 2}) // a member, at whatever time
-	got, told := c.twinsNow(), c.TwinHints()
+	got, told := c.duplicateIPs(), c.TwinHints()
 	if len(got) != 2 || len(told) != 2 || got[0].Member != "lb2" || got[1].Count != 3 || got[1].MAC != mac(8).String() {
 		t.Fatalf("twins: %+v, told %+v", got, told)
 	}
@@ -76,12 +76,12 @@ func TestTwins(t *testing.T) {
 		"this one":   "two machines use the address 10.0.0.1 of node lb1: this one and 02:00:00:00:00:08 on eth0, heard 3 times since ",
 		"lb1 itself": "two machines use the address 10.0.0.1 of node lb1: lb1 itself and 02:00:00:00:00:08 on eth0, heard 3 times since ",
 	} {
-		w := twinWarnings([]api.Node{{Name: "lb1", AddressClaims: apiTwins("lb1", itself, got)}})
+		w := duplicateIPWarnings([]api.Node{{Name: "lb1", AddressClaims: apiDuplicateIPs("lb1", itself, got)}})
 		if len(w) != 2 || !strings.HasPrefix(w[1], want) || !strings.Contains(w[1], "raftvip node move-here") {
 			t.Errorf("warnings %q, want %q", w, want)
 		}
 	}
-	if tr := twinTroubles("lb1", got); len(tr) != 2 || !tr[0].Serious || !strings.Contains(tr[0].Do, "move-here") {
+	if tr := duplicateIPTroubles("lb1", got); len(tr) != 2 || !tr[0].Serious || !strings.Contains(tr[0].Do, "move-here") {
 		t.Errorf("troubles: %+v", tr)
 	}
 }

@@ -31,11 +31,11 @@ func TestHeldBack(t *testing.T) {
 		"192.0.2.3 and 1 more: moving to group b, but group a has not released it yet",
 		"192.0.2.5: moving to group default, but group b has not released it yet",
 	}
-	if got := heldBack(s); !slices.Equal(got, want) {
+	if got := pendingGroupMoves(s); !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
 	}
 	s.Holders = nil
-	if got := heldBack(s); len(got) > 0 {
+	if got := pendingGroupMoves(s); len(got) > 0 {
 		t.Errorf("nothing is held back: %q", got)
 	}
 }

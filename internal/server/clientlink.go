@@ -17,14 +17,14 @@ import (
 )
 
 const (
-	// maxAsked bounds the interfaces on which a doctor asks, askWithin the time.
+	// maxAsked limits the interfaces that doctor probes, and askWithin the time for it.
 	maxAsked  = 4
 	askWithin = 2 * time.Second
 )
 
-// frontTroubles are what is wrong with where the addresses are placed here, and with
-// who answers for them on the networks of those interfaces: those of the clients.
-func (srv *Server) frontTroubles(ctx context.Context) (out []doctor.Trouble) {
+// clientLinkTroubles checks the interfaces of the virtual addresses, which face the clients. It
+// reports addresses without a suitable interface, and probes which machine replies for them.
+func (srv *Server) clientLinkTroubles(ctx context.Context) (out []doctor.Trouble) {
 	s := srv.Node.State()
 	places := srv.Places.Place(s.Instances)
 	ask := make(map[string]netip.Addr)
@@ -62,11 +62,11 @@ func (srv *Server) frontTroubles(ctx context.Context) (out []doctor.Trouble) {
 		in, _, _ := s.AddressOf(ip)
 		owner, macs := "", []string(nil)
 		var moved func() bool
-		for _, t := range srv.Seats() {
+		for _, t := range srv.Groups() {
 			if in.Group == t.Name {
 				term := t.Group.Standing().Term
 				moved = func() bool { return t.Group.Standing().Term != term }
-				owner, macs = srv.ownerInFront(t, s)
+				owner, macs = srv.remoteOwner(t, s)
 			}
 		}
 		if owner == "" {
@@ -88,9 +88,9 @@ func (srv *Server) frontTroubles(ctx context.Context) (out []doctor.Trouble) {
 	return out
 }
 
-// ownerInFront is another member that owns in a group, and the hardware addresses at which it
-// announces; "" if there is none or it does not say.
-func (srv *Server) ownerInFront(t Seat, s *state.State) (name string, macs []string) {
+// remoteOwner returns the owner of a group and the MAC addresses that it announces from. The name
+// is "" if no other member is the owner or it has not reported its MAC addresses.
+func (srv *Server) remoteOwner(t GroupView, s *state.State) (name string, macs []string) {
 	leader := t.Group.Standing().LeaderID
 	h := srv.Hints.Seen()[leader].In(t.ID)
 	if leader == srv.Node.Self().NodeID || !h.Owning || h.Age > aliveAge || len(h.Fronts) == 0 || len(h.Fronts) >= placement.MaxMACs {
@@ -99,7 +99,7 @@ func (srv *Server) ownerInFront(t Seat, s *state.State) (name string, macs []str
 	return s.Nodes[leader].Name, h.Fronts
 }
 
-// judgeAnswer says what is wrong with who answers for an address on a link.
+// judgeAnswer checks the reply to a probe against the owner's MAC addresses.
 func judgeAnswer(owner string, macs []string, link string, ip netip.Addr, mac net.HardwareAddr, found bool) (t doctor.Trouble, bad bool) {
 	t.Interface = link
 	switch {

@@ -10,9 +10,9 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 )
 
-// heldBack says which addresses are not in the group yet that they were given to, as the one
-// that had them has not given them up: its owner has not heard of it, or it has none.
-func heldBack(s *state.State) (warnings []string) {
+// pendingGroupMoves warns of addresses that were assigned to another group but that their previous
+// group has not released. That group has no owner, or its owner has not seen the change yet.
+func pendingGroupMoves(s *state.State) (warnings []string) {
 	type way struct{ from, to string }
 	held := make(map[way][]netip.Addr)
 	for _, in := range s.Instances {
@@ -33,7 +33,8 @@ func heldBack(s *state.State) (warnings []string) {
 	return warnings
 }
 
-// holderOf is the group, by its name, that may own the address of a key; to is the one that is to.
+// holderOf returns the name of the group that may own an address now. to is the group that the
+// address is assigned to.
 func holderOf(s *state.State, key netip.Addr, to string) string {
 	h, ok := s.Holders[key]
 	if !ok || h.Leaving == 0 {

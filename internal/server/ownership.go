@@ -23,39 +23,38 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
-// Who owns is known for certain on the leader alone. So another node asks it each time
-// that an operator asks, and says that it does not know where nobody can tell.
+// Only the leader knows the owner for certain. Any other node therefore asks the leader for each
+// request of an operator, and reports the owner as unknown if it cannot tell.
 
 const (
 	// askOwnerWithin bounds one question to the leader.
 	askOwnerWithin = 400 * time.Millisecond
-	// settleWithin bounds how long an answer waits for a change that is under way to
-	// end, and settleAfter is how long ago the last change of the leader must be for
-	// none to be.
+	// settleWithin limits how long a response waits for a change in progress. A change is taken to
+	// be in progress until settleAfter after the last change of leader.
 	settleWithin = 700 * time.Millisecond
 	settleAfter  = time.Second
-	settleLook   = 20 * time.Millisecond
+	settlePoll   = 20 * time.Millisecond
 )
 
-// A sight is what a node can say of the ownership.
-type sight struct {
-	// owner is a node name. Without one nobody owns if known, and else somebody may.
+// An ownershipView is what a node knows about the owner of a group.
+type ownershipView struct {
+	// owner is a node name. If it is "", known tells "no owner" from "owner unknown".
 	owner string
 	known bool
-	// moving: the leader has just ceased to own, and may be handing over.
+	// moving means that the leader has just stopped owning, and may be handing over.
 	moving bool
-	// why says why the owner owns, why nobody does, or why it is not known.
+	// why explains the owner, its absence, or why it is unknown.
 	why string
-	// reachable voters (0: not known) and troubles are the whole cluster's, and only in the
-	// sight of the default group.
+	// reachable (the number of voters, 0 if unknown) and troubles describe the whole cluster. They
+	// are set only for the default group.
 	reachable int
 	troubles  []api.Trouble
 }
 
-// sightInputs is what a node that does not lead knows by itself.
-type sightInputs struct {
-	outdated string // why the node is out of the cluster for good, or ""
-	phase    string // what a node waits for that is no member yet
+// localKnowledge is what a node that is not the leader knows by itself.
+type localKnowledge struct {
+	outdated string // why the node is permanently out of the cluster, or ""
+	phase    string // what the node waits for if it is not a member yet
 	founded  bool
 	leader   string        // name, "" for none
 	heard    time.Duration // since the leader was heard
@@ -63,34 +62,34 @@ type sightInputs struct {
 	owned    bool   // the leader is known to have owned in its term
 	asked    error  // why the leader gave no answer
 	quorum   string // what is known of a cluster without a leader, or ""
-	noneCan  bool   // nobody can have a majority
+	noneCan  bool   // neither side of the partition can have a majority
 	searched time.Duration
 }
 
-// seenFromHere is what can be said without the leader's word.
-func seenFromHere(in sightInputs) sight {
+// localView returns the view that is possible without an answer from the leader.
+func localView(in localKnowledge) ownershipView {
 	switch {
 	case in.outdated != "":
-		return sight{why: in.outdated}
+		return ownershipView{why: in.outdated}
 	case in.phase != "":
-		return sight{why: "this node is not in the cluster yet: " + in.phase}
+		return ownershipView{why: "this node is not in the cluster yet: " + in.phase}
 	case !in.founded:
-		return sight{known: true, why: "the cluster has not been founded yet"}
+		return ownershipView{known: true, why: "the cluster has not been founded yet"}
 	case in.leader == "" && in.quorum == "":
-		return sight{why: fmt.Sprintf("no leader for %s; an election may be in progress", display.Duration(owner.RoundTime(in.searched)))}
+		return ownershipView{why: fmt.Sprintf("no leader for %s; an election may be in progress", display.Duration(owner.RoundTime(in.searched)))}
 	case in.leader == "" && in.noneCan:
-		return sight{known: true, why: in.quorum + "; no node serves the addresses"}
+		return ownershipView{known: true, why: in.quorum + "; no node serves the addresses"}
 	case in.leader == "":
-		return sight{why: in.quorum + "; this node owns nothing, and cannot tell whether another node does"}
+		return ownershipView{why: in.quorum + "; this node owns nothing, and cannot tell whether another node does"}
 	case in.owned && in.heard < in.lease:
-		return sight{owner: in.leader, known: true}
+		return ownershipView{owner: in.leader, known: true}
 	case in.asked != nil:
-		return sight{why: fmt.Sprintf("%s is the leader, but has not confirmed that it owns the addresses: %s", in.leader, oneLine(in.asked))}
+		return ownershipView{why: fmt.Sprintf("%s is the leader, but has not confirmed that it owns the addresses: %s", in.leader, oneLine(in.asked))}
 	}
-	return sight{why: in.leader + " is the leader, but has not reported that it owns the addresses"}
+	return ownershipView{why: in.leader + " is the leader, but has not reported that it owns the addresses"}
 }
 
-// A changeWatch tells how long ago the leader or its term has changed.
+// A changeWatch tracks when the leader or its term last changed.
 type changeWatch struct {
 	mu     sync.Mutex
 	leader string
@@ -98,7 +97,7 @@ type changeWatch struct {
 	at     time.Duration
 }
 
-// quiet tells whether it is longer ago than settleAfter.
+// quiet reports whether the last change was more than settleAfter ago.
 func (c *changeWatch) quiet(now time.Duration, s group.Standing) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -128,16 +127,16 @@ func (c *changeWatches) of(group string, s *state.State) *changeWatch {
 	return c.all[group]
 }
 
-// sight looks who owns in a group. While something has just changed it waits a moment for that to
-// end: a planned move has no instant at which an operator would want to hear "nobody".
-func (srv *Server) sight(ctx context.Context, t Seat) sight {
+// viewOwnership finds the owner of a group. It waits briefly for a change in progress, so that an
+// operator does not see "nobody" during a planned move.
+func (srv *Server) viewOwnership(ctx context.Context, t GroupView) ownershipView {
 	end := boottime.Now() + settleWithin
-	// A leader that is slow to own is busy, and each look is one more question to it.
-	for pause := settleLook; ; pause += pause / 2 {
+	// Back off: a leader that is slow to own is busy, and each poll sends it another request.
+	for pause := settlePoll; ; pause += pause / 2 {
 		changed := t.Group.Changed()
 		standing := t.Group.Standing()
 		quiet := srv.changes.of(t.ID, srv.Node.State()).quiet(boottime.Now(), standing)
-		seen := srv.seeNow(t, standing, func(leader string, answer *api.Ownership) error { return srv.askOwner(ctx, t, leader, answer) })
+		seen := srv.viewNow(t, standing, func(leader string, answer *api.Ownership) error { return srv.askOwner(ctx, t, leader, answer) })
 		switch {
 		case seen.owner != "", boottime.Now() >= end:
 			return seen
@@ -156,18 +155,18 @@ func (srv *Server) sight(ctx context.Context, t Seat) sight {
 // errNotAsked stands for the answer of a leader that was not asked.
 var errNotAsked = errors.New("this view does not query other nodes")
 
-// notAsked is in the place of a question to the leader.
+// notAsked replaces the request to the leader where none may be sent.
 func notAsked(string, *api.Ownership) error { return errNotAsked }
 
-// seeNow is one look; ask has the leader say who owns.
-func (srv *Server) seeNow(t Seat, standing group.Standing, ask func(leader string, answer *api.Ownership) error) sight {
+// viewNow polls the ownership once. ask sends the request to the leader.
+func (srv *Server) viewNow(t GroupView, standing group.Standing, ask func(leader string, answer *api.Ownership) error) ownershipView {
 	self, s := srv.Node.Self(), t.State()
 	if standing.Leading {
 		if own, err := srv.ownershipIn(t); err == nil {
-			return sightOf(own)
+			return leaderView(own)
 		}
 	}
-	in := sightInputs{
+	in := localKnowledge{
 		phase: srv.Node.Phase(), founded: s.Founded(), heard: standing.Heard, lease: lease.Length(s.Heartbeat.Counted()),
 		searched: srv.Quorum.leaderless(boottime.Now()),
 	}
@@ -176,16 +175,16 @@ func (srv *Server) seeNow(t Seat, standing group.Standing, ask func(leader strin
 		in.outdated = f.Text
 	}
 	if standing.LeaderID == "" || standing.LeaderID == self.NodeID {
-		return srv.withOwnTroubles(t, seenFromHere(in))
+		return srv.withOwnTroubles(t, localView(in))
 	}
 	in.leader = owner.NameOf(s, standing.LeaderID)
 	hints := srv.Hints.Seen()
 	in.owned = owner.OwnedIn(s, t.Name, standing.LeaderID, standing.Term, health.Owns(health.In(t.ID, hints)))
 	var answer api.Ownership
 	if in.asked = ask(standing.LeaderID, &answer); in.asked == nil {
-		return srv.withOwnTroubles(t, sightOf(answer))
+		return srv.withOwnTroubles(t, leaderView(answer))
 	}
-	seen := seenFromHere(in)
+	seen := localView(in)
 	if seen.owner != "" {
 		seen.why = whyOwner(s, seen.owner)
 	}
@@ -195,44 +194,45 @@ func (srv *Server) seeNow(t Seat, standing group.Standing, ask func(leader strin
 	return srv.withOwnTroubles(t, seen)
 }
 
-// sightOf is the leader's word as a sight.
-func sightOf(own api.Ownership) sight {
-	return sight{owner: own.Owner, known: true, moving: own.Moving, why: own.Why, reachable: own.Reachable, troubles: own.Troubles}
+// leaderView converts the leader's answer.
+func leaderView(own api.Ownership) ownershipView {
+	return ownershipView{owner: own.Owner, known: true, moving: own.Moving, why: own.Why, reachable: own.Reachable, troubles: own.Troubles}
 }
 
-// withOwnTroubles completes the sight of the default group by what this node knows of itself.
-func (srv *Server) withOwnTroubles(t Seat, seen sight) sight {
+// withOwnTroubles adds this node's own troubles to the view of the default group.
+func (srv *Server) withOwnTroubles(t GroupView, seen ownershipView) ownershipView {
 	if t.ID == state.DefaultGroup {
 		seen.troubles = mergeTroubles(seen.troubles, srv.Hints.Troubles(), srv.Node.Self().Name)
 	}
 	return seen
 }
 
-// askedAtOnce is how many questions one leader is asked at a time. Each has a connection,
-// so that a status of many groups would else cost both nodes as many handshakes.
+// askedAtOnce limits concurrent requests to one leader. Each needs a connection, so a status of
+// many groups would otherwise cost both nodes a handshake per group.
 const askedAtOnce = 4
 
-// questions bound what is asked of each leader, so that a frozen one delays no other.
-type questions struct {
-	mu     sync.Mutex
-	places map[string]*semaphore.Weighted // by node ID
+// leaderLimits limits the requests to each leader separately, so that a frozen leader delays no
+// other.
+type leaderLimits struct {
+	mu    sync.Mutex
+	slots map[string]*semaphore.Weighted // by node ID
 }
 
-// of returns the places of one of the members, and forgets those of all other nodes.
-func (q *questions) of(leader string, members map[string]state.NodeRecord) *semaphore.Weighted {
+// of returns the semaphore of a member, and forgets those of former members.
+func (q *leaderLimits) of(leader string, members map[string]state.NodeRecord) *semaphore.Weighted {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.places == nil {
-		q.places = make(map[string]*semaphore.Weighted)
+	if q.slots == nil {
+		q.slots = make(map[string]*semaphore.Weighted)
 	}
-	if q.places[leader] == nil {
-		maps.DeleteFunc(q.places, func(id string, _ *semaphore.Weighted) bool { _, ok := members[id]; return !ok })
-		q.places[leader] = semaphore.NewWeighted(askedAtOnce)
+	if q.slots[leader] == nil {
+		maps.DeleteFunc(q.slots, func(id string, _ *semaphore.Weighted) bool { _, ok := members[id]; return !ok })
+		q.slots[leader] = semaphore.NewWeighted(askedAtOnce)
 	}
-	return q.places[leader]
+	return q.slots[leader]
 }
 
-func (srv *Server) askOwner(ctx context.Context, t Seat, leader string, answer *api.Ownership) error {
+func (srv *Server) askOwner(ctx context.Context, t GroupView, leader string, answer *api.Ownership) error {
 	members := srv.Node.State().Nodes
 	address := members[leader].Address
 	if address == "" {
@@ -252,9 +252,9 @@ func (srv *Server) askOwner(ctx context.Context, t Seat, leader string, answer *
 	return err
 }
 
-// ownership is the leader's word.
+// ownership answers another member's request for the owner of a group.
 func (srv *Server) ownership(_ context.Context, in api.OwnerRequest) (api.Ownership, error) {
-	t, err := srv.seat(in.Group)
+	t, err := srv.groupByID(in.Group)
 	if err != nil {
 		return api.Ownership{}, err
 	}
@@ -262,7 +262,7 @@ func (srv *Server) ownership(_ context.Context, in api.OwnerRequest) (api.Owners
 }
 
 // ownershipIn refuses unless this node leads the group.
-func (srv *Server) ownershipIn(t Seat) (api.Ownership, error) {
+func (srv *Server) ownershipIn(t GroupView) (api.Ownership, error) {
 	standing := t.Group.Standing()
 	view := t.Owner.View()
 	self, s := srv.Node.Self(), t.State()
@@ -294,7 +294,7 @@ func (srv *Server) ownershipIn(t Seat) (api.Ownership, error) {
 	return out, nil
 }
 
-// whyOwner is what the history says of how the owner came to be.
+// whyOwner returns the reason and time of the move to this owner, from the history.
 func whyOwner(s *state.State, owner string) string {
 	for _, m := range slices.Backward(s.Moves) {
 		if m.To == owner && !m.Loss {
@@ -314,7 +314,7 @@ func reportedTroubles(s *state.State, hints map[string]health.Seen) (all []api.T
 	return all
 }
 
-// mergeTroubles takes what a node knows of itself for what others say of it.
+// mergeTroubles replaces what others report about this node by its own troubles.
 func mergeTroubles(all, own []api.Trouble, self string) []api.Trouble {
 	all = slices.DeleteFunc(all, func(t api.Trouble) bool { return t.Node == self })
 	all = append(all, own...)

@@ -21,10 +21,10 @@ const (
 	reachedRetry = 5 * time.Second
 )
 
-// A twin is a machine that uses the address at which members reach this node. Both
-// may be one machine started twice, and peers hear only that of the two which their
-// neighbour tables name: no second process is found then. A claim is a warning and
-// nothing else, as anyone on the link can forge one.
+// This file detects another machine that uses the address at which members reach this node. The two
+// may be one machine started twice. Peers then hear only the machine in their neighbour tables, so
+// they never detect a second process. A claim causes only a warning, because any host on the link
+// can forge one.
 
 // followOwn keeps the listener at this node's own addresses until ctx ends.
 func (c *Claims) followOwn(ctx context.Context) {
@@ -44,7 +44,7 @@ func (c *Claims) followOwn(ctx context.Context) {
 	}
 }
 
-// Moved says that members reach this node at another address. Nil claims hear nothing.
+// Moved signals that this node's address has changed. It does nothing if c is nil.
 func (c *Claims) Moved() {
 	if c == nil {
 		return
@@ -76,9 +76,9 @@ func (c *Claims) setVirtual(addrs []netip.Addr) {
 // listen is called with listening held.
 func (c *Claims) listen() { c.listener.Listen(slices.Concat(c.virtual, c.own)) }
 
-// uses reports whether a claim is of this node's own address, on the link that has it. A
-// virtual router's hardware address is whichever router's is master (RFC 9568 7.3), and
-// names no machine.
+// uses reports whether a claim is for this node's own address, on the link that has it. A virtual
+// router's MAC address is ignored: it belongs to whichever router is master (RFC 9568 7.3), and so
+// identifies no machine.
 func (c *Claims) uses(claim vip.Claim, links []vip.Link) bool {
 	c.listening.Lock()
 	own := slices.Contains(c.own, claim.Addr)
@@ -93,17 +93,17 @@ func virtualMAC(mac net.HardwareAddr) bool {
 	return len(mac) == 6 && [4]byte(mac) == [4]byte{0, 0, 0x5e, 0} && (mac[4] == 1 || mac[4] == 2)
 }
 
-// twin takes in another machine's claim of this node's own address. One that is new is
-// believed only if the links are fresh: it is shown for long.
-func (c *Claims) twin(claim vip.Claim, link string, fresh bool) {
+// noteDuplicateIP records another machine's claim of this node's own address. A new claimant is
+// accepted only if the links were just listed, because its warning stays for a long time.
+func (c *Claims) noteDuplicateIP(claim vip.Claim, link string, fresh bool) {
 	mac, now := claim.MAC.String(), boottime.Now()
 	by, member := claimant{claim.Addr, mac}, c.member(mac)
 	c.mu.Lock()
-	if !fresh && c.twins.seen[by] == nil {
+	if !fresh && c.duplicates.seen[by] == nil {
 		c.mu.Unlock()
 		return
 	}
-	seen, counts, tell := c.twins.note(now, now-handoverClaims, time.Now(), by, link, member)
+	seen, counts, tell := c.duplicates.note(now, now-handoverClaims, time.Now(), by, link, member)
 	var count uint64
 	if counts {
 		count = seen.count
@@ -112,33 +112,34 @@ func (c *Claims) twin(claim vip.Claim, link string, fresh bool) {
 	if !tell {
 		return
 	}
-	c.tell(&c.twins, seen, claim, func(port string) {
+	c.logClaim(&c.duplicates, seen, claim, func(port string) {
 		c.log.Error("ANOTHER MACHINE USES THE ADDRESS OF THIS NODE", "address", claim.Addr, "mac", mac, "member", member, "link", link, "port", port, "claims", count)
 	})
 }
 
-// TwinHints are what other nodes are to know; a nil Claims has none.
+// TwinHints returns the duplicates of this node's address to report to other nodes, or nil if c is
+// nil.
 func (c *Claims) TwinHints() []health.Claim {
 	if c == nil {
 		return nil
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.twins.hints(boottime.Now())
+	return c.duplicates.hints(boottime.Now())
 }
 
-// twinsNow are the machines that have lately used this node's own address.
-func (c *Claims) twinsNow() []health.Claim {
+// duplicateIPs returns the machines that have recently used this node's own address.
+func (c *Claims) duplicateIPs() []health.Claim {
 	if c == nil {
 		return nil
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.twins.recent(boottime.Now())
+	return c.duplicates.recent(boottime.Now())
 }
 
-// ownAddresses are those at which members reach this node, if this machine has them, and
-// not behind NAT. Virtual addresses are none. ok is false if a name is not known yet.
+// ownAddresses returns the addresses at which members reach this node, without wildcard, loopback
+// and virtual addresses. ok is false if a host name does not resolve yet.
 func (c *Claims) ownAddresses(ctx context.Context) (addrs []netip.Addr, ok bool) {
 	ok = true
 	for _, address := range c.reached() {
@@ -157,16 +158,17 @@ func (c *Claims) ownAddresses(ctx context.Context) (addrs []netip.Addr, ok bool)
 	return addrs, ok
 }
 
-// twinProblem words another machine's use of a node's own address.
-func twinProblem(c api.Claim) problem {
+// duplicateIPProblem words another machine's use of a node's own address.
+func duplicateIPProblem(c api.Claim) problem {
 	return problem{
 		link: c.Link, serious: true, what: c.Seen,
 		fix: "if one machine is a clone of the other, stop the clone and see raftvip node move-here; otherwise give one of them another address",
 	}
 }
 
-// apiTwins are twins for operators; they may be another node's word.
-func apiTwins(node, itself string, list []health.Claim) []api.Claim {
+// apiDuplicateIPs converts duplicates for the API. It cleans their text, which may come from
+// another node.
+func apiDuplicateIPs(node, itself string, list []health.Claim) []api.Claim {
 	out := apiClaims(list)
 	for i := range out {
 		out[i].Seen = doctor.Clean(list[i].TwinText(node, itself))
@@ -174,20 +176,20 @@ func apiTwins(node, itself string, list []health.Claim) []api.Claim {
 	return out
 }
 
-// twinWarnings are about nodes whose own address another machine uses.
-func twinWarnings(nodes []api.Node) (w []string) {
+// duplicateIPWarnings warns of nodes whose own address another machine uses.
+func duplicateIPWarnings(nodes []api.Node) (w []string) {
 	for _, n := range nodes {
 		for _, c := range n.AddressClaims {
-			w = append(w, twinProblem(c).warning())
+			w = append(w, duplicateIPProblem(c).warning())
 		}
 	}
 	return w
 }
 
-// twinTroubles returns the other uses of the named node's own address, for doctor.
-func twinTroubles(node string, list []health.Claim) (out []doctor.Trouble) {
-	for _, c := range apiTwins(node, node+" itself", list) {
-		out = append(out, twinProblem(c).trouble())
+// duplicateIPTroubles returns the other uses of the named node's own address, for doctor.
+func duplicateIPTroubles(node string, list []health.Claim) (out []doctor.Trouble) {
+	for _, c := range apiDuplicateIPs(node, node+" itself", list) {
+		out = append(out, duplicateIPProblem(c).trouble())
 	}
 	return out
 }

@@ -17,22 +17,22 @@ func TestSeenFromHere(t *testing.T) {
 	const lease = 270 * time.Millisecond
 	for _, tt := range []struct {
 		name  string
-		in    sightInputs
+		in    localKnowledge
 		owner string
 		known bool
 		why   string
 	}{
-		{"joining", sightInputs{phase: "looking for the cluster", founded: true}, "", false, "not in the cluster yet: looking for"},
-		{"never founded", sightInputs{}, "", true, "has not been founded yet"},
-		{"an election", sightInputs{founded: true, searched: 120 * time.Millisecond}, "", false, "no leader for 120ms"},
-		{"cut off: the others may go on", sightInputs{founded: true, quorum: "no quorum: 1 of 3 voters answer; missing: lb2 and lb3"}, "", false, "missing: lb2 and lb3; this node owns nothing, and cannot tell"},
-		{"no quorum, and the others are none either", sightInputs{founded: true, quorum: "no quorum: 1 of 2 voters answer; missing: lb2", noneCan: true}, "", true, "no node serves the addresses"},
-		{"the leader does not answer, and has owned and is heard", sightInputs{founded: true, leader: "lb2", owned: true, heard: 50 * time.Millisecond, asked: errors.New("no answer")}, "lb2", true, ""},
-		{"the leader does not answer, and is not heard", sightInputs{founded: true, leader: "lb2", owned: true, heard: 300 * time.Millisecond, asked: errors.New("no answer")}, "", false, "lb2 is the leader, but has not confirmed that it owns the addresses: no answer"},
-		{"the leader does not answer, and is new", sightInputs{founded: true, leader: "lb2", heard: 50 * time.Millisecond, asked: errors.New("no answer")}, "", false, "lb2 is the leader, but has not confirmed"},
+		{"joining", localKnowledge{phase: "looking for the cluster", founded: true}, "", false, "not in the cluster yet: looking for"},
+		{"never founded", localKnowledge{}, "", true, "has not been founded yet"},
+		{"an election", localKnowledge{founded: true, searched: 120 * time.Millisecond}, "", false, "no leader for 120ms"},
+		{"cut off: the others may go on", localKnowledge{founded: true, quorum: "no quorum: 1 of 3 voters answer; missing: lb2 and lb3"}, "", false, "missing: lb2 and lb3; this node owns nothing, and cannot tell"},
+		{"no quorum, and the others are none either", localKnowledge{founded: true, quorum: "no quorum: 1 of 2 voters answer; missing: lb2", noneCan: true}, "", true, "no node serves the addresses"},
+		{"the leader does not answer, and has owned and is heard", localKnowledge{founded: true, leader: "lb2", owned: true, heard: 50 * time.Millisecond, asked: errors.New("no answer")}, "lb2", true, ""},
+		{"the leader does not answer, and is not heard", localKnowledge{founded: true, leader: "lb2", owned: true, heard: 300 * time.Millisecond, asked: errors.New("no answer")}, "", false, "lb2 is the leader, but has not confirmed that it owns the addresses: no answer"},
+		{"the leader does not answer, and is new", localKnowledge{founded: true, leader: "lb2", heard: 50 * time.Millisecond, asked: errors.New("no answer")}, "", false, "lb2 is the leader, but has not confirmed"},
 	} {
 		tt.in.lease = lease
-		got := seenFromHere(tt.in)
+		got := localView(tt.in)
 		if got.owner != tt.owner || got.known != tt.known || !strings.Contains(got.why, tt.why) {
 			t.Errorf("%s: got %+v, want %q %v %q", tt.name, got, tt.owner, tt.known, tt.why)
 		}
@@ -87,14 +87,14 @@ func TestOwnerFinding(t *testing.T) {
 	for _, tt := range []struct {
 		name      string
 		addresses int
-		seen      sight
+		seen      ownershipView
 		want      doctor.Result
 		says      string
 	}{
-		{"well", 1, sight{owner: "lb1", known: true}, doctor.OK, "lb1 owns"},
-		{"nobody", 1, sight{known: true, why: "lb1 is drained"}, doctor.Fail, "nobody owns the addresses: lb1 is drained"},
-		{"no leader", 1, sight{why: "no quorum: 1 of 3 voters answer; missing: lb2 and lb3"}, doctor.Fail, "does not know who owns the addresses: no quorum: 1 of 3"},
-		{"nothing to own", 0, sight{known: true}, doctor.OK, "no virtual address"},
+		{"well", 1, ownershipView{owner: "lb1", known: true}, doctor.OK, "lb1 owns"},
+		{"nobody", 1, ownershipView{known: true, why: "lb1 is drained"}, doctor.Fail, "nobody owns the addresses: lb1 is drained"},
+		{"no leader", 1, ownershipView{why: "no quorum: 1 of 3 voters answer; missing: lb2 and lb3"}, doctor.Fail, "does not know who owns the addresses: no quorum: 1 of 3"},
+		{"nothing to own", 0, ownershipView{known: true}, doctor.OK, "no virtual address"},
 	} {
 		f := ownerFinding("lb3", "", tt.addresses, tt.seen)
 		if f.Result != tt.want || !strings.Contains(f.Seen, tt.says) {
