@@ -168,7 +168,7 @@ func (a *Announcers) turn(look bool) time.Duration {
 	defer a.mu.Unlock()
 	next := min(lookAgain, a.renew(now))
 	for key, t := range a.tasks {
-		t.begin(now, a.levelOf(t), false)
+		now = a.advance(t, false)
 		next = min(next, a.step(t, now))
 		if t.gone && t.course.next == "" && t.course.asked == "" {
 			t.cancel()
@@ -188,7 +188,6 @@ func (a *Announcers) turn(look bool) time.Duration {
 
 // follow brings the tasks in line with what is wanted. It is called with mu held.
 func (a *Announcers) follow(file *config.Config, units []unit) {
-	now := boottime.Now()
 	a.needed = slices.ContainsFunc(file.Instances, (*config.Instance).NeedsAnnouncers)
 	for _, t := range a.tasks {
 		t.gone = true
@@ -206,7 +205,7 @@ func (a *Announcers) follow(file *config.Config, units []unit) {
 		if changed {
 			t.flight.at, t.takes = 0, policy.Takes{}
 		}
-		t.begin(now, a.levelOf(t), changed)
+		a.advance(t, changed)
 	}
 }
 
@@ -256,6 +255,15 @@ func (a *Announcers) leaseOf(group string) level {
 		return level{}
 	}
 	return level{epoch, until}
+}
+
+// advance gives a task the present lease, and returns the present time. It reads the clock after
+// the lease: with an earlier time, a lease that ends in between would look given up by plan.
+func (a *Announcers) advance(t *task, changed bool) time.Duration {
+	l := a.levelOf(t)
+	now := boottime.Now()
+	t.begin(now, l, changed)
+	return now
 }
 
 // levelOf is what this node is to the addresses of a task.

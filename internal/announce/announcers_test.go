@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -67,6 +68,8 @@ type site struct {
 	lease level  // of it
 	file  *config.Config
 	end   func()
+	// slow makes each reading of the lease last until the lease has ended.
+	slow atomic.Bool
 }
 
 // read is a file with two addresses, one of which has what the instance says.
@@ -93,7 +96,13 @@ func newSite(t *testing.T, more string, fail map[message.Verb]*message.Error) *s
 			term, _ := s.held(group)
 			return []Instance{{Name: "V", Group: group, Owned: term != 0, Addresses: []Address{{Prefix: netip.MustParsePrefix("10.0.0.1/24")}, {Prefix: netip.MustParsePrefix("10.0.0.2/24")}}}}
 		},
-		Lease: s.held,
+		Lease: func(group string) (uint64, time.Duration) {
+			term, until := s.held(group)
+			if s.slow.Load() {
+				time.Sleep(until - boottime.Now())
+			}
+			return term, until
+		},
 	})
 	ended := make(chan struct{})
 	go func() { defer close(ended); s.Announcers.Run(released) }()
@@ -172,6 +181,29 @@ func TestAnnouncers(t *testing.T) {
 	s.own(0, 0)
 	s.end()
 	s.expect(t, "lapsed g", "release V 10 10.0.0.1")
+}
+
+// A lease that ends while the loop reads it has lapsed. It was not given up by plan, so the driver
+// must get no release: another node may have the addresses by then.
+func TestLeaseThatEndsWhileItIsRead(t *testing.T) {
+	s := newSite(t, "", nil)
+	s.expect(t, "preflight V 0 10.0.0.1")
+	s.own(7, 3*time.Second)
+	s.expect(t, "ensure V 7 10.0.0.1")
+	s.slow.Store(true)
+	s.Look()
+	var c course
+	testutil.Eventually(t, "the end of the lease", func() bool {
+		s.Announcers.mu.Lock()
+		defer s.Announcers.mu.Unlock()
+		for _, task := range s.tasks {
+			c = task.course
+		}
+		return c.epoch == 0
+	})
+	if c.gave != 0 {
+		t.Errorf("term %d counts as given up by plan", c.gave)
+	}
 }
 
 // A reload that takes an announcer away has it give up what it had, and one that changes it another
