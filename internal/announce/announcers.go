@@ -95,10 +95,7 @@ func (a *Announcers) Look() {
 	if a == nil {
 		return
 	}
-	select {
-	case a.woken <- struct{}{}:
-	default: // it has not looked since the last one
-	}
+	wait.Notify(a.woken)
 }
 
 // Run has the network follow what this node owns, until released is closed: then this node has

@@ -15,6 +15,7 @@ import (
 	"github.com/raftvip/raftvip/internal/announce/message"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/script"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // A session is one run of a driver's command, from its start to its end.
@@ -170,10 +171,7 @@ func (s *session) renew(group string, epoch uint64) {
 	s.mu.Lock()
 	s.leases[group] = epoch
 	s.mu.Unlock()
-	select {
-	case s.wake <- struct{}{}:
-	default: // it has not looked since the last one
-	}
+	wait.Notify(s.wake)
 }
 
 // stop kills the driver.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/script"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // resubscribeDelay is the pause before a failed LinkSource is watched again.
@@ -150,7 +151,7 @@ func (k *Checks) Reload(c *config.Config) {
 	}
 	k.refresh()
 	k.mu.Unlock()
-	signal(k.reloaded)
+	wait.Notify(k.reloaded)
 }
 
 // Run checks until ctx ends, and then ends the scripts that still run, which can
@@ -326,7 +327,7 @@ func (k *Checks) refresh() {
 		}
 	}
 	k.report = next
-	signal(k.changed)
+	wait.Notify(k.changed)
 	if k.observe != nil {
 		k.observe()
 	}
@@ -399,12 +400,4 @@ func trackedInterfaces(c *config.Config) map[string]bool {
 		}
 	}
 	return names
-}
-
-// signal puts a token into a channel of capacity one, unless there is one.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

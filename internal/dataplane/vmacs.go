@@ -15,6 +15,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/sys/vmac"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // VMACs are the interfaces with virtual MAC addresses that owners use. They stand ready on
@@ -72,10 +73,7 @@ func (v *VMACs) Follow(gate uint32, want map[placement.VirtualMAC][]string) {
 		return
 	}
 	v.wanted[gate] = want
-	select {
-	case v.wake <- struct{}{}:
-	default:
-	}
+	wait.Notify(v.wake)
 }
 
 // Made implements place.VirtualMACs.

@@ -12,6 +12,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/script"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 const (
@@ -60,10 +61,7 @@ func (f *follower) tell(now Present) {
 	if old.State == now.State && old.Ownership == now.Ownership && old.Lower == now.Lower && old.Last == now.Last && old.Hooks == now.Hooks {
 		return // nothing else is due
 	}
-	select {
-	case f.wake <- struct{}{}:
-	default: // it has not looked since the last one
-	}
+	wait.Notify(f.wake)
 }
 
 func (f *follower) present() Present {

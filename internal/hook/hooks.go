@@ -69,10 +69,7 @@ func New(c Config) *Hooks {
 
 // Look says that something may have changed. It never blocks.
 func (h *Hooks) Look() {
-	select {
-	case h.woken <- struct{}{}:
-	default: // it has not looked since the last one
-	}
+	wait.Notify(h.woken)
 }
 
 // Runs are the last runs of all commands.

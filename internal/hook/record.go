@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/sys/atomicfile"
 )
 
 // A record is what is known of the runs of commands, also of those before a restart. It
@@ -100,10 +101,7 @@ func (r *record) write() {
 	}
 	b, err := json.MarshalIndent(r.content, "", "  ")
 	if err == nil {
-		err = os.WriteFile(r.path+".new", b, 0o600)
-	}
-	if err == nil {
-		err = os.Rename(r.path+".new", r.path)
+		err = atomicfile.Write(r.path, b, 0o600)
 	}
 	if err != nil && !r.failed {
 		r.log.Warn("cannot write down what hooks have run", "error", fmt.Errorf("write %s: %w", r.path, err))

@@ -127,10 +127,7 @@ type plainRouter struct {
 
 // Wake has the loop look again.
 func (p *Plain) Wake() {
-	select {
-	case p.woken <- struct{}{}:
-	default: // it has not looked since the last one
-	}
+	wait.Notify(p.woken)
 }
 
 // Turned is Wake for an owner that has looked at everything. Where no instance has "vrrp

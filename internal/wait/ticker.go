@@ -1,6 +1,3 @@
-// Package wait has what one process does now and then done at the same instants. What an
-// idle process costs is to be woken up: a dozen loops that each look once a second are one
-// wake-up then.
 package wait
 
 import (

@@ -61,10 +61,7 @@ func NewFollower(f Follower) *Follower {
 
 // Look has the addresses looked at again; it does not block.
 func (f *Follower) Look() {
-	select {
-	case f.look <- struct{}{}:
-	default: // that is to happen already
-	}
+	wait.Notify(f.look)
 }
 
 // Run follows this host's addresses until ctx ends.

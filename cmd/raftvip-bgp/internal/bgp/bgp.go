@@ -13,6 +13,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/announce/driver"
 	"github.com/raftvip/raftvip/internal/announce/message"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // patience is how long Preflight and Ensure wait for a neighbor if none is up, as just after the
@@ -75,10 +76,7 @@ func (d *Driver) Close() {
 func (d *Driver) Lapsed(string) { d.look() }
 
 func (d *Driver) look() {
-	select {
-	case d.wake <- struct{}{}:
-	default:
-	}
+	wait.Notify(d.wake)
 }
 
 // withdraw takes routes back when they have to go, until there is none and the driver closes.

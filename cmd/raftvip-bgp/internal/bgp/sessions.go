@@ -15,6 +15,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/announce/driver"
 	"github.com/raftvip/raftvip/internal/announce/message"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // maxPassword is the length of the longest key of TCP MD5 in bytes (tcp(7),
@@ -64,10 +65,7 @@ func newSessions(all []message.Neighbor) *sessions {
 
 // look has the sessions looked at soon.
 func (s *sessions) look() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	wait.Notify(s.wake)
 }
 
 // blame notes why the session with a neighbor is not up.
