@@ -89,7 +89,7 @@ func (srv *Server) undrainedText(n state.NodeRecord, groups []GroupView, where s
 		for _, c := range srv.electable(t) {
 			c.Drained = false // this node's state may not have the undrain yet
 			if ok, why := policy.Eligible(c); c.ID == n.ID && !ok {
-				return fmt.Sprintf("%s is no longer drained%s, but cannot own addresses yet: it %s", n.Name, where, why)
+				return fmt.Sprintf("%s is no longer drained%s, but cannot own addresses yet (%s)", n.Name, where, why)
 			}
 		}
 	}
