@@ -77,6 +77,7 @@ func parses(line string) error {
 	if err != nil {
 		return err
 	}
+	cmd.InitDefaultHelpFlag() // cobra adds --help only when it executes a command
 	if err := cmd.ParseFlags(rest); err != nil {
 		return err
 	}
