@@ -13,9 +13,9 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
-// occupant tells which other member is at an address, by its own report if that is
-// fresh: a node that has just left it is not, nor is one that is silent, if the address has
-// proven to be another's. there is whom this node has met at the address, or "".
+// occupant returns the other member that is at an address. A fresh report overrides the state, so a
+// node that has just moved away does not count. Nor does a member without a fresh report, if id has
+// proven to be at the address. there is the node last met at the address, or "".
 func occupant(s *state.State, reports map[string]SeenReport, id, address, there string) (name string, taken bool) {
 	for _, other := range s.SortedNodes() {
 		at := other.Address
@@ -31,8 +31,8 @@ func occupant(s *state.State, reports map[string]SeenReport, id, address, there 
 	return "", false
 }
 
-// handleJoin admits a newcomer. Any member may be asked; it asks the leader, once it
-// has seen that the newcomer is no stranger.
+// handleJoin admits a new node. Any member can be asked. It authenticates the request and then
+// forwards it to the leader.
 func (n *Node) handleJoin(ctx context.Context, req JoinRequest) (any, error) {
 	trusted := port.PeerFromContext(ctx) != "" && req.TokenID == ""
 	if err := checkJoin(req); err != nil {
@@ -42,7 +42,7 @@ func (n *Node) handleJoin(ctx context.Context, req JoinRequest) (any, error) {
 		if err := n.checkToken(ctx, req); err != nil {
 			return nil, err
 		}
-		// What is asked for from here on takes time, and whoever asks may.
+		// The caller is authenticated and the rest is slow, so lift the limits for unknown peers.
 		port.LeaveDoor(ctx)
 	}
 	if offset := time.Until(req.Clock); offset.Abs() > maxClockOffset {
@@ -54,11 +54,11 @@ func (n *Node) handleJoin(ctx context.Context, req JoinRequest) (any, error) {
 	}
 	s := n.State()
 	if !s.Founded() {
-		return nil, state.Refuse(state.CodeNotReady, "try again in a moment", "the cluster is just being founded")
+		return nil, state.Refuse(state.CodeNotReady, "try again in a moment", "the cluster is still being bootstrapped")
 	}
 	if ip, ok := state.AddressIP(req.Address); ok {
 		if _, a, ok := s.AddressOf(ip); ok {
-			return nil, state.Refuse(state.CodeAddressInUse, "name another one with --advertise",
+			return nil, state.Refuse(state.CodeAddressInUse, "choose another address with --advertise",
 				"%s cannot be reached at %s: that is a virtual address of this cluster", req.Name, a.Prefix.Addr())
 		}
 	}
@@ -68,8 +68,8 @@ func (n *Node) handleJoin(ctx context.Context, req JoinRequest) (any, error) {
 	}
 	if old, ok := s.NodeByName(req.Name); ok && old.ID != req.NodeID && req.Replace {
 		join.Replace = old.ID
-		join.Node.Drained = old.Drained // the maintenance is not over by it
-		// What the log would refuse needs no waiting for.
+		join.Node.Drained = old.Drained // replacing a node does not end its maintenance
+		// Refuse now what the log would refuse after the wait.
 		if _, err := s.Apply(state.Command{At: time.Now(), Join: &join}, s.Version); err != nil {
 			return nil, err
 		}
@@ -91,7 +91,7 @@ func (n *Node) handleJoin(ctx context.Context, req JoinRequest) (any, error) {
 	return got, nil
 }
 
-// checkJoin holds a newcomer's words to what its own command line is held to.
+// checkJoin validates a request by the same rules as the joining node's command line.
 func checkJoin(req JoinRequest) error {
 	if err := state.CheckName(req.Name); err != nil {
 		return err
@@ -100,10 +100,10 @@ func checkJoin(req JoinRequest) error {
 		return err
 	}
 	if err := state.CheckAddress(req.Address); err != nil {
-		return fmt.Errorf("%w; name another one with --advertise", err)
+		return fmt.Errorf("%w; choose another address with --advertise", err)
 	}
 	if len(req.TokenID) > state.MaxTokenID || len(req.Proof) > state.MaxProof {
-		return errors.New("the request has no token")
+		return errors.New("the request has no valid token")
 	}
 	return nil
 }
@@ -115,13 +115,12 @@ func aheadOf(offset time.Duration) string {
 	return "behind"
 }
 
-// tokenLag is how long a follower waits for a token that it does not know: it may have
-// been made at the leader a moment ago. Raft tells how far the log is committed each
-// half second.
+// tokenLag is how long a follower waits for an unknown token. The leader may have just created it,
+// and the follower applies it only when it learns the commit index.
 const tokenLag = 1500 * time.Millisecond
 
-// checkToken proves the newcomer's token. Whether it is still good is decided in the
-// log, by the leader's clock.
+// checkToken verifies the proof of the joining node's token. The state machine decides whether the
+// token is still valid, by the leader's clock.
 func (n *Node) checkToken(ctx context.Context, req JoinRequest) error {
 	wait := time.NewTimer(tokenLag)
 	defer wait.Stop()
@@ -155,16 +154,16 @@ func wrongToken() *state.Refusal {
 }
 
 func noLeaderToJoin() *state.Refusal {
-	return state.Refuse(state.CodeNoLeader, `see "raftvip status" on a member`, "the cluster has no leader now, so nobody can be admitted")
+	return state.Refuse(state.CodeNoLeader, `see "raftvip status" on a member`, "the cluster has no leader, so no node can join now")
 }
 
-// underWay is how long what a node sent before it died may take to be heard.
+// underWay is how long a node's last messages may still arrive after it has died.
 const underWay = 200 * time.Millisecond
 
-// lost makes sure that a member is gone whose place somebody else asks for, and waits
-// until that is known: one that died a moment ago was heard a moment ago. That
-// nothing has been heard of it counts only after this leader has listened for a while:
-// after a restart of all nothing has been heard of anybody.
+// lost returns nil once it is certain that the member to be replaced is gone, and a refusal if it
+// is alive. It waits, because a member that has just died was heard recently. Silence counts only
+// after this leader has listened for a while: after a restart of the whole cluster, no node has
+// been heard.
 func (n *Node) lost(ctx context.Context, old state.NodeRecord) error {
 	alive := state.Refuse(state.CodeNameTaken, "choose another name with --name",
 		"the name %s is taken by a member at %s, which is alive", old.Name, old.Address)
@@ -183,7 +182,7 @@ func (n *Node) lost(ctx context.Context, old state.NodeRecord) error {
 	began, asked := boottime.Now(), false
 	for {
 		changed := n.Changed()
-		heard := time.Duration(math.MaxInt64) // ago
+		heard := time.Duration(math.MaxInt64) // time since the member was last heard
 		for _, r := range n.reports.all() {
 			if r.NodeID == old.ID {
 				heard = r.Age
@@ -215,7 +214,7 @@ func (n *Node) lost(ctx context.Context, old state.NodeRecord) error {
 	}
 }
 
-// forwardJoin asks the leader on the newcomer's behalf.
+// forwardJoin passes a join request to the leader.
 func (n *Node) forwardJoin(ctx context.Context, req JoinRequest) (any, error) {
 	id, address := n.leader()
 	if id == "" || id == n.opts.Identity.NodeID {
@@ -227,15 +226,15 @@ func (n *Node) forwardJoin(ctx context.Context, req JoinRequest) (any, error) {
 	if err := n.client.CallNode(ctx, id, address, pathJoin, req, &got); err != nil {
 		var r *state.Refusal
 		if !errors.As(err, &r) {
-			r = state.Refuse(state.CodeNoLeader, "try again in a moment", "the leader at %s does not answer: %s", address, reason(err))
+			r = state.Refuse(state.CodeNoLeader, "try again in a moment", "the leader at %s does not respond: %s", address, reason(err))
 		}
 		return nil, r
 	}
 	return got, nil
 }
 
-// handleNewcomer is handleJoin for somebody who has shown nothing yet: those that
-// fail are counted, told once in a while, and slowed down.
+// handleNewcomer is handleJoin for an unauthenticated peer. Failed attempts are rate-limited, and
+// so is their logging.
 func (n *Node) handleNewcomer(ctx context.Context, req JoinRequest) (any, error) {
 	now := time.Now()
 	source, from := port.CallerFrom(ctx)
@@ -247,13 +246,13 @@ func (n *Node) handleNewcomer(ctx context.Context, req JoinRequest) (any, error)
 	if errors.As(err, &r) && (r.Code == state.CodeWrongToken || r.Code == state.CodeExpiredToken || r.Code == state.CodeBadRequest) {
 		n.guesses.Spend(source, now)
 		if n.port.Refusals.News("join "+source.String(), now) {
-			n.log.Warn("refused a join; more from there are not told for a minute", "peer", from, "name", shorten(req.Name), "token", shorten(req.TokenID), "reason", r.Message)
+			n.log.Warn("refused a join; further refusals of this peer are not logged for a minute", "peer", from, "name", shorten(req.Name), "token", shorten(req.TokenID), "reason", r.Message)
 		}
 	}
 	return out, err
 }
 
-// shorten bounds what is logged of a stranger's words.
+// shorten truncates untrusted text for the log.
 func shorten(s string) string {
 	if len(s) > 64 {
 		return s[:64] + "..."

@@ -18,19 +18,18 @@ import (
 )
 
 const (
-	// maxBeatConns is how many connections for beats one member may have here: the one
-	// in use, and one that it has not yet given up.
+	// maxBeatConns limits a member's inbound connections for beats: the current one, and an old one
+	// that it has not closed yet.
 	maxBeatConns = 2
-	// beatHello bounds how long the first message of such a connection may take.
+	// beatHello limits the wait for the first message on such a connection.
 	beatHello = 5 * time.Second
 )
 
-// dialBeat opens a connection for beats. The first message on it is where this node is
-// reached.
+// dialBeat opens a connection for beats. Its first message is this node's advertised address.
 func (n *Node) dialBeat(ctx context.Context, node, address string) (beat.Conn, error) {
 	conn, err := n.port.DialNode(ctx, pki.ProtoBeat, address, node)
 	if err != nil {
-		if strings.Contains(err.Error(), "no application protocol") { // crypto/tls has no name for it
+		if strings.Contains(err.Error(), "no application protocol") { // crypto/tls exports no error for this
 			err = fmt.Errorf("%w: %w", beat.ErrUnsupported, err)
 		}
 		return nil, err
@@ -43,7 +42,7 @@ func (n *Node) dialBeat(ctx context.Context, node, address string) (beat.Conn, e
 	return c, nil
 }
 
-// keepBeats keeps a connection for beats to every member.
+// keepBeats keeps a connection for beats open to every member.
 func (n *Node) keepBeats(ctx context.Context) {
 	ticks := wait.NewTicker(membershipInterval)
 	defer ticks.Stop()
@@ -63,7 +62,7 @@ func (n *Node) keepBeats(ctx context.Context) {
 	}
 }
 
-// answerBeats answers members' beats until ctx ends.
+// answerBeats replies to members' beats until ctx ends.
 func (n *Node) answerBeats(ctx context.Context) {
 	stop := context.AfterFunc(ctx, func() { n.port.Beats.Close() })
 	defer stop()
@@ -105,7 +104,7 @@ func (n *Node) answerBeatsOf(conn *port.Conn) error {
 	}
 	address := string(hello)
 	if err := state.CheckAddress(address); err != nil {
-		return fmt.Errorf("%w: %.80q for an address", beat.ErrFormat, address)
+		return fmt.Errorf("%w: %.80q is not an address", beat.ErrFormat, address)
 	}
 	conn.SetReadDeadline(time.Time{})
 	if n.holders.Barred(from.ID, from.Boot) == nil {
@@ -114,7 +113,7 @@ func (n *Node) answerBeatsOf(conn *port.Conn) error {
 	return beat.Serve(c, func(l beat.Led) beat.Result {
 		g := n.Group(l.Group)
 		if g == nil {
-			return beat.Result{Verdict: beat.Failed, Why: "no such group here"}
+			return beat.Result{Verdict: beat.Failed, Why: "the group does not run on this node"}
 		}
 		return g.Beaten(from, address, l.Term)
 	})

@@ -8,8 +8,8 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 )
 
-// commonLevel returns the lowest level of all members, and their IDs, if each of them
-// has said of late what it understands; else 0.
+// commonLevel returns the lowest feature level of all members, and their IDs. It returns 0 if any
+// member has no fresh report.
 func commonLevel(s *state.State, self string, reports map[string]SeenReport) (level int, ids []string) {
 	level = state.FeatureLevel
 	for id := range s.Nodes {
@@ -26,7 +26,7 @@ func commonLevel(s *state.State, self string, reports map[string]SeenReport) (le
 	return level, ids
 }
 
-// Understood refuses, with state.CodeOlderMember, unless all members are known to understand a
+// Understood returns a refusal with state.CodeOlderMember unless all members are known to support a
 // feature level.
 func (n *Node) Understood(level int) error { return n.understood(n.Known(), level) }
 
@@ -42,7 +42,8 @@ func (n *Node) understood(s *state.State, level int) error {
 	return nil
 }
 
-// RaiseLevel brings the cluster, which this node leads, to a feature level that is Understood.
+// RaiseLevel raises the cluster's feature level, if all members support it. It works only on the
+// leader.
 func (n *Node) RaiseLevel(ctx context.Context, level int) error {
 	s := n.State()
 	if err := n.understood(s, level); err != nil || s.FeatureLevel() >= level {

@@ -22,38 +22,38 @@ import (
 )
 
 const (
-	// seekEvery is how often those are looked for that are to be told of an epoch.
+	// seekEvery is how often nodes that may have missed a recovery are contacted.
 	seekEvery = time.Second
-	// askWithin is how long a process that has started waits before it may own, where no member
-	// can tell it that nothing has changed. It is longer than seekEvery and a call.
+	// askWithin is how long a new process waits before it may own, if no member confirms that there
+	// was no recovery. It is longer than seekEvery plus one call.
 	askWithin = 2 * time.Second
 )
 
-// epochs is what a node knows of the epochs of its cluster. Whoever shows a certificate of
-// the cluster tells the newest one that it knows of.
+// epochs is what a node knows about its cluster's recovery generations (epochs). Every certificate
+// of the cluster carries the newest epoch that its node knows.
 type epochs struct {
 	creds *pki.Credentials
-	// open: the groups are there. asked: the process may own, see askFirst.
+	// open is set once the groups are open, and asked once the process may own; see askFirst.
 	open, asked atomic.Bool
 	news        chan struct{}
 
-	writing sync.Mutex // successor, to the disk
+	writing sync.Mutex // serializes the writing of successor
 	mu      sync.Mutex
-	// own is the epoch in which this node is a member, successor a later one, or nil.
+	// own is the epoch in which this node is a member. successor is a later one, or nil.
 	own       identity.Epoch
 	successor *store.Successor
-	// admitted: the node is a member. One that is to find its cluster by peers is in no epoch
-	// before.
+	// admitted is set once the node is a member. A node that finds its cluster through the
+	// configured peers has no epoch before that.
 	admitted bool
 	written  bool // successor is on disk
-	// founding is the epoch that this node is about to begin.
+	// founding is the epoch that this node is about to start.
 	founding identity.Epoch
-	// told are the nodes that know of the newest epoch, and returned those of them that were
-	// given up with an earlier one.
+	// told are the nodes that know the newest epoch. returned are those among them that a recovery
+	// had declared lost.
 	told, returned map[string]bool // by node ID
 }
 
-// openEpochs begins to listen for epochs. It is called before anything may connect.
+// openEpochs starts to watch for newer epochs. It is called before any peer can connect.
 func (n *Node) openEpochs(creds *pki.Credentials) error {
 	successor, err := n.opts.DataDir.Successor()
 	if err != nil {
@@ -80,7 +80,7 @@ func (e *epochs) newestLocked() identity.Epoch {
 	return e.own
 }
 
-// Epoch returns the epoch in which this node is a member, and the newer one that it has
+// Epoch returns the recovery generation in which this node is a member, and a newer one that it has
 // heard of, or nil.
 func (n *Node) Epoch() (own identity.Epoch, successor *store.Successor) {
 	n.epochs.mu.Lock()
@@ -88,8 +88,8 @@ func (n *Node) Epoch() (own identity.Epoch, successor *store.Successor) {
 	return n.epochs.own, n.epochs.successor
 }
 
-// heardEpoch notes the epoch in the certificate of another node. When it is later than this
-// node's own, this node's part is over before the handshake is.
+// heardEpoch handles the epoch in a peer's certificate. If it is later than this node's, this node
+// is fenced out before the handshake completes.
 func (n *Node) heardEpoch(nodeID, text string) {
 	heard, ok := identity.ParseEpoch(text)
 	if !ok {
@@ -104,8 +104,8 @@ func (n *Node) heardEpoch(nodeID, text string) {
 	}
 }
 
-// succeeded ends this node's part in its epoch, unless it knows of a newer one than that of
-// s already.
+// succeeded ends this node's membership in its epoch. It returns false, and does nothing, if the
+// node already knows an epoch that s does not supersede.
 func (n *Node) succeeded(s store.Successor) bool {
 	e := &n.epochs
 	e.mu.Lock()
@@ -120,15 +120,15 @@ func (n *Node) succeeded(s store.Successor) bool {
 		n.barOutdated()
 	}
 	if s.Invited == nil {
-		// One that this node has yielded to may never begin: whoever was told of it would be
-		// out for good.
+		// Do not announce an epoch that this node was only invited to. It may never start, and
+		// every node that heard of it would be fenced out permanently.
 		e.creds.SetEpoch(s.Epoch.Text())
 	}
 	group.Signal(e.news)
 	return true
 }
 
-// barOutdated keeps this node out of all groups if its epoch is over.
+// barOutdated fences this node out of all groups if its epoch is over.
 func (n *Node) barOutdated() {
 	if f := n.outdated(); f != nil {
 		for _, g := range n.all() {
@@ -137,7 +137,7 @@ func (n *Node) barOutdated() {
 	}
 }
 
-// outdated says that the cluster has begun another epoch than this node's, or is nil.
+// outdated returns a finding if a later epoch has superseded this node's, or nil.
 func (n *Node) outdated() *identity.Finding {
 	_, s := n.Epoch()
 	if s == nil {
@@ -145,24 +145,24 @@ func (n *Node) outdated() *identity.Finding {
 	}
 	f := &identity.Finding{Node: n.opts.Identity.NodeID, Kind: identity.FindingSucceeded}
 	if s.Invited != nil {
-		f.Text = fmt.Sprintf("the cluster is being recovered by the node at %s, and it goes on there as soon as that answers", s.Invited.Founder)
-		f.Hint = `see "raftvip status" there; if that node is gone for good too: raftvip recover, here`
+		f.Text = fmt.Sprintf("the cluster is being recovered by the node at %s; this node rejoins as soon as that node responds", s.Invited.Founder)
+		f.Hint = `see "raftvip status" there; if that node is also permanently lost, run "raftvip recover" on this node`
 		return f
 	}
 	from := shorten(s.From)
 	if i := strings.LastIndexByte(from, '-'); i > 0 {
-		from = from[:i] // an ID is a name and what makes it one of its own
+		from = from[:i] // strip the suffix that makes the name an ID
 	}
-	f.Text = fmt.Sprintf("the cluster was recovered without it and is in epoch %d, as %s told it on %s", s.Epoch.Number, from, display.UTC(s.At))
-	if n.opts.Listener != nil { // a witness of many clusters
+	f.Text = fmt.Sprintf("the cluster was recovered without this node (recovery %d, reported by %s on %s)", s.Epoch.Number, from, display.UTC(s.At))
+	if n.opts.Listener != nil { // a witness shared by several clusters
 		f.Hint = "raftvip witness remove --force, then raftvip witness add --replace"
 		return f
 	}
-	f.Hint = fmt.Sprintf("stop its daemon, move %s away, and join again: raftvip join --replace (with peers in the file it comes back by itself)", n.opts.DataDir.Path())
+	f.Hint = fmt.Sprintf("stop its daemon, move %s away, and join again: raftvip join --replace (if the configuration file lists peers, it rejoins by itself)", n.opts.DataDir.Path())
 	return f
 }
 
-// overText is what outdated says, or "".
+// overText returns the text of outdated, or "".
 func (n *Node) overText() string {
 	if f := n.outdated(); f != nil {
 		return f.Text
@@ -170,7 +170,7 @@ func (n *Node) overText() string {
 	return ""
 }
 
-// keepEpochs has this node and others act on what is known of the cluster's epochs.
+// keepEpochs informs other nodes of the newest epoch, and moves this node to it where possible.
 func (n *Node) keepEpochs(ctx context.Context) {
 	n.askFirst(ctx)
 	ticks := wait.NewTicker(seekEvery)
@@ -191,17 +191,17 @@ func (n *Node) keepEpochs(ctx context.Context) {
 	}
 }
 
-// askFirst keeps this process from owning until it would know if the cluster had gone on
-// without this node while it was away. Whoever is reached says so in its certificate; but the
-// cluster may be on machines of which this node knows nothing, and then they look for it, see
-// seek. A member that has waited so itself need not be waited for again.
+// askFirst keeps this process from owning until it would have learned of a recovery that happened
+// while it was down. Any peer that it reaches reveals that in its certificate. The recovered
+// cluster may also run on machines unknown to this node, so it waits for them to make contact; see
+// seek. A reply from a member that has completed this wait ends it early.
 func (n *Node) askFirst(ctx context.Context) {
 	bounded, cancel := context.WithTimeout(ctx, askWithin)
 	defer cancel()
 	var calls sync.WaitGroup
 	for _, address := range n.knownAddresses() {
 		calls.Go(func() {
-			if h, err := n.helloOf(bounded, address); err == nil && h.Current { // who is silent says nothing
+			if h, err := n.helloOf(bounded, address); err == nil && h.Current { // an unresponsive node proves nothing
 				cancel()
 			}
 		})
@@ -216,8 +216,8 @@ func (n *Node) askFirst(ctx context.Context) {
 	}
 }
 
-// helloOf asks whoever is at an address who it is, over a connection of its own: both know
-// the newest epoch of the two then.
+// helloOf probes the node at an address over a new connection. The handshake gives both sides the
+// newer of their epochs.
 func (n *Node) helloOf(ctx context.Context, address string) (h Hello, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -229,15 +229,15 @@ func (n *Node) helloOf(ctx context.Context, address string) (h Hello, err error)
 	return h, err
 }
 
-// seek tells nodes of the newest epoch that may not know of it: one that is up again after
-// years, or was behind a partition, is to find out within moments. One that is silent does
-// not keep the next round from the others, so seek does not wait for its calls.
+// seek contacts the nodes that may not know the newest epoch. A node that returns after years, or
+// from a partition, must find out within moments. seek does not wait for its calls, so that an
+// unresponsive node does not delay the next round.
 func (n *Node) seek(ctx context.Context, calls *sync.WaitGroup) {
 	n.epochs.mu.Lock()
 	successor, told := n.epochs.successor, maps.Clone(n.epochs.told)
 	n.epochs.mu.Unlock()
 	if successor != nil && successor.Invited != nil {
-		return // it has nothing to tell yet
+		return // the new epoch has not started yet
 	}
 	outdated := successor != nil
 	s := n.Known()
@@ -263,21 +263,21 @@ func (n *Node) seek(ctx context.Context, calls *sync.WaitGroup) {
 			n.epochs.told[id] = true
 			if !outdated && h.NodeID == id && !n.epochs.returned[id] {
 				n.epochs.returned[id] = true
-				n.log.Warn("a node is back that was given up when the cluster was recovered: it takes no part", "member", h.Name, "address", address, "hint", "join it again: raftvip join --replace")
+				n.log.Warn("a node that was declared lost in a recovery is back, and is excluded from the cluster", "member", h.Name, "address", address, "hint", "join it again: raftvip join --replace")
 			}
 		})
 	}
 }
 
-// Returned are the nodes that were given up with an earlier epoch and have answered since.
+// Returned returns the nodes that a recovery declared lost and that have replied since.
 func (n *Node) Returned() []state.LostNode {
 	n.epochs.mu.Lock()
 	defer n.epochs.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(n.Known().Lost), func(l state.LostNode) bool { return !n.epochs.returned[l.ID] })
 }
 
-// keepSuccessor writes down that this node's epoch is over, and has it take part in the
-// next one where it may. It returns true when the node is about to be started again.
+// keepSuccessor records on disk that this node's epoch is over, and joins the next one if it may.
+// It returns true if the node is about to restart.
 func (n *Node) keepSuccessor(ctx context.Context, s store.Successor) bool {
 	if err := n.writeSuccessor(); err != nil {
 		n.log.Error("cannot write the data dir", "error", err)
@@ -286,7 +286,7 @@ func (n *Node) keepSuccessor(ctx context.Context, s store.Successor) bool {
 	next, err := n.follow(ctx, s)
 	if next == "" {
 		if err != nil && n.waits.News(err.Error(), time.Now()) {
-			n.log.Error("cannot take part in the next epoch", "error", err)
+			n.log.Error("cannot join the recovered cluster", "error", err)
 		}
 		return false
 	}
@@ -295,7 +295,7 @@ func (n *Node) keepSuccessor(ctx context.Context, s store.Successor) bool {
 	return true
 }
 
-// writeSuccessor writes the newest epoch down that this node has heard of, if it is not.
+// writeSuccessor writes the newest known epoch to disk, unless it is already there.
 func (n *Node) writeSuccessor() error {
 	e := &n.epochs
 	e.writing.Lock()
@@ -315,8 +315,8 @@ func (n *Node) writeSuccessor() error {
 	return nil
 }
 
-// follow prepares the data dir for this node's part in the next epoch, if it has one and
-// that has begun; what says so then, and the node is to be started again.
+// follow prepares the data directory for the next epoch, if that has started and this node may join
+// it. A result other than "" describes what was done, and the node must then restart.
 func (n *Node) follow(ctx context.Context, s store.Successor) (what string, err error) {
 	if n.opts.Restart == nil {
 		return "", nil
@@ -331,15 +331,15 @@ func (n *Node) follow(ctx context.Context, s store.Successor) (what string, err 
 		case err != nil:
 			return "", nil // it may be starting
 		case h.NodeID == s.From && h.Epoch.Before(s.Epoch) && h.Founding != s.Epoch:
-			// It has given up, and nobody else can begin that epoch.
-			return "the recovery was given up: this node takes part as before", n.opts.DataDir.WriteSuccessor(nil)
+			// The recovering node has aborted, and no other node can start that epoch.
+			return "the recovery was aborted: this node resumes its previous membership", n.opts.DataDir.WriteSuccessor(nil)
 		case h.Epoch != s.Epoch:
 			return "", nil
 		}
 		next.NodeID, next.Origin, next.Epoch = s.Invited.NodeID, store.OriginJoin, s.Epoch
 		cache = store.Cache{Heartbeat: s.Invited.Heartbeat, Addresses: []string{s.Invited.Founder}}
 	case len(n.opts.Peers) > 0:
-		// As after a lost data dir: the peers in the file are founding members.
+		// As after a lost data directory, the configured peers may rejoin by themselves.
 		if !slices.ContainsFunc(n.opts.Peers, func(address string) bool {
 			h, err := n.helloOf(ctx, address)
 			return err == nil && h.Epoch == s.Epoch && h.LeaderAddress != ""
@@ -354,10 +354,10 @@ func (n *Node) follow(ctx context.Context, s store.Successor) (what string, err 
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("taking part in epoch %d of the cluster under a new identity; what was here before is in %s", s.Epoch.Number, before), nil
+	return fmt.Sprintf("joining the cluster after recovery %d under a new identity; the previous data is in %s", s.Epoch.Number, before), nil
 }
 
-// enter notes the epoch that this node has been admitted to.
+// enter records the epoch to which this node was admitted.
 func (n *Node) enter(e identity.Epoch) error {
 	if err := n.opts.DataDir.SetEpoch(e); err != nil {
 		return err

@@ -17,14 +17,13 @@ import (
 	"github.com/raftvip/raftvip/internal/pki"
 )
 
-// formInterval is how often a node without a cluster asks its peers.
+// formInterval is how often a node without a cluster probes its peers.
 const formInterval = 500 * time.Millisecond
 
-// form finds or founds the cluster of the peers in the file. All nodes may start
-// at once and in any order. A node founds only when every peer has answered, none
-// has a log, all list the same peers, and it is the first of them: so there is
-// one founder, and a node that has lost its data dir can never found a second
-// cluster while a member of the first one has its log.
+// form joins or bootstraps the cluster of the configured peers. The nodes may start at once or in
+// any order. A node bootstraps only if every peer has replied, none has a log, all list the same
+// peers, and it is the first in the list. So only one node bootstraps. A node that has lost its
+// data directory cannot bootstrap a second cluster while any member of the first still has its log.
 func (n *Node) form(ctx context.Context) {
 	for {
 		done, err := n.formOnce(ctx)
@@ -48,7 +47,7 @@ type peerHello struct {
 
 func (n *Node) formOnce(ctx context.Context) (done bool, why error) {
 	if n.State().Founded() {
-		return true, nil // a leader has found this node first
+		return true, nil // a leader has reached this node first
 	}
 	peers := slices.Clone(n.opts.Peers)
 	slices.Sort(peers)
@@ -73,16 +72,16 @@ func (n *Node) formOnce(ctx context.Context) (done bool, why error) {
 	if !plan.found {
 		return false, plan.why
 	}
-	n.log.Info("founding the cluster", "peers", strings.Join(peers, " "))
+	n.log.Info("bootstrapping the cluster", "peers", strings.Join(peers, " "))
 	err := n.group.Bootstrap(n.Advertise())
 	if err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
-		return false, fmt.Errorf("cannot found the cluster: %w", err)
+		return false, fmt.Errorf("cannot bootstrap the cluster: %w", err)
 	}
 	n.setPhase("")
 	return true, nil
 }
 
-// memberAmong returns a peer that is in a cluster, in the latest epoch of those that are.
+// memberAmong returns a peer that belongs to a cluster, preferring the latest epoch.
 func memberAmong(hellos []peerHello, self string) (member peerHello, ok bool) {
 	for _, p := range hellos {
 		if p.err != nil || !p.hello.Founded || p.hello.NodeID == self {
@@ -100,8 +99,8 @@ type formingPlan struct {
 	why   error
 }
 
-// planForming decides whether this node founds the cluster, from the answers of
-// its peers, none of whom has a log.
+// planForming decides whether this node bootstraps the cluster, given the replies of its peers.
+// None of them has a log.
 func planForming(self string, peers []string, hellos []peerHello) formingPlan {
 	var silent []string
 	first := ""
@@ -122,16 +121,16 @@ func planForming(self string, peers []string, hellos []peerHello) formingPlan {
 	}
 	switch {
 	case len(silent) > 0:
-		return formingPlan{why: fmt.Errorf("waiting for all peers before the cluster is founded; missing: %s", strings.Join(silent, ", "))}
+		return formingPlan{why: fmt.Errorf("waiting for all peers before the cluster is bootstrapped; missing: %s", strings.Join(silent, ", "))}
 	case me < 0:
 		return formingPlan{why: errors.New("none of the peers is this node: add its own address to peers")}
 	case me > 0:
-		return formingPlan{why: fmt.Errorf("waiting for %s to found the cluster", first)}
+		return formingPlan{why: fmt.Errorf("waiting for %s to bootstrap the cluster", first)}
 	}
 	return formingPlan{found: true}
 }
 
-// reason shortens an error to what an operator has to know.
+// reason reduces an error to what an operator needs to know.
 func reason(err error) string {
 	switch {
 	case errors.Is(err, pki.ErrOtherCluster):
@@ -154,7 +153,7 @@ func reason(err error) string {
 	return text
 }
 
-// joinTrusted asks to be admitted by virtue of the cluster secret.
+// joinTrusted asks to join on the strength of the cluster secret, without a token.
 func (n *Node) joinTrusted(ctx context.Context, address string) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -182,7 +181,7 @@ func (n *Node) joinTrusted(ctx context.Context, address string) error {
 		return err
 	}
 	n.persisted.cache = cache
-	n.group.SetTiming(0, got.Heartbeat) // any state that this node has is newer
+	n.group.SetTiming(0, got.Heartbeat) // version 0, so that any applied state wins
 	n.setPhase("")
 	n.wake()
 	return nil

@@ -19,16 +19,16 @@ import (
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
-// An ownership group beside the default one, as it runs on this node.
+// An ownership is a running ownership group other than the default group.
 type ownership struct {
 	record state.GroupRecord
 	group  *group.Group
-	// stop ends it, and ended is closed when it has; both are nil before the node runs.
+	// stop ends the group, and ended is closed when it has ended. Both are nil until it runs.
 	stop  context.CancelFunc
 	ended chan struct{}
 }
 
-// Group returns a group that runs here, by its ID, or nil.
+// Group returns the group with the given ID, or nil if it does not run on this node.
 func (n *Node) Group(id string) *group.Group {
 	if id == state.DefaultGroup {
 		return n.group
@@ -41,7 +41,7 @@ func (n *Node) Group(id string) *group.Group {
 	return nil
 }
 
-// GroupName is what operators call a group that runs here.
+// GroupName returns the name by which operators know a group on this node.
 func (n *Node) GroupName(id string) string {
 	n.groupsMu.Lock()
 	defer n.groupsMu.Unlock()
@@ -51,8 +51,8 @@ func (n *Node) GroupName(id string) string {
 	return id
 }
 
-// Groups returns the IDs of the groups that run here: the default one, then the others in
-// the order in which they were made.
+// Groups returns the IDs of the groups on this node: the default group, then the others in order of
+// creation.
 func (n *Node) Groups() []string {
 	n.groupsMu.Lock()
 	defer n.groupsMu.Unlock()
@@ -72,7 +72,7 @@ func compareRecords(a, b state.GroupRecord) int {
 	return 1
 }
 
-// all returns what runs here of every group, the default one first.
+// all returns every group on this node, the default group first.
 func (n *Node) all() []*group.Group {
 	out := []*group.Group{n.group}
 	n.groupsMu.Lock()
@@ -83,20 +83,20 @@ func (n *Node) all() []*group.Group {
 	return out
 }
 
-// setTiming applies the heartbeat setting of a version of the state to all groups. It
-// tells whether no lease runs any more that is longer than the setting grants.
+// setTiming applies the heartbeat setting from a version of the state to all groups. It reports
+// whether all leases that relied on a longer promise have ended.
 func (n *Node) setTiming(version uint64, h state.HeartbeatSetting) (shortened bool) {
 	shortened = true
 	for i, g := range n.all() {
 		g.SetTiming(version, h)
-		// The leader of the default group looks at that one itself (settle).
+		// The leader checks the default group itself; see settle.
 		shortened = shortened && (i == 0 || g.Shortened())
 	}
 	return shortened
 }
 
-// openGroups opens the groups that this node took part in, without running them. With what
-// they had promised, they take part before the newest state is known.
+// openGroups opens the groups that this node belonged to, without running them. They keep their
+// promises, and take part before the newest state is known.
 func (n *Node) openGroups() (err error) {
 	if n.groupStores, err = n.opts.DataDir.OpenGroups(n.opts.RaftLog); err != nil {
 		return err
@@ -115,7 +115,7 @@ func (n *Node) openGroups() (err error) {
 	return nil
 }
 
-// openOwnership opens a group, and begins its log if this node is one of its first.
+// openOwnership opens a group. It bootstraps the log if this node is one of the first voters.
 func (n *Node) openOwnership(r state.GroupRecord) error {
 	disk, err := n.groupStores.Open(r)
 	if err != nil {
@@ -123,7 +123,7 @@ func (n *Node) openOwnership(r state.GroupRecord) error {
 	}
 	disk.Votes.Failed = func(err error) { n.disk.Note("vote", err, false) }
 	version, heartbeat := n.timing()
-	if boottime.Now() < n.boundUntil { // it may be longer than any that the state knows of
+	if boottime.Now() < n.boundUntil { // the start-up promise may be longer than any in the state
 		heartbeat.Previous = max(heartbeat.Previous, n.begunWith)
 	}
 	network := group.NewNetwork(n.port.Layer(r.ID), n.opts.Identity.NodeID, n.Advertise, heartbeat.Promise(), n.log)
@@ -146,8 +146,8 @@ func (n *Node) openOwnership(r state.GroupRecord) error {
 			network.Close()
 			return err
 		}
-		// A process that has just started may be what a recovery left: it waits for the leases
-		// of those that were lost, also in a group that it had not begun before.
+		// A process that has just started may be the result of a recovery. It must wait for the
+		// leases of the lost nodes, even in a group that it bootstraps only now.
 		parts.Begun = boottime.Now() >= n.boundUntil
 		_, parts.Heir = n.heirs.Load(r.ID)
 	}
@@ -159,7 +159,7 @@ func (n *Node) openOwnership(r state.GroupRecord) error {
 	n.groupsMu.Lock()
 	n.groups[r.ID] = &ownership{record: r, group: g}
 	n.groupsMu.Unlock()
-	// What came to be known while it was being opened was told to all others.
+	// Catch up on the changes that the other groups received while this one was being opened.
 	g.SetTiming(n.timing())
 	if n.epochs.asked.Load() {
 		g.Unhold()
@@ -172,8 +172,9 @@ func (n *Node) openOwnership(r state.GroupRecord) error {
 	return nil
 }
 
-// noteHeirs remembers which of the groups that are not open yet this node is to lead first. The
-// state says where their addresses come from only until letGo, which may be faster than the disk.
+// noteHeirs records the groups, not yet open, of which this node is the preferred first leader. The
+// state shows where their addresses come from only until reportFreed, which may finish before the
+// group is open.
 func (n *Node) noteHeirs(s *state.State) {
 	for id, r := range s.Groups {
 		if n.Group(id) == nil && n.gives(s, r) {
@@ -182,21 +183,20 @@ func (n *Node) noteHeirs(s *state.State) {
 	}
 }
 
-// gives tells whether this node owned what a new group is to own, when that was made.
+// gives reports whether this node owned a new group's addresses when the group was created.
 func (n *Node) gives(s *state.State, r state.GroupRecord) bool {
 	switch from := s.ComesFrom(r.ID); from {
 	case "":
 		return false
 	case state.DefaultGroup:
-		return n.group.Wrote(r.Created) // it may have been handed over since
+		return n.group.Wrote(r.Created) // leadership may have moved since
 	default:
 		g := n.Group(from)
 		return g != nil && g.Standing().Leading
 	}
 }
 
-// timing is the newest heartbeat setting that this node knows, and the version of the
-// state that it is from.
+// timing returns the newest heartbeat setting that this node knows, and its state version.
 func (n *Node) timing() (uint64, state.HeartbeatSetting) {
 	n.persistMu.Lock()
 	cache := n.persisted.cache
@@ -204,8 +204,8 @@ func (n *Node) timing() (uint64, state.HeartbeatSetting) {
 	return newestTiming(n.State(), cache, n.opts.Heartbeat)
 }
 
-// newestTiming chooses between the state, which after a start is that of a snapshot for a
-// while, and what was written down of it: a voter has promised by the newer one.
+// newestTiming chooses the newer of the state's setting and the one on disk, because the voter has
+// promised by that one. After a start, the state is for a while only that of a snapshot.
 func newestTiming(s *state.State, c store.Cache, configured time.Duration) (uint64, state.HeartbeatSetting) {
 	known := c.Heartbeat.Current != 0
 	switch {
@@ -217,9 +217,9 @@ func newestTiming(s *state.State, c store.Cache, configured time.Duration) (uint
 	return 0, state.HeartbeatSetting{Configured: configured, Current: configured, Previous: configured}
 }
 
-// listed is the state that says whom leases of groups may rest on: nobody, after a start,
-// until the log is applied as far as this node has written down that it was. It may have
-// removed a member that promises, and counts, by a timing of long ago.
+// listed returns the state whose members the groups' leases may rely on. After a start it is empty
+// until the log is applied as far as the version on disk. The unapplied part may remove a member,
+// and that member still uses an outdated timing.
 func (n *Node) listed() *state.State { return listedBy(n.State(), n.wasAt) }
 
 func listedBy(s *state.State, wasAt uint64) *state.State {
@@ -231,7 +231,7 @@ func listedBy(s *state.State, wasAt uint64) *state.State {
 
 var nobody = state.New()
 
-// keepGroups runs the groups that the state names, until ctx ends.
+// keepGroups runs the groups that the state lists, until ctx ends.
 func (n *Node) keepGroups(ctx context.Context) error {
 	var running errgroup.Group
 	defer func() {
@@ -254,13 +254,13 @@ func (n *Node) keepGroups(ctx context.Context) error {
 				continue
 			}
 			switch err := n.openOwnership(s.Groups[id]); {
-			case errors.Is(err, store.ErrGroupEnded): // this state is one of before
+			case errors.Is(err, store.ErrGroupEnded): // an old state is being replayed
 				continue
 			case err != nil:
 				fault = fmt.Sprintf("cannot take part in group %s: %s", s.Groups[id].Name, err)
 				continue
 			}
-			n.log.Info("ownership group begins", "ownership", s.Groups[id].Name, "id", id)
+			n.log.Info("ownership group started", "ownership", s.Groups[id].Name, "id", id)
 			n.changed.Notify()
 		}
 		if old := n.groupFault.Swap(&fault); fault != "" && (old == nil || *old != fault) {
@@ -270,19 +270,19 @@ func (n *Node) keepGroups(ctx context.Context) error {
 		for id, o := range n.ownerships() {
 			_, wanted := s.Groups[id]
 			switch {
-			case !wanted && s.Version >= o.record.Created: // an older state knows nothing of it
+			case !wanted && s.Version >= o.record.Created: // an older state predates the group
 				if o.stop != nil {
 					o.stop()
 					<-o.ended
 				} else if err := o.group.Close(); err != nil {
-					n.log.Debug("group that never ran", "ownership", o.record.Name, "error", err)
+					n.log.Debug("cannot close a group that never ran", "ownership", o.record.Name, "error", err)
 				}
 				n.groupsMu.Lock()
 				delete(n.groups, id)
 				n.groupsMu.Unlock()
 				n.heirs.Delete(id)
 				if err := n.groupStores.Drop(id, s.Version); err != nil {
-					n.log.Error("cannot remove what is left of a group", "ownership", o.record.Name, "error", err)
+					n.log.Error("cannot remove the files of an ended group", "ownership", o.record.Name, "error", err)
 				}
 				n.log.Info("ownership group has ended", "ownership", o.record.Name, "id", id)
 				n.changed.Notify()
@@ -314,8 +314,8 @@ func (n *Node) ownerships() map[string]*ownership {
 	return maps.Clone(n.groups)
 }
 
-// reconcileGroups brings the groups that this node leads in line with the state of the
-// default group: their configuration, what they may own, and what they have let go.
+// reconcileGroups updates the groups that this node leads from the default group's state: their
+// configuration and their address list. It also reports the addresses that they have given up.
 func (n *Node) reconcileGroups(ctx context.Context) error {
 	s := n.State()
 	if !s.Founded() {
@@ -342,28 +342,28 @@ func (n *Node) reconcileGroups(ctx context.Context) error {
 		}
 		note(name, o.group.FollowList(ctx, s))
 		note(name, n.changeServers(o.group, s, reports))
-		note(name, n.letGo(ctx, o.group, s, o.group.State().ListVersion))
+		note(name, n.reportFreed(ctx, o.group, s, o.group.State().ListVersion))
 	}
 	if n.group.Standing().Leading {
-		note(state.DefaultGroup, n.letGo(ctx, n.group, s, s.Version))
+		note(state.DefaultGroup, n.reportFreed(ctx, n.group, s, s.Version))
 	}
 	return errors.Join(failures...)
 }
 
-// letGo tells the leader of the default group that a group which this node leads is done
-// with what it is to give away: its log has a list without that, of a version, and nothing
-// of it is on this node any more. Other nodes may still have it, but none with a lease: a
-// leader of an older term had its lease before this one was elected, and a later leader
-// has this list in its log (Raft thesis, 3.6.3).
-func (n *Node) letGo(ctx context.Context, g *group.Group, s *state.State, list uint64) error {
+// reportFreed tells the default group's leader that a group led by this node has given up its
+// leaving addresses. The group's log then has a list, of version list, without them, and they are
+// gone from this node. Other nodes may still have them, but not with a lease: an earlier leader's
+// lease ended before this node was elected, and a later leader has this list in its log (Raft
+// thesis, 3.6.3).
+func (n *Node) reportFreed(ctx context.Context, g *group.Group, s *state.State, list uint64) error {
 	version := s.DoneUpTo(g.Name(), list)
 	if version == 0 {
 		return nil
 	}
 	if n.opts.Released != nil && !n.opts.Released(g.Name(), version, s.LeavingAddresses(g.Name())) {
-		return nil // at a later round
+		return nil // retried in a later round
 	}
-	// What this node has says nothing of another one that leads by now.
+	// This node's kernel says nothing about another node that may lead by now.
 	standing := g.Standing()
 	if !standing.Leading {
 		return nil
@@ -381,7 +381,7 @@ func (n *Node) letGo(ctx context.Context, g *group.Group, s *state.State, list u
 	return notStale(n.client.CallNode(ctx, leader, address, pathFree, Freed{FreeCommand: free, Term: standing.Term}, nil))
 }
 
-// notStale leaves out refusals that say that it is done already.
+// notStale drops the refusals that mean that the report is no longer needed.
 func notStale(err error) error {
 	var refused *state.Refusal
 	if errors.As(err, &refused) && (refused.Code == state.CodeBadRequest || refused.Code == state.CodeNotFound || refused.Code == state.CodeNotLeader) {
@@ -390,15 +390,15 @@ func notStale(err error) error {
 	return err
 }
 
-// A Freed is a group's leader's word that the group is done with addresses.
+// A Freed is a group leader's report that the group has given up its leaving addresses.
 type Freed struct {
 	state.FreeCommand
 	// Term is the term in which the sender leads the group.
 	Term uint64 `json:"term"`
 }
 
-// handleFree is the default group's leader's side. What frees addresses for another group
-// has to come from the leader that this node follows in that group.
+// handleFree handles a Freed on the default group's leader. The report frees addresses for another
+// group, so it must come from the leader that this node follows in the reporting group.
 func (n *Node) handleFree(ctx context.Context, f Freed) (any, error) {
 	peer := port.PeerFromContext(ctx)
 	if _, ok := n.State().Nodes[peer]; !ok {
@@ -417,7 +417,7 @@ func (n *Node) handleFree(ctx context.Context, f Freed) (any, error) {
 	return nil, n.Apply(ctx, state.Command{Free: &f.FreeCommand})
 }
 
-// changeServers makes the first change that a group's configuration needs and takes.
+// changeServers makes the first needed change to a group's configuration that Raft accepts.
 func (n *Node) changeServers(g *group.Group, s *state.State, reports map[string]SeenReport) error {
 	changes := raftChanges(s, n.opts.Identity.NodeID, g.Configuration(), reports, g.HasLog)
 	return firstChange(changes, func(c raftChange) error { return n.changeRaft(g, c) })

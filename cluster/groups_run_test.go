@@ -306,7 +306,7 @@ func TestOnlyTheLeaderLetsGo(t *testing.T) {
 	first.keeps.Store(false)
 	s := first.State()
 	id, _ := s.GroupByName("b")
-	if err := first.letGo(t.Context(), first.Group(id), s, first.Group(id).State().ListVersion); err != nil {
+	if err := first.reportFreed(t.Context(), first.Group(id), s, first.Group(id).State().ListVersion); err != nil {
 		t.Fatal(err)
 	}
 	given := func(by string) {

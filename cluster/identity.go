@@ -19,33 +19,34 @@ import (
 )
 
 const (
-	// holdersEvery is how often members tell one another what they know of who holds
-	// their identities when nothing is new.
+	// holdersEvery is how often members exchange which processes hold their identities, if nothing
+	// changes.
 	holdersEvery = 10 * time.Second
-	// witnessRounds is each which of these rounds a witness takes part in: it may be in many
-	// clusters, and a handshake is the most expensive thing that it does for them.
+	// A witness takes part in one of every witnessRounds exchanges. It may serve many clusters, and
+	// handshakes are its main cost.
 	witnessRounds = 6
-	// probeTries is how often, and probeEvery how quickly after one another, the
-	// addresses of a node are tried at which another process of it may answer.
+	// After a change, the addresses at which a duplicate of a node may run are probed probeTries
+	// times, probeEvery apart.
 	probeTries = 5
 	probeEvery = 500 * time.Millisecond
 )
 
-// HoldersNote is what members tell one another of who holds their identities.
+// A HoldersNote is what members exchange about the processes that hold their identities.
 type HoldersNote struct {
 	Identities map[string]identity.IdentityNote `json:"identities,omitempty"` // by node ID
-	// Address is where the sender is reached, Members where it has found others, by node ID.
+	// Address is the sender's advertised address. Members are the addresses at which it has found
+	// other members, by node ID.
 	Address string            `json:"address,omitempty"`
 	Members map[string]string `json:"members,omitempty"`
 }
 
-// note is what this node tells the others.
+// note returns this node's HoldersNote.
 func (n *Node) note() HoldersNote {
 	return HoldersNote{Identities: n.holders.Notes(), Address: n.Advertise(), Members: n.memberAddresses()}
 }
 
-// openIdentity begins to watch who holds the members' identities, this node's own among
-// them. It is called when the log is open and before the port answers.
+// openIdentity starts to track which processes hold the members' identities, including this node's.
+// It is called after the log is open and before the port accepts connections.
 func (n *Node) openIdentity(creds *pki.Credentials, claim uint64) {
 	run := identity.Run{Boot: identity.NewBoot(), Claim: claim, Start: n.group.Position()}
 	run.Start.Term = max(run.Start.Term, n.votes.MayHaveVotedIn())
@@ -62,16 +63,16 @@ func (n *Node) openIdentity(creds *pki.Credentials, claim uint64) {
 	n.diverged.Self = n.opts.Identity.NodeID
 }
 
-// member tells whether an identity is one that is watched. A node that has just started
-// does not know its state yet, and whoever has a certificate may be one.
+// member reports whether an identity is tracked. A node that has just started has no state yet, so
+// it tracks every holder of a certificate.
 func (n *Node) member(id string) bool {
 	s := n.State()
 	_, ok := s.Nodes[id]
 	return ok || id == n.opts.Identity.NodeID || !s.Founded()
 }
 
-// meet notes with whom a handshake was completed, and refuses Raft to a process that
-// may not speak for its node.
+// meet records a completed handshake. It refuses Raft connections from a process that is fenced
+// out.
 func (n *Node) meet(proto, nodeID, run string, begun time.Duration, address string) error {
 	r, ok := identity.ParseRun(run)
 	if !ok || !n.member(nodeID) {
@@ -84,8 +85,8 @@ func (n *Node) meet(proto, nodeID, run string, begun time.Duration, address stri
 	return nil
 }
 
-// cut closes the connections with some runs of a node: who is alive makes new ones, and
-// that proves it.
+// cut closes the connections to some incarnations of a node. One that is alive reconnects, which
+// proves that it is.
 func (n *Node) cut(nodeID string, boots []string) {
 	if len(boots) == 0 {
 		return
@@ -96,8 +97,8 @@ func (n *Node) cut(nodeID string, boots []string) {
 	})
 }
 
-// keepIdentities acts on what is found out about who holds which identity, and tells
-// the other members.
+// keepIdentities acts on findings about identities, and shares its knowledge with the other
+// members.
 func (n *Node) keepIdentities(ctx context.Context) {
 	ticks := wait.NewTicker(holdersEvery)
 	defer ticks.Stop()
@@ -105,7 +106,7 @@ func (n *Node) keepIdentities(ctx context.Context) {
 	tries, round := 0, 0
 	for {
 		if err := n.opts.DataDir.NoteMachine(n.opts.Machine()); err != nil {
-			n.log.Debug("cannot note this machine's interfaces", "error", err)
+			n.log.Debug("cannot record this machine's interfaces", "error", err)
 		}
 		n.actOnFindings(said)
 		n.meanwhile(said, func() { n.exchange(ctx, round%witnessRounds == 0) })
@@ -129,8 +130,8 @@ func (n *Node) keepIdentities(ctx context.Context) {
 	}
 }
 
-// meanwhile acts on what is found out while something else waits for members, of which
-// one may be silent.
+// meanwhile acts on new findings while wait runs, because wait may be blocked by an unresponsive
+// member.
 func (n *Node) meanwhile(said map[identity.Finding]bool, wait func()) {
 	ended := make(chan struct{})
 	go func() { defer close(ended); wait() }()
@@ -144,8 +145,7 @@ func (n *Node) meanwhile(said map[identity.Finding]bool, wait func()) {
 	}
 }
 
-// actOnFindings keeps this node from taking part if it may not, and others away that
-// may not.
+// actOnFindings fences this node out, or disconnects other nodes, as the findings require.
 func (n *Node) actOnFindings(said map[identity.Finding]bool) {
 	self := n.opts.Identity.NodeID
 	findings, back := n.Findings(), false
@@ -179,11 +179,12 @@ func (n *Node) actOnFindings(said map[identity.Finding]bool) {
 	}
 }
 
-// backFor is how long a node has to be behind what it had acknowledged before its data
-// dir is given up. Of two holders one may look like that until the other has spoken.
+// backFor is how long a node must appear rolled back before its data directory is invalidated. One
+// of two duplicates can look rolled back until the other has been heard.
 const backFor = 2 * time.Second
 
-// voidIfBack gives the data dir up for good when it has been found behind for a while.
+// voidIfBack permanently invalidates the data directory once it has appeared rolled back for
+// backFor.
 func (n *Node) voidIfBack(f identity.Finding) {
 	now := boottime.Now()
 	if n.backSince == 0 {
@@ -206,8 +207,7 @@ func (n *Node) nameOf(id string) string {
 	return id
 }
 
-// Findings returns what is wrong with which node as only its peers can see it, this
-// node's own first.
+// Findings returns the problems that only a node's peers can detect, those of this node first.
 func (n *Node) Findings() []identity.Finding {
 	all := append(n.holders.Findings(), n.diverged.Findings()...)
 	if f := n.outdated(); f != nil {
@@ -225,7 +225,7 @@ func (n *Node) Findings() []identity.Finding {
 	return all
 }
 
-// Barred says why this node may neither vote nor own, or is nil.
+// Barred returns why this node is fenced out and may neither vote nor own, or nil.
 func (n *Node) Barred() *identity.Finding {
 	if f := n.outdated(); f != nil {
 		return f
@@ -233,10 +233,9 @@ func (n *Node) Barred() *identity.Finding {
 	return n.holders.Barred(n.opts.Identity.NodeID, n.holders.Run.Boot)
 }
 
-// exchange tells all members what is known and takes over what they know, each over a
-// new connection: that proves to both who they are now. A node's older addresses are
-// asked as well while another process of it may be there. Without witnesses nothing is
-// told to them, nor by one.
+// exchange swaps notes with all members. It uses new connections, because the handshake proves to
+// both sides which process the other is. It also tries a node's earlier addresses while a duplicate
+// may run there. If witnesses is false, witnesses neither send nor receive notes.
 func (n *Node) exchange(ctx context.Context, witnesses bool) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -267,7 +266,7 @@ func (n *Node) exchange(ctx context.Context, witnesses bool) {
 	for address := range ask {
 		calls.Go(func() {
 			caller := port.NewClient(func(ctx context.Context, proto, address string) (net.Conn, error) {
-				// Whoever is there: it may be the wrong one.
+				// Accept any node at the address: it may be a duplicate.
 				return n.port.DialNode(ctx, proto, address, "")
 			})
 			defer caller.Close()
@@ -300,7 +299,7 @@ func (n *Node) handleHolders(ctx context.Context, in HoldersNote) (any, error) {
 	return n.note(), nil
 }
 
-// believed refuses what a process says that may not speak for its node.
+// believed refuses requests from a process that is fenced out.
 func (n *Node) believed(ctx context.Context) error {
 	id := port.PeerFromContext(ctx)
 	if f := n.holders.Barred(id, port.BootFromContext(ctx)); f != nil {
@@ -309,13 +308,12 @@ func (n *Node) believed(ctx context.Context) error {
 	return nil
 }
 
-// speakerFrom returns whose request of the node API it is.
+// speakerFrom returns the sender of a node API request.
 func speakerFrom(ctx context.Context) group.Speaker {
 	return group.Speaker{ID: port.PeerFromContext(ctx), Boot: port.BootFromContext(ctx)}
 }
 
-// notBelieved is called with the answer of a member; a refusal for this node's identity
-// is a reason to find out.
+// notBelieved starts an exchange if a member has refused a call because of this node's identity.
 func (n *Node) notBelieved(err error) {
 	var r *state.Refusal
 	if errors.As(err, &r) && r.Code == state.CodeIdentity {

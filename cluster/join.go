@@ -16,13 +16,12 @@ import (
 
 func proofMatches(proof, hash string) bool { return pki.ProofMatches(proof, hash) }
 
-// ErrOtherToken says that a token was made by another cluster than the one that
-// answered.
-var ErrOtherToken = errors.New("the token is of another cluster, or from before a rotation of the secret")
+// ErrOtherToken means that the cluster that replied does not match the token.
+var ErrOtherToken = errors.New("the token belongs to another cluster, or dates from before a rotation of the secret")
 
-// Join exchanges a token for membership: it asks the member at address, which
-// must prove that it belongs to the token's cluster, to admit a node, and
-// returns what to put into the data directory. external may be nil.
+// Join exchanges a token for membership. It asks the member at address to admit a node, and returns
+// what belongs in that node's data directory. The member must prove that it belongs to the token's
+// cluster. external may be nil.
 func Join(ctx context.Context, address string, token pki.Token, external *pki.External, req JoinRequest) (got JoinAnswer, secret pki.Secret, err error) {
 	req.TokenID, req.Proof, req.Level = token.ID, token.Proof(), state.FeatureLevel
 	client := &http.Client{Transport: &http.Transport{
@@ -39,7 +38,7 @@ func Join(ctx context.Context, address string, token pki.Token, external *pki.Ex
 		}
 		if pki.Refused(err) {
 			err = state.Refuse(state.CodeIdentity, "give this node a certificate of that authority: see docs/security.md",
-				"%s demands a certificate of the ca in its tls block, and this node has shown none", address)
+				"%s demands a certificate from the ca in its tls block, and this node presented none", address)
 		}
 		return JoinAnswer{}, pki.Secret{}, err
 	}
@@ -52,13 +51,13 @@ func Join(ctx context.Context, address string, token pki.Token, external *pki.Ex
 		return JoinAnswer{}, pki.Secret{}, err
 	}
 	if authority.Pin() != token.Pin || secret.ClusterID() != got.ClusterID {
-		return JoinAnswer{}, pki.Secret{}, fmt.Errorf("join %s: the secret it sent is not that of the token's cluster", address)
+		return JoinAnswer{}, pki.Secret{}, fmt.Errorf("join %s: the secret that it sent does not belong to the token's cluster", address)
 	}
 	return got, secret, nil
 }
 
-// Ask asks the member at address who it is, as a node with this secret would that does
-// not run. The node need not be a member. external may be nil.
+// Ask probes the member at address on behalf of a node that has the secret but is not running. That
+// node need not be a member. external may be nil.
 func Ask(ctx context.Context, address string, secret pki.Secret, external *pki.External, nodeID string) (Hello, error) {
 	authority, err := pki.NewAuthority(secret)
 	if err != nil {
@@ -76,8 +75,8 @@ func Ask(ctx context.Context, address string, secret pki.Secret, external *pki.E
 	return h, err
 }
 
-// Reach tells whether anything listens at a member's address, so that a join that
-// fails for want of a connection can say so.
+// Reach checks that something listens at a member's address, so that a failed join can be reported
+// as a connection problem.
 func Reach(ctx context.Context, address string) error {
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "tcp", address)

@@ -8,7 +8,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/store"
 )
 
-// testDisk writes where Raft writes, without a change of what it has written.
+// testDisk writes to the places that Raft writes to, without changing Raft's data.
 func (n *Node) testDisk() error {
 	if err := store.TestWrite(n.opts.DataDir.GroupDir(state.DefaultGroup)); err != nil {
 		return err
@@ -22,9 +22,9 @@ func (n *Node) testDisk() error {
 	return n.votes.Rewrite()
 }
 
-// LogFault says why this node cannot follow the cluster's log, or is "": it cannot
-// write it or its vote, does not understand it, or may not speak for its identity. It must not own until the fault has
-// ended and its log is complete again.
+// LogFault returns why this node cannot follow the cluster's log, or "". The node may be unable to
+// write its log or vote, may not understand the log, or may be fenced out. It must not own until
+// the fault has ended and its log has caught up.
 func (n *Node) LogFault() string {
 	if err := n.group.Stopped(); err != nil {
 		return err.Error()
@@ -38,6 +38,5 @@ func (n *Node) LogFault() string {
 	return n.disk.Fault()
 }
 
-// DiskFault says why this node cannot write its log or its vote, or is "". It is part of
-// LogFault.
+// DiskFault returns why this node cannot write its log or vote, or "". LogFault includes it.
 func (n *Node) DiskFault() string { return n.disk.Fault() }

@@ -19,17 +19,17 @@ import (
 )
 
 const (
-	// membershipInterval is how often the leader compares the members with
-	// Raft's configuration when nothing tells it to.
+	// membershipInterval is how often the leader compares the member list with Raft's
+	// configuration, if nothing changes.
 	membershipInterval = time.Second
-	// maxClockOffset is how far a newcomer's wall clock may be off. Ownership
-	// does not depend on wall clocks; tokens, certificates and the history do.
+	// maxClockOffset is how far the wall clock of a joining node may be off. Ownership does not
+	// depend on wall clocks, but tokens, certificates and the history do.
 	maxClockOffset = 5 * time.Minute
-	// maxReason bounds the reason of a hand-over in bytes.
+	// maxReason limits the reason of a transfer in bytes.
 	maxReason = 1024
-	// reportFresh is the age up to which a report says that a node is alive.
+	// reportFresh is the age up to which a report shows that a node is alive.
 	reportFresh = 3 * reportInterval
-	// LostAfter is how long a member must be silent for its place to be given away.
+	// LostAfter is how long a member must be unresponsive before another node may replace it.
 	LostAfter = reportFresh
 )
 
@@ -40,8 +40,8 @@ func (n *Node) reconcileSoon() {
 	}
 }
 
-// keepMembership makes Raft's configuration follow the list of nodes while this
-// node leads: add, move, promote, remove, one change at a time.
+// keepMembership makes Raft's configuration follow the member list while this node leads. It adds,
+// moves, promotes and removes nodes, one change at a time.
 func (n *Node) keepMembership(ctx context.Context) {
 	ticks := wait.NewTicker(membershipInterval)
 	defer ticks.Stop()
@@ -50,17 +50,17 @@ func (n *Node) keepMembership(ctx context.Context) {
 		changed := n.Changed()
 		if n.group.Standing().Leading {
 			if err := n.reconcile(ctx, &settle); err != nil && ctx.Err() == nil && n.waits.News(err.Error(), time.Now()) {
-				n.log.Warn("cannot bring the membership up to date", "error", err)
+				n.log.Warn("cannot update the membership", "error", err)
 			}
 		}
 		if err := n.reconcileGroups(ctx); err != nil && ctx.Err() == nil && n.waits.News(err.Error(), time.Now()) {
-			n.log.Warn("cannot bring a group up to date", "error", err)
+			n.log.Warn("cannot update an ownership group", "error", err)
 		}
 		select {
 		case <-ticks.C:
 		case <-n.members:
 		case <-changed:
-			// Bursts of changes are one change: several follow one another closely.
+			// Changes come in bursts; handle each burst once.
 			select {
 			case <-time.After(20 * time.Millisecond):
 			case <-ctx.Done():
@@ -72,18 +72,18 @@ func (n *Node) keepMembership(ctx context.Context) {
 	}
 }
 
-// settling remembers from which version on every voter must have the state
-// before a changed heartbeat timeout is the only one.
+// settling tracks a change of the heartbeat timeout. The change can end when every voter has
+// applied the state of version.
 type settling struct {
 	heartbeat state.HeartbeatSetting
 	members   []string // by ID
 	version   uint64
-	// since is when every voter was found to have it, 0 before.
+	// since is when every voter was first seen to have that version, or 0.
 	since time.Duration
 }
 
-// begin begins anew with another setting, or other members: one that is removed is not
-// asked, so that all others have to know that it is.
+// begin restarts the tracking if the setting or the members have changed. A removed member is not
+// waited for, so all others must know of its removal.
 func (t *settling) begin(s *state.State) {
 	if members := slices.Sorted(maps.Keys(s.Nodes)); t.heartbeat != s.Heartbeat || !slices.Equal(t.members, members) {
 		*t = settling{heartbeat: s.Heartbeat, members: members, version: s.Version}
@@ -92,7 +92,7 @@ func (t *settling) begin(s *state.State) {
 
 func (n *Node) reconcile(ctx context.Context, settle *settling) error {
 	s := n.State()
-	n.ledFor() // begins to count
+	n.ledFor() // starts the count for this term
 	if !s.Founded() {
 		err := n.found(ctx)
 		if err != nil && ctx.Err() == nil {
@@ -105,13 +105,13 @@ func (n *Node) reconcile(ctx context.Context, settle *settling) error {
 	for _, r := range n.reports.all() {
 		reports[r.NodeID] = r
 	}
-	// What one node stands in the way of does not keep the others from what they need.
+	// A problem with one node must not block the updates of the others.
 	var failures []error
 	for id, node := range s.Nodes {
 		if r, ok := reports[id]; ok && r.Direct && r.Age < reportFresh && r.Address != "" && r.Address != node.Address {
 			there, _ := n.port.Book.NodeAt(r.Address)
 			if other, taken := occupant(s, reports, id, r.Address, there); taken {
-				failures = append(failures, fmt.Errorf("%s says that it is at %s, where %s is", node.Name, r.Address, other))
+				failures = append(failures, fmt.Errorf("%s reports the address %s, which %s already has", node.Name, r.Address, other))
 				continue
 			}
 			n.log.Info("node has a new address", "member", node.Name, "from", node.Address, "to", r.Address)
@@ -126,7 +126,7 @@ func (n *Node) reconcile(ctx context.Context, settle *settling) error {
 			n.log.Warn("node was moved to another machine", "member", node.Name)
 			node.Claim = claim
 			if err := n.Apply(ctx, state.Command{PutNode: &node}); err != nil {
-				failures = append(failures, fmt.Errorf("note the move of %s: %w", node.Name, err))
+				failures = append(failures, fmt.Errorf("record the move of %s: %w", node.Name, err))
 			}
 		}
 	}
@@ -137,7 +137,7 @@ func (n *Node) reconcile(ctx context.Context, settle *settling) error {
 		n.settle(ctx, n.State(), reports, settle))...)
 }
 
-// raise brings the cluster to the feature level that all members understand.
+// raise raises the cluster to the feature level that all members support.
 func (n *Node) raise(ctx context.Context, s *state.State, reports map[string]SeenReport) error {
 	level, ids := commonLevel(s, n.opts.Identity.NodeID, reports)
 	if level = min(level, state.AutomaticLevel); level <= s.FeatureLevel() {
@@ -146,15 +146,14 @@ func (n *Node) raise(ctx context.Context, s *state.State, reports map[string]See
 	return n.raiseTo(ctx, s, level, ids)
 }
 
-// raiseTo brings it to a level that the members with these IDs understand.
+// raiseTo raises the cluster to a level that the members with these IDs support.
 func (n *Node) raiseTo(ctx context.Context, s *state.State, level int, ids []string) error {
 	slices.Sort(ids)
-	n.log.Info("raising the feature level: every member understands it", "from", s.FeatureLevel(), "to", level)
+	n.log.Info("raising the feature level: every member supports it", "from", s.FeatureLevel(), "to", level)
 	return n.Apply(ctx, state.Command{Raise: &state.RaiseCommand{Level: level, Nodes: ids}})
 }
 
-// found puts the first state into the log of a cluster that has just elected its
-// first leader.
+// found commits the first state of a cluster that has just elected its first leader.
 func (n *Node) found(ctx context.Context) error {
 	id := n.opts.Identity
 	if id.Origin == store.OriginJoin {
@@ -176,28 +175,28 @@ func (n *Node) found(ctx context.Context) error {
 		Heartbeat: n.opts.Heartbeat, Instances: instances, Tokens: seed.Tokens, Level: state.FeatureLevel,
 	}})
 	if err != nil {
-		return fmt.Errorf("found cluster: %w", err)
+		return fmt.Errorf("bootstrap cluster: %w", err)
 	}
-	n.log.Info("cluster founded", "cluster", id.ClusterID)
+	n.log.Info("cluster bootstrapped", "cluster", id.ClusterID)
 	return n.opts.DataDir.DropSeed()
 }
 
-// reconcileRaft makes the first change that Raft's configuration needs and takes, if
-// any; the next one follows at the next round. What it does not take is told.
+// reconcileRaft makes the first needed change to the default group's configuration that Raft
+// accepts. The next change follows in the next round. Rejected changes are returned as errors.
 func (n *Node) reconcileRaft(s *state.State, reports map[string]SeenReport) error {
 	return n.changeServers(n.group, s, reports)
 }
 
 // A raftChange is one change of Raft's configuration.
 type raftChange struct {
-	what   string // for the log
+	what   string // the log message
 	name   string
 	server raft.Server
 	remove bool
 }
 
-// raftChanges returns what Raft's configuration lacks, most urgent first. hasLog tells whether a
-// node has caught up with the log of that Raft.
+// raftChanges returns the changes that Raft's configuration needs, most urgent first. hasLog
+// reports whether a node has caught up with that group's log.
 func raftChanges(s *state.State, self string, c raft.Configuration, reports map[string]SeenReport, hasLog func(nodeID string) bool) []raftChange {
 	var out, room []raftChange
 	servers := make(map[string]raft.Server)
@@ -205,8 +204,8 @@ func raftChanges(s *state.State, self string, c raft.Configuration, reports map[
 	for _, server := range c.Servers {
 		servers[string(server.ID)] = server
 		at[server.Address] = server
-		// First those that are gone: Raft knows no two servers at one address, and the
-		// new node of a host that lost its data dir is where the old one was.
+		// Removals come first. Raft allows one server per address, and a host that lost its data
+		// directory rejoins at the address of its old identity.
 		if _, ok := s.Nodes[string(server.ID)]; !ok && string(server.ID) != self {
 			out = append(out, raftChange{what: "removing node", name: string(server.ID), server: server, remove: true})
 		}
@@ -220,19 +219,19 @@ func raftChanges(s *state.State, self string, c raft.Configuration, reports map[
 		case !member && fresh:
 			out = append(out, raftChange{what: "adding node", name: node.Name, server: want})
 		case !member:
-			// It was admitted but does not run yet.
+			// The node was admitted but is not running yet.
 		case server.Address != want.Address:
 			if other, taken := at[want.Address]; taken {
-				// Raft knows no two servers at one address, also not while nodes exchange theirs.
+				// Raft allows one server per address, even while nodes swap addresses.
 				other.Address = raft.ServerAddress(port.Nowhere(string(other.ID)))
-				room = append(room, raftChange{what: "another node has the address of", name: s.Nodes[string(other.ID)].Name, server: other})
+				room = append(room, raftChange{what: "node address is in use by another member", name: s.Nodes[string(other.ID)].Name, server: other})
 				continue
 			}
 			want.Suffrage = server.Suffrage
-			out = append(out, raftChange{what: "node is at another address", name: node.Name, server: want})
+			out = append(out, raftChange{what: "updating the Raft address of a node", name: node.Name, server: want})
 		case server.Suffrage != raft.Voter && fresh && report.Applied >= s.Version && hasLog(node.ID):
-			// It has the whole state and with it the length of a promise, which the
-			// lease of whoever leads depends on from now on.
+			// The node has the whole state, and so the promise length. From now on the leader's
+			// lease relies on its promise.
 			want.Suffrage = raft.Voter
 			out = append(out, raftChange{what: "node has caught up and votes from now on", name: node.Name, server: want})
 		}
@@ -240,8 +239,8 @@ func raftChanges(s *state.State, self string, c raft.Configuration, reports map[
 	return append(out, room...)
 }
 
-// raftAddress is that of a node in Raft's configuration. Of two that are listed at one
-// address, as one has got that of a dead one, it is the one's that reports.
+// raftAddress returns a node's address for Raft's configuration. If a node has taken the address of
+// a dead one, the state lists both there, and the node that reports gets it.
 func raftAddress(s *state.State, self string, node state.NodeRecord, reports map[string]SeenReport) string {
 	fresh := func(id string) bool { r, ok := reports[id]; return id == self || ok && r.Age < reportFresh }
 	for id, other := range s.Nodes {
@@ -252,7 +251,7 @@ func raftAddress(s *state.State, self string, node state.NodeRecord, reports map
 	return node.Address
 }
 
-// firstChange makes the first change that can be made.
+// firstChange makes the first change that succeeds.
 func firstChange(changes []raftChange, make func(raftChange) error) error {
 	var failures []error
 	for _, c := range changes {
@@ -282,13 +281,13 @@ func (n *Node) changeRaft(g *group.Group, c raftChange) error {
 	return err
 }
 
-// settle keeps the heartbeat timeout at what the operator asked for, or at what the
-// slowest guard of a node needs, and ends a change when every voter has it.
+// settle sets the heartbeat timeout to the configured value, or to what the slowest guard of any
+// node needs. It ends a change when every voter has it.
 func (n *Node) settle(ctx context.Context, s *state.State, reports map[string]SeenReport, settle *settling) error {
 	if s.Heartbeat.Current == s.Heartbeat.Previous {
 		want := s.Heartbeat.Configured
 		for id := range s.Nodes {
-			// A node that has not reported yet keeps what was granted before.
+			// A node that has not reported yet may still need the current value.
 			if r, ok := reports[id]; ok {
 				want = max(want, min(r.MinHeartbeat, state.MaxHeartbeat))
 			} else {
@@ -302,8 +301,8 @@ func (n *Node) settle(ctx context.Context, s *state.State, reports map[string]Se
 		return n.Apply(ctx, state.Command{Heartbeat: &want})
 	}
 	settle.begin(s)
-	// Raft's voters are asked as well as the nodes: one that was removed from the
-	// list votes until Raft has removed it too, by the promise it knows.
+	// Wait for Raft's voters as well as the listed nodes. A node that was removed from the list
+	// still votes, with its old promise length, until Raft has removed it too.
 	ids := n.group.Voters()
 	for id := range s.Nodes {
 		ids = append(ids, id)
@@ -318,17 +317,17 @@ func (n *Node) settle(ctx context.Context, s *state.State, reports map[string]Se
 		settle.since = boottime.Now()
 	}
 	if !n.group.Shortened() {
-		return nil // at a later round
+		return nil // retried in a later round
 	}
-	// A node that was removed may have led another group by a lease that a voter here
-	// agreed to just before: it has ended a promise later.
+	// A removed node may have led another group, with a lease that a voter renewed just before.
+	// That lease has ended one promise later.
 	if len(s.Groups) > 0 && boottime.Now()-settle.since < s.Heartbeat.Promise() {
 		return nil
 	}
 	return n.Apply(ctx, state.Command{Settle: &struct{}{}})
 }
 
-// ledFor is how long this node leads in its present term, or less; 0 if it does not.
+// ledFor returns a lower bound on how long this node has led in its current term, or 0 if it does not lead.
 func (n *Node) ledFor() time.Duration {
 	standing := n.group.Standing()
 	if !standing.Leading {

@@ -31,128 +31,128 @@ import (
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
-// Options are what a Node is made from.
+// Options configures a Node.
 type Options struct {
 	DataDir  *store.DataDir
 	Identity store.Identity
-	// External is this node's part in the operator's PKI, or nil.
+	// External holds this node's certificates from the operator's PKI, or is nil.
 	External *pki.External
-	// Listen and Advertise are HOST:PORT. Readdress changes the second one.
+	// Listen and Advertise are HOST:PORT. Node.Readdress changes the advertised address later.
 	Listen    string
 	Advertise string
-	// Listener, if not nil, takes the place of one on Listen: that of a port which nodes
-	// of other clusters share.
+	// Listener, if not nil, is used instead of listening on Listen. It belongs to a port that is
+	// shared with nodes of other clusters.
 	Listener net.Listener
-	// MaxLogs is how many bytes the logs of all groups may take; 0 for what the disk has.
+	// MaxLogs limits the logs of all groups together, in bytes. 0 means no limit.
 	MaxLogs int64
-	// Peers are HOST:PORT of the founding nodes, for an identity of OriginPeers.
+	// Peers are the HOST:PORT addresses of the initial nodes, for an identity with OriginPeers.
 	Peers []string
-	// Heartbeat is the failure detection time for a new cluster.
+	// Heartbeat is the heartbeat timeout of a new cluster, which is its failure detection time.
 	Heartbeat time.Duration
-	// MinHeartbeat is the shortest heartbeat timeout that this node's guard can
-	// keep the lease at; 0 for none.
+	// MinHeartbeat is the shortest heartbeat timeout at which this node's guard can keep a lease. 0
+	// means no limit.
 	MinHeartbeat time.Duration
-	// Machine returns what this machine is known by; nil means machine.Read.
+	// Machine returns the facts that identify this machine. Nil means machine.Read.
 	Machine func() machine.Facts
-	// Content returns the instances of a new cluster, when this node founds one.
+	// Content returns the instances of a new cluster, if this node bootstraps one.
 	Content func() []state.Instance
-	// Order returns the nodes that may own in a group, best first, without a leader that
-	// was lost (a node ID, or ""): the best one stands for election first. Nil leaves
-	// elections to Raft's own timers.
+	// Order returns the eligible nodes of a group, best first, without the lost leader (a node ID,
+	// or ""). The best node campaigns first. If Order is nil, Raft's own timers decide.
 	Order func(group, lost string) []string
-	// Lateness is by how much the sinks shorten a lease.
+	// Lateness is the time by which the sinks shorten a lease.
 	Lateness time.Duration
-	// Sink returns where the leases of a group go. It is asked once for each group that is
-	// opened, before the group can have a lease. Nil for a node that never owns.
+	// Sink returns the receiver of a group's leases. It is called once each time that a group is
+	// opened, before the group can have a lease. It is nil on a node that never owns.
 	Sink func(group string) group.LeaseSink
-	// Released tells whether none of these addresses is on this node's kernel in that
-	// group, or will be by a list that is older than the version; nil where there never is
-	// one.
+	// Released reports whether the group has none of these addresses in this node's kernel, and
+	// will not add one because of a list older than version. It is nil on a node that never has
+	// addresses.
 	Released func(group string, version uint64, addresses []netip.Addr) bool
-	// Dial opens a connection to a member as net.Dialer.DialContext does, from an address that
-	// stays this node's; nil for what the kernel chooses.
+	// Dial connects to a member like net.Dialer.DialContext, from a source address that stays on
+	// this node. If it is nil, the kernel chooses the source.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// Restart has the node closed and opened again, from what is in its data dir then. It does
-	// not wait for that. Nil where nobody can: then the node stays as it is.
+	// Restart asks for the node to be closed and reopened from its data directory. It does not
+	// wait. If it is nil, the node stays as it is.
 	Restart func()
-	// Handler answers requests of the node API that are not this package's; nil for none.
+	// Handler, if not nil, serves the node API requests that this package does not serve itself.
 	Handler http.Handler
 	Log     *slog.Logger
-	// RaftLog gets Raft's own log.
+	// RaftLog receives Raft's own log messages.
 	RaftLog *slog.Logger
-	// RoundTrip, if not nil, is told how long a node took to answer a beat. It must not block.
+	// RoundTrip, if not nil, is called with a node's response time for each beat. It must not
+	// block.
 	RoundTrip func(node string, took time.Duration)
 }
 
-// A Node is this machine's membership in its cluster.
+// A Node is this machine's member of a cluster.
 type Node struct {
 	opts   Options
 	log    *slog.Logger
 	port   *port.Port
 	client *port.Client
 	trust  *trust
-	// releases are those of groups that this node gives up.
+	// releases batches the releases of groups in which this node steps down.
 	releases *releases
-	// spare keeps a connection to each member for them alone; spareLost: one has failed.
+	// spare keeps one connection to each member for releases. spareLost is set when one has failed.
 	spare     *port.Client
 	spareLost atomic.Bool
-	// seeker calls whoever is at an address.
+	// seeker calls whichever node is at an address.
 	seeker *port.Client
-	// address is where other nodes reach this one, seeds where an operator says that they are.
+	// address is the advertised address. seeds are addresses of members that an operator gave.
 	address atomic.Pointer[string]
 	seeds   atomic.Pointer[[]string]
 	group   *group.Group
 	beats   *beat.Sender
-	// groups are the other ownership groups that run here, by ID, and groupFault says why
-	// one does not, or is nil.
+	// groups are the other ownership groups on this node, by ID. groupFault says why one of them
+	// does not run, or is nil.
 	groupsMu    sync.Mutex
 	groups      map[string]*ownership
-	heirs       sync.Map // the IDs of groups that are to own what this node owned; see noteHeirs
+	heirs       sync.Map // IDs of new groups that this node should lead first; see noteHeirs
 	groupStores *store.Groups
 	groupFault  atomic.Pointer[string]
 	unkept      atomic.Pointer[string] // see Unkept
-	// begunWith is the promise with which this process began, and boundUntil its end.
+	// begunWith is the length of this process's start-up promise, and boundUntil its end.
 	begunWith, boundUntil time.Duration
-	// wasAt is the version of the state that was written down in the last run, or 0.
+	// wasAt is the state version that the previous process recorded on disk, or 0.
 	wasAt uint64
 	store *raftboltdb.BoltStore
 	votes *store.VoteStore
-	// usedLog is what the default group's log takes, in bytes.
+	// usedLog returns the size of the default group's log in bytes.
 	usedLog func() int64
 	disk    *store.DiskWatch
-	// holders knows who holds the members' identities, diverged whose state is another.
+	// holders tracks which processes hold the members' identities.
 	holders *identity.Holders
-	// backSince is when this node was found behind what it had acknowledged, 0 if it
-	// is not; voided: its data dir says so. Only keepIdentities uses them.
+	// backSince is when this node was first found rolled back, or 0. voided is set once its data
+	// directory records that. Only keepIdentities uses them.
 	backSince time.Duration
 	voided    bool
 	diverged  *state.Divergence
 	epochs    epochs
-	// known is the state after the entry knownAt, if less is applied; see Known.
+	// known caches the state after the entry knownAt; see Known.
 	knownMu sync.Mutex
 	known   *state.State
 	knownAt uint64
 	changed *group.Broadcast
 
 	running atomic.Bool
-	// removed: a member has said that this node is none any more.
+	// removed is set when a member has replied that this node was removed.
 	removed atomic.Bool
-	// existing: the log was not empty when the node was opened.
+	// existing is set if the log was not empty when the node was opened.
 	existing bool
-	// phase says in words what a node that is not yet a member waits for.
+	// phase describes what a node that is not yet a member is waiting for.
 	phase atomic.Pointer[string]
-	// waits are the reasons to wait that were logged: a peer that is down is in turn
-	// without an answer and without a route.
+	// waits limits the logging of reasons to wait. The error for a peer that is down alternates
+	// between a timeout and no route.
 	waits port.Refusals
 
 	reports *reportTable
-	// remembered are the members' addresses of the last run.
+	// remembered are the members' addresses that the previous process recorded.
 	remembered []string
-	// guesses are joins that failed.
+	// guesses rate-limits failed joins.
 	guesses *port.Limiter
-	// kick wakes the reporting loop, members the membership loop.
-	// identities holds a token when something is known of who holds which identity.
-	// noticed holds one when that may be a finding, so that it is acted on at once.
+	// identities is signalled when knowledge about identities changes, and noticed when that may be
+	// a finding that needs immediate action. kick wakes the reporting loop, and members the
+	// membership loop.
 	identities chan struct{}
 	noticed    chan struct{}
 	kick       chan struct{}
@@ -160,7 +160,7 @@ type Node struct {
 
 	ledMu    sync.Mutex
 	ledTerm  uint64
-	ledSince time.Duration // when that term was first seen to be led
+	ledSince time.Duration // when this node was first seen to lead ledTerm
 
 	persistMu sync.Mutex
 	persisted struct {
@@ -171,7 +171,7 @@ type Node struct {
 	}
 }
 
-// OpenNode opens the listening port and the log. Nothing runs before Run.
+// OpenNode opens the listening port and the logs. The node does nothing until Run is called.
 func OpenNode(o Options) (*Node, error) {
 	if o.RaftLog == nil {
 		o.RaftLog = slog.New(slog.DiscardHandler)
@@ -273,12 +273,13 @@ func Listen(address string) (net.Listener, error) {
 	return ln, nil
 }
 
-// A PortInUseError says that something else listens on the node's port.
+// A PortInUseError means that another program listens on the node's port.
 type PortInUseError struct {
 	Address string
 	Err     error
 }
 
+// Error implements error.
 func (e *PortInUseError) Error() string { return "listen on " + e.Address + ": the port is in use" }
 
 // Unwrap returns the system's error.
@@ -287,7 +288,7 @@ func (e *PortInUseError) Unwrap() error { return e.Err }
 // Run takes part in the cluster until ctx ends.
 func (n *Node) Run(ctx context.Context) error {
 	n.running.Store(true)
-	// Raft is shut down before the port closes, so that its last answers leave.
+	// Raft shuts down before the port closes, so that its last replies are sent.
 	portCtx, closePort := context.WithCancel(context.WithoutCancel(ctx))
 	defer closePort()
 	var ports errgroup.Group
@@ -321,12 +322,12 @@ func (n *Node) Run(ctx context.Context) error {
 	return errors.Join(err, ports.Wait(), n.store.Close(), n.votes.Close(), n.groupStores.Close())
 }
 
-// sharedRequest bounds how long a member's request may take, and with that what is held of
-// requests that do not end, where nodes of other clusters share the memory.
+// sharedRequest limits the duration of a member's request on a shared port. That limits the memory
+// held by unfinished requests, which other clusters need too.
 const sharedRequest = 30 * time.Second
 
-// serve answers HTTP requests of one protocol until ctx ends. A newcomer's connection
-// is good for one request, and for little time and memory.
+// serve serves the HTTP requests of one protocol until ctx ends. An unauthenticated connection gets
+// one request, with tight limits on time and memory.
 func (n *Node) serve(ctx context.Context, ln net.Listener, h http.Handler, newcomers bool) error {
 	server := &http.Server{
 		Handler: h, ConnContext: port.ConnContext,
@@ -348,17 +349,17 @@ func (n *Node) serve(ctx context.Context, ln net.Listener, h http.Handler, newco
 	return nil
 }
 
-// State returns the replicated state as this node has it. It must not be changed.
+// State returns the replicated state that this node has applied. The caller must not modify it.
 func (n *Node) State() *state.State { return n.group.State() }
 
-// Changed returns a channel that is closed when the state, the standing or a
-// report changes. Take it before reading them.
+// Changed returns a channel that is closed when the state, the group status or a report changes.
+// Call it before reading them.
 func (n *Node) Changed() <-chan struct{} { return n.changed.Wait() }
 
-// Self is this node's identity.
+// Self returns this node's identity.
 func (n *Node) Self() store.Identity { return n.opts.Identity }
 
-// Phase says what a node that is not a member yet is waiting for, or "".
+// Phase describes what a node that is not yet a member is waiting for, or returns "".
 func (n *Node) Phase() string {
 	if p := n.phase.Load(); p != nil {
 		return *p
@@ -366,7 +367,7 @@ func (n *Node) Phase() string {
 	return ""
 }
 
-// Removed tells whether a member has said that this node was removed from the cluster.
+// Removed reports whether this node knows that it was removed from the cluster.
 func (n *Node) Removed() bool {
 	_, gone := n.State().Removed[n.opts.Identity.NodeID]
 	return gone || n.removed.Load()
@@ -384,16 +385,16 @@ func (n *Node) setPhase(format string, args ...any) {
 	n.changed.Notify()
 }
 
-// Apply commits a command to the replicated state; only the leader can.
+// Apply commits a command to the replicated state. It works only on the leader.
 func (n *Node) Apply(ctx context.Context, c state.Command) error {
 	c.At = time.Now()
 	if c.Configure != nil || c.AddVIP != nil || c.Raise != nil {
-		c.Voters = n.group.Voters() // what a new group begins with
+		c.Voters = n.group.Voters() // the first voters of any group that the command creates
 	}
 	return n.group.Apply(ctx, c)
 }
 
-// LeaderAddress returns where the leader of the default group is, or "".
+// LeaderAddress returns the address of the default group's leader, or "".
 func (n *Node) LeaderAddress() string {
 	_, address := n.leader()
 	return address
@@ -404,14 +405,14 @@ func (n *Node) Call(ctx context.Context, address, path string, in, out any) erro
 	return n.client.Call(ctx, address, path, in, out)
 }
 
-// A Caller calls members over connections of its own, to see whether one can be made
-// now. It must be closed.
+// A Caller calls members over its own connections, which tests whether a new connection can be
+// made. It must be closed.
 type Caller struct{ client *port.Client }
 
-// NewCaller returns a Caller with no connection.
+// NewCaller returns a Caller without connections.
 func (n *Node) NewCaller() *Caller { return &Caller{port.NewClient(n.port.Dial)} }
 
-// Call is Node.Call; the first one to an address connects.
+// Call is like Node.Call. The first call to an address opens a connection.
 func (c *Caller) Call(ctx context.Context, address, path string, in, out any) error {
 	return c.client.Call(ctx, address, path, in, out)
 }
@@ -419,21 +420,21 @@ func (c *Caller) Call(ctx context.Context, address, path string, in, out any) er
 // Close closes the connections.
 func (c *Caller) Close() { c.client.Close() }
 
-// Suffrage is a node's part in elections.
+// Suffrage says whether a node votes.
 type Suffrage string
 
-// Suffrages.
+// The values of Suffrage.
 const (
 	SuffrageVoter    Suffrage = "voter"
 	SuffrageNonvoter Suffrage = "nonvoter"
 	SuffrageNone     Suffrage = "joining"
 )
 
-// Suffrages returns every node's part in elections of the default group, by node ID.
+// Suffrages returns the suffrage of every node in the default group, by node ID.
 func (n *Node) Suffrages() map[string]Suffrage { return n.SuffragesIn(state.DefaultGroup) }
 
-// SuffragesIn returns every node's part in elections of a group, by node ID; none where the
-// group does not run here.
+// SuffragesIn returns the suffrage of every node in a group, by node ID. The result is empty if the
+// group does not run on this node.
 func (n *Node) SuffragesIn(id string) map[string]Suffrage {
 	m := make(map[string]Suffrage)
 	g := n.Group(id)
@@ -449,8 +450,8 @@ func (n *Node) SuffragesIn(id string) map[string]Suffrage {
 	return m
 }
 
-// Promote makes a node a voter now. Only the leader can, and only for a node that
-// has the whole state, as the length of its promise is in it.
+// Promote makes a node a voter now. It works only on the leader. The node must have the whole
+// state, because the state holds its promise length.
 func (n *Node) Promote(node state.NodeRecord) error {
 	err := n.group.SetServer(raft.Server{ID: raft.ServerID(node.ID), Address: raft.ServerAddress(node.Address), Suffrage: raft.Voter}, 5*time.Second)
 	if err != nil {
@@ -459,8 +460,8 @@ func (n *Node) Promote(node state.NodeRecord) error {
 	return nil
 }
 
-// followState acts on changes of the replicated state that concern the cluster
-// itself: timing, and nodes that were removed.
+// followState acts on the changes of the replicated state that concern the cluster itself: timing,
+// and removed nodes.
 func (n *Node) followState(ctx context.Context) {
 	cut := make(map[string]bool)
 	var members []string

@@ -11,7 +11,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 )
 
-// handleHello answers whoever holds the cluster secret.
+// handleHello replies to any holder of the cluster secret.
 func (n *Node) handleHello(ctx context.Context, in Greeting) (any, error) {
 	if n.believed(ctx) == nil {
 		n.said(port.PeerFromContext(ctx), in.Address)
@@ -33,19 +33,19 @@ func (n *Node) handleHello(ctx context.Context, in Greeting) (any, error) {
 	}, nil
 }
 
-// spokenFor returns the group that a message of a hand-over is about, and refuses one
-// whose sender is not the node that it speaks for, or does not lead by what this voter
-// has heard itself: it would free a voter from the promise that it gave to the leader.
+// spokenFor returns the group of a transfer message. It refuses the message unless the sender is
+// the node that it names, and is the leader that this voter itself has heard. Otherwise any member
+// could end a voter's promise to the leader.
 func (n *Node) spokenFor(ctx context.Context, r group.Release) (*group.Group, error) {
 	if peer := port.PeerFromContext(ctx); peer != r.From {
-		return nil, state.Refuse(state.CodeBadRequest, "", "node %s spoke for node %s", peer, r.From)
+		return nil, state.Refuse(state.CodeBadRequest, "", "node %s sent a message in the name of node %s", peer, r.From)
 	}
 	g := n.Group(r.Group)
 	if g == nil {
 		return nil, state.Refuse(state.CodeNotFound, "", "no group %s", r.Group)
 	}
 	if len(r.Reason) > maxReason || r.To != "" && !state.NodeID.MatchString(r.To) {
-		return nil, state.Refuse(state.CodeBadRequest, "", "a hand-over to %.64q with a reason of %d bytes; allowed are %d", r.To, len(r.Reason), maxReason)
+		return nil, state.Refuse(state.CodeBadRequest, "", "invalid transfer to %.64q with a reason of %d bytes; the limit is %d", r.To, len(r.Reason), maxReason)
 	}
 	if err := n.believed(ctx); err != nil {
 		return nil, err
@@ -78,12 +78,12 @@ func (n *Node) handleRebind(ctx context.Context, r group.Release) (any, error) {
 		return nil, err
 	}
 	if !g.Rebound(r, speakerFrom(ctx).Key()) {
-		return nil, state.Refuse(state.CodeNotLeader, "", "this voter has taken part in a later term, or cannot write this one down")
+		return nil, state.Refuse(state.CodeNotLeader, "", "this voter is already in a later term, or cannot write this term to disk")
 	}
 	return nil, nil
 }
 
-// apiHandler answers members.
+// apiHandler serves members.
 func (n *Node) apiHandler() http.Handler {
 	mux := http.NewServeMux()
 	port.Handle(mux, pathHello, n.handleHello)
@@ -104,7 +104,7 @@ func (n *Node) apiHandler() http.Handler {
 	return n.port.BoundBodies(n.tellRemoved(mux))
 }
 
-// tellRemoved answers nodes that were removed with just that.
+// tellRemoved replies to every request of a removed node that it was removed.
 func (n *Node) tellRemoved(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		port.Await(r.Context())
@@ -116,7 +116,7 @@ func (n *Node) tellRemoved(h http.Handler) http.Handler {
 	})
 }
 
-// membersOnly keeps nodes that are not members from the operator's API.
+// membersOnly keeps non-members out of the operator's API.
 func (n *Node) membersOnly(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		peer := port.PeerFromContext(r.Context())
@@ -126,14 +126,14 @@ func (n *Node) membersOnly(h http.Handler) http.Handler {
 		case n.group.Standing().Leading:
 			port.Answer(w, nil, state.Refuse(state.CodeNotMember, "", "this node is not a member"))
 		default:
-			// Soon after a start the state is not the newest, or empty: only a leader
-			// knows who is no member.
-			port.Answer(w, nil, state.Refuse(state.CodeNotLeader, "try again in a moment", "%s does not know node %s, and does not lead", n.opts.Identity.Name, peer))
+			// Just after a start, the state is outdated or empty. Only a leader can be sure that a
+			// node is not a member.
+			port.Answer(w, nil, state.Refuse(state.CodeNotLeader, "try again in a moment", "%s does not know node %s, and is not the leader", n.opts.Identity.Name, peer))
 		}
 	})
 }
 
-// joinHandler answers newcomers, who have shown nothing yet.
+// joinHandler serves joining nodes, which are not authenticated yet.
 func (n *Node) joinHandler() http.Handler {
 	mux := http.NewServeMux()
 	port.HandleWithin(mux, pathJoin, port.MaxJoinBody, n.handleNewcomer)

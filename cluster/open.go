@@ -12,7 +12,7 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
-// openGroup opens the default group, with a heartbeat timeout of a version of the state.
+// openGroup opens the default group, with the heartbeat setting from the given state version.
 func (n *Node) openGroup(heartbeat state.HeartbeatSetting, version uint64) error {
 	id := n.opts.Identity
 	disk, err := store.Open(n.opts.DataDir.GroupDir(state.DefaultGroup), id.HasLog, version, n.opts.RaftLog)
@@ -44,7 +44,7 @@ func (n *Node) openGroup(heartbeat state.HeartbeatSetting, version uint64) error
 			return fail(err)
 		}
 		if err := n.mark(); err != nil {
-			return fail(fmt.Errorf("found cluster: %w", err))
+			return fail(fmt.Errorf("bootstrap cluster: %w", err))
 		}
 		n.existing = true
 	}
@@ -55,7 +55,7 @@ func (n *Node) openGroup(heartbeat state.HeartbeatSetting, version uint64) error
 	return nil
 }
 
-// order is Options.Order, from the moment the node runs.
+// order wraps Options.Order. It returns no nodes until the node runs.
 func (n *Node) order(group string) func(lost string) []string {
 	if n.opts.Order == nil {
 		return nil
@@ -68,7 +68,7 @@ func (n *Node) order(group string) func(lost string) []string {
 	}
 }
 
-// sink is Options.Sink.
+// sink wraps Options.Sink.
 func (n *Node) sink(id string) group.LeaseSink {
 	if n.opts.Sink == nil {
 		return noSink{}
@@ -76,13 +76,13 @@ func (n *Node) sink(id string) group.LeaseSink {
 	return n.opts.Sink(id)
 }
 
-// A noSink is that of a node that never owns.
+// A noSink is the lease sink of a node that never owns.
 type noSink struct{}
 
 func (noSink) Renew(uint64, time.Duration) {}
 func (noSink) Revoke(uint64)               {}
 
-// bounded is a log that keeps to Options.MaxLogs.
+// bounded applies Options.MaxLogs to a log.
 func (n *Node) bounded(log raft.LogStore) raft.LogStore {
 	if n.opts.MaxLogs == 0 {
 		return log

@@ -8,7 +8,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/store"
 )
 
-// mark notes on disk that this identity has a log, before anything depends on it.
+// mark records on disk that this identity has a log, before anything depends on that log.
 func (n *Node) mark() error {
 	if n.persisted.marked {
 		return nil
@@ -20,11 +20,11 @@ func (n *Node) mark() error {
 	return nil
 }
 
-// cacheEvery is how often the version of the state alone is written down: it is
-// compared with the log at the next start, and need not be the latest.
+// cacheEvery is how often the cache is written if only the state version has changed. The version
+// is compared with the log at the next start, and need not be the latest.
 const cacheEvery = 10 * time.Second
 
-// keep is persist, and notes what keeps it from that.
+// keep calls persist and records any failure for Unkept.
 func (n *Node) keep() (version uint64) {
 	version, err := n.persist()
 	text := ""
@@ -37,8 +37,8 @@ func (n *Node) keep() (version uint64) {
 	return version
 }
 
-// Unkept says why this node cannot write down what it must remember of the state, or is "".
-// It takes part all the same, and others count on nothing that it has not written.
+// Unkept returns why this node cannot write its cache of the state to disk, or "". The node still
+// takes part, because other nodes rely only on what it has written.
 func (n *Node) Unkept() string {
 	if text := n.unkept.Load(); text != nil {
 		return *text
@@ -46,8 +46,8 @@ func (n *Node) Unkept() string {
 	return ""
 }
 
-// persist writes down what this node must remember of the state before it may
-// say that it has applied it, and returns the version it may report.
+// persist writes what this node must remember before it may report a state as applied. It returns
+// the version that it may report.
 func (n *Node) persist() (uint64, error) {
 	n.persistMu.Lock()
 	defer n.persistMu.Unlock()
@@ -58,7 +58,7 @@ func (n *Node) persist() (uint64, error) {
 		return n.persisted.version, nil
 	}
 	if s.Version < n.persisted.cache.Version {
-		// After a start, until the log is applied again: what is on disk is newer.
+		// The log is still being replayed after a start, and the cache on disk is newer.
 		return s.Version, nil
 	}
 	if err := n.mark(); err != nil {
@@ -76,8 +76,8 @@ func (n *Node) persist() (uint64, error) {
 		}
 		n.persisted.cache, n.persisted.at = cache, time.Now()
 	}
-	// A leader that hears of this version counts on promises as long as it says, and on
-	// leases that are no longer.
+	// A leader that is told this version relies on its promise length, and on the end of all longer
+	// leases.
 	if !n.setTiming(s.Version, s.Heartbeat) {
 		return n.persisted.version, nil
 	}

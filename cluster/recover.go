@@ -16,34 +16,34 @@ import (
 	"github.com/raftvip/raftvip/internal/pki"
 )
 
-// When a majority of the voters is lost for good, no log can ever be added to again. The
-// cluster goes on in a new epoch, which one survivor begins by what all of them have:
+// When a majority of the voters is permanently lost, no log can grow again. The cluster then
+// continues in a new recovery generation (epoch), which one survivor starts:
 //
-//  1. The others yield: each writes down that its epoch is over, and gives what it has.
-//  2. The newest log of each group is the one that counts, and makes the first state.
-//  3. It is made complete in the data dir, and takes the old one's place when the node is
-//     started again: from there on the epoch has begun.
-//  4. The others see that, and take part under the identities that it has for them.
+//  1. Each other survivor records that its epoch is over, and sends its state.
+//  2. The newest log of each group becomes the first state.
+//  3. That state is written beside the old data directory, and replaces it when the node restarts.
+//     The epoch starts at that moment.
+//  4. The other survivors notice this, and join under the new identities assigned to them.
 
 const (
-	// termJump is by how much the terms of a new epoch are ahead of the newest one that is
-	// known: terms are fencing tokens, and those who are gone may have reached further.
+	// termJump is how far the terms of a new epoch are ahead of the newest known term. Terms are
+	// fencing tokens, and the lost nodes may have reached higher ones.
 	termJump = 1 << 20
-	// longestWait is the promise with which an epoch begins: whoever is gone may have had a
-	// lease by the longest timeout that can be configured.
+	// longestWait is the start-up promise of a new epoch. A lost node may have had a lease under
+	// the longest configurable timeout.
 	longestWait = 10 * time.Second
-	// yieldWithin bounds how long a survivor may take to give what it has.
+	// yieldWithin limits how long a survivor may take to send its state.
 	yieldWithin = 15 * time.Second
 )
 
-// founds is the epoch that this node is about to begin.
+// founds returns the epoch that this node is about to start.
 func (e *epochs) founds() identity.Epoch {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.founding
 }
 
-// Backup returns what this node knows of the cluster.
+// Backup returns a backup of the cluster's state, as far as this node has it.
 func (n *Node) Backup() (*backup.Backup, error) {
 	b := &backup.Backup{ClusterID: n.opts.Identity.ClusterID, Node: n.opts.Identity.Name, Made: time.Now().UTC()}
 	for _, g := range n.all() {
@@ -60,9 +60,9 @@ func (n *Node) Backup() (*backup.Backup, error) {
 	return b, nil
 }
 
-// Known is the replicated state, for people. A node that was started without a majority has
-// applied nothing of its log, as nobody tells it what is committed: then it is the one
-// after the last entry.
+// Known returns the replicated state for display. A node that started without a majority has
+// applied nothing, because it cannot learn the commit index. Known then returns the state after its
+// last log entry.
 func (n *Node) Known() *state.State {
 	s := n.State()
 	if s.Founded() {
@@ -73,26 +73,26 @@ func (n *Node) Known() *state.State {
 	if at := n.group.Position().Index; n.known == nil || n.knownAt != at {
 		l, err := n.group.Last()
 		if err != nil {
-			return s // what is wrong with the log is told elsewhere
+			return s // the log's fault is reported elsewhere
 		}
 		n.known, n.knownAt = l.State, at
 	}
 	return n.known
 }
 
-// A YieldRequest asks a survivor to end its part in the present epoch.
+// A YieldRequest asks a survivor to leave the current epoch and send its state.
 type YieldRequest struct {
 	Epoch identity.Epoch `json:"epoch"`
 	store.Invitation
 }
 
-// A Yielded is a survivor's answer.
+// A Yielded is a survivor's reply to a YieldRequest.
 type Yielded struct {
 	Backup string `json:"backup"` // base64
 }
 
-// handleYield is the survivor's side. It has written down that its epoch is over before it
-// answers, so that it helps no majority of before that comes back meanwhile.
+// handleYield is the survivor's side of a recovery. It records on disk that its epoch is over
+// before it replies, so that it cannot help an old majority that returns meanwhile.
 func (n *Node) handleYield(ctx context.Context, in YieldRequest) (any, error) {
 	peer := port.PeerFromContext(ctx)
 	from, member := n.Known().Nodes[peer]
@@ -106,16 +106,16 @@ func (n *Node) handleYield(ctx context.Context, in YieldRequest) (any, error) {
 		return nil, state.Refuse(state.CodeBadRequest, "", "%s", err)
 	}
 	if id, address := n.group.Leader(); id != "" {
-		return nil, state.Refuse(state.CodeAlreadyExists, `see "raftvip status"`, "%s follows a leader at %s: the cluster lives", n.opts.Identity.Name, address)
+		return nil, state.Refuse(state.CodeAlreadyExists, `see "raftvip status"`, "%s follows a leader at %s, so the cluster needs no recovery", n.opts.Identity.Name, address)
 	}
 	if !n.epochs.founds().IsZero() {
-		return nil, state.Refuse(state.CodeNotReady, "wait until that is over", "a recovery is under way on %s", n.opts.Identity.Name)
+		return nil, state.Refuse(state.CodeNotReady, "wait until it has finished", "a recovery is in progress on %s", n.opts.Identity.Name)
 	}
 	s := store.Successor{Epoch: in.Epoch, From: peer, At: time.Now().UTC(), Invited: &in.Invitation}
 	if !n.succeeded(s) {
-		return nil, state.Refuse(state.CodeNotReady, "try again", "%s knows of a later epoch", n.opts.Identity.Name)
+		return nil, state.Refuse(state.CodeNotReady, "try again", "%s knows of a later recovery", n.opts.Identity.Name)
 	}
-	n.log.Warn("this node takes no part any more until the cluster has been recovered", "by", from.Name, "address", in.Founder)
+	n.log.Warn("this node is paused until the cluster has been recovered", "by", from.Name, "address", in.Founder)
 	if err := n.writeSuccessor(); err != nil {
 		return nil, err
 	}
@@ -130,16 +130,18 @@ func (n *Node) handleYield(ctx context.Context, in YieldRequest) (any, error) {
 	return Yielded{base64.StdEncoding.EncodeToString(data)}, nil
 }
 
-// Recover begins the next epoch here, with the survivors that are named by their IDs, and
-// has this node started again. Whoever calls it has made sure that the others are gone.
-// What fails leaves everything as it was, but for survivors that have yielded: those
-// see that this node has given up, and take part again.
+// Recover starts the next recovery generation on this node, together with the survivors whose IDs
+// are given, and restarts this node. It returns where the previous data is kept. The caller must be
+// sure that all other nodes are off.
+//
+// A failure changes nothing, except that some survivors may have paused. They notice that this node
+// has aborted, and resume.
 func (n *Node) Recover(ctx context.Context, survivors []string, reason string) (before string, err error) {
 	e := &n.epochs
 	e.mu.Lock()
 	if !e.founding.IsZero() {
 		e.mu.Unlock()
-		return "", state.Refuse(state.CodeNotReady, "wait until that is over", "a recovery is under way")
+		return "", state.Refuse(state.CodeNotReady, "wait until it has finished", "a recovery is in progress")
 	}
 	next := e.newestLocked().Next()
 	e.founding = next
@@ -166,7 +168,7 @@ func (n *Node) Recover(ctx context.Context, survivors []string, reason string) (
 		invited := store.Invitation{NodeID: store.NewNodeID(node.Name), Founder: n.Advertise(), Heartbeat: s.Heartbeat}
 		b, err := n.askToYield(ctx, node, YieldRequest{next, invited})
 		if err != nil {
-			return "", fmt.Errorf("%s does not yield: %w", node.Name, err)
+			return "", fmt.Errorf("%s did not agree to the recovery: %w", node.Name, err)
 		}
 		all = append(all, b)
 		r.Nodes = append(r.Nodes, state.NodeRecord{ID: invited.NodeID, Name: node.Name, Address: n.port.Book.Where(node.ID, node.Address), Witness: node.Witness})
@@ -175,7 +177,7 @@ func (n *Node) Recover(ctx context.Context, survivors []string, reason string) (
 	if err != nil {
 		return "", err
 	}
-	n.log.Warn("the cluster is recovered: this node begins it anew", "epoch", next.Number, "survivors", len(survivors)+1, "before", before)
+	n.log.Warn("the cluster is recovered: this node restarts as its first member", "epoch", next.Number, "survivors", len(survivors)+1, "before", before)
 	n.opts.Restart()
 	return before, nil
 }
@@ -194,24 +196,25 @@ func (n *Node) askToYield(ctx context.Context, node state.NodeRecord, in YieldRe
 	return backup.Decode(data)
 }
 
-// BeginEpoch prepares a data dir for the node that begins an epoch, the first of r.Nodes,
-// from the newest of what several nodes had. The node is the one of id otherwise. It takes
-// effect when the directory is opened next, and returns where the present content is then.
+// BeginEpoch prepares the data directory of the node that starts a recovery generation, which is
+// the first of r.Nodes. It uses the newest logs among the backups, and takes the node's other
+// settings from id. The change takes effect when the directory is next opened. BeginEpoch returns
+// where the current content will then be kept.
 func BeginEpoch(data *store.DataDir, id store.Identity, keyring pki.Keyring, all []*backup.Backup, r state.Renewal, log *slog.Logger) (before string, err error) {
 	was, ok := backup.Newest(state.DefaultGroup, all)
 	if !ok {
-		return "", errors.New("begin epoch: nobody has the cluster's state")
+		return "", errors.New("recover the cluster: no node has the cluster's state")
 	}
 	s, err := was.State.Renew(r, was.Index+1)
 	if err != nil {
-		return "", fmt.Errorf("begin epoch: %w", err)
+		return "", fmt.Errorf("recover the cluster: %w", err)
 	}
 	if _, ok := keyring.Find(s.Secret.Fingerprint); !ok {
-		s.Secret = state.SecretRecord{} // a backup is restored with another secret than it was made under
+		s.Secret = state.SecretRecord{} // the backup was made under a different secret
 	}
 	logs := []store.FirstLog{{Term: was.Newest + termJump, State: s}}
 	for _, group := range s.GroupIDs()[1:] {
-		was, _ := backup.Newest(group, all) // the zero value where nothing is left of it
+		was, _ := backup.Newest(group, all) // the zero value if no log of the group survives
 		logs = append(logs, store.FirstLog{Term: was.Newest + termJump, State: s.RenewGroup(group, was.State, was.Index+1)})
 	}
 	next := store.Identity{
@@ -231,8 +234,8 @@ func BeginEpoch(data *store.DataDir, id store.Identity, keyring pki.Keyring, all
 	})
 }
 
-// createWith makes the data dir of a survivor. It keeps all its secrets, as the majority may have
-// been lost in the middle of a rotation.
+// createWith creates a survivor's data directory. It keeps all secrets, because the majority may
+// have been lost during a rotation.
 func createWith(d *store.DataDir, id store.Identity, keyring pki.Keyring, cache store.Cache) error {
 	if err := d.Create(id, keyring.Primary, cache, nil); err != nil {
 		return err

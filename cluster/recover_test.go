@@ -260,7 +260,7 @@ func TestRecoverTakesTheNewestLog(t *testing.T) {
 
 	// One that is named and silent: nothing has changed, and who has yielded comes back.
 	gone := all[0].Self().NodeID
-	if _, err := lb4.Recover(context.Background(), []string{lb5.Self().NodeID, gone}, "test"); err == nil || !strings.Contains(err.Error(), "lb1 does not yield") {
+	if _, err := lb4.Recover(context.Background(), []string{lb5.Self().NodeID, gone}, "test"); err == nil || !strings.Contains(err.Error(), "lb1 did not agree to the recovery") {
 		t.Fatalf("got %v", err)
 	}
 	lb5 = reopened(t, lb5)

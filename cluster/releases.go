@@ -9,34 +9,34 @@ import (
 	"github.com/raftvip/raftvip/cluster/group"
 )
 
-// Releases are gathered for gatherFor, and gatherEach more for each ownership group, so that
-// one message has all of them. A node that hears nobody any more loses the leases of all its
-// groups at once, and takes that long to deal with each.
+// Releases are collected for gatherFor, plus gatherEach per ownership group, so that one message
+// carries them all. A node that stops receiving loses the leases of all its groups at once, and
+// needs about gatherEach to process each.
 const (
 	gatherFor  = 2 * time.Millisecond
 	gatherEach = time.Millisecond
 )
 
-// releases sends those of several groups to a member together. A node that is deaf can open
-// no connection, and has one that is idle: a message for each group would leave one group
-// to be given up, and the voters of the others bound.
+// releases sends the releases of several groups to a member in one message. A node that receives
+// nothing cannot open a connection, and has only one idle one. With a message per group, only one
+// group would be released, and the voters of the others would keep their promises.
 type releases struct {
 	send func(ctx context.Context, id, address string, all []group.Release) error
-	// groups is how many ownership groups there are beside the default one.
+	// groups returns the number of ownership groups, without the default group.
 	groups func() int
 
 	mu   sync.Mutex
-	open map[string]*releaseBatch // by node ID, while they gather
+	open map[string]*releaseBatch // batches being collected, by node ID
 }
 
 type releaseBatch struct {
 	all  []group.Release
-	sent chan struct{} // closed when err is there
+	sent chan struct{} // closed when err is set
 	err  error
 }
 
-// call returns when the member has answered, or when the call of the first of the batch has
-// ended: nothing of it is sent later.
+// call returns when the member has replied, or when the call that started the batch has ended. No
+// part of the batch is sent after that.
 func (s *releases) call(ctx context.Context, id, address string, r group.Release) error {
 	s.mu.Lock()
 	b, first := s.open[id], false
@@ -62,9 +62,9 @@ func (s *releases) call(ctx context.Context, id, address string, r group.Release
 	return b.err
 }
 
-// needsSpare tells whether releases need connections of their own. The owner of a group
-// beside the default one reports the end of its lease to another node, and when it is deaf
-// that report holds the idle connection just before the releases need it.
+// needsSpare reports whether releases need their own connections. The owner of a non-default group
+// reports the end of its lease to another node. If the owner receives nothing, that report would
+// block the idle connection just before the releases need it.
 func (n *Node) needsSpare() bool { return len(n.State().Groups) > 0 && !n.opts.Identity.Witness }
 
 func (n *Node) sendReleases(ctx context.Context, id, address string, all []group.Release) (err error) {
@@ -72,7 +72,7 @@ func (n *Node) sendReleases(ctx context.Context, id, address string, all []group
 	if n.needsSpare() {
 		client = n.spare
 	}
-	if len(all) == 1 { // which programs of before understand
+	if len(all) == 1 { // older versions understand only this form
 		err = client.CallNode(ctx, id, address, pathRelease, all[0], nil)
 	} else {
 		err = client.CallNode(ctx, id, address, pathReleases, all, nil)

@@ -20,29 +20,29 @@ import (
 )
 
 const (
-	// reportInterval is how often a node reports when nothing changes.
+	// reportInterval is how often a node reports if nothing changes.
 	reportInterval = time.Second
-	// reportAgain is how soon it does so where the leader was not ready to hear it; the time
-	// doubles up to reportInterval.
+	// reportAgain is the first retry delay if the leader was not ready. It doubles up to
+	// reportInterval.
 	reportAgain = 20 * time.Millisecond
-	// reportSpacing is the least time between two reports for each ownership group. A report
-	// tells of all groups and wakes all their owners on all nodes: one for each group that
-	// fails over would cost more than the elections do.
+	// reportSpacing is the minimum time between two reports, per ownership group. A report covers
+	// all groups and wakes their owners on all nodes. One report for each group that fails over
+	// would cost more than the elections.
 	reportSpacing = time.Millisecond
-	// reportPatience is how long a report is given whoever leads meanwhile.
+	// reportPatience is how long a report may take before a change of leader cancels it.
 	reportPatience = 50 * time.Millisecond
-	// callTimeout bounds one call of the node API.
+	// callTimeout limits one call of the node API.
 	callTimeout = 2 * time.Second
 )
 
-// A reportTable holds everyone's newest report.
+// A reportTable holds the newest report of every node.
 type reportTable struct {
 	now func() time.Duration
 
 	mu   sync.Mutex
 	own  Report
 	seen map[string]seenAt
-	// ownOffset is how far this node's wall clock is ahead of the leader's, as that has said last.
+	// ownOffset is how far this node's wall clock is ahead of the leader's, by its last reply.
 	ownOffset time.Duration
 }
 
@@ -55,7 +55,7 @@ func newReportTable(now func() time.Duration) *reportTable {
 	return &reportTable{now: now, seen: make(map[string]seenAt)}
 }
 
-// put stores a report; it tells whether anything but the time in it is new.
+// put stores a report, and reports whether its health report or address has changed.
 func (t *reportTable) put(r SeenReport) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -68,7 +68,7 @@ func (t *reportTable) put(r SeenReport) bool {
 	return !ok || !bytes.Equal(old.report.Hint, r.Hint) || old.report.Address != r.Address
 }
 
-// all returns the reports, by node ID.
+// all returns the reports, sorted by node ID.
 func (t *reportTable) all() []SeenReport {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -82,14 +82,14 @@ func (t *reportTable) all() []SeenReport {
 	return out
 }
 
-// KeepOnly forgets nodes that are no members any more.
+// keepOnly drops the reports of nodes that are no longer members.
 func (t *reportTable) keepOnly(nodes map[string]state.NodeRecord) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	maps.DeleteFunc(t.seen, func(id string, _ seenAt) bool { _, ok := nodes[id]; return !ok })
 }
 
-// SetHint replaces what this node says of itself and reports it at once.
+// SetHint replaces this node's health report, and sends it at once if it has changed.
 func (n *Node) SetHint(hint json.RawMessage) {
 	n.reports.mu.Lock()
 	same := bytes.Equal(n.reports.own.Hint, hint)
@@ -100,7 +100,7 @@ func (n *Node) SetHint(hint json.RawMessage) {
 	}
 }
 
-// Reports returns everyone's newest report, as the leader gave it.
+// Reports returns the newest report of every node, as received from the leader.
 func (n *Node) Reports() []SeenReport { return n.reports.all() }
 
 func (n *Node) wake() {
@@ -117,7 +117,7 @@ func (n *Node) keepReporting(ctx context.Context) {
 	var pause time.Duration
 	for {
 		changed := n.Changed()
-		known, _ := n.group.Leader() // before: who is elected meanwhile is told at once
+		known, _ := n.group.Leader() // read first, so that a leader elected meanwhile gets a report at once
 		again := make(<-chan time.Time)
 		if pause = min(2*pause, reportInterval); n.reportWhile(ctx, known) {
 			pause = 0
@@ -141,7 +141,7 @@ func (n *Node) keepReporting(ctx context.Context) {
 			case <-n.kick:
 				waiting = false
 			case <-changed:
-				// Most changes are not ours to report; a new leader is.
+				// Of all changes, only a new leader calls for a report.
 				changed = n.Changed()
 				id, _ := n.group.Leader()
 				waiting = id == known
@@ -152,12 +152,12 @@ func (n *Node) keepReporting(ctx context.Context) {
 	}
 }
 
-// reportWhile is report, but given up soon after another node than known has come to lead. A
-// leader that has lost power would else keep this node from its successor for callTimeout.
+// reportWhile calls report, but cancels it soon after a node other than known becomes leader.
+// Otherwise a leader that lost power would delay the report to its successor by callTimeout.
 func (n *Node) reportWhile(ctx context.Context, known string) (heard bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan struct{})
-	// Not at once: to give up a call closes its connection, which the next hand-over needs.
+	// Not at once: cancelling a call closes its connection, which the next transfer needs.
 	watch := time.AfterFunc(reportPatience, func() {
 		defer close(ended)
 		for ctx.Err() == nil {
@@ -178,8 +178,9 @@ func (n *Node) reportWhile(ctx context.Context, known string) (heard bool) {
 	return heard
 }
 
-// report tells the leader, if there is one, of this node. It returns false if that has just been
-// elected and does not take reports yet: it would decide by what the leader of before was told.
+// report sends this node's report to the leader, if there is one. It returns false if the leader
+// was just elected and does not accept reports yet. The report must then be retried soon, or that
+// leader would decide by what its predecessor was told.
 func (n *Node) report(ctx context.Context) (heard bool) {
 	applied, leading := n.keep(), n.group.Standing().Leading
 	n.reports.mu.Lock()
@@ -205,7 +206,7 @@ func (n *Node) report(ctx context.Context) (heard bool) {
 	}
 	if leading {
 		if n.State().Founded() {
-			n.setPhase("") // else it says why the cluster is not founded
+			n.setPhase("") // otherwise the phase says why the bootstrap is pending
 		}
 		n.reconcileSoon()
 		return true
@@ -247,7 +248,7 @@ func (n *Node) report(ctx context.Context) (heard bool) {
 	return true
 }
 
-// reported takes over what a report says of its node's log and state.
+// reported records what a report says about its node's log and state.
 func (n *Node) reported(r Report) (news bool) {
 	if r.Run.Boot != "" {
 		n.holders.Acknowledged(r.NodeID, r.Run.Boot, identity.Position{Index: r.Applied})
@@ -262,10 +263,10 @@ func (n *Node) reported(r Report) (news bool) {
 // handleReport is the leader's side of a report.
 func (n *Node) handleReport(ctx context.Context, r Report) (any, error) {
 	if peer := port.PeerFromContext(ctx); peer != r.NodeID {
-		return nil, state.Refuse(state.CodeBadRequest, "", "node %s reported for node %s", peer, r.NodeID)
+		return nil, state.Refuse(state.CodeBadRequest, "", "node %s sent a report in the name of node %s", peer, r.NodeID)
 	}
 	if !n.group.Standing().Leading {
-		return nil, state.Refuse(state.CodeNotLeader, "", "this node does not lead")
+		return nil, state.Refuse(state.CodeNotLeader, "", "this node is not the leader")
 	}
 	s := n.State()
 	if _, ok := s.Nodes[r.NodeID]; !ok {
@@ -291,25 +292,25 @@ func (n *Node) handleReport(ctx context.Context, r Report) (any, error) {
 }
 
 const (
-	// maxHint bounds one node's hint in bytes, maxHints those of all together: the
-	// leader's answer is to stay far below MaxBody.
+	// maxHint limits one node's health report in bytes, and maxHints all of them together. The
+	// leader's reply must stay far below MaxBody.
 	maxHint  = 256 << 10
 	maxHints = 1 << 20
 )
 
-// checkReport tells whether a report can be what a node says of itself.
+// checkReport validates a report.
 func checkReport(r Report) error {
-	// Go reads times that it will not write, and the report is in the answer to every member.
+	// Go can parse times that it cannot encode, and the report goes into the reply to every member.
 	_, badClock := r.Clock.MarshalJSON()
 	switch {
 	case len(r.Hint) > maxHint:
-		return fmt.Errorf("a hint of %d bytes, allowed are %d", len(r.Hint), maxHint)
+		return fmt.Errorf("a health report of %d bytes; the limit is %d", len(r.Hint), maxHint)
 	case r.MinHeartbeat < 0 || r.MinHeartbeat > state.MaxHeartbeat:
 		return fmt.Errorf("min_heartbeat %s: must be 0 to %s", r.MinHeartbeat, state.MaxHeartbeat)
 	case r.Applied > identity.MaxTerm || r.StateIndex > identity.MaxTerm || !r.At.Sane() || !r.Run.Start.Sane() || r.Run.Claim > identity.MaxTerm:
-		return errors.New("an entry that no log has")
+		return errors.New("a log entry or term is out of range")
 	case len(r.StateHash) > 64 || len(r.Run.Boot) > 64 || len(r.Secret) > 64:
-		return errors.New("a hash that is too long")
+		return errors.New("a hash is too long")
 	case badClock != nil:
 		return fmt.Errorf("its clock: %w", badClock)
 	case r.Address != "":
@@ -318,7 +319,7 @@ func checkReport(r Report) error {
 	return nil
 }
 
-// boundHints leaves out the largest hints where all together are too long.
+// boundHints drops the largest health reports until the rest fit into maxHints.
 func boundHints(reports []SeenReport) []SeenReport {
 	for {
 		sum, largest := 0, -1

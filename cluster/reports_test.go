@@ -23,7 +23,7 @@ func TestCheckReport(t *testing.T) {
 		{"guard lifetime", func(r *Report) { r.MinHeartbeat = 6667 * time.Millisecond }, ""},
 		{"a year", func(r *Report) { r.MinHeartbeat = 365 * 24 * time.Hour }, "min_heartbeat"},
 		{"negative", func(r *Report) { r.MinHeartbeat = -1 }, "min_heartbeat"},
-		{"4 MB of hint", func(r *Report) { r.Hint = json.RawMessage(strings.Repeat(" ", 4<<20)) }, "hint of 4194304 bytes"},
+		{"4 MB of hint", func(r *Report) { r.Hint = json.RawMessage(strings.Repeat(" ", 4<<20)) }, "health report of 4194304 bytes"},
 		{"last entry", func(r *Report) { r.Applied = 1<<64 - 1 }, "entry"},
 		{"no port", func(r *Report) { r.Address = "lb1" }, "HOST:PORT"},
 		{"a line in the address", func(r *Report) { r.Address = "lb1\nx:7" }, "address"},

@@ -15,16 +15,15 @@ import (
 	"github.com/raftvip/raftvip/internal/pki"
 )
 
-// The cluster secret is rotated in three steps, and between any two of them every member
-// accepts every other one:
+// The cluster secret is rotated in three steps. All members accept each other throughout.
 //
-//  1. Stage. The leader gives the new secret to all members, which store and accept it.
-//  2. Use. A log entry names it, and each member signs its certificate with it.
-//  3. Retire. When all have reported that, another entry has them forget the previous one.
+//  1. Stage. The leader sends the new secret to all members, which store and accept it.
+//  2. Use. A log entry names the secret, and each member signs its certificate with it.
+//  3. Retire. When all have reported that, another entry makes them drop the previous secret.
 //
-// Whoever leads finishes a rotation that has reached the second step.
+// Any leader finishes a rotation that has reached the second step.
 
-// stageWithin bounds how long a member may take to store a new secret.
+// stageWithin limits how long a member may take to store a new secret.
 const stageWithin = 10 * time.Second
 
 // A stageRequest gives a member the next secret.
@@ -32,14 +31,15 @@ type stageRequest struct {
 	Secret string `json:"secret"`
 }
 
-// RotateSecret begins to replace the cluster secret and returns the fingerprint of the new
-// one, or that of a rotation which is under way. Only the leader can, and every member has to
-// answer. forgetLost gives up on telling the nodes of earlier epochs that these are over.
+// RotateSecret starts to replace the cluster secret and returns the fingerprint of the new one. If
+// a rotation is in progress, it returns that rotation's fingerprint. It works only on the leader,
+// and every member must respond. forgetLost stops the attempts to inform nodes that a recovery
+// declared lost.
 func (n *Node) RotateSecret(ctx context.Context, forgetLost bool) (fingerprint string, err error) {
 	s := n.State()
 	if len(s.Lost) > 0 && !forgetLost {
 		return "", state.Refuse(state.CodeNotReady, "join them again; or, if their data dirs are gone for good, use --force",
-			"a recovery gave up %s: with the old secret they would never hear of it, and could answer for the addresses too", lostNames(s))
+			"a recovery declared %s lost: with the old secret they could not learn of the recovery, and could serve the addresses too", lostNames(s))
 	}
 	fingerprint = s.Secret.Fingerprint
 	if !s.Secret.Rotating {
@@ -112,9 +112,9 @@ func (n *Node) stageAt(ctx context.Context, node state.NodeRecord, next pki.Secr
 	}
 	code := state.CodeNotReady
 	if r, ok := errors.AsType[*state.Refusal](err); ok && r.Code == state.CodeNotLeader {
-		code = r.Code // the request is then made of the next leader
+		code = r.Code // the request is then retried at the next leader
 	}
-	return state.Refuse(code, "the secret is as it was; try again", "%s did not take the new secret: %s", node.Name, err)
+	return state.Refuse(code, "the secret has not changed; try again", "%s did not take the new secret: %s", node.Name, err)
 }
 
 func (n *Node) handleStage(ctx context.Context, in stageRequest) (any, error) {
@@ -122,7 +122,7 @@ func (n *Node) handleStage(ctx context.Context, in stageRequest) (any, error) {
 		return nil, err
 	}
 	if leader, _ := n.group.Leader(); leader != port.PeerFromContext(ctx) {
-		return nil, state.Refuse(state.CodeNotLeader, "", "it follows another leader")
+		return nil, state.Refuse(state.CodeNotLeader, "", "it follows a different leader")
 	}
 	next, err := pki.ParseSecret(in.Secret)
 	if err != nil {
@@ -133,16 +133,16 @@ func (n *Node) handleStage(ctx context.Context, in stageRequest) (any, error) {
 
 func (n *Node) stage(next pki.Secret) error {
 	return n.changeKeyring(func(k pki.Keyring) (pki.Keyring, error) {
-		// Whoever has only the previous secret must not plant one that outlives the rotation.
+		// A holder of only the previous secret must not plant one that outlives the rotation.
 		if n.trust.acceptsOld() {
-			return k, errors.New("the last rotation is not over yet")
+			return k, errors.New("the previous rotation has not finished yet")
 		}
 		return k.Stage(next)
 	})
 }
 
-// retire ends a rotation when no member needs the previous secret any more. Nodes that a
-// recovery gave up meanwhile need it to hear of their epoch's end.
+// retire ends a rotation when no member needs the previous secret. Nodes that a recovery has
+// declared lost meanwhile still need it, to learn that their epoch is over.
 func (n *Node) retire(ctx context.Context, s *state.State) error {
 	if !s.Secret.Rotating || len(s.Lost) > 0 || len(behindSecret(s, n.reports.all())) > 0 {
 		return nil
@@ -150,8 +150,8 @@ func (n *Node) retire(ctx context.Context, s *state.State) error {
 	return n.Apply(ctx, state.Command{Retire: &s.Secret.Fingerprint})
 }
 
-// behindSecret names the members that have not reported the present step of a rotation as done.
-// The age of a report does not matter, as no node takes a step back.
+// behindSecret returns the members that have not reported the current rotation step as done. The
+// age of a report does not matter, because no node goes back a step.
 func behindSecret(s *state.State, reports []SeenReport) (names []string) {
 	for _, node := range s.SortedNodes() {
 		if !slices.ContainsFunc(reports, func(r SeenReport) bool {
@@ -163,17 +163,17 @@ func behindSecret(s *state.State, reports []SeenReport) (names []string) {
 	return names
 }
 
-// RotationWaits says what the rotation to the secret with a fingerprint waits for, or returns
-// "" when no member accepts the previous secret any more.
+// RotationWaits describes what the rotation to the given secret is waiting for. It returns "" once
+// no member accepts the previous secret.
 func (n *Node) RotationWaits(fingerprint string) string {
 	s := n.State()
 	switch behind := behindSecret(s, n.reports.all()); {
 	case s.Secret.Fingerprint != fingerprint:
-		return "this node to hear of it"
+		return "this node to learn of the new secret"
 	case len(behind) > 0:
 		return strings.Join(behind, ", ") + " to confirm"
 	case s.Secret.Rotating && len(s.Lost) > 0:
-		return fmt.Sprintf("your word that the data dirs of %s are gone: raftvip secret rotate --force", lostNames(s))
+		return fmt.Sprintf("your confirmation that the data dirs of %s are gone: raftvip secret rotate --force", lostNames(s))
 	case s.Secret.Rotating:
 		return "the leader"
 	}

@@ -15,24 +15,24 @@ import (
 )
 
 const (
-	// redialPause lies between the members whose connections are replaced.
+	// redialPause is the time between replacing the connections of two members.
 	redialPause = 300 * time.Millisecond
-	// redialGrace is how much later than this node the others may replace theirs. One that
-	// is later still finds them closed, and dials again.
+	// redialGrace is how much later than this node the others may replace their connections. A node
+	// that is later still finds them closed, and dials again.
 	redialGrace = 2 * time.Second
-	// keyringAgain is the pause after which a keyring is written again that could not be.
+	// keyringAgain is the retry delay after a failure to write the keyring.
 	keyringAgain = time.Second
 )
 
-// trust is what a node shows to its peers and demands of them.
+// trust holds the credentials that a node presents to its peers and accepts from them.
 type trust struct {
 	creds *pki.Credentials
-	// writing orders changes of the keyring. Readers do not wait for the disk.
+	// writing serializes changes of the keyring. Readers do not wait for the disk.
 	writing sync.Mutex
 	keyring atomic.Pointer[pki.Keyring]
-	// draining: connections may be open that were authenticated by a retired secret.
+	// draining is set while connections authenticated by a retired secret may still be open.
 	draining atomic.Bool
-	// renewed holds a token when the operator's certificates have changed.
+	// renewed is signalled when the operator's certificates change.
 	renewed chan struct{}
 }
 
@@ -47,22 +47,24 @@ func newTrust(keyring pki.Keyring, external *pki.External, nodeID string) (*trus
 	return t, t.creds.SetKeyring(keyring)
 }
 
-// acceptsOld tells whether a secret that was replaced is still good for anything here.
+// acceptsOld reports whether this node still accepts a replaced secret in any way.
 func (t *trust) acceptsOld() bool { return t.keyring.Load().HasOld() || t.draining.Load() }
 
-// Secret is the cluster secret that this node uses now.
+// Secret returns the cluster secret that this node currently uses.
 func (n *Node) Secret() pki.Secret { return n.trust.keyring.Load().Primary }
 
-// ClockFault returns the pki.ErrClock by which a member could not be dialled in the last minute, or nil.
+// ClockFault returns the pki.ErrClock that prevented a connection to a member within the last
+// minute, or nil.
 func (n *Node) ClockFault(nodeID string) error { return n.port.Clocks.Of(nodeID, time.Now()) }
 
-// ServerNames are the names by which TLS clients ask for this cluster now.
+// ServerNames returns the TLS server names that currently select this cluster.
 func (n *Node) ServerNames() []string { return n.trust.creds.ServerNames() }
 
-// External is this node's part in the operator's PKI, or nil.
+// External returns this node's certificates from the operator's PKI, or nil.
 func (n *Node) External() *pki.External { return n.trust.creds.External() }
 
-// SetExternal replaces it. Open connections follow within some seconds.
+// SetExternal replaces the certificates from the operator's PKI. Open connections are replaced
+// within seconds.
 func (n *Node) SetExternal(e *pki.External) {
 	if !e.Equal(n.External()) {
 		n.trust.creds.SetExternal(e)
@@ -70,8 +72,8 @@ func (n *Node) SetExternal(e *pki.External) {
 	}
 }
 
-// TryExternal refuses certificates with which this node and a member that runs would not
-// accept each other.
+// TryExternal returns a refusal if, with these certificates, this node and a running member would
+// reject each other.
 func (n *Node) TryExternal(ctx context.Context, e *pki.External) error {
 	if e.Equal(n.External()) {
 		return nil
@@ -99,7 +101,7 @@ func (n *Node) TryExternal(ctx context.Context, e *pki.External) error {
 	return nil
 }
 
-// changeKeyring puts a changed keyring on the disk, and only then in force.
+// changeKeyring writes a changed keyring to disk, and only then starts to use it.
 func (n *Node) changeKeyring(change func(pki.Keyring) (pki.Keyring, error)) error {
 	t := n.trust
 	t.writing.Lock()
@@ -109,7 +111,7 @@ func (n *Node) changeKeyring(change func(pki.Keyring) (pki.Keyring, error)) erro
 	if err != nil || now.Equal(was) {
 		return err
 	}
-	n.persistMu.Lock() // persist writes the identity's file too
+	n.persistMu.Lock() // persist also writes the identity file
 	err = n.opts.DataDir.WriteKeyring(now)
 	n.persistMu.Unlock()
 	if err != nil {
@@ -129,8 +131,8 @@ func (n *Node) changeKeyring(change func(pki.Keyring) (pki.Keyring, error)) erro
 	return nil
 }
 
-// keepTrust has the keyring follow the replicated state, and open connections the keyring and
-// the operator's certificates.
+// keepTrust updates the keyring from the replicated state. It replaces open connections when a
+// secret is retired or the operator's certificates change.
 func (n *Node) keepTrust(ctx context.Context) {
 	var done state.SecretRecord
 	for {
@@ -164,9 +166,9 @@ func (n *Node) keepTrust(ctx context.Context) {
 	}
 }
 
-// replaceConnections ends every connection whose handshake would fail now. A lease is renewed
-// over connections that its holder has dialled, so each node first replaces those that it has
-// dialled, member by member: a leader is never without two voters at once.
+// replaceConnections closes every connection whose handshake would now fail. A lease is renewed
+// over connections that the leader dialled. So each node first replaces the connections that it
+// dialled, one member at a time, and a leader never loses two voters at once.
 func (n *Node) replaceConnections(ctx context.Context) {
 	var warming sync.WaitGroup
 	defer warming.Wait()
@@ -180,8 +182,8 @@ func (n *Node) replaceConnections(ctx context.Context) {
 		if id == n.opts.Identity.NodeID || ctx.Err() != nil {
 			continue
 		}
-		// Also before the first: a leader is just telling the others that the entry is committed,
-		// and they are to begin at about the same time.
+		// Pause before the first member too. The leader is still sending the commit index, and all
+		// nodes should start at about the same time.
 		pause(redialPause)
 		n.port.CutOffDialled(id)
 		warming.Go(func() {
@@ -199,8 +201,8 @@ func (n *Node) authorize(proto, nodeID string) error {
 	if n.group == nil {
 		return state.Refuse(state.CodeNotReady, "", "starting")
 	}
-	// A removed node may connect to the node API, to be told that it was removed:
-	// a refused handshake has no words.
+	// A removed node may connect to the node API, to be told that it was removed. A failed
+	// handshake cannot carry a reason.
 	if proto == pki.ProtoAPI || proto == pki.ProtoJoin {
 		return nil
 	}
@@ -208,14 +210,14 @@ func (n *Node) authorize(proto, nodeID string) error {
 	return mayLead(n.State(), nodeID, n.group.Standing(), heard)
 }
 
-// mayLead decides whether a node may connect to speak Raft. One that is not known here
-// may have joined and been elected while this node was away, and only it can tell this
-// node so: it is heard while no other leader is (Raft thesis, 4.1: a server accepts requests
-// from a leader that is not part of its latest configuration). It needs more than one
-// connection for that: a snapshot may be older than its membership.
+// mayLead decides whether a node may open a Raft connection. An unknown node may have joined and
+// been elected while this node was away, and only that leader can say so. It is therefore accepted
+// while no other leader is known (Raft thesis, 4.1: a server accepts requests from a leader that is
+// not in its latest configuration). It may need several connections, because a snapshot can be
+// older than its membership.
 //
-// heard is the leader whose heartbeat or beat came last. Its beats keep Raft from missing the
-// leader of before, so it has to be let in while Raft still names that one.
+// heard is the sender of the last heartbeat or beat. Its beats keep Raft from timing out the
+// previous leader, so it must be accepted while Raft still names that one.
 func mayLead(s *state.State, nodeID string, here group.Standing, heard string) error {
 	if _, ok := s.Nodes[nodeID]; ok || !s.Founded() {
 		return nil
@@ -229,8 +231,8 @@ func mayLead(s *state.State, nodeID string, here group.Standing, heard string) e
 	return nil
 }
 
-// IsMemberAt tells whether a member is reached at an address, as far as is known
-// without asking a name server: by the state, by the last run and by the file.
+// IsMemberAt reports whether a member is at an IP address, according to the state, the addresses
+// recorded on disk and the configured peers. It resolves no names.
 func (n *Node) IsMemberAt(ip netip.Addr) bool {
 	here := func(address string) bool {
 		at, err := netip.ParseAddrPort(address)

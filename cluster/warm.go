@@ -11,15 +11,15 @@ import (
 )
 
 const (
-	// warmEvery is how often a node uses its connections to each member, warmAgain how
-	// soon it tries again where that did not work.
+	// warmEvery is how often a node uses its connections to each member. warmAgain is the retry
+	// delay after a failure.
 	warmEvery = 30 * time.Second
 	warmAgain = time.Second
 )
 
-// keepWarm keeps a connection of both kinds to every member open: neither a
-// hand-over nor an election is to begin with a handshake, which takes several
-// milliseconds. A member that is new, or whose process is, is called at once.
+// keepWarm keeps an API connection and a Raft connection open to every member. A transfer or an
+// election must not start with a handshake, which takes several milliseconds. A new or restarted
+// member is called at once.
 func (n *Node) keepWarm(ctx context.Context) {
 	ticks := wait.NewTicker(membershipInterval)
 	defer ticks.Stop()
@@ -54,30 +54,30 @@ func (n *Node) keepWarm(ctx context.Context) {
 	}
 }
 
-// warmGroups uses the connection to a member that the requests of all groups share. A
-// witness stands for election only when nobody else can.
+// warmGroups uses the Raft connection to a member, which all groups share. A witness skips this,
+// because it campaigns only when no other node can.
 func (n *Node) warmGroups(node state.NodeRecord) bool {
 	return n.opts.Identity.Witness || n.group.Warm(node.ID, node.Address) == nil
 }
 
-// warmSpare uses the connection to a member that is kept for releases.
+// warmSpare uses the connection to a member that is reserved for releases.
 func (n *Node) warmSpare(ctx context.Context, node state.NodeRecord) bool {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	return n.spare.CallNode(ctx, node.ID, node.Address, pathHello, n.greeting(), nil) == nil
 }
 
-// warmed is the last time that a member was called.
+// warmed records the last call to a member.
 type warmed struct {
 	at           time.Time
 	address, run string
-	from         string // where this node was reached
+	from         string // this node's advertised address at the time
 	reached      bool
 }
 
-// coldMembers returns the members that are to be called now, and notes in last that they
-// are. runs are their processes, as far as these are known. self is reached at from: who
-// is called learns it.
+// coldMembers returns the members that are due for a call, and records the calls in last. runs are
+// the members' known incarnations. from is the advertised address of self, which each called member
+// learns.
 func coldMembers(nodes map[string]state.NodeRecord, self, from string, runs map[string]string, last map[string]warmed, now time.Time) []state.NodeRecord {
 	maps.DeleteFunc(last, func(id string, _ warmed) bool { _, ok := nodes[id]; return !ok })
 	var cold []state.NodeRecord
@@ -97,7 +97,7 @@ func coldMembers(nodes map[string]state.NodeRecord, self, from string, runs map[
 	return cold
 }
 
-// runs are the members' processes, as far as they have reported.
+// runs returns the members' incarnations, as far as they have reported them.
 func (n *Node) runs() map[string]string {
 	out := make(map[string]string)
 	for _, r := range n.reports.all() {

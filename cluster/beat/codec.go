@@ -7,18 +7,18 @@ import (
 )
 
 const (
-	// MaxGroups bounds the groups in one beat.
+	// MaxGroups limits the groups in one beat.
 	MaxGroups = 128
-	// maxName is the longest name of a group, maxWhy the longest reason, in bytes.
+	// maxName limits a group's name and maxWhy a failure reason, in bytes.
 	maxName = 255
 	maxWhy  = 200
-	// maxMessage bounds a message in bytes.
+	// maxMessage limits a message in bytes.
 	maxMessage = 1 << 16
 )
 
-// A Beat lists the groups that its sender leads.
+// A Beat is a coalesced heartbeat. It lists the groups that its sender leads.
 type Beat struct {
-	// Seq counts the beats of a connection; one that is repeated keeps its number.
+	// Seq numbers the beats of a connection. A repeated beat keeps its number.
 	Seq    uint64
 	Groups []Led
 }
@@ -29,38 +29,39 @@ type Led struct {
 	Term  uint64
 }
 
-// An Answer is the word of the node that a beat was sent to, on each group in its order.
+// An Answer is the reply to a Beat, with one result per group, in the same order.
 type Answer struct {
 	Seq     uint64
 	Results []Result
 }
 
-// A Verdict is what a node answers about one group.
+// A Verdict is a node's reply for one group.
 type Verdict byte
 
+// The values of Verdict.
 const (
-	// Agreed: it follows the sender in that term.
+	// Agreed means that the node follows the sender in that term.
 	Agreed Verdict = iota
-	// Refused: it has moved on to the Term of the result, or follows nobody any more.
+	// Refused means that the node is in the later Term of the result, or follows no leader.
 	Refused
-	// Unheard: its Raft has not accepted the sender as leader yet. An ordinary heartbeat
-	// has to come first.
+	// Unheard means that the node's Raft has not accepted the sender as leader yet. An ordinary
+	// heartbeat must come first.
 	Unheard
-	// Failed: it could not deal with it, see Why.
+	// Failed means that the node could not process the heartbeat; see Result.Why.
 	Failed
 	verdicts
 )
 
-// A Result is the answer about one group.
+// A Result is the reply for one group.
 type Result struct {
 	Verdict Verdict
-	// Term is the newest that the node has taken part in, LastLog the last index of its log.
+	// Term is the node's newest term, and LastLog its last log index.
 	Term, LastLog uint64
-	// Why is the reason of Failed.
+	// Why is the reason for the verdict Failed.
 	Why string
 }
 
-// ErrFormat is the error of a message that is none.
+// ErrFormat is returned for a malformed message.
 var ErrFormat = errors.New("not a beat that this version understands")
 
 // The first byte of a message.
@@ -102,7 +103,7 @@ func appendText(b []byte, s string, most int) []byte {
 	return append(append(b, byte(len(s))), s...)
 }
 
-// ParseBeat reads a beat into m, whose slices it uses again.
+// ParseBeat decodes a beat into m, reusing its slices.
 func ParseBeat(b []byte, m *Beat) error {
 	p := parser{b}
 	m.Groups = m.Groups[:0]
@@ -116,7 +117,7 @@ func ParseBeat(b []byte, m *Beat) error {
 	}
 	last := m.Groups[:cap(m.Groups)]
 	for i := range int(n) {
-		name := "" // mostly that of the last beat, which is not allocated again
+		name := "" // usually the same as in the last beat, which saves an allocation
 		if i < len(last) {
 			name = last[i].Group
 		}
@@ -128,7 +129,7 @@ func ParseBeat(b []byte, m *Beat) error {
 	return p.end()
 }
 
-// ParseAnswer reads an answer into m, whose slices it uses again.
+// ParseAnswer decodes an answer into m, reusing its slices.
 func ParseAnswer(b []byte, m *Answer) error {
 	p := parser{b}
 	m.Results = m.Results[:0]
@@ -156,7 +157,7 @@ func ParseAnswer(b []byte, m *Answer) error {
 	return p.end()
 }
 
-// A parser reads a message; rest is nil after an error.
+// A parser reads a message. rest is nil after an error.
 type parser struct{ rest []byte }
 
 func (p *parser) byte() byte {
@@ -179,7 +180,7 @@ func (p *parser) uvarint() uint64 {
 	return v
 }
 
-// text reads a text, for which last is used if it is the same.
+// text reads a string. It returns last, without allocating, if that is equal.
 func (p *parser) text(last string) string {
 	n := int(p.byte())
 	if len(p.rest) < n {
@@ -193,13 +194,13 @@ func (p *parser) text(last string) string {
 	return last
 }
 
-// end tells whether all was read and nothing more is there.
+// end checks that the message was complete and has no trailing bytes.
 func (p *parser) end() error {
 	switch {
 	case p.rest == nil:
-		return fmt.Errorf("%w: it is cut off", ErrFormat)
+		return fmt.Errorf("%w: the message is truncated", ErrFormat)
 	case len(p.rest) > 0:
-		return fmt.Errorf("%w: %d bytes more than it should have", ErrFormat, len(p.rest))
+		return fmt.Errorf("%w: %d trailing bytes", ErrFormat, len(p.rest))
 	}
 	return nil
 }

@@ -9,17 +9,17 @@ import (
 	"sync"
 )
 
-// A Conn carries messages between two nodes, in order or not: what is lost or comes
-// twice is dealt with here.
+// A Conn carries messages between two nodes. It may lose, reorder or duplicate them; this package
+// copes with that.
 type Conn interface {
 	// Send sends a message. It must not block.
 	Send([]byte) error
-	// Receive returns the next message, which is good until the next call.
+	// Receive returns the next message, which is valid until the next call.
 	Receive() ([]byte, error)
 	Close() error
 }
 
-// A stream is a Conn on a connection of bytes: each message behind its length.
+// A stream is a Conn over a byte stream. Each message is preceded by its length.
 type stream struct {
 	conn net.Conn
 	r    *bufio.Reader
@@ -29,8 +29,8 @@ type stream struct {
 	out []byte
 }
 
-// NewConn makes a Conn of an authenticated connection, whose writes fail where they would
-// have to wait (port.Port.Beats, port.Port.DialNode).
+// NewConn returns a Conn over an authenticated connection whose writes fail instead of blocking,
+// such as one from port.Port.Beats or port.Port.DialNode.
 func NewConn(conn net.Conn) Conn {
 	return &stream{conn: conn, r: bufio.NewReaderSize(conn, 4096)}
 }

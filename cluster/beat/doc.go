@@ -1,5 +1,7 @@
-// Package beat carries heartbeats between nodes: one message for each pair of nodes, at
-// one pace, for all groups that its sender leads. What a beat says of a group is what an
-// ordinary heartbeat of that group's leader says, and its answer is one to that: neither
-// evidence nor promise knows of it. It saves waking up, which is what an idle node costs.
+// Package beat coalesces Raft heartbeats. A beat is one message from one node to another, for all
+// groups that the sender leads, and all beats follow one schedule. This reduces wake-ups, which are
+// the main cost of an idle node.
+//
+// For each group, a beat and its reply mean exactly what an ordinary heartbeat and its reply mean.
+// The lease rules do not know about beats.
 package beat

@@ -2,15 +2,15 @@ package beat
 
 import "fmt"
 
-// A Replier answers beats; it belongs to one goroutine.
+// A Replier replies to beats. It is not safe for concurrent use.
 type Replier struct {
 	in  Beat
 	out Answer
 	b   []byte
 }
 
-// Reply answers one beat, which is good until the next call. answer is asked about one
-// group after the other. The error is that of a message that is none.
+// Reply returns the reply to the beat m, which is valid until the next call. It calls answer for
+// each group in turn. An error means that m is malformed.
 func (r *Replier) Reply(m []byte, answer func(Led) Result) ([]byte, error) {
 	if err := ParseBeat(m, &r.in); err != nil {
 		return nil, err
@@ -23,7 +23,7 @@ func (r *Replier) Reply(m []byte, answer func(Led) Result) ([]byte, error) {
 	return r.b, nil
 }
 
-// Serve answers the beats that come in on a connection until it ends.
+// Serve replies to the beats on a connection until the connection ends.
 func Serve(conn Conn, answer func(Led) Result) error {
 	var r Replier
 	for {

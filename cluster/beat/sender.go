@@ -10,59 +10,57 @@ import (
 )
 
 var (
-	// ErrOrdinary says that a heartbeat has to be sent the ordinary way: the node knows
-	// of no beats or has not accepted the leader yet, there is no connection, or it has
-	// left the last beat unanswered, which may be the connection's fault. Nothing waits
-	// for a connection.
-	ErrOrdinary = errors.New("an ordinary heartbeat is asked for")
-	// ErrNotLed says that the group is not led in that term any more.
-	ErrNotLed = errors.New("the group is not led in that term any more")
-	// ErrClosed says that the sender has ended.
-	ErrClosed = errors.New("no more beats are sent")
-	// ErrUnsupported is returned by a dialler for a node that knows of no beats.
-	ErrUnsupported = errors.New("the node knows of no beats")
+	// ErrOrdinary means that the caller must send an ordinary heartbeat. The node may not support
+	// beats, or may not have accepted the leader yet. There may be no connection, and the sender
+	// never waits for one. Or the last beat is unanswered, which may be the connection's fault.
+	ErrOrdinary = errors.New("an ordinary heartbeat is required")
+	// ErrNotLed means that this node no longer leads the group in that term.
+	ErrNotLed = errors.New("this node no longer leads the group in that term")
+	// ErrClosed means that the sender is closed.
+	ErrClosed = errors.New("the sender of coalesced heartbeats is closed")
+	// ErrUnsupported is returned by Options.Dial for a node that does not support beats.
+	ErrUnsupported = errors.New("the node does not support coalesced heartbeats")
 )
 
 const (
-	// repeatShare is the share of the interval after which a beat that is not answered is
-	// sent again: a lost segment would else wait for TCP's own timer of 200 ms.
+	// An unanswered beat is repeated after 1/repeatShare of the interval. A lost segment would
+	// otherwise wait for TCP's retransmission timer of 200 ms.
 	repeatShare = 3
-	// askedFor is how many intervals a group is listed after its Raft has asked for it: a
-	// Raft that hangs does not hide behind a node that lives.
+	// askedFor is for how many intervals a group stays listed after its Raft has asked for a
+	// heartbeat. Beats from a live node must not hide a Raft that hangs.
 	askedFor = 2
-	// dialPause is the time between two attempts to reach a node, ordinaryFor that until a
-	// node that knew of no beats is tried again.
+	// dialPause is the time between two attempts to connect to a node. ordinaryFor is the time
+	// until a node without support for beats is tried again.
 	dialPause = 100 * time.Millisecond
-	// idleFor is how long nothing is sent on a connection before it is tried.
+	// idleFor is how long a connection may be idle before it is probed.
 	idleFor     = 4 * time.Second
 	ordinaryFor = 10 * time.Second
-	// maxOutstanding bounds the beats of a connection that are not answered.
+	// maxOutstanding limits the unanswered beats on a connection.
 	maxOutstanding = 16
 )
 
-// A Source is a group whose heartbeats are sent.
+// A Source is a group whose heartbeats a Sender sends.
 type Source interface {
-	// Pace is the time between two beats that the group needs. The shortest of all groups
-	// counts, and all nodes get their beats at the same moments, at multiples of it.
+	// Pace returns the time between beats that the group needs. The shortest pace of all groups
+	// applies, and all nodes get their beats together, at multiples of it.
 	Pace() time.Duration
-	// Leads tells whether this node leads the group in a term.
+	// Leads reports whether this node leads the group in term.
 	Leads(term uint64) bool
-	// Mark is asked for right before a beat is sent to a node; Answered gets it back.
+	// Mark is called just before a beat is sent to a node. Its result is passed to Answered.
 	Mark(node string) uint64
-	// Answered is told what a node has answered about a term, once for each beat. sent is
-	// the instant right before that beat was sent for the first time. The error is for
-	// whoever asked.
+	// Answered is called once per beat with a node's reply for term. sent is the instant just
+	// before the beat was first sent. The error is passed to the caller of Exchange.
 	Answered(node string, term uint64, sent time.Duration, mark uint64, r Result) error
 }
 
-// An Alarm is a timer that can be put off while it is waited for: a tick.Alarm.
+// An Alarm is a timer that can be reset while a goroutine waits for it.
 type Alarm interface {
-	// Set has Wait return after a time, once.
+	// Set makes Wait return once, after the given time.
 	Set(time.Duration)
 	Wait()
 }
 
-// A timer is an Alarm for simulated time.
+// A timer is an Alarm based on package time, which also works in virtual time.
 type timer struct{ *time.Timer }
 
 // Set implements Alarm.
@@ -71,38 +69,39 @@ func (t timer) Set(d time.Duration) { t.Reset(d) }
 // Wait implements Alarm.
 func (t timer) Wait() { <-t.C }
 
-// Options are what a Sender is made of.
+// Options configures a Sender.
 type Options struct {
-	// Dial opens a connection to a node at an address, within the context's time.
+	// Dial connects to a node at an address, before the context ends.
 	Dial func(ctx context.Context, node, address string) (Conn, error)
-	// Now is the clock of the instants that a Source is told.
+	// Now is the clock for the instants that are passed to a Source.
 	Now func() time.Duration
-	// Sleep is through how many agreements in a row an Exchange goes on.
+	// Sleep is the number of consecutive Agreed replies that Exchange waits through.
 	Sleep int
-	// Alarm tells when there is something to do; nil for one of package time.
+	// Alarm schedules the sender's work. Nil means a timer from package time.
 	Alarm Alarm
 	Log   *slog.Logger
-	// RoundTrip, if not nil, is told how long a node took to answer a beat. It must not block.
+	// RoundTrip, if not nil, is called with a node's response time for each beat. It must not
+	// block.
 	RoundTrip func(node string, took time.Duration)
 }
 
-// A Sender sends a node's beats. Nothing is sent before Run.
+// A Sender sends a node's beats, once Run is called.
 type Sender struct {
 	o    Options
-	ctx  context.Context // of attempts to open a connection
+	ctx  context.Context // for dialling
 	stop context.CancelFunc
 
 	mu      sync.Mutex
 	closed  bool
-	due     bool          // Run is to look at once
+	due     bool          // Run must wake at once
 	last    time.Duration // the last tick
 	sources map[string]Source
 	pairs   map[string]*pair // by node
-	asleep  bool             // the alarm is set to nothing
-	readers sync.WaitGroup   // what reads, and what dials
+	asleep  bool             // no beat is scheduled
+	readers sync.WaitGroup   // goroutines that dial and read
 }
 
-// NewSender makes a sender.
+// NewSender returns a Sender without groups.
 func NewSender(o Options) *Sender {
 	ctx, stop := context.WithCancel(context.Background())
 	if o.Alarm == nil {
@@ -111,14 +110,14 @@ func NewSender(o Options) *Sender {
 	return &Sender{o: o, ctx: ctx, stop: stop, last: -1, sources: make(map[string]Source), pairs: make(map[string]*pair)}
 }
 
-// Follow has the heartbeats of a group sent, from its first Exchange on.
+// Follow registers a group. Its heartbeats are sent from its first Exchange on.
 func (s *Sender) Follow(group string, source Source) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.sources[group] = source
 }
 
-// Leave ends what Follow began, and who waits in Exchange for that group.
+// Leave undoes Follow, and ends all calls of Exchange that wait for that group.
 func (s *Sender) Leave(group string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -131,9 +130,8 @@ func (s *Sender) Leave(group string) {
 	}
 }
 
-// Warm sees to it that there is a connection to a node, and that it is alive: a beat about
-// no group is sent if nothing else is. It is called about once a second for each member,
-// so that a new leader does not begin with a handshake.
+// Warm keeps a live connection to a node, by sending an empty beat if the connection is idle. Call
+// it about once a second for each member, so that a new leader does not start with a handshake.
 func (s *Sender) Warm(node, address string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -150,7 +148,7 @@ func (s *Sender) Warm(node, address string) {
 	}
 }
 
-// Forget closes the connections to all nodes but those that keep names.
+// Forget closes the connections to all nodes for which keep returns false.
 func (s *Sender) Forget(keep func(node string) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -162,16 +160,16 @@ func (s *Sender) Forget(keep func(node string) bool) {
 	}
 }
 
-// A pair is what this node sends to another one.
+// A pair is the state of the beats to one node.
 type pair struct {
 	node, address string
 	groups        map[string]*listed
 	conn          Conn
 	dialing       bool
-	notBefore     time.Duration // of the next attempt to open a connection
-	ordinary      time.Duration // until when ordinary heartbeats are asked for
+	notBefore     time.Duration // earliest time of the next dial
+	ordinary      time.Duration // until then, ordinary heartbeats are required
 	seq           uint64
-	last          time.Duration // when a beat was sent last
+	last          time.Duration // when the last beat was sent
 	outstanding   []sent        // oldest first
 	repeat        time.Duration
 }
@@ -181,16 +179,16 @@ type listed struct {
 	term    uint64
 	asked   time.Duration
 	waiters []chan outcome
-	agreed  int // agreements that were kept from them
+	agreed  int // Agreed replies that the waiters were not woken for
 }
 
-// An outcome is what who asked is told.
+// An outcome is the result of an Exchange.
 type outcome struct {
 	result Result
 	err    error
 }
 
-// A sent is a beat that is not answered.
+// A sent is an unanswered beat.
 type sent struct {
 	seq    uint64
 	at     time.Duration
@@ -199,10 +197,9 @@ type sent struct {
 	bytes  []byte
 }
 
-// Exchange has a group that this node leads in term listed in the beats to a node, and
-// waits for an answer: for one that is no agreement, or until it has slept through
-// Options.Sleep of those. The error is one of this package's, or what the Source made of the
-// answer.
+// Exchange lists a group that this node leads in term in the beats to a node. It returns at the
+// first reply other than Agreed, or after waiting through Options.Sleep such replies. The error is
+// one of this package's, or the one that the Source returned for the reply.
 func (s *Sender) Exchange(group, node, address string, term uint64) (Result, error) {
 	s.mu.Lock()
 	if s.closed {
@@ -236,11 +233,11 @@ func (s *Sender) Exchange(group, node, address string, term uint64) (Result, err
 	l.asked = now
 	answer := make(chan outcome, 1)
 	l.waiters = append(l.waiters, answer)
-	if s.asleep { // whatever is due by now: the pace may have changed since
+	if s.asleep { // recompute the schedule: the pace may have changed
 		s.wakeUpLocked()
 	}
 	s.mu.Unlock()
-	o := <-answer // always comes: with an answer, or with the connection's end
+	o := <-answer // sent at the latest when the connection ends
 	return o.result, o.err
 }
 
@@ -264,20 +261,20 @@ func (l *listed) answer(o outcome) {
 	l.waiters, l.agreed = l.waiters[:0], 0
 }
 
-// answer tells all who wait for a node's answer the same.
+// answer ends all exchanges with the node with the same error.
 func (p *pair) answer(err error) {
 	for _, l := range p.groups {
 		l.answer(outcome{err: err})
 	}
 }
 
-// wakeUpLocked has the sender look at once.
+// wakeUpLocked wakes Run at once.
 func (s *Sender) wakeUpLocked() {
 	s.due = true
 	s.o.Alarm.Set(0)
 }
 
-// busyLocked tells whether there is something to send at the next tick.
+// busyLocked reports whether there is something to send at the next tick.
 func (s *Sender) busyLocked(now time.Duration) bool {
 	for _, p := range s.pairs {
 		for _, l := range p.groups {
@@ -293,7 +290,7 @@ func (s *Sender) listedLocked(l *listed, now time.Duration) bool {
 	return len(l.waiters) > 0 || l.term != 0 && now-l.asked <= askedFor*s.interval()
 }
 
-// Run sends until ctx ends, and waits for all that it has started.
+// Run sends beats until ctx ends, then waits for its goroutines.
 func (s *Sender) Run(ctx context.Context) error {
 	defer context.AfterFunc(ctx, func() {
 		s.mu.Lock()
@@ -324,13 +321,13 @@ func (s *Sender) Run(ctx context.Context) error {
 	return nil
 }
 
-// tickLocked returns the newest instant at which beats are due.
+// tickLocked returns the latest instant, up to now, at which beats were due.
 func (s *Sender) tickLocked(now time.Duration) time.Duration {
 	interval := s.interval()
 	return now / interval * interval
 }
 
-// interval is the time between two beats now.
+// interval returns the current time between two beats.
 func (s *Sender) interval() time.Duration {
 	shortest := time.Second
 	for _, source := range s.sources {
@@ -339,19 +336,19 @@ func (s *Sender) interval() time.Duration {
 	return max(shortest, time.Millisecond)
 }
 
-// patience is how long a node may leave beats unanswered before its connection is given
-// up, and how long one is tried to be opened.
+// patience returns how long beats may stay unanswered before the connection is closed. It is also
+// the dial timeout.
 func (s *Sender) patience() time.Duration { return max(6*s.interval(), 500*time.Millisecond) }
 
-// setTimerLocked sets the timer to the next instant at which there is something to do;
-// an idle sender is woken up.
+// setTimerLocked sets the alarm to the next instant at which there is work. An idle sender sleeps
+// until it is woken.
 func (s *Sender) setTimerLocked() {
 	now := s.o.Now()
 	next := time.Hour
 	busy := s.busyLocked(now)
 	s.asleep = !busy && !s.due
 	switch {
-	case s.due, busy && s.tickLocked(now) != s.last: // it has rung already
+	case s.due, busy && s.tickLocked(now) != s.last: // already due
 		next = 0
 	case busy:
 		next = s.last + s.interval() - now
@@ -364,7 +361,7 @@ func (s *Sender) setTimerLocked() {
 	s.o.Alarm.Set(max(next, 0))
 }
 
-// beatLocked sends a beat to a node, if there is something to say.
+// beatLocked sends a beat to a node, if any group is listed for it.
 func (s *Sender) beatLocked(p *pair) {
 	now := s.o.Now()
 	var groups []Led
@@ -378,7 +375,7 @@ func (s *Sender) beatLocked(p *pair) {
 			delete(p.groups, name)
 		case len(groups) < MaxGroups:
 			if len(l.waiters) > 0 {
-				l.asked = now // as long as it waits
+				l.asked = now // a waiting Raft counts as asking
 			}
 			groups = append(groups, Led{name, l.term})
 		}
@@ -400,7 +397,7 @@ func (s *Sender) beatLocked(p *pair) {
 	s.sendLocked(p, groups)
 }
 
-// sendLocked sends a beat about groups on the connection that there is.
+// sendLocked sends a beat for groups on the open connection.
 func (s *Sender) sendLocked(p *pair, groups []Led) {
 	m := sent{groups: groups, marks: make([]uint64, len(groups))}
 	for i, g := range groups {
@@ -409,7 +406,7 @@ func (s *Sender) sendLocked(p *pair, groups []Led) {
 	p.seq++
 	m.seq = p.seq
 	m.bytes = AppendBeat(nil, Beat{Seq: m.seq, Groups: groups})
-	m.at = s.o.Now() // nothing is sent before
+	m.at = s.o.Now() // timestamp before sending
 	p.last = m.at
 	p.outstanding = append(p.outstanding, m)
 	if len(groups) > 0 {
@@ -420,7 +417,7 @@ func (s *Sender) sendLocked(p *pair, groups []Led) {
 	}
 }
 
-// repeatLocked sends the newest beat again that is not answered: its stamp stays.
+// repeatLocked repeats the newest unanswered beat. It keeps its original timestamp.
 func (s *Sender) repeatLocked(p *pair, now time.Duration) {
 	n := len(p.outstanding)
 	if n == 0 || p.conn == nil || p.repeat == 0 || now < p.repeat {
@@ -432,7 +429,7 @@ func (s *Sender) repeatLocked(p *pair, now time.Duration) {
 	}
 }
 
-// breakLocked gives a connection up.
+// breakLocked closes the connection to a node.
 func (s *Sender) breakLocked(p *pair) {
 	if p.conn != nil {
 		p.conn.Close()
@@ -442,7 +439,7 @@ func (s *Sender) breakLocked(p *pair) {
 	p.answer(ErrOrdinary)
 }
 
-// dialLocked begins to open a connection; the first beat goes out when it is open.
+// dialLocked starts to connect to a node. The first beat is sent when the connection is open.
 func (s *Sender) dialLocked(p *pair, now time.Duration) {
 	if p.dialing || s.closed {
 		return
@@ -474,13 +471,13 @@ func (s *Sender) dialLocked(p *pair, now time.Duration) {
 		}
 		p.conn = conn
 		s.beatLocked(p)
-		s.wakeUpLocked() // to repeat it
+		s.wakeUpLocked() // to schedule its repetition
 		s.mu.Unlock()
 		s.read(p, conn)
 	})
 }
 
-// read takes the answers of a connection until it ends.
+// read processes the replies on a connection until it ends.
 func (s *Sender) read(p *pair, conn Conn) {
 	var in Answer
 	var err error
@@ -505,7 +502,7 @@ func (s *Sender) read(p *pair, conn Conn) {
 	}
 }
 
-// answered deals with an answer; false means that the connection is given up.
+// answered processes a reply. It returns false if the connection must be closed.
 func (s *Sender) answered(p *pair, conn Conn, in Answer) bool {
 	s.mu.Lock()
 	if p.conn != conn {
@@ -520,18 +517,18 @@ func (s *Sender) answered(p *pair, conn Conn, in Answer) bool {
 	}
 	if at < 0 {
 		s.mu.Unlock()
-		return true // it was repeated, and both were answered
+		return true // a second reply to a repeated beat
 	}
 	m := p.outstanding[at]
 	if len(in.Results) != len(m.groups) {
 		s.mu.Unlock()
-		s.o.Log.Warn("closed a connection", "member", p.node, "reason", "an answer to another beat")
+		s.o.Log.Warn("closed a connection", "member", p.node, "reason", "the reply does not match the beat")
 		return false
 	}
-	p.outstanding = append(p.outstanding[:0], p.outstanding[at+1:]...) // what is older says less
+	p.outstanding = append(p.outstanding[:0], p.outstanding[at+1:]...) // older beats are superseded
 	if len(p.outstanding) == 0 {
 		p.repeat = 0
-		s.setTimerLocked() // nothing is to be repeated, mostly
+		s.setTimerLocked() // cancel the repetition
 	}
 	sources := make([]Source, len(m.groups))
 	for i, g := range m.groups {
@@ -544,7 +541,7 @@ func (s *Sender) answered(p *pair, conn Conn, in Answer) bool {
 	for i, r := range in.Results {
 		g := m.groups[i]
 		if sources[i] == nil {
-			continue // it has ended meanwhile
+			continue // the group has ended meanwhile
 		}
 		err := sources[i].Answered(p.node, g.Term, m.at, m.marks[i], r)
 		if r.Verdict == Unheard {
@@ -561,7 +558,7 @@ func (s *Sender) answered(p *pair, conn Conn, in Answer) bool {
 	return true
 }
 
-// Close ends what waits in Exchange; Run does so at its end.
+// Close ends all calls of Exchange. Run calls it when it ends.
 func (s *Sender) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

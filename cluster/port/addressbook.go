@@ -6,54 +6,54 @@ import (
 	"sync"
 )
 
-// maxKnown bounds the addresses that are remembered of one node.
+// maxKnown limits the addresses remembered for one node.
 const maxKnown = 4
 
-// An AddressBook knows where nodes may be reached, HOST:PORT by node ID. It only says
-// where to dial: who answers there is known by the certificate.
+// An AddressBook maps node IDs to the HOST:PORT addresses at which the nodes may be reached. It
+// only says where to dial. The certificate identifies the node that answers.
 type AddressBook struct {
 	mu    sync.Mutex
-	nodes map[string]*whereabouts
+	nodes map[string]*nodeAddresses
 }
 
-// Whereabouts are the addresses of one node.
-type whereabouts struct {
-	// known are the addresses, the one to dial first.
+// nodeAddresses are the addresses of one node.
+type nodeAddresses struct {
+	// known are the addresses, in the order in which they are dialled.
 	known []string
-	// said is the newest one that the node has given itself.
+	// said is the newest address that the node itself advertised.
 	said string
-	// good: the first one has answered, and not failed since.
+	// good is set if the first address has worked and has not failed since.
 	good bool
 }
 
-func (b *AddressBook) of(id string) *whereabouts {
+func (b *AddressBook) of(id string) *nodeAddresses {
 	w := b.nodes[id]
 	if w == nil {
-		w = &whereabouts{}
+		w = &nodeAddresses{}
 		if b.nodes == nil {
-			b.nodes = make(map[string]*whereabouts)
+			b.nodes = make(map[string]*nodeAddresses)
 		}
 		b.nodes[id] = w
 	}
 	return w
 }
 
-func (w *whereabouts) first() string {
+func (w *nodeAddresses) first() string {
 	if len(w.known) == 0 {
 		return ""
 	}
 	return w.known[0]
 }
 
-// lead puts an address first.
-func (w *whereabouts) lead(address string) {
+// lead moves an address to the front.
+func (w *nodeAddresses) lead(address string) {
 	rest := slices.DeleteFunc(slices.Clone(w.known), func(a string) bool { return a == address })
 	w.known = append([]string{address}, rest...)
 	w.known = w.known[:min(len(w.known), maxKnown)]
 }
 
-// Where returns the address to dial a node at, which may be another one than the
-// address that the caller knows it by; "" if neither knows any.
+// Where returns the address at which to dial a node. It may differ from address, which is the one
+// that the caller knows. The result is "" if no address is known.
 func (b *AddressBook) Where(id, address string) string {
 	b.Heard(id, address)
 	b.mu.Lock()
@@ -61,7 +61,7 @@ func (b *AddressBook) Where(id, address string) string {
 	return b.of(id).first()
 }
 
-// Heard notes an address by hearsay: it is tried when those known before fail.
+// Heard records an address reported by a third party. It is tried after the known ones have failed.
 func (b *AddressBook) Heard(id, address string) {
 	if address == "" || id == "" {
 		return
@@ -78,8 +78,8 @@ func (b *AddressBook) Heard(id, address string) {
 	w.known = append(w.known, address)
 }
 
-// Said notes the address that a node gives itself, and tells whether it is to be dialled
-// there from now on and was dialled elsewhere before.
+// Said records the address that a node itself advertises. It reports whether that changes where the
+// node is dialled.
 func (b *AddressBook) Said(id, address string) (moved bool) {
 	if address == "" || id == "" {
 		return false
@@ -88,7 +88,7 @@ func (b *AddressBook) Said(id, address string) (moved bool) {
 	defer b.mu.Unlock()
 	w := b.of(id)
 	if w.said == address {
-		return false // it may have failed since
+		return false // do not promote it again: it may have failed since
 	}
 	w.said = address
 	before := w.first()
@@ -97,19 +97,19 @@ func (b *AddressBook) Said(id, address string) (moved bool) {
 	return before != "" && before != address
 }
 
-// Answered notes that a node has proven who it is at an address.
+// Answered records that a node has authenticated itself at an address.
 func (b *AddressBook) Answered(id, address string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	w := b.of(id)
 	if w.good && w.first() != address {
-		return // one that is reached at several stays where it is
+		return // a node with several working addresses keeps its first
 	}
 	w.lead(address)
 	w.good = true
 }
 
-// Missed notes that a node was not found at an address: the next one is tried first.
+// Missed records that a node was not found at an address. The next address is then tried first.
 func (b *AddressBook) Missed(id, address string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -119,7 +119,7 @@ func (b *AddressBook) Missed(id, address string) {
 	}
 }
 
-// Settle forgets the other addresses of a node that answers at the one it is listed with.
+// Settle forgets a node's other addresses if the given address is the one that works.
 func (b *AddressBook) Settle(id, address string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -128,8 +128,8 @@ func (b *AddressBook) Settle(id, address string) {
 	}
 }
 
-// NodeAt returns the node that has answered at an address last, or else the only one
-// that may be there, or "".
+// NodeAt returns the node that last authenticated itself at an address, with proven set. Otherwise
+// it returns the only node that may be there, or "".
 func (b *AddressBook) NodeAt(address string) (id string, proven bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -149,7 +149,7 @@ func (b *AddressBook) NodeAt(address string) (id string, proven bool) {
 	return id, false
 }
 
-// All returns the addresses of each node, the one to dial first.
+// All returns the addresses of each node, in the order in which they are dialled.
 func (b *AddressBook) All() map[string][]string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -162,7 +162,7 @@ func (b *AddressBook) All() map[string][]string {
 	return out
 }
 
-// Proven returns the address at which each node has answered, and not failed since.
+// Proven returns, for each node, the address that has worked and has not failed since.
 func (b *AddressBook) Proven() map[string]string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -175,8 +175,8 @@ func (b *AddressBook) Proven() map[string]string {
 	return out
 }
 
-// Remembered is All for the next run, without a node: what fails now and then does not
-// change it.
+// Remembered returns the addresses to store for the next process, for all nodes except without.
+// Unlike with All, occasional failures do not change their order.
 func (b *AddressBook) Remembered(without string) map[string][]string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -194,9 +194,9 @@ func (b *AddressBook) Remembered(without string) map[string][]string {
 	return out
 }
 
-// KeepOnly forgets nodes that are no members.
+// KeepOnly forgets the nodes that are not members.
 func (b *AddressBook) KeepOnly(member func(id string) bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	maps.DeleteFunc(b.nodes, func(id string, _ *whereabouts) bool { return !member(id) })
+	maps.DeleteFunc(b.nodes, func(id string, _ *nodeAddresses) bool { return !member(id) })
 }

@@ -9,12 +9,12 @@ import (
 	"github.com/raftvip/raftvip/internal/pki"
 )
 
-// clockFaultLasts is how long a handshake that failed for the clocks is told of. A node calls each
+// clockFaultLasts is how long a handshake failure due to clocks is reported. A node calls each
 // member more often than that.
 const clockFaultLasts = time.Minute
 
-// ClockFaults are the members whose certificates are not valid by this node's wall clock. Open
-// connections go on, so that such a node looks half alive to its members, and they to it.
+// ClockFaults records the members whose certificates are not valid by this node's wall clock. Open
+// connections keep working, so such nodes look half alive to each other.
 type ClockFaults struct {
 	mu   sync.Mutex
 	last map[string]clockFault // by node ID
@@ -25,7 +25,7 @@ type clockFault struct {
 	at  time.Time
 }
 
-// note takes the outcome of a dial to a node, and tells whether it is a fault that was not known.
+// note records the result of dialling a node, and reports whether it is a new clock fault.
 func (c *ClockFaults) note(nodeID string, err error, now time.Time) (news bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -48,7 +48,7 @@ func (c *ClockFaults) forgetLocked(now time.Time) {
 	maps.DeleteFunc(c.last, func(_ string, f clockFault) bool { return now.Sub(f.at) >= clockFaultLasts })
 }
 
-// Of returns the pki.ErrClock by which a node could not be dialled of late, or nil.
+// Of returns the pki.ErrClock that recently prevented a connection to a node, or nil.
 func (c *ClockFaults) Of(nodeID string, now time.Time) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

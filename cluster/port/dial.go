@@ -12,7 +12,7 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
-// Dial opens an authenticated connection to whoever should answer at an address.
+// Dial opens an authenticated connection to the node that is expected at an address.
 func (p *Port) Dial(ctx context.Context, proto, address string) (net.Conn, error) {
 	if id, ok := nodeOfHost(address); ok {
 		return p.DialNode(ctx, proto, "", id)
@@ -20,10 +20,10 @@ func (p *Port) Dial(ctx context.Context, proto, address string) (net.Conn, error
 	return p.DialNode(ctx, proto, address, p.expect(address))
 }
 
-// DialNode opens a connection to a node, which may be found elsewhere than at the address
-// that the caller knows; or to whoever is at the address, if the node is named "". It
-// gives up by itself: net/http goes on with a dial whose request has ended, and one to a
-// process that stands still would never end.
+// DialNode opens a connection to the node expect, which may be found at a different address than
+// the given one. If expect is "", it accepts any node at the address. It has its own timeout,
+// because net/http continues a dial after its request has ended, and a dial to a frozen process
+// would never end.
 func (p *Port) DialNode(ctx context.Context, proto, address, expect string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, HandshakeTimeout)
 	defer cancel()
@@ -44,13 +44,12 @@ func (p *Port) DialNode(ctx context.Context, proto, address, expect string) (net
 	}
 	switch proto {
 	case pki.ProtoBeat:
-		hurry(conn.NetConn())
+		failBlockedWrites(conn.NetConn())
 	case pki.ProtoAPI:
-		forget(conn.NetConn())
+		dropOnClose(conn.NetConn())
 	}
 	state := conn.ConnectionState()
-	// A server that refuses this node's certificate says so only with the first
-	// bytes it sends (TLS 1.3), so a refusal appears at the first read.
+	// In TLS 1.3, a server's rejection of this node's certificate appears only at the first read.
 	tracked := p.track(&Conn{Conn: conn, Peer: pki.PeerID(state), Run: pki.PeerRun(state), asked: address, at: at})
 	if tracked == nil {
 		conn.Close()
@@ -70,17 +69,17 @@ func (p *Port) DialNode(ctx context.Context, proto, address, expect string) (net
 	return tracked, nil
 }
 
-// noHost ends the host of an address at which nobody can be (RFC 2606, 2).
+// noHost is the suffix of host names that never resolve (RFC 2606, 2).
 const noHost = ".invalid"
 
-// Nowhere is an address for a node of which none is known: Raft wants one for each, and
-// no two alike.
+// Nowhere returns a placeholder address for a node without a known one. Raft requires a distinct
+// address for every server.
 func Nowhere(nodeID string) string { return net.JoinHostPort(nodeID+noHost, "1") }
 
 var errNowhere = errors.New("no address of the node is known")
 
-// connect opens a connection to a node at HOST:PORT. Of several addresses that a host name
-// has each gets its share of the time.
+// connect connects to a node at HOST:PORT. If the host name has several addresses, each gets a
+// share of the time.
 func (p *Port) connect(ctx context.Context, proto, address, expect string) (*tls.Conn, error) {
 	host, service, err := net.SplitHostPort(address)
 	switch {
@@ -127,13 +126,13 @@ func (p *Port) handshake(ctx context.Context, proto, address, expect string) (*t
 	return conn, nil
 }
 
-// forget has what was not delivered forgotten when a connection is closed. The kernel would go
-// on sending, and a request that was given up would be carried out when a cut network is back.
-func forget(conn net.Conn) {
+// dropOnClose makes the kernel discard unsent data when the connection is closed. Otherwise it
+// would keep retransmitting, and a cancelled request would be executed when a partition heals.
+func dropOnClose(conn net.Conn) {
 	switch c := conn.(type) {
 	case *direct:
-		forget(c.Conn)
+		dropOnClose(c.Conn)
 	case *net.TCPConn:
-		_ = c.SetLinger(0) // it fails on a closed one only
+		_ = c.SetLinger(0) // fails only on a closed connection
 	}
 }

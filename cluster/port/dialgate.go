@@ -8,25 +8,24 @@ import (
 	"time"
 )
 
-// A handshake is the most expensive thing that a node does, and all groups want a connection to
-// a member at the same moment. So one of them makes it, and a member that has just not been
-// reached is left alone for a moment by all of them: else many groups that try again and again
-// take the time that the leases need.
+// A handshake is a node's most expensive operation, and all groups want a connection to a member at
+// the same moment. So only one of them dials, and after a failure all of them back off. Otherwise
+// the retries of many groups would take the CPU time that the leases need.
 const (
 	dialPauseMin = 50 * time.Millisecond
 	dialPauseMax = time.Second
 )
 
-var errJustFailed = errors.New("it could not be reached a moment ago")
+var errJustFailed = errors.New("the node was unreachable a moment ago")
 
-// A dialGate is that of one member.
+// A dialGate serializes the dials to one member.
 type dialGate struct {
-	busy  chan struct{} // holds a token while one dials
-	pause time.Duration // after the last failure
-	next  time.Time     // no attempt before
+	busy  chan struct{} // holds a token during a dial
+	pause time.Duration // backoff after the last failure
+	next  time.Time     // earliest time of the next attempt
 }
 
-// dialGates are those of all members, by node ID.
+// dialGates holds the dialGate of each member, by node ID.
 type dialGates struct {
 	now func() time.Time
 
@@ -46,7 +45,7 @@ func (g *dialGates) gate(node string) *dialGate {
 	return g.of[node]
 }
 
-// ForgetRemoved drops what is known of attempts to reach nodes that have been removed.
+// ForgetRemoved drops the dial state of removed nodes.
 func (p *Port) ForgetRemoved(removed func(id string) bool) {
 	p.dials.mu.Lock()
 	maps.DeleteFunc(p.dials.of, func(id string, _ *dialGate) bool { return removed(id) })
@@ -56,7 +55,8 @@ func (p *Port) ForgetRemoved(removed func(id string) bool) {
 	maps.DeleteFunc(p.earlier, func(id string, _ time.Time) bool { return removed(id) })
 }
 
-// through calls dial when it is its turn, within the context's time.
+// through calls dial once no other dial to the node is running, unless ctx ends first or the node
+// is in backoff.
 func (g *dialGates) through(ctx context.Context, node string, dial func() error) error {
 	d := g.gate(node)
 	select {

@@ -9,22 +9,21 @@ import (
 	"unsafe"
 )
 
-// errFull is the error of a write that the kernel has no room for, on a connection that
-// waits for none.
-var errFull = errors.New("the other end takes nothing any more")
+// errFull is returned by a non-blocking write when the socket's buffer is full.
+var errFull = errors.New("the peer has stopped reading")
 
-// A direct connection reads and writes without telling Go's scheduler, which else wakes
-// its monitor thread for each system call of a process that was idle: half of what an
-// idle node cost. The calls never block, as the socket does not; what waits, waits in the
-// runtime's poller.
+// A direct connection reads and writes without notifying Go's scheduler. The scheduler would wake
+// its monitor thread for each system call of an idle process, which doubles the cost of an idle
+// node. The socket is non-blocking, so the calls never block. Waiting happens in the runtime's
+// poller.
 type direct struct {
 	net.Conn
 	raw syscall.RawConn
-	// impatient fails a write that would have to wait.
+	// impatient makes a write fail instead of waiting.
 	impatient bool
 }
 
-// directly makes a direct connection of one to a socket, and leaves others as they are.
+// directly wraps a socket connection in a direct. It returns other connections unchanged.
 func directly(conn net.Conn) net.Conn {
 	socket, ok := conn.(syscall.Conn)
 	if !ok {
@@ -37,13 +36,13 @@ func directly(conn net.Conn) net.Conn {
 	return &direct{Conn: conn, raw: raw}
 }
 
-// hurry fails each write from now on that would have to wait.
-func hurry(conn net.Conn) {
+// failBlockedWrites makes every later write fail instead of waiting.
+func failBlockedWrites(conn net.Conn) {
 	switch c := conn.(type) {
 	case *direct:
 		c.impatient = true
-	case *againConn:
-		hurry(c.Conn)
+	case *replayConn:
+		failBlockedWrites(c.Conn)
 	}
 }
 
@@ -95,7 +94,7 @@ func (c *direct) failure(op string, err error) error {
 	return &net.OpError{Op: op, Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: err}
 }
 
-// transfer reads or writes some of b, of which there is something, without blocking.
+// transfer reads or writes part of b without blocking. b must not be empty.
 func transfer(call, fd uintptr, b []byte) (int, error) {
 	for {
 		n, _, errno := syscall.RawSyscall(call, fd, uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)))

@@ -82,7 +82,7 @@ func TestDirectConnectionThatIsReset(t *testing.T) {
 // TestHurriedConnection: who sends beats holds a lock that a renewal of the lease needs.
 func TestHurriedConnection(t *testing.T) {
 	a, _ := pairOf(t)
-	hurry(a)
+	failBlockedWrites(a)
 	var err error
 	for range 1000 {
 		if _, err = a.Write(make([]byte, 1<<16)); err != nil {

@@ -1,3 +1,4 @@
-// Package port is the one TCP port of a node: mutually authenticated TLS connections that
-// carry Raft, the node API or a join, with bounds on what strangers and members can take.
+// Package port implements a node's single TCP port. Its mutually authenticated TLS connections
+// carry Raft, the node API or a join. The package limits the resources that unauthenticated peers
+// and members can use.
 package port

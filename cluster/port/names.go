@@ -11,22 +11,22 @@ import (
 	"time"
 )
 
-// A node may be known by a host name. Whoever dials it does not wait for a name server
-// that is slow or silent, as long as there is an address that the name had before.
+// A node may be known by a host name. A dial does not wait for a slow or dead name server if the
+// name was resolved before.
 const (
-	// lookupEvery is how often a name that is used is looked up again, lookupAgain how
-	// soon when its addresses do not answer, or it has none.
+	// lookupEvery is how often a name in use is resolved again. lookupAgain applies instead if the
+	// name has no address, or none that works.
 	lookupEvery = time.Minute
 	lookupAgain = 2 * time.Second
 	lookupTime  = 10 * time.Second
-	// maxNames and maxNameAddresses bound what is remembered.
+	// maxNames and maxNameAddresses limit the cache.
 	maxNames         = 256
 	maxNameAddresses = 8
 )
 
-// Names remembers the IP addresses of host names.
+// Names caches the IP addresses of host names.
 type Names struct {
-	// Lookup asks the name servers; nil means those of the machine.
+	// Lookup resolves a name. Nil means the system's resolver.
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
 
 	mu      sync.Mutex
@@ -36,13 +36,13 @@ type Names struct {
 }
 
 type hostName struct {
-	addrs  []netip.Addr // the one to dial first
-	worked netip.Addr   // the one that has answered last
+	addrs  []netip.Addr // in dialling order
+	worked netip.Addr   // the last address that worked
 	asked  time.Time
-	failed bool          // since it was asked for
-	done   chan struct{} // closed when the lookup under way has ended; nil for none
-	stop   func()        // ends it early
-	err    error         // of the last one
+	failed bool          // all addresses have failed since the last lookup
+	done   chan struct{} // closed when the running lookup ends; nil if none runs
+	stop   func()        // cancels the running lookup
+	err    error         // result of the last lookup
 }
 
 var (
@@ -50,8 +50,8 @@ var (
 	errNoAddress = errors.New("the name has no address")
 )
 
-// Addresses returns the IP addresses of a host, the one to dial first. It waits for a
-// name server only if the name has no address yet.
+// Addresses returns the IP addresses of a host, in dialling order. It waits for a name server only
+// if the name has no address yet.
 func (n *Names) Addresses(ctx context.Context, host string) ([]netip.Addr, error) {
 	if ip, err := netip.ParseAddr(host); err == nil {
 		return []netip.Addr{ip}, nil
@@ -123,7 +123,7 @@ func (n *Names) lookUpLocked(host string, h *hostName) {
 				addrs = append(addrs, a)
 			}
 		}
-		// One that works stays the first; one that the name has no more is the last resort.
+		// The address that worked stays first. If the name no longer has it, it is the last resort.
 		if i := slices.Index(addrs, h.worked); i > 0 {
 			addrs[0], addrs[i] = addrs[i], addrs[0]
 		} else if i < 0 && h.worked.IsValid() {
@@ -133,8 +133,7 @@ func (n *Names) lookUpLocked(host string, h *hostName) {
 	})
 }
 
-// Answered notes that the member that is meant by a name has proven who it is at one of
-// its addresses.
+// Answered records that the member with a host name has authenticated itself at ip.
 func (n *Names) Answered(host string, ip netip.Addr) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -148,7 +147,7 @@ func (n *Names) Answered(host string, ip netip.Addr) {
 	}
 }
 
-// Missed notes that no address of a name has answered.
+// Missed records that no address of a name worked.
 func (n *Names) Missed(host string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -157,7 +156,7 @@ func (n *Names) Missed(host string) {
 	}
 }
 
-// Worked returns the address of each name that has answered last.
+// Worked returns the last working address of each name.
 func (n *Names) Worked() map[string]netip.Addr {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -170,7 +169,7 @@ func (n *Names) Worked() map[string]netip.Addr {
 	return out
 }
 
-// Remember takes over what Worked returned in an earlier run.
+// Remember loads what Worked returned in an earlier process.
 func (n *Names) Remember(worked map[string]netip.Addr) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -184,7 +183,7 @@ func (n *Names) Remember(worked map[string]netip.Addr) {
 	}
 }
 
-// Close ends the lookups under way, and begins no more.
+// Close cancels the running lookups and prevents new ones.
 func (n *Names) Close() {
 	n.mu.Lock()
 	n.ended = true

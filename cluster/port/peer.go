@@ -17,26 +17,27 @@ import (
 	"github.com/raftvip/raftvip/internal/pki"
 )
 
-// MaxBody bounds a request or answer of the node API in bytes.
+// MaxBody limits a request or reply of the node API in bytes.
 const MaxBody = 4 << 20
 
-// idleCalls is how many connections to one member are kept for calls. Each call beyond so
-// many at once costs a handshake, which a hand-over would make while its addresses are silent.
+// idleCalls is the number of idle API connections kept to one member. Each concurrent call beyond
+// that costs a handshake, which during a transfer would prolong the outage.
 const idleCalls = 16
 
+// Context keys for the node ID and the process incarnation of a request's sender.
 type (
 	PeerIDKey   struct{}
 	PeerBootKey struct{}
 )
 
-// BootFromContext returns the boot of the process that a request came from, or "".
+// BootFromContext returns the incarnation (identity.Run.Boot) of the process that sent a request,
+// or "".
 func BootFromContext(ctx context.Context) string {
 	boot, _ := ctx.Value(PeerBootKey{}).(string)
 	return boot
 }
 
-// PeerFromContext returns the node ID of the member that a request of the node
-// API came from.
+// PeerFromContext returns the node ID of the member that sent a node API request.
 func PeerFromContext(ctx context.Context) string {
 	id, _ := ctx.Value(PeerIDKey{}).(string)
 	return id
@@ -57,7 +58,7 @@ func ConnContext(ctx context.Context, conn net.Conn) context.Context {
 // Client calls the node API of other members.
 type Client struct {
 	http *http.Client
-	book *AddressBook // nil for a client that calls by address alone
+	book *AddressBook // nil if the client calls by address only
 }
 
 // Client returns a client that calls members over this port's connections.
@@ -67,11 +68,11 @@ func (p *Port) Client() *Client {
 	return c
 }
 
-// nodeHost ends the host in the URL of a call to a node, whatever its address is:
-// net/http keeps connections by host.
+// nodeHost is the suffix of the host in the URL of a call to a node. net/http pools connections by
+// host, so the host names the node instead of its address.
 const nodeHost = ".node" + noHost
 
-// nodeOfHost returns the node that such a call is to.
+// nodeOfHost returns the node that such a host names.
 func nodeOfHost(address string) (id string, ok bool) {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
@@ -80,6 +81,7 @@ func nodeOfHost(address string) (id string, ok bool) {
 	return strings.CutSuffix(host, nodeHost)
 }
 
+// NewClient returns a client that connects with dial. It supports Call, but not CallNode.
 func NewClient(dial func(ctx context.Context, proto, address string) (net.Conn, error)) *Client {
 	return &Client{http: &http.Client{Transport: &http.Transport{
 		DialTLSContext: func(ctx context.Context, _, address string) (net.Conn, error) {
@@ -91,25 +93,27 @@ func NewClient(dial func(ctx context.Context, proto, address string) (net.Conn, 
 	}}}
 }
 
+// Close closes the idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// Call posts in to a member and reads its answer into out, which may be nil. A
-// Refusal is returned as *Refusal.
+// Call posts in to a member and decodes the reply into out, which may be nil. A refusal is returned
+// as a *state.Refusal.
 func (c *Client) Call(ctx context.Context, address, path string, in, out any) error {
 	return PostJSON(ctx, c.http, address, path, in, out)
 }
 
-// CallNode is Call to a node that is known by an address, and may have another one by now.
+// CallNode is like Call, but reaches the node id even if it has moved from address.
 func (c *Client) CallNode(ctx context.Context, id, address, path string, in, out any) error {
 	c.book.Heard(id, address)
 	return postJSON(ctx, c.http, id+nodeHost, id, path, in, out)
 }
 
+// PostJSON is like Client.Call, with the given HTTP client.
 func PostJSON(ctx context.Context, client *http.Client, address, path string, in, out any) error {
 	return postJSON(ctx, client, address, address, path, in, out)
 }
 
-// postJSON is PostJSON to a host that errors call by another name.
+// postJSON is PostJSON to host. Errors name address instead.
 func postJSON(ctx context.Context, client *http.Client, host, address, path string, in, out any) error {
 	body, err := json.Marshal(in)
 	if err != nil {
@@ -134,13 +138,13 @@ func postJSON(ctx context.Context, client *http.Client, host, address, path stri
 		if json.Unmarshal(answer, &r) == nil && r.Message != "" {
 			return &r
 		}
-		return fmt.Errorf("call %s: it answered %s", address, resp.Status)
+		return fmt.Errorf("call %s: the reply has status %s", address, resp.Status)
 	}
 	if out == nil {
 		return nil
 	}
 	if err := json.Unmarshal(answer, out); err != nil {
-		return fmt.Errorf("call %s: its answer cannot be read: %w", address, err)
+		return fmt.Errorf("call %s: cannot decode the reply: %w", address, err)
 	}
 	return nil
 }
@@ -156,8 +160,8 @@ func unwrapURL(err error) error {
 	return err
 }
 
-// Answer writes a result or a refusal. The status is only for people with a
-// packet capture: clients look at the body.
+// Answer writes a result or a refusal. Clients take the kind of refusal from the body, not from the
+// HTTP status.
 func Answer(w http.ResponseWriter, v any, err error) {
 	w.Header().Set("Content-Type", "application/json")
 	if err != nil {
@@ -174,12 +178,12 @@ func Answer(w http.ResponseWriter, v any, err error) {
 	json.NewEncoder(w).Encode(v) // a failure means that the peer is gone
 }
 
-// Handle registers a typed handler of members' requests.
+// Handle registers a typed handler for members' requests.
 func Handle[T any](mux *http.ServeMux, path string, f func(ctx context.Context, in T) (any, error)) {
 	HandleWithin(mux, path, MaxBody, f)
 }
 
-// HandleWithin registers a typed handler of requests of so many bytes.
+// HandleWithin registers a typed handler for requests of at most limit bytes.
 func HandleWithin[T any](mux *http.ServeMux, path string, limit int64, f func(ctx context.Context, in T) (any, error)) {
 	mux.HandleFunc("POST "+path, func(w http.ResponseWriter, r *http.Request) {
 		var in T

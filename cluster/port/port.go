@@ -19,40 +19,40 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
-// A Port is the one TCP port of a node: TLS 1.3 connections that carry Raft, the
-// node API or a join, told apart by ALPN.
+// A Port is a node's single TCP port. Its TLS 1.3 connections carry Raft, the node API or a join,
+// as selected by ALPN.
 type Port struct {
 	ln    net.Listener
 	creds *pki.Credentials
 	log   *slog.Logger
 	// authorize decides whether a node may use a protocol.
 	authorize func(proto, nodeID string) error
-	// expect returns the node that should answer at an address, or "".
+	// expect returns the node that is expected at an address, or "".
 	expect func(address string) string
 	// Book and Names say where members are dialled.
 	Book  AddressBook
 	Names Names
-	// DialTCP opens each connection to a member.
+	// DialTCP opens the TCP connections to members.
 	DialTCP func(ctx context.Context, network, address string) (net.Conn, error)
-	// isMember tells whether a member is reached at an address.
+	// isMember reports whether a member is at an address.
 	isMember func(netip.Addr) bool
-	// throttle is that of a port which is part of a shared one, else nil.
+	// throttle is nil unless the port is a branch of a shared port.
 	throttle *throttle
-	done     chan struct{} // closed with the port
-	// dials are the connections to members that ownership groups wait for.
+	done     chan struct{} // closed when the port closes
+	// dials serializes the dials of ownership groups.
 	dials dialGates
-	// carriers are the connections that members carry streams by.
+	// carriers are the members' inbound connections that carry streams.
 	carriers Newest
 
-	// Handshakes under way and join connections, by whom they come from.
-	strangers, members, joins *places
+	// Slots for handshakes in progress, from non-members and members, and for join connections.
+	strangers, members, joins *slotPool
 	handshakes                *Limiter
-	// calls are the connections of the node API; large has a semaphore for each memberSource.
-	calls *places
+	// calls has the slots for node API connections. large has a semaphore for each memberSource.
+	calls *slotPool
 	large sync.Map
-	// Meet is told of every complete handshake: with whom, as which run, when it began,
-	// and at which address if this node dialled. An error ends the connection. Nil for
-	// nobody.
+	// Meet, if not nil, is called after every handshake with the peer, its process incarnation, the
+	// start time of the handshake, and the dialled address if this node dialled. An error closes
+	// the connection.
 	Meet func(proto, nodeID, run string, begun time.Duration, address string) error
 
 	API   *connQueue
@@ -65,23 +65,25 @@ type Port struct {
 	mu     sync.Mutex
 	closed bool
 	groups map[string]*StreamLayer
-	// sessions are those that this node has begun, by node ID, and earlier is when a member
-	// was found not to know any.
+	// sessions are the outbound sessions, by node ID. earlier records when a member was found not
+	// to support sessions.
 	sessions map[string]*session
 	earlier  map[string]time.Time
 	conns    map[net.Conn]string // open connections, with the peer's node ID
 	wg       sync.WaitGroup
 }
 
+// New returns a port on ln. authorize decides whether a node may use a protocol. expect returns the
+// node that is expected at an address, or "". isMember reports whether a member is at an address.
 func New(ln net.Listener, creds *pki.Credentials, log *slog.Logger, authorize func(proto, nodeID string) error, expect func(string) string, isMember func(netip.Addr) bool) *Port {
 	p := &Port{
 		done: make(chan struct{}), DialTCP: new(net.Dialer).DialContext,
 		ln: ln, creds: creds, log: log, authorize: authorize, expect: expect, isMember: isMember,
 		dials:      dialGates{now: time.Now},
-		strangers:  newPlaces(strangerHandshakes, strangerPerSource),
-		members:    newPlaces(memberHandshakes, memberPerSource),
-		joins:      newPlaces(JoinConns, joinPerSource),
-		calls:      newPlaces(callConns, callsPerSource),
+		strangers:  newSlotPool(strangerHandshakes, strangerPerSource),
+		members:    newSlotPool(memberHandshakes, memberPerSource),
+		joins:      newSlotPool(JoinConns, joinPerSource),
+		calls:      newSlotPool(callConns, callsPerSource),
 		handshakes: NewLimiter(sourceRate, sourceBurst, strangerRate, strangerBurst, true),
 		API:        newConnQueue(ln.Addr()),
 		Join:       newConnQueue(ln.Addr()),
@@ -98,7 +100,7 @@ func New(ln net.Listener, creds *pki.Credentials, log *slog.Logger, authorize fu
 	return p
 }
 
-// Run accepts connections until ctx ends, closes everything, and waits.
+// Run accepts connections until ctx ends. It then closes all connections and waits for them.
 func (p *Port) Run(ctx context.Context) error {
 	config := p.creds.Server(p.authorize)
 	stop := context.AfterFunc(ctx, func() { p.ln.Close() })
@@ -120,8 +122,8 @@ func (p *Port) Run(ctx context.Context) error {
 	return failure
 }
 
-// acceptAll gives each connection to take, which does not block, until ctx ends or the
-// listener is closed.
+// acceptAll passes each connection to take, which must not block, until ctx ends or the listener is
+// closed.
 func acceptAll(ctx context.Context, ln net.Listener, log *slog.Logger, refusals *Refusals, take func(net.Conn)) error {
 	for {
 		conn, err := ln.Accept()
@@ -137,7 +139,7 @@ func acceptAll(ctx context.Context, ln net.Listener, log *slog.Logger, refusals 
 			return fmt.Errorf("accept connections on %s: %w", ln.Addr(), err)
 		}
 		if refusals.News("accept "+err.Error(), time.Now()) {
-			log.Warn("cannot accept connections for now", "error", err)
+			log.Warn("cannot accept connections at the moment", "error", err)
 		}
 		select {
 		case <-time.After(100 * time.Millisecond):
@@ -146,8 +148,9 @@ func acceptAll(ctx context.Context, ln net.Listener, log *slog.Logger, refusals 
 	}
 }
 
-// admit gives a new connection a place for its handshake, or nil for one too many.
-func (p *Port) admit(conn net.Conn, now time.Time) *place {
+// admit gives a new connection a slot for its handshake. It returns nil if a rate limit is
+// exceeded.
+func (p *Port) admit(conn net.Conn, now time.Time) *slot {
 	ip := addrOf(conn.RemoteAddr())
 	evict := func() { conn.Close() }
 	if p.isMember(ip) {
@@ -156,7 +159,7 @@ func (p *Port) admit(conn net.Conn, now time.Time) *place {
 	source := sourceOf(ip)
 	if !p.handshakes.Allows(source, now) {
 		if p.Refusals.News("too many handshakes "+source.String(), now) {
-			p.log.Warn("refused a connection", "peer", conn.RemoteAddr().String(), "reason", "too many connections from there, or from everywhere")
+			p.log.Warn("refused a connection", "peer", conn.RemoteAddr().String(), "reason", "too many connections, from this peer or in total")
 		}
 		return nil
 	}
@@ -164,14 +167,14 @@ func (p *Port) admit(conn net.Conn, now time.Time) *place {
 	return p.strangers.take(source, evict)
 }
 
-// Connections returns how many connections are open.
+// Connections returns the number of open connections.
 func (p *Port) Connections() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.conns)
 }
 
-// JoinsOpen returns how many newcomers' connections are open.
+// JoinsOpen returns the number of join connections that hold an admission slot.
 func (p *Port) JoinsOpen() int {
 	p.joins.mu.Lock()
 	defer p.joins.mu.Unlock()
@@ -187,20 +190,20 @@ func hostOf(a net.Addr) string {
 }
 
 const (
-	// refusalQuiet is how long the same refusal is not logged again: a node that was
-	// removed goes on trying several times a second.
+	// refusalQuiet is how long a repeated refusal is not logged. A removed node keeps trying
+	// several times a second.
 	refusalQuiet = time.Minute
-	// maxRefusals bounds what is remembered of them.
+	// maxRefusals limits the refusals that are remembered.
 	maxRefusals = 256
 )
 
-// Refusals remembers which ones have been logged.
+// Refusals limits the logging of repeated refusals.
 type Refusals struct {
 	mu   sync.Mutex
 	last map[string]time.Time
 }
 
-// News tells whether a refusal is to be logged.
+// News reports whether a refusal should be logged.
 func (r *Refusals) News(what string, now time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -220,8 +223,8 @@ func (r *Refusals) News(what string, now time.Time) bool {
 	return true
 }
 
-// failedHandshake is News for a connection that ended before it had shown who it is. Port scans
-// and health checks close or reset theirs at once; that is no news.
+// failedHandshake is News for a connection that ended before it authenticated. Port scans and
+// health checks close or reset their connections at once, and are not logged.
 func (r *Refusals) failedHandshake(peer net.Addr, err error, now time.Time) bool {
 	for _, hungUp := range []error{io.EOF, net.ErrClosed, syscall.ECONNRESET, syscall.EPIPE} {
 		if errors.Is(err, hungUp) {
@@ -229,7 +232,7 @@ func (r *Refusals) failedHandshake(peer net.Addr, err error, now time.Time) bool
 		}
 	}
 	if op, ok := errors.AsType[*net.OpError](err); ok {
-		err = op.Err // without the peer's port, which is another one each time
+		err = op.Err // drop the peer's port, which differs each time
 	}
 	return r.News(hostOf(peer)+" "+err.Error(), now)
 }
@@ -255,9 +258,9 @@ func (p *Port) close() {
 	p.Beats.Close()
 }
 
-// serve does the handshake in the place that it got, and hands the connection to its
+// serve performs the handshake while it holds the slot at, then hands the connection to its
 // protocol.
-func (p *Port) serve(ctx context.Context, raw net.Conn, config *tls.Config, at *place) {
+func (p *Port) serve(ctx context.Context, raw net.Conn, config *tls.Config, at *slot) {
 	direct := directly(raw)
 	conn := tls.Server(direct, config)
 	ctx, cancel := context.WithTimeout(ctx, HandshakeTimeout)
@@ -269,21 +272,21 @@ func (p *Port) serve(ctx context.Context, raw net.Conn, config *tls.Config, at *
 		conn.Close()
 		if p.Refusals.failedHandshake(conn.RemoteAddr(), err, time.Now()) {
 			if pki.Refused(err) {
-				err = fmt.Errorf("%w: it expects the node that had this address before, its clock is off, or it trusts another secret or authority", err)
+				err = fmt.Errorf("%w: the peer expects the node that had this address before, has a wrong clock, or trusts a different secret or CA", err)
 			}
 			p.log.Warn("refused a connection", "peer", conn.RemoteAddr().String(), "reason", err)
 		}
 		return
 	}
 	state := conn.ConnectionState()
-	var held *place
+	var held *slot
 	switch evict := func() { raw.Close() }; state.NegotiatedProtocol {
 	case pki.ProtoAPI:
 		held = p.calls.take(memberSource(raw), evict)
 	case pki.ProtoJoin:
 		held = p.joins.take(sourceOf(addrOf(raw.RemoteAddr())), evict)
 	}
-	tracked := p.track(&Conn{Conn: conn, Peer: pki.PeerID(state), Run: pki.PeerRun(state), place: held})
+	tracked := p.track(&Conn{Conn: conn, Peer: pki.PeerID(state), Run: pki.PeerRun(state), slot: held})
 	if tracked == nil {
 		held.leave()
 		conn.Close()
@@ -293,7 +296,7 @@ func (p *Port) serve(ctx context.Context, raw net.Conn, config *tls.Config, at *
 		tracked.Close() // a slow handshake must not outlast CutOffUntrusted
 		return
 	}
-	// Tracked first: else it would miss being cut off.
+	// Meet runs after track, or a cut-off that it triggers would miss this connection.
 	if state.NegotiatedProtocol != pki.ProtoJoin && p.Meet != nil {
 		if err := p.Meet(state.NegotiatedProtocol, tracked.Peer, tracked.Run, begun, ""); err != nil {
 			tracked.Close()
@@ -305,7 +308,7 @@ func (p *Port) serve(ctx context.Context, raw net.Conn, config *tls.Config, at *
 	}
 	switch state.NegotiatedProtocol {
 	case pki.ProtoBeat:
-		hurry(direct)
+		failBlockedWrites(direct)
 		p.Beats.put(tracked)
 	case pki.ProtoAPI:
 		p.API.put(tracked)
@@ -319,8 +322,8 @@ func (p *Port) serve(ctx context.Context, raw net.Conn, config *tls.Config, at *
 	}
 }
 
-// track registers an authenticated connection, so that it can be cut off. It
-// returns nil when the port is closed, or has too many.
+// track registers an authenticated connection, so that it can be cut off. It returns nil if the
+// port is closed or has too many connections.
 func (p *Port) track(c *Conn) *Conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -332,8 +335,8 @@ func (p *Port) track(c *Conn) *Conn {
 	return c
 }
 
-// IsPeer tells whether the other end of an authenticated connection that is open is at
-// an address: members that are known by a host name, or from behind a translator.
+// IsPeer reports whether an open, authenticated connection has its peer at ip. This finds members
+// that are known by a host name or are behind NAT.
 func (p *Port) IsPeer(ip netip.Addr) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -360,7 +363,7 @@ func (p *Port) CutOff(nodeID string) {
 	}
 }
 
-// CutOffRuns closes the connections with those runs of a node that cutoff names.
+// CutOffRuns closes the connections to the incarnations of a node for which cutoff returns true.
 func (p *Port) CutOffRuns(nodeID string, cutoff func(run string) bool) {
 	p.mu.Lock()
 	var cut []net.Conn
@@ -375,12 +378,12 @@ func (p *Port) CutOffRuns(nodeID string, cutoff func(run string) bool) {
 	}
 }
 
-// CutOffDialled closes the connections that this node has opened to another one.
+// CutOffDialled closes the connections that this node has opened to a node.
 func (p *Port) CutOffDialled(nodeID string) {
 	p.cut(func(c *Conn) bool { return c.at != "" && c.Peer == nodeID })
 }
 
-// CutOffUntrusted closes the connections whose certificates are not accepted any more.
+// CutOffUntrusted closes the connections whose certificates are no longer accepted.
 func (p *Port) CutOffUntrusted() { p.cut(p.untrusted) }
 
 func (p *Port) untrusted(c *Conn) bool {
@@ -392,13 +395,13 @@ func (p *Port) untrusted(c *Conn) bool {
 	return state.NegotiatedProtocol != pki.ProtoJoin && !p.creds.Accepts(state, c.opened)
 }
 
-// Moved closes the connections that were opened to a node at other addresses than its
-// present one.
+// Moved closes the connections that were dialled to a node at other addresses than the given one.
 func (p *Port) Moved(nodeID, address string) {
 	p.cut(func(c *Conn) bool { return c.Peer == nodeID && c.at != "" && c.at != address })
 }
 
-// Remotes returns IP:PORT of the nodes that this one has opened connections to.
+// Remotes returns the IP:PORT addresses of the nodes that this node has open connections to and
+// dialled itself.
 func (p *Port) Remotes(self string) []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -412,8 +415,8 @@ func (p *Port) Remotes(self string) []string {
 	return out
 }
 
-// Misplaced closes the connections that were opened for an address at which another
-// member is expected by now: whoever calls that one would use them.
+// Misplaced closes the connections that were opened for an address at which a different member is
+// now expected. Calls to that member would otherwise use them.
 func (p *Port) Misplaced() {
 	p.cut(func(c *Conn) bool {
 		if c.asked == "" {
@@ -424,7 +427,7 @@ func (p *Port) Misplaced() {
 	})
 }
 
-// LeftAddresses closes the connections from addresses that this machine has no more: they
+// LeftAddresses closes the connections from local addresses that this machine no longer has. They
 // would only time out.
 func (p *Port) LeftAddresses(has func(netip.Addr) bool) {
 	p.cut(func(c *Conn) bool {
@@ -449,7 +452,7 @@ func (p *Port) cut(which func(c *Conn) bool) {
 	}
 }
 
-// Layer returns the stream layer of a group and begins to accept for it.
+// Layer returns the stream layer of a group and starts to accept connections for it.
 func (p *Port) Layer(group string) *StreamLayer {
 	s := &StreamLayer{port: p, group: group, queue: newConnQueue(p.ln.Addr())}
 	p.mu.Lock()

@@ -85,7 +85,7 @@ func TestDialForAnotherNodeIsExplained(t *testing.T) {
 	}
 	select {
 	case line := <-logged:
-		if !strings.Contains(line, "it expects the node that had this address before") {
+		if !strings.Contains(line, "the peer expects the node that had this address before") {
 			t.Errorf("logged %s", line)
 		}
 	case <-time.After(time.Minute):

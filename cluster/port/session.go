@@ -18,27 +18,26 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
-// A node has one connection to each member for the Raft requests of all groups, and in it a
-// stream for each request that waits for an answer: a handshake for each group would cost more
-// than all else that a node does. A member of an earlier version has a connection for each.
+// A node has one connection to each member for the Raft requests of all groups, with one stream for
+// each pending request. A handshake per group would cost more than everything else that a node
+// does. Older versions use one connection per request instead.
 
 const (
-	// maxGathered is how many bytes may wait to be written to one member.
+	// maxGathered limits the bytes queued for one member.
 	maxGathered = 1 << 20
-	// maxUnnamed is how many streams of one connection may be about to say their group.
+	// maxUnnamed limits the streams of a connection that have not named their group yet.
 	maxUnnamed = 32
-	// maxSessions is how many such connections one member may have here: the one in use,
-	// and one that it has not yet given up.
+	// maxSessions limits a member's inbound sessions: the current one, and an old one that it has
+	// not closed yet.
 	maxSessions = 2
-	// earlierFor is for how long a member is taken to be of an earlier version once it has
-	// shown that.
+	// earlierFor is how long a member is assumed not to support sessions after it has refused one.
 	earlierFor = time.Minute
-	// streamClosing is how long the end of a stream waits for that of the other side.
+	// streamClosing is how long closing a stream waits for the other side.
 	streamClosing = 10 * time.Second
 )
 
-// errUnsupported: the member is of an earlier version.
-var errUnsupported = errors.New("the member knows no connections for all groups")
+// errUnsupported means that the member runs an older version.
+var errUnsupported = errors.New("the member does not support one connection for all groups")
 
 // A session is a connection that carries streams.
 type session struct {
@@ -46,11 +45,10 @@ type session struct {
 	conn *gathered
 }
 
-// newSession begins to carry streams, by yamux.Client or yamux.Server. The caller waits for
-// its end by keep.
+// newSession starts a session with yamux.Client or yamux.Server. The caller must run keep.
 func newSession(conn *Conn, begin func(*gathered, *yamux.Config) (*yamux.Session, error)) (*session, error) {
 	config := yamux.DefaultConfig()
-	config.EnableKeepAlive = false // who is silent is noticed by what waits for an answer
+	config.EnableKeepAlive = false // the requests' own timeouts detect a dead peer
 	config.StreamOpenTimeout = 0
 	config.StreamCloseTimeout = streamClosing
 	config.LogOutput, config.Logger = nil, log.New(discard{}, "", 0)
@@ -58,17 +56,17 @@ func newSession(conn *Conn, begin func(*gathered, *yamux.Config) (*yamux.Session
 	s, err := begin(g, config)
 	if err != nil {
 		conn.Close()
-		return nil, fmt.Errorf("begin streams: %w", err)
+		return nil, fmt.Errorf("start session: %w", err)
 	}
 	return &session{s, g}, nil
 }
 
 type discard struct{}
 
-// Write implements io.Writer: yamux tells what its callers hear as errors.
+// Write implements io.Writer. yamux logs only what it also returns as errors.
 func (discard) Write(b []byte) (int, error) { return len(b), nil }
 
-// keep writes what is to be sent until the session ends.
+// keep writes the queued data until the session ends.
 func (s *session) keep() {
 	s.conn.send()
 	s.Close()
@@ -82,18 +80,18 @@ func accepted(conn *gathered, config *yamux.Config) (*yamux.Session, error) {
 	return yamux.Server(conn, config)
 }
 
-// A gathered connection sends in one write what came together while the last one was under
-// way: the votes of all groups whose owner has died, for one.
+// A gathered connection batches writes: everything queued during one write goes out in the next. An
+// example is the votes of all groups whose owner has died.
 type gathered struct {
 	*Conn
-	more chan struct{} // holds a token while something waits
+	more chan struct{} // holds a token while data is queued
 
 	mu      sync.Mutex
 	room    sync.Cond
 	waiting []byte
 	err     error
-	heard   time.Duration // when something was read last
-	// reading are the streams in which a Read waits; see interrupt.
+	heard   time.Duration // time of the last successful read
+	// reading holds the streams with a blocked Read; see interrupt.
 	reading map[*yamux.Stream]bool
 }
 
@@ -142,7 +140,7 @@ func (g *gathered) send() {
 			return
 		}
 		if last = batch; cap(last) > maxGathered/16 {
-			last = nil // after a snapshot
+			last = nil // free the large buffer of a snapshot
 		}
 	}
 }
@@ -160,13 +158,13 @@ func (g *gathered) end(err error) {
 	g.wake()
 }
 
-// interrupt ends a Read that waits. In yamux v0.1.2 every such Read spins from the moment
-// its session begins to close until that is done, and keeps the processor from the goroutine
-// that closes: with many groups for hundreds of milliseconds, just when a member has died.
+// interrupt ends a blocked Read. In yamux v0.1.2, every blocked Read spins while its session is
+// closing, and starves the goroutine that closes it. With many groups that lasts hundreds of
+// milliseconds, just when a member has died.
 func interrupt(s *yamux.Stream) { s.SetReadDeadline(time.Unix(1, 0)) }
 
-// readStream reads from one of the connection's streams. After the end of the connection it
-// returns what has arrived, then io.EOF.
+// readStream reads from one of the connection's streams. After the connection has ended, it returns
+// the buffered data and then io.EOF.
 func (g *gathered) readStream(s *yamux.Stream, b []byte) (int, error) {
 	g.mu.Lock()
 	if g.reading[s] = true; g.err != nil {
@@ -187,7 +185,7 @@ func (g *gathered) readStream(s *yamux.Stream, b []byte) (int, error) {
 func (g *gathered) Read(b []byte) (int, error) {
 	n, err := g.Conn.Read(b)
 	if n == 0 && err != nil {
-		g.end(err) // before yamux hears of it
+		g.end(err) // before yamux notices
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -197,7 +195,7 @@ func (g *gathered) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// silentSince tells whether nothing was read since an instant.
+// silentSince reports whether nothing was read since at.
 func (g *gathered) silentSince(at time.Duration) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -215,18 +213,19 @@ func (g *gathered) Close() error {
 type carried struct {
 	*yamux.Stream
 	session *session
-	asked   time.Duration // when something was written last
+	asked   time.Duration // time of the last write
 	closed  atomic.Bool
 }
 
-// Close implements net.Conn. yamux would let a Read go on until the other side has closed as well.
+// Close implements net.Conn. It interrupts a Read, which yamux would let wait until the other side
+// has closed too.
 func (c *carried) Close() error {
 	c.closed.Store(true)
 	interrupt(c.Stream)
 	return c.Stream.Close()
 }
 
-// Ended tells whether nothing can be sent any more.
+// Ended reports whether the session is closed.
 func (c *carried) Ended() bool { return c.session.IsClosed() }
 
 // Write implements net.Conn.
@@ -236,8 +235,8 @@ func (c *carried) Write(b []byte) (int, error) {
 	return n, c.failure(err)
 }
 
-// Read implements net.Conn. Who answers nothing at all is not there, or cannot be reached by
-// this connection any more.
+// Read implements net.Conn. If it times out and no stream has received anything since the request,
+// it closes the session: the peer is dead, or unreachable over this connection.
 func (c *carried) Read(b []byte) (int, error) {
 	n, err := c.session.conn.readStream(c.Stream, b)
 	if errors.Is(err, yamux.ErrTimeout) {
@@ -251,7 +250,7 @@ func (c *carried) Read(b []byte) (int, error) {
 	return n, c.failure(err)
 }
 
-// failure is err, as net.ErrClosed where another connection may do.
+// failure wraps err in net.ErrClosed if a new connection may succeed.
 func (c *carried) failure(err error) error {
 	if err != nil && (errors.Is(err, yamux.ErrSessionShutdown) || errors.Is(err, yamux.ErrStreamClosed) || errors.Is(err, yamux.ErrConnectionReset)) {
 		return fmt.Errorf("%w: %w", net.ErrClosed, err)
@@ -259,8 +258,8 @@ func (c *carried) failure(err error) error {
 	return err
 }
 
-// stream opens a connection for the messages of a group to a node. Ownership groups wait for
-// one another, and leave a node alone for a moment that has just not been reached.
+// stream opens a connection for a group's messages to a node. Ownership groups take turns to dial,
+// and back off after a failure.
 func (p *Port) stream(ctx context.Context, nodeID, address string, ownership bool) (net.Conn, error) {
 	s := p.sessionWith(nodeID)
 	var earlier net.Conn
@@ -291,7 +290,7 @@ func (p *Port) stream(ctx context.Context, nodeID, address string, ownership boo
 	return &carried{Stream: stream, session: s}, nil
 }
 
-// begin opens the connection with a node that carries the streams of all groups.
+// begin opens the session with a node, which carries the streams of all groups.
 func (p *Port) begin(ctx context.Context, nodeID, address string) (*session, error) {
 	p.mu.Lock()
 	known := p.earlier[nodeID]
@@ -300,7 +299,7 @@ func (p *Port) begin(ctx context.Context, nodeID, address string) (*session, err
 		return nil, errUnsupported
 	}
 	conn, err := p.DialNode(ctx, pki.ProtoGroups, address, nodeID)
-	if err != nil && strings.Contains(err.Error(), "no application protocol") { // crypto/tls has no name for it
+	if err != nil && strings.Contains(err.Error(), "no application protocol") { // crypto/tls exports no error for this
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.earlier[nodeID] = time.Now()
@@ -340,7 +339,7 @@ func (p *Port) sessionWith(nodeID string) *session {
 	return nil
 }
 
-// carry gives the streams of a member's connection to their groups until it ends.
+// carry passes the streams of a member's session to their groups until the session ends.
 func (p *Port) carry(conn *Conn) {
 	defer p.carriers.Add(conn)()
 	s, err := newSession(conn, accepted)
@@ -364,7 +363,7 @@ func (p *Port) carry(conn *Conn) {
 	}
 }
 
-// toGroup gives a connection to the group that it names first.
+// toGroup passes a connection to the group that its first bytes name.
 func (p *Port) toGroup(conn *Conn) {
 	conn.SetReadDeadline(time.Now().Add(HandshakeTimeout))
 	name, err := readGroup(conn)
@@ -377,7 +376,7 @@ func (p *Port) toGroup(conn *Conn) {
 	layer := p.groups[name]
 	p.mu.Unlock()
 	if layer == nil {
-		// It has not begun here yet, or has ended: one of the two will hear of it.
+		// The group has not started here yet, or has ended. One of the two nodes will catch up.
 		p.log.Debug("refused a connection", "peer", conn.RemoteAddr().String(), "reason", "unknown group", "group", name)
 		conn.Close()
 		return

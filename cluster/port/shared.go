@@ -15,34 +15,34 @@ import (
 )
 
 const (
-	// sharedHellos and sharedPerSource are the connections to a shared port that have not
-	// said yet which cluster they want. After a start the members of all connect at once.
+	// sharedHellos and sharedPerSource limit the connections to a shared port that have not named
+	// their cluster yet. After a start, the members of all clusters connect at once.
 	sharedHellos    = 512
 	sharedPerSource = 64
-	// A member may begin so many connections in a second: a handshake costs the time that
-	// other clusters' votes need.
+	// A member may open this many connections per second. Handshakes take CPU time that the votes
+	// of other clusters need.
 	sharedRate, sharedBurst = 50, 200
 )
 
-// ErrNotServed: the port belongs to nodes of other clusters.
+// ErrNotServed means that a shared port serves only other clusters.
 var ErrNotServed = errors.New("no node of this cluster is there any more")
 
-// NotServed is err, as ErrNotServed if a shared port has refused a connection.
+// NotServed wraps err in ErrNotServed if it is a shared port's rejection of the cluster.
 func NotServed(err error) error {
-	if err != nil && strings.Contains(err.Error(), "unrecognized name") { // crypto/tls has no name for it
+	if err != nil && strings.Contains(err.Error(), "unrecognized name") { // crypto/tls exports no error for this
 		return fmt.Errorf("%w: %w", ErrNotServed, err)
 	}
 	return err
 }
 
-// A Shared is one TCP port for the nodes of several clusters in one process. Whoever
-// connects says in the clear which cluster it wants (SNI). Its node's Port does the
-// handshake, and has bounds of its own.
+// A Shared is one TCP port for the nodes of several clusters in one process. A client names its
+// cluster in clear text (SNI). The Port of that cluster's node then performs the handshake, and
+// applies its own limits.
 type Shared struct {
 	ln  net.Listener
 	log *slog.Logger
 
-	strangers, members         *places
+	strangers, members         *slotPool
 	strangersRate, membersRate *Limiter
 	refusals                   Refusals
 
@@ -51,19 +51,19 @@ type Shared struct {
 	wg       sync.WaitGroup
 }
 
-// NewShared shares a listener. Nothing is accepted before Run.
+// NewShared returns a shared port on ln. It accepts no connections until Run is called.
 func NewShared(ln net.Listener, log *slog.Logger) *Shared {
 	return &Shared{
 		ln: ln, log: log,
-		strangers: newPlaces(strangerHandshakes, strangerPerSource),
-		members:   newPlaces(sharedHellos, sharedPerSource),
+		strangers: newSlotPool(strangerHandshakes, strangerPerSource),
+		members:   newSlotPool(sharedHellos, sharedPerSource),
 
 		strangersRate: NewLimiter(sourceRate, sourceBurst, strangerRate, strangerBurst, true),
 		membersRate:   NewLimiter(sharedRate, sharedBurst, sharedRate*maxSources, sharedBurst*maxSources, true),
 	}
 }
 
-// A Branch is the part of a shared port that belongs to one cluster: a net.Listener.
+// A Branch is the net.Listener of one cluster on a shared port.
 type Branch struct {
 	*connQueue
 	shared   *Shared
@@ -71,7 +71,7 @@ type Branch struct {
 	isMember func(netip.Addr) bool
 }
 
-// Listen gives one cluster's node a listener. names are those of its authority,
+// Listen returns a listener for one cluster's node. names are the cluster's TLS server names; see
 // pki.Authority.ServerNames.
 func (s *Shared) Listen(names []string) *Branch {
 	b := &Branch{connQueue: newConnQueue(s.ln.Addr()), shared: s, names: func() []string { return names }, isMember: func(netip.Addr) bool { return false }}
@@ -81,15 +81,16 @@ func (s *Shared) Listen(names []string) *Branch {
 	return b
 }
 
-// Know tells by which addresses the cluster's members are known. A program that names no
-// cluster is taken for one of the only cluster that has a member where it is.
+// Know sets the function that recognizes the addresses of the cluster's members. A client that
+// names no cluster is passed to the only cluster that has a member at its address.
 func (b *Branch) Know(isMember func(netip.Addr) bool) {
 	b.shared.mu.Lock()
 	defer b.shared.mu.Unlock()
 	b.isMember = isMember
 }
 
-// FollowNames has the branch go by names that change when the cluster secret does.
+// FollowNames makes the branch get its server names from names, because they change with the
+// cluster secret.
 func (b *Branch) FollowNames(names func() []string) {
 	b.shared.mu.Lock()
 	defer b.shared.mu.Unlock()
@@ -104,7 +105,7 @@ func (b *Branch) Close() error {
 	return b.connQueue.Close()
 }
 
-// Run accepts connections until ctx ends, and waits for those that are under way.
+// Run accepts connections until ctx ends, then waits for those that are still being routed.
 func (s *Shared) Run(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, func() { s.ln.Close() })
 	defer stop()
@@ -127,7 +128,7 @@ func (s *Shared) Run(ctx context.Context) error {
 	})
 }
 
-func (s *Shared) admit(conn net.Conn, now time.Time) *place {
+func (s *Shared) admit(conn net.Conn, now time.Time) *slot {
 	ip := addrOf(conn.RemoteAddr())
 	source, in, rate := sourceOf(ip), s.strangers, s.strangersRate
 	if len(s.withMemberAt(ip)) > 0 {
@@ -136,7 +137,7 @@ func (s *Shared) admit(conn net.Conn, now time.Time) *place {
 	}
 	if !rate.Allows(source, now) {
 		if s.refusals.News("too many "+source.String(), now) {
-			s.log.Warn("refused a connection", "peer", conn.RemoteAddr().String(), "reason", "too many connections from there")
+			s.log.Warn("refused a connection", "peer", conn.RemoteAddr().String(), "reason", "too many connections from this peer")
 		}
 		return nil
 	}
@@ -161,7 +162,7 @@ func (s *Shared) withMemberAt(ip netip.Addr) []*Branch {
 	return out
 }
 
-// direct gives a connection to the cluster that it names.
+// direct passes a connection to the cluster that it names.
 func (s *Shared) direct(ctx context.Context, raw net.Conn) error {
 	ctx, cancel := context.WithTimeout(ctx, HandshakeTimeout)
 	defer cancel()
@@ -172,11 +173,11 @@ func (s *Shared) direct(ctx context.Context, raw net.Conn) error {
 	b := s.branch(name, addrOf(raw.RemoteAddr()))
 	if b == nil {
 		raw.SetWriteDeadline(time.Now().Add(time.Second))
-		raw.Write(alertUnrecognizedName) // who cannot be told is refused all the same
+		raw.Write(alertUnrecognizedName) // best effort: the connection is refused either way
 		if isClusterID(name) || strings.HasPrefix(name, joinName) {
 			return fmt.Errorf("cluster %s has no node here", name)
 		}
-		return errors.New("it names no cluster, and its address belongs to none or to several: if it is a member, its raftvip is too old for a shared port")
+		return errors.New("the peer sent no cluster ID and its address does not identify one cluster; if it is a member, its raftvip is too old for a shared port")
 	}
 	select {
 	case b.conns <- conn:
@@ -184,11 +185,11 @@ func (s *Shared) direct(ctx context.Context, raw net.Conn) error {
 	case <-b.done:
 		return net.ErrClosed
 	case <-ctx.Done():
-		return fmt.Errorf("the node of that cluster does not take connections: %w", ctx.Err())
+		return fmt.Errorf("the node of that cluster does not accept connections: %w", ctx.Err())
 	}
 }
 
-// branch is the one that a client means, or nil.
+// branch returns the branch that a client asks for, or nil.
 func (s *Shared) branch(name string, from netip.Addr) *Branch {
 	s.mu.Lock()
 	for _, b := range s.branches {
@@ -198,7 +199,7 @@ func (s *Shared) branch(name string, from netip.Addr) *Branch {
 		}
 	}
 	s.mu.Unlock()
-	// Older programs name a host, or nothing.
+	// Older versions send a host name, or no name.
 	if strings.HasPrefix(name, joinName) || isClusterID(name) {
 		return nil
 	}
@@ -208,10 +209,10 @@ func (s *Shared) branch(name string, from netip.Addr) *Branch {
 	return nil
 }
 
-// joinName is how the names begin that newcomers use, see pki.Authority.ServerNames.
+// joinName is the prefix of the server names that joining nodes use; see pki.Authority.ServerNames.
 const joinName = "join-"
 
-// isClusterID tells whether a name looks like pki.Secret.ClusterID.
+// isClusterID reports whether a name has the form of pki.Secret.ClusterID.
 func isClusterID(name string) bool {
 	return len(name) == 16 && strings.Trim(name, "0123456789abcdef") == ""
 }
@@ -221,10 +222,9 @@ var alertUnrecognizedName = []byte{21, 3, 3, 0, 2, 2, 112}
 
 var errHeard = errors.New("the name was read")
 
-// readServerName reads the first message of a TLS handshake, and returns a connection from
-// which it can be read again.
+// readServerName reads the TLS ClientHello, and returns a connection that replays it.
 func readServerName(ctx context.Context, raw net.Conn) (name string, conn net.Conn, err error) {
-	heard := &heardConn{Conn: raw}
+	heard := &recordingConn{Conn: raw}
 	first := tls.Server(heard, &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		name = hello.ServerName
 		return nil, errHeard
@@ -232,30 +232,30 @@ func readServerName(ctx context.Context, raw net.Conn) (name string, conn net.Co
 	if err := first.HandshakeContext(ctx); !errors.Is(err, errHeard) {
 		return "", nil, err
 	}
-	return name, &againConn{Conn: raw, head: heard.head}, nil
+	return name, &replayConn{Conn: raw, head: heard.head}, nil
 }
 
-// A heardConn keeps what is read, and writes nothing.
-type heardConn struct {
+// A recordingConn records what is read and discards what is written.
+type recordingConn struct {
 	net.Conn
 	head []byte
 }
 
-func (c *heardConn) Read(b []byte) (int, error) {
+func (c *recordingConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	c.head = append(c.head, b[:n]...)
 	return n, err
 }
 
-func (c *heardConn) Write(b []byte) (int, error) { return len(b), nil }
+func (c *recordingConn) Write(b []byte) (int, error) { return len(b), nil }
 
-// An againConn begins with what was read of it before.
-type againConn struct {
+// A replayConn returns head before it reads from the connection.
+type replayConn struct {
 	net.Conn
 	head []byte
 }
 
-func (c *againConn) Read(b []byte) (int, error) {
+func (c *replayConn) Read(b []byte) (int, error) {
 	if len(c.head) == 0 {
 		return c.Conn.Read(b)
 	}

@@ -14,47 +14,48 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 )
 
-// A Conn leaves the port's register when it is closed.
+// A Conn is a connection that its Port tracks until it is closed.
 type Conn struct {
 	net.Conn
 	port *Port
-	// Peer is the node's ID, run what its certificate says of the process.
+	// Peer is the node ID in the peer's certificate, and Run its process incarnation.
 	Peer, Run string
-	// asked is the address that the connection was opened for, at the one that was dialled;
-	// both are "" if the peer has opened it.
+	// asked is the address that the caller gave, and at the address that was dialled. Both are ""
+	// on an inbound connection.
 	asked, at string
-	// opened is when the handshake was complete, by the wall clock.
+	// opened is when the handshake completed, by the wall clock.
 	opened time.Time
-	// inner: it is a part of another one, whose bytes are counted.
+	// inner marks a stream within another Conn, which already counts its bytes.
 	inner bool
-	// place is that of a connection of the node API, or of a join until its request has proven itself.
-	place *place
+	// slot is held by a node API connection, and by a join until its request is authenticated.
+	slot *slot
 }
 
-// Abort closes the connection without a word to the peer, who may not be there.
+// Abort closes the connection without notifying the peer, which may be gone.
 func (c *Conn) Abort() {
 	if t, ok := c.Conn.(*tls.Conn); ok {
-		t.NetConn().Close() // a closing message would wait for a full buffer
+		t.NetConn().Close() // TLS close_notify would block on a full buffer
 	}
 	c.Close()
 }
 
-// Read implements net.Conn. On a shared port it waits for the cluster's share.
+// Read implements net.Conn. On a shared port it applies the cluster's rate limit.
 func (c *Conn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	c.wait(n + throttleRead)
 	return n, err
 }
 
+// Close implements net.Conn.
 func (c *Conn) Close() error {
 	c.port.mu.Lock()
 	delete(c.port.conns, c)
 	c.port.mu.Unlock()
-	c.place.leave()
+	c.slot.leave()
 	return c.Conn.Close()
 }
 
-// A connQueue is a net.Listener that is fed with connections.
+// A connQueue is a net.Listener whose connections come from put.
 type connQueue struct {
 	addr  net.Addr
 	conns chan net.Conn
@@ -93,8 +94,8 @@ func (q *connQueue) Close() error {
 // Addr implements net.Listener.
 func (q *connQueue) Addr() net.Addr { return q.addr }
 
-// A Newest keeps few connections of each member: one more closes the oldest, which the member
-// will have given up.
+// A Newest keeps at most Max connections per member. A further one closes the oldest, which the
+// member has presumably abandoned.
 type Newest struct {
 	Max int
 
@@ -123,8 +124,8 @@ func (n *Newest) Add(conn *Conn) (leave func()) {
 	}
 }
 
-// A StreamLayer carries one Raft group over the port: a listener for what comes in,
-// and dial.
+// A StreamLayer carries one Raft group over the port. It accepts the group's inbound connections
+// and dials its outbound ones.
 type StreamLayer struct {
 	port  *Port
 	group string
@@ -160,7 +161,7 @@ func (s *StreamLayer) Dial(nodeID, address string, timeout time.Duration) (net.C
 	return conn, nil
 }
 
-// WriteGroup says which group a new Raft connection is for.
+// WriteGroup writes the header that names the group of a new Raft connection.
 func WriteGroup(w io.Writer, name string) error {
 	if name == "" || len(name) > state.MaxGroupName {
 		return fmt.Errorf("group name %q: must be 1 to %d bytes", name, state.MaxGroupName)

@@ -6,22 +6,22 @@ import (
 	"time"
 )
 
-// What the members of one cluster may have a process read that serves others as well. All
-// that a node does for members follows from what it reads of them: its time, its memory and
-// what it writes. A pair that is idle takes some hundredths of this.
+// Limits on what one cluster's members may send to a process that serves other clusters too. All
+// work for members, in CPU time, memory and writes, follows from what is read from them. An idle
+// pair uses a few percent of this rate.
 const (
-	throttleRate  = 256 << 10 // bytes a second
-	throttleBurst = 512 << 10 // and at once
-	// throttleRead and throttleRequest are what each read, and each request of the node API,
-	// costs beside its bytes.
+	throttleRate  = 256 << 10 // bytes per second
+	throttleBurst = 512 << 10 // bytes at once
+	// throttleRead and throttleRequest are the extra cost, in bytes, of each read and of each node
+	// API request.
 	throttleRead    = 256
 	throttleRequest = 4 << 10
-	// branchConns is how many connections with members one cluster may have here.
+	// branchConns limits the connections with one cluster's members.
 	branchConns = 512
 )
 
-// A throttle spreads what one cluster's members send over time: all their connections
-// together wait for what any of them has taken too much of.
+// A throttle rate-limits what one cluster's members send. All their connections wait when any of
+// them has exceeded the limit.
 type throttle struct {
 	now func() time.Time
 
@@ -33,7 +33,7 @@ func newThrottle() *throttle {
 	return &throttle{now: time.Now, spent: budget{rate: throttleRate, burst: throttleBurst}}
 }
 
-// take counts so many bytes, and returns how long nothing more is to be read.
+// take counts bytes, and returns how long to pause reading.
 func (t *throttle) take(bytes int) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -46,7 +46,7 @@ func (t *throttle) take(bytes int) time.Duration {
 	return time.Duration(over / t.spent.rate * float64(time.Second))
 }
 
-// wait takes so many bytes of the cluster's share, and waits for it where the port is shared.
+// wait counts bytes against the cluster's limit on a shared port, and pauses if it is exceeded.
 func (c *Conn) wait(bytes int) {
 	if c.port.throttle == nil || c.inner {
 		return
@@ -63,8 +63,8 @@ func (c *Conn) wait(bytes int) {
 	}
 }
 
-// Await waits until a request of the node API is to be dealt with: they are short, and take
-// more time than what they are long.
+// Await applies the rate limit of a shared port to a node API request. Requests are short, but cost
+// more CPU time than their size suggests.
 func Await(ctx context.Context) {
 	if c, ok := ctx.Value(connKey{}).(*Conn); ok {
 		c.wait(throttleRequest)

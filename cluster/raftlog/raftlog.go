@@ -1,4 +1,4 @@
-// Package raftlog brings the log of hashicorp/raft to log/slog.
+// Package raftlog passes the log messages of hashicorp/raft to log/slog.
 package raftlog
 
 import (
@@ -11,9 +11,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// New gives Raft's own log to slog, all of it at the debug level: Raft
-// repeats itself while a peer is away, and what an operator has to know is logged
-// once by this project.
+// New returns a logger that writes all of Raft's messages to l at the debug level. Raft repeats
+// itself while a peer is down, and raftvip logs what an operator needs to know once, elsewhere.
 func New(l *slog.Logger) hclog.Logger {
 	return &raftLogger{log: l}
 }

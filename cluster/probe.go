@@ -9,15 +9,15 @@ import (
 )
 
 const (
-	// answerWithin bounds how long a member may take to say that it is there.
+	// answerWithin limits how long a member may take to reply to a probe.
 	answerWithin = time.Second
-	// askTimes is how often one that is silent is asked before it counts as gone.
+	// askTimes is how often an unresponsive member is probed before it counts as down.
 	askTimes = 3
 )
 
-// Answering asks all members at once whether they are there, for a node that has no
-// leader to tell it. It returns each one's answer, by node ID, and whether some member
-// knows a leader; this node is there.
+// Answering probes all members in parallel, for a node that has no leader to ask. It returns which
+// members replied, by node ID, and whether any of them knows a leader. This node counts as having
+// replied.
 func (n *Node) Answering(ctx context.Context) (out map[string]bool, led bool) {
 	ctx, cancel := context.WithTimeout(ctx, answerWithin)
 	defer cancel()
@@ -29,16 +29,16 @@ func (n *Node) Answering(ctx context.Context) (out map[string]bool, led bool) {
 	return out, led
 }
 
-// Hellos asks all other members, silent ones several times, and returns what those say that
-// answer, by node ID. Who is at the address of a member now counts as that one.
+// Hellos probes all other members, with retries, and returns the replies by node ID. The reply of
+// whichever node is at a member's address is listed under that member.
 func (n *Node) Hellos(ctx context.Context) map[string]Hello {
 	return n.helloAll(ctx, anyone, func(ctx context.Context, node state.NodeRecord) (Hello, error) {
 		return n.helloOf(ctx, n.port.Book.Where(node.ID, node.Address))
 	}, askTimes)
 }
 
-// Answer asks those members at once whether they are there, and returns the IDs of those
-// that are.
+// Answer probes the members selected by which in parallel, and returns which of them replied, by
+// node ID.
 func (n *Node) Answer(ctx context.Context, which func(id string) bool) map[string]bool {
 	out := make(map[string]bool)
 	for id, h := range n.helloAll(ctx, which, n.helloNode, 1) {

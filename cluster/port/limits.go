@@ -10,80 +10,82 @@ import (
 	"time"
 )
 
-// Bounds on what connections may hold that have shown nothing yet. Anybody who can
-// reach the port can open them, so a stranger's cost is bounded in all and by source,
-// and what is said of strangers does not touch the addresses of members.
+// Limits on connections. Anyone who can reach the port can open one, so the cost of unauthenticated
+// peers is limited both in total and per source. Members' addresses have separate limits, which
+// other peers cannot use up.
 const (
-	// HandshakeTimeout bounds how long an unauthenticated connection may exist.
+	// HandshakeTimeout limits how long a connection may stay unauthenticated.
 	HandshakeTimeout = 5 * time.Second
 
-	// strangerHandshakes and strangerPerSource are the handshakes that may be under way
-	// from addresses that are no member's; memberHandshakes and memberPerSource, from
-	// those of members.
+	// strangerHandshakes and strangerPerSource limit concurrent handshakes from addresses that
+	// belong to no member. memberHandshakes and memberPerSource limit those from members'
+	// addresses.
 	strangerHandshakes = 48
 	strangerPerSource  = 8
 	memberHandshakes   = 128
 	memberPerSource    = 64
 
-	// A handshake costs a signature: strangers get so many in a second.
+	// A handshake costs a signature, so non-members are limited to this many per second.
 	strangerRate, strangerBurst = 100, 100
 	sourceRate, sourceBurst     = 20, 20
 
-	// JoinConns and joinPerSource are the join connections that may be open.
+	// JoinConns and joinPerSource limit the open join connections.
 	JoinConns     = 32
 	joinPerSource = 4
-	// JoinReadTimeout bounds the time for a newcomer's request to arrive, JoinTimeout
-	// that until it is answered: the leader may have to be asked.
+	// JoinReadTimeout limits the arrival of a join request. JoinTimeout limits the time until the
+	// reply, which may involve the leader.
 	JoinReadTimeout = 5 * time.Second
 	JoinTimeout     = 20 * time.Second
-	// MaxJoinBody bounds a newcomer's request in bytes, MaxHeader the header of anybody's.
+	// MaxJoinBody limits the body of a join request in bytes, and MaxHeader the header of any
+	// request.
 	MaxJoinBody = 16 << 10
 	MaxHeader   = 4 << 10
 
-	// callConns and callsPerSource are the connections of the node API that may be open: a
-	// member asks about each of 64 groups at once, for several operators.
+	// callConns and callsPerSource limit the open node API connections. A member may query 64
+	// groups at once, for several operators.
 	callConns, callsPerSource = 1024, 256
-	// largePerSource requests of more than smallBody bytes are dealt with at a time, each within
-	// largeTimeout.
+	// At most largePerSource requests larger than smallBody are handled at once for each source.
+	// Each must arrive within largeTimeout.
 	largePerSource = 2
 	smallBody      = 64 << 10
 	largeTimeout   = 30 * time.Second
 
-	// Joins that fail are for typing errors. GuessRate and GuessBurst are those of one
-	// source, AllGuessRate and AllGuessBurst those of all.
+	// Failed joins are limited to a rate that allows for typing errors. GuessRate and GuessBurst
+	// apply to one source, AllGuessRate and AllGuessBurst to all together.
 	GuessRate, GuessBurst       = 0.5, 10
 	AllGuessRate, AllGuessBurst = 5, 50
 
-	// maxSources bounds how many sources are remembered.
+	// maxSources limits the sources that a Limiter tracks.
 	maxSources = 1024
 )
 
-// sourceOf returns whom a connection counts for: an IPv4 address or an IPv6 /64, as
-// whoever has one address of that has all of them.
+// sourceOf returns the source that a connection is counted under: an IPv4 address or an IPv6 /64. A
+// host that has one address of a /64 can use all of them.
 func sourceOf(ip netip.Addr) netip.Prefix {
 	ip = ip.Unmap().WithZone("")
 	bits := ip.BitLen()
 	if ip.Is6() && !ip.IsLinkLocalUnicast() {
 		bits = 64
 	}
-	p, _ := ip.Prefix(bits) // an invalid address is the source of all of its kind
+	p, _ := ip.Prefix(bits) // all invalid addresses count as one source
 	return p
 }
 
-// memberSource is whom a member's connection counts for: members may share a /64.
+// memberSource returns the source of a member's connection. It is the full address, because members
+// may share a /64.
 func memberSource(conn net.Conn) netip.Prefix {
 	ip := addrOf(conn.RemoteAddr())
 	return netip.PrefixFrom(ip, ip.BitLen())
 }
 
-// BoundBodies keeps a member from holding many large requests in this node's memory: further
-// ones wait, unread.
+// BoundBodies limits how many large requests of one member are in memory. Further ones wait,
+// unread.
 func (p *Port) BoundBodies(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if c, ok := r.Context().Value(connKey{}).(*Conn); ok && (r.ContentLength < 0 || r.ContentLength > smallBody) {
 			entry, _ := p.large.LoadOrStore(memberSource(c), make(chan struct{}, largePerSource))
 			slots := entry.(chan struct{})
-			c.SetReadDeadline(time.Now().Add(largeTimeout)) // it fails on a closed connection only
+			c.SetReadDeadline(time.Now().Add(largeTimeout)) // fails only on a closed connection
 			select {
 			case slots <- struct{}{}:
 				defer func() { <-slots }()
@@ -96,7 +98,7 @@ func (p *Port) BoundBodies(h http.Handler) http.Handler {
 	})
 }
 
-// addrOf returns the IP address of a connection's end.
+// addrOf returns the IP address of a connection's endpoint.
 func addrOf(a net.Addr) netip.Addr {
 	if t, ok := a.(*net.TCPAddr); ok {
 		return t.AddrPort().Addr().Unmap().WithZone("")
@@ -104,34 +106,33 @@ func addrOf(a net.Addr) netip.Addr {
 	return netip.Addr{}
 }
 
-// A place is what one connection holds of a bounded number.
-type place struct {
-	in     *places
+// A slot is one connection's share of a slotPool.
+type slot struct {
+	in     *slotPool
 	source netip.Prefix
 	seq    uint64
 	evict  func()
 }
 
-// places are a bounded number of places for connections. A newcomer is never turned
-// away for want of one: the oldest connection of the most crowded source goes, so that
-// connections which do nothing keep nobody out.
-type places struct {
+// A slotPool limits the number of connections. It never rejects a new one. It evicts the oldest
+// connection of the busiest source instead, so that idle connections cannot lock others out.
+type slotPool struct {
 	total, perSource int
 
 	mu    sync.Mutex
 	seq   uint64
 	count int
-	held  map[netip.Prefix][]*place // oldest first
+	held  map[netip.Prefix][]*slot // oldest first
 }
 
-func newPlaces(total, perSource int) *places {
-	return &places{total: total, perSource: perSource, held: make(map[netip.Prefix][]*place)}
+func newSlotPool(total, perSource int) *slotPool {
+	return &slotPool{total: total, perSource: perSource, held: make(map[netip.Prefix][]*slot)}
 }
 
-// take gives a place to a connection; evict is called if it has to go.
-func (p *places) take(source netip.Prefix, evict func()) *place {
+// take gives a connection a slot. evict is called if the connection later loses it.
+func (p *slotPool) take(source netip.Prefix, evict func()) *slot {
 	p.mu.Lock()
-	var out *place
+	var out *slot
 	switch {
 	case len(p.held[source]) >= p.perSource:
 		out = p.held[source][0]
@@ -142,7 +143,7 @@ func (p *places) take(source netip.Prefix, evict func()) *place {
 		p.dropLocked(out)
 	}
 	p.seq++
-	pl := &place{in: p, source: source, seq: p.seq, evict: evict}
+	pl := &slot{in: p, source: source, seq: p.seq, evict: evict}
 	p.held[source] = append(p.held[source], pl)
 	p.count++
 	p.mu.Unlock()
@@ -152,10 +153,10 @@ func (p *places) take(source netip.Prefix, evict func()) *place {
 	return pl
 }
 
-// crowdedLocked returns the oldest place of the source that has most; of several such
-// sources, the oldest of all.
-func (p *places) crowdedLocked() *place {
-	var out *place
+// crowdedLocked returns the oldest slot of the source with the most slots. In a tie, it returns the
+// oldest among those sources.
+func (p *slotPool) crowdedLocked() *slot {
+	var out *slot
 	most := 0
 	for _, list := range p.held {
 		if n := len(list); n > most || n == most && list[0].seq < out.seq {
@@ -165,7 +166,7 @@ func (p *places) crowdedLocked() *place {
 	return out
 }
 
-func (p *places) dropLocked(pl *place) bool {
+func (p *slotPool) dropLocked(pl *slot) bool {
 	list := p.held[pl.source]
 	for i, other := range list {
 		if other != pl {
@@ -174,7 +175,7 @@ func (p *places) dropLocked(pl *place) bool {
 		if len(list) == 1 {
 			delete(p.held, pl.source)
 		} else {
-			p.held[pl.source] = append(append([]*place{}, list[:i]...), list[i+1:]...)
+			p.held[pl.source] = append(append([]*slot{}, list[:i]...), list[i+1:]...)
 		}
 		p.count--
 		return true
@@ -182,8 +183,8 @@ func (p *places) dropLocked(pl *place) bool {
 	return false
 }
 
-// leave gives a place back. It may be called more than once, and on nil.
-func (pl *place) leave() {
+// leave frees a slot. It may be called more than once, and on nil.
+func (pl *slot) leave() {
 	if pl == nil {
 		return
 	}
@@ -192,7 +193,7 @@ func (pl *place) leave() {
 	pl.in.dropLocked(pl)
 }
 
-// A budget lets something happen at a rate per second, and a burst of it at once.
+// A budget is a token bucket with a rate per second and a burst size.
 type budget struct {
 	rate, burst float64
 	spent       float64
@@ -216,11 +217,11 @@ func (b *budget) spend(now time.Time) {
 	b.spent = min(b.spent+1, b.burst)
 }
 
-// A Limiter bounds how often something happens by source and in all.
+// A Limiter limits the rate of an event, per source and in total.
 type Limiter struct {
 	rate, burst float64
-	// exempt: a source that has not spent anything is not held to the bound of all,
-	// or one that spends it all would shut everybody else out.
+	// exempt frees a source that has spent nothing from the total limit. Otherwise one source that
+	// uses up the total would lock all others out.
 	exempt bool
 
 	mu      sync.Mutex
@@ -228,11 +229,13 @@ type Limiter struct {
 	sources map[netip.Prefix]*budget
 }
 
+// NewLimiter returns a Limiter with a rate per second and a burst for each source, and another pair
+// for all together. With exempt, a source that has spent nothing is not held to the total limit.
 func NewLimiter(rate, burst, allRate, allBurst float64, exempt bool) *Limiter {
 	return &Limiter{rate: rate, burst: burst, exempt: exempt, all: budget{rate: allRate, burst: allBurst}, sources: make(map[netip.Prefix]*budget)}
 }
 
-// Allows tells whether the source may do it once more.
+// Allows reports whether the source may cause one more event.
 func (l *Limiter) Allows(source netip.Prefix, now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -244,7 +247,7 @@ func (l *Limiter) Allows(source netip.Prefix, now time.Time) bool {
 	return l.all.left(now) || l.exempt && fresh && (known || len(l.sources) < maxSources)
 }
 
-// Spend counts it.
+// Spend counts an event of the source.
 func (l *Limiter) Spend(source netip.Prefix, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -255,7 +258,7 @@ func (l *Limiter) Spend(source netip.Prefix, now time.Time) {
 			maps.DeleteFunc(l.sources, func(_ netip.Prefix, b *budget) bool { b.refill(now); return b.spent == 0 })
 		}
 		if len(l.sources) >= maxSources {
-			return // the bound of all holds for them
+			return // only the total limit applies to untracked sources
 		}
 		b = &budget{rate: l.rate, burst: l.burst}
 		l.sources[source] = b
@@ -265,16 +268,16 @@ func (l *Limiter) Spend(source netip.Prefix, now time.Time) {
 
 type connKey struct{}
 
-// LeaveDoor gives the place of the newcomer's connection that a request came by to
-// another one: whoever was asked who may, may take time.
+// LeaveDoor frees the admission slot of the join connection that a request arrived on. Call it once
+// the request is authenticated, so that it may take its time without being evicted.
 func LeaveDoor(ctx context.Context) {
 	if c, ok := ctx.Value(connKey{}).(*Conn); ok {
-		c.place.leave()
+		c.slot.leave()
 	}
 }
 
-// CallerFrom returns where the newcomer's connection that a request came by is from: the
-// source that it is counted under, and the host.
+// CallerFrom returns the origin of the connection that a request arrived on: the source that it is
+// counted under, and the host.
 func CallerFrom(ctx context.Context) (source netip.Prefix, host string) {
 	c, ok := ctx.Value(connKey{}).(*Conn)
 	if !ok {

@@ -9,8 +9,8 @@ import (
 
 func TestPlaces(t *testing.T) {
 	var evicted []string
-	p := newPlaces(4, 3)
-	held := make(map[string]*place)
+	p := newSlotPool(4, 3)
+	held := make(map[string]*slot)
 	take := func(name, source string) {
 		held[name] = p.take(netip.MustParsePrefix(source), func() { evicted = append(evicted, name) })
 	}
@@ -42,7 +42,7 @@ func TestPlaces(t *testing.T) {
 	if p.count != 4 || len(p.held) != 4 {
 		t.Errorf("%d places of %d sources", p.count, len(p.held))
 	}
-	var none *place
+	var none *slot
 	none.leave()
 }
 

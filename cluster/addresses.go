@@ -15,11 +15,11 @@ import (
 	"github.com/raftvip/raftvip/cluster/store"
 )
 
-// Advertise is the address given to other nodes now.
+// Advertise returns the address that this node currently advertises to other nodes.
 func (n *Node) Advertise() string { return *n.address.Load() }
 
-// Readdress changes the address given to other nodes. Every member is told at once, by
-// this node itself, and the leader writes it down.
+// Readdress changes the advertised address. This node tells every member at once, and the leader
+// records the address in the state.
 func (n *Node) Readdress(address string) {
 	if old := n.address.Swap(&address); *old == address {
 		return
@@ -28,12 +28,12 @@ func (n *Node) Readdress(address string) {
 	n.changed.Notify()
 }
 
-// LeftAddresses closes the connections from addresses that this machine has no more, so
-// that new ones take their place before anybody misses a heartbeat.
+// LeftAddresses closes the connections from local addresses that this machine no longer has, so
+// that they are replaced before a heartbeat is missed.
 func (n *Node) LeftAddresses(has func(netip.Addr) bool) { n.port.LeftAddresses(has) }
 
-// SeekAt notes addresses, HOST:PORT, at which members may be found whose others are of no
-// use any more, for this run and later ones.
+// SeekAt records HOST:PORT addresses at which to look for members whose known addresses no longer
+// work. The list survives restarts.
 func (n *Node) SeekAt(addresses []string) error {
 	if err := n.opts.DataDir.WriteSeeds(addresses); err != nil {
 		return err
@@ -44,8 +44,8 @@ func (n *Node) SeekAt(addresses []string) error {
 	return nil
 }
 
-// Reached returns IP:PORT of members, those that this node has a connection to first. No
-// name is looked up.
+// Reached returns the IP:PORT addresses of members, those with an open connection first. It
+// resolves no names.
 func (n *Node) Reached() []string {
 	out := n.port.Remotes(n.opts.Identity.NodeID)
 	for _, address := range n.knownAddresses() {
@@ -56,29 +56,29 @@ func (n *Node) Reached() []string {
 	return out
 }
 
-// said takes over where a node says that it is reached.
+// said records the address that a node advertises itself.
 func (n *Node) said(id, address string) {
 	if id == n.opts.Identity.NodeID || !n.member(id) || state.CheckAddress(address) != nil {
 		return
 	}
 	if n.port.Book.Said(id, address) {
-		n.log.Info("a member is reached at another address", "member", n.nameOf(id), "address", address)
+		n.log.Info("a member advertises a new address", "member", n.nameOf(id), "address", address)
 		n.port.Moved(id, address)
 	}
 }
 
-// leader returns the leader of the default group and the address that it is known by, or "".
+// leader returns the ID and address of the default group's leader, or empty strings.
 func (n *Node) leader() (id, address string) {
 	id, address = n.group.Leader()
-	// A leader that has moved says so in the replicated state first.
+	// A leader that has moved updates the replicated state first.
 	if r, ok := n.State().Nodes[id]; ok {
 		address = r.Address
 	}
 	return id, address
 }
 
-// expect returns the member at an address, or "". Two may be listed there while one has
-// just taken the address of the other.
+// expect returns the member at an address, or "". The state may list two, just after one has taken
+// the other's address.
 func (n *Node) expect(address string) string {
 	if n.group == nil {
 		return ""
@@ -95,10 +95,10 @@ func (n *Node) expect(address string) string {
 	return there
 }
 
-// greeting is what this node says of itself to others.
+// greeting returns this node's Greeting.
 func (n *Node) greeting() Greeting { return Greeting{Address: n.Advertise()} }
 
-// helloNode asks a member who it is, wherever it is by now.
+// helloNode probes a member, at whichever address it now has.
 func (n *Node) helloNode(ctx context.Context, node state.NodeRecord) (Hello, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -107,7 +107,7 @@ func (n *Node) helloNode(ctx context.Context, node state.NodeRecord) (Hello, err
 	return h, err
 }
 
-// hello asks whoever is at an address who it is, and where the others are.
+// hello probes whichever node is at an address, and records the addresses that it knows.
 func (n *Node) hello(ctx context.Context, address string) (Hello, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -119,7 +119,7 @@ func (n *Node) hello(ctx context.Context, address string) (Hello, error) {
 	return h, nil
 }
 
-// heardOf takes over where members are by another one's word.
+// heardOf records the addresses of members as reported by another node.
 func (n *Node) heardOf(members map[string]string) {
 	if len(members) > state.MaxNodes {
 		return
@@ -131,7 +131,7 @@ func (n *Node) heardOf(members map[string]string) {
 	}
 }
 
-// memberAddresses are where members are by this node's word.
+// memberAddresses returns the addresses at which this node has verified members.
 func (n *Node) memberAddresses() map[string]string {
 	out := n.port.Book.Proven()
 	maps.DeleteFunc(out, func(id, _ string) bool { return !n.member(id) })
@@ -142,7 +142,7 @@ func (n *Node) memberAddresses() map[string]string {
 	return out
 }
 
-// missing tells whether some member has not been found where this node looks for it.
+// missing reports whether some member has no verified address.
 func (n *Node) missing() bool {
 	proven := n.port.Book.Proven()
 	for id := range n.State().Nodes {
@@ -153,9 +153,9 @@ func (n *Node) missing() bool {
 	return false
 }
 
-// findLeader asks at all addresses at which members may be who leads. It is how a node
-// that is in nobody's Raft configuration is heard, and how nodes that have all moved find
-// one another: each answer proves who is there.
+// findLeader asks for the leader at every address at which a member may be. This is how a node that
+// is in no Raft configuration makes itself known, and how nodes that have all moved find each
+// other. Each reply proves which node is at that address.
 func (n *Node) findLeader(ctx context.Context) (id, address string) {
 	ctx, cancel := context.WithCancel(ctx)
 	var asking sync.WaitGroup
@@ -181,7 +181,7 @@ func (n *Node) findLeader(ctx context.Context) (id, address string) {
 		switch {
 		case errors.As(a.err, &refused) && refused.Code == state.CodeRemoved:
 			n.removed.Store(true)
-			if n.outdated() == nil { // that says more
+			if n.outdated() == nil { // the recovery finding is more informative
 				n.setPhase("%s; %s", refused.Message, refused.Hint)
 			}
 			return "", ""
@@ -195,7 +195,7 @@ func (n *Node) findLeader(ctx context.Context) (id, address string) {
 			silent = append(silent, fmt.Sprintf("%s (knows no leader)", a.at))
 		}
 	}
-	// A voter without a leader is a matter of quorum; a newcomer has nobody yet.
+	// A voter without a leader is reported as a lack of quorum. A new node has no cluster yet.
 	if _, member := n.Suffrages()[n.opts.Identity.NodeID]; !member && n.opts.Identity.Origin != store.OriginPeers && len(silent) > 0 {
 		slices.Sort(silent)
 		n.setPhase("looking for the cluster: %s", strings.Join(silent, ", "))
@@ -203,8 +203,8 @@ func (n *Node) findLeader(ctx context.Context) (id, address string) {
 	return "", ""
 }
 
-// knownAddresses returns where other nodes may be: from the state, from what was found
-// out, from the last run, from the file.
+// knownAddresses returns the possible addresses of other nodes, from the state, the address book,
+// the cache on disk and the configured peers.
 func (n *Node) knownAddresses() []string {
 	var all []string
 	for _, node := range n.State().SortedNodes() {
@@ -221,7 +221,7 @@ func (n *Node) knownAddresses() []string {
 	return n.others(append(all, n.opts.Peers...))
 }
 
-// others leaves out this node's own address, and what is there twice.
+// others removes duplicates and this node's own address, and sorts the rest.
 func (n *Node) others(addresses []string) []string {
 	own := n.Advertise()
 	var out []string
@@ -234,7 +234,7 @@ func (n *Node) others(addresses []string) []string {
 	return out
 }
 
-// callLeader calls the leader, by its address alone where an older node has named it.
+// callLeader calls the leader. It uses the address alone if an older version gave no leader ID.
 func (n *Node) callLeader(ctx context.Context, id, address, path string, in, out any) error {
 	if id == "" {
 		return n.client.Call(ctx, address, path, in, out)
@@ -242,7 +242,7 @@ func (n *Node) callLeader(ctx context.Context, id, address, path string, in, out
 	return n.client.CallNode(ctx, id, address, path, in, out)
 }
 
-// addressesOf are where the members are listed, by node ID.
+// addressesOf returns the members' addresses in the state, by node ID.
 func addressesOf(s *state.State) map[string]string {
 	out := make(map[string]string, len(s.Nodes))
 	for id, node := range s.Nodes {
