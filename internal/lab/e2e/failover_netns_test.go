@@ -40,7 +40,7 @@ func TestOwnerKilled(t *testing.T) {
 	_, err := c.Lab.WaitOwner(bounded(t, 10*time.Second), vip4, next.Host)
 	must(t, err)
 	m := lastMove(t, c, next)
-	if m.From != old.Name || !strings.Contains(m.Reason, old.Name+" was not heard") || m.Gap <= 0 {
+	if m.From != old.Name || !strings.Contains(m.Reason, old.Name+" was silent for") || m.Gap <= 0 {
 		t.Errorf("history: %+v", m)
 	}
 	must(t, old.Start())

@@ -28,7 +28,7 @@ func TestForeignCopy(t *testing.T) {
 	for _, n := range c.Others(o) {
 		netlab.MustWait(t, 10*time.Second, "the copies to be seen", func() error {
 			for _, a := range status(t, n).Groups[0].Addresses {
-				if !strings.Contains(a.Problem, "keeps it silent") {
+				if !strings.Contains(a.Problem, "the guard silences it") {
 					return fmt.Errorf("%s: %q", a.Prefix, a.Problem)
 				}
 			}
@@ -97,7 +97,7 @@ func TestForeignCopyOnARenamedLink(t *testing.T) {
 	n := c.Others(owner(t, c, nil))[0]
 	exec1(t, n.Host, "ip", "address", "add", vip4.String()+"/24", "dev", "eth0")
 	netlab.MustWait(t, 10*time.Second, "the copy to be seen", func() error {
-		if a := status(t, n).Groups[0].Addresses[0]; !strings.Contains(a.Problem, "keeps it silent") {
+		if a := status(t, n).Groups[0].Addresses[0]; !strings.Contains(a.Problem, "the guard silences it") {
 			return fmt.Errorf("%q", a.Problem)
 		}
 		return nil

@@ -47,7 +47,7 @@ func packagesOf(t *testing.T, format string, versions ...string) (files []string
 	t.Helper()
 	for _, v := range versions {
 		dir := t.TempDir()
-		cmd := exec.Command("make", "-C", filepath.Join("..", "..", ".."), "packages", "DIST="+dir, "PROGRAMS=raftvip",
+		cmd := exec.Command("make", "-C", filepath.Join("..", "..", ".."), map[string]string{"deb": "deb", "rpm": "packages"}[format], "DIST="+dir, "PROGRAMS=raftvip",
 			"ARCHES="+get[string](t)(goarch()), "FORMATS="+format, "PACKAGE_VERSION="+v)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)

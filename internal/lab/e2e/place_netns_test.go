@@ -55,7 +55,7 @@ func TestPlacedStays(t *testing.T) {
 	for _, n := range c.Nodes {
 		exec1(t, n.Host, "ip", "address", "del", n.Host.Addr4(netlab.Front).String()+"/24", "dev", "eth0")
 	}
-	ask("eth0 has no address in its subnet any more, mgmt0 has; it moves there after 30s")
+	ask("eth0 no longer has an address in its subnet, but mgmt0 does; it moves there after 30s")
 	for _, n := range c.Nodes {
 		exec1(t, n.Host, "ip", "address", "add", n.Host.Addr4(netlab.Front).String()+"/24", "dev", "eth0")
 	}
@@ -100,7 +100,7 @@ func newSwapped(t *testing.T, s setup, vip string) (c *Cluster, odd *Node) {
 // node. That node does not take the address, and says where it belongs.
 func TestWrongInterfaceIsAFault(t *testing.T) {
 	c, odd := newSwapped(t, setup{}, vip4.String()+"/24@eth0")
-	const says = "eth0 has no address in 10.99.0.0/24; eth1 has"
+	const says = "eth0 has no address in 10.99.0.0/24, but eth1 does"
 	o := get[*Node](t)(c.WaitAgreed(bounded(t, 40*time.Second), ""))
 	netlab.MustWait(t, 20*time.Second, "the fault to be known", func() error {
 		st := status(t, o)

@@ -61,7 +61,7 @@ func TestPortThatDoesNotForwardYet(t *testing.T) {
 	up := boottime.Now()
 	must(t, c.Lab.LinkUp(best.Host, netlab.Front))
 	netlab.MustWait(t, 5*time.Second, "the reason to wait", func() error {
-		if why := status(t, o).Groups[0].Why; !strings.Contains(why, "has heard nobody yet on eth0, which has just come up") {
+		if why := status(t, o).Groups[0].Why; !strings.Contains(why, "has seen no traffic yet on eth0, which has just come up") {
 			return errors.New(why)
 		}
 		return nil

@@ -99,7 +99,7 @@ func TestIPv6DisabledOnTheOwner(t *testing.T) {
 		t.Errorf("reason %q", m.Reason)
 	}
 	// An operator cannot send it there, and the next failure does not lead there.
-	fails(t, second, 1, []string{first.Name + " can put up 1 of 2 addresses", "fewer than here"}, "transfer", first.Name)
+	fails(t, second, 1, []string{first.Name + " can put up 1 of 2 addresses", "fewer than this node"}, "transfer", first.Name)
 	disableIPv6(t, second, true)
 	third := settled(t, c, first, second)
 	get[any](t)(c.Lab.WaitOwner(bounded(t, 10*time.Second), vip6, third.Host))
@@ -200,10 +200,10 @@ func TestTugOfWar(t *testing.T) {
 	began := boottime.Now()
 	second := settled(t, c, first)
 	t.Logf("moved after %v", boottime.Now()-began)
-	if m := lastMove(t, c, second); !strings.Contains(m.Reason, "removes it again and again") {
+	if m := lastMove(t, c, second); !strings.Contains(m.Reason, "keeps removing it") {
 		t.Errorf("reason %q", m.Reason)
 	}
-	warned(t, c, first.Name+" is not preferred as owner", "removes it again and again")
+	warned(t, c, first.Name+" is not preferred as owner", "keeps removing it")
 	stays(t, c, second, 2*time.Second)
 	if n := strings.Count(first.Daemon().Output(), vip4.String()); n > 30 {
 		t.Errorf("%d lines about the address in the log of %s:\n%s", n, first.Name, first.Daemon().Tail(3000))

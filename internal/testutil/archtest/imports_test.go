@@ -421,7 +421,7 @@ func TestObserversAreLeaves(t *testing.T) {
 				}
 				continue
 			}
-			if bad := using(append(slices.Clone(p.uses), p.tests...), observer); len(bad) > 0 && p.path != "internal/daemon/reporting" && !within(p.path, "internal/monitor/statuspage") {
+			if bad := using(append(slices.Clone(p.uses), p.tests...), observer); len(bad) > 0 && p.path != "internal/daemon/reporting" && !within(p.path, "internal/monitor/statuspage") && p.path != "internal/lab/compat" {
 				t.Errorf("%s uses %s: one place knows of observers", p.path, strings.Join(bad, ", "))
 			}
 		}

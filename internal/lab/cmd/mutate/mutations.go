@@ -145,7 +145,7 @@ var mutations = []mutation{
 	},
 	{
 		"tug-of-war", "an address that is removed again and again is announced once a second",
-		"vip/tug.go", "tugAnnounce = time.Second", "tugAnnounce = 0",
+		"vip/contest.go", "contestAnnounce = time.Second", "contestAnnounce = 0",
 		e2e + "^TestTugOfWar$", `\d\d+ announcements in \S+`,
 	},
 	{
