@@ -125,7 +125,7 @@ func TestNetnsBatchLosesAnswers(t *testing.T) {
 			t.Errorf("%d: %v", i, err)
 		}
 	}
-	if lost == 0 || time.Since(start) > time.Second {
+	if lost == 0 || time.Since(start) >= answerTimeout*time.Millisecond { // a loss must be noticed, not waited out
 		t.Errorf("%d answers were lost, it took %v", lost, time.Since(start))
 	}
 	if errs := h.Change(changesOf(DeleteAddress, 200)); errs != nil {

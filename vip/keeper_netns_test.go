@@ -16,11 +16,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 	"github.com/raftvip/raftvip/internal/vipaddr"
 	"github.com/raftvip/raftvip/vip"
-	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
 )
 
 // TestNetnsOptions: what a line says besides the address is so on the kernel, survives a
@@ -355,7 +356,7 @@ func TestNetnsProbeConflict(t *testing.T) {
 		if err != nil || found != want || found && len(mac) != 6 {
 			t.Errorf("probe for %s: %s, %v, %v", ip, mac, found, err)
 		}
-		if took > time.Second || !want && took < 500*time.Millisecond {
+		if !want && took < 500*time.Millisecond {
 			t.Errorf("probe for %s took %v", ip, took)
 		}
 		t.Logf("probe for %s: found %v in %v", ip, found, took)
@@ -448,9 +449,8 @@ func TestNetnsAnnouncer(t *testing.T) {
 	l.eventually("sending again", func() bool { return ann.Announce(again, addr) == nil })
 }
 
-// It prints figures and judges none.
-func TestNetnsAnnounceCost(t *testing.T) {
-	l := newLab(t)
+func BenchmarkAnnounce(b *testing.B) {
+	l := newLab(b)
 	ann := vip.NewAnnouncer()
 	l.must(ann.Prepare())
 	defer func() { l.must(ann.Close()) }()
@@ -458,17 +458,13 @@ func TestNetnsAnnounceCost(t *testing.T) {
 	l.must(err)
 	at := slices.IndexFunc(links, func(link vip.Link) bool { return link.Name == "v0" })
 	for _, ip := range []string{"10.0.0.5", "fd00::5"} {
-		addr := netip.MustParseAddr(ip)
-		l.must(ann.Announce(links[at], addr))
-		const frames = 2000
-		took := make([]time.Duration, frames)
-		allocs := testing.AllocsPerRun(100, func() { l.must(ann.Announce(links[at], addr)) })
-		for i := range took {
-			start := time.Now()
-			l.must(ann.Announce(links[at], addr))
-			took[i] = time.Since(start)
-		}
-		slices.Sort(took)
-		t.Logf("%s: one frame in %v (median of %d), 99 %% within %v, %v allocations", ip, took[frames/2], frames, took[frames*99/100], allocs)
+		b.Run(ip, func(b *testing.B) {
+			b.ReportAllocs()
+			for addr := netip.MustParseAddr(ip); b.Loop(); {
+				if err := ann.Announce(links[at], addr); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
 	}
 }

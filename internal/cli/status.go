@@ -168,7 +168,7 @@ func printStatus(w io.Writer, st api.Status, asJSON bool) error {
 		printConfig(w, st.Config)
 		return nil
 	}
-	if st.Cluster.ID == "" && st.Phase != "" { // the daemon cannot begin yet
+	if st.Cluster.ID == "" && st.Phase != "" { // the daemon cannot start yet
 		fmt.Fprintf(w, "node      %s\nwaiting   %s\n", st.Node.Name, st.Phase)
 		return nil
 	}

@@ -44,7 +44,7 @@ type Daemon struct {
 	settings configfile.Settings
 	log      *slog.Logger
 	started  time.Time
-	begun    config.Raft // what the daemon was started with
+	initial  config.Raft // the raft block at the start
 
 	data      *store.DataDir
 	file      *configfile.File
@@ -52,7 +52,7 @@ type Daemon struct {
 	node      *cluster.Node // nil without a cluster
 	checks    *check.Checks
 	places    *placement.Places   // nil on a witness
-	seats     *grouprunner.Seats  // nil without a cluster
+	runners   *grouprunner.Set    // nil without a cluster
 	plain     *vrrp.Plain         // nil on a witness
 	claims    *server.Claims      // nil on a witness
 	reached   *advertise.Follower // nil without a cluster
@@ -64,7 +64,7 @@ type Daemon struct {
 	watch     *systemd.Watchdog
 
 	leave context.CancelFunc
-	// again: a new daemon is to take this one's place in the process when Run has ended.
+	// again is set if a new daemon is to replace this one in the same process after Run.
 	again     atomic.Bool
 	reloading sync.Mutex // one reload at a time: the last one wins everywhere
 }
@@ -86,7 +86,7 @@ func New(s configfile.Settings, logger *slog.Logger) (_ *Daemon, err error) {
 	}
 	d.file.Keep(d.data)
 	c := d.file.Config()
-	d.begun = c.Raft
+	d.initial = c.Raft
 	opened := d // a return with an error sets d to nil
 	defer func() {
 		if err != nil {
@@ -104,7 +104,8 @@ func New(s configfile.Settings, logger *slog.Logger) (_ *Daemon, err error) {
 	if err := mayListen(id, c); err != nil {
 		return nil, err
 	}
-	// Whether the certificate is valid is for the peers to judge: this node's clock may not be set yet.
+	// The peers judge whether the certificate is valid, because this node's clock may not be set
+	// yet.
 	external, err := pki.LoadExternal(c.Raft.TLS.CA, c.Raft.TLS.Cert, c.Raft.TLS.Key)
 	if err != nil {
 		return nil, fmt.Errorf("tls: %w", err)
@@ -123,11 +124,11 @@ func New(s configfile.Settings, logger *slog.Logger) (_ *Daemon, err error) {
 	return d, d.openNode(id, external)
 }
 
-// openKernel takes hold of the interfaces. A witness does not.
+// openKernel opens the guard and the interfaces. A witness does not call it.
 func (d *Daemon) openKernel(guardKind string) (err error) {
 	d.kernel, err = dataplane.Open(dataplane.Config{
-		Guard: guardKind, PinDir: d.begun.GuardPinDir, Journal: filepath.Join(d.data.Path(), dataplane.JournalFile),
-		Lease: store.LongestLease(d.begun.DataDir), Log: d.log,
+		Guard: guardKind, PinDir: d.initial.GuardPinDir, Journal: filepath.Join(d.data.Path(), dataplane.JournalFile),
+		Lease: store.LongestLease(d.initial.DataDir), Log: d.log,
 	})
 	if err != nil {
 		d.kernel = &dataplane.Kernel{}
@@ -140,14 +141,14 @@ func (d *Daemon) openKernel(guardKind string) (err error) {
 	return nil
 }
 
-// openNode makes this node a member of its cluster, and what owns by its leases.
+// openNode opens the cluster node and the parts that act on its leases.
 func (d *Daemon) openNode(id store.Identity, external *pki.External) error {
 	cache, err := d.data.Cache()
 	if err != nil {
 		return err
 	}
 	c := d.file.Config()
-	if id.Advertise != "" && !id.Local && advertise.Local(id.Advertise) { // from before that was noted
+	if id.Advertise != "" && !id.Local && advertise.Local(id.Advertise) { // an older version did not record Local
 		if id, err = d.data.MarkLocal(id); err != nil {
 			return err
 		}
@@ -157,9 +158,9 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) error {
 		return err
 	}
 	if err := d.timings.FollowRaft(); err != nil {
-		return fmt.Errorf("measure Raft: %w", err)
+		return fmt.Errorf("collect the metrics of Raft: %w", err)
 	}
-	d.seats = grouprunner.New(d.kernel, d.file, d.log)
+	d.runners = grouprunner.New(d.kernel, d.file, d.log)
 	listen := advertise.Listen(id, c)
 	nodeMux, control := http.NewServeMux(), http.NewServeMux()
 	d.node, err = cluster.OpenNode(cluster.Options{
@@ -167,8 +168,8 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) error {
 		Listen: listen, Advertise: reached,
 		Peers: c.Raft.Peers, Heartbeat: c.Raft.HeartbeatTimeout, MinHeartbeat: minHeartbeat(d.kernel.Lateness()), Lateness: d.kernel.Lateness(),
 		Content: func() []state.Instance { return placement.InstancesOf(d.file.Config()) },
-		Order:   d.seats.Order,
-		Sink:    d.seats.Sink, Released: d.seats.Released, RoundTrip: d.timings.RoundTrip,
+		Order:   d.runners.Order,
+		Sink:    d.runners.Sink, Released: d.runners.Released, RoundTrip: d.timings.RoundTrip,
 		Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 			dialer := net.Dialer{ControlContext: placement.Source(d.node.Advertise(), d.isVirtual).Control}
 			return dialer.DialContext(ctx, network, address)
@@ -184,7 +185,7 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) error {
 	}
 	d.checks = check.New(check.Config{Config: c, Logger: d.log, Ran: d.timings.CheckRan, Observe: func() { d.observers.Look() }})
 	d.openObservers()
-	d.openSeats(listen)
+	d.openRunners(listen)
 	d.reached = advertise.NewFollower(advertise.Follower{
 		Node: d.node, File: d.file.Config, Log: d.log, Moved: d.claims.Moved,
 		Virtual: func() []netip.Addr {
@@ -199,9 +200,9 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) error {
 	return nil
 }
 
-// openSeats makes what the seats share, and them. listen is HOST:PORT where this node
-// listens.
-func (d *Daemon) openSeats(listen string) {
+// openRunners builds the group runners and the parts that they share. listen is this node's
+// HOST:PORT.
+func (d *Daemon) openRunners(listen string) {
 	parts := grouprunner.Parts{
 		Node: d.node, Checks: d.checks, Places: d.places, Describe: d.describe, Watchdog: d.watch, IsVirtual: d.isVirtual,
 		Claims: func(group string) owner.Listener { return d.claims.Of(group) },
@@ -210,24 +211,24 @@ func (d *Daemon) openSeats(listen string) {
 	}
 	if !d.kernel.Witness() {
 		d.kernel.Keep(d.memberAt)
-		d.kernel.Hearing.Tell(func(int) { d.look() })
+		d.kernel.Hearing.Tell(func(int) { d.wake() })
 		d.openPlain()
 		parts.Turned = d.plain.Turned
 		d.claims = server.NewClaims(server.ClaimsConfig{
 			Reached: func() []string { return []string{d.node.Advertise(), listen} }, IsVirtual: d.isVirtual,
-			Log: d.log, Keeper: d.kernel.Keeper, Links: d.kernel.Links, Member: d.seats.MemberOf, Took: d.seats.Took,
+			Log: d.log, Keeper: d.kernel.Keeper, Links: d.kernel.Links, Member: d.runners.MemberOf, Took: d.runners.Took,
 			Hybrid: func(a netip.Addr) bool { return vrrp.IsHybrid(d.node.State(), a) },
 		})
 	}
-	d.seats.Open(parts)
+	d.runners.Open(parts)
 	d.file.Notify(d.inForce)
 }
 
-// openServer makes what answers operators and members.
+// openServer builds the API server for operators and members.
 func (d *Daemon) openServer() {
 	c := server.Config{
 		Node: d.node, Data: d.data,
-		Groups: d.operated, Hints: d.seats, Describe: d.describe, Quorum: d.quorum,
+		Groups: d.groupViews, Hints: d.runners, Describe: d.describe, Quorum: d.quorum,
 		Places: d.places, Links: d.kernel.Links, Claims: d.claims, Routers: d.virtualRouters, Checks: d.checks, Hooks: d.observers.Hooks.Runs, Items: d.observers.Problems, Announcers: d.observers.Announcers,
 		File: d.file.Config, FileStatus: d.file.Status, CheckFile: func() *doctor.File { return d.file.OnDisk(d.settings) }, Reload: d.Reload, Leave: func() { d.leave() },
 		Program: d.settings.Program, Started: d.started, Log: d.log,
@@ -239,11 +240,11 @@ func (d *Daemon) openServer() {
 	d.observers.Server = d.server
 }
 
-// openObservers makes what tells others what this node is.
+// openObservers builds the hooks, announcers, routes, metrics and status page.
 func (d *Daemon) openObservers() {
 	d.observers = reporting.New(reporting.Config{
-		Log: d.log, File: d.file.Config, DataDir: d.data.Path(), Checks: d.checks, Node: d.node, Seats: d.seats, Timings: d.timings,
-		Routers: d.virtualRouters, Kernel: d.kernel.Routes, Static: func() []vip.Address { return placement.Static(d.file.Config()) }, IsVirtual: d.isVirtual, Witness: d.kernel.Witness(), Listen: d.begun.MetricsListen,
+		Log: d.log, File: d.file.Config, DataDir: d.data.Path(), Checks: d.checks, Node: d.node, Runners: d.runners, Timings: d.timings,
+		Routers: d.virtualRouters, Kernel: d.kernel.Routes, Static: func() []vip.Address { return placement.Static(d.file.Config()) }, IsVirtual: d.isVirtual, Witness: d.kernel.Witness(), Listen: d.initial.MetricsListen,
 	})
 }
 
@@ -253,10 +254,10 @@ func (d *Daemon) Dump(what string) (path string, err error) {
 	return d.observers.Dump(reporting.Dump(what))
 }
 
-// operated are the seats as operators ask about them.
-func (d *Daemon) operated() []server.GroupView {
+// groupViews returns the API server's view of each group.
+func (d *Daemon) groupViews() []server.GroupView {
 	var out []server.GroupView
-	for _, t := range d.seats.All() {
+	for _, t := range d.runners.All() {
 		g := d.node.Group(t.ID)
 		if g == nil {
 			continue
@@ -269,11 +270,11 @@ func (d *Daemon) operated() []server.GroupView {
 	return out
 }
 
-// virtualRouters are those of this node, for operators.
+// virtualRouters returns this node's VRRP routers for the API server.
 func (d *Daemon) virtualRouters() []server.Routers {
 	var out []server.Routers
-	if d.seats != nil {
-		for _, t := range d.seats.All() {
+	if d.runners != nil {
+		for _, t := range d.runners.All() {
 			out = append(out, t.Routers())
 		}
 	}
@@ -282,10 +283,10 @@ func (d *Daemon) virtualRouters() []server.Routers {
 
 // vmacs are the interfaces with a virtual MAC, by instance with vrrp hybrid.
 func (d *Daemon) vmacs() map[string]string {
-	if d.seats == nil {
+	if d.runners == nil {
 		return nil
 	}
-	return d.seats.VMACs()
+	return d.runners.VMACs()
 }
 
 // memberAt names the member that is reached at an address, or is "".
@@ -313,8 +314,8 @@ func minHeartbeat(lateness time.Duration) time.Duration {
 	return time.Duration(float64(lateness) / (lease.Margin / 2)).Round(time.Millisecond)
 }
 
-// close closes what New opened. The fields stay: a request whose connection was cut may
-// still be looking at them, and then gets an error.
+// close closes what New opened. The fields stay set: a request whose connection was cut may still
+// use them, and then gets an error.
 func (d *Daemon) close() {
 	d.kernel.Close()
 	if d.data != nil {
@@ -322,7 +323,7 @@ func (d *Daemon) close() {
 	}
 }
 
-// describe adds what the daemon knows to this node's hint.
+// describe adds the daemon's part to this node's health report.
 func (d *Daemon) describe(h *health.Hint) {
 	h.Program = d.settings.Program
 	if d.node != nil {
@@ -333,7 +334,7 @@ func (d *Daemon) describe(h *health.Hint) {
 	if d.kernel.Guard != nil {
 		h.Guard = string(d.kernel.Guard.Kind())
 	}
-	h.VRRP = d.seats.RoutersHere()
+	h.VRRP = d.runners.RoutersHere()
 	h.Claims, h.Twins = d.claims.Hints(), d.claims.TwinHints()
 	h.MACs, h.Fronts = d.places.Hardware()
 	if d.kernel.Hearing != nil {
@@ -343,7 +344,7 @@ func (d *Daemon) describe(h *health.Hint) {
 
 func dataDirHint(err error) error {
 	if errors.Is(err, store.ErrDataDirInUse) {
-		return api.WithHint(err, "a daemon runs with this data dir; name another one with --data-dir")
+		return api.WithHint(err, "another daemon uses this data directory; stop it, or choose another directory with --data-dir")
 	}
 	return err
 }
@@ -353,11 +354,11 @@ func nodeHint(err error) error {
 	var moved *store.OtherMachineError
 	switch {
 	case errors.As(err, &used):
-		return api.WithHint(err, "choose another address with listen in the raft block, or find who has it with: ss -ltnp")
+		return api.WithHint(err, "set another address with listen in the raft block, or find the process that uses this one: ss -ltnp")
 	case errors.As(err, &moved):
-		return api.WithHint(err, `if its node runs nowhere else any more: raftvip node move-here; else join this machine as a node of its own, with an empty data dir`)
+		return api.WithHint(err, `if the node no longer runs on the other machine, run "raftvip node move-here"; otherwise join this machine as a new node, with an empty data directory`)
 	case errors.Is(err, store.ErrRolledBack), errors.Is(err, store.ErrLogLost):
-		return api.WithHint(err, `this node must not vote under its old identity: move the data dir away and come back with "raftvip join --replace" (with peers and secret_file, just start it)`)
+		return api.WithHint(err, `this node must not vote under its old identity: move the data directory away and rejoin with "raftvip join --replace" (with peers and secret_file, just start the daemon)`)
 	}
 	return err
 }

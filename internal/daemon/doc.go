@@ -1,6 +1,6 @@
-// Package daemon builds the parts of raftvip, runs them, and reads the node's file again.
-// Authority flows one way: acknowledged heartbeats, lease (cluster/group), ownership
-// (internal/owner), addresses and announcements (vip). Advice flows the other way, from
-// checks and hints, and can only start a hand-over. The daemon joins them and decides
-// nothing.
+// Package daemon builds the parts of raftvip, runs them as tasks, and reloads the configuration.
+//
+// It makes no decision itself. Authority flows one way: from acknowledged heartbeats to the lease
+// (cluster/group), to ownership (internal/owner), to addresses and announcements (vip). Checks and
+// health reports flow the other way, and can only start a hand-over.
 package daemon

@@ -13,8 +13,8 @@ import (
 	"github.com/raftvip/raftvip/internal/server"
 )
 
-// ownIdentity reads who this node is, or makes it somebody from the peers and
-// secret_file of its configuration.
+// ownIdentity reads this node's identity. If there is none, it creates one from peers and
+// secret_file in the configuration.
 func ownIdentity(data *store.DataDir, c *config.Config, log *slog.Logger) (store.Identity, error) {
 	id, err := data.Identity()
 	if err == nil {
@@ -25,13 +25,13 @@ func ownIdentity(data *store.DataDir, c *config.Config, log *slog.Logger) (store
 		if c.Raft.SecretFile != "" {
 			configured, err := server.ReadSecretFile(c.Raft.SecretFile)
 			if err != nil {
-				log.Warn("the secret file cannot be compared with that of this node, which goes on", "error", err)
+				log.Warn("cannot compare secret_file with this node's secret; continuing with the node's secret", "error", err)
 				return id, nil
 			}
 			if configured.ClusterID() != id.ClusterID {
 				return id, api.WithHint(
-					fmt.Errorf("%w: data dir %s belongs to cluster %s, but secret_file %s to cluster %s", errOtherSecret, data.Path(), id.ClusterID, c.Raft.SecretFile, configured.ClusterID()),
-					"use the secret of the node's own cluster, or move the data dir away to make this a new node of the other one")
+					fmt.Errorf("%w: data directory %s belongs to cluster %s, but secret_file %s to cluster %s", errOtherSecret, data.Path(), id.ClusterID, c.Raft.SecretFile, configured.ClusterID()),
+					"use the secret of this node's cluster, or move the data directory away to make this machine a new node of the other cluster")
 			}
 			if !id.HasLog && configured.Generation() > secret.Generation() {
 				// The node was made from a secret_file that was out of date, and could not join with it.
@@ -45,7 +45,7 @@ func ownIdentity(data *store.DataDir, c *config.Config, log *slog.Logger) (store
 	}
 	if len(c.Raft.Peers) == 0 || c.Raft.SecretFile == "" {
 		return id, api.WithHint(err,
-			`found a cluster with "raftvip init", enter one with "raftvip join HOST --token-file FILE", or give peers and secret_file in the raft block`)
+			`create a cluster with "raftvip init", join one with "raftvip join HOST --token-file FILE", or set peers and secret_file in the raft block`)
 	}
 	secret, err := server.ReadSecretFile(c.Raft.SecretFile)
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/systemd"
 )
 
-// Reload reads the file again, and puts all of it in force or nothing: what is the cluster's at
-// the instant at which the leader has taken it, the rest with it.
+// Reload reads the file again, and applies all of it or nothing. Cluster-wide settings apply when
+// the leader has accepted them, and the node's own settings apply at the same time.
 func (d *Daemon) Reload(ctx context.Context, force bool) (api.ReloadResult, error) {
 	d.reloading.Lock()
 	defer d.reloading.Unlock()
@@ -30,39 +30,38 @@ func (d *Daemon) Reload(ctx context.Context, force bool) (api.ReloadResult, erro
 	}
 	if err != nil {
 		d.file.Refuse(err)
-		d.look()
+		d.wake()
 		d.log.Error("reload changed nothing", "file", read.Path, "error", err)
 		return api.ReloadResult{File: read.Path}, err
 	}
-	d.look()
+	d.wake()
 	result.Here = config.Changes(before, read.Config)
-	waits := slices.Concat(lacking(read.Config), needStart(d.begun, read.Config.Raft))
+	waits := slices.Concat(lacking(read.Config), needStart(d.initial, read.Config.Raft))
 	if len(result.Changes) == 0 { // else the leader has judged the file
 		waits = append(waits, doubts...)
 	}
 	result.Warnings = slices.Concat(d.file.Status().Warnings, waits)
 	d.log.Info("reloaded", "file", read.Path, "changes", strings.Join(result.Here, "; "), "cluster_changes", strings.Join(result.Changes, "; "))
-	for _, w := range waits { // who sent SIGHUP has only the log
+	for _, w := range waits { // an operator who sent SIGHUP sees only the log
 		d.log.Warn("configuration", "reason", w)
 	}
 	return result, nil
 }
 
-// catchUp has a file compared with the cluster as it is now: a node that has just started, or
-// was cut off, would else find nothing to change. It returns a warning if that cannot be had,
-// as priorities and checks must be changeable without a quorum.
+// catchUp brings this node's state up to date before a file is compared with it. Otherwise a node
+// that has just started, or was cut off, could find nothing to change. A failure is only a warning,
+// because priorities and checks must be changeable without a quorum.
 func (d *Daemon) catchUp(ctx context.Context, r configfile.Reading) []string {
 	if d.node == nil || r.Path == "" {
 		return nil
 	}
 	if err := d.server.CatchUp(ctx); err != nil {
-		return []string{fmt.Sprintf("nothing was proposed to the cluster, whose newest state this node may not have: %s", err)}
+		return []string{fmt.Sprintf("no change was proposed to the cluster, because this node's state may be out of date: %s", err)}
 	}
 	return nil
 }
 
-// take puts a configuration in force, or says why not. It returns what has changed in the
-// cluster.
+// take applies a configuration, and returns the changes that it made to the cluster.
 func (d *Daemon) take(ctx context.Context, r configfile.Reading, force bool) ([]string, error) {
 	if d.node == nil && !needsNoCluster(r.Config) {
 		return nil, errNeedsCluster
@@ -96,17 +95,17 @@ func (d *Daemon) take(ctx context.Context, r configfile.Reading, force bool) ([]
 	return changes, nil
 }
 
-// inForce has everything that goes by the file look at a new one.
+// inForce notifies every part that depends on the file that the file has changed.
 func (d *Daemon) inForce(c *config.Config) {
 	d.checks.Reload(c)
 	d.observers.Look()
-	d.look()
+	d.wake()
 	if d.reached != nil {
 		d.reached.Look()
 	}
 }
 
-// lacking says what this machine does not have of what the file names.
+// lacking lists what the file names and this machine does not have.
 func lacking(c *config.Config) (lines []string) {
 	for _, a := range c.Absent {
 		lines = append(lines, a.String())
@@ -125,7 +124,7 @@ func needStart(begun, now config.Raft) (lines []string) {
 		{"secret_file", begun.SecretFile, now.SecretFile}, {"metrics_listen", begun.MetricsListen, now.MetricsListen},
 	} {
 		if s.begun != s.now {
-			lines = append(lines, fmt.Sprintf("%s: %q takes effect when the daemon is started again; now it is %q", s.name, s.now, s.begun))
+			lines = append(lines, fmt.Sprintf("%s: %q takes effect when the daemon is started again; the value in use is %q", s.name, s.now, s.begun))
 		}
 	}
 	return lines

@@ -18,7 +18,7 @@ const readyPoll = 5 * time.Millisecond
 // returns. ready is called once everything listens and each ownership loop has run once.
 func (d *Daemon) Run(ctx context.Context, ready func()) error {
 	defer d.close() // the guard is closed last
-	ln, err := configfile.ListenSocket(d.begun, d.log)
+	ln, err := configfile.ListenSocket(d.initial, d.log)
 	if err != nil {
 		return err
 	}
@@ -71,16 +71,16 @@ func (d *Daemon) clusterTasks(s *supervisor, ready func()) []task {
 		{"dead nodes", phaseCluster, infallible(d.server.RemoveDead)},
 		{"announcers", phaseAddresses, infallible(func(ctx context.Context) { d.observers.Announcers.Run(ctx.Done()); <-ctx.Done() })},
 		{"owner", phaseOwnership, func(ctx context.Context) error {
-			return d.seats.Run(ctx, s.context(phaseAddresses), s.context(phaseCluster))
+			return d.runners.Run(ctx, s.context(phaseAddresses), s.context(phaseCluster))
 		}},
-		{"ready", phaseOwnership, infallible(func(ctx context.Context) { signalReady(ctx, d.seats.HasTurned, ready); <-ctx.Done() })},
+		{"ready", phaseOwnership, infallible(func(ctx context.Context) { signalReady(ctx, d.runners.HasTurned, ready); <-ctx.Done() })},
 	}
 	if k := d.kernel; !k.Witness() {
 		tasks = append(tasks,
 			task{"addresses", phaseAddresses, k.Keeper.Run},
 			task{"address conflicts", phaseAddresses, d.claims.Run},
 			task{"guard", phaseAddresses, k.Guard.Run},
-			task{"virtual MAC addresses", phaseAddresses, infallible(func(ctx context.Context) { k.VMACs.Run(ctx, d.look) })},
+			task{"virtual MAC addresses", phaseAddresses, infallible(func(ctx context.Context) { k.VMACs.Run(ctx, d.wake) })},
 		)
 	}
 	return tasks
@@ -93,10 +93,10 @@ func (d *Daemon) phaseStopped(p phase) {
 		systemd.Alive() // the next daemon reports readiness when its loops run
 	case p == phaseOwnership:
 		systemd.Stopping()
-	case p == phaseAddresses && d.seats != nil:
-		d.seats.WaitReleased()
-	case p == phaseCluster && d.seats != nil:
-		d.seats.WaitRecorded()
+	case p == phaseAddresses && d.runners != nil:
+		d.runners.WaitReleased()
+	case p == phaseCluster && d.runners != nil:
+		d.runners.WaitRecorded()
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 
 // errNeedsCluster says why a daemon without a cluster does not take a file.
 var errNeedsCluster = api.WithHint(errors.New("the file has instances without vrrp only, and this daemon has no cluster"),
-	`found a cluster with "raftvip init" or enter one with "raftvip join", then start the daemon again`)
+	`create a cluster with "raftvip init" or join one with "raftvip join", then restart the daemon`)
 
 // needsNoCluster reports whether every instance of a file is a plain VRRP router.
 func needsNoCluster(c *config.Config) bool {
@@ -58,10 +58,10 @@ func (d *Daemon) openStandalone() error {
 	return nil
 }
 
-// look has what was decided looked at again.
-func (d *Daemon) look() {
-	if d.seats != nil {
-		d.seats.Wake()
+// wake makes the ownership loops and the VRRP routers decide again.
+func (d *Daemon) wake() {
+	if d.runners != nil {
+		d.runners.Wake()
 	}
 	if d.plain != nil {
 		d.plain.Wake()

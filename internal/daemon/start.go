@@ -23,16 +23,16 @@ import (
 )
 
 const (
-	// startAgain is the pause before a start is tried again, fileAgain before a file is read
-	// again that had errors at the start.
+	// startAgain is the pause before a start is retried. fileAgain is the pause before a file that
+	// had errors at the start is read again.
 	startAgain = time.Second
 	fileAgain  = 2 * time.Second
 )
 
-// Start is New for a machine that is not ready yet: what is missing, such as an address or a
-// mounted disk, is waited for, since a voter that ends may cost the cluster its majority. The
-// control socket answers meanwhile what is waited for, and so do systemd and the log. now,
-// which may be nil, ends a pause.
+// Start is New for a machine that may not be ready yet. It waits for what is missing, such as an
+// address or a mounted disk, because a voter that exits may cost the cluster its majority.
+// Meanwhile the control socket, systemd and the log give the reason. now, which may be nil, ends a
+// pause early.
 func Start(ctx context.Context, s configfile.Settings, log *slog.Logger, now <-chan os.Signal) (*Daemon, error) {
 	var w *startup.Waiting
 	defer func() { w.End() }()
@@ -55,20 +55,20 @@ func Start(ctx context.Context, s configfile.Settings, log *slog.Logger, now <-c
 	}
 }
 
-// errOtherSecret says that the secret file is another cluster's than the data directory.
-var errOtherSecret = errors.New("the secret is that of another cluster")
+// errOtherSecret means that the secret file and the data directory belong to different clusters.
+var errOtherSecret = errors.New("the secret belongs to another cluster")
 
-// ends tells whether nothing that comes by itself would let this process be the node: another
-// one is, the identity is not this machine's, its log is lost, or it may not do what it has to.
-// waited: the process has waited already.
+// ends reports whether waiting cannot help: another process is this node, the identity belongs to
+// another machine, the log is lost, or a permission is missing. waited says whether the process has
+// already waited.
 func ends(err error, waited bool) bool {
 	var moved *store.OtherMachineError
 	var other *store.OtherClusterError
 	switch {
 	case errors.Is(err, store.ErrEmptyDataDir):
-		return !systemd.Listens() // who types "run" is told at once; a service waits for init or join
+		return !systemd.Listens() // an operator who types "run" gets the error at once; a service waits for init or join
 	case errors.Is(err, store.ErrDataDirInUse):
-		return !waited // else by init or join, for which it was waited
+		return !waited // after a wait, init or join holds the directory
 	case errors.As(err, &moved), errors.As(err, &other), errors.Is(err, fs.ErrPermission):
 		return true
 	}
@@ -92,16 +92,16 @@ func (d *Daemon) awaitFile(ctx context.Context) {
 			return
 		}
 		d.reloading.Lock()
-		if d.file.Mended(d.takesMended) {
-			d.log.Info("the configuration file is in force: its errors are gone")
+		if d.file.Mended(d.acceptsFixedFile) {
+			d.log.Info("the configuration file no longer has errors and was applied")
 		}
 		d.reloading.Unlock()
 	}
 }
 
-// takesMended tells whether this daemon can run by a file whose errors are gone, and puts its
-// certificates in force if so.
-func (d *Daemon) takesMended(c *config.Config) bool {
+// acceptsFixedFile reports whether this daemon can run with a file whose errors were fixed. If so,
+// it loads the file's certificates.
+func (d *Daemon) acceptsFixedFile(c *config.Config) bool {
 	if d.node == nil {
 		return needsNoCluster(c)
 	}
@@ -112,15 +112,15 @@ func (d *Daemon) takesMended(c *config.Config) bool {
 	return err == nil
 }
 
-// mayListen looks whether this node has an address for the others, and one to listen on, before
-// anything is taken hold of.
+// mayListen checks that this node has an address to advertise and one to listen on, before the
+// daemon opens anything.
 func mayListen(id store.Identity, c *config.Config) error {
 	if _, err := advertise.Address(id, c, nil, placement.FileAddresses(c)); err != nil {
 		return err
 	}
 	ln, err := net.Listen("tcp", advertise.Listen(id, c))
 	if err != nil {
-		return nil // OpenNode says it better
+		return nil // OpenNode gives a better error
 	}
 	return ln.Close()
 }

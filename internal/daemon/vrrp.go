@@ -17,7 +17,7 @@ func (d *Daemon) openPlain() {
 	})
 }
 
-// claimed says why the cluster has the say about an instance with "vrrp only", or "".
+// claimed says why the cluster controls an instance that has "vrrp only", or returns "".
 func (d *Daemon) claimed(in *config.Instance) string {
 	if d.node == nil {
 		return ""

@@ -1,5 +1,5 @@
-// Package testutil has helpers for the tests of any package: virtual time, loggers and a
-// certificate authority.
+// Package testutil has helpers for the tests of any package: virtual time, polling, files, loggers
+// and a certificate authority.
 package testutil
 
 import (

@@ -18,27 +18,27 @@ import (
 	"github.com/raftvip/raftvip/vip/guard"
 )
 
-// advice is what the members' hints mean to the owner in one group. It implements
+// advice interprets the members' health reports for the owner of one group. It implements
 // owner.Advice.
 type advice struct {
-	*Seats
+	*Set
 	id string // of the group
 }
 
 func (a *advice) report() check.Report { return a.reportOf(a.id) }
 
-// told is what this node says of itself in all groups.
-type told struct {
+// ownReport is this node's health report, with one part for each group.
+type ownReport struct {
 	publishing sync.Mutex
 
 	mu   sync.Mutex
 	hint health.Hint // as last published
 }
 
-// put replaces what is said in one group, and returns the whole, completed by describe.
-func (t *told) put(group string, h health.GroupHint, describe func(*health.Hint)) health.Hint {
+// put replaces one group's part, and returns the whole report as completed by describe.
+func (t *ownReport) put(group string, h health.GroupHint, describe func(*health.Hint)) health.Hint {
 	var whole health.Hint
-	describe(&whole) // it asks others, who may ask for what is told
+	describe(&whole) // not under the lock: describe calls parts that may read this report
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	whole.GroupHint, whole.Groups = t.hint.GroupHint, t.hint.Groups
@@ -55,32 +55,32 @@ func (t *told) put(group string, h health.GroupHint, describe func(*health.Hint)
 	return whole
 }
 
-// has tells whether this is what was said of a group last.
-func (t *told) has(group string, h health.GroupHint) bool {
+// has reports whether this is the part that was last published for a group.
+func (t *ownReport) has(group string, h health.GroupHint) bool {
 	t.mu.Lock()
 	old, ok := t.hint.Groups[group]
 	t.mu.Unlock()
 	return ok && reflect.DeepEqual(old, h)
 }
 
-// drop forgets a group that has ended. Others hear of it with what is said next.
-func (t *told) drop(group string) {
+// drop forgets a group that has ended. Other nodes learn of it with the next report.
+func (t *ownReport) drop(group string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.hint.Groups = maps.Clone(t.hint.Groups)
 	delete(t.hint.Groups, group)
 }
 
-func (t *told) last() health.Hint {
+func (t *ownReport) last() health.Hint {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.hint
 }
 
-// Seen is what the members' newest reports say, by node ID.
-func (s *Seats) Seen() map[string]health.Seen { return s.hints.Read(reported(s.Node.Reports())) }
+// Seen returns the members' newest health reports, by node ID.
+func (s *Set) Seen() map[string]health.Seen { return s.hints.Read(reported(s.Node.Reports())) }
 
-// here is what they say of this group.
+// here returns the parts of those reports that concern this group.
 func (a *advice) here() map[string]health.Seen { return health.In(a.id, a.Seen()) }
 
 // Publish implements owner.Advice.
@@ -89,21 +89,21 @@ func (a *advice) Publish(t owner.Told) {
 		Check: a.report(), Faults: t.Faults, Out: t.Out, Owning: t.Owning, OwningTerm: t.Term,
 		Take: t.Take, Foreign: foreignHints(t.Foreign), NotRemoved: t.NotRemoved,
 	}
-	// The rest is told at each turn of the default group's owner.
-	if a.id != state.DefaultGroup && a.told.has(a.id, of) {
+	// The default group's owner publishes the rest in each iteration of its loop.
+	if a.id != state.DefaultGroup && a.own.has(a.id, of) {
 		return
 	}
-	a.told.publishing.Lock() // or an older hint could take the place of a newer one
-	defer a.told.publishing.Unlock()
-	h := a.told.put(a.id, of, a.Describe)
+	a.own.publishing.Lock() // otherwise an older report could replace a newer one
+	defer a.own.publishing.Unlock()
+	h := a.own.put(a.id, of, a.Describe)
 	b, err := json.Marshal(h)
 	if err != nil {
-		panic("seat: hint cannot be encoded: " + err.Error()) // plain data
+		panic("grouprunner: cannot encode the health report: " + err.Error()) // plain data
 	}
 	a.Node.SetHint(b)
 }
 
-// foreignHints are others' copies of addresses as the members are told of them.
+// foreignHints converts foreign copies of addresses to their form in a health report.
 func foreignHints(copies []vip.AddressStatus) []health.ForeignCopy {
 	var out []health.ForeignCopy
 	for _, c := range copies {
@@ -115,8 +115,8 @@ func foreignHints(copies []vip.AddressStatus) []health.ForeignCopy {
 // Candidates implements owner.Advice.
 func (a *advice) Candidates(s *state.State, connected func(nodeID string) bool, held bool) []policy.Node {
 	self, hints := a.Node.Self().NodeID, a.here()
-	// What is known of oneself is newer than the last report of it.
-	hints[self] = health.Seen{Hint: a.told.last(), Known: true, Applied: s.Version}.In(a.id)
+	// This node's present state is newer than its last report.
+	hints[self] = health.Seen{Hint: a.own.last(), Known: true, Applied: s.Version}.In(a.id)
 	return health.Candidates(s, a.id, self, hints, votes(a.Node.SuffragesIn(a.id)), connected, held)
 }
 
@@ -126,11 +126,11 @@ func (a *advice) Owns(id string, term uint64) bool { return health.Owns(a.here()
 // Unguarded implements owner.Advice.
 func (a *advice) Unguarded(id string) bool { return a.Seen()[id].Guard == string(guard.Off) }
 
-// Troubles are this node's, as of its last hint.
-func (s *Seats) Troubles() []api.Trouble { return s.told.last().Troubles(s.Node.Self().Name) }
+// Troubles returns this node's problems, as of its last health report.
+func (s *Set) Troubles() []api.Trouble { return s.own.last().Troubles(s.Node.Self().Name) }
 
-// MemberOf names the other member that has told to have this hardware address.
-func (s *Seats) MemberOf(mac string) string {
+// MemberOf names the other member that has reported this hardware address.
+func (s *Set) MemberOf(mac string) string {
 	nodes := s.Node.State().Nodes
 	for id, h := range s.Seen() {
 		if n, ok := nodes[id]; ok && id != s.Node.Self().NodeID && slices.Contains(h.MACs, mac) {
@@ -140,7 +140,7 @@ func (s *Seats) MemberOf(mac string) string {
 	return ""
 }
 
-// reported are the members' reports as far as their hints go.
+// reported returns the members' reports with their decoded health reports.
 func reported(reports []cluster.SeenReport) []health.Report {
 	out := make([]health.Report, len(reports))
 	for i, r := range reports {
@@ -149,7 +149,7 @@ func reported(reports []cluster.SeenReport) []health.Report {
 	return out
 }
 
-// votes tells of a node whether it is a voter.
+// votes returns a function that reports whether a node is a voter.
 func votes(suffrages map[string]cluster.Suffrage) func(nodeID string) bool {
 	return func(id string) bool { return suffrages[id] == cluster.SuffrageVoter }
 }

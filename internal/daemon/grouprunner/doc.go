@@ -1,4 +1,5 @@
-// Package grouprunner is what this node has in each ownership group: a gate, the Holding beneath
-// it, VRRP's part, and the loop that decides (internal/owner). A seat begins with its group
-// and ends with it. Nothing is decided here.
+// Package grouprunner starts and stops the components of each ownership group: the lease gate, the
+// address set, the VRRP routers and the ownership loop (internal/owner).
+//
+// A [Runner] starts and ends with its group. It makes no decision itself.
 package grouprunner

@@ -9,20 +9,20 @@ import (
 var errGroupEnded = errors.New("the ownership group has ended")
 
 // Listen opens a socket that the kernel silences when this node's lease of a group ends.
-func (s *Seats) Listen(group string, at netip.AddrPort) (net.Listener, error) {
+func (s *Set) Listen(group string, at netip.AddrPort) (net.Listener, error) {
 	t := s.get(group)
 	if t == nil {
 		return nil, errGroupEnded
 	}
 	ln, err := s.kernel.Guard.Listen(t.gate.Group(), at)
-	if err == nil && s.get(group) != t { // the number of its gate may be another's now
+	if err == nil && s.get(group) != t { // another group may have its gate's number by now
 		return nil, errors.Join(errGroupEnded, ln.Close())
 	}
 	return ln, err
 }
 
 // TryListen finds out whether Listen could succeed.
-func (s *Seats) TryListen(group string, at netip.AddrPort) error {
+func (s *Set) TryListen(group string, at netip.AddrPort) error {
 	t := s.get(group)
 	if t == nil {
 		return errGroupEnded

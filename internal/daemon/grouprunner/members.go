@@ -11,20 +11,20 @@ import (
 	"github.com/raftvip/raftvip/internal/placement"
 )
 
-// members are what an owner knows of the cluster, with what its group may own.
+// members is an owner's view of the cluster, with the addresses that its group may own.
 type members struct {
 	*cluster.Node
 	group *group.Group
 	id    string
 
 	mu     sync.Mutex
-	of     *state.State // of the default group,
-	own    *state.State // and of the group's log,
-	joined *state.State // of which this was made
+	of     *state.State // the default group's state
+	own    *state.State // the state of this group's own log
+	joined *state.State // the join of the two
 }
 
-// State is the replicated state of the cluster, with the instances that the group's own
-// log lists, and its history. Of the default group that is one log.
+// State returns the cluster's replicated state, with the instances and the history from the group's
+// own log. The default group has both in one log.
 func (m *members) State() *state.State {
 	s, own := m.Node.State(), m.group.State()
 	m.mu.Lock()
@@ -35,7 +35,7 @@ func (m *members) State() *state.State {
 	before := m.joined
 	m.of, m.own = s, own
 	m.joined = joinStates(m.id, s, own)
-	// Readers tell by the slice that nothing has changed.
+	// Readers compare the slice to see that nothing has changed.
 	if before != nil && sameList(before.Instances, m.joined.Instances) {
 		joined := *m.joined
 		joined.Instances = before.Instances
@@ -47,9 +47,9 @@ func (m *members) State() *state.State {
 // Self implements owner.Members.
 func (m *members) Self() store.Identity { return m.Node.Self() }
 
-// joinStates is what an owner acts on: the cluster's members and settings, which are in
-// the default group's log, with what a group's own log says that it may own, and its
-// history. Without a list there is nothing to act on yet.
+// joinStates builds the state that an owner acts on. Members and settings come from the default
+// group's log; addresses and history come from the group's own log. Without an address list there
+// is nothing to act on yet.
 func joinStates(id string, s, own *state.State) *state.State {
 	if id == state.DefaultGroup {
 		list := s.ListOf(id)

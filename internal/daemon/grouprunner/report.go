@@ -11,8 +11,8 @@ import (
 	"github.com/raftvip/raftvip/internal/placement"
 )
 
-// placed is what this node can do for a group, by its interfaces, its checks and VRRP.
-func (s *Seats) placed(t *Seat, list *state.State) (p owner.Placed) {
+// placed says whether this node can own a group, going by its interfaces, its checks and VRRP.
+func (s *Set) placed(t *Runner, list *state.State) (p owner.Placed) {
 	routers, checks := t.hybrid.Faults(), make(map[string][]string)
 	for _, in := range t.Report().Instances {
 		if len(in.Faults) > 0 {
@@ -33,8 +33,8 @@ func (s *Seats) placed(t *Seat, list *state.State) (p owner.Placed) {
 	return p
 }
 
-// groupReports keeps the groups' parts of a report while nothing changes that they are made
-// of: each owner asks at each turn, and to split takes a look at all instances.
+// groupReports caches each group's part of the check report. Every owner asks in each iteration,
+// and splitting a report reads all instances.
 type groupReports struct {
 	mu      sync.Mutex
 	cluster *state.State
@@ -44,7 +44,7 @@ type groupReports struct {
 }
 
 // reportOf is what the checks say about the instances of a group.
-func (s *Seats) reportOf(id string) check.Report {
+func (s *Set) reportOf(id string) check.Report {
 	cluster, file, whole := s.Node.State(), s.file.Config(), s.Checks.Report()
 	if len(whole.Instances) == 0 {
 		return whole
@@ -75,14 +75,15 @@ func groupReport(whole check.Report, file *config.Config, cluster *state.State, 
 		if g, ok := groups[i.Group]; ok {
 			in[i.Name] = g
 		}
-		// A group goes by an instance's priority for as long as it holds an address of it. Else
-		// its owner would fall to the default priority before the others, and hand over.
+		// An instance's priority counts for a group as long as the group holds one of its
+		// addresses. Otherwise the owner would drop to the default priority before the other nodes,
+		// and hand over.
 		if slices.ContainsFunc(i.Addresses, func(a state.Address) bool { return cluster.Holders[cluster.Key(i, a)].Group == id }) {
 			in[i.Name] = id
 		}
 	}
-	// A node that has just started knows no groups yet. With the priorities of all their
-	// instances it would be the best one for the default group, and be handed that.
+	// A node that has just started knows no groups yet. If the priorities of all instances counted,
+	// it could look like the best node for the default group and be handed that group.
 	early := !cluster.Founded() && file.Raft.Ownership == config.Separate
 	return splitReport(whole, file, func(name string) bool {
 		g, ok := in[name]

@@ -6,9 +6,9 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// newHybrid makes the VRRP half of a seat's owner. The addresses of its instances are
-// beside those that move with the group alone. slow: no guard silences them.
-func (s *Seats) newHybrid(t *Seat, name string, slow bool) *vrrp.Hybrid {
+// newHybrid builds the VRRP part of a group's owner. It manages the addresses of hybrid instances
+// separately from the group's other addresses. slow means that no guard silences them.
+func (s *Set) newHybrid(t *Runner, name string, slow bool) *vrrp.Hybrid {
 	return vrrp.NewHybrid(vrrp.HybridConfig{
 		Log: s.log.With("group", name), Holdings: t.Kept,
 		File: s.file.Config, Report: s.Checks.Report, Members: s.routers,
@@ -24,8 +24,8 @@ func (s *Seats) newHybrid(t *Seat, name string, slow bool) *vrrp.Hybrid {
 	})
 }
 
-// routers are what the other members are in hybrid instances, by name.
-func (s *Seats) routers() map[string][]vrrp.Member {
+// routers returns the other members' VRRP states in hybrid instances, by name.
+func (s *Set) routers() map[string][]vrrp.Member {
 	out := make(map[string][]vrrp.Member)
 	for id, h := range s.Seen() {
 		if id == s.Node.Self().NodeID {
@@ -38,8 +38,8 @@ func (s *Seats) routers() map[string][]vrrp.Member {
 	return out
 }
 
-// RoutersHere are what this node is in hybrid instances, by name, for its hint.
-func (s *Seats) RoutersHere() map[string]health.VirtualRouter {
+// RoutersHere returns this node's VRRP states in hybrid instances, by name, for its health report.
+func (s *Set) RoutersHere() map[string]health.VirtualRouter {
 	out := make(map[string]health.VirtualRouter)
 	for _, t := range s.All() {
 		for name, m := range t.hybrid.Told() {
@@ -50,7 +50,7 @@ func (s *Seats) RoutersHere() map[string]health.VirtualRouter {
 }
 
 // VMACs are the interfaces with a virtual MAC, by instance.
-func (s *Seats) VMACs() map[string]string {
+func (s *Set) VMACs() map[string]string {
 	out := make(map[string]string)
 	for _, t := range s.All() {
 		t.hybrid.AddVMACs(out)

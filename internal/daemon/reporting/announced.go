@@ -10,7 +10,7 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// announced are the cluster's instances that something else than ARP announces here.
+// announced returns the cluster's instances that this node announces by other means than ARP.
 func (o *Observers) announced() (out []announce.Instance) {
 	c := o.File()
 	if !slices.ContainsFunc(c.Instances, (*config.Instance).NeedsAnnouncers) {
@@ -20,11 +20,11 @@ func (o *Observers) announced() (out []announce.Instance) {
 	for _, p := range o.present() {
 		owned[p.Name] = p.Owns
 	}
-	s, seats := o.Node.State(), o.Seats.All()
+	s, seats := o.Node.State(), o.Runners.All()
 	for _, in := range s.Instances {
 		i := slices.IndexFunc(c.Instances, func(f *config.Instance) bool { return f.Name == in.Name && f.NeedsAnnouncers() })
 		id, _ := s.GroupByName(in.Group)
-		at := slices.IndexFunc(seats, func(t *grouprunner.Seat) bool { return t.ID == id })
+		at := slices.IndexFunc(seats, func(t *grouprunner.Runner) bool { return t.ID == id })
 		if i < 0 || at < 0 {
 			continue
 		}

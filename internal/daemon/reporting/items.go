@@ -12,24 +12,24 @@ import (
 )
 
 // errVirtual: the address came to the cluster after the file was read.
-var errVirtual = errors.New("it is a virtual address, which is on the node that owns it alone")
+var errVirtual = errors.New("the address is a virtual address, which only its owner may have")
 
-// Look says that something may have changed. It never blocks.
+// Look notifies the observers that something may have changed. It never blocks.
 func (o *Observers) Look() {
 	o.Announcers.Look()
 	o.Routes.Look()
 	o.Hooks.Look()
 }
 
-// items are what is to be on the kernel besides virtual addresses: what is static, and what
-// goes with the instances that this node is master of. Their addresses are there and announced
-// by then, so that no take waits for a route. Of an instance that speaks VRRP nobody is told when
-// it becomes master, so more is true while there may be such items.
+// items returns what the kernel must have besides virtual addresses: the static items, and the
+// routes and rules of instances in which this node is master. Their addresses are added and
+// announced by then, so a takeover never waits for a route. A VRRP instance sends no notification
+// when it becomes master, so more is true while such an instance may have items.
 func (o *Observers) items() (out []route.Item, more bool) {
 	c := o.File()
 	for _, a := range o.Static() {
 		item := route.Item{Address: &a}
-		// A link-local one may be another's on another link: then the file says so.
+		// Another node may have the same link-local address on another link, if the file says so.
 		if ip := a.Prefix.Addr(); !ip.IsLinkLocalUnicast() && o.IsVirtual(ip) {
 			item.Barred = errVirtual
 		}
@@ -60,8 +60,8 @@ func (o *Observers) items() (out []route.Item, more bool) {
 	return out, true
 }
 
-// routed leaves out that an instance is master until its routes and rules have been tried: a hook
-// may need them, and finds them with keepalived.
+// routed hides an instance's master state until its routes and rules have been tried. A hook may
+// need them, and keepalived also adds them first.
 func routed(c *config.Config, all []hook.Present, tried func(route.Item) bool) []hook.Present {
 	for i, p := range all {
 		at := slices.IndexFunc(c.Instances, func(in *config.Instance) bool { return in.Name == p.Name })

@@ -15,15 +15,15 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
-// hung is how long a loop that owns may not turn before the daemon counts as hung: it
-// turns at least each second.
+// hung is how long an ownership loop may stand still before the daemon counts as hung. The loop
+// runs at least once a second.
 const hung = 10 * time.Second
 
-// maxPageConns keeps strangers on metrics_listen from using up the daemon's file descriptors.
+// maxPageConns keeps unauthenticated clients of metrics_listen from using up the daemon's file
+// descriptors.
 const maxPageConns = 256
 
-// Page shows this node to those who may look only: metrics, the status page, and answers
-// for monitoring.
+// Page returns the read-only HTTP handler: metrics, the status page and the monitoring endpoints.
 func (o *Observers) Page() http.Handler {
 	s := statuspage.Source{
 		Status: o.Server.StatusHere, History: o.Server.History, Alive: func() error { return nil },
@@ -36,11 +36,11 @@ func (o *Observers) Page() http.Handler {
 	return statuspage.Handler(s)
 }
 
-// Timings take what the parts of the daemon measure. They are made before those parts, and so
+// Timings collect durations from the daemon's parts. They are created before those parts, and so
 // before the Observers.
 type Timings struct{ *metrics.Timings }
 
-// NewTimings returns empty ones.
+// NewTimings returns empty timings.
 func NewTimings() Timings { return Timings{metrics.NewTimings()} }
 
 func (o *Observers) scrapedInstances(st api.Status) (all []metrics.Instance) {
@@ -51,26 +51,26 @@ func (o *Observers) scrapedInstances(st api.Status) (all []metrics.Instance) {
 }
 
 func (o *Observers) alive() error {
-	for _, t := range o.Seats.All() {
+	for _, t := range o.Runners.All() {
 		if since := boottime.Now() - t.Owner.View().LastTurn; since > hung {
-			return fmt.Errorf("the loop of group %s has not turned for %s", o.Node.GroupName(t.ID), since.Round(time.Second))
+			return fmt.Errorf("the ownership loop of group %s has not run for %s", o.Node.GroupName(t.ID), since.Round(time.Second))
 		}
 	}
 	return nil
 }
 
-// ServePage serves it on metrics_listen until ctx ends. That the address cannot be had,
-// or not yet, is no reason to own nothing.
+// ServePage serves Page on metrics_listen until ctx ends. It retries if it cannot listen, because
+// that is no reason to stop owning addresses.
 func (o *Observers) ServePage(ctx context.Context) {
 	address := o.Listen
 	for pause := time.Second; address != "" && ctx.Err() == nil; pause = min(2*pause, time.Minute) {
 		ln, err := net.Listen("tcp", address)
 		if err == nil {
-			o.Log.Info("metrics and status page", "listen", ln.Addr().String())
+			o.Log.Info("serving metrics and the status page", "listen", ln.Addr().String())
 			err = api.Serve(ctx, netutil.LimitListener(ln, maxPageConns), o.Page())
 		}
 		if err != nil {
-			o.Log.Warn("no metrics and status page now", "listen", address, "error", err, "again_in", pause)
+			o.Log.Warn("cannot serve metrics and the status page; retrying", "listen", address, "error", err, "again_in", pause)
 		}
 		select {
 		case <-time.After(pause):

@@ -17,7 +17,7 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// present says what this node is in the instances of its file.
+// present returns this node's state in each instance of its file.
 func (o *Observers) present() []hook.Present {
 	if o.Witness {
 		return nil // it never owns, nor stands by
@@ -83,8 +83,8 @@ func (o *Observers) presentShared(in *config.Instance, p *hook.Present, v api.Vi
 		return !s.Founded() // then it is not known yet
 	}
 	id, _ := s.GroupByName(s.Instances[i].Group)
-	all := o.Seats.All()
-	at := slices.IndexFunc(all, func(t *grouprunner.Seat) bool { return t.ID == id })
+	all := o.Runners.All()
+	at := slices.IndexFunc(all, func(t *grouprunner.Runner) bool { return t.ID == id })
 	if at < 0 {
 		return true // its group has not begun here
 	}
@@ -117,8 +117,8 @@ func (o *Observers) presentShared(in *config.Instance, p *hook.Present, v api.Vi
 	return true
 }
 
-// settled tells whether addresses are up, but for those that do not come up. An instance that
-// speaks VRRP takes them under an owner that has announced all others long ago.
+// settled reports whether all addresses are up, apart from those that have failed. A VRRP instance
+// adds its addresses under an owner that announced all its other addresses long ago.
 func settled(addresses []netip.Prefix, kept []vip.AddressStatus) bool {
 	return !slices.ContainsFunc(kept, func(k vip.AddressStatus) bool {
 		coming := !k.Up() && !k.Unguarded && (k.Why == "" || k.State == vip.StateWaiting)
@@ -126,8 +126,8 @@ func settled(addresses []netip.Prefix, kept []vip.AddressStatus) bool {
 	})
 }
 
-// arriving tells whether an address is on its way to an owner that has announced all others
-// long ago: a reload has added it. told: the keeper has been told of all that the cluster has.
+// arriving reports whether a reload has added an address that an established owner has yet to
+// announce. told says whether the keeper has received all addresses of the cluster.
 func arriving(addresses []netip.Prefix, kept []vip.AddressStatus, told bool, now time.Duration) bool {
 	listed := false
 	for _, k := range kept {

@@ -213,7 +213,7 @@ func TestReloadAsksTheNetwork(t *testing.T) {
 }
 
 // unconfirmed is in the warning of a reload that could not compare its file with the leader's state.
-const unconfirmed = "whose newest state this node may not have"
+const unconfirmed = "this node's state may be out of date"
 
 // TestReloadOnANodeThatIsBehind: a file is compared with what the cluster is, not with what a
 // node that has just started knows of it.

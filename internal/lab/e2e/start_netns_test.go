@@ -125,7 +125,7 @@ func TestStartWithoutAddress(t *testing.T) {
 	n.Config = get[string](t)(n.WriteFile("raftvip.conf", fmt.Sprintf("raft {\n listen %s:7355\n}\n", at)))
 	exec1(t, n.Host, "ip", "address", "flush", "dev", "eth0")
 	must(t, n.Start())
-	waits(t, n, "listen on "+at, "cannot begin yet")
+	waits(t, n, "listen on "+at, "cannot start yet")
 	if r, err := n.Run(t.Context(), "transfer"); err != nil || r.Code == 0 || !strings.Contains(r.Stderr, at) {
 		t.Errorf("a command meanwhile: %v, %v", r, err)
 	}
@@ -161,7 +161,7 @@ func TestStartWithAnotherDisk(t *testing.T) {
 	exec1(t, n.Host, "cp", "-a", content+"/.", n.DataDir)
 	mount(syscall.MS_REMOUNT | syscall.MS_RDONLY)
 	must(t, n.Start())
-	waits(t, n, "read-only file system", "cannot begin yet")
+	waits(t, n, "read-only file system", "cannot start yet")
 	mount(syscall.MS_REMOUNT)
 	able := func(m api.Node) bool { return m.Alive && m.Role == "voter" && m.Eligible }
 	seen(t, c, n.Name, "may own", able)

@@ -1,5 +1,5 @@
-// Package overlay has the go command compile changed copies of source files, by its -overlay
-// flag. The files themselves stay as they are.
+// Package overlay makes the go command compile patched copies of source files, with its -overlay
+// flag. The files themselves do not change.
 package overlay
 
 import (

@@ -1,7 +1,6 @@
-// Package trial owns experiments: a product on a laboratory network, one fault
-// done to it, and what was seen from outside meanwhile. The product is raftvip or
-// the installed keepalived; every fault and every judgement is the same for both,
-// so that their results may stand side by side.
+// Package trial injects one fault into a product on a lab network, and records what a client saw.
+// The product is raftvip or the installed keepalived. Faults and judgements are the same for both,
+// so their results can be compared.
 //
 //   - [Product] says what to run and how it is configured: [Raftvip], [Keepalived].
 //   - [Rig] is one product running in a lab under observation.

@@ -1,3 +1,3 @@
-// Package archtest holds no code: its test keeps the import rules of the design,
-// each with its reason.
+// Package archtest has only tests. They enforce the import rules of ARCHITECTURE.md, each with its
+// reason.
 package archtest

@@ -1,5 +1,5 @@
-// Package cloudfake has clouds for tests: what they deliver where changes as their documentation
-// says, and they are as slow, forgetful and unreliable as a test wants them.
+// Package cloudfake has fake cloud APIs for tests. They follow the providers' documentation, and a
+// test can make them slow, stale or unreliable.
 package cloudfake
 
 import (

@@ -1,4 +1,4 @@
-// Command manual makes a man page of Markdown: the documentation is written once.
+// Command manpage converts Markdown to a man page, so that the documentation is written once.
 //
 //	go run ./internal/lab/cmd/manpage raftvip.conf 5 'configuration of raftvip' <docs/configuration.md
 package main

@@ -1,7 +1,6 @@
-// Command mutate shows that the checkers can fail. For each it takes a rule out of the product, in
-// a copy that only the compiler sees, and demands that the checker names what is broken then. Its
-// arguments choose checkers; without any all are tried. It is run as root in the root of the
-// repository.
+// Command mutate shows that the checkers can fail. It plants one fault in a copy of the source, and
+// demands that the checker reports it. The arguments choose checkers; the default is all. Run it as
+// root in the root of the repository.
 package main
 
 import (

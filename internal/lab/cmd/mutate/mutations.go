@@ -32,12 +32,12 @@ const (
 var mutations = []mutation{
 	{
 		"prober", "the kernel's deadline is the end of the lease",
-		"internal/daemon/grouprunner/seat.go", "owner.NewSink(t.gates, s.kernel.Lateness())", "owner.NewSink(t.gates, -5*time.Second)",
+		"internal/daemon/grouprunner/runner.go", "owner.NewSink(t.gates, s.kernel.Lateness())", "owner.NewSink(t.gates, -5*time.Second)",
 		e2e + "^TestOwnerKilled$ -count=3 -failfast", `P1 violated.*`,
 	},
 	{
 		"sim-P1", "the kernel's deadline is the end of the lease",
-		"internal/daemon/grouprunner/seat.go", "owner.NewSink(t.gates, s.kernel.Lateness())", "owner.NewSink(t.gates, -100*time.Millisecond)",
+		"internal/daemon/grouprunner/runner.go", "owner.NewSink(t.gates, s.kernel.Lateness())", "owner.NewSink(t.gates, -100*time.Millisecond)",
 		simulate, `P1 violated.*`,
 	},
 	{
@@ -57,7 +57,7 @@ var mutations = []mutation{
 	},
 	{
 		"sim-P5", "a move is written into the history",
-		"internal/daemon/grouprunner/seat.go", "s.write(t, state.Command{Move: &m})", "",
+		"internal/daemon/grouprunner/runner.go", "s.write(t, state.Command{Move: &m})", "",
 		simulate, `P5: .*`,
 	},
 	{
@@ -72,12 +72,12 @@ var mutations = []mutation{
 	},
 	{
 		"promises", "a move is written into the history",
-		"internal/daemon/grouprunner/seat.go", "s.write(t, state.Command{Move: &m})", "",
+		"internal/daemon/grouprunner/runner.go", "s.write(t, state.Command{Move: &m})", "",
 		inGuest + "promises -run ^TestPromises$/bpf-clsact/P5", `\S+ explains \d of \d moves`,
 	},
 	{
 		"devices", "the kernel's deadline is the end of the lease",
-		"internal/daemon/grouprunner/seat.go", "owner.NewSink(t.gates, s.kernel.Lateness())", "owner.NewSink(t.gates, -5*time.Second)",
+		"internal/daemon/grouprunner/runner.go", "owner.NewSink(t.gates, s.kernel.Lateness())", "owner.NewSink(t.gates, -5*time.Second)",
 		inGuest + "devices -run ^TestDevices$/vlan-on-bond/bpf", `P1 violated.*`,
 	},
 	{
@@ -87,7 +87,7 @@ var mutations = []mutation{
 	},
 	{
 		"ledger", "the kernel answers until the lease is renewed",
-		"internal/daemon/grouprunner/seat.go", "owner.NewSink(t.gates, s.kernel.Lateness())", "owner.NewSink(t.gates, 800*time.Millisecond)",
+		"internal/daemon/grouprunner/runner.go", "owner.NewSink(t.gates, s.kernel.Lateness())", "owner.NewSink(t.gates, 800*time.Millisecond)",
 		e2e + "^TestSoak$", `may cost .*? was silent`,
 	},
 	{
@@ -140,7 +140,7 @@ var mutations = []mutation{
 	},
 	{
 		"hostile-silence", "the kernel answers until the lease is renewed",
-		"internal/daemon/grouprunner/seat.go", "owner.NewSink(t.gates, s.kernel.Lateness())", "owner.NewSink(t.gates, 1700*time.Millisecond)",
+		"internal/daemon/grouprunner/runner.go", "owner.NewSink(t.gates, s.kernel.Lateness())", "owner.NewSink(t.gates, 1700*time.Millisecond)",
 		e2e + "^TestHostile$/^noise", `[\d.]+ was silent from \S+ for [\d.]+m?s`,
 	},
 	{

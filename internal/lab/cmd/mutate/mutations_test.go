@@ -10,7 +10,7 @@ import (
 
 func TestMutationsApplyAndAreListed(t *testing.T) {
 	t.Chdir("../../../..")
-	page, err := os.ReadFile("docs/evidence/README.md")
+	page, err := os.ReadFile("docs/testing.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -19,7 +19,7 @@ func TestMutationsApplyAndAreListed(t *testing.T) {
 			t.Errorf("%s: %v", m.checker, err)
 		}
 		if row := "| `" + m.checker + "` | " + m.rule + " |"; !strings.Contains(string(page), row) {
-			t.Errorf("the evidence has no row %s", row)
+			t.Errorf("docs/testing.md has no row %s", row)
 		}
 	}
 }

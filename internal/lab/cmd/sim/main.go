@@ -1,9 +1,10 @@
-// Command sim runs whole nodes through random faults in virtual time: cluster, TLS port and disks,
-// seats, owner loop, policy, checks and keeper as in the daemon, over a network and kernels in
-// memory. The simulation itself is this package's test with the tag sim. It is compiled with a
-// deterministic Go runtime, so that a seed reruns to the same step; the first seed is run twice
-// to prove that. sim is run in the root of the repository, with an installed Go: a toolchain that go
-// has downloaded is in the module cache, whose files cannot be replaced in a build.
+// Command sim runs whole nodes through random faults in virtual time. The cluster, TLS port, disks,
+// group runners, policy, checks and keeper are those of the daemon; network and kernels are in
+// memory. The simulation itself is this package's test with the tag sim.
+//
+// It is compiled with a deterministic Go runtime, so a seed replays exactly; the first seed runs
+// twice to prove that. Run sim in the root of the repository with an installed Go. A toolchain that
+// go has downloaded is in the module cache, whose files a build cannot replace.
 package main
 
 import (

@@ -56,7 +56,7 @@ type process struct {
 	listener *listener
 	cluster  *cluster.Node
 	checks   *check.Checks
-	seats    *grouprunner.Seats
+	seats    *grouprunner.Set
 	// term is SIGTERM; ended is closed when all parts have returned.
 	term  context.CancelFunc
 	ended chan struct{}

@@ -1,6 +1,6 @@
-// Command vmtest runs the tests that depend on the kernel in QEMU, on the kernels that Debian
-// packages, and compares what happens with the table of each in internal/lab/testdata/kernels. It is run
-// in the root of the repository. The exit code is 1 if a test fails or a table differs.
+// Command vmtest runs the kernel-dependent tests in QEMU on Debian's kernels, and compares the
+// results with the tables in internal/lab/testdata/kernels. Run it in the root of the repository.
+// The exit code is 1 if a test fails or a table differs.
 package main
 
 import (

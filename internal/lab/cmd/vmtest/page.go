@@ -17,54 +17,46 @@ const (
 
 var guards = []string{"bpf-tcx", "bpf-clsact", "nft", "lifetime"}
 
-// cell says what became of a test, or of the one that it is a part of.
-func (r result) cell(test string) string {
-	if slices.Contains(r.Passed, test) {
-		return "holds"
+// verdict says whether all six properties held with a guard.
+func (r result) verdict(guard string) string {
+	test := "TestPromises/" + guard
+	if _, skipped := r.Skipped[test]; skipped {
+		return "not in this kernel"
 	}
-	for skipped := range r.Skipped {
-		if strings.HasPrefix(test+"/", skipped+"/") {
-			return "–"
+	for p := 1; p <= 6; p++ {
+		if !slices.Contains(r.Passed, fmt.Sprintf("%s/P%d", test, p)) {
+			return "not run"
 		}
 	}
-	return "not run"
+	return "holds"
 }
 
-// render makes the page's tables of the kernels' tables.
+// render makes the page's table, with one row for each kernel.
 func render(root string) (string, error) {
-	var promises, counts strings.Builder
-	promises.WriteString("\n| Kernel | Guard | P1 | P2 | P3 | P4 | P5 | P6 |\n|" + strings.Repeat(" --- |", 8) + "\n")
-	counts.WriteString("\n| Kernel | Tests and subtests that passed (were skipped) |\n| --- | --- |\n")
+	var b strings.Builder
+	fmt.Fprintf(&b, "\n| Kernel | `%s` | Suites |\n|%s\n", strings.Join(guards, "` | `"), strings.Repeat(" --- |", len(guards)+2))
 	for _, k := range kernels {
 		t, err := readTable(root, k)
 		if err != nil {
 			return "", err
 		}
-		if r, ok := t["promises"]; ok {
-			for _, g := range guards {
-				test, name := "TestPromises/"+g, "`"+g+"`"
-				if why, ok := r.Skipped[test]; ok {
-					name += ": " + why
-				}
-				fmt.Fprintf(&promises, "| %s | %s |", r.Kernel, name)
-				for p := 1; p <= 6; p++ {
-					fmt.Fprintf(&promises, " %s |", r.cell(fmt.Sprintf("%s/P%d", test, p)))
-				}
-				promises.WriteString("\n")
-			}
-		}
 		var ran []string
 		version := ""
 		for _, s := range suites {
 			if r, ok := t[s.name]; ok {
-				ran, version = append(ran, fmt.Sprintf("%s %d (%d)", s.name, len(r.Passed), len(r.Skipped))), r.Kernel
+				ran, version = append(ran, s.name), r.Kernel
 			}
 		}
-		if len(ran) > 0 {
-			fmt.Fprintf(&counts, "| [%s](evidence/kernels/%s.json) | %s |\n", version, k.name, strings.Join(ran, ", "))
+		if len(ran) == 0 {
+			continue
 		}
+		fmt.Fprintf(&b, "| %s |", version)
+		for _, g := range guards {
+			fmt.Fprintf(&b, " %s |", t["promises"].verdict(g))
+		}
+		fmt.Fprintf(&b, " %s |\n", strings.Join(ran, ", "))
 	}
-	return promises.String() + counts.String() + "\n", nil
+	return b.String() + "\n", nil
 }
 
 // page returns the page as it is, and as the kernels' tables would have it.

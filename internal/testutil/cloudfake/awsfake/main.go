@@ -1,6 +1,6 @@
-// Command awsfake serves a fake subnet of AWS, and has a command carry out what it delivers, so that
-// a network in namespaces can follow. It reads cloudfake.Faults from its standard input, in JSON: the
-// latest count.
+// Command awsfake serves a fake AWS subnet. It runs a command whenever an address moves, so that a
+// network in namespaces can follow. It reads cloudfake.Faults as JSON from its standard input; the
+// latest value applies.
 package main
 
 import (

@@ -40,9 +40,9 @@ func TestLetWent(t *testing.T) {
 // TestReleasedWaitsForTheOwner: one that has not turned since the list was in the log may
 // still put up what was on the one before.
 func TestReleasedWaitsForTheOwner(t *testing.T) {
-	s := &Seats{}
+	s := &Set{}
 	kept := vrrp.NewHoldings(vrrp.NewGates(vip.NewGate(vip.NoGuard{}, 0, nil)), vrrp.NoHolding{}, func() {})
-	s.all = map[string]*Seat{"g1.1": {ID: "g1.1", Kept: kept, Owner: owner.New(owner.Config{})}}
+	s.all = map[string]*Runner{"g1.1": {ID: "g1.1", Kept: kept, Owner: owner.New(owner.Config{})}}
 	if s.Released("g1.1", 5, nil) {
 		t.Error("an owner that has not turned yet has released")
 	}

@@ -19,9 +19,9 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// A Seat is this node's in one ownership group: a gate, what stands beneath it, and the
-// loop that decides.
-type Seat struct {
+// A Runner holds this node's components for one ownership group: the lease gate, the address set
+// behind it, and the ownership loop.
+type Runner struct {
 	ID    string       // of the group
 	Owner *owner.Owner // nil until the group runs
 	Kept  *vrrp.Holdings
@@ -33,16 +33,16 @@ type Seat struct {
 	hybrid  *vrrp.Hybrid // nil on a witness
 	members *members
 	advice  *advice
-	history chan state.Command // what is to be written into its history
+	history chan state.Command // entries that wait to be written to the history
 	stop    context.CancelFunc
 	ended   errgroup.Group // what runs until stop
-	// stopRouting ends VRRP's part, stopRecording the writing of the history.
+	// stopRouting stops the VRRP routers. stopRecording stops the history writer.
 	stopRouting, stopRecording context.CancelFunc
 }
 
-// State is the replicated state of the cluster, with what the group may own, for people: that
-// of a node which was started without a majority is not known to be committed.
-func (t *Seat) State() *state.State {
+// State returns the cluster's replicated state with the group's addresses, for display only. On a
+// node that started without a majority it is not known to be committed.
+func (t *Runner) State() *state.State {
 	if t.members.Node.State().Founded() {
 		return t.members.State()
 	}
@@ -52,24 +52,24 @@ func (t *Seat) State() *state.State {
 }
 
 // Report is what the checks say about the group's instances.
-func (t *Seat) Report() check.Report { return t.advice.report() }
+func (t *Runner) Report() check.Report { return t.advice.report() }
 
 // Routers are the virtual routers of the group's instances with "vrrp hybrid".
-func (t *Seat) Routers() *vrrp.Hybrid { return t.hybrid }
+func (t *Runner) Routers() *vrrp.Hybrid { return t.hybrid }
 
 // ownPatience is the owners' patience beside the default group's.
 const ownPatience = 10 * time.Millisecond
 
-// Sink makes the seat of a group that is about to be opened, as far as its lease needs
-// it. Where the guard has no number left for another gate, nothing is ever owned by it.
-func (s *Seats) Sink(id string) group.LeaseSink {
+// Sink creates the runner of a group that is about to be opened, with only the parts that the lease
+// needs. If the guard has no gate number left, this node never owns in that group.
+func (s *Set) Sink(id string) group.LeaseSink {
 	s.mu.Lock()
 	before := s.all[id]
 	s.mu.Unlock()
 	if before != nil && before.Owner == nil {
-		return before.sink // it could not be opened, and that is tried again
+		return before.sink // opening the group failed and is being retried
 	}
-	t := &Seat{ID: id, history: make(chan state.Command, 64)}
+	t := &Runner{ID: id, history: make(chan state.Command, 64)}
 	gate, err := s.kernel.NewGate()
 	if err != nil {
 		s.log.Error("this node cannot own in a group", "group", id, "reason", err)
@@ -83,7 +83,7 @@ func (s *Seats) Sink(id string) group.LeaseSink {
 			if kept := s.kept(t); kept != nil {
 				return kept.Release(ctx)
 			}
-			return nil // nothing was put up yet
+			return nil // no address has been added yet
 		}
 	}
 	s.mu.Lock()
@@ -92,7 +92,7 @@ func (s *Seats) Sink(id string) group.LeaseSink {
 	return t.sink
 }
 
-func (s *Seats) kept(t *Seat) *vrrp.Holdings {
+func (s *Set) kept(t *Runner) *vrrp.Holdings {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return t.Kept
@@ -104,8 +104,8 @@ type barredSink struct{}
 func (barredSink) Renew(uint64, time.Duration) {}
 func (barredSink) Revoke(uint64)               {}
 
-// open makes the rest of a seat: the Holding, VRRP's part and the loop that decides.
-func (s *Seats) open(t *Seat) {
+// open builds the rest of a runner: the address set, the VRRP routers and the ownership loop.
+func (s *Set) open(t *Runner) {
 	g := s.Node.Group(t.ID)
 	if g == nil {
 		return // it has ended already
@@ -149,10 +149,9 @@ func (s *Seats) open(t *Seat) {
 	t.Owner, s.sorted = owner.New(c), nil
 }
 
-// Run has a seat run for each group that runs here, until ctx ends: then each
-// releases and hands over. keeping ends later, when the addresses are to be gone, and
-// recording last.
-func (s *Seats) Run(ctx, keeping, recording context.Context) error {
+// Run runs one runner for each group on this node. When ctx ends, each releases its addresses and
+// hands over. keeping ends later, when the addresses must be gone. recording ends last.
+func (s *Set) Run(ctx, keeping, recording context.Context) error {
 	failures := make(chan error, 1)
 	failed := func(err error) {
 		select {
@@ -210,8 +209,8 @@ func (s *Seats) Run(ctx, keeping, recording context.Context) error {
 	}
 }
 
-// run begins what runs for a seat.
-func (s *Seats) run(ctx, keeping, recording context.Context, t *Seat, failed func(error)) {
+// run starts a runner's goroutines.
+func (s *Set) run(ctx, keeping, recording context.Context, t *Runner, failed func(error)) {
 	ctx, t.stop = context.WithCancel(ctx)
 	t.ended.Go(func() error {
 		if err := t.Owner.Run(ctx); err != nil {
@@ -234,8 +233,8 @@ func (s *Seats) run(ctx, keeping, recording context.Context, t *Seat, failed fun
 	})
 }
 
-// observe tells of the news of an owner until ctx ends.
-func (s *Seats) observe(ctx context.Context, o *owner.Owner) {
+// observe reports each change of an owner's view until ctx ends.
+func (s *Set) observe(ctx context.Context, o *owner.Owner) {
 	for {
 		changed := o.Changed()
 		s.Observe()
@@ -247,14 +246,14 @@ func (s *Seats) observe(ctx context.Context, o *owner.Owner) {
 	}
 }
 
-// close ends the seat of a group that has ended: its addresses are off, or silent.
-func (s *Seats) close(ctx context.Context, t *Seat) {
+// close stops the runner of a group that has ended. Its addresses are then removed or silenced.
+func (s *Set) close(ctx context.Context, t *Runner) {
 	t.stop()
 	_ = t.ended.Wait() // nil
 	t.stopRecording()
 	s.Watchdog.Forget(t.ID)
 	s.Places.Drop(t.ID)
-	s.told.drop(t.ID)
+	s.own.drop(t.ID)
 	s.Claims(t.ID).Follow(nil)
 	if t.hybrid != nil {
 		t.hybrid.Follow(&state.State{}, false) // none of its instances is the cluster's any more
@@ -280,15 +279,15 @@ func (s *Seats) close(ctx context.Context, t *Seat) {
 	})
 }
 
-// WaitReleased waits, after the end of what Run was given as keeping, until VRRP's part has
-// ended and addresses of groups that are gone are off.
-func (s *Seats) WaitReleased() { _ = s.routing.Wait() } // nil: failures were told
+// WaitReleased waits until the VRRP routers have stopped and the addresses of ended groups are
+// removed. Call it after Run's context keeping has ended.
+func (s *Set) WaitReleased() { _ = s.routing.Wait() } // nil: failures were told
 
 // WaitRecorded waits, after the end of recording, until nothing writes to a history.
-func (s *Seats) WaitRecorded() { _ = s.histories.Wait() } // nil
+func (s *Set) WaitRecorded() { _ = s.histories.Wait() } // nil
 
 // write queues something for a group's history; it never blocks the owner.
-func (s *Seats) write(t *Seat, c state.Command) {
+func (s *Set) write(t *Runner, c state.Command) {
 	select {
 	case t.history <- c:
 	default:
@@ -296,7 +295,7 @@ func (s *Seats) write(t *Seat, c state.Command) {
 	}
 }
 
-// entryOf is what goes into the history, for the log.
+// entryOf returns the log attributes of a history entry.
 func entryOf(c state.Command) []any {
 	if c.Note != nil {
 		return []any{"to", c.Note.To, "note", c.Note.Note}
@@ -305,7 +304,7 @@ func entryOf(c state.Command) []any {
 }
 
 // writeHistory commits a group's queued entries while this node leads it.
-func (s *Seats) writeHistory(ctx context.Context, t *Seat) {
+func (s *Set) writeHistory(ctx context.Context, t *Runner) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -326,10 +325,9 @@ func (s *Seats) writeHistory(ctx context.Context, t *Seat) {
 	}
 }
 
-// letWent tells whether a Holding has nothing to do with any of these addresses. One that
-// it is still to have on a list would be put up at a take, also where it is absent now. Of a
-// link-local one, whose zone is its link as the cluster calls it, the group may keep the
-// same on another link.
+// letWent reports whether an address set no longer has any of these addresses. An address that is
+// absent but still listed counts as held, because the next takeover would add it. A link-local
+// address has its link as zone; the group may keep the same address on another link.
 func letWent(st vip.Status, addresses []netip.Addr) bool {
 	return st.Applied && !slices.ContainsFunc(st.Addresses, func(a vip.AddressStatus) bool {
 		return (a.Wanted || a.State != vip.StateAbsent) && slices.ContainsFunc(addresses, func(gone netip.Addr) bool {

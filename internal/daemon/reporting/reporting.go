@@ -1,6 +1,7 @@
-// Package reporting joins what this node is to those who only look: hooks, the status page
-// and metrics, and the files that keepalived writes. It reads the latest state, and nothing
-// that owns or votes waits for it.
+// Package reporting passes this node's state on to the parts that follow it: hooks, announcers,
+// routes, the status page, metrics and keepalived's dump files.
+//
+// These parts read the latest state. No part that owns or votes waits for them.
 package reporting
 
 import (
@@ -22,22 +23,22 @@ import (
 	"github.com/raftvip/raftvip/vip/route"
 )
 
-// hooksFile is where, in the data directory, it is noted what hooks have run.
+// hooksFile, in the data directory, records which hooks have run.
 const hooksFile = "hooks.json"
 
-// Config is what is observed.
+// Config has the parts of the daemon that are observed.
 type Config struct {
 	Log     *slog.Logger
 	File    func() *config.Config // the node's file as last read
 	DataDir string
 	Checks  *check.Checks
-	// Node and Seats are nil without a cluster.
-	Node  *cluster.Node
-	Seats *grouprunner.Seats
+	// Node and Runners are nil without a cluster.
+	Node    *cluster.Node
+	Runners *grouprunner.Set
 	// Routers are the virtual routers of this node.
 	Routers func() []server.Routers
-	// Kernel is what routes and rules are put on, and Static are the addresses that this
-	// node has whoever owns. A witness has neither.
+	// Kernel receives routes and rules. Static returns the addresses that this node has regardless
+	// of ownership. A witness has neither.
 	Kernel route.Kernel
 	Static func() []vip.Address
 	// IsVirtual reports whether an address is one of the cluster's or of the node's file.
@@ -50,23 +51,23 @@ type Config struct {
 	Timings Timings
 }
 
-// Observers are all of them.
+// Observers are the parts that follow this node's state.
 type Observers struct {
 	Config
 	Hooks *hook.Hooks
-	// Announcers have the network deliver addresses where ARP cannot; nil on a witness and
+	// Announcers make the network deliver addresses where ARP cannot. It is nil on a witness and
 	// without a cluster.
 	Announcers *announce.Announcers
 	// Routes has the routes and rules that go with the addresses; nil on a witness.
 	Routes *route.Keeper
-	// Server has what operators are told; it is set before anything is served.
+	// Server provides the status. It is set before anything is served.
 	Server *server.Server
 	runner *script.Executor // of hooks
 	// masters are the instances that this node was master of, for Routes.
 	masters map[string]bool
 }
 
-// New makes them. Nothing runs yet.
+// New builds the observers and starts nothing.
 func New(c Config) *Observers {
 	o := &Observers{Config: c, runner: script.NewExecutor()}
 	o.Hooks = hook.New(hook.Config{
@@ -80,15 +81,15 @@ func New(c Config) *Observers {
 	}
 	if !c.Witness && c.Node != nil {
 		o.Announcers = announce.New(announce.Config{
-			Log: c.Log, Node: c.Node.Self().Name, File: c.File, Instances: o.announced, Lease: c.Seats.Lease, Runner: o.runner, Sockets: c.Seats,
-			Note: c.Seats.Note, Changed: c.Seats.Wake,
+			Log: c.Log, Node: c.Node.Self().Name, File: c.File, Instances: o.announced, Lease: c.Runners.Lease, Runner: o.runner, Sockets: c.Runners,
+			Note: c.Runners.Note, Changed: c.Runners.Wake,
 		})
 	}
 	return o
 }
 
-// ServeHooks has hooks run until the function that it returns is called, which runs
-// shutdown_script.
+// ServeHooks starts the executor of hooks. The function that it returns runs shutdown_script and
+// stops the executor.
 func (o *Observers) ServeHooks() (end func()) {
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan struct{})

@@ -1,5 +1,4 @@
-// Package startup answers operators, systemd and the log in the place of a daemon that cannot
-// begin yet.
+// Package startup tells operators, systemd and the log why a daemon cannot start yet.
 package startup
 
 import (
@@ -17,7 +16,7 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/systemd"
 )
 
-// A Waiting stands in for a daemon that cannot begin yet: it answers what is waited for.
+// A Waiting serves the control socket in place of a daemon that cannot start yet.
 type Waiting struct {
 	log  *slog.Logger
 	stop context.CancelFunc
@@ -27,7 +26,7 @@ type Waiting struct {
 	status api.Status
 }
 
-// New begins to answer on the control socket.
+// New starts to serve the control socket.
 func New(s configfile.Settings, log *slog.Logger) *Waiting {
 	r := s.Raft()
 	ctx, stop := context.WithCancel(context.Background())
@@ -36,17 +35,17 @@ func New(s configfile.Settings, log *slog.Logger) *Waiting {
 	}}
 	ln, err := configfile.ListenSocket(r, log)
 	if err != nil {
-		log.Warn("nobody can ask what is waited for", "error", err)
+		log.Warn("cannot serve the control socket while waiting to start", "error", err)
 		return w
 	}
 	mux := http.NewServeMux()
 	api.Handle(mux, api.PathStatus, func(context.Context, struct{}) (api.Status, error) { return w.now(), nil })
 	mux.HandleFunc("/", func(rw http.ResponseWriter, _ *http.Request) {
-		api.Answer(rw, nil, state.Refuse(state.CodeNotReady, `it goes on by itself; see "raftvip status"`, "this node cannot begin yet: %s", w.now().Phase))
+		api.Answer(rw, nil, state.Refuse(state.CodeNotReady, `the daemon retries by itself; see "raftvip status"`, "this node cannot start yet: %s", w.now().Phase))
 	})
 	w.all.Go(func() {
 		if err := api.Serve(ctx, ln, mux); err != nil {
-			log.Warn("nobody can ask what is waited for", "error", err)
+			log.Warn("cannot serve the control socket while waiting to start", "error", err)
 		}
 	})
 	return w
@@ -58,7 +57,7 @@ func (w *Waiting) now() api.Status {
 	return w.status
 }
 
-// Say tells what is waited for, once in the log.
+// Say publishes the reason for the wait. It logs each reason once.
 func (w *Waiting) Say(err error) {
 	text := strings.ReplaceAll(err.Error(), "\n", "; ")
 	w.mu.Lock()
@@ -70,8 +69,8 @@ func (w *Waiting) Say(err error) {
 		if hint := api.HintOf(err); hint != "" {
 			told = append(told, "hint", hint)
 		}
-		w.log.Warn("cannot begin yet, and tries again", told...)
-		systemd.Waiting(fmt.Sprintf("cannot begin yet: %s", text))
+		w.log.Warn("cannot start yet; retrying", told...)
+		systemd.Waiting(fmt.Sprintf("cannot start yet: %s", text))
 	}
 }
 
