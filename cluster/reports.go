@@ -306,7 +306,7 @@ func checkReport(r Report) error {
 	case len(r.Hint) > maxHint:
 		return fmt.Errorf("a health report of %d bytes; the limit is %d", len(r.Hint), maxHint)
 	case r.MinHeartbeat < 0 || r.MinHeartbeat > state.MaxHeartbeat:
-		return fmt.Errorf("min_heartbeat %s: must be 0 to %s", r.MinHeartbeat, state.MaxHeartbeat)
+		return fmt.Errorf("min_heartbeat %s: must be 0 to %gs", r.MinHeartbeat, state.MaxHeartbeat.Seconds())
 	case r.Applied > identity.MaxTerm || r.StateIndex > identity.MaxTerm || !r.At.Sane() || !r.Run.Start.Sane() || r.Run.Claim > identity.MaxTerm:
 		return errors.New("a log entry or term is out of range")
 	case len(r.StateHash) > 64 || len(r.Run.Boot) > 64 || len(r.Secret) > 64:

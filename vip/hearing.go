@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // A Hearer detects link traffic: it reports whether a frame of another machine has arrived since a
@@ -72,10 +73,7 @@ func (h *Hearing) Follow(ask map[string]netip.Addr) {
 
 // wake is called with mu held.
 func (h *Hearing) wake() {
-	select {
-	case h.change <- struct{}{}:
-	default:
-	}
+	wait.Notify(h.change)
 }
 
 // Heard implements Hearer.

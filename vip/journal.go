@@ -7,9 +7,10 @@ import (
 	"io/fs"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
+
+	"github.com/raftvip/raftvip/internal/sys/atomicfile"
 )
 
 // A Journal is a file that records raftvip's addresses on kernels that do not store the address
@@ -112,16 +113,7 @@ func (j *Journal) write() error {
 	if err != nil {
 		return fmt.Errorf("write address journal %s: %w", j.path, err)
 	}
-	tmp, err := os.CreateTemp(filepath.Dir(j.path), filepath.Base(j.path)+".*")
-	if err != nil {
-		return fmt.Errorf("write address journal: %w", err)
-	}
-	_, err = tmp.Write(b)
-	if err = errors.Join(err, tmp.Close()); err == nil {
-		err = os.Rename(tmp.Name(), j.path)
-	}
-	if err != nil {
-		_ = os.Remove(tmp.Name())
+	if err := atomicfile.Write(j.path, b, 0o600); err != nil {
 		return fmt.Errorf("write address journal: %w", err)
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // ErrOwned is returned by WaitReleased if the wanted state is to own the addresses.
@@ -231,10 +232,7 @@ func (k *Keeper) sleep(ctx context.Context, at time.Duration) {
 
 // wake makes the loop run another pass. It never blocks.
 func (k *Keeper) wake() {
-	select {
-	case k.kick <- struct{}{}:
-	default:
-	}
+	wait.Notify(k.kick)
 }
 
 // notifyAll signals a change that concerns every Holding. It is called with mu held.

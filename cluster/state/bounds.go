@@ -162,7 +162,7 @@ func checkInstances(all []Instance) error {
 
 func checkHeartbeat(d time.Duration) error {
 	if d < MinHeartbeat || d > MaxHeartbeat {
-		return Refuse(CodeBadRequest, "", "heartbeat_timeout %s: must be %s to %s", d, MinHeartbeat, MaxHeartbeat)
+		return Refuse(CodeBadRequest, "", "heartbeat_timeout %s: must be %s to %gs", d, MinHeartbeat, MaxHeartbeat.Seconds())
 	}
 	return nil
 }

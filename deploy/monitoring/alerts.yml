@@ -75,7 +75,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} owns {{ $labels.address }} and does not answer for it"
-          description: docs/operations.md "A node cannot put all addresses up".
+          description: docs/troubleshooting.md "A node cannot add all addresses".
 
       - alert: RaftvipNotDelivered
         expr: raftvip_announce_here == 0 and raftvip_announce_wanted == 1
@@ -98,7 +98,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Another machine uses an address of group {{ $labels.group }}
-          description: '"raftvip status" has its hardware address. docs/operations.md "Another machine claims a virtual address".'
+          description: '"raftvip status" has its hardware address. docs/troubleshooting.md "Another machine claims a virtual address".'
 
       - alert: RaftvipGuardMissing
         expr: |

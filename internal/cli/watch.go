@@ -17,6 +17,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/display"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 const (
@@ -46,7 +47,7 @@ func (w watcher) run(ctx context.Context, out, talk io.Writer) error {
 	if f, ok := out.(*os.File); ok && !w.json && os.Getenv("TERM") != "dumb" && term.IsTerminal(int(f.Fd())) && term.IsTerminal(syscall.Stdin) {
 		return w.live(ctx, f)
 	}
-	for ; ctx.Err() == nil; sleep(ctx, printEvery) {
+	for ; ctx.Err() == nil; wait.Sleep(ctx, printEvery) {
 		st, err := w.status(ctx)
 		if err != nil {
 			if ctx.Err() == nil {
@@ -130,7 +131,7 @@ func (w watcher) live(ctx context.Context, out *os.File) error {
 	frames, keys := make(chan frame), make(chan string)
 	tasks.Go(func() { defer stop(); readKeys(ctx, keys) })
 	tasks.Go(func() {
-		for ; ctx.Err() == nil; sleep(ctx, watchEvery) {
+		for ; ctx.Err() == nil; wait.Sleep(ctx, watchEvery) {
 			select {
 			case frames <- w.look(ctx):
 			case <-ctx.Done():
@@ -179,13 +180,5 @@ func readKeys(ctx context.Context, keys chan<- string) {
 			case <-ctx.Done():
 			}
 		}
-	}
-}
-
-// sleep returns after d, or when ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
 	}
 }

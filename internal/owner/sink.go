@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -104,8 +105,5 @@ func (s *Sink) awaitRemoval() {
 
 // Notify makes the ownership loop run an iteration at once.
 func (s *Sink) Notify() {
-	select {
-	case s.wake <- struct{}{}:
-	default: // a wake-up is already pending
-	}
+	wait.Notify(s.wake)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -49,10 +50,7 @@ func (c *Claims) Moved() {
 	if c == nil {
 		return
 	}
-	select {
-	case c.moved <- struct{}{}:
-	default:
-	}
+	wait.Notify(c.moved)
 }
 
 // setOwn sets the addresses that are this node's own if an interface has them.

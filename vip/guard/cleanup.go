@@ -14,6 +14,8 @@ import (
 	"github.com/cilium/ebpf/link"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // Remains is the kernel state that dead processes of an instance left in this network namespace. It
@@ -88,11 +90,11 @@ func (r *Remains) Await(ctx context.Context, longest time.Duration) error {
 		if e.unread == nil {
 			end = min(end, e.until)
 		}
-		return sleep(ctx, end-r.opts.Now())
+		return wait.Sleep(ctx, end-r.opts.Now())
 	}
 	end = min(end, r.opts.Now()+soleLifetime+lifetimeSlack)
 	for r.opts.Now() < end && r.expiring() {
-		if err := sleep(ctx, expiryPoll); err != nil {
+		if err := wait.Sleep(ctx, expiryPoll); err != nil {
 			return err
 		}
 	}
@@ -108,20 +110,6 @@ func (r *Remains) expiring() bool {
 		return ok && time.Duration(a.ValidLft)*time.Second <= soleLifetime &&
 			slices.ContainsFunc(r.opts.Leftovers, func(left netip.Addr) bool { return len(among(there, left)) > 0 })
 	})
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return ctx.Err()
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }
 
 // Remove is like Cleanup, for the seized state.

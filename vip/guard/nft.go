@@ -14,6 +14,8 @@ import (
 	"github.com/google/nftables"
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 const nftTablePrefix = "raftvip_"
@@ -266,10 +268,7 @@ func (b *nftBackend) touch(group uint32) {
 		return // The inherited addresses have no deadline.
 	}
 	b.dirty[group].Store(true)
-	select {
-	case b.wake <- struct{}{}:
-	default:
-	}
+	wait.Notify(b.wake)
 }
 
 // settle waits for the writer, which may be waiting for other programs' transactions. It waits at

@@ -70,10 +70,7 @@ func (k *Keeper) Look() {
 	if k == nil {
 		return
 	}
-	select {
-	case k.woken <- struct{}{}:
-	default: // a wake-up is already pending
-	}
+	wait.Notify(k.woken)
 }
 
 // Run reconciles until ctx ends, and then removes all items that it added.

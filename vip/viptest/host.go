@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -44,10 +45,7 @@ func (w *watcher) put(e vip.Event) {
 	w.mu.Lock()
 	w.events = append(w.events, e)
 	w.mu.Unlock()
-	select {
-	case w.ready <- struct{}{}:
-	default:
-	}
+	wait.Notify(w.ready)
 }
 
 var _ vip.Host = (*Host)(nil)

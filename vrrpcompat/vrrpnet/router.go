@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vrrpcompat"
 )
 
@@ -318,10 +319,7 @@ func (r *Router) leave(now time.Duration, reason string) []vrrpcompat.Action {
 }
 
 func (r *Router) poke(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default: // a wake-up is already pending
-	}
+	wait.Notify(c)
 }
 
 // notify tells those who wait on Changed.

@@ -123,11 +123,11 @@ test -e %s/$RAFTVIP_DO && echo '{"ok": false, "error": {"class": "auth", "text":
 		t.Errorf("announce check: %v", r)
 	}
 	netlab.MustWait(t, 10*time.Second, "the owner to tell of it", func() error {
-		if out := run(t, first, "announce", "status"); !strings.Contains(out, "could not take them: denied") {
+		if out := run(t, first, "announce", "status"); !strings.Contains(out, "not ready: denied") {
 			return errors.New(out)
 		}
 		r, err := first.Run(t.Context(), "status")
-		if err == nil && !strings.Contains(r.Stdout, others[0].Name+" is not preferred as owner: it can put up 0 of 1 addresses (10.99.0.100: could not be announced: exec") {
+		if err == nil && !strings.Contains(r.Stdout, others[0].Name+" is not preferred as owner because it can add 0 of 1 addresses (10.99.0.100: could not be announced: exec") {
 			err = errors.New(r.Stdout)
 		}
 		return err

@@ -46,7 +46,7 @@ func TestNoQuorum(t *testing.T) {
 		}
 		return nil
 	})
-	if r, err := o.Run(t.Context(), "status"); err != nil || !strings.Contains(r.Stdout, "warning: no quorum") || !strings.Contains(r.Stdout, "owner     not known here") {
+	if r, err := o.Run(t.Context(), "status"); err != nil || !strings.Contains(r.Stdout, "warning: no quorum") || !strings.Contains(r.Stdout, "owner     unknown to this node") {
 		t.Errorf("status: %v %v", r, err)
 	}
 	fails(t, o, 4, []string{"no quorum: 1 of 3 voters answer"}, "vip", "add", "10.99.0.101/24@eth0")
@@ -131,7 +131,7 @@ func TestTokens(t *testing.T) {
 	other := newcomer("other")
 	r, err := other.Must(t.Context(), "init", "--name", "other")
 	must(t, err)
-	join("a", get[Ticket](t)(TicketFrom(r.Stdout)).Token, 1, "the token is of another cluster")
+	join("a", get[Ticket](t)(TicketFrom(r.Stdout)).Token, 1, "the token belongs to another cluster")
 
 	// The name of a member, and a token that has been used.
 	join(member.Name, good.Text, 1, "name "+member.Name, "taken")

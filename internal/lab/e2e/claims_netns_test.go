@@ -53,7 +53,7 @@ func TestForeignClaims(t *testing.T) {
 	}
 	mac := stranger.MAC(netlab.Front).String()
 	for _, a := range []netip.Addr{vip4, vip6} {
-		warned(t, c, a.String()+" is claimed by "+mac+" on eth0", "which "+o.Name+" owns and defends")
+		warned(t, c, a.String()+" is claimed by "+mac+" on eth0", "; "+o.Name+" owns and defends")
 	}
 	if st := status(t, o); st.Groups[0].ForeignClaims < 10 {
 		t.Errorf("%d claims counted", st.Groups[0].ForeignClaims)

@@ -128,7 +128,7 @@ func TestDoctor(t *testing.T) {
 	for _, n := range c.Nodes {
 		says(t, n, expectation{transport: doctor.TransportMulticast, verdict: "multicast VRRP works between all 3 nodes", findings: []finding{
 			{Check: doctor.CheckTCP, Node: n1.Name, Peer: n3.Name, Result: doctor.OK, Seen: "connected"},
-			{Check: doctor.CheckMTU, Node: n3.Name, Peer: n1.Name, Result: doctor.OK, Seen: "packets of 1500 bytes arrive whole"},
+			{Check: doctor.CheckMTU, Node: n3.Name, Peer: n1.Name, Result: doctor.OK, Seen: "packets of 1500 bytes arrive unfragmented"},
 			{Check: doctor.CheckMulticast, Node: n1.Name, Peer: n2.Name, Interface: "eth0", Result: doctor.OK, Seen: "224.0.0.18"},
 			{Check: doctor.CheckMulticast, Node: n2.Name, Peer: n1.Name, Interface: "eth0", Result: doctor.OK, Seen: "ff02::12"},
 			{Check: doctor.CheckUnicast, Node: n2.Name, Peer: n3.Name, Result: doctor.OK},
@@ -229,7 +229,7 @@ func TestDoctorSilence(t *testing.T) {
 	// A member that is not there.
 	must(t, gone.Kill())
 	says(t, o, expectation{transport: doctor.TransportMulticast, verdict: "between the 2 nodes that answered (not " + gone.Name + ")", findings: []finding{
-		{Check: doctor.CheckMember, Node: gone.Name, Peer: o.Name, Result: doctor.Fail, Seen: "cannot be asked"},
+		{Check: doctor.CheckMember, Node: gone.Name, Peer: o.Name, Result: doctor.Fail, Seen: "did not respond"},
 		{Check: doctor.CheckTCP, Node: other.Name, Peer: gone.Name, Result: doctor.Fail, Seen: "refused"},
 	}, more: func(r doctor.Report) string {
 		if !slices.Equal(r.Silent, []string{gone.Name}) {
@@ -273,11 +273,11 @@ func TestDoctorWitness(t *testing.T) {
 	must(t, tie.WaitServing(ctx))
 	must(t, c.WaitFormed(ctx))
 	for _, n := range []*Node{lb1, tie} {
-		says(t, n, expectation{transport: doctor.TransportMulticast, verdict: "between all 2 nodes", findings: []doctor.Finding{
-			{Check: doctor.CheckPrivileges, Node: "tie", Result: doctor.OK, Seen: "cannot send or hear probes of protocol 112"},
-			{Check: doctor.CheckFirewall, Node: "tie", Result: doctor.OK, Seen: "not looked at"},
+		says(t, n, expectation{transport: doctor.TransportMulticast, verdict: "between both nodes", findings: []doctor.Finding{
+			{Check: doctor.CheckPrivileges, Node: "tie", Result: doctor.OK, Seen: "cannot probe protocol 112"},
+			{Check: doctor.CheckFirewall, Node: "tie", Result: doctor.OK, Seen: "not checked"},
 			{Check: doctor.CheckTCP, Node: "tie", Peer: "lb2", Result: doctor.OK},
-			{Check: doctor.CheckMTU, Node: "tie", Peer: "lb2", Result: doctor.OK, Seen: "arrive whole"},
+			{Check: doctor.CheckMTU, Node: "tie", Peer: "lb2", Result: doctor.OK, Seen: "arrive unfragmented"},
 		}, more: func(r doctor.Report) string {
 			if bad := wrong(r); len(bad) > 0 {
 				return fmt.Sprintf("nothing is wrong, but it says %+v", bad)

@@ -117,7 +117,7 @@ func TestTransfer(t *testing.T) {
 	}
 	now := owner(t, c, c.Node(r.To))
 	fails(t, now, 1, []string{"no node nobody"}, "transfer", "nobody")
-	if out := run(t, c.Others(now)[0], "transfer", now.Name); !strings.Contains(out, now.Name+" owns already") {
+	if out := run(t, c.Others(now)[0], "transfer", now.Name); !strings.Contains(out, now.Name+" is already the owner") {
 		t.Errorf("transfer to the owner printed %q", out)
 	}
 	owner(t, c, now)
@@ -168,12 +168,12 @@ func TestSIGHUP(t *testing.T) {
 	}
 	n.Config = get[string](t)(n.WriteFile("raftvip.conf", file(101)))
 	must(t, c.Found(bounded(t, 30*time.Second)))
-	owner(t, c, n, arithmetic(n.Name, "101 = 101"))
+	owner(t, c, n, arithmetic(n.Name, "101"))
 	_, err := n.WriteFile("raftvip.conf", file(120))
 	must(t, err)
 	term := status(t, n).Cluster.Term
 	must(t, n.Daemon().Signal(syscall.SIGHUP))
-	owner(t, c, n, arithmetic(n.Name, "120 = 120"))
+	owner(t, c, n, arithmetic(n.Name, "120"))
 	if now := status(t, n).Cluster.Term; now != term {
 		t.Errorf("a reload changed the term from %d to %d", term, now)
 	}

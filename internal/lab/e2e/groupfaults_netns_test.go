@@ -84,7 +84,7 @@ func place(t *testing.T, c *Cluster, group string, to *Node) {
 	t.Helper()
 	netlab.MustWait(t, 20*time.Second, group+" on "+to.Name, func() error {
 		r, err := to.Run(t.Context(), "transfer", "-g", group, to.Name)
-		if err == nil && r.Code != 0 && !strings.Contains(r.Stderr, "leads already") && !strings.Contains(r.Stderr, "owns already") {
+		if err == nil && r.Code != 0 && !strings.Contains(r.Stderr, "leads already") && !strings.Contains(r.Stderr, "is already the owner") {
 			err = errors.New(r.String())
 		}
 		return err
@@ -184,7 +184,7 @@ func TestAddressMovesBetweenGroups(t *testing.T) {
 		time.Sleep(5 * time.Second) // P1 is judged over all of it
 		owner := get[*netlab.Host](t)(p.c.Lab.WaitOwner(bounded(t, 20*time.Second), p.x))
 		st := status(t, p.leader)
-		if owner == p.from.Host && st.Cluster.Leader == p.leader.Name && !hasWarning(st, p.x.String()+": group b is to have it, and group a has not given it up yet") {
+		if owner == p.from.Host && st.Cluster.Leader == p.leader.Name && !hasWarning(st, p.x.String()+": moving to group b, but group a has not released it yet") {
 			t.Errorf("status does not say where the address is: %q", st.Warnings)
 		}
 		must(t, p.c.Lab.Heal())

@@ -95,7 +95,7 @@ func TestHapeeCheck(t *testing.T) {
 		t.Errorf("addresses on lb1:\n%s", out)
 	}
 	h.stopBalancer(t)
-	h.on(t, h.lb2, "101 = 101 (chk_lb failing: +6 not counted)", lb2)
+	h.on(t, h.lb2, "101 (chk_lb is failing, would add 6)", lb2)
 	m := lastMove(t, h.Cluster, h.lb2)
 	if m.From != "lb1" || !strings.Contains(m.Reason, "lb2 has priority 106, higher than 101 of lb1") {
 		t.Errorf("history: %+v", m)

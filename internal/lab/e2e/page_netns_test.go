@@ -31,7 +31,7 @@ func TestStatusPage(t *testing.T) {
 	insistOnTransfer(t, lb3)
 	b.shows("h1", "lb3 owns")
 	down := get[string](t)(lb3.WriteFile("down", ""))
-	b.shows("#nodes", "chk_haproxy failing: +6 not counted")
+	b.shows("#nodes", "chk_haproxy is failing, would add 6")
 
 	b.shows("#history", shownFailover(t, c, b).Reason)
 	b.shows("#timeline", "lb1 from", "lb2 from", "gap: ")
@@ -93,7 +93,7 @@ func TestStatusPageOfOtherNodes(t *testing.T) {
 	b := startBrowser(t, c.Lab)
 	b.open(n1)
 	b.shows("h1", "2 nodes own 2 groups")
-	b.shows("#groups", "web", "mail", "110 = 110")
+	b.shows("#groups", "web", "mail", "110")
 	b.await(`document.querySelectorAll("#timeline > svg").length === 2`)
 	must(t, n2.Kill())
 	b.shows("#warnings", "no quorum")

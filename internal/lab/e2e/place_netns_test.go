@@ -138,11 +138,11 @@ func TestDrillAsksWhereTheClientsAre(t *testing.T) {
 	must(t, c.WaitFormed(bounded(t, 40*time.Second)))
 	for _, n := range c.Nodes[:2] {
 		r := get[Result](t)(n.Run(t.Context(), "drill"))
-		if r.Code == 0 || !strings.Contains(r.Stderr, "is on another interface there") {
+		if r.Code == 0 || !strings.Contains(r.Stderr, "the owner has the address on another interface") {
 			t.Errorf("drill: %v", r)
 		}
 	}
-	if r := get[Result](t)(c.Nodes[0].Run(t.Context(), "doctor")); r.Code == 0 || !strings.Contains(r.Stdout, "has it on another interface") {
+	if r := get[Result](t)(c.Nodes[0].Run(t.Context(), "doctor")); r.Code == 0 || !strings.Contains(r.Stdout, "has the address on another interface") {
 		t.Errorf("doctor: %v", r)
 	}
 }

@@ -31,7 +31,7 @@ func isLost(t *testing.T, n *Node) {
 func TestRecoverOnTheLastOfThree(t *testing.T) {
 	c := newFormed(t, setup{nodes: 3})
 	last := c.Nodes[2]
-	fails(t, last, 1, []string{"the cluster lives"}, "recover", "--i-know", last.Name)
+	fails(t, last, 1, []string{"the cluster needs no recovery"}, "recover", "--i-know", last.Name)
 	run(t, last, "vip", "add", "10.99.0.101/24@eth0")
 	ticket := get[Ticket](t)(TicketFrom(run(t, last, "token", "create", "--uses", "3")))
 	netlab.MustWait(t, 10*time.Second, "the last one knows the token", func() error {
@@ -83,13 +83,13 @@ func TestRecoverOnTheLastOfThree(t *testing.T) {
 		if r := get[Result](t)(n.Run(t.Context(), "status")); !strings.Contains(r.Stdout, "join --replace") {
 			t.Errorf("%s does not say how it comes back: %v", n.Name, r)
 		}
-		if r := get[Result](t)(n.Run(t.Context(), "doctor")); r.Code == 0 || !strings.Contains(r.Stdout, "was recovered without it") {
+		if r := get[Result](t)(n.Run(t.Context(), "doctor")); r.Code == 0 || !strings.Contains(r.Stdout, "was recovered without") {
 			t.Errorf("doctor of %s: %v", n.Name, r)
 		}
 		fails(t, n, 1, []string{"recovered already", last.Name}, "recover", "--i-know", n.Name)
 	}
 	netlab.MustWait(t, 20*time.Second, "the cluster says that they are back", func() error {
-		if st := status(t, last); !hasWarning(st, c.Nodes[0].Name, "is back", "join it again") {
+		if st := status(t, last); !hasWarning(st, c.Nodes[0].Name, "is back", "raftvip join --replace") {
 			return fmt.Errorf("%q", st.Warnings)
 		}
 		return nil
@@ -117,7 +117,7 @@ func TestRecoverWithTwoOfFive(t *testing.T) {
 	}
 	a, b := c.Nodes[3], c.Nodes[4]
 	isLost(t, a)
-	fails(t, a, 1, []string{b.Name + " answers and is not named"}, "recover", "--i-know", a.Name)
+	fails(t, a, 1, []string{b.Name + " answers, but is not named as a survivor"}, "recover", "--i-know", a.Name)
 	run(t, a, "recover", "--i-know", a.Name+","+b.Name)
 	for _, n := range []*Node{a, b} {
 		if st := status(t, n); st.Cluster.Voters != 2 || st.Cluster.Epoch != 1 || len(st.Findings) > 0 {
@@ -192,7 +192,7 @@ func TestRecoverFromBackup(t *testing.T) {
 	if info, err := os.Stat(file); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("%v %v", info, err)
 	}
-	fails(t, c.Nodes[0], 1, []string{"is there already"}, "backup", file)
+	fails(t, c.Nodes[0], 1, []string{"already exists"}, "backup", file)
 	plain := file + ".plain"
 	run(t, c.Nodes[0], "backup", plain)
 	secret := strings.TrimSpace(string(get[[]byte](t)(os.ReadFile(filepath.Join(c.Nodes[0].DataDir, "secret")))))
@@ -200,11 +200,11 @@ func TestRecoverFromBackup(t *testing.T) {
 		t.Error("the secret is in the file")
 	}
 
-	fails(t, fresh, 1, []string{"is not gone", c.Nodes[0].Name}, "recover", "--from-backup", file, "--i-know", fresh.Name, "--name", fresh.Name)
+	fails(t, fresh, 1, []string{"is still running", c.Nodes[0].Name}, "recover", "--from-backup", file, "--i-know", fresh.Name, "--name", fresh.Name)
 	for _, n := range c.Nodes {
 		must(t, n.Kill())
 	}
-	fails(t, fresh, 2, []string{"--i-know " + fresh.Name, "What has changed since is lost"}, "recover", "--from-backup", file, "--name", fresh.Name)
+	fails(t, fresh, 2, []string{"--i-know " + fresh.Name, "backup are lost"}, "recover", "--from-backup", file, "--name", fresh.Name)
 	run(t, fresh, "recover", "--from-backup", file, "--i-know", fresh.Name, "--name", fresh.Name)
 	must(t, fresh.Start())
 	get[*netlab.Host](t)(c.Lab.WaitOwner(bounded(t, 60*time.Second), vip4, fresh.Host))

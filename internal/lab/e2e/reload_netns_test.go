@@ -156,7 +156,7 @@ func TestReload(t *testing.T) {
 	tracks := strings.Replace(file(one), "interface eth0", "interface eth0\n    track_interface {\n        nosuch0\n    }", 1)
 	for _, unfit := range []string{strings.Replace(file(one), "interface eth0", "interface nosuch0", 1), tracks} {
 		write(now, unfit)
-		fails(t, now, 9, []string{"to take this file (", "nosuch0", "would silence all addresses: no other node may own"}, "reload")
+		fails(t, now, 9, []string{"loading this file (", "nosuch0", "would silence all addresses: no other node can own them"}, "reload")
 	}
 	owner(t, c, now)
 	for _, m := range c.Others(now) {
@@ -185,7 +185,7 @@ func TestReload(t *testing.T) {
 	// Nor does a file without the last address.
 	write(third, strings.Replace(file(""), "virtual_ipaddress {\n    }", "no_virtual_ipaddress", 1))
 	run(t, third, "vip", "del", "10.99.0.107")
-	fails(t, third, 9, []string{"the file would take away the only virtual address: 10.99.0.100"}, "reload")
+	fails(t, third, 9, []string{"the file would remove the only virtual address: 10.99.0.100"}, "reload")
 }
 
 // TestReloadAsksTheNetwork: a typing error in a file does not take the address of

@@ -113,5 +113,5 @@ func TestSandbox(t *testing.T) {
 
 	// A machine from a template is given its name while the service runs.
 	does("hostname renamed")
-	soon("raftvip reload && raftvip status | grep '123 = 123'")
+	soon("raftvip reload && raftvip status | grep ' 123$'")
 }

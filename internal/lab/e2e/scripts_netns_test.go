@@ -78,7 +78,7 @@ func TestScriptsSeeTheMachine(t *testing.T) {
 	get[string](t)(m.Must(ctx, "systemctl kill --kill-whom=main -s ABRT raftvip"))
 	netlab.MustWait(t, time.Minute, "the report, and another daemon", func() error {
 		time.Sleep(50 * time.Millisecond)
-		_, err := m.Must(ctx, "journalctl -u raftvip | grep -q 'aborted, as by a watchdog' && raftvip status")
+		_, err := m.Must(ctx, "journalctl -u raftvip | grep -q 'aborted by SIGABRT' && raftvip status")
 		return err
 	})
 	if lines := get[string](t)(m.Must(ctx, "journalctl -u raftvip -p err | wc -l")); len(strings.TrimSpace(lines)) > 2 {

@@ -100,7 +100,7 @@ func TestSecretRotation(t *testing.T) {
 		t.Errorf("cluster %s went from %q to %q, and the witness has %q", id, secret, now, kept)
 	}
 	fails(t, spare, 1, []string{"before a rotation"}, "join", old.Host, "--token", old.Token, "--name", spare.Name)
-	fails(t, spare, 1, []string{"is not gone"}, "recover", "--from-backup", backup, "--name", spare.Name, "--i-know", spare.Name)
+	fails(t, spare, 1, []string{"is still running"}, "recover", "--from-backup", backup, "--name", spare.Name, "--i-know", spare.Name)
 
 	dead := owner(t, c, nil)
 	must(t, dead.Kill())

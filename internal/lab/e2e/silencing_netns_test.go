@@ -17,11 +17,11 @@ func TestSilencing(t *testing.T) {
 	second, third := c.Others(first)[0], c.Others(first)[1]
 	run(t, first, "drain", third.Name)
 	run(t, first, "drain", second.Name)
-	why := []string{"would silence all addresses: no other node may own", second.Name + " is drained", third.Name + " is drained", "--force"}
+	why := []string{"would silence all addresses: no other node can own them", second.Name + " is drained", third.Name + " is drained", "--force"}
 	fails(t, first, 9, why, "drain")
 	fails(t, second, 9, why, "drain", first.Name) // asked of a follower
 	fails(t, first, 9, why, "leave")
-	fails(t, third, 9, []string{"would take away the only virtual address: " + vip4.String()}, "vip", "del", vip4.String())
+	fails(t, third, 9, []string{"would remove the only virtual address: " + vip4.String()}, "vip", "del", vip4.String())
 	owner(t, c, first)
 
 	// Two at once: one is refused.
@@ -61,7 +61,7 @@ func TestSilencing(t *testing.T) {
 
 	// The last one that may own leaves all the same; the others stay a cluster.
 	out := run(t, first, "leave", "--force")
-	if !strings.Contains(out, "no member any more") || !strings.Contains(out, "cannot survive") {
+	if !strings.Contains(out, "no longer a member") || !strings.Contains(out, "cannot survive") {
 		t.Errorf("leave: %s", out)
 	}
 	if _, err := first.Daemon().Wait(10 * time.Second); err != nil {

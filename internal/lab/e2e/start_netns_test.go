@@ -205,7 +205,7 @@ func TestSlowFirstCheck(t *testing.T) {
 			"vrrp_instance a {\n interface eth0\n virtual_router_id 51\n track_script {\n  chk_slow\n }\n virtual_ipaddress {\n  "+vip4.String()+"/24\n }\n}\n"))
 	}
 	must(t, c.Begin(bounded(t, time.Minute)))
-	const waits = "waits for the first result of chk_slow since "
+	const waits = "is waiting for the first result of chk_slow since "
 	for _, n := range c.Nodes {
 		seen(t, c, n.Name, "is awaited", func(m api.Node) bool { return !m.Eligible && strings.Contains(m.Why, waits) })
 		netlab.MustWait(t, 20*time.Second, n.Name+" to say why nobody owns", func() error {

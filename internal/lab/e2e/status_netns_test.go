@@ -113,7 +113,7 @@ func TestStatusExitCodes(t *testing.T) {
 		exec1(t, n.Host, "sysctl", "-q", "-w", "net.ipv6.conf.eth0.disable_ipv6=1")
 	}
 	run(t, o, "vip", "add", six.String()+"/64@eth0", "--force")
-	exits(t, c, 8, "owns, but", six.String())
+	exits(t, c, 8, "is the owner, but", six.String())
 	run(t, o, "vip", "del", six.String())
 	exits(t, c, 0)
 
@@ -131,5 +131,5 @@ func TestStatusExitCodes(t *testing.T) {
 		must(t, n.Kill())
 	}
 	last := &Cluster{Lab: c.Lab, Nodes: []*Node{o}}
-	exits(t, last, 4, "owner     not known here", "no quorum: 1 of 3 voters answer")
+	exits(t, last, 4, "owner     unknown to this node", "no quorum: 1 of 3 voters answer")
 }

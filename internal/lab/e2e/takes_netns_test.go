@@ -99,17 +99,17 @@ func TestIPv6DisabledOnTheOwner(t *testing.T) {
 		t.Errorf("reason %q", m.Reason)
 	}
 	// An operator cannot send it there, and the next failure does not lead there.
-	fails(t, second, 1, []string{first.Name + " can put up 1 of 2 addresses", "fewer than this node"}, "transfer", first.Name)
+	fails(t, second, 1, []string{first.Name + " can add 1 of 2 addresses", "fewer than this node"}, "transfer", first.Name)
 	disableIPv6(t, second, true)
 	third := settled(t, c, first, second)
 	get[any](t)(c.Lab.WaitOwner(bounded(t, 10*time.Second), vip6, third.Host))
 
 	// Nobody can: the last one stays with what it has.
 	disableIPv6(t, third, true)
-	warned(t, c, third.Name+" owns, but can put up 1 of 2 addresses")
+	warned(t, c, third.Name+" is the owner, but can add 1 of 2 addresses")
 	stays(t, c, third, 5*time.Second)
 	get[any](t)(c.Lab.WaitOwner(bounded(t, 10*time.Second), vip4, third.Host))
-	if why := status(t, third).Groups[0].Why; !strings.Contains(why, "no eligible node can put up more") {
+	if why := status(t, third).Groups[0].Why; !strings.Contains(why, "no eligible node can add more") {
 		t.Errorf("why: %q", why)
 	}
 
@@ -174,7 +174,7 @@ func TestForeignCopyThatAnswers(t *testing.T) {
 			t.Errorf("doctor on %s: exit code %d\n%s", on.Name, r.Code, r.Stdout)
 		}
 	}
-	fails(t, o, 1, []string{n.Name + " can put up 0 of 1 addresses"}, "transfer", n.Name)
+	fails(t, o, 1, []string{n.Name + " can add 0 of 1 addresses"}, "transfer", n.Name)
 	exec1(t, n.Host, "bash", "-c", command)
 	netlab.MustWait(t, 15*time.Second, "the warning to go", func() error {
 		st, err := o.Status(t.Context())
@@ -213,7 +213,7 @@ func TestTugOfWar(t *testing.T) {
 		fight(n)
 	}
 	third := settled(t, c, first, second)
-	warned(t, c, third.Name+" owns, but can put up 0 of 1 addresses")
+	warned(t, c, third.Name+" is the owner, but can add 0 of 1 addresses")
 	log, frames := strings.Count(third.Daemon().Output(), "\n"), capture.Count(vip4, third.Host.Name())
 	lasts := attackLasts(t, 6)
 	stays(t, c, third, lasts)

@@ -63,7 +63,7 @@ func TestMembersProbeOnlyMembers(t *testing.T) {
 	for range 4 {
 		probes.Go(func() error { return probe(member) })
 	}
-	if err := probes.Wait(); err == nil || !strings.Contains(err.Error(), "another probe") {
+	if err := probes.Wait(); err == nil || !strings.Contains(err.Error(), "another network probe") {
 		t.Errorf("four probes at once: %v", err)
 	}
 	must(t, probe(member))

@@ -31,7 +31,7 @@ func TestCommandsTellTheTruth(t *testing.T) {
 	others := c.Others(o)
 
 	t.Run("transfer to the owner", func(t *testing.T) {
-		if out := run(t, others[0], "transfer", o.Name); !strings.Contains(out, o.Name+" owns already") {
+		if out := run(t, others[0], "transfer", o.Name); !strings.Contains(out, o.Name+" is already the owner") {
 			t.Errorf("it says %q", out)
 		}
 	})
@@ -62,7 +62,7 @@ func TestCommandsTellTheTruth(t *testing.T) {
 		fails(t, o, 1, []string{"no virtual address " + vip4.String() + "/25", vip4.String() + "/24@eth0"}, "vip", "del", "--force", vip4.String()+"/25")
 		fails(t, o, 1, []string{"no virtual address " + vip4.String() + "/24@eth1"}, "vip", "del", "--force", vip4.String()+"/24@eth1")
 		r := get[Result](t)(others[0].Must(t.Context(), "vip", "add", "192.0.2.77/24@eth0"))
-		if !strings.Contains(r.Stderr, "warning: 192.0.2.77 is in no subnet of eth0 (it has 10.99.0.0/24)") {
+		if !strings.Contains(r.Stderr, "warning: 192.0.2.77 is in no subnet of eth0 (the interface has 10.99.0.0/24)") {
 			t.Errorf("nothing is said of an address that nobody would ask for: %v", r)
 		}
 		r = get[Result](t)(others[0].Must(t.Context(), "vip", "add", "10.99.0.101/24@eth0"))
@@ -77,7 +77,7 @@ func TestCommandsTellTheTruth(t *testing.T) {
 		if st := status(t, others[0]); st.Groups[0].Owner == o.Name {
 			t.Errorf("%s still owns", o.Name)
 		}
-		if out := run(t, o, "undrain"); !strings.Contains(out, o.Name+" may own again") {
+		if out := run(t, o, "undrain"); !strings.Contains(out, o.Name+" may own addresses again") {
 			t.Errorf("undrain says %q", out)
 		}
 	})
@@ -86,7 +86,7 @@ func TestCommandsTellTheTruth(t *testing.T) {
 			run(t, o, "drain", "--force", n.Name)
 		}
 		r := get[Result](t)(o.Must(t.Context(), "vip", "add", "10.99.0.102/24@eth0"))
-		if !strings.Contains(r.Stderr, "warning: nobody answers for 10.99.0.102 yet: ") || !strings.Contains(r.Stderr, "drained") {
+		if !strings.Contains(r.Stderr, "warning: no node serves 10.99.0.102 yet: ") || !strings.Contains(r.Stderr, "drained") {
 			t.Errorf("%v", r)
 		}
 		for _, n := range c.Nodes {
@@ -128,7 +128,7 @@ func TestCommandsTellTheTruth(t *testing.T) {
 		must(t, spare.Kill())
 		must(t, os.RemoveAll(spare.DataDir))
 		r := get[Result](t)(spare.Must(t.Context(), "join", good.Host, "--token", good.Token, "--name", spare.Name, "--replace"))
-		if !strings.Contains(r.Stderr, "has to be silent for 3s") {
+		if !strings.Contains(r.Stderr, "has been silent for 3s") {
 			t.Errorf("it does not say what it waits for: %v", r)
 		}
 		must(t, spare.Start())
@@ -153,7 +153,7 @@ func TestCommandsTellTheTruth(t *testing.T) {
 					return fmt.Errorf("%s says of %s: %+v", n.Name, other.Name, st.Nodes)
 				}
 				text := get[Result](t)(n.Run(t.Context(), "status")).Stdout
-				if !regexp.MustCompile(other.Name + ` .*answers, last report`).MatchString(text) {
+				if !regexp.MustCompile(other.Name + ` .*reachable, last report`).MatchString(text) {
 					return errors.New(text)
 				}
 			}

@@ -50,7 +50,7 @@ func TestVRRPOnlyPair(t *testing.T) {
 	if !st.Standalone || !strings.Contains(strings.Join(st.Warnings, "\n"), "two nodes may answer at once") || st.Guard.Kind != "off" {
 		t.Errorf("status does not say what it is: %+v", st)
 	}
-	for _, says := range []string{"cluster   none", "two nodes may answer at once", "priority 149 = 149", "vanish after 30s"} {
+	for _, says := range []string{"cluster   none", "two nodes may answer at once", "priority 149\n", "expire after 30s"} {
 		if text := run(t, b, "status"); !strings.Contains(text, says) {
 			t.Errorf("status lacks %q:\n%s", says, text)
 		}
@@ -294,7 +294,7 @@ func TestVRRPOnlyInCluster(t *testing.T) {
 	}
 	must(t, c.Found(bounded(t, 60*time.Second)))
 	a, b := c.Nodes[0], c.Nodes[1]
-	owner(t, c, a, arithmetic(a.Name, "200 = 200"), arithmetic(b.Name, "199 = 199"))
+	owner(t, c, a, arithmetic(a.Name, "200"), arithmetic(b.Name, "199"))
 	must(t, c.WaitHeldBy(bounded(t, 20*time.Second), b, own))
 	waitRouter(t, b, "P", "master", inState("master"))
 	st := status(t, a)

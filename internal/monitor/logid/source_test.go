@@ -17,9 +17,9 @@ import (
 // several events. The key is "PACKAGE TEXT" as far as the call shows it, a value "LEVEL TEXT".
 var spelledOut = map[string][]string{
 	"cluster *": {
-		"warn the recovery was given up: this node takes part as before", "warn taking part in epoch * of the cluster under a new identity; *",
-		"error cannot take part in group *", "info removing node", "info adding node", "info another node has the address of",
-		"info node is at another address", "info node has caught up and votes from now on",
+		"warn the recovery was aborted: this node resumes its previous membership", "warn joining the cluster after recovery * under a new identity; *",
+		"error cannot take part in group *", "info removing node", "info adding node", "info node address is in use by another member",
+		"info updating the Raft address of a node", "info node has caught up and votes from now on",
 	},
 	"internal/check *":                              {"info VRRP_Script(*) succeeded", "warn VRRP_Script(*) failed *", "warn VRRP_Script(*) timed out after *"},
 	"internal/check interface * *":                  {"info interface * is up", "warn interface * is down", "warn interface * does not exist"},
@@ -28,7 +28,7 @@ var spelledOut = map[string][]string{
 	"internal/hook * *":                             {"varies startup_script *", "varies shutdown_script *"},
 	"internal/server *": {
 		"warn no quorum: * of * voters answer; missing: *", "warn no leader, though * of * voters answer",
-		"warn no leader is heard here, though other members know one; * of * voters answer",
+		"warn this node cannot hear the leader, although other members know one; * of * voters answer",
 	},
 	"vip *": {
 		"info addresses added", "info addresses removed", "info address removed after failures",
@@ -55,6 +55,10 @@ func scan(t *testing.T) map[string]usage {
 	for i := 0; i < len(packages); i++ {
 		pkg := packages[i]
 		files, source := parsePackage(t, pkg)
+		if pkg == "internal/check" { // it logs the outcomes that package script words
+			_, outcomes := parsePackage(t, "internal/script")
+			source += outcomes
+		}
 		for _, file := range files {
 			for _, spec := range file.Imports {
 				if dep, ok := strings.CutPrefix(textOf(spec.Path), "github.com/raftvip/raftvip/"); ok && !slices.Contains(packages, dep) {
