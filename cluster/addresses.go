@@ -40,7 +40,7 @@ func (n *Node) SeekAt(addresses []string) error {
 	}
 	n.seeds.Store(&addresses)
 	n.wake()
-	group.Signal(n.identities)
+	group.Signal(n.findings.changed)
 	return nil
 }
 
@@ -180,7 +180,7 @@ func (n *Node) findLeader(ctx context.Context) (id, address string) {
 		var refused *state.Refusal
 		switch {
 		case errors.As(a.err, &refused) && refused.Code == state.CodeRemoved:
-			n.removed.Store(true)
+			n.status.removed.Store(true)
 			if n.outdated() == nil { // the recovery finding is more informative
 				n.setPhase("%s; %s", refused.Message, refused.Hint)
 			}
@@ -215,9 +215,9 @@ func (n *Node) knownAddresses() []string {
 			all = append(all, known...)
 		}
 	}
-	n.persistMu.Lock()
+	n.persisted.mu.Lock()
 	all = append(all, n.persisted.cache.Addresses...)
-	n.persistMu.Unlock()
+	n.persisted.mu.Unlock()
 	return n.others(append(all, n.opts.Peers...))
 }
 

@@ -169,8 +169,8 @@ func (n *Node) joinTrusted(ctx context.Context, address string) error {
 	if err := n.enter(got.Epoch); err != nil {
 		return err
 	}
-	n.persistMu.Lock()
-	defer n.persistMu.Unlock()
+	n.persisted.mu.Lock()
+	defer n.persisted.mu.Unlock()
 	cache := store.Cache{Heartbeat: got.Heartbeat}
 	for _, node := range got.Nodes {
 		if node.ID != id.NodeID {

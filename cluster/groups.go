@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -28,14 +30,48 @@ type ownership struct {
 	ended chan struct{}
 }
 
+// A groupSet holds the ownership groups on this node, without the default group.
+type groupSet struct {
+	stores *store.Groups
+	heirs  sync.Map               // IDs of new groups that this node should lead first; see noteHeirs
+	fault  atomic.Pointer[string] // why a group does not run; nil or "" if all do
+
+	mu   sync.Mutex
+	byID map[string]*ownership
+}
+
+// get returns a group, or nil.
+func (s *groupSet) get(id string) *ownership {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.byID[id]
+}
+
+// all returns a copy of the set.
+func (s *groupSet) all() map[string]*ownership {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.byID)
+}
+
+func (s *groupSet) add(o *ownership) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.byID[o.record.ID] = o
+}
+
+func (s *groupSet) remove(id string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.byID, id)
+}
+
 // Group returns the group with the given ID, or nil if it does not run on this node.
 func (n *Node) Group(id string) *group.Group {
 	if id == state.DefaultGroup {
 		return n.group
 	}
-	n.groupsMu.Lock()
-	defer n.groupsMu.Unlock()
-	if o := n.groups[id]; o != nil {
+	if o := n.groups.get(id); o != nil {
 		return o.group
 	}
 	return nil
@@ -43,9 +79,7 @@ func (n *Node) Group(id string) *group.Group {
 
 // GroupName returns the name by which operators know a group on this node.
 func (n *Node) GroupName(id string) string {
-	n.groupsMu.Lock()
-	defer n.groupsMu.Unlock()
-	if o := n.groups[id]; o != nil {
+	if o := n.groups.get(id); o != nil {
 		return o.record.Name
 	}
 	return id
@@ -54,10 +88,9 @@ func (n *Node) GroupName(id string) string {
 // Groups returns the IDs of the groups on this node: the default group, then the others in order of
 // creation.
 func (n *Node) Groups() []string {
-	n.groupsMu.Lock()
-	defer n.groupsMu.Unlock()
-	ids := slices.SortedFunc(maps.Keys(n.groups), func(a, b string) int {
-		return compareRecords(n.groups[a].record, n.groups[b].record)
+	groups := n.groups.all()
+	ids := slices.SortedFunc(maps.Keys(groups), func(a, b string) int {
+		return compareRecords(groups[a].record, groups[b].record)
 	})
 	return append([]string{state.DefaultGroup}, ids...)
 }
@@ -75,10 +108,9 @@ func compareRecords(a, b state.GroupRecord) int {
 // all returns every group on this node, the default group first.
 func (n *Node) all() []*group.Group {
 	out := []*group.Group{n.group}
-	n.groupsMu.Lock()
-	defer n.groupsMu.Unlock()
-	for _, id := range slices.Sorted(maps.Keys(n.groups)) {
-		out = append(out, n.groups[id].group)
+	groups := n.groups.all()
+	for _, id := range slices.Sorted(maps.Keys(groups)) {
+		out = append(out, groups[id].group)
 	}
 	return out
 }
@@ -98,18 +130,18 @@ func (n *Node) setTiming(version uint64, h state.HeartbeatSetting) (shortened bo
 // openGroups opens the groups that this node belonged to, without running them. They keep their
 // promises, and take part before the newest state is known.
 func (n *Node) openGroups() (err error) {
-	if n.groupStores, err = n.opts.DataDir.OpenGroups(n.opts.RaftLog); err != nil {
+	if n.groups.stores, err = n.opts.DataDir.OpenGroups(n.opts.RaftLog); err != nil {
 		return err
 	}
-	if err := n.groupStores.Forget(n.State().Version); err != nil {
-		return errors.Join(err, n.groupStores.Close())
+	if err := n.groups.stores.Forget(n.State().Version); err != nil {
+		return errors.Join(err, n.groups.stores.Close())
 	}
-	for _, r := range n.groupStores.Records() {
+	for _, r := range n.groups.stores.Records() {
 		if err := n.openOwnership(r); err != nil {
-			for _, o := range n.ownerships() {
+			for _, o := range n.groups.all() {
 				err = errors.Join(err, o.group.Close())
 			}
-			return errors.Join(err, n.groupStores.Close())
+			return errors.Join(err, n.groups.stores.Close())
 		}
 	}
 	return nil
@@ -117,14 +149,14 @@ func (n *Node) openGroups() (err error) {
 
 // openOwnership opens a group. It bootstraps the log if this node is one of the first voters.
 func (n *Node) openOwnership(r state.GroupRecord) error {
-	disk, err := n.groupStores.Open(r)
+	disk, err := n.groups.stores.Open(r)
 	if err != nil {
 		return err
 	}
 	disk.Votes.Failed = func(err error) { n.disk.Note("vote", err, false) }
 	version, heartbeat := n.timing()
-	if boottime.Now() < n.boundUntil { // the start-up promise may be longer than any in the state
-		heartbeat.Previous = max(heartbeat.Previous, n.begunWith)
+	if boottime.Now() < n.start.promiseEnd { // the start-up promise may be longer than any in the state
+		heartbeat.Previous = max(heartbeat.Previous, n.start.promise)
 	}
 	network := group.NewNetwork(n.port.Layer(r.ID), n.opts.Identity.NodeID, n.Advertise, heartbeat.Promise(), n.log)
 	logs, err := raft.NewLogCache(64, &store.WatchedStore{LogStore: n.bounded(disk.Log), Disk: n.disk})
@@ -148,17 +180,15 @@ func (n *Node) openOwnership(r state.GroupRecord) error {
 		}
 		// A process that has just started may be the result of a recovery. It must wait for the
 		// leases of the lost nodes, even in a group that it bootstraps only now.
-		parts.Begun = boottime.Now() >= n.boundUntil
-		_, parts.Heir = n.heirs.Load(r.ID)
+		parts.Begun = boottime.Now() >= n.start.promiseEnd
+		_, parts.Heir = n.groups.heirs.Load(r.ID)
 	}
 	g, err := group.Open(parts)
 	if err != nil {
 		network.Close()
 		return err
 	}
-	n.groupsMu.Lock()
-	n.groups[r.ID] = &ownership{record: r, group: g}
-	n.groupsMu.Unlock()
+	n.groups.add(&ownership{record: r, group: g})
 	// Catch up on the changes that the other groups received while this one was being opened.
 	g.SetTiming(n.timing())
 	if n.epochs.asked.Load() {
@@ -178,7 +208,7 @@ func (n *Node) openOwnership(r state.GroupRecord) error {
 func (n *Node) noteHeirs(s *state.State) {
 	for id, r := range s.Groups {
 		if n.Group(id) == nil && n.gives(s, r) {
-			n.heirs.Store(id, true)
+			n.groups.heirs.Store(id, true)
 		}
 	}
 }
@@ -198,9 +228,9 @@ func (n *Node) gives(s *state.State, r state.GroupRecord) bool {
 
 // timing returns the newest heartbeat setting that this node knows, and its state version.
 func (n *Node) timing() (uint64, state.HeartbeatSetting) {
-	n.persistMu.Lock()
+	n.persisted.mu.Lock()
 	cache := n.persisted.cache
-	n.persistMu.Unlock()
+	n.persisted.mu.Unlock()
 	return newestTiming(n.State(), cache, n.opts.Heartbeat)
 }
 
@@ -220,7 +250,7 @@ func newestTiming(s *state.State, c store.Cache, configured time.Duration) (uint
 // listed returns the state whose members the groups' leases may rely on. After a start it is empty
 // until the log is applied as far as the version on disk. The unapplied part may remove a member,
 // and that member still uses an outdated timing.
-func (n *Node) listed() *state.State { return listedBy(n.State(), n.wasAt) }
+func (n *Node) listed() *state.State { return listedBy(n.State(), n.start.version) }
 
 func listedBy(s *state.State, wasAt uint64) *state.State {
 	if s.Version < wasAt {
@@ -235,7 +265,7 @@ var nobody = state.New()
 func (n *Node) keepGroups(ctx context.Context) error {
 	var running errgroup.Group
 	defer func() {
-		for _, o := range n.ownerships() {
+		for _, o := range n.groups.all() {
 			if o.stop != nil {
 				o.stop()
 			}
@@ -263,11 +293,11 @@ func (n *Node) keepGroups(ctx context.Context) error {
 			n.log.Info("ownership group started", "ownership", s.Groups[id].Name, "id", id)
 			n.changed.Notify()
 		}
-		if old := n.groupFault.Swap(&fault); fault != "" && (old == nil || *old != fault) {
+		if old := n.groups.fault.Swap(&fault); fault != "" && (old == nil || *old != fault) {
 			n.log.Error(fault)
 			n.changed.Notify()
 		}
-		for id, o := range n.ownerships() {
+		for id, o := range n.groups.all() {
 			_, wanted := s.Groups[id]
 			switch {
 			case !wanted && s.Version >= o.record.Created: // an older state predates the group
@@ -277,11 +307,9 @@ func (n *Node) keepGroups(ctx context.Context) error {
 				} else if err := o.group.Close(); err != nil {
 					n.log.Debug("cannot close a group that never ran", "ownership", o.record.Name, "error", err)
 				}
-				n.groupsMu.Lock()
-				delete(n.groups, id)
-				n.groupsMu.Unlock()
-				n.heirs.Delete(id)
-				if err := n.groupStores.Drop(id, s.Version); err != nil {
+				n.groups.remove(id)
+				n.groups.heirs.Delete(id)
+				if err := n.groups.stores.Drop(id, s.Version); err != nil {
 					n.log.Error("cannot remove the files of an ended group", "ownership", o.record.Name, "error", err)
 				}
 				n.log.Info("ownership group has ended", "ownership", o.record.Name, "id", id)
@@ -308,12 +336,6 @@ func (n *Node) keepGroups(ctx context.Context) error {
 	}
 }
 
-func (n *Node) ownerships() map[string]*ownership {
-	n.groupsMu.Lock()
-	defer n.groupsMu.Unlock()
-	return maps.Clone(n.groups)
-}
-
 // reconcileGroups updates the groups that this node leads from the default group's state: their
 // configuration and their address list. It also reports the addresses that they have given up.
 func (n *Node) reconcileGroups(ctx context.Context) error {
@@ -332,7 +354,7 @@ func (n *Node) reconcileGroups(ctx context.Context) error {
 			failures = append(failures, fmt.Errorf("group %s: %w", name, err))
 		}
 	}
-	for id, o := range n.ownerships() {
+	for id, o := range n.groups.all() {
 		if !o.group.Standing().Leading {
 			continue
 		}

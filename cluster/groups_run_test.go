@@ -113,7 +113,7 @@ func lengthen(t *testing.T, all []*member, timeout time.Duration) {
 			if h := m.State().Heartbeat; h.Current != timeout || h.Previous != timeout {
 				return false
 			}
-			if boottime.Now() < m.boundUntil { // it would wait for a leader in a new group, too
+			if boottime.Now() < m.start.promiseEnd { // it would wait for a leader in a new group, too
 				return false
 			}
 		}

@@ -40,6 +40,17 @@ type HoldersNote struct {
 	Members map[string]string `json:"members,omitempty"`
 }
 
+// findingWatch is the state of keepIdentities.
+type findingWatch struct {
+	// changed is signalled when knowledge about identities changes, and urgent when that may be a
+	// finding that needs immediate action.
+	changed, urgent chan struct{}
+	// backSince is when this node was first found rolled back, or 0. voided is set once its data
+	// directory records that. Only keepIdentities uses them.
+	backSince time.Duration
+	voided    bool
+}
+
 // note returns this node's HoldersNote.
 func (n *Node) note() HoldersNote {
 	return HoldersNote{Identities: n.holders.Notes(), Address: n.Advertise(), Members: n.memberAddresses()}
@@ -50,7 +61,7 @@ func (n *Node) note() HoldersNote {
 func (n *Node) openIdentity(creds *pki.Credentials, claim uint64) {
 	run := identity.Run{Boot: identity.NewBoot(), Claim: claim, Start: n.group.Position()}
 	run.Start.Term = max(run.Start.Term, n.votes.MayHaveVotedIn())
-	n.holders = identity.New(n.opts.Identity.NodeID, run, boottime.Now, func() { group.Signal(n.noticed); group.Signal(n.identities) })
+	n.holders = identity.New(n.opts.Identity.NodeID, run, boottime.Now, func() { group.Signal(n.findings.urgent); group.Signal(n.findings.changed) })
 	for id, p := range n.persisted.cache.Past {
 		if n.member(id) {
 			n.holders.Remember(id, p)
@@ -114,12 +125,12 @@ func (n *Node) keepIdentities(ctx context.Context) {
 			n.port.Book.Settle(id, node.Address)
 		}
 		var again <-chan time.Time
-		if tries > 0 || n.backSince > 0 && !n.voided {
+		if tries > 0 || n.findings.backSince > 0 && !n.findings.voided {
 			tries = max(tries-1, 0)
 			again = time.After(probeEvery)
 		}
 		select {
-		case <-n.identities:
+		case <-n.findings.changed:
 			tries, round = probeTries, 0
 		case <-again:
 		case <-ticks.C:
@@ -137,7 +148,7 @@ func (n *Node) meanwhile(said map[identity.Finding]bool, wait func()) {
 	go func() { defer close(ended); wait() }()
 	for {
 		select {
-		case <-n.noticed:
+		case <-n.findings.urgent:
 			n.actOnFindings(said)
 		case <-ended:
 			return
@@ -172,7 +183,7 @@ func (n *Node) actOnFindings(said map[identity.Finding]bool) {
 		}
 	}
 	if !back {
-		n.backSince = 0
+		n.findings.backSince = 0
 	}
 	if len(findings) > 0 || len(said) > 0 {
 		n.changed.Notify()
@@ -187,17 +198,17 @@ const backFor = 2 * time.Second
 // backFor.
 func (n *Node) voidIfBack(f identity.Finding) {
 	now := boottime.Now()
-	if n.backSince == 0 {
-		n.backSince = now
+	if n.findings.backSince == 0 {
+		n.findings.backSince = now
 	}
-	if now-n.backSince < backFor || n.voided {
+	if now-n.findings.backSince < backFor || n.findings.voided {
 		return
 	}
 	if err := n.opts.DataDir.MarkVoid(f); err != nil {
 		n.log.Error("cannot write the data dir", "error", err)
 		return
 	}
-	n.voided = true
+	n.findings.voided = true
 }
 
 func (n *Node) nameOf(id string) string {
@@ -317,6 +328,6 @@ func speakerFrom(ctx context.Context) group.Speaker {
 func (n *Node) notBelieved(err error) {
 	var r *state.Refusal
 	if errors.As(err, &r) && r.Code == state.CodeIdentity {
-		group.Signal(n.identities)
+		group.Signal(n.findings.changed)
 	}
 }

@@ -16,7 +16,7 @@ func (n *Node) testDisk() error {
 	if err := n.store.SetUint64([]byte("disk test"), uint64(time.Now().Unix())); err != nil {
 		return fmt.Errorf("test log: %w", err)
 	}
-	if err := n.groupStores.TestWrite(); err != nil {
+	if err := n.groups.stores.TestWrite(); err != nil {
 		return err
 	}
 	return n.votes.Rewrite()
@@ -32,7 +32,7 @@ func (n *Node) LogFault() string {
 	if f := n.Barred(); f != nil {
 		return "this node does not take part: " + f.Text
 	}
-	if why := n.groupFault.Load(); why != nil && *why != "" {
+	if why := n.groups.fault.Load(); why != nil && *why != "" {
 		return *why
 	}
 	return n.disk.Fault()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -327,16 +328,23 @@ func (n *Node) settle(ctx context.Context, s *state.State, reports map[string]Se
 	return n.Apply(ctx, state.Command{Settle: &struct{}{}})
 }
 
+// leadership records when this node was first seen to lead the default group in term.
+type leadership struct {
+	mu    sync.Mutex
+	term  uint64
+	since time.Duration
+}
+
 // ledFor returns a lower bound on how long this node has led in its current term, or 0 if it does not lead.
 func (n *Node) ledFor() time.Duration {
 	standing := n.group.Standing()
 	if !standing.Leading {
 		return 0
 	}
-	n.ledMu.Lock()
-	defer n.ledMu.Unlock()
-	if n.ledTerm != standing.Term {
-		n.ledTerm, n.ledSince = standing.Term, boottime.Now()
+	n.led.mu.Lock()
+	defer n.led.mu.Unlock()
+	if n.led.term != standing.Term {
+		n.led.term, n.led.since = standing.Term, boottime.Now()
 	}
-	return boottime.Now() - n.ledSince
+	return boottime.Now() - n.led.since
 }

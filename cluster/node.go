@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -86,89 +85,69 @@ type Options struct {
 
 // A Node is this machine's member of a cluster.
 type Node struct {
-	opts   Options
-	log    *slog.Logger
-	port   *port.Port
-	client *port.Client
-	trust  *trust
-	// releases batches the releases of groups in which this node steps down.
+	opts    Options
+	log     *slog.Logger
+	changed *group.Broadcast
+	start   startup
+
+	// Connections to other nodes.
+	port     *port.Port
+	client   *port.Client
+	seeker   *port.Client // calls whichever node is at an address
+	spare    spareClient
 	releases *releases
-	// spare keeps one connection to each member for releases. spareLost is set when one has failed.
-	spare     *port.Client
-	spareLost atomic.Bool
-	// seeker calls whichever node is at an address.
-	seeker *port.Client
+	beats    *beat.Sender
+	guesses  *port.Limiter // rate-limits failed joins
 	// address is the advertised address. seeds are addresses of members that an operator gave.
 	address atomic.Pointer[string]
 	seeds   atomic.Pointer[[]string]
+
+	// The default group and its files.
 	group   *group.Group
-	beats   *beat.Sender
-	// groups are the other ownership groups on this node, by ID. groupFault says why one of them
-	// does not run, or is nil.
-	groupsMu    sync.Mutex
-	groups      map[string]*ownership
-	heirs       sync.Map // IDs of new groups that this node should lead first; see noteHeirs
-	groupStores *store.Groups
-	groupFault  atomic.Pointer[string]
-	unkept      atomic.Pointer[string] // see Unkept
-	// begunWith is the length of this process's start-up promise, and boundUntil its end.
-	begunWith, boundUntil time.Duration
-	// wasAt is the state version that the previous process recorded on disk, or 0.
-	wasAt uint64
-	store *raftboltdb.BoltStore
-	votes *store.VoteStore
-	// usedLog returns the size of the default group's log in bytes.
-	usedLog func() int64
+	store   *raftboltdb.BoltStore
+	votes   *store.VoteStore
+	usedLog func() int64 // the size of the log in bytes
 	disk    *store.DiskWatch
-	// holders tracks which processes hold the members' identities.
-	holders *identity.Holders
-	// backSince is when this node was first found rolled back, or 0. voided is set once its data
-	// directory records that. Only keepIdentities uses them.
-	backSince time.Duration
-	voided    bool
-	diverged  *state.Divergence
+
+	// Each of these parts synchronizes its own state.
+	groups    groupSet
+	trust     *trust
 	epochs    epochs
-	// known caches the state after the entry knownAt; see Known.
-	knownMu sync.Mutex
-	known   *state.State
-	knownAt uint64
-	changed *group.Broadcast
+	holders   *identity.Holders // which processes hold the members' identities
+	diverged  *state.Divergence
+	findings  findingWatch
+	reports   *reportTable
+	persisted persisted
+	known     knownState
+	led       leadership
+	status    joinStatus
 
 	running atomic.Bool
-	// removed is set when a member has replied that this node was removed.
-	removed atomic.Bool
-	// existing is set if the log was not empty when the node was opened.
-	existing bool
-	// phase describes what a node that is not yet a member is waiting for.
-	phase atomic.Pointer[string]
-	// waits limits the logging of reasons to wait. The error for a peer that is down alternates
+	// waits limits the logging of repeated errors. The error for a peer that is down alternates
 	// between a timeout and no route.
 	waits port.Refusals
+	// kick wakes the reporting loop, and members the membership loop.
+	kick, members chan struct{}
+}
 
-	reports *reportTable
-	// remembered are the members' addresses that the previous process recorded.
-	remembered []string
-	// guesses rate-limits failed joins.
-	guesses *port.Limiter
-	// identities is signalled when knowledge about identities changes, and noticed when that may be
-	// a finding that needs immediate action. kick wakes the reporting loop, and members the
-	// membership loop.
-	identities chan struct{}
-	noticed    chan struct{}
-	kick       chan struct{}
-	members    chan struct{}
+// startup is what a node found when it was opened. It does not change afterwards.
+type startup struct {
+	// promise is the length of this process's start-up promise, and promiseEnd its end.
+	promise, promiseEnd time.Duration
+	// version and addresses are the state version, or 0, and the members' addresses that the
+	// previous process recorded on disk.
+	version   uint64
+	addresses []string
+	// hasLog is set if the default group's log was not empty.
+	hasLog bool
+}
 
-	ledMu    sync.Mutex
-	ledTerm  uint64
-	ledSince time.Duration // when this node was first seen to lead ledTerm
-
-	persistMu sync.Mutex
-	persisted struct {
-		version uint64
-		cache   store.Cache
-		at      time.Time // when the cache was written
-		marked  bool
-	}
+// joinStatus says why a node is not a member.
+type joinStatus struct {
+	// phase describes what a node that is not yet a member is waiting for.
+	phase atomic.Pointer[string]
+	// removed is set when a member has replied that this node was removed.
+	removed atomic.Bool
 }
 
 // OpenNode opens the listening port and the logs. The node does nothing until Run is called.
@@ -209,12 +188,14 @@ func OpenNode(o Options) (*Node, error) {
 		}
 	}
 	n := &Node{
-		groups:  make(map[string]*ownership),
-		guesses: port.NewLimiter(port.GuessRate, port.GuessBurst, port.AllGuessRate, port.AllGuessBurst, true),
-		opts:    o, log: o.Log, changed: group.NewBroadcast(), reports: newReportTable(boottime.Now), identities: make(chan struct{}, 1), noticed: make(chan struct{}, 1), kick: make(chan struct{}, 1), members: make(chan struct{}, 1),
+		groups:   groupSet{byID: make(map[string]*ownership)},
+		findings: findingWatch{changed: make(chan struct{}, 1), urgent: make(chan struct{}, 1)},
+		guesses:  port.NewLimiter(port.GuessRate, port.GuessBurst, port.AllGuessRate, port.AllGuessBurst, true),
+		opts:     o, log: o.Log, changed: group.NewBroadcast(), reports: newReportTable(boottime.Now),
+		kick: make(chan struct{}, 1), members: make(chan struct{}, 1),
 	}
-	n.begunWith = heartbeat.Promise()
-	n.boundUntil = boottime.Now() + n.begunWith
+	n.start.promise = heartbeat.Promise()
+	n.start.promiseEnd = boottime.Now() + n.start.promise
 	n.address.Store(&o.Advertise)
 	n.seeds.Store(&seeds)
 	if n.trust, err = newTrust(keyring, o.External, o.Identity.NodeID); err != nil {
@@ -228,7 +209,7 @@ func OpenNode(o Options) (*Node, error) {
 	if o.Dial != nil {
 		n.port.DialTCP = o.Dial
 	}
-	n.client, n.spare = n.port.Client(), n.port.Client()
+	n.client, n.spare.client = n.port.Client(), n.port.Client()
 	n.seeker = port.NewClient(func(ctx context.Context, proto, address string) (net.Conn, error) {
 		return n.port.DialNode(ctx, proto, address, "")
 	})
@@ -246,7 +227,7 @@ func OpenNode(o Options) (*Node, error) {
 	}
 	n.beats = beat.NewSender(beat.Options{Dial: n.dialBeat, Now: boottime.Now, Log: o.Log, Sleep: group.HeartbeatSleep, Alarm: alarm, RoundTrip: o.RoundTrip})
 	n.persisted.marked = o.Identity.HasLog
-	n.persisted.cache, n.remembered, n.wasAt = cache, cache.Addresses, cache.Version
+	n.persisted.cache, n.start.addresses, n.start.version = cache, cache.Addresses, cache.Version
 	n.disk = store.WatchDisk(o.DataDir.Path(), o.Log, n.changed.Notify, n.testDisk)
 	if err := n.openGroup(heartbeat, cache.Version); err != nil {
 		ln.Close()
@@ -310,16 +291,16 @@ func (n *Node) Run(ctx context.Context) error {
 	tasks.Go(func() error { n.keepTrust(ctx); return nil })
 	tasks.Go(func() error { n.followState(ctx); return nil })
 	tasks.Go(func() error { n.disk.Run(ctx); return nil })
-	if n.opts.Identity.Origin == store.OriginPeers && !n.existing {
+	if n.opts.Identity.Origin == store.OriginPeers && !n.start.hasLog {
 		tasks.Go(func() error { n.form(ctx); return nil })
 	}
 	err := tasks.Wait()
 	closePort()
 	n.client.Close()
-	n.spare.Close()
+	n.spare.client.Close()
 	n.seeker.Close()
 	n.port.Names.Close()
-	return errors.Join(err, ports.Wait(), n.store.Close(), n.votes.Close(), n.groupStores.Close())
+	return errors.Join(err, ports.Wait(), n.store.Close(), n.votes.Close(), n.groups.stores.Close())
 }
 
 // sharedRequest limits the duration of a member's request on a shared port. That limits the memory
@@ -361,7 +342,7 @@ func (n *Node) Self() store.Identity { return n.opts.Identity }
 
 // Phase describes what a node that is not yet a member is waiting for, or returns "".
 func (n *Node) Phase() string {
-	if p := n.phase.Load(); p != nil {
+	if p := n.status.phase.Load(); p != nil {
 		return *p
 	}
 	return ""
@@ -370,12 +351,12 @@ func (n *Node) Phase() string {
 // Removed reports whether this node knows that it was removed from the cluster.
 func (n *Node) Removed() bool {
 	_, gone := n.State().Removed[n.opts.Identity.NodeID]
-	return gone || n.removed.Load()
+	return gone || n.status.removed.Load()
 }
 
 func (n *Node) setPhase(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
-	old := n.phase.Swap(&text)
+	old := n.status.phase.Swap(&text)
 	if old != nil && *old == text || old == nil && text == "" {
 		return
 	}
@@ -487,7 +468,7 @@ func (n *Node) followState(ctx context.Context) {
 			}
 			if now := slices.Sorted(maps.Keys(s.Nodes)); !slices.Equal(now, members) {
 				members = now
-				group.Signal(n.identities)
+				group.Signal(n.findings.changed)
 			}
 			if at := addressesOf(s); !maps.Equal(at, placed) {
 				placed = at

@@ -28,7 +28,7 @@ func (n *Node) handleHello(ctx context.Context, in Greeting) (any, error) {
 		Epoch: own, Founding: n.epochs.founds(), Out: successor != nil, Current: successor == nil && n.epochs.asked.Load(),
 
 		NodeID: id.NodeID, Name: id.Name, ClusterID: id.ClusterID, Level: state.FeatureLevel,
-		Founded: n.existing || n.State().Founded() || n.group.Position().Index > 0,
+		Founded: n.start.hasLog || n.State().Founded() || n.group.Position().Index > 0,
 		Peers:   peers, LeaderAddress: at, LeaderID: leader, Members: n.memberAddresses(), Clock: time.Now(),
 	}, nil
 }

@@ -38,15 +38,15 @@ func (n *Node) openGroup(heartbeat state.HeartbeatSetting, version uint64) error
 		Order: n.order(state.DefaultGroup), DiskFault: n.disk.Broken, TermSaved: disk.Votes.Saved, Reserve: disk.Votes.Reserve, Retimed: network.Retime, Beats: n.beats,
 		Barred: n.overText(), Held: !n.epochs.asked.Load(), Siblings: n.all,
 	}
-	n.existing = disk.Existing
-	if id.Origin == store.OriginInit && !n.existing {
+	n.start.hasLog = disk.Existing
+	if id.Origin == store.OriginInit && !n.start.hasLog {
 		if err := group.Found(parts, n.Advertise()); err != nil {
 			return fail(err)
 		}
 		if err := n.mark(); err != nil {
 			return fail(fmt.Errorf("bootstrap cluster: %w", err))
 		}
-		n.existing = true
+		n.start.hasLog = true
 	}
 	if n.group, err = group.Open(parts); err != nil {
 		return fail(err)
@@ -89,8 +89,8 @@ func (n *Node) bounded(log raft.LogStore) raft.LogStore {
 	}
 	return &store.BoundedLog{LogStore: log, Max: n.opts.MaxLogs, Used: func() int64 {
 		used := n.usedLog()
-		if n.groupStores != nil {
-			used += n.groupStores.Used()
+		if n.groups.stores != nil {
+			used += n.groups.stores.Used()
 		}
 		return used
 	}}

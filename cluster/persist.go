@@ -3,10 +3,24 @@ package cluster
 import (
 	"maps"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/store"
 )
+
+// persisted is what this node has written to its data directory, apart from Raft's files.
+type persisted struct {
+	fault atomic.Pointer[string] // see Unkept
+
+	// mu guards the fields below, and serializes writes to the data directory.
+	mu      sync.Mutex
+	version uint64 // the state version that the node may report
+	cache   store.Cache
+	at      time.Time // when the cache was written
+	marked  bool      // see mark
+}
 
 // mark records on disk that this identity has a log, before anything depends on that log.
 func (n *Node) mark() error {
@@ -31,7 +45,7 @@ func (n *Node) keep() (version uint64) {
 	if err != nil {
 		text = "cannot write the data dir: " + err.Error()
 	}
-	if before := n.unkept.Swap(&text); text != "" && (before == nil || *before != text) {
+	if before := n.persisted.fault.Swap(&text); text != "" && (before == nil || *before != text) {
 		n.log.Error("cannot write the data dir", "error", err)
 	}
 	return version
@@ -40,7 +54,7 @@ func (n *Node) keep() (version uint64) {
 // Unkept returns why this node cannot write its cache of the state to disk, or "". The node still
 // takes part, because other nodes rely only on what it has written.
 func (n *Node) Unkept() string {
-	if text := n.unkept.Load(); text != nil {
+	if text := n.persisted.fault.Load(); text != nil {
 		return *text
 	}
 	return ""
@@ -49,8 +63,8 @@ func (n *Node) Unkept() string {
 // persist writes what this node must remember before it may report a state as applied. It returns
 // the version that it may report.
 func (n *Node) persist() (uint64, error) {
-	n.persistMu.Lock()
-	defer n.persistMu.Unlock()
+	n.persisted.mu.Lock()
+	defer n.persisted.mu.Unlock()
 	s := n.State()
 	pasts, members, names := n.holders.Pasts(), n.port.Book.Remembered(n.opts.Identity.NodeID), n.port.Names.Worked()
 	moved := !maps.EqualFunc(members, n.persisted.cache.Members, slices.Equal) || !maps.Equal(names, n.persisted.cache.Names)

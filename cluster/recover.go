@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/backup"
@@ -60,6 +61,13 @@ func (n *Node) Backup() (*backup.Backup, error) {
 	return b, nil
 }
 
+// knownState caches the result of Known for the log that ends at index.
+type knownState struct {
+	mu    sync.Mutex
+	state *state.State
+	index uint64
+}
+
 // Known returns the replicated state for display. A node that started without a majority has
 // applied nothing, because it cannot learn the commit index. Known then returns the state after its
 // last log entry.
@@ -68,16 +76,16 @@ func (n *Node) Known() *state.State {
 	if s.Founded() {
 		return s
 	}
-	n.knownMu.Lock()
-	defer n.knownMu.Unlock()
-	if at := n.group.Position().Index; n.known == nil || n.knownAt != at {
+	n.known.mu.Lock()
+	defer n.known.mu.Unlock()
+	if at := n.group.Position().Index; n.known.state == nil || n.known.index != at {
 		l, err := n.group.Last()
 		if err != nil {
 			return s // the log's fault is reported elsewhere
 		}
-		n.known, n.knownAt = l.State, at
+		n.known.state, n.known.index = l.State, at
 	}
-	return n.known
+	return n.known.state
 }
 
 // A YieldRequest asks a survivor to leave the current epoch and send its state.

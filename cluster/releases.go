@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/group"
+	"github.com/raftvip/raftvip/cluster/port"
 )
 
 // Releases are collected for gatherFor, plus gatherEach per ownership group, so that one message
@@ -62,6 +64,12 @@ func (s *releases) call(ctx context.Context, id, address string, r group.Release
 	return b.err
 }
 
+// A spareClient keeps one connection to each member for releases.
+type spareClient struct {
+	client *port.Client
+	lost   atomic.Bool // a call has failed, so keepWarm must reconnect
+}
+
 // needsSpare reports whether releases need their own connections. The owner of a non-default group
 // reports the end of its lease to another node. If the owner receives nothing, that report would
 // block the idle connection just before the releases need it.
@@ -70,7 +78,7 @@ func (n *Node) needsSpare() bool { return len(n.State().Groups) > 0 && !n.opts.I
 func (n *Node) sendReleases(ctx context.Context, id, address string, all []group.Release) (err error) {
 	client := n.client
 	if n.needsSpare() {
-		client = n.spare
+		client = n.spare.client
 	}
 	if len(all) == 1 { // older versions understand only this form
 		err = client.CallNode(ctx, id, address, pathRelease, all[0], nil)
@@ -78,7 +86,7 @@ func (n *Node) sendReleases(ctx context.Context, id, address string, all []group
 		err = client.CallNode(ctx, id, address, pathReleases, all, nil)
 	}
 	if err != nil {
-		n.spareLost.Store(true)
+		n.spare.lost.Store(true)
 	}
 	return err
 }

@@ -255,7 +255,7 @@ func (n *Node) reported(r Report) (news bool) {
 	}
 	news = n.diverged.Compare(r.NodeID, n.nameOf(r.NodeID), r.StateIndex, r.StateHash)
 	if news {
-		group.Signal(n.identities)
+		group.Signal(n.findings.changed)
 	}
 	return news
 }

@@ -111,9 +111,9 @@ func (n *Node) changeKeyring(change func(pki.Keyring) (pki.Keyring, error)) erro
 	if err != nil || now.Equal(was) {
 		return err
 	}
-	n.persistMu.Lock() // persist also writes the identity file
+	n.persisted.mu.Lock() // persist also writes the identity file
 	err = n.opts.DataDir.WriteKeyring(now)
-	n.persistMu.Unlock()
+	n.persisted.mu.Unlock()
 	if err != nil {
 		return err
 	}
@@ -238,7 +238,7 @@ func (n *Node) IsMemberAt(ip netip.Addr) bool {
 		at, err := netip.ParseAddrPort(address)
 		return err == nil && at.Addr().Unmap().WithZone("") == ip
 	}
-	if slices.ContainsFunc(n.opts.Peers, here) || slices.ContainsFunc(n.remembered, here) {
+	if slices.ContainsFunc(n.opts.Peers, here) || slices.ContainsFunc(n.start.addresses, here) {
 		return true
 	}
 	for id, node := range n.State().Nodes {

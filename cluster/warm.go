@@ -26,7 +26,7 @@ func (n *Node) keepWarm(ctx context.Context) {
 	last := make(map[string]warmed)
 	for spare := false; ; {
 		changed := n.Changed()
-		if needed := n.needsSpare(); n.spareLost.Swap(false) || needed != spare {
+		if needed := n.needsSpare(); n.spare.lost.Swap(false) || needed != spare {
 			spare = needed
 			clear(last)
 		}
@@ -64,7 +64,7 @@ func (n *Node) warmGroups(node state.NodeRecord) bool {
 func (n *Node) warmSpare(ctx context.Context, node state.NodeRecord) bool {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	return n.spare.CallNode(ctx, node.ID, node.Address, pathHello, n.greeting(), nil) == nil
+	return n.spare.client.CallNode(ctx, node.ID, node.Address, pathHello, n.greeting(), nil) == nil
 }
 
 // warmed records the last call to a member.
