@@ -56,6 +56,9 @@ func freeAddress(t testing.TB) string {
 // openMember starts the node whose data directory is dir.
 func openMember(t testing.TB, dir, address string, peers ...string) (*member, error) {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("runs nodes in real time: make test-race")
+	}
 	data, err := store.OpenDataDir(dir)
 	if err != nil {
 		return nil, err

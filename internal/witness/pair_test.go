@@ -72,6 +72,9 @@ func (c *stallable) Write(b []byte) (int, error) {
 // newPair founds the n-th pair, whose two nodes are started.
 func newPair(t testing.TB, n int, heartbeat time.Duration, groups ...string) *pair {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("runs nodes in real time: make test-race")
+	}
 	p := &pair{t: t, secret: pki.NewSecret(), dir: t.TempDir()}
 	authority, err := pki.NewAuthority(p.secret)
 	if err != nil {
