@@ -233,7 +233,7 @@ func (k *Checks) watchLinks(ctx context.Context) {
 		}
 		if text := fmt.Sprint(err); text != told {
 			told = text
-			k.log.Error("cannot follow the interfaces, trying again", "error", err)
+			k.log.Error("cannot watch the interfaces, retrying", "error", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -359,7 +359,7 @@ func (k *Checks) evaluate() Report {
 		r := evaluate(in, states, trackers, k.ifs)
 		for _, m := range k.missing {
 			if slices.Contains(m.Instances, in.Name) {
-				r.Terms = append(r.Terms, Term{Kind: KindStatic, Name: m.Name, Known: true, Detail: "cannot be there: " + m.Why})
+				r.Terms = append(r.Terms, Term{Kind: KindStatic, Name: m.Name, Known: true, Detail: "cannot be installed: " + m.Why})
 				r.finish()
 			}
 		}

@@ -155,7 +155,7 @@ func TestTimeout(t *testing.T) {
 		if d := b.end(); d > 4*time.Second {
 			t.Errorf("Run took %v to end", d)
 		}
-		b.wantLog(1, "cannot be ended")
+		b.wantLog(1, "cannot be killed")
 	})
 	sim(t, "the outcome of a run that timed out does not count again", func(t *testing.T) {
 		b := newBench(t, inTurn(ok0, hang, ok0), chk("a", 0, riseFall(1, 2)))
@@ -204,7 +204,7 @@ func TestMissingItems(t *testing.T) {
 		b.want("ready, 100")
 		name := b.Report().Instances[0].Name
 		b.Miss([]Missing{{Name: "route x", Why: "unreachable", Instances: []string{name}}, {Name: "route y", Instances: []string{"other"}}})
-		b.want("ready, 100, static route x cannot be there: unreachable")
+		b.want("ready, 100, static route x cannot be installed: unreachable")
 		b.Miss(nil)
 		b.want("ready, 100")
 		b.end()

@@ -65,7 +65,7 @@ func followFile(ctx context.Context, block *config.File, log *slog.Logger, publi
 			return
 		case err != nil:
 			if state.stale == "" {
-				log.Warn(fmt.Sprintf("cannot read tracked file %s; its last number counts", block.Name), "file", block.Name, "error", err)
+				log.Warn(fmt.Sprintf("cannot read tracked file %s; keeping its last value", block.Name), "file", block.Name, "error", err)
 			}
 			state.stale = "cannot be read: " + err.Error()
 		default:
@@ -95,7 +95,7 @@ func numberStatus(value int) status {
 func fileChanges(path string, log *slog.Logger) (changes *fsnotify.Watcher, watch func()) {
 	changes, err := fsnotify.NewWatcher()
 	if err != nil {
-		log.Warn("changes of a tracked file are noticed late", "path", path, "after", rereadInterval, "error", err)
+		log.Warn("cannot watch a tracked file, polling it instead", "path", path, "after", rereadInterval, "error", err)
 		return nil, func() {}
 	}
 	watch = func() { _ = changes.Add(filepath.Dir(path)) } // what it does not tell is read in time

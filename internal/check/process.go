@@ -71,7 +71,7 @@ func (q *quorum) detail() string {
 	case most > 0 && q.count > most:
 		return fmt.Sprintf("is running %d times, at most %d allowed", q.count, most)
 	}
-	return "is well again, but not for long enough yet"
+	return "has recovered, waiting for the delay to pass"
 }
 
 // followProcess publishes the state of a vrrp_track_process block until ctx ends.
@@ -115,9 +115,9 @@ func followProcess(ctx context.Context, block *config.Process, source ProcessSou
 			if s.err != nil {
 				// That nobody can count says nothing about the service.
 				if state.stale == "" {
-					log.Warn(fmt.Sprintf("cannot follow tracked process %s; its last state counts until that is possible", block.Name), "process", block.Name, "error", s.err)
+					log.Warn(fmt.Sprintf("cannot watch tracked process %s; keeping its last state", block.Name), "process", block.Name, "error", s.err)
 				}
-				if state.stale = "cannot be followed: " + s.err.Error(); state.known {
+				if state.stale = "cannot be watched: " + s.err.Error(); state.known {
 					publish(state)
 				}
 				continue

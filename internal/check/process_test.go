@@ -98,7 +98,7 @@ func TestProcessesInTheReport(t *testing.T) {
 		want(true, "120 = 100 + 20 lb", "")
 		counts <- -1 // that nobody can count is no fault of the service
 		want(true, "120 = 100 + 20 lb", "")
-		if stale := k.Report().Instances[0].Terms[0].Stale; stale != "cannot be followed: no more files" {
+		if stale := k.Report().Instances[0].Terms[0].Stale; stale != "cannot be watched: no more files" {
 			t.Errorf("stale: %q", stale)
 		}
 		time.Sleep(2 * resubscribeDelay)

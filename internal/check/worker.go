@@ -181,7 +181,7 @@ func (w *worker) ticked() {
 	default:
 		w.missed = true
 		if !w.told && !w.state.known {
-			w.log.Warn(fmt.Sprintf("VRRP_Script(%s) has given no result yet: this node cannot own before it has", w.name), "script", w.name)
+			w.log.Warn(fmt.Sprintf("VRRP_Script(%s) has no result yet: this node cannot become the owner until it has one", w.name), "script", w.name)
 		}
 		if !w.told && time.Now().Before(w.limitAt) {
 			w.told = true
@@ -251,7 +251,7 @@ func (w *worker) stop() {
 			return
 		case <-w.kill.C:
 			if wait == script.KillTimeout {
-				w.log.Warn(fmt.Sprintf("VRRP_Script(%s) cannot be ended", w.name), "script", w.name)
+				w.log.Warn(fmt.Sprintf("VRRP_Script(%s) cannot be killed", w.name), "script", w.name)
 				return
 			}
 			w.run.Signal(syscall.SIGKILL)
@@ -303,7 +303,7 @@ func (w *worker) result(out script.Outcome) {
 func (w *worker) keep(out script.Outcome) {
 	if w.starved.IsZero() {
 		w.starved = time.Now().Round(0)
-		w.log.Warn(fmt.Sprintf("VRRP_Script(%s) %s; its last result counts until it can", w.name, out.Text), "script", w.name)
+		w.log.Warn(fmt.Sprintf("VRRP_Script(%s) %s; keeping its last result", w.name, out.Text), "script", w.name)
 	}
 	if w.state.known && w.state.stale != out.Text {
 		w.state.stale = out.Text

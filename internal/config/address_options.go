@@ -22,7 +22,7 @@ func (l *loader) peer(pos Pos, block, s string, a *Address) bool {
 		return false
 	}
 	if !a.Prefix.IsSingleIP() {
-		l.warnf(pos, "%s: %s: the length of a point-to-point address is that of its peer, which is /%d", block, a.Prefix, peer.Bits())
+		l.warnf(pos, "%s: %s: a point-to-point address uses the prefix length of its peer, /%d", block, a.Prefix, peer.Bits())
 		a.Prefix = netip.PrefixFrom(a.Prefix.Addr(), a.Prefix.Addr().BitLen())
 	}
 	a.Options.Peer = peer

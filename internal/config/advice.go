@@ -41,7 +41,7 @@ func (l *loader) adviseCommand(c command) {
 		lines += "\n" + string(text)
 	}
 	if command := actsOnKeepalived(lines); command != "" {
-		l.warnf(pos, "%s %s: acts on keepalived (%s), which does not own the addresses any more: use raftvip drain and raftvip status, or let the check fail", keyword, shorten(argv[0]), command)
+		l.warnf(pos, "%s %s: acts on keepalived (%s), which no longer owns the addresses: use raftvip drain and raftvip status, or let the check fail", keyword, shorten(argv[0]), command)
 	}
 }
 
@@ -136,7 +136,7 @@ func (l *loader) closedTo(c command, path string) string {
 			pass = 0o100
 		}
 		if st.Mode&pass == 0 {
-			return fmt.Sprintf("%s is closed to user %s", at, shorten(user))
+			return fmt.Sprintf("%s is not accessible to user %s", at, shorten(user))
 		}
 	}
 	return ""

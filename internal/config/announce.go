@@ -144,7 +144,7 @@ func (l *loader) announcer(pos Pos, words []syntax.Word) (a Announcer, ok bool) 
 	for _, w := range rest {
 		switch {
 		case !w.Quoted && isAddressWord(w.Text):
-			l.errorf(pos, "announce %s: %s must stand before announce, to which the rest of the line belongs", a.Kind, w.Text)
+			l.errorf(pos, "announce %s: %s must come before announce, which takes the rest of the line", a.Kind, w.Text)
 			return a, false
 		case a.Kind != AnnounceCloud:
 			l.errorf(pos, "announce %s: unknown word %s; only another announce may follow", a.Kind, display(w.Text))
@@ -236,7 +236,7 @@ func (l *loader) resolveAnnouncers(in *instanceBlock) {
 		l.checkLinkLocal(a, in.AnnouncersOf(a))
 	}
 	if pos, ok := l.cfg.Written["vrrp_instance "+in.Name+"/on_announce_failure"]; ok && !in.NeedsAnnouncers() {
-		l.warnf(pos, "on_announce_failure: has no effect where nothing but arp announces")
+		l.warnf(pos, "on_announce_failure: has no effect when arp is the only announcer")
 		in.OnAnnounceFailure = FailureTransfer
 	}
 }
@@ -268,9 +268,9 @@ func (l *loader) checkAnnouncers(in *instanceBlock, all []Announcer) {
 	for _, a := range all {
 		switch {
 		case a.Kind == AnnounceNone && len(all) > 1:
-			l.errorf(a.Pos, "announce none: there are others too; must be alone")
+			l.errorf(a.Pos, "announce none: cannot be combined with other announcers")
 		case a.Kind != AnnounceARP && in.vrrp != nil && in.vrrp.Mode == VRRPOnly:
-			l.errorf(a.Pos, "announce %s: with vrrp only there is no lease that would end it; must be arp", a.Kind)
+			l.errorf(a.Pos, "announce %s: with vrrp only there is no lease to end the announcement; must be arp", a.Kind)
 		case a.Driver != nil:
 			l.checkDriver(a.Driver)
 		case a.Name != "":
@@ -283,7 +283,7 @@ func (l *loader) checkAnnouncers(in *instanceBlock, all []Announcer) {
 func (l *loader) checkLinkLocal(a Address, all []Announcer) {
 	for _, by := range all {
 		if a.Prefix.Addr().IsLinkLocalUnicast() && (by.Kind == AnnounceBGP || by.Kind == AnnounceCloud) {
-			l.errorf(a.Pos, "virtual address %s: announce %s %s: nothing leads to a link-local address from elsewhere; must have announce arp on its line", a.Prefix, by.Kind, shorten(by.Name))
+			l.errorf(a.Pos, "virtual address %s: announce %s %s: a link-local address cannot be routed; must have announce arp on its line", a.Prefix, by.Kind, shorten(by.Name))
 		}
 	}
 }
@@ -360,7 +360,7 @@ func (l *loader) checkWords(a Announcer) {
 func (l *loader) unusedAnnouncers() {
 	for _, a := range l.cfg.Static.Addresses {
 		if len(a.Announcers) > 0 {
-			l.errorf(a.Pos, "static_ipaddress: announce: a static address has no owner who could be announced; allowed in virtual_ipaddress")
+			l.errorf(a.Pos, "static_ipaddress: announce: a static address has no owner to announce; allowed in virtual_ipaddress")
 		}
 	}
 	if HasErrors(l.diags) {
@@ -369,7 +369,7 @@ func (l *loader) unusedAnnouncers() {
 	for _, kind := range []Announcement{AnnounceCloud, AnnounceBGP, AnnounceProbe} {
 		for _, name := range slices.Sorted(maps.Keys(l.announcerBlocks[kind])) {
 			if b := l.announcerBlocks[kind][name]; !b.used {
-				l.warnf(b.pos, "%s %s: no announce names it; it has no effect", kind, shorten(name))
+				l.warnf(b.pos, "%s %s: not used by any announce line; it has no effect", kind, shorten(name))
 			}
 		}
 	}

@@ -77,7 +77,7 @@ func (l *loader) bgp(n *syntax.Node) {
 	}
 	for _, r := range s.Neighbors {
 		if s.PreferEpoch == message.PreferLocalPref && r.RemoteAS != s.LocalAS {
-			l.errorf(preferPos, "prefer_epoch local_pref: neighbor %s is in another autonomous system, which is not told LOCAL_PREF; must be med", r.Address)
+			l.errorf(preferPos, "prefer_epoch local_pref: neighbor %s is in another autonomous system, which does not receive LOCAL_PREF; must be med", r.Address)
 			break
 		}
 	}
@@ -132,7 +132,7 @@ func (l *loader) neighbor(n *syntax.Node, s *message.BGP) {
 		return
 	}
 	if slices.ContainsFunc(s.Neighbors, func(o message.Neighbor) bool { return o.Address == a }) {
-		l.errorf(n.Pos, "neighbor %s: there is one already; must be another router", a)
+		l.errorf(n.Pos, "neighbor %s: already defined; each neighbor needs its own address", a)
 		return
 	}
 	outer := l.block
@@ -172,9 +172,9 @@ func (l *loader) neighbor(n *syntax.Node, s *message.BGP) {
 	case r.RemoteAS == 0:
 		l.errorf(n.Pos, "neighbor %s: no remote_as; must be %s", a, asAllowed)
 	case r.Multihop > 0 && r.TTLSecurity > 0:
-		l.errorf(n.Pos, "neighbor %s: multihop and ttl_security; must be one of them: ttl_security says itself how far away the router may be", a)
+		l.errorf(n.Pos, "neighbor %s: multihop and ttl_security; use only one: ttl_security sets its own hop limit", a)
 	case r.Multihop > 0 && r.BFD != nil:
-		l.errorf(n.Pos, "neighbor %s: bfd watches routers on a link of this node only; not allowed with multihop", a)
+		l.errorf(n.Pos, "neighbor %s: bfd works only with directly connected routers; not allowed with multihop", a)
 	}
 	s.Neighbors = append(s.Neighbors, r)
 }

@@ -110,9 +110,9 @@ func (l *loader) setSecretFile(to *string) func(*syntax.Node) {
 		case err != nil:
 			l.absentf(n.Pos, func() []string { return nil }, "%s: %v; must be there, with mode 600", n.Keyword(), err)
 		case st.Mode.Perm()&0o077 != 0:
-			l.absentf(n.Pos, func() []string { return nil }, "%s %s: others than its owner can use it, so it is not read; must have mode 600", n.Keyword(), shorten(path))
+			l.absentf(n.Pos, func() []string { return nil }, "%s %s: group or others can access it, so it is not read; must have mode 600", n.Keyword(), shorten(path))
 		case st.UID != 0:
-			l.warnf(n.Pos, "%s %s: belongs to user %d; it is read only if that is root, or whoever the daemon runs as", n.Keyword(), shorten(path), st.UID)
+			l.warnf(n.Pos, "%s %s: belongs to user %d; it must belong to root or to the daemon's user", n.Keyword(), shorten(path), st.UID)
 		}
 	}
 }
@@ -130,7 +130,7 @@ func (l *loader) setURL(to *string) func(*syntax.Node) {
 		case err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https":
 			l.errorf(n.Pos, "%s: must be %s", n.Keyword(), allowed)
 		case u.User != nil:
-			l.errorf(n.Pos, "%s: no user and password are allowed in a URL; credentials names a file with them", n.Keyword())
+			l.errorf(n.Pos, "%s: no user and password are allowed in a URL; put them in the credentials file", n.Keyword())
 		default:
 			*to = strings.TrimRight(v, "/")
 		}

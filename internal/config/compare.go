@@ -113,7 +113,7 @@ func (c *comparison) instance(name string) {
 	first, second := order[0], order[1]
 	gap := healthy(instances[first]) - healthy(instances[second])
 	if gap == 0 {
-		c.say("vrrp_instance %s: priority %d in both %s and %s: nobody is preferred, and it stays where it is", shorten(name), healthy(instances[first]), files[first], files[second])
+		c.say("vrrp_instance %s: priority %d in both %s and %s: neither node is preferred, so the instance stays with its current owner", shorten(name), healthy(instances[first]), files[first], files[second])
 		return
 	}
 	c.weights(name, instances[first], files[first], files[second], gap)
@@ -155,7 +155,7 @@ func (c *comparison) items(name string, files []string, instances []*Instance) {
 	}{{"virtual_routes", func(in *Instance) int { return len(in.Routes) }}, {"virtual_rules", func(in *Instance) int { return len(in.Rules) }}} {
 		for i, in := range instances[1:] {
 			if a, b := of.count(instances[0]), of.count(in); a != b {
-				c.say("vrrp_instance %s: %s has %d lines in %s and %d in %s: each node sets those of its own file", shorten(name), of.what, a, files[0], b, files[i+1])
+				c.say("vrrp_instance %s: %s has %d lines in %s and %d in %s: each node installs the entries of its own file", shorten(name), of.what, a, files[0], b, files[i+1])
 			}
 		}
 	}
@@ -185,7 +185,7 @@ func (c *comparison) wire(name string, files []string, instances []*Instance) {
 			c.say("vrrp_instance %s: the passwords of authentication differ between %s and %s", shorten(name), files[0], files[i+1])
 		}
 		if !first.VRRP.HMAC.hears(in.VRRP.HMAC) || !in.VRRP.HMAC.hears(first.VRRP.HMAC) {
-			c.say("vrrp_instance %s: with auth_hmac as it is in %s and %s, one drops what the other says", shorten(name), files[0], files[i+1])
+			c.say("vrrp_instance %s: with the auth_hmac settings of %s and %s, one node drops the other's advertisements", shorten(name), files[0], files[i+1])
 		}
 	}
 }
@@ -267,6 +267,6 @@ func (c *comparison) votes() {
 	}) {
 		return
 	}
-	c.say("two nodes have no majority when one fails, and then nobody owns: add a third vote, a witness (raftvip join --witness) on any small machine, or write vrrp only into the instances, " +
-		"which is what keepalived does, and both answer when they do not hear each other")
+	c.say("two nodes have no majority when one fails, so no node owns the addresses: add a third vote, a witness (raftvip join --witness) on any small machine, or write vrrp only into the instances, " +
+		"which works like keepalived: both nodes serve the addresses during a partition")
 }

@@ -35,7 +35,7 @@ func TestCompare(t *testing.T) {
 		}, nil},
 		{"opposite owners", []string{
 			peers + instance("A", "priority 101", "10.0.0.1") + instance("B", "priority 100", "10.0.0.2"), peers + instance("A", "priority 100", "10.0.0.1") + instance("B", "priority 101", "10.0.0.2"),
-		}, []string{"vrrp_instance A is wanted on f0 and B on f1, but with ownership together all have one owner: whoever has them, as the priorities add up to 201 on f0 and f1; write ownership separate"}},
+		}, []string{"vrrp_instance A is wanted on f0 and B on f1, but with ownership together all have one owner: the current owner, as the priorities add up to 201 on f0 and f1; write ownership separate"}},
 		{"opposite owners, and one is ahead", []string{
 			peers + instance("A", "priority 101", "10.0.0.1") + instance("B", "priority 50", "10.0.0.2"), peers + instance("A", "priority 100", "10.0.0.1") + instance("B", "priority 101", "10.0.0.2"),
 		}, []string{"vrrp_instance A is wanted on f0 and B on f1, but with ownership together all have one owner: f1, where the priorities add up to 201, and to 151 on f0"}},

@@ -38,7 +38,7 @@ func TestExampleHAProxy(t *testing.T) {
 		priority  int
 	}{"hapee-lb1.cfg": {"lb1", "MASTER", 101}, "hapee-lb2.cfg": {"lb2", "BACKUP", 100}} {
 		cfg, diags := config.Load("../../deploy/examples/"+name, onDisk())
-		if said := map[string]int{"MASTER": 1, "BACKUP": 0}[want.state]; len(diags) != said+1 || strings.Count(list(diags), "state MASTER: priorities and checks decide") != said ||
+		if said := map[string]int{"MASTER": 1, "BACKUP": 0}[want.state]; len(diags) != said+1 || strings.Count(list(diags), "state MASTER: priorities and checks choose the owner") != said ||
 			!strings.Contains(list(diags), "track_interface: eth0 is the instance's own interface") {
 			t.Fatalf("want a word on state MASTER and on track_interface only, got:\n%s", list(diags))
 		}

@@ -77,7 +77,7 @@ func (a Absence) String() string {
 	if len(a.Instances) > 0 {
 		return a.Diagnostic.String() + "; until then this node does not own " + strings.Join(a.Instances, ", ")
 	}
-	return a.Diagnostic.String() + "; the rest of the file is in force"
+	return a.Diagnostic.String() + "; the rest of the file is in effect"
 }
 
 // needing names the instances in fault while a script fails: it is tracked without a weight. An

@@ -71,7 +71,7 @@ func (l *loader) hmac(n *syntax.Node, v *vrrpBlock) {
 		"key": {many: true, read: func(n *syntax.Node) {
 			k, ok := l.hmacKey(n)
 			if slices.ContainsFunc(h.Keys, func(o HMACKey) bool { return o.ID == k.ID }) {
-				l.errorf(n.Pos, "key %d: there is one already", k.ID)
+				l.errorf(n.Pos, "key %d: already defined", k.ID)
 			}
 			h.Keys, bad = append(h.Keys, k), bad || !ok
 		}},
@@ -140,13 +140,13 @@ func (l *loader) hmacKey(n *syntax.Node) (k HMACKey, ok bool) {
 	if digits, found := strings.CutPrefix(text, "hex:"); found {
 		b, err := hex.DecodeString(digits)
 		if err != nil {
-			l.errorf(n.Pos, "key %d: what follows hex: must be pairs of hexadecimal digits", k.ID)
+			l.errorf(n.Pos, "key %d: the text after hex: must be pairs of hexadecimal digits", k.ID)
 			return k, false
 		}
 		k.Secret = string(b)
 	}
 	if len(k.Secret) < minHMACKey || len(k.Secret) > maxHMACKey {
-		l.errorf(n.Pos, "key %d: length %d; must be %d to %d bytes, for instance hex: and what openssl rand -hex 32 prints", k.ID, len(k.Secret), minHMACKey, maxHMACKey)
+		l.errorf(n.Pos, "key %d: length %d; must be %d to %d bytes, for example hex: followed by the output of openssl rand -hex 32", k.ID, len(k.Secret), minHMACKey, maxHMACKey)
 		return k, false
 	}
 	return k, true
@@ -159,7 +159,7 @@ func (l *loader) keyFile(n *syntax.Node, path string) (string, error) {
 	}
 	defer f.Close()
 	if st, err := f.Stat(); err == nil && st.Mode().Perm()&0o077 != 0 {
-		l.warnf(n.Pos, "%s: others than its owner can use this key; chmod 600 it", path)
+		l.warnf(n.Pos, "%s: group or others can access this key; chmod 600 it", path)
 	}
 	const most = int64(len("hex:") + 2*maxHMACKey + len("\r\n"))
 	b, err := io.ReadAll(io.LimitReader(f, most+1))
@@ -176,7 +176,7 @@ func (l *loader) resolveHMAC(in *instanceBlock, r *VRRP) {
 	}
 	v := in.vrrp
 	if r.Password != "" {
-		l.warnf(v.positions["authentication"], "authentication: ignored beside auth_hmac, as in keepalived")
+		l.warnf(v.positions["authentication"], "authentication: ignored with auth_hmac, as in keepalived")
 		r.Password = ""
 	}
 	if r.Strict && r.HMAC.Mode != HMACEnforce {

@@ -164,7 +164,7 @@ func (l *loader) fifoStatements(known map[string]statement, keyword string, f *F
 		}
 		for _, other := range l.cfg.FIFOs {
 			if other != f && other.Path == path {
-				l.errorf(n.Pos, "%s %s: is that of another line too, at %s; must be another path", keyword, shorten(path), other.Pos)
+				l.errorf(n.Pos, "%s %s: already used at %s; must be another path", keyword, shorten(path), other.Pos)
 				return
 			}
 		}
@@ -196,7 +196,7 @@ func (l *loader) resolveHooks() {
 			l.warnf(f.Script.Pos, "%s: has no effect without %s", f.Script.Keyword, strings.TrimSuffix(f.Script.Keyword, "_script"))
 			l.hooks = without(l.hooks, f.Script)
 		case f.Path != "" && f.User != "" && !l.knownUser(f.User, f.Group):
-			l.warnf(f.Pos, "the user or group of %s does not exist; the FIFO will be the daemon's", shorten(f.Path))
+			l.warnf(f.Pos, "the user or group of %s does not exist; the daemon's user will own the FIFO", shorten(f.Path))
 			f.User, f.Group = "", ""
 		}
 	}

@@ -85,7 +85,7 @@ const (
 	noTuning   = "raftvip manages its own process"
 	noDumps    = "use raftvip status --json"
 	alwaysTold = "a reload is always checked as a whole before anything changes"
-	separately = "the mechanism that keeps two nodes from answering is always on"
+	separately = "protection against two owners is always on"
 )
 
 // noEffectTable has every keyword of keepalived 2.4 that is not supported. A
@@ -97,7 +97,7 @@ var noEffectTable = map[context]map[string]string{
 		entry(noBFD, "bfd_instance"),
 		entry("run the daemon in the namespace instead", "net_namespace"),
 		entry(noLVS, "net_namespace_ipvs", "namespace_with_ipsets"),
-		entry("several daemons are told apart by data_dir and socket in the raft block", "instance"),
+		entry("give each daemon its own data_dir and socket in the raft block", "instance"),
 		entry(noTuning, "use_pid_dir", "child_wait_time"),
 		entry("link state comes from netlink", "linkbeat_use_polling", "linkbeat_interfaces"),
 		entry("use vrrp_garp_interval and vrrp_gna_interval", "garp_group"),
@@ -112,7 +112,7 @@ var noEffectTable = map[context]map[string]string{
 			"vrrp_rx_bufs_policy", "vrrp_rx_bufs_multiplier"),
 		entry(noVRRPGarp, "vrrp_garp_lower_prio_delay", "vrrp_garp_lower_prio_repeat"),
 		entry("a node takes part as soon as its checks have reported", "vrrp_startup_delay", "vrrp_delay_after_boot"),
-		entry("FIFOs stay open on a reload, and whoever reads them has heard the states", "fifo_write_vrrp_states_on_reload"),
+		entry("FIFOs stay open on a reload, so their readers already have the states", "fifo_write_vrrp_states_on_reload"),
 		entry(alwaysTold, "reload_check_config"),
 		entry("reloads are started by raftvip reload or SIGHUP", "reload_time_file", "reload_repeat", "reload_file"),
 		entry("an include that cannot be read is always an error", "include_check"),
@@ -133,12 +133,12 @@ var noEffectTable = map[context]map[string]string{
 			"check_unicast_src", "unicast_fault_no_peer", "old_unicast_checksum", "mcast_dst_ip", "version",
 			"lower_prio_no_advert", "higher_prio_send_advert", "down_timer_adverts", "owner_ignore_adverts",
 			"skip_check_adv_addr", "v3_checksum_as_v2", "native_ipv6", "kernel_rx_buf_size", "vrf", "vmac_xmit_base"),
-		entry("only VRRP sends from this address", "track_src_ip"),
+		entry("only VRRP uses this source address", "track_src_ip"),
 		entry(noBFD, "track_bfd"),
 		entry(noVRRPGarp, "garp_lower_prio_delay", "garp_lower_prio_repeat"),
 		entry(separately, "timer_expired_backup", "thread_timer_expired"),
 		entry(noFirewall, "strict_mode"),
-		entry("an ipvlan has the MAC address of the interface itself, and there the addresses are", "use_ipvlan"),
+		entry("an ipvlan shares the MAC address of its parent, so the addresses go on the parent", "use_ipvlan"),
 		entry("link state comes from netlink", "linkbeat_use_polling"),
 		entry(noTuning, "debug"),
 		entry(noLVS, "lvs_sync_daemon_interface", "lvs_sync_daemon"),
@@ -146,10 +146,10 @@ var noEffectTable = map[context]map[string]string{
 	ctxSync: table(
 		entry("a group is not deleted, its instances are", "notify_deleted"),
 		entry(noBFD, "track_bfd"),
-		entry("what an instance tracks counts for its whole group", "global_tracking"),
+		entry("an instance's trackers always apply to its whole group", "global_tracking"),
 	),
 	ctxScript: table(
-		entry("nor has it one in keepalived: the first run decides", "init_fail"),
+		entry("as in keepalived, the first run decides the state", "init_fail"),
 	),
 }
 

@@ -17,7 +17,7 @@ func TestLinkLocalOnSeveralInterfaces(t *testing.T) {
 		"one owner":                  {two, ""},
 		"one sync group":             {"raft {\nownership separate\n}\nvrrp_sync_group G {\ngroup { a b }\n}\n" + two, ""},
 		"two owners":                 {"raft {\nownership separate\n}\n" + two, ""},
-		"two owners, one link named": {"raft {\nownership separate\n}\n" + two + lan("c", "eth2", "fe80::1/64 dev eth3", ""), "must name theirs with dev, or none"},
+		"two owners, one link named": {"raft {\nownership separate\n}\n" + two + lan("c", "eth2", "fe80::1/64 dev eth3", ""), "both lines or neither must name the interface with dev"},
 		"one interface":              {lan("a", "eth0", "fe80::1/64", "") + lan("b", "eth0", "fe80::1/64", ""), "must be in one instance only"},
 		"IPv4 on two interfaces":     {lan("a", "eth0", "10.0.0.9/24", "") + lan("b", "eth1", "10.0.0.9/24", ""), "must be in one instance only"},
 		"169.254 on two interfaces":  {lan("a", "eth0", "169.254.0.9/24", "") + lan("b", "eth1", "169.254.0.9/24", ""), "must be in one instance only"},

@@ -188,7 +188,7 @@ func (l *loader) load(tree *syntax.Tree, problems []syntax.Problem) (*Config, []
 	l.statements(ctxRoot, tree.Nodes, known)
 	if !anyKnown(tree.Nodes, known) && !HasErrors(l.diags) && len(tree.Files) > 0 {
 		l.diags = nil // each line is unknown
-		l.errorf(Pos{File: tree.Files[0], Line: 1}, "there is no block in this file that raftvip knows, such as vrrp_instance or raft: it is empty, or no configuration file")
+		l.errorf(Pos{File: tree.Files[0], Line: 1}, "no known block, such as vrrp_instance or raft: the file is empty or is not a configuration file")
 	}
 	l.resolve()
 	l.judgeAbsent()

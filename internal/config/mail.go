@@ -53,7 +53,7 @@ func (l *loader) mailStatements(known map[string]statement) {
 			if validNodeID(w.Text) {
 				return mail.Address{Address: w.Text}, true
 			}
-			l.warnf(w.Pos, "%s %s: is no mail address, and is left out; must be NAME@HOST, or \"Name <NAME@HOST>\"", n.Keyword(), shorten(w.Text))
+			l.warnf(w.Pos, "%s %s: not a mail address, ignored; must be NAME@HOST, or \"Name <NAME@HOST>\"", n.Keyword(), shorten(w.Text))
 			return mail.Address{}, false
 		}
 		return *a, true

@@ -62,5 +62,5 @@ func byTheSum(nodes []Preference) string {
 	if a, b := sum(nodes[0]), sum(nodes[1]); a != b {
 		return fmt.Sprintf("%s, where the priorities add up to %d, and to %d on %s", nodes[0].Node, a, b, nodes[1].Node)
 	}
-	return fmt.Sprintf("whoever has them, as the priorities add up to %d on %s and %s", sum(nodes[0]), nodes[0].Node, nodes[1].Node)
+	return fmt.Sprintf("the current owner, as the priorities add up to %d on %s and %s", sum(nodes[0]), nodes[0].Node, nodes[1].Node)
 }

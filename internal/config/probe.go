@@ -85,7 +85,7 @@ func (l *loader) checkProbes() {
 		}
 		for _, in := range l.cfg.Instances {
 			if slices.ContainsFunc(in.Addresses, func(a Address) bool { return a.Prefix.Addr() == p.Listen.Addr() }) {
-				l.errorf(p.Pos, "probe %s: %s is a virtual address, so no other node could listen there; must be the node's own, or 0.0.0.0", shorten(p.Name), p.Listen.Addr())
+				l.errorf(p.Pos, "probe %s: %s is a virtual address, so only its owner could listen there; must be the node's own address, or 0.0.0.0", shorten(p.Name), p.Listen.Addr())
 			}
 		}
 	}
@@ -111,8 +111,8 @@ func (l *loader) checkProbes() {
 func (l *loader) checkProbeGuard(by Announcer) {
 	switch l.cfg.Raft.Guard {
 	case "lifetime":
-		l.errorf(by.Pos, "announce probe %s: with guard lifetime the port of a frozen daemon would go on answering; must be another guard", shorten(by.Name))
+		l.errorf(by.Pos, "announce probe %s: with guard lifetime the port of a frozen daemon would stay open; use another guard", shorten(by.Name))
 	case "off":
-		l.warnf(by.Pos, "announce probe %s: with guard off the port of a frozen daemon goes on answering, beside that of the new owner", shorten(by.Name))
+		l.warnf(by.Pos, "announce probe %s: with guard off the port of a frozen daemon stays open, so two nodes can pass the health probe", shorten(by.Name))
 	}
 }

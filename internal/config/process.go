@@ -69,7 +69,7 @@ func (l *loader) trackProcess(n *syntax.Node) {
 	case p.QuorumMax == 0 && !quorumWritten:
 		p.Quorum = 0 // none must run
 	case p.QuorumMax >= 0 && p.QuorumMax < p.Quorum:
-		l.errorf(n.Pos, "vrrp_track_process %s: quorum_max %d is less than quorum %d, and no number of processes would do", shorten(name), p.QuorumMax, p.Quorum)
+		l.errorf(n.Pos, "vrrp_track_process %s: quorum_max %d is less than quorum %d, so no number of processes can match", shorten(name), p.QuorumMax, p.Quorum)
 	}
 	l.trackers[trackProcess][name] = &tracker{pos: n.Pos, seq: seq, weight: p.Weight, reverse: p.Reverse}
 	l.cfg.Processes = append(l.cfg.Processes, p)
@@ -90,6 +90,6 @@ func (l *loader) matchProcess(p *Process, at Pos) {
 		p.FullCommand = true
 	}
 	if name, rest, blank := strings.Cut(p.Command, " "); blank {
-		l.warnf(at, "process %s: what is in quotes is one name, as in keepalived; with arguments write process %s %s", shorten(p.Command), shorten(name), shorten(rest))
+		l.warnf(at, "process %s: the quoted text is one name, as in keepalived; with arguments write process %s %s", shorten(p.Command), shorten(name), shorten(rest))
 	}
 }

@@ -115,7 +115,7 @@ func (l *loader) tls(n *syntax.Node) {
 		"ca": {read: l.setPath(&t.CA)}, "cert": {read: l.setPath(&t.Cert)}, "key": {read: l.setPath(&t.Key)},
 	})
 	if t.Cert == "" || t.Key == "" {
-		l.errorf(n.Pos, "tls: cert or key is missing; must name both, and ca to demand certificates of the other nodes")
+		l.errorf(n.Pos, "tls: cert or key is missing; must name both, and ca to require certificates from the other nodes")
 	}
 }
 

@@ -26,7 +26,7 @@ func (l *loader) resolve() {
 		in.TrackFiles = l.resolveTracked(trackFile, in.tracked[trackFile])
 		for _, line := range in.tracked[trackInterface] {
 			if line.Name == in.Interface {
-				l.warnf(line.Pos, "track_interface: %s is the instance's own interface; the line is ignored, as in keepalived: it is a fault when that interface is down, unless dont_track_primary says otherwise", shorten(line.Name))
+				l.warnf(line.Pos, "track_interface: %s is the instance's own interface; the line is ignored, as in keepalived: the instance is in fault when that interface is down, unless dont_track_primary is set", shorten(line.Name))
 				continue
 			}
 			in.TrackInterfaces = append(in.TrackInterfaces, line.TrackRef)
@@ -90,11 +90,11 @@ func (l *loader) onlyForVRRP() {
 	}
 	for _, in := range l.instances {
 		if in.InitialState == "MASTER" {
-			once(in, "state", "state %s: priorities and checks decide who owns, as in keepalived a moment after the start", in.InitialState)
+			once(in, "state", "state %s: priorities and checks choose the owner, as they do in keepalived after start-up", in.InitialState)
 		}
 		// Master_Down_Interval (RFC 9568, 6.1), of three missed advertisements and a skew.
 		down := in.AdvertInt*3 + in.AdvertInt*time.Duration(256-in.Priority)/256
-		once(in, "advert_int", "advert_int %s: used only by VRRP; a failure is noticed after heartbeat_timeout, which is %s; as late as with keepalived would be heartbeat_timeout %ss",
+		once(in, "advert_int", "advert_int %s: used only by VRRP; a failure is noticed after heartbeat_timeout, which is %s; to match keepalived's delay, write heartbeat_timeout %ss",
 			formatSeconds(in.AdvertInt), l.cfg.Raft.HeartbeatTimeout, formatSeconds(min(down.Round(100*time.Millisecond), maxHeartbeat)))
 	}
 	if pos, ok := l.cfg.Written["global_defs/vrrp_version"]; ok && len(l.instances) > 0 && !slices.ContainsFunc(l.instances, func(in *instanceBlock) bool { return in.vrrp != nil }) {
@@ -258,9 +258,9 @@ func (l *loader) refuseTwice(a Address, in *instanceBlock, first Address, other 
 	case in == other:
 		return false
 	case in.vrrp != nil || other.vrrp != nil:
-		l.errorf(a.Pos, "address %s: also in vrrp_instance %s at %s, on another interface; must be another one where an instance speaks VRRP", a.Prefix.Addr(), shorten(other.Name), first.Pos)
+		l.errorf(a.Pos, "address %s: also in vrrp_instance %s at %s, on another interface; instances that speak VRRP need distinct addresses", a.Prefix.Addr(), shorten(other.Name), first.Pos)
 	case l.cfg.Raft.Ownership == Separate && in.OwnershipGroup() != other.OwnershipGroup() && (a.Dev == "") != (first.Dev == ""):
-		l.errorf(a.Pos, "address %s: also in vrrp_instance %s at %s, on another interface; with ownership separate both lines must name theirs with dev, or none", a.Prefix.Addr(), shorten(other.Name), first.Pos)
+		l.errorf(a.Pos, "address %s: also in vrrp_instance %s at %s, on another interface; with ownership separate either both lines or neither must name the interface with dev", a.Prefix.Addr(), shorten(other.Name), first.Pos)
 	default:
 		return false
 	}
@@ -318,12 +318,12 @@ func (l *loader) checkVRIDs() {
 		}
 		if first, ok := uses[k]; ok && in.vrrp != nil && first.vrrp != nil {
 			if !apart(in.VRRP, first.VRRP) {
-				l.errorf(in.vridPos, "virtual_router_id %d: also used by vrrp_instance %s at %s; must be another one: both speak VRRP on %s", k.vrid, shorten(first.Name), first.vridPos, k.dev)
+				l.errorf(in.vridPos, "virtual_router_id %d: also used by vrrp_instance %s at %s; must be unique: both speak VRRP on %s", k.vrid, shorten(first.Name), first.vridPos, k.dev)
 			}
 		} else if ok && l.sameVMAC(in, first) {
-			l.errorf(in.vridPos, "virtual_router_id %d: also used by vrrp_instance %s at %s; must be another one: with use_vmac both would have one MAC address on %s, and may have different owners", k.vrid, shorten(first.Name), first.vridPos, k.dev)
+			l.errorf(in.vridPos, "virtual_router_id %d: also used by vrrp_instance %s at %s; must be unique: with use_vmac both would have one MAC address on %s, and may have different owners", k.vrid, shorten(first.Name), first.vridPos, k.dev)
 		} else if ok {
-			l.warnf(in.vridPos, "virtual_router_id %d: also used by vrrp_instance %s at %s; raftvip does not mind, keepalived and VRRP refuse this on one interface", k.vrid, shorten(first.Name), first.vridPos)
+			l.warnf(in.vridPos, "virtual_router_id %d: also used by vrrp_instance %s at %s; raftvip accepts this, but keepalived and VRRP refuse it on one interface", k.vrid, shorten(first.Name), first.vridPos)
 		} else {
 			uses[k] = in
 		}

@@ -79,7 +79,7 @@ func (l *loader) rules(to *[]Rule) func(*syntax.Node) {
 			if !r.Prioritized {
 				r, err = r.WithPriority(lastPriority - l.unprioritized[r.IPv6])
 				l.unprioritized[r.IPv6]++
-				l.warnf(pos, "%s: no priority; %d is used, as in keepalived: write one, as the order of rules decides", n.Keyword(), r.Priority)
+				l.warnf(pos, "%s: no priority; %d is used, as in keepalived: write a priority, because the order of rules matters", n.Keyword(), r.Priority)
 				if err != nil {
 					l.errorf(pos, "%s: %s", n.Keyword(), err)
 					return
@@ -152,7 +152,7 @@ func (l *loader) resolveStatic() {
 		l.checkTrackGroup(a.Pos, a.TrackGroup)
 		l.checkInterface(a.Pos, "dev", static.Addresses[i].Dev, func() []string { return l.tracking(a.TrackGroup) })
 		if a.VMAC != nil {
-			l.warnf(a.Pos, "static_ipaddress: %s: use_vmac ignored: a virtual MAC address is for what moves", a.Prefix.Addr())
+			l.warnf(a.Pos, "static_ipaddress: %s: use_vmac ignored: only virtual addresses can have a virtual MAC address", a.Prefix.Addr())
 			static.Addresses[i].VMAC = nil
 		}
 		for _, in := range l.instances {
@@ -161,7 +161,7 @@ func (l *loader) resolveStatic() {
 				return ip == a.Prefix.Addr() && (!ip.IsLinkLocalUnicast() || cmp.Or(v.Dev, in.Interface) == static.Addresses[i].Dev)
 			}
 			if slices.ContainsFunc(in.Addresses, same) {
-				l.errorf(a.Pos, "static_ipaddress: %s: is a virtual address of vrrp_instance %s: every node would have it at once; write it in one of the two", a.Prefix.Addr(), shorten(in.Name))
+				l.errorf(a.Pos, "static_ipaddress: %s: is a virtual address of vrrp_instance %s: every node would have it at once; remove one of the two lines", a.Prefix.Addr(), shorten(in.Name))
 			}
 		}
 	}

@@ -71,7 +71,7 @@ func (l *loader) checkCommand(c command) {
 		case l.cfg.Global.EnableScriptSecurity:
 			c.refuse("%s %s: refused by enable_script_security: %s; every part of the path must be owned by root and not writable by group or others", c.keyword, shorten(path), unsafe)
 		default:
-			l.warnf(c.pos, "%s %s runs as root, and others can change what it does: %s; run it as another user (user, script_user) or take their permission away", c.keyword, shorten(path), unsafe)
+			l.warnf(c.pos, "%s %s runs as root, and other users can modify it: %s; run it as another user (user, script_user) or take their permission away", c.keyword, shorten(path), unsafe)
 		}
 	}
 }
@@ -91,7 +91,7 @@ func (l *loader) runsAsRoot(c command) (root, ok bool) {
 			return false, true
 		}
 		if l.cfg.Global.EnableScriptSecurity {
-			c.refuse("%s %s: no user to run as: enable_script_security forbids to fall back to root, and there is no user %s; script_user or user must name one", c.keyword, shorten(c.argv[0]), script.DefaultUser)
+			c.refuse("%s %s: no user to run as: enable_script_security forbids falling back to root, and there is no user %s; script_user or user must name one", c.keyword, shorten(c.argv[0]), script.DefaultUser)
 			return false, false
 		}
 		return true, true

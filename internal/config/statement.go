@@ -62,7 +62,7 @@ var conflictMarkers = []string{"<<<<<<<", "|||||||", "=======", ">>>>>>>"}
 func (l *loader) notRead(ctx context, n *syntax.Node, known map[string]statement) {
 	keyword := n.Keyword()
 	if slices.Contains(conflictMarkers, keyword) {
-		l.errorf(n.Pos, "%s: a conflict of two versions of the file is left here; must be resolved", keyword)
+		l.errorf(n.Pos, "%s: unresolved merge conflict; must be resolved", keyword)
 		return
 	}
 	if reason, ok := noEffect(ctx, keyword); ok {

@@ -91,7 +91,7 @@ func (l *loader) joinSyncGroups() {
 			case slices.Contains(g.members, in):
 				l.warnf(w.Pos, "vrrp_sync_group %s: %s is in it already; the second is ignored", shorten(g.Name), shorten(w.Text))
 			case in.SyncGroup != "":
-				l.warnf(w.Pos, "vrrp_sync_group %s: %s is in vrrp_sync_group %s already and stays there, as in keepalived; an instance can be in one", shorten(g.Name), shorten(w.Text), shorten(in.SyncGroup))
+				l.warnf(w.Pos, "vrrp_sync_group %s: %s is in vrrp_sync_group %s already and stays there, as in keepalived; an instance can be in only one group", shorten(g.Name), shorten(w.Text), shorten(in.SyncGroup))
 			default:
 				in.SyncGroup = g.Name
 				g.members = append(g.members, in)
@@ -225,11 +225,11 @@ func (l *loader) checkGroups(at Pos) {
 			continue
 		}
 		i := slices.IndexFunc(l.syncGroups, func(g *syncGroup) bool { return g.Name == in.Name })
-		l.errorf(l.syncGroups[i].Pos, "vrrp_sync_group %s: vrrp_instance %s at %s is not in it, and with ownership separate the group of an instance alone has its name; must be another name",
+		l.errorf(l.syncGroups[i].Pos, "vrrp_sync_group %s: vrrp_instance %s at %s is not in it, and with ownership separate that instance's own group has this name; rename the sync group",
 			shorten(in.Name), shorten(in.Name), in.Pos)
 	}
 	if n := len(groups); n > maxGroups {
-		l.errorf(at, "ownership separate: %d groups, and each is a Raft group of its own; must be at most %d, put instances into one vrrp_sync_group each", n, maxGroups)
+		l.errorf(at, "ownership separate: %d groups, and each is a separate Raft group; must be at most %d, combine instances with vrrp_sync_group", n, maxGroups)
 	}
 }
 
@@ -256,7 +256,7 @@ func (l *loader) warnApart() {
 			differ = append(differ, "priority")
 		}
 		if len(differ) > 0 {
-			l.warnf(in.Pos, "vrrp_instance %s: another %s than %s, but all instances move together; with ownership separate in the raft block each has its own owner, ownership together says that this is meant",
+			l.warnf(in.Pos, "vrrp_instance %s: another %s than %s, but all instances move together; in the raft block, write ownership separate to give each its own owner, or ownership together to silence this warning",
 				shorten(in.Name), strings.Join(differ, " and "), shorten(first.Name))
 			return
 		}

@@ -184,7 +184,7 @@ func (l *loader) setFlag(to *bool) func(*syntax.Node) {
 func (l *loader) name(n *syntax.Node) (string, bool) {
 	args := n.Args()
 	if len(args) == 0 || args[0].Text == "" {
-		l.errorf(n.Pos, "%s: missing name; a name must stand between the keyword and {", n.Keyword())
+		l.errorf(n.Pos, "%s: missing name; write a name between the keyword and {", n.Keyword())
 		return "", false
 	}
 	l.noMore(n, 1)

@@ -63,9 +63,9 @@ func (l *loader) useVMAC(pos Pos, words []string) *VMAC {
 				v.Name = word
 			}
 		case err != nil || len(mac) != 6 || mac[0]&1 != 0:
-			l.errorf(pos, "use_vmac %s: must be the MAC address of one machine, such as 02:00:00:00:00:01", shorten(word))
+			l.errorf(pos, "use_vmac %s: must be a unicast MAC address, such as 02:00:00:00:00:01", shorten(word))
 		case [5]byte(mac) == [5]byte{0x00, 0x00, 0x5e, 0x00, 0x01}, [5]byte(mac) == [5]byte{0x00, 0x00, 0x5e, 0x00, 0x02}:
-			l.warnf(pos, "use_vmac %s: ignored, as in keepalived: addresses of this range belong to virtual_router_id, which gives the right one", shorten(word))
+			l.warnf(pos, "use_vmac %s: ignored, as in keepalived: MAC addresses in this range are derived from virtual_router_id", shorten(word))
 		default:
 			v.Address = mac[:length]
 		}

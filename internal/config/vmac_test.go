@@ -18,8 +18,8 @@ func TestVMAC(t *testing.T) {
 		addresses + "use_vmac_addr":                           "- - any -",
 		addresses + "use_vmac\nuse_vmac_addr":                 "any - any any",
 		"virtual_ipaddress { 10.0.0.1 use_vmac v2 dev eth1 }": "- v2/",
-		addresses + "use_vmac 02:00:00:00:00:09 v1":           "x:9: use_vmac v1: must be the MAC address of one machine",
-		addresses + "use_vmac 01:00:00:00:00:09":              "x:9: use_vmac 01:00:00:00:00:09: must be the MAC address of one machine",
+		addresses + "use_vmac 02:00:00:00:00:09 v1":           "x:9: use_vmac v1: must be a unicast MAC address",
+		addresses + "use_vmac 01:00:00:00:00:09":              "x:9: use_vmac 01:00:00:00:00:09: must be a unicast MAC address",
 		addresses + "use_vmac\nvrrp only\nuse_vmac_addr":      "x:6: warning: virtual address 10.0.0.2/24: no virtual MAC address of its own where vrrp is only; it is on the interface itself",
 	} {
 		c, diags := config.LoadBytes("x", []byte("vrrp_instance V {\ninterface eth0\nvirtual_router_id 51\n"+lines+"\n}"), machine())
@@ -38,7 +38,7 @@ func TestVMAC(t *testing.T) {
 	for text, want := range map[string]string{
 		"vrrp_instance V {\ninterface eth0\nuse_vmac\nvirtual_ipaddress { 10.0.0.1 }\n}": "x:1: vrrp_instance V: missing virtual_router_id",
 		"raft {\nownership separate\n}\nvrrp_instance V {\ninterface eth0\nvirtual_router_id 5\nuse_vmac\nvirtual_ipaddress { 10.0.0.1 }\n}\n" +
-			"vrrp_instance W {\ninterface eth0\nvirtual_router_id 5\nuse_vmac\nvirtual_ipaddress { 10.0.0.2 }\n}": "x:12: virtual_router_id 5: also used by vrrp_instance V at x:6; must be another one: with use_vmac",
+			"vrrp_instance W {\ninterface eth0\nvirtual_router_id 5\nuse_vmac\nvirtual_ipaddress { 10.0.0.2 }\n}": "x:12: virtual_router_id 5: also used by vrrp_instance V at x:6; must be unique: with use_vmac",
 		"global_defs {\nvmac_prefix longer-than-9\n}": "x:2: vmac_prefix longer-than-9: must be the beginning of an interface name",
 	} {
 		if c, diags := config.LoadBytes("x", []byte(text), machine()); c != nil || !strings.Contains(list(diags), want) {

@@ -327,7 +327,7 @@ func (l *loader) authentication(n *syntax.Node, v *vrrpBlock) {
 			case !ok:
 				kind = "bad"
 			case s == "AH":
-				l.warnf(n.Pos, "auth_type AH: not spoken by raftvip; advertisements go without authentication, and peers with AH drop them: write auth_type PASS on all routers")
+				l.warnf(n.Pos, "auth_type AH: not supported; advertisements are sent without authentication, and peers with AH drop them: write auth_type PASS on all routers")
 				kind = "none"
 			case s != allowed:
 				l.errorf(n.Pos, "auth_type %s: must be %s", shorten(s), allowed)
@@ -409,7 +409,7 @@ func (l *loader) peerOptions(line *syntax.Node, p *VRRPPeer) bool {
 			return false
 		}
 		if to == &p.MaxTTL && *to == 0 {
-			l.warnf(line.Pos, "unicast_peer: max_ttl 0: no packet arrives with that; taken as no limit")
+			l.warnf(line.Pos, "unicast_peer: max_ttl 0: no packet arrives with TTL 0; taken as no limit")
 			*to = -1
 		}
 	}

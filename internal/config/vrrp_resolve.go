@@ -211,7 +211,7 @@ func (l *loader) vrrpStrict(in *instanceBlock, r *VRRP) {
 		return
 	}
 	v, name := in.vrrp, shorten(in.Name)
-	l.warnf(in.Pos, "vrrp_instance %s: vrrp_strict: its firewall rule is not applied, so the addresses answer; the rest of it is", name)
+	l.warnf(in.Pos, "vrrp_instance %s: vrrp_strict: its firewall rule is not applied, so the addresses accept traffic; its other rules apply", name)
 	if len(r.Peers) > 0 {
 		l.errorf(v.positions["unicast_peer"], "unicast_peer: vrrp_strict forbids it; write strict_mode off in this instance, or use multicast")
 	}
@@ -241,7 +241,7 @@ func (l *loader) vrrpHybrid(in *instanceBlock, r *VRRP) {
 	// What a peer of the highest priority below 255 waits: its skew is the shortest.
 	down := time.Duration(r.DownTimerAdverts) * in.AdvertInt
 	if need := raftTakeover * l.cfg.Raft.HeartbeatTimeout; down < need {
-		l.warnf(r.Pos, "vrrp hybrid: a VRRP peer takes over %ss after the owner fell silent, and a new Raft owner may need %ss: the addresses may move to the peer and back; "+
+		l.warnf(r.Pos, "vrrp hybrid: a VRRP peer takes over %ss after the owner fails, and a new Raft owner may need %ss: the addresses may move to the peer and back; "+
 			"make advert_int at least %s, or heartbeat_timeout shorter", formatSeconds(down), formatSeconds(need),
 			formatSeconds(max(in.AdvertInt, ceilTo(need/time.Duration(r.DownTimerAdverts), 10*time.Millisecond))))
 	}

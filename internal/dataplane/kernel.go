@@ -113,7 +113,7 @@ func Open(c Config) (_ *Kernel, err error) {
 		c.Log.Warn("removed an interface with a virtual MAC address that an earlier run left", "interface", name)
 	}
 	if err != nil {
-		c.Log.Error("cannot remove what an earlier run left", "error", err)
+		c.Log.Error("cannot remove interfaces that an earlier run left", "error", err)
 	}
 	g, err := guard.Open(options)
 	if err != nil {
@@ -142,7 +142,7 @@ func Open(c Config) (_ *Kernel, err error) {
 	k.closers = append(k.closers, k.Routes.Close)
 	also, err := k.Routes.RemoveLeftovers()
 	for _, name := range also {
-		c.Log.Warn("removed what an earlier run left", "item", name)
+		c.Log.Warn("removed a route or rule that an earlier run left", "item", name)
 	}
 	if err != nil {
 		// It answers for no address, and is no reason not to vote.
@@ -256,7 +256,7 @@ func (k *Kernel) notToSilence(link string, addr netip.Addr, member func(netip.Ad
 		return why
 	}
 	if name := member(addr); name != "" {
-		return fmt.Sprintf("it is the address of member %s, which must not fall silent", name)
+		return fmt.Sprintf("it is the address of member %s, which must stay reachable", name)
 	}
 	return ""
 }

@@ -161,7 +161,7 @@ func (f *follower) run(ctx context.Context, now Present, c call) (ended bool) {
 	case ended:
 		f.log.Warn("hook "+r.Text, append(attrs, "output", r.Output)...)
 	default:
-		f.log.Warn("hook "+r.Text+"; it is run again as long as this state lasts", append(attrs, "output", r.Output)...)
+		f.log.Warn("hook "+r.Text+"; retrying while this state lasts", append(attrs, "output", r.Output)...)
 	}
 	return ended
 }

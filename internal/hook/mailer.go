@@ -56,7 +56,7 @@ func (m *mailer) tell(e Event, now Present) {
 	select {
 	case m.letters <- l:
 	default:
-		m.log.Error("mail is lost: too many wait for the server", "subject", l.subject)
+		m.log.Error("mail is lost: the queue for the SMTP server is full", "subject", l.subject)
 	}
 }
 

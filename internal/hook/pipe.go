@@ -113,7 +113,7 @@ func (p *pipe) write(line string) {
 		case <-p.lines:
 			if !p.lost {
 				p.lost = true
-				p.log.Warn("nobody reads the FIFO: the oldest lines are lost")
+				p.log.Warn("the FIFO is not being read: dropping the oldest lines")
 			}
 		default: // one has been written meanwhile
 		}
@@ -149,7 +149,7 @@ func (p *pipe) run(ctx context.Context, h *Hooks) {
 		select {
 		case line := <-p.lines:
 			if _, err := f.WriteString(line); err != nil {
-				p.log.Warn("lines were not read before the end", "error", err)
+				p.log.Warn("closing the FIFO with unread lines", "error", err)
 				return
 			}
 		case <-p.closing.Done():
@@ -190,7 +190,7 @@ func (p *pipe) make() (*os.File, error) {
 	}
 	st, err := f.Stat()
 	if err == nil && st.Mode()&fs.ModeNamedPipe == 0 {
-		err = fmt.Errorf("%s exists and is no FIFO", p.file.Path)
+		err = fmt.Errorf("%s exists and is not a FIFO", p.file.Path)
 	}
 	var id script.Identity
 	if err == nil {

@@ -171,7 +171,7 @@ func TestFIFOIsAFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := &pipe{file: config.FIFO{Path: path}}
-	if f, err := p.make(); err == nil || !strings.Contains(err.Error(), "no FIFO") {
+	if f, err := p.make(); err == nil || !strings.Contains(err.Error(), "not a FIFO") {
 		t.Errorf("%v, %v", f, err)
 	}
 	link := path + "-link"

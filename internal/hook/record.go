@@ -44,7 +44,7 @@ func openRecord(path string, log *slog.Logger) *record {
 		err = json.Unmarshal(b, &r.content)
 	}
 	if err != nil && path != "" && !errors.Is(err, fs.ErrNotExist) {
-		log.Warn("cannot read what hooks have run before", "error", err)
+		log.Warn("cannot read the record of hook runs", "error", err)
 		r.content = recorded{}
 	}
 	if r.content.Reached == nil {
@@ -52,7 +52,7 @@ func openRecord(path string, log *slog.Logger) *record {
 	}
 	for i, run := range r.content.Runs {
 		if run.Running {
-			r.content.Runs[i].Running, r.content.Runs[i].Result = false, "was cut off by the end of the daemon"
+			r.content.Runs[i].Running, r.content.Runs[i].Result = false, "was interrupted when the daemon stopped"
 		}
 	}
 	return r
@@ -104,7 +104,7 @@ func (r *record) write() {
 		err = atomicfile.Write(r.path, b, 0o600)
 	}
 	if err != nil && !r.failed {
-		r.log.Warn("cannot write down what hooks have run", "error", fmt.Errorf("write %s: %w", r.path, err))
+		r.log.Warn("cannot write the record of hook runs", "error", fmt.Errorf("write %s: %w", r.path, err))
 	}
 	r.failed = err != nil
 }

@@ -203,9 +203,9 @@ func RefuseOlder(base Content, s *state.State, file Content) error {
 	if n := len(lines) - maxListed; n > 0 {
 		lines = append(lines[:maxListed], fmt.Sprintf("and %d more", n))
 	}
-	since := "since it was last in force here"
+	since := "since the file was last applied on this node"
 	if base == nil {
-		since = "though it never was in force here"
+		since = "without this file, which was never applied on this node"
 	}
 	return state.Refuse(state.CodeOlder, `bring the file up to date ("raftvip status" shows the differences), or repeat with --force`,
 		"the file would undo changes of the cluster that were made %s: %s", since, strings.Join(lines, "; "))

@@ -92,7 +92,7 @@ func TestRefuseOlder(t *testing.T) {
 		{"heartbeat_timeout, of which the file says nothing", base(time.Second, one), stateOf(2*time.Second, one), file(0, two), ""},
 		{"never agreed, nothing came from files", nil, stateOf(time.Second, instance("default", false, "10.0.0.9/24")), file(300*time.Millisecond, one), ""},
 		{"never agreed, and it adds", nil, stateOf(time.Second, one), file(0, two), ""},
-		{"never agreed, and it takes away", nil, stateOf(time.Second, two), file(0, one), "though it never was in force here"},
+		{"never agreed, and it takes away", nil, stateOf(time.Second, two), file(0, one), "without this file, which was never applied on this node"},
 		{"what vip add brought in does not count", base(time.Second, one), stateOf(time.Second, added(instance("v", true, "10.0.0.1/24", "10.0.0.7/24"))), file(0, one), ""},
 	} {
 		err := RefuseOlder(tt.base, tt.s, tt.file)

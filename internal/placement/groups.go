@@ -66,7 +66,7 @@ func GroupOfNew(c *config.Config, have []state.Instance, name string) (string, e
 	for _, in := range have {
 		if groupName(in) == name {
 			return "", state.Refuse(state.CodeAlreadyExists, "choose another name, or add the address to an instance of that group",
-				"instance %s: there is an ownership group of that name, with instance %s", name, in.Name)
+				"instance %s: an ownership group of that name already exists, with instance %s", name, in.Name)
 		}
 	}
 	return name, nil
@@ -88,7 +88,7 @@ func RefuseMerged(have, want []state.Instance) error {
 		for _, other := range membersOf(want, groupName(w)) {
 			if other != w.Name {
 				return state.Refuse(state.CodeAlreadyExists, "give the vrrp_sync_group another name",
-					"instance %s would come into ownership group %s, which is that of instance %s alone: raftvip vip add made it", other, groupName(w), w.Name)
+					"instance %s would join ownership group %s, which is reserved for instance %s: raftvip vip add created it", other, groupName(w), w.Name)
 			}
 		}
 	}

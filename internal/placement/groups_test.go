@@ -200,7 +200,7 @@ func TestGroupOfNew(t *testing.T) {
 		{"an instance that is there", separate, "b", apart, "G", ""},
 		{"one of the default group", separate, "b", []state.Instance{in("b", "")}, "default", ""},
 		{"without --instance", separate, "default", append(apart, in("d", "default")), "default", ""},
-		{"the name of others' group", "", "G", apart, "", "instance G: there is an ownership group of that name, with instance a"},
+		{"the name of others' group", "", "G", apart, "", "instance G: an ownership group of that name already exists, with instance a"},
 	} {
 		got, err := GroupOfNew(fileOf(t, tt.file, "x"), tt.have, tt.instance)
 		if got != tt.want || (err == nil) != (tt.refuse == "") || err != nil && err.Error() != tt.refuse {
@@ -223,7 +223,7 @@ func TestRefuseMerged(t *testing.T) {
 		refuse string
 	}{
 		{"another name", []state.Instance{byHand}, "vrrp_sync_group G { group { a b } }\n", ""},
-		{"its name", []state.Instance{byHand}, "vrrp_sync_group x { group { a b } }\n", "instance a would come into ownership group x, which is that of instance x alone"},
+		{"its name", []state.Instance{byHand}, "vrrp_sync_group x { group { a b } }\n", "instance a would join ownership group x, which is reserved for instance x alone"},
 		{"it was one of several", []state.Instance{gone, in("a", "G")}, "vrrp_sync_group G { group { a b } }\n", ""},
 	} {
 		err := RefuseMerged(tt.have, Proposal(tt.have, InstancesOf(fileOf(t, separate+tt.file, "a", "b"))))

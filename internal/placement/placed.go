@@ -111,7 +111,7 @@ func (p *Places) Addresses(group string, gate uint32, s *state.State, routers, c
 		now.until = p.sites.until()
 		for _, w := range now.warnings {
 			if !slices.Contains(was.warnings, w) {
-				p.Log.Warn("address stays where it was", "reason", w)
+				p.Log.Warn("keeping an address on its current interface", "reason", w)
 			}
 		}
 		p.listenOn("group "+group, now.addrs, now.vmacs)

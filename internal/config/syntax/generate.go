@@ -37,11 +37,11 @@ func parseGenerator(word, text string) (*generator, error) {
 	}
 	g := &generator{rest: strings.Trim(rest, blanks)}
 	if g.rest == "" {
-		return nil, fmt.Errorf("%s: nothing follows on the line; what is to be repeated must stand there", word)
+		return nil, fmt.Errorf("%s: nothing follows on the line; write the text to repeat after it", word)
 	}
 	fields := splitList(arguments)
 	if g.names, ok = variables(fields[0]); !ok {
-		return nil, fmt.Errorf("%s: %q is no name of a variable", word, fields[0])
+		return nil, fmt.Errorf("%s: %q is not a variable name", word, fields[0])
 	}
 	if word == "~LST" {
 		return g, g.list(fields[1:])
@@ -131,7 +131,7 @@ func (g *generator) sequence(word string, numbers []string) error {
 	for i, s := range numbers {
 		var err error
 		if n[i], err = strconv.ParseInt(s, 0, 32); err != nil {
-			return fmt.Errorf("%s: %q is no whole number", word, s)
+			return fmt.Errorf("%s: %q is not a whole number", word, s)
 		}
 	}
 	end := n[len(n)-1]

@@ -118,7 +118,7 @@ func (p *parser) file(name string, data []byte) {
 					text += "\n" + strings.Trim(next, blanks)
 				}
 			} else {
-				p.warnf(pos, "a backslash at the end of the line has no meaning; only $NAME= definitions may go on in the next line")
+				p.warnf(pos, "a backslash at the end of the line has no meaning; only $NAME= definitions can continue on the next line")
 			}
 		}
 		p.line(text, pos, base, 0)
@@ -216,7 +216,7 @@ func (p *parser) statements(text string, pos Pos, base int) {
 		p.report(Problem{
 			Pos:     pos,
 			Warning: !serious,
-			Message: fmt.Sprintf("the character U+%04X looks like punctuation but is none; write %s", r, meant),
+			Message: fmt.Sprintf("the character U+%04X only looks like ASCII punctuation; write %s", r, meant),
 		})
 	}
 	if includeKeyword(text) != "" {
@@ -225,7 +225,7 @@ func (p *parser) statements(text string, pos Pos, base int) {
 	}
 	fragments := splitBraces(text)
 	if template(fragments) {
-		p.errorf(pos, "a template stands here that was not filled in: {{ and {%% are no braces of a block")
+		p.errorf(pos, "unexpanded template: {{ and {%% do not open a block")
 		return
 	}
 	for _, f := range fragments {

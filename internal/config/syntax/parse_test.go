@@ -74,7 +74,7 @@ func TestParse(t *testing.T) {
 		{"unterminated quote", "a \"b c # d\ne", "c:1 [a] [b c # d]\nc:2 [e]", "c:1: error: missing closing double quote"},
 		{"long line", "a " + long + "\n# " + long + "\nb # " + long, "c:3 [b]", "c:1: error: line of 1102 bytes; at most 1023 are allowed"},
 		{"NUL", "a\x00b\n\x00\nc # \x00", "c:3 [c]", "c:1: error: the line contains a NUL byte; the file must be plain text (UTF-8, not UTF-16)"},
-		{"full-width", "a ｛\n# ｛\n\"“\"\nb　c\n！ d", "c:1 [a] [｛]\nc:3 [“]\nc:4 [b　c]\nc:5 [！] [d]", "c:1: error: the character U+FF5B looks like punctuation but is none; write {\nc:4: error: the character U+3000 looks like punctuation but is none; write a blank (it is an ideographic space)\nc:5: warning: the character U+FF01 looks like punctuation but is none; write !"},
+		{"full-width", "a ｛\n# ｛\n\"“\"\nb　c\n！ d", "c:1 [a] [｛]\nc:3 [“]\nc:4 [b　c]\nc:5 [！] [d]", "c:1: error: the character U+FF5B only looks like ASCII punctuation; write {\nc:4: error: the character U+3000 only looks like ASCII punctuation; write a blank (it is an ideographic space)\nc:5: warning: the character U+FF01 only looks like ASCII punctuation; write !"},
 		{"sequence", "~SEQ(N, 0, 3) a 10.0.${N}.1", "c:1 [a] [10.0.0.1]\nc:1 [a] [10.0.1.1]\nc:1 [a] [10.0.2.1]\nc:1 [a] [10.0.3.1]", ""},
 		{"hexadecimal sequence", "~SEQx(N, 0x90, 0x10, 0xc0) fe80::20:${N}:1", "c:1 [fe80::20:90:1]\nc:1 [fe80::20:a0:1]\nc:1 [fe80::20:b0:1]\nc:1 [fe80::20:c0:1]", ""},
 		{"sequence without start, downwards, by definition", "$E=2\n~SEQ(N, $E) a $N\n~SEQ(N, 2, 1) b $N\n~SEQ(N, -2) c $N\nd $N", "c:2 [a] [1]\nc:2 [a] [2]\nc:3 [b] [2]\nc:3 [b] [1]\nc:4 [c] [-1]\nc:4 [c] [-2]\nc:5 [d] [$N]", ""},
@@ -82,17 +82,17 @@ func TestParse(t *testing.T) {
 		{"list of definitions of several lines", "$I= \\\nx $N { \\\ny\\\n}\n~LST(N, p, q) $I", "c:5 [x] [p] {\n  c:5 [y]\n} c:5\nc:5 [x] [q] {\n  c:5 [y]\n} c:5", ""},
 		{"a variable keeps its meaning after a sequence", "$N=7\n~SEQ(N, 1) a $N\nb $N", "c:2 [a] [1]\nc:3 [b] [7]", ""},
 		{"bad generators", "a ~SEQ(x, 1, 2)\n~LST(y, 1)\n~SEQ(1x, 1) a\n~SEQ(x, 1, -1, 3) a\n~SEQ(x, b) a\n~LST({x,y}, 1) a\n~SEQ(x a\n~LST(x) a\nb ~SEQ", "c:9 [b] [~SEQ]",
-			"c:1: error: ~SEQ: must be at the beginning of a line, as only the rest of the line is repeated\nc:2: error: ~LST: nothing follows on the line; what is to be repeated must stand there\nc:3: error: ~SEQ: \"1x\" is no name of a variable\n" +
-				"c:4: error: ~SEQ: steps of -1 never lead from 1 to 3\nc:5: error: ~SEQ: \"b\" is no whole number\nc:6: error: ~LST: 1 has 1 values for 2 variables\nc:7: error: ~SEQ: missing closing parenthesis\nc:8: error: ~LST: no value; must be ~LST(VARIABLE, VALUE, ...)"},
+			"c:1: error: ~SEQ: must be at the beginning of a line, as only the rest of the line is repeated\nc:2: error: ~LST: nothing follows on the line; write the text to repeat after it\nc:3: error: ~SEQ: \"1x\" is not a variable name\n" +
+				"c:4: error: ~SEQ: steps of -1 never lead from 1 to 3\nc:5: error: ~SEQ: \"b\" is not a whole number\nc:6: error: ~LST: 1 has 1 values for 2 variables\nc:7: error: ~SEQ: missing closing parenthesis\nc:8: error: ~LST: no value; must be ~LST(VARIABLE, VALUE, ...)"},
 		{"endless generators", "~SEQ(a,1,2000000000) ~SEQ(b,1,2000000000) $c=1", "", "c:1: error: more than 200000 lines, after expansion of definitions"},
 		{"definition of itself", "$A=x$A\ny $A\nz", "c:3 [z]", "c:2: error: definition $A grows without end: it contains itself, or too many others"},
 		{"lines of itself", "$A=x \\\n$A\n$A", strings.Repeat("c:3 [x]\n", 32), "c:3: error: definitions of several lines nested more than 32 deep; does one contain itself?"},
-		{"backslash at the end", "a \\\nb", "c:1 [a]\nc:2 [b]", "c:1: warning: a backslash at the end of the line has no meaning; only $NAME= definitions may go on in the next line"},
+		{"backslash at the end", "a \\\nb", "c:1 [a]\nc:2 [b]", "c:1: warning: a backslash at the end of the line has no meaning; only $NAME= definitions can continue on the next line"},
 		{"random", "a ${_RANDOM 7 7}", "c:1 [a] [7]", ""},
 		{"bad random", "a ${_RANDOM 2 1} ${_RANDOM x}", "c:1 [a] [${_RANDOM] [2] [1}] [${_RANDOM] [x}]", "c:1: error: ${_RANDOM 2 1}: nothing is between 2 and 1\nc:1: error: ${_RANDOM x}: must be ${_RANDOM MIN MAX} with whole numbers, which may be left out"},
 		{"unset environment", "a ${_ENV NO}b", "c:1 [a] [b]", "c:1: warning: ${_ENV NO}: not set in the environment; replaced by nothing"},
-		{"template", "a {{ b }} c\n{% if x %}\nd '{{.y}}'\ne \"{{.z}}\"\nf { }", "c:4 [e] [{{.z}}]\nc:5 [f] {\n} c:5", "c:1: error: a template stands here that was not filled in: {{ and {% are no braces of a block\n" +
-			"c:2: error: a template stands here that was not filled in: {{ and {% are no braces of a block\nc:3: error: a template stands here that was not filled in: {{ and {% are no braces of a block"},
+		{"template", "a {{ b }} c\n{% if x %}\nd '{{.y}}'\ne \"{{.z}}\"\nf { }", "c:4 [e] [{{.z}}]\nc:5 [f] {\n} c:5", "c:1: error: unexpanded template: {{ and {% do not open a block\n" +
+			"c:2: error: unexpanded template: {{ and {% do not open a block\nc:3: error: unexpanded template: {{ and {% do not open a block"},
 		{"at alone", "@ a", "", "c:1: error: @ without a configuration id; write @id or @^id before the rest of the line"},
 	}
 	for _, tt := range tests {

@@ -132,7 +132,7 @@ func (f *Follower) follow() (again time.Duration) {
 		}
 	}
 	f.gone = time.Time{}
-	f.Log.Info("this node is reached at another address", "from", present, "to", next)
+	f.Log.Info("this node's advertised address changed", "from", present, "to", next)
 	f.Node.Readdress(next)
 	if f.Moved != nil {
 		f.Moved()
@@ -151,7 +151,7 @@ func (f *Follower) tell(err error) {
 		text = err.Error()
 	}
 	if text != "" && text != f.failure {
-		f.Log.Warn("no new address to give to the other nodes: they keep the last one", "address", f.Node.Advertise(), "error", err)
+		f.Log.Warn("cannot choose a new address to advertise: keeping the last one", "address", f.Node.Advertise(), "error", err)
 	}
 	f.failure = text
 }

@@ -66,7 +66,7 @@ func Open(s Settings, log *slog.Logger) *File {
 	f := &File{settings: s, log: log, loadedAt: time.Now()}
 	if f.config, f.path, f.read, f.refused = s.load(true); f.refused != nil {
 		f.config, f.useless = s.bare(), true
-		f.instead = "this node votes, and cannot own: it has no earlier configuration"
+		f.instead = "this node votes but cannot own addresses: it has no earlier configuration"
 	}
 	return f
 }
@@ -102,7 +102,7 @@ func (f *File) keep(now Snapshot) {
 		return
 	}
 	if err := f.store.WriteLastConfig(now); err != nil {
-		f.log.Error("cannot keep the configuration for a start with a file that has errors", "error", err)
+		f.log.Error("cannot save the last good configuration", "error", err)
 	}
 }
 
@@ -283,7 +283,7 @@ func (f *File) agree(c placement.Content) {
 		return
 	}
 	if err := f.store.WriteBase(c); err != nil {
-		f.log.Error("cannot remember what this node's file and the cluster agree on", "error", err)
+		f.log.Error("cannot save the configuration that this node's file and the cluster share", "error", err)
 	}
 }
 

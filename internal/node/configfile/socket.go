@@ -13,7 +13,7 @@ import (
 func ListenSocket(r config.Raft, log *slog.Logger) (net.Listener, error) {
 	access, err := api.NewAccess(r.SocketGroup, r.SocketReadAll)
 	if err != nil {
-		log.Warn("the control socket has no group of operators", "error", err)
+		log.Warn("cannot set the Unix group of the control socket", "error", err)
 	}
 	return access.Listen(r.Socket)
 }
