@@ -28,10 +28,10 @@ type Config struct {
 	Processes ProcessSource
 	// Logger gets one line for each change of state. Nil: none.
 	Logger *slog.Logger
-	// Observe, if not nil, is called when the report has changed, beside Changed. It must
+	// Observe, if not nil, is called when the report has changed, in addition to Changed. It must
 	// not block.
 	Observe func()
-	// Ran, if not nil, is told of each run of a script that counts. It must not block.
+	// Ran, if not nil, is called for each script run whose result counts. It must not block.
 	Ran func(script string, ok bool, took time.Duration)
 }
 
@@ -49,9 +49,9 @@ type Checks struct {
 
 	mu       sync.Mutex
 	config   *config.Config
-	awaited  time.Time          // since when those that have not reported are to
-	scripts  map[string]status  // of those that have reported
-	trackers map[tracker]status // the same
+	awaited  time.Time          // when the wait for the first results began
+	scripts  map[string]status  // scripts that have a result
+	trackers map[tracker]status // trackers that have a result
 	// starting: startup_script has not ended yet. Until then nothing is ready.
 	starting bool
 	ifs      links
@@ -61,8 +61,8 @@ type Checks struct {
 	report   Report
 }
 
-// New returns the checks of the configuration. Nothing is run before [Checks.Run]
-// is; until then the report is that nothing is known.
+// New returns the checks of the configuration. Nothing runs before [Checks.Run]; until then the
+// report has no results.
 func New(c Config) *Checks {
 	k := &Checks{
 		links:     c.Links,
@@ -104,14 +104,14 @@ func (k *Checks) Started() {
 	k.refresh()
 }
 
-// A Missing is a static address, route or rule that cannot be there, which is a fault of the
+// A Missing is a static address, route or rule that cannot be installed. It is a fault for the
 // instances of its track_group.
 type Missing struct {
 	Name, Why string
 	Instances []string
 }
 
-// Miss says which there are now.
+// Miss replaces the list of missing static items.
 func (k *Checks) Miss(all []Missing) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -131,9 +131,8 @@ func (k *Checks) Report() Report {
 // between, but never the last one. It serves one reader.
 func (k *Checks) Changed() <-chan struct{} { return k.changed }
 
-// Reload takes over a new configuration. The report follows at once; scripts
-// that keep their name keep their state, whatever else of them changes, and are
-// started anew. It does not block.
+// Reload applies a new configuration and updates the report at once. A script that keeps its name
+// keeps its state, even if its settings change, and is restarted. Reload does not block.
 func (k *Checks) Reload(c *config.Config) {
 	if c == nil {
 		c = &config.Config{}
@@ -154,9 +153,9 @@ func (k *Checks) Reload(c *config.Config) {
 	wait.Notify(k.reloaded)
 }
 
-// Run checks until ctx ends, and then ends the scripts that still run, which can
-// take three seconds with scripts that do not heed SIGTERM. It is called once. It
-// returns nil: what goes wrong with a check is a result of the check.
+// Run runs the checks until ctx ends and then terminates the running scripts, which can take three
+// seconds if they ignore SIGTERM. Call it once. It always returns nil: an error in a check becomes
+// the result of that check.
 func (k *Checks) Run(ctx context.Context) error {
 	r := k.runner
 	if r == nil {
@@ -168,7 +167,7 @@ func (k *Checks) Run(ctx context.Context) error {
 			stop() // after the workers have ended their scripts
 			select {
 			case <-ended:
-			case <-time.After(script.KillTimeout): // it hangs executing something
+			case <-time.After(script.KillTimeout): // the executor is stuck starting a command
 			}
 		}()
 		r = real
@@ -223,7 +222,7 @@ func (k *Checks) Run(ctx context.Context) error {
 	}
 }
 
-// watchLinks follows the interfaces, and begins again when that fails.
+// watchLinks watches the interfaces and subscribes again after a failure.
 func (k *Checks) watchLinks(ctx context.Context) {
 	told := ""
 	for {
@@ -243,7 +242,7 @@ func (k *Checks) watchLinks(ctx context.Context) {
 	}
 }
 
-// settleLinks lets links count when their delay has passed.
+// settleLinks applies interface changes whose delay has passed.
 func (k *Checks) settleLinks(ctx context.Context) {
 	for {
 		select {
@@ -258,7 +257,7 @@ func (k *Checks) settleLinks(ctx context.Context) {
 	}
 }
 
-// setLinks takes over the state of all interfaces.
+// setLinks stores the state of all interfaces.
 func (k *Checks) setLinks(up map[string]bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -267,7 +266,7 @@ func (k *Checks) setLinks(up map[string]bool) {
 	k.refresh()
 }
 
-// countLinks brings what counts of the interfaces up to date. k.mu is held.
+// countLinks updates the debounced interface states. k.mu is held.
 func (k *Checks) countLinks() {
 	if k.bounce.raw == nil {
 		return // not known yet
@@ -282,7 +281,7 @@ func (k *Checks) countLinks() {
 	k.ifs, changed = k.ifs.update(up, now.Round(0))
 	tracked := trackedInterfaces(k.config)
 	if first {
-		// What does not exist has not changed, but is worth a line.
+		// A missing interface is not a change, but is worth logging.
 		changed = slices.Collect(maps.Keys(tracked))
 	}
 	slices.Sort(changed)
@@ -299,8 +298,7 @@ func (k *Checks) countLinks() {
 	}
 }
 
-// setScript takes over the state of a script from its worker, which lives as long
-// as ctx does.
+// setScript stores the state of a script. ctx is the context of its worker.
 func (k *Checks) setScript(ctx context.Context, name string, s status) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

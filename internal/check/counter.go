@@ -1,7 +1,7 @@
 package check
 
-// A counter turns single results of a script into its state, by the numbers of
-// consecutive results that rise and fall ask for.
+// A counter derives a script's state from its results, using the numbers of consecutive results
+// that rise and fall require.
 //
 // It starts one success short of OK, so the first result decides the state
 // whatever rise and fall are, as in keepalived.

@@ -6,20 +6,20 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 )
 
-// A debouncer holds the state of interfaces until another one has lasted for its delay. The
-// zero value has seen none.
+// A debouncer delays a change of interface state until the new state has lasted for its delay. The
+// zero value has seen no interfaces.
 type debouncer struct {
-	raw   map[string]bool      // as last heard, true: up
-	held  map[string]bool      // as given out
-	since map[string]time.Time // when an interface has left the state that is held
+	raw   map[string]bool      // latest reported state; true means up
+	held  map[string]bool      // debounced state
+	since map[string]time.Time // when the raw state began to differ from the debounced state
 }
 
-// hear takes over the state of all interfaces.
+// record stores the current state of all interfaces.
 func (d *debouncer) hear(up map[string]bool) { d.raw = up }
 
-// settle returns the states that count, and when to call it again if nothing is heard until
-// then; zero: never. An interface that is new or missing is so at once, new ones are down
-// until they have been up for long enough. The first states count at once.
+// settle returns the debounced states, and the time at which to call it again if nothing changes
+// (zero for never). An interface appears and disappears at once, but a new interface is down until
+// it has been up for its delay. The very first states apply at once.
 func (d *debouncer) settle(now time.Time, delays []config.InterfaceDelay) (up map[string]bool, next time.Time) {
 	up, since := make(map[string]bool, len(d.raw)), make(map[string]time.Time)
 	for name, is := range d.raw {

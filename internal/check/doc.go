@@ -1,9 +1,8 @@
-// Package check watches what decides whether this node should own: it runs the
-// check scripts, follows interfaces, processes and numbers in files, and turns all of
-// them into faults and an effective priority by keepalived's arithmetic.
+// Package check owns this node's health checks: it runs the check scripts and watches interfaces,
+// processes and tracked files.
 //
-// What it reports is advice to the policy. It has no say in whether this node
-// may own.
+// It combines their results into faults and an effective priority, using keepalived's arithmetic.
+// The [Report] is only input to the ownership policy. It never grants the right to own an address.
 //
 // Where it differs from keepalived (reference: keepalived 2.2.7, observed):
 //

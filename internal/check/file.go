@@ -22,10 +22,10 @@ import (
 )
 
 const (
-	// rereadInterval is the time between two looks at a file of which nothing is heard:
-	// its directory is missing, or on another machine, or the name is a link.
+	// rereadInterval is the polling interval for changes that inotify misses: the directory is
+	// missing or on a network file system, or the path is a symbolic link.
 	rereadInterval = time.Second
-	// writeTime is how long whoever truncates a file has to write into it.
+	// writeTime is how long a writer may take to fill a file after truncating it.
 	writeTime = 50 * time.Millisecond
 	// maxNumber is how much of a file is read.
 	maxNumber = 128
@@ -47,8 +47,8 @@ func initFile(block *config.File, log *slog.Logger) {
 	}
 }
 
-// followFile publishes the number in a file until ctx ends: soon after each change that
-// inotify tells, and otherwise after rereadInterval.
+// followFile publishes the number in a file until ctx ends. It reads the file soon after each
+// inotify event, and otherwise after rereadInterval.
 func followFile(ctx context.Context, block *config.File, log *slog.Logger, publish func(status)) {
 	changes, watch := fileChanges(block.Path, log)
 	if changes != nil {
@@ -90,15 +90,15 @@ func numberStatus(value int) status {
 	return status{known: true, ok: value == 0, value: value, detail: "is " + strconv.Itoa(value)}
 }
 
-// fileChanges returns what tells of changes beside path. watch begins with that, or does
-// nothing if it has begun: the directory may come later, or be another one now.
+// fileChanges returns the source of change events for the directory of path. watch adds the
+// directory and may be called repeatedly, because the directory may appear or be replaced later.
 func fileChanges(path string, log *slog.Logger) (changes *fsnotify.Watcher, watch func()) {
 	changes, err := fsnotify.NewWatcher()
 	if err != nil {
 		log.Warn("cannot watch a tracked file, polling it instead", "path", path, "after", rereadInterval, "error", err)
 		return nil, func() {}
 	}
-	watch = func() { _ = changes.Add(filepath.Dir(path)) } // what it does not tell is read in time
+	watch = func() { _ = changes.Add(filepath.Dir(path)) } // polling covers a failure
 	watch()
 	return changes, watch
 }
@@ -132,9 +132,8 @@ func awaitChange(ctx context.Context, changes *fsnotify.Watcher, path string, ti
 	}
 }
 
-// readNumber reads the number in a file. A file that is missing or empty has 0; one that is
-// empty though it had another number may be one that is being written. With an error the
-// number is the last one.
+// readNumber reads the number in a file. A missing or empty file counts as 0, but an empty file
+// that had another number may be in the middle of a write. On error it returns the last number.
 func readNumber(ctx context.Context, path string, last int) (int, error) {
 	content, err := readStart(path)
 	if err == nil && len(content) == 0 && last != 0 {

@@ -9,11 +9,11 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 )
 
-// A tracker names something that is followed rather than run at intervals.
+// A tracker names a process or file that is watched, as opposed to a script run at intervals.
 type tracker struct{ kind, name string }
 
-// usedTrackers returns the trackers that some instance refers to, with their blocks of the
-// configuration as values without a position: a block that has only moved is the same.
+// usedTrackers returns the trackers that some instance refers to, with their configuration blocks.
+// Positions are cleared, so that a block that only moved in the file compares equal.
 func usedTrackers(c *config.Config) map[tracker]any {
 	used := make(map[tracker]any)
 	for _, in := range c.Instances {
@@ -51,8 +51,8 @@ type follower struct {
 	stop  context.CancelFunc
 }
 
-// set follows what is used, and ends the rest. A tracker whose block has changed is
-// followed anew and keeps its state until there is another.
+// set starts watching the trackers in use and stops the rest. A tracker whose block has changed is
+// restarted and keeps its state until it has a new one.
 func (f *followers) set(ctx context.Context, used map[tracker]any) {
 	for t, running := range f.running {
 		if !reflect.DeepEqual(running.block, used[t]) {
@@ -98,8 +98,7 @@ func (k *Checks) reported(t tracker) bool {
 	return ok
 }
 
-// setTracker takes over the state of a tracker from what follows it, which lives as long
-// as ctx does.
+// setTracker stores the state of a tracker. ctx is the context of the goroutine that watches it.
 func (k *Checks) setTracker(ctx context.Context, t tracker, s status) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -76,8 +76,8 @@ func (f *FakeLinks) Watch(ctx context.Context, report func(up map[string]bool)) 
 	}
 }
 
-// update takes over the states in up and returns the new links, the old being
-// unchanged, and the names of those that appeared, went, or changed.
+// update returns a copy of the links with the states in up, and the names of the interfaces that
+// appeared, disappeared or changed.
 func (l links) update(up map[string]bool, now time.Time) (links, []string) {
 	next := make(links, len(up))
 	var changed []string

@@ -28,7 +28,7 @@ func (NetlinkLinks) Watch(ctx context.Context, report func(up map[string]bool)) 
 		ErrorCallback: func(err error) {
 			select {
 			case failed <- err:
-			default: // the first is enough
+			default: // keep only the first error
 			}
 		},
 	})
@@ -54,8 +54,8 @@ func (NetlinkLinks) Watch(ctx context.Context, report func(up map[string]bool)) 
 		case <-ctx.Done():
 			return nil
 		case reason = <-failed:
-			// A message was not understood, or the end has come, which the closed
-			// channel tells.
+			// Either a message could not be parsed, or the subscription ended and the channel is
+			// closed.
 			if table, err = listLinks(); err != nil {
 				return err
 			}
@@ -85,8 +85,8 @@ func (NetlinkLinks) Watch(ctx context.Context, report func(up map[string]bool)) 
 	}
 }
 
-// listLinks returns the present interfaces. A dump that was interrupted by
-// changes all the time is good enough: the changes are notified as well.
+// listLinks returns the current interfaces. It accepts a dump that changes keep interrupting,
+// because those changes also arrive as notifications.
 func listLinks() (linkTable, error) {
 	var all []netlink.Link
 	var err error = netlink.ErrDumpInterrupted

@@ -25,10 +25,10 @@ type quorum struct {
 	known bool
 	ok    bool
 	count int
-	due   time.Time // when ok changes unless the number does; zero: it does not
+	due   time.Time // when ok changes if the count stays the same; zero for never
 }
 
-// observe takes over a number of processes.
+// record stores the current number of processes.
 func (q *quorum) observe(now time.Time, count int) {
 	delay := q.block.ForkDelay
 	if count < q.count {
@@ -47,7 +47,7 @@ func (q *quorum) observe(now time.Time, count int) {
 	}
 }
 
-// settle makes a change count that is due.
+// settle applies a change whose delay has passed.
 func (q *quorum) settle(now time.Time) {
 	if !q.due.IsZero() && !now.Before(q.due) {
 		q.ok, q.due = !q.ok, time.Time{}
@@ -113,7 +113,7 @@ func followProcess(ctx context.Context, block *config.Process, source ProcessSou
 			return
 		case s := <-sightings:
 			if s.err != nil {
-				// That nobody can count says nothing about the service.
+				// A failure to count processes says nothing about the service.
 				if state.stale == "" {
 					log.Warn(fmt.Sprintf("cannot watch tracked process %s; keeping its last state", block.Name), "process", block.Name, "error", s.err)
 				}

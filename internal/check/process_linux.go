@@ -18,18 +18,17 @@ import (
 )
 
 const (
-	// pollInterval is the time between two looks at /proc where the kernel tells nothing.
+	// pollInterval is how often /proc is scanned when process events are unavailable.
 	pollInterval = time.Second
-	// answerTime is how long the kernel has to confirm that it will tell.
+	// answerTime is how long the kernel has to acknowledge the subscription.
 	answerTime = time.Second
 	// maxComm is the length that the kernel keeps of a process's name (proc(5), comm).
 	maxComm = 15
 )
 
-// KernelProcesses is the ProcessSource of the kernel: the process connector (cn_proc) tells
-// of each start and end. It does so only in the machine's own network and process
-// namespaces, and for CAP_NET_ADMIN; elsewhere /proc is read each second. The zero value is
-// ready.
+// KernelProcesses is the kernel's ProcessSource. The process connector (cn_proc) reports each start
+// and exit, but only in the initial network and PID namespaces and with CAP_NET_ADMIN. Elsewhere
+// /proc is scanned each second. The zero value is ready.
 type KernelProcesses struct{}
 
 // Watch implements ProcessSource.
@@ -113,8 +112,8 @@ func (w *processWatch) follow(events *processEvents) error {
 	}
 }
 
-// look finds out whether the process is one of those that are counted. One that is gone,
-// or waits to be reaped, is not.
+// inspect checks whether a process matches the block. A process that has exited or is a zombie does
+// not match.
 func (w *processWatch) look(pid int) {
 	delete(w.pids, pid)
 	p, err := w.fs.Proc(pid)
@@ -185,15 +184,15 @@ const (
 	procExit = 0x80000000
 )
 
-// listenToProcesses subscribes to the process connector, until ctx ends. In a container the
-// kernel may take the request and not heed it: only an answer counts.
+// listenToProcesses subscribes to the process connector until ctx ends. In a container the kernel
+// may accept the request and ignore it, so an acknowledgement is required.
 func listenToProcesses(ctx context.Context) (*processEvents, error) {
 	conn, err := netlink.Dial(unix.NETLINK_CONNECTOR, &netlink.Config{Groups: cnIdxProc})
 	if err != nil {
 		return nil, fmt.Errorf("process connector: %w", err)
 	}
 	e := &processEvents{conn: conn}
-	_ = conn.SetReadBuffer(1 << 20) // with less more is lost, and then read from /proc
+	_ = conn.SetReadBuffer(1 << 20) // a smaller buffer loses more events, which forces a scan of /proc
 	if err := e.subscribe(); err != nil {
 		conn.Close()
 		return nil, fmt.Errorf("process connector: %w", err)
@@ -216,7 +215,7 @@ func (e *processEvents) subscribe() error {
 		}
 		for _, m := range messages {
 			if len(m.Data) < cnHeader+procHeader+4 || binary.NativeEndian.Uint32(m.Data[cnHeader:]) != procNone || binary.NativeEndian.Uint32(m.Data[12:]) != requestID()+1 {
-				continue // somebody else's
+				continue // the reply to another listener's request
 			}
 			if errno := binary.NativeEndian.Uint32(m.Data[cnHeader+procHeader:]); errno != 0 {
 				return unix.Errno(errno)
@@ -226,8 +225,8 @@ func (e *processEvents) subscribe() error {
 	}
 }
 
-// requestID is the ack of a request, and one less than that of its answer, which all
-// listeners hear. The ack of events is 0.
+// requestID is the ack field of a request. The reply, which all listeners receive, has that value
+// plus one. Events have an ack of 0.
 func requestID() uint32 { return uint32(os.Getpid()) }
 
 // request sends a struct cn_msg with an operation.

@@ -23,8 +23,8 @@ const defaultPriority = 100
 type Term struct {
 	Kind string `json:"kind"` // KindScript, KindInterface, KindProcess, KindFile or KindStatic
 	Name string `json:"name"`
-	// Weight is as configured; 0: no effect on the priority, but a fault. Reverse
-	// turns the sign of what is applied, and with weight 0 makes OK the fault.
+	// Weight is as configured. With 0, a failure is a fault and does not change the priority.
+	// Reverse inverts the sign of the applied weight, and with weight 0 makes OK the fault.
 	Weight  int  `json:"weight"`
 	Reverse bool `json:"reverse,omitempty"`
 	// Known is false before the first result; then OK is false too.
@@ -41,12 +41,11 @@ type Term struct {
 	Detail string `json:"detail,omitempty"`
 	// Output is the end of what the failing script wrote.
 	Output string `json:"output,omitempty"`
-	// Stale says why the script could not be run of late, or the process or file not be
-	// followed, though nothing is known to be wrong with what it checks, or is "". Its last
-	// result counts.
+	// Stale explains why the script could not run or the process or file could not be watched, or
+	// is "". It implies no failure of the checked service, so the last result still counts.
 	Stale string `json:"stale,omitempty"`
-	// Since is when OK last changed or, before the first result, since when that is awaited: by
-	// the wall clock, to be shown only.
+	// Since is when OK last changed or, before the first result, when the wait began. It is
+	// wall-clock time, for display only.
 	Since time.Time `json:"since,omitzero"`
 }
 
@@ -58,8 +57,8 @@ func (t Term) bad() bool {
 	return t.Known && t.OK == t.Reverse
 }
 
-// product is what the number in a file makes of the weight. Below minProduct it is a fault,
-// above maxProduct it counts as that (observed with keepalived 2.2.7).
+// product is the number in a file times the weight. Below minProduct it is a fault; above
+// maxProduct it is capped (observed with keepalived 2.2.7).
 func (t Term) product() int {
 	p := t.Value * t.Weight
 	if t.Reverse {
@@ -224,8 +223,8 @@ func (r InstanceReport) Lowered() string {
 	return fmt.Sprintf("%s: %d to %d", strings.Join(bad, ", "), min(max(full, 1), 254), r.Effective)
 }
 
-// Awaited names the trackers that have given no result yet, and since when one is awaited; ""
-// if there is none.
+// Awaited names the trackers that have no result yet, or "" if there are none, and returns when the
+// wait began.
 func (r Report) Awaited() string {
 	var names []string
 	var since time.Time
@@ -246,14 +245,14 @@ func (r Report) Awaited() string {
 	return strings.Join(names, ", ") + " since " + since.UTC().Format("15:04:05 MST")
 }
 
-// A Report is the state of one ownership group on this node: what the node tells
-// the leader. It is never changed after it has been given out.
+// A Report is the health of one ownership group on this node, as sent to the leader. It is
+// immutable once published.
 type Report struct {
-	// Ready: all instances are.
+	// Ready is true if all instances are ready.
 	Ready bool `json:"ready"`
 	// Faults are the reasons why the node cannot own, of all instances, each once.
 	Faults []string `json:"faults,omitempty"`
-	// Degraded: some instance is.
+	// Degraded is true if any instance is degraded.
 	Degraded bool `json:"degraded"`
 	// Priority is the effective priority of the group on this node; see [Combine].
 	Priority int `json:"priority"`
@@ -291,7 +290,7 @@ func Combine(instances []InstanceReport) Report {
 	return r
 }
 
-// Lowered is that of the instances; with more than one each is named.
+// Lowered joins the Lowered texts of the instances, with their names if there are several.
 func (r Report) Lowered() string {
 	var parts []string
 	for _, in := range r.Instances {

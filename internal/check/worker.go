@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	// killAgain is the time between two SIGKILLs, as in keepalived.
+	// killInterval is the time between two SIGKILLs, as in keepalived.
 	killAgain = 10 * time.Second
-	// lateness is how late the timer of a timeout may come before this process, or
-	// the machine, must be taken to have stood still.
+	// lateness is how late a timeout may fire before the worker assumes that this process or the
+	// machine was paused.
 	lateness = 50 * time.Millisecond
 )
 
@@ -37,14 +37,14 @@ type worker struct {
 	name    string
 	runner  runner
 	log     *slog.Logger
-	publish func(status) // takes over the new state; must not block
+	publish func(status) // receives the new state; must not block
 	// ran is Config.Ran.
 	ran func(name string, ok bool, took time.Duration)
 
 	cmd     command
 	count   counter
 	state   status
-	updates chan command // holds the newest, not taken over yet
+	updates chan command // holds the newest settings until loop reads them
 
 	tick  *time.Ticker
 	limit *time.Timer // the timeout of the run
@@ -61,9 +61,9 @@ type worker struct {
 	missed bool
 	waited bool
 	due    bool // start a run as soon as none is running
-	told   bool // that ticks are missed
-	// starved is since when runs could not be started for want of what it takes; zero
-	// if the last one could.
+	told   bool // the skipped runs were logged
+	// starved is when runs first failed to start for lack of resources. It is zero if the last run
+	// started.
 	starved time.Time
 }
 
@@ -116,8 +116,8 @@ func (w *worker) loop(ctx context.Context) {
 		var done <-chan script.Outcome
 		if w.run != nil {
 			done = w.run.Done()
-			// After a standstill several channels are ready. The outcome counts first:
-			// a script that ended in time has not timed out.
+			// After a pause several channels are ready. Read the outcome first: a script that ended
+			// in time has not timed out.
 			select {
 			case out := <-done:
 				w.ended(out)
@@ -160,7 +160,7 @@ func (w *worker) setLimit(d time.Duration) {
 	w.limit.Reset(d)
 }
 
-// ended takes over the outcome of a run.
+// ended handles the outcome of a run.
 func (w *worker) ended(out script.Outcome) {
 	w.run = nil
 	w.limit.Stop()
@@ -173,7 +173,7 @@ func (w *worker) ended(out script.Outcome) {
 	}
 }
 
-// ticked starts the next run, or notes that the last one is in the way.
+// ticked starts the next run, or records that the previous run is still in progress.
 func (w *worker) ticked() {
 	switch {
 	case w.run == nil || w.ending:
@@ -191,12 +191,11 @@ func (w *worker) ticked() {
 	}
 }
 
-// overran counts a failure because the run has taken too long, and ends it. It is
-// called again after each interval for which the run cannot be ended.
+// overran counts a failure for a run that timed out, and terminates the run. It is called again
+// after each interval in which the run cannot be killed.
 func (w *worker) overran() {
 	if late := time.Since(w.limitAt); late > lateness && !w.waited && !w.ending {
-		// Neither could the script run while the machine stood still. It gets that
-		// time back, once.
+		// The script could not run while the machine was paused, so extend its timeout, once.
 		w.waited = true
 		w.setLimit(min(late, w.timeout()))
 		return
@@ -221,8 +220,8 @@ func (w *worker) terminate() {
 	}
 }
 
-// reload takes over new settings. A run in progress is ended and does not count,
-// except that it fails if it cannot be ended within the timeout.
+// reload applies new settings. A run in progress is terminated and ignored, but counts as a failure
+// if it cannot be killed within the timeout.
 func (w *worker) reload(cmd command) {
 	w.cmd = cmd
 	w.count.setLimits(cmd.script.Rise, cmd.script.Fall)
@@ -238,7 +237,7 @@ func (w *worker) reload(cmd command) {
 	}
 }
 
-// stop ends the run in progress and waits for it, within reason.
+// stop terminates the run in progress and waits a limited time for it.
 func (w *worker) stop() {
 	if w.run == nil {
 		return
@@ -259,7 +258,7 @@ func (w *worker) stop() {
 	}
 }
 
-// result counts the result of a run, and makes known what follows from it.
+// result counts the result of a run and publishes the new state.
 func (w *worker) result(out script.Outcome) {
 	if out.Starved {
 		w.keep(out)
@@ -278,7 +277,7 @@ func (w *worker) result(out script.Outcome) {
 	}
 	changed := w.count.add(out.OK)
 	if out.OK != w.count.ok {
-		return // it takes more of them to change the state
+		return // more consecutive results are needed to change the state
 	}
 	if !changed && out.Text == w.state.detail {
 		return // only the output may differ, which is not worth a report
@@ -297,9 +296,9 @@ func (w *worker) result(out script.Outcome) {
 	w.publish(w.state)
 }
 
-// keep keeps the last result where the script could not be run for want of descriptors,
-// memory or processes: that says nothing about the service, and all nodes may be in
-// the same need. It is told, and marked.
+// keep retains the last result when the script could not run for lack of descriptors, memory or
+// processes. Such a failure says nothing about the service and may affect all nodes at once. The
+// result is logged and marked stale.
 func (w *worker) keep(out script.Outcome) {
 	if w.starved.IsZero() {
 		w.starved = time.Now().Round(0)

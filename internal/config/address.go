@@ -247,7 +247,7 @@ func (l *loader) label(pos Pos, block, s string, vip netip.Prefix) bool {
 	return true
 }
 
-// Short writes the address as keepalived does: without a length if it is a single one.
+// Short formats the address as keepalived does: a host address has no prefix length.
 func (a Address) Short() string {
 	if a.Prefix.IsSingleIP() {
 		return a.Prefix.Addr().String()

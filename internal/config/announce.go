@@ -39,7 +39,7 @@ type Announcer struct {
 	Driver *Hook
 }
 
-// OnFailure says what becomes of an owner whose addresses cannot be announced.
+// OnFailure selects what the owner does when its addresses cannot be announced.
 type OnFailure string
 
 // What on_announce_failure may say.
@@ -49,8 +49,8 @@ const (
 	FailureFault    OnFailure = "fault"    // the node must not own
 )
 
-// AnnouncersOf are those of one of the instance's addresses: its own, else the instance's.
-// There is at least one.
+// AnnouncersOf returns the announcers of an address: its own, or else the instance's. The result is
+// never empty.
 func (in *Instance) AnnouncersOf(a Address) []Announcer {
 	if len(a.Announcers) > 0 {
 		return a.Announcers
@@ -58,8 +58,8 @@ func (in *Instance) AnnouncersOf(a Address) []Announcer {
 	return in.Announcers
 }
 
-// Announcers are those of an address of the cluster, which names the interface dev or none. One
-// that the file does not have is announced by ARP.
+// Announcers returns the announcers of a cluster address with interface dev, which may be empty. An
+// address that is not in the file is announced by ARP.
 func (c *Config) Announcers(instance string, ip netip.Addr, dev string) []Announcer {
 	for _, in := range c.Instances {
 		if in.Name != instance {
@@ -256,7 +256,7 @@ func (in *Instance) announced() string {
 	return cmp.Or(strings.Join(kinds, " and "), string(AnnounceNone))
 }
 
-// NeedsAnnouncers tells whether some address is announced by more than ARP.
+// NeedsAnnouncers reports whether any address uses an announcer other than ARP.
 func (in *Instance) NeedsAnnouncers() bool {
 	beyond := func(a Announcer) bool { return a.Kind != AnnounceARP && a.Kind != AnnounceNone }
 	return slices.ContainsFunc(in.Announcers, beyond) ||

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Changes says, one per line, what a configuration sets otherwise than the one before it.
-// Passwords are not told, nor are commands, which may hold some.
+// Changes lists the settings that differ from the previous configuration, one per line. It omits
+// passwords, and also commands, which may contain passwords.
 func Changes(before, after *Config) []string {
 	was, is := show(before).shown, show(after).shown
 	blocks := func(all []shown) (names []string) {

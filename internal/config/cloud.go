@@ -25,8 +25,8 @@ type Cloud struct {
 	VerifyInterval time.Duration
 }
 
-// DefaultVerifyInterval is how often an owner looks whether the network still delivers the
-// addresses to it.
+// DefaultVerifyInterval is how often the owner checks that the network still routes the addresses
+// to it.
 const DefaultVerifyInterval = 30 * time.Second
 
 func (l *loader) cloud(n *syntax.Node) {

@@ -15,9 +15,9 @@ type NodeFile struct {
 	Config *Config
 }
 
-// Compare says what only the files of several nodes together show: lists that differ,
-// arithmetic by which an address can never move, and owners that are wanted on several
-// nodes though all instances move together. The words are complete sentences.
+// Compare reports problems that show only across the files of several nodes: lists that differ,
+// priorities and weights with which an address can never move, and different preferred owners for
+// instances that move together. Each result is a complete sentence.
 func Compare(nodes []NodeFile) []string {
 	c := comparison{nodes: nodes}
 	c.identities()

@@ -72,7 +72,7 @@ func (l *loader) judgeAbsent() {
 	}
 }
 
-// String says what is missing, where it is named, and what that means.
+// String reports what is missing, where the file names it, and the consequence.
 func (a Absence) String() string {
 	if len(a.Instances) > 0 {
 		return a.Diagnostic.String() + "; until then this node does not own " + strings.Join(a.Instances, ", ")

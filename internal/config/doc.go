@@ -1,4 +1,7 @@
-// Package config turns the syntax tree of a keepalived file into one node's
-// typed configuration: defaults, validation, and a diagnostic with file and
-// line for everything that is wrong or has no effect.
+// Package config owns one node's typed configuration, which it builds from the syntax tree of a
+// keepalived file.
+//
+// [Load] fills in the defaults and validates the result. It returns a [Diagnostic] with file and
+// line for every setting that is wrong or has no effect. Checks against the machine (users,
+// scripts, interfaces) go through [Options].
 package config

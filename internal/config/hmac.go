@@ -12,8 +12,8 @@ import (
 	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
-// An HMAC (auth_hmac) authenticates advertisements of either version by a trailer behind them,
-// as keepalived does from 2.4.2.
+// An HMAC (auth_hmac) authenticates advertisements of either VRRP version with a trailer, as
+// keepalived does from 2.4.2.
 type HMAC struct {
 	Keys []HMACKey
 	// Active is the ID of the key that is signed with.
@@ -30,7 +30,7 @@ type HMACKey struct {
 	Secret string
 }
 
-// HMACMode says what a router does while not all have the keys yet.
+// HMACMode selects how a router behaves while some routers do not have the keys yet.
 type HMACMode string
 
 // Modes of auth_hmac. Default enforce.

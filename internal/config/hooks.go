@@ -7,10 +7,10 @@ import (
 	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
-// A Hook is a command that is run when something has happened.
+// A Hook is a command that runs on an event, such as a state change.
 type Hook struct {
 	Pos Pos
-	// Keyword is what it was written with, such as notify_master.
+	// Keyword is the keyword that configured the hook, such as notify_master.
 	Keyword string
 	// Argv, User and Group are as in a Script.
 	Argv  []string
@@ -18,19 +18,19 @@ type Hook struct {
 	Group string
 }
 
-// Hooks are what an instance or a sync group runs and tells when its state changes
-// (keepalived.conf(5), notify_*). Those that are not written are nil.
+// Hooks are the commands and notifications for the state changes of an instance or a sync group
+// (keepalived.conf(5), notify_*). Hooks that are not configured are nil.
 type Hooks struct {
 	Master, Backup, Fault, Stop *Hook
-	// Deleted and LowerPriority are those of instances only.
+	// Deleted and LowerPriority apply to instances only.
 	Deleted, LowerPriority *Hook
-	// Any is run after the others, with what happened in four more arguments.
+	// Any runs after the other hooks, with four more arguments that describe the event.
 	Any *Hook
-	// TellDeleted: an instance that is taken from the file is told as DELETED, not as FAULT.
+	// TellDeleted reports an instance that was removed from the file as DELETED, not as FAULT.
 	TellDeleted bool
-	// Mail: a change of the state is told by mail.
+	// Mail sends a mail for each state change.
 	Mail bool
-	// Priorities: a change of the priority is written to the FIFOs.
+	// Priorities writes each priority change to the FIFOs.
 	Priorities bool
 }
 
@@ -62,7 +62,7 @@ type Once struct {
 	Timeout time.Duration
 }
 
-// A hookBlock has the hooks of a block until the global settings are read.
+// A hookBlock holds the hooks of a block until the global settings are read.
 type hookBlock struct {
 	pos Pos
 	to  *Hooks
@@ -84,7 +84,7 @@ func (l *loader) hookStatements(known map[string]statement, pos Pos, to *Hooks) 
 	l.hookBlocks = append(l.hookBlocks, b)
 }
 
-// choice reads a flag for which there is a global setting, too.
+// choice reads a flag that also has a global setting.
 func (l *loader) choice(to **bool) statement {
 	return statement{read: func(n *syntax.Node) {
 		if v, ok := l.flag(n); ok {
@@ -93,7 +93,7 @@ func (l *loader) choice(to **bool) statement {
 	}}
 }
 
-// instanceHookStatements adds those that only instances have, too.
+// instanceHookStatements also adds the hook keywords that only instances have.
 func (l *loader) instanceHookStatements(known map[string]statement, pos Pos, to *Hooks) {
 	l.hookStatements(known, pos, to)
 	known["notify_master_rx_lower_pri"] = l.hook(&to.LowerPriority)
@@ -183,8 +183,7 @@ func (l *loader) fifoStatements(known map[string]statement, keyword string, f *F
 	known[keyword+"_script"] = l.hook(&f.Script)
 }
 
-// resolveHooks fills in what the global settings say of hooks, and checks that they can
-// run.
+// resolveHooks applies the global settings to the hooks and checks that each hook can run.
 func (l *loader) resolveHooks() {
 	for _, b := range l.hookBlocks {
 		b.to.Mail = chosen(b.mail, l.mailVRRP, l.mailAll)
@@ -206,7 +205,7 @@ func (l *loader) resolveHooks() {
 	l.checkMail()
 }
 
-// chosen is the first that was written, or false.
+// chosen returns the first flag that is set in the file, or false.
 func chosen(all ...*bool) bool {
 	for _, b := range all {
 		if b != nil {
@@ -239,8 +238,8 @@ func (l *loader) knownUser(user, group string) bool {
 	return true
 }
 
-// checkHook checks a hook as a check script is checked. What is wrong is a warning: a
-// hook has no say in who owns, so that its absence must not keep the node from starting.
+// checkHook validates a hook like a check script, but reports problems as warnings. Hooks do not
+// affect ownership, so a missing hook must not prevent the node from starting.
 func (l *loader) checkHook(h *Hook) {
 	if h.User != "" && !l.knownUser(h.User, h.Group) {
 		l.warnf(h.Pos, "%s: no user %s; a user and a group may follow the command, and a command with arguments must be in double quotes as a whole",

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// An Imported file is one of keepalived's made into raftvip's.
+// Imported is a keepalived file converted for raftvip.
 type Imported struct {
 	// NodeID names the node, as the file does by router_id or its own name.
 	NodeID string
@@ -17,10 +17,10 @@ type Imported struct {
 	Raft string
 }
 
-// Import makes a raft block for each of the files of keepalived's nodes, in their order.
-// Their addresses are those between which they speak VRRP; with multicast nobody has
-// written them down, and ok is false: such a cluster begins with init and join. spoken are
-// the same files read with Options.AllVRRP.
+// Import generates a raft block for each keepalived file, in the order given. The peer addresses
+// are the VRRP unicast addresses. With multicast the files name no addresses and ok is false; such
+// a cluster is bootstrapped with init and join. spoken holds the same files, loaded with
+// Options.AllVRRP.
 func Import(nodes, spoken []NodeFile) (out []Imported, ok bool) {
 	peers := peersOf(spoken)
 	separate := slices.ContainsFunc(Compare(nodes), func(line string) bool { return strings.Contains(line, "write ownership separate") })

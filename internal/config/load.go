@@ -23,21 +23,20 @@ type Options struct {
 	Instance string
 	// AllIncludes: a missing include is an error.
 	AllIncludes bool
-	// AllVRRP: instances that do not say otherwise have "vrrp only", which is what they
-	// mean to keepalived.
+	// AllVRRP makes "vrrp only" the default for instances, which matches keepalived.
 	AllVRRP bool
-	// MayCome: interfaces, scripts and users that the machine does not have are no errors. A
-	// daemon that starts goes on without them, and is in fault until they are there.
+	// MayCome accepts interfaces, scripts and users that the machine does not have yet. The daemon
+	// starts without them and is in fault until they exist.
 	MayCome bool
-	// Witness: the node never owns an address, whatever the file says; nothing is asked of its
-	// machine.
+	// Witness marks a node that never owns an address, whatever the file says. The machine is not
+	// checked.
 	Witness bool
 	// FS is where configuration files are read from. Default: the machine's.
 	FS syntax.FileSystem
 	// Env looks up ${_ENV NAME}. Default: os.LookupEnv.
 	Env func(name string) (string, bool)
 
-	// Names are those of routing tables and the like.
+	// Names resolves symbolic names, such as those of routing tables.
 	Names iproute.Names
 	// LookPath finds a bare command in PATH.
 	LookPath func(name string) (string, error)
@@ -47,7 +46,7 @@ type Options struct {
 	// Head returns the first bytes of a file, up to 256. Without it interpreters are
 	// not known.
 	Head func(path string) ([]byte, error)
-	// Text returns a file's beginning, up to 64 KiB. Without it nobody looks into scripts.
+	// Text returns the first 64 KiB of a file. Without it, the text of scripts is not inspected.
 	Text func(path string) ([]byte, error)
 	// InterfaceExists reports whether the machine has a network interface.
 	InterfaceExists func(name string) bool
@@ -72,8 +71,8 @@ func LoadBytes(name string, data []byte, opt Options) (*Config, []Diagnostic) {
 	return l.load(tree, problems)
 }
 
-// LoadRaft reads the raft block of a file that has errors elsewhere: who the node is and how
-// it is reached. ok is false if the block itself cannot be used.
+// LoadRaft reads only the raft block, which has the node's identity and addresses, from a file that
+// has errors elsewhere. ok is false if the block itself is unusable.
 func LoadRaft(path string, opt Options) (r Raft, ok bool) {
 	l := newLoader(opt)
 	tree, _ := syntax.Parse(path, l.parserOptions())
@@ -124,7 +123,7 @@ type loader struct {
 	opt     Options
 	cfg     *Config
 	diags   []Diagnostic
-	toldBFD bool // that there is none
+	toldBFD bool // the warning about missing BFD support was issued
 	// absent is what the machine lacks.
 	absent []absence
 
@@ -142,7 +141,7 @@ type loader struct {
 	globalVRRP              [][]*syntax.Node // VRRP settings of each global_defs
 	instanceNames           map[string]Pos
 	syncGroups              []*syncGroup
-	unprioritized           map[bool]uint32 // rules so far that say no priority, by IPv6 or not
+	unprioritized           map[bool]uint32 // number of rules without a priority so far; the key is true for IPv6
 	announcerBlocks         map[Announcement]map[string]*announcerBlock
 
 	hooks                []*Hook // all that were read
@@ -150,7 +149,7 @@ type loader struct {
 	notifyFIFO, vrrpFIFO FIFO
 	// mailAll, mailVRRP and priorities are the global settings, or nil.
 	mailAll, mailVRRP, priorities *bool
-	mailUser                      Pos // of what is written first of smtp_user and smtp_password_file
+	mailUser                      Pos // position of smtp_user or smtp_password_file, whichever comes first
 }
 
 func newLoader(opt Options) *loader {
@@ -194,7 +193,7 @@ func (l *loader) load(tree *syntax.Tree, problems []syntax.Problem) (*Config, []
 	l.judgeAbsent()
 
 	sortDiagnostics(l.diags, tree.Files)
-	l.diags = distinct(l.diags) // a line of a sync group is judged for each instance
+	l.diags = distinct(l.diags) // a sync group's line is validated once for each instance
 	if HasErrors(l.diags) {
 		return nil, l.diags
 	}

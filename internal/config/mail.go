@@ -24,7 +24,7 @@ const (
 	TLSOff MailTLS = "off"
 )
 
-// Mail says where changes of state are told by mail (keepalived.conf(5), smtp_*).
+// Mail has the settings for mail about state changes (keepalived.conf(5), smtp_*).
 type Mail struct {
 	To   []mail.Address
 	From mail.Address // default: keepalived@HOSTNAME

@@ -6,14 +6,14 @@ import (
 	"slices"
 )
 
-// A Preference is what one node's file wants: the priority of each instance there.
+// A Preference is the priority of each instance in one node's file.
 type Preference struct {
 	Node       string
 	Priorities map[string]int // by instance
 }
 
-// Opposite says what follows where the files want several owners, though all instances have
-// one; "" if they want one. instances is the order in which they are looked at.
+// Opposite describes the consequence when the files prefer different owners for instances that move
+// together. It returns "" if the files agree. instances gives the order of comparison.
 func Opposite(nodes []Preference, instances []string) string {
 	var first, at string
 	for _, name := range instances {

@@ -10,8 +10,8 @@ import (
 	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
-// A Probe is a probe block: a port at which a load balancer's health check is answered while
-// this node owns what names the block.
+// A Probe is a probe block: a port that answers a load balancer's health check while this node owns
+// the addresses that refer to the block.
 type Probe struct {
 	Pos  Pos
 	Name string

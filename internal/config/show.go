@@ -278,8 +278,8 @@ func quoteCommand(argv []string) string {
 	return strings.Join(out, " ")
 }
 
-// Show writes the configuration as it was understood, in its own language, each value with
-// where it is written, or "default". Passwords are left out.
+// Show writes the parsed configuration in the configuration language. Each value is annotated with
+// its position or "default". Passwords are omitted.
 func Show(w io.Writer, c *Config) error {
 	_, err := io.WriteString(w, show(c).text.String())
 	return err

@@ -15,16 +15,16 @@ const maxGroups = 64
 // defaultGroup is the group that there always is (state.DefaultGroup).
 const defaultGroup = "default"
 
-// OwnershipGroup names the instances that an instance has one owner with under
-// "ownership separate": its sync group, or itself.
+// OwnershipGroup returns the name of the instance's group under "ownership separate": its sync
+// group, or else its own name.
 func (in *Instance) OwnershipGroup() string { return cmp.Or(in.SyncGroup, in.Name) }
 
-// Shared tells whether the instance is the cluster's: one with "vrrp only" is a plain
-// VRRP router, each node's own.
+// Shared reports whether the cluster manages the instance. An instance with "vrrp only" is a plain
+// VRRP router, local to each node.
 func (in *Instance) Shared() bool { return in.VRRP == nil || in.VRRP.Mode != VRRPOnly }
 
-// SharesName finds a sync group that has the name of an instance which is in none. Their
-// ownership groups would be one, and nobody said that they are to move together.
+// SharesName finds a sync group with the same name as an instance that is in no sync group. The two
+// would share an ownership group, although the file does not ask for that.
 func (c *Config) SharesName(in *Instance) (member *Instance, shares bool) {
 	if in.SyncGroup != "" || !in.Shared() {
 		return nil, false

@@ -10,7 +10,7 @@ import (
 	"github.com/raftvip/raftvip/internal/vipaddr"
 )
 
-// Pos is the place of a value in a configuration file.
+// Pos is the position of a value in a configuration file.
 type Pos = syntax.Pos
 
 // Severity tells an error, which prevents loading, from a warning.
@@ -31,11 +31,11 @@ type Diagnostic struct {
 	Message string
 }
 
-// An Absence is something that the file names and the machine does not have. It may come
-// without a change of the file.
+// An Absence is an interface, file or user that the configuration names and the machine lacks. It
+// may appear later without a change to the configuration.
 type Absence struct {
 	Diagnostic
-	// Instances are those that the node does not own until it is there.
+	// Instances lists the instances that the node cannot own while the item is missing.
 	Instances []string
 }
 
@@ -55,10 +55,10 @@ type Config struct {
 	Instances       []*Instance
 	Static          Static
 	TrackGroups     []*TrackGroup
-	// Written are the places of keywords, by block and keyword, such as "raft/listen" and
-	// "vrrp_instance VI_1/priority": the last one where one is written twice.
+	// Written maps a block and keyword, such as "raft/listen" or "vrrp_instance VI_1/priority", to
+	// the position of its last occurrence.
 	Written map[string]Pos
-	// SyncGroups are those with an instance.
+	// SyncGroups lists the sync groups that have at least one instance.
 	SyncGroups []*SyncGroup
 	// Startup is run before this node owns anything, Shutdown when the daemon has stopped.
 	Startup, Shutdown Once
@@ -78,8 +78,7 @@ type Global struct {
 	// means: user keepalived_script if it exists, else the daemon's own.
 	ScriptUser  string
 	ScriptGroup string
-	// EnableScriptSecurity refuses scripts run as root that others than root
-	// could change.
+	// EnableScriptSecurity refuses scripts that run as root and that another user could modify.
 	EnableScriptSecurity bool
 	// DefaultInterface is used where an instance names none. Default eth0.
 	DefaultInterface string
@@ -108,8 +107,9 @@ type GARP struct {
 	MasterRefresh time.Duration
 	// MasterRefreshRepeat is the number of announcements per refresh. Default 1.
 	MasterRefreshRepeat int
-	// Extra is the period of further announcements of addresses with a virtual MAC address,
-	// ExtraAll: of all, where it is shorter than MasterRefresh. 0, the default, means off.
+	// Extra is the period of further announcements for addresses with a virtual MAC address. With
+	// ExtraAll it applies to all addresses, if it is shorter than MasterRefresh. 0, the default,
+	// means off.
 	Extra    time.Duration
 	ExtraAll bool
 	// Interval and GNAInterval are the gaps between two ARP or NA packets on one interface.
@@ -154,12 +154,12 @@ type Process struct {
 	// Weight and Reverse are as in a Script, the weight is -254..254.
 	Weight  int
 	Reverse bool
-	// Quorum and QuorumMax are the least and the greatest number of processes that is
-	// good. QuorumMax is -1 for any.
+	// Quorum and QuorumMax are the minimum and maximum healthy number of processes. QuorumMax is -1
+	// for no limit.
 	Quorum    int
 	QuorumMax int
-	// ForkDelay is how long a change must last that came with a new process, TerminateDelay
-	// one that came with an end. Up to an hour; default 0.
+	// ForkDelay and TerminateDelay are how long a change must last before it counts, after a
+	// process starts or exits. Up to an hour; default 0.
 	ForkDelay      time.Duration
 	TerminateDelay time.Duration
 }
@@ -169,13 +169,13 @@ type File struct {
 	Pos  Pos
 	Name string
 	Path string
-	// Weight is what the number is multiplied with, -254..254; default 1. 0: another number
-	// than 0 is a fault. Reverse turns the sign of the product, and with weight 0 makes 0
-	// the fault.
+	// Weight multiplies the number in the file, -254..254; default 1. With weight 0, any number
+	// other than 0 is a fault. Reverse inverts the sign of the product, and with weight 0 makes the
+	// number 0 the fault.
 	Weight  int
 	Reverse bool
-	// Init: InitValue is written into the file at the start if there is none, and with
-	// Overwrite also if there is one.
+	// Init writes InitValue at start-up if the file does not exist. With Overwrite it also replaces
+	// an existing file.
 	Init      bool
 	InitValue int
 	Overwrite bool
@@ -185,8 +185,8 @@ type File struct {
 type InterfaceDelay struct {
 	Pos  Pos
 	Name string
-	// Down and Up are how long the interface must have been so until that counts; 0 to
-	// 255 s, default of Up 0.
+	// Down and Up are how long the interface must stay down or up before the change counts; 0 to
+	// 255 s. Up defaults to 0.
 	Down, Up time.Duration
 }
 
@@ -198,7 +198,7 @@ const (
 	MatchAny     ParamMatch = ""        // not at all
 	MatchExact   ParamMatch = "exact"   // all are the same
 	MatchPartial ParamMatch = "partial" // the first ones are the same
-	MatchInitial ParamMatch = "initial" // the same, and the last may go on
+	MatchInitial ParamMatch = "initial" // like MatchPartial, but the last one may be a prefix
 )
 
 // A TrackRef is one line of a track_script, track_process, track_file or track_interface block.
@@ -226,11 +226,11 @@ type Address struct {
 	// Label is the IPv4 interface label (under 16 bytes), or "".
 	Label   string
 	Options vipaddr.Options
-	// TrackGroup is the track_group whose instances are in fault without it, or "". It is
-	// for static addresses.
+	// TrackGroup names the track_group whose instances are in fault while this static address is
+	// missing, or is "".
 	TrackGroup string
-	// VMAC has the address on an interface with a virtual MAC address of its own; nil: where
-	// the instance's others are.
+	// VMAC gives the address its own interface with a virtual MAC address. With nil it goes on the
+	// same interface as the instance's other addresses.
 	VMAC *VMAC
 	// Announcers are the line's own; none: those of the instance (Instance.AnnouncersOf).
 	Announcers []Announcer
@@ -249,15 +249,16 @@ type (
 	}
 )
 
-// Static is what a node has on its kernel while the daemon runs, whoever owns.
+// Static has the addresses, routes and rules that a node installs while the daemon runs, regardless
+// of ownership.
 type Static struct {
 	Addresses []Address
 	Routes    []Route
 	Rules     []Rule
 }
 
-// A TrackGroup is a track_group block: Instances are in fault while a static item that names
-// the group cannot be there.
+// A TrackGroup is a track_group block. Its Instances are in fault while a static item that names
+// the group cannot be installed.
 type TrackGroup struct {
 	Pos       Pos
 	Name      string
@@ -295,29 +296,29 @@ type Instance struct {
 	GARP             GARP
 	// SyncGroup is the vrrp_sync_group that the instance is in, or "".
 	SyncGroup string
-	// VMAC has the addresses that name no interface on one with a virtual MAC address; nil:
-	// on the instance's interface itself.
+	// VMAC puts the addresses that name no interface on an interface with a virtual MAC address.
+	// With nil they go on the instance's interface.
 	VMAC *VMAC
-	// NoAccept: its owner forwards packets and takes none for the addresses themselves, unless
-	// its priority is 255. They answer ARP and neighbour discovery.
+	// NoAccept makes the owner forward packets but drop those sent to the virtual addresses, unless
+	// its priority is 255. The addresses still answer ARP and neighbour discovery.
 	NoAccept bool
 	// VRRP is how the instance speaks VRRP; nil: not at all.
 	VRRP  *VRRP
 	Hooks Hooks
 	// Announcers are those of the addresses that name none. Default: AnnounceARP alone.
 	Announcers []Announcer
-	// OnAnnounceFailure says what becomes of this node's ownership when they fail. Default
+	// OnAnnounceFailure selects what the owner does when the announcers fail. Default
 	// FailureTransfer.
 	OnAnnounceFailure OnFailure
 }
 
-// trackers are the lines of the track_* blocks of the instance that are good or bad. What a
-// file adds depends on its number.
+// trackers returns the instance's track_* lines that either pass or fail. It omits track_file,
+// whose effect depends on the number in the file.
 func (in *Instance) trackers() []TrackRef {
 	return slices.Concat(in.TrackScripts, in.TrackProcesses, in.TrackInterfaces)
 }
 
-// Ownership says which instances of a cluster have one owner.
+// Ownership selects which instances of a cluster share an owner.
 type Ownership string
 
 // Ownership of instances.
@@ -330,7 +331,7 @@ const (
 
 // TLS names the PEM files of the tls block.
 type TLS struct {
-	// CA has the authorities that other nodes need a certificate of, or is empty.
+	// CA has the authorities that must have signed other nodes' certificates, or is empty.
 	CA string
 	// Cert has this node's certificate and its intermediates, Key its private key.
 	Cert, Key string
@@ -354,8 +355,8 @@ type Raft struct {
 	// TLS is the operator's own PKI, or zero. TLSPos is where it is written.
 	TLS    TLS
 	TLSPos Pos
-	// RemoveDeadAfter is how long a member must be silent for this node, as the leader, to remove
-	// it. Default 0: never.
+	// RemoveDeadAfter is how long a member must be unreachable before this node, as the leader,
+	// removes it. Default 0: never.
 	RemoveDeadAfter time.Duration
 	// DataDir is the data directory. Default /var/lib/raftvip.
 	DataDir string
@@ -365,8 +366,8 @@ type Raft struct {
 	// HeartbeatPos is where it is written, or unknown for the default.
 	HeartbeatTimeout time.Duration
 	HeartbeatPos     Pos
-	// Ownership is Together or Separate. Default Together. OwnershipPos is where it is
-	// written, or unknown: then a cluster in which it is otherwise keeps that.
+	// Ownership is Together or Separate. Default Together. OwnershipPos is its position in the
+	// file. If the file does not set it, an existing cluster keeps its current ownership.
 	Ownership    Ownership
 	OwnershipPos Pos
 	// Witness: vote, but never own an address.

@@ -8,8 +8,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
-// A VMAC is an interface with a virtual MAC address, on which virtual addresses are
-// (use_vmac).
+// A VMAC is an interface with a virtual MAC address that carries virtual addresses (use_vmac).
 type VMAC struct {
 	// Name is that of the interface, "" for one made of Prefix (vmac_prefix or
 	// vmac_addr_prefix) and the virtual_router_id.

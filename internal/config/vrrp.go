@@ -8,7 +8,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
-// VRRPMode says what VRRP (RFC 9568, RFC 3768) is to an instance.
+// VRRPMode selects how an instance uses VRRP (RFC 9568, RFC 3768).
 type VRRPMode string
 
 // Modes of VRRP. An instance without VRRP has none of them: [Instance.VRRP] is nil.
@@ -32,7 +32,7 @@ type VRRP struct {
 	// Password is that of auth_type PASS, 1 to 8 bytes, version 2 only; empty is no
 	// authentication. Never print it.
 	Password string
-	// HMAC authenticates by a trailer; nil is without.
+	// HMAC authenticates advertisements with a trailer; nil turns that off.
 	HMAC *HMAC
 	// Source is the sender's address; invalid: the interface's own.
 	Source netip.Addr
@@ -40,17 +40,16 @@ type VRRP struct {
 	TrackSource bool
 	// Group is the multicast group. Default 224.0.0.18 or ff02::12.
 	Group netip.Addr
-	// Peers, if not empty, are sent to one by one instead of the group.
+	// Peers, if not empty, receive advertisements by unicast instead of multicast.
 	Peers []VRRPPeer
 	// TTL is that of packets to peers, 0 to 255; 0 is the kernel's. Default 255.
 	TTL int
-	// CheckSource: packets of others than the peers are dropped.
+	// CheckSource drops packets from senders that are not in Peers.
 	CheckSource bool
 	// NoPeerIsFault (unicast_fault_no_peer): without a peer the instance is in
 	// fault, instead of sending to the group.
 	NoPeerIsFault bool
-	// VMACBase (vmac_xmit_base): advertisements leave from the interface beneath
-	// Instance.VMAC.
+	// VMACBase (vmac_xmit_base) sends advertisements from the parent interface of Instance.VMAC.
 	VMACBase bool
 	// LowerPrio is how a master that has heard a lower priority announces its addresses.
 	LowerPrio LowerPrio
@@ -63,16 +62,16 @@ type VRRP struct {
 	// at once. HigherPrioSendAdvert: send one more when yielding.
 	LowerPrioNoAdvert    bool
 	HigherPrioSendAdvert bool
-	// OwnerIgnoreAdverts: with priority 255, do not heed others'.
+	// OwnerIgnoreAdverts ignores other routers' advertisements when the priority is 255.
 	OwnerIgnoreAdverts bool
 	// DownTimerAdverts is the number of missed advertisements before a take-over, 1
 	// to 100. Default 3.
 	DownTimerAdverts int
 	// StartupDelay holds the instance at the start of the daemon. Default 0.
 	StartupDelay time.Duration
-	// VRF is where the interface of Source is looked for if none is named, or "" for anywhere.
+	// VRF is the VRF searched for the interface of Source if none is named; "" searches all.
 	VRF string
-	// Strict is vrrp_strict: what it changes has been changed above.
+	// Strict is vrrp_strict. Its effects are already applied to the fields above.
 	Strict bool
 }
 
@@ -90,7 +89,7 @@ var (
 	vrrpGroup6 = netip.MustParseAddr("ff02::12")
 )
 
-// LowerPrio are garp_lower_prio_*.
+// LowerPrio holds the garp_lower_prio_* settings.
 type LowerPrio struct {
 	// Repeat and Delay are as GARP.MasterRepeat and GARP.MasterDelay, and by default the same.
 	// With vrrp_strict there are no such announcements, and Repeat is 0.
@@ -118,8 +117,8 @@ type vrrpBlock struct {
 
 const vrrpAllowed = "off, hybrid or only"
 
-// vrrpMode finds the mode of an instance: other keywords depend on it, wherever it
-// stands. The last one counts, as with other keywords.
+// vrrpMode finds the mode of an instance first, because other keywords depend on it wherever it
+// appears in the block. The last occurrence counts, as with other keywords.
 func (l *loader) vrrpMode(block []*syntax.Node) (mode VRRPMode, pos Pos) {
 	if l.opt.AllVRRP {
 		mode = VRRPOnly

@@ -1,6 +1,8 @@
-// Package dataplane is what a node has of its kernel for virtual addresses: the interfaces, the
-// guard that silences an address when its gate is shut, and the keeper that puts addresses
-// up. It is told what may answer, and until when, by whoever has a gate.
+// Package dataplane owns a node's kernel resources for virtual addresses: the interfaces, the guard
+// and the address reconciler (vip.Keeper).
+//
+// The guard stops an address from serving while its gate is shut. The holder of each gate decides
+// which addresses may serve, and until when.
 package dataplane
 
 import (
@@ -25,21 +27,21 @@ import (
 	"github.com/raftvip/raftvip/vip/route"
 )
 
-// JournalFile is where, in the data directory, the addresses on the kernel are
-// noted if it keeps no mark of whose they are.
+// JournalFile is the file in the data directory that lists the installed addresses when the kernel
+// cannot mark them as raftvip's.
 const JournalFile = "addresses.json"
 
-// A Kernel is taken hold of by Open. The zero Kernel is that of a witness: it has no
-// addresses, and its gates keep nothing silent.
+// A Kernel holds the kernel resources that Open acquires. A witness uses the zero Kernel, which has
+// no addresses and whose gates block nothing.
 type Kernel struct {
 	Host      vip.Host
 	Announcer vip.Announcer
-	Hearing   *vip.Hearing // listens where addresses are placed
+	Hearing   *vip.Hearing // detects traffic on the client-side interfaces
 	Links     *placement.Links
 	Guard     Guard
 	Journal   *vip.Journal
 	VMACs     *VMACs
-	Keeper    *vip.Keeper // has the addresses of all gates, from Keep on
+	Keeper    *vip.Keeper // reconciles the addresses of all gates; set by Keep
 	Routes    *route.Netlink
 
 	log     *slog.Logger
@@ -67,18 +69,18 @@ func Over(host vip.Host, announcer vip.Announcer, log *slog.Logger) *Kernel {
 	return &Kernel{Host: host, Announcer: announcer, Hearing: vip.NewHearing(log), Links: placement.NewLinks(host, log), VMACs: newVMACs(log), log: log}
 }
 
-// A Config says how to take hold of the kernel.
+// A Config has the settings for Open.
 type Config struct {
 	// Guard is a kind of guard, as in the file, and PinDir where it is pinned.
 	Guard, PinDir string
 	Journal       string // path of the journal
-	// Lease bounds the lease of an earlier run that was killed.
+	// Lease is the longest lease that a killed earlier process may still hold.
 	Lease time.Duration
 	Log   *slog.Logger
 }
 
-// Open takes hold of the interfaces: the guard first, which takes over what an earlier
-// run left shut and keeps out a second daemon, then left-overs go.
+// Open acquires the kernel resources. It attaches the guard first, which adopts the shut gates of
+// an earlier process and locks out a second daemon. Then it removes what that process left behind.
 func Open(c Config) (_ *Kernel, err error) {
 	if err := checkPrivileges(); err != nil {
 		return nil, err
@@ -107,7 +109,7 @@ func Open(c Config) (_ *Kernel, err error) {
 	if err := k.awaitLeases(options, c.Lease); err != nil {
 		return nil, fmt.Errorf("attach guard: %w", guardHint(err))
 	}
-	// Before the guard of that run goes: it lets nothing out of them.
+	// Do this before the old guard is replaced, because it blocks frames from these interfaces.
 	interfaces, err := vmac.RemoveLeftovers()
 	for _, name := range interfaces {
 		c.Log.Warn("removed an interface with a virtual MAC address that an earlier run left", "interface", name)
@@ -121,7 +123,7 @@ func Open(c Config) (_ *Kernel, err error) {
 	}
 	k.Guard = g
 	k.closers = append(k.closers, func() {
-		k.VMACs.close() // while the guard still lets nothing out of them
+		k.VMACs.close() // while the guard still blocks their frames
 		if err := g.Close(); err != nil {
 			k.log.Error("cannot detach the guard", "error", err)
 		}
@@ -145,25 +147,24 @@ func Open(c Config) (_ *Kernel, err error) {
 		c.Log.Warn("removed a route or rule that an earlier run left", "item", name)
 	}
 	if err != nil {
-		// It answers for no address, and is no reason not to vote.
+		// A leftover route or rule serves no address, so the node can still vote.
 		c.Log.Error("cannot remove routes or rules that an earlier run left", "reason", err)
 	}
 	return k, nil
 }
 
-// Close lets go of what Open took hold of. The fields stay: whoever still looks at them
-// gets an error.
+// Close releases what Open acquired. The fields stay set, and later calls on them return errors.
 func (k *Kernel) Close() {
 	for _, closer := range slices.Backward(k.closers) {
 		closer()
 	}
 }
 
-// Witness tells that there are no interfaces here, and never an address.
+// Witness reports whether this is the Kernel of a witness, which has no interfaces or addresses.
 func (k *Kernel) Witness() bool { return k.Host == nil }
 
-// Keep makes the keeper of all gates' addresses. member names the member that is reached
-// at an address, or is "".
+// Keep creates the address reconciler for all gates. member returns the name of the member that
+// advertises an address, or "".
 func (k *Kernel) Keep(member func(netip.Addr) string) {
 	k.Keeper = vip.NewKeeper(vip.KeeperConfig{
 		Host: k.Host, Announcer: k.Announcer, Guard: k.Guard, Logger: k.log, Journal: k.Journal,
@@ -184,7 +185,7 @@ func (k *Kernel) NewGate() (*vip.Gate, error) {
 	return vip.NewGate(k.Guard, number, nil), nil
 }
 
-// FreeGate gives the number of a gate back, whose Holding has been closed.
+// FreeGate releases the number of a gate whose Holding has been closed.
 func (k *Kernel) FreeGate(gate *vip.Gate) {
 	if k.Guard != nil {
 		k.Guard.Hush(gate.Group())
@@ -216,8 +217,8 @@ func guardHint(err error) error {
 	return err
 }
 
-// awaitLeases lets the lease of a run that was killed end before its addresses are
-// silenced: no other node can own them earlier, so that clients would wait.
+// awaitLeases waits for the lease of a killed process to expire before its addresses are silenced.
+// No other node can own them sooner, so silencing them early would only make clients wait.
 func (k *Kernel) awaitLeases(options guard.Options, longest time.Duration) error {
 	if len(options.Leftovers) == 0 {
 		return nil
@@ -237,8 +238,8 @@ func (k *Kernel) awaitLeases(options guard.Options, longest time.Duration) error
 	return nil
 }
 
-// Lateness is by how much a lease is shortened for the guard. Without a guard
-// nothing can make up for a dead daemon, and shortening would not help.
+// Lateness returns how much a lease is shortened for the guard. Without a guard nothing stops the
+// addresses of a dead daemon, so shortening would not help.
 func (k *Kernel) Lateness() time.Duration {
 	if k.Guard == nil || k.Guard.Lateness() == guard.Unbounded {
 		return 0
@@ -275,7 +276,7 @@ func (k *Kernel) Unguarded(link string) string {
 	return ""
 }
 
-// ErrNotPermitted says that the process lacks a capability that owning takes.
+// ErrNotPermitted means that the process lacks a capability needed to own addresses.
 var ErrNotPermitted = errors.New("not permitted to put addresses on interfaces")
 
 // checkPrivileges says what is missing to put addresses on interfaces.

@@ -18,32 +18,32 @@ import (
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
-// VMACs are the interfaces with virtual MAC addresses that owners use. They stand ready on
-// every node, switched off and under the guard, as attaching that takes too long for a
-// take-over; the keeper switches one on while this node owns.
+// VMACs manages the interfaces with virtual MAC addresses. Every node keeps them ready, down and
+// guarded, because attaching the guard is too slow for a takeover. The address reconciler brings an
+// interface up while this node is the owner.
 type VMACs struct {
 	log   *slog.Logger
 	guard interface {
 		SetVMAC(ifindex int, group uint32) error
-	} // nil: it judges no frames
+	} // nil if the guard does not filter frames
 	wake chan struct{} // cap 1
 
 	mu     sync.Mutex
 	wanted map[uint32]map[placement.VirtualMAC][]string // by gate
 	made   map[placement.VirtualMAC]placement.Made      // replaced, never changed
 
-	// What follows belongs to Run, and to close after it.
+	// Only Run uses the fields below, and close after Run returns.
 	there map[placement.VirtualMAC]*standing
 }
 
 type standing struct {
 	*vmac.Interface
 	gate uint32
-	odd  time.Time // since when not exactly one gate wants it
+	odd  time.Time // since when zero or several gates have requested it
 }
 
-// outlived tells whether an interface has to go: one gate is to want it. An instance that
-// changes its ownership group is in both or in neither for a moment.
+// obsolete reports whether an interface must be removed because it is not requested by exactly one
+// gate. An instance that changes its ownership group is briefly in both groups or in neither.
 func (s *standing) outlived(wanted bool, now time.Time) bool {
 	switch {
 	case wanted:
@@ -54,8 +54,8 @@ func (s *standing) outlived(wanted bool, now time.Time) bool {
 	return !wanted && now.Sub(s.odd) >= vmacsPeriod
 }
 
-// vmacsPeriod is how often the interfaces are looked at: others may remove them, and the
-// kernel does with the one beneath.
+// vmacsPeriod is how often the interfaces are checked. Other software may remove them, and the
+// kernel removes them with their parent.
 const vmacsPeriod = time.Second
 
 func newVMACs(log *slog.Logger) *VMACs {
@@ -65,7 +65,7 @@ func newVMACs(log *slog.Logger) *VMACs {
 	}
 }
 
-// Follow implements place.VirtualMACs.
+// Follow implements placement.VirtualMACs.
 func (v *VMACs) Follow(gate uint32, want map[placement.VirtualMAC][]string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -76,15 +76,15 @@ func (v *VMACs) Follow(gate uint32, want map[placement.VirtualMAC][]string) {
 	wait.Notify(v.wake)
 }
 
-// Made implements place.VirtualMACs.
+// Made implements placement.VirtualMACs.
 func (v *VMACs) Made() map[placement.VirtualMAC]placement.Made {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.made
 }
 
-// Run makes and removes interfaces until ctx ends, and calls changed when others are there.
-// Those that are left stay for the addresses on them.
+// Run creates and removes interfaces until ctx ends, and calls changed when the set changes. It
+// leaves the remaining interfaces in place, because they may still carry addresses.
 func (v *VMACs) Run(ctx context.Context, changed func()) {
 	ticks := time.NewTicker(vmacsPeriod)
 	defer ticks.Stop()
@@ -101,7 +101,7 @@ func (v *VMACs) Run(ctx context.Context, changed func()) {
 	}
 }
 
-// A wish is what the gates want of one interface.
+// A vmacRequest is the combined request of all gates for one interface.
 type wish struct {
 	names []string
 	gate  uint32
@@ -126,8 +126,8 @@ func (v *VMACs) wishes() map[placement.VirtualMAC]wish {
 	return all
 }
 
-// look brings the interfaces in line with what is wanted, and reports whether that has
-// changed any.
+// reconcile creates and removes interfaces to match the requests, and reports whether anything
+// changed.
 func (v *VMACs) look() (changed bool) {
 	wishes := v.wishes()
 	now := time.Now()
@@ -152,7 +152,7 @@ func (v *VMACs) look() (changed bool) {
 		made[key] = placement.Made{Name: name}
 	}
 	for key, at := range v.there {
-		made[key] = placement.Made{Name: at.Name()} // also what nobody wants at the moment
+		made[key] = placement.Made{Name: at.Name()} // including interfaces that no gate requests now
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -163,8 +163,8 @@ func (v *VMACs) look() (changed bool) {
 	return true
 }
 
-// stand has an interface stand ready under its gate, and returns its name, "" if the one
-// beneath is not there.
+// prepare creates an interface under its gate and returns its name, or "" if the parent interface
+// is missing.
 func (v *VMACs) stand(key placement.VirtualMAC, w wish) (string, error) {
 	if w.err != nil {
 		return "", w.err
@@ -191,7 +191,8 @@ func (v *VMACs) stand(key placement.VirtualMAC, w wish) (string, error) {
 		}
 		at = &standing{Interface: made}
 	}
-	// From now on nothing leaves it without a lease, whoever switches it on.
+	// From here on no frame leaves the interface without a lease, even if other software brings it
+	// up.
 	if v.guard != nil {
 		if err := v.guard.SetVMAC(at.Index(), w.gate); err != nil {
 			delete(v.there, key)

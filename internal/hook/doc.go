@@ -1,8 +1,8 @@
-// Package hook tells others what this node is: it runs the commands of a node's file
-// (notify_* of keepalived.conf(5)), writes its FIFOs and sends mail. It observes: nothing
-// that it does, or fails to do, has a say in who owns an address.
+// Package hook owns the notifications about this node's state: notify_* commands
+// (keepalived.conf(5)), FIFOs and mail. No hook, and no failure of a hook, affects which node owns
+// an address.
 //
-// It goes by what is, not by what has happened. The commands of the present state are run
-// until they have run to their end, also after a restart; a state that was over before its
-// commands could begin is left out. docs/hooks.md says what operators can rely on.
+// Hooks follow the current state, not a queue of events. The commands of the current state are
+// retried until they run to completion, also after a restart. A state that ends before its commands
+// start is skipped. docs/hooks.md lists the guarantees for operators.
 package hook

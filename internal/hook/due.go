@@ -10,8 +10,8 @@ import (
 // A call is a command that is to be run for a state.
 type call struct {
 	hook  *config.Hook
-	words []string // that are appended
-	// key tells two commands apart: one that a reload has changed is another one.
+	words []string // appended arguments
+	// key identifies the command. A command that a reload has changed gets a new key.
 	key string
 }
 
@@ -20,7 +20,7 @@ func newCall(h *config.Hook, words ...string) call {
 	return call{hook: h, words: words, key: strings.Join(parts, "\x00")}
 }
 
-// done is what the commands that have run to their end were run for.
+// done records the state for which commands have completed.
 type done struct {
 	state State
 	owned Ownership
@@ -28,8 +28,8 @@ type done struct {
 	keys  []string
 }
 
-// due are the commands that have not run for what a subject is now, in their order: that
-// of the state first, then notify, as in keepalived.
+// due returns the commands that have not yet run for the subject's current state. The state's own
+// command comes first, then notify, as in keepalived.
 func due(d done, now Present) []call {
 	var out []call
 	add := func(h *config.Hook, words ...string) {
@@ -60,8 +60,8 @@ func due(d done, now Present) []call {
 	return out
 }
 
-// in is what has been done for this very state. Between two ownerships another node may
-// have had the addresses.
+// in returns what has completed for exactly this state. Two ownership periods are different states,
+// because another node may have had the addresses in between.
 func (d done) in(now Present) done {
 	if d.is(now) {
 		return d
@@ -73,7 +73,7 @@ func (d done) is(now Present) bool {
 	return d.state == now.State && (now.State != Master || d.owned == now.Ownership)
 }
 
-// after is done once a command has ended that was run for a state.
+// after returns the record updated with a command that completed for a state.
 func (d done) after(now Present, c call) done {
 	d = d.in(now)
 	if c.hook == now.Hooks.LowerPriority {

@@ -2,15 +2,15 @@ package hook
 
 import "fmt"
 
-// An Event is one thing that has happened to a subject: a state, or one of keepalived's
-// other words.
+// An Event is a state change of a subject, or another event that keepalived reports, such as a
+// priority change.
 type Event struct {
 	Subject
 	What     string
 	Priority int
 }
 
-// Events that are no states.
+// Events that are not states.
 const (
 	lowerPriority  = "MASTER_RX_LOWER_PRI"
 	priorityChange = "_PRIORITY" // after MASTER or BACKUP
@@ -21,10 +21,10 @@ func (e Event) Line() string {
 	return fmt.Sprintf("%s \"%s\" %s %d\n", e.Kind, e.Name, e.What, e.Priority)
 }
 
-// Words are those that are appended to the command of notify.
+// Words returns the arguments that are appended to the notify command.
 func (e Event) Words() []string { return []string{e.Kind, e.Name, e.What, fmt.Sprint(e.Priority)} }
 
-// between says what has happened to a subject that was one thing and is another now.
+// between returns the events that lead from one state of a subject to the next.
 func between(old, now Present) []Event {
 	event := func(what string) []Event { return []Event{{now.Subject, what, now.Priority}} }
 	switch {

@@ -16,11 +16,11 @@ import (
 )
 
 const (
-	// firstPause is the time to the next run of a command that has not run to its end; it
-	// doubles up to lastPause.
+	// firstPause is the delay before retrying a command that did not complete. It doubles up to
+	// lastPause.
 	firstPause = time.Second
 	lastPause  = time.Minute
-	// tryAgain is the exit status with which a command asks for another run (EX_TEMPFAIL of
+	// exitTempFail is the exit status with which a command asks to be retried (EX_TEMPFAIL in
 	// sysexits.h).
 	tryAgain = 75
 )
@@ -30,8 +30,8 @@ type Runner interface {
 	Run(context.Context, script.Command) script.Result
 }
 
-// A follower runs the commands of one subject, one after the other. When it falls behind
-// it goes on with the newest state.
+// A follower runs the commands of one subject in sequence. When it falls behind, it skips to the
+// newest state.
 type follower struct {
 	runner   Runner
 	settings func() *config.Config
@@ -49,7 +49,7 @@ func newFollower(h *Hooks) *follower {
 	return &follower{runner: h.Runner, settings: h.File, log: h.Log, record: h.record, wake: make(chan struct{}, 1), ended: make(chan struct{})}
 }
 
-// tell gives it what its subject is now. It does not block.
+// update passes the subject's current state to the follower. It does not block.
 func (f *follower) tell(now Present) {
 	f.mu.Lock()
 	old := f.now
@@ -70,8 +70,8 @@ func (f *follower) present() Present {
 	return f.now
 }
 
-// look returns what to tell of now. Whoever begins as BACKUP is told so, as by keepalived,
-// however soon it is MASTER.
+// nextState returns the state to run commands for. A subject that starts as BACKUP is reported as
+// BACKUP first, as in keepalived, however soon it becomes MASTER.
 func (f *follower) look(first bool) Present {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -81,8 +81,8 @@ func (f *follower) look(first bool) Present {
 	return f.now
 }
 
-// follow runs what is due until the commands of a last state have run, or final ends. ctx
-// is that of all others.
+// follow runs the pending commands until those of the subject's last state have run, or final ends.
+// ctx applies to the commands of all earlier states.
 func (f *follower) follow(ctx, final context.Context) {
 	var d done
 	var pause time.Duration
@@ -90,7 +90,7 @@ func (f *follower) follow(ctx, final context.Context) {
 	defer timer.Stop()
 	for first := true; final.Err() == nil; {
 		select {
-		case <-f.wake: // for what is looked at now
+		case <-f.wake: // discard the wake-up for the state that is read now
 		default:
 		}
 		now := f.look(first)
@@ -139,8 +139,7 @@ func (f *follower) follow(ctx, final context.Context) {
 	}
 }
 
-// run runs a command and says what became of it. It returns false if it is to be run
-// again.
+// run runs a command and reports the result. It returns false if the command must be retried.
 func (f *follower) run(ctx context.Context, now Present, c call) (ended bool) {
 	file := f.settings()
 	entry := api.Hook{Kind: now.Kind, Name: now.Name, Hook: c.hook.Keyword, State: string(now.State), At: time.Now().Round(0), Running: true}
@@ -166,7 +165,7 @@ func (f *follower) run(ctx context.Context, now Present, c call) (ended bool) {
 	return ended
 }
 
-// environment tells a command what its words do not.
+// environment returns the variables that give a command details beyond its arguments.
 func environment(now Present, before State) []string {
 	var addrs []string
 	for _, a := range now.Addresses {

@@ -16,37 +16,37 @@ import (
 )
 
 const (
-	// stopPatience is how long a command that runs when the daemon stops may go on.
+	// stopGrace is how long a running command may continue after the daemon begins to stop.
 	stopPatience = 4 * time.Second
 	// stopWithin bounds the commands of notify_stop, and what they wait for.
 	stopWithin = 12 * time.Second
 )
 
-// Config is what hooks go by.
+// Config has the inputs of the hooks.
 type Config struct {
 	Log *slog.Logger
 	// File is the node's file as last read.
 	File func() *config.Config
-	// Present says what the instances are now, but for their hooks. One that is missing is
-	// not this node's any more.
+	// Present returns the current state of the instances, without their hooks. An instance that is
+	// missing has been removed from this node.
 	Present func() []Present
 	Runner  Runner
-	// Say tells the service manager in a line what this node is.
+	// Say sends a one-line status to the service manager.
 	Say func(string)
 	// Started is called when startup_script has ended.
 	Started func()
-	// Path is where it is noted what has run.
+	// Path is the file that records which hooks have run.
 	Path string
 }
 
-// Hooks are those of one node.
+// Hooks runs the hooks of one node.
 type Hooks struct {
 	Config
 	record      *record
 	woken       chan struct{} // cap 1
 	transitions transitions
 
-	// What follows belongs to Run.
+	// Only Run uses the fields below.
 	known     map[Subject]Present
 	followers map[Subject]*follower
 	running   sync.WaitGroup // followers
@@ -67,12 +67,12 @@ func New(c Config) *Hooks {
 	return h
 }
 
-// Look says that something may have changed. It never blocks.
+// Look asks Run to check for state changes. It never blocks.
 func (h *Hooks) Look() {
 	wait.Notify(h.woken)
 }
 
-// Runs are the last runs of all commands.
+// Runs returns the latest run of each command.
 func (h *Hooks) Runs() []api.Hook {
 	if h == nil {
 		return nil
@@ -80,11 +80,11 @@ func (h *Hooks) Runs() []api.Hook {
 	return h.record.runs()
 }
 
-// Run follows what the instances are until ctx ends. Then it waits for released, which is
-// closed when this node has given everything up, and returns when notify_stop has run, or
-// after stopWithin.
+// Run follows the state of the instances until ctx ends. Then it waits for released, which is
+// closed when this node has released all addresses. It returns when notify_stop has run, or after
+// stopWithin.
 func (h *Hooks) Run(ctx context.Context, released <-chan struct{}) {
-	// All goes on after ctx: first what still runs, then what tells of the end.
+	// Work continues after ctx ends: first the running commands, then the stop notifications.
 	ordinary, cut := context.WithCancel(context.WithoutCancel(ctx))
 	defer cut()
 	final, end := context.WithCancel(context.WithoutCancel(ctx))
@@ -121,7 +121,7 @@ func (h *Hooks) Run(ctx context.Context, released <-chan struct{}) {
 	h.mailer.close()
 }
 
-// wanted tells whether anybody is told anything.
+// wanted reports whether any notification is configured.
 func wanted(file *config.Config) bool {
 	hooks := func(h config.Hooks) bool { return h != config.Hooks{} }
 	return len(file.FIFOs) > 0 ||
@@ -129,7 +129,7 @@ func wanted(file *config.Config) bool {
 		slices.ContainsFunc(file.SyncGroups, func(g *config.SyncGroup) bool { return hooks(g.Hooks) })
 }
 
-// look tells of what has changed since the last look.
+// notifyChanges sends notifications for the changes since its last call.
 func (h *Hooks) look(ordinary, final context.Context, file *config.Config) {
 	instances := h.Present()
 	for i := range instances {
@@ -152,7 +152,7 @@ func (h *Hooks) look(ordinary, final context.Context, file *config.Config) {
 	}
 	for _, p := range now {
 		if _, told := h.known[p.Subject]; !told {
-			before := h.followers[p.Subject] // it may still run what tells of the end
+			before := h.followers[p.Subject] // it may still be running its final commands
 			f := newFollower(h)
 			h.followers[p.Subject], h.known[p.Subject] = f, Present{Subject: p.Subject}
 			h.running.Go(func() {
@@ -167,8 +167,8 @@ func (h *Hooks) look(ordinary, final context.Context, file *config.Config) {
 	}
 }
 
-// gone is what a subject is at last that is not this node's any more: keepalived tells FAULT
-// unless notify_deleted is written, and nothing of a group.
+// gone returns the final state of a subject that was removed from this node. keepalived reports
+// FAULT unless notify_deleted is set, and reports nothing for a group.
 func gone(p Present) Present {
 	switch {
 	case p.Kind == Group || p.State == Unknown:
@@ -182,7 +182,7 @@ func gone(p Present) Present {
 	return p
 }
 
-// stop tells of the end of everything.
+// stop sends the final state of every subject.
 func (h *Hooks) stop() {
 	for _, s := range slices.SortedFunc(maps.Keys(h.known), compareSubjects) {
 		p := h.known[s]
@@ -209,7 +209,7 @@ func compareSubjects(a, b Subject) int {
 	return 0
 }
 
-// tell tells everybody what a subject is now.
+// notify passes a subject's current state to all kinds of notification.
 func (h *Hooks) tell(now Present) {
 	old := h.known[now.Subject]
 	for _, e := range between(old, now) {
@@ -221,7 +221,7 @@ func (h *Hooks) tell(now Present) {
 		}
 	}
 	if now.State == Unknown && !now.Last {
-		// What it was lasts, with the hooks that it has now.
+		// Keep the previous state, but use the current hooks.
 		was := old
 		was.Subject, was.Hooks = now.Subject, now.Hooks
 		now = was
@@ -235,7 +235,7 @@ func (h *Hooks) tell(now Present) {
 	}
 }
 
-// once runs a command of the node itself.
+// once runs startup_script or shutdown_script.
 func (h *Hooks) once(ctx context.Context, o config.Once) {
 	if o.Hook == nil {
 		return

@@ -18,9 +18,9 @@ import (
 const (
 	// maxMails is how many mails wait for the server.
 	maxMails = 100
-	// mailPause is the time to the next attempt with a server that fails; it doubles.
+	// mailPause is the delay before retrying a failed delivery. It doubles each time.
 	mailPause = 10 * time.Second
-	// mailFor is how old a mail may become before it is given up.
+	// mailFor is how long a mail is retried before it is dropped.
 	mailFor = time.Hour
 )
 
@@ -33,7 +33,7 @@ type mailer struct {
 	closes   sync.Once
 }
 
-// A letter is one mail.
+// A queuedMail is one mail that waits for delivery.
 type letter struct {
 	subject, text string
 	at            time.Time
@@ -43,7 +43,7 @@ func newMailer(log *slog.Logger, settings func() (config.Mail, string)) *mailer 
 	return &mailer{log: log, settings: settings, letters: make(chan letter, maxMails), closed: make(chan struct{})}
 }
 
-// tell has an event told by mail, if it is one of those. It never blocks.
+// enqueue queues a mail for an event, if that kind of event is mailed. It never blocks.
 func (m *mailer) tell(e Event, now Present) {
 	settings, routerID := m.settings()
 	if settings.Server == "" || len(settings.To) == 0 || e.What == string(Fault) && settings.NoFaults {
@@ -60,7 +60,7 @@ func (m *mailer) tell(e Event, now Present) {
 	}
 }
 
-// letterOf words a mail. Its subject is keepalived's, by which people sort their mail.
+// composeMail writes a mail. The subject line is keepalived's, because users filter on it.
 func letterOf(e Event, now Present, routerID string, at time.Time) (letter, bool) {
 	what := map[string]string{Instance: "Instance", Group: "Group"}[e.Kind]
 	l := letter{at: at, subject: fmt.Sprintf("[%s] VRRP %s %s - ", routerID, what, e.Name)}
@@ -84,10 +84,10 @@ func letterOf(e Event, now Present, routerID string, at time.Time) (letter, bool
 	return l, true
 }
 
-// close has no more than what waits sent.
+// close stops accepting mail. Queued mail is still sent.
 func (m *mailer) close() { m.closes.Do(func() { close(m.closed) }) }
 
-// run sends what there is until it is closed and all is sent, or ctx ends.
+// run sends queued mail until the mailer is closed and the queue is empty, or ctx ends.
 func (m *mailer) run(ctx context.Context) {
 	for {
 		select {
@@ -107,8 +107,8 @@ func (m *mailer) run(ctx context.Context) {
 	}
 }
 
-// deliver sends a mail, and tries again while the server fails: it is often the same
-// failure that is to be told.
+// deliver sends a mail and retries while the server fails. The failure that the mail reports is
+// often the reason why the server is unreachable.
 func (m *mailer) deliver(ctx context.Context, l letter) {
 	for pause := mailPause; ; pause *= 2 {
 		settings, _ := m.settings()

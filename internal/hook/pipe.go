@@ -22,21 +22,21 @@ import (
 )
 
 const (
-	// maxLines is how many lines wait for a reader beside those that the FIFO itself holds.
-	// When there are more the oldest are lost.
+	// maxLines is how many lines are queued in addition to the FIFO's own buffer. Beyond that, the
+	// oldest lines are dropped.
 	maxLines = 1024
-	// lastLines is how long those of the end may take, and the script that reads them.
+	// lastLines is how long closing waits for the final lines and for the script that reads them.
 	lastLines = time.Second
 )
 
-// A pipe writes a FIFO. Whoever reads it, or does not, holds up nobody.
+// A pipe writes to a FIFO. A slow or missing reader never blocks the caller.
 type pipe struct {
 	file   config.FIFO
 	global config.Global
 	log    *slog.Logger
 	lines  chan string
-	lost   bool // lines; of who calls write
-	// anew: whoever reads is to be told again what everything is.
+	lost   bool // lines were dropped; used only by the caller of write
+	// resend requests that all current states be written again for the reader.
 	anew  atomic.Bool
 	ended sync.WaitGroup
 	// closing ends when no more lines come.
@@ -44,7 +44,7 @@ type pipe struct {
 	closes  context.CancelFunc
 }
 
-// followPipes opens and closes FIFOs as the file says. One that is the same stays open.
+// followPipes opens and closes FIFOs to match the configuration. An unchanged FIFO stays open.
 func (h *Hooks) followPipes(ctx context.Context, file *config.Config) {
 	var keep []*pipe
 	for _, p := range h.pipes {
@@ -78,7 +78,7 @@ func (h *Hooks) followPipes(ctx context.Context, file *config.Config) {
 	h.pipes = keep
 }
 
-// is tells whether a FIFO is this one, wherever in the file it is written.
+// is reports whether a configured FIFO equals this one, ignoring its position in the file.
 func (p *pipe) is(f config.FIFO) bool {
 	mine := p.file
 	mine.Pos, f.Pos = config.Pos{}, config.Pos{}
@@ -90,7 +90,7 @@ func (p *pipe) is(f config.FIFO) bool {
 	return reflect.DeepEqual(mine, f)
 }
 
-// tellStates writes what everything is now, for a reader that is new.
+// writeStates writes the current state of every subject, for a new reader.
 func (h *Hooks) tellStates(to *pipe) {
 	for _, s := range slices.SortedFunc(maps.Keys(h.known), compareSubjects) {
 		if p := h.known[s]; p.State != Unknown {
@@ -99,8 +99,8 @@ func (h *Hooks) tellStates(to *pipe) {
 	}
 }
 
-// write hands a line over. If nobody reads the oldest one is lost: what counts is what is
-// now.
+// write queues a line. If the queue is full it drops the oldest line, because the current state
+// matters most.
 func (p *pipe) write(line string) {
 	for {
 		select {
@@ -120,13 +120,13 @@ func (p *pipe) write(line string) {
 	}
 }
 
-// close has the lines that wait written, and removes the FIFO.
+// close flushes the queued lines and removes the FIFO.
 func (p *pipe) close() {
 	p.closes()
 	p.ended.Wait()
 }
 
-// run writes what comes until the FIFO is closed.
+// run writes queued lines until the FIFO is closed.
 func (p *pipe) run(ctx context.Context, h *Hooks) {
 	f := p.open()
 	if f == nil {
@@ -141,7 +141,7 @@ func (p *pipe) run(ctx context.Context, h *Hooks) {
 	}
 	defer func() {
 		os.Remove(p.file.Path)
-		f.Close() // whoever reads sees the end, after the last line
+		f.Close() // the reader gets EOF after the last line
 		time.AfterFunc(lastLines, stop)
 	}()
 	defer context.AfterFunc(p.closing, func() { _ = f.SetWriteDeadline(time.Now().Add(lastLines)) })()
@@ -160,7 +160,7 @@ func (p *pipe) run(ctx context.Context, h *Hooks) {
 	}
 }
 
-// open makes the FIFO and opens it, or tries to until it is closed.
+// open creates and opens the FIFO, retrying until the pipe is closed.
 func (p *pipe) open() *os.File {
 	for told := ""; ; {
 		f, err := p.make()
@@ -183,7 +183,7 @@ func (p *pipe) make() (*os.File, error) {
 	if err := unix.Mkfifo(p.file.Path, 0o600); err != nil && !errors.Is(err, fs.ErrExist) {
 		return nil, fmt.Errorf("make FIFO: %w", err)
 	}
-	// For both, so that it opens without a reader, and is not a broken pipe when one goes.
+	// Read-write, so that the open needs no reader and writes get no EPIPE when a reader exits.
 	f, err := os.OpenFile(p.file.Path, os.O_RDWR|unix.O_NONBLOCK|unix.O_NOFOLLOW, 0)
 	if err != nil {
 		return nil, fmt.Errorf("open FIFO: %w", err)
@@ -208,8 +208,8 @@ func (p *pipe) make() (*os.File, error) {
 	return f, nil
 }
 
-// read keeps the script running that reads the FIFO, and tells it anew what is when it has
-// been started again: it may have lost what it had read.
+// read keeps the FIFO's reader script running. After a restart of the script all states are written
+// again, because the script may have lost them.
 func (p *pipe) read(ctx context.Context, h *Hooks) {
 	s := p.file.Script
 	pause := firstPause

@@ -14,9 +14,8 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/atomicfile"
 )
 
-// A record is what is known of the runs of commands, also of those before a restart. It
-// is written without waiting for the disk: a machine that has lost power has lost what the
-// commands did, too.
+// A record stores the runs of commands across restarts. It is written without fsync, because a
+// power failure also undoes the effects of the commands.
 type record struct {
 	path string // "" for none
 	log  *slog.Logger
@@ -28,15 +27,15 @@ type record struct {
 
 // recorded is the content of the file.
 type recorded struct {
-	// Reached are the states of which all commands have run, by subject.
+	// Reached has, for each subject, the last state whose commands have all run.
 	Reached map[string]State `json:"reached"`
-	// Runs are the last ones of each command.
+	// Runs has the latest run of each command.
 	Runs []api.Hook `json:"runs"`
 }
 
 func (s Subject) key() string { return s.Kind + " " + s.Name }
 
-// openRecord reads what is there. A file that cannot be read is told, and is not missed.
+// openRecord loads the record. An unreadable file is logged and treated as empty.
 func openRecord(path string, log *slog.Logger) *record {
 	r := &record{path: path, log: log}
 	b, err := os.ReadFile(path)

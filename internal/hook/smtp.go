@@ -40,11 +40,11 @@ func send(ctx context.Context, m config.Mail, l letter) error {
 	case m.TLS == config.TLSOff:
 		policy = mail.NoTLS
 	case m.TLS == config.TLSRequired, m.TLS == config.TLSAuto && m.User != "":
-		policy = mail.TLSMandatory // a password is for the right server only
+		policy = mail.TLSMandatory // send a password only to a verified server
 	case m.TLS == config.TLSAuto:
 		security.InsecureSkipVerify = true // better than in clear, as between mail servers (RFC 7435)
 	}
-	// The library leaves a connection open with which something goes wrong.
+	// The library does not close the connection after an error.
 	var conn net.Conn
 	dial := func(ctx context.Context, network, address string) (c net.Conn, err error) {
 		if m.TLS == config.TLSImplicit {
@@ -80,6 +80,6 @@ func send(ctx context.Context, m config.Mail, l letter) error {
 	if err := client.SendWithSMTPClient(session, msg); err != nil {
 		return err
 	}
-	_ = client.CloseWithSMTPClient(session) // the mail has been taken
+	_ = client.CloseWithSMTPClient(session) // the server has already accepted the mail
 	return nil
 }

@@ -7,10 +7,10 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 )
 
-// A State is what an instance or a sync group is on this node, in keepalived's words.
+// A State is the state of an instance or a sync group on this node, in keepalived's words.
 type State string
 
-// States. The zero value is that nothing can be told yet; then the one before lasts.
+// States. The zero value means not known yet; the previous state then remains in effect.
 const (
 	Unknown State = ""
 	Master  State = "MASTER"
@@ -21,24 +21,24 @@ const (
 	Deleted State = "DELETED"
 )
 
-// Facts are what the state of an instance follows from.
+// Facts are the inputs that determine the state of an instance.
 type Facts struct {
-	// Owns: this node has the addresses. Announced: others have been told so.
+	// Owns means that this node has the addresses, Announced that it has announced them.
 	Owns, Announced bool
 	// Ready: this node knows whether it may own.
 	Ready bool
-	// Faults are why it may not.
+	// Faults are the reasons why this node must not own the instance.
 	Faults []string
 }
 
-// StateOf says what an instance is. A node that may own, and does not, is a backup,
-// whatever keeps it from owning: another owner, a drain, or the lack of a quorum.
+// StateOf returns the state of an instance. An eligible node that is not the owner is a backup,
+// whether the cause is another owner, a drain or a lost quorum.
 func StateOf(f Facts) State {
 	switch {
 	case f.Owns && f.Announced:
 		return Master
 	case f.Owns:
-		return Unknown // it is about to be
+		return Unknown // MASTER follows once the addresses are announced
 	case len(f.Faults) > 0:
 		return Fault
 	case !f.Ready:
@@ -56,14 +56,14 @@ const (
 // A Subject is an instance or a sync group.
 type Subject struct{ Kind, Name string }
 
-// A Present is what a subject is now.
+// A Present is the current state of a subject.
 type Present struct {
 	Subject
 	State State
 	// Owns: this node has the addresses, whether that has been announced or not.
 	Owns bool
-	// Ownership tells one from the next when what lay between them was not seen. OwnedBy is
-	// the ownership group that it is of.
+	// Ownership distinguishes two ownership periods when the state between them was not seen.
+	// OwnedBy names the ownership group.
 	Ownership Ownership
 	OwnedBy   string
 	// Priority is the effective one of an instance; a group has none.
@@ -76,16 +76,16 @@ type Present struct {
 	// Link is the interface on which the first of them was announced, or "".
 	Link  string
 	Hooks config.Hooks
-	// Last: nothing follows.
+	// Last marks the subject's final state.
 	Last bool
 }
 
-// An Ownership is a node's, in a term of the ownership group. VRRP may take the addresses
-// from it and give them back within one: Turn counts that.
+// An Ownership identifies an ownership period of a node, in one Raft term of the group. VRRP may
+// take the addresses away and return them within a term; Turn counts those changes.
 type Ownership struct{ Term, Turn uint64 }
 
-// groups are what the sync groups are, from what their instances are: MASTER if all are,
-// FAULT if one is.
+// groups derives the state of each sync group from its instances: MASTER if all are MASTER, FAULT
+// if any is FAULT.
 func groups(instances []Present, all []*config.SyncGroup) []Present {
 	var out []Present
 	for _, g := range all {

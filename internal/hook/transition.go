@@ -8,22 +8,22 @@ import (
 	"time"
 )
 
-// A Transition is how a subject came to be what it is: what tools that know keepalived
-// look for in its log and its files.
+// A Transition describes a subject's latest state change, with the details that tools for
+// keepalived expect in its log and its files.
 type Transition struct {
 	Present
-	Since time.Time // when it came to be in this state
-	// Became and Left are how often it has become MASTER, and ceased to be.
+	Since time.Time // when the subject entered this state
+	// Became and Left count how often the subject entered and left MASTER.
 	Became, Left uint64
 }
 
-// transitions are the newest ones.
+// transitions holds the latest transition of each subject.
 type transitions struct {
 	mu  sync.Mutex
 	all map[Subject]Transition
 }
 
-// note keeps what a subject is now, and tells whether its state is another one than before.
+// note records a subject's current state and reports whether the state changed.
 func (t *transitions) note(now Present) (changed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -50,7 +50,7 @@ func (t *transitions) note(now Present) (changed bool) {
 	return changed
 }
 
-// Transitions are those of the instances, by name.
+// Transitions returns the latest transition of each instance, by name.
 func (h *Hooks) Transitions() []Transition {
 	h.transitions.mu.Lock()
 	defer h.transitions.mu.Unlock()
@@ -64,8 +64,8 @@ func (h *Hooks) Transitions() []Transition {
 	return out
 }
 
-// entered logs a new state in the words that keepalived's users look for, and tells the
-// service manager what all instances are.
+// entered logs a new state in keepalived's words, and sends the state of all instances to the
+// service manager.
 func (h *Hooks) entered(now Present) {
 	if now.Kind != Instance {
 		return

@@ -14,12 +14,12 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 )
 
-// A node's file says what the whole cluster shall do, and so do other nodes' files and
-// the commands. A file that has not been touched for long must not undo what came
-// later. So each node remembers its base: what the cluster did when its file last said
-// the same. What the cluster does otherwise since then is newer than the file.
+// The cluster-wide configuration comes from every node's file and from commands. An old file must
+// not undo later changes. So each node remembers its base: the cluster's content at the last time
+// that the node's file matched it. Any difference between the base and the cluster is newer than
+// the file.
 
-// A Content is the cluster-wide part of files, flat: what it says, by what it is about.
+// A Content is the cluster-wide configuration, flattened to keys and values.
 type Content map[string]string
 
 const (
@@ -36,9 +36,8 @@ func partKey(name, part string) string {
 	return instanceKey(name) + ": " + part
 }
 
-// ContentOf flattens instances and the heartbeat timeout that goes with them; 0 leaves
-// that out. Nothing is said of the default group: bases and members from before there
-// were others do not say it either.
+// ContentOf flattens instances and their heartbeat timeout; a timeout of 0 is omitted. The default
+// group gets no entry, because bases and members that predate ownership groups have none either.
 func ContentOf(instances []state.Instance, heartbeat time.Duration) Content {
 	c := make(Content)
 	for _, in := range instances {
@@ -91,8 +90,8 @@ func (c Content) Hash() string {
 	return hex.EncodeToString(sum[:])
 }
 
-// Changes says what was done to get from one content to the other, one per line. only,
-// if not nil, chooses among the keys.
+// Changes lists the changes from one content to the other, one per line. only, if not nil, filters
+// the keys.
 func Changes(before, after Content, only func(key string) bool) []string {
 	keys := make(map[string]bool)
 	for _, c := range []Content{before, after} {
@@ -119,9 +118,9 @@ func Changes(before, after Content, only func(key string) bool) []string {
 		case isAddress && isMoved && to != "":
 			lines = append(lines, fmt.Sprintf("address %s moved from %s to %s", to, other, name))
 		case isAddress && isMoved:
-			// Said where it went.
+			// The move is reported under the address's new instance.
 		case wholly && !isAddress, strings.HasSuffix(k, orderKey) && !sameWords(from, to):
-			// The instance's own line says it, or that of vrrp or of an address.
+			// The line for the instance, for vrrp or for an address covers this change.
 		case part == groupKey:
 			lines = append(lines, fmt.Sprintf("%s changed from %s to %s", k, cmp.Or(from, state.DefaultGroup), cmp.Or(to, state.DefaultGroup)))
 		case from == "":
@@ -147,7 +146,7 @@ func sameWords(a, b string) bool {
 	return slices.Equal(as, bs)
 }
 
-// movedAddresses are those that are in another instance than before, with that one's key.
+// movedAddresses returns the addresses that changed instance, with the key of the other instance.
 func movedAddresses(before, after Content) map[string]string {
 	in := func(c Content, other Content) map[string]string {
 		out := make(map[string]string)
@@ -164,9 +163,8 @@ func movedAddresses(before, after Content) map[string]string {
 	return was
 }
 
-// undone says which newer changes of the cluster a file would undo: what is otherwise
-// than at the file's base, and otherwise than in the file. Without a base everything
-// that files brought in counts as newer.
+// undone lists the newer cluster changes that a file would undo: the keys in which the cluster
+// differs from both the base and the file. Without a base, all content from files counts as newer.
 func undone(base, cluster, file Content) []string {
 	return Changes(base, cluster, func(k string) bool {
 		if _, says := file[k]; k == HeartbeatKey && (!says || base[k] == "") {
@@ -176,7 +174,7 @@ func undone(base, cluster, file Content) []string {
 	})
 }
 
-// Agree tells whether the cluster does what the file says.
+// Agree reports whether the cluster's configuration matches the file.
 func Agree(cluster, file Content) bool {
 	without := maps.Clone(cluster)
 	if _, says := file[HeartbeatKey]; !says {
@@ -185,7 +183,7 @@ func Agree(cluster, file Content) bool {
 	return maps.Equal(without, file)
 }
 
-// ClusterContent is what files brought into the cluster.
+// ClusterContent returns the part of the cluster's configuration that came from files.
 func ClusterContent(s *state.State) Content {
 	return ContentOf(fromFiles(s.Instances), s.Heartbeat.Configured)
 }

@@ -15,13 +15,13 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// InstancesOf is the cluster-wide part of a node's file. In a cluster that has instances,
-// InstancesIn is.
+// InstancesOf returns the cluster-wide part of a node's file. Use InstancesIn if the cluster
+// already has instances.
 func InstancesOf(c *config.Config) []state.Instance {
 	out := make([]state.Instance, 0, len(c.Instances))
 	for _, in := range c.Instances {
 		if !in.Shared() {
-			continue // it is none of the cluster's
+			continue // the cluster does not manage this instance
 		}
 		i := InstanceOf(in)
 		i.Group = GroupOf(c, in)
@@ -30,8 +30,8 @@ func InstancesOf(c *config.Config) []state.Instance {
 	return out
 }
 
-// InstanceOf is an instance of a file as the cluster knows it, in the default group: who
-// owns what is said by the file as a whole.
+// InstanceOf converts an instance of a file to the cluster's form. The result is in the default
+// group, because group membership depends on the whole file.
 func InstanceOf(in *config.Instance) state.Instance {
 	i := state.Instance{
 		Name: in.Name, Group: state.DefaultGroup, FromFile: true,
@@ -60,7 +60,7 @@ func addressIn(a config.Address) state.Address {
 func Static(c *config.Config) []vip.Address {
 	var out []vip.Address
 	for _, a := range c.Static.Addresses {
-		// An error is one of the file's text, which was looked at when it was read.
+		// The text was validated when the file was loaded.
 		if at, err := (Placement{Address: addressIn(a), Link: a.Dev}).addressOf(vip.Schedule{}); err == nil {
 			out = append(out, at)
 		}
@@ -88,9 +88,9 @@ func ScheduleOf(g state.GARP, vmac bool) vip.Schedule {
 	}
 }
 
-// Difference lists, one per line, what would change in the cluster if want took
-// the place of have. Devices and labels may differ between nodes and are not
-// compared. Instances that no file brought in are the operator's.
+// Difference lists, one per line, what would change in the cluster if want replaced have. Devices
+// and labels may differ between nodes and are not compared. Instances that came from no file belong
+// to the operator.
 func Difference(have, want []state.Instance, heartbeatHave, heartbeatWant time.Duration) []string {
 	var lines []string
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
@@ -204,8 +204,8 @@ func describeAddress(a state.Address) string {
 	return s
 }
 
-// nameIn is what tells an address of an instance from its others: of several that are
-// alike, each on a link of its own, the interface too.
+// nameIn returns the key of an address within its instance. The key includes the interface if the
+// same address appears on several interfaces.
 func nameIn(in state.Instance, a state.Address) string {
 	alike := 0
 	for _, b := range in.Addresses {
@@ -223,13 +223,12 @@ func hasAddress(in state.Instance, ip netip.Addr) bool {
 	return slices.ContainsFunc(in.Addresses, func(a state.Address) bool { return a.Prefix.Addr() == ip })
 }
 
-// Proposal is what a reload of this node's file makes of the cluster's instances:
-// those of the file, and what no file brought in, also into an instance of a file. An
-// address that "init --vip" or "vip add" brought in and the file names too is the
-// file's from now on.
+// Proposal returns the cluster's instances after a reload of this node's file. The result has the
+// file's instances, plus the instances and addresses that came from no file. An address added by
+// "init --vip" or "vip add" belongs to the file once the file names it too.
 func Proposal(have []state.Instance, file []state.Instance) []state.Instance {
 	if len(file) == 0 {
-		return have // a node without instances in its file has no say
+		return have // a file without instances changes nothing
 	}
 	out := slices.Clone(file)
 	for _, h := range have {
@@ -254,29 +253,29 @@ func Proposal(have []state.Instance, file []state.Instance) []state.Instance {
 	return out
 }
 
-// A Placement is one address of the cluster as this node would put it up.
+// A Placement is a cluster address resolved to an interface of this node.
 type Placement struct {
 	Instance string
 	Address  state.Address
 	// Given is the interface that the cluster names, or "".
 	Given string
-	// Link is the interface; with an error that it would be on, or "".
+	// Link is the resolved interface. If Err is set, it is the intended interface or "".
 	Link string
-	// Base is the interface beneath, where Link has a virtual MAC address. OnDemand: Link is
+	// Base is the parent interface if Link has a virtual MAC address. OnDemand means that Link is
 	// up only on the owner.
 	Base     string
 	OnDemand bool
 	// VMAC is the MAC address that its interface is to have, or "" for its own.
 	VMAC string
-	// Warning says what is not clear, though the address stays where it was.
+	// Warning explains why the interface is ambiguous. The address stays on its previous interface.
 	Warning string
-	// Err says why it cannot be put up; vip.ErrNoLink if its interface may yet come.
+	// Err is why the address cannot be installed; vip.ErrNoLink if its interface may still appear.
 	Err error
 }
 
-// Resolve resolves the cluster's addresses on this node: the node's own file may
-// name another interface or label for an address than the cluster does. sites, which may
-// be nil, remember where each was placed.
+// Resolve resolves the cluster's addresses on this node. The node's own file may override the
+// interface or label of an address. sites, which may be nil, remembers the previous interface of
+// each address.
 func Resolve(instances []state.Instance, c *config.Config, links []vip.Link, sites *Sites) []Placement {
 	type local struct {
 		iface string
@@ -318,7 +317,7 @@ func Resolve(instances []state.Instance, c *config.Config, links []vip.Link, sit
 			}
 			p.Link, p.Warning, p.Err = sites.resolve(in.Name, a.Prefix, a.Dev, l.iface, links)
 			if errors.Is(p.Err, vip.ErrNoLink) && a.Dev != "" && !known {
-				// The device is another node's name for it; here the subnet says more.
+				// The device name comes from another node, so prefer the subnet here.
 				if other, warning, err := sites.resolve(in.Name, a.Prefix, "", l.iface, links); err == nil {
 					p.Link, p.Warning, p.Err = other, warning, nil
 				}
@@ -336,7 +335,7 @@ func Resolve(instances []state.Instance, c *config.Config, links []vip.Link, sit
 // one, else Link.
 func (p Placement) Carrier() string { return cmp.Or(p.Base, p.Link) }
 
-// addressOf makes what the keeper needs of a placement.
+// addressOf converts a placement to the input of the address reconciler.
 func (p Placement) addressOf(schedule vip.Schedule) (vip.Address, error) {
 	if p.Err != nil {
 		return vip.Address{}, p.Err
@@ -357,7 +356,7 @@ func (p Placement) addressOf(schedule vip.Schedule) (vip.Address, error) {
 	return a, nil
 }
 
-// options are those of the address. The cluster takes none that cannot be read.
+// options parses the options of the address. The cluster rejects options that do not parse.
 func (p Placement) options() vipaddr.Options {
 	o, _ := vipaddr.ParseOptions(p.Address.Options)
 	return o
@@ -374,8 +373,8 @@ func DefaultGARP() state.GARP {
 	return state.GARP{MasterDelay: s.Delay, MasterRepeat: s.Repeat, MasterRefresh: s.Refresh, MasterRefreshRepeat: s.RefreshRepeat}
 }
 
-// Advertised are the addresses that go on the wire: those of virtual_ipaddress in
-// their order, not the excluded ones.
+// Advertised returns the addresses sent in VRRP advertisements: those of virtual_ipaddress in
+// order, without the excluded ones.
 func Advertised(in state.Instance) []netip.Addr {
 	var out []netip.Addr
 	for _, a := range in.Addresses {

@@ -1,6 +1,7 @@
-// Package placement says where addresses belong on this node: it makes the list of the
-// cluster, the node's own file and its interfaces into what package vip puts up. It also
-// compares the file with the cluster: what differs, what a reload would change, and
-// whether that would undo something newer. It puts nothing up itself, and knows nothing
-// of who owns.
+// Package placement resolves each virtual address to an interface of this node.
+//
+// It combines the cluster's address list, the node's own file and the node's interfaces into the
+// addresses that package vip installs. It also compares the file with the cluster: what differs,
+// what a reload would change, and whether the reload would undo newer changes. It installs nothing
+// and does not know which node is the owner.
 package placement

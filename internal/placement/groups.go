@@ -8,8 +8,8 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 )
 
-// GroupOf is the ownership group that a file puts an instance into. One that the file does
-// not know, or does not tell from a sync group of its name, is in the default group.
+// GroupOf returns the ownership group that a file assigns to an instance. The result is the default
+// group if the file lacks the instance, or has an unrelated sync group of the same name.
 func GroupOf(c *config.Config, in *config.Instance) string {
 	if c.Raft.Ownership != config.Separate {
 		return state.DefaultGroup
@@ -24,9 +24,8 @@ func separately(c *config.Config, in *config.Instance) string {
 	return in.OwnershipGroup()
 }
 
-// InstancesIn is the cluster-wide part of a node's file, as InstancesOf is, for a cluster
-// that has instances already: where the file does not say who owns what, they stay in
-// their groups.
+// InstancesIn is like InstancesOf for a cluster that already has instances. If the file does not
+// set ownership, the instances stay in their current groups.
 func InstancesIn(c *config.Config, have []state.Instance) []state.Instance {
 	out := InstancesOf(c)
 	if c.Raft.OwnershipPos != (config.Pos{}) {
@@ -34,7 +33,8 @@ func InstancesIn(c *config.Config, have []state.Instance) []state.Instance {
 	}
 	of := make(map[string]string)
 	for _, in := range c.Instances {
-		// A new instance alone does not come into a group that another file made of others.
+		// A new ungrouped instance must not join a group that another file created for other
+		// instances.
 		if of[in.Name] = separately(c, in); in.SyncGroup == "" && len(membersOf(have, in.Name)) > 0 {
 			of[in.Name] = state.DefaultGroup
 		}
@@ -49,10 +49,9 @@ func InstancesIn(c *config.Config, have []state.Instance) []state.Instance {
 	return out
 }
 
-// GroupOfNew is the group for an address that a command adds to an instance of that name:
-// that of the instance, or one of its own where instances are owned separately. Nobody
-// said that a new instance is to move with others, so that it cannot have the name of a
-// group that there is.
+// GroupOfNew returns the group for an address that a command adds to the named instance. That is
+// the instance's group, or a new group if ownership is separate. A new instance must not have the
+// name of an existing group, because it would then move with that group unasked.
 func GroupOfNew(c *config.Config, have []state.Instance, name string) (string, error) {
 	if i := indexInstance(have, name); i >= 0 {
 		return groupName(have[i]), nil
@@ -77,8 +76,8 @@ func Separate(instances []state.Instance) bool {
 	return slices.ContainsFunc(instances, func(in state.Instance) bool { return groupName(in) != state.DefaultGroup })
 }
 
-// RefuseMerged refuses instances of a file that would come into the group of one that a
-// command made: it had that for itself, and the file does not name it.
+// RefuseMerged refuses a file whose instances would join the group of an instance that a command
+// created and that the file does not name.
 func RefuseMerged(have, want []state.Instance) error {
 	for _, w := range want {
 		i := indexInstance(have, w.Name)
@@ -88,7 +87,7 @@ func RefuseMerged(have, want []state.Instance) error {
 		for _, other := range membersOf(want, groupName(w)) {
 			if other != w.Name {
 				return state.Refuse(state.CodeAlreadyExists, "give the vrrp_sync_group another name",
-					"instance %s would join ownership group %s, which is reserved for instance %s: raftvip vip add created it", other, groupName(w), w.Name)
+					"instance %s would join ownership group %s, which is reserved for instance %s alone: raftvip vip add created it", other, groupName(w), w.Name)
 			}
 		}
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// LinkPoll is how often the interfaces are looked at to place addresses; the
-// keeper and the guard follow the kernel's events.
+// LinkPoll is how often the interfaces are polled for address resolution. The address reconciler
+// and the guard use kernel events instead.
 const LinkPoll = 2 * time.Second
 
 // Links are this node's interfaces, without the addresses that raftvip has put there.
@@ -30,8 +30,8 @@ func NewLinks(host interface{ Links() ([]vip.Link, error) }, logger *slog.Logger
 	return &Links{host: host, log: logger}
 }
 
-// Run keeps the list of interfaces fresh, so that a take does not begin with asking the
-// kernel for it. It returns when ctx ends.
+// Run refreshes the list of interfaces until ctx ends, so that a takeover need not query the kernel
+// first.
 func (l *Links) Run(ctx context.Context) {
 	ticks := wait.NewTicker(LinkPoll)
 	defer ticks.Stop()
@@ -45,7 +45,7 @@ func (l *Links) Run(ctx context.Context) {
 	}
 }
 
-// Look asks the kernel now, and returns nil if it gives no answer.
+// Look queries the kernel now. It returns nil if the query fails.
 func (l *Links) Look() []vip.Link {
 	links, err := l.host.Links()
 	if err != nil {
@@ -54,14 +54,14 @@ func (l *Links) Look() []vip.Link {
 	}
 	for i := range links {
 		for k := range links[i].Addresses {
-			links[i].Addresses[k].Lifetime = 0 // it runs, and nothing here depends on it
+			links[i].Addresses[k].Lifetime = 0 // it counts down, and nothing here depends on it
 		}
 		links[i].Addresses = slices.DeleteFunc(links[i].Addresses, func(a vip.KernelAddress) bool { return a.Protocol == vip.AddrProtocol })
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.list == nil || !reflect.DeepEqual(l.list, links) {
-		l.list = links // else what was calculated from them stays good
+		l.list = links // an unchanged list keeps its slice, so cached results stay valid
 	}
 	return l.list
 }
@@ -82,11 +82,11 @@ func (l *Links) Current() []vip.Link {
 	return l.Look()
 }
 
-// MaxMACs bounds the hardware addresses that a node tells.
+// MaxMACs limits the hardware addresses that a node reports.
 const MaxMACs = 16
 
-// macsOf are this node's hardware addresses: those of the links that have addresses
-// of the cluster, then those of links with any others could use.
+// macsOf returns this node's hardware addresses: first those of interfaces with cluster addresses,
+// then those of interfaces with any address that other machines could use.
 func macsOf(on []string, links []vip.Link) []string {
 	var macs []string
 	for _, virtual := range []bool{true, false} {
@@ -103,7 +103,8 @@ func macsOf(on []string, links []vip.Link) []string {
 	return macs
 }
 
-// frontsOf are the hardware addresses of the interfaces that addresses belong on.
+// clientMACsOf returns the hardware addresses of the client-side interfaces, on which virtual
+// addresses belong.
 func frontsOf(on []string, links []vip.Link) (macs []string) {
 	for _, l := range links {
 		if slices.Contains(on, l.Name) && len(l.MAC) == 6 && len(macs) < MaxMACs {

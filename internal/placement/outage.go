@@ -11,9 +11,9 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// outage says which instances this node must not own because of faults, though it may own the
-// others. It is none where a fault counts for all: where no address would be left, and where
-// the cluster does not have the instance that has it. A vrrp_sync_group is in fault as a whole.
+// outage returns the instances that faults exclude while this node may still own the others. It
+// returns no instances if a fault applies to the whole group: when no address would be left, or the
+// cluster does not have the faulty instance. A vrrp_sync_group is in fault as a whole.
 func outage(instances []state.Instance, c *config.Config, faults map[string][]string) (out policy.Outage) {
 	groups := make(map[string]string) // vrrp_sync_group, by instance
 	for _, in := range c.Instances {
@@ -60,7 +60,7 @@ func join(a, b map[string][]string) map[string][]string {
 	return out
 }
 
-// without returns the addresses of a group but for those of some instances. It is the same
+// without returns the addresses of a group, minus those of some instances. It returns the same
 // slice until something changes.
 func (p *Places) without(group string, now placed, out []string) []vip.Address {
 	if len(out) == 0 {

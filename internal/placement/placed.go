@@ -18,17 +18,16 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// The owner looks at everything at each turn, and with a thousand addresses that
-// would take longer than a takeover. So what follows from the addresses is kept
-// until what it was calculated from is replaced.
+// The owner checks all addresses in every loop iteration. With a thousand addresses, resolving them
+// each time would take longer than a takeover. So results are cached until their inputs are
+// replaced.
 
-// Same tells whether two slices are one: nobody changes the elements of those that
-// are compared here.
+// Same reports whether two slices are the identical slice. The slices compared here are immutable.
 func Same[T any](a, b []T) bool {
 	return len(a) == len(b) && unsafe.SliceData(a) == unsafe.SliceData(b)
 }
 
-// placed is where a group's addresses belong on this node.
+// resolvedGroup caches the resolved addresses of one group.
 type placed struct {
 	places    []Placement
 	instances []state.Instance
@@ -42,17 +41,17 @@ type placed struct {
 	of     []string            // the instance of each
 	on     []string            // interfaces that have some
 	faults map[string][]string // by instance
-	// warnings are about addresses that stay where they were, though it is not clear
-	// any more that they belong there.
+	// warnings describe addresses that stay on their interface although resolution is now
+	// ambiguous.
 	warnings []string
-	// until is when to look again though nothing has changed; 0 for never.
+	// until is when to resolve again even if nothing changes; 0 for never.
 	until time.Duration
-	// part are the addresses without those of the instances that are out.
+	// part has the addresses without those of the instances in fault.
 	part []vip.Address
 	out  []string
 }
 
-// A Config is what places are made of.
+// A Config has the inputs of address resolution.
 type Config struct {
 	Log *slog.Logger
 	// File is the node's file as last read.
@@ -67,15 +66,15 @@ type Config struct {
 	Unguarded func(link string) string
 }
 
-// Places are where addresses belong on this node: those of the cluster, and those of its
-// own instances with "vrrp only". Nil places, those of a witness, have none.
+// Places resolves addresses to this node's interfaces, both for the cluster and for local instances
+// with "vrrp only". A witness has a nil Places, which resolves no addresses.
 type Places struct {
 	Config
 
 	mu     sync.Mutex
 	placed map[string]placed // by group
-	// asked are the links to listen on, by what asks for them: an instance with "vrrp
-	// only", or a group.
+	// asked has the interfaces to watch for traffic, keyed by the requesting group or "vrrp only"
+	// instance.
 	asked map[string]map[string]netip.Addr
 
 	// sites are where the cluster's addresses were placed, plainSites those of instances
@@ -83,15 +82,17 @@ type Places struct {
 	sites, plainSites Sites
 }
 
-// New makes places that know of no address yet.
+// New returns a Places with no addresses.
 func New(c Config) *Places { return &Places{Config: c} }
 
-// Addresses places the addresses of a group on this node's interfaces. gate is the number of its
-// gate in the guard. faults are why it must not own the group: addresses that have no interface, or
-// one that is not guarded, and those of its virtual routers. Where these, and the faults that its
-// checks find, are of some instances of the default group only, out says which, and their
-// addresses are left out. routers and checks are by instance. What it returns is not to be
-// changed.
+// Addresses resolves the addresses of a group to this node's interfaces. gate is the group's gate
+// number in the guard. routers and checks have the faults of virtual routers and checks, by
+// instance.
+//
+// faults lists why this node must not own the group: an address without an interface, an unguarded
+// interface, or a fault of a virtual router. If these faults and those of the checks affect only
+// some instances of the default group, out names those instances and their addresses are omitted.
+// The caller must not modify the results.
 func (p *Places) Addresses(group string, gate uint32, s *state.State, routers, checks map[string][]string) (addrs []vip.Address, schedule vip.Schedule, faults []string, out policy.Outage) {
 	schedule = vip.DefaultSchedule()
 	if p == nil {
@@ -140,7 +141,8 @@ func (p *Places) Addresses(group string, gate uint32, s *state.State, routers, c
 	return addrs, schedule, faults, out
 }
 
-// forget has the sites forget what no group has any more; places are those of one group.
+// forget removes the sites of addresses that no group has any more. places holds the placements of
+// one group.
 func (p *Places) forget(group string, places []Placement) {
 	p.mu.Lock()
 	all := slices.Clone(places)
@@ -186,7 +188,7 @@ func (p *placed) fill(places []Placement, usual vip.Schedule) {
 		a, err := at.addressOf(per)
 		switch {
 		case errors.Is(err, vip.ErrNoLink):
-			// It is a fault, and the keeper waits for the interface all the same.
+			// This is a fault, but the address reconciler still waits for the interface.
 			p.addrs, p.of = append(p.addrs, vip.Address{Prefix: at.Address.Prefix, Link: at.Link, Base: at.Base, OnDemand: at.OnDemand, Schedule: per, Options: at.options()}), append(p.of, at.Instance)
 			fallthrough
 		case err != nil:
@@ -207,8 +209,8 @@ func (p *placed) fill(places []Placement, usual vip.Schedule) {
 	}
 }
 
-// listenOn has the interfaces of the addresses listened on. Nothing is sent from one
-// with a virtual MAC: that would take it from its master.
+// listenOn watches the interfaces of the addresses for traffic. Nothing is sent from a virtual MAC
+// interface, because that would draw the MAC address away from the master.
 func (p *Places) listenOn(who string, addrs []vip.Address, vmacs map[string]string) {
 	ask := make(map[string]netip.Addr)
 	for _, a := range addrs {
@@ -244,8 +246,7 @@ type Drift struct {
 	result                []string
 }
 
-// Lines lists the differences, one per line, of a file and the heartbeat timeout that it
-// asks for.
+// Lines lists how a file and its heartbeat timeout differ from the cluster, one per line.
 func (d *Drift) Lines(s *state.State, c *config.Config, heartbeat time.Duration) []string {
 	if d.known && d.config == c && Same(d.instances, s.Instances) && d.configured == s.Heartbeat.Configured && d.heartbeat == heartbeat {
 		return d.result
@@ -286,8 +287,8 @@ func (p *Places) Resolve(instances []state.Instance) []Placement {
 	return Resolve(instances, p.File(), p.Links.Current(), &p.sites)
 }
 
-// Warnings are about addresses that stay where they were, though it is not clear any
-// more that they belong there.
+// Warnings describes the addresses that stay on their interface although resolution is now
+// ambiguous.
 func (p *Places) Warnings() []string {
 	if p == nil {
 		return nil
@@ -303,8 +304,8 @@ func (p *Places) Warnings() []string {
 	return all
 }
 
-// Hardware are the hardware addresses of this node (macs), those of the links that the
-// cluster's addresses belong on first, and of these links alone (fronts).
+// Hardware returns this node's hardware addresses. macs has all of them, client-side interfaces
+// first. clientMACs has only those of the client-side interfaces.
 func (p *Places) Hardware() (macs, fronts []string) {
 	if p == nil {
 		return nil, nil
@@ -335,7 +336,7 @@ func (p *Places) Place(instances []state.Instance) []Placement {
 	return out
 }
 
-// addNew appends a text that is there and not in the list yet.
+// addNew appends a text unless it is empty or already in the list.
 func addNew(list []string, text string) []string {
 	if text == "" || slices.Contains(list, text) {
 		return list

@@ -10,16 +10,16 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// Sites remembers where addresses were placed on this node, so that they stay there
-// when it is not clear any more. The nil sites remember nothing.
+// Sites remembers the interface of each address on this node, so that the address stays there when
+// resolution becomes ambiguous. A nil Sites remembers nothing.
 type Sites struct {
 	mu   sync.Mutex
 	last map[site]vip.Site
 	now  func() time.Duration // nil means boottime.Now
 }
 
-// A site is an address of an instance, with what the cluster and the file say of its
-// interface: another one is placed anew.
+// A site identifies an address of an instance, together with the interface that the cluster and the
+// file name for it. If either name changes, the address is resolved again.
 type site struct {
 	instance   string
 	prefix     netip.Prefix
@@ -45,13 +45,13 @@ func (s *Sites) resolve(instance string, prefix netip.Prefix, dev, iface string,
 			s.last = make(map[site]vip.Site)
 		}
 		s.last[key] = next
-	case !errors.Is(err, vip.ErrNoLink): // its keeper waits for the link
+	case !errors.Is(err, vip.ErrNoLink): // the address reconciler waits for the interface
 		delete(s.last, key)
 	}
 	return next.Link, warning, err
 }
 
-// until returns when to place again though nothing has changed, and 0 for never.
+// until returns when to resolve again even if nothing changes, or 0 for never.
 func (s *Sites) until() (at time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

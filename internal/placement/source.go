@@ -9,8 +9,8 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// Source is what keeps this node's connections from leaving with a virtual address.
-// advertise is HOST:PORT at which others reach it, virtual tells of a virtual address.
+// Source selects source addresses so that this node's connections never use a virtual address.
+// advertise is this node's HOST:PORT, and virtual reports whether an address is virtual.
 func Source(advertise string, virtual func(netip.Addr) bool) vip.Source {
 	s := vip.Source{Virtual: virtual}
 	if a, err := netip.ParseAddrPort(advertise); err == nil {

@@ -13,21 +13,21 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// A VirtualMAC is an interface with a virtual MAC address, by the one beneath it.
+// A VirtualMAC identifies an interface by its virtual MAC address and its parent interface.
 type VirtualMAC struct{ Base, Address string }
 
-// Made is what became of one. Neither is set if it is still to come.
+// Made is the result of creating a VirtualMAC. Both fields are empty while creation is pending.
 type Made struct {
 	Name string // of the interface
-	Err  string // why there is none
+	Err  string // why it could not be created
 }
 
-// VirtualMACs has the interfaces made that the addresses of ownership groups need.
+// VirtualMACs creates the virtual MAC interfaces that ownership groups need.
 type VirtualMACs interface {
-	// Follow says which ones a group needs, by the number of its gate in the guard, with the
-	// names to try for each. It does not wait.
+	// Follow sets the interfaces that a group needs, with the names to try for each. The group is
+	// identified by its gate number in the guard. Follow does not block.
 	Follow(gate uint32, want map[VirtualMAC][]string)
-	// Made says what became of them. The map is not changed any more.
+	// Made returns the result for each interface. The returned map is immutable.
 	Made() map[VirtualMAC]Made
 }
 
@@ -44,9 +44,9 @@ func vmacOf(in *config.Instance, v *config.VMAC) string {
 	return vmac.Address(uint8(in.VirtualRouterID), ipv6).String()
 }
 
-// onVirtual puts an address on the interface with its virtual MAC address. It waits for one
-// that is about to be made, as there are neighbours that keep the first MAC address that
-// they learn; but where it is on the interface beneath already it answers there meanwhile.
+// onVirtual moves an address to the interface with its virtual MAC address. If that interface is
+// pending, the address waits, because some neighbours keep the first MAC address they learn. An
+// address that is already on the parent interface keeps serving there meanwhile.
 func (p *Places) onVirtual(at *Placement, made map[VirtualMAC]Made) {
 	if at.VMAC == "" || at.Link == "" || at.Err != nil && !errors.Is(at.Err, vip.ErrNoLink) {
 		return
@@ -64,7 +64,7 @@ func (p *Places) onVirtual(at *Placement, made map[VirtualMAC]Made) {
 	at.Base, at.Link, at.OnDemand = at.Link, m.Name, true
 }
 
-// onItself tells whether an address was last put on the interface that it is resolved to.
+// onItself reports whether an address was last put directly on its resolved interface.
 func (p *Places) onItself(at Placement) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -78,8 +78,7 @@ func (p *Places) onItself(at Placement) bool {
 	return false
 }
 
-// virtualOf are the interfaces with a virtual MAC address that these places need, with the
-// names to try.
+// virtualOf returns the virtual MAC interfaces that the placements need, with the names to try.
 func virtualOf(places []Placement, instances []state.Instance, c *config.Config) map[VirtualMAC][]string {
 	want := make(map[VirtualMAC][]string)
 	for _, at := range places {
@@ -123,8 +122,8 @@ func vmacNames(at Placement, instances []state.Instance, c *config.Config) []str
 	return vmac.Names(cmp.Or(of.Prefix, vmac.DefaultPrefix), number, at.Address.Prefix.Addr().Is6())
 }
 
-// listen adds the interfaces of an address to those to listen on, by name, with an address
-// to ask for. Nothing is asked from a virtual MAC address.
+// listen adds the interfaces of an address to the set watched for traffic, each with an address to
+// probe for. No probe is sent from a virtual MAC address.
 func listen(on map[string]netip.Addr, a vip.Address) {
 	if a.Base != "" {
 		on[a.Link] = netip.Addr{}

@@ -14,13 +14,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// What the service manager gives the daemon is not for its scripts: one that tells systemd how
-// it is would speak for the daemon, and one that the kernel spares when memory is short may be
-// what uses it up.
+// Scripts must not inherit what the service manager gives the daemon. A script that notifies
+// systemd would speak for the daemon, and a script protected from the OOM killer may be the process
+// that exhausts the memory.
 
-// environment returns the daemon's environment without the variables that change
-// how a program is loaded or a shell splits words, as keepalived does, and without those that
-// are between the daemon and who started it (systemd.exec(5)).
+// environment returns the daemon's environment without the variables that affect program loading or
+// shell word splitting, as keepalived does. It also removes the variables that the service manager
+// sets for the daemon (systemd.exec(5)).
 func environment() []string {
 	return slices.DeleteFunc(os.Environ(), func(kv string) bool {
 		name, _, _ := strings.Cut(kv, "=")
@@ -37,28 +37,28 @@ func environment() []string {
 	})
 }
 
-// startClean starts a command without descriptors of the daemon's other than its streams, and
-// with the ordinary chance to be killed when memory is short.
+// startClean starts a command that inherits only its standard streams and has the default OOM score
+// adjustment.
 func startClean(cmd *exec.Cmd) error {
 	closeInherited()
 	if err := cmd.Start(); err != nil {
 		return err
 	}
 	if spared() {
-		// It is the daemon's child, so that only its end can be in the way.
+		// The process is the daemon's child, so this fails only if it has already exited.
 		_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", cmd.Process.Pid), []byte("0"), 0)
 	}
 	return nil
 }
 
-// spared tells whether the kernel spares the daemon when memory is short (OOMScoreAdjust=).
+// oomProtected reports whether the daemon is protected from the OOM killer (OOMScoreAdjust=).
 var spared = sync.OnceValue(func() bool {
 	b, err := os.ReadFile("/proc/self/oom_score_adj")
 	return err == nil && strings.HasPrefix(string(b), "-")
 })
 
-// closeInherited has what the daemon itself was given, such as by a shell or by socket
-// activation, end where a script begins. What it opens itself does so anyway.
+// closeInherited sets close-on-exec on the descriptors that the daemon inherited, for example from
+// a shell or socket activation. Descriptors that the daemon opens have it already.
 var closeInherited = sync.OnceFunc(func() {
 	if unix.CloseRange(3, math.MaxInt32, unix.CLOSE_RANGE_CLOEXEC) == nil {
 		return

@@ -19,7 +19,7 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/syserr"
 )
 
-// errStopped is the outcome of runs that the end of the runner has prevented.
+// errStopped is the error for runs that did not start because the executor had stopped.
 var errStopped = errors.New("shutting down")
 
 // An Executor runs commands as processes.
@@ -87,8 +87,8 @@ func (r *Executor) Start(c Command) Process {
 	return p
 }
 
-// perform does everything about one run; each step of it can block for long when
-// a file system or a directory service hangs.
+// perform carries out one run. Any step can block for a long time when a file system or a directory
+// service hangs.
 func (r *Executor) perform(c Command, p *execProcess) Outcome {
 	begun := sync.OnceFunc(c.Streams.close)
 	defer begun()
@@ -156,7 +156,7 @@ func (r *Executor) spawn(cmd *exec.Cmd, p *execProcess) (waitFunc, error) {
 	if err := <-f.result; err != nil {
 		return nil, startError(cmd.Path, err)
 	}
-	// Kill can only fail if there is nobody left to kill.
+	// Kill fails only if the process group is already gone.
 	p.started(func(sig syscall.Signal) { _ = unix.Kill(-cmd.Process.Pid, sig) })
 	return func() (syscall.WaitStatus, error) {
 		p.reap(cmd)
@@ -177,8 +177,7 @@ func openFile(path string) Outcome {
 	return Succeeded()
 }
 
-// prepare makes the command ready to be started: what to run, as whom, and in
-// what surroundings.
+// prepare resolves the program, the user and the environment of a command.
 func prepare(c Command) (*exec.Cmd, error) {
 	path, err := LookupCommand(c.Argv[0])
 	if err != nil {
@@ -210,8 +209,8 @@ func prepare(c Command) (*exec.Cmd, error) {
 
 // scriptCmd is a script that runs as a user, or as this process does if that is nil.
 func scriptCmd(path string, args, env []string, as *syscall.Credential) *exec.Cmd {
-	// A session of its own is a process group of its own, and has no terminal: the
-	// daemon's would let a script read what its operator types.
+	// A new session has its own process group and no terminal. With the daemon's terminal, a script
+	// could read what the operator types.
 	attr := &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGTERM, Credential: as}
 	return &exec.Cmd{Path: path, Args: args, Env: env, Dir: "/", SysProcAttr: attr}
 }
@@ -229,7 +228,7 @@ type noInterpreterError string
 
 func (e noInterpreterError) Error() string { return string(e) + ": its interpreter does not exist" }
 
-// Unwrap gives what the kernel said, for the script service to pass on.
+// Unwrap returns the kernel's errno, which the script service passes on.
 func (noInterpreterError) Unwrap() error { return syscall.ENOENT }
 
 // An execProcess is one run by an Executor.
@@ -265,7 +264,7 @@ func (p *execProcess) started(kill func(syscall.Signal)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.kill = kill
-	if p.sent != 0 { // asked for while it began
+	if p.sent != 0 { // a signal was requested during the start
 		kill(p.sent)
 	}
 }

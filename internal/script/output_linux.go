@@ -15,8 +15,8 @@ import (
 const (
 	// tailSize is how many bytes of a script's output are kept.
 	tailSize = 512
-	// maxHeldPipes limits the pipes kept open for what scripts have left running.
-	// Beyond it the output of scripts goes to /dev/null.
+	// maxHeldPipes limits the pipes kept open for processes that scripts left running. Beyond the
+	// limit, script output goes to /dev/null.
 	maxHeldPipes = 64
 )
 
@@ -49,10 +49,9 @@ func (t *tail) text() string {
 	return printable(t.buf)
 }
 
-// A pipeKeeper makes the pipes for the output of scripts, and goes on emptying
-// those that something which a script has started still holds: a check that
-// restarts a service must neither wait for the service to end, nor break it by
-// closing the other end of its standard output.
+// A pipeKeeper creates the pipes for script output, and keeps draining those that a script's child
+// still holds. A check that restarts a service must neither wait for the service to exit nor break
+// it by closing its standard output.
 type pipeKeeper struct {
 	mu     sync.Mutex
 	held   map[*os.File]bool
@@ -60,7 +59,7 @@ type pipeKeeper struct {
 	wg     sync.WaitGroup
 }
 
-// open returns both ends of a pipe, or two nils if no more pipes may be had.
+// open returns both ends of a pipe, or two nils if the limit is reached.
 func (k *pipeKeeper) open() (read, write *os.File, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -88,9 +87,8 @@ func (k *pipeKeeper) discard(read *os.File) {
 	read.Close()
 }
 
-// follow copies what is read to t. The function that it returns is called when
-// the script has ended: it makes sure that all that the script itself wrote is
-// in t, and does not wait for others that may still write.
+// follow copies the pipe to t. Call the returned function after the script has ended. It ensures
+// that t has all of the script's own output, and does not wait for other writers.
 func (k *pipeKeeper) follow(read *os.File, t io.Writer) (ended func()) {
 	if read == nil {
 		return func() {}
@@ -120,8 +118,7 @@ func (k *pipeKeeper) follow(read *os.File, t io.Writer) (ended func()) {
 	}
 }
 
-// drained copies what is in the pipe now, and says whether nobody can write to
-// it any more.
+// drained copies the current content of the pipe and reports whether all writers have closed it.
 func drained(read *os.File, t io.Writer) (end bool) {
 	raw, err := read.SyscallConn()
 	if err != nil {
@@ -149,7 +146,7 @@ func drained(read *os.File, t io.Writer) (end bool) {
 	return end || err != nil
 }
 
-// close closes all pipes and waits for those who read them.
+// close closes all pipes and waits for their readers.
 func (k *pipeKeeper) close() {
 	k.mu.Lock()
 	k.closed = true

@@ -26,8 +26,8 @@ const EnvScriptSocket = "RAFTVIP_SCRIPT_SOCKET"
 const (
 	// spawnVersion is the first byte of a connection.
 	spawnVersion = 1
-	// serviceWithin is how long a run waits for a script service that is being restarted, and
-	// serviceAgain the pause between its attempts.
+	// serviceWithin is how long a run waits for a script service that is restarting. serviceRetry
+	// is the pause between attempts.
 	serviceWithin = 3 * time.Second
 	serviceAgain  = 20 * time.Millisecond
 )
@@ -35,7 +35,7 @@ const (
 // errServiceEnded says that the result of a run was lost, which tells nothing about what it checks.
 var errServiceEnded = errors.New("raftvip-scripts.service ended during the run")
 
-// A spawnRequest has bytes for strings, as JSON would change what is not UTF-8.
+// A spawnRequest carries strings as bytes, because JSON would alter invalid UTF-8.
 type spawnRequest struct {
 	Path       []byte
 	Args, Env  [][]byte
@@ -56,7 +56,7 @@ func convertAll[To, From string | []byte](all []From) []To {
 	return out
 }
 
-// spawnRemote is spawn by the script service.
+// spawnRemote is like spawn, but starts the command through the script service.
 func (r *Executor) spawnRemote(cmd *exec.Cmd, p *execProcess) (waitFunc, error) {
 	conn, err := r.dialService(p)
 	if err != nil {
@@ -93,8 +93,8 @@ func (r *Executor) spawnRemote(cmd *exec.Cmd, p *execProcess) (waitFunc, error) 
 	}, nil
 }
 
-// dialService connects to the script service. It gives up when the run is signalled: a hook that
-// has been called off must not begin later.
+// dialService connects to the script service. It stops trying when the run is signalled, because a
+// cancelled hook must not start later.
 func (r *Executor) dialService(p *execProcess) (*net.UnixConn, error) {
 	for end := time.Now().Add(serviceWithin); ; time.Sleep(serviceAgain) {
 		select {

@@ -17,9 +17,9 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/syserr"
 )
 
-// ServeScripts is the script service: it starts what processes of its own user ask for on the
-// socket at path, until ctx ends. Scripts that still run then are killed. ready is called once
-// the socket listens.
+// ServeScripts runs the script service on the socket at path until ctx ends, and then kills the
+// scripts that still run. It accepts requests only from processes of its own user. ready is called
+// once the socket listens.
 func ServeScripts(ctx context.Context, path string, ready func()) error {
 	if info, err := os.Lstat(path); err == nil && info.Mode().Type() == fs.ModeSocket {
 		_ = os.Remove(path) // left by a crash; a failure shows below
@@ -67,8 +67,8 @@ func (r *Executor) serveRun(ctx context.Context, conn *net.UnixConn) {
 			for sig := syscall.Signal(0); in.Decode(&sig) == nil; {
 				p.Signal(sig)
 			}
-			// A child of the daemon would get the same from the kernel when the daemon is gone.
-			// It does nothing to a script that has ended, nor to what that has left running.
+			// This matches the parent-death signal that a child of the daemon would get. It does
+			// not affect a script that has ended, or processes that the script left running.
 			_ = child.Signal(syscall.SIGTERM)
 		})
 		result.Status, err = wait()
@@ -76,7 +76,7 @@ func (r *Executor) serveRun(ctx context.Context, conn *net.UnixConn) {
 	if err != nil && !errors.As(err, &result.Errno) {
 		result.Errno = syscall.EPROTO
 	}
-	if ctx.Err() == nil { // a script that the service's own end has killed has not failed
+	if ctx.Err() == nil { // a script killed by the service's shutdown has not failed
 		_ = json.NewEncoder(conn).Encode(result) // a failure means that the daemon is gone
 	}
 }

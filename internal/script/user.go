@@ -13,7 +13,7 @@ import (
 // (keepalived.conf(5), script_user).
 const DefaultUser = "keepalived_script"
 
-// errNoDefaultUser is the refusal to run as root what nobody said should.
+// errNoDefaultUser refuses to run a script as root when no setting asks for that.
 var errNoDefaultUser = errors.New("no user to run it as: enable_script_security is set, script_user is not, " +
 	"and user " + DefaultUser + " does not exist")
 
@@ -23,7 +23,7 @@ type Identity struct {
 	UID    int
 	GID    int
 	Groups []int // supplementary; meaningless if Own
-	// Own: the daemon's own identity, nothing is changed.
+	// Own marks the daemon's own identity, which needs no change of user.
 	Own bool
 }
 
@@ -98,7 +98,7 @@ func (p Policy) Identity(userName, groupName string) (Identity, error) {
 	}
 	own := daemonIdentity()
 	if own.UID != 0 {
-		return own, nil // it could not become anybody else
+		return own, nil // the daemon cannot switch to another user
 	}
 	id, err := LookupIdentity(DefaultUser, "")
 	if unknown := (user.UnknownUserError)(""); !errors.As(err, &unknown) {

@@ -1,6 +1,6 @@
-// Package syntax reads the configuration language of keepalived: a line
-// based language of keywords, words and blocks. It turns files into a tree in
-// which every word knows its file and line. It knows no keyword beyond the
-// ones that the language itself has (include, definitions, @host lines);
-// meaning is given by package config.
+// Package syntax parses keepalived's configuration language into a tree.
+//
+// The language is line based and consists of keywords, words and blocks. Every word in the tree
+// records its file and line. The parser knows only the language's own constructs (include,
+// definitions, @host lines); package config interprets all other keywords.
 package syntax

@@ -24,12 +24,13 @@ func Listen(id store.Identity, c *config.Config) string {
 	return c.Raft.Listen
 }
 
-// Address is HOST:PORT that other nodes are given: what the file says, else the
-// host listened on, else what the operator told init or join, else an address of
-// this host: the one chosen before if it is still good, the one on the way to a
-// known peer, one in the subnet of a virtual address, the first. peers are HOST:PORT of
-// known peers; vips are the virtual addresses, of which none is ever returned, nor is
-// one that is about to go. Where nothing is better, the one chosen before stays.
+// Address returns the HOST:PORT to advertise. In order of preference, that is the file's advertise
+// setting, the host in listen, the address given to init or join, or an address of this host.
+//
+// Among the host's addresses it prefers the previous choice if still usable, then the source
+// address towards one of peers (HOST:PORT), then an address in the subnet of a virtual address,
+// then the first. It never returns one of vips or an address that is about to expire. If there is
+// no better address, the previous choice stays.
 func Address(id store.Identity, c *config.Config, peers []string, vips []netip.Addr) (string, error) {
 	address, err := chooseAdvertised(id, c, peers, vips)
 	if err == nil {
@@ -55,8 +56,8 @@ func chooseAdvertised(id store.Identity, c *config.Config, peers []string, vips 
 	if ip, err := netip.ParseAddr(host); host != "" && (err != nil || !ip.IsUnspecified()) {
 		named = listen
 	}
-	// An address that was this host's when it was given holds as long as the host has it;
-	// any other one, such as that of a translator (NAT), holds for ever.
+	// An address that was local when the operator gave it is valid while the host has it. Any other
+	// address, such as a NAT address, stays valid.
 	if named == "" && id.Advertise != "" && (!id.Local || here.has(withPort(id.Advertise, port))) {
 		named = withPort(id.Advertise, port)
 	}
@@ -92,8 +93,7 @@ func chooseAdvertised(id store.Identity, c *config.Config, peers []string, vips 
 	return net.JoinHostPort(best.String(), port), nil
 }
 
-// notVirtual refuses a virtual address as that at which others reach this node: it
-// would be another node's tomorrow.
+// notVirtual refuses to advertise a virtual address, because it can move to another node.
 func notVirtual(address string, vips []netip.Addr) error {
 	a, err := netip.ParseAddrPort(address)
 	if err != nil || !isVIP(a.Addr().Unmap(), vips) {

@@ -8,7 +8,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 )
 
-// Addresses are those of this host, to choose one from, and the virtual ones.
+// Addresses has this host's candidate addresses and the virtual addresses.
 type addresses struct {
 	own  []hostAddress
 	vips []netip.Addr
@@ -29,7 +29,7 @@ func (s addresses) at(address string) (hostAddress, bool) {
 
 func (s addresses) has(address string) bool { _, ok := s.at(address); return ok }
 
-// good tells whether HOST:PORT can be given to others from now on.
+// good reports whether HOST:PORT is suitable for advertising from now on.
 func (s addresses) good(address string) bool {
 	h, ok := s.at(address)
 	return ok && s.lasting(h)
@@ -37,8 +37,8 @@ func (s addresses) good(address string) bool {
 
 func (s addresses) lasting(h hostAddress) bool { return !h.passing && !isVIP(h.prefix.Addr(), s.vips) }
 
-// beside returns the address that is there for longest on the link and in the subnet that
-// the kernel sends from: what it sends from may be temporary.
+// longestLived returns the longest-lived address on the same interface and subnet as the kernel's
+// source address, which may itself be temporary.
 func (s addresses) beside(source netip.Addr) (netip.Addr, bool) {
 	i := slices.IndexFunc(s.own, func(h hostAddress) bool { return h.prefix.Addr() == source })
 	if i < 0 {

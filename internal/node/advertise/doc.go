@@ -1,4 +1,6 @@
-// Package advertise chooses where a node listens, and at which address of this host the
-// other nodes are told to reach it. That is never a virtual address: it would be another
-// node's tomorrow.
+// Package advertise chooses the address that a node listens on and the address that it advertises
+// to the other nodes.
+//
+// The advertised address is never a virtual address, because a virtual address can move to another
+// node. A [Follower] advertises a new address when the host loses the current one.
 package advertise

@@ -15,42 +15,41 @@ import (
 )
 
 const (
-	// lookEvery is how often this host's addresses are looked at when nothing tells of a
-	// change, and goneFor how long one has to be gone before another one is given to the
-	// other nodes: DHCP clients take theirs off and put it back.
+	// pollInterval is how often this host's addresses are checked when no event arrives. goneFor is
+	// how long an address must be missing before another is advertised, because DHCP clients remove
+	// and re-add their address.
 	lookEvery = 10 * time.Second
 	goneFor   = time.Second
-	// restPerAddress is the pause after a look, for each virtual address. Each of them makes an
-	// event when it is put up or renewed, and a look lists them all.
+	// restPerAddress is the pause after a check, per virtual address. Each virtual address causes
+	// an event when it is added or renewed, and each check lists them all.
 	restPerAddress = 500 * time.Microsecond
 )
 
 // A Node is a cluster's member on this host.
 type Node interface {
 	Self() store.Identity
-	// Advertise is HOST:PORT that the other nodes have, Readdress changes it.
+	// Advertise returns the advertised HOST:PORT, and Readdress changes it.
 	Advertise() string
 	Readdress(address string)
-	// LeftAddresses is told which addresses this host has.
+	// LeftAddresses receives the addresses that this host has.
 	LeftAddresses(has func(netip.Addr) bool)
 	// Reached are IP:PORT of other members.
 	Reached() []string
 }
 
-// A Follower gives the other nodes another address when the one that they have is none any
-// more.
+// A Follower advertises a new address when the current one is no longer usable.
 type Follower struct {
 	Node Node
 	// File is the node's file as last read, Virtual the virtual addresses.
 	File    func() *config.Config
 	Virtual func() []netip.Addr
-	// Moved is called after a change; nil for nobody.
+	// Moved, if not nil, is called after the address changes.
 	Moved func()
 	Log   *slog.Logger
 
-	look    chan struct{} // holds a token if the addresses are to be looked at
+	look    chan struct{} // holds a token when a check is requested
 	gone    time.Time     // since when the present address was found to be gone
-	failure string        // that was logged last
+	failure string        // the last error logged
 }
 
 // NewFollower returns a follower that does nothing before Run.
@@ -59,7 +58,7 @@ func NewFollower(f Follower) *Follower {
 	return &f
 }
 
-// Look has the addresses looked at again; it does not block.
+// Look requests another check of the addresses. It does not block.
 func (f *Follower) Look() {
 	wait.Notify(f.look)
 }
@@ -107,7 +106,7 @@ func (f *Follower) watch(ctx context.Context) {
 	}
 }
 
-// follow looks once, and returns when to look again, or 0.
+// follow checks the addresses once and returns when to check again, or 0.
 func (f *Follower) follow() (again time.Duration) {
 	has, err := Has()
 	if err != nil {
@@ -140,7 +139,7 @@ func (f *Follower) follow() (again time.Duration) {
 	return 0
 }
 
-// tell logs an error that is new.
+// logFailure logs an error unless it repeats the last one.
 func (f *Follower) tell(err error) {
 	if errors.Is(err, netlink.ErrDumpInterrupted) {
 		f.Look() // the addresses have changed while they were listed

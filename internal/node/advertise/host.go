@@ -10,12 +10,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A hostAddress is one of this machine's, with what the kernel says of its future.
+// A hostAddress is an address of this machine, with its lifetime according to the kernel.
 type hostAddress struct {
 	prefix netip.Prefix
 	link   int
-	// passing: it is there for privacy only (RFC 8981), nothing new is to use it (its
-	// preferred lifetime is over), or it is not known yet whether another machine has it.
+	// transient marks an address that is temporary (RFC 8981), deprecated, or still tentative in
+	// duplicate address detection.
 	passing bool
 	// preferred is for how many seconds it is preferred, math.MaxUint32 for ever.
 	preferred uint32
@@ -41,14 +41,14 @@ func hostAddresses() ([]hostAddress, error) {
 		}
 		h := hostAddress{prefix: netip.PrefixFrom(ip, bits), link: a.LinkIndex, passing: a.Flags&passing != 0, preferred: uint32(a.PreferedLft)}
 		if a.PreferedLft == 0 && a.ValidLft == 0 {
-			h.preferred = math.MaxUint32 // the kernel has said nothing of it
+			h.preferred = math.MaxUint32 // the kernel reported no lifetime
 		}
 		out = append(out, h)
 	}
 	return out, nil
 }
 
-// Has lists the addresses of this machine, whatever they are good for.
+// Has lists all addresses of this machine, including those unfit for advertising.
 func Has() (map[netip.Addr]bool, error) {
 	all, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
 	if err != nil {

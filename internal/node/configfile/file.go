@@ -19,13 +19,13 @@ import (
 // A Cluster is what the file is compared with: a cluster.Node.
 type Cluster interface {
 	State() *state.State
-	// Known is State, or what the log says where nothing of it has been applied since the start.
+	// Known returns State, or the state in the log if no entry has been applied since the start.
 	Known() *state.State
 	Changed() <-chan struct{}
 }
 
-// A Store keeps over restarts what the file and the cluster last agreed on, and the files
-// that were last in force: a store.DataDir.
+// A Store persists the content on which the file and the cluster last agreed, and the last good
+// configuration. A store.DataDir implements it.
 type Store interface {
 	Base() (map[string]string, error)
 	WriteBase(map[string]string) error
@@ -33,8 +33,8 @@ type Store interface {
 	WriteLastConfig(any) error
 }
 
-// A File is this node's configuration file as it was last read, and what is to be said of
-// it. Its methods hold no lock while they ask others.
+// A File is this node's configuration file as last read, with its status. Its methods hold no lock
+// while they call other components.
 type File struct {
 	settings Settings
 	log      *slog.Logger
@@ -45,23 +45,23 @@ type File struct {
 	config   *config.Config
 	path     string // "" for none
 	loadedAt time.Time
-	refused  error // why what was read last is not in force
-	// instead says what is in force since the start, as the file had errors then; "": the file
-	// was taken. useless: nothing that says how this node may own.
+	refused  error // why the last reading was not applied
+	// fallback describes the configuration in use because the file had errors at start-up. It is ""
+	// if the file was applied. unusable means that no configuration allows this node to own.
 	instead string
 	useless bool
-	read    Snapshot // of what is in force
+	read    Snapshot // source of the configuration in effect
 	drifted placement.Drift
 	// base is what the file and the cluster last agreed on, nil for never.
 	base placement.Content
-	// offered, if not nil, comes into force with what the cluster makes of it.
+	// offered, if not nil, takes effect when the cluster applies it.
 	offered *offer
 
 	inForce func(*config.Config)
 }
 
-// Open reads the file for the first time. What the machine lacks, and errors, do not keep a
-// node from voting: Keep finds what to go on with.
+// Open reads the file for the first time. Errors and missing items do not prevent the node from
+// voting: Keep finds a configuration to continue with.
 func Open(s Settings, log *slog.Logger) *File {
 	f := &File{settings: s, log: log, loadedAt: time.Now()}
 	if f.config, f.path, f.read, f.refused = s.load(true); f.refused != nil {
@@ -71,8 +71,8 @@ func Open(s Settings, log *slog.Logger) *File {
 	return f
 }
 
-// Keep has the data directory keep what is in force. Where the file has errors, the last
-// configuration that had none is taken from there.
+// Keep saves the configuration in effect to the data directory. If the file has errors, Keep loads
+// the last good configuration from there.
 func (f *File) Keep(kept Store) {
 	f.store = kept
 	if f.refused == nil {
@@ -95,7 +95,7 @@ func (f *File) Keep(kept Store) {
 	f.instead = "this node runs with its last good configuration, of " + last.At.UTC().Format("2006-01-02 15:04:05 MST")
 }
 
-// keep writes a snapshot to the data directory, if it is news.
+// keep writes a snapshot to the data directory if it has changed.
 func (f *File) keep(now Snapshot) {
 	var last Snapshot
 	if err := f.store.LastConfig(&last); err == nil && last.same(now) || len(now.Files) == 0 {
@@ -106,7 +106,7 @@ func (f *File) keep(now Snapshot) {
 	}
 }
 
-// Explain adds the errors of the file to that of a start which failed without it.
+// Explain adds the file's errors to the error of a start that failed without the file.
 func (f *File) Explain(err error) error {
 	if f.refused == nil {
 		return err
@@ -124,8 +124,8 @@ func (f *File) Fault() string {
 	return fmt.Sprintf("its configuration file %s has errors, and it has no earlier one", f.path)
 }
 
-// Mended reads the file again if it had errors at the start, and puts it in force once it has
-// none, as a start would now. It tells whether it has; fit may refuse it.
+// Mended rereads a file that had errors at start-up, and applies it if the errors are fixed and fit
+// accepts it. It reports whether the file was applied.
 func (f *File) Mended(fit func(*config.Config) bool) bool {
 	f.mu.Lock()
 	waits := f.instead != ""
@@ -144,8 +144,8 @@ func (f *File) Mended(fit func(*config.Config) bool) bool {
 // Witness says that this node never owns, so that its machine need not have what the file names.
 func (f *File) Witness(yes bool) { f.settings.Witness = yes }
 
-// Check says what is wrong with any file as this process sees it and the machine: who asks may
-// see another one, and not know that the node is a witness.
+// Check validates any file from the daemon's point of view. The caller may see a different file
+// system, and may not know that the node is a witness.
 func (f *File) Check(_ context.Context, in api.CheckRequest) (api.Checked, error) {
 	s := f.settings
 	s.AllIncludes = in.AllIncludes
@@ -156,8 +156,8 @@ func (f *File) Check(_ context.Context, in api.CheckRequest) (api.Checked, error
 	return api.Checked{Diagnostics: diags}, nil
 }
 
-// Notify has f called with each configuration that comes into force from now on, at that
-// instant. It must not block. It comes before all use by several goroutines.
+// Notify registers f to be called at the moment that each later configuration takes effect. f must
+// not block. Call Notify before any concurrent use of the File.
 func (f *File) Notify(inForce func(*config.Config)) { f.inForce = inForce }
 
 // A Reading is a configuration that has been read and is not in force yet.
@@ -167,15 +167,15 @@ type Reading struct {
 	of     Snapshot
 }
 
-// Read reads the file again, for Take or Propose. What the machine lacks is no error: it may
-// come, and is in Config.Absent.
+// Read reads the file again, for Take or Propose. Items that the machine lacks may appear later, so
+// they are listed in Config.Absent and are not errors.
 func (f *File) Read() (r Reading, err error) {
 	r.Config, r.Path, r.of, err = f.settings.load(true)
 	return r, err
 }
 
-// Join has the file compared with a cluster from now on. It comes before all use by
-// several goroutines.
+// Join sets the cluster that the file is compared with. Call it before any concurrent use of the
+// File.
 func (f *File) Join(c Cluster) (err error) {
 	f.cluster = c
 	f.base, err = f.store.Base()
@@ -190,7 +190,7 @@ func (f *File) Config() *config.Config {
 	return f.config
 }
 
-// Take puts a configuration in force that Read has returned.
+// Take applies a configuration that Read returned.
 func (f *File) Take(r Reading) {
 	f.mu.Lock()
 	f.takeLocked(r)
@@ -210,14 +210,14 @@ func (f *File) taken(r Reading) {
 	f.keep(r.of)
 }
 
-// Refuse notes why what was read is not in force.
+// Refuse records why the last reading was not applied.
 func (f *File) Refuse(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.refused = err
 }
 
-// Status is what operators are told of the file.
+// Status returns the state of the file for operators.
 func (f *File) Status() api.Config {
 	drift := f.Drift()
 	f.mu.Lock()
@@ -227,7 +227,7 @@ func (f *File) Status() api.Config {
 	return c
 }
 
-// Refused says why what was read last is not in force, or is "".
+// Refused returns why the last reading was not applied, or "".
 func (f *File) Refused() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -273,7 +273,7 @@ func (f *File) agreed() placement.Content {
 	return f.base
 }
 
-// agree remembers it over restarts.
+// agree persists the content on which the file and the cluster agree.
 func (f *File) agree(c placement.Content) {
 	f.mu.Lock()
 	known := maps.Equal(f.base, c) && f.base != nil

@@ -8,10 +8,10 @@ import (
 	"github.com/raftvip/raftvip/internal/doctor"
 )
 
-// maxDrift is how many differences a doctor is told.
+// maxDrift limits the differences reported to raftvip doctor.
 const maxDrift = 10
 
-// OnDisk looks at the file as a reload or a start will find it.
+// OnDisk inspects the file as the next reload or start would read it.
 func (f *File) OnDisk(s Settings) *doctor.File {
 	c, path, err := s.LoadConfig()
 	out := &doctor.File{Path: doctor.Clean(path)}

@@ -13,17 +13,18 @@ import (
 	"github.com/raftvip/raftvip/internal/placement"
 )
 
-// proposals is how often a file is judged anew when the cluster changes meanwhile.
+// proposals limits the attempts to propose a file while the cluster keeps changing.
 const proposals = 10
 
-// A Configurer has the leader configure the cluster: an operate.Server.
+// A Configurer asks the leader to configure the cluster. A server.Server implements it.
 type Configurer interface {
 	Configure(context.Context, api.ConfigureRequest) (api.Configured, error)
 }
 
-// Propose has the cluster do what a configuration says, puts it in force at that instant, and
-// returns what was changed in the cluster. It refuses one that would undo newer changes of the
-// cluster, unless force is set. After an error what was in force still is, here and there.
+// Propose submits a configuration to the cluster, applies it locally at the moment that the cluster
+// does, and returns the cluster's changes. It refuses a configuration that would undo newer
+// changes, unless force is set. After an error, the node and the cluster keep their previous
+// configuration.
 func (f *File) Propose(ctx context.Context, by Configurer, r Reading, force bool) ([]string, error) {
 	before := f.cluster.Known()
 	f.offer(&offer{Reading: r})
@@ -32,7 +33,7 @@ func (f *File) Propose(ctx context.Context, by Configurer, r Reading, force bool
 	case waits && err != nil:
 		return nil, err
 	case waits:
-		f.Take(r) // this node is about to hear of it
+		f.Take(r) // the change will reach this node shortly
 	default:
 		f.keep(r.of)
 		if err != nil { // only the answer is lost
@@ -45,7 +46,7 @@ func (f *File) Propose(ctx context.Context, by Configurer, r Reading, force bool
 // An offer is a configuration that the cluster has been asked to take.
 type offer struct {
 	Reading
-	seen *state.State // the last one in which it was not taken
+	seen *state.State // the last cluster state that did not include the offer
 }
 
 func (f *File) offer(o *offer) {
@@ -54,7 +55,7 @@ func (f *File) offer(o *offer) {
 	f.offered = o
 }
 
-// withdraw ends an offer, and tells whether there was still one.
+// withdraw cancels the pending offer and reports whether there was one.
 func (f *File) withdraw() bool {
 	f.settle()
 	f.mu.Lock()
@@ -64,8 +65,8 @@ func (f *File) withdraw() bool {
 	return was
 }
 
-// settle puts what was offered in force if the cluster does what it says. Whoever acts on the
-// cluster's state reads the file after it, so that the two never contradict each other.
+// settle applies the offered configuration once the cluster matches it. Callers read the cluster's
+// state first and the file second, so the two never contradict each other.
 func (f *File) settle() {
 	f.mu.Lock()
 	o := f.offered
@@ -102,13 +103,13 @@ func (f *File) propose(ctx context.Context, by Configurer, c *config.Config, for
 		if len(placement.Difference(s.Instances, instances, s.Heartbeat.Configured, heartbeat)) == 0 {
 			return nil, nil
 		}
-		// A leader of an older version would take a group for a word without meaning.
+		// A leader of an older version would ignore the ownership groups.
 		if _, err := state.EncodeCommand(state.Command{Configure: &in.Configuration}, s.FeatureLevel()); err != nil {
 			return nil, err
 		}
 		if !force {
 			judged := s
-			if len(instances) == 0 { // the file has no say in them
+			if len(instances) == 0 { // a file without instances leaves the cluster's unchanged
 				judged = &state.State{Heartbeat: s.Heartbeat}
 			}
 			if err := placement.RefuseOlder(f.agreed(), judged, file); err != nil {
@@ -123,7 +124,7 @@ func (f *File) propose(ctx context.Context, by Configurer, c *config.Config, for
 				agreed[placement.HeartbeatKey] = s.Heartbeat.Configured.String()
 			}
 			f.agree(agreed)
-			if len(done.Changes) == 0 { // an older leader does not tell
+			if len(done.Changes) == 0 { // an older leader does not report the changes
 				want := placement.Proposal(s.Instances, instances)
 				done.Changes = placement.Changes(placement.ContentOf(s.Instances, s.Heartbeat.Configured), placement.ContentOf(want, cmp.Or(heartbeat, s.Heartbeat.Configured)), nil)
 			}
@@ -133,7 +134,7 @@ func (f *File) propose(ctx context.Context, by Configurer, c *config.Config, for
 			return nil, err
 		}
 		select {
-		case <-changed: // the news have come here too
+		case <-changed: // this node has received the newer state
 		case <-time.After(200 * time.Millisecond):
 		case <-ctx.Done():
 			return nil, err

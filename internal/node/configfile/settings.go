@@ -1,5 +1,7 @@
-// Package configfile has the configuration file of this node: what it says, whether it is in
-// force, how the cluster differs from it, and what of it is proposed to the cluster.
+// Package configfile owns this node's configuration file while the daemon runs.
+//
+// It loads the file, keeps the last good configuration for a start with a broken file, reports how
+// the file differs from the cluster, and proposes the cluster-wide part on a reload.
 package configfile
 
 import (
@@ -63,7 +65,8 @@ func (s Settings) options() config.Options {
 	return config.System(config.Options{ConfigID: s.ConfigID, AllIncludes: s.AllIncludes, Witness: s.Witness})
 }
 
-// load is LoadConfig, with what was read. mayCome: what the machine lacks is no error.
+// load is LoadConfig that also returns the files read. With mayCome, items that the machine lacks
+// are not errors.
 func (s Settings) load(mayCome bool) (c *config.Config, path string, read Snapshot, err error) {
 	path = s.ConfigPath
 	if path == "" {
@@ -87,7 +90,7 @@ func (s Settings) load(mayCome bool) (c *config.Config, path string, read Snapsh
 	return s.override(c), path, files.Snapshot, nil
 }
 
-// Raft is who this node is and how it is reached, also where the file has errors elsewhere.
+// Raft returns the raft block, even if the file has errors elsewhere.
 func (s Settings) Raft() config.Raft {
 	if c, _, err := s.LoadConfig(); err == nil {
 		return c.Raft
@@ -95,8 +98,8 @@ func (s Settings) Raft() config.Raft {
 	return s.bare().Raft
 }
 
-// bare is the configuration of a node whose file cannot be used: its raft block, if that can,
-// and no instances.
+// bare returns the configuration of a node whose file is unusable: the raft block, if that is
+// valid, and no instances.
 func (s Settings) bare() *config.Config {
 	host, _ := os.Hostname() // without one the file has to name the node
 	c := config.Default(host)

@@ -9,10 +9,10 @@ import (
 	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
-// A Snapshot is what a configuration was read from: the file and its includes, as they were.
+// A Snapshot is a copy of the file and its includes from which a configuration was loaded.
 type Snapshot struct {
 	Path  string              `json:"path"`
-	At    time.Time           `json:"at"` // when it was first in force
+	At    time.Time           `json:"at"` // when it first took effect
 	Files map[string]string   `json:"files"`
 	Globs map[string][]string `json:"globs,omitempty"` // patterns of includes
 }
@@ -47,7 +47,7 @@ func (r *recorder) Glob(pattern string) ([]string, error) {
 	return names, err
 }
 
-// replay gives the files of a snapshot back, and no others.
+// replay is a file system that serves only the files of a snapshot.
 type replay struct{ Snapshot }
 
 func (r replay) ReadFile(name string) ([]byte, error) {

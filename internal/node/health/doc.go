@@ -1,4 +1,6 @@
-// Package health is what a node says of itself in its reports, and what others make of
-// it: candidates for the policy, and troubles for operators. It is advice. Whatever a
-// node says, true or not, puts no address up: it can start a hand-over, or keep one away.
+// Package health owns the health report that each node sends to the leader.
+//
+// It turns the reports into candidates for the ownership policy and into problems for operators.
+// Reports are advisory: a report, true or false, can start or prevent a leadership transfer, but
+// never installs an address.
 package health

@@ -21,43 +21,43 @@ import (
 	"github.com/raftvip/raftvip/internal/policy"
 )
 
-// A GroupHint is what a node says of itself in one ownership group.
+// A GroupHint is a node's health report for one ownership group.
 type GroupHint struct {
 	Check check.Report `json:"check"`
-	// Faults are those that no check knows of, such as an address without an interface.
+	// Faults lists faults that do not come from checks, such as an address without an interface.
 	Faults []string `json:"faults,omitempty"`
-	// Out are the instances that it must not own because of a fault, though it may own the
-	// rest: then Take has their addresses, and what its checks find does not bar it.
+	// Out lists the instances that a fault excludes while the node may own the rest. Take then
+	// covers the addresses of the rest, and check faults do not make the node ineligible.
 	Out    []string `json:"out,omitempty"`
 	Owning bool     `json:"owning"`
 	// OwningTerm is the term in which it owns.
 	OwningTerm uint64 `json:"owning_term,omitempty"`
-	// Take is how many of the addresses the node has up, or could put up; nil if
-	// nothing is wrong. Foreign are others' copies of the addresses there.
+	// Take counts the addresses that the node has installed or could install; nil if nothing is
+	// wrong. Foreign lists copies of the addresses that other software configured on the node.
 	Take    *policy.Take  `json:"take,omitempty"`
 	Foreign []ForeignCopy `json:"foreign,omitempty"`
 	// NotRemoved is how many addresses the node cannot take off its kernel.
 	NotRemoved int `json:"not_removed,omitempty"`
 }
 
-// A Hint is what a node says of itself in its reports.
+// A Hint is a node's health report.
 type Hint struct {
-	// GroupHint is that of the default group, Groups are those of the others, by ID.
+	// GroupHint is the report for the default group. Groups has the other groups, by ID.
 	GroupHint
 	Groups map[string]GroupHint `json:"groups,omitempty"`
-	// Claims are other machines' claims of addresses that the node owns, MACs the
-	// hardware addresses at which it announces.
+	// Claims lists conflicts for addresses that the node owns. MACs are the hardware addresses that
+	// the node announces from.
 	Claims []Claim  `json:"claims,omitempty"`
 	MACs   []string `json:"macs,omitempty"`
-	// Twins are other machines' claims of the address at which members reach the node.
+	// Twins lists conflicts for the node's own advertised IP address.
 	Twins []Claim `json:"twins,omitempty"`
-	// Fronts are the hardware addresses of the interfaces that the addresses belong on:
-	// whoever answers with another one is not heard there.
+	// Fronts are the hardware addresses of the client-side interfaces, on which the virtual
+	// addresses belong. A reply with another hardware address does not come from those interfaces.
 	Fronts []string `json:"fronts,omitempty"`
-	// Settling says on which of these interfaces nothing has been heard since they came
-	// up, or is empty.
+	// Settling names the client-side interfaces that have received no traffic since they came up,
+	// or is empty.
 	Settling string `json:"settling,omitempty"`
-	// VRRP is what the node is in its hybrid instances, by name.
+	// VRRP has the node's VRRP state in each hybrid instance, by name.
 	VRRP map[string]VirtualRouter `json:"vrrp,omitempty"`
 	// DiskFault says why the node cannot write its log, or is empty.
 	DiskFault string `json:"disk_fault,omitempty"`
@@ -69,9 +69,9 @@ type Hint struct {
 	Announcers  []api.Announcer `json:"announcers,omitempty"`
 }
 
-// A VirtualRouter is what a node is in one hybrid instance.
+// A VirtualRouter is a node's VRRP state in one hybrid instance.
 type VirtualRouter struct {
-	// Source is the address from which it speaks.
+	// Source is the source address of its advertisements.
 	Source netip.Addr `json:"source"`
 	// Master: it is VRRP master.
 	Master bool `json:"master,omitempty"`
@@ -85,10 +85,10 @@ func (h GroupHint) faults() []string {
 	return append(slices.Clone(h.Check.Faults), h.Faults...)
 }
 
-// A Seen is a node's hint as this node knows it.
+// A Seen is another node's health report as this node received it.
 type Seen struct {
 	Hint
-	// Known: it has reported something that this node can read.
+	// Known is true if the node has sent a report that this node can decode.
 	Known bool
 	// Age is the time since the leader got the report; Offset is how far the node's wall
 	// clock is ahead of the leader's.
@@ -98,8 +98,8 @@ type Seen struct {
 	Applied uint64
 }
 
-// In is the hint as far as an ownership group goes. A node that has said nothing of the
-// group has not reported there.
+// In narrows the report to one ownership group. If the report omits the group, the node counts as
+// not having reported.
 func (s Seen) In(group string) Seen {
 	if group == state.DefaultGroup {
 		return s
@@ -109,7 +109,7 @@ func (s Seen) In(group string) Seen {
 	return s
 }
 
-// All are the hints of all groups, the default one's first.
+// All returns the reports of all groups, the default group first.
 func (h Hint) All() []GroupHint {
 	all := []GroupHint{h.GroupHint}
 	for _, id := range slices.Sorted(maps.Keys(h.Groups)) {
@@ -118,7 +118,7 @@ func (h Hint) All() []GroupHint {
 	return all
 }
 
-// In are hints as far as an ownership group goes.
+// In narrows each report to one ownership group.
 func In(group string, hints map[string]Seen) map[string]Seen {
 	if group == state.DefaultGroup {
 		return hints
@@ -130,7 +130,7 @@ func In(group string, hints map[string]Seen) map[string]Seen {
 	return out
 }
 
-// Owns tells of a node, by its ID, whether it says that it owns in a term.
+// Owns returns a function that reports whether a node, by ID, claims to be the owner in a term.
 func Owns(hints map[string]Seen) func(nodeID string, term uint64) bool {
 	return func(id string, term uint64) bool {
 		h := hints[id]
@@ -138,12 +138,12 @@ func Owns(hints map[string]Seen) func(nodeID string, term uint64) bool {
 	}
 }
 
-// caughtUpSlack is how many changes behind a node may be to be handed the group:
-// Raft brings it up to date before the hand-over.
+// caughtUpSlack is how many log entries a transfer target may lag. Raft brings the target up to
+// date before the leadership transfer.
 const caughtUpSlack = 16
 
-// A Reader decodes reports, and those that are as they were only once. What the
-// hints refer to is not to be changed.
+// A Reader decodes health reports and caches those that have not changed. Callers must not modify
+// the data that the results refer to.
 type Reader struct {
 	mu   sync.Mutex
 	last map[string]readHint // by node ID
@@ -154,10 +154,10 @@ type readHint struct {
 	Seen
 }
 
-// A Report is a report as far as hints go: the newest one of a node.
+// A Report is the newest undecoded health report of a node.
 type Report struct {
 	NodeID string
-	Raw    json.RawMessage // the hint; what cannot be read counts as never told
+	Raw    json.RawMessage // the encoded Hint; an undecodable one counts as no report
 	// Age is the time since the leader got it, Offset how far the node's wall clock is
 	// ahead of the leader's.
 	Age, Offset time.Duration
@@ -194,8 +194,8 @@ func (r *Reader) Read(reports []Report) map[string]Seen {
 	return out
 }
 
-// Candidates makes the policy's view of the members. votes and connected tell of a node,
-// by its ID, whether it is a voter and whether it answers; held says that nobody preempts.
+// Candidates builds the policy's view of the members. votes and connected report whether a node, by
+// ID, is a voter and is reachable. held disables preemption.
 func Candidates(s *state.State, group, self string, hints map[string]Seen, votes, connected func(nodeID string) bool, held bool) []policy.Node {
 	nodes := make([]policy.Node, 0, len(s.Nodes))
 	for id, n := range s.Nodes {
@@ -222,8 +222,8 @@ func Candidates(s *state.State, group, self string, hints map[string]Seen, votes
 	return nodes
 }
 
-// tieOf orders nodes that are equally good for a group. In the default group, which may be
-// the only one, their names do; the others are spread over the nodes.
+// tieOf breaks ties between equally good nodes. The default group, which may be the only group,
+// orders nodes by name. The other groups are spread over the nodes.
 func tieOf(group, node string) string {
 	if group == state.DefaultGroup {
 		return ""
@@ -236,15 +236,16 @@ func tieOf(group, node string) string {
 type ForeignCopy struct {
 	Prefix netip.Prefix `json:"prefix"`
 	Link   string       `json:"link"`
-	// Silent: the guard lets it answer only under the lease. Serves: it does so now.
+	// Silent means that the guard lets the copy serve only under the lease. Serves means that it is
+	// serving now.
 	Silent bool `json:"silent,omitempty"`
 	Serves bool `json:"serves,omitempty"`
-	// Why says what it means, and how to be rid of it.
+	// Why explains the consequence and how to remove the copy.
 	Why string `json:"why"`
 }
 
-// A Claim is a machine that claims an address which the node owns, or at which it is
-// reached, as other nodes and operators are told of it.
+// A Claim is an address conflict: another machine uses an address that the node owns or advertises.
+// It is reported to other nodes and to operators.
 type Claim struct {
 	Addr netip.Addr `json:"addr"`
 	MAC  string     `json:"mac"`
@@ -271,13 +272,13 @@ func (c Claim) who() string {
 	return s
 }
 
-// Text says what was seen, by the node that owns the address.
+// Text describes the conflict as the owner of the address saw it.
 func (c Claim) Text() string {
 	return fmt.Sprintf("%s is claimed by %s: %s, last at %s", c.Addr, c.who(), c.times(), display.UTC(c.Last))
 }
 
-// TwinText says what was seen, of the address at which members reach the node. itself
-// is how the node is called: the claimant is the other of two.
+// TwinText describes a conflict for the node's advertised IP address. itself names the node's own
+// machine; the claimant is the second machine.
 func (c Claim) TwinText(node, itself string) string {
 	return fmt.Sprintf("two machines use the address %s of node %s: %s and %s, heard %s since %s, last at %s",
 		c.Addr, node, itself, c.who(), c.times(), display.UTC(c.First), display.UTC(c.Last))
@@ -290,8 +291,8 @@ func (c Claim) times() string {
 	return fmt.Sprintf("%d times", c.Count)
 }
 
-// Troubles are the addresses that do not answer on a node where they should, or do
-// where they should not.
+// Troubles lists the problems with a node's addresses: those that should serve and do not, and
+// those that serve and should not.
 func (h Hint) Troubles(node string) []api.Trouble {
 	out := h.troubles(node)
 	for _, id := range slices.Sorted(maps.Keys(h.Groups)) {
