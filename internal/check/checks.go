@@ -261,7 +261,7 @@ func (k *Checks) settleLinks(ctx context.Context) {
 func (k *Checks) setLinks(up map[string]bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.bounce.hear(up)
+	k.bounce.record(up)
 	k.countLinks()
 	k.refresh()
 }

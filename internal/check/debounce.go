@@ -9,13 +9,13 @@ import (
 // A debouncer delays a change of interface state until the new state has lasted for its delay. The
 // zero value has seen no interfaces.
 type debouncer struct {
-	raw   map[string]bool      // latest reported state; true means up
-	held  map[string]bool      // debounced state
-	since map[string]time.Time // when the raw state began to differ from the debounced state
+	raw    map[string]bool      // latest reported state; true means up
+	stable map[string]bool      // debounced state
+	since  map[string]time.Time // when the raw state began to differ from the debounced state
 }
 
 // record stores the current state of all interfaces.
-func (d *debouncer) hear(up map[string]bool) { d.raw = up }
+func (d *debouncer) record(up map[string]bool) { d.raw = up }
 
 // settle returns the debounced states, and the time at which to call it again if nothing changes
 // (zero for never). An interface appears and disappears at once, but a new interface is down until
@@ -24,7 +24,7 @@ func (d *debouncer) settle(now time.Time, delays []config.InterfaceDelay) (up ma
 	up, since := make(map[string]bool, len(d.raw)), make(map[string]time.Time)
 	for name, is := range d.raw {
 		up[name] = is
-		if d.held == nil || d.held[name] == is {
+		if d.stable == nil || d.stable[name] == is {
 			continue
 		}
 		left, waits := d.since[name]
@@ -38,7 +38,7 @@ func (d *debouncer) settle(now time.Time, delays []config.InterfaceDelay) (up ma
 			}
 		}
 	}
-	d.held, d.since = up, since
+	d.stable, d.since = up, since
 	return up, next
 }
 

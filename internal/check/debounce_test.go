@@ -34,7 +34,7 @@ func TestDebouncer(t *testing.T) {
 			if state == '.' {
 				heard = map[string]bool{}
 			}
-			d.hear(heard)
+			d.record(heard)
 			counts, _ := d.settle(now, delays)
 			switch up, exists := counts["eth0"]; {
 			case !exists:

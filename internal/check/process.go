@@ -29,7 +29,7 @@ type quorum struct {
 }
 
 // record stores the current number of processes.
-func (q *quorum) observe(now time.Time, count int) {
+func (q *quorum) record(now time.Time, count int) {
 	delay := q.block.ForkDelay
 	if count < q.count {
 		delay = q.block.TerminateDelay
@@ -123,7 +123,7 @@ func followProcess(ctx context.Context, block *config.Process, source ProcessSou
 				continue
 			}
 			state.stale = ""
-			q.observe(time.Now(), s.count)
+			q.record(time.Now(), s.count)
 		case <-settle.C:
 			q.settle(time.Now())
 		}

@@ -81,13 +81,13 @@ func (w *processWatch) scan() error {
 	}
 	w.pids = make(map[int]bool)
 	for _, p := range all {
-		w.look(p.PID)
+		w.inspect(p.PID)
 	}
-	w.tell()
+	w.reportCount()
 	return nil
 }
 
-func (w *processWatch) tell() {
+func (w *processWatch) reportCount() {
 	if n := len(w.pids); n != w.last {
 		w.last = n
 		w.report(n)
@@ -105,16 +105,16 @@ func (w *processWatch) follow(events *processEvents) error {
 			if e.ended {
 				delete(w.pids, e.pid)
 			} else {
-				w.look(e.pid)
+				w.inspect(e.pid)
 			}
-			w.tell()
+			w.reportCount()
 		}
 	}
 }
 
 // inspect checks whether a process matches the block. A process that has exited or is a zombie does
 // not match.
-func (w *processWatch) look(pid int) {
+func (w *processWatch) inspect(pid int) {
 	delete(w.pids, pid)
 	p, err := w.fs.Proc(pid)
 	if err != nil {

@@ -35,7 +35,7 @@ func TestQuorum(t *testing.T) {
 			q, now, got := quorum{block: &tt.block}, time.Unix(1000, 0), ""
 			for _, count := range tt.counts {
 				q.settle(now)
-				q.observe(now, count)
+				q.record(now, count)
 				got += map[bool]string{true: "+", false: "-"}[q.ok]
 				now = now.Add(s)
 			}

@@ -13,7 +13,7 @@ import (
 
 const (
 	// killInterval is the time between two SIGKILLs, as in keepalived.
-	killAgain = 10 * time.Second
+	killInterval = 10 * time.Second
 	// lateness is how late a timeout may fire before the worker assumes that this process or the
 	// machine was paused.
 	lateness = 50 * time.Millisecond
@@ -50,18 +50,18 @@ type worker struct {
 	limit *time.Timer // the timeout of the run
 	kill  *time.Timer // the next SIGKILL
 
-	run     script.Process // nil: none is running
-	begun   time.Time      // of run
-	limitAt time.Time      // when limit shall fire
+	run       script.Process // nil: none is running
+	startedAt time.Time      // of run
+	limitAt   time.Time      // when limit shall fire
 	// ending: the run was sent SIGTERM. ignore: its outcome no longer matters.
 	ending bool
 	ignore bool
 	// missed: a tick found it running. waited: it had more time, because the
 	// machine stood still.
-	missed bool
-	waited bool
-	due    bool // start a run as soon as none is running
-	told   bool // the skipped runs were logged
+	missed     bool
+	waited     bool
+	due        bool // start a run as soon as none is running
+	loggedSkip bool // the skipped runs were logged
 	// starved is when runs first failed to start for lack of resources. It is zero if the last run
 	// started.
 	starved time.Time
@@ -140,7 +140,7 @@ func (w *worker) loop(ctx context.Context) {
 			}
 		case <-w.kill.C:
 			w.run.Signal(syscall.SIGKILL)
-			w.kill.Reset(killAgain)
+			w.kill.Reset(killInterval)
 		case cmd := <-w.updates:
 			w.reload(cmd)
 		}
@@ -150,7 +150,7 @@ func (w *worker) loop(ctx context.Context) {
 
 func (w *worker) start() {
 	w.due, w.missed, w.waited, w.ending, w.ignore = false, false, false, false, false
-	w.begun = time.Now()
+	w.startedAt = time.Now()
 	w.run = w.runner.Start(script.Command{Argv: w.cmd.script.Argv, User: w.cmd.script.User, Group: w.cmd.script.Group, Policy: w.cmd.policy})
 	w.setLimit(w.timeout())
 }
@@ -166,7 +166,7 @@ func (w *worker) ended(out script.Outcome) {
 	w.limit.Stop()
 	w.kill.Stop()
 	if !w.missed {
-		w.told = false
+		w.loggedSkip = false
 	}
 	if !w.ignore {
 		w.result(out)
@@ -180,11 +180,11 @@ func (w *worker) ticked() {
 		w.due = true
 	default:
 		w.missed = true
-		if !w.told && !w.state.known {
+		if !w.loggedSkip && !w.state.known {
 			w.log.Warn(fmt.Sprintf("VRRP_Script(%s) has no result yet: this node cannot become the owner until it has one", w.name), "script", w.name)
 		}
-		if !w.told && time.Now().Before(w.limitAt) {
-			w.told = true
+		if !w.loggedSkip && time.Now().Before(w.limitAt) {
+			w.loggedSkip = true
 			w.log.Info(fmt.Sprintf("VRRP_Script(%s) is still running: skipping a run", w.name),
 				"script", w.name, "interval", w.interval())
 		}
@@ -226,7 +226,7 @@ func (w *worker) reload(cmd command) {
 	w.cmd = cmd
 	w.count.setLimits(cmd.script.Rise, cmd.script.Fall)
 	w.tick.Reset(w.interval())
-	w.due, w.told = true, false
+	w.due, w.loggedSkip = true, false
 	if w.state.known {
 		w.publish(w.state) // it may have been dropped by a reload in between
 	}
@@ -265,7 +265,7 @@ func (w *worker) result(out script.Outcome) {
 		return
 	}
 	if w.ran != nil {
-		w.ran(w.name, out.OK, time.Since(w.begun))
+		w.ran(w.name, out.OK, time.Since(w.startedAt))
 	}
 	if !w.starved.IsZero() {
 		w.log.Info(fmt.Sprintf("VRRP_Script(%s) can be run again", w.name), "script", w.name)

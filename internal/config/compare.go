@@ -43,7 +43,7 @@ type comparison struct {
 	lines []string
 }
 
-func (c *comparison) say(format string, args ...any) {
+func (c *comparison) addf(format string, args ...any) {
 	c.lines = append(c.lines, fmt.Sprintf(format, args...))
 }
 
@@ -59,7 +59,7 @@ func (c *comparison) identities() {
 	for _, n := range c.nodes {
 		id := written(n)
 		if first, ok := seen[id]; ok && id != "" {
-			c.say("%s and %s have the same node_id %s: each node needs its own", first, n.Name, id)
+			c.addf("%s and %s have the same node_id %s: each node needs its own", first, n.Name, id)
 		}
 		seen[id] = n.Name
 	}
@@ -72,7 +72,7 @@ func (c *comparison) systems() {
 		for _, b := range n.Config.BGPs {
 			name, as := b.Settings.Name, b.Settings.LocalAS
 			if first, ok := seen[name]; ok && first != as && b.Settings.PreferEpoch != message.PreferNone {
-				c.say("bgp %s: local_as is %d in %s and %d before: routers cannot tell a new owner from an old one", shorten(name), as, n.Name, first)
+				c.addf("bgp %s: local_as is %d in %s and %d before: routers cannot tell a new owner from an old one", shorten(name), as, n.Name, first)
 			} else {
 				seen[name] = as
 			}
@@ -96,7 +96,7 @@ func (c *comparison) here(name string) (files []string, instances []*Instance) {
 func (c *comparison) instance(name string) {
 	files, instances := c.here(name)
 	if len(instances) < len(c.nodes) {
-		c.say("vrrp_instance %s: only in %s; write it into the files of all nodes, with the priority and the checks that it has there", shorten(name), strings.Join(files, ", "))
+		c.addf("vrrp_instance %s: only in %s; write it into the files of all nodes, with the priority and the checks that it has there", shorten(name), strings.Join(files, ", "))
 	}
 	if len(instances) < 2 {
 		return
@@ -113,7 +113,7 @@ func (c *comparison) instance(name string) {
 	first, second := order[0], order[1]
 	gap := healthy(instances[first]) - healthy(instances[second])
 	if gap == 0 {
-		c.say("vrrp_instance %s: priority %d in both %s and %s: neither node is preferred, so the instance stays with its current owner", shorten(name), healthy(instances[first]), files[first], files[second])
+		c.addf("vrrp_instance %s: priority %d in both %s and %s: neither node is preferred, so the instance stays with its current owner", shorten(name), healthy(instances[first]), files[first], files[second])
 		return
 	}
 	c.weights(name, instances[first], files[first], files[second], gap)
@@ -141,7 +141,7 @@ func (c *comparison) addresses(name string, files []string, instances []*Instanc
 			}
 		}
 		if len(differ) > 0 {
-			c.say("vrrp_instance %s: the addresses differ, and a cluster has one list: %s", shorten(name), strings.Join(differ, ", "))
+			c.addf("vrrp_instance %s: the addresses differ, and a cluster has one list: %s", shorten(name), strings.Join(differ, ", "))
 		}
 	}
 }
@@ -155,7 +155,7 @@ func (c *comparison) items(name string, files []string, instances []*Instance) {
 	}{{"virtual_routes", func(in *Instance) int { return len(in.Routes) }}, {"virtual_rules", func(in *Instance) int { return len(in.Rules) }}} {
 		for i, in := range instances[1:] {
 			if a, b := of.count(instances[0]), of.count(in); a != b {
-				c.say("vrrp_instance %s: %s has %d lines in %s and %d in %s: each node installs the entries of its own file", shorten(name), of.what, a, files[0], b, files[i+1])
+				c.addf("vrrp_instance %s: %s has %d lines in %s and %d in %s: each node installs the entries of its own file", shorten(name), of.what, a, files[0], b, files[i+1])
 			}
 		}
 	}
@@ -167,7 +167,7 @@ func (c *comparison) wire(name string, files []string, instances []*Instance) {
 	for i, in := range instances[1:] {
 		differ := func(what string, a, b any) {
 			if a != b {
-				c.say("vrrp_instance %s: %s is %v in %s and %v in %s", shorten(name), what, a, files[0], b, files[i+1])
+				c.addf("vrrp_instance %s: %s is %v in %s and %v in %s", shorten(name), what, a, files[0], b, files[i+1])
 			}
 		}
 		differ("virtual_router_id", first.VirtualRouterID, in.VirtualRouterID)
@@ -182,10 +182,10 @@ func (c *comparison) wire(name string, files []string, instances []*Instance) {
 			differ("advert_int", formatSeconds(first.AdvertInt), formatSeconds(in.AdvertInt))
 		}
 		if first.VRRP.Password != in.VRRP.Password {
-			c.say("vrrp_instance %s: the passwords of authentication differ between %s and %s", shorten(name), files[0], files[i+1])
+			c.addf("vrrp_instance %s: the passwords of authentication differ between %s and %s", shorten(name), files[0], files[i+1])
 		}
-		if !first.VRRP.HMAC.hears(in.VRRP.HMAC) || !in.VRRP.HMAC.hears(first.VRRP.HMAC) {
-			c.say("vrrp_instance %s: with the auth_hmac settings of %s and %s, one node drops the other's advertisements", shorten(name), files[0], files[i+1])
+		if !first.VRRP.HMAC.accepts(in.VRRP.HMAC) || !in.VRRP.HMAC.accepts(first.VRRP.HMAC) {
+			c.addf("vrrp_instance %s: with the auth_hmac settings of %s and %s, one node drops the other's advertisements", shorten(name), files[0], files[i+1])
 		}
 	}
 }
@@ -233,10 +233,10 @@ func (c *comparison) weights(name string, in *Instance, owner, next string, gap 
 	switch {
 	case len(weak) == 0:
 	case all < gap:
-		c.say("vrrp_instance %s: %s is ahead of %s by %d, more than all its weights together: the address never moves for a failed check (%s); make the priorities closer or the weights larger",
+		c.addf("vrrp_instance %s: %s is ahead of %s by %d, more than all its weights together: the address never moves for a failed check (%s); make the priorities closer or the weights larger",
 			shorten(name), owner, next, gap, strings.Join(weak, ", "))
 	default:
-		c.say("vrrp_instance %s: %s is ahead of %s by %d: the failure of %s alone never moves the address", shorten(name), owner, next, gap, strings.Join(weak, ", or of "))
+		c.addf("vrrp_instance %s: %s is ahead of %s by %d: the failure of %s alone never moves the address", shorten(name), owner, next, gap, strings.Join(weak, ", or of "))
 	}
 }
 
@@ -256,7 +256,7 @@ func (c *comparison) apart(names []string) {
 		wants = append(wants, want)
 	}
 	if text := Opposite(wants, names); text != "" {
-		c.say("%s", text)
+		c.addf("%s", text)
 	}
 }
 
@@ -267,6 +267,6 @@ func (c *comparison) votes() {
 	}) {
 		return
 	}
-	c.say("two nodes have no majority when one fails, so no node owns the addresses: add a third vote, a witness (raftvip join --witness) on any small machine, or write vrrp only into the instances, " +
+	c.addf("two nodes have no majority when one fails, so no node owns the addresses: add a third vote, a witness (raftvip join --witness) on any small machine, or write vrrp only into the instances, " +
 		"which works like keepalived: both nodes serve the addresses during a partition")
 }

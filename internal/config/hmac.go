@@ -43,8 +43,8 @@ const (
 	HMACReceiveOnly HMACMode = "receive-only"
 )
 
-// hears tells whether a router with these settings accepts what one with the others says.
-func (h *HMAC) hears(o *HMAC) bool {
+// accepts reports whether a router with settings h accepts advertisements sent with settings o.
+func (h *HMAC) accepts(o *HMAC) bool {
 	switch {
 	case h == nil:
 		return true

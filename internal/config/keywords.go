@@ -75,17 +75,17 @@ func noEffect(ctx context, keyword string) (reason string, ok bool) {
 
 // Reasons that several keywords share.
 const (
-	onlyVRRP   = "used only by VRRP"
-	noVRRPGarp = "a lower-priority VRRP advertisement is never heard without VRRP"
-	noFirewall = "no firewall rule is applied"
-	noSNMP     = "there is no SNMP agent"
-	noDBus     = "there is no D-Bus interface"
-	noLVS      = "raftvip has no LVS part"
-	noBFD      = "there is no BFD: no neighbour is watched, and no track_bfd changes a priority or is a fault; use a track_script"
-	noTuning   = "raftvip manages its own process"
-	noDumps    = "use raftvip status --json"
-	alwaysTold = "a reload is always checked as a whole before anything changes"
-	separately = "protection against two owners is always on"
+	onlyVRRP      = "used only by VRRP"
+	noVRRPGarp    = "a lower-priority VRRP advertisement is never heard without VRRP"
+	noFirewall    = "no firewall rule is applied"
+	noSNMP        = "there is no SNMP agent"
+	noDBus        = "there is no D-Bus interface"
+	noLVS         = "raftvip has no LVS part"
+	noBFD         = "there is no BFD: no neighbour is watched, and no track_bfd changes a priority or is a fault; use a track_script"
+	noTuning      = "raftvip manages its own process"
+	noDumps       = "use raftvip status --json"
+	alwaysChecked = "a reload is always checked as a whole before anything changes"
+	separately    = "protection against two owners is always on"
 )
 
 // noEffectTable has every keyword of keepalived 2.4 that is not supported. A
@@ -113,7 +113,7 @@ var noEffectTable = map[context]map[string]string{
 		entry(noVRRPGarp, "vrrp_garp_lower_prio_delay", "vrrp_garp_lower_prio_repeat"),
 		entry("a node takes part as soon as its checks have reported", "vrrp_startup_delay", "vrrp_delay_after_boot"),
 		entry("FIFOs stay open on a reload, so their readers already have the states", "fifo_write_vrrp_states_on_reload"),
-		entry(alwaysTold, "reload_check_config"),
+		entry(alwaysChecked, "reload_check_config"),
 		entry("reloads are started by raftvip reload or SIGHUP", "reload_time_file", "reload_repeat", "reload_file"),
 		entry("an include that cannot be read is always an error", "include_check"),
 		entry(noDumps, "config_save_dir", "tmp_config_directory", "data_use_instance", "state_dump_file",

@@ -120,10 +120,10 @@ func Default(hostName string) *Config {
 
 // A loader turns one tree into a configuration.
 type loader struct {
-	opt     Options
-	cfg     *Config
-	diags   []Diagnostic
-	toldBFD bool // the warning about missing BFD support was issued
+	opt       Options
+	cfg       *Config
+	diags     []Diagnostic
+	warnedBFD bool // the warning about missing BFD support was issued
 	// absent is what the machine lacks.
 	absent []absence
 

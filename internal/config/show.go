@@ -293,7 +293,7 @@ func show(c *Config) *shower {
 	if i := slices.IndexFunc(c.Instances, func(in *Instance) bool { return in.VRRP != nil }); i >= 0 {
 		s.line("vrrp_startup_delay "+formatSeconds(c.Instances[i].VRRP.StartupDelay), s.at("vrrp_startup_delay"))
 	}
-	s.tells()
+	s.notifications()
 	s.close()
 	s.open("raft")
 	showAll(s, raftSettings, &c.Raft)
@@ -532,8 +532,8 @@ func (s *shower) syncGroups() {
 	}
 }
 
-// tells shows what global_defs say of mail, FIFOs and the scripts of the daemon itself.
-func (s *shower) tells() {
+// notifications shows the global settings for mail, FIFOs, startup_script and shutdown_script.
+func (s *shower) notifications() {
 	c := s.config
 	if len(c.Mail.To) > 0 {
 		var to []string

@@ -66,10 +66,10 @@ func (l *loader) notRead(ctx context, n *syntax.Node, known map[string]statement
 		return
 	}
 	if reason, ok := noEffect(ctx, keyword); ok {
-		if reason == noBFD && l.toldBFD {
+		if reason == noBFD && l.warnedBFD {
 			return // it says what becomes of all of it
 		}
-		l.toldBFD = l.toldBFD || reason == noBFD
+		l.warnedBFD = l.warnedBFD || reason == noBFD
 		l.warnf(n.Pos, "%s", noEffectMessage(keyword, reason))
 		return
 	}

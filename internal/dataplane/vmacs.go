@@ -33,25 +33,25 @@ type VMACs struct {
 	made   map[placement.VirtualMAC]placement.Made      // replaced, never changed
 
 	// Only Run uses the fields below, and close after Run returns.
-	there map[placement.VirtualMAC]*standing
+	there map[placement.VirtualMAC]*standby
 }
 
-type standing struct {
+type standby struct {
 	*vmac.Interface
-	gate uint32
-	odd  time.Time // since when zero or several gates have requested it
+	gate           uint32
+	unclaimedSince time.Time // since when zero or several gates have requested it
 }
 
 // obsolete reports whether an interface must be removed because it is not requested by exactly one
 // gate. An instance that changes its ownership group is briefly in both groups or in neither.
-func (s *standing) outlived(wanted bool, now time.Time) bool {
+func (s *standby) obsolete(wanted bool, now time.Time) bool {
 	switch {
 	case wanted:
-		s.odd = time.Time{}
-	case s.odd.IsZero():
-		s.odd = now
+		s.unclaimedSince = time.Time{}
+	case s.unclaimedSince.IsZero():
+		s.unclaimedSince = now
 	}
-	return !wanted && now.Sub(s.odd) >= vmacsPeriod
+	return !wanted && now.Sub(s.unclaimedSince) >= vmacsPeriod
 }
 
 // vmacsPeriod is how often the interfaces are checked. Other software may remove them, and the
@@ -61,7 +61,7 @@ const vmacsPeriod = time.Second
 func newVMACs(log *slog.Logger) *VMACs {
 	return &VMACs{
 		log: log, wake: make(chan struct{}, 1),
-		wanted: make(map[uint32]map[placement.VirtualMAC][]string), there: make(map[placement.VirtualMAC]*standing),
+		wanted: make(map[uint32]map[placement.VirtualMAC][]string), there: make(map[placement.VirtualMAC]*standby),
 	}
 }
 
@@ -89,7 +89,7 @@ func (v *VMACs) Run(ctx context.Context, changed func()) {
 	ticks := time.NewTicker(vmacsPeriod)
 	defer ticks.Stop()
 	for {
-		if v.look() {
+		if v.reconcile() {
 			changed()
 		}
 		select {
@@ -102,21 +102,21 @@ func (v *VMACs) Run(ctx context.Context, changed func()) {
 }
 
 // A vmacRequest is the combined request of all gates for one interface.
-type wish struct {
+type vmacRequest struct {
 	names []string
 	gate  uint32
 	err   error // more than one gate wants it
 }
 
-func (v *VMACs) wishes() map[placement.VirtualMAC]wish {
+func (v *VMACs) requests() map[placement.VirtualMAC]vmacRequest {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	all := make(map[placement.VirtualMAC]wish)
+	all := make(map[placement.VirtualMAC]vmacRequest)
 	for _, gate := range slices.Sorted(maps.Keys(v.wanted)) {
 		for key, names := range v.wanted[gate] {
 			w, taken := all[key]
 			if !taken {
-				w = wish{names: names, gate: gate}
+				w = vmacRequest{names: names, gate: gate}
 			} else {
 				w.err = fmt.Errorf("virtual MAC address %s on %s is wanted by instances with different owners: give them different values of virtual_router_id", key.Address, key.Base)
 			}
@@ -128,14 +128,14 @@ func (v *VMACs) wishes() map[placement.VirtualMAC]wish {
 
 // reconcile creates and removes interfaces to match the requests, and reports whether anything
 // changed.
-func (v *VMACs) look() (changed bool) {
-	wishes := v.wishes()
+func (v *VMACs) reconcile() (changed bool) {
+	wishes := v.requests()
 	now := time.Now()
 	for key, at := range v.there {
 		w, wanted := wishes[key]
 		base, err := netlink.LinkByName(key.Base)
 		renamed := wanted && !slices.Contains(w.names, at.Name()) // in the file
-		if err != nil || renamed || !at.Present(base) || at.outlived(wanted && w.err == nil, now) {
+		if err != nil || renamed || !at.Present(base) || at.obsolete(wanted && w.err == nil, now) {
 			v.remove(key)
 		} else if w.err != nil {
 			w.err, w.gate = nil, at.gate
@@ -144,7 +144,7 @@ func (v *VMACs) look() (changed bool) {
 	}
 	made := make(map[placement.VirtualMAC]placement.Made)
 	for key, w := range wishes {
-		name, err := v.stand(key, w)
+		name, err := v.prepare(key, w)
 		if err != nil {
 			made[key] = placement.Made{Err: err.Error()}
 			continue
@@ -165,7 +165,7 @@ func (v *VMACs) look() (changed bool) {
 
 // prepare creates an interface under its gate and returns its name, or "" if the parent interface
 // is missing.
-func (v *VMACs) stand(key placement.VirtualMAC, w wish) (string, error) {
+func (v *VMACs) prepare(key placement.VirtualMAC, w vmacRequest) (string, error) {
 	if w.err != nil {
 		return "", w.err
 	}
@@ -189,7 +189,7 @@ func (v *VMACs) stand(key placement.VirtualMAC, w wish) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		at = &standing{Interface: made}
+		at = &standby{Interface: made}
 	}
 	// From here on no frame leaves the interface without a lease, even if other software brings it
 	// up.

@@ -7,13 +7,13 @@ import (
 
 // An instance that changes its ownership group keeps its interface meanwhile.
 func TestOutlived(t *testing.T) {
-	s, at := &standing{}, time.Now()
+	s, at := &standby{}, time.Now()
 	for _, step := range []struct {
 		after        time.Duration
 		wanted, gone bool
 	}{{0, true, false}, {time.Hour, false, false}, {vmacsPeriod / 2, true, false}, {vmacsPeriod, false, false}, {vmacsPeriod / 2, false, false}, {vmacsPeriod / 2, false, true}} {
 		at = at.Add(step.after)
-		if got := s.outlived(step.wanted, at); got != step.gone {
+		if got := s.obsolete(step.wanted, at); got != step.gone {
 			t.Errorf("%+v: %v", step, got)
 		}
 	}

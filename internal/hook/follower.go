@@ -22,7 +22,7 @@ const (
 	lastPause  = time.Minute
 	// exitTempFail is the exit status with which a command asks to be retried (EX_TEMPFAIL in
 	// sysexits.h).
-	tryAgain = 75
+	exitTempFail = 75
 )
 
 // A Runner runs commands: a script.Executor.
@@ -40,9 +40,9 @@ type follower struct {
 	wake     chan struct{} // cap 1
 	ended    chan struct{} // closed when it runs nothing more
 
-	mu    sync.Mutex
-	began Present // the first state
-	now   Present
+	mu      sync.Mutex
+	initial Present // the first state
+	now     Present
 }
 
 func newFollower(h *Hooks) *follower {
@@ -50,12 +50,12 @@ func newFollower(h *Hooks) *follower {
 }
 
 // update passes the subject's current state to the follower. It does not block.
-func (f *follower) tell(now Present) {
+func (f *follower) update(now Present) {
 	f.mu.Lock()
 	old := f.now
 	f.now = now
-	if f.began.State == Unknown {
-		f.began = now
+	if f.initial.State == Unknown {
+		f.initial = now
 	}
 	f.mu.Unlock()
 	if old.State == now.State && old.Ownership == now.Ownership && old.Lower == now.Lower && old.Last == now.Last && old.Hooks == now.Hooks {
@@ -72,11 +72,11 @@ func (f *follower) present() Present {
 
 // nextState returns the state to run commands for. A subject that starts as BACKUP is reported as
 // BACKUP first, as in keepalived, however soon it becomes MASTER.
-func (f *follower) look(first bool) Present {
+func (f *follower) nextState(first bool) Present {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if first && !f.now.Last {
-		return f.began
+		return f.initial
 	}
 	return f.now
 }
@@ -93,7 +93,7 @@ func (f *follower) follow(ctx, final context.Context) {
 		case <-f.wake: // discard the wake-up for the state that is read now
 		default:
 		}
-		now := f.look(first)
+		now := f.nextState(first)
 		if now.State != Unknown && !d.is(now) {
 			d, pause = d.in(now), 0
 		}
@@ -152,7 +152,7 @@ func (f *follower) run(ctx context.Context, now Present, c call) (ended bool) {
 	entry.Running, entry.Took = false, time.Since(begun).Seconds()
 	entry.Exited, entry.Status, entry.Result, entry.Output = r.Exited, r.Status, r.Text, lastLine(r.Output)
 	f.record.ran(entry)
-	ended = r.Exited && r.Status != tryAgain
+	ended = r.Exited && r.Status != exitTempFail
 	attrs := []any{"hook", c.hook.Keyword, strings.ToLower(now.Kind), now.Name, "state", now.State, "took", time.Since(begun).Round(time.Millisecond)}
 	switch {
 	case r.Exited && r.Status == 0:

@@ -17,7 +17,7 @@ import (
 
 const (
 	// stopGrace is how long a running command may continue after the daemon begins to stop.
-	stopPatience = 4 * time.Second
+	stopGrace = 4 * time.Second
 	// stopWithin bounds the commands of notify_stop, and what they wait for.
 	stopWithin = 12 * time.Second
 )
@@ -91,15 +91,15 @@ func (h *Hooks) Run(ctx context.Context, released <-chan struct{}) {
 	defer end()
 	h.once(ctx, h.File().Startup)
 	h.Started()
-	var telling sync.WaitGroup
-	defer telling.Wait()
-	telling.Go(func() { h.mailer.run(final) })
+	var notifiers sync.WaitGroup
+	defer notifiers.Wait()
+	notifiers.Go(func() { h.mailer.run(final) })
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for ctx.Err() == nil {
 		file := h.File()
 		h.followPipes(final, file)
-		h.look(ordinary, final, file)
+		h.notifyChanges(ordinary, final, file)
 		timer.Stop()
 		if wanted(file) {
 			timer.Reset(wait.UntilAligned(time.Second))
@@ -111,7 +111,7 @@ func (h *Hooks) Run(ctx context.Context, released <-chan struct{}) {
 		}
 	}
 	<-released
-	defer time.AfterFunc(stopPatience, cut).Stop()
+	defer time.AfterFunc(stopGrace, cut).Stop()
 	defer time.AfterFunc(stopWithin, end).Stop()
 	h.stop()
 	h.running.Wait()
@@ -130,7 +130,7 @@ func wanted(file *config.Config) bool {
 }
 
 // notifyChanges sends notifications for the changes since its last call.
-func (h *Hooks) look(ordinary, final context.Context, file *config.Config) {
+func (h *Hooks) notifyChanges(ordinary, final context.Context, file *config.Config) {
 	instances := h.Present()
 	for i := range instances {
 		for _, in := range file.Instances {
@@ -146,7 +146,7 @@ func (h *Hooks) look(ordinary, final context.Context, file *config.Config) {
 	}
 	for _, s := range slices.SortedFunc(maps.Keys(h.known), compareSubjects) {
 		if !here[s] {
-			h.tell(gone(h.known[s]))
+			h.notify(gone(h.known[s]))
 			delete(h.known, s)
 		}
 	}
@@ -163,7 +163,7 @@ func (h *Hooks) look(ordinary, final context.Context, file *config.Config) {
 				f.follow(ordinary, final)
 			})
 		}
-		h.tell(p)
+		h.notify(p)
 	}
 }
 
@@ -190,7 +190,7 @@ func (h *Hooks) stop() {
 			p.State = Stop
 		}
 		p.Last, p.Reason = true, "the daemon stops"
-		h.tell(p)
+		h.notify(p)
 	}
 }
 
@@ -210,14 +210,14 @@ func compareSubjects(a, b Subject) int {
 }
 
 // notify passes a subject's current state to all kinds of notification.
-func (h *Hooks) tell(now Present) {
+func (h *Hooks) notify(now Present) {
 	old := h.known[now.Subject]
 	for _, e := range between(old, now) {
 		for _, p := range h.pipes {
 			p.write(e.Line())
 		}
 		if now.Hooks.Mail {
-			h.mailer.tell(e, now)
+			h.mailer.enqueue(e, now)
 		}
 	}
 	if now.State == Unknown && !now.Last {
@@ -231,7 +231,7 @@ func (h *Hooks) tell(now Present) {
 	}
 	if !reflect.DeepEqual(old, now) {
 		h.known[now.Subject] = now
-		h.followers[now.Subject].tell(now)
+		h.followers[now.Subject].update(now)
 	}
 }
 

@@ -182,7 +182,7 @@ func TestBackupComesFirst(t *testing.T) {
 		b := newBench(t, at(time.Second, 0))
 		f := newFollower(b.Hooks)
 		for _, s := range []State{Unknown, Backup, Master} {
-			f.tell(Present{Subject: Subject{Instance, "B"}, State: s, Hooks: hooksOf("B")})
+			f.update(Present{Subject: Subject{Instance, "B"}, State: s, Hooks: hooksOf("B")})
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan struct{})
@@ -217,7 +217,7 @@ func TestHangs(t *testing.T) {
 }
 
 func TestExitCodes(t *testing.T) {
-	for status, want := range map[int]string{0: "0s A master", 1: "0s A master", tryAgain: "0s A master\n1s A master\n3s A master\n7s A master"} {
+	for status, want := range map[int]string{0: "0s A master", 1: "0s A master", exitTempFail: "0s A master\n1s A master\n3s A master\n7s A master"} {
 		testutil.Synctest(t, func(t *testing.T) {
 			b := newBench(t, at(0, status))
 			b.is(Master, 1, 10*time.Second)

@@ -28,49 +28,49 @@ const (
 type mailer struct {
 	log      *slog.Logger
 	settings func() (m config.Mail, routerID string)
-	letters  chan letter
+	queue    chan queuedMail
 	closed   chan struct{}
 	closes   sync.Once
 }
 
 // A queuedMail is one mail that waits for delivery.
-type letter struct {
+type queuedMail struct {
 	subject, text string
 	at            time.Time
 }
 
 func newMailer(log *slog.Logger, settings func() (config.Mail, string)) *mailer {
-	return &mailer{log: log, settings: settings, letters: make(chan letter, maxMails), closed: make(chan struct{})}
+	return &mailer{log: log, settings: settings, queue: make(chan queuedMail, maxMails), closed: make(chan struct{})}
 }
 
 // enqueue queues a mail for an event, if that kind of event is mailed. It never blocks.
-func (m *mailer) tell(e Event, now Present) {
+func (m *mailer) enqueue(e Event, now Present) {
 	settings, routerID := m.settings()
 	if settings.Server == "" || len(settings.To) == 0 || e.What == string(Fault) && settings.NoFaults {
 		return
 	}
-	l, ok := letterOf(e, now, routerID, time.Now())
+	l, ok := composeMail(e, now, routerID, time.Now())
 	if !ok {
 		return
 	}
 	select {
-	case m.letters <- l:
+	case m.queue <- l:
 	default:
 		m.log.Error("mail is lost: the queue for the SMTP server is full", "subject", l.subject)
 	}
 }
 
 // composeMail writes a mail. The subject line is keepalived's, because users filter on it.
-func letterOf(e Event, now Present, routerID string, at time.Time) (letter, bool) {
+func composeMail(e Event, now Present, routerID string, at time.Time) (queuedMail, bool) {
 	what := map[string]string{Instance: "Instance", Group: "Group"}[e.Kind]
-	l := letter{at: at, subject: fmt.Sprintf("[%s] VRRP %s %s - ", routerID, what, e.Name)}
+	l := queuedMail{at: at, subject: fmt.Sprintf("[%s] VRRP %s %s - ", routerID, what, e.Name)}
 	switch State(e.What) {
 	case Master, Backup, Fault:
 		l.subject += "Entering " + e.What + " state"
 	case Deleted:
 		l.subject += "Deleted"
 	default:
-		return letter{}, false
+		return queuedMail{}, false
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s %s on %s: %s since %s.\n", what, e.Name, routerID, e.What, at.Format(time.RFC3339))
@@ -91,13 +91,13 @@ func (m *mailer) close() { m.closes.Do(func() { close(m.closed) }) }
 func (m *mailer) run(ctx context.Context) {
 	for {
 		select {
-		case l := <-m.letters:
+		case l := <-m.queue:
 			m.deliver(ctx, l)
 			continue
 		default:
 		}
 		select {
-		case l := <-m.letters:
+		case l := <-m.queue:
 			m.deliver(ctx, l)
 		case <-m.closed:
 			return
@@ -109,7 +109,7 @@ func (m *mailer) run(ctx context.Context) {
 
 // deliver sends a mail and retries while the server fails. The failure that the mail reports is
 // often the reason why the server is unreachable.
-func (m *mailer) deliver(ctx context.Context, l letter) {
+func (m *mailer) deliver(ctx context.Context, l queuedMail) {
 	for pause := mailPause; ; pause *= 2 {
 		settings, _ := m.settings()
 		err := send(ctx, settings, l)

@@ -149,7 +149,7 @@ func oneMail(t *testing.T, s *mailServer, has ...string) {
 func TestMail(t *testing.T) {
 	s := newMailServer(t, nil)
 	m := startMailer(t, mailTo(s.addr))
-	m.tell(master(100))
+	m.enqueue(master(100))
 	oneMail(t, s, "EHLO lb1\r\n", "MAIL FROM:<keepalived@lb1>", "RCPT TO:<ops@example.com>", "RCPT TO:<two@example.com>",
 		"Subject: [lb1] VRRP Instance VI_1 - Entering MASTER state\r\n", "\"Zweite\" <two@example.com>", "lb2 is stopping", "10.0.0.50/24")
 }
@@ -165,7 +165,7 @@ func TestLetters(t *testing.T) {
 		{Instance, "MASTER" + priorityChange, ""},
 		{Group, "MASTER", "[lb1] VRRP Group X - Entering MASTER state"},
 	} {
-		l, ok := letterOf(Event{Subject{c.kind, "X"}, c.what, 1}, Present{}, "lb1", time.Now())
+		l, ok := composeMail(Event{Subject{c.kind, "X"}, c.what, 1}, Present{}, "lb1", time.Now())
 		if ok != (c.want != "") || ok && l.subject != c.want {
 			t.Errorf("%s %s: %q", c.kind, c.what, l.subject)
 		}
@@ -239,7 +239,7 @@ func TestMailEncrypted(t *testing.T) {
 		settings.TLS, settings.User, settings.PasswordFile = c.tls, c.user, password
 		settings.Timeout = time.Second
 		e, now := master(100)
-		l, _ := letterOf(e, now, "lb1", time.Now())
+		l, _ := composeMail(e, now, "lb1", time.Now())
 		err := send(t.Context(), settings, l)
 		switch {
 		case c.says != "" && err != nil:
@@ -262,7 +262,7 @@ func TestMailServerHangs(t *testing.T) {
 	settings := mailTo(ln.Addr().String())
 	settings.Timeout = 50 * time.Millisecond
 	e, now := master(100)
-	l, _ := letterOf(e, now, "lb1", time.Now())
+	l, _ := composeMail(e, now, "lb1", time.Now())
 	if err := send(t.Context(), settings, l); err == nil {
 		t.Error("a mail was sent to nobody")
 	}
@@ -270,7 +270,7 @@ func TestMailServerHangs(t *testing.T) {
 	m := startMailer(t, settings) // its end is waited for
 	begin := time.Now()
 	for range 10 * maxMails {
-		m.tell(e, now)
+		m.enqueue(e, now)
 	}
 	if took := time.Since(begin); took > testTimeout {
 		t.Errorf("telling took %v", took)
@@ -280,9 +280,9 @@ func TestMailServerHangs(t *testing.T) {
 func TestMailRefused(t *testing.T) {
 	s := newMailServer(t, func(s *mailServer) { s.refuses = "550 not you" })
 	m := startMailer(t, mailTo(s.addr))
-	m.tell(master(100))
+	m.enqueue(master(100))
 	m.close()
-	for end := time.Now().Add(testTimeout); len(m.letters) > 0; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(testTimeout); len(m.queue) > 0; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("a mail that is refused is kept")
 		}

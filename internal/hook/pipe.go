@@ -37,8 +37,8 @@ type pipe struct {
 	lines  chan string
 	lost   bool // lines were dropped; used only by the caller of write
 	// resend requests that all current states be written again for the reader.
-	anew  atomic.Bool
-	ended sync.WaitGroup
+	resend atomic.Bool
+	ended  sync.WaitGroup
 	// closing ends when no more lines come.
 	closing context.Context
 	closes  context.CancelFunc
@@ -57,8 +57,8 @@ func (h *Hooks) followPipes(ctx context.Context, file *config.Config) {
 			continue
 		}
 		keep = append(keep, p)
-		if p.anew.Swap(false) {
-			h.tellStates(p)
+		if p.resend.Swap(false) {
+			h.writeStates(p)
 		}
 	}
 	for _, f := range file.FIFOs {
@@ -71,7 +71,7 @@ func (h *Hooks) followPipes(ctx context.Context, file *config.Config) {
 		}
 		p := &pipe{file: *f, global: file.Global, log: h.Log.With("fifo", f.Path), lines: make(chan string, maxLines)}
 		p.closing, p.closes = context.WithCancel(ctx)
-		h.tellStates(p)
+		h.writeStates(p)
 		p.ended.Go(func() { p.run(ctx, h) })
 		keep = append(keep, p)
 	}
@@ -91,7 +91,7 @@ func (p *pipe) is(f config.FIFO) bool {
 }
 
 // writeStates writes the current state of every subject, for a new reader.
-func (h *Hooks) tellStates(to *pipe) {
+func (h *Hooks) writeStates(to *pipe) {
 	for _, s := range slices.SortedFunc(maps.Keys(h.known), compareSubjects) {
 		if p := h.known[s]; p.State != Unknown {
 			to.write(Event{p.Subject, string(p.State), p.Priority}.Line())
@@ -238,7 +238,7 @@ func (p *pipe) read(ctx context.Context, h *Hooks) {
 			return
 		}
 		pause = min(2*pause, lastPause)
-		p.anew.Store(true)
+		p.resend.Store(true)
 		h.Look()
 	}
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // send hands a mail to the server. Each step of it is bounded by the timeout.
-func send(ctx context.Context, m config.Mail, l letter) error {
+func send(ctx context.Context, m config.Mail, l queuedMail) error {
 	host, portText, err := net.SplitHostPort(m.Server)
 	if err != nil {
 		return fmt.Errorf("smtp_server: %w", err)

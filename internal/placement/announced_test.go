@@ -21,7 +21,7 @@ announce none
 }`)
 	instances := InstancesOf(c)
 	instances = append(instances, state.Instance{Name: "W", Addresses: []state.Address{{Prefix: instances[0].Addresses[0].Prefix, Dev: "eth0"}}})
-	p := placed{instances: instances, config: c}
+	p := resolvedGroup{instances: instances, config: c}
 	p.fill(Resolve(instances, c, []vip.Link{{Index: 2, Name: "eth0", Up: true, Running: true}}, nil), vip.DefaultSchedule())
 	var got []bool
 	for _, a := range p.addrs {

@@ -105,7 +105,7 @@ func macsOf(on []string, links []vip.Link) []string {
 
 // clientMACsOf returns the hardware addresses of the client-side interfaces, on which virtual
 // addresses belong.
-func frontsOf(on []string, links []vip.Link) (macs []string) {
+func clientMACsOf(on []string, links []vip.Link) (macs []string) {
 	for _, l := range links {
 		if slices.Contains(on, l.Name) && len(l.MAC) == 6 && len(macs) < MaxMACs {
 			macs = addNew(macs, l.MAC.String())

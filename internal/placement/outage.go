@@ -62,7 +62,7 @@ func join(a, b map[string][]string) map[string][]string {
 
 // without returns the addresses of a group, minus those of some instances. It returns the same
 // slice until something changes.
-func (p *Places) without(group string, now placed, out []string) []vip.Address {
+func (p *Places) without(group string, now resolvedGroup, out []string) []vip.Address {
 	if len(out) == 0 {
 		return now.addrs
 	}
@@ -77,6 +77,6 @@ func (p *Places) without(group string, now placed, out []string) []vip.Address {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.placed[group] = now
+	p.resolved[group] = now
 	return now.part
 }

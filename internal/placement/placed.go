@@ -28,7 +28,7 @@ func Same[T any](a, b []T) bool {
 }
 
 // resolvedGroup caches the resolved addresses of one group.
-type placed struct {
+type resolvedGroup struct {
 	places    []Placement
 	instances []state.Instance
 	config    *config.Config
@@ -71,8 +71,8 @@ type Config struct {
 type Places struct {
 	Config
 
-	mu     sync.Mutex
-	placed map[string]placed // by group
+	mu       sync.Mutex
+	resolved map[string]resolvedGroup // by group
 	// asked has the interfaces to watch for traffic, keyed by the requesting group or "vrrp only"
 	// instance.
 	asked map[string]map[string]netip.Addr
@@ -98,9 +98,9 @@ func (p *Places) Addresses(group string, gate uint32, s *state.State, routers, c
 	if p == nil {
 		return nil, schedule, nil, out
 	}
-	now := placed{instances: s.Instances, config: p.File(), links: p.Links.Current(), vmacs: p.VMACs(), made: p.Virtual.Made(), gate: gate}
+	now := resolvedGroup{instances: s.Instances, config: p.File(), links: p.Links.Current(), vmacs: p.VMACs(), made: p.Virtual.Made(), gate: gate}
 	p.mu.Lock()
-	was := p.placed[group]
+	was := p.resolved[group]
 	p.mu.Unlock()
 	if was.config == now.config && Same(was.instances, now.instances) && Same(was.links, now.links) && maps.Equal(was.vmacs, now.vmacs) && maps.Equal(was.made, now.made) && (was.until == 0 || boottime.Now() < was.until) {
 		now = was
@@ -117,10 +117,10 @@ func (p *Places) Addresses(group string, gate uint32, s *state.State, routers, c
 		}
 		p.listenOn("group "+group, now.addrs, now.vmacs)
 		p.mu.Lock()
-		if p.placed == nil {
-			p.placed = make(map[string]placed)
+		if p.resolved == nil {
+			p.resolved = make(map[string]resolvedGroup)
 		}
-		p.placed[group] = now
+		p.resolved[group] = now
 		p.mu.Unlock()
 	}
 	here := join(now.faults, routers)
@@ -146,7 +146,7 @@ func (p *Places) Addresses(group string, gate uint32, s *state.State, routers, c
 func (p *Places) forget(group string, places []Placement) {
 	p.mu.Lock()
 	all := slices.Clone(places)
-	for name, other := range p.placed {
+	for name, other := range p.resolved {
 		if name != group {
 			all = append(all, other.places...)
 		}
@@ -163,13 +163,13 @@ func (p *Places) Drop(group string) {
 	p.listenOn("group "+group, nil, nil)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if was, ok := p.placed[group]; ok {
+	if was, ok := p.resolved[group]; ok {
 		p.Virtual.Follow(was.gate, nil)
 	}
-	delete(p.placed, group)
+	delete(p.resolved, group)
 }
 
-func (p *placed) fill(places []Placement, usual vip.Schedule) {
+func (p *resolvedGroup) fill(places []Placement, usual vip.Schedule) {
 	p.faults = make(map[string][]string)
 	garps := make(map[string]state.GARP)
 	for _, in := range p.instances {
@@ -296,8 +296,8 @@ func (p *Places) Warnings() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var all []string
-	for _, group := range slices.Sorted(maps.Keys(p.placed)) {
-		for _, w := range p.placed[group].warnings {
+	for _, group := range slices.Sorted(maps.Keys(p.resolved)) {
+		for _, w := range p.resolved[group].warnings {
 			all = addNew(all, w)
 		}
 	}
@@ -306,20 +306,20 @@ func (p *Places) Warnings() []string {
 
 // Hardware returns this node's hardware addresses. macs has all of them, client-side interfaces
 // first. clientMACs has only those of the client-side interfaces.
-func (p *Places) Hardware() (macs, fronts []string) {
+func (p *Places) Hardware() (macs, clientMACs []string) {
 	if p == nil {
 		return nil, nil
 	}
 	p.mu.Lock()
 	var on []string
-	for _, group := range slices.Sorted(maps.Keys(p.placed)) {
-		for _, link := range p.placed[group].on {
+	for _, group := range slices.Sorted(maps.Keys(p.resolved)) {
+		for _, link := range p.resolved[group].on {
 			on = addNew(on, link)
 		}
 	}
 	p.mu.Unlock()
 	known := p.Links.known()
-	return macsOf(on, known), frontsOf(on, known)
+	return macsOf(on, known), clientMACsOf(on, known)
 }
 
 // Place resolves the cluster's addresses on this node, those of a virtual router with a

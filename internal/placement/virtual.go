@@ -68,7 +68,7 @@ func (p *Places) onVirtual(at *Placement, made map[VirtualMAC]Made) {
 func (p *Places) onItself(at Placement) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, group := range p.placed {
+	for _, group := range p.resolved {
 		for _, was := range group.places {
 			if was.Instance == at.Instance && was.Given == at.Given && was.Address.Prefix.Addr() == at.Address.Prefix.Addr() {
 				return was.Link == at.Link && was.Err == nil

@@ -44,7 +44,7 @@ func startClean(cmd *exec.Cmd) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	if spared() {
+	if oomProtected() {
 		// The process is the daemon's child, so this fails only if it has already exited.
 		_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", cmd.Process.Pid), []byte("0"), 0)
 	}
@@ -52,7 +52,7 @@ func startClean(cmd *exec.Cmd) error {
 }
 
 // oomProtected reports whether the daemon is protected from the OOM killer (OOMScoreAdjust=).
-var spared = sync.OnceValue(func() bool {
+var oomProtected = sync.OnceValue(func() bool {
 	b, err := os.ReadFile("/proc/self/oom_score_adj")
 	return err == nil && strings.HasPrefix(string(b), "-")
 })

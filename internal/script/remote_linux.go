@@ -29,7 +29,7 @@ const (
 	// serviceWithin is how long a run waits for a script service that is restarting. serviceRetry
 	// is the pause between attempts.
 	serviceWithin = 3 * time.Second
-	serviceAgain  = 20 * time.Millisecond
+	serviceRetry  = 20 * time.Millisecond
 )
 
 // errServiceEnded says that the result of a run was lost, which tells nothing about what it checks.
@@ -96,7 +96,7 @@ func (r *Executor) spawnRemote(cmd *exec.Cmd, p *execProcess) (waitFunc, error) 
 // dialService connects to the script service. It stops trying when the run is signalled, because a
 // cancelled hook must not start later.
 func (r *Executor) dialService(p *execProcess) (*net.UnixConn, error) {
-	for end := time.Now().Add(serviceWithin); ; time.Sleep(serviceAgain) {
+	for end := time.Now().Add(serviceWithin); ; time.Sleep(serviceRetry) {
 		select {
 		case <-r.stopped:
 			return nil, errStopped

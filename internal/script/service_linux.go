@@ -44,7 +44,7 @@ func ServeScripts(ctx context.Context, path string, ready func()) error {
 		case ctx.Err() != nil:
 			return nil
 		case syserr.ResourceExhausted(err):
-			time.Sleep(serviceAgain)
+			time.Sleep(serviceRetry)
 		default:
 			return fmt.Errorf("serve scripts: %w", err)
 		}

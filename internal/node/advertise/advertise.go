@@ -78,7 +78,7 @@ func chooseAdvertised(id store.Identity, c *config.Config, peers []string, vips 
 	}
 	for _, peer := range peers {
 		if source, ok := sourceTowards(peer); ok {
-			if a, ok := here.beside(source); ok {
+			if a, ok := here.longestLived(source); ok {
 				return net.JoinHostPort(a.String(), port), nil
 			}
 		}

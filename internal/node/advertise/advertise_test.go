@@ -20,7 +20,7 @@ func TestChooseAddress(t *testing.T) {
 	}
 	passing := func(list []hostAddress) []hostAddress {
 		for i := range list {
-			list[i].passing = true
+			list[i].transient = true
 		}
 		return list
 	}
@@ -50,7 +50,7 @@ func TestChooseAddress(t *testing.T) {
 	}
 	// The kernel sends from a temporary address, others are told the lasting one beside it.
 	own := slices.Concat(passing(on(3, soon, "2001:db8::abcd/64")), on(2, ever, "2001:db8:1::1/64"), on(3, ever, "10.0.0.11/24", "2001:db8::1/64"))
-	if a, ok := (addresses{own, vips}).beside(netip.MustParseAddr("2001:db8::abcd")); !ok || a.String() != "2001:db8::1" {
+	if a, ok := (addresses{own, vips}).longestLived(netip.MustParseAddr("2001:db8::abcd")); !ok || a.String() != "2001:db8::1" {
 		t.Errorf("beside a temporary address: %v %v", a, ok)
 	}
 }

@@ -35,11 +35,13 @@ func (s addresses) good(address string) bool {
 	return ok && s.lasting(h)
 }
 
-func (s addresses) lasting(h hostAddress) bool { return !h.passing && !isVIP(h.prefix.Addr(), s.vips) }
+func (s addresses) lasting(h hostAddress) bool {
+	return !h.transient && !isVIP(h.prefix.Addr(), s.vips)
+}
 
 // longestLived returns the longest-lived address on the same interface and subnet as the kernel's
 // source address, which may itself be temporary.
-func (s addresses) beside(source netip.Addr) (netip.Addr, bool) {
+func (s addresses) longestLived(source netip.Addr) (netip.Addr, bool) {
 	i := slices.IndexFunc(s.own, func(h hostAddress) bool { return h.prefix.Addr() == source })
 	if i < 0 {
 		return netip.Addr{}, false
@@ -68,7 +70,7 @@ func (s addresses) best() (netip.Addr, error) {
 		}
 		for _, v := range s.vips {
 			if h.prefix.Contains(v) {
-				if a, ok := s.beside(h.prefix.Addr()); ok {
+				if a, ok := s.longestLived(h.prefix.Addr()); ok {
 					return a, nil
 				}
 			}
@@ -81,7 +83,7 @@ func (s addresses) best() (netip.Addr, error) {
 		return netip.Addr{}, api.WithHint(errors.New("this host has no address that other nodes could reach it at"),
 			"name one with --advertise HOST, or with advertise in the raft block")
 	}
-	a, _ := s.beside(fallback)
+	a, _ := s.longestLived(fallback)
 	return a, nil
 }
 

@@ -18,8 +18,8 @@ const (
 	// pollInterval is how often this host's addresses are checked when no event arrives. goneFor is
 	// how long an address must be missing before another is advertised, because DHCP clients remove
 	// and re-add their address.
-	lookEvery = 10 * time.Second
-	goneFor   = time.Second
+	pollInterval = 10 * time.Second
+	goneFor      = time.Second
 	// restPerAddress is the pause after a check, per virtual address. Each virtual address causes
 	// an event when it is added or renewed, and each check lists them all.
 	restPerAddress = 500 * time.Microsecond
@@ -47,20 +47,20 @@ type Follower struct {
 	Moved func()
 	Log   *slog.Logger
 
-	look    chan struct{} // holds a token when a check is requested
+	recheck chan struct{} // holds a token when a check is requested
 	gone    time.Time     // since when the present address was found to be gone
 	failure string        // the last error logged
 }
 
 // NewFollower returns a follower that does nothing before Run.
 func NewFollower(f Follower) *Follower {
-	f.look = make(chan struct{}, 1)
+	f.recheck = make(chan struct{}, 1)
 	return &f
 }
 
 // Look requests another check of the addresses. It does not block.
 func (f *Follower) Look() {
-	wait.Notify(f.look)
+	wait.Notify(f.recheck)
 }
 
 // Run follows this host's addresses until ctx ends.
@@ -71,12 +71,12 @@ func (f *Follower) Run(ctx context.Context) {
 		f.watch(ctx)
 	}()
 	defer func() { <-watching }()
-	ticks := wait.NewTicker(lookEvery)
+	ticks := wait.NewTicker(pollInterval)
 	defer ticks.Stop()
 	var again <-chan time.Time
 	for {
 		select {
-		case <-f.look:
+		case <-f.recheck:
 		case <-again:
 		case <-ticks.C:
 		case <-ctx.Done():
@@ -98,7 +98,7 @@ func (f *Follower) watch(ctx context.Context) {
 		if err := Watch(ctx, f.Look); err != nil {
 			f.Log.Debug("cannot follow this host's addresses", "error", err)
 			select {
-			case <-time.After(lookEvery):
+			case <-time.After(pollInterval):
 			case <-ctx.Done():
 			}
 		}
@@ -110,14 +110,14 @@ func (f *Follower) watch(ctx context.Context) {
 func (f *Follower) follow() (again time.Duration) {
 	has, err := Has()
 	if err != nil {
-		f.tell(err)
+		f.logFailure(err)
 		return 0
 	}
 	f.Node.LeftAddresses(func(ip netip.Addr) bool { return has[ip] })
 	id, present, c := f.Node.Self(), f.Node.Advertise(), f.File()
 	id.Chosen = present
 	next, err := Address(id, c, f.Node.Reached(), f.Virtual())
-	f.tell(err)
+	f.logFailure(err)
 	if err != nil || next == present {
 		f.gone = time.Time{}
 		return 0
@@ -140,7 +140,7 @@ func (f *Follower) follow() (again time.Duration) {
 }
 
 // logFailure logs an error unless it repeats the last one.
-func (f *Follower) tell(err error) {
+func (f *Follower) logFailure(err error) {
 	if errors.Is(err, netlink.ErrDumpInterrupted) {
 		f.Look() // the addresses have changed while they were listed
 		return

@@ -16,7 +16,7 @@ type hostAddress struct {
 	link   int
 	// transient marks an address that is temporary (RFC 8981), deprecated, or still tentative in
 	// duplicate address detection.
-	passing bool
+	transient bool
 	// preferred is for how many seconds it is preferred, math.MaxUint32 for ever.
 	preferred uint32
 }
@@ -39,7 +39,7 @@ func hostAddresses() ([]hostAddress, error) {
 		if ip.Is6() {
 			passing |= unix.IFA_F_TEMPORARY // the same bit is IFA_F_SECONDARY for IPv4
 		}
-		h := hostAddress{prefix: netip.PrefixFrom(ip, bits), link: a.LinkIndex, passing: a.Flags&passing != 0, preferred: uint32(a.PreferedLft)}
+		h := hostAddress{prefix: netip.PrefixFrom(ip, bits), link: a.LinkIndex, transient: a.Flags&passing != 0, preferred: uint32(a.PreferedLft)}
 		if a.PreferedLft == 0 && a.ValidLft == 0 {
 			h.preferred = math.MaxUint32 // the kernel reported no lifetime
 		}

@@ -48,10 +48,10 @@ type File struct {
 	refused  error // why the last reading was not applied
 	// fallback describes the configuration in use because the file had errors at start-up. It is ""
 	// if the file was applied. unusable means that no configuration allows this node to own.
-	instead string
-	useless bool
-	read    Snapshot // source of the configuration in effect
-	drifted placement.Drift
+	fallback string
+	unusable bool
+	read     Snapshot // source of the configuration in effect
+	drifted  placement.Drift
 	// base is what the file and the cluster last agreed on, nil for never.
 	base placement.Content
 	// offered, if not nil, takes effect when the cluster applies it.
@@ -65,8 +65,8 @@ type File struct {
 func Open(s Settings, log *slog.Logger) *File {
 	f := &File{settings: s, log: log, loadedAt: time.Now()}
 	if f.config, f.path, f.read, f.refused = s.load(true); f.refused != nil {
-		f.config, f.useless = s.bare(), true
-		f.instead = "this node votes but cannot own addresses: it has no earlier configuration"
+		f.config, f.unusable = s.bare(), true
+		f.fallback = "this node votes but cannot own addresses: it has no earlier configuration"
 	}
 	return f
 }
@@ -91,8 +91,8 @@ func (f *File) Keep(kept Store) {
 		return
 	}
 	c.Warnings = diags
-	f.config, f.read, f.useless = f.settings.override(c), last, false
-	f.instead = "this node runs with its last good configuration, of " + last.At.UTC().Format("2006-01-02 15:04:05 MST")
+	f.config, f.read, f.unusable = f.settings.override(c), last, false
+	f.fallback = "this node runs with its last good configuration, of " + last.At.UTC().Format("2006-01-02 15:04:05 MST")
 }
 
 // keep writes a snapshot to the data directory if it has changed.
@@ -118,7 +118,7 @@ func (f *File) Explain(err error) error {
 func (f *File) Fault() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.useless {
+	if !f.unusable {
 		return ""
 	}
 	return fmt.Sprintf("its configuration file %s has errors, and it has no earlier one", f.path)
@@ -128,7 +128,7 @@ func (f *File) Fault() string {
 // accepts it. It reports whether the file was applied.
 func (f *File) Mended(fit func(*config.Config) bool) bool {
 	f.mu.Lock()
-	waits := f.instead != ""
+	waits := f.fallback != ""
 	f.mu.Unlock()
 	if !waits {
 		return false
@@ -200,7 +200,7 @@ func (f *File) Take(r Reading) {
 
 func (f *File) takeLocked(r Reading) {
 	f.config, f.path, f.read, f.loadedAt = r.Config, r.Path, r.of, time.Now()
-	f.refused, f.instead, f.useless, f.offered = nil, "", false, nil
+	f.refused, f.fallback, f.unusable, f.offered = nil, "", false, nil
 }
 
 func (f *File) taken(r Reading) {
@@ -238,8 +238,8 @@ func (f *File) refusedLocked() string {
 	switch {
 	case f.refused == nil:
 		return ""
-	case f.instead != "":
-		return f.instead + ". The file: " + f.refused.Error()
+	case f.fallback != "":
+		return f.fallback + ". The file: " + f.refused.Error()
 	}
 	return f.refused.Error()
 }
