@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/check/checktest"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/testutil"
@@ -277,7 +278,7 @@ func TestReload(t *testing.T) {
 		b.end()
 	})
 	sim(t, "to nothing, and before Run", func(t *testing.T) {
-		k := New(Config{Links: NewFakeLinks()})
+		k := New(Config{Links: checktest.NewFakeLinks()})
 		if r := k.Report(); !r.Ready || r.Priority != 100 || len(r.Faults) != 0 {
 			t.Errorf("without a file: %+v", r)
 		}

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/check/checktest"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/testutil"
 )
@@ -55,7 +56,7 @@ func TestDebouncer(t *testing.T) {
 // Nothing more is heard of an interface that stays down: it counts all the same, in time.
 func TestDelayedLinkInTheReport(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
-		links := NewFakeLinks("eth0")
+		links := checktest.NewFakeLinks("eth0")
 		delayed := func(down time.Duration) *config.Config {
 			return &config.Config{
 				Instances:       []*config.Instance{{Name: "VI", Interface: "eth0", Priority: 100}},

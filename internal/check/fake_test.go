@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/check/checktest"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/script"
 )
@@ -111,7 +112,7 @@ type bench struct {
 	*Checks
 	t      *testing.T
 	run    *fakeRunner
-	links  *FakeLinks
+	links  *checktest.FakeLinks
 	log    *bytes.Buffer // read it after sleep
 	stop   context.CancelFunc
 	ended  chan struct{}
@@ -121,7 +122,7 @@ type bench struct {
 // newBench starts checks of one instance with base priority 100 and interface
 // eth0, which is up, that tracks all the scripts with their own weights.
 func newBench(t *testing.T, play func(string, int) fakeRun, scripts ...*config.Script) *bench {
-	b := &bench{t: t, run: newFakeRunner(play), links: NewFakeLinks("eth0"), log: new(bytes.Buffer), ended: make(chan struct{})}
+	b := &bench{t: t, run: newFakeRunner(play), links: checktest.NewFakeLinks("eth0"), log: new(bytes.Buffer), ended: make(chan struct{})}
 	b.Checks = New(Config{
 		Config: testConfig(scripts...),
 		Links:  b.links,

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/check/checktest"
 	"github.com/raftvip/raftvip/internal/config"
 )
 
@@ -77,7 +78,7 @@ func TestFollowFile(t *testing.T) {
 	path := filepath.Join(dir, "number")
 	block := config.File{Name: "f", Path: path, Weight: 1, Init: true, InitValue: 3}
 	c := &config.Config{TrackedFiles: []*config.File{&block}, Instances: []*config.Instance{{Name: "VI", Priority: 100, TrackFiles: []config.TrackRef{{Name: "f", Weight: 1}}}}}
-	k := New(Config{Config: c, Links: NewFakeLinks()})
+	k := New(Config{Config: c, Links: checktest.NewFakeLinks()})
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- k.Run(ctx) }()

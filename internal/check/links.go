@@ -2,8 +2,6 @@ package check
 
 import (
 	"context"
-	"maps"
-	"sync"
 	"time"
 )
 
@@ -15,65 +13,6 @@ type LinkSource interface {
 	// from two goroutines. It keeps no reference to the map. An error means that
 	// it cannot go on; the last state may be out of date from then on.
 	Watch(ctx context.Context, report func(up map[string]bool)) error
-}
-
-// FakeLinks is a LinkSource for tests, changed by Set and Remove. The zero value
-// has no interfaces.
-type FakeLinks struct {
-	mu      sync.Mutex
-	up      map[string]bool
-	changed chan struct{} // closed and replaced at each change
-}
-
-// NewFakeLinks returns a source in which the given interfaces are up.
-func NewFakeLinks(up ...string) *FakeLinks {
-	f := &FakeLinks{}
-	for _, name := range up {
-		f.Set(name, true)
-	}
-	return f
-}
-
-// Set makes the interface exist and be up or down.
-func (f *FakeLinks) Set(name string, up bool) {
-	f.change(func() {
-		if f.up == nil {
-			f.up = make(map[string]bool)
-		}
-		f.up[name] = up
-	})
-}
-
-// Remove makes the interface not exist.
-func (f *FakeLinks) Remove(name string) { f.change(func() { delete(f.up, name) }) }
-
-func (f *FakeLinks) change(do func()) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	do()
-	if f.changed != nil {
-		close(f.changed)
-		f.changed = nil
-	}
-}
-
-// Watch implements LinkSource.
-func (f *FakeLinks) Watch(ctx context.Context, report func(up map[string]bool)) error {
-	for {
-		f.mu.Lock()
-		up := maps.Clone(f.up)
-		if f.changed == nil {
-			f.changed = make(chan struct{})
-		}
-		changed := f.changed
-		f.mu.Unlock()
-		report(up)
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-changed:
-		}
-	}
 }
 
 // update returns a copy of the links with the states in up, and the names of the interfaces that

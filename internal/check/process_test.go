@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/check/checktest"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/testutil"
 )
@@ -72,7 +73,7 @@ func TestProcessesInTheReport(t *testing.T) {
 	}
 	testutil.Synctest(t, func(t *testing.T) {
 		counts := make(fakeProcesses)
-		k := New(Config{Config: track(0, 3*time.Second), Links: NewFakeLinks(), Processes: counts})
+		k := New(Config{Config: track(0, 3*time.Second), Links: checktest.NewFakeLinks(), Processes: counts})
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error)
 		go func() { ended <- k.Run(ctx) }()

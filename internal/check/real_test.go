@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/check/checktest"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/testutil"
 )
@@ -21,7 +22,7 @@ func TestChecksReal(t *testing.T) {
 		&config.Script{Name: "good", Argv: []string{good}, Interval: 20 * ms, Timeout: 10 * time.Second},
 		&config.Script{Name: "slow", Argv: []string{slow}, Interval: time.Minute, Timeout: 300 * ms, Weight: -10},
 	)
-	k := New(Config{Config: conf, Links: NewFakeLinks("eth0")})
+	k := New(Config{Config: conf, Links: checktest.NewFakeLinks("eth0")})
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- k.Run(ctx) }()
@@ -52,7 +53,7 @@ func TestNotReadyBeforeStartup(t *testing.T) {
 	file := testConfig()
 	file.Startup = config.Once{Hook: &config.Hook{Keyword: "startup_script"}}
 	told := 0
-	k := New(Config{Config: file, Links: NewFakeLinks("eth0"), Observe: func() { told++ }})
+	k := New(Config{Config: file, Links: checktest.NewFakeLinks("eth0"), Observe: func() { told++ }})
 	k.setLinks(map[string]bool{"eth0": true})
 	if r := k.Report(); r.Ready || len(r.Faults) > 0 {
 		t.Errorf("%+v", r)
