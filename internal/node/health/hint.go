@@ -27,7 +27,7 @@ type GroupHint struct {
 	// Faults lists faults that do not come from checks, such as an address without an interface.
 	Faults []string `json:"faults,omitempty"`
 	// Out lists the instances that a fault excludes while the node may own the rest. Take then
-	// covers the addresses of the rest, and check faults do not make the node ineligible.
+	// counts their addresses as missing, and check faults do not make the node ineligible.
 	Out    []string `json:"out,omitempty"`
 	Owning bool     `json:"owning"`
 	// OwningTerm is the term in which it owns.
