@@ -127,7 +127,8 @@ func (l *loader) address(block string, line *syntax.Node) (Address, bool) {
 				l.errorf(line.Pos, "%s: second address %s on the line; write one address per line", block, shorten(word))
 				ok = false
 			} else if meant := nearestAddressWord(word); meant != "" {
-				// What follows it would be lost, and the address would go elsewhere.
+				// An error, because the misspelt option would be lost and the address could go to
+				// the wrong interface.
 				l.errorf(line.Pos, "%s: unknown word %s; did you mean %s?", block, display(word), meant)
 				ok, i = false, i+1
 			} else {
@@ -177,10 +178,10 @@ func (l *loader) vip(pos Pos, block, s string) (netip.Prefix, bool) {
 	switch {
 	case err != nil:
 		return bad("not an IP address")
-	case addr.Zone() != "": // which a prefix has not
+	case addr.Zone() != "": // a prefix cannot have a zone
 		return bad("zone not allowed, use dev")
 	}
-	// What concerns the address alone is said before its length is looked at.
+	// Report problems with the address itself before checking its length.
 	if err := vipaddr.Check(netip.PrefixFrom(addr, addr.BitLen())); err != nil {
 		return bad(err.Error())
 	}

@@ -10,7 +10,7 @@ const (
 	lifetimeAllowed = "a number of seconds or forever"
 )
 
-// peer reads the other end of a point-to-point address, which has the length for both.
+// peer reads the remote end of a point-to-point address. Its prefix length applies to both ends.
 func (l *loader) peer(pos Pos, block, s string, a *Address) bool {
 	peer, err := netip.ParsePrefix(s)
 	if err != nil {

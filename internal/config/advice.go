@@ -16,8 +16,8 @@ import (
 // Shells understand what other programs get as plain arguments.
 var shells = []string{"sh", "bash", "dash", "ash", "ksh", "zsh", "busybox"}
 
-// adviseCommand warns of a command that can be started and yet does not do what its author
-// expects. It is called for commands in use.
+// adviseCommand warns about a command that can start but will not do what its author expects. It is
+// called only for commands in use.
 func (l *loader) adviseCommand(c command) {
 	keyword, pos, argv := c.keyword, c.pos, c.argv
 	if len(argv) == 0 || strings.HasPrefix(argv[0], "<") {
@@ -45,7 +45,7 @@ func (l *loader) adviseCommand(c command) {
 	}
 }
 
-// shellWord returns a word that only a shell understands, of a command that is run by none.
+// shellWord returns a word that needs a shell, in a command that runs without one.
 func shellWord(argv []string) string {
 	if slices.Contains(shells, filepath.Base(argv[0])) {
 		return ""
@@ -61,7 +61,7 @@ func shellWord(argv []string) string {
 	return ""
 }
 
-// scriptText is the beginning of a program, or nil where it is not known.
+// scriptText returns the first bytes of a program, or nil if they are unknown.
 func (l *loader) scriptText(path string) []byte {
 	if l.opt.Text == nil {
 		return nil
@@ -113,8 +113,8 @@ func actsOnKeepalived(text string) string {
 	return shorten(strings.TrimSpace(m[1]))
 }
 
-// closedTo says what on the way to a program is closed to the user that it runs as, or "".
-// Where a group may pass nobody knows here who is in it, and it counts as open.
+// closedTo names the part of a program's path that the program's user cannot access, or returns "".
+// Group membership is unknown here, so a part that its group can access counts as accessible.
 func (l *loader) closedTo(c command, path string) string {
 	user := cmp.Or(c.user, l.cfg.Global.ScriptUser, script.DefaultUser)
 	if l.opt.LookupUser == nil {
@@ -129,7 +129,7 @@ func (l *loader) closedTo(c command, path string) string {
 		at = filepath.Join(at, part)
 		st, err := l.opt.Lstat(at)
 		if err != nil || st.Mode&fs.ModeSymlink != 0 {
-			return "" // walk says more of it
+			return "" // walk reports the details
 		}
 		pass := fs.FileMode(0o011)
 		if st.UID == uid {

@@ -31,9 +31,9 @@ const announceAllowed = `arp, probe NAME, bgp NAME, cloud NAME [WORDS], exec "CO
 type Announcer struct {
 	Pos  Pos
 	Kind Announcement
-	// Name is that of the probe, bgp or cloud block, else "".
+	// Name is the name of the probe, bgp or cloud block, or "".
 	Name string
-	// Words are what a cloud's driver is told of the addresses.
+	// Words are passed to the cloud driver with the addresses.
 	Words []string
 	// Driver is the command of exec, else nil.
 	Driver *Hook
@@ -42,10 +42,10 @@ type Announcer struct {
 // OnFailure selects what the owner does when its addresses cannot be announced.
 type OnFailure string
 
-// What on_announce_failure may say.
+// Values of on_announce_failure.
 const (
-	FailureTransfer OnFailure = "transfer" // a node takes over that could announce them
-	FailureKeep     OnFailure = "keep"     // it is only told
+	FailureTransfer OnFailure = "transfer" // transfer ownership to a node that can announce the addresses
+	FailureKeep     OnFailure = "keep"     // only report the failure
 	FailureFault    OnFailure = "fault"    // the node must not own
 )
 
@@ -93,11 +93,10 @@ func (l *loader) announceStatements(known map[string]statement, in *instanceBloc
 	}}
 }
 
-// isAnnounce tells whether a word begins an announcer: in double quotes it is one of a driver's.
+// isAnnounce reports whether a word starts an announcer. A quoted "announce" is a driver argument.
 func isAnnounce(w syntax.Word) bool { return w.Text == "announce" && !w.Quoted }
 
-// announcers reads the rest of a line, the first word of which is announce, and adds what it
-// says to all.
+// announcers reads the rest of a line that starts with announce, and appends the result to all.
 func (l *loader) announcers(pos Pos, words []syntax.Word, all []Announcer) ([]Announcer, bool) {
 	ok := true
 	for len(words) > 0 {
@@ -216,7 +215,7 @@ func (a Announcer) text() string {
 	return text
 }
 
-// quoteWord puts a word into double quotes if it would else be another one, or several.
+// quoteWord quotes a word that would otherwise be parsed differently or split.
 func quoteWord(w string) string {
 	if w == "" || strings.ContainsAny(w, " \t\v\f\"'\\{}#!$") {
 		return strconv.Quote(w)
@@ -224,8 +223,8 @@ func quoteWord(w string) string {
 	return w
 }
 
-// resolveAnnouncers settles which blocks the announcers of an instance mean, and that they can
-// be together.
+// resolveAnnouncers finds the blocks that an instance's announcers refer to, and checks that the
+// announcers can be combined.
 func (l *loader) resolveAnnouncers(in *instanceBlock) {
 	if len(in.Announcers) == 0 {
 		in.Announcers = []Announcer{{Kind: AnnounceARP}}
@@ -241,8 +240,8 @@ func (l *loader) resolveAnnouncers(in *instanceBlock) {
 	}
 }
 
-// announced are the kinds of announcers of all addresses: what they are called, and what their
-// blocks say, is a node's own.
+// announced returns the kinds of announcers of all addresses. Their names and block settings are
+// local to each node.
 func (in *Instance) announced() string {
 	var kinds []string
 	for _, a := range in.Addresses {
@@ -279,7 +278,7 @@ func (l *loader) checkAnnouncers(in *instanceBlock, all []Announcer) {
 	}
 }
 
-// checkLinkLocal checks that only a link is to learn of an address that only a link can reach.
+// checkLinkLocal checks that a link-local address is announced only on its link.
 func (l *loader) checkLinkLocal(a Address, all []Announcer) {
 	for _, by := range all {
 		if a.Prefix.Addr().IsLinkLocalUnicast() && (by.Kind == AnnounceBGP || by.Kind == AnnounceCloud) {
@@ -310,7 +309,7 @@ type announcerBlock struct {
 	used bool
 }
 
-// newAnnouncer notes a block. It returns false if there is one of that name.
+// newAnnouncer registers a block. It returns false if the name is taken.
 func (l *loader) newAnnouncer(kind Announcement, n *syntax.Node) (name string, ok bool) {
 	if name, ok = l.name(n); !ok {
 		return "", false
@@ -345,7 +344,7 @@ func (l *loader) useAnnouncer(a Announcer) {
 	l.errorf(a.Pos, "announce %s %s: no such %s block; must be the name of one%s", a.Kind, shorten(a.Name), a.Kind, hint)
 }
 
-// checkWords checks what a cloud's driver is told of the addresses.
+// checkWords validates the words that are passed to a cloud driver.
 func (l *loader) checkWords(a Announcer) {
 	for _, c := range l.cfg.Clouds {
 		if d, known := message.CloudDrivers[c.Settings.Driver]; known && a.Kind == AnnounceCloud && c.Settings.Name == a.Name {
@@ -356,7 +355,7 @@ func (l *loader) checkWords(a Announcer) {
 	}
 }
 
-// unusedAnnouncers says which blocks are for nothing, unless a line with an error may mean them.
+// unusedAnnouncers warns about unused blocks, unless a line with an error may refer to them.
 func (l *loader) unusedAnnouncers() {
 	for _, a := range l.cfg.Static.Addresses {
 		if len(a.Announcers) > 0 {

@@ -14,7 +14,7 @@ import (
 // A BGP is a bgp block.
 type BGP struct {
 	Pos Pos
-	// Settings are what its driver is told.
+	// Settings are passed to the BGP driver.
 	Settings message.BGP
 }
 
@@ -67,7 +67,7 @@ func (l *loader) bgp(n *syntax.Node) {
 	})
 	if l.brokenWithin(n.Pos, n.End) {
 		l.cfg.BGPs = append(l.cfg.BGPs, b)
-		return // what seems to be missing may be what the error is about
+		return // a setting may look missing only because its line has an error
 	}
 	if s.LocalAS == 0 {
 		l.errorf(n.Pos, "bgp %s: no local_as; must be %s", shorten(name), asAllowed)

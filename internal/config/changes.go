@@ -65,7 +65,7 @@ func keywordOf(l shown) string {
 	return keyword
 }
 
-// whole is the line with the keyword of its list, without a command.
+// whole returns the line with the keyword of its list, and without any command.
 func (l shown) whole() string {
 	if isCommand(l) {
 		return keywordOf(l)
@@ -87,7 +87,7 @@ func isCommand(l shown) bool {
 	return l.list == "" && (keyword == "script" || strings.HasPrefix(keyword, "notify") || strings.HasSuffix(keyword, "_script"))
 }
 
-// secrets are those of an instance, to be compared.
+// secrets returns an instance's secrets, for comparison only.
 func secrets(c *Config, block string) (all string) {
 	for _, in := range c.Instances {
 		if "vrrp_instance "+in.Name != block || in.VRRP == nil {

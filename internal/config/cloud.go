@@ -15,13 +15,13 @@ import (
 // A Cloud is a cloud block.
 type Cloud struct {
 	Pos Pos
-	// Settings are what its driver is told.
+	// Settings are passed to the cloud driver.
 	Settings message.Cloud
-	// Timeout is for how long an answer of the driver is waited for, 1 s to 10 min. Default:
-	// 15 s, and 3 min with providers that need minutes for a move.
+	// Timeout is how long to wait for the driver's reply, 1 s to 10 min. Default 15 s, or 3 min for
+	// providers that need minutes to move an address.
 	Timeout time.Duration
-	// VerifyInterval is how often the owner looks whether the network still delivers the
-	// addresses to it, 5 s to 1 h. Default 30 s.
+	// VerifyInterval is how often the owner checks that the network still routes the addresses to
+	// it, 5 s to 1 h. Default 30 s.
 	VerifyInterval time.Duration
 }
 
@@ -82,7 +82,7 @@ func (l *loader) cloud(n *syntax.Node) {
 	l.cfg.Clouds = append(l.cfg.Clouds, c)
 }
 
-// autoWord returns a reader of a word, of which auto stands for none.
+// autoWord returns a reader of one word, where "auto" means unset.
 func (l *loader) autoWord(to *string, allowed string) func(*syntax.Node) {
 	return func(n *syntax.Node) {
 		if v, ok := l.value(n, allowed); ok && v != "auto" {
@@ -117,7 +117,7 @@ func (l *loader) setSecretFile(to *string) func(*syntax.Node) {
 	}
 }
 
-// setURL returns a reader of an address of the web.
+// setURL returns a reader of a URL.
 func (l *loader) setURL(to *string) func(*syntax.Node) {
 	return func(n *syntax.Node) {
 		const allowed = "a URL such as https://api.example.com"

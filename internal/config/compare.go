@@ -47,7 +47,7 @@ func (c *comparison) addf(format string, args ...any) {
 	c.lines = append(c.lines, fmt.Sprintf(format, args...))
 }
 
-// identities finds what must differ between nodes.
+// identities finds settings that must differ between nodes but are equal.
 func (c *comparison) identities() {
 	written := func(n NodeFile) string {
 		if _, ok := n.Config.Written["raft/node_id"]; ok {
@@ -80,7 +80,7 @@ func (c *comparison) systems() {
 	}
 }
 
-// here are the nodes that have an instance.
+// here returns the nodes that have an instance.
 func (c *comparison) here(name string) (files []string, instances []*Instance) {
 	for _, n := range c.nodes {
 		for _, in := range n.Config.Instances {
@@ -92,7 +92,7 @@ func (c *comparison) here(name string) (files []string, instances []*Instance) {
 	return files, instances
 }
 
-// instance compares what the files say of one.
+// instance compares one instance across the files.
 func (c *comparison) instance(name string) {
 	files, instances := c.here(name)
 	if len(instances) < len(c.nodes) {
@@ -161,7 +161,7 @@ func (c *comparison) items(name string, files []string, instances []*Instance) {
 	}
 }
 
-// wire compares what routers must agree on.
+// wire compares the settings on which VRRP routers must agree.
 func (c *comparison) wire(name string, files []string, instances []*Instance) {
 	first := instances[0]
 	for i, in := range instances[1:] {
@@ -219,7 +219,7 @@ func effect(r TrackRef) int {
 	return r.Weight
 }
 
-// weights finds checks whose failure costs less than what the preferred node is ahead by.
+// weights finds checks whose weight is smaller than the preferred node's lead in priority.
 func (c *comparison) weights(name string, in *Instance, owner, next string, gap int) {
 	all := 0
 	var weak []string
@@ -260,7 +260,7 @@ func (c *comparison) apart(names []string) {
 	}
 }
 
-// votes tells two nodes what they cannot do.
+// votes warns that a cluster of two nodes cannot survive a failure.
 func (c *comparison) votes() {
 	if len(c.nodes) != 2 || slices.ContainsFunc(c.nodes, func(n NodeFile) bool {
 		return len(n.Config.Raft.Peers) > 2 || !slices.ContainsFunc(n.Config.Instances, (*Instance).Shared)

@@ -28,7 +28,7 @@ func HasErrors(diags []Diagnostic) bool {
 	return slices.ContainsFunc(diags, func(d Diagnostic) bool { return d.Severity == SeverityError })
 }
 
-// sortDiagnostics sorts by place, files in the order they were read.
+// sortDiagnostics sorts by position, with files in the order they were read.
 func sortDiagnostics(diags []Diagnostic, files []string) {
 	order := make(map[string]int, len(files))
 	for i, f := range files {
@@ -52,14 +52,14 @@ func (l *loader) absentf(pos Pos, failed func() []string, format string, args ..
 	l.absent = append(l.absent, absence{Diagnostic{Pos: pos, Message: fmt.Sprintf(format, args...)}, failed})
 }
 
-// An absence is an Absence of which it is known later what depends on it.
+// An absence is an Absence whose dependent instances are determined later.
 type absence struct {
 	Diagnostic
 	failed func() []string
 }
 
-// judgeAbsent settles whether what the machine lacks is an error: a witness needs none of it,
-// and a daemon goes on without, in fault.
+// judgeAbsent decides whether items that the machine lacks are errors. A witness needs none of
+// them, and a daemon continues without them, in fault.
 func (l *loader) judgeAbsent() {
 	for _, a := range l.absent {
 		switch {
@@ -80,8 +80,8 @@ func (a Absence) String() string {
 	return a.Diagnostic.String() + "; the rest of the file is in effect"
 }
 
-// needing names the instances in fault while a script fails: it is tracked without a weight. An
-// empty name is that of any.
+// needing returns the instances that track a script without a weight, and so are in fault while it
+// fails. An empty name matches every script.
 func (l *loader) needing(script string) (names []string) {
 	for _, in := range l.instances {
 		if slices.ContainsFunc(in.TrackScripts, func(t TrackRef) bool { return t.Weight == 0 && (script == "" || t.Name == script) }) {
@@ -95,15 +95,15 @@ func (l *loader) warnf(pos Pos, format string, args ...any) {
 	l.diags = append(l.diags, Diagnostic{Pos: pos, Severity: SeverityWarning, Message: fmt.Sprintf(format, args...)})
 }
 
-// brokenWithin tells whether a block has an error: what it seems to lack may be what the error is
-// about.
+// brokenWithin reports whether a block has an error. A setting of such a block may look missing
+// only because of that error.
 func (l *loader) brokenWithin(from, to Pos) bool {
 	return slices.ContainsFunc(l.diags, func(d Diagnostic) bool {
 		return d.Severity == SeverityError && d.Pos.File == from.File && from.Line <= d.Pos.Line && d.Pos.Line <= to.Line
 	})
 }
 
-// distinct leaves out what has been said of the same line.
+// distinct removes duplicate diagnostics for the same line.
 func distinct(diags []Diagnostic) []Diagnostic {
 	said := make(map[Diagnostic]bool, len(diags))
 	return slices.DeleteFunc(diags, func(d Diagnostic) bool {

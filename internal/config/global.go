@@ -65,8 +65,8 @@ func (l *loader) globalDefs(n *syntax.Node) {
 	l.statements(ctxGlobal, l.splitVRRP(n.Block), known)
 }
 
-// garpStatements adds the four garp_master_* keywords. written, if not nil,
-// receives what is to be done to a GARP that starts as a copy of the global one.
+// garpStatements adds the four garp_master_* keywords. written, if not nil, collects the overrides
+// to apply to a copy of the global GARP.
 func (l *loader) garpStatements(known map[string]statement, prefix string, to *GARP, written *[]func(*GARP)) {
 	set := func(f func(*GARP)) {
 		f(to)

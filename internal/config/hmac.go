@@ -16,7 +16,7 @@ import (
 // keepalived does from 2.4.2.
 type HMAC struct {
 	Keys []HMACKey
-	// Active is the ID of the key that is signed with.
+	// Active is the ID of the signing key.
 	Active int
 	Mode   HMACMode
 	// Window is how far the clocks of two routers may be apart, 1 to 300 s; 0 (anti_replay
@@ -169,7 +169,7 @@ func (l *loader) keyFile(n *syntax.Node, path string) (string, error) {
 	return strings.TrimRight(string(b), "\r\n"), err
 }
 
-// resolveHMAC gives auth_hmac its defaults, and the place of authentication.
+// resolveHMAC fills in the defaults of auth_hmac, which replaces authentication.
 func (l *loader) resolveHMAC(in *instanceBlock, r *VRRP) {
 	if r.HMAC == nil {
 		return

@@ -33,8 +33,8 @@ const (
 var contexts = []context{ctxRoot, ctxGlobal, ctxInstance, ctxScript, ctxRaft, ctxTLS, ctxSync, ctxProcess, ctxFile,
 	ctxCloud, ctxBGP, ctxNeighbor, ctxBFD, ctxProbe}
 
-// own tells whether no keepalived file has such a block: an unknown word in it is a mistake or
-// from a newer version.
+// own reports whether the block exists only in raftvip. An unknown word in such a block is a
+// mistake or comes from a newer version.
 func (c context) own() bool {
 	return slices.Contains([]context{ctxRaft, ctxTLS, ctxCloud, ctxBGP, ctxNeighbor, ctxBFD, ctxProbe}, c)
 }

@@ -14,7 +14,7 @@ type MailTLS string
 
 // Encryption of mail.
 const (
-	// TLSAuto: STARTTLS where the server offers it, whoever it is.
+	// TLSAuto uses STARTTLS if the server offers it, without checking the certificate.
 	TLSAuto MailTLS = "auto"
 	// TLSRequired: STARTTLS, and the server's certificate is checked.
 	TLSRequired MailTLS = "starttls"
@@ -30,13 +30,13 @@ type Mail struct {
 	From mail.Address // default: keepalived@HOSTNAME
 	// Server is HOST:PORT; empty: no mail is sent.
 	Server string
-	// Timeout is that of connecting, and of each answer. Default 30 s.
+	// Timeout limits the connection attempt and each reply. Default 30 s.
 	Timeout time.Duration
 	HELO    string // default: the host name
-	// NoFaults: changes to FAULT are not told.
+	// NoFaults suppresses mail for changes to FAULT.
 	NoFaults bool
 	TLS      MailTLS
-	// User and PasswordFile are for the server, where it wants them.
+	// User and PasswordFile are the SMTP credentials, if the server requires them.
 	User         string
 	PasswordFile string
 }
@@ -102,7 +102,7 @@ func (l *loader) mailStatements(known map[string]statement) {
 	known["no_email_faults"] = statement{read: l.setBareFlag(&m.NoFaults)}
 }
 
-// raftMailStatements adds what keepalived has no words for.
+// raftMailStatements adds the mail keywords that keepalived does not have.
 func (l *loader) raftMailStatements(known map[string]statement) {
 	m := &l.cfg.Mail
 	known["smtp_tls"] = statement{read: func(n *syntax.Node) {

@@ -30,7 +30,7 @@ func Opposite(nodes []Preference, instances []string) string {
 	return ""
 }
 
-// preferred is the node with the highest priority for an instance, or "" if it is not one alone.
+// preferred returns the node with the highest priority for an instance, or "" if there is a tie.
 func preferred(nodes []Preference, instance string) string {
 	best, node, several := 0, "", false
 	for _, n := range nodes {
@@ -49,7 +49,7 @@ func preferred(nodes []Preference, instance string) string {
 	return node
 }
 
-// byTheSum says who owns all instances.
+// byTheSum describes which node owns all instances, by the sum of the priorities.
 func byTheSum(nodes []Preference) string {
 	sum := func(n Preference) (all int) {
 		for _, p := range n.Priorities {

@@ -15,7 +15,7 @@ import (
 type Probe struct {
 	Pos  Pos
 	Name string
-	// Listen is where: an address of this node, or an unspecified one for all. [::] is for both
+	// Listen is an address of this node, or an unspecified address for all. [::] covers both
 	// families.
 	Listen   netip.AddrPort
 	Response ProbeResponse
@@ -70,7 +70,7 @@ func (l *loader) probe(n *syntax.Node) {
 	l.cfg.Probes = append(l.cfg.Probes, p)
 }
 
-// samePort tells whether only one socket can listen.
+// samePort reports whether two listen addresses conflict.
 func samePort(a, b netip.AddrPort) bool {
 	return a.IsValid() && a.Port() == b.Port() && (a.Addr() == b.Addr() || a.Addr().IsUnspecified() || b.Addr().IsUnspecified())
 }

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// resolve does what needs all blocks: order does not matter to raftvip, while
-// keepalived wants a script above the instances that use it.
+// resolve runs the checks that need all blocks. Block order does not matter to raftvip, but
+// keepalived needs a script above the instances that use it.
 func (l *loader) resolve() {
 	global := l.vrrpGlobalDefs()
 	l.joinSyncGroups()
@@ -77,7 +77,7 @@ func (l *loader) resolve() {
 // maxHeartbeat is the longest heartbeat_timeout.
 const maxHeartbeat = 10 * time.Second
 
-// onlyForVRRP says once what settings of VRRP mean to an instance that does not speak it.
+// onlyForVRRP warns once about VRRP settings in instances that do not speak VRRP.
 func (l *loader) onlyForVRRP() {
 	said := map[string]bool{}
 	once := func(in *instanceBlock, keyword, format string, args ...any) {
@@ -192,8 +192,8 @@ func (l *loader) checkInterfaces(in *instanceBlock) {
 	}
 }
 
-// checkInterface reports one that is named and not there. failed names the instances that the
-// node cannot own without it.
+// checkInterface reports a named interface that does not exist. failed returns the instances that
+// the node cannot own without it.
 func (l *loader) checkInterface(pos Pos, what, name string, failed func() []string) {
 	if name != "" && l.opt.InterfaceExists != nil && !l.cfg.Global.DynamicInterfaces && !l.opt.InterfaceExists(name) {
 		l.absentf(pos, failed, "%s %s: no such interface; must exist, unless dynamic_interfaces is set in global_defs", what, name)
@@ -251,8 +251,8 @@ func (l *loader) checkAddresses() {
 	}
 }
 
-// refuseTwice refuses a link-local address that is on two links where the cluster could
-// not tell these apart.
+// refuseTwice refuses a link-local address on two interfaces if the cluster could not distinguish
+// the two.
 func (l *loader) refuseTwice(a Address, in *instanceBlock, first Address, other *instanceBlock) bool {
 	switch {
 	case in == other:

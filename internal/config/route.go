@@ -14,7 +14,7 @@ import (
 // systemNames are the names of tables and the like on this machine.
 func systemNames() iproute.Names { return iproute.Files(os.DirFS("/")) }
 
-// lastPriority is that of the first rule of a family that has none of its own; the next has one
+// lastPriority is given to a family's first rule without a priority. Each later such rule gets one
 // less, as in keepalived.
 const lastPriority = 16384
 
@@ -35,7 +35,7 @@ func (l *loader) lines(n *syntax.Node, read func(pos Pos, words []string)) {
 	}
 }
 
-// item judges what was read of a line, and reports whether it can be used.
+// item validates a parsed line and reports whether it is usable.
 func (l *loader) item(pos Pos, block string, words []string, warnings []string, err error) bool {
 	for _, w := range warnings {
 		l.warnf(pos, "%s: %s", block, w)

@@ -10,7 +10,7 @@ import (
 	"github.com/raftvip/raftvip/internal/script"
 )
 
-// A command is what is checked of a script or a hook.
+// A command has the fields of a script or a hook that are validated.
 type command struct {
 	keyword string
 	pos     Pos
@@ -76,8 +76,8 @@ func (l *loader) checkCommand(c command) {
 	}
 }
 
-// runsAsRoot tells who a command runs as. ok is false if that is not known or an
-// error was reported.
+// runsAsRoot reports whether a command runs as root. ok is false if the user is unknown or an error
+// was reported.
 func (l *loader) runsAsRoot(c command) (root, ok bool) {
 	user := c.user
 	if user == "" {

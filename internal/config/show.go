@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// A setting is how a keyword is shown, and the field that has its value. A test holds that
-// something outside this package reads the field, or that the keyword gives a warning.
+// A setting describes how a keyword is shown and which field has its value. A test checks that code
+// outside this package reads the field, or that the keyword gives a warning.
 type setting[T any] struct {
 	keyword, field string
 	// text is the value as in a file. A setting that is not there is "", and a flag
@@ -363,7 +363,7 @@ type shower struct {
 	shown  []shown
 }
 
-// shown is a line with where it stands.
+// shown is a line with its position.
 type shown struct{ block, list, text string }
 
 func (s *shower) open(block string) {
@@ -377,7 +377,7 @@ func (s *shower) close() {
 	s.text.WriteString("}\n")
 }
 
-// commentColumn is where the places begin, in characters.
+// commentColumn is the column at which positions are printed.
 const commentColumn = 44
 
 func (s *shower) line(text, where string) {
@@ -395,8 +395,8 @@ func (s *shower) line(text, where string) {
 // vrrp_ before it.
 var globalNames = map[string]string{"mcast_dst_ip": "vrrp_mcast_group4", "v3_checksum_as_v2": "v3_checksum_as_v2", "interface": "default_interface", "strict_mode": "vrrp_strict"}
 
-// at says where a keyword of the block is written, or that of global_defs that counts in
-// its place.
+// at returns the position of a keyword in the block, or of the global_defs keyword that it
+// inherits.
 func (s *shower) at(keyword string) string {
 	keys := []string{s.block + "/" + keyword}
 	if strings.HasPrefix(s.block, "vrrp_instance ") {

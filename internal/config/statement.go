@@ -67,7 +67,7 @@ func (l *loader) notRead(ctx context, n *syntax.Node, known map[string]statement
 	}
 	if reason, ok := noEffect(ctx, keyword); ok {
 		if reason == noBFD && l.warnedBFD {
-			return // it says what becomes of all of it
+			return // that diagnostic covers the whole block
 		}
 		l.warnedBFD = l.warnedBFD || reason == noBFD
 		l.warnf(n.Pos, "%s", noEffectMessage(keyword, reason))
@@ -80,7 +80,7 @@ func (l *loader) notRead(ctx context, n *syntax.Node, known map[string]statement
 	hint, meant := suggestion(ctx, keyword, known)
 	message := fmt.Sprintf("unknown %s %s", what, display(keyword))
 	if _, effective := known[meant]; effective || l.supportedVRRP().has(ctx, meant) || ctx.own() {
-		// Its author counts on the effect of what was meant.
+		// The author relies on the effect of the intended keyword.
 		l.errorf(n.Pos, "%s%s", message, hint)
 		return
 	}

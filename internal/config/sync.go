@@ -79,8 +79,8 @@ func (l *loader) vrrpSyncGroup(n *syntax.Node) {
 	l.statements(ctxSync, n.Block, known)
 }
 
-// joinSyncGroups puts the instances into their groups. What does not fit is left out, as
-// keepalived leaves it out.
+// joinSyncGroups puts the instances into their groups. It ignores invalid members, as keepalived
+// does.
 func (l *loader) joinSyncGroups() {
 	for _, g := range l.syncGroups {
 		for _, w := range g.words {
@@ -125,7 +125,7 @@ func (l *loader) trackForGroup(in *instanceBlock) {
 	}
 }
 
-// warnOwnWeights says where a weight counts that keepalived would not let count.
+// warnOwnWeights warns about weights that count here but that keepalived would drop.
 func (l *loader) warnOwnWeights(g *syncGroup) {
 	if g.ownWeights {
 		return
@@ -145,7 +145,7 @@ func (l *loader) warnOwnWeights(g *syncGroup) {
 	}
 }
 
-// resolveSyncGroups keeps the groups that have instances, and says what becomes of them.
+// resolveSyncGroups keeps the groups that have instances, and warns about ineffective groups.
 func (l *loader) resolveSyncGroups() {
 	for _, g := range l.syncGroups {
 		members := g.members
@@ -164,8 +164,8 @@ func (l *loader) resolveSyncGroups() {
 	}
 }
 
-// warnVRRPMembers says where a group is none: what speaks VRRP moves with what speaks it in the
-// same way.
+// warnVRRPMembers warns about a group whose instances have different VRRP modes, because they do
+// not move together.
 func (l *loader) warnVRRPMembers(g *syncGroup, members []*Instance) {
 	first := modeOf(members[0])
 	i := slices.IndexFunc(members, func(in *Instance) bool { return modeOf(in) != first })
@@ -203,8 +203,8 @@ func (l *loader) nearestInstance(name string) string {
 	return ""
 }
 
-// checkOwnership checks what "ownership separate" makes of the instances, and says so
-// where a file looks as if it were meant.
+// checkOwnership validates the groups that "ownership separate" creates, and warns if a file seems
+// to need that setting but lacks it.
 func (l *loader) checkOwnership() {
 	r := l.cfg.Raft
 	switch {
@@ -233,8 +233,8 @@ func (l *loader) checkGroups(at Pos) {
 	}
 }
 
-// warnApart warns once of a file whose instances look as if they were to be on several
-// nodes, as with keepalived they would be.
+// warnApart warns once if the instances seem intended for different nodes, where keepalived would
+// put them.
 func (l *loader) warnApart() {
 	var first *Instance
 	for _, in := range l.cfg.Instances {

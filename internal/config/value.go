@@ -71,7 +71,7 @@ func (l *loader) positive(n *syntax.Node, high int) (int, bool) {
 	return l.integerWord(n.Pos, n.Keyword(), s, 1, high)
 }
 
-// takenAs warns of a value in the place of which keepalived uses another one.
+// takenAs warns about a value that keepalived replaces with another.
 func (l *loader) takenAs(n *syntax.Node, written, used string) {
 	l.warnf(n.Pos, "%s %s: taken as %s, as in keepalived", n.Keyword(), shorten(written), used)
 }

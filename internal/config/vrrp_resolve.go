@@ -75,7 +75,7 @@ func (l *loader) resolveVRRP(in *instanceBlock, g *vrrpGlobals) {
 	in.VRRP = &r
 }
 
-// vrrpIdentity checks who the virtual router is.
+// vrrpIdentity checks the settings that identify the virtual router.
 func (l *loader) vrrpIdentity(in *instanceBlock, r *VRRP) {
 	name := shorten(in.Name)
 	if in.VirtualRouterID == 0 {
@@ -100,7 +100,7 @@ func (l *loader) vrrpIdentity(in *instanceBlock, r *VRRP) {
 		}
 	}
 	if first == nil {
-		// The family is then that of what is written otherwise.
+		// The other settings then determine the family.
 		for _, a := range []netip.Addr{in.vrrp.Source, in.vrrp.groupSet} {
 			r.IPv6 = r.IPv6 || a.Is6()
 		}
@@ -145,7 +145,7 @@ func (l *loader) vrrpVersion(in *instanceBlock, r *VRRP) {
 // (RFC 9568, 5.2.7).
 const maxAdvertInt = 40950 * time.Millisecond
 
-// advertInterval is the interval that a version can say, the nearest to the one wanted.
+// advertInterval returns the nearest interval that the VRRP version can encode.
 func advertInterval(version int, d time.Duration) time.Duration {
 	if version == 2 {
 		return max(d.Round(time.Second), time.Second)
@@ -231,14 +231,13 @@ func (l *loader) vrrpStrict(in *instanceBlock, r *VRRP) {
 	r.LowerPrio = LowerPrio{}
 }
 
-// raftTakeover is how many heartbeat timeouts a change of the Raft owner after a
-// failure may well take.
+// raftTakeover is how many heartbeat timeouts a Raft failover can plausibly take.
 const raftTakeover = 2
 
 // vrrpHybrid warns of timing under which keepalived would not see one continuous
 // master.
 func (l *loader) vrrpHybrid(in *instanceBlock, r *VRRP) {
-	// What a peer of the highest priority below 255 waits: its skew is the shortest.
+	// The wait of a peer with the highest priority below 255, which has the shortest skew time.
 	down := time.Duration(r.DownTimerAdverts) * in.AdvertInt
 	if need := raftTakeover * l.cfg.Raft.HeartbeatTimeout; down < need {
 		l.warnf(r.Pos, "vrrp hybrid: a VRRP peer takes over %ss after the owner fails, and a new Raft owner may need %ss: the addresses may move to the peer and back; "+

@@ -1,16 +1,15 @@
 package syntax
 
-// A Tree is the content of a configuration file with everything that the
-// language itself does already done: comments removed, definitions expanded,
-// conditional lines chosen, includes read.
+// A Tree is a configuration file after preprocessing: comments removed, definitions expanded,
+// conditional lines chosen and includes read.
 type Tree struct {
 	// Files are the files read, the main one first, each once.
 	Files []string
 	Nodes []*Node
 }
 
-// A Node is one statement: a line's words and, if braces follow, a block. What
-// comes from a definition has the place where the definition is used.
+// A Node is one statement: a line's words and, if braces follow, a block. Text that comes from a
+// definition has the position where the definition is used.
 type Node struct {
 	Pos Pos
 	// Words has the keyword first and is never empty.
@@ -21,7 +20,7 @@ type Node struct {
 	// HasBlock is true if braces follow, even empty ones.
 	HasBlock bool
 	Block    []*Node
-	// End is the place of the closing brace.
+	// End is the position of the closing brace.
 	End Pos
 }
 
