@@ -1,6 +1,6 @@
-// Command raftvip-bgp announces the addresses that a node owns to its routers by BGP. raftvip
-// starts it for each bgp block of the configuration and speaks to it on its standard input:
-// docs/cloud/bgp.md, docs/announce.md.
+// Command raftvip-bgp announces the addresses that a node owns to its routers by BGP. The daemon
+// starts one process for each bgp block and sends requests on its standard input. See
+// docs/cloud/bgp.md and docs/announce.md.
 package main
 
 import (

@@ -1,5 +1,5 @@
-// Command raftvip-cloud has a cloud deliver addresses to the node that owns them. The daemon
-// starts it for each "cloud" block, and talks to it over its standard input and output.
+// Command raftvip-cloud moves addresses to the node that owns them through a cloud's API. The
+// daemon starts one process for each cloud block and talks to it over standard input and output.
 package main
 
 import (

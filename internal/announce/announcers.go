@@ -18,43 +18,43 @@ import (
 )
 
 const (
-	// lookAgain is how often everything is looked at though nothing was told.
-	lookAgain = time.Second
-	// releasePatience is how long drivers may take to give up addresses when the daemon stops.
-	releasePatience = 5 * time.Second
-	// renewals is how often drivers are told of a lease while it lasts, minRenewal the shortest
-	// time in between.
+	// pollInterval is how often the state is read without a notification.
+	pollInterval = time.Second
+	// releaseTimeout is how long drivers may take to release addresses when the daemon stops.
+	releaseTimeout = 5 * time.Second
+	// renewals is how many updates a driver gets per lease period. minRenewal is the shortest
+	// interval between them.
 	renewals   = 3
 	minRenewal = 5 * time.Millisecond
 )
 
-// Config is what announcers go by.
+// Config holds the dependencies of Announcers.
 type Config struct {
 	Log *slog.Logger
 	// Node is the name of this node.
 	Node string
-	// File is the node's file as last read.
+	// File returns the node's configuration file as last read.
 	File func() *config.Config
-	// Instances are the cluster's, and what this node is to them.
+	// Instances returns the cluster's instances as this node sees them.
 	Instances func() []Instance
-	// Lease is the term in which this node owns a group, and until when, as boottime.Now; 0 and 0
-	// if it does not.
+	// Lease returns the term in which this node owns a group and the end of the lease on the
+	// boottime clock. Both are 0 if this node is not the owner.
 	Lease  func(group string) (term uint64, until time.Duration)
 	Runner Runner
 	// Sockets are for health checks.
 	Sockets probe.Sockets
-	// Note has something added to the history of a group's newest owner, which is this node.
+	// Note adds text to the group's newest history entry, which names this node as the owner.
 	Note func(group, text string)
-	// Changed is called when Obstacles has news. It must not block.
+	// Changed is called when the result of Obstacles changes. It must not block.
 	Changed func()
 }
 
-// Announcers are those of one node.
+// Announcers runs the announcers of one node.
 type Announcers struct {
 	Config
 	woken   chan struct{} // cap 1
 	running sync.WaitGroup
-	// obstacles and status are the latest, for those who must not wait.
+	// obstacles and status are snapshots for readers that must not block.
 	obstacles atomic.Pointer[Obstacles]
 	status    atomic.Pointer[[]api.Announcer]
 
@@ -63,26 +63,27 @@ type Announcers struct {
 	// drivers are by driverKey, renewals by group.
 	drivers  map[string]*opened
 	renewals map[string]renewal
-	looked   time.Duration // when Instances was asked last
-	needed   bool          // by the file
+	polled   time.Duration // time of the last call of Instances
+	needed   bool          // the file configures announcers
 	closed   bool
 }
 
-// An opened driver is one that some task needs.
+// An opened is a driver that a task uses.
 type opened struct {
 	Driver
 	kind
-	// before is closed when the one in whose place it came has ended; nil: there was none.
+	// before is closed when the driver that this one replaces has ended. It is nil if there is
+	// none.
 	before <-chan struct{}
 }
 
-// A renewal is what drivers were told of a group's lease.
+// A renewal records the last lease update sent to a group's drivers.
 type renewal struct {
 	epoch uint64
-	at    time.Duration // of the next
+	at    time.Duration // due time of the next update
 }
 
-// New makes the announcers of a node. Nothing is asked before Run.
+// New returns the announcers of a node. They send no request before Run.
 func New(c Config) *Announcers {
 	a := &Announcers{Config: c, woken: make(chan struct{}, 1), tasks: make(map[string]*task), drivers: make(map[string]*opened), renewals: make(map[string]renewal)}
 	a.obstacles.Store(&Obstacles{})
@@ -90,7 +91,7 @@ func New(c Config) *Announcers {
 	return a
 }
 
-// Look says that something may have changed. It never blocks.
+// Look wakes the loop to read the state again. It never blocks.
 func (a *Announcers) Look() {
 	if a == nil {
 		return
@@ -98,8 +99,8 @@ func (a *Announcers) Look() {
 	wait.Notify(a.woken)
 }
 
-// Run has the network follow what this node owns, until released is closed: then this node has
-// given everything up. It returns when no driver is left.
+// Run keeps the network in line with this node's ownership. The caller closes released once the
+// node has given up every group. Run returns when all drivers have ended.
 func (a *Announcers) Run(released <-chan struct{}) {
 	if a == nil {
 		return
@@ -114,23 +115,23 @@ func (a *Announcers) Run(released <-chan struct{}) {
 		case <-timer.C:
 			look = false
 		case <-released:
-			ends, released, patience = true, nil, time.After(releasePatience)
+			ends, released, patience = true, nil, time.After(releaseTimeout)
 		case <-patience:
-			a.Log.Warn("stopping before all announcers have given up their addresses")
+			a.Log.Warn("stopping before all announcers have released their addresses")
 			a.close()
 			return
 		}
-		timer.Reset(a.turn(look))
+		timer.Reset(a.iterate(look))
 	}
 	a.close()
 }
 
-// releasing tells whether a driver has still to give up addresses.
+// releasing reports whether a release request is still pending.
 func (a *Announcers) releasing() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, t := range a.tasks {
-		if t.course.next == message.Release || t.course.asked == message.Release {
+		if t.schedule.next == message.Release || t.schedule.asked == message.Release {
 			return true
 		}
 	}
@@ -151,11 +152,11 @@ func (a *Announcers) close() {
 	a.running.Wait()
 }
 
-// turn does what is due, and returns when to do that again.
-func (a *Announcers) turn(look bool) time.Duration {
+// iterate runs one iteration of the loop and returns the delay until the next.
+func (a *Announcers) iterate(look bool) time.Duration {
 	now := boottime.Now()
-	if look = look || now-a.looked >= lookAgain; look {
-		a.looked = now
+	if look = look || now-a.polled >= pollInterval; look {
+		a.polled = now
 		file, instances := a.File(), a.Instances()
 		a.mu.Lock()
 		a.follow(file, unitsOf(file, instances))
@@ -163,11 +164,11 @@ func (a *Announcers) turn(look bool) time.Duration {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	next := min(lookAgain, a.renew(now))
+	next := min(pollInterval, a.renew(now))
 	for key, t := range a.tasks {
 		now = a.advance(t, false)
 		next = min(next, a.step(t, now))
-		if t.gone && t.course.next == "" && t.course.asked == "" {
+		if t.gone && t.schedule.next == "" && t.schedule.asked == "" {
 			t.cancel()
 			delete(a.tasks, key)
 		}
@@ -176,14 +177,14 @@ func (a *Announcers) turn(look bool) time.Duration {
 	a.publish(now)
 	switch {
 	case len(a.tasks) == 0 && !a.needed:
-		return time.Hour // a change of the file is told
-	case next >= lookAgain:
-		return wait.UntilAligned(lookAgain)
+		return time.Hour // a change of the file wakes the loop
+	case next >= pollInterval:
+		return wait.UntilAligned(pollInterval)
 	}
 	return max(next, time.Millisecond)
 }
 
-// follow brings the tasks in line with what is wanted. It is called with mu held.
+// follow updates the tasks to match the units. The caller holds mu.
 func (a *Announcers) follow(file *config.Config, units []unit) {
 	a.needed = slices.ContainsFunc(file.Instances, (*config.Instance).NeedsAnnouncers)
 	for _, t := range a.tasks {
@@ -206,8 +207,8 @@ func (a *Announcers) follow(file *config.Config, units []unit) {
 	}
 }
 
-// driver returns the driver of that key and kind. One with other settings ends first. It is called
-// with mu held.
+// driver returns the driver for a key and kind. If its settings have changed, the old driver ends
+// first. The caller holds mu.
 func (a *Announcers) driver(key string, k kind) *opened {
 	old := a.drivers[key]
 	if old != nil && reflect.DeepEqual(old.settings, k.settings) {
@@ -221,7 +222,7 @@ func (a *Announcers) driver(key string, k kind) *opened {
 	return d
 }
 
-// end closes a driver. What it returns is closed when nothing of it is left.
+// end closes a driver in the background. The returned channel is closed when it has ended.
 func (a *Announcers) end(d *opened) <-chan struct{} {
 	ended := make(chan struct{})
 	a.running.Go(func() {
@@ -245,34 +246,34 @@ func (a *Announcers) closeUnused() {
 	}
 }
 
-// leaseOf is what this node is to a group now.
-func (a *Announcers) leaseOf(group string) level {
+// leaseOf returns this node's current ownership of a group.
+func (a *Announcers) leaseOf(group string) ownership {
 	epoch, until := a.Lease(group)
 	if until <= boottime.Now() {
-		return level{}
+		return ownership{}
 	}
-	return level{epoch, until}
+	return ownership{epoch, until}
 }
 
-// advance gives a task the present lease, and returns the present time. It reads the clock after
-// the lease: with an earlier time, a lease that ends in between would look given up by plan.
+// advance gives a task the current lease and returns the current time. It reads the clock after the
+// lease: with an earlier time, a lease that ends in between would look like a planned release.
 func (a *Announcers) advance(t *task, changed bool) time.Duration {
-	l := a.levelOf(t)
+	l := a.ownershipOf(t)
 	now := boottime.Now()
-	t.begin(now, l, changed)
+	t.update(now, l, changed)
 	return now
 }
 
-// levelOf is what this node is to the addresses of a task.
-func (a *Announcers) levelOf(t *task) level {
+// ownershipOf returns this node's current ownership of a task's addresses.
+func (a *Announcers) ownershipOf(t *task) ownership {
 	if !t.owned || t.gone {
-		return level{}
+		return ownership{}
 	}
 	return a.leaseOf(t.group)
 }
 
-// renew has the drivers told of the leases that are due, and returns when the next one is. It is
-// called with mu held.
+// renew sends the lease updates that are due and returns the delay until the next. The caller holds
+// mu.
 func (a *Announcers) renew(now time.Duration) time.Duration {
 	drivers := make(map[string]map[*opened]bool)
 	for _, t := range a.tasks {
@@ -281,7 +282,7 @@ func (a *Announcers) renew(now time.Duration) time.Duration {
 		}
 		drivers[t.group][t.driver] = true
 	}
-	next := lookAgain
+	next := pollInterval
 	for group, of := range drivers {
 		told, l := a.renewals[group], a.leaseOf(group)
 		if l.epoch == told.epoch && (l.epoch == 0 || now < told.at) {
@@ -292,7 +293,7 @@ func (a *Announcers) renew(now time.Duration) time.Duration {
 		}
 		epoch := l.epoch
 		if epoch == 0 {
-			epoch = told.epoch // that one has ended
+			epoch = told.epoch // report the end of the previous lease
 		}
 		for d := range of {
 			d.Renew(group, epoch)

@@ -64,8 +64,8 @@ type site struct {
 	*fabric
 	*Announcers
 	mu    sync.Mutex
-	group string // that the instance is in
-	lease level  // of it
+	group string    // that the instance is in
+	lease ownership // of it
 	file  *config.Config
 	end   func()
 	// slow makes each reading of the lease last until the lease has ended.
@@ -123,7 +123,7 @@ func (s *site) held(group string) (uint64, time.Duration) {
 // own gives the node a lease, or takes it away.
 func (s *site) own(epoch uint64, lasts time.Duration) {
 	s.mu.Lock()
-	s.lease = level{epoch, boottime.Now() + lasts}
+	s.lease = ownership{epoch, boottime.Now() + lasts}
 	s.mu.Unlock()
 	s.Look()
 }
@@ -192,17 +192,17 @@ func TestLeaseThatEndsWhileItIsRead(t *testing.T) {
 	s.expect(t, "ensure V 7 10.0.0.1")
 	s.slow.Store(true)
 	s.Look()
-	var c course
+	var c schedule
 	testutil.Eventually(t, "the end of the lease", func() bool {
 		s.Announcers.mu.Lock()
 		defer s.Announcers.mu.Unlock()
 		for _, task := range s.tasks {
-			c = task.course
+			c = task.schedule
 		}
 		return c.epoch == 0
 	})
-	if c.gave != 0 {
-		t.Errorf("term %d counts as given up by plan", c.gave)
+	if c.releasedEpoch != 0 {
+		t.Errorf("term %d counts as given up by plan", c.releasedEpoch)
 	}
 }
 
@@ -254,7 +254,7 @@ func TestNewGroup(t *testing.T) {
 	s.own(57, time.Hour)
 	s.expect(t, "ensure V 57 10.0.0.1")
 	s.mu.Lock()
-	s.group, s.lease = "g2", level{}
+	s.group, s.lease = "g2", ownership{}
 	s.mu.Unlock()
 	s.Look()
 	s.expect(t, "lapsed g", "release V 57 10.0.0.1", "preflight V 0 10.0.0.1")
@@ -272,7 +272,7 @@ func TestObstacles(t *testing.T) {
 		"on_announce_failure transfer ": "map[10.0.0.1:%s: exec /driver: denied] map[]",
 	} {
 		for _, owns := range []bool{false, true} {
-			verb, says := message.Preflight, "could not be announced"
+			verb, says := message.Preflight, "preflight check failed"
 			if owns {
 				verb, says = message.Ensure, "not announced"
 			}
@@ -309,7 +309,7 @@ func (d *told) Renew(_ string, epoch uint64) { d.leases = append(d.leases, epoch
 
 // A driver is told of a lease each third of it, and once of its end.
 func TestRenewals(t *testing.T) {
-	var lease level
+	var lease ownership
 	a := New(Config{Lease: func(string) (uint64, time.Duration) { return lease.epoch, lease.until }})
 	d := &told{}
 	a.tasks["V"] = &task{unit: unit{group: "g"}, driver: &opened{Driver: d}}
@@ -319,9 +319,9 @@ func TestRenewals(t *testing.T) {
 		after time.Duration
 		want  string
 	}{{0, 0, "[]"}, {7, 0, "[7]"}, {7, time.Minute, "[]"}, {7, 100 * time.Minute, "[7]"}, {8, 100 * time.Minute, "[8]"}, {0, 100 * time.Minute, "[8]"}, {0, 200 * time.Minute, "[]"}} {
-		lease = level{}
+		lease = ownership{}
 		if step.epoch != 0 {
-			lease = level{step.epoch, now + step.after + 5*time.Hour}
+			lease = ownership{step.epoch, now + step.after + 5*time.Hour}
 		}
 		d.leases = []uint64{}
 		a.renew(now + step.after)

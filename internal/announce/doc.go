@@ -1,6 +1,8 @@
-// Package announce has the network deliver addresses to this node while it owns them, where
-// gratuitous ARP cannot: by a cloud's interface, by BGP, by the health check of a load balancer,
-// or by a command of the operator's. What does it is a driver, which is told a level ("owner in
-// epoch E until T" or "not owner") and never an event that could be lost; a driver that hangs or
-// fails holds up nobody who owns or votes. docs/announce.md has the idea and the messages.
+// Package announce runs the announcers, which direct an address's traffic to its owner where
+// gratuitous ARP does not work. An announcer uses a cloud's API, BGP, a load balancer's health
+// check or an operator's command.
+//
+// Each announcer has a driver. The driver receives the desired state ("owner in epoch E until T" or
+// "not owner", where the epoch is the Raft term), never an event that could be lost. A driver that
+// hangs or fails does not delay ownership or voting. docs/announce.md describes the protocol.
 package announce

@@ -13,36 +13,35 @@ import (
 	"github.com/raftvip/raftvip/internal/script"
 )
 
-// A Driver carries out what is asked of an announcer, for all instances that name it.
+// A Driver executes an announcer's requests for all instances that use the announcer.
 type Driver interface {
-	// Ask returns when a request has been carried out or its deadline is over. Of an answer that
-	// is not OK the error is not nil. Several may be asked at a time. The end of ctx says that
-	// nobody waits any more.
+	// Ask returns when the request is done or its deadline has passed. An answer that is not OK has
+	// a non-nil Error. Ask may be called concurrently. Cancelling ctx abandons the request.
 	Ask(ctx context.Context, r message.Request) message.Answer
 	// Renew says that the lease of a group was renewed in an epoch, or has ended. It never
 	// blocks.
 	Renew(group string, epoch uint64)
-	// Hurry says that the next request must not wait for a pause after failures.
+	// Hurry cancels the backoff after failures for the next request.
 	Hurry()
-	// Close ends it, and returns when nothing of it is left.
+	// Close stops the driver and waits until it has ended.
 	Close()
 }
 
-// A kind is how the driver of a block, or of a command, is made and asked.
+// A kind describes how to create and query the driver of a block or a command.
 type kind struct {
-	// settings are compared: with others the driver is another one.
+	// settings are compared on a reload: a change replaces the driver.
 	settings any
-	// timeout is for an answer, verify the time between two looks at who has the addresses.
+	// timeout limits a request. verify is the interval between observe requests.
 	timeout, verify time.Duration
-	// ready is the time between two questions whether this node could announce them.
+	// ready is the interval between preflight checks.
 	ready time.Duration
 	open  func() Driver
 }
 
-// bgpTimeout is for an answer of raftvip-bgp, which waits for nobody.
+// bgpTimeout limits a request to raftvip-bgp, which answers without waiting for its neighbors.
 const bgpTimeout = 10 * time.Second
 
-// kindOf chooses what carries out an announcer of an instance.
+// kindOf selects the driver for an announcer of an instance.
 func (a *Announcers) kindOf(file *config.Config, by config.Announcer, instance string) kind {
 	k := kind{timeout: bgpTimeout, verify: config.DefaultVerifyInterval, ready: preflightInterval}
 	switch by.Kind {
@@ -50,16 +49,16 @@ func (a *Announcers) kindOf(file *config.Config, by config.Announcer, instance s
 		for _, c := range file.Clouds {
 			if c.Settings.Name == by.Name {
 				k.timeout, k.verify = c.Timeout, c.VerifyInterval
-				return a.part(k, by, "raftvip-cloud", message.Settings{Cloud: &c.Settings})
+				return a.bundled(k, by, "raftvip-cloud", message.Settings{Cloud: &c.Settings})
 			}
 		}
 	case config.AnnounceBGP:
 		for _, b := range file.BGPs {
 			if b.Settings.Name == by.Name {
-				// It asks nobody. When a router of all nodes fails, each is to know that it has
-				// none before the owner has failed and looks for a better one.
+				// This check is local, so it can run often. When a router shared by all nodes
+				// fails, every node must know that before the owner fails and seeks a successor.
 				k.ready = preflightAgain
-				return a.part(k, by, "raftvip-bgp", message.Settings{BGP: &b.Settings})
+				return a.bundled(k, by, "raftvip-bgp", message.Settings{BGP: &b.Settings})
 			}
 		}
 	case config.AnnounceProbe:
@@ -90,8 +89,8 @@ func (a *Announcers) kindOf(file *config.Config, by config.Announcer, instance s
 	panic(fmt.Sprintf("announce: the configuration has no %s block %s, which it says there is", by.Kind, by.Name))
 }
 
-// part is a driver that belongs to raftvip.
-func (a *Announcers) part(k kind, by config.Announcer, program string, s message.Settings) kind {
+// bundled returns the kind for a driver program that ships with raftvip.
+func (a *Announcers) bundled(k kind, by config.Announcer, program string, s message.Settings) kind {
 	k.settings = s
 	k.open = func() Driver {
 		return a.process(title(by), k.timeout, s, func() (script.Command, error) {
@@ -111,11 +110,11 @@ func (a *Announcers) process(name string, timeout time.Duration, s message.Setti
 	return p
 }
 
-// libexec is where packages put programs that people do not start.
+// libexec is where packages install programs that users do not start.
 const libexec = "/usr/libexec/raftvip"
 
-// findProgram finds a driver that belongs to raftvip: beside this program, so that both are of one
-// release, then in PATH, then in libexec.
+// findProgram finds a bundled driver. It searches next to this program first, so that both come
+// from one release, then in PATH, then in libexec.
 func findProgram(name string) (string, error) {
 	own, err := os.Executable()
 	beside := filepath.Dir(own)

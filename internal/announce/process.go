@@ -17,12 +17,11 @@ import (
 )
 
 const (
-	// lateAnswer is how much longer than its deadline an answer is waited for: a driver that
-	// gives up in time says why.
+	// lateAnswer is the grace period after a deadline. It lets a driver that times out report why.
 	lateAnswer = time.Second
-	// endPatience is how long a driver may take to end when it is told that nothing follows.
-	endPatience = 3 * time.Second
-	// healthy is how long a driver must have run for its next end to count as the first.
+	// exitTimeout is how long a driver may take to exit after its input is closed.
+	exitTimeout = 3 * time.Second
+	// healthy is the run time after which a driver's restart backoff is reset.
 	healthy = time.Minute
 	// lastStart is the longest pause before a driver is started again.
 	lastStart = time.Minute
@@ -33,17 +32,17 @@ type Runner interface {
 	Run(context.Context, script.Command) script.Result
 }
 
-// A process is a driver that runs beside the daemon. It is started when it is asked first, and
-// anew when it has ended. One that answers a single request and ends is found out, and then
-// started for each.
+// A process is a driver that runs as a child program. It starts at the first request and restarts
+// after an exit. A driver that exits after one answer is detected and then started for each
+// request.
 type process struct {
 	log     *slog.Logger
 	runner  Runner
 	command func() (script.Command, error)
 	hello   message.Request
-	// lease is what this node is to a group now.
-	lease func(group string) level
-	// died is called when it has ended and nobody had asked for that. It must not block.
+	// lease returns this node's current ownership of a group.
+	lease func(group string) ownership
+	// died is called when the driver exits unexpectedly. It must not block.
 	died func()
 	// maySingle: the driver is an operator's own command.
 	maySingle bool
@@ -57,17 +56,17 @@ type process struct {
 	single bool
 	now    *session
 	all    map[*session]bool // with those that were started for one request
-	failed int               // ends in a row that nobody had asked for
-	again  time.Time         // no start before
-	why    error             // it ended last
+	failed int               // consecutive unexpected exits
+	again  time.Time         // earliest time of the next start
+	why    error             // reason of the last exit
 }
 
 // errClosed is the answer of a driver that the configuration does not name any more.
-var errClosed = errors.New("it is not in the configuration any more")
+var errClosed = errors.New("the announcer was removed from the configuration")
 
-// Ask has the driver carry out a request, and returns when it has answered or when its deadline
-// is over. Then it is killed: what hangs would hang again. The end of ctx ends a command that
-// was started for the request; others are only not waited for.
+// Ask sends a request and waits for the answer or the deadline. At the deadline it kills the
+// driver, which would probably hang again. Cancelling ctx stops a command that was started for this
+// request; a long-lived driver keeps running.
 func (p *process) Ask(ctx context.Context, r message.Request) message.Answer {
 	for {
 		s, err := p.session(ctx, r)
@@ -77,7 +76,7 @@ func (p *process) Ask(ctx context.Context, r message.Request) message.Answer {
 		a, err := s.ask(ctx, r)
 		switch {
 		case s.single && ctx.Err() != nil:
-			s.stop("it was asked for nothing any more")
+			s.stop("the driver is no longer needed")
 		case s.single:
 			s.end()
 		}
@@ -87,11 +86,11 @@ func (p *process) Ask(ctx context.Context, r message.Request) message.Answer {
 		if s.single || !p.isSingle() {
 			return unanswered(err)
 		}
-		// It had ended after hello, as such a command does, and has not read this.
+		// A one-shot command exited after hello and has not read this request.
 	}
 }
 
-// unanswered is what counts as the answer where there is none.
+// unanswered turns an error into a failed answer.
 func unanswered(err error) message.Answer {
 	var e *message.Error
 	if !errors.As(err, &e) {
@@ -100,14 +99,14 @@ func unanswered(err error) message.Answer {
 	return message.Answer{Error: e}
 }
 
-// Hurry has the driver started at the next request, however often it has ended.
+// Hurry lets the next request start the driver without backoff.
 func (p *process) Hurry() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.again = time.Time{}
 }
 
-// Renew has the driver told until when a group is owned here in an epoch. It never blocks.
+// Renew queues a lease update for a group and epoch. It never blocks.
 func (p *process) Renew(group string, epoch uint64) {
 	p.mu.Lock()
 	s := p.now
@@ -117,7 +116,7 @@ func (p *process) Renew(group string, epoch uint64) {
 	}
 }
 
-// Close tells the driver that nothing follows, and returns when it has ended.
+// Close closes the driver's input and waits until it has exited.
 func (p *process) Close() {
 	p.mu.Lock()
 	p.closed = true
@@ -134,11 +133,11 @@ func (p *process) isSingle() bool {
 	return p.single
 }
 
-// session returns a process of the driver that can be asked r.
+// session returns a running session that can take r.
 func (p *process) session(ctx context.Context, r message.Request) (*session, error) {
 	p.starting.Lock()
 	defer p.starting.Unlock()
-	if ctx.Err() != nil { // another may have been started meanwhile, and taken its time
+	if ctx.Err() != nil { // waiting for another start may have taken long
 		return nil, notWaitedFor(ctx)
 	}
 	p.mu.Lock()
@@ -166,7 +165,7 @@ func (p *process) session(ctx context.Context, r message.Request) (*session, err
 	case a.Error != nil:
 		err = a.Error
 	case a.Version > message.Version:
-		err = &message.Error{Class: message.Config, Text: fmt.Sprintf("it speaks version %d of the messages, and this raftvip version %d; install both of one release", a.Version, message.Version)}
+		err = &message.Error{Class: message.Config, Text: fmt.Sprintf("the driver uses protocol version %d and this raftvip uses version %d; install both from one release", a.Version, message.Version)}
 	default:
 		return s, nil
 	}
@@ -174,7 +173,7 @@ func (p *process) session(ctx context.Context, r message.Request) (*session, err
 	return nil, err
 }
 
-// environment has a request for commands that do not want to read JSON.
+// environment encodes a request as environment variables, for commands that do not parse JSON.
 func environment(r message.Request) []string {
 	var addresses []string
 	for _, a := range r.Addresses {
@@ -186,7 +185,7 @@ func environment(r message.Request) []string {
 	}
 }
 
-// start starts the command, for one request r or to be asked that first.
+// start starts the command. r is its first request, or its only request if single is set.
 func (p *process) start(single bool, r message.Request) (*session, error) {
 	c, err := p.command()
 	if err != nil {
@@ -206,7 +205,7 @@ func (p *process) start(single bool, r message.Request) (*session, error) {
 		c.Env = environment(r)
 	}
 	s := newSession(p, toDriver, fromDriver, single)
-	c.Streams = &script.Streams{In: in, Out: out, Err: &chatter{log: p.log}}
+	c.Streams = &script.Streams{In: in, Out: out, Err: &outputLogger{log: p.log}}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -241,7 +240,7 @@ func (p *process) ended(s *session, r script.Result, ran time.Duration) {
 	}
 	if p.maySingle && r.Exited && r.Status == 0 && s.answeredOnce() {
 		p.single = true
-		p.log.Info("the driver answers one request and ends; it is started for each")
+		p.log.Info("the driver exits after one request; it is started again for each request")
 		return
 	}
 	if ran > healthy {
@@ -254,7 +253,7 @@ func (p *process) ended(s *session, r script.Result, ran time.Duration) {
 	p.died()
 }
 
-// id is one that no other request of this driver has.
+// id returns a request ID that is unique for this driver.
 func (p *process) id() uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -262,8 +261,8 @@ func (p *process) id() uint64 {
 	return p.ids
 }
 
-// stamped is a request with what is left of the lease at this moment.
-func (p *process) stamped(r message.Request) message.Request {
+// withLease returns the request with the current lease filled in.
+func (p *process) withLease(r message.Request) message.Request {
 	r.Version, r.LeaseEnd, r.LeaseMS = message.Version, 0, 0
 	if r.Epoch == 0 {
 		return r

@@ -29,7 +29,7 @@ func command(t *testing.T, text string) *process {
 		log: testutil.Logger(t, "lb1"), runner: runner, maySingle: true,
 		command: func() (script.Command, error) { return script.Command{Argv: []string{"/bin/sh", path}, Own: true}, nil },
 		hello:   message.Request{Do: message.Hello, Node: "lb1", DeadlineMS: 10_000},
-		lease:   func(string) level { return level{7, boottime.Now() + time.Minute} },
+		lease:   func(string) ownership { return ownership{7, boottime.Now() + time.Minute} },
 		died:    func() {},
 	}
 	t.Cleanup(func() { p.Close(); stop(); <-served })

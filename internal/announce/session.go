@@ -23,21 +23,21 @@ type session struct {
 	p       *process
 	in, out *os.File // this end of the pipes
 	single  bool     // it was started for one request
-	// requests wait for the driver to read them; whoever asks waits, and nobody else.
+	// requests is unbuffered, so a driver that does not read blocks only the requester.
 	requests chan message.Request
-	wake     chan struct{} // cap 1: leases has news
+	wake     chan struct{} // cap 1: leases has changed
 	over     chan struct{} // closed when nothing more is answered
 
 	mu       sync.Mutex
-	leases   map[string]uint64 // epochs to be told of, by group
+	leases   map[string]uint64 // pending lease updates: epochs by group
 	waiting  map[uint64]chan message.Answer
-	left     map[uint64]bool // requests that nobody waits for any more
+	left     map[uint64]bool // abandoned requests
 	answered int
-	ending   *time.Timer // not nil when the driver has been told that nothing follows
+	ending   *time.Timer // not nil once the driver's input is closed
 	kill     context.CancelFunc
 	killed   string // why, or ""
-	refused  error  // why nothing more is asked of it, or nil
-	err      error  // of who asks when it is over
+	refused  error  // why the driver is unusable, or nil
+	err      error  // returned to requesters after the session is over
 }
 
 func newSession(p *process, in, out *os.File, single bool) *session {
@@ -64,7 +64,7 @@ func (s *session) run(c script.Command) {
 	streams.Go(s.read)
 	begun := time.Now()
 	result := s.p.runner.Run(ctx, c)
-	// What it had written is read; what it has left running may hold the pipe.
+	// Read the remaining output with a deadline: a child of the driver may hold the pipe open.
 	_ = s.out.SetReadDeadline(time.Now().Add(lateAnswer))
 	_ = s.in.SetWriteDeadline(time.Now())
 	close(written)
@@ -82,7 +82,7 @@ func (s *session) run(c script.Command) {
 	close(s.over)
 }
 
-// why says why the driver is gone.
+// why returns the reason that the driver ended.
 func (s *session) why(r script.Result) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -147,7 +147,7 @@ func (s *session) ask(ctx context.Context, r message.Request) (message.Answer, e
 			return a, nil
 		case <-s.over:
 			select {
-			case a := <-answer: // its last words
+			case a := <-answer: // answered just before the exit
 				return a, nil
 			default:
 				return message.Answer{}, s.err
@@ -163,10 +163,10 @@ func (s *session) ask(ctx context.Context, r message.Request) (message.Answer, e
 }
 
 func notWaitedFor(ctx context.Context) error {
-	return fmt.Errorf("not waited for: %w", context.Cause(ctx))
+	return fmt.Errorf("stopped waiting for the driver: %w", context.Cause(ctx))
 }
 
-// renew has the driver told of a lease.
+// renew queues a lease update.
 func (s *session) renew(group string, epoch uint64) {
 	s.mu.Lock()
 	s.leases[group] = epoch
@@ -184,21 +184,21 @@ func (s *session) stop(why string) {
 	s.kill()
 }
 
-// end tells the driver that nothing follows, and kills it if that is not enough. It does not
-// wait.
+// end closes the driver's input, and kills the driver if it does not exit in time. It does not
+// block.
 func (s *session) end() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ending == nil {
 		s.in.Close()
-		s.ending = time.AfterFunc(endPatience, func() { s.stop("the driver did not end by itself and was killed") })
+		s.ending = time.AfterFunc(exitTimeout, func() { s.stop("the driver did not exit and was killed") })
 	}
 }
 
 // write writes requests and leases until ended is closed or the driver does not read any more.
 func (s *session) write(ended <-chan struct{}) {
 	put := func(r message.Request) bool {
-		b, err := json.Marshal(s.p.stamped(r))
+		b, err := json.Marshal(s.p.withLease(r))
 		if err != nil {
 			panic("announce: a request cannot be encoded: " + err.Error()) // plain data
 		}
@@ -211,10 +211,10 @@ func (s *session) write(ended <-chan struct{}) {
 			return
 		case r := <-s.requests:
 			if !put(r) {
-				return // its end is noted elsewhere
+				return // run records the exit
 			}
 			if s.single {
-				s.in.Close() // it may read to the end
+				s.in.Close() // the command may read until EOF
 				return
 			}
 		case <-s.wake:
@@ -231,17 +231,17 @@ func (s *session) write(ended <-chan struct{}) {
 	}
 }
 
-// read takes what the driver writes until that ends.
+// read reads the driver's output until EOF.
 func (s *session) read() {
 	lines := bufio.NewScanner(s.out)
 	lines.Buffer(nil, message.MaxLine)
-	other := chatter{log: s.p.log}
+	other := outputLogger{log: s.p.log}
 	for lines.Scan() {
 		var a message.Answer
 		if !bytes.HasPrefix(bytes.TrimSpace(lines.Bytes()), []byte("{")) || json.Unmarshal(lines.Bytes(), &a) != nil {
 			other.say(lines.Text())
 		} else if !s.deliver(a) {
-			other.say("an answer that nobody waits for: " + lines.Text())
+			other.say("unexpected answer: " + lines.Text())
 		}
 	}
 	if errors.Is(lines.Err(), bufio.ErrTooLong) {
@@ -249,8 +249,8 @@ func (s *session) read() {
 	}
 }
 
-// deliver gives an answer to whoever waits for it, if there is one. Without an ID it is that of
-// the only request.
+// deliver passes an answer to its requester and reports whether the answer was expected. An answer
+// without an ID belongs to the only pending request.
 func (s *session) deliver(a message.Answer) bool {
 	if a.OK {
 		a.Error = nil

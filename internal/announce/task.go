@@ -13,93 +13,93 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
-// A task is a unit, and how far it has come.
+// A task is a unit with its progress.
 type task struct {
 	unit
 	kind
 	driver *opened
-	// gone: nobody wants it any more. It lasts until its addresses are given up.
-	gone   bool
-	course course
-	flight preflight
-	told   api.Announcer
-	failed string            // why the last attempt to have them delivered here did
-	errors map[string]uint64 // by class
-	// noted is the epoch of which the history says how long it took.
+	// gone: the unit is no longer configured. The task stays until its addresses are released.
+	gone     bool
+	schedule schedule
+	flight   preflight
+	report   api.Announcer
+	failed   string            // error of the last failed ensure request
+	errors   map[string]uint64 // by class
+	// noted is the last epoch whose move duration was added to the history.
 	noted uint64
 	takes policy.Takes // how this node's attempts ended, for on_announce_failure fault
 
-	round  context.Context // of what is asked on this level
+	round  context.Context // context of this round's requests
 	cancel context.CancelFunc
 }
 
-// begin takes over a level. Nobody waits any more for what was asked on another one.
-func (t *task) begin(now time.Duration, l level, changed bool) {
-	before := t.course.round
-	t.course = t.course.begin(now, l, changed)
-	if t.course.round == before && t.round != nil {
+// update applies the current ownership. A new round cancels the requests of the previous round.
+func (t *task) update(now time.Duration, l ownership, changed bool) {
+	before := t.schedule.round
+	t.schedule = t.schedule.update(now, l, changed)
+	if t.schedule.round == before && t.round != nil {
 		return
 	}
 	if t.round != nil {
 		t.cancel()
 	}
 	t.round, t.cancel = context.WithCancel(context.Background())
-	t.told.Here, t.told.Holder, t.told.Error, t.told.Class = false, "", "", ""
-	if t.course.next == message.Ensure {
+	t.report.Here, t.report.Holder, t.report.Error, t.report.Class = false, "", "", ""
+	if t.schedule.next == message.Ensure {
 		t.driver.Hurry()
 	}
 }
 
-// died has all asked for again that a driver had done which has ended.
+// died schedules new ensure requests for the tasks of a driver that has exited.
 func (a *Announcers) died(d Driver) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, t := range a.tasks {
 		if t.driver.Driver == d {
-			t.course = t.course.died(boottime.Now())
+			t.schedule = t.schedule.died(boottime.Now())
 		}
 	}
 	a.Look()
 }
 
-// step asks what is due, and returns when something is the next time. It is called with mu held.
+// step sends the requests that are due and returns the delay until the next. The caller holds mu.
 func (a *Announcers) step(t *task, now time.Duration) time.Duration {
 	var verb message.Verb
-	if t.course, verb = t.course.due(now); verb != "" {
+	if t.schedule, verb = t.schedule.due(now); verb != "" {
 		a.ask(t.round, t, verb)
 	}
 	var due bool
 	if t.flight, due = t.flight.due(now); due && !t.gone {
 		a.ask(context.Background(), t, message.Preflight)
 	}
-	if t.course.next != "" && t.course.asked == "" {
-		return t.course.at - now
+	if t.schedule.next != "" && t.schedule.asked == "" {
+		return t.schedule.at - now
 	}
-	return lookAgain
+	return pollInterval
 }
 
-// request is what a driver is asked.
+// request builds the request for a task.
 func (a *Announcers) request(t *task, verb message.Verb) message.Request {
 	r := message.Request{
-		Version: message.Version, Do: verb, Node: a.Node, Group: t.group, Epoch: t.course.epoch,
+		Version: message.Version, Do: verb, Node: a.Node, Group: t.group, Epoch: t.schedule.epoch,
 		DeadlineMS: t.timeout.Milliseconds(), Instance: t.instance, Addresses: t.addresses,
 	}
 	if verb == message.Release {
-		r.Epoch = t.course.gave
+		r.Epoch = t.schedule.releasedEpoch
 	}
 	return r
 }
 
-// ask has a driver asked. What it returns is closed when the answer was taken over. It is called
-// with mu held.
+// ask sends a request in the background. The returned channel is closed once the answer has been
+// applied. The caller holds mu.
 func (a *Announcers) ask(ctx context.Context, t *task, verb message.Verb) <-chan struct{} {
-	r, d, round := a.request(t, verb), t.driver, t.course.round
+	r, d, round := a.request(t, verb), t.driver, t.schedule.round
 	answered := make(chan struct{})
 	a.running.Go(func() {
 		defer close(answered)
 		begun := time.Now()
 		answer := d.Ask(ctx, r)
-		a.take(t, round, verb, answer, time.Since(begun))
+		a.applyAnswer(t, round, verb, answer, time.Since(begun))
 		a.Look()
 	})
 	return answered
@@ -113,8 +113,8 @@ func (d *opened) Ask(ctx context.Context, r message.Request) message.Answer {
 	return d.Driver.Ask(ctx, r)
 }
 
-// take takes over an answer.
-func (a *Announcers) take(t *task, round uint64, verb message.Verb, answer message.Answer, took time.Duration) {
+// applyAnswer applies a driver's answer to a task.
+func (a *Announcers) applyAnswer(t *task, round uint64, verb message.Verb, answer message.Answer, took time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	now := boottime.Now()
@@ -122,16 +122,16 @@ func (a *Announcers) take(t *task, round uint64, verb message.Verb, answer messa
 	switch {
 	case verb == message.Preflight:
 		t.checked(now, answer, log)
-	case round != t.course.round:
-		return // it is late: the level is another one
+	case round != t.schedule.round:
+		return // stale: the ownership has changed
 	default:
 		t.answered(now, verb, answer, took, log)
 	}
-	if verb != message.Preflight || t.course.epoch == 0 {
-		if answer.Warning != "" && answer.Warning != t.told.Warning {
+	if verb != message.Preflight || t.schedule.epoch == 0 {
+		if answer.Warning != "" && answer.Warning != t.report.Warning {
 			log.Warn("announcer warns", "reason", answer.Warning)
 		}
-		t.told.Warning = answer.Warning
+		t.report.Warning = answer.Warning
 	}
 	if answer.Error != nil {
 		if t.errors == nil {
@@ -139,42 +139,42 @@ func (a *Announcers) take(t *task, round uint64, verb message.Verb, answer messa
 		}
 		t.errors[string(answer.Error.Class)]++
 	}
-	if verb == message.Observe && answer.Here && t.noted != t.course.epoch {
-		t.noted = t.course.epoch
-		a.Note(t.group, fmt.Sprintf("%s had %s delivered here after %s", title(t.by), t.instance, rounded(t.told.Took)))
+	if verb == message.Observe && answer.Here && t.noted != t.schedule.epoch {
+		t.noted = t.schedule.epoch
+		a.Note(t.group, fmt.Sprintf("%s moved %s here in %s", title(t.by), t.instance, rounded(t.report.Took)))
 	}
 }
 
-// rounded is a time in seconds for people.
+// rounded converts seconds to a duration for display.
 func rounded(seconds float64) time.Duration {
 	return time.Duration(seconds * float64(time.Second)).Round(time.Millisecond)
 }
 
-// checked takes over the answer whether this node could announce the addresses.
+// checked applies the answer to a preflight check.
 func (t *task) checked(now time.Duration, answer message.Answer, log *slog.Logger) {
 	t.flight = t.flight.answered(now, answer, t.ready)
 	t.flight.at += rand.N((t.flight.at - now) / 10)
-	before := t.told.Unready
-	t.told.Checked, t.told.Unready = time.Now().Round(0), ""
+	before := t.report.Unready
+	t.report.Checked, t.report.Unready = time.Now().Round(0), ""
 	if answer.Error != nil {
-		t.told.Unready = answer.Error.Text
+		t.report.Unready = answer.Error.Text
 	}
 	switch {
-	case t.told.Unready == before:
+	case t.report.Unready == before:
 	case answer.Error != nil:
-		log.Warn("this node could not have the addresses delivered here", "reason", t.told.Unready, "class", answer.Error.Class)
+		log.Warn("announcer preflight check failed; the addresses could not be moved to this node", "reason", t.report.Unready, "class", answer.Error.Class)
 	default:
-		log.Info("this node could have the addresses delivered here")
+		log.Info("announcer preflight check passed")
 	}
 }
 
-// answered takes over another answer.
+// answered applies the answer to an ensure, observe or release request.
 func (t *task) answered(now time.Duration, verb message.Verb, answer message.Answer, took time.Duration, log *slog.Logger) {
-	t.course = t.course.answered(now, answer, t.verify+rand.N(t.verify/10))
-	before := t.told.Error
-	t.told.Error, t.told.Class = "", ""
+	t.schedule = t.schedule.answered(now, answer, t.verify+rand.N(t.verify/10))
+	before := t.report.Error
+	t.report.Error, t.report.Class = "", ""
 	if e := answer.Error; e != nil {
-		t.told.Error, t.told.Class = e.Text, string(e.Class)
+		t.report.Error, t.report.Class = e.Text, string(e.Class)
 		if verb == message.Ensure {
 			t.failed = e.Text
 		}
@@ -185,17 +185,17 @@ func (t *task) answered(now time.Duration, verb message.Verb, answer message.Ans
 	}
 	switch verb {
 	case message.Ensure:
-		t.told.Here, t.told.Holder = true, ""
-		if t.told.Unready != "" {
-			t.flight.at = now // what was in the way has gone
+		t.report.Here, t.report.Holder = true, ""
+		if t.report.Unready != "" {
+			t.flight.at = now // the cause of the failed preflight check is gone
 		}
-		t.told.Ensured, t.told.Took, t.told.Changed = time.Now().Round(0), took.Seconds(), answer.Changed
+		t.report.Ensured, t.report.Took, t.report.Changed = time.Now().Round(0), took.Seconds(), answer.Changed
 		log.Info("the network delivers the addresses here", "changed", answer.Changed, "took", took.Round(time.Millisecond))
 	case message.Observe:
-		if t.told.Here, t.told.Holder = answer.Here, answer.Holder; !answer.Here {
-			log.Warn("the network does not deliver the addresses here; they are moved here again", "holder", answer.Holder)
+		if t.report.Here, t.report.Holder = answer.Here, answer.Holder; !answer.Here {
+			log.Warn("the network does not deliver the addresses here; moving them back", "holder", answer.Holder)
 		}
 	case message.Release:
-		log.Info("the addresses were given up", "took", took.Round(time.Millisecond))
+		log.Info("the announcer released the addresses", "took", took.Round(time.Millisecond))
 	}
 }

@@ -9,19 +9,19 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 )
 
-// An Instance is one of the cluster's, and what this node is to it.
+// An Instance is an instance of the cluster as this node sees it.
 type Instance struct {
 	Name  string
 	Group string // ID of the ownership group
-	// Owned: the addresses are this node's, as far as the lease of the group lasts.
+	// Owned reports that this node owns the addresses while the group's lease lasts.
 	Owned     bool
 	Addresses []Address
 }
 
-// An Address is one of an instance's.
+// An Address is a virtual address of an instance.
 type Address struct {
 	Prefix netip.Prefix
-	// Dev is the interface that the cluster names, or "", Link the one on which it is here.
+	// Dev is the interface named in the cluster's state, or "". Link is the interface on this node.
 	Dev, Link string
 }
 
@@ -34,12 +34,12 @@ type unit struct {
 	onFailure       config.OnFailure
 }
 
-// key is of one announcer and instance, whatever is announced, and of one group: the epochs of
-// another one begin anew.
+// key identifies the instance, group and announcer, regardless of the addresses. It includes the
+// group because epochs of different groups cannot be compared.
 func (u unit) key() string { return u.instance + "\x00" + u.group + "\x00" + driverKey(u.by, "") }
 
-// driverKey is of what one driver does: those of a block serve all instances, and a command that
-// of one.
+// driverKey identifies a driver. The driver of a block serves all instances; a command serves one
+// instance.
 func driverKey(by config.Announcer, instance string) string {
 	if by.Driver == nil {
 		return string(by.Kind) + " " + by.Name
@@ -47,7 +47,7 @@ func driverKey(by config.Announcer, instance string) string {
 	return strings.Join(slices.Concat([]string{instance, string(by.Kind), by.Driver.User, by.Driver.Group}, by.Driver.Argv), "\x00")
 }
 
-// title is what people call an announcer. A command's arguments may have a password.
+// title is an announcer's display name. It omits a command's arguments, which may hold a password.
 func title(by config.Announcer) string {
 	if by.Driver != nil {
 		return string(by.Kind) + " " + by.Driver.Argv[0]
@@ -55,7 +55,7 @@ func title(by config.Announcer) string {
 	return string(by.Kind) + " " + by.Name
 }
 
-// unitsOf are what the file wants announced by drivers.
+// unitsOf returns the units that the file assigns to drivers.
 func unitsOf(file *config.Config, instances []Instance) (out []unit) {
 	for _, in := range instances {
 		own := len(out)
@@ -81,7 +81,7 @@ func unitsOf(file *config.Config, instances []Instance) (out []unit) {
 	return out
 }
 
-// sameAddresses tells whether a driver would be asked for the same.
+// sameAddresses reports whether two lists would result in the same request.
 func sameAddresses(a, b []message.Address) bool {
 	return slices.EqualFunc(a, b, func(a, b message.Address) bool {
 		return a.Address == b.Address && a.Length == b.Length && a.Device == b.Device && slices.Equal(a.Words, b.Words)

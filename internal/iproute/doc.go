@@ -1,4 +1,4 @@
-// Package iproute reads routes and rules as they are written in a file: the words of
-// ip-route(8) and ip-rule(8), with those that keepalived adds. It knows nothing of the
-// machine but the names that it is given.
+// Package iproute parses routes and rules in the syntax of ip-route(8) and ip-rule(8), with
+// keepalived's extensions. It does not query the machine: the caller supplies the names of tables,
+// realms and the like.
 package iproute

@@ -96,8 +96,8 @@ func TestMistakes(t *testing.T) {
 	}
 	for _, tt := range []struct{ text, want string }{
 		{"route via 10.0.0.1", "no destination"},
-		{"route 10.0.0.0/8", "no way there"},
-		{"route 10.0.0.0/8 table 7", "no way there"},
+		{"route 10.0.0.0/8", "no next hop"},
+		{"route 10.0.0.0/8 table 7", "no next hop"},
 		{"route 10.0.0.0/8 via", "via: missing value"},
 		{"route 10.0.0.0/8 via here", "via here: must be an IP address"},
 		{"route 10.0.0.0/8 via fe80::1%eth0", "must be an IP address"},
@@ -110,7 +110,7 @@ func TestMistakes(t *testing.T) {
 		{"route 10.0.0.0/8 dev e0 src fd00::1", "IPv4 and IPv6 in one route"},
 		{"route 10.0.0.0/8 dev e0 expires 5", "IPv6 routes only"},
 		{"route fd00::/64 via 10.0.0.1", "via an IPv4 address"},
-		{"route blackhole 10.0.0.0/8 dev e0", "leads nowhere"},
+		{"route blackhole 10.0.0.0/8 dev e0", "via and dev are not allowed"},
 		{"route 10.0.0.0/8 dev e0 mtu many", "a number between 0 and 4294967295"},
 		{"route 10.0.0.0/8 dev e0 rtt soon", "a time, such as 200ms"},
 		{"route 10.0.0.0/8 dev e0 realms x/y", "FROM/]TO"},

@@ -141,7 +141,7 @@ func (l *line) link() string {
 	return s
 }
 
-var errNoPrefix = errors.New("must be an IP address, with /LENGTH if wanted, or default")
+var errNoPrefix = errors.New("must be an IP address with an optional /LENGTH, or default")
 
 // prefix reads an address with or without a length. That of "default" and its like has
 // length 0, and IPv4 unless six.

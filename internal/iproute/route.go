@@ -209,7 +209,7 @@ func (l *routeLine) option(word string) bool {
 		r.Metrics = append(r.Metrics, Metric{metricFeatures, featureECN})
 	case "congctl":
 		l.lock(metricCongestion)
-		r.Congestion = l.next("the name of a congestion control")
+		r.Congestion = l.next("the name of a congestion control algorithm")
 	case "expires":
 		r.Expires = time.Duration(l.number(1, 1<<31-1)) * time.Second
 	case "pref":
@@ -297,7 +297,7 @@ func (l *routeLine) preference() uint8 {
 func (l *routeLine) finish() {
 	r := &l.r
 	if l.to == "" {
-		l.fail("no destination; must be an IP address, with /LENGTH if wanted, or default")
+		l.fail("no destination; must be an IP address with an optional /LENGTH, or default")
 		return
 	}
 	l.six = l.six || r.Source.Is6() || len(r.Hops) > 0 && r.Hops[0].Via.Is6()
@@ -322,13 +322,13 @@ func (l *routeLine) finish() {
 	case !six && (r.From.IsValid() || r.Expires > 0 || r.Preference != 0):
 		l.fail("%s: from, expires and pref are for IPv6 routes only", l.to)
 	case r.Table != 0 && r.VRF != "":
-		l.fail("%s: both table and vrf; one of them is allowed", l.to)
+		l.fail("%s: both table and vrf; use only one", l.to)
 	case leadsNowhere(r.Type) && len(r.Hops) > 0:
-		l.fail("%s: via or dev in a route that leads nowhere", l.to)
+		l.fail("%s: via and dev are not allowed in a route of this type", l.to)
 	case !leadsNowhere(r.Type) && slices.ContainsFunc(r.Hops, func(h Hop) bool { return !h.Via.IsValid() && h.Dev == "" }), !leadsNowhere(r.Type) && len(r.Hops) == 0:
-		l.fail("%s: no way there; write via ADDRESS or dev INTERFACE", l.to)
+		l.fail("%s: no next hop; write via ADDRESS or dev INTERFACE", l.to)
 	case six && slices.ContainsFunc(r.Hops, func(h Hop) bool { return h.Via.Is4() }):
-		l.fail("%s: via an IPv4 address", l.to)
+		l.fail("%s: an IPv6 route cannot go via an IPv4 address", l.to)
 	}
 	if r.Type == local && r.Scope == 0 {
 		r.Scope = scopeHost

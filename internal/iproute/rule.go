@@ -92,9 +92,9 @@ func (l *ruleLine) option(word string) bool {
 	case "not":
 		r.Not = true
 	case "from":
-		l.from = l.next("an IP address, with /LENGTH if wanted")
+		l.from = l.next("an IP address with an optional /LENGTH")
 	case "to":
-		l.to = l.next("an IP address, with /LENGTH if wanted")
+		l.to = l.next("an IP address with an optional /LENGTH")
 	case "table", "lookup":
 		r.Action, r.Table = ToTable, l.table()
 	case "priority", "preference", "order":
@@ -204,7 +204,7 @@ func (l *ruleLine) finish() {
 	case r.Action == 0:
 		l.fail("the rule does not say what to do with the packets that it matches; write table TABLE, goto PRIORITY, blackhole, unreachable or prohibit")
 	case r.L3MDev && r.Table != 0:
-		l.fail("both table and l3mdev; one of them is allowed")
+		l.fail("both table and l3mdev; use only one")
 	case r.Prioritized && r.goesOn() != nil:
 		l.err = r.goesOn()
 	case (r.SuppressLength != nil || r.SuppressGroup != nil) && r.Action != ToTable:

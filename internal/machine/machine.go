@@ -1,4 +1,5 @@
-// Package machine tells one machine from another: what a data directory is bound to.
+// Package machine identifies the machine that a data directory belongs to, and detects the cloud
+// platform that the machine runs on.
 package machine
 
 import (

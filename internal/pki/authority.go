@@ -44,7 +44,7 @@ var (
 	// ErrOtherCluster: the peer's certificate is of another authority.
 	ErrOtherCluster = errors.New("belongs to another cluster")
 	// ErrOtherSecret: it names this cluster, but is not signed by a secret of this node.
-	ErrOtherSecret = errors.New("has another secret of this cluster: one of the two is from before a rotation")
+	ErrOtherSecret = errors.New("has another secret of this cluster: one of the two secrets is from before a rotation")
 	// ErrClock: the peer's certificate is not valid now by this node's clock.
 	ErrClock = errors.New("clocks differ too much")
 	// ErrNoCertificate: the peer showed no usable certificate.
@@ -119,11 +119,11 @@ func (a *Authority) mint(nodeID, run, epoch string, external *External, now time
 	if external != nil {
 		key, rest = external.cert.PrivateKey.(crypto.Signer), external.cert.Certificate
 	} else if _, key, err = ed25519.GenerateKey(rand.Reader); err != nil {
-		return nil, fmt.Errorf("mint certificate: %w", err)
+		return nil, fmt.Errorf("create certificate: %w", err)
 	}
 	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 120))
 	if err != nil {
-		return nil, fmt.Errorf("mint certificate: %w", err)
+		return nil, fmt.Errorf("create certificate: %w", err)
 	}
 	template := &x509.Certificate{
 		SerialNumber: serial,
@@ -140,7 +140,7 @@ func (a *Authority) mint(nodeID, run, epoch string, external *External, now time
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, a.cert, key.Public(), a.key)
 	if err != nil {
-		return nil, fmt.Errorf("mint certificate: %w", err)
+		return nil, fmt.Errorf("create certificate: %w", err)
 	}
 	return &tls.Certificate{Certificate: append([][]byte{der, a.cert.Raw}, rest...), PrivateKey: key}, nil
 }

@@ -77,7 +77,7 @@ func ParseSecret(text string) (Secret, error) {
 }
 
 // ErrOpenPermissions is returned for a secret file that others may read.
-var ErrOpenPermissions = errors.New("the file may be read by others than its owner")
+var ErrOpenPermissions = errors.New("the file is accessible to users other than its owner")
 
 // readPrivate reads a file that only its owner may read; what names its content in errors.
 func readPrivate(what, path string) ([]byte, error) {

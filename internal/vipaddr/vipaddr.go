@@ -1,5 +1,5 @@
-// Package vipaddr says which addresses can be virtual ones, in one place for files,
-// commands, requests of the API and the replicated state.
+// Package vipaddr validates virtual addresses. Configuration files, commands, API requests and the
+// replicated state all use these rules.
 package vipaddr
 
 import (

@@ -1,6 +1,9 @@
-// Package vrrp joins virtual routers (RFC 9568) with what may own. An instance with
-// "vrrp hybrid" has a virtual router beneath the lease of Raft: Hybrid is the owner's
-// VRRP half, which can keep an address down that the lease would permit, and never put
-// one up that it does not; a slot is an instance's own gate and keeper. An instance with
-// "vrrp only" is run by Plain, without Raft, as keepalived would.
+// Package vrrp runs the instances that speak VRRP (RFC 9568) and decides when their addresses are
+// up.
+//
+// Hybrid runs the "vrrp hybrid" instances, whose virtual routers are subordinate to the Raft lease.
+// It can keep an address down that the lease permits, but never brings one up without the lease.
+// Each such instance has a slot with its own gate and address reconciler.
+//
+// Plain runs the "vrrp only" instances without Raft, as keepalived does.
 package vrrp

@@ -10,8 +10,7 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// A Holding is what puts addresses up beneath one gate, and takes them down: a
-// vip.Holding.
+// A Holding is the address set under one gate. *vip.Holding implements it.
 type Holding interface {
 	Set(vip.Wanted)
 	WaitReleased(context.Context) error
@@ -23,27 +22,26 @@ type Holding interface {
 	Close(context.Context) error
 }
 
-// Holdings are what puts the addresses of an ownership group up: a Holding for what moves
-// with the group alone, and that of each slot.
+// Holdings combines the address sets of an ownership group: one for the addresses that depend on
+// Raft alone, and one for each slot.
 type Holdings struct {
 	main  Holding
 	gates *Gates
-	// refresh tells a gate that has just been opened the present lease.
+	// refresh gives the current lease to a gate that has just been opened.
 	refresh func()
 
 	mu sync.Mutex
-	of map[netip.Addr]*slot // whose an address is; nil: the group's own
+	of map[netip.Addr]*slot // each address's slot; nil for the group's main set
 }
 
-// NewHoldings makes the Holdings of a group. main puts up what moves with the group
-// alone, and tells of the changes of all; refresh tells a gate that has just been opened
-// the present lease.
+// NewHoldings returns the Holdings of a group. main holds the addresses that depend on Raft alone,
+// and signals the changes of all sets. refresh gives the current lease to a gate that has just been
+// opened.
 func NewHoldings(gates *Gates, main Holding, refresh func()) *Holdings {
 	return &Holdings{main: main, gates: gates, refresh: refresh}
 }
 
-// assign says which addresses belong to slots. What changes hands follows at the
-// next Set.
+// assign records which addresses belong to slots. The next Set moves them.
 func (hs *Holdings) assign(of map[netip.Addr]*slot) {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
@@ -65,7 +63,7 @@ func (hs *Holdings) all() []Holding {
 	return out
 }
 
-// Set divides what is wanted. A slot is owned only while VRRP permits it, too.
+// Set distributes the wanted addresses over the sets. A slot is owned only if VRRP also permits it.
 func (hs *Holdings) Set(w vip.Wanted) {
 	slots := hs.gates.all()
 	if len(slots) == 0 {
@@ -101,14 +99,13 @@ func (hs *Holdings) Set(w vip.Wanted) {
 	for _, s := range slots {
 		all = append(all, s.holding)
 	}
-	if fresh { // before an address may become one's whose gate has just been opened
+	if fresh { // a new gate needs its lease before an address moves under it
 		hs.refresh()
 	}
 	setAll(all, wants)
 }
 
-// setAll gives all of them what they are to want at the same instant, so that an address
-// that becomes another's stays where it is.
+// setAll updates all sets atomically, so that an address that moves between sets stays up.
 func setAll(all []Holding, wants []vip.Wanted) {
 	var wanted []vip.Want
 	for i, h := range all {
@@ -143,7 +140,7 @@ func (hs *Holdings) Release(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// Status is that of all together.
+// Status returns the combined status of all sets.
 func (hs *Holdings) Status() vip.Status {
 	st := hs.main.Status()
 	for _, s := range hs.gates.all() {
@@ -151,7 +148,7 @@ func (hs *Holdings) Status() vip.Status {
 		st.Applied = st.Applied && more.Applied
 		st.NotRemoved += more.NotRemoved
 		st.Addresses = append(st.Addresses, more.Addresses...)
-		if more.Err != nil && (st.Err == nil || st.Err.Error() != more.Err.Error()) { // what is the keeper's all of them tell
+		if more.Err != nil && (st.Err == nil || st.Err.Error() != more.Err.Error()) { // every set repeats the reconciler's error
 			st.Err = errors.Join(st.Err, more.Err)
 		}
 	}
@@ -161,7 +158,7 @@ func (hs *Holdings) Status() vip.Status {
 // Changed is closed at the next change of any of them.
 func (hs *Holdings) Changed() <-chan struct{} { return hs.main.Changed() }
 
-// Announce passes the doubt on to all.
+// Announce makes every set announce its addresses again.
 func (hs *Holdings) Announce(reason string) {
 	for _, h := range hs.all() {
 		h.Announce(reason)
@@ -175,7 +172,7 @@ func (hs *Holdings) Waits(ip netip.Addr) bool {
 	return s != nil && !s.permitted()
 }
 
-// NoHolding is that of a witness, which never has addresses.
+// NoHolding is the Holding of a witness, which never has addresses.
 type NoHolding struct{}
 
 func (NoHolding) Set(vip.Wanted)                     {}

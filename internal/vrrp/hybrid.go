@@ -21,20 +21,19 @@ import (
 	"github.com/raftvip/raftvip/vrrpcompat/vrrpnet"
 )
 
-// Hybrid is the VRRP half of an owner: the virtual routers of the instances with
-// "vrrp hybrid", each with its slot. Follow, Decide and Faults belong to the owner's
-// loop; a nil Hybrid, that of a witness, has no instances.
+// Hybrid runs the virtual routers of a group's "vrrp hybrid" instances, each with its slot. Only
+// the owner's loop may call Follow, Decide and Faults. A witness uses a nil Hybrid, which has no
+// instances.
 type Hybrid struct {
 	log      *slog.Logger
 	holdings *Holdings
-	// config is the node's file, report what its checks say.
+	// config returns the node's file and report the results of its checks.
 	config func() *config.Config
 	report func() check.Report
-	// members are what the other members are, by instance.
+	// members returns the other members' VRRP state, by instance.
 	members func() map[string][]Member
-	// newSlot makes a slot, which fails where the guard has no number left, and freeSlot
-	// is the end of one whose Holding is closed. newSpeaker makes the virtual router of an
-	// instance.
+	// newSlot creates a slot and fails if the guard has no free number. freeSlot frees a slot whose
+	// Holding is closed. newSpeaker creates an instance's virtual router.
 	newSlot    func(name string) (*slot, error)
 	freeSlot   func(*slot)
 	newSpeaker func(name string, s speakerSettings, addrs []netip.Addr, priority uint8, sink vrrpnet.Sink) (speaker, error)
@@ -47,7 +46,7 @@ type Hybrid struct {
 	routers map[string]*virtualRouter // by instance
 }
 
-// A Member is a member of the cluster in one instance.
+// A Member is a cluster member's VRRP state in one instance.
 type Member struct {
 	// Source is the address from which it speaks VRRP.
 	Source netip.Addr
@@ -56,29 +55,28 @@ type Member struct {
 	Age time.Duration
 }
 
-// A HybridConfig is what the VRRP half of an owner is made of.
+// A HybridConfig holds the dependencies of a Hybrid.
 type HybridConfig struct {
 	Log      *slog.Logger
 	Holdings *Holdings
-	// File is the node's file as last read, Report what its checks say.
+	// File returns the node's file as last read. Report returns the results of its checks.
 	File   func() *config.Config
 	Report func() check.Report
-	// Members are what the other members of the cluster are, by instance.
+	// Members returns the other members' VRRP state, by instance.
 	Members func() map[string][]Member
-	// Hold makes a gate with a number of its own in the guard, and what puts addresses up
-	// beneath it; it fails if there is no number left. Free is called when that Holding
-	// has been closed.
+	// Hold creates a gate with its own number in the guard, and an address set under that gate. It
+	// fails if no number is free. Free is called after that Holding has been closed.
 	Hold func() (*vip.Gate, Holding, error)
 	Free func(*vip.Gate)
-	// Slow: no guard silences the addresses when a gate is shut.
+	// Slow is true if no guard silences the addresses when a gate is shut.
 	Slow bool
-	// IsVirtual tells of a virtual address: nobody speaks from one.
+	// IsVirtual reports whether an address is virtual and therefore unusable as a VRRP source.
 	IsVirtual func(netip.Addr) bool
-	// Wake has the owner look again.
+	// Wake wakes the owner's loop.
 	Wake func()
 }
 
-// NewHybrid makes the VRRP half of an owner. It runs nothing before Run.
+// NewHybrid returns a Hybrid. It starts nothing before Run.
 func NewHybrid(c HybridConfig) *Hybrid {
 	return &Hybrid{
 		log: c.Log, holdings: c.Holdings, config: c.File, report: c.Report, members: c.Members,
@@ -95,26 +93,26 @@ func NewHybrid(c HybridConfig) *Hybrid {
 	}
 }
 
-// A virtualRouter is that of one instance. It is written with Hybrid.mu held.
+// A virtualRouter is the VRRP state of one instance. Writers hold Hybrid.mu.
 type virtualRouter struct {
 	name string
-	slot *slot // nil where there is none to be had
+	slot *slot // nil if no slot is available
 
-	speaker  speaker // nil: the instance does not speak
-	settings speakerSettings
-	began    time.Duration // of the speaker
-	stop     func()
-	addrs    []netip.Addr
-	priority uint8
-	fellows  []netip.Addr
-	claims   uint64 // announcements that it has asked for
-	// lowerPrio is how the addresses are announced then.
+	speaker      speaker // nil: the instance does not speak
+	settings     speakerSettings
+	began        time.Duration // of the speaker
+	stop         func()
+	addrs        []netip.Addr
+	priority     uint8
+	clusterPeers []netip.Addr
+	claims       uint64 // announcements that the speaker has requested
+	// lowerPrio configures those announcements.
 	lowerPrio config.LowerPrio
-	// succeeds: this node had the addresses before this virtual router was there, so
-	// that it goes on where something else ended.
+	// succeeds: this node had the addresses before this virtual router started, so the router
+	// continues as master.
 	succeeds bool
-	// mastered is the latest time at which another member is known to have been
-	// master, 0 for never: so a virtual router that has just begun to listen knows.
+	// mastered is the last time that another member was known to be master, or 0. A virtual router
+	// that has just started to listen has no other way to know.
 	mastered time.Duration
 
 	speaks bool // the cluster has it speak VRRP
@@ -124,9 +122,9 @@ type virtualRouter struct {
 	last        hybridDecision
 }
 
-// Follow brings the virtual routers in line with the replicated state and the
-// node's file. The cluster says what speaks VRRP and for which addresses; the file
-// says how. owning says that this node owns the group now.
+// Follow updates the virtual routers from the replicated state and the node's file. The state
+// decides which instances speak VRRP and for which addresses; the file supplies the settings.
+// owning reports whether this node owns the group now.
 func (h *Hybrid) Follow(s *state.State, owning bool) {
 	if h == nil {
 		return
@@ -170,7 +168,7 @@ func (h *Hybrid) Follow(s *state.State, owning bool) {
 		}
 	}
 	h.holdings.assign(of)
-	h.tell()
+	h.updatePeers()
 }
 
 // giveSlot gives the instance a slot if it has none, or says why it cannot have one.
@@ -187,8 +185,8 @@ func (h *Hybrid) giveSlot(p *virtualRouter) error {
 	return nil
 }
 
-// drop forgets an instance that the cluster does not have any more, and its slot, as
-// soon as that has no addresses: until then they may become another's.
+// drop removes an instance that the cluster no longer has, with its slot. It does nothing while the
+// slot has addresses, because they may still move to another slot.
 func (h *Hybrid) drop(p *virtualRouter) {
 	s := p.slot
 	if s != nil && len(s.holding.Status().Addresses) > 0 {
@@ -220,9 +218,8 @@ func forward(ctx context.Context, changed func() <-chan struct{}, wake func()) {
 	}
 }
 
-// configure gives the instance the virtual router that the file describes. The cluster
-// says that the instance speaks: a file that does not say so any more changes
-// nothing until the cluster has taken it over, too.
+// configure gives the instance the virtual router that the file describes. Removing VRRP from the
+// file has no effect until the cluster has adopted that change.
 func (h *Hybrid) configure(p *virtualRouter, in state.Instance, c *config.Config, owning bool, noSlot error) {
 	addrs := placement.Advertised(in)
 	file := speaking(c, in.Name)
@@ -248,7 +245,7 @@ func (h *Hybrid) configure(p *virtualRouter, in state.Instance, c *config.Config
 		return
 	}
 	succeeds := owning && (p.speaker == nil || p.slot.permitted())
-	sink := p.slot.attach(succeeds) // from now on the old one has no say
+	sink := p.slot.attach(succeeds) // the old router no longer controls the slot
 	h.silence(p, succeeds)
 	r, err := h.newSpeaker(in.Name, settings, addrs, priority, sink)
 	if err != nil {
@@ -256,7 +253,7 @@ func (h *Hybrid) configure(p *virtualRouter, in state.Instance, c *config.Config
 		return
 	}
 	p.speaker, p.settings, p.addrs, p.priority, p.succeeds = r, settings, addrs, priority, succeeds
-	p.fellows, p.claims, p.began = nil, 0, h.now()
+	p.clusterPeers, p.claims, p.began = nil, 0, h.now()
 	p.stop = h.tasks.start(func(ctx context.Context) error {
 		var ends sync.WaitGroup
 		defer ends.Wait()
@@ -265,7 +262,7 @@ func (h *Hybrid) configure(p *virtualRouter, in state.Instance, c *config.Config
 	})
 }
 
-// adjust gives a virtual router what it can take without a break.
+// adjust applies the changes that need no restart of the virtual router.
 func (h *Hybrid) adjust(p *virtualRouter, addrs []netip.Addr, priority uint8) {
 	if p.priority != priority {
 		p.priority = priority
@@ -274,8 +271,8 @@ func (h *Hybrid) adjust(p *virtualRouter, addrs []netip.Addr, priority uint8) {
 	if !slices.Equal(p.addrs, addrs) {
 		p.addrs = addrs
 		if err := p.speaker.SetAddresses(addrs); err != nil {
-			// What does not fit on the wire is no reason to give up what does.
-			h.log.Error("the addresses cannot be advertised; the list before is", "instance", p.name, "error", err)
+			// A list that does not fit into a packet is no reason to drop the previous list.
+			h.log.Error("cannot advertise the new addresses; still advertising the previous list", "instance", p.name, "error", err)
 		}
 	}
 	if st := p.speaker.Status(); st.Down != nil && h.now()-p.began > downGrace {
@@ -317,7 +314,7 @@ func effective(r check.Report, in *config.Instance) uint8 {
 	return uint8(in.Priority)
 }
 
-// release leaves an instance that does not speak VRRP (any more) to Raft alone.
+// release puts an instance that does not speak VRRP under the control of Raft alone.
 func (h *Hybrid) release(p *virtualRouter) {
 	if p.slot != nil {
 		p.slot.detach()
@@ -335,10 +332,10 @@ func (h *Hybrid) silence(p *virtualRouter, continued bool) {
 	p.speaker, p.stop, p.last = nil, nil, hybridDecision{}
 }
 
-// tell gives the virtual routers what is known of their fellows.
-func (h *Hybrid) tell() {
+// updatePeers passes the other members' VRRP state to the virtual routers.
+func (h *Hybrid) updatePeers() {
 	if len(h.routers) == 0 {
-		return // and no hints are read, at each turn of each group
+		return // avoids reading the health reports in each iteration of each group
 	}
 	members, now := h.members(), h.now()
 	for _, p := range h.routers {
@@ -350,15 +347,15 @@ func (h *Hybrid) tell() {
 			}
 		}
 		slices.SortFunc(addrs, netip.Addr.Compare)
-		if p.speaker != nil && !slices.Equal(p.fellows, addrs) {
-			p.fellows = addrs
+		if p.speaker != nil && !slices.Equal(p.clusterPeers, addrs) {
+			p.clusterPeers = addrs
 			p.speaker.SetFellows(addrs)
 		}
 	}
 }
 
-// Decide tells the virtual routers whether they may speak: those of the instances that are out
-// may not. successor says that a member goes on.
+// Decide tells each virtual router whether it may speak. The instances listed in out may not.
+// successor reports that another member takes over.
 func (h *Hybrid) Decide(own, successor bool, out []string) {
 	if h == nil {
 		return
@@ -372,7 +369,7 @@ func (h *Hybrid) Decide(own, successor bool, out []string) {
 		}
 		in := hybridInputs{own: own, successor: successor, speaks: p.speaks, fault: p.fault, started: h.now() >= p.silentUntil, waitsFor: waiting[p.name]}
 		if in.fault == "" && slices.Contains(out, p.name) {
-			in.fault = "the instance has a fault on this node, which owns the others"
+			in.fault = "the instance has a fault on this node, which owns the other instances"
 		}
 		if p.speaker != nil {
 			h.instruct(p, decideHybrid(in))
@@ -386,8 +383,8 @@ func (h *Hybrid) Decide(own, successor bool, out []string) {
 	}
 }
 
-// instruct tells a virtual router whether it may speak. When it may not, its
-// addresses are silent before anybody else is told.
+// instruct tells a virtual router whether it may speak. If it may not, its addresses are silenced
+// before the peers are notified.
 func (h *Hybrid) instruct(p *virtualRouter, d hybridDecision) {
 	if !d.entitled {
 		p.speaker.Disentitle(d.handedOver)
@@ -395,23 +392,23 @@ func (h *Hybrid) instruct(p *virtualRouter, d hybridDecision) {
 	}
 	st := p.speaker.Status()
 	p.speaker.Entitle(h.continues(p, st))
-	// As soon as it listens it knows.
+	// Once the router listens, it learns the state from the network.
 	if st.State != vrrpcompat.Initialize {
 		p.succeeds = false
 	}
 }
 
-// continues reports whether the cluster, as far as is known beyond what this
-// virtual router has heard, is master, so that this node goes on as that: its own
-// router before this one was, or another member's was until a moment ago.
+// continues reports whether this router may continue as master without listening first. That is so
+// if its predecessor on this node, or another member until recently, was master and no other master
+// has been heard.
 func (h *Hybrid) continues(p *virtualRouter, st vrrpnet.Status) bool {
 	lately := p.mastered > 0 && h.now()-p.mastered < time.Duration(p.settings.machine.DownTimerAdverts)*p.settings.machine.Interval
 	return (p.succeeds || lately) && st.Other == nil
 }
 
-// observe takes over what a virtual router has become.
+// observe applies a virtual router's current state to its slot.
 func (h *Hybrid) observe(p *virtualRouter) (master bool, other string) {
-	m := p.slot.moment()
+	m := p.slot.checkpoint()
 	st := p.speaker.Status()
 	if st.State == vrrpcompat.Master {
 		p.slot.mastered(m)
@@ -426,7 +423,7 @@ func (h *Hybrid) observe(p *virtualRouter) (master bool, other string) {
 	return p.slot.permitted(), other
 }
 
-// Faults are why this node cannot own instances because of VRRP.
+// Faults returns the VRRP faults that keep this node from owning instances, by instance.
 func (h *Hybrid) Faults() map[string][]string {
 	out := make(map[string][]string)
 	h.each(func(p *virtualRouter) {
@@ -440,7 +437,7 @@ func (h *Hybrid) Faults() map[string][]string {
 // Run runs the virtual routers until ctx ends. It returns their errors.
 func (h *Hybrid) Run(ctx context.Context) error { return h.tasks.run(ctx) }
 
-// Told is what this node is, by instance, for the other members.
+// Told returns this node's VRRP state by instance, for its report to the other members.
 func (h *Hybrid) Told() map[string]Member {
 	out := make(map[string]Member)
 	h.each(func(p *virtualRouter) {
@@ -460,7 +457,7 @@ func (h *Hybrid) AddVMACs(out map[string]string) {
 		if p.speaker == nil || p.settings.net.VMAC == nil {
 			return
 		}
-		of := p.settings.net.VMAC // it may be about to come
+		of := p.settings.net.VMAC // the interface may not exist yet
 		out[p.name] = cmp.Or(p.speaker.Status().VMAC, of.Name, fmt.Sprintf("%s.%d", of.Prefix, p.settings.net.VRID))
 	})
 }

@@ -156,7 +156,7 @@ func (p *Plain) Run(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for ctx.Err() == nil {
-		timer.Reset(p.turn())
+		timer.Reset(p.iterate())
 		select {
 		case <-ctx.Done():
 		case <-p.woken:
@@ -174,7 +174,7 @@ func (p *Plain) Run(ctx context.Context) error {
 }
 
 // turn looks at every instance once, and returns when to look again.
-func (p *Plain) turn() time.Duration {
+func (p *Plain) iterate() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	c := p.config()
@@ -262,7 +262,7 @@ func (p *Plain) Status(names map[netip.Addr]string) []api.VirtualRouter {
 		if vr.speaker != nil {
 			describeSpeaker(&v, vr.settings, vr.speaker.Status(), names)
 		}
-		v.State, v.Up, v.Losses = vr.last.state, vr.last.up && vr.slot.permitted(), vr.slot.moment().losses
+		v.State, v.Up, v.Losses = vr.last.state, vr.last.up && vr.slot.permitted(), vr.slot.checkpoint().losses
 		v.Why = vr.last.why
 		if v.Why == "" && vr.speaker != nil {
 			v.Why = vr.speaker.Status().Reason

@@ -119,7 +119,7 @@ func (p *Plain) instruct(vr *plainRouter) {
 // follow does for one instance what its file, its checks and VRRP say, and returns what its
 // Holding is to want.
 func (p *Plain) follow(vr *plainRouter) vip.Wanted {
-	m, st := vr.slot.moment(), vrrpnet.Status{}
+	m, st := vr.slot.checkpoint(), vrrpnet.Status{}
 	if vr.speaker != nil {
 		if st = vr.speaker.Status(); st.State == vrrpcompat.Master {
 			vr.slot.mastered(m)

@@ -91,7 +91,7 @@ func (r *plainRig) file(lines string) {
 	for _, in := range c.Instances {
 		r.reports.Instances = append(r.reports.Instances, check.InstanceReport{Name: in.Name, Ready: true, Effective: in.Priority})
 	}
-	r.turn()
+	r.iterate()
 }
 
 // states are the instances' names with their states, those that have addresses up in capitals.
@@ -109,7 +109,7 @@ func (r *plainRig) states() string {
 
 func (r *plainRig) want(what, want string) {
 	r.t.Helper()
-	r.turn()
+	r.iterate()
 	if got := r.states(); got != want {
 		r.t.Errorf("%s: got %q, want %q", what, got, want)
 	}
@@ -154,7 +154,7 @@ func TestPlainSyncGroup(t *testing.T) {
 		t.Error("entitled though the other one would not be master")
 	}
 	b.st.Willing = true
-	r.turn()
+	r.iterate()
 	if !a.st.Entitled || !b.st.Entitled {
 		t.Error("not entitled though both would be master")
 	}
@@ -163,7 +163,7 @@ func TestPlainSyncGroup(t *testing.T) {
 	r.want("both", "A master, B master, c backup")
 	b.st.Willing = false
 	b.become(vrrpcompat.Backup) // it has heard a better one
-	r.turn()
+	r.iterate()
 	if a.st.Entitled {
 		t.Error("A may go on without B")
 	}

@@ -10,47 +10,46 @@ import (
 	"github.com/raftvip/raftvip/vrrpcompat/vrrpnet"
 )
 
-// A slot is what one hybrid instance has of its own beneath the group's lease: a
-// gate with a deadline of its own in the guard, and the addresses beneath it. So they
-// fall silent when VRRP takes them from this node, while those of other instances go on
-// answering.
+// A slot is one instance's gate, with its own deadline in the guard, and the addresses under that
+// gate. It lets VRRP silence this instance's addresses while other instances under the same group
+// lease keep serving.
 type slot struct {
 	name    string // of the instance
 	gate    *vip.Gate
 	holding Holding
-	// lease: the virtual router's own lease is the gate's, as there is no other.
+	// lease: there is no Raft lease, so the gate follows the virtual router's own lease.
 	lease bool
-	// slow: no guard silences the addresses with the gate, so that they have to be
-	// deleted before anybody is told that they are free.
+	// slow: no guard silences the addresses when the gate shuts, so they must be deleted before the
+	// peers learn that they are free.
 	slow bool
 
 	mu sync.Mutex
-	// turn counts the virtual routers that had the say about this slot, losses how
-	// often one that had it told that it is not master.
-	turn, losses uint64
-	free         bool // no virtual router has a say
-	master       bool // the one that has is master
+	// generation counts the virtual routers that have controlled this slot. losses counts their
+	// reports of not being master.
+	generation, losses uint64
+	free               bool // no virtual router controls the slot
+	master             bool // the controlling router is master
 }
 
-// attach gives the say to a new virtual router and returns what that tells its losses
-// to. With keep, what is permitted now stays so until the first loss.
+// attach gives a new virtual router control of the slot and returns the sink for its losses. With
+// keep, the current permission stays until the first loss.
 func (s *slot) attach(keep bool) vrrpnet.Sink {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.turn++
+	s.generation++
 	s.master = keep && (s.master || s.free)
 	s.free = false
 	if !s.master {
 		s.gate.Shut()
 	}
-	return slotSink{s, s.turn}
+	return slotSink{s, s.generation}
 }
 
-// detach takes the say from any virtual router: Raft alone decides.
+// detach ends the control of any virtual router: Raft alone decides.
 func (s *slot) detach() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.turn++
+	s.generation++
 	s.free, s.master = true, false
 }
 
@@ -62,14 +61,13 @@ func (s *slot) revoke() {
 	s.gate.Shut()
 }
 
-// A slotSink is told by one virtual router that it is not master.
+// A slotSink receives one virtual router's reports that it is not master.
 type slotSink struct {
-	slot *slot
-	turn uint64
+	slot       *slot
+	generation uint64
 }
 
-// Renew implements vrrpnet.Sink. Beside the lease of Raft the time that VRRP gives
-// counts for nothing.
+// Renew implements vrrpnet.Sink. It ignores VRRP's lease if the slot has a Raft lease.
 func (k slotSink) Renew(until time.Duration) {
 	if !k.slot.lease {
 		return
@@ -90,14 +88,14 @@ func (k slotSink) Backup(string) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), deleteWithin)
 	defer cancel()
-	_ = k.slot.holding.Release(ctx) // the keeper goes on, and says what it cannot delete
+	_ = k.slot.holding.Release(ctx) // the reconciler retries, and reports what it cannot delete
 }
 
 func (k slotSink) lose() bool {
 	s := k.slot
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if k.turn != s.turn {
+	if k.generation != s.generation {
 		return false
 	}
 	s.losses++
@@ -106,21 +104,21 @@ func (k slotSink) lose() bool {
 	return true
 }
 
-// A moment is when a virtual router's state was asked for.
-type moment struct{ turn, losses uint64 }
+// A checkpoint holds the slot's counters from just before a virtual router's state is read.
+type checkpoint struct{ generation, losses uint64 }
 
-func (s *slot) moment() moment {
+func (s *slot) checkpoint() checkpoint {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return moment{s.turn, s.losses}
+	return checkpoint{s.generation, s.losses}
 }
 
-// mastered notes that the virtual router was master at some time since m, unless
-// it has told otherwise in between: then nobody knows the order of the two.
-func (s *slot) mastered(m moment) {
+// mastered records that the virtual router was master at some time since m. It does nothing if a
+// loss was reported since m, because the order of the two events is unknown.
+func (s *slot) mastered(m checkpoint) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.turn == m.turn && s.losses == m.losses {
+	if s.generation == m.generation && s.losses == m.losses {
 		s.master = true
 	}
 }
@@ -132,9 +130,8 @@ func (s *slot) permitted() bool {
 	return s.free || s.master
 }
 
-// open opens the gate for the term if VRRP permits it. It and the loss of the
-// mastership exclude each other: no gate opens after a loss. fresh says that the
-// gate was not open for this term.
+// open opens the gate for the term if VRRP permits it. It holds the same lock as lose, so no gate
+// opens after a loss. fresh reports that the gate was not yet open for this term.
 func (s *slot) open(term uint64) (opened, fresh bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -192,7 +189,7 @@ func (g *Gates) Renew(term uint64, until time.Duration) {
 // Shut silences everything before it returns.
 func (g *Gates) Shut() { vip.ShutAll(g.each()...) }
 
-// Settle returns when the kernel obeys what was stored last.
+// Settle waits until the kernel enforces the last change of every gate.
 func (g *Gates) Settle() {
 	for _, gate := range g.each() {
 		gate.Settle()

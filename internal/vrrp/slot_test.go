@@ -94,7 +94,7 @@ func TestSlot(t *testing.T) {
 		t.Error("opened before anybody has a say")
 	}
 	sink := s.attach(false)
-	m := s.moment()
+	m := s.checkpoint()
 	s.mastered(m)
 	if opened, fresh := s.open(1); !opened || !fresh {
 		t.Error("a master does not open")
@@ -103,7 +103,7 @@ func TestSlot(t *testing.T) {
 		t.Error("open twice is the same")
 	}
 	s.gate.Renew(1, time.Second)
-	m = s.moment()
+	m = s.checkpoint()
 	sink.Backup("lost")
 	if s.gate.Valid(0) || s.permitted() {
 		t.Error("not silent when the loss was told")
@@ -112,7 +112,7 @@ func TestSlot(t *testing.T) {
 	if opened, _ := s.open(1); opened {
 		t.Error("opened by an old look")
 	}
-	s.mastered(s.moment())
+	s.mastered(s.checkpoint())
 	if opened, _ := s.open(2); !opened {
 		t.Error("not opened after it is master again")
 	}
@@ -126,7 +126,7 @@ func TestSlot(t *testing.T) {
 func TestSlotChangesHands(t *testing.T) {
 	s, _ := newSlot("V")
 	old := s.attach(false)
-	s.mastered(s.moment())
+	s.mastered(s.checkpoint())
 	s.open(1)
 	s.gate.Renew(1, time.Second)
 	next := s.attach(true)
@@ -138,7 +138,7 @@ func TestSlotChangesHands(t *testing.T) {
 	if s.permitted() || s.gate.Valid(0) {
 		t.Error("the new router's start did not")
 	}
-	s.mastered(s.moment())
+	s.mastered(s.checkpoint())
 	s.open(1)
 	s.gate.Renew(1, time.Second)
 	s.attach(false)
@@ -166,7 +166,7 @@ func TestSlotWithoutGuard(t *testing.T) {
 	s, k := newSlot("V")
 	s.slow, s.lease = true, true
 	sink := s.attach(false)
-	s.mastered(s.moment())
+	s.mastered(s.checkpoint())
 	s.open(1)
 	if sink.Renew(time.Second); !s.gate.Valid(0) {
 		t.Error("an advertisement that was sent is no lease")
@@ -188,7 +188,7 @@ func TestGates(t *testing.T) {
 	g.add(b)
 	g.Open(3)
 	a.attach(false)
-	a.mastered(a.moment())
+	a.mastered(a.checkpoint())
 	a.open(3)
 	g.Renew(3, time.Second)
 	if !g.main.Valid(0) || !a.gate.Valid(0) || b.gate.Valid(0) {
@@ -233,7 +233,7 @@ func TestHoldings(t *testing.T) {
 	if !hs.Waits(netip.MustParseAddr("10.0.0.2")) || hs.Waits(netip.MustParseAddr("10.0.0.1")) {
 		t.Error("only the slot's address waits for VRRP")
 	}
-	s.mastered(s.moment())
+	s.mastered(s.checkpoint())
 	check("VRRP permits it", both[:1], true, both[1:])
 	check("again", both[:1], true, both[1:])
 	if refreshed != 1 {
@@ -247,7 +247,7 @@ func TestHoldings(t *testing.T) {
 	}
 	sink.Backup("lost")
 	check("VRRP has taken it", both[:1], false, both[1:])
-	s.mastered(s.moment())
+	s.mastered(s.checkpoint())
 	all.Own = false
 	check("not the owner", both[:1], false, both[1:])
 }
@@ -296,7 +296,7 @@ func TestHoldingsChangeHands(t *testing.T) {
 
 		gates.add(s)
 		s.attach(true)
-		s.mastered(s.moment())
+		s.mastered(s.checkpoint())
 		hs.assign(map[netip.Addr]*slot{second: s})
 		changed := hs.Changed()
 		turn()

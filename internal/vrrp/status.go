@@ -18,8 +18,8 @@ import (
 
 // What is said about promise P1.
 const (
-	hybridGuarantee = "two nodes of this cluster never answer at once; between the cluster and other VRRP routers it is as VRRP has it"
-	plainGuarantee  = "two nodes may answer at once: without Raft, routers that do not hear each other all do"
+	hybridGuarantee = "two nodes of this cluster never answer at once; towards other VRRP routers only VRRP's guarantees apply"
+	plainGuarantee  = "two nodes may answer at once: without Raft, routers that cannot reach each other all become master"
 )
 
 // Status is that of all instances that speak VRRP. names are the nodes by the addresses
@@ -38,7 +38,7 @@ func (p *virtualRouter) status(names map[netip.Addr]string) api.VirtualRouter {
 	v := api.VirtualRouter{Instance: p.name, Mode: string(config.VRRPHybrid), State: "fault", Why: p.last.why, Guarantee: hybridGuarantee}
 	if p.speaker != nil {
 		describeSpeaker(&v, p.settings, p.speaker.Status(), names)
-		v.Up, v.Losses = p.last.up && p.slot.permitted(), p.slot.moment().losses
+		v.Up, v.Losses = p.last.up && p.slot.permitted(), p.slot.checkpoint().losses
 	}
 	if p.fault != "" {
 		v.State, v.Why, v.Up = "fault", p.fault, false
@@ -77,7 +77,7 @@ func describeSpeaker(v *api.VirtualRouter, s speakerSettings, st vrrpnet.Status,
 	if dup := st.Duplicate; dup != nil {
 		v.Problems = append(v.Problems, api.VRRPProblem{
 			Reason: "duplicate_speaker", From: dup.Addr, Node: names[dup.Addr], Count: dup.Count,
-			Text: fmt.Sprintf("goes on advertising for %s though this node owns the group", (now - dup.Since).Round(time.Second)),
+			Text: fmt.Sprintf("has kept advertising for %s although this node owns the group", (now - dup.Since).Round(time.Second)),
 		})
 	}
 	slices.SortStableFunc(v.Problems, func(a, b api.VRRPProblem) int { return cmp.Compare(a.Age, b.Age) })
@@ -92,38 +92,38 @@ func problemText(s speakerSettings, n vrrpnet.Note) string {
 	own := s.machine
 	switch n.Reason {
 	case vrrpcompat.DropVersion.String():
-		return fmt.Sprintf("speaks another VRRP version%s than this node (version %d): neither heeds the other", detail, own.Version)
+		return fmt.Sprintf("uses a different VRRP version%s than this node (version %d): they ignore each other", detail, own.Version)
 	case vrrpcompat.DropAuthType.String():
-		return fmt.Sprintf("has another authentication%s than this node: neither heeds the other", detail)
+		return fmt.Sprintf("uses a different authentication type%s than this node: they ignore each other", detail)
 	case vrrpcompat.DropAuthData.String():
-		return "has another password (auth_pass) than this node: neither heeds the other"
+		return "has a different password (auth_pass) than this node: they ignore each other"
 	case vrrpcompat.DropUnsigned.String():
-		return "does not sign what it says (auth_hmac): this node does not heed it; mode permissive would, until all routers sign"
+		return "does not sign its advertisements (auth_hmac): this node ignores it; use mode permissive until all routers sign"
 	case vrrpcompat.DropHMAC.String():
-		return "signs with a key that this node does not have (auth_hmac), or somebody speaks in its name: this node does not heed it"
+		return "signs with a key that this node does not have (auth_hmac), or is being impersonated: this node ignores it"
 	case vrrpcompat.DropStale.String():
-		return fmt.Sprintf("has a clock that differs from this node's by more than time_window (%ss): this node does not heed it", seconds(s.expect.HMAC.Window))
+		return fmt.Sprintf("has a clock that differs from this node's by more than time_window (%ss): this node ignores it", seconds(s.expect.HMAC.Window))
 	case vrrpcompat.DropReplay.String():
-		return "has said this before (auth_hmac): somebody repeats it, or its clock went back"
+		return "sent a repeated advertisement (auth_hmac): the packet was replayed, or the router's clock went back"
 	case vrrpcompat.DropInterval.String(): // and MismatchInterval
 		if n.Dropped {
-			return fmt.Sprintf("has another advert_int%s than this node (%ss): neither heeds the other", detail, seconds(own.Interval))
+			return fmt.Sprintf("has a different advert_int%s than this node (%ss): they ignore each other", detail, seconds(own.Interval))
 		}
-		return fmt.Sprintf("has another advert_int%s than this node (%ss); the master's counts", detail, seconds(own.Interval))
+		return fmt.Sprintf("has a different advert_int%s than this node (%ss); the master's value applies", detail, seconds(own.Interval))
 	case vrrpcompat.DropAddressList.String(): // and MismatchAddresses
-		text := fmt.Sprintf("has another virtual_ipaddress list%s than this node; keepalived up to 2.3.2 drops our advertisements", detail)
+		text := fmt.Sprintf("has a different virtual_ipaddress list%s than this node; keepalived up to 2.3.2 drops our advertisements", detail)
 		if n.Dropped {
-			text += ", and this node drops its"
+			text += ", and this node drops that router's"
 		}
 		return text
 	case vrrpcompat.DropVRIDCollision.String():
 		return fmt.Sprintf("is another virtual router%s with the same virtual_router_id %d on this network: give one of them another number", detail, s.net.VRID)
 	case vrrpcompat.DropNotUnicast.String():
-		return fmt.Sprintf("sends multicast%s, this node unicast: neither heeds the other", detail)
+		return fmt.Sprintf("sends multicast%s, but this node uses unicast: they ignore each other", detail)
 	case vrrpcompat.DropNotMulticast.String():
-		return fmt.Sprintf("does not send to the group%s: neither heeds the other", detail)
+		return fmt.Sprintf("does not send to the multicast group%s: they ignore each other", detail)
 	case vrrpcompat.DropChecksumForm.String():
-		return "calculates the checksum the other way: v3_checksum_as_v2 differs, and neither heeds the other"
+		return "calculates the checksum differently (v3_checksum_as_v2): it and this node ignore each other"
 	case vrrpcompat.DropTTL.String(), vrrpcompat.DropPeerTTL.String():
 		return fmt.Sprintf("is too many hops away%s: its packets are dropped", detail)
 	case vrrpcompat.DropSource.String():
@@ -131,7 +131,7 @@ func problemText(s speakerSettings, n vrrpnet.Note) string {
 	case vrrpnet.ReasonSameAddress:
 		return "another router sends from this node's own address: an address is in use twice"
 	case vrrpnet.ReasonLooped:
-		return "the network brings this node's own advertisements back"
+		return "the network loops this node's own advertisements back"
 	}
 	return "sends packets that are dropped: " + n.Reason + detail
 }

@@ -1,3 +1,4 @@
-// Package driver is the driver's end of an announcer: it reads what the daemon asks, keeps
-// until when each group is owned here, and writes the answers. What a driver does is its own.
+// Package driver implements the driver's side of the announcer protocol. It reads the daemon's
+// requests, tracks each group's lease and writes the answers. The caller supplies the code that
+// acts on a request.
 package driver

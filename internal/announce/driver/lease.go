@@ -10,9 +10,9 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
-// leases are those of the groups, as the daemon last said.
+// leases holds each group's lease as the daemon last reported it.
 type leases struct {
-	lapser Lapser // nil: nothing ends with them
+	lapser Lapser // nil if the driver does not implement Lapser
 
 	mu    sync.Mutex
 	ended bool
@@ -22,7 +22,7 @@ type leases struct {
 type lease struct {
 	epoch uint64
 	until time.Duration // as boottime.Now
-	held  bool          // its end has not been told yet
+	held  bool          // the end has not been reported yet
 	end   *time.Timer
 }
 
@@ -32,7 +32,7 @@ func newLeases(d Driver) *leases {
 	return l
 }
 
-// set takes over a lease. One of an earlier epoch is late and changes nothing.
+// set records a lease. It ignores a lease from an earlier epoch.
 func (l *leases) set(group string, epoch uint64, until time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -40,7 +40,7 @@ func (l *leases) set(group string, epoch uint64, until time.Duration) {
 	if g == nil {
 		g = &lease{}
 		l.all[group] = g
-		g.end = time.AfterFunc(time.Hour, func() { l.look(group) })
+		g.end = time.AfterFunc(time.Hour, func() { l.checkExpiry(group) })
 	}
 	if l.ended || epoch < g.epoch {
 		return
@@ -51,8 +51,8 @@ func (l *leases) set(group string, epoch uint64, until time.Duration) {
 	g.end.Reset(max(left, 0))
 }
 
-// look tells of a lease that has ended.
-func (l *leases) look(group string) {
+// checkExpiry calls Lapsed if the group's lease has ended.
+func (l *leases) checkExpiry(group string) {
 	l.mu.Lock()
 	g := l.all[group]
 	left := g.until - boottime.Now()
@@ -69,7 +69,7 @@ func (l *leases) look(group string) {
 	}
 }
 
-// end has all leases over.
+// end expires all leases.
 func (l *leases) end() {
 	l.mu.Lock()
 	l.ended = true
@@ -80,7 +80,7 @@ func (l *leases) end() {
 	}
 	l.mu.Unlock()
 	for _, name := range groups {
-		l.look(name)
+		l.checkExpiry(name)
 	}
 }
 
@@ -93,10 +93,10 @@ type Permit struct {
 
 func (l *leases) permit(group string, epoch uint64) Permit { return Permit{l, group, epoch} }
 
-// Epoch is that of the request.
+// Epoch returns the epoch of the request.
 func (p Permit) Epoch() uint64 { return p.epoch }
 
-// Left is what is left of the lease; 0 when it is over or another epoch has begun.
+// Left returns the remaining lease time, or 0 if the lease or its epoch has ended.
 func (p Permit) Left() time.Duration {
 	if p.leases == nil {
 		return 0
@@ -114,7 +114,7 @@ func (p Permit) Left() time.Duration {
 // left.
 func (p Permit) Check(margin time.Duration) error {
 	if left := p.Left(); left <= margin {
-		return &message.Error{Class: message.Expired, Text: fmt.Sprintf("%s of the lease is left", left.Round(time.Millisecond))}
+		return &message.Error{Class: message.Expired, Text: fmt.Sprintf("only %s of the lease is left", left.Round(time.Millisecond))}
 	}
 	return nil
 }
@@ -125,7 +125,7 @@ func withPermit(ctx context.Context, p Permit) context.Context {
 	return context.WithValue(ctx, permitKey{}, p)
 }
 
-// PermitOf returns the permit of the request that ctx is of; the zero value permits nothing.
+// PermitOf returns the permit in a request's context. The zero value permits nothing.
 func PermitOf(ctx context.Context) Permit {
 	p, _ := ctx.Value(permitKey{}).(Permit)
 	return p

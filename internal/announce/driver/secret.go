@@ -12,13 +12,13 @@ import (
 	"github.com/raftvip/raftvip/internal/announce/message"
 )
 
-// maxPrivate bounds a file with secrets, and maxSecret its first line, in bytes.
+// maxPrivate limits the size of a secret file and maxSecret its first line, in bytes.
 const (
 	maxPrivate = 1 << 20
 	maxSecret  = 4096
 )
 
-// ReadSecret returns the first line of a file such as ReadPrivate takes.
+// ReadSecret returns the first line of a file that passes the checks of ReadPrivate.
 func ReadSecret(file string) (string, error) {
 	b, err := ReadPrivate(file)
 	if err != nil {
@@ -35,11 +35,10 @@ func ReadSecret(file string) (string, error) {
 	return line, nil
 }
 
-// ReadPrivate returns what is in a file that nobody but root, or the user that this process runs
-// as, can read or change. Its errors are of class message.Config and never show what is in the
-// file.
+// ReadPrivate reads a file that only root or this process's user can access. Its errors have class
+// message.Config and never include the file's content.
 func ReadPrivate(file string) ([]byte, error) {
-	// Without O_NONBLOCK a FIFO would be waited for.
+	// Without O_NONBLOCK, opening a FIFO would block.
 	f, err := os.OpenFile(file, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, unread(file, bare(err))
@@ -56,7 +55,7 @@ func ReadPrivate(file string) ([]byte, error) {
 	case owner != 0 && owner != os.Geteuid():
 		return nil, unread(file, fmt.Errorf("it belongs to user %d; it must belong to root", owner))
 	case info.Mode().Perm()&0o077 != 0:
-		return nil, unread(file, fmt.Errorf("others than its owner can use it (mode %04o); it must have mode 0600", info.Mode().Perm()))
+		return nil, unread(file, fmt.Errorf("other users have access to it (mode %04o); it must have mode 0600", info.Mode().Perm()))
 	}
 	b, err := io.ReadAll(io.LimitReader(f, maxPrivate+1))
 	switch {
@@ -72,7 +71,7 @@ func unread(file string, err error) error {
 	return &message.Error{Class: message.Config, Text: fmt.Sprintf("read credentials %s: %v", file, err)}
 }
 
-// bare is an error of package os without the path, which is said already.
+// bare strips the path from an os error, because the caller's message already has it.
 func bare(err error) error {
 	var p *os.PathError
 	if errors.As(err, &p) {

@@ -15,8 +15,8 @@ import (
 	"github.com/raftvip/raftvip/internal/announce/message"
 )
 
-// A Driver has the network deliver addresses. Its methods may run at the same time. An error
-// that is a *message.Error tells the daemon what helps; others count as message.Retryable.
+// A Driver moves addresses in the network. Its methods may be called concurrently. A *message.Error
+// carries its own class; any other error counts as message.Retryable.
 type Driver interface {
 	// Hello takes the settings. It is called once, before all others.
 	Hello(ctx context.Context, s message.Settings) error
@@ -25,15 +25,15 @@ type Driver interface {
 	Do(ctx context.Context, r message.Request) (message.Answer, error)
 }
 
-// A Lapser is a Driver that has something to end when a lease does, though nobody asks it to.
+// A Lapser is a Driver that must act when a lease ends, even without a request.
 type Lapser interface {
 	// Lapsed says that the group is not owned here any more. It must not block.
 	Lapsed(group string)
 }
 
-// Serve carries out what is read from in until that ends. Then no group is owned any more, as
-// whoever asked is gone: when Serve returns, each has lapsed and nothing runs. The end of ctx
-// ends what is being carried out, and the reading as well where in has deadlines: see Input.
+// Serve executes the requests from in until EOF. EOF means that the daemon is gone, so when Serve
+// returns every lease has lapsed and no request is running. Cancelling ctx cancels the running
+// requests, and also stops the reading if in supports deadlines (see Input).
 func Serve(ctx context.Context, in io.Reader, out io.Writer, d Driver) error {
 	if in, ok := in.(interface{ SetReadDeadline(time.Time) error }); ok {
 		defer context.AfterFunc(ctx, func() { _ = in.SetReadDeadline(time.Unix(1, 0)) })()
@@ -60,7 +60,7 @@ func Serve(ctx context.Context, in io.Reader, out io.Writer, d Driver) error {
 	return nil
 }
 
-// Input is the standard input, the reading of which can be ended if it is a pipe.
+// Input returns the standard input, with support for deadlines if it is a pipe.
 func Input() *os.File {
 	if err := syscall.SetNonblock(syscall.Stdin, true); err != nil {
 		return os.Stdin
@@ -74,11 +74,11 @@ type server struct {
 	greeted bool
 	running sync.WaitGroup
 
-	mu  sync.Mutex // of out
+	mu  sync.Mutex // guards out
 	out *json.Encoder
 }
 
-// take begins to carry out a request. It returns an error where nothing can follow.
+// take starts a request. It returns an error if serving cannot continue.
 func (s *server) take(ctx context.Context, r message.Request) error {
 	if r.Group != "" {
 		s.leases.set(r.Group, r.Epoch, r.Until())
@@ -94,7 +94,7 @@ func (s *server) take(ctx context.Context, r message.Request) error {
 		s.greeted = err == nil
 		return s.answer(r, message.Answer{Version: message.Version}, err)
 	case !s.greeted:
-		return s.answer(r, message.Answer{}, &message.Error{Class: message.Config, Text: "hello comes first"})
+		return s.answer(r, message.Answer{}, &message.Error{Class: message.Config, Text: "the first request must be hello"})
 	}
 	s.running.Go(func() {
 		ctx := ctx
@@ -104,7 +104,7 @@ func (s *server) take(ctx context.Context, r message.Request) error {
 			defer cancel()
 		}
 		a, err := s.driver.Do(withPermit(ctx, s.leases.permit(r.Group, r.Epoch)), r)
-		// Whoever does not read answers any more ends the input as well.
+		// A daemon that stops reading answers also closes the input, which ends Serve.
 		_ = s.answer(r, a, err)
 	})
 	return nil

@@ -9,23 +9,23 @@ import (
 	"time"
 )
 
-// A CloudDriver is a provider, as far as that concerns the configuration.
+// A CloudDriver describes the configuration that a provider accepts.
 type CloudDriver struct {
-	// Uses are the settings that mean something to it, of region, project, credentials, profile,
+	// Uses lists the settings that it supports, out of region, project, credentials, profile,
 	// metadata and fencing.
 	Uses []string
-	// Keyed: credentials are required, as its machines have no role.
+	// Keyed is true if credentials are required because the cloud has no instance roles.
 	Keyed bool
-	// Timeout is for how long an answer is waited for by default.
+	// Timeout is the default timeout of a request.
 	Timeout time.Duration
-	// Ways are what it can be asked to do for an address.
+	// Ways lists the provider's methods of moving an address.
 	Ways []Way
 }
 
-// A Way is said by the first word after the name of a "cloud" block.
+// A Way is a method of moving an address. The first word after a cloud block's name selects it.
 type Way struct {
 	Word string
-	// More is what follows, for people: Least to Most words.
+	// More is the usage text of the arguments. Least and Most limit their number.
 	More        string
 	Least, Most int
 }
@@ -33,7 +33,7 @@ type Way struct {
 // anyNumber stands for no limit.
 const anyNumber = math.MaxInt
 
-// CheckWords returns an error unless the words of an address say one of the ways.
+// CheckWords returns an error unless the words of an address match one of the Ways.
 func (d CloudDriver) CheckWords(words []string) error {
 	var all []string
 	for _, w := range d.Ways {
@@ -44,7 +44,7 @@ func (d CloudDriver) CheckWords(words []string) error {
 	}
 	allowed := strings.Join(all, " or ")
 	if len(words) == 0 {
-		return fmt.Errorf("missing words; must be %s", allowed)
+		return fmt.Errorf("missing arguments; must be %s", allowed)
 	}
 	return fmt.Errorf("%q: must be %s", strings.Join(words, " "), allowed)
 }
@@ -81,11 +81,11 @@ func (c Cloud) Check() error {
 		{"profile", c.Profile != ""}, {"metadata", c.Metadata != ""}, {"fencing strict", c.Strict},
 	} {
 		if name, _, _ := strings.Cut(s.name, " "); s.given && !slices.Contains(d.Uses, name) {
-			return fmt.Errorf("%s: the driver %s has none; it takes %s", s.name, c.Driver, strings.Join(d.Uses, ", "))
+			return fmt.Errorf("%s: not a setting of driver %s, which takes %s", s.name, c.Driver, strings.Join(d.Uses, ", "))
 		}
 	}
 	if d.Keyed && c.Credentials == "" {
-		return fmt.Errorf("credentials: required with driver %s, whose machines have no role", c.Driver)
+		return fmt.Errorf("credentials: required with driver %s, because that cloud has no instance roles", c.Driver)
 	}
 	return nil
 }

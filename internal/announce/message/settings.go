@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Settings are what the configuration says of an announcer; the one that its driver is for is
-// not nil. They hold no secret: drivers read those from the files named.
+// Settings is an announcer's configuration. Only the field for its driver is set. Settings hold no
+// secrets: drivers read those from the named files.
 type Settings struct {
 	BGP   *BGP   `json:"bgp,omitempty"`
 	Cloud *Cloud `json:"cloud,omitempty"`
@@ -21,11 +21,10 @@ type BGP struct {
 	RouterID netip.Addr `json:"router_id,omitzero"`
 	// HoldTime is that of RFC 4271 4.2: 3 s to 65535 s. Default 9 s.
 	HoldTime time.Duration `json:"hold_time"`
-	// PreferEpoch says by which attribute routers tell a newer owner from one that is gone.
-	// Default PreferMED.
+	// PreferEpoch is the attribute that makes routers prefer a newer owner. Default PreferMED.
 	PreferEpoch Preference `json:"prefer_epoch"`
-	// Linger is for how long an address stays announced after this node has given it up, so
-	// that its successor is announced before. 0 to 60 s. Default 1 s.
+	// Linger is how long an address stays announced after this node gives it up, so that the
+	// successor's route arrives first. 0 to 60 s. Default 1 s.
 	Linger time.Duration `json:"linger"`
 	// Communities are those of RFC 1997, as "65000:1", and large ones (RFC 8092), as
 	// "65000:1:2".
@@ -48,21 +47,20 @@ type Neighbor struct {
 	Address  netip.Addr `json:"address"`
 	Port     uint16     `json:"port"` // default 179
 	RemoteAS uint32     `json:"remote_as"`
-	// Source is the address of this node in the session; the zero value: as the routing table
-	// says.
+	// Source is this node's address in the session. If it is unset, the routing table decides.
 	Source netip.Addr `json:"source,omitzero"`
 	// PasswordFile has the password of the TCP MD5 signature (RFC 2385) in its first line.
 	PasswordFile string `json:"password_file,omitempty"`
-	// Multihop is the TTL of packets to a router that is not on a link of the node, 2 to 255; 0:
-	// it is on one.
+	// Multihop is the TTL of packets to a router that is not directly connected, 2 to 255. It is 0
+	// for a directly connected router.
 	Multihop uint8 `json:"multihop,omitempty"`
-	// TTLSecurity is how many hops away the router is at most (RFC 5082), 1 to 254; 0: not
-	// looked at.
+	// TTLSecurity is the maximum number of hops to the router (RFC 5082), 1 to 254. 0 turns the
+	// check off.
 	TTLSecurity uint8 `json:"ttl_security,omitempty"`
 	BFD         *BFD  `json:"bfd,omitempty"`
 }
 
-// BFD is how a session is watched by RFC 5880 and 5881.
+// BFD configures failure detection for a session (RFC 5880 and 5881).
 type BFD struct {
 	Interval   time.Duration `json:"interval"`   // 10 ms to 10 s; default 300 ms
 	Multiplier uint8         `json:"multiplier"` // 1 to 255; default 3
@@ -72,22 +70,22 @@ type BFD struct {
 type Cloud struct {
 	Name   string `json:"name"`
 	Driver string `json:"driver"` // aws, azure, digitalocean, gcp, hetzner, hetzner_robot, oci, openstack
-	// Region is that of the provider; "": the one the node is in.
+	// Region is the provider's region, or "" for the node's own.
 	Region string `json:"region,omitempty"`
 	// Project is a project or subscription that is not the node's own, or "".
 	Project string `json:"project,omitempty"`
-	// Credentials is a file that only root can change; "": the role of the machine.
+	// Credentials is a file that only root can change, or "" to use the machine's role.
 	Credentials string `json:"credentials,omitempty"`
-	// Profile is the part of that file that counts, or "" for its default.
+	// Profile selects a section of that file, or is "" for the default.
 	Profile string `json:"profile,omitempty"`
-	// Endpoint and Metadata are the URLs of the provider's interface and of the machine's
-	// metadata; "": the provider's own.
+	// Endpoint and Metadata are the URLs of the provider's API and metadata service, or "" for the
+	// defaults.
 	Endpoint string `json:"endpoint,omitempty"`
 	Metadata string `json:"metadata,omitempty"`
-	// MaxMoves is how often in an hour the driver moves the addresses of an instance here at most.
+	// MaxMoves limits how often per hour the driver moves an instance's addresses to this node.
 	// Default 20.
 	MaxMoves int `json:"max_moves"`
-	// Strict: an address is only taken from whoever was seen to have it (compare and swap),
-	// which takes a call more where the provider has none of its own.
+	// Strict takes an address only from the holder that was observed (compare and swap). That costs
+	// one more call if the provider has no conditional request.
 	Strict bool `json:"strict,omitempty"`
 }

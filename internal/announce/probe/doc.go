@@ -1,4 +1,4 @@
-// Package probe answers the health checks of load balancers while this node owns, and only
-// then: who is asked on another node is refused. That no answer outlasts the lease is up to
-// the guard in the kernel (vip/guard, Listen).
+// Package probe answers load balancer health checks only while this node is the owner. Other nodes
+// refuse the connection. The kernel guard (Listen in vip/guard) ensures that no answer is sent
+// after the lease ends.
 package probe

@@ -64,7 +64,7 @@ func (d *Driver) Ask(_ context.Context, r message.Request) message.Answer {
 	case message.Ensure:
 		d.own(r.Instance, r.Group)
 		if a.Changed, err = d.settle(); err == nil && !d.answers() {
-			err = &message.Error{Class: message.Expired, Text: "this node does not own any more"}
+			err = &message.Error{Class: message.Expired, Text: "this node is no longer the owner"}
 		}
 	case message.Release:
 		d.release(r.Instance, r.Group)
@@ -182,9 +182,9 @@ func classOf(err error) message.Class {
 func textOf(err error, at netip.AddrPort) string {
 	switch {
 	case errors.Is(err, guard.ErrNotSilenced):
-		return fmt.Sprintf("port %d stays closed: %v; a frozen daemon would go on answering beside the new owner", at.Port(), err)
+		return fmt.Sprintf("port %d stays closed: %v; a frozen daemon would keep passing health checks after a failover", at.Port(), err)
 	case errors.Is(err, syscall.EADDRINUSE):
-		return fmt.Sprintf("another program has port %d; find it with: ss -ltnp", at.Port())
+		return fmt.Sprintf("another program is using port %d; find it with: ss -ltnp", at.Port())
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
 		return fmt.Sprintf("this machine does not have the address %s", at.Addr())
 	}

@@ -130,7 +130,7 @@ func TestFaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, do := range []message.Verb{message.Preflight, message.Ensure} {
-		if a := b.ask(t, do, "A", false); a.Error == nil || a.Error.Class != message.Retryable || !strings.Contains(a.Error.Text, "another program has port") {
+		if a := b.ask(t, do, "A", false); a.Error == nil || a.Error.Class != message.Retryable || !strings.Contains(a.Error.Text, "another program is using port") {
 			t.Errorf("%s, port taken: %+v", do, a.Error)
 		}
 	}

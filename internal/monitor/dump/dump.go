@@ -1,5 +1,5 @@
-// Package dump writes what a node is in the shape of keepalived's files, which exporters
-// and scripts read: /tmp/keepalived.data, .stats and .json (keepalived(8), SIGUSR1).
+// Package dump writes a node's state in the format of keepalived's dump files, which exporters and
+// scripts read: /tmp/keepalived.data, .stats and .json (keepalived(8), SIGUSR1).
 package dump
 
 import (

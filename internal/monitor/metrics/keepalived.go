@@ -13,11 +13,11 @@ import (
 // These have the names and labels of keepalived-exporter, so that alerts and dashboards go on
 // working during a migration. Only what means the same here is among them.
 var (
-	keepalivedUp       = metric(prometheus.GaugeValue, "keepalived_up", "1, as the daemon answers.")
+	keepalivedUp       = metric(prometheus.GaugeValue, "keepalived_up", "Always 1 while the daemon is running.")
 	keepalivedState    = metric(prometheus.GaugeValue, "keepalived_vrrp_state", "0 init, 1 backup, 2 master, 3 fault.", "iname", "intf", "vrid", "ip_address")
-	keepalivedExcluded = metric(prometheus.GaugeValue, "keepalived_vrrp_excluded_state", "The same for virtual_ipaddress_excluded.", "iname", "intf", "vrid", "ip_address")
-	keepalivedBecame   = metric(prometheus.CounterValue, "keepalived_become_master_total", "Times that this node took the instance.", "iname", "intf", "vrid")
-	keepalivedReleased = metric(prometheus.CounterValue, "keepalived_release_master_total", "Times that this node gave the instance up.", "iname", "intf", "vrid")
+	keepalivedExcluded = metric(prometheus.GaugeValue, "keepalived_vrrp_excluded_state", "Like keepalived_vrrp_state, for virtual_ipaddress_excluded.", "iname", "intf", "vrid", "ip_address")
+	keepalivedBecame   = metric(prometheus.CounterValue, "keepalived_become_master_total", "Times that this node became master of the instance.", "iname", "intf", "vrid")
+	keepalivedReleased = metric(prometheus.CounterValue, "keepalived_release_master_total", "Times that this node stopped being master of the instance.", "iname", "intf", "vrid")
 	keepalivedSent     = metric(prometheus.CounterValue, "keepalived_advertisements_sent_total", "VRRP advertisements sent.", "iname", "intf", "vrid")
 	keepalivedReceived = metric(prometheus.CounterValue, "keepalived_advertisements_received_total", "VRRP advertisements received.", "iname", "intf", "vrid")
 	keepalivedScript   = metric(prometheus.GaugeValue, "keepalived_script_status", "1 if the check script succeeds.", "name")

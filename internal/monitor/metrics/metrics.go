@@ -1,5 +1,5 @@
-// Package metrics tells Prometheus what a node is and knows. Each scrape reads the latest
-// state and asks nobody, so that it wakes nothing that owns or votes.
+// Package metrics exports a node's state to Prometheus. A scrape reads the latest published state
+// and sends no requests, so it never wakes the code that owns addresses or votes.
 package metrics
 
 import (
@@ -62,56 +62,56 @@ func counter(name, help string, labels ...string) family {
 // and addresses are those of the configuration. No label is called "instance", which Prometheus
 // gives to the target.
 var (
-	buildInfo = gauge("build_info", "1, with the version of raftvip and of Go.", "version", "go")
+	buildInfo = gauge("build_info", "Always 1; the labels give the versions of raftvip and Go.", "version", "go")
 
 	clusterLeader    = gauge("cluster_has_leader", "1 if this node knows a leader.")
-	clusterVoters    = gauge("cluster_voters", "Voters of the cluster.")
-	clusterReachable = gauge("cluster_voters_reachable", "Voters that answer the leader; only where this node leads.")
+	clusterVoters    = gauge("cluster_voters", "Number of voters in the cluster.")
+	clusterReachable = gauge("cluster_voters_reachable", "Voters that the leader can reach; reported only by the leader.")
 	clusterVersion   = gauge("cluster_state_version", "Version of the replicated state that this node has.")
-	heartbeat        = gauge("cluster_heartbeat_timeout_seconds", "Time after which an owner that is not heard counts as failed.")
+	heartbeat        = gauge("cluster_heartbeat_timeout_seconds", "Time without a heartbeat after which the owner counts as failed.")
 
 	groupOwner     = gauge("group_owner", "1 if this node owns the group's addresses.", "group")
-	groupHasOwner  = gauge("group_has_owner", "1 if this node knows that somebody owns the group's addresses.", "group")
-	groupFault     = gauge("group_fault", "1 if this node could not own the group.", "group")
-	groupTerm      = gauge("group_term", "Term of the group: it grows with each election.", "group")
-	groupLease     = gauge("group_lease_remaining_seconds", "What is left of this node's lease; 0 where it does not own.", "group")
-	groupMoves     = counter("group_moves_total", "Entries of the group's ownership history.", "group")
-	groupClaims    = counter("group_foreign_claims_total", "Claims of the group's addresses by other machines, heard while this node owned.", "group")
-	groupLeft      = gauge("group_addresses_not_removed", "Addresses that this node cannot take off the kernel.", "group")
-	addressUp      = gauge("address_up", "1 if the address is on this node and serves.", "group", "vrrp_instance", "address")
+	groupHasOwner  = gauge("group_has_owner", "1 if this node knows an owner of the group's addresses.", "group")
+	groupFault     = gauge("group_fault", "1 if a fault keeps this node from owning the group.", "group")
+	groupTerm      = gauge("group_term", "Raft term of the group; it grows with each election.", "group")
+	groupLease     = gauge("group_lease_remaining_seconds", "Time left on this node's lease; 0 if it is not the owner.", "group")
+	groupMoves     = counter("group_moves_total", "Number of entries in the group's ownership history.", "group")
+	groupClaims    = counter("group_foreign_claims_total", "Address conflicts with other machines, seen while this node owned the group.", "group")
+	groupLeft      = gauge("group_addresses_not_removed", "Addresses that this node failed to remove from their interfaces.", "group")
+	addressUp      = gauge("address_up", "1 if this node has the address and serves it.", "group", "vrrp_instance", "address")
 	addressTold    = counter("address_announcements_total", "Announcements of the address by this node.", "group", "vrrp_instance", "address")
 	priority       = gauge("instance_priority", "Effective priority of the instance on this node.", "vrrp_instance")
 	priorityBase   = gauge("instance_priority_base", "Priority of the instance on this node before checks.", "vrrp_instance")
 	instanceFault  = gauge("instance_fault", "1 if a check keeps this node from owning the instance.", "vrrp_instance")
 	checkUp        = gauge("check_up", "1 if the check succeeds on this node.", "vrrp_instance", "kind", "check")
-	checkPriority  = gauge("check_priority_change", "What the check adds to the priority now.", "vrrp_instance", "kind", "check")
-	memberAlive    = gauge("member_alive", "1 if the member has reported of late.", "member")
-	memberEligible = gauge("member_eligible", "1 if the member may own.", "member")
+	checkPriority  = gauge("check_priority_change", "Amount that the check currently adds to the priority.", "vrrp_instance", "kind", "check")
+	memberAlive    = gauge("member_alive", "1 if the member has sent a health report recently.", "member")
+	memberEligible = gauge("member_eligible", "1 if the member is eligible to own addresses.", "member")
 	memberAge      = gauge("member_report_age_seconds", "Age of the member's newest report.", "member")
 	memberClock    = gauge("member_clock_offset_seconds", "How far the member's wall clock is ahead of the leader's.", "member")
-	memberDrained  = gauge("member_drained", "1 if an operator keeps the member from owning.", "member")
+	memberDrained  = gauge("member_drained", "1 if an operator has drained the member.", "member")
 
-	guardInfo     = gauge("guard_info", "1, with the mechanism that enforces the lease in the kernel.", "kind")
-	guardLateness = gauge("guard_lateness_seconds", "By how much the kernel may answer after the end of the lease; -1: without end.")
-	guardOpen     = gauge("guard_interfaces_uncovered", "Interfaces that the guard should be on and is not.")
+	guardInfo     = gauge("guard_info", "Always 1; the label names the kernel mechanism that enforces the lease.", "kind")
+	guardLateness = gauge("guard_lateness_seconds", "How long the kernel may keep serving after the lease ends; -1 if unlimited.")
+	guardOpen     = gauge("guard_interfaces_uncovered", "Interfaces that need the guard but do not have it.")
 	guardDrops    = counter("guard_dropped_packets_total", "Packets of virtual addresses that the guard has dropped.")
 
 	announceHere      = gauge("announce_here", "1 if the network delivers the instance's addresses to this node, as far as its announcer knows.", "vrrp_instance", "announcer")
-	announceWanted    = gauge("announce_wanted", "1 if it should, as this node owns them.", "vrrp_instance", "announcer")
-	announceEnsure    = gauge("announce_ensure_seconds", "How long it took the last time to have them delivered here.", "vrrp_instance", "announcer")
+	announceWanted    = gauge("announce_wanted", "1 if this node owns the instance's addresses and should receive their traffic.", "vrrp_instance", "announcer")
+	announceEnsure    = gauge("announce_ensure_seconds", "Time that the announcer last took to move the addresses to this node.", "vrrp_instance", "announcer")
 	announceOK        = gauge("announce_last_success", "1 unless the last request to the announcer failed.", "vrrp_instance", "announcer")
 	announceErrors    = counter("announce_errors_total", "Requests to the announcer that failed.", "vrrp_instance", "announcer", "class")
-	announcePreflight = gauge("announce_preflight_ok", "1 if this node could have them delivered to it, by what was seen last.", "vrrp_instance", "announcer")
+	announcePreflight = gauge("announce_preflight_ok", "1 if the last preflight check found that the addresses could be moved to this node.", "vrrp_instance", "announcer")
 
 	hookOK      = gauge("hook_last_success", "1 if the last run of the hook ended with status 0.", "kind", "name", "hook")
 	hookTook    = gauge("hook_last_duration_seconds", "How long the last run of the hook took.", "kind", "name", "hook")
 	hookStarted = gauge("hook_last_start_timestamp_seconds", "When the last run of the hook began.", "kind", "name", "hook")
 
-	configError  = gauge("config_last_reload_failed", "1 if the last reload changed nothing.")
+	configError  = gauge("config_last_reload_failed", "1 if the last reload failed and the old configuration stays in use.")
 	configLoaded = gauge("config_loaded_timestamp_seconds", "When the configuration was read.")
-	configDrift  = gauge("config_drift", "Differences between this node's file and what the cluster does.")
-	warnings     = gauge("warnings", "Warnings of raftvip status.")
-	findings     = gauge("identity_findings", "What is wrong with members' identities and states.")
+	configDrift  = gauge("config_drift", "Differences between this node's file and the cluster's configuration.")
+	warnings     = gauge("warnings", "Number of warnings in raftvip status.")
+	findings     = gauge("identity_findings", "Number of problems with the members' identities and states.")
 
 	vrrpMaster   = gauge("vrrp_master", "1 if this node is VRRP master of the instance.", "vrrp_instance")
 	vrrpSent     = counter("vrrp_advertisements_sent_total", "VRRP advertisements sent.", "vrrp_instance")

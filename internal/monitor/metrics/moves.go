@@ -56,10 +56,10 @@ func newMoves() *moves {
 	return &moves{
 		seen: make(map[string]uint64),
 		takeovers: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "raftvip_group_takeovers_total", Help: "Times that any node took the group since this daemon began.",
+			Name: "raftvip_group_takeovers_total", Help: "Takeovers of the group by any node since this daemon started.",
 		}, []string{"group", "reason"}),
 		gaps: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "raftvip_move_gap_seconds", Help: "Longest time that clients can have been without an answer when an address moved.",
+			Name: "raftvip_move_gap_seconds", Help: "Upper bound on the outage that clients saw when an address moved.",
 			Buckets: []float64{0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 60},
 		}, []string{"group", "kind"}),
 	}

@@ -35,13 +35,13 @@ func NewTimings() *Timings {
 	}
 	return &Timings{
 		raft: raftSink{
-			elections: prometheus.NewCounter(prometheus.CounterOpts{Name: "raftvip_raft_elections_total", Help: "Elections that this node has begun, also those that ended at the pre-vote."}),
+			elections: prometheus.NewCounter(prometheus.CounterOpts{Name: "raftvip_raft_elections_total", Help: "Elections that this node started, including those that ended at the pre-vote."}),
 			commit:    prometheus.NewHistogram(fast("raft_commit_duration_seconds", "Time until a majority has an entry that this node proposed as leader.")),
-			write:     prometheus.NewHistogram(fast("raft_log_write_duration_seconds", "Time to write entries to the log in bbolt, with the sync.")),
+			write:     prometheus.NewHistogram(fast("raft_log_write_duration_seconds", "Time to write entries to the Raft log, including the sync.")),
 		},
 		roundTrips: histograms[string]{most: state.MaxNodes, opts: fast("member_round_trip_seconds", "Time from a heartbeat of this node to the member's answer.")},
 		checks: histograms[checkRun]{most: maxUnscrapedRuns, opts: prometheus.HistogramOpts{
-			Name: "raftvip_check_duration_seconds", Help: "Runs of a check script, by their result before rise and fall.",
+			Name: "raftvip_check_duration_seconds", Help: "Duration of check script runs, by their result before rise and fall apply.",
 		}},
 	}
 }

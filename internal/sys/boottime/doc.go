@@ -1,4 +1,3 @@
-// Package boottime reads the clock that leases are measured by: the time since
-// boot, including suspend. An instant of this clock is a time.Duration; it means
-// nothing on another machine and is never stored or sent.
+// Package boottime reads the clock that measures leases: the time since boot, including suspend. A
+// reading is a time.Duration. It has no meaning on another machine and is never stored or sent.
 package boottime

@@ -1,5 +1,4 @@
-// Package sched owns how urgently the kernel treats the daemon's own process:
-// priority and locked memory. All of it is off unless the environment asks for it,
-// as the systemd unit does for a priority. What the garbage collector does is Go's
-// own affair: GOGC and GOMEMLIMIT.
+// Package sched sets the scheduling priority of the daemon's process and locks its memory. Both are
+// off unless environment variables enable them; the systemd unit enables the priority. The garbage
+// collector is tuned with Go's own GOGC and GOMEMLIMIT.
 package sched

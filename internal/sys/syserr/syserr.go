@@ -1,5 +1,5 @@
-// Package syserr tells errors that say nothing about what was attempted, only that
-// this machine or process had nothing left to attempt it with.
+// Package syserr recognises errors caused by resource exhaustion in this machine or process. Such
+// an error says nothing about the operation that failed.
 package syserr
 
 import (

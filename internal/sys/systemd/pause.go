@@ -35,7 +35,7 @@ func Pause(ctx context.Context, log *slog.Logger) {
 	if pause == 0 {
 		return
 	}
-	log.Info("ends, and is started again", "in", pause)
+	log.Info("exiting; systemd will restart the daemon", "in", pause)
 	end := time.After(pause)
 	feed := time.NewTicker(time.Second) // it may have said before that it runs
 	defer feed.Stop()

@@ -1,4 +1,5 @@
-// Package systemd tells the service manager how the daemon is, if it listens.
+// Package systemd reports the daemon's state to the service manager, if one is listening, and
+// delays restarts after repeated failures.
 package systemd
 
 import (

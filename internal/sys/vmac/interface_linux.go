@@ -143,7 +143,7 @@ func (s Spec) freeName(base netlink.Link) (string, error) {
 		}
 		return name, nil
 	}
-	return "", fmt.Errorf("%w: an interface %s exists and was not made here", ErrTaken, s.Names[0])
+	return "", fmt.Errorf("%w: an interface %s exists and was not created by raftvip", ErrTaken, s.Names[0])
 }
 
 // lock makes sure that no other process in this network namespace runs the same

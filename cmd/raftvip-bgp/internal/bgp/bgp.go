@@ -42,7 +42,7 @@ func (d *Driver) Hello(_ context.Context, s message.Settings) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.speaker != nil {
-		return errors.New("hello was said before")
+		return errors.New("received a second hello request")
 	}
 	sp, err := startSpeaker(*s.BGP, d.Log)
 	if err != nil {
@@ -128,7 +128,7 @@ func (d *Driver) Do(ctx context.Context, r message.Request) (message.Answer, err
 		d.look()
 		return message.Answer{}, nil
 	}
-	return message.Answer{}, &message.Error{Class: message.Config, Text: fmt.Sprintf("%s: the driver of bgp does not know that", r.Do)}
+	return message.Answer{}, &message.Error{Class: message.Config, Text: fmt.Sprintf("%s: the BGP driver does not support this request", r.Do)}
 }
 
 // preflight tells of neighbors that could not be told of the addresses, or not again after their
@@ -163,7 +163,7 @@ func (d *Driver) announce(of route, all []netip.Addr) (changed bool, err error) 
 	defer d.mu.Unlock()
 	defer d.look() // an address that the instance had may have to go
 	if of.lease() <= 0 {
-		return false, &message.Error{Class: message.Expired, Text: "the lease is over"}
+		return false, &message.Error{Class: message.Expired, Text: "the lease has ended"}
 	}
 	for _, a := range d.table.own(of, all) {
 		if err := d.speaker.announce(a, of.epoch); err != nil {

@@ -110,7 +110,7 @@ protocol bgp lb6 from lb {
 			return nil
 		})
 	}
-	says(a, "another password")
+	says(a, "check the password")
 	l.must(os.WriteFile(file, []byte("s3cret\n"), 0o600))
 	a.up()
 	a.own(5)

@@ -1,13 +1,11 @@
-// Package bgp announces the addresses that this node owns to its routers by BGP (RFC 4271), as a
-// driver of an announcer (package driver). It takes no route from them.
+// Package bgp is the announcer driver that advertises this node's addresses to routers by BGP (RFC
+// 4271). It imports no routes.
 //
-//   - epoch.go and table.go decide, without any effect: what a route says, and for how long it
-//     stays.
-//   - speaker.go and sessions.go are the router that this node is, made of GoBGP, and its
-//     sessions; reason.go finds out why one is not up.
-//   - bgp.go is the driver, which joins them.
+// Routers prefer the route of a newer owner to the route of an older one. The new owner therefore
+// only has to announce: failover is quick and safe even if the route of a dead or misbehaving node
+// is still present.
 //
-// What makes a failover quick and safe is that a newer owner's route is preferred to that of an
-// older one. So the new owner only has to announce: it does not matter whether the route of a
-// node that has died, or that wrongly goes on announcing, is still there.
+// epoch.go and table.go are pure: they decide a route's attributes and lifetime. speaker.go and
+// sessions.go run GoBGP and its sessions, and reason.go explains why a session is down. bgp.go
+// implements the driver on top of them.
 package bgp

@@ -61,11 +61,11 @@ func reason(r slog.Record) string {
 		// As in "dial tcp 10.0.0.2:0->10.0.0.1:179: connect: connection refused".
 		text := attr["Error"].String()
 		if text = text[strings.LastIndex(text, ": ")+1:]; text == " i/o timeout" {
-			return "no answer, as with another password or a firewall"
+			return "no answer; check the password and the firewall"
 		}
 		return strings.TrimSpace(text)
 	case "outgoing connection IO error":
-		return "it closes the connection; is this node a neighbor in its configuration?"
+		return "the neighbor closes the connection; is this node a neighbor in its configuration?"
 	case "sent notification":
 		if why := attr["Communicated-Reason"]; why.Kind() == slog.KindString && why.String() != "" {
 			return why.String()
@@ -73,15 +73,15 @@ func reason(r slog.Record) string {
 		code, sub := uint8(attr["Code"].Int64()), uint8(attr["Subcode"].Int64())
 		switch {
 		case code == bgp.BGP_ERROR_OPEN_MESSAGE_ERROR && sub == bgp.BGP_ERROR_SUB_BAD_PEER_AS:
-			return "its AS is not the one in remote_as"
+			return "the neighbor's AS differs from remote_as"
 		case code == bgp.BGP_ERROR_FSM_ERROR:
-			return "it refuses the session; is local_as the AS that it expects?"
+			return "the neighbor refuses the session; is local_as the AS that it expects?"
 		}
-		return "this node ended it: " + bgp.NewNotificationErrorCode(code, sub).String()
+		return "this node ended the session: " + bgp.NewNotificationErrorCode(code, sub).String()
 	case "Peer Down":
 		why := attr["Reason"].String()
 		if m := received.FindStringSubmatch(why); m != nil {
-			return "it ended the session: " + m[1] + ", " + m[2]
+			return "the neighbor ended the session: " + m[1] + ", " + m[2]
 		}
 		if !strings.HasPrefix(why, "notification-sent") { // said before
 			return strings.ReplaceAll(why, "-", " ")

@@ -58,7 +58,7 @@ type standing struct {
 func newSessions(all []message.Neighbor) *sessions {
 	s := &sessions{wake: make(chan struct{}, 1), risen: make(chan struct{})}
 	for _, n := range all {
-		s.all = append(s.all, &session{standing: standing{Neighbor: n, trouble: "it is being opened"}})
+		s.all = append(s.all, &session{standing: standing{Neighbor: n, trouble: "the session is being opened"}})
 	}
 	return s
 }
@@ -130,9 +130,9 @@ func (s *speaker) reach(all []netip.Addr) (warning string, err error) {
 		now, ever := up[familyOf(a)]
 		switch {
 		case !ever:
-			return "", &message.Error{Class: message.Config, Text: fmt.Sprintf("%v can be announced to no neighbor: none has an IPv6 address", a)}
+			return "", &message.Error{Class: message.Config, Text: fmt.Sprintf("cannot announce %v: no neighbor has an IPv6 address", a)}
 		case !now:
-			return "", fmt.Errorf("%v is announced to nobody: %s", a, warning)
+			return "", fmt.Errorf("%v is not announced to any neighbor: %s", a, warning)
 		}
 	}
 	return warning, nil
@@ -192,7 +192,7 @@ func (s *speaker) tend(ctx context.Context, one *session) time.Duration {
 		// What is announced in the moment in which a session comes up can be lost.
 		all := &api.ResetPeerRequest{Address: address, Soft: true, Direction: api.ResetPeerRequest_DIRECTION_OUT}
 		if err := s.server.ResetPeer(ctx, all); err != nil {
-			s.log.Printf("cannot tell neighbor %s everything again: %v", address, err)
+			s.log.Printf("cannot resend the routes to neighbor %s: %v", address, err)
 		}
 		s.sessions.mark(one, true)
 		s.log.Printf("neighbor %s is up", address)

@@ -210,7 +210,7 @@ func routerID(all []message.Neighbor) (netip.Addr, error) {
 		// Nothing is sent: this asks the routing table.
 		c, err := net.Dial("udp", net.JoinHostPort(first.Address.String(), strconv.Itoa(int(first.Port))))
 		if err != nil {
-			return netip.Addr{}, fmt.Errorf("find the way to neighbor %v: %w", first.Address, errors.Unwrap(err))
+			return netip.Addr{}, fmt.Errorf("find the route to neighbor %v: %w", first.Address, errors.Unwrap(err))
 		}
 		source = c.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap()
 		_ = c.Close()

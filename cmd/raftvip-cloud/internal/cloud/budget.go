@@ -57,7 +57,7 @@ func (m *move) budget() *budget {
 // check returns an error where the instance has moved too often, or this is no move.
 func (m *move) check() error {
 	if m == nil {
-		return &message.Error{Class: message.Expired, Text: "nothing may change now: this node was only asked to look"}
+		return &message.Error{Class: message.Expired, Text: "no change is allowed: the request is read-only"}
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -48,11 +48,11 @@ func NewDriver(makers map[string]Maker) *Driver {
 // Hello implements driver.Driver. It asks nobody: a machine may start before its network.
 func (d *Driver) Hello(_ context.Context, s message.Settings) error {
 	if s.Cloud == nil {
-		return &message.Error{Class: message.Config, Text: "there are no settings of a cloud"}
+		return &message.Error{Class: message.Config, Text: "no cloud block in the settings"}
 	}
 	maker, ok := d.makers[s.Cloud.Driver]
 	if !ok {
-		return &message.Error{Class: message.Config, Text: fmt.Sprintf("cloud %s: driver %s is not known; there are %s",
+		return &message.Error{Class: message.Config, Text: fmt.Sprintf("cloud %s: unknown driver %s; must be one of %s",
 			s.Cloud.Name, s.Cloud.Driver, strings.Join(slices.Sorted(maps.Keys(d.makers)), ", "))}
 	}
 	d.settings, d.maker = *s.Cloud, maker

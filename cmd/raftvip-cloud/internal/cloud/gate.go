@@ -77,7 +77,7 @@ func (g *gate) RoundTrip(r *http.Request) (*http.Response, error) {
 	if left := g.paused(r.URL.Host); left > 0 {
 		return nil, refuse(r, &message.Error{
 			Class: message.Throttled, RetryAfterMS: max(left.Milliseconds(), 1),
-			Text: fmt.Sprintf("%s asked to be left alone for another %s", r.URL.Host, left.Round(time.Second)),
+			Text: fmt.Sprintf("%s is rate limiting requests for another %s", r.URL.Host, left.Round(time.Second)),
 		})
 	}
 	if r.Method == http.MethodGet || r.Method == http.MethodHead || g.reads != nil && g.reads(r) {

@@ -1,5 +1,5 @@
-// Package cloud has a cloud deliver addresses to the node that owns them: what all providers
-// share. Each has a package of its own beneath, and cmd/raftvip-cloud joins them.
+// Package cloud is the provider-independent part of the driver that moves addresses to their owner
+// through a cloud's API. Each provider is a subpackage; cmd/raftvip-cloud registers them.
 package cloud
 
 import (

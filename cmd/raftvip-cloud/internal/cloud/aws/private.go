@@ -82,7 +82,7 @@ func (p *Provider) holders(ctx context.Context, own nic, all []netip.Addr) (map[
 			with("Filter.1.Name", "subnet-id").list("Filter.1.Value", own.subnet).
 			with("Filter.2.Name", name).list("Filter.2.Value", texts(some)...)
 		var out enis
-		if err := p.call(ctx, "look for who has "+strings.Join(texts(some), ", "), ask, &out); err != nil {
+		if err := p.call(ctx, "find the holder of "+strings.Join(texts(some), ", "), ask, &out); err != nil {
 			return nil, err
 		}
 		for _, i := range out.All {
@@ -136,7 +136,7 @@ func (p *Provider) checkPrivate(ctx context.Context, device string, all []netip.
 			block, err := netip.ParsePrefix(s)
 			return err == nil && block.Contains(a)
 		}) {
-			return &message.Error{Class: message.Config, Text: fmt.Sprintf("%s is not of subnet %s (%s), where %s is; an address moves between subnets by route",
+			return &message.Error{Class: message.Config, Text: fmt.Sprintf("%s is not in subnet %s (%s) of %s; use route to move an address between subnets",
 				a, own.subnet, strings.Join(strings.Fields(blocks), ", "), own.id)}
 		}
 	}

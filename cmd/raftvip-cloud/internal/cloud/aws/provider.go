@@ -1,6 +1,7 @@
-// Package aws has Amazon VPC deliver addresses: private ones of a subnet, elastic ones, and any by
-// routes. Amazon's library finds credentials and signs; its package for EC2 itself takes 3 GB and
-// minutes to compile, for the few actions that are in query.go.
+// Package aws moves addresses in Amazon VPC: secondary private IPs, elastic IPs and routes.
+//
+// The AWS SDK finds credentials and signs requests. query.go implements the few EC2 actions needed,
+// because the SDK's EC2 package takes 3 GB and minutes to compile.
 package aws
 
 import (

@@ -91,7 +91,7 @@ func TestFaults(t *testing.T) {
 	}{
 		"unknown word":     {settings(url, "lb1"), cloudtest.Address("10.0.0.50", "secondary_ip"), message.Config, "must be private_ip, "},
 		"unknown device":   {settings(url, "lb1"), message.Address{Address: private.Address, Device: "none0", Words: private.Words}, message.Config, "none0"},
-		"other subnet":     {settings(url, "lb1"), cloudtest.Address("10.0.1.50", "private_ip"), message.Config, "10.0.1.50 is not of subnet subnet-1 (10.0.0.0/24)"},
+		"other subnet":     {settings(url, "lb1"), cloudtest.Address("10.0.1.50", "private_ip"), message.Config, "10.0.1.50 is not in subnet subnet-1 (10.0.0.0/24)"},
 		"other allocation": {settings(url, "lb1"), cloudtest.Address("198.51.100.8", "elastic_ip", "eipalloc-1"), message.Config, "eipalloc-1 is 198.51.100.7"},
 		"no such table":    {settings(url, "lb1"), cloudtest.Address("172.31.255.10", "route", "rtb-9"), message.Config, "rtb-9"},
 		"route, strict":    {strict(url, "lb1"), routed, message.Config, "fencing fast"},

@@ -77,7 +77,7 @@ func (p *Provider) checkRoutes(ctx context.Context, r routes) error {
 		return err
 	}
 	if len(out.All) == 1 && out.All[0].SourceCheck {
-		return cloud.Fault(attempt, errors.New("its source/destination check drops the packets: switch it off"), message.Config)
+		return cloud.Fault(attempt, errors.New("the interface's source/destination check drops the packets: switch it off"), message.Config)
 	}
 	for _, table := range r.tables {
 		if err := p.call(ctx, attempt+" in "+table, r.lead(table, own, found[table] != "").dryRun(), nil); err != nil {

@@ -47,7 +47,7 @@ func (p *Provider) parse(all []message.Address) (wanted, error) {
 		case kind == "elastic_ip" && (len(rest) == 1 || len(rest) == 3 && rest[1] == "to"):
 			e := elastic{public: a.Address, allocation: rest[0], device: a.Device}
 			if !strings.HasPrefix(e.allocation, "eipalloc-") {
-				return w, wrong("%s is no allocation: must begin with eipalloc-", e.allocation)
+				return w, wrong("%s is not an allocation ID: must begin with eipalloc-", e.allocation)
 			}
 			if len(rest) == 3 {
 				var err error
@@ -58,10 +58,10 @@ func (p *Provider) parse(all []message.Address) (wanted, error) {
 			w.elastic = append(w.elastic, e)
 		case kind == "route" && len(rest) > 0:
 			if i := slices.IndexFunc(rest, func(t string) bool { return !strings.HasPrefix(t, "rtb-") }); i >= 0 {
-				return w, wrong("%s is no route table: must begin with rtb-", rest[i])
+				return w, wrong("%s is not a route table ID: must begin with rtb-", rest[i])
 			}
 			if p.strict {
-				return w, wrong("fencing strict: AWS replaces a route whoever has it; name a cloud block with fencing fast")
+				return w, wrong("fencing strict: AWS cannot replace a route conditionally; use a cloud block with fencing fast")
 			}
 			w.routes = append(w.routes, routes{a.Address, a.Device, rest})
 		default:

@@ -123,7 +123,7 @@ func (n network) own(device string) (*nic, error) {
 			return i, nil
 		}
 	}
-	return nil, cloud.Fault(attempt, fmt.Errorf("%s has none that its role may read", n.self.Name), message.Config)
+	return nil, cloud.Fault(attempt, fmt.Errorf("%s has no network interface that its role may read", n.self.Name), message.Config)
 }
 
 // holder is the interface in the subnet of own that has the address, or nil.
@@ -150,9 +150,9 @@ func (n network) check(a message.Address) error {
 	attempt := fmt.Sprintf("take %s from %s", a.Address, from.Name)
 	switch c := from.find(a.Address).Properties; {
 	case c.Primary:
-		return cloud.Fault(attempt, errors.New("it is the first address of that interface, which cannot be without"), message.Config)
+		return cloud.Fault(attempt, errors.New("it is the primary address of that interface and cannot be removed"), message.Config)
 	case c.Public != nil:
-		return cloud.Fault(attempt, errors.New("a public address leads to it, and would lead nowhere then: use a load balancer"), message.Config)
+		return cloud.Fault(attempt, errors.New("a public address is attached to it and would be cut off: use a load balancer"), message.Config)
 	}
 	return nil
 }

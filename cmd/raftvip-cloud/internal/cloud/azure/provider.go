@@ -1,6 +1,8 @@
-// Package azure has Azure's virtual network deliver addresses, as IP configurations of network
-// interfaces or by routes (https://learn.microsoft.com/rest/api/virtualnetwork/). Azure's library for that
-// is not used: it takes a minute and more to compile, and would write back only what it knows of.
+// Package azure moves addresses in an Azure virtual network, as IP configurations of network
+// interfaces or as routes (https://learn.microsoft.com/rest/api/virtualnetwork/).
+//
+// It does not use Azure's network SDK, which takes over a minute to compile and drops unknown
+// fields when it writes a resource back.
 package azure
 
 import (
@@ -76,7 +78,7 @@ func principal(file, endpoint string, client *http.Client) (oauth2.TokenSource, 
 		return nil, cloud.Fault("read credentials "+file, err, message.Config)
 	}
 	if key.ClientID == "" || key.ClientSecret == "" || key.TenantID == "" {
-		return nil, cloud.Fault("read credentials "+file, errors.New("clientId, clientSecret and tenantId must be there"), message.Config)
+		return nil, cloud.Fault("read credentials "+file, errors.New("clientId, clientSecret and tenantId are required"), message.Config)
 	}
 	c := clientcredentials.Config{
 		ClientID: key.ClientID, ClientSecret: key.ClientSecret, AuthStyle: oauth2.AuthStyleInParams,

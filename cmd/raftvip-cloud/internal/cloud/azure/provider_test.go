@@ -85,7 +85,7 @@ func TestFaults(t *testing.T) {
 		text string
 	}{
 		"unknown word":  {cloudtest.Address("10.0.0.50", "private_ip"), "must be nic_ip"},
-		"first address": {cloudtest.Address("10.0.0.2", "nic_ip"), "first address"},
+		"first address": {cloudtest.Address("10.0.0.2", "nic_ip"), "primary address"},
 		"unknown table": {cloudtest.Address("172.31.255.10", "route", "other/t"), "route table other/t"},
 	} {
 		t.Run(name, func(t *testing.T) {

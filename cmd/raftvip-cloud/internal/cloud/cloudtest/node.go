@@ -1,4 +1,5 @@
-// Package cloudtest asks providers as the daemon does: over a pipe, with leases that end.
+// Package cloudtest tests a cloud provider the way the daemon uses it: over a pipe, with leases
+// that expire.
 package cloudtest
 
 import (

@@ -1,4 +1,4 @@
-// Package digitalocean has DigitalOcean deliver reserved IPs.
+// Package digitalocean assigns DigitalOcean reserved IPs to this droplet.
 package digitalocean
 
 import (
@@ -115,7 +115,7 @@ func (p *Provider) assign(ctx context.Context, a message.Address, self int) erro
 	}
 	droplet, err := p.holder(ctx, a)
 	if err == nil && droplet != self {
-		err = fmt.Errorf("its action %d is %s, and it is not there", action.ID, action.Status)
+		err = fmt.Errorf("action %d is %s, but the address has not moved", action.ID, action.Status)
 	}
 	return err
 }

@@ -33,7 +33,7 @@ func (p *Provider) holders(ctx context.Context, m machine, own nic, some []alias
 			NextPageToken string
 			Items         map[string]struct{ Instances []instance }
 		}
-		if err := p.call(ctx, "look for who has "+texts(some), http.MethodGet, "projects/"+m.project+"/aggregated/instances?"+query.Encode(), nil, &page); err != nil {
+		if err := p.call(ctx, "look for who has "+texts(some), http.MethodGet, "projects/"+m.project+"find the holder of "+query.Encode(), nil, &page); err != nil {
 			return nil, err
 		}
 		for _, zone := range page.Items {
@@ -76,7 +76,7 @@ func (p *Provider) takeAliases(ctx context.Context, m machine, own instance, n n
 			return slices.ContainsFunc(missing, func(w aliased) bool { return a.address() == w.address })
 		})
 		if len(rest) == len(h.nic.Aliases) {
-			return false, cloud.Fault("take "+texts(missing)+" from "+h.instance.Name, errors.New("it is in a range of addresses there, which stays whole"), message.Config)
+			return false, cloud.Fault("take "+texts(missing)+" from "+h.instance.Name, errors.New("the address is part of a larger alias range there, which raftvip does not split"), message.Config)
 		}
 		if err := p.setAliases(ctx, "take "+texts(missing)+" from "+h.instance.Name, h.instance, h.nic, rest); err != nil {
 			return false, err
@@ -137,7 +137,7 @@ func (p *Provider) checkAliases(ctx context.Context, m machine, n nic, some []al
 	for _, a := range some {
 		in, err := netip.ParsePrefix(ranges[a.of])
 		if err != nil || !in.Contains(a.address) {
-			return cloud.Fault("announce "+a.address.String(), fmt.Errorf("range %q of subnet %s (%s) has no such address; others move by route", a.of, last(n.Subnetwork), ranges[a.of]), message.Config)
+			return cloud.Fault("announce "+a.address.String(), fmt.Errorf("range %q of subnet %s (%s) has no such address; use route for addresses outside the range", a.of, last(n.Subnetwork), ranges[a.of]), message.Config)
 		}
 	}
 	return nil

@@ -1,4 +1,4 @@
-// Package gcp has Google's VPC deliver addresses, as alias IP ranges or by routes
+// Package gcp moves addresses in a Google Cloud VPC, as alias IP ranges or as routes
 // (https://cloud.google.com/compute/docs/reference/rest/v1).
 package gcp
 
@@ -132,7 +132,7 @@ func (m machine) interfaceOf(device string) (int, error) {
 			return i, nil
 		}
 	}
-	return 0, cloud.Fault("look for device "+device, errors.New("it is no network interface of the instance"), message.Config)
+	return 0, cloud.Fault("look for device "+device, errors.New("the device is not a network interface of the instance"), message.Config)
 }
 
 // wanted is what the words of addresses ask for.

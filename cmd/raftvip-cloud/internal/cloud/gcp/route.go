@@ -110,7 +110,7 @@ func (p *Provider) checkRoute(ctx context.Context, m machine, r routed) error {
 		return err
 	}
 	if !own.CanIPForward {
-		return cloud.Fault(fmt.Sprintf("route %s to %s", r.address, m.Name), errors.New("the instance was made without canIpForward, so the network drops the packets"), message.Config)
+		return cloud.Fault(fmt.Sprintf("route %s to %s", r.address, m.Name), errors.New("the instance was created without canIpForward, so the network drops the packets"), message.Config)
 	}
 	if err := p.call(ctx, "look for network "+r.network, http.MethodGet, p.in(m)+"networks/"+r.network, nil, &struct{}{}); err != nil {
 		return err

@@ -82,7 +82,7 @@ func (p *Provider) findNetworks(ctx context.Context, self *hcloud.Server, all []
 	}
 	if len(left) > 0 {
 		return nil, cloud.Fault("look for alias_ip "+left[0].Address.String(),
-			fmt.Errorf("server %s is in no private network that has it", server.Name), message.Config)
+			fmt.Errorf("no private network of server %s contains the address", server.Name), message.Config)
 	}
 	return found, nil
 }

@@ -30,7 +30,7 @@ func (p *Provider) findFloating(ctx context.Context, all []message.Address) ([]*
 			return has && (len(a.Words) == 1 || a.Words[1] == f.Name)
 		})
 		if i < 0 {
-			return nil, cloud.Fault("look for "+strings.Join(a.Words, " "), fmt.Errorf("the project has none with the address %s", a.Address), message.Config)
+			return nil, cloud.Fault("look for "+strings.Join(a.Words, " "), fmt.Errorf("the project has no such floating IP with the address %s", a.Address), message.Config)
 		}
 		if !slices.Contains(found, ips[i]) {
 			found = append(found, ips[i])

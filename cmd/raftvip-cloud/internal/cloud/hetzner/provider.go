@@ -1,4 +1,4 @@
-// Package hetzner has Hetzner Cloud deliver floating IPs, and alias IPs of private networks.
+// Package hetzner moves Hetzner Cloud floating IPs and the alias IPs of private networks.
 package hetzner
 
 import (

@@ -1,4 +1,4 @@
-// Package oci has the virtual cloud networks of Oracle deliver secondary private addresses.
+// Package oci moves secondary private IPs in an Oracle virtual cloud network.
 package oci
 
 import (
@@ -152,7 +152,7 @@ func (a *api) find(ctx context.Context, vnic string, ip netip.Addr) (private, er
 		return private{}, err
 	}
 	if len(all) == 0 {
-		return private{}, cloud.Fault(attempt, errors.New("the subnet has none: add it once to the VNIC of any node, as a secondary private IP"), message.Config)
+		return private{}, cloud.Fault(attempt, errors.New("the subnet has no such address: add it once to the VNIC of any node, as a secondary private IP"), message.Config)
 	}
 	one := all[0]
 	var err error

@@ -96,7 +96,7 @@ func (p *Provider) look(ctx context.Context, all []message.Address) (s state, er
 			return s, fault(attempt, err)
 		}
 		if len(found) == 0 {
-			return s, cloud.Fault(attempt, errors.New("the project has none"), message.Config)
+			return s, cloud.Fault(attempt, errors.New("the project has no such floating IP"), message.Config)
 		}
 		s.wanted[i].floating = &found[0]
 	}

@@ -1,5 +1,5 @@
-// Package openstack has the network service of OpenStack (Neutron) deliver floating IPs, and
-// accept virtual addresses on the ports of their owners (allowed address pairs).
+// Package openstack moves floating IPs in OpenStack Neutron and adds virtual addresses to the
+// allowed address pairs of the owner's port.
 package openstack
 
 import (
@@ -159,7 +159,7 @@ func (p *Provider) id(ctx context.Context) (string, error) {
 	}
 	var says struct{ UUID string }
 	if err := json.Unmarshal(b, &says); err != nil || says.UUID == "" {
-		return "", cloud.Fault("read the metadata of this machine", errors.New("there is no uuid in it"), message.Retryable)
+		return "", cloud.Fault("the metadata has no uuid", errors.New("there is no uuid in it"), message.Retryable)
 	}
 	p.self.Store(&says.UUID)
 	return says.UUID, nil

@@ -1,5 +1,5 @@
-// Package robot has Hetzner's network for dedicated servers deliver failover IPs, by the Robot
-// webservice (https://robot.hetzner.com/doc/webservice/en.html#failover).
+// Package robot moves the failover IPs of Hetzner dedicated servers through the Robot webservice
+// (https://robot.hetzner.com/doc/webservice/en.html#failover).
 package robot
 
 import (
@@ -41,7 +41,7 @@ func New(_ context.Context, c message.Cloud, client *http.Client) (cloud.Provide
 	}
 	user, password, ok := strings.Cut(credentials, ":")
 	if !ok {
-		return nil, cloud.Fault("read credentials "+c.Credentials, errors.New("it must have USER:PASSWORD of the webservice"), message.Config)
+		return nil, cloud.Fault("read credentials "+c.Credentials, errors.New("the file must contain USER:PASSWORD of the webservice"), message.Config)
 	}
 	return &Provider{client: client, endpoint: strings.TrimRight(cmp.Or(c.Endpoint, endpoint), "/"), user: user, password: password, addresses: net.InterfaceAddrs}, nil
 }
@@ -151,5 +151,5 @@ func (p *Provider) server(ctx context.Context) (server, error) {
 			return all[i], nil
 		}
 	}
-	return server{}, cloud.Fault(attempt, errors.New("none of the addresses of its interfaces is the main IPv4 address of a server"), message.Config)
+	return server{}, cloud.Fault(attempt, errors.New("no address of this machine is the main IPv4 address of a server"), message.Config)
 }

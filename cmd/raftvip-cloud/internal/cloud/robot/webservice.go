@@ -75,7 +75,7 @@ func (p *Provider) point(ctx context.Context, t target) error {
 // webservice refuses this address altogether for ten minutes. New ones make a new provider.
 func (p *Provider) ask(ctx context.Context, attempt, method, path string, form url.Values, into any) error {
 	if p.refused.Load() {
-		return cloud.Fault(attempt, errors.New("the webservice has refused the credentials; it is asked again when their file changes"), message.Auth)
+		return cloud.Fault(attempt, errors.New("the webservice has refused the credentials; the driver retries when their file changes"), message.Auth)
 	}
 	r, err := http.NewRequestWithContext(ctx, method, p.endpoint+path, strings.NewReader(form.Encode()))
 	if err != nil {
@@ -116,7 +116,7 @@ func fault(attempt string, answer *http.Response) error {
 	case "FAILOVER_ALREADY_ROUTED":
 		return nil
 	case "RATE_LIMIT_EXCEEDED": // its status is 403
-		return cloud.Fault(attempt, errors.New("the webservice was asked too often in this hour; a longer verify_interval asks less"), message.Throttled)
+		return cloud.Fault(attempt, errors.New("the hourly request limit of the webservice is reached; raise verify_interval"), message.Throttled)
 	}
 	return cloud.Fault(attempt, fmt.Errorf("%s %s %s", answer.Status, says.Error.Code, says.Error.Message), cloud.ClassOf(answer.StatusCode))
 }

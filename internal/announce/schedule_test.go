@@ -18,12 +18,12 @@ func TestCourse(t *testing.T) {
 	}
 	type step struct {
 		at     time.Duration
-		level  *level
+		level  *ownership
 		answer *message.Answer
 		want   string // what is due then, and when
 	}
 	own := func(at time.Duration, epoch uint64, want string) step {
-		return step{at: at, level: &level{epoch, at + time.Second}, want: want}
+		return step{at: at, level: &ownership{epoch, at + time.Second}, want: want}
 	}
 	answer := func(at time.Duration, a message.Answer, want string) step {
 		return step{at: at, answer: &a, want: want}
@@ -37,9 +37,9 @@ func TestCourse(t *testing.T) {
 		"the same level again changes nothing": {own(s, 5, "ensure 1s"), answer(2*s, yes, "observe 3s"), own(2*s, 5, "observe 3s")},
 		"a new epoch":                          {own(s, 5, "ensure 1s"), answer(2*s, yes, "observe 3s"), own(2*s, 6, "ensure 2s")},
 		"a new epoch before the answer":        {own(s, 5, "ensure 1s"), own(2*s, 6, "ensure 2s")},
-		"given up by plan":                     {own(s, 5, "ensure 1s"), step{at: s + s/2, level: &level{}, want: "release 1.5s"}, answer(2*s, yes, "nothing")},
-		"the lease has ended":                  {own(s, 5, "ensure 1s"), step{at: 2 * s, level: &level{}, want: "nothing"}},
-		"never owned":                          {step{at: s, level: &level{}, want: "nothing"}},
+		"given up by plan":                     {own(s, 5, "ensure 1s"), step{at: s + s/2, level: &ownership{}, want: "release 1.5s"}, answer(2*s, yes, "nothing")},
+		"the lease has ended":                  {own(s, 5, "ensure 1s"), step{at: 2 * s, level: &ownership{}, want: "nothing"}},
+		"never owned":                          {step{at: s, level: &ownership{}, want: "nothing"}},
 		"somebody takes them": {
 			own(s, 5, "ensure 1s"), answer(s, yes, "observe 2s"), answer(2*s, yes, "ensure 2s"), answer(2*s, yes, "observe 3s"),
 			answer(3*s, yes, "ensure 4s"), answer(4*s, yes, "observe 5s"), answer(5*s, yes, "ensure 7s"), answer(7*s, yes, "observe 8s"),
@@ -53,12 +53,12 @@ func TestCourse(t *testing.T) {
 		"somebody has changed it":         {own(s, 5, "ensure 1s"), answer(s, no(message.Conflict, 0), "observe 2s")},
 		"the driver knows of no lease":    {own(s, 5, "ensure 1s"), answer(s, no(message.Expired, 0), "ensure 2s"), answer(2*s, no(message.Expired, 0), "ensure 3s"), answer(3*s, no(message.Expired, 0), "ensure 4s")},
 		"nobody says who has them":        {own(s, 5, "ensure 1s"), answer(s, yes, "observe 2s"), answer(2*s, no(message.Auth, 0), "observe 32s")},
-		"what has failed is over with it": {own(s, 5, "ensure 1s"), answer(s, no(message.Auth, 0), "ensure 31s, failing"), step{at: s, level: &level{}, want: "release 1s"}},
+		"what has failed is over with it": {own(s, 5, "ensure 1s"), answer(s, no(message.Auth, 0), "ensure 31s, failing"), step{at: s, level: &ownership{}, want: "release 1s"}},
 	} {
-		var c course
+		var c schedule
 		for i, step := range steps {
 			if step.level != nil {
-				c = c.begin(step.at, *step.level, false)
+				c = c.update(step.at, *step.level, false)
 			} else {
 				c = c.answered(step.at, *step.answer, verify)
 			}
@@ -84,17 +84,17 @@ func TestCourse(t *testing.T) {
 
 // What is being answered is waited for, unless the level changes; other addresses are moved at once.
 func TestCourseAsksOnce(t *testing.T) {
-	c, verb := course{}.begin(1, level{5, 100}, false).due(1)
+	c, verb := schedule{}.update(1, ownership{5, 100}, false).due(1)
 	if verb != message.Ensure {
 		t.Fatal(verb)
 	}
-	if c, verb := c.begin(2, level{5, 110}, false).due(50); verb != "" {
+	if c, verb := c.update(2, ownership{5, 110}, false).due(50); verb != "" {
 		t.Errorf("%s is asked beside %s", verb, c.asked)
 	}
-	if _, verb := c.begin(2, level{5, 110}, true).due(2); verb != message.Ensure {
+	if _, verb := c.update(2, ownership{5, 110}, true).due(2); verb != message.Ensure {
 		t.Errorf("after a change of the addresses: %q", verb)
 	}
-	if _, verb := c.begin(2, level{}, false).due(2); verb != message.Release {
+	if _, verb := c.update(2, ownership{}, false).due(2); verb != message.Release {
 		t.Errorf("given up: %q", verb)
 	}
 }

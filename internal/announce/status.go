@@ -16,15 +16,15 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
-// Obstacles are what keeps addresses from being announced here. They are not changed any more.
+// Obstacles lists the reasons why addresses cannot be announced on this node. It is immutable.
 type Obstacles struct {
-	// Addresses says why not, by address: another node is preferred that can.
+	// Addresses gives the reason for each address. A node that can announce it is preferred.
 	Addresses map[netip.Addr]string
-	// Faults are those of instances with on_announce_failure fault, by name.
+	// Faults gives the reasons for each instance with on_announce_failure fault, by name.
 	Faults map[string][]string
 }
 
-// Obstacles returns the latest. It never blocks.
+// Obstacles returns the latest obstacles. It never blocks.
 func (a *Announcers) Obstacles() *Obstacles {
 	if a == nil {
 		return &Obstacles{}
@@ -32,10 +32,10 @@ func (a *Announcers) Obstacles() *Obstacles {
 	return a.obstacles.Load()
 }
 
-// publish makes the obstacles known. It is called with mu held.
+// publish stores the current obstacles and status. The caller holds mu.
 func (a *Announcers) publish(now time.Duration) {
 	var all Obstacles
-	for _, key := range slices.Sorted(maps.Keys(a.tasks)) { // the same again is no news
+	for _, key := range slices.Sorted(maps.Keys(a.tasks)) { // sorted, so that equal states compare equal
 		t := a.tasks[key]
 		why := t.obstacle()
 		switch {
@@ -45,8 +45,8 @@ func (a *Announcers) publish(now time.Duration) {
 			if why != "" {
 				seen = policy.Take{Wanted: 1, Missing: 1, Reason: why}
 			}
-			// What has failed counts for a while when this node has stopped owning for it.
-			if t.takes, seen = t.takes.Look(now, t.course.epoch != 0, "", seen); seen.Missing > 0 {
+			// A failure still counts for a while after it has cost this node its ownership.
+			if t.takes, seen = t.takes.Look(now, t.schedule.epoch != 0, "", seen); seen.Missing > 0 {
 				if all.Faults == nil {
 					all.Faults = make(map[string][]string)
 				}
@@ -69,18 +69,18 @@ func (a *Announcers) publish(now time.Duration) {
 	}
 }
 
-// obstacle says why the addresses are not delivered to this node, or would not be, or is "".
+// obstacle returns why the addresses are not, or could not be, delivered to this node, or "".
 func (t *task) obstacle() string {
 	switch {
-	case t.course.failing():
+	case t.schedule.failing():
 		return "not announced: " + title(t.by) + ": " + t.failed
-	case t.course.epoch == 0 && t.flight.failed > 0:
-		return "could not be announced: " + title(t.by) + ": " + t.told.Unready
+	case t.schedule.epoch == 0 && t.flight.failed > 0:
+		return "preflight check failed: " + title(t.by) + ": " + t.report.Unready
 	}
 	return ""
 }
 
-// Status is what is known of all announcers, by instance. It never blocks.
+// Status returns the state of all announcers, sorted by instance. It never blocks.
 func (a *Announcers) Status() []api.Announcer {
 	if a == nil {
 		return nil
@@ -88,8 +88,8 @@ func (a *Announcers) Status() []api.Announcer {
 	return *a.status.Load()
 }
 
-// catchUp has what is answered be about the present file and instances: a node that has just joined
-// may not have looked since.
+// catchUp updates the tasks from the current file and instances. On a node that has just joined,
+// the loop may not have read them yet.
 func (a *Announcers) catchUp() {
 	file, instances := a.File(), a.Instances()
 	a.mu.Lock()
@@ -100,8 +100,7 @@ func (a *Announcers) catchUp() {
 	}
 }
 
-// Check looks now whether this node could have the addresses delivered to it, and returns what is
-// known then.
+// Check runs the preflight check of every announcer now and returns the resulting status.
 func (a *Announcers) Check(ctx context.Context) ([]api.Announcer, error) {
 	if a == nil {
 		return nil, nil
@@ -129,7 +128,7 @@ func (a *Announcers) Check(ctx context.Context) ([]api.Announcer, error) {
 	return a.Status(), nil
 }
 
-// Plan is what would be asked first if this node came to own everything.
+// Plan returns the first requests that the drivers would get if this node owned every group.
 func (a *Announcers) Plan() []api.AnnouncerPlan {
 	if a == nil {
 		return nil
@@ -163,8 +162,8 @@ func (a *Announcers) statusNow() []api.Announcer {
 }
 
 func (t *task) status() api.Announcer {
-	s := t.told
-	s.Instance, s.Announcer, s.Wanted, s.Errors = t.instance, title(t.by), t.course.epoch != 0, maps.Clone(t.errors)
+	s := t.report
+	s.Instance, s.Announcer, s.Wanted, s.Errors = t.instance, title(t.by), t.schedule.epoch != 0, maps.Clone(t.errors)
 	for _, at := range t.addresses {
 		s.Addresses = append(s.Addresses, at.Address)
 	}
