@@ -1,5 +1,5 @@
 # Alert rules for raftvip. Each cluster is one job of Prometheus; docs/monitoring.md has the
-# scrape configuration. severity critical: clients have no answer, or the next failure ends it.
+# scrape configuration. Severity critical means an outage, now or at the next failure.
 groups:
   - name: raftvip
     rules:
@@ -8,7 +8,7 @@ groups:
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: Nobody answers for the addresses of group {{ $labels.group }}
+          summary: No node serves the addresses of group {{ $labels.group }}
           description: No node knows an owner. "raftvip status" on any node says why; docs/operations.md "No quorum".
 
       - alert: RaftvipNoLeader
@@ -17,7 +17,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The cluster has no quorum
-          description: Bring a voter back; "raftvip node list" says who is missed. docs/operations.md "No quorum".
+          description: Bring a voter back; "raftvip node list" shows which are unreachable. docs/operations.md "No quorum".
 
       - alert: RaftvipTwoOwners
         expr: sum by (job, group) (raftvip_group_owner) > 1
@@ -25,7 +25,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} nodes own group {{ $labels.group }}"
-          description: That must not happen. "raftvip doctor" on each of these nodes; are they of one cluster, and one job of Prometheus?
+          description: This must never happen. Run "raftvip doctor" on each node, and check that the Prometheus job covers only one cluster.
 
       - alert: RaftvipQuorumNearlyLost
         expr: |
@@ -34,8 +34,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Only {{ $value }} voters answer, and no further one may fail
-          description: Bring back or remove the one that is missed, before another fails. docs/operations.md "A node is gone for good".
+          summary: Only {{ $value }} voters are reachable; one more failure loses the quorum
+          description: Bring back or remove the unreachable voter before another fails. docs/operations.md "A node is gone for good".
 
       - alert: RaftvipNoFailover
         expr: count by (job) (max by (job, member) (raftvip_member_eligible) == 1) < 2
@@ -43,14 +43,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Only one node may own the addresses
-          description: The others are drained, in fault or away; "raftvip status" says which and why.
+          description: The others are drained, in fault or unreachable; "raftvip status" says which and why.
 
       - alert: RaftvipMemberSilent
         expr: max by (job, member) (raftvip_member_alive) == 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: No report comes from {{ $labels.member }}
+          summary: No health report from {{ $labels.member }}
           description: Its daemon does not run, or no other node reaches it. "raftvip doctor" on another node says more.
 
       - alert: RaftvipNotScraped
@@ -58,7 +58,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: Prometheus does not reach raftvip on {{ $labels.instance }}
+          summary: Prometheus cannot reach raftvip on {{ $labels.instance }}
           description: The daemon does not run there, or metrics_listen cannot be reached.
 
       - alert: RaftvipAddressNotRemoved
@@ -66,7 +66,7 @@ groups:
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} cannot take {{ $value }} addresses of group {{ $labels.group }} off its interfaces"
+          summary: "{{ $labels.instance }} cannot remove {{ $value }} addresses of group {{ $labels.group }} from its interfaces"
           description: The guard keeps them silent. "raftvip status" there says why; remove them by hand, "ip address del".
 
       - alert: RaftvipAddressMissing
@@ -74,7 +74,7 @@ groups:
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} owns {{ $labels.address }} and does not answer for it"
+          summary: "{{ $labels.instance }} owns {{ $labels.address }} but does not serve it"
           description: docs/troubleshooting.md "A node cannot add all addresses".
 
       - alert: RaftvipNotDelivered
@@ -82,7 +82,7 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.announcer }} does not have the addresses of {{ $labels.vrrp_instance }} delivered to {{ $labels.instance }}, which owns them"
+          summary: "{{ $labels.announcer }} has not moved the addresses of {{ $labels.vrrp_instance }} to their owner {{ $labels.instance }}"
           description: '"raftvip status" there has the last error. docs/announce.md "When it fails".'
 
       - alert: RaftvipAnnouncerUnready
@@ -90,7 +90,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} could not have addresses delivered to it by {{ $labels.announcer }}"
+          summary: "The preflight check of {{ $labels.announcer }} fails on {{ $labels.instance }}"
           description: Credentials, permissions or objects are missing; "raftvip status" there says which.
 
       - alert: RaftvipForeignClaim
@@ -108,14 +108,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The kernel of {{ $labels.instance }} does not enforce the end of a lease
-          description: A frozen or killed daemon there could leave an address answering beside the new owner's. "raftvip status" says why.
+          description: A frozen or killed daemon there could keep serving an address after a failover. "raftvip status" says why.
 
       - alert: RaftvipReloadFailed
         expr: raftvip_config_last_reload_failed == 1
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} goes on with its old configuration"
+          summary: "{{ $labels.instance }} failed to reload and keeps its old configuration"
           description: The file has errors. "raftvip check-config" lists them.
 
       - alert: RaftvipConfigDrift
@@ -123,7 +123,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: The file of {{ $labels.instance }} differs from what the cluster does
+          summary: The file of {{ $labels.instance }} differs from the cluster's configuration
           description: '"raftvip config diff" there shows it. docs/operations.md "A file differs from the cluster".'
 
       - alert: RaftvipClock
@@ -132,14 +132,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The clock of {{ $labels.member }} is off by {{ $value | humanizeDuration }}
-          description: No address depends on it, but tokens, certificates and the history do. Look at its NTP.
+          description: No address depends on it, but tokens, certificates and the history do. Check its time synchronisation.
 
       - alert: RaftvipIdentity
         expr: raftvip_identity_findings > 0
         labels: {severity: critical}
         annotations:
-          summary: A node is copied, was put back to an older state, or its state differs
-          description: It is kept from voting. docs/operations.md "A node moves to another machine, or was copied".
+          summary: A node was cloned or restored to an older state, or its state has diverged
+          description: The node may not vote. docs/operations.md "A node moves to another machine, or was copied".
 
       - alert: RaftvipMovesOften
         expr: max by (job, group) (increase(raftvip_group_moves_total[1h])) > 6
@@ -154,7 +154,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.hook }} of {{ $labels.name }} has failed on {{ $labels.instance }}"
-          description: What it starts or stops may be in the wrong state. "raftvip status" there has its last output.
+          description: The service that the hook controls may be in the wrong state. "raftvip status" there has its last output.
 
       - alert: RaftvipSlowMember
         expr: |
@@ -164,4 +164,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.member }} takes {{ $value | humanizeDuration }} to answer heartbeats"
-          description: A lease may run out though nothing has failed. Look at its load and the network, or raise heartbeat_timeout.
+          description: A lease may expire although nothing has failed. Check the member's load and the network, or raise heartbeat_timeout.

@@ -8,12 +8,11 @@ import (
 	"strings"
 )
 
-// Facts are what a machine is known by. What could not be read is empty, and says
-// nothing.
+// Facts identify a machine. A fact that could not be read is empty and is not compared.
 type Facts struct {
-	// MachineID is that of the installed system (machine-id(5)).
+	// MachineID is the ID of the installed system (machine-id(5)).
 	MachineID string `json:"machine_id,omitempty"`
-	// ProductUUID is the hardware's, or the virtual machine's, by its firmware.
+	// ProductUUID is the UUID that the firmware reports.
 	ProductUUID string `json:"product_uuid,omitempty"`
 	// Hardware are the hardware addresses of interfaces, sorted.
 	Hardware []string `json:"hardware,omitempty"`
@@ -22,8 +21,8 @@ type Facts struct {
 	Device bool `json:"-"`
 }
 
-// Differs says why now is another machine than the one that was bound, or is "".
-// A machine may get new interfaces. A container may not: only they tell it from others
+// Differs returns why now describes another machine than bound, or "". A machine may get new
+// interfaces. A container may not, because only its interfaces distinguish it from other containers
 // on its host.
 func Differs(bound, now Facts) string {
 	if a, b := bound.MachineID, now.MachineID; a != "" && b != "" && a != b {
@@ -47,8 +46,8 @@ func Differs(bound, now Facts) string {
 // maxHardware bounds the hardware addresses that are remembered.
 const maxHardware = 64
 
-// Merge returns what is bound after a start, or a look, on the same machine: interfaces
-// come and go, and those that went may come back.
+// Merge returns the facts to record after reading them again on the same machine. It keeps the
+// addresses of interfaces that are gone, because they may come back.
 func Merge(bound, now Facts) Facts {
 	if now.MachineID != "" {
 		bound.MachineID = now.MachineID

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// A Platform is whose virtual machine this is.
+// A Platform is the cloud provider that runs a virtual machine.
 type Platform string
 
 // Platforms whose networks take no notice of gratuitous ARP.
@@ -22,11 +22,10 @@ const (
 // azureTag is the chassis asset tag of every virtual machine of Azure.
 const azureTag = "7783-7084-3265-9085-8269-3286-77"
 
-// dmi has the directory of what firmware says of a machine (systemd's and cloud-init's source
-// too).
+// dmi is the directory of the firmware's machine data, which systemd and cloud-init also read.
 const dmi = "/sys/class/dmi/id"
 
-// OnPlatform is the platform of this machine; "": another one, or hardware.
+// OnPlatform returns this machine's platform, or "" on hardware or an unknown platform.
 func OnPlatform() Platform {
 	return platformOf(func(name string) string {
 		b, _ := os.ReadFile(filepath.Join(dmi, name)) // what is not there says nothing
@@ -53,7 +52,7 @@ func platformOf(read func(name string) string) Platform {
 	return ""
 }
 
-// deliveries are what moves an address on each platform, and where that is described.
+// deliveries gives each platform's configuration for moving an address, and its manual page.
 var deliveries = map[Platform]struct{ lines, page string }{
 	AWS:          {"a block \"cloud aws { driver aws }\", and in the instance \"announce cloud aws private_ip\"", "aws.md"},
 	Azure:        {"a block \"probe lb { listen 0.0.0.0:61000 }\", and in the instance \"announce probe lb\"", "azure.md"},

@@ -41,9 +41,10 @@ const (
 
 // Errors that a failed handshake can match.
 var (
-	// ErrOtherCluster: the peer's certificate is of another authority.
+	// ErrOtherCluster means that another authority signed the peer's certificate.
 	ErrOtherCluster = errors.New("belongs to another cluster")
-	// ErrOtherSecret: it names this cluster, but is not signed by a secret of this node.
+	// ErrOtherSecret means that the certificate names this cluster but none of this node's secrets
+	// signed it.
 	ErrOtherSecret = errors.New("has another secret of this cluster: one of the two secrets is from before a rotation")
 	// ErrClock: the peer's certificate is not valid now by this node's clock.
 	ErrClock = errors.New("clocks differ too much")
@@ -91,8 +92,8 @@ func NewAuthority(s Secret) (*Authority, error) {
 
 func pinOf(cert *x509.Certificate) Pin { return sha256.Sum256(cert.RawSubjectPublicKeyInfo) }
 
-// ServerNames are the names by which a TLS client says that it means this cluster (SNI,
-// RFC 6066, 3): a member by the cluster's ID, a newcomer by what its token knows.
+// ServerNames returns the names by which a TLS client selects this cluster (SNI, RFC 6066, 3). A
+// member uses the cluster ID. A joining node uses a name derived from its token's pin.
 func (a *Authority) ServerNames() []string { return []string{a.clusterID, a.pin.serverName()} }
 
 func (p Pin) serverName() string { return "join-" + hex.EncodeToString(p[:8]) }
@@ -100,18 +101,18 @@ func (p Pin) serverName() string { return "join-" + hex.EncodeToString(p[:8]) }
 // ClusterID names the cluster.
 func (a *Authority) ClusterID() string { return a.clusterID }
 
-// Pin is what a join token pins.
+// Pin returns the hash of the authority's public key, which join tokens carry.
 func (a *Authority) Pin() Pin { return a.pin }
 
-// Schemes of the URIs by which a certificate says which run of its node's process made it,
-// and which epoch of the cluster that knows of.
+// URI schemes by which a certificate states its process incarnation (run) and the latest recovery
+// generation (epoch) that the process knows.
 const (
 	runScheme   = "raftvip-run"
 	epochScheme = "raftvip-epoch"
 )
 
-// mint makes a certificate that names the node and, if not "", its run and epoch, for the key
-// of external, or for a fresh one if that is nil.
+// mint issues a certificate with the node's ID and, unless empty, its run and epoch. It uses the
+// key of external, or a new key if external is nil.
 func (a *Authority) mint(nodeID, run, epoch string, external *External, now time.Time) (*tls.Certificate, error) {
 	var key crypto.Signer
 	var rest [][]byte
@@ -145,14 +146,14 @@ func (a *Authority) mint(nodeID, run, epoch string, external *External, now time
 	return &tls.Certificate{Certificate: append([][]byte{der, a.cert.Raw}, rest...), PrivateKey: key}, nil
 }
 
-// Credentials are one node's place in its cluster: a certificate that renews
-// itself and the rule by which peers are believed.
+// Credentials hold a node's self-renewing certificate and the rules for verifying its peers.
 type Credentials struct {
 	clusterID string
 	nodeID    string
 	now       func() time.Time
-	// Heard is told of the epoch in each certificate of the cluster that a peer shows, before
-	// anything else is decided by it; nil for nobody. Set before the first connection.
+	// Heard, if not nil, is called with the recovery generation (epoch) in each certificate of this
+	// cluster that a peer presents, before the peer is authorized. Set it before the first
+	// connection.
 	Heard func(nodeID, epoch string)
 
 	mu        sync.Mutex
@@ -175,7 +176,7 @@ func NewCredentials(a *Authority, nodeID string, now func() time.Time) *Credenti
 	return &Credentials{clusterID: a.clusterID, authority: a, accepted: []*x509.Certificate{a.cert}, nodeID: nodeID, now: now}
 }
 
-// SetKeyring has handshakes from now on use the keyring's primary secret and accept all of its.
+// SetKeyring makes later handshakes use the keyring's primary secret and accept all its secrets.
 func (c *Credentials) SetKeyring(k Keyring) error {
 	var primary *Authority
 	var accepted []*x509.Certificate
@@ -193,7 +194,7 @@ func (c *Credentials) SetKeyring(k Keyring) error {
 	return nil
 }
 
-// SetExternal has handshakes from now on show and demand the operator's certificates.
+// SetExternal makes later handshakes present and require the operator's certificates.
 func (c *Credentials) SetExternal(e *External) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -201,7 +202,7 @@ func (c *Credentials) SetExternal(e *External) {
 	c.revision++
 }
 
-// External is what SetExternal was given last, or nil.
+// External returns the last argument of SetExternal, or nil.
 func (c *Credentials) External() *External {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -215,23 +216,23 @@ func (c *Credentials) Revision() uint64 {
 	return c.revision
 }
 
-// ServerNames are those of the authority that is in use.
+// ServerNames returns the server names of the current authority.
 func (c *Credentials) ServerNames() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.authority.ServerNames()
 }
 
-// SetRun has every certificate from now on say which run of the node's process it is
-// of: letters, digits and dots.
+// SetRun sets the process incarnation that later certificates state. It may contain letters, digits
+// and dots.
 func (c *Credentials) SetRun(run string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.run, c.cert = run, nil
 }
 
-// SetEpoch has every certificate from now on tell the newest epoch of the cluster that this
-// node knows of: letters, digits and dots.
+// SetEpoch sets the latest known recovery generation, which later certificates state. It may
+// contain letters, digits and dots.
 func (c *Credentials) SetEpoch(epoch string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -256,9 +257,9 @@ func uriOf(cs tls.ConnectionState, scheme string) string {
 func (c *Credentials) certificate() (*tls.Certificate, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	// Round drops the monotonic reading, by which a clock that is set does not move. One that
-	// was set back by more than the renewal time renews as well, or the certificate would
-	// stay one from the future.
+	// Round drops the monotonic reading, which hides steps of the wall clock. A clock that was set
+	// back by more than the renewal time also causes a renewal; otherwise the certificate would
+	// stay dated in the future.
 	now := c.now().Round(0)
 	if c.cert != nil && now.Before(c.renewAt) && c.renewAt.Sub(now) <= certRenew {
 		return c.cert, nil
@@ -309,9 +310,8 @@ func (c *Credentials) Client(proto, expect string) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
 		NextProtos: []string{proto},
-		// Names do not matter here, keys do: VerifyConnection checks the chain
-		// against the one authority. This one says which cluster is meant, as one port
-		// may serve several.
+		// VerifyConnection checks the chain against the cluster's authority, not this name. The
+		// name only selects the cluster, because one port may serve several.
 		ServerName:         c.clusterID,
 		InsecureSkipVerify: true,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
@@ -343,16 +343,16 @@ func (e *WrongNodeError) Error() string {
 // verify returns the node ID in the peer's certificate if the authority signed it.
 func (c *Credentials) verify(cs tls.ConnectionState) (string, error) {
 	id, err := c.verifyAt(cs, c.now())
-	// The secret is enough to end an epoch. A cluster that was recovered without the operator's
-	// certificates must still silence its old members, or both would answer for the addresses.
+	// The secret alone is enough to announce a recovery. A cluster recovered without the operator's
+	// certificates must still fence out its old members, or both would serve the addresses.
 	if (err == nil || errors.Is(err, ErrExternal)) && c.Heard != nil {
 		c.Heard(id, uriOf(cs, epochScheme))
 	}
 	return id, err
 }
 
-// Accepts tells whether the handshake with a member, made at that time, would pass with the
-// present secrets and authorities.
+// Accepts reports whether a member's handshake from the time made would pass with the current
+// secrets and authorities.
 func (c *Credentials) Accepts(cs tls.ConnectionState, made time.Time) bool {
 	_, err := c.verifyAt(cs, made)
 	return err == nil

@@ -13,22 +13,24 @@ import (
 	"time"
 )
 
-// ErrExternal says that a peer has no good certificate of the operator's authority.
+// ErrExternal means that a peer has no valid certificate from the operator's authority.
 var ErrExternal = errors.New("showed no certificate that the ca of the tls block accepts")
 
-// External is a node's part in the operator's own PKI. It is demanded in addition to the
-// cluster secret, because only a certificate that a process mints itself can name its run and
-// epoch. That one is minted for the key of the operator's certificate, which follows it in the
-// chain: so one handshake proves both. A nil *External shows and demands nothing.
+// External holds a node's credentials in the operator's own PKI. A nil *External presents and
+// requires nothing.
+//
+// These credentials add to the cluster secret rather than replace it, because only a certificate
+// that the process issues itself can state its run and epoch. That certificate uses the key of the
+// operator's certificate, which follows it in the chain, so one handshake proves both.
 type External struct {
 	cert  tls.Certificate
 	chain []*x509.Certificate
 	roots *x509.CertPool // nil: nothing is demanded of peers
 }
 
-// LoadExternal reads PEM files: the authorities that peers need a certificate of ("" for
-// none), this node's certificate followed by its intermediates, and its key, which only its
-// owner may read. Without a certFile it returns nil.
+// LoadExternal reads PEM files. caFile has the authorities that must have signed the peers'
+// certificates, and may be "". certFile has this node's certificate followed by its intermediates.
+// Only its owner may have access to keyFile. If certFile is "", LoadExternal returns nil.
 func LoadExternal(caFile, certFile, keyFile string) (*External, error) {
 	if certFile == "" {
 		return nil, nil
@@ -84,7 +86,7 @@ func (e *External) Expires() time.Time {
 	return slices.MinFunc(e.chain, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }).NotAfter
 }
 
-// Equal tells whether both show and demand the same.
+// Equal reports whether both present and require the same certificates.
 func (e *External) Equal(o *External) bool {
 	if e == nil || o == nil {
 		return e == o
@@ -94,10 +96,10 @@ func (e *External) Equal(o *External) bool {
 
 func (e *External) demands() bool { return e != nil && e.roots != nil }
 
-// mintedChain is the length of the chain that comes of the secret: a node and its authority.
+// mintedChain is the length of the chain derived from the secret: a node and its authority.
 const mintedChain = 2
 
-// idSuffix is what makes a node ID of a node's name.
+// idSuffix matches the suffix that turns a node name into a node ID.
 var idSuffix = regexp.MustCompile(`-[0-9a-f]{8}$`)
 
 // verifyMember judges the chain of a peer whose minted certificate has been verified.

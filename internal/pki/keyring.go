@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// maxStaged bounds the secrets that rotations which failed can leave in a keyring.
+// maxStaged limits the secrets that failed rotations can leave in a keyring.
 const maxStaged = 8
 
 // A Keyring is the secrets of one node. It has more than one only around a rotation. Its
@@ -66,7 +66,7 @@ func (k Keyring) Use(fingerprint string, keepOld bool) Keyring {
 	return next
 }
 
-// Text is the keyring as it stands in a file: a secret on each line, the primary one first.
+// Text returns the keyring in file format: one secret per line, the primary first.
 func (k Keyring) Text() string {
 	var b strings.Builder
 	for _, s := range k.all() {

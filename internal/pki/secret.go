@@ -49,8 +49,8 @@ func (s Secret) Fingerprint() string { return hex.EncodeToString(s.derive("finge
 // Format prints a placeholder, so that no log line or error can hold the secret.
 func (Secret) Format(f fmt.State, _ rune) { fmt.Fprint(f, "[secret]") }
 
-// Text is the secret as it stands in a secret file: 64 hexadecimal digits, behind
-// "CLUSTER.GENERATION." if it came of a rotation.
+// Text returns the secret in file format: 64 hexadecimal digits, prefixed with
+// "CLUSTER.GENERATION." if the secret results from a rotation.
 func (s Secret) Text() string {
 	if s.generation == 0 {
 		return hex.EncodeToString(s.key[:])

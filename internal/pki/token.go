@@ -17,8 +17,8 @@ const (
 	tokenSecretSize = 16
 )
 
-// A Token is a join token: it names itself, proves itself by a secret of its
-// own, and pins the authority of the cluster that made it.
+// A Token is a join token. It has an ID, a secret of its own, and the pin of the issuing cluster's
+// authority.
 type Token struct {
 	ID     string // 10 hexadecimal digits
 	secret [tokenSecretSize]byte
@@ -67,7 +67,7 @@ func ParseToken(text string) (Token, error) {
 // Proof is what a newcomer sends to show that it holds the token.
 func (t Token) Proof() string { return hex.EncodeToString(t.secret[:]) }
 
-// Hash is what the cluster keeps of the token.
+// Hash returns the hash that the cluster stores in place of the token.
 func (t Token) Hash() string { return hashProof(t.Proof()) }
 
 // ProofMatches tells whether a proof belongs to the token with this hash.

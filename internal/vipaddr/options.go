@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Options are how an address stands on its interface besides its length, broadcast address,
-// scope and label (ip-address(8)). The zero Options are those of an ordinary one.
+// Options are an address's attributes other than prefix length, broadcast address, scope and label
+// (ip-address(8)). The zero value describes an ordinary address.
 type Options struct {
 	// Peer is the other end of a point-to-point address, with the length of its subnet, or
 	// invalid.
@@ -20,7 +20,7 @@ type Options struct {
 	// the kernel makes temporary ones (RFC 8981).
 	Home            bool
 	ManageTemporary bool
-	// NoTrack: if someone removes the address, it stays away until the node owns it anew.
+	// NoTrack: a removed address is not restored until the node next becomes the owner.
 	NoTrack bool
 }
 

@@ -9,9 +9,8 @@ import (
 	"unicode"
 )
 
-// Check tells whether an address, with the length of its subnet, can be put onto an
-// interface and answered for: one host's, unicast, and no address that means something
-// else.
+// Check returns an error unless p can be a virtual address: a unicast host address with no special
+// meaning.
 func Check(p netip.Prefix) error {
 	ip := p.Addr()
 	switch {
@@ -31,8 +30,8 @@ func Check(p netip.Prefix) error {
 	return nil
 }
 
-// CheckLink is Check, and that a link-local address has its interface: it is another
-// address on each.
+// CheckLink is like Check, and also requires an interface for a link-local address, which is unique
+// only on its link.
 func CheckLink(p netip.Prefix, dev string) error {
 	if err := Check(p); err != nil {
 		return err

@@ -51,7 +51,7 @@ type Member struct {
 	// Source is the address from which it speaks VRRP.
 	Source netip.Addr
 	Master bool // it is VRRP master
-	// Age is how long ago it said so.
+	// Age is the age of the member's report.
 	Age time.Duration
 }
 

@@ -3,8 +3,8 @@
 
     announce exec "/etc/raftvip/long-lived.py /srv/shared/holder"
 
-Who has the addresses stands in a file that all nodes see: put what your network wants in
-the place of holder and take. docs/announce.md describes the requests.
+This example records the holder of the addresses in a file that all nodes share. Replace
+holder and take with calls to your network. docs/announce.md describes the requests.
 """
 import json
 import os
@@ -33,7 +33,7 @@ class Driver:
     def take(self, lease_end):
         with open(self.file + ".new", "w") as f:
             f.write(self.node + "\n")
-        # The last moment: after the lease another node may own them.
+        # Check as late as possible: after the lease, another node may own the addresses.
         if time.clock_gettime(time.CLOCK_BOOTTIME) >= lease_end:
             raise Failure("lease", "the lease is over")
         os.rename(self.file + ".new", self.file)
@@ -43,7 +43,7 @@ class Driver:
         return {"version": 1}
 
     def preflight(self, request):
-        """Could this node take them? Nothing may be changed."""
+        """Check that this node could take the addresses. Change nothing."""
         directory = os.path.dirname(self.file)
         if not os.access(directory, os.W_OK):
             raise Failure("config", directory + " cannot be written to")
@@ -54,7 +54,7 @@ class Driver:
         return {"here": holder == self.node, "holder": holder}
 
     def ensure(self, request):
-        """This node owns them. It is asked again and again."""
+        """Move the addresses here. This request is repeated."""
         if self.holder() == self.node:
             return {}
         self.take(request["lease_end"])
@@ -65,10 +65,10 @@ class Driver:
 
 
 driver = Driver(sys.argv[1])
-for line in sys.stdin:  # it ends with the daemon, and with it what this node owned
+for line in sys.stdin:  # EOF means that the daemon, and so this node's ownership, has ended
     request = json.loads(line)
     if request["do"] == "lease":
-        continue  # it has no answer; whoever works for long looks at it meanwhile
+        continue  # needs no answer; a slow driver should read these while it works
     answer = {"id": request["id"], "ok": True}
     try:
         answer.update(getattr(driver, request["do"])(request))

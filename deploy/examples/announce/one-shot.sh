@@ -3,15 +3,15 @@
 #
 #     announce exec "/etc/raftvip/one-shot.sh /srv/shared/holder"
 #
-# Who has the addresses stands in a file that all nodes see: put what your network wants in
-# the place of holder and take. The request is in the environment, and as JSON on the
+# This example records the holder of the addresses in a file that all nodes share. Replace
+# holder and take with calls to your network. The request is in the environment, and as JSON on the
 # standard input. docs/announce.md describes it.
 file=$1
 
 holder() { cat "$file" 2>/dev/null; }
 take() { echo "$RAFTVIP_NODE" >"$file.$$" && mv "$file.$$" "$file"; }
 
-# CLASS TEXT. retryable, throttled, conflict: it is tried again. auth, config: people must help.
+# CLASS TEXT. retryable, throttled, conflict: the daemon retries. auth, config: needs an operator.
 fail() {
 	printf '{"ok": false, "error": {"class": "%s", "text": "%s"}}\n' "$1" "$2"
 	exit
@@ -21,7 +21,7 @@ case $RAFTVIP_DO in
 hello | release) # Nothing to do: the next owner takes them.
 	echo '{"ok": true}'
 	;;
-preflight) # Could this node take them? Nothing may be changed.
+preflight) # Check that this node could take the addresses. Change nothing.
 	test -w "$(dirname "$file")" || fail config "$(dirname "$file") cannot be written to"
 	echo '{"ok": true}'
 	;;
@@ -32,7 +32,7 @@ observe)
 		printf '{"ok": true, "here": false, "holder": "%s"}\n' "$(holder)"
 	fi
 	;;
-ensure) # This node owns them. It is asked again and again.
+ensure) # Move the addresses here. This request is repeated.
 	if test "$(holder)" = "$RAFTVIP_NODE"; then
 		echo '{"ok": true}'
 	elif take; then

@@ -11,9 +11,8 @@ import (
 	"time"
 )
 
-// What checks may take. A load balancer has one short connection each few seconds, or a few
-// of them. Whoever opens more, and keeps them, does not keep others from being answered: the
-// oldest connection gives way.
+// Limits for health checks. A load balancer opens a few short connections every few seconds. A
+// client that holds many connections cannot block others, because the oldest connection is closed.
 const (
 	// maxConns is how many connections a port has at a time.
 	maxConns = 64
@@ -21,12 +20,12 @@ const (
 	connTime = 5 * time.Second
 	// maxHeader is how long the header of a request may be, in bytes; net/http adds 4096.
 	maxHeader = 4096
-	// acceptAgain is the pause after a connection could not be accepted, as without
-	// descriptors. The kernel goes on answering meanwhile.
+	// acceptAgain is the pause after a failed accept, as when descriptors run out. The kernel keeps
+	// completing handshakes meanwhile.
 	acceptAgain = 100 * time.Millisecond
 )
 
-// owns is what a request is answered.
+// owns is the body of the HTTP response.
 const owns = "This node owns.\n"
 
 // serve answers at a port until it is closed.
@@ -43,7 +42,7 @@ func serve(ln net.Listener, http bool) *listener {
 	return l
 }
 
-// serveTCP answers by accepting, and leaves it to who asked to end the connection.
+// serveTCP accepts connections and lets the client close them.
 func serveTCP(l net.Listener) {
 	var all sync.WaitGroup
 	defer all.Wait()
@@ -76,7 +75,7 @@ func serveHTTP(l net.Listener) {
 	_ = s.Serve(l) // it ends when l is closed
 }
 
-// A listener bounds the connections of a port, and ends them with it.
+// A listener limits the connections of a port and closes them with the port.
 type listener struct {
 	net.Listener
 	served chan struct{} // closed when nothing accepts any more
@@ -87,7 +86,7 @@ type listener struct {
 	conns  []*conn // oldest first
 }
 
-// ended tells whether somebody else has closed the port.
+// ended reports whether other code has closed the port.
 func (l *listener) ended() bool {
 	select {
 	case <-l.served:
@@ -97,7 +96,7 @@ func (l *listener) ended() bool {
 	}
 }
 
-// close ends the connections, closes the port, and waits for whoever serves them.
+// close closes the connections and the port, and waits for their goroutines.
 func (l *listener) close() {
 	_ = l.Close()
 	<-l.served
@@ -152,7 +151,7 @@ func (l *listener) admit(c net.Conn) (net.Conn, error) {
 	return n, nil
 }
 
-// A conn is one that its listener knows of until it is closed.
+// A conn is a connection that its listener tracks until it is closed.
 type conn struct {
 	net.Conn
 	of   *listener

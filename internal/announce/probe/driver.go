@@ -15,19 +15,19 @@ import (
 	"github.com/raftvip/raftvip/vip/guard"
 )
 
-// Sockets are silenced by the kernel when this node's lease of a group ends.
+// Sockets opens listeners that the kernel silences when this node's lease of a group ends.
 type Sockets interface {
 	Listen(group string, at netip.AddrPort) (net.Listener, error)
-	// TryListen finds out whether Listen could succeed, and answers nobody.
+	// TryListen checks whether Listen could succeed, without answering any connection.
 	TryListen(group string, at netip.AddrPort) error
 }
 
-// Config is what a driver goes by.
+// Config configures a Driver.
 type Config struct {
-	// Listen is where load balancers ask: an unspecified address is every one.
+	// Listen is the address for health checks. An unspecified address means all addresses.
 	Listen netip.AddrPort
-	// HTTP: any request is answered with status 200 and a line of text. Else that a connection
-	// is accepted is the answer.
+	// HTTP answers every request with status 200 and a line of text. Without it, accepting the
+	// connection is the answer.
 	HTTP    bool
 	Sockets Sockets
 	// Owned tells whether this node owns a group now.
@@ -35,8 +35,8 @@ type Config struct {
 	Log   *slog.Logger
 }
 
-// A Driver has one port open while an instance that names it is owned here. Instances that
-// share it are of one group.
+// A Driver keeps one port open while this node owns an instance that uses it. Instances that share
+// a Driver are in the same group.
 type Driver struct {
 	Config
 	running sync.WaitGroup
@@ -85,7 +85,7 @@ func (d *Driver) Renew(group string, _ uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !d.closed {
-		// The kernel is silent by now. Who asks is to be refused, and knows at once.
+		// The guard already drops packets. Closing the port makes checks fail at once.
 		d.running.Go(func() { _, _ = d.settle() })
 	}
 }
@@ -112,7 +112,7 @@ func (d *Driver) own(instance, group string) {
 	}
 }
 
-// release notes that it is not any more. It may be in another group by now.
+// release records that an instance is no longer owned in a group. It may be in another by now.
 func (d *Driver) release(instance, group string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -132,7 +132,7 @@ func (d *Driver) wanted() string {
 	return ""
 }
 
-// settle opens or closes the port, as is wanted now.
+// settle opens or closes the port to match the current ownership.
 func (d *Driver) settle() (changed bool, err error) {
 	d.acting.Lock()
 	defer d.acting.Unlock()
@@ -178,7 +178,7 @@ func classOf(err error) message.Class {
 	return message.Retryable
 }
 
-// textOf says what people can do about it.
+// textOf describes an error with advice for the operator.
 func textOf(err error, at netip.AddrPort) string {
 	switch {
 	case errors.Is(err, guard.ErrNotSilenced):

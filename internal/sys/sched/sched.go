@@ -8,7 +8,7 @@ import (
 
 // The environment of `raftvip run`.
 const (
-	// EnvNice is the nice value of all threads, -20 to 19; less is more urgent.
+	// EnvNice is the nice value of all threads, -20 to 19; lower means higher priority.
 	EnvNice = "RAFTVIP_NICE"
 	// EnvRealTime is a real-time priority, 1 to 99, under SCHED_RR (sched(7)).
 	EnvRealTime = "RAFTVIP_RT_PRIORITY"
@@ -17,7 +17,7 @@ const (
 	EnvLock = "RAFTVIP_LOCK_MEMORY"
 )
 
-// Settings say how urgent the process is. The zero value changes nothing.
+// Settings are the process's priority and memory locking. The zero value changes nothing.
 type Settings struct {
 	Nice       int // 0: as started
 	RealTime   int // 0: none

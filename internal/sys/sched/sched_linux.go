@@ -9,9 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Apply gives the whole process these settings. It goes on after an error, such as
-// a missing capability, and returns all of them: what cannot be had is no reason
-// not to run.
+// Apply applies the settings to the whole process. It continues after an error, such as a missing
+// capability, and returns all errors. The daemon can run without these settings.
 func Apply(s Settings) error {
 	var errs []error
 	if s.LockMemory {
@@ -28,7 +27,7 @@ func Apply(s Settings) error {
 }
 
 func lockMemory() error {
-	// Under a limit, the runtime would be refused memory some day, and end.
+	// With a limit on locked memory, a later allocation would fail and crash the runtime.
 	all := &unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}
 	if err := unix.Setrlimit(unix.RLIMIT_MEMLOCK, all); err != nil {
 		return fmt.Errorf("remove the limit: %w", err)
@@ -45,9 +44,8 @@ func (s Settings) thread(tid int) error {
 	return unix.Setpriority(unix.PRIO_PROCESS, tid, s.Nice)
 }
 
-// eachThread does f to all threads of the process. Priority belongs to a thread,
-// and one made later has that of the thread that made it, so it is done when no
-// thread is found that it was not done to.
+// eachThread calls f for every thread of the process, because priority is per thread. A new thread
+// inherits its creator's priority, so the work is done when a pass finds no new thread.
 func eachThread(f func(tid int) error) error {
 	seen := map[int]bool{}
 	for again := true; again; {
@@ -70,9 +68,8 @@ func eachThread(f func(tid int) error) error {
 	return nil
 }
 
-// Ordinary makes the calling thread, and what it forks, as urgent as any other
-// program. The goroutine must be locked to its thread. A thread that is not urgent
-// is left alone.
+// Ordinary resets the calling thread, and so its future children, to normal priority. The goroutine
+// must be locked to its thread. A thread without raised priority is left alone.
 func Ordinary() error {
 	now, err := unix.SchedGetAttr(0, 0)
 	if err != nil {

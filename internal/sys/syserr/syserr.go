@@ -18,8 +18,8 @@ func ResourceExhausted(err error) bool {
 	return false
 }
 
-// ProcessesExhausted is Is for the start of a program, where EAGAIN is the limit of
-// processes (fork(2), execve(2)).
+// ProcessesExhausted is like ResourceExhausted for starting a program, where EAGAIN means that the
+// process limit is reached (fork(2), execve(2)).
 func ProcessesExhausted(err error) bool {
 	return ResourceExhausted(err) || errors.Is(err, syscall.EAGAIN)
 }

@@ -11,16 +11,15 @@ import (
 )
 
 const (
-	// longestPause is the longest between the end of a service that fails and its next start.
+	// longestPause is the longest delay between a failure of the service and its next start.
 	longestPause = time.Minute
 	failuresFile = "failures"
 )
 
-// Pause is called when the daemon is about to end with an error that will be there again at
-// its next start. The unit has it started again for ever, as a voter is missed, and not every
-// systemd can do that at growing intervals (RestartSteps= is of 254). So the process stays for
-// a while, twice as long with each failure in a row; not at the first, of which who has
-// started it is told at once.
+// Pause delays the daemon's exit after an error that will recur at the next start. The unit
+// restarts the daemon for ever, because the cluster needs its voters, and systemd has restart
+// backoff (RestartSteps=) only from version 254. The delay doubles with each consecutive failure.
+// The first failure has no delay, so that the operator who started the daemon sees it at once.
 func Pause(ctx context.Context, log *slog.Logger) {
 	file := failures()
 	if file == "" {
@@ -51,7 +50,7 @@ func Pause(ctx context.Context, log *slog.Logger) {
 	}
 }
 
-// pauseAfter is the pause after so many failures in a row before this one.
+// pauseAfter returns the delay for the given number of earlier consecutive failures.
 func pauseAfter(failures int) time.Duration {
 	if failures == 0 {
 		return 0
@@ -66,8 +65,8 @@ func forgetFailures() {
 	}
 }
 
-// failures is the file that outlives a restart of the service, or "" where no service manager
-// restarts anything.
+// failures returns the path of the failure counter, which survives a restart of the service. It
+// returns "" if no service manager restarts the daemon.
 func failures() string {
 	if dir := os.Getenv("RUNTIME_DIRECTORY"); dir != "" && Listens() {
 		return filepath.Join(dir, failuresFile)

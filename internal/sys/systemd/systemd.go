@@ -10,8 +10,8 @@ import (
 	sd "github.com/coreos/go-systemd/v22/daemon"
 )
 
-// Ready, Reloading and Stopping say where the daemon is in its life. An error would mean
-// only that nobody listens.
+// Ready, Reloading and Stopping report the daemon's state. They ignore errors, which only mean that
+// no service manager is listening.
 func Ready() {
 	notify(sd.SdNotifyReady + "\nSTATUS=")
 	forgetFailures()
@@ -20,14 +20,14 @@ func Ready() {
 func Reloading() { notify(sd.SdNotifyReloading) }
 func Stopping()  { notify(sd.SdNotifyStopping) }
 
-// Alive feeds the watchdog once, for a moment in which there are no loops.
+// Alive feeds the watchdog once. It is for times when no ownership loop is running.
 func Alive() { notify(sd.SdNotifyWatchdog) }
 
 // Status is a line that "systemctl status" shows.
 func Status(text string) { notify("STATUS=" + text) }
 
-// Waiting says that the daemon runs and why it cannot do its work yet, so that who has started
-// it does not wait.
+// Waiting reports the daemon as started, with the reason that it cannot work yet, so that
+// "systemctl start" does not block.
 func Waiting(text string) { notify(sd.SdNotifyReady + "\nSTATUS=" + text) }
 
 // Listens tells whether a service manager has started this process and wants to know how it is.
@@ -35,9 +35,8 @@ func Listens() bool { return os.Getenv("NOTIFY_SOCKET") != "" }
 
 func notify(state string) { _, _ = sd.SdNotify(false, state) }
 
-// A Watchdog feeds systemd's (WatchdogSec in the unit) when each of the ownership loops
-// has turned since it was fed last, so that a daemon one of whose loops hangs is
-// restarted even if the rest of it is well.
+// A Watchdog feeds systemd's watchdog (WatchdogSec in the unit) only after every ownership loop has
+// run since the last feed. One hung loop is thus enough to get the daemon restarted.
 type Watchdog struct {
 	every time.Duration // 0: nobody watches
 	feed  func()
@@ -47,7 +46,7 @@ type Watchdog struct {
 	turned map[string]bool // by group: since last
 }
 
-// NewWatchdog makes the daemon's.
+// NewWatchdog returns the daemon's Watchdog.
 func NewWatchdog() *Watchdog {
 	w := &Watchdog{feed: func() { notify(sd.SdNotifyWatchdog) }, turned: make(map[string]bool)}
 	if interval, err := sd.SdWatchdogEnabled(false); err == nil && interval > 0 {
@@ -56,7 +55,7 @@ func NewWatchdog() *Watchdog {
 	return w
 }
 
-// Beat is called by a group's loop at each turn.
+// Beat is called by a group's loop in each iteration.
 func (w *Watchdog) Beat(group string) {
 	if w.every == 0 {
 		return
@@ -64,7 +63,7 @@ func (w *Watchdog) Beat(group string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.turned[group] = true
-	w.lookLocked()
+	w.feedLocked()
 }
 
 // Forget is called when a group has ended.
@@ -74,7 +73,7 @@ func (w *Watchdog) Forget(group string) {
 	delete(w.turned, group)
 }
 
-func (w *Watchdog) lookLocked() {
+func (w *Watchdog) feedLocked() {
 	now := time.Now()
 	if now.Sub(w.last) < w.every {
 		return

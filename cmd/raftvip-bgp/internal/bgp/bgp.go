@@ -16,13 +16,12 @@ import (
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
-// patience is how long Preflight and Ensure wait for a neighbor if none is up, as just after the
-// start.
+// patience is how long Preflight and Ensure wait for a session if none is up, as after a start.
 const patience = 3 * time.Second
 
 // A Driver announces addresses by BGP. It waits for Hello.
 type Driver struct {
-	// Log is for people: the daemon has it in its own.
+	// Log receives messages for operators. The daemon copies them to its own log.
 	Log *log.Logger
 
 	mu      sync.Mutex // of all, and of the order in which routes change
@@ -34,7 +33,7 @@ type Driver struct {
 	ended chan struct{} // closed when withdraw has returned
 }
 
-// Hello implements driver.Driver: from now on the sessions are kept, with no route as yet.
+// Hello implements driver.Driver. It starts the sessions, without any route yet.
 func (d *Driver) Hello(_ context.Context, s message.Settings) error {
 	if s.BGP == nil {
 		return &message.Error{Class: message.Config, Text: "no bgp block in the settings"}
@@ -58,8 +57,8 @@ func (d *Driver) Hello(_ context.Context, s message.Settings) error {
 	return nil
 }
 
-// Close withdraws what is announced, when the time for that has come, and then ends the sessions.
-// The leases must have ended.
+// Close withdraws the routes once their linger time is over, and then ends the sessions. The leases
+// must have ended.
 func (d *Driver) Close() {
 	d.mu.Lock()
 	d.closing = true
@@ -67,19 +66,19 @@ func (d *Driver) Close() {
 	if d.speaker == nil {
 		return
 	}
-	d.look()
+	d.recheck()
 	<-d.ended
 	d.speaker.stop()
 }
 
 // Lapsed implements driver.Lapser.
-func (d *Driver) Lapsed(string) { d.look() }
+func (d *Driver) Lapsed(string) { d.recheck() }
 
-func (d *Driver) look() {
+func (d *Driver) recheck() {
 	wait.Notify(d.wake)
 }
 
-// withdraw takes routes back when they have to go, until there is none and the driver closes.
+// withdraw withdraws expired routes. It returns when the driver is closing and no route is left.
 func (d *Driver) withdraw() {
 	again := time.NewTimer(time.Hour)
 	defer again.Stop()
@@ -125,14 +124,14 @@ func (d *Driver) Do(ctx context.Context, r message.Request) (message.Answer, err
 		d.mu.Lock()
 		d.table.release(r.Group, r.Instance, all)
 		d.mu.Unlock()
-		d.look()
+		d.recheck()
 		return message.Answer{}, nil
 	}
 	return message.Answer{}, &message.Error{Class: message.Config, Text: fmt.Sprintf("%s: the BGP driver does not support this request", r.Do)}
 }
 
-// preflight tells of neighbors that could not be told of the addresses, or not again after their
-// session has ended.
+// preflight reports the neighbors to which the addresses could not be announced, now or after a
+// restart of the session.
 func (d *Driver) preflight(ctx context.Context, all []netip.Addr) (message.Answer, error) {
 	warning, err := d.speaker.await(ctx, all)
 	for _, n := range d.speaker.settings.Neighbors {
@@ -157,11 +156,11 @@ func (d *Driver) ensure(ctx context.Context, of route, all []netip.Addr) (messag
 	return message.Answer{Here: err == nil, Changed: changed, Warning: warning}, err
 }
 
-// announce makes all of them, and no others, the addresses of the instance that routes lead to.
+// announce makes all the exact set of addresses announced for the instance.
 func (d *Driver) announce(of route, all []netip.Addr) (changed bool, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	defer d.look() // an address that the instance had may have to go
+	defer d.recheck() // an address that the instance had may have to go
 	if of.lease() <= 0 {
 		return false, &message.Error{Class: message.Expired, Text: "the lease has ended"}
 	}
@@ -176,8 +175,8 @@ func (d *Driver) announce(of route, all []netip.Addr) (changed bool, err error) 
 	return changed, nil
 }
 
-// observe says whether all of the addresses are announced here and no neighbor prefers another node.
-// Where no neighbor can be told, nobody is led here: that is no failure to look, and Ensure says why.
+// observe reports whether all addresses are announced here and no neighbor prefers another node.
+// With no usable session it answers "not here" rather than an error; Ensure then gives the reason.
 func (d *Driver) observe(group string, all []netip.Addr) message.Answer {
 	d.mu.Lock()
 	announced := !slices.ContainsFunc(all, func(a netip.Addr) bool {

@@ -14,23 +14,22 @@ import (
 // defaultLocalPref is the LOCAL_PREF that routers give a route without one.
 const defaultLocalPref = 100
 
-// most bounds both attributes: they have 32 bits, and some who show or compare them take the first
-// for a sign, such as the interface of AWS VPC Route Server.
+// most caps both attributes. They have 32 bits, but some software treats them as signed, such as
+// the API of AWS VPC Route Server.
 const most = math.MaxInt32
 
-// medOf is the MULTI_EXIT_DISC (RFC 4271 5.1.4) of a route of an owner in an epoch, of which
-// routers prefer the lowest: it is lower in each later epoch, down to 0, where it stays.
+// medOf returns the MULTI_EXIT_DISC (RFC 4271 5.1.4) for an epoch. Routers prefer the lowest value,
+// so it falls with each epoch until it reaches 0.
 func medOf(epoch uint64) uint32 { return most - uint32(min(epoch, most)) }
 
-// localPrefOf is the LOCAL_PREF (RFC 4271 5.1.5), of which the highest is preferred: that of any
-// epoch is above the default.
+// localPrefOf returns the LOCAL_PREF (RFC 4271 5.1.5) for an epoch. Routers prefer the highest
+// value, and every epoch's is above the default.
 func localPrefOf(epoch uint64) uint32 {
 	return defaultLocalPref + uint32(min(epoch, most-defaultLocalPref))
 }
 
-// preferences are the attributes that tell a newer owner's route from an older one's. A route
-// without a MULTI_EXIT_DISC is the best of all to many routers, so one that has a LOCAL_PREF has
-// both.
+// preferences returns the attributes that rank a newer owner's route above an older one's. Many
+// routers rank a route without a MULTI_EXIT_DISC best, so a route with LOCAL_PREF carries both.
 func preferences(by message.Preference, epoch uint64) []bgp.PathAttributeInterface {
 	med := bgp.NewPathAttributeMultiExitDisc(medOf(epoch))
 	switch by {
@@ -42,7 +41,7 @@ func preferences(by message.Preference, epoch uint64) []bgp.PathAttributeInterfa
 	return []bgp.PathAttributeInterface{med}
 }
 
-// communities reads those of the settings: "65000:1" (RFC 1997) and "65000:1:2" (RFC 8092).
+// communities parses standard ("65000:1", RFC 1997) and large ("65000:1:2", RFC 8092) communities.
 func communities(words []string) ([]bgp.PathAttributeInterface, error) {
 	var plain []uint32
 	var large []*bgp.LargeCommunity

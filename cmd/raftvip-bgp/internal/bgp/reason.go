@@ -10,8 +10,8 @@ import (
 	"github.com/osrg/gobgp/v4/pkg/packet/bgp"
 )
 
-// A tap is the log of GoBGP. People are told what warns. The rest is read for why a session is not
-// up, which the library says nowhere else.
+// A tap is the log handler for GoBGP. It passes warnings on, and searches the other records for the
+// reason that a session is down, which the library reports nowhere else.
 type tap struct {
 	sessions *sessions
 	log      *log.Logger
@@ -52,7 +52,7 @@ func (t *tap) WithAttrs(attrs []slog.Attr) slog.Handler {
 // WithGroup implements slog.Handler.
 func (t *tap) WithGroup(string) slog.Handler { return t }
 
-// reason is what a record about a neighbor says of why its session is not up, or "".
+// reason extracts from a log record why a neighbor's session is down, or returns "".
 func reason(r slog.Record) string {
 	attr := make(map[string]slog.Value)
 	r.Attrs(func(a slog.Attr) bool { attr[a.Key] = a.Value; return true })
@@ -90,5 +90,5 @@ func reason(r slog.Record) string {
 	return ""
 }
 
-// received is what the library says of a notification (RFC 4271 4.5) that a neighbor has sent.
+// received matches the library's text for a notification (RFC 4271 4.5) from a neighbor.
 var received = regexp.MustCompile(`^notification-received code \d+\((.*)\) subcode \d+\((.*)\)$`)

@@ -23,58 +23,58 @@ import (
 const maxPassword = 80
 
 const (
-	// lookDown is how often a session that is down is looked at.
-	lookDown = time.Second
-	// lookAgain is when all are looked at once more after something has happened to one: the
-	// library tells of it a moment before it is so.
-	lookAgain = 10 * time.Millisecond
+	// pollDown is how often a session that is down is checked.
+	pollDown = time.Second
+	// recheckDelay is the delay of a second check after a session event. The library reports an
+	// event just before its state shows it.
+	recheckDelay = 10 * time.Millisecond
 )
 
-// sessions are those with the neighbors.
+// sessions holds the BGP sessions with all neighbors.
 type sessions struct {
 	wake chan struct{} // something has happened to one of them
 
 	all []*session // what is in them changes
 
-	mu    sync.Mutex    // of the standing of each, and of risen
+	mu    sync.Mutex    // of the sessionStatus of each, and of risen
 	risen chan struct{} // closed when the next one is up
 }
 
-// A session is one with a neighbor. But for its standing it belongs to keep.
+// A session is the BGP session with one neighbor. Only keep uses it, apart from its status.
 type session struct {
-	standing
+	sessionStatus
 	password string
 	begun    bool // the library opens it again and again
 }
 
-// A standing is how a session is.
-type standing struct {
+// A sessionStatus is the state of a session.
+type sessionStatus struct {
 	message.Neighbor
 	up bool
-	// trouble is why it is not up.
-	trouble string
+	// problem is why the session is down.
+	problem string
 }
 
 func newSessions(all []message.Neighbor) *sessions {
 	s := &sessions{wake: make(chan struct{}, 1), risen: make(chan struct{})}
 	for _, n := range all {
-		s.all = append(s.all, &session{standing: standing{Neighbor: n, trouble: "the session is being opened"}})
+		s.all = append(s.all, &session{sessionStatus: sessionStatus{Neighbor: n, problem: "the session is being opened"}})
 	}
 	return s
 }
 
-// look has the sessions looked at soon.
-func (s *sessions) look() {
+// recheck requests a check of the sessions.
+func (s *sessions) recheck() {
 	wait.Notify(s.wake)
 }
 
 // blame notes why the session with a neighbor is not up.
-func (s *sessions) blame(neighbor, trouble string) {
+func (s *sessions) blame(neighbor, problem string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, one := range s.all {
 		if one.Address.String() == neighbor {
-			one.trouble = trouble
+			one.problem = problem
 		}
 	}
 }
@@ -88,7 +88,7 @@ func (s *sessions) mark(one *session, up bool) string {
 		close(s.risen)
 		s.risen = make(chan struct{})
 	}
-	return one.trouble
+	return one.problem
 }
 
 // next is closed when a session comes up.
@@ -98,19 +98,19 @@ func (s *sessions) next() <-chan struct{} {
 	return s.risen
 }
 
-// list says how all of them are.
-func (s *sessions) list() []standing {
+// list returns the status of every session.
+func (s *sessions) list() []sessionStatus {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var all []standing
+	var all []sessionStatus
 	for _, one := range s.all {
-		all = append(all, one.standing)
+		all = append(all, one.sessionStatus)
 	}
 	return all
 }
 
-// reach returns an error if one of the addresses can be told to no neighbor now. The warning names
-// those whose session is not up.
+// reach returns an error if an address cannot be announced to any neighbor now. The warning names
+// the neighbors whose sessions are down.
 func (s *speaker) reach(all []netip.Addr) (warning string, err error) {
 	var down []string
 	up := make(map[bgp.Family]bool) // whether a neighbor that is told of such addresses is up
@@ -119,7 +119,7 @@ func (s *speaker) reach(all []netip.Addr) (warning string, err error) {
 			up[f] = up[f] || one.up
 		}
 		if !one.up {
-			down = append(down, fmt.Sprintf("neighbor %v is not up: %s", one.Address, one.trouble))
+			down = append(down, fmt.Sprintf("neighbor %v is not up: %s", one.Address, one.problem))
 		}
 	}
 	warning = strings.Join(down, "; ")
@@ -138,7 +138,7 @@ func (s *speaker) reach(all []netip.Addr) (warning string, err error) {
 	return warning, nil
 }
 
-// await is reach, after up to patience in which nobody could be told.
+// await is like reach, but waits up to patience for a usable session.
 func (s *speaker) await(ctx context.Context, all []netip.Addr) (warning string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -156,7 +156,7 @@ func (s *speaker) await(ctx context.Context, all []netip.Addr) (warning string, 
 	return s.reach(all)
 }
 
-// keep looks after the sessions until ctx ends.
+// keep maintains the sessions until ctx ends.
 func (s *speaker) keep(ctx context.Context) {
 	again := time.NewTimer(0)
 	defer again.Stop()
@@ -166,7 +166,7 @@ func (s *speaker) keep(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-s.sessions.wake:
-			next = lookAgain
+			next = recheckDelay
 		case <-again.C:
 		}
 		for _, one := range s.sessions.all {
@@ -180,7 +180,7 @@ func (s *speaker) keep(ctx context.Context) {
 	}
 }
 
-// tend does what a session needs, and says when to look again; 0: when something happens to it.
+// tend maintains one session and returns the delay until its next check, or 0 to wait for an event.
 func (s *speaker) tend(ctx context.Context, one *session) time.Duration {
 	address := one.Address.String()
 	state := api.PeerState_SESSION_STATE_UNSPECIFIED
@@ -189,7 +189,7 @@ func (s *speaker) tend(ctx context.Context, one *session) time.Duration {
 	up, was := state == api.PeerState_SESSION_STATE_ESTABLISHED, one.up
 	switch {
 	case up && !was:
-		// What is announced in the moment in which a session comes up can be lost.
+		// A route announced just as a session comes up can be lost, so resend all routes.
 		all := &api.ResetPeerRequest{Address: address, Soft: true, Direction: api.ResetPeerRequest_DIRECTION_OUT}
 		if err := s.server.ResetPeer(ctx, all); err != nil {
 			s.log.Printf("cannot resend the routes to neighbor %s: %v", address, err)
@@ -202,21 +202,21 @@ func (s *speaker) tend(ctx context.Context, one *session) time.Duration {
 	if up {
 		return 0
 	}
-	// After its end the library would wait for 5 s.
+	// The library would wait 5 s before it reconnects.
 	if err := s.open(ctx, one, was); err != nil {
 		s.sessions.blame(address, err.Error())
 	}
-	return lookDown
+	return pollDown
 }
 
-// open has a session opened again and again; anew: at once, although that is being done. The
-// password is that which is in its file now.
-func (s *speaker) open(ctx context.Context, one *session, anew bool) error {
+// open makes the library keep trying to open a session, with the password that is in its file now.
+// With restart, it aborts the current attempts and starts at once.
+func (s *speaker) open(ctx context.Context, one *session, restart bool) error {
 	password, err := passwordOf(one.Neighbor)
 	if err != nil {
 		return err
 	}
-	if one.begun && !anew && password == one.password {
+	if one.begun && !restart && password == one.password {
 		return nil
 	}
 	if one.begun {
@@ -232,7 +232,7 @@ func (s *speaker) open(ctx context.Context, one *session, anew bool) error {
 	return nil
 }
 
-// passwordOf reads the password of the session with a neighbor; "": it has none.
+// passwordOf reads a neighbor's password. It returns "" if there is none.
 func passwordOf(n message.Neighbor) (string, error) {
 	if n.PasswordFile == "" {
 		return "", nil
@@ -244,12 +244,12 @@ func passwordOf(n message.Neighbor) (string, error) {
 	return p, err
 }
 
-// peer is what the library is to know of a neighbor.
+// peer returns the library's configuration for a neighbor.
 func (s *speaker) peer(one *session) *api.Peer {
 	hold := uint64(s.settings.HoldTime / time.Second)
 	p := &api.Peer{
 		Conf: &api.PeerConf{NeighborAddress: one.Address.String(), PeerAsn: one.RemoteAS, AuthPassword: one.password},
-		// A connection is tried every 2 s, which is the least that the library knows.
+		// 2 s is the shortest connect retry interval that the library supports.
 		Timers:    &api.Timers{Config: &api.TimersConfig{ConnectRetry: 2, HoldTime: hold, KeepaliveInterval: hold / 3}},
 		Transport: &api.Transport{RemotePort: uint32(one.Port)},
 	}
@@ -277,8 +277,8 @@ func (s *speaker) peer(one *session) *api.Peer {
 	return p
 }
 
-// families are those of the addresses that a neighbor is told of: those of its own family, and
-// IPv4 as well over IPv6 (RFC 8950) where no neighbor has an IPv4 address.
+// families returns the address families announced to a neighbor: its own, and also IPv4 over IPv6
+// (RFC 8950) if no neighbor has an IPv4 address.
 func (s *speaker) families(n message.Neighbor) []bgp.Family {
 	switch {
 	case n.Address.Is4():

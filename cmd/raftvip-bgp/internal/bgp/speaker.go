@@ -21,8 +21,8 @@ import (
 	"github.com/raftvip/raftvip/internal/announce/message"
 )
 
-// A speaker is the router that this node is to its neighbors: it has routes to itself only, and
-// opens every session itself, so that no port is open here.
+// A speaker is this node's BGP router. It announces only routes to itself. It opens every session
+// itself, so it listens on no port.
 type speaker struct {
 	server   *server.BgpServer
 	settings message.BGP
@@ -59,7 +59,7 @@ func startSpeaker(s message.BGP, log *log.Logger) (*speaker, error) {
 			return err
 		}
 		return sp.server.WatchEvent(ctx, server.WatchEventMessageCallbacks{
-			OnPeerUpdate: func(*apiutil.WatchEventMessage_PeerEvent, time.Time) { sp.sessions.look() },
+			OnPeerUpdate: func(*apiutil.WatchEventMessage_PeerEvent, time.Time) { sp.sessions.recheck() },
 		}, server.WatchPeer())
 	}
 	if err := begin(); err != nil {
@@ -74,7 +74,7 @@ func startSpeaker(s message.BGP, log *log.Logger) (*speaker, error) {
 	return sp, nil
 }
 
-// onlyOwnRoutes has no route of a neighbor accepted, and none but those to this node told.
+// onlyOwnRoutes sets a policy that imports nothing and exports only routes to this node.
 func (s *speaker) onlyOwnRoutes(ctx context.Context) error {
 	own := &api.Policy{Name: "own", Statements: []*api.Statement{{
 		Name:       "own",
@@ -95,14 +95,14 @@ func (s *speaker) onlyOwnRoutes(ctx context.Context) error {
 	return nil
 }
 
-// stop ends all sessions, with all that was announced.
+// stop ends all sessions, which withdraws all routes.
 func (s *speaker) stop() {
 	s.cancel()
 	<-s.ended
 	s.server.Stop()
 }
 
-// announce tells all neighbors of an address that this node owns in an epoch.
+// announce advertises to all neighbors an address that this node owns in an epoch.
 func (s *speaker) announce(a netip.Addr, epoch uint64) error {
 	p, err := pathTo(a)
 	if err != nil {
@@ -115,7 +115,7 @@ func (s *speaker) announce(a netip.Addr, epoch uint64) error {
 	return nil
 }
 
-// withdraw tells them that it cannot be reached here any more.
+// withdraw withdraws the route to an address.
 func (s *speaker) withdraw(a netip.Addr) error {
 	p, err := pathTo(a)
 	if err == nil {
@@ -152,9 +152,9 @@ func familyOf(a netip.Addr) bgp.Family {
 	return bgp.RF_IPv6_UC
 }
 
-// holder is the other node to which a neighbor's route to one of the addresses leads, or "". A router
-// tells this node of a route if it prefers that to the one of this node, and names who has the address
-// where it is in the same subnet as both.
+// holder returns the other node that a neighbor routes one of the addresses to, or "". A router
+// advertises a route to this node if it prefers that route to this node's own. The next hop names
+// the holder if the three share a subnet.
 func (s *speaker) holder(all []netip.Addr) string {
 	own, _ := net.InterfaceAddrs() // none: what leads here is taken for another's
 	for _, one := range s.sessions.list() {
@@ -170,7 +170,7 @@ func (s *speaker) holder(all []netip.Addr) string {
 	return ""
 }
 
-// nextHop is that of the route to an address that the neighbor has told of; the zero value: none.
+// nextHop returns the next hop that a neighbor advertised for an address, or the zero value.
 func (s *speaker) nextHop(neighbor, a netip.Addr) (next netip.Addr) {
 	told := apiutil.ListPathRequest{
 		TableType: api.TableType_TABLE_TYPE_ADJ_IN, Name: neighbor.String(), Family: familyOf(a),
@@ -192,8 +192,8 @@ func (s *speaker) nextHop(neighbor, a netip.Addr) (next netip.Addr) {
 	return next
 }
 
-// routerID makes a BGP identifier of the address of this node in the first session: itself if it
-// is an IPv4 address, else a number made of it, as 4 bytes that routers accept (RFC 6286).
+// routerID derives a BGP identifier from this node's address in the first session. An IPv4 address
+// is used as it is. An IPv6 address is reduced to 4 bytes that routers accept (RFC 6286).
 func routerID(all []message.Neighbor) (netip.Addr, error) {
 	if len(all) == 0 {
 		return netip.Addr{}, &message.Error{Class: message.Config, Text: "no neighbor"}

@@ -7,17 +7,17 @@ import (
 
 // A table has the routes that are announced. It decides for how long each stays.
 type table struct {
-	// linger is for how long a route stays after its address was given up. By then the
-	// successor's is there, and the routers never had none.
+	// linger is how long a route stays after its address was given up. The successor's route
+	// arrives in that time, so the routers are never without one.
 	linger time.Duration
 	routes map[netip.Addr]*route
 }
 
-// A route is one to an address of this node.
+// A route leads to an address of this node.
 type route struct {
 	group, instance string
 	epoch           uint64
-	// lease says how much is left of the lease of that epoch.
+	// lease returns the remaining lease time in the route's epoch.
 	lease func() time.Duration
 	// released: the address was given up before the lease ended.
 	released bool
@@ -27,8 +27,8 @@ type route struct {
 
 func (r *route) owned() bool { return !r.released && r.lease() > 0 }
 
-// own takes over which addresses an instance has in an epoch, and returns those whose routes
-// have to be announced, new or with another epoch. Others of the instance are given up.
+// own records an instance's addresses in an epoch and gives up its other addresses. It returns the
+// addresses to announce: those that are new or have a new epoch.
 func (t *table) own(of route, all []netip.Addr) []netip.Addr {
 	for _, r := range t.routes {
 		if r.group == of.group && r.instance == of.instance {
@@ -46,7 +46,7 @@ func (t *table) own(of route, all []netip.Addr) []netip.Addr {
 	return changed
 }
 
-// release gives addresses up that an instance had in a group. Another may have them by now.
+// release gives up addresses that an instance had in a group, unless they have a new owner.
 func (t *table) release(group, instance string, all []netip.Addr) {
 	for _, a := range all {
 		if r := t.routes[a]; r != nil && r.group == group && r.instance == instance {
@@ -55,8 +55,8 @@ func (t *table) release(group, instance string, all []netip.Addr) {
 	}
 }
 
-// step returns whose routes have to be withdrawn now, and when to look again: the zero value if
-// only a change can make that necessary.
+// step returns the addresses to withdraw now and the time of the next step. That time is zero if
+// nothing is pending.
 func (t *table) step(now time.Time) (withdraw []netip.Addr, next time.Time) {
 	for a, r := range t.routes {
 		if r.owned() {

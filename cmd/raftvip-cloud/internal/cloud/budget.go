@@ -10,10 +10,9 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
-// A budget lets max moves through in an hour: half of them at once, and the rest one by one, so that an
-// instance which has used them up need not wait for long. Two owners that both believe in their right,
-// such as two clusters with the same address, do not go on at the pace of their checks, and an account's
-// limits hold.
+// A budget allows max moves per hour. Half are available at once and the rest are added one by one,
+// so an instance that has used them up does not wait long. The budget slows down two owners that
+// compete for an address, such as two clusters, and protects the account's rate limits.
 type budget struct {
 	max  int           // at least 1
 	free time.Duration // when all of it is there again, as boottime.Now
@@ -21,7 +20,7 @@ type budget struct {
 
 func (b *budget) interval() time.Duration { return 2 * time.Hour / time.Duration(b.max) }
 
-// wait is how long it takes until there is one move; 0 or less: there is.
+// wait returns the time until a move is available; 0 or less means now.
 func (b *budget) wait(now time.Duration) time.Duration {
 	atOnce := time.Duration(b.max+1) / 2
 	return b.free - now - (atOnce-1)*b.interval()
@@ -29,7 +28,7 @@ func (b *budget) wait(now time.Duration) time.Duration {
 
 func (b *budget) spend(now time.Duration) { b.free = max(b.free, now) + b.interval() }
 
-// budgets are those of the instances of a "cloud" block.
+// budgets holds the budget of each instance of a "cloud" block.
 type budgets struct {
 	max int
 
@@ -37,8 +36,8 @@ type budgets struct {
 	all map[string]*budget
 }
 
-// A move is what one Ensure changes. However many requests that takes, it counts once, and only if
-// one of them was carried out.
+// A move is the set of changes made by one Ensure. It counts once against the budget, and only if
+// at least one of its requests was executed.
 type move struct {
 	*budgets
 	instance string
@@ -54,7 +53,7 @@ func (m *move) budget() *budget {
 	return b
 }
 
-// check returns an error where the instance has moved too often, or this is no move.
+// check returns an error if the budget is used up or m is nil.
 func (m *move) check() error {
 	if m == nil {
 		return &message.Error{Class: message.Expired, Text: "no change is allowed: the request is read-only"}
@@ -86,7 +85,7 @@ func (b *budgets) withMove(ctx context.Context, instance string) context.Context
 	return context.WithValue(ctx, moveKey{}, &move{budgets: b, instance: instance})
 }
 
-// moveOf is the move that ctx is of, or nil: only Ensure may change anything.
+// moveOf returns the move in ctx, or nil. Only Ensure has one, so only Ensure may make changes.
 func moveOf(ctx context.Context) *move {
 	m, _ := ctx.Value(moveKey{}).(*move)
 	return m

@@ -16,7 +16,7 @@ import (
 	"github.com/raftvip/raftvip/internal/announce/message"
 )
 
-// A Driver carries out what the daemon asks for a "cloud" block. It implements driver.Driver and
+// A Driver executes the daemon's requests for a "cloud" block. It implements driver.Driver and
 // driver.Lapser.
 type Driver struct {
 	makers map[string]Maker // by the word after "driver"
@@ -45,7 +45,7 @@ func NewDriver(makers map[string]Maker) *Driver {
 	return &Driver{makers: makers, owned: make(map[string]ownership)}
 }
 
-// Hello implements driver.Driver. It asks nobody: a machine may start before its network.
+// Hello implements driver.Driver. It sends no request, because the network may not be up yet.
 func (d *Driver) Hello(_ context.Context, s message.Settings) error {
 	if s.Cloud == nil {
 		return &message.Error{Class: message.Config, Text: "no cloud block in the settings"}
@@ -75,7 +75,7 @@ func (d *Driver) Do(ctx context.Context, r message.Request) (message.Answer, err
 	case message.Preflight:
 		err = p.Preflight(ctx, r.Addresses)
 	case message.Observe:
-		var s Sight
+		var s Location
 		s, err = p.Observe(ctx, r.Addresses)
 		a.Here, a.Holder = s.Here, s.Holder
 	case message.Ensure:
@@ -92,7 +92,7 @@ func (d *Driver) Do(ctx context.Context, r message.Request) (message.Answer, err
 	return a, d.fault(err)
 }
 
-// fault is err in one line, with how long the provider asked to be left alone.
+// fault formats err on one line and adds the retry delay that the provider asked for.
 func (d *Driver) fault(err error) error {
 	if err == nil {
 		return nil
@@ -108,7 +108,7 @@ func (d *Driver) fault(err error) error {
 	return &f
 }
 
-// current is the provider, made anew when its credentials have changed.
+// current returns the provider, and creates it again if its credentials have changed.
 func (d *Driver) current(ctx context.Context) (Provider, error) {
 	d.making.Lock()
 	defer d.making.Unlock()
@@ -132,7 +132,7 @@ func (d *Driver) current(ctx context.Context) (Provider, error) {
 
 var errLapsed = &message.Error{Class: message.Expired, Text: "the lease has ended"}
 
-// move returns a context that may change something, until the lease ends.
+// move returns a context that permits changes until the lease ends.
 func (d *Driver) move(ctx context.Context, r message.Request) (context.Context, func()) {
 	d.mu.Lock()
 	o, ok := d.owned[r.Group]

@@ -43,8 +43,8 @@ func (p *poster) post(ctx context.Context) error {
 
 func (p *poster) Preflight(ctx context.Context, _ []message.Address) error { return p.post(ctx) }
 
-func (p *poster) Observe(context.Context, []message.Address) (cloud.Sight, error) {
-	return cloud.Sight{Holder: "somebody"}, nil
+func (p *poster) Observe(context.Context, []message.Address) (cloud.Location, error) {
+	return cloud.Location{Holder: "somebody"}, nil
 }
 
 func (p *poster) Ensure(ctx context.Context, _ []message.Address) (bool, error) {

@@ -7,10 +7,9 @@ import (
 	"github.com/raftvip/raftvip/internal/announce/message"
 )
 
-// Fault is err as the daemon is to be told: what was attempted on what ("assign 10.0.0.50 to
-// eni-1"), and what helps. Where a *message.Error is in err, such as that of a request which the
-// client refused, its class counts. How long a provider asks to be left alone is added by those
-// who saw its answer.
+// Fault wraps err for the daemon with the attempted operation ("assign 10.0.0.50 to eni-1") and an
+// error class. If err wraps a *message.Error, as when the client refused the request, that error's
+// class wins. The code that reads the provider's response adds the retry delay.
 func Fault(attempt string, err error, class message.Class) error {
 	f := &message.Error{Class: class, Text: attempt + ": " + err.Error()}
 	var known *message.Error
@@ -20,8 +19,8 @@ func Fault(attempt string, err error, class message.Class) error {
 	return f
 }
 
-// ClassOf says what helps against an HTTP status (RFC 9110 15.5, 15.6) where a provider gives no
-// code of its own that says more.
+// ClassOf maps an HTTP status (RFC 9110 15.5, 15.6) to an error class, for responses without a more
+// specific provider code.
 func ClassOf(status int) message.Class {
 	switch status {
 	case http.StatusUnauthorized, http.StatusForbidden:

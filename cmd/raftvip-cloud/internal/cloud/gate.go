@@ -18,17 +18,18 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
-// margin is how much of a lease must be left for a change to be sent. Leases last 18 ms to 9 s, 270 ms
-// by default, and one hears of each third of that, so an owner sees 6 ms or more at any time. The
-// margin is for what lies between a look at the lease and the first byte on the wire. None could cover
-// the seconds that a cloud may take to carry a request out: there the new owner's request comes
-// later and counts, or the new owner makes it good when it looks again.
+// margin is the lease time that must remain for a change to be sent. It covers the time between the
+// lease check and the first byte on the wire. Leases last 18 ms to 9 s (270 ms by default) and the
+// driver gets an update after each third, so an owner always sees at least 6 ms.
+//
+// No margin could cover the seconds that a cloud may take to execute a request. In that case the
+// new owner's later request wins, or the new owner fixes the result after its next observe request.
 const margin = 2 * time.Millisecond
 
-// maxPause bounds for how long a provider is left alone that asks for it.
+// maxPause caps the retry delay that a provider can ask for.
 const maxPause = 5 * time.Minute
 
-// A gate lets requests that change something through as long as the lease of those who ask lasts.
+// A gate passes requests that make changes only while the requester's lease lasts.
 type gate struct {
 	next  http.RoundTripper
 	reads func(*http.Request) bool // as Maker.Reads
@@ -41,9 +42,9 @@ func newGate(reads func(*http.Request) bool) *gate {
 	return &gate{next: newTransport(), reads: reads, pause: make(map[string]time.Duration)}
 }
 
-// newTransport has one request at a time on a connection (HTTP/1.1), and the kernel throw away
-// what is not sent or confirmed when a connection is closed. So a request that is given up because
-// the lease has ended does not arrive later, when a node that was cut off is back.
+// newTransport returns a transport with one request at a time per connection (HTTP/1.1). Closing a
+// connection makes the kernel discard unsent and unacknowledged data. A request that is cancelled
+// at the end of the lease therefore cannot arrive after a partition heals.
 func newTransport() *http.Transport {
 	dialer := net.Dialer{Timeout: 3 * time.Second}
 	t := &http.Transport{
@@ -64,7 +65,7 @@ func newTransport() *http.Transport {
 	return t
 }
 
-// proxy is that of the environment, but never for metadata, which only this machine can ask for.
+// proxy returns the environment's proxy, except for the metadata service, which is local.
 func proxy(r *http.Request) (*url.URL, error) {
 	if a, err := netip.ParseAddr(r.URL.Hostname()); err == nil && a.IsLinkLocalUnicast() {
 		return nil, nil
@@ -87,7 +88,7 @@ func (g *gate) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err := cmp.Or(permit.Check(margin), move.check()); err != nil {
 		return nil, refuse(r, err)
 	}
-	// To connect takes a while, so once more when that is done: a closed connection takes no request.
+	// Connecting takes time, so check again afterwards. Closing the connection stops the request.
 	trace := httptrace.ClientTrace{GotConn: func(c httptrace.GotConnInfo) {
 		if permit.Check(margin) != nil {
 			c.Conn.Close()
@@ -111,7 +112,7 @@ func refuse(r *http.Request, err error) error {
 	return err
 }
 
-// send sends a request, and heeds it when the answer says to stay away (RFC 9110 10.2.3).
+// send sends a request and honours Retry-After (RFC 9110 10.2.3).
 func (g *gate) send(r *http.Request) (*http.Response, error) {
 	answer, err := g.next.RoundTrip(r)
 	if err != nil || answer.StatusCode != http.StatusTooManyRequests && answer.StatusCode != http.StatusServiceUnavailable {
@@ -131,7 +132,7 @@ func (g *gate) paused(host string) time.Duration {
 	return g.pause[host] - boottime.Now()
 }
 
-// longestPause is how long the last of those that asked to be left alone is.
+// longestPause returns the longest remaining retry delay of any host.
 func (g *gate) longestPause() time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()

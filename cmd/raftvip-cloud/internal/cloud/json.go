@@ -14,8 +14,8 @@ import (
 // maxAnswer bounds the answer of a provider in bytes.
 const maxAnswer = 64 << 20
 
-// SendJSON sends a request with in as its content, in JSON; nil: none. It returns the answer, whatever
-// its status is, with its content apart.
+// SendJSON sends a request with in as its JSON body, or with no body if in is nil. It returns the
+// response and its body, whatever the status.
 func SendJSON(ctx context.Context, client *http.Client, attempt, method, url string, header http.Header, in any) (*http.Response, []byte, error) {
 	var content io.Reader
 	if in != nil {

@@ -9,8 +9,7 @@ import (
 	"github.com/raftvip/raftvip/internal/announce/message"
 )
 
-// Metadata reads url, which is of what a cloud tells a machine about itself, with the given header
-// fields; nil: none.
+// Metadata reads url from the cloud's instance metadata service. header may be nil.
 func Metadata(ctx context.Context, client *http.Client, url string, header http.Header) ([]byte, error) {
 	const attempt = "read the metadata of this machine"
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)

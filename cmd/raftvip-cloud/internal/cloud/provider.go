@@ -9,32 +9,32 @@ import (
 	"github.com/raftvip/raftvip/internal/announce/message"
 )
 
-// A Provider has a cloud deliver addresses to this machine. Its methods may run at the same
-// time, and return errors made by Fault. Where the words of an address are wrong, each of them
-// says so with message.Config.
+// A Provider moves addresses to this machine through one cloud's API. Its methods may be called
+// concurrently and return errors made by Fault. Each method reports invalid Words of an address
+// with class message.Config.
 type Provider interface {
 	// Preflight returns an error if Ensure could not succeed here: credentials, objects,
 	// permissions. It changes nothing.
 	Preflight(ctx context.Context, all []message.Address) error
-	// Observe says whether this machine has all of the addresses, and else who has them.
-	Observe(ctx context.Context, all []message.Address) (Sight, error)
-	// Ensure has them delivered to this machine, and touches nothing else. It returns when the
-	// cloud says that they are.
+	// Observe reports whether this machine has all the addresses, and otherwise their holder.
+	Observe(ctx context.Context, all []message.Address) (Location, error)
+	// Ensure moves the addresses to this machine and changes nothing else. It returns when the
+	// cloud confirms the move.
 	Ensure(ctx context.Context, all []message.Address) (changed bool, err error)
 }
 
-// A Sight is where a cloud delivers addresses.
-type Sight struct {
+// A Location is where a cloud delivers addresses.
+type Location struct {
 	Here   bool   // all of them to this machine
 	Holder string // who has them otherwise, as the cloud calls it; "": nobody, or not known
 }
 
-// A Maker makes a provider. The client refuses to change anything when the lease is nearly over,
-// so every request goes through it, also those that a library repeats by itself; better it
-// repeats none.
+// A Maker creates a provider. The provider must send every request, including a library's retries,
+// through the given client, which refuses changes when the lease is nearly over. It is best to turn
+// such retries off.
 type Maker struct {
 	New func(context.Context, message.Cloud, *http.Client) (Provider, error)
-	// Reads says of a request whose method is neither GET nor HEAD that it changes nothing all
-	// the same, such as one for a token. nil: there is none.
+	// Reads reports whether a request other than GET or HEAD is read-only, such as a token request.
+	// It may be nil.
 	Reads func(*http.Request) bool
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/raftvip/raftvip/internal/announce/message"
 )
 
-// MachineToken has tokens of the role of this machine, which its metadata have at url, in the form
-// of RFC 6749 5.1. They are kept until they expire.
+// MachineToken returns a source of tokens for this machine's role. It reads them from the metadata
+// service at url, in the format of RFC 6749 5.1, and caches them until they expire.
 func MachineToken(client *http.Client, url string, header http.Header) oauth2.TokenSource {
 	return oauth2.ReuseTokenSource(nil, machineToken{client, url, header})
 }

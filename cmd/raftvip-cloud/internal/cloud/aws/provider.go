@@ -90,25 +90,25 @@ func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
 }
 
 // Observe implements cloud.Provider.
-func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Sight, error) {
+func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Location, error) {
 	w, err := p.parse(all)
 	if err != nil {
-		return cloud.Sight{}, err
+		return cloud.Location{}, err
 	}
-	sight := cloud.Sight{Here: true}
+	sight := cloud.Location{Here: true}
 	see := func(here, holder string) {
 		if here != holder && (sight.Here || sight.Holder == "") {
-			sight = cloud.Sight{Holder: holder}
+			sight = cloud.Location{Holder: holder}
 		}
 	}
 	for device, addresses := range w.private {
 		own, err := p.nic(ctx, device)
 		if err != nil {
-			return cloud.Sight{}, err
+			return cloud.Location{}, err
 		}
 		holders, err := p.holders(ctx, own, addresses)
 		if err != nil {
-			return cloud.Sight{}, err
+			return cloud.Location{}, err
 		}
 		for _, a := range addresses {
 			see(own.id, holders[a])
@@ -117,14 +117,14 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Si
 	for _, e := range w.elastic {
 		own, at, err := p.findElastic(ctx, e)
 		if err != nil {
-			return cloud.Sight{}, err
+			return cloud.Location{}, err
 		}
 		see(own.id, at.holder(e))
 	}
 	for _, r := range w.routes {
 		own, found, err := p.findRoutes(ctx, r)
 		if err != nil {
-			return cloud.Sight{}, err
+			return cloud.Location{}, err
 		}
 		for _, table := range r.tables {
 			see(own.id, found[table])

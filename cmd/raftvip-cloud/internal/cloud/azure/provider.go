@@ -28,7 +28,7 @@ type Provider struct {
 	endpoint string
 	project  string // the subscription of the route tables
 	self     machine
-	moving   cloud.Turns // to change network interfaces
+	moving   cloud.ChangeLock // to change network interfaces
 }
 
 // A machine is this one, as the metadata have it.
@@ -48,7 +48,7 @@ func New(ctx context.Context, s message.Cloud, client *http.Client) (cloud.Provi
 	if err != nil {
 		return nil, err
 	}
-	p := &Provider{endpoint: endpoint, moving: cloud.NewTurns()}
+	p := &Provider{endpoint: endpoint, moving: cloud.NewChangeLock()}
 	if err := json.Unmarshal(b, &p.self); err != nil {
 		return nil, cloud.Fault("read the metadata of this machine", err, message.Retryable)
 	}
@@ -125,8 +125,8 @@ func (p *Provider) parse(all []message.Address) (wanted, error) {
 	return w, nil
 }
 
-// look asks for all that the words name.
-func (p *Provider) look(ctx context.Context, all []message.Address) (wanted, network, error) {
+// fetch asks for all that the words name.
+func (p *Provider) fetch(ctx context.Context, all []message.Address) (wanted, network, error) {
 	w, err := p.parse(all)
 	if err != nil {
 		return w, network{}, err
@@ -137,7 +137,7 @@ func (p *Provider) look(ctx context.Context, all []message.Address) (wanted, net
 
 // Preflight implements cloud.Provider. Whether something may be changed cannot be asked.
 func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
-	w, n, err := p.look(ctx, all)
+	w, n, err := p.fetch(ctx, all)
 	if err != nil {
 		return err
 	}
@@ -152,21 +152,21 @@ func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
 }
 
 // Observe implements cloud.Provider.
-func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Sight, error) {
-	w, n, err := p.look(ctx, all)
+func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Location, error) {
+	w, n, err := p.fetch(ctx, all)
 	if err != nil {
-		return cloud.Sight{}, err
+		return cloud.Location{}, err
 	}
-	s := cloud.Sight{Here: true}
+	s := cloud.Location{Here: true}
 	see := func(here bool, holder string) {
 		if !here && (s.Here || s.Holder == "") {
-			s = cloud.Sight{Holder: holder}
+			s = cloud.Location{Holder: holder}
 		}
 	}
 	for _, a := range w.configured {
 		own, err := n.own(a.Device)
 		if err != nil {
-			return cloud.Sight{}, err
+			return cloud.Location{}, err
 		}
 		holder := n.holder(own, a.Address)
 		see(holder == own, holder.machine())
@@ -174,11 +174,11 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Si
 	for _, r := range w.routes {
 		hop, err := n.hop(r)
 		if err != nil {
-			return cloud.Sight{}, err
+			return cloud.Location{}, err
 		}
 		found, err := p.findRoute(ctx, r)
 		if err != nil {
-			return cloud.Sight{}, err
+			return cloud.Location{}, err
 		}
 		see(found.holder() == hop, found.holder())
 	}
@@ -193,7 +193,7 @@ func (p *Provider) Ensure(ctx context.Context, all []message.Address) (changed b
 		return false, err
 	}
 	defer done()
-	w, n, err := p.look(ctx, all)
+	w, n, err := p.fetch(ctx, all)
 	if err != nil {
 		return false, err
 	}

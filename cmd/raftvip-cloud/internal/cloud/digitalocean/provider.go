@@ -51,21 +51,21 @@ func New(_ context.Context, c message.Cloud, client *http.Client) (cloud.Provide
 // Preflight looks for the reserved IPs. Whether the token may assign them shows only then: there is
 // no such request that changes nothing.
 func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
-	_, _, err := p.look(ctx, all)
+	_, _, err := p.fetch(ctx, all)
 	return err
 }
 
 // Observe asks which droplets the reserved IPs are assigned to.
-func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Sight, error) {
-	self, found, err := p.look(ctx, all)
+func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Location, error) {
+	self, found, err := p.fetch(ctx, all)
 	if err != nil {
-		return cloud.Sight{}, err
+		return cloud.Location{}, err
 	}
 	i := slices.IndexFunc(found, func(r reserved) bool { return r.droplet != self })
 	if i < 0 {
-		return cloud.Sight{Here: true}, nil
+		return cloud.Location{Here: true}, nil
 	}
-	var s cloud.Sight
+	var s cloud.Location
 	if found[i].droplet != 0 {
 		s.Holder = fmt.Sprintf("droplet %d", found[i].droplet)
 	}
@@ -75,7 +75,7 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Si
 // Ensure assigns the reserved IPs that are not here, one after the other: a droplet takes part in
 // one action at a time.
 func (p *Provider) Ensure(ctx context.Context, all []message.Address) (changed bool, err error) {
-	self, found, err := p.look(ctx, all)
+	self, found, err := p.fetch(ctx, all)
 	if err != nil {
 		return false, err
 	}
@@ -126,8 +126,8 @@ type reserved struct {
 	droplet int
 }
 
-// look asks for this droplet, and for where the reserved IPs are.
-func (p *Provider) look(ctx context.Context, all []message.Address) (self int, found []reserved, err error) {
+// fetch asks for this droplet, and for where the reserved IPs are.
+func (p *Provider) fetch(ctx context.Context, all []message.Address) (self int, found []reserved, err error) {
 	for _, a := range all {
 		if !slices.Equal(a.Words, []string{"reserved_ip"}) {
 			return 0, nil, cloud.Fault("announce "+a.Address.String(), fmt.Errorf("%q: must be reserved_ip", strings.Join(a.Words, " ")), message.Config)

@@ -27,8 +27,8 @@ type Provider struct {
 	plain    *http.Client
 	endpoint string
 	metadata string
-	project  string      // that of the network; "": the machine's
-	moving   cloud.Turns // to change network interfaces
+	project  string           // that of the network; "": the machine's
+	moving   cloud.ChangeLock // to change network interfaces
 }
 
 // scope is what tokens are for; what they permit is said by roles.
@@ -37,7 +37,7 @@ const scope = "https://www.googleapis.com/auth/compute"
 // New returns a provider. It sends nothing yet.
 func New(_ context.Context, s message.Cloud, client *http.Client) (cloud.Provider, error) {
 	p := &Provider{
-		plain: client, project: s.Project, moving: cloud.NewTurns(),
+		plain: client, project: s.Project, moving: cloud.NewChangeLock(),
 		endpoint: strings.TrimRight(s.Endpoint, "/"), metadata: strings.TrimRight(s.Metadata, "/"),
 	}
 	if p.endpoint == "" {
@@ -210,11 +210,11 @@ func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
 }
 
 // Observe implements cloud.Provider.
-func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Sight, error) {
-	s := cloud.Sight{Here: true}
+func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Location, error) {
+	s := cloud.Location{Here: true}
 	see := func(here bool, holder string) {
 		if !here && (s.Here || s.Holder == "") {
-			s = cloud.Sight{Holder: holder}
+			s = cloud.Location{Holder: holder}
 		}
 	}
 	err := p.each(ctx, all, func(m machine, own instance, n nic, some []aliased) error {

@@ -22,8 +22,8 @@ import (
 type Provider struct {
 	api    *hcloud.Client
 	meta   *metadata.Client
-	self   atomic.Int64 // the ID of this server; 0: not asked yet
-	moving cloud.Turns  // to move alias IPs
+	self   atomic.Int64     // the ID of this server; 0: not asked yet
+	moving cloud.ChangeLock // to move alias IPs
 }
 
 // New returns a provider. It sends nothing yet.
@@ -49,7 +49,7 @@ func New(_ context.Context, c message.Cloud, client *http.Client) (cloud.Provide
 	if c.Metadata != "" {
 		meta = append(meta, metadata.WithEndpoint(c.Metadata+"/hetzner/v1/metadata"))
 	}
-	return &Provider{api: hcloud.NewClient(api...), meta: metadata.NewClient(meta...), moving: cloud.NewTurns()}, nil
+	return &Provider{api: hcloud.NewClient(api...), meta: metadata.NewClient(meta...), moving: cloud.NewChangeLock()}, nil
 }
 
 // Reads tells the requests of Preflight from those that change something.
@@ -58,7 +58,7 @@ func Reads(r *http.Request) bool { return r.Method == http.MethodPut }
 // Preflight looks for the objects, and sends updates without content: they change nothing, and are
 // refused to a token that may only read.
 func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
-	s, err := p.look(ctx, all)
+	s, err := p.fetch(ctx, all)
 	if err != nil {
 		return err
 	}
@@ -84,12 +84,12 @@ func refused(attempt string, err error) error {
 }
 
 // Observe asks who has the addresses.
-func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Sight, error) {
-	s, err := p.look(ctx, all)
+func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Location, error) {
+	s, err := p.fetch(ctx, all)
 	if err != nil {
-		return cloud.Sight{}, err
+		return cloud.Location{}, err
 	}
-	sight := cloud.Sight{Here: true}
+	sight := cloud.Location{Here: true}
 	see := func(holder int64) {
 		if holder == s.self.ID {
 			return
@@ -112,7 +112,7 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Si
 
 // Ensure assigns the floating IPs, and moves the alias IPs, that are not here.
 func (p *Provider) Ensure(ctx context.Context, all []message.Address) (bool, error) {
-	s, err := p.look(ctx, all)
+	s, err := p.fetch(ctx, all)
 	if err != nil {
 		return false, err
 	}
@@ -131,8 +131,8 @@ type state struct {
 	networks []network
 }
 
-// look asks for the state of what the words of the addresses name.
-func (p *Provider) look(ctx context.Context, all []message.Address) (state, error) {
+// fetch asks for the state of what the words of the addresses name.
+func (p *Provider) fetch(ctx context.Context, all []message.Address) (state, error) {
 	var floating, aliases []message.Address
 	for _, a := range all {
 		switch {

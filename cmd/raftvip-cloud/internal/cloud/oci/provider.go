@@ -34,7 +34,7 @@ func New(_ context.Context, c message.Cloud, client *http.Client) (cloud.Provide
 // Preflight looks for the addresses, and asks to move them if they are of a version that never was:
 // that changes nothing, and is refused for another reason to those who may not move them.
 func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
-	found, err := p.look(ctx, all)
+	found, err := p.fetch(ctx, all)
 	if err != nil {
 		return err
 	}
@@ -49,22 +49,22 @@ func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
 }
 
 // Observe asks which VNICs have the addresses.
-func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Sight, error) {
-	found, err := p.look(ctx, all)
+func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Location, error) {
+	found, err := p.fetch(ctx, all)
 	if err != nil {
-		return cloud.Sight{}, err
+		return cloud.Location{}, err
 	}
 	i := slices.IndexFunc(found, func(t target) bool { return !t.here() })
 	if i < 0 {
-		return cloud.Sight{Here: true}, nil
+		return cloud.Location{Here: true}, nil
 	}
-	return cloud.Sight{Holder: found[i].VNIC}, nil
+	return cloud.Location{Holder: found[i].VNIC}, nil
 }
 
 // Ensure moves the addresses that other VNICs have. Each change names the version that was seen, so
 // one that comes late, after somebody else's, is refused.
 func (p *Provider) Ensure(ctx context.Context, all []message.Address) (changed bool, err error) {
-	found, err := p.look(ctx, all)
+	found, err := p.fetch(ctx, all)
 	if err != nil {
 		return false, err
 	}
@@ -86,7 +86,7 @@ type target struct {
 
 func (t target) here() bool { return t.VNIC == t.to }
 
-func (p *Provider) look(ctx context.Context, all []message.Address) ([]target, error) {
+func (p *Provider) fetch(ctx context.Context, all []message.Address) ([]target, error) {
 	for _, a := range all {
 		if !slices.Equal(a.Words, []string{"private_ip"}) || a.Address.Is6() {
 			return nil, cloud.Fault("announce "+a.Address.String(), fmt.Errorf("%q: must be private_ip, for an IPv4 address", strings.Join(a.Words, " ")), message.Config)

@@ -69,24 +69,24 @@ func TestNeutron(t *testing.T) {
 	}
 	floating := []message.Address{cloudtest.Address("198.51.100.7", "floating_ip")}
 	b := node("b", http.DefaultTransport)
-	sees := func(want cloud.Sight) {
+	sees := func(want cloud.Location) {
 		t.Helper()
 		if got, err := b.Observe(t.Context(), floating); got != want || err != nil {
 			t.Errorf("b sees %+v, %v; want %+v", got, err, want)
 		}
 	}
-	sees(cloud.Sight{})
+	sees(cloud.Location{})
 	a := node("a", http.DefaultTransport)
 	for _, want := range []bool{true, false} {
 		if changed, err := a.Ensure(t.Context(), floating); changed != want || err != nil {
 			t.Errorf("a takes the floating IP: %v, %v", changed, err)
 		}
 	}
-	sees(cloud.Sight{Holder: "port " + ports["a"]})
+	sees(cloud.Location{Holder: "port " + ports["a"]})
 	if changed, err := b.Ensure(t.Context(), floating); !changed || err != nil {
 		t.Errorf("b takes it: %v, %v", changed, err)
 	}
-	sees(cloud.Sight{Here: true})
+	sees(cloud.Location{Here: true})
 
 	// What a has seen is not so any more when its change arrives.
 	neutron.ask(http.MethodPut, "floatingips/"+neutron.ids["floatingip"], object{"floatingip": object{"port_id": nil}})
@@ -101,7 +101,7 @@ func TestNeutron(t *testing.T) {
 	if refused := (*message.Error)(nil); !errors.As(err, &refused) || refused.Class != message.Conflict {
 		t.Errorf("a late change: %v", err)
 	}
-	sees(cloud.Sight{Here: true})
+	sees(cloud.Location{Here: true})
 
 	pair := []message.Address{cloudtest.Address("10.0.0.50", "allowed_address_pair")}
 	if changed, err := a.Ensure(t.Context(), pair); !changed || err != nil {

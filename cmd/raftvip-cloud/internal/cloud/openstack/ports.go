@@ -56,7 +56,7 @@ type state struct {
 	wanted  []wanted
 }
 
-func (p *Provider) look(ctx context.Context, all []message.Address) (s state, err error) {
+func (p *Provider) fetch(ctx context.Context, all []message.Address) (s state, err error) {
 	for _, a := range all {
 		w := wanted{Address: a}
 		floating, err := parse(a)

@@ -67,7 +67,7 @@ func Reads(r *http.Request) bool {
 // Preflight looks for the floating IPs and for the ports that they are to lead to. Whether the role
 // of the credentials may change them shows only then.
 func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
-	s, err := p.look(ctx, all)
+	s, err := p.fetch(ctx, all)
 	if err != nil {
 		return err
 	}
@@ -80,23 +80,23 @@ func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
 }
 
 // Observe asks which ports have the floating IPs, and whether the ports here accept the addresses.
-func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Sight, error) {
-	s, err := p.look(ctx, all)
+func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Location, error) {
+	s, err := p.fetch(ctx, all)
 	if err != nil {
-		return cloud.Sight{}, err
+		return cloud.Location{}, err
 	}
 	for _, w := range s.wanted {
 		if here, holder := s.here(w); !here {
-			return cloud.Sight{Holder: holder}, nil
+			return cloud.Location{Holder: holder}, nil
 		}
 	}
-	return cloud.Sight{Here: true}, nil
+	return cloud.Location{Here: true}, nil
 }
 
 // Ensure changes what Observe finds wrong. Each change names the revision that was seen, so one
 // that comes late, after somebody else's, is refused.
 func (p *Provider) Ensure(ctx context.Context, all []message.Address) (changed bool, err error) {
-	s, err := p.look(ctx, all)
+	s, err := p.fetch(ctx, all)
 	if err != nil {
 		return false, err
 	}

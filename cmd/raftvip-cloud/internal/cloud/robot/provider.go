@@ -49,27 +49,27 @@ func New(_ context.Context, c message.Cloud, client *http.Client) (cloud.Provide
 // Preflight looks for the failover IPs and this server. A user of the webservice may do all that
 // it can, so nothing more is to be tried.
 func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
-	_, err := p.look(ctx, all)
+	_, err := p.fetch(ctx, all)
 	return err
 }
 
 // Observe asks where the failover IPs lead.
-func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Sight, error) {
-	found, err := p.look(ctx, all)
+func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Location, error) {
+	found, err := p.fetch(ctx, all)
 	if err != nil {
-		return cloud.Sight{}, err
+		return cloud.Location{}, err
 	}
 	i := slices.IndexFunc(found, func(f target) bool { return !f.here })
 	if i < 0 {
-		return cloud.Sight{Here: true}, nil
+		return cloud.Location{Here: true}, nil
 	}
-	return cloud.Sight{Holder: found[i].Active}, nil
+	return cloud.Location{Holder: found[i].Active}, nil
 }
 
 // Ensure switches the failover IPs that lead to another server. The webservice answers when one is
 // switched, after 40 to 60 s, so they are switched at the same time.
 func (p *Provider) Ensure(ctx context.Context, all []message.Address) (bool, error) {
-	found, err := p.look(ctx, all)
+	found, err := p.fetch(ctx, all)
 	if err != nil {
 		return false, err
 	}
@@ -90,8 +90,8 @@ type target struct {
 	here bool
 }
 
-// look asks where the failover IPs lead that the addresses are of.
-func (p *Provider) look(ctx context.Context, all []message.Address) ([]target, error) {
+// fetch asks where the failover IPs lead that the addresses are of.
+func (p *Provider) fetch(ctx context.Context, all []message.Address) ([]target, error) {
 	for _, a := range all {
 		if !slices.Equal(a.Words, []string{"failover_ip"}) {
 			return nil, cloud.Fault("announce "+a.Address.String(), fmt.Errorf("%q: must be failover_ip", strings.Join(a.Words, " ")), message.Config)
