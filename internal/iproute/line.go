@@ -10,8 +10,8 @@ import (
 	"github.com/raftvip/raftvip/internal/vipaddr"
 )
 
-// A line is read word by word. The first mistake ends that: what follows it may mean
-// something else.
+// A line is a word-by-word parser. It stops at the first error, because the remaining words would
+// be ambiguous.
 type line struct {
 	names Names
 	words []string
@@ -21,7 +21,7 @@ type line struct {
 	warnings []string
 }
 
-// An UnknownWordError names a word that no option has, and those that there are.
+// An UnknownWordError names an unknown option and lists the known ones.
 type UnknownWordError struct {
 	Word  string
 	Known []string
@@ -143,8 +143,8 @@ func (l *line) link() string {
 
 var errNoPrefix = errors.New("must be an IP address with an optional /LENGTH, or default")
 
-// prefix reads an address with or without a length. That of "default" and its like has
-// length 0, and IPv4 unless six.
+// prefix parses an address with an optional length. "default" and its synonyms have length 0, and
+// are IPv4 unless six is set.
 func prefix(s string, six bool) (netip.Prefix, error) {
 	switch s {
 	case "default", "any", "all":

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// A Kind is a table of names, called as its file in /etc/iproute2.
+// A Kind identifies a table of names by its file name in /etc/iproute2.
 type Kind string
 
 // Kinds of names.
@@ -20,7 +20,7 @@ const (
 	Groups   Kind = "group" // of interfaces
 )
 
-// Names finds the number of a name. Nil Names know what is the same everywhere only.
+// Names resolves a name to its number. A nil Names resolves only the built-in names.
 type Names func(kind Kind, name string) (number uint32, ok bool)
 
 // everywhere are the names that need no file: those of rtnetlink(7) and iana.org.
@@ -55,7 +55,7 @@ func (n Names) number(kind Kind, s string, most uint32) (uint32, bool) {
 	return v, ok && v <= most
 }
 
-// Files are the Names in the files of iproute2 below a root directory.
+// Files returns Names that read iproute2's files below root.
 func Files(root fs.FS) Names {
 	return func(kind Kind, name string) (uint32, bool) {
 		for _, dir := range []string{"etc/iproute2", "usr/share/iproute2", "usr/lib/iproute2"} {

@@ -17,13 +17,13 @@ type Route struct {
 	Text  string
 	Type  uint8 // RTN_*
 	Order Order
-	// Dst is where it leads, masked; of length 0 for a default route.
+	// Dst is the masked destination. A default route has length 0.
 	Dst netip.Prefix
-	// From is the source that it is for; IPv6 only, invalid for any.
+	// From is the source prefix to match (IPv6 only), or invalid for any source.
 	From netip.Prefix
-	// Source is preferred as source of what this node sends, or invalid.
+	// Source is the preferred source address, or invalid.
 	Source netip.Addr
-	// Hops are the ways: several share the traffic. None is for a type that leads nowhere.
+	// Hops are the next hops, which share the traffic. Types such as blackhole have none.
 	Hops []Hop
 	// Table is 0 for the main one, or for that of the VRF.
 	Table  uint32
@@ -32,8 +32,8 @@ type Route struct {
 	TOS    uint8
 	Metric uint32
 	Realms uint32
-	// Metrics are the settings of connections (RTAX_*), of which Locked, a bit for each, are
-	// not adapted by the kernel. Congestion is the congestion control, or "".
+	// Metrics are the route's metrics (RTAX_*). Locked has a bit for each metric that the kernel
+	// must not adapt. Congestion is the congestion control algorithm, or "".
 	Metrics    []Metric
 	Locked     uint32
 	Congestion string
@@ -44,13 +44,13 @@ type Route struct {
 	Tracking
 }
 
-// A Metric is a setting of connections, by its number (RTAX_*).
+// A Metric is a route metric, identified by its number (RTAX_*).
 type Metric struct {
 	Type  uint16
 	Value uint32
 }
 
-// A Hop is one way of a route.
+// A Hop is one next hop of a route.
 type Hop struct {
 	Via    netip.Addr // or invalid: Dst is on the link
 	Dev    string     // or "": the kernel finds it by Via
@@ -61,7 +61,7 @@ type Hop struct {
 
 // Tracking is what keepalived adds to the line of a route or rule.
 type Tracking struct {
-	// NoTrack: if someone removes it, it stays away.
+	// NoTrack: the route or rule is not restored if someone removes it.
 	NoTrack bool
 	// TrackGroup is the track_group whose instances are in fault without it, or "".
 	TrackGroup string
@@ -88,7 +88,7 @@ var routeTypes = map[string]uint8{
 	"blackhole": 6, "unreachable": 7, "prohibit": 8, "throw": 9,
 }
 
-// leadsNowhere tells whether a route of that type has no way.
+// leadsNowhere reports whether routes of this type, such as blackhole, have no next hop.
 func leadsNowhere(routeType uint8) bool { return routeType >= 6 }
 
 // scopeHost is RT_SCOPE_HOST, which the kernel wants of a local route.

@@ -176,7 +176,7 @@ func (l *ruleLine) span(most uint32) *Range {
 	return &Range{uint32(a), uint32(b)}
 }
 
-// finish judges what the words say together.
+// finish validates the combination of options.
 func (l *ruleLine) finish() {
 	r := &l.r
 	for _, side := range []struct {
@@ -212,7 +212,7 @@ func (l *ruleLine) finish() {
 	}
 }
 
-// goesOn returns an error for a rule that would lead back: the kernel takes none.
+// goesOn returns an error for a backward goto, which the kernel refuses.
 func (r Rule) goesOn() error {
 	if r.Action == Goto && r.Goto <= r.Priority {
 		return fmt.Errorf("goto %d: must be above the priority %d of the rule itself", r.Goto, r.Priority)
@@ -220,8 +220,8 @@ func (r Rule) goesOn() error {
 	return nil
 }
 
-// WithPriority is the rule with one that it does not say itself. The error is about a goto that
-// would then lead back.
+// WithPriority returns the rule with an assigned priority. It fails if the rule's goto would then
+// jump backwards.
 func (r Rule) WithPriority(priority uint32) (Rule, error) {
 	r.Priority, r.Prioritized = priority, true
 	r.Text += " priority " + strconv.FormatUint(uint64(priority), 10)

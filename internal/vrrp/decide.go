@@ -7,8 +7,7 @@ import (
 	"github.com/raftvip/raftvip/internal/check"
 )
 
-// hybridInputs are everything that this node's part in one hybrid instance follows
-// from.
+// hybridInputs are the inputs of the decision for one hybrid instance.
 type hybridInputs struct {
 	// own: this node owns the group by Raft, with a valid lease.
 	own bool
@@ -22,25 +21,24 @@ type hybridInputs struct {
 	fault string
 	// waitsFor is a member of the vrrp_sync_group that would not be master, or "".
 	waitsFor string
-	// master: its VRRP machine is master. other describes the master it respects.
+	// master: this node's virtual router is master. other describes the master that it yields to.
 	master bool
 	other  string
 }
 
 // A hybridDecision is what to do about one hybrid instance.
 type hybridDecision struct {
-	// entitled: the virtual router may speak. When it may not any more, handedOver
-	// says that a member goes on speaking; otherwise the peers are told that the
-	// cluster leaves.
+	// entitled: the virtual router may speak. If it may not, handedOver says that another member
+	// continues; otherwise the peers are told that the cluster is leaving.
 	entitled   bool
 	handedOver bool
-	// up: the addresses are to answer. It needs Raft and VRRP.
+	// up: the addresses should be served. That needs both Raft and VRRP.
 	up  bool
 	why string
 }
 
-// decideHybrid says what this node does in one instance. Raft comes first: without
-// its lease nothing that VRRP says puts an address up.
+// decideHybrid decides what this node does in one instance. Raft comes first: no VRRP state brings
+// an address up without the lease.
 func decideHybrid(in hybridInputs) hybridDecision {
 	switch {
 	case !in.own:
@@ -61,14 +59,14 @@ func decideHybrid(in hybridInputs) hybridDecision {
 	return hybridDecision{entitled: true, up: true, why: "Raft owner and VRRP master"}
 }
 
-// plainInputs are everything that an instance with "vrrp only" follows from.
+// plainInputs are the inputs of the decision for an instance with "vrrp only".
 type plainInputs struct {
 	// started: vrrp_startup_delay is over.
 	started bool
-	// claimed says that the cluster has the instance or one of its addresses, or "".
+	// claimed describes a conflict with the cluster's instances or addresses, or is "".
 	claimed string
 	check   check.InstanceReport
-	// faults are those that no check knows of.
+	// faults are the faults that do not come from checks.
 	faults []string
 	// group is what keeps another member of the vrrp_sync_group from taking part, or nil.
 	group  *plainDecision
@@ -89,8 +87,8 @@ type plainDecision struct {
 // stateFault is keepalived's word for an instance that cannot take part.
 const stateFault = "fault"
 
-// decidePlain says what to do with an instance that VRRP alone decides about.
-// Promise P1 comes first here too: what the cluster has is the cluster's.
+// decidePlain decides what to do with a "vrrp only" instance. Promise P1 comes first here too: it
+// never takes an address that the cluster manages.
 func decidePlain(in plainInputs) plainDecision {
 	switch faults := append(in.check.Faults[:len(in.check.Faults):len(in.check.Faults)], in.faults...); {
 	case in.claimed != "":

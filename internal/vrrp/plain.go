@@ -19,8 +19,8 @@ import (
 	"github.com/raftvip/raftvip/vrrpcompat/vrrpnet"
 )
 
-// PlainLifetime is the lifetime of the addresses of plain VRRP routers on the
-// kernel: those of a dead daemon vanish after it.
+// PlainLifetime is the kernel lifetime of the addresses of "vrrp only" instances. A dead daemon's
+// addresses expire after it.
 const PlainLifetime = 30 * time.Second
 
 // Plain runs the instances with "vrrp only": VRRP routers without Raft, as
@@ -29,8 +29,7 @@ type Plain struct {
 	log    *slog.Logger
 	config func() *config.Config
 	report func() check.Report
-	// claimed says why the cluster, if there is one, has the say about an instance, or
-	// "".
+	// claimed is PlainConfig.Claimed.
 	claimed func(*config.Instance) string
 	// place resolves the addresses of an instance on this node. vmacs are the interfaces
 	// with a virtual MAC, by instance.
@@ -50,24 +49,23 @@ type Plain struct {
 	routers []*plainRouter // for ever
 }
 
-// A PlainConfig is what the instances with "vrrp only" are run with.
+// A PlainConfig holds the dependencies of a Plain.
 type PlainConfig struct {
 	Log *slog.Logger
-	// File is the node's file as last read, Report what its checks say.
+	// File returns the node's file as last read. Report returns the results of its checks.
 	File   func() *config.Config
 	Report func() check.Report
-	// Claimed says why the cluster, if there is one, has the say about an instance, or
-	// "".
+	// Claimed describes an instance's conflict with the cluster, or returns "".
 	Claimed func(*config.Instance) string
 	// Place resolves the addresses of an instance on this node. vmacs are the interfaces
 	// with a virtual MAC, by instance.
 	Place func(in state.Instance, vmacs map[string]string) (addrs []vip.Address, faults []string)
-	// Keeper puts the addresses up, without a guard and for PlainLifetime at a time. It
-	// is run with the first instance.
+	// Keeper is the address reconciler. It has no guard and adds addresses with PlainLifetime. It
+	// starts with the first instance.
 	Keeper *vip.Keeper
-	// IsVirtual tells of a virtual address: nobody speaks from one.
+	// IsVirtual reports whether an address is virtual and therefore unusable as a VRRP source.
 	IsVirtual func(netip.Addr) bool
-	// Changed is called when Status may tell something new. It must not block.
+	// Changed is called when the result of Status may have changed. It must not block.
 	Changed func()
 }
 
@@ -82,8 +80,8 @@ func NewPlain(c PlainConfig) *Plain {
 	}
 }
 
-// Claimed says why an instance with "vrrp only" must not run beside a cluster in state
-// s, or "": what the cluster has, its owner answers for.
+// Claimed returns why a "vrrp only" instance must not run next to a cluster in state s, or "". Only
+// the cluster's owner may serve the cluster's instances and addresses.
 func Claimed(s *state.State, in *config.Instance) string {
 	for _, have := range s.Instances {
 		if have.Name == in.Name {
@@ -120,18 +118,18 @@ type plainRouter struct {
 	claims   uint64
 	last     plainDecision
 	instance *config.Instance // nil: not in the file any more
-	// inputs are those of the present turn, wanted the addresses.
+	// inputs belong to the current iteration. wanted are the instance's addresses.
 	inputs plainInputs
 	wanted []vip.Address
 }
 
-// Wake has the loop look again.
+// Wake wakes the loop.
 func (p *Plain) Wake() {
 	wait.Notify(p.woken)
 }
 
-// Turned is Wake for an owner that has looked at everything. Where no instance has "vrrp
-// only" that means nothing here.
+// Turned wakes the loop after an iteration of an owner's loop. It does nothing if no instance has
+// "vrrp only".
 func (p *Plain) Turned() {
 	p.mu.Lock()
 	idle := p.turned && len(p.routers) == 0
@@ -173,7 +171,7 @@ func (p *Plain) Run(ctx context.Context) error {
 	return <-ended
 }
 
-// turn looks at every instance once, and returns when to look again.
+// iterate processes every instance once and returns the delay until the next iteration.
 func (p *Plain) iterate() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -238,15 +236,15 @@ func (p *Plain) vmacs() map[string]string {
 	return out
 }
 
-// Ready reports whether every instance was looked at.
+// Ready reports whether every instance has been processed once.
 func (p *Plain) Ready() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.turned
 }
 
-// Status is that of all instances in the file. names are the nodes by the addresses
-// from which they speak.
+// Status returns the state of all "vrrp only" instances. names maps VRRP source addresses to node
+// names.
 func (p *Plain) Status(names map[netip.Addr]string) []api.VirtualRouter {
 	if p == nil {
 		return nil

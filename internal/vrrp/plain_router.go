@@ -16,8 +16,8 @@ import (
 	"github.com/raftvip/raftvip/vrrpcompat/vrrpnet"
 )
 
-// assign gives each instance of the file its router: the one that is the same virtual router,
-// whatever its name was, else the one of its name. An instance's router may be left without one.
+// assign matches the file's instances to running routers: first by virtual router identity, which
+// survives a rename, then by name. A router may be left without an instance.
 func (p *Plain) assign(c *config.Config) {
 	for _, vr := range p.routers {
 		vr.instance = nil
@@ -60,7 +60,7 @@ func (p *Plain) addRouter() *plainRouter {
 		p.tasks.start(p.keep)
 	}
 	p.routers = append(p.routers, vr)
-	// What an address has become, such as announced, is known from it alone.
+	// Only the Holding signals changes of an address, such as its announcement.
 	p.tasks.start(func(ctx context.Context) error { forward(ctx, vr.slot.holding.Changed, p.changed); return nil })
 	return vr
 }
@@ -80,7 +80,7 @@ func (vr *plainRouter) endSpeaker() {
 	}
 }
 
-// examine finds out what there is to say about an instance but for what VRRP does.
+// examine collects an instance's inputs, apart from its VRRP state.
 func (p *Plain) examine(vr *plainRouter, report check.InstanceReport) {
 	in := vr.instance
 	whole := placement.InstanceOf(in)
@@ -100,7 +100,8 @@ func (p *Plain) examine(vr *plainRouter, report check.InstanceReport) {
 		started: p.now() >= p.began+in.VRRP.StartupDelay, claimed: p.claimed(in), check: report, faults: faults,
 	}
 	if vr.inputs.claimed != "" {
-		// A keeper removes what it lists and does not own, also when the cluster's has put it there.
+		// A reconciler removes listed addresses that it does not own, even those that the cluster
+		// added.
 		vr.wanted = nil
 	}
 }
@@ -116,8 +117,8 @@ func (p *Plain) instruct(vr *plainRouter) {
 	}
 }
 
-// follow does for one instance what its file, its checks and VRRP say, and returns what its
-// Holding is to want.
+// follow applies the file, the checks and the VRRP state to one instance. It returns the wanted
+// state of the instance's Holding.
 func (p *Plain) follow(vr *plainRouter) vip.Wanted {
 	m, st := vr.slot.checkpoint(), vrrpnet.Status{}
 	if vr.speaker != nil {
@@ -155,8 +156,8 @@ func cmpReason(why, reason string) string {
 	return reason
 }
 
-// configure gives the instance its virtual router, or says why there is none. A master goes
-// on as long as it is the same virtual router.
+// configure creates or updates the instance's virtual router. A master stays master if the router's
+// identity is unchanged.
 func (p *Plain) configure(vr *plainRouter, s speakerSettings, addrs []netip.Addr, priority uint8) error {
 	if vr.speaker != nil && vr.settings.sameRouter(s) {
 		if !reflect.DeepEqual(vr.settings, s) {
@@ -189,7 +190,7 @@ func (p *Plain) describe(vr *plainRouter, s speakerSettings, addrs []netip.Addr,
 	return s.config(addrs, priority, vr.sink, p.log.With("instance", vr.name))
 }
 
-// adjust gives a virtual router what changes all the time.
+// adjust updates a running virtual router's addresses and priority.
 func (p *Plain) adjust(vr *plainRouter, addrs []netip.Addr, priority uint8) error {
 	if vr.priority != priority {
 		vr.priority = priority

@@ -11,16 +11,15 @@ import (
 	"github.com/raftvip/raftvip/vrrpcompat/vrrpnet"
 )
 
-// speakerSettings are what a virtual router is built from. Two that are equal need
-// no other router; the priority is not part of them.
+// speakerSettings configure a virtual router, apart from its priority. The router is replaced only
+// when they change.
 type speakerSettings struct {
 	net     vrrpnet.Options
 	expect  vrrpcompat.Expect
 	machine vrrpcompat.MachineConfig
 }
 
-// settingsOf makes the virtual router of an instance, but for its priority and the
-// addresses that it advertises.
+// settingsOf returns an instance's VRRP settings, without its priority and addresses.
 func settingsOf(in *config.Instance) speakerSettings {
 	v := in.VRRP
 	version := vrrpcompat.Version(v.Version)
@@ -80,8 +79,8 @@ func (s speakerSettings) config(addrs []netip.Addr, priority uint8, sink vrrpnet
 	return vrrpnet.Config{Options: s.net, Machine: s.machine, Expect: s.expect, Sink: sink, Log: log}
 }
 
-// sameRouter tells whether these settings are of one virtual router, as keepalived tells at a
-// reload: it may speak otherwise, and is the same to the others.
+// sameRouter reports whether both settings describe the same virtual router to its peers, even if
+// other settings differ. It decides as keepalived does on a reload.
 func (s speakerSettings) sameRouter(o speakerSettings) bool {
 	a, b := s.net, o.net
 	unicast := len(s.expect.Peers) > 0

@@ -16,14 +16,13 @@ import (
 	"github.com/raftvip/raftvip/vrrpcompat/vrrpnet"
 )
 
-// What is said about promise P1.
+// The status texts that say how far promise P1 holds.
 const (
 	hybridGuarantee = "two nodes of this cluster never answer at once; towards other VRRP routers only VRRP's guarantees apply"
 	plainGuarantee  = "two nodes may answer at once: without Raft, routers that cannot reach each other all become master"
 )
 
-// Status is that of all instances that speak VRRP. names are the nodes by the addresses
-// from which they speak.
+// Status returns the state of all hybrid instances. names maps VRRP source addresses to node names.
 func (h *Hybrid) Status(names map[netip.Addr]string) []api.VirtualRouter {
 	var out []api.VirtualRouter
 	h.each(func(p *virtualRouter) {
@@ -83,7 +82,7 @@ func describeSpeaker(v *api.VirtualRouter, s speakerSettings, st vrrpnet.Status,
 	slices.SortStableFunc(v.Problems, func(a, b api.VRRPProblem) int { return cmp.Compare(a.Age, b.Age) })
 }
 
-// problemText says what an oddity means.
+// problemText explains a problem with another router, which is the subject of most of the texts.
 func problemText(s speakerSettings, n vrrpnet.Note) string {
 	detail := ""
 	if n.Detail != "" {
@@ -139,7 +138,7 @@ func problemText(s speakerSettings, n vrrpnet.Note) string {
 // seconds shows a duration as advert_int does.
 func seconds(d time.Duration) string { return strconv.FormatFloat(d.Seconds(), 'f', -1, 64) }
 
-// KeptAddress is an address as its keeper sees it.
+// KeptAddress converts the reconciler's status of an address to its API form.
 func KeptAddress(instance string, k vip.AddressStatus) api.Address {
 	out := api.Address{Prefix: k.Prefix, Instance: instance, Link: k.Link, State: "absent", Announced: k.Announced}
 	switch {

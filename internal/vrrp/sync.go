@@ -48,7 +48,7 @@ func (p *Plain) syncGroups(c *config.Config) (groups []plainGroup) {
 	return groups
 }
 
-// share makes what keeps one member from taking part keep all: a fault before what passes.
+// share applies one member's obstacle to all members. A fault outranks a temporary obstacle.
 func (g plainGroup) share() {
 	var worst *plainDecision
 	for _, vr := range g.members {

@@ -17,8 +17,8 @@ type tasks struct {
 	errs    []error
 }
 
-// start has f run, until the context of run ends or stop is called; stop waits for
-// its end. What is started before run begins with it.
+// start runs f until the context of run ends or stop is called. stop waits for f to return. A task
+// started before run waits until run is called.
 func (t *tasks) start(f func(context.Context) error) (stop func()) {
 	own, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -55,7 +55,7 @@ func (t *tasks) start(f func(context.Context) error) (stop func()) {
 	}
 }
 
-// run begins what was started and waits for the end of all after that of ctx.
+// run launches the pending tasks. After ctx ends, it waits for all tasks.
 func (t *tasks) run(ctx context.Context) error {
 	t.mu.Lock()
 	t.ctx = ctx

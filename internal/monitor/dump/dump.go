@@ -22,18 +22,17 @@ const (
 	JSONFile  = "/tmp/keepalived.json"
 )
 
-// An Instance is one on this node. VRRP is nil where it speaks none.
+// An Instance is an instance on this node. VRRP is nil if it does not speak VRRP.
 type Instance struct {
 	File       *config.Instance
 	Transition hook.Transition
 	VRRP       *api.VirtualRouter
 }
 
-// states are keepalived's numbers of them.
+// states maps states to keepalived's numbers.
 var states = map[hook.State]int{hook.Unknown: 0, hook.Backup: 1, hook.Master: 2, hook.Fault: 3}
 
-// data has keepalived's keys. What raftvip has no such thing for has the value that it has
-// in keepalived by default.
+// data has keepalived's keys. Keys without an equivalent in raftvip have keepalived's defaults.
 type data struct {
 	Name                 string   `json:"iname"`
 	DontTrackPrimary     int      `json:"dont_track_primary"`
@@ -184,8 +183,8 @@ func (in Instance) stats() stats {
 	return s
 }
 
-// JSON is the dump for programs. version 1 is an array, 2 an object with it
-// (keepalived.conf(5), json_version).
+// JSON returns the content of keepalived.json. Version 1 is an array, and version 2 an object that
+// contains it (keepalived.conf(5), json_version).
 func JSON(instances []Instance, version int) ([]byte, error) {
 	type entry struct {
 		Data  data  `json:"data"`
@@ -201,7 +200,7 @@ func JSON(instances []Instance, version int) ([]byte, error) {
 	return json.Marshal(all)
 }
 
-// Data is the dump for people.
+// Data returns the content of keepalived.data.
 func Data(routerID string, instances []Instance) []byte {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
@@ -238,7 +237,7 @@ func Data(routerID string, instances []Instance) []byte {
 	return []byte(b.String())
 }
 
-// Stats are the counters for people.
+// Stats returns the content of keepalived.stats.
 func Stats(instances []Instance) []byte {
 	var b strings.Builder
 	for _, in := range instances {

@@ -23,14 +23,14 @@ var (
 	keepalivedScript   = metric(prometheus.GaugeValue, "keepalived_script_status", "1 if the check script succeeds.", "name")
 )
 
-// An Instance is one of the node's file as keepalived would show it.
+// An Instance is an instance in the node's file as keepalived would show it.
 type Instance struct {
 	File *config.Instance
-	// State is keepalived's number for it.
+	// State is keepalived's number for the instance's state.
 	State int
-	// Became and Left count how often this node took it and gave it up.
+	// Became and Left count how often this node became master and stopped being master.
 	Became, Left uint64
-	// VRRP is nil where it speaks none.
+	// VRRP is nil if the instance does not speak VRRP.
 	VRRP *api.VirtualRouter
 }
 

@@ -16,13 +16,13 @@ import (
 	"github.com/raftvip/raftvip/internal/check"
 )
 
-// A Source is where the figures come from.
+// A Source supplies the data for the metrics.
 type Source struct {
-	// Status is what the node knows without asking others.
+	// Status returns the node's local status, without asking other nodes.
 	Status func() api.Status
-	// History is that of all groups.
+	// History returns the ownership history of all groups.
 	History func() []api.Move
-	// Instances are those of the node's file as keepalived would show them.
+	// Instances returns the instances in the node's file as keepalived would show them.
 	Instances func(api.Status) []Instance
 	Timings   *Timings
 }

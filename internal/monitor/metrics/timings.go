@@ -14,8 +14,8 @@ import (
 	"github.com/raftvip/raftvip/internal/check"
 )
 
-// Timings are the figures that no state holds: the parts of the daemon report them as they
-// happen. Reporting never waits for a scrape, so it may be done on the path of the lease.
+// Timings collects the durations and counts that parts of the daemon report as events happen.
+// Reporting never waits for a scrape, so it is safe on the lease path.
 type Timings struct {
 	raft       raftSink
 	roundTrips histograms[string] // by node ID
@@ -24,10 +24,10 @@ type Timings struct {
 
 type checkRun struct{ script, result string }
 
-// maxUnscrapedRuns is far more kinds of runs than the scripts of one file have.
+// maxUnscrapedRuns is far above the number of script and result pairs in any one file.
 const maxUnscrapedRuns = 4096
 
-// NewTimings returns empty ones.
+// NewTimings returns empty Timings.
 func NewTimings() *Timings {
 	fast := func(name, help string) prometheus.HistogramOpts {
 		return prometheus.HistogramOpts{Name: "raftvip_" + name, Help: help,
@@ -58,8 +58,8 @@ func (t *Timings) CheckRan(script string, ok bool, took time.Duration) {
 	t.checks.observe(run, took)
 }
 
-// FollowRaft has hashicorp/raft report to t. The library knows one sink for the whole process,
-// so the figures are those of all groups together.
+// FollowRaft makes hashicorp/raft report its metrics to t. The library has one sink per process, so
+// the figures cover all groups together.
 func (t *Timings) FollowRaft() error {
 	_, err := gometrics.NewGlobal(&gometrics.Config{TimerGranularity: time.Second, FilterDefault: true}, &t.raft)
 	return err
@@ -105,8 +105,8 @@ func scriptsOf(st api.Status) map[string]check.Term {
 type histograms[K comparable] struct {
 	opts prometheus.HistogramOpts
 	all  sync.Map // K to prometheus.Histogram
-	// unscraped counts those that were made since the last scrape. Beyond most all are dropped, as
-	// only a scrape tells which are of no use any more.
+	// unscraped counts the histograms created since the last scrape. If it exceeds most, all are
+	// dropped, because only a scrape can tell which ones are stale.
 	unscraped atomic.Int64
 	most      int64
 }

@@ -18,12 +18,12 @@ var ErrTaken = errors.New("virtual MAC is taken")
 // addrGenNone is IN6_ADDR_GEN_MODE_NONE: the kernel makes no link-local address.
 const addrGenNone = 1
 
-// markPrefix begins the alias of every interface that is made here: name, MAC address and
-// parent alone may be keepalived's.
+// markPrefix starts the alias of every interface that raftvip creates. Name, MAC address and parent
+// are not enough, because keepalived's interfaces may have the same.
 const markPrefix = "raftvip "
 
-// beforeMark stands in the alias before the name of the base and what its settings were, for
-// whoever cleans up after a crash.
+// beforeMark precedes, in the alias, the base's name and its original sysctl values. The cleanup
+// after a crash restores them from there.
 const beforeMark = "; before: "
 
 // A Spec says what interface is wanted.
@@ -31,7 +31,7 @@ type Spec struct {
 	// Names are those to try, in order.
 	Names   []string
 	Address net.HardwareAddr
-	// Use says what it is for: for a person, and for the next start after a crash.
+	// Use describes the purpose, for operators and for the next start after a crash.
 	Use string
 	// Down: it is left switched off.
 	Down bool
@@ -165,7 +165,7 @@ func lock(parent int, address net.HardwareAddr) (int, error) {
 	return fd, nil
 }
 
-// Name returns the name that the interface was made with, Index its number.
+// Name returns the name that the interface was created with.
 func (i *Interface) Name() string { return i.link.Attrs().Name }
 
 // Index returns the number of the interface.
@@ -215,14 +215,14 @@ func remove(link netlink.Link) error {
 	return fmt.Errorf("remove %s: %w", link.Attrs().Name, err)
 }
 
-// Ours tells whether an interface was made here, by this process or another one.
+// Ours reports whether any raftvip process created the interface.
 func Ours(link netlink.Link) bool {
 	return link.Type() == "macvlan" && strings.HasPrefix(link.Attrs().Alias, markPrefix)
 }
 
-// RemoveLeftovers removes the interfaces that dead processes left, with the addresses on
-// them, and returns their names together with all errors. What they had changed on the ones
-// beneath is put back. Those of a process that runs, a stopped one too, stay.
+// RemoveLeftovers removes the interfaces of dead processes, with their addresses, and restores the
+// sysctls of their base interfaces. It returns their names and all errors. The interfaces of a live
+// process stay, even if that process is stopped.
 func RemoveLeftovers() (names []string, err error) {
 	links, err := netlink.LinkList()
 	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {

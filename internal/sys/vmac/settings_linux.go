@@ -20,9 +20,9 @@ type setting struct {
 	value string
 }
 
-// baseSettings are those of the interface below a virtual MAC. They keep it from telling
-// neighbours that the addresses on the virtual MAC are at its own MAC address: the first two
-// in answers, the last one when it asks on behalf of a packet from such an address.
+// baseSettings returns the sysctls for the interface below a virtual MAC. They stop it from
+// advertising its own MAC address for the virtual addresses: the first two in ARP replies, the last
+// in ARP requests caused by a packet from such an address.
 func baseSettings(base string) []setting {
 	return []setting{
 		{"ipv4/conf/" + base + "/arp_ignore", "1"},
@@ -130,7 +130,7 @@ func (h *holds) releaseLocked(all []setting) {
 	}
 }
 
-// before returns what the settings were that are held.
+// before returns the original values of the held settings.
 func (h *holds) before(all []setting) (values []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -152,11 +152,10 @@ func putBack(all []setting, before []string) {
 
 var reversePathMu sync.Mutex
 
-// narrowReversePath moves net.ipv4.conf.all.rp_filter to each interface. What holds
-// for an interface is the larger of "all" and its own value (ip-sysctl), so that
-// with "all" set no interface can be without the filter, and a virtual MAC without
-// an address would hear nothing. Nothing changes for the others, nor for new ones,
-// so it is not undone. keepalived does the same.
+// narrowReversePath moves net.ipv4.conf.all.rp_filter to each interface, as keepalived does. The
+// kernel applies the larger of "all" and the interface's value (ip-sysctl). With "all" set, the
+// filter cannot be turned off, and a virtual MAC without an address would receive nothing. The
+// effective value of other and future interfaces is unchanged, so this is never undone.
 func narrowReversePath() error {
 	reversePathMu.Lock()
 	defer reversePathMu.Unlock()
