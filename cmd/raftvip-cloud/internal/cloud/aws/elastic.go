@@ -10,7 +10,7 @@ import (
 	"github.com/raftvip/raftvip/internal/announce/message"
 )
 
-// An association is where an elastic address leads.
+// An association is the current target of an elastic IP.
 type association struct {
 	Public  string `xml:"publicIp"`
 	ID      string `xml:"associationId"` // "": nowhere
@@ -48,8 +48,8 @@ func (p *Provider) findElastic(ctx context.Context, e elastic) (nic, association
 	return own, at, nil
 }
 
-// checkElastic asks whether the address may be associated. With what it is to lead to is left out: that
-// may be an address which moves as well, and is not here yet.
+// checkElastic asks whether the elastic IP may be associated. It leaves out the target private
+// address, which may also move and may not be here yet.
 func (p *Provider) checkElastic(ctx context.Context, e elastic) error {
 	own, _, err := p.findElastic(ctx, e)
 	if err != nil {
@@ -59,9 +59,8 @@ func (p *Provider) checkElastic(ctx context.Context, e elastic) error {
 	return p.call(ctx, "associate "+e.public.String(), ask.dryRun(), nil)
 }
 
-// takeElastic has an elastic address lead to this machine. With fencing strict it is taken from
-// the association that was seen, which has an ID of its own, and then associated if nobody else
-// has done so.
+// takeElastic associates an elastic IP with this machine. With fencing strict it first removes the
+// observed association by its ID, and then associates the address only if it is still free.
 func (p *Provider) takeElastic(ctx context.Context, e elastic) (bool, error) {
 	own, at, err := p.findElastic(ctx, e)
 	if err != nil || at.holder(e) == own.id {

@@ -17,14 +17,14 @@ import (
 	"github.com/raftvip/raftvip/internal/announce/message"
 )
 
-// confirmInterval is between two looks at the metadata for an address that was assigned.
+// confirmInterval is how often the metadata is polled for a newly assigned address.
 const confirmInterval = 200 * time.Millisecond
 
 // A nic is a network interface of this machine.
 type nic struct{ id, subnet, mac string }
 
-// nic finds the interface of a device; one without a MAC address, such as lo, stands for the
-// machine's first.
+// nic finds the interface of a device. A device without a MAC address, such as lo, stands for the
+// machine's first interface.
 func (p *Provider) nic(ctx context.Context, device string) (nic, error) {
 	var n nic
 	if device != "" {
@@ -96,7 +96,7 @@ func (p *Provider) holders(ctx context.Context, own nic, all []netip.Addr) (map[
 	return found, nil
 }
 
-// byFamily sorts addresses by the filter of DescribeNetworkInterfaces that is for them.
+// byFamily groups addresses by their DescribeNetworkInterfaces filter.
 func byFamily(all []netip.Addr) map[string][]netip.Addr {
 	by := make(map[string][]netip.Addr)
 	for _, a := range all {
@@ -117,7 +117,7 @@ func texts(all []netip.Addr) []string {
 	return s
 }
 
-// checkPrivate returns an error if the addresses are not of the subnet of the device.
+// checkPrivate returns an error if the addresses are not in the device's subnet.
 func (p *Provider) checkPrivate(ctx context.Context, device string, all []netip.Addr) error {
 	own, err := p.nic(ctx, device)
 	if err != nil {
@@ -144,7 +144,7 @@ func (p *Provider) checkPrivate(ctx context.Context, device string, all []netip.
 	return err
 }
 
-// takePrivate has the addresses assigned to the interface of the device.
+// takePrivate assigns the addresses to the device's interface.
 func (p *Provider) takePrivate(ctx context.Context, device string, all []netip.Addr) (bool, error) {
 	own, err := p.nic(ctx, device)
 	if err != nil {
@@ -196,7 +196,7 @@ func (p *Provider) assign(ctx context.Context, own nic, all []netip.Addr) error 
 	return p.call(ctx, "assign "+strings.Join(texts(all), ", ")+" to "+own.id, give.with("NetworkInterfaceId", own.id), nil)
 }
 
-// confirm waits until the metadata have the addresses: AWS moves them after it has answered.
+// confirm waits until the metadata lists the addresses, because AWS moves them asynchronously.
 func (p *Provider) confirm(ctx context.Context, own nic, all []netip.Addr) error {
 	items := map[bool]string{false: "local-ipv4s", true: "ipv6s"} // by Is6
 	for {

@@ -69,8 +69,8 @@ func New(ctx context.Context, s message.Cloud, client *http.Client) (cloud.Provi
 	return p, nil
 }
 
-// Preflight implements cloud.Provider. Whether private addresses may be assigned cannot be asked:
-// AWS has no dry run of that.
+// Preflight implements cloud.Provider. It cannot check the permission to assign private addresses,
+// because AWS has no dry run for that.
 func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
 	w, err := p.parse(all)
 	if err != nil {
@@ -133,7 +133,7 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Lo
 	return sight, nil
 }
 
-// Ensure implements cloud.Provider. Private addresses come first, as elastic ones may lead to them.
+// Ensure implements cloud.Provider. Private addresses move first: elastic IPs may point to them.
 func (p *Provider) Ensure(ctx context.Context, all []message.Address) (changed bool, err error) {
 	w, err := p.parse(all)
 	if err != nil {

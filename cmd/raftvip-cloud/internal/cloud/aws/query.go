@@ -25,7 +25,8 @@ import (
 // The Query API of EC2: https://docs.aws.amazon.com/AWSEC2/latest/APIReference/making-api-requests.html
 const apiVersion = "2016-11-15"
 
-// An action is one with its parameters. A list has a parameter for each value: Name.1, Name.2.
+// An action is an EC2 action with its parameters. A list has one parameter per value: Name.1,
+// Name.2.
 type action url.Values
 
 func act(name string) action { return action{"Action": {name}, "Version": {apiVersion}} }
@@ -42,7 +43,7 @@ func (a action) list(name string, values ...string) action {
 	return a
 }
 
-// dryRun has EC2 say whether the action is permitted, and not carry it out.
+// dryRun makes EC2 check the permission for the action without executing it.
 func (a action) dryRun() action { return a.with("DryRun", "true") }
 
 func (a action) reads() bool {
@@ -51,7 +52,7 @@ func (a action) reads() bool {
 
 type readKey struct{}
 
-// Reads tells the requests that change nothing: all are of the method POST.
+// Reads reports whether a request is read-only. The method does not tell: EC2 always uses POST.
 func Reads(r *http.Request) bool { return r.Context().Value(readKey{}) != nil }
 
 // call carries an action out. The answer is read into out, if that is not nil.
@@ -94,14 +95,13 @@ func (p *Provider) call(ctx context.Context, attempt string, a action, out any) 
 	return nil
 }
 
-// refused is the fault of an answer that is an error; nil where it is that of a dry run which would have
-// succeeded.
+// refused converts an error response to a fault. It returns nil for a successful dry run.
 func refused(attempt string, a action, answer *http.Response, text []byte) error {
 	var says struct {
 		Code    string `xml:"Errors>Error>Code"`
 		Message string `xml:"Errors>Error>Message"`
 	}
-	// What stands between may answer in a form of its own; then the status has to do.
+	// A proxy may answer in another format; then only the status is available.
 	_ = xml.Unmarshal(text, &says)
 	if says.Code == "DryRunOperation" {
 		return nil
@@ -125,7 +125,7 @@ var (
 	conflictCodes = []string{"IncorrectState", "InvalidAssociationID.NotFound", "InvalidIPAddress.InUse", "Resource.AlreadyAssociated", "RouteAlreadyExists"}
 )
 
-// classOf says what helps against an error of EC2, or "" where it is not known.
+// classOf returns the class of an EC2 error, or "" if the error is unknown.
 func classOf(code string) message.Class {
 	_, throttled := retry.DefaultThrottleErrorCodes[code]
 	switch {
@@ -141,7 +141,7 @@ func classOf(code string) message.Class {
 	return ""
 }
 
-// classOfMetadata is absent where the metadata have no such item.
+// classOfMetadata classifies a metadata error. It returns absent if the item does not exist.
 func classOfMetadata(err error, absent message.Class) message.Class {
 	var answer interface{ HTTPStatusCode() int }
 	if errors.As(err, &answer) && answer.HTTPStatusCode() == http.StatusNotFound {

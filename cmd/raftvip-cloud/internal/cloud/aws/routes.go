@@ -21,8 +21,8 @@ type route struct {
 	Transit  string `xml:"transitGatewayId"`
 }
 
-// findRoutes says by route table where the route to the address leads; a table without one is
-// missing.
+// findRoutes returns the target of the route to the address, by route table. Tables without such a
+// route are left out.
 func (p *Provider) findRoutes(ctx context.Context, r routes) (nic, map[string]string, error) {
 	own, err := p.nic(ctx, r.device)
 	if err != nil {
@@ -50,8 +50,8 @@ func (p *Provider) findRoutes(ctx context.Context, r routes) (nic, map[string]st
 
 func (r routes) destination() string { return netip.PrefixFrom(r.address, r.address.BitLen()).String() }
 
-// lead has the route in a table lead to an interface. There is an action for one that exists, and
-// another for one that does not.
+// lead builds the action that points a table's route to an interface. Replacing a route and
+// creating one are different actions.
 func (r routes) lead(table string, own nic, exists bool) action {
 	do := act("CreateRoute")
 	if exists {
@@ -64,8 +64,7 @@ func (r routes) lead(table string, own nic, exists bool) action {
 	return do.with("RouteTableId", table).with("NetworkInterfaceId", own.id).with(destination, r.destination())
 }
 
-// checkRoutes asks whether the routes may be changed, and whether packets that they bring would be
-// let in.
+// checkRoutes checks that the routes may be changed and that the interface accepts routed packets.
 func (p *Provider) checkRoutes(ctx context.Context, r routes) error {
 	own, found, err := p.findRoutes(ctx, r)
 	if err != nil {
@@ -87,7 +86,7 @@ func (p *Provider) checkRoutes(ctx context.Context, r routes) error {
 	return nil
 }
 
-// takeRoutes has the routes lead to this machine.
+// takeRoutes points the routes to this machine.
 func (p *Provider) takeRoutes(ctx context.Context, r routes) (changed bool, err error) {
 	own, found, err := p.findRoutes(ctx, r)
 	if err != nil {

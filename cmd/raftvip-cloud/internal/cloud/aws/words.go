@@ -9,7 +9,7 @@ import (
 	"github.com/raftvip/raftvip/internal/announce/message"
 )
 
-// wanted is what the words of addresses ask for.
+// wanted holds the parsed announce arguments of the addresses.
 type wanted struct {
 	private map[string][]netip.Addr // by device
 	elastic []elastic

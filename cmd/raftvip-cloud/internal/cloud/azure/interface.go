@@ -14,7 +14,7 @@ import (
 	"github.com/raftvip/raftvip/internal/announce/message"
 )
 
-// A nic is a network interface. What is not named here stays as it was when it is written.
+// A nic is a network interface. Fields that are not declared here are written back unchanged.
 type nic struct {
 	ID, Name, Etag string
 	Properties     struct {
@@ -59,7 +59,7 @@ func (n *nic) find(a netip.Addr) *configuration {
 	return &n.Properties.Addresses[i]
 }
 
-// first is the configuration that an interface is never without.
+// first returns the primary configuration, which every interface has.
 func (n *nic) first() configuration {
 	i := slices.IndexFunc(n.Properties.Addresses, func(c configuration) bool { return c.Properties.Primary })
 	return n.Properties.Addresses[max(i, 0)]
@@ -105,8 +105,8 @@ func (p *Provider) network(ctx context.Context) (network, error) {
 	return n, nil
 }
 
-// own finds the interface of a device; one without a MAC address, such as lo, stands for the
-// machine's primary one.
+// own finds the interface of a device. A device without a MAC address, such as lo, stands for the
+// machine's primary interface.
 func (n network) own(device string) (*nic, error) {
 	attempt := "look for the network interface of device " + device
 	mac := ""
@@ -224,7 +224,7 @@ func (n *nic) add(some []netip.Addr) {
 	})
 }
 
-// name is that of what raftvip makes for an address.
+// name returns the name of the resource that raftvip creates for an address.
 func name(a netip.Addr) string {
 	return "raftvip-" + strings.NewReplacer(".", "-", ":", "-").Replace(a.StringExpanded())
 }

@@ -66,7 +66,7 @@ func New(ctx context.Context, s message.Cloud, client *http.Client) (cloud.Provi
 // tokenPath ends the URL that a service principal gets its tokens from.
 const tokenPath = "/oauth2/v2.0/token"
 
-// principal has tokens for the secret of a service principal, in the form that "az ad sp
+// principal returns a token source for a service principal's secret, in the format that "az ad sp
 // create-for-rbac --json-auth" prints.
 func principal(file, endpoint string, client *http.Client) (oauth2.TokenSource, error) {
 	b, err := driver.ReadPrivate(file)
@@ -88,12 +88,12 @@ func principal(file, endpoint string, client *http.Client) (oauth2.TokenSource, 
 	return c.TokenSource(context.WithValue(context.Background(), oauth2.HTTPClient, client)), nil
 }
 
-// Reads tells requests for a token from those that change something.
+// Reads reports whether a request only fetches a token.
 func Reads(r *http.Request) bool {
 	return r.Method == http.MethodPost && strings.HasSuffix(r.URL.Path, tokenPath)
 }
 
-// wanted is what the words of addresses ask for.
+// wanted holds the parsed announce arguments of the addresses.
 type wanted struct {
 	configured []message.Address
 	routes     []routed
@@ -125,7 +125,7 @@ func (p *Provider) parse(all []message.Address) (wanted, error) {
 	return w, nil
 }
 
-// fetch asks for all that the words name.
+// fetch parses the announce arguments and reads the network interfaces.
 func (p *Provider) fetch(ctx context.Context, all []message.Address) (wanted, network, error) {
 	w, err := p.parse(all)
 	if err != nil {
@@ -135,7 +135,7 @@ func (p *Provider) fetch(ctx context.Context, all []message.Address) (wanted, ne
 	return w, n, err
 }
 
-// Preflight implements cloud.Provider. Whether something may be changed cannot be asked.
+// Preflight implements cloud.Provider. It cannot check the permission to make changes.
 func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
 	w, n, err := p.fetch(ctx, all)
 	if err != nil {
@@ -187,7 +187,7 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Lo
 
 // Ensure implements cloud.Provider.
 func (p *Provider) Ensure(ctx context.Context, all []message.Address) (changed bool, err error) {
-	// Two changes of an interface at the same time would both be of the same version.
+	// Two concurrent changes of an interface would both be based on the same version.
 	done, err := p.moving.Take(ctx)
 	if err != nil {
 		return false, err

@@ -15,7 +15,7 @@ import (
 const (
 	// apiVersion is that of Microsoft.Network whose objects are read and written here.
 	apiVersion = "2024-05-01"
-	// pollInterval is between two looks at a change that goes on.
+	// pollInterval is how often a running operation is polled.
 	pollInterval = 500 * time.Millisecond
 )
 
@@ -36,7 +36,7 @@ func (p *Provider) call(ctx context.Context, attempt, method, id string, header 
 	}
 	if answer.StatusCode >= http.StatusBadRequest {
 		var says struct{ Error problem }
-		// What stands between may answer in a form of its own; then the status has to do.
+		// A proxy may answer in another format; then only the status is available.
 		_ = json.Unmarshal(content, &says)
 		return nil, cloud.Fault(attempt, fmt.Errorf("%s %w", answer.Status, says.Error), says.Error.class(cloud.ClassOf(answer.StatusCode)))
 	}
@@ -51,7 +51,7 @@ type problem struct{ Code, Message string }
 
 func (p problem) Error() string { return p.Code + ": " + p.Message }
 
-// class is other unless the code says more.
+// class returns the class for the error code, or other if the code is not specific.
 func (p problem) class(other message.Class) message.Class {
 	switch p.Code {
 	case "PrivateIPAddressInUse", "PrivateIPAddressIsAllocated": // with the status 400
@@ -60,8 +60,8 @@ func (p problem) class(other message.Class) message.Class {
 	return other
 }
 
-// put writes an object as a whole, and waits until that is done. It is refused unless the object is
-// still of this version; "": unless there is none yet.
+// put writes a whole object and waits for the operation. Azure refuses it unless the object still
+// has the given version, or does not exist yet if the version is "".
 func (p *Provider) put(ctx context.Context, attempt, id, version string, in any) error {
 	header := http.Header{"If-Match": {version}}
 	if version == "" {

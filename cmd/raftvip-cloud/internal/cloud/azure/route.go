@@ -62,7 +62,7 @@ func (p *Provider) findRoute(ctx context.Context, r routed) (route, error) {
 // holder is what a route leads to; "": there is none.
 func (r route) holder() string { return cmp.Or(r.Properties.To, r.Properties.Kind) }
 
-// checkRoute looks for the table, and whether the machine is given packets for other addresses.
+// checkRoute checks that the table exists and that the interface has IP forwarding on.
 func (p *Provider) checkRoute(ctx context.Context, n network, r routed) error {
 	hop, err := n.hop(r)
 	if err != nil {
@@ -79,7 +79,7 @@ func (p *Provider) checkRoute(ctx context.Context, n network, r routed) error {
 	return err
 }
 
-// takeRoute has the route lead to this machine, and makes it where there is none.
+// takeRoute points the route to this machine, and creates the route if necessary.
 func (p *Provider) takeRoute(ctx context.Context, n network, r routed) (bool, error) {
 	hop, err := n.hop(r)
 	if err != nil {

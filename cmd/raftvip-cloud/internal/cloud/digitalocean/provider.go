@@ -48,8 +48,8 @@ func New(_ context.Context, c message.Cloud, client *http.Client) (cloud.Provide
 	return p, nil
 }
 
-// Preflight looks for the reserved IPs. Whether the token may assign them shows only then: there is
-// no such request that changes nothing.
+// Preflight checks that the reserved IPs exist. It cannot check the token's permission to assign
+// them, because the API has no dry run.
 func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
 	_, _, err := p.fetch(ctx, all)
 	return err
@@ -91,7 +91,7 @@ func (p *Provider) Ensure(ctx context.Context, all []message.Address) (changed b
 	return changed, err
 }
 
-// assign has a reserved IP assigned to this droplet, and returns when it is.
+// assign assigns a reserved IP to this droplet and waits for the result.
 func (p *Provider) assign(ctx context.Context, a message.Address, self int) error {
 	assign := p.api.ReservedIPActions.Assign
 	if a.Address.Is6() {
@@ -126,7 +126,7 @@ type reserved struct {
 	droplet int
 }
 
-// fetch asks for this droplet, and for where the reserved IPs are.
+// fetch returns this droplet's ID and the current assignments of the reserved IPs.
 func (p *Provider) fetch(ctx context.Context, all []message.Address) (self int, found []reserved, err error) {
 	for _, a := range all {
 		if !slices.Equal(a.Words, []string{"reserved_ip"}) {
@@ -168,7 +168,7 @@ func (p *Provider) holder(ctx context.Context, a message.Address) (int, error) {
 	return droplet.ID, nil
 }
 
-// droplet is the ID of this one.
+// droplet returns this droplet's ID.
 func (p *Provider) droplet(ctx context.Context) (int, error) {
 	if id := p.self.Load(); id != 0 {
 		return int(id), nil

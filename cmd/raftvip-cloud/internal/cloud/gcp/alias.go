@@ -20,8 +20,8 @@ type holder struct {
 	nic      nic
 }
 
-// holders looks for the instances of the project that have the addresses. Only a list of all
-// instances tells: there is no question for an address.
+// holders finds the project's instances that have the addresses. It lists all instances, because
+// the API has no lookup by address.
 func (p *Provider) holders(ctx context.Context, m machine, own nic, some []aliased) ([]holder, error) {
 	var found []holder
 	query := url.Values{
@@ -60,8 +60,8 @@ func texts(some []aliased) string {
 	return strings.Join(s, ", ")
 }
 
-// takeAliases moves aliases to an interface of this machine. Each change carries the fingerprint of
-// the interface as it was seen: a late one, and one that knows of other aliases, is refused.
+// takeAliases moves aliases to an interface of this machine. Each change carries the interface's
+// observed fingerprint, so the API refuses a change that is late or based on stale aliases.
 func (p *Provider) takeAliases(ctx context.Context, m machine, own instance, n nic, some []aliased) (bool, error) {
 	missing := n.without(some)
 	if len(missing) == 0 {
@@ -90,7 +90,7 @@ func (p *Provider) takeAliases(ctx context.Context, m machine, own instance, n n
 	return err == nil, err
 }
 
-// address is that of an alias which is one address; the zero value: it is a range.
+// address returns the alias's address, or the zero value if the alias is a larger range.
 func (a alias) address() netip.Addr {
 	if p, err := netip.ParsePrefix(a.Range); err == nil && p.IsSingleIP() {
 		return p.Addr()

@@ -52,8 +52,8 @@ type operation struct {
 	}
 }
 
-// call sends a request to the API; url is a path below it, or a link to an object, which is asked
-// for at the same endpoint, whatever host it names.
+// call sends a request to the API. url is a relative path or an object's link. A link goes to the
+// configured endpoint, whatever host it names.
 func (p *Provider) call(ctx context.Context, attempt, method, url string, in, out any) error {
 	url = p.endpoint + "/" + url[max(strings.Index(url, "projects/"), 0):]
 	answer, content, err := cloud.SendJSON(ctx, p.client, attempt, method, url, nil, in)
@@ -69,7 +69,7 @@ func (p *Provider) call(ctx context.Context, attempt, method, url string, in, ou
 	return nil
 }
 
-// refused is the fault of an answer that is an error.
+// refused converts an error response to a fault.
 func refused(attempt string, answer *http.Response, content []byte) error {
 	var says struct {
 		Error struct {
@@ -77,7 +77,7 @@ func refused(attempt string, answer *http.Response, content []byte) error {
 			Errors  []struct{ Reason string }
 		}
 	}
-	// What stands between may answer in a form of its own; then the status has to do.
+	// A proxy may answer in another format; then only the status is available.
 	_ = json.Unmarshal(content, &says)
 	class := cloud.ClassOf(answer.StatusCode)
 	if slices.ContainsFunc(says.Error.Errors, func(e struct{ Reason string }) bool { return strings.HasSuffix(e.Reason, "imitExceeded") }) {
@@ -115,8 +115,7 @@ func (p *Provider) change(ctx context.Context, attempt, method, url string, in a
 	return cloud.Fault(attempt, errors.Join(errs...), class)
 }
 
-// Reads tells the requests whose method is POST that change nothing: those for a token, to wait, and
-// to ask for permissions.
+// Reads reports whether a POST request is read-only: a token request, a wait or a permission test.
 func Reads(r *http.Request) bool {
 	return r.Method == http.MethodPost && slices.ContainsFunc([]string{"/token", "/wait", "/testIamPermissions"}, func(end string) bool { return strings.HasSuffix(r.URL.Path, end) })
 }

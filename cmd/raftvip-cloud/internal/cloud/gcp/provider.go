@@ -31,7 +31,7 @@ type Provider struct {
 	moving   cloud.ChangeLock // to change network interfaces
 }
 
-// scope is what tokens are for; what they permit is said by roles.
+// scope is the OAuth scope of the tokens. IAM roles decide what they permit.
 const scope = "https://www.googleapis.com/auth/compute"
 
 // New returns a provider. It sends nothing yet.
@@ -58,10 +58,10 @@ func New(_ context.Context, s message.Cloud, client *http.Client) (cloud.Provide
 	return p, nil
 }
 
-// flavor is asked for by the metadata server, so that no browser can be talked into a request.
+// flavor is the header that the metadata server requires, to prevent forged browser requests.
 var flavor = http.Header{"Metadata-Flavor": {"Google"}}
 
-// account has tokens for the key of a service account.
+// account returns a token source for a service account key.
 func account(file string, client *http.Client) (oauth2.TokenSource, error) {
 	attempt := "read credentials " + file
 	b, err := driver.ReadPrivate(file)
@@ -114,8 +114,8 @@ func (p *Provider) self(ctx context.Context) (machine, error) {
 	return m, err
 }
 
-// interfaceOf is the index of a device's network interface; one without a MAC address, such as lo,
-// stands for the machine's first.
+// interfaceOf returns the index of a device's network interface. A device without a MAC address,
+// such as lo, stands for the machine's first interface.
 func (m machine) interfaceOf(device string) (int, error) {
 	if device == "" {
 		return 0, nil
@@ -135,7 +135,7 @@ func (m machine) interfaceOf(device string) (int, error) {
 	return 0, cloud.Fault("look for device "+device, errors.New("the device is not a network interface of the instance"), message.Config)
 }
 
-// wanted is what the words of addresses ask for.
+// wanted holds the parsed announce arguments of the addresses.
 type wanted struct {
 	aliases map[string][]aliased // by device
 	routes  []routed
@@ -202,7 +202,7 @@ func (p *Provider) each(ctx context.Context, all []message.Address, aliases func
 	return errors.Join(errs...)
 }
 
-// Preflight implements cloud.Provider. Whether routes may be changed cannot be asked.
+// Preflight implements cloud.Provider. It cannot check the permission to change routes.
 func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
 	return p.each(ctx, all, func(m machine, _ instance, n nic, some []aliased) error {
 		return p.checkAliases(ctx, m, n, some)
@@ -240,7 +240,7 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Lo
 
 // Ensure implements cloud.Provider.
 func (p *Provider) Ensure(ctx context.Context, all []message.Address) (changed bool, err error) {
-	// Two changes of an interface at the same time would both be of the same fingerprint.
+	// Two concurrent changes of an interface would both carry the same fingerprint.
 	done, err := p.moving.Take(ctx)
 	if err != nil {
 		return false, err
@@ -266,7 +266,7 @@ func (a alias) contains(ip netip.Addr) bool {
 	return a.Range == ip.String()
 }
 
-// without are those of some that the interface has not.
+// without returns the addresses in some that the interface lacks.
 func (n nic) without(some []aliased) []aliased {
 	return slices.DeleteFunc(slices.Clone(some), func(w aliased) bool {
 		return slices.ContainsFunc(n.Aliases, func(a alias) bool { return a.contains(w.address) })

@@ -16,12 +16,12 @@ import (
 	"github.com/raftvip/raftvip/internal/announce/message"
 )
 
-// Routes cannot be changed, only made and deleted. So each epoch has one of its own, made before
-// those of others are deleted; the newer the epoch, the more it is preferred. One that an old owner
-// makes late does no harm, and to delete by name never meets a route of a later epoch.
+// Routes can only be created and deleted, not changed. Each epoch therefore creates its own route
+// before it deletes the others, and a newer epoch's route is preferred. A route that an old owner
+// creates late does no harm, and deleting by name never hits a route of a later epoch.
 
-// worst is the priority of epoch 0. Those of later ones are lower, down to 5001, and then begin
-// again; there the new route counts only when the old one is deleted.
+// worst is the priority of epoch 0. Later epochs count down to 5001 and then wrap around. After the
+// wrap, the new route takes effect only once the old one is deleted.
 const worst = 65000
 
 func priority(epoch uint64) int { return worst - int(epoch%60000) }
@@ -38,7 +38,7 @@ func (p *Provider) in(m machine) string {
 	return "projects/" + cmp.Or(p.project, m.project) + "/global/"
 }
 
-// findRoutes returns the route to the address that counts, or the zero value, and all.
+// findRoutes returns the preferred route to the address, or the zero value, and all routes to it.
 func (p *Provider) findRoutes(ctx context.Context, m machine, r routed) (best route, all []route, err error) {
 	destination := netip.PrefixFrom(r.address, r.address.BitLen()).String()
 	query := url.Values{"filter": {`destRange="` + destination + `"`}}
@@ -91,7 +91,7 @@ func (p *Provider) makeRoute(ctx context.Context, m machine, r routed, best rout
 		if all[i].leadsTo(m) {
 			return "", cloud.Fault(attempt, fmt.Errorf("%s is preferred to %s: delete it", best.Name, name), message.Config)
 		}
-		// It is of a cluster that was there before: epochs began again.
+		// The route is from an earlier cluster: the epochs have restarted.
 		if err := p.deleteRoute(ctx, m, name); err != nil {
 			return "", err
 		}
@@ -102,8 +102,7 @@ func (p *Provider) makeRoute(ctx context.Context, m machine, r routed, best rout
 	})
 }
 
-// checkRoute looks whether the machine takes packets for other addresses than its own, and whether
-// the network is there.
+// checkRoute checks that the instance may forward IP packets and that the network exists.
 func (p *Provider) checkRoute(ctx context.Context, m machine, r routed) error {
 	var own instance
 	if err := p.call(ctx, "look at "+m.Name, http.MethodGet, m.path(), nil, &own); err != nil {

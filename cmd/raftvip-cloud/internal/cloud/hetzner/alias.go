@@ -87,10 +87,10 @@ func (p *Provider) findNetworks(ctx context.Context, self *hcloud.Server, all []
 	return found, nil
 }
 
-// move takes the wanted aliases from the servers that have them, and then adds them here: an
-// alias that another server has is refused. Each call replaces the whole list of a server, so all
-// else that is in it is sent again, as it was just before. One move runs at a time: two groups that
-// come here together would lose each other's aliases.
+// move removes the wanted aliases from other servers and then adds them here, because the API
+// refuses an alias that is in use. Each call replaces a server's whole list, so it resends the
+// other aliases as just read. Moves run one at a time; otherwise two groups that arrive together
+// would drop each other's aliases.
 func (p *Provider) move(ctx context.Context, self *hcloud.Server, n network) (changed bool, err error) {
 	done, err := p.moving.Take(ctx)
 	if err != nil {
@@ -116,8 +116,8 @@ func (p *Provider) move(ctx context.Context, self *hcloud.Server, n network) (ch
 	return changed, nil
 }
 
-// next is the change that brings the wanted aliases nearer to a server: another one that has some
-// of them loses those, or it has them added when nobody has them any more. 0: all are there.
+// next returns the next change towards giving a server the wanted aliases: removing them from
+// another server, or adding them once they are free. The returned ID is 0 if no change is needed.
 func (n network) next(self int64) (server int64, aliases []net.IP) {
 	wanted := func(ip net.IP) bool {
 		return slices.ContainsFunc(n.wanted, func(a netip.Addr) bool { return ip.Equal(a.AsSlice()) })

@@ -47,8 +47,8 @@ func holder(f *hcloud.FloatingIP) int64 {
 	return f.Server.ID
 }
 
-// assign has the floating IPs assigned to this server, as many at a time as the cloud takes: what an
-// action concerns may be locked for others until it is over.
+// assign assigns the floating IPs to this server, as many at a time as the API accepts. A running
+// action may lock its resources until it ends.
 func (p *Provider) assign(ctx context.Context, s state) (changed bool, err error) {
 	left := slices.DeleteFunc(slices.Clone(s.floating), func(f *hcloud.FloatingIP) bool { return holder(f) == s.self.ID })
 	for len(left) > 0 {

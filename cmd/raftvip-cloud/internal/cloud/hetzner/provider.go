@@ -52,11 +52,11 @@ func New(_ context.Context, c message.Cloud, client *http.Client) (cloud.Provide
 	return &Provider{api: hcloud.NewClient(api...), meta: metadata.NewClient(meta...), moving: cloud.NewChangeLock()}, nil
 }
 
-// Reads tells the requests of Preflight from those that change something.
+// Reads reports whether a request is one of Preflight's empty updates.
 func Reads(r *http.Request) bool { return r.Method == http.MethodPut }
 
-// Preflight looks for the objects, and sends updates without content: they change nothing, and are
-// refused to a token that may only read.
+// Preflight checks that the objects exist and sends empty updates. These change nothing, but fail
+// with a read-only token.
 func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
 	s, err := p.fetch(ctx, all)
 	if err != nil {
@@ -75,7 +75,7 @@ func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
 	return nil
 }
 
-// refused is the fault of an update without content, where it was for lack of permission.
+// refused returns a fault if an empty update failed for lack of permission.
 func refused(attempt string, err error) error {
 	if err != nil && class(err) == message.Auth {
 		return fault(attempt, err)
@@ -131,7 +131,7 @@ type state struct {
 	networks []network
 }
 
-// fetch asks for the state of what the words of the addresses name.
+// fetch reads the state of the resources that the announce arguments name.
 func (p *Provider) fetch(ctx context.Context, all []message.Address) (state, error) {
 	var floating, aliases []message.Address
 	for _, a := range all {

@@ -18,8 +18,8 @@ import (
 	"github.com/raftvip/raftvip/internal/announce/message"
 )
 
-// An api is the Core Services API of a region. Oracle's library signs the requests. Its package for
-// them is not used: it takes 20 s of a processor to build, for four requests.
+// An api is the Core Services API of a region. Oracle's SDK only signs the requests. Its Core
+// Services package takes 20 s of CPU time to build, which is too much for four requests.
 type api struct {
 	client *http.Client // signs
 	base   string
@@ -44,11 +44,11 @@ func (s signer) RoundTrip(r *http.Request) (*http.Response, error) {
 	return s.next.RoundTrip(r)
 }
 
-// noVersion is the version of nothing.
+// noVersion is a version that no resource has.
 const noVersion = "raftvip-asks-whether-it-may"
 
-// Reads tells the request for a token of the instance's role, and those of Preflight, from requests
-// that change something.
+// Reads reports whether a request is read-only: a token request for the instance's role, or a
+// request of Preflight.
 func Reads(r *http.Request) bool {
 	return r.Method == http.MethodPost && r.URL.Path == "/v1/x509" || r.Header.Get("If-Match") == noVersion
 }
@@ -86,7 +86,8 @@ func keysOf(ctx context.Context, c message.Cloud, client *http.Client) (common.C
 		}
 		return keys, nil
 	}
-	// The library tries for minutes to reach the metadata, so it is only asked where they are there.
+	// The library retries the metadata service for minutes, so check first that the service is
+	// there.
 	if _, err := metadata(ctx, c, client, "/instance/region"); err != nil {
 		return nil, err
 	}
@@ -102,8 +103,7 @@ func keysOf(ctx context.Context, c message.Cloud, client *http.Client) (common.C
 	return keys, nil
 }
 
-// keyFault is that of keys which the library has to ask for. It says only in words whether they were
-// refused.
+// keyFault converts an error from fetching keys. The library reports a refusal only in its text.
 func keyFault(attempt string, err error) error {
 	class := message.Retryable
 	if strings.Contains(err.Error(), "returned by auth service") {
@@ -112,13 +112,13 @@ func keyFault(attempt string, err error) error {
 	return cloud.Fault(attempt, err, class)
 }
 
-// metadata reads what the instance is told of itself.
+// metadata reads from the instance metadata service.
 func metadata(ctx context.Context, c message.Cloud, client *http.Client, path string) ([]byte, error) {
 	return cloud.Metadata(ctx, client, c.Metadata+"/opc/v2"+path, http.Header{"Authorization": {"Bearer Oracle"}})
 }
 
-// ask sends a request and reads its answer into what into points to, and returns its version. With
-// match a change is refused if there is another version.
+// ask sends a request, decodes the response into into, and returns its version. With match, the API
+// refuses a change if the resource has another version.
 func (a *api) ask(ctx context.Context, attempt, method, path, match string, body, into any) (etag string, err error) {
 	header := http.Header{}
 	if match != "" {
@@ -130,7 +130,7 @@ func (a *api) ask(ctx context.Context, attempt, method, path, match string, body
 	}
 	if answer.StatusCode != http.StatusOK {
 		var says struct{ Code, Message string }
-		// An error of something in between may have another form; then the status has to do.
+		// A proxy may answer in another format; then only the status is available.
 		_ = json.Unmarshal(content, &says)
 		class := cloud.ClassOf(answer.StatusCode)
 		if says.Code == "NotAuthorizedOrNotFound" {

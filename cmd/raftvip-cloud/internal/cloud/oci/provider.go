@@ -31,8 +31,8 @@ func New(_ context.Context, c message.Cloud, client *http.Client) (cloud.Provide
 	return &Provider{settings: c, client: client}, nil
 }
 
-// Preflight looks for the addresses, and asks to move them if they are of a version that never was:
-// that changes nothing, and is refused for another reason to those who may not move them.
+// Preflight checks that the addresses exist and requests a move with an impossible version. That
+// changes nothing, and the kind of refusal shows whether moves are permitted.
 func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
 	found, err := p.fetch(ctx, all)
 	if err != nil {
@@ -61,8 +61,8 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Lo
 	return cloud.Location{Holder: found[i].VNIC}, nil
 }
 
-// Ensure moves the addresses that other VNICs have. Each change names the version that was seen, so
-// one that comes late, after somebody else's, is refused.
+// Ensure moves the addresses that other VNICs have. Each change names the observed version, so the
+// API refuses a change that arrives after another node's.
 func (p *Provider) Ensure(ctx context.Context, all []message.Address) (changed bool, err error) {
 	found, err := p.fetch(ctx, all)
 	if err != nil {

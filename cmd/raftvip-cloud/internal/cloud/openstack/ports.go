@@ -16,7 +16,7 @@ import (
 	"github.com/raftvip/raftvip/internal/announce/message"
 )
 
-// A port is one of this machine.
+// A port is a Neutron port of this machine.
 type port struct {
 	ports.Port
 	Security struct {
@@ -131,7 +131,7 @@ func (s state) port(a message.Address) (port, error) {
 		fmt.Errorf("this machine has %d ports, and none with the MAC address of %q: name the interface of one after \"dev\"", len(s.ports), a.Device), message.Config)
 }
 
-// assign has a floating IP lead to the first IPv4 address of a port.
+// assign points a floating IP to the first IPv4 address of a port.
 func (p *Provider) assign(ctx context.Context, n *gophercloud.ServiceClient, w wanted, to port) error {
 	o := floatingips.UpdateOpts{PortID: &to.ID, RevisionNumber: &w.floating.RevisionNumber}
 	if i := slices.IndexFunc(to.FixedIPs, func(ip ports.IP) bool { return net.ParseIP(ip.IPAddress).To4() != nil }); i >= 0 {

@@ -59,13 +59,13 @@ func New(_ context.Context, c message.Cloud, client *http.Client) (cloud.Provide
 	return &Provider{client: &own, auth: auth, where: where, metadata: strings.TrimRight(cmp.Or(c.Metadata, "http://169.254.169.254"), "/")}, nil
 }
 
-// Reads tells logins from requests that change something.
+// Reads reports whether a request is a login.
 func Reads(r *http.Request) bool {
 	return r.Method == http.MethodPost && strings.HasSuffix(r.URL.Path, "/auth/tokens")
 }
 
-// Preflight looks for the floating IPs and for the ports that they are to lead to. Whether the role
-// of the credentials may change them shows only then.
+// Preflight checks that the floating IPs and their target ports exist. It cannot check the
+// permission to change them.
 func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
 	s, err := p.fetch(ctx, all)
 	if err != nil {
@@ -93,8 +93,8 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Lo
 	return cloud.Location{Here: true}, nil
 }
 
-// Ensure changes what Observe finds wrong. Each change names the revision that was seen, so one
-// that comes late, after somebody else's, is refused.
+// Ensure fixes what Observe finds wrong. Each change names the observed revision, so the API
+// refuses a change that arrives after another node's.
 func (p *Provider) Ensure(ctx context.Context, all []message.Address) (changed bool, err error) {
 	s, err := p.fetch(ctx, all)
 	if err != nil {
@@ -148,7 +148,7 @@ func (p *Provider) login(ctx context.Context) (*gophercloud.ServiceClient, error
 	return n, nil
 }
 
-// id is that of this machine.
+// id returns this machine's ID.
 func (p *Provider) id(ctx context.Context) (string, error) {
 	if id := p.self.Load(); id != nil {
 		return *id, nil

@@ -46,8 +46,8 @@ func New(_ context.Context, c message.Cloud, client *http.Client) (cloud.Provide
 	return &Provider{client: client, endpoint: strings.TrimRight(cmp.Or(c.Endpoint, endpoint), "/"), user: user, password: password, addresses: net.InterfaceAddrs}, nil
 }
 
-// Preflight looks for the failover IPs and this server. A user of the webservice may do all that
-// it can, so nothing more is to be tried.
+// Preflight checks that the failover IPs and this server exist. A webservice user has all
+// permissions, so no further check is needed.
 func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
 	_, err := p.fetch(ctx, all)
 	return err
@@ -90,7 +90,7 @@ type target struct {
 	here bool
 }
 
-// fetch asks where the failover IPs lead that the addresses are of.
+// fetch returns the failover IPs that contain the addresses, with their current targets.
 func (p *Provider) fetch(ctx context.Context, all []message.Address) ([]target, error) {
 	for _, a := range all {
 		if !slices.Equal(a.Words, []string{"failover_ip"}) {

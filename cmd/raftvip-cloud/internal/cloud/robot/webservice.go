@@ -66,13 +66,13 @@ func (p *Provider) servers(ctx context.Context) ([]server, error) {
 	return all, nil
 }
 
-// point has a failover IP lead to this server.
+// point switches a failover IP to this server.
 func (p *Provider) point(ctx context.Context, t target) error {
 	return p.ask(ctx, fmt.Sprintf("switch failover IP %s to %s", t.IP, t.to), http.MethodPost, "/failover/"+t.IP, url.Values{"active_server_ip": {t.to}}, nil)
 }
 
-// ask sends a request. Credentials that were refused are not sent again: after three times the
-// webservice refuses this address altogether for ten minutes. New ones make a new provider.
+// ask sends a request. It never resends refused credentials, because three failed logins block this
+// address for ten minutes. New credentials create a new provider.
 func (p *Provider) ask(ctx context.Context, attempt, method, path string, form url.Values, into any) error {
 	if p.refused.Load() {
 		return cloud.Fault(attempt, errors.New("the webservice has refused the credentials; the driver retries when their file changes"), message.Auth)
@@ -105,12 +105,12 @@ func (p *Provider) ask(ctx context.Context, attempt, method, path string, form u
 	return nil
 }
 
-// fault is that of an answer which is an error; nil where it says that the address leads here.
+// fault converts an error response. It returns nil if the address is already routed here.
 func fault(attempt string, answer *http.Response) error {
 	var says struct {
 		Error struct{ Code, Message string }
 	}
-	// Not all errors have a body of this form; then the status has to do.
+	// Not all errors have a body in this format; then only the status is available.
 	_ = json.NewDecoder(answer.Body).Decode(&says)
 	switch says.Error.Code {
 	case "FAILOVER_ALREADY_ROUTED":
