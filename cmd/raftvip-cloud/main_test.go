@@ -27,7 +27,7 @@ func TestRun(t *testing.T) {
 	}{
 		{[]string{"--help"}, "", 0, "started by the raftvip daemon", ""},
 		{[]string{"aws"}, "", 2, "", `hint: see "raftvip-cloud --help"`},
-		{nil, `{"id": 1, "do": "hello", "settings": {"cloud": {"name": "x", "driver": "nonsense"}}}`, 0, "driver nonsense is not known", ""},
+		{nil, `{"id": 1, "do": "hello", "settings": {"cloud": {"name": "x", "driver": "nonsense"}}}`, 0, "unknown driver nonsense", ""},
 		{nil, "ensure\n", 1, "", "error: read a request"},
 	} {
 		var out, talk strings.Builder

@@ -33,7 +33,7 @@ func (p *Provider) holders(ctx context.Context, m machine, own nic, some []alias
 			NextPageToken string
 			Items         map[string]struct{ Instances []instance }
 		}
-		if err := p.call(ctx, "look for who has "+texts(some), http.MethodGet, "projects/"+m.project+"find the holder of "+query.Encode(), nil, &page); err != nil {
+		if err := p.call(ctx, "find the holder of "+texts(some), http.MethodGet, "projects/"+m.project+"/aggregated/instances?"+query.Encode(), nil, &page); err != nil {
 			return nil, err
 		}
 		for _, zone := range page.Items {

@@ -159,7 +159,7 @@ func (p *Provider) id(ctx context.Context) (string, error) {
 	}
 	var says struct{ UUID string }
 	if err := json.Unmarshal(b, &says); err != nil || says.UUID == "" {
-		return "", cloud.Fault("the metadata has no uuid", errors.New("there is no uuid in it"), message.Retryable)
+		return "", cloud.Fault("read the metadata of this machine", errors.New("the metadata has no uuid"), message.Retryable)
 	}
 	p.self.Store(&says.UUID)
 	return says.UUID, nil
