@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
@@ -253,9 +254,4 @@ func (n *Node) handleNewcomer(ctx context.Context, req JoinRequest) (any, error)
 }
 
 // shorten truncates untrusted text for the log.
-func shorten(s string) string {
-	if len(s) > 64 {
-		return s[:64] + "..."
-	}
-	return s
-}
+func shorten(s string) string { return display.Truncate(s, 64) }

@@ -15,9 +15,11 @@ import (
 
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/raft"
+
 	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 // Limits for inbound Raft connections. The wire format is that of raft.NetworkTransport, which lets
@@ -294,12 +296,7 @@ func checkSnapshot(b []byte) error {
 }
 
 // clip truncates text from a peer to a length that suits a log line.
-func clip(s string) string {
-	if len(s) > 64 {
-		return s[:64] + "..."
-	}
-	return s
-}
+func clip(s string) string { return display.Truncate(s, 64) }
 
 // isHeartbeat reports whether raft.NetworkTransport would treat a request as a heartbeat.
 func isHeartbeat(req *raft.AppendEntriesRequest) bool {

@@ -69,7 +69,7 @@ type quietError struct{ code int }
 func (q quietError) Error() string { return fmt.Sprintf("exit code %d", q.code) }
 
 // report prints "error:" and "hint:" lines to stderr.
-func report(err error) { printError(os.Stderr, inJournal(os.Stderr, os.Getenv), err) }
+func report(err error) { printError(os.Stderr, inJournal(), err) }
 
 func printError(w io.Writer, journal bool, err error) {
 	var quiet quietError

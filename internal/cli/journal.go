@@ -6,25 +6,15 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
 	"sync"
-	"syscall"
+
+	"github.com/coreos/go-systemd/v22/journal"
 )
 
-// inJournal tells whether what is written to the file goes to systemd's journal. The
-// variable alone does not say so: a child of a service inherits it, wherever its own
-// output goes (systemd.exec(5), $JOURNAL_STREAM).
-func inJournal(f *os.File, getenv func(string) string) bool {
-	stream := getenv("JOURNAL_STREAM")
-	if stream == "" {
-		return false
-	}
-	info, err := f.Stat()
-	if err != nil {
-		return false
-	}
-	st, ok := info.Sys().(*syscall.Stat_t)
-	return ok && stream == fmt.Sprintf("%d:%d", st.Dev, st.Ino)
+// inJournal reports whether standard error goes to systemd's journal.
+func inJournal() bool {
+	is, err := journal.StderrIsJournalStream()
+	return is && err == nil // a malformed JOURNAL_STREAM names no stream
 }
 
 // Priorities of the journal (syslog(3)).

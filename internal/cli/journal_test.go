@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"syscall"
@@ -74,12 +73,7 @@ func TestNoJournal(t *testing.T) {
 
 // TestInJournal: the variable counts only for the file that it names.
 func TestInJournal(t *testing.T) {
-	f, err := os.Create(filepath.Join(t.TempDir(), "stderr"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	info, err := f.Stat()
+	info, err := os.Stderr.Stat()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +83,8 @@ func TestInJournal(t *testing.T) {
 		fmt.Sprintf("%d:%d", st.Dev, st.Ino):   true,
 		fmt.Sprintf("%d:%d", st.Dev, st.Ino+1): false,
 	} {
-		if got := inJournal(f, func(string) string { return stream }); got != want {
+		t.Setenv("JOURNAL_STREAM", stream)
+		if got := inJournal(); got != want {
 			t.Errorf("JOURNAL_STREAM=%q: %v, want %v", stream, got, want)
 		}
 	}

@@ -82,7 +82,7 @@ func runDaemon(g *globals, o runOptions) error {
 	} else if ok {
 		return quietError{code}
 	}
-	log, err := newLogger(os.Stderr, inJournal(os.Stderr, os.Getenv), o.level, o.format)
+	log, err := newLogger(os.Stderr, inJournal(), o.level, o.format)
 	if err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func runDaemon(g *globals, o runOptions) error {
 	if err := sched.Apply(urgent); err != nil {
 		log.Warn("cannot set scheduling priority or lock memory", "error", err)
 	}
-	reportAborts(os.Stderr, inJournal(os.Stderr, os.Getenv))
+	reportAborts(os.Stderr, inJournal())
 	// Signals count from now on: a SIGTERM during start must not leave anything.
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()

@@ -71,7 +71,7 @@ func witnessRunCommand(g *globals) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			log, err := newLogger(os.Stderr, inJournal(os.Stderr, os.Getenv), level, format)
+			log, err := newLogger(os.Stderr, inJournal(), level, format)
 			if err != nil {
 				return err
 			}

@@ -23,8 +23,6 @@ import (
 	"github.com/raftvip/raftvip/internal/daemon/grouprunner"
 	"github.com/raftvip/raftvip/internal/daemon/reporting"
 	"github.com/raftvip/raftvip/internal/dataplane"
-	"github.com/raftvip/raftvip/internal/doctor"
-	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/node/advertise"
 	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/node/health"
@@ -222,22 +220,6 @@ func (d *Daemon) openRunners(listen string) {
 	}
 	d.runners.Open(parts)
 	d.file.Notify(d.inForce)
-}
-
-// openServer builds the API server for operators and members.
-func (d *Daemon) openServer() {
-	c := server.Config{
-		Node: d.node, Data: d.data,
-		Groups: d.groupViews, Hints: d.runners, Describe: d.describe, Quorum: d.quorum,
-		Places: d.places, Links: d.kernel.Links, Claims: d.claims, Routers: d.virtualRouters, Checks: d.checks, Hooks: d.observers.Hooks.Runs, Items: d.observers.Problems, Announcers: d.observers.Announcers,
-		File: d.file.Config, FileStatus: d.file.Status, CheckFile: func() *doctor.File { return d.file.OnDisk(d.settings) }, Reload: d.Reload, Leave: func() { d.leave() },
-		Program: d.settings.Program, Started: d.started, Log: d.log,
-	}
-	if d.kernel.Guard != nil {
-		c.Guard, c.Platform = d.kernel.Guard, machine.OnPlatform()
-	}
-	d.server = server.New(c)
-	d.observers.Server = d.server
 }
 
 // openObservers builds the hooks, announcers, routes, metrics and status page.

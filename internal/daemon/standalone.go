@@ -11,7 +11,6 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/server"
 	"github.com/raftvip/raftvip/vip/guard"
 )
 
@@ -37,11 +36,7 @@ func (d *Daemon) openStandalone() error {
 	d.checks = check.New(check.Config{Config: d.file.Config(), Logger: d.log, Ran: d.timings.CheckRan, Observe: func() { d.observers.Look() }})
 	d.openObservers()
 	d.openPlain()
-	d.server = server.New(server.Config{
-		Places: d.places, Links: d.kernel.Links, Routers: d.virtualRouters, Checks: d.checks, Hooks: d.observers.Hooks.Runs, Items: d.observers.Problems,
-		File: d.file.Config, FileStatus: d.file.Status, Program: d.settings.Program, Started: d.started, Log: d.log,
-	})
-	d.observers.Server = d.server
+	d.openServer()
 	d.file.Notify(d.inForce)
 	mux := http.NewServeMux()
 	api.Handle(mux, api.PathStatus, func(context.Context, struct{}) (api.Status, error) { return d.server.StandaloneStatus(), nil })

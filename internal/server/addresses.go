@@ -98,7 +98,7 @@ func (srv *Server) probeNew(ctx context.Context, s *state.State, instances []sta
 	for _, in := range instances {
 		speaks[in.Name] = in.VRRP != ""
 	}
-	for _, p := range placement.Resolve(instances, srv.File(), srv.Links.Current(), nil) {
+	for _, p := range placement.Resolve(instances, srv.File.Config(), srv.Links.Current(), nil) {
 		if speaks[p.Instance] {
 			continue // its VRRP master may well have the addresses, and VRRP decides
 		}
@@ -145,7 +145,7 @@ func (srv *Server) vipAdd(ctx context.Context, in api.VIPRequest) (api.Done, err
 	if err := notANodes(s, in.Prefix.Addr()); err != nil {
 		return api.Done{}, err
 	}
-	group, err := placement.GroupOfNew(srv.File(), s.Instances, in.Instance)
+	group, err := placement.GroupOfNew(srv.File.Config(), s.Instances, in.Instance)
 	if err != nil {
 		return api.Done{}, err
 	}
@@ -169,7 +169,7 @@ func (srv *Server) vipAdd(ctx context.Context, in api.VIPRequest) (api.Done, err
 		Instance: in.Instance, Group: group, Address: address, GARP: placement.DefaultGARP(),
 	}})
 	srv.changing.Unlock()
-	for _, t := range srv.Groups() {
+	for _, t := range srv.Daemon.Groups() {
 		if err != nil || t.Name != cmp.Or(group, state.DefaultGroup) {
 			continue
 		}

@@ -62,7 +62,7 @@ func (srv *Server) clientLinkTroubles(ctx context.Context) (out []doctor.Trouble
 		in, _, _ := s.AddressOf(ip)
 		owner, macs := "", []string(nil)
 		var moved func() bool
-		for _, t := range srv.Groups() {
+		for _, t := range srv.Daemon.Groups() {
 			if in.Group == t.Name {
 				term := t.Group.Standing().Term
 				moved = func() bool { return t.Group.Standing().Term != term }

@@ -70,7 +70,7 @@ func (srv *Server) RemoveDead(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		after := srv.File().Raft.RemoveDeadAfter
+		after := srv.File.Config().Raft.RemoveDeadAfter
 		if after == 0 || !srv.defaultRaft().Standing().Leading {
 			watch = deadWatch{}
 			continue
@@ -89,7 +89,7 @@ func (srv *Server) liveness() (members []liveness) {
 	s, suffrages, hints := srv.Node.State(), srv.Node.Suffrages(), srv.Hints.Seen()
 	answers := srv.voters(s)
 	for _, n := range s.SortedNodes() {
-		reports := hints[n.ID].Known && hints[n.ID].Age < aliveAge
+		reports := alive(hints[n.ID])
 		members = append(members, liveness{node: n, voter: suffrages[n.ID] == cluster.SuffrageVoter, heard: answers[n.Name] || reports})
 	}
 	return members

@@ -220,11 +220,11 @@ func (srv *Server) askFacts(ctx context.Context, m *doctor.Member) error {
 // doctorFacts checks this node.
 func (srv *Server) doctorFacts(ctx context.Context) (doctor.Facts, error) {
 	f, err := doctor.Gather(srv.doctorSubject(ctx))
-	f.File = srv.CheckFile()
+	f.File = srv.File.OnDisk()
 	if err == nil && srv.Places != nil {
 		heard, _ := srv.Claims.now()
 		f.Troubles = claimTroubles(srv.Node.Self().Name, heard)
-		for _, t := range srv.Groups() {
+		for _, t := range srv.Daemon.Groups() {
 			f.Troubles = append(f.Troubles, addressTroubles(t.Kept.Status(), t.Owner.View().Owning)...)
 		}
 		f.Troubles = append(f.Troubles, announcerTroubles(srv.Node.Self().Name, srv.Announcers.Status())...)

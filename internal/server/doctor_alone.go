@@ -62,10 +62,10 @@ func (srv *Server) doctorBeforeBootstrap(ctx context.Context) (doctor.Report, er
 	if err != nil {
 		return doctor.Report{}, err
 	}
-	c := srv.File()
+	c := srv.File.Config()
 	a := alone{
 		id: srv.Node.Self(), secret: secret, external: srv.Node.External(), trusted: true, advertise: srv.Node.Advertise(), peers: append(cache.Addresses, c.Raft.Peers...),
-		file:    srv.CheckFile(),
+		file:    srv.File.OnDisk(),
 		subject: doctor.Subject{DataDir: srv.Data.Path(), Guard: srv.doctorGuard(), VIPs: fileVIPs(c)},
 	}
 	why := srv.Node.Phase()

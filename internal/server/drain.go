@@ -22,7 +22,7 @@ func (srv *Server) askToDrain(ctx context.Context, in api.DrainRequest) (api.Don
 }
 
 func (srv *Server) drain(ctx context.Context, in api.DrainRequest) (api.Done, error) {
-	groups, shown, where := srv.Groups(), srv.shownGroups(), ""
+	groups, shown, where := srv.Daemon.Groups(), srv.shownGroups(), ""
 	if in.Group != "" {
 		t, err := srv.groupByName(in.Group)
 		if err == nil {

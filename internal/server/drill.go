@@ -47,7 +47,7 @@ func (srv *Server) drill(ctx context.Context, t GroupView) (api.DrillResult, err
 	if home == "" {
 		return api.DrillResult{}, state.Refuse(state.CodeNotReady, `see "raftvip status"`, "nobody owns the addresses now")
 	}
-	address, err := watched(s, srv.File())
+	address, err := watched(s, srv.File.Config())
 	if err != nil {
 		return api.DrillResult{}, err
 	}
@@ -111,7 +111,7 @@ func watched(s *state.State, file *config.Config) (subject, error) {
 func (srv *Server) drillNodes(t GroupView, home string) (target, observer state.NodeRecord, err error) {
 	s := t.State()
 	hints := srv.Hints.Seen()
-	connected := func(id string) bool { return hints[id].Known && hints[id].Age < aliveAge }
+	connected := func(id string) bool { return alive(hints[id]) }
 	nodes := srv.candidates(t, hints, connected)
 	for _, id := range policy.Rank(nodes, "") {
 		if n := s.Nodes[id]; n.Name != home {
@@ -204,7 +204,7 @@ func (srv *Server) checkReplyingLink(owner, observer string, ip netip.Addr, hold
 		}
 		h := hints[id].Hint
 		if id == srv.Node.Self().NodeID {
-			srv.Describe(&h)
+			srv.Daemon.Describe(&h)
 		}
 		if len(h.Fronts) > 0 && len(h.Fronts) < placement.MaxMACs && !slices.Contains(h.Fronts, last) {
 			return state.Refuse(state.CodeNotReady, "set the right interface with dev in the configuration file of "+owner,

@@ -51,7 +51,7 @@ type GroupView struct {
 }
 
 // defaultGroup returns the default group, whose leader leads the cluster.
-func (srv *Server) defaultGroup() GroupView { return srv.Groups()[0] }
+func (srv *Server) defaultGroup() GroupView { return srv.Daemon.Groups()[0] }
 
 // named returns the group's ID for a request to another member. It is "" for the default group, so
 // that versions without other groups understand the request.
@@ -68,7 +68,7 @@ func (srv *Server) defaultRaft() Group { return srv.defaultGroup().Group }
 // shownGroups returns the groups that operators see. The default group is omitted if it has no
 // addresses and other groups exist.
 func (srv *Server) shownGroups() []GroupView {
-	all := srv.Groups()
+	all := srv.Daemon.Groups()
 	if len(all) > 1 && countAddresses(all[0].State().Instances) == 0 {
 		return all[1:]
 	}
@@ -80,7 +80,7 @@ func (srv *Server) groupByID(id string) (GroupView, error) {
 	if id == "" {
 		return srv.defaultGroup(), nil
 	}
-	for _, t := range srv.Groups() {
+	for _, t := range srv.Daemon.Groups() {
 		if t.ID == id {
 			return t, nil
 		}
@@ -102,7 +102,7 @@ func (srv *Server) groupByName(name string) (GroupView, error) {
 		}
 		return GroupView{}, state.Refuse(state.CodeBadRequest, "choose one with -g: "+strings.Join(names, ", "), "there are %d groups, each with its own owner", len(shown))
 	}
-	for _, t := range srv.Groups() {
+	for _, t := range srv.Daemon.Groups() {
 		if t.Name == name || t.ID == name {
 			return t, nil
 		}
@@ -142,7 +142,7 @@ func (srv *Server) ownerID(t GroupView) string {
 
 // refuseSilences refuses a change that would remove the last eligible node of any of the groups.
 func (srv *Server) refuseSilences(groups []GroupView, id, what string, force bool) error {
-	several := len(srv.Groups()) > 1
+	several := len(srv.Daemon.Groups()) > 1
 	for _, t := range groups {
 		where := ""
 		if several {

@@ -15,7 +15,7 @@ func (srv *Server) History() []api.Move {
 		return nil
 	}
 	var out []api.Move
-	for _, t := range srv.Groups() {
+	for _, t := range srv.Daemon.Groups() {
 		for _, m := range t.State().Moves {
 			out = append(out, api.Move{
 				Seq: m.Seq, At: m.At, Group: m.Group, Term: m.Term, From: m.From, To: m.To, Reason: m.Reason,
@@ -24,7 +24,7 @@ func (srv *Server) History() []api.Move {
 		}
 	}
 	// Each group's entries are already in order. Merge the groups by their leaders' clocks.
-	if len(srv.Groups()) > 1 {
+	if len(srv.Daemon.Groups()) > 1 {
 		slices.SortStableFunc(out, func(a, b api.Move) int { return a.At.Compare(b.At) })
 	}
 	inOrder(out)

@@ -59,7 +59,7 @@ func (srv *Server) LeasesLeft() map[string]float64 {
 		return nil
 	}
 	left := make(map[string]float64)
-	for _, t := range srv.Groups() {
+	for _, t := range srv.Daemon.Groups() {
 		if t.Owner.View().Owning {
 			left[t.Name] = max(t.Group.Standing().LeaseUntil-boottime.Now(), 0).Seconds()
 		}

@@ -160,7 +160,7 @@ func (srv *Server) removeNode(ctx context.Context, in api.NodeRequest) (n state.
 	if err := srv.awaitQuorumWithout(ctx, s, n); err != nil {
 		return n, 0, err
 	}
-	if err := srv.refuseSilences(srv.Groups(), n.ID, "removing "+n.Name, in.Force); err != nil {
+	if err := srv.refuseSilences(srv.Daemon.Groups(), n.ID, "removing "+n.Name, in.Force); err != nil {
 		return n, 0, err
 	}
 	left = len(srv.voters(s))
@@ -188,7 +188,7 @@ func (srv *Server) awaitQuorumWithout(ctx context.Context, s *state.State, remov
 			return nil
 		}
 		within := newLeader
-		if slices.ContainsFunc(srv.Groups(), func(t GroupView) bool { return electing(t.Group.Standing(), heartbeat) }) {
+		if slices.ContainsFunc(srv.Daemon.Groups(), func(t GroupView) bool { return electing(t.Group.Standing(), heartbeat) }) {
 			within += electionsWithin * heartbeat
 		}
 		if time.Since(began) > within {
@@ -250,7 +250,7 @@ func (srv *Server) refuseLeader(s *state.State, removed state.NodeRecord) error 
 	if !contact(srv.defaultRaft().Contact).recent(s, removed.ID) {
 		return nil
 	}
-	for _, t := range srv.Groups() {
+	for _, t := range srv.Daemon.Groups() {
 		if t.ID != state.DefaultGroup && t.Group.Standing().LeaderID == removed.ID {
 			return state.Refuse(state.CodeLastVoter, "move the group to another node first: raftvip transfer -g "+t.Name, "%s is the leader of group %s", removed.Name, t.Name)
 		}
@@ -339,7 +339,7 @@ func (srv *Server) nodePromote(ctx context.Context, in api.NodeRequest) (api.Don
 
 // stay cancels this node's intent to leave, in all groups.
 func (srv *Server) stay() {
-	for _, t := range srv.Groups() {
+	for _, t := range srv.Daemon.Groups() {
 		t.Owner.Stay()
 	}
 }
@@ -352,12 +352,12 @@ func (srv *Server) LeaveCluster(ctx context.Context, in api.LeaveRequest) (api.D
 		if err := srv.awaitQuorumWithout(ctx, s, s.Nodes[self.NodeID]); err != nil {
 			return api.Done{}, err
 		}
-		if err := srv.refuseSilences(srv.Groups(), self.NodeID, "leaving the cluster", in.Force); err != nil {
+		if err := srv.refuseSilences(srv.Daemon.Groups(), self.NodeID, "leaving the cluster", in.Force); err != nil {
 			return api.Done{}, err
 		}
 	}
 	// The default group last: its leader removes this node.
-	for _, t := range slices.Backward(srv.Groups()) {
+	for _, t := range slices.Backward(srv.Daemon.Groups()) {
 		if !t.Group.Standing().Leading || len(s.Nodes) < 2 {
 			continue
 		}
@@ -377,7 +377,7 @@ func (srv *Server) LeaveCluster(ctx context.Context, in api.LeaveRequest) (api.D
 		return done, err
 	}
 	srv.Log.Info("left the cluster")
-	time.AfterFunc(50*time.Millisecond, srv.Leave)
+	time.AfterFunc(50*time.Millisecond, srv.Daemon.Leave)
 	return done, nil
 }
 

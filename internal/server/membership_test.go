@@ -59,9 +59,8 @@ func TestLeaderOfAGroupIsNotRemoved(t *testing.T) {
 		"it leads nothing":              {fixedGroup{leader: "a"}, fixedGroup{leader: "a"}, false},
 		"it led a group, and is silent": {fixedGroup{leader: "a", silent: true}, fixedGroup{leader: "b"}, false},
 	} {
-		srv := New(Config{Groups: func() []GroupView {
-			return []GroupView{{ID: state.DefaultGroup, Group: c.base}, {ID: "g1.1", Name: "web", Group: c.other}}
-		}})
+		groups := []GroupView{{ID: state.DefaultGroup, Group: c.base}, {ID: "g1.1", Name: "web", Group: c.other}}
+		srv := New(Config{Daemon: fixedDaemon{groups: groups}})
 		var r *state.Refusal
 		if err := srv.refuseLeader(s, b); errors.As(err, &r) != c.refused || c.refused && !strings.Contains(r.Hint, "-g web") {
 			t.Errorf("%s: %v", name, err)
@@ -127,3 +126,11 @@ func TestLeaveWhoseAnswerIsLost(t *testing.T) {
 		}
 	}
 }
+
+// A fixedDaemon has groups and nothing else.
+type fixedDaemon struct {
+	Daemon
+	groups []GroupView
+}
+
+func (d fixedDaemon) Groups() []GroupView { return d.groups }

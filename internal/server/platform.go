@@ -48,5 +48,5 @@ func onlyByARP(file *config.Config, instances []state.Instance) (out []netip.Add
 
 // platformProblems returns what is wrong with announcing on this node's cloud platform.
 func (srv *Server) platformProblems() []problem {
-	return arpIgnored(srv.Platform, onlyByARP(srv.File(), srv.Node.Known().Instances))
+	return arpIgnored(srv.Platform, onlyByARP(srv.File.Config(), srv.Node.Known().Instances))
 }

@@ -29,7 +29,7 @@ func (srv *Server) Routes(node, control *http.ServeMux) {
 	api.Handle(control, api.PathAnnounceCheck, func(ctx context.Context, _ struct{}) ([]api.Announcer, error) { return srv.Announcers.Check(ctx) })
 	api.Handle(control, api.PathAnnouncePlan, func(context.Context, struct{}) ([]api.AnnouncerPlan, error) { return srv.Announcers.Plan(), nil })
 	api.Handle(control, api.PathReload, func(ctx context.Context, in api.ReloadRequest) (api.ReloadResult, error) {
-		return srv.Reload(ctx, in.Force)
+		return srv.Daemon.Reload(ctx, in.Force)
 	})
 	api.Handle(control, api.PathLeave, srv.LeaveCluster)
 	api.Handle(control, api.PathPlan, func(ctx context.Context, _ struct{}) (api.RecoveryPlan, error) { return srv.recoveryPlan(ctx) })

@@ -39,7 +39,7 @@ func (srv *Server) rotateSecret(ctx context.Context, in api.RotateRequest) (api.
 	if err != nil {
 		return out, err
 	}
-	out.SecretFile = srv.File().Raft.SecretFile
+	out.SecretFile = srv.File.Config().Raft.SecretFile
 	for {
 		waits := srv.Node.RotationWaits(out.Fingerprint)
 		if waits == "" {
@@ -61,7 +61,7 @@ func (srv *Server) trustWarnings(s *state.State) (w []string) {
 			w = append(w, "the old secret is still accepted, and no node can join: the rotation waits for "+waits)
 		}
 	}
-	if path, secret := srv.File().Raft.SecretFile, srv.Node.Secret(); path != "" && secret.Generation() > 0 {
+	if path, secret := srv.File.Config().Raft.SecretFile, srv.Node.Secret(); path != "" && secret.Generation() > 0 {
 		if written, err := pki.ReadSecretFile(path); err == nil && written != secret {
 			w = append(w, fmt.Sprintf("secret_file is out of date, so this node could not rejoin after losing its data dir; update it: raftvip secret show > %s", path))
 		}

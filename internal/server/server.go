@@ -25,6 +25,38 @@ type Routers interface {
 	Status(names map[netip.Addr]string) []api.VirtualRouter
 }
 
+// A Daemon is the process that the server answers for.
+type Daemon interface {
+	// Groups returns the ownership groups on this node, the default group first.
+	Groups() []GroupView
+	// Routers returns this node's virtual routers.
+	Routers() []Routers
+	// Describe adds the daemon's state to this node's health report.
+	Describe(*health.Hint)
+	// Reload reads the configuration file again.
+	Reload(ctx context.Context, force bool) (api.ReloadResult, error)
+	// Leave ends the daemon.
+	Leave()
+}
+
+// A File is the node's configuration file.
+type File interface {
+	// Config returns the configuration as last read.
+	Config() *config.Config
+	// Status returns the file's errors, warnings and differences from the cluster.
+	Status() api.Config
+	// OnDisk checks the file as it is now on disk.
+	OnDisk() *doctor.File
+}
+
+// Observers are the parts that follow ownership.
+type Observers interface {
+	// HookRuns returns the last run of each hook.
+	HookRuns() []api.Hook
+	// Problems returns the problems with routes, rules and static addresses.
+	Problems() []string
+}
+
 // A Config holds the dependencies of a Server. A daemon without a cluster has no Node and nothing
 // that depends on one. A witness has no Guard, Places, Links, Claims or Routers.
 type Config struct {
@@ -35,36 +67,22 @@ type Config struct {
 		Status() guard.Status
 		Entries() ([]guard.Entry, error)
 	}
-	// Groups returns the ownership groups on this node, the default group first.
-	Groups func() []GroupView
+	Daemon Daemon
+	File   File
 	// Hints gives the members' health reports, and this node's own troubles.
 	Hints interface {
 		Seen() map[string]health.Seen // by node ID
 		Troubles() []api.Trouble
 	}
-	// Describe adds the daemon's state to this node's health report.
-	Describe func(*health.Hint)
-	Quorum   *QuorumWatch
-	Places   *placement.Places
-	Links    *placement.Links
-	Claims   *Claims
-	// Routers are the virtual routers of this node.
-	Routers func() []Routers
-	Checks  interface{ Report() check.Report }
-	// Hooks are the last runs of this node's hooks; nil where it has none.
-	Hooks func() []api.Hook
-	// Items returns the problems with routes, rules and static addresses. It may be nil.
-	Items func() []string
+	Quorum *QuorumWatch
+	Places *placement.Places
+	Links  *placement.Links
+	Claims *Claims
+	Checks interface{ Report() check.Report }
+	// Observers is nil on a shared witness.
+	Observers Observers
 	// Announcers holds this node's announcers other than ARP. It may be nil.
 	Announcers *announce.Announcers
-	// File returns the configuration as last read, and FileStatus its errors, warnings and drift.
-	File       func() *config.Config
-	FileStatus func() api.Config
-	// CheckFile checks the configuration file as it is now on disk.
-	CheckFile func() *doctor.File
-	// Reload reads the file again; Leave ends the daemon.
-	Reload func(ctx context.Context, force bool) (api.ReloadResult, error)
-	Leave  func()
 	// Platform is where this node runs, "" on a witness.
 	Platform machine.Platform
 	Program  string // version of raftvip

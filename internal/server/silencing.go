@@ -121,15 +121,15 @@ func (srv *Server) RefuseUnfit(c *config.Config, force bool) error {
 		return nil
 	}
 	s := srv.Node.State()
-	had, has := srv.ineligibleWith(s, srv.File()), srv.ineligibleWith(s, c)
+	had, has := srv.ineligibleWith(s, srv.File.Config()), srv.ineligibleWith(s, c)
 	maps.DeleteFunc(has, func(name, _ string) bool { return had[name] != "" })
 	if len(has) == 0 {
 		return nil
 	}
 	self := srv.Node.Self()
 	hints := srv.Hints.Seen()
-	connected := func(id string) bool { return hints[id].Known && hints[id].Age < aliveAge }
-	for _, t := range srv.Groups() {
+	connected := func(id string) bool { return alive(hints[id]) }
+	for _, t := range srv.Daemon.Groups() {
 		why, where := silenced(t.State().Instances, has)
 		if why == "" {
 			continue

@@ -67,7 +67,7 @@ func (srv *Server) status(look func(GroupView) ownershipView, ask func() map[str
 		Node:    api.Self{Name: self.Name, ID: self.NodeID, Address: srv.Node.Advertise(), Started: srv.Started.Format(time.RFC3339)},
 		Cluster: srv.clusterStatus(s, standing, seen),
 		Guard:   srv.guardStatus(),
-		Config:  srv.FileStatus(),
+		Config:  srv.File.Status(),
 	}
 	hints := srv.Hints.Seen()
 	for i, t := range shown {
@@ -90,7 +90,7 @@ func (srv *Server) probeSilent(ctx context.Context) map[string]bool {
 	ctx, cancel := context.WithTimeout(ctx, askOwnerWithin)
 	defer cancel()
 	hints := srv.Hints.Seen()
-	return srv.Node.Answer(ctx, func(id string) bool { return !hints[id].Known || hints[id].Age >= aliveAge })
+	return srv.Node.Answer(ctx, func(id string) bool { return !alive(hints[id]) })
 }
 
 // identityProblems words what is wrong with the identities of members.
@@ -219,7 +219,7 @@ func (srv *Server) groupStatus(t GroupView, seen ownershipView, hints map[string
 
 // groupNodes are the members as the group's policy sees them, by name.
 func (srv *Server) groupNodes(t GroupView, owner string, hints map[string]health.Seen) []api.GroupNode {
-	connected := func(id string) bool { return hints[id].Known && hints[id].Age < aliveAge }
+	connected := func(id string) bool { return alive(hints[id]) }
 	told := health.In(t.ID, hints)
 	var out []api.GroupNode
 	for _, n := range srv.candidates(t, hints, connected) {
@@ -258,7 +258,7 @@ func (srv *Server) nodeStatus(s *state.State, standing group.Standing, groups []
 	hints := srv.Hints.Seen()
 	suffrages := srv.Node.Suffrages()
 	self := srv.Node.Self().NodeID
-	connected := func(id string) bool { return hints[id].Known && hints[id].Age < aliveAge }
+	connected := func(id string) bool { return alive(hints[id]) }
 	views := make(map[string]policy.Node)
 	for _, n := range srv.candidates(srv.shownGroups()[0], hints, connected) {
 		views[n.ID] = n
@@ -420,7 +420,7 @@ func (srv *Server) warnings(st api.Status) []string {
 	w = append(w, srv.Places.Warnings()...)
 	w = append(w, asWarnings(srv.platformProblems())...)
 	w = append(w, srv.itemWarnings()...)
-	if srv.File().Raft.OwnershipPos == (config.Pos{}) { // otherwise the operator chose it
+	if srv.File.Config().Raft.OwnershipPos == (config.Pos{}) { // otherwise the operator chose it
 		w = append(w, oppositeOwners(st)...)
 	}
 	w = append(w, vrrpWarnings(st.VRRP)...)
@@ -431,10 +431,10 @@ func (srv *Server) warnings(st api.Status) []string {
 
 // itemWarnings are about routes, rules and static addresses of this node.
 func (srv *Server) itemWarnings() []string {
-	if srv.Items == nil {
+	if srv.Observers == nil {
 		return nil
 	}
-	return srv.Items()
+	return srv.Observers.Problems()
 }
 
 // levelWarnings warns if this node cannot apply or store the cluster's log, and of members whose
@@ -488,10 +488,10 @@ func ownershipWarnings(st api.Status, founded bool) (w []string) {
 }
 
 func (srv *Server) hooks() []api.Hook {
-	if srv.Hooks == nil {
+	if srv.Observers == nil {
 		return nil
 	}
-	return srv.Hooks()
+	return srv.Observers.HookRuns()
 }
 
 // hookWarnings warns of hooks whose last run failed. A failed hook does not affect ownership.
@@ -542,11 +542,11 @@ func firstLine(s string) string {
 
 // StandaloneStatus is Status of a daemon without a cluster.
 func (srv *Server) StandaloneStatus() api.Status {
-	c := srv.File()
+	c := srv.File.Config()
 	st := api.Status{
 		API: api.Version, Program: srv.Program, Standalone: true,
 		Node:   api.Self{Name: c.Raft.NodeID, Started: srv.Started.Format(time.RFC3339)},
-		Config: srv.FileStatus(), VRRP: srv.virtualRouters(), Hooks: srv.hooks(),
+		Config: srv.File.Status(), VRRP: srv.virtualRouters(), Hooks: srv.hooks(),
 		Guard: api.Guard{Kind: string(guard.Off), Lateness: -1,
 			Guarantee: fmt.Sprintf("none: if the daemon dies, its addresses expire after %s", vrrp.PlainLifetime)},
 	}
@@ -556,3 +556,6 @@ func (srv *Server) StandaloneStatus() api.Status {
 	}
 	return st
 }
+
+// alive reports whether a node has sent a health report recently.
+func alive(h health.Seen) bool { return h.Known && h.Age < aliveAge }

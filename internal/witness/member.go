@@ -233,13 +233,8 @@ func (m *member) open() (_ *store.DataDir, _ *running, err error) {
 	branch.Know(r.node.IsMemberAt)
 	branch.FollowNames(r.node.ServerNames)
 	r.server = server.New(server.Config{
-		Node: r.node, Data: data, Groups: r.seats, Hints: r, Describe: func(*health.Hint) {}, Quorum: server.NewQuorumWatch(m.log),
-		Routers: func() []server.Routers { return nil }, Checks: noChecks,
-		File: func() *config.Config { return &config.Config{} }, FileStatus: func() api.Config { return api.Config{} },
-		Reload: func(context.Context, bool) (api.ReloadResult, error) {
-			return api.ReloadResult{}, errors.New("a witness has no configuration file")
-		},
-		Leave: func() {}, Program: m.program, Started: m.started, Log: m.log,
+		Node: r.node, Data: data, Daemon: idleDaemon{r.seats}, File: noFile{}, Hints: r, Checks: noChecks,
+		Quorum: server.NewQuorumWatch(m.log), Program: m.program, Started: m.started, Log: m.log,
 	})
 	r.server.Routes(members, http.NewServeMux())
 	told, err := json.Marshal(health.Hint{GroupHint: health.GroupHint{Check: noChecks.Report()}, Program: m.program})

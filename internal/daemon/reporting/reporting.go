@@ -12,6 +12,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/internal/announce"
+	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/daemon/grouprunner"
@@ -100,3 +101,6 @@ func (o *Observers) ServeHooks() (end func()) {
 		<-ended
 	}
 }
+
+// HookRuns returns the last run of each hook.
+func (o *Observers) HookRuns() []api.Hook { return o.Hooks.Runs() }

@@ -1,0 +1,43 @@
+package daemon
+
+import (
+	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/machine"
+	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/server"
+)
+
+// openServer builds the API server for operators and members.
+func (d *Daemon) openServer() {
+	c := server.Config{
+		Daemon: serverDaemon{d}, File: serverFile{d.file, d.settings}, Observers: d.observers,
+		Places: d.places, Links: d.kernel.Links, Checks: d.checks,
+		Program: d.settings.Program, Started: d.started, Log: d.log,
+	}
+	if d.node != nil {
+		c.Node, c.Data, c.Hints, c.Quorum = d.node, d.data, d.runners, d.quorum
+		c.Claims, c.Announcers = d.claims, d.observers.Announcers
+		if d.kernel.Guard != nil {
+			c.Guard, c.Platform = d.kernel.Guard, machine.OnPlatform()
+		}
+	}
+	d.server = server.New(c)
+	d.observers.Server = d.server
+}
+
+// serverDaemon implements server.Daemon.
+type serverDaemon struct{ *Daemon }
+
+func (d serverDaemon) Groups() []server.GroupView { return d.groupViews() }
+func (d serverDaemon) Routers() []server.Routers  { return d.virtualRouters() }
+func (d serverDaemon) Describe(h *health.Hint)    { d.describe(h) }
+func (d serverDaemon) Leave()                     { d.leave() }
+
+// serverFile implements server.File.
+type serverFile struct {
+	*configfile.File
+	settings configfile.Settings
+}
+
+func (f serverFile) OnDisk() *doctor.File { return f.File.OnDisk(f.settings) }
