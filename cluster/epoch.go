@@ -280,7 +280,7 @@ func (n *Node) Returned() []state.LostNode {
 // It returns true if the node is about to restart.
 func (n *Node) keepSuccessor(ctx context.Context, s store.Successor) bool {
 	if err := n.writeSuccessor(); err != nil {
-		n.log.Error("cannot write the data dir", "error", err)
+		n.log.Error("cannot write the data directory", "error", err)
 		return false
 	}
 	next, err := n.follow(ctx, s)

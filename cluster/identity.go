@@ -205,7 +205,7 @@ func (n *Node) voidIfBack(f identity.Finding) {
 		return
 	}
 	if err := n.opts.DataDir.MarkVoid(f); err != nil {
-		n.log.Error("cannot write the data dir", "error", err)
+		n.log.Error("cannot write the data directory", "error", err)
 		return
 	}
 	n.findings.voided = true

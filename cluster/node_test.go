@@ -318,7 +318,7 @@ func TestPeersFormOneCluster(t *testing.T) {
 		return voters(all[0]) == 3 && voters(all[1]) == 3 && voters(all[2]) == 3
 	})
 
-	// A member whose data dir was lost comes back as somebody else, and the old
+	// A member whose data directory was lost comes back as somebody else, and the old
 	// identity is gone.
 	old := all[0].Self().NodeID
 	all[0].stop()

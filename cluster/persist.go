@@ -43,10 +43,10 @@ func (n *Node) keep() (version uint64) {
 	version, err := n.persist()
 	text := ""
 	if err != nil {
-		text = "cannot write the data dir: " + err.Error()
+		text = "cannot write the data directory: " + err.Error()
 	}
 	if before := n.persisted.fault.Swap(&text); text != "" && (before == nil || *before != text) {
-		n.log.Error("cannot write the data dir", "error", err)
+		n.log.Error("cannot write the data directory", "error", err)
 	}
 	return version
 }

@@ -140,7 +140,7 @@ func recovered(t *testing.T, epochs bool) (survivor *member, back []*member, lea
 	return survivor, back, leases
 }
 
-// openAndForgetEpoch makes the next epoch of a data dir look like the first one.
+// openAndForgetEpoch makes the next epoch of a data directory look like the first one.
 func openAndForgetEpoch(t *testing.T, dir string) {
 	t.Helper()
 	found, err := filepath.Glob(filepath.Join(dir, "next-*", "node.json"))

@@ -38,7 +38,7 @@ type stageRequest struct {
 func (n *Node) RotateSecret(ctx context.Context, forgetLost bool) (fingerprint string, err error) {
 	s := n.State()
 	if len(s.Lost) > 0 && !forgetLost {
-		return "", state.Refuse(state.CodeNotReady, "join them again; or, if their data dirs are gone for good, use --force",
+		return "", state.Refuse(state.CodeNotReady, "join them again; or, if their data directories are gone for good, use --force",
 			"a recovery declared %s lost: with the old secret they could not learn of the recovery, and could serve the addresses too", lostNames(s))
 	}
 	fingerprint = s.Secret.Fingerprint
@@ -173,7 +173,7 @@ func (n *Node) RotationWaits(fingerprint string) string {
 	case len(behind) > 0:
 		return strings.Join(behind, ", ") + " to confirm"
 	case s.Secret.Rotating && len(s.Lost) > 0:
-		return fmt.Sprintf("your confirmation that the data dirs of %s are gone: raftvip secret rotate --force", lostNames(s))
+		return fmt.Sprintf("your confirmation that the data directories of %s are gone: raftvip secret rotate --force", lostNames(s))
 	case s.Secret.Rotating:
 		return "the leader"
 	}

@@ -145,7 +145,7 @@ func (n *Node) keepTrust(ctx context.Context) {
 			} else {
 				again = time.After(keyringAgain)
 				if n.waits.News(err.Error(), time.Now()) {
-					n.log.Error("cannot write the data dir", "error", err)
+					n.log.Error("cannot write the data directory", "error", err)
 				}
 			}
 		}

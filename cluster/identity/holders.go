@@ -411,7 +411,7 @@ func (h *Holders) Barred(id, boot string) *Finding {
 
 const (
 	hintHolders = `stop raftvip on all machines but one; there run "raftvip node move-here" before you start it again`
-	hintBack    = `stop its daemon, clear its data dir, and join again under the same name: raftvip join --replace`
+	hintBack    = `stop its daemon, clear its data directory, and join again under the same name: raftvip join --replace`
 )
 
 func (h *Holders) barredLocked(id string, v *identity, boot string) *Finding {
@@ -431,7 +431,7 @@ func (h *Holders) barredLocked(id string, v *identity, boot string) *Finding {
 	case r == nil:
 		return nil
 	case r.Claim < v.claim:
-		return &Finding{Node: id, Kind: FindingMoved, Text: "its identity was moved to another machine", Hint: "stop this daemon and clear its data dir; if the identity belongs here, run \"raftvip node move-here\""}
+		return &Finding{Node: id, Kind: FindingMoved, Text: "its identity was moved to another machine", Hint: "stop this daemon and clear its data directory; if the identity belongs here, run \"raftvip node move-here\""}
 	case boot != "" && v.past(r):
 		return &Finding{Node: id, Kind: FindingTwo, Text: "a later process holds its identity", Hint: hintHolders}
 	}

@@ -292,7 +292,7 @@ func (s *State) putNode(n NodeRecord) error {
 		}
 		if other.ID != n.ID && other.Name == n.Name {
 			return Refuse(CodeNameTaken,
-				fmt.Sprintf(`choose another name with --name; if %s has lost its data dir, join with --replace`, n.Name),
+				fmt.Sprintf(`choose another name with --name; if %s has lost its data directory, join with --replace`, n.Name),
 				"the name %s is taken by a member at %s", n.Name, other.Address)
 		}
 	}

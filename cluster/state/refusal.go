@@ -61,6 +61,6 @@ func olderRefusal(name string, level, needed int) *Refusal {
 
 // RemovedRefusal returns the refusal for a node that was removed from the cluster.
 func RemovedRefusal(r RemovedNode) *Refusal {
-	return Refuse(CodeRemoved, "stop its daemon, clear its data dir, and join again with a new token",
+	return Refuse(CodeRemoved, "stop its daemon, clear its data directory, and join again with a new token",
 		"node %s was removed from the cluster on %s", r.Name, display.UTC(r.At))
 }

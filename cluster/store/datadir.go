@@ -128,9 +128,9 @@ type DataDir struct {
 // Errors of data directories.
 var (
 	// ErrEmptyDataDir means that the directory belongs to no cluster.
-	ErrEmptyDataDir = errors.New("the data dir belongs to no cluster yet")
+	ErrEmptyDataDir = errors.New("the data directory belongs to no cluster yet")
 	// ErrDataDirInUse means that another process has the directory open.
-	ErrDataDirInUse = errors.New("another raftvip process uses the data dir")
+	ErrDataDirInUse = errors.New("another raftvip process uses the data directory")
 	// ErrDamaged means that a file of the data directory cannot be parsed.
 	ErrDamaged = errors.New("damaged")
 	// ErrLogLost means that the identity exists but the Raft log is missing or damaged.
@@ -140,11 +140,11 @@ var (
 // OpenDataDir creates the directory if necessary and locks it against other processes.
 func OpenDataDir(path string) (*DataDir, error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
-		return nil, fmt.Errorf("open data dir: %w", err)
+		return nil, fmt.Errorf("open data directory: %w", err)
 	}
 	f, err := os.OpenFile(filepath.Join(path, lockFile), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("open data dir: %w", err)
+		return nil, fmt.Errorf("open data directory: %w", err)
 	}
 	// A daemon that is being restarted may need a moment to release the lock.
 	for deadline := time.Now().Add(time.Second); ; {
@@ -159,12 +159,12 @@ func OpenDataDir(path string) (*DataDir, error) {
 		if errors.Is(err, unix.EWOULDBLOCK) {
 			return nil, fmt.Errorf("open %s: %w", path, ErrDataDirInUse)
 		}
-		return nil, fmt.Errorf("lock data dir %s: %w", path, err)
+		return nil, fmt.Errorf("lock data directory %s: %w", path, err)
 	}
 	d := &DataDir{path: path, lock: f}
 	if err := d.settle(); err != nil {
 		f.Close()
-		return nil, fmt.Errorf("replace the content of the data dir: %w", err)
+		return nil, fmt.Errorf("replace the content of the data directory: %w", err)
 	}
 	return d, nil
 }
@@ -222,7 +222,7 @@ func (d *DataDir) Create(id Identity, secret pki.Secret, cache Cache, seed *Seed
 		id.Format = keyringFormat
 	}
 	if err := os.Remove(d.file(secretFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("prepare data dir: %w", err)
+		return fmt.Errorf("prepare data directory: %w", err)
 	}
 	if err := pki.WriteSecretFile(d.file(secretFile), secret); err != nil {
 		return err
@@ -248,7 +248,7 @@ type OtherClusterError struct {
 }
 
 func (e *OtherClusterError) Error() string {
-	return fmt.Sprintf("data dir %s already belongs to node %s of cluster %s", e.Path, e.Existing.Name, e.Existing.ClusterID)
+	return fmt.Sprintf("data directory %s already belongs to node %s of cluster %s", e.Path, e.Existing.Name, e.Existing.ClusterID)
 }
 
 // Secret reads the cluster secret.
@@ -379,7 +379,7 @@ func (d *DataDir) file(name string) string { return filepath.Join(d.path, name) 
 func (d *DataDir) read(name string, into any) error {
 	b, err := os.ReadFile(d.file(name))
 	if err != nil {
-		return fmt.Errorf("read data dir: %w", err)
+		return fmt.Errorf("read data directory: %w", err)
 	}
 	if err := json.Unmarshal(b, into); err != nil {
 		return fmt.Errorf("%s is %w: %w", d.file(name), ErrDamaged, err)
@@ -400,7 +400,7 @@ func (d *DataDir) writeBytes(name string, b []byte) error {
 	temporary := d.file(name + ".new")
 	f, err := os.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
-		return fmt.Errorf("write data dir: %w", err)
+		return fmt.Errorf("write data directory: %w", err)
 	}
 	_, err = f.Write(b)
 	err = errors.Join(err, f.Sync(), f.Close())

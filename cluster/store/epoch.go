@@ -57,7 +57,7 @@ func (d *DataDir) WriteSuccessor(s *Successor) error {
 		return d.write(successorFile, s)
 	}
 	if err := os.Remove(d.file(successorFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("write data dir: %w", err)
+		return fmt.Errorf("write data directory: %w", err)
 	}
 	return syncDir(d.path)
 }

@@ -19,7 +19,7 @@ import (
 // Files in the directory of the ownership groups.
 const (
 	groupsDir      = "groups"
-	hadGroupsFile  = "groups.json" // in the data dir
+	hadGroupsFile  = "groups.json" // in the data directory
 	groupLogsFile  = "raft.db"
 	groupVotesFile = "votes"
 )
@@ -197,7 +197,7 @@ func (d *DataDir) noteGroups() error {
 	}
 	for _, dir := range []string{d.GroupDir(groupsDir), filepath.Join(d.path, RaftDir)} {
 		if err := syncDir(dir); err != nil {
-			return fmt.Errorf("write data dir: %w", err)
+			return fmt.Errorf("write data directory: %w", err)
 		}
 	}
 	return d.write(hadGroupsFile, struct {

@@ -35,11 +35,11 @@ type OtherMachineError struct {
 }
 
 func (e *OtherMachineError) Error() string {
-	return fmt.Sprintf("data dir %s of node %s belongs to another machine: this one has %s", e.Path, e.Node, e.Differs)
+	return fmt.Sprintf("data directory %s of node %s belongs to another machine: this one has %s", e.Path, e.Node, e.Differs)
 }
 
 // ErrRolledBack means that the directory has less than its node had acknowledged.
-var ErrRolledBack = errors.New("the data dir is older than what its node has acknowledged")
+var ErrRolledBack = errors.New("the data directory is older than what its node has acknowledged")
 
 // bind ties the directory to this machine.
 func (d *DataDir) bind(now machine.Facts, claim uint64) error {

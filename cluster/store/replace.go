@@ -32,7 +32,7 @@ func (d *DataDir) Replace(fill func(next *DataDir) error) (before string, err er
 	stamp := time.Now().UTC().Format("20060102-150405.000")
 	next := &DataDir{path: d.file(nextPrefix + stamp + unfinished)}
 	if err := os.Mkdir(next.path, 0o700); err != nil {
-		return "", fmt.Errorf("replace the content of the data dir: %w", err)
+		return "", fmt.Errorf("replace the content of the data directory: %w", err)
 	}
 	err = fill(next)
 	if err == nil {
@@ -47,7 +47,7 @@ func (d *DataDir) Replace(fill func(next *DataDir) error) (before string, err er
 		err = os.Rename(next.path, d.file(nextPrefix+stamp))
 	}
 	if err != nil {
-		return "", fmt.Errorf("replace the content of the data dir: %w", errors.Join(err, os.RemoveAll(next.path)))
+		return "", fmt.Errorf("replace the content of the data directory: %w", errors.Join(err, os.RemoveAll(next.path)))
 	}
 	return d.file(beforePrefix + stamp), syncDir(d.path)
 }

@@ -5,7 +5,7 @@ const PathRotate = PathLeader + "secret-rotate"
 
 // A RotateRequest asks for a new cluster secret.
 type RotateRequest struct {
-	// Force confirms that the nodes lost in a recovery will never run again with their data dirs.
+	// Force confirms that the nodes lost in a recovery will never run again with their data directories.
 	Force bool `json:"force,omitempty"`
 }
 

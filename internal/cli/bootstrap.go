@@ -88,7 +88,7 @@ func (n *nodeFlags) prepare(g *globals) (*store.DataDir, *config.Config, error) 
 	data, err := store.OpenDataDir(c.Raft.DataDir)
 	if err != nil {
 		if errors.Is(err, store.ErrDataDirInUse) {
-			err = api.WithHint(err, "a daemon is running with this data dir; choose another directory with --data-dir")
+			err = api.WithHint(err, "a daemon is running with this data directory; choose another directory with --data-dir")
 		}
 		return nil, nil, err
 	}

@@ -85,10 +85,10 @@ backup are lost. The members in the backup (%s) are removed from the cluster.
 THIS IS WRONG while any of them is running: two machines would serve the addresses.
 `, file, b.ClusterID, b.Node, ago(time.Now(), b.Made), n.name, addressesOf(countAddresses(s)), strings.Join(lost, ", "))
 	if !known {
-		fmt.Fprintln(w, "\nwarning: this node does not have the cluster's secret. The cluster gets a new secret and a new ID, and its\njoin tokens become invalid. Former members that come back NEVER LEARN of this recovery: keep them off, or\nclear their data dirs.")
+		fmt.Fprintln(w, "\nwarning: this node does not have the cluster's secret. The cluster gets a new secret and a new ID, and its\njoin tokens become invalid. Former members that come back NEVER LEARN of this recovery: keep them off, or\nclear their data directories.")
 	}
 	if inUse := s.Secret.Fingerprint; known && inUse != "" && inUse != secret.Fingerprint() {
-		fmt.Fprintln(w, "\nwarning: this node's secret differs from the one in use when the backup was made. Unless it is the newest\nsecret, former members that come back NEVER LEARN of this recovery: keep them off, or clear their data dirs.")
+		fmt.Fprintln(w, "\nwarning: this node's secret differs from the one in use when the backup was made. Unless it is the newest\nsecret, former members that come back NEVER LEARN of this recovery: keep them off, or clear their data directories.")
 	}
 	fmt.Fprintln(w)
 	if len(iKnow) == 0 {
@@ -133,7 +133,7 @@ THIS IS WRONG while any of them is running: two machines would serve the address
 	out := cmd.OutOrStdout()
 	fmt.Fprintf(out, "cluster %s: first node %s at %s, data in %s\n", secret.ClusterID(), id.Name, id.Chosen, again.Path())
 	if old.NodeID != "" {
-		fmt.Fprintf(out, "the previous contents of the data dir are in %s\n", before)
+		fmt.Fprintf(out, "the previous contents of the data directory are in %s\n", before)
 	}
 	if !n.now {
 		fmt.Fprintf(out, "\nStart it here:\n\n    raftvip run            (or: systemctl enable --now raftvip)\n")

@@ -168,7 +168,7 @@ func recoverHere(cmd *cobra.Command, g *globals, iKnow []string) error {
 	for _, w := range st.Warnings {
 		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", w)
 	}
-	fmt.Fprintln(cmd.ErrOrStderr(), `to add new machines, or the lost ones with an empty data dir, start with: raftvip token create`)
+	fmt.Fprintln(cmd.ErrOrStderr(), `to add new machines, or the lost ones with an empty data directory, start with: raftvip token create`)
 	return nil
 }
 

@@ -83,7 +83,7 @@ its ID. Join tokens become invalid. An interrupted rotation continues automatica
 			})
 		},
 	}
-	c.Flags().BoolVar(&in.Force, "force", false, "confirm that the nodes lost in a recovery will never run again with their data dirs")
+	c.Flags().BoolVar(&in.Force, "force", false, "confirm that the nodes lost in a recovery will never run again with their data directories")
 	g.jsonFlag(c)
 	return c
 }

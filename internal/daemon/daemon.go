@@ -306,7 +306,7 @@ func (d *Daemon) close() {
 }
 
 // describe adds the daemon's part to this node's health report.
-func (d *Daemon) describe(h *health.Hint) {
+func (d *Daemon) describe(h *health.NodeReport) {
 	h.Program = d.settings.Program
 	if d.node != nil {
 		h.DiskFault = d.node.DiskFault()

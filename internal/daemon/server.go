@@ -29,10 +29,10 @@ func (d *Daemon) openServer() {
 // serverDaemon implements server.Daemon.
 type serverDaemon struct{ *Daemon }
 
-func (d serverDaemon) Groups() []server.GroupView { return d.groupViews() }
-func (d serverDaemon) Routers() []server.Routers  { return d.virtualRouters() }
-func (d serverDaemon) Describe(h *health.Hint)    { d.describe(h) }
-func (d serverDaemon) Leave()                     { d.leave() }
+func (d serverDaemon) Groups() []server.GroupView    { return d.groupViews() }
+func (d serverDaemon) Routers() []server.Routers     { return d.virtualRouters() }
+func (d serverDaemon) Describe(h *health.NodeReport) { d.describe(h) }
+func (d serverDaemon) Leave()                        { d.leave() }
 
 // serverFile implements server.File.
 type serverFile struct {

@@ -113,7 +113,7 @@ type Told struct {
 // Config holds the dependencies and settings of an Owner.
 type Config struct {
 	Name    string // name of the group
-	Seat    RaftGroup
+	Group   RaftGroup
 	Members Members
 	Gate    Gate
 	Sink    *Sink // the sink of Gate

@@ -57,7 +57,7 @@ func (o *Owner) handOver(ctx context.Context, to, reason string, manual bool) (e
 			o.retries = policy.Retries{}
 		}
 	}()
-	if err := o.cfg.Seat.Prepare(ctx, to); err != nil {
+	if err := o.cfg.Group.Prepare(ctx, to); err != nil {
 		return err
 	}
 	o.cfg.Gate.Shut()
@@ -80,7 +80,7 @@ func (o *Owner) handOver(ctx context.Context, to, reason string, manual bool) (e
 		}
 	}
 	o.cfg.Log.Info("handing over", "to", s.Nodes[to].Name, "reason", reason)
-	if err := o.cfg.Seat.Transfer(ctx, to, reason, manual); err != nil {
+	if err := o.cfg.Group.Transfer(ctx, to, reason, manual); err != nil {
 		return err
 	}
 	// This node advertised itself as VRRP master until now, and the new owner does from now on, so
@@ -91,7 +91,7 @@ func (o *Owner) handOver(ctx context.Context, to, reason string, manual bool) (e
 
 // request performs a requested move and sends the result to r.done.
 func (o *Owner) request(ctx context.Context, r *Request) {
-	standing := o.cfg.Seat.Standing()
+	standing := o.cfg.Group.Standing()
 	if !standing.Leading {
 		r.done <- state.Refuse(state.CodeNotLeader, "try again", "this node is no longer the leader")
 		return
@@ -204,7 +204,7 @@ func (o *Owner) shutdown() {
 		o.cfg.Keeper.Set(vip.Wanted{Own: false, Addresses: placed.Addresses, Schedule: placed.Schedule})
 	}
 	defer release()
-	standing := o.cfg.Seat.Standing()
+	standing := o.cfg.Group.Standing()
 	if !standing.Leading || len(s.Nodes) < 2 {
 		return
 	}
@@ -258,7 +258,7 @@ func (o *Owner) awaitSuccessor(ctx context.Context, name string, term uint64) {
 	ctx, cancel := context.WithTimeout(ctx, successorWait)
 	defer cancel()
 	for {
-		changed := o.cfg.Seat.Changed()
+		changed := o.cfg.Group.Changed()
 		if moves := o.cfg.Members.State().Moves; slices.ContainsFunc(moves[max(0, len(moves)-8):], func(m state.Move) bool {
 			return m.Group == o.cfg.Name && m.To == name && m.Term > term
 		}) {

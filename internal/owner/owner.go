@@ -83,7 +83,7 @@ func (o *Owner) Run(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
-		changed, here, kept := o.cfg.Members.Changed(), o.cfg.Seat.Changed(), o.cfg.Keeper.Changed()
+		changed, here, kept := o.cfg.Members.Changed(), o.cfg.Group.Changed(), o.cfg.Keeper.Changed()
 		next := o.step(ctx)
 		o.slot.release()
 		if next == pollInterval {
@@ -138,12 +138,12 @@ func (o *Owner) step(ctx context.Context) time.Duration {
 	}
 	o.checkAddresses(addrs, placed.Unannounced)
 	o.publishReport(faults)
-	o.periods.latest = heardOwner(o.periods.latest, s, o.cfg.Name, o.cfg.Seat.HeardLeaders(), o.cfg.Advice.Owns)
+	o.periods.latest = heardOwner(o.periods.latest, s, o.cfg.Name, o.cfg.Group.HeardLeaders(), o.cfg.Advice.Owns)
 	if leadershipChanged(o.leader.term, o.leader.leading, standing) {
 		o.leader = leadership{term: standing.Term, leading: standing.Leading, since: o.cfg.Now()}
 		if standing.Leading {
 			o.leader.policy = policy.Elected(standing.Since)
-			r, _ := o.cfg.Seat.LastRelease()
+			r, _ := o.cfg.Group.LastRelease()
 			o.leader.pinned = r.Manual && r.To == self && r.Term+1 == standing.Term
 		}
 	}
@@ -157,7 +157,7 @@ func (o *Owner) step(ctx context.Context) time.Duration {
 	if standing.Leading && s.Founded() {
 		o.logUnreachable(o.unreachablePeers(s))
 		nodes := o.candidates(s)
-		release, _ := o.cfg.Seat.LastRelease()
+		release, _ := o.cfg.Group.LastRelease()
 		for i, n := range nodes {
 			nodes[i].HandedOver = n.ID == release.From && release.Term+1 == standing.Term
 			if n.Self {
@@ -240,7 +240,7 @@ func leadershipChanged(term uint64, leading bool, now group.Standing) bool {
 // standing returns the group's status with the lease shortened by the guard's lateness. Until that
 // time, this node can rely on being the only owner.
 func (o *Owner) standing() group.Standing {
-	s := o.cfg.Seat.Standing()
+	s := o.cfg.Group.Standing()
 	if s.LeaseUntil > 0 {
 		s.LeaseUntil -= o.cfg.Sink.lateness
 	}
@@ -249,7 +249,7 @@ func (o *Owner) standing() group.Standing {
 
 func (o *Owner) candidates(s *state.State) []policy.Node {
 	connected := func(id string) bool {
-		ago, ok := o.cfg.Seat.Contact(id)
+		ago, ok := o.cfg.Group.Contact(id)
 		return ok && ago < max(s.Heartbeat.Current, time.Second)
 	}
 	return o.cfg.Advice.Candidates(s, connected, o.leader.pinned)
@@ -277,7 +277,7 @@ func (o *Owner) unreachablePeers(s *state.State) []string {
 		return nil // a new leader has not heard from everyone yet
 	}
 	for id, n := range s.Nodes {
-		if ago, ok := o.cfg.Seat.Contact(id); id != o.cfg.Members.Self().NodeID && (!ok || ago > max(s.Heartbeat.Current, time.Second)) {
+		if ago, ok := o.cfg.Group.Contact(id); id != o.cfg.Members.Self().NodeID && (!ok || ago > max(s.Heartbeat.Current, time.Second)) {
 			names = append(names, n.Name)
 		}
 	}

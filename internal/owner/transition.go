@@ -16,7 +16,7 @@ import (
 func (o *Owner) becomeOwner(term uint64, why string, addrs []vip.Address, schedule vip.Schedule) {
 	if open, ok := o.cfg.Gate.Term(); !ok || open != term {
 		o.cfg.Gate.Open(term)
-		o.cfg.Seat.RefreshLease()
+		o.cfg.Group.RefreshLease()
 	}
 	// Nothing that can block may come before this point, because the addresses are still down.
 	o.cfg.Consent.Decide(true, false, o.outage.Instances)
@@ -74,11 +74,11 @@ func (o *Owner) recordTakeover(term uint64) {
 
 // explain collects the facts for the history entry of this takeover.
 func (o *Owner) explain(s *state.State, term uint64) summary {
-	r, ago := o.cfg.Seat.LastRelease()
+	r, ago := o.cfg.Group.LastRelease()
 	now := o.cfg.Now()
 	t := takeover{
 		state: s, group: o.cfg.Name, self: o.cfg.Members.Self().NodeID, term: term, took: o.periods.began, arrived: o.periods.upAt,
-		before: o.periods.previous, stopped: o.periods.stopReason, release: r, releasedAt: now - ago, heard: o.cfg.Seat.HeardLeaders(),
+		before: o.periods.previous, stopped: o.periods.stopReason, release: r, releasedAt: now - ago, heard: o.cfg.Group.HeardLeaders(),
 		lease: lease.Length(s.Heartbeat.Counted()),
 	}
 	if o.cfg.Loss != nil {

@@ -93,7 +93,7 @@ func fileVIPs(c *config.Config) []doctor.VIP {
 	return out
 }
 
-// An alone is a node that knows its peers only from its file and from its data dir's cache.
+// An alone is a node that knows its peers only from its file and from its data directory's cache.
 type alone struct {
 	id        store.Identity
 	secret    pki.Secret

@@ -202,7 +202,7 @@ func (srv *Server) checkReplyingLink(owner, observer string, ip netip.Addr, hold
 		if n.Name != owner {
 			continue
 		}
-		h := hints[id].Hint
+		h := hints[id].NodeReport
 		if id == srv.Node.Self().NodeID {
 			srv.Daemon.Describe(&h)
 		}

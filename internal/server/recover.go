@@ -42,7 +42,7 @@ func refuseRecovery(in recoverySurvey) error {
 	slices.Sort(names)
 	switch {
 	case in.later != "":
-		return state.Refuse(state.CodeAlreadyExists, `clear this node's data dir and join it: raftvip join --replace`,
+		return state.Refuse(state.CodeAlreadyExists, `clear this node's data directory and join it: raftvip join --replace`,
 			"the cluster was recovered already: %s is a member of the recovered cluster", in.later)
 	case in.barred != nil && in.barred.Kind != identity.FindingSucceeded:
 		return state.Refuse(state.CodeIdentity, in.barred.Hint, "%s cannot recover the cluster: %s", in.self, in.barred.Text)

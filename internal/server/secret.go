@@ -63,7 +63,7 @@ func (srv *Server) trustWarnings(s *state.State) (w []string) {
 	}
 	if path, secret := srv.File.Config().Raft.SecretFile, srv.Node.Secret(); path != "" && secret.Generation() > 0 {
 		if written, err := pki.ReadSecretFile(path); err == nil && written != secret {
-			w = append(w, fmt.Sprintf("secret_file is out of date, so this node could not rejoin after losing its data dir; update it: raftvip secret show > %s", path))
+			w = append(w, fmt.Sprintf("secret_file is out of date, so this node could not rejoin after losing its data directory; update it: raftvip secret show > %s", path))
 		}
 	}
 	if err := srv.Node.External().Check(srv.Node.Self().Name, time.Now()); err != nil {

@@ -32,7 +32,7 @@ type Daemon interface {
 	// Routers returns this node's virtual routers.
 	Routers() []Routers
 	// Describe adds the daemon's state to this node's health report.
-	Describe(*health.Hint)
+	Describe(*health.NodeReport)
 	// Reload reads the configuration file again.
 	Reload(ctx context.Context, force bool) (api.ReloadResult, error)
 	// Leave ends the daemon.

@@ -348,7 +348,7 @@ func (srv *Server) warnings(st api.Status) []string {
 	add := func(format string, args ...any) { w = append(w, fmt.Sprintf(format, args...)) }
 	for _, n := range st.Nodes {
 		if n.DiskFault != "" && n.Alive {
-			add("%s CANNOT WRITE to its data dir and does not count towards a majority until it can: %s", n.Name, n.DiskFault)
+			add("%s CANNOT WRITE to its data directory and does not count towards a majority until it can: %s", n.Name, n.DiskFault)
 		}
 	}
 	w = append(w, claimWarnings(st.Nodes, true)...)

@@ -233,11 +233,11 @@ func (m *member) open() (_ *store.DataDir, _ *running, err error) {
 	branch.Know(r.node.IsMemberAt)
 	branch.FollowNames(r.node.ServerNames)
 	r.server = server.New(server.Config{
-		Node: r.node, Data: data, Daemon: idleDaemon{r.seats}, File: noFile{}, Hints: r, Checks: noChecks,
+		Node: r.node, Data: data, Daemon: idleDaemon{r.groupViews}, File: noFile{}, Hints: r, Checks: noChecks,
 		Quorum: server.NewQuorumWatch(m.log), Program: m.program, Started: m.started, Log: m.log,
 	})
 	r.server.Routes(members, http.NewServeMux())
-	told, err := json.Marshal(health.Hint{GroupHint: health.GroupHint{Check: noChecks.Report()}, Program: m.program})
+	told, err := json.Marshal(health.NodeReport{GroupReport: health.GroupReport{Check: noChecks.Report()}, Program: m.program})
 	if err != nil {
 		panic("witness: hint cannot be encoded: " + err.Error()) // plain data
 	}
@@ -307,7 +307,7 @@ func (r *running) groups() []*lead {
 	return out
 }
 
-func (r *running) seats() []server.GroupView {
+func (r *running) groupViews() []server.GroupView {
 	var out []server.GroupView
 	for _, l := range r.groups() {
 		out = append(out, server.GroupView{

@@ -31,18 +31,18 @@ type root struct {
 func openRoot(path string) (*root, error) {
 	lock, err := store.OpenDataDir(path)
 	if errors.Is(err, store.ErrDataDirInUse) {
-		return nil, api.WithHint(err, "a witness is running with this data dir, but not on this control socket; give its socket with --socket, or another directory with --data-dir")
+		return nil, api.WithHint(err, "a witness is running with this data directory, but not on this control socket; give its socket with --socket, or another directory with --data-dir")
 	} else if err != nil {
 		return nil, err
 	}
 	if id, err := lock.Identity(); err == nil {
 		lock.Close()
-		return nil, api.WithHint(fmt.Errorf("data dir %s belongs to node %s of cluster %s", path, id.Name, id.ClusterID),
+		return nil, api.WithHint(fmt.Errorf("data directory %s belongs to node %s of cluster %s", path, id.Name, id.ClusterID),
 			"a witness for many clusters needs its own directory; set it with --data-dir")
 	}
 	if err := os.MkdirAll(filepath.Join(path, clustersDir), 0o700); err != nil {
 		lock.Close()
-		return nil, fmt.Errorf("open data dir: %w", err)
+		return nil, fmt.Errorf("open data directory: %w", err)
 	}
 	return &root{path: path, lock: lock}, nil
 }
@@ -57,7 +57,7 @@ func clusters(path string) ([]string, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	} else if err != nil {
-		return nil, fmt.Errorf("read data dir: %w", err)
+		return nil, fmt.Errorf("read data directory: %w", err)
 	}
 	var ids []string
 	for _, e := range entries {

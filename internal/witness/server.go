@@ -16,7 +16,7 @@ type idleDaemon struct{ groups func() []server.GroupView }
 
 func (d idleDaemon) Groups() []server.GroupView { return d.groups() }
 func (idleDaemon) Routers() []server.Routers    { return nil }
-func (idleDaemon) Describe(*health.Hint)        {}
+func (idleDaemon) Describe(*health.NodeReport)  {}
 func (idleDaemon) Leave()                       {} // the process serves other clusters too
 
 func (idleDaemon) Reload(context.Context, bool) (api.ReloadResult, error) {

@@ -193,10 +193,10 @@ func TestWitnessHandsOverToTheNextNode(t *testing.T) {
 	eventually(t, "it votes in all groups", func() bool { return statusOf(w, p.secret.ClusterID()).Groups == 8 && len(p.nodes[1].Groups()) == 8 })
 	best, next := p.nodes[0], p.nodes[1]
 	groups := next.Groups()
-	fit := health.Hint{Groups: make(map[string]health.GroupHint)}
+	fit := health.NodeReport{Groups: make(map[string]health.GroupReport)}
 	fit.Check = check.Report{Ready: true, Priority: 100}
 	for _, g := range groups {
-		fit.Groups[g] = fit.GroupHint
+		fit.Groups[g] = fit.GroupReport
 	}
 	said, err := json.Marshal(fit)
 	if err != nil {

@@ -32,22 +32,22 @@ type ownReport struct {
 	publishing sync.Mutex
 
 	mu   sync.Mutex
-	hint health.Hint // as last published
+	hint health.NodeReport // as last published
 }
 
 // put replaces one group's part, and returns the whole report as completed by describe.
-func (t *ownReport) put(group string, h health.GroupHint, describe func(*health.Hint)) health.Hint {
-	var whole health.Hint
+func (t *ownReport) put(group string, h health.GroupReport, describe func(*health.NodeReport)) health.NodeReport {
+	var whole health.NodeReport
 	describe(&whole) // not under the lock: describe calls parts that may read this report
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	whole.GroupHint, whole.Groups = t.hint.GroupHint, t.hint.Groups
+	whole.GroupReport, whole.Groups = t.hint.GroupReport, t.hint.Groups
 	if group == state.DefaultGroup {
-		whole.GroupHint = h
+		whole.GroupReport = h
 	} else {
 		whole.Groups = maps.Clone(whole.Groups)
 		if whole.Groups == nil {
-			whole.Groups = make(map[string]health.GroupHint)
+			whole.Groups = make(map[string]health.GroupReport)
 		}
 		whole.Groups[group] = h
 	}
@@ -56,7 +56,7 @@ func (t *ownReport) put(group string, h health.GroupHint, describe func(*health.
 }
 
 // has reports whether this is the part that was last published for a group.
-func (t *ownReport) has(group string, h health.GroupHint) bool {
+func (t *ownReport) has(group string, h health.GroupReport) bool {
 	t.mu.Lock()
 	old, ok := t.hint.Groups[group]
 	t.mu.Unlock()
@@ -71,7 +71,7 @@ func (t *ownReport) drop(group string) {
 	delete(t.hint.Groups, group)
 }
 
-func (t *ownReport) last() health.Hint {
+func (t *ownReport) last() health.NodeReport {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.hint
@@ -85,7 +85,7 @@ func (a *advice) here() map[string]health.Seen { return health.In(a.id, a.Seen()
 
 // Publish implements owner.Advice.
 func (a *advice) Publish(t owner.Told) {
-	of := health.GroupHint{
+	of := health.GroupReport{
 		Check: a.report(), Faults: t.Faults, Out: t.Out, Owning: t.Owning, OwningTerm: t.Term,
 		Take: t.Take, Foreign: foreignHints(t.Foreign), NotRemoved: t.NotRemoved,
 	}
@@ -116,7 +116,7 @@ func foreignHints(copies []vip.AddressStatus) []health.ForeignCopy {
 func (a *advice) Candidates(s *state.State, connected func(nodeID string) bool, held bool) []policy.Node {
 	self, hints := a.Node.Self().NodeID, a.here()
 	// This node's present state is newer than its last report.
-	hints[self] = health.Seen{Hint: a.own.last(), Known: true, Applied: s.Version}.In(a.id)
+	hints[self] = health.Seen{NodeReport: a.own.last(), Known: true, Applied: s.Version}.In(a.id)
 	return health.Candidates(s, a.id, self, hints, votes(a.Node.SuffragesIn(a.id)), connected, held)
 }
 

@@ -128,7 +128,7 @@ func (s *Set) open(t *Runner) {
 	}
 	c := owner.Config{
 		Patience: patience, Turns: s.turns,
-		Name: name, Seat: g, Members: t.members, Gate: t.gates, Sink: t.sink, Keeper: t.Kept, Advice: t.advice,
+		Name: name, Group: g, Members: t.members, Gate: t.gates, Sink: t.sink, Keeper: t.Kept, Advice: t.advice,
 		Log: log, Now: boottime.Now,
 		Addresses: func(list *state.State) owner.Placed { return s.placed(t, list) },
 		Record:    func(m state.Move) { s.write(t, state.Command{Move: &m}) },

@@ -46,7 +46,7 @@ type Parts struct {
 	// Claims returns the listener for address conflicts in a group.
 	Claims func(group string) owner.Listener
 	// Describe adds the fields that belong to no group to this node's health report.
-	Describe func(*health.Hint)
+	Describe func(*health.NodeReport)
 	// Loss is the last time without a majority of the voters.
 	Loss     func() owner.QuorumLoss
 	Watchdog Watchdog

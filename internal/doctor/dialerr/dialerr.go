@@ -80,9 +80,9 @@ func (c Cause) Advice(address string) string {
 	case Closed:
 		return "see the log of the daemon at " + address + ", and check that no other program listens on that port"
 	case Secret:
-		return "compare the cluster IDs that raftvip status shows on both nodes; to join this cluster, a node of another cluster needs an empty data dir"
+		return "compare the cluster IDs that raftvip status shows on both nodes; to join this cluster, a node of another cluster needs an empty data directory"
 	case Rotated:
-		return "join the node with the old secret again, with an empty data dir; if it uses secret_file, update that file from raftvip secret show on a member"
+		return "join the node with the old secret again, with an empty data directory; if it uses secret_file, update that file from raftvip secret show on a member"
 	case Certificate:
 		return "compare the tls blocks of both nodes, and see the log of the daemon at " + address
 	case Clock:

@@ -191,7 +191,7 @@ func TestBadStart(t *testing.T) {
 	twin := c.NewNode(running.Host, "twin")
 	twin.DataDir = running.DataDir
 	must(t, twin.Start())
-	ends(t, twin, "another raftvip process uses the data dir", "--data-dir")
+	ends(t, twin, "another raftvip process uses the data directory", "--data-dir")
 
 	// The secret of another cluster beside a data directory of this one.
 	const file = "raft {\n secret_file %s\n}\n"

@@ -78,7 +78,7 @@ func TestCopyIsRefusedElsewhere(t *testing.T) {
 	clone := copyOf(t, c, old, spare, true)
 	must(t, clone.Start())
 	ends(t, clone, "belongs to another machine", "move-here")
-	fails(t, old, 1, []string{"another raftvip process uses the data dir"}, "node", "move-here")
+	fails(t, old, 1, []string{"another raftvip process uses the data directory"}, "node", "move-here")
 
 	run(t, clone, "node", "move-here")
 	must(t, clone.Start())

@@ -66,7 +66,7 @@ func TestReloadOwnership(t *testing.T) {
 	// What no file names stays where it is.
 	run(t, n, "vip", "add", "10.99.0.107/24@eth0", "--instance", "more")
 	file(n, "ownership separate", "vrrp_sync_group more { group { v0 v1 } }\n")
-	fails(t, n, 1, []string{"instance v0 would come into ownership group more", "give the vrrp_sync_group another name"}, "reload")
+	fails(t, n, 1, []string{"instance v0 would join ownership group more", "give the vrrp_sync_group another name"}, "reload")
 	file(n, "ownership together")
 	reload(n, "instance v0: ownership group changed from v0 to default", "instance v1: ownership group changed from v1 to default")
 	drift(third, "")

@@ -147,7 +147,7 @@ func TestReload(t *testing.T) {
 	write(third, strings.Replace(file(one), "virtual_router_id", "priorty 7\n    virtual_router_id", 1))
 	fails(t, third, 1, []string{third.Config + ":3: unknown keyword \"priorty\"; did you mean priority?"}, "reload")
 	write(third, "")
-	fails(t, third, 1, []string{third.Config + ":1: there is no block in this file"}, "reload")
+	fails(t, third, 1, []string{third.Config + ":1: no known block"}, "reload")
 	// Nor does one with which the last node that may own could own no more.
 	now := owner(t, c, nil)
 	for _, m := range c.Others(now) {

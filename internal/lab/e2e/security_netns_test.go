@@ -109,7 +109,7 @@ func TestSecretRotation(t *testing.T) {
 }
 
 // TestSecretFileAfterRotation: a node starts with a secret_file that is out of date and says so,
-// and only the new one brings it back after the loss of its data dir.
+// and only the new one brings it back after the loss of its data directory.
 func TestSecretFileAfterRotation(t *testing.T) {
 	c := newPeers(t)
 	for _, n := range c.Nodes {

@@ -216,7 +216,7 @@ func TestSlowFirstCheck(t *testing.T) {
 			return err
 		})
 		netlab.MustWait(t, 20*time.Second, "the log of "+n.Name+" to say so", func() error {
-			if out := n.Daemon().Output(); !strings.Contains(out, "VRRP_Script(chk_slow) has given no result yet") {
+			if out := n.Daemon().Output(); !strings.Contains(out, "VRRP_Script(chk_slow) has no result yet") {
 				return fmt.Errorf("%s", n.Daemon().Tail(500))
 			}
 			return nil

@@ -66,7 +66,7 @@ func Faults() []Fault {
 		{Name: "restart-voter", Title: "owner cut off, a voter restarts", Moves: true, inject: restartVoter},
 		{Name: "slow-transfer", Title: "planned move, replies delayed", MayRefuse: true, inject: slowMove},
 		{Name: "kill-all", Title: "kill -9 of all, start all", inject: killAll},
-		{Name: "clone", Title: "copy of the owner's data dir is started", Moves: true, Ours: true, inject: clone},
+		{Name: "clone", Title: "copy of the owner's data directory is started", Moves: true, Ours: true, inject: clone},
 		{Name: "join", Title: "a node joins, and is removed", Planned: true, Spare: true, Ours: true, Steady: true, inject: join},
 		{Name: "remove", Title: "a standby is removed, and joins again", Planned: true, Spare: true, Ours: true, Steady: true, inject: removeStandby},
 		{Name: "replace", Title: "a standby dies and is replaced", Spare: true, Ours: true, Steady: true, inject: replaceStandby},

@@ -32,7 +32,7 @@ func (s *raftvip) Clone(ctx context.Context, h *netlab.Host) (undo, error) {
 		err = unbind(c.DataDir)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("copy the data dir of %s: %w", n.Name, err)
+		return nil, fmt.Errorf("copy the data directory of %s: %w", n.Name, err)
 	}
 	return func(ctx context.Context) error {
 		if err := c.Kill(); err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/announce"
 	"github.com/raftvip/raftvip/internal/check"
+	"github.com/raftvip/raftvip/internal/check/checktest"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/daemon/grouprunner"
 	"github.com/raftvip/raftvip/internal/dataplane"
@@ -42,7 +43,7 @@ type node struct {
 	// priorities are those of the instances, one for each of vips.
 	priorities []int
 	file       *config.Config
-	tracked    *check.FakeLinks
+	tracked    *checktest.FakeLinks
 	// penalty and unfit are what the fault that lasts means for the choice of an owner.
 	penalty int
 	unfit   bool
@@ -123,7 +124,7 @@ func (n *node) start() {
 	w.must(err)
 	p.checks = check.New(check.Config{Config: n.file, Links: n.tracked, Logger: log})
 	p.seats.Open(grouprunner.Parts{
-		Node: p.cluster, Checks: p.checks, Places: places, Watchdog: ignored{}, Observe: func() {}, Describe: func(*health.Hint) {},
+		Node: p.cluster, Checks: p.checks, Places: places, Watchdog: ignored{}, Observe: func() {}, Describe: func(*health.NodeReport) {},
 		Claims:      func(string) owner.Listener { return ignored{} },
 		Loss:        func() owner.QuorumLoss { return owner.QuorumLoss{} },
 		IsVirtual:   func(a netip.Addr) bool { return slices.Contains(vips, a) },

@@ -24,7 +24,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
-	"github.com/raftvip/raftvip/internal/check"
+	"github.com/raftvip/raftvip/internal/check/checktest"
 	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
@@ -102,7 +102,7 @@ func newWorld(dir string, nodes int, witness bool) *world {
 		name := fmt.Sprint("n", i)
 		n := &node{
 			w: w, name: name, ip: netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}), dir: filepath.Join(dir, name), witness: witness && i == nodes,
-			priorities: make([]int, len(vips)), tracked: check.NewFakeLinks("eth0", "uplink", "backend"),
+			priorities: make([]int, len(vips)), tracked: checktest.NewFakeLinks("eth0", "uplink", "backend"),
 		}
 		data, err := store.OpenDataDir(n.dir)
 		w.must(err)

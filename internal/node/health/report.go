@@ -21,8 +21,8 @@ import (
 	"github.com/raftvip/raftvip/internal/policy"
 )
 
-// A GroupHint is a node's health report for one ownership group.
-type GroupHint struct {
+// A GroupReport is a node's health report for one ownership group.
+type GroupReport struct {
 	Check check.Report `json:"check"`
 	// Faults lists faults that do not come from checks, such as an address without an interface.
 	Faults []string `json:"faults,omitempty"`
@@ -40,11 +40,11 @@ type GroupHint struct {
 	NotRemoved int `json:"not_removed,omitempty"`
 }
 
-// A Hint is a node's health report.
-type Hint struct {
-	// GroupHint is the report for the default group. Groups has the other groups, by ID.
-	GroupHint
-	Groups map[string]GroupHint `json:"groups,omitempty"`
+// A NodeReport is a node's health report.
+type NodeReport struct {
+	// GroupReport is the report for the default group. Groups has the other groups, by ID.
+	GroupReport
+	Groups map[string]GroupReport `json:"groups,omitempty"`
 	// Claims lists conflicts for addresses that the node owns. MACs are the hardware addresses that
 	// the node announces from.
 	Claims []Claim  `json:"claims,omitempty"`
@@ -78,7 +78,7 @@ type VirtualRouter struct {
 }
 
 // faults are all reasons for which the node cannot own.
-func (h GroupHint) faults() []string {
+func (h GroupReport) faults() []string {
 	if len(h.Out) > 0 {
 		return h.Faults
 	}
@@ -87,7 +87,7 @@ func (h GroupHint) faults() []string {
 
 // A Seen is another node's health report as this node received it.
 type Seen struct {
-	Hint
+	NodeReport
 	// Known is true if the node has sent a report that this node can decode.
 	Known bool
 	// Age is the time since the leader got the report; Offset is how far the node's wall
@@ -105,13 +105,13 @@ func (s Seen) In(group string) Seen {
 		return s
 	}
 	h, ok := s.Groups[group]
-	s.GroupHint, s.Known = h, s.Known && ok
+	s.GroupReport, s.Known = h, s.Known && ok
 	return s
 }
 
 // All returns the reports of all groups, the default group first.
-func (h Hint) All() []GroupHint {
-	all := []GroupHint{h.GroupHint}
+func (h NodeReport) All() []GroupReport {
+	all := []GroupReport{h.GroupReport}
 	for _, id := range slices.Sorted(maps.Keys(h.Groups)) {
 		all = append(all, h.Groups[id])
 	}
@@ -146,10 +146,10 @@ const caughtUpSlack = 16
 // the data that the results refer to.
 type Reader struct {
 	mu   sync.Mutex
-	last map[string]readHint // by node ID
+	last map[string]decodedReport // by node ID
 }
 
-type readHint struct {
+type decodedReport struct {
 	raw json.RawMessage
 	Seen
 }
@@ -157,7 +157,7 @@ type readHint struct {
 // A Report is the newest undecoded health report of a node.
 type Report struct {
 	NodeID string
-	Raw    json.RawMessage // the encoded Hint; an undecodable one counts as no report
+	Raw    json.RawMessage // the encoded NodeReport; an undecodable one counts as no report
 	// Age is the time since the leader got it, Offset how far the node's wall clock is
 	// ahead of the leader's.
 	Age, Offset time.Duration
@@ -169,18 +169,18 @@ func (r *Reader) Read(reports []Report) map[string]Seen {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.last == nil {
-		r.last = make(map[string]readHint)
+		r.last = make(map[string]decodedReport)
 	}
 	out := make(map[string]Seen, len(reports))
 	for _, rep := range reports {
 		last := r.last[rep.NodeID]
 		if !bytes.Equal(last.raw, rep.Raw) {
-			last = readHint{}
+			last = decodedReport{}
 			// A node of another version may send what this one cannot read; it is then
 			// a node that has not reported.
-			last.Known = json.Unmarshal(rep.Raw, &last.Hint) == nil
+			last.Known = json.Unmarshal(rep.Raw, &last.NodeReport) == nil
 			if !last.Known {
-				last.Hint = Hint{}
+				last.NodeReport = NodeReport{}
 			}
 		}
 		// Also if they are equal: to compare a slice with itself costs nothing, whatever its length.
@@ -190,7 +190,7 @@ func (r *Reader) Read(reports []Report) map[string]Seen {
 		s.Age, s.Offset, s.Applied = rep.Age, rep.Offset, rep.Applied
 		out[rep.NodeID] = s
 	}
-	maps.DeleteFunc(r.last, func(id string, _ readHint) bool { _, ok := out[id]; return !ok })
+	maps.DeleteFunc(r.last, func(id string, _ decodedReport) bool { _, ok := out[id]; return !ok })
 	return out
 }
 
@@ -293,7 +293,7 @@ func (c Claim) times() string {
 
 // Troubles lists the problems with a node's addresses: those that should serve and do not, and
 // those that serve and should not.
-func (h Hint) Troubles(node string) []api.Trouble {
+func (h NodeReport) Troubles(node string) []api.Trouble {
 	out := h.troubles(node)
 	for _, id := range slices.Sorted(maps.Keys(h.Groups)) {
 		out = append(out, h.Groups[id].troubles(node)...)
@@ -306,7 +306,7 @@ func (h Hint) Troubles(node string) []api.Trouble {
 	return out
 }
 
-func (h GroupHint) troubles(node string) (out []api.Trouble) {
+func (h GroupReport) troubles(node string) (out []api.Trouble) {
 	if h.Owning && h.Take != nil && h.Take.Missing > 0 {
 		out = append(out, api.Trouble{Node: node, Kind: api.TroubleDown,
 			Why: fmt.Sprintf("%d of %d addresses do not answer: %s", h.Take.Missing, h.Take.Wanted, doctor.Clean(h.Take.Reason))})
