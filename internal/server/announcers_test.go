@@ -9,7 +9,7 @@ import (
 
 // What keeps a node from being preferred is said with that; the rest is said once.
 func TestAnnouncerWarnings(t *testing.T) {
-	n := api.Node{Name: "lb2", MissingWhy: "can add 0 of 1 addresses (10.0.0.1: could not be announced: cloud aws: denied)", Announcers: []api.Announcer{
+	n := api.Node{Name: "lb2", MissingWhy: "can add 0 of 1 addresses (10.0.0.1: preflight check failed: cloud aws: denied)", Announcers: []api.Announcer{
 		{Instance: "V", Announcer: "cloud aws", Unready: "denied"},
 		{Instance: "W", Announcer: "exec /x", Unready: "no file"},
 		{Instance: "X", Announcer: "exec /x", Wanted: true, Here: true},

@@ -370,7 +370,7 @@ func TestVMACOfOthers(t *testing.T) {
 		return rs
 	}
 	refused(82, &VMAC{}, "another interface on eth0 has 00:00:5e:00:01:52").end()
-	refused(83, &VMAC{Name: "given"}, "given exists and was not made here").end()
+	refused(83, &VMAC{Name: "given"}, "given exists and was not created by raftvip").end()
 	second := refused(81, &VMAC{}, "in use on this machine")
 	if s := rs.status("r"); s.VMAC != "vrrp1.81" || s.DownText != "" {
 		t.Errorf("the first one: %q, %q", s.VMAC, s.DownText)

@@ -92,7 +92,7 @@ func announced(t *testing.T, n *Node) {
 		}
 		history, err := n.History(t.Context())
 		if !slices.ContainsFunc(history, func(m api.Move) bool {
-			return m.To == n.Name && strings.Contains(m.Reason, "had V delivered here after")
+			return m.To == n.Name && strings.Contains(m.Reason, "moved V here in")
 		}) {
 			err = errors.Join(err, fmt.Errorf("the history is %+v", history))
 		}
@@ -127,7 +127,7 @@ test -e %s/$RAFTVIP_DO && echo '{"ok": false, "error": {"class": "auth", "text":
 			return errors.New(out)
 		}
 		r, err := first.Run(t.Context(), "status")
-		if err == nil && !strings.Contains(r.Stdout, others[0].Name+" is not preferred as owner because it can add 0 of 1 addresses (10.99.0.100: could not be announced: exec") {
+		if err == nil && !strings.Contains(r.Stdout, others[0].Name+" is not preferred as owner because it can add 0 of 1 addresses (10.99.0.100: preflight check failed: exec") {
 			err = errors.New(r.Stdout)
 		}
 		return err

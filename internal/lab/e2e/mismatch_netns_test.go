@@ -60,10 +60,10 @@ func TestVRRPMismatch(t *testing.T) {
 		{"auth_type", "authentication", Instance{Version: 2, AdvertInt: "1"}, Instance{Version: 2, AdvertInt: "1", More: password("sword1")}},
 		{"auth_data", "password", Instance{Version: 2, AdvertInt: "1", More: password("swordfis")}, Instance{Version: 2, AdvertInt: "1", More: password("sword2")}},
 		{"interval", "advert_int", Instance{Version: 2, AdvertInt: "1"}, Instance{Version: 2, AdvertInt: "2"}},
-		{"interval", "the master's counts", Instance{}, Instance{AdvertInt: "0.3", Priority: 200}},
+		{"interval", "the master's value applies", Instance{}, Instance{AdvertInt: "0.3", Priority: 200}},
 		{"address_list", "10.99.0.151", Instance{}, Instance{VIPs: []netip.Addr{vip(105), vip(151)}}},
 		{"vrid_collision", "same virtual_router_id 57", Instance{}, Instance{VIPs: []netip.Addr{vip(152)}}},
-		{"not_multicast", "does not send to the group", Instance{}, Instance{More: []string{"unicast_peer {", n.Host.Addr4(netlab.Front).String(), "}"}}},
+		{"not_multicast", "does not send to the multicast group", Instance{}, Instance{More: []string{"unicast_peer {", n.Host.Addr4(netlab.Front).String(), "}"}}},
 		{"checksum_form", "v3_checksum_as_v2", Instance{More: []string{"v3_checksum_as_v2"}}, Instance{}},
 	}
 	var ours, theirs []Instance
@@ -108,7 +108,7 @@ func TestVRRPDuplicateSpeaker(t *testing.T) {
 	k := &rival{host: n.Host, lab: c.Lab}
 	k.start(t, hybridV(200))
 	netlab.MustWait(t, 20*time.Second, "the duplicate in status", func() error {
-		return hasProblem(t, o, "V", "duplicate_speaker", n.Host.Addr4(netlab.Front), "goes on advertising")
+		return hasProblem(t, o, "V", "duplicate_speaker", n.Host.Addr4(netlab.Front), "has kept advertising")
 	})
 	if v, err := router(status(t, o), "V"); err != nil || v.State != "master" || v.Problems[0].Node != n.Name {
 		t.Errorf("%+v, %v", v, err)

@@ -95,7 +95,7 @@ func TestScriptsStayWithTheirFile(t *testing.T) {
 	must(t, c.Found(bounded(t, time.Minute)))
 	owner(t, c, author)
 	netlab.MustWait(t, 20*time.Second, "the announcer in the history", func() error {
-		if text := run(t, other, "history"); !strings.Contains(text, "exec /bin/sh had V delivered") {
+		if text := run(t, other, "history"); !strings.Contains(text, "exec /bin/sh moved V here") {
 			return errors.New(text)
 		}
 		return nil
