@@ -113,8 +113,8 @@ test-netns test-interop test-deploy: test-%:
 # test-privileged runs the suites that SUITES lists; the default is all three.
 test-privileged:
 	@[ "$$(id -u)" = 0 ] || { echo "error: these tests make network namespaces and need root" >&2; exit 1; }
-	$(AS_ROOT) -p 2 $(filter-out $(E2E_DIR),$(PRIVILEGED))
-	$(AS_ROOT) -parallel $(PARALLEL) $(E2E_DIR)
+	$(AS_ROOT) -p 2 $(filter-out $(E2E_DIR),$(PRIVILEGED)); status=$$?; \
+	$(AS_ROOT) -parallel $(PARALLEL) $(E2E_DIR) && exit $$status
 
 # test-all is everything that CI runs. It needs root and "make setup".
 test-all:
