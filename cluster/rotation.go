@@ -39,7 +39,7 @@ func (n *Node) RotateSecret(ctx context.Context, forgetLost bool) (fingerprint s
 	s := n.State()
 	if len(s.Lost) > 0 && !forgetLost {
 		return "", state.Refuse(state.CodeNotReady, "join them again; or, if their data directories are gone for good, use --force",
-			"a recovery declared %s lost: with the old secret they could not learn of the recovery, and could serve the addresses too", lostNames(s))
+			"a recovery declared %s lost; after a rotation those nodes could not learn of the recovery, and could serve the addresses too", lostNames(s))
 	}
 	fingerprint = s.Secret.Fingerprint
 	if !s.Secret.Rotating {
@@ -122,7 +122,7 @@ func (n *Node) handleStage(ctx context.Context, in stageRequest) (any, error) {
 		return nil, err
 	}
 	if leader, _ := n.group.Leader(); leader != port.PeerFromContext(ctx) {
-		return nil, state.Refuse(state.CodeNotLeader, "", "it follows a different leader")
+		return nil, state.Refuse(state.CodeNotLeader, "", "the node follows a different leader")
 	}
 	next, err := pki.ParseSecret(in.Secret)
 	if err != nil {

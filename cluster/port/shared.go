@@ -25,7 +25,7 @@ const (
 )
 
 // ErrNotServed means that a shared port serves only other clusters.
-var ErrNotServed = errors.New("no node of this cluster is there any more")
+var ErrNotServed = errors.New("this cluster no longer has a node on this port")
 
 // NotServed wraps err in ErrNotServed if it is a shared port's rejection of the cluster.
 func NotServed(err error) error {

@@ -108,7 +108,7 @@ func (s *State) Apply(c Command, index uint64) (*State, error) {
 	}
 	// A group's first list may need a higher level than the group was created with.
 	if !s.Founded() && c.Found == nil && c.List == nil && (s.Group == "" || c.Raise == nil) {
-		return nil, Refuse(CodeNotReady, "", "the cluster has not been founded yet")
+		return nil, Refuse(CodeNotReady, "", "the cluster has not been bootstrapped yet")
 	}
 	var err error
 	switch {

@@ -129,10 +129,10 @@ func (l *loader) address(block string, line *syntax.Node) (Address, bool) {
 			} else if meant := nearestAddressWord(word); meant != "" {
 				// An error, because the misspelt option would be lost and the address could go to
 				// the wrong interface.
-				l.errorf(line.Pos, "%s: unknown word %s; did you mean %s?", block, display(word), meant)
+				l.errorf(line.Pos, "%s: unknown word %s; did you mean %s?", block, quoteUnknown(word), meant)
 				ok, i = false, i+1
 			} else {
-				l.warnf(line.Pos, "%s: unknown word %s; allowed after the address: %s", block, display(word), strings.Join(effectiveWords, ", "))
+				l.warnf(line.Pos, "%s: unknown word %s; allowed after the address: %s", block, quoteUnknown(word), strings.Join(effectiveWords, ", "))
 			}
 		}
 	}

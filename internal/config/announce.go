@@ -137,7 +137,7 @@ func (l *loader) announcer(pos Pos, words []syntax.Word) (a Announcer, ok bool) 
 	case AnnounceExec:
 		return l.execAnnouncer(a, rest)
 	default:
-		l.errorf(pos, "announce %s: must be %s", display(words[0].Text), announceAllowed)
+		l.errorf(pos, "announce %s: must be %s", quoteUnknown(words[0].Text), announceAllowed)
 		return a, false
 	}
 	for _, w := range rest {
@@ -146,7 +146,7 @@ func (l *loader) announcer(pos Pos, words []syntax.Word) (a Announcer, ok bool) 
 			l.errorf(pos, "announce %s: %s must come before announce, which takes the rest of the line", a.Kind, w.Text)
 			return a, false
 		case a.Kind != AnnounceCloud:
-			l.errorf(pos, "announce %s: unknown word %s; only another announce may follow", a.Kind, display(w.Text))
+			l.errorf(pos, "announce %s: unknown word %s; only another announce may follow", a.Kind, quoteUnknown(w.Text))
 			return a, false
 		}
 		a.Words = append(a.Words, unquoted(w))

@@ -12,7 +12,7 @@ func (l *loader) interfaceDelays(n *syntax.Node) {
 	for _, line := range n.Block {
 		name, args := line.Keyword(), line.Args()
 		if line.HasBlock || len(args) == 0 {
-			l.errorf(line.Pos, "interface_up_down_delays: %s: must be an interface and the seconds until it counts as down, and as up if wanted", shorten(name))
+			l.errorf(line.Pos, "interface_up_down_delays: %s: must be INTERFACE DOWN_SECONDS [UP_SECONDS]", shorten(name))
 			continue
 		}
 		if !l.interfaceName(line.Pos, n.Keyword(), name) {

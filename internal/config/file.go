@@ -46,7 +46,7 @@ func (l *loader) initFile(n *syntax.Node, f *File) {
 	}
 	if len(args) > 0 {
 		if f.Overwrite = args[0].Text == "overwrite"; !f.Overwrite {
-			l.errorf(n.Pos, "init_file: unknown word %s; only a whole number and overwrite may follow", display(args[0].Text))
+			l.errorf(n.Pos, "init_file: unknown word %s; only a whole number and overwrite may follow", quoteUnknown(args[0].Text))
 		} else if len(args) > 1 {
 			l.noMore(n, len(n.Args())-len(args)+1)
 		}

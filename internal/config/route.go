@@ -47,7 +47,7 @@ func (l *loader) item(pos Pos, block string, words []string, warnings []string, 
 		if meant := nearest(unknown.Word, unknown.Known); meant != "" {
 			hint = "; did you mean " + meant + "?"
 		}
-		l.errorf(pos, "%s: unknown word %s%s", block, display(unknown.Word), hint)
+		l.errorf(pos, "%s: unknown word %s%s", block, quoteUnknown(unknown.Word), hint)
 	case errors.Is(err, iproute.ErrNotSupported):
 		l.warnf(pos, "%s: %s: it is never set: %s", block, shorten(strings.Join(words, " ")), err)
 	case err != nil:
@@ -99,7 +99,7 @@ func (l *loader) trackGroup(n *syntax.Node) {
 	g := &TrackGroup{Pos: n.Pos, Name: name}
 	for _, inner := range n.Block {
 		if inner.Keyword() != "group" || !inner.HasBlock {
-			l.errorf(inner.Pos, "track_group %s: %s: must be group { INSTANCE... }", shorten(name), display(inner.Keyword()))
+			l.errorf(inner.Pos, "track_group %s: %s: must be group { INSTANCE... }", shorten(name), quoteUnknown(inner.Keyword()))
 			continue
 		}
 		l.lines(inner, func(_ Pos, words []string) { g.Instances = append(g.Instances, words...) })

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/raftvip/raftvip/internal/config/syntax"
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 // A statement is how one supported keyword is read.
@@ -78,7 +79,7 @@ func (l *loader) notRead(ctx context, n *syntax.Node, known map[string]statement
 		what, skipped = "block", "; skipped as a whole"
 	}
 	hint, meant := suggestion(ctx, keyword, known)
-	message := fmt.Sprintf("unknown %s %s", what, display(keyword))
+	message := fmt.Sprintf("unknown %s %s", what, quoteUnknown(keyword))
 	if _, effective := known[meant]; effective || l.supportedVRRP().has(ctx, meant) || ctx.own() {
 		// The author relies on the effect of the intended keyword.
 		l.errorf(n.Pos, "%s%s", message, hint)
@@ -87,16 +88,13 @@ func (l *loader) notRead(ctx context, n *syntax.Node, known map[string]statement
 	l.warnf(n.Pos, "%s%s%s", message, skipped, hint)
 }
 
-// display quotes a word that is not known to be harmless: shortened, printable,
+// quoteUnknown quotes a word that is not known to be harmless: shortened, printable,
 // and without the secret where the blank after auth_pass is missing.
-func display(word string) string {
+func quoteUnknown(word string) string {
 	if strings.HasPrefix(word, "auth_pass") {
 		word = "auth_pass"
 	}
-	if r := []rune(word); len(r) > 40 {
-		word = string(r[:40]) + "..."
-	}
-	return fmt.Sprintf("%q", word)
+	return fmt.Sprintf("%q", display.Truncate(word, 40))
 }
 
 // suggestion returns "; did you mean ...?" with the keyword meant, or where the keyword

@@ -102,7 +102,7 @@ func (l *loader) trackOptions(block trackBlock, node *syntax.Node, line *trackLi
 		case "reverse", "noreverse":
 			line.Reverse, line.reverse = word == "reverse", true
 		default:
-			l.errorf(node.Pos, "%s: unknown word %s; one name per line, followed by weight N, reverse or noreverse", block, display(word))
+			l.errorf(node.Pos, "%s: unknown word %s; one name per line, followed by weight N, reverse or noreverse", block, quoteUnknown(word))
 			ok = false
 		}
 	}
@@ -122,7 +122,7 @@ func (l *loader) setWeight(weight *int, reverse *bool, limit int) func(*syntax.N
 		}
 		if len(args) > 1 {
 			if *reverse = args[1].Text == "reverse"; !*reverse && args[1].Text != "noreverse" {
-				l.errorf(n.Pos, "weight: unknown word %s; only reverse or noreverse may follow the number", display(args[1].Text))
+				l.errorf(n.Pos, "weight: unknown word %s; only reverse or noreverse may follow the number", quoteUnknown(args[1].Text))
 			}
 			l.noMore(n, 2)
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/config/syntax"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/vipaddr"
 )
 
@@ -26,7 +27,7 @@ func (l *loader) value(n *syntax.Node, allowed string) (string, bool) {
 // noMore warns about values after the first count ones.
 func (l *loader) noMore(n *syntax.Node, count int) {
 	if args := n.Args(); len(args) > count {
-		l.warnf(args[count].Pos, "%s: %s ignored; at most %s allowed here", n.Keyword(), display(args[count].Text), counted(count, "value"))
+		l.warnf(args[count].Pos, "%s: %s ignored; at most %s allowed here", n.Keyword(), quoteUnknown(args[count].Text), counted(count, "value"))
 	}
 }
 
@@ -165,7 +166,7 @@ func (l *loader) setBareFlag(to *bool) func(*syntax.Node) {
 // noValue warns of what follows a keyword that takes no value.
 func (l *loader) noValue(n *syntax.Node) {
 	if args := n.Args(); len(args) > 0 {
-		l.warnf(args[0].Pos, "%s: %s is ignored, as in keepalived: the keyword alone switches it on; leave the line out to switch it off", n.Keyword(), display(args[0].Text))
+		l.warnf(args[0].Pos, "%s: %s is ignored, as in keepalived: the keyword alone switches it on; leave the line out to switch it off", n.Keyword(), quoteUnknown(args[0].Text))
 	}
 }
 
@@ -221,9 +222,7 @@ func (l *loader) absolute(n *syntax.Node, s string) (string, bool) {
 // shorten makes a bad value fit to be shown: not too long, and quoted if it
 // could be misread.
 func shorten(s string) string {
-	if r := []rune(s); len(r) > 60 {
-		s = string(r[:60]) + "..."
-	}
+	s = display.Truncate(s, 60)
 	misread := func(c rune) bool { return !strconv.IsPrint(c) || strings.ContainsRune("\" ;", c) }
 	if s == "" || strings.ContainsFunc(s, misread) {
 		return strconv.Quote(s)

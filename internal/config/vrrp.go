@@ -396,7 +396,7 @@ func (l *loader) peerOptions(line *syntax.Node, p *VRRPPeer) bool {
 	for i := 0; i < len(words); i++ {
 		to := map[string]*int{"min_ttl": &p.MinTTL, "max_ttl": &p.MaxTTL}[words[i].Text]
 		if to == nil {
-			l.errorf(line.Pos, "unicast_peer: unknown word %s; allowed after the address: min_ttl N, max_ttl N", display(words[i].Text))
+			l.errorf(line.Pos, "unicast_peer: unknown word %s; allowed after the address: min_ttl N, max_ttl N", quoteUnknown(words[i].Text))
 			return false
 		}
 		if i++; i == len(words) {

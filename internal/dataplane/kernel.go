@@ -277,7 +277,7 @@ func (k *Kernel) Unguarded(link string) string {
 }
 
 // ErrNotPermitted means that the process lacks a capability needed to own addresses.
-var ErrNotPermitted = errors.New("not permitted to put addresses on interfaces")
+var ErrNotPermitted = errors.New("not permitted to add addresses to interfaces")
 
 // checkPrivileges says what is missing to put addresses on interfaces.
 func checkPrivileges() error {
@@ -297,7 +297,7 @@ func checkPrivileges() error {
 	}
 	if len(missing) > 0 {
 		return api.WithHint(fmt.Errorf("%w: %s missing", ErrNotPermitted, strings.Join(missing, " and ")),
-			"run as root, or by the systemd unit")
+			"run raftvip as root, or start it through its systemd unit")
 	}
 	return nil
 }

@@ -39,7 +39,7 @@ type ownInputs struct {
 func decide(in ownInputs) (ownership, string) {
 	switch {
 	case !in.founded:
-		return standby, "the cluster has not been founded yet"
+		return standby, "the cluster has not been bootstrapped yet"
 	case in.standing.Obstacle != "":
 		return standby, "this node was elected but cannot own: " + in.standing.Obstacle
 	case !in.standing.Leading && in.standing.LeaderID == "":

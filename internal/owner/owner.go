@@ -250,7 +250,7 @@ func (o *Owner) standing() group.Standing {
 func (o *Owner) candidates(s *state.State) []policy.Node {
 	connected := func(id string) bool {
 		ago, ok := o.cfg.Group.Contact(id)
-		return ok && ago < max(s.Heartbeat.Current, time.Second)
+		return ok && policy.InContact(ago, s.Heartbeat.Current)
 	}
 	return o.cfg.Advice.Candidates(s, connected, o.leader.pinned)
 }
@@ -277,7 +277,7 @@ func (o *Owner) unreachablePeers(s *state.State) []string {
 		return nil // a new leader has not heard from everyone yet
 	}
 	for id, n := range s.Nodes {
-		if ago, ok := o.cfg.Group.Contact(id); id != o.cfg.Members.Self().NodeID && (!ok || ago > max(s.Heartbeat.Current, time.Second)) {
+		if ago, ok := o.cfg.Group.Contact(id); id != o.cfg.Members.Self().NodeID && (!ok || !policy.InContact(ago, s.Heartbeat.Current)) {
 			names = append(names, n.Name)
 		}
 	}

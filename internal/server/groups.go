@@ -124,7 +124,7 @@ func (srv *Server) electable(t GroupView) []policy.Node {
 	s, leads := srv.Node.State(), srv.defaultRaft()
 	connected := func(id string) bool {
 		ago, ok := leads.Contact(id)
-		return ok && ago < max(s.Heartbeat.Current, time.Second)
+		return ok && policy.InContact(ago, s.Heartbeat.Current)
 	}
 	return srv.candidates(t, srv.Hints.Seen(), connected)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/owner"
+	"github.com/raftvip/raftvip/internal/policy"
 )
 
 // transfer hands a group to a node.
@@ -217,7 +218,7 @@ type contact func(id string) (ago time.Duration, ok bool)
 // recent tells whether a member counts as one that answers.
 func (c contact) recent(s *state.State, id string) bool {
 	ago, ok := c(id)
-	return ok && ago < max(s.Heartbeat.Current, time.Second)
+	return ok && policy.InContact(ago, s.Heartbeat.Current)
 }
 
 // contactNow checks that the members that answered recently, except one, still answer. Otherwise a

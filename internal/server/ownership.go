@@ -74,7 +74,7 @@ func localView(in localKnowledge) ownershipView {
 	case in.phase != "":
 		return ownershipView{why: "this node is not in the cluster yet: " + in.phase}
 	case !in.founded:
-		return ownershipView{known: true, why: "the cluster has not been founded yet"}
+		return ownershipView{known: true, why: "the cluster has not been bootstrapped yet"}
 	case in.leader == "" && in.quorum == "":
 		return ownershipView{why: fmt.Sprintf("no leader for %s; an election may be in progress", display.Duration(owner.RoundTime(in.searched)))}
 	case in.leader == "" && in.noneCan:

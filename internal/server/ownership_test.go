@@ -73,7 +73,7 @@ func TestOwnershipWarnings(t *testing.T) {
 		{"not known", status("lb1", 3, 0, api.Group{Addresses: addrs, Unknown: true, Why: "lb1 does not say"}), true, []string{"this node does not know who owns the addresses: lb1 does not say"}},
 		{"no leader", status("", 3, 0, api.Group{Addresses: addrs, Unknown: true, Why: "no quorum: x"}), true, []string{"no quorum: x"}},
 		{"no addresses", status("lb1", 3, 3, api.Group{}), true, nil},
-		{"never founded: no word of voters", status("", 1, 0, api.Group{Why: "the cluster has not been founded yet"}), false, nil},
+		{"never founded: no word of voters", status("", 1, 0, api.Group{Why: "the cluster has not been bootstrapped yet"}), false, nil},
 	} {
 		got := ownershipWarnings(tt.st, tt.founded)
 		if strings.Join(got, "\n") != strings.Join(tt.want, "\n") {

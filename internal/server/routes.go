@@ -174,7 +174,7 @@ func (srv *Server) noLeader() *state.Refusal {
 		return state.Refuse(state.CodeNoLeader, `see "raftvip status"`, "this node is not in a cluster yet: %s", phase)
 	}
 	if !srv.Node.Known().Founded() {
-		return state.Refuse(state.CodeNoLeader, `see "raftvip status"`, "the cluster has not been founded yet")
+		return state.Refuse(state.CodeNoLeader, `see "raftvip status"`, "the cluster has not been bootstrapped yet")
 	}
 	if text, _ := srv.Quorum.state(); text != "" {
 		return state.Refuse(state.CodeNoLeader,

@@ -108,7 +108,7 @@ func (l *lead) candidates() []policy.Node {
 	votes := func(id string) bool { return suffrages[id] == cluster.SuffrageVoter }
 	connected := func(id string) bool {
 		ago, ok := l.group.Contact(id)
-		return ok && ago < max(s.Heartbeat.Current, time.Second)
+		return ok && policy.InContact(ago, s.Heartbeat.Current)
 	}
 	return health.Candidates(s, l.id, l.node.Self().NodeID, health.In(l.id, l.hints()), votes, connected, false)
 }

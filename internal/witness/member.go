@@ -239,7 +239,7 @@ func (m *member) open() (_ *store.DataDir, _ *running, err error) {
 	r.server.Routes(members, http.NewServeMux())
 	told, err := json.Marshal(health.NodeReport{GroupReport: health.GroupReport{Check: noChecks.Report()}, Program: m.program})
 	if err != nil {
-		panic("witness: hint cannot be encoded: " + err.Error()) // plain data
+		panic("witness: cannot encode the health report: " + err.Error()) // plain data
 	}
 	r.node.SetHint(told)
 	return data, r, nil

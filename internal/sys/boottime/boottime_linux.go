@@ -13,8 +13,8 @@ import (
 // suspended (clock_gettime(2)).
 func Now() time.Duration {
 	var ts unix.Timespec
-	// It never blocks, so that Go's scheduler, which would wake its monitor thread for it
-	// in an idle process, need not know.
+	// A raw system call, because it never blocks. An ordinary one would wake the Go scheduler's
+	// monitor thread in an idle process.
 	_, _, errno := syscall.RawSyscall(unix.SYS_CLOCK_GETTIME, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&ts)), 0)
 	if errno != 0 {
 		// Only an unknown clock or a bad pointer can fail, and neither is possible

@@ -48,7 +48,7 @@ func (p *Provider) tableID(r routed) string {
 // findRoute returns the route to the address, or the zero value.
 func (p *Provider) findRoute(ctx context.Context, r routed) (route, error) {
 	var table struct{ Properties struct{ Routes []route } }
-	if err := p.get(ctx, "look at route table "+r.group+"/"+r.table, p.tableID(r), &table); err != nil {
+	if err := p.get(ctx, "read route table "+r.group+"/"+r.table, p.tableID(r), &table); err != nil {
 		return route{}, err
 	}
 	for _, at := range table.Properties.Routes {

@@ -127,7 +127,7 @@ func (p *Provider) checkAliases(ctx context.Context, m machine, n nic, some []al
 			Range string `json:"ipCidrRange"`
 		} `json:"secondaryIpRanges"`
 	}
-	if err := p.call(ctx, "look at subnet "+last(n.Subnetwork), http.MethodGet, n.Subnetwork, nil, &subnet); err != nil {
+	if err := p.call(ctx, "read subnet "+last(n.Subnetwork), http.MethodGet, n.Subnetwork, nil, &subnet); err != nil {
 		return err
 	}
 	ranges := map[string]string{"": subnet.Range}
