@@ -182,7 +182,7 @@ func TestStaticAddressGivesWay(t *testing.T) {
 	}
 	run(t, o, "vip", "add", "--force", "10.7.0.1/24@eth0")
 	must(t, c.WaitHeldBy(bounded(t, 20*time.Second), o, netip.MustParseAddr("10.7.0.1")))
-	if text := run(t, c.Others(o)[0], "status"); !strings.Contains(text, "static address 10.7.0.1/24 dev eth0: it is a virtual address") {
+	if text := run(t, c.Others(o)[0], "status"); !strings.Contains(text, "static address 10.7.0.1/24 dev eth0: the address is a virtual address") {
 		t.Errorf("status does not say why it is gone:\n%s", text)
 	}
 }

@@ -16,31 +16,66 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// previousRelease builds the program of the commit that deploy/previous-release names.
-func previousRelease(t *testing.T) string {
+// beforeSecretLevel is a commit whose program cannot rotate the secret.
+const beforeSecretLevel = "93f5a5a67f4e35ef380890fca022aa92c9cbba13"
+
+// buildCommit builds the program of a commit, at a priority that does not stall other tests.
+func buildCommit(t *testing.T, commit string) string {
 	t.Helper()
-	netlab.Require(t, netlab.Netns)
-	commit := strings.TrimSpace(string(get[[]byte](t)(os.ReadFile("../../../deploy/previous-release"))))
 	dir := t.TempDir()
 	archive, program := filepath.Join(dir, "source.tar"), filepath.Join(dir, "raftvip")
 	for _, argv := range [][]string{
 		{"git", "-C", "../../..", "archive", "-o", archive, commit},
 		{"tar", "-C", dir, "-xf", archive},
-		{"go", "-C", dir, "build", "-buildvcs=false", "-ldflags", "-s -w -X main.version=previous", "-o", program, "./cmd/raftvip"},
+		{"nice", "go", "-C", dir, "build", "-buildvcs=false", "-ldflags", "-s -w -X main.version=previous", "-o", program, "./cmd/raftvip"},
 	} {
 		if out, err := exec.CommandContext(t.Context(), argv[0], argv[1:]...).CombinedOutput(); err != nil {
-			t.Fatalf("build the previous release (a shallow clone needs git fetch --unshallow): %v: %v\n%s", argv, err, out)
+			t.Fatalf("build commit %s (a shallow clone needs git fetch --unshallow): %v: %v\n%s", commit, argv, err, out)
 		}
 	}
 	return program
 }
 
-// TestRollingUpgrade takes three nodes from the previous release to this one, back, and forth
-// again, each while it owns. The way back ends with the first use of a newer feature.
+// TestRollingUpgrade takes three nodes from the previous release to this version, back, and forth
+// again, each while it owns. A cluster of both versions can use all of the release's features.
 func TestRollingUpgrade(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
-	previous := previousRelease(t) // before the tests that run in parallel, which a compiler would stall
 	c := newCluster(t, setup{nodes: 3})
+	previous := buildCommit(t, strings.TrimSpace(string(get[[]byte](t)(os.ReadFile("../../../deploy/previous-release")))))
+	rollThrice(t, c, previous, func(n *Node) { run(t, n, "secret", "rotate") })
+}
+
+// TestUpgradeAcrossAFeatureLevel does the same with a program that lacks a feature. That feature
+// is refused while such a node is a member, and its first use ends the way back.
+func TestUpgradeAcrossAFeatureLevel(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
+	c := newCluster(t, setup{nodes: 3})
+	previous := buildCommit(t, beforeSecretLevel)
+	rollThrice(t, c, previous, func(n *Node) {
+		fails(t, n, 1, []string{c.Nodes[0].Name + " runs an older raftvip"}, "secret", "rotate")
+	})
+
+	n := c.Others(owner(t, c, nil))[0]
+	before := status(t, n).Cluster.FeatureLevel
+	run(t, n, "secret", "rotate")
+	if after := status(t, n).Cluster.FeatureLevel; before != state.AutomaticLevel || after != state.SecretLevel {
+		t.Errorf("the feature level went from %d to %d", before, after)
+	}
+	get[time.Duration](t)(n.Stop())
+	n.binary = previous
+	must(t, n.Start())
+	logsLine(t, n, "has format 2, this version of raftvip knows up to 1")
+	must(t, n.Kill())
+	n.binary = c.binary
+	must(t, n.Start())
+	must(t, c.WaitFormed(bounded(t, time.Minute)))
+}
+
+// rollThrice starts the nodes with the previous program, and then upgrades, downgrades and upgrades
+// them one by one. It calls mixed once, on an owner of this version while the first node runs the
+// previous program.
+func rollThrice(t *testing.T, c *Cluster, previous string, mixed func(*Node)) {
+	t.Helper()
 	for _, n := range c.Nodes {
 		n.binary, n.Env = previous, []string{"RAFTVIP_RT_PRIORITY=1"} // as the unit has it
 	}
@@ -58,7 +93,7 @@ func TestRollingUpgrade(t *testing.T) {
 			})
 			owner(t, c, n)
 			if round == 1 && i == 1 {
-				fails(t, n, 1, []string{c.Nodes[0].Name + " runs an older raftvip"}, "secret", "rotate")
+				mixed(n)
 			}
 			get[time.Duration](t)(n.Stop())
 			n.binary = program
@@ -74,21 +109,6 @@ func TestRollingUpgrade(t *testing.T) {
 		}
 	}
 	judgePlannedMoves(t, prober.Answers(), control)
-
-	n := c.Others(owner(t, c, nil))[0]
-	before := status(t, n).Cluster.FeatureLevel
-	run(t, n, "secret", "rotate")
-	if after := status(t, n).Cluster.FeatureLevel; before != state.AutomaticLevel || after != state.SecretLevel {
-		t.Errorf("the feature level went from %d to %d", before, after)
-	}
-	get[time.Duration](t)(n.Stop())
-	n.binary = previous
-	must(t, n.Start())
-	logsLine(t, n, "has format 2, this version of raftvip knows up to 1")
-	must(t, n.Kill())
-	n.binary = c.binary
-	must(t, n.Start())
-	must(t, c.WaitFormed(bounded(t, time.Minute)))
 }
 
 // judgePlannedMoves holds the gap at each change of the answering node against 50 ms, beside what
