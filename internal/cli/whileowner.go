@@ -55,21 +55,33 @@ type whileOwner struct {
 	client *api.Client
 
 	// What follows belongs to run.
-	job    *exec.Cmd     // nil: none runs
-	ended  chan error    // of the job
-	term   uint64        // in which it was started
+	job    *job          // nil: none runs
 	until  time.Duration // end of the lease, as boottime.Now
-	lost   bool          // the job was told to end
 	expiry *time.Timer   // of the lease, or of the grace
 }
 
-// daemonAgain is the pause before a daemon that is gone is asked again.
-const daemonAgain = time.Second
+// A job is one run of the command. It lasts until no process of its group is left: a shell may end
+// before the workers that it has started.
+type job struct {
+	pgid  int
+	term  uint64     // in which it was started
+	ended chan error // receives the result of the command's first process
+	// exited is set when that process has ended, with result.
+	exited bool
+	result error
+	// lost means that the job is stopped because this node no longer owns.
+	lost             bool
+	stopping, killed bool
+}
+
+const (
+	// daemonAgain is the pause before a daemon that is gone is asked again.
+	daemonAgain = time.Second
+	// workersPoll is how often the process group of an exited command is checked for members.
+	workersPoll = 20 * time.Millisecond
+)
 
 func (w *whileOwner) run(ctx context.Context) error {
-	// The kernel ends the job with the thread that has started it.
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	signals := make(chan os.Signal, 4)
@@ -77,9 +89,37 @@ func (w *whileOwner) run(ctx context.Context) error {
 	defer signal.Stop(signals)
 	leases, refused := make(chan api.Lease), make(chan error, 1)
 	go func() { refused <- w.follow(ctx, leases) }()
+	return w.supervise(leases, refused, signals)
+}
+
+// supervise starts and stops the command as the leases say.
+func (w *whileOwner) supervise(leases <-chan api.Lease, refused <-chan error, signals <-chan os.Signal) error {
+	// The kernel ends the job with the thread that has started it.
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
 	w.expiry = time.NewTimer(time.Hour)
 	defer w.expiry.Stop()
+	defer func() {
+		if w.job != nil {
+			w.signal(syscall.SIGKILL) // nothing would stop it when the lease ends
+		}
+	}()
 	for {
+		var ended <-chan error
+		var poll <-chan time.Time
+		switch j := w.job; {
+		case j == nil:
+		case !j.exited:
+			ended = j.ended
+		case !j.killed && syscall.Kill(-j.pgid, 0) == nil:
+			poll = time.After(workersPoll)
+		case j.lost:
+			w.job = nil
+			fmt.Fprintln(w.talk, "this node is no longer the owner: the command was stopped, and restarts when the node is the owner again")
+		default:
+			w.job = nil
+			return exited(j.result)
+		}
 		select {
 		case l := <-leases:
 			if err := w.look(l); err != nil {
@@ -87,11 +127,10 @@ func (w *whileOwner) run(ctx context.Context) error {
 			}
 		case <-w.expiry.C:
 			w.expired()
-		case err := <-w.ended:
-			if w.job = nil; !w.lost {
-				return exited(err)
-			}
-			fmt.Fprintln(w.talk, "this node is no longer the owner: the command was stopped, and restarts when the node is the owner again")
+		case <-poll:
+		case err := <-ended:
+			w.job.exited, w.job.result = true, err
+			w.stop()
 		case s := <-signals:
 			if w.job == nil {
 				return quietError{128 + int(s.(syscall.Signal))}
@@ -134,9 +173,9 @@ func (w *whileOwner) look(l api.Lease) error {
 	w.until = time.Duration(l.End * float64(time.Second))
 	left := w.until - boottime.Now()
 	switch owns := l.Owner && left > 0; {
-	case w.job != nil && !w.lost && (!owns || l.Term != w.term):
-		w.end()
-	case w.job != nil && !w.lost:
+	case w.job != nil && !w.job.stopping && (!owns || l.Term != w.job.term):
+		w.lose()
+	case w.job != nil && !w.job.stopping:
 		w.expiry.Reset(left)
 	case w.job == nil && owns:
 		if err := w.start(l); err != nil {
@@ -151,28 +190,39 @@ func (w *whileOwner) look(l api.Lease) error {
 func (w *whileOwner) expired() {
 	switch left := w.until - boottime.Now(); {
 	case w.job == nil:
-	case w.lost:
+	case w.job.stopping:
 		w.signal(syscall.SIGKILL)
 	case left > 0:
 		w.expiry.Reset(left)
 	default:
-		w.end()
+		w.lose()
 	}
 }
 
-// end has the command end, as this node does not own any more.
-func (w *whileOwner) end() {
-	w.lost = true
-	if w.grace <= 0 {
+// lose stops the job because this node no longer owns.
+func (w *whileOwner) lose() {
+	w.job.lost = true
+	w.stop()
+}
+
+// stop sends SIGTERM and starts the grace. Without a grace it sends SIGKILL.
+func (w *whileOwner) stop() {
+	switch {
+	case w.job.stopping:
+	case w.grace <= 0:
 		w.signal(syscall.SIGKILL)
-		return
+	default:
+		w.signal(syscall.SIGTERM)
+		w.expiry.Reset(w.grace)
 	}
-	w.signal(syscall.SIGTERM)
-	w.expiry.Reset(w.grace)
+	w.job.stopping = true
 }
 
-// signal reaches all processes of the command. One that has ended already needs none.
-func (w *whileOwner) signal(s syscall.Signal) { _ = syscall.Kill(-w.job.Process.Pid, s) }
+// signal signals all processes of the job. It fails only if none is left.
+func (w *whileOwner) signal(s syscall.Signal) {
+	w.job.killed = w.job.killed || s == syscall.SIGKILL
+	_ = syscall.Kill(-w.job.pgid, s)
+}
 
 func (w *whileOwner) start(l api.Lease) error {
 	c := exec.Command(w.argv[0], w.argv[1:]...)
@@ -185,8 +235,8 @@ func (w *whileOwner) start(l api.Lease) error {
 	if err := c.Start(); err != nil {
 		return fmt.Errorf("run while owner: %w", err)
 	}
-	w.job, w.term, w.lost, w.ended = c, l.Term, false, make(chan error, 1)
-	go func(ended chan<- error) { ended <- c.Wait() }(w.ended)
+	w.job = &job{pgid: c.Process.Pid, term: l.Term, ended: make(chan error, 1)}
+	go func(ended chan<- error) { ended <- c.Wait() }(w.job.ended)
 	return nil
 }
 
