@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	netmail "net/mail"
 	"strings"
 	"sync"
 	"time"
@@ -110,15 +111,17 @@ func (m *mailer) run(ctx context.Context) {
 // deliver sends a mail and retries while the server fails. The failure that the mail reports is
 // often the reason why the server is unreachable.
 func (m *mailer) deliver(ctx context.Context, l queuedMail) {
+	var retry []netmail.Address // nil in the first attempt
 	for pause := mailPause; ; pause *= 2 {
 		settings, _ := m.settings()
-		err := send(ctx, settings, l)
-		if err == nil {
-			m.log.Info("mail sent", "subject", l.subject)
+		if retry != nil {
+			settings.To = retry
+		}
+		var err error
+		if retry, err = m.attempt(ctx, settings, l); err == nil {
 			return
 		}
-		refused, ok := errors.AsType[*mail.SendError](err)
-		if ok && !refused.IsTemp() && refused.ErrorCode() >= 500 || ctx.Err() != nil || time.Since(l.at)+pause > mailFor {
+		if ctx.Err() != nil || time.Since(l.at)+pause > mailFor {
 			m.log.Error("mail is lost", "subject", l.subject, "error", err)
 			return
 		}
@@ -131,4 +134,29 @@ func (m *mailer) deliver(ctx context.Context, l queuedMail) {
 		case <-ctx.Done():
 		}
 	}
+}
+
+// attempt sends a mail once. It returns the recipients for whom a retry may help, with the reason.
+func (m *mailer) attempt(ctx context.Context, settings config.Mail, l queuedMail) (retry []netmail.Address, err error) {
+	err = send(ctx, settings, l)
+	refused, ok := errors.AsType[*mail.SendError](err)
+	switch {
+	case err == nil:
+		m.log.Info("mail sent", "subject", l.subject)
+		return nil, nil
+	case ok && refused.Reason == mail.ErrSMTPRcptTo && len(settings.To) > 1:
+		// The library sends to no recipient if the server refuses one, so each gets a mail of their own.
+		var errs []error
+		for _, to := range settings.To {
+			one := settings
+			one.To = []netmail.Address{to}
+			again, err := m.attempt(ctx, one, l)
+			retry, errs = append(retry, again...), append(errs, err)
+		}
+		return retry, errors.Join(errs...)
+	case ok && !refused.IsTemp() && refused.ErrorCode() >= 500:
+		m.log.Error("mail is lost", "subject", l.subject, "error", err)
+		return nil, nil
+	}
+	return settings.To, err
 }

@@ -17,6 +17,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -90,6 +91,11 @@ func (s *mailServer) serve(conn net.Conn) {
 			answer("235 welcome")
 		case command == "MAIL" && s.refuses != "":
 			answer(s.refuses)
+		case command == "RCPT" && strings.Contains(line, "gone@"):
+			answer("550 no such user")
+		case command == "RSET":
+			said.Reset()
+			answer("250 fine")
 		case command == "DATA":
 			data = true
 			answer("354 go")
@@ -287,4 +293,14 @@ func TestMailRefused(t *testing.T) {
 			t.Fatal("a mail that is refused is kept")
 		}
 	}
+}
+
+// A recipient whom the server refuses must not cost the others their mail.
+func TestMailWithARefusedRecipient(t *testing.T) {
+	s := newMailServer(t, nil)
+	settings := mailTo(s.addr)
+	settings.To = slices.Insert(settings.To, 1, mail.Address{Address: "gone@example.com"})
+	startMailer(t, settings).queue <- queuedMail{subject: "failover", at: time.Now()}
+	oneMail(t, s, "RCPT TO:<ops@example.com>", "failover")
+	oneMail(t, s, "RCPT TO:<two@example.com>", "failover")
 }
