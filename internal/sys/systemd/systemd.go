@@ -3,11 +3,13 @@
 package systemd
 
 import (
+	"errors"
 	"os"
 	"sync"
 	"time"
 
 	sd "github.com/coreos/go-systemd/v22/daemon"
+	"golang.org/x/sys/unix"
 )
 
 // Ready, Reloading and Stopping report the daemon's state. They ignore errors, which only mean that
@@ -33,13 +35,39 @@ func Waiting(text string) { notify(sd.SdNotifyReady + "\nSTATUS=" + text) }
 // Listens tells whether a service manager has started this process and wants to know how it is.
 func Listens() bool { return os.Getenv("NOTIFY_SOCKET") != "" }
 
-func notify(state string) { _, _ = sd.SdNotify(false, state) }
+// notifyTimeout bounds the wait for a service manager whose queue is full.
+const notifyTimeout = 5 * time.Second
+
+func notify(state string) { _ = send(state, 0) }
+
+// send sends one notification (sd_notify(3)). The library's function can neither time out nor
+// decline to wait. With the flag unix.MSG_DONTWAIT a full queue is an error.
+func send(state string, flags int) error {
+	if !Listens() {
+		return nil
+	}
+	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	timeout := unix.NsecToTimeval(notifyTimeout.Nanoseconds())
+	if err := unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_SNDTIMEO, &timeout); err != nil {
+		return err
+	}
+	for {
+		err := unix.Sendto(fd, []byte(state), flags, &unix.SockaddrUnix{Name: os.Getenv("NOTIFY_SOCKET")})
+		if !errors.Is(err, unix.EINTR) {
+			return err
+		}
+	}
+}
 
 // A Watchdog feeds systemd's watchdog (WatchdogSec in the unit) only after every ownership loop has
 // run since the last feed. One hung loop is thus enough to get the daemon restarted.
 type Watchdog struct {
 	every time.Duration // 0: nobody watches
-	feed  func()
+	feed  func() error  // never blocks
 
 	mu     sync.Mutex
 	last   time.Time
@@ -48,7 +76,7 @@ type Watchdog struct {
 
 // NewWatchdog returns the daemon's Watchdog.
 func NewWatchdog() *Watchdog {
-	w := &Watchdog{feed: func() { notify(sd.SdNotifyWatchdog) }, turned: make(map[string]bool)}
+	w := &Watchdog{feed: func() error { return send(sd.SdNotifyWatchdog, unix.MSG_DONTWAIT) }, turned: make(map[string]bool)}
 	if interval, err := sd.SdWatchdogEnabled(false); err == nil && interval > 0 {
 		w.every = interval / 3
 	}
@@ -83,9 +111,11 @@ func (w *Watchdog) feedLocked() {
 			return
 		}
 	}
+	if w.feed() != nil {
+		return // the next Beat tries again
+	}
 	w.last = now
 	for group := range w.turned {
 		w.turned[group] = false
 	}
-	w.feed()
 }
