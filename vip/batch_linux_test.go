@@ -14,6 +14,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // loopbackHost is a Host in the test's own network namespace, where lo has index 1.
@@ -133,45 +135,49 @@ func TestNetnsBatchLosesAnswers(t *testing.T) {
 	}
 }
 
-// A watcher that cannot keep up gets a Snapshot in place of what was lost.
+// A watcher that cannot keep up gets a Snapshot in place of what was lost, and no event from
+// before that Snapshot.
 func TestNetnsWatchOverflow(t *testing.T) {
 	h := loopbackHost(t)
 	h2 := loopbackHost(t)
 	ctx, cancel := context.WithCancel(t.Context())
-	var snapshots, events atomic.Int64
+	var snapshots, added, removed atomic.Int64
 	ready, hold := make(chan struct{}), make(chan struct{})
 	done := make(chan error, 1)
 	go func() {
 		done <- h.Watch(ctx, func(e Event) {
-			if e.Kind != Snapshot {
-				events.Add(1)
-			} else if snapshots.Add(1) == 1 {
-				close(ready)
+			switch e.Kind {
+			case AddressAdded:
+				added.Add(1)
+			case AddressRemoved:
+				removed.Add(1)
+			case Snapshot:
+				snapshots.Add(1)
+				ready <- struct{}{}
 				<-hold
 			}
 		})
 	}()
+	change := func(op ChangeKind) {
+		t.Helper()
+		testutil.Must(t, errors.Join(h2.Change(changesOf(op, 1000))...))
+	}
 	<-ready
 	for range 20 {
-		if errs := h2.Change(changesOf(RefreshAddress, 1000)); errs != nil {
-			t.Fatal(errors.Join(errs...))
-		}
+		change(RefreshAddress)
+	}
+	change(DeleteAddress) // these events are lost
+	hold <- struct{}{}
+	testutil.Receive(t, ready, "a second snapshot")
+	// The buffer holds two takes of a thousand addresses.
+	for range 2 {
+		change(AddAddress)
+		change(DeleteAddress)
 	}
 	close(hold)
-	for start := time.Now(); snapshots.Load() < 2 && time.Since(start) < 5*time.Second; {
-		time.Sleep(time.Millisecond)
-	}
-	if errs := h2.Change(changesOf(DeleteAddress, 1000)); errs != nil {
-		t.Error(errors.Join(errs...))
-	}
-	for start := time.Now(); events.Load() < 2500 && time.Since(start) < 5*time.Second; {
-		time.Sleep(time.Millisecond) // the overflow is told before what is in the buffer
-	}
-	if n := snapshots.Load(); n < 2 {
-		t.Errorf("%d snapshots, want a second one", n)
-	}
-	if n := events.Load(); n < 2500 {
-		t.Errorf("%d events: the buffer does not hold two takes of a thousand", n)
+	testutil.Eventually(t, "the events after the snapshot", func() bool { return removed.Load() >= 2000 || snapshots.Load() > 2 })
+	if added.Load() != 2000 || snapshots.Load() != 2 {
+		t.Fatalf("%d additions and %d snapshots, want 2000 and 2", added.Load(), snapshots.Load())
 	}
 	start := time.Now()
 	cancel()

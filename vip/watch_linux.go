@@ -59,6 +59,9 @@ func (h *Netlink) follow(ctx context.Context, f *os.File, sink func(Event)) erro
 	}
 	buf := make([]byte, 64<<10)
 	var woken time.Time
+	// lost is set from an overflow until the socket is empty. The kernel reports the overflow before
+	// the events that it had queued, and those must not be replayed over a newer snapshot.
+	lost := false
 	for {
 		var n int
 		var from unix.Sockaddr
@@ -67,14 +70,18 @@ func (h *Netlink) follow(ctx context.Context, f *os.File, sink func(Event)) erro
 		err := raw.Read(func(fd uintptr) bool {
 			n, from, received = unix.Recvfrom(int(fd), buf, unix.MSG_DONTWAIT)
 			waited = waited || errors.Is(received, unix.EAGAIN)
-			return !errors.Is(received, unix.EAGAIN)
+			return lost || !errors.Is(received, unix.EAGAIN)
 		})
 		switch {
 		case ctx.Err() != nil:
 			return nil
 		case err != nil:
 			return err
-		case errors.Is(received, unix.ENOBUFS): // changes were lost
+		case errors.Is(received, unix.ENOBUFS), lost && received == nil:
+			lost = true
+			continue
+		case errors.Is(received, unix.EAGAIN):
+			lost = false
 			if err := h.snapshot(sink); err != nil {
 				return err
 			}
