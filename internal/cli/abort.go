@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 )
 
 const (
@@ -31,8 +32,10 @@ func reportAborts(w io.Writer, journal bool) {
 		if journal {
 			text = prioritized(priorityError, text)
 		}
-		w.Write(text) // who cannot be told is not told
-		os.Exit(128 + int(syscall.SIGABRT))
+		exit := func() { os.Exit(128 + int(syscall.SIGABRT)) }
+		time.AfterFunc(flushTimeout, exit) // the reader of the log may hang
+		_, _ = w.Write(text)
+		exit()
 	}()
 }
 

@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -13,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftvip/raftvip/internal/daemon"
-	"github.com/raftvip/raftvip/internal/monitor/logid"
 	"github.com/raftvip/raftvip/internal/server/audit"
 	"github.com/raftvip/raftvip/internal/sys/atomicfile"
 	"github.com/raftvip/raftvip/internal/sys/sched"
@@ -43,50 +41,17 @@ type runOptions struct {
 	pidFile       string // "" for none
 }
 
-// newLogger writes to w, which is the journal or not. The journal knows the time, and
-// gets each line's priority.
-func newLogger(w io.Writer, journal bool, level, format string) (*slog.Logger, error) {
-	var l slog.Level
-	if err := l.UnmarshalText([]byte(level)); err != nil {
-		return nil, usageError{fmt.Errorf("log level %q: must be debug, info, warn or error", level)}
-	}
-	o := &slog.HandlerOptions{Level: l}
-	o.ReplaceAttr = func(groups []string, a slog.Attr) slog.Attr {
-		switch {
-		case len(groups) > 0:
-		case journal && a.Key == slog.TimeKey:
-			return slog.Attr{}
-		case a.Key == slog.LevelKey && priorityOf(a.Value.Any().(slog.Level)) == priorityNotice:
-			a.Value = slog.StringValue("NOTICE")
-		}
-		return a
-	}
-	var handler func(io.Writer) slog.Handler
-	switch format {
-	case "text":
-		handler = func(w io.Writer) slog.Handler { return slog.NewTextHandler(w, o) }
-	case "json":
-		handler = func(w io.Writer) slog.Handler { return slog.NewJSONHandler(w, o) }
-	default:
-		return nil, usageError{fmt.Errorf("log format %q: must be text or json", format)}
-	}
-	if journal {
-		return slog.New(logid.Handler(newJournalHandler(w, handler))), nil
-	}
-	return slog.New(logid.Handler(handler(w))), nil
-}
-
 func runDaemon(g *globals, o runOptions) error {
 	if code, ok, err := runAsInit(); err != nil {
 		return err
 	} else if ok {
 		return quietError{code}
 	}
-	log, err := newLogger(os.Stderr, inJournal(), o.level, o.format)
+	log, stderr, flush, err := startLog(o.level, o.format)
 	if err != nil {
 		return err
 	}
-	slog.SetDefault(log) // what libraries print, such as net/http, is logged too
+	defer flush()
 	urgent, err := sched.FromEnv(os.Getenv)
 	if err != nil {
 		return usageError{err}
@@ -106,7 +71,7 @@ func runDaemon(g *globals, o runOptions) error {
 		again, err := runOnce(ctx, g, o, log, hup)
 		if !again || ctx.Err() != nil {
 			if err != nil && ctx.Err() == nil {
-				report(err) // now, and not after the pause
+				printError(stderr, inJournal(), err) // now, and not after the pause
 				systemd.Pause(ctx, log)
 				return quietError{exitCode(err)}
 			}

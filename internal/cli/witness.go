@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"os/signal"
 	"strings"
@@ -71,11 +70,11 @@ func witnessRunCommand(g *globals) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			log, err := newLogger(os.Stderr, inJournal(), level, format)
+			log, _, flush, err := startLog(level, format)
 			if err != nil {
 				return err
 			}
-			slog.SetDefault(log) // what libraries print, such as net/http, is logged too
+			defer flush()
 			ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 			defer stop()
 			d, err := witness.New(s, log)

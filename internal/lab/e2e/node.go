@@ -32,6 +32,8 @@ type Node struct {
 	User uint32
 	// RunArgs are further arguments of run, Env further environment of the daemon.
 	RunArgs, Env []string
+	// Wrapper is a command that starts the daemon, which it gets as further arguments.
+	Wrapper []string
 	// OwnPIDs: the daemon and its scripts see only the processes of the host.
 	OwnPIDs bool
 
@@ -63,7 +65,7 @@ func (n *Node) StartWitness(args ...string) error {
 
 func (n *Node) start(args ...string) error {
 	p, err := n.Host.Start(netlab.Cmd{
-		Name: n.Name, Args: n.args(args...), Env: slices.Concat(noEnv, n.Env), OwnPIDs: n.OwnPIDs, User: n.User,
+		Name: n.Name, Args: slices.Concat(n.Wrapper, n.args(args...)), Env: slices.Concat(noEnv, n.Env), OwnPIDs: n.OwnPIDs, User: n.User,
 	})
 	if err != nil {
 		return err

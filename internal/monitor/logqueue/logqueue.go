@@ -1,0 +1,94 @@
+// Package logqueue keeps a slow log reader from blocking the code that logs.
+//
+// The ownership loops log while they move addresses. A full pipe or a hung disk behind standard
+// error would stop them halfway, so lines wait in a bounded queue, and are dropped when it is full.
+package logqueue
+
+import (
+	"bytes"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/wait"
+)
+
+// maxQueued is the size of the queue in bytes, enough for some thousand lines.
+const maxQueued = 1 << 20
+
+// A Queue is an io.Writer that never blocks. Each Write is one log record, which is written or
+// dropped as a whole.
+type Queue struct {
+	out  io.Writer
+	wake chan struct{}
+
+	mu      sync.Mutex
+	records [][]byte
+	size    int // of the records, including those that are being written
+	dropped int // since the last report
+}
+
+// New returns a queue in front of out. It writes nothing before Start.
+func New(out io.Writer) *Queue { return &Queue{out: out, wake: make(chan struct{}, 1)} }
+
+// Write queues a record, or drops it if the queue is full.
+func (q *Queue) Write(record []byte) (int, error) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.size+len(record) > maxQueued {
+		q.dropped++
+	} else {
+		q.records, q.size = append(q.records, bytes.Clone(record)), q.size+len(record)
+	}
+	wait.Notify(q.wake)
+	return len(record), nil
+}
+
+// Start begins to write the records. Once the reader has caught up after a loss, report is called
+// with the number of dropped records; it may log.
+//
+// stop writes the remaining records, and may be called again. It gives up after timeout, because a
+// blocked write cannot be interrupted and must not keep the process from exiting.
+func (q *Queue) Start(report func(dropped int)) (stop func(timeout time.Duration)) {
+	stopping, done := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(done)
+		for last := false; !last; q.drain(report) {
+			select {
+			case <-q.wake:
+			case <-stopping:
+				last = true
+			}
+		}
+	}()
+	signal := sync.OnceFunc(func() { close(stopping) })
+	return func(timeout time.Duration) {
+		signal()
+		select {
+		case <-done:
+		case <-time.After(timeout):
+		}
+	}
+}
+
+// drain writes records until the queue is empty.
+func (q *Queue) drain(report func(dropped int)) {
+	for {
+		q.mu.Lock()
+		records, dropped := q.records, q.dropped
+		q.records, q.dropped = nil, 0
+		q.mu.Unlock()
+		if len(records) == 0 && dropped == 0 {
+			return
+		}
+		for _, record := range records {
+			_, _ = q.out.Write(record) // the log is where an error would be reported
+			q.mu.Lock()
+			q.size -= len(record)
+			q.mu.Unlock()
+		}
+		if dropped > 0 {
+			report(dropped)
+		}
+	}
+}
