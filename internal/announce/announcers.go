@@ -39,7 +39,9 @@ type Config struct {
 	Instances func() []Instance
 	// Lease returns the term in which this node owns a group and the end of the lease on the
 	// boottime clock. Both are 0 if this node is not the owner.
-	Lease  func(group string) (term uint64, until time.Duration)
+	Lease func(group string) (term uint64, until time.Duration)
+	// Now is the clock of the lease; nil means boottime.Now.
+	Now    func() time.Duration
 	Runner Runner
 	// Sockets are for health checks.
 	Sockets probe.Sockets
@@ -85,6 +87,9 @@ type renewal struct {
 
 // New returns the announcers of a node. They send no request before Run.
 func New(c Config) *Announcers {
+	if c.Now == nil {
+		c.Now = boottime.Now
+	}
 	a := &Announcers{Config: c, woken: make(chan struct{}, 1), tasks: make(map[string]*task), drivers: make(map[string]*opened), renewals: make(map[string]renewal)}
 	a.obstacles.Store(&Obstacles{})
 	a.status.Store(new([]api.Announcer))
@@ -154,7 +159,7 @@ func (a *Announcers) close() {
 
 // iterate runs one iteration of the loop and returns the delay until the next.
 func (a *Announcers) iterate(look bool) time.Duration {
-	now := boottime.Now()
+	now := a.Now()
 	if look = look || now-a.polled >= pollInterval; look {
 		a.polled = now
 		file, instances := a.File(), a.Instances()
@@ -249,7 +254,7 @@ func (a *Announcers) closeUnused() {
 // leaseOf returns this node's current ownership of a group.
 func (a *Announcers) leaseOf(group string) ownership {
 	epoch, until := a.Lease(group)
-	if until <= boottime.Now() {
+	if until <= a.Now() {
 		return ownership{}
 	}
 	return ownership{epoch, until}
@@ -259,7 +264,7 @@ func (a *Announcers) leaseOf(group string) ownership {
 // lease: with an earlier time, a lease that ends in between would look like a planned release.
 func (a *Announcers) advance(t *task, changed bool) time.Duration {
 	l := a.ownershipOf(t)
-	now := boottime.Now()
+	now := a.Now()
 	t.update(now, l, changed)
 	return now
 }

@@ -68,7 +68,9 @@ type site struct {
 	lease ownership // of it
 	file  *config.Config
 	end   func()
-	// slow makes each reading of the lease last until the lease has ended.
+	// ahead is how far the lease's clock has been advanced, so that no test waits for a lease to end.
+	ahead atomic.Int64
+	// slow makes the next reading of the lease take longer than the lease lasts.
 	slow atomic.Bool
 }
 
@@ -98,11 +100,12 @@ func newSite(t *testing.T, more string, fail map[message.Verb]*message.Error) *s
 		},
 		Lease: func(group string) (uint64, time.Duration) {
 			term, until := s.held(group)
-			if s.slow.Load() {
-				time.Sleep(until - boottime.Now())
+			if s.slow.Swap(false) {
+				s.ahead.Add(int64(until - s.now()))
 			}
 			return term, until
 		},
+		Now: s.now,
 	})
 	ended := make(chan struct{})
 	go func() { defer close(ended); s.Announcers.Run(released) }()
@@ -110,6 +113,8 @@ func newSite(t *testing.T, more string, fail map[message.Verb]*message.Error) *s
 	t.Cleanup(s.end)
 	return s
 }
+
+func (s *site) now() time.Duration { return boottime.Now() + time.Duration(s.ahead.Load()) }
 
 func (s *site) held(group string) (uint64, time.Duration) {
 	s.mu.Lock()
@@ -123,7 +128,7 @@ func (s *site) held(group string) (uint64, time.Duration) {
 // own gives the node a lease, or takes it away.
 func (s *site) own(epoch uint64, lasts time.Duration) {
 	s.mu.Lock()
-	s.lease = ownership{epoch, boottime.Now() + lasts}
+	s.lease = ownership{epoch, s.now() + lasts}
 	s.mu.Unlock()
 	s.Look()
 }
@@ -173,9 +178,12 @@ func TestAnnouncers(t *testing.T) {
 	s.expect(t, "lapsed g", "release V 7 10.0.0.1")
 	s.own(8, time.Hour)
 	s.expect(t, "ensure V 8 10.0.0.1")
-	// The end of a lease that is not renewed is the driver's to see.
-	s.own(9, 3*time.Second)
-	s.expect(t, "ensure V 9 10.0.0.1", "lapsed g")
+	// A lease that is not renewed lapses, without a release.
+	s.own(9, time.Minute)
+	s.expect(t, "ensure V 9 10.0.0.1")
+	s.ahead.Add(int64(time.Minute))
+	s.Look()
+	s.expect(t, "lapsed g")
 	s.own(10, time.Hour)
 	s.expect(t, "ensure V 10 10.0.0.1")
 	s.own(0, 0)
@@ -188,7 +196,7 @@ func TestAnnouncers(t *testing.T) {
 func TestLeaseThatEndsWhileItIsRead(t *testing.T) {
 	s := newSite(t, "", nil)
 	s.expect(t, "preflight V 0 10.0.0.1")
-	s.own(7, 3*time.Second)
+	s.own(7, time.Minute)
 	s.expect(t, "ensure V 7 10.0.0.1")
 	s.slow.Store(true)
 	s.Look()

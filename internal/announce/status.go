@@ -13,7 +13,6 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/policy"
-	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
 // Obstacles lists the reasons why addresses cannot be announced on this node. It is immutable.
@@ -124,7 +123,7 @@ func (a *Announcers) Check(ctx context.Context) ([]api.Announcer, error) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.publish(boottime.Now())
+	a.publish(a.Now())
 	return a.Status(), nil
 }
 

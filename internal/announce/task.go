@@ -10,7 +10,6 @@ import (
 	"github.com/raftvip/raftvip/internal/announce/message"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/policy"
-	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
 // A task is a unit with its progress.
@@ -56,7 +55,7 @@ func (a *Announcers) died(d Driver) {
 	defer a.mu.Unlock()
 	for _, t := range a.tasks {
 		if t.driver.Driver == d {
-			t.schedule = t.schedule.died(boottime.Now())
+			t.schedule = t.schedule.died(a.Now())
 		}
 	}
 	a.Look()
@@ -117,7 +116,7 @@ func (d *opened) Ask(ctx context.Context, r message.Request) message.Answer {
 func (a *Announcers) applyAnswer(t *task, round uint64, verb message.Verb, answer message.Answer, took time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	now := boottime.Now()
+	now := a.Now()
 	log := a.Log.With("instance", t.instance, "announcer", title(t.by))
 	switch {
 	case verb == message.Preflight:

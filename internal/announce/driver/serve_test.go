@@ -13,6 +13,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/announce/message"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // A recorder is a driver that changes something as long as it may.
@@ -90,7 +91,13 @@ func TestServe(t *testing.T) {
 	if a := ask(message.Request{ID: 6, Do: message.Ensure, Group: "g", Epoch: 7, LeaseEnd: end(time.Hour)}); class(a) != message.Expired {
 		t.Errorf("in an earlier epoch: %+v", a)
 	}
+	// The driver notices the end of a lease by its own timer, without a word from the daemon.
 	ask(message.Request{Do: message.Lease, Group: "g", Epoch: 9, LeaseEnd: end(time.Hour)})
+	ask(message.Request{Do: message.Lease, Group: "g", Epoch: 9, LeaseEnd: end(50 * time.Millisecond)})
+	if got := testutil.Receive(t, d.lapsed, "the lease to lapse"); got != "g" {
+		t.Errorf("%s has lapsed by the timer", got)
+	}
+	ask(message.Request{Do: message.Lease, Group: "g", Epoch: 10, LeaseEnd: end(time.Hour)})
 	requests.Close()
 	if err := <-done; err != nil {
 		t.Error(err)
