@@ -25,7 +25,7 @@ func TestDecide(t *testing.T) {
 		why  string
 	}{
 		{"leads, lease valid, fit", base, owning, "best"},
-		{"no cluster", with(func(in *ownInputs) { in.founded = false }), standby, "not been founded"},
+		{"no cluster", with(func(in *ownInputs) { in.founded = false }), standby, "not been bootstrapped"},
 		{"leading is not owning: no evidence yet", with(func(in *ownInputs) { in.standing.LeaseUntil = 0 }), standby, "no majority has acknowledged"},
 		{"lease given up early", with(func(in *ownInputs) { in.standing.LeaseUntil, in.was = 0, owning }), standby, "no longer backed"},
 		{"lease ends at this instant", with(func(in *ownInputs) { in.standing.LeaseUntil = now }), standby, "lease has expired"},

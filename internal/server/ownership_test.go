@@ -23,7 +23,7 @@ func TestSeenFromHere(t *testing.T) {
 		why   string
 	}{
 		{"joining", localKnowledge{phase: "looking for the cluster", founded: true}, "", false, "not in the cluster yet: looking for"},
-		{"never founded", localKnowledge{}, "", true, "has not been founded yet"},
+		{"never founded", localKnowledge{}, "", true, "has not been bootstrapped yet"},
 		{"an election", localKnowledge{founded: true, searched: 120 * time.Millisecond}, "", false, "no leader for 120ms"},
 		{"cut off: the others may go on", localKnowledge{founded: true, quorum: "no quorum: 1 of 3 voters answer; missing: lb2 and lb3"}, "", false, "missing: lb2 and lb3; this node owns nothing, and cannot tell"},
 		{"no quorum, and the others are none either", localKnowledge{founded: true, quorum: "no quorum: 1 of 2 voters answer; missing: lb2", noneCan: true}, "", true, "no node serves the addresses"},
