@@ -123,7 +123,7 @@ type Config struct {
 	Advice  Advice
 	Log     *slog.Logger
 	// Silent is true if the guard silences the addresses as soon as the gate is shut. A handover
-	// then need not wait for their deletion.
+	// then need not wait for their deletion, and a short lapse of the lease does not delete them.
 	Silent bool
 	// Addresses resolves the group's addresses on this node.
 	Addresses func(*state.State) Placed
@@ -131,7 +131,7 @@ type Config struct {
 	Links func() []vip.Link
 	// Record writes a history entry. It must not block.
 	Record func(state.Move)
-	// Beat is called in each loop iteration, to feed the watchdog.
+	// Beat is called in each loop iteration and during a handover, to feed the watchdog.
 	Beat func()
 	// Loss, if not nil, returns the most recent loss of quorum.
 	Loss func() QuorumLoss

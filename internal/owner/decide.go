@@ -26,7 +26,7 @@ type ownInputs struct {
 	decision policy.Decision
 	// stray is an unlisted address that the kernel would answer for if the gate opened, or "".
 	stray string
-	// was is the ownership before this decision.
+	// was is the ownership before this decision, or before the present lapse.
 	was ownership
 	// waits is set when a handover is due but waits for the handovers of other groups.
 	waits bool
@@ -37,21 +37,10 @@ type ownInputs struct {
 // decide returns whether this node owns the group, and the reason for display. Leadership is not
 // enough: the lease must be valid and the node must be eligible.
 func decide(in ownInputs) (ownership, string) {
+	if why := withoutLease(in); why != "" {
+		return standby, why
+	}
 	switch {
-	case !in.founded:
-		return standby, "the cluster has not been bootstrapped yet"
-	case in.standing.Obstacle != "":
-		return standby, "this node was elected but cannot own: " + in.standing.Obstacle
-	case !in.standing.Leading && in.standing.LeaderID == "":
-		return standby, "this node is not the leader, and no leader is known"
-	case !in.standing.Leading:
-		return standby, "another node is the leader"
-	case in.standing.LeaseUntil == 0 && in.was == owning:
-		return standby, "the lease is no longer backed by a majority of the voters"
-	case in.standing.LeaseUntil == 0:
-		return standby, "elected, but no majority has acknowledged a heartbeat yet"
-	case in.standing.LeaseUntil <= in.now:
-		return standby, "the lease has expired: no majority of the voters is responding"
 	case in.stray != "":
 		return standby, in.stray + " no longer belongs to this group but has not been removed from this node yet"
 	case in.decision.Release:
@@ -65,4 +54,25 @@ func decide(in ownInputs) (ownership, string) {
 		return standby, in.self.Name + " " + why
 	}
 	return owning, in.decision.Reason
+}
+
+// withoutLease returns why this node has no valid lease, or "" if it has one.
+func withoutLease(in ownInputs) string {
+	switch {
+	case !in.founded:
+		return "the cluster has not been bootstrapped yet"
+	case in.standing.Obstacle != "":
+		return "this node was elected but cannot own: " + in.standing.Obstacle
+	case !in.standing.Leading && in.standing.LeaderID == "":
+		return "this node is not the leader, and no leader is known"
+	case !in.standing.Leading:
+		return "another node is the leader"
+	case in.standing.LeaseUntil == 0 && in.was == owning:
+		return "the lease is no longer backed by a majority of the voters"
+	case in.standing.LeaseUntil == 0:
+		return "elected, but no majority has acknowledged a heartbeat yet"
+	case in.standing.LeaseUntil <= in.now:
+		return "the lease has expired: no majority of the voters is responding"
+	}
+	return ""
 }

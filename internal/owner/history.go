@@ -26,6 +26,8 @@ type period struct {
 type periods struct {
 	latest     period        // the newest period known to this node
 	previous   period        // the period before this node's own
+	term       uint64        // the term of this node's own period
+	firstTerm  uint64        // the same, before any lapses after which it resumed
 	began      time.Duration // when this node's own period began
 	upAt       time.Duration // when all addresses that can come up were up; 0 until then
 	recorded   bool          // the takeover has been written to the history

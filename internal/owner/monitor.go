@@ -17,6 +17,18 @@ import (
 // retries after 10 ms, 20 ms, 40 ms and so on, and a transient error is no reason to move.
 const TakePatience = 500 * time.Millisecond
 
+// SlowTakePatience replaces TakePatience while no error is known. A busy kernel can delay an
+// address for seconds, and a node that counts as failed is avoided for minutes.
+const SlowTakePatience = 5 * time.Second
+
+// patienceFor returns how long an owner's address may stay down in its present state.
+func patienceFor(a vip.AddressStatus) time.Duration {
+	if Coming(a) {
+		return SlowTakePatience
+	}
+	return TakePatience
+}
+
 // announceTries is the number of consecutive failed announcements that counts as a failure.
 const announceTries = 3
 
@@ -127,7 +139,7 @@ func (o obstacles) take(wanted int) policy.Take {
 	return t
 }
 
-// failed returns the owner's addresses that are still down after TakePatience, counted from when
+// failed returns the owner's addresses that are still down after patienceFor, counted from when
 // each was first seen down.
 func (t *addressMonitor) failed(now time.Duration, unannounced map[netip.Addr]string, links []vip.Link, kept []vip.AddressStatus, waits func(netip.Addr) bool) policy.Take {
 	var in obstacles
@@ -166,7 +178,7 @@ func (t *addressMonitor) failed(now time.Duration, unannounced map[netip.Addr]st
 			since = now
 		}
 		t.missed[a.Addr()] = since
-		switch until := since + TakePatience; {
+		switch until := since + patienceFor(a); {
 		case now < until && !a.Contested && !a.Up():
 			if t.unsettled == 0 || until < t.unsettled {
 				t.unsettled = until

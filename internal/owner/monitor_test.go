@@ -24,6 +24,7 @@ func TestTaken(t *testing.T) {
 	const ms = time.Millisecond
 	denied := fmt.Errorf("add fd00::1/64: %w", errors.New("permission denied"))
 	long := []time.Duration{10000 * ms, 10500 * ms}
+	stuck := []time.Duration{10000 * ms, 15000 * ms}
 	for _, tt := range []struct {
 		name      string
 		at        []time.Duration // 10 s if nil
@@ -35,9 +36,10 @@ func TestTaken(t *testing.T) {
 	}{
 		{name: "up", at: long, a: vip.AddressStatus{State: vip.StatePresent, Present: true}},
 		{name: "someone else's copy serves", at: long, a: vip.AddressStatus{State: vip.StateBorrowed, Why: "x"}},
-		{name: "still coming", a: vip.AddressStatus{State: vip.StateAbsent}, unsettled: 10500 * ms},
-		{name: "still coming, and seen again", at: []time.Duration{10000 * ms, 10400 * ms}, a: vip.AddressStatus{State: vip.StateAbsent}, unsettled: 10500 * ms},
-		{name: "never came", at: long, a: vip.AddressStatus{State: vip.StateAbsent}, missing: "fd00::1: not added yet"},
+		{name: "still coming", a: vip.AddressStatus{State: vip.StateAbsent}, unsettled: 15000 * ms},
+		{name: "still coming, and seen again", at: []time.Duration{10000 * ms, 10400 * ms}, a: vip.AddressStatus{State: vip.StateAbsent}, unsettled: 15000 * ms},
+		{name: "merely slow", at: []time.Duration{10000 * ms, 14900 * ms}, a: vip.AddressStatus{State: vip.StateAbsent}, unsettled: 15000 * ms},
+		{name: "never came", at: stuck, a: vip.AddressStatus{State: vip.StateAbsent}, missing: "fd00::1: not added yet"},
 		{name: "failed a moment ago", a: vip.AddressStatus{State: vip.StateFailed, Err: denied}, unsettled: 10500 * ms},
 		{name: "failed for a while", at: long, a: vip.AddressStatus{State: vip.StateFailed, Err: denied}, missing: "fd00::1: permission denied"},
 		{name: "foreign and cannot serve", at: long, a: vip.AddressStatus{State: vip.StateForeign, Why: "foreign"}, missing: "fd00::1: foreign"},
@@ -46,10 +48,10 @@ func TestTaken(t *testing.T) {
 		{name: "one announcement failed", at: long, a: vip.AddressStatus{State: vip.StatePresent, Present: true, AnnounceErr: errors.New("no"), AnnounceFailures: 1}},
 		{name: "announcements fail", a: vip.AddressStatus{State: vip.StatePresent, Present: true, AnnounceErr: errors.New("no"), AnnounceFailures: announceTries}, missing: "fd00::1: no"},
 		{name: "there, but the link is down", link: vip.Link{Name: "eth0", Up: true}, a: vip.AddressStatus{State: vip.StatePresent, Present: true}, missing: "fd00::1: interface eth0 is down"},
-		{name: "the lease is to come", a: vip.AddressStatus{State: vip.StateWaiting, Why: "x"}, unsettled: 10500 * ms},
-		{name: "the guard is to come", a: vip.AddressStatus{State: vip.StateWaiting, Why: "x", Unguarded: true}, unsettled: 10500 * ms},
-		{name: "the guard does not come", at: long, a: vip.AddressStatus{State: vip.StateWaiting, Why: "x", Unguarded: true}, missing: "fd00::1: x"},
-		{name: "the lease has lapsed", at: long, a: vip.AddressStatus{State: vip.StateWaiting, Why: "x"}},
+		{name: "the lease is to come", a: vip.AddressStatus{State: vip.StateWaiting, Why: "x"}, unsettled: 15000 * ms},
+		{name: "the guard is to come", a: vip.AddressStatus{State: vip.StateWaiting, Why: "x", Unguarded: true}, unsettled: 15000 * ms},
+		{name: "the guard does not come", at: stuck, a: vip.AddressStatus{State: vip.StateWaiting, Why: "x", Unguarded: true}, missing: "fd00::1: x"},
+		{name: "the lease has lapsed", at: stuck, a: vip.AddressStatus{State: vip.StateWaiting, Why: "x"}},
 		{name: "VRRP has not given it", at: long, waits: true, a: vip.AddressStatus{State: vip.StateAbsent}},
 	} {
 		if tt.at == nil {
@@ -80,7 +82,7 @@ func TestTaken(t *testing.T) {
 		at      time.Duration
 		waits   bool
 		missing int
-	}{{10 * time.Second, true, 0}, {20 * time.Second, true, 0}, {30 * time.Second, false, 0}, {30*time.Second + 499*ms, false, 0}, {30*time.Second + 500*ms, false, 1}} {
+	}{{10 * time.Second, true, 0}, {20 * time.Second, true, 0}, {30 * time.Second, false, 0}, {30*time.Second + 4999*ms, false, 0}, {30*time.Second + 5000*ms, false, 1}} {
 		waits = st.waits
 		if got := tk.failed(st.at, nil, nil, []vip.AddressStatus{a}, func(netip.Addr) bool { return waits }); got.Missing != st.missing {
 			t.Errorf("at %v: %+v, want %d missing", st.at, got, st.missing)
@@ -100,11 +102,11 @@ func TestTakenOneByOne(t *testing.T) {
 	}
 	for i := range 3 {
 		kept[i].State, kept[i].Present = vip.StatePresent, true
-		if got := check(time.Duration(i+1) * TakePatience); got != 0 {
+		if got := check(time.Duration(i+1) * SlowTakePatience); got != 0 {
 			t.Errorf("%d missing while they come", got)
 		}
 	}
-	if got := check(4 * TakePatience); got != 1 {
+	if got := check(4 * SlowTakePatience); got != 1 {
 		t.Errorf("%d missing when no more come, want 1", got)
 	}
 }

@@ -50,6 +50,7 @@ func (o *Owner) Stay() { o.leaving.Store(false) }
 // addresses is slow, and they are still in place if the transfer fails.
 func (o *Owner) handOver(ctx context.Context, to, reason string, manual bool) (err error) {
 	began := o.cfg.Now()
+	defer o.keepAlive(handoverLimit(o.cfg.Members.State().Heartbeat.Promise()))()
 	defer func() {
 		if err != nil {
 			o.retries.Fail(began, o.cfg.Now(), to)
@@ -60,10 +61,11 @@ func (o *Owner) handOver(ctx context.Context, to, reason string, manual bool) (e
 	if err := o.cfg.Group.Prepare(ctx, to); err != nil {
 		return err
 	}
-	o.cfg.Gate.Shut()
 	was := o.state
 	if was == owning {
-		o.ceaseOwning("the hand-over to " + NameOf(o.cfg.Members.State(), to) + " failed")
+		o.beginLapse("the hand-over to " + NameOf(o.cfg.Members.State(), to) + " failed")
+	} else {
+		o.cfg.Gate.Shut()
 	}
 	o.setView("handing over: "+reason, nil)
 	s := o.cfg.Members.State()
@@ -83,6 +85,7 @@ func (o *Owner) handOver(ctx context.Context, to, reason string, manual bool) (e
 	if err := o.cfg.Group.Transfer(ctx, to, reason, manual); err != nil {
 		return err
 	}
+	o.lapse = lapse{}
 	// This node advertised itself as VRRP master until now, and the new owner does from now on, so
 	// the VRRP peers see one master throughout.
 	o.cfg.Consent.Decide(false, true, nil)

@@ -45,6 +45,7 @@ type Owner struct {
 
 	// Only the loop's goroutine uses the following fields, so they need no lock.
 	state      ownership
+	lapse      lapse
 	leader     leadership
 	periods    periods
 	slot       handoverSlot
@@ -62,7 +63,7 @@ type Owner struct {
 type leadership struct {
 	term        uint64
 	leading     bool
-	since       time.Duration // when the loop first saw this term and role
+	since       time.Duration // when the loop first saw this term and role, or resumed after a lapse
 	policy      policy.State
 	pinned      bool     // an operator moved the group here, so it is not preempted
 	unreachable []string // members that were not responding in the last iteration as leader
@@ -139,16 +140,20 @@ func (o *Owner) step(ctx context.Context) time.Duration {
 	o.checkAddresses(addrs, placed.Unannounced)
 	o.publishReport(faults)
 	o.periods.latest = heardOwner(o.periods.latest, s, o.cfg.Name, o.cfg.Group.HeardLeaders(), o.cfg.Advice.Owns)
+	now := o.cfg.Now()
+	in := ownInputs{standing: standing, now: now, founded: s.Founded(), was: o.state}
+	o.followLease(in, s)
+	if o.lapse.active() {
+		in.was = owning
+	}
 	if leadershipChanged(o.leader.term, o.leader.leading, standing) {
-		o.leader = leadership{term: standing.Term, leading: standing.Leading, since: o.cfg.Now()}
+		o.leader = leadership{term: standing.Term, leading: standing.Leading, since: now}
 		if standing.Leading {
 			o.leader.policy = policy.Elected(standing.Since)
 			r, _ := o.cfg.Group.LastRelease()
-			o.leader.pinned = r.Manual && r.To == self && r.Term+1 == standing.Term
+			o.leader.pinned = o.lapse.pinned || r.Manual && r.To == self && r.Term+1 == standing.Term
 		}
 	}
-	now := o.cfg.Now()
-	in := ownInputs{standing: standing, now: now, founded: s.Founded(), was: o.state}
 	// Since the last iteration, the gate may have been shut and other nodes may have owned.
 	if open, ok := o.cfg.Gate.Term(); standing.Leading && !(ok && open == standing.Term) && len(s.Groups) > 0 {
 		in.stray = strayOf(addrs, o.cfg.Keeper.Status().Addresses)
@@ -166,7 +171,7 @@ func (o *Owner) step(ctx context.Context) time.Duration {
 		}
 		// The target of a manual transfer is not preempted, even before its lease is confirmed and
 		// it owns the group.
-		holds := o.state == owning || o.leader.pinned
+		holds := o.state == owning || o.lapse.active() || o.leader.pinned
 		o.leader.policy, in.decision = policy.Step(o.leader.policy, now, self, holds, nodes)
 		if in.decision.Transfer {
 			in.decision, in.handover = o.retries.Next(in.decision, o.leader.policy, now, self, holds, o.state == owning, nodes)
@@ -198,6 +203,11 @@ func (o *Owner) step(ctx context.Context) time.Duration {
 		if at := o.monitor.unsettled; at > 0 {
 			next = min(next, at-now+time.Millisecond)
 		}
+	case o.lapse.active() && withoutLease(in) != "":
+		// VRRP resigns at once, because its peers know no grace period.
+		o.cfg.Consent.Decide(false, !standing.Leading && standing.LeaderID != "", nil)
+		o.cfg.Keeper.Set(vip.Wanted{Own: true, Term: o.lapse.term, Addresses: addrs, Schedule: schedule})
+		next = min(next, o.lapse.until-now)
 	default:
 		o.becomeStandby(why, addrs, schedule, standing)
 	}
@@ -273,8 +283,8 @@ func (o *Owner) logUnreachable(unreachable []string) {
 // unreachablePeers returns the names of the members that are not responding to this leader.
 func (o *Owner) unreachablePeers(s *state.State) []string {
 	var names []string
-	if o.cfg.Now()-o.leader.since < time.Second {
-		return nil // a new leader has not heard from everyone yet
+	if o.lapse.active() || o.cfg.Now()-o.leader.since < time.Second {
+		return o.leader.unreachable // after an election or a lapse, not every member has replied yet
 	}
 	for id, n := range s.Nodes {
 		if ago, ok := o.cfg.Group.Contact(id); id != o.cfg.Members.Self().NodeID && (!ok || !policy.InContact(ago, s.Heartbeat.Current)) {

@@ -27,7 +27,13 @@ func (o *Owner) becomeOwner(term uint64, why string, addrs []vip.Address, schedu
 		o.periods.upAt, o.periods.recorded = 0, false
 		o.monitor.missed = nil
 		o.periods.latest = period{id: o.cfg.Members.Self().NodeID, term: term, last: o.cfg.Now()}
-		o.cfg.Log.Log(context.Background(), LevelTransition, "owner", "transition", "standby to owner", "term", term, "reason", why)
+		o.periods.term = term
+		if o.lapse.active() {
+			o.resume(term)
+		} else {
+			o.periods.firstTerm = term
+			o.cfg.Log.Log(context.Background(), LevelTransition, "owner", "transition", "standby to owner", "term", term, "reason", why)
+		}
 	}
 	o.recordTakeover(term)
 }
@@ -90,22 +96,14 @@ func (o *Owner) explain(s *state.State, term uint64) summary {
 	return t.summarize()
 }
 
-// ceaseOwning records that this node has stopped owning. The gate must already be shut.
-func (o *Owner) ceaseOwning(why string) {
-	o.state, o.periods.stopReason = standby, why
-	o.periods.latest.last = o.cfg.Now()
-	if until := o.cfg.Sink.until(); until > 0 {
-		o.periods.latest.last = min(o.periods.latest.last, until) // the kernel stopped answering then
-	}
-}
-
 // becomeStandby silences the addresses at once and has them deleted. VRRP resigns, unless another
 // member takes over.
 func (o *Owner) becomeStandby(why string, addrs []vip.Address, schedule vip.Schedule, standing group.Standing) {
 	if o.state == owning {
-		o.cfg.Gate.Shut()
-		o.ceaseOwning(why)
-		o.cfg.Log.Log(context.Background(), LevelTransition, "not owner any more", "transition", "owner to standby", "reason", why)
+		o.beginLapse(why)
+	}
+	if o.lapse.active() {
+		o.endLapse(why)
 		if s := o.standing(); s.Leading && s.LeaseUntil > o.cfg.Now() {
 			// This node is still the leader, so only it can record that the group has no owner.
 			o.cfg.Record(state.Move{Group: o.cfg.Name, Term: s.Term, From: o.cfg.Members.Self().Name, Reason: why})

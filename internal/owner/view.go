@@ -21,12 +21,20 @@ type View struct {
 	// if no owner is known.
 	Owner string
 	Term  uint64
+	// FirstTerm is the term in which this node last became the owner. A lapse does not change it.
+	FirstTerm uint64
+	// GraceUntil is when this node stops waiting for its lapsed lease, as boottime.Now, or 0.
+	GraceUntil time.Duration
 	// Announced is set when this node owns the group and every address that can come up is up and
 	// announced.
 	Announced bool
 	// Version and ListVersion identify the state whose addresses were last passed to the Keeper.
 	Version, ListVersion uint64
 }
+
+// Holds reports whether this node owns the group, or keeps its silenced addresses because the lease
+// may return. Routes and hooks follow Holds. Anything that answers clients needs the lease.
+func (v View) Holds(now time.Duration) bool { return v.Owning || now < v.GraceUntil }
 
 // FaultsOf returns the reasons why this node cannot own an instance. checks are the faults that the
 // health checks report for the group.
@@ -47,6 +55,7 @@ func (v View) differs(old View) bool {
 		return false
 	}
 	return old.LastTurn == 0 || v.Owning != old.Owning || v.Owner != old.Owner || v.Term != old.Term ||
+		v.GraceUntil != old.GraceUntil || v.Owning && (v.Version != old.Version || v.ListVersion != old.ListVersion) ||
 		!slices.Equal(v.Faults, old.Faults) || !slices.Equal(v.Outage.Instances, old.Outage.Instances)
 }
 
@@ -70,6 +79,13 @@ func (v *publisher) notify() {
 	}
 }
 
+// turned records that the loop is alive.
+func (v *publisher) turned(now time.Duration) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.latest.LastTurn = now
+}
+
 func (o *Owner) setView(why string, faults []string) {
 	o.views.mu.Lock()
 	defer o.views.mu.Unlock()
@@ -80,7 +96,7 @@ func (o *Owner) setView(why string, faults []string) {
 	o.views.latest = View{
 		Owning: o.state == owning, Why: why, Since: since, LastTurn: now, Faults: faults, Outage: o.outage,
 		Owner: o.periods.latest.id, Term: o.periods.latest.term, Announced: o.state == owning && o.periods.upAt > 0,
-		Version: o.version, ListVersion: o.listVersion,
+		Version: o.version, ListVersion: o.listVersion, FirstTerm: o.periods.firstTerm, GraceUntil: o.lapse.until,
 	}
 }
 
@@ -91,8 +107,8 @@ func (o *Owner) View() View {
 	return o.views.latest
 }
 
-// Changed returns a channel that is closed when the owner, the term or the faults change. Call it
-// before View, so that no change is missed.
+// Changed returns a channel that is closed when the owner, the term, the faults or an owner's
+// replicated state change. Call it before View, so that no change is missed.
 func (o *Owner) Changed() <-chan struct{} {
 	o.views.mu.Lock()
 	defer o.views.mu.Unlock()

@@ -63,7 +63,8 @@ func (hs *Holdings) all() []Holding {
 	return out
 }
 
-// Set distributes the wanted addresses over the sets. A slot is owned only if VRRP also permits it.
+// Set distributes the wanted addresses over the sets. A slot is owned only if VRRP also permits it,
+// and only while the group's gate is open.
 func (hs *Holdings) Set(w vip.Wanted) {
 	slots := hs.gates.all()
 	if len(slots) == 0 {
@@ -83,9 +84,10 @@ func (hs *Holdings) Set(w vip.Wanted) {
 	}
 	wants := []vip.Wanted{part(nil, w.Own)}
 	fresh := false
+	_, leased := hs.gates.Term()
 	for _, s := range slots {
 		opened := false
-		if w.Own {
+		if w.Own && leased {
 			var first bool
 			opened, first = s.open(w.Term)
 			fresh = fresh || first

@@ -234,6 +234,8 @@ func TestHoldings(t *testing.T) {
 		t.Error("only the slot's address waits for VRRP")
 	}
 	s.mastered(s.checkpoint())
+	check("the lease has lapsed", both[:1], false, both[1:])
+	hs.gates.Open(1)
 	check("VRRP permits it", both[:1], true, both[1:])
 	check("again", both[:1], true, both[1:])
 	if refreshed != 1 {

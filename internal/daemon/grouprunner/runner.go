@@ -213,6 +213,7 @@ func (s *Set) Run(ctx, keeping, recording context.Context) error {
 func (s *Set) run(ctx, keeping, recording context.Context, t *Runner, failed func(error)) {
 	ctx, t.stop = context.WithCancel(ctx)
 	t.ended.Go(func() error {
+		defer s.Watchdog.Forget(t.ID) // other groups may still be handing over
 		if err := t.Owner.Run(ctx); err != nil {
 			failed(fmt.Errorf("owner: %w", err))
 		}
@@ -251,7 +252,6 @@ func (s *Set) close(ctx context.Context, t *Runner) {
 	t.stop()
 	_ = t.ended.Wait() // nil
 	t.stopRecording()
-	s.Watchdog.Forget(t.ID)
 	s.Places.Drop(t.ID)
 	s.own.drop(t.ID)
 	s.Claims(t.ID).Follow(nil)

@@ -85,7 +85,7 @@ func TestArriving(t *testing.T) {
 		want  bool
 	}{
 		{"its interface is being made", noMAC, time.Millisecond, true},
-		{"its interface is not made", noMAC, time.Second, false},
+		{"its interface is not made", noMAC, 5 * time.Second, false},
 		{"up", up, time.Millisecond, false},
 		{"was there before", before, time.Millisecond, false},
 	} {

@@ -102,13 +102,16 @@ func (o *Observers) presentShared(in *config.Instance, p *hook.Present, v api.Vi
 	view, checks := t.Owner.View(), t.Report()
 	p.OwnedBy, p.Ownership.Term, p.Reason = o.Node.GroupName(id), view.Term, view.Why
 	facts := hook.Facts{
-		Owns: view.Owning && !slices.Contains(view.Outage.Instances, in.Name), Announced: view.Announced, Ready: checks.Ready && view.LastTurn > 0,
+		Owns: view.Holds(boottime.Now()) && !slices.Contains(view.Outage.Instances, in.Name), Announced: view.Announced, Ready: checks.Ready && view.LastTurn > 0,
 		Faults: slices.DeleteFunc(slices.Clone(view.FaultsOf(in.Name, checks.Faults)), func(f string) bool { return f == owner.Leaving }),
 	}
 	if speaks {
 		facts.Owns, facts.Announced = facts.Owns && v.Up, facts.Announced && settled(p.Addresses, kept)
 	} else {
 		facts.Announced = facts.Announced && !arriving(p.Addresses, kept, view.Version >= s.Version, boottime.Now())
+	}
+	if facts.Owns {
+		p.Ownership.Term = view.FirstTerm
 	}
 	if !facts.Owns && len(facts.Faults) > 0 {
 		p.Reason = strings.Join(facts.Faults, "; ")
@@ -134,7 +137,7 @@ func arriving(addresses []netip.Prefix, kept []vip.AddressStatus, told bool, now
 		if !slices.ContainsFunc(addresses, func(p netip.Prefix) bool { return p.Addr() == k.Prefix.Addr() }) {
 			continue
 		}
-		if k.Announced == 0 && now-k.Since < owner.TakePatience && owner.Coming(k) {
+		if k.Announced == 0 && now-k.Since < owner.SlowTakePatience && owner.Coming(k) {
 			return true
 		}
 		listed = true

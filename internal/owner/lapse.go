@@ -1,0 +1,84 @@
+package owner
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/group"
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/policy"
+)
+
+// lapseGrace is how long silenced addresses, their routes and the hooks wait for a lost lease to
+// return. It also delays notify_backup on an owner that is cut off, so it is short.
+const lapseGrace = time.Second
+
+// A lapse is the time after an owner has shut its gate in which it may still resume without a
+// transition. It permits nothing: the node is a standby, and only decide opens the gate again. The
+// zero value means no lapse.
+type lapse struct {
+	term         uint64        // the term in which the node last owned
+	since, until time.Duration // the start of the silence and the end of the grace period
+	pinned       bool          // leadership.pinned of that term
+}
+
+func (l lapse) active() bool { return l.until != 0 }
+
+// superseded reports whether another node may have owned the group since the lapse began. A leader
+// counts as an owner, because its report comes later than its addresses. A witness does not count
+// if no term lies between its own and this node's.
+func (l lapse) superseded(s *state.State, heard [2]group.HeardLeader) bool {
+	return slices.ContainsFunc(heard[:], func(h group.HeardLeader) bool {
+		return h.Term > l.term+1 || h.Term == l.term+1 && !s.Nodes[h.NodeID].Witness
+	})
+}
+
+// followLease begins a lapse when the owner's lease has ended, and ends the lapse when there is no
+// more reason to wait.
+func (o *Owner) followLease(in ownInputs, s *state.State) {
+	if o.state == owning {
+		why := withoutLease(in)
+		if why == "" && in.standing.Term != o.periods.term {
+			why = "a new term has begun" // the election took place between two iterations
+		}
+		if why != "" {
+			o.beginLapse(why)
+		}
+	}
+	if !o.lapse.active() {
+		return
+	}
+	unfit := func(n policy.Node) bool { return n.Self && (n.Drained || len(n.Faults) > 0) }
+	if in.now >= o.lapse.until || !o.cfg.Silent || o.lapse.superseded(s, o.cfg.Group.HeardLeaders()) || slices.ContainsFunc(o.candidates(s), unfit) {
+		o.endLapse(o.periods.stopReason)
+	}
+}
+
+// beginLapse silences the addresses and records that this node has stopped owning.
+func (o *Owner) beginLapse(why string) {
+	o.cfg.Gate.Shut()
+	since := o.cfg.Now()
+	if until := o.cfg.Sink.until(); until > 0 {
+		since = min(since, until) // the kernel stopped answering then
+	}
+	o.state, o.periods.stopReason, o.periods.latest.last = standby, why, since
+	o.lapse = lapse{term: o.periods.term, since: since, until: since, pinned: o.leader.pinned}
+	if o.cfg.Silent {
+		o.lapse.until += lapseGrace
+	}
+}
+
+// endLapse completes the transition to standby.
+func (o *Owner) endLapse(why string) {
+	o.lapse = lapse{}
+	o.cfg.Log.Log(context.Background(), LevelTransition, "not owner any more", "transition", "owner to standby", "reason", why)
+}
+
+// resume ends a lapse after which this node owns again.
+func (o *Owner) resume(term uint64) {
+	o.cfg.Log.Log(context.Background(), LevelTransition, "the lease has returned; the addresses answer again",
+		"term", term, "gap", RoundTime(o.cfg.Now()-o.lapse.since), "reason", o.periods.stopReason)
+	o.lapse, o.leader.since = lapse{}, o.cfg.Now()
+	o.reannounce = reannouncer{} // the Keeper announces when the gate opens, and once is enough
+}

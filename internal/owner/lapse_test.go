@@ -1,0 +1,175 @@
+package owner
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/group"
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/policy"
+)
+
+// A leaseRig is an owner in term 7 whose lease and clock the test controls. Its transfers fail.
+type leaseRig struct {
+	fakeGroup
+	now      time.Duration
+	standing group.Standing
+	heard    group.HeardLeader
+	transfer time.Duration // how long a transfer takes
+	keeper   strayKeeper
+	log      bytes.Buffer
+	moves    []state.Move
+}
+
+func (r *leaseRig) Standing() group.Standing           { return r.standing }
+func (r *leaseRig) HeardLeaders() [2]group.HeardLeader { return [2]group.HeardLeader{r.heard} }
+func (r *leaseRig) Transfer(context.Context, string, string, bool) error {
+	time.Sleep(r.transfer)
+	return errors.New("timeout")
+}
+
+func leased(term uint64) group.Standing {
+	return group.Standing{Leading: true, Term: term, LeaseUntil: time.Hour}
+}
+
+func newLeaseRig(t *testing.T) *leaseRig {
+	r := &leaseRig{now: time.Minute}
+	r.state = state.State{ClusterID: "c", Nodes: map[string]state.NodeRecord{"id1": {Name: "lb1"}, "id2": {Name: "lb2"}, "w": {Witness: true}}}
+	r.o = ownerOf(&r.fakeGroup)
+	c := &r.o.cfg
+	c.Group, c.Keeper, c.Log = r, &r.keeper, slog.New(slog.NewTextHandler(&r.log, nil))
+	c.Now = func() time.Duration { return r.now }
+	c.Record = func(m state.Move) { r.moves = append(r.moves, m) }
+	r.step(t, leased(7))
+	r.log.Reset()
+	r.moves = nil
+	return r
+}
+
+// step runs one iteration, 100 ms later. The gate must be open exactly while the lease is valid.
+func (r *leaseRig) step(t *testing.T, s group.Standing) {
+	t.Helper()
+	r.now, r.standing = r.now+100*time.Millisecond, s
+	r.o.step(t.Context())
+	valid := s.LeaseUntil > r.now
+	if _, open := r.o.cfg.Gate.Term(); open != valid || r.o.View().Owning != valid || r.told.Owning != valid {
+		t.Fatalf("with %+v: gate open %v, view %+v, report %+v", s, open, r.o.View(), r.told)
+	}
+}
+
+func (r *leaseRig) mustHold(t *testing.T, want bool) {
+	t.Helper()
+	if holds := r.o.View().Holds(r.now); holds != want || r.keeper.wanted.Own != want {
+		t.Fatalf("routes and hooks stay: %v; addresses stay: %v; want %v", holds, r.keeper.wanted.Own, want)
+	}
+}
+
+func TestShortLapseIsNoTransition(t *testing.T) {
+	for name, tt := range map[string]struct {
+		during group.Standing
+		heard  group.HeardLeader
+		term   uint64
+	}{
+		"expired":              {during: group.Standing{Leading: true, Term: 7, LeaseUntil: time.Minute}, term: 7},
+		"released":             {during: group.Standing{Leading: true, Term: 7}, term: 7},
+		"re-elected":           {during: group.Standing{Term: 8}, term: 8},
+		"re-elected unnoticed": {during: leased(7), term: 8},
+		"a witness has led":    {during: group.Standing{Term: 8, LeaderID: "w"}, heard: group.HeardLeader{NodeID: "w", Term: 8}, term: 9},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newLeaseRig(t)
+			r.heard, r.o.leader.pinned = tt.heard, true
+			for _, s := range []group.Standing{tt.during, tt.during, leased(tt.term), leased(tt.term)} {
+				r.step(t, s)
+				r.mustHold(t, true)
+			}
+			if v := r.o.View(); v.FirstTerm != 7 || v.Term != tt.term || !r.o.leader.pinned {
+				t.Errorf("view %+v, pinned %v", v, r.o.leader.pinned)
+			}
+			if log := r.log.String(); strings.Count(log, "\n") != 1 || len(r.moves) != 1 {
+				t.Errorf("want one history entry and one log line, got %+v and\n%s", r.moves, log)
+			}
+		})
+	}
+}
+
+func TestLapseEnds(t *testing.T) {
+	for name, event := range map[string]func(*leaseRig){
+		"after the grace period":   func(r *leaseRig) { r.now += time.Second },
+		"with another leader":      func(r *leaseRig) { r.heard = group.HeardLeader{NodeID: "id2", Term: 8} },
+		"with an unseen term":      func(r *leaseRig) { r.heard = group.HeardLeader{NodeID: "w", Term: 9} },
+		"when the node is drained": func(r *leaseRig) { r.drained = true },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newLeaseRig(t)
+			r.step(t, group.Standing{Term: 7})
+			changed := r.o.Changed()
+			event(r)
+			r.step(t, group.Standing{Term: 9})
+			r.mustHold(t, false)
+			if changed == r.o.Changed() || strings.Count(r.log.String(), "not owner any more") != 1 {
+				t.Errorf("observers woken: %v; log:\n%s", changed != r.o.Changed(), &r.log)
+			}
+			r.drained = false
+			if r.step(t, leased(10)); r.o.View().FirstTerm != 10 {
+				t.Errorf("hooks would not run again: %+v", r.o.View())
+			}
+		})
+	}
+}
+
+func TestNoGraceWithoutGuard(t *testing.T) {
+	r := newLeaseRig(t)
+	r.o.cfg.Silent = false
+	r.step(t, group.Standing{Term: 7})
+	r.mustHold(t, false)
+}
+
+func TestNopreemptOutlastsLapse(t *testing.T) {
+	r := newLeaseRig(t)
+	r.other = func(n *policy.Node) { n.Priority, n.NoPreempt = 200, true }
+	r.step(t, group.Standing{Leading: true, Term: 7})
+	if r.step(t, leased(7)); slices.Contains(r.did, "prepare") {
+		t.Errorf("did %q", r.did)
+	}
+}
+
+func TestFailedHandoverIsALapse(t *testing.T) {
+	r := newLeaseRig(t)
+	if r.o.handOver(t.Context(), "id2", "test", true) == nil {
+		t.Fatal("the handover succeeded")
+	}
+	r.mustHold(t, true)
+	r.step(t, group.Standing{Leading: true, Term: 7})
+	r.mustHold(t, true)
+}
+
+// The watchdog is fed while a handover waits for a frozen node, but not for ever.
+func TestWatchdogDuringHandover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newLeaseRig(t)
+		r.state.Heartbeat.Current, r.transfer = 10*time.Second, time.Hour
+		var beats atomic.Int64
+		r.o.cfg.Beat = func() { beats.Add(1) }
+		done := make(chan error)
+		go func() { done <- r.o.handOver(t.Context(), "id2", "test", true) }()
+		for i := range 10 {
+			if time.Sleep(3 * time.Second); beats.Swap(0) == 0 {
+				t.Errorf("not fed for 3 s after %d s", 3*i)
+			}
+		}
+		time.Sleep(time.Minute)
+		beats.Store(0)
+		if err := <-done; err == nil || beats.Load() != 0 {
+			t.Errorf("a hung handover fed the watchdog %d times, and returned %v", beats.Load(), err)
+		}
+	})
+}
