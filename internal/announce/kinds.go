@@ -3,8 +3,6 @@ package announce
 import (
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/announce/message"
@@ -94,7 +92,7 @@ func (a *Announcers) bundled(k kind, by config.Announcer, program string, s mess
 	k.settings = s
 	k.open = func() Driver {
 		return a.process(title(by), k.timeout, s, func() (script.Command, error) {
-			path, err := findProgram(program)
+			path, err := script.LookupBundled(program)
 			return script.Command{Argv: []string{path}, Own: true}, err
 		})
 	}
@@ -108,25 +106,4 @@ func (a *Announcers) process(name string, timeout time.Duration, s message.Setti
 	}
 	p.died = func() { a.running.Go(func() { a.died(p) }) }
 	return p
-}
-
-// libexec is where packages install programs that users do not start.
-const libexec = "/usr/libexec/raftvip"
-
-// findProgram finds a bundled driver. It searches next to this program first, so that both come
-// from one release, then in PATH, then in libexec.
-func findProgram(name string) (string, error) {
-	own, err := os.Executable()
-	beside := filepath.Dir(own)
-	if err == nil {
-		if path, err := script.LookupCommand(filepath.Join(beside, name)); err == nil {
-			return path, nil
-		}
-	}
-	for _, at := range []string{name, filepath.Join(libexec, name)} {
-		if path, err := script.LookupCommand(at); err == nil {
-			return path, nil
-		}
-	}
-	return "", fmt.Errorf("%s is not installed: it is neither in %s, nor in PATH, nor in %s", name, beside, libexec)
 }

@@ -62,3 +62,24 @@ func executable(path string) error {
 	}
 	return nil
 }
+
+// libexec is where packages install programs that users do not start.
+const libexec = "/usr/libexec/raftvip"
+
+// LookupBundled finds a bundled driver. It searches next to this program first, so that both come
+// from one release, then in PATH, then in libexec.
+func LookupBundled(name string) (string, error) {
+	own, err := os.Executable()
+	beside := filepath.Dir(own)
+	if err == nil {
+		if path, err := LookupCommand(filepath.Join(beside, name)); err == nil {
+			return path, nil
+		}
+	}
+	for _, at := range []string{name, filepath.Join(libexec, name)} {
+		if path, err := LookupCommand(at); err == nil {
+			return path, nil
+		}
+	}
+	return "", fmt.Errorf("%s is not installed: it is neither in %s, nor in PATH, nor in %s", name, beside, libexec)
+}

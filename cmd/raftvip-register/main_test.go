@@ -1,0 +1,65 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/raftvip/raftvip/internal/register"
+	"github.com/raftvip/raftvip/internal/register/registertest"
+	"github.com/raftvip/raftvip/internal/testutil"
+)
+
+// envDriver makes the test program act as raftvip-register.
+const envDriver = "RAFTVIP_TEST_AS_DRIVER"
+
+func TestMain(m *testing.M) {
+	if os.Getenv(envDriver) != "" {
+		main()
+	}
+	os.Setenv(envDriver, "1")
+	os.Exit(m.Run())
+}
+
+func self(t testing.TB) string {
+	path, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func fileClient(t *testing.T, dir string) *register.Client {
+	return registertest.Start(t, "file://"+dir, register.Local{Driver: self(t)})
+}
+
+func TestFile(t *testing.T) {
+	dir := t.TempDir()
+	registertest.Conformance(t, fileClient(t, dir), fileClient(t, dir), 20)
+	for pattern, want := range map[string]int{"*": 1, "raftvip-cells/*.tmp": 0} {
+		if got, err := filepath.Glob(filepath.Join(dir, pattern)); err != nil || len(got) != want {
+			t.Errorf("%s matches %v, %v; want %d files", pattern, got, err, want)
+		}
+	}
+}
+
+func TestFileWithoutShare(t *testing.T) {
+	registertest.WantError(t, fileClient(t, t.TempDir()+"/missing"), "mount the share")
+}
+
+func TestFileStaysInItsDirectory(t *testing.T) {
+	dir := t.TempDir()
+	testutil.Must(t, os.Symlink(t.TempDir(), dir+"/raftvip-cells"))
+	registertest.WantError(t, fileClient(t, dir), "escapes")
+}
+
+func TestFileWithTruncatedCell(t *testing.T) {
+	dir := t.TempDir()
+	c := fileClient(t, dir)
+	registertest.WantCreate(t, c, "a/b", "lb10", true)
+	testutil.Must(t, os.Truncate(dir+"/raftvip-cells/a+b.cell", 3))
+	if value, _, err := c.Read(t.Context(), "a/b"); err == nil || !strings.Contains(err.Error(), "damaged") {
+		t.Errorf("Read = %q, %v; want an error", value, err)
+	}
+}
