@@ -5,22 +5,26 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net/netip"
 	"os"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/raftvip/raftvip/internal/sys/atomicfile"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // A Journal is a file that records raftvip's addresses on kernels that do not store the address
-// protocol number (see Host.Marks). It is written before an address is added. Several Keepers may
-// share one Journal.
+// protocol number (see Host.Marks). It is written before an address is added, unless the disk is
+// slow. Several Keepers may share one Journal.
 //
 // The file is replaced by rename and is not synced. It has to survive a crash of the process, but
 // not of the machine: after a reboot the addresses are gone and its boot ID no longer matches.
 type Journal struct {
-	path string
+	path   string
+	writer wait.Background
 
 	mu      sync.Mutex
 	entries map[linkAddr]string // -> link name
@@ -49,6 +53,10 @@ type journalEntry struct {
 
 const journalVersion = 1
 
+// journalWait is how long a takeover waits for the journal. If the process dies before a slower
+// write ends, its addresses stay silent under the guard until their lifetime is over.
+const journalWait = 5 * time.Millisecond
+
 // has reports whether p is recorded. A nil journal is empty.
 func (j *Journal) has(p linkAddr) bool {
 	if j == nil {
@@ -66,7 +74,6 @@ func (j *Journal) add(places map[linkAddr]string) error {
 		return nil
 	}
 	j.mu.Lock()
-	defer j.mu.Unlock()
 	changed := false
 	for p, link := range places {
 		if j.entries[p] != link {
@@ -74,10 +81,12 @@ func (j *Journal) add(places map[linkAddr]string) error {
 			changed = true
 		}
 	}
+	j.mu.Unlock()
 	if !changed {
-		return nil
+		return j.flush(0)
 	}
-	return j.write()
+	j.writer.Start(j.write)
+	return j.flush(journalWait)
 }
 
 // remove forgets the addresses, in one write.
@@ -91,22 +100,33 @@ func (j *Journal) remove(places []linkAddr) error {
 	for _, p := range places {
 		delete(j.entries, p)
 	}
-	if len(j.entries) == n {
-		return nil
+	if len(j.entries) != n {
+		j.writer.Start(j.write)
 	}
-	return j.write()
+	return j.flush(0)
 }
 
-// write is called with mu held.
+// flush waits up to limit for the file to be written, and returns the error of the last write.
+func (j *Journal) flush(limit time.Duration) error {
+	if j == nil {
+		return nil
+	}
+	return j.writer.Wait(limit)
+}
+
+// write saves the present entries. It holds no lock while it waits for the disk.
 func (j *Journal) write() error {
-	if len(j.entries) == 0 {
+	j.mu.Lock()
+	entries := maps.Clone(j.entries)
+	j.mu.Unlock()
+	if len(entries) == 0 {
 		if err := os.Remove(j.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("remove address journal: %w", err)
 		}
 		return nil
 	}
 	f := journalFile{Version: journalVersion, BootID: bootID(), Netns: netnsID()}
-	for p, link := range j.entries {
+	for p, link := range entries {
 		f.Addresses = append(f.Addresses, journalEntry{Address: p.prefix, Link: link, Index: p.link})
 	}
 	b, err := json.Marshal(f)

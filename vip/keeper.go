@@ -162,6 +162,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	defer func() {
 		stop()
 		wg.Wait()
+		k.setErr("address journal", k.cfg.Journal.flush(time.Second))
 		k.mu.Lock()
 		k.stopped = true
 		k.notifyAll()

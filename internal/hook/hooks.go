@@ -52,6 +52,7 @@ type Hooks struct {
 	running   sync.WaitGroup // followers
 	pipes     []*pipe
 	mailer    *mailer
+	unsaid    bool // an instance has changed its state since the last Say
 }
 
 // New makes the hooks of a node. Nothing is run before Run.
@@ -119,6 +120,7 @@ func (h *Hooks) Run(ctx context.Context, released <-chan struct{}) {
 		p.close()
 	}
 	h.mailer.close()
+	h.record.flush()
 }
 
 // wanted reports whether any notification is configured.
@@ -131,12 +133,10 @@ func wanted(file *config.Config) bool {
 
 // notifyChanges sends notifications for the changes since its last call.
 func (h *Hooks) notifyChanges(ordinary, final context.Context, file *config.Config) {
-	instances := h.Present()
+	instances, configured := h.Present(), file.InstancesByName()
 	for i := range instances {
-		for _, in := range file.Instances {
-			if in.Name == instances[i].Name {
-				instances[i].Hooks = in.Hooks
-			}
+		if in := configured[instances[i].Name]; in != nil {
+			instances[i].Hooks = in.Hooks
 		}
 	}
 	now := append(instances, groups(instances, file.SyncGroups)...)
@@ -165,6 +165,7 @@ func (h *Hooks) notifyChanges(ordinary, final context.Context, file *config.Conf
 		}
 		h.notify(p)
 	}
+	h.sayStates()
 }
 
 // gone returns the final state of a subject that was removed from this node. keepalived reports
@@ -258,5 +259,6 @@ func (h *Hooks) once(ctx context.Context, o config.Once) {
 func (h *Hooks) Shutdown() {
 	if h != nil {
 		h.once(context.Background(), h.File().Shutdown)
+		h.record.flush()
 	}
 }

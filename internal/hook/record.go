@@ -6,12 +6,15 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"os"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/sys/atomicfile"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // A record stores the runs of commands across restarts. It is written without fsync, because a
@@ -20,9 +23,12 @@ type record struct {
 	path string // "" for none
 	log  *slog.Logger
 
+	// The file is written in the background, so that no hook and no status waits for the disk.
+	writer wait.Background
+	failed bool // only the writer uses it
+
 	mu      sync.Mutex
 	content recorded
-	failed  bool
 }
 
 // recorded is the content of the file.
@@ -70,7 +76,7 @@ func (r *record) reached(now Present) {
 	defer r.mu.Unlock()
 	if r.content.Reached[now.key()] != now.State {
 		r.content.Reached[now.key()] = now.State
-		r.write()
+		r.writer.Start(r.write)
 	}
 }
 
@@ -84,7 +90,7 @@ func (r *record) ran(h api.Hook) {
 	} else {
 		r.content.Runs = append(r.content.Runs, h)
 	}
-	r.write()
+	r.writer.Start(r.write)
 }
 
 func (r *record) runs() []api.Hook {
@@ -93,12 +99,18 @@ func (r *record) runs() []api.Hook {
 	return slices.Clone(r.content.Runs)
 }
 
-// write replaces the file. r.mu is held.
-func (r *record) write() {
+// flush waits briefly for the file to be written.
+func (r *record) flush() { _ = r.writer.Wait(time.Second) } // write logs its errors
+
+// write replaces the file.
+func (r *record) write() error {
 	if r.path == "" {
-		return
+		return nil
 	}
-	b, err := json.MarshalIndent(r.content, "", "  ")
+	r.mu.Lock()
+	content := recorded{maps.Clone(r.content.Reached), slices.Clone(r.content.Runs)}
+	r.mu.Unlock()
+	b, err := json.MarshalIndent(content, "", "  ")
 	if err == nil {
 		err = atomicfile.Write(r.path, b, 0o600)
 	}
@@ -106,4 +118,5 @@ func (r *record) write() {
 		r.log.Warn("cannot write the record of hook runs", "error", fmt.Errorf("write %s: %w", r.path, err))
 	}
 	r.failed = err != nil
+	return err
 }

@@ -87,14 +87,22 @@ type Ownership struct{ Term, Turn uint64 }
 // groups derives the state of each sync group from its instances: MASTER if all are MASTER, FAULT
 // if any is FAULT.
 func groups(instances []Present, all []*config.SyncGroup) []Present {
+	groupOf, members := make(map[string]string), make(map[string][]Present)
+	for _, g := range all {
+		for _, name := range g.Members {
+			groupOf[name] = g.Name
+		}
+	}
+	for _, in := range instances {
+		if g, ok := groupOf[in.Name]; ok {
+			members[g] = append(members[g], in)
+		}
+	}
 	var out []Present
 	for _, g := range all {
 		p := Present{Subject: Subject{Group, g.Name}, Hooks: g.Hooks}
 		var states []State
-		for _, in := range instances {
-			if !slices.Contains(g.Members, in.Name) {
-				continue
-			}
+		for _, in := range members[g.Name] {
 			states = append(states, in.State)
 			p.Ownership.Term, p.Ownership.Turn = max(p.Ownership.Term, in.Ownership.Term), p.Ownership.Turn+in.Ownership.Turn
 			p.OwnedBy = in.OwnedBy

@@ -64,8 +64,7 @@ func (h *Hooks) Transitions() []Transition {
 	return out
 }
 
-// entered logs a new state in keepalived's words, and sends the state of all instances to the
-// service manager.
+// entered logs a new state in keepalived's words.
 func (h *Hooks) entered(now Present) {
 	if now.Kind != Instance {
 		return
@@ -75,6 +74,15 @@ func (h *Hooks) entered(now Present) {
 		told = append(told, "announced", text)
 	}
 	h.Log.Info(fmt.Sprintf("(%s) Entering %s STATE", now.Name, now.State), told...)
+	h.unsaid = true
+}
+
+// sayStates sends the state of all instances to the service manager, if any has changed.
+func (h *Hooks) sayStates() {
+	if !h.unsaid {
+		return
+	}
+	h.unsaid = false
 	var parts []string
 	for _, t := range h.Transitions() {
 		text := fmt.Sprintf("%s %s, priority %d", t.Name, t.State, t.Priority)

@@ -9,12 +9,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/policy"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // A leaseRig is an owner in term 7 whose lease and clock the test controls. Its transfers fail.
@@ -154,7 +154,7 @@ func TestFailedHandoverIsALapse(t *testing.T) {
 
 // The watchdog is fed while a handover waits for a frozen node, but not for ever.
 func TestWatchdogDuringHandover(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		r := newLeaseRig(t)
 		r.state.Heartbeat.Current, r.transfer = 10*time.Second, time.Hour
 		var beats atomic.Int64

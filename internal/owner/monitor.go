@@ -282,3 +282,17 @@ func foreignCopies(kept []vip.AddressStatus) []vip.AddressStatus {
 	})
 	return out[:min(len(out), maxForeign)]
 }
+
+// ByIP indexes the states of addresses. A link-local address has one for each of its links.
+func ByIP(kept []vip.AddressStatus) map[netip.Addr][]vip.AddressStatus {
+	out := make(map[netip.Addr][]vip.AddressStatus, len(kept))
+	for i := range kept {
+		ip := kept[i].Prefix.Addr()
+		if before, ok := out[ip]; ok {
+			out[ip] = append(before, kept[i])
+		} else {
+			out[ip] = kept[i : i+1 : i+1] // no copy in the usual case
+		}
+	}
+	return out
+}
