@@ -316,12 +316,14 @@ func (k *Checks) refresh() {
 	if reflect.DeepEqual(next, k.report) {
 		return
 	}
+	before := make(map[string]int, len(k.report.Instances))
+	for _, in := range k.report.Instances {
+		before[in.Name] = in.Effective
+	}
 	for _, in := range next.Instances {
-		for _, old := range k.report.Instances {
-			if in.Name == old.Name && in.Effective != old.Effective {
-				k.log.Info(fmt.Sprintf("(%s) Changing effective priority from %d to %d", in.Name, old.Effective, in.Effective),
-					"instance", in.Name, "priority", in.Arithmetic())
-			}
+		if old, ok := before[in.Name]; ok && in.Effective != old {
+			k.log.Info(fmt.Sprintf("(%s) Changing effective priority from %d to %d", in.Name, old, in.Effective),
+				"instance", in.Name, "priority", in.Arithmetic())
 		}
 	}
 	k.report = next

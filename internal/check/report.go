@@ -260,6 +260,8 @@ type Report struct {
 	NoPreempt    bool             `json:"nopreempt"`
 	PreemptDelay time.Duration    `json:"preempt_delay"` // nanoseconds
 	Instances    []InstanceReport `json:"instances,omitempty"`
+	// Omitted counts the instances that were left out to shorten a health report.
+	Omitted int `json:"omitted,omitempty"`
 }
 
 // Combine joins the reports of instances that move together.
@@ -306,6 +308,9 @@ func (r Report) Lowered() string {
 
 // Arithmetic shows how Priority comes about, in one line.
 func (r Report) Arithmetic() string {
+	if r.Omitted > 0 {
+		return fmt.Sprintf("%d = sum of %d instances", r.Priority, len(r.Instances)+r.Omitted)
+	}
 	switch len(r.Instances) {
 	case 0:
 		return fmt.Sprintf("%d (default: no instance configured)", r.Priority)

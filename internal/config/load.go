@@ -190,6 +190,7 @@ func (l *loader) load(tree *syntax.Tree, problems []syntax.Problem) (*Config, []
 		l.errorf(Pos{File: tree.Files[0], Line: 1}, "no known block, such as vrrp_instance or raft: the file is empty or is not a configuration file")
 	}
 	l.resolve()
+	l.checkLimits()
 	l.judgeAbsent()
 
 	sortDiagnostics(l.diags, tree.Files)

@@ -58,8 +58,8 @@ func ContentOf(instances []state.Instance, heartbeat time.Duration) Content {
 			}
 			c[partKey(in.Name, orderKey)] = strings.Join(order, " ")
 		}
-		for _, a := range in.Addresses {
-			c[partKey(in.Name, "address "+nameIn(in, a))] = describeAddress(a)
+		for i, name := range namesOf(in.Addresses) {
+			c[partKey(in.Name, "address "+name)] = describeAddress(in.Addresses[i])
 		}
 	}
 	if heartbeat > 0 {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/config"
 )
 
 func instance(name string, fromFile bool, addrs ...string) state.Instance {
@@ -126,11 +127,11 @@ func TestAddedStays(t *testing.T) {
 		}
 		return out
 	}
-	got := Proposal(have, []state.Instance{instance("v", true, "10.0.0.2/24")})
+	got := Proposal(have, []state.Instance{instance("v", true, "10.0.0.2/24")}, &config.Config{})
 	if len(got) != 1 || !slices.Equal(texts(got[0]), []string{"10.0.0.2/24", "10.0.0.7/24"}) || !got[0].Addresses[1].Added {
 		t.Errorf("got %+v", got)
 	}
-	got = Proposal(have, []state.Instance{instance("w", true, "10.0.0.2/24")})
+	got = Proposal(have, []state.Instance{instance("w", true, "10.0.0.2/24")}, &config.Config{})
 	if len(got) != 2 || got[1].Name != "v" || got[1].FromFile || !slices.Equal(texts(got[1]), []string{"10.0.0.7/24"}) {
 		t.Errorf("the instance goes: %+v", got)
 	}
@@ -138,7 +139,7 @@ func TestAddedStays(t *testing.T) {
 	if lines := Difference(have, named, 0, 0); len(lines) != 1 || !strings.Contains(lines[0], "by raftvip vip add") {
 		t.Errorf("the file names it: %q", lines)
 	}
-	if got = Proposal(have, named); len(got) != 1 || got[0].Addresses[1].Added || len(got[0].Addresses) != 2 {
+	if got = Proposal(have, named, &config.Config{}); len(got) != 1 || got[0].Addresses[1].Added || len(got[0].Addresses) != 2 {
 		t.Errorf("the file names it: %+v", got)
 	}
 }

@@ -75,10 +75,10 @@ func TestProposalKeepsWhatNoFileBroughtIn(t *testing.T) {
 		}
 		return out
 	}
-	if got := names(Proposal([]state.Instance{old, byHand}, []state.Instance{fresh})); !slices.Equal(got, []string{"new", "default"}) {
+	if got := names(Proposal([]state.Instance{old, byHand}, []state.Instance{fresh}, &config.Config{})); !slices.Equal(got, []string{"new", "default"}) {
 		t.Errorf("got %v", got)
 	}
-	if got := names(Proposal([]state.Instance{old, byHand}, nil)); !slices.Equal(got, []string{"old", "default"}) {
+	if got := names(Proposal([]state.Instance{old, byHand}, nil, &config.Config{})); !slices.Equal(got, []string{"old", "default"}) {
 		t.Errorf("no file: got %v", got)
 	}
 }
@@ -87,7 +87,7 @@ func TestProposalKeepsWhatNoFileBroughtIn(t *testing.T) {
 func TestProposalTakesOverAddresses(t *testing.T) {
 	byHand := state.Instance{Name: "default", Addresses: addressesOf("10.0.0.1/24", "10.0.0.9/24")}
 	file := state.Instance{Name: "VI", FromFile: true, Addresses: addressesOf("10.0.0.1/24")}
-	got := Proposal([]state.Instance{byHand}, []state.Instance{file})
+	got := Proposal([]state.Instance{byHand}, []state.Instance{file}, &config.Config{})
 	if len(got) != 2 || len(got[1].Addresses) != 1 || got[1].Addresses[0].Prefix.String() != "10.0.0.9/24" {
 		t.Errorf("one of two: got %+v", got)
 	}
@@ -95,7 +95,7 @@ func TestProposalTakesOverAddresses(t *testing.T) {
 		t.Error("the state was changed")
 	}
 	byHand.Addresses = byHand.Addresses[:1]
-	if got := Proposal([]state.Instance{byHand}, []state.Instance{file}); len(got) != 1 || got[0].Name != "VI" {
+	if got := Proposal([]state.Instance{byHand}, []state.Instance{file}, &config.Config{}); len(got) != 1 || got[0].Name != "VI" {
 		t.Errorf("the only one: got %+v", got)
 	}
 }

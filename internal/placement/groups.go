@@ -31,19 +31,14 @@ func InstancesIn(c *config.Config, have []state.Instance) []state.Instance {
 	if c.Raft.OwnershipPos != (config.Pos{}) {
 		return out
 	}
-	of := make(map[string]string)
-	for _, in := range c.Instances {
-		// A new ungrouped instance must not join a group that another file created for other
-		// instances.
-		if of[in.Name] = separately(c, in); in.SyncGroup == "" && len(membersOf(have, in.Name)) > 0 {
-			of[in.Name] = state.DefaultGroup
-		}
-	}
+	cluster, members, file, separate := byName(have), membersOf(have), c.InstancesByName(), Separate(have)
 	for i, in := range out {
-		if j := indexInstance(have, in.Name); j >= 0 {
-			out[i].Group = groupName(have[j])
-		} else if Separate(have) {
-			out[i].Group = of[in.Name]
+		if h, ok := cluster[in.Name]; ok {
+			out[i].Group = groupName(h)
+		} else if separate && (file[in.Name].SyncGroup != "" || len(members[in.Name]) == 0) {
+			// A new ungrouped instance must not join a group that another file created for other
+			// instances.
+			out[i].Group = separately(c, file[in.Name])
 		}
 	}
 	return out
@@ -79,12 +74,13 @@ func Separate(instances []state.Instance) bool {
 // RefuseMerged refuses a file whose instances would join the group of an instance that a command
 // created and that the file does not name.
 func RefuseMerged(have, want []state.Instance) error {
+	cluster, before, after := byName(have), membersOf(have), membersOf(want)
 	for _, w := range want {
-		i := indexInstance(have, w.Name)
-		if w.FromFile || i < 0 || groupName(w) == state.DefaultGroup || len(membersOf(have, groupName(w))) > 1 {
+		_, known := cluster[w.Name]
+		if w.FromFile || !known || groupName(w) == state.DefaultGroup || len(before[groupName(w)]) > 1 {
 			continue
 		}
-		for _, other := range membersOf(want, groupName(w)) {
+		for _, other := range after[groupName(w)] {
 			if other != w.Name {
 				return state.Refuse(state.CodeAlreadyExists, "give the vrrp_sync_group another name",
 					"instance %s would join ownership group %s, which is reserved for instance %s alone: raftvip vip add created it", other, groupName(w), w.Name)
@@ -94,13 +90,21 @@ func RefuseMerged(have, want []state.Instance) error {
 	return nil
 }
 
-func membersOf(instances []state.Instance, group string) (names []string) {
+// membersOf returns the names of the instances, by group.
+func membersOf(instances []state.Instance) map[string][]string {
+	members := make(map[string][]string)
 	for _, in := range instances {
-		if groupName(in) == group {
-			names = append(names, in.Name)
-		}
+		members[groupName(in)] = append(members[groupName(in)], in.Name)
 	}
-	return names
+	return members
+}
+
+func byName(instances []state.Instance) map[string]state.Instance {
+	out := make(map[string]state.Instance, len(instances))
+	for _, in := range instances {
+		out[in.Name] = in
+	}
+	return out
 }
 
 // groupName is the group of an instance; none is the default one.

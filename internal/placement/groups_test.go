@@ -124,7 +124,7 @@ func TestGroupChange(t *testing.T) {
 		{"to another", want, []state.Instance{in("web", "G", "10.0.0.1/24"), have[1]}, []string{"instance web: ownership group changed from web to G"}},
 		{"a new instance", have[1:], []state.Instance{have[1], want[0]}, []string{"instance web added", "instance web: address 10.0.0.1/24 added"}},
 	} {
-		if got := Changes(ContentOf(tt.have, 0), ContentOf(Proposal(tt.have, tt.want), 0), nil); !slices.Equal(got, tt.lines) {
+		if got := Changes(ContentOf(tt.have, 0), ContentOf(Proposal(tt.have, tt.want, &config.Config{}), 0), nil); !slices.Equal(got, tt.lines) {
 			t.Errorf("%s: got %q, want %q", tt.name, got, tt.lines)
 		}
 	}
@@ -181,7 +181,7 @@ func TestGroupsStay(t *testing.T) {
 	byHand.FromFile = false
 	gone := in("old", "G", "10.0.0.8/24", "10.0.0.7/24")
 	gone.Addresses[1].Added = true
-	got := Proposal([]state.Instance{byHand, gone}, InstancesOf(fileOf(t, separate, "a")))
+	got := Proposal([]state.Instance{byHand, gone}, InstancesOf(fileOf(t, separate, "a")), &config.Config{})
 	if groupsOf(got) != "a=a hand=hand old=G" {
 		t.Errorf("got %s", groupsOf(got))
 	}
@@ -226,7 +226,7 @@ func TestRefuseMerged(t *testing.T) {
 		{"its name", []state.Instance{byHand}, "vrrp_sync_group x { group { a b } }\n", "instance a would join ownership group x, which is reserved for instance x alone"},
 		{"it was one of several", []state.Instance{gone, in("a", "G")}, "vrrp_sync_group G { group { a b } }\n", ""},
 	} {
-		err := RefuseMerged(tt.have, Proposal(tt.have, InstancesOf(fileOf(t, separate+tt.file, "a", "b"))))
+		err := RefuseMerged(tt.have, Proposal(tt.have, InstancesOf(fileOf(t, separate+tt.file, "a", "b")), &config.Config{}))
 		if (err == nil) != (tt.refuse == "") || err != nil && !strings.Contains(err.Error(), tt.refuse) {
 			t.Errorf("%s: got %v, want %q", tt.name, err, tt.refuse)
 		}

@@ -15,6 +15,10 @@ import (
 // returns no instances if a fault applies to the whole group: when no address would be left, or the
 // cluster does not have the faulty instance. A vrrp_sync_group is in fault as a whole.
 func outage(instances []state.Instance, c *config.Config, faults map[string][]string) (out policy.Outage) {
+	if len(faults) == 0 {
+		return out
+	}
+	known := byName(instances)
 	groups := make(map[string]string) // vrrp_sync_group, by instance
 	for _, in := range c.Instances {
 		groups[in.Name] = in.SyncGroup
@@ -24,7 +28,7 @@ func outage(instances []state.Instance, c *config.Config, faults map[string][]st
 		if len(texts) == 0 {
 			continue
 		}
-		if !slices.ContainsFunc(instances, func(i state.Instance) bool { return i.Name == name }) {
+		if _, ok := known[name]; !ok {
 			return policy.Outage{}
 		}
 		in[groups[name]] = true
@@ -70,8 +74,9 @@ func (p *Places) without(group string, now resolvedGroup, out []string) []vip.Ad
 		return now.part
 	}
 	now.out, now.part = out, make([]vip.Address, 0, len(now.addrs))
+	sorted := slices.Sorted(slices.Values(out))
 	for i, a := range now.addrs {
-		if !slices.Contains(out, now.of[i]) {
+		if _, found := slices.BinarySearch(sorted, now.of[i]); !found {
 			now.part = append(now.part, a)
 		}
 	}

@@ -131,7 +131,7 @@ func (p *Places) Addresses(group string, gate uint32, s *state.State, routers, c
 	if out.Addresses == 0 {
 		for _, name := range slices.Sorted(maps.Keys(here)) {
 			for _, text := range here[name] {
-				faults = addNew(faults, text)
+				faults = addFault(faults, text)
 			}
 		}
 	}
@@ -175,13 +175,14 @@ func (p *resolvedGroup) fill(places []Placement, usual vip.Schedule) {
 	for _, in := range p.instances {
 		garps[in.Name] = in.GARP
 	}
+	file := p.config.Index()
 	unclear := make(map[string][]netip.Addr)
 	for _, at := range places {
 		per := usual
 		if g := garps[at.Instance]; g != (state.GARP{}) {
 			per = ScheduleOf(g, at.Base != "")
 		}
-		per.Quiet = !slices.ContainsFunc(p.config.Announcers(at.Instance, at.Address.Prefix.Addr(), at.Given), func(a config.Announcer) bool { return a.Kind == config.AnnounceARP })
+		per.Quiet = !slices.ContainsFunc(file.Announcers(at.Instance, at.Address.Prefix.Addr(), at.Given), func(a config.Announcer) bool { return a.Kind == config.AnnounceARP })
 		if at.Warning != "" {
 			unclear[at.Warning] = append(unclear[at.Warning], at.Address.Prefix.Addr())
 		}
@@ -193,7 +194,7 @@ func (p *resolvedGroup) fill(places []Placement, usual vip.Schedule) {
 			fallthrough
 		case err != nil:
 			if !at.options().NoTrack {
-				p.faults[at.Instance] = addNew(p.faults[at.Instance], err.Error())
+				p.faults[at.Instance] = addFault(p.faults[at.Instance], err.Error())
 			}
 		default:
 			p.addrs, p.of = append(p.addrs, a), append(p.of, at.Instance)
@@ -334,6 +335,17 @@ func (p *Places) Place(instances []state.Instance) []Placement {
 		p.onVirtual(&out[i], made)
 	}
 	return out
+}
+
+// maxFaults limits a list of faults. One missing interface can be a fault of thousands of addresses.
+const maxFaults = 32
+
+// addFault is addNew for a list of at most maxFaults.
+func addFault(list []string, text string) []string {
+	if len(list) >= maxFaults {
+		return list
+	}
+	return addNew(list, text)
 }
 
 // addNew appends a text unless it is empty or already in the list.

@@ -5,7 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"reflect"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -32,16 +32,16 @@ func (srv *Server) configure(ctx context.Context, in api.ConfigureRequest) (api.
 	if err := checkAddresses(c.Instances); err != nil {
 		return api.Configured{}, err
 	}
-	// The command replaces the whole list, so wait for anything that an abandoned request is still
-	// committing.
-	if err := srv.Node.Group(state.DefaultGroup).Barrier(ctx); err != nil {
+	log := srv.Node.Group(state.DefaultGroup)
+	base, err := readBase(ctx, log)
+	if err != nil {
 		return api.Configured{}, err
 	}
-	s := srv.Node.State()
+	s := base.state
 	if in.Seen != "" && in.Seen != placement.ClusterContent(s).Hash() {
 		return api.Configured{}, errMoved
 	}
-	c.Instances = placement.Proposal(s.Instances, c.Instances)
+	c.Instances = placement.Proposal(s.Instances, c.Instances, srv.File.Config())
 	if err := refuseEmpty(s.Instances, c.Instances, "the file", in.Force); err != nil {
 		return api.Configured{}, err
 	}
@@ -58,8 +58,8 @@ func (srv *Server) configure(ctx context.Context, in api.ConfigureRequest) (api.
 	if err := srv.probeNew(ctx, s, c.Instances, in.Force); err != nil {
 		return api.Configured{}, err
 	}
-	if !reflect.DeepEqual(srv.Node.State().Instances, s.Instances) {
-		return api.Configured{}, errMoved // another leader changed the list during the probes
+	if err := base.check(log); err != nil {
+		return api.Configured{}, err
 	}
 	if err := srv.Node.Apply(ctx, state.Command{Configure: &c}); err != nil {
 		return api.Configured{}, err
@@ -94,6 +94,7 @@ func (srv *Server) probeNew(ctx context.Context, s *state.State, instances []sta
 	}
 	var tasks errgroup.Group
 	tasks.SetLimit(probesAtOnce)
+	known := instancesByAddress(s)
 	speaks := make(map[string]bool)
 	for _, in := range instances {
 		speaks[in.Name] = in.VRRP != ""
@@ -102,7 +103,7 @@ func (srv *Server) probeNew(ctx context.Context, s *state.State, instances []sta
 		if speaks[p.Instance] {
 			continue // its VRRP master may well have the addresses, and VRRP decides
 		}
-		if _, _, known := s.AddressOf(p.Address.Prefix.Addr()); known || p.Err != nil {
+		if _, ok := known[p.Address.Prefix.Addr()]; ok || p.Err != nil {
 			continue
 		}
 		a := p.Address
@@ -113,6 +114,17 @@ func (srv *Server) probeNew(ctx context.Context, s *state.State, instances []sta
 		})
 	}
 	return tasks.Wait()
+}
+
+// instancesByAddress maps each virtual address to the first instance that has it.
+func instancesByAddress(s *state.State) map[netip.Addr]state.Instance {
+	out := make(map[netip.Addr]state.Instance)
+	for _, in := range slices.Backward(s.Instances) {
+		for _, a := range in.Addresses {
+			out[a.Prefix.Addr()] = in
+		}
+	}
+	return out
 }
 
 // notANodes rejects a member's own address as a virtual address: the owner would cut that member

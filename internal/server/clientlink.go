@@ -27,6 +27,7 @@ const (
 func (srv *Server) clientLinkTroubles(ctx context.Context) (out []doctor.Trouble) {
 	s := srv.Node.State()
 	places := srv.Places.Place(s.Instances)
+	instances := instancesByAddress(s)
 	ask := make(map[string]netip.Addr)
 	for _, p := range places {
 		link := p.Carrier()
@@ -34,7 +35,7 @@ func (srv *Server) clientLinkTroubles(ctx context.Context) (out []doctor.Trouble
 		if t.Interface != "" && doctor.CheckInterfaceName(t.Interface) != nil {
 			t.Interface = ""
 		}
-		if i, _, _ := s.AddressOf(p.Address.Prefix.Addr()); p.Err == nil && p.Warning == "" && i.VRRP == "" { // a VRRP master may have the others
+		if i := instances[p.Address.Prefix.Addr()]; p.Err == nil && p.Warning == "" && i.VRRP == "" { // a VRRP master may have the others
 			if _, asked := ask[link]; !asked && len(ask) < maxAsked {
 				ask[link] = p.Address.Prefix.Addr()
 			}
@@ -59,7 +60,7 @@ func (srv *Server) clientLinkTroubles(ctx context.Context) (out []doctor.Trouble
 	var all sync.WaitGroup
 	var mu sync.Mutex
 	for link, ip := range ask {
-		in, _, _ := s.AddressOf(ip)
+		in := instances[ip]
 		owner, macs := "", []string(nil)
 		var moved func() bool
 		for _, t := range srv.Daemon.Groups() {

@@ -90,9 +90,10 @@ func (a subject) watchFor() time.Duration {
 // Without one it returns the first address.
 func watched(s *state.State, file *config.Config) (subject, error) {
 	var first *subject
+	index := file.Index()
 	for _, in := range s.Instances {
 		for _, a := range in.Addresses {
-			if slices.ContainsFunc(file.Announcers(in.Name, a.Prefix.Addr(), a.Dev), func(by config.Announcer) bool { return by.Kind == config.AnnounceARP }) {
+			if slices.ContainsFunc(index.Announcers(in.Name, a.Prefix.Addr(), a.Dev), func(by config.Announcer) bool { return by.Kind == config.AnnounceARP }) {
 				return subject{Address: a}, nil
 			}
 			if first == nil {

@@ -35,10 +35,11 @@ func arpIgnored(p machine.Platform, byARP []netip.Addr) []problem {
 // onlyByARP returns the addresses that the file announces only by ARP. It omits link-local
 // addresses, for which there is no other way.
 func onlyByARP(file *config.Config, instances []state.Instance) (out []netip.Addr) {
+	index := file.Index()
 	for _, in := range instances {
 		for _, a := range in.Addresses {
 			ip := a.Prefix.Addr()
-			if !ip.IsLinkLocalUnicast() && !slices.ContainsFunc(file.Announcers(in.Name, ip, a.Dev), func(n config.Announcer) bool { return n.Kind != config.AnnounceARP }) {
+			if !ip.IsLinkLocalUnicast() && !slices.ContainsFunc(index.Announcers(in.Name, ip, a.Dev), func(n config.Announcer) bool { return n.Kind != config.AnnounceARP }) {
 				out = append(out, ip)
 			}
 		}

@@ -106,7 +106,7 @@ func (srv *Server) ineligibleWith(s *state.State, c *config.Config) map[string]s
 			out[name] = cmp.Or(out[name], a.Diagnostic.String())
 		}
 	}
-	for _, p := range placement.Resolve(placement.Proposal(s.Instances, placement.InstancesOf(c)), c, srv.Links.Current(), new(placement.Sites)) {
+	for _, p := range placement.Resolve(placement.Proposal(s.Instances, placement.InstancesOf(c), c), c, srv.Links.Current(), new(placement.Sites)) {
 		if p.Err != nil {
 			out[p.Instance] = cmp.Or(out[p.Instance], p.Err.Error())
 		}

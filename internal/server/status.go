@@ -191,6 +191,7 @@ func (srv *Server) groupStatus(t GroupView, seen ownershipView, hints map[string
 		}
 	}
 	kernel := t.Kept.Status()
+	byIP := owner.ByIP(kernel.Addresses)
 	g.NotRemoved = kernel.NotRemoved
 	_, g.ForeignClaims = srv.Claims.now()
 	for _, in := range s.Instances {
@@ -201,8 +202,8 @@ func (srv *Server) groupStatus(t GroupView, seen ownershipView, hints map[string
 			if p.Err != nil {
 				out.Problem = p.Err.Error()
 			}
-			for _, k := range kernel.Addresses {
-				if k.Prefix.Addr() != a.Prefix.Addr() || p.Link != "" && k.Link != p.Link && a.Prefix.Addr().IsLinkLocalUnicast() {
+			for _, k := range byIP[a.Prefix.Addr()] {
+				if p.Link != "" && k.Link != p.Link && a.Prefix.Addr().IsLinkLocalUnicast() {
 					continue
 				}
 				kept := vrrp.KeptAddress(in.Name, k)

@@ -40,6 +40,7 @@ type File struct {
 	log      *slog.Logger
 	cluster  Cluster // nil without one
 	store    Store
+	drift    drift
 
 	mu       sync.Mutex
 	config   *config.Config
@@ -51,7 +52,6 @@ type File struct {
 	fallback string
 	unusable bool
 	read     Snapshot // source of the configuration in effect
-	drifted  placement.Drift
 	// base is what the file and the cluster last agreed on, nil for never.
 	base placement.Content
 	// offered, if not nil, takes effect when the cluster applies it.
@@ -207,6 +207,7 @@ func (f *File) taken(r Reading) {
 	if f.inForce != nil {
 		f.inForce(r.Config)
 	}
+	f.Drift()
 	f.keep(r.of)
 }
 
@@ -244,20 +245,6 @@ func (f *File) refusedLocked() string {
 	return f.refused.Error()
 }
 
-// Drift lists how the file differs from the cluster.
-func (f *File) Drift() []string {
-	if f.cluster == nil {
-		return nil
-	}
-	s := f.cluster.State()
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if !s.Founded() || f.path == "" {
-		return nil
-	}
-	return f.drifted.Lines(s, f.config, placement.HeartbeatOf(f.config))
-}
-
 func texts(diags []config.Diagnostic) []string {
 	var out []string
 	for _, w := range diags {
@@ -287,7 +274,7 @@ func (f *File) agree(c placement.Content) {
 	}
 }
 
-// Follow notes when the file and the cluster agree, until ctx ends.
+// Follow compares the file with the cluster and notes when they agree, until ctx ends.
 func (f *File) Follow(ctx context.Context) {
 	ticks := wait.NewTicker(placement.LinkPoll)
 	defer ticks.Stop()
@@ -299,6 +286,7 @@ func (f *File) Follow(ctx context.Context) {
 	for {
 		changed := f.cluster.Changed()
 		s, c := f.cluster.State(), f.Config()
+		f.Drift()
 		if s.Founded() && (seen.config != c || !placement.Same(seen.instances, s.Instances) || seen.heartbeat != s.Heartbeat.Configured) {
 			seen.instances, seen.config, seen.heartbeat = s.Instances, c, s.Heartbeat.Configured
 			if file := placement.InstancesIn(c, s.Instances); len(file) > 0 && placement.Agree(placement.ClusterContent(s), placement.ContentOf(file, placement.HeartbeatOf(c))) {

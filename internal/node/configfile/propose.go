@@ -125,7 +125,7 @@ func (f *File) propose(ctx context.Context, by Configurer, c *config.Config, for
 			}
 			f.agree(agreed)
 			if len(done.Changes) == 0 { // an older leader does not report the changes
-				want := placement.Proposal(s.Instances, instances)
+				want := placement.Proposal(s.Instances, instances, c)
 				done.Changes = placement.Changes(placement.ContentOf(s.Instances, s.Heartbeat.Configured), placement.ContentOf(want, cmp.Or(heartbeat, s.Heartbeat.Configured)), nil)
 			}
 			return done.Changes, nil

@@ -1,0 +1,54 @@
+package configfile
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/raftvip/raftvip/internal/placement"
+)
+
+// drift is the comparison of the file with the cluster. It has its own lock, because the ownership
+// loops take File.mu.
+type drift struct {
+	changed func()
+	last    atomic.Pointer[[]string]
+
+	mu    sync.Mutex
+	cache placement.Drift
+}
+
+// NotifyDrift registers a function that is called when LastDrift changes. It must not block. Call
+// NotifyDrift before any concurrent use of the File.
+func (f *File) NotifyDrift(changed func()) { f.drift.changed = changed }
+
+// Drift compares the file with the cluster now, and lists the differences.
+func (f *File) Drift() (lines []string) {
+	if f.cluster == nil {
+		return nil
+	}
+	f.drift.mu.Lock()
+	s := f.cluster.State()
+	f.mu.Lock()
+	c, path := f.config, f.path
+	f.mu.Unlock()
+	if s.Founded() && path != "" {
+		lines = f.drift.cache.Lines(s, c, placement.HeartbeatOf(c))
+	}
+	same := slices.Equal(f.LastDrift(), lines)
+	f.drift.last.Store(new(lines))
+	f.drift.mu.Unlock()
+	if !same && f.drift.changed != nil {
+		f.drift.changed()
+	}
+	return lines
+}
+
+// LastDrift returns the last result of Drift, which Follow keeps up to date. It never waits for a
+// comparison.
+func (f *File) LastDrift() []string {
+	if lines := f.drift.last.Load(); lines != nil {
+		return *lines
+	}
+	return nil
+}

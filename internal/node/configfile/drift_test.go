@@ -1,0 +1,29 @@
+package configfile
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+
+	"github.com/raftvip/raftvip/cluster/state"
+)
+
+func TestOnlyFollowComparesForTheOwner(t *testing.T) {
+	f := Open(Settings{ConfigPath: writeFile(t, "vrrp_instance A {\nvirtual_router_id 1\n}\n")}, slog.New(slog.DiscardHandler))
+	f.Keep(&memory{})
+	if err := f.Join(&leader{state: &state.State{ClusterID: "c"}}); err != nil {
+		t.Fatal(err)
+	}
+	woken := 0
+	f.NotifyDrift(func() { woken++ })
+	if lines := f.LastDrift(); lines != nil {
+		t.Errorf("LastDrift has compared: %q", lines)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	f.Follow(ctx)
+	f.Follow(ctx)
+	if lines := f.LastDrift(); len(lines) != 1 || woken != 1 {
+		t.Errorf("drift %q, the owner was woken %d times", lines, woken)
+	}
+}
