@@ -60,6 +60,10 @@ type Announcers struct {
 	obstacles atomic.Pointer[Obstacles]
 	status    atomic.Pointer[[]api.Announcer]
 
+	// reading is held from reading the instances until the tasks follow them, so that an older
+	// state never replaces a newer one.
+	reading sync.Mutex
+
 	mu    sync.Mutex
 	tasks map[string]*task // by unit.key
 	// drivers are by driverKey, renewals by group.
@@ -162,10 +166,7 @@ func (a *Announcers) iterate(look bool) time.Duration {
 	now := a.Now()
 	if look = look || now-a.polled >= pollInterval; look {
 		a.polled = now
-		file, instances := a.File(), a.Instances()
-		a.mu.Lock()
-		a.follow(file, unitsOf(file, instances))
-		a.mu.Unlock()
+		a.read()
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -187,6 +188,37 @@ func (a *Announcers) iterate(look bool) time.Duration {
 		return wait.UntilAligned(pollInterval)
 	}
 	return max(next, time.Millisecond)
+}
+
+// read updates the tasks from the current file and instances.
+func (a *Announcers) read() {
+	a.reading.Lock()
+	defer a.reading.Unlock()
+	file := a.File()
+	units := unitsOf(file, a.Instances())
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !a.closed {
+		a.follow(file, units)
+	}
+}
+
+// Withdrawn reports whether the probe ports of the instances that have left a group are closed. The
+// group's lease goes on, so the guard does not silence them. Other announcers get their release
+// request, but a hand-off never waits for the network.
+func (a *Announcers) Withdrawn(group string) bool {
+	if a == nil {
+		return true
+	}
+	a.catchUp()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, t := range a.tasks {
+		if t.group == group && t.gone && t.mayListen {
+			return false
+		}
+	}
+	return true
 }
 
 // follow updates the tasks to match the units. The caller holds mu.

@@ -90,13 +90,8 @@ func (a *Announcers) Status() []api.Announcer {
 // catchUp updates the tasks from the current file and instances. On a node that has just joined,
 // the loop may not have read them yet.
 func (a *Announcers) catchUp() {
-	file, instances := a.File(), a.Instances()
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if !a.closed {
-		a.follow(file, unitsOf(file, instances))
-		a.Look()
-	}
+	a.read()
+	a.Look()
 }
 
 // Check runs the preflight check of every announcer now and returns the resulting status.

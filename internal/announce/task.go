@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/announce/message"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/policy"
 )
 
@@ -18,12 +19,14 @@ type task struct {
 	kind
 	driver *opened
 	// gone: the unit is no longer configured. The task stays until its addresses are released.
-	gone     bool
-	schedule schedule
-	flight   preflight
-	report   api.Announcer
-	failed   string            // error of the last failed ensure request
-	errors   map[string]uint64 // by class
+	gone bool
+	// mayListen: a probe was asked to open its port, and has not answered a release since.
+	mayListen bool
+	schedule  schedule
+	flight    preflight
+	report    api.Announcer
+	failed    string            // error of the last failed ensure request
+	errors    map[string]uint64 // by class
 	// noted is the last epoch whose move duration was added to the history.
 	noted uint64
 	takes policy.Takes // how this node's attempts ended, for on_announce_failure fault
@@ -63,8 +66,13 @@ func (a *Announcers) died(d Driver) {
 
 // step sends the requests that are due and returns the delay until the next. The caller holds mu.
 func (a *Announcers) step(t *task, now time.Duration) time.Duration {
+	if t.mayListen && (t.gone || !t.owned) && t.schedule.asked == "" {
+		// A lapse sends no release, and the group's next lease would let the port answer again.
+		t.schedule.next, t.schedule.at = message.Release, now
+	}
 	var verb message.Verb
 	if t.schedule, verb = t.schedule.due(now); verb != "" {
+		t.mayListen = t.mayListen || verb == message.Ensure && t.by.Kind == config.AnnounceProbe
 		a.ask(t.round, t, verb)
 	}
 	var due bool
@@ -170,6 +178,7 @@ func (t *task) checked(now time.Duration, answer message.Answer, log *slog.Logge
 // answered applies the answer to an ensure, observe or release request.
 func (t *task) answered(now time.Duration, verb message.Verb, answer message.Answer, took time.Duration, log *slog.Logger) {
 	t.schedule = t.schedule.answered(now, answer, t.verify+rand.N(t.verify/10))
+	t.mayListen = t.mayListen && verb != message.Release
 	before := t.report.Error
 	t.report.Error, t.report.Class = "", ""
 	if e := answer.Error; e != nil {

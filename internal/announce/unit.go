@@ -57,14 +57,18 @@ func title(by config.Announcer) string {
 
 // unitsOf returns the units that the file assigns to drivers.
 func unitsOf(file *config.Config, instances []Instance) (out []unit) {
+	if len(instances) == 0 {
+		return nil
+	}
+	index := file.Index()
 	for _, in := range instances {
 		own := len(out)
 		onFailure := config.FailureTransfer
-		if i := slices.IndexFunc(file.Instances, func(f *config.Instance) bool { return f.Name == in.Name }); i >= 0 {
-			onFailure = file.Instances[i].OnAnnounceFailure
+		if f := index.Instance(in.Name); f != nil {
+			onFailure = f.OnAnnounceFailure
 		}
 		for _, a := range in.Addresses {
-			for _, by := range file.Announcers(in.Name, a.Prefix.Addr(), a.Dev) {
+			for _, by := range index.Announcers(in.Name, a.Prefix.Addr(), a.Dev) {
 				if by.Kind == config.AnnounceARP || by.Kind == config.AnnounceNone {
 					continue
 				}

@@ -205,7 +205,7 @@ func (d *Daemon) openRunners(listen string) {
 		Node: d.node, Checks: d.checks, Places: d.places, Describe: d.describe, Watchdog: d.watch, IsVirtual: d.isVirtual,
 		Claims: func(group string) owner.Listener { return d.claims.Of(group) },
 		Loss:   func() owner.QuorumLoss { return d.quorum.Loss(boottime.Now()) }, Observe: d.observers.Look,
-		Unannounced: d.observers.Announcers.Obstacles,
+		Unannounced: d.observers.Announcers.Obstacles, Withdrawn: d.observers.Announcers.Withdrawn,
 	}
 	if !d.kernel.Witness() {
 		d.kernel.Keep(d.memberAt)
@@ -220,6 +220,7 @@ func (d *Daemon) openRunners(listen string) {
 	}
 	d.runners.Open(parts)
 	d.file.Notify(d.inForce)
+	d.file.NotifyDrift(d.wake)
 }
 
 // openObservers builds the hooks, announcers, routes, metrics and status page.
@@ -311,7 +312,7 @@ func (d *Daemon) describe(h *health.NodeReport) {
 	if d.node != nil {
 		h.DiskFault = d.node.DiskFault()
 	}
-	h.Drift, h.ConfigError = d.file.Drift(), d.file.Refused()
+	h.Drift, h.ConfigError = d.file.LastDrift(), d.file.Refused()
 	h.Announcers = d.observers.Announcers.Status()
 	if d.kernel.Guard != nil {
 		h.Guard = string(d.kernel.Guard.Kind())

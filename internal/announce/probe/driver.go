@@ -55,19 +55,19 @@ type Driver struct {
 func New(c Config) *Driver { return &Driver{Config: c, owners: make(map[string]string)} }
 
 // Ask implements announce.Driver.
-func (d *Driver) Ask(_ context.Context, r message.Request) message.Answer {
+func (d *Driver) Ask(ctx context.Context, r message.Request) message.Answer {
 	a := message.Answer{ID: r.ID}
 	var err error
 	switch r.Do {
 	case message.Preflight:
 		err = d.try(r.Group)
 	case message.Ensure:
-		d.own(r.Instance, r.Group)
+		d.own(ctx, r.Instance, r.Group)
 		if a.Changed, err = d.settle(); err == nil && !d.answers() {
 			err = &message.Error{Class: message.Expired, Text: "this node is no longer the owner"}
 		}
 	case message.Release:
-		d.release(r.Instance, r.Group)
+		d.release(ctx, r.Instance, r.Group)
 		_, err = d.settle()
 	}
 	a.Here, a.OK = d.answers(), err == nil
@@ -103,20 +103,21 @@ func (d *Driver) Close() {
 	d.running.Wait()
 }
 
-// own notes that an instance is owned in a group.
-func (d *Driver) own(instance, group string) {
+// own notes that an instance is owned in a group. It ignores an abandoned request, which the
+// release may have overtaken.
+func (d *Driver) own(ctx context.Context, instance, group string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if !d.closed {
+	if !d.closed && ctx.Err() == nil {
 		d.owners[instance] = group
 	}
 }
 
 // release records that an instance is no longer owned in a group. It may be in another by now.
-func (d *Driver) release(instance, group string) {
+func (d *Driver) release(ctx context.Context, instance, group string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.owners[instance] == group {
+	if d.owners[instance] == group && ctx.Err() == nil {
 		delete(d.owners, instance)
 	}
 }

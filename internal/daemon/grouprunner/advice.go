@@ -1,11 +1,11 @@
 package grouprunner
 
 import (
-	"encoding/json"
 	"maps"
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/cluster/state"
@@ -29,7 +29,11 @@ func (a *advice) report() check.Report { return a.reportOf(a.id) }
 
 // ownReport is this node's health report, with one part for each group.
 type ownReport struct {
+	abridged atomic.Bool // the other nodes have got less than hint
+
 	publishing sync.Mutex
+	sent       *health.NodeReport // as last encoded, for a cluster of members nodes
+	members    int
 
 	mu   sync.Mutex
 	hint health.NodeReport // as last published
@@ -78,7 +82,14 @@ func (t *ownReport) last() health.NodeReport {
 }
 
 // Seen returns the members' newest health reports, by node ID.
-func (s *Set) Seen() map[string]health.Seen { return s.hints.Read(reported(s.Node.Reports())) }
+func (s *Set) Seen() map[string]health.Seen {
+	all, self := s.hints.Read(reported(s.Node.Reports())), s.Node.Self().NodeID
+	if own, ok := all[self]; ok && s.own.abridged.Load() {
+		own.NodeReport = s.own.last()
+		all[self] = own
+	}
+	return all
+}
 
 // here returns the parts of those reports that concern this group.
 func (a *advice) here() map[string]health.Seen { return health.In(a.id, a.Seen()) }
@@ -96,10 +107,13 @@ func (a *advice) Publish(t owner.Told) {
 	a.own.publishing.Lock() // otherwise an older report could replace a newer one
 	defer a.own.publishing.Unlock()
 	h := a.own.put(a.id, of, a.Describe)
-	b, err := json.Marshal(h)
-	if err != nil {
-		panic("grouprunner: cannot encode the health report: " + err.Error()) // plain data
+	members := len(a.Node.State().Nodes)
+	if members == a.own.members && reflect.DeepEqual(&h, a.own.sent) {
+		return // encoding a thousand instances takes milliseconds
 	}
+	b, abridged := h.Encode(members)
+	a.own.sent, a.own.members = &h, members
+	a.own.abridged.Store(abridged)
 	a.Node.SetHint(b)
 }
 

@@ -21,9 +21,9 @@ func (s *Set) placed(t *Runner, list *state.State) (p owner.Placed) {
 	}
 	unannounced := s.Unannounced()
 	p.Unannounced = unannounced.Addresses
-	for name, texts := range unannounced.Faults {
-		if slices.ContainsFunc(list.Instances, func(in state.Instance) bool { return in.Name == name }) {
-			routers[name] = append(routers[name], texts...)
+	for _, in := range list.Instances {
+		if texts := unannounced.Faults[in.Name]; len(texts) > 0 {
+			routers[in.Name] = append(routers[in.Name], texts...)
 		}
 	}
 	p.Addresses, p.Schedule, p.Faults, p.Outage = s.Places.Addresses(t.ID, t.gate.Group(), list, routers, checks)

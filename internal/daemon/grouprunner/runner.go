@@ -329,9 +329,14 @@ func (s *Set) writeHistory(ctx context.Context, t *Runner) {
 // absent but still listed counts as held, because the next takeover would add it. A link-local
 // address has its link as zone; the group may keep the same address on another link.
 func letWent(st vip.Status, addresses []netip.Addr) bool {
+	leaving, leavesLink := make(map[netip.Addr]bool), make(map[netip.Addr]bool)
+	for _, ip := range addresses {
+		leaving[ip], leavesLink[ip.WithZone("")] = true, true
+	}
 	return st.Applied && !slices.ContainsFunc(st.Addresses, func(a vip.AddressStatus) bool {
-		return (a.Wanted || a.State != vip.StateAbsent) && slices.ContainsFunc(addresses, func(gone netip.Addr) bool {
-			return gone.WithZone("") == a.Prefix.Addr() && (gone.Zone() == "" || !a.Wanted)
-		})
+		if a.Wanted {
+			return leaving[a.Prefix.Addr()]
+		}
+		return a.State != vip.StateAbsent && leavesLink[a.Prefix.Addr()]
 	})
 }

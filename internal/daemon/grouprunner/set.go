@@ -59,6 +59,8 @@ type Parts struct {
 	// Unannounced returns the instances that the network does not, or would not, deliver to this
 	// node.
 	Unannounced func() *announce.Obstacles
+	// Withdrawn, if not nil, reports whether the announcers have given up what has left a group.
+	Withdrawn func(group string) bool
 }
 
 // A Set has this node's runners, one for each ownership group.
@@ -178,7 +180,8 @@ func (s *Set) Order(group, lost string) []string {
 }
 
 // Released reports whether none of the addresses is behind this group's gates on this node, and
-// none will be added: the owner has applied the address list of that version.
+// none will be added: the owner has applied the address list of that version. Their probe ports
+// must be closed too.
 func (s *Set) Released(id string, version uint64, addresses []netip.Addr) bool {
 	t := s.get(id)
 	if t == nil {
@@ -195,5 +198,5 @@ func (s *Set) Released(id string, version uint64, addresses []netip.Addr) bool {
 	if id == state.DefaultGroup {
 		follows = view.Version
 	}
-	return follows >= version && letWent(kept.Status(), addresses)
+	return follows >= version && letWent(kept.Status(), addresses) && (s.Withdrawn == nil || s.Withdrawn(id))
 }

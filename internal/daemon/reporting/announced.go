@@ -1,12 +1,12 @@
 package reporting
 
 import (
+	"net/netip"
 	"slices"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/announce"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/daemon/grouprunner"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -16,20 +16,14 @@ func (o *Observers) announced() (out []announce.Instance) {
 	if !slices.ContainsFunc(c.Instances, (*config.Instance).NeedsAnnouncers) {
 		return nil
 	}
-	owned := make(map[string]bool)
-	for _, p := range o.present() {
-		owned[p.Name] = p.Owns
-	}
-	s, seats := o.Node.State(), o.Runners.All()
-	for _, in := range s.Instances {
-		i := slices.IndexFunc(c.Instances, func(f *config.Instance) bool { return f.Name == in.Name && f.NeedsAnnouncers() })
-		id, _ := s.GroupByName(in.Group)
-		at := slices.IndexFunc(seats, func(t *grouprunner.Runner) bool { return t.ID == id })
-		if i < 0 || at < 0 {
+	cluster, file := o.readCluster(), c.InstancesByName()
+	for _, p := range o.presentIn(cluster) {
+		in := cluster.instances[p.Name]
+		if f := file[p.Name]; f == nil || !f.NeedsAnnouncers() || in.group == nil {
 			continue
 		}
 		out = append(out, announce.Instance{
-			Name: in.Name, Group: id, Owned: owned[in.Name], Addresses: announcedAddresses(in, seats[at].Kept.Status().Addresses),
+			Name: in.Name, Group: in.group.id, Owned: p.Owns, Addresses: announcedAddresses(in.Instance, in.group.kept),
 		})
 	}
 	return out
@@ -37,11 +31,11 @@ func (o *Observers) announced() (out []announce.Instance) {
 
 // announcedAddresses are those of an instance, with the interfaces on which they are here, or
 // would be.
-func announcedAddresses(in state.Instance, kept []vip.AddressStatus) (out []announce.Address) {
+func announcedAddresses(in state.Instance, kept map[netip.Addr][]vip.AddressStatus) (out []announce.Address) {
 	for _, a := range in.Addresses {
 		one := announce.Address{Prefix: a.Prefix, Dev: a.Dev, Link: a.Dev}
-		for _, k := range kept {
-			if k.Wanted && k.Prefix.Addr() == a.Prefix.Addr() && (!k.Prefix.Addr().IsLinkLocalUnicast() || a.Dev == "" || k.Link == a.Dev) {
+		for _, k := range kept[a.Prefix.Addr()] {
+			if k.Wanted && (!k.Prefix.Addr().IsLinkLocalUnicast() || a.Dev == "" || k.Link == a.Dev) {
 				one.Link = k.Link
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/hook"
 	"github.com/raftvip/raftvip/internal/monitor/dump"
 )
 
@@ -37,20 +38,15 @@ func (o *Observers) Dump(what Dump) (path string, err error) {
 // instances are those of the node's file, each with its state.
 func (o *Observers) instances(status api.Status) []dump.Instance {
 	var all []dump.Instance
-	transitions := o.Hooks.Transitions()
+	transitions, routers := make(map[string]hook.Transition), make(map[string]*api.VirtualRouter)
+	for _, t := range o.Hooks.Transitions() {
+		transitions[t.Name] = t
+	}
+	for i, v := range status.VRRP {
+		routers[v.Instance] = &status.VRRP[i]
+	}
 	for _, in := range o.File().Instances {
-		one := dump.Instance{File: in}
-		for _, t := range transitions {
-			if t.Name == in.Name {
-				one.Transition = t
-			}
-		}
-		for i, v := range status.VRRP {
-			if v.Instance == in.Name {
-				one.VRRP = &status.VRRP[i]
-			}
-		}
-		all = append(all, one)
+		all = append(all, dump.Instance{File: in, Transition: transitions[in.Name], VRRP: routers[in.Name]})
 	}
 	return all
 }

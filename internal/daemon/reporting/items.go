@@ -63,12 +63,13 @@ func (o *Observers) items() (out []route.Item, more bool) {
 // routed hides an instance's master state until its routes and rules have been tried. A hook may
 // need them, and keepalived also adds them first.
 func routed(c *config.Config, all []hook.Present, tried func(route.Item) bool) []hook.Present {
+	file := c.InstancesByName()
 	for i, p := range all {
-		at := slices.IndexFunc(c.Instances, func(in *config.Instance) bool { return in.Name == p.Name })
-		if at < 0 || p.State != hook.Master {
+		in := file[p.Name]
+		if in == nil || p.State != hook.Master {
 			continue
 		}
-		items := appendItems(nil, p.Name, c.Instances[at].Routes, c.Instances[at].Rules)
+		items := appendItems(nil, p.Name, in.Routes, in.Rules)
 		if slices.ContainsFunc(items, func(i route.Item) bool { return !tried(i) }) {
 			all[i].State = hook.Unknown
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/hook"
+	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/vip"
 	"github.com/raftvip/raftvip/vip/route"
 )
@@ -64,7 +65,7 @@ func TestSettled(t *testing.T) {
 		{"cannot come", vip.AddressStatus{Address: vip.Address{Prefix: ours}, State: vip.StateFailed, Why: "no memory"}, true},
 		{"another instance's", vip.AddressStatus{Address: vip.Address{Prefix: other}}, true},
 	} {
-		if got := settled([]netip.Prefix{ours}, []vip.AddressStatus{tt.AddressStatus}); got != tt.want {
+		if got := settled(owner.ByIP([]vip.AddressStatus{tt.AddressStatus})[ours.Addr()]); got != tt.want {
 			t.Errorf("%s: %v", tt.name, got)
 		}
 	}

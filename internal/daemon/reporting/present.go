@@ -6,11 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/daemon/grouprunner"
 	"github.com/raftvip/raftvip/internal/hook"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
@@ -18,11 +16,16 @@ import (
 )
 
 // present returns this node's state in each instance of its file.
-func (o *Observers) present() []hook.Present {
+func (o *Observers) present() []hook.Present { return o.presentIn(o.readCluster()) }
+
+func (o *Observers) presentIn(cluster clusterView) []hook.Present {
 	if o.Witness {
 		return nil // it never owns, nor stands by
 	}
-	report := o.Checks.Report()
+	reports := make(map[string]check.InstanceReport)
+	for _, r := range o.Checks.Report().Instances {
+		reports[r.Name] = r
+	}
 	routers := make(map[string]api.VirtualRouter)
 	for _, r := range o.Routers() {
 		for _, v := range r.Status(nil) {
@@ -32,11 +35,9 @@ func (o *Observers) present() []hook.Present {
 	var out []hook.Present
 	for _, in := range o.File().Instances {
 		p := hook.Present{Subject: hook.Subject{Kind: hook.Instance, Name: in.Name}, Priority: in.Priority}
-		checks := check.InstanceReport{}
-		for _, r := range report.Instances {
-			if r.Name == in.Name {
-				checks, p.Priority = r, r.Effective
-			}
+		checks, checked := reports[in.Name]
+		if checked {
+			p.Priority = checks.Effective
 		}
 		v, speaks := routers[in.Name]
 		if speaks {
@@ -55,7 +56,7 @@ func (o *Observers) present() []hook.Present {
 			out = append(out, p)
 			continue
 		}
-		if o.Node != nil && o.presentShared(in, &p, v, speaks) {
+		if o.Node != nil && cluster.present(in, &p, v, speaks) {
 			out = append(out, p)
 		}
 	}
@@ -74,41 +75,41 @@ func plainState(v api.VirtualRouter, checks check.InstanceReport) (hook.State, s
 	return hook.StateOf(facts), v.Why
 }
 
-// presentShared fills in what this node is in an instance of the cluster. It returns false
+// present fills in what this node is in an instance of the cluster. It returns false
 // if the cluster does not have it.
-func (o *Observers) presentShared(in *config.Instance, p *hook.Present, v api.VirtualRouter, speaks bool) bool {
-	s := o.Node.State()
-	i := slices.IndexFunc(s.Instances, func(have state.Instance) bool { return have.Name == in.Name })
-	if i < 0 {
+func (c clusterView) present(in *config.Instance, p *hook.Present, v api.VirtualRouter, speaks bool) bool {
+	s := c.state
+	shared, ok := c.instances[in.Name]
+	if !ok {
 		return !s.Founded() // then it is not known yet
 	}
-	id, _ := s.GroupByName(s.Instances[i].Group)
-	all := o.Runners.All()
-	at := slices.IndexFunc(all, func(t *grouprunner.Runner) bool { return t.ID == id })
-	if at < 0 {
+	g := shared.group
+	if g == nil {
 		return true // its group has not begun here
 	}
-	for _, a := range s.Instances[i].Addresses {
-		p.Addresses = append(p.Addresses, a.Prefix)
+	kept := make([]vip.AddressStatus, 0, len(shared.Addresses))
+	for _, a := range shared.Addresses {
+		p.Addresses, kept = append(p.Addresses, a.Prefix), append(kept, g.kept[a.Prefix.Addr()]...)
 	}
-	t := all[at]
-	kept := t.Kept.Status().Addresses
 	for _, k := range kept {
 		// A link-local one may be there on several links.
 		if len(p.Addresses) > 0 && k.Prefix.Addr() == p.Addresses[0].Addr() && (p.Link == "" || k.Link == in.Interface) {
 			p.Link = k.Link
 		}
 	}
-	view, checks := t.Owner.View(), t.Report()
-	p.OwnedBy, p.Ownership.Term, p.Reason = o.Node.GroupName(id), view.Term, view.Why
+	view, checks := g.owner, g.checks
+	p.OwnedBy, p.Ownership.Term, p.Reason = s.GroupName(g.id), view.Term, view.Why
 	facts := hook.Facts{
-		Owns: view.Holds(boottime.Now()) && !slices.Contains(view.Outage.Instances, in.Name), Announced: view.Announced, Ready: checks.Ready && view.LastTurn > 0,
+		Owns: view.Holds(boottime.Now()) && !shared.awaited && !slices.Contains(view.Outage.Instances, in.Name), Announced: view.Announced, Ready: checks.Ready && view.LastTurn > 0,
 		Faults: slices.DeleteFunc(slices.Clone(view.FaultsOf(in.Name, checks.Faults)), func(f string) bool { return f == owner.Leaving }),
 	}
 	if speaks {
-		facts.Owns, facts.Announced = facts.Owns && v.Up, facts.Announced && settled(p.Addresses, kept)
+		facts.Owns, facts.Announced = facts.Owns && v.Up, facts.Announced && settled(kept)
 	} else {
 		facts.Announced = facts.Announced && !arriving(p.Addresses, kept, view.Version >= s.Version, boottime.Now())
+	}
+	if shared.awaited && view.Owning {
+		p.Reason = "the instance has not been handed to its ownership group yet"
 	}
 	if facts.Owns {
 		p.Ownership.Term = view.FirstTerm
@@ -122,25 +123,20 @@ func (o *Observers) presentShared(in *config.Instance, p *hook.Present, v api.Vi
 
 // settled reports whether all addresses are up, apart from those that have failed. A VRRP instance
 // adds its addresses under an owner that announced all its other addresses long ago.
-func settled(addresses []netip.Prefix, kept []vip.AddressStatus) bool {
+func settled(kept []vip.AddressStatus) bool {
 	return !slices.ContainsFunc(kept, func(k vip.AddressStatus) bool {
-		coming := !k.Up() && !k.Unguarded && (k.Why == "" || k.State == vip.StateWaiting)
-		return coming && slices.ContainsFunc(addresses, func(p netip.Prefix) bool { return p.Addr() == k.Prefix.Addr() })
+		return !k.Up() && !k.Unguarded && (k.Why == "" || k.State == vip.StateWaiting)
 	})
 }
 
 // arriving reports whether a reload has added an address that an established owner has yet to
-// announce. told says whether the keeper has received all addresses of the cluster.
+// announce. told says whether the keeper has received all addresses of the cluster. kept
+// has the states of the instance's addresses.
 func arriving(addresses []netip.Prefix, kept []vip.AddressStatus, told bool, now time.Duration) bool {
-	listed := false
-	for _, k := range kept {
-		if !slices.ContainsFunc(addresses, func(p netip.Prefix) bool { return p.Addr() == k.Prefix.Addr() }) {
-			continue
-		}
-		if k.Announced == 0 && now-k.Since < owner.SlowTakePatience && owner.Coming(k) {
-			return true
-		}
-		listed = true
+	if len(kept) == 0 {
+		return !told && len(addresses) > 0
 	}
-	return !listed && !told && len(addresses) > 0
+	return slices.ContainsFunc(kept, func(k vip.AddressStatus) bool {
+		return k.Announced == 0 && now-k.Since < owner.SlowTakePatience && owner.Coming(k)
+	})
 }

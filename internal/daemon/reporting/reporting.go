@@ -65,7 +65,8 @@ type Observers struct {
 	Server *server.Server
 	runner *script.Executor // of hooks
 	// masters are the instances that this node was master of, for Routes.
-	masters map[string]bool
+	masters  map[string]bool
+	handoffs handoffs
 }
 
 // New builds the observers and starts nothing.

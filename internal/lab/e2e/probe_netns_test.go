@@ -3,6 +3,7 @@ package e2e
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -107,4 +108,39 @@ func taker(t *testing.T, c *Cluster, some []*Node) *Node {
 	}
 	h := get[*netlab.Host](t)(c.Lab.WaitOwner(bounded(t, 20*time.Second), vip4, hosts...))
 	return c.Node(h.Name())
+}
+
+// TestProbeFollowsItsInstance: a reload moves an instance between two groups with different owners,
+// and its port never passes on both.
+func TestProbeFollowsItsInstance(t *testing.T) {
+	c := newCluster(t, setup{nodes: 2, vips: groupVIPs[:3], interval: 10 * time.Millisecond})
+	write := func(with int) {
+		for k, n := range c.Nodes {
+			file := strings.NewReplacer(
+				"raft {\n", "raft {\nheartbeat_timeout 1s\n",
+				"vrrp_instance c {\n", "vrrp_instance c {\nannounce probe lb\n",
+			).Replace(separateFile("separate", 150-50*k, 100+50*k, 100))
+			file += fmt.Sprintf("probe lb {\nlisten 0.0.0.0:61000\n}\nvrrp_sync_group %[1]c {\ngroup {\n%[1]c\nc\n}\n}\n", 'a'+with)
+			n.Config = get[string](t)(n.WriteFile("raftvip.conf", file))
+		}
+	}
+	write(0)
+	must(t, c.Begin(bounded(t, time.Minute)))
+	get[map[string]*Node](t)(c.WaitOwners(bounded(t, time.Minute), 2, map[string]string{"a": c.Nodes[0].Name, "b": c.Nodes[1].Name}))
+	lb := c.Lab.Client(0).StartBalancer(netlab.BalancerOptions{Hosts: c.Lab.Nodes(), Port: 61000, Interval: 5 * time.Millisecond})
+	for _, with := range []int{1, 0, 1, 0} {
+		write(with)
+		run(t, c.Nodes[with], "reload")
+		netlab.MustWait(t, 20*time.Second, "the new owner to pass alone", func() error {
+			if got := lb.Next(); got[c.Nodes[with].Name] != nil || got[c.Nodes[1-with].Name] == nil {
+				return fmt.Errorf("%v", got)
+			}
+			return nil
+		})
+		run(t, c.Nodes[1-with], "reload")
+	}
+	lb.Stop()
+	if err := netlab.CheckHolds(lb.Holds()).Err(); err != nil {
+		t.Errorf("two nodes passed at once: %v", err)
+	}
 }
