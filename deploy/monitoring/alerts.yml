@@ -45,6 +45,14 @@ groups:
           summary: Only one node may own the addresses
           description: The others are drained, in fault or unreachable; "raftvip status" says which and why.
 
+      - alert: RaftvipNotHealthy
+        expr: min by (job) (raftvip_health{state="healthy"}) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Clients may not be served, or the next failure would be an outage
+          description: The first line of "raftvip status" says why, such as a check that fails on the owner.
+
       - alert: RaftvipMemberSilent
         expr: max by (job, member) (raftvip_member_alive) == 0
         for: 1m

@@ -211,3 +211,13 @@ tests:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 10m
         exp_samples: [{labels: 'ALERTS{alertname="RaftvipSlowMember", alertstate="firing", instance="a", job="lb", member="b", severity="warning"}', value: 1}]
+
+  - interval: 15s
+    input_series:
+      - {series: 'raftvip_health{job="lb", instance="a", state="healthy"}', values: '0x40'}
+      - {series: 'raftvip_health{job="db", instance="b", state="healthy"}', values: '1x40'}
+      - {series: 'raftvip_health{job="db", instance="b", state="degraded"}', values: '0x40'}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 10m
+        exp_samples: [{labels: 'ALERTS{alertname="RaftvipNotHealthy", alertstate="firing", job="lb", severity="warning"}', value: 1}]

@@ -22,6 +22,8 @@ type Status struct {
 	API     int    `json:"api"`
 	Program string `json:"program"` // version of raftvip
 	Node    Self   `json:"node"`
+	// Health says whether clients are served. It follows from the other fields.
+	Health Health `json:"health,omitzero"`
 	// Phase says what the node is waiting for if it is not a member yet, and is otherwise "".
 	Phase   string  `json:"phase,omitempty"`
 	Cluster Cluster `json:"cluster"`

@@ -49,8 +49,8 @@ type Term struct {
 	Since time.Time `json:"since,omitzero"`
 }
 
-// bad says whether the tracker is known to be in its worse state.
-func (t Term) bad() bool {
+// Failing reports whether the tracker is known to be in its worse state.
+func (t Term) Failing() bool {
 	if t.Kind == KindFile && t.Weight != 0 {
 		return t.Known && !t.OK
 	}
@@ -93,7 +93,7 @@ func (t Term) fault() string {
 	switch {
 	case t.Kind == KindFile && t.Weight != 0 && t.Known && t.product() < minProduct:
 		return fmt.Sprintf("%s %s %s: with its weight less than %d", t.Kind, t.Name, t.Detail, minProduct)
-	case t.Weight != 0 || !t.bad():
+	case t.Weight != 0 || !t.Failing():
 		return ""
 	case t.Reverse:
 		return fmt.Sprintf("%s %s %s (reverse: that is the fault)", t.Kind, t.Name, t.Detail)
@@ -141,7 +141,7 @@ func (r *InstanceReport) finish() {
 		if t.Weight != 0 && t.Known && r.Base != 255 {
 			t.Applied = t.gain(t.OK)
 			r.Total += t.Applied
-			r.Degraded = r.Degraded || t.bad()
+			r.Degraded = r.Degraded || t.Failing()
 		}
 	}
 	r.Effective = r.Base
@@ -202,7 +202,7 @@ func (r InstanceReport) Lowered() string {
 	var bad []string
 	full := r.Total
 	for _, t := range r.Terms {
-		if t.Weight == 0 || !t.bad() || r.Base == 255 {
+		if t.Weight == 0 || !t.Failing() || r.Base == 255 {
 			continue
 		}
 		full += t.gain(!t.OK) - t.gain(t.OK)

@@ -7,11 +7,13 @@ import (
 	"io"
 	"io/fs"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/node/advertise"
@@ -62,10 +64,10 @@ if a check failed, and 2 if doctor could not run.`,
 func examine(ctx context.Context, talk io.Writer, g *globals) (doctor.Report, error) {
 	fmt.Fprintln(talk, "asking the daemon to examine all members; this takes a few seconds ...")
 	var r doctor.Report
+	var st api.Status
 	alone := false
 	err := waiting(talk, func() error {
 		// A daemon that is frozen is found out sooner by what it could answer at once.
-		var st api.Status
 		if err := g.client().Call(ctx, api.PathStatus, struct{}{}, &st); err != nil {
 			return err
 		}
@@ -96,6 +98,9 @@ func examine(ctx context.Context, talk io.Writer, g *globals) (doctor.Report, er
 		r, err = examineAlone(ctx, g.settings(), finding)
 		return err
 	})
+	if alone {
+		server.AddHealth(&r, verdict.Of(st, time.Now()))
+	}
 	return r, err
 }
 
@@ -122,6 +127,9 @@ func printReport(w io.Writer, r doctor.Report, asJSON, all bool) error {
 		return printJSON(w, r)
 	}
 	display.Each(&r, display.LocalizeTimes)
+	if r.Health != "" {
+		fmt.Fprintf(w, "%s\n\n", r.Health)
+	}
 	var rows [][]string
 	var advice []string
 	for _, result := range []doctor.Result{doctor.Fail, doctor.Warn, doctor.OK} {

@@ -74,15 +74,17 @@ func (f historyFilter) apply(moves []api.Move) []api.Move {
 	return out
 }
 
+// printHistory leaves out the sequence numbers, which are not in the order of time: each group has
+// its own, and a quorum loss is recorded after it has ended.
 func printHistory(w io.Writer, moves []api.Move, withGroup bool) {
-	head := "#\tWHEN\tTERM\tOWNER\tGAP\tWHY"
+	head := "WHEN\tTERM\tOWNER\tGAP\tWHY"
 	if withGroup {
 		head = "GROUP\t" + head
 	}
 	var rows [][]string
 	for _, m := range moves {
 		row := []string{
-			fmt.Sprint(m.Seq), display.TimeMillis(m.At), fmt.Sprint(m.Term),
+			display.TimeMillis(m.At), fmt.Sprint(m.Term),
 			dash(m.From) + " -> " + dash(m.To), gapText(m), m.Reason,
 		}
 		if withGroup {

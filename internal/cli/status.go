@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -10,18 +11,22 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/display"
 )
 
 func statusCommand(g *globals) *cobra.Command {
-	var watch bool
+	var watch, plugin bool
 	var only string
 	c := &cobra.Command{
 		Use:   "status",
 		Short: "Show the cluster, which node owns the addresses, and why",
 		Long: `Show the cluster, which node owns the addresses, and why.
 
-The exit code is meant for monitoring, on any node. The first that applies is returned:
+The first line is the verdict, with its reason. For monitoring, --check prints only
+that line, and exits like a Nagios plugin: 0 healthy, 1 degraded, 2 outage, 3 unknown.
+
+Without --check, the first exit code that applies is returned:
 
   4  this node knows no leader
   5  no node owns the addresses
@@ -34,10 +39,16 @@ The exit code is meant for monitoring, on any node. The first that applies is re
   0  the owner serves all addresses, and no other machine does`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if watch && plugin {
+				return usageError{errors.New("--check and --watch cannot be combined")}
+			}
 			if watch {
 				return watcher{g.client(), only, g.json}.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
 			}
 			st, err := askStatus(cmd, g, only)
+			if plugin {
+				return reportAsPlugin(cmd.OutOrStdout(), st.Health, err, g.json)
+			}
 			if err != nil {
 				return err
 			}
@@ -55,6 +66,7 @@ The exit code is meant for monitoring, on any node. The first that applies is re
 	}
 	g.jsonFlag(c)
 	c.Flags().BoolVar(&watch, "watch", false, "show a live view with the latest moves; in a pipe or with --json, print the status every second")
+	c.Flags().BoolVar(&plugin, "check", false, "print one line and exit with 0, 1, 2 or 3, as a monitoring plugin does")
 	groupFlag(c, &only)
 	return c
 }
@@ -62,9 +74,17 @@ The exit code is meant for monitoring, on any node. The first that applies is re
 // askStatus returns the daemon's status of one group, or of all if group is "".
 func askStatus(cmd *cobra.Command, g *globals, group string) (st api.Status, err error) {
 	if err = ask(cmd, g, api.PathStatus, struct{}{}, &st); err == nil {
-		err = keepGroup(&st, group)
+		err = judge(&st, group)
 	}
 	return st, err
+}
+
+// judge limits a status to a group, if one is named, and sets the verdict. The daemon's own verdict
+// covers all groups, and a daemon of the first release sends none.
+func judge(st *api.Status, group string) error {
+	err := keepGroup(st, group)
+	st.Health = verdict.Of(*st, time.Now())
+	return err
 }
 
 // keepGroup leaves one group of a status, by its name; "" all.
@@ -89,10 +109,6 @@ func keepGroup(st *api.Status, name string) error {
 	}
 	return api.WithHint(fmt.Errorf("no group %q", name), "the groups are: "+strings.Join(names, ", "))
 }
-
-// claimFresh is how long another machine's claim of an owned address counts for the
-// exit code; it is shown for longer. The clocks of the nodes are taken to agree.
-const claimFresh = 30 * time.Second
 
 // exitOf is the exit code of status.
 func exitOf(st api.Status, now time.Time) int {
@@ -129,7 +145,7 @@ func exitOf(st api.Status, now time.Time) int {
 // uses a node's own, of which it seldom speaks: that counts for as long as it is shown.
 func claimed(nodes []api.Node, now time.Time) bool {
 	return slices.ContainsFunc(nodes, func(n api.Node) bool {
-		return len(n.AddressClaims) > 0 || slices.ContainsFunc(n.Claims, func(c api.Claim) bool { return now.Sub(c.Last) < claimFresh })
+		return len(n.AddressClaims) > 0 || slices.ContainsFunc(n.Claims, func(c api.Claim) bool { return now.Sub(c.Last) < verdict.ClaimFresh })
 	})
 }
 
@@ -153,13 +169,12 @@ func printStatus(w io.Writer, st api.Status, asJSON bool) error {
 	if asJSON {
 		return printJSON(w, st)
 	}
+	st = withoutRepeatedFindings(st)
+	fmt.Fprintln(w, st.Health)
 	for _, text := range st.Warnings {
 		fmt.Fprintln(w, "warning:", text)
 	}
-	if len(st.Warnings) > 0 {
-		fmt.Fprintln(w)
-	}
-	st = withoutRepeatedFindings(st)
+	fmt.Fprintln(w)
 	if st.Standalone {
 		fmt.Fprintf(w, "node      %s\ncluster   none: every instance is vrrp only\n", st.Node.Name)
 		printVRRP(w, st.VRRP)
@@ -206,10 +221,10 @@ func printStatus(w io.Writer, st api.Status, asJSON bool) error {
 func withoutRepeatedFindings(st api.Status) api.Status {
 	var pairs []string
 	for _, f := range st.Findings {
-		pairs = append(pairs, f.Text, "see the identity problem above")
+		pairs = append(pairs, f.Text, "see the identity problem")
 	}
 	refer := strings.NewReplacer(pairs...).Replace
-	st.Phase = refer(st.Phase)
+	st.Phase, st.Health.Reason = refer(st.Phase), refer(st.Health.Reason)
 	st.Groups, st.Nodes = slices.Clone(st.Groups), slices.Clone(st.Nodes)
 	for i := range st.Groups {
 		st.Groups[i].Why = refer(st.Groups[i].Why)
@@ -347,7 +362,7 @@ func printNodes(w io.Writer, nodes []api.Node) {
 	for _, n := range nodes {
 		for _, in := range n.Checks {
 			for _, t := range in.Terms {
-				if t.Known && !t.OK {
+				if t.Failing() {
 					fmt.Fprintf(w, "%s: %s %s %s\n", n.Name, t.Kind, t.Name, display.Line(t.Detail))
 				}
 			}

@@ -136,3 +136,12 @@ func TestStatusShowsAnIdentityProblemOnce(t *testing.T) {
 		t.Errorf("the caller's status was changed: %q", st.Groups[0].Why)
 	}
 }
+
+func TestHistoryLinesAreInOrder(t *testing.T) {
+	at := time.Date(2026, 7, 1, 12, 0, 0, 0, time.UTC)
+	var out strings.Builder
+	printHistory(&out, []api.Move{{Seq: 3, At: at, Loss: true}, {Seq: 2, At: at.Add(time.Second), To: "lb1"}}, false)
+	if rows := slices.Collect(strings.Lines(out.String()))[1:]; len(rows) != 2 || !slices.IsSorted(rows) {
+		t.Errorf("the first column is out of order:\n%s", &out)
+	}
+}

@@ -72,7 +72,7 @@ func (w watcher) status(ctx context.Context) (st api.Status, err error) {
 	if !w.json {
 		display.Each(&st, display.LocalizeTimes)
 	}
-	err = keepGroup(&st, w.group)
+	err = judge(&st, w.group)
 	return st, err
 }
 
@@ -93,23 +93,10 @@ func (w watcher) look(ctx context.Context) frame {
 		text.WriteString("\n")
 		printHistory(&text, historyFilter{group: w.group, last: watchedMoves}.apply(moves), len(st.Groups) > 1)
 	}
-	title, style := verdict(st, time.Now())
-	return frame{title, style, text.String(), time.Now()}
+	return frame{string(st.Health.State), healthStyles[st.Health.State], text.String(), time.Now()}
 }
 
-// verdict puts the exit code of status into words.
-func verdict(st api.Status, now time.Time) (text, style string) {
-	if code := exitOf(st, now); code != exitOK {
-		return map[int]string{
-			exitNoQuorum: "no leader", exitNobody: "no owner", exitUnknown: "owner unknown",
-			exitStray: "an address is served by a machine that does not own it", exitDown: "an address is not served",
-		}[code], styleBad
-	}
-	if len(st.Warnings) > 0 {
-		return count(len(st.Warnings), "warning"), styleWarn
-	}
-	return "healthy", styleGood
-}
+var healthStyles = map[api.HealthState]string{api.Healthy: styleGood, api.Degraded: styleWarn, api.Unknown: styleBad, api.Outage: styleBad}
 
 // live takes over the terminal until ctx ends or a key says so, and leaves it as it was.
 func (w watcher) live(ctx context.Context, out *os.File) error {

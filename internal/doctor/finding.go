@@ -11,6 +11,7 @@ type Check string
 // Checks, in the order in which they are reported.
 const (
 	CheckDaemon     Check = "daemon"
+	CheckHealth     Check = "health"
 	CheckOwner      Check = "owner"
 	CheckMember     Check = "member"
 	CheckTCP        Check = "tcp"
@@ -30,7 +31,7 @@ const (
 )
 
 var checkOrder = []Check{
-	CheckDaemon, CheckOwner, CheckMember, CheckTCP, CheckClock, CheckMTU, CheckMulticast, CheckUnicast,
+	CheckDaemon, CheckHealth, CheckOwner, CheckMember, CheckTCP, CheckClock, CheckMTU, CheckMulticast, CheckUnicast,
 	CheckFirewall, CheckInterface, CheckAddress, CheckSysctl, CheckGuard, CheckPrivileges, CheckDisk, CheckConfig, CheckIdentity,
 }
 
@@ -81,6 +82,8 @@ type Report struct {
 	Node string `json:"node"`
 	// Daemon: it was running, so that the other members were asked and probed.
 	Daemon bool `json:"daemon"`
+	// Health is the first line of raftvip status, or "" without a daemon.
+	Health string `json:"health,omitempty"`
 	// Members are the names of those that took part, Silent of those that did not.
 	Members   []string  `json:"members"`
 	Silent    []string  `json:"silent,omitempty"`

@@ -113,8 +113,21 @@ func (srv *Server) doctor(ctx context.Context) (doctor.Report, error) {
 		}
 		r.Add(ownerFinding(srv.Node.Self().Name, name, countAddresses(shown[i].State().Instances), seen))
 	}
+	AddHealth(&r, srv.Status(ctx).Health)
 	r.API = api.Version
 	return r, nil
+}
+
+// AddHealth adds the verdict of status to a report, with a finding for each cause.
+func AddHealth(r *doctor.Report, h api.Health) {
+	r.Health = h.String()
+	for _, c := range h.Causes {
+		f := doctor.Finding{Check: doctor.CheckHealth, Node: r.Node, Result: doctor.Warn, Seen: c.Reason, Do: "run raftvip status for details"}
+		if c.State == api.Outage {
+			f.Result = doctor.Fail
+		}
+		r.Add(f)
+	}
 }
 
 // ownerFinding reports whether a group has an owner.

@@ -15,6 +15,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor"
@@ -81,6 +82,7 @@ func (srv *Server) status(look func(GroupView) ownershipView, ask func() map[str
 	st.VRRP, st.Hooks, st.Announcers = srv.virtualRouters(), srv.hooks(), srv.Announcers.Status()
 	st.Findings = srv.Node.Findings()
 	st.Warnings = withIdentityWarnings(s, st.Findings, append(srv.warnings(st), srv.trustWarnings(s)...))
+	st.Health = verdict.Of(st, time.Now())
 	return st
 }
 
@@ -555,6 +557,7 @@ func (srv *Server) StandaloneStatus() api.Status {
 	if c := st.Config; c.Error != "" {
 		st.Warnings = append(st.Warnings, "the configuration file is not in force: "+firstLine(c.Error))
 	}
+	st.Health = verdict.Of(st, time.Now())
 	return st
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/sys/systemd"
 )
@@ -63,6 +64,7 @@ func (w *Waiting) Say(err error) {
 	w.mu.Lock()
 	news := w.status.Phase != text
 	w.status.Phase = text
+	w.status.Health = verdict.Of(w.status, time.Now())
 	w.mu.Unlock()
 	if news {
 		told := []any{"reason", text}

@@ -63,6 +63,7 @@ func counter(name, help string, labels ...string) family {
 // gives to the target.
 var (
 	buildInfo = gauge("build_info", "Always 1; the labels give the versions of raftvip and Go.", "version", "go")
+	health    = gauge("health", "1 for the state that the first line of raftvip status shows, and 0 for the others.", "state")
 
 	clusterLeader    = gauge("cluster_has_leader", "1 if this node knows a leader.")
 	clusterVoters    = gauge("cluster_voters", "Number of voters in the cluster.")
@@ -183,6 +184,9 @@ func truth(b bool) float64 {
 }
 
 func putNode(put putter, st api.Status) {
+	for _, state := range api.HealthStates {
+		put(health, truth(st.Health.State == state), string(state))
+	}
 	put(guardInfo, 1, st.Guard.Kind)
 	put(guardLateness, st.Guard.Lateness)
 	put(guardDrops, float64(st.Guard.Dropped))
