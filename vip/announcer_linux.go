@@ -12,6 +12,8 @@ import (
 	"github.com/mdlayher/ethernet"
 	"github.com/mdlayher/packet"
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/sys/neighbor"
 )
 
 // sendBuffer holds the frames of a burst for a thousand addresses on a slow link.
@@ -94,10 +96,10 @@ func (p *PacketAnnouncer) Announce(link Link, addr netip.Addr) error {
 	var err error
 	etherType := ethernet.EtherTypeARP
 	if addr.Is4() {
-		frame, err = gratuitousARP(link.MAC, addr)
+		frame, err = neighbor.GratuitousARP(link.MAC, addr)
 	} else {
 		etherType = ethernet.EtherTypeIPv6
-		frame, err = unsolicitedNA(link.MAC, addr, link.Forwards6)
+		frame, err = neighbor.UnsolicitedNA(link.MAC, addr, link.Forwards6)
 	}
 	if err != nil {
 		return fmt.Errorf("announce %s: %w", addr, err)

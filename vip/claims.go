@@ -8,6 +8,8 @@ import (
 	"github.com/mdlayher/arp"
 	"github.com/mdlayher/ndp"
 	"golang.org/x/net/bpf"
+
+	"github.com/raftvip/raftvip/internal/sys/neighbor"
 )
 
 // A Claim is evidence of a possible address conflict: a frame in which a machine asserts that it
@@ -24,7 +26,7 @@ type Claim struct {
 // arpClaim returns the claim in an ARP packet.
 func arpClaim(b []byte) (c Claim, ok bool) {
 	var p arp.Packet
-	if p.UnmarshalBinary(b) != nil || !isEthernetARP(p) || !p.SenderIP.Is4() || p.SenderIP.IsUnspecified() {
+	if p.UnmarshalBinary(b) != nil || !neighbor.IsEthernetARP(p) || !p.SenderIP.Is4() || p.SenderIP.IsUnspecified() {
 		return c, false
 	}
 	return Claim{Addr: p.SenderIP, MAC: slices.Clone(p.SenderHardwareAddr)}, true
@@ -34,7 +36,7 @@ func arpClaim(b []byte) (c Claim, ok bool) {
 // an advertisement without a link-layer address option. An ICMPv6 socket does not see the frame's
 // source, and such an advertisement does not replace a cached address (RFC 4861 7.2.5).
 func naClaim(icmp []byte, hopLimit int) (c Claim, ok bool) {
-	if hopLimit != ndHopLimit || len(icmp) < 2 || icmp[1] != 0 {
+	if hopLimit != neighbor.HopLimit || len(icmp) < 2 || icmp[1] != 0 {
 		return c, false
 	}
 	m, err := ndp.ParseMessage(icmp)

@@ -19,6 +19,8 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/net/ipv6"
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/sys/neighbor"
 )
 
 // Listening must stay cheap during a flood of claims. The reader pauses for claimPause after
@@ -155,10 +157,10 @@ func (l *ClaimListener) readARP(ctx context.Context) error {
 			if err != nil {
 				return fmt.Errorf("read ARP: %w", err)
 			}
-			if link == 0 || n < etherLen {
+			if link == 0 || n < neighbor.EtherLen {
 				continue
 			}
-			if c, ok := arpClaim(buf[etherLen:n]); ok {
+			if c, ok := arpClaim(buf[neighbor.EtherLen:n]); ok {
 				c.Link = link
 				l.pass(c)
 			}

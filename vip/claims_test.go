@@ -9,32 +9,34 @@ import (
 	"github.com/mdlayher/ndp"
 	"golang.org/x/net/bpf"
 	"golang.org/x/net/ipv6"
+
+	"github.com/raftvip/raftvip/internal/sys/neighbor"
 )
 
 func TestClaims(t *testing.T) {
 	v4, v6 := netip.MustParseAddr("10.99.0.100"), netip.MustParseAddr("fd00:99::61")
-	icmp := func(b []byte) []byte { return b[etherLen+ipv6.HeaderLen:] }
+	icmp := func(b []byte) []byte { return b[neighbor.EtherLen+ipv6.HeaderLen:] }
 	for _, tt := range []struct {
 		name  string
 		frame []byte
 		hops  int
 		want  netip.Addr
 	}{
-		{name: "gratuitous ARP", frame: frame(gratuitousARP(testMAC, v4)), want: v4},
-		{name: "a question that gives its sender", frame: frame(arpRequest(testMAC, v4, make(net.HardwareAddr, 6), netip.MustParseAddr("10.99.0.1"))), want: v4},
-		{name: "another's probe", frame: frame(arpProbe(testMAC, v4))},
-		{name: "short ARP", frame: frame(gratuitousARP(testMAC, v4))[:41]},
-		{name: "NA", frame: frame(unsolicitedNA(testMAC, v6, true)), hops: 255, want: v6},
-		{name: "NA from another subnet", frame: frame(unsolicitedNA(testMAC, v6, true)), hops: 64},
-		{name: "NA without a hardware address", frame: frame(icmp6Frame(testMAC, v6, allNodes, &ndp.NeighborAdvertisement{TargetAddress: v6})), hops: 255},
-		{name: "NS", frame: frame(dadSolicit(testMAC, v6)), hops: 255},
+		{name: "gratuitous ARP", frame: frame(neighbor.GratuitousARP(testMAC, v4)), want: v4},
+		{name: "a question that gives its sender", frame: frame(neighbor.ARPRequest(testMAC, v4, make(net.HardwareAddr, 6), netip.MustParseAddr("10.99.0.1"))), want: v4},
+		{name: "another's probe", frame: frame(neighbor.ARPProbe(testMAC, v4))},
+		{name: "short ARP", frame: frame(neighbor.GratuitousARP(testMAC, v4))[:41]},
+		{name: "NA", frame: frame(neighbor.UnsolicitedNA(testMAC, v6, true)), hops: 255, want: v6},
+		{name: "NA from another subnet", frame: frame(neighbor.UnsolicitedNA(testMAC, v6, true)), hops: 64},
+		{name: "NA without a hardware address", frame: frame(neighbor.ICMP6Frame(testMAC, v6, netip.IPv6LinkLocalAllNodes(), &ndp.NeighborAdvertisement{TargetAddress: v6})), hops: 255},
+		{name: "NS", frame: frame(neighbor.DADSolicit(testMAC, v6)), hops: 255},
 	} {
 		var c Claim
 		var ok bool
 		if tt.hops > 0 {
 			c, ok = naClaim(icmp(tt.frame), tt.hops)
 		} else {
-			c, ok = arpClaim(tt.frame[etherLen:])
+			c, ok = arpClaim(tt.frame[neighbor.EtherLen:])
 		}
 		if ok != tt.want.IsValid() || ok && (c.Addr != tt.want || c.MAC.String() != testMAC.String()) {
 			t.Errorf("%s: %+v, %v", tt.name, c, ok)
@@ -43,13 +45,13 @@ func TestClaims(t *testing.T) {
 }
 
 func FuzzClaims(f *testing.F) {
-	f.Add(frame(gratuitousARP(testMAC, netip.MustParseAddr("10.99.0.100")))[etherLen:])
-	f.Add(frame(unsolicitedNA(testMAC, netip.MustParseAddr("fd00:99::61"), true))[etherLen+ipv6.HeaderLen:])
+	f.Add(frame(neighbor.GratuitousARP(testMAC, netip.MustParseAddr("10.99.0.100")))[neighbor.EtherLen:])
+	f.Add(frame(neighbor.UnsolicitedNA(testMAC, netip.MustParseAddr("fd00:99::61"), true))[neighbor.EtherLen+ipv6.HeaderLen:])
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if c, ok := arpClaim(b); ok && (len(c.MAC) != 6 || !c.Addr.Is4() || c.Addr.IsUnspecified()) {
 			t.Errorf("ARP claim %+v of %x", c, b)
 		}
-		if c, ok := naClaim(b, ndHopLimit); ok && (len(c.MAC) != 6 || !c.Addr.Is6()) {
+		if c, ok := naClaim(b, neighbor.HopLimit); ok && (len(c.MAC) != 6 || !c.Addr.Is6()) {
 			t.Errorf("NA claim %+v of %x", c, b)
 		}
 	})
@@ -91,11 +93,20 @@ func TestClaimFilter(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, f := range [][]byte{frame(gratuitousARP(testMAC, tt.from)), frame(gratuitousARP(testMAC, tt.from))[:30]} {
+		for _, f := range [][]byte{frame(neighbor.GratuitousARP(testMAC, tt.from)), frame(neighbor.GratuitousARP(testMAC, tt.from))[:30]} {
 			n, err := vm.Run(f)
 			if err != nil || (n > 0) != (tt.want && len(f) > 32) {
 				t.Errorf("%s: %d bytes of %d pass, %v", tt.name, n, len(f), err)
 			}
 		}
 	}
+}
+
+var testMAC = net.HardwareAddr{0x02, 0x11, 0x22, 0x33, 0x44, 0x55}
+
+func frame(b []byte, err error) []byte {
+	if err != nil {
+		panic(err)
+	}
+	return b
 }

@@ -13,6 +13,8 @@ import (
 	"github.com/mdlayher/packet"
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/sys/neighbor"
 )
 
 // askEvery is the interval between probes while no traffic arrives.
@@ -39,9 +41,9 @@ func listenOnce(ctx context.Context, l Link, ask netip.Addr) error {
 	var question []byte
 	switch {
 	case ask.Is4():
-		question, err = arpProbe(l.MAC, ask)
+		question, err = neighbor.ARPProbe(l.MAC, ask)
 	case ask.Is6():
-		question, err = dadSolicit(l.MAC, ask)
+		question, err = neighbor.DADSolicit(l.MAC, ask)
 	}
 	if err != nil {
 		return fmt.Errorf("listen on %s: %w", l.Name, err)
@@ -90,9 +92,9 @@ func fromOthers(mac net.HardwareAddr) []bpf.Instruction {
 		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.PACKET_MULTICAST, SkipTrue: 7}, // to accept
 		bpf.LoadAbsolute{Off: 12, Size: 2},
 		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.ETH_P_IPV6, SkipTrue: reject},
-		bpf.LoadAbsolute{Off: etherLen + 6, Size: 1},
-		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: protoICMPv6, SkipTrue: reject},
-		bpf.LoadAbsolute{Off: etherLen + 40, Size: 1},
+		bpf.LoadAbsolute{Off: neighbor.EtherLen + 6, Size: 1},
+		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: neighbor.ProtoICMPv6, SkipTrue: reject},
+		bpf.LoadAbsolute{Off: neighbor.EtherLen + 40, Size: 1},
 		bpf.JumpIf{Cond: bpf.JumpLessThan, Val: 133, SkipTrue: reject},    // router solicitation
 		bpf.JumpIf{Cond: bpf.JumpGreaterThan, Val: 136, SkipTrue: reject}, // neighbour advertisement
 		bpf.RetConstant{Val: 64},

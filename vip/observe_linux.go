@@ -10,6 +10,8 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/sys/neighbor"
 )
 
 // An Observation is the result of probing an address repeatedly from one node.
@@ -83,7 +85,7 @@ func Observe(ctx context.Context, link string, addr netip.Addr, interval time.Du
 			if n, _, err = q.conn.ReadFrom(buf); err != nil {
 				break
 			}
-			mac, ok := claimant(buf[:n], addr)
+			mac, ok := neighbor.Claimant(buf[:n], addr)
 			if !ok || slices.Contains(q.own, mac.String()) {
 				continue
 			}

@@ -14,6 +14,8 @@ import (
 	"github.com/mdlayher/packet"
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/sys/neighbor"
 )
 
 // A conflict probe is sent probeCount times, probeGap apart, and waits probeGap after the last.
@@ -82,10 +84,10 @@ func openProber(link string, addr netip.Addr) (prober, error) {
 	case !l.Running:
 		return prober{}, errors.New("the interface is down")
 	}
-	frame, err := arpProbe(l.MAC, addr)
+	frame, err := neighbor.ARPProbe(l.MAC, addr)
 	etherType := ethernet.EtherTypeARP
 	if addr.Is6() {
-		frame, err = dadSolicit(l.MAC, addr)
+		frame, err = neighbor.DADSolicit(l.MAC, addr)
 		etherType = ethernet.EtherTypeIPv6
 	}
 	if err != nil {
@@ -130,7 +132,7 @@ func ask(ctx context.Context, conn *packet.Conn, frame []byte, to net.Addr, addr
 		case err != nil:
 			return nil, err
 		}
-		if mac, ok := claimant(buf[:n], addr); ok && !slices.Contains(own, mac.String()) {
+		if mac, ok := neighbor.Claimant(buf[:n], addr); ok && !slices.Contains(own, mac.String()) {
 			return mac, nil
 		}
 	}

@@ -1,4 +1,4 @@
-package vip
+package neighbor
 
 import (
 	"encoding/hex"
@@ -40,18 +40,18 @@ func TestFrames(t *testing.T) {
 	}{
 		// As captured from keepalived: request, both protocol addresses the VIP, both
 		// Ethernet and target hardware address broadcast.
-		{"gratuitous ARP", frame(gratuitousARP(testMAC, v4)), `
+		{"gratuitous ARP", frame(GratuitousARP(testMAC, v4)), `
 			ffffffffffff 021122334455 0806
 			0001 0800 06 04 0001
 			021122334455 0a630064
 			ffffffffffff 0a630064`},
-		{"ARP probe", frame(arpProbe(testMAC, v4)), `
+		{"ARP probe", frame(ARPProbe(testMAC, v4)), `
 			ffffffffffff 021122334455 0806
 			0001 0800 06 04 0001
 			021122334455 00000000
 			000000000000 0a630064`},
 		// Checksums calculated apart, with Python.
-		{"unsolicited NA", frame(unsolicitedNA(testMAC, v6, false)), `
+		{"unsolicited NA", frame(UnsolicitedNA(testMAC, v6, false)), `
 			333300000001 021122334455 86dd
 			60000000 0020 3a ff
 			fd000099000000000000000000000061
@@ -59,7 +59,7 @@ func TestFrames(t *testing.T) {
 			88 00 CK_NA 20000000
 			fd000099000000000000000000000061
 			02 01 021122334455`},
-		{"unsolicited NA of a router", frame(unsolicitedNA(testMAC, v6, true)), `
+		{"unsolicited NA of a router", frame(UnsolicitedNA(testMAC, v6, true)), `
 			333300000001 021122334455 86dd
 			60000000 0020 3a ff
 			fd000099000000000000000000000061
@@ -67,7 +67,7 @@ func TestFrames(t *testing.T) {
 			88 00 CK_RT a0000000
 			fd000099000000000000000000000061
 			02 01 021122334455`},
-		{"DAD solicitation", frame(dadSolicit(testMAC, v6)), `
+		{"DAD solicitation", frame(DADSolicit(testMAC, v6)), `
 			3333ff000061 021122334455 86dd
 			60000000 0018 3a ff
 			00000000000000000000000000000000
@@ -89,16 +89,16 @@ func TestFrames(t *testing.T) {
 func TestClaimant(t *testing.T) {
 	v4, v6 := netip.MustParseAddr("10.99.0.100"), netip.MustParseAddr("fd00:99::61")
 	other4, other6 := netip.MustParseAddr("10.99.0.101"), netip.MustParseAddr("fd00:99::62")
-	reply := frame(gratuitousARP(testMAC, v4))
+	reply := frame(GratuitousARP(testMAC, v4))
 	reply[21] = byte(arp.OperationReply)
-	noOption := frame(unsolicitedNA(testMAC, v6, false))[:etherLen+ipv6.HeaderLen+24]
+	noOption := frame(UnsolicitedNA(testMAC, v6, false))[:EtherLen+ipv6.HeaderLen+24]
 	noOption[19] = 24
-	hops := frame(unsolicitedNA(testMAC, v6, false))
+	hops := frame(UnsolicitedNA(testMAC, v6, false))
 	hops[21] = 254
-	tagged := slices.Insert(frame(gratuitousARP(testMAC, v4)), 12, 0x81, 0, 0, 5)
-	code := frame(unsolicitedNA(testMAC, v6, false))
-	code[etherLen+ipv6.HeaderLen+1] = 1
-	proxy := frame(unsolicitedNA(testMAC, v6, false)) // the option counts, not the sender
+	tagged := slices.Insert(frame(GratuitousARP(testMAC, v4)), 12, 0x81, 0, 0, 5)
+	code := frame(UnsolicitedNA(testMAC, v6, false))
+	code[EtherLen+ipv6.HeaderLen+1] = 1
+	proxy := frame(UnsolicitedNA(testMAC, v6, false)) // the option counts, not the sender
 	proxy[6] = 0x06
 	tests := []struct {
 		name  string
@@ -109,22 +109,22 @@ func TestClaimant(t *testing.T) {
 		{"ARP of a VLAN", tagged, v4, false},
 		{"NA with a code", code, v6, false},
 		{"NA sent for another", proxy, v6, true},
-		{"gratuitous ARP", frame(gratuitousARP(testMAC, v4)), v4, true},
+		{"gratuitous ARP", frame(GratuitousARP(testMAC, v4)), v4, true},
 		{"ARP reply", reply, v4, true},
-		{"padded ARP", append(frame(gratuitousARP(testMAC, v4)), make([]byte, 18)...), v4, true},
-		{"ARP of another address", frame(gratuitousARP(testMAC, other4)), v4, false},
-		{"another's probe is no claim", frame(arpProbe(testMAC, v4)), v4, false},
-		{"short ARP", frame(gratuitousARP(testMAC, v4))[:41], v4, false},
-		{"NA", frame(unsolicitedNA(testMAC, v6, false)), v6, true},
+		{"padded ARP", append(frame(GratuitousARP(testMAC, v4)), make([]byte, 18)...), v4, true},
+		{"ARP of another address", frame(GratuitousARP(testMAC, other4)), v4, false},
+		{"another's probe is no claim", frame(ARPProbe(testMAC, v4)), v4, false},
+		{"short ARP", frame(GratuitousARP(testMAC, v4))[:41], v4, false},
+		{"NA", frame(UnsolicitedNA(testMAC, v6, false)), v6, true},
 		{"NA without option", noOption, v6, true},
-		{"NA of another address", frame(unsolicitedNA(testMAC, other6, false)), v6, false},
+		{"NA of another address", frame(UnsolicitedNA(testMAC, other6, false)), v6, false},
 		{"NA from another subnet (hop limit)", hops, v6, false},
-		{"solicitation is no claim", frame(dadSolicit(testMAC, v6)), v6, false},
-		{"short NA", frame(unsolicitedNA(testMAC, v6, false))[:70], v6, false},
+		{"solicitation is no claim", frame(DADSolicit(testMAC, v6)), v6, false},
+		{"short NA", frame(UnsolicitedNA(testMAC, v6, false))[:70], v6, false},
 		{"nothing", nil, v4, false},
 	}
 	for _, tt := range tests {
-		mac, ok := claimant(tt.frame, tt.addr)
+		mac, ok := Claimant(tt.frame, tt.addr)
 		if ok != tt.want || ok && mac.String() != testMAC.String() {
 			t.Errorf("%s: %s, %v", tt.name, mac, ok)
 		}
@@ -133,12 +133,12 @@ func TestClaimant(t *testing.T) {
 
 func FuzzClaimant(f *testing.F) {
 	v4, v6 := netip.MustParseAddr("10.99.0.100"), netip.MustParseAddr("fd00:99::61")
-	f.Add(frame(gratuitousARP(testMAC, v4)))
-	f.Add(frame(unsolicitedNA(testMAC, v6, true)))
+	f.Add(frame(GratuitousARP(testMAC, v4)))
+	f.Add(frame(UnsolicitedNA(testMAC, v6, true)))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, a := range []netip.Addr{v4, v6} {
-			if mac, ok := claimant(b, a); ok && len(mac) != 6 {
-				t.Errorf("claimant without a hardware address: %x", b)
+			if mac, ok := Claimant(b, a); ok && len(mac) != 6 {
+				t.Errorf("Claimant without a hardware address: %x", b)
 			}
 		}
 	})
