@@ -23,6 +23,9 @@ func (g *Group) establish(ctx context.Context) {
 	g.confirm(term)
 	within := g.establishTimeout()
 	began := g.now()
+	if c := g.trans.campaignIn(term); c != nil {
+		within = max(within, min(establishSyncs*(began-c.began), campaignMax))
+	}
 	if !g.await(ctx, term, within, "it has not applied its whole log", g.waitApplied) {
 		return
 	}

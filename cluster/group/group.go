@@ -77,13 +77,14 @@ type wakeups struct {
 	pace       chan struct{} // extra heartbeats may be needed: sendExtraHeartbeats
 	lease      chan struct{} // a lease may have begun: watchLease
 	released   chan struct{} // voters may have to renew their promises: retryPromiseRenewal
+	campaign   chan struct{} // this node has started an election: extendCampaigns
 }
 
 func newWakeups() wakeups {
 	signal := func() chan struct{} { return make(chan struct{}, 1) }
 	return wakeups{
 		leadership: make(chan bool, 16),
-		role:       signal(), renew: signal(), pace: signal(), lease: signal(), released: signal(),
+		role:       signal(), renew: signal(), pace: signal(), lease: signal(), released: signal(), campaign: signal(),
 	}
 }
 
@@ -163,7 +164,7 @@ func raftConfig(self string, heartbeat time.Duration) *raft.Config {
 // Open opens the group's Raft. The group may reply to its peers at once, but it gets no lease until
 // Run is called.
 func Open(p Options) (*Group, error) {
-	term, _ := p.Stable.GetUint64([]byte("CurrentTerm")) // an error means that no term is stored
+	term, _ := p.Stable.GetUint64([]byte(keyTerm)) // an error means that no term is stored
 	if p.First == nil {
 		p.First = state.New()
 	}
@@ -202,7 +203,7 @@ func Open(p Options) (*Group, error) {
 		trans = p.between(g.trans)
 	}
 	snapshots := groupSnapshots{p.Snapshots, f, &g.trans.installing, g.machine}
-	r, err := openRaft(config, g.machine, &voterLog{p.Logs, f}, p.Stable, snapshots, trans)
+	r, err := openRaft(config, g.machine, &voterLog{p.Logs, f}, &campaignStore{StableStore: p.Stable, view: view}, snapshots, trans)
 	if why := g.machine.stopped(); why != nil {
 		if err == nil {
 			err = r.Shutdown().Error()
@@ -282,6 +283,7 @@ func (g *Group) Run(ctx context.Context) error {
 	loops.Go(func() error { g.retryPromiseRenewal(loopCtx); return nil })
 	loops.Go(func() error { g.sendExtraHeartbeats(loopCtx); return nil })
 	loops.Go(func() error { g.watchLease(loopCtx); return nil })
+	loops.Go(func() error { g.extendCampaigns(loopCtx); return nil })
 	if g.election.order != nil {
 		loops.Go(func() error { g.detectLeaderFailure(loopCtx); return nil })
 	}

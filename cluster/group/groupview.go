@@ -13,6 +13,8 @@ import (
 type groupView interface {
 	// isFollower reports whether Raft is a follower.
 	isFollower() bool
+	// campaigns reports whether Raft is a candidate whose current term is term.
+	campaigns(term uint64) bool
 	// replicatesTo reports whether Raft leads and has the node, at that address, in its
 	// configuration.
 	replicatesTo(id raft.ServerID, address raft.ServerAddress) bool
@@ -43,6 +45,10 @@ type liveView struct {
 }
 
 func (v *liveView) isFollower() bool { return v.opened.Load() && v.g.raft.State() == raft.Follower }
+
+func (v *liveView) campaigns(term uint64) bool {
+	return v.opened.Load() && v.g.raft.State() == raft.Candidate && v.g.raft.CurrentTerm() == term
+}
 
 func (v *liveView) replicatesTo(id raft.ServerID, address raft.ServerAddress) bool {
 	same := func(s raft.Server) bool { return s.ID == id && s.Address == address }

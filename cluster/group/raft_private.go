@@ -23,7 +23,7 @@ const (
 
 // raftTimers changes the timeouts of a running Raft, which reads its configuration again whenever it
 // sets a timer. Raft.ReloadConfig cannot do this: it does not change LeaderLeaseTimeout, and it
-// requires LeaderLeaseTimeout <= HeartbeatTimeout <= ElectionTimeout. Reads use the public API.
+// requires LeaderLeaseTimeout <= HeartbeatTimeout <= ElectionTimeout.
 // A caller must hold the lock while it changes a timeout.
 type raftTimers struct {
 	raft *raft.Raft
@@ -33,6 +33,10 @@ type raftTimers struct {
 	// token is the lock. A goroutine that waits on a sync.Mutex would stop the virtual clock of
 	// testing/synctest, and Bootstrap holds this lock while it waits for Raft.
 	token chan struct{}
+	// current is the group's heartbeat timeout.
+	current atomic.Int64
+	// restarts counts the calls of restartElectionTimer.
+	restarts int
 }
 
 // newRaftTimers finds the private fields of r. It detects a field that was renamed or changed its type.
@@ -68,8 +72,8 @@ func privateField[T any](r *raft.Raft, name string) (*T, error) {
 func (t *raftTimers) lock()   { t.token <- struct{}{} }
 func (t *raftTimers) unlock() { <-t.token }
 
-// timeout returns the group's heartbeat timeout. Raft's ElectionTimeout always equals it.
-func (t *raftTimers) timeout() time.Duration { return t.raft.ReloadableConfig().ElectionTimeout }
+// timeout returns the group's heartbeat timeout.
+func (t *raftTimers) timeout() time.Duration { return time.Duration(t.current.Load()) }
 
 func (t *raftTimers) config() raft.Config { return t.conf.Load().(raft.Config) }
 
@@ -94,6 +98,17 @@ func (t *raftTimers) store(election, heartbeat, lease time.Duration) {
 	c := t.config()
 	c.ElectionTimeout, c.HeartbeatTimeout, c.LeaderLeaseTimeout = election, heartbeat, lease
 	t.conf.Store(c)
+	t.current.Store(int64(election))
+}
+
+// restartElectionTimer gives a candidate another one to two timeouts. Raft restarts the timer when
+// it finds ElectionTimeout changed, and some nanoseconds are enough.
+func (t *raftTimers) restartElectionTimer() {
+	t.restarts++
+	c := t.config()
+	c.ElectionTimeout = t.timeout() + time.Duration(1+t.restarts%1000)
+	t.conf.Store(c)
+	Signal(t.follower)
 }
 
 // wake makes a follower check its timeout now, and a leader send heartbeats now.

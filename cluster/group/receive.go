@@ -77,19 +77,7 @@ func (t *leaseTransport) receive(rpc raft.RPC) {
 		}
 		switch req := rpc.Command.(type) {
 		case *raft.AppendEntriesRequest:
-			from := speakerOf(rpc, req.ID).Key()
-			t.fence.heard(req.Term, from)
-			if !isHeartbeat(req) && reachesInto(req, own.snapshot) {
-				defer t.excludeSnapshots()()
-				rpc.Command = afterSnapshot(req, t.group.logView().snapshot)
-			}
-			t.pass(rpc, func(r raft.RPCResponse) raft.RPCResponse {
-				r = t.agree(req.Term, r)
-				if resp, ok := r.Response.(*raft.AppendEntriesResponse); ok && r.Error == nil && resp.Success && resp.Term == req.Term {
-					t.followed.Store(&leaderTerm{req.Term, from})
-				}
-				return r
-			})
+			t.receiveAppend(rpc, req, own)
 		case *raft.InstallSnapshotRequest:
 			t.fence.heard(req.Term, speakerOf(rpc, req.ID).Key())
 			if req.LastLogIndex <= own.commit && req.Term >= own.term {
@@ -115,6 +103,50 @@ func (t *leaseTransport) receive(rpc raft.RPC) {
 			t.pass(rpc, nil)
 		}
 	}()
+}
+
+// receiveAppend passes an append to Raft, or a heartbeat that could not take the fast path.
+func (t *leaseTransport) receiveAppend(rpc raft.RPC, req *raft.AppendEntriesRequest, own logView) {
+	from := speakerOf(rpc, req.ID)
+	t.fence.heard(req.Term, from.Key())
+	if isHeartbeat(req) {
+		t.accept(rpc, req, from)
+		return
+	}
+	if len(req.Entries) > 0 && !t.follows(req.Term, from) {
+		// Open the fast path first, or a new leader would get no lease until the entries are on disk.
+		heartbeat := &raft.AppendEntriesRequest{RPCHeader: req.RPCHeader, Term: req.Term}
+		t.accept(raft.RPC{Command: heartbeat, Reader: rpc.Reader, RespChan: make(chan raft.RPCResponse, 1)}, heartbeat, from)
+		own = t.group.logView()
+	}
+	if reachesInto(req, own.snapshot) {
+		defer t.excludeSnapshots()()
+		rpc.Command = afterSnapshot(req, t.group.logView().snapshot)
+	}
+	t.passAppend(rpc, req.Term, from)
+}
+
+// accept handles a heartbeat from a leader that Raft's main loop had not accepted when it arrived.
+// Such heartbeats take turns, so that none queues up behind that leader's first entries.
+func (t *leaseTransport) accept(rpc raft.RPC, req *raft.AppendEntriesRequest, from Speaker) {
+	t.acceptTurn <- struct{}{}
+	defer func() { <-t.acceptTurn }()
+	if t.handle.Load() != nil && t.follows(req.Term, from) {
+		rpc.RespChan <- t.heartbeat(rpc, req)
+		return
+	}
+	t.passAppend(rpc, req.Term, from)
+}
+
+// passAppend gives an append to Raft's main loop, and records whether that accepts the leader.
+func (t *leaseTransport) passAppend(rpc raft.RPC, term uint64, from Speaker) {
+	t.pass(rpc, func(r raft.RPCResponse) raft.RPCResponse {
+		r = t.agree(term, r)
+		if resp, ok := r.Response.(*raft.AppendEntriesResponse); ok && r.Error == nil && resp.Success && resp.Term == term {
+			t.followed.Store(&leaderTerm{term, from.Key()})
+		}
+		return r
+	})
 }
 
 // agree withholds Raft's acknowledgement to the leader of term if this node has since helped a
@@ -152,7 +184,7 @@ func (t *leaseTransport) preVote(rpc raft.RPC, req *raft.RequestPreVoteRequest) 
 		behind := t.steer.compare(req.LastLogTerm, req.LastLogIndex) < 0
 		allowed = t.awaitPromiseEnd(key, preVoteDelay(t.steer.order(), t.fence.self, candidate, t.steer.groups(), t.promise(), behind))
 	}
-	if !allowed {
+	if !allowed || t.waitsForDisks(t.group.logView().term) {
 		rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: responseHeader(req.RPCHeader)}, nil)
 		return
 	}
@@ -171,7 +203,7 @@ func (t *leaseTransport) preVote(rpc raft.RPC, req *raft.RequestPreVoteRequest) 
 		// would wait for Raft's timer.
 		if left := t.ballot.yield(t.fence.now(), t.campaignWindow(), t.yieldsTo(candidate)); left > 0 {
 			t.sleep(left)
-			if t.fence.promiseLeft(key) > 0 {
+			if t.fence.promiseLeft(key) > 0 || t.waitsForDisks(t.group.logView().term) {
 				refused := *resp
 				refused.Granted = false
 				r.Response = &refused
@@ -195,6 +227,12 @@ func (t *leaseTransport) vote(rpc raft.RPC, req *raft.RequestVoteRequest) {
 	}
 	if t.fence.promiseLeft(key) > 0 {
 		rpc.Respond(&raft.RequestVoteResponse{RPCHeader: responseHeader(req.RPCHeader)}, nil)
+		return
+	}
+	if c := t.campaignIn(req.Term); c != nil && c.writing() {
+		// Raft would refuse too, but its main loop would first wait for the disk.
+		t.compareLogs(req.LastLogTerm, req.LastLogIndex)
+		rpc.Respond(&raft.RequestVoteResponse{RPCHeader: responseHeader(req.RPCHeader), Term: req.Term}, nil)
 		return
 	}
 	// The promise has expired or was released, and only the promise decides. Raft would keep

@@ -49,6 +49,8 @@ func (g *rigGroup) termSaved() bool     { return g.saved == nil || g.saved() }
 func (g *rigGroup) logView() logView    { return logView{} }
 func (g *rigGroup) sendingAlone(string) {}
 
+func (g *rigGroup) campaigns(uint64) bool { return false }
+
 func (g *rigGroup) replicatesTo(raft.ServerID, raft.ServerAddress) bool { return false }
 
 func (g *rigGroup) fault() string {

@@ -30,6 +30,7 @@ package group
 //	copy of the leader, helped at once         TestPromiseIsMadeToARun
 //	two hold an identity, or it forgot votes   TestBarredNodeTakesNoPart, identity.TestHoldersAreToldApart, identity.TestRolledBackNodeIsFound
 //	majority of an earlier epoch that is back  cluster.TestLostMajorityThatReturnsIsSilent, TestHeldNodeNeitherStandsNorOwns
+//	own vote counted before it is on disk      TestCandidateDoesNotWinBeforeItsVoteIsOnDisk
 //	vote written ahead, forgotten by a crash   store.TestVoteWrittenAhead
 //	log lost beside an intact vote             store.TestExtentWhole, cluster.TestLostLogIsNoticed
 //	uncommitted entries below a snapshot       TestEntriesThatASnapshotReplacesAreNotReplicated, TestDropReplaced

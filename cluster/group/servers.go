@@ -119,6 +119,7 @@ func (g *Group) ForgetRemoved(removed func(id string) bool) {
 	g.trans.answersMu.Lock()
 	maps.DeleteFunc(g.trans.matched, func(id string, _ matched) bool { return gone(id) })
 	maps.DeleteFunc(g.trans.answered, func(id string, _ time.Duration) bool { return gone(id) })
+	maps.DeleteFunc(g.trans.reached, func(id string, _ time.Duration) bool { return gone(id) })
 	maps.DeleteFunc(g.trans.stored, func(id string, _ uint64) bool { return gone(id) })
 	g.trans.answersMu.Unlock()
 }

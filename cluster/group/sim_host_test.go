@@ -30,7 +30,9 @@ type simHost struct {
 	// offset and ppm say how far off the clock is, and how much faster it runs.
 	offset time.Duration
 	ppm    int64
-	hb     time.Duration
+	// skipped is the time that has passed on the clock alone, as in a paused machine.
+	skipped atomic.Int64
+	hb      time.Duration
 	// cache is what the host has on its disk of the replicated state: the heartbeat
 	// setting and the version it is from.
 	cache store.Cache
@@ -77,12 +79,12 @@ func (h *simHost) trueNow() time.Duration { return time.Since(h.start) }
 // now is the host's clock.
 func (h *simHost) now() time.Duration {
 	t := h.trueNow()
-	return h.offset + t + time.Duration(int64(t)/1000*h.ppm/1000)
+	return h.offset + time.Duration(h.skipped.Load()) + t + time.Duration(int64(t)/1000*h.ppm/1000)
 }
 
 // trueAt is the true time at which the host's clock shows an instant.
 func (h *simHost) trueAt(at time.Duration) time.Duration {
-	return time.Duration(float64(at-h.offset) * 1e6 / float64(1e6+h.ppm))
+	return time.Duration(float64(at-h.offset-time.Duration(h.skipped.Load())) * 1e6 / float64(1e6+h.ppm))
 }
 
 // freeze stops the process; the kernel goes on. Virtual time cannot stop single

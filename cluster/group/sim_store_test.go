@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -25,6 +26,8 @@ type memStore struct {
 	unreadable atomic.Bool
 	// full: the next write of entries fails.
 	full atomic.Bool
+	// syncTime is the duration of one sync. As on a real disk, a vote takes one and entries two.
+	syncTime atomic.Int64
 
 	mu      sync.Mutex
 	logs    map[uint64]*raft.Log
@@ -40,6 +43,8 @@ func newMemStore() *memStore {
 		logs:  map[uint64]*raft.Log{}, values: map[string][]byte{}, numbers: map[string]uint64{},
 	}
 }
+
+func (s *memStore) sync(times int64) { time.Sleep(time.Duration(times * s.syncTime.Load())) }
 
 // clone returns the disk as it is now.
 func (s *memStore) clone() *memStore {
@@ -90,6 +95,7 @@ func (s *memStore) StoreLogs(logs []*raft.Log) error {
 	if s.full.Swap(false) {
 		return syscall.ENOSPC
 	}
+	s.sync(2)
 	s.block()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -105,6 +111,7 @@ func (s *memStore) StoreLogs(logs []*raft.Log) error {
 
 // DeleteRange implements raft.LogStore.
 func (s *memStore) DeleteRange(first, last uint64) error {
+	s.sync(2)
 	s.block()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -121,6 +128,7 @@ func (s *memStore) DeleteRange(first, last uint64) error {
 
 // Set implements raft.StableStore.
 func (s *memStore) Set(key, value []byte) error {
+	s.sync(1)
 	s.block()
 	s.mu.Lock()
 	defer s.mu.Unlock()

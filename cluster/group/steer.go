@@ -236,9 +236,12 @@ type ballot struct {
 	mu sync.Mutex
 	// advancedUntil ends the delay of pre-votes, and yieldedUntil the delay of the own election.
 	advancedUntil, yieldedUntil time.Duration
+	// granted counts the pre-votes for the request round.
+	round   *raft.RequestPreVoteRequest
+	granted int
 }
 
-// advance is called before a granted pre-vote reaches this node's Raft. It returns how long to wait
+// advance is called before the deciding pre-vote reaches this node's Raft. It returns how long to wait
 // for a better candidate. If it returns 0, this node starts its election.
 func (b *ballot) advance(now, window time.Duration) (left time.Duration) {
 	b.mu.Lock()
@@ -248,6 +251,14 @@ func (b *ballot) advance(now, window time.Duration) (left time.Duration) {
 	}
 	b.advancedUntil = now + window
 	return 0
+}
+
+// voted is called when this node has written its vote for another node. It delays pre-votes until
+// that node has had time to win.
+func (b *ballot) voted(now, window time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.advancedUntil = max(b.advancedUntil, now+window)
 }
 
 // yield is called before this node sends a granted pre-vote. It returns how long to delay the reply
@@ -262,6 +273,18 @@ func (b *ballot) yield(now, window time.Duration, better bool) (left time.Durati
 		b.yieldedUntil = now + window
 	}
 	return 0
+}
+
+// completes counts a granted pre-vote, and reports whether its round now has a majority of the
+// voters. Raft sends the same request to all voters of a round.
+func (b *ballot) completes(round *raft.RequestPreVoteRequest, voters int) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.round != round {
+		b.round, b.granted = round, 1 // its own
+	}
+	b.granted++
+	return b.granted > voters/2
 }
 
 // window returns the time allowed for an election.

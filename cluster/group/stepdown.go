@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/raftvip/raftvip/cluster/lease"
 )
 
 const (
@@ -23,6 +25,9 @@ const (
 	// first lease. After that, it is probably waiting for something that will not happen.
 	establishPromises = 3
 	establishMin      = 2 * time.Second
+	// With slow disks it has establishSyncs times the duration of its election, which took one sync.
+	// A commit takes two syncs on the leader and then two on a voter.
+	establishSyncs = 8
 	// stuckRetry is how long a stuck leader that still leads waits before it steps down again.
 	stuckRetry = 5 * time.Minute
 )
@@ -54,7 +59,9 @@ func (h *isolationCheck) step(now time.Duration, term uint64, until, promise tim
 	wait := func(share time.Duration) time.Duration { return max(promise/share, graceMin) / graceChecks }
 	late := now - until
 	if h.checks > 0 && h.term == term {
-		late = now - h.at - h.pause
+		if late = now - h.at - h.pause; late < -h.pause/4 {
+			return false, false, -late // woken early, which must not shorten the wait
+		}
 	}
 	stalled := late > max(promise/graceShare, graceMin)
 	if h.checks == 0 || h.term != term || stalled {
@@ -73,12 +80,25 @@ func (h *isolationCheck) step(now time.Duration, term uint64, until, promise tim
 	return false, true, pollInterval
 }
 
+// fullLeaseEnd returns when a lease that ends at until would end if it used the whole promise.
+// During a change of the heartbeat timeout, leases are short and promises long. A step-down can then
+// cost a long promise, so the end of a short lease is no reason for one.
+func fullLeaseEnd(until, promise, length time.Duration) time.Duration {
+	if until == 0 {
+		return 0
+	}
+	return until + max(lease.Length(promise)-length, 0)
+}
+
 // watchLease steps down when this node stops receiving replies from its voters. Otherwise they
 // would stay under a promise for a full promise length after its last heartbeat.
 func (g *Group) watchLease(ctx context.Context) {
 	timer := g.fence.leaseTimer // reset by each renewal of the lease
 	defer timer.Stop()
 	var h isolationCheck
+	// After a pause of the machine all replies are old. The voters get time for new ones, once for
+	// each lease that has expired.
+	var probed struct{ lease, replyBy time.Duration }
 	for {
 		select {
 		case <-timer.C:
@@ -87,8 +107,11 @@ func (g *Group) watchLease(ctx context.Context) {
 			return
 		}
 		term, until := g.fence.until()
-		promise, _ := g.fence.timing()
-		probe, isolated, next := h.step(g.now(), term, until, promise)
+		promise, length := g.fence.timing()
+		probe, isolated, next := h.step(g.now(), term, fullLeaseEnd(until, promise, length), promise)
+		if probe && until != probed.lease {
+			probed.lease, probed.replyBy = until, g.now()+promise/2
+		}
 		leads := g.leads(term)
 		switch {
 		case probe && leads:
@@ -96,7 +119,11 @@ func (g *Group) watchLease(ctx context.Context) {
 		case isolated && leads:
 			g.stepDownIsolated(ctx, term)
 		}
-		if led := g.raft.CurrentTerm(); until <= g.now() && g.leads(led) {
+		switch led, now := g.raft.CurrentTerm(), g.now(); {
+		case until > now || !g.leads(led):
+		case now < probed.replyBy:
+			next = min(next, probed.replyBy-now)
+		default:
 			next = min(next, g.checkQuorum(led))
 		}
 		timer.Reset(alignPoll(next))
@@ -151,7 +178,7 @@ func (g *Group) unanswered() (term uint64, ok bool) {
 		return 0, false
 	}
 	now := g.now()
-	return term, quorumContactEnd(now, g.won.in(term, now), g.length()-g.beatPace(), g.self, g.Voters(), g.trans.answers()) <= now
+	return term, quorumContactEnd(now, g.won.in(term, now), lease.Length(g.trans.promise())-g.beatPace(), g.self, g.Voters(), g.trans.answers()) <= now
 }
 
 // beginStepDown gives up the lease and returns the rest of stepDown, which the caller must run.

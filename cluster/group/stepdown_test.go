@@ -30,6 +30,7 @@ func TestHearing(t *testing.T) {
 		{"it comes back", []look{{1270, 1270, 2, false, false}, {1275, 1270, 2, false, false}, {1280, 1540, 2, false, false}, {1540, 1540, 2, false, false}, {1545, 1540, 2, false, false}}},
 		{"the machine stood still, and asks first", []look{{1400, 1270, 2, true, false}, {1420, 1270, 2, false, false}, {1440, 1270, 2, false, false}, {1460, 1270, 2, false, true}}},
 		{"it stood still between two looks", []look{{1270, 1270, 2, false, false}, {1275, 1270, 2, false, false}, {1340, 1270, 2, true, false}, {1360, 1270, 2, false, false}, {1380, 1650, 2, false, false}}},
+		{"early wake-ups do not count", []look{{1400, 1270, 2, true, false}, {1400, 1270, 2, false, false}, {1401, 1270, 2, false, false}, {1401, 1270, 2, false, false}}},
 		{"a hand-over, or no lease yet", []look{{1270, 0, 2, false, false}, {1400, 0, 2, false, false}, {1500, 0, 2, false, false}, {1600, 0, 2, false, false}}},
 		{"no leader", []look{{1270, 0, 0, false, false}, {1400, 1270, 0, false, false}, {1500, 1270, 0, false, false}}},
 	} {

@@ -186,7 +186,8 @@ func (g *Group) Released(r Release) error {
 
 // Rebound is the voter's side of withdrawing a release: it renews the promise, or returns false.
 func (g *Group) Rebound(r Release, from string) bool {
-	return g.trans.group.termSaved() && g.fence.renewPromise(r.Term, r.Seq, from)
+	// In a later term Raft may be writing its vote for the target, which a promise would withhold.
+	return g.trans.group.logView().term <= r.Term && g.trans.group.termSaved() && g.fence.renewPromise(r.Term, r.Seq, from)
 }
 
 // checkTransfer returns what a transfer to a voter needs. It refuses if the transfer would be slow.

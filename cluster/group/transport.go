@@ -55,6 +55,8 @@ type leaseTransport struct {
 	acked atomic.Pointer[*identity.Holders]
 	// transfer is the leadership transfer in progress, or nil.
 	transfer atomic.Pointer[pendingTransfer]
+	// campaign is this node's newest election, or nil.
+	campaign atomic.Pointer[campaign]
 
 	consumer chan raft.RPC
 	done     chan struct{}
@@ -63,9 +65,10 @@ type leaseTransport struct {
 	closed bool
 	wg     sync.WaitGroup
 
-	answersMu sync.Mutex // guards the three maps, whose keys are node IDs
+	answersMu sync.Mutex // guards the four maps, whose keys are node IDs
 	matched   map[string]matched
-	answered  map[string]time.Duration // time of the last reply
+	answered  map[string]time.Duration // time of the last reply, unless it was from a later term
+	reached   map[string]time.Duration // time of the last reply of any term
 	stored    map[string]uint64        // highest committed index acknowledged
 
 	ballot         ballot
@@ -73,6 +76,8 @@ type leaseTransport struct {
 	installing     installs
 	// snapshotTurn holds a token while excludeSnapshots is in effect.
 	snapshotTurn chan struct{}
+	// acceptTurn holds a token while accept is in effect.
+	acceptTurn chan struct{}
 }
 
 // matched is the index up to which a node's log matches that of the leader of term.
@@ -88,6 +93,7 @@ func newLeaseTransport(inner networkTransport, f *fence, group groupView, promis
 		networkTransport: inner, fence: f, group: group, promise: promise,
 		consumer: make(chan raft.RPC), done: make(chan struct{}), snapshotTurn: make(chan struct{}, 1),
 		matched: make(map[string]matched), answered: make(map[string]time.Duration), stored: make(map[string]uint64),
+		reached: make(map[string]time.Duration), acceptTurn: make(chan struct{}, 1),
 	}
 }
 
@@ -199,7 +205,12 @@ func (t *leaseTransport) answer(id string, term, index uint64, sent time.Duratio
 	}
 	t.answersMu.Lock()
 	defer t.answersMu.Unlock()
-	t.answered[id] = t.fence.now()
+	t.reached[id] = t.fence.now()
+	// Raft ignores the term in the reply to a heartbeat. If that reply counted as contact, a deposed
+	// leader would go on leading, and refuse all pre-votes.
+	if resp.Term <= term {
+		t.answered[id] = t.reached[id]
+	}
 	if agreed && index > 0 {
 		t.matched[id] = matched{term, index}
 		if committed := min(index, t.group.logView().commit); committed > t.stored[id] {
@@ -226,7 +237,7 @@ func (t *leaseTransport) awaitAnswer(id raft.ServerID, target raft.ServerAddress
 			return false
 		}
 		t.answersMu.Lock()
-		at := t.answered[string(id)]
+		at := t.reached[string(id)]
 		t.answersMu.Unlock()
 		if at > failed {
 			return true
@@ -273,6 +284,15 @@ func (t *leaseTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAdd
 
 // RequestVote implements raft.Transport.
 func (t *leaseTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	request := func() error { return t.requestVote(id, target, args, resp) }
+	if c := t.campaignIn(args.Term); c != nil {
+		return t.awaitVote(c, id, resp, request)
+	}
+	return request()
+}
+
+// requestVote sends one vote request.
+func (t *leaseTransport) requestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	if !t.fence.campaigns(args.Term) {
 		return errPromised
 	}
@@ -302,6 +322,9 @@ var votePromised = []byte("raftvip: bound")
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *leaseTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	if c := t.campaignIn(args.Term - 1); c != nil {
+		c.abandoned.Store(true)
+	}
 	if err := t.awaitCampaignTurn(); err != nil {
 		return err
 	}
@@ -312,7 +335,7 @@ func (t *leaseTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddr
 	if err != nil {
 		return err
 	}
-	if resp.Granted && t.steer != nil {
+	if resp.Granted && t.steer != nil && t.ballot.completes(args, t.steer.voters()) {
 		return t.advance()
 	}
 	return nil

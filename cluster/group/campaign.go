@@ -1,0 +1,279 @@
+package group
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// Raft abandons an election after one to two timeouts, and the next one needs new votes on disk. If
+// a sync takes longer than that, no election ever ends. This file keeps an election open while it
+// only waits for disks.
+
+const (
+	// campaignMax ends an election that waits for a disk that hangs.
+	campaignMax = 30 * time.Second
+	// campaignChecks is how often per heartbeat timeout an open election is checked.
+	campaignChecks = 3
+)
+
+// A campaign is this node's candidacy in one term, among several voters.
+type campaign struct {
+	term   uint64
+	began  time.Duration
+	others []raft.Server
+	// abandoned is set when Raft asks for pre-votes again. It is then still a candidate in term.
+	abandoned atomic.Bool
+
+	// written is closed when the write of this node's own vote has ended, with writeErr.
+	written  chan struct{}
+	writeErr error
+
+	mu      sync.Mutex
+	votes   map[raft.ServerID]bool          // the replies; true if granted
+	aliveAt map[raft.ServerID]time.Duration // when a voter last replied to a probe
+	probing map[raft.ServerID]bool
+}
+
+// A tally counts the voters of a campaign. granted includes the candidate. writing are the voters
+// that are alive but have not replied.
+type tally struct{ voters, granted, refused, writing int }
+
+// waitsForDisks reports whether the election should stay open. If a majority has replied without
+// electing this node, those voters can hold the next election without the slow ones.
+func (t tally) waitsForDisks() bool {
+	majority := t.voters/2 + 1
+	return t.granted >= majority || t.granted+t.refused < majority && t.granted+t.writing >= majority
+}
+
+// tally counts a voter as alive if it has replied to a probe after since.
+func (c *campaign) tally(since time.Duration) tally {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	t := tally{voters: len(c.others) + 1, granted: 1}
+	for _, s := range c.others {
+		switch granted, replied := c.votes[s.ID]; {
+		case granted:
+			t.granted++
+		case replied:
+			t.refused++
+		case c.aliveAt[s.ID] > since:
+			t.writing++
+		}
+	}
+	return t
+}
+
+// writing reports whether this node's own vote is still being written.
+func (c *campaign) writing() bool {
+	select {
+	case <-c.written:
+		return false
+	default:
+		return true
+	}
+}
+
+// count records a voter's reply. For a granted vote it waits until this node's own vote is on disk.
+// Raft has already counted that one, and must not win with a vote that a crash could undo.
+func (c *campaign) count(id raft.ServerID, granted bool) error {
+	c.mu.Lock()
+	c.votes[id] = granted
+	c.mu.Unlock()
+	if !granted {
+		return nil
+	}
+	if <-c.written; c.writeErr != nil {
+		return fmt.Errorf("%w: %w", errDisk, c.writeErr)
+	}
+	return nil
+}
+
+// beginProbe reports whether a voter needs a probe: it has not replied, and no probe is in flight.
+func (c *campaign) beginProbe(id raft.ServerID) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if _, replied := c.votes[id]; replied || c.probing[id] {
+		return false
+	}
+	c.probing[id] = true
+	return true
+}
+
+func (c *campaign) endProbe(id raft.ServerID, alive bool, now time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.probing, id)
+	if alive {
+		c.aliveAt[id] = now
+	}
+}
+
+// campaignIn returns this node's campaign in term, or nil.
+func (t *leaseTransport) campaignIn(term uint64) *campaign {
+	if c := t.campaign.Load(); c != nil && c.term == term {
+		return c
+	}
+	return nil
+}
+
+// isOpen reports whether Raft still counts the votes of a campaign.
+func (t *leaseTransport) isOpen(c *campaign) bool {
+	return !c.abandoned.Load() && t.group.campaigns(c.term)
+}
+
+// waitsForDisks reports whether this node's election in term, if any, only waits for disks.
+func (t *leaseTransport) waitsForDisks(term uint64) bool {
+	c, now := t.campaignIn(term), t.fence.now()
+	if c == nil || now-c.began > campaignMax || !t.isOpen(c) || !c.writing() && c.writeErr != nil {
+		return false
+	}
+	return c.tally(max(now-t.promise(), c.began)).waitsForDisks()
+}
+
+// awaitVote repeats a failed vote request while the election is open. A request times out if the
+// voter's disk is slow, and the voter gives a repeated request the same reply.
+func (t *leaseTransport) awaitVote(c *campaign, id raft.ServerID, resp *raft.RequestVoteResponse, request func() error) error {
+	for {
+		sent := t.fence.now()
+		err := request()
+		if err == nil {
+			return c.count(id, resp.Granted)
+		}
+		if _, refused := errors.AsType[errAnswered](err); refused || errors.Is(err, errPromised) || errors.Is(err, errMessage) {
+			return errors.Join(err, c.count(id, false))
+		}
+		if !t.sleep(sent+t.window()-t.fence.now()) || !t.isOpen(c) {
+			return err
+		}
+	}
+}
+
+// extendCampaigns restarts Raft's election timer while the election only waits for disks. A voter's
+// transport replies to probes without its disk, which tells a slow voter from a dead one.
+func (g *Group) extendCampaigns(ctx context.Context) {
+	var check <-chan time.Time
+	for {
+		select {
+		case <-g.wake.campaign:
+		case <-check:
+			c := g.trans.campaign.Load()
+			if check = nil; !g.trans.isOpen(c) {
+				continue
+			}
+			for _, s := range c.others {
+				if c.beginProbe(s.ID) {
+					g.activity.background(func() {
+						c.endProbe(s.ID, g.trans.warm(s.ID, s.Address) == nil, g.now())
+						g.extendCampaign(c)
+					})
+				}
+			}
+			g.extendCampaign(c)
+		case <-ctx.Done():
+			return
+		}
+		check = time.After(g.trans.promise() / campaignChecks)
+	}
+}
+
+func (g *Group) extendCampaign(c *campaign) {
+	if g.trans.waitsForDisks(c.term) {
+		g.timers.lock()
+		defer g.timers.unlock()
+		g.timers.restartElectionTimer()
+	}
+}
+
+// The keys under which Raft stores its term, and the candidate that it has voted for.
+const keyTerm, keyCandidate = "CurrentTerm", "LastVoteCand"
+
+// A campaignStore is Raft's stable store. It starts a campaign when Raft starts an election, and
+// writes this node's vote for itself in the background. Raft would wait for that write before it
+// asks some of the voters, and its election timer would expire meanwhile. Every later access waits
+// for the write, so the store sees Raft's calls in their order.
+type campaignStore struct {
+	raft.StableStore
+	view *liveView
+	// starting is the campaign whose own vote Raft stores next.
+	starting atomic.Pointer[campaign]
+}
+
+// awaitOwnVote waits for the write in the background, if there is one.
+func (s *campaignStore) awaitOwnVote() {
+	if c := s.view.g.trans.campaign.Load(); c != nil && c != s.starting.Load() {
+		<-c.written
+	}
+}
+
+// SetUint64 implements raft.StableStore. A candidate stores a term only to start its election, and
+// does so before it requests any vote.
+func (s *campaignStore) SetUint64(key []byte, value uint64) error {
+	s.awaitOwnVote()
+	if err := s.StableStore.SetUint64(key, value); err != nil {
+		if c := s.starting.Swap(nil); c != nil { // Raft will not store the vote
+			c.writeErr = err
+			close(c.written)
+		}
+		return err
+	}
+	if string(key) != keyTerm || !s.view.campaigns(value-1) {
+		return nil
+	}
+	g := s.view.g
+	// A sole voter wins by its own vote, so Raft itself must wait for that write.
+	if others := g.otherVoters(); len(others) > 0 && slices.Contains(g.Voters(), g.self) {
+		c := &campaign{
+			term: value, began: g.now(), others: others, written: make(chan struct{}),
+			votes: make(map[raft.ServerID]bool), aliveAt: make(map[raft.ServerID]time.Duration), probing: make(map[raft.ServerID]bool),
+		}
+		s.starting.Store(c)
+		g.trans.campaign.Store(c)
+		Signal(g.wake.campaign)
+	}
+	return nil
+}
+
+// Set implements raft.StableStore.
+func (s *campaignStore) Set(key, value []byte) error {
+	s.awaitOwnVote()
+	t, c := s.view.g.trans, s.starting.Swap(nil)
+	if c == nil {
+		err := s.StableStore.Set(key, value)
+		// Pre-votes have queued up behind this vote, and would depose its winner.
+		t.ballot.voted(t.fence.now(), t.window())
+		return err
+	}
+	write := func() {
+		c.writeErr = s.StableStore.Set(key, value)
+		close(c.written)
+	}
+	if string(key) != keyCandidate || bytes.HasPrefix(value, voteKey("")) || !t.begin() {
+		write() // a vote for another node must never leave before it is on disk
+		return c.writeErr
+	}
+	go func() {
+		defer t.wg.Done()
+		write()
+	}()
+	return nil
+}
+
+// Get implements raft.StableStore.
+func (s *campaignStore) Get(key []byte) ([]byte, error) {
+	s.awaitOwnVote()
+	return s.StableStore.Get(key)
+}
+
+// GetUint64 implements raft.StableStore.
+func (s *campaignStore) GetUint64(key []byte) (uint64, error) {
+	s.awaitOwnVote()
+	return s.StableStore.GetUint64(key)
+}
