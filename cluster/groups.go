@@ -168,7 +168,7 @@ func (n *Node) openOwnership(r state.GroupRecord) error {
 		Name: r.ID, Self: n.opts.Identity.NodeID, Log: n.log.With("ownership", r.Name), Now: boottime.Now, Heartbeat: heartbeat, Version: version,
 		First: state.NewGroup(r), Members: n.listed,
 		Sink: n.sink(r.ID), Lateness: n.opts.Lateness, Inner: network, Logs: logs, Stable: disk.Votes, Snapshots: disk.Snapshots,
-		Peers: memberCalls{n.client, n.releases}, Changed: group.NewBroadcastTo(n.reconcileSoon), RaftLog: n.opts.RaftLog,
+		Peers: memberCalls{n.client, n.releases}, Changed: group.NewBroadcastTo(n.groupChanged), RaftLog: n.opts.RaftLog,
 		Order: n.order(r.ID), DiskFault: n.disk.Broken, TermSaved: disk.Votes.Saved, Reserve: disk.Votes.Reserve, Retimed: network.Retime, Beats: n.beats,
 		Barred: n.overText(), Held: !n.epochs.asked.Load(), Siblings: n.all,
 	}

@@ -81,7 +81,7 @@ func FuzzMember(f *testing.F) {
 			return // the leader would dial a stranger
 		}
 		ctx := context.WithValue(t.Context(), port.PeerIDKey{}, sender)
-		for _, path := range append([]string{pathHello, pathReport, pathReleases}, ofLeaders...) {
+		for _, path := range append([]string{pathHello, pathReport, pathPush, pathReleases}, ofLeaders...) {
 			answer := httptest.NewRecorder()
 			handler.ServeHTTP(answer, httptest.NewRequestWithContext(ctx, http.MethodPost, path, bytes.NewReader(body)))
 			if !json.Valid(answer.Body.Bytes()) || answer.Code == http.StatusOK && slices.Contains(ofLeaders, path) {

@@ -284,6 +284,7 @@ func (n *Node) Run(ctx context.Context) error {
 	tasks.Go(func() error { return n.keepGroups(ctx) })
 	tasks.Go(func() error { n.keepMembership(ctx); return nil })
 	tasks.Go(func() error { n.keepReporting(ctx); return nil })
+	tasks.Go(func() error { n.keepPushing(ctx); return nil })
 	tasks.Go(func() error { n.keepWarm(ctx); return nil })
 	tasks.Go(func() error { n.keepBeats(ctx); return nil })
 	tasks.Go(func() error { n.keepIdentities(ctx); return nil })

@@ -89,6 +89,7 @@ func (n *Node) apiHandler() http.Handler {
 	port.Handle(mux, pathHello, n.handleHello)
 	port.Handle(mux, pathJoin, n.handleJoin)
 	port.Handle(mux, pathReport, n.handleReport)
+	port.Handle(mux, pathPush, n.handlePush)
 	port.Handle(mux, pathPrepare, n.handlePrepare)
 	port.Handle(mux, pathRelease, n.handleRelease)
 	port.Handle(mux, pathReleases, n.handleReleases)

@@ -37,11 +37,13 @@ const (
 
 // A reportTable holds the newest report of every node.
 type reportTable struct {
-	now func() time.Duration
+	now     func() time.Duration
+	pushDue chan struct{} // wakes keepPushing
 
-	mu   sync.Mutex
-	own  Report
-	seen map[string]seenAt
+	mu     sync.Mutex
+	own    Report
+	seen   map[string]seenAt
+	pushed map[string]pushedAt
 	// ownOffset is how far this node's wall clock is ahead of the leader's, by its last reply.
 	ownOffset time.Duration
 }
@@ -52,7 +54,7 @@ type seenAt struct {
 }
 
 func newReportTable(now func() time.Duration) *reportTable {
-	return &reportTable{now: now, seen: make(map[string]seenAt)}
+	return &reportTable{now: now, pushDue: make(chan struct{}, 1), seen: make(map[string]seenAt), pushed: make(map[string]pushedAt)}
 }
 
 // put stores a report, and reports whether its health report or address has changed.
@@ -97,11 +99,12 @@ func (n *Node) SetHint(hint json.RawMessage) {
 	n.reports.mu.Unlock()
 	if !same {
 		n.wake()
+		wait.Notify(n.reports.pushDue)
 	}
 }
 
-// Reports returns the newest report of every node, as received from the leader.
-func (n *Node) Reports() []SeenReport { return n.reports.all() }
+// Reports returns the newest report of every node, as received from the leader or from that node.
+func (n *Node) Reports() []SeenReport { return n.reports.withPushes(n.reports.all()) }
 
 func (n *Node) wake() {
 	select {

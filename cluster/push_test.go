@@ -1,0 +1,55 @@
+package cluster
+
+import (
+	"encoding/json"
+	"testing"
+	"time"
+)
+
+// Each new leader of a group hears from the other nodes directly after its election, and again when
+// their health changes.
+func TestGroupLeaderGetsReportsDirectly(t *testing.T) {
+	all := patientNodes(t)
+	configure(t, all, instancesIn("a"))
+	eventually(t, "the group has its list", func() bool { return listed(all, map[string]string{"a": "192.0.2.1 "}) })
+	id, _ := all[0].State().GroupByName("a")
+	from := leading(all...)
+	from.SetHint(json.RawMessage(`"well"`))
+	for _, to := range all {
+		if to == from {
+			continue
+		}
+		eventually(t, "the group has moved", func() bool {
+			for _, m := range all {
+				if m != to && m.Group(id).Standing().Leading {
+					t.Logf("transfer: %v", m.Group(id).Transfer(t.Context(), to.Self().NodeID, "test", false))
+				}
+			}
+			return to.Group(id).Standing().Leading
+		})
+		for _, hint := range []string{`"well"`, `"failing"`, `"well"`} {
+			from.SetHint(json.RawMessage(hint))
+			eventually(t, "a push of "+hint, func() bool {
+				elected := to.Group(id).Standing().Since
+				to.reports.mu.Lock()
+				defer to.reports.mu.Unlock()
+				p := to.reports.pushed[from.Self().NodeID]
+				return string(p.Hint) == hint && p.at >= elected
+			})
+		}
+	}
+}
+
+func TestNewerOfPushAndReportCounts(t *testing.T) {
+	for _, tt := range []struct {
+		ahead, age time.Duration // of the push
+		want       string
+	}{{time.Millisecond, 0, "pushed"}, {-time.Millisecond, 0, "relayed"}, {time.Hour, reportFresh + 1, "relayed"}} {
+		clock, table := time.Now(), newReportTable(func() time.Duration { return time.Minute })
+		table.put(SeenReport{Report: Report{NodeID: "a", Hint: json.RawMessage("relayed"), Clock: clock}, Age: time.Second})
+		table.pushed["a"] = pushedAt{push{Hint: json.RawMessage("pushed"), Clock: clock.Add(tt.ahead)}, time.Minute - tt.age}
+		if got := table.withPushes(table.all())[0]; string(got.Hint) != tt.want || (got.Age == 0) != (tt.want == "pushed") {
+			t.Errorf("%+v: %s of age %v", tt, got.Hint, got.Age)
+		}
+	}
+}
