@@ -25,6 +25,10 @@ func nftTableName(instance string) string { return nftTablePrefix + instance }
 // nftWriteRetry is the delay before a failed write of the leases is retried.
 const nftWriteRetry = 5 * time.Millisecond
 
+// nftBuffer is the size of the socket's buffers. A rebuild sends the whole table as one datagram, and
+// the kernel queues all acknowledgements before the first is read. Unused space costs no memory.
+const nftBuffer = 16 << 20
+
 // An nftBackend guards with an nftables table of family netdev, whose egress hook is documented
 // since Linux 5.16. A lease is a set element with a timeout.
 type nftBackend struct {
@@ -120,7 +124,10 @@ func (b *nftBackend) connect() error {
 		return nil
 	}
 	return b.ns.do(func() error {
-		c, err := nftables.New(nftables.AsLasting(), nftables.WithSockOptions(func(s *netlink.Conn) error { b.socket = s; return nil }))
+		c, err := nftables.New(nftables.AsLasting(), nftables.WithSockOptions(func(s *netlink.Conn) error {
+			b.socket = s
+			return errors.Join(s.SetReadBuffer(nftBuffer), s.SetWriteBuffer(nftBuffer))
+		}))
 		if err != nil {
 			return fmt.Errorf("nft: open netlink: %w", err)
 		}

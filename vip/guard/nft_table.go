@@ -2,6 +2,7 @@ package guard
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"net/netip"
 	"strconv"
@@ -110,6 +111,7 @@ func (b *nftBackend) rebuild(devs map[int]string) error {
 	for _, s := range b.sockets {
 		groups[s.group] = true
 	}
+	missing := b.tableMissing()
 	err := b.transact("make table", func() error {
 		b.conn.AddTable(b.table)
 		b.conn.DelTable(b.table)
@@ -142,6 +144,12 @@ func (b *nftBackend) rebuild(devs map[int]string) error {
 		}
 		return nil
 	})
+	if errors.Is(err, unix.ENOBUFS) && missing {
+		// Only acknowledgements were lost. The transaction is atomic, so any chain proves its success.
+		if have, listErr := b.chains(); listErr == nil && len(have) > 0 {
+			err = nil
+		}
+	}
 	if err != nil {
 		left := b.remaining(devs) // A device may have gone meanwhile.
 		switch {
@@ -151,11 +159,32 @@ func (b *nftBackend) rebuild(devs map[int]string) error {
 			// Do not replace a table that silences inherited addresses by one without devices.
 			return err
 		}
-		return b.rebuild(nil) // Guard.Check attaches the devices one by one.
+		return b.rebuildSingly(devs)
 	}
 	b.groups, b.devs = groups, devs
 	if b.devs == nil {
 		b.devs = map[int]string{}
+	}
+	return nil
+}
+
+// rebuildSingly is rebuild with one transaction for each device, so that a device that the kernel
+// refuses does not leave the others unguarded. Guard.Check retries that device.
+func (b *nftBackend) rebuildSingly(devs map[int]string) error {
+	if err := b.rebuild(nil); err != nil {
+		return err
+	}
+	for ifindex, name := range devs {
+		group, vmac := b.vmacs[ifindex]
+		err := b.transact("attach to "+name, func() error {
+			b.addDevice(device{index: ifindex, name: name, vmac: vmac, group: group})
+			return nil
+		})
+		if err != nil {
+			b.log.Error("guard not attached", "interface", name, "err", err)
+			continue
+		}
+		b.devs[ifindex] = name
 	}
 	return nil
 }
