@@ -20,11 +20,11 @@ type Setup struct {
 	PeerNetwork bool
 	// Stack is the kind of the nodes' front interface; nil is a veth.
 	Stack *netlab.Stack
-	// V4 and V6 are how many addresses of each family there are, up to 1000 of
-	// each; both zero mean one of each. keepalived needs an IPv4 one to speak at all,
+	// V4 and V6 are how many addresses of each family there are, up to 4096 in
+	// all; both zero mean one of each. keepalived needs an IPv4 one to speak at all,
 	// so V4 is 1 at least.
 	V4, V6 int
-	// Instances gives each address a vrrp_instance of its own, up to 250.
+	// Instances gives each address a vrrp_instance of its own; keepalived takes up to 255.
 	Instances bool
 	// Separate gives each instance an owner of its own, where the product can: raftvip with
 	// ownership separate, keepalived without a vrrp_sync_group. Spread has the nodes take
@@ -153,7 +153,7 @@ func (r *Rig) instances(b *strings.Builder, h *netlab.Host, priority int, first 
 				state, priority = "MASTER", vrrpBase+vrrpStep
 			}
 		}
-		fmt.Fprintf(b, "vrrp_instance V%d {\n    state %s\n    interface %v\n    virtual_router_id %d\n    priority %d\n%s", i+1, state, r.Peers(), i+1, priority, about)
+		fmt.Fprintf(b, "vrrp_instance V%d {\n    state %s\n    interface %v\n    virtual_router_id %d\n    priority %d\n%s", i+1, state, r.Peers(), i%255+1, priority, about)
 		if r.Setup.Check {
 			b.WriteString("    track_script {\n" + tracked + "    }\n")
 		}

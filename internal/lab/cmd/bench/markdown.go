@@ -89,6 +89,7 @@ no processor stood still for longer than %s ms; "all" has every trial. README.md
 	r.writeOwners(w)
 	r.writeCosts(w)
 	r.writeScale(w)
+	r.writeGrowth(w)
 	if len(r.Errors) > 0 {
 		fmt.Fprint(w, "## Not measured\n\n")
 		for _, e := range r.Errors {

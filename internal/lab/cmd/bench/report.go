@@ -31,6 +31,7 @@ type report struct {
 	Costs     []cost           `json:"idle,omitempty"`
 	Owners    []owners         `json:"groups,omitempty"`
 	Scale     []point          `json:"scale,omitempty"`
+	Growth    []growth         `json:"growth,omitempty"`
 	Tuning    []gap            `json:"tuning_under_load,omitempty"`
 	Startup   timing           `json:"startup_single_node"`
 	Sizes     map[string]int64 `json:"binary_bytes,omitempty"`

@@ -96,6 +96,9 @@ func (b *bench) steps() ([]step, error) {
 	if b.has("scale") {
 		add(b.scaleSteps()...)
 	}
+	if b.has("growth") {
+		add(b.growthSteps()...)
+	}
 	if b.has("size") {
 		add(b.sizeStep(b.n))
 	}
