@@ -14,6 +14,8 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/sys/nldump"
 )
 
 // Netlink is the Host for the process's network namespace. The caller must call Close.
@@ -120,22 +122,16 @@ func (h *Netlink) SetUp(link int, up bool) error {
 	return err
 }
 
-// dump lists kernel objects. It retries up to three times if they changed during the dump.
+// dump lists kernel objects. It fails if they keep changing during the dump.
 func (h *Netlink) dump(what, answer uint16, filter nl.NetlinkRequestData, each func([]byte) error) error {
-	var msgs [][]byte
-	for range 4 {
+	msgs, err := nldump.Retry(func() ([][]byte, error) {
 		req := nl.NewNetlinkRequest(int(what), unix.NLM_F_DUMP)
 		req.Sockets = h.list
 		req.AddData(filter)
-		var err error
-		msgs, err = req.Execute(unix.NETLINK_ROUTE, answer)
-		if err == nil {
-			break
-		}
-		if !errors.Is(err, nl.ErrDumpInterrupted) {
-			return err
-		}
-		// A dump that stays inconsistent is used anyway, because the changes also arrive as events.
+		return req.Execute(unix.NETLINK_ROUTE, answer)
+	})
+	if err != nil {
+		return err
 	}
 	var errs []error
 	for _, m := range msgs {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/sys/nldump"
 )
 
 // watchBuffer is the receive buffer for changes: 1000 addresses at once make about
@@ -40,9 +42,6 @@ func (h *Netlink) Watch(ctx context.Context, sink func(Event)) error {
 	stop := context.AfterFunc(ctx, func() { _ = f.SetReadDeadline(time.Unix(1, 0)) })
 	defer stop()
 
-	if err := h.snapshot(sink); err != nil {
-		return fmt.Errorf("watch addresses: %w", err)
-	}
 	if err := h.follow(ctx, f, sink); err != nil {
 		return fmt.Errorf("watch addresses: %w", err)
 	}
@@ -60,8 +59,9 @@ func (h *Netlink) follow(ctx context.Context, f *os.File, sink func(Event)) erro
 	buf := make([]byte, 64<<10)
 	var woken time.Time
 	// lost is set from an overflow until the socket is empty. The kernel reports the overflow before
-	// the events that it had queued, and those must not be replayed over a newer snapshot.
-	lost := false
+	// the events that it had queued, and those must not be replayed over a newer snapshot. The first
+	// snapshot is taken in the same way.
+	lost := true
 	for {
 		var n int
 		var from unix.Sockaddr
@@ -81,8 +81,8 @@ func (h *Netlink) follow(ctx context.Context, f *os.File, sink func(Event)) erro
 			lost = true
 			continue
 		case errors.Is(received, unix.EAGAIN):
-			lost = false
-			if err := h.snapshot(sink); err != nil {
+			err := h.snapshot(sink)
+			if lost = nldump.Interrupted(err); err != nil && !lost {
 				return err
 			}
 			continue

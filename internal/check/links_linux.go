@@ -8,6 +8,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/sys/nldump"
 )
 
 // NetlinkLinks is the LinkSource of the kernel: route netlink, in the network
@@ -54,11 +56,12 @@ func (NetlinkLinks) Watch(ctx context.Context, report func(up map[string]bool)) 
 		case <-ctx.Done():
 			return nil
 		case reason = <-failed:
-			// Either a message could not be parsed, or the subscription ended and the channel is
-			// closed.
+			// A notification is lost. Those that are still queued must not be applied to a newer list.
 			if table, err = listLinks(); err != nil {
 				return err
 			}
+			report(table.byName())
+			return fmt.Errorf("follow link changes: %w", reason)
 		case u, ok := <-updates:
 			if !ok {
 				select {
@@ -85,15 +88,10 @@ func (NetlinkLinks) Watch(ctx context.Context, report func(up map[string]bool)) 
 	}
 }
 
-// listLinks returns the current interfaces. It accepts a dump that changes keep interrupting,
-// because those changes also arrive as notifications.
+// listLinks returns the current interfaces.
 func listLinks() (linkTable, error) {
-	var all []netlink.Link
-	var err error = netlink.ErrDumpInterrupted
-	for i := 0; errors.Is(err, netlink.ErrDumpInterrupted) && i < 5; i++ {
-		all, err = netlink.LinkList()
-	}
-	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
+	all, err := nldump.Retry(netlink.LinkList)
+	if err != nil {
 		return nil, fmt.Errorf("list links: %w", err)
 	}
 	table := make(linkTable, len(all))

@@ -41,27 +41,48 @@ func (KernelProcesses) Watch(ctx context.Context, p *config.Process, report func
 	if err := w.scan(); err != nil { // the answer of the kernel can take a while
 		return err
 	}
-	events, err := listenToProcesses(ctx)
-	if err == nil {
-		defer events.close()
-	}
+	return w.run(ctx, func() (processStream, error) { return listenToProcesses(ctx) })
+}
+
+// A processStream is one subscription to process events.
+type processStream interface {
+	receive() ([]processEvent, error)
+	close()
+}
+
+// run follows the processes until ctx ends. After an overflow it subscribes again, because the old
+// socket still holds events that must not be applied to a newer scan.
+func (w *processWatch) run(ctx context.Context, subscribe func() (processStream, error)) error {
 	for ctx.Err() == nil {
-		// Subscribed first, so that no process falls between the two.
-		if err := w.scan(); err != nil {
-			return err
+		events, err := subscribe()
+		switch {
+		case err == nil:
+			err = w.follow(events)
+			events.close()
+		case errors.Is(err, unix.ENOBUFS):
+			err = w.scan()
+		default:
+			return w.poll(ctx)
 		}
-		if events == nil {
-			select {
-			case <-ctx.Done():
-			case <-time.After(pollInterval):
-			}
-			continue
-		}
-		if err := w.follow(events); !errors.Is(err, unix.ENOBUFS) && ctx.Err() == nil {
+		if err != nil && !errors.Is(err, unix.ENOBUFS) && ctx.Err() == nil {
 			return fmt.Errorf("follow processes: %w", err)
 		}
 	}
 	return nil
+}
+
+// poll scans the processes at intervals until ctx ends.
+func (w *processWatch) poll(ctx context.Context) error {
+	for {
+		if err := w.scan(); err != nil {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(pollInterval):
+		}
+	}
 }
 
 // A processWatch knows the processes that a block describes.
@@ -95,7 +116,11 @@ func (w *processWatch) reportCount() {
 }
 
 // follow keeps the number up to date until the events end, and says why they did.
-func (w *processWatch) follow(events *processEvents) error {
+func (w *processWatch) follow(events processStream) error {
+	// Subscribed first, so that no process falls between the two.
+	if err := w.scan(); err != nil {
+		return err
+	}
 	for {
 		all, err := events.receive()
 		if err != nil {

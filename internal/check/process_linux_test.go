@@ -3,6 +3,8 @@ package check
 import (
 	"context"
 	"encoding/binary"
+	"errors"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
 	"github.com/raftvip/raftvip/internal/config"
@@ -151,5 +154,42 @@ func countProcesses(t *testing.T, byName bool, prepare func() error) {
 		}
 	case <-time.After(30 * time.Second):
 		t.Fatal("Watch does not end")
+	}
+}
+
+// An overflowed stream reports ENOBUFS first and its old events afterwards, as the kernel does.
+type overflowed struct {
+	lost bool
+	old  []processEvent
+}
+
+func (*overflowed) close() {}
+
+func (s *overflowed) receive() (events []processEvent, err error) {
+	switch {
+	case s.lost:
+		s.lost, err = false, unix.ENOBUFS
+	case s.old != nil:
+		events, s.old = s.old, nil
+	default:
+		err = io.EOF
+	}
+	return events, err
+}
+
+// The exit of an earlier process with the same PID must not undo the scan after an overflow.
+func TestOldProcessEventsAreDiscarded(t *testing.T) {
+	fs, err := procfs.NewDefaultFS()
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := processWatch{fs: fs, block: &config.Process{Command: os.Args[0], FullCommand: true}, report: func(int) {}}
+	next := &overflowed{lost: true, old: []processEvent{{pid: os.Getpid(), ended: true}}}
+	err = w.run(t.Context(), func() (s processStream, _ error) {
+		s, next = next, &overflowed{}
+		return s, nil
+	})
+	if !errors.Is(err, io.EOF) || !w.pids[os.Getpid()] {
+		t.Errorf("counts the processes %v, and ends with %v", w.pids, err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/raftvip/raftvip/internal/sys/nldump"
 	"github.com/raftvip/raftvip/internal/sys/vmac"
 )
 
@@ -17,7 +18,7 @@ func Read() Facts {
 		MachineID:   first("/etc/machine-id", "/var/lib/dbus/machine-id"),
 		ProductUUID: strings.ToLower(first("/sys/class/dmi/id/product_uuid")),
 	}
-	links, err := netlink.LinkList()
+	links, err := nldump.Retry(netlink.LinkList)
 	if err != nil {
 		return f
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/sys/nldump"
 	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip"
 )
@@ -48,6 +49,9 @@ func (l *Links) Run(ctx context.Context) {
 // Look queries the kernel now. It returns nil if the query fails.
 func (l *Links) Look() []vip.Link {
 	links, err := l.host.Links()
+	if nldump.Interrupted(err) {
+		return l.known() // many addresses are changing, as in a takeover
+	}
 	if err != nil {
 		l.log.Error("cannot list the interfaces", "error", err)
 		return nil

@@ -14,6 +14,8 @@ import (
 	"github.com/cilium/ebpf/link"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/sys/nldump"
 )
 
 // A residue is the state that a dead process of an instance left in the kernel.
@@ -202,11 +204,7 @@ func mapsResidue(vips, deadlines *ebpf.Map) (addrs []netip.Addr, until time.Dura
 
 // listAddresses lists the addresses of the namespace, or of one link.
 func listAddresses(nl *netlink.Handle, on netlink.Link) (list []netlink.Addr, err error) {
-	for range 5 {
-		if list, err = nl.AddrList(on, unix.AF_UNSPEC); !errors.Is(err, netlink.ErrDumpInterrupted) {
-			break
-		}
-	}
+	list, err = nldump.Retry(func() ([]netlink.Addr, error) { return nl.AddrList(on, unix.AF_UNSPEC) })
 	if err != nil {
 		return nil, fmt.Errorf("list addresses: %w", err)
 	}

@@ -1,27 +1,19 @@
 package guard
 
 import (
-	"errors"
 	"fmt"
 	"path"
 
 	"github.com/vishvananda/netlink"
+
+	"github.com/raftvip/raftvip/internal/sys/nldump"
 )
 
 // listLinks lists the links of the handle's namespace. It retries if the kernel reports that the
 // links changed during the dump.
 func listLinks(nl *netlink.Handle) ([]netlink.Link, error) {
-	var (
-		links []netlink.Link
-		err   error
-	)
-	for range 5 {
-		links, err = nl.LinkList()
-		if !errors.Is(err, netlink.ErrDumpInterrupted) {
-			break
-		}
-	}
-	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
+	links, err := nldump.Retry(nl.LinkList)
+	if err != nil {
 		return nil, fmt.Errorf("list links: %w", err)
 	}
 	return links, nil

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/raftvip/raftvip/internal/iproute"
+	"github.com/raftvip/raftvip/internal/sys/nldump"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -174,15 +175,16 @@ func (n *Netlink) list(of kind) ([]listed, error) {
 	if of.rule {
 		ask, found, m.Protocol = unix.RTM_GETRULE, unix.RTM_NEWRULE, 0
 	}
-	req := nl.NewNetlinkRequest(ask, unix.NLM_F_DUMP)
-	req.Sockets = n.sockets
-	req.AddData(&m)
-	// An interrupted dump is acceptable: the change was another program's.
-	messages, err := req.Execute(unix.NETLINK_ROUTE, uint16(found))
+	messages, err := nldump.Retry(func() ([][]byte, error) {
+		req := nl.NewNetlinkRequest(ask, unix.NLM_F_DUMP)
+		req.Sockets = n.sockets
+		req.AddData(&m)
+		return req.Execute(unix.NETLINK_ROUTE, uint16(found))
+	})
 	if errors.Is(err, unix.EAFNOSUPPORT) || errors.Is(err, unix.EOPNOTSUPP) {
 		return nil, nil // a kernel without IPv6, or without rules
 	}
-	if err != nil && !errors.Is(err, nl.ErrDumpInterrupted) {
+	if err != nil {
 		return nil, fmt.Errorf("list routes and rules: %w", err)
 	}
 	var out []listed

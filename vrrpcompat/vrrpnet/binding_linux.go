@@ -8,6 +8,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/sys/nldump"
 )
 
 // ErrNoInterface means that the interface does not exist, is down or has no carrier. The condition
@@ -43,7 +45,7 @@ func (o Options) locate() (binding, error) {
 		return p, fmt.Errorf("list addresses: %w", err)
 	}
 	if o.VRF != "" && o.Interface == "" {
-		links, err := netlink.LinkList()
+		links, err := nldump.Retry(netlink.LinkList)
 		if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
 			return p, fmt.Errorf("list interfaces: %w", err)
 		}
@@ -102,8 +104,9 @@ func addresses(ipv6 bool) ([]address, error) {
 	if ipv6 {
 		family = netlink.FAMILY_V6
 	}
-	list, err := netlink.AddrList(nil, family)
-	// A listing interrupted by a change is good enough: the change is notified.
+	list, err := nldump.Retry(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, family) })
+	// An error would stop the router. A listing that stays interrupted can do no worse, and the change
+	// that interrupted it causes a new one.
 	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
 		return nil, err
 	}

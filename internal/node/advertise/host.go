@@ -8,6 +8,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/sys/nldump"
 )
 
 // A hostAddress is an address of this machine, with its lifetime according to the kernel.
@@ -21,9 +23,11 @@ type hostAddress struct {
 	preferred uint32
 }
 
+func listAddresses() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) }
+
 // hostAddresses lists what others could reach this machine at.
 func hostAddresses() ([]hostAddress, error) {
-	all, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
+	all, err := nldump.Retry(listAddresses)
 	if err != nil {
 		return nil, fmt.Errorf("list addresses: %w", err)
 	}
@@ -50,7 +54,7 @@ func hostAddresses() ([]hostAddress, error) {
 
 // Has lists all addresses of this machine, including those unfit for advertising.
 func Has() (map[netip.Addr]bool, error) {
-	all, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
+	all, err := nldump.Retry(listAddresses)
 	if err != nil {
 		return nil, fmt.Errorf("list addresses: %w", err)
 	}

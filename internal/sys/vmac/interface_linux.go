@@ -9,6 +9,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/sys/nldump"
 )
 
 // ErrTaken says that an interface which is not ours is in the way of a virtual MAC, or
@@ -224,8 +226,8 @@ func Ours(link netlink.Link) bool {
 // sysctls of their base interfaces. It returns their names and all errors. The interfaces of a live
 // process stay, even if that process is stopped.
 func RemoveLeftovers() (names []string, err error) {
-	links, err := netlink.LinkList()
-	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
+	links, err := nldump.Retry(netlink.LinkList)
+	if err != nil {
 		return nil, fmt.Errorf("list interfaces: %w", err)
 	}
 	var errs []error
