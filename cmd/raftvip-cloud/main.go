@@ -18,6 +18,7 @@ import (
 	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud/openstack"
 	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud/robot"
 	"github.com/raftvip/raftvip/internal/announce/driver"
+	"github.com/raftvip/raftvip/internal/register"
 	"github.com/raftvip/raftvip/internal/sys/buildinfo"
 )
 
@@ -36,17 +37,31 @@ var providers = map[string]cloud.Maker{
 	"openstack":     {New: openstack.New, Reads: openstack.Reads},
 }
 
+func openRegister(at register.Location, local register.Local) (register.Store, error) {
+	switch at.Kind {
+	case register.Azure:
+		return azure.Register(at, local), nil
+	case register.GCS:
+		return gcp.Register(at, local), nil
+	}
+	return nil, fmt.Errorf("raftvip-cloud has no register driver for %s", at.Kind)
+}
+
 const usage = `raftvip-cloud is started by the raftvip daemon for each "cloud" block of its configuration.
 It reads requests from standard input and writes answers to standard output, a JSON object on a line.
 
   raftvip-cloud             serve the daemon
+  raftvip-cloud register    serve the daemon with a pair's register in Azure or GCS
   raftvip-cloud --version   print the version
 `
 
 func main() { os.Exit(run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr)) }
 
 func run(args []string, in io.Reader, out, talk io.Writer) int {
+	serve := func() error { return driver.Serve(context.Background(), in, out, cloud.NewDriver(providers)) }
 	switch {
+	case len(args) == 1 && args[0] == "register":
+		serve = func() error { return register.Serve(context.Background(), in, out, openRegister) }
 	case len(args) == 1 && (args[0] == "--help" || args[0] == "-h"):
 		fmt.Fprint(out, usage)
 		return 0
@@ -57,7 +72,7 @@ func run(args []string, in io.Reader, out, talk io.Writer) int {
 		fmt.Fprintf(talk, "error: %q is not known\nhint: see \"raftvip-cloud --help\"\n", args[0])
 		return 2
 	}
-	if err := driver.Serve(context.Background(), in, out, cloud.NewDriver(providers)); err != nil {
+	if err := serve(); err != nil {
 		fmt.Fprintln(talk, "error:", err)
 		return 1
 	}

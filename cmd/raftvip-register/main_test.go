@@ -1,6 +1,7 @@
 package main
 
 import (
+	"log"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,11 +12,17 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil"
 )
 
-// envDriver makes the test program act as raftvip-register.
+// envDriver makes the test program act as raftvip-register, or with two arguments as its client.
 const envDriver = "RAFTVIP_TEST_AS_DRIVER"
 
 func TestMain(m *testing.M) {
 	if os.Getenv(envDriver) != "" {
+		if len(os.Args) == 3 {
+			if err := createWithDefaults(os.Args[1], os.Args[2]); err != nil {
+				log.Fatal(err)
+			}
+			return
+		}
 		main()
 	}
 	os.Setenv(envDriver, "1")

@@ -135,7 +135,8 @@ func (l *loader) announcer(pos Pos, words []syntax.Word) (a Announcer, ok bool) 
 		}
 		a.Name, rest = rest[0].Text, rest[1:]
 	case AnnounceExec:
-		return l.execAnnouncer(a, rest)
+		a.Driver = l.driverCommand(pos, "announce exec", rest)
+		return a, a.Driver != nil
 	default:
 		l.errorf(pos, "announce %s: must be %s", quoteUnknown(words[0].Text), announceAllowed)
 		return a, false
@@ -154,32 +155,31 @@ func (l *loader) announcer(pos Pos, words []syntax.Word) (a Announcer, ok bool) 
 	return a, true
 }
 
-// execAnnouncer reads "COMMAND" [USER [GROUP]].
-func (l *loader) execAnnouncer(a Announcer, words []syntax.Word) (Announcer, bool) {
-	const keyword = "announce exec"
+// driverCommand reads "COMMAND" [USER [GROUP]]. It returns nil after an error.
+func (l *loader) driverCommand(pos Pos, keyword string, words []syntax.Word) *Hook {
 	if len(words) == 0 || strings.TrimSpace(words[0].Text) == "" {
-		l.errorf(a.Pos, "%s: missing command; must be a command in double quotes", keyword)
-		return a, false
+		l.errorf(pos, "%s: missing command; must be a command in double quotes", keyword)
+		return nil
 	}
-	argv := l.arguments(a.Pos, keyword, unquoted(words[0]))
+	argv := l.arguments(pos, keyword, unquoted(words[0]))
 	switch {
 	case argv == nil:
-		return a, false
+		return nil
 	case strings.HasPrefix(argv[0], "<"):
-		l.errorf(a.Pos, "%s %s: must be a command", keyword, shorten(argv[0]))
-		return a, false
+		l.errorf(pos, "%s %s: must be a command", keyword, shorten(argv[0]))
+		return nil
 	case len(words) > 3:
-		l.errorf(a.Pos, "%s: only a user and a group may follow the command; a command with arguments must be in double quotes as a whole", keyword)
-		return a, false
+		l.errorf(pos, "%s: only a user and a group may follow the command; a command with arguments must be in double quotes as a whole", keyword)
+		return nil
 	}
-	a.Driver = &Hook{Pos: a.Pos, Keyword: keyword, Argv: argv}
+	h := &Hook{Pos: pos, Keyword: keyword, Argv: argv}
 	if len(words) > 1 {
-		a.Driver.User = words[1].Text
+		h.User = words[1].Text
 	}
 	if len(words) > 2 {
-		a.Driver.Group = words[2].Text
+		h.Group = words[2].Text
 	}
-	return a, true
+	return h
 }
 
 // unquoted is a word with its escapes replaced.

@@ -33,7 +33,7 @@ func Changes(before, after *Config) []string {
 			}
 		}
 	}
-	return lines
+	return append(lines, after.Raft.Register.changedArguments(before.Raft.Register)...)
 }
 
 func changesIn(block string, was, is []shown) (lines []string) {
@@ -84,7 +84,7 @@ func withoutDriver(text string) string {
 
 func isCommand(l shown) bool {
 	keyword := keywordOf(l)
-	return l.list == "" && (keyword == "script" || strings.HasPrefix(keyword, "notify") || strings.HasSuffix(keyword, "_script"))
+	return l.list == "" && (keyword == "script" || keyword == "command" || strings.HasPrefix(keyword, "notify") || strings.HasSuffix(keyword, "_script"))
 }
 
 // secrets returns an instance's secrets, for comparison only.

@@ -66,6 +66,8 @@ func TestSupportedKeywordsAreRead(t *testing.T) {
 				text = k
 			case "neighbor":
 				text = fmt.Sprintf("bgp x {\nneighbor 10.0.0.1 {\n%s\n}\n}", k)
+			case "register":
+				text = fmt.Sprintf("raft {\nregister {\n%s\n}\n}", k)
 			case "tls":
 				text = fmt.Sprintf("raft {\ntls {\n%s\n}\n}", k)
 			case "bfd":

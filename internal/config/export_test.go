@@ -45,6 +45,7 @@ func Keywords() map[string][]string {
 func Fields() map[string]map[string]string {
 	out := map[string]map[string]string{}
 	add(out, ctxGlobal, globalSettings)
+	add(out, ctxRegister, registerSettings)
 	add(out, ctxTLS, tlsSettings)
 	add(out, ctxRaft, raftSettings)
 	add(out, ctxScript, scriptSettings)

@@ -58,6 +58,7 @@ var lists = map[string]string{
 	"notification_email": "To", "notify_fifo": "FIFOs", "notify_fifo_script": "Script", "vrrp_notify_fifo": "FIFOs", "vrrp_notify_fifo_script": "Script",
 	"startup_script": "Startup", "startup_script_timeout": "Timeout", "shutdown_script": "Shutdown", "shutdown_script_timeout": "Timeout",
 	"announce": "Announcers", "cloud": "Clouds", "bgp": "BGPs", "probe": "Probes", "neighbor": "Neighbors", "bfd": "BFD", "tls": "TLS",
+	"register": "Local.CredentialsFile", "command": "Local.Commands",
 	"group": "SyncGroup", "unicast_peer": "Peers", "authentication": "Password", "auth_hmac": "HMAC", "mcast_src_ip": "Source", "vrrp_startup_delay": "StartupDelay",
 	"weight":      "TrackRef.Weight", // the default for each line that tracks the block
 	"script_user": "Global.ScriptPolicy", "enable_script_security": "Global.ScriptPolicy",
@@ -106,6 +107,7 @@ func selectedOutside(t *testing.T) map[string]bool {
 		module   = "github.com/raftvip/raftvip/"
 		own      = module + "internal/config"
 		settings = module + "internal/announce/message" // the part that drivers get
+		local    = module + "internal/register"
 	)
 	out, err := exec.Command("go", "list", "-export", "-deps", "-json=ImportPath,Dir,Export,GoFiles,Deps", module+"cmd/...").Output()
 	testutil.Must(t, err)
@@ -119,7 +121,7 @@ func selectedOutside(t *testing.T) map[string]bool {
 	checker := types.Config{Importer: importer.ForCompiler(fset, "gc", func(path string) (io.ReadCloser, error) { return os.Open(all[path].Export) })}
 	selected := make(map[string]bool)
 	for _, p := range all {
-		if !strings.HasPrefix(p.ImportPath, module) || p.ImportPath == own || !slices.Contains(p.Deps, settings) {
+		if !strings.HasPrefix(p.ImportPath, module) || p.ImportPath == own || p.ImportPath != local && !slices.Contains(p.Deps, settings) && !slices.Contains(p.Deps, local) {
 			continue
 		}
 		var files []*ast.File
@@ -132,7 +134,7 @@ func selectedOutside(t *testing.T) map[string]bool {
 		_, err := checker.Check(p.ImportPath, fset, files, &info)
 		testutil.Must(t, err)
 		for _, s := range info.Selections {
-			if pkg := s.Obj().Pkg(); pkg != nil && (pkg.Path() == own || pkg.Path() == settings) {
+			if pkg := s.Obj().Pkg(); pkg != nil && (pkg.Path() == own || pkg.Path() == settings || pkg.Path() == local && declarer(s) == "Local") {
 				selected[s.Obj().Name()], selected[declarer(s)+"."+s.Obj().Name()] = true, true
 			}
 		}

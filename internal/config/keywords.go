@@ -16,6 +16,7 @@ const (
 	ctxScript   context = "vrrp_script"
 	ctxRaft     context = "raft"
 	ctxTLS      context = "tls"
+	ctxRegister context = "register"
 	ctxSync     context = "vrrp_sync_group"
 	ctxProcess  context = "vrrp_track_process"
 	ctxFile     context = "track_file"
@@ -31,12 +32,12 @@ const (
 )
 
 var contexts = []context{ctxRoot, ctxGlobal, ctxInstance, ctxScript, ctxRaft, ctxTLS, ctxSync, ctxProcess, ctxFile,
-	ctxCloud, ctxBGP, ctxNeighbor, ctxBFD, ctxProbe}
+	ctxCloud, ctxBGP, ctxNeighbor, ctxBFD, ctxProbe, ctxRegister}
 
 // own reports whether the block exists only in raftvip. An unknown word in such a block is a
 // mistake or comes from a newer version.
 func (c context) own() bool {
-	return slices.Contains([]context{ctxRaft, ctxTLS, ctxCloud, ctxBGP, ctxNeighbor, ctxBFD, ctxProbe}, c)
+	return slices.Contains([]context{ctxRaft, ctxTLS, ctxCloud, ctxBGP, ctxNeighbor, ctxBFD, ctxProbe, ctxRegister}, c)
 }
 
 func (c context) where() string {

@@ -88,6 +88,7 @@ func (l *loader) raft(n *syntax.Node) {
 		"guard_pin_dir": {read: l.setPath(&r.GuardPinDir)},
 		"witness":       {read: l.setFlag(&r.Witness)},
 		"tls":           {block: true, read: l.tls},
+		"register":      {block: true, read: l.register},
 		"remove_dead_after": {read: func(n *syntax.Node) {
 			if d, ok := l.duration(n, "between 10s and 8760h, with unit, or without one in seconds", 10*time.Second, 8760*time.Hour); ok {
 				r.RemoveDeadAfter = d

@@ -11,6 +11,7 @@ import (
 // keepalived needs a script above the instances that use it.
 func (l *loader) resolve() {
 	global := l.vrrpGlobalDefs()
+	l.resolveRegister()
 	l.joinSyncGroups()
 	for _, in := range l.instances {
 		if in.Interface == "" && l.defaultInterfaceWritten {

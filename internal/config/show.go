@@ -301,6 +301,7 @@ func show(c *Config) *shower {
 	if c.Raft.TLS != (TLS{}) {
 		s.within("tls", func() { showAll(s, tlsSettings, c.Raft.TLS) })
 	}
+	s.register(c.Raft.Register)
 	s.close()
 	for _, script := range c.Scripts {
 		s.open("vrrp_script " + script.Name)

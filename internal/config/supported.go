@@ -24,6 +24,8 @@ global_defs {
 raft {
 	tls {
 	}
+	register {
+	}
 }
 vrrp_instance a {
 }

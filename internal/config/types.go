@@ -355,6 +355,8 @@ type Raft struct {
 	// TLS is the operator's own PKI, or zero. TLSPos is where it is written.
 	TLS    TLS
 	TLSPos Pos
+	// Register says how this node reaches the tie-breaker of a pair.
+	Register Register
 	// RemoveDeadAfter is how long a member must be unreachable before this node, as the leader,
 	// removes it. Default 0: never.
 	RemoveDeadAfter time.Duration

@@ -61,7 +61,7 @@ type answer struct {
 // A Store is the driver's side of a register. Its methods have the meaning of the Client's, and are
 // called concurrently with valid cells and values.
 type Store interface {
-	// Run keeps the store ready for a request until ctx ends.
+	// Run keeps the store ready for a request until ctx ends, which is after the last request.
 	Run(ctx context.Context) error
 	Create(ctx context.Context, cell, value string) (created bool, err error)
 	Read(ctx context.Context, cell string) (value string, found bool, err error)
@@ -85,9 +85,10 @@ func Serve(ctx context.Context, in io.Reader, out io.Writer, open func(Location,
 	if err != nil {
 		return err
 	}
-	ctx, stop := context.WithCancel(ctx)
+	keeping, closeStore := context.WithCancel(context.WithoutCancel(ctx))
 	ran := make(chan error, 1)
-	go func() { ran <- store.Run(ctx) }()
+	go func() { ran <- store.Run(keeping) }()
+	ctx, stop := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	var writing sync.Mutex
 	for {
@@ -105,6 +106,7 @@ func Serve(ctx context.Context, in io.Reader, out io.Writer, open func(Location,
 	}
 	stop()
 	running.Wait()
+	closeStore()
 	if errors.Is(err, io.EOF) {
 		err = nil
 	}

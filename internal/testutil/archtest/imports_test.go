@@ -194,13 +194,13 @@ func TestCloudsAreApart(t *testing.T) {
 				t.Errorf("the daemon is built with %s", strings.Join(bad, ", "))
 			}
 		}
-		if within(p.path, "cmd/raftvip-cloud/internal/cloud") {
+		if within(p.path, "cmd/raftvip-cloud/internal/cloud") || within(p.path, "cmd/raftvip-register/internal/store") {
 			continue
 		}
 		for _, path := range p.uses {
-			for _, sdk := range []string{"github.com/aws/", "github.com/Azure/", "github.com/digitalocean/", "github.com/gophercloud/", "github.com/hetznercloud/", "github.com/oracle/", "golang.org/x/oauth2"} {
+			for _, sdk := range []string{"github.com/aws/", "github.com/Azure/", "github.com/digitalocean/", "github.com/gophercloud/", "github.com/hetznercloud/", "github.com/oracle/", "golang.org/x/oauth2", "golang.org/x/crypto/ssh", "github.com/pkg/sftp"} {
 				if strings.HasPrefix(path, sdk) {
-					t.Errorf("%s imports %s: only cmd/raftvip-cloud/internal/cloud may", p.path, path)
+					t.Errorf("%s imports %s: only a driver may", p.path, path)
 				}
 			}
 		}

@@ -58,7 +58,7 @@ func (s share) Create(_ context.Context, cell, value string) (bool, error) {
 	defer cells.Remove(draft) // a draft that stays behind is harmless
 	_, err = f.Write(register.Encode(value))
 	if err := cmp.Or(err, f.Sync(), f.Close()); err != nil {
-		return false, err
+		return false, fmt.Errorf("write a file: %w", bare(err))
 	}
 	// NFS can report an error for a link that it has made, when the request is retransmitted.
 	switch err := cells.Link(draft, fileName(cell)); {
@@ -67,7 +67,7 @@ func (s share) Create(_ context.Context, cell, value string) (bool, error) {
 	case errors.Is(err, fs.ErrExist):
 		return false, nil
 	default:
-		return false, fmt.Errorf("%w; the share must support hard links", withoutDraft(err))
+		return false, fmt.Errorf("link a file: %w; the share must support hard links", bare(err))
 	}
 }
 
@@ -108,15 +108,7 @@ func (s share) explain(err error) error {
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("%s: permission denied; give the directory to the user that the server maps root to, usually nobody", dir)
 	}
-	return err
-}
-
-// withoutDraft drops the random name from an error, so that a lasting fault keeps one text.
-func withoutDraft(err error) error {
-	if link, ok := errors.AsType[*os.LinkError](err); ok {
-		return fmt.Errorf("link: %w", link.Err)
-	}
-	return err
+	return bare(err)
 }
 
 func sameFile(dir *os.Root, a, b string) bool {

@@ -4,14 +4,20 @@ package store
 import (
 	"crypto/rand"
 	"fmt"
+	"os"
 	"strings"
 
 	"github.com/raftvip/raftvip/internal/register"
+	"github.com/raftvip/raftvip/internal/register/bucket"
 )
 
 // Open returns the store at a location.
 func Open(at register.Location, local register.Local) (register.Store, error) {
 	switch at.Kind {
+	case register.SSH:
+		return newSSH(at, local), nil
+	case register.S3:
+		return bucket.New(local, s3{at, local}.describe), nil
 	case register.File:
 		return share{"/" + at.Path}, nil
 	}
@@ -28,3 +34,15 @@ func fileName(cell string) string { return strings.ReplaceAll(cell, "/", "+") + 
 
 // draftName returns a new name for a file that is written and synced before it is linked as a cell.
 func draftName() string { return rand.Text() + ".tmp" }
+
+// bare drops the file's name from an error. A draft's name is random, and a lasting fault should
+// keep one text.
+func bare(err error) error {
+	switch e := err.(type) {
+	case *os.PathError:
+		return e.Err
+	case *os.LinkError:
+		return e.Err
+	}
+	return err
+}

@@ -42,9 +42,7 @@ type machine struct {
 // New returns a provider. It asks the metadata which machine this is.
 func New(ctx context.Context, s message.Cloud, client *http.Client) (cloud.Provider, error) {
 	endpoint := strings.TrimRight(cmp.Or(s.Endpoint, "https://management.azure.com"), "/")
-	metadata := strings.TrimRight(cmp.Or(s.Metadata, "http://169.254.169.254"), "/") + "/metadata/"
-	asked := http.Header{"Metadata": {"true"}}
-	b, err := cloud.Metadata(ctx, client, metadata+"instance/compute?api-version=2021-02-01", asked)
+	b, err := cloud.Metadata(ctx, client, metadataURL(s.Metadata)+"instance/compute?api-version=2021-02-01", asked)
 	if err != nil {
 		return nil, err
 	}
@@ -52,15 +50,28 @@ func New(ctx context.Context, s message.Cloud, client *http.Client) (cloud.Provi
 	if err := json.Unmarshal(b, &p.self); err != nil {
 		return nil, cloud.Fault("read the metadata of this machine", err, message.Retryable)
 	}
-	tokens := cloud.MachineToken(client, metadata+"identity/oauth2/token?api-version=2018-02-01&resource="+endpoint+"/", asked)
-	if s.Credentials != "" {
-		if tokens, err = principal(s.Credentials, endpoint, client); err != nil {
-			return nil, err
-		}
+	tokens, err := tokenSource(client, s.Credentials, s.Metadata, endpoint)
+	if err != nil {
+		return nil, err
 	}
 	p.client = &http.Client{Transport: &oauth2.Transport{Source: tokens, Base: client.Transport}}
 	p.project = cmp.Or(s.Project, p.self.Subscription)
 	return p, nil
+}
+
+// asked is the header that the metadata service requires.
+var asked = http.Header{"Metadata": {"true"}}
+
+func metadataURL(configured string) string {
+	return strings.TrimRight(cmp.Or(configured, "http://169.254.169.254"), "/") + "/metadata/"
+}
+
+// tokenSource returns tokens for a resource: those of a credentials file, or else the machine's.
+func tokenSource(client *http.Client, credentials, metadata, resource string) (oauth2.TokenSource, error) {
+	if credentials != "" {
+		return principal(credentials, resource, client)
+	}
+	return cloud.MachineToken(client, metadataURL(metadata)+"identity/oauth2/token?api-version=2018-02-01&resource="+resource+"/", asked), nil
 }
 
 // tokenPath ends the URL that a service principal gets its tokens from.

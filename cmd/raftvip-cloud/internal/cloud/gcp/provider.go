@@ -3,6 +3,7 @@
 package gcp
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -31,38 +32,43 @@ type Provider struct {
 	moving   cloud.ChangeLock // to change network interfaces
 }
 
-// scope is the OAuth scope of the tokens. IAM roles decide what they permit.
-const scope = "https://www.googleapis.com/auth/compute"
+// computeScope is the OAuth scope of the tokens. IAM roles decide what they permit.
+const computeScope = "https://www.googleapis.com/auth/compute"
 
 // New returns a provider. It sends nothing yet.
 func New(_ context.Context, s message.Cloud, client *http.Client) (cloud.Provider, error) {
 	p := &Provider{
 		plain: client, project: s.Project, moving: cloud.NewChangeLock(),
-		endpoint: strings.TrimRight(s.Endpoint, "/"), metadata: strings.TrimRight(s.Metadata, "/"),
+		endpoint: strings.TrimRight(s.Endpoint, "/"), metadata: metadataURL(s.Metadata),
 	}
 	if p.endpoint == "" {
 		p.endpoint = "https://compute.googleapis.com/compute/v1"
 	}
-	if p.metadata == "" {
-		p.metadata = "http://169.254.169.254"
-	}
-	p.metadata += "/computeMetadata/v1/"
-	tokens := cloud.MachineToken(client, p.metadata+"instance/service-accounts/default/token", flavor)
-	if s.Credentials != "" {
-		var err error
-		if tokens, err = account(s.Credentials, client); err != nil {
-			return nil, err
-		}
+	tokens, err := tokenSource(client, s.Credentials, s.Metadata, computeScope)
+	if err != nil {
+		return nil, err
 	}
 	p.client = &http.Client{Transport: &oauth2.Transport{Source: tokens, Base: client.Transport}}
 	return p, nil
+}
+
+func metadataURL(configured string) string {
+	return strings.TrimRight(cmp.Or(configured, "http://169.254.169.254"), "/") + "/computeMetadata/v1/"
+}
+
+// tokenSource returns the tokens of a credentials file, or else the machine's, whose scopes are fixed.
+func tokenSource(client *http.Client, credentials, metadata, scope string) (oauth2.TokenSource, error) {
+	if credentials != "" {
+		return account(credentials, scope, client)
+	}
+	return cloud.MachineToken(client, metadataURL(metadata)+"instance/service-accounts/default/token", flavor), nil
 }
 
 // flavor is the header that the metadata server requires, to prevent forged browser requests.
 var flavor = http.Header{"Metadata-Flavor": {"Google"}}
 
 // account returns a token source for a service account key.
-func account(file string, client *http.Client) (oauth2.TokenSource, error) {
+func account(file, scope string, client *http.Client) (oauth2.TokenSource, error) {
 	attempt := "read credentials " + file
 	b, err := driver.ReadPrivate(file)
 	if err != nil {

@@ -1,0 +1,156 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/register"
+	"github.com/raftvip/raftvip/internal/register/registertest"
+	"github.com/raftvip/raftvip/internal/script"
+	"github.com/raftvip/raftvip/internal/testutil"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
+)
+
+// A site is two nodes and a host for the store.
+type site struct {
+	*netlab.Lab
+	t       *testing.T
+	server  *netlab.Host
+	address string // of server
+}
+
+func newSite(t *testing.T, suite netlab.Suite) site {
+	netlab.Require(t, suite)
+	t.Parallel()
+	l := netlab.ForTest(t, netlab.Options{Nodes: 3})
+	server := l.Nodes()[2]
+	return site{l, t, server, server.Addr4(netlab.Front).String()}
+}
+
+// in returns a program that runs a command line, and its own arguments, in a node.
+func (s site) in(node int, line string) string {
+	text := fmt.Sprintf("#!/bin/sh\nexport no_proxy='*' NO_PROXY='*'\nexec nsenter --net=/run/netns/%s %s \"$@\"\n", s.Nodes()[node].Namespace(), line)
+	return testutil.WriteFile(s.t, s.t.TempDir()+"/in-node", text, 0o755)
+}
+
+func (s site) client(node int, location string, local register.Local) *register.Client {
+	local.Driver = s.in(node, self(s.t))
+	return registertest.Start(s.t, location, local)
+}
+
+func (s site) start(c netlab.Cmd) *netlab.Proc {
+	c.Env = append(c.Env, "no_proxy=*", "NO_PROXY=*")
+	p, err := s.server.Start(c)
+	testutil.Must(s.t, err)
+	return p
+}
+
+// await repeats a command in the server's host until it succeeds.
+func (s site) await(args ...string) {
+	netlab.MustWait(s.t, 2*time.Minute, args[0], func() error {
+		_, err := s.server.Exec(s.t.Context(), args...)
+		return err
+	})
+}
+
+// ready waits until the store accepts a cell.
+func (s site) ready(c *register.Client) {
+	netlab.MustWait(s.t, 2*time.Minute, "the store", func() error {
+		_, err := c.Create(s.t.Context(), "ready", "yes")
+		return err
+	})
+}
+
+// forget drops all packets of the open connections to a port, as a firewall does that has lost its
+// state. New connections pass.
+func (s site) forget(port string) {
+	out, err := s.server.Exec(s.t.Context(), "ss", "-Htn", "state", "established", "sport", "=", port)
+	testutil.Must(s.t, err)
+	var ports []string
+	for line := range strings.Lines(out) {
+		ports = append(ports, strings.TrimSpace(line[strings.LastIndex(line, ":")+1:]))
+	}
+	_, err = s.server.Exec(s.t.Context(), "nft", fmt.Sprintf(
+		"table inet forget { chain in { type filter hook input priority 0; tcp dport %s tcp sport { %s } drop; }; }", port, strings.Join(ports, ",")))
+	testutil.Must(s.t, err)
+}
+
+const examples = "../../deploy/examples/register/"
+
+// example tests a script of the examples with its file of settings.
+func (s site) example(name, settings string) {
+	path, err := filepath.Abs(examples + name)
+	testutil.Must(s.t, err)
+	client := func(node int, settings string) *register.Client {
+		command := script.Command{Argv: []string{s.in(node, path), private(s.t, settings)}, User: "root"}
+		return registertest.Start(s.t, "exec:db", register.Local{Commands: map[string]script.Command{"db": command}})
+	}
+	a := client(0, settings)
+	s.ready(a)
+	registertest.Conformance(s.t, a, client(1, settings), 3)
+	// Nothing listens on the other node.
+	unreachable := strings.ReplaceAll(settings, s.address, s.Nodes()[1].Addr4(netlab.Front).String())
+	registertest.WantError(s.t, client(0, unreachable+"\nETCDCTL_COMMAND_TIMEOUT=100ms"), "exited with status")
+}
+
+func TestEtcd(t *testing.T) {
+	s := newSite(t, netlab.Interop)
+	url := "http://" + s.address + ":2379"
+	s.start(netlab.Cmd{Args: []string{"etcd", "--data-dir", s.Dir() + "/etcd", "--listen-client-urls", url, "--advertise-client-urls", url}})
+	s.example("etcd.sh", "ETCDCTL_ENDPOINTS="+url)
+}
+
+func TestPostgreSQL(t *testing.T) {
+	s := newSite(t, netlab.Interop)
+	const nobody = 65534
+	programs, _ := filepath.Glob("/usr/lib/postgresql/*/bin")
+	if len(programs) == 0 {
+		t.Fatal("PostgreSQL is not installed; make setup installs it")
+	}
+	dir := s.Dir() + "/postgresql"
+	testutil.Must(t, cmp.Or(os.Chmod(s.Dir(), 0o711), os.Mkdir(dir, 0o700), os.Chown(dir, nobody, nobody)))
+	server := s.start(netlab.Cmd{User: nobody, Dir: dir, Env: []string{"PATH=" + programs[0], "PGDATA=" + dir}, Args: []string{"sh", "-ec", `
+		initdb --no-sync --no-locale --encoding=UTF8 --username=postgres
+		echo 'host all all all trust' >pg_hba.conf
+		exec postgres -h '*' -k ''`}})
+	defer func() { // a server that is killed leaves its shared memory behind
+		testutil.Must(t, server.Signal(os.Interrupt))
+		_, err := server.Wait(time.Minute)
+		testutil.Must(t, err)
+	}()
+	text, err := os.ReadFile(examples + "postgresql.sh")
+	testutil.Must(t, err)
+	s.await(programs[0]+"/psql", "-h", s.address, "-U", "postgres", "-c", string(regexp.MustCompile("CREATE TABLE.*").Find(text)))
+	s.example("postgresql.sh", "PGUSER=postgres\nPGHOST="+s.address)
+}
+
+func TestSeaweedFS(t *testing.T) {
+	s := newSite(t, netlab.Interop)
+	if _, err := exec.LookPath("weed"); err != nil {
+		t.Fatalf("%v; make setup installs it", err)
+	}
+	users := private(t, `{"identities": [{"name": "lb", "credentials": [{"accessKey": "lb", "secretKey": "right"}], "actions": ["Admin", "Read", "Write"]}]}`)
+	s.start(netlab.Cmd{Dir: s.Dir(), Args: []string{
+		"weed", "server", "-dir=.", "-ip=" + s.address, "-master.peers=none", "-master.telemetry=false", "-volume.minFreeSpace=0", "-volume.max=20",
+		"-filer.localSocket=filer.sock", "-s3", "-s3.localSocket=s3.sock", "-s3.config=" + users,
+	}})
+	location := "s3://pair/lb?endpoint=http://" + s.address + ":8333"
+	local := register.Local{Credentials: private(t, accessKey("right"))}
+	a := s.client(0, location, local)
+	s.ready(a) // SeaweedFS creates the bucket at an administrator's first write
+	registertest.Conformance(t, a, s.client(1, location, local), 5)
+
+	s.forget("8333")
+	registertest.WantValue(t, a, "ready", "yes")
+	registertest.WantCreate(t, a, "after", "lb1", true)
+
+	testutil.WriteFile(t, local.Credentials, accessKey("mistyped"), 0o600)
+	registertest.WantError(t, a, "SignatureDoesNotMatch")
+}

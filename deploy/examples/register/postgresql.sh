@@ -1,0 +1,26 @@
+#!/bin/sh
+# A register in PostgreSQL. Usage: postgresql.sh SETTINGS create CELL VALUE, or
+# postgresql.sh SETTINGS read CELL.
+#
+# SETTINGS is a file of mode 0600 with libpq's variables, such as PGHOST=NAME, PGUSER=NAME and
+# PGPASSWORD=SECRET. The user needs SELECT and INSERT on this table:
+#
+#   CREATE TABLE raftvip_cells (cell text PRIMARY KEY, value text NOT NULL);
+set -eu
+set -a
+PGCLIENTENCODING=UTF8
+PGTARGETSESSIONATTRS=read-write # a replica may lag
+. "$1"
+set +a
+
+case $2 in
+create)
+	sql="SET synchronous_commit = on;
+		WITH won AS (INSERT INTO raftvip_cells VALUES (:'cell', :'value') ON CONFLICT DO NOTHING RETURNING 1)
+		SELECT CASE count(*) WHEN 1 THEN 'created' ELSE 'exists' END FROM won"
+	;;
+read) sql="SELECT coalesce((SELECT 'found ' || value FROM raftvip_cells WHERE cell = :'cell'), 'absent')" ;;
+*) exit 2 ;;
+esac
+printf '%s;\n' "$sql" | psql --no-psqlrc --no-password --quiet --tuples-only --no-align \
+	--set=ON_ERROR_STOP=1 --set=cell="$3" --set=value="${4-}"

@@ -1,0 +1,162 @@
+// Package bucket keeps the cells of a register as objects, which it creates with a conditional PUT.
+// It has what S3, Azure Blob Storage and Google Cloud Storage share.
+package bucket
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net/http"
+	"net/url"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/register"
+	"github.com/raftvip/raftvip/internal/register/redial"
+)
+
+// A Service describes one provider's bucket.
+type Service struct {
+	// URL is the prefix of the objects.
+	URL string
+	// IfAbsent has the headers with which a PUT fails if the object exists.
+	IfAbsent http.Header
+	// Absent is the error code for a missing object, as opposed to a missing bucket.
+	Absent string
+	// Permissions names what the credentials must allow.
+	Permissions string
+	// Sign adds credentials to a request.
+	Sign func(r *http.Request, body []byte) error
+}
+
+// A Describer returns the service for a credentials file, or for the machine's role if that is "".
+type Describer func(ctx context.Context, credentials string) (Service, error)
+
+// A Store implements register.Store.
+type Store struct {
+	local    register.Local
+	describe Describer
+	pool     pool
+
+	mu      sync.Mutex
+	service *Service
+	read    fs.FileInfo // of the credentials in service; nil for the machine's role
+}
+
+// New returns a store. It calls describe again whenever the credentials file changes.
+func New(local register.Local, describe Describer) *Store {
+	return &Store{local: local, describe: describe, pool: pool{ca: local.CA}}
+}
+
+func (s *Store) current(ctx context.Context) (*Service, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	file := s.local.CredentialsFile()
+	now, err := os.Stat(file)
+	if file != "" && err != nil {
+		return nil, fmt.Errorf("read credentials: %w", err)
+	}
+	unchanged := now == nil && s.read == nil || os.SameFile(now, s.read) && now.ModTime().Equal(s.read.ModTime()) && now.Size() == s.read.Size()
+	if s.service == nil || !unchanged {
+		service, err := s.describe(ctx, file)
+		if err != nil {
+			return nil, err
+		}
+		s.service, s.read = &service, now
+	}
+	return s.service, nil
+}
+
+// Run keeps a connection open and the token valid. It sends no request to the bucket.
+func (s *Store) Run(ctx context.Context) error {
+	defer s.pool.close()
+	redial.Keep(ctx, func(ctx context.Context) error {
+		_, r, err := s.request(ctx, http.MethodGet, "", nil)
+		if err != nil {
+			return err
+		}
+		return s.pool.warm(ctx, r.URL)
+	})
+	return nil
+}
+
+func (s *Store) request(ctx context.Context, method, cell string, body []byte) (*Service, *http.Request, error) {
+	service, err := s.current(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	at, err := url.JoinPath(service.URL, cell)
+	if err != nil {
+		return nil, nil, err
+	}
+	// The suffix lets "a" and "a/b" both be cells on servers that keep objects as files.
+	r, err := http.NewRequestWithContext(ctx, method, at+".cell", bytes.NewReader(body))
+	if err != nil {
+		return nil, nil, err
+	}
+	r.Header.Set("Cache-Control", "no-cache")
+	if method == http.MethodPut {
+		r.Header.Set("Content-Type", "text/plain")
+		maps.Copy(r.Header, service.IfAbsent)
+	}
+	if err := service.Sign(r, body); err != nil {
+		return nil, nil, fmt.Errorf("%w; give the machine a role, or put valid credentials into %s", err, cmp.Or(s.local.Credentials, register.DefaultCredentials))
+	}
+	return service, r, nil
+}
+
+// Read implements register.Store.
+func (s *Store) Read(ctx context.Context, cell string) (string, bool, error) {
+	service, r, err := s.request(ctx, http.MethodGet, cell, nil)
+	if err != nil {
+		return "", false, err
+	}
+	switch a, err := s.pool.read(r); {
+	case err != nil:
+		return "", false, err
+	case a.status == http.StatusOK:
+		value, err := register.Decode(a.body)
+		return value, true, err
+	case a.status == http.StatusNotFound && a.code() == service.Absent:
+		return "", false, nil
+	default:
+		return "", false, a.refusal(service.Permissions)
+	}
+}
+
+// Create implements register.Store.
+func (s *Store) Create(ctx context.Context, cell, value string) (bool, error) {
+	for pause := 5 * time.Millisecond; ; pause *= 2 {
+		service, r, err := s.request(ctx, http.MethodPut, cell, register.Encode(value))
+		if err != nil {
+			return false, err
+		}
+		a, err := s.pool.write(r)
+		if err != nil {
+			return false, err
+		}
+		switch a.status {
+		case http.StatusOK, http.StatusCreated:
+			return true, nil
+		case http.StatusPreconditionFailed, http.StatusConflict, http.StatusTooManyRequests:
+			// The write has lost against another, which may itself have failed.
+			if _, found, err := s.Read(ctx, cell); found || err != nil {
+				return false, err
+			}
+		default:
+			return false, a.refusal(service.Permissions)
+		}
+		select {
+		case <-ctx.Done():
+			return false, a.refusal(service.Permissions)
+		case <-time.After(pause):
+		}
+	}
+}

@@ -1,0 +1,70 @@
+// Package redial keeps a driver's connection ready, and replaces one that has died unnoticed.
+package redial
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+const (
+	// interval is the time between two checks of an idle connection.
+	interval = 5 * time.Second
+	// longestPause limits the backoff. It is long, because servers ban clients that keep failing to
+	// log in. A request connects without waiting for it.
+	longestPause = 5 * time.Minute
+	checkTimeout = 10 * time.Second
+)
+
+// Keep calls check regularly until ctx ends. It does not report a failure; the next request does.
+func Keep(ctx context.Context, check func(context.Context) error) {
+	for pause := interval; ; {
+		limited, cancel := context.WithTimeout(ctx, checkTimeout)
+		if check(limited) == nil {
+			pause = interval
+		} else {
+			pause = min(2*pause, longestPause)
+		}
+		cancel()
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pause):
+		}
+	}
+}
+
+// Patience returns how long a request waits for an idle connection with the given round-trip time.
+func Patience(rtt time.Duration) time.Duration { return 20*time.Millisecond + 2*rtt }
+
+// Hedge calls old, and also calls fresh once old has failed or has taken longer than patience. It
+// returns the first success, or else the error of fresh. Both must return when their context ends.
+func Hedge[T any](ctx context.Context, patience time.Duration, old, fresh func(context.Context) (T, error)) (T, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var second T
+	var secondErr error
+	failed := make(chan struct{})
+	var hedging sync.WaitGroup
+	hedging.Go(func() {
+		select {
+		case <-ctx.Done():
+			secondErr = context.Cause(ctx)
+			return
+		case <-failed:
+		case <-time.After(patience):
+		}
+		if second, secondErr = fresh(ctx); secondErr == nil {
+			cancel()
+		}
+	})
+	first, err := old(ctx)
+	if err == nil {
+		cancel()
+		hedging.Wait()
+		return first, nil
+	}
+	close(failed)
+	hedging.Wait()
+	return second, secondErr
+}
