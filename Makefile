@@ -19,7 +19,7 @@ CLOUD_MAX   := 16600000
 # The Debian packages that each suite needs; "make setup FOR=netns" installs those of one suite.
 PACKAGES_race    := gcc libc6-dev
 PACKAGES_netns   := iproute2 nftables tcpdump iputils-arping procps util-linux e2fsprogs curl tmux
-PACKAGES_interop := $(PACKAGES_netns) keepalived frr bird2
+PACKAGES_interop := $(PACKAGES_netns) keepalived frr bird2 openssh-server etcd-server etcd-client postgresql
 PACKAGES_deploy  := $(PACKAGES_interop) systemd man-db prometheus chromium fonts-dejavu-core openapi-specification
 PACKAGES_deploy  += podman crun busybox-static ansible-core python3-apt python3-jsonschema python3-yaml
 # cloud-init needs these. cloud-init itself is not installed: see bin/cloud-init.deb.
@@ -39,7 +39,7 @@ at_most = size=$$(stat -c %s bin/$(1) 2>/dev/null || echo 0); [ $$size -le $(2) 
 	{ echo "error: $(1) has $$size bytes, more than $(2): what makes it so much larger?" >&2; exit 1; }
 
 build:
-	$(GO_BUILD) -o bin/ $(PROGRAMS:%=./cmd/%)
+	$(GO_BUILD) -o bin/ $(ALL_PROGRAMS:%=./cmd/%)
 	@$(call at_most,raftvip,$(CORE_MAX))
 	@$(call at_most,raftvip-bgp,$(BGP_MAX))
 	@$(call at_most,raftvip-cloud,$(CLOUD_MAX))
@@ -54,6 +54,13 @@ setup:
 		[ "$$(id -u)" = 0 ] || { echo "error: must be root to install packages" >&2; exit 1; }; \
 		apt-get update -q >/dev/null && DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends $$missing >/dev/null; \
 	fi
+	@$(if $(filter etcd-server,$(PACKAGES)),command -v weed >/dev/null || $(MAKE) --no-print-directory /usr/local/bin/weed)
+
+# The tests of registers need an S3 server with conditional writes. SeaweedFS is not in Debian.
+/usr/local/bin/weed:
+	@command -v micromamba >/dev/null || { echo "error: install micromamba, or put weed of SeaweedFS 4.18 into PATH" >&2; exit 1; }
+	micromamba create --yes --quiet --prefix $(CURDIR)/bin/seaweedfs --override-channels --channel conda-forge seaweedfs=4.18
+	install bin/seaweedfs/bin/weed $@
 
 # Only the machines of the tests unpack cloud-init. Installed here, it would reconfigure this
 # machine at its next boot.

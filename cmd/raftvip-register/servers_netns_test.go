@@ -61,9 +61,9 @@ func (s site) await(args ...string) {
 }
 
 // ready waits until the store accepts a cell.
-func (s site) ready(c *register.Client) {
+func (s site) ready(c *register.Client, cell string) {
 	netlab.MustWait(s.t, 2*time.Minute, "the store", func() error {
-		_, err := c.Create(s.t.Context(), "ready", "yes")
+		_, err := c.Create(s.t.Context(), cell, "yes")
 		return err
 	})
 }
@@ -93,11 +93,11 @@ func (s site) example(name, settings string) {
 		return registertest.Start(s.t, "exec:db", register.Local{Commands: map[string]script.Command{"db": command}})
 	}
 	a := client(0, settings)
-	s.ready(a)
+	s.ready(a, "ready")
 	registertest.Conformance(s.t, a, client(1, settings), 3)
 	// Nothing listens on the other node.
 	unreachable := strings.ReplaceAll(settings, s.address, s.Nodes()[1].Addr4(netlab.Front).String())
-	registertest.WantError(s.t, client(0, unreachable+"\nETCDCTL_COMMAND_TIMEOUT=100ms"), "exited with status")
+	registertest.WantError(s.t, client(0, unreachable+"\nETCDCTL_COMMAND_TIMEOUT=0.2s"), "exited with status")
 }
 
 func TestEtcd(t *testing.T) {
@@ -136,16 +136,20 @@ func TestSeaweedFS(t *testing.T) {
 	if _, err := exec.LookPath("weed"); err != nil {
 		t.Fatalf("%v; make setup installs it", err)
 	}
-	users := private(t, `{"identities": [{"name": "lb", "credentials": [{"accessKey": "lb", "secretKey": "right"}], "actions": ["Admin", "Read", "Write"]}]}`)
-	s.start(netlab.Cmd{Dir: s.Dir(), Args: []string{
-		"weed", "server", "-dir=.", "-ip=" + s.address, "-master.peers=none", "-master.telemetry=false", "-volume.minFreeSpace=0", "-volume.max=20",
-		"-filer.localSocket=filer.sock", "-s3", "-s3.localSocket=s3.sock", "-s3.config=" + users,
-	}})
+	const users = `{"identities": [{"name": "lb", "credentials": [{"accessKey": "lb", "secretKey": "right"}], "actions": ["Admin", "Read", "Write"]}]}`
+	// SeaweedFS puts sockets with fixed names into /tmp.
+	s.start(netlab.Cmd{Name: "weed", Env: []string{"WEED_MASTER_VOLUME_GROWTH_COPY_1=1"}, Args: []string{"unshare", "--mount", "sh", "-ec", `
+		mount -t tmpfs tmpfs /tmp
+		cd /tmp
+		echo "$1" >users.json
+		exec weed server -dir=. -ip="$2" -master.peers=none -master.telemetry=false -s3 -s3.config=users.json`, "sh", users, s.address}})
 	location := "s3://pair/lb?endpoint=http://" + s.address + ":8333"
 	local := register.Local{Credentials: private(t, accessKey("right"))}
 	a := s.client(0, location, local)
-	s.ready(a) // SeaweedFS creates the bucket at an administrator's first write
-	registertest.Conformance(t, a, s.client(1, location, local), 5)
+	// An administrator's first write creates the bucket. SeaweedFS then holds writes for 15 s.
+	s.ready(a, "first")
+	s.ready(a, "ready")
+	registertest.Conformance(t, a, s.client(1, location, local), 2) // a race takes seconds
 
 	s.forget("8333")
 	registertest.WantValue(t, a, "ready", "yes")

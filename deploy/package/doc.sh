@@ -1,6 +1,6 @@
 #!/bin/sh
-# doc.sh PROGRAM DIR: writes to DIR what a package has to say about itself: whose it is, what the
-# libraries in PROGRAM are licensed under, and which version it is.
+# doc.sh PROGRAM DIR [OTHER]: writes to DIR what a package has to say about itself: whose it is, what the
+# libraries in PROGRAM and in its OTHER program are licensed under, and which version it is.
 set -eu
 program=$1 dir=$2
 mkdir -p "$dir"
@@ -12,7 +12,7 @@ mkdir -p "$dir"
 {
 	printf '=== Go\n\n'
 	cat "$(go env GOROOT)/LICENSE"
-	go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}} {{.Dir}}{{end}}{{end}}' "./cmd/$program" | sort -u | while read -r module version at; do
+	go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}} {{.Dir}}{{end}}{{end}}' "./cmd/$program" ${3:+"./cmd/$3"} | sort -u | while read -r module version at; do
 		for file in "$at"/LICEN[CS]E* "$at"/COPYING* "$at"/NOTICE*; do
 			[ ! -f "$file" ] || { printf '\n=== %s %s: %s\n\n' "$module" "$version" "${file##*/}" && cat "$file"; }
 		done

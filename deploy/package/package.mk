@@ -5,6 +5,9 @@
 
 DRIVERS    := $(notdir $(wildcard cmd/raftvip-bgp cmd/raftvip-cloud))
 PROGRAMS   := raftvip $(DRIVERS)
+# Every pair may need raftvip-register, so it is part of the package raftvip.
+WITH_raftvip := raftvip-register
+ALL_PROGRAMS  = $(PROGRAMS) $(WITH_raftvip)
 
 WHAT_raftvip-bgp   := announces the addresses of raftvip to routers by BGP
 PAGES_raftvip-bgp  := docs/cloud/bgp.md
@@ -39,6 +42,7 @@ manual: build
 	{ $(PROGRAM_DIR)/raftvip manual; sed -n '/^## /,$$p' docs/commands.md; } | \
 		$(GO) run ./internal/lab/cmd/manpage raftvip 8 'virtual IP addresses that survive without multicast' >bin/manual/raftvip.8
 	$(GO) run ./internal/lab/cmd/manpage raftvip.conf 5 'configuration of raftvip' <docs/configuration.md >bin/manual/raftvip.conf.5
+	$(GO) run ./internal/lab/cmd/manpage raftvip-register 8 'stores that break ties between two nodes of raftvip' <docs/registers.md >bin/manual/raftvip-register.8
 	$(foreach driver,$(DRIVERS),sed -s 's/^#/##/' $(PAGES_$(driver)) | $(GO) run ./internal/lab/cmd/manpage $(driver) 8 '$(WHAT_$(driver))' >bin/manual/$(driver).8 &&) true
 	for shell in bash zsh fish; do $(PROGRAM_DIR)/raftvip completion $$shell >bin/manual/raftvip.$$shell || exit 1; done
 
@@ -52,6 +56,7 @@ ETC = $(DESTDIR)/etc
 
 install-raftvip:
 	install -D -m 755 $(PROGRAM_DIR)/raftvip $(DESTDIR)$(PREFIX)/sbin/raftvip
+	install -m 755 $(PROGRAM_DIR)/raftvip-register $(DESTDIR)$(PREFIX)/sbin/raftvip-register
 	install -d $(DESTDIR)$(PREFIX)/lib/systemd/system
 	for unit in raftvip raftvip-scripts raftvip-witness; do \
 		sed 's|/usr/sbin/|$(PREFIX)/sbin/|' deploy/$$unit.service >$(DESTDIR)$(PREFIX)/lib/systemd/system/$$unit.service || exit 1; \
@@ -59,6 +64,7 @@ install-raftvip:
 	install -D -m 644 deploy/package/raftvip.sysusers $(DESTDIR)$(PREFIX)/lib/sysusers.d/raftvip.conf
 	install -d $(DESTDIR)$(PREFIX)/share/man/man5 $(DESTDIR)$(PREFIX)/share/man/man8
 	gzip -9nc bin/manual/raftvip.8 >$(DESTDIR)$(PREFIX)/share/man/man8/raftvip.8.gz
+	gzip -9nc bin/manual/raftvip-register.8 >$(DESTDIR)$(PREFIX)/share/man/man8/raftvip-register.8.gz
 	gzip -9nc bin/manual/raftvip.conf.5 >$(DESTDIR)$(PREFIX)/share/man/man5/raftvip.conf.5.gz
 	install -D -m 644 bin/manual/raftvip.bash $(DESTDIR)$(PREFIX)/share/bash-completion/completions/raftvip
 	install -D -m 644 bin/manual/raftvip.zsh $(DESTDIR)$(PREFIX)/share/zsh/site-functions/_raftvip
@@ -101,9 +107,9 @@ package: export DESCRIPTION = $(WHAT_$(PROGRAM))
 package: export PROGRAM := $(PROGRAM)
 package:
 	rm -rf $(STAGE)
-	GOARCH=$(PACKAGE_ARCH) $(GO_BUILD) -o bin/$(PACKAGE_ARCH)/$(PROGRAM) ./cmd/$(PROGRAM)
+	GOARCH=$(PACKAGE_ARCH) $(GO_BUILD) -o bin/$(PACKAGE_ARCH)/ $(addprefix ./cmd/,$(PROGRAM) $(WITH_$(PROGRAM)))
 	umask 022 && $(MAKE) --no-print-directory install-$(PROGRAM) PREFIX=/usr DESTDIR=$(STAGE) PROGRAM_DIR=bin/$(PACKAGE_ARCH)
-	umask 022 && deploy/package/doc.sh $(PROGRAM) $(STAGE)/usr/share/doc/$(PROGRAM)
+	umask 022 && deploy/package/doc.sh $(PROGRAM) $(STAGE)/usr/share/doc/$(PROGRAM) $(WITH_$(PROGRAM))
 	find $(STAGE) -exec touch --no-dereference --date=@$(SOURCE_DATE_EPOCH) {} +
 	for format in $(FORMATS); do $(GO) run $(NFPM) package --config deploy/package/$(if $(filter raftvip,$(PROGRAM)),raftvip,driver).yaml --packager $$format --target $(DIST) || exit 1; done
 
@@ -111,13 +117,13 @@ package:
 images: VERSION = $(PACKAGE_VERSION)
 images:
 	mkdir -p $(DIST) bin/image
-	for program in $(PROGRAMS); do \
+	for program in $(ALL_PROGRAMS); do \
 		deploy/package/doc.sh $$program bin/image && mv bin/image/licenses.gz bin/image/$$program-licenses.gz || exit 1; \
 	done
 	for arch in $(ARCHES); do \
-		GOARCH=$$arch $(GO_BUILD) -o bin/$$arch/ $(PROGRAMS:%=./cmd/%) && \
+		GOARCH=$$arch $(GO_BUILD) -o bin/$$arch/ $(ALL_PROGRAMS:%=./cmd/%) && \
 		deploy/container/image.sh $$arch $(PACKAGE_VERSION) $(DIST)/raftvip-$(PACKAGE_VERSION)-linux-$$arch.oci.tar \
-			$(PROGRAMS:%=bin/$$arch/%) $(PROGRAMS:%=bin/image/%-licenses.gz) LICENSE NOTICE || exit 1; \
+			$(ALL_PROGRAMS:%=bin/$$arch/%) $(ALL_PROGRAMS:%=bin/image/%-licenses.gz) LICENSE NOTICE || exit 1; \
 	done
 
 # release makes all that is published of a commit: packages, images, programs as they are, what they are
@@ -129,7 +135,10 @@ release:
 	$(MAKE) --no-print-directory images
 	for arch in $(ARCHES); do for program in $(PROGRAMS); do \
 		name=$(DIST)/$$program-$(PACKAGE_VERSION)-linux-$$arch; \
-		tar --create --sort=name --owner=0 --group=0 --numeric-owner --mtime=@$(SOURCE_DATE_EPOCH) -C bin/stage/$$arch/$$program . | gzip -9n >$$name.tar.gz && \
+		tar --create --sort=name --owner=0 --group=0 --numeric-owner --mtime=@$(SOURCE_DATE_EPOCH) -C bin/stage/$$arch/$$program . | gzip -9n >$$name.tar.gz || exit 1; \
+	done; done
+	for arch in $(ARCHES); do for program in $(ALL_PROGRAMS); do \
+		name=$(DIST)/$$program-$(PACKAGE_VERSION)-linux-$$arch; \
 		$(GO) run $(GOMOD_SBOM) bin -json -std -noserial -notimestamp -version $(PACKAGE_VERSION) -output $$name.cdx.json bin/$$arch/$$program || exit 1; \
 	done; done
 	cd $(DIST) && sha256sum * >SHA256SUMS

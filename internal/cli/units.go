@@ -48,11 +48,7 @@ func installUnits(ctx context.Context, program, prefix string, talk io.Writer) e
 		return err
 	}
 	if installed := filepath.Join(prefix, "sbin", "raftvip"); program != installed && !fitForUnit(program) {
-		content, err := os.ReadFile(program)
-		if err != nil {
-			return err
-		}
-		if err := installFile(installed, content, 0o755, talk); err != nil {
+		if err := installProgram(program, installed, talk); err != nil {
 			return err
 		}
 		program = installed
@@ -69,6 +65,27 @@ func installUnits(ctx context.Context, program, prefix string, talk io.Writer) e
 	}
 	_, err = systemctl(ctx, "daemon-reload")
 	return err
+}
+
+// installProgram copies raftvip. The daemon looks for the register driver beside itself, so that is
+// copied too if the same user has put it there.
+func installProgram(from, to string, talk io.Writer) error {
+	copyFile := func(from, to string) error {
+		content, err := os.ReadFile(from)
+		if err != nil {
+			return err
+		}
+		return installFile(to, content, 0o755, talk)
+	}
+	if err := copyFile(from, to); err != nil {
+		return err
+	}
+	driver := filepath.Join(filepath.Dir(from), "raftvip-register")
+	var own, other syscall.Stat_t
+	if syscall.Stat(from, &own) != nil || syscall.Lstat(driver, &other) != nil || other.Uid != own.Uid {
+		return nil
+	}
+	return copyFile(driver, filepath.Join(filepath.Dir(to), filepath.Base(driver)))
 }
 
 // fitForUnit reports whether a unit may run program from its present path. The service runs as

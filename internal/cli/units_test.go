@@ -106,3 +106,18 @@ func TestFitForUnit(t *testing.T) {
 		}
 	}
 }
+
+func TestRegisterDriverIsInstalledWithTheProgram(t *testing.T) {
+	from, to := t.TempDir(), t.TempDir()
+	for _, name := range []string{"raftvip", "raftvip-register"} {
+		if err := os.WriteFile(filepath.Join(from, name), []byte(name), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := installProgram(from+"/raftvip", to+"/raftvip", t.Output()); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := os.ReadFile(to + "/raftvip-register"); string(got) != "raftvip-register" {
+		t.Errorf("the installed driver is %q, %v", got, err)
+	}
+}

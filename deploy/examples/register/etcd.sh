@@ -6,6 +6,7 @@
 set -eu
 set -a
 ETCDCTL_API=3
+ETCDCTL_COMMAND_TIMEOUT=5s
 . "$1"
 set +a
 key=/raftvip/$3
@@ -14,7 +15,8 @@ case $2 in
 create)
 	value=$(printf '%s\n' "$4" | sed 's/[\\"]/\\&/g')
 	# The three paragraphs are the condition, the request if it holds, and the request otherwise.
-	result=$(printf 'create("%s") = "0"\n\nput -- %s "%s"\n\n\n' "$key" "$key" "$value" | etcdctl txn)
+	result=$(printf 'create("%s") = "0"\n\nput -- %s "%s"\n\n\n' "$key" "$key" "$value" |
+		timeout --foreground --verbose "$ETCDCTL_COMMAND_TIMEOUT" etcdctl txn) # txn has no timeout of its own
 	case $result in
 	SUCCESS*) echo created ;;
 	FAILURE*) echo exists ;;

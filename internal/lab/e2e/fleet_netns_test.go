@@ -230,6 +230,7 @@ func quickDeb(t *testing.T, version string) string {
 		stage=$DIR/stage
 		if [ ! -d "$stage/DEBIAN" ]; then
 			install -D "$BINARY" "$DIR/programs/raftvip"
+			go build -ldflags "-s -w" -o "$DIR/programs/" ./cmd/raftvip-register
 			make -o build install DRIVERS= PROGRAM_DIR="$DIR/programs" PREFIX=/usr DESTDIR="$stage"
 			install -D -t "$stage/DEBIAN" deploy/package/deb/*
 			find "$stage/etc" -type f -printf '/etc/%P\n' >"$stage/DEBIAN/conffiles"

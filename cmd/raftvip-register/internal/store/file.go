@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+	"time"
 
 	"github.com/raftvip/raftvip/internal/register"
 )
@@ -63,6 +64,7 @@ func (s share) Create(_ context.Context, cell, value string) (bool, error) {
 	// NFS can report an error for a link that it has made, when the request is retransmitted.
 	switch err := cells.Link(draft, fileName(cell)); {
 	case err == nil || sameFile(cells, draft, fileName(cell)):
+		showChange(cells)
 		return true, syncDirectory(cells)
 	case errors.Is(err, fs.ErrExist):
 		return false, nil
@@ -109,6 +111,25 @@ func (s share) explain(err error) error {
 		return fmt.Errorf("%s: permission denied; give the directory to the user that the server maps root to, usually nobody", dir)
 	}
 	return bare(err)
+}
+
+// showChange touches a directory until its change time advances. An NFSv3 client remembers an absent
+// name while that time stays the same, and a server's clock may tick only every 10 ms. A failure
+// only delays the other node's view: a create always asks the server.
+func showChange(dir *os.Root) {
+	changed := func() (t syscall.Timespec) {
+		if info, err := dir.Stat("."); err == nil {
+			t = info.Sys().(*syscall.Stat_t).Ctim
+		}
+		return t
+	}
+	linked := changed()
+	for range 12 {
+		if dir.Chtimes(".", time.Time{}, time.Now()) != nil || changed() != linked {
+			return
+		}
+		time.Sleep(time.Millisecond)
+	}
 }
 
 func sameFile(dir *os.Root, a, b string) bool {

@@ -6,9 +6,9 @@
 set -euo pipefail
 part=$1 release=$2 arch=$3 dir=$4
 
-programs="busybox-static bash kmod util-linux iproute2 nftables keepalived libteam-utils"
+programs="busybox-static bash kmod util-linux iproute2 nftables keepalived libteam-utils nfs-kernel-server"
 modules="veth bridge nf_tables nft_counter nft_meta_bridge sch_ingress sch_tbf sch_netem cls_bpf unix_diag tun
-	macvlan ipvlan 8021q bonding team team_mode_activebackup dummy vrf vxlan"
+	macvlan ipvlan 8021q bonding team team_mode_activebackup dummy vrf vxlan nfsd nfsv3 nfsv4"
 
 work=$dir.part
 rm -rf "$work"
@@ -28,7 +28,7 @@ apt-get "${apt[@]}" --error-on=any update
 userland() {
 	apt-get "${apt[@]}" install --yes --download-only --no-install-recommends $programs
 	for deb in archives/*.deb; do
-		case $deb in archives/perl*) ;; *) dpkg-deb --extract "$deb" tree ;; esac
+		case $deb in archives/perl* | archives/*python*) ;; *) dpkg-deb --extract "$deb" tree ;; esac
 	done
 	rm -rf tree/usr/share tree/usr/lib/*/{gconv,perl}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"embed"
 	"fmt"
+	"hash/crc32"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -28,15 +29,16 @@ func command(ctx context.Context, dir string, args ...string) (string, error) {
 
 // fetch returns the directory with what fetch.sh makes of a part, and runs it if there is none.
 func fetch(ctx context.Context, cache, part, release, arch string) (string, error) {
-	dir := filepath.Join(cache, part+"-"+release+"-"+arch)
-	if _, err := os.Stat(dir); err == nil {
-		return dir, nil
-	}
-	fmt.Fprintf(os.Stderr, "fetching the %s of Debian %s for %s ...\n", part, release, arch)
 	script, err := scripts.ReadFile("fetch.sh")
 	if err != nil {
 		return "", err
 	}
+	// The checksum makes a new list of packages or modules take effect.
+	dir := filepath.Join(cache, fmt.Sprintf("%s-%s-%s-%08x", part, release, arch, crc32.ChecksumIEEE(script)))
+	if _, err := os.Stat(dir); err == nil {
+		return dir, nil
+	}
+	fmt.Fprintf(os.Stderr, "fetching the %s of Debian %s for %s ...\n", part, release, arch)
 	_, err = command(ctx, "", "bash", "-c", string(script), "fetch.sh", part, release, arch, dir)
 	return dir, err
 }

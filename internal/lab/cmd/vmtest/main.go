@@ -28,7 +28,7 @@ const usualSuites = "guard,vip,route,promises,daemon"
 
 var kernels = []kernel{
 	{"5.10", "bullseye", "amd64", usualSuites + ",devices,clock"},
-	{"6.1", "bookworm", "amd64", usualSuites},
+	{"6.1", "bookworm", "amd64", usualSuites + ",nfs"},
 	{"6.12", "trixie", "amd64", usualSuites + ",devices,clock"},
 	{"6.12-backports", "bookworm-backports", "amd64", "guard,promises"},
 	{"newest", "sid", "amd64", usualSuites},
@@ -51,6 +51,7 @@ var suites = []suite{
 	{"clock", "internal/lab/trial", "^TestClockSteps$", true},
 	{"netem", "internal/lab/trial", "^TestNetem$", true},
 	{"daemon", "internal/lab/e2e", "^(TestCleanup|TestSIGTERM|TestOwnerKilled)$", true},
+	{"nfs", "cmd/raftvip-register", "^TestNFS$", false},
 }
 
 type options struct {
