@@ -118,16 +118,15 @@ func (s Schedule) gap(addr netip.Addr) time.Duration {
 
 // kernelForm returns how a is configured in the kernel.
 //
-// covered means that the machine has its own address in the subnet (see coveredBy). The virtual
-// address is then a host address, which has no prefix route and cannot become a primary. (A /24
-// that becomes primary is the source of the machine's traffic, and its deletion removes its
-// secondaries.) Otherwise the address is added as configured, with its prefix route, so that it
-// works alone in its subnet.
+// The address has its configured prefix length, as under keepalived. If the machine routes the
+// subnet already, the address brings no prefix route, which would make it the source of the
+// machine's traffic; an IPv4 secondary never brings one. An IPv4 address becomes a host address
+// only where the kernel would otherwise choose it as a source, or refuse its scope.
 //
 // IPv6 addresses skip duplicate address detection, which would delay the takeover by a second and
 // fail while the previous owner still has the address. Their preferred lifetime is 0 unless
 // configured otherwise, or they would become the source of all outgoing IPv6 traffic.
-func (a Address) kernelForm(covered bool, lifetime time.Duration) KernelAddress {
+func (a Address) kernelForm(c cover, lifetime time.Duration) KernelAddress {
 	k := KernelAddress{
 		Prefix:    a.Prefix,
 		Protocol:  AddrProtocol,
@@ -139,9 +138,10 @@ func (a Address) kernelForm(covered bool, lifetime time.Duration) KernelAddress 
 	switch {
 	case a.Peer.IsValid():
 		k.Prefix, k.Peer = netip.PrefixFrom(a.Prefix.Addr(), a.Peer.Bits()), a.Peer.Addr()
-	case covered && a.ManageTemporary: // the kernel requires a subnet's prefix length for this flag
+	case c == uncovered, a.Prefix.Addr().Is4() && (c == sameSubnet || a.Prefix.IsSingleIP()):
+	case a.Prefix.Addr().Is6(), c == routed && a.Scope == 0:
 		k.NoPrefixRoute = true
-	case covered:
+	default:
 		k.Prefix = netip.PrefixFrom(a.Prefix.Addr(), a.Prefix.Addr().BitLen())
 		k.NoPrefixRoute = true
 	}
@@ -157,17 +157,9 @@ func (a Address) kernelForm(covered bool, lifetime time.Duration) KernelAddress 
 // StaticForm returns the kernel form of a as one of the machine's own addresses: with the
 // configured prefix, no lifetime, and the given protocol number.
 func (a Address) StaticForm(protocol uint8) KernelAddress {
-	k := a.kernelForm(false, 0)
+	k := a.kernelForm(uncovered, 0)
 	k.Protocol = protocol
 	return k
-}
-
-// coveredBy reports whether k, a foreign address on a's link, is the machine's own address in a's
-// subnet. That is so if k's subnet contains a, or if a's configured subnet contains k, as with a
-// host address whose gateway is on the link. Another copy of a itself does not count.
-func (a Address) coveredBy(k KernelAddress) bool {
-	ip, own := a.Prefix.Addr(), k.Prefix.Addr()
-	return own != ip && (k.Subnet.Contains(ip) || a.Prefix.Contains(own))
 }
 
 // ParseScope parses an address scope as written in a configuration file: "" or "global", "site",

@@ -28,13 +28,15 @@ var errNoAnswer = errors.New("the kernel's reply was lost")
 // Change implements Host.
 func (h *Netlink) Change(changes []Change) []error {
 	promote := map[int]bool{}
+	stays := map[linkAddr]bool{} // the last change of the address is no deletion
 	for _, c := range changes {
 		if a := c.Address.Prefix; a.Addr().Is4() && !a.IsSingleIP() {
 			// Deleting a primary address also deletes its secondaries, which may be the operator's,
 			// unless promote_secondaries is set.
+			stays[linkAddrOf(c)] = c.Kind != DeleteAddress
 			if c.Kind == DeleteAddress {
 				promote[c.Link] = true
-			} else if !c.Address.NoPrefixRoute {
+			} else {
 				h.keepSecondaries(c.Link, a)
 			}
 		}
@@ -45,7 +47,7 @@ func (h *Netlink) Change(changes []Change) []error {
 		defer func() {
 			restore()
 			for i, c := range changes {
-				if err := errorOf(errs, i); c.Kind == DeleteAddress && (err == nil || errors.Is(err, ErrGone)) {
+				if err := errorOf(errs, i); c.Kind == DeleteAddress && !stays[linkAddrOf(c)] && (err == nil || errors.Is(err, ErrGone)) {
 					h.forgetPrimary(c.Link, c.Address.Prefix)
 				}
 			}

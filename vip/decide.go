@@ -87,7 +87,7 @@ type step struct {
 	remove  []linkAddr // first
 	add     bool       // the address is not there
 	adopt   bool       // the address is there and ours, but must be rewritten
-	requeue bool       // the address must move behind the link's other addresses
+	requeue bool       // the address must be added anew, behind the link's other addresses
 	guard   bool       // a foreign copy must be armed
 	borrow  bool       // the foreign copy is to serve; guard is set too
 	state   State      // the state before the step is performed
@@ -156,6 +156,8 @@ func decide(v view) step {
 		return step{remove: stray}
 	case !atTarget:
 		return step{add: true}
+	case v.reform && !v.is6: // IPv4 cannot change the flags of an address in place
+		return step{requeue: true, state: StatePresent}
 	case !v.put:
 		return step{adopt: true}
 	case v.behind && !v.foreign.IsValid():

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -42,11 +43,11 @@ func (l *lab) isSecondary(prefix string) bool {
 // later, with their routes. The virtual address must be neither the source of what
 // the machine sends nor the primary of its own address.
 func TestNetnsNetworkRestart(t *testing.T) {
-	for _, tt := range []struct{ name, own, gateway, vip string }{
-		{"in a subnet", "10.0.0.1/24", "10.0.0.2", "10.0.0.5/24"},
-		{"single address, gateway on the link", "10.0.0.1/32", "10.0.0.2", "10.0.0.5/24"},
-		{"single address elsewhere", "192.0.2.1/32", "192.0.2.2", "10.0.0.5/32"},
-		{"wider subnet", "10.0.0.1/16", "10.0.0.2", "10.0.0.5/24"},
+	for _, tt := range []struct{ name, own, gateway, vip, form string }{
+		{"in a subnet", "10.0.0.1/24", "10.0.0.2", "10.0.0.5/24", "/24 scope global secondary"},
+		{"single address, gateway on the link", "10.0.0.1/32", "10.0.0.2", "10.0.0.5/24", "/32"},
+		{"single address elsewhere", "192.0.2.1/32", "192.0.2.2", "10.0.0.5/32", "/32"},
+		{"wider subnet", "10.0.0.1/16", "10.0.0.2", "10.0.0.5/24", "/24 .* noprefixroute"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			l := newLab(t)
@@ -56,7 +57,7 @@ func TestNetnsNetworkRestart(t *testing.T) {
 			there := func() bool {
 				return strings.Contains(l.ip("-4 -o addr show dev v0"), " "+ip+"/")
 			}
-			k.Set(vip.Wanted{Own: true, Term: 1, Addresses: v0(tt.vip), Schedule: quick})
+			k.Set(vip.Wanted{Own: true, Term: 1, Addresses: v0(tt.vip, strings.Replace(tt.vip, ".5/", ".6/", 1)), Schedule: quick})
 			l.eventually("there", there)
 			l.ip("addr flush dev v0 scope global")
 			l.eventually("back", there)
@@ -70,7 +71,10 @@ func TestNetnsNetworkRestart(t *testing.T) {
 			for _, to := range []string{tt.gateway, "203.0.113.9"} {
 				l.eventually("own source towards "+to, func() bool { return l.source(to) == own })
 			}
-			l.eventually("single address", func() bool { return l.has("v0", ip+"/32") && !l.has("v0", ip+"/24") && !l.has("v0", ip+"/31") })
+			l.eventually("only "+tt.form, func() bool {
+				shown := l.ip("-4 -o addr show dev v0 to " + ip)
+				return strings.Count(shown, ip) == 1 && regexp.MustCompile(ip+tt.form).MatchString(shown)
+			})
 			if l.isSecondary(tt.own) {
 				t.Errorf("%s is secondary: %s", tt.own, l.ip("-4 addr show dev v0"))
 			}
@@ -106,4 +110,13 @@ func TestNetnsExpiryTakesNobodyAlong(t *testing.T) {
 	if !l.has("v0", "10.0.0.1/24") || l.source("203.0.113.9") != "10.0.0.1" {
 		t.Errorf("gone with it:\n%s%s", l.ip("-4 addr show dev v0"), l.ip("route"))
 	}
+}
+
+// TestNetnsOtherScope: the kernel refuses a secondary whose scope differs from its primary's.
+func TestNetnsOtherScope(t *testing.T) {
+	l := newLab(t)
+	l.ip("addr add 10.8.0.1/24 dev v0 scope link")
+	k, _ := l.keeper(0)
+	k.Set(vip.Wanted{Own: true, Term: 1, Addresses: v0("10.8.0.5/24"), Schedule: quick})
+	l.eventually("a host address", func() bool { return l.has("v0", "10.8.0.5/32") })
 }

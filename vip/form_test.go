@@ -3,6 +3,7 @@ package vip_test
 import (
 	"errors"
 	"net/netip"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -29,7 +30,8 @@ func TestFormFollowsTheLink(t *testing.T) {
 		// The machine's own addresses come, as after a network restart.
 		b.host.Configure("eth1", "10.7.0.1/24")
 		synctest.Wait()
-		b.expectTrace("add 10.7.0.5/32 eth1", "delete 10.7.0.5/24 eth1")
+		requeued := []string{"add 10.7.0.5/32 eth1", "delete 10.7.0.5/24 eth1", "add 10.7.0.5/24 eth1", "delete 10.7.0.5/32 eth1"}
+		b.expectTrace(requeued...)
 		b.host.Configure("eth1", "fd07::1/64")
 		synctest.Wait()
 		b.expectTrace("refresh fd07::5/64 eth1") // IPv6 has each IP once: only its route goes
@@ -43,12 +45,26 @@ func TestFormFollowsTheLink(t *testing.T) {
 		// And go.
 		b.host.Unconfigure("eth1", "10.7.0.1/24")
 		synctest.Wait()
-		b.expectTrace("add 10.7.0.5/24 eth1", "delete 10.7.0.5/32 eth1")
+		b.expectTrace() // the kernel promotes ours
 		b.host.Unconfigure("eth1", "fd07::1/64")
 		synctest.Wait()
 		b.expectTrace("refresh fd07::5/64 eth1")
 		if a, _ := b.host.Address("eth1", "fd07::5/64"); a.NoPrefixRoute {
 			t.Errorf("it brings no route: %+v", a)
+		}
+
+		// A wider subnet comes and goes, and ours has a route only without it.
+		for i, change := range []func(){
+			func() { b.host.Configure("eth1", "10.7.0.1/16") },
+			func() { b.host.Unconfigure("eth1", "10.7.0.1/16") },
+		} {
+			change()
+			time.Sleep(100 * time.Millisecond)
+			synctest.Wait()
+			b.expectTrace(requeued...)
+			if a, _ := b.host.Address("eth1", "10.7.0.5/24"); a.NoPrefixRoute != (i == 0) {
+				t.Errorf("after change %d: %+v", i, a)
+			}
 		}
 
 		// A single own address with its gateway on the link, in the subnet as written.
@@ -81,17 +97,19 @@ func TestFormChangeThatFails(t *testing.T) {
 			}
 			return nil
 		})
-		b.host.Configure("eth0", "10.0.0.1/24")
+		b.host.Configure("eth0", "10.0.0.1/32")
 		synctest.Wait()
 		b.expectState("10.0.0.5", vip.StatePresent)
-		b.expectAddresses("10.0.0.5/24")
+		if has := b.host.Has("eth0"); !slices.Equal(has, []string{"10.0.0.1/32", "10.0.0.5/24", "fd00::1/64"}) {
+			t.Errorf("addresses of eth0: %q", has)
+		}
 		time.Sleep(time.Second)
 		synctest.Wait()
 		b.expectTrace("add 10.0.0.5/32 eth0", "delete 10.0.0.5/24 eth0")
 
 		// While the lease is not valid nothing is touched.
 		b.gate.Shut()
-		b.host.Unconfigure("eth0", "10.0.0.1/24")
+		b.host.Unconfigure("eth0", "10.0.0.1/32")
 		synctest.Wait()
 		b.expectTrace()
 		b.expectState("10.0.0.5", vip.StatePresent)
@@ -103,7 +121,7 @@ func TestFormChangeThatFails(t *testing.T) {
 func TestStandsBehindTheMachinesOwn(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
-		b.own("10.0.0.5/24", "fd00::5/64")
+		b.own("10.0.0.5/32", "10.0.0.6/24", "fd00::5/64") // a secondary can stay where it is
 		b.trace.Take()
 		b.host.Configure("eth0", "192.0.2.1/32")
 		b.host.Configure("eth0", "fd00::2/64") // IPv6 knows a better rule

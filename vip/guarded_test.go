@@ -39,7 +39,7 @@ func TestWaitsForTheGuard(t *testing.T) {
 		b.guard.Detach(eth0Index, nil)
 		time.Sleep(100 * time.Millisecond)
 		synctest.Wait()
-		b.expectAddresses("10.0.0.5/32")
+		b.expectAddresses("10.0.0.5/24")
 		b.expectState("10.0.0.5", vip.StatePresent)
 		if n := b.ann.Trace.Count("announce"); n == 0 {
 			t.Error("not announced")
@@ -70,7 +70,7 @@ func TestGuardLostWhileAdding(t *testing.T) {
 		b.guard.Detach(eth0Index, nil)
 		time.Sleep(200 * time.Millisecond)
 		synctest.Wait()
-		b.expectAddresses("10.0.0.5/32", "fd00::5/128")
+		b.expectAddresses("10.0.0.5/24", "fd00::5/64")
 	})
 }
 
@@ -84,7 +84,7 @@ func TestShortWhileAdding(t *testing.T) {
 		b.own("10.0.0.5/24")
 		time.Sleep(time.Second)
 		synctest.Wait()
-		b.expectAddresses("10.0.0.5/32")
+		b.expectAddresses("10.0.0.5/24")
 		b.expectState("10.0.0.5", vip.StatePresent)
 		if n := b.trace.Count("delete"); n > 0 {
 			t.Errorf("deleted %d times", n)
@@ -126,7 +126,7 @@ func TestGuardLostAndNotDeletable(t *testing.T) {
 		b.guard.Detach(eth0Index, nil)
 		time.Sleep(200 * time.Millisecond)
 		synctest.Wait()
-		b.expectAddresses("10.0.0.5/32")
+		b.expectAddresses("10.0.0.5/24")
 		b.expectState("10.0.0.5", vip.StatePresent)
 	})
 }
@@ -149,7 +149,7 @@ func TestGuardLostWhilePutting(t *testing.T) {
 						}
 					}
 				})
-				b.own("10.0.0.5/24")
+				b.own("10.0.0.5/32")
 				armed.Store(true)
 				change(b)
 				synctest.Wait()
@@ -173,7 +173,7 @@ func TestGuardLostWhilePutting(t *testing.T) {
 func TestNoRequeueWithoutGuard(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
-		b.own("10.0.0.5/24")
+		b.own("10.0.0.5/32")
 		b.guard.Detach(eth0Index, errAway)
 		b.trace.Take()
 		b.host.Configure("eth0", "10.0.0.2/24")

@@ -237,12 +237,12 @@ func TestMoveOnKernel(t *testing.T) {
 						t.Error(err)
 					}
 				}
-				if st := two.Status(); st.Added+st.Removed > 1 || !l.has("v0", "10.0.0.5/32") {
+				if st := two.Status(); st.Added+st.Removed > 1 || !l.has("v0", "10.0.0.5/24") {
 					t.Errorf("it was not on the kernel all the time: %d added, %d removed", st.Added, st.Removed)
 				}
 				close(stuck)
 				if !tt.own {
-					l.eventually("off the kernel", func() bool { return !l.has("v0", "10.0.0.5/32") })
+					l.eventually("off the kernel", func() bool { return !l.has("v0", "10.0.0.5/24") })
 				}
 			})
 		}

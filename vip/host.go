@@ -121,7 +121,7 @@ type KernelAddress struct {
 	Tentative bool
 	DADFailed bool
 	// Broadcast, Scope and Label are IPv4 only; zero values mean none, global, none.
-	// Links leaves them zero.
+	// Links sets only Scope.
 	Broadcast netip.Addr
 	Scope     uint8
 	Label     string

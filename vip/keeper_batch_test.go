@@ -175,7 +175,7 @@ func TestForeignWithinABatch(t *testing.T) {
 		if err := b.h.Release(t.Context()); err != nil {
 			t.Error(err)
 		}
-		b.expectAddresses("10.0.0.2/16", "10.0.1.9/32")
+		b.expectAddresses("10.0.0.2/16", "10.0.1.9/16")
 	})
 }
 

@@ -33,9 +33,9 @@ func TestTugOfWarIsBounded(t *testing.T) {
 		there := 0
 		for range lasts / (10 * time.Millisecond) {
 			time.Sleep(10 * time.Millisecond)
-			if slices.Contains(b.host.Has("eth0"), "10.0.0.5/32") {
+			if slices.Contains(b.host.Has("eth0"), "10.0.0.5/24") {
 				there++
-				b.host.Unconfigure("eth0", "10.0.0.5/32")
+				b.host.Unconfigure("eth0", "10.0.0.5/24")
 			}
 		}
 		synctest.Wait()

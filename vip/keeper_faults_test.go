@@ -40,7 +40,7 @@ func TestFailedDeleteIsRetriedAndStaysArmed(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "10.0.0.5/24 dev eth0") {
 			t.Errorf("Release: %v", err)
 		}
-		b.expectTrace("delete 10.0.0.6/32 eth0", "disarm 10.0.0.6")
+		b.expectTrace("delete 10.0.0.6/24 eth0", "disarm 10.0.0.6")
 		s := b.expectState("10.0.0.5", vip.StateRemoving)
 		if s.Err == nil || !s.Present || b.h.Status().DeleteFailures == 0 {
 			t.Errorf("status %+v", s)
@@ -48,7 +48,7 @@ func TestFailedDeleteIsRetriedAndStaysArmed(t *testing.T) {
 		if err := b.h.WaitReleased(t.Context()); err != nil {
 			t.Error(err)
 		}
-		b.expectTrace("delete 10.0.0.5/32 eth0", "disarm 10.0.0.5")
+		b.expectTrace("delete 10.0.0.5/24 eth0", "disarm 10.0.0.5")
 		if n := b.h.Status().DeleteFailures; n != 5 {
 			t.Errorf("%d failures counted, want 5", n)
 		}
@@ -115,7 +115,7 @@ func TestDeleteThatKeepsFailingIsReportedOnce(t *testing.T) {
 				case "works":
 					b.host.Fail(nil)
 				case "someone else":
-					b.host.Unconfigure("eth0", "10.0.0.5/32")
+					b.host.Unconfigure("eth0", "10.0.0.5/24")
 				case "wanted again":
 					b.own("10.0.0.5/24")
 					want = vip.StatePresent
@@ -216,7 +216,7 @@ func TestGuardRefusesNothingIsAdded(t *testing.T) {
 		}
 		b.guard.FailArm(nil)
 		time.Sleep(2 * time.Second)
-		b.expectTrace("arm 10.0.0.5", "add 10.0.0.5/32 eth0", "announce 10.0.0.5 eth0")
+		b.expectTrace("arm 10.0.0.5", "add 10.0.0.5/24 eth0", "announce 10.0.0.5 eth0")
 		if err := b.h.Status().Err; err != nil {
 			t.Error(err)
 		}
@@ -312,12 +312,12 @@ func TestLifetimeIsRefreshedOnlyWhileValid(t *testing.T) {
 		b.gate.Shut()
 		b.trace.Take()
 		time.Sleep(time.Minute)
-		b.expectTrace("expire 10.0.0.5/32 eth0")
+		b.expectTrace("expire 10.0.0.5/24 eth0")
 		b.gate.Open(2)
 		b.gate.Renew(2, b.now()+time.Hour)
 		synctest.Wait()
 		// The refresh was due since before the lapse, and follows the add.
-		b.expectTrace("add 10.0.0.5/32 eth0", "announce 10.0.0.5 eth0", "refresh 10.0.0.5/32 eth0")
+		b.expectTrace("add 10.0.0.5/24 eth0", "announce 10.0.0.5 eth0", "refresh 10.0.0.5/24 eth0")
 	})
 }
 
@@ -328,8 +328,8 @@ func TestListChangesWhileOwning(t *testing.T) {
 		b.trace.Take()
 		b.h.Set(b.wanted(true, 1, "10.0.0.6/24", "10.0.0.7/24"))
 		synctest.Wait()
-		b.expectTrace("delete 10.0.0.5/32 eth0",
-			"arm 10.0.0.7", "add 10.0.0.7/32 eth0", "announce 10.0.0.7 eth0", "disarm 10.0.0.5")
+		b.expectTrace("delete 10.0.0.5/24 eth0",
+			"arm 10.0.0.7", "add 10.0.0.7/24 eth0", "announce 10.0.0.7 eth0", "disarm 10.0.0.5")
 		if n := len(b.h.Status().Addresses); n != 2 {
 			t.Errorf("%d addresses in status, want 2", n)
 		}
@@ -338,15 +338,15 @@ func TestListChangesWhileOwning(t *testing.T) {
 		w.Addresses[0].Label = "eth0:vip"
 		b.h.Set(w)
 		synctest.Wait()
-		b.expectTrace("delete 10.0.0.6/32 eth0", "add 10.0.0.6/32 eth0", "announce 10.0.0.6 eth0")
-		if a, _ := b.host.Address("eth0", "10.0.0.6/32"); a.Label != "eth0:vip" || a.Protocol != vip.AddrProtocol {
+		b.expectTrace("delete 10.0.0.6/24 eth0", "add 10.0.0.6/24 eth0", "announce 10.0.0.6 eth0")
+		if a, _ := b.host.Address("eth0", "10.0.0.6/24"); a.Label != "eth0:vip" || a.Protocol != vip.AddrProtocol {
 			t.Errorf("added as %+v", a)
 		}
 		// Another link.
 		w.Addresses[0].Link = "eth1"
 		b.h.Set(w)
 		synctest.Wait()
-		b.expectTrace("delete 10.0.0.6/32 eth0", "add 10.0.0.6/24 eth1", "announce 10.0.0.6 eth1")
+		b.expectTrace("delete 10.0.0.6/24 eth0", "add 10.0.0.6/24 eth1", "announce 10.0.0.6 eth1")
 	})
 }
 
@@ -397,7 +397,7 @@ func TestListingFailsAtFirst(t *testing.T) {
 		}
 		b.host.Fail(nil)
 		b.own("10.0.0.5/24")
-		b.expectAddresses("10.0.0.5/32")
+		b.expectAddresses("10.0.0.5/24")
 	})
 }
 
@@ -433,9 +433,9 @@ func TestSnapshotOlderThanAnAddIsNoLoss(t *testing.T) {
 			t.Errorf("%d addresses lost and put back", n)
 		}
 		time.Sleep(2 * time.Second)
-		b.host.Unconfigure("eth0", "10.0.0.5/32")
+		b.host.Unconfigure("eth0", "10.0.0.5/24")
 		synctest.Wait()
-		b.expectTrace("add 10.0.0.5/32 eth0", "announce 10.0.0.5 eth0")
+		b.expectTrace("add 10.0.0.5/24 eth0", "announce 10.0.0.5 eth0")
 	})
 }
 
@@ -458,7 +458,7 @@ func TestJournalAndLeftovers(t *testing.T) {
 				})
 				b.own("10.0.0.5/24", "10.0.0.6/24")
 				b.gate.Shut()
-				b.host.Unconfigure("eth0", "10.0.0.6/32")
+				b.host.Unconfigure("eth0", "10.0.0.6/24")
 				synctest.Wait()
 
 				// As after kill -9: the next run knows only the kernel and the file.
@@ -467,7 +467,7 @@ func TestJournalAndLeftovers(t *testing.T) {
 				if err != nil {
 					t.Error(err)
 				}
-				want := []vip.Leftover{{Link: "eth0", Prefix: netip.MustParsePrefix("10.0.0.5/32"), Addr: netip.MustParseAddr("10.0.0.5")}}
+				want := []vip.Leftover{{Link: "eth0", Prefix: netip.MustParsePrefix("10.0.0.5/24"), Addr: netip.MustParseAddr("10.0.0.5")}}
 				if !slices.Equal(removed, want) {
 					t.Errorf("removed %v, want %v", removed, want)
 				}
@@ -488,8 +488,8 @@ func TestLeftoversWithoutDataDir(t *testing.T) {
 	trace := &viptest.Trace{}
 	h := viptest.NewHost(trace, "eth0", "eth1")
 	h.Configure("eth0", "10.0.0.1/24")
-	h.ConfigureAs("eth0", "10.0.0.5/32", vip.AddrProtocol)
-	h.ConfigureAs("eth1", "10.0.0.6/32", vip.AddrProtocol)
+	h.ConfigureAs("eth0", "10.0.0.5/24", vip.AddrProtocol)
+	h.ConfigureAs("eth1", "10.0.0.6/24", vip.AddrProtocol)
 	h.ConfigureAs("eth1", "fd00::9/64", 2) // the kernel's, from a router advertisement
 	tries := 0
 	h.Fail(func(op string, link int, _ netip.Prefix) error {

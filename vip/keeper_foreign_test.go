@@ -42,7 +42,7 @@ func TestForeignAddressUnderTheGuard(t *testing.T) {
 		}
 
 		b.own("10.0.0.5/24", "10.0.0.6/24")
-		b.expectTrace("arm 10.0.0.6", "add 10.0.0.6/32 eth0", "announce 10.0.0.5 eth0", "announce 10.0.0.6 eth0")
+		b.expectTrace("arm 10.0.0.6", "add 10.0.0.6/24 eth0", "announce 10.0.0.5 eth0", "announce 10.0.0.6 eth0")
 		if s := b.expectState("10.0.0.5", vip.StateBorrowed); !s.Up() || s.Present || !s.Silent {
 			t.Errorf("owner: %+v", s)
 		}
@@ -54,7 +54,7 @@ func TestForeignAddressUnderTheGuard(t *testing.T) {
 		if err := b.h.Release(t.Context()); err != nil {
 			t.Error(err)
 		}
-		b.expectTrace("delete 10.0.0.6/32 eth0", "disarm 10.0.0.6")
+		b.expectTrace("delete 10.0.0.6/24 eth0", "disarm 10.0.0.6")
 		b.h.Announce("nothing is announced by who does not own")
 		synctest.Wait()
 		b.expectTrace()
@@ -73,12 +73,12 @@ func TestForeignAddressUnderTheGuard(t *testing.T) {
 func TestForeignThatServesIsReplacedWhenItGoes(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := guarded(t)
-		b.host.Configure("eth0", "10.0.0.5/32") // just as ours would be
+		b.host.Configure("eth0", "10.0.0.5/24") // just as ours would be
 		b.own("10.0.0.5/24")
 		b.expectTrace("arm 10.0.0.5", "announce 10.0.0.5 eth0")
-		b.host.Unconfigure("eth0", "10.0.0.5/32")
+		b.host.Unconfigure("eth0", "10.0.0.5/24")
 		synctest.Wait()
-		b.expectTrace("add 10.0.0.5/32 eth0", "announce 10.0.0.5 eth0")
+		b.expectTrace("add 10.0.0.5/24 eth0", "announce 10.0.0.5 eth0")
 		b.expectState("10.0.0.5", vip.StatePresent)
 	})
 }

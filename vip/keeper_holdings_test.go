@@ -79,8 +79,8 @@ func TestHoldingsAreIndependent(t *testing.T) {
 		}
 		one.want(true, "10.0.0.5/24")
 		two.want(true, "10.0.0.6/24")
-		b.expectTrace("arm 10.0.0.5", "add 10.0.0.5/32 eth0", "announce 10.0.0.5 eth0",
-			"arm 10.0.0.6", "add 10.0.0.6/32 eth0", "announce 10.0.0.6 eth0")
+		b.expectTrace("arm 10.0.0.5", "add 10.0.0.5/24 eth0", "announce 10.0.0.5 eth0",
+			"arm 10.0.0.6", "add 10.0.0.6/24 eth0", "announce 10.0.0.6 eth0")
 		for ip, group := range map[string]uint32{"10.0.0.5": 3, "10.0.0.6": 4} {
 			if got, ok := b.guard.Group(netip.MustParseAddr(ip)); !ok || got != group {
 				t.Errorf("%s is armed for group %d", ip, got)
@@ -88,7 +88,7 @@ func TestHoldingsAreIndependent(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
-		b.expectTrace("refresh 10.0.0.5/32 eth0", "refresh 10.0.0.6/32 eth0")
+		b.expectTrace("refresh 10.0.0.5/24 eth0", "refresh 10.0.0.6/24 eth0")
 
 		// A doubt about one.
 		one.Announce("test")
@@ -99,20 +99,20 @@ func TestHoldingsAreIndependent(t *testing.T) {
 		b.host.ChangeLink("eth0", func(l *vip.Link) { l.MAC = net.HardwareAddr{2, 0, 0, 0, 9, 9} })
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
-		b.expectTrace("announce 10.0.0.6 eth0", "refresh 10.0.0.6/32 eth0")
+		b.expectTrace("announce 10.0.0.6 eth0", "refresh 10.0.0.6/24 eth0")
 		if eth0 := 2; b.keeper.Serves(eth0, netip.MustParseAddr("10.0.0.5")) || !b.keeper.Serves(eth0, netip.MustParseAddr("10.0.0.6")) {
 			t.Error("served is what has a lease")
 		}
 		one.open(true, 1)
 		synctest.Wait()
-		b.expectTrace("refresh 10.0.0.5/32 eth0", "announce 10.0.0.5 eth0")
+		b.expectTrace("refresh 10.0.0.5/24 eth0", "announce 10.0.0.5 eth0")
 		// One is released, in one Set with another list for the other.
 		vip.SetAll(vip.Want{Holding: one.Holding, Wanted: b.wanted(false, 1, "10.0.0.5/24")}, vip.Want{Holding: two.Holding, Wanted: b.wanted(true, 1, "10.0.0.6/24", "10.0.0.7/24")})
 		if err := one.WaitReleased(t.Context()); err != nil {
 			t.Error(err)
 		}
 		synctest.Wait()
-		b.expectTrace("delete 10.0.0.5/32 eth0", "arm 10.0.0.7", "add 10.0.0.7/32 eth0", "announce 10.0.0.7 eth0", "disarm 10.0.0.5")
+		b.expectTrace("delete 10.0.0.5/24 eth0", "arm 10.0.0.7", "add 10.0.0.7/24 eth0", "announce 10.0.0.7 eth0", "disarm 10.0.0.5")
 		if err := two.WaitReleased(t.Context()); !errors.Is(err, vip.ErrOwned) {
 			t.Errorf("%v", err)
 		}
@@ -161,11 +161,11 @@ func TestAddressMoves(t *testing.T) {
 	}{
 		"valid to valid":         {true, true, true, []string{"move 3 4 10.0.0.5", "announce 10.0.0.5 eth0"}, vip.StatePresent},
 		"valid to shut":          {true, false, true, []string{"move 3 4 10.0.0.5"}, vip.StatePresent},
-		"valid to not owned":     {true, false, false, []string{"move 3 4 10.0.0.5", "delete 10.0.0.5/32 eth0", "disarm 10.0.0.5"}, vip.StateAbsent},
+		"valid to not owned":     {true, false, false, []string{"move 3 4 10.0.0.5", "delete 10.0.0.5/24 eth0", "disarm 10.0.0.5"}, vip.StateAbsent},
 		"shut to valid":          {false, true, true, []string{"move 3 4 10.0.0.5", "announce 10.0.0.5 eth0"}, vip.StatePresent},
 		"shut to shut":           {false, false, true, []string{"move 3 4 10.0.0.5"}, vip.StatePresent},
-		"shut to not owned":      {false, false, false, []string{"move 3 4 10.0.0.5", "delete 10.0.0.5/32 eth0", "disarm 10.0.0.5"}, vip.StateAbsent},
-		"valid to valid, unseen": {true, true, false, []string{"move 3 4 10.0.0.5", "delete 10.0.0.5/32 eth0", "disarm 10.0.0.5"}, vip.StateAbsent},
+		"shut to not owned":      {false, false, false, []string{"move 3 4 10.0.0.5", "delete 10.0.0.5/24 eth0", "disarm 10.0.0.5"}, vip.StateAbsent},
+		"valid to valid, unseen": {true, true, false, []string{"move 3 4 10.0.0.5", "delete 10.0.0.5/24 eth0", "disarm 10.0.0.5"}, vip.StateAbsent},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, listed := range []bool{false, true} { // by both for a while
@@ -253,7 +253,7 @@ func TestBothList(t *testing.T) {
 			t.Error(err)
 		}
 		synctest.Wait()
-		b.expectTrace("delete 10.0.0.5/32 eth0", "disarm 10.0.0.5", "arm 10.0.0.5", "add 10.0.0.5/32 eth0", "announce 10.0.0.5 eth0")
+		b.expectTrace("delete 10.0.0.5/24 eth0", "disarm 10.0.0.5", "arm 10.0.0.5", "add 10.0.0.5/24 eth0", "announce 10.0.0.5 eth0")
 		if one.state("10.0.0.5") != vip.StatePresent || two.state("10.0.0.5") != vip.StateAbsent {
 			t.Errorf("%v, %v", one.state("10.0.0.5"), two.state("10.0.0.5"))
 		}
@@ -261,7 +261,7 @@ func TestBothList(t *testing.T) {
 		two.want(true, "10.0.0.5/24")
 		b.expectTrace()
 		one.want(false, "10.0.0.6/24")
-		b.expectTrace("move 3 4 10.0.0.5", "delete 10.0.0.6/32 eth0", "disarm 10.0.0.6", "announce 10.0.0.5 eth0")
+		b.expectTrace("move 3 4 10.0.0.5", "delete 10.0.0.6/24 eth0", "disarm 10.0.0.6", "announce 10.0.0.5 eth0")
 	})
 }
 
@@ -306,7 +306,7 @@ func TestRefreshedTogether(t *testing.T) {
 		for range 3 {
 			time.Sleep(6 * time.Second)
 			synctest.Wait()
-			b.expectTrace("refresh 10.0.0.5/32 eth0", "refresh 10.0.0.6/32 eth0")
+			b.expectTrace("refresh 10.0.0.5/24 eth0", "refresh 10.0.0.6/24 eth0")
 			time.Sleep(4 * time.Second)
 		}
 	})
@@ -353,7 +353,7 @@ func TestMoveRefused(t *testing.T) {
 		b.trace.Take()
 		b.guard.FailMove(errors.New("no room"))
 		one.want(true)
-		b.expectTrace("delete 10.0.0.5/32 eth0", "disarm 10.0.0.5", "arm 10.0.0.5", "add 10.0.0.5/32 eth0", "announce 10.0.0.5 eth0")
+		b.expectTrace("delete 10.0.0.5/24 eth0", "disarm 10.0.0.5", "arm 10.0.0.5", "add 10.0.0.5/24 eth0", "announce 10.0.0.5 eth0")
 		if err := two.Status().Err; err != nil || two.state("10.0.0.5") != vip.StatePresent {
 			t.Errorf("%v, %v", two.state("10.0.0.5"), err)
 		}
@@ -374,7 +374,7 @@ func TestMoveToAnotherLink(t *testing.T) {
 		other.Addresses[0].Link = "eth1"
 		vip.SetAll(vip.Want{Holding: one.Holding, Wanted: b.wanted(true, 1)}, vip.Want{Holding: two.Holding, Wanted: other})
 		synctest.Wait()
-		b.expectTrace("move 3 4 10.0.0.5", "delete 10.0.0.5/32 eth0", "add 10.0.0.5/24 eth1", "announce 10.0.0.5 eth1")
+		b.expectTrace("move 3 4 10.0.0.5", "delete 10.0.0.5/24 eth0", "add 10.0.0.5/24 eth1", "announce 10.0.0.5 eth1")
 		b.expectAddresses()
 	})
 }
@@ -491,7 +491,7 @@ func TestClose(t *testing.T) {
 		if err := two.Close(t.Context()); err != nil {
 			t.Error(err)
 		}
-		b.expectTrace("move 4 3 10.0.0.7", "announce 10.0.0.7 eth0", "delete 10.0.0.6/32 eth0", "disarm 10.0.0.6")
+		b.expectTrace("move 4 3 10.0.0.7", "announce 10.0.0.7 eth0", "delete 10.0.0.6/24 eth0", "disarm 10.0.0.6")
 		if n := len(b.keeper.Status()); n != 1 {
 			t.Errorf("%d Holdings", n)
 		}
@@ -506,7 +506,7 @@ func TestClose(t *testing.T) {
 		if got := b.guard.Deadline(4); got != deadline || got == 0 {
 			t.Errorf("a gate that has ended stored %v", got)
 		}
-		b.expectTrace("arm 10.0.0.6", "add 10.0.0.6/32 eth0", "announce 10.0.0.6 eth0")
+		b.expectTrace("arm 10.0.0.6", "add 10.0.0.6/24 eth0", "announce 10.0.0.6 eth0")
 		if err := two.Close(t.Context()); err != nil {
 			t.Error(err)
 		}

@@ -34,14 +34,14 @@ func TestNetnsOptions(t *testing.T) {
 	w.Addresses[0].Options = vipaddr.Options{Peer: netip.MustParsePrefix("10.8.1.0/24")}
 	w.Addresses[1].Label, w.Addresses[1].Options = "any", vipaddr.Options{NoPrefixRoute: true}
 	w.Addresses[2].Options = vipaddr.Options{Home: true, ManageTemporary: true}
-	w.Addresses[3].Options = vipaddr.Options{Preferred: true, Peer: netip.MustParsePrefix("fd08::6/128")}
+	w.Addresses[3].Options = vipaddr.Options{Preferred: true, Peer: netip.MustParsePrefix("fd08::6/64")}
 	k.Set(w)
 	look := func() {
 		t.Helper()
 		shown := l.ip("-o address show dev v0")
 		for _, want := range []string{
 			"10.8.0.1 peer 10.8.1.0/24 ", "10.7.0.5/24 scope global dynamic noprefixroute any", "fd07::5/64 scope global nodad home deprecated dynamic mngtmpaddr noprefixroute",
-			"fd08::5 peer fd08::6/128 scope global nodad dynamic",
+			"fd08::5 peer fd08::6/64 scope global nodad dynamic",
 		} {
 			if !strings.Contains(shown, want) {
 				t.Errorf("no %q in\n%s", want, shown)
@@ -75,7 +75,7 @@ func TestNetnsTakeAndRelease(t *testing.T) {
 	if !ok || a.Label != "v0:vip" || a.Scope != 253 || a.Flags&unix.IFA_F_NOPREFIXROUTE == 0 || a.ValidLft < 28 || a.ValidLft > 30 {
 		t.Errorf("10.0.0.5: %v %+v", ok, a)
 	}
-	a, ok = l.address("v0", "fd00::5/128")
+	a, ok = l.address("v0", "fd00::5/64")
 	if !ok || a.Flags&unix.IFA_F_NODAD == 0 || a.Flags&unix.IFA_F_TENTATIVE != 0 || a.PreferedLft != 0 || a.ValidLft < 28 {
 		t.Errorf("fd00::5: %v %+v", ok, a)
 	}
@@ -132,7 +132,7 @@ func TestNetnsTakeAndRelease(t *testing.T) {
 	if err := k.Release(t.Context()); err != nil {
 		t.Error(err)
 	}
-	for _, p := range []string{"10.0.0.5/32", "fd00::5/128", "10.7.0.5/24"} {
+	for _, p := range []string{"10.0.0.5/24", "fd00::5/64", "10.7.0.5/24"} {
 		if l.has("v0", p) {
 			t.Errorf("%s is still there", p)
 		}
@@ -171,11 +171,11 @@ func TestNetnsRemovedBySomeoneElse(t *testing.T) {
 	s := l.sniff()
 	k, _ := l.keeper(30 * time.Second)
 	k.Set(vip.Wanted{Own: true, Term: 1, Addresses: v0("10.0.0.5/24", "fd00::5/64"), Schedule: quick})
-	l.eventually("there", func() bool { return l.has("v0", "10.0.0.5/32") && l.has("v0", "fd00::5/128") })
+	l.eventually("there", func() bool { return l.has("v0", "10.0.0.5/24") && l.has("v0", "fd00::5/64") })
 	// The periodic refresh comes later than eventually waits, so only the kernel's event can help.
 	for range 8 { // ten of one address within a minute are a tug of war
 		time.Sleep(60 * time.Millisecond) // the pause between two re-adds
-		for _, p := range []string{"10.0.0.5/32", "fd00::5/128"} {
+		for _, p := range []string{"10.0.0.5/24", "fd00::5/64"} {
 			n := k.Status().Readded
 			link, err := netlink.LinkByName("v0")
 			l.must(err)
@@ -198,7 +198,7 @@ func TestNetnsLinkDownAndUp(t *testing.T) {
 	k.Set(vip.Wanted{Own: true, Term: 1, Addresses: v0("10.0.0.5/24", "fd00::5/64"), Schedule: quick})
 	l.eventually("announced", func() bool { return k.Status().Announced4+k.Status().Announced6 == 2 })
 	l.ip("link set v0 down")
-	l.eventually("IPv6 is gone", func() bool { return !l.has("v0", "fd00::5/128") })
+	l.eventually("IPv6 is gone", func() bool { return !l.has("v0", "fd00::5/64") })
 	l.eventually("known to be gone", func() bool { return k.Status().Addresses[1].State == vip.StateNoLink })
 	l.ip("link set v0 up")
 	l.eventually("announced again", func() bool {
@@ -219,13 +219,13 @@ func TestNetnsLinkMadeAnew(t *testing.T) {
 	l := newLab(t)
 	k, _ := l.keeper(30 * time.Second)
 	k.Set(vip.Wanted{Own: true, Term: 1, Addresses: v0("10.0.0.5/24"), Schedule: quick})
-	l.eventually("there", func() bool { return l.has("v0", "10.0.0.5/32") })
+	l.eventually("there", func() bool { return l.has("v0", "10.0.0.5/24") })
 	l.ip("link del v0")
 	l.eventually("known to be gone", func() bool { return k.Status().Addresses[0].State == vip.StateNoLink })
 	l.veth()
 	l.eventually("there again", func() bool { return k.Status().Addresses[0].State == vip.StatePresent })
 	// It may have been put as written, before the link had its other address.
-	if !l.has("v0", "10.0.0.5/32") && !l.has("v0", "10.0.0.5/24") {
+	if !l.has("v0", "10.0.0.5/24") && !l.has("v0", "10.0.0.5/24") {
 		t.Error("not on the kernel")
 	}
 }
@@ -282,10 +282,10 @@ func TestNetnsLifetime(t *testing.T) {
 	l := newLab(t)
 	k, gate := l.keeper(2 * time.Second)
 	k.Set(vip.Wanted{Own: true, Term: 1, Addresses: v0("10.0.0.5/24", "fd00::5/64"), Schedule: quick})
-	l.eventually("there", func() bool { return l.has("v0", "10.0.0.5/32") && l.has("v0", "fd00::5/128") })
+	l.eventually("there", func() bool { return l.has("v0", "10.0.0.5/24") && l.has("v0", "fd00::5/64") })
 	for range 30 {
 		time.Sleep(100 * time.Millisecond)
-		if !l.has("v0", "10.0.0.5/32") || !l.has("v0", "fd00::5/128") {
+		if !l.has("v0", "10.0.0.5/24") || !l.has("v0", "fd00::5/64") {
 			t.Fatal("an address expired while it was owned")
 		}
 	}
@@ -293,7 +293,7 @@ func TestNetnsLifetime(t *testing.T) {
 		t.Errorf("%d addresses were lost and put back", n)
 	}
 	gate.Shut() // and nobody tells the keeper: as a daemon that is frozen
-	took := l.eventually("expired", func() bool { return !l.has("v0", "10.0.0.5/32") && !l.has("v0", "fd00::5/128") })
+	took := l.eventually("expired", func() bool { return !l.has("v0", "10.0.0.5/24") && !l.has("v0", "fd00::5/64") })
 	t.Logf("lifetime 2 s: gone %v after the gate was shut", took)
 }
 
@@ -305,7 +305,7 @@ func TestNetnsLeftovers(t *testing.T) {
 	change := func(kind vip.ChangeKind, link int, a vip.KernelAddress) error {
 		return errors.Join(l.host.Change([]vip.Change{{Kind: kind, Link: link, Address: a}})...)
 	}
-	for _, p := range []string{"10.0.0.5/32", "fd00::5/128", "10.7.0.5/24"} {
+	for _, p := range []string{"10.0.0.5/24", "fd00::5/64", "10.7.0.5/24"} {
 		prefix := netip.MustParsePrefix(p)
 		l.must(change(vip.AddAddress, link.Attrs().Index, vip.KernelAddress{Prefix: prefix, Protocol: vip.AddrProtocol}))
 		if err := change(vip.AddAddress, link.Attrs().Index, vip.KernelAddress{Prefix: prefix}); !errors.Is(err, vip.ErrExists) {
@@ -317,16 +317,16 @@ func TestNetnsLeftovers(t *testing.T) {
 	if err != nil || len(removed) != 3 {
 		t.Errorf("removed %v, %v", removed, err)
 	}
-	for p, want := range map[string]bool{"10.0.0.5/32": false, "fd00::5/128": false, "10.7.0.5/24": false, "10.0.0.6/32": true, "10.0.0.1/24": true, "fd00::1/64": true} {
+	for p, want := range map[string]bool{"10.0.0.5/24": false, "fd00::5/64": false, "10.7.0.5/24": false, "10.0.0.6/32": true, "10.0.0.1/24": true, "fd00::1/64": true} {
 		if l.has("v0", p) != want {
 			t.Errorf("%s is there: %v", p, !want)
 		}
 	}
-	gone := vip.KernelAddress{Prefix: netip.MustParsePrefix("10.0.0.5/32")}
+	gone := vip.KernelAddress{Prefix: netip.MustParsePrefix("10.0.0.5/24")}
 	if err := change(vip.DeleteAddress, link.Attrs().Index, gone); !errors.Is(err, vip.ErrGone) {
 		t.Errorf("delete of what is not there: %v", err)
 	}
-	gone.Prefix = netip.MustParsePrefix("fd00::5/128")
+	gone.Prefix = netip.MustParsePrefix("fd00::5/64")
 	for _, index := range []int{link.Attrs().Index, 12345} {
 		if err := change(vip.DeleteAddress, index, gone); !errors.Is(err, vip.ErrGone) {
 			t.Errorf("delete of what is not there on %d: %v", index, err)
@@ -370,7 +370,7 @@ func TestNetnsBridgePortIsNotALink(t *testing.T) {
 	l := newLab(t)
 	k, _ := l.keeper(0)
 	k.Set(vip.Wanted{Own: true, Term: 1, Addresses: v0("10.0.0.5/24"), Schedule: quick})
-	l.eventually("there", func() bool { return l.has("v0", "10.0.0.5/32") })
+	l.eventually("there", func() bool { return l.has("v0", "10.0.0.5/24") })
 	l.ip("link add br0 type bridge")
 	defer l.ip("link del br0")
 	l.ip("link set v0 master br0")

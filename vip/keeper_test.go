@@ -132,8 +132,8 @@ func TestTakeAndReleaseOrder(t *testing.T) {
 		synctest.Wait()
 		b.expectTrace(
 			"arm 10.0.0.5,10.0.0.6,fd00::5",
-			"add 10.0.0.5/32 eth0", "announce 10.0.0.5 eth0",
-			"add 10.0.0.6/32 eth0", "add fd00::5/128 eth0", "announce 10.0.0.6 eth0", "announce fd00::5 eth0",
+			"add 10.0.0.5/24 eth0", "announce 10.0.0.5 eth0",
+			"add 10.0.0.6/24 eth0", "add fd00::5/64 eth0", "announce 10.0.0.6 eth0", "announce fd00::5 eth0",
 			"announce 10.0.0.5 eth0", "announce fd00::5 eth0", "announce 10.0.0.6 eth0")
 		b.expectState("fd00::5", vip.StatePresent)
 
@@ -143,7 +143,7 @@ func TestTakeAndReleaseOrder(t *testing.T) {
 			t.Error(err)
 		}
 		b.expectTrace(
-			"delete 10.0.0.6/32 eth0", "delete 10.0.0.5/32 eth0", "delete fd00::5/128 eth0",
+			"delete 10.0.0.6/24 eth0", "delete 10.0.0.5/24 eth0", "delete fd00::5/64 eth0",
 			"disarm 10.0.0.5,10.0.0.6,fd00::5")
 		b.expectAddresses()
 		synctest.Wait()
@@ -155,7 +155,7 @@ func TestLoneAddressKeepsItsLength(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.own("10.7.0.5/24", "10.7.0.6/24", "10.0.0.5/24")
-		b.expectAddresses("10.7.0.5/24", "10.7.0.6/24", "10.0.0.5/32")
+		b.expectAddresses("10.7.0.5/24", "10.7.0.6/24", "10.0.0.5/24")
 	})
 }
 
@@ -209,7 +209,7 @@ func TestScheduleChecksGateBeforeEachAnnouncement(t *testing.T) {
 		b.trace.Take()
 		time.Sleep(time.Hour)
 		b.expectTrace()
-		b.expectAddresses("10.0.0.5/32")
+		b.expectAddresses("10.0.0.5/24")
 
 		// And is renewed: a doubt.
 		b.gate.Renew(2, b.now()+time.Hour)
@@ -236,7 +236,7 @@ func TestAnnouncementGap(t *testing.T) {
 		b.h.Set(w)
 		time.Sleep(time.Second)
 		synctest.Wait()
-		b.expectAddresses("10.0.0.5/32", "10.0.0.6/32")
+		b.expectAddresses("10.0.0.5/24", "10.0.0.6/24")
 		for i := 1; i < len(at); i++ {
 			if d := at[i] - at[i-1]; d != 100*time.Millisecond {
 				t.Errorf("gap %v", d)
@@ -261,7 +261,7 @@ func TestQuietAddress(t *testing.T) {
 		b.h.Announce("a doubt")
 		b.h.Counter(3, time.Second)
 		time.Sleep(time.Hour)
-		b.expectAddresses("10.0.0.5/32", "10.0.0.6/32")
+		b.expectAddresses("10.0.0.5/24", "10.0.0.6/24")
 		for _, line := range b.trace.Take() {
 			if strings.HasPrefix(line, "announce 10.0.0.5") {
 				t.Error(line)
@@ -333,24 +333,24 @@ func TestRemovedBySomeoneElseComesBack(t *testing.T) {
 		b := newBench(t, nil)
 		b.own("10.0.0.5/24")
 		b.trace.Take()
-		b.host.Unconfigure("eth0", "10.0.0.5/32")
+		b.host.Unconfigure("eth0", "10.0.0.5/24")
 		synctest.Wait()
-		b.expectTrace("add 10.0.0.5/32 eth0", "announce 10.0.0.5 eth0")
+		b.expectTrace("add 10.0.0.5/24 eth0", "announce 10.0.0.5 eth0")
 		if s := b.h.Status(); s.Readded != 1 || s.Addresses[0].Readded != 1 || !s.Addresses[0].Present {
 			t.Errorf("status %+v", s)
 		}
 		// Twice at once: a pause, under 100 ms.
-		b.host.Unconfigure("eth0", "10.0.0.5/32")
+		b.host.Unconfigure("eth0", "10.0.0.5/24")
 		synctest.Wait()
 		b.expectState("10.0.0.5", vip.StateFailed)
 		time.Sleep(60 * time.Millisecond)
-		b.expectAddresses("10.0.0.5/32")
+		b.expectAddresses("10.0.0.5/24")
 
 		// Not while the gate is not valid.
 		time.Sleep(time.Minute)
 		b.gate.Shut()
 		b.trace.Take()
-		b.host.Unconfigure("eth0", "10.0.0.5/32")
+		b.host.Unconfigure("eth0", "10.0.0.5/24")
 		time.Sleep(time.Minute)
 		b.expectTrace()
 		b.expectAddresses()
@@ -366,7 +366,7 @@ func TestNoTrackStaysAway(t *testing.T) {
 		w.Addresses[0].NoTrack, w.Addresses[1].NoTrack = true, true
 		set := func(own bool) { w.Own = own; b.h.Set(w); synctest.Wait() }
 		set(true)
-		b.host.Unconfigure("eth0", "10.0.0.5/32")
+		b.host.Unconfigure("eth0", "10.0.0.5/24")
 		time.Sleep(time.Minute)
 		b.expectState("10.0.0.5", vip.StateAbsent)
 		set(false)
@@ -379,14 +379,14 @@ func TestNoTrackStaysAway(t *testing.T) {
 		synctest.Wait()
 		b.expectState("fd00::5", vip.StatePresent) // nobody has removed it
 
-		b.host.Unconfigure("eth0", "10.0.0.5/32")
+		b.host.Unconfigure("eth0", "10.0.0.5/24")
 		synctest.Wait()
 		w.Addresses = slices.Clone(w.Addresses)
 		w.Addresses[0].NoTrack = false
 		b.trace.Take()
 		set(true)
 		b.expectState("10.0.0.5", vip.StatePresent)
-		b.expectTrace("add 10.0.0.5/32 eth0", "announce 10.0.0.5 eth0")
+		b.expectTrace("add 10.0.0.5/24 eth0", "announce 10.0.0.5 eth0")
 	})
 }
 
@@ -417,7 +417,7 @@ func TestMissingLinkDoesNotHoldUpOthers(t *testing.T) {
 		b.h.Set(w)
 		synctest.Wait()
 		b.expectState("10.0.0.5", vip.StateNoLink)
-		b.expectAddresses("10.0.0.6/32")
+		b.expectAddresses("10.0.0.6/24")
 		b.trace.Take()
 
 		b.host.AddLink("bond0")
@@ -441,7 +441,7 @@ func TestForeignAddressIsLeftAlone(t *testing.T) {
 		b.host.Configure("lo", "10.0.0.6/32") // elsewhere it is the operator's business
 		synctest.Wait()
 		b.own("10.0.0.5/24", "10.0.0.6/24")
-		b.expectTrace("arm 10.0.0.6", "add 10.0.0.6/32 eth0", "announce 10.0.0.6 eth0")
+		b.expectTrace("arm 10.0.0.6", "add 10.0.0.6/24 eth0", "announce 10.0.0.6 eth0")
 		if s := b.expectState("10.0.0.5", vip.StateForeign); !strings.Contains(s.Why, "already configured on eth0 by someone else") {
 			t.Errorf("why: %q", s.Why)
 		}
@@ -457,11 +457,11 @@ func TestForeignAddressIsLeftAlone(t *testing.T) {
 		b.trace.Take()
 		b.host.Unconfigure("eth0", "10.0.0.5/24")
 		synctest.Wait()
-		b.expectTrace("arm 10.0.0.5", "add 10.0.0.5/32 eth0", "announce 10.0.0.5 eth0")
+		b.expectTrace("arm 10.0.0.5", "add 10.0.0.5/24 eth0", "announce 10.0.0.5 eth0")
 
 		// And puts it beside ours: ours stays, and after the release the guard stays
 		// until nothing answers any more.
-		b.host.Configure("eth0", "10.0.0.5/24")
+		b.host.Configure("eth0", "10.0.0.5/32")
 		synctest.Wait()
 		if s := b.expectState("10.0.0.5", vip.StatePresent); s.Why == "" {
 			t.Error("nothing said about the second address")
@@ -469,9 +469,9 @@ func TestForeignAddressIsLeftAlone(t *testing.T) {
 		if err := b.h.Release(t.Context()); err != nil {
 			t.Error(err)
 		}
-		b.expectTrace("delete 10.0.0.5/32 eth0")
-		b.expectAddresses("10.0.0.5/24")
-		b.host.Unconfigure("eth0", "10.0.0.5/24")
+		b.expectTrace("delete 10.0.0.5/24 eth0")
+		b.expectAddresses("10.0.0.5/32")
+		b.host.Unconfigure("eth0", "10.0.0.5/32")
 		synctest.Wait()
 		b.expectTrace("disarm 10.0.0.5")
 	})
@@ -483,7 +483,7 @@ func TestExistingUnderTheSamePrefixIsJudged(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			testutil.Synctest(t, func(t *testing.T) {
 				b := newBench(t, nil)
-				b.host.BeforeAdd("eth0", "10.0.0.5/32", protocol)
+				b.host.BeforeAdd("eth0", "10.0.0.5/24", protocol)
 				b.own("10.0.0.5/24")
 				if name == "foreign" {
 					b.expectState("10.0.0.5", vip.StateForeign)
@@ -491,7 +491,7 @@ func TestExistingUnderTheSamePrefixIsJudged(t *testing.T) {
 					return
 				}
 				b.expectState("10.0.0.5", vip.StatePresent)
-				b.expectTrace("arm 10.0.0.5", "refresh 10.0.0.5/32 eth0", "announce 10.0.0.5 eth0")
+				b.expectTrace("arm 10.0.0.5", "refresh 10.0.0.5/24 eth0", "announce 10.0.0.5 eth0")
 			})
 		})
 	}

@@ -16,7 +16,9 @@ const (
 	minUnguarded = 2 * time.Millisecond
 	maxUnguarded = 100 * time.Millisecond
 	// requeuePause is the minimum time between two moves of one address behind the link's others.
+	// reformPause applies instead if the address may lack its route meanwhile.
 	requeuePause = time.Second
+	reformPause  = 50 * time.Millisecond
 )
 
 // loopState belongs to the Run goroutine.
@@ -76,6 +78,7 @@ func (k *Keeper) pass() (next time.Duration) {
 	// Delete last to first. The first IPv4 address of a subnet is the kernel's primary, and
 	// deleting a primary that has a thousand secondaries takes 8 ms.
 	slices.Reverse(removes)
+	slices.Reverse(requeues)
 	inOrder(removes)
 	inOrder(adds)
 	if len(removes) > 0 {
@@ -255,8 +258,12 @@ func (k *Keeper) planHolding(h *Holding, now time.Duration, jobs []job, next tim
 		}
 		stuck := e.retry.deleteFailures > 0
 		if s.requeue {
-			if since := now - e.kernel.requeuedAt; e.kernel.requeuedAt > 0 && since < requeuePause {
-				next, s.requeue = min(next, e.kernel.requeuedAt+requeuePause), false
+			pause := requeuePause
+			if v.reform {
+				pause = reformPause
+			}
+			if e.kernel.requeuedAt > 0 && now-e.kernel.requeuedAt < pause {
+				next, s.requeue = min(next, e.kernel.requeuedAt+pause), false
 			} else {
 				jobs = append(jobs, job{e: e, step: s, target: v.target, form: form})
 			}
@@ -450,17 +457,13 @@ func (k *Keeper) view(e *entry, valid bool) (view, KernelAddress) {
 		v.unguarded = k.unguarded(l, ip)
 	}
 	around := k.coverageOf(e, l)
-	form := e.want.kernelForm(around.covered, k.cfg.Lifetime)
+	form := e.want.kernelForm(around.cover, k.cfg.Lifetime)
 	if e.kernel.placed && e.kernel.at.link == l.Index {
-		if v.is6 && form.NoPrefixRoute {
-			// IPv6 cannot have one address with two prefix lengths, but its route can be dropped.
-			form.Prefix, form.Subnet = e.kernel.form.Prefix, e.kernel.form.Subnet
-		}
 		same := e.kernel.spec.samePlacing(e.want)
 		v.put = same && form == e.kernel.form
 		v.reform = same && form != e.kernel.form
 		v.changed = !same
-		v.behind = v.put && form.Prefix.IsSingleIP() && !form.Peer.IsValid() && around.last4 > l.order[form.Prefix]
+		v.behind = v.put && around.after > l.order[form.Prefix]
 	}
 	v.target = linkAddr{link: l.Index, prefix: form.Prefix}
 	return v, form

@@ -39,20 +39,20 @@ func TestLinkOnDemand(t *testing.T) {
 		b.gate.Open(1)
 		b.gate.Renew(1, b.now()+time.Hour)
 		synctest.Wait()
-		b.expectTrace("arm 10.0.0.5,fd00::5", "up vrrp.1", "add 10.0.0.5/32 vrrp.1", "announce 10.0.0.5 vrrp.1",
-			"add fd00::5/128 vrrp.1", "announce fd00::5 vrrp.1")
+		b.expectTrace("arm 10.0.0.5,fd00::5", "up vrrp.1", "add 10.0.0.5/24 vrrp.1", "announce 10.0.0.5 vrrp.1",
+			"add fd00::5/64 vrrp.1", "announce fd00::5 vrrp.1")
 		b.h.Set(virtual(true, 1, "10.0.0.5/24"))
 		synctest.Wait()
-		b.expectTrace("delete fd00::5/128 vrrp.1", "disarm fd00::5")
+		b.expectTrace("delete fd00::5/64 vrrp.1", "disarm fd00::5")
 		b.gate.Shut()
 		b.h.Set(virtual(false, 1, "10.0.0.5/24"))
 		synctest.Wait()
-		b.expectTrace("delete 10.0.0.5/32 vrrp.1", "disarm 10.0.0.5", "down vrrp.1")
+		b.expectTrace("delete 10.0.0.5/24 vrrp.1", "disarm 10.0.0.5", "down vrrp.1")
 		b.gate.Open(2)
 		b.gate.Renew(2, b.now()+time.Hour)
 		b.h.Set(virtual(true, 2, "10.0.0.5/24"))
 		synctest.Wait()
-		b.expectTrace("arm 10.0.0.5", "up vrrp.1", "add 10.0.0.5/32 vrrp.1", "announce 10.0.0.5 vrrp.1")
+		b.expectTrace("arm 10.0.0.5", "up vrrp.1", "add 10.0.0.5/24 vrrp.1", "announce 10.0.0.5 vrrp.1")
 	})
 }
 

@@ -131,22 +131,28 @@ func TestKernelForm(t *testing.T) {
 	tests := []struct {
 		name     string
 		a        Address
-		covered  bool
+		covered  cover
 		lifetime time.Duration
 		want     KernelAddress
 	}{
-		{"IPv4 in a subnet of the link is a single address without route",
-			Address{Prefix: pfx("10.1.2.3/24")}, true, 30 * time.Second,
+		{"IPv4 in a subnet of the link is as written",
+			Address{Prefix: pfx("10.1.2.3/24")}, sameSubnet, 0,
+			KernelAddress{Prefix: pfx("10.1.2.3/24"), Subnet: pfx("10.1.2.0/24"), Protocol: AddrProtocol}},
+		{"IPv4 in a wider subnet brings no route",
+			Address{Prefix: pfx("10.1.2.3/24")}, routed, 0,
+			KernelAddress{Prefix: pfx("10.1.2.3/24"), Subnet: pfx("10.1.2.0/24"), Protocol: AddrProtocol, NoPrefixRoute: true}},
+		{"IPv4 that would be the source towards a gateway is a single address without route",
+			Address{Prefix: pfx("10.1.2.3/24")}, partlyCovered, 30 * time.Second,
 			KernelAddress{Prefix: pfx("10.1.2.3/32"), Subnet: pfx("10.1.2.3/32"), Protocol: AddrProtocol, Lifetime: 30 * time.Second, NoPrefixRoute: true}},
 		{"IPv4 in a subnet of its own keeps its length and route",
-			Address{Prefix: pfx("10.1.2.3/24"), Broadcast: netip.MustParseAddr("10.1.2.255"), Scope: 253, Label: "eth0:1"}, false, 0,
+			Address{Prefix: pfx("10.1.2.3/24"), Broadcast: netip.MustParseAddr("10.1.2.255"), Scope: 253, Label: "eth0:1"}, uncovered, 0,
 			KernelAddress{Prefix: pfx("10.1.2.3/24"), Subnet: pfx("10.1.2.0/24"), Protocol: AddrProtocol,
 				Broadcast: netip.MustParseAddr("10.1.2.255"), Scope: 253, Label: "eth0:1"}},
 		{"IPv6 has no DAD and is never a source address",
-			Address{Prefix: pfx("2001:db8::5/64"), Scope: 253, Label: "x"}, true, 0,
-			KernelAddress{Prefix: pfx("2001:db8::5/128"), Subnet: pfx("2001:db8::5/128"), Protocol: AddrProtocol, NoPrefixRoute: true, NoDAD: true, Deprecated: true}},
+			Address{Prefix: pfx("2001:db8::5/64"), Scope: 253, Label: "x"}, sameSubnet, 0,
+			KernelAddress{Prefix: pfx("2001:db8::5/64"), Subnet: pfx("2001:db8::/64"), Protocol: AddrProtocol, NoPrefixRoute: true, NoDAD: true, Deprecated: true}},
 		{"IPv6 in a subnet of its own keeps its length",
-			Address{Prefix: pfx("2001:db8::5/64")}, false, 0,
+			Address{Prefix: pfx("2001:db8::5/64")}, uncovered, 0,
 			KernelAddress{Prefix: pfx("2001:db8::5/64"), Subnet: pfx("2001:db8::/64"), Protocol: AddrProtocol, NoDAD: true, Deprecated: true}},
 	}
 	for _, tt := range tests {
@@ -159,24 +165,24 @@ func TestKernelForm(t *testing.T) {
 func TestCoveredBy(t *testing.T) {
 	for _, tt := range []struct {
 		a, own string
-		want   bool
+		want   cover
 	}{
-		{"10.0.0.5/24", "10.0.0.1/24", true},
-		{"10.0.0.5/32", "10.0.0.1/24", true},
-		{"10.0.0.5/24", "10.0.0.1/16", true},
-		{"10.0.0.5/24", "10.0.0.1/32", true},  // a gateway on the link
-		{"10.0.0.5/32", "10.0.0.1/32", false}, // nothing says that they belong together
-		{"10.0.0.5/24", "10.0.1.1/24", false},
-		{"10.0.0.5/24", "10.0.0.5/16", false}, // a copy of it
-		{"10.0.0.5/24", "fd00::1/64", false},
-		{"fd00::5/64", "fd00::1/64", true},
-		{"fd00::5/64", "fd00::1/128", true},
-		{"fd00::5/64", "fe80::1/64", false},
-		{"10.0.0.5/24", "10.0.0.250/30", true}, // in it, and does not lead to ours
-		{"2001:db8::5/64", "2001:db8::1/48", true},
+		{"10.0.0.5/24", "10.0.0.1/24", sameSubnet},
+		{"10.0.0.5/32", "10.0.0.1/24", routed},
+		{"10.0.0.5/24", "10.0.0.1/16", routed},
+		{"10.0.0.5/24", "10.0.0.1/32", partlyCovered}, // a gateway on the link
+		{"10.0.0.5/32", "10.0.0.1/32", uncovered},     // nothing says that they belong together
+		{"10.0.0.5/24", "10.0.1.1/24", uncovered},
+		{"10.0.0.5/24", "10.0.0.5/16", uncovered}, // a copy of it
+		{"10.0.0.5/24", "fd00::1/64", uncovered},
+		{"fd00::5/64", "fd00::1/64", sameSubnet},
+		{"fd00::5/64", "fd00::1/128", partlyCovered},
+		{"fd00::5/64", "fe80::1/64", uncovered},
+		{"10.0.0.5/24", "10.0.0.250/30", partlyCovered}, // in it, and does not lead to ours
+		{"2001:db8::5/64", "2001:db8::1/48", routed},
 	} {
 		own := pfx(tt.own)
-		if got := (Address{Prefix: pfx(tt.a)}).coveredBy(KernelAddress{Prefix: own, Subnet: own.Masked()}); got != tt.want {
+		if got := (Address{Prefix: pfx(tt.a)}).coverBy(KernelAddress{Prefix: own, Subnet: own.Masked()}); got != tt.want {
 			t.Errorf("%s covered by %s: %v", tt.a, tt.own, got)
 		}
 	}

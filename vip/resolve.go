@@ -136,7 +136,7 @@ func betterThan(named Link, prefix netip.Prefix, links []Link) string {
 	}
 	a := Address{Prefix: prefix}
 	for _, k := range named.Addresses {
-		if k.Protocol != AddrProtocol && a.coveredBy(k) {
+		if k.Protocol != AddrProtocol && a.coverBy(k) != uncovered {
 			return ""
 		}
 	}

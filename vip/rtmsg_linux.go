@@ -171,6 +171,9 @@ func parseAddrMessage(b []byte) (link int, a KernelAddress, err error) {
 		address = local
 	}
 	a.Prefix = netip.PrefixFrom(local, bits)
+	if local.Is4() {
+		a.Scope = b[3]
+	}
 	if address != local {
 		a.Peer = address
 	}
@@ -178,8 +181,8 @@ func parseAddrMessage(b []byte) (link int, a KernelAddress, err error) {
 	if !a.Prefix.IsValid() || !a.Subnet.IsValid() {
 		return 0, a, fmt.Errorf("address message without a valid address")
 	}
-	// Ours always have a lifetime. A permanent address was added by an operator after ours was
-	// gone.
+	// On a kernel without marks, ours always have a lifetime. A permanent address was added by an
+	// operator after ours was gone.
 	if b[2]&unix.IFA_F_PERMANENT == 0 && ownMarks.has(linkAddr{link: int(index), prefix: a.Prefix}) {
 		a.Protocol = AddrProtocol
 	}

@@ -168,7 +168,7 @@ func (k *Kernel) Witness() bool { return k.Host == nil }
 func (k *Kernel) Keep(member func(netip.Addr) string) {
 	k.Keeper = vip.NewKeeper(vip.KeeperConfig{
 		Host: k.Host, Announcer: k.Announcer, Guard: k.Guard, Logger: k.log, Journal: k.Journal,
-		Lifetime: k.Guard.AddressLifetime(), Hearing: k.Hearing,
+		Lifetime: addressLifetime(k.Guard.Kind(), k.Guard.AddressLifetime()), Hearing: k.Hearing,
 		Unguarded: func(link string, addr netip.Addr) string { return k.notToSilence(link, addr, member) },
 	})
 }
@@ -200,6 +200,15 @@ func (k *Kernel) Silences() bool {
 	}
 	kind := k.Guard.Kind()
 	return kind != guard.Lifetime && kind != guard.Off
+}
+
+// addressLifetime is unlimited, as under keepalived, if no routine command can remove the guard.
+// Otherwise it limits how long the node of a dead daemon could answer.
+func addressLifetime(kind guard.Kind, limited time.Duration) time.Duration {
+	if kind == guard.BPFTCX {
+		return 0
+	}
+	return limited
 }
 
 func ips(left []vip.Leftover) []netip.Addr {

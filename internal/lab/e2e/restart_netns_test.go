@@ -32,9 +32,9 @@ ip saddr %v ip daddr 10.99.0.0/24 tcp flags & (syn | ack) == syn counter
 		exec1(t, o.Host, "bash", "-c", restart+"; ip route replace default via "+gateway+" dev eth0")
 		now := owner(t, c, nil)
 		for _, n := range []*Node{o, now} {
-			addrs := exec1(t, n.Host, "ip", "-4", "-o", "address", "show", "dev", "eth0")
+			addrs := exec1(t, n.Host, "ip", "-4", "-o", "address", "show", "dev", "eth0", "to", n.Host.Addr4(netlab.Front).String())
 			if strings.Contains(addrs, "secondary") {
-				t.Errorf("restart %d of %s: secondary addresses on %s:\n%s", i, o.Name, n.Name, addrs)
+				t.Errorf("restart %d of %s: the own address is a secondary on %s:\n%s", i, o.Name, n.Name, addrs)
 			}
 		}
 		for _, to := range []string{gateway, "203.0.113.9"} {

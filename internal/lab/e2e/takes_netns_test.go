@@ -194,7 +194,7 @@ func TestTugOfWar(t *testing.T) {
 	capture := get[*netlab.Capture](t)(c.Lab.Client(0).StartCapture(netlab.Front))
 	fight := func(n *Node) {
 		get[*netlab.Proc](t)(n.Host.Start(netlab.Cmd{Name: "deleter", Args: []string{"bash", "-c",
-			fmt.Sprintf("while true; do ip address del %v/32 dev eth0 2>/dev/null; sleep 0.02; done", vip4)}}))
+			fmt.Sprintf("while true; do ip address del %v/24 dev eth0 2>/dev/null; sleep 0.02; done", vip4)}}))
 	}
 	fight(first)
 	began := boottime.Now()

@@ -1,0 +1,16 @@
+package dataplane
+
+import (
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/vip/guard"
+)
+
+func TestOnlyTCXMakesAddressesPermanent(t *testing.T) {
+	for _, kind := range []guard.Kind{guard.BPFTCX, guard.BPFClsact, guard.NFT, guard.Lifetime, guard.Off} {
+		if got := addressLifetime(kind, time.Second); (got == 0) != (kind == guard.BPFTCX) {
+			t.Errorf("guard %s: lifetime %v", kind, got)
+		}
+	}
+}
