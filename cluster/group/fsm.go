@@ -39,7 +39,7 @@ type stateMachine struct {
 
 // newStateMachine starts from the state first, which also names the group.
 func newStateMachine(first *state.State, changed *Broadcast, log *slog.Logger) *stateMachine {
-	m := &stateMachine{group: first.Group, changed: changed, log: log, kept: &state.Divergence{}}
+	m := &stateMachine{group: first.Group, changed: changed, log: log, kept: &state.Divergence{Sparse: first.Group != ""}}
 	m.opening.Store(true)
 	m.state.Store(first)
 	return m
@@ -59,13 +59,6 @@ func (m *stateMachine) snapshotted(end identity.Position) {
 		if old := m.newest.Load(); old != nil && old.Index >= end.Index || m.newest.CompareAndSwap(old, &end) {
 			return
 		}
-	}
-}
-
-// keep records a state for comparison. Members report only the default group's state.
-func (m *stateMachine) keep(index uint64, s *state.State) {
-	if m.group == "" {
-		m.kept.Keep(index, s)
 	}
 }
 
@@ -101,7 +94,7 @@ func (m *stateMachine) Apply(entry *raft.Log) any {
 	}
 	defer func() {
 		m.applied.Store(entry.Index)
-		m.keep(entry.Index, m.state.Load())
+		m.kept.Keep(entry.Index, m.state.Load())
 	}()
 	if err != nil {
 		return err
@@ -154,7 +147,7 @@ func (m *stateMachine) Restore(r io.ReadCloser) error {
 	}
 	m.state.Store(s)
 	m.snapshotted(end)
-	m.keep(s.Version, s)
+	m.kept.Keep(s.Version, s)
 	// Any commands between the last change of the state and the end of the snapshot were refused.
 	// They may still be in the log, but Raft never applies them again.
 	m.applied.Store(max(s.Version, end.Index))

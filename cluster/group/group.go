@@ -407,7 +407,7 @@ func (g *Group) Name() string { return g.name }
 // State returns the newest replicated state that this node has applied. The state is immutable.
 func (g *Group) State() *state.State { return g.machine.state.Load() }
 
-// States returns the hashes of the default group's newest states, which members compare.
+// States returns the hashes of the group's newest states, which members compare.
 func (g *Group) States() *state.Divergence { return g.machine.kept }
 
 // Stopped returns why this node has stopped applying the log, or nil.
@@ -425,7 +425,7 @@ func (g *Group) Position() identity.Position {
 }
 
 // Watch makes the group record in h which votes and entries other nodes have acknowledged.
-func (g *Group) Watch(h *identity.Holders) { g.trans.acked.Store(&h) }
+func (g *Group) Watch(h *identity.Holders) { g.trans.acked.Store(&progress{h, g.machine.group}) }
 
 // Speaks reports whether process is this node's leader in term, judged by the messages received.
 func (g *Group) Speaks(term uint64, process string) bool { return g.fence.isLeader(term, process) }

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/raftvip/raftvip/cluster/identity"
 )
 
 // SetHeartbeatHandler implements raft.Transport. Heartbeats bypass Raft's main loop, so that a slow
@@ -113,6 +115,8 @@ func (t *leaseTransport) receiveAppend(rpc raft.RPC, req *raft.AppendEntriesRequ
 		t.accept(rpc, req, from)
 		return
 	}
+	// A leader has its own vote and all committed entries on disk.
+	t.acked.Load().record(from, identity.Position{Term: req.Term, Index: req.LeaderCommitIndex})
 	if len(req.Entries) > 0 && !t.follows(req.Term, from) {
 		// Open the fast path first, or a new leader would get no lease until the entries are on disk.
 		heartbeat := &raft.AppendEntriesRequest{RPCHeader: req.RPCHeader, Term: req.Term}

@@ -52,7 +52,7 @@ type leaseTransport struct {
 	// may take the fast path.
 	followed atomic.Pointer[leaderTerm]
 	// acked records what other nodes have acknowledged. It is nil until Group.Watch is called.
-	acked atomic.Pointer[*identity.Holders]
+	acked atomic.Pointer[progress]
 	// transfer is the leadership transfer in progress, or nil.
 	transfer atomic.Pointer[pendingTransfer]
 	// campaign is this node's newest election, or nil.
@@ -195,7 +195,7 @@ func (t *leaseTransport) answer(id string, term, index uint64, sent time.Duratio
 		// The node acknowledged them before this request was sent, so it has lost committed
 		// entries.
 		if h := t.acked.Load(); h != nil {
-			(*h).Lost(id)
+			h.holders.Lost(id)
 		}
 		return fmt.Errorf("%w: node %s has lost entries %d to %d", errMessage, id, resp.LastLog+1, stored)
 	}
@@ -215,9 +215,7 @@ func (t *leaseTransport) answer(id string, term, index uint64, sent time.Duratio
 		t.matched[id] = matched{term, index}
 		if committed := min(index, t.group.logView().commit); committed > t.stored[id] {
 			t.stored[id] = committed
-			if h := t.acked.Load(); h != nil {
-				(*h).Acknowledged(id, "", identity.Position{Index: committed})
-			}
+			t.acked.Load().record(Speaker{ID: id}, identity.Position{Index: committed})
 		}
 	}
 	return nil
@@ -305,8 +303,8 @@ func (t *leaseTransport) requestVote(id raft.ServerID, target raft.ServerAddress
 	if err == nil {
 		err = validateReply(id, resp.RPCHeader, resp.Term, args.Term)
 	}
-	if h := t.acked.Load(); h != nil && err == nil && resp.Granted && resp.Term == args.Term {
-		(*h).Acknowledged(string(id), "", identity.Position{Term: args.Term})
+	if err == nil && resp.Granted && resp.Term == args.Term {
+		t.acked.Load().record(Speaker{ID: string(id)}, identity.Position{Term: args.Term})
 	}
 	if err == nil && resp.Granted && resp.Term == args.Term && bytes.Equal(resp.Peers, votePromised) {
 		t.fence.acknowledged(args.Term, string(id), sent)

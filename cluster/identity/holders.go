@@ -65,6 +65,8 @@ type holding struct {
 	// the run was seen with less than it had acknowledged itself.
 	acked, prior Position
 	back         bool
+	// groups is acked for the ownership groups. It is not passed on to other nodes.
+	groups Positions
 	// addresses lists where the run has responded.
 	addresses []string
 }
@@ -138,6 +140,7 @@ func (v *identity) add(run Run, now time.Duration) *holding {
 		for _, r := range v.runs {
 			if r.follows(gone) {
 				r.prior = r.prior.or(gone.prior).or(gone.acked)
+				r.groups = r.groups.raise(gone.groups)
 			}
 		}
 		v.runs = slices.Delete(v.runs, i, i+1)
@@ -421,6 +424,9 @@ func (h *Holders) barredLocked(id string, v *identity, boot string) *Finding {
 	r := v.find(boot)
 	if r != nil && v.two <= v.claim && r.Claim >= v.claim {
 		if acked, missing := v.missing(r); missing {
+			if !r.Start.behind(acked) {
+				return &Finding{Node: id, Kind: FindingBack, Text: "its disk was rolled back: it lacks votes or log entries that the node had acknowledged", Hint: hintBack}
+			}
 			return &Finding{Node: id, Kind: FindingBack, Text: fmt.Sprintf("its disk was rolled back: the disk ends at entry %d and term %d, but the node had acknowledged entry %d and term %d",
 				r.Start.Index, r.Start.Term, acked.Index, acked.Term), Hint: hintBack}
 		}

@@ -22,6 +22,8 @@ const keptStates = 32
 // had acknowledged, and has followed another leader.
 type Divergence struct {
 	Self string
+	// Sparse drops an old state unless its hash was needed, which saves memory if that is rare.
+	Sparse bool
 
 	mu    sync.Mutex
 	kept  []keptState // oldest first
@@ -40,6 +42,9 @@ func (d *Divergence) Keep(index uint64, s *State) {
 	defer d.mu.Unlock()
 	if k := len(d.kept); k > 0 && d.kept[k-1].index >= index {
 		d.kept = nil // a snapshot restored an earlier index
+	}
+	if k := len(d.kept); d.Sparse && k > 0 && d.kept[k-1].state != nil {
+		d.kept = d.kept[:k-1]
 	}
 	if len(d.kept) >= keptStates {
 		d.kept = slices.Delete(d.kept, 0, 1)

@@ -107,6 +107,8 @@ type Cache struct {
 	Version uint64 `json:"version,omitempty"`
 	// Past is the known progress of each member, by node ID.
 	Past map[string]identity.Past `json:"past,omitempty"`
+	// GroupPast is the same for the ownership groups.
+	GroupPast map[string]identity.GroupPast `json:"group_past,omitempty"`
 	// Members lists each other member's possible HOST:PORT by node ID, the most likely first. Names
 	// maps host names to the IP addresses at which members have responded.
 	Members map[string][]string   `json:"members,omitempty"`

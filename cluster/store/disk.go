@@ -80,11 +80,7 @@ func (d *DiskWatch) tell(ended bool) {
 
 // Note records a failed write of the log or the vote. entry is true for a write of log entries.
 func (d *DiskWatch) Note(what string, err error, entry bool) {
-	reason := err.Error()
-	if errno, ok := errors.AsType[syscall.Errno](err); ok {
-		reason = errno.Error()
-	}
-	fault := fmt.Sprintf("cannot write the %s in %s: %s", what, d.dir, reason)
+	fault := fmt.Sprintf("cannot write the %s in %s: %s", what, d.dir, reasonOf(err))
 	d.mu.Lock()
 	d.failed++
 	d.good, d.behind = 0, d.behind || entry
@@ -100,6 +96,14 @@ func (d *DiskWatch) Note(what string, err error, entry bool) {
 	case d.wake <- struct{}{}:
 	default: // Run has already been woken
 	}
+}
+
+// reasonOf returns the system's error within err, without the operation and the path.
+func reasonOf(err error) string {
+	if errno, ok := errors.AsType[syscall.Errno](err); ok {
+		return errno.Error()
+	}
+	return err.Error()
 }
 
 // Fault returns why this node cannot write, or "".

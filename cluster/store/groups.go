@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/hashicorp/raft"
+	"go.etcd.io/bbolt"
 
 	"github.com/raftvip/raftvip/cluster/raftlog"
 	"github.com/raftvip/raftvip/cluster/state"
@@ -246,12 +247,16 @@ func (g *Groups) Forget(version uint64) error {
 	return nil
 }
 
-// TestWrite checks that the groups' files can be written, without changing their content.
+// TestWrite checks that the groups' files can be written, and writes the terms that a disk fault
+// has left in memory.
 func (g *Groups) TestWrite() error {
 	if err := TestWrite(g.dir); err != nil {
 		return err
 	}
-	return g.votes.sync()
+	if err := g.logs.update(func(*bbolt.Tx) error { return nil }); err != nil {
+		return fmt.Errorf("test log of groups: %w", err)
+	}
+	return g.votes.rewrite()
 }
 
 // Close closes the files.

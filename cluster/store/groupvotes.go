@@ -9,6 +9,7 @@ import (
 	"os"
 	"sync"
 
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 )
 
@@ -26,7 +27,8 @@ type groupVotes struct {
 	syncs batch[struct{}]
 
 	mu      sync.Mutex
-	regions map[string]int64 // offset of each group's region, by ID
+	regions map[string]int64      // offset of each group's region, by ID
+	stores  map[string]*VoteStore // the open ones, by ID
 	free    []int64
 	size    int64
 }
@@ -36,7 +38,7 @@ func openGroupVotes(path string) (*groupVotes, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open votes: %w", err)
 	}
-	v := &groupVotes{file: f, regions: make(map[string]int64)}
+	v := &groupVotes{file: f, regions: make(map[string]int64), stores: make(map[string]*VoteStore)}
 	v.syncs.do = func([]struct{}) []error { return []error{unix.Fdatasync(int(f.Fd()))} }
 	info, err := f.Stat()
 	if err != nil {
@@ -96,7 +98,23 @@ func (v *groupVotes) open(id string, fresh, sameBoot bool) (*VoteStore, error) {
 	if err := s.load(sameBoot); err != nil {
 		return nil, fmt.Errorf("vote of group %s: %w", id, err)
 	}
+	v.stores[id] = s
 	return s, nil
+}
+
+// rewrite writes the terms that could not be written before, and syncs the file. It holds mu, so
+// that no region changes its group meanwhile.
+func (v *groupVotes) rewrite() error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	var writes errgroup.Group // they share their syncs
+	for _, s := range v.stores {
+		if !s.Saved() {
+			writes.Go(s.Rewrite)
+		}
+	}
+	writes.Go(v.sync)
+	return writes.Wait()
 }
 
 // makeLocked allocates a region. It writes the block with the group's ID last, so that a crash
@@ -139,6 +157,7 @@ func (v *groupVotes) drop(id string) error {
 	if !ok {
 		return nil
 	}
+	delete(v.stores, id)
 	_, err := v.file.WriteAt(make([]byte, voteSlot), at)
 	if err == nil {
 		err = v.sync()

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 )
@@ -36,8 +37,9 @@ type VoteStore struct {
 	current voteRecord
 	// unsure is set after a failed write, when the content on disk is unknown.
 	unsure bool
-	// behind is set from a failed write of the term until the next successful write.
-	behind bool
+	// behind is set from a failed write of the term until the next successful write. Heartbeats read
+	// it without mu, which is held during a sync.
+	behind atomic.Bool
 }
 
 // voteRecord is Raft's state that must survive a crash (Raft thesis, figure 3.1), and the vote that
@@ -222,7 +224,9 @@ func decodeVote(b []byte) (seq uint64, r voteRecord, ok bool) {
 func (s *VoteStore) write(sync bool) (err error) {
 	defer func() {
 		s.unsure = err != nil || s.unsure && !sync
-		s.behind = s.behind && err != nil
+		if err == nil {
+			s.behind.Store(false)
+		}
 	}()
 	// Do not overwrite the synced slot until the other slot is synced.
 	slot := 1 - s.synced
@@ -313,11 +317,7 @@ func (s *VoteStore) atLeast(term uint64) error {
 }
 
 // Saved reports whether the current term would survive a restart of the process.
-func (s *VoteStore) Saved() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return !s.behind
-}
+func (s *VoteStore) Saved() bool { return !s.behind.Load() }
 
 // MayHaveVotedIn returns the highest term in which this node has voted or reserved a vote.
 func (s *VoteStore) MayHaveVotedIn() uint64 {
@@ -358,7 +358,8 @@ func (s *VoteStore) SetUint64(key []byte, val uint64) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if err := s.changeLocked(false, func(r *voteRecord) { r.term = val }); err != nil {
-			s.current.term, s.behind = val, true // changeLocked has reported the failure
+			s.current.term = val // changeLocked has reported the failure
+			s.behind.Store(true)
 		}
 		return nil
 	case keyLastVoteTerm:

@@ -1,0 +1,20 @@
+package group
+
+import "github.com/raftvip/raftvip/cluster/identity"
+
+// progress records what other nodes have on disk in one group, so that a rollback is detected.
+type progress struct {
+	holders *identity.Holders
+	group   string // "" for the default group
+}
+
+// record does nothing if p is nil.
+func (p *progress) record(node Speaker, at identity.Position) {
+	switch {
+	case p == nil:
+	case p.group == "":
+		p.holders.Acknowledged(node.ID, node.Boot, at)
+	default:
+		p.holders.AcknowledgedIn(node.ID, node.Boot, identity.Positions{p.group: at})
+	}
+}
