@@ -8,6 +8,7 @@ import (
 	"bytes"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/wait"
@@ -15,6 +16,11 @@ import (
 
 // maxQueued is the size of the queue in bytes, enough for some thousand lines.
 const maxQueued = 1 << 20
+
+var total atomic.Uint64
+
+// Dropped returns how many records this process has dropped. A process has one standard error.
+func Dropped() uint64 { return total.Load() }
 
 // A Queue is an io.Writer that never blocks. Each Write is one log record, which is written or
 // dropped as a whole.
@@ -37,6 +43,7 @@ func (q *Queue) Write(record []byte) (int, error) {
 	defer q.mu.Unlock()
 	if q.size+len(record) > maxQueued {
 		q.dropped++
+		total.Add(1)
 	} else {
 		q.records, q.size = append(q.records, bytes.Clone(record)), q.size+len(record)
 	}

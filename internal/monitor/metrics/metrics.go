@@ -14,6 +14,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
+	"github.com/raftvip/raftvip/internal/monitor/logqueue"
 )
 
 // A Source supplies the data for the metrics.
@@ -62,8 +63,9 @@ func counter(name, help string, labels ...string) family {
 // and addresses are those of the configuration. No label is called "instance", which Prometheus
 // gives to the target.
 var (
-	buildInfo = gauge("build_info", "Always 1; the labels give the versions of raftvip and Go.", "version", "go")
-	health    = gauge("health", "1 for the state that the first line of raftvip status shows, and 0 for the others.", "state")
+	buildInfo  = gauge("build_info", "Always 1; the labels give the versions of raftvip and Go.", "version", "go")
+	logDropped = counter("log_dropped_lines_total", "Log lines that were dropped, because standard error was not read in time.")
+	health     = gauge("health", "1 for the state that the first line of raftvip status shows, and 0 for the others.", "state")
 
 	clusterLeader    = gauge("cluster_has_leader", "1 if this node knows a leader.")
 	clusterVoters    = gauge("cluster_voters", "Number of voters in the cluster.")
@@ -135,6 +137,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	}
 	st := c.source.Status()
 	put(buildInfo, 1, st.Program, runtime.Version())
+	put(logDropped, float64(logqueue.Dropped()))
 	putNode(put, st)
 	if !st.Standalone {
 		putCluster(put, st)

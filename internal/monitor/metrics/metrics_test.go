@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"fmt"
 	"io"
 	"net/http/httptest"
 	"net/netip"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
+	"github.com/raftvip/raftvip/internal/monitor/logqueue"
 )
 
 func scrape(t *testing.T, s Source) string {
@@ -141,4 +143,14 @@ func TestTimingsEndWithWhatTheyMeasure(t *testing.T) {
 	if out := scrape(t, s); strings.Contains(out, "round_trip") || strings.Contains(out, "check_duration") {
 		t.Errorf("series are left:\n%s", out)
 	}
+}
+
+// The count must be visible while the reader is still stalled, when the log cannot report it.
+func TestDroppedLogLines(t *testing.T) {
+	want := logqueue.Dropped() + 2
+	unread := logqueue.New(io.Discard)
+	for range 3 {
+		fmt.Fprint(unread, strings.Repeat("x", 1<<20))
+	}
+	has(t, scrape(t, source(&api.Status{}, nil)), fmt.Sprint("raftvip_log_dropped_lines_total ", want))
 }
