@@ -3,7 +3,6 @@ package config
 import (
 	"cmp"
 	"maps"
-	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -56,25 +55,6 @@ func (in *Instance) AnnouncersOf(a Address) []Announcer {
 		return a.Announcers
 	}
 	return in.Announcers
-}
-
-// Announcers returns the announcers of a cluster address with interface dev, which may be empty. An
-// address that is not in the file is announced by ARP.
-func (c *Config) Announcers(instance string, ip netip.Addr, dev string) []Announcer {
-	for _, in := range c.Instances {
-		if in.Name != instance {
-			continue
-		}
-		of := Address{}
-		for _, a := range in.Addresses {
-			// A link-local one may be there on several links.
-			if a.Prefix.Addr() == ip && (!of.Prefix.IsValid() || a.Dev == dev) {
-				of = a
-			}
-		}
-		return in.AnnouncersOf(of)
-	}
-	return []Announcer{{Kind: AnnounceARP}}
 }
 
 // announceStatements adds the keywords of an instance.

@@ -9,53 +9,75 @@ import (
 // Changes lists the settings that differ from the previous configuration, one per line. It omits
 // passwords, and also commands, which may contain passwords.
 func Changes(before, after *Config) []string {
-	was, is := show(before).shown, show(after).shown
-	blocks := func(all []shown) (names []string) {
-		for _, l := range all {
-			if !slices.Contains(names, l.block) {
-				names = append(names, l.block)
-			}
-		}
-		return names
-	}
-	old, now := blocks(was), blocks(is)
+	old, was := splitBlocks(show(before).shown)
+	now, is := splitBlocks(show(after).shown)
+	oldSecrets, newSecrets := secrets(before), secrets(after)
 	var lines []string
-	for _, block := range slices.Concat(old, slices.DeleteFunc(slices.Clone(now), func(b string) bool { return slices.Contains(old, b) })) {
-		switch {
-		case !slices.Contains(now, block):
+	for _, block := range old {
+		if is[block] == nil {
 			lines = append(lines, block+" removed")
-		case !slices.Contains(old, block):
+			continue
+		}
+		lines = append(lines, changesIn(block, was[block], is[block])...)
+		if oldSecrets[block] != newSecrets[block] {
+			lines = append(lines, block+": authentication changed")
+		}
+	}
+	for _, block := range now {
+		if was[block] == nil {
 			lines = append(lines, block+" added")
-		default:
-			lines = append(lines, changesIn(block, was, is)...)
-			if secrets(before, block) != secrets(after, block) {
-				lines = append(lines, block+": authentication changed")
-			}
 		}
 	}
 	return append(lines, after.Raft.Register.changedArguments(before.Raft.Register)...)
 }
 
-func changesIn(block string, was, is []shown) (lines []string) {
-	only := func(all, other []shown) []shown {
-		return slices.DeleteFunc(slices.Clone(all), func(l shown) bool { return l.block != block || slices.Contains(other, l) })
+// splitBlocks returns the names of the blocks in order, and the lines of each.
+func splitBlocks(all []shown) (names []string, lines map[string][]shown) {
+	lines = make(map[string][]shown)
+	for _, l := range all {
+		if lines[l.block] == nil {
+			names = append(names, l.block)
+		}
+		lines[l.block] = append(lines[l.block], l)
 	}
-	gone, come := only(was, is), only(is, was)
+	return names, lines
+}
+
+// onlyIn returns the lines that other lacks.
+func onlyIn(lines, other []shown) []shown {
+	has := make(map[shown]bool, len(other))
+	for _, l := range other {
+		has[l] = true
+	}
+	return slices.DeleteFunc(slices.Clone(lines), func(l shown) bool { return has[l] })
+}
+
+func changesIn(block string, was, is []shown) (lines []string) {
+	type setting struct{ list, keyword string }
+	gone, come := onlyIn(was, is), onlyIn(is, was)
+	unpaired, paired := make(map[setting][]int), make([]bool, len(come)) // indexes of come
+	for i, c := range come {
+		key := setting{c.list, keywordOf(c)}
+		unpaired[key] = append(unpaired[key], i)
+	}
 	for _, l := range gone {
-		i := slices.IndexFunc(come, func(c shown) bool { return c.list == l.list && keywordOf(c) == keywordOf(l) })
-		if i < 0 {
+		key := setting{l.list, keywordOf(l)}
+		if len(unpaired[key]) == 0 {
 			lines = append(lines, block+": "+l.whole()+" removed")
 			continue
 		}
+		i := unpaired[key][0]
+		unpaired[key], paired[i] = unpaired[key][1:], true
 		if _, value, _ := strings.Cut(withoutDriver(l.text), " "); isCommand(l) {
 			lines = append(lines, block+": "+keywordOf(l)+" changed")
 		} else {
 			lines = append(lines, block+": "+come[i].whole()+", was "+value)
 		}
-		come = slices.Delete(come, i, i+1)
 	}
-	for _, c := range come {
-		lines = append(lines, block+": "+c.whole()+" added")
+	for i, c := range come {
+		if !paired[i] {
+			lines = append(lines, block+": "+c.whole()+" added")
+		}
 	}
 	return lines
 }
@@ -87,15 +109,17 @@ func isCommand(l shown) bool {
 	return l.list == "" && (keyword == "script" || keyword == "command" || strings.HasPrefix(keyword, "notify") || strings.HasSuffix(keyword, "_script"))
 }
 
-// secrets returns an instance's secrets, for comparison only.
-func secrets(c *Config, block string) (all string) {
+// secrets returns the instances' secrets by block, for comparison only.
+func secrets(c *Config) map[string]string {
+	all := make(map[string]string)
 	for _, in := range c.Instances {
-		if "vrrp_instance "+in.Name != block || in.VRRP == nil {
+		if in.VRRP == nil {
 			continue
 		}
-		all = in.VRRP.Password
+		block := "vrrp_instance " + in.Name
+		all[block] = in.VRRP.Password
 		if in.VRRP.HMAC != nil {
-			all = fmt.Sprint(in.VRRP.HMAC.Keys)
+			all[block] = fmt.Sprint(in.VRRP.HMAC.Keys)
 		}
 	}
 	return all

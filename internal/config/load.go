@@ -126,6 +126,8 @@ type loader struct {
 	warnedBFD bool // the warning about missing BFD support was issued
 	// absent is what the machine lacks.
 	absent []absence
+	// interfaces caches the answers of Options.InterfaceExists.
+	interfaces map[string]bool
 
 	// declared, if not nil, collects the statements of each block that is read.
 	declared keywordTable
@@ -161,6 +163,7 @@ func newLoader(opt Options) *loader {
 	}
 	return &loader{
 		opt:           opt,
+		interfaces:    map[string]bool{},
 		cfg:           Default(opt.HostName),
 		scripts:       map[string]*scriptBlock{},
 		trackers:      map[trackBlock]map[string]*tracker{trackScript: {}, trackProcess: {}, trackFile: {}},

@@ -196,9 +196,17 @@ func (l *loader) checkInterfaces(in *instanceBlock) {
 // checkInterface reports a named interface that does not exist. failed returns the instances that
 // the node cannot own without it.
 func (l *loader) checkInterface(pos Pos, what, name string, failed func() []string) {
-	if name != "" && l.opt.InterfaceExists != nil && !l.cfg.Global.DynamicInterfaces && !l.opt.InterfaceExists(name) {
+	if name != "" && l.opt.InterfaceExists != nil && !l.cfg.Global.DynamicInterfaces && !l.interfaceExists(name) {
 		l.absentf(pos, failed, "%s %s: no such interface; must exist, unless dynamic_interfaces is set in global_defs", what, name)
 	}
+}
+
+// interfaceExists asks the machine once for each name, because each question lists all interfaces.
+func (l *loader) interfaceExists(name string) bool {
+	if _, asked := l.interfaces[name]; !asked {
+		l.interfaces[name] = l.opt.InterfaceExists(name)
+	}
+	return l.interfaces[name]
 }
 
 // checkAddresses finds addresses that are written twice. In one instance the

@@ -1,8 +1,6 @@
 package server
 
 import (
-	"slices"
-
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 )
@@ -14,13 +12,14 @@ func oppositeOwners(st api.Status) []string {
 		return nil
 	}
 	var names []string
+	named := make(map[string]bool)
 	var wants []config.Preference
 	for _, n := range st.Nodes {
 		want := config.Preference{Node: n.Name, Priorities: map[string]int{}}
 		for _, in := range n.Checks {
 			want.Priorities[in.Name] = in.Base
-			if !slices.Contains(names, in.Name) {
-				names = append(names, in.Name)
+			if !named[in.Name] {
+				names, named[in.Name] = append(names, in.Name), true
 			}
 		}
 		if len(n.Checks) > 0 { // else a witness, or not known
