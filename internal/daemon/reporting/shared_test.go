@@ -3,12 +3,15 @@ package reporting
 import (
 	"net/netip"
 	"testing"
+	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/hook"
 	"github.com/raftvip/raftvip/internal/owner"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
 // Hooks, routes and announcers of the new group's owner wait until the old group has let go.
@@ -46,6 +49,26 @@ func TestInstanceWaitsForTheHandoff(t *testing.T) {
 			if p.Owns != tt.owns || (p.State == hook.Master) != tt.owns {
 				t.Errorf("%s: %+v", name, p)
 			}
+		}
+	}
+}
+
+// Routes follow Owns, and hooks run when the state or the ownership changes.
+func TestLapseChangesNothingForHooksAndRoutes(t *testing.T) {
+	for name, tt := range map[string]struct {
+		view owner.View
+		want hook.State
+	}{
+		"lapsed":                  {owner.View{Term: 7, GraceUntil: boottime.Now() + time.Hour}, hook.Unknown},
+		"resumed in a later term": {owner.View{Term: 8, Owning: true, Announced: true}, hook.Master},
+		"after the grace period":  {owner.View{Term: 7, GraceUntil: boottime.Now()}, hook.Backup},
+	} {
+		tt.view.FirstTerm, tt.view.LastTurn = 7, 1
+		c := clusterView{state.New(), map[string]sharedInstance{"V": {group: &groupView{owner: tt.view, checks: check.Report{Ready: true}}}}}
+		var p hook.Present
+		c.present(&config.Instance{Name: "V"}, &p, api.VirtualRouter{}, false)
+		if p.State != tt.want || p.Owns != (tt.want != hook.Backup) || p.Ownership.Term != 7 {
+			t.Errorf("%s: %+v", name, p)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -231,6 +232,16 @@ func (s *raftvip) Pids(h *netlab.Host) []int   { return s.node(h).Daemon().Tree(
 
 func (s *raftvip) Term(h *netlab.Host) error {
 	_, err := s.node(h).Stop()
+	return err
+}
+
+// Refound stops a single node and prepares a new cluster on it, for Start.
+func (s *raftvip) Refound(ctx context.Context, h *netlab.Host) error {
+	n := s.node(h)
+	if err := errors.Join(s.Term(h), os.RemoveAll(n.DataDir)); err != nil {
+		return err
+	}
+	_, err := n.Must(ctx, "init", "--name", n.Name, "--force")
 	return err
 }
 

@@ -81,7 +81,8 @@ func (b *bench) growAlone(ctx context.Context, g *growth) (err error) {
 		return err
 	}
 	g.Start, err = b.repeat(func() (sample, error) {
-		if err := r.System.Term(h); err != nil {
+		// A restart would mostly measure the start-up hold, which does not depend on the file.
+		if err := system.Refound(ctx, h); err != nil {
 			return sample{}, err
 		}
 		return untilAllAnswer(ctx, r, "", func() error { return r.System.Start(h) })
@@ -91,6 +92,7 @@ func (b *bench) growAlone(ctx context.Context, g *growth) (err error) {
 
 // operated is a system that reloads its file for Promote, and reads its status for Election.
 type operated interface {
+	Refound(context.Context, *netlab.Host) error
 	Promote(context.Context, *netlab.Host) error
 	Election(context.Context, *netlab.Host) (uint64, error)
 }
