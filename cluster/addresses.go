@@ -215,9 +215,7 @@ func (n *Node) knownAddresses() []string {
 			all = append(all, known...)
 		}
 	}
-	n.persisted.mu.Lock()
-	all = append(all, n.persisted.cache.Addresses...)
-	n.persisted.mu.Unlock()
+	all = append(all, n.persisted.cache.Load().Addresses...)
 	return n.others(append(all, n.opts.Peers...))
 }
 

@@ -180,7 +180,7 @@ func (n *Node) joinTrusted(ctx context.Context, address string) error {
 	if err := n.opts.DataDir.WriteCache(cache); err != nil {
 		return err
 	}
-	n.persisted.cache = cache
+	n.persisted.cache.Store(&cache)
 	n.group.SetTiming(0, got.Heartbeat) // version 0, so that any applied state wins
 	n.setPhase("")
 	n.wake()

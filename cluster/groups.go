@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/raftvip/raftvip/cluster/group"
+	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
@@ -25,6 +26,8 @@ import (
 type ownership struct {
 	record state.GroupRecord
 	group  *group.Group
+	// opened is the position that this process found on disk.
+	opened identity.Position
 	// stop ends the group, and ended is closed when it has ended. Both are nil until it runs.
 	stop  context.CancelFunc
 	ended chan struct{}
@@ -188,13 +191,16 @@ func (n *Node) openOwnership(r state.GroupRecord) error {
 		network.Close()
 		return err
 	}
-	n.groups.add(&ownership{record: r, group: g})
+	opened := g.Position()
+	opened.Term = max(opened.Term, disk.Votes.MayHaveVotedIn())
+	n.groups.add(&ownership{record: r, group: g, opened: opened})
 	// Catch up on the changes that the other groups received while this one was being opened.
 	g.SetTiming(n.timing())
 	if n.epochs.asked.Load() {
 		g.Unhold()
 	}
 	if n.holders != nil {
+		g.Watch(n.holders)
 		if f := n.Barred(); f != nil {
 			g.Bar(f.Text)
 		}
@@ -228,10 +234,7 @@ func (n *Node) gives(s *state.State, r state.GroupRecord) bool {
 
 // timing returns the newest heartbeat setting that this node knows, and its state version.
 func (n *Node) timing() (uint64, state.HeartbeatSetting) {
-	n.persisted.mu.Lock()
-	cache := n.persisted.cache
-	n.persisted.mu.Unlock()
-	return newestTiming(n.State(), cache, n.opts.Heartbeat)
+	return newestTiming(n.State(), *n.persisted.cache.Load(), n.opts.Heartbeat)
 }
 
 // newestTiming chooses the newer of the state's setting and the one on disk, because the voter has
@@ -349,7 +352,11 @@ func (n *Node) reconcileGroups(ctx context.Context) error {
 		reports[r.NodeID] = r
 	}
 	var failures []error
+	var noting sync.Mutex
+	var changing sync.WaitGroup
 	note := func(name string, err error) {
+		noting.Lock()
+		defer noting.Unlock()
 		if err != nil && !errors.Is(err, raft.ErrNotLeader) && !errors.Is(err, raft.ErrLeadershipLost) {
 			failures = append(failures, fmt.Errorf("group %s: %w", name, err))
 		}
@@ -363,12 +370,13 @@ func (n *Node) reconcileGroups(ctx context.Context) error {
 			continue
 		}
 		note(name, o.group.FollowList(ctx, s))
-		note(name, n.changeServers(o.group, s, reports))
+		changing.Go(func() { note(name, n.changeServers(o.group, s, reports)) }) // the groups share their syncs
 		note(name, n.reportFreed(ctx, o.group, s, o.group.State().ListVersion))
 	}
 	if n.group.Standing().Leading {
 		note(state.DefaultGroup, n.reportFreed(ctx, n.group, s, s.Version))
 	}
+	changing.Wait()
 	return errors.Join(failures...)
 }
 
@@ -441,6 +449,7 @@ func (n *Node) handleFree(ctx context.Context, f Freed) (any, error) {
 
 // changeServers makes the first needed change to a group's configuration that Raft accepts.
 func (n *Node) changeServers(g *group.Group, s *state.State, reports map[string]SeenReport) error {
-	changes := raftChanges(s, n.opts.Identity.NodeID, g.Configuration(), reports, g.HasLog)
+	leader, _ := n.group.Leader()
+	changes := raftChanges(withoutLeaving(s, reports[leader]), n.opts.Identity.NodeID, g.Configuration(), reports, g.HasLog)
 	return firstChange(changes, func(c raftChange) error { return n.changeRaft(g, c) })
 }

@@ -38,6 +38,11 @@ type HoldersNote struct {
 	// other members, by node ID.
 	Address string            `json:"address,omitempty"`
 	Members map[string]string `json:"members,omitempty"`
+	// States are the sender's states of the ownership groups, by group ID. Only requests have them.
+	States map[string]GroupState `json:"states,omitempty"`
+	// Before is what the receiver's earlier processes acknowledged in the ownership groups. Only
+	// replies have it.
+	Before identity.Positions `json:"before,omitempty"`
 }
 
 // findingWatch is the state of keepIdentities.
@@ -62,7 +67,7 @@ func (n *Node) openIdentity(creds *pki.Credentials, claim uint64) {
 	run := identity.Run{Boot: identity.NewBoot(), Claim: claim, Start: n.group.Position()}
 	run.Start.Term = max(run.Start.Term, n.votes.MayHaveVotedIn())
 	n.holders = identity.New(n.opts.Identity.NodeID, run, boottime.Now, func() { group.Signal(n.findings.urgent); group.Signal(n.findings.changed) })
-	for id, p := range n.persisted.cache.Past {
+	for id, p := range n.persisted.cache.Load().Past {
 		if n.member(id) {
 			n.holders.Remember(id, p)
 		}
@@ -70,6 +75,7 @@ func (n *Node) openIdentity(creds *pki.Credentials, claim uint64) {
 	creds.SetRun(run.Text())
 	n.port.Meet = n.meet
 	n.group.Watch(n.holders)
+	n.watchGroups()
 	n.diverged = n.group.States()
 	n.diverged.Self = n.opts.Identity.NodeID
 }
@@ -220,7 +226,7 @@ func (n *Node) nameOf(id string) string {
 
 // Findings returns the problems that only a node's peers can detect, those of this node first.
 func (n *Node) Findings() []identity.Finding {
-	all := append(n.holders.Findings(), n.diverged.Findings()...)
+	all := slices.Concat(n.holders.Findings(), n.diverged.Findings(), n.divergedInGroups())
 	if f := n.outdated(); f != nil {
 		all = append(all, *f)
 	}
@@ -281,12 +287,17 @@ func (n *Node) exchange(ctx context.Context, witnesses bool) {
 				return n.port.DialNode(ctx, proto, address, "")
 			})
 			defer caller.Close()
+			note := n.note()
+			note.States = n.groupStates()
 			var got HoldersNote
-			if err := caller.Call(ctx, address, pathHolders, n.note(), &got); err != nil {
+			if err := caller.Call(ctx, address, pathHolders, note, &got); err != nil {
 				n.log.Debug("cannot compare identities", "address", address, "error", err)
 				return
 			}
 			n.learn(got)
+			if n.start.groups.Lacks(got.Before) {
+				n.holders.Lost(n.opts.Identity.NodeID)
+			}
 		})
 	}
 	calls.Wait()
@@ -304,10 +315,14 @@ func (n *Node) handleHolders(ctx context.Context, in HoldersNote) (any, error) {
 		return nil, state.Refuse(state.CodeNotMember, "", "this node is not a member")
 	}
 	n.learn(in)
+	from := speakerFrom(ctx)
 	if n.believed(ctx) == nil {
-		n.said(port.PeerFromContext(ctx), in.Address)
+		n.said(from.ID, in.Address)
+		n.compareGroups(from, in.States)
 	}
-	return n.note(), nil
+	note := n.note()
+	note.Before = n.holders.Before(from.ID, from.Boot)
+	return note, nil
 }
 
 // believed refuses requests from a process that is fenced out.

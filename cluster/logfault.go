@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -40,3 +41,11 @@ func (n *Node) LogFault() string {
 
 // DiskFault returns why this node cannot write its log or vote, or "". LogFault includes it.
 func (n *Node) DiskFault() string { return n.disk.Fault() }
+
+// DiskHealth says whether this node could write a vote now. Beside DiskFault it has the result of
+// the periodic test write, which does not keep the node from owning.
+func (n *Node) DiskHealth() store.DiskHealth {
+	h := n.probe.Health()
+	h.Fault = cmp.Or(n.disk.Fault(), h.Fault)
+	return h
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/cluster/store"
 )
 
 // Paths of the node API that this package serves itself.
@@ -114,6 +115,12 @@ type Report struct {
 	// cluster's first secret. OldSecret is set if the node still accepts the previous one.
 	Secret    string `json:"secret,omitempty"`
 	OldSecret bool   `json:"old_secret,omitempty"`
+	// Disk says whether the node could write a vote.
+	Disk store.DiskHealth `json:"disk,omitzero"`
+	// Unheard are the live members that do not reply to the node.
+	Unheard []Unheard `json:"unheard,omitempty"`
+	// Leaving is the ID of the member that the node, as leader, is removing; see WithdrawAndRemove.
+	Leaving string `json:"leaving,omitempty"`
 	// Hint is the health report for the leader's policy. This package does not interpret it.
 	Hint json.RawMessage `json:"hint,omitempty"`
 }

@@ -108,6 +108,7 @@ type Node struct {
 	votes   *store.VoteStore
 	usedLog func() int64 // the size of the log in bytes
 	disk    *store.DiskWatch
+	probe   *store.DiskProbe
 
 	// Each of these parts synchronizes its own state.
 	groups    groupSet
@@ -122,6 +123,7 @@ type Node struct {
 	led       leadership
 	status    joinStatus
 
+	unheard unheardSince
 	running atomic.Bool
 	// waits limits the logging of repeated errors. The error for a peer that is down alternates
 	// between a timeout and no route.
@@ -140,6 +142,8 @@ type startup struct {
 	addresses []string
 	// hasLog is set if the default group's log was not empty.
 	hasLog bool
+	// groups are the positions of the ownership groups on disk.
+	groups identity.Positions
 }
 
 // joinStatus says why a node is not a member.
@@ -192,7 +196,7 @@ func OpenNode(o Options) (*Node, error) {
 		findings: findingWatch{changed: make(chan struct{}, 1), urgent: make(chan struct{}, 1)},
 		guesses:  port.NewLimiter(port.GuessRate, port.GuessBurst, port.AllGuessRate, port.AllGuessBurst, true),
 		opts:     o, log: o.Log, changed: group.NewBroadcast(), reports: newReportTable(boottime.Now),
-		kick: make(chan struct{}, 1), members: make(chan struct{}, 1),
+		kick: make(chan struct{}, 1), members: make(chan struct{}, 1), unheard: make(unheardSince),
 	}
 	n.start.promise = heartbeat.Promise()
 	n.start.promiseEnd = boottime.Now() + n.start.promise
@@ -227,8 +231,10 @@ func OpenNode(o Options) (*Node, error) {
 	}
 	n.beats = beat.NewSender(beat.Options{Dial: n.dialBeat, Now: boottime.Now, Log: o.Log, Sleep: group.HeartbeatSleep, Alarm: alarm, RoundTrip: o.RoundTrip})
 	n.persisted.marked = o.Identity.HasLog
-	n.persisted.cache, n.start.addresses, n.start.version = cache, cache.Addresses, cache.Version
+	n.persisted.cache.Store(&cache)
+	n.start.addresses, n.start.version = cache.Addresses, cache.Version
 	n.disk = store.WatchDisk(o.DataDir.Path(), o.Log, n.changed.Notify, n.testDisk)
+	n.probe = store.ProbeDisk(o.DataDir.GroupDir(state.DefaultGroup), o.Log)
 	if err := n.openGroup(heartbeat, cache.Version); err != nil {
 		ln.Close()
 		return nil, err
@@ -292,6 +298,8 @@ func (n *Node) Run(ctx context.Context) error {
 	tasks.Go(func() error { n.keepTrust(ctx); return nil })
 	tasks.Go(func() error { n.followState(ctx); return nil })
 	tasks.Go(func() error { n.disk.Run(ctx); return nil })
+	tasks.Go(func() error { n.probe.Run(ctx); return nil })
+	tasks.Go(func() error { n.keepPersisted(ctx); return nil })
 	if n.opts.Identity.Origin == store.OriginPeers && !n.start.hasLog {
 		tasks.Go(func() error { n.form(ctx); return nil })
 	}
@@ -453,7 +461,6 @@ func (n *Node) followState(ctx context.Context) {
 		s := n.State()
 		if s.Founded() {
 			n.setTiming(s.Version, s.Heartbeat)
-			n.keep()
 			member := func(id string) bool { _, ok := s.Nodes[id]; return ok }
 			removed := func(id string) bool { _, ok := s.Removed[id]; return ok }
 			n.holders.KeepOnly(member)

@@ -1,23 +1,29 @@
 package cluster
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/cluster/store"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // persisted is what this node has written to its data directory, apart from Raft's files.
 type persisted struct {
 	fault atomic.Pointer[string] // see Unkept
+	// cache is what is on disk, and reported the state version that the node may report. Readers
+	// do not take mu, because they must not wait for the disk.
+	cache    atomic.Pointer[store.Cache]
+	reported atomic.Uint64
 
 	// mu guards the fields below, and serializes writes to the data directory.
 	mu      sync.Mutex
-	version uint64 // the state version that the node may report
-	cache   store.Cache
+	version uint64    // the newest state version that persist has finished with
 	at      time.Time // when the cache was written
 	marked  bool      // see mark
 }
@@ -37,6 +43,32 @@ func (n *Node) mark() error {
 // cacheEvery is how often the cache is written if only the state version has changed. The version
 // is compared with the log at the next start, and need not be the latest.
 const cacheEvery = 10 * time.Second
+
+// keepPersisted keeps the cache on disk up to date until ctx ends. No other loop waits for that.
+func (n *Node) keepPersisted(ctx context.Context) {
+	ticks := wait.NewTicker(reportInterval)
+	defer ticks.Stop()
+	for {
+		changed := n.Changed()
+		version := n.keep()
+		if n.persisted.reported.Swap(version) != version && n.leaderAwaitsVersion() {
+			n.wake()
+		}
+		select {
+		case <-changed:
+		case <-ticks.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// leaderAwaitsVersion reports whether this node's next report may complete its promotion, or a
+// change of the heartbeat timeout.
+func (n *Node) leaderAwaitsVersion() bool {
+	h := n.State().Heartbeat
+	return h.Current != h.Previous || !slices.Contains(n.group.Voters(), n.opts.Identity.NodeID)
+}
 
 // keep calls persist and records any failure for Unkept.
 func (n *Node) keep() (version uint64) {
@@ -65,30 +97,33 @@ func (n *Node) Unkept() string {
 func (n *Node) persist() (uint64, error) {
 	n.persisted.mu.Lock()
 	defer n.persisted.mu.Unlock()
-	s := n.State()
+	s, old := n.State(), n.persisted.cache.Load()
 	pasts, members, names := n.holders.Pasts(), n.port.Book.Remembered(n.opts.Identity.NodeID), n.port.Names.Worked()
-	moved := !maps.EqualFunc(members, n.persisted.cache.Members, slices.Equal) || !maps.Equal(names, n.persisted.cache.Names)
-	if !s.Founded() || s.Version == n.persisted.version && !moved && maps.Equal(pasts, n.persisted.cache.Past) {
+	moved := !maps.EqualFunc(members, old.Members, slices.Equal) || !maps.Equal(names, old.Names)
+	groupPasts := n.holders.GroupPasts(func(id string) bool { return n.Group(id) != nil })
+	advanced := !maps.Equal(pasts, old.Past) || !maps.EqualFunc(groupPasts, old.GroupPast, identity.GroupPast.Equal)
+	if !s.Founded() || s.Version == n.persisted.version && !moved && !advanced {
 		return n.persisted.version, nil
 	}
-	if s.Version < n.persisted.cache.Version {
+	if s.Version < old.Version {
 		// The log is still being replayed after a start, and the cache on disk is newer.
 		return s.Version, nil
 	}
 	if err := n.mark(); err != nil {
 		return n.persisted.version, err
 	}
-	cache := store.Cache{Heartbeat: s.Heartbeat, Version: s.Version, Past: pasts, Members: members, Names: names}
+	cache := store.Cache{Heartbeat: s.Heartbeat, Version: s.Version, Past: pasts, GroupPast: groupPasts, Members: members, Names: names}
 	for _, node := range s.SortedNodes() {
 		if node.ID != n.opts.Identity.NodeID {
 			cache.Addresses = append(cache.Addresses, node.Address)
 		}
 	}
-	if due := time.Since(n.persisted.at) >= cacheEvery; due || cache.Heartbeat != n.persisted.cache.Heartbeat || !slices.Equal(cache.Addresses, n.persisted.cache.Addresses) {
+	if due := time.Since(n.persisted.at) >= cacheEvery; due || cache.Heartbeat != old.Heartbeat || !slices.Equal(cache.Addresses, old.Addresses) {
 		if err := n.opts.DataDir.WriteCache(cache); err != nil {
 			return n.persisted.version, err
 		}
-		n.persisted.cache, n.persisted.at = cache, time.Now()
+		n.persisted.cache.Store(&cache)
+		n.persisted.at = time.Now()
 	}
 	// A leader that is told this version relies on its promise length, and on the end of all longer
 	// leases.

@@ -57,7 +57,7 @@ func newReportTable(now func() time.Duration) *reportTable {
 	return &reportTable{now: now, pushDue: make(chan struct{}, 1), seen: make(map[string]seenAt), pushed: make(map[string]pushedAt)}
 }
 
-// put stores a report, and reports whether its health report or address has changed.
+// put stores a report, and reports whether it has changed in a way that calls for action.
 func (t *reportTable) put(r SeenReport) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -67,7 +67,7 @@ func (t *reportTable) put(r SeenReport) bool {
 		return false
 	}
 	t.seen[r.NodeID] = seenAt{r, at}
-	return !ok || !bytes.Equal(old.report.Hint, r.Hint) || old.report.Address != r.Address
+	return !ok || !bytes.Equal(old.report.Hint, r.Hint) || old.report.Address != r.Address || old.report.Leaving != r.Leaving
 }
 
 // all returns the reports, sorted by node ID.
@@ -185,8 +185,10 @@ func (n *Node) reportWhile(ctx context.Context, known string) (heard bool) {
 // was just elected and does not accept reports yet. The report must then be retried soon, or that
 // leader would decide by what its predecessor was told.
 func (n *Node) report(ctx context.Context) (heard bool) {
-	applied, leading := n.keep(), n.group.Standing().Leading
+	applied, leading := n.persisted.reported.Load(), n.group.Standing().Leading
+	disk, unheard := n.DiskHealth(), n.findUnheard()
 	n.reports.mu.Lock()
+	n.reports.own.Disk, n.reports.own.Unheard = disk, unheard
 	n.reports.own.NodeID = n.opts.Identity.NodeID
 	n.reports.own.Address = n.Advertise()
 	n.reports.own.Applied = applied
@@ -299,6 +301,8 @@ const (
 	// leader's reply must stay far below MaxBody.
 	maxHint  = 256 << 10
 	maxHints = 1 << 20
+	// maxFault limits the text of a disk fault, which has a path, and maxID the ID of a node or group.
+	maxFault, maxID = 8 << 10, 128
 )
 
 // checkReport validates a report.
@@ -314,6 +318,9 @@ func checkReport(r Report) error {
 		return errors.New("a log entry or term is out of range")
 	case len(r.StateHash) > 64 || len(r.Run.Boot) > 64 || len(r.Secret) > 64:
 		return errors.New("a hash is too long")
+	case len(r.Disk.Fault) > maxFault || len(r.Leaving) > maxID || len(r.Unheard) > state.MaxNodes ||
+		slices.ContainsFunc(r.Unheard, func(u Unheard) bool { return len(u.Node) > maxID || len(u.Group) > maxID }):
+		return errors.New("a text or list is too long")
 	case badClock != nil:
 		return fmt.Errorf("its clock: %w", badClock)
 	case r.Address != "":

@@ -37,6 +37,14 @@ groups:
           summary: Only {{ $value }} voters are reachable; one more failure loses the quorum
           description: Bring back or remove the unreachable voter before another fails. docs/operations.md "A node is gone for good".
 
+      - alert: RaftvipDiskNotWritable
+        expr: min by (job, member) (raftvip_member_disk_writable) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.member }} cannot write its data directory, and could not vote in a failover"
+          description: Repair its disk. docs/troubleshooting.md "A disk is read-only or slow".
+
       - alert: RaftvipNoFailover
         expr: count by (job) (max by (job, member) (raftvip_member_eligible) == 1) < 2
         for: 5m

@@ -221,3 +221,12 @@ tests:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 10m
         exp_samples: [{labels: 'ALERTS{alertname="RaftvipNotHealthy", alertstate="firing", job="lb", severity="warning"}', value: 1}]
+
+  - interval: 15s
+    input_series:
+      - {series: 'raftvip_member_disk_writable{job="lb", instance="a", member="lb1"}', values: '1x40'}
+      - {series: 'raftvip_member_disk_writable{job="lb", instance="a", member="lb2"}', values: '0x40'}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 10m
+        exp_samples: [{labels: 'ALERTS{alertname="RaftvipDiskNotWritable", alertstate="firing", job="lb", member="lb2", severity="critical"}', value: 1}]

@@ -67,7 +67,8 @@ type Cluster struct {
 	Voters int    `json:"voters"`
 	// Reachable is the number of voters that answer the leader now. It is omitted if unknown.
 	Reachable int `json:"reachable,omitempty"`
-	// Tolerates is the number of further voters that can fail without stopping the cluster. It is
+	// Tolerates is the number of further voters that can fail without stopping the cluster: every
+	// group keeps a majority of voters that can vote, and a node that can own its addresses. It is
 	// nil if the reachable voters are unknown.
 	Tolerates        *int    `json:"tolerates,omitempty"`
 	HeartbeatTimeout float64 `json:"heartbeat_timeout_seconds"`
@@ -150,6 +151,8 @@ type Ownership struct {
 	// Troubles describe the whole cluster, and are set only for the default group.
 	Reachable int       `json:"reachable"`
 	Troubles  []Trouble `json:"troubles,omitempty"`
+	// Silent names the voters that Reachable does not count.
+	Silent []string `json:"silent,omitempty"`
 }
 
 // Address is one virtual address.
@@ -187,6 +190,8 @@ type Node struct {
 	Answers bool `json:"answers,omitempty"`
 	// DiskFault says why the node cannot write its log, or is empty.
 	DiskFault string `json:"disk_fault,omitempty"`
+	// DiskSync is how long the node's periodic test write takes. It is omitted if unknown.
+	DiskSync float64 `json:"disk_sync_seconds,omitempty"`
 	// ReportAge is the age of the node's newest report, or -1 if there is none.
 	ReportAge float64 `json:"report_age_seconds"`
 	// Eligible is true if the node may own addresses; otherwise Why gives the reason.

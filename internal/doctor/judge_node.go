@@ -252,8 +252,8 @@ func (n *notes) disk(f Facts) {
 	case f.FsyncError != "":
 		n.add(CheckDisk, "", Fail, "free disk space, or make the directory writable for the daemon", "cannot write to the data directory: %s", f.FsyncError)
 	case f.Heartbeat > 0 && f.Fsync >= f.Heartbeat:
-		n.add(CheckDisk, "", Warn, "put the data directory on a faster disk, or increase heartbeat_timeout",
-			"a write to %s took %s, longer than the heartbeat timeout (%s): elections may need several attempts", f.DataDir, took, short(f.Heartbeat))
+		n.add(CheckDisk, "", Warn, "put the data directory on a faster disk",
+			"a write to %s took %s, longer than the heartbeat timeout (%s): a failover that needs this vote takes that much longer", f.DataDir, took, short(f.Heartbeat))
 	case f.Fsync >= slowDisk:
 		n.add(CheckDisk, "", Warn, "put the data directory on a faster disk", "a write to %s took %s", f.DataDir, took)
 	default:

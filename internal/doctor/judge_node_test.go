@@ -76,7 +76,7 @@ func TestJudgeNode(t *testing.T) {
 		{"copied data directory", func(f *Facts) { f.Identities = []Trouble{{Seen: "two hold lb2", Do: "move-here"}} }, CheckIdentity, Fail, "two hold", "move-here"},
 		{"slow disk", func(f *Facts) { f.Fsync = 150 * time.Millisecond }, CheckDisk, Warn, "took 150ms", "faster disk"},
 		{"disk hangs", func(f *Facts) { f.Fsync, f.Heartbeat = fsyncPatience, 0 }, CheckDisk, Warn, "took more than 3s", "faster disk"},
-		{"disk slower than elections", func(f *Facts) { f.Fsync = 300 * time.Millisecond }, CheckDisk, Warn, "longer than the heartbeat timeout (300ms)", "increase heartbeat_timeout"},
+		{"disk slower than elections", func(f *Facts) { f.Fsync = 300 * time.Millisecond }, CheckDisk, Warn, "longer than the heartbeat timeout (300ms)", "faster disk"},
 	}
 	for _, c := range cases {
 		f := healthy()

@@ -234,6 +234,9 @@ func (srv *Server) askFacts(ctx context.Context, m *doctor.Member) error {
 func (srv *Server) doctorFacts(ctx context.Context) (doctor.Facts, error) {
 	f, err := doctor.Gather(srv.doctorSubject(ctx))
 	f.File = srv.File.OnDisk()
+	if fault := srv.Node.DiskHealth().Fault; fault != "" {
+		f.FsyncError = doctor.Clean(fault)
+	}
 	if err == nil && srv.Places != nil {
 		heard, _ := srv.Claims.now()
 		f.Troubles = claimTroubles(srv.Node.Self().Name, heard)

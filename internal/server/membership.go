@@ -168,7 +168,19 @@ func (srv *Server) removeNode(ctx context.Context, in api.NodeRequest) (n state.
 	if srv.Node.Suffrages()[n.ID] == cluster.SuffrageVoter {
 		left--
 	}
+	if slices.ContainsFunc(srv.Node.Groups(), func(id string) bool {
+		return neededForMajority(answering(s, srv.Node.Self().NodeID, srv.Node.SuffragesIn(id), srv.defaultRaft().Contact), n.Name)
+	}) {
+		api.Progress(ctx, "removing %s from the voters of every group", n.Name)
+		return n, left, srv.Node.WithdrawAndRemove(ctx, n.ID)
+	}
 	return n, left, srv.Node.Apply(ctx, state.Command{RemoveNode: &n.ID})
+}
+
+// neededForMajority reports whether the answering voters are a majority only with the named one.
+func neededForMajority(voters map[string]bool, name string) bool {
+	silent, _ := quorumWithout(voters, name)
+	return voters[name] && 2*(len(voters)-1-len(silent)) <= len(voters)
 }
 
 // newLeader is the time that a leader gets to hear from its voters. A leader that has just been

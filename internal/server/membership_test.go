@@ -134,3 +134,20 @@ type fixedDaemon struct {
 }
 
 func (d fixedDaemon) Groups() []GroupView { return d.groups }
+
+func TestNeededForMajority(t *testing.T) {
+	for _, c := range []struct {
+		voters map[string]bool
+		want   bool
+	}{
+		{map[string]bool{"a": true, "x": true}, true},
+		{map[string]bool{"a": true, "b": true, "x": true}, false},
+		{map[string]bool{"a": true, "b": true, "c": false, "x": true}, true},
+		{map[string]bool{"a": true, "b": true, "x": false}, false},
+		{map[string]bool{"a": true}, false},
+	} {
+		if got := neededForMajority(c.voters, "x"); got != c.want {
+			t.Errorf("%v: %v", c.voters, got)
+		}
+	}
+}

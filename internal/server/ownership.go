@@ -48,6 +48,7 @@ type ownershipView struct {
 	// reachable (the number of voters, 0 if unknown) and troubles describe the whole cluster. They
 	// are set only for the default group.
 	reachable int
+	silent    []string // the other voters, by name
 	troubles  []api.Trouble
 }
 
@@ -196,7 +197,7 @@ func (srv *Server) viewNow(t GroupView, standing group.Standing, ask func(leader
 
 // leaderView converts the leader's answer.
 func leaderView(own api.Ownership) ownershipView {
-	return ownershipView{owner: own.Owner, known: true, moving: own.Moving, why: own.Why, reachable: own.Reachable, troubles: own.Troubles}
+	return ownershipView{owner: own.Owner, known: true, moving: own.Moving, why: own.Why, reachable: own.Reachable, silent: own.Silent, troubles: own.Troubles}
 }
 
 // withOwnTroubles adds this node's own troubles to the view of the default group.
@@ -282,11 +283,14 @@ func (srv *Server) ownershipIn(t GroupView) (api.Ownership, error) {
 		return out, nil
 	}
 	voters := srv.voters(s)
-	for _, answers := range voters {
+	for name, answers := range voters {
 		if answers {
 			out.Reachable++
+		} else {
+			out.Silent = append(out.Silent, name)
 		}
 	}
+	slices.Sort(out.Silent)
 	if out.Reachable < len(voters) && !srv.changes.of(t.ID, srv.Node.State()).quiet(boottime.Now(), standing) {
 		out.Reachable = 0 // a new leader has not heard from everyone yet
 	}

@@ -39,24 +39,15 @@ func TestSeenFromHere(t *testing.T) {
 	}
 }
 
-// TestTolerates: nothing is said where nobody knows who answers, and a voter that cannot
-// write saves nobody.
-func TestTolerates(t *testing.T) {
-	for _, tt := range []struct{ voters, answering, unable, want int }{
-		{3, 0, 0, -1}, {3, 3, 0, 1}, {3, 2, 0, 0}, {3, 1, 0, 0}, {5, 5, 0, 2}, {5, 5, 1, 1}, {3, 3, 1, 0}, {3, 3, 2, 0},
-	} {
-		got := tolerates(tt.voters, tt.answering, tt.unable)
-		if got == nil && tt.want != -1 || got != nil && *got != tt.want {
-			t.Errorf("%+v: got %v", tt, got)
-		}
-	}
-}
-
 func TestOwnershipWarnings(t *testing.T) {
 	addrs := []api.Address{{Prefix: netip.MustParsePrefix("10.0.0.1/24")}}
 	status := func(leader string, voters, reachable int, g api.Group) api.Status {
+		var tolerates *int
+		if reachable > 0 {
+			tolerates = new(survives([]reserve{{voters: voters, able: reachable}}))
+		}
 		return api.Status{
-			Cluster: api.Cluster{Leader: leader, Voters: voters, Reachable: reachable, Tolerates: tolerates(voters, reachable, 0)},
+			Cluster: api.Cluster{Leader: leader, Voters: voters, Reachable: reachable, Tolerates: tolerates},
 			Groups:  []api.Group{g},
 		}
 	}

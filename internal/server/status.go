@@ -81,6 +81,8 @@ func (srv *Server) status(look func(GroupView) ownershipView, ask func() map[str
 	problemsFirst(st.Groups)
 	st.VRRP, st.Hooks, st.Announcers = srv.virtualRouters(), srv.hooks(), srv.Announcers.Status()
 	st.Findings = srv.Node.Findings()
+	addDiskHealth(st.Nodes, srv.Node.Reports())
+	st.Cluster.Tolerates = srv.tolerates(st, seen.silent)
 	st.Warnings = withIdentityWarnings(s, st.Findings, append(srv.warnings(st), srv.trustWarnings(s)...))
 	st.Health = verdict.Of(st, time.Now())
 	return st
@@ -131,23 +133,7 @@ func (srv *Server) clusterStatus(s *state.State, standing group.Standing, seen o
 			c.Voters++
 		}
 	}
-	unable := 0
-	for id, h := range srv.Hints.Seen() {
-		if srv.Node.Suffrages()[id] == cluster.SuffrageVoter && h.Age < aliveAge && h.DiskFault != "" {
-			unable++
-		}
-	}
-	c.Tolerates = tolerates(c.Voters, c.Reachable, unable)
 	return c
-}
-
-// tolerates returns how many more voters may fail, or nil if the answering voters are unknown.
-// Voters that cannot write do not count towards a majority.
-func tolerates(voters, answering, unable int) *int {
-	if answering == 0 {
-		return nil
-	}
-	return new(max(answering-unable-(voters/2+1), 0))
 }
 
 // ownerName returns the owner of a group as far as this node can tell without asking, or "".
@@ -368,6 +354,7 @@ func (srv *Server) warnings(st api.Status) []string {
 	if srv.Quorum.lost() {
 		add("%s", lostHint)
 	}
+	w = append(w, failoverWarnings(st, srv.Node.Known(), srv.Node.Reports())...)
 	w = append(w, pendingGroupMoves(srv.Node.Known())...)
 	for _, n := range st.Nodes {
 		if err := srv.Node.ClockFault(n.ID); err != nil {

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -112,4 +114,34 @@ func TestDiskFull(t *testing.T) {
 	must(t, c.WaitFormed(bounded(t, 40*time.Second)))
 	run(t, third, "transfer", full.Name)
 	owner(t, c, full)
+}
+
+// An idle standby writes nothing, so only its own test can find the fault before a failover does.
+func TestReadOnlyDiskOfAStandby(t *testing.T) {
+	c := newCluster(t, setup{nodes: 3})
+	must(t, c.Found(bounded(t, 60*time.Second), "--vip", vip4.String()+"/24@eth0"))
+	first := owner(t, c, nil)
+	standby := c.Others(first)[0]
+	// A file system with open files cannot be remounted read-only, but one file can be covered.
+	vote := filepath.Join(standby.DataDir, "raft", "default", "vote")
+	must(t, syscall.Mount(vote, vote, "", syscall.MS_BIND, ""))
+	repair := sync.OnceFunc(func() { must(t, syscall.Unmount(vote, syscall.MNT_DETACH)) })
+	defer repair()
+	must(t, syscall.Mount("", vote, "", syscall.MS_BIND|syscall.MS_REMOUNT|syscall.MS_RDONLY, ""))
+	says := func(n *Node, command string, texts ...string) {
+		t.Helper()
+		netlab.MustWait(t, 30*time.Second, fmt.Sprintf("%s on %s to say %q", command, n.Name, texts), func() error {
+			r, err := n.Run(t.Context(), command)
+			if slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(r.Stdout, text) }) {
+				return errors.Join(err, errors.New(r.String()))
+			}
+			return err
+		})
+	}
+	for _, n := range c.Nodes {
+		says(n, "status", standby.Name+" CANNOT WRITE", "read-only file system", "survives no further loss")
+	}
+	says(first, "doctor", "read-only")
+	repair()
+	says(first, "status", "survives the loss of 1")
 }

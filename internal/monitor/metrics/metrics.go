@@ -69,6 +69,7 @@ var (
 
 	clusterLeader    = gauge("cluster_has_leader", "1 if this node knows a leader.")
 	clusterVoters    = gauge("cluster_voters", "Number of voters in the cluster.")
+	clusterTolerates = gauge("cluster_failures_tolerated", "Further node failures after which every address would still get an owner; reported only by the leader.")
 	clusterReachable = gauge("cluster_voters_reachable", "Voters that the leader can reach; reported only by the leader.")
 	clusterVersion   = gauge("cluster_state_version", "Version of the replicated state that this node has.")
 	heartbeat        = gauge("cluster_heartbeat_timeout_seconds", "Time without a heartbeat after which the owner counts as failed.")
@@ -89,6 +90,8 @@ var (
 	checkUp        = gauge("check_up", "1 if the check succeeds on this node.", "vrrp_instance", "kind", "check")
 	checkPriority  = gauge("check_priority_change", "Amount that the check currently adds to the priority.", "vrrp_instance", "kind", "check")
 	memberAlive    = gauge("member_alive", "1 if the member has sent a health report recently.", "member")
+	memberDiskOK   = gauge("member_disk_writable", "1 unless the member reports that it cannot write its data directory.", "member")
+	memberDiskSync = gauge("member_disk_sync_seconds", "Duration of the member's periodic test write and its sync.", "member")
 	memberEligible = gauge("member_eligible", "1 if the member is eligible to own addresses.", "member")
 	memberAge      = gauge("member_report_age_seconds", "Age of the member's newest report.", "member")
 	memberClock    = gauge("member_clock_offset_seconds", "How far the member's wall clock is ahead of the leader's.", "member")
@@ -214,6 +217,9 @@ func putCluster(put putter, st api.Status) {
 	put(clusterVoters, float64(st.Cluster.Voters))
 	put(clusterVersion, float64(st.Cluster.Version))
 	put(heartbeat, st.Cluster.HeartbeatTimeout)
+	if n := st.Cluster.Tolerates; n != nil {
+		put(clusterTolerates, float64(*n))
+	}
 	if st.Cluster.Reachable > 0 {
 		put(clusterReachable, float64(st.Cluster.Reachable))
 	}
@@ -237,6 +243,10 @@ func putCluster(put putter, st api.Status) {
 	for _, n := range st.Nodes {
 		put(memberAlive, truth(n.Alive), n.Name)
 		put(memberEligible, truth(n.Eligible), n.Name)
+		put(memberDiskOK, truth(n.DiskFault == ""), n.Name)
+		if n.DiskSync > 0 {
+			put(memberDiskSync, n.DiskSync, n.Name)
+		}
 		put(memberDrained, truth(n.Drained), n.Name)
 		put(memberClock, n.ClockOffset, n.Name)
 		if n.ReportAge >= 0 {

@@ -45,7 +45,7 @@ func source(st *api.Status, history []api.Move) Source {
 
 func TestMetrics(t *testing.T) {
 	st := api.Status{
-		Program: "v1", Node: api.Self{Name: "lb1"}, Cluster: api.Cluster{Leader: "lb1", Voters: 3, Reachable: 2, HeartbeatTimeout: 0.3},
+		Program: "v1", Node: api.Self{Name: "lb1"}, Cluster: api.Cluster{Leader: "lb1", Voters: 3, Reachable: 2, Tolerates: new(0), HeartbeatTimeout: 0.3},
 		Groups: []api.Group{{Name: "default", Owner: "lb1", State: "owner", Term: 7, LeaseRemaining: 0.2, Addresses: []api.Address{
 			{Prefix: netip.MustParsePrefix("10.0.0.1/24"), Instance: "VI", State: "present", Announced: 12},
 			{Prefix: netip.MustParsePrefix("fe80::1/64"), Instance: "VI", State: "absent", Link: "eth0"},
@@ -53,7 +53,7 @@ func TestMetrics(t *testing.T) {
 		}}},
 		Nodes: []api.Node{{Name: "lb1", Alive: true, Eligible: true, ReportAge: 0.1, Checks: []check.InstanceReport{{
 			Name: "VI", Base: 100, Effective: 98, Terms: []check.Term{{Kind: "script", Name: "lb", Known: true, Applied: -2}, {Kind: "script", Name: "new"}},
-		}}}, {Name: "lb2", ReportAge: -1}},
+		}}}, {Name: "lb2", DiskFault: "read-only", DiskSync: 0.5, ReportAge: -1}},
 		Guard:      api.Guard{Kind: "bpf-tcx", Dropped: 3},
 		Announcers: []api.Announcer{{Instance: "VI", Announcer: "cloud aws", Wanted: true, Checked: time.Now(), Unready: "no", Errors: map[string]uint64{"auth": 4}}},
 	}
@@ -63,6 +63,7 @@ func TestMetrics(t *testing.T) {
 		`raftvip_group_owner{group="default"} 1`, `raftvip_group_term{group="default"} 7`, `raftvip_cluster_voters_reachable 2`,
 		`raftvip_address_up{address="10.0.0.1",group="default",vrrp_instance="VI"} 1`, `raftvip_address_up{address="fe80::1%eth1",group="default",vrrp_instance="VI"} 0`,
 		`raftvip_instance_priority{vrrp_instance="VI"} 98`, `raftvip_check_up{check="lb",kind="script",vrrp_instance="VI"} 0`, `raftvip_member_alive{member="lb2"} 0`,
+		`raftvip_cluster_failures_tolerated 0`, `raftvip_member_disk_writable{member="lb2"} 0`, `raftvip_member_disk_sync_seconds{member="lb2"} 0.5`,
 		`raftvip_guard_info{kind="bpf-tcx"} 1`, `raftvip_group_moves_total{group="default"} 2`, `raftvip_move_gap_seconds_count{group="default",kind="failure"} 1`,
 		`raftvip_announce_here{announcer="cloud aws",vrrp_instance="VI"} 0`, `raftvip_announce_preflight_ok{announcer="cloud aws",vrrp_instance="VI"} 0`,
 		`raftvip_announce_errors_total{announcer="cloud aws",class="auth",vrrp_instance="VI"} 4`,

@@ -1,0 +1,141 @@
+package server
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster"
+	"github.com/raftvip/raftvip/cluster/identity"
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/cluster/store"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/display"
+	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/owner"
+)
+
+// A reserve is what one group has left for a failover.
+type reserve struct {
+	// voters are those of the group's configuration, and able those that could vote now.
+	voters, able int
+	// serves is set if the group has addresses. owners are the able voters that could own them.
+	serves bool
+	owners int
+}
+
+// survives returns the N of "survives the loss of N": how many nodes may fail, whichever they are,
+// so that every group still has a majority and every address an owner.
+func survives(groups []reserve) int {
+	n := state.MaxNodes
+	for _, g := range groups {
+		n = min(n, g.able-(g.voters/2+1))
+		if g.serves {
+			n = min(n, g.owners-1)
+		}
+	}
+	return max(n, 0)
+}
+
+// tolerates applies survives to a status. It returns nil if the answering voters are unknown.
+// silent names the voters that do not answer the cluster's leader.
+func (srv *Server) tolerates(st api.Status, silent []string) *int {
+	if st.Cluster.Reachable == 0 {
+		return nil
+	}
+	able := ableNodes(st, silent, srv.Node.Reports())
+	var all []reserve
+	for _, id := range srv.Node.Groups() {
+		var r reserve
+		var shown []api.GroupNode
+		name := srv.Node.GroupName(id)
+		if i := slices.IndexFunc(st.Groups, func(g api.Group) bool { return g.Name == name }); i >= 0 {
+			r.serves, shown = len(st.Groups[i].Addresses) > 0, st.Groups[i].Nodes
+		}
+		for node, suffrage := range srv.Node.SuffragesIn(id) {
+			if suffrage != cluster.SuffrageVoter {
+				continue
+			}
+			if r.voters++; able[node] != "" {
+				r.able++
+			}
+			if slices.ContainsFunc(shown, func(n api.GroupNode) bool { return n.Eligible && n.Name == able[node] }) {
+				r.owners++
+			}
+		}
+		r.able = min(r.able, st.Cluster.Reachable) // an older leader does not name the silent voters
+		all = append(all, r)
+	}
+	return new(survives(all))
+}
+
+// ableNodes returns the names of the members that could vote now, by node ID. Of two members that
+// cannot reach each other, only one counts.
+func ableNodes(st api.Status, silent []string, reports []cluster.SeenReport) map[string]string {
+	able := make(map[string]string)
+	for _, n := range st.Nodes {
+		if n.DiskFault == "" && !slices.Contains(silent, n.Name) {
+			able[n.ID] = n.Name
+		}
+	}
+	for _, f := range st.Findings {
+		if f.Kind != identity.FindingDiverged {
+			delete(able, f.Node)
+		}
+	}
+	for _, r := range reports {
+		for _, u := range r.Unheard {
+			if r.Age < aliveAge && (u.Group != "" || able[r.NodeID] != "") {
+				delete(able, u.Node)
+			}
+		}
+	}
+	return able
+}
+
+// addDiskHealth adds the results of the members' test writes to their status.
+func addDiskHealth(nodes []api.Node, reports []cluster.SeenReport) {
+	for _, r := range reports {
+		if i := slices.IndexFunc(nodes, func(n api.Node) bool { return n.ID == r.NodeID }); i >= 0 {
+			nodes[i].DiskFault = cmp.Or(nodes[i].DiskFault, doctor.Clean(r.Disk.Fault))
+			nodes[i].DiskSync = r.Disk.Sync.Seconds()
+		}
+	}
+}
+
+// failoverWarnings warns of what does no harm now, but would delay or prevent the next failover.
+func failoverWarnings(st api.Status, s *state.State, reports []cluster.SeenReport) (w []string) {
+	add := func(format string, args ...any) { w = append(w, fmt.Sprintf(format, args...)) }
+	for _, r := range reports {
+		if _, member := s.Nodes[r.NodeID]; !member || r.Age >= aliveAge {
+			continue
+		}
+		name := owner.NameOf(s, r.NodeID)
+		for _, u := range r.Unheard {
+			other, member := s.Nodes[u.Node]
+			if member && u.Group == "" {
+				add("%s cannot reach %s, and could not get its vote in a failover; run raftvip doctor", name, other.Name)
+			} else if g, ok := s.Groups[u.Group]; member && ok {
+				add("%s does not take part in group %s, and does not count towards its majority; see the log of %[1]s", other.Name, g.Name)
+			}
+		}
+		if r.Disk.Fault == "" && r.Disk.Sync >= store.SlowSync {
+			add("%s has a slow disk: a write takes %s, and delays a failover that needs its vote; put its data directory on a faster disk",
+				name, display.Duration(r.Disk.Sync.Round(10*time.Millisecond)))
+		}
+	}
+	// Too few voters, and silent ones, have their own warnings.
+	if c := st.Cluster; c.Voters > 2 && c.Reachable == c.Voters {
+		var alone []string
+		for _, g := range st.Groups {
+			if len(g.Addresses) > 0 && g.Owner != "" && !slices.ContainsFunc(g.Nodes, func(n api.GroupNode) bool { return n.Eligible && !n.Owner }) {
+				alone = append(alone, g.Name)
+			}
+		}
+		if len(alone) > 0 {
+			add("no other node could take over%s if the owner failed; make a second node eligible", ofGroups(alone))
+		}
+	}
+	return w
+}

@@ -1,0 +1,83 @@
+package server
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster"
+	"github.com/raftvip/raftvip/cluster/identity"
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/cluster/store"
+	"github.com/raftvip/raftvip/internal/api"
+)
+
+func TestSurvives(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		groups []reserve
+		want   int
+	}{
+		{"three voters", []reserve{{voters: 3, able: 3}}, 1},
+		{"one of three cannot vote", []reserve{{voters: 3, able: 2}}, 0},
+		{"no majority", []reserve{{voters: 3, able: 1}}, 0},
+		{"five voters", []reserve{{voters: 5, able: 5}}, 2},
+		{"one of five cannot vote", []reserve{{voters: 5, able: 4}}, 1},
+		{"the weakest group decides", []reserve{{voters: 3, able: 3}, {voters: 2, able: 2}}, 0},
+		{"two nodes and a witness", []reserve{{voters: 3, able: 3, serves: true, owners: 2}}, 1},
+		{"the standby is in fault", []reserve{{voters: 3, able: 3, serves: true, owners: 1}}, 0},
+	} {
+		if got := survives(c.groups); got != c.want {
+			t.Errorf("%s: %d, want %d", c.name, got, c.want)
+		}
+	}
+}
+
+func TestNothingIsPromisedIfTheVotersAreUnknown(t *testing.T) {
+	if got := new(Server).tolerates(api.Status{Cluster: api.Cluster{Voters: 3}}, nil); got != nil {
+		t.Errorf("survives the loss of %d", *got)
+	}
+}
+
+func TestHiddenFaultsAreCountedAndNamed(t *testing.T) {
+	s := &state.State{Nodes: map[string]state.NodeRecord{"a": {Name: "a"}, "b": {Name: "b"}, "c": {Name: "c"}}, Groups: map[string]state.GroupRecord{"g1": {Name: "web"}}}
+	unheard := func(by, node, group string) cluster.Report {
+		return cluster.Report{NodeID: by, Unheard: []cluster.Unheard{{Node: node, Group: group}}}
+	}
+	for _, c := range []struct {
+		name          string
+		reports       []cluster.Report
+		silent        []string
+		findings      []identity.Finding
+		groups        []api.Group
+		able, warning string
+	}{
+		{name: "healthy", able: "abc"},
+		{name: "silent", silent: []string{"b"}, able: "ac"},
+		{name: "rolled back", findings: []identity.Finding{{Node: "c", Kind: identity.FindingBack}}, able: "ab"},
+		{name: "read-only", reports: []cluster.Report{{NodeID: "c", Disk: store.DiskHealth{Fault: "read-only"}}}, able: "ab"},
+		{name: "slow", reports: []cluster.Report{{NodeID: "c", Disk: store.DiskHealth{Sync: 501 * time.Millisecond}}}, able: "abc", warning: "c has a slow disk: a write takes 500ms"},
+		{name: "cut between followers", reports: []cluster.Report{unheard("b", "c", ""), unheard("c", "b", "")}, able: "ab", warning: "b cannot reach c"},
+		{name: "absent from a group", reports: []cluster.Report{unheard("a", "b", "g1")}, able: "ac", warning: "b does not take part in group web"},
+		{name: "no standby", groups: []api.Group{{Name: "web", Owner: "a", Addresses: make([]api.Address, 1), Nodes: []api.GroupNode{{Owner: true, Eligible: true}, {}}}},
+			able: "abc", warning: "no other node could take over in group web"},
+	} {
+		st := api.Status{
+			Cluster: api.Cluster{Voters: 3, Reachable: 3}, Findings: c.findings, Groups: c.groups,
+			Nodes: []api.Node{{ID: "a", Name: "a"}, {ID: "b", Name: "b"}, {ID: "c", Name: "c"}},
+		}
+		var reports []cluster.SeenReport
+		for _, r := range c.reports {
+			reports = append(reports, cluster.SeenReport{Report: r})
+		}
+		addDiskHealth(st.Nodes, reports)
+		if got := strings.Join(slices.Sorted(maps.Keys(ableNodes(st, c.silent, reports))), ""); got != c.able {
+			t.Errorf("%s: %s could vote, want %s", c.name, got, c.able)
+		}
+		if got := strings.Join(failoverWarnings(st, s, reports), "\n"); !strings.HasPrefix(got, c.warning) || c.warning == "" && got != "" {
+			t.Errorf("%s: warnings %q, want %q", c.name, got, c.warning)
+		}
+	}
+}
