@@ -45,6 +45,7 @@ type Kernel struct {
 	Routes    *route.Netlink
 
 	log     *slog.Logger
+	pinDir  string
 	numbers guard.Numbers // of the gates
 	closers []func()      // of what Open has opened, in that order
 }
@@ -95,6 +96,7 @@ func Open(c Config) (_ *Kernel, err error) {
 	}
 	announcer := vip.NewAnnouncer()
 	k := Over(host, announcer, c.Log)
+	k.pinDir = c.PinDir
 	k.Journal, k.closers = vip.NewJournal(c.Journal), []func(){host.Close, func() { announcer.Close() }}
 	defer func() {
 		if err != nil {
@@ -168,7 +170,7 @@ func (k *Kernel) Witness() bool { return k.Host == nil }
 func (k *Kernel) Keep(member func(netip.Addr) string) {
 	k.Keeper = vip.NewKeeper(vip.KeeperConfig{
 		Host: k.Host, Announcer: k.Announcer, Guard: k.Guard, Logger: k.log, Journal: k.Journal,
-		Lifetime: addressLifetime(k.Guard.Kind(), k.Guard.AddressLifetime()), Hearing: k.Hearing,
+		Lifetime: addressLifetime(k.Guard.Kind(), k.pinDir, k.Guard.AddressLifetime()), Hearing: k.Hearing,
 		Unguarded: func(link string, addr netip.Addr) string { return k.notToSilence(link, addr, member) },
 	})
 }
@@ -203,9 +205,10 @@ func (k *Kernel) Silences() bool {
 }
 
 // addressLifetime is unlimited, as under keepalived, if no routine command can remove the guard.
-// Otherwise it limits how long the node of a dead daemon could answer.
-func addressLifetime(kind guard.Kind, limited time.Duration) time.Duration {
-	if kind == guard.BPFTCX {
+// Otherwise it limits how long the node of a dead daemon could answer. A pin directory is given in
+// containers, where no service manager removes what a dead daemon leaves.
+func addressLifetime(kind guard.Kind, pinDir string, limited time.Duration) time.Duration {
+	if kind == guard.BPFTCX && pinDir == "" {
 		return 0
 	}
 	return limited

@@ -77,3 +77,11 @@ func TestAdvertiseIsNeverVirtual(t *testing.T) {
 		}
 	}
 }
+
+func TestLeasedAddressBeatsAPermanentSecondary(t *testing.T) {
+	leased := hostAddress{prefix: netip.MustParsePrefix("192.0.2.1/24"), preferred: 3600}
+	virtual := hostAddress{prefix: netip.MustParsePrefix("192.0.2.10/24"), preferred: math.MaxUint32, secondary: true}
+	if got, err := (addresses{own: []hostAddress{leased, virtual}}).best(); got != leased.prefix.Addr() {
+		t.Errorf("advertises %v, %v", got, err)
+	}
+}

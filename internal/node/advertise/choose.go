@@ -2,6 +2,7 @@ package advertise
 
 import (
 	"errors"
+	"math"
 	"net/netip"
 	"slices"
 
@@ -50,7 +51,9 @@ func (s addresses) longestLived(source netip.Addr) (netip.Addr, bool) {
 	best, found := hostAddress{}, false
 	for _, h := range s.own {
 		same := h.link == from.link && h.prefix.Addr().Is4() == source.Is4() && (h.prefix.Masked() == from.prefix.Masked() || !s.lasting(from))
-		if !same || !s.lasting(h) {
+		// A permanent secondary may be a virtual address that this node does not know as one yet.
+		floating := h != from && h.secondary && h.preferred == math.MaxUint32 && s.lasting(from)
+		if !same || !s.lasting(h) || floating {
 			continue
 		}
 		if !found || h.preferred > best.preferred || h.preferred == best.preferred && h.prefix.Addr() == source {

@@ -19,6 +19,8 @@ type hostAddress struct {
 	// transient marks an address that is temporary (RFC 8981), deprecated, or still tentative in
 	// duplicate address detection.
 	transient bool
+	// secondary marks an IPv4 address that is not the first of its subnet.
+	secondary bool
 	// preferred is for how many seconds it is preferred, math.MaxUint32 for ever.
 	preferred uint32
 }
@@ -44,6 +46,7 @@ func hostAddresses() ([]hostAddress, error) {
 			passing |= unix.IFA_F_TEMPORARY // the same bit is IFA_F_SECONDARY for IPv4
 		}
 		h := hostAddress{prefix: netip.PrefixFrom(ip, bits), link: a.LinkIndex, transient: a.Flags&passing != 0, preferred: uint32(a.PreferedLft)}
+		h.secondary = ip.Is4() && a.Flags&unix.IFA_F_SECONDARY != 0
 		if a.PreferedLft == 0 && a.ValidLft == 0 {
 			h.preferred = math.MaxUint32 // the kernel reported no lifetime
 		}
