@@ -64,6 +64,8 @@ func (c change) String() string {
 type device struct {
 	index int
 	name  string
+	// tunnel marks a device whose packets have no Ethernet header.
+	tunnel bool
 	// vmac marks a device that carries only the virtual MAC address of group.
 	vmac  bool
 	group uint32

@@ -33,10 +33,11 @@ type attacher interface {
 
 // A bpfBackend is the eBPF gate: maps, programs, and a way to attach them.
 type bpfBackend struct {
-	name  Kind
-	maps  *gateMaps
-	progs [2]*program
-	att   attacher
+	name   Kind
+	maps   *gateMaps
+	progs  [2]*program
+	tunnel [2]*program // in place of progs on devices without Ethernet headers
+	att    attacher
 
 	mu      sync.Mutex
 	vmac    map[uint32]*program      // egress programs by group
@@ -60,6 +61,9 @@ func newBPFBackend(name Kind, now func() time.Duration) (_ *bpfBackend, err erro
 	}
 	for _, dir := range []direction{ingress, egress} {
 		if b.progs[dir], err = newProgram(programPrefix+dir.String(), func() asm.Instructions { return gateProgram(b.maps, dir) }); err != nil {
+			return nil, err
+		}
+		if b.tunnel[dir], err = newProgram(programPrefix+"t"+dir.String(), func() asm.Instructions { return tunnelProgram(b.maps, dir) }); err != nil {
 			return nil, err
 		}
 	}
@@ -111,15 +115,22 @@ func (b *bpfBackend) ensure(dev device) (change, error) {
 	if err != nil {
 		return c, err
 	}
-	c2, err := b.att.ensure(dev, ingress, b.progs[ingress])
+	c2, err := b.att.ensure(dev, ingress, b.programsOf(dev)[ingress])
 	return max(c, c2), err
+}
+
+func (b *bpfBackend) programsOf(dev device) [2]*program {
+	if dev.tunnel {
+		return b.tunnel
+	}
+	return b.progs
 }
 
 // egressProgram returns the egress program for the device. The program for a virtual MAC address is
 // loaded on first use.
 func (b *bpfBackend) egressProgram(dev device) (*program, error) {
 	if !dev.vmac {
-		return b.progs[egress], nil
+		return b.programsOf(dev)[egress], nil
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -190,7 +201,7 @@ func (b *bpfBackend) abandon() {
 
 // release closes the programs and maps without detaching them.
 func (b *bpfBackend) release() {
-	for _, p := range b.progs {
+	for _, p := range append(b.progs[:], b.tunnel[:]...) {
 		if p != nil {
 			p.Close()
 		}

@@ -30,7 +30,7 @@ type Options struct {
 	// or else a bpffs mounted at /run/raftvip/bpf. The defaults are used only outside containers,
 	// where they outlive the daemon.
 	PinDir string
-	// Interfaces limits the guard to Ethernet interfaces whose name matches one of these patterns
+	// Interfaces limits the guard to interfaces whose name matches one of these patterns
 	// (see path.Match). The default is all except bridge ports.
 	Interfaces []string
 	// NoLocal leaves the loopback interface unguarded, so that this host can still reach an address

@@ -97,16 +97,17 @@ func TestSelectDevices(t *testing.T) {
 		&netlink.Bond{LinkAttrs: attrs(5, "bond0", "ether", 0)},
 		&netlink.Device{LinkAttrs: attrs(6, "eth1", "ether", 5)},
 		&netlink.Wireguard{LinkAttrs: attrs(7, "wg0", "none", 0)},
+		&netlink.Device{LinkAttrs: attrs(8, "can0", "unknown280", 0)},
 	}
 	for _, tt := range []struct {
 		patterns []string
 		local    bool
 		want     string
 	}{
-		{nil, true, "lo eth0 br0 bond0 eth1"},
-		{nil, false, "eth0 br0 bond0 eth1"},
+		{nil, true, "lo eth0 br0 bond0 eth1 wg0"},
+		{nil, false, "eth0 br0 bond0 eth1 wg0"},
 		{[]string{"eth*"}, true, "lo eth0 eth1"},
-		{[]string{"port0", "wg0"}, false, "port0"},
+		{[]string{"port0", "wg0"}, false, "port0 wg0"},
 	} {
 		var names []string
 		for _, d := range selectDevices(links, tt.patterns, tt.local) {

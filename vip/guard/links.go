@@ -3,6 +3,7 @@ package guard
 import (
 	"fmt"
 	"path"
+	"slices"
 
 	"github.com/vishvananda/netlink"
 
@@ -19,8 +20,18 @@ func listLinks(nl *netlink.Handle) ([]netlink.Link, error) {
 	return links, nil
 }
 
-// selectDevices returns the devices to attach to: the Ethernet devices that match one of the
-// patterns (all, if there are no patterns), and the loopback if local is set.
+// tunnelTypes are the link types that carry IP without Ethernet and ARP, in package netlink's words.
+// "none" is tun, WireGuard and xfrm; 519 is raw IP and 823 is GRE over IPv6.
+var tunnelTypes = []string{"none", "ppp", "ipip", "tunnel6", "sit", "gre", "unknown519", "unknown823"}
+
+// deviceOf describes a link. ok is true for Ethernet devices and tunnels.
+func deviceOf(at *netlink.LinkAttrs) (dev device, ok bool) {
+	dev = device{index: at.Index, name: at.Name, tunnel: slices.Contains(tunnelTypes, at.EncapType)}
+	return dev, dev.tunnel || at.EncapType == "ether"
+}
+
+// selectDevices returns the devices to attach to: the Ethernet devices and tunnels that match one of
+// the patterns (all, if there are no patterns), and the loopback if local is set.
 //
 // Attaching only to an address's own interface is not enough, because the kernel answers ARP and
 // accepts packets for its addresses on every interface. Bridge ports are left out unless a pattern
@@ -37,10 +48,11 @@ func selectDevices(links []netlink.Link, patterns []string, local bool) []device
 	for _, l := range links {
 		at := l.Attrs()
 		wanted := false
-		switch at.EncapType {
-		case "loopback":
+		dev, ok := deviceOf(at)
+		switch {
+		case at.EncapType == "loopback":
 			wanted = local
-		case "ether":
+		case ok:
 			if len(patterns) == 0 {
 				wanted = !bridge[at.MasterIndex]
 			}
@@ -51,7 +63,7 @@ func selectDevices(links []netlink.Link, patterns []string, local bool) []device
 			}
 		}
 		if wanted {
-			out = append(out, device{index: at.Index, name: at.Name})
+			out = append(out, dev)
 		}
 	}
 	return out

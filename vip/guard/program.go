@@ -37,6 +37,7 @@ func (d direction) String() string {
 
 // Offsets in struct __sk_buff (linux/bpf.h).
 const (
+	skbProtocol    = 16
 	skbVLANPresent = 20
 	skbVLANTCI     = 24
 	skbIfindex     = 40
@@ -64,11 +65,13 @@ const (
 
 // gate assembles one program. See DESIGN.md for the verdict table it implements.
 type gate struct {
-	maps  *gateMaps
-	dir   direction
-	drop  uint32 // the drop verdict of this program type
-	insns asm.Instructions
-	label string // for the next instruction
+	maps *gateMaps
+	dir  direction
+	drop uint32 // the drop verdict of this program type
+	// tunnel makes packet offsets count from the network header.
+	tunnel bool
+	insns  asm.Instructions
+	label  string // for the next instruction
 }
 
 func (g *gate) add(ins ...asm.Instruction) {
@@ -99,9 +102,14 @@ func (g *gate) load(off int32, stack int32, n int32, fail string) {
 		asm.Mov.Reg(asm.R3, asm.RFP),
 		asm.Add.Imm(asm.R3, stack),
 		asm.Mov.Imm(asm.R4, n),
-		asm.FnSkbLoadBytes.Call(),
-		asm.JNE.Imm(asm.R0, 0, fail),
 	)
+	if g.tunnel {
+		// This helper reads only the linear part. The headers of this node's replies are there.
+		g.add(asm.Mov.Imm(asm.R5, unix.BPF_HDR_START_NET), asm.FnSkbLoadBytesRelative.Call())
+	} else {
+		g.add(asm.FnSkbLoadBytes.Call())
+	}
+	g.add(asm.JNE.Imm(asm.R0, 0, fail))
 }
 
 // load16 reads a big-endian number at rOff+off into rVal.
@@ -287,7 +295,11 @@ func (g *gate) filter() {
 	for at := int16(stackSPA); at < 0; at += 4 {
 		g.add(asm.StoreImm(asm.RFP, at, 0, asm.Word))
 	}
-	g.tags()
+	if g.tunnel {
+		g.add(asm.Mov.Imm(rOff, 0), asm.LoadMem(rVal, rSkb, skbProtocol, asm.Word), asm.HostTo(asm.BE, rVal, asm.Half))
+	} else {
+		g.tags()
+	}
 	g.add(
 		asm.JEq.Imm(rVal, unix.ETH_P_IP, "ip4"),
 		asm.JEq.Imm(rVal, unix.ETH_P_IPV6, "ip6"),
@@ -304,6 +316,15 @@ func (g *gate) filter() {
 // gateProgram assembles the program of one direction.
 func gateProgram(m *gateMaps, dir direction) asm.Instructions {
 	g := &gate{maps: m, dir: dir, drop: verdictDrop}
+	g.add(asm.Mov.Reg(rSkb, asm.R1))
+	g.filter()
+	return g.insns
+}
+
+// tunnelProgram is gateProgram for a device without Ethernet headers. Tunnels differ in what precedes
+// the IP header, so the program asks the kernel for the protocol and the header's position.
+func tunnelProgram(m *gateMaps, dir direction) asm.Instructions {
+	g := &gate{maps: m, dir: dir, drop: verdictDrop, tunnel: true}
 	g.add(asm.Mov.Reg(rSkb, asm.R1))
 	g.filter()
 	return g.insns

@@ -167,6 +167,9 @@ func TestVerdictTable(t *testing.T) {
 					if got := verdict(t, b.progs[dir], frame); got != want && got != refused {
 						t.Errorf("%s, %s, %s, %s: verdict %d, want %d", st.name, tag.name, f.name, dir, int32(got), int32(want))
 					}
+					if got := verdict(t, b.tunnel[dir], frame); tag.tags == nil && got != want && got != refused {
+						t.Errorf("%s, tunnel, %s, %s: verdict %d, want %d", st.name, f.name, dir, int32(got), int32(want))
+					}
 				}
 			}
 		}

@@ -186,8 +186,8 @@ func (g *Guard) withInherited(links []netlink.Link, wanted []device) ([]device, 
 		delete(has, dev.index)
 	}
 	for _, l := range links {
-		if at := l.Attrs(); has[at.Index] && at.EncapType == "ether" {
-			wanted = append(wanted, device{index: at.Index, name: at.Name})
+		if dev, ok := deviceOf(l.Attrs()); ok && has[dev.index] {
+			wanted = append(wanted, dev)
 		}
 	}
 	return wanted, nil
