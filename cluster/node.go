@@ -11,7 +11,6 @@ import (
 	"net/netip"
 	"slices"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -246,18 +245,6 @@ func OpenNode(o Options) (*Node, error) {
 	n.epochs.open.Store(true)
 	n.barOutdated()
 	return n, nil
-}
-
-// Listen opens a node's port.
-func Listen(address string) (net.Listener, error) {
-	ln, err := net.Listen("tcp", address)
-	if errors.Is(err, syscall.EADDRINUSE) {
-		return nil, &PortInUseError{Address: address, Err: err}
-	}
-	if err != nil {
-		return nil, fmt.Errorf("listen on %s: %w", address, err)
-	}
-	return ln, nil
 }
 
 // A PortInUseError means that another program listens on the node's port.
