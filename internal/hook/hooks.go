@@ -172,7 +172,7 @@ func (h *Hooks) notifyChanges(ordinary, final context.Context, file *config.Conf
 // FAULT unless notify_deleted is set, and reports nothing for a group.
 func gone(p Present) Present {
 	switch {
-	case p.Kind == Group || p.State == Unknown:
+	case p.Kind == Group || p.State == Unknown || p.Provisional:
 		p.State = Unknown
 	case p.Hooks.TellDeleted:
 		p.State = Deleted

@@ -76,6 +76,9 @@ type Present struct {
 	// Link is the interface on which the first of them was announced, or "".
 	Link  string
 	Hooks config.Hooks
+	// Provisional means that only this node's file is known to have the instance. If the cluster
+	// turns out not to have it, no removal is reported.
+	Provisional bool
 	// Last marks the subject's final state.
 	Last bool
 }

@@ -1,6 +1,7 @@
 package reporting
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
@@ -56,7 +57,15 @@ func (o *Observers) presentIn(cluster clusterView) []hook.Present {
 			out = append(out, p)
 			continue
 		}
-		if o.Node != nil && cluster.present(in, &p, v, speaks) {
+		if o.Node == nil {
+			continue
+		}
+		if _, known := cluster.instances[in.Name]; !known && (!cluster.state.Founded() || !o.sawLeader.Load()) {
+			// A node that starts without a quorum cannot apply its log, but it certainly owns nothing.
+			p.State, p.Provisional = hook.StateOf(hook.Facts{Ready: checks.Ready, Faults: checks.Faults}), true
+			p.Reason = cmp.Or(strings.Join(checks.Faults, "; "), "this node is waiting for a quorum")
+			out = append(out, p)
+		} else if cluster.present(in, &p, v, speaks) {
 			out = append(out, p)
 		}
 	}
@@ -81,7 +90,7 @@ func (c clusterView) present(in *config.Instance, p *hook.Present, v api.Virtual
 	s := c.state
 	shared, ok := c.instances[in.Name]
 	if !ok {
-		return !s.Founded() // then it is not known yet
+		return false
 	}
 	g := shared.group
 	if g == nil {

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"path/filepath"
+	"sync/atomic"
 
 	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/internal/announce"
@@ -67,6 +68,8 @@ type Observers struct {
 	// masters are the instances that this node was master of, for Routes.
 	masters  map[string]bool
 	handoffs handoffs
+	// sawLeader is set once the cluster has had a leader since this daemon started.
+	sawLeader atomic.Bool
 }
 
 // New builds the observers and starts nothing.

@@ -56,6 +56,9 @@ func (o *Observers) readCluster() clusterView {
 	for _, t := range o.Runners.All() {
 		groups[t.ID] = viewOf(t)
 	}
+	if g := o.Node.Group(state.DefaultGroup); g != nil && g.Standing().LeaderID != "" {
+		o.sawLeader.Store(true)
+	}
 	return o.handoffs.view(o.Node.State, groups)
 }
 
