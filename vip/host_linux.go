@@ -231,11 +231,12 @@ func linkName(link int) (string, error) {
 	return ifr.Name(), nil
 }
 
-// localMACs returns the hardware addresses of all links.
+// localMACs returns the hardware addresses of the links that are up. A standby has the virtual MAC
+// address too, on a link that is down.
 func localMACs(links []Link) []string {
 	var macs []string
 	for _, l := range links {
-		if len(l.MAC) > 0 {
+		if len(l.MAC) > 0 && l.Up {
 			macs = append(macs, l.MAC.String())
 		}
 	}

@@ -394,6 +394,8 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 		return api.WithHint(err, fmt.Sprintf("create a token on a member of that cluster: raftvip token create (on %s)", host))
 	case errors.Is(err, pki.ErrClock):
 		return api.WithHint(err, "synchronise both clocks with NTP, then join again")
+	case dialerr.CauseOf(err) == dialerr.Silent && api.HintOf(err) == "": // Reach has connected
+		return api.WithHint(err, dialerr.Stalled.Advice(address))
 	case err != nil:
 		return err
 	}

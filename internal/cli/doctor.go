@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -28,7 +29,7 @@ const exitNotExamined = 2
 func doctorCommand(g *globals) *cobra.Command {
 	var all bool
 	c := &cobra.Command{
-		Use:   "doctor",
+		Use:   "doctor [MEMBER]...",
 		Short: "Diagnose the nodes and the network, and find out which transport works",
 		Long: `Make every member check itself and probe its paths to the other members: TCP, MTU,
 clocks, multicast, protocol 112, firewall rules, kernel settings, guard and disk. The
@@ -37,11 +38,13 @@ raftvip itself needs only TCP. A few packets are sent to the members and to the 
 multicast groups; nothing is changed.
 
 Without a running daemon, doctor checks only this node and its TCP connections to the
-members that it knows. The exit code is 0 if no check failed (warnings do not count), 1
-if a check failed, and 2 if doctor could not run.`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			r, err := examine(cmd.Context(), cmd.ErrOrStderr(), g)
+members that it knows. Before a join, name the members to test as HOST or HOST:PORT.
+
+The exit code is 0 if no check failed (warnings do not count), 1 if a check failed,
+and 2 if doctor could not run.`,
+		Args: cobra.MaximumNArgs(doctor.MaxNodes),
+		RunE: func(cmd *cobra.Command, members []string) error {
+			r, err := examine(cmd.Context(), cmd.ErrOrStderr(), g, members)
 			if err != nil {
 				report(err)
 				return quietError{exitNotExamined}
@@ -61,7 +64,7 @@ if a check failed, and 2 if doctor could not run.`,
 }
 
 // examine asks the daemon, or looks alone where there is none that answers.
-func examine(ctx context.Context, talk io.Writer, g *globals) (doctor.Report, error) {
+func examine(ctx context.Context, talk io.Writer, g *globals, members []string) (doctor.Report, error) {
 	fmt.Fprintln(talk, "asking the daemon to examine all members; this takes a few seconds ...")
 	var r doctor.Report
 	var st api.Status
@@ -71,13 +74,20 @@ func examine(ctx context.Context, talk io.Writer, g *globals) (doctor.Report, er
 		if err := g.client().Call(ctx, api.PathStatus, struct{}{}, &st); err != nil {
 			return err
 		}
-		if alone = st.Standalone; alone {
+		if alone = st.Cluster.ID == "" || len(members) > 0; alone {
 			return nil
 		}
 		return g.client().Call(ctx, api.PathDoctor, struct{}{}, &r)
 	})
 	finding := doctor.Finding{Check: doctor.CheckDaemon, Result: doctor.Warn}
 	switch {
+	case alone && st.Cluster.ID != "":
+		finding.Result, finding.Seen = doctor.OK, "members were named, so only this node and its connections were checked"
+	case alone && !st.Standalone:
+		finding.Seen, finding.Do = "the daemon cannot start yet: "+st.Phase, "run raftvip init or raftvip join; raftvip doctor MEMBER tests the connection to a member first"
+		if !strings.Contains(st.Phase, store.ErrEmptyDataDir.Error()) {
+			finding.Result, finding.Do = doctor.Fail, "fix the cause; the daemon retries by itself"
+		}
 	case alone:
 		finding.Result, finding.Seen = doctor.OK, "the daemon has no cluster because every instance is vrrp only; there are no other members to check"
 	case errors.Is(err, fs.ErrPermission):
@@ -95,10 +105,10 @@ func examine(ctx context.Context, talk io.Writer, g *globals) (doctor.Report, er
 		fmt.Fprintln(talk, "no daemon answers; checking only this node ...")
 	}
 	err = waiting(talk, func() (err error) {
-		r, err = examineAlone(ctx, g.settings(), finding)
+		r, err = examineAlone(ctx, g.settings(), members, finding)
 		return err
 	})
-	if alone {
+	if alone && st.Phase == "" {
 		server.AddHealth(&r, verdict.Of(st, time.Now()))
 	}
 	return r, err
@@ -106,10 +116,13 @@ func examine(ctx context.Context, talk io.Writer, g *globals) (doctor.Report, er
 
 // examineAlone looks at what can be seen without a daemon. finding says what is wrong with
 // the daemon.
-func examineAlone(ctx context.Context, s configfile.Settings, finding doctor.Finding) (doctor.Report, error) {
+func examineAlone(ctx context.Context, s configfile.Settings, members []string, finding doctor.Finding) (doctor.Report, error) {
 	c, _, err := s.LoadConfig()
 	if err != nil {
 		return doctor.Report{}, err
+	}
+	for _, m := range members {
+		c.Raft.Peers = append(c.Raft.Peers, advertise.WithPort(m))
 	}
 	// Without an address that others could use there is still much to look at.
 	reachedAt := func(id store.Identity, peers []string) string {

@@ -171,6 +171,9 @@ func (e *examination) tcp() {
 		switch {
 		case !ok:
 			return
+		case d.Cause == dialerr.Stalled:
+			f.Result, f.Seen = Fail, fmt.Sprintf("TCP connects to %s, but the daemon gives %s", to.Address, d.Error)
+			f.Do = d.Cause.Advice(to.Address)
 		case d.Error != "":
 			f.Result, f.Seen = Fail, fmt.Sprintf("cannot connect to %s: %s", to.Address, d.Error)
 			f.Do = d.Cause.Advice(to.Address)
@@ -260,7 +263,10 @@ func (e *examination) mtus() {
 			f.Do = "check the MTU of the routes between the two nodes"
 		case arrived(UnicastUDP):
 			f.Result, f.Seen = Warn, fmt.Sprintf("packets of %d bytes, the MTU of %s, do not arrive; small ones do", full.Size, from.Name)
-			f.Do = "set the same MTU on the whole path; TCP adapts, but clients and UDP may not"
+			if largest := to.Probed.largest(from.number); largest >= pathMTUs[0] {
+				f.Seen += fmt.Sprintf("; the path MTU is about %d", largest)
+			}
+			f.Do = "set the same MTU on the whole path; raftvip itself needs only 1280 bytes, but other traffic may stall"
 		default:
 			f.Seen = fmt.Sprintf("path MTU unknown: UDP to %s does not arrive; raftvip does not need UDP, and large TCP transfers work", to.Address)
 			if d, ok := from.dial(to.ID); !ok || d.Error != "" || d.PayloadError != "" {

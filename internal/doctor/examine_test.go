@@ -126,6 +126,12 @@ func TestVerdict(t *testing.T) {
 			}
 			m[0].Probed.Seen = slices.DeleteFunc(m[0].Probed.Seen, func(s Seen) bool { return s.Six })
 		}, TransportUnicast, "only unicast VRRP works"},
+		{"an IPv6 address on nodes without one", func(m []Member) {
+			for i := range m {
+				eth0 := &m[i].Facts.Interfaces[0]
+				eth0.Addresses, eth0.VIPs = eth0.Addresses[:1], prefixes("10.0.0.100/24", "fd00::100/64")
+			}
+		}, TransportMulticast, "it was not tried where they have only virtual addresses"},
 		{"other subnet", func(m []Member) { m[2].Facts.Interfaces[0].Addresses = prefixes("10.9.0.3/24") }, TransportUnicast, "only unicast VRRP works"},
 		{"other subnet, witness", func(m []Member) {
 			makeWitness(&m[2])

@@ -40,6 +40,8 @@ type Facts struct {
 	ClockSource string `json:"clock_source,omitempty"`
 	Sync        Sync   `json:"sync"`
 	DataDir     string `json:"data_dir"`
+	// NoDataDir: the node is in no cluster yet, and DataDir does not exist.
+	NoDataDir bool `json:"no_data_dir,omitempty"`
 	// Fsync is the longest of a few writes to the data directory, no more than is
 	// waited for; FsyncError is why there is none. Heartbeat is the heartbeat timeout;
 	// 0 is not known.
@@ -71,6 +73,8 @@ type Interface struct {
 	VIPs      []netip.Prefix `json:"vips,omitempty"`
 	// VMAC: all of these have virtual MAC addresses, and are answered for elsewhere.
 	VMAC bool `json:"vmac,omitempty"`
+	// Shaper: a qdisc limits the rate of the interface.
+	Shaper bool `json:"shaper,omitempty"`
 	// The settings in effect (ip-sysctl: the greater of "all" and the interface's).
 	RPFilter    int `json:"rp_filter"`
 	ARPIgnore   int `json:"arp_ignore"`
@@ -109,6 +113,8 @@ type Guard struct {
 	Guarantee string `json:"guarantee"`
 	// Weak: two nodes may answer for a while, or for ever, after a failure.
 	Weak bool `json:"weak,omitempty"`
+	// Qdisc: the guard occupies the place of the ingress qdisc.
+	Qdisc bool `json:"qdisc,omitempty"`
 	// Problems are the interfaces on which it is not, with the reason.
 	Problems []string `json:"problems,omitempty"`
 }

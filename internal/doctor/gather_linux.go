@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 )
 
@@ -31,9 +32,10 @@ func Gather(s Subject) (Facts, error) {
 		Lacking: lacking(), ClockSource: clockSource(), Sync: synchronized(),
 	}
 	f.Interfaces, f.Others, f.Missing = s.choose(all)
+	markShapers(f.Interfaces)
 	f.Services = services(s)
 	f.Fsync, err = fsyncTime(s.DataDir)
-	if err != nil {
+	if f.NoDataDir = s.Fresh && errors.Is(err, os.ErrNotExist); err != nil && !f.NoDataDir {
 		f.FsyncError = Clean(err.Error())
 	}
 	rules, err := readRules()
@@ -47,6 +49,16 @@ func Gather(s Subject) (Facts, error) {
 	}
 	f.LegacyTables = legacyTables()
 	return f, nil
+}
+
+// markShapers sets Interface.Shaper. It only selects advice, so an incomplete list will do.
+func markShapers(all []Interface) {
+	qdiscs, _ := netlink.QdiscList(nil)
+	for i := range all {
+		all[i].Shaper = slices.ContainsFunc(qdiscs, func(q netlink.Qdisc) bool {
+			return q.Attrs().LinkIndex == all[i].Index && slices.Contains([]string{"htb", "tbf", "hfsc", "cake", "cbq"}, q.Type())
+		})
+	}
 }
 
 // Interfaces returns those of this host that matter for a node: those with its own

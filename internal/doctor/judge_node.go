@@ -201,6 +201,16 @@ func (n *notes) guard(f Facts) {
 		return
 	}
 	n.add(CheckGuard, "", OK, "", "guard %s", f.Guard.Kind)
+	for _, i := range f.Interfaces {
+		const occupied = "guard %s leaves no room for an ingress qdisc: tc qdisc add dev %s ingress fails"
+		switch {
+		case f.Guard.Qdisc && i.Shaper:
+			n.add(CheckGuard, i.Name, Warn, "if the traffic shaper needs that qdisc, add its filters with tc filter add dev "+i.Name+" ingress prio 2, or write guard nft in the raft block",
+				occupied, f.Guard.Kind, i.Name)
+		case f.Guard.Qdisc:
+			n.add(CheckGuard, i.Name, OK, "", occupied, f.Guard.Kind, i.Name)
+		}
+	}
 }
 
 func (n *notes) privileges(f Facts) {
@@ -249,6 +259,8 @@ func (n *notes) disk(f Facts) {
 		took = "more than " + short(fsyncPatience)
 	}
 	switch {
+	case f.NoDataDir:
+		n.add(CheckDisk, "", OK, "", "%s does not exist yet; raftvip creates it", f.DataDir)
 	case f.FsyncError != "":
 		n.add(CheckDisk, "", Fail, "free disk space, or make the directory writable for the daemon", "cannot write to the data directory: %s", f.FsyncError)
 	case f.Heartbeat > 0 && f.Fsync >= f.Heartbeat:

@@ -23,6 +23,9 @@ const ProbePort = 7355
 // maxProbe bounds the size of a packet that fills the MTU: loopback has 64 KiB.
 const maxProbe = 16384
 
+// pathMTUs are the packet sizes that narrow down a path's MTU: those of common tunnels and clouds.
+var pathMTUs = []int{576, 1000, 1200, 1280, 1300, 1350, 1380, 1400, 1420, 1440, 1450, 1460, 1476, 1492, 1500}
+
 // A Plan is one node's part in a probe.
 type Plan struct {
 	// Session tells this probe's packets from all others: 16 hexadecimal digits.
@@ -67,6 +70,8 @@ type Seen struct {
 	FromInterface string   `json:"from_interface"`
 	Interface     string   `json:"interface"`
 	Rounds        RoundSet `json:"rounds"`
+	// Largest is the size of the largest IP packet; 0 from an older node.
+	Largest int `json:"largest,omitempty"`
 }
 
 // Unable says that a node cannot take part in probes of one kind.
@@ -158,6 +163,16 @@ func (p Probed) seen(kind Kind, six bool, from int, fromInterface, iface string)
 		}
 	}
 	return all
+}
+
+// largest returns the size of the largest packet that arrived from a node.
+func (p Probed) largest(from int) (size int) {
+	for _, s := range p.Seen {
+		if s.From == from {
+			size = max(size, s.Largest)
+		}
+	}
+	return size
 }
 
 // unable returns why a node cannot take part in a kind, or "".

@@ -27,7 +27,7 @@ func Probe(ctx context.Context, plan Plan) (Probed, error) {
 	if plan.Nodes < 1 || plan.Nodes > MaxNodes || plan.Self < 0 || plan.Self >= plan.Nodes {
 		return Probed{}, fmt.Errorf("node %d of %d: must be one of at most %d", plan.Self, plan.Nodes, MaxNodes)
 	}
-	p := &prober{plan: plan, session: session, seen: make(map[Seen]RoundSet)}
+	p := &prober{plan: plan, session: session, seen: make(map[Seen]Seen)}
 	defer p.close()
 	p.open()
 	return p.run(ctx)
@@ -53,7 +53,7 @@ type prober struct {
 	result  Probed
 
 	mu   sync.Mutex
-	seen map[Seen]RoundSet // with Rounds 0 in the key
+	seen map[Seen]Seen // without Rounds and Largest in the key
 }
 
 func (p *prober) close() {
@@ -220,8 +220,7 @@ func (p *prober) run(ctx context.Context) (Probed, error) {
 	if err := ctx.Err(); err != nil {
 		return Probed{}, fmt.Errorf("probe: %w", err)
 	}
-	for s, rounds := range p.seen {
-		s.Rounds = rounds
+	for _, s := range p.seen {
 		p.result.Seen = append(p.result.Seen, s)
 	}
 	return p.result, nil
@@ -255,6 +254,9 @@ func (p *prober) sendRounds(ctx context.Context) {
 				if s.unicast == UnicastUDP {
 					p.send(s, round, Sent{Kind: UnicastFull, Six: s.six, To: number}, to, 0)
 				}
+				if s.unicast == UnicastUDP && round == Rounds-1 { // last, so that a full buffer loses only these
+					p.sendSizes(s, round, number, to)
+				}
 			}
 		}
 	}
@@ -274,17 +276,33 @@ const (
 	headerUDP = 8  // RFC 768
 )
 
-// send sends one packet and notes it. index is the interface for a group.
-func (p *prober) send(s *socket, round int, what Sent, to net.Addr, index int) {
-	headers := header4
+// headers returns what the kernel adds to a datagram of this socket.
+func (s *socket) headers() int {
+	n := header4
 	if s.six {
-		headers = header6
+		n = header6
 	}
 	if _, udp := s.conn.(*net.UDPConn); udp {
-		headers += headerUDP
+		n += headerUDP
 	}
+	return n
+}
+
+// sendSizes sends a node one packet of each of pathMTUs that is below the interface's MTU.
+func (p *prober) sendSizes(s *socket, round, number int, to net.Addr) {
+	_, mtu := p.localInterface()
+	for _, size := range pathMTUs {
+		if size < mtu {
+			p.send(s, round, Sent{Kind: UnicastUDP, Six: s.six, To: number, Size: size}, to, 0)
+		}
+	}
+}
+
+// send sends one packet and notes it. index is the interface for a group.
+func (p *prober) send(s *socket, round int, what Sent, to net.Addr, index int) {
+	headers := s.headers()
 	name, mtu := p.localInterface()
-	d := datagram{session: p.session, kind: what.Kind, from: p.plan.Self, round: round, iface: what.Interface}
+	d := datagram{session: p.session, kind: what.Kind, from: p.plan.Self, round: round, iface: what.Interface, totalSize: what.Size - headers}
 	if !what.Kind.multicast() {
 		d.iface = name
 	}
@@ -366,7 +384,7 @@ func (p *prober) listen(s *socket) {
 		if err != nil || d.session != p.session || d.from == p.plan.Self || d.from >= p.plan.Nodes || !s.takes(d.kind, dst) {
 			continue
 		}
-		p.note(d, s.six, index)
+		p.note(d, s, index)
 	}
 }
 
@@ -395,7 +413,7 @@ func (s *socket) takes(kind Kind, dst netip.Addr) bool {
 	return dst == s.local && (kind == s.unicast || kind == UnicastFull && s.unicast == UnicastUDP)
 }
 
-func (p *prober) note(d datagram, six bool, index int) {
+func (p *prober) note(d datagram, s *socket, index int) {
 	name := ""
 	for _, i := range p.plan.Interfaces {
 		if i.Index == index {
@@ -409,10 +427,12 @@ func (p *prober) note(d datagram, six bool, index int) {
 		}
 		name = ifi.Name
 	}
-	key := Seen{Kind: d.kind, Six: six, From: d.from, FromInterface: d.iface, Interface: name}
+	key := Seen{Kind: d.kind, Six: s.six, From: d.from, FromInterface: d.iface, Interface: name}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if _, known := p.seen[key]; known || len(p.seen) < maxEntries {
-		p.seen[key] |= 1 << d.round
+	if before, known := p.seen[key]; known || len(p.seen) < maxEntries {
+		now := key
+		now.Rounds, now.Largest = before.Rounds|1<<d.round, max(before.Largest, d.totalSize+s.headers())
+		p.seen[key] = now
 	}
 }

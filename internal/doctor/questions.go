@@ -80,6 +80,9 @@ func questions(interfaces []Interface, local netip.AddrPort, peers []netip.AddrP
 					add(packet{proto: protocolVRRP, in: in, iface: i.Name, index: i.Index, dst: group}, groupPacket(group))
 				}
 			}
+			if in && here && len(peers) == 0 { // the first node to join may have any address
+				add(packet{proto: unix.IPPROTO_TCP, port: true, in: true, iface: i.Name, index: i.Index, dst: local.Addr(), dport: local.Port()}, fmt.Sprintf("TCP port %d", local.Port()))
+			}
 			for _, peer := range peers {
 				if !here || peer.Addr().Is6() != local.Addr().Is6() {
 					continue

@@ -19,6 +19,7 @@ type Subject struct {
 	// VIPs are the virtual addresses of the cluster.
 	VIPs      []VIP
 	DataDir   string
+	Fresh     bool          // neither init nor join has run
 	Heartbeat time.Duration // 0 is not known
 	Guard     *Guard        // nil: no daemon, or a witness
 }

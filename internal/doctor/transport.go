@@ -197,8 +197,11 @@ func (e *examination) verdict(silent []string) (Transport, string) {
 		tcp = "; raftvip's own TCP does NOT work from " + names(cut)
 	}
 	probed := !slices.ContainsFunc(owners, func(m numbered) bool { return m.ProbeError != "" })
+	multicast, exact := e.multicastWorks(owners)
 	switch {
-	case probed && e.multicastWorks(owners):
+	case probed && multicast && !exact:
+		return TransportMulticast, "multicast VRRP works " + among + " in their own subnets; it was not tried where they have only virtual addresses" + tcp
+	case probed && multicast:
 		return TransportMulticast, "multicast VRRP works " + among + tcp
 	case probed && e.unicastWorks(owners):
 		return TransportUnicast, "only unicast VRRP works " + among + ", multicast does not" + tcp
@@ -211,32 +214,29 @@ func (e *examination) verdict(silent []string) (Transport, string) {
 }
 
 // multicastWorks tells whether VRRP's packets reach every other node's group, in each
-// family of the virtual addresses, on the interfaces that carry them.
-func (e *examination) multicastWorks(owners []numbered) bool {
+// family of the virtual addresses, on the interfaces that carry them. The probes need a shared
+// subnet. If the nodes have none there, the other ways decide, and exact is false.
+func (e *examination) multicastWorks(owners []numbered) (works, exact bool) {
 	ways := e.ways()
+	exact = true
 	for _, six := range e.families() {
 		for _, a := range owners {
 			for _, b := range owners {
 				if a.ID == b.ID {
 					continue
 				}
-				works := false
-				for _, w := range ways {
-					if w.from.ID != a.ID || w.to.ID != b.ID || w.six != six || !w.matters() {
-						continue
-					}
-					if w.arrived(MulticastVRRP) == 0 {
-						return false
-					}
-					works = true
+				between := slices.DeleteFunc(slices.Clone(ways), func(w way) bool { return w.from.ID != a.ID || w.to.ID != b.ID })
+				judged := slices.DeleteFunc(slices.Clone(between), func(w way) bool { return w.six != six || !w.matters() })
+				if len(judged) == 0 {
+					judged, exact = between, false
 				}
-				if !works {
-					return false
+				if len(judged) == 0 || slices.ContainsFunc(judged, func(w way) bool { return w.arrived(MulticastVRRP) == 0 }) {
+					return false, exact
 				}
 			}
 		}
 	}
-	return true
+	return true, exact
 }
 
 // matters tells whether VRRP would use this way: where there are virtual addresses of

@@ -29,14 +29,18 @@ func (srv *Server) clientLinkTroubles(ctx context.Context) (out []doctor.Trouble
 	places := srv.Places.Place(s.Instances)
 	instances := instancesByAddress(s)
 	ask := make(map[string]netip.Addr)
+	virtual := make(map[netip.Addr]string) // interfaces with a virtual MAC address
 	for _, p := range places {
+		if p.Base != "" {
+			virtual[p.Address.Prefix.Addr()] = p.Link
+		}
 		link := p.Carrier()
 		t := doctor.Trouble{Interface: link, Do: "set the interface of the address with dev in the node's configuration file"}
 		if t.Interface != "" && doctor.CheckInterfaceName(t.Interface) != nil {
 			t.Interface = ""
 		}
 		if i := instances[p.Address.Prefix.Addr()]; p.Err == nil && p.Warning == "" && i.VRRP == "" { // a VRRP master may have the others
-			if _, asked := ask[link]; !asked && len(ask) < maxAsked {
+			if _, asked := ask[link]; !asked && len(ask) < maxAsked && resolvesNeighbours(link, srv.Links.Current()) {
 				ask[link] = p.Address.Prefix.Addr()
 			}
 		}
@@ -73,6 +77,11 @@ func (srv *Server) clientLinkTroubles(ctx context.Context) (out []doctor.Trouble
 		if owner == "" {
 			continue
 		}
+		for _, l := range srv.Links.Current() {
+			if l.Name == virtual[ip] { // the owner replies from the same virtual MAC address
+				macs = append(slices.Clip(macs), l.MAC.String())
+			}
+		}
 		all.Go(func() {
 			mac, found, err := vip.ProbeConflict(ctx, link, ip)
 			if err != nil {
@@ -87,6 +96,11 @@ func (srv *Server) clientLinkTroubles(ctx context.Context) (out []doctor.Trouble
 	}
 	all.Wait()
 	return out
+}
+
+// resolvesNeighbours reports whether ARP and NDP work on a link, unlike on a tunnel or the loopback.
+func resolvesNeighbours(link string, links []vip.Link) bool {
+	return slices.ContainsFunc(links, func(l vip.Link) bool { return l.Name == link && len(l.MAC) > 0 && !l.NoARP })
 }
 
 // remoteOwner returns the owner of a group and the MAC addresses that it announces from. The name

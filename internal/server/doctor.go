@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/doctor"
@@ -27,6 +28,8 @@ const (
 	// doctorDial bounds one connection, and doctorPayload the large data on it.
 	doctorDial    = 3 * time.Second
 	doctorPayload = 3 * time.Second
+	// doctorReach bounds a plain TCP connection to a member that has not answered.
+	doctorReach = time.Second
 	// doctorLatency allows for a round trip between members.
 	doctorLatency = 2 * time.Second
 	// clockReadings is how often a member's clock is read; the quickest answer counts.
@@ -67,7 +70,7 @@ func (srv *Server) doctor(ctx context.Context) (doctor.Report, error) {
 	}
 	srv.eachMember(members, func(m *doctor.Member) {
 		if err := srv.askFacts(ctx, m); err != nil {
-			m.Error, m.Cause = oneLine(err), dialerr.CauseOf(err)
+			m.Error, m.Cause = oneLine(err), causeOf(ctx, err, m.Address)
 		}
 	})
 	srv.eachMember(members, func(m *doctor.Member) {
@@ -285,7 +288,7 @@ func (srv *Server) doctorGuard() *doctor.Guard {
 		return nil
 	}
 	g := srv.Guard.Status()
-	out := &doctor.Guard{Kind: string(g.Kind), Guarantee: g.Guarantee, Weak: g.Kind == guard.Lifetime || g.Kind == guard.Off}
+	out := &doctor.Guard{Kind: string(g.Kind), Guarantee: g.Guarantee, Weak: g.Kind == guard.Lifetime || g.Kind == guard.Off, Qdisc: g.Kind == guard.BPFClsact}
 	for _, i := range g.Interfaces {
 		if !i.Attached && g.Kind != guard.Off {
 			out.Problems = append(out.Problems, doctor.Clean(i.Name+": "+i.Error))
@@ -361,13 +364,13 @@ func (srv *Server) dialMember(ctx context.Context, n state.NodeRecord) doctor.Di
 	var at api.DoctorTime
 	start := time.Now()
 	if err := caller.Call(bounded, n.Address, api.PathDoctorTime, struct{}{}, &at); err != nil {
-		out.Error, out.Cause = dialError(err, n.Address, doctorDial), dialerr.CauseOf(err)
+		out.Error, out.Cause = dialError(err, n.Address, doctorDial), causeOf(ctx, err, n.Address)
 		return out
 	}
 	out.Connected = time.Since(start)
 	start = time.Now()
 	if err := caller.Call(bounded, n.Address, api.PathDoctorTime, struct{}{}, &at); err != nil {
-		out.Error, out.Cause = dialError(err, n.Address, doctorDial), dialerr.CauseOf(err)
+		out.Error, out.Cause = dialError(err, n.Address, doctorDial), causeOf(ctx, err, n.Address)
 		return out
 	}
 	out.RTT = time.Since(start)
@@ -378,6 +381,17 @@ func (srv *Server) dialMember(ctx context.Context, n state.NodeRecord) doctor.Di
 		out.PayloadError = dialError(err, n.Address, doctorPayload)
 	}
 	return out
+}
+
+// causeOf tells a machine that does not answer from a daemon that does not, by a plain TCP connection.
+func causeOf(ctx context.Context, err error, address string) dialerr.Cause {
+	ctx, cancel := context.WithTimeout(ctx, doctorReach)
+	defer cancel()
+	cause := dialerr.CauseOf(err)
+	if cause == dialerr.Silent && cluster.Reach(ctx, address) == nil {
+		return dialerr.Stalled
+	}
+	return cause
 }
 
 // dialError returns the error's text without the address, which the finding already has.

@@ -13,7 +13,6 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/doctor"
-	"github.com/raftvip/raftvip/internal/doctor/dialerr"
 	"github.com/raftvip/raftvip/internal/pki"
 )
 
@@ -23,7 +22,7 @@ import (
 func DoctorAlone(ctx context.Context, c *config.Config, advertise func(id store.Identity, peers []string) string, daemon doctor.Finding) (doctor.Report, error) {
 	a := alone{}
 	var cache store.Cache
-	var err error
+	var err, unreadable error
 	a.id, a.secret, cache, err = store.PeekDataDir(c.Raft.DataDir)
 	switch {
 	case err == nil:
@@ -33,21 +32,22 @@ func DoctorAlone(ctx context.Context, c *config.Config, advertise func(id store.
 	default:
 		a.id = store.Identity{Name: c.Raft.NodeID, NodeID: c.Raft.NodeID, Witness: c.Raft.Witness}
 		if c.Raft.SecretFile != "" {
-			if a.secret, err = ReadSecretFile(c.Raft.SecretFile); err != nil {
-				return doctor.Report{}, err
-			}
-			a.trusted = true
+			a.secret, unreadable = ReadSecretFile(c.Raft.SecretFile)
+			a.trusted = unreadable == nil
 		}
 	}
 	if a.external, err = pki.LoadExternal(c.Raft.TLS.CA, c.Raft.TLS.Cert, c.Raft.TLS.Key); err != nil {
-		return doctor.Report{}, err
+		a.trusted, unreadable = false, err
 	}
 	a.peers = append(cache.Addresses, c.Raft.Peers...)
-	a.advertise = advertise(a.id, cache.Addresses)
-	a.subject = doctor.Subject{DataDir: c.Raft.DataDir, Heartbeat: cache.Heartbeat.Current, VIPs: fileVIPs(c)}
+	a.advertise = advertise(a.id, a.peers)
+	a.subject = doctor.Subject{DataDir: c.Raft.DataDir, Fresh: a.id.ClusterID == "", Heartbeat: cache.Heartbeat.Current, VIPs: fileVIPs(c)}
 	a.file = new(doctor.File)
 	if len(c.Files) > 0 {
 		a.file.Path = doctor.Clean(c.Files[0])
+	}
+	if unreadable != nil {
+		a.file.Error, a.file.Errors = oneLine(unreadable), 1
 	}
 	return a.examine(ctx, daemon)
 }
@@ -140,16 +140,16 @@ func (a alone) examine(ctx context.Context, daemon doctor.Finding) (doctor.Repor
 
 // reach connects to a peer, and learns its name and clock if it trusts this node.
 func (a alone) reach(ctx context.Context, peer *doctor.Member) doctor.Dial {
-	ctx, cancel := context.WithTimeout(ctx, doctorDial)
+	bounded, cancel := context.WithTimeout(ctx, doctorDial)
 	defer cancel()
 	out := doctor.Dial{To: peer.ID}
 	start := time.Now()
-	err := cluster.Reach(ctx, peer.Address)
+	err := cluster.Reach(bounded, peer.Address)
 	out.RTT = time.Since(start)
 	if err == nil && a.trusted {
 		sent := time.Now()
 		var h cluster.Hello
-		if h, err = cluster.Ask(ctx, peer.Address, a.secret, a.external, a.id.NodeID); err == nil {
+		if h, err = cluster.Ask(bounded, peer.Address, a.secret, a.external, a.id.NodeID); err == nil {
 			peer.Clock = doctor.ReadClock(sent, time.Now(), h.Clock)
 			if state.CheckName(h.Name) == nil {
 				peer.Name = h.Name
@@ -158,7 +158,7 @@ func (a alone) reach(ctx context.Context, peer *doctor.Member) doctor.Dial {
 	}
 	out.Connected = time.Since(start)
 	if err != nil {
-		out.Error, out.Cause = dialError(err, peer.Address, doctorDial), dialerr.CauseOf(err)
+		out.Error, out.Cause = dialError(err, peer.Address, doctorDial), causeOf(ctx, err, peer.Address)
 	}
 	return out
 }

@@ -48,6 +48,7 @@ func addressTroubles(st vip.Status, owns bool) []doctor.Trouble {
 		case a.Foreign.IsValid():
 			add(a, false, remove, "%s was configured by someone else; the guard lets the node serve it only while the node owns it", a.Foreign)
 		case !owns || !a.Wanted || a.State == vip.StateWaiting:
+		case a.State == vip.StateAbsent && a.Why == "" && a.Err == nil: // as while another router is the VRRP master
 		case a.Contested:
 			add(a, true, "find the program that removes the address (NetworkManager, networkd, a script) and stop it from doing so", "%s: %s", ip, a.Why)
 		case owner.Hindrance(a) != "" && !a.Up():

@@ -3,6 +3,7 @@ package verdict
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/raftvip/raftvip/internal/api"
@@ -56,7 +57,7 @@ func voters(j *judge) {
 // standbys finds groups that no other node could serve.
 func standbys(j *judge) {
 	for _, g := range j.Groups {
-		if g.Owner == "" || len(g.Addresses) == 0 {
+		if g.Owner == "" || !slices.ContainsFunc(g.Addresses, func(a api.Address) bool { return j.otherMaster(a.Instance) == "" }) {
 			continue
 		}
 		var unfit []string

@@ -20,6 +20,8 @@ const (
 	Refused Cause = "refused"
 	// Silent: there was no answer in time.
 	Silent Cause = "silent"
+	// Stalled: TCP connects, but the handshake or the request gets no answer in time.
+	Stalled Cause = "stalled"
 	// Unreachable: a router or the own machine knows no way.
 	Unreachable Cause = "unreachable"
 	// Name: the name has no address.
@@ -73,6 +75,8 @@ func (c Cause) Advice(address string) string {
 		return "nothing listens at " + address + ": start the daemon there (systemctl start raftvip), or give the port that it listens on"
 	case Silent:
 		return "check that the machine at " + address + " is up, and that every firewall on the path allows TCP port " + port
+	case Stalled:
+		return "the port is open: check that the daemon at " + address + " is not frozen or overloaded, that no other program has its port, and that the path carries packets of 1280 bytes"
 	case Unreachable:
 		return "check that the machine at " + address + " is up and that there is a route to it; a firewall can also cause this error, so allow TCP port " + port
 	case Name:
