@@ -51,18 +51,3 @@ func (srv *Server) leases(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 }
-
-// LeasesLeft returns the seconds that are left of the lease of each group that this node owns,
-// by the group's name. It is much cheaper than a status.
-func (srv *Server) LeasesLeft() map[string]float64 {
-	if srv.Node == nil {
-		return nil
-	}
-	left := make(map[string]float64)
-	for _, t := range srv.Daemon.Groups() {
-		if t.Owner.View().Owning {
-			left[t.Name] = max(t.Group.Standing().LeaseUntil-boottime.Now(), 0).Seconds()
-		}
-	}
-	return left
-}

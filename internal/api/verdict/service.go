@@ -28,12 +28,20 @@ func ownership(j *judge) {
 			j.add(api.Unknown, "%s", g.Why)
 		case len(unserved) == 0:
 			j.add(api.Degraded, "only %s can serve %s: %s", j.otherMaster(g.Addresses[0].Instance), named(g.Addresses), g.Why)
+		case g.Unknown && j.noneEligible(g):
+			j.add(api.Outage, "no node serves %s: no node is eligible", named(unserved))
 		case g.Unknown:
 			j.add(api.Unknown, "this node knows no owner of %s: %s", named(unserved), g.Why)
 		default:
 			j.add(api.Outage, "no node serves %s: %s", named(unserved), g.Why)
 		}
 	}
+}
+
+// noneEligible reports whether the members' reports rule out any owner. A follower that has not
+// asked the leader learns of an outage this way.
+func (j *judge) noneEligible(g api.Group) bool {
+	return j.member(j.Cluster.Leader).Alive && !slices.ContainsFunc(g.Nodes, func(n api.GroupNode) bool { return n.Eligible })
 }
 
 func troubles(j *judge) {

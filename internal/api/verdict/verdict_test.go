@@ -81,6 +81,10 @@ func TestOf(t *testing.T) {
 		{"unknown: this node has not heard a VRRP master of 192.0.2.10", plain(api.VirtualRouter{}, "absent")},
 
 		{"outage: no node serves 192.0.2.10: WHY", func(s status) { s.Groups[0].Owner = "" }},
+		{"outage: no node serves 192.0.2.10: no node is eligible", func(s status) {
+			g := &s.Groups[0]
+			g.Owner, g.Unknown, g.Nodes[0].Eligible, g.Nodes[1].Eligible = "", true, false, false
+		}},
 		{"outage: lb1 is the owner, but WHY", trouble(api.Trouble{Node: "lb1", Kind: api.TroubleDown, Why: "WHY"})},
 		{"outage: lb2 answers for 192.0.2.10 without owning it", trouble(api.Trouble{Node: "lb2", Kind: api.TroubleStray, Address: ip})},
 		{"outage: another machine (MAC) also answers for 192.0.2.10", func(s status) {

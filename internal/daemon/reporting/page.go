@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"sync"
 	"time"
 
 	"golang.org/x/net/netutil"
@@ -13,6 +14,7 @@ import (
 	"github.com/raftvip/raftvip/internal/monitor/metrics"
 	"github.com/raftvip/raftvip/internal/monitor/statuspage"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // hung is how long an ownership loop may stand still before the daemon counts as hung. The loop
@@ -27,7 +29,7 @@ const maxPageConns = 256
 func (o *Observers) Page() http.Handler {
 	s := statuspage.Source{
 		Status: o.Server.StatusHere, History: o.Server.History, Alive: func() error { return nil },
-		Changed: func() <-chan struct{} { return nil }, Leases: o.Server.LeasesLeft,
+		Changed: func() <-chan struct{} { return nil }, Outages: o.outages.All,
 	}
 	if o.Node != nil {
 		s.Changed, s.Alive = o.Node.Changed, o.alive
@@ -63,6 +65,11 @@ func (o *Observers) alive() error {
 // that is no reason to stop owning addresses.
 func (o *Observers) ServePage(ctx context.Context) {
 	address := o.Listen
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	if address != "" && o.Node != nil {
+		watching.Go(func() { o.watchOutages(ctx) })
+	}
 	for pause := time.Second; address != "" && ctx.Err() == nil; pause = min(2*pause, time.Minute) {
 		ln, err := net.Listen("tcp", address)
 		if err == nil {
@@ -78,4 +85,19 @@ func (o *Observers) ServePage(ctx context.Context) {
 		}
 	}
 	<-ctx.Done()
+}
+
+// watchOutages feeds the page's timeline until ctx ends, whether or not the page is open.
+func (o *Observers) watchOutages(ctx context.Context) {
+	const soonest, latest = time.Second, 5 * time.Second
+	for ctx.Err() == nil {
+		changed := o.Node.Changed()
+		o.outages.Note(o.Server.StatusHere(), time.Now())
+		wait.Sleep(ctx, soonest)
+		select {
+		case <-changed:
+		case <-time.After(latest - soonest):
+		case <-ctx.Done():
+		}
+	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/daemon/grouprunner"
 	"github.com/raftvip/raftvip/internal/hook"
+	"github.com/raftvip/raftvip/internal/monitor/statuspage"
 	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/server"
 	"github.com/raftvip/raftvip/internal/sys/systemd"
@@ -68,6 +69,7 @@ type Observers struct {
 	// masters are the instances that this node was master of, for Routes.
 	masters  map[string]bool
 	handoffs handoffs
+	outages  statuspage.Outages
 	// sawLeader is set once the cluster has had a leader since this daemon started.
 	sawLeader atomic.Bool
 }

@@ -23,37 +23,61 @@ func TestStatusPage(t *testing.T) {
 	lb2, lb3 := c.Nodes[1], c.Nodes[2]
 	b := startBrowser(t, c.Lab)
 	b.open(lb2)
-	b.shows("h1", "lb1 owns the addresses")
-	b.shows("#groups", "10.99.0.100/24", "held by lb1")
+	b.shows("h1", "healthy", "lb1 serves 10.99.0.100")
+	b.shows("#groups", "10.99.0.100/24", "on lb1")
 	b.shows("#nodes", "108 = 102 + 6 chk_haproxy", "script chk_haproxy", "announcer probe lb", "delivers here")
 	b.eval(`getSelection().selectAllChildren(document.querySelector("#groups code"))`)
 
 	insistOnTransfer(t, lb3)
-	b.shows("h1", "lb3 owns")
-	down := get[string](t)(lb3.WriteFile("down", ""))
+	b.shows("h1", "lb3 serves")
+	get[string](t)(lb3.WriteFile("down", ""))
 	b.shows("#nodes", "chk_haproxy is failing, would add 6")
+	b.shows("h1", "lb1 serves")
+	must(t, os.Remove(filepath.Join(lb3.Dir, "down")))
+	b.shows("#nodes", "106 = 100 + 6 chk_haproxy")
+	b.await(`getSelection().toString() === "10.99.0.100/24"`) // it has outlived all updates
+	b.eval(`getSelection().empty()`)
+	checkTimeline(t, c, b)
+	b.shows("h1", "healthy")
+	light := b.look("healthy", "light", 1100)
+
+	// The service is dead everywhere, and nothing moves.
+	for _, n := range slices.Backward(c.Nodes) {
+		get[string](t)(n.WriteFile("down", ""))
+		b.await(fmt.Sprintf(`latest.status.nodes.find((n) => n.name === %q).checks[0].degraded`, n.Name))
+	}
+	b.shows("#banner.warn h1", "degraded", "script chk_haproxy fails on the owner lb1")
+	b.look("phone", "light", 375)
+	b.look("degraded", "light", 1100)
+	for _, n := range c.Nodes {
+		must(t, os.Remove(filepath.Join(n.Dir, "down")))
+		b.await(fmt.Sprintf(`!latest.status.nodes.find((n) => n.name === %q).checks[0].degraded`, n.Name))
+	}
 
 	b.shows("#history", shownFailover(t, c, b).Reason)
 	b.shows("#timeline", "lb1 from", "lb2 from", "gap: ")
 	b.shows("#nodes", "silent")
-	b.await(`(window.leases ??= new Set()).add(document.querySelector(".lease").textContent).size >= 3`)
-	b.await(`getSelection().toString() === "10.99.0.100/24"`) // it has outlived all updates
-	b.eval(`getSelection().empty()`)
-
-	checkLooks(t, b)
+	b.shows("#banner.warn h1", "survives no further loss")
+	if dark := b.look("dark", "dark", 1100); dark == light {
+		t.Errorf("both schemes have the background %v", dark)
+	}
 	checkAccessible(t, b)
 
 	// What another machine says is text, whatever it looks like.
 	const markup = "<img src=x>"
-	must(t, os.Remove(down)) // or lb3 would hand the addresses back at once
-	b.shows("#nodes", "106 = 100 + 6 chk_haproxy")
 	must(t, api.NewClient(lb2.Socket).Call(t.Context(), api.PathTransfer, api.TransferRequest{Node: "lb3", Reason: markup}, new(api.TransferResult)))
 	b.shows("#history", markup)
 	b.await(`performance.getEntriesByType("resource").every((r) => r.name.startsWith(location.origin))`)
 
+	run(t, lb2, "drain", "lb2", "--force")
+	run(t, lb2, "drain", "lb3", "--force")
+	b.shows("#banner.bad h1", "outage", "no node serves 10.99.0.100")
+	b.await(`!latest.history.at(-1).to && Date.parse(latest.now) - Date.parse(latest.history.at(-1).at) > 2 * LONG_GAP_MS`)
+	b.look("outage", "light", 1100)
+
 	// A frozen daemon closes no connection.
 	must(t, lb2.Daemon().Stop())
-	b.shows("h1", "No answer from lb2")
+	b.shows("h1", "no answer from lb2")
 	must(t, lb2.Daemon().Cont())
 	b.shows("#live", "live")
 }
@@ -63,10 +87,10 @@ func TestStatusPage(t *testing.T) {
 func shownFailover(t *testing.T, c *Cluster, b *browser) api.Move {
 	t.Helper()
 	lb1, lb2 := c.Nodes[0], c.Nodes[1]
-	b.shows("h1", "lb1 owns")
+	b.shows("h1", "lb1 serves")
 	lastMove(t, c, lb1)
-	b.eval(`new MutationObserver(() => { if (document.title.startsWith("lb2 owns")) window.shownAt ??= Date.now() })
-		.observe(document.querySelector("h1"), {childList: true})`)
+	b.eval(`new MutationObserver(() => { if ($("groups").textContent.includes("on lb2")) window.shownAt ??= Date.now() })
+		.observe($("groups"), {childList: true, subtree: true})`)
 	must(t, lb1.Kill())
 	b.await("window.shownAt > 0")
 	move := lastMove(t, c, lb2)
@@ -92,13 +116,14 @@ func TestStatusPageOfOtherNodes(t *testing.T) {
 
 	b := startBrowser(t, c.Lab)
 	b.open(n1)
-	b.shows("h1", "2 nodes own 2 groups")
+	b.shows("h1", "degraded")
+	b.shows("#groups", "on n1", "on n2")
 	b.shows("#groups", "web", "mail", "110")
-	b.await(`document.querySelectorAll("#timeline > svg").length === 2`)
+	b.await(`document.querySelectorAll("#timeline > b").length === 2`)
 	must(t, n2.Kill())
 	b.shows("#warnings", "no quorum")
 	b.shows("#timeline", "may have stopped owning")
-	b.await(`document.querySelector("h1").className === "bad"`)
+	b.await(`document.querySelector("#banner").className === "bad"`)
 
 	b.open(alone)
 	b.shows("#groups", "VRRP master", "10.99.0.102/24", "interface eth0")
@@ -126,24 +151,36 @@ const legible = `(() => {
 	});
 })()`
 
-func checkLooks(t *testing.T, b *browser) {
+// look checks that the page fits a width and is legible, and returns its background colour.
+func (b *browser) look(name, scheme string, width int) string {
+	b.t.Helper()
+	b.emulate(width, scheme)
+	b.await(fmt.Sprintf(`(showHistory(), document.documentElement.scrollWidth === %d && matchMedia("(prefers-color-scheme: %s)").matches)`, width, scheme))
+	b.await(legible)
+	if dir := os.Getenv(envScreenshots); dir != "" {
+		b.screenshot(filepath.Join(dir, "status-"+name+".png"))
+	}
+	return fmt.Sprint(b.eval("getComputedStyle(document.body).backgroundColor"))
+}
+
+// checkTimeline deletes an address and brings it back, which changes no owner. Then it has the page
+// draw ten minutes with a short and a long gap.
+func checkTimeline(t *testing.T, c *Cluster, b *browser) {
 	t.Helper()
-	backgrounds := make(map[string]any)
-	for _, look := range []struct {
-		name, scheme string
-		width        int
-	}{{"light", "light", 1100}, {"dark", "dark", 1100}, {"phone", "light", 375}} {
-		b.emulate(look.width, look.scheme)
-		b.await(fmt.Sprintf(`document.documentElement.scrollWidth === %d && matchMedia("(prefers-color-scheme: %s)").matches`, look.width, look.scheme))
-		b.await(legible)
-		backgrounds[look.scheme] = b.eval("getComputedStyle(document.body).backgroundColor")
-		if dir := os.Getenv(envScreenshots); dir != "" {
-			b.screenshot(filepath.Join(dir, "status-"+look.name+".png"))
-		}
-	}
-	if backgrounds["light"] == backgrounds["dark"] {
-		t.Errorf("the schemes do not differ: %v", backgrounds)
-	}
+	const removed = "10.99.0.100 was removed from the cluster"
+	run(t, c.Nodes[0], "vip", "del", vip4.String(), "--force")
+	b.shows("#history", removed)
+	run(t, c.Nodes[0], "reload", "--force")
+	b.shows("#timeline", removed)
+	b.await(`(() => {
+		const move = (second, to, gap) => ({ group: "g", at: new Date(1000 * second).toISOString(), from: "x", to, gap_seconds: gap, gap_least_seconds: gap });
+		const name = "balancer-frankfurt-2", moves = [move(0, "a", 0), move(100, name, 0.004), move(147, "a", 46)];
+		patch($("timeline"), timeline([{ name: "g", owner: "a" }], moves, [], 0, 600000));
+		const all = (selector) => [...document.querySelectorAll("#timeline " + selector)], width = (e) => e.getBoundingClientRect().width;
+		const [short, long] = all(".gap"), label = all("span").find((e) => e.textContent === name);
+		return width(short) < 0.1 && Math.abs(width(long) / width(long.parentNode) - 46 / 600) < 0.001 &&
+			all("text.bad").map((e) => e.textContent).join() === "46 s" && all(".tick").length > 1 && label.scrollWidth <= label.clientWidth;
+	})()`)
 }
 
 // checkAccessible looks at what a screen reader is given, and walks the page by keyboard.

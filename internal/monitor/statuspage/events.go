@@ -14,13 +14,14 @@ type Snapshot struct {
 	Now     time.Time  `json:"now"` // by this node's clock
 	Status  api.Status `json:"status"`
 	History []api.Move `json:"history"`
+	Outages []Outage   `json:"outages,omitempty"`
 }
 
 const (
 	// maxWatchers bounds the open streams.
 	maxWatchers = 64
 	// pace is how often a stream looks for a change, so that a storm of changes is no storm of
-	// events. It is no multiple of the usual heartbeat interval: each look would find the same lease.
+	// events.
 	pace = 120 * time.Millisecond
 	// refresh is how often the status is read though no change was signalled: ages go on.
 	refresh = time.Second
@@ -88,13 +89,11 @@ func (s *server) follow(w http.ResponseWriter, r *http.Request, tell func(out *s
 	}
 }
 
-// snapshots feeds the page: a Snapshot after each change, and between them this node's leases.
+// snapshots feeds the page: a Snapshot after each change.
 func (s *server) snapshots(w http.ResponseWriter, r *http.Request) {
 	s.follow(w, r, func(out *stream, stale bool) {
 		if stale {
-			out.send("message", Snapshot{Now: time.Now(), Status: s.Status(), History: s.History()})
-		} else if leases := s.Leases(); len(leases) > 0 {
-			out.send("leases", leases)
+			out.send("message", Snapshot{Now: time.Now(), Status: s.Status(), History: s.History(), Outages: s.Outages()})
 		}
 	})
 }

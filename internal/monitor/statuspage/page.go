@@ -21,8 +21,8 @@ type Source struct {
 	// Status is what the node knows without asking others, History that of all groups.
 	Status  func() api.Status
 	History func() []api.Move
-	// Leases are the seconds left of this node's leases, by group.
-	Leases func() map[string]float64
+	// Outages are those that the history lacks.
+	Outages func() []Outage
 	// Changed is closed when something has changed.
 	Changed func() <-chan struct{}
 	// Alive says why the daemon does not do its work, or is nil.

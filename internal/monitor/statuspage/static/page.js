@@ -3,7 +3,8 @@
 
 const STALE_AFTER_MS = 4000; // the daemon sends a snapshot about each second
 const RECONNECT_MS = 1000;
-const NODE_COLOURS = 5; // .n0 to .n4 in page.css
+const LONG_GAP_MS = 1000; // a shorter gap gets no label
+const HEALTH = { healthy: "good", degraded: "warn", unknown: "bad", outage: "bad" };
 
 const $ = (id) => document.getElementById(id);
 
@@ -62,24 +63,8 @@ function card(title, [state, health], note, rows) {
     el("ul", { class: "rows" }, ...rows));
 }
 
-// verdict returns the headline and its health.
-function verdict(st) {
-  const health = st.warnings?.length ? "warn" : "good";
-  if (st.standalone) return ["Plain VRRP, without a cluster", health];
-  if (st.phase) return ["Not in the cluster yet", "warn"];
-  const groups = st.groups.filter((g) => g.addresses?.length);
-  const what = (some) => (groups.length === 1 ? "the addresses" : count(some.length, "group"));
-  const unowned = groups.filter((g) => !g.owner && !g.owner_unknown);
-  if (!groups.length) return ["No virtual address yet", "warn"];
-  if (unowned.length) return ["No owner for " + what(unowned), "bad"];
-  if (groups.some((g) => !g.owner)) return ["This node cannot tell which node is the owner", "bad"];
-  const owners = [...new Set(groups.map((g) => g.owner))];
-  const who = owners.length === 1 ? owners[0] + " owns " : owners.length + " nodes own ";
-  return [who + what(groups), st.groups.some((g) => g.troubles?.length) ? "bad" : health];
-}
-
 function clusterText({ standalone, phase, cluster }) {
-  if (standalone || phase) return phase ?? "";
+  if (standalone || phase) return standalone ? "Plain VRRP, without a cluster" : "";
   return [
     cluster.reachable ? `${cluster.reachable} of ${cluster.voters} voters answer` : count(cluster.voters, "voter"),
     cluster.leader ? cluster.leader + " leads" : "no leader",
@@ -87,37 +72,34 @@ function clusterText({ standalone, phase, cluster }) {
   ].join(" · ");
 }
 
-const addressRow = (a) =>
-  row(el("code", {}, a.prefix), a.problem ?? (a.state === "present" ? "up here on " + a.link : "not on this node"), a.problem ? "bad" : "soft");
+// addressCard leads with the addresses. server says who answers for an address, and how well.
+function addressCard(addresses, server, note, rows) {
+  const addressRow = (a) => row(el("code", {}, a.prefix), ...(a.problem ? [a.problem, "bad"] : server(a)));
+  return el("article", { class: "card" },
+    el("ul", { class: "rows addresses" }, addresses?.map(addressRow) ?? row("No virtual address")),
+    el("p", { class: "soft" }, localTimes(note)),
+    el("ul", { class: "rows" }, ...rows));
+}
 
-// leaseGauge draws what the daemon has measured. It does not count down by itself: a late event
-// would look like a lease that has run out.
-function leaseGauge(left) {
-  const share = Math.min(left / latest.status.cluster.heartbeat_timeout_seconds, 1);
-  return [
-    svg("svg", { "aria-hidden": "true" }, svg("rect", { width: 100 * share + "%", height: "100%" })),
-    el("span", {}, duration(left) + " left"),
-  ];
+function otherMaster(instance, st) {
+  const master = st.vrrp?.find((v) => v.instance === instance && !v.up)?.master;
+  return master && ["on the VRRP master " + (master.node ?? master.address), ""];
 }
 
 function groupCard(g, st) {
   const several = st.groups.length > 1;
-  const state = g.owner ? ["owner " + g.owner, "good"] : [g.owner_unknown ? "owner not known" : "no owner", "bad"];
-  const holder = g.owner || (g.owner_unknown ? "an unknown node" : "nobody");
-  const lease = g.state === "owner" ? el("span", { class: "lease", id: "lease-" + g.name }, leaseGauge(g.lease_remaining_seconds)) : "held by " + holder;
-  return card(several || g.name !== "default" ? g.name : "All addresses", state, g.why, [
-    row("Lease, term " + g.term, lease, "soft"),
-    (g.addresses ?? []).map(addressRow),
+  const server = (a) => otherMaster(a.instance, st) ??
+    (g.owner ? ["on " + g.owner + (a.state === "present" ? ", interface " + a.link : ""), ""] : [g.owner_unknown ? "owner not known" : "not served", "bad"]);
+  return addressCard(g.addresses, server, (several ? `Group ${g.name} · ` : "") + g.why, [
     several && (g.nodes ?? []).map((n) => (n.eligible ? row("Priority of " + n.name, n.arithmetic ?? String(n.priority)) : row(n.name, n.why, "warn"))),
   ]);
 }
 
-function routerCard(v) {
-  return card(v.instance, ["VRRP " + v.state, { master: "good", fault: "bad" }[v.state] ?? "soft"], v.why, [
-    row("Priority", String(v.priority)),
-    (v.addresses ?? []).map(addressRow),
-    v.mode === "only" && (v.check?.terms ?? []).map(checkRow),
-  ]);
+function routerCard(v, st) {
+  const priority = row("Priority", String(v.priority));
+  if (v.mode !== "only") return card(v.instance, ["VRRP " + v.state, v.state === "fault" ? "bad" : "soft"], v.why, [priority]);
+  const server = (a) => otherMaster(v.instance, st) ?? (a.state === "present" ? [`on ${st.node.name}, interface ${a.link}`, ""] : ["not on this node", "warn"]);
+  return addressCard(v.addresses, server, [v.instance, "VRRP " + v.state, v.why].filter(Boolean).join(" · "), [priority, (v.check?.terms ?? []).map(checkRow)]);
 }
 
 function checkRow(t) {
@@ -137,7 +119,7 @@ function announcerRow(a) {
 
 function nodeState(n) {
   if (!n.alive) return ["silent", "bad"];
-  if (n.owner) return ["owner", "good"];
+  if (n.owner) return ["owner", n.checks?.some((i) => i.degraded) ? "warn" : "good"];
   if (n.role === "witness") return ["witness", "soft"];
   if (n.drained) return ["drained", "warn"];
   return n.eligible ? ["standby", "soft"] : ["cannot own", "warn"];
@@ -157,32 +139,73 @@ function nodeCard(n, st) {
   ]);
 }
 
-// lane draws the moves of one group between two times in milliseconds.
-function lane(group, moves, owners, from, to) {
-  const percent = (t) => (100 * (Math.max(t, from) - from)) / Math.max(to - from, 1);
-  const span = (begin, end) => ({ x: percent(begin) + "%", width: Math.max(percent(end) - percent(begin), 0.01) + "%" });
-  const gap = (kind, begin, end, text) => svg("rect", { class: kind, height: "100%", ...span(begin, end) }, svg("title", {}, text));
+// A span is a bar of the timeline. Its times are in milliseconds.
+const span = (kind, begin, end, text) => ({ kind, begin, end, text });
+
+// spansOf turns the history of a group into the tenures of its owners and the gaps between them.
+function spansOf(group, history, now) {
+  const moves = history.filter((m) => m.group === group.name && !m.loss);
   const tenures = [], gaps = [];
   moves.forEach((m, i) => {
-    const begin = Date.parse(m.at), end = moves[i + 1] ? Date.parse(moves[i + 1].at) : to;
-    if (end < from) return;
-    if (!m.to) {
-      gaps.push(gap("gap", begin, end, m.reason));
-      return;
-    }
-    // The inner svg clips a name that is longer than its bar.
-    tenures.push(svg("svg", { y: "12%", height: "76%", ...span(begin, end) },
-      svg("title", {}, `${m.to} from ${clock(begin)}`),
-      svg("rect", { class: "n" + (owners.indexOf(m.to) % NODE_COLOURS), width: "100%", height: "100%" }),
-      svg("text", { x: 8, y: "50%", "dominant-baseline": "central" }, m.to)));
-    if (m.gap_seconds && begin >= from) {
-      gaps.push(gap("maybe", begin - 1000 * m.gap_seconds, begin, "gap: " + gapText(m)));
-      gaps.push(gap("gap", begin - 1000 * m.gap_least_seconds, begin, "gap: " + gapText(m)));
-    }
-    // Without a quorum nobody records when the last owner stopped.
-    if (!moves[i + 1] && !group.owner) gaps.push(gap("maybe", begin, end, `${m.to} may have stopped owning since`));
+    const next = moves[i + 1], begin = Date.parse(m.at), end = next ? Date.parse(next.at) : now;
+    if (!m.to) return gaps.push(span("gap", begin, end, m.reason));
+    const before = (seconds) => (next?.to ? Math.max(end - 1000 * seconds, begin) : end);
+    const served = before(next?.gap_seconds), silent = before(next?.gap_least_seconds);
+    tenures.push({ node: m.to, ...span("tenure", begin, served, `${m.to} from ${clock(begin)}`) });
+    if (served < end) gaps.push(span("maybe", served, silent, "gap: " + gapText(next)), span("gap", silent, end, "gap: " + gapText(next)));
+    // Without a quorum no node records when the last owner stopped.
+    else if (next ? next.to : !group.owner) gaps.push(span("maybe", begin, end, `${m.to} may have stopped owning in this period`));
   });
-  return svg("svg", {}, tenures, gaps);
+  return { tenures, gaps };
+}
+
+// An address that has not come back may have been retired, so its absence is no gap yet.
+const isGap = (outage) => outage.until || !outage.removed;
+const outageSpan = (o) => span("gap", Date.parse(o.from), Date.parse(o.until ?? latest.now), o.reason);
+
+// ticksOf returns at most so many round times between from and to, with their labels.
+function ticksOf(from, to, most) {
+  const DAY = 86400, least = (to - from) / 1000 / most;
+  const step = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 10800, 21600, 43200].find((s) => s >= least) ?? DAY * Math.ceil(least / DAY);
+  const format = new Intl.DateTimeFormat(undefined, step >= DAY ? { month: "short", day: "numeric" } :
+    { weekday: step >= 21600 ? "short" : undefined, hour: "2-digit", minute: "2-digit", second: step < 60 ? "2-digit" : undefined, hourCycle: "h23" });
+  const zone = 60000 * new Date(to).getTimezoneOffset(), ms = 1000 * step, ticks = [];
+  for (let at = Math.ceil((from - zone) / ms) * ms + zone; at <= to; at += ms) ticks.push({ at, label: format.format(at) });
+  return ticks;
+}
+
+// timeline has a row for each owner and one for the gaps. Everything is drawn to scale. A long gap
+// also gets a label, because it can be narrower than a pixel.
+function timeline(groups, history, outages, from, to) {
+  const labels = Math.max(Math.floor(document.body.clientWidth / 120), 2), room = (to - from) / labels / 2;
+  const percent = (ms) => (100 * ms) / Math.max(to - from, 1) + "%", x = (t) => percent(Math.max(t - from, 0));
+  const ticks = ticksOf(from, to - room / 2, labels);
+  const label = (at, text, kind = "") => svg("text", { class: kind, x: x(at), y: "55%", "text-anchor": "middle" }, text);
+  const bar = (s) => svg("rect", { class: s.kind, x: x(s.begin), width: percent(s.end - Math.max(s.begin, from)), y: "18%", height: "64%" }, svg("title", {}, s.text));
+  const visible = (s) => s.end > Math.max(s.begin, from);
+  const line = (name, ...content) => [el("span", {}, name), svg("svg", {}, ...content)];
+  const grid = () => ticks.map(({ at }) => svg("line", { x1: x(at), x2: x(at), y2: "100%" }));
+  const lane = (name, spans) => line(name, grid(), spans.filter(visible).map(bar));
+  function gapLanes(gaps) {
+    const length = (s) => s.end - s.begin, middle = (s) => (Math.max(s.begin, from) + s.end) / 2, named = [];
+    for (const s of gaps.filter((s) => visible(s) && s.kind === "gap" && length(s) >= LONG_GAP_MS).sort((a, b) => length(b) - length(a))) {
+      if (named.every((other) => Math.abs(middle(other) - middle(s)) > room)) named.push(s);
+    }
+    return [...lane("gaps", gaps), ...(named.length ? line("", grid(), named.map((s) => label(middle(s), duration(length(s) / 1000), "bad"))) : [])];
+  }
+  const several = groups.length > 1;
+  const rows = groups.flatMap((group) => {
+    const { tenures, gaps } = spansOf(group, history, to);
+    if (!several) gaps.push(...outages);
+    const veils = (own) => gaps.filter((g) => own.some((t) => t.begin < g.end && g.begin < t.end)).map((g) => ({ ...g, kind: "veil" }));
+    const owners = [...new Set(tenures.filter(visible).map((t) => t.node))].sort().flatMap((node) => {
+      const own = tenures.filter((t) => t.node === node);
+      return lane(node, [...own, ...veils(own)]);
+    });
+    return [...(several ? [el("b", {}, group.name)] : []), ...owners, ...gapLanes(gaps)];
+  });
+  if (several && outages.some(visible)) rows.push(el("b", {}, "Single addresses"), ...gapLanes(outages));
+  return [...rows, ...line("", ticks.map((t) => label(t.at, t.label, "tick")))];
 }
 
 function gapText(m) {
@@ -197,28 +220,27 @@ function showHistory() {
   const history = latest.history ?? [], now = Date.parse(latest.now);
   if (!history.length) return setSection("timeline", []);
   const from = Math.max(Date.parse(history[0].at), now - 1000 * Number($("range").value));
-  const owned = history.filter((m) => !m.loss); // the gap of the next move covers a lost quorum
-  const groups = [...latest.status.groups].sort((a, b) => a.name.localeCompare(b.name));
-  const owners = [...new Set(owned.map((m) => m.to).filter(Boolean))].sort();
-  setSection("timeline", [
-    ...groups.flatMap((group) => [
-      el("p", { class: "soft" }, groups.length > 1 && group.name),
-      lane(group, owned.filter((m) => m.group === group.name), owners, from, now),
-    ]),
-    el("p", { class: "bar soft" }, el("span", {}, clock(from)), el("span", {}, "now")),
-  ]);
-  const rows = history.filter((m) => Date.parse(m.at) >= from).reverse().map((m) => el("tr", {},
-    el("td", {}, clock(m.at)),
-    el("td", {}, groups.length > 1 && m.group + ": ", m.loss ? "no quorum" : m.to || "nobody"),
-    el("td", {}, gapText(m)),
-    el("td", {}, localTimes(m.reason))));
+  const groups = [...latest.status.groups].sort((a, b) => a.name.localeCompare(b.name)), outages = latest.outages ?? [];
+  setSection("timeline", timeline(groups, history, outages.filter(isGap).map(outageSpan), from, now));
+  const moved = (m) => ({
+    at: Date.parse(m.at), owner: (groups.length > 1 ? m.group + ": " : "") + (m.loss ? "no quorum" : m.to || "nobody"),
+    gap: gapText(m), long: 1000 * m.gap_least_seconds >= LONG_GAP_MS, reason: m.reason,
+  });
+  const failed = (o) => {
+    const { begin, end } = outageSpan(o);
+    return { at: begin, owner: "–", gap: isGap(o) ? duration((end - begin) / 1000) : "–", long: isGap(o), reason: o.reason };
+  };
+  const rows = [...history.map(moved), ...outages.map(failed)].filter((e) => e.at >= from).sort((a, b) => a.at - b.at).reverse().map((e) => el("tr", {},
+    el("td", {}, clock(e.at)), el("td", {}, e.owner), el("td", { class: e.long ? "bad" : "" }, e.gap), el("td", {}, localTimes(e.reason))));
   patch($("history"), rows.length ? rows : [el("tr", {}, el("td", { colspan: 4 }, "No moves in this period."))]);
 }
 
-function showVerdict([text, health], live) {
-  setText("verdict", text);
-  $("verdict").className = health;
-  document.title = text + " · raftvip";
+function showVerdict({ state, reason, causes = [] }, live) {
+  setText("state", state);
+  setText("reason", localTimes(reason));
+  patch($("causes"), causes.slice(1).map((c) => el("li", {}, localTimes(c.reason))));
+  $("banner").className = HEALTH[state];
+  document.title = `${state}: ${reason} · raftvip`;
   document.body.classList.toggle("stale", !live);
   patch($("live"), [live ? tag("live", "soft") : tag("reconnecting", "bad")]);
 }
@@ -227,22 +249,14 @@ let latest; // the newest snapshot
 
 function show() {
   const st = latest.status;
-  showVerdict(verdict(st), true);
+  showVerdict(st.health, true);
   setText("viewpoint", `as ${st.node.name} sees it`);
   setText("cluster", clusterText(st));
   setText("about", `raftvip ${st.program} · guard ${st.guard.kind}`);
   setSection("warnings", (st.warnings ?? []).map((w) => el("li", {}, localTimes(w))));
-  setSection("groups", [...(st.groups ?? []).map((g) => groupCard(g, st)), ...(st.vrrp ?? []).map(routerCard)]);
+  setSection("groups", [...(st.groups ?? []).map((g) => groupCard(g, st)), ...(st.vrrp ?? []).map((v) => routerCard(v, st))]);
   setSection("nodes", (st.nodes ?? []).map((n) => nodeCard(n, st)));
   showHistory();
-}
-
-function showLeases(leases) {
-  if (matchMedia("(prefers-reduced-motion: reduce)").matches) return;
-  for (const [group, left] of Object.entries(leases)) {
-    const gauge = $("lease-" + group);
-    if (gauge) patch(gauge, leaseGauge(left));
-  }
 }
 
 // connect follows the daemon. A frozen or powered-off node closes no connection, so silence
@@ -253,7 +267,7 @@ function connect() {
   function lost() {
     clearTimeout(silence);
     events.close();
-    showVerdict([`No answer from ${latest?.status.node.name ?? "this node"}`, "bad"], false);
+    showVerdict({ state: "unknown", reason: `no answer from ${latest?.status.node.name ?? "this node"}` }, false);
     if (latest) setText("cluster", `This page is out of date: it shows the state at ${clock(latest.now)}. Open it on another node.`);
     setTimeout(connect, RECONNECT_MS);
   }
@@ -264,7 +278,6 @@ function connect() {
     latest = JSON.parse(e.data);
     show();
   };
-  events.addEventListener("leases", (e) => showLeases(JSON.parse(e.data)));
 }
 
 $("range").onchange = showHistory;
