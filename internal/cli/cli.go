@@ -134,6 +134,8 @@ type globals struct {
 	json                              bool
 	// allConfig: a missing include is an error.
 	allConfig bool
+	// notes: check-config also prints what needs no action.
+	notes bool
 }
 
 // settings merges flags and environment; a flag wins.

@@ -34,10 +34,14 @@ block lists the nodes' addresses if the file has them (unicast_peer), and sets
 
 func importFiles(w io.Writer, g *globals, paths []string, dir string) error {
 	var nodes, spoken []config.NodeFile
+	noted := make(map[string]bool)
 	for _, path := range paths {
 		c, diags := config.Load(path, config.Options{ConfigID: g.configID})
 		for _, d := range diags {
-			fmt.Fprintln(w, d)
+			if d.Severity != config.SeverityNote || !noted[d.Message] {
+				fmt.Fprintln(w, d)
+			}
+			noted[d.Message] = true
 		}
 		if c == nil {
 			return api.WithHint(fmt.Errorf("%s has errors, nothing was written", path), "fix the errors and run import again")

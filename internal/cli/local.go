@@ -10,7 +10,6 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -55,6 +54,7 @@ other, and nothing is looked up on this machine.`,
 		},
 	}
 	g.jsonFlag(c)
+	c.Flags().BoolVar(&g.notes, "notes", false, "also show the notes on lines that need no action, such as settings that only VRRP uses")
 	c.Flags().BoolVar(&run, "run", false, "also run every check once, and show the results")
 	c.Flags().StringSliceVar(&nodes, "nodes", nil, "read one file as each of these `NODES` would, by its @ID lines, and compare the results")
 	return c
@@ -66,6 +66,7 @@ type checkResult struct {
 	OK       bool     `json:"ok"`
 	Errors   []string `json:"errors"`
 	Warnings []string `json:"warnings"`
+	Notes    []string `json:"notes,omitempty"`
 	// Ownership and Groups are who owns what; not in a file that cannot be used.
 	Ownership string            `json:"ownership,omitempty"`
 	Groups    []placement.Group `json:"groups,omitempty"`
@@ -115,7 +116,7 @@ func checkNodes(w io.Writer, g *globals, paths, ids []string) error {
 		}
 	} else {
 		for _, f := range r.Files {
-			f.print(w)
+			f.print(w, g.notes)
 		}
 		for _, line := range r.Together {
 			fmt.Fprintln(w, "warning:", line)
@@ -130,6 +131,10 @@ func checkNodes(w io.Writer, g *globals, paths, ids []string) error {
 func resultOf(path string, c *config.Config, diags []config.Diagnostic) checkResult {
 	r := checkResult{File: path, OK: c != nil && !config.HasErrors(diags), Errors: []string{}, Warnings: []string{}}
 	for _, d := range diags {
+		if d.Severity == config.SeverityNote {
+			r.Notes = append(r.Notes, d.String())
+			continue
+		}
 		r.said = append(r.said, d.String())
 		if d.Severity == config.SeverityError {
 			r.Errors = append(r.Errors, d.String())
@@ -144,11 +149,19 @@ func resultOf(path string, c *config.Config, diags []config.Diagnostic) checkRes
 }
 
 // print writes all that was said in the order of the file, and the ownership groups.
-func (r checkResult) print(w io.Writer) {
+func (r checkResult) print(w io.Writer, notes bool) {
 	for _, line := range r.said {
 		fmt.Fprintln(w, line)
 	}
-	fmt.Fprintf(w, "%s: %s, %s\n", r.File, count(len(r.Errors), "error"), count(len(r.Warnings), "warning"))
+	hidden := ""
+	switch {
+	case len(r.Notes) == 0:
+	case notes:
+		fmt.Fprintln(w, strings.Join(r.Notes, "\n"))
+	default:
+		hidden = fmt.Sprintf(" (check-config --notes shows %s)", count(len(r.Notes), "note"))
+	}
+	fmt.Fprintf(w, "%s: %s, %s%s\n", r.File, count(len(r.Errors), "error"), count(len(r.Warnings), "warning"), hidden)
 	for _, group := range r.Groups {
 		fmt.Fprintf(w, "ownership %s: group %s: %s\n", r.Ownership, group.Name, strings.Join(group.Instances, ", "))
 	}
@@ -178,13 +191,11 @@ func checkConfig(ctx context.Context, w io.Writer, g *globals, path string, run 
 			return err
 		}
 	} else {
-		r.print(w)
+		r.print(w, g.notes)
 		printRuns(w, r.Checks)
 		if r.OK {
 			if n := len(c.Raft.Peers); n > 0 && server.SurvivalWarning(n) != "" {
 				fmt.Fprintln(w, "warning:", server.SurvivalWarning(n))
-			} else if n == 0 && slices.ContainsFunc(c.Instances, inCluster) {
-				fmt.Fprintln(w, "if this file is for two nodes:", server.ThirdVote)
 			}
 		}
 	}
@@ -242,9 +253,6 @@ func checkMachine(c *config.Config) (diags []config.Diagnostic) {
 	}
 	return diags
 }
-
-// inCluster tells whether an instance is owned by a vote, rather than by VRRP alone.
-func inCluster(in *config.Instance) bool { return in.VRRP == nil || in.VRRP.Mode != config.VRRPOnly }
 
 func cleanupCommand(g *globals) *cobra.Command {
 	return &cobra.Command{

@@ -88,7 +88,7 @@ func (l *loader) address(block string, line *syntax.Node) (Address, bool) {
 			if v, found := next(scopes); found {
 				ok = l.scope(line.Pos, block, v) && ok
 				if a.Scope = v; prefix.Addr().Is6() {
-					l.warnf(line.Pos, "%s: scope: has no effect on IPv6 addresses, as in keepalived: it follows from the address", block)
+					l.notef(line.Pos, "%s: scope: has no effect on IPv6 addresses, as in keepalived: it follows from the address", block)
 				}
 			}
 		case "label":

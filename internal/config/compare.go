@@ -34,7 +34,6 @@ func Compare(nodes []NodeFile) []string {
 	}
 	c.apart(names)
 	c.systems()
-	c.votes()
 	return c.lines
 }
 
@@ -258,15 +257,4 @@ func (c *comparison) apart(names []string) {
 	if text := Opposite(wants, names); text != "" {
 		c.addf("%s", text)
 	}
-}
-
-// votes warns that a cluster of two nodes cannot survive a failure.
-func (c *comparison) votes() {
-	if len(c.nodes) != 2 || slices.ContainsFunc(c.nodes, func(n NodeFile) bool {
-		return len(n.Config.Raft.Peers) > 2 || !slices.ContainsFunc(n.Config.Instances, (*Instance).Shared)
-	}) {
-		return
-	}
-	c.addf("two nodes have no majority when one fails, so no node owns the addresses: add a third vote, a witness (raftvip join --witness) on any small machine, or write vrrp only into the instances, " +
-		"which works like keepalived: both nodes serve the addresses during a partition")
 }

@@ -59,7 +59,7 @@ func TestCompare(t *testing.T) {
 		{"two autonomous systems", []string{
 			peers + tor(65001) + instance("V", "priority 101\nannounce bgp tor", "10.0.0.1"), peers + tor(65002) + instance("V", "priority 100\nannounce bgp tor", "10.0.0.1"),
 		}, []string{"bgp tor: local_as is 65002 in f1 and 65001 before"}},
-		{"two nodes", []string{instance("V", "priority 101", "10.0.0.1"), instance("V", "priority 100", "10.0.0.1")}, []string{"two nodes have no majority when one fails"}},
+		{"two files say nothing of the number of voters", []string{instance("V", "priority 101", "10.0.0.1"), instance("V", "priority 100", "10.0.0.1")}, nil},
 		{"an instance of one", []string{peers + instance("V", "", "10.0.0.1"), peers}, []string{"vrrp_instance V: only in f0"}},
 	}
 	for _, tt := range tests {

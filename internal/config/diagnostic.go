@@ -6,19 +6,21 @@ import (
 	"strings"
 )
 
-// String returns "error" or "warning".
+// String returns "error", "warning" or "note".
 func (s Severity) String() string {
-	if s == SeverityWarning {
+	switch s {
+	case SeverityWarning:
 		return "warning"
+	case SeverityNote:
+		return "note"
 	}
 	return "error"
 }
 
-// String returns "file:line: message", with "warning: " before the message of
-// a warning.
+// String returns "file:line: message", with the severity before the message unless it is an error.
 func (d Diagnostic) String() string {
-	if d.Severity == SeverityWarning {
-		return fmt.Sprintf("%s: warning: %s", d.Pos, d.Message)
+	if d.Severity != SeverityError {
+		return fmt.Sprintf("%s: %s: %s", d.Pos, d.Severity, d.Message)
 	}
 	return fmt.Sprintf("%s: %s", d.Pos, d.Message)
 }
@@ -103,10 +105,13 @@ func (l *loader) brokenWithin(from, to Pos) bool {
 	})
 }
 
-// distinct removes duplicate diagnostics for the same line.
+// distinct removes duplicate diagnostics for the same line, and repeated notes anywhere.
 func distinct(diags []Diagnostic) []Diagnostic {
 	said := make(map[Diagnostic]bool, len(diags))
 	return slices.DeleteFunc(diags, func(d Diagnostic) bool {
+		if d.Severity == SeverityNote {
+			d.Pos = Pos{}
+		}
 		again := said[d]
 		said[d] = true
 		return again

@@ -88,7 +88,7 @@ func (l *loader) garpStatements(known map[string]statement, prefix string, to *G
 				return
 			}
 			if v == 0 {
-				l.warnf(n.Pos, "%s 0: taken as 1, as in keepalived", n.Keyword())
+				l.notef(n.Pos, "%s 0: taken as 1, as in keepalived", n.Keyword())
 				v = 1
 			}
 			set(func(g *GARP) { store(g, v) })

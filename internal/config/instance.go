@@ -96,7 +96,11 @@ func (l *loader) instanceStatements(in *instanceBlock) map[string]statement {
 		}},
 		"advert_int": {read: func(n *syntax.Node) {
 			in.advertPos = n.Pos
+			before := len(l.diags)
 			l.setSeconds(&in.AdvertInt, "0.01", "255")(n)
+			if in.vrrp == nil {
+				l.excuse(l.since(before))
+			}
 		}},
 		"vrrp": {read: l.readVRRPMode},
 		"virtual_ipaddress": {block: true, many: true, read: func(n *syntax.Node) {

@@ -87,6 +87,9 @@ const (
 	noDumps       = "use raftvip status --json"
 	alwaysChecked = "a reload is always checked as a whole before anything changes"
 	separately    = "protection against two owners is always on"
+	linkState     = "link state comes from netlink"
+	alwaysSo      = "raftvip always behaves this way"
+	firstRun      = "as in keepalived, the first run decides the state"
 )
 
 // noEffectTable has every keyword of keepalived 2.4 that is not supported. A
@@ -100,11 +103,11 @@ var noEffectTable = map[context]map[string]string{
 		entry(noLVS, "net_namespace_ipvs", "namespace_with_ipsets"),
 		entry("give each daemon its own data_dir and socket in the raft block", "instance"),
 		entry(noTuning, "use_pid_dir", "child_wait_time"),
-		entry("link state comes from netlink", "linkbeat_use_polling", "linkbeat_interfaces"),
+		entry(linkState, "linkbeat_use_polling", "linkbeat_interfaces"),
 		entry("use vrrp_garp_interval and vrrp_gna_interval", "garp_group"),
 	),
 	ctxGlobal: table(
-		entry("scripts are run by the path that is written", "use_symlink_paths"),
+		entry(alwaysSo, "use_symlink_paths"),
 		entry("scripts run without supplementary groups", "set_supplementary_groups"),
 		entry(noFirewall, "vrrp_strict", "vrrp_iptables", "vrrp_ipsets", "nftables*"),
 		entry(onlyVRRP, "vrrp_skip_check_adv_addr", "vrrp_check_unicast_src", "vrrp_mcast_group4", "vrrp_mcast_group6",
@@ -134,23 +137,23 @@ var noEffectTable = map[context]map[string]string{
 			"check_unicast_src", "unicast_fault_no_peer", "old_unicast_checksum", "mcast_dst_ip", "version",
 			"lower_prio_no_advert", "higher_prio_send_advert", "down_timer_adverts", "owner_ignore_adverts",
 			"skip_check_adv_addr", "v3_checksum_as_v2", "native_ipv6", "kernel_rx_buf_size", "vrf", "vmac_xmit_base"),
-		entry("only VRRP uses this source address", "track_src_ip"),
+		entry(onlyVRRP, "track_src_ip"),
 		entry(noBFD, "track_bfd"),
 		entry(noVRRPGarp, "garp_lower_prio_delay", "garp_lower_prio_repeat"),
 		entry(separately, "timer_expired_backup", "thread_timer_expired"),
 		entry(noFirewall, "strict_mode"),
 		entry("an ipvlan shares the MAC address of its parent, so the addresses go on the parent", "use_ipvlan"),
-		entry("link state comes from netlink", "linkbeat_use_polling"),
+		entry(linkState, "linkbeat_use_polling"),
 		entry(noTuning, "debug"),
 		entry(noLVS, "lvs_sync_daemon_interface", "lvs_sync_daemon"),
 	),
 	ctxSync: table(
 		entry("a group is not deleted, its instances are", "notify_deleted"),
 		entry(noBFD, "track_bfd"),
-		entry("an instance's trackers always apply to its whole group", "global_tracking"),
+		entry(alwaysSo, "global_tracking"),
 	),
 	ctxScript: table(
-		entry("as in keepalived, the first run decides the state", "init_fail"),
+		entry(firstRun, "init_fail"),
 	),
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 )
 
-// Every keyword of keepalived that is not supported gives exactly one warning
+// Every keyword of keepalived that is not supported gives exactly one warning or note
 // with its line, with or without values, and with a block if it takes one.
 func TestKeywordsWithoutEffect(t *testing.T) {
 	blocks := map[string]string{
@@ -23,8 +23,8 @@ func TestKeywordsWithoutEffect(t *testing.T) {
 		for _, k := range strings.Fields(keywords) {
 			for _, form := range []string{k, k + " 10.0.0.1 \"a b\"", k + " x {\n\ta 1\n\tb { c }\n}"} {
 				_, diags := config.LoadBytes("x", fmt.Appendf(nil, block, form), machine())
-				want := fmt.Sprintf("x:%d: warning: %s: accepted, has no effect in this version", line, k)
-				if len(diags) != 1 || !strings.HasPrefix(diags[0].String(), want) {
+				want := fmt.Sprintf("%s: accepted, has no effect in this version", k)
+				if len(diags) != 1 || config.HasErrors(diags) || diags[0].Pos.Line != line || !strings.HasPrefix(diags[0].Message, want) {
 					t.Errorf("%q: got %q, want one %s", form, list(diags), want)
 				}
 			}

@@ -3,6 +3,7 @@ package config
 import (
 	"net/mail"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -194,6 +195,7 @@ func (l *loader) load(tree *syntax.Tree, problems []syntax.Problem) (*Config, []
 	}
 	l.resolve()
 	l.checkLimits()
+	l.dropBrokenUnused()
 	l.judgeAbsent()
 
 	sortDiagnostics(l.diags, tree.Files)
@@ -201,7 +203,7 @@ func (l *loader) load(tree *syntax.Tree, problems []syntax.Problem) (*Config, []
 	if HasErrors(l.diags) {
 		return nil, l.diags
 	}
-	l.cfg.Warnings = l.diags
+	l.cfg.Warnings = slices.DeleteFunc(slices.Clone(l.diags), func(d Diagnostic) bool { return d.Severity == SeverityNote })
 	return l.cfg, l.diags
 }
 

@@ -19,6 +19,7 @@ func (l *loader) trackProcess(n *syntax.Node) {
 	p := &Process{Pos: n.Pos, Name: name, Quorum: 1, QuorumMax: -1}
 	seq, quorumWritten := l.seq, false
 	var command *syntax.Node
+	before := len(l.diags)
 	l.block = "vrrp_track_process " + name
 	l.statements(ctxProcess, n.Block, map[string]statement{
 		"process": {read: func(n *syntax.Node) {
@@ -71,7 +72,7 @@ func (l *loader) trackProcess(n *syntax.Node) {
 	case p.QuorumMax >= 0 && p.QuorumMax < p.Quorum:
 		l.errorf(n.Pos, "vrrp_track_process %s: quorum_max %d is less than quorum %d, so no number of processes can match", shorten(name), p.QuorumMax, p.Quorum)
 	}
-	l.trackers[trackProcess][name] = &tracker{pos: n.Pos, seq: seq, weight: p.Weight, reverse: p.Reverse}
+	l.trackers[trackProcess][name] = &tracker{diags: l.since(before), pos: n.Pos, seq: seq, weight: p.Weight, reverse: p.Reverse}
 	l.cfg.Processes = append(l.cfg.Processes, p)
 }
 

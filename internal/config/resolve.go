@@ -27,7 +27,7 @@ func (l *loader) resolve() {
 		in.TrackFiles = l.resolveTracked(trackFile, in.tracked[trackFile])
 		for _, line := range in.tracked[trackInterface] {
 			if line.Name == in.Interface {
-				l.warnf(line.Pos, "track_interface: %s is the instance's own interface; the line is ignored, as in keepalived: the instance is in fault when that interface is down, unless dont_track_primary is set", shorten(line.Name))
+				l.notef(line.Pos, "track_interface: %s is the instance's own interface; the line is ignored, as in keepalived: the instance is in fault when that interface is down, unless dont_track_primary is set", shorten(line.Name))
 				continue
 			}
 			in.TrackInterfaces = append(in.TrackInterfaces, line.TrackRef)
@@ -43,7 +43,7 @@ func (l *loader) resolve() {
 		l.resolveVMAC(in)
 		l.resolveAnnouncers(in)
 		if in.VirtualRouterID == 0 && in.vridPos == (Pos{}) && in.vrrp == nil && !l.brokenWithin(in.Pos, in.end) {
-			l.warnf(in.Pos, "vrrp_instance %s: no virtual_router_id; raftvip does not need it, keepalived and VRRP do (1 to 255)", shorten(in.Name))
+			l.notef(in.Pos, "vrrp_instance %s: no virtual_router_id; raftvip does not need it, keepalived and VRRP do (1 to 255)", shorten(in.Name))
 		}
 	}
 	l.resolveItems()
@@ -78,7 +78,7 @@ func (l *loader) resolve() {
 // maxHeartbeat is the longest heartbeat_timeout.
 const maxHeartbeat = 10 * time.Second
 
-// onlyForVRRP warns once about VRRP settings in instances that do not speak VRRP.
+// onlyForVRRP adds one note for each of the VRRP settings in instances that do not speak VRRP.
 func (l *loader) onlyForVRRP() {
 	said := map[string]bool{}
 	once := func(in *instanceBlock, keyword, format string, args ...any) {
@@ -87,7 +87,7 @@ func (l *loader) onlyForVRRP() {
 			return
 		}
 		said[keyword] = true
-		l.warnf(pos, format, args...)
+		l.notef(pos, format, args...)
 	}
 	for _, in := range l.instances {
 		if in.InitialState == "MASTER" {
@@ -99,7 +99,7 @@ func (l *loader) onlyForVRRP() {
 			formatSeconds(in.AdvertInt), l.cfg.Raft.HeartbeatTimeout, formatSeconds(min(down.Round(100*time.Millisecond), maxHeartbeat)))
 	}
 	if pos, ok := l.cfg.Written["global_defs/vrrp_version"]; ok && len(l.instances) > 0 && !slices.ContainsFunc(l.instances, func(in *instanceBlock) bool { return in.vrrp != nil }) {
-		l.warnf(pos, "%s", noEffectMessage("vrrp_version", onlyVRRP))
+		l.notef(pos, "%s", noEffectMessage("vrrp_version", onlyVRRP))
 	}
 }
 
@@ -299,7 +299,7 @@ func (l *loader) checkFamilies(in *instanceBlock) {
 			if in.vrrp != nil {
 				return // an error already
 			}
-			l.warnf(a.Pos, "virtual_ipaddress: IPv4 and IPv6 in one instance; keepalived would refuse this address outside virtual_ipaddress_excluded")
+			l.notef(a.Pos, "virtual_ipaddress: IPv4 and IPv6 in one instance; keepalived would refuse this address outside virtual_ipaddress_excluded")
 			return
 		}
 	}

@@ -27,6 +27,7 @@ func (l *loader) vrrpScript(n *syntax.Node) {
 		Script: &Script{Pos: n.Pos, Name: name, Interval: defaultScriptInterval, Rise: 1, Fall: 1},
 	}
 	seq, timeoutWritten := l.seq, false
+	before := len(l.diags)
 	l.block = "vrrp_script " + name
 	l.statements(ctxScript, n.Block, map[string]statement{
 		"script": {read: func(n *syntax.Node) {
@@ -62,7 +63,7 @@ func (l *loader) vrrpScript(n *syntax.Node) {
 		l.errorf(n.Pos, `vrrp_script %s: no script; a line script "COMMAND" is required`, shorten(name))
 	}
 	l.scripts[name] = s
-	l.trackers[trackScript][name] = &tracker{pos: n.Pos, seq: seq, weight: s.Weight, reverse: s.Reverse}
+	l.trackers[trackScript][name] = &tracker{diags: l.since(before), pos: n.Pos, seq: seq, weight: s.Weight, reverse: s.Reverse}
 	l.cfg.Scripts = append(l.cfg.Scripts, s.Script)
 }
 

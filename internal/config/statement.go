@@ -71,7 +71,11 @@ func (l *loader) notRead(ctx context, n *syntax.Node, known map[string]statement
 			return // that diagnostic covers the whole block
 		}
 		l.warnedBFD = l.warnedBFD || reason == noBFD
-		l.warnf(n.Pos, "%s", noEffectMessage(keyword, reason))
+		report := l.warnf
+		if slices.Contains(harmless, reason) {
+			report = l.notef
+		}
+		report(n.Pos, "%s", noEffectMessage(keyword, reason))
 		return
 	}
 	what, skipped := "keyword", ""
@@ -80,7 +84,7 @@ func (l *loader) notRead(ctx context, n *syntax.Node, known map[string]statement
 	}
 	hint, meant := suggestion(ctx, keyword, known)
 	message := fmt.Sprintf("unknown %s %s", what, quoteUnknown(keyword))
-	if _, effective := known[meant]; effective || l.supportedVRRP().has(ctx, meant) || ctx.own() {
+	if _, effective := known[meant]; effective && !inert(meant, known) || ctx.own() {
 		// The author relies on the effect of the intended keyword.
 		l.errorf(n.Pos, "%s%s", message, hint)
 		return
@@ -107,21 +111,19 @@ func suggestion(ctx context, keyword string, known map[string]statement) (text, 
 		}
 		return ok
 	}
+	// A keyword of another block is misplaced, not misspelt. keepalived ignores it too.
+	home, misplaced := homeOf(ctx, keyword)
 	for _, k := range []string{"vrrp_" + keyword, strings.TrimPrefix(keyword, "vrrp_"), strings.ToLower(keyword)} {
-		if k != keyword && has(k) {
+		switch {
+		case k == keyword || !has(k):
+		case misplaced:
+			return fmt.Sprintf("; it belongs in %s, and is written %s here", home.where(), k), ""
+		default:
 			return fmt.Sprintf("; did you mean %s?", k), k
 		}
 	}
-	// A keyword of another block is misplaced, not misspelt.
-	for _, other := range contexts {
-		if other != ctx && supported().has(other, keyword) {
-			return fmt.Sprintf("; it belongs in %s", other.where()), ""
-		}
-	}
-	for _, other := range contexts {
-		if _, ok := noEffectTable[other][keyword]; ok && other != ctx {
-			return fmt.Sprintf("; it belongs in %s", other.where()), ""
-		}
+	if misplaced {
+		return "; it belongs in " + home.where(), ""
 	}
 	var candidates []string
 	for k := range known {
@@ -136,6 +138,21 @@ func suggestion(ctx context, keyword string, known map[string]statement) (text, 
 		return fmt.Sprintf("; did you mean %s?", best), best
 	}
 	return "", ""
+}
+
+// homeOf finds another kind of block that has the keyword. It prefers one where it has an effect.
+func homeOf(ctx context, keyword string) (context, bool) {
+	for _, other := range contexts {
+		if other != ctx && supported().has(other, keyword) {
+			return other, true
+		}
+	}
+	for _, other := range contexts {
+		if _, ok := noEffectTable[other][keyword]; ok && other != ctx {
+			return other, true
+		}
+	}
+	return "", false
 }
 
 // nearest returns the candidate that differs least from word, if that is

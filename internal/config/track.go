@@ -29,6 +29,7 @@ func (b trackBlock) maxWeight() int {
 
 // A tracker is what a line of a trackBlock can name.
 type tracker struct {
+	diags   diagnosticRange
 	pos     Pos
 	seq     int // its place in the order of statements
 	weight  int

@@ -306,7 +306,7 @@ func (l *loader) withoutLength(pos Pos, keyword, s string) string {
 	if _, err := netip.ParsePrefix(s); !ok || err != nil {
 		return s
 	}
-	l.warnf(pos, "%s: %s: /%s is ignored, as in keepalived; write the address alone", keyword, s, length)
+	l.notef(pos, "%s: %s: /%s is ignored, as in keepalived; write the address alone", keyword, s, length)
 	return address
 }
 
@@ -347,7 +347,7 @@ func (l *loader) authentication(n *syntax.Node, v *vrrpBlock) {
 				l.warnf(n.Pos, "auth_pass: only the first word counts; put a password with blanks in double quotes")
 			}
 			if len(s) > maxPassword {
-				l.warnf(n.Pos, "auth_pass: only the first %d of its %d bytes count, as in keepalived", maxPassword, len(s))
+				l.notef(n.Pos, "auth_pass: only the first %d of its %d bytes count, as in keepalived", maxPassword, len(s))
 				s = s[:maxPassword]
 			}
 			pass = s

@@ -35,7 +35,11 @@ func (l *loader) splitVRRP(block []*syntax.Node) (rest []*syntax.Node) {
 	var vrrp []*syntax.Node
 	onlyVRRP := l.supportedVRRP()
 	for _, n := range block {
-		if onlyVRRP.has(ctxGlobal, n.Keyword()) {
+		keyword, known := n.Keyword(), supported()[ctxGlobal]
+		if _, ignored := noEffect(ctxGlobal, keyword); !ignored && known[keyword].read == nil && !onlyVRRP.has(ctxGlobal, keyword) {
+			_, keyword = suggestion(ctxGlobal, keyword, known) // a misspelt one matters only with VRRP too
+		}
+		if onlyVRRP.has(ctxGlobal, keyword) {
 			vrrp = append(vrrp, n)
 		} else {
 			rest = append(rest, n)
@@ -133,7 +137,7 @@ func (l *loader) vrrpVersion(in *instanceBlock, r *VRRP) {
 		in.AdvertInt = used
 	}
 	if r.Version == 3 && r.Password != "" {
-		l.warnf(v.positions["authentication"], "authentication: ignored with VRRP version 3, as in keepalived; version 3 has none")
+		l.notef(v.positions["authentication"], "authentication: ignored with VRRP version 3, as in keepalived; version 3 has none")
 		r.Password = ""
 	}
 	if r.PlainChecksum && (r.Version == 2 || r.IPv6) {
@@ -179,7 +183,7 @@ func (l *loader) vrrpTransport(in *instanceBlock, r *VRRP, g *vrrpGlobals) {
 		if p.Addr != r.Source {
 			return false
 		}
-		l.warnf(p.Pos, "unicast_peer: %s: is this node's own %s; nothing is sent to it", p.Addr, v.sourceWord)
+		l.notef(p.Pos, "unicast_peer: %s: is this node's own %s; nothing is sent to it", p.Addr, v.sourceWord)
 		return true
 	})
 	for _, p := range r.Peers {
@@ -211,7 +215,7 @@ func (l *loader) vrrpStrict(in *instanceBlock, r *VRRP) {
 		return
 	}
 	v, name := in.vrrp, shorten(in.Name)
-	l.warnf(in.Pos, "vrrp_instance %s: vrrp_strict: its firewall rule is not applied, so the addresses accept traffic; its other rules apply", name)
+	l.notef(in.Pos, "vrrp_instance %s: vrrp_strict: its firewall rule is not applied, so the addresses accept traffic; its other rules apply", name)
 	if len(r.Peers) > 0 {
 		l.errorf(v.positions["unicast_peer"], "unicast_peer: vrrp_strict forbids it; write strict_mode off in this instance, or use multicast")
 	}

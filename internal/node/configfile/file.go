@@ -90,7 +90,6 @@ func (f *File) Keep(kept Store) {
 		f.log.Error("the last configuration cannot be used either", "error", &ConfigError{last.Path, diags})
 		return
 	}
-	c.Warnings = diags
 	f.config, f.read, f.unusable = f.settings.override(c), last, false
 	f.fallback = "this node runs with its last good configuration, of " + last.At.UTC().Format("2006-01-02 15:04:05 MST")
 }

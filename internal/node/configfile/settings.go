@@ -86,7 +86,6 @@ func (s Settings) load(mayCome bool) (c *config.Config, path string, read Snapsh
 	if config.HasErrors(diags) || c == nil {
 		return nil, path, read, api.WithHint(&ConfigError{path, diags}, fmt.Sprintf("check the file with: raftvip check-config %s", path))
 	}
-	c.Warnings = diags
 	return s.override(c), path, files.Snapshot, nil
 }
 
