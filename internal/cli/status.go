@@ -82,9 +82,8 @@ func askStatus(cmd *cobra.Command, g *globals, group string) (st api.Status, err
 // judge limits a status to a group, if one is named, and sets the verdict. The daemon's own verdict
 // covers all groups, and a daemon of the first release sends none.
 func judge(st *api.Status, group string) error {
-	err := keepGroup(st, group)
-	st.Health = verdict.Of(*st, time.Now())
-	return err
+	st.Health = verdict.Of(verdict.Narrow(*st, group), time.Now())
+	return keepGroup(st, group)
 }
 
 // keepGroup leaves one group of a status, by its name; "" all.

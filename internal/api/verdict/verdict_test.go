@@ -103,3 +103,15 @@ func TestOf(t *testing.T) {
 		}
 	}
 }
+
+func TestNarrow(t *testing.T) {
+	st := healthy()
+	st.Groups = append(st.Groups, st.Groups[0])
+	st.Groups[1].Name, st.Groups[1].Owner = "mail", "lb2"
+	st.Groups[0].Troubles = []api.Trouble{{Node: "lb2", Kind: api.TroubleDown}}
+	for group, want := range map[string]api.HealthState{"": api.Outage, "default": api.Healthy, "mail": api.Outage} {
+		if got := Of(Narrow(st, group), time.Now()); got.State != want {
+			t.Errorf("group %q: %s, want %s", group, got, want)
+		}
+	}
+}
