@@ -61,19 +61,24 @@ func TestStatusPage(t *testing.T) {
 	if dark := b.look("dark", "dark", 1100); dark == light {
 		t.Errorf("both schemes have the background %v", dark)
 	}
-	checkAccessible(t, b)
 
-	// What another machine says is text, whatever it looks like.
-	const markup = "<img src=x>"
-	must(t, api.NewClient(lb2.Socket).Call(t.Context(), api.PathTransfer, api.TransferRequest{Node: "lb3", Reason: markup}, new(api.TransferResult)))
-	b.shows("#history", markup)
-	b.await(`performance.getEntriesByType("resource").every((r) => r.name.startsWith(location.origin))`)
-
-	run(t, lb2, "drain", "lb2", "--force")
 	run(t, lb2, "drain", "lb3", "--force")
+	run(t, lb2, "drain", "lb2", "--force")
 	b.shows("#banner.bad h1", "outage", "no node serves 10.99.0.100")
 	b.await(`!latest.history.at(-1).to && Date.parse(latest.now) - Date.parse(latest.history.at(-1).at) > 2 * LONG_GAP_MS`)
 	b.look("outage", "light", 1100)
+	checkAccessible(t, b)
+	run(t, lb2, "undrain", "lb2")
+	b.shows("#groups", "on lb2")
+	run(t, lb2, "undrain", "lb3")
+
+	// What another machine says is text, whatever it looks like.
+	const markup = "<img src=x>"
+	netlab.MustWait(t, time.Minute, "a transfer", func() error {
+		return api.NewClient(lb2.Socket).Call(t.Context(), api.PathTransfer, api.TransferRequest{Node: "lb3", Reason: markup}, new(api.TransferResult))
+	})
+	b.shows("#history", markup)
+	b.await(`performance.getEntriesByType("resource").every((r) => r.name.startsWith(location.origin))`)
 
 	// A frozen daemon closes no connection.
 	must(t, lb2.Daemon().Stop())

@@ -68,7 +68,6 @@ function clusterText({ standalone, phase, cluster }) {
   return [
     cluster.reachable ? `${cluster.reachable} of ${cluster.voters} voters answer` : count(cluster.voters, "voter"),
     cluster.leader ? cluster.leader + " leads" : "no leader",
-    "heartbeat timeout " + duration(cluster.heartbeat_timeout_seconds),
   ].join(" · ");
 }
 
@@ -89,8 +88,8 @@ function otherMaster(instance, st) {
 function groupCard(g, st) {
   const several = st.groups.length > 1;
   const server = (a) => otherMaster(a.instance, st) ??
-    (g.owner ? ["on " + g.owner + (a.state === "present" ? ", interface " + a.link : ""), ""] : [g.owner_unknown ? "owner not known" : "not served", "bad"]);
-  return addressCard(g.addresses, server, (several ? `Group ${g.name} · ` : "") + g.why, [
+    (g.owner ? ["on " + g.owner + (a.state === "present" ? ", interface " + a.link : ""), ""] : [g.owner_unknown ? "no owner known" : "not served", "bad"]);
+  return addressCard(g.addresses, server, (several ? `Group ${g.name} · ` : "") + (g.owner && g.why ? "Last move: " : "") + g.why, [
     several && (g.nodes ?? []).map((n) => (n.eligible ? row("Priority of " + n.name, n.arithmetic ?? String(n.priority)) : row(n.name, n.why, "warn"))),
   ]);
 }
@@ -132,7 +131,7 @@ function nodeCard(n, st) {
   if (n.role === "witness") return card(n.name, nodeState(n), note, [row("Votes, but never owns an address")]);
   const checks = new Map((n.checks ?? []).flatMap((i) => i.terms ?? []).map((t) => [t.kind + " " + t.name, t]));
   return card(n.name, nodeState(n), note, [
-    !n.eligible && row("Cannot own", n.why, "warn"),
+    !n.eligible && !n.drained && row("Cannot own", n.why, "warn"),
     n.arithmetic && row("Priority", n.arithmetic),
     [...checks.values()].map(checkRow),
     (n.announcers ?? []).map(announcerRow),
@@ -228,7 +227,7 @@ function showHistory() {
   });
   const failed = (o) => {
     const { begin, end } = outageSpan(o);
-    return { at: begin, owner: "–", gap: isGap(o) ? duration((end - begin) / 1000) : "–", long: isGap(o), reason: o.reason };
+    return { at: begin, owner: "–", gap: isGap(o) ? "about " + duration((end - begin) / 1000) : "–", long: isGap(o), reason: o.reason };
   };
   const rows = [...history.map(moved), ...outages.map(failed)].filter((e) => e.at >= from).sort((a, b) => a.at - b.at).reverse().map((e) => el("tr", {},
     el("td", {}, clock(e.at)), el("td", {}, e.owner), el("td", { class: e.long ? "bad" : "" }, e.gap), el("td", {}, localTimes(e.reason))));
@@ -252,7 +251,7 @@ function show() {
   showVerdict(st.health, true);
   setText("viewpoint", `as ${st.node.name} sees it`);
   setText("cluster", clusterText(st));
-  setText("about", `raftvip ${st.program} · guard ${st.guard.kind}`);
+  setText("about", `raftvip ${st.program} · guard ${st.guard.kind}` + (st.standalone ? "" : " · heartbeat timeout " + duration(st.cluster.heartbeat_timeout_seconds)));
   setSection("warnings", (st.warnings ?? []).map((w) => el("li", {}, localTimes(w))));
   setSection("groups", [...(st.groups ?? []).map((g) => groupCard(g, st)), ...(st.vrrp ?? []).map((v) => routerCard(v, st))]);
   setSection("nodes", (st.nodes ?? []).map((n) => nodeCard(n, st)));
