@@ -35,6 +35,8 @@ type Command struct {
 	Rotate     *RotateCommand `json:"rotate,omitempty" level:"6"`
 	Retire     *string        `json:"retire,omitempty" level:"6"` // fingerprint of the secret that stays
 	ForgetLost *struct{}      `json:"forget_lost,omitempty" level:"6"`
+	Tiebreak   *Tiebreak      `json:"tiebreak,omitempty" level:"7"`
+	Pair       *PairCommand   `json:"pair,omitempty" level:"7"`
 
 	// Voters are the node IDs of the initial voters of any group that the command creates.
 	Voters []string `json:"voters,omitempty" level:"3,drop"`
@@ -49,6 +51,8 @@ type Founding struct {
 	Tokens    []TokenRecord `json:"tokens,omitempty"`
 	// Level is the feature level of the first node; 0 means the first level.
 	Level int `json:"level,omitempty" level:"2"`
+	// Tiebreak is the initial setting for two voters.
+	Tiebreak Tiebreak `json:"tiebreak,omitzero" level:"7"`
 }
 
 // A JoinCommand admits a node.
@@ -167,6 +171,10 @@ func (s *State) Apply(c Command, index uint64) (*State, error) {
 		err = n.retire(*c.Retire)
 	case c.ForgetLost != nil:
 		n.Lost = nil
+	case c.Tiebreak != nil:
+		err = n.setTiebreak(*c.Tiebreak)
+	case c.Pair != nil:
+		err = n.pair(*c.Pair)
 	default:
 		err = Refuse(CodeBadRequest, "", "empty command in the log")
 	}
@@ -204,6 +212,9 @@ func (s *State) found(f Founding, at time.Time) error {
 	s.ClusterID = f.ClusterID
 	s.Level, s.Format = f.Level, formatOf(f.Level)
 	s.Heartbeat = HeartbeatSetting{Configured: f.Heartbeat, Current: f.Heartbeat, Previous: f.Heartbeat}
+	if err := s.setTiebreak(f.Tiebreak); err != nil {
+		return err
+	}
 	f.Node.Joined = at
 	if err := s.putNode(f.Node); err != nil {
 		return err
@@ -426,7 +437,8 @@ func (s *State) move(m Move, at time.Time) {
 	if k := len(s.Moves); k > 0 {
 		m.Seq = s.Moves[k-1].Seq + 1
 	}
-	if !m.Loss || m.At.IsZero() || m.At.After(at) {
+	// A loss of quorum and the takeover of a stand-in are recorded later, with their own time.
+	if !m.Loss && s.FeatureLevel() < PairLevel || m.At.IsZero() || m.At.After(at) {
 		m.At = at
 	}
 	if s.bounded() {

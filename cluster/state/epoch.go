@@ -40,7 +40,7 @@ type Renewal struct {
 // address goes directly to its configured group.
 func (s *State) Renew(r Renewal, index uint64) (*State, error) {
 	n := s.clone()
-	n.Version, n.Epoch = index, r.Epoch
+	n.Version, n.Epoch, n.Pair = index, r.Epoch, Pair{}
 	n.Level = max(n.Level, epochLevel)
 	n.Format = formatOf(n.Level)
 	before := s.Nodes

@@ -288,6 +288,7 @@ func (s *State) makeGroups(index uint64, voters []string) error {
 		if len(g.Voters) == 0 {
 			return Refuse(CodeNotReady, "", "ownership group %s: none of its initial voters is a member", in.Group)
 		}
+		g.Voters = s.withThirdVoter(g.Voters, voters)
 		if s.Groups == nil {
 			s.Groups = make(map[string]GroupRecord)
 		}

@@ -52,6 +52,9 @@ type State struct {
 	Secret SecretRecord `json:"secret,omitzero" level:"6"`
 	// GroupDrains are the drains that apply to a single group.
 	GroupDrains []GroupDrain `json:"group_drains,omitempty" level:"6"`
+	// Tiebreak is the setting for two voters, and Pair the third voter that follows from it.
+	Tiebreak Tiebreak `json:"tiebreak,omitzero" level:"7"`
+	Pair     Pair     `json:"pair,omitzero" level:"7"`
 }
 
 // A HeartbeatSetting is the failure detection time, including a change in progress. Until every

@@ -149,6 +149,10 @@ func TestGoAPI(t *testing.T) {
 				now = types.NewPackage(p.Path(), p.Name())
 			}
 			for _, change := range apidiff.Changes(p, now).Changes {
+				// FeatureLevel is defined as the newest level that the program supports.
+				if path == "cluster/state" && strings.HasPrefix(change.Message, "FeatureLevel: value changed") {
+					continue
+				}
 				if !change.Compatible && (!internal(path) || reachable[path+"."+subject(change.Message)]) {
 					t.Errorf("%s: %s", path, change.Message)
 				}
