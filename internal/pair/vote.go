@@ -1,0 +1,142 @@
+package pair
+
+import (
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/identity"
+	"github.com/raftvip/raftvip/internal/wait"
+)
+
+// A Group is one Raft group on this node, as the tie-breakers see it.
+type Group interface {
+	View() View
+	// LogEnd returns the last log entry and the current term.
+	LogEnd() (last identity.Position, term uint64)
+	// GrantChanged makes the group read the Grant again.
+	GrantChanged()
+
+	// KeepOnLAN extends a running lease, because the gateway answered a question sent at asked.
+	KeepOnLAN(asked time.Duration)
+	// TakeOnLAN does the same without a running lease. It fails while a promise to the peer runs.
+	TakeOnLAN(asked time.Duration) bool
+	// YieldOnLAN ends the lease that the LAN gave, and returns when the addresses are silent.
+	YieldOnLAN()
+}
+
+// A View is the status of a group at one moment.
+type View struct {
+	// Voter is the third voter in the group's configuration, or "".
+	Voter string
+	// Leading is set on the leader. Serves is set if the group has addresses.
+	Leading, Serves bool
+	// Blocked is set while this node may not own: it has just started, or it is fenced out.
+	Blocked bool
+	// Backed is set while a lease from the voters runs, and OnLAN while one from the LAN runs.
+	Backed, OnLAN bool
+	// Silence is the time since the peer last supported this leader, or was heard as leader.
+	Silence time.Duration
+	// Promise is the heartbeat timeout, and Pace the time between two heartbeats.
+	Promise, Pace time.Duration
+	// Retiming is set while a lease under an earlier, longer timeout may still run.
+	Retiming bool
+}
+
+// QuietAfter returns the silence after which a heartbeat at this pace is overdue.
+func QuietAfter(pace time.Duration) time.Duration { return pace * 3 / 2 }
+
+// Quiet reports whether a heartbeat or its reply is overdue.
+func (v View) Quiet() bool { return v.Silence >= QuietAfter(v.Pace) }
+
+// A Grant is what this node's groups may do with a third voter.
+type Grant struct {
+	// Voter is the third voter's Raft server ID. Any other third voter never replies.
+	Voter string
+	// Held means that the third voter grants this node's votes and acknowledges its entries.
+	Held bool
+	// LAN means that the third voter supports no lease, and that the LAN may give one.
+	LAN bool
+}
+
+// A Vote connects a Keeper to this node's groups. The nil Vote grants nothing.
+type Vote struct {
+	grant atomic.Pointer[Grant]
+
+	mu     sync.Mutex
+	groups map[string]Group // replaced, never modified
+	alarms []chan struct{}
+}
+
+// Grant returns the current grant. It does not block.
+func (v *Vote) Grant() Grant {
+	if v != nil {
+		if g := v.grant.Load(); g != nil {
+			return *g
+		}
+	}
+	return Grant{}
+}
+
+// Set replaces the grant. In a daemon only the Keeper calls it.
+func (v *Vote) Set(g Grant) {
+	if old := v.grant.Swap(&g); old != nil && *old == g {
+		return
+	}
+	for _, group := range v.Groups() {
+		group.GrantChanged()
+	}
+	v.Alarm()
+}
+
+// Attach adds a group. The group must not use the grant before that.
+func (v *Vote) Attach(id string, g Group) {
+	v.update(func(groups map[string]Group) { groups[id] = g })
+}
+
+// Detach removes a group that has ended for good.
+func (v *Vote) Detach(id string) {
+	v.update(func(groups map[string]Group) { delete(groups, id) })
+}
+
+func (v *Vote) update(change func(map[string]Group)) {
+	if v == nil {
+		return
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	groups := make(map[string]Group, len(v.groups)+1)
+	maps.Copy(groups, v.groups)
+	change(groups)
+	v.groups = groups
+}
+
+// Groups returns the groups by ID. The caller must not modify the map.
+func (v *Vote) Groups() map[string]Group {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.groups
+}
+
+// Alarms returns a new channel that is signalled at each Alarm.
+func (v *Vote) Alarms() chan struct{} {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	c := make(chan struct{}, 1)
+	v.alarms = append(v.alarms, c)
+	return c
+}
+
+// Alarm wakes the tie-breakers, which do not poll a healthy pair. A group calls it when it becomes
+// quiet or changes its role.
+func (v *Vote) Alarm() {
+	if v == nil {
+		return
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for _, c := range v.alarms {
+		wait.Notify(c)
+	}
+}
