@@ -173,7 +173,7 @@ func (n *Node) openOwnership(r state.GroupRecord) error {
 		Sink: n.sink(r.ID), Lateness: n.opts.Lateness, Inner: network, Logs: logs, Stable: disk.Votes, Snapshots: disk.Snapshots,
 		Peers: memberCalls{n.client, n.releases}, Changed: group.NewBroadcastTo(n.groupChanged), RaftLog: n.opts.RaftLog,
 		Order: n.order(r.ID), DiskFault: n.disk.Broken, TermSaved: disk.Votes.Saved, Reserve: disk.Votes.Reserve, Retimed: network.Retime, Beats: n.beats,
-		Barred: n.overText(), Held: !n.epochs.asked.Load(), Siblings: n.all,
+		Barred: n.overText(), Held: !n.epochs.asked.Load(), Siblings: n.all, Vote: n.opts.Pair.Vote(),
 	}
 	here := slices.ContainsFunc(r.Voters, func(v state.GroupVoter) bool { return v.ID == n.opts.Identity.NodeID })
 	if here && !disk.Existing {
@@ -315,6 +315,7 @@ func (n *Node) keepGroups(ctx context.Context) error {
 				if err := n.groups.stores.Drop(id, s.Version); err != nil {
 					n.log.Error("cannot remove the files of an ended group", "ownership", o.record.Name, "error", err)
 				}
+				n.opts.Pair.Vote().Detach(id)
 				n.log.Info("ownership group has ended", "ownership", o.record.Name, "id", id)
 				n.changed.Notify()
 			case o.stop == nil:
@@ -395,7 +396,8 @@ func (n *Node) reportFreed(ctx context.Context, g *group.Group, s *state.State, 
 	}
 	// This node's kernel says nothing about another node that may lead by now.
 	standing := g.Standing()
-	if !standing.Leading {
+	// Under the LAN tie-breaker, the peer of a leader without a lease may be standing in.
+	if !standing.Leading || s.Pair.Tiebreak.Mode == state.TiebreakLAN && standing.LeaseUntil <= boottime.Now() {
 		return nil
 	}
 	free := state.FreeCommand{Group: g.Name(), Version: version}
@@ -450,6 +452,8 @@ func (n *Node) handleFree(ctx context.Context, f Freed) (any, error) {
 // changeServers makes the first needed change to a group's configuration that Raft accepts.
 func (n *Node) changeServers(g *group.Group, s *state.State, reports map[string]SeenReport) error {
 	leader, _ := n.group.Leader()
-	changes := raftChanges(withoutLeaving(s, reports[leader]), n.opts.Identity.NodeID, g.Configuration(), reports, g.HasLog)
+	s = withoutLeaving(s, reports[leader])
+	changes := raftChanges(s, n.opts.Identity.NodeID, g.Configuration(), reports, g.HasLog)
+	changes = n.pairFacts(g, s, reports).withThirdVoter(g.Configuration(), changes)
 	return firstChange(changes, func(c raftChange) error { return n.changeRaft(g, c) })
 }

@@ -133,6 +133,7 @@ func (n *Node) reconcile(ctx context.Context, settle *settling) error {
 	}
 	return errors.Join(append(failures,
 		n.reconcileRaft(n.State(), reports),
+		n.reconcilePair(ctx, n.State(), reports),
 		n.raise(ctx, n.State(), reports),
 		n.retire(ctx, n.State()),
 		n.settle(ctx, n.State(), reports, settle))...)
@@ -173,7 +174,7 @@ func (n *Node) found(ctx context.Context) error {
 	err = n.Apply(ctx, state.Command{Found: &state.Founding{
 		ClusterID: id.ClusterID,
 		Node:      state.NodeRecord{ID: id.NodeID, Name: id.Name, Address: n.Advertise(), Witness: id.Witness},
-		Heartbeat: n.opts.Heartbeat, Instances: instances, Tokens: seed.Tokens, Level: state.FeatureLevel,
+		Heartbeat: n.opts.Heartbeat, Instances: instances, Tokens: seed.Tokens, Level: state.FeatureLevel, Tiebreak: n.opts.Tiebreak,
 	}})
 	if err != nil {
 		return fmt.Errorf("bootstrap cluster: %w", err)
@@ -278,6 +279,7 @@ func (n *Node) changeRaft(g *group.Group, c raftChange) error {
 	}
 	if err == nil {
 		n.log.Info(c.what, "group", g.Name(), "member", c.name, "address", c.server.Address)
+		n.reconcileSoon()
 	}
 	return err
 }
@@ -304,7 +306,7 @@ func (n *Node) settle(ctx context.Context, s *state.State, reports map[string]Se
 	settle.begin(s)
 	// Wait for Raft's voters as well as the listed nodes. A node that was removed from the list
 	// still votes, with its old promise length, until Raft has removed it too.
-	ids := n.group.Voters()
+	ids := nodeVoters(n.group.Configuration())
 	for id := range s.Nodes {
 		ids = append(ids, id)
 	}

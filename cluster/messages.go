@@ -24,6 +24,7 @@ const (
 	pathRebind   = "/peer/rebind"
 	pathHolders  = "/peer/holders"
 	pathFree     = "/peer/free"
+	pathPair     = "/peer/pair"
 	pathYield    = "/peer/yield"
 	pathStage    = "/peer/stage-secret"
 	pathEpoch    = "/peer/epoch" // like pathHello, but also open to removed nodes

@@ -24,6 +24,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/machine"
+	"github.com/raftvip/raftvip/internal/pair"
 	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/wait"
@@ -80,6 +81,10 @@ type Options struct {
 	// RoundTrip, if not nil, is called with a node's response time for each beat. It must not
 	// block.
 	RoundTrip func(node string, took time.Duration)
+	// Pair, if not nil, lets two voters have a third vote. Only the daemon can set it. Tiebreak is
+	// the setting of a new cluster.
+	Pair     *pair.Keeper
+	Tiebreak state.Tiebreak
 }
 
 // A Node is this machine's member of a cluster.
@@ -262,6 +267,7 @@ func (e *PortInUseError) Unwrap() error { return e.Err }
 // Run takes part in the cluster until ctx ends.
 func (n *Node) Run(ctx context.Context) error {
 	n.running.Store(true)
+	keepPair := n.openPair()
 	// Raft shuts down before the port closes, so that its last replies are sent.
 	portCtx, closePort := context.WithCancel(context.WithoutCancel(ctx))
 	defer closePort()
@@ -282,6 +288,7 @@ func (n *Node) Run(ctx context.Context) error {
 	tasks.Go(func() error { n.keepBeats(ctx); return nil })
 	tasks.Go(func() error { n.keepIdentities(ctx); return nil })
 	tasks.Go(func() error { n.keepEpochs(ctx); return nil })
+	tasks.Go(func() error { keepPair(ctx); return nil })
 	tasks.Go(func() error { n.keepTrust(ctx); return nil })
 	tasks.Go(func() error { n.followState(ctx); return nil })
 	tasks.Go(func() error { n.disk.Run(ctx); return nil })
@@ -419,6 +426,9 @@ func (n *Node) SuffragesIn(id string) map[string]Suffrage {
 		return m
 	}
 	for _, s := range g.Configuration().Servers {
+		if state.IsThirdVoter(string(s.ID)) {
+			continue
+		}
 		m[string(s.ID)] = SuffrageNonvoter
 		if s.Suffrage == raft.Voter {
 			m[string(s.ID)] = SuffrageVoter
@@ -430,6 +440,10 @@ func (n *Node) SuffragesIn(id string) map[string]Suffrage {
 // Promote makes a node a voter now. It works only on the leader. The node must have the whole
 // state, because the state holds its promise length.
 func (n *Node) Promote(node state.NodeRecord) error {
+	if slices.ContainsFunc(n.group.Voters(), state.IsThirdVoter) {
+		return state.Refuse(state.CodeNotReady, "start or remove the node that is down; the promotion then follows automatically",
+			"%s cannot vote while the pair still has its third vote, which ends only when both nodes respond", node.Name)
+	}
 	err := n.group.SetServer(raft.Server{ID: raft.ServerID(node.ID), Address: raft.ServerAddress(node.Address), Suffrage: raft.Voter}, 5*time.Second)
 	if err != nil {
 		return fmt.Errorf("promote %s: %w", node.Name, err)

@@ -72,7 +72,7 @@ type knownState struct {
 // applied nothing, because it cannot learn the commit index. Known then returns the state after its
 // last log entry.
 func (n *Node) Known() *state.State {
-	s := n.State()
+	s := n.group.Tentative()
 	if s.Founded() {
 		return s
 	}

@@ -104,6 +104,8 @@ func (t *leaseTransport) receiveBeat(from Speaker, address string, term uint64) 
 		return beat.Result{Verdict: beat.Failed, Why: a.Error.Error()}
 	case !ok:
 		return beat.Result{Verdict: beat.Failed, Why: "no reply from Raft"}
+	case fromStandIn(resp):
+		return beat.Result{Verdict: beat.Unheard} // only the reply to an ordinary heartbeat carries the mark
 	case resp.Success:
 		return beat.Result{Verdict: beat.Agreed, Term: resp.Term, LastLog: resp.LastLog}
 	}

@@ -229,7 +229,7 @@ func (s *campaignStore) SetUint64(key []byte, value uint64) error {
 	}
 	g := s.view.g
 	// A sole voter wins by its own vote, so Raft itself must wait for that write.
-	if others := g.otherVoters(); len(others) > 0 && slices.Contains(g.Voters(), g.self) {
+	if others := g.otherVotes(); len(others) > 0 && slices.Contains(g.Voters(), g.self) {
 		c := &campaign{
 			term: value, began: g.now(), others: others, written: make(chan struct{}),
 			votes: make(map[raft.ServerID]bool), aliveAt: make(map[raft.ServerID]time.Duration), probing: make(map[raft.ServerID]bool),

@@ -51,7 +51,7 @@ func (g *Group) sendCommitIndex() {
 	}
 	committed := g.raft.CommitIndex()
 	for _, s := range g.raft.GetConfiguration().Configuration().Servers {
-		if string(s.ID) != g.self && g.commitSent.upTo(term, s.ID) < committed {
+		if string(s.ID) != g.self && !isThirdVoter(s.ID) && g.commitSent.upTo(term, s.ID) < committed {
 			g.sendCommitAsync(term, s)
 		}
 	}

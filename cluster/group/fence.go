@@ -1,6 +1,7 @@
 package group
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -65,6 +66,7 @@ type fence struct {
 	// leaderTimer fires one promise length after the leader was last heard, and leaseTimer when the
 	// lease ends. In a healthy group both are reset before they fire, and cause no wake-ups.
 	leaderTimer, leaseTimer *time.Timer
+	pair                    pairing
 }
 
 // newFence returns the fence of a process that has just started. term is the newest term that the
@@ -143,6 +145,9 @@ func (f *fence) heard(term uint64, leader string) {
 	f.heardAt = now
 	f.leaderTimer.Reset(f.promise.Length())
 	f.promise.Heard(now, term, leader)
+	if f.promise.Bound(now, f.self) > 0 { // a leader that has released this voter is no contact
+		f.contactLocked(now)
+	}
 	node := nodeOf(leader)
 	if last := &f.leaders[0]; last.NodeID != node || last.Term != term {
 		f.leaders[1] = *last
@@ -223,8 +228,9 @@ func (f *fence) grants(term uint64, candidate string, follow bool) (send, promis
 		return false, false
 	}
 	// A voter that knows a newer term cannot promise anything in this one.
-	if follow && term == f.newest && f.promise.Voted(now, term, candidate) {
+	if follow && term == f.newest && !f.onLANLocked() && f.promise.Voted(now, term, candidate) {
 		f.heardAt = now
+		f.contactLocked(now)
 		return true, true
 	}
 	return true, false
@@ -266,6 +272,7 @@ func (f *fence) endStartupHold() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.startupHold = false
+	f.contactLocked(f.now()) // a peer that started at the same time gets a timeout to show itself
 	f.renewLocked()
 }
 
@@ -281,7 +288,7 @@ func (f *fence) revokeLocked(term uint64) {
 	if f.leading <= term {
 		f.leading = 0
 	}
-	f.sink.Revoke(term)
+	f.revokeAtSinkLocked(term)
 }
 
 // lead records that this node leads in term and has applied all earlier committed entries. Only
@@ -324,6 +331,9 @@ func (f *fence) acknowledged(term uint64, voter string, sent time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.isMember(voter) && f.ledger.Acknowledge(term, voter, sent, f.leaseLengthLocked(sent)) {
+		if f.pair.vote != nil && slices.Contains(f.votersLocked(), voter) {
+			f.contactLocked(sent)
+		}
 		f.renewLocked()
 	}
 }
@@ -350,10 +360,13 @@ func (f *fence) renew() {
 }
 
 func (f *fence) renewLocked() {
+	f.renewLANLocked()
 	if f.leading == 0 {
 		return
 	}
+	f.countThirdVoterLocked()
 	if until := f.untilLocked(); until > 0 {
+		f.pair.backedUntil = max(f.pair.backedUntil, until)
 		f.sink.Renew(f.leading, until)
 		f.leaseTimer.Reset(until - f.now())
 	}
@@ -392,7 +405,7 @@ func (f *fence) release(term uint64, voters []string) (seq uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	seq = f.ledger.Release(term, voters)
-	f.sink.Revoke(term)
+	f.silenceLocked(term)
 	return seq
 }
 
@@ -452,7 +465,7 @@ func (f *fence) nextRelease() <-chan struct{} {
 func (f *fence) renewPromise(term, seq uint64, leader string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.fencedOut == "" && f.isMember(nodeOf(leader)) && f.promise.Rebind(f.now(), term, seq, f.newest, leader)
+	return f.fencedOut == "" && !f.onLANLocked() && f.isMember(nodeOf(leader)) && f.promise.Rebind(f.now(), term, seq, f.newest, leader)
 }
 
 // contact returns the age of the newest request that voter acknowledged in the term that this node

@@ -28,7 +28,7 @@ func (g *Group) electFirst(ctx context.Context) {
 	defer asked.Wait()
 	defer cancel()
 	for _, s := range servers {
-		if string(s.ID) != g.self {
+		if string(s.ID) != g.self && !isThirdVoter(s.ID) {
 			asked.Go(func() { g.awaitBootstrap(ctx, s, ready) })
 		}
 	}

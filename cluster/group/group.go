@@ -15,6 +15,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/raftlog"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
+	"github.com/raftvip/raftvip/internal/pair"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -37,6 +38,9 @@ type Standing struct {
 	Obstacle string
 	// Heard is the time since this node last heard from a leader. It is 0 on the leader.
 	Heard time.Duration
+	// StandIn is set if the lease comes from the LAN tie-breaker of a pair and not from the voters.
+	// Such a lease needs no leadership, and Term is then no fencing token.
+	StandIn bool
 }
 
 // A Group is one Raft group on one node.
@@ -67,6 +71,7 @@ type Group struct {
 	commitSent  commitSent
 	confirming  confirmations
 	stuck       stuckLeader
+	tentative   tentativeState
 }
 
 // wakeups are the channels that wake the loops of Run. All but leadership are used with Signal.
@@ -136,6 +141,8 @@ type Options struct {
 	Beats Beats
 	// Siblings, if not nil, returns all groups of this node. It may include this group.
 	Siblings func() []*Group
+	// Vote, if not nil, lets the group use the third vote of a pair. Only the daemon can set it.
+	Vote *pair.Vote
 	// between, if not nil, wraps the transport that Raft gets. The simulation uses it to delay
 	// messages as a busy machine would.
 	between func(*leaseTransport) raft.Transport
@@ -173,6 +180,7 @@ func Open(p Options) (*Group, error) {
 	}
 	f := newFence(p.Self, p.Now, p.Heartbeat.Promise(), lease.Length(p.Heartbeat.Counted()), term, p.Sink)
 	f.version, f.fencedOut, f.startupHold = p.Version, p.Barred, p.Held
+	f.pair = pairing{vote: p.Vote, lateness: p.Lateness, contactAt: p.Now()}
 	if p.Begun {
 		f.promise = lease.NewPromise(p.Now()-p.Heartbeat.Promise(), p.Heartbeat.Promise(), term) // already expired
 	}
@@ -225,6 +233,8 @@ func Open(p Options) (*Group, error) {
 	if p.Order != nil {
 		g.trans.steer = &steering{electorate: groupElectorate{g}}
 	}
+	p.Vote.Attach(p.Name, pairGroup{g})
+	f.watchContact()
 	view.opened.Store(true)
 	if p.Beats != nil {
 		p.Beats.Follow(p.Name, beatSource{g})
@@ -243,7 +253,8 @@ func openRaft(c *raft.Config, m raft.FSM, logs raft.LogStore, stable raft.Stable
 	return raft.NewRaft(c, m, logs, stable, snaps, t)
 }
 
-// Voters reads the voters of the latest configuration from Raft.
+// Voters reads the voters of the latest configuration from Raft. They include the third voter of a
+// pair; see state.IsThirdVoter.
 func (g *Group) Voters() []string {
 	return votersOf(g.raft.GetConfiguration().Configuration())
 }
@@ -287,6 +298,9 @@ func (g *Group) Run(ctx context.Context) error {
 	if g.election.order != nil {
 		loops.Go(func() error { g.detectLeaderFailure(loopCtx); return nil })
 	}
+	if g.fence.pair.vote != nil {
+		loops.Go(func() error { g.yieldToStandIn(loopCtx); return nil })
+	}
 	if g.election.bootstrapped {
 		loops.Go(func() error { g.electFirst(loopCtx); return nil })
 	}
@@ -295,6 +309,7 @@ func (g *Group) Run(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
+			g.leavePair()
 			g.fence.revoke(g.raft.CurrentTerm())
 			cancel()
 			tasks.Wait()
@@ -328,9 +343,12 @@ func (g *Group) Run(ctx context.Context) error {
 			establishing, cancel = context.WithCancel(ctx)
 			tasks.Go(func() error { g.establish(establishing); return nil })
 		case <-observed:
+			g.trans.third.changed.Notify()
+			g.fence.pair.vote.Alarm()
 			g.changed.Notify()
 			Signal(g.wake.role)
 		case <-g.wake.renew:
+			g.fence.pair.vote.Alarm()
 		case <-poll.C:
 			Signal(g.wake.role)
 			g.sendCommitIndex()
@@ -339,6 +357,8 @@ func (g *Group) Run(ctx context.Context) error {
 		next := pollInterval
 		if g.fence.alone() {
 			next = max(g.length()/5, time.Millisecond)
+		} else if grant := g.fence.grant(); grant.Held && !grant.LAN {
+			next = g.beatPace() // the third voter renews the lease as often as the peer would
 		}
 		poll.Reset(alignPoll(next))
 	}
@@ -346,6 +366,7 @@ func (g *Group) Run(ctx context.Context) error {
 
 // Close closes a group that was opened but is not running.
 func (g *Group) Close() error {
+	g.leavePair()
 	g.leaveBeats()
 	err := g.raft.Shutdown().Error()
 	close(g.activity.ended)
@@ -393,6 +414,9 @@ func (g *Group) Standing() Standing {
 	} else {
 		s.Term = g.raft.CurrentTerm()
 		s.Heard = g.fence.lastHeard()
+	}
+	if lanTerm, lanUntil := g.fence.lanLease(); lanUntil != 0 {
+		s.Term, s.LeaseUntil, s.StandIn, s.Obstacle = lanTerm, max(until, lanUntil), until <= g.now(), ""
 	}
 	return s
 }

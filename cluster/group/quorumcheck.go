@@ -79,14 +79,19 @@ func (g *Group) checkQuorum(term uint64) (next time.Duration) {
 		g.log.Warn("stepping down as leader: "+why, "term", term)
 	}
 	g.raft.VerifyLeader() // triggers the heartbeats; the result is not needed
+	g.trans.third.changed.Notify()
 	return promise / 4
 }
 
-// answers returns when each other node last replied.
+// answers returns when each other node last replied. A third voter that is held replies at all times.
 func (t *leaseTransport) answers() map[string]time.Duration {
 	t.answersMu.Lock()
-	defer t.answersMu.Unlock()
-	return maps.Clone(t.answered)
+	answered := maps.Clone(t.answered)
+	t.answersMu.Unlock()
+	if grant := t.fence.grant(); grant.Held {
+		answered[grant.Voter] = t.fence.now()
+	}
+	return answered
 }
 
 // A forcedStepDown records the newest term whose leadership checkQuorum has ended. The transport

@@ -169,6 +169,10 @@ func (t *leaseTransport) agree(term uint64, r raft.RPCResponse) raft.RPCResponse
 		return raft.RPCResponse{Error: errLaterTerm}
 	case !t.group.termSaved():
 		return raft.RPCResponse{Error: errTerm}
+	case t.fence.onLAN():
+		if resp, ok := r.Response.(*raft.AppendEntriesResponse); ok {
+			r.Response = markStandIn(resp)
+		}
 	}
 	return r
 }

@@ -108,7 +108,8 @@ func (g *Group) watchLease(ctx context.Context) {
 		}
 		term, until := g.fence.until()
 		promise, length := g.fence.timing()
-		probe, isolated, next := h.step(g.now(), term, fullLeaseEnd(until, promise, length), promise)
+		_, onLAN := g.fence.lanLease() // a node that hears the gateway is not isolated
+		probe, isolated, next := h.step(g.now(), term, max(fullLeaseEnd(until, promise, length), onLAN), promise)
 		if probe && until != probed.lease {
 			probed.lease, probed.replyBy = until, g.now()+promise/2
 		}
@@ -174,7 +175,7 @@ func (g *Group) stepDownIsolated(ctx context.Context, term uint64) {
 // late reply on a busy machine still shows that the node receives.
 func (g *Group) unanswered() (term uint64, ok bool) {
 	term, until := g.fence.until()
-	if until == 0 || !g.leads(term) {
+	if until == 0 || !g.leads(term) || g.fence.onLAN() {
 		return 0, false
 	}
 	now := g.now()
@@ -298,7 +299,7 @@ func (g *Group) establishTimeout() time.Duration {
 func (g *Group) awaitLease(ctx context.Context, term uint64) bool {
 	// Back off: this poll delays no address, and after a recovery the lease is seconds away.
 	for pause := appliedPoll; g.leads(term); pause = min(2*pause, g.length()/10) {
-		if led, until := g.fence.until(); led == term && until > g.now() {
+		if led, until := g.fence.until(); led == term && (until > g.now() || g.fence.onLAN()) {
 			return true
 		}
 		select {

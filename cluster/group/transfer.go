@@ -117,8 +117,13 @@ func (g *Group) reachesMajority() error {
 	return nil
 }
 
-// otherVoters returns the voters of the latest configuration, without this node.
+// otherVoters returns the other nodes that vote in the latest configuration.
 func (g *Group) otherVoters() []raft.Server {
+	return slices.DeleteFunc(g.otherVotes(), func(s raft.Server) bool { return isThirdVoter(s.ID) })
+}
+
+// otherVotes is otherVoters with the third voter of a pair.
+func (g *Group) otherVotes() []raft.Server {
 	var others []raft.Server
 	for _, s := range g.Configuration().Servers {
 		if s.Suffrage == raft.Voter && string(s.ID) != g.self {
@@ -422,6 +427,7 @@ const renewalPause = 200 * time.Millisecond
 // have ended. Slow voters may still reply after it returns.
 func (g *Group) renewPromises(ctx context.Context, r Release, ask func(id string) bool) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	g.fence.withdrawRelease()
 	_, _, released := g.fence.releasedVoters()
 	var calls sync.WaitGroup
 	asked := make(chan struct{}, len(released))
@@ -443,6 +449,9 @@ func (g *Group) renewPromises(ctx context.Context, r Release, ask func(id string
 	}
 	g.activity.calls.Go(func() { calls.Wait(); cancel() })
 	for range n {
+		if _, until := g.fence.until(); until > g.now() && g.fence.grant().Held {
+			break // a holder must not wait for a peer that may be dead
+		}
 		<-asked
 		if _, until := g.fence.until(); until > g.now() {
 			break

@@ -71,6 +71,10 @@ type leaseTransport struct {
 	reached   map[string]time.Duration // time of the last reply of any term
 	stored    map[string]uint64        // highest committed index acknowledged
 
+	third thirdVoter
+	// standIn is signalled when a reply shows that the peer stands in.
+	standIn chan struct{}
+
 	ballot         ballot
 	forcedStepDown forcedStepDown
 	installing     installs
@@ -94,6 +98,7 @@ func newLeaseTransport(inner networkTransport, f *fence, group groupView, promis
 		consumer: make(chan raft.RPC), done: make(chan struct{}), snapshotTurn: make(chan struct{}, 1),
 		matched: make(map[string]matched), answered: make(map[string]time.Duration), stored: make(map[string]uint64),
 		reached: make(map[string]time.Duration), acceptTurn: make(chan struct{}, 1),
+		third: thirdVoter{changed: NewBroadcast()}, standIn: make(chan struct{}, 1),
 	}
 }
 
@@ -137,6 +142,9 @@ func (t *leaseTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress
 
 // AppendEntries implements raft.Transport.
 func (t *leaseTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if isThirdVoter(id) {
+		return t.thirdAppend(id, target, args, resp)
+	}
 	if !isHeartbeat(args) {
 		return t.append(id, target, args, resp)
 	}
@@ -200,7 +208,9 @@ func (t *leaseTransport) answer(id string, term, index uint64, sent time.Duratio
 		return fmt.Errorf("%w: node %s has lost entries %d to %d", errMessage, id, resp.LastLog+1, stored)
 	}
 	agreed := resp.Success && resp.Term == term
-	if agreed {
+	if fromStandIn(resp) {
+		defer Signal(t.standIn)
+	} else if agreed {
 		t.fence.acknowledged(term, id, sent)
 	}
 	t.answersMu.Lock()
@@ -264,6 +274,9 @@ func (t *leaseTransport) matches(term uint64, id string) uint64 {
 
 // InstallSnapshot implements raft.Transport.
 func (t *leaseTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	if isThirdVoter(id) {
+		return t.thirdSnapshot(id, target, args, resp)
+	}
 	sent := t.fence.now()
 	err := t.networkTransport.InstallSnapshot(id, target, args, resp, data)
 	if err == nil {
@@ -272,7 +285,9 @@ func (t *leaseTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAdd
 	if err != nil || !resp.Success || resp.Term != args.Term {
 		return err
 	}
-	t.fence.acknowledged(args.Term, string(id), sent)
+	if t.fence.pairView().Voter == "" { // this reply has no room for the mark of a stand-in
+		t.fence.acknowledged(args.Term, string(id), sent)
+	}
 	t.answersMu.Lock()
 	t.matched[string(id)] = matched{args.Term, args.LastLogIndex}
 	t.answersMu.Unlock()
@@ -291,6 +306,9 @@ func (t *leaseTransport) RequestVote(id raft.ServerID, target raft.ServerAddress
 
 // requestVote sends one vote request.
 func (t *leaseTransport) requestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	if isThirdVoter(id) {
+		return t.thirdVote(id, args, resp)
+	}
 	if !t.fence.campaigns(args.Term) {
 		return errPromised
 	}
@@ -326,7 +344,12 @@ func (t *leaseTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddr
 	if err := t.awaitCampaignTurn(); err != nil {
 		return err
 	}
-	err := retryClosed(func() error { return t.networkTransport.RequestPreVote(id, target, args, resp) })
+	err := retryClosed(func() error {
+		if isThirdVoter(id) {
+			return t.thirdPreVote(id, args, resp)
+		}
+		return t.networkTransport.RequestPreVote(id, target, args, resp)
+	})
 	if err == nil {
 		err = validateReply(id, resp.RPCHeader, resp.Term, args.Term)
 	}
@@ -357,6 +380,9 @@ func retryClosed(call func() error) error {
 // start with a handshake. It requests a pre-vote for term 0. No election has that term, and the
 // peer's transport replies without involving Raft.
 func (t *leaseTransport) warm(id raft.ServerID, target raft.ServerAddress) error {
+	if isThirdVoter(id) {
+		return errNoThirdVote // it has no connection
+	}
 	req := &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{
 		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(t.fence.self), Addr: t.EncodePeer(raft.ServerID(t.fence.self), t.LocalAddr()),
 	}}

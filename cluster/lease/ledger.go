@@ -158,6 +158,14 @@ func (l *Ledger) Bind(term, seq uint64, voter string, sent, length time.Duration
 	return true
 }
 
+// Withdraw lets term have a lease again after a release, from voters that were not released. The
+// released voters still do not count until Bind.
+func (l *Ledger) Withdraw(term uint64) {
+	if term == l.term {
+		l.released = false
+	}
+}
+
 // Unbound returns the released voters of term that have not renewed their promise, sorted, and the
 // sequence number of that release.
 func (l *Ledger) Unbound(term uint64) (seq uint64, voters []string) {
