@@ -31,6 +31,8 @@ type Status struct {
 	Nodes   []Node  `json:"nodes"`
 	Guard   Guard   `json:"guard"`
 	Config  Config  `json:"config"`
+	// Tiebreak is set if the cluster is a pair: two voters that can both own addresses.
+	Tiebreak *Tiebreak `json:"tiebreak,omitempty"`
 	// Standalone is true if the daemon has no cluster, because all its instances are "vrrp only".
 	Standalone bool `json:"standalone,omitempty"`
 	// VRRP lists the instances that use VRRP on this node.
@@ -80,6 +82,8 @@ type Group struct {
 	Owner string `json:"owner"` // node name, "" if there is no owner
 	// Unknown is true if this node cannot tell which node is the owner; Owner is then "".
 	Unknown bool `json:"owner_unknown,omitempty"`
+	// StandIn is true if this node owns the group without its peer, under the tie-breaker lan.
+	StandIn bool `json:"stand_in,omitempty"`
 	// Why explains why that node is the owner, why there is no owner, or why the owner is unknown.
 	Why string `json:"why"`
 	// State is this node's state in the group: "owner", "standby", "releasing" or "fault".

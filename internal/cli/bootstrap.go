@@ -416,8 +416,17 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 	if !n.now {
 		fmt.Fprintf(out, "\nStart it:\n\n    raftvip run            (or: systemctl enable --now raftvip)\n\n")
 	}
-	if text := server.SurvivalWarning(voters); text != "" {
+	paired := voters == 2 && !slices.ContainsFunc(got.Nodes, func(m state.NodeRecord) bool { return m.Witness })
+	if text := server.SurvivalWarning(voters); text != "" && !paired {
 		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", text)
 	}
-	return n.startService(cmd.Context(), g, data, out, cmd.ErrOrStderr())
+	err = n.startService(cmd.Context(), g, data, out, cmd.ErrOrStderr())
+	switch {
+	case err != nil || !paired:
+	case n.now:
+		reportPair(cmd.Context(), g, out, cmd.ErrOrStderr())
+	default:
+		fmt.Fprintln(out, newPair)
+	}
+	return err
 }

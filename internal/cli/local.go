@@ -194,8 +194,8 @@ func checkConfig(ctx context.Context, w io.Writer, g *globals, path string, run 
 		r.print(w, g.notes)
 		printRuns(w, r.Checks)
 		if r.OK {
-			if n := len(c.Raft.Peers); n > 0 && server.SurvivalWarning(n) != "" {
-				fmt.Fprintln(w, "warning:", server.SurvivalWarning(n))
+			if len(c.Raft.Peers) == 1 {
+				fmt.Fprintln(w, "warning:", server.SurvivalWarning(1))
 			}
 		}
 	}

@@ -28,7 +28,7 @@ that line, and exits like a Nagios plugin: 0 healthy, 1 degraded, 2 outage, 3 un
 
 Without --check, the first exit code that applies is returned:
 
-  4  this node knows no leader
+  4  this node knows no leader, and does not stand in for its peer
   5  no node owns the addresses
   6  this node cannot tell which node owns them
   7  a node that is not the owner has an address and its guard does not block it,
@@ -114,7 +114,8 @@ func exitOf(st api.Status, now time.Time) int {
 	if st.Standalone {
 		return exitOfStandalone(st.VRRP)
 	}
-	if st.Cluster.Leader == "" {
+	standsIn := slices.ContainsFunc(st.Groups, func(g api.Group) bool { return g.StandIn })
+	if st.Cluster.Leader == "" && !standsIn {
 		return exitNoQuorum
 	}
 	has := func(kind string) bool {
@@ -195,6 +196,7 @@ func printStatus(w io.Writer, st api.Status, asJSON bool) error {
 		leader = "none"
 	}
 	fmt.Fprintf(w, "cluster   %s, leader %s, term %d, %s\n", st.Cluster.ID, leader, st.Cluster.Term, votersText(st.Cluster))
+	printTiebreak(w, st.Tiebreak)
 	if text := versionsText(st); text != "" {
 		fmt.Fprintln(w, "versions ", text)
 	}

@@ -87,6 +87,7 @@ func (l *loader) raft(n *syntax.Node) {
 		}},
 		"guard_pin_dir": {read: l.setPath(&r.GuardPinDir)},
 		"witness":       {read: l.setFlag(&r.Witness)},
+		"tiebreak":      {read: l.tiebreak},
 		"tls":           {block: true, read: l.tls},
 		"register":      {block: true, read: l.register},
 		"remove_dead_after": {read: func(n *syntax.Node) {

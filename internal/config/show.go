@@ -79,6 +79,7 @@ var raftSettings = []setting[*Raft]{
 	flag("socket_read_all", "SocketReadAll", func(r *Raft) bool { return r.SocketReadAll }),
 	word("heartbeat_timeout", "HeartbeatTimeout", func(r *Raft) string { return r.HeartbeatTimeout.String() }),
 	word("ownership", "Ownership", func(r *Raft) string { return string(r.Ownership) }),
+	word("tiebreak", "Tiebreak", func(r *Raft) string { return r.Tiebreak }),
 	word("guard", "Guard", func(r *Raft) string { return r.Guard }),
 	word("metrics_listen", "MetricsListen", func(r *Raft) string { return r.MetricsListen }),
 	word("guard_pin_dir", "GuardPinDir", func(r *Raft) string { return r.GuardPinDir }),

@@ -357,6 +357,10 @@ type Raft struct {
 	TLSPos Pos
 	// Register says how this node reaches the tie-breaker of a pair.
 	Register Register
+	// Tiebreak is the tie-breaker of a pair in its canonical form, or "" to leave it to the cluster.
+	// TiebreakPos is where it is written.
+	Tiebreak    string
+	TiebreakPos Pos
 	// RemoveDeadAfter is how long a member must be unreachable before this node, as the leader,
 	// removes it. Default 0: never.
 	RemoveDeadAfter time.Duration

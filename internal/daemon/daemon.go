@@ -22,6 +22,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/daemon/grouprunner"
 	"github.com/raftvip/raftvip/internal/daemon/reporting"
+	"github.com/raftvip/raftvip/internal/daemon/tiebreak"
 	"github.com/raftvip/raftvip/internal/dataplane"
 	"github.com/raftvip/raftvip/internal/node/advertise"
 	"github.com/raftvip/raftvip/internal/node/configfile"
@@ -54,6 +55,7 @@ type Daemon struct {
 	plain     *vrrp.Plain         // nil on a witness
 	claims    *server.Claims      // nil on a witness
 	reached   *advertise.Follower // nil without a cluster
+	tiebreak  *tiebreak.Service   // nil without a cluster
 	observers *reporting.Observers
 	timings   reporting.Timings
 	quorum    *server.QuorumWatch
@@ -159,6 +161,7 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) error {
 		return fmt.Errorf("collect the metrics of Raft: %w", err)
 	}
 	d.runners = grouprunner.New(d.kernel, d.file, d.log)
+	d.tiebreak = tiebreak.New(tiebreak.Config{Log: d.log, File: d.file.Config, Owners: d.runners, Links: d.links, IsVirtual: d.isVirtual})
 	listen := advertise.Listen(id, c)
 	nodeMux, control := http.NewServeMux(), http.NewServeMux()
 	d.node, err = cluster.OpenNode(cluster.Options{
@@ -172,12 +175,14 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) error {
 			dialer := net.Dialer{ControlContext: placement.Source(d.node.Advertise(), d.isVirtual).Control}
 			return dialer.DialContext(ctx, network, address)
 		},
+		Pair: d.tiebreak.Keeper(), Tiebreak: tiebreak.Initial(c),
 		Restart: func() { d.again.Store(true); d.leave() },
 		Handler: audit.Requests(d.log, nodeMux), Log: d.log.With("node", id.Name), RaftLog: d.log.With("node", id.Name),
 	})
 	if err != nil {
 		return nodeHint(err)
 	}
+	d.tiebreak.Attach(d.node)
 	if err := d.file.Join(d.node); err != nil {
 		return err
 	}
@@ -192,6 +197,7 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) error {
 	})
 	d.openServer()
 	d.server.Routes(nodeMux, control)
+	d.tiebreak.Routes(nodeMux, control)
 	api.Handle(control, api.PathCheck, d.file.Check)
 	control.Handle("GET /", d.observers.Page())
 	d.socket = control
@@ -272,6 +278,14 @@ func (d *Daemon) vmacs() map[string]string {
 	return d.runners.VMACs()
 }
 
+// links returns this node's interfaces. A witness follows none.
+func (d *Daemon) links() []vip.Link {
+	if d.kernel.Witness() {
+		return nil
+	}
+	return d.kernel.Links.Current()
+}
+
 // memberAt names the member that is reached at an address, or is "".
 func (d *Daemon) memberAt(addr netip.Addr) string {
 	for _, n := range d.node.State().Nodes {
@@ -287,7 +301,7 @@ func (d *Daemon) isVirtual(ip netip.Addr) bool {
 	if d.node == nil {
 		return placement.IsVirtual(ip, d.file.Config(), nil)
 	}
-	return placement.IsVirtual(ip, d.file.Config(), d.node.State())
+	return placement.IsVirtual(ip, d.file.Config(), d.node.Group(state.DefaultGroup).Tentative())
 }
 
 // minHeartbeat is the heartbeat timeout at which a lease, shortened by the guard's

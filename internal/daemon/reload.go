@@ -102,6 +102,7 @@ func (d *Daemon) inForce(c *config.Config) {
 	d.wake()
 	if d.reached != nil {
 		d.reached.Look()
+		d.tiebreak.Reloaded()
 	}
 }
 

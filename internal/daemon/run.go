@@ -73,6 +73,8 @@ func (d *Daemon) clusterTasks(s *supervisor, ready func()) []task {
 		{"owner", phaseOwnership, func(ctx context.Context) error {
 			return d.runners.Run(ctx, s.context(phaseAddresses), s.context(phaseCluster))
 		}},
+		{"tie-breaker", phaseOwnership, infallible(d.tiebreak.Run)},
+		{"third vote", phaseAddresses, infallible(d.tiebreak.Leave)},
 		{"ready", phaseOwnership, infallible(func(ctx context.Context) { signalReady(ctx, d.runners.HasTurned, ready); <-ctx.Done() })},
 	}
 	if k := d.kernel; !k.Witness() {

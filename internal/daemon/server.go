@@ -17,7 +17,7 @@ func (d *Daemon) openServer() {
 	}
 	if d.node != nil {
 		c.Node, c.Data, c.Hints, c.Quorum = d.node, d.data, d.runners, d.quorum
-		c.Claims, c.Announcers = d.claims, d.observers.Announcers
+		c.Claims, c.Announcers, c.Tiebreaker = d.claims, d.observers.Announcers, d.tiebreak
 		if d.kernel.Guard != nil {
 			c.Guard, c.Platform = d.kernel.Guard, machine.OnPlatform()
 		}

@@ -61,6 +61,8 @@ func withoutLease(in ownInputs) string {
 	switch {
 	case !in.founded:
 		return "the cluster has not been bootstrapped yet"
+	case in.standing.StandIn && in.standing.LeaseUntil > in.now:
+		return ""
 	case in.standing.Obstacle != "":
 		return "this node was elected but cannot own: " + in.standing.Obstacle
 	case !in.standing.Leading && in.standing.LeaderID == "":

@@ -96,6 +96,8 @@ type takeover struct {
 	// lease is how long the previous owner's kernel may have answered after that node was last
 	// heard from. A negative value means no limit.
 	lease time.Duration
+	// standIn is set if the lease came from the LAN tie-breaker.
+	standIn bool
 }
 
 // A summary is the content of a takeover's history entry.
@@ -135,6 +137,9 @@ func (t takeover) summarize() summary {
 	lost := t.loss.Missing != nil && known && t.loss.Until > t.before.last
 	heard := t.heard[0]
 	switch {
+	case t.standIn:
+		a.reason = "stand-in: the peer was silent, the gateway answered, and no machine answered for the addresses"
+		return a
 	case planned && known && t.release.From == t.before.id && t.release.Term == t.before.term:
 		a.gap = t.arrived - t.releasedAt
 		a.least = a.gap

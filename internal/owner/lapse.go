@@ -39,7 +39,7 @@ func (l lapse) superseded(s *state.State, heard [2]group.HeardLeader) bool {
 func (o *Owner) followLease(in ownInputs, s *state.State) {
 	if o.state == owning {
 		why := withoutLease(in)
-		if why == "" && in.standing.Term != o.periods.term {
+		if why == "" && in.standing.Term != o.periods.term && !o.continues(in) {
 			why = "a new term has begun" // the election took place between two iterations
 		}
 		if why != "" {

@@ -46,6 +46,7 @@ type Owner struct {
 	// Only the loop's goroutine uses the following fields, so they need no lock.
 	state      ownership
 	lapse      lapse
+	standIn    standIn
 	leader     leadership
 	periods    periods
 	slot       handoverSlot
@@ -57,6 +58,7 @@ type Owner struct {
 	reportedOwning bool
 	// version and listVersion identify the state that the Keeper's address list came from.
 	version, listVersion uint64
+	addresses            []vip.Address
 }
 
 // leadership is the loop's state that is reset when the term or this node's role changes.
@@ -143,6 +145,7 @@ func (o *Owner) step(ctx context.Context) time.Duration {
 	now := o.cfg.Now()
 	in := ownInputs{standing: standing, now: now, founded: s.Founded(), was: o.state}
 	o.followLease(in, s)
+	o.standIn.active, o.addresses = standing.StandIn, addrs
 	if o.lapse.active() {
 		in.was = owning
 	}
@@ -155,11 +158,11 @@ func (o *Owner) step(ctx context.Context) time.Duration {
 		}
 	}
 	// Since the last iteration, the gate may have been shut and other nodes may have owned.
-	if open, ok := o.cfg.Gate.Term(); standing.Leading && !(ok && open == standing.Term) && len(s.Groups) > 0 {
+	if open, ok := o.cfg.Gate.Term(); mayOwn(standing) && !(ok && open == standing.Term) && len(s.Groups) > 0 {
 		in.stray = strayOf(addrs, o.cfg.Keeper.Status().Addresses)
 	}
 	next := pollInterval
-	if standing.Leading && s.Founded() {
+	if mayOwn(standing) && s.Founded() {
 		o.logUnreachable(o.unreachablePeers(s))
 		nodes := o.candidates(s)
 		release, _ := o.cfg.Group.LastRelease()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"time"
 
 	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/lease"
@@ -27,7 +28,7 @@ func (o *Owner) becomeOwner(term uint64, why string, addrs []vip.Address, schedu
 		o.periods.upAt, o.periods.recorded = 0, false
 		o.monitor.missed = nil
 		o.periods.latest = period{id: o.cfg.Members.Self().NodeID, term: term, last: o.cfg.Now()}
-		o.periods.term = term
+		o.standIn.took, o.standIn.unrecorded = o.standIn.active, nil
 		if o.lapse.active() {
 			o.resume(term)
 		} else {
@@ -35,7 +36,11 @@ func (o *Owner) becomeOwner(term uint64, why string, addrs []vip.Address, schedu
 			o.cfg.Log.Log(context.Background(), LevelTransition, "owner", "transition", "standby to owner", "term", term, "reason", why)
 		}
 	}
+	if o.periods.term != term { // a stand-in owns across terms
+		o.periods.term, o.periods.latest = term, period{id: o.cfg.Members.Self().NodeID, term: term, last: o.cfg.Now()}
+	}
 	o.recordTakeover(term)
+	o.recordStandIn(term)
 }
 
 // checkAddresses evaluates how many of the addresses are up on this node, or could be.
@@ -72,10 +77,16 @@ func (o *Owner) recordTakeover(term uint64) {
 		entry.reason += fmt.Sprintf("; %d of %d addresses up; %s", take.Wanted-take.Missing, take.Wanted, take.Reason)
 		o.cfg.Log.Error("not all addresses are up", "term", term, "up", take.Wanted-take.Missing, "wanted", take.Wanted, "reason", take.Reason)
 	}
-	o.cfg.Record(state.Move{
+	move := state.Move{
 		Group: o.cfg.Name, Term: term, From: entry.from, To: o.cfg.Members.Self().Name,
 		Reason: entry.reason, Gap: entry.gap, GapLeast: entry.least,
-	})
+	}
+	if o.standIn.took {
+		move.At = time.Now()
+		o.standIn.unrecorded = &move
+		return
+	}
+	o.cfg.Record(move)
 }
 
 // explain collects the facts for the history entry of this takeover.
@@ -85,7 +96,7 @@ func (o *Owner) explain(s *state.State, term uint64) summary {
 	t := takeover{
 		state: s, group: o.cfg.Name, self: o.cfg.Members.Self().NodeID, term: term, took: o.periods.began, arrived: o.periods.upAt,
 		before: o.periods.previous, stopped: o.periods.stopReason, release: r, releasedAt: now - ago, heard: o.cfg.Group.HeardLeaders(),
-		lease: lease.Length(s.Heartbeat.Counted()),
+		lease: lease.Length(s.Heartbeat.Counted()), standIn: o.standIn.took,
 	}
 	if o.cfg.Loss != nil {
 		t.loss = o.cfg.Loss()

@@ -5,7 +5,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/policy"
+	"github.com/raftvip/raftvip/vip"
 )
 
 // A View is a snapshot of the ownership loop's state, for other goroutines.
@@ -30,6 +32,10 @@ type View struct {
 	Announced bool
 	// Version and ListVersion identify the state whose addresses were last passed to the Keeper.
 	Version, ListVersion uint64
+	// Addresses are those addresses. The caller must not modify them.
+	Addresses []vip.Address
+	// Unrecorded is the takeover of a stand-in that could not be written to the history yet, or nil.
+	Unrecorded *state.Move
 }
 
 // Holds reports whether this node owns the group, or keeps its silenced addresses because the lease
@@ -97,6 +103,7 @@ func (o *Owner) setView(why string, faults []string) {
 		Owning: o.state == owning, Why: why, Since: since, LastTurn: now, Faults: faults, Outage: o.outage,
 		Owner: o.periods.latest.id, Term: o.periods.latest.term, Announced: o.state == owning && o.periods.upAt > 0,
 		Version: o.version, ListVersion: o.listVersion, FirstTerm: o.periods.firstTerm, GraceUntil: o.lapse.until,
+		Addresses: o.addresses, Unrecorded: o.standIn.unrecorded,
 	}
 }
 

@@ -16,7 +16,15 @@ func (srv *Server) History() []api.Move {
 	}
 	var out []api.Move
 	for _, t := range srv.Daemon.Groups() {
-		for _, m := range t.State().Moves {
+		moves := t.State().Moves
+		if view := t.Owner.View(); view.Owning && view.Unrecorded != nil {
+			m := *view.Unrecorded
+			if m.Seq = 1; len(moves) > 0 {
+				m.Seq += moves[len(moves)-1].Seq
+			}
+			moves = append(slices.Clip(moves), m)
+		}
+		for _, m := range moves {
 			out = append(out, api.Move{
 				Seq: m.Seq, At: m.At, Group: m.Group, Term: m.Term, From: m.From, To: m.To, Reason: m.Reason,
 				Gap: m.Gap.Seconds(), GapLeast: m.GapLeast.Seconds(), Loss: m.Loss,

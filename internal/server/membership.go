@@ -164,6 +164,11 @@ func (srv *Server) removeNode(ctx context.Context, in api.NodeRequest) (n state.
 	if err := srv.refuseSilences(srv.Daemon.Groups(), n.ID, "removing "+n.Name, in.Force); err != nil {
 		return n, 0, err
 	}
+	if srv.Tiebreaker != nil {
+		if err := srv.Tiebreaker.RefuseRemoval(n); err != nil {
+			return n, 0, err
+		}
+	}
 	left = len(srv.voters(s))
 	if srv.Node.Suffrages()[n.ID] == cluster.SuffrageVoter {
 		left--

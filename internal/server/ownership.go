@@ -164,14 +164,18 @@ func (srv *Server) viewNow(t GroupView, standing group.Standing, ask func(leader
 	self, s := srv.Node.Self(), t.State()
 	if standing.Leading {
 		if own, err := srv.ownershipIn(t); err == nil {
-			return leaderView(own)
+			return srv.allowForStandIn(standing, leaderView(own))
 		}
+	}
+	if view := t.Owner.View(); standing.StandIn && view.Owning {
+		return srv.withOwnTroubles(t, ownershipView{owner: self.Name, known: true, why: self.Name + " stands in: its peer does not back the lease, and the gateway answers"})
 	}
 	in := localKnowledge{
 		phase: srv.Node.Phase(), founded: s.Founded(), heard: standing.Heard, lease: lease.Length(s.Heartbeat.Counted()),
 		searched: srv.Quorum.leaderless(boottime.Now()),
 	}
 	in.quorum, in.noneCan = srv.Quorum.state()
+	in.noneCan = in.noneCan && !hasThirdVote(srv.tiebreak()) // the peer may be a majority by itself
 	if f := srv.Node.Barred(); f != nil && f.Kind == identity.FindingSucceeded {
 		in.outdated = f.Text
 	}

@@ -83,6 +83,8 @@ type Config struct {
 	Observers Observers
 	// Announcers holds this node's announcers other than ARP. It may be nil.
 	Announcers *announce.Announcers
+	// Tiebreaker is nil on a shared witness.
+	Tiebreaker Tiebreaker
 	// Platform is where this node runs, "" on a witness.
 	Platform machine.Platform
 	Program  string // version of raftvip

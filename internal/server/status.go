@@ -70,6 +70,7 @@ func (srv *Server) status(look func(GroupView) ownershipView, ask func() map[str
 		Guard:   srv.guardStatus(),
 		Config:  srv.File.Status(),
 	}
+	st.Tiebreak = srv.tiebreak()
 	hints := srv.Hints.Seen()
 	for i, t := range shown {
 		st.Groups = append(st.Groups, srv.groupStatus(t, sights[i], hints))
@@ -156,7 +157,7 @@ func (srv *Server) groupStatus(t GroupView, seen ownershipView, hints map[string
 	}
 	switch {
 	case view.Owning:
-		g.State = "owner"
+		g.State, g.StandIn = "owner", standing.StandIn
 	case len(view.Faults) > 0, len(t.Report().Faults) > 0 && view.Outage.Addresses == 0:
 		g.State = "fault"
 	}
@@ -351,7 +352,8 @@ func (srv *Server) warnings(st api.Status) []string {
 		}
 	}
 	w = append(w, ownershipWarnings(st, srv.Node.Known().Founded())...)
-	if srv.Quorum.lost() {
+	w = append(w, asWarnings(tiebreakProblems(st.Tiebreak))...)
+	if srv.Quorum.lost() && !hasThirdVote(st.Tiebreak) {
 		add("%s", lostHint)
 	}
 	w = append(w, failoverWarnings(st, srv.Node.Known(), srv.Node.Reports())...)
@@ -456,6 +458,7 @@ func ownershipWarnings(st api.Status, founded bool) (w []string) {
 		switch {
 		case st.Phase != "" || !founded || len(g.Addresses) == 0 && st.Cluster.Leader != "":
 			// There is nothing to own, or the line "waiting" says why.
+		case g.StandIn: // the tie-breaker has its own warning
 		case st.Cluster.Leader == "":
 			add("%s", g.Why)
 		case g.Unknown:
@@ -468,7 +471,7 @@ func ownershipWarnings(st api.Status, founded bool) (w []string) {
 		}
 	}
 	c := st.Cluster
-	if text := SurvivalWarning(c.Voters); text != "" && st.Phase == "" && founded {
+	if text := SurvivalWarning(c.Voters); text != "" && st.Phase == "" && founded && st.Tiebreak == nil {
 		w = append(w, text)
 	}
 	if c.Tolerates != nil && c.Reachable < c.Voters {
@@ -503,10 +506,6 @@ func hookWarnings(hooks []api.Hook) (w []string) {
 	return w
 }
 
-// ThirdVote is the advice for a cluster of two nodes.
-const ThirdVote = `a pair needs a third vote. The cheapest is a witness; one witness can vote in many clusters (raftvip witness add, docs/witness.md). ` +
-	`The alternative is "vrrp only", where both nodes own the addresses whenever they cannot reach each other`
-
 // SurvivalWarning says plainly when a cluster cannot survive the failure of a
 // voter, and what to do.
 func SurvivalWarning(voters int) string {
@@ -514,9 +513,9 @@ func SurvivalWarning(voters int) string {
 	case 0:
 		return ""
 	case 1:
-		return "this cluster has one voter and cannot survive its failure: join two more nodes, or one node and a witness (a voter that owns no address)"
+		return "this cluster has one voter and cannot survive its failure: join a second node"
 	case 2:
-		return "this cluster has two voters and cannot survive the failure of either: " + ThirdVote
+		return "this cluster has two voters, and survives a failure only if both can own addresses and have a tie-breaker: see raftvip tiebreak show"
 	}
 	return ""
 }

@@ -64,7 +64,10 @@ func (srv *Server) tolerates(st api.Status, silent []string) *int {
 				r.owners++
 			}
 		}
-		r.able = min(r.able, st.Cluster.Reachable) // an older leader does not name the silent voters
+		r.able = min(r.able, st.Cluster.Reachable)   // an older leader does not name the silent voters
+		if st.Tiebreak != nil && st.Tiebreak.Ready { // either node can obtain the third vote, or stand in
+			r.voters, r.able = r.voters+1, r.able+1
+		}
 		all = append(all, r)
 	}
 	return new(survives(all))
@@ -126,7 +129,7 @@ func failoverWarnings(st api.Status, s *state.State, reports []cluster.SeenRepor
 		}
 	}
 	// Too few voters, and silent ones, have their own warnings.
-	if c := st.Cluster; c.Voters > 2 && c.Reachable == c.Voters {
+	if c := st.Cluster; (c.Voters > 2 || hasThirdVote(st.Tiebreak)) && c.Reachable == c.Voters {
 		var alone []string
 		for _, g := range st.Groups {
 			if len(g.Addresses) > 0 && g.Owner != "" && !slices.ContainsFunc(g.Nodes, func(n api.GroupNode) bool { return n.Eligible && !n.Owner }) {

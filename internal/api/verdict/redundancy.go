@@ -34,7 +34,10 @@ func voters(j *judge) {
 	}
 	// A follower that has not asked the leader counts the reports instead.
 	tolerates := (c.Voters-1)/2 - len(lost)
-	if c.Tolerates != nil {
+	if j.Tiebreak != nil { // a tie-breaker that is not ready has its own cause
+		tolerates++
+	}
+	if c.Tolerates != nil && (j.Tiebreak == nil || j.Tiebreak.Ready) {
 		tolerates = *c.Tolerates
 	}
 	why := strings.Join(lost, ", ")

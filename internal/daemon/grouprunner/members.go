@@ -26,7 +26,7 @@ type members struct {
 // State returns the cluster's replicated state, with the instances and the history from the group's
 // own log. The default group has both in one log.
 func (m *members) State() *state.State {
-	s, own := m.Node.State(), m.group.State()
+	s, own := m.Node.Group(state.DefaultGroup).Tentative(), m.group.Tentative()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.of == s && m.own == own {

@@ -59,7 +59,7 @@ func (o *Observers) readCluster() clusterView {
 	if g := o.Node.Group(state.DefaultGroup); g != nil && g.Standing().LeaderID != "" {
 		o.sawLeader.Store(true)
 	}
-	return o.handoffs.view(o.Node.State, groups)
+	return o.handoffs.view(o.Node.Group(state.DefaultGroup).Tentative, groups)
 }
 
 // handoffs follows instances from one group to another. The state records only the hand-off of

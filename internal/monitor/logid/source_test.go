@@ -20,6 +20,7 @@ var spelledOut = map[string][]string{
 		"warn the recovery was aborted: this node resumes its previous membership", "warn joining the cluster after recovery * under a new identity; *",
 		"error cannot take part in group *", "info removing node", "info adding node", "info node address is in use by another member",
 		"info updating the Raft address of a node", "info node has caught up and votes from now on",
+		"info adding the third voter of the pair", "info removing the third voter of the pair",
 	},
 	"internal/check *":                              {"info VRRP_Script(*) succeeded", "warn VRRP_Script(*) failed *", "warn VRRP_Script(*) timed out after *"},
 	"internal/check interface * *":                  {"info interface * is up", "warn interface * is down", "warn interface * does not exist"},

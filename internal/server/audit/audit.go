@@ -44,6 +44,7 @@ var actions = map[string]action{
 	api.PathToken:         {name: "token-create"},
 	api.PathRevoke:        {name: "token-revoke"},
 	api.PathRotate:        {name: "secret-rotate"},
+	api.PathTiebreakSet:   {name: "tiebreak-set", hidden: true},
 	api.PathBackup:        {name: "backup"},
 	api.PathRecover:       {name: "recover"},
 	api.PathWitnessAdd:    {name: "witness-add", hidden: true},

@@ -226,6 +226,7 @@ func TestLayersOfCluster(t *testing.T) {
 		"internal/server",             // tells operators of it, and asks the members; TestGrants holds it to that
 		"internal/daemon/grouprunner", // builds the owner of each group
 		"internal/daemon/reporting",   // tells observers what operators are told; TestGrants holds it to that
+		"internal/daemon/tiebreak",    // builds the tie-breakers of a pair, and has no gate: TestGrants
 		"internal/daemon",             // joins the parts
 		"internal/witness",            // hands over what it is elected to lead, and has no gate: TestGrants
 		"internal/cli",                // wires the daemon up
@@ -257,6 +258,7 @@ func TestOwnerJoinsBoth(t *testing.T) {
 		"internal/server",             // tells operators of both; TestGrants holds it to that
 		"internal/daemon/grouprunner", // builds the owner of each group
 		"internal/daemon/reporting",   // tells observers what operators are told; TestGrants holds it to that
+		"internal/daemon/tiebreak",    // builds the tie-breakers of a pair, and has no gate: TestGrants
 		"internal/daemon",             // joins the parts
 		"internal/witness",            // tells operators that it has no address
 		"internal/cli",                // wires the daemon up, and cleans addresses up without it
@@ -283,7 +285,7 @@ func TestOwnerJoinsBoth(t *testing.T) {
 // TestAdviceIsNoAuthority: what leads from the lease to the addresses does not see what
 // advises it. Of advice the owner takes what internal/policy makes of it.
 func TestAdviceIsNoAuthority(t *testing.T) {
-	authority := []string{"cluster", "internal/owner", "vip"}
+	authority := []string{"cluster", "internal/pair", "internal/owner", "vip"}
 	all := list(t)
 	for advice, reason := range map[string]string{
 		"internal/check":              "a check that hangs or lies can move the group, and nothing else",
@@ -318,6 +320,7 @@ func TestWhoImports(t *testing.T) {
 		reason string
 	}{
 		"internal/owner":              {[]string{"internal/daemon/reporting", "internal/server", "internal/daemon/grouprunner", "internal/daemon", "internal/witness"}, "what owns is built in one place, and looked at and asked to move in one other"},
+		"internal/pair":               {[]string{"cluster", "cluster/group", "internal/pair/lan", "internal/daemon/tiebreak"}, "whoever has the Vote can grant the third vote, and a lease from the LAN"},
 		"internal/node/health":        {[]string{"internal/server", "internal/daemon/grouprunner", "internal/daemon", "internal/witness"}, "hints are advice: they reach the owner as what the policy makes of them"},
 		"internal/placement":          {[]string{"internal/dataplane", "internal/node/configfile", "internal/vrrp", "internal/daemon/grouprunner", "internal/server", "internal/daemon", "internal/cli"}, "the owner is given addresses, not where they come from"},
 		"internal/vrrp":               {[]string{"internal/server", "internal/daemon/grouprunner", "internal/daemon"}, "the owner asks for consent, and does not know whose"},

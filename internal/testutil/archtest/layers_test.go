@@ -25,7 +25,7 @@ func TestProductHasNoTestCode(t *testing.T) {
 func TestLibrariesKnowNoDaemon(t *testing.T) {
 	low := []string{
 		"cluster", "vip", "vrrpcompat",
-		"internal/pki", "internal/machine", "internal/iproute", "internal/vipaddr", "internal/policy", "internal/announce/message",
+		"internal/pki", "internal/machine", "internal/iproute", "internal/vipaddr", "internal/policy", "internal/pair", "internal/announce/message",
 		"internal/display", "internal/wait", "internal/sys",
 	}
 	for _, p := range list(t) {

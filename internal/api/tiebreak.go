@@ -1,0 +1,56 @@
+package api
+
+// Paths for the tie-breaker of a pair.
+const (
+	// PathTiebreak tests the tie-breaker from both nodes, and describes it.
+	PathTiebreak = "/v1/tiebreak"
+	// PathTiebreakSet tests another tie-breaker, and turns it on.
+	PathTiebreakSet = "/v1/tiebreak-set"
+)
+
+// A TiebreakRequest names a tie-breaker.
+type TiebreakRequest struct {
+	// Setting is what follows the keyword tiebreak in a configuration file.
+	Setting string `json:"setting"`
+}
+
+// Tiebreak is the state of the third vote of a pair.
+type Tiebreak struct {
+	// Mode is off, owner, lan or register. Setting is the same as an operator writes it.
+	Mode    string `json:"mode"`
+	Setting string `json:"setting"`
+	// Promise says what the pair survives, and whether two nodes can answer.
+	Promise string `json:"promise"`
+	// Pending is true while the setting is being chosen or put in force.
+	Pending bool `json:"pending,omitempty"`
+	// Ready is true if the tie-breaker would let either node go on without the other now.
+	Ready bool `json:"ready"`
+	// Holder is the node that holds the third vote, or "" if this node knows of none.
+	Holder string `json:"holder,omitempty"`
+	// Round counts how often the vote has been returned under this setting.
+	Round uint64 `json:"round"`
+	// Gateway is the host that this node asks in mode lan, or "".
+	Gateway string `json:"gateway,omitempty"`
+	// Nodes has this node first. It is empty unless the cluster is a pair with a third vote.
+	Nodes []TiebreakNode `json:"nodes,omitempty"`
+	// Problems lists what an operator should know or fix, worst first.
+	Problems []TiebreakProblem `json:"problems,omitempty"`
+}
+
+// A TiebreakNode is one node's part in the tie-breaker.
+type TiebreakNode struct {
+	Name string `json:"name"`
+	// Stance is shared, holder or out, or "" if it is unknown.
+	Stance string `json:"stance,omitempty"`
+	// Tested is true once the node has tested the register or the LAN. Fault says why that failed.
+	Tested bool   `json:"tested"`
+	Fault  string `json:"fault,omitempty"`
+	// Claim is how long the node would need to obtain the vote from a register.
+	Claim float64 `json:"claim_seconds,omitempty"`
+}
+
+// A TiebreakProblem is a fault of the tie-breaker, or a limit of it.
+type TiebreakProblem struct {
+	What string `json:"what"`
+	Fix  string `json:"fix"`
+}

@@ -1,0 +1,136 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/wait"
+)
+
+func tiebreakCommand(g *globals) *cobra.Command {
+	c := &cobra.Command{Use: "tiebreak", Short: "Show or set what decides between two nodes that cannot reach each other"}
+	c.AddCommand(tiebreakShowCommand(g), tiebreakSetCommand(g))
+	needCommand(c)
+	return c
+}
+
+func tiebreakShowCommand(g *globals) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "show",
+		Short: "Test the tie-breaker from both nodes, and show who holds the third vote",
+		Args:  cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return call(cmd, g, api.PathTiebreak, struct{}{}, tiebreakText)
+		},
+	}
+	g.jsonFlag(c)
+	return c
+}
+
+func tiebreakSetCommand(g *globals) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "set SETTING",
+		Short: "Test a tie-breaker from both nodes, and turn it on",
+		Long: `Test a tie-breaker from both nodes, turn it on, and say what the pair then survives.
+The addresses stay up. If the test fails, nothing changes.
+
+With a register, the pair survives the loss of either node, and two nodes never answer:
+
+  ssh://USER@HOST/DIR                an account on any third machine
+  s3://BUCKET/PREFIX                 S3 or a compatible store
+  azure://ACCOUNT/CONTAINER/PREFIX   Azure Blob Storage
+  gcs://BUCKET/PREFIX                Google Cloud Storage
+  file:///DIR                        an NFS or SMB mount
+  exec:NAME                          a command from each node's configuration file
+
+Without a register:
+
+  lan [gateway ADDRESS|none]   the gateway and ARP decide; some faults give two owners
+  owner                        survives clean stops and the loss of the standby
+  off                          the pair needs both nodes`,
+		Args:      cobra.MinimumNArgs(1),
+		ValidArgs: []string{"lan", "owner", "off"},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			t, err := config.ParseTiebreak(strings.Join(args, " "))
+			if err != nil {
+				return usageError{fmt.Errorf("tiebreak: %w", err)}
+			}
+			return call(cmd, g, api.PathTiebreakSet, api.TiebreakRequest{Setting: t.String()}, tiebreakText)
+		},
+	}
+	g.jsonFlag(c)
+	return c
+}
+
+// printTiebreak writes the lines that status has for a pair.
+func printTiebreak(w io.Writer, t *api.Tiebreak) {
+	if t == nil {
+		return
+	}
+	setting := t.Setting
+	if t.Setting == "lan" && t.Gateway != "" {
+		setting += " (gateway " + t.Gateway + ")"
+	}
+	if len(t.Nodes) > 0 {
+		setting += ", " + cmp.Or(t.Holder, "neither node") + " holds the third vote"
+	}
+	fmt.Fprintf(w, "tiebreak  %s\npromise   %s\n", setting, t.Promise)
+}
+
+func tiebreakText(t api.Tiebreak) string {
+	var b strings.Builder
+	printTiebreak(&b, &t)
+	if !t.Ready && len(t.Problems) == 0 {
+		b.WriteString("This cluster is not a pair. The setting applies when it has exactly two nodes.\n")
+	}
+	for _, n := range t.Nodes {
+		switch {
+		case n.Fault != "":
+			fmt.Fprintf(&b, "test      %s: FAILED\n", n.Name)
+		case n.Claim > 0:
+			fmt.Fprintf(&b, "test      %s: ok, a claim takes %s\n", n.Name, seconds(n.Claim))
+		case n.Tested:
+			fmt.Fprintf(&b, "test      %s: ok\n", n.Name)
+		}
+	}
+	for _, p := range t.Problems {
+		fmt.Fprintf(&b, "warning: %s\nhint: %s\n", p.What, p.Fix)
+	}
+	return strings.TrimSuffix(b.String(), "\n")
+}
+
+// newPair is what join says about a pair that does not run yet.
+const newPair = `The two nodes form a pair. Unless a tie-breaker is set, a new pair tests its LAN and uses
+"lan": it survives the loss of either node, but both nodes can answer if they cannot hear each
+other at all. If the test fails it uses "owner", which does not survive the loss of the owner.
+"raftvip status" shows which applies. A register removes both limits: raftvip tiebreak set --help`
+
+// pairWithin limits how long join waits for a new pair to choose its tie-breaker.
+const pairWithin = 15 * time.Second
+
+// reportPair says which tie-breaker the pair of a running daemon has.
+func reportPair(ctx context.Context, g *globals, out, talk io.Writer) {
+	ctx, cancel := context.WithTimeout(ctx, pairWithin)
+	defer cancel()
+	fmt.Fprintln(talk, "waiting for the two nodes to test their tie-breaker ...")
+	for wait.Sleep(ctx, 100*time.Millisecond) == nil {
+		var st api.Status
+		switch err := g.client().Call(ctx, api.PathStatus, struct{}{}, &st); {
+		case err != nil: // the daemon may still be starting
+		case len(st.Nodes) > 2:
+			return
+		case st.Tiebreak != nil && !st.Tiebreak.Pending:
+			fmt.Fprintln(out, tiebreakText(*st.Tiebreak))
+			return
+		}
+	}
+	fmt.Fprintln(out, newPair)
+}

@@ -1,0 +1,178 @@
+package tiebreak
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/display"
+	"github.com/raftvip/raftvip/internal/pair"
+)
+
+const (
+	ownerFix   = `run "raftvip tiebreak set lan", or name a register: raftvip tiebreak set ssh://USER@HOST/DIR (docs/pair.md)`
+	waitFix    = "wait a moment before you stop either node"
+	toRegister = "; a register rules that out (docs/pair.md)"
+	// claimShare is the part of the heartbeat timeout that an owner has to claim the vote: from the
+	// overdue reply at 0.5 to the end of its lease at 0.9.
+	claimShare = 0.4
+)
+
+// facts are what one node knows about the tie-breaker.
+type facts struct {
+	// self and peer are names. peer is "" unless the cluster is a pair.
+	self, peer string
+	setting    state.Tiebreak
+	// choosing means that the default of a new pair is being tested.
+	choosing  bool
+	timeout   time.Duration
+	status    pair.Status
+	gateway   netip.Addr
+	fileFault string
+	// inside means that the register is on one of the nodes, or behind a virtual address.
+	inside bool
+}
+
+// promiseOf says what a pair survives under a setting, and when two nodes can answer.
+func promiseOf(t state.Tiebreak) string {
+	switch {
+	case t.Mode == state.TiebreakOff:
+		return "the addresses are silent while either node is down; two nodes never answer"
+	case t.Mode == state.TiebreakRegister:
+		return "survives the loss of either node; two nodes never answer"
+	case t.Gateway == state.NoGateway:
+		return "survives the loss of either node; BOTH NODES ANSWER if both have a carrier but one cannot hear the other, not even by ARP " +
+			"(a split LAN, isolated ports, one-way or heavy loss)" + toRegister
+	case t.Mode == state.TiebreakLAN:
+		return "survives the loss of either node; both nodes can answer if both reach the gateway but one cannot hear the other, not even by ARP " +
+			"(isolated ports, a gateway on each side of a split, one-way or heavy loss)" + toRegister
+	}
+	return "survives a clean stop of either node and the loss of the standby, but not the loss of the owner; two nodes never answer"
+}
+
+// A description collects the problems of one api.Tiebreak.
+type description struct {
+	facts
+	api.Tiebreak
+}
+
+func (d *description) problem(fix, format string, args ...any) {
+	d.Problems = append(d.Problems, api.TiebreakProblem{What: display.Line(fmt.Sprintf(format, args...)), Fix: fix})
+}
+
+// describe says what the pair would survive now.
+func describe(f facts) api.Tiebreak {
+	t := f.setting.Effective()
+	if f.status.Active {
+		t = f.status.Pair.Tiebreak // it stays in force until both nodes have the next
+	}
+	d := description{f, api.Tiebreak{Mode: cmp.Or(string(t.Mode), "off"), Setting: t.String(), Promise: promiseOf(t)}}
+	if f.peer == "" {
+		return d.Tiebreak
+	}
+	if f.status.Active {
+		d.nodes(t)
+	}
+	d.risks(t)
+	d.Ready = len(d.Problems) == 0
+	if f.fileFault != "" {
+		d.problem("fix that and run raftvip reload", "the tie-breaker in the file of %s is not in force: %s", f.self, f.fileFault)
+	}
+	for _, n := range d.Nodes {
+		if claim := time.Duration(n.Claim * float64(time.Second)); n.Claim > claimShare*f.timeout.Seconds() {
+			fits := time.Duration(float64(claim)/claimShare).Truncate(100*time.Millisecond) + 100*time.Millisecond
+			d.problem(fmt.Sprintf("use a closer register or a faster disk, or set heartbeat_timeout %s", fits),
+				"%s needs %s to claim the third vote, so its addresses pause when the standby fails", n.Name, display.Duration(claim.Round(time.Millisecond)))
+		}
+	}
+	return d.Tiebreak
+}
+
+// nodes fills in both nodes and the holder.
+func (d *description) nodes(t state.Tiebreak) {
+	own, peer := d.status.Own, d.status.Peer
+	if d.status.Away || peer.Series != own.Series {
+		peer = pair.Condition{} // what it said last may no longer hold
+	}
+	for i, c := range []pair.Condition{own, peer} {
+		n := api.TiebreakNode{
+			Name: []string{d.self, d.peer}[i], Stance: string(c.Stance),
+			Tested: c.Preflight.Done, Fault: display.Line(cmp.Or(c.DiskFault, c.Preflight.Fault)),
+		}
+		if c.Preflight.Took > 0 {
+			n.Claim = (c.Preflight.Took + c.Sync).Seconds()
+		}
+		d.Nodes = append(d.Nodes, n)
+	}
+	switch d.Round = own.Round; {
+	case own.Stance == pair.Holder:
+		d.Holder = d.self
+	case own.Stance == pair.Out, peer.Position == pair.Position{Round: own.Round, Stance: pair.Holder}:
+		d.Holder = d.peer
+	}
+	if t.Mode == state.TiebreakLAN && d.gateway.IsValid() {
+		d.Gateway = d.gateway.String()
+	}
+}
+
+// risks finds the reasons why one node could not go on without the other.
+func (d *description) risks(t state.Tiebreak) {
+	s := d.status
+	switch {
+	case t.Mode == state.TiebreakOff:
+		d.problem(ownerFix, "this pair has no tie-breaker, so the addresses are silent while either node is down")
+	case s.Active && s.Away:
+		d.alone(t)
+	case !s.Complete || !s.Recorded(s.Pair) || t != d.setting.Effective():
+		d.Pending = true
+		d.problem("start both nodes, and "+waitFix, "the tie-breaker is not in force yet, so the pair needs both nodes")
+	case t.Mode == state.TiebreakOwner:
+		d.Pending = d.choosing && d.fileFault == "" || d.Holder == ""
+		d.problem(ownerFix, "if %s fails, the other node cannot take over (tiebreak owner)", cmp.Or(d.Holder, "the owner"))
+	}
+	for i, n := range d.Nodes {
+		switch {
+		case n.Fault != "" && s.Away:
+			d.problem(`fix that, and test it with "raftvip tiebreak show"`, "%s cannot use the tie-breaker: %s", n.Name, n.Fault)
+		case n.Fault != "":
+			d.problem(`fix that, and test it with "raftvip tiebreak show"`, "%s could not go on without %s: %s", n.Name, d.Nodes[1-i].Name, n.Fault)
+		}
+	}
+	if len(d.Problems) == 0 {
+		d.settling(t)
+	}
+	if d.inside {
+		d.problem("put the register on a third machine", "the register is on a node of the pair or behind a virtual address, so it fails when it is needed")
+	}
+}
+
+// settling finds what a healthy pair is still waiting for.
+func (d *description) settling(t state.Tiebreak) {
+	switch {
+	case !d.Nodes[0].Tested || !d.Nodes[1].Tested:
+		d.problem(waitFix, "the tie-breaker has not been tested from both nodes yet")
+	case t.Mode == state.TiebreakRegister && (d.Holder != "" || d.status.Own.Position != d.status.Peer.Position):
+		d.problem(waitFix, "if %s fails now, the other node cannot take over, because it has not caught up yet", cmp.Or(d.Holder, d.self))
+	default:
+		return
+	}
+	d.Pending = true
+}
+
+// alone describes a node whose peer does not respond.
+func (d *description) alone(t state.Tiebreak) {
+	recoverFix := fmt.Sprintf("start %s; only if it is lost permanently, run raftvip recover on this node", d.peer)
+	switch {
+	case d.Holder == d.self:
+		d.problem(fmt.Sprintf("start %s, or replace it: raftvip join --replace", d.peer), "%s does not respond; %s holds the third vote and goes on alone", d.peer, d.self)
+	case t.Mode == state.TiebreakLAN:
+		d.problem(recoverFix, "%s does not respond; %s can stand in for it, but cannot change the cluster without the third vote", d.peer, d.self)
+	case d.Holder == d.peer:
+		d.problem(recoverFix, "%s waits for %s, which holds the third vote and may have newer data", d.self, d.peer)
+	default:
+		d.problem(recoverFix, "%s does not respond, and %s has not obtained the third vote", d.peer, d.self)
+	}
+}

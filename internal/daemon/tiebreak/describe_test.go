@@ -1,0 +1,54 @@
+package tiebreak
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/pair"
+)
+
+// healthy returns the facts of lb1 in a pair that has settled.
+func healthy(mode state.TiebreakMode) facts {
+	c := pair.Condition{Series: 5, Position: pair.Position{Stance: pair.Shared}, Preflight: pair.Preflight{Done: true}}
+	f := facts{self: "lb1", peer: "lb2", setting: state.Tiebreak{Mode: mode}, timeout: 300 * time.Millisecond}
+	f.status = pair.Status{Pair: state.Pair{Series: 5, Tiebreak: f.setting}, Own: c, Peer: c, Active: true, Complete: true, InTouch: true}
+	if mode != state.TiebreakRegister {
+		f.status.Own.Stance, f.status.Peer.Stance = pair.Out, pair.Holder
+	}
+	return f
+}
+
+func TestDescribe(t *testing.T) {
+	const register, lan, owner = state.TiebreakRegister, state.TiebreakLAN, state.TiebreakOwner
+	for name, tt := range map[string]struct {
+		mode   state.TiebreakMode
+		change func(*facts)
+		ready  bool
+		says   string
+	}{
+		"register":                   {register, func(*facts) {}, true, "[]"},
+		"lan":                        {lan, func(*facts) {}, true, "[]"},
+		"owner":                      {owner, func(*facts) {}, false, "if lb2 fails"},
+		"off":                        {state.TiebreakOff, func(f *facts) { f.status = pair.Status{} }, false, "no tie-breaker"},
+		"a group lacks the voter":    {register, func(f *facts) { f.status.Complete = false }, false, "not in force yet"},
+		"another setting is due":     {lan, func(f *facts) { f.setting.Mode = register }, false, "not in force yet"},
+		"the peer has not tested":    {lan, func(f *facts) { f.status.Peer.Preflight.Done = false }, false, "not been tested"},
+		"the peer's test failed":     {register, func(f *facts) { f.status.Peer.Preflight.Fault = "denied" }, false, "lb2 could not go on without lb1: denied"},
+		"the peer cannot save":       {register, func(f *facts) { f.status.Peer.DiskFault = "read-only" }, false, "read-only"},
+		"the vote is still held":     {register, func(f *facts) { f.status.Own.Stance = pair.Holder }, false, "if lb1 fails now"},
+		"the peer is a round behind": {register, func(f *facts) { f.status.Own.Round++ }, false, "not caught up"},
+		"the register is on a node":  {register, func(f *facts) { f.inside = true }, false, "third machine"},
+		"the holder is away":         {owner, func(f *facts) { f.status.Away = true }, false, "raftvip recover"},
+		"a stand-in":                 {lan, func(f *facts) { f.status.Away = true }, false, "lb1 can stand in"},
+		"a distant register":         {register, func(f *facts) { f.status.Own.Preflight.Took = 370 * time.Millisecond }, true, "heartbeat_timeout 1s"},
+	} {
+		f := healthy(tt.mode)
+		tt.change(&f)
+		if got := describe(f); got.Ready != tt.ready || !strings.Contains(fmt.Sprint(got.Problems), tt.says) {
+			t.Errorf("%s: ready %t, problems %v", name, got.Ready, got.Problems)
+		}
+	}
+}

@@ -1,0 +1,101 @@
+package tiebreak
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/wait"
+)
+
+// A setting that could not be applied is retried after retryMin at first, and after retryMax at the
+// latest. Each attempt may write to a store.
+const retryMin, retryMax = 250 * time.Millisecond, time.Minute
+
+// Reloaded tells the Service that the configuration file was read again.
+func (s *Service) Reloaded() {
+	s.keeper.Reopen() // keys and credentials may have changed, even if the file has not
+	wait.Notify(s.reloaded)
+}
+
+// follow applies the setting of this node's file, or chooses the default of a new pair.
+func (s *Service) follow(ctx context.Context) {
+	var pause time.Duration
+	for {
+		changed, paired := s.node.Changed(), s.keeper.Changed()
+		var retry <-chan time.Time
+		if s.followOnce(ctx) {
+			pause = 0
+		} else {
+			pause = min(max(2*pause, retryMin), retryMax)
+			changed, paired, retry = nil, nil, time.After(pause)
+		}
+		select {
+		case <-changed:
+		case <-paired:
+		case <-retry:
+		case <-s.reloaded:
+			pause = 0
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// followOnce returns false if it must be retried.
+func (s *Service) followOnce(ctx context.Context) bool {
+	now, written := s.node.State(), s.cfg.File().Raft.Tiebreak
+	differs := written != "" && written != now.Tiebreak.String()
+	if !differs {
+		s.fileFault.Store(nil)
+	}
+	if !now.Founded() || !differs && now.Tiebreak.Mode != state.TiebreakAuto {
+		return true
+	}
+	if _, paired := s.peer(); !paired || s.node.LeaderAddress() == "" {
+		return true
+	}
+	if differs {
+		return s.applyFile(ctx, written, now.Tiebreak)
+	}
+	if !s.leads() || !s.keeper.Status().Complete || len(now.VirtualAddresses()) == 0 {
+		return true
+	}
+	err := s.chooseDefault(ctx, now.Tiebreak)
+	if err != nil {
+		s.cfg.Log.Debug("cannot choose the tie-breaker yet", "error", err)
+	}
+	return err == nil
+}
+
+func (s *Service) applyFile(ctx context.Context, written string, from state.Tiebreak) bool {
+	t, err := config.ParseTiebreak(written)
+	if err == nil {
+		_, err = s.change(ctx, t, &from)
+	}
+	// The peer may have applied the same line first.
+	if err != nil && ctx.Err() == nil && !refusedWith(err, state.CodeMoved) {
+		text := err.Error()
+		if s.fileFault.Swap(&text) == nil {
+			s.cfg.Log.Warn("the tie-breaker of the configuration file is not in force yet", "error", err)
+		}
+	}
+	return false // the next attempt sees the result in the state
+}
+
+// chooseDefault sets lan if its test passes, and owner if the test fails.
+func (s *Service) chooseDefault(ctx context.Context, from state.Tiebreak) error {
+	_, err := s.change(ctx, state.Tiebreak{Mode: state.TiebreakLAN}, &from)
+	if refusedWith(err, state.CodeBadRequest) {
+		s.cfg.Log.Warn("the LAN cannot be the tie-breaker, so this pair does not survive the loss of its owner", "error", err, "hint", ownerFix)
+		_, err = s.change(ctx, state.Tiebreak{Mode: state.TiebreakOwner}, &from)
+	}
+	return err
+}
+
+func refusedWith(err error, code string) bool {
+	r, ok := errors.AsType[*state.Refusal](err)
+	return ok && r.Code == code
+}

@@ -1,0 +1,197 @@
+package tiebreak
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/pair"
+	"github.com/raftvip/raftvip/internal/pair/lan"
+	"github.com/raftvip/raftvip/internal/wait"
+)
+
+const (
+	// changeWithin limits the test and the commit of a setting, and inForceWithin the wait afterwards.
+	changeWithin, inForceWithin = 33 * time.Second, 10 * time.Second
+	inForcePoll                 = 20 * time.Millisecond
+)
+
+// needsTest reports whether a setting depends on something outside the two nodes.
+func needsTest(t state.Tiebreak) bool {
+	return t.Mode == state.TiebreakLAN || t.Mode == state.TiebreakRegister
+}
+
+// set serves "raftvip tiebreak set".
+func (s *Service) set(ctx context.Context, in api.TiebreakRequest) (api.Tiebreak, error) {
+	t, err := config.ParseTiebreak(in.Setting)
+	if err != nil {
+		return api.Tiebreak{}, state.Refuse(state.CodeBadRequest, `see "raftvip tiebreak set --help"`, "tiebreak: %s", err)
+	}
+	if t, err = s.change(ctx, t, nil); err != nil {
+		return api.Tiebreak{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, inForceWithin)
+	defer cancel()
+	api.Progress(ctx, "waiting until both nodes use the new tie-breaker")
+	for {
+		if f := s.facts(); f.setting == t && !describe(f).Pending {
+			return describe(f), nil
+		}
+		if wait.Sleep(ctx, inForcePoll) != nil {
+			return api.Tiebreak{}, state.Refuse(state.CodeUncertain, `see "raftvip tiebreak show"; the change continues by itself when both nodes respond`,
+				"the tie-breaker is set to %s, but is not in force yet", t)
+		}
+	}
+}
+
+// A commitRequest asks the leader to replace the setting.
+type commitRequest struct {
+	// From, if not nil, must be the current setting. A daemon does not undo an operator's change.
+	From *state.Tiebreak `json:"from,omitempty"`
+	To   state.Tiebreak  `json:"to"`
+}
+
+// change tests a setting from both nodes and commits it. The result has the register's marker.
+func (s *Service) change(ctx context.Context, t state.Tiebreak, from *state.Tiebreak) (_ state.Tiebreak, err error) {
+	s.setting.Lock()
+	defer s.setting.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, changeWithin)
+	defer cancel()
+	if err := errors.Join(s.checkFile(t), s.node.Understood(state.PairLevel)); err != nil {
+		return t, err
+	}
+	switch peer, paired := s.peer(); {
+	case paired:
+		t, err = s.tryWith(ctx, peer, t)
+	case needsTest(t):
+		err = state.Refuse(state.CodeNotReady, "run this command when the cluster has exactly two nodes, or write the setting into the raft block",
+			"this tie-breaker must be tested from both nodes of a pair, and this cluster is not a pair")
+	}
+	if err != nil {
+		return t, err
+	}
+	in := commitRequest{From: from, To: t}
+	switch leader := s.node.LeaderAddress(); {
+	case s.leads():
+		_, err = s.commitHere(ctx, in)
+	case leader == "":
+		err = state.Refuse(state.CodeNoLeader, `see "raftvip status", and try again`, "this node knows no leader")
+	default:
+		err = s.node.Call(ctx, leader, pathCommit, in, nil)
+	}
+	return t, err
+}
+
+func (s *Service) leads() bool { return s.node.Group(state.DefaultGroup).Standing().Leading }
+
+// commitHere is the leader's side of a change.
+func (s *Service) commitHere(ctx context.Context, in commitRequest) (api.Done, error) {
+	s.committing.Lock()
+	defer s.committing.Unlock()
+	was := s.node.State().Tiebreak
+	switch {
+	case in.From != nil && *in.From != was:
+		return api.Done{}, state.Refuse(state.CodeMoved, "try again", "the tie-breaker was changed meanwhile")
+	case in.To == was:
+		return api.Done{}, nil // without raising the feature level
+	}
+	if err := s.node.RaiseLevel(ctx, state.PairLevel); err != nil {
+		return api.Done{}, err
+	}
+	if err := s.node.Apply(ctx, state.Command{Tiebreak: &in.To}); err != nil {
+		return api.Done{}, err
+	}
+	s.cfg.Log.Info("the tie-breaker was changed", "from", was.String(), "to", in.To.String())
+	return api.Done{}, nil
+}
+
+// checkFile refuses a setting that this node's file would undo.
+func (s *Service) checkFile(t state.Tiebreak) error {
+	r := s.cfg.File().Raft
+	if r.Tiebreak == "" || r.Tiebreak == t.String() {
+		return nil
+	}
+	return state.Refuse(state.CodeAlreadyExists, "change or delete that line, and run raftvip reload there",
+		"%s on %s says tiebreak %s", r.TiebreakPos, s.node.Self().Name, r.Tiebreak)
+}
+
+// tryWith tests a setting on this node and then on its peer.
+func (s *Service) tryWith(ctx context.Context, peer state.NodeRecord, t state.Tiebreak) (state.Tiebreak, error) {
+	if !s.node.Answer(ctx, func(id string) bool { return id == peer.ID })[peer.ID] {
+		return t, state.Refuse(state.CodeNotReady, "start it, or remove it: raftvip node remove "+peer.Name, "%s does not respond, and the tie-breaker changes only with both nodes", peer.Name)
+	}
+	there := func(t state.Tiebreak) error {
+		if needsTest(t) {
+			api.Progress(ctx, "testing %s from %s", t, peer.Name)
+		}
+		return s.node.Call(ctx, peer.Address, pathTry, t, nil)
+	}
+	if needsTest(t) {
+		api.Progress(ctx, "testing %s from %s", t, s.node.Self().Name)
+	}
+	if t.Mode != state.TiebreakRegister {
+		if _, err := s.tryHere(ctx, t); err != nil {
+			return t, err
+		}
+		return t, there(t)
+	}
+	store, err := s.openRegister(t.Register)
+	if err != nil {
+		return t, s.unusable(t, err)
+	}
+	defer start(ctx, store, s.cfg.Log)()
+	marking, cancel := context.WithTimeout(ctx, testWithin)
+	defer cancel()
+	if t.Marker, err = pair.NewMarker(marking, store); err != nil {
+		return t, s.unusable(t, err)
+	}
+	if err := there(t); err != nil {
+		return t, err
+	}
+	api.Progress(ctx, "both nodes race for %d cells", raceCells)
+	err = race(ctx, store, t.Marker, func(ctx context.Context, in raceRequest) (out raceResult, err error) {
+		err = s.node.Call(ctx, peer.Address, pathRace, in, &out)
+		return out, err
+	})
+	return t, s.unusable(t, err)
+}
+
+// tryHere tests a setting from this node. A register stays open for the race.
+func (s *Service) tryHere(ctx context.Context, t state.Tiebreak) (api.Done, error) {
+	if err := s.checkFile(t); err != nil {
+		return api.Done{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, testWithin)
+	defer cancel()
+	switch t.Mode {
+	case state.TiebreakLAN:
+		return api.Done{}, s.unusable(t, s.lan.Try(ctx, t.Gateway))
+	case state.TiebreakRegister:
+		store, err := s.openRegister(t.Register)
+		if err == nil {
+			s.trial.open(store, t.Marker, s.cfg.Log)
+			err = pair.ReadMarker(ctx, store, t.Marker)
+		}
+		return api.Done{}, s.unusable(t, err)
+	}
+	return api.Done{}, nil
+}
+
+// unusable turns the error of a test into a refusal. Only a test with a result gets CodeBadRequest.
+func (s *Service) unusable(t state.Tiebreak, err error) error {
+	if err == nil {
+		return nil
+	}
+	text := fmt.Sprintf("%s cannot use tiebreak %s: %s", s.node.Self().Name, t, err)
+	switch {
+	case errors.Is(err, lan.ErrUndecided):
+		return state.Refuse(state.CodeNotReady, `nothing has changed; see "raftvip status", and try again`, "%s", text)
+	case t.Mode == state.TiebreakLAN:
+		return state.Refuse(state.CodeBadRequest, "nothing has changed; fix that, or use a register (docs/pair.md)", "%s", text)
+	}
+	return state.Refuse(state.CodeBadRequest, "nothing has changed; docs/registers.md says what each store needs", "%s", text)
+}

@@ -1,0 +1,77 @@
+package tiebreak
+
+import (
+	"context"
+	"net/netip"
+	"sync"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/pair"
+	"github.com/raftvip/raftvip/internal/register"
+)
+
+// Status describes the tie-breaker by its last tests. It returns nil unless the cluster is a pair.
+func (s *Service) Status() *api.Tiebreak {
+	if f := s.facts(); f.peer != "" {
+		return new(describe(f))
+	}
+	return nil
+}
+
+// Test tests the tie-breaker from both nodes, and describes it.
+func (s *Service) Test(ctx context.Context) api.Tiebreak {
+	status := s.keeper.Status()
+	peer, paired := s.peer()
+	if !paired || !needsTest(status.Pair.Tiebreak) {
+		return describe(s.facts())
+	}
+	var there pair.Preflight
+	var asking sync.WaitGroup
+	if !status.Away {
+		asking.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, testWithin+listenWithin)
+			defer cancel()
+			if err := s.node.Call(ctx, peer.Address, pathTest, struct{}{}, &there); err != nil {
+				there = pair.PreflightOf(0, err)
+			}
+		})
+	}
+	here := s.testHere(ctx)
+	asking.Wait()
+	f := s.facts()
+	f.status.Own.Preflight, f.status.Peer.Preflight = here, there
+	return describe(f)
+}
+
+func (s *Service) testHere(ctx context.Context) pair.Preflight {
+	ctx, cancel := context.WithTimeout(ctx, testWithin)
+	defer cancel()
+	switch s.keeper.Status().Pair.Tiebreak.Mode {
+	case state.TiebreakRegister:
+		return s.keeper.TestRegister(ctx)
+	case state.TiebreakLAN:
+		return s.lan.Preflight(ctx)
+	}
+	return pair.Preflight{}
+}
+
+func (s *Service) facts() facts {
+	known := s.node.Known()
+	f := facts{self: s.node.Self().Name, setting: known.Tiebreak, timeout: known.Heartbeat.Current}
+	peer, paired := s.peer()
+	if !paired {
+		return f
+	}
+	f.peer, f.status, f.gateway = peer.Name, s.keeper.Status(), s.lan.Gateway().Addr
+	f.choosing = f.setting.Mode == state.TiebreakAuto && len(known.VirtualAddresses()) > 0
+	if text := s.fileFault.Load(); text != nil {
+		f.fileFault = *text
+	}
+	if location, err := register.Parse(f.setting.Register); err == nil {
+		ip, _ := netip.ParseAddr(location.Host()) // a name is compared instead
+		host := location.Host()
+		f.inside = s.ofPair(ip) || host == f.self || host == f.peer || host == "localhost"
+	}
+	return f
+}

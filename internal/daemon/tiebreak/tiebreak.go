@@ -1,0 +1,191 @@
+// Package tiebreak is the operator's side of a pair's tie-breaker: it tests a setting from both
+// nodes, turns it on, and says what the pair would survive. The protocol is in internal/pair.
+package tiebreak
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster"
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/pair"
+	"github.com/raftvip/raftvip/internal/pair/lan"
+	"github.com/raftvip/raftvip/internal/register"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/vip"
+)
+
+// Paths that only the other node uses.
+const (
+	pathListen = "/peer/tiebreak-listen"
+	pathTest   = "/peer/tiebreak-test"
+	pathTry    = "/peer/tiebreak-try"
+	pathRace   = "/peer/tiebreak-race"
+	pathCommit = "/peer/tiebreak-commit"
+)
+
+// testWithin limits a preflight that an operator waits for, and listenWithin the peer's part of one.
+const testWithin, listenWithin = 6 * time.Second, 2 * time.Second
+
+// Owners are this node's ownership loops: a grouprunner.Set.
+type Owners interface {
+	Fit() bool
+	OwnerOnLAN(group string) lan.Owner
+}
+
+// Config holds the dependencies of a Service.
+type Config struct {
+	Log       *slog.Logger
+	File      func() *config.Config
+	Owners    Owners
+	Links     func() []vip.Link
+	IsVirtual func(netip.Addr) bool
+}
+
+// A Service runs the tie-breakers of one daemon.
+type Service struct {
+	cfg    Config
+	node   *cluster.Node
+	keeper *pair.Keeper
+	lan    *lan.Watcher
+	trial  trial
+	// setting serializes the changes of the tie-breaker that start on this node, and committing those
+	// that it commits as leader.
+	setting, committing sync.Mutex
+	// fileFault says why the setting in this node's file is not in force, or is nil.
+	fileFault atomic.Pointer[string]
+	reloaded  chan struct{}
+}
+
+// New returns a Service. Give Keeper to the cluster node, and then call Attach.
+func New(c Config) *Service {
+	s := &Service{cfg: c, reloaded: make(chan struct{}, 1)}
+	s.keeper = pair.NewKeeper(pair.Config{Log: c.Log, Now: boottime.Now, Open: s.openRegister, Fit: c.Owners.Fit})
+	s.lan = lan.New(lan.Config{
+		Log: c.Log, Now: boottime.Now, Keeper: s.keeper, Owner: c.Owners.OwnerOnLAN, AskPeer: s.askToListen,
+		Network:  lan.Kernel{Links: c.Links, IsVirtual: c.IsVirtual, OfPair: s.ofPair},
+		Obstacle: func() error { return onlyARP(c.File()) },
+	})
+	return s
+}
+
+// Keeper returns the value for cluster.Options.Pair.
+func (s *Service) Keeper() *pair.Keeper { return s.keeper }
+
+// Attach gives the Service its node, before anything runs.
+func (s *Service) Attach(n *cluster.Node) { s.node = n }
+
+// Initial returns the setting of a new cluster. One that needs a test follows when the peer has joined.
+func Initial(c *config.Config) state.Tiebreak {
+	if t, err := config.ParseTiebreak(c.Raft.Tiebreak); err == nil && !needsTest(t) {
+		return t
+	}
+	return state.Tiebreak{Mode: state.TiebreakAuto}
+}
+
+// Run watches the LAN and follows the configuration file until ctx ends.
+func (s *Service) Run(ctx context.Context) {
+	var tasks sync.WaitGroup
+	defer s.trial.close()
+	defer tasks.Wait()
+	tasks.Go(func() { s.lan.Run(ctx) })
+	s.follow(ctx)
+}
+
+// Leave waits until ctx ends, and then passes the third vote to the peer.
+func (s *Service) Leave(ctx context.Context) {
+	<-ctx.Done()
+	s.keeper.Leave(context.WithoutCancel(ctx))
+}
+
+// Routes registers the API for the other node and for the control socket.
+func (s *Service) Routes(node, control *http.ServeMux) {
+	api.HandlePeer(node, pathListen, s.lan.Listen)
+	api.HandlePeer(node, pathTest, func(ctx context.Context, _ struct{}) (pair.Preflight, error) { return s.testHere(ctx), nil })
+	api.HandlePeer(node, pathTry, s.tryHere)
+	api.HandlePeer(node, pathRace, s.trial.race)
+	api.HandlePeer(node, pathCommit, s.commitHere)
+	api.Handle(control, api.PathTiebreak, func(ctx context.Context, _ struct{}) (api.Tiebreak, error) { return s.Test(ctx), nil })
+	api.Handle(control, api.PathTiebreakSet, s.set)
+}
+
+func (s *Service) openRegister(text string) (pair.Register, error) {
+	location, err := register.Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	return register.New(location, s.cfg.File().Raft.Register.Local, s.cfg.Log), nil
+}
+
+// onlyARP refuses a file in which something other than ARP delivers an address.
+func onlyARP(c *config.Config) error {
+	for _, in := range c.Instances {
+		for _, a := range in.Addresses {
+			for _, by := range in.AnnouncersOf(a) {
+				if by.Kind != config.AnnounceARP {
+					return fmt.Errorf("%s: instance %s is announced by %s, so ARP cannot show who serves it", by.Pos, in.Name, by.Kind)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// ofPair reports whether an address fails together with one of the nodes.
+func (s *Service) ofPair(ip netip.Addr) bool {
+	own := func(a vip.KernelAddress) bool { return a.Prefix.Addr() == ip }
+	return ip.IsValid() && (ip.IsLoopback() || s.cfg.IsVirtual(ip) || s.node.IsMemberAt(ip) ||
+		slices.ContainsFunc(s.cfg.Links(), func(l vip.Link) bool { return slices.ContainsFunc(l.Addresses, own) }))
+}
+
+// peer returns the other node, if this node is one of exactly two voters and neither is a witness.
+func (s *Service) peer() (peer state.NodeRecord, ok bool) {
+	nodes, self, voters := s.node.Known().Nodes, s.node.Self().NodeID, 0
+	for id, suffrage := range s.node.Suffrages() {
+		if suffrage != cluster.SuffrageVoter {
+			continue
+		}
+		if voters++; id == self {
+			ok = !nodes[id].Witness
+		} else {
+			peer = nodes[id]
+		}
+	}
+	return peer, ok && voters == 2 && peer.ID != "" && !peer.Witness
+}
+
+func (s *Service) askToListen(ctx context.Context, in lan.ListenRequest) (out lan.Heard, err error) {
+	peer, ok := s.peer()
+	if !ok {
+		return out, errors.New("the cluster is not a pair")
+	}
+	ctx, cancel := context.WithTimeout(ctx, listenWithin)
+	defer cancel()
+	err = s.node.Call(ctx, peer.Address, pathListen, in, &out)
+	return out, err
+}
+
+// RefuseRemoval refuses to remove a peer that may be standing in. This node would become the only
+// voter, and own beside it.
+func (s *Service) RefuseRemoval(removed state.NodeRecord) error {
+	if status := s.keeper.Status(); status.PeerID != removed.ID || status.Pair.Tiebreak.Mode != state.TiebreakLAN {
+		return nil
+	}
+	for _, g := range s.keeper.Vote().Groups() {
+		if v := g.View(); v.Serves && v.Silence >= v.Promise && !v.OnLAN {
+			return state.Refuse(state.CodeNotReady, "stop raftvip on "+removed.Name+", and wait until this node owns the addresses",
+				"%s does not respond, but may be serving the addresses", removed.Name)
+		}
+	}
+	return nil
+}

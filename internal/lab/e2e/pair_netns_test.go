@@ -1,0 +1,172 @@
+package e2e
+
+import (
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
+)
+
+var twoGroups = []netip.Addr{vip4, vip4.Next()}
+
+var registerBuilt struct {
+	once sync.Once
+	err  error
+}
+
+// needRegisterDriver builds raftvip-register beside the daemon.
+func needRegisterDriver(t *testing.T) {
+	registerBuilt.once.Do(func() { registerBuilt.err = BuildDriver(t.Context(), binary(t), "raftvip-register") })
+	must(t, registerBuilt.err)
+}
+
+// TestPairOwner: without a gateway a new pair gets tiebreak owner. It survives clean stops and the
+// loss of the standby, and says beforehand that it does not survive the loss of the owner.
+func TestPairOwner(t *testing.T) {
+	p := newPair(t, pairSetup{vips: twoGroups})
+	p.form("owner")
+	if st := p.warns(p.b, "if "+p.a.Name+" fails, the other node cannot take over"); *st.Cluster.Tolerates != 0 || st.Health.State != api.Degraded {
+		t.Errorf("tolerates %d, health %s", *st.Cluster.Tolerates, st.Health)
+	}
+	fails(t, p.b, 1, []string{"no default gateway"}, "tiebreak", "set", "lan")
+
+	p.undisturbed(p.a, func() { must(t, p.b.Kill()) })
+	must(t, p.b.Start())
+	p.settled("owner", p.a)
+
+	p.stop(p.a)
+	p.undisturbed(p.b, func() {})
+
+	// The last node down must be the first one up.
+	p.stop(p.b)
+	must(t, p.a.Start())
+	if st := p.warns(p.a, "waits for "+p.b.Name); servedBy(st, p.a) {
+		t.Error("the node that gave the vote away owns without its peer")
+	}
+	p.stop(p.a)
+	must(t, p.b.Start())
+	p.serves(p.b)
+	must(t, p.a.Start())
+	p.settled("owner", p.a)
+}
+
+// TestPairRegister: with an ssh account as its tie-breaker, a pair survives the loss of either node.
+func TestPairRegister(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
+	p := newPair(t, pairSetup{vips: twoGroups})
+	needRegisterDriver(t)
+	sshd := get[*netlab.SSHD](t)(p.Lab.StartSSHD(t.Context(), p.Lab.Client(0)))
+	for _, n := range p.Nodes {
+		p.addToRaft(n, fmt.Sprintf("register {\n key %s\n known_hosts %s\n}", sshd.Key, sshd.KnownHosts))
+	}
+	p.form("owner")
+	p.undisturbed(p.a, func() {
+		if out := run(t, p.b, "tiebreak", "set", sshd.Location); !strings.Contains(out, "survives the loss of either node; two nodes never answer") {
+			t.Errorf("tiebreak set printed:\n%s", out)
+		}
+	})
+	p.settled("register", p.a)
+
+	var unblock func()
+	p.undisturbed(p.a, func() { unblock = p.blockPort() })
+	p.warns(p.b, "waits for "+p.a.Name)
+	unblock()
+	p.settled("register", p.a)
+
+	must(t, p.a.Daemon().Stop())
+	p.serves(p.b)
+	must(t, p.a.Daemon().Cont())
+	p.settled("register", p.a)
+
+	// A store that was emptied is the wrong store. The vote then follows the owner.
+	marker := get[[]string](t)(filepath.Glob(sshd.Dir + "/*/markers*"))[0]
+	p.undisturbed(p.a, func() {
+		must(t, os.Rename(marker, marker+".away"))
+		if out := run(t, p.a, "tiebreak", "show"); !strings.Contains(out, "lacks the marker") {
+			t.Errorf("tiebreak show printed:\n%s", out)
+		}
+	})
+	p.await(p.b, "the vote on the owner", func(st api.Status) bool { return st.Tiebreak.Holder == p.a.Name && st.Health.State == api.Degraded })
+	must(t, os.Rename(marker+".away", marker))
+	run(t, p.a, "tiebreak", "show")
+	p.settled("register", p.a)
+
+	// The survivor needs the register only once.
+	must(t, p.a.Kill())
+	p.serves(p.b)
+	must(t, p.Lab.Isolate(p.Lab.Client(0)))
+	p.stop(p.b)
+	must(t, p.b.Start())
+	p.serves(p.b)
+}
+
+// TestPairMembers: a dead node is replaced without a recovery, the third vote leaves when a third
+// voter joins, and it returns when that one leaves.
+func TestPairMembers(t *testing.T) {
+	p := newPair(t, pairSetup{vips: twoGroups, spare: 1})
+	needRegisterDriver(t)
+	p.addToRaft(p.b, "tiebreak "+p.fileRegister())
+	p.form("register")
+	fails(t, p.a, 1, []string{"raftvip.conf:5 on " + p.b.Name}, "tiebreak", "set", "owner")
+
+	must(t, p.a.Kill())
+	p.serves(p.b)
+	added := vip4.Next().Next()
+	p.vips = append(slices.Clone(p.vips), added)
+	for i, n := range []*Node{p.a, p.b, p.spare[0]} {
+		conf := get[[]byte](t)(os.ReadFile(n.Config))
+		must(t, os.WriteFile(n.Config, append(conf, pairInstance(3, i, "", added)...), 0o600))
+	}
+	run(t, p.b, "reload") // the survivor creates a group by itself
+	p.serves(p.b)
+	p.joinNew(p.a, p.b, "--replace")
+	p.settled("register", p.a)
+
+	p.undisturbed(p.a, func() {
+		third := p.spare[0]
+		p.joinNew(third, p.a)
+		p.await(third, "three voters", func(st api.Status) bool {
+			return st.Tiebreak == nil && st.Cluster.Voters == 3 && st.Cluster.Tolerates != nil && *st.Cluster.Tolerates == 1
+		})
+		run(t, third, "leave")
+		p.settled("register", p.a)
+
+		// A node that has lost its record must not start again at round 0.
+		must(t, p.b.Kill())
+		must(t, os.Remove(filepath.Join(p.b.DataDir, "raft", "default", "pair")))
+		must(t, p.b.Start())
+		p.settled("register", p.a)
+		run(t, p.b, "leave")
+	})
+	p.await(p.a, "one voter", func(st api.Status) bool { return st.Tiebreak == nil && st.Cluster.Voters == 1 })
+}
+
+// TestPairRefusesABadStore: a store in which every create succeeds would give two owners.
+func TestPairRefusesABadStore(t *testing.T) {
+	p := newPair(t, pairSetup{})
+	needRegisterDriver(t)
+	script := filepath.Join(p.Lab.Dir(), "overwrites.sh")
+	must(t, os.WriteFile(script, []byte(`#!/bin/sh
+file=$0.$(echo "$2" | tr / _)
+if [ "$1" = create ]; then echo "$3" >"$file" && echo created
+elif [ -e "$file" ]; then echo "found $(cat "$file")"
+else echo absent; fi
+`), 0o700))
+	for _, n := range p.Nodes {
+		p.addToRaft(n, fmt.Sprintf("register {\n command bad %q root\n}", script))
+	}
+	p.form("owner")
+	fails(t, p.a, 1, []string{"let both nodes create"}, "tiebreak", "set", "exec:bad")
+	p.settled("owner", p.a)
+
+	run(t, p.a, "tiebreak", "set", "off")
+	p.stop(p.b)
+	p.await(p.a, "silence", func(st api.Status) bool { return st.Tiebreak.Mode == "off" && st.Health.State == api.Outage })
+}

@@ -1,0 +1,91 @@
+package e2e
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
+)
+
+// TestPairLAN: init and join on a LAN with a gateway give a pair that survives the loss of either node.
+func TestPairLAN(t *testing.T) {
+	p := newPair(t, pairSetup{vips: twoGroups, gateway: true})
+	p.form("lan")
+	if out := run(t, p.b, "status"); !strings.HasPrefix(out, "healthy") || !strings.Contains(out, "both nodes can answer if") {
+		t.Errorf("status printed:\n%s", out)
+	}
+	var unblock func()
+	p.undisturbed(p.a, func() { unblock = p.blockPort() })
+	p.undisturbed(p.a, unblock)
+	p.settled("lan", p.a)
+
+	must(t, p.a.Kill())
+	p.serves(p.b)
+	if st := p.warns(p.b, "can stand in"); st.Health.State != api.Degraded {
+		t.Errorf("health of a stand-in: %s", st.Health)
+	}
+	// A stand-in that restarts cannot apply its log, and must serve all the same.
+	p.stop(p.b)
+	must(t, p.b.Start())
+	p.serves(p.b)
+	p.await(p.b, "the hooks' state", func(api.Status) bool { return strings.Contains(p.b.Daemon().Output(), "(VI_2) Entering MASTER STATE") })
+	must(t, p.a.Start())
+	p.settled("lan", p.a)
+
+	p.stop(p.a)
+	p.undisturbed(p.b, func() {})
+}
+
+// TestPairLANStandInStays: the returning holder leads first, and must pass the leadership to the
+// stand-in without a move of the addresses.
+func TestPairLANStandInStays(t *testing.T) {
+	p := newPair(t, pairSetup{vips: []netip.Addr{netip.MustParseAddr("fd00:99::100")}, gateway: true, instance: "nopreempt"})
+	p.form("lan")
+	must(t, p.Lab.Isolate(p.a.Host))
+	p.serves(p.b)
+	p.undisturbed(p.b, func() {
+		must(t, p.Lab.Heal())
+		p.settled("lan", p.b)
+	})
+	moves := get[[]api.Move](t)(p.a.History(t.Context()))
+	if !slices.ContainsFunc(moves, func(m api.Move) bool { return m.To == p.b.Name && strings.HasPrefix(m.Reason, "stand-in") }) {
+		t.Errorf("the history lacks the takeover: %+v", moves)
+	}
+}
+
+// TestPairLANTwoOwners: isolated ports give the two owners that the documentation admits. One yields
+// as soon as ARP passes again, even while the daemons still cannot talk.
+func TestPairLANTwoOwners(t *testing.T) {
+	p := newPair(t, pairSetup{gateway: true, unjudged: true})
+	p.form("lan")
+	owners := func(want int) {
+		t.Helper()
+		p.await(p.a, "the number of owners", func(api.Status) bool { return len(get[[]string](t)(p.Lab.Owners(vip4))) == want })
+	}
+	unblock := p.blockPort()
+	must(t, p.Lab.CutBoth(p.a.Host, p.b.Host))
+	owners(2)
+	must(t, p.Lab.Heal())
+	owners(1)
+	unblock()
+	p.settled("lan", p.a)
+}
+
+// TestPairLANWithoutARP: a standby whose probes get no answer from a live owner must not take over.
+func TestPairLANWithoutARP(t *testing.T) {
+	p := newPair(t, pairSetup{gateway: true})
+	p.form("lan")
+	exec1(t, p.a.Host, "nft", "table arp deaf { chain in { type filter hook input priority 0; ether saddr "+p.b.Host.MAC(netlab.Front).String()+" arp saddr ip 0.0.0.0 drop; }; }")
+	run(t, p.b, "tiebreak", "show")
+	if st := p.warns(p.a, "does not pass between the nodes"); st.Health.State != api.Degraded {
+		t.Errorf("health: %s", st.Health)
+	}
+	p.undisturbed(p.a, func() {
+		p.blockPort()
+		time.Sleep(pairTimeout)
+	})
+}
