@@ -46,6 +46,11 @@ type schedule struct {
 	observed int // times that the addresses were observed here since the move
 	lost     int // consecutive times that they were observed elsewhere
 	failed   int // consecutive failed attempts
+	faults   int // those of them that were no passing condition
+	// since is when the first of the failed attempts was due. overdue: a passing condition has
+	// outlasted the announcer's timeout.
+	since   time.Duration
+	overdue bool
 	// driverDied: the driver exited after the request, so its answer is no longer valid.
 	driverDied bool
 	// lasting: the last attempt failed for a reason that only an operator can fix.
@@ -79,8 +84,8 @@ func (c schedule) due(now time.Duration) (schedule, message.Verb) {
 }
 
 // answered applies the answer to this round's request. verify is the interval between observe
-// requests.
-func (c schedule) answered(now time.Duration, a message.Answer, verify time.Duration) schedule {
+// requests, and timeout is how long a move may take.
+func (c schedule) answered(now time.Duration, a message.Answer, verify, timeout time.Duration) schedule {
 	verb := c.asked
 	c.asked = ""
 	then := func(next message.Verb, pause time.Duration) schedule {
@@ -95,21 +100,32 @@ func (c schedule) answered(now time.Duration, a message.Answer, verify time.Dura
 	case verb == message.Release:
 		return c // the successor moves the addresses whatever the result
 	case verb == message.Ensure && a.OK:
-		c.failed, c.lasting, c.observed = 0, false, 0
+		c = c.delivered()
+		c.observed = 0
 		return then(message.Observe, observePauses[0])
 	case verb == message.Ensure && a.Error.Class == message.Expired:
 		return then(message.Ensure, firstPause) // this node is still the owner; the driver will get a renewal
 	case verb == message.Ensure:
-		c.failed++
+		if c.failed++; c.failed == 1 {
+			c.since = c.at
+		}
+		if a.Error.Class.Passing() {
+			c.overdue = now-c.since >= timeout
+		} else {
+			c.faults++
+		}
 		c.lasting = a.Error.Class.Lasting()
 		if a.Error.Class == message.Conflict {
 			return then(message.Observe, pauseAfter(a.Error, c.failed))
 		}
 		return then(message.Ensure, pauseAfter(a.Error, c.failed))
+	case !a.OK && c.failed > 0:
+		return then(message.Ensure, 0) // the move is still to be made
 	case !a.OK:
 		// A failed observe request does not mean that the addresses have moved away.
 		return then(message.Observe, max(pauseAfter(a.Error, 1), verify))
 	case a.Here:
+		c = c.delivered()
 		c.observed++
 		if c.observed < len(observePauses) {
 			return then(message.Observe, observePauses[c.observed])
@@ -124,6 +140,12 @@ func (c schedule) answered(now time.Duration, a message.Answer, verify time.Dura
 	return then(message.Ensure, doubled(firstPause, c.lost-1, lastPause)) // another node keeps taking them
 }
 
+// delivered forgets the failed attempts, because the addresses have arrived.
+func (c schedule) delivered() schedule {
+	c.failed, c.faults, c.lasting, c.overdue = 0, 0, false, false
+	return c
+}
+
 // died records that the driver has exited. Its announcements may have ended with it.
 func (c schedule) died(now time.Duration) schedule {
 	switch {
@@ -136,7 +158,9 @@ func (c schedule) died(now time.Duration) schedule {
 }
 
 // failing tells whether the addresses count as not announced.
-func (c schedule) failing() bool { return c.epoch != 0 && (c.lasting || c.failed >= failures) }
+func (c schedule) failing() bool {
+	return c.epoch != 0 && (c.lasting || c.overdue || c.faults >= failures)
+}
 
 // pauseAfter returns the retry delay after n failed attempts.
 func pauseAfter(e *message.Error, n int) time.Duration {
@@ -167,6 +191,8 @@ type preflight struct {
 	asked  bool
 	at     time.Duration
 	failed int // times in a row
+	// unfit: the last check that was not throttled has failed.
+	unfit bool
 }
 
 func (p preflight) due(now time.Duration) (preflight, bool) {
@@ -182,11 +208,12 @@ func (p preflight) due(now time.Duration) (preflight, bool) {
 func (p preflight) answered(now time.Duration, a message.Answer, interval time.Duration) preflight {
 	p.asked = false
 	if a.OK {
-		p.failed = 0
+		p.failed, p.unfit = 0, false
 		p.at = now + interval
 		return p
 	}
 	p.failed++
+	p.unfit = p.unfit || a.Error.Class != message.Throttled
 	p.at = now + max(doubled(preflightAgain, p.failed, interval), time.Duration(a.Error.RetryAfterMS)*time.Millisecond)
 	return p
 }

@@ -48,6 +48,14 @@ func TestCourse(t *testing.T) {
 			own(s, 5, "ensure 1s"), answer(s, no(message.Retryable, 0), "ensure 2s"), answer(2*s, no("unheard of", 0), "ensure 4s"),
 			answer(4*s, no(message.Retryable, 0), "ensure 8s, failing"), answer(8*s, yes, "observe 9s"),
 		},
+		"a lock counts only after the timeout": {
+			own(s, 5, "ensure 1s"), answer(s, no(message.Conflict, 0), "observe 2s"), answer(2*s, yes, "ensure 2s"),
+			answer(2*s, no(message.Throttled, 0), "ensure 12s"), answer(12*s, no(message.Conflict, 0), "observe 16s"), answer(16*s, yes, "ensure 17s"),
+			answer(61*s, no(message.Conflict, 0), "observe 1m9s, failing"), answer(69*s, here, "observe 1m11s"),
+		},
+		"a throttled read does not hold up the write": {
+			own(s, 5, "ensure 1s"), answer(s, no(message.Conflict, 0), "observe 2s"), answer(2*s, no(message.Throttled, 0), "ensure 2s"),
+		},
 		"who asks to be left alone is":    {own(s, 5, "ensure 1s"), answer(s, no(message.Throttled, 0), "ensure 6s"), answer(6*s, no(message.Throttled, 90_000), "ensure 1m36s")},
 		"people have to help":             {own(s, 5, "ensure 1s"), answer(s, no(message.Auth, 0), "ensure 31s, failing"), answer(31*s, no(message.Config, 0), "ensure 1m31s, failing")},
 		"somebody has changed it":         {own(s, 5, "ensure 1s"), answer(s, no(message.Conflict, 0), "observe 2s")},
@@ -60,7 +68,7 @@ func TestCourse(t *testing.T) {
 			if step.level != nil {
 				c = c.update(step.at, *step.level, false)
 			} else {
-				c = c.answered(step.at, *step.answer, verify)
+				c = c.answered(step.at, *step.answer, verify, time.Minute)
 			}
 			got := "nothing"
 			if c.next != "" {
@@ -116,5 +124,18 @@ func TestPreflight(t *testing.T) {
 	}
 	if at := (preflight{failed: 9}).answered(0, no, preflightAgain).at; at != preflightAgain {
 		t.Errorf("who is to be asked every %s is asked after %s", preflightAgain, at)
+	}
+}
+
+func TestThrottledPreflightKeepsTheVerdict(t *testing.T) {
+	var standby task
+	for i, step := range []struct {
+		class    message.Class
+		obstacle bool
+	}{{message.Throttled, false}, {message.Auth, true}, {message.Throttled, true}} {
+		standby.flight = standby.flight.answered(0, message.Answer{Error: &message.Error{Class: step.class}}, preflightInterval)
+		if got := standby.obstacle(); (got != "") != step.obstacle {
+			t.Errorf("step %d: obstacle %q", i, got)
+		}
 	}
 }

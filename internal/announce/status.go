@@ -73,7 +73,7 @@ func (t *task) obstacle() string {
 	switch {
 	case t.schedule.failing():
 		return "not announced: " + title(t.by) + ": " + t.failed
-	case t.schedule.epoch == 0 && t.flight.failed > 0:
+	case t.schedule.epoch == 0 && t.flight.unfit:
 		return "preflight check failed: " + title(t.by) + ": " + t.report.Unready
 	}
 	return ""

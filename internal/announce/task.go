@@ -177,7 +177,7 @@ func (t *task) checked(now time.Duration, answer message.Answer, log *slog.Logge
 
 // answered applies the answer to an ensure, observe or release request.
 func (t *task) answered(now time.Duration, verb message.Verb, answer message.Answer, took time.Duration, log *slog.Logger) {
-	t.schedule = t.schedule.answered(now, answer, t.verify+rand.N(t.verify/10))
+	t.schedule = t.schedule.answered(now, answer, t.verify+rand.N(t.verify/10), t.timeout)
 	t.mayListen = t.mayListen && verb != message.Release
 	before := t.report.Error
 	t.report.Error, t.report.Class = "", ""

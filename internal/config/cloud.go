@@ -21,7 +21,7 @@ type Cloud struct {
 	// providers that need minutes to move an address.
 	Timeout time.Duration
 	// VerifyInterval is how often the owner checks that the network still routes the addresses to
-	// it, 5 s to 1 h. Default 30 s.
+	// it, 5 s to 1 h. Default 30 s, or longer where the provider's quota needs that.
 	VerifyInterval time.Duration
 }
 
@@ -34,7 +34,7 @@ func (l *loader) cloud(n *syntax.Node) {
 	if !ok {
 		return
 	}
-	c := &Cloud{Pos: n.Pos, Settings: message.Cloud{Name: name, MaxMoves: 20}, VerifyInterval: DefaultVerifyInterval}
+	c := &Cloud{Pos: n.Pos, Settings: message.Cloud{Name: name, MaxMoves: 20}}
 	s := &c.Settings
 	allowed := strings.Join(slices.Sorted(maps.Keys(message.CloudDrivers)), ", ")
 	driverWritten, before := false, len(l.diags)
@@ -79,6 +79,7 @@ func (l *loader) cloud(n *syntax.Node) {
 		l.errorf(n.Pos, "cloud %s: %v", shorten(name), err)
 	}
 	c.Timeout = cmp.Or(c.Timeout, message.CloudDrivers[s.Driver].Timeout)
+	c.VerifyInterval = cmp.Or(c.VerifyInterval, message.CloudDrivers[s.Driver].Verify, DefaultVerifyInterval)
 	l.cfg.Clouds = append(l.cfg.Clouds, c)
 }
 

@@ -56,6 +56,7 @@ func (l *loader) resolve() {
 	l.checkDelays()
 	l.checkProbes()
 	l.unusedAnnouncers()
+	l.checkCloudLimits()
 	for _, s := range l.cfg.Scripts {
 		if l.trackers[trackScript][s.Name].used {
 			l.checkScript(l.scripts[s.Name])

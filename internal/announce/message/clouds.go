@@ -18,6 +18,8 @@ type CloudDriver struct {
 	Keyed bool
 	// Timeout is the default timeout of a request.
 	Timeout time.Duration
+	// Verify is the default verify_interval where the provider's quota needs a longer one, else 0.
+	Verify time.Duration
 	// Ways lists the provider's methods of moving an address.
 	Ways []Way
 }
@@ -25,7 +27,7 @@ type CloudDriver struct {
 // A Way is a method of moving an address. The first word after a cloud block's name selects it.
 type Way struct {
 	Word string
-	// More is the usage text of the arguments. Least and Most limit their number.
+	// More is the usage text of the arguments. Least and Most limit their number, without the options.
 	More        string
 	Least, Most int
 }
@@ -35,11 +37,25 @@ const anyNumber = math.MaxInt
 
 // CheckWords returns an error unless the words of an address match one of the Ways.
 func (d CloudDriver) CheckWords(words []string) error {
+	for _, w := range d.Ways {
+		rest := words
+		for _, option := range []string{"destination", "tag", "public"} {
+			if strings.Contains(w.More, "["+option+" ") {
+				rest, _ = CutOption(rest, option)
+			}
+		}
+		if more := len(rest) - 1; more >= w.Least && more <= w.Most && words[0] == w.Word {
+			_, _, err := Address{Words: words}.Destination()
+			return err
+		}
+	}
+	return d.Usage(words)
+}
+
+// Usage returns the error for words that match none of the Ways.
+func (d CloudDriver) Usage(words []string) error {
 	var all []string
 	for _, w := range d.Ways {
-		if more := len(words) - 1; more >= w.Least && more <= w.Most && words[0] == w.Word {
-			return nil
-		}
 		all = append(all, strings.TrimSpace(w.Word+" "+w.More))
 	}
 	allowed := strings.Join(all, " or ")
@@ -56,12 +72,12 @@ const (
 
 // CloudDrivers are those that a "cloud" block can name.
 var CloudDrivers = map[string]CloudDriver{
-	"aws":           {Uses: []string{"region", "credentials", "profile", "metadata", "fencing"}, Timeout: quick, Ways: []Way{{"private_ip", "", 0, 0}, {"elastic_ip", "ALLOCATION [to PRIVATE]", 1, 3}, {"route", "TABLE...", 1, anyNumber}}},
-	"azure":         {Uses: []string{"project", "credentials", "metadata"}, Timeout: slow, Ways: []Way{{"nic_ip", "", 0, 0}, {"route", "[GROUP/]TABLE", 1, 1}}},
+	"aws":           {Uses: []string{"region", "credentials", "profile", "metadata", "fencing"}, Timeout: quick, Ways: []Way{{"private_ip", "", 0, 0}, {"elastic_ip", "ALLOCATION [to PRIVATE]", 1, 3}, {"route", "TABLE... [destination PREFIX]", 1, anyNumber}}},
+	"azure":         {Uses: []string{"project", "credentials", "profile", "metadata"}, Timeout: slow, Ways: []Way{{"nic_ip", "[public [GROUP/]NAME]", 0, 0}, {"route", "[GROUP/]TABLE [destination PREFIX]", 1, 1}}},
 	"digitalocean":  {Uses: []string{"credentials", "metadata"}, Keyed: true, Timeout: quick, Ways: []Way{{"reserved_ip", "", 0, 0}}},
-	"gcp":           {Uses: []string{"project", "credentials", "metadata"}, Timeout: slow, Ways: []Way{{"alias_ip", "[RANGE]", 0, 1}, {"route", "NETWORK", 1, 1}}},
-	"hetzner":       {Uses: []string{"credentials", "metadata"}, Keyed: true, Timeout: quick, Ways: []Way{{"floating_ip", "[NAME]", 0, 1}, {"alias_ip", "", 0, 0}}},
-	"hetzner_robot": {Uses: []string{"credentials"}, Keyed: true, Timeout: slow, Ways: []Way{{"failover_ip", "", 0, 0}}},
+	"gcp":           {Uses: []string{"project", "credentials", "metadata"}, Timeout: slow, Ways: []Way{{"alias_ip", "[RANGE]", 0, 1}, {"route", "NETWORK [tag TAG] [destination PREFIX]", 1, 1}}},
+	"hetzner":       {Uses: []string{"credentials", "metadata"}, Keyed: true, Timeout: quick, Verify: time.Minute, Ways: []Way{{"floating_ip", "[NAME]", 0, 1}, {"alias_ip", "", 0, 0}}},
+	"hetzner_robot": {Uses: []string{"credentials"}, Keyed: true, Timeout: slow, Verify: 5 * time.Minute, Ways: []Way{{"failover_ip", "", 0, 0}}},
 	"oci":           {Uses: []string{"region", "credentials", "profile", "metadata", "fencing"}, Timeout: quick, Ways: []Way{{"private_ip", "", 0, 0}}},
 	"openstack":     {Uses: []string{"region", "credentials", "profile", "metadata", "fencing"}, Keyed: true, Timeout: quick, Ways: []Way{{"floating_ip", "", 0, 0}, {"allowed_address_pair", "", 0, 0}}},
 }

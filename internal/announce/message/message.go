@@ -102,6 +102,9 @@ const (
 // Lasting reports whether a retry is useless until an operator changes something.
 func (c Class) Lasting() bool { return c == Auth || c == Config }
 
+// Passing reports whether the condition ends by itself, and would meet any other node too.
+func (c Class) Passing() bool { return c == Conflict || c == Throttled }
+
 // An Error says why a driver could not do what was asked.
 type Error struct {
 	Class Class  `json:"class"`

@@ -127,7 +127,7 @@ func (s *Store) Read(ctx context.Context, cell string) (string, bool, error) {
 	case a.status == http.StatusNotFound && a.code() == service.Absent:
 		return "", false, nil
 	default:
-		return "", false, a.refusal(service.Permissions)
+		return "", false, s.refused(service, a)
 	}
 }
 
@@ -151,12 +151,22 @@ func (s *Store) Create(ctx context.Context, cell, value string) (bool, error) {
 				return false, err
 			}
 		default:
-			return false, a.refusal(service.Permissions)
+			return false, s.refused(service, a)
 		}
 		select {
 		case <-ctx.Done():
-			return false, a.refusal(service.Permissions)
+			return false, s.refused(service, a)
 		case <-time.After(pause):
 		}
 	}
+}
+
+// refused returns the error for a response, and drops a token that the server no longer accepts.
+func (s *Store) refused(service *Service, a response) error {
+	if a.status == http.StatusUnauthorized || a.status == http.StatusForbidden {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.service = nil
+	}
+	return a.refusal(service.Permissions)
 }

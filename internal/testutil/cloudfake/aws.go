@@ -29,6 +29,8 @@ type Machine struct {
 	Name    string
 	MAC     string
 	Address netip.Addr
+	// Public is a public address that the cloud gave the machine at its start, or "".
+	Public string
 }
 
 type awsMachine struct {
@@ -41,12 +43,13 @@ func (m *awsMachine) nic() string { return "eni-" + m.Name }
 
 type awsElastic struct{ public, association, nic, private string }
 
-// NewAWS returns a subnet with these machines, the elastic address 198.51.100.7 (eipalloc-1) and the
-// route tables rtb-1 and rtb-2, in a region of the name eu-west-1.
+// NewAWS returns a subnet with these machines, the elastic addresses 198.51.100.7 (eipalloc-1) and
+// 198.51.100.9 (eipalloc-2), and the route tables rtb-1 and rtb-2, in the region eu-west-1. The subnet
+// itself uses rtb-2.
 func NewAWS(subnet netip.Prefix, machines ...Machine) *AWS {
 	c := &AWS{
 		subnet:  subnet,
-		elastic: map[string]*awsElastic{"eipalloc-1": {public: "198.51.100.7"}},
+		elastic: map[string]*awsElastic{"eipalloc-1": {public: "198.51.100.7"}, "eipalloc-2": {public: "198.51.100.9"}},
 		tables:  map[string]map[string]string{"rtb-1": {}, "rtb-2": {}},
 	}
 	for _, m := range machines {
@@ -57,6 +60,7 @@ func NewAWS(subnet netip.Prefix, machines ...Machine) *AWS {
 	c.reads = func(r *http.Request) bool {
 		return strings.HasPrefix(r.FormValue("Action"), "Describe") || r.FormValue("DryRun") == "true"
 	}
+	c.busy = awsFailed(http.StatusBadRequest, "IncorrectState", "The resource is in an incorrect state for the request.")
 	c.throttled = awsFailed(http.StatusServiceUnavailable, "RequestLimitExceeded", "Request limit exceeded.")
 	c.handle("PUT /latest/api/token", func(*http.Request) answer {
 		a := text(http.StatusOK, "token")
@@ -107,6 +111,8 @@ func (c *AWS) tell(r *http.Request) answer {
 		return text(http.StatusOK, "raftvip")
 	case "iam/security-credentials/raftvip":
 		return text(http.StatusOK, `{"Code": "Success", "AccessKeyId": "AKIA`+m.Name+`", "SecretAccessKey": "secret", "Token": "session", "Expiration": "2099-01-01T00:00:00Z"}`)
+	case "instance-type":
+		return text(http.StatusOK, "t3.small")
 	case "mac":
 		return text(http.StatusOK, m.MAC)
 	case "interface-id":
@@ -118,13 +124,19 @@ func (c *AWS) tell(r *http.Request) answer {
 	case "subnet-ipv6-cidr-blocks":
 		return text(http.StatusOK, "2001:db8::/64")
 	case "local-ipv4s", "ipv6s":
+		shown := append([]netip.Addr{m.Address}, m.addresses...)
 		if m.pending != 0 {
 			m.pending--
-			return text(http.StatusOK, m.Address.String())
+			shown = shown[:1]
 		}
-		all := []string{m.Address.String()}
-		for _, a := range m.addresses {
-			all = append(all, a.String())
+		var all []string
+		for _, a := range shown {
+			if a.Is6() == strings.HasSuffix(item, "ipv6s") {
+				all = append(all, a.String())
+			}
+		}
+		if all == nil {
+			break // an empty list is 404; see GetIPv6s in aws/amazon-vpc-cni-k8s
 		}
 		return text(http.StatusOK, strings.Join(all, "\n"))
 	}
@@ -142,10 +154,18 @@ func (c *AWS) act(r *http.Request) answer {
 		"AssignPrivateIpAddresses": c.assign, "AssignIpv6Addresses": c.assign,
 		"UnassignPrivateIpAddresses": c.unassign, "UnassignIpv6Addresses": c.unassign,
 		"AssociateAddress": c.associate, "DisassociateAddress": c.disassociate,
-		"ReplaceRoute": c.route, "CreateRoute": c.route,
+		"ReplaceRoute": c.route, "CreateRoute": c.route, "DescribeInstanceTypes": instanceTypes,
 	}[action]
 	if !known {
 		return awsFailed(http.StatusBadRequest, "InvalidAction", "The action "+action+" is not valid for this web service.")
+	}
+	if action == c.faults.Forbid {
+		return awsFailed(http.StatusForbidden, "UnauthorizedOperation", "You are not authorized to perform: ec2:"+action)
+	}
+	for name := range r.PostForm {
+		if name, _, _ = strings.Cut(name, "."); name != "Action" && name != "Version" && !slices.Contains(awsParameters[action], name) {
+			return awsFailed(http.StatusBadRequest, "UnknownParameter", "The parameter "+name+" is not recognized")
+		}
 	}
 	out, err := do(r)
 	if err != nil {
@@ -153,6 +173,26 @@ func (c *AWS) act(r *http.Request) answer {
 	}
 	out["requestId"] = "1"
 	return text(http.StatusOK, element(action+"Response", out))
+}
+
+// awsParameters are those that the fake accepts. TestAWSParameters compares them with Amazon's model.
+var awsParameters = map[string][]string{
+	"DescribeNetworkInterfaces":  {"Filter", "NetworkInterfaceId"},
+	"DescribeAddresses":          {"AllocationId"},
+	"DescribeRouteTables":        {"RouteTableId"},
+	"DescribeInstanceTypes":      {"InstanceType"},
+	"AssignPrivateIpAddresses":   {"NetworkInterfaceId", "PrivateIpAddress", "AllowReassignment"},
+	"UnassignPrivateIpAddresses": {"NetworkInterfaceId", "PrivateIpAddress"},
+	"AssignIpv6Addresses":        {"NetworkInterfaceId", "Ipv6Addresses"},
+	"UnassignIpv6Addresses":      {"NetworkInterfaceId", "Ipv6Addresses"},
+	"AssociateAddress":           {"AllocationId", "NetworkInterfaceId", "PrivateIpAddress", "AllowReassociation", "DryRun"},
+	"DisassociateAddress":        {"AssociationId", "DryRun"},
+	"CreateRoute":                {"RouteTableId", "NetworkInterfaceId", "DestinationCidrBlock", "DestinationIpv6CidrBlock", "DryRun"},
+	"ReplaceRoute":               {"RouteTableId", "NetworkInterfaceId", "DestinationCidrBlock", "DestinationIpv6CidrBlock", "DryRun"},
+}
+
+func instanceTypes(*http.Request) (object, *awsError) {
+	return object{"instanceTypeSet": []object{{"networkInfo": object{"ipv4AddressesPerInterface": 4, "ipv6AddressesPerInterface": 4}}}}, nil
 }
 
 type awsError struct{ code, text string }
@@ -186,13 +226,13 @@ func (c *AWS) interfaces(r *http.Request) (object, *awsError) {
 	ids := list(r, "NetworkInterfaceId")
 	all := []object{}
 	for _, m := range c.machines {
-		v4 := []object{{"privateIpAddress": m.Address, "primary": true}}
+		v4 := []object{c.private(m, m.Address)}
 		v6 := []object{}
 		asked := wanted == nil || slices.Contains(wanted, m.Address.String())
 		for _, a := range m.addresses {
 			asked = asked || slices.Contains(wanted, a.String())
 			if a.Is4() {
-				v4 = append(v4, object{"privateIpAddress": a, "primary": false})
+				v4 = append(v4, c.private(m, a))
 			} else {
 				v6 = append(v6, object{"ipv6Address": a})
 			}

@@ -26,6 +26,20 @@ func (c *AWS) addresses(r *http.Request) (object, *awsError) {
 	return object{"addressesSet": all}, nil
 }
 
+// private describes a private address with its public one.
+func (c *AWS) private(m *awsMachine, a netip.Addr) object {
+	o := object{"privateIpAddress": a, "primary": a == m.Address}
+	if a == m.Address && m.Public != "" {
+		o["association"] = object{"publicIp": m.Public}
+	}
+	for id, e := range c.elastic {
+		if e.private == a.String() {
+			o["association"] = object{"publicIp": e.public, "allocationId": id}
+		}
+	}
+	return o
+}
+
 func (c *AWS) associate(r *http.Request) (object, *awsError) {
 	m, err := c.machine(r.FormValue("NetworkInterfaceId"))
 	if err != nil {
@@ -48,12 +62,21 @@ func (c *AWS) associate(r *http.Request) (object, *awsError) {
 	if r.FormValue("DryRun") == "true" {
 		return nil, errDryRun
 	}
+	// The reference of AssociateAddress: an elastic IP that is there already is disassociated.
+	for _, other := range c.elastic {
+		if other.private == private {
+			*other = awsElastic{public: other.public}
+		}
+	}
 	e.association, e.nic, e.private = "eipassoc-"+strconv.Itoa(c.changes+1), m.nic(), private
 	c.moved(netip.MustParseAddr(e.public), e.nic)
 	return object{"return": true, "associationId": e.association}, nil
 }
 
 func (c *AWS) disassociate(r *http.Request) (object, *awsError) {
+	if r.FormValue("DryRun") == "true" {
+		return nil, errDryRun
+	}
 	for _, e := range c.elastic {
 		if id := r.FormValue("AssociationId"); id != "" && e.association == id {
 			e.association, e.nic, e.private = "", "", ""
@@ -64,6 +87,7 @@ func (c *AWS) disassociate(r *http.Request) (object, *awsError) {
 }
 
 func (c *AWS) routeTables(r *http.Request) (object, *awsError) {
+	subnets := map[string]string{"rtb-1": "subnet-clients", "rtb-2": "subnet-1"}
 	all := []object{}
 	for _, id := range list(r, "RouteTableId") {
 		table, ok := c.tables[id]
@@ -74,7 +98,7 @@ func (c *AWS) routeTables(r *http.Request) (object, *awsError) {
 		for _, destination := range slices.Sorted(maps.Keys(table)) {
 			to = append(to, object{"destinationCidrBlock": destination, "networkInterfaceId": table[destination], "state": "active"})
 		}
-		all = append(all, object{"routeTableId": id, "routeSet": to})
+		all = append(all, object{"routeTableId": id, "routeSet": to, "associationSet": []object{{"subnetId": subnets[id]}}})
 	}
 	return object{"routeTableSet": all}, nil
 }
@@ -147,7 +171,7 @@ func (c *AWS) Holders() map[string]string {
 	}
 	for _, table := range c.tables {
 		for destination, nic := range table {
-			all[netip.MustParsePrefix(destination).Addr().String()] = strings.TrimPrefix(nic, "eni-")
+			all[destinationName(destination)] = strings.TrimPrefix(nic, "eni-")
 		}
 	}
 	return all

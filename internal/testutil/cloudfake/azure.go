@@ -16,6 +16,15 @@ type Azure struct {
 	machines []*azureMachine
 	routes   []object
 	actions  actions
+
+	// These are set before the first request.
+
+	// Others are further entries of the lists of network interfaces.
+	Others []json.RawMessage
+	// Unlisted is the number of lists that are still empty (Azure/azure-rest-api-specs#28600).
+	Unlisted int
+	// Identity is the client ID that a token request must name, as with several identities, or "".
+	Identity string
 }
 
 // azureMachine has its network interface as it was last written.
@@ -27,7 +36,10 @@ type azureMachine struct {
 
 var azureToken = object{"access_token": "token", "expires_in": "3599", "token_type": "Bearer"}
 
-const azureGroup = "/subscriptions/s/resourceGroups/g/providers/"
+const (
+	azureGroup  = "/subscriptions/s/resourceGroups/g/providers/"
+	azurePublic = azureGroup + "Microsoft.Network/publicIPAddresses/"
+)
 
 // NewAzure returns a subscription with these machines in one subnet.
 func NewAzure(machines ...Machine) *Azure {
@@ -37,28 +49,29 @@ func NewAzure(machines ...Machine) *Azure {
 			"id": azureGroup + "Microsoft.Network/networkInterfaces/nic-" + m.Name, "name": "nic-" + m.Name, "location": "westeurope",
 			"tags": map[string]any{"owner": "ops"},
 			"properties": object{
-				"macAddress": strings.ToUpper(strings.ReplaceAll(m.MAC, ":", "-")), "primary": true, "enableIPForwarding": true,
+				"macAddress": strings.ToUpper(strings.ReplaceAll(m.MAC, ":", "-")), "primary": true, "enableIPForwarding": true, "provisioningState": "Succeeded",
 				"virtualMachine": object{"id": azureGroup + "Microsoft.Compute/virtualMachines/" + m.Name},
 				"ipConfigurations": []any{object{"name": "ipconfig1", "properties": object{
 					"privateIPAddress": m.Address, "primary": true, "subnet": object{"id": azureGroup + "Microsoft.Network/virtualNetworks/v/subnets/default"}}}},
 			},
 		}})
+		if m.Public != "" {
+			properties(c.machines[len(c.machines)-1].configurations()[0])["publicIPAddress"] = object{"id": azurePublic + m.Public}
+		}
 	}
 	c.metadata = "/machine/"
 	c.reads = func(r *http.Request) bool { return r.Method == http.MethodPost }
 	c.handle("POST /login/t/oauth2/v2.0/token", func(*http.Request) answer { return ok(azureToken) })
+	// ClusterLabs' fence agent for Azure knows this code. The status is that of PrivateIPAddressInUse.
+	c.busy = failed(http.StatusBadRequest, "PrivateIPAddressIsBeingCleanedUp", "The address is being cleaned up.")
 	c.throttled = failed(http.StatusTooManyRequests, "TooManyRequests", "The request is being throttled")
 	c.handle("GET /machine/{name}/metadata/{item...}", c.tell)
-	c.handle("GET /subscriptions/s/providers/Microsoft.Network/networkInterfaces", func(*http.Request) answer {
-		all := []object{}
-		for _, m := range c.machines {
-			m.nic["etag"] = m.etag()
-			all = append(all, m.nic)
-		}
-		return ok(object{"value": all})
-	})
+	c.handle("GET /subscriptions/s/providers/Microsoft.Network/networkInterfaces", c.list)
+	c.handle("GET "+azureGroup+"Microsoft.Network/networkInterfaces", c.list)
+	c.handle("GET "+azurePublic+"{name}", c.public)
+	c.handle("GET "+azureGroup+"{resource...}", c.permissions)
 	c.handle("PUT "+azureGroup+"Microsoft.Network/networkInterfaces/{name}", c.write)
-	c.handle("GET "+azureGroup+"Microsoft.Network/networkInterfaces/{name}", func(*http.Request) answer { return ok(object{}) })
+	c.handle("GET "+azureGroup+"Microsoft.Network/networkInterfaces/{name}", c.one)
 	c.handle("GET "+azureGroup+"Microsoft.Network/routeTables/t/routes/{name}", func(*http.Request) answer { return ok(object{}) })
 	c.handle("GET "+azureGroup+"Microsoft.Network/routeTables/t", func(*http.Request) answer {
 		return ok(object{"name": "t", "properties": object{"routes": c.routes}})
@@ -89,6 +102,8 @@ func (c *Azure) tell(r *http.Request) answer {
 	case r.PathValue("item") == "instance/compute":
 		name := r.PathValue("name")
 		return ok(object{"name": name, "resourceGroupName": "g", "subscriptionId": "s", "resourceId": azureGroup + "Microsoft.Compute/virtualMachines/" + name})
+	case r.FormValue("client_id") != c.Identity:
+		return says(http.StatusBadRequest, object{"error": "invalid_request", "error_description": "Multiple user assigned identities exist"})
 	case r.PathValue("item") == "identity/oauth2/token":
 		return ok(azureToken)
 	}
@@ -135,6 +150,14 @@ func (c *Azure) write(r *http.Request) answer {
 			}
 		}
 	}
+	for name := range (&azureMachine{nic: to}).publics() {
+		for _, other := range c.machines {
+			if other != m && other.publics()[name] != "" {
+				return failed(http.StatusBadRequest, "PublicIPAddressInUse", "The public IP address is in use.")
+			}
+		}
+	}
+	properties(to)["provisioningState"] = "Succeeded"
 	m.version++
 	return c.start(r, to, func() { m.nic = to })
 }
@@ -183,20 +206,21 @@ func (c *Azure) route(r *http.Request) answer {
 	})
 }
 
-// Give has an address delivered to a machine: one of 10.0.0.0/24 by its network interface, and any
+// Give has an address delivered to a machine: one of 10.0.0.0/24 or IPv6 by its network interface, and any
 // other by a route.
 func (c *Azure) Give(machine string, a netip.Addr) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	i := slices.IndexFunc(c.machines, func(m *azureMachine) bool { return m.Name == machine })
 	m := c.machines[i]
-	if !netip.MustParsePrefix("10.0.0.0/24").Contains(a) {
+	if a.Is4() && !netip.MustParsePrefix("10.0.0.0/24").Contains(a) {
 		c.routes = append(c.routes, object{"name": "by-hand", "etag": `W/"0"`, "properties": map[string]any{
 			"addressPrefix": netip.PrefixFrom(a, a.BitLen()).String(), "nextHopType": "VirtualAppliance", "nextHopIpAddress": m.Address.String()}})
 		return
 	}
 	p := m.nic["properties"].(object)
-	p["ipConfigurations"] = append(p["ipConfigurations"].([]any), object{"name": a.String(), "properties": object{
+	// Azure promises no order, so the primary configuration need not be first.
+	p["ipConfigurations"] = slices.Insert[[]any, any](m.configurations(), 0, object{"name": a.String(), "properties": object{
 		"privateIPAddress": a, "subnet": object{"id": azureGroup + "Microsoft.Network/virtualNetworks/v/subnets/default"}}})
 }
 
@@ -209,10 +233,13 @@ func (c *Azure) Holders() map[string]string {
 		for _, a := range addressesOf(m.nic) {
 			all[a] = m.Name
 		}
+		for name := range m.publics() {
+			all[name] = m.Name
+		}
 	}
 	for _, r := range c.routes {
 		p := r["properties"].(map[string]any)
-		all[netip.MustParsePrefix(p["addressPrefix"].(string)).Addr().String()] = all[p["nextHopIpAddress"].(string)]
+		all[destinationName(p["addressPrefix"].(string))] = all[p["nextHopIpAddress"].(string)]
 	}
 	return all
 }

@@ -3,6 +3,7 @@ package cloudfake
 import (
 	"net/http"
 	"strconv"
+	"strings"
 )
 
 // DigitalOcean is a team of DigitalOcean (https://docs.digitalocean.com/reference/api) with the metadata of
@@ -13,13 +14,14 @@ type DigitalOcean struct {
 	actions actions
 }
 
-// NewDigitalOcean returns a team whose droplet 3 has the reserved IPs.
+// NewDigitalOcean returns a team whose droplets 3 and up have a reserved IP each.
 func NewDigitalOcean(reserved ...string) *DigitalOcean {
 	c := &DigitalOcean{droplet: make(map[string]int)}
 	c.metadata = "/machine/"
+	c.busy = failed(http.StatusUnprocessableEntity, "unprocessable_entity", "Droplet already has a pending event.")
 	c.throttled = failed(http.StatusTooManyRequests, "too_many_requests", "API rate limit exceeded")
-	for _, ip := range reserved {
-		c.droplet[ip] = 3
+	for i, ip := range reserved {
+		c.droplet[ip] = 3 + i
 	}
 	c.handle("GET /machine/{id}/metadata/v1/id", func(r *http.Request) answer {
 		return answer{status: http.StatusOK, body: []byte(r.PathValue("id"))}
@@ -36,6 +38,15 @@ func NewDigitalOcean(reserved ...string) *DigitalOcean {
 				has["droplet"] = object{"id": droplet}
 			}
 			return ok(object{name: has})
+		})
+		c.handle("GET /v2/"+path, func(*http.Request) answer {
+			all := []object{}
+			for ip, droplet := range c.droplet {
+				if strings.Contains(ip, ":") == (path == "reserved_ipv6") {
+					all = append(all, object{"ip": ip, "droplet": object{"id": droplet}})
+				}
+			}
+			return ok(object{name + "s": all})
 		})
 		c.handle("POST /v2/"+path+"/{ip}/actions", c.assign)
 	}
@@ -58,9 +69,15 @@ func (c *DigitalOcean) assign(r *http.Request) answer {
 	if _, there := c.droplet[ip]; !there || to.Type != "assign" {
 		return failed(http.StatusNotFound, "not_found", "The resource you were accessing could not be found.")
 	}
+	// https://docs.digitalocean.com/products/networking/reserved-ips/details/limits
+	for other, droplet := range c.droplet {
+		if other != ip && droplet == to.Droplet && strings.Contains(other, ":") == strings.Contains(ip, ":") {
+			return failed(http.StatusUnprocessableEntity, "unprocessable_entity", "The droplet has a reserved IP.")
+		}
+	}
 	a := c.actions.start(c.faults.Steps, "assign_ip", strconv.Itoa(to.Droplet), func() { c.droplet[ip] = to.Droplet })
 	if a == nil {
-		return failed(http.StatusUnprocessableEntity, "unprocessable_entity", "Droplet already has a pending event.")
+		return c.busy
 	}
 	return says(http.StatusCreated, object{"action": a.as("in-progress", "completed")})
 }

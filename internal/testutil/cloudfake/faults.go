@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"net/netip"
 	"strconv"
 	"strings"
 	"sync"
@@ -24,6 +25,10 @@ type Faults struct {
 	Throttle   int           // so many changes are refused as one too many
 	RetryAfter time.Duration // what the cloud says then, in whole seconds; 0: nothing
 
+	ThrottleReads bool   // the quota for reads is used up, and that for changes is not
+	Busy          int    // so many changes are refused, as another operation is still running
+	Forbid        string // a permission that the role lacks, in the provider's words
+
 	Hang int // so many changes are neither carried out nor answered
 	Lose int // so many changes are carried out, and answered with an internal error
 
@@ -39,6 +44,7 @@ type Cloud struct {
 	metadata  string                   // the path below which a machine asks for itself; that has no faults
 	reads     func(*http.Request) bool // a request that is no change, whatever its method; nil: there is none
 	throttled answer
+	busy      answer
 	fail      func(status int, code, text string) answer // nil: failed
 
 	mu      sync.Mutex // held while a request is carried out, so it is that of the fake's state too
@@ -114,6 +120,9 @@ func (c *Cloud) answer(r *http.Request, f func(*http.Request) answer) (a answer,
 		return c.failed(http.StatusForbidden, "forbidden", "the credentials do not allow that"), false
 	}
 	if get || c.reads != nil && c.reads(r) {
+		if c.faults.ThrottleReads {
+			return c.throttle(), false
+		}
 		url := r.URL.String() + r.Form.Encode()
 		if a, ok := c.before[url]; ok && spend(&c.faults.Stale) {
 			return a, false
@@ -127,11 +136,9 @@ func (c *Cloud) answer(r *http.Request, f func(*http.Request) answer) (a answer,
 	}
 	switch {
 	case spend(&c.faults.Throttle):
-		a = c.throttled
-		if c.faults.RetryAfter > 0 {
-			a.header = http.Header{"Retry-After": {strconv.Itoa(int(c.faults.RetryAfter.Seconds()))}}
-		}
-		return a, false
+		return c.throttle(), false
+	case spend(&c.faults.Busy):
+		return c.busy, false
 	case spend(&c.faults.Hang):
 		return answer{}, true
 	}
@@ -144,6 +151,14 @@ func (c *Cloud) answer(r *http.Request, f func(*http.Request) answer) (a answer,
 		a = c.failed(http.StatusInternalServerError, "server_error", "something went wrong")
 	}
 	return a, false
+}
+
+func (c *Cloud) throttle() answer {
+	a := c.throttled
+	if c.faults.RetryAfter > 0 {
+		a.header = http.Header{"Retry-After": {strconv.Itoa(int(c.faults.RetryAfter.Seconds()))}}
+	}
+	return a
 }
 
 // An answer is one that is not sent yet.
@@ -161,7 +176,7 @@ func (a answer) send(w http.ResponseWriter) {
 }
 
 // object is a JSON object.
-type object map[string]any
+type object = map[string]any
 
 // says is an answer with a body of JSON.
 func says(status int, body any) answer {
@@ -191,3 +206,11 @@ func failed(status int, code, text string) answer {
 
 // read reads the JSON body of a request; what is not there stays as it is.
 func read(r *http.Request, into any) { _ = json.NewDecoder(r.Body).Decode(into) }
+
+// destinationName is how Holders names the destination of a route: an address, or a wider prefix.
+func destinationName(prefix string) string {
+	if p := netip.MustParsePrefix(prefix); p.IsSingleIP() {
+		return p.Addr().String()
+	}
+	return prefix
+}

@@ -17,12 +17,17 @@ type GCP struct {
 	machines []*gcpMachine
 	routes   map[string]object // by name
 	actions  actions
+
+	// Host is the project that has the network: p, or another for a Shared VPC. It is set before the
+	// first request.
+	Host string
 }
 
 type gcpMachine struct {
 	Machine
 	aliases     []any // as they were written
 	fingerprint int
+	region      string // of its subnet, which is named default in every region
 }
 
 const (
@@ -32,46 +37,46 @@ const (
 
 // NewGCP returns a project with a subnet and these machines.
 func NewGCP(subnet netip.Prefix, machines ...Machine) *GCP {
-	c := &GCP{subnet: subnet, routes: make(map[string]object)}
+	c := &GCP{Host: "p", subnet: subnet, routes: make(map[string]object)}
 	for _, m := range machines {
-		c.machines = append(c.machines, &gcpMachine{Machine: m})
+		c.machines = append(c.machines, &gcpMachine{Machine: m, region: "europe-west1"})
 	}
 	c.metadata = "/machine/"
 	c.reads = func(r *http.Request) bool {
-		return strings.HasSuffix(r.URL.Path, "/wait") || strings.HasSuffix(r.URL.Path, "/testIamPermissions")
+		return strings.HasSuffix(r.URL.Path, "/wait") || strings.HasSuffix(r.URL.Path, "testIamPermissions")
 	}
-	c.throttled = says(http.StatusForbidden, object{"error": object{
-		"code": http.StatusForbidden, "message": "Rate Limit Exceeded", "errors": []object{{"reason": "rateLimitExceeded"}}}})
+	// Google's Terraform provider retries this (GoogleCloudPlatform/magic-modules#13881).
+	c.busy = gcpFailed(http.StatusBadRequest, "resourceNotReady", "The resource is not ready")
+	c.throttled = gcpFailed(http.StatusForbidden, "rateLimitExceeded", "Rate Limit Exceeded")
 	c.handle("GET /machine/{name}/computeMetadata/v1/{item...}", c.tell)
-	c.handle("GET /"+gcpZone+"instances/{name}", c.withMachine(func(_ *http.Request, m *gcpMachine) answer { return ok(m.object()) }))
-	c.handle("POST /"+gcpZone+"instances/{name}/testIamPermissions", func(r *http.Request) answer {
-		var asked object
-		read(r, &asked)
-		return ok(asked)
-	})
+	c.handle("GET /"+gcpZone+"instances/{name}", c.withMachine(func(_ *http.Request, m *gcpMachine) answer { return ok(c.instance(m)) }))
+	c.handle("POST /"+gcpZone+"instances/{name}/testIamPermissions", c.permissions)
+	c.handle("POST /projects/{host}/regions/europe-west1/subnetworks/default/testIamPermissions", c.permissions)
+	c.handle("POST /projects/{host}", c.permissions) // HOST:testIamPermissions of Resource Manager
 	c.handle("PATCH /"+gcpZone+"instances/{name}/updateNetworkInterface", c.withMachine(c.update))
-	c.handle("GET /projects/p/aggregated/instances", func(*http.Request) answer {
+	c.handle("GET /projects/{project}/aggregated/instances", func(r *http.Request) answer {
+		if r.PathValue("project") != "p" {
+			return gcpFailed(http.StatusForbidden, "forbidden", "Required 'compute.instances.list' permission")
+		}
 		all := []object{}
 		for _, m := range c.machines {
-			all = append(all, m.object())
+			all = append(all, c.instance(m))
 		}
 		return ok(object{"items": object{"zones/europe-west1-b": object{"instances": all}, "zones/us-east1-b": object{"warning": object{}}}})
 	})
-	c.handle("GET /projects/p/regions/europe-west1/subnetworks/default", func(*http.Request) answer {
+	c.handle("GET /projects/{host}/regions/europe-west1/subnetworks/default", func(*http.Request) answer {
 		return ok(object{"ipCidrRange": c.subnet.String(), "secondaryIpRanges": []object{{"rangeName": "vips", "ipCidrRange": "10.9.0.0/24"}}})
 	})
-	c.handle("GET /projects/p/global/networks/default", func(*http.Request) answer { return ok(object{"name": "default"}) })
-	c.handle("GET /projects/p/global/routes", func(*http.Request) answer {
-		return ok(object{"items": slices.Collect(maps.Values(c.routes))})
-	})
-	c.handle("POST /projects/p/global/routes", c.insert)
-	c.handle("DELETE /projects/p/global/routes/{name}", func(r *http.Request) answer {
+	c.handle("GET /projects/{host}/global/networks/default", func(*http.Request) answer { return ok(object{"name": "default"}) })
+	c.handle("GET /projects/{host}/global/routes", c.list)
+	c.handle("POST /projects/{host}/global/routes", c.insert)
+	c.handle("DELETE /projects/{host}/global/routes/{name}", func(r *http.Request) answer {
 		if _, ok := c.routes[r.PathValue("name")]; !ok {
-			return failed(http.StatusNotFound, "notFound", "The resource was not found")
+			return gcpFailed(http.StatusNotFound, "notFound", "The resource was not found")
 		}
-		return c.start("projects/p/global/", r.PathValue("name"), func() { delete(c.routes, r.PathValue("name")) })
+		return c.start(c.global(), r.PathValue("name"), func() { delete(c.routes, r.PathValue("name")) })
 	})
-	c.handle("POST /projects/p/global/operations/{id}/wait", c.wait)
+	c.handle("POST /projects/{host}/global/operations/{id}/wait", c.wait)
 	c.handle("POST /"+gcpZone+"operations/{id}/wait", c.wait)
 	return c
 }
@@ -80,17 +85,54 @@ func (c *GCP) withMachine(f func(*http.Request, *gcpMachine) answer) func(*http.
 	return func(r *http.Request) answer {
 		i := slices.IndexFunc(c.machines, func(m *gcpMachine) bool { return m.Name == r.PathValue("name") })
 		if i < 0 {
-			return failed(http.StatusNotFound, "notFound", "The resource was not found")
+			return gcpFailed(http.StatusNotFound, "notFound", "The resource was not found")
 		}
 		return f(r, c.machines[i])
 	}
 }
 
-func (m *gcpMachine) object() object {
+func gcpFailed(status int, reason, text string) answer {
+	return says(status, object{"error": object{"code": status, "message": text, "errors": []object{{"reason": reason}}}})
+}
+
+func (c *GCP) global() string { return "projects/" + c.Host + "/global/" }
+
+func (c *GCP) instance(m *gcpMachine) object {
 	return object{"name": m.Name, "selfLink": gcpLinks + gcpZone + "instances/" + m.Name, "canIpForward": true, "networkInterfaces": []object{{
 		"name": "nic0", "networkIP": m.Address, "aliasIpRanges": m.aliases, "fingerprint": strconv.Itoa(m.fingerprint),
-		"subnetwork": gcpLinks + "projects/p/regions/europe-west1/subnetworks/default",
+		"network": gcpLinks + c.global() + "networks/default", "subnetwork": gcpLinks + "projects/" + c.Host + "/regions/" + m.region + "/subnetworks/default",
 	}}}
+}
+
+func (c *GCP) permissions(r *http.Request) answer {
+	var asked struct{ Permissions []string }
+	read(r, &asked)
+	return ok(object{"permissions": slices.DeleteFunc(asked.Permissions, func(p string) bool { return p == c.faults.Forbid })})
+}
+
+// list returns one route on each page.
+func (c *GCP) list(r *http.Request) answer {
+	for _, name := range slices.Sorted(maps.Keys(c.routes)) {
+		if name > r.FormValue("pageToken") && r.PathValue("host") == c.Host {
+			return ok(object{"items": []object{c.routes[name]}, "nextPageToken": name})
+		}
+	}
+	return ok(object{})
+}
+
+// AddTwin adds a machine with an alias in another region, whose subnet has the same name and range.
+func (c *GCP) AddTwin(alias string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.machines = append(c.machines, &gcpMachine{Machine: Machine{Name: "twin"}, region: "us-east1", aliases: []any{object{"ipCidrRange": alias}}})
+}
+
+// AddRoute adds a route to the internet gateway, with the default priority.
+func (c *GCP) AddRoute(name, network, destination string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.routes[name] = object{"name": name, "network": gcpLinks + c.global() + "networks/" + network, "destRange": destination,
+		"priority": 1000.0, "nextHopGateway": gcpLinks + c.global() + "gateways/default-internet-gateway"}
 }
 
 // tell answers what a machine asks for itself.
@@ -115,7 +157,7 @@ func (c *GCP) tell(r *http.Request) answer {
 func (c *GCP) start(in, on string, carryOut func()) answer {
 	a := c.actions.start(c.faults.Steps, "update", on, carryOut)
 	if a == nil {
-		return failed(http.StatusBadRequest, "resourceNotReady", "The resource '"+on+"' is not ready")
+		return c.busy
 	}
 	return operation(in+"operations/"+strconv.Itoa(a.id), a)
 }
@@ -130,7 +172,7 @@ func operation(path string, a *action) answer {
 func (c *GCP) wait(r *http.Request) answer {
 	a := c.actions.ask(r.PathValue("id"))
 	if a == nil {
-		return failed(http.StatusNotFound, "notFound", "The resource was not found")
+		return gcpFailed(http.StatusNotFound, "notFound", "The resource was not found")
 	}
 	return operation(strings.TrimSuffix(strings.TrimPrefix(r.URL.Path, "/"), "/wait"), a)
 }
@@ -143,12 +185,12 @@ func (c *GCP) update(r *http.Request, m *gcpMachine) answer {
 	}
 	read(r, &to)
 	if to.Fingerprint != strconv.Itoa(m.fingerprint) {
-		return failed(http.StatusPreconditionFailed, "conditionNotMet", "Supplied fingerprint does not match current metadata fingerprint.")
+		return gcpFailed(http.StatusPreconditionFailed, "conditionNotMet", "Supplied fingerprint does not match current metadata fingerprint.")
 	}
 	for _, other := range c.machines {
 		for _, a := range to.AliasIPRanges {
-			if other != m && slices.ContainsFunc(other.aliases, func(b any) bool { return rangeOf(a) == rangeOf(b) }) {
-				return failed(http.StatusBadRequest, "invalid", "IP_IN_USE_BY_ANOTHER_RESOURCE")
+			if other != m && other.region == m.region && slices.ContainsFunc(other.aliases, func(b any) bool { return rangeOf(a) == rangeOf(b) }) {
+				return gcpFailed(http.StatusBadRequest, "invalid", "IP_IN_USE_BY_ANOTHER_RESOURCE")
 			}
 		}
 	}
@@ -167,24 +209,30 @@ func (c *GCP) insert(r *http.Request) answer {
 	read(r, &to)
 	name, _ := to["name"].(string)
 	if _, there := c.routes[name]; there || len(name) > 63 {
-		return failed(http.StatusConflict, "alreadyExists", "The resource already exists")
+		return gcpFailed(http.StatusConflict, "alreadyExists", "The resource already exists")
+	}
+	// An instance that is given by name must be in the route's project (https://cloud.google.com/vpc/docs/static-routes).
+	if r.PathValue("host") != c.Host || to["nextHopInstance"] != nil && c.Host != "p" {
+		return gcpFailed(http.StatusBadRequest, "invalid", "Cross project referencing is not allowed")
 	}
 	for _, link := range []string{"network", "nextHopInstance"} {
-		to[link] = gcpLinks + to[link].(string)
+		if path, ok := to[link].(string); ok {
+			to[link] = gcpLinks + path
+		}
 	}
-	return c.start("projects/p/global/", name, func() { c.routes[name] = to })
+	return c.start(c.global(), name, func() { c.routes[name] = to })
 }
 
 // Give has an address delivered to a machine: one of the subnet as an alias, and any other by a route
-// of epoch 1.
+// of epoch 0, named as the first release did.
 func (c *GCP) Give(machine string, a netip.Addr) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	destination := netip.PrefixFrom(a, a.BitLen()).String()
 	if !c.subnet.Contains(a) {
-		name := "raftvip-" + strings.ReplaceAll(a.String(), ".", "-") + "-1"
+		name := "raftvip-" + strings.ReplaceAll(a.String(), ".", "-") + "-0"
 		c.routes[name] = object{"name": name, "network": gcpLinks + "projects/p/global/networks/default", "destRange": destination,
-			"priority": 64999.0, "nextHopInstance": gcpLinks + gcpZone + "instances/" + machine}
+			"priority": 65000.0, "nextHopInstance": gcpLinks + gcpZone + "instances/" + machine}
 		return
 	}
 	for _, m := range c.machines {
@@ -201,7 +249,8 @@ func (c *GCP) Holders() map[string]string {
 	all := make(map[string]string)
 	for _, m := range c.machines {
 		for _, a := range m.aliases {
-			all[strings.TrimSuffix(rangeOf(a), "/32")] = m.Name
+			address := strings.TrimSuffix(rangeOf(a), "/32")
+			all[address] = strings.TrimSpace(all[address] + " " + m.Name)
 		}
 	}
 	best := make(map[string]float64)
@@ -209,8 +258,13 @@ func (c *GCP) Holders() map[string]string {
 		destination, priority := r["destRange"].(string), r["priority"].(float64)
 		if p, ok := best[destination]; !ok || priority < p {
 			best[destination] = priority
-			to := r["nextHopInstance"].(string)
-			all[netip.MustParsePrefix(destination).Addr().String()] = to[strings.LastIndex(to, "/")+1:]
+			to, _ := r["nextHopInstance"].(string)
+			for _, m := range c.machines {
+				if r["nextHopIp"] == m.Address.String() {
+					to = m.Name
+				}
+			}
+			all[destinationName(destination)] = to[strings.LastIndex(to, "/")+1:]
 		}
 	}
 	return all

@@ -1,6 +1,7 @@
 package cloudfake
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 	"strconv"
@@ -14,6 +15,7 @@ type Hetzner struct {
 	floating []*hetznerFloating
 	aliases  map[int][]string // by the ID of the server
 	actions  actions
+	status   map[int]string // of the members of the network; the default is ok
 }
 
 type hetznerFloating struct {
@@ -30,6 +32,7 @@ func NewHetzner(floating []string, aliases ...string) *Hetzner {
 	h := &Hetzner{aliases: map[int][]string{1: {}, 2: {}, 3: aliases}}
 	h.metadata = "/machine/"
 	h.reads = func(r *http.Request) bool { return r.Method == http.MethodPut } // without content, that is
+	h.busy = failed(http.StatusLocked, "locked", "another action is running")
 	h.throttled = failed(http.StatusTooManyRequests, "rate_limit_exceeded", "limit of 3600 requests per hour reached")
 	for i, ip := range floating {
 		f := &hetznerFloating{ID: 100 + i, Name: "fip" + strconv.Itoa(i), IP: ip, Type: "ipv4", Server: 3}
@@ -58,7 +61,7 @@ func NewHetzner(floating []string, aliases ...string) *Hetzner {
 	h.handle("GET /networks/7/members", func(*http.Request) answer {
 		members := []object{}
 		for id, aliases := range h.aliases {
-			members = append(members, object{"type": "server", "id": id, "ip": "10.0.0." + strconv.Itoa(id), "status": "ok", "alias_ips": aliases, "subnet": "10.0.0.0/24"})
+			members = append(members, object{"type": "server", "id": id, "ip": "10.0.0." + strconv.Itoa(id), "status": cmp.Or(h.status[id], "ok"), "alias_ips": aliases, "subnet": "10.0.0.0/24"})
 		}
 		return ok(object{"members": members})
 	})
@@ -107,18 +110,24 @@ func (h *Hetzner) changeAliases(r *http.Request) answer {
 	if _, ok := h.aliases[id]; !ok || to.Network != 7 {
 		return failed(http.StatusNotFound, "not_found", "server or network not found")
 	}
+	if len(to.Aliases) > 5 { // the limit of Hetzner's networks
+		return failed(http.StatusUnprocessableEntity, "invalid_input", "too many alias IPs")
+	}
 	for other, has := range h.aliases {
 		if other != id && slices.ContainsFunc(to.Aliases, func(a string) bool { return slices.Contains(has, a) }) {
 			return failed(http.StatusUnprocessableEntity, "ip_not_available", "IP is not available")
 		}
 	}
-	return h.start("change_alias_ips", r.PathValue("id"), func() { h.aliases[id] = to.Aliases })
+	return h.start("change_alias_ips", r.PathValue("id"), func() {
+		h.aliases[id] = to.Aliases
+		delete(h.status, id)
+	})
 }
 
 func (h *Hetzner) start(command, on string, carryOut func()) answer {
 	a := h.actions.start(h.faults.Steps, command, on, carryOut)
 	if a == nil {
-		return failed(http.StatusLocked, "locked", "another action is running")
+		return h.busy
 	}
 	return says(http.StatusCreated, object{"action": a.as("running", "success")})
 }
@@ -147,4 +156,12 @@ func (h *Hetzner) Holders() map[string]string {
 		}
 	}
 	return all
+}
+
+// SetStatus sets the status of a member of the network until its aliases are written again. The
+// values are those of hcloud.NetworkMemberStatus.
+func (h *Hetzner) SetStatus(server int, status string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.status = map[int]string{server: status}
 }

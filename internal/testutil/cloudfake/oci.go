@@ -38,10 +38,12 @@ func NewOCI(secondary ...string) *OCI {
 	c := &OCI{}
 	c.metadata = "/machine/"
 	c.reads = func(r *http.Request) bool { return r.URL.Path == "/v1/x509" }
+	c.busy = failed(http.StatusConflict, "IncorrectState", "The resource is being modified")
 	c.throttled = failed(http.StatusTooManyRequests, "TooManyRequests", "Too many requests for the user")
 	for i, ip := range secondary {
 		c.private = append(c.private, &ociPrivate{ID: "ocid1.privateip." + strconv.Itoa(i), Address: ip, VNIC: "c", Subnet: "subnet"})
 	}
+	c.private = append(c.private, &ociPrivate{ID: "ocid1.privateip.c", Address: "10.0.0.3", VNIC: "c", Subnet: "subnet", Primary: true})
 	c.handle("GET /machine/{id}/opc/v2/vnics/", func(r *http.Request) answer {
 		if r.Header.Get("Authorization") != "Bearer Oracle" {
 			return failed(http.StatusNotFound, "NotFound", "the header of version 2 is missing")

@@ -40,6 +40,7 @@ func NewOpenStack(floating []string, pairs ...string) *OpenStack {
 	c := &OpenStack{ports: make(map[string]*neutronPort)}
 	c.metadata = "/machine/"
 	c.reads = func(r *http.Request) bool { return r.URL.Path == "/identity/v3/auth/tokens" }
+	c.busy = outdated
 	c.throttled = says(http.StatusTooManyRequests, object{"error": object{"message": "Too many requests"}})
 	for i, id := range []string{"a", "b", "c"} {
 		c.ports[id] = &neutronPort{
@@ -76,7 +77,7 @@ func NewOpenStack(floating []string, pairs ...string) *OpenStack {
 	c.handle("GET /network/v2.0/floatingips", func(r *http.Request) answer {
 		all := []*neutronFloating{}
 		for _, f := range c.floating {
-			if a := r.FormValue("floating_ip_address"); a == "" || a == f.Address {
+			if a := r.FormValue("floating_ip_address"); a == f.Address || a == "" && r.FormValue("port_id") == *f.Port {
 				all = append(all, f)
 			}
 		}
@@ -114,6 +115,9 @@ func (c *OpenStack) updatePort(r *http.Request) answer {
 	if p == nil {
 		return says(http.StatusNotFound, object{"NeutronError": object{"type": "PortNotFound", "message": "Port could not be found"}})
 	}
+	if c.faults.Forbid == "update_port:allowed_address_pairs" {
+		return says(http.StatusForbidden, object{"NeutronError": object{"type": "PolicyNotAuthorized", "message": c.faults.Forbid + " is disallowed by policy"}})
+	}
 	if !current(r, p.Revision) {
 		return outdated
 	}
@@ -141,9 +145,14 @@ func (c *OpenStack) updateFloating(r *http.Request) answer {
 		if !current(r, f.Revision) {
 			return outdated
 		}
-		var to struct{ FloatingIP *neutronFloating }
-		to.FloatingIP = f
+		var to struct{ FloatingIP neutronFloating }
 		read(r, &to)
+		for _, other := range c.floating { // see the exception of this name in neutron-lib
+			if other != f && *other.Port == *to.FloatingIP.Port {
+				return says(http.StatusConflict, object{"NeutronError": object{"type": "FloatingIPPortAlreadyAssociated"}})
+			}
+		}
+		f.Port, f.Fixed = to.FloatingIP.Port, to.FloatingIP.Fixed
 		f.Revision++
 		return ok(object{"floatingip": f})
 	}

@@ -14,11 +14,13 @@ type Robot struct {
 	servers   []string
 	failovers []string
 	active    map[string]string // the main address, by failover IP
+	lists     int
 }
 
 // NewRobot returns the webservice.
 func NewRobot(servers []string, failovers ...string) *Robot {
 	c := &Robot{servers: servers, failovers: failovers, active: make(map[string]string)}
+	c.busy = failed(http.StatusConflict, "FAILOVER_LOCKED", "another switch is running")
 	c.throttled = failed(http.StatusForbidden, "RATE_LIMIT_EXCEEDED", "rate limit exceeded")
 	for _, f := range failovers {
 		c.active[f] = servers[len(servers)-1]
@@ -31,6 +33,9 @@ func NewRobot(servers []string, failovers ...string) *Robot {
 		return ok(all)
 	})
 	c.handle("GET /failover", func(*http.Request) answer {
+		if c.lists++; c.lists > 100 { // the documented limit for an hour
+			return c.throttled
+		}
 		all := []object{}
 		for _, f := range c.failovers {
 			all = append(all, c.failover(f))

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/raftvip/raftvip/internal/announce/message"
 )
@@ -68,12 +69,14 @@ func (d *Driver) Do(ctx context.Context, r message.Request) (message.Answer, err
 	}
 	p, err := d.current(ctx)
 	if err != nil {
-		return message.Answer{}, d.fault(err)
+		return message.Answer{}, d.fault(err, r.Do)
 	}
 	var a message.Answer
 	switch r.Do {
 	case message.Preflight:
-		err = p.Preflight(ctx, r.Addresses)
+		var found warnings
+		err = p.Preflight(context.WithValue(ctx, warningsKey{}, &found), r.Addresses)
+		a.Warning = strings.Join(found, "; ")
 	case message.Observe:
 		var s Location
 		s, err = p.Observe(ctx, r.Addresses)
@@ -81,7 +84,7 @@ func (d *Driver) Do(ctx context.Context, r message.Request) (message.Answer, err
 	case message.Ensure:
 		ctx, done := d.move(ctx, r)
 		defer done()
-		a.Changed, err = p.Ensure(ctx, r.Addresses)
+		a.Changed, err = d.ensure(ctx, p, r.Addresses)
 		a.Here = err == nil
 		if err != nil && errors.Is(context.Cause(ctx), errLapsed) {
 			err = fmt.Errorf("%w: %w", errLapsed, err) // not every library passes the cause on
@@ -89,11 +92,36 @@ func (d *Driver) Do(ctx context.Context, r message.Request) (message.Answer, err
 	default:
 		err = &message.Error{Class: message.Config, Text: fmt.Sprintf("%q is not known", r.Do)}
 	}
-	return a, d.fault(err)
+	return a, d.fault(err, r.Do)
+}
+
+// ensure repeats a move while the provider reports a conflict, such as a lock. The address may be on
+// no machine meanwhile, so the pauses are short.
+func (d *Driver) ensure(ctx context.Context, p Provider, all []message.Address) (changed bool, err error) {
+	// A move can change this machine's public source address, which breaks open connections.
+	defer d.gate.next.CloseIdleConnections()
+	var conflict error
+	for pause := 200 * time.Millisecond; ; pause = min(2*pause, 2*time.Second) {
+		did, err := p.Ensure(ctx, all)
+		changed = changed || did
+		if err != nil && ctx.Err() != nil {
+			return changed, cmp.Or(conflict, err)
+		}
+		refused, ok := errors.AsType[*message.Error](err)
+		if !ok || refused.Class != message.Conflict {
+			return changed, err
+		}
+		conflict = err
+		select {
+		case <-ctx.Done():
+			return changed, err
+		case <-time.After(max(pause, time.Duration(refused.RetryAfterMS)*time.Millisecond)):
+		}
+	}
 }
 
 // fault formats err on one line and adds the retry delay that the provider asked for.
-func (d *Driver) fault(err error) error {
+func (d *Driver) fault(err error, do message.Verb) error {
 	if err == nil {
 		return nil
 	}
@@ -103,7 +131,7 @@ func (d *Driver) fault(err error) error {
 	}
 	f.Text = strings.ReplaceAll(err.Error(), "\n", "; ")
 	if f.Class == message.Throttled && f.RetryAfterMS == 0 {
-		f.RetryAfterMS = d.gate.longestPause().Milliseconds()
+		f.RetryAfterMS = d.gate.longestPause(do == message.Ensure).Milliseconds()
 	}
 	return &f
 }

@@ -34,3 +34,9 @@ func ClassOf(status int) message.Class {
 	}
 	return message.Retryable
 }
+
+// Is reports whether err has the class.
+func Is(err error, class message.Class) bool {
+	known, ok := errors.AsType[*message.Error](err)
+	return ok && known.Class == class
+}

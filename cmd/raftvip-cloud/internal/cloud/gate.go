@@ -31,15 +31,27 @@ const maxPause = 5 * time.Minute
 
 // A gate passes requests that make changes only while the requester's lease lasts.
 type gate struct {
-	next  http.RoundTripper
+	next  *http.Transport
 	reads func(*http.Request) bool // as Maker.Reads
 
 	mu    sync.Mutex
-	pause map[string]time.Duration // by host, until when it asked to be left alone, as boottime.Now
+	pause map[lane]time.Duration // until when a host asked to be left alone, as boottime.Now
+}
+
+// A lane is a set of requests that wait together after a Retry-After. Providers have separate quotas
+// for reads and changes, and a throttled routine check must not hold up a move.
+type lane struct {
+	host         string
+	move, change bool
+}
+
+func (g *gate) laneOf(r *http.Request) lane {
+	reads := r.Method == http.MethodGet || r.Method == http.MethodHead || g.reads != nil && g.reads(r)
+	return lane{r.URL.Host, moveOf(r.Context()) != nil, !reads}
 }
 
 func newGate(reads func(*http.Request) bool) *gate {
-	return &gate{next: newTransport(), reads: reads, pause: make(map[string]time.Duration)}
+	return &gate{next: newTransport(), reads: reads, pause: make(map[lane]time.Duration)}
 }
 
 // newTransport returns a transport with one request at a time per connection (HTTP/1.1). Closing a
@@ -67,7 +79,7 @@ func newTransport() *http.Transport {
 
 // proxy returns the environment's proxy, except for the metadata service, which is local.
 func proxy(r *http.Request) (*url.URL, error) {
-	if a, err := netip.ParseAddr(r.URL.Hostname()); err == nil && a.IsLinkLocalUnicast() {
+	if a, err := netip.ParseAddr(r.URL.Hostname()); err == nil && a.IsLinkLocalUnicast() || r.Context().Value(metadataKey{}) != nil {
 		return nil, nil
 	}
 	return http.ProxyFromEnvironment(r)
@@ -75,13 +87,13 @@ func proxy(r *http.Request) (*url.URL, error) {
 
 // RoundTrip implements http.RoundTripper.
 func (g *gate) RoundTrip(r *http.Request) (*http.Response, error) {
-	if left := g.paused(r.URL.Host); left > 0 {
+	if left := g.paused(g.laneOf(r)); left > 0 {
 		return nil, refuse(r, &message.Error{
 			Class: message.Throttled, RetryAfterMS: max(left.Milliseconds(), 1),
 			Text: fmt.Sprintf("%s is rate limiting requests for another %s", r.URL.Host, left.Round(time.Second)),
 		})
 	}
-	if r.Method == http.MethodGet || r.Method == http.MethodHead || g.reads != nil && g.reads(r) {
+	if !g.laneOf(r).change {
 		return g.send(r)
 	}
 	permit, move := driver.PermitOf(r.Context()), moveOf(r.Context())
@@ -120,25 +132,27 @@ func (g *gate) send(r *http.Request) (*http.Response, error) {
 	}
 	if wait := retryAfter(answer.Header.Get("Retry-After"), time.Now()); wait > 0 {
 		g.mu.Lock()
-		g.pause[r.URL.Host] = boottime.Now() + min(wait, maxPause)
+		g.pause[g.laneOf(r)] = boottime.Now() + min(wait, maxPause)
 		g.mu.Unlock()
 	}
 	return answer, nil
 }
 
-func (g *gate) paused(host string) time.Duration {
+func (g *gate) paused(l lane) time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.pause[host] - boottime.Now()
+	return g.pause[l] - boottime.Now()
 }
 
-// longestPause returns the longest remaining retry delay of any host.
-func (g *gate) longestPause() time.Duration {
+// longestPause returns the longest remaining retry delay for moves, or for checks.
+func (g *gate) longestPause(move bool) time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	longest := time.Duration(0)
-	for _, until := range g.pause {
-		longest = max(longest, until-boottime.Now())
+	for l, until := range g.pause {
+		if l.move == move {
+			longest = max(longest, until-boottime.Now())
+		}
 	}
 	return longest
 }

@@ -2,7 +2,6 @@ package cloud
 
 import (
 	"net/http"
-	"time"
 
 	"golang.org/x/oauth2"
 )
@@ -10,7 +9,7 @@ import (
 // TokenClient returns a client with which a register gets its tokens. It has no gate, because a
 // node uses the register exactly when it has no lease.
 func TokenClient() *http.Client {
-	return &http.Client{Transport: newTransport(), Timeout: 5 * time.Second}
+	return &http.Client{Transport: newTransport(), Timeout: tokenTimeout}
 }
 
 // Authorize adds a bearer token to a request.

@@ -35,9 +35,14 @@ func (m machineToken) Token() (*oauth2.Token, error) {
 	var t struct {
 		AccessToken string      `json:"access_token"`
 		ExpiresIn   json.Number `json:"expires_in"` // seconds; Azure has a string
+		ExpiresOn   json.Number `json:"expires_on"` // Unix time; only Azure has it
 	}
 	if err := json.Unmarshal(b, &t); err != nil {
 		return nil, Fault(attempt, err, message.Retryable)
+	}
+	// Azure hands out cached tokens, and defines expires_in from the time of issue.
+	if on, err := t.ExpiresOn.Int64(); err == nil {
+		return &oauth2.Token{AccessToken: t.AccessToken, Expiry: time.Unix(on, 0)}, nil
 	}
 	seconds, err := t.ExpiresIn.Int64()
 	if err != nil {

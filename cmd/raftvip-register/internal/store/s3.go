@@ -67,7 +67,8 @@ func (s s3) credentials(ctx context.Context, file string) (aws.CredentialsProvid
 	if file != "" {
 		return credentials.StaticCredentialsProvider{Value: keys}, cmp.Or(s.at.Region, "us-east-1"), nil
 	}
-	metadata := imds.New(imds.Options{Endpoint: s.local.Metadata})
+	// The SDK's own client would use the environment's proxy, and get the proxy's role.
+	metadata := imds.New(imds.Options{Endpoint: s.local.Metadata, HTTPClient: &http.Client{Transport: &http.Transport{}, Timeout: time.Second}})
 	role := aws.NewCredentialsCache(ec2rolecreds.New(func(o *ec2rolecreds.Options) { o.Client = metadata }),
 		func(o *aws.CredentialsCacheOptions) { o.ExpiryWindow = time.Minute })
 	if s.at.Region != "" {

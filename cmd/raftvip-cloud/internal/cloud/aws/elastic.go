@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"time"
 
 	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
 	"github.com/raftvip/raftvip/internal/announce/message"
@@ -51,19 +52,51 @@ func (p *Provider) findElastic(ctx context.Context, e elastic) (nic, association
 // checkElastic asks whether the elastic IP may be associated. It leaves out the target private
 // address, which may also move and may not be here yet.
 func (p *Provider) checkElastic(ctx context.Context, e elastic) error {
-	own, _, err := p.findElastic(ctx, e)
+	own, at, err := p.findElastic(ctx, e)
+	if err == nil {
+		err = p.checkTarget(ctx, own, e)
+	}
 	if err != nil {
 		return err
+	}
+	if p.strict && at.ID != "" {
+		err := p.call(ctx, "disassociate "+e.public.String(), act("DisassociateAddress").with("AssociationId", at.ID).dryRun(), nil)
+		if cloud.Is(err, message.Auth) {
+			return err
+		}
 	}
 	ask := act("AssociateAddress").with("AllocationId", e.allocation).with("NetworkInterfaceId", own.id).with("AllowReassociation", "true")
 	return p.call(ctx, "associate "+e.public.String(), ask.dryRun(), nil)
 }
 
+// checkTarget refuses a private address that has another elastic IP, which EC2 would disassociate.
+func (p *Provider) checkTarget(ctx context.Context, own nic, e elastic) error {
+	described, err := p.describe(ctx, own)
+	cloud.Optional(ctx, err)
+	for _, to := range described.IPv4 {
+		switch target := to.Address == e.private.String() || to.Primary && !e.private.IsValid(); {
+		case !target || to.Public == "" || to.Allocation == e.allocation:
+		case to.Allocation == "":
+			cloud.Warn(ctx, fmt.Sprintf("%s replaces this node's automatic public address %s, and the node may then not reach EC2 for minutes after a move; add: to PRIVATE", e.public, to.Public))
+		default:
+			return cloud.Fault("associate "+e.public.String(), fmt.Errorf("it would displace %s from %s; name another private address with: to PRIVATE", to.Public, to.Address), message.Config)
+		}
+	}
+	return nil
+}
+
+// associateTimeout limits the wait for the answer to AssociateAddress, which is lost if the request
+// changes the public source of its own connection.
+const associateTimeout = 5 * time.Second
+
 // takeElastic associates an elastic IP with this machine. With fencing strict it first removes the
 // observed association by its ID, and then associates the address only if it is still free.
 func (p *Provider) takeElastic(ctx context.Context, e elastic) (bool, error) {
 	own, at, err := p.findElastic(ctx, e)
-	if err != nil || at.holder(e) == own.id {
+	if err != nil && !p.blind(err) || at.holder(e) == own.id {
+		return false, err
+	}
+	if err := p.checkTarget(ctx, own, e); err != nil {
 		return false, err
 	}
 	if p.strict && at.ID != "" {
@@ -75,6 +108,8 @@ func (p *Provider) takeElastic(ctx context.Context, e elastic) (bool, error) {
 	if e.private.IsValid() {
 		give.with("PrivateIpAddress", e.private.String())
 	}
+	ctx, cancel := context.WithTimeout(ctx, associateTimeout)
+	defer cancel()
 	err = p.call(ctx, fmt.Sprintf("associate %s with %s", e.public, own.id), give, nil)
 	return err == nil, err
 }

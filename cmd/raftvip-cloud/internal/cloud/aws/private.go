@@ -2,6 +2,7 @@ package aws
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -64,10 +65,42 @@ func (p *Provider) metadata(ctx context.Context, path string) (string, error) {
 
 // An eni is a network interface, as EC2 has it.
 type eni struct {
-	ID          string   `xml:"networkInterfaceId"`
-	SourceCheck bool     `xml:"sourceDestCheck"`
-	IPv4        []string `xml:"privateIpAddressesSet>item>privateIpAddress"`
-	IPv6        []string `xml:"ipv6AddressesSet>item>ipv6Address"`
+	ID          string           `xml:"networkInterfaceId"`
+	SourceCheck bool             `xml:"sourceDestCheck"`
+	IPv4        []privateAddress `xml:"privateIpAddressesSet>item"`
+	IPv6        []string         `xml:"ipv6AddressesSet>item>ipv6Address"`
+}
+
+type privateAddress struct {
+	Address    string `xml:"privateIpAddress"`
+	Primary    bool   `xml:"primary"`
+	Public     string `xml:"association>publicIp"`
+	Allocation string `xml:"association>allocationId"` // "" for an automatic public address
+}
+
+func (i eni) addresses() (all []netip.Addr) {
+	listed := slices.Clone(i.IPv6)
+	for _, a := range i.IPv4 {
+		listed = append(listed, a.Address)
+	}
+	for _, text := range listed {
+		if a, err := netip.ParseAddr(text); err == nil {
+			all = append(all, a)
+		}
+	}
+	return all
+}
+
+// describe reads an interface of this machine.
+func (p *Provider) describe(ctx context.Context, own nic) (eni, error) {
+	var out enis
+	if err := p.call(ctx, "look at "+own.id, act("DescribeNetworkInterfaces").list("NetworkInterfaceId", own.id), &out); err != nil {
+		return eni{}, err
+	}
+	if len(out.All) == 0 {
+		return eni{}, cloud.Fault("look at "+own.id, errors.New("EC2 does not list it yet"), message.Conflict)
+	}
+	return out.All[0], nil
 }
 
 type enis struct {
@@ -86,9 +119,12 @@ func (p *Provider) holders(ctx context.Context, own nic, all []netip.Addr) (map[
 			return nil, err
 		}
 		for _, i := range out.All {
-			for _, text := range append(i.IPv4, i.IPv6...) {
-				if a, err := netip.ParseAddr(text); err == nil {
-					found[a] = i.ID
+			for _, a := range i.addresses() {
+				found[a] = i.ID
+			}
+			for _, a := range i.IPv4 {
+				if a.Primary && i.ID != own.id && slices.Contains(texts(some), a.Address) {
+					return nil, cloud.Fault("take "+a.Address+" from "+i.ID, errors.New("it is the primary address of that interface and cannot be removed"), message.Config)
 				}
 			}
 		}
@@ -117,7 +153,7 @@ func texts(all []netip.Addr) []string {
 	return s
 }
 
-// checkPrivate returns an error if the addresses are not in the device's subnet.
+// checkPrivate returns an error if the addresses could not be assigned to the device's interface.
 func (p *Provider) checkPrivate(ctx context.Context, device string, all []netip.Addr) error {
 	own, err := p.nic(ctx, device)
 	if err != nil {
@@ -140,8 +176,39 @@ func (p *Provider) checkPrivate(ctx context.Context, device string, all []netip.
 				a, own.subnet, strings.Join(strings.Fields(blocks), ", "), own.id)}
 		}
 	}
-	_, err = p.holders(ctx, own, all)
-	return err
+	if _, err = p.holders(ctx, own, all); err != nil {
+		return err
+	}
+	return p.checkRoom(ctx, own, all)
+}
+
+// checkRoom compares the number of addresses with the limit of the instance type.
+func (p *Provider) checkRoom(ctx context.Context, own nic, wanted []netip.Addr) error {
+	described, err := p.describe(ctx, own)
+	if err != nil {
+		return err
+	}
+	kind, err := p.metadata(ctx, "instance-type")
+	if err != nil {
+		return err
+	}
+	var limits struct {
+		IPv4 int `xml:"instanceTypeSet>item>networkInfo>ipv4AddressesPerInterface"`
+		IPv6 int `xml:"instanceTypeSet>item>networkInfo>ipv6AddressesPerInterface"`
+	}
+	cloud.Optional(ctx, p.call(ctx, "check the address limit of "+kind, act("DescribeInstanceTypes").list("InstanceType", kind), &limits))
+	all := append(described.addresses(), wanted...)
+	slices.SortFunc(all, netip.Addr.Compare)
+	for _, some := range byFamily(slices.Compact(all)) {
+		limit := limits.IPv4
+		if some[0].Is6() {
+			limit = limits.IPv6
+		}
+		if limit > 0 && len(some) > limit {
+			return cloud.Fault("assign addresses to "+own.id, fmt.Errorf("it would have %d of one family, and %s allows %d; use a larger instance type or route", len(some), kind, limit), message.Config)
+		}
+	}
+	return nil
 }
 
 // takePrivate assigns the addresses to the device's interface.
@@ -151,7 +218,7 @@ func (p *Provider) takePrivate(ctx context.Context, device string, all []netip.A
 		return false, err
 	}
 	holders, err := p.holders(ctx, own, all)
-	if err != nil {
+	if err != nil && !p.blind(err) {
 		return false, err
 	}
 	missing := slices.DeleteFunc(slices.Clone(all), func(a netip.Addr) bool { return holders[a] == own.id })
@@ -173,7 +240,7 @@ func (p *Provider) takePrivate(ctx context.Context, device string, all []netip.A
 		}
 	}
 	if len(missing) == 0 {
-		return false, nil
+		return false, p.delivered(ctx, own, all) // EC2's list may be ahead of the move, or stale
 	}
 	return true, p.confirm(ctx, own, missing)
 }
@@ -196,31 +263,38 @@ func (p *Provider) assign(ctx context.Context, own nic, all []netip.Addr) error 
 	return p.call(ctx, "assign "+strings.Join(texts(all), ", ")+" to "+own.id, give.with("NetworkInterfaceId", own.id), nil)
 }
 
-// confirm waits until the metadata lists the addresses, because AWS moves them asynchronously.
-func (p *Provider) confirm(ctx context.Context, own nic, all []netip.Addr) error {
-	items := map[bool]string{false: "local-ipv4s", true: "ipv6s"} // by Is6
-	for {
-		missing := slices.Clone(all)
-		for is6, item := range items {
-			if !slices.ContainsFunc(all, func(a netip.Addr) bool { return a.Is6() == is6 }) {
-				continue
-			}
-			have, err := p.metadata(ctx, own.path(item))
-			if err != nil {
-				return err
-			}
-			for text := range strings.FieldsSeq(have) {
-				if a, err := netip.ParseAddr(text); err == nil {
-					missing = slices.DeleteFunc(missing, func(m netip.Addr) bool { return m == a })
-				}
+// delivered returns a conflict unless the metadata lists the addresses.
+func (p *Provider) delivered(ctx context.Context, own nic, all []netip.Addr) error {
+	for _, missing := range byFamily(all) {
+		item := "local-ipv4s"
+		if missing[0].Is6() {
+			item = "ipv6s"
+		}
+		have, err := p.metadata(ctx, own.path(item))
+		if err != nil && !cloud.Is(err, message.Config) { // an empty list is 404
+			return err
+		}
+		for text := range strings.FieldsSeq(have) {
+			if a, err := netip.ParseAddr(text); err == nil {
+				missing = slices.DeleteFunc(missing, func(m netip.Addr) bool { return m == a })
 			}
 		}
-		if len(missing) == 0 {
-			return nil
+		if len(missing) > 0 {
+			return &message.Error{Class: message.Conflict, Text: "the metadata of " + own.id + " does not list " + strings.Join(texts(missing), ", ") + " yet"}
+		}
+	}
+	return nil
+}
+
+// confirm waits until the metadata lists the addresses, because AWS moves them asynchronously.
+func (p *Provider) confirm(ctx context.Context, own nic, all []netip.Addr) error {
+	for {
+		if err := p.delivered(ctx, own, all); !cloud.Is(err, message.Conflict) {
+			return err
 		}
 		select {
 		case <-ctx.Done():
-			return cloud.Fault("wait until "+own.id+" has "+strings.Join(texts(missing), ", "), context.Cause(ctx), message.Retryable)
+			return cloud.Fault("wait until "+own.id+" has "+strings.Join(texts(all), ", "), context.Cause(ctx), message.Retryable)
 		case <-time.After(confirmInterval):
 		}
 	}

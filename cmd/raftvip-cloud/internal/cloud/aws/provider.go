@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/aws/signer/v4"
@@ -37,7 +38,8 @@ type Provider struct {
 func New(ctx context.Context, s message.Cloud, client *http.Client) (cloud.Provider, error) {
 	p := &Provider{
 		client: client, endpoint: s.Endpoint, region: s.Region, strict: s.Strict, signer: v4.NewSigner(),
-		meta: imds.New(imds.Options{Endpoint: s.Metadata}),
+		// The SDK's own client would use the environment's proxy, and the gate would refuse its PUT.
+		meta: imds.New(imds.Options{Endpoint: s.Metadata, HTTPClient: &http.Client{Transport: &http.Transport{}, Timeout: 2 * time.Second}}),
 	}
 	var err error
 	if p.region == "" {
@@ -61,6 +63,7 @@ func New(ctx context.Context, s message.Cloud, client *http.Client) (cloud.Provi
 	}
 	file, err := config.LoadDefaultConfig(ctx, config.WithRegion(p.region), config.WithEC2IMDSEndpoint(s.Metadata),
 		config.WithSharedConfigFiles([]string{}), config.WithSharedCredentialsFiles([]string{s.Credentials}),
+		config.WithEC2RoleCredentialOptions(func(o *ec2rolecreds.Options) { o.Client = p.meta }),
 		config.WithSharedConfigProfile(cmp.Or(s.Profile, "default")))
 	if err != nil {
 		return nil, cloud.Fault("read credentials "+s.Credentials, err, message.Config)
@@ -127,7 +130,7 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Lo
 			return cloud.Location{}, err
 		}
 		for _, table := range r.tables {
-			see(own.id, found[table])
+			see(own.id, found[table].target)
 		}
 	}
 	return sight, nil
@@ -155,3 +158,7 @@ func (p *Provider) Ensure(ctx context.Context, all []message.Address) (changed b
 	}
 	return changed, errors.Join(errs...)
 }
+
+// blind reports whether a move goes on although a read has failed. EC2 throttles reads and changes
+// separately, and only fencing strict needs to know the holder.
+func (p *Provider) blind(err error) bool { return !p.strict && cloud.Is(err, message.Throttled) }

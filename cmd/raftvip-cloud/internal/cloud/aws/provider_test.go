@@ -1,11 +1,14 @@
 package aws_test
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
 	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud/aws"
@@ -47,12 +50,12 @@ var maker = cloud.Maker{New: aws.New, Reads: aws.Reads}
 
 func TestContract(t *testing.T) {
 	for name, c := range map[string]cloudtest.Contract{
-		"private address":         {Address: private, Settings: settings, Slow: true},
+		"private address":         {Address: private, Settings: settings, Slow: true, Blind: true},
 		"private address, strict": {Address: private, Settings: strict, Slow: true},
 		"IPv6 address":            {Address: six, Settings: settings, Slow: true},
-		"elastic address":         {Address: elastic, Settings: settings},
+		"elastic address":         {Address: elastic, Settings: settings, Blind: true},
 		"elastic address, strict": {Address: elastic, Settings: strict},
-		"route":                   {Address: cloudtest.Address("172.31.255.10", "route", "rtb-1"), Settings: settings},
+		"route":                   {Address: cloudtest.Address("172.31.255.10", "route", "rtb-1"), Settings: settings, Blind: true},
 	} {
 		c.Maker, c.Self, c.Next = maker, "lb1", "lb2"
 		c.New = func() cloudtest.World { return subnet(c.Address) }
@@ -122,4 +125,92 @@ func TestCredentialsFile(t *testing.T) {
 	if a := cloudtest.Start(t, maker, s).Ask(message.Preflight, private); a.OK || a.Error.Class != message.Config || strings.Contains(a.Error.Text, "secret") {
 		t.Errorf("readable for all: %+v", a)
 	}
+}
+
+func nodes(t *testing.T, f http.Handler) (lb1, lb2 *cloudtest.Node) {
+	at := cloudtest.Serve(t, f)
+	return cloudtest.Start(t, maker, settings(at, "lb1")), cloudtest.Start(t, maker, settings(at, "lb2"))
+}
+
+func TestOwnElasticIPStays(t *testing.T) {
+	f := subnet(elastic)
+	lb1, lb2 := nodes(t, f)
+	own := cloudtest.Address("198.51.100.9", "elastic_ip", "eipalloc-2")
+	lb2.Refuses(message.Config, "same private address", own, elastic)
+	lb1.Takes(1, own)
+	lb1.Refuses(message.Config, "would displace 198.51.100.9", elastic)
+	if lb1.Own(1, elastic).OK {
+		t.Error("ensure has succeeded")
+	}
+	lb1.Takes(1, private, cloudtest.Address("198.51.100.7", "elastic_ip", "eipalloc-1", "to", "10.0.0.50"))
+	cloudtest.Holds(t, f, "lb1", "198.51.100.7", "198.51.100.9")
+}
+
+func TestAutomaticPublicAddress(t *testing.T) {
+	lb1, _ := nodes(t, cloudfake.NewAWS(netip.MustParsePrefix("10.0.0.0/24"),
+		cloudfake.Machine{Name: "lb1", MAC: "02:00:00:00:00:01", Address: netip.MustParseAddr("10.0.0.1"), Public: "203.0.113.1"}))
+	lb1.Ready("203.0.113.1", elastic)
+}
+
+func TestPrivateLimits(t *testing.T) {
+	f := subnet()
+	lb1, lb2 := nodes(t, f)
+	lb1.Refuses(message.Config, "primary address", cloudtest.Address("10.0.0.2", "private_ip"))
+	three := []message.Address{private, cloudtest.Address("10.0.0.51", "private_ip"), cloudtest.Address("10.0.0.52", "private_ip"), six}
+	lb1.Takes(1, three...)
+	lb1.Ready("", three...)
+	lb2.Refuses(message.Config, "t3.small allows 4", three...)
+	f.Set(cloudfake.Faults{Forbid: "DescribeInstanceTypes"}) // as the policy of the first release does
+	lb1.Ready("ec2:DescribeInstanceTypes", private)
+}
+
+func TestPermissionsForLater(t *testing.T) {
+	f := subnet(elastic)
+	lb1, _ := nodes(t, f)
+	f.Set(cloudfake.Faults{Forbid: "ReplaceRoute"})
+	lb1.Refuses(message.Auth, "ec2:ReplaceRoute", routed)
+	lb1.Takes(1, routed)
+	f.Set(cloudfake.Faults{Forbid: "CreateRoute"})
+	lb1.Ready("ec2:CreateRoute", routed)
+	f.Set(cloudfake.Faults{Forbid: "DisassociateAddress"})
+	cloudtest.Start(t, maker, strict(cloudtest.Serve(t, f), "lb1")).Refuses(message.Auth, "ec2:DisassociateAddress", elastic)
+}
+
+func TestListedIsNotDelivered(t *testing.T) {
+	f := subnet()
+	lb1, _ := nodes(t, f)
+	f.Set(cloudfake.Faults{Steps: -1})
+	for range 2 {
+		if lb1.OwnWithin(300*time.Millisecond, private).OK {
+			t.Fatal("ensure has succeeded before the metadata has the address")
+		}
+	}
+}
+
+func TestDefaultRoute(t *testing.T) {
+	f := subnet()
+	lb1, lb2 := nodes(t, f)
+	nat := cloudtest.Address("172.31.255.10", "route", "rtb-1", "destination", "0.0.0.0/0")
+	lb1.Ready("", nat)
+	lb1.Takes(1, nat)
+	lb2.Takes(2, nat)
+	lb2.Sees(true, nat)
+	cloudtest.Holds(t, f, "lb2", "0.0.0.0/0")
+	lb1.Ready("own traffic", cloudtest.Address("172.31.255.10", "route", "rtb-2", "destination", "0.0.0.0/0"))
+}
+
+// TestMain sets a proxy that refuses everything. Go reads the variable only once.
+func TestMain(m *testing.M) {
+	proxy := httptest.NewServer(http.NotFoundHandler())
+	defer proxy.Close()
+	os.Setenv("HTTP_PROXY", proxy.URL)
+	os.Setenv("NO_PROXY", "localhost")
+	m.Run()
+}
+
+func TestMetadataBypassesTheProxy(t *testing.T) {
+	s := settings(cloudtest.Serve(t, subnet()), "lb1")
+	// This reaches the same listener, but Go does not exempt it from the proxy.
+	s.Metadata = strings.Replace(s.Metadata, "127.0.0.1", "0.0.0.0", 1)
+	cloudtest.Start(t, maker, s).Ready("", private)
 }

@@ -106,10 +106,13 @@ func refused(attempt string, a action, answer *http.Response, text []byte) error
 	if says.Code == "DryRunOperation" {
 		return nil
 	}
+	if says.Code == "UnauthorizedOperation" {
+		attempt += " with ec2:" + a["Action"][0]
+	}
 	class := classOf(says.Code)
 	switch {
-	case says.Code == "InvalidParameterValue" && !a.reads():
-		class = message.Conflict // so it says that somebody has moved an address since
+	case says.Code == "InvalidParameterValue" && !a.reads(), says.Code == "InvalidNetworkInterfaceID.NotFound":
+		class = message.Conflict // an address has moved, or its holder was deleted, since the last read
 	case class == "" && answer.StatusCode == http.StatusBadRequest:
 		class = message.Retryable
 	case class == "":
@@ -122,7 +125,8 @@ func refused(attempt string, a action, answer *http.Response, text []byte) error
 var (
 	authCodes = []string{"AuthFailure", "Blocked", "ExpiredToken", "InvalidClientTokenId", "MissingAuthenticationToken", "OptInRequired",
 		"PendingVerification", "RequestExpired", "SignatureDoesNotMatch", "UnauthorizedOperation"}
-	conflictCodes = []string{"IncorrectState", "InvalidAssociationID.NotFound", "InvalidIPAddress.InUse", "Resource.AlreadyAssociated", "RouteAlreadyExists"}
+	conflictCodes = []string{"IncorrectState", "IncorrectInstanceState", "InvalidRoute.NotFound", "InvalidState",
+		"InvalidAssociationID.NotFound", "InvalidIPAddress.InUse", "Resource.AlreadyAssociated", "RouteAlreadyExists"}
 )
 
 // classOf returns the class of an EC2 error, or "" if the error is unknown.

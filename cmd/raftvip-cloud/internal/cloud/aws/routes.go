@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
+	"slices"
 
 	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
 	"github.com/raftvip/raftvip/internal/announce/message"
@@ -21,34 +21,40 @@ type route struct {
 	Transit  string `xml:"transitGatewayId"`
 }
 
-// findRoutes returns the target of the route to the address, by route table. Tables without such a
-// route are left out.
-func (p *Provider) findRoutes(ctx context.Context, r routes) (nic, map[string]string, error) {
+// A routeTable has the target of the route to one destination, or "", and the subnets that use it.
+type routeTable struct {
+	target  string
+	subnets []string
+}
+
+// findRoutes returns the route tables by their IDs.
+func (p *Provider) findRoutes(ctx context.Context, r routes) (nic, map[string]routeTable, error) {
 	own, err := p.nic(ctx, r.device)
 	if err != nil {
 		return own, nil, err
 	}
 	var out struct {
 		Tables []struct {
-			ID     string  `xml:"routeTableId"`
-			Routes []route `xml:"routeSet>item"`
+			ID      string   `xml:"routeTableId"`
+			Routes  []route  `xml:"routeSet>item"`
+			Subnets []string `xml:"associationSet>item>subnetId"`
 		} `xml:"routeTableSet>item"`
 	}
-	if err := p.call(ctx, "look for the routes to "+r.address.String(), act("DescribeRouteTables").list("RouteTableId", r.tables...), &out); err != nil {
+	if err := p.call(ctx, "look for the routes to "+r.destination.String(), act("DescribeRouteTables").list("RouteTableId", r.tables...), &out); err != nil {
 		return own, nil, err
 	}
-	found := make(map[string]string)
+	found := make(map[string]routeTable)
 	for _, t := range out.Tables {
+		table := routeTable{subnets: t.Subnets}
 		for _, to := range t.Routes {
-			if to.IPv4 == r.destination() || to.IPv6 == r.destination() {
-				found[t.ID] = cmp.Or(to.NIC, to.Instance, to.Gateway, to.Transit, "another target")
+			if to.IPv4 == r.destination.String() || to.IPv6 == r.destination.String() {
+				table.target = cmp.Or(to.NIC, to.Instance, to.Gateway, to.Transit, "another target")
 			}
 		}
+		found[t.ID] = table
 	}
 	return own, found, nil
 }
-
-func (r routes) destination() string { return netip.PrefixFrom(r.address, r.address.BitLen()).String() }
 
 // lead builds the action that points a table's route to an interface. Replacing a route and
 // creating one are different actions.
@@ -58,10 +64,10 @@ func (r routes) lead(table string, own nic, exists bool) action {
 		do = act("ReplaceRoute")
 	}
 	destination := "DestinationCidrBlock"
-	if r.address.Is6() {
+	if r.destination.Addr().Is6() {
 		destination = "DestinationIpv6CidrBlock"
 	}
-	return do.with("RouteTableId", table).with("NetworkInterfaceId", own.id).with(destination, r.destination())
+	return do.with("RouteTableId", table).with("NetworkInterfaceId", own.id).with(destination, r.destination.String())
 }
 
 // checkRoutes checks that the routes may be changed and that the interface accepts routed packets.
@@ -70,34 +76,51 @@ func (p *Provider) checkRoutes(ctx context.Context, r routes) error {
 	if err != nil {
 		return err
 	}
-	attempt := fmt.Sprintf("route %s to %s", r.address, own.id)
-	var out enis
-	if err := p.call(ctx, "look at "+own.id, act("DescribeNetworkInterfaces").list("NetworkInterfaceId", own.id), &out); err != nil {
+	attempt := fmt.Sprintf("route %s to %s", r.destination, own.id)
+	described, err := p.describe(ctx, own)
+	if err != nil {
 		return err
 	}
-	if len(out.All) == 1 && out.All[0].SourceCheck {
+	if described.SourceCheck {
 		return cloud.Fault(attempt, errors.New("the interface's source/destination check drops the packets: switch it off"), message.Config)
 	}
 	for _, table := range r.tables {
-		if err := p.call(ctx, attempt+" in "+table, r.lead(table, own, found[table] != "").dryRun(), nil); err != nil {
+		if r.destination.Bits() == 0 && slices.Contains(found[table].subnets, own.subnet) {
+			cloud.WarnOwnRoute(ctx, table, "give the nodes' subnet its own route table")
+		}
+		if err := p.mayRoute(ctx, attempt+" in "+table, r, table, own, found[table].target != ""); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// mayRoute tries the action that is needed now, and then the permission for the other.
+func (p *Provider) mayRoute(ctx context.Context, attempt string, r routes, table string, own nic, exists bool) error {
+	if err := p.call(ctx, attempt, r.lead(table, own, exists).dryRun(), nil); err != nil {
+		return err
+	}
+	err := p.call(ctx, attempt, r.lead(table, own, !exists).dryRun(), nil)
+	if !exists && cloud.Is(err, message.Auth) {
+		return err // every later owner has to replace the route
+	}
+	cloud.Optional(ctx, err)
+	return nil
+}
+
 // takeRoutes points the routes to this machine.
 func (p *Provider) takeRoutes(ctx context.Context, r routes) (changed bool, err error) {
 	own, found, err := p.findRoutes(ctx, r)
-	if err != nil {
+	blind := p.blind(err)
+	if err != nil && !blind {
 		return false, err
 	}
 	var errs []error
 	for _, table := range r.tables {
-		if found[table] == own.id {
+		if found[table].target == own.id {
 			continue
 		}
-		err := p.call(ctx, fmt.Sprintf("route %s to %s in %s", r.address, own.id, table), r.lead(table, own, found[table] != ""), nil)
+		err := p.call(ctx, fmt.Sprintf("route %s to %s in %s", r.destination, own.id, table), r.lead(table, own, blind || found[table].target != ""), nil)
 		changed = changed || err == nil
 		errs = append(errs, err)
 	}

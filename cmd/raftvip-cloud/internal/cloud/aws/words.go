@@ -24,11 +24,11 @@ type elastic struct {
 	private    netip.Addr // to which it leads; the zero value: the interface's first
 }
 
-// routes to an address are to lead to an interface of this machine.
+// routes to a destination are to lead to an interface of this machine.
 type routes struct {
-	address netip.Addr
-	device  string
-	tables  []string
+	destination netip.Prefix
+	device      string
+	tables      []string
 }
 
 func (p *Provider) parse(all []message.Address) (wanted, error) {
@@ -37,9 +37,13 @@ func (p *Provider) parse(all []message.Address) (wanted, error) {
 		wrong := func(format string, args ...any) error {
 			return &message.Error{Class: message.Config, Text: fmt.Sprintf("announce %s %s: ", a.Address, strings.Join(a.Words, " ")) + fmt.Sprintf(format, args...)}
 		}
+		destination, words, err := a.Destination()
+		if err != nil {
+			return w, err
+		}
 		kind, rest := "", []string(nil)
-		if len(a.Words) > 0 {
-			kind, rest = a.Words[0], a.Words[1:]
+		if len(words) > 0 {
+			kind, rest = words[0], words[1:]
 		}
 		switch {
 		case kind == "private_ip" && len(rest) == 0:
@@ -50,10 +54,12 @@ func (p *Provider) parse(all []message.Address) (wanted, error) {
 				return w, wrong("%s is not an allocation ID: must begin with eipalloc-", e.allocation)
 			}
 			if len(rest) == 3 {
-				var err error
 				if e.private, err = netip.ParseAddr(rest[2]); err != nil || !e.private.Is4() {
 					return w, wrong("%s: must be a private IPv4 address", rest[2])
 				}
+			}
+			if slices.ContainsFunc(w.elastic, func(o elastic) bool { return o.device == e.device && o.private == e.private }) {
+				return w, wrong("another elastic IP leads to the same private address; give each its own with: to PRIVATE")
 			}
 			w.elastic = append(w.elastic, e)
 		case kind == "route" && len(rest) > 0:
@@ -63,9 +69,9 @@ func (p *Provider) parse(all []message.Address) (wanted, error) {
 			if p.strict {
 				return w, wrong("fencing strict: AWS cannot replace a route conditionally; use a cloud block with fencing fast")
 			}
-			w.routes = append(w.routes, routes{a.Address, a.Device, rest})
+			w.routes = append(w.routes, routes{destination, a.Device, rest})
 		default:
-			return w, wrong("must be private_ip, elastic_ip ALLOCATION [to PRIVATE] or route TABLE...")
+			return w, wrong("must be private_ip, elastic_ip ALLOCATION [to PRIVATE] or route TABLE... [destination PREFIX]")
 		}
 	}
 	return w, nil

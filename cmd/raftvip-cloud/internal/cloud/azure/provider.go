@@ -10,8 +10,9 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
+	"net/netip"
+	"net/url"
 	"strings"
 
 	"golang.org/x/oauth2"
@@ -50,13 +51,9 @@ func New(ctx context.Context, s message.Cloud, client *http.Client) (cloud.Provi
 	if err := json.Unmarshal(b, &p.self); err != nil {
 		return nil, cloud.Fault("read the metadata of this machine", err, message.Retryable)
 	}
-	tokens, err := tokenSource(client, s.Credentials, s.Metadata, endpoint)
-	if err != nil {
-		return nil, err
-	}
-	p.client = &http.Client{Transport: &oauth2.Transport{Source: tokens, Base: client.Transport}}
 	p.project = cmp.Or(s.Project, p.self.Subscription)
-	return p, nil
+	p.client, err = cloud.WithTokens(client, func(c *http.Client) (oauth2.TokenSource, error) { return tokenSource(c, s, endpoint) })
+	return p, err
 }
 
 // asked is the header that the metadata service requires.
@@ -66,12 +63,17 @@ func metadataURL(configured string) string {
 	return strings.TrimRight(cmp.Or(configured, "http://169.254.169.254"), "/") + "/metadata/"
 }
 
-// tokenSource returns tokens for a resource: those of a credentials file, or else the machine's.
-func tokenSource(client *http.Client, credentials, metadata, resource string) (oauth2.TokenSource, error) {
-	if credentials != "" {
-		return principal(credentials, resource, client)
+// tokenSource returns tokens for a resource: those of a credentials file, or else those of the
+// machine's identity. The profile is the client ID of one of several identities.
+func tokenSource(client *http.Client, s message.Cloud, resource string) (oauth2.TokenSource, error) {
+	if s.Credentials != "" {
+		return principal(s.Credentials, resource, client)
 	}
-	return cloud.MachineToken(client, metadataURL(metadata)+"identity/oauth2/token?api-version=2018-02-01&resource="+resource+"/", asked), nil
+	query := url.Values{"api-version": {"2018-02-01"}, "resource": {resource + "/"}}
+	if s.Profile != "" {
+		query.Set("client_id", s.Profile)
+	}
+	return cloud.MachineToken(client, metadataURL(s.Metadata)+"identity/oauth2/token?"+query.Encode(), asked), nil
 }
 
 // tokenPath ends the URL that a service principal gets its tokens from.
@@ -106,31 +108,48 @@ func Reads(r *http.Request) bool {
 
 // wanted holds the parsed announce arguments of the addresses.
 type wanted struct {
-	configured []message.Address
+	configured []configured
 	routes     []routed
 }
 
-// A routed address is to be reached by a route in this table of this resource group.
+// A configured address is to be an IP configuration of a device's interface.
+type configured struct {
+	address netip.Addr
+	device  string
+	public  string // the ID of the public IP that moves with it, or ""
+}
+
+// A routed destination is to lead to a device's interface.
 type routed struct {
-	message.Address
+	destination  netip.Prefix
+	device       string
 	group, table string
+}
+
+// inGroup splits [GROUP/]NAME.
+func (p *Provider) inGroup(word string) (group, name string) {
+	if group, name, ok := strings.Cut(word, "/"); ok {
+		return group, name
+	}
+	return p.self.Group, word
 }
 
 func (p *Provider) parse(all []message.Address) (wanted, error) {
 	var w wanted
 	for _, a := range all {
-		switch {
-		case len(a.Words) == 1 && a.Words[0] == "nic_ip":
-			w.configured = append(w.configured, a)
-		case len(a.Words) == 2 && a.Words[0] == "route":
-			r := routed{a, p.self.Group, a.Words[1]}
-			if group, table, ok := strings.Cut(a.Words[1], "/"); ok {
-				r.group, r.table = group, table
-			}
-			w.routes = append(w.routes, r)
+		switch destination, words, err := a.Destination(); {
+		case err != nil:
+			return w, err
+		case len(words) == 1 && words[0] == "nic_ip":
+			w.configured = append(w.configured, configured{a.Address, a.Device, ""})
+		case len(words) == 3 && words[0] == "nic_ip" && words[1] == "public":
+			group, name := p.inGroup(words[2])
+			w.configured = append(w.configured, configured{a.Address, a.Device, networkPath(p.self.Subscription, group) + "publicIPAddresses/" + name})
+		case len(words) == 2 && words[0] == "route":
+			group, table := p.inGroup(words[1])
+			w.routes = append(w.routes, routed{destination, a.Device, group, table})
 		default:
-			return w, cloud.Fault("announce "+a.Address.String(),
-				fmt.Errorf("%q: must be nic_ip or route [GROUP/]TABLE", strings.Join(a.Words, " ")), message.Config)
+			return w, cloud.Fault("announce "+a.Address.String(), message.CloudDrivers["azure"].Usage(a.Words), message.Config)
 		}
 	}
 	return w, nil
@@ -142,20 +161,17 @@ func (p *Provider) fetch(ctx context.Context, all []message.Address) (wanted, ne
 	if err != nil {
 		return w, network{}, err
 	}
-	n, err := p.network(ctx)
+	n, err := p.network(ctx, w)
 	return w, n, err
 }
 
-// Preflight implements cloud.Provider. It cannot check the permission to make changes.
+// Preflight implements cloud.Provider.
 func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
 	w, n, err := p.fetch(ctx, all)
 	if err != nil {
 		return err
 	}
-	var errs []error
-	for _, a := range w.configured {
-		errs = append(errs, n.check(a))
-	}
+	errs := []error{p.checkConfigured(ctx, n, w.configured)}
 	for _, r := range w.routes {
 		errs = append(errs, p.checkRoute(ctx, n, r))
 	}
@@ -175,12 +191,11 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Lo
 		}
 	}
 	for _, a := range w.configured {
-		own, err := n.own(a.Device)
+		own, err := n.own(a.device)
 		if err != nil {
 			return cloud.Location{}, err
 		}
-		holder := n.holder(own, a.Address)
-		see(holder == own, holder.machine())
+		see(own.delivers(a), n.holder(own, a.address).machine())
 	}
 	for _, r := range w.routes {
 		hop, err := n.hop(r)
@@ -191,7 +206,7 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Lo
 		if err != nil {
 			return cloud.Location{}, err
 		}
-		see(found.holder() == hop, found.holder())
+		see(found.delivers(hop), found.holder())
 	}
 	return s, nil
 }

@@ -1,11 +1,16 @@
 package azure_test
 
 import (
+	"encoding/json"
+	"fmt"
+	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
 	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud/azure"
@@ -92,6 +97,138 @@ func TestFaults(t *testing.T) {
 			a := cloudtest.Start(t, maker, settings(url, "lb1")).Ask(message.Preflight, tt.a)
 			if a.OK || a.Error.Class != message.Config || !strings.Contains(a.Error.Text, tt.text) {
 				t.Errorf("%+v", a.Error)
+			}
+		})
+	}
+}
+
+func nodes(t *testing.T, f http.Handler) (lb1, lb2 *cloudtest.Node) {
+	at := cloudtest.Serve(t, f)
+	return cloudtest.Start(t, maker, settings(at, "lb1")), cloudtest.Start(t, maker, settings(at, "lb2"))
+}
+
+// withOwnPublic has two machines, of which lb2 has the public address "own".
+func withOwnPublic() *cloudfake.Azure {
+	return cloudfake.NewAzure(
+		cloudfake.Machine{Name: "lb1", Address: netip.MustParseAddr("10.0.0.1")},
+		cloudfake.Machine{Name: "lb2", Address: netip.MustParseAddr("10.0.0.2"), Public: "own"})
+}
+
+func TestPermissions(t *testing.T) {
+	f := withOwnPublic()
+	f.Give("lb2", configured.Address)
+	lb1, _ := nodes(t, f)
+	for _, action := range []string{"networkInterfaces/write", "virtualNetworks/subnets/join/action", "publicIPAddresses/join/action", "routeTables/routes/write"} {
+		f.Set(cloudfake.Faults{Forbid: "Microsoft.Network/" + action})
+		lb1.Refuses(message.Auth, action, configured, routed)
+	}
+	lb1.Ready("", configured)
+}
+
+func TestPublicAddressMoves(t *testing.T) {
+	f := withOwnPublic()
+	f.Give("lb1", configured.Address)
+	lb1, lb2 := nodes(t, f)
+	public := cloudtest.Address("10.0.0.50", "nic_ip", "public", "web")
+	lb1.Sees(false, public)
+	lb1.Takes(1, public)
+	lb1.Refuses(message.Config, "is attached", cloudtest.Address("10.0.0.51", "nic_ip", "public", "g/own"))
+	lb2.Refuses(message.Config, "nic_ip public web", configured)
+	lb2.Ready("", public)
+	lb2.Takes(2, public)
+	lb2.Sees(true, public)
+	cloudtest.Holds(t, f, "lb2", "10.0.0.50", "web", "own")
+}
+
+func TestInterfacesOfOthers(t *testing.T) {
+	f := subscription(configured)
+	f.Others = []json.RawMessage{
+		[]byte(`{"properties": {"ipConfigurations": [{"properties": {"privateIPAddress": "10.0.0.128/28"}}]}}`),
+		[]byte(`{"properties": {"primary": "a new type"}}`), []byte(`null`),
+	}
+	lb1, _ := nodes(t, f)
+	lb1.Takes(1, configured, routed)
+}
+
+func TestListLags(t *testing.T) {
+	f := subscription(configured)
+	f.Unlisted = 3
+	lb1, _ := nodes(t, f)
+	lb1.Takes(1, configured)
+}
+
+func TestListedIsNotDelivered(t *testing.T) {
+	for _, a := range []message.Address{configured, routed} {
+		f := subscription(a)
+		_, lb2 := nodes(t, f)
+		f.SetState("Updating")
+		if lb2.OwnWithin(200*time.Millisecond, a).OK || f.Changes() != 0 {
+			t.Errorf("%s: ensure has not waited for the running operation", a.Words)
+		}
+		f.SetState("Failed")
+		lb2.Sees(false, a)
+		lb2.Takes(1, a)
+		lb2.Sees(true, a)
+	}
+}
+
+func TestOneIPv6Address(t *testing.T) {
+	six, other := cloudtest.Address("2001:db8::50", "nic_ip"), cloudtest.Address("2001:db8::2", "nic_ip")
+	lb1, lb2 := nodes(t, subscription(other))
+	lb1.Ready("", six)
+	lb1.Refuses(message.Config, "one IPv6", six, other)
+	lb2.Refuses(message.Config, "one IPv6", six)
+}
+
+func TestNextHopDoesNotMove(t *testing.T) {
+	f := subscription(configured)
+	lb1, lb2 := nodes(t, f)
+	lb2.Takes(1, routed)
+	lb1.Takes(1, configured)
+	cloudtest.Holds(t, f, "lb2", "172.31.255.10")
+}
+
+func TestDefaultRoute(t *testing.T) {
+	f := subscription()
+	lb1, lb2 := nodes(t, f)
+	nat := cloudtest.Address("172.31.255.10", "route", "t", "destination", "0.0.0.0/0")
+	half := cloudtest.Address("172.31.255.10", "route", "t", "destination", "0.0.0.0/1")
+	lb1.Takes(1, nat, half)
+	lb2.Takes(2, nat, half)
+	cloudtest.Holds(t, f, "lb2", "0.0.0.0/0", "0.0.0.0/1")
+}
+
+func TestSeveralIdentities(t *testing.T) {
+	f := subscription()
+	f.Identity = "client-1"
+	s := settings(cloudtest.Serve(t, f), "lb1")
+	cloudtest.Start(t, maker, s).Refuses(message.Config, "Multiple user assigned identities", configured)
+	s.Profile = "client-1"
+	cloudtest.Start(t, maker, s).Ready("", configured)
+}
+
+// The metadata service hands out cached tokens, whose expires_in counts from their issue.
+func TestOldTokenIsReplaced(t *testing.T) {
+	for name, tt := range map[string]struct {
+		left    time.Duration
+		revoked bool
+	}{"about to expire": {time.Second, false}, "revoked": {time.Hour, true}} {
+		t.Run(name, func(t *testing.T) {
+			var issued, used atomic.Int32
+			f := subscription()
+			lb1, _ := nodes(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				switch {
+				case strings.HasSuffix(r.URL.Path, "/token") && issued.Add(1) == 1:
+					fmt.Fprintf(w, `{"access_token": "old", "expires_in": "86399", "expires_on": "%d"}`, time.Now().Add(tt.left).Unix())
+				case r.Header.Get("Authorization") == "Bearer old" && used.Add(1) > 0 && tt.revoked:
+					w.WriteHeader(http.StatusUnauthorized)
+				default:
+					f.ServeHTTP(w, r)
+				}
+			}))
+			lb1.Takes(1, configured)
+			if used.Load() != 1 {
+				t.Errorf("the old token was sent %d times", used.Load())
 			}
 		})
 	}

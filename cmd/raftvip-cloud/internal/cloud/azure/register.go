@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
+	"github.com/raftvip/raftvip/internal/announce/message"
 	"github.com/raftvip/raftvip/internal/register"
 	"github.com/raftvip/raftvip/internal/register/bucket"
 )
@@ -16,7 +17,7 @@ import (
 func Register(at register.Location, local register.Local) register.Store {
 	client := cloud.TokenClient()
 	return bucket.New(local, func(_ context.Context, credentials string) (bucket.Service, error) {
-		tokens, err := tokenSource(client, credentials, local.Metadata, "https://storage.azure.com")
+		tokens, err := tokenSource(client, message.Cloud{Credentials: credentials, Metadata: local.Metadata}, "https://storage.azure.com")
 		return bucket.Service{
 			URL:      cmp.Or(local.Endpoint, "https://"+at.Name+".blob.core.windows.net") + "/" + at.Path,
 			IfAbsent: http.Header{"If-None-Match": {"*"}, "X-Ms-Blob-Type": {"BlockBlob"}},

@@ -19,6 +19,48 @@ const (
 	pollInterval = 500 * time.Millisecond
 )
 
+// A reference names another resource.
+type reference struct {
+	ID string `json:"id"`
+}
+
+// networkPath begins the IDs of the network resources of a group.
+func networkPath(subscription, group string) string {
+	return "/subscriptions/" + subscription + "/resourceGroups/" + group + "/providers/Microsoft.Network/"
+}
+
+// last returns the name in an ID.
+func last(id string) string { return id[strings.LastIndex(id, "/")+1:] }
+
+// A state is a resource's provisioningState. Azure shows a change from its start, and still after it
+// has failed.
+type state string
+
+func (s state) inForce() bool { return s == "Succeeded" || s == "" }
+
+// idle returns a conflict while an operation runs. Writing a resource again repairs a failed one.
+func (s state) idle(name string) error {
+	if s.inForce() || s == "Failed" || s == "Canceled" {
+		return nil
+	}
+	return &message.Error{Class: message.Conflict, Text: fmt.Sprintf("%s is in the state %s", name, s)}
+}
+
+// list reads all pages of a list.
+func list[T any](ctx context.Context, p *Provider, attempt, next string) (all []T, err error) {
+	for next != "" {
+		var page struct {
+			Value    []T
+			NextLink string
+		}
+		if err := p.get(ctx, attempt, next, &page); err != nil {
+			return nil, err
+		}
+		all, next = append(all, page.Value...), page.NextLink
+	}
+	return all, nil
+}
+
 // get reads an object, named by its ID, or a page of a list, by its URL.
 func (p *Provider) get(ctx context.Context, attempt, id string, out any) error {
 	_, err := p.call(ctx, attempt, http.MethodGet, id, nil, nil, out)
@@ -54,7 +96,8 @@ func (p problem) Error() string { return p.Code + ": " + p.Message }
 // class returns the class for the error code, or other if the code is not specific.
 func (p problem) class(other message.Class) message.Class {
 	switch p.Code {
-	case "PrivateIPAddressInUse", "PrivateIPAddressIsAllocated": // with the status 400
+	case "PrivateIPAddressInUse", "PrivateIPAddressIsAllocated", "PrivateIPAddressIsBeingCleanedUp", "PublicIPAddressInUse",
+		"ReferencedResourceNotProvisioned", "RetryableError", "CanceledAndSupersededDueToAnotherOperation": // whatever their status
 		return message.Conflict
 	}
 	return other
@@ -77,7 +120,9 @@ func (p *Provider) put(ctx context.Context, attempt, id, version string, in any)
 			Status string
 			Error  problem
 		}
-		if err := p.get(ctx, attempt+": wait", at, &o); err != nil {
+		if err := p.get(ctx, attempt+": wait", at, &o); cloud.Is(err, message.Config) {
+			return &message.Error{Class: message.Conflict, Text: err.Error()} // the resource's state tells the result
+		} else if err != nil {
 			return err
 		}
 		switch o.Status {

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
+	"strings"
 
 	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
 	"github.com/raftvip/raftvip/internal/announce/message"
@@ -19,30 +21,36 @@ type route struct {
 		Destination string `json:"addressPrefix"`
 		Kind        string `json:"nextHopType"`
 		To          string `json:"nextHopIpAddress,omitempty"` // of the kind VirtualAppliance
+		State       state  `json:"provisioningState,omitempty"`
 	} `json:"properties"`
 }
 
 // hop is the address of this machine that routes to r lead to.
 func (n network) hop(r routed) (string, error) {
-	own, err := n.own(r.Device)
+	own, err := n.own(r.device)
 	if err != nil {
 		return "", err
 	}
-	for _, c := range own.Properties.Addresses {
-		if ip := c.Properties.Address; ip.IsValid() && ip.Is4() == r.Address.Address.Is4() {
+	// The primary address comes first, because another may move. IPv6 has no primary.
+	for _, c := range append([]configuration{own.first()}, own.Properties.Addresses...) {
+		if ip := c.Properties.Address; ip.IsValid() && ip.Is4() == r.destination.Addr().Is4() {
 			return ip.String(), nil
 		}
 	}
-	return "", cloud.Fault("route "+r.Address.Address.String(), fmt.Errorf("%s has no address of that family", own.Name), message.Config)
+	return "", cloud.Fault("route "+r.destination.String(), fmt.Errorf("%s has no address of that family", own.Name), message.Config)
 }
 
-func (r routed) destination() string {
-	return netip.PrefixFrom(r.Address.Address, r.Address.Address.BitLen()).String()
+// name is that of a route that raftvip creates.
+func (r routed) name() string {
+	if r.destination.IsSingleIP() {
+		return name(r.destination.Addr())
+	}
+	return fmt.Sprintf("%s_%d", name(r.destination.Addr()), r.destination.Bits())
 }
 
 // tableID is the ID of the route table.
 func (p *Provider) tableID(r routed) string {
-	return "/subscriptions/" + p.project + "/resourceGroups/" + r.group + "/providers/Microsoft.Network/routeTables/" + r.table
+	return networkPath(p.project, r.group) + "routeTables/" + r.table
 }
 
 // findRoute returns the route to the address, or the zero value.
@@ -52,7 +60,7 @@ func (p *Provider) findRoute(ctx context.Context, r routed) (route, error) {
 		return route{}, err
 	}
 	for _, at := range table.Properties.Routes {
-		if at.Properties.Destination == r.destination() {
+		if prefix, err := netip.ParsePrefix(at.Properties.Destination); err == nil && prefix == r.destination {
 			return at, nil
 		}
 	}
@@ -62,21 +70,30 @@ func (p *Provider) findRoute(ctx context.Context, r routed) (route, error) {
 // holder is what a route leads to; "": there is none.
 func (r route) holder() string { return cmp.Or(r.Properties.To, r.Properties.Kind) }
 
-// checkRoute checks that the table exists and that the interface has IP forwarding on.
+func (r route) delivers(hop string) bool { return r.holder() == hop && r.Properties.State.inForce() }
+
+// checkRoute checks that the table may be changed and that the interface has IP forwarding on.
 func (p *Provider) checkRoute(ctx context.Context, n network, r routed) error {
 	hop, err := n.hop(r)
 	if err != nil {
 		return err
 	}
-	own, err := n.own(r.Device)
+	own, err := n.own(r.device)
 	if err != nil {
 		return err
 	}
 	if !own.Properties.Forwarding {
-		return cloud.Fault(fmt.Sprintf("route %s to %s", r.Address.Address, hop), errors.New("IP forwarding of "+own.Name+" is off, so the network drops the packets"), message.Config)
+		return cloud.Fault(fmt.Sprintf("route %s to %s", r.destination, hop), errors.New("IP forwarding of "+own.Name+" is off, so the network drops the packets"), message.Config)
 	}
-	_, err = p.findRoute(ctx, r)
-	return err
+	var table struct{ Properties struct{ Subnets []reference } }
+	if err := p.get(ctx, "read route table "+r.group+"/"+r.table, p.tableID(r), &table); err != nil {
+		return err
+	}
+	ownSubnet := func(s reference) bool { return strings.EqualFold(s.ID, own.first().Properties.Subnet.ID) }
+	if r.destination.Bits() == 0 && own.Properties.Primary && slices.ContainsFunc(table.Properties.Subnets, ownSubnet) {
+		cloud.WarnOwnRoute(ctx, r.table, "give the nodes' subnet its own route table")
+	}
+	return p.permitted(ctx, need{p.tableID(r), "Microsoft.Network/routeTables/routes/write"})
 }
 
 // takeRoute points the route to this machine, and creates the route if necessary.
@@ -86,12 +103,12 @@ func (p *Provider) takeRoute(ctx context.Context, n network, r routed) (bool, er
 		return false, err
 	}
 	at, err := p.findRoute(ctx, r)
-	if err != nil || at.holder() == hop {
+	if err := cmp.Or(err, at.Properties.State.idle("route "+at.Name)); err != nil || at.delivers(hop) {
 		return false, err
 	}
 	var to route
-	to.Properties.Destination, to.Properties.Kind, to.Properties.To = r.destination(), "VirtualAppliance", hop
-	attempt := fmt.Sprintf("route %s to %s in %s/%s", r.Address.Address, hop, r.group, r.table)
-	err = p.put(ctx, attempt, p.tableID(r)+"/routes/"+cmp.Or(at.Name, name(r.Address.Address)), at.Etag, to)
+	to.Properties.Destination, to.Properties.Kind, to.Properties.To = r.destination.String(), "VirtualAppliance", hop
+	attempt := fmt.Sprintf("route %s to %s in %s/%s", r.destination, hop, r.group, r.table)
+	err = p.put(ctx, attempt, p.tableID(r)+"/routes/"+cmp.Or(at.Name, r.name()), at.Etag, to)
 	return err == nil, err
 }

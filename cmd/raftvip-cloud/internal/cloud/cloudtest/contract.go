@@ -4,8 +4,6 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -38,8 +36,10 @@ type Contract struct {
 	Settings func(url, machine string) message.Cloud
 	Slow     bool // a change goes on after its answer
 	// Swaps: the cloud refuses a late request by itself, as somebody else has moved the address since.
-	Swaps bool
-	Tells bool // credentials that only allow GET are noticed before they are needed
+	Swaps  bool
+	Tells  bool // credentials that only allow GET are noticed before they are needed
+	Blind  bool // a change needs no read before it
+	Scarce bool // changes have so small a quota that a refused one is not repeated soon
 }
 
 // Check checks it.
@@ -47,6 +47,8 @@ func (c Contract) Check(t *testing.T) {
 	t.Run("move", c.move)
 	t.Run("no answer", c.noAnswer)
 	t.Run("refused", c.refused)
+	t.Run("busy", c.busy)
+	t.Run("reads are throttled", c.throttledReads)
 	if c.Next == "" {
 		return
 	}
@@ -58,17 +60,7 @@ func (c Contract) start(t *testing.T) (World, func(machine string) message.Cloud
 	w := c.New()
 	server := httptest.NewServer(w)
 	t.Cleanup(server.Close)
-	return w, func(machine string) message.Cloud {
-		s := c.Settings(server.URL, machine)
-		if s.Credentials != "" {
-			file := filepath.Join(t.TempDir(), "credentials")
-			if err := os.WriteFile(file, []byte(s.Credentials), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			s.Credentials = file
-		}
-		return s
-	}
+	return w, func(machine string) message.Cloud { return WithFile(t, c.Settings(server.URL, machine)) }
 }
 
 func (c Contract) move(t *testing.T) {
@@ -122,9 +114,7 @@ func (c Contract) noAnswer(t *testing.T) {
 		w.Set(cloudfake.Faults{Hang: 1})
 	}
 	n = Start(t, c.Maker, settings(c.Self))
-	r := owned(1, []message.Address{c.Address})
-	r.DeadlineMS = (300 * time.Millisecond).Milliseconds()
-	fails(t, n.ask(r), message.Retryable)
+	fails(t, n.OwnWithin(300*time.Millisecond, c.Address), message.Retryable)
 }
 
 func (c Contract) refused(t *testing.T) {
@@ -139,6 +129,34 @@ func (c Contract) refused(t *testing.T) {
 		w.Set(cloudfake.Faults{OnlyGet: true})
 		fails(t, Start(t, c.Maker, settings(c.Self)).Ask(message.Preflight, c.Address), message.Auth)
 	}
+}
+
+// busy has the provider refuse a change while another operation runs.
+func (c Contract) busy(t *testing.T) {
+	w, settings := c.start(t)
+	w.Set(cloudfake.Faults{Busy: 1})
+	n := Start(t, c.Maker, settings(c.Self))
+	if c.Scarce {
+		fails(t, n.OwnWithin(2*time.Second, c.Address), message.Conflict)
+	}
+	n.Takes(1, c.Address)
+	Holds(t, w, c.Self, c.Address.Address.String())
+}
+
+// throttledReads has a standby use up the quota for reads before it becomes the owner.
+func (c Contract) throttledReads(t *testing.T) {
+	w, settings := c.start(t)
+	n := Start(t, c.Maker, settings(c.Self))
+	n.Ready("", c.Address)
+	w.Set(cloudfake.Faults{ThrottleReads: true, RetryAfter: time.Minute})
+	if a := n.Ask(message.Observe, c.Address); !a.OK { // a driver may answer from its cache
+		fails(t, a, message.Throttled)
+	}
+	if !c.Blind {
+		w.Set(cloudfake.Faults{})
+	}
+	n.Takes(1, c.Address)
+	Holds(t, w, c.Self, c.Address.Address.String())
 }
 
 func fails(t *testing.T, a message.Answer, want message.Class) {

@@ -48,11 +48,14 @@ func New(_ context.Context, c message.Cloud, client *http.Client) (cloud.Provide
 	return p, nil
 }
 
-// Preflight checks that the reserved IPs exist. It cannot check the token's permission to assign
+// Preflight checks that the reserved IPs exist and fit. It cannot check the token's permission to assign
 // them, because the API has no dry run.
 func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
-	_, _, err := p.fetch(ctx, all)
-	return err
+	self, _, err := p.fetch(ctx, all)
+	if err != nil {
+		return err
+	}
+	return p.checkRoom(ctx, self, all)
 }
 
 // Observe asks which droplets the reserved IPs are assigned to.

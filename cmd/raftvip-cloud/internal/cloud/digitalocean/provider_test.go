@@ -26,3 +26,15 @@ func TestContract(t *testing.T) {
 		}.Check)
 	}
 }
+
+func TestOneReservedIPOfAFamily(t *testing.T) {
+	for _, pair := range [][2]string{{"198.51.100.7", "198.51.100.8"}, {"2001:db8::7", "2001:db8::8"}} {
+		at := cloudtest.Serve(t, cloudfake.NewDigitalOcean(pair[:]...))
+		n := cloudtest.Start(t, cloud.Maker{New: digitalocean.New}, cloudtest.WithFile(t, message.Cloud{Endpoint: at, Metadata: at + "/machine/1", Credentials: "token"}))
+		first, second := cloudtest.Address(pair[0], "reserved_ip"), cloudtest.Address(pair[1], "reserved_ip")
+		n.Refuses(message.Config, "only one", first, second)
+		n.Takes(1, first)
+		n.Ready("", first)
+		n.Refuses(message.Config, pair[0], second)
+	}
+}

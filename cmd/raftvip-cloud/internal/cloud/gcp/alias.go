@@ -20,26 +20,55 @@ type holder struct {
 	nic      nic
 }
 
-// holders finds the project's instances that have the addresses. It lists all instances, because
-// the API has no lookup by address.
+// holders finds the instances that have the addresses, in this machine's project and then in the
+// configured one. That may be a host project, whose instances the role need not see.
 func (p *Provider) holders(ctx context.Context, m machine, own nic, some []aliased) ([]holder, error) {
+	found, err := p.holdersIn(ctx, m.project, own, some)
+	if err != nil || p.project == "" || p.project == m.project {
+		return found, err
+	}
+	more, err := p.holdersIn(ctx, p.project, own, some)
+	if cloud.Is(err, message.Auth) && strings.HasPrefix(fullName(own.Network), "projects/"+p.project+"/") {
+		return found, nil
+	}
+	return append(found, more...), err
+}
+
+// movable returns an error if the interface has one of the addresses in a way that cannot be undone.
+func (h holder) movable(some []aliased) error {
+	for _, w := range some {
+		attempt := fmt.Sprintf("take %s from %s", w.address, h.instance.Name)
+		if h.nic.NetworkIP == w.address.String() {
+			return cloud.Fault(attempt, errors.New("it is the primary address of that instance"), message.Config)
+		}
+		if slices.ContainsFunc(h.nic.Aliases, func(a alias) bool { return a.contains(w.address) && a.address() != w.address }) {
+			return cloud.Fault(attempt, errors.New("the address is part of a larger alias range there, which raftvip does not split"), message.Config)
+		}
+	}
+	return nil
+}
+
+// holdersIn finds a project's instances that have the addresses. It lists all instances, because
+// the API has no lookup by address.
+func (p *Provider) holdersIn(ctx context.Context, project string, own nic, some []aliased) ([]holder, error) {
 	var found []holder
 	query := url.Values{
 		"returnPartialSuccess": {"true"}, // a zone that is down must not keep an address from moving
-		"fields":               {"nextPageToken,items/*/instances(name,selfLink,networkInterfaces(name,fingerprint,subnetwork,aliasIpRanges))"},
+		"fields":               {"nextPageToken,items/*/instances(name,selfLink,networkInterfaces(name,fingerprint,subnetwork,networkIP,aliasIpRanges))"},
 	}
 	for {
 		var page struct {
 			NextPageToken string
 			Items         map[string]struct{ Instances []instance }
 		}
-		if err := p.call(ctx, "find the holder of "+texts(some), http.MethodGet, "projects/"+m.project+"/aggregated/instances?"+query.Encode(), nil, &page); err != nil {
+		if err := p.call(ctx, "find the holder of "+texts(some), http.MethodGet, "projects/"+project+"/aggregated/instances?"+query.Encode(), nil, &page); err != nil {
 			return nil, err
 		}
 		for _, zone := range page.Items {
 			for _, i := range zone.Instances {
 				for _, n := range i.NetworkInterfaces {
-					if last(n.Subnetwork) == last(own.Subnetwork) && len(n.without(some)) < len(some) {
+					has := len(n.without(some)) < len(some) || slices.ContainsFunc(some, func(w aliased) bool { return w.address.String() == n.NetworkIP })
+					if has && fullName(n.Subnetwork) == fullName(own.Subnetwork) {
 						found = append(found, holder{i, n})
 					}
 				}
@@ -75,8 +104,8 @@ func (p *Provider) takeAliases(ctx context.Context, m machine, own instance, n n
 		rest := slices.DeleteFunc(slices.Clone(h.nic.Aliases), func(a alias) bool {
 			return slices.ContainsFunc(missing, func(w aliased) bool { return a.address() == w.address })
 		})
-		if len(rest) == len(h.nic.Aliases) {
-			return false, cloud.Fault("take "+texts(missing)+" from "+h.instance.Name, errors.New("the address is part of a larger alias range there, which raftvip does not split"), message.Config)
+		if err := h.movable(missing); err != nil {
+			return false, err
 		}
 		if err := p.setAliases(ctx, "take "+texts(missing)+" from "+h.instance.Name, h.instance, h.nic, rest); err != nil {
 			return false, err
@@ -106,19 +135,22 @@ func (p *Provider) setAliases(ctx context.Context, attempt string, i instance, n
 	}{n.Fingerprint, append([]alias{}, all...)}) // an empty list, not null, which would change nothing
 }
 
-// checkAliases asks whether the machine may change its interface, and whether the addresses are of
+// checkAliases asks whether the machine may change the interfaces, and whether the addresses are of
 // the ranges named.
 func (p *Provider) checkAliases(ctx context.Context, m machine, n nic, some []aliased) error {
-	const needed = "compute.instances.updateNetworkInterface"
-	type permissions struct {
-		Permissions []string `json:"permissions"`
-	}
-	var granted permissions
-	if err := p.call(ctx, "ask for permissions on "+m.Name, http.MethodPost, m.path()+"/testIamPermissions", permissions{[]string{needed}}, &granted); err != nil {
+	const update = "compute.instances.updateNetworkInterface"
+	holders, err := p.holders(ctx, m, n, some)
+	if err != nil {
 		return err
 	}
-	if !slices.Contains(granted.Permissions, needed) {
-		return cloud.Fault("give "+texts(some)+" to "+m.Name, errors.New("the role lacks "+needed), message.Auth)
+	errs := []error{p.permitted(ctx, m.path(), update), p.permitted(ctx, n.Subnetwork, "compute.subnetworks.use")}
+	for _, h := range holders {
+		if errs = append(errs, h.movable(some)); fullName(h.instance.SelfLink) != m.path() {
+			errs = append(errs, p.permitted(ctx, h.instance.SelfLink, update))
+		}
+	}
+	if err := errors.Join(errs...); err != nil {
+		return err
 	}
 	var subnet struct {
 		Range     string `json:"ipCidrRange"`

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
 	"github.com/raftvip/raftvip/internal/announce/message"
@@ -18,6 +20,7 @@ type instance struct {
 	Name              string
 	SelfLink          string
 	CanIPForward      bool `json:"canIpForward"`
+	Tags              struct{ Items []string }
 	NetworkInterfaces []nic
 }
 
@@ -25,7 +28,10 @@ type instance struct {
 type nic struct {
 	Name        string
 	Fingerprint string
+	Network     string
 	Subnetwork  string
+	NetworkIP   string
+	IPv6Address string
 	Aliases     []alias `json:"aliasIpRanges"`
 }
 
@@ -35,12 +41,14 @@ type alias struct {
 }
 
 type route struct {
-	Name        string `json:"name"`
-	Description string `json:"description,omitempty"`
-	Network     string `json:"network"`
-	Destination string `json:"destRange"`
-	Priority    int    `json:"priority"` // the lowest wins
-	Instance    string `json:"nextHopInstance,omitempty"`
+	Name        string   `json:"name"`
+	Description string   `json:"description,omitempty"`
+	Network     string   `json:"network"`
+	Destination string   `json:"destRange"`
+	Priority    int      `json:"priority"` // the lowest wins
+	Instance    string   `json:"nextHopInstance,omitempty"`
+	Address     string   `json:"nextHopIp,omitempty"`
+	Tags        []string `json:"tags,omitempty"`
 }
 
 // An operation is a change that goes on after the answer.
@@ -55,7 +63,10 @@ type operation struct {
 // call sends a request to the API. url is a relative path or an object's link. A link goes to the
 // configured endpoint, whatever host it names.
 func (p *Provider) call(ctx context.Context, attempt, method, url string, in, out any) error {
-	url = p.endpoint + "/" + url[max(strings.Index(url, "projects/"), 0):]
+	return p.send(ctx, attempt, method, p.endpoint+"/"+fullName(url), in, out)
+}
+
+func (p *Provider) send(ctx context.Context, attempt, method, url string, in, out any) error {
 	answer, content, err := cloud.SendJSON(ctx, p.client, attempt, method, url, nil, in)
 	if err != nil {
 		return err
@@ -69,6 +80,9 @@ func (p *Provider) call(ctx context.Context, attempt, method, url string, in, ou
 	return nil
 }
 
+// passing matches the messages of conditions that end by themselves and have no reason code.
+var passing = regexp.MustCompile(`operation in progress|is not ready|IP_IN_USE|already being used`)
+
 // refused converts an error response to a fault.
 func refused(attempt string, answer *http.Response, content []byte) error {
 	var says struct {
@@ -80,8 +94,16 @@ func refused(attempt string, answer *http.Response, content []byte) error {
 	// A proxy may answer in another format; then only the status is available.
 	_ = json.Unmarshal(content, &says)
 	class := cloud.ClassOf(answer.StatusCode)
-	if slices.ContainsFunc(says.Error.Errors, func(e struct{ Reason string }) bool { return strings.HasSuffix(e.Reason, "imitExceeded") }) {
+	reason := func(end string) bool {
+		return slices.ContainsFunc(says.Error.Errors, func(e struct{ Reason string }) bool { return strings.HasSuffix(e.Reason, end) })
+	}
+	switch {
+	case reason("imitExceeded"):
 		class = message.Throttled // with the status 403
+	case reason("resourceNotReady"), passing.MatchString(says.Error.Message):
+		class = message.Conflict // with the status 400
+	case answer.StatusCode == http.StatusNotFound && answer.Request.Method != http.MethodGet:
+		class = message.Conflict // what was just read is gone, so the next attempt reads again
 	}
 	return cloud.Fault(attempt, fmt.Errorf("%s %s", answer.Status, says.Error.Message), class)
 }
@@ -103,7 +125,7 @@ func (p *Provider) change(ctx context.Context, attempt, method, url string, in a
 	for _, e := range o.Error.Errors {
 		errs = append(errs, fmt.Errorf("%s: %s", e.Code, e.Message))
 		switch {
-		case strings.HasPrefix(e.Code, "IP_IN_USE"), strings.HasPrefix(e.Code, "RESOURCE_"):
+		case passing.MatchString(e.Code + e.Message), strings.HasPrefix(e.Code, "RESOURCE_"):
 			class = message.Conflict
 		case strings.HasPrefix(e.Code, "INVALID_"), strings.HasPrefix(e.Code, "QUOTA_"):
 			class = message.Config
@@ -117,5 +139,28 @@ func (p *Provider) change(ctx context.Context, attempt, method, url string, in a
 
 // Reads reports whether a POST request is read-only: a token request, a wait or a permission test.
 func Reads(r *http.Request) bool {
-	return r.Method == http.MethodPost && slices.ContainsFunc([]string{"/token", "/wait", "/testIamPermissions"}, func(end string) bool { return strings.HasSuffix(r.URL.Path, end) })
+	return r.Method == http.MethodPost && slices.ContainsFunc([]string{"/token", "/wait", "testIamPermissions"}, func(end string) bool { return strings.HasSuffix(r.URL.Path, end) })
+}
+
+// permitted asks a testIamPermissions method whether this machine has the permissions on a resource.
+func (p *Provider) permitted(ctx context.Context, resource string, needed ...string) error {
+	resource = fullName(resource)
+	method := p.endpoint + "/" + resource + "/testIamPermissions"
+	if strings.Count(resource, "/") == 1 { // a project
+		method = p.manager + "/" + resource + ":testIamPermissions"
+	}
+	type permissions struct {
+		Permissions []string `json:"permissions"`
+	}
+	// A network may block Resource Manager, which must not use up the time of the other checks.
+	limited, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	var granted permissions
+	err := p.send(limited, "check the permissions on "+resource, http.MethodPost, method, permissions{needed}, &granted)
+	cloud.Optional(ctx, err)
+	missing := slices.DeleteFunc(needed, func(name string) bool { return slices.Contains(granted.Permissions, name) })
+	if err != nil || len(missing) == 0 {
+		return nil
+	}
+	return &message.Error{Class: message.Auth, Text: "the role lacks " + strings.Join(missing, ", ") + " on " + resource}
 }

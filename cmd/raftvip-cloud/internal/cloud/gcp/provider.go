@@ -27,13 +27,14 @@ type Provider struct {
 	client   *http.Client // sends a token with each request
 	plain    *http.Client
 	endpoint string
+	manager  string // the endpoint of Resource Manager
 	metadata string
-	project  string           // that of the network; "": the machine's
+	project  string           // another project of a Shared VPC, or ""
 	moving   cloud.ChangeLock // to change network interfaces
 }
 
-// computeScope is the OAuth scope of the tokens. IAM roles decide what they permit.
-const computeScope = "https://www.googleapis.com/auth/compute"
+// platformScope is the OAuth scope of the tokens. IAM roles decide what they permit.
+const platformScope = "https://www.googleapis.com/auth/cloud-platform"
 
 // New returns a provider. It sends nothing yet.
 func New(_ context.Context, s message.Cloud, client *http.Client) (cloud.Provider, error) {
@@ -41,15 +42,15 @@ func New(_ context.Context, s message.Cloud, client *http.Client) (cloud.Provide
 		plain: client, project: s.Project, moving: cloud.NewChangeLock(),
 		endpoint: strings.TrimRight(s.Endpoint, "/"), metadata: metadataURL(s.Metadata),
 	}
+	p.manager = cmp.Or(p.endpoint, "https://cloudresourcemanager.googleapis.com/v1")
 	if p.endpoint == "" {
 		p.endpoint = "https://compute.googleapis.com/compute/v1"
 	}
-	tokens, err := tokenSource(client, s.Credentials, s.Metadata, computeScope)
-	if err != nil {
-		return nil, err
-	}
-	p.client = &http.Client{Transport: &oauth2.Transport{Source: tokens, Base: client.Transport}}
-	return p, nil
+	var err error
+	p.client, err = cloud.WithTokens(client, func(c *http.Client) (oauth2.TokenSource, error) {
+		return tokenSource(c, s.Credentials, s.Metadata, platformScope)
+	})
+	return p, err
 }
 
 func metadataURL(configured string) string {
@@ -106,6 +107,9 @@ func (m machine) path() string {
 // last is the last part of a URL, the name of what it is of.
 func last(url string) string { return url[strings.LastIndex(url, "/")+1:] }
 
+// fullName is a link without the API's host and version: projects/PROJECT/...
+func fullName(link string) string { return link[max(strings.Index(link, "projects/"), 0):] }
+
 func (p *Provider) self(ctx context.Context) (machine, error) {
 	var m machine
 	b, err := cloud.Metadata(ctx, p.plain, p.metadata+"instance/?recursive=true", flavor)
@@ -153,32 +157,37 @@ type aliased struct {
 	of      string
 }
 
-// A routed address is to be reached by a route of this network.
+// A routed destination is to lead to this machine, for the instances of a network that have the tag,
+// or for all if that is "".
 type routed struct {
-	address netip.Addr
-	network string
+	destination  netip.Prefix
+	network, tag string
 }
 
 func parse(all []message.Address) (wanted, error) {
 	w := wanted{aliases: make(map[string][]aliased)}
 	for _, a := range all {
+		destination, words, err := a.Destination()
+		words, tag := message.CutOption(words, "tag")
 		switch {
+		case err != nil:
+			return w, err
 		case len(a.Words) == 1 && a.Words[0] == "alias_ip" && a.Address.Is4():
 			w.aliases[a.Device] = append(w.aliases[a.Device], aliased{address: a.Address})
 		case len(a.Words) == 2 && a.Words[0] == "alias_ip" && a.Address.Is4():
 			w.aliases[a.Device] = append(w.aliases[a.Device], aliased{a.Address, a.Words[1]})
-		case len(a.Words) == 2 && a.Words[0] == "route":
-			w.routes = append(w.routes, routed{a.Address, a.Words[1]})
+		case len(words) == 2 && words[0] == "route":
+			w.routes = append(w.routes, routed{destination, words[1], tag})
 		default:
 			return w, cloud.Fault("announce "+a.Address.String(),
-				fmt.Errorf("%q: must be alias_ip [RANGE], for IPv4, or route NETWORK", strings.Join(a.Words, " ")), message.Config)
+				fmt.Errorf("%q: must be alias_ip [RANGE], for IPv4, or route NETWORK [tag TAG] [destination PREFIX]", strings.Join(a.Words, " ")), message.Config)
 		}
 	}
 	return w, nil
 }
 
 // each has one function carried out for the aliases of each device, and another for each route.
-func (p *Provider) each(ctx context.Context, all []message.Address, aliases func(machine, instance, nic, []aliased) error, route func(machine, routed) error) error {
+func (p *Provider) each(ctx context.Context, all []message.Address, aliases func(machine, instance, nic, []aliased) error, route func(routing) error) error {
 	w, err := parse(all)
 	if err != nil {
 		return err
@@ -187,14 +196,14 @@ func (p *Provider) each(ctx context.Context, all []message.Address, aliases func
 	if err != nil {
 		return err
 	}
+	var own instance
+	if err := p.call(ctx, "look at "+m.Name, http.MethodGet, m.path(), nil, &own); err != nil {
+		return err
+	}
 	var errs []error
 	for device, some := range w.aliases {
 		i, err := m.interfaceOf(device)
 		if err != nil {
-			return err
-		}
-		var own instance
-		if err := p.call(ctx, "look at "+m.Name, http.MethodGet, m.path(), nil, &own); err != nil {
 			return err
 		}
 		if i >= len(own.NetworkInterfaces) {
@@ -203,16 +212,20 @@ func (p *Provider) each(ctx context.Context, all []message.Address, aliases func
 		errs = append(errs, aliases(m, own, own.NetworkInterfaces[i], some))
 	}
 	for _, r := range w.routes {
-		errs = append(errs, route(m, r))
+		found, err := p.findRoutes(ctx, m, own, r)
+		if err == nil {
+			err = route(found)
+		}
+		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
 }
 
-// Preflight implements cloud.Provider. It cannot check the permission to change routes.
+// Preflight implements cloud.Provider.
 func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
 	return p.each(ctx, all, func(m machine, _ instance, n nic, some []aliased) error {
 		return p.checkAliases(ctx, m, n, some)
-	}, func(m machine, r routed) error { return p.checkRoute(ctx, m, r) })
+	}, func(r routing) error { return p.checkRoute(ctx, r) })
 }
 
 // Observe implements cloud.Provider.
@@ -236,10 +249,9 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Lo
 			see(false, h.instance.Name)
 		}
 		return err
-	}, func(m machine, r routed) error {
-		best, _, err := p.findRoutes(ctx, m, r)
-		see(best.leadsTo(m), last(best.Instance))
-		return err
+	}, func(r routing) error {
+		see(r.location())
+		return nil
 	})
 	return s, err
 }
@@ -256,8 +268,8 @@ func (p *Provider) Ensure(ctx context.Context, all []message.Address) (changed b
 		c, err := p.takeAliases(ctx, m, own, n, some)
 		changed = changed || c
 		return err
-	}, func(m machine, r routed) error {
-		c, err := p.takeRoute(ctx, m, r)
+	}, func(r routing) error {
+		c, err := p.takeRoute(ctx, r)
 		changed = changed || c
 		return err
 	})

@@ -1,9 +1,12 @@
 package gcp_test
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"net/netip"
-	"slices"
+	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
@@ -57,7 +60,7 @@ func TestRouteOfEachEpoch(t *testing.T) {
 			t.Fatalf("epoch %d: %+v, %v", epoch+7, a, a.Error)
 		}
 	}
-	if got := f.Routes(); !slices.Equal(got, []string{"raftvip-172-31-255-10-9"}) {
+	if got := f.Routes(); len(got) != 1 || !regexp.MustCompile(`^raftvip-172-31-255-10-[0-9a-f]{6}-9$`).MatchString(got[0]) {
 		t.Errorf("routes: %v", got)
 	}
 	if got := f.Holders(); got["172.31.255.10"] != "lb1" || got["10.9.0.50"] != "lb1" {
@@ -83,4 +86,90 @@ func TestFaults(t *testing.T) {
 			}
 		})
 	}
+}
+
+func nodes(t *testing.T, f http.Handler) (lb1, lb2 *cloudtest.Node) {
+	at := cloudtest.Serve(t, f)
+	return cloudtest.Start(t, maker, settings(at, "lb1")), cloudtest.Start(t, maker, settings(at, "lb2"))
+}
+
+func TestSharedVPC(t *testing.T) {
+	f := project(alias)
+	f.Host = "host"
+	lb1, _ := nodes(t, f)
+	named := settings(cloudtest.Serve(t, f), "lb2")
+	named.Project = "host"
+	lb2 := cloudtest.Start(t, maker, named)
+	lb2.Takes(1, routed)
+	lb1.Ready("", routed, alias)
+	lb1.Takes(2, routed, alias)
+	lb1.Sees(true, routed, alias)
+	lb2.Sees(false, routed, alias)
+	cloudtest.Holds(t, f, "lb1", "172.31.255.10", "10.0.0.50")
+}
+
+func TestOtherNetworksStay(t *testing.T) {
+	f := project(alias)
+	f.AddTwin("10.0.0.50/32")
+	f.AddRoute("raftvip-172-31-255-10-7", "staging", "172.31.255.10/32")
+	lb1, _ := nodes(t, f)
+	lb1.Takes(7, alias)
+	cloudtest.Holds(t, f, "lb1 twin", "10.0.0.50")
+	lb1.Takes(7, routed)
+	if got := f.Routes(); len(got) != 2 {
+		t.Errorf("routes: %v", got)
+	}
+}
+
+func TestForeignRoute(t *testing.T) {
+	f := project(routed)
+	f.AddRoute("vip-of-pacemaker", "default", "172.31.255.10/32") // on the second page
+	lb1, _ := nodes(t, f)
+	lb1.Refuses(message.Config, "vip-of-pacemaker", routed)
+	if lb1.Own(2, routed).OK {
+		t.Error("ensure has succeeded")
+	}
+}
+
+func TestPassingRefusalsOfRoutes(t *testing.T) {
+	f := project(routed)
+	var posts atomic.Int32
+	lb1, _ := nodes(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPost && posts.Add(1) == 1 {
+			http.Error(w, `{"error": {"message": "There is a route operation in progress on the local or peer network."}}`, http.StatusBadRequest)
+			return
+		}
+		if r.Method == http.MethodDelete { // somebody else is quicker
+			f.ServeHTTP(httptest.NewRecorder(), r)
+		}
+		f.ServeHTTP(w, r)
+	}))
+	lb1.Takes(2, routed)
+	cloudtest.Holds(t, f, "lb1", "172.31.255.10")
+}
+
+func TestPreflight(t *testing.T) {
+	f := project()
+	lb1, _ := nodes(t, f)
+	lb1.Refuses(message.Config, "primary address", cloudtest.Address("10.0.0.2", "alias_ip"))
+	for _, permission := range []string{"compute.instances.updateNetworkInterface", "compute.subnetworks.use", "compute.routes.delete"} {
+		f.Set(cloudfake.Faults{Forbid: permission})
+		lb1.Refuses(message.Auth, permission, alias, routed)
+	}
+}
+
+func TestDefaultRoute(t *testing.T) {
+	f := project()
+	f.AddRoute("default-route", "default", "0.0.0.0/0")
+	lb1, lb2 := nodes(t, f)
+	nat := cloudtest.Address("172.31.255.10", "route", "default", "tag", "private", "destination", "0.0.0.0/0")
+	lb1.Ready("", nat)
+	lb1.Takes(899, nat)
+	lb2.Takes(900, nat) // the priorities start again
+	lb2.Sees(true, nat)
+	cloudtest.Holds(t, f, "lb2", "0.0.0.0/0")
+	if got := f.Routes(); len(got) != 2 {
+		t.Errorf("routes: %v", got)
+	}
+	lb1.Ready("own traffic", cloudtest.Address("172.31.255.10", "route", "default", "destination", "0.0.0.0/0"))
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -20,57 +21,138 @@ import (
 // before it deletes the others, and a newer epoch's route is preferred. A route that an old owner
 // creates late does no harm, and deleting by name never hits a route of a later epoch.
 
-// worst is the priority of epoch 0. Later epochs count down to 5001 and then wrap around. After the
-// wrap, the new route takes effect only once the old one is deleted.
-const worst = 65000
-
-func priority(epoch uint64) int { return worst - int(epoch%60000) }
-
-// prefix begins the names of the routes to an address that are raftvip's.
-func prefix(a netip.Addr) string {
-	return "raftvip-" + strings.NewReplacer(".", "-", ":", "-").Replace(a.StringExpanded()) + "-"
+// priority counts down with the epochs and then wraps around. After the wrap, the new route takes
+// effect only once the old one is deleted. A route to a wider prefix has to beat the network's own
+// default route, whose priority is 1000.
+func (r routed) priority(epoch uint64) int {
+	if r.destination.IsSingleIP() {
+		return 65000 - int(epoch%60000)
+	}
+	return 999 - int(epoch%900)
 }
 
-func (r route) leadsTo(m machine) bool { return strings.HasSuffix(r.Instance, "/"+m.path()) }
-
-// in is the project of the network.
-func (p *Provider) in(m machine) string {
-	return "projects/" + cmp.Or(p.project, m.project) + "/global/"
+// prefix begins the names of raftvip's routes to the destination.
+func (r routed) prefix() string {
+	return "raftvip-" + strings.NewReplacer(".", "-", ":", "-").Replace(r.destination.Addr().StringExpanded()) + "-"
 }
 
-// findRoutes returns the preferred route to the address, or the zero value, and all routes to it.
-func (p *Provider) findRoutes(ctx context.Context, m machine, r routed) (best route, all []route, err error) {
-	destination := netip.PrefixFrom(r.address, r.address.BitLen()).String()
-	query := url.Values{"filter": {`destRange="` + destination + `"`}}
-	var list struct{ Items []route }
-	if err := p.call(ctx, "look for routes to "+r.address.String(), http.MethodGet, p.in(m)+"routes?"+query.Encode(), nil, &list); err != nil {
-		return best, nil, err
+// name is that of an epoch's route. It must be unique in the project and has at most 63 characters,
+// so the network is in it as a checksum.
+func (r routed) name(epoch uint64) string {
+	sum := crc32.ChecksumIEEE(fmt.Appendln(nil, r.network, r.destination, r.tag))
+	return fmt.Sprintf("%s%06x-%d", r.prefix(), sum>>8, epoch)
+}
+
+// ours reports whether raftvip made a route for the same instances.
+func (r routed) ours(other route) bool {
+	return strings.HasPrefix(other.Name, r.prefix()) && strings.Join(other.Tags, " ") == r.tag
+}
+
+// A routing is the routes that compete for a destination, and the one that would lead here.
+type routing struct {
+	routed
+	own     instance
+	project string // of the network, as projects/NAME
+	wanted  route
+	all     []route // the preferred one first
+}
+
+func (r routing) leadsHere(other route) bool {
+	here, _ := netip.ParseAddr(r.wanted.Address) // the zero value if the next hop is given by name
+	hop, err := netip.ParseAddr(other.Address)
+	return err == nil && hop == here || fullName(other.Instance) == fullName(r.own.SelfLink)
+}
+
+// location tells where the preferred routes lead. Routes of equal priority share the traffic.
+func (r routing) location() (here bool, holder string) {
+	for _, other := range r.all {
+		if other.Priority == r.all[0].Priority && !r.leadsHere(other) {
+			return false, cmp.Or(last(other.Instance), other.Address, "route "+other.Name)
+		}
 	}
-	all = slices.DeleteFunc(list.Items, func(i route) bool { return i.Destination != destination || last(i.Network) != r.network })
-	if len(all) == 0 {
-		return best, nil, nil
+	return len(r.all) > 0, ""
+}
+
+// unrivalled returns an error if a route that raftvip may not delete would win against an epoch's.
+func (r routing) unrivalled(epoch uint64) error {
+	for _, other := range r.all {
+		if !r.ours(other) && other.Priority <= r.priority(epoch) {
+			return cloud.Fault("route "+r.destination.String(), fmt.Errorf("the route %s is preferred; delete it, or give it a priority above %d", other.Name, r.priority(0)), message.Config)
+		}
 	}
-	return slices.MinFunc(all, func(a, b route) int { return cmp.Compare(a.Priority, b.Priority) }), all, nil
+	return nil
+}
+
+// plan finds the network among this machine's interfaces, and the next hop in it.
+func (p *Provider) plan(m machine, own instance, r routed) (routing, error) {
+	var in nic
+	for _, n := range own.NetworkInterfaces {
+		if last(n.Network) == r.network && (in.Network == "" || strings.HasPrefix(fullName(n.Network), "projects/"+cmp.Or(p.project, m.project)+"/")) {
+			in = n
+		}
+	}
+	found := routing{routed: r, own: own, wanted: route{
+		Description: "made by raftvip for the owner of " + r.destination.String(),
+		Network:     fullName(in.Network), Destination: r.destination.String(), Tags: strings.Fields(r.tag),
+	}}
+	found.project, _, _ = strings.Cut(found.wanted.Network, "/global/")
+	// Only an instance of the route's own project can be named. A Shared VPC needs its address.
+	switch {
+	case found.project == "projects/"+m.project:
+		found.wanted.Instance = m.path()
+	case r.destination.Addr().Is4():
+		found.wanted.Address = in.NetworkIP
+	default:
+		found.wanted.Address = in.IPv6Address
+	}
+	if found.wanted.Instance+found.wanted.Address == "" {
+		return found, cloud.Fault("route "+r.destination.String(), fmt.Errorf("%s has no internal address of that family in network %s", m.Name, r.network), message.Config)
+	}
+	return found, nil
+}
+
+func (p *Provider) findRoutes(ctx context.Context, m machine, own instance, r routed) (routing, error) {
+	found, err := p.plan(m, own, r)
+	if err != nil {
+		return found, err
+	}
+	query := url.Values{"filter": {`destRange="` + found.wanted.Destination + `"`}}
+	for {
+		var page struct {
+			Items         []route
+			NextPageToken string
+		}
+		if err := p.call(ctx, "look for routes to "+found.wanted.Destination, http.MethodGet, found.project+"/global/routes?"+query.Encode(), nil, &page); err != nil {
+			return found, err
+		}
+		for _, other := range page.Items {
+			applies := len(other.Tags) == 0 || slices.Contains(other.Tags, r.tag)
+			if applies && other.Destination == found.wanted.Destination && fullName(other.Network) == found.wanted.Network {
+				found.all = append(found.all, other)
+			}
+		}
+		if page.NextPageToken == "" {
+			slices.SortFunc(found.all, func(a, b route) int { return cmp.Compare(a.Priority, b.Priority) })
+			return found, nil
+		}
+		query.Set("pageToken", page.NextPageToken)
+	}
 }
 
 // takeRoute makes a route to this machine, and then deletes those of other epochs.
-func (p *Provider) takeRoute(ctx context.Context, m machine, r routed) (changed bool, err error) {
-	best, all, err := p.findRoutes(ctx, m, r)
-	if err != nil {
+func (p *Provider) takeRoute(ctx context.Context, r routing) (changed bool, err error) {
+	epoch := driver.PermitOf(ctx).Epoch()
+	keep := r.name(epoch)
+	if here, _ := r.location(); here {
+		keep = r.all[0].Name
+	} else if changed, err = p.makeRoute(ctx, r, epoch); err != nil {
 		return false, err
 	}
-	keep := best.Name
-	if !best.leadsTo(m) {
-		if keep, err = p.makeRoute(ctx, m, r, best, all); err != nil {
-			return false, err
-		}
-		changed = true
-	}
-	for _, old := range all {
-		if old.Name == keep || !strings.HasPrefix(old.Name, prefix(r.address)) {
+	for _, old := range r.all {
+		if old.Name == keep || !r.ours(old) {
 			continue
 		}
-		if err := p.deleteRoute(ctx, m, old.Name); err != nil {
+		if err := p.deleteRoute(ctx, r, old.Name); err != nil {
 			return changed, err
 		}
 		changed = true
@@ -78,42 +160,37 @@ func (p *Provider) takeRoute(ctx context.Context, m machine, r routed) (changed 
 	return changed, nil
 }
 
-func (p *Provider) deleteRoute(ctx context.Context, m machine, name string) error {
-	return p.change(ctx, "delete route "+name, http.MethodDelete, p.in(m)+"routes/"+name, nil)
+func (p *Provider) deleteRoute(ctx context.Context, r routing, name string) error {
+	return p.change(ctx, "delete route "+name, http.MethodDelete, r.project+"/global/routes/"+name, nil)
 }
 
-// makeRoute makes the route of this epoch, and returns its name.
-func (p *Provider) makeRoute(ctx context.Context, m machine, r routed, best route, all []route) (string, error) {
-	epoch := driver.PermitOf(ctx).Epoch()
-	name := fmt.Sprintf("%s%d", prefix(r.address), epoch)
-	attempt := fmt.Sprintf("route %s to %s", r.address, m.Name)
-	if i := slices.IndexFunc(all, func(i route) bool { return i.Name == name }); i >= 0 {
-		if all[i].leadsTo(m) {
-			return "", cloud.Fault(attempt, fmt.Errorf("%s is preferred to %s: delete it", best.Name, name), message.Config)
+// makeRoute makes the route of an epoch, unless an earlier attempt has.
+func (p *Provider) makeRoute(ctx context.Context, r routing, epoch uint64) (made bool, err error) {
+	if err := r.unrivalled(epoch); err != nil {
+		return false, err
+	}
+	r.wanted.Name, r.wanted.Priority = r.name(epoch), r.priority(epoch)
+	if i := slices.IndexFunc(r.all, func(other route) bool { return other.Name == r.wanted.Name }); i >= 0 {
+		if r.leadsHere(r.all[i]) {
+			return false, nil
 		}
 		// The route is from an earlier cluster: the epochs have restarted.
-		if err := p.deleteRoute(ctx, m, name); err != nil {
-			return "", err
+		if err := p.deleteRoute(ctx, r, r.wanted.Name); err != nil {
+			return false, err
 		}
 	}
-	return name, p.change(ctx, attempt, http.MethodPost, p.in(m)+"routes", route{
-		Name: name, Description: "made by raftvip for the owner of " + r.address.String(), Priority: priority(epoch),
-		Network: p.in(m) + "networks/" + r.network, Destination: netip.PrefixFrom(r.address, r.address.BitLen()).String(), Instance: m.path(),
-	})
+	err = p.change(ctx, fmt.Sprintf("route %s to %s", r.destination, r.own.Name), http.MethodPost, r.project+"/global/routes", r.wanted)
+	return err == nil, err
 }
 
-// checkRoute checks that the instance may forward IP packets and that the network exists.
-func (p *Provider) checkRoute(ctx context.Context, m machine, r routed) error {
-	var own instance
-	if err := p.call(ctx, "look at "+m.Name, http.MethodGet, m.path(), nil, &own); err != nil {
-		return err
+// checkRoute checks that a route of any epoch may be made, would be preferred, and would deliver.
+func (p *Provider) checkRoute(ctx context.Context, r routing) error {
+	if !r.own.CanIPForward {
+		return cloud.Fault(fmt.Sprintf("route %s to %s", r.destination, r.own.Name), errors.New("the instance was created without canIpForward, so the network drops the packets"), message.Config)
 	}
-	if !own.CanIPForward {
-		return cloud.Fault(fmt.Sprintf("route %s to %s", r.address, m.Name), errors.New("the instance was created without canIpForward, so the network drops the packets"), message.Config)
+	applies := r.tag == "" || slices.Contains(r.own.Tags.Items, r.tag)
+	if r.destination.Bits() == 0 && applies && fullName(r.own.NetworkInterfaces[0].Network) == r.wanted.Network {
+		cloud.WarnOwnRoute(ctx, "network "+r.network, "limit the route to a tag that only the clients have")
 	}
-	if err := p.call(ctx, "look for network "+r.network, http.MethodGet, p.in(m)+"networks/"+r.network, nil, &struct{}{}); err != nil {
-		return err
-	}
-	_, _, err := p.findRoutes(ctx, m, r)
-	return err
+	return errors.Join(r.unrivalled(0), p.permitted(ctx, r.project, "compute.routes.create", "compute.routes.delete", "compute.networks.updatePolicy"))
 }

@@ -31,6 +31,37 @@ func (n network) holder(a netip.Addr) int64 {
 	return 0
 }
 
+// maxAliases is Hetzner's limit for a server in a network.
+const maxAliases = 5
+
+// status returns a server's status in the network. Its aliases are in force only while that is ok.
+func (n network) status(server int64) hcloud.NetworkMemberStatus {
+	for _, m := range n.members {
+		if m.ID == server {
+			return m.Status
+		}
+	}
+	return hcloud.NetworkMemberStatusAttaching
+}
+
+// check returns an error if the server could not get the wanted aliases.
+func (n network) check(self int64) error {
+	count := 0
+	for _, m := range n.members {
+		if slices.ContainsFunc(n.wanted, func(a netip.Addr) bool { return m.IP.Equal(a.AsSlice()) }) {
+			return cloud.Fault("announce "+m.IP.String(), fmt.Errorf("it is the main address of server %d", m.ID), message.Config)
+		}
+		if m.ID == self {
+			count = len(m.AliasIPs)
+		}
+	}
+	missing := slices.DeleteFunc(slices.Clone(n.wanted), func(a netip.Addr) bool { return n.holder(a) == self })
+	if count += len(missing); len(missing) > 0 && count > maxAliases {
+		return cloud.Fault("add alias IPs in network "+n.Name, fmt.Errorf("this server would have %d, and Hetzner allows %d", count, maxAliases), message.Config)
+	}
+	return nil
+}
+
 // members lists the servers in a network with their addresses there.
 func (p *Provider) members(ctx context.Context, n *hcloud.Network) ([]*hcloud.NetworkMember, error) {
 	m, err := p.api.Network.AllMembersWithOpts(ctx, n, hcloud.NetworkMemberListOpts{Type: []hcloud.NetworkMemberType{hcloud.NetworkMemberTypeServer}})
@@ -101,6 +132,12 @@ func (p *Provider) move(ctx context.Context, self *hcloud.Server, n network) (ch
 		if n.members, err = p.members(ctx, n.Network); err != nil {
 			return changed, err
 		}
+		if err := n.check(self.ID); err != nil {
+			return changed, err
+		}
+		if status := n.status(self.ID); status != hcloud.NetworkMemberStatusOK && status != hcloud.NetworkMemberStatusError {
+			return changed, cloud.Fault("move alias IPs in network "+n.Name, fmt.Errorf("this server's status is %s", status), message.Conflict)
+		}
 		server, aliases := n.next(self.ID)
 		if server == 0 {
 			return changed, nil
@@ -110,10 +147,10 @@ func (p *Provider) move(ctx context.Context, self *hcloud.Server, n network) (ch
 		}
 		changed = true
 		if server == self.ID {
-			break // that is the last change
+			return true, nil // that is the last change
 		}
 	}
-	return changed, nil
+	return changed, cloud.Fault("move alias IPs in network "+n.Name, errors.New("another server is still listed with them"), message.Conflict)
 }
 
 // next returns the next change towards giving a server the wanted aliases: removing them from
@@ -136,7 +173,7 @@ func (n network) next(self int64) (server int64, aliases []net.IP) {
 			aliases = append(aliases, a.AsSlice())
 		}
 	}
-	if len(aliases) == len(own) {
+	if len(aliases) == len(own) && n.status(self) == hcloud.NetworkMemberStatusOK {
 		return 0, nil
 	}
 	return self, aliases

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -68,6 +69,11 @@ func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
 			return err
 		}
 	}
+	for _, n := range s.networks {
+		if err := n.check(s.self.ID); err != nil {
+			return err
+		}
+	}
 	if len(s.networks) > 0 {
 		_, _, err := p.api.Server.Update(ctx, s.self, hcloud.ServerUpdateOpts{})
 		return refused(fmt.Sprintf("change server %d", s.self.ID), err)
@@ -103,6 +109,9 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Lo
 		see(holder(f))
 	}
 	for _, n := range s.networks {
+		if n.status(s.self.ID) != hcloud.NetworkMemberStatusOK {
+			see(0)
+		}
 		for _, a := range n.wanted {
 			see(n.holder(a))
 		}
@@ -164,17 +173,22 @@ func (p *Provider) fetch(ctx context.Context, all []message.Address) (state, err
 
 func fault(attempt string, err error) error { return cloud.Fault(attempt, err, class(err)) }
 
+// passing has the codes of conditions that end by themselves.
+var passing = []hcloud.ErrorCode{
+	hcloud.ErrorCodeIPNotAvailable, hcloud.ErrorCodeLocked, hcloud.ErrorCodeConflict, hcloud.ErrorCodeResourceUnavailable, hcloud.ErrorCodeMaintenance,
+}
+
 // class follows the codes in https://docs.hetzner.cloud/#errors, and that of an action that has
 // failed.
 func class(err error) message.Class {
 	var refused hcloud.Error
 	var failed hcloud.ActionError
 	switch {
-	case hcloud.IsError(err, hcloud.ErrorCodeIPNotAvailable):
+	case hcloud.IsError(err, passing...):
 		return message.Conflict
 	case errors.As(err, &refused) && refused.Response() != nil:
 		return cloud.ClassOf(refused.Response().StatusCode)
-	case errors.As(err, &failed) && failed.Code == string(hcloud.ErrorCodeIPNotAvailable):
+	case errors.As(err, &failed) && slices.Contains(passing, hcloud.ErrorCode(failed.Code)):
 		return message.Conflict
 	}
 	return message.Retryable

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
 	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud/cloudtest"
@@ -98,4 +99,34 @@ func TestFloatingIPsTogether(t *testing.T) {
 			t.Errorf("%s is with server %s", a, server)
 		}
 	}
+}
+
+func node(t *testing.T, f *cloudfake.Hetzner, server string) *cloudtest.Node {
+	return cloudtest.Start(t, cloud.Maker{New: hetzner.New, Reads: hetzner.Reads}, cloudtest.WithFile(t, settings(cloudtest.Serve(t, f), server)))
+}
+
+func TestListedIsNotDelivered(t *testing.T) {
+	f, alias := cloudfake.NewHetzner(nil, "10.0.0.50"), cloudtest.Address("10.0.0.50", "alias_ip")
+	n := node(t, f, "3")
+	f.SetStatus(3, "updating")
+	if n.OwnWithin(200*time.Millisecond, alias).OK || f.Changes() != 0 {
+		t.Error("ensure has not waited for the running update")
+	}
+	f.SetStatus(3, "error")
+	n.Sees(false, alias)
+	n.Takes(1, alias)
+	n.Sees(true, alias)
+}
+
+func TestAliasLimits(t *testing.T) {
+	f, alias := cloudfake.NewHetzner(nil, "10.0.0.51", "10.0.0.52", "10.0.0.53", "10.0.0.54", "10.0.0.55"), cloudtest.Address("10.0.0.50", "alias_ip")
+	node(t, f, "1").Takes(1, alias)
+	full := node(t, f, "3")
+	full.Ready("", cloudtest.Address("10.0.0.55", "alias_ip"))
+	full.Refuses(message.Config, "main address", cloudtest.Address("10.0.0.2", "alias_ip"))
+	full.Refuses(message.Config, "allows 5", alias)
+	if full.Own(2, alias).OK {
+		t.Error("ensure has succeeded")
+	}
+	cloudtest.Holds(t, f, "1", "10.0.0.50")
 }

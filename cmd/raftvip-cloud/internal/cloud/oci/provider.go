@@ -31,17 +31,17 @@ func New(_ context.Context, c message.Cloud, client *http.Client) (cloud.Provide
 	return &Provider{settings: c, client: client}, nil
 }
 
-// Preflight checks that the addresses exist and requests a move with an impossible version. That
-// changes nothing, and the kind of refusal shows whether moves are permitted.
+// Preflight checks that the addresses exist and sends an empty update with an impossible version.
+// That changes nothing even if it is accepted, and the kind of refusal shows whether updates are
+// permitted.
 func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
 	found, err := p.fetch(ctx, all)
 	if err != nil {
 		return err
 	}
 	for _, t := range found {
-		t.ETag = noVersion
-		err := p.api.Load().assign(ctx, t.private, t.to)
-		if refused := (*message.Error)(nil); errors.As(err, &refused) && refused.Class == message.Auth {
+		_, err := p.api.Load().ask(ctx, "update private address "+t.Address, http.MethodPut, "/privateIps/"+t.ID, noVersion, struct{}{}, nil)
+		if cloud.Is(err, message.Auth) {
 			return err
 		}
 	}
@@ -134,6 +134,7 @@ type private struct {
 	ID      string `json:"id"`
 	Address string `json:"ipAddress"`
 	VNIC    string `json:"vnicId"`
+	Primary bool   `json:"isPrimary"`
 	ETag    string `json:"-"`
 }
 
@@ -155,6 +156,9 @@ func (a *api) find(ctx context.Context, vnic string, ip netip.Addr) (private, er
 		return private{}, cloud.Fault(attempt, errors.New("the subnet has no such address: add it once to the VNIC of any node, as a secondary private IP"), message.Config)
 	}
 	one := all[0]
+	if one.Primary {
+		return one, cloud.Fault(attempt, errors.New("it is the primary address of a VNIC and cannot be moved"), message.Config)
+	}
 	var err error
 	one.ETag, err = a.ask(ctx, attempt, http.MethodGet, "/privateIps/"+one.ID, "", nil, &one)
 	return one, err

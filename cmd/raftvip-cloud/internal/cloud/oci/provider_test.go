@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -40,4 +41,17 @@ func TestContract(t *testing.T) {
 			},
 		}.Check)
 	}
+}
+
+func TestPreflightCannotMove(t *testing.T) {
+	f := cloudfake.NewOCI("10.0.0.50")
+	at := cloudtest.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r.Header.Del("If-Match") // as a server would that ignores a malformed version
+		f.ServeHTTP(w, r)
+	}))
+	t.Setenv("OCI_SDK_AUTH_CLIENT_REGION_URL", at)
+	n := cloudtest.Start(t, cloud.Maker{New: oci.New, Reads: oci.Reads}, message.Cloud{Endpoint: at, Metadata: at + "/machine/a"})
+	n.Ready("", cloudtest.Address("10.0.0.50", "private_ip"))
+	cloudtest.Holds(t, f, "c", "10.0.0.50")
+	n.Refuses(message.Config, "primary address", cloudtest.Address("10.0.0.3", "private_ip"))
 }

@@ -43,6 +43,16 @@ func (p port) accepts(a netip.Addr) bool {
 	})
 }
 
+// firstIPv4 returns the address that a floating IP leads to, or "".
+func (p port) firstIPv4() string {
+	for _, ip := range p.FixedIPs {
+		if net.ParseIP(ip.IPAddress).To4() != nil {
+			return ip.IPAddress
+		}
+	}
+	return ""
+}
+
 // A wanted address, and its floating IP where it is one.
 type wanted struct {
 	message.Address
@@ -114,7 +124,8 @@ func (s state) here(w wanted) (here bool, holder string) {
 		return false, ""
 	}
 	here = slices.ContainsFunc(s.ports, func(p port) bool { return p.ID == w.floating.PortID })
-	return here, "port " + w.floating.PortID
+	// DOWN is not judged: not every backend reports a floating IP as ACTIVE.
+	return here && w.floating.Status != "ERROR", "port " + w.floating.PortID
 }
 
 // port is the one that an address belongs to: that of its device, or the only one.
@@ -133,10 +144,7 @@ func (s state) port(a message.Address) (port, error) {
 
 // assign points a floating IP to the first IPv4 address of a port.
 func (p *Provider) assign(ctx context.Context, n *gophercloud.ServiceClient, w wanted, to port) error {
-	o := floatingips.UpdateOpts{PortID: &to.ID, RevisionNumber: &w.floating.RevisionNumber}
-	if i := slices.IndexFunc(to.FixedIPs, func(ip ports.IP) bool { return net.ParseIP(ip.IPAddress).To4() != nil }); i >= 0 {
-		o.FixedIP = to.FixedIPs[i].IPAddress
-	}
+	o := floatingips.UpdateOpts{PortID: &to.ID, FixedIP: to.firstIPv4(), RevisionNumber: &w.floating.RevisionNumber}
 	if _, err := floatingips.Update(ctx, n, w.floating.ID, o).Extract(); err != nil {
 		return fault(fmt.Sprintf("assign floating IP %s to port %s", w.floating.FloatingIP, to.ID), err)
 	}

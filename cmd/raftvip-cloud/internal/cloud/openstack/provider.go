@@ -59,24 +59,10 @@ func New(_ context.Context, c message.Cloud, client *http.Client) (cloud.Provide
 	return &Provider{client: &own, auth: auth, where: where, metadata: strings.TrimRight(cmp.Or(c.Metadata, "http://169.254.169.254"), "/")}, nil
 }
 
-// Reads reports whether a request is a login.
+// Reads reports whether a request is a login, or the update with which Preflight asks for permission.
 func Reads(r *http.Request) bool {
-	return r.Method == http.MethodPost && strings.HasSuffix(r.URL.Path, "/auth/tokens")
-}
-
-// Preflight checks that the floating IPs and their target ports exist. It cannot check the
-// permission to change them.
-func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
-	s, err := p.fetch(ctx, all)
-	if err != nil {
-		return err
-	}
-	for _, w := range s.wanted {
-		if _, err := s.port(w.Address); err != nil {
-			return err
-		}
-	}
-	return nil
+	return r.Method == http.MethodPost && strings.HasSuffix(r.URL.Path, "/auth/tokens") ||
+		r.Header.Get("If-Match") == fmt.Sprint("revision_number=", noRevision)
 }
 
 // Observe asks which ports have the floating IPs, and whether the ports here accept the addresses.

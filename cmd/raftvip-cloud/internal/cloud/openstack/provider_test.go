@@ -35,3 +35,24 @@ func TestContract(t *testing.T) {
 		t.Run(name, c.Check)
 	}
 }
+
+func TestPreflight(t *testing.T) {
+	f := cloudfake.NewOpenStack([]string{"198.51.100.7", "198.51.100.8"})
+	at := cloudtest.Serve(t, f)
+	n := cloudtest.Start(t, cloud.Maker{New: openstack.New, Reads: openstack.Reads},
+		cloudtest.WithFile(t, message.Cloud{Metadata: at + "/machine/a", Credentials: fmt.Sprintf(cloudsYAML, at)}))
+	first, second := cloudtest.Address("198.51.100.7", "floating_ip"), cloudtest.Address("198.51.100.8", "floating_ip")
+	n.Refuses(message.Config, "only one", first, second)
+	n.Takes(1, first)
+	n.Ready("", first)
+	n.Refuses(message.Config, "198.51.100.7", second)
+
+	var pairs []message.Address
+	for i := range 11 {
+		pairs = append(pairs, cloudtest.Address(fmt.Sprint("10.0.0.", 50+i), "allowed_address_pair"))
+	}
+	n.Ready("", pairs[:10]...)
+	n.Ready("max_allowed_address_pair", pairs...)
+	f.Set(cloudfake.Faults{Forbid: "update_port:allowed_address_pairs"})
+	n.Refuses(message.Auth, "disallowed by policy", pairs[0])
+}

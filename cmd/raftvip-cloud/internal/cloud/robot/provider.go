@@ -31,6 +31,7 @@ type Provider struct {
 	refused        atomic.Bool // these credentials were
 	addresses      func() ([]net.Addr, error)
 	self           atomic.Pointer[server] // nil: not asked yet
+	list           failoverList
 }
 
 // New returns a provider. It sends nothing yet.
@@ -49,13 +50,13 @@ func New(_ context.Context, c message.Cloud, client *http.Client) (cloud.Provide
 // Preflight checks that the failover IPs and this server exist. A webservice user has all
 // permissions, so no further check is needed.
 func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
-	_, err := p.fetch(ctx, all)
+	_, err := p.fetch(ctx, all, p.recent)
 	return err
 }
 
 // Observe asks where the failover IPs lead.
 func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Location, error) {
-	found, err := p.fetch(ctx, all)
+	found, err := p.fetch(ctx, all, p.recent)
 	if err != nil {
 		return cloud.Location{}, err
 	}
@@ -69,7 +70,8 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Lo
 // Ensure switches the failover IPs that lead to another server. The webservice answers when one is
 // switched, after 40 to 60 s, so they are switched at the same time.
 func (p *Provider) Ensure(ctx context.Context, all []message.Address) (bool, error) {
-	found, err := p.fetch(ctx, all)
+	defer p.list.expire()
+	found, err := p.fetch(ctx, all, func(ctx context.Context) ([]failover, error) { return p.forSwitch(ctx, all) })
 	if err != nil {
 		return false, err
 	}
@@ -91,7 +93,7 @@ type target struct {
 }
 
 // fetch returns the failover IPs that contain the addresses, with their current targets.
-func (p *Provider) fetch(ctx context.Context, all []message.Address) ([]target, error) {
+func (p *Provider) fetch(ctx context.Context, all []message.Address, list func(context.Context) ([]failover, error)) ([]target, error) {
 	for _, a := range all {
 		if !slices.Equal(a.Words, []string{"failover_ip"}) {
 			return nil, cloud.Fault("announce "+a.Address.String(), fmt.Errorf("%q: must be failover_ip", strings.Join(a.Words, " ")), message.Config)
@@ -100,7 +102,7 @@ func (p *Provider) fetch(ctx context.Context, all []message.Address) ([]target, 
 	var ips []failover
 	self, err := p.server(ctx)
 	if err == nil {
-		ips, err = p.failovers(ctx)
+		ips, err = list(ctx)
 	}
 	if err != nil {
 		return nil, err

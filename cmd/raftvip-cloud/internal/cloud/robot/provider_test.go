@@ -18,19 +18,21 @@ func address(a string) message.Address {
 	return message.Address{Address: netip.MustParseAddr(a), Words: []string{"failover_ip"}}
 }
 
+var maker = cloud.Maker{New: func(ctx context.Context, c message.Cloud, client *http.Client) (cloud.Provider, error) {
+	main := c.Profile // it has no use for one, so the test tells it by that which server it is on
+	c.Profile = ""
+	p, err := New(ctx, c, client)
+	if err == nil {
+		p.(*Provider).addresses = func() ([]net.Addr, error) {
+			return []net.Addr{&net.IPNet{IP: net.ParseIP(main), Mask: net.CIDRMask(26, 32)}}, nil
+		}
+	}
+	return p, err
+}}
+
 func TestContract(t *testing.T) {
 	cloudtest.Contract{
-		Maker: cloud.Maker{New: func(ctx context.Context, c message.Cloud, client *http.Client) (cloud.Provider, error) {
-			main := c.Profile // it has no use for one, so the test tells it by that which server it is on
-			c.Profile = ""
-			p, err := New(ctx, c, client)
-			if err == nil {
-				p.(*Provider).addresses = func() ([]net.Addr, error) {
-					return []net.Addr{&net.IPNet{IP: net.ParseIP(main), Mask: net.CIDRMask(26, 32)}}, nil
-				}
-			}
-			return p, err
-		}},
+		Maker: maker, Blind: true, Scarce: true,
 		New: func() cloudtest.World {
 			return cloudfake.NewRobot([]string{"192.0.2.1", "192.0.2.2", "192.0.2.3"}, "198.51.100.7", "198.51.100.8")
 		},
@@ -68,6 +70,7 @@ func TestFailoverHas(t *testing.T) {
 	}{
 		{failover{IP: "198.51.100.7", Netmask: "255.255.255.255"}, "198.51.100.7", true},
 		{failover{IP: "198.51.100.7", Netmask: "255.255.255.255"}, "198.51.100.8", false},
+		{failover{IP: "198.51.100.7"}, "198.51.100.8", false},
 		{failover{IP: "198.51.100.8", Netmask: "255.255.255.248"}, "198.51.100.15", true},
 		{failover{IP: "2001:db8:1::", Netmask: "ffff:ffff:ffff:ffff::"}, "2001:db8:1::7", true},
 		{failover{IP: "2001:db8:1::", Netmask: "ffff:ffff:ffff:ffff::"}, "2001:db8:2::7", false},
@@ -76,4 +79,15 @@ func TestFailoverHas(t *testing.T) {
 			t.Errorf("%+v has %s: %v", tt.f, tt.a, got)
 		}
 	}
+}
+
+func TestLookingLeavesTheQuota(t *testing.T) {
+	f := cloudfake.NewRobot([]string{"192.0.2.1", "192.0.2.2"}, "198.51.100.7", "198.51.100.8")
+	n := cloudtest.Start(t, maker, cloudtest.WithFile(t, message.Cloud{Endpoint: cloudtest.Serve(t, f), Profile: "192.0.2.1", Credentials: "user:password"}))
+	for range 60 {
+		n.Ready("", address("198.51.100.7"))
+		n.Sees(false, address("198.51.100.8"))
+	}
+	n.Takes(1, address("198.51.100.8"))
+	n.Sees(true, address("198.51.100.8"))
 }

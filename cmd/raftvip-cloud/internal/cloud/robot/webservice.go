@@ -31,8 +31,8 @@ func (f failover) has(a netip.Addr) bool {
 	if ip.Is4() {
 		mask = mask.To4()
 	}
-	ones, _ := net.IPMask(mask).Size()
-	return netip.PrefixFrom(ip, ones).Masked().Contains(a)
+	ones, bits := net.IPMask(mask).Size() // 0, 0 for an unreadable mask, which must not match everything
+	return bits > 0 && netip.PrefixFrom(ip, ones).Masked().Contains(a)
 }
 
 // A server is a dedicated server.
@@ -115,8 +115,10 @@ func fault(attempt string, answer *http.Response) error {
 	switch says.Error.Code {
 	case "FAILOVER_ALREADY_ROUTED":
 		return nil
+	case "FAILOVER_LOCKED": // each attempt may count against the 50 switches of an hour
+		return &message.Error{Class: message.Conflict, Text: attempt + ": another switch is still running", RetryAfterMS: 15_000}
 	case "RATE_LIMIT_EXCEEDED": // its status is 403
-		return cloud.Fault(attempt, errors.New("the hourly request limit of the webservice is reached; raise verify_interval"), message.Throttled)
+		return cloud.Fault(attempt, errors.New("the hourly request limit of the webservice is reached; check what else uses the account"), message.Throttled)
 	}
 	return cloud.Fault(attempt, fmt.Errorf("%s %s %s", answer.Status, says.Error.Code, says.Error.Message), cloud.ClassOf(answer.StatusCode))
 }
