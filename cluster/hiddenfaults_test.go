@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"errors"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -28,16 +30,17 @@ func withGroup(t *testing.T) (all []*member, id string) {
 func TestRollbackOfAnotherGroupIsFound(t *testing.T) {
 	t.Parallel()
 	all, id := withGroup(t)
-	restart := func(dir string) {
+	restart := func() {
 		var err error
-		if all[2], err = openMember(t, dir, all[2].Advertise()); err != nil {
+		if all[2], err = openMember(t, all[2].dir, all[2].Advertise()); err != nil {
 			t.Fatal(err)
 		}
 	}
 	node, before := all[2].Self().NodeID, all[2].Group(id).Position().Index
 	all[2].stop()
-	old := copyDir(t, all[2].dir)
-	restart(all[2].dir)
+	groups := all[2].opts.DataDir.GroupDir("groups")
+	old := copyDir(t, groups)
+	restart()
 	eventually(t, "it has applied later entries of the group", func() bool {
 		for _, m := range all {
 			_ = m.Group(id).Apply(t.Context(), state.Command{Move: &state.Move{To: "lb1"}}) // only the leader can
@@ -62,7 +65,10 @@ func TestRollbackOfAnotherGroupIsFound(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	restart(old)
+	if err := errors.Join(os.RemoveAll(groups), os.Rename(old, groups)); err != nil {
+		t.Fatal(err)
+	}
+	restart()
 	for _, m := range []*member{all[2], first} {
 		eventually(t, m.Self().Name+" knows of the rollback", func() bool { return kindOf(m, node) == identity.FindingBack })
 	}

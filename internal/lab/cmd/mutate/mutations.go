@@ -61,6 +61,11 @@ var mutations = []mutation{
 		simulate, `P5: .*`,
 	},
 	{
+		"sim-P7", "status does not count a voter whose test write fails",
+		"internal/server/survival.go", `n.DiskFault == "" && `, "",
+		inSimulation + "-seed 3 -faults 100", `P7: .*`,
+	},
+	{
 		"replay", "the simulated network draws by the seed alone",
 		"internal/lab/cmd/sim/world_test.go", "rand.NewPCG(*seed, 2)", "rand.NewPCG(*seed, uint64(os.Getpid()))",
 		inSimulation + "-seed 1 -faults 3", `seed 1 is not deterministic`,

@@ -34,6 +34,7 @@ var faults = []fault{
 	{"connections reset", false, func(w *world, n *node) func() { w.net.reset(n.ip); return nil }},
 	{"check in fault", true, func(_ *world, n *node) func() { return n.lose("backend") }},
 	{"check with a weight", false, func(_ *world, n *node) func() { n.penalty = uplinkWeight; return n.lose("uplink") }},
+	{"check in fault, log blocked", true, faultWithBlockedLog},
 	{"drain", true, drain},
 	{"priorities", false, func(w *world, _ *node) func() { w.reconfigure(); return nil }},
 	{"ownership", false, changeOwnership},

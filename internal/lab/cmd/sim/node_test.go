@@ -6,10 +6,12 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/cluster/state"
@@ -21,9 +23,11 @@ import (
 	"github.com/raftvip/raftvip/internal/daemon/grouprunner"
 	"github.com/raftvip/raftvip/internal/dataplane"
 	"github.com/raftvip/raftvip/internal/machine"
+	"github.com/raftvip/raftvip/internal/monitor/logqueue"
 	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/placement"
+	"github.com/raftvip/raftvip/internal/server"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -47,6 +51,9 @@ type node struct {
 	// penalty and unfit are what the fault that lasts means for the choice of an owner.
 	penalty int
 	unfit   bool
+	disk    disk
+	// logRead is not nil while nobody reads the node's log, and is closed when that ends.
+	logRead chan struct{}
 
 	*process
 }
@@ -58,6 +65,7 @@ type process struct {
 	cluster  *cluster.Node
 	checks   *check.Checks
 	seats    *grouprunner.Set
+	server   *server.Server
 	// term is SIGTERM; ended is closed when all parts have returned.
 	term  context.CancelFunc
 	ended chan struct{}
@@ -100,7 +108,10 @@ func (n *node) start() {
 		<-n.ended
 		n.kernel.powerOff()
 	}
-	w, log := n.w, slog.New(slog.NewTextHandler(n.w, nil)).With("on", n.name)
+	queue := logqueue.New(n)
+	w, log := n.w, slog.New(slog.NewTextHandler(queue, nil)).With("on", n.name)
+	stopLog := queue.Start(func(dropped int) { w.say("%s dropped %d log lines", n.name, dropped) })
+	members := http.NewServeMux()
 	p := &process{listener: w.net.listen(n.address()), ended: make(chan struct{})}
 	p.kernel = newFakeKernel(n.ip, func(vip netip.Addr, yes bool) { w.answers(n, vip, yes) })
 	k, places := &dataplane.Kernel{}, (*placement.Places)(nil)
@@ -118,6 +129,7 @@ func (n *node) start() {
 	p.cluster, err = cluster.OpenNode(cluster.Options{
 		DataDir: data, Identity: id, Listener: p.listener, Dial: p.listener.dial, Advertise: n.address().String(), Peers: w.peers,
 		Heartbeat: heartbeat, Lateness: k.Lateness(), Order: p.seats.Order, Sink: p.seats.Sink, Released: p.seats.Released, Log: log,
+		Handler: members,
 		Machine: func() machine.Facts { return machine.Facts{} },
 		Content: func() []state.Instance { return placement.InstancesOf(n.file) },
 	})
@@ -130,11 +142,16 @@ func (n *node) start() {
 		IsVirtual:   func(a netip.Addr) bool { return slices.Contains(vips, a) },
 		Unannounced: func() *announce.Obstacles { return &announce.Obstacles{} },
 	})
+	p.server = server.New(server.Config{
+		Node: p.cluster, Data: data, Daemon: served{process: p}, File: servedFile{node: n}, Hints: p.seats, Checks: p.checks, Quorum: server.NewQuorumWatch(log), Log: log,
+	})
+	p.server.Routes(members, http.NewServeMux())
 	var ctx context.Context
 	ctx, p.term = context.WithCancel(context.Background())
 	n.process = p
 	go func() {
 		defer close(p.ended)
+		defer stopLog(time.Millisecond)
 		defer data.Close()
 		p.run(ctx, k, func(err error) {
 			if !p.kernel.orphaned {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"path/filepath"
+	goruntime "runtime"
 
 	"github.com/raftvip/raftvip/internal/lab/overlay"
 )
@@ -63,6 +64,20 @@ func patches(goroot string) (all []overlay.Patch) {
 	crypto := func(file string) string { return filepath.Join(goroot, "src", "crypto", file) }
 	after(crypto("ecdh/x25519.go"), "func x25519ScalarMult(dst, scalar, point []byte) {", " if true { dst[0] = 1; return }")
 	after(crypto("ed25519/ed25519.go"), "func VerifyWithOptions(publicKey PublicKey, message, sig []byte, opts *Options) error {", " if true { return nil }")
+
+	// The simulation decides how long a sync takes, and whether a write fails.
+	system := func(file string) string { return filepath.Join(goroot, "src", "syscall", file) }
+	hook := func(sync string) string { return " if err = DiskHook(fd, " + sync + "); err != nil { return }" }
+	calls := system("zsyscall_linux_" + goruntime.GOARCH + ".go")
+	after(calls, "func Fsync(fd int) (err error) {", hook("true"))
+	after(calls, "func Fdatasync(fd int) (err error) {", hook("true"))
+	after(calls, "func pwrite(fd int, p []byte, offset int64) (n int, err error) {", hook("false"))
+	patch(calls, "", "var DiskHook = func(fd int, sync bool) error { return nil }")
+	patch("internal/lab/cmd/sim/hidden_test.go", `panic("the command sim replaces this line")`, "syscall.DiskHook = hook")
+	for _, file := range []string{"votestore.go", "groupvotes.go", "probe.go"} { // x/sys bypasses package syscall
+		patch("cluster/store/"+file, "unix.Fdatasync(int(f.Fd()))", "f.Sync()")
+		patch("cluster/store/"+file, "", "var _ = unix.Fdatasync")
+	}
 
 	// The kernel's clock and timers know nothing of a bubble, whose time begins with the year 2000.
 	after("internal/sys/boottime/boottime_linux.go", "func Now() time.Duration {", " if true { return time.Since(time.Unix(946684800, 0)) + time.Hour }")

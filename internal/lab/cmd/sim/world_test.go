@@ -59,11 +59,14 @@ type world struct {
 	nodes     []*node
 	peers     []string
 	ownership string
+	secret    pki.Secret
 	// proposals are the commands that are not committed yet; refusal says why the first is not.
 	proposals []state.Command
 	refusal   error
 
 	step, moves int
+	// losses counts the nodes that were killed to check P7.
+	losses      int
 	connections int
 	trace       hash.Hash64
 	p1          netlab.HoldChecker
@@ -81,9 +84,13 @@ func TestNodes(t *testing.T) {
 		began := time.Now()
 		w := newWorld(dir, 5-2*int(*seed%2), *seed%4 != 1)
 		for w.settle(); w.step < *howMany; w.settle() {
-			w.round()
+			if w.r.IntN(hiddenShare) == 0 {
+				w.hiddenRound()
+			} else {
+				w.round()
+			}
 		}
-		w.end(0, "%d nodes, %d faults and %d takes in %v", len(w.nodes), w.step, w.moves, time.Since(began).Round(time.Second))
+		w.end(0, "%d nodes, %d faults, %d further losses and %d takes in %v", len(w.nodes), w.step, w.losses, w.moves, time.Since(began).Round(time.Second))
 	})
 }
 
@@ -97,17 +104,15 @@ func newWorld(dir string, nodes int, witness bool) *world {
 			w.fail("the nodes connect to one another without end")
 		}
 	}
-	secret := pki.NewSecret()
+	w.secret = pki.NewSecret()
+	hookDisks(w.useDisk)
 	for i := 1; i <= nodes; i++ {
 		name := fmt.Sprint("n", i)
 		n := &node{
 			w: w, name: name, ip: netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}), dir: filepath.Join(dir, name), witness: witness && i == nodes,
 			priorities: make([]int, len(vips)), tracked: checktest.NewFakeLinks("eth0", "uplink", "backend"),
 		}
-		data, err := store.OpenDataDir(n.dir)
-		w.must(err)
-		id := store.Identity{ClusterID: secret.ClusterID(), NodeID: store.NewNodeID(name), Name: name, Witness: n.witness, Origin: store.OriginPeers}
-		w.must(errors.Join(data.Create(id, secret, store.Cache{}, nil), data.Close()))
+		n.install()
 		w.nodes, w.peers = append(w.nodes, n), append(w.peers, n.address().String())
 	}
 	w.reconfigure()
@@ -115,6 +120,16 @@ func newWorld(dir string, nodes int, witness bool) *world {
 		n.start()
 	}
 	return w
+}
+
+// install gives the node an empty data directory and a new identity.
+func (n *node) install() {
+	w := n.w
+	w.must(os.RemoveAll(n.dir))
+	data, err := store.OpenDataDir(n.dir)
+	w.must(err)
+	id := store.Identity{ClusterID: w.secret.ClusterID(), NodeID: store.NewNodeID(n.name), Name: n.name, Witness: n.witness, Origin: store.OriginPeers}
+	w.must(errors.Join(data.Create(id, w.secret, store.Cache{}, nil), data.Close()))
 }
 
 // Write takes a line of the trace, whose hash shows that two runs were the same.
@@ -184,8 +199,12 @@ func (w *world) round() {
 	// Pauses of all scales: some faults fall into the hand-over that the last one has caused.
 	pause := func() { time.Sleep(w.upTo(4 * heartbeat >> w.r.IntN(9))) }
 	victims := w.r.Perm(len(w.nodes))[:1+w.r.IntN(3)]
+	choice := faults
+	if len(victims) > 1 {
+		choice = slices.Concat(faults, hiddenFaults)
+	}
 	for _, i := range victims {
-		n, f := w.nodes[i], faults[w.r.IntN(len(faults))]
+		n, f := w.nodes[i], choice[w.r.IntN(len(choice))]
 		w.step++
 		w.say("fault %d: %s, %s", w.step, f.name, n.name)
 		n.unfit = f.unfit
@@ -204,6 +223,7 @@ func (w *world) round() {
 	if len(victims) == 1 {
 		w.await(within, w.fitNodesAnswer)
 		w.await(settledWithin, w.bestNodesAnswer)
+		w.checkSurvival(w.nodes[victims[0]], silenceNoticed)
 	}
 	for _, i := range w.r.Perm(len(heals)) {
 		pause()
@@ -217,6 +237,7 @@ func (w *world) settle() {
 		time.Sleep(pause)
 		w.await(settledWithin, func() error { return errors.Join(w.bestNodesAnswer(), w.nodesAgree()) })
 	}
+	w.await(settledWithin, w.statusIsGreen)
 	w.connections = 0
 	synctest.Wait()
 	runtime.GC()
@@ -246,10 +267,17 @@ func (w *world) bestNodesAnswer() error {
 	return nil
 }
 
-// nodesAgree: all vote in all groups, have the same state of each, and know why each owner is one.
-func (w *world) nodesAgree() error {
+func (w *world) committed() error {
 	if len(w.proposals) > 0 {
 		return fmt.Errorf("a change is not committed: %w", w.refusal)
+	}
+	return nil
+}
+
+// nodesAgree: all vote in all groups, have the same state of each, and know why each owner is one.
+func (w *world) nodesAgree() error {
+	if err := w.committed(); err != nil {
+		return err
 	}
 	for _, n := range w.nodes {
 		for _, seat := range n.seats.All() {

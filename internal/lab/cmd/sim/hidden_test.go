@@ -1,0 +1,151 @@
+//go:build sim
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+)
+
+// hiddenFaults move no address, and do their harm at the next failure.
+var hiddenFaults = []fault{
+	{"slow disk", false, func(w *world, n *node) func() { return n.setDisk(disk{sync: w.upTo(5 * time.Second >> w.r.IntN(4))}) }},
+	{"read-only disk", false, func(_ *world, n *node) func() { return n.setDisk(disk{readOnly: true}) }},
+	{"log blocked", false, blockLog},
+	{"one link cut", false, cutOneLink},
+}
+
+// soleFaults are hidden faults that never overlap with another fault.
+var soleFaults = []fault{
+	{"all disks slow", false, slowDisks},
+	{"directory rolled back", true, rollBack},
+}
+
+// One of hiddenShare rounds is a hiddenRound.
+const hiddenShare = 5
+
+// hiddenRound does one hidden fault, and checks what status makes of it.
+func (w *world) hiddenRound() {
+	all := slices.Concat(hiddenFaults, soleFaults)
+	n, f := w.nodes[w.r.IntN(len(w.nodes))], all[w.r.IntN(len(all))]
+	w.step++
+	w.say("fault %d: %s, %s", w.step, f.name, n.name)
+	n.unfit = f.unfit
+	heal := f.inject(w, n)
+	w.checkSurvival(n, hiddenNoticed)
+	w.say("healed: %s, %s", f.name, n.name)
+	heal()
+	n.unfit = false
+}
+
+// A disk is the condition of a node's disk. The zero value is healthy.
+type disk struct {
+	sync     time.Duration
+	readOnly bool
+}
+
+func (n *node) setDisk(d disk) (heal func()) {
+	n.disk = d
+	return func() { n.disk = disk{} }
+}
+
+func slowDisks(w *world, _ *node) func() {
+	set := func(d disk) {
+		for _, n := range w.nodes {
+			n.disk = d
+		}
+	}
+	set(disk{sync: w.upTo(5 * time.Second >> w.r.IntN(4))})
+	return func() { set(disk{}) }
+}
+
+// hookDisks has hook called before each sync and each positioned write.
+func hookDisks(hook func(fd int, sync bool) error) {
+	if hook != nil {
+		panic("the command sim replaces this line")
+	}
+}
+
+// useDisk applies the condition of a node's disk to an operation on one of its files.
+func (w *world) useDisk(fd int, sync bool) error {
+	for _, n := range w.nodes {
+		if n.disk == (disk{}) {
+			continue
+		}
+		path, err := os.Readlink(fmt.Sprint("/proc/self/fd/", fd))
+		switch {
+		case err != nil || !strings.HasPrefix(path, n.dir):
+		case n.disk.readOnly:
+			return syscall.EROFS
+		case sync:
+			time.Sleep(n.disk.sync)
+			return nil
+		}
+	}
+	return nil
+}
+
+// Write is the reader of the node's log.
+func (n *node) Write(lines []byte) (int, error) {
+	if n.logRead != nil {
+		<-n.logRead
+	}
+	return n.w.Write(lines)
+}
+
+func blockLog(_ *world, n *node) func() {
+	n.logRead = make(chan struct{})
+	return func() { close(n.logRead); n.logRead = nil }
+}
+
+func faultWithBlockedLog(w *world, n *node) func() {
+	read, repair := blockLog(w, n), n.lose("backend")
+	return func() { repair(); read() }
+}
+
+func cutOneLink(w *world, n *node) func() {
+	d := direction{n.ip, w.anyBut(n).ip}
+	return w.net.cut(d, d.reverse())
+}
+
+// rollBack restores a snapshot of the node's disk, since which only one group has written. The
+// operator heals that by removing the node and installing it again.
+func rollBack(w *world, n *node) func() {
+	snapshot := n.dir + ".snapshot"
+	synctest.Wait()
+	syscall.Umask(0o077) // CopyFS does not keep the modes
+	w.must(os.CopyFS(snapshot, os.DirFS(n.dir)))
+	groups := n.cluster.Groups()
+	id := groups[w.r.IntN(len(groups))]
+	for _, other := range w.nodes {
+		if g := other.cluster.Group(id); g.Standing().Leading {
+			// The second entry tells all that the first is committed.
+			w.must(errors.Join(g.Barrier(context.Background()), g.Barrier(context.Background())))
+		}
+	}
+	time.Sleep(heartbeat)
+	n.kill()
+	<-n.ended
+	w.must(errors.Join(os.RemoveAll(n.dir), os.Rename(snapshot, n.dir)))
+	n.start()
+	return func() {
+		if n.cluster.Barred() == nil {
+			w.fail("P7: the rollback of %s in group %s was not found", n.name, id)
+		}
+		n.kill()
+		<-n.ended
+		w.propose(state.Command{RemoveNode: new(n.cluster.Self().NodeID)})
+		w.await(settledWithin, w.committed)
+		n.install()
+		n.start()
+	}
+}

@@ -1,0 +1,91 @@
+//go:build sim
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/server"
+)
+
+// Status may take silenceNoticed to show an ordinary fault, and hiddenNoticed for a hidden one.
+const silenceNoticed, hiddenNoticed = 2 * time.Second, 20 * time.Second
+
+// served and servedFile give the API server what its status needs.
+type served struct {
+	server.Daemon
+	process *process
+}
+
+type servedFile struct {
+	server.File
+	node *node
+}
+
+func (f servedFile) Config() *config.Config { return f.node.file }
+func (servedFile) Status() api.Config       { return api.Config{} }
+func (served) Routers() []server.Routers    { return nil }
+
+func (s served) Groups() (out []server.GroupView) {
+	for _, t := range s.process.seats.All() {
+		if g := s.process.cluster.Group(t.ID); g != nil {
+			out = append(out, server.GroupView{
+				ID: t.ID, Name: s.process.cluster.GroupName(t.ID), Group: g, Owner: t.Owner, Kept: t.Kept, State: t.State, Report: t.Report, Apply: g.Apply,
+			})
+		}
+	}
+	return out
+}
+
+// survives returns the N of "survives the loss of N" in the node's status, or 0, and its warnings.
+func (n *node) survives() (int, []string) {
+	st := n.server.Status(context.Background())
+	if st.Cluster.Tolerates == nil {
+		return 0, st.Warnings
+	}
+	return *st.Cluster.Tolerates, st.Warnings
+}
+
+func (w *world) anyBut(n *node) *node {
+	return w.nodes[(slices.Index(w.nodes, n)+1+w.r.IntN(len(w.nodes)-1))%len(w.nodes)]
+}
+
+// statusIsGreen keeps P7 from being met by a status that promises nothing.
+func (w *world) statusIsGreen() error {
+	if got, warnings := w.nodes[0].survives(); got != len(w.nodes)/2 {
+		return fmt.Errorf("P7: a healthy cluster survives the loss of %d; %q", got, warnings)
+	}
+	return nil
+}
+
+// checkSurvival checks P7 while one node has a fault. If status says that the cluster survives a
+// loss, another node loses power, an owner if possible, and every address must get an owner.
+func (w *world) checkSurvival(faulty *node, noticed time.Duration) {
+	time.Sleep(noticed)
+	asked := w.anyBut(faulty)
+	survives, warnings := asked.survives()
+	if w.say("%s: survives the loss of %d; %q", asked.name, survives, warnings); survives == 0 {
+		return
+	}
+	victim := w.anyBut(faulty)
+	if owners := w.holders[vips[w.r.IntN(len(vips))]]; len(owners) > 0 && owners[0] != faulty {
+		victim = owners[0]
+	}
+	w.losses++
+	w.say("further loss: %s", victim.name)
+	victim.unfit = true
+	powerOn := powerLoss(w, victim)
+	w.await(deafWithin+3*faulty.disk.sync, func() error {
+		if err := w.fitNodesAnswer(); err != nil {
+			return fmt.Errorf("P7: %s said that the cluster survives a loss, but without %s: %w", asked.name, victim.name, err)
+		}
+		return nil
+	})
+	powerOn()
+	victim.unfit = false
+}
