@@ -116,7 +116,8 @@ func (c contest) take(s sight) (contest, actions) {
 		c.probeAt = s.now + s.pace // an owner answers, so there is no hurry
 	}
 	a := actions{take: s.now-c.since >= s.promise}
-	if s.now >= c.probeAt {
+	// The probes of a node that only sends would keep its peer from taking over.
+	if !deaf && s.now >= c.probeAt {
 		a.probe, c.probeAt = true, s.now+s.promise/probeShare
 	}
 	return c, a

@@ -57,6 +57,13 @@ func TestTake(t *testing.T) {
 	}
 }
 
+func TestDeafNodeDoesNotProbe(t *testing.T) {
+	deaf := func(_ time.Duration, s *sight) { s.answered = start - timeout }
+	if at := first(sight{fit: true, lower: true}, deaf, func(a actions) bool { return a.probe }); at != never {
+		t.Errorf("a probe after %v", at)
+	}
+}
+
 func TestKeep(t *testing.T) {
 	for name, tt := range map[string]struct {
 		sight
