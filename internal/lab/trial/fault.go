@@ -35,6 +35,8 @@ type Fault struct {
 
 	// Steady: clients notice nothing, but for a moment, also when it is healed.
 	Steady bool
+	// Pair: it needs a lab of two nodes, which has a gateway.
+	Pair bool
 
 	inject func(ctx context.Context, r *Rig, owner *netlab.Host) (undo, error)
 }
@@ -52,7 +54,7 @@ const (
 
 // Faults returns all there are, in the order of the table.
 func Faults() []Fault {
-	return []Fault{
+	return append([]Fault{
 		{Name: "kill", Title: "kill -9", Moves: true, inject: kill},
 		{Name: "power", Title: "power loss", Moves: true, CutsClient: true, inject: power},
 		{Name: "freeze", Title: "SIGSTOP, then SIGCONT", Moves: true, Thaws: true, inject: freeze},
@@ -83,7 +85,7 @@ func Faults() []Fault {
 		{Name: "locked-transfer", Title: "planned move, 600 addresses, nftables locked", MayRefuse: true, Many: true, Ours: true, inject: locked(move)},
 		{Name: "locked-drain", Title: "drain, 600 addresses, nftables locked", Moves: true, Many: true, Ours: true, inject: locked(drain)},
 		{Name: "locked-term", Title: "SIGTERM, 600 addresses, nftables locked", Moves: true, Many: true, Ours: true, inject: locked(term)},
-	}
+	}, pairFaults()...)
 }
 
 // Find returns the faults of these names.

@@ -21,6 +21,8 @@ type Raftvip struct {
 	PinDir    string        // a directory in a bpffs, or ""
 	Heartbeat time.Duration // 0 is the default
 	Voters    int           // default 3
+	// Tiebreak, one of Tiebreaks, makes the cluster a pair.
+	Tiebreak string
 	// Ranked gives the nodes a file each with an instance: the first has the highest
 	// priority and gets the addresses back. Without it the cluster has no file but
 	// for the raft block, and all nodes are equal.
@@ -43,6 +45,9 @@ func (p Raftvip) Name() string {
 	if p.Voters > 0 {
 		parts = append(parts, fmt.Sprintf("%d voters", p.Voters))
 	}
+	if p.Tiebreak != "" {
+		parts = append(parts, p.Tiebreak)
+	}
 	if p.Variant != "" {
 		parts = append(parts, p.Variant)
 	}
@@ -51,6 +56,9 @@ func (p Raftvip) Name() string {
 
 // Nodes implements Product.
 func (p Raftvip) Nodes() int {
+	if p.Tiebreak != "" {
+		return 2
+	}
 	if p.Voters == 0 {
 		return 3
 	}
@@ -58,9 +66,9 @@ func (p Raftvip) Nodes() int {
 }
 
 // config is the node's own file: only what the trial is about.
-func (p Raftvip) config(r *Rig, h *netlab.Host, priority int) string {
+func (p Raftvip) config(r *Rig, h *netlab.Host, priority int, tiebreak string) string {
 	var b strings.Builder
-	b.WriteString("raft {\n")
+	b.WriteString("raft {\n" + tiebreak)
 	if p.Guard != "" {
 		fmt.Fprintf(&b, "    guard %s\n", p.Guard)
 	}
@@ -90,7 +98,11 @@ func (p Raftvip) config(r *Rig, h *netlab.Host, priority int) string {
 func (p Raftvip) priority(i int) int { return vrrpBase - 10*i }
 
 func (p Raftvip) deploy(ctx context.Context, r *Rig) (System, error) {
-	s := &raftvip{product: p, rig: r, cluster: e2e.New(r.Lab, p.Binary), removed: map[*e2e.Node]bool{}}
+	tiebreak, err := r.prepareTiebreak(ctx, p.Tiebreak)
+	if err != nil {
+		return nil, err
+	}
+	s := &raftvip{product: p, tiebreak: tiebreak, rig: r, cluster: e2e.New(r.Lab, p.Binary), removed: map[*e2e.Node]bool{}}
 	for i, n := range s.cluster.Nodes {
 		n.RunArgs, n.Env = p.RunArgs, p.Env
 		if err := errors.Join(s.Mend(n.Host), s.write(n.Host, p.priority(i))); err != nil {
@@ -118,7 +130,7 @@ func (p Raftvip) deploy(ctx context.Context, r *Rig) (System, error) {
 		return nil, fmt.Errorf("found the cluster: %w\n%s", err, r.Logs(2000))
 	}
 	// A slow guard lengthens the heartbeat timeout, which takes a few commits.
-	err := waitFor(ctx, time.Minute, "the heartbeat timeout to be settled", func() error {
+	err = waitFor(ctx, time.Minute, "the heartbeat timeout to be settled", func() error {
 		st, err := s.status(ctx, s.cluster.Nodes[0])
 		if err != nil {
 			return err
@@ -144,6 +156,7 @@ type raftvip struct {
 	cluster   *e2e.Cluster
 	detection time.Duration
 	removed   map[*e2e.Node]bool
+	tiebreak  string // lines of the raft block
 }
 
 func (s *raftvip) Strict() bool             { return true }
@@ -190,6 +203,9 @@ func (s *raftvip) Settled(ctx context.Context) (*netlab.Host, error) {
 		}
 		if !s.rig.Setup.Separate {
 			owner = st.Groups[0].Owner
+		}
+		if err := pairSettled(st.Tiebreak, s.product.Tiebreak, owner); err != nil {
+			return nil, fmt.Errorf("%s: %w", n.Name, err)
 		}
 		if seconds(st.Cluster.HeartbeatTimeout) < s.detection {
 			return nil, fmt.Errorf("%s: heartbeat timeout %v, it was %v", n.Name, seconds(st.Cluster.HeartbeatTimeout), s.detection)
@@ -249,7 +265,7 @@ func (s *raftvip) Refound(ctx context.Context, h *netlab.Host) error {
 func (s *raftvip) write(h *netlab.Host, priority int) error {
 	n := s.node(h)
 	var err error
-	n.Config, err = n.WriteFile("raftvip.conf", s.product.config(s.rig, h, priority))
+	n.Config, err = n.WriteFile("raftvip.conf", s.product.config(s.rig, h, priority, s.tiebreak))
 	return err
 }
 

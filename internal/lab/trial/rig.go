@@ -118,6 +118,9 @@ func Open(ctx context.Context, p Product, s Setup) (_ *Rig, err error) {
 	if s.Spare {
 		o.Clients = 2
 	}
+	if p.Nodes() == 2 {
+		o.Clients = 3 // see Gateway
+	}
 	if v4, v6 := s.counts(); v4+v6 > 2 {
 		o.Subnet4 = netip.MustParsePrefix("10.99.0.0/16")
 	}

@@ -26,7 +26,12 @@ const matrix = "kill,freeze,starve,isolate,cut-out,cut-in,cut-peers,cut-peers-in
 	"join,remove,replace,remove-owner,leave,remove-killed,remove-frozen," +
 	"retime" // last: for as long as the longest timeout a failure takes that
 
+// pairMatrix are the faults of the table for pairs.
+const pairMatrix = "power,link,kill,freeze,term,transfer,standby-power,standby-kill,standby-freeze,standby-term," +
+	"port,deaf,mute,split,partition,cut-out,cut-in,gateway,gateway-standby,kill-all"
+
 type options struct {
+	tiebreaks      string
 	guards, faults string
 	trials, groups int
 	hold, frozen   time.Duration
@@ -41,6 +46,7 @@ func main() {
 	var o options
 	flag.StringVar(&o.guards, "guards", "bpf-tcx,bpf-clsact,nft,lifetime", "`KINDS` of guard, separated by commas")
 	flag.StringVar(&o.faults, "faults", matrix, "`FAULTS`, separated by commas")
+	flag.StringVar(&o.tiebreaks, "pair", "", "run two nodes under these `TIE-BREAKERS` (owner,lan,register), with other default faults and one guard")
 	flag.IntVar(&o.trials, "trials", 3, "how often each; the slow guard lifetime has a third of it")
 	flag.IntVar(&o.groups, "groups", 0, "with so many groups, each with an address and an owner of its own; 0: one group")
 	flag.DurationVar(&o.hold, "hold", time.Second, "how long a fault lasts at least")
@@ -52,13 +58,10 @@ func main() {
 	flag.BoolVar(&o.quick, "quick", false, "one trial of a few faults with one guard; other flags given still count")
 	flag.Parse()
 	if o.quick {
-		given := map[string]bool{}
-		flag.Visit(func(f *flag.Flag) { given[f.Name] = true })
-		for name, value := range map[string]string{"guards": "bpf-tcx", "faults": "kill,freeze,isolate", "trials": "1", "frozen": "1s"} {
-			if !given[name] {
-				_ = flag.Set(name, value)
-			}
-		}
+		setDefaults(map[string]string{"guards": "bpf-tcx", "faults": "kill,freeze,isolate", "trials": "1", "frozen": "1s"})
+	}
+	if o.tiebreaks != "" {
+		setDefaults(map[string]string{"guards": "bpf-tcx", "faults": pairMatrix, "frozen": "1s"})
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -69,6 +72,31 @@ func main() {
 	}
 }
 
+// setDefaults sets the flags that have not been set yet.
+func setDefaults(values map[string]string) {
+	flag.Visit(func(f *flag.Flag) { delete(values, f.Name) })
+	for name, value := range values {
+		if err := flag.Set(name, value); err != nil {
+			panic(err) // the values are constants
+		}
+	}
+}
+
+// faultsFor returns the faults that apply to a product.
+func faultsFor(p trial.Product, faults []trial.Fault) (out []trial.Fault) {
+	r, ours := p.(trial.Raftvip)
+	for _, f := range faults {
+		switch {
+		case f.Ours && !ours, f.Pair && p.Nodes() != 2:
+		case r.Tiebreak != "":
+			out = append(out, f.OnPair(r.Tiebreak))
+		default:
+			out = append(out, f)
+		}
+	}
+	return out
+}
+
 // products are raftvip with each guard, and keepalived last, if it is there.
 func (o options) products(binary, pinDir string, env trial.Env) ([]trial.Product, error) {
 	var ps []trial.Product
@@ -76,7 +104,12 @@ func (o options) products(binary, pinDir string, env trial.Env) ([]trial.Product
 		if _, err := guard.ParseKind(k); err != nil || k == "" {
 			return nil, fmt.Errorf("-guards: %q is no kind of guard", k)
 		}
-		ps = append(ps, trial.Raftvip{Binary: binary, Guard: k, PinDir: pinDir, Ranked: o.groups > 0})
+		for _, tiebreak := range strings.Split(o.tiebreaks, ",") {
+			if o.tiebreaks != "" && !slices.Contains(trial.Tiebreaks, tiebreak) {
+				return nil, fmt.Errorf("-pair: %q: must be one of %v", tiebreak, trial.Tiebreaks)
+			}
+			ps = append(ps, trial.Raftvip{Binary: binary, Guard: k, PinDir: pinDir, Ranked: o.groups > 0, Tiebreak: tiebreak})
+		}
 	}
 	switch {
 	case !o.keepalived:
@@ -107,6 +140,9 @@ func run(ctx context.Context, o options) (err error) {
 	defer os.RemoveAll(dir)
 	fmt.Fprintln(os.Stderr, "building raftvip ...")
 	binary, err := e2e.Build(ctx, dir)
+	if err == nil && strings.Contains(o.tiebreaks, "register") {
+		err = e2e.BuildDriver(ctx, binary, "raftvip-register")
+	}
 	if err != nil {
 		return err
 	}
@@ -126,11 +162,9 @@ func run(ctx context.Context, o options) (err error) {
 	}
 	m := table{env: env, faults: faults}
 	for _, p := range products {
-		trials, can := o.trials, faults
+		trials, can := o.trials, faultsFor(p, faults)
 		if r, ok := p.(trial.Raftvip); ok && r.Guard == string(guard.Lifetime) {
 			trials = max(1, trials/3)
-		} else if !ok {
-			can = slices.DeleteFunc(slices.Clone(faults), func(f trial.Fault) bool { return f.Ours })
 		}
 		rs, err := trial.Series{
 			Product: p, Setup: setup, Faults: can, Trials: trials, Hold: o.hold, HoldThaws: o.frozen, Report: progress,

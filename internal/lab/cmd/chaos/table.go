@@ -19,15 +19,18 @@ type table struct {
 }
 
 type series struct {
-	guard   string // "" for keepalived
-	results []trial.Result
-	err     error // why there are no more
+	guard    string // "" for keepalived
+	tiebreak string // "" unless the cluster is a pair
+	results  []trial.Result
+	err      error // why there are no more
 }
+
+func (s series) label() string { return strings.TrimSpace(s.guard + " " + s.tiebreak) }
 
 func (m *table) add(p trial.Product, rs []trial.Result, err error) {
 	s := series{results: rs, err: err}
 	if r, ok := p.(trial.Raftvip); ok {
-		s.guard = r.Guard
+		s.guard, s.tiebreak = r.Guard, r.Tiebreak
 	}
 	m.rows = append(m.rows, s)
 }
@@ -70,7 +73,7 @@ stall:   longest ms in which this machine stood still meanwhile
 				continue
 			}
 			mine := trial.Select(s.results, f.Name)
-			fmt.Fprintf(t, "%s\t| %s\t%s\t%s\n", title, s.guard, ours(mine), beside(theirs, mine))
+			fmt.Fprintf(t, "%s\t| %s\t%s\t%s\n", title, s.label(), ours(mine), beside(theirs, mine))
 			title = ""
 		}
 	}
@@ -112,17 +115,18 @@ func pair(s trial.Summary) string { return trial.Millis(s.Median) + " / " + tria
 // document is what the JSON file holds.
 func (m *table) document() any {
 	type entry struct {
-		Product string         `json:"product"`
-		Guard   string         `json:"guard,omitempty"`
-		Error   string         `json:"error,omitempty"`
-		Results []trial.Result `json:"results"`
+		Product  string         `json:"product"`
+		Guard    string         `json:"guard,omitempty"`
+		Tiebreak string         `json:"tiebreak,omitempty"`
+		Error    string         `json:"error,omitempty"`
+		Results  []trial.Result `json:"results"`
 	}
 	doc := struct {
 		Env    trial.Env `json:"environment"`
 		Series []entry   `json:"series"`
 	}{Env: m.env}
 	for _, s := range m.rows {
-		e := entry{Product: "raftvip", Guard: s.guard, Results: s.results}
+		e := entry{Product: "raftvip", Guard: s.guard, Tiebreak: s.tiebreak, Results: s.results}
 		if s.guard == "" {
 			e.Product = "keepalived"
 		}
@@ -142,17 +146,17 @@ func (m *table) verdict() error {
 			continue
 		}
 		if s.err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", s.guard, s.err))
+			errs = append(errs, fmt.Errorf("%s: %w", s.label(), s.err))
 		}
 		for _, r := range s.results {
-			if r.OK() {
+			if r.OK() || r.Problem == "" && trial.MayOverlap(r.Fault, s.tiebreak) {
 				continue
 			}
 			what := append(append([]string{}, r.Violations...), r.Strays...)
 			if r.Problem != "" {
 				what = append(what, r.Problem)
 			}
-			errs = append(errs, fmt.Errorf("%s: %s: %s", s.guard, r.Fault, strings.Join(what, "; ")))
+			errs = append(errs, fmt.Errorf("%s: %s: %s", s.label(), r.Fault, strings.Join(what, "; ")))
 		}
 	}
 	return errors.Join(errs...)

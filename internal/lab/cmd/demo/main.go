@@ -1,5 +1,5 @@
 // Command demo shows what raftvip is for, in less than a minute and on one
-// machine: three nodes in network namespaces joined by a bridge, three real
+// machine: two nodes and a gateway in network namespaces, two real
 // daemons founded by the real commands, and a client that asks the virtual address
 // for an answer every millisecond. It kills the owner, moves the address, and says
 // how long the client was without an answer.
@@ -63,10 +63,10 @@ func failed(err error, hint string) int {
 // end with everything still there.
 func demonstrate(ctx context.Context, after func(context.Context, *e2e.Cluster)) (err error) {
 	started := time.Now()
-	say("raftvip demonstration: three nodes, one virtual address, and a client that")
+	say("raftvip demonstration: two nodes, one virtual address, and a client that")
 	say("asks the address for an answer every millisecond\n")
 
-	lab, err := netlab.New(ctx, netlab.Options{Nodes: 3})
+	lab, err := netlab.New(ctx, netlab.Options{Nodes: 2, Clients: 2})
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/lab/e2e"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
@@ -37,7 +38,7 @@ func (s *show) found(ctx context.Context) error {
 		return err
 	}
 	address := s.vip.String() + "/24@eth0"
-	say("\n1. Found a cluster")
+	say("\n1. Form a pair")
 	for i, n := range s.Nodes {
 		if i == 0 {
 			say("   %s (%v)  $ raftvip init --vip %s; raftvip run", n.Name, n.Host.Addr4(netlab.Front), address)
@@ -45,9 +46,16 @@ func (s *show) found(ctx context.Context) error {
 			say("   %s (%v)  $ raftvip join %v --token ...; raftvip run", n.Name, n.Host.Addr4(netlab.Front), s.Nodes[0].Host.Addr4(netlab.Front))
 		}
 	}
+	if err := s.Lab.RouteVia(ctx, s.Lab.Client(1)); err != nil {
+		return err
+	}
 	if err := s.Found(ctx, "--vip", address); err != nil {
 		return err
 	}
+	if err := s.ready(ctx); err != nil {
+		return err
+	}
+	say("   The nodes have tested their LAN, and use it as their tie-breaker.")
 	owner, err := s.answering(ctx, nil)
 	if err != nil {
 		return err
@@ -58,6 +66,17 @@ func (s *show) found(ctx context.Context) error {
 		return err
 	}
 	return s.served(ctx)
+}
+
+// ready waits until both nodes say that either could go on alone.
+func (s *show) ready(ctx context.Context) error {
+	_, err := s.WaitAgreed(ctx, "", func(st api.Status) error {
+		if st.Health.State != api.Healthy {
+			return errors.New(st.Health.String())
+		}
+		return nil
+	})
+	return err
 }
 
 // kill kills the owner, and brings it back.
@@ -90,12 +109,13 @@ func (s *show) kill(ctx context.Context) error {
 	say("   %s owns it now: %v answers.", owner.Name, owner.Host.MAC(netlab.Front))
 	say("   The client was without an answer for %s.", milliseconds(gap))
 	say("   (heartbeat_timeout is %v. The dead node's kernel goes on answering until its", time.Duration(st.Cluster.HeartbeatTimeout*float64(time.Second)))
-	say("   lease ends, and then drops everything; only after that does another answer.)")
+	say("   lease ends, and then drops everything; the other takes over when its probes")
+	say("   have gone unanswered for one timeout. With a register it need not wait for that.)")
 	say("   %s  $ raftvip run        # it comes back, and follows", old.Name)
 	if err := old.Start(); err != nil {
 		return err
 	}
-	if err := s.WaitFormed(ctx); err != nil {
+	if err := s.ready(ctx); err != nil {
 		return err
 	}
 	after, err := s.answering(ctx, nil)
@@ -105,7 +125,7 @@ func (s *show) kill(ctx context.Context) error {
 	if after != owner {
 		return fmt.Errorf("the address has moved from %s to %s though nobody asked", owner.Name, after.Name)
 	}
-	say("   All three vote again; the address stays on %s.", owner.Name)
+	say("   Both vote again; the address stays on %s.", owner.Name)
 	return nil
 }
 
