@@ -20,7 +20,10 @@ type Observation struct {
 	Asked, Answers int
 	// Gaps are the longest times without a reply, longest first, at most ten. They include the time
 	// before the first reply and after the last.
-	Gaps []time.Duration
+	Gaps  []time.Duration
+	Began time.Time
+	// First is the time from Began to the first reply, less one interval. It is also one of the gaps.
+	First time.Duration
 	// Silent is the time from the last reply to the end of the observation.
 	Silent time.Duration
 	// Holders are the hardware addresses that answered, in order of appearance.
@@ -34,11 +37,16 @@ type watch struct {
 	seen     Observation
 }
 
-func newWatch(interval time.Duration) *watch { return &watch{interval: interval, last: time.Now()} }
+func newWatch(interval time.Duration) *watch {
+	now := time.Now()
+	return &watch{interval: interval, last: now, seen: Observation{Began: now}}
+}
 
 func (w *watch) answered() {
 	w.seen.Answers++
-	w.gap()
+	if w.gap(); w.seen.Answers == 1 {
+		w.seen.First = w.seen.Gaps[0]
+	}
 }
 
 func (w *watch) gap() {

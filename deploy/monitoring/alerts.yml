@@ -12,7 +12,8 @@ groups:
           description: No node knows an owner. "raftvip status" on any node says why; docs/operations.md "No quorum".
 
       - alert: RaftvipNoLeader
-        expr: max by (job) (raftvip_cluster_has_leader) == 0
+        # A stand-in of a pair serves without a leader.
+        expr: max by (job) (raftvip_cluster_has_leader) == 0 unless (max by (job) (raftvip_group_owner) == 1 and count by (job) (raftvip_tiebreak_ready{mode="lan"}))
         for: 15s
         labels: {severity: critical}
         annotations:
@@ -26,6 +27,14 @@ groups:
         annotations:
           summary: "{{ $value }} nodes own group {{ $labels.group }}"
           description: This must never happen. Run "raftvip doctor" on each node, and check that the Prometheus job covers only one cluster.
+
+      - alert: RaftvipTiebreakNotReady
+        expr: min by (job) (raftvip_tiebreak_ready{mode=~"lan|register"}) == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: One node of the pair could not go on without the other
+          description: '"raftvip tiebreak show" says why and what to do.'
 
       - alert: RaftvipQuorumNearlyLost
         expr: |

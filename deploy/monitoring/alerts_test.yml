@@ -230,3 +230,14 @@ tests:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 10m
         exp_samples: [{labels: 'ALERTS{alertname="RaftvipDiskNotWritable", alertstate="firing", job="lb", member="lb2", severity="critical"}', value: 1}]
+
+  - name: a node of a pair stands in
+    interval: 15s
+    input_series:
+      - {series: 'raftvip_cluster_has_leader{job="lb", instance="b"}', values: '0x40'}
+      - {series: 'raftvip_group_owner{job="lb", instance="b", group="default"}', values: '1x40'}
+      - {series: 'raftvip_tiebreak_ready{job="lb", instance="b", mode="lan"}', values: '0x40'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{labels: '{alertname="RaftvipTiebreakNotReady"}', value: 1}]

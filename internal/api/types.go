@@ -576,6 +576,8 @@ type DrillResult struct {
 type DrillLeg struct {
 	From string `json:"from"`
 	To   string `json:"to"`
+	// Observer is the node that watched this move: a third node, or else From.
+	Observer string `json:"observer,omitempty"`
 	// Gap is the longest time without a reply that the observer saw.
 	Gap float64 `json:"gap_seconds"`
 	// Holders is the number of machines that replied during the move; 2 means the old owner and

@@ -54,11 +54,14 @@ func drillCommand(g *globals) *cobra.Command {
 		Use:   "drill",
 		Short: "Move the addresses to the best other node and back, and measure the gap",
 		Long: `Move the addresses to the best other node and back. Meanwhile a third node probes the
-first address every millisecond. The gaps that it measures are printed and recorded in
-the history.`,
+first address every millisecond. Without a third node, the old owner of each move does
+that. The gaps are printed and recorded in the history.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return call(cmd, g, api.PathDrill, in, func(r api.DrillResult) string {
+				if len(r.Moves) > 0 && r.Moves[0].From == r.Observer {
+					r.Observer = "the old owner of each move"
+				}
 				lines := []string{fmt.Sprintf("%s, watched from %s:", r.Address, r.Observer)}
 				for _, m := range r.Moves {
 					lines = append(lines, fmt.Sprintf("%s -> %s: gap %s", m.From, m.To, seconds(m.Gap)))

@@ -13,6 +13,7 @@ const (
 	CheckDaemon     Check = "daemon"
 	CheckHealth     Check = "health"
 	CheckOwner      Check = "owner"
+	CheckTiebreak   Check = "tiebreak"
 	CheckMember     Check = "member"
 	CheckTCP        Check = "tcp"
 	CheckClock      Check = "clock"
@@ -31,7 +32,7 @@ const (
 )
 
 var checkOrder = []Check{
-	CheckDaemon, CheckHealth, CheckOwner, CheckMember, CheckTCP, CheckClock, CheckMTU, CheckMulticast, CheckUnicast,
+	CheckDaemon, CheckHealth, CheckOwner, CheckTiebreak, CheckMember, CheckTCP, CheckClock, CheckMTU, CheckMulticast, CheckUnicast,
 	CheckFirewall, CheckInterface, CheckAddress, CheckSysctl, CheckGuard, CheckPrivileges, CheckDisk, CheckConfig, CheckIdentity,
 }
 

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/policy"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -37,7 +39,7 @@ const (
 	drillSettle = 5 * time.Second
 )
 
-// drill moves a group to the best other node and back, while a third node probes an address.
+// drill moves a group to the best other node and back, while a node probes an address.
 func (srv *Server) drill(ctx context.Context, t GroupView) (api.DrillResult, error) {
 	if err := srv.awaitLeader(ctx, t); err != nil {
 		return api.DrillResult{}, err
@@ -51,12 +53,16 @@ func (srv *Server) drill(ctx context.Context, t GroupView) (api.DrillResult, err
 	if err != nil {
 		return api.DrillResult{}, err
 	}
-	target, observer, err := srv.drillNodes(t, home)
+	target, third, err := srv.drillNodes(t, home)
 	if err != nil {
 		return api.DrillResult{}, err
 	}
-	result := api.DrillResult{Address: address.Prefix.Addr(), Observer: observer.Name}
+	result := api.DrillResult{Address: address.Prefix.Addr(), Observer: cmp.Or(third.Name, home)}
 	for _, leg := range []struct{ from, to string }{{home, target.Name}, {target.Name, home}} {
+		observer := third
+		if third.ID == "" {
+			observer, _ = s.NodeByName(leg.from)
+		}
 		api.Progress(ctx, "move %d of 2: from %s to %s, while %s watches %s for %s",
 			len(result.Moves)+1, leg.from, leg.to, observer.Name, result.Address, address.watchFor())
 		done, err := srv.drillLeg(ctx, t, observer, address, leg.from, leg.to, leg.to == home)
@@ -108,7 +114,8 @@ func watched(s *state.State, file *config.Config) (subject, error) {
 }
 
 // drillNodes chooses the target, which is the best eligible node, and the observer, which takes no
-// part in the move and is on the network of the address.
+// part in the move and is on the network of the address. Without such a node, the observer is zero,
+// and each move is watched by the node that gives the addresses up.
 func (srv *Server) drillNodes(t GroupView, home string) (target, observer state.NodeRecord, err error) {
 	s := t.State()
 	hints := srv.Hints.Seen()
@@ -128,13 +135,12 @@ func (srv *Server) drillNodes(t GroupView, home string) (target, observer state.
 			return target, n, nil
 		}
 	}
-	return target, observer, state.Refuse(state.CodeNotReady, "a drill needs a third node to measure from; a witness cannot measure",
-		"no third node can watch the address")
+	return target, observer, nil
 }
 
 // drillLeg makes one of the two moves. After the move back, a better node may preempt again.
 func (srv *Server) drillLeg(ctx context.Context, t GroupView, observer state.NodeRecord, address subject, from, to string, home bool) (api.DrillLeg, error) {
-	leg := api.DrillLeg{From: from, To: to}
+	leg := api.DrillLeg{From: from, To: to, Observer: observer.Name}
 	watching, stop := context.WithTimeout(ctx, observeMax)
 	type seen struct {
 		o   api.Observation
@@ -185,7 +191,9 @@ func (srv *Server) drillLeg(ctx context.Context, t GroupView, observer state.Nod
 	if len(s.o.Gaps) > 0 {
 		leg.Gap = s.o.Gaps[0]
 	}
-	leg.Holders = len(s.o.Holders)
+	if leg.Holders = len(s.o.Holders); observer.Name == from && !address.routed {
+		leg.Holders++ // the old owner does not hear itself
+	}
 	srv.noteDrill(ctx, t, to, leg, observer.Name)
 	return leg, srv.waitOwner(ctx, t, to)
 }
@@ -282,7 +290,7 @@ func (srv *Server) observe(ctx context.Context, in api.ObserveRequest) (api.Obse
 		if in.Routed {
 			seen, err = vip.Reach(ctx, in.Address, reachEvery)
 		} else {
-			seen, err = vip.Observe(ctx, p.Link, in.Address, observeEvery)
+			seen, err = srv.observeOnLink(ctx, p.Link, in.Address)
 		}
 		if err != nil {
 			return api.Observation{}, err
@@ -297,4 +305,22 @@ func (srv *Server) observe(ctx context.Context, in api.ObserveRequest) (api.Obse
 		return out, nil
 	}
 	return api.Observation{}, state.Refuse(state.CodeNotFound, "", "no virtual address %s", in.Address)
+}
+
+// observeOnLink probes by ARP or neighbour discovery. An owner does not hear its own replies, so on
+// that node the first gap starts when it stops owning.
+func (srv *Server) observeOnLink(ctx context.Context, link string, ip netip.Addr) (vip.Observation, error) {
+	groups := srv.Daemon.Groups()
+	owned := slices.IndexFunc(groups, func(t GroupView) bool {
+		_, _, has := t.State().AddressOf(ip)
+		return has && t.Owner.View().Owning
+	})
+	seen, err := vip.Observe(ctx, link, ip, observeEvery)
+	if i := slices.Index(seen.Gaps, seen.First); owned >= 0 && seen.Answers > 0 && i >= 0 {
+		stopped := time.Now().Add(groups[owned].Owner.View().Since - boottime.Now())
+		seen.Gaps[i] = max(seen.Began.Add(seen.First).Sub(stopped), 0)
+		slices.Sort(seen.Gaps)
+		slices.Reverse(seen.Gaps)
+	}
+	return seen, err
 }

@@ -2,10 +2,12 @@ package server
 
 import (
 	"context"
+	"slices"
 
 	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
@@ -46,4 +48,22 @@ func (srv *Server) allowForStandIn(standing group.Standing, seen ownershipView) 
 		seen.known, seen.why = false, "the peer does not respond and may be standing in: a machine answers for the addresses, or this node cannot serve them or reach the gateway"
 	}
 	return seen
+}
+
+// addTiebreakAndHealth tests the tie-breaker of a pair for doctor, and then adds the verdict without
+// the causes that the test has already reported.
+func (srv *Server) addTiebreakAndHealth(ctx context.Context, r *doctor.Report) {
+	var t api.Tiebreak
+	if srv.tiebreak() != nil {
+		t = srv.Tiebreaker.Test(ctx)
+		if len(t.Problems) == 0 {
+			r.Add(doctor.Finding{Check: doctor.CheckTiebreak, Node: r.Node, Result: doctor.OK, Seen: t.Setting + ": " + t.Promise})
+		}
+	}
+	health := srv.Status(ctx).Health
+	for _, p := range t.Problems {
+		r.Add(doctor.Finding{Check: doctor.CheckTiebreak, Node: r.Node, Result: doctor.Warn, Seen: p.What, Do: p.Fix})
+		health.Causes = slices.DeleteFunc(health.Causes, func(c api.Cause) bool { return c.Reason == p.What })
+	}
+	AddHealth(r, health)
 }

@@ -1,17 +1,15 @@
 package e2e
 
 import (
-	"errors"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
 // TestDrill: the addresses go there and back, a third node measures, the history
-// has what it saw; whichever node is asked. Without a third node nothing moves.
+// has what it saw; whichever node is asked.
 func TestDrill(t *testing.T) {
 	c := newFormed(t, setup{nodes: 3})
 	home := owner(t, c, nil)
@@ -51,21 +49,31 @@ func TestDrill(t *testing.T) {
 			t.Errorf("%q is not in what drill printed:\n%s", want, out)
 		}
 	}
+}
 
-	must(t, asked.Kill())
-	before, err := home.History(t.Context())
-	must(t, err)
-	netlab.MustWait(t, 10*time.Second, "drill to be refused", func() error {
-		res, err := home.Run(t.Context(), "drill")
-		if err == nil && strings.Contains(res.Stderr, "no third node can watch") && res.Code == 1 {
-			return nil
+// TestDrillOnAPair: without a third node that could watch, the old owner of each move measures.
+func TestDrillOnAPair(t *testing.T) {
+	p := newPair(t, pairSetup{gateway: true, spare: 1})
+	p.form("lan")
+	drill := func() {
+		t.Helper()
+		control := netlab.StartControl(0)
+		defer control.Stop()
+		var r api.DrillResult
+		must(t, p.b.JSON(t.Context(), &r, "drill"))
+		if len(r.Moves) != 2 {
+			t.Fatalf("%+v", r)
 		}
-		return errors.Join(err, errors.New(res.Stdout+res.Stderr))
-	})
-	owner(t, c, home)
-	after, err := home.History(t.Context())
-	must(t, err)
-	for _, m := range after[len(before):] {
-		t.Errorf("moved by a drill that cannot measure: %+v", m)
+		for _, m := range r.Moves {
+			// The observer owns for the first 300 ms, which must not count as a gap.
+			if m.Observer != m.From || m.Holders != 2 || m.Gap <= 0 || m.Gap >= 0.29+control.Max().Seconds() {
+				t.Errorf("%+v", m)
+			}
+		}
+		p.serves(p.a)
 	}
+	drill()
+	p.joinNew(p.spare[0], p.a, "--witness")
+	p.await(p.b, "three voters", func(st api.Status) bool { return st.Cluster.Voters == 3 })
+	drill()
 }

@@ -74,6 +74,11 @@ var (
 	clusterVersion   = gauge("cluster_state_version", "Version of the replicated state that this node has.")
 	heartbeat        = gauge("cluster_heartbeat_timeout_seconds", "Time without a heartbeat after which the owner counts as failed.")
 
+	tiebreakReady  = gauge("tiebreak_ready", "1 if the tie-breaker would let either node of the pair go on alone.", "mode")
+	tiebreakHolder = gauge("tiebreak_holder", "1 if this node holds the third vote of its pair.")
+	tiebreakFault  = gauge("tiebreak_fault", "1 if this node's last test of the tie-breaker failed.")
+	tiebreakClaim  = gauge("tiebreak_claim_seconds", "Time that this node would need to claim the third vote from the register; 0 without one.")
+
 	groupOwner     = gauge("group_owner", "1 if this node owns the group's addresses.", "group")
 	groupHasOwner  = gauge("group_has_owner", "1 if this node knows an owner of the group's addresses.", "group")
 	groupFault     = gauge("group_fault", "1 if a fault keeps this node from owning the group.", "group")
@@ -219,6 +224,14 @@ func putCluster(put putter, st api.Status) {
 	put(heartbeat, st.Cluster.HeartbeatTimeout)
 	if n := st.Cluster.Tolerates; n != nil {
 		put(clusterTolerates, float64(*n))
+	}
+	if t := st.Tiebreak; t != nil {
+		put(tiebreakReady, truth(t.Ready), t.Mode)
+		put(tiebreakHolder, truth(t.Holder == st.Node.Name))
+		if len(t.Nodes) > 0 {
+			put(tiebreakFault, truth(t.Nodes[0].Fault != ""))
+			put(tiebreakClaim, t.Nodes[0].Claim)
+		}
 	}
 	if st.Cluster.Reachable > 0 {
 		put(clusterReachable, float64(st.Cluster.Reachable))

@@ -71,6 +71,11 @@ function clusterText({ standalone, phase, cluster }) {
   ].join(" · ");
 }
 
+function showTiebreak(t) {
+  document.getElementById("tiebreak").hidden = !t;
+  if (t) setText("tiebreak", `Tie-breaker ${t.setting}${t.holder ? ` (${t.holder} holds the third vote)` : ""}: ${t.promise}`);
+}
+
 // addressCard leads with the addresses. server says who answers for an address, and how well.
 function addressCard(addresses, server, note, rows) {
   const addressRow = (a) => row(el("code", {}, a.prefix), ...(a.problem ? [a.problem, "bad"] : server(a)));
@@ -251,6 +256,7 @@ function show() {
   showVerdict(st.health, true);
   setText("viewpoint", `as ${st.node.name} sees it`);
   setText("cluster", clusterText(st));
+  showTiebreak(st.tiebreak);
   setText("about", `raftvip ${st.program} · guard ${st.guard.kind}` + (st.standalone ? "" : " · heartbeat timeout " + duration(st.cluster.heartbeat_timeout_seconds)));
   setSection("warnings", (st.warnings ?? []).map((w) => el("li", {}, localTimes(w))));
   setSection("groups", [...(st.groups ?? []).map((g) => groupCard(g, st)), ...(st.vrrp ?? []).map((v) => routerCard(v, st))]);
