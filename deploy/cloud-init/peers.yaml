@@ -10,6 +10,8 @@ write_files:
     content: |
       raft {
           peers 192.0.2.11 192.0.2.12 192.0.2.13
+          # Two peers are enough with a bucket that the instance role may write; see docs/pair.md.
+          # tiebreak s3://BUCKET/raftvip
           secret_file /etc/raftvip/secret
       }
       vrrp_instance VI_1 {

@@ -17,9 +17,9 @@ type controlNode struct {
 	dir string
 }
 
-func newControlNode(t *testing.T) *controlNode {
+func newControlNode(t *testing.T, machines int) *controlNode {
 	t.Helper()
-	c := &controlNode{newFleet(t, 4), t.TempDir()}
+	c := &controlNode{newFleet(t, machines), t.TempDir()}
 	get[string](t)(shell(c.ctx, repository, `cd deploy/ansible; cp -R roles *.yml "$DIR"; cp "$DEB" "$DIR/raftvip.deb"`, "DIR="+c.dir, "DEB="+quickDeb(t, "1.0")))
 	// This stands in for ssh, whose last two arguments are the host and the command.
 	ssh := "#!/bin/sh\nshift $(($# - 2))\ncase $1 in\n"
@@ -54,7 +54,7 @@ func (c *controlNode) changesNothing(args string) {
 // nothing.
 func TestAnsible(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
-	c := newControlNode(t)
+	c := newControlNode(t, 4)
 	for _, command := range c.guide("docs/ansible.md").take() {
 		get[string](t)(c.shell(command.line))
 	}

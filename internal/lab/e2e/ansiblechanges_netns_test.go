@@ -13,7 +13,7 @@ import (
 // TestAnsibleChanges has the role refuse a bad file, reload, upgrade and restart a running cluster.
 func TestAnsibleChanges(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
-	c := newControlNode(t)
+	c := newControlNode(t, 4)
 	// The member with the lowest address founds the cluster: here the witness, whose file has no address.
 	get[string](t)(c.shell(`openssl rand -hex 32 >secret; sed -i 's/2\.11,/2.14,/; t; s/2\.14,/2.11,/' inventory.yml`))
 	best := c.machines[3]
@@ -52,4 +52,20 @@ func TestAnsibleChanges(t *testing.T) {
 		t.Errorf("the play did not stop:\n%s", out)
 	}
 	c.run(best, "dpkg-query --show raftvip | grep -F 1.1")
+}
+
+// TestAnsiblePair: the inventory of two nodes gives a pair that survives a loss, and an upgrade
+// restarts both nodes without an outage.
+func TestAnsiblePair(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
+	c := newControlNode(t, 2)
+	must(t, c.lab.RouteVia(t.Context(), c.lab.Client(0)))
+	get[string](t)(c.shell("openssl rand -hex 32 >secret; mv pair.yml inventory.yml"))
+	get[string](t)(c.play(""))
+	get[string](t)(c.shell("cp " + quickDeb(t, "1.1") + " raftvip.deb"))
+	get[string](t)(c.play(""))
+	c.run(c.machines[0], "timeout 30 sh -c 'until raftvip status | grep \"survives the loss of 1\"; do sleep 0.2; done'")
+	if out := c.run(c.machines[0], "raftvip history"); !strings.Contains(out, "is stopping") || strings.Contains(out, "stand-in") || strings.Contains(out, "quorum") {
+		t.Errorf("the upgrade was not a planned move:\n%s", out)
+	}
 }

@@ -23,7 +23,8 @@ func (f *fleet) found(machines []*netlab.Machine, initArgs string) {
 
 func TestTutorial(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
-	f := newFleet(t, 3)
+	f := newFleet(t, 2)
+	must(t, f.lab.RouteVia(t.Context(), f.lab.Client(0)))
 	f.distribute(quickDeb(t, "1.0"), "/raftvip_VERSION_amd64.deb")
 	f.guide("docs/tutorial.md").rest()
 }

@@ -89,3 +89,18 @@ func TestPairLANWithoutARP(t *testing.T) {
 		time.Sleep(pairTimeout)
 	})
 }
+
+// TestPairLANRecovery: a stand-in whose peer is lost for good recovers the cluster, and the new
+// node gets the same tie-breaker.
+func TestPairLANRecovery(t *testing.T) {
+	p := newPair(t, pairSetup{gateway: true})
+	p.form("lan")
+	must(t, p.a.Kill())
+	p.serves(p.b)
+	p.warns(p.b, "run raftvip recover")
+	run(t, p.b, "backup", p.b.Dir+"/pair.backup")
+	run(t, p.b, "recover", "--i-know", p.b.Name)
+	p.serves(p.b)
+	p.joinNew(p.a, p.b)
+	p.settled("lan", p.a)
+}

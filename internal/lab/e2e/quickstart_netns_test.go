@@ -3,7 +3,6 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -24,26 +23,28 @@ var promptLine = regexp.MustCompile(`^(lb\d)# (.*?)(\s{2,}#.*)?$`)
 // without a pause, on machines with systemd and the shipped unit.
 func TestQuickStart(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
-	path := binary(t)
-	t.Parallel()
-	readme, err := os.ReadFile(filepath.Join("..", "..", "..", "README.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	lab := netlab.ForTest(t, netlab.Options{Subnet4: netip.MustParsePrefix("192.0.2.0/24")})
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-	defer cancel()
-	machines, err := Boot(ctx, lab, path, shippedUnit)
-	if err != nil {
-		t.Fatal(err)
-	}
-	on := make(map[string]*netlab.Machine)
-	for _, m := range machines {
+	f := newFleet(t, 2)
+	f.install()
+	must(t, f.lab.RouteVia(t.Context(), f.lab.Client(0)))
+	readme := string(get[[]byte](t)(os.ReadFile(filepath.Join(repository, "README.md"))))
+	_, conf, _ := strings.Cut(readme, "```conf\n")
+	conf, _, _ = strings.Cut(conf, "```")
+	ctx, on := bounded(t, 3*time.Minute), make(map[string]*netlab.Machine)
+	for _, m := range f.machines {
 		on[m.Name] = m
+		must(t, m.WriteFile("/etc/raftvip/raftvip.conf", conf, 0o640))
+		follow(ctx, t, on, m.Name+"# cp /bin/sleep /usr/local/bin/haproxy && systemd-run /usr/local/bin/haproxy infinity")
 	}
-	if ran := follow(ctx, t, on, string(readme)); ran < 8 {
+	if ran := follow(ctx, t, on, readme); ran < 8 {
 		t.Errorf("only %d commands found in README.md", ran)
 	}
+	netlab.MustWait(t, 30*time.Second, "the quick start to end with a healthy pair", func() error {
+		o, err := on["lb1"].Run(ctx, "raftvip status --check")
+		if err == nil && o.Code != 0 {
+			err = fmt.Errorf("%v", o)
+		}
+		return err
+	})
 }
 
 // follow types the commands of a document on the machines that it names, and counts them.
@@ -82,6 +83,7 @@ func TestJoinWaitsForLeader(t *testing.T) {
 	if err := c.Found(t.Context(), "--vip", vip4.String()+"/24"); err != nil {
 		t.Fatal(err)
 	}
+	run(t, c.Nodes[0], "tiebreak", "set", "off") // so that one node is no majority
 	r, err := c.Nodes[0].Must(t.Context(), "token", "create")
 	if err != nil {
 		t.Fatal(err)

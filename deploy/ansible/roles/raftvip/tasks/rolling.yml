@@ -1,11 +1,14 @@
 # Runs the tasks in the file raftvip_step, which restart the daemon, without costing the quorum.
-# One or two voters never have one to spare, so they only have to answer.
+# Voters that never have one to spare only have to answer. A pair also waits for its third vote.
 - name: Wait until the cluster can spare a voter
   ansible.builtin.shell: raftvip status --json || true
   register: raftvip_before
   vars:
     cluster: "{{ (raftvip_before.stdout | default('{}', true) | from_json).cluster | default({}) }}"
-  until: cluster.tolerates | default(0) > 0 or cluster.reachable | default(0) == cluster.voters | default(-1)
+    tiebreak: "{{ (raftvip_before.stdout | default('{}', true) | from_json).tiebreak | default({}) }}"
+  until:
+    - cluster.tolerates | default(0) > 0 or cluster.reachable | default(0) == cluster.voters | default(-1)
+    - not tiebreak.pending | default(false)
   retries: "{{ raftvip_retries }}"
   delay: 1
   changed_when: false
