@@ -66,7 +66,7 @@ func TestEchoesAreBounded(t *testing.T) {
 		b := newBench(t, func(_ *bench, c *vip.KeeperConfig) { c.Hearing = hearer })
 		var addrs []string
 		for i := range 1000 {
-			addrs = append(addrs, fmt.Sprintf("10.0.%d.%d/24", 1+i/200, 1+i%200))
+			addrs = append(addrs, fmt.Sprintf("10.0.%d.%d/32", 1+i/200, 1+i%200))
 		}
 		w := b.wanted(true, 1, addrs...)
 		w.Schedule = vip.DefaultSchedule()

@@ -34,14 +34,14 @@ func TestNetnsOptions(t *testing.T) {
 	w.Addresses[0].Options = vipaddr.Options{Peer: netip.MustParsePrefix("10.8.1.0/24")}
 	w.Addresses[1].Label, w.Addresses[1].Options = "any", vipaddr.Options{NoPrefixRoute: true}
 	w.Addresses[2].Options = vipaddr.Options{Home: true, ManageTemporary: true}
-	w.Addresses[3].Options = vipaddr.Options{Preferred: true, Peer: netip.MustParsePrefix("fd08::6/64")}
+	w.Addresses[3].Options = vipaddr.Options{Preferred: true, Peer: netip.MustParsePrefix("fd08::6/128")}
 	k.Set(w)
 	look := func() {
 		t.Helper()
 		shown := l.ip("-o address show dev v0")
 		for _, want := range []string{
 			"10.8.0.1 peer 10.8.1.0/24 ", "10.7.0.5/24 scope global dynamic noprefixroute any", "fd07::5/64 scope global nodad home deprecated dynamic mngtmpaddr noprefixroute",
-			"fd08::5 peer fd08::6/64 scope global nodad dynamic",
+			"fd08::5 peer fd08::6/128 scope global nodad dynamic",
 		} {
 			if !strings.Contains(shown, want) {
 				t.Errorf("no %q in\n%s", want, shown)
@@ -132,7 +132,7 @@ func TestNetnsTakeAndRelease(t *testing.T) {
 	if err := k.Release(t.Context()); err != nil {
 		t.Error(err)
 	}
-	for _, p := range []string{"10.0.0.5/24", "fd00::5/64", "10.7.0.5/24"} {
+	for _, p := range []string{"10.0.0.5/32", "fd00::5/64", "10.7.0.5/24"} {
 		if l.has("v0", p) {
 			t.Errorf("%s is still there", p)
 		}
@@ -224,8 +224,7 @@ func TestNetnsLinkMadeAnew(t *testing.T) {
 	l.eventually("known to be gone", func() bool { return k.Status().Addresses[0].State == vip.StateNoLink })
 	l.veth()
 	l.eventually("there again", func() bool { return k.Status().Addresses[0].State == vip.StatePresent })
-	// It may have been put as written, before the link had its other address.
-	if !l.has("v0", "10.0.0.5/24") && !l.has("v0", "10.0.0.5/24") {
+	if !l.has("v0", "10.0.0.5/24") {
 		t.Error("not on the kernel")
 	}
 }
