@@ -183,8 +183,11 @@ func TestTransferWithSlowDisks(t *testing.T) {
 		for _, h := range s.hosts {
 			h.store.syncTime.Store(int64(sync))
 		}
-		s.handOver(owner, others[0])
+		done := s.handOver(owner, others[0])
 		gap := s.unownedDuring(8 * sync)
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
 		if s.owner() != others[0] {
 			t.Error("the target does not own")
 		}

@@ -281,7 +281,8 @@ func (g *Group) Transfer(ctx context.Context, to, reason string, manual bool) er
 	g.trans.transfer.Store(nil)
 	cancel()
 	stop := h.end()
-	if err == nil {
+	// Raft reports a timeout if this node is still writing its vote for the target.
+	if err == nil || g.raft.CurrentTerm() > term {
 		// Raft has stepped down, so no voter will renew its promise in this term. The release calls
 		// keep running: a voter that has not received one may be needed for the election.
 		g.fence.revoke(term)

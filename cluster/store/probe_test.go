@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -103,5 +104,46 @@ func TestTermOfAGroupIsWrittenAfterADiskFault(t *testing.T) {
 	s.Votes.file = g.votes.file
 	if err := g.TestWrite(); err != nil || !s.Votes.Saved() {
 		t.Errorf("after the fault: %v; saved: %v", err, s.Votes.Saved())
+	}
+}
+
+// On a slow disk, the election of a transfer starts while its vote is still being written ahead.
+func TestElectionStartsDuringAReservation(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "vote")
+	s, err := makeVoteStore(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	syncs := 0
+	s.sync = func() error {
+		syncs++
+		set := make(chan error, 1)
+		go func() {
+			set <- errors.Join(s.SetUint64([]byte(keyCurrentTerm), 2), s.SetUint64([]byte(keyLastVoteTerm), 2))
+		}()
+		select {
+		case err := <-set:
+			if s.Saved() {
+				t.Error("a term that is only in memory counts as saved")
+			}
+			return err
+		case <-time.After(10 * time.Second):
+			return os.ErrDeadlineExceeded
+		}
+	}
+	if err := s.Reserve(2, []byte("b")); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Set([]byte(keyLastVoteCand), []byte("b")); err != nil || !s.Saved() || syncs != 1 {
+		t.Fatalf("%v; saved: %v; %d syncs", err, s.Saved(), syncs)
+	}
+	again, err := openVoteStore(path, false, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer again.Close()
+	if r := again.current; r.term != 2 || r.vote.term != 2 || string(r.vote.candidate) != "b" {
+		t.Errorf("after a restart: %+v", r)
 	}
 }

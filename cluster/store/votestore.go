@@ -31,13 +31,18 @@ type VoteStore struct {
 	sync   func() error
 	shared bool // the owner of a shared file closes it
 
+	// syncing serializes the writes that sync. It is taken before mu.
+	syncing sync.Mutex
+
 	mu      sync.Mutex
 	seq     uint64
 	synced  int64 // slot whose content is on disk
 	current voteRecord
+	// reserving is set while Reserve syncs without mu. Neither slot may be written meanwhile.
+	reserving bool
 	// unsure is set after a failed write, when the content on disk is unknown.
 	unsure bool
-	// behind is set from a failed write of the term until the next successful write. Heartbeats read
+	// behind is set while the current term is only in memory. Heartbeats read
 	// it without mu, which is held during a sync.
 	behind atomic.Bool
 }
@@ -245,6 +250,8 @@ func (s *VoteStore) write(sync bool) (err error) {
 
 // change writes a changed record; on an error the old one stays in force.
 func (s *VoteStore) change(sync bool, f func(*voteRecord)) error {
+	s.syncing.Lock()
+	defer s.syncing.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.changeLocked(sync, f)
@@ -254,12 +261,17 @@ func (s *VoteStore) change(sync bool, f func(*voteRecord)) error {
 func (s *VoteStore) changeLocked(sync bool, f func(*voteRecord)) error {
 	old := s.current
 	f(&s.current)
-	err := s.write(sync)
-	if err != nil {
+	if err := s.write(sync); err != nil {
 		s.current = old
-		if s.Failed != nil {
-			s.Failed(err)
-		}
+		return s.fail(err)
+	}
+	return nil
+}
+
+// fail reports a failed write and returns its error.
+func (s *VoteStore) fail(err error) error {
+	if s.Failed != nil {
+		s.Failed(err)
 	}
 	return err
 }
@@ -275,13 +287,38 @@ func (s *VoteStore) Reserve(term uint64, candidate []byte) error {
 	if len(candidate) == 0 || len(candidate) > maxCandidate {
 		return fmt.Errorf("write vote: candidate of %d bytes; must be 1 to %d", len(candidate), maxCandidate)
 	}
+	s.syncing.Lock()
+	defer s.syncing.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	over := term <= s.current.term || term <= s.current.vote.term
 	if over {
 		return nil
 	}
-	return s.changeLocked(true, func(r *voteRecord) { r.ahead = ballotPaper{term, bytes.Clone(candidate)} })
+	before := s.current
+	if err := s.changeLocked(false, func(r *voteRecord) { r.ahead = ballotPaper{term, bytes.Clone(candidate)} }); err != nil {
+		return err
+	}
+	// On a slow disk the election starts during this sync. Raft must reach the new term at once, or
+	// the old leader would withdraw its release.
+	s.reserving = true
+	s.mu.Unlock()
+	err := s.sync()
+	s.mu.Lock()
+	s.reserving, s.unsure = false, err != nil
+	if err != nil {
+		s.current.ahead = before.ahead
+		return s.fail(fmt.Errorf("write vote: %w", err))
+	}
+	s.synced = 1 - s.synced
+	if s.Saved() {
+		return nil
+	}
+	// Write that term, but not a vote that has no candidate yet: it would hide the reserved one.
+	begun := s.current.vote
+	err = s.changeLocked(false, func(r *voteRecord) { r.vote = before.vote })
+	s.current.vote = begun
+	return err
 }
 
 // Set implements raft.StableStore.
@@ -292,6 +329,8 @@ func (s *VoteStore) Set(key, val []byte) error {
 	if len(val) > maxCandidate {
 		return fmt.Errorf("write vote: candidate of %d bytes; must be at most %d", len(val), maxCandidate)
 	}
+	s.syncing.Lock()
+	defer s.syncing.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if ahead := s.current.ahead; ahead.term > 0 && ahead.term == s.current.vote.term && !s.unsure && bytes.Equal(ahead.candidate, val) {
@@ -357,8 +396,8 @@ func (s *VoteStore) SetUint64(key []byte, val uint64) error {
 	case keyCurrentTerm:
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if err := s.changeLocked(false, func(r *voteRecord) { r.term = val }); err != nil {
-			s.current.term = val // changeLocked has reported the failure
+		if s.reserving || s.changeLocked(false, func(r *voteRecord) { r.term = val }) != nil {
+			s.current.term = val // Reserve will write it, or changeLocked has reported the failure
 			s.behind.Store(true)
 		}
 		return nil
