@@ -77,11 +77,18 @@ func (l *loader) bgp(n *syntax.Node) {
 	}
 	for _, r := range s.Neighbors {
 		if s.PreferEpoch == message.PreferLocalPref && r.RemoteAS != s.LocalAS {
-			l.errorf(preferPos, "prefer_epoch local_pref: neighbor %s is in another autonomous system, which does not receive LOCAL_PREF; must be med", r.Address)
+			l.errorf(preferPos, "prefer_epoch local_pref: neighbor %s is in another autonomous system, which does not receive LOCAL_PREF; must be med", r.Name())
 			break
 		}
 	}
+	if i := slices.IndexFunc(l.cfg.BGPs, (*BGP).usesBFD); i >= 0 && b.usesBFD() {
+		l.warnf(n.Pos, "bgp %s: bgp %s uses BFD too, and only one of them can receive on its port; put all neighbors with bfd into one block", shorten(name), shorten(l.cfg.BGPs[i].Settings.Name))
+	}
 	l.cfg.BGPs = append(l.cfg.BGPs, b)
+}
+
+func (b *BGP) usesBFD() bool {
+	return slices.ContainsFunc(b.Settings.Neighbors, func(n message.Neighbor) bool { return n.BFD != nil })
 }
 
 // setAS returns a reader of the number of an autonomous system.
@@ -121,24 +128,40 @@ func (l *loader) communities(n *syntax.Node, s *message.BGP) {
 	}
 }
 
+// neighborName reads ADDRESS, LINK-LOCAL%INTERFACE or interface NAME.
+func (l *loader) neighborName(n *syntax.Node) (r message.Neighbor, ok bool) {
+	if args := n.Args(); len(args) == 2 && args[0].Text == "interface" {
+		r.Interface = args[1].Text
+		return r, l.interfaceName(n.Pos, "neighbor interface", r.Interface)
+	} else if len(args) == 1 {
+		if a, err := netip.ParseAddr(args[0].Text); err == nil && a.Zone() != "" && a.IsLinkLocalUnicast() {
+			r.Address = a
+			return r, l.interfaceName(n.Pos, "neighbor", a.Zone())
+		}
+	}
+	r.Address, ok = l.plainAddress(n, "the IPv4 or IPv6 address of a router, or interface NAME", false)
+	if r.Address.Is6() && r.Address.IsLinkLocalUnicast() {
+		l.errorf(n.Pos, "neighbor %s: is link-local, and may be on any interface; must name it, as in %[1]s%%eth0", r.Address)
+		return r, false
+	}
+	return r, ok
+}
+
 // neighbor reads the block of a router.
 func (l *loader) neighbor(n *syntax.Node, s *message.BGP) {
-	a, ok := l.plainAddress(n, "the IPv4 or IPv6 address of a router", false)
+	r, ok := l.neighborName(n)
 	if !ok {
 		return
 	}
-	if a.Is6() && a.IsLinkLocalUnicast() {
-		l.errorf(n.Pos, "neighbor %s: is link-local, and may be on any interface; must be another address of the router", a)
-		return
-	}
-	if slices.ContainsFunc(s.Neighbors, func(o message.Neighbor) bool { return o.Address == a }) {
-		l.errorf(n.Pos, "neighbor %s: already defined; each neighbor needs its own address", a)
+	name := r.Name()
+	if slices.ContainsFunc(s.Neighbors, func(o message.Neighbor) bool { return o.Name() == name }) {
+		l.errorf(n.Pos, "neighbor %s: already defined; each neighbor needs its own address", name)
 		return
 	}
 	outer := l.block
 	defer func() { l.block = outer }()
-	l.block += " neighbor " + a.String()
-	r := message.Neighbor{Address: a, Port: 179}
+	l.block += " neighbor " + name
+	r.Port = 179
 	l.statements(ctxNeighbor, n.Block, map[string]statement{
 		"remote_as": {read: l.setAS(&r.RemoteAS)},
 		"port": {read: func(n *syntax.Node) {
@@ -148,8 +171,8 @@ func (l *loader) neighbor(n *syntax.Node, s *message.BGP) {
 		}},
 		"source": {read: func(n *syntax.Node) {
 			v, ok := l.plainAddress(n, "an address of this node", false)
-			if ok && v.Is4() != a.Is4() {
-				l.errorf(n.Pos, "source %s: must be of the same family as neighbor %s", v, a)
+			if ok && v.Is4() != r.Address.Is4() {
+				l.errorf(n.Pos, "source %s: must be of the same family as neighbor %s", v, name)
 			} else if ok {
 				r.Source = v
 			}
@@ -170,11 +193,13 @@ func (l *loader) neighbor(n *syntax.Node, s *message.BGP) {
 	switch {
 	case l.brokenWithin(n.Pos, n.End):
 	case r.RemoteAS == 0:
-		l.errorf(n.Pos, "neighbor %s: no remote_as; must be %s", a, asAllowed)
+		l.errorf(n.Pos, "neighbor %s: no remote_as; must be %s", name, asAllowed)
+	case r.Link() != "" && (r.Multihop > 0 || r.Source.IsValid()):
+		l.errorf(n.Pos, "neighbor %s: multihop and source are not allowed, because the session uses link-local addresses", name)
 	case r.Multihop > 0 && r.TTLSecurity > 0:
-		l.errorf(n.Pos, "neighbor %s: multihop and ttl_security; use only one: ttl_security sets its own hop limit", a)
+		l.errorf(n.Pos, "neighbor %s: multihop and ttl_security; use only one: ttl_security sets its own hop limit", name)
 	case r.Multihop > 0 && r.BFD != nil:
-		l.errorf(n.Pos, "neighbor %s: bfd works only with directly connected routers; not allowed with multihop", a)
+		l.errorf(n.Pos, "neighbor %s: bfd works only with directly connected routers; not allowed with multihop", name)
 	}
 	s.Neighbors = append(s.Neighbors, r)
 }

@@ -95,7 +95,7 @@ func (s *shower) announcerBlocks() {
 		s.open("bgp " + b.Settings.Name)
 		showAll(s, bgpSettings, b)
 		for _, r := range b.Settings.Neighbors {
-			s.within("neighbor "+r.Address.String(), func() {
+			s.within("neighbor "+r.Name(), func() {
 				showAll(s, neighborSettings, &r)
 				if r.BFD != nil {
 					s.within("bfd", func() { showAll(s, bfdSettings, r.BFD) })

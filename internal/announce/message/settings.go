@@ -1,6 +1,7 @@
 package message
 
 import (
+	"cmp"
 	"net/netip"
 	"time"
 )
@@ -44,9 +45,12 @@ const (
 
 // A Neighbor is a router that addresses are announced to.
 type Neighbor struct {
-	Address  netip.Addr `json:"address"`
-	Port     uint16     `json:"port"` // default 179
-	RemoteAS uint32     `json:"remote_as"`
+	// Address has a zone if it is link-local. It is unset for an unnumbered neighbor, which is the
+	// router at the other end of Interface.
+	Address   netip.Addr `json:"address"`
+	Interface string     `json:"interface,omitempty"`
+	Port      uint16     `json:"port"` // default 179
+	RemoteAS  uint32     `json:"remote_as"`
 	// Source is this node's address in the session. If it is unset, the routing table decides.
 	Source netip.Addr `json:"source,omitzero"`
 	// PasswordFile has the password of the TCP MD5 signature (RFC 2385) in its first line.
@@ -59,6 +63,17 @@ type Neighbor struct {
 	TTLSecurity uint8 `json:"ttl_security,omitempty"`
 	BFD         *BFD  `json:"bfd,omitempty"`
 }
+
+// Name returns the words after "neighbor" in the configuration.
+func (n Neighbor) Name() string {
+	if n.Interface != "" {
+		return "interface " + n.Interface
+	}
+	return n.Address.String()
+}
+
+// Link returns the interface of an unnumbered or link-local neighbor, or "".
+func (n Neighbor) Link() string { return cmp.Or(n.Interface, n.Address.Zone()) }
 
 // BFD configures failure detection for a session (RFC 5880 and 5881).
 type BFD struct {

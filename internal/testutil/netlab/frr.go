@@ -30,20 +30,14 @@ func (l *Lab) StartFRR(h *Host, daemon, config string) (*Proc, error) {
 	if err != nil {
 		return nil, fmt.Errorf("prepare FRR of %s: %w", h.name, err)
 	}
-	start := func(name, config string) (*Proc, error) {
-		return h.Start(Cmd{Args: []string{
-			filepath.Join(frrDir, name), "--config_file", config, "--socket", sock,
-			"--pid_file", filepath.Join(dir, name+".pid"), "--vty_socket", dir, "--vty_port", "0", "--log", "stdout",
-		}})
-	}
-	zebra, err := start("zebra", os.DevNull)
+	zebra, err := l.startFRRDaemon(h, "zebra", os.DevNull)
 	if err != nil {
 		return nil, err
 	}
 	// The other tries again only after seconds if it is there first.
 	for range 500 {
 		if _, err = os.Stat(sock); err == nil {
-			return start(daemon, conf)
+			return l.startFRRDaemon(h, daemon, conf)
 		}
 		select {
 		case <-zebra.Done():
@@ -52,6 +46,20 @@ func (l *Lab) StartFRR(h *Host, daemon, config string) (*Proc, error) {
 		}
 	}
 	return nil, fmt.Errorf("start FRR in %s: no socket of zebra: %s", h.name, zebra.Tail(2000))
+}
+
+// StartBFD adds bfdd to the FRR that runs in the host.
+func (l *Lab) StartBFD(h *Host) error {
+	_, err := l.startFRRDaemon(h, "bfdd", os.DevNull, "--bfdctl", filepath.Join(l.frr(h), "bfdd.sock"))
+	return err
+}
+
+func (l *Lab) startFRRDaemon(h *Host, name, config string, more ...string) (*Proc, error) {
+	dir := l.frr(h)
+	return h.Start(Cmd{Args: append([]string{
+		filepath.Join(frrDir, name), "--config_file", config, "--socket", filepath.Join(dir, "zebra.sock"),
+		"--pid_file", filepath.Join(dir, name+".pid"), "--vty_socket", dir, "--vty_port", "0", "--log", "stdout",
+	}, more...)})
 }
 
 // AskFRR returns what the host's FRR answers to a command.

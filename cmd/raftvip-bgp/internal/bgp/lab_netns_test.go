@@ -23,7 +23,7 @@ var vip = netip.MustParseAddr("192.0.2.50")
 
 // A lab has two nodes, a router and a client, whose way to the address leads over the router.
 // Both nodes have the address on lo and answer there, whoever owns it: what is tested is where
-// the router sends its packets.
+// the router sends its packets. Two more hosts can be rack switches.
 type lab struct {
 	*testing.T
 	*netlab.Lab
@@ -38,7 +38,7 @@ type lab struct {
 
 func newLab(t *testing.T) *lab {
 	t.Helper()
-	l := &lab{T: t, Lab: netlab.ForTest(t, netlab.Options{Nodes: 2, Clients: 2, Subnet4: netip.MustParsePrefix("10.0.0.0/24")})}
+	l := &lab{T: t, Lab: netlab.ForTest(t, netlab.Options{Nodes: 2, Clients: 4, Subnet4: netip.MustParsePrefix("10.0.0.0/24")})}
 	l.router, l.client = l.Client(0), l.Client(1)
 	l.binary = filepath.Join(t.TempDir(), "raftvip-bgp")
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-ldflags", "-s -w", "-o", l.binary, "github.com/raftvip/raftvip/cmd/raftvip-bgp").CombinedOutput(); err != nil {

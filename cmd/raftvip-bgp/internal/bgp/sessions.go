@@ -28,6 +28,8 @@ const (
 	// recheckDelay is the delay of a second check after a session event. The library reports an
 	// event just before its state shows it.
 	recheckDelay = 10 * time.Millisecond
+	// bfdGrace is how long after the BGP session its BFD session may come up.
+	bfdGrace = 3 * time.Second
 )
 
 // sessions holds the BGP sessions with all neighbors.
@@ -43,14 +45,16 @@ type sessions struct {
 // A session is the BGP session with one neighbor. Only keep uses it, apart from its status.
 type session struct {
 	sessionStatus
-	password string
-	begun    bool // the library opens it again and again
+	password  string
+	begun     bool // the library opens it again and again
+	discovery discovery
 }
 
 // A sessionStatus is the state of a session.
 type sessionStatus struct {
 	message.Neighbor
-	up bool
+	up    bool
+	since time.Time // of the last change of up
 	// problem is why the session is down.
 	problem string
 }
@@ -73,17 +77,24 @@ func (s *sessions) blame(neighbor, problem string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, one := range s.all {
-		if one.Address.String() == neighbor {
+		if one.Address.String() == neighbor || one.Name() == neighbor {
 			one.problem = problem
 		}
 	}
+}
+
+// locate notes a neighbor's present address.
+func (s *sessions) locate(one *session, address netip.Addr) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	one.Address = address
 }
 
 // mark notes whether a session is up, and returns why it is not.
 func (s *sessions) mark(one *session, up bool) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	one.up = up
+	one.up, one.since = up, time.Now()
 	if up {
 		close(s.risen)
 		s.risen = make(chan struct{})
@@ -110,7 +121,7 @@ func (s *sessions) list() []sessionStatus {
 }
 
 // reach returns an error if an address cannot be announced to any neighbor now. The warning names
-// the neighbors whose sessions are down.
+// the neighbors whose sessions or BFD sessions are down.
 func (s *speaker) reach(all []netip.Addr) (warning string, err error) {
 	var down []string
 	up := make(map[bgp.Family]bool) // whether a neighbor that is told of such addresses is up
@@ -119,10 +130,10 @@ func (s *speaker) reach(all []netip.Addr) (warning string, err error) {
 			up[f] = up[f] || one.up
 		}
 		if !one.up {
-			down = append(down, fmt.Sprintf("neighbor %v is not up: %s", one.Address, one.problem))
+			down = append(down, fmt.Sprintf("neighbor %s is not up: %s", one.Name(), one.problem))
 		}
 	}
-	warning = strings.Join(down, "; ")
+	warning = strings.Join(append(down, s.withoutBFD()...), "; ")
 	if len(down) == len(s.settings.Neighbors) {
 		return "", errors.New(warning)
 	}
@@ -136,6 +147,21 @@ func (s *speaker) reach(all []netip.Addr) (warning string, err error) {
 		}
 	}
 	return warning, nil
+}
+
+// withoutBFD describes the neighbors whose BFD has not come up. Their BGP sessions work, but the
+// router would keep a dead node's route for the whole hold time.
+func (s *speaker) withoutBFD() (problems []string) {
+	up := make(map[string]bool)
+	s.server.ListBfdPeer(context.Background(), func(address string, state *api.BfdPeerState) {
+		up[address] = state.SessionState == api.BfdSessionState_BFD_SESSION_STATE_UP
+	})
+	for _, one := range s.sessions.list() {
+		if one.BFD != nil && one.up && !up[one.Address.String()] && time.Since(one.since) > bfdGrace+2*one.BFD.Interval {
+			problems = append(problems, fmt.Sprintf("BFD with neighbor %s is not up: enable it on the router, open UDP port 3784, and run no other BFD daemon here", one.Name()))
+		}
+	}
+	return problems
 }
 
 // await is like reach, but waits up to patience for a usable session.
@@ -164,6 +190,9 @@ func (s *speaker) keep(ctx context.Context) {
 		next := time.Duration(0)
 		select {
 		case <-ctx.Done():
+			for _, one := range s.sessions.all {
+				one.discovery.close()
+			}
 			return
 		case <-s.sessions.wake:
 			next = recheckDelay
@@ -195,6 +224,7 @@ func (s *speaker) tend(ctx context.Context, one *session) time.Duration {
 			s.log.Printf("cannot resend the routes to neighbor %s: %v", address, err)
 		}
 		s.sessions.mark(one, true)
+		one.discovery.close()
 		s.log.Printf("neighbor %s is up", address)
 	case !up && was:
 		s.log.Printf("neighbor %s is not up any more: %s", address, s.sessions.mark(one, false))
@@ -204,7 +234,7 @@ func (s *speaker) tend(ctx context.Context, one *session) time.Duration {
 	}
 	// The library would wait 5 s before it reconnects.
 	if err := s.open(ctx, one, was); err != nil {
-		s.sessions.blame(address, err.Error())
+		s.sessions.blame(one.Name(), err.Error())
 	}
 	return pollDown
 }
@@ -216,7 +246,13 @@ func (s *speaker) open(ctx context.Context, one *session, restart bool) error {
 	if err != nil {
 		return err
 	}
-	if one.begun && !restart && password == one.password {
+	address := one.Address
+	if one.Interface != "" {
+		if address, err = one.discovery.router(one.Interface); err != nil {
+			return err
+		}
+	}
+	if one.begun && !restart && password == one.password && address == one.Address {
 		return nil
 	}
 	if one.begun {
@@ -225,6 +261,7 @@ func (s *speaker) open(ctx context.Context, one *session, restart bool) error {
 		}
 	}
 	one.begun, one.password = false, password
+	s.sessions.locate(one, address)
 	if err := s.server.AddPeer(ctx, &api.AddPeerRequest{Peer: s.peer(one)}); err != nil {
 		return err
 	}
@@ -278,12 +315,12 @@ func (s *speaker) peer(one *session) *api.Peer {
 }
 
 // families returns the address families announced to a neighbor: its own, and also IPv4 over IPv6
-// (RFC 8950) if no neighbor has an IPv4 address.
+// (RFC 8950) if it is link-local or no neighbor has an IPv4 address.
 func (s *speaker) families(n message.Neighbor) []bgp.Family {
 	switch {
 	case n.Address.Is4():
 		return []bgp.Family{bgp.RF_IPv4_UC}
-	case slices.ContainsFunc(s.settings.Neighbors, func(o message.Neighbor) bool { return o.Address.Is4() }):
+	case n.Link() == "" && slices.ContainsFunc(s.settings.Neighbors, func(o message.Neighbor) bool { return o.Address.Is4() }):
 		return []bgp.Family{bgp.RF_IPv6_UC}
 	}
 	return []bgp.Family{bgp.RF_IPv6_UC, bgp.RF_IPv4_UC}

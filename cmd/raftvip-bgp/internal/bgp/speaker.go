@@ -158,6 +158,9 @@ func familyOf(a netip.Addr) bgp.Family {
 func (s *speaker) holder(all []netip.Addr) string {
 	own, _ := net.InterfaceAddrs() // none: what leads here is taken for another's
 	for _, one := range s.sessions.list() {
+		if one.Link() != "" {
+			continue // on a link of its own, the next hop is always the router
+		}
 		for _, a := range all {
 			next := s.nextHop(one.Address, a)
 			router := slices.ContainsFunc(s.settings.Neighbors, func(n message.Neighbor) bool { return n.Address == next })
@@ -206,6 +209,14 @@ func routerID(all []message.Neighbor) (netip.Addr, error) {
 		}
 	}
 	source := first.Source
+	if name := first.Link(); name != "" {
+		// The MAC address is known even while the link is down.
+		link, err := net.InterfaceByName(name)
+		if err != nil || len(link.HardwareAddr) == 0 {
+			return netip.Addr{}, fmt.Errorf("interface %s is missing or has no MAC address; correct the neighbor, or set router_id", name)
+		}
+		return hashedID(link.HardwareAddr), nil
+	}
 	if !source.IsValid() {
 		// Nothing is sent: this asks the routing table.
 		c, err := net.Dial("udp", net.JoinHostPort(first.Address.String(), strconv.Itoa(int(first.Port))))
@@ -218,9 +229,13 @@ func routerID(all []message.Neighbor) (netip.Addr, error) {
 	if source.Is4() {
 		return source, nil
 	}
+	return hashedID(source.AsSlice()), nil
+}
+
+func hashedID(unique []byte) netip.Addr {
 	h := fnv.New32a()
-	_, _ = h.Write(source.AsSlice())
+	_, _ = h.Write(unique)
 	b := h.Sum(nil)
 	b[0] = b[0]%223 + 1 // 224 and above are no addresses of routers
-	return netip.AddrFrom4([4]byte(b)), nil
+	return netip.AddrFrom4([4]byte(b))
 }
