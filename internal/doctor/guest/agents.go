@@ -1,0 +1,77 @@
+// Package guest finds the agents of cloud images that configure a virtual address by themselves.
+package guest
+
+import (
+	"io/fs"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/raftvip/raftvip/internal/machine"
+)
+
+// An Agent is a program that configures the addresses which a cloud has assigned to the machine.
+type Agent struct {
+	Name string
+	// Stop says how to keep it from doing so.
+	Stop string
+}
+
+// StopGoogle says how to stop Google's guest agent from adding local routes.
+const StopGoogle = `set "ip_forwarding = false" under [NetworkInterfaces] in /etc/default/instance_configs.cfg, and run ` +
+	`"ggactl_plugin coreplugin restart" (before agent 20250901.00: "systemctl restart google-guest-agent")`
+
+// Agents returns the agents that the files below root enable for an interface in a cloud.
+func Agents(root fs.FS, cloud machine.Platform, link string) (found []Agent) {
+	f := files{root}
+	// networkd ignores the agent's drop-in in /run if /etc has one of the same name.
+	mask := "etc/systemd/network/70-" + link + ".network.d/ec2net_alias.conf"
+	if cloud == machine.AWS && f.exist("run/systemd/network/70-"+link+".network.d/eni.conf") && !f.exist(mask) {
+		found = append(found, Agent{"amazon-ec2-net-utils", "run: install -D -m 644 /dev/null /" + mask + " && networkctl reload"})
+	}
+	if cloud == machine.Azure && f.cloudInit() {
+		found = append(found, Agent{"cloud-init", `put "datasource: {Azure: {apply_network_config_for_secondary_ips: false}}" into /etc/cloud/cloud.cfg.d/99-raftvip.cfg`})
+	}
+	if cloud == machine.GoogleCloud && f.exist("usr/bin/google_guest_agent*") &&
+		!off(f.setting("ip_forwarding", "etc/default/instance_configs.cfg.distro", "etc/default/instance_configs.cfg.template", "etc/default/instance_configs.cfg")) {
+		found = append(found, Agent{"Google's guest agent", StopGoogle})
+	}
+	if f.exist("etc/systemd/system/*.wants/nm-cloud-setup.*") {
+		found = append(found, Agent{"nm-cloud-setup", "run: systemctl disable --now nm-cloud-setup.service nm-cloud-setup.timer"})
+	}
+	if ifcfg := "etc/sysconfig/network/ifcfg-" + link; f.setting("CLOUD_NETCONFIG_MANAGE", ifcfg) == "yes" {
+		found = append(found, Agent{"cloud-netconfig", "set CLOUD_NETCONFIG_MANAGE=no in /" + ifcfg})
+	}
+	return found
+}
+
+// files reads other programs' settings. A file that cannot be read counts as absent.
+type files struct{ fs.FS }
+
+func (f files) cloudInit() bool {
+	setting := func(key string) string { return f.setting(key, "etc/cloud/cloud.cfg", "etc/cloud/cloud.cfg.d/*.cfg") }
+	return f.exist("etc/cloud/cloud.cfg") && !f.exist("etc/cloud/cloud-init.disabled") && setting("config") != "disabled" &&
+		!off(setting("apply_network_config")) && !off(setting("apply_network_config_for_secondary_ips"))
+}
+
+func (f files) exist(pattern string) bool {
+	names, _ := fs.Glob(f.FS, pattern)
+	return len(names) > 0
+}
+
+// setting returns the last value of a key in shell, INI or YAML files, in lower case, or "".
+func (f files) setting(key string, patterns ...string) (value string) {
+	assignment := regexp.MustCompile(`(?m)^[^#;\n]*\b` + key + `[ \t]*[:=][ \t]*["']?(\w+)`)
+	for _, pattern := range patterns {
+		names, _ := fs.Glob(f.FS, pattern)
+		for _, name := range names {
+			text, _ := fs.ReadFile(f.FS, name)
+			for _, m := range assignment.FindAllSubmatch(text, -1) {
+				value = strings.ToLower(string(m[1]))
+			}
+		}
+	}
+	return value
+}
+
+func off(value string) bool { return slices.Contains([]string{"false", "no", "off", "0"}, value) }

@@ -1,0 +1,38 @@
+package guest
+
+import (
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/raftvip/raftvip/internal/machine"
+)
+
+func TestAgents(t *testing.T) {
+	type file struct{ name, text string }
+	for _, tt := range []struct {
+		agent             string
+		cloud             machine.Platform
+		enables, disables file
+	}{
+		{"amazon-ec2-net-utils", machine.AWS, file{"run/systemd/network/70-eth0.network.d/eni.conf", ""}, file{"etc/systemd/network/70-eth0.network.d/ec2net_alias.conf", ""}},
+		{"cloud-init", machine.Azure, file{"etc/cloud/cloud.cfg", "# apply_network_config_for_secondary_ips: false"},
+			file{"etc/cloud/cloud.cfg.d/99-raftvip.cfg", "datasource: {Azure: {apply_network_config_for_secondary_ips: False}}"}},
+		{"Google's guest agent", machine.GoogleCloud, file{"usr/bin/google_guest_agent", ""}, file{"etc/default/instance_configs.cfg", "[NetworkInterfaces]\nip_forwarding = false\n"}},
+		{"nm-cloud-setup", machine.AWS, file{"etc/systemd/system/timers.target.wants/nm-cloud-setup.timer", ""}, file{}},
+		{"cloud-netconfig", machine.Azure, file{"etc/sysconfig/network/ifcfg-eth0", "CLOUD_NETCONFIG_MANAGE='yes'"}, file{"etc/sysconfig/network/ifcfg-eth0", "CLOUD_NETCONFIG_MANAGE=no"}},
+	} {
+		root := fstest.MapFS{tt.enables.name: {Data: []byte(tt.enables.text)}}
+		if got := Agents(root, tt.cloud, "eth0"); len(got) != 1 || got[0].Name != tt.agent || !strings.Contains(got[0].Stop, tt.disables.name) {
+			t.Errorf("%s: got %q", tt.agent, got)
+		}
+		if tt.disables.name == "" {
+			clear(root)
+		} else {
+			root[tt.disables.name] = &fstest.MapFile{Data: []byte(tt.disables.text)}
+		}
+		if got := Agents(root, tt.cloud, "eth0"); len(got) != 0 {
+			t.Errorf("%s, stopped: got %q", tt.agent, got)
+		}
+	}
+}

@@ -1,0 +1,61 @@
+package server
+
+import (
+	"fmt"
+	"io/fs"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/doctor/guest"
+	"github.com/raftvip/raftvip/internal/machine"
+)
+
+// guestProblems names the agents of a cloud image that interfere with this node's addresses.
+func (srv *Server) guestProblems() []problem {
+	plans := srv.Announcers.Plan()
+	if len(plans) == 0 {
+		return nil
+	}
+	routes, err := guest.GoogleRoutes()
+	problems := guestProblems(os.DirFS("/"), srv.Platform, routes, plans)
+	if err != nil {
+		problems = append(problems, problem{what: "cannot " + err.Error(), fix: "run raftvip doctor again"})
+	}
+	return problems
+}
+
+func guestProblems(root fs.FS, cloud machine.Platform, routes []netip.Prefix, plans []api.AnnouncerPlan) (out []problem) {
+	named := make(map[guest.Agent]bool)
+	for _, plan := range plans {
+		for _, a := range plan.Request.Addresses {
+			if i := slices.IndexFunc(routes, func(p netip.Prefix) bool { return p.Contains(a.Address) }); i >= 0 {
+				out = append(out, problem{
+					serious: true, what: fmt.Sprintf("Google's guest agent has added a local route for %s, so this node answers for it even as a standby", a.Address),
+					fix: fmt.Sprintf("%s; then run: ip route flush table local proto %d %s", guest.StopGoogle, guest.GoogleProtocol, routes[i]),
+				})
+			}
+			if !inMetadata(cloud, plan.Announcer, a.Words) {
+				continue
+			}
+			for _, agent := range guest.Agents(root, cloud, a.Device) {
+				if !named[agent] {
+					named[agent] = true
+					out = append(out, problem{link: a.Device, what: fmt.Sprintf("%s configures %s by itself, and its copy can outlast a move", agent.Name, a.Address), fix: agent.Stop})
+				}
+			}
+		}
+	}
+	return out
+}
+
+// inMetadata reports whether the cloud lists an address in the machine's metadata, where agents find it.
+func inMetadata(cloud machine.Platform, announcer string, words []string) bool {
+	if strings.HasPrefix(announcer, string(config.AnnounceProbe)+" ") {
+		return cloud == machine.GoogleCloud
+	}
+	return len(words) > 0 && slices.Contains([]string{"private_ip", "nic_ip", "alias_ip"}, words[0])
+}
