@@ -17,7 +17,7 @@ func announceCommand(g *globals) *cobra.Command {
 		Short: "Inspect the announcers that move addresses where ARP does not work",
 	}
 	needCommand(c)
-	c.AddCommand(announceStatusCommand(g), announceCheckCommand(g), announceMoveCommand(g))
+	c.AddCommand(announceStatusCommand(g), announceCheckCommand(g), announceMoveCommand(g), announceTestCommand(g))
 	return c
 }
 

@@ -1,15 +1,18 @@
 package e2e
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/testutil/cloudfake"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
@@ -61,6 +64,46 @@ func TestAnnounceCloud(t *testing.T) {
 	if got, want := slices.Compact(moves), slices.Compact(owners); !slices.Equal(got, want) {
 		t.Errorf("the address moved to %v, and its owners were %v", got, want)
 	}
+}
+
+// TestAnnounceTour: announce test takes the address to each node and back, and names a permission
+// that no preflight can ask for. doctor names a route of a guest agent.
+func TestAnnounceTour(t *testing.T) {
+	read, faults, err := os.Pipe()
+	must(t, err)
+	defer read.Close()
+	defer faults.Close()
+	c, fake := newCloud(t, read)
+	home := owner(t, c, nil)
+	netlab.MustWait(t, 30*time.Second, "all announcers to be ready", func() error {
+		if out := run(t, home, "announce", "status"); strings.Count(out, " yes\n") != 3 || fake.Output() == "" {
+			return errors.New(out)
+		}
+		return nil
+	})
+	earlier, want := fake.Output(), ""
+	out := run(t, home, "announce", "test", vip4.String())
+	for _, n := range append(c.Others(home), home) {
+		want += fmt.Sprintln(vip4, n.Name)
+	}
+	if got := strings.TrimPrefix(fake.Output(), earlier); got != want || strings.Count(out, "cloud eu delivered the address in") != 3 {
+		t.Errorf("the cloud made the moves\n%swant\n%soutput:\n%s", got, want, out)
+	}
+
+	standby := c.Others(home)[0]
+	// The route goes on the owner: a standby would answer with it, beside the owner.
+	get[string](t)(home.Host.Exec(t.Context(), "ip", "route", "add", "local", vip4.String(), "dev", "eth0", "proto", "66", "metric", "5"))
+	if r := get[Result](t)(standby.Run(t.Context(), "doctor", "--json")); !strings.Contains(r.Stdout, "guest agent has added a local route") {
+		t.Errorf("doctor: %v", r)
+	}
+	get[string](t)(home.Host.Exec(t.Context(), "ip", "route", "flush", "table", "local", "proto", "66", vip4.String()+"/32"))
+
+	must(t, json.NewEncoder(faults).Encode(cloudfake.Faults{Forbid: "AssignPrivateIpAddresses"}))
+	r := get[Result](t)(home.Run(t.Context(), "announce", "test", "--timeout", "30s", vip4.String()))
+	if r.Code != 1 || !regexp.MustCompile(standby.Name+": FAILED: .*ec2:AssignPrivateIpAddresses").MatchString(r.Stdout) || strings.Contains(r.Stdout, "within 30s") {
+		t.Errorf("without the permission: %v", r)
+	}
+	owner(t, c, home)
 }
 
 // newCloud forms a cluster in a fake of AWS that reads its faults from a file.
