@@ -43,7 +43,7 @@ var mutations = []mutation{
 	{
 		"sim-P2", "a witness stands for election when it alone has the newest log",
 		"cluster/group/steer.go", "t.steer.aheadAt.Store(int64(t.fence.now()))", "",
-		inSimulation + "-seed 3 -faults 100", `P2: .*`,
+		inSimulation + "-seed 3 -faults 30 -only write", `P2: .*`,
 	},
 	{
 		"sim-P3", "each group goes by the priorities of its own instances",
@@ -63,7 +63,7 @@ var mutations = []mutation{
 	{
 		"sim-P7", "status does not count a voter whose test write fails",
 		"internal/server/survival.go", `n.DiskFault == "" && `, "",
-		inSimulation + "-seed 3 -faults 100", `P7: .*`,
+		inSimulation + "-seed 3 -faults 10 -only read-only", `P7: .*`,
 	},
 	{
 		"replay", "the simulated network draws by the seed alone",

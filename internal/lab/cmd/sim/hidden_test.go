@@ -30,12 +30,16 @@ var soleFaults = []fault{
 	{"directory rolled back", true, rollBack},
 }
 
+// selected returns the faults that the flag -only allows.
+func selected(lists ...[]fault) []fault {
+	return slices.DeleteFunc(slices.Concat(lists...), func(f fault) bool { return !strings.Contains(f.name, *only) })
+}
+
 // One of hiddenShare rounds is a hiddenRound.
 const hiddenShare = 5
 
 // hiddenRound does one hidden fault, and checks what status makes of it.
-func (w *world) hiddenRound() {
-	all := slices.Concat(hiddenFaults, soleFaults)
+func (w *world) hiddenRound(all []fault) {
 	n, f := w.nodes[w.r.IntN(len(w.nodes))], all[w.r.IntN(len(all))]
 	w.step++
 	w.say("fault %d: %s, %s", w.step, f.name, n.name)

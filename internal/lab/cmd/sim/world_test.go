@@ -33,6 +33,7 @@ import (
 var (
 	seed      = flag.Uint64("seed", 1, "what everything is drawn by")
 	howMany   = flag.Int("faults", 100, "how many faults")
+	only      = flag.String("only", "", "part of the names of the faults to do")
 	showTrace = flag.Bool("trace", false, "print the trace")
 )
 
@@ -84,10 +85,13 @@ func TestNodes(t *testing.T) {
 		began := time.Now()
 		w := newWorld(dir, 5-2*int(*seed%2), *seed%4 != 1)
 		for w.settle(); w.step < *howMany; w.settle() {
-			if w.r.IntN(hiddenShare) == 0 {
-				w.hiddenRound()
-			} else {
-				w.round()
+			switch plain, hidden := selected(faults), selected(hiddenFaults, soleFaults); {
+			case len(hidden) > 0 && (len(plain) == 0 || w.r.IntN(hiddenShare) == 0):
+				w.hiddenRound(hidden)
+			case len(plain) > 0:
+				w.round(plain)
+			default:
+				w.fail("no fault has %q in its name", *only)
 			}
 		}
 		w.end(0, "%d nodes, %d faults, %d further losses and %d takes in %v", len(w.nodes), w.step, w.losses, w.moves, time.Since(began).Round(time.Second))
@@ -193,15 +197,17 @@ func (w *world) await(within time.Duration, holds func() error) {
 }
 
 // round does one fault, which the cluster must get over while it lasts, or several that overlap.
-func (w *world) round() {
+func (w *world) round(choice []fault) {
 	var heals []func()
 	within := failoverWithin
 	// Pauses of all scales: some faults fall into the hand-over that the last one has caused.
 	pause := func() { time.Sleep(w.upTo(4 * heartbeat >> w.r.IntN(9))) }
 	victims := w.r.Perm(len(w.nodes))[:1+w.r.IntN(3)]
-	choice := faults
+	if *only != "" {
+		victims = victims[:1]
+	}
 	if len(victims) > 1 {
-		choice = slices.Concat(faults, hiddenFaults)
+		choice = slices.Concat(choice, hiddenFaults)
 	}
 	for _, i := range victims {
 		n, f := w.nodes[i], choice[w.r.IntN(len(choice))]
