@@ -19,6 +19,7 @@ func withGroup(t *testing.T) (all []*member, id string) {
 	t.Helper()
 	nodes, _ := threeNodes(t)
 	all = nodes[:]
+	lengthen(t, all, 2*time.Second) // so that load changes no leader
 	configure(t, all, instancesIn("a"))
 	eventually(t, "every node has the group's list", func() bool {
 		id, _ = all[0].State().GroupByName("a")

@@ -39,8 +39,11 @@ type beatSource struct{ g *Group }
 // Pace implements beat.Source.
 func (s beatSource) Pace() time.Duration { return s.g.beatPace() }
 
-// Leads implements beat.Source.
-func (s beatSource) Leads(term uint64) bool { return s.g.leads(term) }
+// Leads implements beat.Source. A forced step-down ends the beats, which wakes Raft's heartbeats.
+func (s beatSource) Leads(term uint64) bool {
+	over, _ := s.g.trans.forcedStepDown.of(term)
+	return !over && s.g.leads(term)
+}
 
 // Mark implements beat.Source.
 func (s beatSource) Mark(node string) uint64 { return s.g.trans.storedBy(node) }

@@ -194,3 +194,11 @@ func TestTransferWithSlowDisks(t *testing.T) {
 		return gap
 	})
 }
+
+// Raft sees a forced step-down only in its heartbeats, which are parked while beats are acknowledged.
+func TestFencedOutLeaderStepsDownWhileItsVotersReply(t *testing.T) {
+	checkGaps(t, 3, 4*defaultTimeout, func(s *sim, owner *simHost, _ []*simHost) time.Duration {
+		owner.proc.group.Bar("test")
+		return s.untilOwned()
+	})
+}
