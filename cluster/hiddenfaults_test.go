@@ -96,8 +96,9 @@ func TestDivergenceInAnotherGroupIsFound(t *testing.T) {
 func TestVoterThatIsSilentInOneGroupIsReported(t *testing.T) {
 	t.Parallel()
 	all, id := withGroup(t)
-	all[2].Group(id).Bar("test")
-	want := Unheard{Node: all[2].Self().NodeID, Group: id}
+	follower := all[slices.IndexFunc(all, func(m *member) bool { return !m.Group(id).Standing().Leading })]
+	follower.Group(id).Bar("test")
+	want := Unheard{Node: follower.Self().NodeID, Group: id}
 	eventually(t, "it is reported", func() bool {
 		return slices.ContainsFunc(all[1].Reports(), func(r SeenReport) bool { return slices.Contains(r.Unheard, want) })
 	})
