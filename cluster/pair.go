@@ -164,15 +164,22 @@ func (n *Node) reconcilePair(ctx context.Context, s *state.State, reports map[st
 // withThirdVoter adjusts the changes that a group's nodes need. The third voter is in the
 // configuration only beside the two nodes of its pair:
 //
-//   - It is added when both nodes have its record on disk.
+//   - It is added when both nodes respond and have its record on disk.
 //   - It is removed before another node is promoted, and only if the nodes can commit without it.
 //   - A voter leaves after it. Only a dead one, which is no longer a member, is removed first, by the
 //     holder. Any other leader would lose its majority.
 func (f pairFacts) withThirdVoter(c raft.Configuration, changes []raftChange) []raftChange {
 	p, voters := f.state.Pair, nodeVoters(c)
 	belongs := slices.Equal(voters, p.Nodes[:]) && f.canPair(voters)
+	promotes := func(c raftChange) bool {
+		return !c.remove && c.server.Suffrage == raft.Voter && !slices.Contains(voters, string(c.server.ID))
+	}
 	at := slices.IndexFunc(c.Servers, func(s raft.Server) bool { return state.IsThirdVoter(string(s.ID)) })
 	if at < 0 {
+		if belongs && !f.allCurrent(voters) {
+			// The peer may still have a lease from the LAN, which only its own replies rule out.
+			return slices.DeleteFunc(changes, promotes)
+		}
 		if belongs && len(changes) == 0 && f.status.Recorded(p) && !f.growing(voters) {
 			server := raft.Server{ID: raft.ServerID(p.Voter()), Address: raft.ServerAddress(p.Voter()), Suffrage: raft.Voter}
 			return []raftChange{{what: "adding the third voter of the pair", name: p.Voter(), server: server}}
@@ -187,7 +194,7 @@ func (f pairFacts) withThirdVoter(c raft.Configuration, changes []raftChange) []
 		_, gone := f.state.Removed[string(change.server.ID)]
 		switch votes := slices.Contains(voters, string(change.server.ID)); {
 		case change.server.ID == third.ID: // it is not a member, so it is always proposed for removal
-		case !votes && !change.remove && change.server.Suffrage == raft.Voter:
+		case promotes(change):
 			stays = false
 		case votes && change.remove && !(holds && gone):
 		default:

@@ -33,18 +33,20 @@ func TestThirdVoterComesAndGoes(t *testing.T) {
 		changes          []func(*pairFacts)
 		want             string
 	}{
-		"both have the record":       {"a b", "a b", false, nil, "+tiebreak.5"},
-		"the peer lacks the record":  {"a b", "a b", false, []func(*pairFacts){func(f *pairFacts) { f.status.Peer.Series = 0 }}, ""},
-		"a settled pair":             {"a b", "a b tiebreak.5", false, nil, ""},
-		"an older pair":              {"a b", "a b tiebreak.2", false, nil, "-tiebreak.2"},
-		"an older pair, b is down":   {"a b", "a b tiebreak.2", true, nil, ""},
-		"a third node has caught up": {"a b c", "a b c tiebreak.5", false, nil, "-tiebreak.5"},
-		"and is promoted next":       {"a b c", "a b c", false, nil, "+c"},
-		"a third node, b is down":    {"a b c", "a b c tiebreak.5", true, nil, ""},
-		"b leaves":                   {"a", "a b tiebreak.5", false, []func(*pairFacts){holds}, "-tiebreak.5"},
-		"the holder removes dead b":  {"a", "a b tiebreak.5", true, []func(*pairFacts){removed, holds}, "-b"},
-		"no other leader does":       {"a", "a b tiebreak.5", true, []func(*pairFacts){removed}, ""},
-		"the holder is left":         {"a", "a tiebreak.5", true, []func(*pairFacts){removed, holds}, "-tiebreak.5"},
+		"both have the record":        {"a b", "a b", false, nil, "+tiebreak.5"},
+		"the peer lacks the record":   {"a b", "a b", false, []func(*pairFacts){func(f *pairFacts) { f.status.Peer.Series = 0 }}, ""},
+		"b may still stand in":        {"a b", "a b", true, nil, ""},
+		"the same before a promotion": {"a b c", "a b c", true, nil, ""},
+		"a settled pair":              {"a b", "a b tiebreak.5", false, nil, ""},
+		"an older pair":               {"a b", "a b tiebreak.2", false, nil, "-tiebreak.2"},
+		"an older pair, b is down":    {"a b", "a b tiebreak.2", true, nil, ""},
+		"a third node has caught up":  {"a b c", "a b c tiebreak.5", false, nil, "-tiebreak.5"},
+		"and is promoted next":        {"a b c", "a b c", false, nil, "+c"},
+		"a third node, b is down":     {"a b c", "a b c tiebreak.5", true, nil, ""},
+		"b leaves":                    {"a", "a b tiebreak.5", false, []func(*pairFacts){holds}, "-tiebreak.5"},
+		"the holder removes dead b":   {"a", "a b tiebreak.5", true, []func(*pairFacts){removed, holds}, "-b"},
+		"no other leader does":        {"a", "a b tiebreak.5", true, []func(*pairFacts){removed}, ""},
+		"the holder is left":          {"a", "a tiebreak.5", true, []func(*pairFacts){removed, holds}, "-tiebreak.5"},
 	} {
 		f := pairOfAB(tt.members, tt.dead)
 		for _, change := range tt.changes {

@@ -42,16 +42,18 @@ type rigGroup struct {
 	diskFault        func() string
 	exchange         func(node, address string, term uint64) (beat.Result, error)
 	appended         func(node string)
+	// candidate and leader are the terms in which Raft has those roles, or 0.
+	candidate, leader uint64
 }
 
 func (g *rigGroup) isFollower() bool    { return g.following != nil && g.following() }
 func (g *rigGroup) termSaved() bool     { return g.saved == nil || g.saved() }
-func (g *rigGroup) logView() logView    { return logView{} }
+func (g *rigGroup) logView() logView    { return logView{term: g.leader} }
 func (g *rigGroup) sendingAlone(string) {}
 
-func (g *rigGroup) campaigns(uint64) bool { return false }
+func (g *rigGroup) campaigns(term uint64) bool { return term != 0 && term == g.candidate }
 
-func (g *rigGroup) replicatesTo(raft.ServerID, raft.ServerAddress) bool { return false }
+func (g *rigGroup) replicatesTo(raft.ServerID, raft.ServerAddress) bool { return g.leader != 0 }
 
 func (g *rigGroup) fault() string {
 	if g.diskFault == nil {

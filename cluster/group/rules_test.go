@@ -94,6 +94,37 @@ package group
 //	vote written ahead, found by two starts    store.TestGroupVoteWrittenAheadOutlivesTwoStarts
 //	all groups' logs and votes lost at once    store.TestGroupsLostLogIsNoticed
 //	state of another group                     TestSnapshotOfAnotherGroupIsRefused, state.TestGroupsLogTakesNothingElse
+//
+// The third voter of a pair (rules_pair_test.go, and two Keepers in internal/pair)
+//
+//	lease from a vote that is not held         TestThirdVoterSupportsOnlyItsHolder
+//	vote or commit without holding             TestThirdVoterRepliesOnlyToItsHolder
+//	third voter undoes a release               TestHolderWithdrawsItsReleaseAlone
+//	lease outlasts the return of the vote      pair.TestVoteRestsBeforeItIsReturned
+//	peer lacks entries, term or a group's end  pair.TestReturnWaits, pair.TestCovers
+//	stance forgotten by a restart              pair.TestStanceIsSyncedBeforeUse, pair.TestStanceIsSyncedBeforeItIsTold, pair.TestFailedReturnMayBeOnDisk
+//	record lost                                pair.TestLostRecordDoesNotBeginAgain
+//	record restored from a snapshot            pair.TestRestoredHolderAsksItsPeerFirst, pair.TestRestoredNodeLearnsOfItsGift
+//	store emptied or not mounted               pair.TestStoreWithoutTheMarkerIsNotUsed
+//	cells of an earlier cluster                state.TestRebuiltClusterFindsNoOldCells
+//	other register or node in a round          pair.TestNewPairEndsTheOldVote, cluster.TestNewPairNeedsBothNodes
+//	both give the vote                         pair.TestBothStopAtOnce, pair.TestAdvance
+//	deaf or unfit node wins the cell           pair.TestDeafNodeDoesNotClaim, pair.TestOwnerWinsUnlessItIsUnfit (no overlap, no owner)
+//	create that takes effect late              pair.TestFailedCreateIsReadBack, pair.TestCreateInDoubtEndsTheRound (the same)
+//	stop leaves the peer without the vote      pair.TestCleanStopPassesTheVote, pair.TestCleanStopDuringAReturn, pair.TestLateNoteOfAnEarlierProcess (the same)
+//	register needed when it should not be      pair.TestHealthyPairSendsOnlyPreflights, pair.TestSurvivorNeedsNoRegister, pair.TestVoteFollowsTheOwnerWithoutARegister (the same)
+//
+// Leases from the LAN (rules_pair_test.go)
+//
+//	lease kept after it had ended              TestLANKeepsOnlyARunningLease
+//	gateway's answer counted by arrival        TestLANKeepsOnlyARunningLease, lan.TestAnswerCountsFromTheOldestQuestion
+//	taken during a promise, or not under lan   TestLANGivesNoLease
+//	silence that proves nothing                lan.TestTake, lan.TestWhenSilenceGivesALease, lan.TestJudge
+//	two stand-ins stay                         lan.TestKeep
+//	stand-in supports its peer's lease         TestStandInPromisesNothing, TestRepliesOfAStandInAreNoEvidence
+//	gate outlasts the marks                    TestDeposedLeaderStandsInUntilItsGateShuts
+//	hand-over while standing in                TestReleaseEndsTheLeaseFromTheLAN
+//	new voter outvotes a stand-in              cluster.TestThirdVoterComesAndGoes
 
 import (
 	"io/fs"

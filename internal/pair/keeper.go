@@ -173,7 +173,10 @@ func (k *Keeper) Leave(ctx context.Context) {
 			return s.Own.Stopping && (done(s) || !s.Active || s.Away || s.Peer.Stopping)
 		})
 	}
-	passed := func(s Status) bool { return s.Peer.Position == Position{s.Own.Round, Holder} }
+	// A holder that has not heard of this stop may be about to return the vote.
+	passed := func(s Status) bool {
+		return s.Peer.Position == Position{s.Own.Round, Holder} && (s.Peer.Relieves == k.board.process || s.Away || s.Peer.Stopping)
+	}
 	k.cfg.Log.Info("passing the third vote to the peer before stopping")
 	// The rest before a return lasts one promise.
 	if within(catchUpWithin+k.host.State().Heartbeat.Promise(), func(s Status) bool { return s.Own.Stance == Out }) {

@@ -193,6 +193,9 @@ func (l *loop) status(s *state.State, in inputs, seen survey) Status {
 	if l.saving.synced {
 		out.Own.Series, out.Own.Position = r.Series, r.Position
 	}
+	if in.peer.Stopping {
+		out.Own.Relieves = in.peer.Process
+	}
 	out.Active = len(seen.paired) > 0
 	_, gone := s.Removed[r.Peer(l.self)]
 	switch {

@@ -44,7 +44,9 @@ type Condition struct {
 	Series uint64 `json:"series"`
 	Position
 	// Stopping means that the node is shutting down, and that its peer should hold the vote.
-	Stopping  bool      `json:"stopping,omitempty"`
+	Stopping bool `json:"stopping,omitempty"`
+	// Relieves is the Process of a stopping peer. This node has heard of that stop, and returns no vote.
+	Relieves  string    `json:"relieves,omitempty"`
 	Preflight Preflight `json:"preflight,omitzero"`
 	// Lost is a series whose record the node has lost, or 0. That pair must be replaced.
 	Lost uint64 `json:"lost,omitempty"`
@@ -70,7 +72,7 @@ func (n Note) check() error {
 		return errors.New("its stance is unknown")
 	case n.Round > identity.MaxTerm:
 		return errors.New("its round is out of range")
-	case len(n.Preflight.Fault) > 2*maxFault || len(n.DiskFault) > 2*maxFault || len(n.Process) > 64:
+	case len(n.Preflight.Fault) > 2*maxFault || len(n.DiskFault) > 2*maxFault || max(len(n.Process), len(n.Relieves)) > 64:
 		return errors.New("a text is too long")
 	}
 	return nil
@@ -78,8 +80,12 @@ func (n Note) check() error {
 
 // Answer handles the note of an authenticated node.
 func (k *Keeper) Answer(from string, in Note) (Note, error) {
+	_, before, _ := k.board.read()
 	if err := k.hear(from, in); err != nil {
 		return Note{}, err
+	}
+	if in.Process != before.peer.Process {
+		wait.Notify(k.send) // the note may be a late one of an earlier process, which a reply cannot be
 	}
 	_, out := k.board.outgoing()
 	if in.Stance == Holder {

@@ -59,6 +59,9 @@ func advance(f facts) (next Position, reason string) {
 		return Position{round, Holder}, "the peer has given up the vote"
 	case given && stance == Out && f.lower:
 		return Position{round, Holder}, "both nodes have given up the vote"
+	case stance == Shared && f.peer == Position{round, Holder}:
+		// A round that was given has no cell, so a node that was restored from a snapshot would win it.
+		return Position{round, Out}, "the peer holds the vote"
 	case decided && f.cell.won:
 		return Position{round, Holder}, "this node reached the register first"
 	case decided && f.cell.lost:

@@ -64,7 +64,10 @@ type actions struct{ probe, keep, take, yield, announce bool }
 // A contest is this node's attempt to own one group without its peer. Instants are 0 for never.
 type contest struct {
 	// since is the start of the time in which nobody has answered for the addresses.
-	since   time.Duration
+	since time.Duration
+	// began is when this node started to probe. refuted is set from an answer until the next probe.
+	began   time.Duration
+	refuted bool
 	probeAt time.Duration // when the next probe is due
 	// rivalAt is when the peer was last heard on the LAN. Announcements go on until announceUntil.
 	rivalAt, announceUntil, announceAt time.Duration
@@ -103,22 +106,23 @@ func (c contest) keep(s sight) (contest, actions) {
 }
 
 // take is the step of a node without a lease. Silence counts only while the gateway answers: a node
-// that is cut off, or was frozen, hears no owner either.
+// that is cut off, or was frozen, hears no owner either. It counts from the first unanswered probe,
+// because the owner may have renewed its lease until then.
 func (c contest) take(s sight) (contest, actions) {
 	if c.since == 0 {
-		c = contest{since: s.now}
+		c = contest{since: s.now, began: s.now}
 	}
 	deaf := s.answered == 0 || s.now-s.answered > 2*s.pace
-	if deaf || s.claimed || s.probed && !s.lower {
+	if c.refuted = c.refuted || s.claimed; deaf || c.refuted || s.probed && !s.lower {
 		c.since = s.now
 	}
-	if s.claimed {
-		c.probeAt = s.now + s.pace // an owner answers, so there is no hurry
+	if s.claimed && s.now-c.began > s.promise {
+		c.probeAt = s.now + s.pace // the owner has renewed its lease, so there is no hurry
 	}
 	a := actions{take: s.now-c.since >= s.promise}
 	// The probes of a node that only sends would keep its peer from taking over.
 	if !deaf && s.now >= c.probeAt {
-		a.probe, c.probeAt = true, s.now+s.promise/probeShare
+		a.probe, c.probeAt, c.refuted = true, s.now+s.promise/probeShare, false
 	}
 	return c, a
 }

@@ -37,14 +37,16 @@ func TestTake(t *testing.T) {
 		vary func(time.Duration, *sight)
 		want time.Duration
 	}{
-		"nobody answers":            {func(time.Duration, *sight) {}, timeout},
-		"this node is unfit":        {func(_ time.Duration, s *sight) { s.fit = false }, never},
-		"the owner answers":         {func(at time.Duration, s *sight) { s.claimed = at%(timeout/2) == 0 }, never},
-		"the owner's lease ends":    {func(at time.Duration, s *sight) { s.claimed = at <= timeout }, 2 * timeout},
-		"the gateway never answers": {func(_ time.Duration, s *sight) { s.answered = 0 }, never},
-		"the gateway answers once":  {func(_ time.Duration, s *sight) { s.answered = start }, never},
-		"both probe, higher ID":     {func(_ time.Duration, s *sight) { s.probed = true }, never},
-		"both probe, lower ID":      {func(_ time.Duration, s *sight) { s.probed, s.lower = true, true }, timeout},
+		"nobody answers":         {func(time.Duration, *sight) {}, timeout},
+		"this node is unfit":     {func(_ time.Duration, s *sight) { s.fit = false }, never},
+		"the owner answers":      {func(at time.Duration, s *sight) { s.claimed = at%(timeout/2) == 0 }, never},
+		"the owner's lease ends": {func(at time.Duration, s *sight) { s.claimed = at <= timeout }, 2 * timeout},
+		// The owner may renew its lease until just before the next probe.
+		"the owner is cut off between slow probes": {func(at time.Duration, s *sight) { s.claimed = at <= 10*timeout }, 11*timeout + 7*tick},
+		"the gateway never answers":                {func(_ time.Duration, s *sight) { s.answered = 0 }, never},
+		"the gateway answers once":                 {func(_ time.Duration, s *sight) { s.answered = start }, never},
+		"both probe, higher ID":                    {func(_ time.Duration, s *sight) { s.probed = true }, never},
+		"both probe, lower ID":                     {func(_ time.Duration, s *sight) { s.probed, s.lower = true, true }, timeout},
 		"the link returns": {func(at time.Duration, s *sight) {
 			if at <= 3*timeout {
 				s.answered = start

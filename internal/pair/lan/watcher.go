@@ -196,8 +196,10 @@ func (s *session) contend(g watched, owner Owner, in sight, frames []Frame, mayT
 			c.since, do.take = 0, false
 		}
 	}
+	// Only answers to its probes hold the peer back, so an owner whose addresses are not up keeps nothing.
+	answers := func(t Target) bool { return owner.Answers(t.Addr) }
 	switch {
-	case do.keep && in.answered != 0:
+	case do.keep && in.answered != 0 && (len(targets) == 0 || slices.ContainsFunc(targets, answers)):
 		g.group.KeepOnLAN(in.answered)
 	case do.take && g.group.TakeOnLAN(in.answered):
 		s.cfg.Log.Info("standing in for the peer: the gateway answers, and no machine answers for the addresses", "group", g.id)

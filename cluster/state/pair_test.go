@@ -1,0 +1,17 @@
+package state
+
+import "testing"
+
+func TestRebuiltClusterFindsNoOldCells(t *testing.T) {
+	cells := func(nonce string) string {
+		s := New()
+		s.Tiebreak.Mode, s.Nodes = TiebreakOwner, map[string]NodeRecord{"a": {}, "b": {}}
+		if err := s.pair(PairCommand{Nodes: []string{"a", "b"}, Nonce: nonce}); err != nil {
+			t.Fatal(err)
+		}
+		return s.Pair.Cells
+	}
+	if first := cells("firstpair"); first == cells("secondpair") {
+		t.Errorf("two pairs at one log index share the cells %s", first)
+	}
+}
