@@ -396,8 +396,7 @@ func (n *Node) reportFreed(ctx context.Context, g *group.Group, s *state.State, 
 	}
 	// This node's kernel says nothing about another node that may lead by now.
 	standing := g.Standing()
-	// Under the LAN tie-breaker, the peer of a leader without a lease may be standing in.
-	if !standing.Leading || s.Pair.Tiebreak.Mode == state.TiebreakLAN && standing.LeaseUntil <= boottime.Now() {
+	if !standing.Leading || n.pairFacts(g, s, nil).peerMayStandIn(g.Configuration()) {
 		return nil
 	}
 	free := state.FreeCommand{Group: g.Name(), Version: version}

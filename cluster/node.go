@@ -374,6 +374,9 @@ func (n *Node) Apply(ctx context.Context, c state.Command) error {
 	c.At = time.Now()
 	if c.Configure != nil || c.AddVIP != nil || c.Raise != nil {
 		c.Voters = n.group.Voters() // the first voters of any group that the command creates
+		if err := n.pairFacts(n.group, n.State(), nil).refuseRegrouping(c); err != nil && n.group.Standing().Leading {
+			return err
+		}
 	}
 	return n.group.Apply(ctx, c)
 }

@@ -108,6 +108,31 @@ func (f pairFacts) allCurrent(voters []string) bool {
 	return !slices.ContainsFunc(voters, func(id string) bool { return id != f.self && !f.current(id) })
 }
 
+// peerMayStandIn reports whether the peer may serve an older list of the group, now or later. An
+// earlier pair may have had the LAN tie-breaker too.
+func (f pairFacts) peerMayStandIn(c raft.Configuration) bool {
+	p := f.state.Pair
+	onLAN := func(s raft.Server) bool {
+		return state.IsThirdVoter(string(s.ID)) && (string(s.ID) != p.Voter() || p.Tiebreak.Mode == state.TiebreakLAN)
+	}
+	return slices.ContainsFunc(c.Servers, onLAN) && !f.allCurrent(nodeVoters(c))
+}
+
+// refuseRegrouping refuses to move an address to another group while the peer may stand in. The
+// address would be silent until the peer has the old group's new list.
+func (f pairFacts) refuseRegrouping(c state.Command) error {
+	s := f.state
+	if s.Pair.Tiebreak.Mode != state.TiebreakLAN || !f.status.Active || f.status.InTouch {
+		return nil
+	}
+	next, err := s.Apply(c, s.Version+1) // an invalid command gets its own refusal from the log
+	if err != nil || !slices.ContainsFunc(next.GroupIDs(), func(id string) bool { return next.ComesFrom(id) != "" && s.ComesFrom(id) == "" }) {
+		return nil
+	}
+	return state.Refuse(state.CodeNotReady, "start or remove the other node, and try again",
+		"under tiebreak lan, an address moves to another ownership group only while both nodes respond")
+}
+
 // growing reports whether a member other than these voters is running, and so will vote soon.
 func (f pairFacts) growing(voters []string) bool {
 	for id := range f.state.Nodes {

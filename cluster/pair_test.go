@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -88,6 +89,27 @@ func TestNewPairNeedsBothNodes(t *testing.T) {
 		}
 		if down.pairCommand(both, true) != nil || up.pairCommand(both, false) != nil {
 			t.Errorf("%s: the third voter ends while a group needs it", name)
+		}
+	}
+}
+
+func TestAddressChangesItsGroupOnlyWithThePeer(t *testing.T) {
+	c := raft.Configuration{Servers: []raft.Server{{ID: "a"}, {ID: "b"}, {ID: "tiebreak.5"}}}
+	in := func(group string) *state.Configuration {
+		return &state.Configuration{Instances: []state.Instance{{Name: "V", Group: group, Addresses: []state.Address{{Prefix: netip.MustParsePrefix("192.0.2.1/24")}}}}}
+	}
+	for _, tt := range []struct {
+		mode        state.TiebreakMode
+		dead, waits bool
+	}{{state.TiebreakLAN, true, true}, {state.TiebreakLAN, false, false}, {state.TiebreakOwner, true, false}} {
+		f := pairOfAB("a b", tt.dead)
+		f.state.ClusterID, f.state.Level, f.state.Instances = "cluster", state.PairLevel, in("").Instances
+		f.state.Pair.Tiebreak.Mode, f.status.Active, f.status.InTouch = tt.mode, true, !tt.dead
+		if err := f.refuseRegrouping(state.Command{Configure: in("V")}); (err != nil) != tt.waits || f.peerMayStandIn(c) != tt.waits {
+			t.Errorf("%+v: %v; the peer may stand in: %t", tt, err, f.peerMayStandIn(c))
+		}
+		if err := f.refuseRegrouping(state.Command{Configure: in("")}); err != nil {
+			t.Errorf("%+v: the address stays in its group: %v", tt, err)
 		}
 	}
 }

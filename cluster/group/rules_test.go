@@ -125,6 +125,8 @@ package group
 //	gate outlasts the marks                    TestDeposedLeaderStandsInUntilItsGateShuts
 //	hand-over while standing in                TestReleaseEndsTheLeaseFromTheLAN
 //	new voter outvotes a stand-in              cluster.TestThirdVoterComesAndGoes
+//	stand-in's address given to another group  cluster.TestAddressChangesItsGroupOnlyWithThePeer, found by the simulation
+//	probes of a node that cannot serve         lan.TestNodeThatCannotServeLetsItsPeerTry (no overlap, no owner)
 
 import (
 	"io/fs"

@@ -1,6 +1,9 @@
 package owner
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/state"
 )
@@ -10,6 +13,8 @@ import (
 type standIn struct {
 	active bool // Standing.StandIn of the latest iteration
 	took   bool // this node's own period began under such a lease
+	// crossed is set when the period has outlasted a term, until this node leads.
+	crossed bool
 	// unrecorded is the history entry of that takeover, until this node leads and can commit it.
 	unrecorded *state.Move
 }
@@ -25,10 +30,27 @@ func (o *Owner) continues(in ownInputs) bool {
 
 // recordStandIn writes the waiting history entry once this node leads.
 func (o *Owner) recordStandIn(term uint64) {
-	if o.standIn.unrecorded == nil || !o.cfg.Group.Standing().Leading {
+	if o.standIn.unrecorded == nil && !o.standIn.crossed || !o.periods.recorded || !o.cfg.Group.Standing().Leading {
 		return
 	}
-	move := *o.standIn.unrecorded
-	move.Term, o.standIn.unrecorded = term, nil
-	o.cfg.Record(move)
+	move := cmp.Or(o.standIn.unrecorded, outlasted(o.cfg.Members.State().Moves, o.cfg.Name, o.cfg.Members.Self().Name))
+	if o.standIn.unrecorded, o.standIn.crossed = nil, false; move != nil {
+		entry := *move
+		entry.Term = term
+		o.cfg.Record(entry)
+	}
+}
+
+// outlasted returns the entry of an owner that never stopped, if its peer has written the last one.
+func outlasted(history []state.Move, group, self string) *state.Move {
+	for _, m := range slices.Backward(history) {
+		switch {
+		case m.Group != group || m.Loss:
+		case m.To == self:
+			return nil
+		default:
+			return &state.Move{Group: group, From: m.To, To: self, Reason: self + " kept serving the addresses while the nodes were apart"}
+		}
+	}
+	return nil
 }

@@ -22,6 +22,7 @@ func (o *Owner) becomeOwner(term uint64, why string, addrs []vip.Address, schedu
 	// Nothing that can block may come before this point, because the addresses are still down.
 	o.cfg.Consent.Decide(true, false, o.outage.Instances)
 	o.cfg.Keeper.Set(vip.Wanted{Own: true, Term: term, Addresses: addrs, Schedule: schedule})
+	o.standIn.crossed = o.state == owning && (o.standIn.crossed || o.periods.term != term)
 	if o.state != owning {
 		o.state = owning
 		o.periods.began, o.periods.previous = o.cfg.Now(), o.periods.latest

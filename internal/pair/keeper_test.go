@@ -106,12 +106,14 @@ func TestStanceIsSyncedBeforeUse(t *testing.T) {
 }
 
 func TestStanceIsSyncedBeforeItIsTold(t *testing.T) {
-	inLab(t, byRegister, func(l *lab, _, b *machine) {
+	inLab(t, byRegister, func(l *lab, a, b *machine) {
 		b.kill()
 		b.record.Stance, b.saveFails = Out, true
 		b.start()
 		l.heal()
-		l.expect(aWhile, "", "the gift may not be on disk")
+		if l.pass(aWhile); a.record.Position != (Position{0, Shared}) {
+			t.Errorf("a has accepted a gift that may not be on disk: %v", a.record.Position)
+		}
 	})
 }
 

@@ -71,17 +71,23 @@ type contest struct {
 	probeAt time.Duration // when the next probe is due
 	// rivalAt is when the peer was last heard on the LAN. Announcements go on until announceUntil.
 	rivalAt, announceUntil, announceAt time.Duration
+	// pauseUntil is the end of the peer's turn, after an attempt of this node that served nothing.
+	pauseUntil time.Duration
 }
 
 func (c contest) step(s sight) (contest, actions) {
 	switch {
 	case s.leased && s.owning:
 		return c.keep(s)
-	case !s.leased && s.fit:
+	case !s.leased && s.fit && s.now >= c.pauseUntil:
 		return c.take(s)
 	}
-	return contest{}, actions{}
+	return contest{pauseUntil: c.pauseUntil}, actions{}
 }
+
+// pauseEnd returns when a node may probe again after a failed attempt. The probes of the lower ID
+// would otherwise keep its peer from taking over for ever.
+func pauseEnd(s sight) time.Duration { return s.now + s.promise*3/2 }
 
 // keep is the step of an owner. Only the higher ID yields, so only that node probes.
 func (c contest) keep(s sight) (contest, actions) {

@@ -173,9 +173,6 @@ func (s *session) contend(g watched, owner Owner, in sight, frames []Frame, mayT
 	addresses, owning := owner.Served()
 	targets := targetsOf(addresses, maxTargets)
 	in.leased, in.alone = g.view.Backed || g.view.OnLAN, !g.view.Backed
-	if g.view.Backed && !g.view.Quiet() {
-		return contest{} // the peer is back, and the lease from the LAN runs out
-	}
 	in.owning = owning
 	// A group without addresses needs a lease only on its leader, which would otherwise step down.
 	in.fit = !in.leased && mayTake && (len(targets) > 0 || g.view.Leading && !g.view.Serves) && owner.Fit()
@@ -185,6 +182,12 @@ func (s *session) contend(g watched, owner Owner, in sight, frames []Frame, mayT
 			in.claimed, in.probed = in.claimed || !f.Probe, in.probed || f.Probe
 		}
 	}
+	if g.view.Backed && !g.view.Quiet() {
+		if owning && in.probed {
+			owner.Announce("the peer is back, and may have answered for the addresses")
+		}
+		return contest{} // the peer is back, and the lease from the LAN runs out
+	}
 	c, do := s.contests[g.id].step(in)
 	for _, t := range targets {
 		err := s.wire.Listen(t.Link)
@@ -193,7 +196,9 @@ func (s *session) contend(g watched, owner Owner, in sight, frames []Frame, mayT
 		}
 		if err != nil { // silence proves nothing without a probe
 			s.cfg.Log.Debug("cannot probe for an address", "vip", t.Addr, "error", err)
-			c.since, do.take = 0, false
+			if c.since != 0 {
+				c, do.take = contest{pauseUntil: pauseEnd(in)}, false
+			}
 		}
 	}
 	// Only answers to its probes hold the peer back, so an owner whose addresses are not up keeps nothing.
@@ -201,7 +206,9 @@ func (s *session) contend(g watched, owner Owner, in sight, frames []Frame, mayT
 	switch {
 	case do.keep && in.answered != 0 && (len(targets) == 0 || slices.ContainsFunc(targets, answers)):
 		g.group.KeepOnLAN(in.answered)
+		c.pauseUntil = 0
 	case do.take && g.group.TakeOnLAN(in.answered):
+		c.pauseUntil = pauseEnd(in) // unless the lease is kept
 		s.cfg.Log.Info("standing in for the peer: the gateway answers, and no machine answers for the addresses", "group", g.id)
 	case do.yield:
 		g.group.YieldOnLAN()
