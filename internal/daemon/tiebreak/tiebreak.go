@@ -50,6 +50,9 @@ type Config struct {
 	Owners    Owners
 	Links     func() []vip.Link
 	IsVirtual func(netip.Addr) bool
+	// Network and Register, if not nil, replace the kernel and the drivers. The simulation sets them.
+	Network  lan.Network
+	Register pair.Register
 }
 
 // A Service runs the tie-breakers of one daemon.
@@ -71,10 +74,12 @@ type Service struct {
 func New(c Config) *Service {
 	s := &Service{cfg: c, reloaded: make(chan struct{}, 1)}
 	s.keeper = pair.NewKeeper(pair.Config{Log: c.Log, Now: boottime.Now, Open: s.openRegister, Fit: c.Owners.Fit})
+	if c.Network == nil {
+		c.Network = lan.Kernel{Links: c.Links, IsVirtual: c.IsVirtual, OfPair: s.ofPair}
+	}
 	s.lan = lan.New(lan.Config{
 		Log: c.Log, Now: boottime.Now, Keeper: s.keeper, Owner: c.Owners.OwnerOnLAN, AskPeer: s.askToListen,
-		Network:  lan.Kernel{Links: c.Links, IsVirtual: c.IsVirtual, OfPair: s.ofPair},
-		Obstacle: func() error { return onlyARP(c.File()) },
+		Network: c.Network, Obstacle: func() error { return onlyARP(c.File()) },
 	})
 	return s
 }
@@ -123,6 +128,9 @@ func (s *Service) openRegister(text string) (pair.Register, error) {
 	location, err := register.Parse(text)
 	if err != nil {
 		return nil, err
+	}
+	if s.cfg.Register != nil {
+		return s.cfg.Register, nil
 	}
 	return register.New(location, s.cfg.File().Raft.Register.Local, s.cfg.Log), nil
 }

@@ -41,6 +41,9 @@ var faults = []fault{
 }
 
 func (w *world) directions(n *node) (out, in []direction) {
+	if *asPair {
+		out, in = []direction{{n.ip, router}}, []direction{{router, n.ip}}
+	}
 	for _, other := range w.nodes {
 		out, in = append(out, direction{n.ip, other.ip}), append(in, direction{other.ip, n.ip})
 	}

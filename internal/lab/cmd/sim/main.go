@@ -10,6 +10,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -27,7 +28,7 @@ import (
 type options struct {
 	seed, seeds, faults int
 	only                string
-	verbose             bool
+	pair, verbose       bool
 }
 
 func main() {
@@ -36,6 +37,7 @@ func main() {
 	flag.IntVar(&o.seeds, "seeds", 1, "how many seeds; even ones have four nodes and a witness, odd ones in turn three nodes, and two and a witness")
 	flag.IntVar(&o.faults, "faults", 100, "how many faults for each seed")
 	flag.StringVar(&o.only, "only", "", "do only the faults whose name contains this text, one at a time")
+	flag.BoolVar(&o.pair, "pair", false, "simulate two nodes instead; the seeds start in turn with the tie-breakers register, lan and owner")
 	flag.BoolVar(&o.verbose, "v", false, "print the faults, who answers, and the nodes' logs")
 	flag.Parse()
 	if o.seed == 0 {
@@ -51,6 +53,9 @@ func main() {
 }
 
 func run(ctx context.Context, o options) error {
+	if o.pair && o.only != "" {
+		return errors.New("-only does not work with -pair")
+	}
 	fmt.Fprintln(os.Stderr, "building the simulation ...")
 	program, err := build(ctx)
 	if err != nil {
@@ -72,7 +77,7 @@ func run(ctx context.Context, o options) error {
 		}
 	}
 	if len(failed) > 0 {
-		return fmt.Errorf("seeds %v have failed; replay one with: go run ./internal/lab/cmd/sim -v -only=%q -faults %d -seed %d", failed, o.only, o.faults, failed[0])
+		return fmt.Errorf("seeds %v have failed; replay one with: go run ./internal/lab/cmd/sim -v -pair=%t -only=%q -faults %d -seed %d", failed, o.pair, o.only, o.faults, failed[0])
 	}
 	return nil
 }
@@ -106,7 +111,8 @@ func simulate(ctx context.Context, program string, seed int, o options) ([]byte,
 	// A goroutine that never blocks stops virtual time. SIGQUIT shows which one it is.
 	ctx, cancel := context.WithTimeout(ctx, time.Minute+time.Duration(o.faults)*3*time.Second)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, program, "-test.run=^TestNodes$", fmt.Sprint("-seed=", seed), fmt.Sprint("-faults=", o.faults), fmt.Sprint("-trace=", o.verbose), "-only="+o.only)
+	cmd := exec.CommandContext(ctx, program, "-test.run=^TestNodes$", fmt.Sprint("-pair=", o.pair),
+		fmt.Sprint("-seed=", seed), fmt.Sprint("-faults=", o.faults), fmt.Sprint("-trace=", o.verbose), "-only="+o.only)
 	// The collector would preempt goroutines, so the test calls it when all are blocked. The
 	// nodes' disks are in memory, and post-quantum key exchange only costs time.
 	cmd.Env = []string{"GOMAXPROCS=1", "GOGC=off", "TMPDIR=/dev/shm", "TZ=UTC", "GODEBUG=tlsmlkem=0"}

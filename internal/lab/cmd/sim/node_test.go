@@ -21,6 +21,7 @@ import (
 	"github.com/raftvip/raftvip/internal/check/checktest"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/daemon/grouprunner"
+	"github.com/raftvip/raftvip/internal/daemon/tiebreak"
 	"github.com/raftvip/raftvip/internal/dataplane"
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/monitor/logqueue"
@@ -66,6 +67,8 @@ type process struct {
 	checks   *check.Checks
 	seats    *grouprunner.Set
 	server   *server.Server
+	control  *http.ServeMux
+	tiebreak *tiebreak.Service
 	// term is SIGTERM; ended is closed when all parts have returned.
 	term  context.CancelFunc
 	ended chan struct{}
@@ -112,7 +115,7 @@ func (n *node) start() {
 	w, log := n.w, slog.New(slog.NewTextHandler(queue, nil)).With("on", n.name)
 	stopLog := queue.Start(func(dropped int) { w.say("%s dropped %d log lines", n.name, dropped) })
 	members := http.NewServeMux()
-	p := &process{listener: w.net.listen(n.address()), ended: make(chan struct{})}
+	p := &process{listener: w.net.listen(n.address()), control: http.NewServeMux(), ended: make(chan struct{})}
 	p.kernel = newFakeKernel(n.ip, func(vip netip.Addr, yes bool) { w.answers(n, vip, yes) })
 	k, places := &dataplane.Kernel{}, (*placement.Places)(nil)
 	if !n.witness {
@@ -126,26 +129,34 @@ func (n *node) start() {
 	id, err := data.Identity()
 	w.must(err)
 	p.seats = grouprunner.New(k, n, log)
+	isVirtual := func(a netip.Addr) bool { return slices.Contains(vips, a) }
+	p.tiebreak = tiebreak.New(tiebreak.Config{
+		Log: log, File: n.Config, Owners: p.seats, Links: func() []vip.Link { return nil }, IsVirtual: isVirtual,
+		Network: access{n, p}, Register: access{n, p},
+	})
 	p.cluster, err = cluster.OpenNode(cluster.Options{
 		DataDir: data, Identity: id, Listener: p.listener, Dial: p.listener.dial, Advertise: n.address().String(), Peers: w.peers,
 		Heartbeat: heartbeat, Lateness: k.Lateness(), Order: p.seats.Order, Sink: p.seats.Sink, Released: p.seats.Released, Log: log,
-		Handler: members,
+		Handler: members, Pair: p.tiebreak.Keeper(), Tiebreak: tiebreak.Initial(n.file),
 		Machine: func() machine.Facts { return machine.Facts{} },
 		Content: func() []state.Instance { return placement.InstancesOf(n.file) },
 	})
 	w.must(err)
+	p.tiebreak.Attach(p.cluster)
 	p.checks = check.New(check.Config{Config: n.file, Links: n.tracked, Logger: log})
 	p.seats.Open(grouprunner.Parts{
 		Node: p.cluster, Checks: p.checks, Places: places, Watchdog: ignored{}, Observe: func() {}, Describe: func(*health.NodeReport) {},
 		Claims:      func(string) owner.Listener { return ignored{} },
 		Loss:        func() owner.QuorumLoss { return owner.QuorumLoss{} },
-		IsVirtual:   func(a netip.Addr) bool { return slices.Contains(vips, a) },
+		IsVirtual:   isVirtual,
 		Unannounced: func() *announce.Obstacles { return &announce.Obstacles{} },
 	})
 	p.server = server.New(server.Config{
 		Node: p.cluster, Data: data, Daemon: served{process: p}, File: servedFile{node: n}, Hints: p.seats, Checks: p.checks, Quorum: server.NewQuorumWatch(log), Log: log,
+		Tiebreaker: p.tiebreak,
 	})
-	p.server.Routes(members, http.NewServeMux())
+	p.server.Routes(members, p.control)
+	p.tiebreak.Routes(members, p.control)
 	var ctx context.Context
 	ctx, p.term = context.WithCancel(context.Background())
 	n.process = p
@@ -168,6 +179,12 @@ func (p *process) run(owning context.Context, k *dataplane.Kernel, result func(e
 	var keepers, rest sync.WaitGroup
 	rest.Go(func() { result(p.cluster.Run(voting)) })
 	rest.Go(func() { result(p.checks.Run(owning)) })
+	rest.Go(func() { p.tiebreak.Run(owning) })
+	keepers.Go(func() {
+		if <-keeping.Done(); !p.kernel.orphaned {
+			p.tiebreak.Leave(keeping)
+		}
+	})
 	if !k.Witness() {
 		keepers.Go(func() { result(k.Keeper.Run(keeping)) })
 		keepers.Go(func() { k.Links.Run(keeping) })

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/server"
@@ -29,6 +30,7 @@ type servedFile struct {
 
 func (f servedFile) Config() *config.Config { return f.node.file }
 func (servedFile) Status() api.Config       { return api.Config{} }
+func (s served) Leave()                     { s.process.term() }
 func (served) Routers() []server.Routers    { return nil }
 
 func (s served) Groups() (out []server.GroupView) {
@@ -57,6 +59,9 @@ func (w *world) anyBut(n *node) *node {
 
 // statusIsGreen keeps P7 from being met by a status that promises nothing.
 func (w *world) statusIsGreen() error {
+	if len(w.nodes) == 2 && w.mode() == state.TiebreakOwner {
+		return w.voteIsHeld()
+	}
 	if got, warnings := w.nodes[0].survives(); got != len(w.nodes)/2 {
 		return fmt.Errorf("P7: a healthy cluster survives the loss of %d; %q", got, warnings)
 	}
@@ -76,11 +81,16 @@ func (w *world) checkSurvival(faulty *node, noticed time.Duration) {
 	if owners := w.holders[vips[w.r.IntN(len(vips))]]; len(owners) > 0 && owners[0] != faulty {
 		victim = owners[0]
 	}
+	w.loseAlso(victim, asked, deafWithin+3*faulty.disk.sync)
+}
+
+// loseAlso cuts the power of a node after the status of asked has said that the cluster survives that.
+func (w *world) loseAlso(victim, asked *node, within time.Duration) {
 	w.losses++
 	w.say("further loss: %s", victim.name)
 	victim.unfit = true
 	powerOn := powerLoss(w, victim)
-	w.await(deafWithin+3*faulty.disk.sync, func() error {
+	w.await(within, func() error {
 		if err := w.fitNodesAnswer(); err != nil {
 			return fmt.Errorf("P7: %s said that the cluster survives a loss, but without %s: %w", asked.name, victim.name, err)
 		}

@@ -34,6 +34,7 @@ var (
 	seed      = flag.Uint64("seed", 1, "what everything is drawn by")
 	howMany   = flag.Int("faults", 100, "how many faults")
 	only      = flag.String("only", "", "part of the names of the faults to do")
+	asPair    = flag.Bool("pair", false, "simulate a pair")
 	showTrace = flag.Bool("trace", false, "print the trace")
 )
 
@@ -48,6 +49,8 @@ const (
 	// deafWithin is failoverWithin for a deaf owner. Without an idle connection it cannot free its
 	// voters, and binds them until it resigns.
 	deafWithin = 6 * heartbeat
+	// roundWithin ends a run in which a node does not stop, or a command does not return.
+	roundWithin = 5 * time.Minute
 	// maxConnections bounds those that are made from one settled state to the next.
 	maxConnections = 3000
 )
@@ -61,6 +64,8 @@ type world struct {
 	peers     []string
 	ownership string
 	secret    pki.Secret
+	outside   outside
+	commits   commits
 	// proposals are the commands that are not committed yet; refusal says why the first is not.
 	proposals []state.Command
 	refusal   error
@@ -83,9 +88,18 @@ func TestNodes(t *testing.T) {
 	}
 	synctest.Test(t, func(*testing.T) {
 		began := time.Now()
-		w := newWorld(dir, 5-2*int(*seed%2), *seed%4 != 1)
+		var w *world
+		if *asPair {
+			w = newPair(dir)
+		} else {
+			w = newWorld(dir, 5-2*int(*seed%2), *seed%4 != 1)
+		}
+		hung := time.AfterFunc(roundWithin, func() { w.fail("a round has not ended after %v", roundWithin) })
 		for w.settle(); w.step < *howMany; w.settle() {
+			hung.Reset(roundWithin)
 			switch plain, hidden := selected(faults), selected(hiddenFaults, soleFaults); {
+			case *asPair:
+				w.pairRound()
 			case len(hidden) > 0 && (len(plain) == 0 || w.r.IntN(hiddenShare) == 0):
 				w.hiddenRound(hidden)
 			case len(plain) > 0:
@@ -94,7 +108,7 @@ func TestNodes(t *testing.T) {
 				w.fail("no fault has %q in its name", *only)
 			}
 		}
-		w.end(0, "%d nodes, %d faults, %d further losses and %d takes in %v", len(w.nodes), w.step, w.losses, w.moves, time.Since(began).Round(time.Second))
+		w.end(0, "%d nodes, %d faults, %d further losses, %d writes and %d takes in %v", len(w.nodes), w.step, w.losses, w.commits.count, w.moves, time.Since(began).Round(time.Second))
 	})
 }
 
@@ -111,19 +125,26 @@ func newWorld(dir string, nodes int, witness bool) *world {
 	w.secret = pki.NewSecret()
 	hookDisks(w.useDisk)
 	for i := 1; i <= nodes; i++ {
-		name := fmt.Sprint("n", i)
-		n := &node{
-			w: w, name: name, ip: netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}), dir: filepath.Join(dir, name), witness: witness && i == nodes,
-			priorities: make([]int, len(vips)), tracked: checktest.NewFakeLinks("eth0", "uplink", "backend"),
-		}
-		n.install()
-		w.nodes, w.peers = append(w.nodes, n), append(w.peers, n.address().String())
+		w.addNode(witness && i == nodes)
 	}
 	w.reconfigure()
 	for _, n := range w.nodes {
 		n.start()
 	}
 	return w
+}
+
+// addNode installs a further machine, and does not start it.
+func (w *world) addNode(witness bool) *node {
+	i := len(w.nodes) + 1
+	name := fmt.Sprint("n", i)
+	n := &node{
+		w: w, name: name, ip: netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}), dir: filepath.Join(w.dir, name), witness: witness,
+		priorities: make([]int, len(vips)), tracked: checktest.NewFakeLinks("eth0", "uplink", "backend"),
+	}
+	n.install()
+	w.nodes, w.peers = append(w.nodes, n), append(w.peers, n.address().String())
+	return n
 }
 
 // install gives the node an empty data directory and a new identity.
@@ -288,7 +309,7 @@ func (w *world) nodesAgree() error {
 	for _, n := range w.nodes {
 		for _, seat := range n.seats.All() {
 			g := n.cluster.Group(seat.ID)
-			if g == nil || len(g.Voters()) != len(w.nodes) {
+			if g == nil || len(g.Voters()) != max(len(w.nodes), 3) { // a pair has its third voter
 				return fmt.Errorf("%s: not all vote in %s", n.name, seat.ID)
 			}
 			if first := w.nodes[0].cluster.Group(seat.ID); first == nil || !sameBytes(g.State(), first.State()) {

@@ -1,0 +1,318 @@
+//go:build sim
+
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"runtime"
+	"slices"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/pair"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
+)
+
+var settings = []string{"owner", "file:///register", "lan"}
+
+// losses are the faults that take a node away without warning.
+var losses = []string{"kill -9", "power loss", "power loss in a write", "stall", "partition", "mute", "deaf"}
+
+var storeFaults = []fault{
+	{"register slow", false, func(w *world, _ *node) func() { return w.setStore(storeFault{slow: 4 * time.Second >> w.r.IntN(7)}) }},
+	{"register creates late", false, func(w *world, _ *node) func() { return w.setStore(storeFault{lateBy: 2 * time.Second >> w.r.IntN(7)}) }},
+	{"register absent", false, func(w *world, _ *node) func() { return w.setStore(storeFault{absent: true}) }},
+	{"register not mounted", false, func(w *world, _ *node) func() { return w.setStore(storeFault{unmounted: true}) }},
+}
+
+// pairEvents may happen beside a fault of each node.
+var pairEvents = []fault{
+	{"port blocked", false, cutOneLink},
+	{"late messages", false, lateMessages},
+	{"transfer", false, func(w *world, n *node) func() {
+		groups := n.cluster.Groups()
+		return attempt(n, api.PathTransfer, api.TransferRequest{Group: groups[w.r.IntN(len(groups))], Preemptible: true})
+	}},
+	{"tiebreak set", false, func(w *world, n *node) func() {
+		return attempt(n, api.PathTiebreakSet, api.TiebreakRequest{Setting: settings[w.r.IntN(len(settings))]})
+	}},
+}
+
+func (w *world) setStore(f storeFault) (heal func()) {
+	w.outside.store = f
+	return func() { w.outside.store = storeFault{} }
+}
+
+func lateMessages(w *world, n *node) func() {
+	d := direction{n.ip, w.anyBut(n).ip}
+	w.net.delays[d] = w.upTo(2 * heartbeat)
+	return func() { delete(w.net.delays, d) }
+}
+
+// command sends an operator's request to the node's control socket.
+func command[In any](ctx context.Context, n *node, path string, in In) error {
+	if n.listener.closed {
+		return errors.New("the daemon does not run")
+	}
+	body, err := json.Marshal(in)
+	n.w.must(err)
+	reply := httptest.NewRecorder()
+	n.control.ServeHTTP(reply, httptest.NewRequestWithContext(ctx, http.MethodPost, path, bytes.NewReader(body)))
+	if reply.Code != http.StatusOK {
+		return fmt.Errorf("%s %s on %s: %s", path, body, n.name, bytes.TrimSpace(reply.Body.Bytes()))
+	}
+	return nil
+}
+
+// attempt starts a command that may fail.
+func attempt[In any](n *node, path string, in In) (interrupt func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	go func() { n.w.say("result of %s: %v", path, command(ctx, n, path, in)) }()
+	return cancel
+}
+
+// insist repeats a command until it succeeds.
+func insist[In any](n *node, path string, in In) {
+	n.w.await(settledWithin, func() error { return command(context.Background(), n, path, in) })
+}
+
+func newPair(dir string) *world {
+	w := newWorld(dir, 2, false)
+	w.outside.cells = map[string]string{}
+	w.commits = commits{acknowledged: map[string]uint64{}, states: map[groupVersion]*state.State{}}
+	w.settle()
+	if *seed%2 == 0 {
+		changeOwnership(w, w.nodes[0])
+	}
+	w.setTiebreak()
+	return w
+}
+
+func (w *world) setTiebreak() {
+	insist(w.nodes[0], api.PathTiebreakSet, api.TiebreakRequest{Setting: settings[*seed%3]})
+}
+
+func (w *world) mode() state.TiebreakMode { return w.nodes[0].cluster.State().Tiebreak.Mode }
+
+func (n *node) holdsVote() bool { return n.tiebreak.Keeper().Status().Own.Stance == pair.Holder }
+
+// voteIsHeld is the best that a pair under "tiebreak owner" can be.
+func (w *world) voteIsHeld() error {
+	if t := w.nodes[0].tiebreak.Status(); t == nil || t.Pending || !slices.ContainsFunc(w.nodes, (*node).holdsVote) {
+		return fmt.Errorf("P7: no node of a healthy pair holds the third vote: %+v", t)
+	}
+	return nil
+}
+
+// begin injects one of the faults.
+func (w *world) begin(n *node, choice []fault) (f fault, heal func()) {
+	f = choice[w.r.IntN(len(choice))]
+	w.step++
+	w.say("fault %d: %s, %s", w.step, f.name, n.name)
+	n.unfit = n.unfit || f.unfit
+	undo := f.inject(w, n)
+	return f, func() {
+		if w.say("healed: %s, %s", f.name, n.name); undo != nil {
+			undo()
+		}
+		n.unfit, n.penalty = false, 0
+	}
+}
+
+// checkWaiters finds requests to the third voter that have outlived their term or their pair. Only
+// each leader's heartbeat and append may wait.
+func (w *world) checkWaiters() {
+	stacks := make([]byte, 4<<20)
+	waiting := bytes.Count(stacks[:runtime.Stack(stacks, true)], []byte("(*thirdVoter).await("))
+	if groups := len(w.nodes[0].cluster.Groups()); waiting == 0 || waiting > 2*groups {
+		w.fail("%d requests wait for the third voter in %d groups", waiting, groups)
+	}
+}
+
+func (w *world) pairRound() {
+	w.checkWaiters()
+	n := w.nodes[w.r.IntN(2)]
+	switch draw := w.r.IntN(20); {
+	case draw < 6:
+		w.singleFault(n)
+	case draw < 8:
+		w.hiddenFault(n)
+	case draw < 9:
+		w.replace(n)
+	case draw < 10:
+		w.growAndShrink()
+	case draw < 11:
+		w.rollingRestart(n)
+	case draw < 13 && w.mode() == state.TiebreakLAN:
+		w.split(n)
+	default:
+		w.storm()
+	}
+}
+
+// singleFault checks P2 and P3, and then P7 at the first moment at which status promises it again.
+func (w *world) singleFault(n *node) {
+	underOwner, held := w.mode() == state.TiebreakOwner, n.holdsVote()
+	f, heal := w.begin(n, faults)
+	if !underOwner || !held || !slices.Contains(losses, f.name) {
+		w.await(deafWithin, w.fitNodesAnswer)
+		w.await(settledWithin, w.bestNodesAnswer)
+	}
+	w.write()
+	time.Sleep(silenceNoticed)
+	if heal(); !underOwner {
+		w.await(settledWithin, func() error { return errors.Join(w.committed(), w.statusIsGreen()) })
+		w.loseAlso(w.nodes[w.r.IntN(2)], w.nodes[0], deafWithin)
+	}
+}
+
+// hiddenFault checks that a fault leaves the addresses up, and P7 while it lasts.
+func (w *world) hiddenFault(n *node) {
+	_, heal := w.begin(n, slices.Concat(hiddenFaults, storeFaults))
+	time.Sleep(hiddenNoticed)
+	w.must(w.fitNodesAnswer())
+	asked := w.nodes[w.r.IntN(2)]
+	asked.tiebreak.Test(context.Background()) // instead of waiting for the next preflight
+	time.Sleep(heartbeat)
+	if survives, _ := asked.survives(); survives > 0 {
+		w.loseAlso(w.anyBut(n), asked, deafWithin+6*n.disk.sync+8*w.outside.store.slow)
+	}
+	heal()
+}
+
+// split is the fault in which the LAN tie-breaker gives two owners. When it heals, one must yield, and
+// the other must not.
+func (w *world) split(n *node) {
+	w.step++
+	w.say("fault %d: split with a gateway on each side", w.step)
+	w.outside.split = true
+	reconnect := cutOneLink(w, n)
+	time.Sleep(4*heartbeat + w.upTo(2*time.Second))
+	w.write()
+	w.say("healed: split")
+	w.outside.split = false
+	time.AfterFunc(w.upTo(2*time.Second>>w.r.IntN(8)), reconnect) // TCP backs off
+	for end, served := time.Now().Add(4*time.Second), time.Now(); time.Now().Before(end); time.Sleep(heartbeat / 30) {
+		if err := w.fitNodesAnswer(); err == nil {
+			served = time.Now()
+		} else if time.Since(served) > heartbeat/2 {
+			w.fail("after a split: %v", err)
+		}
+	}
+	w.p1 = netlab.HoldChecker{}
+	for _, vip := range vips {
+		for _, holder := range w.holders[vip] {
+			w.p1.Begin(boottime.Now(), vip, holder.name)
+		}
+	}
+}
+
+// storm begins and heals faults in any order while the leaders write. It demands only safety.
+func (w *world) storm() {
+	ofNodes := slices.Concat(faults, hiddenFaults)
+	// Each slot has one fault at a time. The first two belong to the two nodes.
+	slots := [][]fault{ofNodes, ofNodes, pairEvents, pairEvents[:2]}
+	if w.mode() == state.TiebreakRegister {
+		slots = append(slots, storeFaults)
+	}
+	heals := make([]func(), len(slots))
+	toggle := func(i int) {
+		switch {
+		case heals[i] != nil:
+			heals[i]()
+			heals[i] = nil
+		case i < 2:
+			_, heals[i] = w.begin(w.nodes[i], slots[i])
+		default:
+			_, heals[i] = w.begin(w.nodes[w.r.IntN(2)], slots[i])
+		}
+		time.Sleep(w.upTo(8 * heartbeat >> w.r.IntN(7)))
+		if w.r.IntN(2) == 0 {
+			w.write()
+		}
+	}
+	for range 2 + w.r.IntN(10) {
+		toggle(w.r.IntN(len(slots)))
+	}
+	for _, i := range w.r.Perm(len(slots)) {
+		if heals[i] != nil {
+			toggle(i)
+		}
+	}
+	if w.mode() == state.TiebreakRegister {
+		w.settle()
+		w.nodes[0].tiebreak.Test(context.Background()) // finds a late create of a process that has ended
+	}
+}
+
+// rollingRestart stops each node soon after the other is back, while the vote may still be moving.
+// A clean stop needs no register.
+func (w *world) rollingRestart(n *node) {
+	defer w.setStore(storeFault{absent: true})()
+	for range 3 {
+		w.step++
+		w.say("fault %d: rolling restart, %s", w.step, n.name)
+		n.term()
+		<-n.ended
+		time.Sleep(2 * heartbeat)
+		w.await(deafWithin, w.fitNodesAnswer)
+		n.start()
+		w.await(settledWithin, func() error { return errors.Join(w.nodesAgree(), w.inTouch()) })
+		time.Sleep(w.upTo(4 * heartbeat))
+		n = w.nodes[w.r.IntN(2)]
+	}
+}
+
+func (w *world) inTouch() error {
+	for _, n := range w.nodes {
+		if !n.tiebreak.Keeper().Status().InTouch {
+			return fmt.Errorf("%s is not in touch with its peer", n.name)
+		}
+	}
+	return nil
+}
+
+// replace installs a node again, after it has left or has died and was removed.
+func (w *world) replace(n *node) {
+	w.step++
+	if n.holdsVote() || w.r.IntN(3) == 0 {
+		w.say("fault %d: leaves and is replaced, %s", w.step, n.name)
+		insist(n, api.PathLeave, api.LeaveRequest{})
+	} else {
+		w.say("fault %d: dies and is replaced, %s", w.step, n.name)
+		n.kill()
+		time.Sleep(silenceNoticed)
+		insist(w.anyBut(n), api.PathRemove, api.NodeRequest{Node: n.name})
+	}
+	<-n.ended
+	w.await(deafWithin, w.fitNodesAnswer)
+	w.write()
+	n.install()
+	n.start()
+}
+
+// growAndShrink lets a third node join in a storm, and leave again.
+func (w *world) growAndShrink() {
+	w.say("a third node joins")
+	n := w.addNode(false)
+	w.reconfigure()
+	n.start()
+	time.Sleep(w.upTo(4 * heartbeat >> w.r.IntN(5)))
+	w.storm()
+	w.settle()
+	w.say("the third node leaves")
+	insist(n, api.PathLeave, api.LeaveRequest{})
+	<-n.ended
+	w.nodes, w.peers = w.nodes[:2], slices.Clone(w.peers[:2])
+	w.storm()
+	w.settle()
+	w.setTiebreak()
+}
