@@ -112,6 +112,7 @@ package group
 //	deaf or unfit node wins the cell           pair.TestDeafNodeDoesNotClaim, pair.TestOwnerWinsUnlessItIsUnfit (no overlap, no owner)
 //	create that takes effect late              pair.TestFailedCreateIsReadBack, pair.TestCreateInDoubtEndsTheRound (the same)
 //	stop leaves the peer without the vote      pair.TestCleanStopPassesTheVote, pair.TestCleanStopDuringAReturn, pair.TestLateNoteOfAnEarlierProcess (the same)
+//	stop while the peer reconnects             pair.TestCleanStopWaitsForAPeerThatIsComingBack (the same)
 //	register needed when it should not be      pair.TestHealthyPairSendsOnlyPreflights, pair.TestSurvivorNeedsNoRegister, pair.TestVoteFollowsTheOwnerWithoutARegister (the same)
 //
 // Leases from the LAN (rules_pair_test.go)

@@ -16,8 +16,8 @@ type Status struct {
 	// Active means that some group has the third voter, and Complete that all groups have it.
 	Active, Complete bool
 	// InTouch means that the peer responds in every group. Away means that it has been silent for a
-	// whole timeout in some group.
-	InTouch, Away bool
+	// whole timeout in some group, and Absent that it has in all groups.
+	InTouch, Away, Absent bool
 	// FollowsOwner means that no register decides: there is none, or neither node can use it.
 	FollowsOwner bool
 }

@@ -170,12 +170,12 @@ func (k *Keeper) Leave(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
 		return k.await(ctx, func(s Status, _ inputs) bool {
-			return s.Own.Stopping && (done(s) || !s.Active || s.Away || s.Peer.Stopping)
+			return s.Own.Stopping && (done(s) || !s.Active || s.Absent || s.Peer.Stopping)
 		})
 	}
 	// A holder that has not heard of this stop may be about to return the vote.
 	passed := func(s Status) bool {
-		return s.Peer.Position == Position{s.Own.Round, Holder} && (s.Peer.Relieves == k.board.process || s.Away || s.Peer.Stopping)
+		return s.Peer.Position == Position{s.Own.Round, Holder} && (s.Peer.Relieves == k.board.process || s.Absent || s.Peer.Stopping)
 	}
 	k.cfg.Log.Info("passing the third vote to the peer before stopping")
 	// The rest before a return lasts one promise.

@@ -280,3 +280,13 @@ func TestLateNoteOfAnEarlierProcess(t *testing.T) {
 		l.expect(0, "b", "b is not stopping")
 	})
 }
+
+func TestCleanStopWaitsForAPeerThatIsComingBack(t *testing.T) {
+	inLab(t, byOwner, func(l *lab, a, b *machine) {
+		for _, m := range []*machine{a, b} {
+			m.keeper.Vote().Attach("late", labGroup{m: m, silentUntil: time.Now().Add(time.Second)})
+		}
+		a.stopCleanly()
+		l.expect(0, "b", "one group has reconnected a second after the other")
+	})
+}

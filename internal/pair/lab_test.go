@@ -221,8 +221,9 @@ func (m *machine) Save(r Record) error {
 }
 
 type labGroup struct {
-	Group // a Keeper does not use the LAN
-	m     *machine
+	Group       // a Keeper does not use the LAN
+	m           *machine
+	silentUntil time.Time
 }
 
 func (g labGroup) GrantChanged() { g.m.locked(g.m.follow) }
@@ -233,6 +234,9 @@ func (g labGroup) View() (v View) {
 			v.Silence = time.Since(g.m.cutAt)
 		}
 	})
+	if time.Now().Before(g.silentUntil) {
+		v.Silence = time.Minute
+	}
 	return v
 }
 

@@ -14,6 +14,8 @@ type survey struct {
 	complete bool
 	// These are set if they hold for some group.
 	quiet, blocked, retiming bool
+	// heard means that some group has heard the peer within the timeout.
+	heard bool
 	// peerOwns means that the peer leads most groups with addresses. The default group breaks a tie.
 	peerOwns bool
 	// promise and silence are the longest of any group.
@@ -31,6 +33,7 @@ func surveyOf(groups map[string]Group, voter string) survey {
 		}
 		s.paired = append(s.paired, v)
 		s.quiet, s.blocked, s.silence = s.quiet || v.Quiet(), s.blocked || v.Blocked, max(s.silence, v.Silence)
+		s.heard = s.heard || v.Silence < v.Promise
 		weight := 0
 		if v.Serves {
 			weight = 2
