@@ -1,5 +1,5 @@
 #!/bin/sh
-# Checks the models of the rules of leases and of groups: exclusive ownership holds with
+# Checks the models of the rules of leases, groups and pairs: exclusive ownership holds with
 # all of them, and fails when any one of them is taken away. README.md explains the rest.
 #
 #   check.sh         what CI runs
@@ -22,7 +22,8 @@ model=lease started=0 told=0 failed=0
 
 # check WANT NAME [-DMACRO...] checks one configuration. WANT is what is expected:
 # holds, overlap (two nodes answer), rebound (a freed voter is bound by an ordinary
-# append) or reached (something that must be possible is).
+# append), unsafe (a pair has two owners, two leaders of a term, or loses a commit) or
+# reached (something that must be possible is).
 check() {
 	want=$1 name=$2
 	shift 2
@@ -43,6 +44,8 @@ check() {
 		got=reached
 	elif grep 'assertion violated' pan.log | grep -q freed; then
 		got=rebound
+	elif [ $model = pair ]; then
+		got=unsafe
 	else
 		got=overlap
 	fi
@@ -111,6 +114,16 @@ for rule in NO_HOLDER NO_OWN_LIST NO_NEWER_LIST NO_TURNED NO_OWNERS_WORD NO_STRA
 done
 run overlap ID_REUSED -DID_REUSED -DCHANGES=2
 run overlap NO_VERSION -DNO_VERSION -DCHANGES=3
+
+# The third vote of a pair.
+model=pair
+run holds 'pair: all rules'
+for rule in NO_PROMISE NO_REST NO_WAIT NO_TERM NO_INDEX NO_WRITE_FIRST NO_OUT_ON_DISK HOLDER_GIVES NO_OUT_IS_FINAL \
+	NO_LOWER_ID NO_ROUND_OF_ANSWER CELL_LOST; do
+	entries=1
+	[ $rule != NO_INDEX ] || entries=2
+	run unsafe $rule -D$rule -DMAXLEN=$entries
+done
 model=lease
 
 if [ "${1:-}" = deep ]; then
@@ -126,6 +139,10 @@ if [ "${1:-}" = deep ]; then
 	model=groups
 	run holds 'groups: three changes'
 	run holds '  NO_MORE_THAN_KNOWN' -DNO_MORE_THAN_KNOWN
+	model=pair
+	run holds 'pair: two entries' -DMAXLEN=2
+	run reached '  each commits alone' -DREACH -DMAXLEN=2
+	run holds 'pair: three rounds' -DMAXR=2
 fi
 while [ $told -lt $started ]; do
 	tell
