@@ -45,6 +45,14 @@ type Backup struct {
 	Secret string `json:"secret,omitempty"`
 	// Logs has one entry for each group. The default group is first.
 	Logs []Log `json:"logs"`
+	// Files has the node's configuration file, and then the files that it includes.
+	Files []File `json:"files,omitempty"`
+}
+
+// A File is a copy of a configuration file.
+type File struct {
+	Path    string `json:"path"`
+	Content []byte `json:"content"`
 }
 
 // A Log describes the end of one group's Raft log on a node.

@@ -329,6 +329,12 @@ type Config struct {
 	Warnings []string `json:"warnings,omitempty"`
 	// Drift lists the differences between the file and the cluster's configuration.
 	Drift []string `json:"drift,omitempty"`
+	// Pending lists the removals of addresses that wait for the owner's file.
+	Pending []string `json:"pending,omitempty"`
+	// Rival describes a keepalived on this machine that manages one of the addresses.
+	Rival string `json:"rival,omitempty"`
+	// Unbalanced describes virtual_server blocks that no keepalived on this machine runs.
+	Unbalanced string `json:"unbalanced,omitempty"`
 }
 
 // CheckRequest makes the daemon check a configuration file as it would read it.
@@ -531,8 +537,14 @@ type TokenRevoke struct {
 // ReloadRequest makes the daemon read its configuration file again.
 type ReloadRequest struct {
 	// Force applies the file even if another machine answers for a new address, no address or
-	// eligible node remains, or newer changes are undone.
+	// eligible node remains, or newer changes are undone. It also removes addresses that the
+	// owner's file still has.
 	Force bool `json:"force,omitempty"`
+	// DryRun reports what the reload would do, and changes nothing.
+	DryRun bool `json:"dry_run,omitempty"`
+	// Stage is used by "raftvip migrate". It applies the configuration in force at another step of
+	// the migration, without reading the file.
+	Stage config.Stage `json:"stage,omitempty"`
 }
 
 // ConfigureRequest proposes the cluster-wide part of a node's file.
@@ -542,6 +554,8 @@ type ConfigureRequest struct {
 	// Seen, if not empty, is the hash of the cluster's configuration that the file was compared
 	// with. The request is refused if the configuration has changed since.
 	Seen string `json:"seen,omitempty"`
+	// Released lists instances that the file runs with "vrrp only". The cluster gives them up.
+	Released []state.Instance `json:"released,omitempty"`
 }
 
 // Configured lists the changes that were made.
@@ -557,6 +571,9 @@ type ReloadResult struct {
 	Here     []string `json:"here,omitempty"`
 	Changes  []string `json:"changes,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
+	// Pending lists the removals that wait for the owner's file. If there is one, only the node's
+	// own settings were applied.
+	Pending []string `json:"pending,omitempty"`
 }
 
 // Done is the response to a request that has no other result.

@@ -68,9 +68,13 @@ type nodeFlags struct {
 }
 
 func (n *nodeFlags) register(c *cobra.Command) {
+	n.registerIdentity(c)
+	c.Flags().BoolVar(&n.now, "now", false, "also enable and start the systemd service")
+}
+
+func (n *nodeFlags) registerIdentity(c *cobra.Command) {
 	c.Flags().StringVar(&n.name, "name", "", "name of this `NODE` (default: node_id in the configuration file, else the host name)")
 	c.Flags().StringVar(&n.advertise, "advertise", "", "`HOST[:PORT]` at which the other nodes reach this one")
-	c.Flags().BoolVar(&n.now, "now", false, "also enable and start the systemd service")
 }
 
 // prepare opens the data directory and makes sure that it is nobody's.

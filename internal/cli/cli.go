@@ -14,6 +14,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/pki"
@@ -136,6 +137,8 @@ type globals struct {
 	allConfig bool
 	// notes: check-config also prints what needs no action.
 	notes bool
+	// stage is the step of a migration at which the file is read.
+	stage config.Stage
 }
 
 // settings merges flags and environment; a flag wins.
@@ -149,7 +152,7 @@ func (g *globals) settings() configfile.Settings {
 	return configfile.Settings{
 		ConfigPath: pick(g.config, "RAFTVIP_CONFIG"), ConfigID: g.configID, AllIncludes: g.allConfig,
 		DataDir: pick(g.dataDir, "RAFTVIP_DATA_DIR"), Socket: pick(g.socket, "RAFTVIP_SOCKET"),
-		Program: version,
+		Program: version, Stage: g.stage,
 	}
 }
 
@@ -188,7 +191,7 @@ func rootCommand() *cobra.Command {
 		runCommand(g), initCommand(g), joinCommand(g), tokenCommand(g), secretCommand(g),
 		statusCommand(g), vipCommand(g), transferCommand(g), drillCommand(g), doctorCommand(g), drainCommand(g), undrainCommand(g),
 		historyCommand(g), nodeCommand(g), leaveCommand(g), tiebreakCommand(g), witnessCommand(g),
-		reloadCommand(g), checkConfigCommand(g), checkURLCommand(), configCommand(g), importCommand(g), cleanupCommand(g), versionCommand(g),
+		reloadCommand(g), checkConfigCommand(g), checkURLCommand(), configCommand(g), importCommand(g), migrateCommand(g), cleanupCommand(g), versionCommand(g),
 		backupCommand(g), recoverCommand(g), runWhileOwnerCommand(g), debugCommand(g), announceCommand(g), manualCommand(), serveScriptsCommand(),
 	)
 	wrapArgs(root)
@@ -240,5 +243,7 @@ form a Raft group over TCP; its leader owns the addresses.
   other nodes:   raftvip join 192.0.2.11 --token-file FILE
   on each:       raftvip run        (or: systemctl enable --now raftvip)
   then:          raftvip status
+
+Where keepalived runs, begin with "raftvip migrate" on its backup instead.
 
 keepalived's flags are understood without a command, such as -D -f FILE -p FILE, or -t.`

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,6 +23,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/node/advertise"
+	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/server"
@@ -134,6 +136,9 @@ THIS IS WRONG while any of them is running: two machines would serve the address
 	fmt.Fprintf(out, "cluster %s: first node %s at %s, data in %s\n", secret.ClusterID(), id.Name, id.Chosen, again.Path())
 	if old.NodeID != "" {
 		fmt.Fprintf(out, "the previous contents of the data directory are in %s\n", before)
+	}
+	if err := restoreFiles(out, w, b, c, cmp.Or(g.settings().ConfigPath, configfile.DefaultConfigPath), again.Path()); err != nil {
+		return api.WithHint(fmt.Errorf("restore the configuration: %w", err), "the data directory is ready; write the configuration file, then start the daemon")
 	}
 	if !n.now {
 		fmt.Fprintf(out, "\nStart it here:\n\n    raftvip run            (or: systemctl enable --now raftvip)\n")

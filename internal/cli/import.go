@@ -78,7 +78,10 @@ func importFiles(w io.Writer, g *globals, paths []string, dir string) error {
 	} else {
 		fmt.Fprintln(w, "  create the cluster:           raftvip init --now\n  then on the others:           the raftvip join command that init prints")
 	}
-	fmt.Fprintln(w, "To migrate a running pair without an interruption, follow docs/migration.md.")
+	if len(nodes) == 2 {
+		fmt.Fprintln(w, "  see what the pair survives:   raftvip tiebreak show")
+	}
+	fmt.Fprintln(w, "Where keepalived is running, use raftvip migrate instead. It needs no new files, and keeps the addresses up.")
 	return nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -21,6 +22,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/dataplane"
 	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/node/keepalived"
 	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/server"
@@ -170,7 +172,7 @@ func (r checkResult) print(w io.Writer, notes bool) {
 // checkConfig checks a file, and with run runs each of its checks once.
 func checkConfig(ctx context.Context, w io.Writer, g *globals, path string, run bool) error {
 	if path == "" {
-		path = configfile.DefaultConfigPath
+		path = configfile.DefaultPath()
 	}
 	options := config.System(config.Options{ConfigID: g.configID, AllIncludes: g.allConfig})
 	seen, asked := checkedByDaemon(g, path)
@@ -180,7 +182,7 @@ func checkConfig(ctx context.Context, w io.Writer, g *globals, path string, run 
 		diags = seen
 	}
 	if c != nil && !config.HasErrors(diags) {
-		diags = append(diags, checkMachine(c)...)
+		diags = append(judgeLVS(c, diags), checkMachine(c)...)
 	}
 	r := resultOf(path, c, diags)
 	if run && r.OK {
@@ -203,6 +205,25 @@ func checkConfig(ctx context.Context, w io.Writer, g *globals, path string, run 
 		return quietError{exitError}
 	}
 	return nil
+}
+
+// judgeLVS replaces the warnings about virtual_server blocks. They need none if keepalived runs
+// them. Otherwise the loss comes before everything else.
+func judgeLVS(c *config.Config, diags []config.Diagnostic) []config.Diagnostic {
+	if len(c.VirtualServers) == 0 {
+		return diags
+	}
+	for i, d := range diags {
+		if slices.Contains(c.VirtualServers, d.Pos) {
+			diags[i].Severity = config.SeverityNote
+		}
+	}
+	// A keepalived that also runs VRRP is about to be replaced.
+	staying := slices.DeleteFunc(keepalived.Find(), func(p keepalived.Process) bool { return p.VRRP })
+	if text := keepalived.Unbalanced(staying, c); text != "" {
+		return slices.Insert(diags, 0, config.Diagnostic{Pos: c.VirtualServers[0], Severity: config.SeverityWarning, Message: text + " (raftvip migrate sets that up)"})
+	}
+	return diags
 }
 
 // checkedByDaemon asks the daemon of this node, if one answers, what is wrong with a file. It

@@ -397,7 +397,8 @@ checks, interfaces) apply without a quorum. Addresses and timing are proposed to
 cluster, which first checks that no other machine uses a new address.
 
 A file with an error changes nothing. Without --force, a file is refused if it would
-undo newer changes in the cluster, remove the last address, or leave no eligible node.`,
+undo newer changes in the cluster, remove the last address, or leave no eligible node.
+The removal of an address stays pending while the owner's file still has that address.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return call(cmd, g, api.PathReload, in, func(r api.ReloadResult) string {
@@ -405,8 +406,11 @@ undo newer changes in the cluster, remove the last address, or leave no eligible
 				if r.File == "" {
 					lines[0] = "reloaded; there is no configuration file"
 				}
+				if in.DryRun {
+					lines[0] = "dry run; nothing was applied"
+				}
 				lines = append(lines, r.Warnings...)
-				if len(r.Here)+len(r.Changes) == 0 {
+				if len(r.Here)+len(r.Changes)+len(r.Pending) == 0 {
 					lines = append(lines, "nothing has changed")
 				}
 				for _, ch := range r.Here {
@@ -415,11 +419,15 @@ undo newer changes in the cluster, remove the last address, or leave no eligible
 				for _, ch := range r.Changes {
 					lines = append(lines, "cluster: "+ch)
 				}
+				for _, why := range r.Pending {
+					lines = append(lines, "pending: "+why)
+				}
 				return strings.Join(lines, "\n")
 			})
 		},
 	}
-	c.Flags().BoolVar(&in.Force, "force", false, "apply the file even if another machine answers for a new address, no address or eligible node remains, or newer changes are undone")
+	c.Flags().BoolVar(&in.Force, "force", false, "apply the file even if another machine answers for a new address, no address or eligible node remains, newer changes are undone, or the owner's file still has a removed address")
+	c.Flags().BoolVar(&in.DryRun, "dry-run", false, "show what would change, and apply nothing")
 	g.jsonFlag(c)
 	return c
 }

@@ -25,9 +25,10 @@ func backupCommand(g *globals) *cobra.Command {
 		Use:   "backup [FILE]",
 		Short: "Write the cluster's state to a file",
 		Long: `Write this node's copy of the cluster's state to a new file that only its owner can
-read: members, virtual addresses, settings, tokens and history. FILE "-" is standard
-output. "raftvip recover --from-backup FILE" restores the cluster from the file. Without
---with-secret, the file gives no access to the cluster.`,
+read: members, virtual addresses, settings, tokens and history. It also has this node's
+configuration files, with any passwords in them, but not the scripts that they name.
+FILE "-" is standard output. "raftvip recover --from-backup FILE" restores the cluster
+from the file. Without --with-secret, the file gives no access to the cluster.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			file := ""

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/daemon"
 	"github.com/raftvip/raftvip/internal/server/audit"
 	"github.com/raftvip/raftvip/internal/sys/atomicfile"
@@ -112,7 +113,7 @@ func runOnce(ctx context.Context, g *globals, o runOptions, log *slog.Logger, hu
 					continue
 				}
 				bounded, cancel := context.WithTimeout(reloads, 30*time.Second)
-				_, err := d.Reload(bounded, false)
+				_, err := d.Reload(bounded, api.ReloadRequest{})
 				audit.Record(log, "reload", err, "signal", "SIGHUP")
 				cancel()
 			case <-reloads.Done():

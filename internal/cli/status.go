@@ -438,6 +438,9 @@ func printConfig(w io.Writer, c api.Config) {
 	if len(c.Warnings) > 0 {
 		fmt.Fprintf(w, "          %s; see them with: raftvip check-config %s\n", count(len(c.Warnings), "warning"), c.File)
 	}
+	for _, why := range c.Pending {
+		fmt.Fprintf(w, "          pending: %s\n", why)
+	}
 	for _, d := range c.Drift {
 		fmt.Fprintf(w, "          drift: %s\n", d)
 	}

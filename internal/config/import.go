@@ -26,10 +26,13 @@ func Import(nodes, spoken []NodeFile) (out []Imported, ok bool) {
 	separate := slices.ContainsFunc(Compare(nodes), func(line string) bool { return strings.Contains(line, "write ownership separate") })
 	for _, n := range nodes {
 		id := nodeIDOf(n, nodes)
+		for k, base := 2, id; slices.ContainsFunc(out, func(o Imported) bool { return o.NodeID == id }); k++ {
+			id = fmt.Sprintf("%s-%d", base, k)
+		}
 		var b strings.Builder
 		fmt.Fprintf(&b, "raft {\n    node_id %s\n", id)
 		if len(peers) > 0 {
-			fmt.Fprintf(&b, "    # The nodes; with two of them add a witness, or neither can fail.\n    peers %s\n", strings.Join(peers, " "))
+			fmt.Fprintf(&b, "    # All nodes. Two are enough: they choose a tie-breaker (raftvip tiebreak show).\n    peers %s\n", strings.Join(peers, " "))
 			b.WriteString("    # The same file on all nodes: raftvip secret new makes one.\n    secret_file /etc/raftvip/secret\n")
 		}
 		if separate {
@@ -94,6 +97,9 @@ func nodeIDOf(n NodeFile, nodes []NodeFile) string {
 	}
 	base := filepath.Base(n.Name)
 	base = strings.TrimSuffix(base, filepath.Ext(base))
+	if slices.ContainsFunc(nodes, func(o NodeFile) bool { return o.Name != n.Name && filepath.Base(o.Name) == filepath.Base(n.Name) }) {
+		base = strings.Trim(filepath.Base(filepath.Dir(n.Name)), ".") // as in lb1/keepalived.conf
+	}
 	keep := func(r rune) rune {
 		if validNodeID(string(r)) {
 			return r

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"maps"
 	"time"
 
@@ -41,7 +42,7 @@ func (l *loader) vrrpInstance(n *syntax.Node) {
 	in := &instanceBlock{end: n.End, Instance: &Instance{Pos: n.Pos, Name: name, Priority: 100, AdvertInt: time.Second, OnAnnounceFailure: FailureTransfer}, tracked: trackLines{}}
 	known := l.instanceStatements(in)
 	if mode, pos := l.vrrpMode(n.Block); mode != "" {
-		in.vrrp = &vrrpBlock{VRRP: VRRP{Pos: pos, Mode: mode, TTL: 255}, positions: map[string]Pos{}}
+		in.vrrp = &vrrpBlock{VRRP: VRRP{Pos: cmp.Or(pos, n.Pos), Mode: mode, TTL: 255}, positions: map[string]Pos{}}
 		maps.Copy(known, l.vrrpStatements(in.vrrp))
 	}
 	l.block = "vrrp_instance " + name

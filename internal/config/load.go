@@ -26,6 +26,8 @@ type Options struct {
 	AllIncludes bool
 	// AllVRRP makes "vrrp only" the default for instances, which matches keepalived.
 	AllVRRP bool
+	// Stage is the step of a migration at which the file is read.
+	Stage Stage
 	// MayCome accepts interfaces, scripts and users that the machine does not have yet. The daemon
 	// starts without them and is in fault until they exist.
 	MayCome bool
@@ -197,6 +199,7 @@ func (l *loader) load(tree *syntax.Tree, problems []syntax.Problem) (*Config, []
 	l.checkLimits()
 	l.dropBrokenUnused()
 	l.judgeAbsent()
+	l.applyStage()
 
 	sortDiagnostics(l.diags, tree.Files)
 	l.diags = distinct(l.diags) // a sync group's line is validated once for each instance

@@ -66,6 +66,9 @@ func (l *loader) notRead(ctx context, n *syntax.Node, known map[string]statement
 		l.errorf(n.Pos, "%s: unresolved merge conflict; must be resolved", keyword)
 		return
 	}
+	if ctx == ctxRoot && keyword == "virtual_server" {
+		l.cfg.VirtualServers = append(l.cfg.VirtualServers, n.Pos)
+	}
 	if reason, ok := noEffect(ctx, keyword); ok {
 		if reason == noBFD && l.warnedBFD {
 			return // that diagnostic covers the whole block

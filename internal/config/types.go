@@ -68,6 +68,10 @@ type Config struct {
 	Warnings []Diagnostic
 	// Absent is what the machine lacked when the file was loaded, if that was no error.
 	Absent []Absence
+	// VirtualServers are the virtual_server blocks, which only keepalived can run.
+	VirtualServers []Pos
+	// Stage is Options.Stage.
+	Stage Stage
 }
 
 // Global holds what is used of the global_defs block.

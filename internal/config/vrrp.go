@@ -122,6 +122,8 @@ const vrrpAllowed = "off, hybrid or only"
 func (l *loader) vrrpMode(block []*syntax.Node) (mode VRRPMode, pos Pos) {
 	if l.opt.AllVRRP {
 		mode = VRRPOnly
+	} else if l.opt.Stage.SpeaksVRRP() {
+		mode = VRRPHybrid
 	}
 	for _, n := range block {
 		if n.Keyword() != "vrrp" || n.HasBlock || len(n.Args()) == 0 {

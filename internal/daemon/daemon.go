@@ -62,6 +62,7 @@ type Daemon struct {
 	server    *server.Server
 	socket    http.Handler
 	watch     *systemd.Watchdog
+	beside    beside
 
 	leave context.CancelFunc
 	// again is set if a new daemon is to replace this one in the same process after Run.
@@ -94,6 +95,11 @@ func New(s configfile.Settings, logger *slog.Logger) (_ *Daemon, err error) {
 		}
 	}()
 	id, err := ownIdentity(d.data, c, logger)
+	if !id.Witness {
+		if err := refuseRival(c); err != nil {
+			return nil, err
+		}
+	}
 	if errors.Is(err, store.ErrEmptyDataDir) && needsNoCluster(c) {
 		return d, d.openStandalone()
 	}
@@ -186,7 +192,10 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) error {
 	if err := d.file.Join(d.node); err != nil {
 		return err
 	}
-	d.checks = check.New(check.Config{Config: c, Logger: d.log, Ran: d.timings.CheckRan, Observe: func() { d.observers.Look() }})
+	if err := d.restage(); err != nil {
+		return err
+	}
+	d.checks = check.New(check.Config{Config: d.file.Config(), Logger: d.log, Ran: d.timings.CheckRan, Observe: func() { d.observers.Look() }})
 	d.openObservers()
 	d.openRunners(listen)
 	d.reached = advertise.NewFollower(advertise.Follower{

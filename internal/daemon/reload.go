@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/node/configfile"
@@ -15,23 +16,27 @@ import (
 
 // Reload reads the file again, and applies all of it or nothing. Cluster-wide settings apply when
 // the leader has accepted them, and the node's own settings apply at the same time.
-func (d *Daemon) Reload(ctx context.Context, force bool) (api.ReloadResult, error) {
+func (d *Daemon) Reload(ctx context.Context, in api.ReloadRequest) (api.ReloadResult, error) {
 	d.reloading.Lock()
 	defer d.reloading.Unlock()
-	systemd.Reloading()
-	defer systemd.Ready()
+	if !in.DryRun {
+		systemd.Reloading()
+		defer systemd.Ready()
+	}
 	before := d.file.Config()
-	read, err := d.file.Read()
+	read, err := d.read(in.Stage)
 	result := api.ReloadResult{File: read.Path}
 	var doubts []string
 	if err == nil {
 		doubts = d.catchUp(ctx, read)
-		result.Changes, err = d.take(ctx, read, force)
+		result.Changes, result.Pending, err = d.take(ctx, read, in)
 	}
 	if err != nil {
-		d.file.Refuse(err)
-		d.wake()
-		d.log.Error("reload changed nothing", "file", read.Path, "error", err)
+		if !in.DryRun {
+			d.file.Refuse(err)
+			d.wake()
+			d.log.Error("reload changed nothing", "file", read.Path, "error", err)
+		}
 		return api.ReloadResult{File: read.Path}, err
 	}
 	d.wake()
@@ -40,9 +45,12 @@ func (d *Daemon) Reload(ctx context.Context, force bool) (api.ReloadResult, erro
 	if len(result.Changes) == 0 { // else the leader has judged the file
 		waits = append(waits, doubts...)
 	}
-	result.Warnings = slices.Concat(d.file.Status().Warnings, waits)
+	result.Warnings = slices.Concat(read.Warnings(), waits)
+	if in.DryRun {
+		return result, nil
+	}
 	d.log.Info("reloaded", "file", read.Path, "changes", strings.Join(result.Here, "; "), "cluster_changes", strings.Join(result.Changes, "; "))
-	for _, w := range waits { // an operator who sent SIGHUP sees only the log
+	for _, w := range slices.Concat(waits, result.Pending) { // an operator who sent SIGHUP sees only the log
 		d.log.Warn("configuration", "reason", w)
 	}
 	return result, nil
@@ -61,38 +69,73 @@ func (d *Daemon) catchUp(ctx context.Context, r configfile.Reading) []string {
 	return nil
 }
 
-// take applies a configuration, and returns the changes that it made to the cluster.
-func (d *Daemon) take(ctx context.Context, r configfile.Reading, force bool) ([]string, error) {
-	if d.node == nil && !needsNoCluster(r.Config) {
-		return nil, errNeedsCluster
+// read reads the file, or the configuration in force at another stage of a migration.
+func (d *Daemon) read(stage config.Stage) (configfile.Reading, error) {
+	switch {
+	case stage == "":
+		return d.file.Read()
+	case !configfile.Migrated(d.file.Config()), stage != config.StageDone && !stage.SpeaksVRRP():
+		return configfile.Reading{}, state.Refuse(state.CodeBadRequest, "", "this node has no migration with a stage %.40q", stage)
 	}
-	if err := d.server.RefuseUnfit(r.Config, force); err != nil {
-		return nil, err
+	return d.file.Staged(stage)
+}
+
+// take applies a configuration. It returns the changes that it made to the cluster, or the reasons
+// for which they are pending.
+func (d *Daemon) take(ctx context.Context, r configfile.Reading, in api.ReloadRequest) (changes, pending []string, err error) {
+	if d.node == nil && !needsNoCluster(r.Config) {
+		return nil, nil, errNeedsCluster
+	}
+	if err := d.server.RefuseUnfit(r.Config, in.Force); err != nil {
+		return nil, nil, err
 	}
 	if d.node == nil {
-		d.file.Take(r)
-		return nil, nil
+		if !in.DryRun {
+			d.file.Take(r)
+		}
+		return nil, nil, nil
 	}
 	external, err := server.LoadTLS(r.Config.Raft.TLS, d.node.Self().Name)
-	if err == nil && !force {
+	if err == nil && !in.Force {
 		err = d.node.TryExternal(ctx, external)
 	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	// A node that is cut off for its certificate needs the renewed one to reach a leader, so new
 	// content of the same files does not wait for one.
-	if r.Config.Raft.TLS == d.file.Config().Raft.TLS {
+	if r.Config.Raft.TLS == d.file.Config().Raft.TLS && !in.DryRun {
 		d.node.SetExternal(external)
 	}
-	var changes []string
-	if r.Path == "" || !d.node.Known().Founded() {
+	proposes := r.Path != "" && d.node.Known().Founded()
+	if proposes {
+		changes, r.Pending, err = d.preview(ctx, r.Config, in)
+	}
+	if err != nil || in.DryRun {
+		return changes, r.Pending, err
+	}
+	if !proposes || len(r.Pending) > 0 {
 		d.file.Take(r)
-	} else if changes, err = d.file.Propose(ctx, d.server, r, force); err != nil {
-		return nil, err
+	} else if changes, err = d.file.Propose(ctx, d.server, r, in.Force); err != nil {
+		return nil, nil, err
 	}
 	d.node.SetExternal(external)
-	return changes, nil
+	return changes, r.Pending, nil
+}
+
+// preview finds pending removals, and runs the leader's checks if the leader will not be asked.
+func (d *Daemon) preview(ctx context.Context, c *config.Config, in api.ReloadRequest) (changes, pending []string, err error) {
+	s := d.node.Known()
+	request, err := d.file.Request(s, c, in.Force)
+	if request == nil || err != nil {
+		return nil, nil, err
+	}
+	if pending = d.server.Pending(ctx, *request); len(pending) > 0 {
+		_, _, err = d.server.Vet(ctx, s, *request)
+	} else if in.DryRun {
+		_, changes, err = d.server.Vet(ctx, s, *request)
+	}
+	return changes, pending, err
 }
 
 // inForce notifies every part that depends on the file that the file has changed.

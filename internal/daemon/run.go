@@ -67,6 +67,7 @@ func (d *Daemon) clusterTasks(s *supervisor, ready func()) []task {
 		{"cluster", phaseCluster, d.node.Run},
 		{"node address", phaseCluster, infallible(d.reached.Run)},
 		{"configuration base", phaseCluster, infallible(d.file.Follow)},
+		{"migration", phaseCluster, infallible(d.followMigration)},
 		{"quorum", phaseCluster, infallible(d.server.WatchQuorum)},
 		{"dead nodes", phaseCluster, infallible(d.server.RemoveDead)},
 		{"announcers", phaseAddresses, infallible(func(ctx context.Context) { d.observers.Announcers.Run(ctx.Done()); <-ctx.Done() })},

@@ -1,6 +1,8 @@
 package daemon
 
 import (
+	"github.com/raftvip/raftvip/cluster/backup"
+	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/node/configfile"
@@ -11,7 +13,7 @@ import (
 // openServer builds the API server for operators and members.
 func (d *Daemon) openServer() {
 	c := server.Config{
-		Daemon: serverDaemon{d}, File: serverFile{d.file, d.settings}, Observers: d.observers,
+		Daemon: serverDaemon{d}, File: serverFile{d.file, d}, Observers: d.observers,
 		Places: d.places, Links: d.kernel.Links, Checks: d.checks,
 		Program: d.settings.Program, Started: d.started, Log: d.log,
 	}
@@ -37,7 +39,16 @@ func (d serverDaemon) Leave()                        { d.leave() }
 // serverFile implements server.File.
 type serverFile struct {
 	*configfile.File
-	settings configfile.Settings
+	d *Daemon
 }
 
-func (f serverFile) OnDisk() *doctor.File { return f.File.OnDisk(f.settings) }
+func (f serverFile) OnDisk() *doctor.File { return f.File.OnDisk(f.d.settings) }
+func (f serverFile) Status() api.Config   { return f.d.fileStatus() }
+
+func (f serverFile) Sources() (files []backup.File) {
+	paths, read := f.Snapshot()
+	for _, path := range paths {
+		files = append(files, backup.File{Path: path, Content: []byte(read.Files[path])})
+	}
+	return files
+}

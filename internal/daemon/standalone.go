@@ -18,7 +18,7 @@ import (
 
 // errNeedsCluster says why a daemon without a cluster does not take a file.
 var errNeedsCluster = api.WithHint(errors.New("the file has instances without vrrp only, and this daemon has no cluster"),
-	`create a cluster with "raftvip init" or join one with "raftvip join", then restart the daemon`)
+	`make this change on all nodes and run "systemctl stop raftvip" on each; then run "raftvip init --now" on one, and the command that it prints on the others`)
 
 // needsNoCluster reports whether every instance of a file is a plain VRRP router.
 func needsNoCluster(c *config.Config) bool {
@@ -41,9 +41,7 @@ func (d *Daemon) openStandalone() error {
 	mux := http.NewServeMux()
 	api.Handle(mux, api.PathStatus, func(context.Context, struct{}) (api.Status, error) { return d.server.StandaloneStatus(), nil })
 	api.Handle(mux, api.PathCheck, d.file.Check)
-	api.Handle(mux, api.PathReload, func(ctx context.Context, in api.ReloadRequest) (api.ReloadResult, error) {
-		return d.Reload(ctx, in.Force)
-	})
+	api.Handle(mux, api.PathReload, d.Reload)
 	d.server.DebugRoutes(mux)
 	mux.Handle("GET /", d.observers.Page())
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {

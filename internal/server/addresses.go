@@ -28,34 +28,16 @@ func (srv *Server) Configure(ctx context.Context, in api.ConfigureRequest) (api.
 func (srv *Server) configure(ctx context.Context, in api.ConfigureRequest) (api.Configured, error) {
 	srv.changing.Lock()
 	defer srv.changing.Unlock()
-	c := in.Configuration
-	if err := checkAddresses(c.Instances); err != nil {
-		return api.Configured{}, err
-	}
 	log := srv.Node.Group(state.DefaultGroup)
 	base, err := readBase(ctx, log)
 	if err != nil {
 		return api.Configured{}, err
 	}
-	s := base.state
-	if in.Seen != "" && in.Seen != placement.ClusterContent(s).Hash() {
+	if in.Seen != "" && in.Seen != placement.ClusterContent(base.state).Hash() {
 		return api.Configured{}, errMoved
 	}
-	c.Instances = placement.Proposal(s.Instances, c.Instances, srv.File.Config())
-	if err := refuseEmpty(s.Instances, c.Instances, "the file", in.Force); err != nil {
-		return api.Configured{}, err
-	}
-	if err := placement.RefuseMerged(s.Instances, c.Instances); err != nil {
-		return api.Configured{}, err
-	}
-	for _, in := range c.Instances {
-		for _, a := range in.Addresses {
-			if err := notANodes(s, a.Prefix.Addr()); err != nil {
-				return api.Configured{}, err
-			}
-		}
-	}
-	if err := srv.probeNew(ctx, s, c.Instances, in.Force); err != nil {
+	c, changes, err := srv.Vet(ctx, base.state, in)
+	if err != nil {
 		return api.Configured{}, err
 	}
 	if err := base.check(log); err != nil {
@@ -64,10 +46,40 @@ func (srv *Server) configure(ctx context.Context, in api.ConfigureRequest) (api.
 	if err := srv.Node.Apply(ctx, state.Command{Configure: &c}); err != nil {
 		return api.Configured{}, err
 	}
+	return api.Configured{Changes: changes}, nil
+}
+
+// proposed returns the cluster's instances after a request.
+func (srv *Server) proposed(s *state.State, in api.ConfigureRequest) []state.Instance {
+	return placement.Proposal(placement.Without(s.Instances, in.Released), in.Configuration.Instances, srv.File.Config())
+}
+
+// Vet checks a request against a state and the network. It returns the resulting configuration and
+// the changes, and applies nothing.
+func (srv *Server) Vet(ctx context.Context, s *state.State, in api.ConfigureRequest) (c state.Configuration, changes []string, err error) {
+	c = in.Configuration
+	if err := checkAddresses(c.Instances); err != nil {
+		return c, nil, err
+	}
+	c.Instances = srv.proposed(s, in)
+	if err := refuseEmpty(s.Instances, slices.Concat(c.Instances, in.Released), "the file", in.Force); err != nil {
+		return c, nil, err
+	}
+	if err := placement.RefuseMerged(s.Instances, c.Instances); err != nil {
+		return c, nil, err
+	}
+	for _, in := range c.Instances {
+		for _, a := range in.Addresses {
+			if err := notANodes(s, a.Prefix.Addr()); err != nil {
+				return c, nil, err
+			}
+		}
+	}
+	if err := srv.probeNew(ctx, s, c.Instances, in.Force); err != nil {
+		return c, nil, err
+	}
 	heartbeat := cmp.Or(c.Heartbeat, s.Heartbeat.Configured)
-	return api.Configured{
-		Changes: placement.Changes(placement.ContentOf(s.Instances, s.Heartbeat.Configured), placement.ContentOf(c.Instances, heartbeat), nil),
-	}, nil
+	return c, placement.Changes(placement.ContentOf(s.Instances, s.Heartbeat.Configured), placement.ContentOf(c.Instances, heartbeat), nil), nil
 }
 
 // checkAddresses rejects invalid virtual addresses before they are probed.

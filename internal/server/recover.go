@@ -194,6 +194,7 @@ func (srv *Server) backup(ctx context.Context, in api.BackupRequest) (api.Backup
 	if err != nil {
 		return api.Backup{}, err
 	}
+	b.Files = srv.File.Sources()
 	if in.Secret {
 		b.Secret = srv.Node.Secret().Text()
 	}

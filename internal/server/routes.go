@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptrace"
+	"net/netip"
 	"sync/atomic"
 	"time"
 
@@ -29,8 +30,9 @@ func (srv *Server) Routes(node, control *http.ServeMux) {
 	api.Handle(control, api.PathAnnounceCheck, func(ctx context.Context, _ struct{}) ([]api.Announcer, error) { return srv.Announcers.Check(ctx) })
 	api.Handle(control, api.PathAnnouncePlan, func(context.Context, struct{}) ([]api.AnnouncerPlan, error) { return srv.Announcers.Plan(), nil })
 	api.Handle(control, api.PathReload, func(ctx context.Context, in api.ReloadRequest) (api.ReloadResult, error) {
-		return srv.Daemon.Reload(ctx, in.Force)
+		return srv.Daemon.Reload(ctx, in)
 	})
+	api.HandlePeer(node, pathFiled, func(context.Context, struct{}) ([]netip.Addr, error) { return srv.File.Filed(), nil })
 	api.Handle(control, api.PathLeave, srv.LeaveCluster)
 	api.Handle(control, api.PathPlan, func(ctx context.Context, _ struct{}) (api.RecoveryPlan, error) { return srv.recoveryPlan(ctx) })
 	api.Handle(control, api.PathRecover, srv.recoverHere)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster"
+	"github.com/raftvip/raftvip/cluster/backup"
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/announce"
 	"github.com/raftvip/raftvip/internal/api"
@@ -34,7 +35,7 @@ type Daemon interface {
 	// Describe adds the daemon's state to this node's health report.
 	Describe(*health.NodeReport)
 	// Reload reads the configuration file again.
-	Reload(ctx context.Context, force bool) (api.ReloadResult, error)
+	Reload(context.Context, api.ReloadRequest) (api.ReloadResult, error)
 	// Leave ends the daemon.
 	Leave()
 }
@@ -47,6 +48,10 @@ type File interface {
 	Status() api.Config
 	// OnDisk checks the file as it is now on disk.
 	OnDisk() *doctor.File
+	// Filed returns the addresses that the file on disk gives to the cluster.
+	Filed() []netip.Addr
+	// Sources returns the files of the configuration in force.
+	Sources() []backup.File
 }
 
 // Observers are the parts that follow ownership.

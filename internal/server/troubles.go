@@ -37,7 +37,7 @@ func addressTroubles(st vip.Status, owns bool) []doctor.Trouble {
 		out = append(out, problem{link: a.Link, serious: serious, what: fmt.Sprintf(format, args...), fix: do}.trouble())
 	}
 	for _, a := range st.Addresses {
-		remove := fmt.Sprintf("ip address del %s dev %s", a.Foreign, a.Link)
+		remove := fmt.Sprintf("stop keepalived if it manages the address; otherwise: ip address del %s dev %s", a.Foreign, a.Link)
 		switch ip := a.Prefix.Addr(); {
 		case a.DeleteFailures > 0:
 			add(a, true, "see the daemon's log; the guard stops the node from serving the address", "%s cannot be removed: %v", ip, a.Err)

@@ -32,7 +32,7 @@ func TestAddressTroubles(t *testing.T) {
 			t.Errorf("%s: %+v", tt.name, got)
 		}
 		for _, x := range got {
-			if tt.a.Foreign.IsValid() && x.Do != "ip address del 10.0.0.1/24 dev eth0" {
+			if tt.a.Foreign.IsValid() && x.Do != "stop keepalived if it manages the address; otherwise: ip address del 10.0.0.1/24 dev eth0" {
 				t.Errorf("%s: do %q", tt.name, x.Do)
 			}
 		}

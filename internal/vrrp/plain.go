@@ -85,7 +85,7 @@ func NewPlain(c PlainConfig) *Plain {
 func Claimed(s *state.State, in *config.Instance) string {
 	for _, have := range s.Instances {
 		if have.Name == in.Name {
-			return fmt.Sprintf("the cluster has instance %s too: reload a file without it, or delete its addresses with raftvip vip del", in.Name)
+			return fmt.Sprintf(`the cluster has instance %s too: write vrrp only in the owner's file as well, and run "raftvip reload" there`, in.Name)
 		}
 	}
 	for _, a := range in.Addresses {

@@ -3,7 +3,9 @@ package witness
 import (
 	"context"
 	"errors"
+	"net/netip"
 
+	"github.com/raftvip/raftvip/cluster/backup"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/doctor"
@@ -19,7 +21,7 @@ func (idleDaemon) Routers() []server.Routers    { return nil }
 func (idleDaemon) Describe(*health.NodeReport)  {}
 func (idleDaemon) Leave()                       {} // the process serves other clusters too
 
-func (idleDaemon) Reload(context.Context, bool) (api.ReloadResult, error) {
+func (idleDaemon) Reload(context.Context, api.ReloadRequest) (api.ReloadResult, error) {
 	return api.ReloadResult{}, errors.New("a witness has no configuration file")
 }
 
@@ -29,3 +31,5 @@ type noFile struct{}
 func (noFile) Config() *config.Config { return &config.Config{} }
 func (noFile) Status() api.Config     { return api.Config{} }
 func (noFile) OnDisk() *doctor.File   { return nil }
+func (noFile) Filed() []netip.Addr    { return nil }
+func (noFile) Sources() []backup.File { return nil }

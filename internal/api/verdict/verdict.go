@@ -14,7 +14,7 @@ import (
 
 // rules find the causes. Among causes of the same state, that of the earlier rule comes first.
 var rules = []func(*judge){
-	ownership, troubles, conflicts, announcers, routers,
+	keepalived, ownership, troubles, conflicts, announcers, routers,
 	ownerChecks, ownerHooks, identities, tiebreak, voters, standbys,
 }
 

@@ -85,17 +85,20 @@ func groupReport(whole check.Report, file *config.Config, cluster *state.State, 
 	// A node that has just started knows no groups yet. If the priorities of all instances counted,
 	// it could look like the best node for the default group and be handed that group.
 	early := !cluster.Founded() && file.Raft.Ownership == config.Separate
-	return splitReport(whole, file, func(name string) bool {
+	return splitReport(whole, file, cluster, func(name string) bool {
 		g, ok := in[name]
 		return ok && g == id || !ok && !early && id == state.DefaultGroup
 	})
 }
 
 // splitReport is the part of a report about the instances of a group.
-func splitReport(r check.Report, c *config.Config, ours func(instance string) bool) check.Report {
+func splitReport(r check.Report, c *config.Config, cluster *state.State, ours func(instance string) bool) check.Report {
 	plain := make(map[string]bool)
 	for _, in := range c.Instances {
 		plain[in.Name] = in.VRRP != nil && in.VRRP.Mode == config.VRRPOnly
+	}
+	for _, in := range cluster.Instances {
+		plain[in.Name] = false // its checks count until the cluster has given it up
 	}
 	var part []check.InstanceReport
 	for _, i := range r.Instances {

@@ -20,11 +20,18 @@ func TestSplitReport(t *testing.T) {
 	all := check.Combine([]check.InstanceReport{
 		{Name: "A", Effective: 100, Ready: true}, {Name: "P", Effective: 50, Ready: false, Faults: []string{"bad"}},
 	})
-	group := splitReport(all, c, func(string) bool { return true })
+	group := splitReport(all, c, state.New(), func(string) bool { return true })
 	if group.Priority != 100 || !group.Ready || len(group.Faults) != 0 || len(group.Instances) != 1 {
 		t.Errorf("group: %+v", group)
 	}
-	if none := splitReport(all, c, func(string) bool { return false }); len(none.Instances) != 0 || !none.Ready {
+	claiming := state.New()
+	for _, in := range c.Instances {
+		claiming.Instances = append(claiming.Instances, state.Instance{Name: in.Name})
+	}
+	if got := splitReport(all, c, claiming, func(string) bool { return true }); len(got.Instances) != len(all.Instances) {
+		t.Errorf("the checks of an instance that the cluster still has are ignored: %+v", got)
+	}
+	if none := splitReport(all, c, state.New(), func(string) bool { return false }); len(none.Instances) != 0 || !none.Ready {
 		t.Errorf("a group without instances in this file: %+v", none)
 	}
 	if got := placement.InstancesOf(c); len(got) != 1 || got[0].Name != "A" {

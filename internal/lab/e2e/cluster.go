@@ -49,7 +49,7 @@ func (c *Cluster) NewNode(h *netlab.Host, name string) *Node {
 }
 
 // joinCommand is how init and token create end.
-var joinCommand = regexp.MustCompile(`echo (\S+) \| raftvip join (\S+) --token-file -`)
+var joinCommand = regexp.MustCompile(`echo (\S+) \| raftvip (?:join|migrate) (\S+) --token-file -`)
 
 // A Ticket is what a node needs to join: from the output of init or token create.
 type Ticket struct{ Host, Token string }

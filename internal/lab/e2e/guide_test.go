@@ -105,8 +105,8 @@ func TestEveryPageIsFollowed(t *testing.T) {
 				continue
 			}
 			for _, c := range slices.Concat(runnableBlocks(t, file)...) {
-				// TestQuickStart and TestHapeeGuide type the lines with a prompt, without a pause.
-				followed := (page == "README.md" || page == "docs/hapee.md") && promptLine.MatchString(c.host+"# "+c.line)
+				// TestQuickStart types the lines with a prompt, without a pause.
+				followed := page == "README.md" && promptLine.MatchString(c.host+"# "+c.line)
 				if c.runnable() && !followed {
 					t.Errorf("%s: no test runs %q; if it is no command, mark its block, as with ```text", page, c.line)
 				}

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"net/netip"
 	"path/filepath"
 	"regexp"
 	"testing"
@@ -41,41 +40,6 @@ func TestTutorialInNamespaces(t *testing.T) {
 	g.rest()
 }
 
-// TestMigrationGuide types the commands of the page, and edits the files as its text says.
-// TestMigration judges what clients see meanwhile.
-func TestMigrationGuide(t *testing.T) {
-	netlab.Require(t, netlab.Deploy)
-	f := newFleet(t, 3)
-	f.install()
-	lb1, lb2 := f.machines[0], f.machines[1]
-	instance := func(priority int, vrrp string) string {
-		return Instance{Name: "VI_1", VRID: 51, Priority: priority, AdvertInt: "1", Version: 2, VRRP: vrrp, VIPs: []netip.Addr{documentedVIP}}.Conf()
-	}
-	edit := func(m *netlab.Machine, priority int, vrrp string) {
-		must(t, m.WriteFile("/etc/raftvip/raftvip.conf", instance(priority, vrrp), 0o640))
-	}
-	for m, priority := range map[*netlab.Machine]int{lb1: 150, lb2: 100} {
-		must(t, m.WriteFile("/etc/keepalived/keepalived.conf", instance(priority, ""), 0o644))
-		f.run(m, "systemctl enable --now keepalived")
-	}
-	f.waitOwner(documentedVIP, lb1)
-	g := f.guide("docs/migration.md")
-	g.on["third"] = f.machines[2:]
-	for _, step := range []struct {
-		priority2 int
-		vrrp      string
-		owner     *netlab.Machine
-	}{
-		{140, "hybrid", lb1}, {140, "hybrid", lb1}, {160, "hybrid", lb2}, {160, "hybrid", lb2}, {160, "", lb2}, // steps 1 to 5
-		{160, "hybrid", lb2}, {160, "hybrid", lb2}, {100, "hybrid", lb1}, {100, "hybrid", lb1}, // steps 7 to 10
-	} {
-		edit(lb1, 150, step.vrrp)
-		edit(lb2, step.priority2, step.vrrp)
-		g.next()
-		f.waitOwner(documentedVIP, step.owner)
-	}
-}
-
 func TestOperationsGuide(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
 	f := newFleet(t, 4)
@@ -84,7 +48,7 @@ func TestOperationsGuide(t *testing.T) {
 	f.found(f.machines[:3], "--vip 192.0.2.10/24")
 	g := f.guide("docs/operations.md")
 	g.next()
-	f.run(lb1, "systemctl show --property Id keepalived | grep raftvip")
+	f.run(lb1, "systemctl show --property Id keepalived | grep raftvip && systemctl reload keepalived")
 
 	must(t, lb1.PowerOff())
 	must(t, lb2.PowerOff())
@@ -92,12 +56,15 @@ func TestOperationsGuide(t *testing.T) {
 	g.next()
 	f.waitOwner(documentedVIP, lb3)
 
+	must(t, lb3.WriteFile(ownFile, "vrrp_instance VI_1 {\n notify_master \"/bin/touch /run/hooked\"\n virtual_ipaddress { 192.0.2.10/24 }\n}\n", 0o640))
+	f.run(lb3, "raftvip reload")
 	g.next()
 	must(t, lb4.Install(lb3.Path("/root/lb.backup"), "/root/lb.backup", 0o600))
 	must(t, lb3.PowerOff())
 	g.on["new"] = f.machines[3:]
 	g.next()
 	f.waitOwner(documentedVIP, lb4)
+	f.prints(lb4, "ls /run", "hooked") // the backup has brought the hook
 	g.on[""] = g.on["new"]
 	g.next()
 }

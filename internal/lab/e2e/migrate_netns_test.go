@@ -12,7 +12,7 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestMigration is docs/migration.md, step by step: a keepalived pair becomes a
+// TestMigration migrates by hand, with a witness: a keepalived pair becomes a
 // raftvip cluster, and a keepalived pair again. A client prints what it noticed.
 func TestMigration(t *testing.T) {
 	netlab.Require(t, netlab.Interop)

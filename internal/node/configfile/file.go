@@ -56,6 +56,8 @@ type File struct {
 	base placement.Content
 	// offered, if not nil, takes effect when the cluster applies it.
 	offered *offer
+	// pending is Reading.Pending of the configuration in effect.
+	pending []string
 
 	inForce func(*config.Config)
 }
@@ -163,13 +165,20 @@ func (f *File) Notify(inForce func(*config.Config)) { f.inForce = inForce }
 type Reading struct {
 	Config *config.Config
 	Path   string // "" for none
-	of     Snapshot
+	// Pending says why the cluster-wide part was not proposed.
+	Pending []string
+	of      Snapshot
 }
+
+// Warnings returns the warnings about the file.
+func (r Reading) Warnings() []string { return texts(r.Config.Warnings) }
 
 // Read reads the file again, for Take or Propose. Items that the machine lacks may appear later, so
 // they are listed in Config.Absent and are not errors.
 func (f *File) Read() (r Reading, err error) {
-	r.Config, r.Path, r.of, err = f.settings.load(true)
+	s := f.settings
+	s.Stage = f.Config().Stage
+	r.Config, r.Path, r.of, err = s.load(true)
 	return r, err
 }
 
@@ -199,7 +208,7 @@ func (f *File) Take(r Reading) {
 
 func (f *File) takeLocked(r Reading) {
 	f.config, f.path, f.read, f.loadedAt = r.Config, r.Path, r.of, time.Now()
-	f.refused, f.fallback, f.unusable, f.offered = nil, "", false, nil
+	f.refused, f.fallback, f.unusable, f.offered, f.pending = nil, "", false, nil, r.Pending
 }
 
 func (f *File) taken(r Reading) {
@@ -223,7 +232,7 @@ func (f *File) Status() api.Config {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	c := api.Config{File: f.path, LoadedAt: f.loadedAt, Warnings: texts(f.config.Warnings), Drift: drift}
-	c.Error = f.refusedLocked()
+	c.Error, c.Pending = f.refusedLocked(), f.pending
 	return c
 }
 
@@ -263,7 +272,7 @@ func (f *File) agreed() placement.Content {
 func (f *File) agree(c placement.Content) {
 	f.mu.Lock()
 	known := maps.Equal(f.base, c) && f.base != nil
-	f.base = c
+	f.base, f.pending = c, nil
 	f.mu.Unlock()
 	if known {
 		return
@@ -288,7 +297,7 @@ func (f *File) Follow(ctx context.Context) {
 		f.Drift()
 		if s.Founded() && (seen.config != c || !placement.Same(seen.instances, s.Instances) || seen.heartbeat != s.Heartbeat.Configured) {
 			seen.instances, seen.config, seen.heartbeat = s.Instances, c, s.Heartbeat.Configured
-			if file := placement.InstancesIn(c, s.Instances); len(file) > 0 && placement.Agree(placement.ClusterContent(s), placement.ContentOf(file, placement.HeartbeatOf(c))) {
+			if file := placement.InstancesIn(c, s.Instances); len(c.Instances) > 0 && placement.Agree(placement.ClusterContent(s), placement.ContentOf(file, placement.HeartbeatOf(c))) {
 				f.agree(placement.ClusterContent(s))
 			}
 		}

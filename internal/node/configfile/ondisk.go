@@ -2,10 +2,13 @@ package configfile
 
 import (
 	"errors"
+	"net/netip"
 	"reflect"
 	"strings"
 
+	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/placement"
 )
 
 // maxDrift limits the differences reported to raftvip doctor.
@@ -13,6 +16,7 @@ const maxDrift = 10
 
 // OnDisk inspects the file as the next reload or start would read it.
 func (f *File) OnDisk(s Settings) *doctor.File {
+	s.Stage = f.Config().Stage
 	c, path, err := s.LoadConfig()
 	out := &doctor.File{Path: doctor.Clean(path)}
 	if err != nil {
@@ -30,4 +34,21 @@ func (f *File) OnDisk(s Settings) *doctor.File {
 		}
 	}
 	return out
+}
+
+// Filed returns the addresses that the file on disk gives to the cluster. If it has errors, the
+// configuration in force counts.
+func (f *File) Filed() []netip.Addr {
+	c := f.Config()
+	if r, err := f.Read(); err == nil {
+		c = r.Config
+	}
+	return (&state.State{Instances: placement.InstancesOf(c)}).VirtualAddresses()
+}
+
+// Snapshot returns the paths of the configuration in force, the main file first, and their content.
+func (f *File) Snapshot() (paths []string, read Snapshot) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.config.Files, f.read
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
@@ -81,8 +80,7 @@ func (f *File) settle() {
 		return
 	}
 	o.seen = s
-	heartbeat := placement.HeartbeatOf(o.Config)
-	if len(placement.Difference(s.Instances, placement.InstancesIn(o.Config, s.Instances), s.Heartbeat.Configured, heartbeat)) > 0 {
+	if differs(s, o.Config) {
 		f.mu.Unlock()
 		return
 	}
@@ -93,33 +91,51 @@ func (f *File) settle() {
 	}
 }
 
+// differs reports whether a configuration would change the cluster.
+func differs(s *state.State, c *config.Config) bool {
+	return len(placement.Released(s.Instances, c)) > 0 ||
+		len(placement.Difference(s.Instances, placement.InstancesIn(c, s.Instances), s.Heartbeat.Configured, placement.HeartbeatOf(c))) > 0
+}
+
+// Request returns what Propose would ask of a cluster in state s, or nil if nothing would change.
+func (f *File) Request(s *state.State, c *config.Config, force bool) (*api.ConfigureRequest, error) {
+	if !differs(s, c) {
+		return nil, nil
+	}
+	instances, heartbeat := placement.InstancesIn(c, s.Instances), placement.HeartbeatOf(c)
+	in := &api.ConfigureRequest{
+		Configuration: state.Configuration{Heartbeat: heartbeat, Instances: instances},
+		Released:      placement.Released(s.Instances, c), Force: force,
+	}
+	// A leader of an older version would ignore the ownership groups.
+	if _, err := state.EncodeCommand(state.Command{Configure: &in.Configuration}, s.FeatureLevel()); err != nil || force {
+		return in, err
+	}
+	judged := s
+	if len(instances)+len(in.Released) == 0 { // a file without instances leaves the cluster's unchanged
+		judged = &state.State{Heartbeat: s.Heartbeat}
+	}
+	in.Seen = placement.ClusterContent(s).Hash()
+	return in, placement.RefuseOlder(f.agreed(), judged, placement.ContentOf(instances, heartbeat))
+}
+
+// errNotReleased is the result of asking a leader of the first release to give up the last instance.
+var errNotReleased = api.WithHint(errors.New("the leader's version cannot change this instance to vrrp only"), "upgrade all nodes first")
+
 func (f *File) propose(ctx context.Context, by Configurer, c *config.Config, force bool) ([]string, error) {
-	heartbeat := placement.HeartbeatOf(c)
 	for i := 1; ; i++ {
 		changed, s := f.cluster.Changed(), f.cluster.Known()
-		instances := placement.InstancesIn(c, s.Instances)
-		file := placement.ContentOf(instances, heartbeat)
-		in := api.ConfigureRequest{Configuration: state.Configuration{Heartbeat: heartbeat, Instances: instances}, Force: force}
-		if len(placement.Difference(s.Instances, instances, s.Heartbeat.Configured, heartbeat)) == 0 {
-			return nil, nil
-		}
-		// A leader of an older version would ignore the ownership groups.
-		if _, err := state.EncodeCommand(state.Command{Configure: &in.Configuration}, s.FeatureLevel()); err != nil {
+		in, err := f.Request(s, c, force)
+		if in == nil || err != nil {
 			return nil, err
 		}
-		if !force {
-			judged := s
-			if len(instances) == 0 { // a file without instances leaves the cluster's unchanged
-				judged = &state.State{Heartbeat: s.Heartbeat}
-			}
-			if err := placement.RefuseOlder(f.agreed(), judged, file); err != nil {
-				return nil, err
-			}
-			in.Seen = placement.ClusterContent(s).Hash()
+		instances, heartbeat := in.Configuration.Instances, in.Configuration.Heartbeat
+		done, err := by.Configure(ctx, *in)
+		if err == nil && len(in.Released) > 0 && len(instances)+len(done.Changes) == 0 {
+			return nil, errNotReleased
 		}
-		done, err := by.Configure(ctx, in)
 		if err == nil {
-			agreed := maps.Clone(file)
+			agreed := placement.ContentOf(instances, heartbeat)
 			if heartbeat == 0 {
 				agreed[placement.HeartbeatKey] = s.Heartbeat.Configured.String()
 			}

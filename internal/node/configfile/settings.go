@@ -36,6 +36,8 @@ type Settings struct {
 	Witness bool
 	// Program is the version of raftvip.
 	Program string
+	// Stage is the step of a migration at which the file is read.
+	Stage config.Stage
 }
 
 // A ConfigError lists all errors of a configuration file.
@@ -62,7 +64,7 @@ func (s Settings) LoadConfig() (c *config.Config, path string, err error) {
 }
 
 func (s Settings) options() config.Options {
-	return config.System(config.Options{ConfigID: s.ConfigID, AllIncludes: s.AllIncludes, Witness: s.Witness})
+	return config.System(config.Options{ConfigID: s.ConfigID, AllIncludes: s.AllIncludes, Witness: s.Witness, Stage: s.Stage})
 }
 
 // load is LoadConfig that also returns the files read. With mayCome, items that the machine lacks
@@ -70,14 +72,14 @@ func (s Settings) options() config.Options {
 func (s Settings) load(mayCome bool) (c *config.Config, path string, read Snapshot, err error) {
 	path = s.ConfigPath
 	if path == "" {
-		if _, err := os.Stat(DefaultConfigPath); errors.Is(err, fs.ErrNotExist) {
+		path = DefaultPath()
+		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 			host, err := os.Hostname()
 			if err != nil {
 				return nil, "", read, fmt.Errorf("read host name: %w", err)
 			}
 			return s.override(config.Default(host)), "", read, nil
 		}
-		path = DefaultConfigPath
 	}
 	files := newRecorder(path)
 	options := s.options()
@@ -102,7 +104,7 @@ func (s Settings) Raft() config.Raft {
 func (s Settings) bare() *config.Config {
 	host, _ := os.Hostname() // without one the file has to name the node
 	c := config.Default(host)
-	if r, ok := config.LoadRaft(cmp.Or(s.ConfigPath, DefaultConfigPath), s.options()); ok {
+	if r, ok := config.LoadRaft(cmp.Or(s.ConfigPath, DefaultPath()), s.options()); ok {
 		c.Raft = r
 	}
 	return s.override(c)

@@ -15,7 +15,9 @@ import (
 // Ready, Reloading and Stopping report the daemon's state. They ignore errors, which only mean that
 // no service manager is listening.
 func Ready() {
-	notify(sd.SdNotifyReady + "\nSTATUS=")
+	shown.Lock()
+	defer shown.Unlock()
+	notify(sd.SdNotifyReady + "\nSTATUS=" + shown.text)
 	forgetFailures()
 }
 
@@ -26,7 +28,19 @@ func Stopping()  { notify(sd.SdNotifyStopping) }
 func Alive() { notify(sd.SdNotifyWatchdog) }
 
 // Status is a line that "systemctl status" shows.
-func Status(text string) { notify("STATUS=" + text) }
+func Status(text string) {
+	shown.Lock()
+	defer shown.Unlock()
+	shown.text = text
+	notify("STATUS=" + text)
+}
+
+// shown is the last text of Status. Ready replaces the text of Waiting with it, and must not lose it
+// at the end of a reload.
+var shown struct {
+	sync.Mutex
+	text string
+}
 
 // Waiting reports the daemon as started, with the reason that it cannot work yet, so that
 // "systemctl start" does not block.

@@ -1,0 +1,90 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftvip/raftvip/internal/cli/migrate"
+	"github.com/raftvip/raftvip/internal/config"
+)
+
+func migrateCommand(g *globals) *cobra.Command {
+	var o migrate.Options
+	var n nodeFlags
+	var from tokenFlags
+	var undo bool
+	c := &cobra.Command{
+		Use:   "migrate [HOST[:PORT] --token-file FILE]",
+		Short: "Replace a running keepalived, or bring it back",
+		Long: `Replace the running keepalived, or HAProxy Enterprise's VRRP module, while clients use
+the addresses. Run "raftvip migrate" on the backup first. It prints the command for the
+master. raftvip reads keepalived's file where it is, and changes none of your files.
+
+To go back, run "raftvip migrate --undo" on one machine after the other.`,
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			switch s := g.settings(); {
+			case s.ConfigPath+s.ConfigID+s.DataDir+s.Socket != "":
+				return usageError{errors.New("migrate sets up the systemd service, and takes no --config, --config-id, --data-dir or --socket")}
+			case undo && (len(args) > 0 || o.KeepName || o.KeepVRRP):
+				return usageError{errors.New("migrate: --undo takes no host, --keep-name or --keep-vrrp")}
+			case len(args) == 0 && from != tokenFlags{}:
+				return usageError{errors.New("migrate: a token needs the HOST that printed it")}
+			case len(args) > 0:
+				o.Peer = args[0]
+				if o.Token, err = from.read("migrate", cmd.InOrStdin()); err != nil {
+					return err
+				}
+			}
+			if err := requireRoot(); err != nil {
+				return err
+			}
+			// The operator's ssh session may use an address that is about to move.
+			signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE)
+			m := newMigration(cmd, g, &n, o)
+			if undo {
+				return m.Undo(cmd.Context())
+			}
+			if err = m.Run(cmd.Context()); err == nil && o.Peer != "" && !o.DryRun {
+				reportPair(cmd.Context(), g, m.Out, m.Talk)
+			}
+			return err
+		},
+	}
+	n.registerIdentity(c)
+	from.register(c)
+	c.Flags().BoolVar(&undo, "undo", false, "leave the cluster, and start keepalived again")
+	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "show what would change, and change nothing")
+	c.Flags().BoolVar(&o.Force, "force", false, "go on even if clients will notice a gap")
+	c.Flags().BoolVar(&o.KeepName, "keep-name", false, "make the old service's name a second name of raftvip.service")
+	c.Flags().BoolVar(&o.KeepVRRP, "keep-vrrp", false, "go on speaking VRRP, because a further machine still runs keepalived")
+	return c
+}
+
+func newMigration(cmd *cobra.Command, g *globals, n *nodeFlags, o migrate.Options) *migrate.Migration {
+	g.stage = config.StageBeside
+	return &migrate.Migration{
+		Options: o, Out: cmd.OutOrStdout(), Talk: cmd.ErrOrStderr(), Systemctl: systemctl,
+		Call: func(ctx context.Context, path string, in, out any) error { return g.client().Call(ctx, path, in, out) },
+		Enrol: func(ctx context.Context, token string) error {
+			if err := installMissingUnits(ctx, cmd.ErrOrStderr()); err != nil {
+				return err
+			}
+			// The next steps that init and join print are not those of a migration.
+			quiet := &cobra.Command{}
+			quiet.SetContext(ctx)
+			quiet.SetOut(io.Discard)
+			if o.Peer != "" {
+				return join(quiet, g, n, o.Peer, tokenFlags{text: token}, false, false)
+			}
+			quiet.SetErr(io.Discard)
+			return initCluster(quiet, g, n, nil, false, time.Second, 1) // its token is never shown
+		},
+	}
+}

@@ -1,0 +1,233 @@
+// Package migrate replaces a running keepalived with raftvip, and brings it back.
+//
+// The backup goes first, and becomes a cluster of one node that speaks VRRP. When the master joins,
+// that node preempts it (configfile.StageIn), so keepalived is only ever stopped as a backup. Every
+// step can be repeated, and an interrupted command continues when it is run again.
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/node/configfile"
+)
+
+// Options are the operator's choices.
+type Options struct {
+	// Peer is the machine that went first, and Token is what it printed. Both are "" on that machine.
+	Peer, Token string
+	// Force accepts a gap.
+	Force                      bool
+	DryRun, KeepName, KeepVRRP bool
+}
+
+// A Migration is one run of "raftvip migrate" on this machine.
+type Migration struct {
+	Options
+	// Out gets results, and Talk progress and warnings.
+	Out, Talk io.Writer
+	// Call asks this machine's daemon.
+	Call      func(ctx context.Context, path string, in, out any) error
+	Systemctl func(ctx context.Context, args ...string) (string, error)
+	// Enrol gives the machine its service and its identity, as init or join do, and starts nothing.
+	Enrol func(ctx context.Context, token string) error
+
+	old     service
+	file    *config.Config
+	withOwn bool
+}
+
+// digestMark separates the token from the digest of the first machine's file.
+const digestMark = "+"
+
+// Run replaces keepalived.
+func (m *Migration) Run(ctx context.Context) error {
+	begun, err := m.resume()
+	if err == nil && !begun {
+		err = m.survey(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	if !m.old.retired() && !m.running(ctx) {
+		if err := m.checkOrder(); err != nil {
+			return err
+		}
+		m.printPlan()
+	}
+	if m.DryRun {
+		fmt.Fprintln(m.Out, "dry run; nothing was changed")
+		return nil
+	}
+	if err := m.enrol(ctx); err != nil {
+		return err
+	}
+	if m.Peer != "" {
+		if err := m.second(ctx); err != nil {
+			return api.WithHint(err, `"raftvip doctor" may show the cause; repeat this command to continue, or go back with "raftvip migrate --undo"`)
+		}
+		return nil
+	}
+	if err := m.first(ctx); err != nil {
+		if begun {
+			return err
+		}
+		return errors.Join(err, m.restore(ctx)) // the master has no backup meanwhile
+	}
+	return m.invite(ctx)
+}
+
+// resume loads what an earlier run has recorded, and reports whether there was one.
+func (m *Migration) resume() (begun bool, err error) {
+	if m.old, begun, err = recorded(); !begun {
+		return false, err
+	}
+	text, err := os.ReadFile(configfile.MigratedPath)
+	if err != nil {
+		return true, err
+	}
+	return true, m.load(text)
+}
+
+// running reports whether raftvip has already taken keepalived's place.
+func (m *Migration) running(ctx context.Context) bool {
+	st, err := m.status(ctx)
+	return err == nil && st.Config.File == configfile.MigratedPath
+}
+
+// checkOrder refuses a start that would cost the clients an address.
+func (m *Migration) checkOrder() error {
+	if m.Peer != "" {
+		if _, theirs, ok := strings.Cut(strings.TrimSpace(m.Token), digestMark); ok && theirs != digest(m.file) {
+			return api.WithHint(fmt.Errorf("the files here and on %s differ in their instances, addresses, garp settings or raft block", m.Peer),
+				`compare "raftvip config show FILE" on both, and make them agree; after a change there, run "raftvip reload" and "raftvip migrate" there again`)
+		}
+		return nil
+	}
+	addr, err := m.served()
+	if err != nil || !addr.IsValid() || m.Force {
+		return err
+	}
+	return state.Refuse(state.CodeSilences, `run "raftvip migrate" on the backup first; if each machine serves some address, --force accepts a VRRP failover`,
+		"this machine serves %s, and stopping %s would interrupt that", addr, m.old.Unit)
+}
+
+// enrol writes the configuration and the identity. keepalived is not affected yet.
+func (m *Migration) enrol(ctx context.Context) error {
+	if m.member() {
+		return nil
+	}
+	// A daemon that waits for a configuration would start with the identity.
+	if active, err := m.property(ctx, ownUnit, "ActiveState"); err != nil || active != "inactive" {
+		if err := m.systemctl(ctx, "stop", ownUnit); err != nil {
+			return err
+		}
+	}
+	token, _, _ := strings.Cut(m.Token, digestMark)
+	if configfile.DefaultPath() == configfile.MigratedPath {
+		return m.Enrol(ctx, token)
+	}
+	if err := write(configfile.MigratedPath, m.old.conf(m.withOwn)); err != nil {
+		return err
+	}
+	if err := m.Enrol(ctx, token); err != nil {
+		return errors.Join(err, os.Remove(configfile.MigratedPath))
+	}
+	return nil
+}
+
+// swap stops keepalived and starts raftvip.
+func (m *Migration) swap(ctx context.Context) error {
+	// After a reboot the daemon waits for keepalived. systemd would lose track of it with an alias.
+	if err := m.systemctl(ctx, "stop", ownUnit); err != nil {
+		return err
+	}
+	if err := m.retire(ctx); err != nil {
+		return err
+	}
+	m.step("starting raftvip")
+	return m.systemctl(ctx, "enable", "--now", ownUnit)
+}
+
+// first makes raftvip the VRRP backup of the other machine.
+func (m *Migration) first(ctx context.Context) error {
+	if !m.running(ctx) {
+		if err := m.swap(ctx); err != nil {
+			return err
+		}
+	}
+	return m.awaitStatus(ctx, "raftvip is ready to take over", fit, hearsMaster)
+}
+
+// invite prints the command for the next machine.
+func (m *Migration) invite(ctx context.Context) error {
+	st, err := m.status(ctx)
+	if err != nil {
+		return err
+	}
+	if len(st.VRRP) == 0 {
+		fmt.Fprintln(m.Out, "The migration is complete.")
+		return nil
+	}
+	var token api.Token
+	if err := m.Call(ctx, api.PathToken, api.TokenRequest{TTL: time.Hour, Uses: 1}, &token); err != nil {
+		return err
+	}
+	flags := ""
+	if m.old.Alias {
+		flags = " --keep-name"
+	}
+	fmt.Fprintf(m.Out, "\nraftvip has replaced %s here, and speaks VRRP. Within 1h, on the next machine:\n\n    echo %s | raftvip migrate %s --token-file -%s\n\n",
+		m.old.Unit, token.Text+digestMark+digest(m.file), st.Node.Address, flags)
+	return nil
+}
+
+// second waits until the cluster has the addresses, and makes this machine a node of it.
+func (m *Migration) second(ctx context.Context) error {
+	if !m.running(ctx) {
+		if err := m.await(ctx, m.Peer+" has taken over the addresses", m.vacated); err != nil && !m.Force {
+			return fmt.Errorf("%w; --force stops keepalived anyway, which costs a VRRP failover", err)
+		}
+		if err := m.swap(ctx); err != nil {
+			return err
+		}
+	}
+	if err := m.awaitStatus(ctx, "this node votes and can own the addresses", fit); err != nil {
+		return err
+	}
+	if m.KeepVRRP {
+		return m.invite(ctx)
+	}
+	if err := m.await(ctx, "VRRP is off", func() error { return m.stage(ctx, config.StageDone) }); err != nil {
+		return err
+	}
+	fmt.Fprintf(m.Out, "\nThe migration is complete. After an edit of %s, run: raftvip reload\n", m.old.File)
+	return nil
+}
+
+// vacated returns an error while a virtual address is on this machine.
+func (m *Migration) vacated() error {
+	addr, err := m.served()
+	if addr.IsValid() {
+		return fmt.Errorf("%s is still on this machine", addr)
+	}
+	return err
+}
+
+func (m *Migration) stage(ctx context.Context, to config.Stage) error {
+	return m.Call(ctx, api.PathReload, api.ReloadRequest{Stage: to}, new(api.ReloadResult))
+}
+
+// others returns the other members that vote and can own addresses.
+func others(st api.Status) []api.Node {
+	return slices.DeleteFunc(slices.Clone(st.Nodes), func(n api.Node) bool { return n.ID == st.Node.ID || n.Role != "voter" })
+}

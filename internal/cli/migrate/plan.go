@@ -1,0 +1,174 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/node/keepalived"
+	"github.com/raftvip/raftvip/internal/placement"
+)
+
+// survey finds keepalived and reads its file. It changes nothing.
+func (m *Migration) survey(ctx context.Context) error {
+	host, err := os.Hostname()
+	if err != nil {
+		return err
+	}
+	host, _, _ = strings.Cut(host, ".")
+	p, err := choose(keepalived.Find(), host)
+	if err != nil {
+		return err
+	}
+	// A keepalived that was started from a shell is in the service of sshd or cron.
+	main, err := m.property(ctx, p.Unit, "MainPID")
+	if err != nil {
+		return err
+	}
+	if name, _ := os.ReadFile("/proc/" + main + "/comm"); main != strconv.Itoa(p.PID) && strings.TrimSpace(string(name)) != p.Name {
+		return api.WithHint(fmt.Errorf("%s (process %d) is not the main process of %s", p.Name, p.PID, p.Unit), "run it as a service of its own first")
+	}
+	enabled, err := m.property(ctx, p.Unit, "UnitFileState")
+	if err != nil {
+		return err
+	}
+	m.old = service{Unit: p.Unit, File: p.File, Enabled: enabled == "enabled", Alias: m.KeepName}
+	own, path, err := configfile.Settings{}.LoadConfig()
+	if err != nil {
+		return err
+	}
+	// raftvip's file may be a copy of keepalived's, which would define each instance twice.
+	m.withOwn = path != "" && len(own.Instances) == 0
+	if path != "" && !m.withOwn {
+		fmt.Fprintf(m.Talk, "warning: %s has instances of its own, and will not be read any more\n", path)
+	}
+	if err := m.load(m.old.conf(m.withOwn)); err != nil {
+		return err
+	}
+	if p.LVS && len(m.file.VirtualServers) > 0 {
+		m.old.Checker = append(slices.DeleteFunc(p.Argv, func(a string) bool { return a == "-P" || a == "--vrrp" }), "--check")
+	}
+	if m.member() {
+		return api.WithHint(errors.New("this machine already belongs to a raftvip cluster"),
+			fmt.Sprintf(`to start afresh, run "systemctl stop raftvip" and move %s away`, m.file.Raft.DataDir))
+	}
+	return m.checkAlias(ctx)
+}
+
+// load reads the configuration as the daemon will.
+func (m *Migration) load(text []byte) error {
+	c, diags := config.LoadBytes(configfile.MigratedPath, text, config.System(config.Options{Stage: config.StageBeside}))
+	if c == nil {
+		return api.WithHint(&configfile.ConfigError{Diagnostics: diags}, "nothing was changed; docs/keepalived-differences.md lists what raftvip refuses")
+	}
+	if len(c.Instances) == 0 {
+		return fmt.Errorf("%s has no vrrp_instance", m.old.File)
+	}
+	m.file = c
+	return nil
+}
+
+// checkAlias refuses --keep-name where it would replace a file or change raftvip's service.
+func (m *Migration) checkAlias(ctx context.Context) error {
+	if !m.old.Alias {
+		return nil
+	}
+	dropIns, err := m.property(ctx, m.old.Unit, "DropInPaths")
+	switch {
+	case err != nil:
+		return err
+	case m.old.Checker != nil:
+		err = errors.New("it must go on running the virtual_server blocks")
+	case m.old.retired():
+		err = fmt.Errorf("%s exists", m.old.override())
+	case strings.Contains(dropIns, m.old.Unit+".d/"):
+		err = fmt.Errorf("its drop-ins would apply to raftvip: %s", dropIns)
+	default:
+		return nil
+	}
+	return api.WithHint(fmt.Errorf("raftvip cannot take the name of %s: %w", m.old.Unit, err), "omit --keep-name")
+}
+
+// member reports whether this machine has an identity in a cluster.
+func (m *Migration) member() bool {
+	_, err := os.Stat(filepath.Join(m.file.Raft.DataDir, "node.json"))
+	return err == nil
+}
+
+// served returns a virtual address that is on this machine, or the zero Addr. Loopback does not
+// count, because a real server of LVS has the address there permanently.
+func (m *Migration) served() (netip.Addr, error) {
+	links, err := net.Interfaces()
+	if err != nil {
+		return netip.Addr{}, err
+	}
+	virtual := placement.FileAddresses(m.file)
+	for _, link := range links {
+		addrs, err := link.Addrs()
+		if err != nil {
+			return netip.Addr{}, err
+		}
+		for _, a := range addrs {
+			if p, err := netip.ParsePrefix(a.String()); err == nil && link.Flags&net.FlagLoopback == 0 && slices.Contains(virtual, p.Addr()) {
+				return p.Addr(), nil
+			}
+		}
+	}
+	return netip.Addr{}, nil
+}
+
+// digest identifies the cluster-wide part of a file. It travels with the token, so that the second
+// machine finds a difference before any address has moved.
+func digest(c *config.Config) string {
+	return placement.ContentOf(placement.InstancesOf(c), placement.HeartbeatOf(c)).Hash()[:8]
+}
+
+// printPlan says what Run will do.
+func (m *Migration) printPlan() {
+	s := m.old
+	fmt.Fprintf(m.Out, "%s runs %s. raftvip will read that file, and not change it.\n", s.Unit, s.File)
+	item := func(format string, args ...any) { fmt.Fprintf(m.Out, "  - "+format+"\n", args...) }
+	item("write %s", configfile.MigratedPath)
+	if m.Peer != "" {
+		item("join %s, which takes over the addresses", m.Peer)
+	}
+	switch {
+	case s.Checker != nil:
+		item("restart %s with --check, for the virtual_server blocks only (%s)", s.Unit, s.override())
+	case s.Alias:
+		item("stop and disable %s, and give its name to raftvip (%s)", s.Unit, s.override())
+	default:
+		item("stop and disable %s, and keep it from starting (%s)", s.Unit, s.override())
+	}
+	switch {
+	case m.Peer == "":
+		item("start raftvip as a VRRP backup of the other machine")
+	case m.KeepVRRP:
+		item("start raftvip; the cluster goes on speaking VRRP")
+	default:
+		item("start raftvip, and turn VRRP off; use --keep-vrrp if a third machine still runs keepalived")
+	}
+	for _, w := range m.file.Warnings {
+		if s.Checker == nil || !slices.Contains(m.file.VirtualServers, w.Pos) {
+			fmt.Fprintln(m.Talk, w)
+		}
+	}
+	if n := len(m.file.Instances); n > 1 && m.file.Raft.OwnershipPos.Line == 0 {
+		fmt.Fprintf(m.Out, "One machine will own all %d instances, unless %s says ownership separate.\n", n, configfile.DefaultConfigPath)
+	}
+	if s.Alias {
+		fmt.Fprintf(m.Out, "Removing the package of %s will stop raftvip. Delete %s first.\n", s.Unit, s.override())
+	} else {
+		fmt.Fprintf(m.Out, "Scripts that stop or reload %s to move an address must name raftvip instead.\n", s.Unit)
+	}
+}

@@ -1,0 +1,167 @@
+package migrate
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/node/keepalived"
+	"github.com/raftvip/raftvip/internal/sys/atomicfile"
+)
+
+const (
+	ownUnit = "raftvip.service"
+	unitDir = "/etc/systemd/system"
+	// recordMark begins the comment of configfile.MigratedPath that has the service.
+	recordMark = "# replaces: "
+)
+
+// A service is the keepalived that raftvip replaces, with all that is needed to bring it back.
+type service struct {
+	Unit    string `json:"unit"`
+	File    string `json:"file"`
+	Enabled bool   `json:"enabled"`
+	// Checker is the command line with which it stays for its virtual_server blocks, or nil.
+	Checker []string `json:"checker,omitempty"`
+	// Alias is true if its name becomes a name of raftvip's service.
+	Alias bool `json:"alias,omitempty"`
+}
+
+// choose picks the keepalived to replace. host is the short host name.
+func choose(running []keepalived.Process, host string) (p keepalived.Process, err error) {
+	const byHand = `see "By hand" in docs/migration.md`
+	running = slices.DeleteFunc(running, func(p keepalived.Process) bool { return !p.VRRP })
+	if len(running) == 0 {
+		return p, api.WithHint(errors.New("no keepalived or hapee-vrrp runs VRRP on this machine"), `start it first, or set up a new cluster with "raftvip init"`)
+	}
+	switch p = running[0]; {
+	case len(running) > 1:
+		err = fmt.Errorf("%d keepalived daemons run on this machine", len(running))
+	case p.Unit == "":
+		err = fmt.Errorf("%s (process %d) is not a systemd service", p.Name, p.PID)
+	case p.ConfigID != "" && p.ConfigID != host:
+		err = fmt.Errorf("%s runs with the configuration ID %q, and raftvip would use the host name", p.Name, p.ConfigID)
+	case !filepath.IsAbs(p.File) || strings.ContainsAny(p.File, " \t\n\"#!$*?[{\\"):
+		err = fmt.Errorf("the path %q cannot be used in an include line", p.File)
+	default:
+		return p, nil
+	}
+	return p, api.WithHint(err, byHand)
+}
+
+// conf returns the content of configfile.MigratedPath. withOwn includes raftvip's own file.
+func (s service) conf(withOwn bool) []byte {
+	record, _ := json.Marshal(s) // strings and flags always encode
+	text := "# Written by \"raftvip migrate\", and removed by \"raftvip migrate --undo\".\n" +
+		"# raftvip starts from this file while it exists. Edit the files that it includes.\n" + recordMark + string(record) + "\n"
+	if withOwn {
+		text += "include " + configfile.DefaultConfigPath + "\n"
+	}
+	return []byte(text + "includem " + s.File + "\n")
+}
+
+// recorded returns the service that an earlier run has begun to replace.
+func recorded() (s service, ok bool, err error) {
+	text, err := os.ReadFile(configfile.MigratedPath)
+	if err != nil {
+		return s, false, ignoreMissing(err)
+	}
+	_, record, _ := strings.Cut(string(text), recordMark)
+	if err := json.NewDecoder(strings.NewReader(record)).Decode(&s); err != nil {
+		return s, false, fmt.Errorf("%s: the line %q is missing or damaged: %w", configfile.MigratedPath, recordMark, err)
+	}
+	return s, true, nil
+}
+
+// override returns the path of the one file that migrate gives to systemd.
+func (s service) override() string {
+	if s.Alias {
+		return filepath.Join(unitDir, s.Unit)
+	}
+	return filepath.Join(unitDir, s.Unit+".d", "zz-raftvip-migrate.conf")
+}
+
+// dropIn keeps the service from speaking VRRP, even if a package upgrade or a script starts it.
+func (s service) dropIn() string {
+	const head = "# raftvip has the virtual addresses. \"raftvip migrate --undo\" removes this file.\n"
+	if s.Checker == nil {
+		return head + "[Unit]\nAssertPathExists=!" + configfile.MigratedPath + "\n"
+	}
+	var words []string
+	for _, word := range s.Checker {
+		words = append(words, strings.NewReplacer("%", "%%", "$", "$$").Replace(strconv.Quote(word)))
+	}
+	return head + "[Service]\nExecStart=\nExecStart=" + strings.Join(words, " ") + "\n"
+}
+
+// retired reports whether the service has been stopped for good.
+func (s service) retired() bool {
+	_, err := os.Lstat(s.override())
+	return err == nil
+}
+
+// retire takes VRRP away from the service. It can be repeated.
+func (m *Migration) retire(ctx context.Context) error {
+	s := m.old
+	if !s.retired() {
+		m.step("stopping %s", s.Unit)
+		stop := []string{"disable", "--now", s.Unit}
+		if s.Checker != nil {
+			stop = []string{"stop", s.Unit}
+		}
+		if err := m.systemctl(ctx, stop...); err != nil {
+			return err
+		}
+		if err := m.writeOverride(ctx); err != nil {
+			return err
+		}
+	}
+	if err := m.systemctl(ctx, "daemon-reload"); err != nil || s.Checker == nil {
+		return err
+	}
+	m.step("starting %s with --check", s.Unit)
+	return m.systemctl(ctx, "start", s.Unit)
+}
+
+func (m *Migration) writeOverride(ctx context.Context) error {
+	if !m.old.Alias {
+		return write(m.old.override(), []byte(m.old.dropIn()))
+	}
+	target, err := m.property(ctx, ownUnit, "FragmentPath")
+	if err != nil {
+		return err
+	}
+	return os.Symlink(target, m.old.override())
+}
+
+func (m *Migration) property(ctx context.Context, unit, name string) (string, error) {
+	return m.Systemctl(ctx, "show", "--value", "--property", name, unit)
+}
+
+func (m *Migration) systemctl(ctx context.Context, args ...string) error {
+	_, err := m.Systemctl(ctx, args...)
+	return err
+}
+
+func write(path string, content []byte) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	return atomicfile.Write(path, content, 0o644)
+}
+
+func ignoreMissing(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}

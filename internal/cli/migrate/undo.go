@@ -1,0 +1,159 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/placement"
+	"github.com/raftvip/raftvip/internal/wait"
+)
+
+// Undo takes this machine out of the cluster, and brings keepalived back.
+func (m *Migration) Undo(ctx context.Context) error {
+	begun, err := m.resume()
+	switch {
+	case err != nil && !(begun && m.Force):
+		return err
+	case !begun:
+		return fmt.Errorf("there is no migration to undo: %s does not exist", configfile.MigratedPath)
+	}
+	fmt.Fprintf(m.Out, "raftvip will hand over, stop and be disabled. %s will run %s again.\n", m.old.Unit, m.old.File)
+	if m.DryRun {
+		fmt.Fprintln(m.Out, "dry run; nothing was changed")
+		return nil
+	}
+	if !m.Force {
+		if err := m.withdraw(ctx); err != nil {
+			return state.Refuse(state.CodeSilences, `fix that, or run "raftvip migrate --undo --force" on every machine; until then two may answer`,
+				"cannot hand over: %s", err)
+		}
+	}
+	return m.restore(ctx)
+}
+
+// withdraw leaves the addresses with another machine that speaks VRRP.
+func (m *Migration) withdraw(ctx context.Context) error {
+	st, err := m.status(ctx)
+	if err != nil {
+		if active, _ := m.property(ctx, m.old.Unit, "ActiveState"); active == "active" && !m.old.retired() {
+			fmt.Fprintf(m.Out, "%s was never stopped. If another machine has admitted this one, run raftvip node remove there.\n", m.old.Unit)
+			return nil
+		}
+		return err
+	}
+	theirs, diags := config.Load(m.old.File, config.Options{})
+	if theirs == nil {
+		return &configfile.ConfigError{Diagnostics: diags}
+	}
+	filed := placement.FileAddresses(theirs)
+	for _, g := range st.Groups {
+		for _, a := range g.Addresses {
+			if !slices.Contains(filed, a.Prefix.Addr()) {
+				return fmt.Errorf("keepalived would not serve %s, which is not in %s", a.Prefix.Addr(), m.old.File)
+			}
+		}
+	}
+	if len(others(st)) == 0 {
+		return m.handBack(ctx, st)
+	}
+	if len(st.VRRP) == 0 {
+		if err := m.turnVRRPOn(ctx, st); err != nil {
+			return err
+		}
+	}
+	if err := m.awaitStatus(ctx, "another node can take over with VRRP", hearsMaster, succeeded); err != nil {
+		return err
+	}
+	m.step("leaving the cluster")
+	if err := m.Call(ctx, api.PathLeave, api.LeaveRequest{}, new(api.Done)); err != nil {
+		return err
+	}
+	fmt.Fprintf(m.Out, "%s still runs raftvip, and speaks VRRP. Run raftvip migrate --undo there next.\n", others(st)[0].Name)
+	return nil
+}
+
+// turnVRRPOn makes the cluster speak VRRP. This node owns meanwhile, because the others are in
+// fault for the moment that they need to follow.
+func (m *Migration) turnVRRPOn(ctx context.Context, st api.Status) error {
+	for _, g := range st.Groups {
+		if g.Owner != st.Node.Name && len(g.Addresses) > 0 {
+			m.step("moving group %s to this node", g.Name)
+			if err := m.Call(ctx, api.PathTransfer, api.TransferRequest{Group: g.Name, Node: st.Node.Name}, new(api.TransferResult)); err != nil {
+				return err
+			}
+		}
+	}
+	m.step("turning VRRP on")
+	if err := m.stage(ctx, config.StageBeside); err != nil {
+		return err
+	}
+	// The next owner continues without a gap only if it has heard this one advertise.
+	var longest time.Duration
+	for _, in := range m.file.Instances {
+		longest = max(longest, in.AdvertInt)
+	}
+	return wait.Sleep(ctx, 2*longest)
+}
+
+// handBack lets the other machine's keepalived preempt the last node. With nopreempt it never
+// does, and takes over only when raftvip stops.
+func (m *Migration) handBack(ctx context.Context, st api.Status) error {
+	if m.vacated() == nil {
+		return nil
+	}
+	if len(st.VRRP) > 0 && !slices.ContainsFunc(m.file.Instances, func(in *config.Instance) bool { return in.NoPreempt }) {
+		if err := m.stage(ctx, config.StageHandBack); err != nil {
+			return err
+		}
+		if m.await(ctx, "keepalived has taken over the addresses", m.vacated) == nil {
+			return nil
+		}
+	}
+	fmt.Fprintln(m.Talk, "warning: no keepalived preempts this node, so the addresses move by a VRRP failover")
+	return nil
+}
+
+// restore stops raftvip, starts keepalived as it was, and removes what migrate wrote. The record
+// goes last, so that an interrupted run can be repeated.
+func (m *Migration) restore(ctx context.Context) error {
+	s, dataDir := m.old, configfile.Settings{}.Raft().DataDir
+	start := "start"
+	if s.retired() {
+		start = "restart" // it may run with --check
+	}
+	m.step("stopping raftvip")
+	if err := m.systemctl(ctx, "disable", "--now", ownUnit); err != nil {
+		return err
+	}
+	// Anything but the link in the place of an alias is not ours.
+	if target, _ := os.Readlink(s.override()); !s.Alias || filepath.Base(target) == ownUnit {
+		if err := ignoreMissing(os.Remove(s.override())); err != nil {
+			return err
+		}
+	}
+	m.step("starting %s", s.Unit)
+	commands := [][]string{{"daemon-reload"}, {start, s.Unit}}
+	if s.Enabled {
+		commands = append(commands, []string{"enable", s.Unit})
+	}
+	for _, args := range commands {
+		if err := m.systemctl(ctx, args...); err != nil {
+			return err
+		}
+	}
+	kept := dataDir + ".undone-" + time.Now().UTC().Format("20060102-150405")
+	if err := errors.Join(ignoreMissing(os.Rename(dataDir, kept)), os.Remove(configfile.MigratedPath)); err != nil {
+		return fmt.Errorf("%s runs again, but cleaning up failed: %w", s.Unit, err)
+	}
+	fmt.Fprintf(m.Out, "%s runs again. raftvip's data is in %s, and can be deleted.\n", s.Unit, kept)
+	return nil
+}

@@ -1,0 +1,116 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/wait"
+)
+
+const (
+	poll = 100 * time.Millisecond
+	// tellEvery is how often a wait prints its reason.
+	tellEvery = 5 * time.Second
+)
+
+func (m *Migration) step(format string, args ...any) { fmt.Fprintf(m.Talk, format+" ...\n", args...) }
+
+// patience is how long a step may take with the timers of the file.
+func (m *Migration) patience() time.Duration {
+	var longest time.Duration
+	for _, in := range m.file.Instances {
+		if v := in.VRRP; v != nil {
+			longest = max(longest, v.StartupDelay+in.PreemptDelay+time.Duration(v.DownTimerAdverts+1)*in.AdvertInt)
+		}
+	}
+	return 30*time.Second + longest
+}
+
+// await repeats try until it succeeds.
+func (m *Migration) await(ctx context.Context, what string, try func() error) error {
+	m.step("waiting until %s", what)
+	ctx, cancel := context.WithTimeout(ctx, m.patience())
+	defer cancel()
+	for told := time.Now(); ; {
+		err := try()
+		if err == nil {
+			return nil
+		}
+		if time.Since(told) > tellEvery {
+			told = time.Now()
+			m.step("still waiting: %s", err)
+		}
+		if wait.Sleep(ctx, poll) != nil {
+			return fmt.Errorf("gave up waiting until %s: %w", what, err)
+		}
+	}
+}
+
+func (m *Migration) status(ctx context.Context) (st api.Status, err error) {
+	if err = m.Call(ctx, api.PathStatus, struct{}{}, &st); err == nil && st.Phase != "" {
+		err = errors.New(st.Phase)
+	}
+	return st, err
+}
+
+// awaitStatus waits for a status that meets all conditions.
+func (m *Migration) awaitStatus(ctx context.Context, what string, conditions ...func(api.Status) error) error {
+	return m.await(ctx, what, func() error {
+		st, err := m.status(ctx)
+		for _, unmet := range conditions {
+			if err == nil {
+				err = unmet(st)
+			}
+		}
+		return err
+	})
+}
+
+// fit requires that this node agrees with the cluster, votes, and can own.
+func fit(st api.Status) error {
+	i := slices.IndexFunc(st.Nodes, func(n api.Node) bool { return n.ID == st.Node.ID })
+	switch {
+	case st.Cluster.Leader == "":
+		return errors.New("the cluster has no leader")
+	case i < 0 || st.Nodes[i].Role != "voter":
+		return errors.New("this node has no vote")
+	case len(st.Config.Drift) > 0:
+		return errors.New(st.Config.Drift[0])
+	case !st.Nodes[i].Eligible:
+		return fmt.Errorf("%s %s", st.Node.Name, st.Nodes[i].Why)
+	}
+	return nil
+}
+
+// hearsMaster requires that each virtual router is the master or understands it.
+func hearsMaster(st api.Status) error {
+	for _, v := range st.VRRP {
+		for _, p := range v.Problems {
+			if p.Dropped && p.Age < 3*v.AdvertInt {
+				return fmt.Errorf("%s: %s %s", v.Instance, p.From, p.Text)
+			}
+		}
+		if v.Master == nil && !v.Up {
+			return fmt.Errorf("%s has no VRRP master: %s", v.Instance, v.Why)
+		}
+	}
+	return nil
+}
+
+// succeeded requires that the other members have followed to VRRP, and that one can take over.
+func succeeded(st api.Status) error {
+	err := errors.New("no other node can own the addresses")
+	for _, n := range others(st) {
+		if len(n.Drift) > 0 {
+			return fmt.Errorf("%s: %s", n.Name, n.Drift[0])
+		}
+		if n.Eligible {
+			err = nil
+		}
+	}
+	return err
+}

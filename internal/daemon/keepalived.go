@@ -1,0 +1,95 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/node/keepalived"
+	"github.com/raftvip/raftvip/internal/placement"
+)
+
+// refuseRival keeps the daemon from starting beside a keepalived that has the same addresses. The
+// guard would silence them.
+func refuseRival(c *config.Config) error {
+	if rival := keepalived.Rival(keepalived.Find(), placement.FileAddresses(c)); rival != "" {
+		return errors.New(rival + "; take over with raftvip migrate, or stop it")
+	}
+	return nil
+}
+
+// besideFresh is how long a search for keepalived is reused. It reads the whole process table.
+const besideFresh = 5 * time.Second
+
+// beside caches what a keepalived on this machine, or its absence, means for the file in force.
+type beside struct {
+	mu                sync.Mutex
+	at                time.Time
+	file              *config.Config
+	rival, unbalanced string
+}
+
+// fileStatus is the status of the file, with the findings about keepalived.
+func (d *Daemon) fileStatus() api.Config {
+	st, c, b := d.file.Status(), d.file.Config(), &d.beside
+	if d.kernel.Witness() {
+		return st
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.file != c || time.Since(b.at) > besideFresh {
+		running, addresses := keepalived.Find(), placement.FileAddresses(c)
+		if d.node != nil {
+			addresses = append(addresses, d.node.State().VirtualAddresses()...)
+		}
+		b.at, b.file, b.rival, b.unbalanced = time.Now(), c, keepalived.Rival(running, addresses), keepalived.Unbalanced(running, c)
+	}
+	st.Rival, st.Unbalanced = b.rival, b.unbalanced
+	return st
+}
+
+// stagePoll is how often a migrating node looks for changes of the voters.
+const stagePoll = 200 * time.Millisecond
+
+// followMigration keeps the stage of a migrated node in step with the cluster.
+func (d *Daemon) followMigration(ctx context.Context) {
+	for {
+		changed := d.node.Changed()
+		if err := d.restage(); err != nil {
+			d.file.Refuse(err)
+		}
+		var poll <-chan time.Time
+		if d.file.Config().Stage.SpeaksVRRP() {
+			poll = time.After(stagePoll)
+		}
+		select {
+		case <-changed:
+		case <-poll:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (d *Daemon) restage() error {
+	if !configfile.Migrated(d.file.Config()) {
+		return nil
+	}
+	d.reloading.Lock()
+	defer d.reloading.Unlock()
+	s, c, votes := d.node.Known(), d.file.Config(), d.node.Suffrages()
+	joining := false
+	for id, n := range s.Nodes {
+		joining = joining || !n.Witness && votes[id] != cluster.SuffrageVoter
+	}
+	stage := configfile.StageIn(s, c, joining && votes[d.node.Self().NodeID] == cluster.SuffrageVoter)
+	if stage == c.Stage {
+		return nil
+	}
+	return d.file.Restage(stage)
+}

@@ -1,0 +1,85 @@
+package e2e
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/raftvip/raftvip/internal/api"
+)
+
+// edit replaces text in a node's file.
+func (p *testPair) edit(n *Node, from, to string) {
+	old := get[[]byte](p.t)(os.ReadFile(n.Config))
+	must(p.t, os.WriteFile(n.Config, []byte(strings.Replace(string(old), from, to, 1)), 0o600))
+}
+
+// reloads runs a reload that must succeed and print a text.
+func (p *testPair) reloads(n *Node, text string, args ...string) {
+	p.t.Helper()
+	if out := run(p.t, n, append([]string{"reload"}, args...)...); !strings.Contains(out, text) {
+		p.t.Fatalf("reload %v on %s does not say %q:\n%s", args, n.Name, text, out)
+	}
+}
+
+// TestRemovalWaitsForTheOwner runs both commands that a pending removal names.
+func TestRemovalWaitsForTheOwner(t *testing.T) {
+	p := newPair(t, pairSetup{})
+	p.form("owner")
+	live, typo := vip4.String(), vip4.Next().String()
+	agreed := func(st api.Status) bool { return len(st.Config.Drift)+len(st.Config.Pending) == 0 }
+
+	p.edit(p.b, live, typo)
+	p.reloads(p.b, "pending: the cluster keeps "+live, "--dry-run")
+	p.reloads(p.b, "cluster: instance VI_1: address "+live+"/32 removed", "--dry-run", "--force")
+	if !agreed(status(t, p.a)) || !agreed(status(t, p.b)) {
+		t.Fatal("a dry run has changed something")
+	}
+	p.reloads(p.b, "pending: the cluster keeps "+live)
+	p.await(p.b, "a pending removal", func(st api.Status) bool { return len(st.Config.Pending) == 1 })
+	p.reloads(p.a, "nothing has changed")
+	p.serves(p.a)
+
+	p.edit(p.a, live, typo)
+	p.reloads(p.a, live+"/32 removed")
+	p.await(p.b, "agreement", agreed)
+
+	p.edit(p.b, typo, live)
+	p.reloads(p.b, typo+"/32 removed", "--force")
+	p.serves(p.a)
+}
+
+// TestEveryChangeOfMode walks through all six changes, on the standby first where that is harmless.
+func TestEveryChangeOfMode(t *testing.T) {
+	p := newPair(t, pairSetup{instance: "vrrp off\n version 3\n advert_int 0.7", unjudged: true})
+	p.form("owner")
+	from := "off"
+	for _, to := range []string{"only", "off", "hybrid", "only", "hybrid", "off"} {
+		t.Logf("from %s to %s", from, to)
+		p.edit(p.b, "vrrp "+from, "vrrp "+to)
+		if to == "only" {
+			p.reloads(p.b, "pending: ")
+		}
+		p.edit(p.a, "vrrp "+from, "vrrp "+to)
+		if _, err := p.a.Must(t.Context(), "reload"); err != nil {
+			if from != "only" || to != "off" || !strings.Contains(err.Error(), "--force") {
+				t.Fatal(err)
+			}
+			p.reloads(p.a, "cluster: ", "--force") // the VRRP master answers for the address
+		}
+		run(t, p.b, "reload")
+		for _, n := range p.Nodes {
+			p.await(n, "vrrp "+to, func(st api.Status) bool {
+				if len(st.Config.Drift)+len(st.Config.Pending) > 0 || to != "only" && !servedBy(st, p.a) {
+					return false
+				}
+				if to == "off" {
+					return len(st.VRRP) == 0
+				}
+				return len(st.VRRP) == 1 && st.VRRP[0].Mode == to && st.VRRP[0].State != "fault" && st.VRRP[0].Up == (n == p.a)
+			})
+		}
+		p.serves(p.a)
+		from = to
+	}
+}
