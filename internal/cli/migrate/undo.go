@@ -27,6 +27,9 @@ func (m *Migration) Undo(ctx context.Context) error {
 		return fmt.Errorf("there is no migration to undo: %s does not exist", configfile.MigratedPath)
 	}
 	fmt.Fprintf(m.Out, "raftvip will hand over, stop and be disabled. %s will run %s again.\n", m.old.Unit, m.old.File)
+	if m.file != nil && slices.ContainsFunc(m.file.Instances, func(in *config.Instance) bool { return in.VMAC != nil }) {
+		fmt.Fprintln(m.Talk, "warning: addresses with use_vmac are silent for a few seconds when VRRP is turned on again")
+	}
 	if m.DryRun {
 		fmt.Fprintln(m.Out, "dry run; nothing was changed")
 		return nil

@@ -83,3 +83,13 @@ func TestEveryChangeOfMode(t *testing.T) {
 		from = to
 	}
 }
+
+// TestHybridPairOnLAN: a pair that still speaks VRRP survives the loss of its owner.
+func TestHybridPairOnLAN(t *testing.T) {
+	p := newPair(t, pairSetup{instance: "vrrp hybrid", gateway: true})
+	p.form("lan")
+	must(t, p.a.Kill())
+	p.serves(p.b)
+	must(t, p.a.Start())
+	p.settled("lan", p.a)
+}

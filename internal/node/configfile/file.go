@@ -282,6 +282,14 @@ func (f *File) agree(c placement.Content) {
 	}
 }
 
+// noteAgreement calls agree if a configuration matches the cluster.
+func (f *File) noteAgreement(s *state.State, c *config.Config) {
+	cluster, file := placement.ClusterContent(s), placement.ContentOf(placement.InstancesIn(c, s.Instances), placement.HeartbeatOf(c))
+	if len(c.Instances) > 0 && placement.Agree(cluster, file) {
+		f.agree(cluster)
+	}
+}
+
 // Follow compares the file with the cluster and notes when they agree, until ctx ends.
 func (f *File) Follow(ctx context.Context) {
 	ticks := wait.NewTicker(placement.LinkPoll)
@@ -297,9 +305,7 @@ func (f *File) Follow(ctx context.Context) {
 		f.Drift()
 		if s.Founded() && (seen.config != c || !placement.Same(seen.instances, s.Instances) || seen.heartbeat != s.Heartbeat.Configured) {
 			seen.instances, seen.config, seen.heartbeat = s.Instances, c, s.Heartbeat.Configured
-			if file := placement.InstancesIn(c, s.Instances); len(c.Instances) > 0 && placement.Agree(placement.ClusterContent(s), placement.ContentOf(file, placement.HeartbeatOf(c))) {
-				f.agree(placement.ClusterContent(s))
-			}
+			f.noteAgreement(s, c)
 		}
 		select {
 		case <-changed:

@@ -126,8 +126,12 @@ func (f *File) propose(ctx context.Context, by Configurer, c *config.Config, for
 	for i := 1; ; i++ {
 		changed, s := f.cluster.Changed(), f.cluster.Known()
 		in, err := f.Request(s, c, force)
-		if in == nil || err != nil {
+		if err != nil {
 			return nil, err
+		}
+		if in == nil {
+			f.noteAgreement(s, c) // the next reload may come before Follow has seen this one
+			return nil, nil
 		}
 		instances, heartbeat := in.Configuration.Instances, in.Configuration.Heartbeat
 		done, err := by.Configure(ctx, *in)
