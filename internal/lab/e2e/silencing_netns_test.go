@@ -61,7 +61,7 @@ func TestSilencing(t *testing.T) {
 
 	// The last one that may own leaves all the same; the others stay a cluster.
 	out := run(t, first, "leave", "--force")
-	if !strings.Contains(out, "no longer a member") || !strings.Contains(out, "cannot survive") {
+	if !strings.Contains(out, "no longer a member") || !strings.Contains(out, "survives a failure only if") {
 		t.Errorf("leave: %s", out)
 	}
 	if _, err := first.Daemon().Wait(10 * time.Second); err != nil {
