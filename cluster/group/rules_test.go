@@ -105,7 +105,7 @@ package group
 //	stance forgotten by a restart              pair.TestStanceIsSyncedBeforeUse, pair.TestStanceIsSyncedBeforeItIsTold, pair.TestFailedReturnMayBeOnDisk
 //	record lost                                pair.TestLostRecordDoesNotBeginAgain
 //	record restored from a snapshot            pair.TestRestoredHolderAsksItsPeerFirst, pair.TestRestoredNodeLearnsOfItsGift
-//	store emptied or not mounted               pair.TestStoreWithoutTheMarkerIsNotUsed
+//	store emptied or not mounted               pair.TestStoreWithoutTheMarkerIsNotUsed, pair.TestStoreThatVanishesAfterTheMarkerWasRead, found by the simulation
 //	cells of an earlier cluster                state.TestRebuiltClusterFindsNoOldCells
 //	other register or node in a round          pair.TestNewPairEndsTheOldVote, cluster.TestNewPairNeedsBothNodes
 //	both give the vote                         pair.TestBothStopAtOnce, pair.TestAdvance

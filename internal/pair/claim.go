@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/wait"
 )
@@ -126,7 +128,7 @@ func (c *claimant) keepClaiming(ctx context.Context) {
 
 func (c *claimant) claim(ctx context.Context, round uint64) error {
 	began := c.now()
-	won, err := Contend(ctx, c.register, c.cell(round), c.value)
+	won, err := c.contend(ctx, c.cell(round))
 	if err != nil {
 		c.learn(outcome{verdict: verdict{round: round}, doubt: true})
 		return err
@@ -134,6 +136,25 @@ func (c *claimant) claim(ctx context.Context, round uint64) error {
 	c.learn(outcome{verdict: verdict{round: round, won: won, lost: !won}})
 	c.report(PreflightOf(c.now()-began, nil))
 	return nil
+}
+
+// contend believes a win only if the store has both the cell and the marker afterwards. A share may
+// have been unmounted since the marker was read, and any create succeeds in an empty directory.
+func (c *claimant) contend(ctx context.Context, cell string) (won bool, err error) {
+	if won, err = Contend(ctx, c.register, cell, c.value); !won {
+		return false, err
+	}
+	var reads errgroup.Group
+	reads.Go(func() error { return ReadMarker(ctx, c.register, c.pair.Tiebreak.Marker) })
+	reads.Go(func() error {
+		value, _, err := c.register.Read(ctx, cell)
+		if err == nil && value != c.value {
+			return fmt.Errorf("cell %s does not hold what this node has just written", cell)
+		}
+		return err
+	})
+	err = reads.Wait()
+	return err == nil, err
 }
 
 // keepTesting runs the preflights. One that was asked for, or that follows a failure, also writes.
@@ -180,7 +201,7 @@ func (c *claimant) preflight(ctx context.Context, write bool) (took time.Duratio
 		c.learn(outcome{verdict: verdict{round: d.round, won: holder == c.value, lost: holder != c.value}})
 	}
 	if write {
-		_, err = Contend(ctx, c.register, c.pair.Cells+"/scratch-"+rand.Text(), c.value)
+		_, err = c.contend(ctx, c.pair.Cells+"/scratch-"+rand.Text())
 	}
 	return c.now() - began, err
 }

@@ -15,8 +15,8 @@ func TestHealthyPairSendsOnlyPreflights(t *testing.T) {
 	inLab(t, byRegister, func(l *lab, _, _ *machine) {
 		l.reads, l.creates = 0, 0
 		l.expect(time.Hour, "", "both are well")
-		// Each node reads the marker and the cell every minute, and writes a scratch cell every hour.
-		if l.reads != 2*2*60 || l.creates != 2 {
+		// Each node reads the marker and the cell every minute, and writes and checks a scratch cell every hour.
+		if l.reads != 2*2*(60+1) || l.creates != 2 {
 			t.Errorf("%d reads and %d creates in an hour", l.reads, l.creates)
 		}
 	})
@@ -189,7 +189,7 @@ func TestFailedCreateIsReadBack(t *testing.T) {
 	inLab(t, byRegister, func(l *lab, _, b *machine) {
 		l.lateBy = latency / 2
 		b.kill()
-		l.expect(labTimeout/2+3*latency, "a", "after the marker, the create and one read")
+		l.expect(labTimeout/2+4*latency, "a", "after the marker, the create, the read and the check")
 	})
 }
 
@@ -288,5 +288,14 @@ func TestCleanStopWaitsForAPeerThatIsComingBack(t *testing.T) {
 		}
 		a.stopCleanly()
 		l.expect(0, "b", "one group has reconnected a second after the other")
+	})
+}
+
+func TestStoreThatVanishesAfterTheMarkerWasRead(t *testing.T) {
+	inLab(t, byRegister, func(l *lab, _, _ *machine) {
+		l.cut()
+		l.expect(labTimeout*3/4, "a", "b has read the marker, and has not claimed yet")
+		clear(l.cells)
+		l.expect(aWhile, "a", "b has created the cell in an empty directory")
 	})
 }

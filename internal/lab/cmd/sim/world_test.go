@@ -313,7 +313,7 @@ func (w *world) nodesAgree() error {
 				return fmt.Errorf("%s: not all vote in %s", n.name, seat.ID)
 			}
 			if first := w.nodes[0].cluster.Group(seat.ID); first == nil || !sameBytes(g.State(), first.State()) {
-				return fmt.Errorf("P4: %s has another state of %s than n1", n.name, seat.ID)
+				return fmt.Errorf("P4: %s has another state of %s than n1; %s", n.name, seat.ID, w.progress(seat.ID))
 			}
 			s := seat.State()
 			for _, vip := range s.VirtualAddresses() {
@@ -330,4 +330,14 @@ func sameBytes(a, b any) bool {
 	x, errX := json.Marshal(a)
 	y, errY := json.Marshal(b)
 	return errX == nil && errY == nil && bytes.Equal(x, y)
+}
+
+// progress says how far each node is in a group.
+func (w *world) progress(id string) (out []string) {
+	for _, n := range w.nodes {
+		if g := n.cluster.Group(id); g != nil {
+			out = append(out, fmt.Sprintf("%s: version %d, log %v", n.name, g.State().Version, g.Position()))
+		}
+	}
+	return out
 }
