@@ -123,11 +123,21 @@ func (t *leaseTransport) receiveAppend(rpc raft.RPC, req *raft.AppendEntriesRequ
 		t.accept(raft.RPC{Command: heartbeat, Reader: rpc.Reader, RespChan: make(chan raft.RPCResponse, 1)}, heartbeat, from)
 		own = t.group.logView()
 	}
+	req = commitOnlyMatched(req)
+	rpc.Command = req
 	if reachesInto(req, own.snapshot) {
 		defer t.excludeSnapshots()()
 		rpc.Command = afterSnapshot(req, t.group.logView().snapshot)
 	}
 	t.passAppend(rpc, req.Term, from)
+}
+
+// commitOnlyMatched limits the commit index to the request's last entry (Raft paper, figure 2). Raft
+// v1.8.0 limits it to the end of the follower's log, and so would apply a deposed leader's entries.
+func commitOnlyMatched(req *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
+	limited := *req
+	limited.LeaderCommitIndex = min(req.LeaderCommitIndex, req.PrevLogEntry+uint64(len(req.Entries)))
+	return &limited
 }
 
 // accept handles a heartbeat from a leader that Raft's main loop had not accepted when it arrived.

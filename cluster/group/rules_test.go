@@ -34,6 +34,7 @@ package group
 //	vote written ahead, forgotten by a crash   store.TestVoteWrittenAhead
 //	log lost beside an intact vote             store.TestExtentWhole, cluster.TestLostLogIsNoticed
 //	uncommitted entries below a snapshot       TestEntriesThatASnapshotReplacesAreNotReplicated, TestDropReplaced
+//	stale entries after a request committed    TestCommitIndexEndsWithTheRequest, found by the simulation
 //
 // Planned moves, and leaders that give up (rules_handover_test.go)
 //

@@ -199,3 +199,20 @@ func TestBarredNodeTakesNoPart(t *testing.T) {
 		}
 	}
 }
+
+// The follower may have entries of a deposed leader after those that the request has matched.
+func TestCommitIndexEndsWithTheRequest(t *testing.T) {
+	for leader, want := range map[uint64]uint64{3: 3, 5: 5, 9: 5} {
+		r := newRig(t, 1).awake()
+		reply := r.ask(&raft.AppendEntriesRequest{
+			RPCHeader: from("b"), Term: 3, PrevLogEntry: 4, PrevLogTerm: 1, LeaderCommitIndex: leader,
+			Entries: []*raft.Log{{Index: 5, Term: 1, Type: raft.LogNoop}},
+		})
+		if reply.Error != nil {
+			t.Fatal(reply.Error)
+		}
+		if got := r.asked[r.raftAsked()-1].(*raft.AppendEntriesRequest).LeaderCommitIndex; got != want {
+			t.Errorf("the leader has committed %d: Raft may commit %d, want %d", leader, got, want)
+		}
+	}
+}
