@@ -49,6 +49,8 @@ type fence struct {
 	leadingSince time.Duration
 	// heardAt is when a leader was last heard, or when a vote started a promise.
 	heardAt time.Duration
+	// resumedAt is when the leader was last heard again after a pause; see wasAway.
+	resumedAt time.Duration
 	// leaders are the last two leaders heard, newest first. They are used only for the history.
 	leaders [2]HeardLeader
 	// firstHeard is when leaders[0] was first heard in its term.
@@ -141,6 +143,9 @@ func (f *fence) heard(term uint64, leader string) {
 		return // Raft will reject it, and it must not start a promise
 	}
 	now := f.now()
+	if term == f.leaders[0].Term && f.missedLocked(now) {
+		f.resumedAt = now
+	}
 	f.newest = term
 	f.heardAt = now
 	f.leaderTimer.Reset(f.promise.Length())

@@ -202,3 +202,34 @@ func TestFencedOutLeaderStepsDownWhileItsVotersReply(t *testing.T) {
 		return s.untilOwned()
 	})
 }
+
+// Voters that stall for a lease find the leader's release when they wake. The leader is healthy, so
+// they must keep their promise. A voter that has heard every beat knows that the leader is at fault.
+func TestVoterThatStalledIgnoresTheRelease(t *testing.T) {
+	for _, c := range []struct {
+		stall            time.Duration
+		unanswered, kept bool
+	}{
+		{0, true, false},
+		{defaultTimeout * 85 / 100, true, true},
+		{defaultTimeout * 85 / 100, false, false},
+	} {
+		testutil.Synctest(t, func(t *testing.T) {
+			s := newSim(t, simOptions{seed: 1, nodes: 3, hb: defaultTimeout})
+			defer s.end()
+			s.quiet()
+			owner := s.owner()
+			voter := s.hosts[slices.IndexFunc(s.hosts, func(h *simHost) bool { return h != owner })]
+			voter.freeze()
+			defer voter.thaw()
+			g := voter.proc.group
+			s.advance(max(c.stall-g.fence.lastHeard(), 0))
+			if err := g.Released(Release{Term: owner.proc.raft.CurrentTerm(), Seq: 1, Unanswered: c.unanswered}); err != nil {
+				t.Fatal(err)
+			}
+			if kept := g.fence.promiseLeft(g.self) > 0; kept != c.kept {
+				t.Errorf("%+v: the promise was kept: %v", c, kept)
+			}
+		})
+	}
+}

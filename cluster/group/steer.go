@@ -93,7 +93,7 @@ func preVoteDelay(order []string, self, candidate string, groups int, heartbeat 
 func (g *Group) detectLeaderFailure(ctx context.Context) {
 	timer := g.fence.leaderTimer // reset by each message from the leader
 	defer timer.Stop()
-	for {
+	for expired := false; ; {
 		select {
 		case <-timer.C:
 		case <-g.wake.role:
@@ -102,6 +102,10 @@ func (g *Group) detectLeaderFailure(ctx context.Context) {
 		}
 		heartbeat := g.timers.timeout()
 		left := heartbeat - g.fence.lastHeard()
+		if grace := wakeGrace(-left, heartbeat); grace > 0 && !expired && g.raft.State() == raft.Follower && g.trans.sleep(grace) {
+			left = heartbeat - g.fence.lastHeard()
+		}
+		expired = left <= 0
 		switch {
 		case g.raft.State() != raft.Follower:
 			g.restoreTimeout()

@@ -142,7 +142,7 @@ func (g *Group) leads(term uint64) bool {
 // not need Raft, whose main loop may hang. It returns when the releases were sent, or after
 // callWait. If no other node is elected, voters that reply again renew their promises.
 func (g *Group) stepDown(ctx context.Context, term uint64, reason string) {
-	g.beginStepDown(term, reason)(ctx)
+	g.beginStepDown(term, reason, false)(ctx)
 }
 
 // stepDownIsolated is stepDown for an isolated leader. It includes every other group of this node
@@ -161,7 +161,7 @@ func (g *Group) stepDownIsolated(ctx context.Context, term uint64) {
 	released.Add(len(groups))
 	for i, group := range groups {
 		done.Go(func() {
-			send := group.beginStepDown(terms[i], reason) // may wait for the kernel
+			send := group.beginStepDown(terms[i], reason, true) // may wait for the kernel
 			released.Done()
 			released.Wait()
 			send(ctx)
@@ -183,7 +183,7 @@ func (g *Group) unanswered() (term uint64, ok bool) {
 }
 
 // beginStepDown gives up the lease and returns the rest of stepDown, which the caller must run.
-func (g *Group) beginStepDown(term uint64, reason string) (send func(context.Context)) {
+func (g *Group) beginStepDown(term uint64, reason string, unanswered bool) (send func(context.Context)) {
 	others := g.otherVoters()
 	if len(others) == 0 {
 		return func(context.Context) {}
@@ -194,7 +194,7 @@ func (g *Group) beginStepDown(term uint64, reason string) (send func(context.Con
 	}
 	to := g.successor(term, others)
 	g.log.Warn("giving up leadership to another node", "term", term, "to", to.ID, "reason", reason)
-	release := Release{Group: g.name, Term: term, From: g.self, To: string(to.ID), Reason: reason}
+	release := Release{Group: g.name, Term: term, From: g.self, To: string(to.ID), Reason: reason, Unanswered: unanswered}
 	release.Seq = g.fence.release(term, idsOf(others))
 	return func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, g.callWait())

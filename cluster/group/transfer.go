@@ -26,6 +26,8 @@ type Release struct {
 	Reason string `json:"reason"`
 	// Manual is set if an operator requested the transfer. No node may preempt the new owner.
 	Manual bool `json:"manual,omitempty"`
+	// Unanswered is set if the leader steps down only because it has had no replies.
+	Unanswered bool `json:"unanswered,omitempty"`
 }
 
 // A PeerCaller sends the lease messages to another voter.
@@ -164,6 +166,9 @@ func (l *lastRelease) get() (r Release, at time.Duration) {
 // takes the place of TimeoutNow. If the target cannot campaign, its promise still ends, and it
 // returns the reason. The leader then withdraws the release without waiting for an election.
 func (g *Group) Released(r Release) error {
+	if r.Unanswered && g.fence.wasAway() {
+		return nil // the fault was this voter's, and the leader will withdraw the release
+	}
 	g.lastRelease.set(r, g.now())
 	g.fence.releaseReceived(r.Term, r.Seq)
 	// Other voters yield to the target, and the target delays its pre-votes to other candidates.
