@@ -116,7 +116,7 @@ func (srv *Server) doctor(ctx context.Context) (doctor.Report, error) {
 		}
 		r.Add(ownerFinding(srv.Node.Self().Name, name, countAddresses(shown[i].State().Instances), seen))
 	}
-	AddHealth(&r, srv.Status(ctx).Health)
+	srv.addTiebreakAndHealth(ctx, &r)
 	r.API = api.Version
 	return r, nil
 }
