@@ -111,7 +111,7 @@ func TestStatusPageOfOtherNodes(t *testing.T) {
 	n1, n2, alone := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	c.Nodes = c.Nodes[:2]
 	for i, n := range c.Nodes {
-		n.Config = get[string](t)(n.WriteFile("raftvip.conf", "raft {\nownership separate\nheartbeat_timeout 1s\nmetrics_listen :7356\n}\n"+
+		n.Config = get[string](t)(n.WriteFile("raftvip.conf", "raft {\nownership separate\ntiebreak off\nheartbeat_timeout 1s\nmetrics_listen :7356\n}\n"+
 			fmt.Sprintf(instance, "web", 100, fmt.Sprint("priority ", 110-20*i))+fmt.Sprintf(instance, "mail", 101, fmt.Sprint("priority ", 90+20*i))))
 	}
 	alone.Config = get[string](t)(alone.WriteFile("raftvip.conf", "raft {\nmetrics_listen :7356\n}\n"+fmt.Sprintf(instance, "plain", 102, "vrrp only")))
