@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/beat"
 	"github.com/raftvip/raftvip/internal/pair"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // What the third voter and the LAN may give to a node of a pair.
@@ -90,7 +91,7 @@ func TestThirdVoterRepliesOnlyToItsHolder(t *testing.T) {
 			"a newer leader": func(r *rig) { r.fence.heard(3, "b") },
 			"a shutdown":     func(r *rig) { r.trans.third.closing.Store(true) },
 		} {
-			synctest.Test(t, func(t *testing.T) {
+			testutil.Synctest(t, func(t *testing.T) {
 				r := newPairRig(t, pair.Grant{Voter: rigThird, LAN: true}).standsIn()
 				r.group.candidate, r.group.leader = 2, 2
 				result := make(chan error, 1)

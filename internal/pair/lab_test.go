@@ -12,6 +12,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -67,7 +68,7 @@ type machine struct {
 
 // inLab runs a test on a pair that has settled.
 func inLab(t *testing.T, mode state.TiebreakMode, test func(l *lab, a, b *machine)) {
-	synctest.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		l := &lab{t: t, cells: map[string]string{markerCell("m"): "m"}}
 		l.pair = state.Pair{Series: 5, Nodes: [2]string{"a", "b"}, Tiebreak: state.Tiebreak{Mode: mode, Marker: "m"}, Cells: "c"}
 		l.a, l.b = &machine{lab: l, id: "a"}, &machine{lab: l, id: "b"}
