@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -18,9 +19,9 @@ import (
 )
 
 const (
-	// maxBeatConns limits a member's inbound connections for beats: the current one, and an old one
-	// that it has not closed yet.
-	maxBeatConns = 2
+	// maxBeatConns limits a member's inbound connections for beats: the current one, and others
+	// whose end has not arrived yet.
+	maxBeatConns = 4
 	// beatHello limits the wait for the first message on such a connection.
 	beatHello = 5 * time.Second
 )
@@ -39,7 +40,30 @@ func (n *Node) dialBeat(ctx context.Context, node, address string) (beat.Conn, e
 		c.Close()
 		return nil, err
 	}
+	if conn, ok := conn.(*port.Conn); ok {
+		c = n.withDatagrams(c, conn)
+	}
 	return c, nil
+}
+
+// withDatagrams adds a UDP path to the stream of beats on conn, if possible.
+func (n *Node) withDatagrams(stream beat.Conn, conn *port.Conn) beat.Conn {
+	datagrams, err := conn.Datagrams()
+	if err != nil {
+		n.log.Debug("heartbeats use only TCP", "member", conn.Peer, "reason", err)
+		return stream
+	}
+	return beat.WithDatagrams(stream, datagrams)
+}
+
+// HeartbeatPath returns how this node's heartbeats reach a member: "udp", "tcp", or "" if unknown.
+func (n *Node) HeartbeatPath(nodeID string) string { return n.beats.Path(nodeID) }
+
+// leadsWithoutOwning reports whether this node leads a group that it does not serve.
+func (n *Node) leadsWithoutOwning() bool {
+	return slices.ContainsFunc(n.all(), func(g *group.Group) bool {
+		return g.Standing().Leading && (n.opts.Owns == nil || !n.opts.Owns(g.Name()))
+	})
 }
 
 // keepBeats keeps a connection for beats open to every member.
@@ -54,6 +78,9 @@ func (n *Node) keepBeats(ctx context.Context) {
 			}
 		}
 		n.beats.Forget(func(id string) bool { _, ok := members[id]; return ok })
+		if n.leadsWithoutOwning() {
+			n.beats.RequireStreams()
+		}
 		select {
 		case <-ticks.C:
 		case <-ctx.Done():
@@ -110,7 +137,7 @@ func (n *Node) answerBeatsOf(conn *port.Conn) error {
 	if n.holders.Barred(from.ID, from.Boot) == nil {
 		n.said(from.ID, address)
 	}
-	return beat.Serve(c, func(l beat.Led) beat.Result {
+	return beat.Serve(n.withDatagrams(c, conn), func(l beat.Led) beat.Result {
 		g := n.Group(l.Group)
 		if g == nil {
 			return beat.Result{Verdict: beat.Failed, Why: "the group does not run on this node"}

@@ -67,6 +67,11 @@ type Options struct {
 	// will not add one because of a list older than version. It is nil on a node that never has
 	// addresses.
 	Released func(group string, version uint64, addresses []netip.Addr) bool
+	// Owns reports whether this node serves a group that it leads. Only then do datagrams keep its
+	// lease for long while TCP is broken. Nil means never.
+	Owns func(group string) bool
+	// DSCP, 0 to 63, marks the packets to other members.
+	DSCP int
 	// Dial connects to a member like net.Dialer.DialContext, from a source address that stays on
 	// this node. If it is nil, the kernel chooses the source.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
@@ -214,6 +219,7 @@ func OpenNode(o Options) (*Node, error) {
 		return nil, errors.Join(err, ln.Close())
 	}
 	n.port = port.New(ln, creds, o.Log, n.authorize, n.expect, n.IsMemberAt)
+	n.port.DSCP = o.DSCP
 	if o.Dial != nil {
 		n.port.DialTCP = o.Dial
 	}

@@ -3,6 +3,7 @@ package beat
 import (
 	"bufio"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -62,3 +63,14 @@ func (s *stream) Receive() ([]byte, error) {
 }
 
 func (s *stream) Close() error { return s.conn.Close() }
+
+// A dual is a stream with a path for datagrams beside it.
+type dual struct {
+	Conn
+	datagrams Conn
+}
+
+// WithDatagrams returns a Conn on which Sender and Serve use both paths. It ends when stream does.
+func WithDatagrams(stream, datagrams Conn) Conn { return &dual{stream, datagrams} }
+
+func (d *dual) Close() error { return errors.Join(d.datagrams.Close(), d.Conn.Close()) }

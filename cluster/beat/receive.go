@@ -23,8 +23,23 @@ func (r *Replier) Reply(m []byte, answer func(Led) Result) ([]byte, error) {
 	return r.b, nil
 }
 
-// Serve replies to the beats on a connection until the connection ends.
+// Serve replies to the beats on a connection until the connection ends. On a connection from
+// WithDatagrams it calls answer concurrently, and replies on the path that a beat took.
 func Serve(conn Conn, answer func(Led) Result) error {
+	d, ok := conn.(*dual)
+	if !ok {
+		return servePath(conn, answer)
+	}
+	ended := make(chan error, 2)
+	go func() { ended <- servePath(d.Conn, answer) }()
+	go func() { ended <- servePath(d.datagrams, answer) }()
+	cause := <-ended
+	d.Close()
+	<-ended
+	return cause
+}
+
+func servePath(conn Conn, answer func(Led) Result) error {
 	var r Replier
 	for {
 		m, err := conn.Receive()

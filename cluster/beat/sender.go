@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"net"
 	"sync"
 	"time"
 )
@@ -166,12 +165,14 @@ type pair struct {
 	groups        map[string]*listed
 	conn          Conn
 	dialing       bool
+	dialled       time.Duration // when the last dial began
 	notBefore     time.Duration // earliest time of the next dial
 	ordinary      time.Duration // until then, ordinary heartbeats are required
 	seq           uint64
 	last          time.Duration // when the last beat was sent
 	outstanding   []sent        // oldest first
 	repeat        time.Duration
+	paths         paths
 }
 
 // A listed is one group in the beats to one node.
@@ -384,7 +385,10 @@ func (s *Sender) beatLocked(p *pair) {
 		return
 	}
 	if n := len(p.outstanding); n > 0 {
-		p.answer(ErrOrdinary)
+		// An ordinary heartbeat can hang in TCP, and the group's beats would then stop.
+		if n > 1 || !p.paths.datagramsWork(now, s.interval()) {
+			p.answer(ErrOrdinary)
+		}
 		if now-p.outstanding[0].at > s.patience() || n >= maxOutstanding {
 			s.breakLocked(p)
 		}
@@ -393,6 +397,9 @@ func (s *Sender) beatLocked(p *pair) {
 		p.answer(ErrOrdinary)
 		s.dialLocked(p, now)
 		return
+	}
+	if p.paths.datagramsWork(now, s.interval()) && p.paths.stream.silentFor(replaceAfter, now) {
+		s.dialLocked(p, now)
 	}
 	s.sendLocked(p, groups)
 }
@@ -409,12 +416,12 @@ func (s *Sender) sendLocked(p *pair, groups []Led) {
 	m.at = s.o.Now() // timestamp before sending
 	p.last = m.at
 	p.outstanding = append(p.outstanding, m)
+	on := viaStream | viaDatagram
 	if len(groups) > 0 {
-		p.repeat = m.at + s.interval()/repeatShare
+		interval := s.interval()
+		on, p.repeat = p.paths.first(m.at, interval), p.paths.next(m.at, m.at, interval)
 	}
-	if err := p.conn.Send(m.bytes); err != nil {
-		s.breakLocked(p)
-	}
+	s.transmitLocked(p, m.bytes, on, m.at)
 }
 
 // repeatLocked repeats the newest unanswered beat. It keeps its original timestamp.
@@ -423,139 +430,9 @@ func (s *Sender) repeatLocked(p *pair, now time.Duration) {
 	if n == 0 || p.conn == nil || p.repeat == 0 || now < p.repeat {
 		return
 	}
-	p.repeat = now + s.interval()/repeatShare
-	if err := p.conn.Send(p.outstanding[n-1].bytes); err != nil {
-		s.breakLocked(p)
-	}
-}
-
-// breakLocked closes the connection to a node.
-func (s *Sender) breakLocked(p *pair) {
-	if p.conn != nil {
-		p.conn.Close()
-		p.conn = nil
-	}
-	p.outstanding, p.repeat = nil, 0
-	p.answer(ErrOrdinary)
-}
-
-// dialLocked starts to connect to a node. The first beat is sent when the connection is open.
-func (s *Sender) dialLocked(p *pair, now time.Duration) {
-	if p.dialing || s.closed {
-		return
-	}
-	if now < p.notBefore {
-		return
-	}
-	p.dialing = true
-	address, patience := p.address, s.patience()
-	s.readers.Go(func() {
-		bounded, cancel := context.WithTimeout(s.ctx, patience)
-		conn, err := s.o.Dial(bounded, p.node, address)
-		cancel()
-		s.mu.Lock()
-		p.dialing = false
-		switch {
-		case err == nil && (s.closed || p.address != address):
-			conn.Close()
-			err = net.ErrClosed
-			fallthrough
-		case err != nil:
-			p.notBefore = s.o.Now() + dialPause
-			if errors.Is(err, ErrUnsupported) {
-				p.ordinary = s.o.Now() + ordinaryFor
-			}
-			s.breakLocked(p)
-			s.mu.Unlock()
-			return
-		}
-		p.conn = conn
-		s.beatLocked(p)
-		s.wakeUpLocked() // to schedule its repetition
-		s.mu.Unlock()
-		s.read(p, conn)
-	})
-}
-
-// read processes the replies on a connection until it ends.
-func (s *Sender) read(p *pair, conn Conn) {
-	var in Answer
-	var err error
-	for {
-		var b []byte
-		if b, err = conn.Receive(); err != nil {
-			break
-		}
-		if err = ParseAnswer(b, &in); err != nil {
-			s.o.Log.Warn("closed a connection", "member", p.node, "reason", err)
-			break
-		}
-		if !s.answered(p, conn, in) {
-			break
-		}
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	conn.Close()
-	if p.conn == conn {
-		s.breakLocked(p)
-	}
-}
-
-// answered processes a reply. It returns false if the connection must be closed.
-func (s *Sender) answered(p *pair, conn Conn, in Answer) bool {
-	s.mu.Lock()
-	if p.conn != conn {
-		s.mu.Unlock()
-		return false
-	}
-	at := -1
-	for i, m := range p.outstanding {
-		if m.seq == in.Seq {
-			at = i
-		}
-	}
-	if at < 0 {
-		s.mu.Unlock()
-		return true // a second reply to a repeated beat
-	}
-	m := p.outstanding[at]
-	if len(in.Results) != len(m.groups) {
-		s.mu.Unlock()
-		s.o.Log.Warn("closed a connection", "member", p.node, "reason", "the reply does not match the beat")
-		return false
-	}
-	p.outstanding = append(p.outstanding[:0], p.outstanding[at+1:]...) // older beats are superseded
-	if len(p.outstanding) == 0 {
-		p.repeat = 0
-		s.setTimerLocked() // cancel the repetition
-	}
-	sources := make([]Source, len(m.groups))
-	for i, g := range m.groups {
-		sources[i] = s.sources[g.Group]
-	}
-	s.mu.Unlock()
-	if s.o.RoundTrip != nil {
-		defer s.o.RoundTrip(p.node, s.o.Now()-m.at) // the lease is renewed first
-	}
-	for i, r := range in.Results {
-		g := m.groups[i]
-		if sources[i] == nil {
-			continue // the group has ended meanwhile
-		}
-		err := sources[i].Answered(p.node, g.Term, m.at, m.marks[i], r)
-		if r.Verdict == Unheard {
-			err = ErrOrdinary
-		}
-		s.mu.Lock()
-		if l := p.groups[g.Group]; l != nil && l.term == g.Term {
-			if l.agreed++; err != nil || r.Verdict != Agreed || l.agreed > s.o.Sleep {
-				l.answer(outcome{r, err})
-			}
-		}
-		s.mu.Unlock()
-	}
-	return true
+	m, interval := p.outstanding[n-1], s.interval()
+	p.repeat = p.paths.next(m.at, now, interval)
+	s.transmitLocked(p, m.bytes, p.paths.again(m.at, now, interval), now)
 }
 
 // Close ends all calls of Exchange. Run calls it when it ends.

@@ -115,7 +115,10 @@ func (h *simHost) beatsOf(p *simProc, log *slog.Logger) Beats {
 			h.net.mu.Lock()
 			h.net.conns = append(h.net.conns, c)
 			h.net.mu.Unlock()
-			return c, nil
+			if name := c.to.host.name; name[len(name)-1]%2 == 0 {
+				return c, nil // every other host blocks UDP
+			}
+			return beat.WithDatagrams(c, &simConn{from: p, to: c.to, in: make(chan []byte), closed: make(chan struct{})}), nil
 		},
 	})
 	return p.beats

@@ -118,6 +118,7 @@ func (p *Port) handshake(ctx context.Context, proto, address, expect string) (*t
 	if err != nil {
 		return nil, err
 	}
+	p.prioritize(raw)
 	conn := tls.Client(directly(raw), p.creds.Client(proto, expect))
 	if err := conn.HandshakeContext(ctx); err != nil {
 		raw.Close()

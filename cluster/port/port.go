@@ -34,6 +34,8 @@ type Port struct {
 	Names Names
 	// DialTCP opens the TCP connections to members.
 	DialTCP func(ctx context.Context, network, address string) (net.Conn, error)
+	// DSCP marks the packets to members.
+	DSCP int
 	// isMember reports whether a member is at an address.
 	isMember func(netip.Addr) bool
 	// throttle is nil unless the port is a branch of a shared port.
@@ -279,6 +281,9 @@ func (p *Port) serve(ctx context.Context, raw net.Conn, config *tls.Config, at *
 		return
 	}
 	state := conn.ConnectionState()
+	if state.NegotiatedProtocol != pki.ProtoJoin {
+		p.prioritize(raw)
+	}
 	var held *slot
 	switch evict := func() { raw.Close() }; state.NegotiatedProtocol {
 	case pki.ProtoAPI:

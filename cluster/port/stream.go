@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
@@ -29,6 +30,8 @@ type Conn struct {
 	inner bool
 	// slot is held by a node API connection, and by a join until its request is authenticated.
 	slot *slot
+	// keysExported is set by Datagrams. A second path would repeat the nonces of the first.
+	keysExported atomic.Bool
 }
 
 // Abort closes the connection without notifying the peer, which may be gone.

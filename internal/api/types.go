@@ -196,6 +196,9 @@ type Node struct {
 	DiskFault string `json:"disk_fault,omitempty"`
 	// DiskSync is how long the node's periodic test write takes. It is omitted if unknown.
 	DiskSync float64 `json:"disk_sync_seconds,omitempty"`
+	// HeartbeatPath is how the heartbeats of the node that answers reach this node: "udp" or "tcp". It
+	// is omitted if unknown.
+	HeartbeatPath string `json:"heartbeat_path,omitempty"`
 	// ReportAge is the age of the node's newest report, or -1 if there is none.
 	ReportAge float64 `json:"report_age_seconds"`
 	// Eligible is true if the node may own addresses; otherwise Why gives the reason.

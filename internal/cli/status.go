@@ -361,6 +361,9 @@ func printNodes(w io.Writer, nodes []api.Node) {
 	}
 	table(w, header, rows)
 	for _, n := range nodes {
+		if n.HeartbeatPath == "tcp" && n.Alive {
+			fmt.Fprintf(w, "Heartbeats to %s use TCP: UDP gets no reply.\n", n.Name)
+		}
 		for _, in := range n.Checks {
 			for _, t := range in.Terms {
 				if t.Failing() {

@@ -114,6 +114,7 @@ func Default(hostName string) *Config {
 			Guard:            "auto",
 			Ownership:        Together,
 			HookTimeout:      time.Minute,
+			DSCP:             defaultDSCP,
 		},
 		Startup:  Once{Timeout: 10 * time.Second},
 		Shutdown: Once{Timeout: 10 * time.Second},

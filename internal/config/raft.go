@@ -95,6 +95,11 @@ func (l *loader) raft(n *syntax.Node) {
 				r.RemoveDeadAfter = d
 			}
 		}},
+		"dscp": {read: func(n *syntax.Node) {
+			if v, ok := l.integer(n, 0, 63); ok {
+				r.DSCP = v
+			}
+		}},
 		"hook_timeout": {read: func(n *syntax.Node) {
 			if d, ok := l.duration(n, "between 1s and 1h, with unit, or without one in seconds", time.Second, time.Hour); ok {
 				r.HookTimeout = d

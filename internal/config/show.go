@@ -85,6 +85,7 @@ var raftSettings = []setting[*Raft]{
 	word("guard_pin_dir", "GuardPinDir", func(r *Raft) string { return r.GuardPinDir }),
 	flag("witness", "Witness", func(r *Raft) bool { return r.Witness }),
 	{"remove_dead_after", "RemoveDeadAfter", func(r *Raft) (string, bool) { return r.RemoveDeadAfter.String(), r.RemoveDeadAfter > 0 }},
+	word("dscp", "DSCP", func(r *Raft) string { return fmt.Sprint(r.DSCP) }),
 	word("hook_timeout", "HookTimeout", func(r *Raft) string { return r.HookTimeout.String() }),
 }
 

@@ -396,4 +396,9 @@ type Raft struct {
 	GuardPinDir string
 	// HookTimeout is the time after which a hook is killed, 1 s to 1 h. Default 60 s.
 	HookTimeout time.Duration
+	// DSCP marks the packets between members, 0 to 63.
+	DSCP int
 }
+
+// defaultDSCP is CS6, network control, which VRRP uses too.
+const defaultDSCP = 48

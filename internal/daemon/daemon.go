@@ -177,6 +177,7 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) error {
 		Content: func() []state.Instance { return placement.InstancesOf(d.file.Config()) },
 		Order:   d.runners.Order,
 		Sink:    d.runners.Sink, Released: d.runners.Released, RoundTrip: d.timings.RoundTrip,
+		Owns: d.runners.Owns, DSCP: c.Raft.DSCP,
 		Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 			dialer := net.Dialer{ControlContext: placement.Source(d.node.Advertise(), d.isVirtual).Control}
 			return dialer.DialContext(ctx, network, address)

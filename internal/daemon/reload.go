@@ -164,7 +164,7 @@ func needStart(begun, now config.Raft) (lines []string) {
 		{"listen", begun.Listen, now.Listen}, {"peers", strings.Join(begun.Peers, " "), strings.Join(now.Peers, " ")},
 		{"guard", begun.Guard, now.Guard}, {"guard_pin_dir", begun.GuardPinDir, now.GuardPinDir},
 		{"socket_group", begun.SocketGroup, now.SocketGroup}, {"socket_read_all", fmt.Sprint(begun.SocketReadAll), fmt.Sprint(now.SocketReadAll)},
-		{"data_dir", begun.DataDir, now.DataDir}, {"socket", begun.Socket, now.Socket},
+		{"data_dir", begun.DataDir, now.DataDir}, {"socket", begun.Socket, now.Socket}, {"dscp", fmt.Sprint(begun.DSCP), fmt.Sprint(now.DSCP)},
 		{"secret_file", begun.SecretFile, now.SecretFile}, {"metrics_listen", begun.MetricsListen, now.MetricsListen},
 	} {
 		if s.begun != s.now {

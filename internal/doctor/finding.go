@@ -16,6 +16,7 @@ const (
 	CheckTiebreak   Check = "tiebreak"
 	CheckMember     Check = "member"
 	CheckTCP        Check = "tcp"
+	CheckHeartbeat  Check = "heartbeat"
 	CheckClock      Check = "clock"
 	CheckMTU        Check = "mtu"
 	CheckMulticast  Check = "multicast"
@@ -32,7 +33,7 @@ const (
 )
 
 var checkOrder = []Check{
-	CheckDaemon, CheckHealth, CheckOwner, CheckTiebreak, CheckMember, CheckTCP, CheckClock, CheckMTU, CheckMulticast, CheckUnicast,
+	CheckDaemon, CheckHealth, CheckOwner, CheckTiebreak, CheckMember, CheckTCP, CheckHeartbeat, CheckClock, CheckMTU, CheckMulticast, CheckUnicast,
 	CheckFirewall, CheckInterface, CheckAddress, CheckSysctl, CheckGuard, CheckPrivileges, CheckDisk, CheckConfig, CheckIdentity,
 }
 

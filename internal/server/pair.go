@@ -60,7 +60,9 @@ func (srv *Server) addTiebreakAndHealth(ctx context.Context, r *doctor.Report) {
 			r.Add(doctor.Finding{Check: doctor.CheckTiebreak, Node: r.Node, Result: doctor.OK, Seen: t.Setting + ": " + t.Promise})
 		}
 	}
-	health := srv.Status(ctx).Health
+	st := srv.Status(ctx)
+	addHeartbeatFindings(r, st.Nodes)
+	health := st.Health
 	for _, p := range t.Problems {
 		r.Add(doctor.Finding{Check: doctor.CheckTiebreak, Node: r.Node, Result: doctor.Warn, Seen: p.What, Do: p.Fix})
 		health.Causes = slices.DeleteFunc(health.Causes, func(c api.Cause) bool { return c.Reason == p.What })

@@ -83,6 +83,7 @@ func (srv *Server) status(look func(GroupView) ownershipView, ask func() map[str
 	st.VRRP, st.Hooks, st.Announcers = srv.virtualRouters(), srv.hooks(), srv.Announcers.Status()
 	st.Findings = srv.Node.Findings()
 	addDiskHealth(st.Nodes, srv.Node.Reports())
+	srv.addHeartbeatPaths(st.Nodes)
 	st.Cluster.Tolerates = srv.tolerates(st, seen.silent)
 	st.Warnings = withIdentityWarnings(s, st.Findings, append(srv.warnings(st), srv.trustWarnings(s)...))
 	st.Health = verdict.Of(st, time.Now())

@@ -200,3 +200,15 @@ func (s *Set) Released(id string, version uint64, addresses []netip.Addr) bool {
 	}
 	return follows >= version && letWent(kept.Status(), addresses) && (s.Withdrawn == nil || s.Withdrawn(id))
 }
+
+// Owns implements cluster.Options.Owns.
+func (s *Set) Owns(id string) bool {
+	t := s.get(id)
+	if t == nil {
+		return false
+	}
+	s.mu.Lock()
+	loop := t.Owner
+	s.mu.Unlock()
+	return loop != nil && loop.View().Owning
+}

@@ -1,0 +1,106 @@
+package beat
+
+import (
+	"context"
+	"errors"
+	"net"
+	"time"
+)
+
+// transmitLocked sends a message on the given paths of the open connection.
+func (s *Sender) transmitLocked(p *pair, message []byte, on via, now time.Duration) {
+	var err error
+	d, both := p.conn.(*dual)
+	if both && on&viaDatagram != 0 {
+		p.paths.datagram.send(now)
+		err = d.datagrams.Send(message)
+	}
+	// A dead stream is spared, because a full buffer would end the datagrams too.
+	spared := p.paths.stream.silentFor(replaceAfter, now) && p.paths.datagramsWork(now, s.interval())
+	if !both || on&viaStream != 0 && !spared {
+		p.paths.stream.send(now)
+		err = errors.Join(err, p.conn.Send(message))
+	}
+	if err != nil {
+		s.breakLocked(p)
+	}
+}
+
+// breakLocked closes the connection to a node.
+func (s *Sender) breakLocked(p *pair) {
+	if p.conn != nil {
+		p.conn.Close()
+		p.conn = nil
+	}
+	p.outstanding, p.repeat, p.paths = nil, 0, paths{}
+	p.answer(ErrOrdinary)
+}
+
+// dialLocked starts to connect to a node. An open connection stays in use until the node has replied
+// on the new one.
+func (s *Sender) dialLocked(p *pair, now time.Duration) {
+	replaces := p.conn != nil
+	if p.dialing || s.closed || now < p.notBefore || replaces && now-p.dialled < replaceAfter {
+		return
+	}
+	p.dialing, p.dialled = true, now
+	address, patience := p.address, s.patience()
+	s.readers.Go(func() {
+		bounded, cancel := context.WithTimeout(s.ctx, patience)
+		conn, err := s.o.Dial(bounded, p.node, address)
+		if err == nil && replaces {
+			err = awaitReply(bounded, conn)
+		}
+		cancel()
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		p.dialing = false
+		if err == nil && (s.closed || p.address != address) {
+			conn.Close()
+			err = net.ErrClosed
+		}
+		if err == nil {
+			s.useLocked(p, conn)
+			return
+		}
+		p.notBefore = s.o.Now() + dialPause
+		if errors.Is(err, ErrUnsupported) {
+			p.ordinary = s.o.Now() + ordinaryFor
+		}
+		if p.conn == nil {
+			s.breakLocked(p)
+		}
+	})
+}
+
+// awaitReply exchanges an empty beat on a new connection. It closes the connection if that fails.
+func awaitReply(ctx context.Context, conn Conn) error {
+	stop := context.AfterFunc(ctx, func() { conn.Close() })
+	err := conn.Send(AppendBeat(nil, Beat{}))
+	if err == nil {
+		_, err = conn.Receive()
+	}
+	if !stop() {
+		return ctx.Err()
+	}
+	if err != nil {
+		conn.Close()
+	}
+	return err
+}
+
+// useLocked makes conn the connection to a node, and sends the first beat.
+func (s *Sender) useLocked(p *pair, conn Conn) {
+	if p.conn != nil {
+		p.conn.Close()
+	}
+	p.conn, p.outstanding, p.repeat, p.paths.stream = conn, nil, 0, path{}
+	s.readers.Go(func() { s.read(p, conn, conn, viaStream) })
+	if d, ok := conn.(*dual); ok {
+		s.readers.Go(func() { s.read(p, conn, d.datagrams, viaDatagram) })
+	} else {
+		p.paths.datagram = path{}
+	}
+	s.beatLocked(p)
+	s.wakeUpLocked() // to schedule its repetition
+}
