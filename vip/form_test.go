@@ -180,3 +180,27 @@ func TestRemovedBeforeItIsKnown(t *testing.T) {
 		b.expectAddresses(addrs...)
 	})
 }
+
+// The pause between two moves of an address does not apply after it was put back.
+func TestNetworkRestartsTwice(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
+		b := newBench(t, nil)
+		b.gate.Open(1)
+		b.gate.Renew(1, b.now()+time.Hour)
+		w := b.wanted(true, 1, "10.7.0.5/24")
+		w.Addresses[0].Link = "eth1"
+		b.h.Set(w)
+		synctest.Wait()
+		b.host.Configure("eth1", "10.7.0.1/24")
+		synctest.Wait()
+
+		b.host.Unconfigure("eth1", "10.7.0.1/24")
+		b.host.Unconfigure("eth1", "10.7.0.5/24")
+		time.Sleep(150 * time.Millisecond)
+		synctest.Wait()
+		b.trace.Take()
+		b.host.Configure("eth1", "10.7.0.1/24")
+		synctest.Wait()
+		b.expectTrace("add 10.7.0.5/32 eth1", "delete 10.7.0.5/24 eth1", "add 10.7.0.5/24 eth1", "delete 10.7.0.5/32 eth1")
+	})
+}

@@ -103,6 +103,7 @@ func (k *Keeper) running(link int) {
 // lose records that e's address has left the kernel without the Keeper deleting it. It is called
 // with mu held.
 func (k *Keeper) lose(e *entry) {
+	e.kernel.requeuedAt = 0 // an address that is put back may stand first again
 	borrowed := e.kernel.borrowed
 	e.kernel.placed, e.kernel.borrowed = false, false
 	if !e.h.wanted.Own || !e.listed {
