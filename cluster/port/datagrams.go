@@ -7,8 +7,6 @@ import (
 	"net"
 	"syscall"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/raftvip/raftvip/cluster/beat"
 	"github.com/raftvip/raftvip/internal/datagram"
 )
@@ -41,9 +39,9 @@ func (c *Conn) Datagrams() (beat.Conn, error) {
 	return path, nil
 }
 
-// sharePort lets the sockets for all peers have the same local port.
+// sharePort lets the sockets for all peers, and that of raftvip doctor, have the same local port.
 func sharePort(_, _ string, socket syscall.RawConn) error {
 	var err error
-	closed := socket.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, 1) })
+	closed := socket.Control(func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1) })
 	return cmp.Or(closed, err)
 }

@@ -83,7 +83,7 @@ func sameEverywhere(t *testing.T, c *Cluster) {
 			}
 		}
 		for i := range nodes {
-			nodes[i].ReportAge, nodes[i].ClockOffset, nodes[i].Checks = 0, 0, nil
+			nodes[i].ReportAge, nodes[i].ClockOffset, nodes[i].Checks, nodes[i].HeartbeatPath = 0, 0, nil, ""
 		}
 		return []any{vips, nodes, moves}, nil
 	}
