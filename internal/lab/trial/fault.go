@@ -85,7 +85,7 @@ func Faults() []Fault {
 		{Name: "locked-transfer", Title: "planned move, 600 addresses, nftables locked", MayRefuse: true, Many: true, Ours: true, inject: locked(move)},
 		{Name: "locked-drain", Title: "drain, 600 addresses, nftables locked", Moves: true, Many: true, Ours: true, inject: locked(drain)},
 		{Name: "locked-term", Title: "SIGTERM, 600 addresses, nftables locked", Moves: true, Many: true, Ours: true, inject: locked(term)},
-	}, pairFaults()...)
+	}, append(pairFaults(), badNetworkFaults()...)...)
 }
 
 // Find returns the faults of these names.
