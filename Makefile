@@ -32,7 +32,7 @@ PACKAGES          = $(or $(PACKAGES_$(FOR)),$(error FOR=$(FOR): must be race, ne
 # Nothing of the machine or the folder is in what is built.
 GO_BUILD = CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -tags grpcnotrace -ldflags "-s -w -X main.version=$(VERSION)"
 
-.PHONY: build setup check vuln site lint-kubernetes test test-race test-netns test-interop test-deploy test-privileged test-all fuzz model sim sim-nodes kernels soak hostile linearizable cloud-faults mutations year demo chaos bench nightly clean
+.PHONY: build setup check lint compat vuln site lint-kubernetes test test-race test-netns test-interop test-deploy test-privileged test-all fuzz model sim sim-nodes kernels soak hostile linearizable cloud-faults mutations year demo chaos bench nightly clean
 
 # at_most fails where a program has more bytes than it may.
 at_most = size=$$(stat -c %s bin/$(1) 2>/dev/null || echo 0); [ $$size -le $(2) ] || \
@@ -78,13 +78,17 @@ site: build
 lint-kubernetes:
 	cd deploy/kubernetes/lint && $(GO) test -count=1 .
 
-# check runs the linters, and compares the API and the commands with the previous release.
-check:
+check: lint compat
+
+lint:
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$unformatted" ]; then echo "gofmt would change:"; echo "$$unformatted"; exit 1; fi
 	$(GO) vet -tags vm,sim,nightly,compat ./...
 	$(GO) run $(STATICCHECK) -tags vm,sim,nightly,compat ./...
 	$(GO) mod tidy -diff
 	$(GO) mod verify
+
+# compat compares the API and the commands with the previous release.
+compat:
 	$(GO) test -count=1 -tags compat ./internal/lab/compat
 
 # vuln looks for known vulnerabilities in the code that the programs call. It is no part of check,
