@@ -8,7 +8,7 @@ import (
 	"syscall"
 
 	"github.com/raftvip/raftvip/cluster/beat"
-	"github.com/raftvip/raftvip/internal/datagram"
+	"github.com/raftvip/raftvip/cluster/port/internal/datagram"
 )
 
 // Datagrams opens an authenticated UDP path to the peer. It succeeds at most once for a connection,
