@@ -269,7 +269,7 @@ func TestAddressAddedDuringAReload(t *testing.T) {
 func TestAddressCommittedLateSurvivesAReload(t *testing.T) {
 	c := newCluster(t, setup{nodes: 2})
 	leader, voter := c.Nodes[0], c.Nodes[1]
-	leader.Config = get[string](t)(leader.WriteFile("raftvip.conf", "raft {\n heartbeat_timeout 3s\n}\n"))
+	leader.Config = get[string](t)(leader.WriteFile("raftvip.conf", "raft {\n heartbeat_timeout 3s\n tiebreak off\n}\n")) // a commit must need the voter
 	must(t, c.Found(bounded(t, time.Minute), "--vip", vip4.String()+"/24@eth0"))
 	owner(t, c, leader)
 	must(t, c.Lab.Delay(leader.Host, voter.Host, 600*time.Millisecond))
