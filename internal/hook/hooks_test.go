@@ -361,6 +361,7 @@ func TestRestart(t *testing.T) {
 			r := openRecord(b.Path, testutil.Logger(t, "lb1"))
 			r.ran(api.Hook{Hook: "x"})
 			r.reached(Present{State: Backup})
+			r.flush()
 		}
 	})
 }
