@@ -201,9 +201,16 @@ chaos:
 	$(GO) run ./internal/lab/cmd/chaos $(ARGS)
 
 # bench measures beside keepalived in the same run and writes bin/bench/DATE-COMMIT.md
-# and .json; ARGS are its flags, such as -quick. See docs/performance.md.
-bench:
-	$(GO) run ./internal/lab/cmd/bench $(ARGS)
+# and .json; ARGS are its flags, such as -quick. OLDER is a git revision to measure too. See
+# docs/performance.md.
+OLDER_BINARY = $(if $(OLDER),bin/older/raftvip-$(or $(shell git rev-parse -q --verify --short=7 '$(OLDER)^{commit}'),$(error OLDER=$(OLDER): not a git revision)))
+bench: $(OLDER_BINARY)
+	$(GO) run ./internal/lab/cmd/bench $(OLDER_BINARY:%=-older %) $(ARGS)
+
+bin/older/raftvip-%: VERSION = $*
+bin/older/raftvip-%:
+	src=$$(mktemp -d) && trap 'rm -rf "$$src"' EXIT && git archive $* | tar -x -C "$$src" && \
+		cd "$$src" && $(GO_BUILD) -o "$(CURDIR)/$@" ./cmd/raftvip
 
 # nightly is what takes too long for every change, and needs "make setup FOR=nightly". ARGS are -quick, for a cut of each part, and
 # the names of parts.

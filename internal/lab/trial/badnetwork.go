@@ -52,7 +52,7 @@ func powerUnderLoss(ctx context.Context, r *Rig, o *netlab.Host) (undo, error) {
 }
 
 // fillLink keeps about half a second of ordinary traffic in the owner's queue. Clients wait in that
-// queue too, so only Result.Moves says something about the product.
+// queue too, so only Result.Moves and Result.Transitions say something about the product.
 func fillLink(ctx context.Context, r *Rig, o *netlab.Host) (undo, error) {
 	const shape = "tc qdisc add dev eth0 root handle 1: tbf rate 20mbit burst 16k limit 2m && tc qdisc add dev eth0 parent 1:1 pfifo_fast"
 	const flows, discardPort = 10, 9

@@ -1,6 +1,7 @@
 package trial
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,8 @@ type Raftvip struct {
 	PinDir    string        // a directory in a bpffs, or ""
 	Heartbeat time.Duration // 0 is the default
 	Voters    int           // default 3
+	// Older names the build in Binary, if it runs only for comparison.
+	Older string
 	// Tiebreak, one of Tiebreaks, makes the cluster a pair.
 	Tiebreak string
 	// Ranked gives the nodes a file each with an instance: the first has the highest
@@ -35,7 +38,7 @@ type Raftvip struct {
 
 // Name implements Product.
 func (p Raftvip) Name() string {
-	parts := []string{"raftvip"}
+	parts := []string{cmp.Or(p.Older, "raftvip")}
 	if p.Guard != "" {
 		parts = append(parts, p.Guard)
 	}
@@ -204,7 +207,7 @@ func (s *raftvip) Settled(ctx context.Context) (*netlab.Host, error) {
 		if !s.rig.Setup.Separate {
 			owner = st.Groups[0].Owner
 		}
-		if err := pairSettled(st.Tiebreak, s.product.Tiebreak, owner); err != nil {
+		if err := errors.Join(pairSettled(st.Tiebreak, s.product.Tiebreak, owner), s.rig.Setup.UDP.checkPaths(n.Name, st)); err != nil {
 			return nil, fmt.Errorf("%s: %w", n.Name, err)
 		}
 		if seconds(st.Cluster.HeartbeatTimeout) < s.detection {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"regexp"
 	"slices"
 	"time"
 
@@ -143,7 +144,7 @@ func Open(ctx context.Context, p Product, s Setup) (_ *Rig, err error) {
 			err = errors.Join(fmt.Errorf("%s: %w", p.Name(), err), r.Close())
 		}
 	}()
-	if err := r.wire(ctx); err != nil {
+	if err := errors.Join(r.wire(ctx), r.filterUDP(ctx)); err != nil {
 		return nil, err
 	}
 	if r.Prober, err = lab.StartProber(netlab.ProberOptions{VIPs: r.VIPs, Interval: r.interval()}); err != nil {
@@ -354,4 +355,15 @@ func (r *Rig) Logs(bytes int) string {
 		s += fmt.Sprintf("--- %s, pid %d:\n%s\n", p.Host(), p.Pid(), p.Tail(bytes))
 	}
 	return s
+}
+
+// transition matches the line that both products log when an instance changes its state.
+var transition = regexp.MustCompile(`Entering [A-Z]+ STATE`)
+
+// transitions counts the changes of state that all nodes have logged so far.
+func (r *Rig) transitions() (n int) {
+	for _, p := range r.Lab.Procs() {
+		n += len(transition.FindAllStringIndex(p.Output(), -1))
+	}
+	return n
 }

@@ -36,6 +36,8 @@ type Setup struct {
 	MoreChecks int
 	// Delay is how long frames take from one node to another, until the lab is healed.
 	Delay time.Duration
+	// UDP is the firewall for heartbeat datagrams. Healing the lab leaves it in place.
+	UDP UDP
 	// Spare gives the lab a machine that can become a node.
 	Spare bool
 	// Interval is how often prober and client ask; 0 is a millisecond.

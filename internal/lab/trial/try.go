@@ -47,6 +47,9 @@ type Result struct {
 	FaultStall time.Duration `json:"fault_stall_ns"`
 	// Moves is how often the addresses went to another node before healing began.
 	Moves int `json:"moves"`
+	// Transitions is how many changes of state the nodes logged before healing began. It also
+	// shows an owner that lost its addresses and got them back.
+	Transitions int `json:"transitions"`
 	// Elections is how many were held until another node had taken over, and Best
 	// the node that should have won; 0 and "" where there is no such thing.
 	Elections uint64        `json:"elections,omitempty"`
@@ -80,7 +83,7 @@ func (r *Rig) Try(ctx context.Context, f Fault, hold time.Duration) (res Result,
 		return res, fmt.Errorf("%s: before %s: %w", res.Product, f.Name, err)
 	}
 	res.From = owner.Name()
-	dropped := r.Prober.Stats().Dropped
+	dropped, logged := r.Prober.Stats().Dropped, r.transitions()
 	term, err := r.election(ctx, owner, &res)
 	if err != nil {
 		return res, fmt.Errorf("%s: before %s: %w", res.Product, f.Name, err)
@@ -97,7 +100,7 @@ func (r *Rig) Try(ctx context.Context, f Fault, hold time.Duration) (res Result,
 		err = r.endure(ctx, f, owner, from, hold, &res)
 	}
 	healed := boottime.Now()
-	res.Began, res.Healed = from, healed
+	res.Began, res.Healed, res.Transitions = from, healed, r.transitions()-logged
 	if h := r.latest(from); h != nil {
 		res.During = h.Name()
 		if h != owner {

@@ -45,6 +45,26 @@ func (c cost) role() string {
 	return "standby"
 }
 
+// idleSteps are the steps of the section idle.
+func (b *bench) idleSteps() (out []step) {
+	addresses, sizes := []int{1, 250}, []int{1, 3, 5}
+	if b.headline {
+		addresses, sizes = []int{1}, []int{3}
+	}
+	for _, n := range addresses {
+		for _, voters := range sizes {
+			for _, p := range b.builds(0) {
+				p.Voters = voters
+				out = append(out, b.costStep(p, n))
+			}
+		}
+		for _, k := range b.adverts {
+			out = append(out, b.costStep(k, n))
+		}
+	}
+	return out
+}
+
 // costStep is a step: what a settled product takes.
 func (b *bench) costStep(p trial.Product, addresses int) step {
 	return b.costStepOf("idle", p, trial.Setup{V4: addresses}, 1)

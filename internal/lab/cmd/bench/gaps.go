@@ -12,6 +12,7 @@ import (
 type gap struct {
 	Product string `json:"product"`
 	Ours    bool   `json:"ours"`
+	Older   bool   `json:"older_build,omitempty"`
 	// Detection is how long the nodes wait before they take the owner for dead.
 	Detection time.Duration `json:"detection_ns"`
 	Fault     string        `json:"fault"`
@@ -57,9 +58,24 @@ func (b *bench) gapSeries(section string, p trial.Product, detection time.Durati
 					b.rep.count(p, f, mine)
 				}
 			}
+			if restarts := trial.Select(rs, "term"); len(restarts) > 0 {
+				b.rep.Gaps = append(b.rep.Gaps, gapOf(p, moveBack, healing(restarts), b.threshold))
+			}
 			return err
 		},
 	}
+}
+
+// moveBack names the second half of a trial of SIGTERM: the best node starts and preempts.
+var moveBack = trial.Fault{Name: "move-back", Title: "move back to a restarted node", Planned: true}
+
+// healing returns the results with the figures of their second half in place of the first.
+func healing(rs []trial.Result) (out []trial.Result) {
+	for _, r := range rs {
+		r.Gap, r.FaultStall, r.FaultOverlap = r.HealGap, r.Stall, r.Overlap-r.FaultOverlap
+		out = append(out, r)
+	}
+	return out
 }
 
 func hasFault(faults []trial.Fault, name string) bool {
@@ -72,7 +88,7 @@ func hasFault(faults []trial.Fault, name string) bool {
 }
 
 func gapOf(p trial.Product, f trial.Fault, rs []trial.Result, threshold time.Duration) gap {
-	g := gap{Product: p.Name(), Ours: ours(p), Fault: f.Name, Title: f.Title, Planned: f.Planned}
+	g := gap{Product: p.Name(), Ours: ours(p), Older: older(p), Fault: f.Name, Title: f.Title, Planned: f.Planned}
 	var samples []sample
 	for _, r := range rs {
 		g.Detection = max(g.Detection, r.Detection)
@@ -90,9 +106,15 @@ func gapOf(p trial.Product, f trial.Fault, rs []trial.Result, threshold time.Dur
 	return g
 }
 
+// ours reports whether p is the build that the targets apply to.
 func ours(p trial.Product) bool {
-	_, ok := p.(trial.Raftvip)
-	return ok
+	r, ok := p.(trial.Raftvip)
+	return ok && r.Older == ""
+}
+
+func older(p trial.Product) bool {
+	r, ok := p.(trial.Raftvip)
+	return ok && r.Older != ""
 }
 
 // comparableWithin is by what factor detection times may differ for gaps after a
@@ -111,7 +133,7 @@ func (r *report) compare() {
 		for j := range r.Gaps {
 			k := &r.Gaps[j]
 			like := k.Fault == g.Fault || g.Planned && k.Fault == "term" && !r.hasTheirs(g.Fault)
-			if k.Ours || !like || k.Gap.All.N == 0 || !g.Planned && apart(k.Detection, g.Detection) > comparableWithin {
+			if k.Ours || k.Older || !like || k.Gap.All.N == 0 || !g.Planned && apart(k.Detection, g.Detection) > comparableWithin {
 				continue
 			}
 			if best == nil || apart(k.Detection, g.Detection) < apart(best.Detection, g.Detection) {
@@ -135,7 +157,7 @@ func (r *report) compare() {
 // transfer and no drain, so that its operator stops it instead.
 func (r *report) hasTheirs(fault string) bool {
 	for _, g := range r.Gaps {
-		if !g.Ours && g.Fault == fault {
+		if !g.Ours && !g.Older && g.Fault == fault {
 			return true
 		}
 	}

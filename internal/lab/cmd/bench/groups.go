@@ -28,29 +28,23 @@ type owners struct {
 	Problems []string `json:"problems,omitempty"`
 }
 
-// groupCounts are how many owners there are in this section.
-var groupCounts = []int{16, 64}
-
 // groupSteps are the steps of the section groups: what owners cost that are spread over the
 // nodes, beside one alone, and how long it takes until all of them are elsewhere.
-func (b *bench) groupSteps() []step {
-	one := trial.Setup{V4: 1}
-	out := []step{b.costStepOf("groups", b.raftvip(0), one, 1)}
-	theirs := trial.Keepalived{Version: 3, Advert: 100 * time.Millisecond}
-	if len(b.adverts) > 0 {
-		out = append(out, b.costStepOf("groups", theirs, one, 1))
-	}
-	for _, n := range groupCounts {
-		spread := trial.Setup{V4: n, Instances: true, Separate: true, Spread: true}
-		out = append(out, b.costStepOf("groups", b.raftvip(0), spread, n))
-		if len(b.adverts) > 0 {
-			out = append(out, b.costStepOf("groups", theirs, spread, n))
+func (b *bench) groupSteps() (out []step) {
+	if b.headline {
+		out = append(out, b.ownersStep(b.raftvip(0), defaultHeartbeat, 1, b.n))
+		for _, c := range b.contenders() {
+			out = append(out, b.ownersStep(c.product, c.detection, 64, c.trials))
 		}
+		return out
 	}
-	for _, n := range groupCounts {
-		out = append(out, b.ownersStep(b.raftvip(0), defaultHeartbeat, n, b.n))
-		if len(b.adverts) > 0 {
-			out = append(out, b.ownersStep(theirs, theirs.Detection(), n, b.trialsOf(theirs)))
+	for _, n := range []int{1, 16, 64} {
+		many := n > 1
+		for _, c := range b.contenders() {
+			if many || !b.has("idle") {
+				out = append(out, b.costStepOf("groups", c.product, trial.Setup{V4: n, Instances: many, Separate: many, Spread: many}, n))
+			}
+			out = append(out, b.ownersStep(c.product, c.detection, n, c.trials))
 		}
 	}
 	return out
@@ -65,7 +59,7 @@ func (b *bench) ownersStep(p trial.Product, detection time.Duration, groups, n i
 		run: func(ctx context.Context) error {
 			row := owners{Product: p.Name(), Ours: ours(p), Groups: groups, Detection: detection}
 			var first, last []sample
-			s := trial.Setup{V4: groups, Instances: true, Separate: true, Interval: 2 * time.Millisecond}
+			s := trial.Setup{V4: groups, Instances: true, Separate: groups > 1, Interval: 2 * time.Millisecond}
 			err := b.losses(ctx, p, s, n, per, func(t takeover, err error, stall time.Duration) {
 				if err != nil {
 					row.Problems = append(row.Problems, err.Error())

@@ -17,7 +17,7 @@ const (
 	stalled status = "missed; met without stalls"
 )
 
-// A verdict is one target of DESIGN.md, and what was measured.
+// A verdict is one target, and what was measured.
 type verdict struct {
 	What   string `json:"what"`
 	Target string `json:"target"`
@@ -46,12 +46,13 @@ func within(what string, t timing, median, worst time.Duration) (verdict, bool) 
 	return v, true
 }
 
-// The targets of DESIGN.md section 13.
+// The absolute targets.
 const (
 	plannedMedian, plannedWorst = 3 * time.Millisecond, 15 * time.Millisecond
 	lastV4, lastV6              = 15 * time.Millisecond, 50 * time.Millisecond
 	idleCPU                     = 0.5      // percent of a processor
 	idleRSS                     = 25 << 20 // bytes
+	idlePackets                 = 45       // per second, from all nodes
 	firstAttempts               = 0.99
 	enoughElections             = 200
 )
@@ -80,6 +81,11 @@ func (r *report) judge() []verdict {
 	for _, g := range r.Gaps {
 		add(g.judge())
 	}
+	for _, i := range r.Network {
+		add(i.judge())
+	}
+	vs = append(vs, r.judgeMoves()...)
+	vs = append(vs, r.judgeGroups()...)
 	if sum, n := r.overlap(); n > 0 {
 		vs = append(vs, verdict{"time with two answering nodes, any fault", "0", trial.Millis(sum) + " ms", n, yes(sum == 0)})
 	}
@@ -97,11 +103,15 @@ func (g gap) judge() (verdict, bool) {
 	if !g.Ours {
 		return verdict{}, false
 	}
+	what := fmt.Sprintf("%s, %s: gap", g.Product, g.Title)
+	if g.Fault == deathUnderLoss {
+		return byFactor(what, g.Gap, len(g.Problems), 2, "H", g.Detection), true
+	}
 	median, worst := plannedMedian, plannedWorst
 	if !g.Planned {
 		median, worst = failureGap(g.Detection)
 	}
-	v, ok := within(fmt.Sprintf("%s, %s: gap", g.Product, g.Title), g.Gap, median, worst)
+	v, ok := within(what, g.Gap, median, worst)
 	if ok && len(g.Problems) > 0 {
 		v.Status = missed
 		v.Got += fmt.Sprintf("; %d trials failed", len(g.Problems))
@@ -188,6 +198,7 @@ func (r *report) besides(l load) (load, bool) {
 
 func (r *report) judgeIdle() []verdict {
 	var vs []verdict
+	packets := 0.0
 	for _, c := range r.Costs {
 		if !c.Ours || c.Voters != 3 || c.Addresses != 1 {
 			continue
@@ -197,6 +208,13 @@ func (r *report) judgeIdle() []verdict {
 			verdict{what + "processor", fmt.Sprintf("<= %.1f %% of one", idleCPU), fmt.Sprintf("%.2f %%", c.CPU), 1, yes(c.CPU <= idleCPU)},
 			verdict{what + "memory", fmt.Sprintf("<= %.0f MiB", mib(idleRSS)), fmt.Sprintf("%.1f MiB", mib(c.RSS)), 1, yes(c.RSS <= idleRSS)},
 		)
+		if v, ok := r.judgeProcessor(what+"processor beside keepalived", c); ok {
+			vs = append(vs, v)
+		}
+		packets += c.Sent
+	}
+	if packets > 0 {
+		vs = append(vs, verdict{"idle, 3 voters, 1 address: packets per second", fmt.Sprint("<= ", idlePackets), fmt.Sprintf("%.1f", packets), 1, yes(packets <= idlePackets)})
 	}
 	return vs
 }

@@ -5,6 +5,9 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"maps"
+	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -13,7 +16,7 @@ import (
 )
 
 // sectionNames are what a run consists of, in this order.
-var sectionNames = []string{"gaps", "moves", "elections", "addresses", "load", "tuning", "idle", "groups", "scale", "growth", "size"}
+var sectionNames = []string{"gaps", "moves", "elections", "loss", "link", "addresses", "load", "tuning", "idle", "groups", "scale", "growth", "size"}
 
 // defaultHeartbeat is that of a cluster whose configuration does not say.
 const defaultHeartbeat = 300 * time.Millisecond
@@ -29,6 +32,10 @@ type options struct {
 	adverts        []trial.Keepalived
 	busyFor        time.Duration
 	idleFor        time.Duration
+	lossFor        time.Duration
+	linkFor        time.Duration
+	older          string // a program to compare with, or ""
+	headline       bool
 	threshold      time.Duration
 	env            []string // of raftvip, KEY=VALUE
 	out            string
@@ -39,7 +46,20 @@ type options struct {
 // quick is what -quick changes of what is not given.
 var quick = map[string]string{
 	"n": "2", "elections": "4", "heartbeats": "300ms,50ms", "load-heartbeats": "300ms,50ms",
-	"adverts": "v3/100ms", "busy": "5s", "idle": "5s",
+	"adverts": "v3/100ms", "busy": "5s", "idle": "5s", "loss": "3s", "link": "3s",
+}
+
+// headline is the same for -headline.
+var headline = map[string]string{"sections": "moves,loss,link,idle,groups", "n": "10", "adverts": "v3/100ms"}
+
+// setDefaults sets the flags that have not been set yet.
+func setDefaults(f *flag.FlagSet, values map[string]string) (err error) {
+	values = maps.Clone(values)
+	f.Visit(func(f *flag.Flag) { delete(values, f.Name) })
+	for name, value := range values {
+		err = errors.Join(err, f.Set(name, value))
+	}
+	return err
 }
 
 // parseOptions reads the command line.
@@ -59,6 +79,10 @@ func parseOptions(args []string, out io.Writer) (options, error) {
 	f.StringVar(&env, "env", "", "environment of raftvip, `KEY=VALUE`, separated by commas; the tuning section has its own")
 	f.DurationVar(&o.busyFor, "busy", time.Minute, "how long false failovers are counted")
 	f.DurationVar(&o.idleFor, "idle", 10*time.Second, "over how long idle processor time is measured")
+	f.DurationVar(&o.lossFor, "loss", 20*time.Second, "how long each rate of packet loss lasts")
+	f.DurationVar(&o.linkFor, "link", 25*time.Second, "how long the owner's link is full")
+	f.StringVar(&o.older, "older", "", "also measure this `PROGRAM`, an older raftvip, in gaps, moves, loss, link, idle and groups")
+	f.BoolVar(&o.headline, "headline", false, "only loss, a full link, the moves of a restart, 1 and 64 groups, and three idle nodes")
 	f.DurationVar(&o.threshold, "stall", 10*time.Millisecond, "how long the machine may stand still in a clean trial; 5ms at least")
 	f.StringVar(&o.out, "out", "bin/bench", "where DATE-COMMIT.md and .json are written")
 	f.StringVar(&o.commit, "commit", "", "what is measured (default: ask git)")
@@ -69,19 +93,14 @@ func parseOptions(args []string, out io.Writer) (options, error) {
 	if f.NArg() > 0 {
 		return o, fmt.Errorf("unknown argument %q", f.Arg(0))
 	}
-	if short {
-		given := map[string]bool{}
-		f.Visit(func(f *flag.Flag) { given[f.Name] = true })
-		for name, value := range quick {
-			if !given[name] {
-				if err := f.Set(name, value); err != nil {
-					return o, err
-				}
-			}
-		}
-	}
 	var errs []error
 	check := func(err error) { errs = append(errs, err) }
+	if short {
+		check(setDefaults(f, quick))
+	}
+	if o.headline {
+		check(setDefaults(f, headline))
+	}
 	bound := func(ok bool, text string) {
 		if !ok {
 			check(errors.New(text))
@@ -101,6 +120,7 @@ func parseOptions(args []string, out io.Writer) (options, error) {
 	bound(o.n >= 1, "-n: must be at least 1")
 	bound(o.keepalivedN >= 0 && o.elections >= 0, "-keepalived-n, -elections: must not be negative")
 	bound(o.busyFor >= time.Second && o.idleFor >= time.Second, "-busy, -idle: must be at least 1s")
+	bound(o.lossFor >= time.Second && o.linkFor >= time.Second, "-loss, -link: must be at least 1s")
 	bound(o.threshold >= 5*time.Millisecond, "-stall: must be at least 5ms, below which nothing is recorded")
 	o.env = list(env)
 	for _, e := range o.env {
@@ -114,7 +134,21 @@ func parseOptions(args []string, out io.Writer) (options, error) {
 	check(err)
 	o.adverts, err = keepaliveds(adverts)
 	check(err)
+	o.older, err = program(o.older)
+	check(err)
 	return o, errors.Join(errs...)
+}
+
+// program returns the absolute path of the program that -older names.
+func program(name string) (string, error) {
+	if name == "" {
+		return "", nil
+	}
+	path, err := exec.LookPath(name)
+	if err != nil {
+		return "", fmt.Errorf("-older: %w", err)
+	}
+	return filepath.Abs(path)
 }
 
 func list(s string) []string {

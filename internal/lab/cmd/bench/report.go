@@ -26,6 +26,7 @@ type report struct {
 
 	Gaps      []gap            `json:"gaps,omitempty"`
 	Elections []election       `json:"elections,omitempty"`
+	Network   []impairment     `json:"bad_network,omitempty"`
 	Addresses []addresses      `json:"addresses,omitempty"`
 	Load      []load           `json:"load,omitempty"`
 	Costs     []cost           `json:"idle,omitempty"`
@@ -52,7 +53,7 @@ func (r *report) addOverlap(p trial.Product, res trial.Result) {
 func (r *report) overlap() (sum time.Duration, judged int) {
 	for _, gs := range [][]gap{r.Gaps, r.Tuning} {
 		for _, g := range gs {
-			if g.Ours {
+			if g.Ours && g.Fault != moveBack.Name { // SIGTERM has the same trials
 				sum += g.Overlap.Worst
 				judged += g.Overlap.N
 			}

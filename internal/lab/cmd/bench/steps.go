@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/lab/trial"
@@ -21,13 +23,47 @@ func (b *bench) raftvip(h time.Duration) trial.Raftvip {
 	return trial.Raftvip{Binary: b.binary, PinDir: b.pins, Heartbeat: h, Ranked: true, Env: b.env}
 }
 
+// builds returns raftvip(h), and the older build if there is one.
+func (b *bench) builds(h time.Duration) []trial.Raftvip {
+	out := []trial.Raftvip{b.raftvip(h)}
+	if b.older != "" {
+		p := b.raftvip(h)
+		p.Binary, p.Older = b.older, "older "+strings.TrimPrefix(filepath.Base(b.older), "raftvip-")
+		out = append(out, p)
+	}
+	return out
+}
+
+// sameDetection is the keepalived that notices a failure about as soon as raftvip's default.
+var sameDetection = trial.Keepalived{Version: 3, Advert: 100 * time.Millisecond}
+
+// A contender is a product with its detection time and its number of trials.
+type contender struct {
+	product   trial.Product
+	detection time.Duration
+	trials    int
+}
+
+// contenders returns the products with about the default detection time. The older build gets half
+// the trials, because no target depends on them.
+func (b *bench) contenders() []contender {
+	out := []contender{{b.raftvip(0), defaultHeartbeat, b.n}}
+	for _, p := range b.builds(0)[1:] {
+		out = append(out, contender{p, defaultHeartbeat, (b.n + 1) / 2})
+	}
+	if len(b.adverts) > 0 {
+		out = append(out, contender{sameDetection, sameDetection.Detection(), b.trialsOf(sameDetection)})
+	}
+	return out
+}
+
 // opening is about how long it takes until a product runs and has settled.
 const opening = 4 * time.Second
 
 // trialTakes is about how long a trial takes: until the failure is noticed, until
 // the product has been started again, and until it has been quiet for a while.
 func (b *bench) trialTakes(p trial.Product, detection time.Duration) time.Duration {
-	if ours(p) {
+	if ours(p) || older(p) {
 		return detection + 1500*time.Millisecond
 	}
 	return detection*3/2 + min(detection, 2*time.Second) + 1200*time.Millisecond
@@ -44,10 +80,15 @@ func (b *bench) steps() ([]step, error) {
 			return nil, err
 		}
 	}
+	if b.headline {
+		faults[1], faults[2] = faults[1][:1], faults[2][:1] // SIGTERM
+	}
 	sofar := 0
 	if b.has("gaps") {
 		for _, h := range b.heartbeats {
-			add(b.gapSeries("gaps", b.raftvip(h), h, faults[0], b.n))
+			for _, p := range b.builds(h) {
+				add(b.gapSeries("gaps", p, h, faults[0], b.n))
+			}
 			sofar += b.n * len(faults[0])
 		}
 		for _, k := range b.adverts {
@@ -55,7 +96,9 @@ func (b *bench) steps() ([]step, error) {
 		}
 	}
 	if b.has("moves") {
-		add(b.gapSeries("moves", b.raftvip(0), defaultHeartbeat, faults[1], b.n))
+		for _, p := range b.builds(0) {
+			add(b.gapSeries("moves", p, defaultHeartbeat, faults[1], b.n))
+		}
 		for _, k := range b.adverts {
 			add(b.gapSeries("moves", k, k.Detection(), faults[2], b.trialsOf(k)))
 		}
@@ -63,6 +106,11 @@ func (b *bench) steps() ([]step, error) {
 	if b.has("elections") {
 		add(b.moreElections(b.elections, sofar))
 	}
+	network, err := b.networkSteps()
+	if err != nil {
+		return nil, err
+	}
+	add(network...)
 	if b.has("addresses") {
 		add(b.addressSteps()...)
 	}
@@ -79,16 +127,7 @@ func (b *bench) steps() ([]step, error) {
 		add(ts...)
 	}
 	if b.has("idle") {
-		for _, n := range []int{1, 250} {
-			for _, voters := range []int{1, 3, 5} {
-				p := b.raftvip(0)
-				p.Voters = voters
-				add(b.costStep(p, n))
-			}
-			for _, k := range b.adverts {
-				add(b.costStep(k, n))
-			}
-		}
+		add(b.idleSteps()...)
 	}
 	if b.has("groups") {
 		add(b.groupSteps()...)

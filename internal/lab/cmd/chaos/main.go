@@ -36,6 +36,7 @@ type options struct {
 	trials, groups int
 	hold, frozen   time.Duration
 	interval       time.Duration
+	udp            trial.UDP
 	json           string
 	commit         string
 	keepalived     bool
@@ -47,6 +48,10 @@ func main() {
 	flag.StringVar(&o.guards, "guards", "bpf-tcx,bpf-clsact,nft,lifetime", "`KINDS` of guard, separated by commas")
 	flag.StringVar(&o.faults, "faults", matrix, "`FAULTS`, separated by commas")
 	flag.StringVar(&o.tiebreaks, "pair", "", "run two nodes under these `TIE-BREAKERS` (owner,lan,register), with other default faults and one guard")
+	flag.Func("udp", "set UDP between the nodes to this `MODE` (open, blocked, one-way), and check the path of the heartbeats", func(s string) (err error) {
+		o.udp, err = trial.ParseUDP(s)
+		return err
+	})
 	flag.IntVar(&o.trials, "trials", 3, "how often each; the slow guard lifetime has a third of it")
 	flag.IntVar(&o.groups, "groups", 0, "with so many groups, each with an address and an owner of its own; 0: one group")
 	flag.DurationVar(&o.hold, "hold", time.Second, "how long a fault lasts at least")
@@ -155,12 +160,12 @@ func run(ctx context.Context, o options) (err error) {
 	if err != nil {
 		return err
 	}
-	setup := trial.Setup{Interval: o.interval}
+	setup := trial.Setup{Interval: o.interval, UDP: o.udp}
 	if o.groups > 0 {
 		// Each group has a lease of its own, so that no address speaks for another.
 		setup.V4, setup.Probed, setup.Instances, setup.Separate = o.groups, o.groups, true, true
 	}
-	m := table{env: env, faults: faults}
+	m := table{env: env, udp: o.udp, faults: faults}
 	for _, p := range products {
 		trials, can := o.trials, faultsFor(p, faults)
 		if r, ok := p.(trial.Raftvip); ok && r.Guard == string(guard.Lifetime) {

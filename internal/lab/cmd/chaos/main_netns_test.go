@@ -18,7 +18,7 @@ import (
 func TestCommand(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	file := filepath.Join(t.TempDir(), "chaos.json")
-	o := options{guards: "bpf-tcx", faults: "freeze", trials: 1, frozen: time.Second, keepalived: true, json: file, commit: "test"}
+	o := options{guards: "bpf-tcx", faults: "freeze", udp: trial.UDPOneWay, trials: 1, frozen: time.Second, keepalived: true, json: file, commit: "test"}
 	if err := run(t.Context(), o); err != nil {
 		t.Fatal(err)
 	}

@@ -14,6 +14,7 @@ import (
 // table is the outcome of all series.
 type table struct {
 	env    trial.Env
+	udp    trial.UDP
 	faults []trial.Fault
 	rows   []series
 }
@@ -54,6 +55,9 @@ func gap(r trial.Result) time.Duration { return max(r.Gap, r.HealGap) }
 // fault did to keepalived beside it.
 func (m *table) print(w io.Writer) {
 	fmt.Fprintf(w, "\n%v\n", m.env)
+	if m.udp != "" {
+		fmt.Fprintln(w, "UDP between the nodes:", m.udp)
+	}
 	fmt.Fprint(w, `
 overlap: ms in which two nodes answered for one address, worst (keepalived: median / worst)
 late:    announcements by a node that did not hold the address any more
@@ -123,8 +127,9 @@ func (m *table) document() any {
 	}
 	doc := struct {
 		Env    trial.Env `json:"environment"`
+		UDP    trial.UDP `json:"udp,omitempty"`
 		Series []entry   `json:"series"`
-	}{Env: m.env}
+	}{Env: m.env, UDP: m.udp}
 	for _, s := range m.rows {
 		e := entry{Product: "raftvip", Guard: s.guard, Tiebreak: s.tiebreak, Results: s.results}
 		if s.guard == "" {

@@ -1,0 +1,117 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/lab/trial"
+)
+
+// An impairment is one window in which all nodes are healthy and the network between them is bad.
+type impairment struct {
+	Product string        `json:"product"`
+	Ours    bool          `json:"ours"`
+	Fault   string        `json:"fault"`
+	Title   string        `json:"title"`
+	For     time.Duration `json:"over_ns"`
+	// Silent, Moves and Transitions are those of trial.Result.
+	Silent      time.Duration `json:"silent_ns"`
+	Moves       int           `json:"moves"`
+	Transitions int           `json:"transitions"`
+	Overlap     time.Duration `json:"overlap_ns"`
+	Stall       time.Duration `json:"machine_stall_worst_ns"`
+	Problem     string        `json:"problem,omitempty"`
+}
+
+// The faults that have targets of their own.
+const heavyLoss, deathUnderLoss, fullLink = "loss-50", "loss-power", "full-link"
+
+// networkSteps are the steps of the sections loss and link.
+func (b *bench) networkSteps() (out []step, err error) {
+	faults, err := trial.Find(fullLink, deathUnderLoss, "loss-20", "loss-30", heavyLoss)
+	if err != nil {
+		return nil, err
+	}
+	link, death, losses := faults[:1], faults[1:2], faults[2:]
+	if b.has("loss") {
+		for _, c := range b.contenders() {
+			out = append(out, b.impairmentStep("loss", c.product, losses, b.lossFor), b.gapSeries("loss", c.product, c.detection, death, c.trials))
+		}
+	}
+	if b.has("link") {
+		for _, c := range b.contenders() {
+			out = append(out, b.impairmentStep("link", c.product, link, b.linkFor))
+		}
+	}
+	return out, nil
+}
+
+func (b *bench) impairmentStep(section string, p trial.Product, faults []trial.Fault, hold time.Duration) step {
+	per := hold + time.Second
+	return step{
+		section: section, theirs: !ours(p), name: p.Name() + " on a bad network", takes: opening + per*time.Duration(len(faults)),
+		run: func(ctx context.Context) error {
+			rs, err := trial.Series{
+				Product: p, Setup: trial.Setup{Interval: 5 * time.Millisecond}, Faults: faults, Trials: 1, Hold: hold,
+				Report: func(r trial.Result) {
+					b.plan.advance(per)
+					b.plan.note("%-24s %-9s %d moves, %d transitions %s", r.Product, r.Fault, r.Moves, r.Transitions, r.Problem)
+				},
+			}.Run(ctx)
+			for _, f := range faults {
+				for _, r := range trial.Select(rs, f.Name) {
+					b.rep.addOverlap(p, r)
+					b.rep.Network = append(b.rep.Network, impairment{
+						Product: r.Product, Ours: ours(p), Fault: f.Name, Title: f.Title, For: hold, Silent: r.Silent,
+						Moves: r.Moves, Transitions: r.Transitions, Overlap: r.Overlap, Stall: r.FaultStall, Problem: r.Problem,
+					})
+				}
+			}
+			return err
+		},
+	}
+}
+
+// judge has a verdict for the measured build only. On a full link the client waits in the owner's
+// queue, so its silence says nothing about the product.
+func (i impairment) judge() (verdict, bool) {
+	v := verdict{What: i.Product + ", " + i.Title, N: 1}
+	ok := i.Moves == 0 && i.Problem == ""
+	if i.Fault == fullLink {
+		v.Target, v.Got = "no transition, no move", fmt.Sprintf("%d transitions, %d moves", i.Transitions, i.Moves)
+		v.Status = yes(ok && i.Transitions == 0)
+	} else {
+		var limit time.Duration
+		if i.Fault == heavyLoss {
+			limit = i.For / 100
+		}
+		v.Target = fmt.Sprintf("silent <= %s ms, no move", trial.Millis(limit))
+		v.Got = fmt.Sprintf("%s ms, %d moves", trial.Millis(i.Silent), i.Moves)
+		v.Status = yes(ok && i.Silent <= limit)
+	}
+	if i.Problem != "" {
+		v.Got += "; the trial failed"
+	}
+	return v, i.Ours
+}
+
+func (r *report) writeNetwork(w io.Writer) {
+	if len(r.Network) == 0 {
+		return
+	}
+	fmt.Fprint(w, "## Healthy nodes on a bad network\n\n")
+	t := table("what", "product", "seconds", "silent", "moves", "transitions", "two answered", "longest stall", "problem")
+	for _, i := range r.Network {
+		silent := trial.Millis(i.Silent)
+		if i.Fault == fullLink {
+			silent = "-"
+		}
+		problem, _, _ := strings.Cut(i.Problem, "\n")
+		t.add(i.Title, i.Product, fmt.Sprintf("%.0f", i.For.Seconds()), silent, fmt.Sprint(i.Moves), fmt.Sprint(i.Transitions),
+			trial.Millis(i.Overlap), trial.Millis(i.Stall), problem)
+	}
+	t.write(w)
+}
