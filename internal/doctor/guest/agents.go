@@ -21,9 +21,22 @@ type Agent struct {
 const StopGoogle = `set "ip_forwarding = false" under [NetworkInterfaces] in /etc/default/instance_configs.cfg, and run ` +
 	`"ggactl_plugin coreplugin restart" (before agent 20250901.00: "systemctl restart google-guest-agent")`
 
-// Agents returns the agents that the files below root enable for an interface in a cloud.
-func Agents(root fs.FS, cloud machine.Platform, link string) (found []Agent) {
+// Agents returns the agents that the files below root enable for an interface in a cloud. The cloud
+// does not know lo, so that stands for every interface.
+func Agents(root fs.FS, cloud machine.Platform, link string) []Agent {
 	f := files{root}
+	found := f.agents(cloud, link)
+	if link != "lo" {
+		return found
+	}
+	links, _ := fs.ReadDir(root, "sys/class/net") // unreadable counts as absent
+	for _, l := range links {
+		found = append(found, slices.DeleteFunc(f.agents(cloud, l.Name()), func(a Agent) bool { return slices.Contains(found, a) })...)
+	}
+	return found
+}
+
+func (f files) agents(cloud machine.Platform, link string) (found []Agent) {
 	// networkd ignores the agent's drop-in in /run if /etc has one of the same name.
 	mask := "etc/systemd/network/70-" + link + ".network.d/ec2net_alias.conf"
 	if cloud == machine.AWS && f.exist("run/systemd/network/70-"+link+".network.d/eni.conf") && !f.exist(mask) {

@@ -1,6 +1,7 @@
 package guest
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -22,9 +23,13 @@ func TestAgents(t *testing.T) {
 		{"nm-cloud-setup", machine.AWS, file{"etc/systemd/system/timers.target.wants/nm-cloud-setup.timer", ""}, file{}},
 		{"cloud-netconfig", machine.Azure, file{"etc/sysconfig/network/ifcfg-eth0", "CLOUD_NETCONFIG_MANAGE='yes'"}, file{"etc/sysconfig/network/ifcfg-eth0", "CLOUD_NETCONFIG_MANAGE=no"}},
 	} {
-		root := fstest.MapFS{tt.enables.name: {Data: []byte(tt.enables.text)}}
+		root := fstest.MapFS{tt.enables.name: {Data: []byte(tt.enables.text)}, "sys/class/net/eth0/mtu": {}, "sys/class/net/lo/mtu": {}}
 		if got := Agents(root, tt.cloud, "eth0"); len(got) != 1 || got[0].Name != tt.agent || !strings.Contains(got[0].Stop, tt.disables.name) {
 			t.Errorf("%s: got %q", tt.agent, got)
+		}
+		// An address on lo is assigned to one of the real interfaces.
+		if got := Agents(root, tt.cloud, "lo"); !slices.Equal(got, Agents(root, tt.cloud, "eth0")) {
+			t.Errorf("%s, on lo: got %q", tt.agent, got)
 		}
 		if tt.disables.name == "" {
 			clear(root)
