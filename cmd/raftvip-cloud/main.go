@@ -27,7 +27,7 @@ var version = buildinfo.Unknown
 
 // providers are those that a "cloud" block can name as its driver.
 var providers = map[string]cloud.Maker{
-	"aws":           {New: aws.New, Reads: aws.Reads},
+	"aws":           {New: aws.New},
 	"azure":         {New: azure.New, Reads: azure.Reads},
 	"digitalocean":  {New: digitalocean.New},
 	"gcp":           {New: gcp.New, Reads: gcp.Reads},

@@ -236,6 +236,9 @@ func (a *Announcers) follow(file *config.Config, units []unit) {
 			a.tasks[u.key()] = t
 		}
 		changed := t.driver != d || !sameAddresses(t.addresses, u.addresses)
+		if !sameAddresses(t.beside, u.beside) {
+			t.flight.at = 0
+		}
 		t.unit, t.kind, t.driver, t.gone = u, k, d, false
 		if changed {
 			t.flight.at, t.takes = 0, policy.Takes{}

@@ -91,8 +91,11 @@ func (a *Announcers) request(t *task, verb message.Verb) message.Request {
 		Version: message.Version, Do: verb, Node: a.Node, Group: t.group, Epoch: t.schedule.epoch,
 		DeadlineMS: t.timeout.Milliseconds(), Instance: t.instance, Addresses: t.addresses,
 	}
-	if verb == message.Release {
+	switch verb {
+	case message.Release:
 		r.Epoch = t.schedule.releasedEpoch
+	case message.Preflight:
+		r.Beside = t.beside
 	}
 	return r
 }
@@ -193,12 +196,14 @@ func (t *task) answered(now time.Duration, verb message.Verb, answer message.Ans
 	}
 	switch verb {
 	case message.Ensure:
-		t.report.Here, t.report.Holder = true, ""
+		t.report.Here, t.report.Holder = !answer.Pending, ""
 		if t.report.Unready != "" {
 			t.flight.at = now // the cause of the failed preflight check is gone
 		}
 		t.report.Ensured, t.report.Took, t.report.Changed = time.Now().Round(0), took.Seconds(), answer.Changed
-		log.Info("the network delivers the addresses here", "changed", answer.Changed, "took", took.Round(time.Millisecond))
+		if !answer.Pending {
+			log.Info("the network delivers the addresses here", "changed", answer.Changed, "took", took.Round(time.Millisecond))
+		}
 	case message.Observe:
 		if t.report.Here, t.report.Holder = answer.Here, answer.Holder; !answer.Here {
 			log.Warn("the network does not deliver the addresses here; moving them back", "holder", answer.Holder)

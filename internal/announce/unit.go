@@ -31,6 +31,7 @@ type unit struct {
 	by              config.Announcer
 	owned           bool
 	addresses       []message.Address
+	beside          []message.Address // as message.Request.Beside
 	onFailure       config.OnFailure
 }
 
@@ -82,7 +83,30 @@ func unitsOf(file *config.Config, instances []Instance) (out []unit) {
 			}
 		}
 	}
+	setBeside(file, out)
 	return out
+}
+
+// maxBeside keeps a request within message.MaxLine. No provider allows an interface that many addresses.
+const maxBeside = 512
+
+// setBeside tells each cloud unit what the earlier units of its group bring to the same node. A limit
+// then refuses only the instances that no longer fit. Other groups may stay on other nodes, so their
+// addresses count only once the driver sees them here.
+func setBeside(file *config.Config, units []unit) {
+	providers := make(map[string]string)
+	for _, c := range file.Clouds {
+		providers[c.Settings.Name] = c.Settings.Driver
+	}
+	type place struct{ group, provider string }
+	taken := make(map[place][]message.Address)
+	for i, u := range units {
+		if u.by.Kind == config.AnnounceCloud {
+			at := place{u.group, providers[u.by.Name]}
+			units[i].beside = taken[at][:min(len(taken[at]), maxBeside)]
+			taken[at] = append(taken[at], u.addresses...)
+		}
+	}
 }
 
 // sameAddresses reports whether two lists would result in the same request.

@@ -34,7 +34,7 @@ func slotOf(driver string, words []string, a netip.Addr, dev string) cloudSlot {
 }
 
 // checkCloudLimits warns if one node could not hold the addresses of all instances, as it must when
-// the others fail. A driver's preflight sees only one instance.
+// the others fail. A driver's preflight refuses them too, but counts another group only while it is on the node.
 func (l *loader) checkCloudLimits() {
 	drivers := make(map[string]string)
 	for _, c := range l.cfg.Clouds {

@@ -55,6 +55,9 @@ type Request struct {
 	Instance   string    `json:"instance,omitempty"`
 	Addresses  []Address `json:"addresses,omitempty"`
 	Settings   *Settings `json:"settings,omitempty"` // with Hello
+	// Beside, with a cloud's Preflight, has the addresses of the group's earlier instances. They come
+	// to the same node, so they count against the provider's limits.
+	Beside []Address `json:"beside,omitempty"`
 }
 
 // Until returns LeaseEnd on the boottime clock.
@@ -80,6 +83,9 @@ type Answer struct {
 	Holder string `json:"holder,omitempty"`
 	// Changed is true if Ensure had to change something.
 	Changed bool `json:"changed,omitempty"`
+	// Pending is true if the network has accepted all changes of Ensure, but their result cannot be
+	// read now. The addresses count as delivered only once Observe finds them here.
+	Pending bool `json:"pending,omitempty"`
 	// Warning describes a problem that needs attention although the request succeeded, such as one
 	// of two routers being unreachable.
 	Warning string `json:"warning,omitempty"`

@@ -136,7 +136,7 @@ func (c *AWS) tell(r *http.Request) answer {
 			}
 		}
 		if all == nil {
-			break // an empty list is 404; see GetIPv6s in aws/amazon-vpc-cni-k8s
+			break // an item that is not set is 404: "Instance metadata categories" in the EC2 user guide
 		}
 		return text(http.StatusOK, strings.Join(all, "\n"))
 	}
@@ -257,6 +257,9 @@ func (c *AWS) assign(r *http.Request) (object, *awsError) {
 		if err != nil || a.Is4() && !c.subnet.Contains(a) {
 			return nil, &awsError{"InvalidParameterValue", "invalid value for parameter address: " + s}
 		}
+		if a == c.subnet.Addr() || s == "2001:db8::" { // Amazon reserves the first addresses of a subnet
+			return nil, &awsError{"InvalidParameterValue", "Address is in subnet's reserved address range"}
+		}
 		all = append(all, a)
 	}
 	for _, a := range all {
@@ -289,6 +292,11 @@ func (c *AWS) unassign(r *http.Request) (object, *awsError) {
 			return nil, &awsError{"InvalidParameterValue", "Some addresses are not assigned to the interface: " + s}
 		}
 		m.addresses = slices.Delete(m.addresses, i, i+1)
+		for _, e := range c.elastic { // "Multiple IP addresses" in the EC2 user guide
+			if e.private == s {
+				*e = awsElastic{public: e.public}
+			}
+		}
 	}
 	return object{"return": true, "networkInterfaceId": m.nic()}, nil
 }

@@ -11,12 +11,14 @@ import (
 type DigitalOcean struct {
 	Cloud
 	droplet map[string]int // its ID, by reserved IP
+	// locked: an action is pending and prevents others (reserved_ip.yml in digitalocean/openapi).
+	locked  map[string]bool
 	actions actions
 }
 
 // NewDigitalOcean returns a team whose droplets 3 and up have a reserved IP each.
 func NewDigitalOcean(reserved ...string) *DigitalOcean {
-	c := &DigitalOcean{droplet: make(map[string]int)}
+	c := &DigitalOcean{droplet: make(map[string]int), locked: make(map[string]bool)}
 	c.metadata = "/machine/"
 	c.busy = failed(http.StatusUnprocessableEntity, "unprocessable_entity", "Droplet already has a pending event.")
 	c.throttled = failed(http.StatusTooManyRequests, "too_many_requests", "API rate limit exceeded")
@@ -33,7 +35,7 @@ func NewDigitalOcean(reserved ...string) *DigitalOcean {
 			if !there {
 				return failed(http.StatusNotFound, "not_found", "The resource you were accessing could not be found.")
 			}
-			has := object{"ip": ip, "droplet": nil}
+			has := object{"ip": ip, "droplet": nil, "locked": c.locked[ip]}
 			if droplet != 0 {
 				has["droplet"] = object{"id": droplet}
 			}
@@ -69,16 +71,20 @@ func (c *DigitalOcean) assign(r *http.Request) answer {
 	if _, there := c.droplet[ip]; !there || to.Type != "assign" {
 		return failed(http.StatusNotFound, "not_found", "The resource you were accessing could not be found.")
 	}
+	if c.locked[ip] {
+		return failed(http.StatusUnprocessableEntity, "unprocessable_entity", "The reserved IP is locked.")
+	}
 	// https://docs.digitalocean.com/products/networking/reserved-ips/details/limits
 	for other, droplet := range c.droplet {
 		if other != ip && droplet == to.Droplet && strings.Contains(other, ":") == strings.Contains(ip, ":") {
 			return failed(http.StatusUnprocessableEntity, "unprocessable_entity", "The droplet has a reserved IP.")
 		}
 	}
-	a := c.actions.start(c.faults.Steps, "assign_ip", strconv.Itoa(to.Droplet), func() { c.droplet[ip] = to.Droplet })
+	a := c.actions.start(c.faults.Steps, "assign_ip", strconv.Itoa(to.Droplet), func() { c.droplet[ip], c.locked[ip] = to.Droplet, false })
 	if a == nil {
 		return c.busy
 	}
+	c.locked[ip] = !a.over
 	return says(http.StatusCreated, object{"action": a.as("in-progress", "completed")})
 }
 

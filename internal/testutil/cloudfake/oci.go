@@ -61,7 +61,7 @@ func NewOCI(secondary ...string) *OCI {
 	c.handle("GET /20160918/privateIps", signed(func(r *http.Request) answer {
 		all := []*ociPrivate{}
 		for _, p := range c.private {
-			if r.FormValue("subnetId") == p.Subnet && r.FormValue("ipAddress") == p.Address {
+			if r.FormValue("subnetId") == p.Subnet && r.FormValue("ipAddress") == p.Address || r.FormValue("vnicId") == p.VNIC {
 				all = append(all, p)
 			}
 		}

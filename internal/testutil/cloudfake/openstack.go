@@ -115,18 +115,23 @@ func (c *OpenStack) updatePort(r *http.Request) answer {
 	if p == nil {
 		return says(http.StatusNotFound, object{"NeutronError": object{"type": "PortNotFound", "message": "Port could not be found"}})
 	}
-	if c.faults.Forbid == "update_port:allowed_address_pairs" {
-		return says(http.StatusForbidden, object{"NeutronError": object{"type": "PolicyNotAuthorized", "message": c.faults.Forbid + " is disallowed by policy"}})
-	}
-	if !current(r, p.Revision) {
-		return outdated
-	}
 	var to struct {
 		Port struct {
-			Pairs []map[string]string `json:"allowed_address_pairs"`
+			Pairs  []map[string]string `json:"allowed_address_pairs"`
+			Groups []string            `json:"security_groups"`
 		}
 	}
 	read(r, &to)
+	// As in Neutron 21, the number and the policy are checked first. Its revision plugin ignores
+	// If-Match for a change of nothing but pairs.
+	switch {
+	case len(to.Port.Pairs) > 10:
+		return says(http.StatusBadRequest, object{"NeutronError": object{"type": "AllowedAddressPairExhausted"}})
+	case c.faults.Forbid == "update_port:allowed_address_pairs":
+		return c.disallowed()
+	case len(to.Port.Groups) > 0:
+		return says(http.StatusNotFound, object{"NeutronError": object{"type": "SecurityGroupNotFound"}})
+	}
 	p.Pairs = to.Port.Pairs
 	for _, pair := range p.Pairs {
 		if pair["mac_address"] == "" {
@@ -137,7 +142,14 @@ func (c *OpenStack) updatePort(r *http.Request) answer {
 	return ok(object{"port": p})
 }
 
+func (c *OpenStack) disallowed() answer {
+	return says(http.StatusForbidden, object{"NeutronError": object{"type": "PolicyNotAuthorized", "message": c.faults.Forbid + " is disallowed by policy"}})
+}
+
 func (c *OpenStack) updateFloating(r *http.Request) answer {
+	if c.faults.Forbid == "update_floatingip" {
+		return c.disallowed()
+	}
 	for _, f := range c.floating {
 		if f.ID != r.PathValue("id") {
 			continue

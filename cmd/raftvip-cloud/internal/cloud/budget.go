@@ -42,6 +42,7 @@ type move struct {
 	*budgets
 	instance string
 	counted  bool // by mu
+	progress
 }
 
 func (m *move) budget() *budget {
@@ -82,7 +83,7 @@ func (m *move) count() {
 type moveKey struct{}
 
 func (b *budgets) withMove(ctx context.Context, instance string) context.Context {
-	return context.WithValue(ctx, moveKey{}, &move{budgets: b, instance: instance})
+	return context.WithValue(ctx, moveKey{}, &move{budgets: b, instance: instance, progress: progress{accepted: make(map[string]bool)}})
 }
 
 // moveOf returns the move in ctx, or nil. Only Ensure has one, so only Ensure may make changes.

@@ -72,11 +72,11 @@ func (d *Driver) Do(ctx context.Context, r message.Request) (message.Answer, err
 		return message.Answer{}, d.fault(err, r.Do)
 	}
 	var a message.Answer
+	var found warnings
+	ctx = context.WithValue(ctx, warningsKey{}, &found)
 	switch r.Do {
 	case message.Preflight:
-		var found warnings
-		err = p.Preflight(context.WithValue(ctx, warningsKey{}, &found), r.Addresses)
-		a.Warning = strings.Join(found, "; ")
+		err = p.Preflight(ctx, r.Addresses, r.Beside)
 	case message.Observe:
 		var s Location
 		s, err = p.Observe(ctx, r.Addresses)
@@ -85,13 +85,19 @@ func (d *Driver) Do(ctx context.Context, r message.Request) (message.Answer, err
 		ctx, done := d.move(ctx, r)
 		defer done()
 		a.Changed, err = d.ensure(ctx, p, r.Addresses)
-		a.Here = err == nil
+		m := moveOf(ctx)
+		if err = m.explain(err); err == nil && m.unconfirmed != nil {
+			a.Pending = true
+			Warn(ctx, "the provider has accepted the move, but its result is unknown: "+m.unconfirmed.Error())
+		}
+		a.Here = err == nil && !a.Pending
 		if err != nil && errors.Is(context.Cause(ctx), errLapsed) {
 			err = fmt.Errorf("%w: %w", errLapsed, err) // not every library passes the cause on
 		}
 	default:
 		err = &message.Error{Class: message.Config, Text: fmt.Sprintf("%q is not known", r.Do)}
 	}
+	a.Warning = strings.Join(found, "; ")
 	return a, d.fault(err, r.Do)
 }
 
@@ -101,7 +107,8 @@ func (d *Driver) ensure(ctx context.Context, p Provider, all []message.Address) 
 	// A move can change this machine's public source address, which breaks open connections.
 	defer d.gate.next.CloseIdleConnections()
 	var conflict error
-	for pause := 200 * time.Millisecond; ; pause = min(2*pause, 2*time.Second) {
+	for pause := 200 * time.Millisecond; ; pause = min(2*pause, conflictPause(ctx)) {
+		moveOf(ctx).unread = nil
 		did, err := p.Ensure(ctx, all)
 		changed = changed || did
 		if err != nil && ctx.Err() != nil {
@@ -118,6 +125,15 @@ func (d *Driver) ensure(ctx context.Context, p Provider, all []message.Address) 
 		case <-time.After(max(pause, time.Duration(refused.RetryAfterMS)*time.Millisecond)):
 		}
 	}
+}
+
+// conflictPause is the longest pause between the attempts of a move. Blind attempts use up the quota
+// for changes, perhaps in vain.
+func conflictPause(ctx context.Context) time.Duration {
+	if Blind(ctx) {
+		return 10 * time.Second
+	}
+	return 2 * time.Second
 }
 
 // fault formats err on one line and adds the retry delay that the provider asked for.

@@ -41,7 +41,7 @@ func (p *poster) post(ctx context.Context) error {
 	return nil
 }
 
-func (p *poster) Preflight(ctx context.Context, _ []message.Address) error { return p.post(ctx) }
+func (p *poster) Preflight(ctx context.Context, _, _ []message.Address) error { return p.post(ctx) }
 
 func (p *poster) Observe(context.Context, []message.Address) (cloud.Location, error) {
 	return cloud.Location{Holder: "somebody"}, nil

@@ -46,8 +46,16 @@ type lane struct {
 }
 
 func (g *gate) laneOf(r *http.Request) lane {
-	reads := r.Method == http.MethodGet || r.Method == http.MethodHead || g.reads != nil && g.reads(r)
+	reads := r.Method == http.MethodGet || r.Method == http.MethodHead || r.Context().Value(harmlessKey{}) != nil || g.reads != nil && g.reads(r)
 	return lane{r.URL.Host, moveOf(r.Context()) != nil, !reads}
+}
+
+type harmlessKey struct{}
+
+// Harmless marks the context of a request that cannot change anything, whatever its method, so that
+// it needs no lease. An example is an invalid change, whose refusal shows whether changes are permitted.
+func Harmless(ctx context.Context) context.Context {
+	return context.WithValue(ctx, harmlessKey{}, true)
 }
 
 func newGate(reads func(*http.Request) bool) *gate {

@@ -14,12 +14,13 @@ import (
 // with class message.Config.
 type Provider interface {
 	// Preflight returns an error if Ensure could not succeed here: credentials, objects,
-	// permissions. It changes nothing.
-	Preflight(ctx context.Context, all []message.Address) error
+	// permissions. It changes nothing. beside has the addresses of other instances, which count
+	// against limits and are not checked otherwise.
+	Preflight(ctx context.Context, all, beside []message.Address) error
 	// Observe reports whether this machine has all the addresses, and otherwise their holder.
 	Observe(ctx context.Context, all []message.Address) (Location, error)
 	// Ensure moves the addresses to this machine and changes nothing else. It returns when the
-	// cloud confirms the move.
+	// cloud confirms the move, or throttles the confirmation (SkipWait).
 	Ensure(ctx context.Context, all []message.Address) (changed bool, err error)
 }
 

@@ -12,7 +12,7 @@ type (
 	warningsKey struct{}
 )
 
-// Warn reports, during Preflight, a problem that need not prevent a move. It is not safe for
+// Warn reports a problem that need not prevent a move. It is not safe for
 // concurrent use with one context.
 func Warn(ctx context.Context, text string) {
 	if all, ok := ctx.Value(warningsKey{}).(*warnings); ok && !slices.Contains(*all, text) {

@@ -33,16 +33,20 @@ func (p *Provider) findElastic(ctx context.Context, e elastic) (nic, association
 		return own, association{}, err
 	}
 	attempt := "look for " + e.allocation
-	var out struct {
-		All []association `xml:"addressesSet>item"`
-	}
-	if err := p.call(ctx, attempt, act("DescribeAddresses").list("AllocationId", e.allocation), &out); err != nil {
+	found, err := p.associations.Read(ctx, e.allocation, func() ([]association, error) {
+		var out struct {
+			All []association `xml:"addressesSet>item"`
+		}
+		err := p.call(ctx, attempt, act("DescribeAddresses").list("AllocationId", e.allocation), &out)
+		return out.All, err
+	})
+	if err != nil {
 		return own, association{}, err
 	}
-	if len(out.All) != 1 {
+	if len(found) != 1 {
 		return own, association{}, cloud.Fault(attempt, errors.New("there is no such elastic address"), message.Config)
 	}
-	at := out.All[0]
+	at := found[0]
 	if at.Public != e.public.String() {
 		return own, at, cloud.Fault("announce "+e.public.String(), fmt.Errorf("%s is %s", e.allocation, at.Public), message.Config)
 	}
@@ -69,15 +73,22 @@ func (p *Provider) checkElastic(ctx context.Context, e elastic) error {
 	return p.call(ctx, "associate "+e.public.String(), ask.dryRun(), nil)
 }
 
+func (e elastic) leadsTo(a privateAddress) bool {
+	return a.Address == e.private.String() || a.Primary && !e.private.IsValid()
+}
+
 // checkTarget refuses a private address that has another elastic IP, which EC2 would disassociate.
 func (p *Provider) checkTarget(ctx context.Context, own nic, e elastic) error {
 	described, err := p.describe(ctx, own)
+	if err != nil && !cloud.Is(err, message.Auth) {
+		return err
+	}
 	cloud.Optional(ctx, err)
 	for _, to := range described.IPv4 {
-		switch target := to.Address == e.private.String() || to.Primary && !e.private.IsValid(); {
-		case !target || to.Public == "" || to.Allocation == e.allocation:
+		switch {
+		case !e.leadsTo(to) || to.Public == "" || to.Allocation == e.allocation:
 		case to.Allocation == "":
-			cloud.Warn(ctx, fmt.Sprintf("%s replaces this node's automatic public address %s, and the node may then not reach EC2 for minutes after a move; add: to PRIVATE", e.public, to.Public))
+			cloud.Warn(ctx, fmt.Sprintf("%s replaces this node's automatic public address %s, and the node may get none back after a move; add: to PRIVATE", e.public, to.Public))
 		default:
 			return cloud.Fault("associate "+e.public.String(), fmt.Errorf("it would displace %s from %s; name another private address with: to PRIVATE", to.Public, to.Address), message.Config)
 		}
@@ -93,14 +104,17 @@ const associateTimeout = 5 * time.Second
 // observed association by its ID, and then associates the address only if it is still free.
 func (p *Provider) takeElastic(ctx context.Context, e elastic) (bool, error) {
 	own, at, err := p.findElastic(ctx, e)
-	if err != nil && !p.blind(err) || at.holder(e) == own.id {
+	here := at.holder(e) == own.id
+	if err != nil || here && !cloud.Blind(ctx) {
 		return false, err
 	}
 	if err := p.checkTarget(ctx, own, e); err != nil {
 		return false, err
 	}
-	if p.strict && at.ID != "" {
-		if err := p.call(ctx, fmt.Sprintf("take %s from %s", e.public, at.NIC), act("DisassociateAddress").with("AssociationId", at.ID), nil); err != nil {
+	if p.strict && at.ID != "" && !here {
+		err := p.call(ctx, fmt.Sprintf("take %s from %s", e.public, at.NIC), act("DisassociateAddress").with("AssociationId", at.ID), nil)
+		// The association may have ended with the move of its private address. If it has not, EC2 refuses the next step.
+		if err != nil && !(cloud.Blind(ctx) && cloud.Is(err, message.Conflict)) {
 			return false, err
 		}
 	}

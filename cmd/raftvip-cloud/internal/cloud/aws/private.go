@@ -93,36 +93,49 @@ func (i eni) addresses() (all []netip.Addr) {
 
 // describe reads an interface of this machine.
 func (p *Provider) describe(ctx context.Context, own nic) (eni, error) {
-	var out enis
-	if err := p.call(ctx, "look at "+own.id, act("DescribeNetworkInterfaces").list("NetworkInterfaceId", own.id), &out); err != nil {
+	found, err := p.findInterfaces(ctx, "look at "+own.id, act("DescribeNetworkInterfaces").list("NetworkInterfaceId", own.id))
+	if err != nil {
 		return eni{}, err
 	}
-	if len(out.All) == 0 {
+	if len(found) == 0 {
 		return eni{}, cloud.Fault("look at "+own.id, errors.New("EC2 does not list it yet"), message.Conflict)
 	}
-	return out.All[0], nil
+	return found[0], nil
 }
 
-type enis struct {
-	All []eni `xml:"networkInterfaceSet>item"`
+// findInterfaces sends a DescribeNetworkInterfaces action.
+func (p *Provider) findInterfaces(ctx context.Context, attempt string, ask action) ([]eni, error) {
+	return p.interfaces.Read(ctx, fmt.Sprint(ask), func() ([]eni, error) {
+		var out struct {
+			All []eni `xml:"networkInterfaceSet>item"`
+		}
+		err := p.call(ctx, attempt, ask, &out)
+		return out.All, err
+	})
 }
+
+// A holding is the interface that has a private address, and the elastic IP that leads to it, or "".
+type holding struct{ nic, allocation string }
 
 // holders asks which interfaces of the subnet have the addresses.
-func (p *Provider) holders(ctx context.Context, own nic, all []netip.Addr) (map[netip.Addr]string, error) {
-	found := make(map[netip.Addr]string)
+func (p *Provider) holders(ctx context.Context, own nic, all []netip.Addr) (map[netip.Addr]holding, error) {
+	found := make(map[netip.Addr]holding)
 	for name, some := range byFamily(all) {
 		ask := act("DescribeNetworkInterfaces").
 			with("Filter.1.Name", "subnet-id").list("Filter.1.Value", own.subnet).
 			with("Filter.2.Name", name).list("Filter.2.Value", texts(some)...)
-		var out enis
-		if err := p.call(ctx, "find the holder of "+strings.Join(texts(some), ", "), ask, &out); err != nil {
+		listed, err := p.findInterfaces(ctx, "find the holder of "+strings.Join(texts(some), ", "), ask)
+		if err != nil {
 			return nil, err
 		}
-		for _, i := range out.All {
+		for _, i := range listed {
 			for _, a := range i.addresses() {
-				found[a] = i.ID
+				found[a] = holding{nic: i.ID}
 			}
 			for _, a := range i.IPv4 {
+				if ip, err := netip.ParseAddr(a.Address); err == nil {
+					found[ip] = holding{i.ID, a.Allocation}
+				}
 				if a.Primary && i.ID != own.id && slices.Contains(texts(some), a.Address) {
 					return nil, cloud.Fault("take "+a.Address+" from "+i.ID, errors.New("it is the primary address of that interface and cannot be removed"), message.Config)
 				}
@@ -153,64 +166,6 @@ func texts(all []netip.Addr) []string {
 	return s
 }
 
-// checkPrivate returns an error if the addresses could not be assigned to the device's interface.
-func (p *Provider) checkPrivate(ctx context.Context, device string, all []netip.Addr) error {
-	own, err := p.nic(ctx, device)
-	if err != nil {
-		return err
-	}
-	for _, a := range all {
-		item := "subnet-ipv4-cidr-block"
-		if a.Is6() {
-			item = "subnet-ipv6-cidr-blocks"
-		}
-		blocks, err := p.metadata(ctx, own.path(item))
-		if err != nil {
-			return err
-		}
-		if !slices.ContainsFunc(strings.Fields(blocks), func(s string) bool {
-			block, err := netip.ParsePrefix(s)
-			return err == nil && block.Contains(a)
-		}) {
-			return &message.Error{Class: message.Config, Text: fmt.Sprintf("%s is not in subnet %s (%s) of %s; use route to move an address between subnets",
-				a, own.subnet, strings.Join(strings.Fields(blocks), ", "), own.id)}
-		}
-	}
-	if _, err = p.holders(ctx, own, all); err != nil {
-		return err
-	}
-	return p.checkRoom(ctx, own, all)
-}
-
-// checkRoom compares the number of addresses with the limit of the instance type.
-func (p *Provider) checkRoom(ctx context.Context, own nic, wanted []netip.Addr) error {
-	described, err := p.describe(ctx, own)
-	if err != nil {
-		return err
-	}
-	kind, err := p.metadata(ctx, "instance-type")
-	if err != nil {
-		return err
-	}
-	var limits struct {
-		IPv4 int `xml:"instanceTypeSet>item>networkInfo>ipv4AddressesPerInterface"`
-		IPv6 int `xml:"instanceTypeSet>item>networkInfo>ipv6AddressesPerInterface"`
-	}
-	cloud.Optional(ctx, p.call(ctx, "check the address limit of "+kind, act("DescribeInstanceTypes").list("InstanceType", kind), &limits))
-	all := append(described.addresses(), wanted...)
-	slices.SortFunc(all, netip.Addr.Compare)
-	for _, some := range byFamily(slices.Compact(all)) {
-		limit := limits.IPv4
-		if some[0].Is6() {
-			limit = limits.IPv6
-		}
-		if limit > 0 && len(some) > limit {
-			return cloud.Fault("assign addresses to "+own.id, fmt.Errorf("it would have %d of one family, and %s allows %d; use a larger instance type or route", len(some), kind, limit), message.Config)
-		}
-	}
-	return nil
-}
-
 // takePrivate assigns the addresses to the device's interface.
 func (p *Provider) takePrivate(ctx context.Context, device string, all []netip.Addr) (bool, error) {
 	own, err := p.nic(ctx, device)
@@ -218,15 +173,16 @@ func (p *Provider) takePrivate(ctx context.Context, device string, all []netip.A
 		return false, err
 	}
 	holders, err := p.holders(ctx, own, all)
-	if err != nil && !p.blind(err) {
+	if err != nil && !cloud.SkipRead(ctx, err) {
 		return false, err
 	}
-	missing := slices.DeleteFunc(slices.Clone(all), func(a netip.Addr) bool { return holders[a] == own.id })
+	missing := slices.DeleteFunc(slices.Clone(all), func(a netip.Addr) bool {
+		return holders[a].nic == own.id && (p.unassigns(a) || !cloud.Blind(ctx))
+	})
 	for _, some := range byFamily(missing) {
 		from := make(map[string][]netip.Addr)
 		for _, a := range some {
-			// AWS reassigns IPv4 addresses by itself, and IPv6 addresses never.
-			if id := holders[a]; id != "" && (p.strict || a.Is6()) {
+			if id := holders[a].nic; id != "" && p.unassigns(a) {
 				from[id] = append(from[id], a)
 			}
 		}
@@ -242,8 +198,12 @@ func (p *Provider) takePrivate(ctx context.Context, device string, all []netip.A
 	if len(missing) == 0 {
 		return false, p.delivered(ctx, own, all) // EC2's list may be ahead of the move, or stale
 	}
-	return true, p.confirm(ctx, own, missing)
+	return true, p.confirm(ctx, own, all)
 }
+
+// unassigns reports whether a move begins by taking the address from its holder. AWS can reassign
+// only IPv4 addresses in one step.
+func (p *Provider) unassigns(a netip.Addr) bool { return p.strict || a.Is6() }
 
 // unassign takes addresses of one family from another interface.
 func (p *Provider) unassign(ctx context.Context, id string, all []netip.Addr) error {

@@ -24,13 +24,15 @@ import (
 
 // Provider is a region of AWS, seen from one of its instances.
 type Provider struct {
-	client      *http.Client
-	endpoint    string
-	region      string
-	credentials aws.CredentialsProvider
-	signer      *v4.Signer
-	meta        *imds.Client
-	strict      bool
+	client       *http.Client
+	endpoint     string
+	region       string
+	credentials  aws.CredentialsProvider
+	signer       *v4.Signer
+	meta         *imds.Client
+	strict       bool
+	interfaces   cloud.Memory[[]eni]
+	associations cloud.Memory[[]association]
 }
 
 // New returns a provider. It asks the metadata for the region and the domain of AWS where these are not
@@ -72,16 +74,15 @@ func New(ctx context.Context, s message.Cloud, client *http.Client) (cloud.Provi
 	return p, nil
 }
 
-// Preflight implements cloud.Provider. It cannot check the permission to assign private addresses,
-// because AWS has no dry run for that.
-func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
+// Preflight implements cloud.Provider.
+func (p *Provider) Preflight(ctx context.Context, all, beside []message.Address) error {
 	w, err := p.parse(all)
 	if err != nil {
 		return err
 	}
-	var errs []error
+	errs := []error{p.checkLimits(ctx, all, beside)}
 	for device, addresses := range w.private {
-		errs = append(errs, p.checkPrivate(ctx, device, addresses))
+		errs = append(errs, p.checkPrivate(ctx, device, addresses, w.elastic))
 	}
 	for _, e := range w.elastic {
 		errs = append(errs, p.checkElastic(ctx, e))
@@ -114,7 +115,13 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Lo
 			return cloud.Location{}, err
 		}
 		for _, a := range addresses {
-			see(own.id, holders[a])
+			see(own.id, holders[a].nic)
+		}
+		// EC2 lists an address before it has arrived.
+		if err := p.delivered(ctx, own, addresses); cloud.Is(err, message.Conflict) {
+			see(own.id, "")
+		} else if err != nil {
+			return cloud.Location{}, err
 		}
 	}
 	for _, e := range w.elastic {
@@ -158,7 +165,3 @@ func (p *Provider) Ensure(ctx context.Context, all []message.Address) (changed b
 	}
 	return changed, errors.Join(errs...)
 }
-
-// blind reports whether a move goes on although a read has failed. EC2 throttles reads and changes
-// separately, and only fencing strict needs to know the holder.
-func (p *Provider) blind(err error) bool { return !p.strict && cloud.Is(err, message.Throttled) }

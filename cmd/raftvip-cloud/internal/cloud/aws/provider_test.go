@@ -46,16 +46,16 @@ func subnet(all ...message.Address) *cloudfake.AWS {
 	return f
 }
 
-var maker = cloud.Maker{New: aws.New, Reads: aws.Reads}
+var maker = cloud.Maker{New: aws.New}
 
 func TestContract(t *testing.T) {
 	for name, c := range map[string]cloudtest.Contract{
-		"private address":         {Address: private, Settings: settings, Slow: true, Blind: true},
+		"private address":         {Address: private, Settings: settings, Slow: true},
 		"private address, strict": {Address: private, Settings: strict, Slow: true},
 		"IPv6 address":            {Address: six, Settings: settings, Slow: true},
-		"elastic address":         {Address: elastic, Settings: settings, Blind: true},
+		"elastic address":         {Address: elastic, Settings: settings},
 		"elastic address, strict": {Address: elastic, Settings: strict},
-		"route":                   {Address: cloudtest.Address("172.31.255.10", "route", "rtb-1"), Settings: settings, Blind: true},
+		"route":                   {Address: cloudtest.Address("172.31.255.10", "route", "rtb-1"), Settings: settings},
 	} {
 		c.Maker, c.Self, c.Next = maker, "lb1", "lb2"
 		c.New = func() cloudtest.World { return subnet(c.Address) }
@@ -142,6 +142,12 @@ func TestOwnElasticIPStays(t *testing.T) {
 	if lb1.Own(1, elastic).OK {
 		t.Error("ensure has succeeded")
 	}
+	f.Set(cloudfake.Faults{ThrottleReads: true})
+	restarted, _ := nodes(t, f)
+	if lb1.Own(1, elastic).OK || restarted.Own(1, elastic).OK {
+		t.Error("ensure has succeeded while reads are throttled")
+	}
+	f.Set(cloudfake.Faults{})
 	lb1.Takes(1, private, cloudtest.Address("198.51.100.7", "elastic_ip", "eipalloc-1", "to", "10.0.0.50"))
 	cloudtest.Holds(t, f, "lb1", "198.51.100.7", "198.51.100.9")
 }
@@ -185,6 +191,7 @@ func TestListedIsNotDelivered(t *testing.T) {
 			t.Fatal("ensure has succeeded before the metadata has the address")
 		}
 	}
+	lb1.Sees(false, private)
 }
 
 func TestDefaultRoute(t *testing.T) {
@@ -213,4 +220,52 @@ func TestMetadataBypassesTheProxy(t *testing.T) {
 	// This reaches the same listener, but Go does not exempt it from the proxy.
 	s.Metadata = strings.Replace(s.Metadata, "127.0.0.1", "0.0.0.0", 1)
 	cloudtest.Start(t, maker, s).Ready("", private)
+}
+
+func TestLimitsAcrossInstances(t *testing.T) {
+	lb1, _ := nodes(t, subnet())
+	others := cloudtest.Addresses("10.0.0.51", 3, "private_ip")
+	others[0].Device = "" // another name of the same interface
+	lb1.Overflows("t3.small allows 4", private, append(others, six, routed)...)
+	lb1.Overflows("same private address", elastic, cloudtest.Address("198.51.100.9", "elastic_ip", "eipalloc-2"))
+	lb1.Overflows("same private address", elastic, cloudtest.Address("198.51.100.9", "elastic_ip", "eipalloc-2", "to", "10.0.0.1"))
+}
+
+func TestPermissionsForPrivateAddresses(t *testing.T) {
+	f := subnet(private, six)
+	fast, _ := nodes(t, f)
+	fenced := cloudtest.Start(t, maker, strict(cloudtest.Serve(t, f), "lb1"))
+	for _, action := range []string{"AssignPrivateIpAddresses", "AssignIpv6Addresses", "UnassignIpv6Addresses", "UnassignPrivateIpAddresses"} {
+		f.Set(cloudfake.Faults{Forbid: action})
+		fenced.Refuses(message.Auth, "ec2:"+action, private, six)
+	}
+	fast.Ready("", private, six) // it never unassigns an IPv4 address
+	if f.Changes() != 0 {
+		t.Errorf("preflight has made %d changes", f.Changes())
+	}
+}
+
+func TestThrottledFirstRoute(t *testing.T) {
+	f := subnet()
+	lb1, _ := nodes(t, f)
+	f.Set(cloudfake.Faults{ThrottleReads: true})
+	if a := lb1.OwnWithin(10*time.Second, routed); !a.OK {
+		t.Error(a.Error)
+	}
+	cloudtest.Holds(t, f, "lb1", "172.31.255.10")
+}
+
+// "Multiple IP addresses" in the EC2 user guide: unassigning an address disassociates its elastic IP.
+func TestStrictKeepsTheElasticIP(t *testing.T) {
+	f := subnet()
+	fast, lb2 := nodes(t, f)
+	public := cloudtest.Address("198.51.100.7", "elastic_ip", "eipalloc-1", "to", "10.0.0.50")
+	lb2.Takes(1, private, public)
+	fast.Ready("", private)
+	fenced := cloudtest.Start(t, maker, strict(cloudtest.Serve(t, f), "lb1"))
+	fenced.Refuses(message.Config, "elastic_ip eipalloc-1 to 10.0.0.50", private)
+	fenced.Ready("", private, public)
+	f.Set(cloudfake.Faults{ThrottleReads: true})
+	fenced.Takes(2, private, public)
+	cloudtest.Holds(t, f, "lb1", "10.0.0.50", "198.51.100.7")
 }

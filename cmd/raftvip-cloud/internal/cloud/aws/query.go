@@ -50,16 +50,15 @@ func (a action) reads() bool {
 	return strings.HasPrefix(a["Action"][0], "Describe") || url.Values(a).Get("DryRun") == "true"
 }
 
-type readKey struct{}
-
-// Reads reports whether a request is read-only. The method does not tell: EC2 always uses POST.
-func Reads(r *http.Request) bool { return r.Context().Value(readKey{}) != nil }
-
 // call carries an action out. The answer is read into out, if that is not nil.
 func (p *Provider) call(ctx context.Context, attempt string, a action, out any) error {
-	if a.reads() {
-		ctx = context.WithValue(ctx, readKey{}, true)
+	if a.reads() { // the method does not tell: EC2 always uses POST
+		return p.send(cloud.Harmless(ctx), attempt, a, out)
 	}
+	return cloud.Change(ctx, attempt, func() error { return p.send(ctx, attempt, a, out) })
+}
+
+func (p *Provider) send(ctx context.Context, attempt string, a action, out any) error {
 	body := []byte(url.Values(a).Encode())
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, p.endpoint, bytes.NewReader(body))
 	if err != nil {

@@ -111,7 +111,7 @@ func (p *Provider) mayRoute(ctx context.Context, attempt string, r routes, table
 // takeRoutes points the routes to this machine.
 func (p *Provider) takeRoutes(ctx context.Context, r routes) (changed bool, err error) {
 	own, found, err := p.findRoutes(ctx, r)
-	blind := p.blind(err)
+	blind := cloud.SkipRead(ctx, err)
 	if err != nil && !blind {
 		return false, err
 	}
@@ -120,7 +120,11 @@ func (p *Provider) takeRoutes(ctx context.Context, r routes) (changed bool, err 
 		if found[table].target == own.id {
 			continue
 		}
-		err := p.call(ctx, fmt.Sprintf("route %s to %s in %s", r.destination, own.id, table), r.lead(table, own, blind || found[table].target != ""), nil)
+		attempt := fmt.Sprintf("route %s to %s in %s", r.destination, own.id, table)
+		err := p.call(ctx, attempt, r.lead(table, own, blind || found[table].target != ""), nil)
+		if blind && cloud.Is(err, message.Conflict) && p.call(ctx, attempt, r.lead(table, own, false), nil) == nil {
+			err = nil // there was no route to replace
+		}
 		changed = changed || err == nil
 		errs = append(errs, err)
 	}

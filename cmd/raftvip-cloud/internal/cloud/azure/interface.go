@@ -62,6 +62,15 @@ func (n *nic) UnmarshalJSON(b []byte) error {
 // MarshalJSON implements json.Marshaler.
 func (n *nic) MarshalJSON() ([]byte, error) { return json.Marshal(n.whole) }
 
+func (n *nic) clone() (*nic, error) {
+	b, err := n.MarshalJSON()
+	if err != nil {
+		return nil, err
+	}
+	c := new(nic)
+	return c, c.UnmarshalJSON(b)
+}
+
 func (n *nic) find(a netip.Addr) *configuration {
 	i := slices.IndexFunc(n.Properties.Addresses, func(c configuration) bool { return c.Properties.Address.Addr == a })
 	if i < 0 {

@@ -20,18 +20,18 @@ type move struct {
 }
 
 // plan returns the move, or the reason why it would fail or do harm.
-func (n network) plan(all []configured) (move, error) {
+func (n network) plan(ctx context.Context, all []configured, beside []message.Address) (move, error) {
 	m := move{make(map[*nic][]configured), make(map[*nic][]netip.Addr)}
 	for _, a := range all {
 		own, err := n.own(a.device)
 		if err != nil {
 			return m, err
 		}
-		if own.delivers(a) {
+		if own.delivers(a) && !cloud.Blind(ctx) {
 			continue
 		}
 		from := n.holder(own, a.address)
-		if err := m.obstacle(a, from, own); err != nil {
+		if err := obstacle(a, from, own); err != nil {
 			return m, cloud.Fault(fmt.Sprintf("move %s to %s", a.address, own.Name), err, message.Config)
 		}
 		m.gain[own] = append(m.gain[own], a)
@@ -39,15 +39,40 @@ func (n network) plan(all []configured) (move, error) {
 			m.lose[from] = append(m.lose[from], a.address)
 		}
 	}
+	for own, some := range m.gain {
+		if err := n.checkRoom(own, some, beside); err != nil {
+			return m, err
+		}
+	}
 	return m, nil
 }
 
-func (m move) obstacle(a configured, from, to *nic) error {
-	hasIPv6 := slices.ContainsFunc(to.Properties.Addresses, func(c configuration) bool { return c.Properties.Address.Is6() }) ||
-		slices.ContainsFunc(m.gain[to], func(other configured) bool { return other.address.Is6() })
-	if a.address.Is6() && from != to && hasIPv6 {
-		return errors.New("an interface can have only one IPv6 address; use route or a load balancer")
+// maxConfigurations is Azure's limit for the private addresses of an interface.
+const maxConfigurations = 256
+
+// checkRoom checks that an interface can have more addresses, together with those of other instances.
+func (n network) checkRoom(own *nic, more []configured, beside []message.Address) error {
+	var has, wanted, others []netip.Addr
+	for _, c := range own.Properties.Addresses {
+		has = append(has, c.Properties.Address.Addr)
 	}
+	for _, a := range more {
+		wanted = append(wanted, a.address)
+	}
+	for _, a := range beside {
+		if i, err := n.own(a.Device); err == nil && i == own {
+			others = append(others, a.Address)
+		}
+	}
+	for _, a := range wanted {
+		if a.Is6() && slices.ContainsFunc(slices.Concat(has, wanted, others), func(other netip.Addr) bool { return other.Is6() && other != a }) && own.find(a) == nil {
+			return cloud.Fault(fmt.Sprintf("move %s to %s", a, own.Name), errors.New("an interface can have only one IPv6 address; use route or a load balancer"), message.Config)
+		}
+	}
+	return cloud.Fits("addresses on "+own.Name, "Azure", maxConfigurations, has, wanted, others)
+}
+
+func obstacle(a configured, from, to *nic) error {
 	if from == nil || from == to && a.public == "" {
 		return nil
 	}
@@ -62,8 +87,8 @@ func (m move) obstacle(a configured, from, to *nic) error {
 }
 
 // checkConfigured checks the move, and the permissions for the interfaces at both of its ends.
-func (p *Provider) checkConfigured(ctx context.Context, n network, all []configured) error {
-	if _, err := n.plan(all); err != nil {
+func (p *Provider) checkConfigured(ctx context.Context, n network, all []configured, beside []message.Address) error {
+	if _, err := n.plan(ctx, all, beside); err != nil {
 		return err
 	}
 	var needs []need
@@ -104,27 +129,26 @@ func (p *Provider) checkPublic(ctx context.Context, a configured, holder *nic) e
 
 // takeConfigured moves IP configurations to this machine.
 func (p *Provider) takeConfigured(ctx context.Context, n network, all []configured) (changed bool, err error) {
-	m, err := n.plan(all)
+	m, err := n.plan(ctx, all, nil)
 	if err != nil {
 		return false, err
 	}
-	write := func(attempt string, i *nic) error {
-		err := i.Properties.State.idle(i.Name)
-		if err == nil {
+	write := func(attempt string, read *nic, edit func(*nic)) error {
+		i, err := read.clone() // a later attempt may start from the same read
+		if err = cmp.Or(err, read.Properties.State.idle(read.Name)); err == nil {
+			edit(i)
 			err = p.put(ctx, attempt, i.ID, i.Etag, i)
 		}
 		changed = changed || err == nil
 		return err
 	}
 	for i, some := range m.lose {
-		i.remove(some)
-		if err := write(fmt.Sprintf("take %s from %s", some, i.Name), i); err != nil {
+		if err := write(fmt.Sprintf("take %s from %s", some, i.Name), i, func(i *nic) { i.remove(some) }); err != nil {
 			return changed, err
 		}
 	}
 	for i, some := range m.gain {
-		i.add(some)
-		if err := write("add IP configurations to "+i.Name, i); err != nil {
+		if err := write("add IP configurations to "+i.Name, i, func(i *nic) { i.add(some) }); err != nil {
 			return changed, err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -30,6 +31,8 @@ type Provider struct {
 	project  string // the subscription of the route tables
 	self     machine
 	moving   cloud.ChangeLock // to change network interfaces
+	networks cloud.Memory[network]
+	tables   cloud.Memory[routeTable]
 }
 
 // A machine is this one, as the metadata have it.
@@ -161,17 +164,17 @@ func (p *Provider) fetch(ctx context.Context, all []message.Address) (wanted, ne
 	if err != nil {
 		return w, network{}, err
 	}
-	n, err := p.network(ctx, w)
+	n, err := p.networks.Read(ctx, fmt.Sprint(all), func() (network, error) { return p.network(ctx, w) })
 	return w, n, err
 }
 
 // Preflight implements cloud.Provider.
-func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
+func (p *Provider) Preflight(ctx context.Context, all, beside []message.Address) error {
 	w, n, err := p.fetch(ctx, all)
 	if err != nil {
 		return err
 	}
-	errs := []error{p.checkConfigured(ctx, n, w.configured)}
+	errs := []error{p.checkConfigured(ctx, n, w.configured, cloud.MovedBy("nic_ip", beside))}
 	for _, r := range w.routes {
 		errs = append(errs, p.checkRoute(ctx, n, r))
 	}

@@ -233,3 +233,50 @@ func TestOldTokenIsReplaced(t *testing.T) {
 		})
 	}
 }
+
+func TestLimitsAcrossInstances(t *testing.T) {
+	lb1, _ := nodes(t, subscription())
+	lb1.Overflows("one IPv6", cloudtest.Address("2001:db8::50", "nic_ip"), cloudtest.Address("2001:db8::51", "nic_ip"), configured, routed)
+	lb1.Overflows("allows 256", configured, cloudtest.Addresses("10.0.1.0", 255, "nic_ip")...)
+}
+
+// refusing answers the nth PUT with an error.
+func refusing(f http.Handler, nth int32, status int, code string) http.HandlerFunc {
+	var puts atomic.Int32
+	return func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPut && puts.Add(1) == nth {
+			http.Error(w, `{"error": {"code": "`+code+`"}}`, status)
+			return
+		}
+		f.ServeHTTP(w, r)
+	}
+}
+
+// "Throttling Resource Manager requests" describes the lock. A failed holder may have been deleted.
+func TestPassingRefusals(t *testing.T) {
+	for code, status := range map[string]int{"RetryableErrorDueToAnotherOperation": http.StatusTooManyRequests, "ResourceNotFound": http.StatusNotFound} {
+		lb1, _ := nodes(t, refusing(subscription(configured), 1, status, code))
+		lb1.Takes(1, configured)
+	}
+}
+
+// The second attempt cannot see that the first has removed the address from its holder.
+func TestThrottledMoveResumes(t *testing.T) {
+	f := subscription(configured)
+	lb1, _ := nodes(t, refusing(f, 2, http.StatusBadRequest, "PrivateIPAddressIsBeingCleanedUp"))
+	lb1.Ready("", configured)
+	f.Set(cloudfake.Faults{ThrottleReads: true})
+	lb1.Takes(1, configured)
+	cloudtest.Holds(t, f, "lb1", "10.0.0.50")
+	cloudtest.Holds(t, f, "lb2", "10.0.0.2", "10.0.0.60")
+}
+
+func TestThrottledPollIsPending(t *testing.T) {
+	f := subscription(routed)
+	lb1, _ := nodes(t, f)
+	lb1.Ready("", routed)
+	f.Set(cloudfake.Faults{ThrottleReads: true, Steps: 1})
+	if a := lb1.Own(1, routed); !a.OK || !a.Pending || a.Here || !strings.Contains(a.Warning, "TooManyRequests") {
+		t.Errorf("%+v, %v", a, a.Error)
+	}
+}

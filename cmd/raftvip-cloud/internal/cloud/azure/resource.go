@@ -80,7 +80,11 @@ func (p *Provider) call(ctx context.Context, attempt, method, id string, header 
 		var says struct{ Error problem }
 		// A proxy may answer in another format; then only the status is available.
 		_ = json.Unmarshal(content, &says)
-		return nil, cloud.Fault(attempt, fmt.Errorf("%s %w", answer.Status, says.Error), says.Error.class(cloud.ClassOf(answer.StatusCode)))
+		class := cloud.ClassOf(answer.StatusCode)
+		if answer.StatusCode == http.StatusNotFound && method == http.MethodPut {
+			class = message.Conflict // what was just read is gone, so the next attempt reads again
+		}
+		return nil, cloud.Fault(attempt, fmt.Errorf("%s %w", answer.Status, says.Error), says.Error.class(class))
 	}
 	if err := json.Unmarshal(content, out); err != nil {
 		return nil, cloud.Fault(attempt, fmt.Errorf("read the answer: %w", err), message.Retryable)
@@ -97,7 +101,8 @@ func (p problem) Error() string { return p.Code + ": " + p.Message }
 func (p problem) class(other message.Class) message.Class {
 	switch p.Code {
 	case "PrivateIPAddressInUse", "PrivateIPAddressIsAllocated", "PrivateIPAddressIsBeingCleanedUp", "PublicIPAddressInUse",
-		"ReferencedResourceNotProvisioned", "RetryableError", "CanceledAndSupersededDueToAnotherOperation": // whatever their status
+		"ReferencedResourceNotProvisioned", "RetryableError", "RetryableErrorDueToAnotherOperation", "AnotherOperationInProgress",
+		"CanceledAndSupersededDueToAnotherOperation": // whatever their status
 		return message.Conflict
 	}
 	return other
@@ -110,19 +115,28 @@ func (p *Provider) put(ctx context.Context, attempt, id, version string, in any)
 	if version == "" {
 		header = http.Header{"If-None-Match": {"*"}}
 	}
-	header, err := p.call(ctx, attempt, http.MethodPut, id, header, in, &struct{}{})
-	if err != nil {
-		return err
-	}
-	at := header.Get("Azure-AsyncOperation")
+	return cloud.Change(ctx, attempt+" "+id, func() error {
+		answer, err := p.call(ctx, attempt, http.MethodPut, id, header, in, &struct{}{})
+		if err != nil {
+			return err
+		}
+		return p.wait(ctx, attempt, answer.Get("Azure-AsyncOperation"))
+	})
+}
+
+// wait waits for the operation at a URL, which is "" if the change is already done.
+func (p *Provider) wait(ctx context.Context, attempt, at string) error {
 	for at != "" {
 		var o struct {
 			Status string
 			Error  problem
 		}
-		if err := p.get(ctx, attempt+": wait", at, &o); cloud.Is(err, message.Config) {
+		switch err := p.get(ctx, attempt+": wait", at, &o); {
+		case cloud.SkipWait(ctx, err):
+			return nil
+		case cloud.Is(err, message.Config):
 			return &message.Error{Class: message.Conflict, Text: err.Error()} // the resource's state tells the result
-		} else if err != nil {
+		case err != nil:
 			return err
 		}
 		switch o.Status {

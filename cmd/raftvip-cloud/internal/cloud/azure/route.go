@@ -53,10 +53,24 @@ func (p *Provider) tableID(r routed) string {
 	return networkPath(p.project, r.group) + "routeTables/" + r.table
 }
 
+type routeTable struct {
+	Properties struct {
+		Routes  []route
+		Subnets []reference
+	}
+}
+
+func (p *Provider) table(ctx context.Context, r routed) (routeTable, error) {
+	return p.tables.Read(ctx, p.tableID(r), func() (table routeTable, err error) {
+		err = p.get(ctx, "read route table "+r.group+"/"+r.table, p.tableID(r), &table)
+		return table, err
+	})
+}
+
 // findRoute returns the route to the address, or the zero value.
 func (p *Provider) findRoute(ctx context.Context, r routed) (route, error) {
-	var table struct{ Properties struct{ Routes []route } }
-	if err := p.get(ctx, "read route table "+r.group+"/"+r.table, p.tableID(r), &table); err != nil {
+	table, err := p.table(ctx, r)
+	if err != nil {
 		return route{}, err
 	}
 	for _, at := range table.Properties.Routes {
@@ -85,8 +99,8 @@ func (p *Provider) checkRoute(ctx context.Context, n network, r routed) error {
 	if !own.Properties.Forwarding {
 		return cloud.Fault(fmt.Sprintf("route %s to %s", r.destination, hop), errors.New("IP forwarding of "+own.Name+" is off, so the network drops the packets"), message.Config)
 	}
-	var table struct{ Properties struct{ Subnets []reference } }
-	if err := p.get(ctx, "read route table "+r.group+"/"+r.table, p.tableID(r), &table); err != nil {
+	table, err := p.table(ctx, r)
+	if err != nil {
 		return err
 	}
 	ownSubnet := func(s reference) bool { return strings.EqualFold(s.ID, own.first().Properties.Subnet.ID) }
@@ -103,7 +117,7 @@ func (p *Provider) takeRoute(ctx context.Context, n network, r routed) (bool, er
 		return false, err
 	}
 	at, err := p.findRoute(ctx, r)
-	if err := cmp.Or(err, at.Properties.State.idle("route "+at.Name)); err != nil || at.delivers(hop) {
+	if err := cmp.Or(err, at.Properties.State.idle("route "+at.Name)); err != nil || at.delivers(hop) && !cloud.Blind(ctx) {
 		return false, err
 	}
 	var to route

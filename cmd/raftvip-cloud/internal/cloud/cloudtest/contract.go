@@ -38,7 +38,7 @@ type Contract struct {
 	// Swaps: the cloud refuses a late request by itself, as somebody else has moved the address since.
 	Swaps  bool
 	Tells  bool // credentials that only allow GET are noticed before they are needed
-	Blind  bool // a change needs no read before it
+	Fresh  bool // a change is safe only after a fresh read
 	Scarce bool // changes have so small a quota that a refused one is not repeated soon
 }
 
@@ -49,9 +49,11 @@ func (c Contract) Check(t *testing.T) {
 	t.Run("refused", c.refused)
 	t.Run("busy", c.busy)
 	t.Run("reads are throttled", c.throttledReads)
+	t.Run("the result cannot be read", c.unconfirmed)
 	if c.Next == "" {
 		return
 	}
+	t.Run("the last read is outdated", c.outdated)
 	t.Run("late, with the gate", func(t *testing.T) { c.late(t, true) })
 	t.Run("late, without the gate", func(t *testing.T) { c.late(t, false) })
 }
@@ -138,22 +140,6 @@ func (c Contract) busy(t *testing.T) {
 	n := Start(t, c.Maker, settings(c.Self))
 	if c.Scarce {
 		fails(t, n.OwnWithin(2*time.Second, c.Address), message.Conflict)
-	}
-	n.Takes(1, c.Address)
-	Holds(t, w, c.Self, c.Address.Address.String())
-}
-
-// throttledReads has a standby use up the quota for reads before it becomes the owner.
-func (c Contract) throttledReads(t *testing.T) {
-	w, settings := c.start(t)
-	n := Start(t, c.Maker, settings(c.Self))
-	n.Ready("", c.Address)
-	w.Set(cloudfake.Faults{ThrottleReads: true, RetryAfter: time.Minute})
-	if a := n.Ask(message.Observe, c.Address); !a.OK { // a driver may answer from its cache
-		fails(t, a, message.Throttled)
-	}
-	if !c.Blind {
-		w.Set(cloudfake.Faults{})
 	}
 	n.Takes(1, c.Address)
 	Holds(t, w, c.Self, c.Address.Address.String())

@@ -1,6 +1,7 @@
 package cloudtest
 
 import (
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -65,4 +66,23 @@ func Holds(t *testing.T, w World, machine string, addresses ...string) {
 			t.Errorf("%s is with %q, want %q", a, got, machine)
 		}
 	}
+}
+
+// Addresses returns consecutive addresses with the same words.
+func Addresses(first string, count int, words ...string) (all []message.Address) {
+	for a := netip.MustParseAddr(first); len(all) < count; a = a.Next() {
+		all = append(all, Address(a.String(), words...))
+	}
+	return all
+}
+
+// Overflows fails the test unless Preflight refuses the address with the text when other instances
+// have all of beside, and accepts it when they have one less.
+func (n *Node) Overflows(text string, a message.Address, beside ...message.Address) {
+	n.t.Helper()
+	n.Beside = beside[1:]
+	n.Ready("", a)
+	n.Beside = beside
+	n.Refuses(message.Config, text, a)
+	n.Beside = nil
 }

@@ -19,6 +19,9 @@ import (
 
 // A Node has a driver. One request at a time.
 type Node struct {
+	// Beside is sent with each Preflight, as the addresses of other instances.
+	Beside []message.Address
+
 	t       testing.TB
 	in      io.WriteCloser
 	answers *json.Decoder
@@ -78,7 +81,7 @@ func owned(epoch uint64, all []message.Address) message.Request {
 // Ask asks for Preflight or Observe, as a node that does not own.
 func (n *Node) Ask(do message.Verb, all ...message.Address) message.Answer {
 	n.t.Helper()
-	return n.ask(message.Request{Do: do, Group: "default", Instance: "WEB", Addresses: all, DeadlineMS: time.Minute.Milliseconds()})
+	return n.ask(message.Request{Do: do, Group: "default", Instance: "WEB", Addresses: all, Beside: n.Beside, DeadlineMS: time.Minute.Milliseconds()})
 }
 
 func (n *Node) ask(r message.Request) message.Answer {

@@ -48,14 +48,34 @@ func New(_ context.Context, c message.Cloud, client *http.Client) (cloud.Provide
 	return p, nil
 }
 
-// Preflight checks that the reserved IPs exist and fit. It cannot check the token's permission to assign
-// them, because the API has no dry run.
-func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
+// Preflight checks that the reserved IPs exist and fit, and that the token may assign them.
+func (p *Provider) Preflight(ctx context.Context, all, beside []message.Address) error {
 	self, _, err := p.fetch(ctx, all)
 	if err != nil {
 		return err
 	}
-	return p.checkRoom(ctx, self, all)
+	err = p.checkRoom(ctx, self, all, beside)
+	for _, a := range all {
+		err = errors.Join(err, p.mayAssign(ctx, a))
+	}
+	return err
+}
+
+// mayAssign asks for an action of a type that does not exist, because the API has no dry run. The
+// scope reserved_ip:update applies to the endpoint, whatever the type.
+func (p *Provider) mayAssign(ctx context.Context, a message.Address) error {
+	path := "v2/reserved_ips/"
+	if a.Address.Is6() {
+		path = "v2/reserved_ipv6/"
+	}
+	r, err := p.api.NewRequest(ctx, http.MethodPost, path+a.Address.String()+"/actions", godo.ActionRequest{"type": "raftvip_preflight"})
+	if err == nil {
+		_, err = p.api.Do(cloud.Harmless(ctx), r, nil)
+	}
+	if err := fault("check the token's scope reserved_ip:update", err); cloud.Is(err, message.Auth) {
+		return err
+	}
+	return nil
 }
 
 // Observe asks which droplets the reserved IPs are assigned to.
@@ -87,23 +107,33 @@ func (p *Provider) Ensure(ctx context.Context, all []message.Address) (changed b
 			continue
 		}
 		changed = true
-		if e := p.assign(ctx, r.Address, self); e != nil {
-			err = errors.Join(err, fault(fmt.Sprintf("assign reserved IP %s to droplet %d", r.Address.Address, self), e))
-		}
+		attempt := fmt.Sprintf("assign reserved IP %s to droplet %d", r.Address.Address, self)
+		err = errors.Join(err, cloud.Change(ctx, attempt, func() error { return p.assign(ctx, attempt, r, self) }))
 	}
 	return changed, err
 }
 
 // assign assigns a reserved IP to this droplet and waits for the result.
-func (p *Provider) assign(ctx context.Context, a message.Address, self int) error {
+func (p *Provider) assign(ctx context.Context, attempt string, r reserved, self int) error {
+	a := r.Address
 	assign := p.api.ReservedIPActions.Assign
 	if a.Address.Is6() {
 		assign = p.api.ReservedIPV6Actions.Assign
 	}
 	action, _, err := assign(ctx, a.Address.String(), self)
-	if err != nil {
+	if refused := fault(attempt, err); r.locked && cloud.Is(refused, message.Config) {
+		return cloud.Fault(attempt, err, message.Conflict)
+	} else if refused != nil {
+		return refused
+	}
+	if err := fault(attempt, p.wait(ctx, action, a, self)); !cloud.SkipWait(ctx, err) {
 		return err
 	}
+	return nil
+}
+
+// wait waits until an action has brought a reserved IP to this droplet.
+func (p *Provider) wait(ctx context.Context, action *godo.Action, a message.Address, self int) error {
 	for pause := 100 * time.Millisecond; action.Status == godo.ActionInProgress; pause = min(2*pause, time.Second) {
 		select {
 		case <-ctx.Done():
@@ -116,17 +146,22 @@ func (p *Provider) assign(ctx context.Context, a message.Address, self int) erro
 		}
 		action = next
 	}
-	droplet, err := p.holder(ctx, a)
-	if err == nil && droplet != self {
-		err = fmt.Errorf("action %d is %s, but the address has not moved", action.ID, action.Status)
+	now, err := p.find(ctx, a)
+	if err != nil || now.droplet == self {
+		return err
 	}
-	return err
+	class := message.Conflict // the action still runs, or the read lags
+	if action.Status == "errored" {
+		class = message.Retryable
+	}
+	return &message.Error{Class: class, Text: fmt.Sprintf("action %d is %s, but the address has not moved", action.ID, action.Status)}
 }
 
 // A reserved IP and the ID of the droplet that it is assigned to, or 0.
 type reserved struct {
 	message.Address
 	droplet int
+	locked  bool // by a pending action
 }
 
 // fetch returns this droplet's ID and the current assignments of the reserved IPs.
@@ -140,35 +175,36 @@ func (p *Provider) fetch(ctx context.Context, all []message.Address) (self int, 
 		return 0, nil, err
 	}
 	for _, a := range all {
-		droplet, err := p.holder(ctx, a)
-		if err != nil {
-			return 0, nil, fault("look for reserved IP "+a.Address.String(), err)
+		r, err := p.find(ctx, a)
+		if err := fault("look for reserved IP "+a.Address.String(), err); err != nil && !cloud.SkipRead(ctx, err) {
+			return 0, nil, err
 		}
-		found = append(found, reserved{a, droplet})
+		found = append(found, r)
 	}
 	return self, found, nil
 }
 
-// holder is the ID of the droplet that a reserved IP is assigned to, or 0.
-func (p *Provider) holder(ctx context.Context, a message.Address) (int, error) {
+// find reads a reserved IP. With an error it returns the address as unassigned.
+func (p *Provider) find(ctx context.Context, a message.Address) (reserved, error) {
+	found := reserved{Address: a}
 	var droplet *godo.Droplet
 	if a.Address.Is6() {
 		r, _, err := p.api.ReservedIPV6s.Get(ctx, a.Address.String())
 		if err != nil {
-			return 0, err
+			return found, err
 		}
 		droplet = r.Droplet
 	} else {
 		r, _, err := p.api.ReservedIPs.Get(ctx, a.Address.String())
 		if err != nil {
-			return 0, err
+			return found, err
 		}
-		droplet = r.Droplet
+		droplet, found.locked = r.Droplet, r.Locked
 	}
-	if droplet == nil {
-		return 0, nil
+	if droplet != nil {
+		found.droplet = droplet.ID
 	}
-	return droplet.ID, nil
+	return found, nil
 }
 
 // droplet returns this droplet's ID.
@@ -188,7 +224,11 @@ func (p *Provider) droplet(ctx context.Context) (int, error) {
 	return id, nil
 }
 
+// fault classifies an error, which may be nil.
 func fault(attempt string, err error) error {
+	if err == nil {
+		return nil
+	}
 	class := message.Retryable
 	var refused *godo.ErrorResponse
 	if errors.As(err, &refused) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"github.com/digitalocean/godo"
 
@@ -12,18 +13,18 @@ import (
 )
 
 // checkRoom refuses an address if this droplet has, or would get, another reserved IP of its family.
-func (p *Provider) checkRoom(ctx context.Context, self int, all []message.Address) error {
+func (p *Provider) checkRoom(ctx context.Context, self int, all, beside []message.Address) error {
 	for i, a := range all {
 		others, err := p.assigned(ctx, self, a.Address.Is6())
 		if err != nil {
 			return fault("list reserved IPs", err)
 		}
-		for _, earlier := range all[:i] {
+		for _, earlier := range slices.Concat(beside, all[:i]) {
 			others = append(others, earlier.Address)
 		}
 		for _, other := range others {
 			if other != a.Address && other.Is6() == a.Address.Is6() {
-				return cloud.Fault("assign reserved IP "+a.Address.String(), fmt.Errorf("a droplet can have only one of a family, and this droplet's is %s", other), message.Config)
+				return cloud.Fault("assign reserved IP "+a.Address.String(), fmt.Errorf("a droplet can have only one of a family, and this droplet has or would get %s", other), message.Config)
 			}
 		}
 	}

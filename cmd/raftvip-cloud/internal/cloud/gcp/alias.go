@@ -20,9 +20,14 @@ type holder struct {
 	nic      nic
 }
 
-// holders finds the instances that have the addresses, in this machine's project and then in the
-// configured one. That may be a host project, whose instances the role need not see.
+// holders finds the instances that have the addresses.
 func (p *Provider) holders(ctx context.Context, m machine, own nic, some []aliased) ([]holder, error) {
+	return p.found.Read(ctx, own.Subnetwork+" "+texts(some), func() ([]holder, error) { return p.search(ctx, m, own, some) })
+}
+
+// search looks for the holders in this machine's project and then in the
+// configured one. That may be a host project, whose instances the role need not see.
+func (p *Provider) search(ctx context.Context, m machine, own nic, some []aliased) ([]holder, error) {
 	found, err := p.holdersIn(ctx, m.project, own, some)
 	if err != nil || p.project == "" || p.project == m.project {
 		return found, err
@@ -93,11 +98,14 @@ func texts(some []aliased) string {
 // observed fingerprint, so the API refuses a change that is late or based on stale aliases.
 func (p *Provider) takeAliases(ctx context.Context, m machine, own instance, n nic, some []aliased) (bool, error) {
 	missing := n.without(some)
-	if len(missing) == 0 {
+	if len(missing) == 0 && !cloud.Blind(ctx) {
 		return false, nil
 	}
-	holders, err := p.holders(ctx, m, n, missing)
-	if err != nil {
+	if err := n.checkRoom(missing, nil); err != nil {
+		return false, err
+	}
+	holders, err := p.holders(ctx, m, n, some)
+	if err != nil && !cloud.SkipRead(ctx, err) { // Google refuses an alias that is in use
 		return false, err
 	}
 	for _, h := range holders {
@@ -107,6 +115,9 @@ func (p *Provider) takeAliases(ctx context.Context, m machine, own instance, n n
 		if err := h.movable(missing); err != nil {
 			return false, err
 		}
+		if len(rest) == len(h.nic.Aliases) || fullName(h.instance.SelfLink) == m.path() && h.nic.Name == n.Name {
+			continue
+		}
 		if err := p.setAliases(ctx, "take "+texts(missing)+" from "+h.instance.Name, h.instance, h.nic, rest); err != nil {
 			return false, err
 		}
@@ -115,8 +126,26 @@ func (p *Provider) takeAliases(ctx context.Context, m machine, own instance, n n
 	for _, a := range missing {
 		all = append(all, alias{Range: netip.PrefixFrom(a.address, 32).String(), Of: a.of})
 	}
-	err = p.setAliases(ctx, "give "+texts(missing)+" to "+m.Name, own, n, all)
+	err = p.setAliases(ctx, "give "+texts(some)+" to "+m.Name, own, n, all)
 	return err == nil, err
+}
+
+// maxAliases is Google's limit for the alias ranges of an interface.
+const maxAliases = 150
+
+// checkRoom checks that the interface can have the aliases, together with those of other instances.
+func (n nic) checkRoom(some []aliased, beside []netip.Addr) error {
+	var has, wanted, others []string
+	for _, a := range n.Aliases {
+		has = append(has, strings.TrimSuffix(a.Range, "/32"))
+	}
+	for _, a := range n.without(some) {
+		wanted = append(wanted, a.address.String())
+	}
+	for _, a := range beside {
+		others = append(others, a.String())
+	}
+	return cloud.Fits("alias ranges on "+n.Name, "Google", maxAliases, has, wanted, others)
 }
 
 // address returns the alias's address, or the zero value if the alias is a larger range.

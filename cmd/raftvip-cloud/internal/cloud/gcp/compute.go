@@ -110,13 +110,22 @@ func refused(attempt string, answer *http.Response, content []byte) error {
 
 // change sends a request that changes something, and waits until that is done.
 func (p *Provider) change(ctx context.Context, attempt, method, url string, in any) error {
-	var o operation
-	if err := p.call(ctx, attempt, method, url, in, &o); err != nil {
-		return err
-	}
+	return cloud.Change(ctx, fmt.Sprintln(method, url, in), func() error {
+		var o operation
+		if err := p.call(ctx, attempt, method, url, in, &o); err != nil {
+			return err
+		}
+		return p.wait(ctx, attempt, o)
+	})
+}
+
+// wait waits for an operation, and returns its errors.
+func (p *Provider) wait(ctx context.Context, attempt string, o operation) error {
 	for o.Status != "DONE" {
 		// It answers when the operation is done, or after two minutes.
-		if err := p.call(ctx, attempt+": wait", http.MethodPost, o.SelfLink+"/wait", nil, &o); err != nil {
+		if err := p.call(ctx, attempt+": wait", http.MethodPost, o.SelfLink+"/wait", nil, &o); cloud.SkipWait(ctx, err) {
+			return nil
+		} else if err != nil {
 			return err
 		}
 	}

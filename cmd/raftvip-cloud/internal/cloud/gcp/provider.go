@@ -24,13 +24,15 @@ import (
 
 // Provider is a project, seen from one of its instances.
 type Provider struct {
-	client   *http.Client // sends a token with each request
-	plain    *http.Client
-	endpoint string
-	manager  string // the endpoint of Resource Manager
-	metadata string
-	project  string           // another project of a Shared VPC, or ""
-	moving   cloud.ChangeLock // to change network interfaces
+	client    *http.Client // sends a token with each request
+	plain     *http.Client
+	endpoint  string
+	manager   string // the endpoint of Resource Manager
+	metadata  string
+	project   string           // another project of a Shared VPC, or ""
+	moving    cloud.ChangeLock // to change network interfaces
+	instances cloud.Memory[instance]
+	found     cloud.Memory[[]holder]
 }
 
 // platformScope is the OAuth scope of the tokens. IAM roles decide what they permit.
@@ -196,8 +198,11 @@ func (p *Provider) each(ctx context.Context, all []message.Address, aliases func
 	if err != nil {
 		return err
 	}
-	var own instance
-	if err := p.call(ctx, "look at "+m.Name, http.MethodGet, m.path(), nil, &own); err != nil {
+	own, err := p.instances.Read(ctx, m.path(), func() (own instance, err error) {
+		err = p.call(ctx, "look at "+m.Name, http.MethodGet, m.path(), nil, &own)
+		return own, err
+	})
+	if err != nil {
 		return err
 	}
 	var errs []error
@@ -213,7 +218,7 @@ func (p *Provider) each(ctx context.Context, all []message.Address, aliases func
 	}
 	for _, r := range w.routes {
 		found, err := p.findRoutes(ctx, m, own, r)
-		if err == nil {
+		if err == nil || cloud.SkipRead(ctx, err) { // an epoch's route does not depend on the others
 			err = route(found)
 		}
 		errs = append(errs, err)
@@ -222,9 +227,15 @@ func (p *Provider) each(ctx context.Context, all []message.Address, aliases func
 }
 
 // Preflight implements cloud.Provider.
-func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
-	return p.each(ctx, all, func(m machine, _ instance, n nic, some []aliased) error {
-		return p.checkAliases(ctx, m, n, some)
+func (p *Provider) Preflight(ctx context.Context, all, beside []message.Address) error {
+	return p.each(ctx, all, func(m machine, own instance, n nic, some []aliased) error {
+		var others []netip.Addr
+		for _, a := range cloud.MovedBy("alias_ip", beside) {
+			if i, err := m.interfaceOf(a.Device); err == nil && i < len(own.NetworkInterfaces) && own.NetworkInterfaces[i].Name == n.Name {
+				others = append(others, a.Address)
+			}
+		}
+		return errors.Join(n.checkRoom(some, others), p.checkAliases(ctx, m, n, some))
 	}, func(r routing) error { return p.checkRoute(ctx, r) })
 }
 

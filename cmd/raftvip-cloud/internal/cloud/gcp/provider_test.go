@@ -152,7 +152,7 @@ func TestPreflight(t *testing.T) {
 	f := project()
 	lb1, _ := nodes(t, f)
 	lb1.Refuses(message.Config, "primary address", cloudtest.Address("10.0.0.2", "alias_ip"))
-	for _, permission := range []string{"compute.instances.updateNetworkInterface", "compute.subnetworks.use", "compute.routes.delete"} {
+	for _, permission := range []string{"compute.instances.updateNetworkInterface", "compute.subnetworks.use", "compute.routes.delete", "compute.instances.use"} {
 		f.Set(cloudfake.Faults{Forbid: permission})
 		lb1.Refuses(message.Auth, permission, alias, routed)
 	}
@@ -172,4 +172,26 @@ func TestDefaultRoute(t *testing.T) {
 		t.Errorf("routes: %v", got)
 	}
 	lb1.Ready("own traffic", cloudtest.Address("172.31.255.10", "route", "default", "destination", "0.0.0.0/0"))
+}
+
+func TestLimitsAcrossInstances(t *testing.T) {
+	_, lb2 := nodes(t, project())
+	lb2.Overflows("allows 150", alias, append(cloudtest.Addresses("10.9.0.1", 149, "alias_ip", "vips"), routed)...)
+}
+
+// The address has arrived once the preferred route is made, whatever becomes of the old route.
+func TestOldRouteCannotBeDeleted(t *testing.T) {
+	for epoch, arrives := range map[uint64]bool{2: true, 60000: false} { // the second has the old route's priority
+		f := project(routed)
+		lb1, _ := nodes(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodDelete {
+				w.WriteHeader(http.StatusForbidden)
+				return
+			}
+			f.ServeHTTP(w, r)
+		}))
+		if a := lb1.Own(epoch, routed); a.OK != arrives || strings.Contains(a.Warning, "delete route") != arrives {
+			t.Errorf("epoch %d: %+v, %v", epoch, a, a.Error)
+		}
+	}
 }

@@ -142,20 +142,28 @@ func (p *Provider) findRoutes(ctx context.Context, m machine, own instance, r ro
 // takeRoute makes a route to this machine, and then deletes those of other epochs.
 func (p *Provider) takeRoute(ctx context.Context, r routing) (changed bool, err error) {
 	epoch := driver.PermitOf(ctx).Epoch()
-	keep := r.name(epoch)
-	if here, _ := r.location(); here {
-		keep = r.all[0].Name
+	keep := route{Name: r.name(epoch), Priority: r.priority(epoch)}
+	if here, _ := r.location(); here && !cloud.Blind(ctx) {
+		keep = r.all[0]
 	} else if changed, err = p.makeRoute(ctx, r, epoch); err != nil {
 		return false, err
 	}
+	if cloud.Blind(ctx) {
+		cloud.Unconfirmed(ctx) // another route may be preferred; the next move deletes the old ones
+		return changed, nil
+	}
 	for _, old := range r.all {
-		if old.Name == keep || !r.ours(old) {
+		if old.Name == keep.Name || !r.ours(old) {
 			continue
 		}
-		if err := p.deleteRoute(ctx, r, old.Name); err != nil {
+		switch err := p.deleteRoute(ctx, r, old.Name); {
+		case err == nil:
+			changed = true
+		case old.Priority > keep.Priority && (cloud.Is(err, message.Auth) || cloud.Is(err, message.Throttled)):
+			cloud.Warn(ctx, "cannot "+err.Error()) // the address has arrived nevertheless
+		default:
 			return changed, err
 		}
-		changed = true
 	}
 	return changed, nil
 }
@@ -192,5 +200,9 @@ func (p *Provider) checkRoute(ctx context.Context, r routing) error {
 	if r.destination.Bits() == 0 && applies && fullName(r.own.NetworkInterfaces[0].Network) == r.wanted.Network {
 		cloud.WarnOwnRoute(ctx, "network "+r.network, "limit the route to a tag that only the clients have")
 	}
-	return errors.Join(r.unrivalled(0), p.permitted(ctx, r.project, "compute.routes.create", "compute.routes.delete", "compute.networks.updatePolicy"))
+	var hop error
+	if r.wanted.Instance != "" {
+		hop = p.permitted(ctx, r.wanted.Instance, "compute.instances.use")
+	}
+	return errors.Join(r.unrivalled(0), hop, p.permitted(ctx, r.project, "compute.routes.create", "compute.routes.delete", "compute.networks.updatePolicy"))
 }

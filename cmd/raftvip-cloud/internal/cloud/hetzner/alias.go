@@ -44,22 +44,26 @@ func (n network) status(server int64) hcloud.NetworkMemberStatus {
 	return hcloud.NetworkMemberStatusAttaching
 }
 
-// check returns an error if the server could not get the wanted aliases.
-func (n network) check(self int64) error {
-	count := 0
+// check returns an error if the server could not get the wanted aliases, together with those of
+// other instances.
+func (n network) check(self int64, beside []message.Address) error {
+	var has, others []netip.Addr
 	for _, m := range n.members {
 		if slices.ContainsFunc(n.wanted, func(a netip.Addr) bool { return m.IP.Equal(a.AsSlice()) }) {
 			return cloud.Fault("announce "+m.IP.String(), fmt.Errorf("it is the main address of server %d", m.ID), message.Config)
 		}
-		if m.ID == self {
-			count = len(m.AliasIPs)
+		for _, ip := range m.AliasIPs {
+			if a, ok := netip.AddrFromSlice(ip); ok && m.ID == self {
+				has = append(has, a.Unmap())
+			}
 		}
 	}
-	missing := slices.DeleteFunc(slices.Clone(n.wanted), func(a netip.Addr) bool { return n.holder(a) == self })
-	if count += len(missing); len(missing) > 0 && count > maxAliases {
-		return cloud.Fault("add alias IPs in network "+n.Name, fmt.Errorf("this server would have %d, and Hetzner allows %d", count, maxAliases), message.Config)
+	for _, a := range beside {
+		if n.IPRange.Contains(a.Address.AsSlice()) {
+			others = append(others, a.Address)
+		}
 	}
-	return nil
+	return cloud.Fits("alias IPs on this server in network "+n.Name, "Hetzner", maxAliases, has, n.wanted, others)
 }
 
 // members lists the servers in a network with their addresses there.
@@ -132,7 +136,7 @@ func (p *Provider) move(ctx context.Context, self *hcloud.Server, n network) (ch
 		if n.members, err = p.members(ctx, n.Network); err != nil {
 			return changed, err
 		}
-		if err := n.check(self.ID); err != nil {
+		if err := n.check(self.ID, nil); err != nil {
 			return changed, err
 		}
 		if status := n.status(self.ID); status != hcloud.NetworkMemberStatusOK && status != hcloud.NetworkMemberStatusError {
@@ -183,11 +187,14 @@ func (n network) next(self int64) (server int64, aliases []net.IP) {
 func (p *Provider) setAliases(ctx context.Context, n network, server int64, all []net.IP) error {
 	attempt := fmt.Sprintf("set alias IPs of server %d in network %s to %v", server, n.Name, all)
 	action, _, err := p.api.Server.ChangeAliasIPs(ctx, &hcloud.Server{ID: server}, hcloud.ServerChangeAliasIPsOpts{Network: n.Network, AliasIPs: all})
-	if err == nil {
-		err = p.api.Action.WaitFor(ctx, action)
+	if hcloud.IsError(err, hcloud.ErrorCodeNotFound) { // the server was just deleted, so the next attempt reads again
+		return cloud.Fault(attempt, err, message.Conflict)
 	}
 	if err != nil {
 		return fault(attempt, err)
+	}
+	if err := fault(attempt, p.api.Action.WaitFor(ctx, action)); !cloud.SkipWait(ctx, err) {
+		return err
 	}
 	return nil
 }

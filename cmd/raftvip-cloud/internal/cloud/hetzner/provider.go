@@ -21,10 +21,11 @@ import (
 
 // Provider is a project of Hetzner Cloud, seen from one of its servers.
 type Provider struct {
-	api    *hcloud.Client
-	meta   *metadata.Client
-	self   atomic.Int64     // the ID of this server; 0: not asked yet
-	moving cloud.ChangeLock // to move alias IPs
+	api      *hcloud.Client
+	meta     *metadata.Client
+	self     atomic.Int64     // the ID of this server; 0: not asked yet
+	moving   cloud.ChangeLock // to move alias IPs
+	floating cloud.Memory[[]*hcloud.FloatingIP]
 }
 
 // New returns a provider. It sends nothing yet.
@@ -58,9 +59,12 @@ func Reads(r *http.Request) bool { return r.Method == http.MethodPut }
 
 // Preflight checks that the objects exist and sends empty updates. These change nothing, but fail
 // with a read-only token.
-func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
+func (p *Provider) Preflight(ctx context.Context, all, beside []message.Address) error {
 	s, err := p.fetch(ctx, all)
 	if err != nil {
+		return err
+	}
+	if err := s.checkRoom(cloud.MovedBy("floating_ip", beside)); err != nil {
 		return err
 	}
 	for _, f := range s.floating {
@@ -70,7 +74,7 @@ func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
 		}
 	}
 	for _, n := range s.networks {
-		if err := n.check(s.self.ID); err != nil {
+		if err := n.check(s.self.ID, cloud.MovedBy("alias_ip", beside)); err != nil {
 			return err
 		}
 	}
@@ -121,11 +125,13 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Lo
 
 // Ensure assigns the floating IPs, and moves the alias IPs, that are not here.
 func (p *Provider) Ensure(ctx context.Context, all []message.Address) (bool, error) {
-	s, err := p.fetch(ctx, all)
-	if err != nil {
-		return false, err
+	// Aliases are written as a whole list without a condition, so only floating IPs move without a read.
+	s, unread := p.fetch(ctx, all)
+	if unread != nil && !cloud.Is(unread, message.Throttled) {
+		return false, unread
 	}
 	changed, err := p.assign(ctx, s)
+	err = errors.Join(err, unread)
 	for _, n := range s.networks {
 		moved, e := p.move(ctx, s.self, n)
 		changed, err = changed || moved, errors.Join(err, e)
@@ -135,12 +141,14 @@ func (p *Provider) Ensure(ctx context.Context, all []message.Address) (bool, err
 
 // A state is where the cloud delivers addresses now.
 type state struct {
-	self     *hcloud.Server // only its ID
-	floating []*hcloud.FloatingIP
+	self     *hcloud.Server       // only its ID
+	project  []*hcloud.FloatingIP // all floating IPs
+	floating []*hcloud.FloatingIP // the wanted ones
 	networks []network
 }
 
-// fetch reads the state of the resources that the announce arguments name.
+// fetch reads the state of the resources that the announce arguments name. If it cannot
+// read the networks, it returns the floating IPs with the error.
 func (p *Provider) fetch(ctx context.Context, all []message.Address) (state, error) {
 	var floating, aliases []message.Address
 	for _, a := range all {
@@ -164,14 +172,20 @@ func (p *Provider) fetch(ctx context.Context, all []message.Address) (state, err
 		s.self.ID = id
 	}
 	var err error
-	if s.floating, err = p.findFloating(ctx, floating); err != nil {
+	if s.project, s.floating, err = p.findFloating(ctx, floating); err != nil {
 		return state{}, err
 	}
 	s.networks, err = p.findNetworks(ctx, s.self, aliases)
 	return s, err
 }
 
-func fault(attempt string, err error) error { return cloud.Fault(attempt, err, class(err)) }
+// fault classifies an error, which may be nil.
+func fault(attempt string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return cloud.Fault(attempt, err, class(err))
+}
 
 // passing has the codes of conditions that end by themselves.
 var passing = []hcloud.ErrorCode{

@@ -2,10 +2,12 @@ package hetzner_test
 
 import (
 	"errors"
+	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -23,7 +25,7 @@ func settings(url, machine string) message.Cloud {
 func TestContract(t *testing.T) {
 	for name, c := range map[string]cloudtest.Contract{
 		"floating IP": {Address: cloudtest.Address("198.51.100.7", "floating_ip", "fip0")},
-		"alias IP":    {Address: cloudtest.Address("10.0.0.50", "alias_ip"), Swaps: true}, // what another server has is refused
+		"alias IP":    {Address: cloudtest.Address("10.0.0.50", "alias_ip"), Swaps: true, Fresh: true}, // what another server has is refused
 	} {
 		c.Maker, c.Settings, c.Self, c.Next, c.Slow = cloud.Maker{New: hetzner.New, Reads: hetzner.Reads}, settings, "1", "2", true
 		c.Tells = true
@@ -101,7 +103,7 @@ func TestFloatingIPsTogether(t *testing.T) {
 	}
 }
 
-func node(t *testing.T, f *cloudfake.Hetzner, server string) *cloudtest.Node {
+func node(t *testing.T, f http.Handler, server string) *cloudtest.Node {
 	return cloudtest.Start(t, cloud.Maker{New: hetzner.New, Reads: hetzner.Reads}, cloudtest.WithFile(t, settings(cloudtest.Serve(t, f), server)))
 }
 
@@ -129,4 +131,39 @@ func TestAliasLimits(t *testing.T) {
 		t.Error("ensure has succeeded")
 	}
 	cloudtest.Holds(t, f, "1", "10.0.0.50")
+}
+
+func TestLimitsAcrossInstances(t *testing.T) {
+	floating := cloudtest.Addresses("198.51.100.1", 21, "floating_ip")
+	var all []string
+	for _, a := range floating {
+		all = append(all, a.Address.String())
+	}
+	n := node(t, cloudfake.NewHetzner(all), "1")
+	n.Overflows("allows 20", floating[0], floating[1:]...)
+	otherNetwork := cloudtest.Address("10.1.0.50", "alias_ip")
+	n.Overflows("allows 5", cloudtest.Address("10.0.0.50", "alias_ip"), append(cloudtest.Addresses("10.0.0.51", 5, "alias_ip"), otherNetwork)...)
+}
+
+func TestThrottledAliasDoesNotHoldUpFloatingIP(t *testing.T) {
+	f := cloudfake.NewHetzner([]string{"198.51.100.7"}, "10.0.0.50")
+	both := []message.Address{cloudtest.Address("198.51.100.7", "floating_ip"), cloudtest.Address("10.0.0.50", "alias_ip")}
+	n := node(t, f, "1")
+	n.Ready("", both...)
+	f.Set(cloudfake.Faults{ThrottleReads: true})
+	if n.Own(1, both...).OK {
+		t.Error("ensure has succeeded without the alias")
+	}
+	cloudtest.Holds(t, f, "1", "198.51.100.7")
+}
+
+func TestHolderIsDeleted(t *testing.T) {
+	f := cloudfake.NewHetzner(nil, "10.0.0.50")
+	var posts atomic.Int32
+	node(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPost && posts.Add(1) == 1 {
+			r.URL.Path = "/servers/9/actions/change_alias_ips"
+		}
+		f.ServeHTTP(w, r)
+	}), "1").Takes(1, cloudtest.Address("10.0.0.50", "alias_ip"))
 }

@@ -23,6 +23,7 @@ type Provider struct {
 	settings message.Cloud
 	client   *http.Client
 	api      atomic.Pointer[api] // nil: not logged in yet
+	found    cloud.Memory[private]
 }
 
 // New returns a provider. It sends nothing yet.
@@ -31,10 +32,10 @@ func New(_ context.Context, c message.Cloud, client *http.Client) (cloud.Provide
 	return &Provider{settings: c, client: client}, nil
 }
 
-// Preflight checks that the addresses exist and sends an empty update with an impossible version.
+// Preflight checks that the addresses exist and fit, and sends an empty update with an impossible version.
 // That changes nothing even if it is accepted, and the kind of refusal shows whether updates are
 // permitted.
-func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
+func (p *Provider) Preflight(ctx context.Context, all, beside []message.Address) error {
 	found, err := p.fetch(ctx, all)
 	if err != nil {
 		return err
@@ -45,7 +46,38 @@ func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
 			return err
 		}
 	}
-	return nil
+	wanted := make(map[vnic][]string)
+	for _, t := range found {
+		wanted[t.to] = append(wanted[t.to], t.Address)
+	}
+	for to, some := range wanted {
+		err = errors.Join(err, p.api.Load().checkRoom(ctx, to, some, beside))
+	}
+	return err
+}
+
+// maxSecondary is Oracle's limit for the secondary IPv4 addresses of a VNIC.
+const maxSecondary = 64
+
+// checkRoom checks that a VNIC can have the addresses, together with those of other instances.
+func (a *api) checkRoom(ctx context.Context, to vnic, wanted []string, beside []message.Address) error {
+	var listed []private
+	query := url.Values{"vnicId": {to.ID}, "limit": {"100"}}
+	if _, err := a.ask(ctx, "list the addresses of "+to.ID, http.MethodGet, "/privateIps?"+query.Encode(), "", nil, &listed); err != nil {
+		return err
+	}
+	var has, others []string
+	for _, p := range listed {
+		if !p.Primary {
+			has = append(has, p.Address)
+		}
+	}
+	for _, b := range beside {
+		if to.Subnet.Contains(b.Address) {
+			others = append(others, b.Address.String())
+		}
+	}
+	return cloud.Fits("secondary addresses on "+to.ID, "Oracle", maxSecondary, has, wanted, others)
 }
 
 // Observe asks which VNICs have the addresses.
@@ -69,10 +101,10 @@ func (p *Provider) Ensure(ctx context.Context, all []message.Address) (changed b
 		return false, err
 	}
 	for _, t := range found {
-		if t.here() {
+		if t.here() && !cloud.Blind(ctx) {
 			continue
 		}
-		e := p.api.Load().assign(ctx, t.private, t.to)
+		e := cloud.Change(ctx, t.ID, func() error { return p.api.Load().assign(ctx, t.private, t.to.ID) })
 		changed, err = changed || e == nil, errors.Join(err, e)
 	}
 	return changed, err
@@ -81,10 +113,10 @@ func (p *Provider) Ensure(ctx context.Context, all []message.Address) (changed b
 // A target is a private address and the VNIC here that is to have it.
 type target struct {
 	private
-	to string
+	to vnic
 }
 
-func (t target) here() bool { return t.VNIC == t.to }
+func (t target) here() bool { return t.VNIC == t.to.ID }
 
 func (p *Provider) fetch(ctx context.Context, all []message.Address) ([]target, error) {
 	for _, a := range all {
@@ -114,11 +146,11 @@ func (p *Provider) fetch(ctx context.Context, all []message.Address) ([]target, 
 		if i < 0 {
 			return nil, cloud.Fault(attempt, errors.New("no VNIC of this instance is in its subnet"), message.Config)
 		}
-		has, err := p.api.Load().find(ctx, vnics[i].ID, a.Address)
+		has, err := p.found.Read(ctx, vnics[i].ID+" "+a.Address.String(), func() (private, error) { return p.api.Load().find(ctx, vnics[i].ID, a.Address) })
 		if err != nil {
 			return nil, err
 		}
-		found = append(found, target{has, vnics[i].ID})
+		found = append(found, target{has, vnics[i]})
 	}
 	return found, nil
 }

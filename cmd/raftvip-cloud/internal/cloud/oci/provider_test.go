@@ -55,3 +55,11 @@ func TestPreflightCannotMove(t *testing.T) {
 	cloudtest.Holds(t, f, "c", "10.0.0.50")
 	n.Refuses(message.Config, "primary address", cloudtest.Address("10.0.0.3", "private_ip"))
 }
+
+func TestLimitsAcrossInstances(t *testing.T) {
+	at := cloudtest.Serve(t, cloudfake.NewOCI("10.0.0.50", "10.0.0.51"))
+	t.Setenv("OCI_SDK_AUTH_CLIENT_REGION_URL", at)
+	n := cloudtest.Start(t, cloud.Maker{New: oci.New, Reads: oci.Reads}, message.Cloud{Endpoint: at, Metadata: at + "/machine/a"})
+	n.Takes(1, cloudtest.Address("10.0.0.51", "private_ip"))
+	n.Overflows("allows 64", cloudtest.Address("10.0.0.50", "private_ip"), cloudtest.Addresses("10.0.0.100", 63, "private_ip")...)
+}

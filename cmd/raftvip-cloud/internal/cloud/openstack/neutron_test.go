@@ -4,6 +4,7 @@ package openstack_test
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -25,6 +27,7 @@ import (
 	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud/cloudtest"
 	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud/openstack"
 	"github.com/raftvip/raftvip/internal/announce/message"
+	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/internal/testutil/cloudfake"
 )
 
@@ -124,6 +127,29 @@ func TestNeutron(t *testing.T) {
 	if slices.Sort(all); !slices.Equal(all, []string{"10.0.0.50", "10.0.0.60"}) {
 		t.Errorf("the port of a allows %v", all)
 	}
+
+	// Preflight finds a missing permission and the limit of pairs, and changes nothing.
+	everything := func() string {
+		return string(neutron.ask(http.MethodGet, "floatingips", nil)) + string(neutron.ask(http.MethodGet, "ports/"+ports["a"], nil))
+	}
+	was := everything()
+	pairs := cloudtest.Addresses("10.0.0.70", 9, "allowed_address_pair")
+	for _, tt := range []struct {
+		role string
+		all  []message.Address
+		want message.Class
+	}{
+		{"member", floating, ""}, {"reader", floating, message.Auth},
+		{"member", pairs[:8], ""}, {"reader", pairs[:8], message.Auth}, {"member", pairs, message.Config},
+	} {
+		err := node("a", before(func(r *http.Request) { r.Header.Set("X-Roles", "reader,"+tt.role) })).Preflight(t.Context(), tt.all, nil)
+		if tt.want == "" && err != nil || tt.want != "" && !cloud.Is(err, tt.want) {
+			t.Errorf("preflight of %d %s as %s: %v; want class %q", len(tt.all), tt.all[0].Words, tt.role, err, tt.want)
+		}
+	}
+	if now := everything(); now != was {
+		t.Errorf("preflight has changed\n%s\nto\n%s", was, now)
+	}
 }
 
 // before is called with each request before it is sent.
@@ -139,10 +165,11 @@ type object map[string]any
 // identify does what Keystone's part of Neutron does with a token.
 func identify(r *http.Request) {
 	r.Header.Set("X-Project-Id", "project")
-	r.Header.Set("X-Roles", "admin")
+	r.Header.Set("X-User-Id", "user")
+	r.Header.Set("X-Roles", cmp.Or(r.Header.Get("X-Roles"), "admin,member,reader"))
 }
 
-// A neutron is a network service that takes anybody for an administrator.
+// A neutron is a network service that believes the roles that a request claims.
 type neutron struct {
 	t   *testing.T
 	url *url.URL
@@ -160,6 +187,9 @@ transport_url = fake:/
 state_path = %[1]s
 api_workers = 1
 rpc_workers = 0
+api_paste_config = %[1]s/paste.ini
+[oslo_policy]
+policy_file = %[1]s/policy.yaml
 [database]
 connection = sqlite:///%[1]s/neutron.sqlite
 [oslo_concurrency]
@@ -191,6 +221,10 @@ func startNeutron(t *testing.T) *neutron {
 	if err := os.WriteFile(conf, fmt.Appendf(nil, neutronConf, dir, port), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	paste, err := os.ReadFile("/etc/neutron/api-paste.ini")
+	testutil.Must(t, err)
+	testutil.WriteFile(t, dir+"/paste.ini", strings.Replace(string(paste), " fake_project_id ", " keystonecontext ", 1), 0o600)
+	testutil.WriteFile(t, dir+"/policy.yaml", `{"update_floatingip": "role:member", "update_port:allowed_address_pairs": "role:member"}`, 0o600)
 	if out, err := exec.Command("/usr/bin/python3", "-c", neutronTables, dir).CombinedOutput(); err != nil {
 		t.Fatalf("make the tables: %v\n%s", err, out)
 	}

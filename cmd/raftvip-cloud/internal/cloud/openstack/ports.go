@@ -43,6 +43,17 @@ func (p port) accepts(a netip.Addr) bool {
 	})
 }
 
+// pairsWith returns the pairs with which the port would accept more addresses.
+func (p port) pairsWith(more []message.Address) []ports.AddressPair {
+	pairs := slices.Clone(p.AllowedAddressPairs)
+	for _, a := range more {
+		if !p.accepts(a.Address) {
+			pairs = append(pairs, ports.AddressPair{IPAddress: a.Address.String()})
+		}
+	}
+	return pairs
+}
+
 // firstIPv4 returns the address that a floating IP leads to, or "".
 func (p port) firstIPv4() string {
 	for _, ip := range p.FixedIPs {
@@ -66,7 +77,11 @@ type state struct {
 	wanted  []wanted
 }
 
-func (p *Provider) fetch(ctx context.Context, all []message.Address) (s state, err error) {
+func (p *Provider) fetch(ctx context.Context, all []message.Address) (state, error) {
+	return p.states.Read(ctx, fmt.Sprint(all), func() (state, error) { return p.read(ctx, all) })
+}
+
+func (p *Provider) read(ctx context.Context, all []message.Address) (s state, err error) {
 	for _, a := range all {
 		w := wanted{Address: a}
 		floating, err := parse(a)
@@ -96,21 +111,27 @@ func (p *Provider) fetch(ctx context.Context, all []message.Address) (s state, e
 		if w.floating == nil {
 			continue
 		}
-		attempt := "look for floating IP " + w.Address.Address.String()
-		pages, err := floatingips.List(s.network, floatingips.ListOpts{FloatingIP: w.Address.Address.String()}).AllPages(ctx)
-		if err != nil {
-			return s, fault(attempt, err)
+		if s.wanted[i].floating, err = s.findFloating(ctx, w.Address.Address); err != nil {
+			return s, err
 		}
-		found, err := floatingips.ExtractFloatingIPs(pages)
-		if err != nil {
-			return s, fault(attempt, err)
-		}
-		if len(found) == 0 {
-			return s, cloud.Fault(attempt, errors.New("the project has no such floating IP"), message.Config)
-		}
-		s.wanted[i].floating = &found[0]
 	}
 	return s, nil
+}
+
+func (s state) findFloating(ctx context.Context, a netip.Addr) (*floatingips.FloatingIP, error) {
+	attempt := "look for floating IP " + a.String()
+	pages, err := floatingips.List(s.network, floatingips.ListOpts{FloatingIP: a.String()}).AllPages(ctx)
+	if err != nil {
+		return nil, fault(attempt, err)
+	}
+	found, err := floatingips.ExtractFloatingIPs(pages)
+	if err != nil {
+		return nil, fault(attempt, err)
+	}
+	if len(found) == 0 {
+		return nil, cloud.Fault(attempt, errors.New("the project has no such floating IP"), message.Config)
+	}
+	return &found[0], nil
 }
 
 // here tells whether an address is delivered to this machine, or accepted from it, and which port
@@ -153,10 +174,7 @@ func (p *Provider) assign(ctx context.Context, n *gophercloud.ServiceClient, w w
 
 // accept adds addresses to the allowed pairs of a port.
 func (p *Provider) accept(ctx context.Context, n *gophercloud.ServiceClient, at port, more []message.Address) error {
-	pairs := slices.Clone(at.AllowedAddressPairs)
-	for _, a := range more {
-		pairs = append(pairs, ports.AddressPair{IPAddress: a.Address.String()})
-	}
+	pairs := at.pairsWith(more)
 	o := ports.UpdateOpts{AllowedAddressPairs: &pairs, RevisionNumber: &at.RevisionNumber}
 	if _, err := ports.Update(ctx, n, at.ID, o).Extract(); err != nil {
 		return fault(fmt.Sprintf("allow %d more addresses on port %s", len(more), at.ID), err)

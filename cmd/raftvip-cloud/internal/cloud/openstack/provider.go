@@ -33,6 +33,8 @@ type Provider struct {
 
 	network atomic.Pointer[gophercloud.ServiceClient] // nil: not logged in yet
 	self    atomic.Pointer[string]                    // the ID of this machine; nil: not asked yet
+	moving  cloud.ChangeLock                          // to change pairs
+	states  cloud.Memory[state]
 }
 
 // New returns a provider. It sends nothing yet.
@@ -56,10 +58,10 @@ func New(_ context.Context, c message.Cloud, client *http.Client) (cloud.Provide
 	auth.AllowReauth = auth.TokenID == ""
 	own := *client
 	own.Timeout = 10 * time.Second // the library looks for the network service without a deadline
-	return &Provider{client: &own, auth: auth, where: where, metadata: strings.TrimRight(cmp.Or(c.Metadata, "http://169.254.169.254"), "/")}, nil
+	return &Provider{client: &own, moving: cloud.NewChangeLock(), auth: auth, where: where, metadata: strings.TrimRight(cmp.Or(c.Metadata, "http://169.254.169.254"), "/")}, nil
 }
 
-// Reads reports whether a request is a login, or the update with which Preflight asks for permission.
+// Reads reports whether a request is a login, or an update with which Preflight asks for permission.
 func Reads(r *http.Request) bool {
 	return r.Method == http.MethodPost && strings.HasSuffix(r.URL.Path, "/auth/tokens") ||
 		r.Header.Get("If-Match") == fmt.Sprint("revision_number=", noRevision)
@@ -79,24 +81,35 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Lo
 	return cloud.Location{Here: true}, nil
 }
 
-// Ensure fixes what Observe finds wrong. Each change names the observed revision, so the API
-// refuses a change that arrives after another node's.
+// Ensure fixes what Observe finds wrong. The move of a floating IP names the observed revision, so
+// the API refuses it after another node's. Neutron ignores the revision for a port's list of pairs.
+// That is therefore written only after a fresh read, by one instance at a time.
 func (p *Provider) Ensure(ctx context.Context, all []message.Address) (changed bool, err error) {
+	if len(cloud.MovedBy("allowed_address_pair", all)) > 0 {
+		done, err := p.moving.Take(ctx)
+		if err != nil {
+			return false, err
+		}
+		defer done()
+	}
 	s, err := p.fetch(ctx, all)
 	if err != nil {
 		return false, err
 	}
 	missing := make(map[string][]message.Address) // by the ID of the port that is to accept them
 	for _, w := range s.wanted {
-		if here, _ := s.here(w); here {
+		if here, _ := s.here(w); here && (w.floating == nil || !cloud.Blind(ctx)) {
+			cloud.Unconfirmed(ctx) // nodes never remove a pair, so Observe can confirm a remembered one
 			continue
 		}
 		port, e := s.port(w.Address)
 		switch {
 		case e != nil:
 		case w.floating != nil:
-			e = p.assign(ctx, s.network, w, port)
+			e = cloud.Change(ctx, w.floating.ID, func() error { return p.assign(ctx, s.network, w, port) })
 			changed = changed || e == nil
+		case cloud.Blind(ctx):
+			e = &message.Error{Class: message.Throttled, Text: "allow " + w.Address.Address.String() + ": a rate limit keeps the pairs of port " + port.ID + " from being read"}
 		default:
 			missing[port.ID] = append(missing[port.ID], w.Address)
 		}

@@ -2,7 +2,10 @@ package openstack_test
 
 import (
 	"fmt"
+	"net/http"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
 	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud/cloudtest"
@@ -22,7 +25,7 @@ clouds:
 func TestContract(t *testing.T) {
 	for name, c := range map[string]cloudtest.Contract{
 		"floating IP": {Address: cloudtest.Address("198.51.100.7", "floating_ip"), Next: "b", Swaps: true},
-		"pair":        {Address: cloudtest.Address("10.0.0.50", "allowed_address_pair")},
+		"pair":        {Address: cloudtest.Address("10.0.0.50", "allowed_address_pair"), Fresh: true},
 	} {
 		c.Maker = cloud.Maker{New: openstack.New, Reads: openstack.Reads}
 		c.New = func() cloudtest.World {
@@ -43,6 +46,7 @@ func TestPreflight(t *testing.T) {
 		cloudtest.WithFile(t, message.Cloud{Metadata: at + "/machine/a", Credentials: fmt.Sprintf(cloudsYAML, at)}))
 	first, second := cloudtest.Address("198.51.100.7", "floating_ip"), cloudtest.Address("198.51.100.8", "floating_ip")
 	n.Refuses(message.Config, "only one", first, second)
+	n.Overflows("only one", first, second)
 	n.Takes(1, first)
 	n.Ready("", first)
 	n.Refuses(message.Config, "198.51.100.7", second)
@@ -52,7 +56,31 @@ func TestPreflight(t *testing.T) {
 		pairs = append(pairs, cloudtest.Address(fmt.Sprint("10.0.0.", 50+i), "allowed_address_pair"))
 	}
 	n.Ready("", pairs[:10]...)
-	n.Ready("max_allowed_address_pair", pairs...)
+	n.Refuses(message.Config, "max_allowed_address_pair", pairs...)
+	n.Overflows("max_allowed_address_pair", pairs[0], pairs[1:]...)
+	f.Set(cloudfake.Faults{Forbid: "update_floatingip"})
+	n.Refuses(message.Auth, "disallowed by policy", first)
 	f.Set(cloudfake.Faults{Forbid: "update_port:allowed_address_pairs"})
 	n.Refuses(message.Auth, "disallowed by policy", pairs[0])
+}
+
+// Instances that come to a node together write the same list of pairs.
+func TestPairsTogether(t *testing.T) {
+	f := cloudfake.NewOpenStack(nil)
+	f.Set(cloudfake.Faults{Latency: 10 * time.Millisecond})
+	at := cloudtest.Serve(t, f)
+	p, err := openstack.New(t.Context(), cloudtest.WithFile(t, message.Cloud{Metadata: at + "/machine/a", Credentials: fmt.Sprintf(cloudsYAML, at)}), http.DefaultClient)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var running sync.WaitGroup
+	for _, a := range cloudtest.Addresses("10.0.0.50", 3, "allowed_address_pair") {
+		running.Go(func() {
+			if _, err := p.Ensure(t.Context(), []message.Address{a}); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	running.Wait()
+	cloudtest.Holds(t, f, "a", "10.0.0.50", "10.0.0.51", "10.0.0.52")
 }

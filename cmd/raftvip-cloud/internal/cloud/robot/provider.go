@@ -49,7 +49,7 @@ func New(_ context.Context, c message.Cloud, client *http.Client) (cloud.Provide
 
 // Preflight checks that the failover IPs and this server exist. A webservice user has all
 // permissions, so no further check is needed.
-func (p *Provider) Preflight(ctx context.Context, all []message.Address) error {
+func (p *Provider) Preflight(ctx context.Context, all, _ []message.Address) error {
 	_, err := p.fetch(ctx, all, p.recent)
 	return err
 }

@@ -32,7 +32,7 @@ var maker = cloud.Maker{New: func(ctx context.Context, c message.Cloud, client *
 
 func TestContract(t *testing.T) {
 	cloudtest.Contract{
-		Maker: maker, Blind: true, Scarce: true,
+		Maker: maker, Scarce: true,
 		New: func() cloudtest.World {
 			return cloudfake.NewRobot([]string{"192.0.2.1", "192.0.2.2", "192.0.2.3"}, "198.51.100.7", "198.51.100.8")
 		},
@@ -53,7 +53,7 @@ func TestRefusedCredentialsAreNotSentAgain(t *testing.T) {
 	defer server.Close()
 	p := &Provider{client: server.Client(), endpoint: server.URL, addresses: net.InterfaceAddrs}
 	for range 3 {
-		if err := p.Preflight(t.Context(), []message.Address{address("198.51.100.7")}); err == nil {
+		if err := p.Preflight(t.Context(), []message.Address{address("198.51.100.7")}, nil); err == nil {
 			t.Error("there was no error")
 		}
 	}
