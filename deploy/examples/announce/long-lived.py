@@ -31,12 +31,13 @@ class Driver:
             return ""
 
     def take(self, lease_end):
-        with open(self.file + ".new", "w") as f:
+        new = self.file + "." + self.node  # a late old owner must not write the new owner's file
+        with open(new, "w") as f:
             f.write(self.node + "\n")
         # Check as late as possible: after the lease, another node may own the addresses.
         if time.clock_gettime(time.CLOCK_BOOTTIME) >= lease_end:
             raise Failure("lease", "the lease is over")
-        os.rename(self.file + ".new", self.file)
+        os.rename(new, self.file)
 
     def hello(self, request):
         self.node = request["node"]

@@ -24,7 +24,10 @@ func TestAnnounceExec(t *testing.T) {
 			path := get[string](t)(filepath.Abs(filepath.Join("..", "..", "..", "deploy", "examples", "announce", script)))
 			file := filepath.Join(c.Lab.Dir(), "holder")
 			for _, n := range c.Nodes {
-				n.Config = get[string](t)(n.WriteFile("raftvip.conf", fmt.Sprintf(`vrrp_instance V {
+				n.Config = get[string](t)(n.WriteFile("raftvip.conf", fmt.Sprintf(`raft {
+    heartbeat_timeout 1s     # a busy machine rarely moves anything
+}
+vrrp_instance V {
     interface eth0
     virtual_router_id 51
     virtual_ipaddress {
@@ -35,46 +38,49 @@ func TestAnnounceExec(t *testing.T) {
 `, vip4, path, file)))
 			}
 			must(t, c.Found(bounded(t, time.Minute)))
-			heldBy := func(n *Node) {
+			// A busy machine may cause further moves, so the owner is looked up anew each time.
+			holder := func(among []*Node) (n *Node) {
 				t.Helper()
-				netlab.MustWait(t, time.Minute, "the file to name "+n.Name, func() error {
+				netlab.MustWait(t, time.Minute, "the file to name the owner", func() error {
+					n = taker(t, c, among)
 					b, err := os.ReadFile(file)
 					if err == nil && strings.TrimSpace(string(b)) != n.Name {
-						err = fmt.Errorf("it names %q", b)
+						err = fmt.Errorf("it names %q, not %s", b, n.Name)
 					}
 					return err
 				})
+				return n
 			}
 			first := owner(t, c, nil)
-			heldBy(first)
+			holder(c.Nodes)
 			announced(t, first)
 
 			run(t, first, "transfer")
-			second := owner(t, c, nil)
-			heldBy(second)
+			holder(c.Others(first))
 
-			// Somebody else changes it.
-			must(t, os.WriteFile(file, []byte("stranger\n"), 0o600))
-			heldBy(second)
-			if !strings.Contains(second.Daemon().Output(), "holder=stranger") {
-				t.Errorf("the log does not say who had it:\n%s", second.Daemon().Tail(4000))
-			}
+			// Somebody else changes it. A move overwrites the stranger unseen, who then comes again.
+			netlab.MustWait(t, time.Minute, "a log to say who had it", func() error {
+				if slices.ContainsFunc(c.Nodes, func(n *Node) bool { return strings.Contains(n.Daemon().Output(), "holder=stranger") }) {
+					return nil
+				}
+				must(t, os.WriteFile(file+".stranger", []byte("stranger\n"), 0o600))
+				must(t, os.Rename(file+".stranger", file))
+				return errors.New("no log has holder=stranger")
+			})
+			second := holder(c.Nodes)
 
 			must(t, second.Kill())
-			third := nextOwner(t, c, second)
-			heldBy(third)
+			holder(c.Others(second))
 			must(t, second.Start())
 			must(t, c.WaitFormed(bounded(t, time.Minute)))
 
 			// Whoever was frozen does not take it back when it goes on.
+			third := holder(c.Nodes)
 			must(t, third.Daemon().Stop())
-			others := c.Others(third)
-			fourth, err := c.Lab.WaitOwner(bounded(t, 20*time.Second), vip4, others[0].Host, others[1].Host)
-			must(t, err)
-			heldBy(c.Node(fourth.Name()))
+			holder(c.Others(third))
 			must(t, third.Daemon().Cont())
 			must(t, c.WaitFormed(bounded(t, time.Minute)))
-			heldBy(owner(t, c, nil))
+			holder(c.Nodes)
 		})
 	}
 }
@@ -109,7 +115,7 @@ func TestAnnounceFailure(t *testing.T) {
 test -e %s/$RAFTVIP_DO && echo '{"ok": false, "error": {"class": "auth", "text": "denied"}}' || echo '{"ok": true, "here": true}'
 `, n.Dir)))
 		must(t, os.Chmod(driver, 0o755))
-		n.Config = get[string](t)(n.WriteFile("raftvip.conf", fmt.Sprintf("vrrp_instance V {\n interface eth0\n virtual_router_id 51\n virtual_ipaddress {\n  %s/24\n }\n announce arp\n announce exec %s root\n}\n", vip4, driver)))
+		n.Config = get[string](t)(n.WriteFile("raftvip.conf", fmt.Sprintf("raft {\n heartbeat_timeout 1s\n}\nvrrp_instance V {\n interface eth0\n virtual_router_id 51\n virtual_ipaddress {\n  %s/24\n }\n announce arp\n announce exec %s root\n}\n", vip4, driver)))
 	}
 	must(t, c.Found(bounded(t, time.Minute)))
 	first := owner(t, c, nil)

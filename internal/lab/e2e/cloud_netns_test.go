@@ -67,7 +67,7 @@ func TestAnnounceCloud(t *testing.T) {
 }
 
 // TestAnnounceTour: announce test takes the address to each node and back, and names a permission
-// that no preflight can ask for. doctor names a route of a guest agent.
+// that was withdrawn after the preflight. doctor names a route of a guest agent.
 func TestAnnounceTour(t *testing.T) {
 	read, faults, err := os.Pipe()
 	must(t, err)
