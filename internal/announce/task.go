@@ -1,6 +1,7 @@
 package announce
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -25,8 +26,9 @@ type task struct {
 	schedule  schedule
 	flight    preflight
 	report    api.Announcer
-	failed    string            // error of the last failed ensure request
-	errors    map[string]uint64 // by class
+	failed    string                            // error of the last failed ensure request
+	errors    map[string]uint64                 // by class
+	warnings  struct{ preflight, other string } // of the last answers
 	// noted is the last epoch whose move duration was added to the history.
 	noted uint64
 	takes policy.Takes // how this node's attempts ended, for on_announce_failure fault
@@ -137,12 +139,7 @@ func (a *Announcers) applyAnswer(t *task, round uint64, verb message.Verb, answe
 	default:
 		t.answered(now, verb, answer, took, log)
 	}
-	if verb != message.Preflight || t.schedule.epoch == 0 {
-		if answer.Warning != "" && answer.Warning != t.report.Warning {
-			log.Warn("announcer warns", "reason", answer.Warning)
-		}
-		t.report.Warning = answer.Warning
-	}
+	t.warn(verb, answer.Warning, log)
 	if answer.Error != nil {
 		if t.errors == nil {
 			t.errors = make(map[string]uint64)
@@ -153,6 +150,23 @@ func (a *Announcers) applyAnswer(t *task, round uint64, verb message.Verb, answe
 		t.noted = t.schedule.epoch
 		a.Note(t.group, fmt.Sprintf("%s moved %s here in %s", title(t.by), t.instance, rounded(t.report.Took)))
 	}
+}
+
+// warn applies the warning of an answer, which may be "". An owner's own requests take precedence.
+func (t *task) warn(verb message.Verb, text string, log *slog.Logger) {
+	switch {
+	case verb != message.Preflight:
+		t.warnings.other = text
+	case t.schedule.epoch == 0:
+		t.warnings.preflight, t.warnings.other = text, ""
+	default:
+		t.warnings.preflight = text
+	}
+	shown := cmp.Or(t.warnings.other, t.warnings.preflight)
+	if shown != "" && shown != t.report.Warning {
+		log.Warn("announcer warns", "reason", shown)
+	}
+	t.report.Warning = shown
 }
 
 // rounded converts seconds to a duration for display.
@@ -180,6 +194,9 @@ func (t *task) checked(now time.Duration, answer message.Answer, log *slog.Logge
 
 // answered applies the answer to an ensure, observe or release request.
 func (t *task) answered(now time.Duration, verb message.Verb, answer message.Answer, took time.Duration, log *slog.Logger) {
+	if verb == message.Observe && answer.Here && t.schedule.failed > 0 { // the move has ended without a successful ensure
+		t.report.Ensured, t.report.Took = time.Now().Round(0), (now - t.schedule.since).Seconds()
+	}
 	t.schedule = t.schedule.answered(now, answer, t.verify+rand.N(t.verify/10), t.timeout)
 	t.mayListen = t.mayListen && verb != message.Release
 	before := t.report.Error
@@ -188,6 +205,7 @@ func (t *task) answered(now time.Duration, verb message.Verb, answer message.Ans
 		t.report.Error, t.report.Class = e.Text, string(e.Class)
 		if verb == message.Ensure {
 			t.failed = e.Text
+			t.report.Changed = answer.Changed || t.report.Changed && t.schedule.failed > 1
 		}
 		if e.Text != before {
 			log.Warn("announcer failed", "asked", verb, "reason", e.Text, "class", e.Class)

@@ -55,3 +55,33 @@ func TestPendingMove(t *testing.T) {
 		}
 	}
 }
+
+// announce test and the history wait for the time of a move, also of one that only a read has confirmed.
+func TestMoveEndsAfterAConflict(t *testing.T) {
+	owner := task{kind: kind{verify: time.Minute}, schedule: schedule{}.update(time.Minute, ownership{1, time.Hour}, false)}
+	for _, a := range []message.Answer{{Error: &message.Error{Class: message.Conflict}}, {OK: true, Here: true}} {
+		var verb message.Verb
+		owner.schedule, verb = owner.schedule.due(owner.schedule.at)
+		owner.answered(owner.schedule.at, verb, a, 0, testutil.Logger(t, "lb1"))
+	}
+	if owner.report.Ensured.IsZero() || owner.report.Took != firstPause.Seconds() {
+		t.Errorf("moved at %v, in %v s", owner.report.Ensured, owner.report.Took)
+	}
+}
+
+func TestOwnerKeepsPreflightWarning(t *testing.T) {
+	a := New(Config{Log: testutil.Logger(t, "lb1")})
+	owner := &task{kind: kind{verify: time.Minute, ready: time.Minute}, schedule: schedule{}.update(0, ownership{1, time.Hour}, false)}
+	for i, step := range []struct {
+		verb          message.Verb
+		warning, want string
+	}{
+		{message.Preflight, "role", "role"}, {message.Observe, "", "role"},
+		{message.Observe, "router", "router"}, {message.Preflight, "", "router"}, {message.Observe, "", ""},
+	} {
+		a.applyAnswer(owner, owner.schedule.round, step.verb, message.Answer{OK: true, Warning: step.warning}, 0)
+		if owner.report.Warning != step.want {
+			t.Errorf("step %d: %q, want %q", i, owner.report.Warning, step.want)
+		}
+	}
+}

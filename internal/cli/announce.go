@@ -85,6 +85,8 @@ changed. The exit code is 1 if a check fails.`,
 				text := readyText(a)
 				if a.Unready != "" {
 					text += ": " + a.Unready
+				} else if a.Warning != "" {
+					text += "; warning: " + display.Line(a.Warning)
 				}
 				rows = append(rows, []string{a.Instance, a.Announcer, text})
 			}

@@ -112,7 +112,8 @@ func TestAnnounceFailure(t *testing.T) {
 	c := newCluster(t, setup{nodes: 3})
 	for _, n := range c.Nodes {
 		driver := get[string](t)(n.WriteFile("driver.sh", fmt.Sprintf(`#!/bin/sh
-test -e %s/$RAFTVIP_DO && echo '{"ok": false, "error": {"class": "auth", "text": "denied"}}' || echo '{"ok": true, "here": true}'
+test -e %[1]s/warns && exec echo '{"ok": true, "here": true, "warning": "take care"}'
+test -e %[1]s/$RAFTVIP_DO && echo '{"ok": false, "error": {"class": "auth", "text": "denied"}}' || echo '{"ok": true, "here": true}'
 `, n.Dir)))
 		must(t, os.Chmod(driver, 0o755))
 		n.Config = get[string](t)(n.WriteFile("raftvip.conf", fmt.Sprintf("raft {\n heartbeat_timeout 1s\n}\nvrrp_instance V {\n interface eth0\n virtual_router_id 51\n virtual_ipaddress {\n  %s/24\n }\n announce arp\n announce exec %s root\n}\n", vip4, driver)))
@@ -121,6 +122,12 @@ test -e %s/$RAFTVIP_DO && echo '{"ok": false, "error": {"class": "auth", "text":
 	first := owner(t, c, nil)
 	others := c.Others(first)
 	announced(t, first)
+
+	warns := get[string](t)(first.WriteFile("warns", ""))
+	if out := run(t, first, "announce", "check"); !strings.Contains(out, "yes; warning: take care") {
+		t.Errorf("announce check hides the warning:\n%s", out)
+	}
+	must(t, os.Remove(warns))
 
 	// A standby that lacks what it needs.
 	get[string](t)(others[0].WriteFile("preflight", ""))
