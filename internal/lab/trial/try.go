@@ -37,7 +37,7 @@ type Result struct {
 	// of those that began later, as when the addresses go back.
 	Gap     time.Duration `json:"gap_ns"`
 	HealGap time.Duration `json:"heal_gap_ns"`
-	// Silent is the sum of the outages over steadyGap that began before healing.
+	// Silent is the sum of the outages over steadyGap, between the fault and its healing.
 	Silent time.Duration `json:"silent_ns"`
 	// Blind is the longest time in which the client sent nothing during Gap.
 	Blind time.Duration `json:"blind_ns"`
@@ -249,7 +249,7 @@ func (r *Rig) judge(res *Result, from, healed, to time.Duration) {
 	}
 	for _, o := range r.Client.Outages(from) {
 		if o.From < healed && o.Gap > steadyGap {
-			res.Silent += min(o.Gap, healed-o.From)
+			res.Silent += max(0, min(o.From+o.Gap, healed)-max(o.From, from))
 		}
 		switch {
 		case o.From >= healed:

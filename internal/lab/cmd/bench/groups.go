@@ -34,7 +34,9 @@ func (b *bench) groupSteps() (out []step) {
 	if b.headline {
 		out = append(out, b.ownersStep(b.raftvip(0), defaultHeartbeat, 1, b.n))
 		for _, c := range b.contenders() {
-			out = append(out, b.ownersStep(c.product, c.detection, 64, c.trials))
+			if ours(c.product) || older(c.product) {
+				out = append(out, b.ownersStep(c.product, c.detection, 64, c.trials))
+			}
 		}
 		return out
 	}

@@ -35,10 +35,13 @@ func (b *bench) networkSteps() (out []step, err error) {
 	if err != nil {
 		return nil, err
 	}
-	link, death, losses := faults[:1], faults[1:2], faults[2:]
+	link, death, losses := faults[0], faults[1:2], faults[2:]
 	if b.has("loss") {
 		for _, c := range b.contenders() {
-			out = append(out, b.impairmentStep("loss", c.product, losses, b.lossFor), b.gapSeries("loss", c.product, c.detection, death, c.trials))
+			for _, f := range losses {
+				out = append(out, b.impairmentStep("loss", c.product, f, b.lossFor))
+			}
+			out = append(out, b.gapSeries("loss", c.product, c.detection, death, c.trials))
 		}
 	}
 	if b.has("link") {
@@ -49,26 +52,23 @@ func (b *bench) networkSteps() (out []step, err error) {
 	return out, nil
 }
 
-func (b *bench) impairmentStep(section string, p trial.Product, faults []trial.Fault, hold time.Duration) step {
-	per := hold + time.Second
+// impairmentStep has a lab of its own: after two owners, the client may go on asking the wrong one.
+func (b *bench) impairmentStep(section string, p trial.Product, f trial.Fault, hold time.Duration) step {
 	return step{
-		section: section, theirs: !ours(p), name: p.Name() + " on a bad network", takes: opening + per*time.Duration(len(faults)),
+		section: section, theirs: !ours(p), name: p.Name() + ": " + f.Title, takes: opening + hold,
 		run: func(ctx context.Context) error {
 			rs, err := trial.Series{
-				Product: p, Setup: trial.Setup{Interval: 5 * time.Millisecond}, Faults: faults, Trials: 1, Hold: hold,
+				Product: p, Setup: trial.Setup{Interval: 5 * time.Millisecond}, Faults: []trial.Fault{f}, Trials: 1, Hold: hold,
 				Report: func(r trial.Result) {
-					b.plan.advance(per)
 					b.plan.note("%-24s %-9s %d moves, %d transitions %s", r.Product, r.Fault, r.Moves, r.Transitions, r.Problem)
 				},
 			}.Run(ctx)
-			for _, f := range faults {
-				for _, r := range trial.Select(rs, f.Name) {
-					b.rep.addOverlap(p, r)
-					b.rep.Network = append(b.rep.Network, impairment{
-						Product: r.Product, Ours: ours(p), Fault: f.Name, Title: f.Title, For: hold, Silent: r.Silent,
-						Moves: r.Moves, Transitions: r.Transitions, Overlap: r.Overlap, Stall: r.FaultStall, Problem: r.Problem,
-					})
-				}
+			for _, r := range rs {
+				b.rep.addOverlap(p, r)
+				b.rep.Network = append(b.rep.Network, impairment{
+					Product: r.Product, Ours: ours(p), Fault: f.Name, Title: f.Title, For: hold, Silent: r.Silent,
+					Moves: r.Moves, Transitions: r.Transitions, Overlap: r.Overlap, Stall: r.FaultStall, Problem: r.Problem,
+				})
 			}
 			return err
 		},

@@ -19,8 +19,11 @@ const (
 func byFactor(what string, t timing, failed int, factor float64, whose string, base time.Duration) verdict {
 	limit := time.Duration(factor * float64(base))
 	v := verdict{
-		What: what, N: t.All.N, Got: trial.Millis(t.All.Median) + " ms", Status: yes(failed == 0 && t.All.Median <= limit),
+		What: what, N: t.All.N, Got: trial.Millis(t.All.Median) + " ms", Status: yes(failed == 0 && t.All.N > 0 && t.All.Median <= limit),
 		Target: fmt.Sprintf("median <= %s ms (%g times %s)", trial.Millis(limit), factor, whose),
+	}
+	if t.All.N == 0 {
+		v.Got = "nothing"
 	}
 	if failed > 0 {
 		v.Got += fmt.Sprintf("; %d trials failed", failed)

@@ -40,6 +40,7 @@ func TestLimits(t *testing.T) {
 			{"older build", move(moveBack.Name)},
 			{"64 groups", report{Owners: []owners{{Groups: 1, Last: of(ms)}, one, {Ours: true, Groups: 64, Last: of(250*ms + d)}}}},
 			{"64 groups", report{Owners: []owners{one, {Ours: true, Groups: 64, Last: of(ms), Problems: make([]string, over)}}}},
+			{"64 groups", report{Owners: []owners{one, {Ours: true, Groups: 64, Last: of(make([]time.Duration, 1-over)...)}}}},
 			{"(owner): processor beside", idle},
 			{"(standby): processor beside", idle},
 			{"packets", idle},
