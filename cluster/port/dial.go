@@ -50,7 +50,7 @@ func (p *Port) DialNode(ctx context.Context, proto, address, expect string) (net
 	}
 	state := conn.ConnectionState()
 	// In TLS 1.3, a server's rejection of this node's certificate appears only at the first read.
-	tracked := p.track(&Conn{Conn: conn, Peer: pki.PeerID(state), Run: pki.PeerRun(state), asked: address, at: at})
+	tracked := p.track(&Conn{Conn: conn, Peer: pki.PeerID(state), Run: pki.PeerRun(state), beats: proto == pki.ProtoBeat, asked: address, at: at})
 	if tracked == nil {
 		conn.Close()
 		return nil, net.ErrClosed
@@ -118,7 +118,7 @@ func (p *Port) handshake(ctx context.Context, proto, address, expect string) (*t
 	if err != nil {
 		return nil, err
 	}
-	p.prioritize(raw)
+	p.prioritize(raw, true)
 	conn := tls.Client(directly(raw), p.creds.Client(proto, expect))
 	if err := conn.HandshakeContext(ctx); err != nil {
 		raw.Close()

@@ -6,7 +6,10 @@ import (
 	"net"
 	"os"
 	"syscall"
+	"time"
 	"unsafe"
+
+	"github.com/raftvip/raftvip/cluster/port/internal/inflight"
 )
 
 // errFull is returned by a non-blocking write when the socket's buffer is full.
@@ -21,6 +24,8 @@ type direct struct {
 	raw syscall.RawConn
 	// impatient makes a write fail instead of waiting.
 	impatient bool
+	// limit applies to the writes that may wait. The socket's write lock guards it.
+	limit inflight.Limit
 }
 
 // directly wraps a socket connection in a direct. It returns other connections unchanged.
@@ -68,23 +73,39 @@ func (c *direct) Read(b []byte) (n int, err error) {
 
 // Write implements net.Conn.
 func (c *direct) Write(b []byte) (written int, err error) {
+	for {
+		n, pause, err := c.writeSome(b[written:])
+		if written += n; pause == 0 {
+			return written, err
+		}
+		time.Sleep(pause) // the next write notices a deadline or Close
+	}
+}
+
+// writeSome writes until b ends, an error occurs, or the limit asks for a pause.
+func (c *direct) writeSome(b []byte) (written int, pause time.Duration, err error) {
 	failed := c.raw.Write(func(fd uintptr) bool {
 		for err = nil; written < len(b) && err == nil; {
-			var n int
-			n, err = transfer(syscall.SYS_WRITE, fd, b[written:])
+			n := len(b) - written
+			if !c.impatient {
+				if n, pause = c.limit.Take(int(fd), n); n == 0 {
+					break
+				}
+			}
+			n, err = transfer(syscall.SYS_WRITE, fd, b[written:written+n])
 			written += n
 		}
 		return err != syscall.EAGAIN || c.impatient
 	})
 	switch {
 	case failed != nil:
-		return written, failed
+		return written, 0, failed
 	case err == syscall.EAGAIN:
-		return written, c.failure("write", errFull)
+		return written, 0, c.failure("write", errFull)
 	case err != nil:
-		return written, c.failure("write", err)
+		return written, 0, c.failure("write", err)
 	}
-	return written, nil
+	return written, pause, nil
 }
 
 func (c *direct) failure(op string, err error) error {

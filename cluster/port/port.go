@@ -38,9 +38,10 @@ type Port struct {
 	DSCP int
 	// isMember reports whether a member is at an address.
 	isMember func(netip.Addr) bool
-	// throttle is nil unless the port is a branch of a shared port.
-	throttle *throttle
-	done     chan struct{} // closed when the port closes
+	// The throttles are nil unless the port is a branch of a shared port. Beats have their own, so
+	// that they do not wait for a snapshot.
+	throttle, beatThrottle *throttle
+	done                   chan struct{} // closed when the port closes
 	// dials serializes the dials of ownership groups.
 	dials dialGates
 	// carriers are the members' inbound connections that carry streams.
@@ -79,8 +80,8 @@ type Port struct {
 // node that is expected at an address, or "". isMember reports whether a member is at an address.
 func New(ln net.Listener, creds *pki.Credentials, log *slog.Logger, authorize func(proto, nodeID string) error, expect func(string) string, isMember func(netip.Addr) bool) *Port {
 	p := &Port{
-		done: make(chan struct{}), DialTCP: new(net.Dialer).DialContext,
-		ln: ln, creds: creds, log: log, authorize: authorize, expect: expect, isMember: isMember,
+		done: make(chan struct{}),
+		ln:   ln, creds: creds, log: log, authorize: authorize, expect: expect, isMember: isMember,
 		dials:      dialGates{now: time.Now},
 		strangers:  newSlotPool(strangerHandshakes, strangerPerSource),
 		members:    newSlotPool(memberHandshakes, memberPerSource),
@@ -96,14 +97,16 @@ func New(ln net.Listener, creds *pki.Credentials, log *slog.Logger, authorize fu
 		carriers:   Newest{Max: maxSessions},
 		conns:      make(map[net.Conn]string),
 	}
+	p.DialTCP = p.dialWithPriority
 	if _, shared := ln.(*Branch); shared {
-		p.throttle = newThrottle()
+		p.throttle, p.beatThrottle = newThrottle(), newThrottle()
 	}
 	return p
 }
 
 // Run accepts connections until ctx ends. It then closes all connections and waits for them.
 func (p *Port) Run(ctx context.Context) error {
+	p.prioritizeListener()
 	config := p.creds.Server(p.authorize)
 	stop := context.AfterFunc(ctx, func() { p.ln.Close() })
 	defer stop()
@@ -263,6 +266,7 @@ func (p *Port) close() {
 // serve performs the handshake while it holds the slot at, then hands the connection to its
 // protocol.
 func (p *Port) serve(ctx context.Context, raw net.Conn, config *tls.Config, at *slot) {
+	p.prioritize(raw, p.isMember(addrOf(raw.RemoteAddr())))
 	direct := directly(raw)
 	conn := tls.Server(direct, config)
 	ctx, cancel := context.WithTimeout(ctx, HandshakeTimeout)
@@ -281,9 +285,7 @@ func (p *Port) serve(ctx context.Context, raw net.Conn, config *tls.Config, at *
 		return
 	}
 	state := conn.ConnectionState()
-	if state.NegotiatedProtocol != pki.ProtoJoin {
-		p.prioritize(raw)
-	}
+	p.prioritize(raw, state.NegotiatedProtocol != pki.ProtoJoin)
 	var held *slot
 	switch evict := func() { raw.Close() }; state.NegotiatedProtocol {
 	case pki.ProtoAPI:
@@ -291,7 +293,7 @@ func (p *Port) serve(ctx context.Context, raw net.Conn, config *tls.Config, at *
 	case pki.ProtoJoin:
 		held = p.joins.take(sourceOf(addrOf(raw.RemoteAddr())), evict)
 	}
-	tracked := p.track(&Conn{Conn: conn, Peer: pki.PeerID(state), Run: pki.PeerRun(state), slot: held})
+	tracked := p.track(&Conn{Conn: conn, Peer: pki.PeerID(state), Run: pki.PeerRun(state), beats: state.NegotiatedProtocol == pki.ProtoBeat, slot: held})
 	if tracked == nil {
 		held.leave()
 		conn.Close()

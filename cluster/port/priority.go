@@ -1,15 +1,12 @@
 package port
 
 import (
-	"errors"
+	"context"
 	"net"
-	"net/netip"
 	"syscall"
-)
 
-// Socket priorities. The default queues send both before ordinary traffic. priorityControl needs
-// CAP_NET_ADMIN, which a witness lacks.
-const priorityControl, priorityInteractive = 7, 6
+	"github.com/raftvip/raftvip/internal/sys/qos"
+)
 
 // socketOf returns the socket below a connection, or nil on a simulated network.
 func socketOf(conn net.Conn) syscall.RawConn {
@@ -26,24 +23,42 @@ func socketOf(conn net.Conn) syscall.RawConn {
 	return nil
 }
 
-// prioritize lets the packets of a connection pass the clients' traffic on a full link.
-func (p *Port) prioritize(conn net.Conn) {
-	socket := socketOf(conn)
-	if socket == nil {
-		return
+// prioritize lets the packets of a connection pass the clients' traffic on a full link, or undoes
+// that for a peer that is not a member.
+func (p *Port) prioritize(conn net.Conn, member bool) {
+	var err error
+	switch socket := socketOf(conn); {
+	case socket == nil:
+	case member:
+		err = qos.Raise(socket, p.DSCP)
+	default:
+		err = qos.Reset(socket)
 	}
-	level, class := syscall.IPPROTO_IPV6, syscall.IPV6_TCLASS
-	if peer, ok := conn.RemoteAddr().(interface{ AddrPort() netip.AddrPort }); ok && peer.AddrPort().Addr().Unmap().Is4() {
-		level, class = syscall.IPPROTO_IP, syscall.IP_TOS
-	}
-	var marked, raised error
-	closed := socket.Control(func(fd uintptr) {
-		marked = syscall.SetsockoptInt(int(fd), level, class, p.DSCP<<2) // first, because IP_TOS resets the priority
-		if syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_PRIORITY, priorityControl) != nil {
-			raised = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_PRIORITY, priorityInteractive)
-		}
-	})
-	if err := errors.Join(closed, marked, raised); err != nil {
+	if err != nil {
 		p.log.Debug("cannot give a connection priority", "peer", conn.RemoteAddr().String(), "error", err)
 	}
+}
+
+// prioritizeListener gives the SYN-ACK priority, as dialWithPriority does the SYN. On a full link,
+// an ordinary handshake takes longer than a dial may.
+func (p *Port) prioritizeListener() {
+	ln := p.ln
+	if branch, ok := ln.(*Branch); ok {
+		ln = branch.shared.ln
+	}
+	listener, ok := ln.(syscall.Conn)
+	if !ok {
+		return
+	}
+	socket, err := listener.SyscallConn()
+	if err == nil {
+		err = qos.Raise(socket, p.DSCP)
+	}
+	if err != nil {
+		p.log.Debug("cannot give a connection priority", "error", err)
+	}
+}
+
+func (p *Port) dialWithPriority(ctx context.Context, network, address string) (net.Conn, error) {
+	return qos.Dialer(p.DSCP, nil).DialContext(ctx, network, address)
 }

@@ -21,6 +21,7 @@ type tenant struct {
 	creds  *pki.Credentials
 	pin    pki.Pin
 	branch *Branch
+	port   *Port
 }
 
 func newTenant(t *testing.T, s *Shared, name string) *tenant {
@@ -31,6 +32,7 @@ func newTenant(t *testing.T, s *Shared, name string) *tenant {
 	}
 	n := &tenant{name: name, creds: pki.NewCredentials(authority, name, nil), pin: authority.Pin(), branch: s.Listen(authority.ServerNames())}
 	p := New(n.branch, n.creds, slog.New(slog.DiscardHandler), func(string, string) error { return nil }, func(string) string { return "" }, func(netip.Addr) bool { return false })
+	n.port = p
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- p.Run(ctx) }()
@@ -225,5 +227,26 @@ func TestSharedPortThrottlesEachCluster(t *testing.T) {
 	}
 	if calm >= busy {
 		t.Errorf("the calm one had to wait for it: %s", calm)
+	}
+}
+
+func TestBeatsDoNotWaitForAThrottledSnapshot(t *testing.T) {
+	s := runShared(t)
+	n := newTenant(t, s, "a")
+	n.port.throttle.take(3600 * throttleRate)
+	out, err := tls.Dial("tcp", s.ln.Addr().String(), n.creds.Client(pki.ProtoBeat, ""))
+	must(t, err)
+	defer out.Close()
+	_, err = out.Write([]byte{0})
+	must(t, err)
+	in, err := n.port.Beats.Accept()
+	must(t, err)
+	read := make(chan error, 1)
+	go func() { _, err := in.Read(make([]byte, 1)); read <- err }()
+	select {
+	case err := <-read:
+		must(t, err)
+	case <-time.After(20 * time.Second):
+		t.Error("the beat waits for the limit of the other connections")
 	}
 }

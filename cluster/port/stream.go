@@ -28,6 +28,8 @@ type Conn struct {
 	opened time.Time
 	// inner marks a stream within another Conn, which already counts its bytes.
 	inner bool
+	// beats marks a connection for coalesced heartbeats.
+	beats bool
 	// slot is held by a node API connection, and by a join until its request is authenticated.
 	slot *slot
 	// keysExported is set by Datagrams. A second path would repeat the nonces of the first.

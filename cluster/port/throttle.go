@@ -20,7 +20,7 @@ const (
 	branchConns = 512
 )
 
-// A throttle rate-limits what one cluster's members send. All their connections wait when any of
+// A throttle rate-limits what one cluster's members send. All its connections wait when any of
 // them has exceeded the limit.
 type throttle struct {
 	now func() time.Time
@@ -48,10 +48,14 @@ func (t *throttle) take(bytes int) time.Duration {
 
 // wait counts bytes against the cluster's limit on a shared port, and pauses if it is exceeded.
 func (c *Conn) wait(bytes int) {
-	if c.port.throttle == nil || c.inner {
+	limit := c.port.throttle
+	if c.beats {
+		limit = c.port.beatThrottle
+	}
+	if limit == nil || c.inner {
 		return
 	}
-	left := c.port.throttle.take(bytes)
+	left := limit.take(bytes)
 	if left == 0 {
 		return
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/node/advertise"
+	"github.com/raftvip/raftvip/internal/sys/qos"
 	"github.com/raftvip/raftvip/internal/witness"
 )
 
@@ -63,12 +64,16 @@ and the default control socket is ` + witnessSocket + `.`,
 func witnessRunCommand(g *globals) *cobra.Command {
 	w := &witnessFlags{globals: g}
 	var level, format string
+	var dscp int
 	c := &cobra.Command{
 		Use: "run", Short: "Run the witness in the foreground", Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			s, err := w.settings()
 			if err != nil {
 				return err
+			}
+			if s.DSCP = dscp; dscp < 0 || dscp > qos.MaxDSCP {
+				return usageError{fmt.Errorf("--dscp %d: must be between 0 and %d", dscp, qos.MaxDSCP)}
 			}
 			log, _, flush, err := startLog(level, format)
 			if err != nil {
@@ -85,6 +90,7 @@ func witnessRunCommand(g *globals) *cobra.Command {
 		},
 	}
 	w.register(c)
+	c.Flags().IntVar(&dscp, "dscp", qos.NetworkControl, "the DSCP of packets to the members, 0 to 63")
 	c.Flags().StringVar(&level, "log-level", "info", "debug, info, warn or error")
 	c.Flags().StringVar(&format, "log-format", "text", "text or json")
 	return c

@@ -10,6 +10,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config/syntax"
 	"github.com/raftvip/raftvip/internal/iproute"
 	"github.com/raftvip/raftvip/internal/script"
+	"github.com/raftvip/raftvip/internal/sys/qos"
 )
 
 // Options are what a configuration depends on besides its text. The hooks
@@ -114,7 +115,7 @@ func Default(hostName string) *Config {
 			Guard:            "auto",
 			Ownership:        Together,
 			HookTimeout:      time.Minute,
-			DSCP:             defaultDSCP,
+			DSCP:             qos.NetworkControl,
 		},
 		Startup:  Once{Timeout: 10 * time.Second},
 		Shutdown: Once{Timeout: 10 * time.Second},

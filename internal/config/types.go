@@ -399,6 +399,3 @@ type Raft struct {
 	// DSCP marks the packets between members, 0 to 63.
 	DSCP int
 }
-
-// defaultDSCP is CS6, network control, which VRRP uses too.
-const defaultDSCP = 48

@@ -33,6 +33,7 @@ import (
 	"github.com/raftvip/raftvip/internal/server"
 	"github.com/raftvip/raftvip/internal/server/audit"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/sys/qos"
 	"github.com/raftvip/raftvip/internal/sys/systemd"
 	"github.com/raftvip/raftvip/internal/vrrp"
 	"github.com/raftvip/raftvip/vip"
@@ -179,8 +180,7 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) error {
 		Sink:    d.runners.Sink, Released: d.runners.Released, RoundTrip: d.timings.RoundTrip,
 		Owns: d.runners.Owns, DSCP: c.Raft.DSCP,
 		Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
-			dialer := net.Dialer{ControlContext: placement.Source(d.node.Advertise(), d.isVirtual).Control}
-			return dialer.DialContext(ctx, network, address)
+			return qos.Dialer(c.Raft.DSCP, placement.Source(d.node.Advertise(), d.isVirtual).Control).DialContext(ctx, network, address)
 		},
 		Pair: d.tiebreak.Keeper(), Tiebreak: tiebreak.Initial(c),
 		Restart: func() { d.again.Store(true); d.leave() },

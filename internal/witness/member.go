@@ -49,6 +49,7 @@ const (
 type shared struct {
 	port    *port.Shared
 	listen  string
+	dscp    int
 	machine func() machine.Facts
 	program string
 	started time.Time
@@ -221,7 +222,7 @@ func (m *member) open() (_ *store.DataDir, _ *running, err error) {
 	branch := m.port.Listen(authority.ServerNames())
 	members := http.NewServeMux()
 	r.node, err = cluster.OpenNode(cluster.Options{
-		DataDir: data, Identity: id, External: external, Listener: branch, Advertise: reached, MaxLogs: maxLogs,
+		DataDir: data, Identity: id, External: external, Listener: branch, Advertise: reached, MaxLogs: maxLogs, DSCP: m.dscp,
 		Machine: m.machine, Order: r.order, Handler: audit.Requests(m.log, members),
 		Restart: func() { r.again.Store(true); (*r.restart.Load())() },
 		Log:     m.log, RaftLog: m.log,

@@ -36,6 +36,8 @@ type Settings struct {
 	DataDir, Socket string
 	// Listen is HOST:PORT or :PORT for all clusters.
 	Listen string
+	// DSCP marks the packets to the members of all clusters.
+	DSCP int
 	// Host is what the witness is called where nothing else was asked for.
 	Host string
 	// Program is the version of raftvip.
@@ -71,7 +73,7 @@ func New(s Settings, log *slog.Logger) (*Witness, error) {
 	return &Witness{
 		settings: s, log: log, root: r, members: make(map[string]*member),
 		shared: shared{
-			port: port.NewShared(ln, log), listen: s.Listen, machine: newMachine().facts,
+			port: port.NewShared(ln, log), listen: s.Listen, dscp: s.DSCP, machine: newMachine().facts,
 			program: s.Program, started: time.Now(), log: log, opening: make(chan struct{}, openAtOnce),
 		},
 	}, nil

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -62,7 +63,18 @@ func TestSharedWitness(t *testing.T) {
 	if got := witnessed(t, tie)[ids[0]]; got.State != api.WitnessStopped {
 		t.Errorf("before the start: %+v", got)
 	}
-	must(t, tie.StartWitness())
+	fails(t, tie, 2, []string{"--dscp 64: must be between 0 and 63"}, "witness", "run", "--dscp", "64")
+	// At first, the witness's datagrams pass only with its DSCP.
+	unblock := block(t, pairs[0].Nodes[0], fmt.Sprintf("ip saddr %v udp sport 7355 ip dscp != 46 drop", tie.Host.Addr4(netlab.Front)))
+	must(t, tie.StartWitness("--dscp", "46"))
+	netlab.MustWait(t, time.Minute, "the witness's datagrams", func() error {
+		nodes := status(t, pairs[0].Nodes[0]).Nodes
+		if !slices.ContainsFunc(nodes, func(n api.Node) bool { return n.Name != "a2" && n.HeartbeatPath == "udp" }) {
+			return fmt.Errorf("%+v", nodes)
+		}
+		return nil
+	})
+	unblock()
 	get[*Node](t)(pairs[0].WaitAgreed(ctx, "", votersAre(3)))
 	add(pairs[1])
 	get[*Node](t)(pairs[1].WaitAgreed(ctx, "", votersAre(3)))
