@@ -170,7 +170,7 @@ soak:
 # hostile has each attack of a stranger, a local user and a member last a minute; needs root.
 ATTACK_SECONDS ?= 60
 hostile:
-	RAFTVIP_HOSTILE_SECONDS=$(ATTACK_SECONDS) $(E2E) -count=1 -run 'Test(Hostile|TugOfWar|OutOfDescriptors)$$'
+	RAFTVIP_HOSTILE_SECONDS=$(ATTACK_SECONDS) $(E2E) -count=1 -run 'Test(Hostile|HostileDatagrams|TugOfWar|OutOfDescriptors)$$'
 
 # linearizable checks twenty histories of concurrent changes under faults; needs root.
 HISTORIES ?= 20

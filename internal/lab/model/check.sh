@@ -28,8 +28,10 @@ check() {
 	want=$1 name=$2
 	shift 2
 	begin=$(date +%s)
-	optimize=-O0 # a counterexample is found in less time than the optimizer takes
-	[ "$want" != holds ] || optimize=-O2
+	optimize=-O0 # most counterexamples are found in less time than the optimizer takes
+	case "$want $*" in
+	holds* | *-DCHANGE=2*) optimize=-O2 ;; # millions of states
+	esac
 	if ! spin -a "$@" "$here/$model.pml" >spin.log 2>&1 ||
 		! gcc $optimize -w -DSAFETY -DNOREDUCE -DNOBOUNDCHECK -DVECTORSZ=128 -DMEMLIM=3900 -o pan pan.c >>spin.log 2>&1; then
 		cat spin.log
@@ -95,6 +97,11 @@ run rebound NO_RELEASED_STAYS_FREE -DNO_RELEASED_STAYS_FREE
 run holds '  nothing overlaps' -DNO_RELEASED_STAYS_FREE -DONLY_EXCLUSIVE -DRESTARTS=0
 run holds 'NO_PROMISE_FREED: no fast move' -DNO_PROMISE_FREED -DREACH=3 -DRESTARTS=0
 
+# Beats and their answers that are lost, repeated, late and out of order.
+datagrams='-DDATAGRAMS -DTERMS=2'
+run holds datagrams $datagrams -DRESTARTS=0
+run overlap NO_FIRST_STAMP $datagrams -DRESTARTS=0 -DRELEASES=0 -DNO_FIRST_STAMP
+
 # A promise that changes while all this goes on.
 up='-DCHANGE=1 -DRELEASES=0' down='-DCHANGE=2 -DRELEASES=0'
 run holds 'promise grows' $up
@@ -102,8 +109,8 @@ run holds 'promise shrinks' $down -DTERMS=2
 run overlap NO_LENGTH_OF_SENDING $up -DNO_LENGTH_OF_SENDING
 run overlap NO_STATE_ON_DISK $up -DNO_STATE_ON_DISK
 run overlap 'NO_WAIT_FOR_ALL, grows' $up -DNO_WAIT_FOR_ALL
-run overlap 'NO_WAIT_FOR_ALL, shrinks' $down -DNO_WAIT_FOR_ALL
-run overlap NO_WAIT_FOR_LEASES $down -DNO_WAIT_FOR_LEASES
+run overlap 'NO_WAIT_FOR_ALL, shrinks' $down -DTERMS=2 -DNO_WAIT_FOR_ALL
+run overlap NO_WAIT_FOR_LEASES $down -DTERMS=2 -DNO_WAIT_FOR_LEASES
 
 # Addresses that move between groups.
 model=groups
@@ -128,6 +135,7 @@ model=lease
 
 if [ "${1:-}" = deep ]; then
 	run holds 'promise shrinks, three terms' $down
+	run holds 'datagrams and a restart' $datagrams
 	run holds 'numbered nodes' -DNO_SYMMETRY -DRESTARTS=0
 	run holds 'promise of 3 ticks' -DP=3 -DRESTARTS=0
 	run holds 'two releases' -DRELEASES=2 -DRESTARTS=0

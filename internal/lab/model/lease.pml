@@ -98,6 +98,11 @@ typedef Link {			/* from one node to another */
 	unsigned h : 3;		/* the same before the answer leaves the voter */
 	unsigned c : 1;		/* and Raft has consented */
 #endif
+#ifdef DATAGRAMS
+	unsigned d : 2;		/* the term of a beat whose copies are in the network, or 0 */
+	unsigned dgood : 3;	/*   the ticks that an answer to it is good for */
+	unsigned dans : 1;	/*   copies of an answer are in the network too */
+#endif
 	unsigned v : 2;		/* RequestVote of term cur */
 	unsigned r : 2;		/* "released" */
 	unsigned rt : 2;	/*   its term */
@@ -264,7 +269,14 @@ inline heard(j, i, t) {
 #define NO_ANSWER(i, j) skip
 #endif
 
+#ifdef DATAGRAMS
+#define NO_BEAT(i, j) K(i, j).dgood = 0; K(i, j).dans = 0
+#else
+#define NO_BEAT(i, j) skip
+#endif
+
 inline no_ledger(i) {
+	NO_BEAT(i, 0); NO_BEAT(i, 1); NO_BEAT(i, 2);
 	NO_ANSWER(i, 0); NO_ANSWER(i, 1); NO_ANSWER(i, 2);
 	n[i].led = 0; n[i].relno = 0; n[i].back = 0;
 	K(i, 0).a = 0; K(i, 1).a = 0; K(i, 2).a = 0;
@@ -367,6 +379,36 @@ inline consent(i, j) { raft_term(j, n[i].led); no_candidate(j) }
 	GOOD(i, j); \
 	renew(i, EVIDENCE(K(i, j).a)); \
 	K(i, j).a = 0; ALIKE }
+
+/* ---- leader i, voter j: a beat as datagrams ---- */
+
+/* Copies of one beat and of its answer stay in the network. Each arrives any number of times or
+   never, before or after any other message, and also when its term or its sender has ended. */
+#ifdef DATAGRAMS
+#ifdef NO_FIRST_STAMP
+#define RESTAMP(i, j) :: d_step { K(i, j).dgood > 0 -> K(i, j).dgood = LEASE; ALIKE }
+#else
+#define RESTAMP(i, j)
+#endif
+#define IN_NETWORK (K(0, 1).d + K(0, 2).d + K(1, 0).d + K(1, 2).d + K(2, 0).d + K(2, 1).d > 0)
+#define DATAGRAM(i, j) \
+	:: d_step { n[i].led > 0 && !IN_NETWORK -> K(i, j).d = n[i].led; K(i, j).dgood = LEASE; ALIKE } \
+	:: d_step { K(i, j).d > 0 && K(i, j).d >= n[j].cur -> \
+		if \
+		:: K(i, j).d >= n[j].newest -> n[j].newest = K(i, j).d; heard(j, i, K(i, j).d) \
+		:: else \
+		fi; \
+		raft_term(j, K(i, j).d); no_candidate(j); \
+		K(i, j).dans = (K(i, j).dgood > 0); \
+		tidy(j); ALIKE } \
+	:: d_step { K(i, j).dans && COUNTS(i, j) -> renew(i, K(i, j).dgood); ALIKE } \
+	:: d_step { K(i, j).d > 0 -> K(i, j).d = 0; NO_BEAT(i, j); ALIKE } \
+	RESTAMP(i, j)
+#define OLDER_BEAT(i, j) less(K(i, j).dgood); K(i, j).dans = (K(i, j).dans && K(i, j).dgood > 0)
+#else
+#define DATAGRAM(i, j)
+#define OLDER_BEAT(i, j) skip
+#endif
 
 /* Who is at the address of j and is not j, such as a host that was installed anew, has
    promised nothing for it. */
@@ -682,7 +724,7 @@ inline older_answer(i, j) {
 #endif
 }
 
-inline tick_link(i, j) { older(K(i, j).a); older(K(i, j).b); older_answer(i, j) }
+inline tick_link(i, j) { older(K(i, j).a); older(K(i, j).b); older_answer(i, j); OLDER_BEAT(i, j) }
 
 #define NODES(X) X(0) X(1) X(2)
 #define PAIRS(X) X(0, 1) X(0, 2) X(1, 0) X(1, 2) X(2, 0) X(2, 1)
@@ -703,6 +745,7 @@ active proctype all() {
 	}
 	do
 	PAIRS(APPEND)
+	PAIRS(DATAGRAM)
 	PAIRS(STRANGER)
 	PAIRS(ACKNOWLEDGED)
 	NODES(STAND)
