@@ -58,7 +58,7 @@ cat >"$work/config" <<END
     "Entrypoint": ["/usr/sbin/raftvip"],
     "Cmd": ["run"],
     "Env": ["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"],
-    "ExposedPorts": {"7355/tcp": {}},
+    "ExposedPorts": {"7355/tcp": {}, "7355/udp": {}},
     "Labels": {
       "org.opencontainers.image.title": "raftvip",
       "org.opencontainers.image.version": "$version",
