@@ -112,7 +112,12 @@ func (c *Azure) tell(r *http.Request) answer {
 
 // start answers a change that has begun.
 func (c *Azure) start(r *http.Request, now object, carryOut func()) answer {
-	a := c.actions.start(c.faults.Steps, "PUT", r.URL.Path, carryOut)
+	// The states are those of "Troubleshoot Azure Microsoft.Network failed provisioning state".
+	properties(now)["provisioningState"] = "Updating"
+	a := c.actions.start(c.faults.Steps, "PUT", r.URL.Path, func() {
+		properties(now)["provisioningState"] = "Succeeded"
+		carryOut()
+	})
 	switch {
 	case a == nil:
 		return failed(http.StatusConflict, "AnotherOperationInProgress", "Another operation on this resource is in progress.")
@@ -157,7 +162,6 @@ func (c *Azure) write(r *http.Request) answer {
 			}
 		}
 	}
-	properties(to)["provisioningState"] = "Succeeded"
 	m.version++
 	return c.start(r, to, func() { m.nic = to })
 }
