@@ -78,7 +78,9 @@ func (srv *Server) tolerates(st api.Status, silent []string) *int {
 func ableNodes(st api.Status, silent []string, reports []cluster.SeenReport) map[string]string {
 	able := make(map[string]string)
 	for _, n := range st.Nodes {
-		if n.DiskFault == "" && !slices.Contains(silent, n.Name) {
+		// A node without TCP may still answer heartbeats by UDP, but it can neither report nor vote.
+		cutOff := n.ReportAge > 0 && !n.Alive && !n.Answers
+		if !cutOff && n.DiskFault == "" && !slices.Contains(silent, n.Name) {
 			able[n.ID] = n.Name
 		}
 	}

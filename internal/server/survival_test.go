@@ -81,3 +81,10 @@ func TestHiddenFaultsAreCountedAndNamed(t *testing.T) {
 		}
 	}
 }
+
+func TestNodeThatOnlyAnswersHeartbeatsCannotVote(t *testing.T) {
+	st := api.Status{Nodes: []api.Node{{ID: "a", ReportAge: 1, Alive: true}, {ID: "b", ReportAge: 20}, {ID: "c", ReportAge: 20, Answers: true}}}
+	if able := slices.Sorted(maps.Keys(ableNodes(st, nil, nil))); !slices.Equal(able, []string{"a", "c"}) {
+		t.Errorf("%q can vote", able)
+	}
+}

@@ -31,6 +31,8 @@ var faults = []fault{
 	{"mute", true, func(w *world, n *node) func() { out, _ := w.directions(n); return w.net.cut(out...) }},
 	{"deaf", true, func(w *world, n *node) func() { _, in := w.directions(n); return w.net.cut(in...) }},
 	{"slow links", false, slowLinks},
+	{"datagrams blocked", false, badDatagrams(weather{lost: 100})},
+	{"datagrams lost, repeated and late", false, badDatagrams(weather{lost: 40, repeated: 30, late: 50})},
 	{"connections reset", false, func(w *world, n *node) func() { w.net.reset(n.ip); return nil }},
 	{"check in fault", true, func(_ *world, n *node) func() { return n.lose("backend") }},
 	{"check with a weight", false, func(_ *world, n *node) func() { n.penalty = uplinkWeight; return n.lose("uplink") }},

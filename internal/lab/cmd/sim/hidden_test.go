@@ -27,6 +27,7 @@ var hiddenFaults = []fault{
 // soleFaults are hidden faults that never overlap with another fault.
 var soleFaults = []fault{
 	{"all disks slow", false, slowDisks},
+	{"TCP blocked", false, blockTCP},
 	{"directory rolled back", true, rollBack},
 }
 

@@ -25,6 +25,11 @@ type network struct {
 	// cuts counts the faults that hold up a direction; delays are what they add to its latency.
 	cuts   map[direction]int
 	delays map[direction]time.Duration
+	// streamCuts counts those of the cuts that let datagrams pass.
+	streamCuts map[direction]int
+	// weather has the directions with a fault of their datagrams. delivered counts all that arrived.
+	weather   map[direction]weather
+	delivered int
 }
 
 type direction struct{ from, to netip.Addr }
@@ -32,7 +37,10 @@ type direction struct{ from, to netip.Addr }
 func (d direction) reverse() direction { return direction{d.to, d.from} }
 
 func newNetwork(r *rand.Rand) *network {
-	return &network{r: r, listeners: map[string]*listener{}, cuts: map[direction]int{}, delays: map[direction]time.Duration{}}
+	return &network{
+		r: r, listeners: map[string]*listener{}, cuts: map[direction]int{}, delays: map[direction]time.Duration{},
+		streamCuts: map[direction]int{}, weather: map[direction]weather{},
+	}
 }
 
 func (n *network) latency(d direction) time.Duration {
@@ -128,6 +136,8 @@ type conn struct {
 	deadline time.Time
 	closed   bool
 	look     *time.Timer // when the reader looks again
+
+	datagrams *datagramSocket
 }
 
 // A segment without data is the end of the connection.

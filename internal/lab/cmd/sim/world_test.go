@@ -108,6 +108,9 @@ func TestNodes(t *testing.T) {
 				w.fail("no fault has %q in its name", *only)
 			}
 		}
+		if w.net.delivered == 0 {
+			w.fail("the nodes have exchanged no datagram")
+		}
 		w.end(0, "%d nodes, %d faults, %d further losses, %d writes and %d takes in %v", len(w.nodes), w.step, w.losses, w.commits.count, w.moves, time.Since(began).Round(time.Second))
 	})
 }
