@@ -288,6 +288,8 @@ func (p *Port) serve(ctx context.Context, raw net.Conn, config *tls.Config, at *
 	p.prioritize(raw, state.NegotiatedProtocol != pki.ProtoJoin)
 	var held *slot
 	switch evict := func() { raw.Close() }; state.NegotiatedProtocol {
+	case pki.ProtoBeat:
+		failBlockedWrites(direct) // before track lets other goroutines close it
 	case pki.ProtoAPI:
 		held = p.calls.take(memberSource(raw), evict)
 	case pki.ProtoJoin:
@@ -315,7 +317,6 @@ func (p *Port) serve(ctx context.Context, raw net.Conn, config *tls.Config, at *
 	}
 	switch state.NegotiatedProtocol {
 	case pki.ProtoBeat:
-		failBlockedWrites(direct)
 		p.Beats.put(tracked)
 	case pki.ProtoAPI:
 		p.API.put(tracked)

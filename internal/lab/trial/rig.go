@@ -157,7 +157,8 @@ func Open(ctx context.Context, p Product, s Setup) (_ *Rig, err error) {
 		return nil, err
 	}
 	if _, err = r.Settle(ctx); err != nil {
-		return nil, err
+		_, ownView := r.System.Settled(ctx) // Settle does not ask the nodes while none answers
+		return nil, errors.Join(err, ownView)
 	}
 	// Before somebody owned the address the client would only have noise to tell.
 	r.Client, err = lab.Client(0).StartClient(netlab.ClientOptions{VIP: r.VIPs[0], Interval: r.interval()})
