@@ -20,7 +20,11 @@ func (g *Group) establish(ctx context.Context) {
 		return
 	}
 	g.restoreTimeout()
-	g.confirm(term)
+	// While yieldingLog holds the first entry back, Raft's first append does the work of confirm.
+	yields := g.rush != nil && g.appliedAll()
+	if !yields {
+		g.confirm(term)
+	}
 	within := g.establishTimeout()
 	began := g.now()
 	if c := g.trans.campaignIn(term); c != nil {
@@ -36,12 +40,18 @@ func (g *Group) establish(ctx context.Context) {
 	if s := g.members(); s.Founded() {
 		g.SetTiming(s.Version, s.Heartbeat) // before a lease is computed from it
 	}
+	g.extendRush()
 	g.fence.lead(term)
 	Signal(g.wake.renew)
 	Signal(g.wake.pace)
 	Signal(g.wake.lease)
 	Signal(g.wake.released) // in case the voters were released before
-	g.changed.Notify()
+	g.activity.background(func() {
+		if <-g.rush.Over(); yields && g.leads(term) {
+			g.confirm(term) // a voter with a different log has refused that append
+		}
+		g.changed.Notify()
+	})
 	within += max(g.fence.promiseLeft(g.self), 0) // a sole voter is elected before its promise ends
 	if !g.await(ctx, term, within, "no majority of the voters has acknowledged a heartbeat yet", g.awaitLease) {
 		return

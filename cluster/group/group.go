@@ -58,6 +58,7 @@ type Group struct {
 	election   electionOptions
 	beats      beatOptions
 	wake       wakeups
+	rush       *wait.Rush // Options.Rush
 
 	// Each of these parts synchronizes its own state.
 	fence       *fence
@@ -143,6 +144,9 @@ type Options struct {
 	Siblings func() []*Group
 	// Vote, if not nil, lets the group use the third vote of a pair. Only the daemon can set it.
 	Vote *pair.Vote
+	// Rush, if not nil, is extended by this group's elections. Changed reports a new role or leader
+	// only when it is over; the Sink is told at once. Only the daemon can set it.
+	Rush *wait.Rush
 	// between, if not nil, wraps the transport that Raft gets. The simulation uses it to delay
 	// messages as a busy machine would.
 	between func(*leaseTransport) raft.Transport
@@ -187,7 +191,7 @@ func Open(p Options) (*Group, error) {
 	log := p.Log.With("group", p.Name)
 	g := &Group{
 		name: p.Name, self: p.Self, log: log, now: p.Now, changed: p.Changed,
-		logs: p.Logs, peers: p.Peers, siblings: p.Siblings,
+		logs: p.Logs, peers: p.Peers, siblings: p.Siblings, rush: p.Rush,
 		election: electionOptions{order: p.Order, reserve: p.Reserve, bootstrapped: p.Begun, preferred: p.Heir},
 		beats:    beatOptions{sender: p.Beats, lateness: p.Lateness},
 		wake:     newWakeups(),
@@ -211,7 +215,7 @@ func Open(p Options) (*Group, error) {
 		trans = p.between(g.trans)
 	}
 	snapshots := groupSnapshots{p.Snapshots, f, &g.trans.installing, g.machine}
-	r, err := openRaft(config, g.machine, &voterLog{p.Logs, f}, &campaignStore{StableStore: p.Stable, view: view}, snapshots, trans)
+	r, err := openRaft(config, g.machine, &voterLog{&yieldingLog{p.Logs, view}, f}, &campaignStore{StableStore: p.Stable, view: view}, snapshots, trans)
 	if why := g.machine.stopped(); why != nil {
 		if err == nil {
 			err = r.Shutdown().Error()
@@ -306,6 +310,7 @@ func (g *Group) Run(ctx context.Context) error {
 	}
 	cancel := func() {}
 	defer func() { cancel() }()
+	var settled <-chan struct{} // nil unless a change of role has yet to be announced
 	for {
 		select {
 		case <-ctx.Done():
@@ -325,6 +330,7 @@ func (g *Group) Run(ctx context.Context) error {
 			g.activity.calls.Wait()
 			return errors.Join(err, g.trans.Close())
 		case leading := <-g.wake.leadership:
+			g.extendRush()
 			if leading {
 				g.won.in(g.raft.CurrentTerm(), g.now())
 				Signal(g.wake.lease)
@@ -336,7 +342,7 @@ func (g *Group) Run(ctx context.Context) error {
 			tasks.Wait()
 			if !leading {
 				g.leadershipLost() // establish may have finished since the first call
-				g.changed.Notify()
+				settled = g.rush.Over()
 				continue
 			}
 			var establishing context.Context
@@ -345,8 +351,12 @@ func (g *Group) Run(ctx context.Context) error {
 		case <-observed:
 			g.trans.third.changed.Notify()
 			g.fence.pair.vote.Alarm()
-			g.changed.Notify()
+			g.extendRush()
+			settled = g.rush.Over()
 			Signal(g.wake.role)
+		case <-settled:
+			settled = nil
+			g.changed.Notify()
 		case <-g.wake.renew:
 			g.fence.pair.vote.Alarm()
 		case <-poll.C:

@@ -171,7 +171,7 @@ func (in *inbound) serve(conn net.Conn, from Speaker) (err error) {
 			in.log.Error("panic while handling a request from a member", "member", from.ID, "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
 		}
 	}()
-	r, w := bufio.NewReader(conn), bufio.NewWriter(conn)
+	r, w := bufio.NewReaderSize(conn, streamBuffer), bufio.NewWriterSize(conn, streamBuffer)
 	enc := codec.NewEncoder(w, plainCodec)
 	for {
 		kind, err := r.ReadByte()

@@ -17,6 +17,8 @@ import (
 const (
 	// poolSize is the number of idle connections kept to each node.
 	poolSize = 4
+	// streamBuffer holds a vote or a short append. The elections of many groups open hundreds of streams.
+	streamBuffer = 1 << 10
 	// A snapshot gets one extra reply timeout for every snapshotShare bytes.
 	snapshotShare = 256 << 10
 )
@@ -81,7 +83,7 @@ func (o *outbound) get(node raft.ServerID, address raft.ServerAddress) (*stream,
 	if err != nil {
 		return nil, err
 	}
-	s := &stream{conn, bufio.NewReader(conn), bufio.NewWriter(conn), node, address}
+	s := &stream{conn, bufio.NewReaderSize(conn, streamBuffer), bufio.NewWriterSize(conn, streamBuffer), node, address}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.closed {

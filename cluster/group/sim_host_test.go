@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // A simHost is a machine: a clock, a disk and a kernel, which outlive the processes that
@@ -175,6 +176,7 @@ type simProc struct {
 	// reported is the version of the state that the process has said to have.
 	reported atomic.Uint64
 	beats    *beat.Sender // nil for a program that knows of none
+	rush     wait.Rush
 
 	seatsMu sync.Mutex
 	seats   map[string]*simSeat // in all groups
@@ -260,6 +262,7 @@ func (s *simSeat) begin(disk *simGroupDisk, o Options, log *slog.Logger) error {
 			return err
 		}
 	}
+	o.Rush = &s.proc.rush
 	g, err := Open(o)
 	if err != nil {
 		return err

@@ -168,6 +168,9 @@ func (t *leaseTransport) awaitCampaignTurn() error {
 	}
 	heartbeat := t.promise()
 	delay, campaign := campaignDelay(s.order(), t.fence.self, s.voters(), heartbeat, t.fence.lastHeard())
+	if delay > 0 { // its requests for all groups would only slow the best node down
+		delay += contentionDelay(s.groups(), heartbeat) / 2
+	}
 	if !campaign {
 		if !t.awaitOlderCandidate() {
 			return errIneligible

@@ -283,7 +283,7 @@ func (g *Group) nameOf(id string) string {
 }
 
 func (g *Group) setObstacle(why string) {
-	if old := g.stuck.obstacle.Swap(&why); old == nil || *old != why {
+	if old := g.stuck.obstacle.Swap(&why); old == nil && why != "" || old != nil && *old != why {
 		g.changed.Notify()
 	}
 }

@@ -178,7 +178,7 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) error {
 		Content: func() []state.Instance { return placement.InstancesOf(d.file.Config()) },
 		Order:   d.runners.Order,
 		Sink:    d.runners.Sink, Released: d.runners.Released, RoundTrip: d.timings.RoundTrip,
-		Owns: d.runners.Owns, DSCP: c.Raft.DSCP,
+		Owns: d.runners.Owns, Rush: &d.runners.Rush, DSCP: c.Raft.DSCP,
 		Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 			return qos.Dialer(c.Raft.DSCP, placement.Source(d.node.Advertise(), d.isVirtual).Control).DialContext(ctx, network, address)
 		},

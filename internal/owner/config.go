@@ -10,6 +10,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/policy"
+	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -142,5 +143,7 @@ type Config struct {
 	Patience time.Duration
 	// Turns is shared by all owners of a node.
 	Turns Turns
-	Now   func() time.Duration // as boottime.Now
+	// Rush may be nil. After a move the loop waits for its end, and only then tells anyone.
+	Rush *wait.Rush
+	Now  func() time.Duration // as boottime.Now
 }

@@ -123,6 +123,9 @@ func (o *Owner) request(ctx context.Context, r *Request) {
 	}
 	r.Moved = to
 	r.done <- err
+	if err == nil {
+		o.yield()
+	}
 }
 
 // chooseTarget validates the target of a requested move, or selects the best one if to is "".
@@ -224,6 +227,7 @@ func (o *Owner) shutdown() {
 		}
 		return
 	}
+	o.yield()
 	release()
 	o.awaitSuccessor(context.Background(), s.Nodes[to].Name, standing.Term)
 }

@@ -23,6 +23,8 @@ const LevelTransition = slog.LevelInfo + 2
 const (
 	// pollInterval is how often the loop runs when no change is signalled.
 	pollInterval = time.Second
+	// takeTime is about how long the Keeper needs to add and announce an address.
+	takeTime = 2 * time.Millisecond
 	// releaseWait limits how long a handover waits for the addresses to be deleted when no guard
 	// silences them.
 	releaseWait = 2 * time.Second
@@ -192,10 +194,15 @@ func (o *Owner) step(ctx context.Context) time.Duration {
 	case in.handover && standing.LeaseUntil > now:
 		if err := o.handOver(ctx, in.decision.To, in.decision.Reason, false); err != nil {
 			o.cfg.Log.Warn("cannot hand over", "reason", in.decision.Reason, "error", err)
+		} else {
+			o.yield()
 		}
 		return 10 * time.Millisecond
 	case state == owning:
-		o.becomeOwner(standing.Term, why, addrs, schedule)
+		took := o.state != owning
+		if o.becomeOwner(standing.Term, why, addrs, schedule); took && o.yield() {
+			return 0
+		}
 		if reason := o.reannounce.check(now, o.unreachablePeers(s), standing.LeaseUntil-now); reason != "" {
 			o.cfg.Keeper.Announce(reason)
 		}
@@ -226,6 +233,18 @@ func (o *Owner) step(ctx context.Context) time.Duration {
 	o.setView(why, faults)
 	o.views.notify()
 	return max(next, time.Millisecond)
+}
+
+// yield gives the takeovers in progress the processor. It reports whether it may have waited, which
+// outdates the loop's inputs. Without a guard it does not wait, because the loop ends the ownership.
+func (o *Owner) yield() bool {
+	if o.cfg.Rush == nil || !o.cfg.Silent {
+		return false
+	}
+	o.slot.release()
+	o.cfg.Rush.Extend(takeTime)
+	<-o.cfg.Rush.Over()
+	return true
 }
 
 // strayOf returns an address that is in the kernel under the group's gates but not in the group's

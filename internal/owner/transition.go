@@ -62,7 +62,7 @@ func (o *Owner) recordTakeover(term uint64) {
 		return
 	}
 	if o.periods.upAt == 0 && !coming(k.Addresses, o.cfg.Keeper.Waits) {
-		o.periods.upAt = o.cfg.Now()
+		o.periods.upAt = lastUp(k.Addresses, o.periods.began, o.cfg.Now())
 	}
 	take := o.outage.In(o.monitor.failed(o.cfg.Now(), nil, nil, k.Addresses, o.cfg.Keeper.Waits))
 	if o.monitor.unsettled > 0 {
@@ -88,6 +88,21 @@ func (o *Owner) recordTakeover(term uint64) {
 		return
 	}
 	o.cfg.Record(move)
+}
+
+// lastUp returns when the last address came up, or now if none has since began. The loop learns of
+// that later.
+func lastUp(kept []vip.AddressStatus, began, now time.Duration) time.Duration {
+	var last time.Duration
+	for _, a := range kept {
+		if a.Up() {
+			last = max(last, a.Since)
+		}
+	}
+	if last <= began {
+		return now
+	}
+	return last
 }
 
 // explain collects the facts for the history entry of this takeover.

@@ -127,7 +127,7 @@ func (s *Set) open(t *Runner) {
 		patience = 0
 	}
 	c := owner.Config{
-		Patience: patience, Turns: s.turns,
+		Patience: patience, Turns: s.turns, Rush: &s.Rush,
 		Name: name, Group: g, Members: t.members, Gate: t.gates, Sink: t.sink, Keeper: t.Kept, Advice: t.advice,
 		Log: log, Now: boottime.Now,
 		Addresses: func(list *state.State) owner.Placed { return s.placed(t, list) },

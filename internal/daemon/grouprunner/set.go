@@ -20,6 +20,7 @@ import (
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/policy"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // handOvers is how many groups a node hands over at a time.
@@ -73,6 +74,8 @@ type Set struct {
 	own     ownReport
 	reports groupReports
 	Parts
+	// Rush is shared by the groups and their owners.
+	Rush wait.Rush
 
 	// routing has the goroutines that run until the addresses are gone. histories has those that
 	// run until the node leaves the cluster.

@@ -137,7 +137,7 @@ func (n *node) start() {
 	p.cluster, err = cluster.OpenNode(cluster.Options{
 		DataDir: data, Identity: id, Listener: p.listener, Dial: p.listener.dial, Advertise: n.address().String(), Peers: w.peers,
 		Heartbeat: heartbeat, Lateness: k.Lateness(), Order: p.seats.Order, Sink: p.seats.Sink, Released: p.seats.Released, Log: log,
-		Owns: p.seats.Owns, Handler: members, Pair: p.tiebreak.Keeper(), Tiebreak: tiebreak.Initial(n.file),
+		Owns: p.seats.Owns, Rush: &p.seats.Rush, Handler: members, Pair: p.tiebreak.Keeper(), Tiebreak: tiebreak.Initial(n.file),
 		Machine: func() machine.Facts { return machine.Facts{} },
 		Content: func() []state.Instance { return placement.InstancesOf(n.file) },
 	})

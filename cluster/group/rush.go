@@ -1,0 +1,36 @@
+package group
+
+import (
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// A takeover counts as over when it has made no step for rushStep, plus rushPerGroup for each
+// ownership group. The elections of many groups advance in batches, one sync apart.
+const (
+	rushStep     = 3 * time.Millisecond
+	rushPerGroup = 250 * time.Microsecond
+)
+
+// extendRush records a step of a takeover; see Options.Rush.
+func (g *Group) extendRush() {
+	g.rush.Extend(rushStep + time.Duration(len(g.members().Groups))*rushPerGroup)
+}
+
+// A yieldingLog postpones the empty entry with which a leader begins its term, if the lease does not
+// need that entry. Its syncs on all nodes would delay the addresses, and the votes of other groups.
+type yieldingLog struct {
+	raft.LogStore
+	view *liveView
+}
+
+// StoreLogs implements raft.LogStore.
+func (l *yieldingLog) StoreLogs(logs []*raft.Log) error {
+	g := l.view.g
+	if len(logs) == 1 && logs[0].Type == raft.LogNoop && l.view.opened.Load() && g.leads(logs[0].Term) && g.appliedAll() {
+		g.extendRush()
+		<-g.rush.Over()
+	}
+	return l.LogStore.StoreLogs(logs)
+}
