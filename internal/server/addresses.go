@@ -21,7 +21,7 @@ import (
 // Configure applies the cluster-wide part of a node's file, on this node if it leads and otherwise
 // on the leader. A refusal by the leader is a *state.Refusal.
 func (srv *Server) Configure(ctx context.Context, in api.ConfigureRequest) (api.Configured, error) {
-	return askLeader(ctx, srv, api.PathConfig, in, srv.configure)
+	return askChange(ctx, srv, api.PathConfig, in, srv.configure)
 }
 
 // configure is the leader's side of Configure.

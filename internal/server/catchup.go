@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
@@ -61,4 +62,19 @@ func (srv *Server) readIndex(context.Context, struct{}) (uint64, error) {
 		return 0, srv.unconfirmed()
 	}
 	return srv.Node.State().Version, nil
+}
+
+// changeWait limits how long a node waits for a change that it has requested to reach it.
+const changeWait = time.Second
+
+// askChange is askLeader for a change. It also waits for this node to apply the change, so that the
+// operator's next command here shows it.
+func askChange[In, Out any](ctx context.Context, srv *Server, path string, in In, here func(context.Context, In) (Out, error)) (Out, error) {
+	out, err := askLeader(ctx, srv, path, in, here)
+	if err == nil && !srv.defaultRaft().Standing().Leading {
+		ctx, cancel := context.WithTimeout(ctx, changeWait)
+		defer cancel()
+		_ = srv.CatchUp(ctx) // the change is committed, even if this node lags
+	}
+	return out, err
 }

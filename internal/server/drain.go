@@ -18,7 +18,7 @@ func (srv *Server) askToDrain(ctx context.Context, in api.DrainRequest) (api.Don
 			return api.Done{}, err
 		}
 	}
-	return askLeader(ctx, srv, api.PathDrain, in, asLeader(srv, srv.drain))
+	return askChange(ctx, srv, api.PathDrain, in, asLeader(srv, srv.drain))
 }
 
 func (srv *Server) drain(ctx context.Context, in api.DrainRequest) (api.Done, error) {

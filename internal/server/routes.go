@@ -92,7 +92,7 @@ func leaderDoes[In, Out any](srv *Server, node, control *http.ServeMux, path str
 	here := asLeader(srv, f)
 	api.HandlePeer(node, path, here)
 	api.Handle(control, path, func(ctx context.Context, in In) (Out, error) {
-		return askLeader[In, Out](ctx, srv, path, in, here)
+		return askChange(ctx, srv, path, in, here)
 	})
 }
 
