@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/sys/sched"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
@@ -43,6 +44,11 @@ func binary(t *testing.T) string {
 }
 
 func TestMain(m *testing.M) {
+	// As under the systemd unit, the daemons come before other programs. The commands and builds of
+	// other tests would otherwise cost them their leases.
+	if err := os.Setenv(sched.EnvNice, "-5"); err != nil {
+		panic(err)
+	}
 	code := m.Run()
 	if built.dir != "" {
 		_ = os.RemoveAll(built.dir)
