@@ -53,7 +53,7 @@ func (n *Node) withDatagrams(stream beat.Conn, conn *port.Conn) beat.Conn {
 		n.log.Debug("heartbeats use only TCP", "member", conn.Peer, "reason", err)
 		return stream
 	}
-	return beat.WithDatagrams(stream, datagrams)
+	return beat.WithDatagrams(stream, &stampedConn{Conn: datagrams, reports: n.reports, peer: conn.Peer})
 }
 
 // HeartbeatPath returns how this node's heartbeats reach a member: "udp", "tcp", or "" if unknown.

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/group"
@@ -19,12 +21,12 @@ import (
 )
 
 const (
-	// holdersEvery is how often members exchange which processes hold their identities, if nothing
-	// changes.
+	// holdersEvery is how often members exchange which processes hold their identities, while a
+	// member is missing or the groups' states change.
 	holdersEvery = 10 * time.Second
-	// A witness takes part in one of every witnessRounds exchanges. It may serve many clusters, and
-	// handshakes are its main cost.
-	witnessRounds = 6
+	// Otherwise only one of fullRounds takes place, because handshakes are expensive. A witness, which
+	// may serve many clusters, takes part only in those.
+	fullRounds = 12
 	// After a change, the addresses at which a duplicate of a node may run are probed probeTries
 	// times, probeEvery apart.
 	probeTries = 5
@@ -121,12 +123,19 @@ func (n *Node) keepIdentities(ctx context.Context) {
 	defer ticks.Stop()
 	said := make(map[identity.Finding]bool)
 	tries, round := 0, 0
+	var told map[string]GroupState // in the last exchange; nil if a call failed
 	for {
 		if err := n.opts.DataDir.NoteMachine(n.opts.Machine()); err != nil {
 			n.log.Debug("cannot record this machine's interfaces", "error", err)
 		}
 		n.actOnFindings(said)
-		n.meanwhile(said, func() { n.exchange(ctx, round%witnessRounds == 0) })
+		if states, full := n.groupStates(), round%fullRounds == 0; full || told == nil || !maps.Equal(told, states) || !n.allWell() {
+			n.meanwhile(said, func() {
+				if told = nil; n.exchange(ctx, full) {
+					told = states
+				}
+			})
+		}
 		for id, node := range n.State().Nodes {
 			n.port.Book.Settle(id, node.Address)
 		}
@@ -145,6 +154,17 @@ func (n *Node) keepIdentities(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// allWell reports whether every member reports with a plausible clock, and no identity is in doubt.
+func (n *Node) allWell() bool {
+	fresh := 0
+	for _, r := range n.reports.all() {
+		if n.member(r.NodeID) && r.Age < reportFresh && r.ClockOffset.Abs() < time.Minute {
+			fresh++
+		}
+	}
+	return fresh > 0 && fresh == len(n.State().Nodes) && !n.missing() && len(n.Findings())+len(n.holders.Unsettled()) == 0
 }
 
 // meanwhile acts on new findings while wait runs, because wait may be blocked by an unresponsive
@@ -253,7 +273,7 @@ func (n *Node) Barred() *identity.Finding {
 // exchange swaps notes with all members. It uses new connections, because the handshake proves to
 // both sides which process the other is. It also tries a node's earlier addresses while a duplicate
 // may run there. If witnesses is false, witnesses neither send nor receive notes.
-func (n *Node) exchange(ctx context.Context, witnesses bool) {
+func (n *Node) exchange(ctx context.Context, witnesses bool) (allReplied bool) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	ask := make(map[string]bool)
@@ -280,6 +300,7 @@ func (n *Node) exchange(ctx context.Context, witnesses bool) {
 		}
 	}
 	var calls sync.WaitGroup
+	var failed atomic.Bool
 	for address := range ask {
 		calls.Go(func() {
 			caller := port.NewClient(func(ctx context.Context, proto, address string) (net.Conn, error) {
@@ -292,6 +313,7 @@ func (n *Node) exchange(ctx context.Context, witnesses bool) {
 			var got HoldersNote
 			if err := caller.Call(ctx, address, pathHolders, note, &got); err != nil {
 				n.log.Debug("cannot compare identities", "address", address, "error", err)
+				failed.Store(true)
 				return
 			}
 			n.learn(got)
@@ -301,6 +323,7 @@ func (n *Node) exchange(ctx context.Context, witnesses bool) {
 		})
 	}
 	calls.Wait()
+	return !failed.Load()
 }
 
 func (n *Node) learn(got HoldersNote) {

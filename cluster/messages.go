@@ -122,6 +122,8 @@ type Report struct {
 	Unheard []Unheard `json:"unheard,omitempty"`
 	// Leaving is the ID of the member that the node, as leader, is removing; see WithdrawAndRemove.
 	Leaving string `json:"leaving,omitempty"`
+	// Stamp changes whenever the report has news. It is 0 if the node's version has no stamps.
+	Stamp uint32 `json:"stamp,omitempty"`
 	// Hint is the health report for the leader's policy. This package does not interpret it.
 	Hint json.RawMessage `json:"hint,omitempty"`
 }

@@ -43,7 +43,9 @@ func (t *reportTable) withPushes(reports []SeenReport) []SeenReport {
 	maps.DeleteFunc(t.pushed, func(_ string, p pushedAt) bool { return now-p.at > reportFresh })
 	for i, r := range reports {
 		if p, ok := t.pushed[r.NodeID]; ok && p.Clock.After(r.Clock) {
-			reports[i].Hint, reports[i].Age = p.Hint, now-p.at
+			if age := now - p.at; age < r.Age || !bytes.Equal(p.Hint, r.Hint) { // a stamp leaves the clock as it is
+				reports[i].Hint, reports[i].Age = p.Hint, age
+			}
 		}
 	}
 	return reports

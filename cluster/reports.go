@@ -39,11 +39,13 @@ const (
 type reportTable struct {
 	now     func() time.Duration
 	pushDue chan struct{} // wakes keepPushing
+	pace    reportPace    // belongs to keepReporting
 
 	mu     sync.Mutex
 	own    Report
 	seen   map[string]seenAt
 	pushed map[string]pushedAt
+	stamps stamps
 	// ownOffset is how far this node's wall clock is ahead of the leader's, by its last reply.
 	ownOffset time.Duration
 }
@@ -63,7 +65,8 @@ func (t *reportTable) put(r SeenReport) bool {
 	defer t.mu.Unlock()
 	old, ok := t.seen[r.NodeID]
 	at := t.now() - r.Age
-	if ok && old.at > at {
+	// A stamp that was delayed may date a report slightly after its successor.
+	if ok && old.at > at && (r.Stamp == old.report.Stamp || !r.Clock.After(old.report.Clock)) {
 		return false
 	}
 	t.seen[r.NodeID] = seenAt{r, at}
@@ -206,10 +209,13 @@ func (n *Node) report(ctx context.Context) (heard bool) {
 	}
 	own, offset := n.reports.own, n.reports.ownOffset
 	n.reports.mu.Unlock()
+	now := n.reports.now()
+	own.Stamp = n.reports.pace.stamp(own, now)
 	if n.reports.put(SeenReport{Report: own, ClockOffset: offset, Direct: true}) {
 		n.changed.Notify()
 	}
 	if leading {
+		n.reports.acceptedBy(own.NodeID)
 		if n.State().Founded() {
 			n.setPhase("") // otherwise the phase says why the bootstrap is pending
 		}
@@ -217,6 +223,15 @@ func (n *Node) report(ctx context.Context) (heard bool) {
 		return true
 	}
 	id, address := n.leader()
+	if !n.reports.pace.sends(now, n.reports.inStep(id) && !n.beats.Unreachable(id) && n.State().Heartbeat.Promise() <= stampsUpTo) {
+		return true
+	}
+	return n.sendReport(ctx, own, id, address)
+}
+
+// sendReport is the part of report that calls the leader, which is "" if unknown.
+func (n *Node) sendReport(ctx context.Context, own Report, id, address string) (heard bool) {
+	n.reports.acceptedBy("") // until the call has succeeded
 	if id == "" {
 		id, address = n.findLeader(ctx)
 	}
@@ -232,6 +247,7 @@ func (n *Node) report(ctx context.Context) (heard bool) {
 		refused, ok := errors.AsType[*state.Refusal](err)
 		return !ok || refused.Code != state.CodeNotLeader
 	}
+	n.reports.acceptedBy(id)
 	n.setPhase("")
 	news := false
 	for _, r := range got.Reports {

@@ -9,8 +9,10 @@ const (
 	// lostAfter is for how many intervals datagrams may stay unanswered before the stream replaces
 	// them. It bounds what a node that is gone is sent.
 	lostAfter = 3
-	// checkEvery is how often the path that is not in use carries a beat.
+	// checkEvery is how often datagrams are tried while they are not answered.
 	checkEvery = 2 * time.Second
+	// recheckEvery is how often a node that leads nothing tries datagrams that were answered.
+	recheckEvery = time.Minute
 	// replaceAfter is how long the stream may stay unanswered, while datagrams are answered, before a
 	// new connection is tried. It is also the time between such tries.
 	replaceAfter = 5 * time.Second
@@ -44,7 +46,7 @@ func (p *path) reply() { p.replied, p.waiting = true, false }
 
 func (p path) silentFor(d, now time.Duration) bool { return p.waiting && now-p.since > d }
 
-func (p path) needsCheck(now time.Duration) bool { return !p.used || now-p.sentAt >= checkEvery }
+func (p path) unusedFor(d, now time.Duration) bool { return !p.used || now-p.sentAt >= d }
 
 // paths chooses how beats travel to one node. Datagrams are preferred, because a lost one does not
 // hold back the next.
@@ -61,13 +63,21 @@ func (p paths) datagramsWork(now, interval time.Duration) bool {
 // first returns the paths for the first copy of a beat.
 func (p paths) first(now, interval time.Duration) (v via) {
 	work := p.datagramsWork(now, interval)
-	if work || p.datagram.needsCheck(now) {
+	if work || p.datagram.unusedFor(checkEvery, now) {
 		v |= viaDatagram
 	}
-	if !work || p.datagram.waiting || p.stream.needsCheck(now) {
+	if !work || p.datagram.waiting || p.stream.unusedFor(idleFor, now) {
 		v |= viaStream
 	}
 	return v
+}
+
+// probe returns the paths for an empty beat.
+func (p paths) probe(now time.Duration) via {
+	if p.datagram.waiting || p.datagram.unusedFor(recheckEvery, now) {
+		return viaStream | viaDatagram
+	}
+	return viaStream
 }
 
 // again returns the paths for a further copy of the beat that was first sent at sent.

@@ -95,7 +95,7 @@ func (l *dualLab) holds(d time.Duration, path string) (stream, datagrams int64) 
 func TestHealthyPathsCarryNoRepeats(t *testing.T) {
 	for _, roundTrip := range []time.Duration{0, pace / 4} {
 		runDual(t, roundTrip, func(l *dualLab) {
-			if stream, datagrams := l.holds(100*pace, "udp"); stream != 5 || datagrams != 100 {
+			if stream, datagrams := l.holds(100*pace, "udp"); stream != 1 || datagrams != 100 {
 				t.Errorf("round trip %v: 100 beats took %d datagrams and %d messages on the stream", roundTrip, datagrams, stream)
 			}
 		})

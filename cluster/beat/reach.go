@@ -32,5 +32,6 @@ func (s *Sender) RequireStreams() {
 		if p.paths.stream.silentFor(s.patience(), s.o.Now()) {
 			s.breakLocked(p)
 		}
+		p.paths.stream.used = false // the next beat probes it, for the next call
 	}
 }

@@ -31,8 +31,8 @@ const (
 	// dialPause is the time between two attempts to connect to a node. ordinaryFor is the time
 	// until a node without support for beats is tried again.
 	dialPause = 100 * time.Millisecond
-	// idleFor is how long a connection may be idle before it is probed.
-	idleFor     = 4 * time.Second
+	// idleFor is how long a stream may be idle before it is probed.
+	idleFor     = 10 * time.Second
 	ordinaryFor = 10 * time.Second
 	// maxOutstanding limits the unanswered beats on a connection.
 	maxOutstanding = 16
@@ -416,7 +416,7 @@ func (s *Sender) sendLocked(p *pair, groups []Led) {
 	m.at = s.o.Now() // timestamp before sending
 	p.last = m.at
 	p.outstanding = append(p.outstanding, m)
-	on := viaStream | viaDatagram
+	on := p.paths.probe(m.at)
 	if len(groups) > 0 {
 		interval := s.interval()
 		on, p.repeat = p.paths.first(m.at, interval), p.paths.next(m.at, m.at, interval)

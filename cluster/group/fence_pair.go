@@ -83,6 +83,9 @@ func (f *fence) contactLocked(at time.Duration) {
 	if p.vote.Grant().Voter == "" || p.closed {
 		return
 	}
+	if voters := f.votersLocked(); len(voters) > 2 && thirdVoterOf(voters) == "" {
+		return // a pair that has grown; even a timer that is reset in time wakes the process
+	}
 	due := p.contactAt + pair.QuietAfter(f.paceLocked()) - f.now()
 	if p.overdue == nil {
 		p.overdue = time.AfterFunc(due, p.vote.Alarm)

@@ -119,6 +119,7 @@ func (p *Port) handshake(ctx context.Context, proto, address, expect string) (*t
 		return nil, err
 	}
 	p.prioritize(raw, true)
+	delayKeepAlive(raw)
 	conn := tls.Client(directly(raw), p.creds.Client(proto, expect))
 	if err := conn.HandshakeContext(ctx); err != nil {
 		raw.Close()
@@ -135,5 +136,15 @@ func dropOnClose(conn net.Conn) {
 		dropOnClose(c.Conn)
 	case *net.TCPConn:
 		_ = c.SetLinger(0) // fails only on a closed connection
+	}
+}
+
+// keepAliveAfter is longer than a node leaves the connections unused that a takeover needs. TCP's own
+// probes would otherwise be half of an idle cluster's packets beside the beats.
+const keepAliveAfter = 45 * time.Second
+
+func delayKeepAlive(conn net.Conn) {
+	if tcp, ok := conn.(*net.TCPConn); ok {
+		_ = tcp.SetKeepAlivePeriod(keepAliveAfter) // the default only costs packets
 	}
 }

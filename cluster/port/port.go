@@ -267,6 +267,7 @@ func (p *Port) close() {
 // protocol.
 func (p *Port) serve(ctx context.Context, raw net.Conn, config *tls.Config, at *slot) {
 	p.prioritize(raw, p.isMember(addrOf(raw.RemoteAddr())))
+	delayKeepAlive(raw)
 	direct := directly(raw)
 	conn := tls.Server(direct, config)
 	ctx, cancel := context.WithTimeout(ctx, HandshakeTimeout)

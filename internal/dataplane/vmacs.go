@@ -86,7 +86,7 @@ func (v *VMACs) Made() map[placement.VirtualMAC]placement.Made {
 // Run creates and removes interfaces until ctx ends, and calls changed when the set changes. It
 // leaves the remaining interfaces in place, because they may still carry addresses.
 func (v *VMACs) Run(ctx context.Context, changed func()) {
-	ticks := time.NewTicker(vmacsPeriod)
+	ticks := wait.NewTicker(vmacsPeriod)
 	defer ticks.Stop()
 	for {
 		if v.reconcile() {
