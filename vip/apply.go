@@ -314,7 +314,7 @@ func (k *Keeper) refreshLifetimes(seq uint64) (stale bool) {
 	var jobs []*job
 	k.mu.Lock()
 	for _, h := range k.holdings {
-		if !h.valid || h.lifeAt == 0 {
+		if !h.refreshes() {
 			continue
 		}
 		if now < h.lifeAt-k.cfg.Lifetime/6 {
@@ -323,10 +323,10 @@ func (k *Keeper) refreshLifetimes(seq uint64) (stale bool) {
 		}
 		n := len(jobs)
 		for _, e := range h.entries {
-			if e.kernel.placed && e.listed {
+			if e.kernel.placed && e.listed && (h.valid || e.isRetained()) {
 				v, form := k.view(e, true)
 				if v.put {
-					jobs = append(jobs, &job{e: e, target: v.target, form: form})
+					jobs = append(jobs, &job{e: e, target: v.target, form: form, retained: v.retained})
 				}
 			}
 		}

@@ -30,9 +30,12 @@ const (
 	// StateRemoving means that the address is still in the kernel although it is not owned or
 	// belongs elsewhere. The Keeper retries the deletion. This is the most serious state.
 	StateRemoving
+	// StateDraining means that the address is not owned, but stays for its connections. See
+	// Holding.Retain.
+	StateDraining
 )
 
-var stateNames = [...]string{"absent", "present", "waiting", "no-link", "foreign", "borrowed", "failed", "removing"}
+var stateNames = [...]string{"absent", "present", "waiting", "no-link", "foreign", "borrowed", "failed", "removing", "draining"}
 
 func (s State) String() string {
 	if s < 0 || int(s) >= len(stateNames) {
@@ -52,6 +55,8 @@ type view struct {
 	own  bool // the group is owned and the address is in its list
 	gate bool // the gate is valid
 	is6  bool
+	// retained means that the address may stay without being owned.
+	retained bool
 	// link is nil if the interface linkName does not exist.
 	linkName string
 	link     *Link
@@ -99,6 +104,8 @@ func decide(v view) step {
 	if !v.own {
 		s := step{remove: v.ours}
 		switch {
+		case v.retained && v.put && len(v.ours) == 1:
+			return step{state: StateDraining}
 		case len(v.ours) > 0:
 			s.state = StateRemoving
 		case v.foreign.IsValid() && v.unguarded == "":

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -24,10 +25,11 @@ type Holding struct {
 
 	// The following fields are written with k.mu held.
 	wanted   Wanted
-	seq      uint64 // calls of Set so far
-	applied  uint64 // the latest seq that the loop has processed
-	ended    bool   // Close was called
-	gone     bool   // closed, and nothing is left
+	retained map[netip.Addr]bool // see Retain
+	seq      uint64              // calls of Set so far
+	applied  uint64              // the latest seq that the loop has processed
+	ended    bool                // Close was called
+	gone     bool                // closed, and nothing is left
 	entries  []*entry
 	byKey    map[key]*entry // wanted ones in order, then others still held
 	given    []*entry       // entries moved to another Holding, which may have to delete them

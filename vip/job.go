@@ -12,6 +12,8 @@ type job struct {
 	step   step
 	target linkAddr // for a foreign copy, the location of that copy
 	form   KernelAddress
+	// retained marks the refresh of a retained address, which needs no valid gate.
+	retained bool
 }
 
 // inOrder sorts jobs so that the quick ones come first: Holdings with few jobs before those with
@@ -66,7 +68,7 @@ func permitted(jobs []*job, now time.Duration) []*job {
 		if j.e.h != last {
 			last, valid = j.e.h, j.e.h.gate.Valid(now)
 		}
-		if valid {
+		if valid || j.retained {
 			out = append(out, j)
 		}
 	}

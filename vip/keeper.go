@@ -180,7 +180,7 @@ func (k *Keeper) finish() error {
 	k.mu.Lock()
 	for _, h := range k.holdings {
 		w := h.wanted
-		w.Own = false
+		w.Own, h.retained = false, nil
 		h.set(w)
 	}
 	k.closing = true

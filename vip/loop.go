@@ -219,7 +219,7 @@ func (h *Holding) follow(now time.Duration) {
 			}
 		}
 	}
-	if !own {
+	if !own && len(h.retained) == 0 {
 		h.lifeAt = 0
 	}
 	h.valid, h.opened = h.gate.state(now)
@@ -345,7 +345,7 @@ func (k *Keeper) planHolding(h *Holding, now time.Duration, jobs []job, next tim
 		}
 		return gone
 	})
-	if valid && h.lifeAt > 0 {
+	if h.refreshes() {
 		k.loop.lifeAt = min(k.loop.lifeAt, h.lifeAt)
 	}
 	if changed {
@@ -424,7 +424,7 @@ func (e *entry) list(a Address) {
 // view gathers what decide needs. It is called with mu held.
 func (k *Keeper) view(e *entry, valid bool) (view, KernelAddress) {
 	ip := e.ip()
-	v := view{own: e.h.wanted.Own && e.listed, gate: valid, is6: ip.Is6(), linkName: e.want.Link}
+	v := view{own: e.h.wanted.Own && e.listed, retained: e.isRetained(), gate: valid, is6: ip.Is6(), linkName: e.want.Link}
 	if e.kernel.placed {
 		v.ours = append(v.ours, e.kernel.at)
 	}

@@ -44,6 +44,9 @@ type bpfBackend struct {
 	sockets map[uint32]*ebpf.Program // socket programs by group
 	// noSockets is the reason why sockets cannot be silenced, or nil if they can.
 	noSockets error
+
+	draining sync.Mutex
+	drainer  *drainer // nil until it is needed
 }
 
 func newBPFBackend(name Kind, now func() time.Duration) (_ *bpfBackend, err error) {
@@ -201,6 +204,11 @@ func (b *bpfBackend) abandon() {
 
 // release closes the programs and maps without detaching them.
 func (b *bpfBackend) release() {
+	b.draining.Lock()
+	defer b.draining.Unlock()
+	if b.drainer != nil {
+		b.drainer.close()
+	}
 	for _, p := range append(b.progs[:], b.tunnel[:]...) {
 		if p != nil {
 			p.Close()

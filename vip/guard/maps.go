@@ -32,7 +32,22 @@ type gateMaps struct {
 	vips      *ebpf.Map // address (keyOf) -> group
 	deadlines *ebpf.Map // group -> deadline, ns of CLOCK_BOOTTIME
 	drops     *ebpf.Map // direction -> packets, per CPU
-	cells     *[slots]uint64
+	// detours has, by direction, the program that takes over while an address drains. It is never
+	// pinned, so the kernel empties it when this process ends.
+	detours *ebpf.Map
+	cells   *[slots]uint64
+}
+
+func newMap(spec ebpf.MapSpec) (*ebpf.Map, error) {
+	mp, err := ebpf.NewMap(&spec)
+	if errors.Is(err, unix.EPERM) {
+		// The library's error blames only the memlock limit, which is rarely the cause.
+		return nil, fmt.Errorf("bpf: create map %s: %w (it needs CAP_BPF, and before Linux 5.11 enough RLIMIT_MEMLOCK)", spec.Name, unix.EPERM)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("bpf: create map %s: %w", spec.Name, err)
+	}
+	return mp, nil
 }
 
 func newGateMaps() (_ *gateMaps, err error) {
@@ -42,26 +57,18 @@ func newGateMaps() (_ *gateMaps, err error) {
 			m.close()
 		}
 	}()
-	create := func(spec ebpf.MapSpec) (*ebpf.Map, error) {
-		mp, err := ebpf.NewMap(&spec)
-		if errors.Is(err, unix.EPERM) {
-			// The library's error blames only the memlock limit, which is rarely the cause.
-			return nil, fmt.Errorf("bpf: create map %s: %w (it needs CAP_BPF, and before Linux 5.11 enough RLIMIT_MEMLOCK)", spec.Name, unix.EPERM)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("bpf: create map %s: %w", spec.Name, err)
-		}
-		return mp, nil
-	}
 	// The hash map is preallocated (about 0.5 MiB), so that arming cannot run out of memory during
 	// a takeover.
-	if m.vips, err = create(ebpf.MapSpec{Name: "raftvip_addr", Type: ebpf.Hash, KeySize: 16, ValueSize: vipsEntryGroup, MaxEntries: MaxAddresses}); err != nil {
+	if m.vips, err = newMap(ebpf.MapSpec{Name: "raftvip_addr", Type: ebpf.Hash, KeySize: 16, ValueSize: vipsEntryGroup, MaxEntries: MaxAddresses}); err != nil {
 		return nil, err
 	}
-	if m.deadlines, err = create(ebpf.MapSpec{Name: "raftvip_dline", Type: ebpf.Array, KeySize: 4, ValueSize: 8, MaxEntries: slots, Flags: unix.BPF_F_MMAPABLE}); err != nil {
+	if m.deadlines, err = newMap(ebpf.MapSpec{Name: "raftvip_dline", Type: ebpf.Array, KeySize: 4, ValueSize: 8, MaxEntries: slots, Flags: unix.BPF_F_MMAPABLE}); err != nil {
 		return nil, err
 	}
-	if m.drops, err = create(ebpf.MapSpec{Name: "raftvip_drops", Type: ebpf.PerCPUArray, KeySize: 4, ValueSize: 8, MaxEntries: 2}); err != nil {
+	if m.drops, err = newMap(ebpf.MapSpec{Name: "raftvip_drops", Type: ebpf.PerCPUArray, KeySize: 4, ValueSize: 8, MaxEntries: 2}); err != nil {
+		return nil, err
+	}
+	if m.detours, err = newMap(ebpf.MapSpec{Name: "raftvip_detour", Type: ebpf.ProgramArray, KeySize: 4, ValueSize: 4, MaxEntries: 2}); err != nil {
 		return nil, err
 	}
 	p, err := unix.MmapPtr(m.deadlines.FD(), 0, nil, cellsSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
@@ -151,7 +158,7 @@ func (m *gateMaps) close() {
 		_, err := unix.MmapPtr(-1, 0, unsafe.Pointer(m.cells), cellsSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_FIXED)
 		_ = err // On failure the old page stays mapped, which is equally safe.
 	}
-	for _, mp := range []*ebpf.Map{m.vips, m.deadlines, m.drops} {
+	for _, mp := range []*ebpf.Map{m.vips, m.deadlines, m.drops, m.detours} {
 		if mp != nil {
 			mp.Close()
 		}

@@ -70,8 +70,10 @@ type gate struct {
 	drop uint32 // the drop verdict of this program type
 	// tunnel makes packet offsets count from the network header.
 	tunnel bool
-	insns  asm.Instructions
-	label  string // for the next instruction
+	// drainer is set in the programs that run while an address drains.
+	drainer *drainer
+	insns   asm.Instructions
+	label   string // for the next instruction
 }
 
 func (g *gate) add(ins ...asm.Instruction) {
@@ -174,12 +176,17 @@ func (g *gate) deadline(open string) {
 // check drops the packet if the address at stackKey is armed and its group has expired, and
 // otherwise jumps to open.
 func (g *gate) check(open string) {
-	g.lookup(g.maps.vips, stackKey, open)
+	g.armed(open)
+	g.deadline(open)
+}
+
+// armed leaves the group of the address at stackKey at stackIndex, or jumps to miss.
+func (g *gate) armed(miss string) {
+	g.lookup(g.maps.vips, stackKey, miss)
 	g.add(
 		asm.LoadMem(asm.R1, asm.R0, 0, asm.Word),
 		asm.StoreMem(asm.RFP, stackIndex, asm.R1, asm.Word),
 	)
-	g.deadline(open)
 }
 
 // tags moves rOff to the network header and loads the EtherType into rVal. A frame of a VLAN other
@@ -223,7 +230,7 @@ func (g *gate) tags() {
 func (g *gate) arp() {
 	if g.dir == egress {
 		g.key4(14)
-		g.check("pass")
+		g.checkDraining("pass", "sender", func() { g.requestAsSelf("sender") })
 		return
 	}
 	g.load(14, stackSPA, 4, "pass")
@@ -243,7 +250,7 @@ func (g *gate) ip4() {
 		off = 12
 	}
 	g.key4(off)
-	g.check("pass")
+	g.checkIP(familyIPv4, "pass")
 }
 
 // ip6 checks the address like ip4 (RFC 8200). It then checks the target, at offset 48, of an
@@ -256,7 +263,7 @@ func (g *gate) ip6() {
 		off, ndType = 8, 136
 	}
 	g.key6(off, "address")
-	g.check("nd")
+	g.checkIP(familyIPv6, "nd")
 	g.at("nd")
 	g.load(6, stackScratch, 1, "pass")
 	g.add(

@@ -1,0 +1,112 @@
+// Package tcpconn lists and aborts the kernel's TCP connections, and sends segments that belong to no socket.
+package tcpconn
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net/netip"
+
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+)
+
+// A Flow identifies a TCP connection. Its addresses are unmapped and have no zone.
+type Flow struct{ Local, Remote netip.AddrPort }
+
+// A Conn is a connection that this machine serves.
+type Conn struct {
+	Flow
+	// Opening is true until the handshake is complete.
+	Opening bool
+
+	family uint8    // of the socket; 0 for a translated connection, which has none
+	id     [48]byte // struct inet_diag_sockid
+}
+
+// The layout of struct inet_diag_msg (sock_diag(7)).
+const (
+	diagState = 1
+	diagID    = 4
+	diagInode = 68
+	diagSize  = 72
+)
+
+// liveStates are the states in which a peer may wait for this machine.
+const liveStates = 1<<unix.BPF_TCP_ESTABLISHED | 1<<unix.BPF_TCP_SYN_RECV | 1<<unix.BPF_TCP_FIN_WAIT1 | 1<<unix.BPF_TCP_FIN_WAIT2 |
+	1<<unix.BPF_TCP_CLOSE_WAIT | 1<<unix.BPF_TCP_LAST_ACK | 1<<unix.BPF_TCP_CLOSING
+
+// request builds a struct inet_diag_req_v2.
+func request(kind, flags int, c Conn) *nl.NetlinkRequest {
+	req := nl.NewNetlinkRequest(kind, flags)
+	req.AddRawData(append(binary.NativeEndian.AppendUint32([]byte{c.family, unix.IPPROTO_TCP, 0, 0}, liveStates), c.id[:]...))
+	return req
+}
+
+// Sockets returns the connections of all TCP sockets in the network namespace.
+func Sockets() (all []Conn, err error) {
+	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
+		err := request(unix.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP, Conn{family: family}).ExecuteIter(unix.NETLINK_SOCK_DIAG, unix.SOCK_DIAG_BY_FAMILY, func(m []byte) bool {
+			if c, ok := parseSocket(m); ok {
+				all = append(all, c)
+			}
+			return true
+		})
+		if err != nil {
+			return nil, fmt.Errorf("list TCP sockets: %w", err)
+		}
+	}
+	return all, nil
+}
+
+// parseSocket leaves out a socket that its program has closed and whose data has all been acknowledged.
+func parseSocket(m []byte) (c Conn, ok bool) {
+	if len(m) < diagSize || m[diagState] == unix.BPF_TCP_FIN_WAIT2 && binary.NativeEndian.Uint32(m[diagInode:]) == 0 {
+		return c, false
+	}
+	c = Conn{Opening: m[diagState] == unix.BPF_TCP_SYN_RECV, family: m[0], id: [48]byte(m[diagID:])}
+	end := func(port, addr []byte) netip.AddrPort {
+		ip := netip.AddrFrom16([16]byte(addr)).Unmap()
+		if c.family == unix.AF_INET {
+			ip = netip.AddrFrom4([4]byte(addr))
+		}
+		return netip.AddrPortFrom(ip, binary.BigEndian.Uint16(port))
+	}
+	c.Local, c.Remote = end(c.id[0:], c.id[4:]), end(c.id[2:], c.id[20:])
+	return c, true
+}
+
+// ErrNoDestroy means that the kernel cannot abort other programs' sockets.
+var ErrNoDestroy = errors.New("the kernel was built without CONFIG_INET_DIAG_DESTROY")
+
+// Abort resets the sockets of the connections, like "ss -K". Their programs get ECONNABORTED. The
+// kernel compares each socket's cookie, so a newer connection with the same ports is safe.
+func Abort(conns []Conn) error {
+	socket, err := nl.Subscribe(unix.NETLINK_SOCK_DIAG)
+	if err != nil {
+		return fmt.Errorf("abort TCP sockets: %w", err)
+	}
+	defer socket.Close()
+	shared := map[int]*nl.SocketHandle{unix.NETLINK_SOCK_DIAG: {Socket: socket}}
+	for _, c := range conns {
+		if c.family == 0 {
+			continue
+		}
+		req := request(unix.SOCK_DESTROY, unix.NLM_F_ACK, c)
+		req.Sockets = shared
+		switch _, err := req.Execute(unix.NETLINK_SOCK_DIAG, 0); {
+		case err == nil, errors.Is(err, unix.ENOENT), errors.Is(err, unix.ESTALE):
+		case !errors.Is(err, unix.EOPNOTSUPP):
+			return fmt.Errorf("abort the TCP socket of %v: %w", c.Remote, err)
+		case !CanAbort(): // otherwise the socket has reached TIME-WAIT, which older kernels refuse
+			return ErrNoDestroy
+		}
+	}
+	return nil
+}
+
+// CanAbort reports whether the kernel supports Abort. It asks for a socket that cannot exist.
+func CanAbort() bool {
+	_, err := request(unix.SOCK_DESTROY, unix.NLM_F_ACK, Conn{family: unix.AF_INET}).Execute(unix.NETLINK_SOCK_DIAG, 0)
+	return !errors.Is(err, unix.EOPNOTSUPP)
+}
