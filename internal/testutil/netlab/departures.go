@@ -2,6 +2,7 @@ package netlab
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"golang.org/x/net/bpf"
@@ -15,17 +16,20 @@ import (
 type departures struct {
 	fd int
 	rx *batch
+	// mac, if not nil, names the holder of every answer. With a virtual MAC address, one host's ARP
+	// replies and SYN-ACKs have different ones.
+	mac []byte
 }
 
 // collectEvery is how often the sockets are emptied, in probes.
 const collectEvery = 16
 
-// filterOutgoing passes what filterARPAndNA passes if it leaves the host.
-var filterOutgoing = append([]bpf.Instruction{
+// filterOutgoing passes what filterSYNACK or filterARPAndNA passes if it leaves the host.
+var filterOutgoing = slices.Concat([]bpf.Instruction{
 	bpf.LoadExtension{Num: bpf.ExtType},
 	bpf.JumpIf{Cond: bpf.JumpEqual, Val: unix.PACKET_OUTGOING, SkipTrue: 1},
 	bpf.RetConstant{Val: 0},
-}, filterARPAndNA...)
+}, filterSYNACK, filterARPAndNA)
 
 func (h *Host) departures() (d departures, err error) {
 	err = h.Do(func() error {
@@ -45,7 +49,7 @@ func (h *Host) departures() (d departures, err error) {
 func (p *Prober) collect() {
 	for _, d := range p.leave {
 		d.rx.drain(func(at time.Duration, data []byte) {
-			if r, ok := p.answer(at, data); ok {
+			if r, ok := p.answer(at, data, d.mac); ok {
 				p.left.add(r)
 			}
 		})

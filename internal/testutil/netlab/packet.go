@@ -127,7 +127,7 @@ type claim struct {
 	addr  netip.Addr
 	mac   [6]byte
 	to    netip.Addr // ARP target address or IPv6 destination
-	op    byte       // arpRequest, arpReply or icmp6NA
+	op    byte       // arpRequest, arpReply, icmp6NA or tcpSYNACK
 	flags byte       // of the advertisement: router, solicited, override
 }
 

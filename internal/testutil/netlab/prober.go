@@ -16,6 +16,9 @@ import (
 type ProberOptions struct {
 	VIPs     []netip.Addr  // at most 4096, IPv4 and IPv6
 	Interval time.Duration // default DefaultWindow, 1 ms
+	// Port, if not 0, extends P1 to new connections: each node is also sent a SYN for this TCP port of
+	// each address, and a SYN-ACK that leaves it counts as its answer.
+	Port uint16
 }
 
 // Prober asks from the observer, at a steady interval, who has each address: an
@@ -94,7 +97,7 @@ func (l *Lab) StartProber(o ProberOptions) (*Prober, error) {
 	if p.set = l.takeProber(); p.set < 0 {
 		return nil, fmt.Errorf("start prober: at most %d at the same time", maxProbers)
 	}
-	p.prepare(h)
+	p.prepare(h, o.Port)
 	err := h.Do(func() error {
 		var err error
 		p.fd, err = packetSocket(h.links[Front], unix.ETH_P_ALL, filterARPAndNA, func(fd int) error {
@@ -110,6 +113,9 @@ func (l *Lab) StartProber(o ProberOptions) (*Prober, error) {
 		if err == nil {
 			var d departures
 			if d, err = node.departures(); err == nil {
+				if o.Port != 0 {
+					d.mac = node.macs[Front]
+				}
 				p.leave = append(p.leave, d)
 			}
 		}
@@ -147,7 +153,7 @@ func (l *Lab) freeProber(set int) {
 }
 
 // prepare builds every frame once: one for each address and asking address.
-func (p *Prober) prepare(h *Host) {
+func (p *Prober) prepare(h *Host, port uint16) {
 	mac := [6]byte(h.macs[Front])
 	for i, v := range p.vips {
 		p.index[v] = uint16(i)
@@ -156,16 +162,22 @@ func (p *Prober) prepare(h *Host) {
 		num := h.num + p.set*probeTags + t
 		src4, src6 := nth(h.nets[Front].v4, num), nth(h.nets[Front].v6, num)
 		p.tags[src4], p.tags[src6] = t, t
-		p.iovs[t] = make([]unix.Iovec, len(p.vips))
-		p.msgs[t] = make([]mmsghdr, len(p.vips))
-		for i, v := range p.vips {
+		for _, v := range p.vips {
 			f := nsFrame
 			src := src6
 			if v.Is4() {
 				f, src = arpFrame, src4
 			}
-			b := f(mac, src, v)
-			p.frames[t] = append(p.frames[t], b)
+			p.frames[t] = append(p.frames[t], f(mac, src, v))
+			for i, node := range p.lab.nodes {
+				if port != 0 {
+					p.frames[t] = append(p.frames[t], synFrame(mac[:], node.macs[Front], netip.AddrPortFrom(src, uint16(1024+i)), netip.AddrPortFrom(v, port)))
+				}
+			}
+		}
+		p.iovs[t] = make([]unix.Iovec, len(p.frames[t]))
+		p.msgs[t] = make([]mmsghdr, len(p.frames[t]))
+		for i, b := range p.frames[t] {
 			p.iovs[t][i].Base = &b[0]
 			p.iovs[t][i].SetLen(len(b))
 			p.msgs[t][i].hdr.Iov = &p.iovs[t][i]
@@ -193,10 +205,13 @@ func (p *Prober) beat(_, _ time.Duration) {
 	}
 }
 
-// answer reads an answer to this Prober; the probe is not known yet. It is called with mu
-// held.
-func (p *Prober) answer(at time.Duration, data []byte) (r answerRec, ok bool) {
+// answer reads an answer to this Prober; the probe is not known yet. holder, if not nil, replaces
+// its MAC address. It is called with mu held.
+func (p *Prober) answer(at time.Duration, data, holder []byte) (r answerRec, ok bool) {
 	c, ok := parseClaim(data)
+	if !ok {
+		c, ok = parseSYNACK(data)
+	}
 	if !ok || c.op == arpRequest {
 		return r, false
 	}
@@ -208,6 +223,7 @@ func (p *Prober) answer(at time.Duration, data []byte) (r answerRec, ok bool) {
 	if !ok {
 		return r, false // an announcement, not an answer
 	}
+	copy(c.mac[:], holder)
 	mac, ok := p.macIdx[c.mac]
 	if !ok {
 		mac = uint16(len(p.macs))
@@ -219,7 +235,7 @@ func (p *Prober) answer(at time.Duration, data []byte) (r answerRec, ok bool) {
 
 // record is called with mu held.
 func (p *Prober) record(at time.Duration, data []byte) {
-	r, ok := p.answer(at, data)
+	r, ok := p.answer(at, data, nil)
 	if !ok {
 		return
 	}
