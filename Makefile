@@ -19,13 +19,13 @@ CLOUD_MAX   := 16600000
 # The Debian packages that each suite needs; "make setup FOR=netns" installs those of one suite.
 PACKAGES_race    := gcc libc6-dev
 PACKAGES_netns   := iproute2 nftables tcpdump iputils-arping procps util-linux e2fsprogs curl tmux
-PACKAGES_interop := $(PACKAGES_netns) keepalived frr bird2 openssh-server etcd-server etcd-client postgresql
+PACKAGES_interop := $(PACKAGES_netns) keepalived frr bird2 openssh-server etcd-server etcd-client postgresql conntrackd conntrack
 PACKAGES_deploy  := $(PACKAGES_interop) systemd man-db prometheus chromium fonts-dejavu-core openapi-specification
-PACKAGES_deploy  += podman crun busybox-static ansible-core python3-apt python3-jsonschema python3-yaml
+PACKAGES_deploy  += haproxy podman crun busybox-static ansible-core python3-apt python3-jsonschema python3-yaml
 # cloud-init needs these. cloud-init itself is not installed: see bin/cloud-init.deb.
 PACKAGES_deploy  += python3-configobj python3-jsonpatch python3-netifaces python3-oauthlib python3-requests python3-serial
 PACKAGES_all     := $(PACKAGES_race) $(PACKAGES_deploy) spin qemu-system-x86 cpio kmod xz-utils
-PACKAGES_nightly := $(PACKAGES_all) debootstrap lintian rpm awscli neutron-server exabgp qemu-system-arm
+PACKAGES_nightly := $(PACKAGES_all) debootstrap lintian rpm awscli neutron-server exabgp qemu-system-arm wrk
 FOR              ?= all
 PACKAGES          = $(or $(PACKAGES_$(FOR)),$(error FOR=$(FOR): must be race, netns, interop, deploy, all or nightly))
 

@@ -47,7 +47,7 @@ func RoleFor(path string) Role {
 	case PathStatus, PathHistory, PathVIPs, PathLease, PathEvents,
 		"/", "/page.css", "/page.js", "/events", "/metrics", "/healthz", "/readyz":
 		return RoleReader
-	case PathTransfer, PathDrain, PathDrill, PathDoctor, PathTiebreak:
+	case PathTransfer, PathDrain, PathConnections, PathDrill, PathDoctor, PathTiebreak:
 		return RoleOperator
 	}
 	if group, ok := strings.CutPrefix(path, "/owner/"); ok && !strings.Contains(group, "/") {

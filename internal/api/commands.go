@@ -17,6 +17,8 @@ type TransferRequest struct {
 	Reason string `json:"reason,omitempty"`
 	// Preemptible allows a node with a higher priority to take over from the new owner.
 	Preemptible bool `json:"preemptible,omitempty"`
+	// DrainConnections replaces drain_connections for this move.
+	DrainConnections *time.Duration `json:"drain_connections,omitempty"`
 }
 
 // DrillRequest asks for a drill of a group.
@@ -112,6 +114,8 @@ type DrainRequest struct {
 	Group string `json:"group,omitempty"`
 	// Force drains the node even if no eligible node remains.
 	Force bool `json:"force,omitempty"`
+	// DrainConnections replaces drain_connections for the moves that this request causes.
+	DrainConnections *time.Duration `json:"drain_connections,omitempty"`
 }
 
 // NodeRequest names a node.

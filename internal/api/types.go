@@ -165,8 +165,8 @@ type Address struct {
 	Excluded bool         `json:"excluded,omitempty"`
 	// Link is the interface that this node adds the address to as the owner.
 	Link string `json:"link,omitempty"`
-	// State is the address's state on this node: "present", "absent", or "foreign" if another
-	// program added it and the node does not serve it.
+	// State is the address's state on this node: "present", "absent", "draining" while a previous
+	// owner finishes its connections, or "foreign" if another program added it and the node does not serve it.
 	State     string `json:"state"`
 	Problem   string `json:"problem,omitempty"`
 	Announced uint64 `json:"announced"`
@@ -217,6 +217,8 @@ type Node struct {
 	// AddressClaims lists other machines' claims of the node's own address, as the node heard them
 	// within the last ten minutes.
 	AddressClaims []Claim `json:"address_claims,omitempty"`
+	// Connections is omitted until a move has affected the node's connections.
+	Connections Connections `json:"connections,omitzero"`
 	// Announcers is the state of the node's announcers, as the node reports it.
 	Announcers []Announcer `json:"announcers,omitempty"`
 	// Arithmetic shows how the priority is calculated, such as "107 = 101 + 6 chk_lb". It is "" if

@@ -43,6 +43,7 @@ With "ownership separate" each group has its own owner; choose the group with --
 			})
 		},
 	}
+	drainLimitFlag(c, &in.DrainConnections)
 	groupFlag(c, &in.Group)
 	g.jsonFlag(c)
 	return c
@@ -102,6 +103,7 @@ func forceSilence(c *cobra.Command, force *bool) {
 
 func setDrain(g *globals, drained bool, use, short string) *cobra.Command {
 	in := api.DrainRequest{Drained: drained}
+	var waits bool
 	c := &cobra.Command{
 		Use: use, Short: short, Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -117,12 +119,17 @@ func setDrain(g *globals, drained bool, use, short string) *cobra.Command {
 				}
 				g.progress(cmd, "draining "+node+" and waiting until it owns nothing"+where)
 			}
+			if waits {
+				return drainAndWait(cmd, g, in)
+			}
 			return call(cmd, g, api.PathDrain, in, func(d api.Done) string { return d.Message })
 		},
 	}
 	c.Flags().StringVarP(&in.Group, "group", "g", "", "only in this ownership `GROUP` (ownership separate)")
 	if drained {
 		forceSilence(c, &in.Force)
+		drainLimitFlag(c, &in.DrainConnections)
+		c.Flags().BoolVar(&waits, "wait", false, "return only when the node's connections have finished or are reset")
 	}
 	g.jsonFlag(c)
 	return c

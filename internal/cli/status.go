@@ -210,6 +210,7 @@ func printStatus(w io.Writer, st api.Status, asJSON bool) error {
 		fmt.Fprintln(w)
 	}
 	printNodes(w, st.Nodes)
+	printConnections(w, st.Nodes)
 	printAnnouncers(w, st.Announcers)
 	printHooks(w, st.Hooks)
 	printGuard(w, st.Guard)

@@ -147,5 +147,6 @@ func (l *loader) instanceStatements(in *instanceBlock) map[string]statement {
 	l.garpStatements(known, "", &GARP{}, &in.garp)
 	l.instanceHookStatements(known, in.Pos, &in.Hooks)
 	l.announceStatements(known, in)
+	l.connectionStatements(known, in)
 	return known
 }

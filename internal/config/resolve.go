@@ -42,6 +42,7 @@ func (l *loader) resolve() {
 		l.resolveVRRP(in, global)
 		l.resolveVMAC(in)
 		l.resolveAnnouncers(in)
+		l.checkConnections(in)
 		if in.VirtualRouterID == 0 && in.vridPos == (Pos{}) && in.vrrp == nil && !l.brokenWithin(in.Pos, in.end) {
 			l.notef(in.Pos, "vrrp_instance %s: no virtual_router_id; raftvip does not need it, keepalived and VRRP do (1 to 255)", shorten(in.Name))
 		}

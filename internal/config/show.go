@@ -175,6 +175,8 @@ var instanceSettings = []setting[*Instance]{
 	setting[*Instance]{"use_vmac", "VMAC", func(in *Instance) (string, bool) {
 		return strings.TrimPrefix(strings.TrimPrefix(in.VMAC.text(), "use_vmac"), " "), in.VMAC != nil
 	}},
+	setting[*Instance]{"drain_connections", "DrainConnections", func(in *Instance) (string, bool) { return formatSeconds(in.DrainConnections), in.DrainConnections > 0 }},
+	flag("tickle_connections", "TickleConnections", func(in *Instance) bool { return in.TickleConnections }),
 	setting[*Instance]{"on_announce_failure", "OnAnnounceFailure", func(in *Instance) (string, bool) { return string(in.OnAnnounceFailure), in.NeedsAnnouncers() }},
 }
 

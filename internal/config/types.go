@@ -314,6 +314,10 @@ type Instance struct {
 	// OnAnnounceFailure selects what the owner does when the announcers fail. Default
 	// FailureTransfer.
 	OnAnnounceFailure OnFailure
+	// DrainConnections is how long this node finishes its TCP connections after a planned move, or 0.
+	DrainConnections time.Duration
+	// TickleConnections makes the owner tell the standbys its connections, for resets after a failover.
+	TickleConnections bool
 }
 
 // trackers returns the instance's track_* lines that either pass or fail. It omits track_file,

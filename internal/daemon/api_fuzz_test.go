@@ -80,6 +80,11 @@ var requests = []struct {
 	{true, api.PathDoctorPayload, `{"padding":"xx"}`},
 	{true, api.PathDoctorDial, `{"to":["` + nodeID + `"]}`},
 	{true, api.PathDoctorProbe, `{"session":"0123456789abcdef","nodes":["` + nodeID + `"]}`},
+	{false, api.PathConnections, `{"node":"lb1","group":"default"}`},
+	{true, api.PathConnections + "/limit", `{"group":"default","limit":1000000000}`},
+	{true, api.PathConnections + "/offer", `{"group":"default","move":1,"macs":{"192.0.2.10":[2,0,0,0,0,1]},"probes":["192.0.2.10"]}`},
+	{true, api.PathConnections + "/report", `{"group":"default","move":1,"draining":["192.0.2.10"],"reset":{"192.0.2.10":"AFAEAMAAAgI="}}`},
+	{true, api.PathConnections + "/share", `{"groups":{"default":{"192.0.2.10":"AFAEAMAAAgI="}}}`},
 }
 
 // FuzzAPI sends bodies to the handlers of a running daemon. Each is answered, what is refused

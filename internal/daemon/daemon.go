@@ -20,6 +20,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/connections"
 	"github.com/raftvip/raftvip/internal/daemon/grouprunner"
 	"github.com/raftvip/raftvip/internal/daemon/reporting"
 	"github.com/raftvip/raftvip/internal/daemon/tiebreak"
@@ -64,6 +65,8 @@ type Daemon struct {
 	socket    http.Handler
 	watch     *systemd.Watchdog
 	beside    beside
+
+	connections *connections.Service // nil on a witness and without a cluster
 
 	leave context.CancelFunc
 	// again is set if a new daemon is to replace this one in the same process after Run.
@@ -198,6 +201,7 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) error {
 	}
 	d.checks = check.New(check.Config{Config: d.file.Config(), Logger: d.log, Ran: d.timings.CheckRan, Observe: func() { d.observers.Look() }})
 	d.openObservers()
+	d.openConnections(nodeMux)
 	d.openRunners(listen)
 	d.reached = advertise.NewFollower(advertise.Follower{
 		Node: d.node, File: d.file.Config, Log: d.log, Moved: d.claims.Moved,
@@ -228,6 +232,7 @@ func (d *Daemon) openRunners(listen string) {
 		d.kernel.Hearing.Tell(func(int) { d.wake() })
 		d.openPlain()
 		parts.Turned = d.plain.Turned
+		parts.Depart, parts.Observe = d.connections.Depart, func() { d.observers.Look(); d.connections.Look() }
 		d.claims = server.NewClaims(server.ClaimsConfig{
 			Reached: func() []string { return []string{d.node.Advertise(), listen} }, IsVirtual: d.isVirtual,
 			Log: d.log, Keeper: d.kernel.Keeper, Links: d.kernel.Links, Member: d.runners.MemberOf, Took: d.runners.Took,
@@ -338,6 +343,7 @@ func (d *Daemon) describe(h *health.NodeReport) {
 	}
 	h.Drift, h.ConfigError = d.file.LastDrift(), d.file.Refused()
 	h.Announcers = d.observers.Announcers.Status()
+	h.Connections = d.connections.Status()
 	if d.kernel.Guard != nil {
 		h.Guard = string(d.kernel.Guard.Kind())
 	}

@@ -142,6 +142,7 @@ func (d *Daemon) preview(ctx context.Context, c *config.Config, in api.ReloadReq
 func (d *Daemon) inForce(c *config.Config) {
 	d.checks.Reload(c)
 	d.observers.Look()
+	d.connections.Look()
 	d.wake()
 	if d.reached != nil {
 		d.reached.Look()

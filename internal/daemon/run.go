@@ -70,16 +70,17 @@ func (d *Daemon) clusterTasks(s *supervisor, ready func()) []task {
 		{"migration", phaseCluster, infallible(d.followMigration)},
 		{"quorum", phaseCluster, infallible(d.server.WatchQuorum)},
 		{"dead nodes", phaseCluster, infallible(d.server.RemoveDead)},
-		{"announcers", phaseAddresses, infallible(func(ctx context.Context) { d.observers.Announcers.Run(ctx.Done()); <-ctx.Done() })},
+		{"announcers", phaseConnections, infallible(func(ctx context.Context) { d.observers.Announcers.Run(ctx.Done()); <-ctx.Done() })},
 		{"owner", phaseOwnership, func(ctx context.Context) error {
 			return d.runners.Run(ctx, s.context(phaseAddresses), s.context(phaseCluster))
 		}},
 		{"tie-breaker", phaseOwnership, infallible(d.tiebreak.Run)},
-		{"third vote", phaseAddresses, infallible(d.tiebreak.Leave)},
+		{"third vote", phaseConnections, infallible(d.tiebreak.Leave)},
 		{"ready", phaseOwnership, infallible(func(ctx context.Context) { signalReady(ctx, d.runners.HasTurned, ready); <-ctx.Done() })},
 	}
 	if k := d.kernel; !k.Witness() {
 		tasks = append(tasks,
+			task{"connections", phaseConnections, infallible(d.connections.Run)},
 			task{"addresses", phaseAddresses, k.Keeper.Run},
 			task{"address conflicts", phaseAddresses, d.claims.Run},
 			task{"guard", phaseAddresses, k.Guard.Run},

@@ -14,7 +14,7 @@ import (
 func (d *Daemon) openServer() {
 	c := server.Config{
 		Daemon: serverDaemon{d}, File: serverFile{d.file, d}, Observers: d.observers,
-		Places: d.places, Links: d.kernel.Links, Checks: d.checks,
+		Places: d.places, Links: d.kernel.Links, Checks: d.checks, Connections: d.connections,
 		Program: d.settings.Program, Started: d.started, Log: d.log,
 	}
 	if d.node != nil {

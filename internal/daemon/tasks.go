@@ -14,6 +14,8 @@ type phase int
 const (
 	// phaseOwnership releases and hands over, while everything else still works.
 	phaseOwnership phase = iota
+	// phaseConnections waits for the connections that drain. What other nodes wait for ends at its start.
+	phaseConnections
 	// phaseAddresses confirms that the addresses are gone, and runs notify_stop.
 	phaseAddresses
 	// phaseCluster leaves the cluster and closes the control socket.

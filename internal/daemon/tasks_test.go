@@ -26,10 +26,11 @@ func TestSupervisorStopsInOrder(t *testing.T) {
 		err := newSupervisor(t.Context()).run([]task{
 			stopsIn("cluster", phaseCluster, time.Second),
 			stopsIn("addresses", phaseAddresses, time.Minute),
+			stopsIn("connections", phaseConnections, 10*time.Minute),
 			stopsIn("owner", phaseOwnership, time.Hour),
 			{"socket", phaseCluster, func(context.Context) error { return broken }},
 		}, func(phase) { order = append(order, "stopped") })
-		if want := []string{"owner", "stopped", "addresses", "stopped", "cluster", "stopped"}; !slices.Equal(order, want) {
+		if want := []string{"owner", "stopped", "connections", "stopped", "addresses", "stopped", "cluster", "stopped"}; !slices.Equal(order, want) {
 			t.Errorf("the order is %v, want %v", order, want)
 		}
 		if !errors.Is(err, broken) || err.Error() != "socket: broken" {

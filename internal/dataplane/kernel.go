@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/connections"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/sys/vmac"
@@ -39,6 +40,7 @@ type Kernel struct {
 	Hearing   *vip.Hearing // detects traffic on the client-side interfaces
 	Links     *placement.Links
 	Guard     Guard
+	Drainer   connections.Guard // the guard's part that drains connections
 	Journal   *vip.Journal
 	VMACs     *VMACs
 	Keeper    *vip.Keeper // reconciles the addresses of all gates; set by Keep
@@ -123,7 +125,7 @@ func Open(c Config) (_ *Kernel, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("attach guard: %w", guardHint(err))
 	}
-	k.Guard = g
+	k.Guard, k.Drainer = g, g
 	k.closers = append(k.closers, func() {
 		k.VMACs.close() // while the guard still blocks their frames
 		if err := g.Close(); err != nil {

@@ -130,6 +130,9 @@ type Config struct {
 	Addresses func(*state.State) Placed
 	// Links returns this node's interfaces. It is nil on a node that never has addresses.
 	Links func() []vip.Link
+	// Depart, if not nil, is called before an owner shuts its gate for a handover, and done after the
+	// handover. fault says whether the owner leaves because it cannot serve.
+	Depart func(to string, fault bool) (done func(moved bool))
 	// Record writes a history entry. It must not block.
 	Record func(state.Move)
 	// Beat is called in each loop iteration and during a handover, to feed the watchdog.

@@ -63,6 +63,9 @@ func (o *Owner) handOver(ctx context.Context, to, reason string, manual bool) (e
 	}
 	was := o.state
 	if was == owning {
+		var done func(moved bool)
+		ctx, done = o.depart(ctx, to)
+		defer func() { done(err == nil) }()
 		o.beginLapse("the hand-over to " + NameOf(o.cfg.Members.State(), to) + " failed")
 	} else {
 		o.cfg.Gate.Shut()
@@ -200,7 +203,7 @@ func isSelf(nodes []policy.Node, id string) bool {
 func (o *Owner) shutdown() {
 	s := o.cfg.Members.State()
 	// Report a fault. Otherwise the best node would get the group back while it is still reachable.
-	o.publishReport([]string{"it is stopping"})
+	o.publishReport([]string{stopping})
 	// If VRRP still advertises when shutdown returns, there is no successor.
 	defer o.cfg.Consent.Decide(false, false, nil)
 	release := func() {

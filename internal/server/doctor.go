@@ -249,6 +249,8 @@ func (srv *Server) doctorFacts(ctx context.Context) (doctor.Facts, error) {
 		f.Troubles = append(f.Troubles, announcerTroubles(srv.Node.Self().Name, srv.Announcers.Status())...)
 		f.Troubles = append(f.Troubles, asTroubles(srv.platformProblems())...)
 		f.Troubles = append(f.Troubles, asTroubles(srv.guestProblems())...)
+		f.Troubles = append(f.Troubles, asTroubles(srv.localRouteProblems())...)
+		f.Troubles = append(f.Troubles, asTroubles(srv.drainProblems(ctx))...)
 		f.Troubles = f.Troubles[:min(len(f.Troubles), maxTroubles)]
 		f.Troubles = append(f.Troubles, srv.clientLinkTroubles(ctx)...)
 		f.Troubles = append(f.Troubles, duplicateIPTroubles(srv.Node.Self().Name, srv.Claims.duplicateIPs())...)

@@ -40,6 +40,12 @@ func (srv *Server) transfer(ctx context.Context, in api.TransferRequest) (api.Tr
 	if err != nil {
 		return api.TransferResult{}, err
 	}
+	if in.DrainConnections != nil {
+		if _, err := srv.setDrainLimit(ctx, drainLimit{t.Name, in.DrainConnections}); err != nil {
+			return api.TransferResult{}, err
+		}
+		defer srv.Connections.Override(t.ID, nil)
+	}
 	if err := t.Owner.Move(ctx, r); err != nil {
 		return api.TransferResult{}, err
 	}
@@ -386,6 +392,7 @@ func (srv *Server) LeaveCluster(ctx context.Context, in api.LeaveRequest) (api.D
 			return api.Done{}, err
 		}
 	}
+	srv.Connections.Finish(ctx) // the new owner listens only to members
 	api.Progress(ctx, "asking the leader to remove %s", self.Name)
 	done, err := askToLeave(self.Name, func() (api.Done, error) {
 		return askLeader(ctx, srv, api.PathRemove, api.NodeRequest{Node: self.NodeID, Force: in.Force}, srv.nodeRemove)

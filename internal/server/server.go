@@ -14,6 +14,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/connections"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/node/health"
@@ -88,6 +89,8 @@ type Config struct {
 	Observers Observers
 	// Announcers holds this node's announcers other than ARP. It may be nil.
 	Announcers *announce.Announcers
+	// Connections is nil on a witness.
+	Connections *connections.Service
 	// Tiebreaker is nil on a shared witness.
 	Tiebreaker Tiebreaker
 	// Platform is where this node runs, "" on a witness.

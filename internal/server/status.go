@@ -268,7 +268,10 @@ func (srv *Server) nodeStatus(s *state.State, standing group.Standing, groups []
 			Leader: n.ID == standing.LeaderID, Owner: len(owns[n.Name]) > 0, Owns: owns[n.Name], Drained: n.Drained, DrainedIn: s.DrainedIn(n),
 			ReportAge: -1, Priority: h.Check.Priority, Checks: h.Check.Instances,
 			ClockOffset: h.Offset.Seconds(), Drift: h.Drift, ConfigError: h.ConfigError, Program: h.Program,
-			DiskFault: doctor.Clean(h.DiskFault), Announcers: cleanAnnouncers(h.Announcers),
+			DiskFault: doctor.Clean(h.DiskFault), Announcers: cleanAnnouncers(h.Announcers), Connections: h.Connections,
+		}
+		if n.ID == self {
+			v.Connections = srv.Connections.Progress("").Connections
 		}
 		if r, ok := suffrages[n.ID]; ok {
 			v.Role = string(r)

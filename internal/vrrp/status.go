@@ -142,6 +142,8 @@ func seconds(d time.Duration) string { return strconv.FormatFloat(d.Seconds(), '
 func KeptAddress(instance string, k vip.AddressStatus) api.Address {
 	out := api.Address{Prefix: k.Prefix, Instance: instance, Link: k.Link, State: "absent", Announced: k.Announced}
 	switch {
+	case k.State == vip.StateDraining:
+		out.State = "draining"
 	case k.Up():
 		out.State = "present"
 	case k.State == vip.StateForeign:

@@ -143,6 +143,9 @@ func (s *Set) open(t *Runner) {
 			c.Turned = s.Turned
 		}
 	}
+	if s.Depart != nil {
+		c.Depart = func(to string, fault bool) func(bool) { return s.Depart(t.ID, to, fault) }
+	}
 	c.Consent, c.Claims = t.hybrid, s.Claims(t.ID) // nil ones, on a witness, do nothing
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -53,6 +53,8 @@ type Parts struct {
 	Watchdog Watchdog
 	// Turned, if not nil, is called in each iteration of the default group's loop.
 	Turned func()
+	// Depart, if not nil, is owner.Config.Depart for a group.
+	Depart func(group, to string, fault bool) (done func(moved bool))
 	// Observe is called when an owner's View has changed. It must not block.
 	Observe func()
 	// IsVirtual reports whether an address is virtual. VRRP never uses one as its source.

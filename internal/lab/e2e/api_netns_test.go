@@ -122,6 +122,7 @@ func TestAPI(t *testing.T) {
 		api.PathStatus: nil, api.PathHistory: nil, api.PathVIPs: nil, api.PathTokens: nil, api.PathReload: nil, api.PathBackup: nil,
 		api.PathDoctor: nil, api.PathAnnounceCheck: nil, api.PathAnnouncePlan: nil, api.PathCheck: api.CheckRequest{File: lb1.Config},
 		api.PathToken: api.TokenRequest{TTL: time.Hour, Uses: 1}, api.PathDrain: api.DrainRequest{Node: "lb3"},
+		api.PathConnections: api.ConnectionsRequest{Node: "lb2"},
 	} {
 		var answer json.RawMessage
 		must(t, api.NewClient(lb1.Socket).Call(t.Context(), path, in, &answer))

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -28,8 +29,13 @@ func TestStatusPage(t *testing.T) {
 	b.shows("#nodes", "108 = 102 + 6 chk_haproxy", "script chk_haproxy", "announcer probe lb", "delivers here")
 	b.eval(`getSelection().selectAllChildren(document.querySelector("#groups code"))`)
 
+	for _, n := range c.Nodes {
+		serveName(t, n.Host, n.Name)
+	}
+	get[string](t)(askName(get[net.Conn](t)(dialName(t, c.Lab.Client(0), vip4))))
 	insistOnTransfer(t, lb3)
 	b.shows("h1", "lb3 serves")
+	b.shows("#nodes", "0 draining, 0 finished, 1 reset")
 	get[string](t)(lb3.WriteFile("down", ""))
 	b.shows("#nodes", "chk_haproxy is failing, would add 6")
 	b.shows("h1", "lb1 serves")

@@ -74,6 +74,8 @@ type setup struct {
 	serial bool
 	// interval is how often the prober asks; 0 is each millisecond.
 	interval time.Duration
+	// port, if not 0, is a TCP port on which only the owner may accept connections.
+	port uint16
 }
 
 // vip4 is the address of most tests.
@@ -94,7 +96,7 @@ func newCluster(t *testing.T, s setup) *Cluster {
 	if os.Getenv(netlab.EnvVM) == "1" { // an emulated processor cannot ask each millisecond
 		s.interval = max(s.interval, 10*time.Millisecond)
 	}
-	p, err := lab.StartProber(netlab.ProberOptions{VIPs: s.vips, Interval: s.interval})
+	p, err := lab.StartProber(netlab.ProberOptions{VIPs: s.vips, Interval: s.interval, Port: s.port})
 	if err != nil {
 		t.Fatal(err)
 	}

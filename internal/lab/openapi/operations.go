@@ -20,6 +20,7 @@ var calls = []call{
 	{api.PathVIPs, "The virtual addresses", none, []api.VIP{}},
 	{api.PathTransfer, "Move a group now; only an admin may give a reason", api.TransferRequest{}, api.TransferResult{}},
 	{api.PathDrain, "Keep a node from owning, or let it own again", api.DrainRequest{}, api.Done{}},
+	{api.PathConnections, "The connections that a node still drains", api.ConnectionsRequest{}, api.DrainProgress{}},
 	{api.PathDrill, "Move a group away and back, and measure the gaps", api.DrillRequest{}, api.DrillResult{}},
 	{api.PathDoctor, "Examine the members and the network", none, doctor.Report{}},
 	{api.PathReload, "Read the configuration file again", api.ReloadRequest{}, api.ReloadResult{}},

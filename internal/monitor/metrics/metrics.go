@@ -102,6 +102,11 @@ var (
 	memberClock    = gauge("member_clock_offset_seconds", "How far the member's wall clock is ahead of the leader's.", "member")
 	memberDrained  = gauge("member_drained", "1 if an operator has drained the member.", "member")
 
+	connectionsDraining = gauge("connections_draining", "TCP connections that this node still serves as a previous owner.")
+	connectionsFinished = counter("connections_finished_total", "TCP connections that ended on this node while they drained.")
+	connectionsReset    = counter("connections_reset_total", "TCP connections that this node reset after a planned move.")
+	connectionsTickled  = counter("connections_tickled_total", "TCP connections of previous owners for which this node sent a tickle ACK.")
+
 	guardInfo     = gauge("guard_info", "Always 1; the label names the kernel mechanism that enforces the lease.", "kind")
 	guardLateness = gauge("guard_lateness_seconds", "How long the kernel may keep serving after the lease ends; -1 if unlimited.")
 	guardOpen     = gauge("guard_interfaces_uncovered", "Interfaces that need the guard but do not have it.")
@@ -185,6 +190,13 @@ func putAnnouncer(put putter, a api.Announcer) {
 	}
 }
 
+func putConnections(put putter, c api.Connections) {
+	put(connectionsDraining, float64(c.Draining))
+	put(connectionsFinished, float64(c.Finished))
+	put(connectionsReset, float64(c.Reset))
+	put(connectionsTickled, float64(c.Tickled))
+}
+
 type putter func(f family, value float64, labels ...string)
 
 func truth(b bool) float64 {
@@ -261,6 +273,9 @@ func putCluster(put putter, st api.Status) {
 			put(memberDiskSync, n.DiskSync, n.Name)
 		}
 		put(memberDrained, truth(n.Drained), n.Name)
+		if n.Name == st.Node.Name {
+			putConnections(put, n.Connections)
+		}
 		put(memberClock, n.ClockOffset, n.Name)
 		if n.ReportAge >= 0 {
 			put(memberAge, n.ReportAge, n.Name)

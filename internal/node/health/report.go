@@ -67,6 +67,7 @@ type NodeReport struct {
 	ConfigError string          `json:"config_error,omitempty"`
 	Guard       string          `json:"guard,omitempty"`
 	Announcers  []api.Announcer `json:"announcers,omitempty"`
+	Connections api.Connections `json:"connections,omitzero"`
 }
 
 // A VirtualRouter is a node's VRRP state in one hybrid instance.

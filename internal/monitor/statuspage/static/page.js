@@ -121,6 +121,11 @@ function announcerRow(a) {
   return a.unready ? row(name, a.unready, "warn") : row(name, "standing by", "soft");
 }
 
+function connectionsRow(c) {
+  const until = c.until ? ` until ${clock(Date.parse(c.until))}` : "";
+  return row("Connections", `${c.draining} draining${until}, ${c.finished} finished, ${c.reset} reset, ${c.tickled} tickled`, c.draining ? "warn" : "soft");
+}
+
 function nodeState(n) {
   if (!n.alive) return ["silent", "bad"];
   if (n.owner) return ["owner", n.checks?.some((i) => i.degraded) ? "warn" : "good"];
@@ -138,6 +143,7 @@ function nodeCard(n, st) {
   return card(n.name, nodeState(n), note, [
     !n.eligible && !n.drained && row("Cannot own", n.why, "warn"),
     n.arithmetic && row("Priority", n.arithmetic),
+    n.connections && connectionsRow(n.connections),
     [...checks.values()].map(checkRow),
     (n.announcers ?? []).map(announcerRow),
   ]);

@@ -1,0 +1,72 @@
+package connections
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/vip"
+)
+
+// An Address is a virtual address on this node that is not link-local.
+type Address struct {
+	vip.Address
+	// Up means that the address is in the kernel. Borrowed means that other software has put it there.
+	Up, Borrowed bool
+	// Instance is the address's instance in this node's file. It is empty if the file has none.
+	Instance *config.Instance
+}
+
+// A site is where this node meets its peers for an address.
+type site struct {
+	link   int
+	name   string
+	mac    [6]byte
+	source netip.Addr // this node's own address there
+}
+
+// interfaces are this node's links with only the addresses that other software has configured.
+type interfaces []vip.Link
+
+// elsewhere reports whether another link has the address too. A load balancer's real server has it on
+// the loopback, and its connections outlive a move.
+func (links interfaces) elsewhere(a Address) bool {
+	return slices.ContainsFunc(links, func(l vip.Link) bool {
+		return l.Name != a.Link && slices.ContainsFunc(l.Addresses, func(k vip.KernelAddress) bool { return k.Prefix.Addr() == a.Addr() })
+	})
+}
+
+// siteOf returns where an address drains, or why it cannot.
+func (links interfaces) siteOf(a Address) (site, error) {
+	if why := a.Instance.DrainObstacle(); why != "" {
+		return site{}, errors.New(why)
+	}
+	if a.Borrowed || links.elsewhere(a) {
+		return site{}, fmt.Errorf("other software has configured %v too", a.Addr())
+	}
+	i := slices.IndexFunc(links, func(l vip.Link) bool { return l.Name == a.Carrier() })
+	if i < 0 || len(links[i].MAC) != 6 || links[i].NoARP || !links[i].Running {
+		return site{}, fmt.Errorf("%s is not a running Ethernet interface", a.Carrier())
+	}
+	at := site{link: links[i].Index, name: links[i].Name, mac: [6]byte(links[i].MAC)}
+	if a.Addr().Is4() {
+		at.source = netip.IPv4Unspecified() // neighbours answer an ARP probe too
+	}
+	for _, own := range links[i].Addresses {
+		switch ip := own.Prefix.Addr(); {
+		case own.Tentative || ip == a.Addr():
+		case own.Subnet.Contains(a.Addr()):
+			at.source = ip
+			return at, nil
+		case a.Addr().Is6() && ip.Is6() && ip.IsLinkLocalUnicast():
+			at.source = ip
+		}
+	}
+	// Replies would follow the address's own route through the virtual MAC address, which has moved.
+	if a.Base != "" || !at.source.IsValid() {
+		return site{}, fmt.Errorf("%s has no address of its own in the subnet of %v", at.name, a.Addr())
+	}
+	return at, nil
+}

@@ -1,0 +1,228 @@
+package connections
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/sys/tcpconn"
+)
+
+const (
+	// takeoverPause keeps the listing of sockets from competing with a takeover for processors.
+	takeoverPause = 15 * time.Millisecond
+	// drainPoll is the shortest time between two counts of the connections.
+	drainPoll = 250 * time.Millisecond
+	// resetAhead is how long before the kernel's deadline the resets begin, so that they can still leave.
+	resetAhead = 250 * time.Millisecond
+	// handshakeWait is how long an address drains without connections. A handshake under SYN cookies
+	// has no socket yet.
+	handshakeWait = 500 * time.Millisecond
+)
+
+// A drain follows the connections of one departure until they have finished or are reset. Only its
+// goroutine changes the departure, and it does so through relays.
+type drain struct {
+	*Service
+	*departure
+	group      string
+	term       uint64 // the first in which the successor can own
+	movedAt    time.Duration
+	translated bool // connections without a socket count too
+	successor
+	outcome
+}
+
+// successor is what a drain knows of the next owner.
+type successor struct {
+	offered  bool          // it may be relaying
+	hasList  bool          // it has the list of open connections
+	silentAt time.Duration // when it counts as lost
+}
+
+// An outcome counts the connections of a drain.
+type outcome struct {
+	open, finished, reset int
+	obstacle              error // why draining was impossible or was cut short
+}
+
+func (o outcome) String() string {
+	text := fmt.Sprintf("connections: %d finished, %d reset", o.finished, o.reset)
+	if o.open > 0 {
+		text += fmt.Sprintf(", %d kept when the addresses returned", o.open)
+	}
+	if o.obstacle != nil {
+		text += fmt.Sprintf(" (%v)", o.obstacle)
+	}
+	return text
+}
+
+func (d *drain) run() {
+	time.Sleep(takeoverPause)
+	d.silentAt = d.movedAt + silenceLimit
+	var noting sync.WaitGroup
+	pause, more := d.step()
+	if open := d.open; open > 0 {
+		d.cfg.Log.Info("draining connections", "to", d.cfg.Node.Name(d.to), "count", open, "limit", time.Until(d.shown.Until).Round(time.Second))
+		noting.Go(func() { d.note(d.group, d.term, fmt.Sprintf("draining began with %d open", open)) })
+	}
+	for ; more; pause, more = d.step() {
+		time.Sleep(pause)
+	}
+	d.leave()
+	if d.obstacle != nil {
+		d.cfg.Log.Warn("cannot drain connections", "to", d.cfg.Node.Name(d.to), "reason", d.obstacle)
+	}
+	if d.offered || d.outcome != (outcome{}) {
+		d.cfg.Node.Publish()
+	}
+	noting.Wait()
+	if d.outcome != (outcome{}) {
+		d.cfg.Log.Info("the connections of a move have ended", "finished", d.finished, "reset", d.reset, "kept", d.open)
+		d.note(d.group, d.term, d.outcome.String())
+	}
+}
+
+// step counts the connections, resets those whose time is over, and reports to the successor.
+func (d *drain) step() (pause time.Duration, more bool) {
+	list, err := d.census.list(max(d.movedAt, d.cfg.Now()-drainPoll/2), d.translated)
+	if err != nil && d.obstacle == nil {
+		d.obstacle = err
+	}
+	// Read the role after the list, which then has no connection of a later period of ownership.
+	owning := d.cfg.Node.Role(d.group).Owning
+	current, needed := d.relays.state(d.group, d.departure)
+	if owning || !current {
+		d.report(nil, nil, nil)
+		return 0, false
+	}
+	now := d.cfg.Now()
+	p := planDrain(d.deadlines(now), list.conns, now, needed || list.conns == nil || now < d.movedAt+handshakeWait)
+	if len(p.reset) > 0 {
+		if err := d.cfg.Kernel.Abort(p.reset); err != nil {
+			d.cfg.Log.Warn("cannot close the sockets of an address that has moved; their programs must time out", "reason", err)
+		}
+	}
+	// The successor stops relaying before the addresses leave this node.
+	d.report(slices.Collect(maps.Keys(p.draining)), p.open, p.reset)
+	if list.conns != nil {
+		reset := len(established(p.reset))
+		finished := max(d.open-len(p.open)-reset, 0)
+		d.open, d.finished, d.reset = len(p.open), d.finished+finished, d.reset+reset
+		d.count(finished, reset, 0)
+	}
+	changed := d.shown.Draining != d.open
+	d.relays.update(d.group, func(*groupRelays) {
+		d.shown.Draining = d.open
+		if end := time.Now().Add(p.last + resetAhead - d.cfg.Now()); d.shown.Until.Sub(end) > time.Second {
+			d.shown.Until = end // as when the daemon stops
+		}
+		maps.DeleteFunc(d.until, func(ip netip.Addr, _ time.Duration) bool { return !p.draining[ip] })
+		maps.DeleteFunc(d.routes, func(ip netip.Addr, _ route) bool { return !p.draining[ip] })
+	})
+	if changed {
+		d.cfg.Node.Publish()
+	}
+	return min(list.pause(drainPoll), silenceLimit/3, p.next-d.cfg.Now()), len(p.draining) > 0
+}
+
+// deadlines returns when the connections of each address are reset.
+func (d *drain) deadlines(now time.Duration) map[netip.Addr]time.Duration {
+	all := make(map[netip.Addr]time.Duration, len(d.until))
+	for ip := range d.until {
+		all[ip] = 0
+	}
+	if len(d.routes) == 0 {
+		return all
+	}
+	limit, err := d.limit(now)
+	if err != nil {
+		d.obstacle = err
+	}
+	for _, a := range d.cfg.Node.Addresses(d.group) {
+		if _, drains := d.routes[a.Addr()]; drains && a.Up {
+			all[a.Addr()] = min(d.until[a.Addr()]-resetAhead, limit)
+		}
+	}
+	return all
+}
+
+// limit returns when all addresses must stop draining, or why they must now.
+func (d *drain) limit(now time.Duration) (time.Duration, error) {
+	d.mu.Lock()
+	stopBy, leaveBy := d.stopBy, d.leaveBy
+	d.mu.Unlock()
+	switch {
+	case now >= d.silentAt:
+		return 0, fmt.Errorf("%s has stopped relaying", d.cfg.Node.Name(d.to))
+	case stopBy == 0:
+		return leaveBy, nil
+	case slices.ContainsFunc(d.cfg.Node.Groups(), func(id string) bool { return d.cfg.Node.Role(id).Leading }):
+		// Its ownership loops have ended, so that group has no owner until this daemon exits.
+		return 0, errors.New("the stopping node leads a group")
+	}
+	return stopBy, nil
+}
+
+// A drainPlan is one step of a drain.
+type drainPlan struct {
+	draining    map[netip.Addr]bool
+	open, reset []tcpconn.Conn
+	next, last  time.Duration // the earliest and the latest deadline that are left
+}
+
+// planDrain ends the addresses whose deadline has passed. Unless linger is set, it also ends those
+// without an established connection: a SYN flood must not prolong the wait.
+func planDrain(deadlines map[netip.Addr]time.Duration, conns map[netip.Addr][]tcpconn.Conn, now time.Duration, linger bool) drainPlan {
+	p := drainPlan{draining: make(map[netip.Addr]bool), next: never, last: now}
+	for ip, deadline := range deadlines {
+		open := established(conns[ip])
+		if now >= deadline || len(open) == 0 && !linger {
+			p.reset = append(p.reset, conns[ip]...)
+			continue
+		}
+		p.draining[ip], p.open = true, append(p.open, open...)
+		p.next, p.last = min(p.next, deadline), max(p.last, deadline)
+	}
+	return p
+}
+
+func established(conns []tcpconn.Conn) []tcpconn.Conn {
+	return slices.DeleteFunc(slices.Clone(conns), func(c tcpconn.Conn) bool { return c.Opening })
+}
+
+func (d *drain) report(draining []netip.Addr, open, reset []tcpconn.Conn) {
+	if !d.offered && len(reset) == 0 {
+		return
+	}
+	r := report{Group: d.group, Move: d.move, Draining: draining, Reset: pack(reset)}
+	if !d.hasList {
+		r.Open = pack(open)
+	}
+	var reply receipt
+	switch err := d.call(context.Background(), d.to, pathReport, r, &reply); {
+	case err == nil && reply.Relaying:
+		d.hasList, d.silentAt = true, d.cfg.Now()+silenceLimit
+	case err == nil:
+		d.silentAt = 0
+	case len(reset) > 0:
+		d.cfg.Log.Warn("cannot ask the new owner to reset connections; their clients may wait", "to", d.cfg.Node.Name(d.to), "error", err)
+	}
+}
+
+// leave ends the departure, unless a newer one has replaced it.
+func (d *drain) leave() {
+	d.relays.update(d.group, func(g *groupRelays) {
+		if g.out == d.departure {
+			g.out = nil
+		}
+	})
+	if !d.relays.progress("").Busy {
+		d.census.forget()
+	}
+}

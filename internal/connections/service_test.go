@@ -1,0 +1,201 @@
+package connections
+
+import (
+	"net"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/vip"
+	"github.com/raftvip/raftvip/vip/guard"
+)
+
+var draining = config.Instance{DrainConnections: time.Minute}
+
+func (w *world) expectNothingDrains() {
+	w.t.Helper()
+	for _, n := range w.nodes {
+		expect(w, "guard of "+n.id, n.now().entry, guard.Draining{})
+		expect(w, n.id+" is busy", n.now().retains || n.service.Progress("").Busy, false)
+	}
+}
+
+func TestUnusedCostsOneListing(t *testing.T) {
+	inWorld(t, config.Instance{}, func(w *world) {
+		time.Sleep(time.Hour)
+		w.move(w.a, w.b)
+		expect(w, "work in the gap", w.a.now(), machine{})
+		time.Sleep(time.Hour)
+		expect(w, "work after it", w.a.now(), machine{lists: 1})
+		expect(w, "history", w.history(), nil)
+	})
+}
+
+func TestDrainEndsBeforeTheKernelsDeadline(t *testing.T) {
+	inWorld(t, draining, func(w *world) {
+		w.a.serve(5)
+		w.move(w.a, w.b)
+		time.Sleep(time.Second)
+		w.a.serve(2)
+		time.Sleep(58 * time.Second)
+		expect(w, "deadline", w.a.now().entry.FinishUntil, time.Hour+time.Minute)
+		expect(w, "draining", w.a.service.Status().Draining, 2)
+		time.Sleep(900 * time.Millisecond)
+		expect(w, "status", w.a.service.Status(), api.Connections{Finished: 3, Reset: 2})
+		expect(w, "tickles", w.b.now().tickles, 2)
+		expect(w, "history", w.history(), []string{"draining began with 5 open", "connections: 3 finished, 2 reset"})
+		w.expectNothingDrains()
+	})
+}
+
+func TestWhatAMoveLeaves(t *testing.T) {
+	for name, tc := range map[string]struct {
+		act  func(*world)
+		left int // connections on a, 20 s later
+	}{
+		"failed hand-over":    {func(w *world) { w.a.service.Depart(testGroup, "b", false)(false) }, 3},
+		"move back at once":   {func(w *world) { w.move(w.a, w.b); w.move(w.b, w.a) }, 3},
+		"real server":         {func(w *world) { w.a.do(func() { w.a.loopback = true }); w.move(w.a, w.b) }, 3},
+		"fault":               {func(w *world) { defer w.a.service.Depart(testGroup, "b", true)(true); w.a.own(false) }, 0},
+		"unanswered offer":    {func(w *world) { w.b.do(func() { w.b.cut = true }); w.move(w.a, w.b) }, 0},
+		"successor is cut":    {func(w *world) { w.move(w.a, w.b); w.b.do(func() { w.b.cut = true }) }, 0},
+		"successor loses":     {func(w *world) { w.move(w.a, w.b); w.b.own(false) }, 0},
+		"operator's duration": {func(w *world) { w.a.service.Override("", new(time.Duration)); w.move(w.a, w.b) }, 0},
+		"fourth node":         {func(w *world) { w.move(w.a, w.b); w.move(w.b, w.c); w.move(w.c, w.d) }, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, draining, func(w *world) {
+				w.a.serve(3)
+				tc.act(w)
+				time.Sleep(20 * time.Second)
+				expect(w, "connections", len(w.a.now().conns), tc.left)
+				w.expectNothingDrains()
+			})
+		})
+	}
+}
+
+func TestMiddleNodeRelaysWithoutConnections(t *testing.T) {
+	inWorld(t, draining, func(w *world) {
+		w.a.serve(3)
+		w.move(w.a, w.b)
+		w.move(w.b, w.c)
+		time.Sleep(30 * time.Second)
+		expect(w, "draining", w.a.service.Status().Draining, 3)
+		expect(w, "the middle node is busy", w.b.service.Progress("").Busy, true)
+		w.a.serve(0)
+		time.Sleep(time.Second)
+		w.expectNothingDrains()
+	})
+}
+
+func TestOverrideIsForOneMove(t *testing.T) {
+	inWorld(t, config.Instance{}, func(w *world) {
+		for _, want := range []bool{true, false} {
+			if want {
+				w.a.service.Override(testGroup, new(time.Hour))
+			}
+			w.move(w.a, w.b)
+			expect(w, "drains", w.a.now().retains, want)
+			w.move(w.b, w.a)
+		}
+		w.a.service.Override(testGroup, new(time.Hour))
+		time.Sleep(overrideFor)
+		w.move(w.a, w.b)
+		expect(w, "drains long after the request", w.a.now().retains, false)
+	})
+}
+
+func TestStop(t *testing.T) {
+	for elected, want := range map[bool]time.Duration{false: stopLimit, true: takeoverPause} {
+		inWorld(t, draining, func(w *world) {
+			w.a.serve(3)
+			w.move(w.a, w.b)
+			w.a.do(func() { w.a.role.Leading = elected })
+			began := time.Now()
+			w.a.stop()
+			expect(w, "time to stop", time.Since(began), want)
+			expect(w, "status", w.a.service.Status(), api.Connections{Reset: 3})
+		})
+	}
+}
+
+func TestFinish(t *testing.T) {
+	inWorld(t, draining, func(w *world) {
+		w.a.serve(3)
+		w.move(w.a, w.b)
+		began := time.Now()
+		time.AfterFunc(time.Second, func() {
+			expect(w, "limit in the status", w.a.service.Status().Until.Sub(began).Round(time.Second), stopLimit)
+		})
+		w.a.service.Finish(w.t.Context())
+		expect(w, "time to finish", time.Since(began).Round(time.Second), stopLimit)
+		expect(w, "tickles", w.b.now().tickles, 3)
+	})
+}
+
+func TestTicklesAreBounded(t *testing.T) {
+	inWorld(t, config.Instance{TickleConnections: true}, func(w *world) {
+		w.a.serve(maxFlows + 10)
+		time.Sleep(2 * sharePeriod)
+		expect(w, "requests for an unchanged list", w.a.now().calls, 3)
+		w.a.own(false)
+		w.b.do(func() { w.b.role.Owning = true })
+		w.b.service.Look()
+		time.Sleep(time.Second)
+		expect(w, "tickles before the announcement", w.b.now().tickles, 0)
+		w.b.own(true)
+		time.Sleep(time.Second - 1)
+		expect(w, "tickles in a second", w.b.now().tickles, 25000)
+		time.Sleep(time.Hour)
+		expect(w, "all tickles", w.b.now().tickles, 4*maxFlows)
+		expect(w, "list of the other standby", w.c.service.Progress("").Known, 0)
+	})
+}
+
+func TestBadLists(t *testing.T) {
+	inWorld(t, config.Instance{}, func(w *world) {
+		flow := []byte{0, 80, 4, 0, 10, 1, 0, 1}
+		for name, tc := range map[string]struct {
+			list    flowList
+			refused bool
+		}{
+			"truncated":       {flowList{testVIP: flow[:7]}, true},
+			"no address":      {flowList{{}: flow}, true},
+			"too long":        {flowList{testVIP: make([]byte, 8*(maxFlows+1))}, true},
+			"another address": {flowList{testVIP.Next(): flow}, false},
+			"multicast peer":  {flowList{testVIP: {0, 80, 4, 0, 224, 0, 0, 1}}, false},
+		} {
+			expect(w, name+" is refused", w.b.Call(w.t.Context(), "a", pathReport, report{Group: testGroup, Reset: tc.list}, nil) != nil, tc.refused)
+		}
+		time.Sleep(time.Minute)
+		expect(w, "tickles", w.a.now().tickles, 0)
+	})
+}
+
+func TestSiteOf(t *testing.T) {
+	link := vip.Link{Name: "eth0", Running: true, MAC: make(net.HardwareAddr, 6)}
+	for _, own := range []string{"10.0.0.1/24", "fe80::1/64", "fd00::1/64"} {
+		p := netip.MustParsePrefix(own)
+		link.Addresses = append(link.Addresses, vip.KernelAddress{Prefix: p, Subnet: p.Masked()})
+	}
+	for _, tc := range []struct{ prefix, link, base, want string }{
+		{"10.0.0.9/24", "eth0", "", "10.0.0.1"},
+		{"10.9.0.9/24", "eth0", "", "0.0.0.0"},
+		{"fd00::9/64", "eth0", "", "fd00::1"},
+		{"fd09::9/64", "eth0", "", "fe80::1"},
+		{"10.0.0.9/24", "vrrp.1", "eth0", "10.0.0.1"},
+		{"10.9.0.9/24", "vrrp.1", "eth0", "no address of its own"},
+		{"10.0.0.9/24", "tun0", "", "not a running Ethernet interface"},
+	} {
+		at, err := interfaces{link, {Name: "tun0", Running: true}}.siteOf(Address{
+			Address: vip.Address{Prefix: netip.MustParsePrefix(tc.prefix), Link: tc.link, Base: tc.base}, Instance: &draining,
+		})
+		if at.source.String() != tc.want && (err == nil || !strings.Contains(err.Error(), tc.want)) {
+			t.Errorf("%+v: %v, %v", tc, at.source, err)
+		}
+	}
+}

@@ -1,0 +1,243 @@
+package e2e
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
+)
+
+const (
+	namePort = 7000
+	// connectionWait is far longer than any step takes, and far shorter than the tests' drain_connections.
+	connectionWait = 20 * time.Second
+)
+
+var bothFamilies = []netip.Addr{vip4, netip.MustParseAddr("fd00:99::100")}
+
+// A nameServer answers each byte with its name.
+type nameServer struct{ aborted atomic.Int32 }
+
+func serveName(t *testing.T, h *netlab.Host, name string) *nameServer {
+	var ln net.Listener
+	must(t, h.Do(func() (err error) {
+		c := net.ListenConfig{KeepAlive: -1}
+		c.SetMultipathTCP(false)
+		ln, err = c.Listen(t.Context(), "tcp", fmt.Sprint(":", namePort))
+		return err
+	}))
+	s := &nameServer{}
+	var running sync.WaitGroup
+	running.Go(func() {
+		for c, err := ln.Accept(); err == nil; c, err = ln.Accept() {
+			defer c.Close()
+			running.Go(func() { s.answer(c, name) })
+		}
+	})
+	t.Cleanup(func() { ln.Close(); running.Wait() })
+	return s
+}
+
+func (s *nameServer) answer(c net.Conn, name string) {
+	defer c.Close()
+	var err error
+	for err == nil {
+		if _, err = c.Read(make([]byte, 1)); err == nil {
+			_, err = fmt.Fprintln(c, name)
+		}
+	}
+	if errors.Is(err, syscall.ECONNABORTED) {
+		s.aborted.Add(1)
+	}
+}
+
+// A servedCluster has a nameServer on each node. Its prober also judges who accepts connections.
+type servedCluster struct {
+	*Cluster
+	t       *testing.T
+	servers map[*Node]*nameServer
+}
+
+// newServed starts nodes with one instance for each of bothFamilies. raft and instance are further lines of
+// those blocks. The first node owns.
+func newServed(t *testing.T, nodes int, raft, instance string) servedCluster {
+	c := servedCluster{newCluster(t, setup{nodes: nodes, vips: bothFamilies, port: namePort, interval: 5 * time.Millisecond}), t, map[*Node]*nameServer{}}
+	for i, n := range c.Nodes {
+		c.servers[n] = serveName(t, n.Host, n.Name)
+		// A lease that a busy machine loses would be a failover, which breaks connections.
+		text := fmt.Sprintf("raft {\n heartbeat_timeout 1s\n %s\n}\ntrack_file load {\n file %s\n}\n", raft, get[string](t)(n.WriteFile("load", "0")))
+		for k, prefix := range []string{"/24", "/64"} {
+			text += fmt.Sprintf("vrrp_instance V%d {\n interface eth0\n virtual_router_id 5%[1]d\n priority %d\n %s\n track_file {\n  load weight -50\n }\n virtual_ipaddress {\n  %v%s\n }\n}\n",
+				k, 150-10*i, instance, bothFamilies[k], prefix)
+		}
+		n.Config = get[string](t)(n.WriteFile("raftvip.conf", text))
+	}
+	must(t, c.Begin(bounded(t, time.Minute)))
+	if strings.Contains(raft, "separate") {
+		get[map[string]*Node](t)(c.WaitOwners(bounded(t, time.Minute), nodes, map[string]string{"V0": c.Nodes[0].Name, "V1": c.Nodes[0].Name}))
+	} else {
+		must(t, c.WaitFormed(bounded(t, time.Minute)))
+	}
+	return c
+}
+
+// clients are connections that one server has answered.
+type clients struct {
+	t      *testing.T
+	server string
+	conns  []net.Conn
+}
+
+// dialName opens a connection without keep-alive probes, which would wake a waiting client by themselves.
+func dialName(t *testing.T, from *netlab.Host, to netip.Addr) (c net.Conn, err error) {
+	err = from.Do(func() error {
+		c, err = (&net.Dialer{Timeout: connectionWait, KeepAlive: -1}).Dial("tcp", netip.AddrPortFrom(to, namePort).String())
+		return err
+	})
+	if err == nil {
+		t.Cleanup(func() { c.Close() })
+	}
+	return c, err
+}
+
+func askName(c net.Conn) (string, error) {
+	c.SetDeadline(time.Now().Add(connectionWait))
+	if _, err := c.Write([]byte{'?'}); err != nil {
+		return "", err
+	}
+	name, err := bufio.NewReader(c).ReadString('\n')
+	return strings.TrimSpace(name), err
+}
+
+// connect waits until a node serves both addresses, and opens two connections to each.
+func (c servedCluster) connect(n *Node) clients {
+	c.t.Helper()
+	netlab.MustWait(c.t, connectionWait, n.Name+" to own", func() error {
+		for _, g := range status(c.t, n).Groups {
+			if g.State != "owner" || slices.ContainsFunc(g.Addresses, func(a api.Address) bool { return a.State != "present" || a.Announced == 0 }) {
+				return fmt.Errorf("%+v", g)
+			}
+		}
+		return nil
+	})
+	cs := clients{t: c.t, server: n.Name}
+	for _, vip := range slices.Repeat(bothFamilies, 2) {
+		cs.conns = append(cs.conns, get[net.Conn](c.t)(dialName(c.t, c.Lab.Client(0), vip)))
+	}
+	cs.served()
+	return cs
+}
+
+// served fails unless the same server still answers on each connection.
+func (cs clients) served() {
+	cs.t.Helper()
+	for _, c := range cs.conns {
+		if name, err := askName(c); err != nil || name != cs.server {
+			cs.t.Fatalf("connection to %v on %s: answered by %q, %v", c.RemoteAddr(), cs.server, name, err)
+		}
+	}
+}
+
+// busy keeps asking until stop is called, which fails if a request did.
+func (cs clients) busy() (stop func()) {
+	var stopped atomic.Bool
+	var running sync.WaitGroup
+	for _, c := range cs.conns {
+		running.Go(func() {
+			for ; !stopped.Load(); time.Sleep(2 * time.Millisecond) {
+				if name, err := askName(c); err != nil || name != cs.server {
+					cs.t.Errorf("busy connection to %v on %s: answered by %q, %v", c.RemoteAddr(), cs.server, name, err)
+					return
+				}
+			}
+		})
+	}
+	stop = func() { stopped.Store(true); running.Wait() }
+	cs.t.Cleanup(stop)
+	return stop
+}
+
+// woken fails unless each connection is reset while its client only waits.
+func (cs clients) woken() {
+	cs.t.Helper()
+	for _, c := range cs.conns {
+		c.SetDeadline(time.Now().Add(connectionWait))
+		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+			cs.t.Fatalf("a waiting client of %s: %v, want a reset", cs.server, err)
+		}
+	}
+}
+
+func (cs clients) close() {
+	for _, c := range cs.conns {
+		c.Close()
+	}
+}
+
+// prints waits until a command on a node prints a text.
+func (c servedCluster) prints(n *Node, command, text string) {
+	c.t.Helper()
+	netlab.MustWait(c.t, connectionWait, fmt.Sprintf("%s on %s to print %q", command, n.Name, text), func() error {
+		r, err := n.Run(c.t.Context(), command)
+		if err == nil && !strings.Contains(strings.Join(strings.Fields(r.Stdout), " "), text) {
+			err = errors.New(r.String())
+		}
+		return err
+	})
+}
+
+// says waits until a running program has printed a text.
+func (c servedCluster) says(p *netlab.Proc, text string) {
+	c.t.Helper()
+	netlab.MustWait(c.t, connectionWait, text, func() error {
+		if !strings.Contains(p.Output(), text) {
+			return errors.New(p.Tail(1000))
+		}
+		return nil
+	})
+}
+
+// transfer moves the addresses. A node that has just started or handed over may decline at first.
+func (c servedCluster) transfer(to *Node, flags ...string) {
+	c.t.Helper()
+	netlab.MustWait(c.t, connectionWait, "a transfer to "+to.Name, func() error {
+		_, err := to.Must(c.t.Context(), append([]string{"transfer", to.Name}, flags...)...)
+		return err
+	})
+}
+
+// freed waits until a node's server has seen so many of its sockets aborted.
+func (c servedCluster) freed(n *Node, want int32) {
+	c.t.Helper()
+	netlab.MustWait(c.t, connectionWait, "aborted sockets on "+n.Name, func() error {
+		if got := c.servers[n].aborted.Load(); got != want {
+			return fmt.Errorf("%d, want %d", got, want)
+		}
+		return nil
+	})
+}
+
+// pinClient makes the client deaf to announcements: it sends to this node.
+func (c servedCluster) pinClient(n *Node) {
+	for _, vip := range bothFamilies {
+		exec1(c.t, c.Lab.Client(0), "ip", "neigh", "replace", vip.String(), "lladdr", n.Host.MAC(netlab.Front).String(), "dev", "eth0", "nud", "permanent")
+	}
+}
+
+func (c servedCluster) onlyOn(n *Node) {
+	c.t.Helper()
+	for _, vip := range bothFamilies {
+		must(c.t, c.WaitHeldBy(bounded(c.t, connectionWait), n, vip))
+	}
+}

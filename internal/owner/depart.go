@@ -1,0 +1,33 @@
+package owner
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/policy"
+)
+
+// stopping is the fault that a node reports while its daemon stops.
+const stopping = "it is stopping"
+
+// depart calls Config.Depart, and returns the context for the rest of the handover. Depart may wait for
+// the target, and that time must not use up the short deadline of a shutdown.
+func (o *Owner) depart(ctx context.Context, to string) (_ context.Context, done func(moved bool)) {
+	if o.cfg.Depart == nil {
+		return ctx, func(bool) {}
+	}
+	began := time.Now()
+	departed := o.cfg.Depart(to, slices.ContainsFunc(o.candidates(o.cfg.Members.State()), brokenSelf))
+	deadline, bounded := ctx.Deadline()
+	if !bounded {
+		return ctx, departed
+	}
+	ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline.Add(time.Since(began)))
+	return ctx, func(moved bool) { cancel(); departed(moved) }
+}
+
+// brokenSelf reports whether n is this node and has a fault that no operator has asked for.
+func brokenSelf(n policy.Node) bool {
+	return n.Self && (n.Take.Missing > 0 || slices.ContainsFunc(n.Faults, func(f string) bool { return f != stopping && f != Leaving }))
+}

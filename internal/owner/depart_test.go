@@ -1,0 +1,24 @@
+package owner
+
+import (
+	"testing"
+
+	"github.com/raftvip/raftvip/internal/policy"
+)
+
+func TestBrokenSelf(t *testing.T) {
+	for _, tc := range []struct {
+		node policy.Node
+		want bool
+	}{
+		{policy.Node{Self: true, Drained: true}, false},
+		{policy.Node{Self: true, Faults: []string{stopping, Leaving}}, false},
+		{policy.Node{Self: true, Faults: []string{stopping, "script chk fails"}}, true},
+		{policy.Node{Self: true, Take: policy.Take{Missing: 1}}, true},
+		{policy.Node{Faults: []string{"script chk fails"}}, false},
+	} {
+		if got := brokenSelf(tc.node); got != tc.want {
+			t.Errorf("%+v: %v", tc.node, got)
+		}
+	}
+}
