@@ -30,6 +30,8 @@ type Raftvip struct {
 	// priority and gets the addresses back. Without it the cluster has no file but
 	// for the raft block, and all nodes are equal.
 	Ranked bool
+	// Instance has further lines for each instance of those files.
+	Instance string
 	// Variant names how the daemon is started, if not as usual: by RunArgs and Env.
 	Variant string
 	RunArgs []string
@@ -92,7 +94,7 @@ func (p Raftvip) config(r *Rig, h *netlab.Host, priority int, tiebreak string) s
 		b.WriteString("global_defs {\n    script_user root\n}\n")
 	}
 	if p.Ranked {
-		r.instances(&b, h, priority, r.index(h) == 0, "")
+		r.instances(&b, h, priority, r.index(h) == 0, p.Instance)
 	}
 	return b.String()
 }

@@ -81,6 +81,7 @@ func (r *report) judge() []verdict {
 	for _, g := range r.Gaps {
 		add(g.judge())
 	}
+	vs = append(vs, r.Connections.judge()...)
 	for _, i := range r.Network {
 		add(i.judge())
 	}

@@ -82,6 +82,7 @@ no processor stood still for longer than %s ms; "all" has every trial. docs/perf
 `, trial.Millis(r.Threshold))
 	r.writeTargets(w)
 	r.writeGaps(w)
+	r.Connections.write(w)
 	r.writeElections(w)
 	r.writeNetwork(w)
 	r.writeAddresses(w)

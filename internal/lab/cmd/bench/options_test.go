@@ -85,7 +85,7 @@ func TestTrialsOf(t *testing.T) {
 // up to what was asked for.
 func TestSteps(t *testing.T) {
 	for _, s := range sectionNames {
-		b := &bench{options: parse(t, "-sections", s)}
+		b := &bench{options: parse(t, "-sections", s), rep: &report{}}
 		steps, err := b.steps()
 		if err != nil || len(steps) == 0 {
 			t.Errorf("%s: %d steps, %v", s, len(steps), err)

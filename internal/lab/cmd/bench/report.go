@@ -24,6 +24,8 @@ type report struct {
 	Threshold time.Duration `json:"stall_threshold_ns"`
 	Targets   []verdict     `json:"targets"`
 
+	Connections connectionResults `json:"connections,omitzero"`
+
 	Gaps      []gap            `json:"gaps,omitempty"`
 	Elections []election       `json:"elections,omitempty"`
 	Network   []impairment     `json:"bad_network,omitempty"`

@@ -103,6 +103,9 @@ func (b *bench) steps() ([]step, error) {
 			add(b.gapSeries("moves", k, k.Detection(), faults[2], b.trialsOf(k)))
 		}
 	}
+	if b.has("connections") {
+		add(b.connectionSteps()...)
+	}
 	if b.has("elections") {
 		add(b.moreElections(b.elections, sofar))
 	}
