@@ -206,6 +206,7 @@ func start(t *testing.T, dir string) *running {
 	must(t, err)
 	members := http.NewServeMux()
 	d.server.Routes(members, http.NewServeMux())
+	d.connections.Routes(members)
 	r := &running{Daemon: d, members: members, done: make(chan error, 1)}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	ready := make(chan struct{})
