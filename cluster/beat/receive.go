@@ -1,6 +1,9 @@
 package beat
 
-import "fmt"
+import (
+	"bytes"
+	"fmt"
+)
 
 // A Replier replies to beats. It is not safe for concurrent use.
 type Replier struct {
@@ -41,14 +44,19 @@ func Serve(conn Conn, answer func(Led) Result) error {
 
 func servePath(conn Conn, answer func(Led) Result) error {
 	var r Replier
+	var last, reply []byte
 	for {
 		m, err := conn.Receive()
 		if err != nil {
 			return err
 		}
-		reply, err := r.Reply(m, answer)
-		if err != nil {
-			return fmt.Errorf("receive: %w", err)
+		// A repeated beat gets the same reply, as if the network had copied it. A busy node with many
+		// groups would otherwise fall further behind with every repetition.
+		if reply == nil || !bytes.Equal(m, last) {
+			if reply, err = r.Reply(m, answer); err != nil {
+				return fmt.Errorf("receive: %w", err)
+			}
+			last = append(last[:0], m...)
 		}
 		if err := conn.Send(reply); err != nil {
 			return err
