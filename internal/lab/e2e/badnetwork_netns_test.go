@@ -53,6 +53,9 @@ func TestFaultWithoutTCP(t *testing.T) {
 	must(t, os.WriteFile(p.a.Config, []byte(conf), 0o644))
 	must(t, p.Begin(bounded(t, time.Minute)))
 	p.serves(p.a)
+	for _, n := range p.Nodes {
+		p.await(n, "three voters", func(st api.Status) bool { return st.Cluster.Voters == 3 && st.Tiebreak == nil })
+	}
 	p.heartbeatsUse("udp", p.b)
 
 	p.undisturbed(p.a, func() { block(t, p.a, "tcp dport 7355 drop", "tcp sport 7355 drop") })
