@@ -84,7 +84,7 @@ func localView(in localKnowledge) ownershipView {
 		return ownershipView{why: in.quorum + "; this node owns nothing, and cannot tell whether another node does"}
 	case in.owned && in.heard < in.lease:
 		return ownershipView{owner: in.leader, known: true}
-	case in.asked != nil:
+	case in.asked != nil && !errors.Is(in.asked, errNotAsked):
 		return ownershipView{why: fmt.Sprintf("%s is the leader, but has not confirmed that it owns the addresses: %s", in.leader, oneLine(in.asked))}
 	}
 	return ownershipView{why: in.leader + " is the leader, but has not reported that it owns the addresses"}

@@ -30,6 +30,7 @@ func TestSeenFromHere(t *testing.T) {
 		{"the leader does not answer, and has owned and is heard", localKnowledge{founded: true, leader: "lb2", owned: true, heard: 50 * time.Millisecond, asked: errors.New("no answer")}, "lb2", true, ""},
 		{"the leader does not answer, and is not heard", localKnowledge{founded: true, leader: "lb2", owned: true, heard: 300 * time.Millisecond, asked: errors.New("no answer")}, "", false, "lb2 is the leader, but has not confirmed that it owns the addresses: no answer"},
 		{"the leader does not answer, and is new", localKnowledge{founded: true, leader: "lb2", heard: 50 * time.Millisecond, asked: errors.New("no answer")}, "", false, "lb2 is the leader, but has not confirmed"},
+		{"the status page does not ask", localKnowledge{founded: true, leader: "lb2", asked: errNotAsked}, "", false, "lb2 is the leader, but has not reported"},
 	} {
 		tt.in.lease = lease
 		got := localView(tt.in)
