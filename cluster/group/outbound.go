@@ -19,8 +19,8 @@ const (
 	poolSize = 4
 	// streamBuffer holds a vote or a short append. The elections of many groups open hundreds of streams.
 	streamBuffer = 1 << 10
-	// A snapshot gets one extra reply timeout for every snapshotShare bytes.
-	snapshotShare = 256 << 10
+	// slowestLink is the rate, in bytes a second, at which a snapshot must still arrive in time.
+	slowestLink = 16 << 10
 )
 
 // answerTimeout returns how long to wait for a reply. After that the connection is closed and
@@ -185,7 +185,7 @@ func (o *outbound) RequestPreVote(id raft.ServerID, target raft.ServerAddress, a
 
 // InstallSnapshot implements raft.Transport. The timeout grows with the size of the snapshot.
 func (o *outbound) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	return o.call(id, target, wireInstallSnapshot, args, resp, data, o.timeout()*time.Duration(1+args.Size/snapshotShare))
+	return o.call(id, target, wireInstallSnapshot, args, resp, data, o.timeout()+min(time.Duration(args.Size)*time.Second/slowestLink, snapshotTimeout))
 }
 
 // TimeoutNow implements raft.Transport. The message is never sent; see Group.Released.

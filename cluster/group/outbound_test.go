@@ -1,6 +1,7 @@
 package group
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"log/slog"
@@ -10,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // reference is a transport of hashicorp/raft, whose receiving half answers by reply.
@@ -156,4 +159,29 @@ func (endless) Read(b []byte) (int, error) {
 		b[i] = 0xdb
 	}
 	return len(b), nil
+}
+
+// A slowConn writes at 1 Mbit/s.
+type slowConn struct{ net.Conn }
+
+func (c slowConn) Write(b []byte) (int, error) {
+	time.Sleep(time.Duration(len(b)) * 8 * time.Microsecond)
+	return c.Conn.Write(b)
+}
+
+func TestSnapshotArrivesOverASlowLink(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
+		const size = 1 << 20
+		near, far := net.Pipe()
+		o := newOutbound(func(string, string, time.Duration) (net.Conn, error) { return slowConn{near}, nil }, 300*time.Millisecond)
+		ended := make(chan error)
+		go func() {
+			ended <- o.InstallSnapshot("b", "b:1", &raft.InstallSnapshotRequest{Size: size}, &raft.InstallSnapshotResponse{}, bytes.NewReader(make([]byte, size)))
+		}()
+		n, err := io.CopyN(io.Discard, far, size)
+		far.Close()
+		if why := <-ended; err != nil {
+			t.Errorf("the sender gave up after %d bytes: %v", n, why)
+		}
+	})
 }
