@@ -14,7 +14,7 @@ import (
 // seeing one master.
 //
 // Otherwise it stays Backup, ready to take over. That happens if a better router is master, if the
-// machine has only just started, or if a router outside the cluster has just resigned, so that
+// machine has only just started, or if a better router has just resigned, so that
 // others of higher priority come first. Calling Entitle again repeats the evaluation.
 func (m *Machine) Entitle(now time.Duration, fellow bool) []Action {
 	if !m.config.Hybrid {
@@ -48,6 +48,8 @@ func (m *Machine) claim(now time.Duration, fellow bool) string {
 		return "owns the group, and no other master was heard"
 	case fellow || s.known && m.isFellow(s.addr):
 		return "owns the group, and takes over from a cluster member"
+	case s.outranked:
+		return fmt.Sprintf("owns the group, and %s has resigned", s.addr)
 	case !s.known || s.resigned:
 		return ""
 	case m.beats(s.priority, s.addr) || m.config.NoPreempt:
@@ -94,8 +96,11 @@ func (m *Machine) watch(now time.Duration, a Advertisement, src netip.Addr) {
 		}
 		m.follow(now, a, src)
 	case !s.known || s.addr == src:
+		// A peer resigns a whole sync group when it loses the first instance. The others must still
+		// follow that one.
+		outranked := s.known && m.Willing(now)
 		m.vacant = false
-		m.master = speaker{known: true, resigned: true, addr: src, heardAt: now}
+		m.master = speaker{known: true, resigned: true, outranked: outranked, addr: src, heardAt: now}
 		m.startTimer(now + m.skew())
 	}
 }

@@ -125,6 +125,11 @@ func TestHybrid(t *testing.T) {
 			{1 * sec, hear(99, higher), "", Backup},
 			{1100 * ms, entitle, "send 100, master", Master},
 		}},
+		{"it has resigned with its sync group: still at once", nil, []do{
+			{1 * sec, hear(99, higher), "", Backup},
+			{1100 * ms, hear(0, higher), "", Backup},
+			{1101 * ms, entitle, "send 100, master", Master},
+		}},
 		{"a router of equal priority and lower address: the same", nil, []do{
 			{1 * sec, hear(100, lower), "", Backup},
 			{1100 * ms, entitle, "send 100, master", Master},

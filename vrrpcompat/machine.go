@@ -89,9 +89,11 @@ type Machine struct {
 type speaker struct {
 	known    bool
 	resigned bool // its last advertisement had priority 0
-	addr     netip.Addr
-	priority uint8
-	heardAt  time.Duration
+	// outranked is set if it resigned when this machine could have preempted it.
+	outranked bool
+	addr      netip.Addr
+	priority  uint8
+	heardAt   time.Duration
 }
 
 // NewMachine returns a machine in state Initialize. It panics if the version, priority or interval
