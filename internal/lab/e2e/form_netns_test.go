@@ -42,8 +42,11 @@ func TestAddressLooksAsUnderKeepalived(t *testing.T) {
 	insistOnTransfer(t, c.Others(o)[0])
 	must(t, c.WaitHeldBy(bounded(t, time.Minute), c.Others(o)[0], vip4))
 	must(t, conn.SetDeadline(time.Now().Add(time.Minute)))
-	get[int](t)(conn.Write([]byte("x")))
-	if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+	_, err := conn.Write([]byte("x")) // the move itself may have reset the connection already
+	if err == nil {
+		_, err = conn.Read(make([]byte, 1))
+	}
+	if !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("after the move the local program gets %v, want a reset", err)
 	}
 }
