@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -32,6 +33,7 @@ func (e *leaseEnd) Revoke(uint64)                       { e.until.Store(0) }
 // member is one node of a test cluster on the loopback interface.
 type member struct {
 	*Node
+	api  http.ServeMux // the operator's API
 	t    testing.TB
 	dir  string
 	sink *leaseEnd
@@ -78,6 +80,7 @@ func openMember(t testing.TB, dir, address string, peers ...string) (*member, er
 			}
 			return &leaseEnd{}
 		},
+		Handler:  &m.api,
 		Restart:  func() { group.Signal(m.again) },
 		Released: func(string, uint64, []netip.Addr) bool { return !m.keeps.Load() },
 		Log:      testutil.Logger(t, id.Name), RaftLog: testutil.Logger(t, id.Name),

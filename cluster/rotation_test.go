@@ -4,12 +4,14 @@ import (
 	"crypto/tls"
 	"errors"
 	"io"
+	"net/http"
 	"os"
 	"regexp"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/pki"
 )
@@ -126,4 +128,41 @@ func TestRecoveryInMidRotationKeepsTheOldSecret(t *testing.T) {
 	}
 	eventually(t, "the operator's word is taken", func() bool { _, err := survivor.RotateSecret(t.Context(), true); return err == nil })
 	awaitRotated(t, next.Fingerprint(), survivor)
+}
+
+// A node replaces its connections after a reload of its certificates and after a rotation. The
+// operator's next command may be using one of them.
+func TestReplacingConnectionsLetsCallsFinish(t *testing.T) {
+	all, _ := threeNodes(t)
+	caller, callee := all[0], all[1]
+	arrived, proceed := make(chan string, 2), make(chan struct{})
+	callee.api.HandleFunc("POST /slow", func(w http.ResponseWriter, r *http.Request) {
+		arrived <- r.RemoteAddr
+		<-proceed
+		port.Answer(w, nil, nil)
+	})
+	client := caller.port.Client()
+	defer client.Close()
+	call := func() error {
+		return client.CallNode(t.Context(), callee.Self().NodeID, callee.Advertise(), "/slow", nil, nil)
+	}
+	result := make(chan error, 1)
+	go func() { result <- call() }()
+	var first string
+	select {
+	case first = <-arrived:
+	case err := <-result:
+		t.Fatalf("the call did not arrive: %v", err)
+	}
+	caller.replaceConnections(t.Context())
+	close(proceed)
+	if err := <-result; err != nil {
+		t.Errorf("the running call failed: %v", err)
+	}
+	if err := call(); err != nil {
+		t.Fatalf("the next call failed: %v", err)
+	}
+	if second := <-arrived; second == first {
+		t.Errorf("the next call used the old connection, from %s", first)
+	}
 }

@@ -50,7 +50,10 @@ func (p *Port) DialNode(ctx context.Context, proto, address, expect string) (net
 	}
 	state := conn.ConnectionState()
 	// In TLS 1.3, a server's rejection of this node's certificate appears only at the first read.
-	tracked := p.track(&Conn{Conn: conn, Peer: pki.PeerID(state), Run: pki.PeerRun(state), beats: proto == pki.ProtoBeat, asked: address, at: at})
+	tracked := p.track(&Conn{
+		Conn: conn, Peer: pki.PeerID(state), Run: pki.PeerRun(state), asked: address, at: at,
+		beats: proto == pki.ProtoBeat, calls: callState{unused: proto == pki.ProtoAPI},
+	})
 	if tracked == nil {
 		conn.Close()
 		return nil, net.ErrClosed

@@ -119,6 +119,8 @@ func postJSON(ctx context.Context, client *http.Client, host, address, path stri
 	if err != nil {
 		return fmt.Errorf("call %s: %w", address, err)
 	}
+	ctx, done := trackCall(ctx)
+	defer done()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+host+path, bytes.NewReader(body))
 	if err != nil {
 		return fmt.Errorf("call %s: %w", address, err)

@@ -387,9 +387,14 @@ func (p *Port) CutOffRuns(nodeID string, cutoff func(run string) bool) {
 	}
 }
 
-// CutOffDialled closes the connections that this node has opened to a node.
+// CutOffDialled closes the connections that this node has opened to a node. A connection that a
+// Client needs for a call is closed after that call.
 func (p *Port) CutOffDialled(nodeID string) {
-	p.cut(func(c *Conn) bool { return c.at != "" && c.Peer == nodeID })
+	for _, c := range p.established() {
+		if c.at != "" && c.Peer == nodeID {
+			c.retire()
+		}
+	}
 }
 
 // CutOffUntrusted closes the connections whose certificates are no longer accepted.
@@ -446,19 +451,23 @@ func (p *Port) LeftAddresses(has func(netip.Addr) bool) {
 }
 
 func (p *Port) cut(which func(c *Conn) bool) {
+	for _, c := range p.established() {
+		if which(c) {
+			c.Abort()
+		}
+	}
+}
+
+// established returns the connections that have completed their handshake.
+func (p *Port) established() (all []*Conn) {
 	p.mu.Lock()
-	var all []*Conn
+	defer p.mu.Unlock()
 	for conn := range p.conns {
 		if t, ok := conn.(*Conn); ok {
 			all = append(all, t)
 		}
 	}
-	p.mu.Unlock()
-	for _, c := range all {
-		if which(c) {
-			c.Abort()
-		}
-	}
+	return all
 }
 
 // Layer returns the stream layer of a group and starts to accept connections for it.

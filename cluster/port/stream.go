@@ -34,6 +34,7 @@ type Conn struct {
 	slot *slot
 	// keysExported is set by Datagrams. A second path would repeat the nonces of the first.
 	keysExported atomic.Bool
+	calls        callState
 }
 
 // Abort closes the connection without notifying the peer, which may be gone.
