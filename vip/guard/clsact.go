@@ -134,12 +134,7 @@ func (a *clsactAttacher) ensure(dev device, dir direction, p *program) (change, 
 	if err != nil {
 		return c, fmt.Errorf("%s %s: %w", dev.name, dir, err)
 	}
-	info, err := p.Info()
-	if err != nil {
-		return c, fmt.Errorf("program info: %w", err)
-	}
-	id, _ := info.ID()
-	a.record(hook{dev.index, dir}, int(id))
+	a.record(hook{dev.index, dir}, int(p.id))
 	return c, nil
 }
 
@@ -148,11 +143,6 @@ func (a *clsactAttacher) ensureFilter(dev device, dir direction, p *program) (ch
 	if err := a.ensureQdisc(dev.index); err != nil {
 		return unchanged, err
 	}
-	info, err := p.Info()
-	if err != nil {
-		return unchanged, fmt.Errorf("program info: %w", err)
-	}
-	id, _ := info.ID()
 	filters, err := clsactFilters(a.nl, dev.index, dir)
 	if err != nil {
 		return unchanged, err
@@ -166,7 +156,7 @@ func (a *clsactAttacher) ensureFilter(dev device, dir direction, p *program) (ch
 		}
 	}
 	if len(mine) == 1 && firstFilter(filters, a.instance) == netlink.Filter(mine[0]) {
-		if mine[0].Id == int(id) {
+		if mine[0].Id == int(p.id) {
 			return unchanged, nil
 		}
 		// The replacement is atomic.

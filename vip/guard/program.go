@@ -370,6 +370,7 @@ const programPrefix = "raftvip_"
 // program twice, even briefly while it is moved to the head of the chain.
 type program struct {
 	*ebpf.Program
+	id    ebpf.ProgramID
 	name  string
 	insns func() asm.Instructions
 }
@@ -379,7 +380,13 @@ func newProgram(name string, insns func() asm.Instructions) (*program, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &program{p, name, insns}, nil
+	info, err := p.Info()
+	if err != nil {
+		p.Close()
+		return nil, fmt.Errorf("program info: %w", err)
+	}
+	id, _ := info.ID() // every kernel since 4.13 has it
+	return &program{p, id, name, insns}, nil
 }
 
 // loadCopy loads the program a second time.

@@ -81,7 +81,7 @@ func (a *tcxAttacher) ensure(dev device, dir direction, p *program) (change, err
 			done = attached
 			return a.attach(k, p.Program, a.path(k))
 		}
-		if err := l.use(p.Program); err != nil {
+		if err := l.use(p); err != nil {
 			return fmt.Errorf("bpf: %s %s: %w", dev.name, dir, err)
 		}
 		a.hold(k, l)
@@ -102,19 +102,14 @@ func (a *tcxAttacher) ensure(dev device, dir direction, p *program) (change, err
 }
 
 // use makes p the link's program. The replacement is atomic.
-func (l *tcxLink) use(p *ebpf.Program) error {
-	info, err := p.Info()
-	if err != nil {
-		return fmt.Errorf("program info: %w", err)
-	}
-	id, _ := info.ID()
-	if l.prog == id {
+func (l *tcxLink) use(p *program) error {
+	if l.prog == p.id {
 		return nil
 	}
-	if err := l.link.Update(p); err != nil {
+	if err := l.link.Update(p.Program); err != nil {
 		return err
 	}
-	l.prog = id
+	l.prog = p.id
 	return nil
 }
 
@@ -226,7 +221,7 @@ func (a *tcxAttacher) reattach(k hook, old *tcxLink, p *program) error {
 	if err := l.link.Pin(a.path(k)); err != nil {
 		return fmt.Errorf("bpf: rename pin of tcx link: %w", err)
 	}
-	return l.use(p.Program)
+	return l.use(p)
 }
 
 // dropLink detaches, unpins and closes a link. It detaches explicitly because the kernel may delay
