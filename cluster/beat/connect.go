@@ -101,6 +101,6 @@ func (s *Sender) useLocked(p *pair, conn Conn) {
 	} else {
 		p.paths.datagram = path{}
 	}
-	s.beatLocked(p)
+	s.beatLocked(p, s.o.Now())
 	s.wakeUpLocked() // to schedule its repetition
 }

@@ -56,11 +56,14 @@ func (s *Sender) answered(p *pair, conn Conn, on via, in Answer) bool {
 		s.mu.Unlock()
 		return true // an empty beat tests the stream
 	}
-	p.paths.measure(s.o.Now() - m.at)
+	took := s.o.Now() - m.at
+	p.paths.measure(took)
 	p.outstanding = append(p.outstanding[:0], p.outstanding[at+1:]...) // older beats are superseded
 	if len(p.outstanding) == 0 {
 		p.repeat = 0
-		s.setTimerLocked() // cancel the repetition
+		if !s.repeatingLocked() {
+			s.setTimerLocked() // cancel the repetition
+		}
 	}
 	sources := make([]Source, len(m.groups))
 	for i, g := range m.groups {
@@ -68,7 +71,7 @@ func (s *Sender) answered(p *pair, conn Conn, on via, in Answer) bool {
 	}
 	s.mu.Unlock()
 	if s.o.RoundTrip != nil {
-		defer s.o.RoundTrip(p.node, s.o.Now()-m.at) // the lease is renewed first
+		defer s.o.RoundTrip(p.node, took) // the lease is renewed first
 	}
 	for i, r := range in.Results {
 		g := m.groups[i]
@@ -88,4 +91,14 @@ func (s *Sender) answered(p *pair, conn Conn, on via, in Answer) bool {
 		s.mu.Unlock()
 	}
 	return true
+}
+
+// repeatingLocked reports whether a beat to any node is due to be repeated.
+func (s *Sender) repeatingLocked() bool {
+	for _, p := range s.pairs {
+		if p.repeat != 0 {
+			return true
+		}
+	}
+	return false
 }

@@ -306,7 +306,7 @@ func (s *Sender) Run(ctx context.Context) error {
 		if busy := s.busyLocked(now); busy && tick != s.last {
 			s.last = tick
 			for _, p := range s.pairs {
-				s.beatLocked(p)
+				s.beatLocked(p, now)
 			}
 		} else if busy {
 			for _, p := range s.pairs {
@@ -363,8 +363,7 @@ func (s *Sender) setTimerLocked() {
 }
 
 // beatLocked sends a beat to a node, if any group is listed for it.
-func (s *Sender) beatLocked(p *pair) {
-	now := s.o.Now()
+func (s *Sender) beatLocked(p *pair, now time.Duration) {
 	var groups []Led
 	for name, l := range p.groups {
 		source := s.sources[name]
