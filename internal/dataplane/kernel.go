@@ -97,6 +97,7 @@ func Open(c Config) (_ *Kernel, err error) {
 		return nil, err
 	}
 	announcer := vip.NewAnnouncer()
+	_ = announcer.Prepare() // saves time in the first takeover; each announcement retries and reports a failure
 	k := Over(host, announcer, c.Log)
 	k.pinDir = c.PinDir
 	k.Journal, k.closers = vip.NewJournal(c.Journal), []func(){host.Close, func() { announcer.Close() }}
