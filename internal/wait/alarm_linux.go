@@ -8,6 +8,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
 // An Alarm is a timer of the kernel (timerfd_create(2)). One that is set many times a
@@ -51,4 +53,13 @@ func (a *Alarm) Wait() {
 		_, _, errno := syscall.RawSyscall(unix.SYS_READ, fd, uintptr(unsafe.Pointer(&count)), uintptr(len(count)))
 		return errno != unix.EAGAIN && errno != unix.EINTR
 	})
+}
+
+// NewDeadlines returns a Deadlines whose timers expire while Run runs.
+func NewDeadlines() (*Deadlines, error) {
+	alarm, err := NewAlarm()
+	if err != nil {
+		return nil, err
+	}
+	return newDeadlines(alarm, boottime.Now), nil
 }

@@ -71,3 +71,6 @@ func (r *Rush) Over() <-chan struct{} {
 	}
 	return r.over
 }
+
+// Running reports whether a rush is in progress.
+func (r *Rush) Running() bool { return r.Over() != noRush }

@@ -34,6 +34,9 @@ func TestRush(t *testing.T) {
 				}
 			})
 			time.Sleep(tt.asks)
+			if got, want := rush.Running(), tt.proceeds > tt.asks; got != want {
+				t.Errorf("%s: running %t, want %t", name, got, want)
+			}
 			if <-rush.Over(); time.Since(began) != tt.proceeds {
 				t.Errorf("%s: the work proceeds after %v, want %v", name, time.Since(began), tt.proceeds)
 			}
