@@ -93,6 +93,9 @@ func (o *Owner) recordTakeover(term uint64) {
 // lastUp returns when the last address came up, or now if none has since began. The loop learns of
 // that later.
 func lastUp(kept []vip.AddressStatus, began, now time.Duration) time.Duration {
+	if len(kept) == 0 {
+		return began
+	}
 	var last time.Duration
 	for _, a := range kept {
 		if a.Up() {

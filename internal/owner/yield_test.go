@@ -41,6 +41,7 @@ func TestLastUp(t *testing.T) {
 	}{
 		"the later of two":     {[]vip.AddressStatus{{State: vip.StatePresent, Present: true, Since: 12}, {State: vip.StatePresent, Present: true, Since: 11}}, 12},
 		"kept through a lapse": {[]vip.AddressStatus{{State: vip.StatePresent, Present: true, Since: 5}}, now},
+		"an empty group":       {nil, began},
 		"none is up":           {[]vip.AddressStatus{{State: vip.StateFailed, Since: 12}}, now},
 	} {
 		if got := lastUp(tt.kept, began, now); got != tt.want {
