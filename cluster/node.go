@@ -70,8 +70,9 @@ type Options struct {
 	// Owns reports whether this node serves a group that it leads. Only then do datagrams keep its
 	// lease for long while TCP is broken. Nil means never.
 	Owns func(group string) bool
-	// Rush is group.Options.Rush for all groups.
-	Rush *wait.Rush
+	// Rush and Deadlines are the group.Options of these names for all groups.
+	Rush      *wait.Rush
+	Deadlines *wait.Deadlines
 	// DSCP, 0 to 63, marks the packets to other members.
 	DSCP int
 	// Dial connects to a member like net.Dialer.DialContext, from a source address that stays on

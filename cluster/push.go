@@ -91,14 +91,14 @@ func (n *Node) pushes() map[string]push {
 	n.reports.mu.Unlock()
 	out := make(map[string]push)
 	for id, o := range n.groups.all() {
-		s := o.group.Standing()
-		if s.LeaderID == "" || s.LeaderID == n.opts.Identity.NodeID || hint == nil {
+		leader, _ := o.group.Leader()
+		if leader == "" || leader == n.opts.Identity.NodeID || hint == nil {
 			continue
 		}
-		if _, ok := out[s.LeaderID]; !ok {
-			out[s.LeaderID] = push{Hint: hint, Clock: clock, Terms: make(map[string]uint64)}
+		if _, ok := out[leader]; !ok {
+			out[leader] = push{Hint: hint, Clock: clock, Terms: make(map[string]uint64)}
 		}
-		out[s.LeaderID].Terms[id] = s.Term
+		out[leader].Terms[id] = o.group.Position().Term
 	}
 	return out
 }

@@ -65,10 +65,8 @@ type fence struct {
 	startupHold bool
 	// releaseC is closed when the next release arrives.
 	releaseC chan struct{}
-	// leaderTimer fires one promise length after the leader was last heard, and leaseTimer when the
-	// lease ends. In a healthy group both are reset before they fire, and cause no wake-ups.
-	leaderTimer, leaseTimer *time.Timer
-	pair                    pairing
+	timers   contactTimers
+	pair     pairing
 }
 
 // newFence returns the fence of a process that has just started. term is the newest term that the
@@ -76,11 +74,11 @@ type fence struct {
 func newFence(self string, now func() time.Duration, promise, length time.Duration, term uint64, sink LeaseSink) *fence {
 	return &fence{
 		self: self, now: now, sink: sink, length: length, shortest: length,
-		promise:     lease.NewPromise(now(), promise, term),
-		newest:      term,
-		heardAt:     now(),
-		releaseC:    make(chan struct{}),
-		leaderTimer: time.NewTimer(0), leaseTimer: time.NewTimer(0),
+		promise:  lease.NewPromise(now(), promise, term),
+		newest:   term,
+		heardAt:  now(),
+		releaseC: make(chan struct{}),
+		timers:   newContactTimers(nil, wakeups{}, nil),
 	}
 }
 
@@ -148,7 +146,7 @@ func (f *fence) heard(term uint64, leader string) {
 	}
 	f.newest = term
 	f.heardAt = now
-	f.leaderTimer.Reset(f.promise.Length())
+	f.timers.leader.Reset(f.promise.Length())
 	f.promise.Heard(now, term, leader)
 	if f.promise.Bound(now, f.self) > 0 { // a leader that has released this voter is no contact
 		f.contactLocked(now)
@@ -373,8 +371,16 @@ func (f *fence) renewLocked() {
 	if until := f.untilLocked(); until > 0 {
 		f.pair.backedUntil = max(f.pair.backedUntil, until)
 		f.sink.Renew(f.leading, until)
-		f.leaseTimer.Reset(until - f.now())
+		f.timers.lease.Reset(until - f.now())
 	}
+}
+
+// supportLeft returns for how long the voters still support this node in term. That alone is no lease.
+func (f *fence) supportLeft(term uint64) time.Duration {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	now := f.now()
+	return max(f.ledger.Until(term, now, f.self, f.votersLocked(), f.length)-now, 0)
 }
 
 func (f *fence) untilLocked() time.Duration {
@@ -383,10 +389,11 @@ func (f *fence) untilLocked() time.Duration {
 	}
 	// A sole voter wins without requesting votes, so its promise could not delay its election. The
 	// promise delays its ownership instead.
-	if f.startupHold || f.promise.Bound(f.now(), f.self) > 0 {
+	now := f.now()
+	if f.startupHold || f.promise.Bound(now, f.self) > 0 {
 		return 0
 	}
-	return f.ledger.Until(f.leading, f.now(), f.self, f.votersLocked(), f.length)
+	return f.ledger.Until(f.leading, now, f.self, f.votersLocked(), f.length)
 }
 
 // until returns the term in which this node leads and the end of its lease.

@@ -16,8 +16,6 @@ type pairing struct {
 	lateness time.Duration // Options.Lateness
 	// contactAt is when the peer last supported this leader, or obtained this voter's promise.
 	contactAt time.Duration
-	// overdue raises the vote's alarm. In a healthy pair it is reset before it fires.
-	overdue *time.Timer
 	// lanUntil is the end of the lease that the LAN has given, and lanTerm the term of its gate.
 	lanTerm  uint64
 	lanUntil time.Duration
@@ -80,17 +78,23 @@ func (f *fence) withdrawRelease() {
 func (f *fence) contactLocked(at time.Duration) {
 	p := &f.pair
 	p.contactAt = max(p.contactAt, at)
-	if p.vote.Grant().Voter == "" || p.closed {
-		return
+	if p.vote.Grant().Voter != "" && !p.closed && !f.outgrewPairLocked() {
+		f.timers.peer.Reset(p.contactAt + pair.QuietAfter(f.paceLocked()) - f.now())
 	}
-	if voters := f.votersLocked(); len(voters) > 2 && thirdVoterOf(voters) == "" {
-		return // a pair that has grown; even a timer that is reset in time wakes the process
-	}
-	due := p.contactAt + pair.QuietAfter(f.paceLocked()) - f.now()
-	if p.overdue == nil {
-		p.overdue = time.AfterFunc(due, p.vote.Alarm)
-	} else {
-		p.overdue.Reset(due)
+}
+
+// outgrewPairLocked reports whether the group has enough voters without a tie-breaker.
+func (f *fence) outgrewPairLocked() bool {
+	voters := f.votersLocked()
+	return len(voters) > 2 && thirdVoterOf(voters) == ""
+}
+
+// alarmPair tells the tie-breakers that this node's role may have changed, if that concerns them.
+func (f *fence) alarmPair() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.pair.vote != nil && !f.outgrewPairLocked() {
+		f.pair.vote.Alarm()
 	}
 }
 
@@ -109,9 +113,8 @@ func (f *fence) paceLocked() time.Duration {
 func (f *fence) closePair() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.pair.closed = true; f.pair.overdue != nil {
-		f.pair.overdue.Stop()
-	}
+	f.pair.closed = true
+	f.timers.peer.Stop()
 }
 
 // onLANLocked reports whether a lease from the LAN runs. Meanwhile nothing that this node sends may

@@ -75,25 +75,6 @@ type Group struct {
 	tentative   tentativeState
 }
 
-// wakeups are the channels that wake the loops of Run. All but leadership are used with Signal.
-type wakeups struct {
-	leadership chan bool     // Raft's NotifyCh
-	role       chan struct{} // Raft's role or leader may have changed: detectLeaderFailure
-	renew      chan struct{} // this node began to lead, or was fenced out: Run
-	pace       chan struct{} // extra heartbeats may be needed: sendExtraHeartbeats
-	lease      chan struct{} // a lease may have begun: watchLease
-	released   chan struct{} // voters may have to renew their promises: retryPromiseRenewal
-	campaign   chan struct{} // this node has started an election: extendCampaigns
-}
-
-func newWakeups() wakeups {
-	signal := func() chan struct{} { return make(chan struct{}, 1) }
-	return wakeups{
-		leadership: make(chan bool, 16),
-		role:       signal(), renew: signal(), pace: signal(), lease: signal(), released: signal(), campaign: signal(),
-	}
-}
-
 // Options configures a group. Open, Found and Begin take the same options.
 type Options struct {
 	Name, Self string
@@ -147,6 +128,8 @@ type Options struct {
 	// Rush, if not nil, is extended by this group's elections. Changed reports a new role or leader
 	// only when it is over; the Sink is told at once. Only the daemon can set it.
 	Rush *wait.Rush
+	// Deadlines, if not nil, runs the timers that heartbeats postpone. Only the daemon can set it.
+	Deadlines *wait.Deadlines
 	// between, if not nil, wraps the transport that Raft gets. The simulation uses it to delay
 	// messages as a busy machine would.
 	between func(*leaseTransport) raft.Transport
@@ -200,6 +183,7 @@ func Open(p Options) (*Group, error) {
 		retiming: retiming{notify: p.Retimed},
 		activity: activity{ended: make(chan struct{})},
 	}
+	f.timers = newContactTimers(p.Deadlines, g.wake, p.Vote)
 	g.members, g.machine.logs = g.State, p.Logs
 	if p.Members != nil {
 		g.members = p.Members
@@ -210,7 +194,7 @@ func Open(p Options) (*Group, error) {
 	config := raftConfig(p.Self, p.Heartbeat.Promise())
 	config.NotifyCh = g.wake.leadership
 	config.Logger = raftlog.New(p.RaftLog)
-	var trans raft.Transport = g.trans
+	var trans raft.Transport = yieldingTransport{g.trans, view}
 	if p.between != nil {
 		trans = p.between(g.trans)
 	}
@@ -350,7 +334,7 @@ func (g *Group) Run(ctx context.Context) error {
 			tasks.Go(func() error { g.establish(establishing); return nil })
 		case <-observed:
 			g.trans.third.changed.Notify()
-			g.fence.pair.vote.Alarm()
+			g.fence.alarmPair()
 			g.extendRush()
 			settled = g.rush.Over()
 			Signal(g.wake.role)
@@ -358,7 +342,7 @@ func (g *Group) Run(ctx context.Context) error {
 			settled = nil
 			g.changed.Notify()
 		case <-g.wake.renew:
-			g.fence.pair.vote.Alarm()
+			g.fence.alarmPair()
 		case <-poll.C:
 			Signal(g.wake.role)
 			g.sendCommitIndex()
@@ -381,14 +365,6 @@ func (g *Group) Close() error {
 	err := g.raft.Shutdown().Error()
 	close(g.activity.ended)
 	return errors.Join(err, g.trans.Close())
-}
-
-// Signal sends on c without blocking. If c is full, the pending signal has the same meaning.
-func Signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // leadershipLost ends the lease of the term that this node led. It runs some time after the loss.

@@ -34,3 +34,25 @@ func (l *yieldingLog) StoreLogs(logs []*raft.Log) error {
 	}
 	return l.LogStore.StoreLogs(logs)
 }
+
+// A yieldingTransport postpones a new leader's first append to each node, if the votes already
+// support a lease, as those of a transfer do. It spends at most a quarter of that lease.
+type yieldingTransport struct {
+	*leaseTransport
+	view *liveView
+}
+
+// AppendEntries implements raft.Transport.
+func (t yieldingTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	g := t.view.g
+	first := !isHeartbeat(args) && len(args.Entries) == 0 && args.PrevLogTerm < args.Term
+	if first && !isThirdVoter(id) && g.rush.Running() && t.view.opened.Load() && g.appliedAll() {
+		if left := t.fence.supportLeft(args.Term); left > 0 {
+			select {
+			case <-g.rush.Over():
+			case <-time.After(left / 4):
+			}
+		}
+	}
+	return t.leaseTransport.AppendEntries(id, target, args, resp)
+}

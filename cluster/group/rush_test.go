@@ -37,3 +37,42 @@ func TestTakeoverComesBeforeOtherWork(t *testing.T) {
 		}
 	})
 }
+
+// The votes of a transfer give a lease, so the first append can wait. It must still renew that lease.
+func TestFirstAppendYieldsToTheTakeover(t *testing.T) {
+	directed(t, 3, func(s *sim, owner *simHost, others []*simHost) {
+		target := others[0].proc
+		s.advance(time.Second)
+		appended := func() bool { return target.group.trans.matches(target.raft.CurrentTerm(), others[1].id) > 0 }
+		length := target.group.length()
+		target.rush.Extend(length)
+		done := s.handOver(owner, others[0])
+		s.advance(length / 5)
+		if standing := target.group.Standing(); standing.LeaseUntil <= others[0].now() || appended() {
+			t.Errorf("early in the lease: %+v, appended %t", standing, appended())
+		}
+		if s.advance(length / 5); !appended() {
+			t.Error("the append waits for more than a quarter of the lease")
+		}
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestWakeGrace(t *testing.T) {
+	const heartbeat = 300 * time.Millisecond
+	for name, tt := range map[string]struct {
+		late     time.Duration
+		electing bool
+		want     time.Duration
+	}{
+		"on time":                              {time.Millisecond, false, 0},
+		"after a stall":                        {heartbeat, false, heartbeat / graceShare},
+		"behind the elections of other groups": {heartbeat, true, 0},
+	} {
+		if got := wakeGrace(tt.late, heartbeat, tt.electing); got != tt.want {
+			t.Errorf("%s: %v, want %v", name, got, tt.want)
+		}
+	}
+}

@@ -91,18 +91,18 @@ func preVoteDelay(order []string, self, candidate string, groups int, heartbeat 
 // detectLeaderFailure makes Raft notice a failed leader exactly one heartbeat timeout after its
 // last message. Raft's own timers are random, between one and two timeouts.
 func (g *Group) detectLeaderFailure(ctx context.Context) {
-	timer := g.fence.leaderTimer // reset by each message from the leader
+	timer := g.fence.timers.leader // reset by each message from the leader
+	timer.Reset(0)
 	defer timer.Stop()
 	for expired := false; ; {
 		select {
-		case <-timer.C:
 		case <-g.wake.role:
 		case <-ctx.Done():
 			return
 		}
 		heartbeat := g.timers.timeout()
 		left := heartbeat - g.fence.lastHeard()
-		if grace := wakeGrace(-left, heartbeat); grace > 0 && !expired && g.raft.State() == raft.Follower && g.trans.sleep(grace) {
+		if grace := wakeGrace(-left, heartbeat, g.rush.Running()); grace > 0 && !expired && g.raft.State() == raft.Follower && g.trans.sleep(grace) {
 			left = heartbeat - g.fence.lastHeard()
 		}
 		expired = left <= 0

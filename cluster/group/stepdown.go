@@ -93,7 +93,8 @@ func fullLeaseEnd(until, promise, length time.Duration) time.Duration {
 // watchLease steps down when this node stops receiving replies from its voters. Otherwise they
 // would stay under a promise for a full promise length after its last heartbeat.
 func (g *Group) watchLease(ctx context.Context) {
-	timer := g.fence.leaseTimer // reset by each renewal of the lease
+	timer := g.fence.timers.lease // reset by each renewal of the lease
+	timer.Reset(0)
 	defer timer.Stop()
 	var h isolationCheck
 	// After a pause of the machine all replies are old. The voters get time for new ones, once for
@@ -101,7 +102,6 @@ func (g *Group) watchLease(ctx context.Context) {
 	var probed struct{ lease, replyBy time.Duration }
 	for {
 		select {
-		case <-timer.C:
 		case <-g.wake.lease:
 		case <-ctx.Done():
 			return
@@ -297,6 +297,12 @@ func (g *Group) establishTimeout() time.Duration {
 // awaitLease returns true once this leader has a lease in term, and false if leadership or ctx ends
 // first.
 func (g *Group) awaitLease(ctx context.Context, term uint64) bool {
+	if g.Standing().Obstacle == "" { // otherwise the status would go on showing it
+		select {
+		case <-g.rush.Over():
+		case <-ctx.Done():
+		}
+	}
 	// Back off: this poll delays no address, and after a recovery the lease is seconds away.
 	for pause := appliedPoll; g.leads(term); pause = min(2*pause, g.length()/10) {
 		if led, until := g.fence.until(); led == term && (until > g.now() || g.fence.onLAN()) {

@@ -24,9 +24,9 @@ func (f *fence) wasAway() bool {
 }
 
 // wakeGrace returns how long a follower waits for queued heartbeats if it notices the timeout this
-// late. Its own timer is late only if its machine has stalled.
-func wakeGrace(late, heartbeat time.Duration) time.Duration {
-	if late > heartbeat/graceShare {
+// late. Its own timer is late if its machine has stalled, or is electing in many other groups.
+func wakeGrace(late, heartbeat time.Duration, electing bool) time.Duration {
+	if late > heartbeat/graceShare && !electing {
 		return heartbeat / graceShare
 	}
 	return 0

@@ -37,6 +37,7 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/qos"
 	"github.com/raftvip/raftvip/internal/sys/systemd"
 	"github.com/raftvip/raftvip/internal/vrrp"
+	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -171,6 +172,9 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) error {
 		return fmt.Errorf("collect the metrics of Raft: %w", err)
 	}
 	d.runners = grouprunner.New(d.kernel, d.file, d.log)
+	if d.runners.Deadlines, err = wait.NewDeadlines(); err != nil {
+		return err
+	}
 	d.tiebreak = tiebreak.New(tiebreak.Config{Log: d.log, File: d.file.Config, Owners: d.runners, Links: d.links, IsVirtual: d.isVirtual})
 	listen := advertise.Listen(id, c)
 	nodeMux, control := http.NewServeMux(), http.NewServeMux()
@@ -181,7 +185,7 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) error {
 		Content: func() []state.Instance { return placement.InstancesOf(d.file.Config()) },
 		Order:   d.runners.Order,
 		Sink:    d.runners.Sink, Released: d.runners.Released, RoundTrip: d.timings.RoundTrip,
-		Owns: d.runners.Owns, Rush: &d.runners.Rush, DSCP: c.Raft.DSCP,
+		Owns: d.runners.Owns, Rush: &d.runners.Rush, Deadlines: d.runners.Deadlines, DSCP: c.Raft.DSCP,
 		Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 			return qos.Dialer(c.Raft.DSCP, placement.Source(d.node.Advertise(), d.isVirtual).Control).DialContext(ctx, network, address)
 		},

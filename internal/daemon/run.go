@@ -65,6 +65,7 @@ func (d *Daemon) commonTasks(s *supervisor, ln net.Listener) []task {
 func (d *Daemon) clusterTasks(s *supervisor, ready func()) []task {
 	tasks := []task{
 		{"cluster", phaseCluster, d.node.Run},
+		{"lease timers", phaseCluster, infallible(d.runners.Deadlines.Run)},
 		{"node address", phaseCluster, infallible(d.reached.Run)},
 		{"configuration base", phaseCluster, infallible(d.file.Follow)},
 		{"migration", phaseCluster, infallible(d.followMigration)},

@@ -131,7 +131,7 @@ func shutdownHandsOver(t *testing.T, unready string) {
 		g.note(fmt.Sprintf("kernel shut, deadline %v", kernel.Deadline(group)))
 	})
 	g.o = New(Config{
-		Name: "default", Group: g, Members: g, Gate: gate, Sink: NewSink(gate, 0), Keeper: noAddresses{}, Consent: g, Advice: g,
+		Name: "default", Group: g, Members: g, Gate: gate, Sink: NewSink(gate, 0, nil), Keeper: noAddresses{}, Consent: g, Advice: g,
 		Log: slog.New(slog.DiscardHandler), Now: func() time.Duration { return time.Minute }, Silent: true,
 		Addresses: func(*state.State) Placed { return Placed{} },
 	})
@@ -160,7 +160,7 @@ func TestStrayKeepsTheGateShut(t *testing.T) {
 	keeper := &strayKeeper{}
 	listed := vip.Address{Prefix: netip.MustParsePrefix("192.0.2.1/24")}
 	g.o = New(Config{
-		Name: "default", Group: g, Members: g, Gate: gate, Sink: NewSink(gate, 0), Keeper: keeper, Consent: g, Advice: g,
+		Name: "default", Group: g, Members: g, Gate: gate, Sink: NewSink(gate, 0, nil), Keeper: keeper, Consent: g, Advice: g,
 		Log: slog.New(slog.DiscardHandler), Now: func() time.Duration { return time.Minute }, Silent: true, Beat: func() {},
 		Record: func(state.Move) {}, Claims: noClaims{},
 		Addresses: func(*state.State) Placed {
@@ -202,7 +202,7 @@ func TestStrayKeepsTheGateShut(t *testing.T) {
 func ownerOf(g *fakeGroup) *Owner {
 	gate := oneGate{vip.NewGate(&viptest.Guard{}, 1, nil)}
 	return New(Config{
-		Name: "default", Group: g, Members: g, Gate: gate, Sink: NewSink(gate, 0), Keeper: noAddresses{}, Consent: g, Advice: g,
+		Name: "default", Group: g, Members: g, Gate: gate, Sink: NewSink(gate, 0, nil), Keeper: noAddresses{}, Consent: g, Advice: g,
 		Log: slog.New(slog.DiscardHandler), Now: func() time.Duration { return time.Minute }, Silent: true, Beat: func() {},
 		Record: func(state.Move) {}, Claims: noClaims{}, Addresses: func(*state.State) Placed { return Placed{} },
 	})
@@ -234,7 +234,7 @@ func TestListIsAsNewAsTheLease(t *testing.T) {
 	gate := oneGate{vip.NewGate(&viptest.Guard{}, 1, nil)}
 	var read uint64
 	g.o = New(Config{
-		Name: "default", Group: g, Members: g, Gate: gate, Sink: NewSink(gate, 0), Keeper: noAddresses{}, Consent: g, Advice: g,
+		Name: "default", Group: g, Members: g, Gate: gate, Sink: NewSink(gate, 0, nil), Keeper: noAddresses{}, Consent: g, Advice: g,
 		Log: slog.New(slog.DiscardHandler), Now: func() time.Duration { return time.Minute }, Silent: true, Beat: func() {},
 		Record: func(state.Move) {}, Claims: noClaims{},
 		Addresses: func(s *state.State) Placed {
@@ -271,7 +271,7 @@ func TestRequestOfOneThatLeaves(t *testing.T) {
 		g := &fakeGroup{state: state.State{ClusterID: "c", Nodes: map[string]state.NodeRecord{"id1": {ID: "id1", Name: "lb1"}, "id2": {ID: "id2", Name: "lb2"}}}}
 		gate := oneGate{vip.NewGate(&viptest.Guard{}, 1, nil)}
 		g.o = New(Config{
-			Name: "default", Group: g, Members: g, Gate: gate, Sink: NewSink(gate, 0), Keeper: noAddresses{}, Consent: g, Advice: g,
+			Name: "default", Group: g, Members: g, Gate: gate, Sink: NewSink(gate, 0, nil), Keeper: noAddresses{}, Consent: g, Advice: g,
 			Log: slog.New(slog.DiscardHandler), Now: func() time.Duration { return time.Minute }, Silent: true,
 			Addresses: func(*state.State) Placed { return Placed{} },
 		})

@@ -35,7 +35,7 @@ func TestPatience(t *testing.T) {
 			gate := oneGate{vip.NewGate(&viptest.Guard{}, 1, nil)}
 			turns := 0
 			g.o = New(Config{
-				Name: "web", Group: elsewhere{g, group.NewBroadcast()}, Members: cluster, Gate: gate, Sink: NewSink(gate, 0), Keeper: noAddresses{}, Consent: g, Advice: g, Claims: deaf{},
+				Name: "web", Group: elsewhere{g, group.NewBroadcast()}, Members: cluster, Gate: gate, Sink: NewSink(gate, 0, nil), Keeper: noAddresses{}, Consent: g, Advice: g, Claims: deaf{},
 				Log: slog.New(slog.DiscardHandler), Now: func() time.Duration { return time.Minute }, Silent: true, Patience: tt.patience,
 				Addresses: func(*state.State) Placed { return Placed{} },
 				Beat:      func() { turns++ },

@@ -24,7 +24,7 @@ type Sink struct {
 	// renewed is the lease expiry that was last passed to the gates.
 	renewed atomic.Int64
 	// lapse wakes the loop at that expiry.
-	lapse *time.Timer
+	lapse wait.Timer
 	// latest is the latest lease expiry received, not shortened. After it, no promise requires this
 	// node to be silent.
 	latest atomic.Int64
@@ -37,11 +37,10 @@ type Sink struct {
 func (s *Sink) until() time.Duration { return time.Duration(s.renewed.Load()) }
 
 // NewSink returns the sink of a gate. lateness is the longest delay with which the guard silences
-// the addresses.
-func NewSink(gate Gate, lateness time.Duration) *Sink {
+// the addresses. deadlines may be nil.
+func NewSink(gate Gate, lateness time.Duration, deadlines *wait.Deadlines) *Sink {
 	s := &Sink{gate: gate, lateness: lateness, wake: make(chan struct{}, 1)}
-	s.lapse = time.AfterFunc(time.Hour, s.Notify)
-	s.lapse.Stop()
+	s.lapse = deadlines.NewTimer(s.Notify)
 	return s
 }
 
@@ -65,8 +64,10 @@ func (s *Sink) Renew(term uint64, until time.Duration) {
 // waits if the gate is already shut, because the goroutine that shut it may still be waiting for
 // the kernel.
 func (s *Sink) Revoke(term uint64) {
-	defer s.Notify()
 	open, ok := s.gate.Term()
+	if ok || s.Release != nil { // each vote revokes; a standby's loop would only delay the election
+		defer s.Notify()
+	}
 	switch {
 	case !ok:
 		s.gate.Settle()

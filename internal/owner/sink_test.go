@@ -31,7 +31,7 @@ func TestRevokeWaitsForTheKernel(t *testing.T) {
 			time.Sleep(time.Millisecond)
 		}
 		time.AfterFunc(30*time.Millisecond, func() { shut.Store(true); close(obeys) })
-		NewSink(gate, 0).Revoke(3)
+		NewSink(gate, 0, nil).Revoke(3)
 		if !shut.Load() {
 			t.Errorf("%s: revoked while the kernel still answers", name)
 		}
@@ -55,7 +55,7 @@ func TestRevokeWaitsForTheDeletion(t *testing.T) {
 	} {
 		gate := oneGate{vip.NewGate(&viptest.Guard{}, 1, nil)}
 		gate.Open(3)
-		s := NewSink(gate, 0)
+		s := NewSink(gate, 0, nil)
 		var calls atomic.Int32
 		until := boottime.Now() + tt.lease
 		s.Release = func(ctx context.Context) error {
@@ -81,11 +81,24 @@ func TestRevokeWaitsForTheDeletion(t *testing.T) {
 func TestRevokeOfAnOlderTerm(t *testing.T) {
 	gate := oneGate{vip.NewGate(&viptest.Guard{}, 1, nil)}
 	gate.Open(3)
-	s := NewSink(gate, 0)
+	s := NewSink(gate, 0, nil)
 	s.Release = func(context.Context) error { t.Error("addresses of a newer term deleted"); return nil }
 	s.Renew(3, boottime.Now()+time.Hour)
 	s.Revoke(2)
 	if !gate.Valid(boottime.Now()) {
 		t.Error("the gate of a newer term is shut")
+	}
+}
+
+func TestRevokeWakesOnlyAnOwner(t *testing.T) {
+	for _, owns := range []bool{true, false} {
+		gate := oneGate{vip.NewGate(&viptest.Guard{}, 1, nil)}
+		if owns {
+			gate.Open(3)
+		}
+		s := NewSink(gate, 0, nil)
+		if s.Revoke(3); (len(s.wake) > 0) != owns {
+			t.Errorf("owner %t: %d wake-ups", owns, len(s.wake))
+		}
 	}
 }

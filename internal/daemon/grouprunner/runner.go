@@ -77,7 +77,7 @@ func (s *Set) Sink(id string) group.LeaseSink {
 	}
 	t.gate = gate
 	t.gates = vrrp.NewGates(t.gate)
-	t.sink = owner.NewSink(t.gates, s.kernel.Lateness())
+	t.sink = owner.NewSink(t.gates, s.kernel.Lateness(), s.Deadlines)
 	if !s.kernel.Silences() {
 		t.sink.Release = func(ctx context.Context) error {
 			if kept := s.kept(t); kept != nil {

@@ -19,7 +19,6 @@ import (
 	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/placement"
-	"github.com/raftvip/raftvip/internal/policy"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -75,9 +74,12 @@ type Set struct {
 	hints   health.Reader
 	own     ownReport
 	reports groupReports
+	ranked  rankedReports
 	Parts
 	// Rush is shared by the groups and their owners.
 	Rush wait.Rush
+	// Deadlines, if not nil, runs the timers of the leases. Set it before the first call of Sink.
+	Deadlines *wait.Deadlines
 
 	// routing has the goroutines that run until the addresses are gone. histories has those that
 	// run until the node leaves the cluster.
@@ -167,21 +169,6 @@ func (s *Set) Note(group, text string) {
 	if t := s.get(group); t != nil {
 		s.write(t, state.Command{Note: &state.NoteCommand{Group: s.Node.GroupName(group), To: s.Node.Self().Name, Note: text}})
 	}
-}
-
-// Order ranks the nodes that may own in a group by their latest health reports. The election after
-// the loss of a leader uses that order.
-func (s *Set) Order(group, lost string) []string {
-	hints := health.In(group, s.Seen())
-	connected := func(id string) bool { return id != lost }
-	now := s.Node.State()
-	candidates := health.Candidates(now, group, "", hints, votes(s.Node.SuffragesIn(group)), connected, false)
-	for i := range candidates {
-		// Reports travel through the leader, so none has arrived during the timeout that detected
-		// its loss.
-		candidates[i].ReportAge = max(0, candidates[i].ReportAge-now.Heartbeat.Promise())
-	}
-	return policy.Rank(candidates, "")
 }
 
 // Released reports whether none of the addresses is behind this group's gates on this node, and

@@ -32,12 +32,12 @@ const (
 var mutations = []mutation{
 	{
 		"prober", "the kernel's deadline is the end of the lease",
-		"internal/daemon/grouprunner/runner.go", "owner.NewSink(t.gates, s.kernel.Lateness())", "owner.NewSink(t.gates, -5*time.Second)",
+		"internal/daemon/grouprunner/runner.go", "owner.NewSink(t.gates, s.kernel.Lateness(), s.Deadlines)", "owner.NewSink(t.gates, -5*time.Second, s.Deadlines)",
 		e2e + "^TestOwnerKilled$ -count=3 -failfast", `P1 violated.*`,
 	},
 	{
 		"sim-P1", "the kernel's deadline is the end of the lease",
-		"internal/daemon/grouprunner/runner.go", "owner.NewSink(t.gates, s.kernel.Lateness())", "owner.NewSink(t.gates, -100*time.Millisecond)",
+		"internal/daemon/grouprunner/runner.go", "owner.NewSink(t.gates, s.kernel.Lateness(), s.Deadlines)", "owner.NewSink(t.gates, -100*time.Millisecond, s.Deadlines)",
 		simulate, `P1 violated.*`,
 	},
 	{
@@ -82,7 +82,7 @@ var mutations = []mutation{
 	},
 	{
 		"devices", "the kernel's deadline is the end of the lease",
-		"internal/daemon/grouprunner/runner.go", "owner.NewSink(t.gates, s.kernel.Lateness())", "owner.NewSink(t.gates, -5*time.Second)",
+		"internal/daemon/grouprunner/runner.go", "owner.NewSink(t.gates, s.kernel.Lateness(), s.Deadlines)", "owner.NewSink(t.gates, -5*time.Second, s.Deadlines)",
 		inGuest + "devices -run ^TestDevices$/vlan-on-bond/bpf", `P1 violated.*`,
 	},
 	{
@@ -92,7 +92,7 @@ var mutations = []mutation{
 	},
 	{
 		"ledger", "the kernel answers until the lease is renewed",
-		"internal/daemon/grouprunner/runner.go", "owner.NewSink(t.gates, s.kernel.Lateness())", "owner.NewSink(t.gates, 800*time.Millisecond)",
+		"internal/daemon/grouprunner/runner.go", "owner.NewSink(t.gates, s.kernel.Lateness(), s.Deadlines)", "owner.NewSink(t.gates, 800*time.Millisecond, s.Deadlines)",
 		e2e + "^TestSoak$", `may cost .*? was silent`,
 	},
 	{
@@ -145,7 +145,7 @@ var mutations = []mutation{
 	},
 	{
 		"hostile-silence", "the kernel answers until the lease is renewed",
-		"internal/daemon/grouprunner/runner.go", "owner.NewSink(t.gates, s.kernel.Lateness())", "owner.NewSink(t.gates, 1700*time.Millisecond)",
+		"internal/daemon/grouprunner/runner.go", "owner.NewSink(t.gates, s.kernel.Lateness(), s.Deadlines)", "owner.NewSink(t.gates, 1700*time.Millisecond, s.Deadlines)",
 		e2e + "^TestHostile$/^noise", `[\d.]+ was silent from \S+ for [\d.]+m?s`,
 	},
 	{
