@@ -242,6 +242,10 @@ func (t *leaseTransport) vote(rpc raft.RPC, req *raft.RequestVoteRequest) {
 	key := speakerOf(rpc, req.ID).Key()
 	if req.LeadershipTransfer {
 		t.awaitRelease(key)
+	} else if left := t.fence.promiseLeft(key); left > 0 && left <= t.window() {
+		// The other voters' promises have ended a moment earlier. After a refusal this voter would not
+		// know of the term, and could waste a sync on its own election in it.
+		t.sleep(left + time.Millisecond)
 	}
 	if t.fence.promiseLeft(key) > 0 {
 		rpc.Respond(&raft.RequestVoteResponse{RPCHeader: responseHeader(req.RPCHeader)}, nil)

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // Whom a voter may help, and when.
@@ -68,6 +70,26 @@ func TestPreVoteIsHeldUntilThePromiseEnds(t *testing.T) {
 	time.AfterFunc(5*time.Millisecond, func() { r.pass(20 * time.Millisecond) })
 	if !granted(r.ask(&raft.RequestPreVoteRequest{RPCHeader: from("c"), Term: 3})) {
 		t.Error("refused 20 ms before the promise ended")
+	}
+}
+
+func TestVoteIsHeldUntilThePromiseEnds(t *testing.T) {
+	for _, renewed := range []bool{false, true} {
+		testutil.Synctest(t, func(t *testing.T) {
+			const left = 2 * time.Millisecond
+			r := newRig(t, 1).awake()
+			r.ask(entries(2, "b"))
+			r.pass(rigPromise - left)
+			time.AfterFunc(left, func() {
+				if renewed {
+					r.ask(entries(2, "b"))
+				}
+				r.pass(left)
+			})
+			if got := granted(r.ask(vote(3, "c"))); got == renewed {
+				t.Errorf("promise renewed meanwhile: %t; vote granted: %t", renewed, got)
+			}
+		})
 	}
 }
 
