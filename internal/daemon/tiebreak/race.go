@@ -45,12 +45,14 @@ func race(ctx context.Context, store pair.Register, marker string, peer func(con
 			if err := sides.Wait(); err != nil {
 				return err
 			}
+			// Two writes may leave a cell that cannot be read, and that error would hide its cause.
+			if here.Won && there.Won {
+				return fmt.Errorf("the store let both nodes create cell %s, so both could own the addresses", in.cell())
+			}
 			value, _, err := store.Read(ctx, in.cell())
 			switch {
 			case err != nil:
 				return err
-			case here.Won && there.Won:
-				return fmt.Errorf("the store let both nodes create cell %s, so both could own the addresses", in.cell())
 			case here.Won && value == raceCaller, there.Won && value == racePeer:
 				return nil
 			}
