@@ -124,7 +124,11 @@ func (h *Netlink) SetUp(link int, up bool) error {
 
 // dump lists kernel objects. It fails if they keep changing during the dump.
 func (h *Netlink) dump(what, answer uint16, filter nl.NetlinkRequestData, each func([]byte) error) error {
-	msgs, err := nldump.Retry(func() ([][]byte, error) {
+	repeat := nldump.Retry[[][]byte]
+	if what == unix.RTM_GETADDR {
+		repeat = nldump.Addresses
+	}
+	msgs, err := repeat(func() ([][]byte, error) {
 		req := nl.NewNetlinkRequest(int(what), unix.NLM_F_DUMP)
 		req.Sockets = h.list
 		req.AddData(filter)

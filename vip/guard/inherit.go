@@ -204,7 +204,7 @@ func mapsResidue(vips, deadlines *ebpf.Map) (addrs []netip.Addr, until time.Dura
 
 // listAddresses lists the addresses of the namespace, or of one link.
 func listAddresses(nl *netlink.Handle, on netlink.Link) (list []netlink.Addr, err error) {
-	list, err = nldump.Retry(func() ([]netlink.Addr, error) { return nl.AddrList(on, unix.AF_UNSPEC) })
+	list, err = nldump.Addresses(func() ([]netlink.Addr, error) { return nl.AddrList(on, unix.AF_UNSPEC) })
 	if err != nil {
 		return nil, fmt.Errorf("list addresses: %w", err)
 	}

@@ -104,7 +104,7 @@ func addresses(ipv6 bool) ([]address, error) {
 	if ipv6 {
 		family = netlink.FAMILY_V6
 	}
-	list, err := nldump.Retry(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, family) })
+	list, err := nldump.Addresses(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, family) })
 	// An error would stop the router. A listing that stays interrupted can do no worse, and the change
 	// that interrupted it causes a new one.
 	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {

@@ -29,7 +29,7 @@ func listAddresses() ([]netlink.Addr, error) { return netlink.AddrList(nil, netl
 
 // hostAddresses lists what others could reach this machine at.
 func hostAddresses() ([]hostAddress, error) {
-	all, err := nldump.Retry(listAddresses)
+	all, err := nldump.Addresses(listAddresses)
 	if err != nil {
 		return nil, fmt.Errorf("list addresses: %w", err)
 	}
@@ -57,7 +57,7 @@ func hostAddresses() ([]hostAddress, error) {
 
 // Has lists all addresses of this machine, including those unfit for advertising.
 func Has() (map[netip.Addr]bool, error) {
-	all, err := nldump.Retry(listAddresses)
+	all, err := nldump.Addresses(listAddresses)
 	if err != nil {
 		return nil, fmt.Errorf("list addresses: %w", err)
 	}

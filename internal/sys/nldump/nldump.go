@@ -33,3 +33,22 @@ func Retry[T any](dump func() (T, error)) (T, error) {
 		}
 	}
 }
+
+// onePart is how many addresses always fit into the first part of a dump, which has about a page.
+const onePart = 24
+
+// Addresses is Retry for a dump of addresses. The kernel continues such a dump at a position in its
+// list, and does not flag every deletion between two parts: not one that is still under way, and
+// not those that leave nothing of an address family for the next part. So a dump of several parts
+// counts only if the one before it had the same length.
+func Addresses[T any](dump func() ([]T, error)) ([]T, error) {
+	before := 0
+	return Retry(func() ([]T, error) {
+		list, err := dump()
+		if err == nil && len(list) > onePart && len(list) != before {
+			err = nl.ErrDumpInterrupted
+		}
+		before = len(list)
+		return list, err
+	})
+}

@@ -20,3 +20,21 @@ func TestRetry(t *testing.T) {
 		}
 	}
 }
+
+func TestAddresses(t *testing.T) {
+	for name, lengths := range map[string][]int{
+		"one part":          {onePart},
+		"several parts":     {500, 500},
+		"silent deletions":  {500, 499, 480, 480},
+		"shrinks to a part": {500, 3},
+	} {
+		calls := 0
+		got, err := Addresses(func() ([]bool, error) {
+			calls++
+			return make([]bool, lengths[calls-1]), nil
+		})
+		if err != nil || calls != len(lengths) || len(got) != lengths[calls-1] {
+			t.Errorf("%s: %d addresses after %d of %d dumps, %v", name, len(got), calls, len(lengths), err)
+		}
+	}
+}

@@ -13,6 +13,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/sys/nldump"
 )
 
 // Host is one network namespace of a lab: a node, a client or the observer.
@@ -106,7 +108,7 @@ func (h *Host) Do(f func() error) error {
 
 // Addrs returns all addresses of the host's interfaces other than lo.
 func (h *Host) Addrs() ([]netip.Prefix, error) {
-	as, err := h.nl.AddrList(nil, netlink.FAMILY_ALL)
+	as, err := nldump.Addresses(func() ([]netlink.Addr, error) { return h.nl.AddrList(nil, netlink.FAMILY_ALL) })
 	if err != nil {
 		return nil, fmt.Errorf("list addresses of %s: %w", h.name, err)
 	}
