@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/vishvananda/netns"
 
@@ -44,9 +45,20 @@ func inNamespace(t *testing.T) (n *Netlink, ip func(string) string) {
 	}
 	for _, line := range []string{
 		"link set lo up", "link add v0 type veth peer name v1", "addr add 10.0.0.1/24 dev v0", "addr add fd00::1/64 dev v0 nodad",
-		"link set v0 up", "link set v1 up",
+		// A link-local address would get its route in the middle of a test.
+		"link set v0 addrgenmode none", "link set v1 addrgenmode none", "link set v0 up", "link set v1 up",
 	} {
 		ip(line)
+	}
+	// The kernel adds these routes a little later.
+	for limit := time.Now().Add(10 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+		local := ip("-6 route show table local")
+		if strings.Count(local, "ff00::/8") == 2 && strings.Contains(local, "fd00::1") && !strings.Contains(local+ip("route"), "linkdown") {
+			break
+		}
+		if time.Now().After(limit) {
+			t.Fatalf("the links have not come up:\n%s", local)
+		}
 	}
 	host, err := vip.OpenHost()
 	must(err)
