@@ -239,13 +239,11 @@ func (c *carried) Write(b []byte) (int, error) {
 // it closes the session: the peer is dead, or unreachable over this connection.
 func (c *carried) Read(b []byte) (int, error) {
 	n, err := c.session.conn.readStream(c.Stream, b)
-	if errors.Is(err, yamux.ErrTimeout) {
-		if c.closed.Load() {
-			return n, net.ErrClosed
-		}
-		if c.asked > 0 && c.session.conn.silentSince(c.asked) {
-			c.session.conn.Close()
-		}
+	if err != nil && c.closed.Load() {
+		return n, net.ErrClosed // also if the peer has closed its side in return
+	}
+	if errors.Is(err, yamux.ErrTimeout) && c.asked > 0 && c.session.conn.silentSince(c.asked) {
+		c.session.conn.Close()
 	}
 	return n, c.failure(err)
 }

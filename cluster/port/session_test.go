@@ -114,6 +114,10 @@ func TestGroupsShareAConnection(t *testing.T) {
 	if err := <-ended; !errors.Is(err, net.ErrClosed) {
 		t.Errorf("a read of a closed one: %v", err)
 	}
+	conns[0].SetReadDeadline(time.Time{}) // this read ends when the peer closes its side
+	if _, err := conns[0].Read(make([]byte, 1)); !errors.Is(err, net.ErrClosed) {
+		t.Errorf("a read after both sides have closed: %v", err)
+	}
 	if _, err := said(conns[1], "y"); err != nil {
 		t.Errorf("the next one: %v", err)
 	}
