@@ -3,12 +3,9 @@ package vip
 import (
 	"errors"
 	"fmt"
-	"net/netip"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
@@ -144,95 +141,6 @@ func (h *Netlink) dump(what, answer uint16, filter nl.NetlinkRequestData, each f
 		}
 	}
 	return errors.Join(errs...)
-}
-
-var promoteMu sync.Mutex
-
-// promoteSecondaries makes the links keep secondary addresses when their primary is deleted
-// (promote_secondaries in ip-sysctl), and returns a function that restores the settings. It ignores
-// failures, such as a read-only /proc/sys: the address must be deleted whatever goes with it.
-func promoteSecondaries(links map[int]bool) (restore func()) {
-	promoteMu.Lock()
-	were := map[string][]byte{}
-	for link := range links {
-		name, err := linkName(link)
-		if err != nil {
-			continue
-		}
-		path := "/proc/sys/net/ipv4/conf/" + name + "/promote_secondaries"
-		was, err := os.ReadFile(path)
-		if err == nil && strings.TrimSpace(string(was)) == "0" && os.WriteFile(path, []byte("1\n"), 0) == nil {
-			were[path] = was
-		}
-	}
-	return func() {
-		for path, was := range were {
-			_ = os.WriteFile(path, was, 0)
-		}
-		promoteMu.Unlock()
-	}
-}
-
-// primaries holds our addresses on a link that can become primaries, and the earlier value of
-// promote_secondaries. These addresses may expire while this process is dead or frozen, and must
-// not remove secondaries then either.
-type primaries struct {
-	path, was string // empty if there is nothing to restore
-	put       map[netip.Prefix]bool
-}
-
-// keepSecondaries sets promote_secondaries of the link while p is on it.
-func (h *Netlink) keepSecondaries(link int, p netip.Prefix) {
-	promoteMu.Lock()
-	defer promoteMu.Unlock()
-	on := h.primaries[link]
-	if on == nil {
-		on = &primaries{put: map[netip.Prefix]bool{}}
-		h.primaries[link] = on
-		if name, err := linkName(link); err == nil {
-			path := "/proc/sys/net/ipv4/conf/" + name + "/promote_secondaries"
-			was, err := os.ReadFile(path)
-			if err == nil && strings.TrimSpace(string(was)) == "0" && os.WriteFile(path, []byte("1\n"), 0) == nil {
-				on.path, on.was = path, string(was)
-			}
-		}
-	}
-	on.put[p] = true
-}
-
-// forgetPrimary restores promote_secondaries when the last address that needs it is gone.
-func (h *Netlink) forgetPrimary(link int, p netip.Prefix) {
-	promoteMu.Lock()
-	defer promoteMu.Unlock()
-	on := h.primaries[link]
-	if on == nil {
-		return
-	}
-	if delete(on.put, p); len(on.put) > 0 {
-		return
-	}
-	delete(h.primaries, link)
-	if on.path != "" {
-		_ = os.WriteFile(on.path, []byte(on.was), 0)
-	}
-}
-
-// linkName asks the kernel for the name of a link.
-func linkName(link int) (string, error) {
-	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return "", err
-	}
-	defer func() { _ = unix.Close(fd) }()
-	ifr, err := unix.NewIfreq("?")
-	if err != nil {
-		return "", err
-	}
-	ifr.SetUint32(uint32(link))
-	if err := unix.IoctlIfreq(fd, unix.SIOCGIFNAME, ifr); err != nil {
-		return "", err
-	}
-	return ifr.Name(), nil
 }
 
 // localMACs returns the hardware addresses of the links that are up. A standby has the virtual MAC
