@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 )
@@ -36,6 +37,8 @@ const (
 	ordinaryFor = 10 * time.Second
 	// maxOutstanding limits the unanswered beats on a connection.
 	maxOutstanding = 16
+	// fewGroups is how many groups a beat can list without allocating.
+	fewGroups = 4
 )
 
 // A Source is a group whose heartbeats a Sender sends.
@@ -142,8 +145,8 @@ func (s *Sender) Warm(node, address string) {
 		s.dialLocked(p, now)
 	case len(p.outstanding) > 0 && now-p.outstanding[0].at > s.patience():
 		s.breakLocked(p)
-	case len(p.outstanding) == 0 && now-p.last >= idleFor:
-		s.sendLocked(p, nil)
+	case len(p.outstanding) == 0 && now-p.newest.at >= idleFor:
+		s.sendLocked(p, nil, now)
 	}
 }
 
@@ -168,9 +171,9 @@ type pair struct {
 	dialled       time.Duration // when the last dial began
 	notBefore     time.Duration // earliest time of the next dial
 	ordinary      time.Duration // until then, ordinary heartbeats are required
-	seq           uint64
-	last          time.Duration // when the last beat was sent
-	outstanding   []sent        // oldest first
+	newest        sent
+	message       []byte // newest, encoded
+	outstanding   []sent // oldest first
 	repeat        time.Duration
 	paths         paths
 }
@@ -189,13 +192,12 @@ type outcome struct {
 	err    error
 }
 
-// A sent is an unanswered beat.
+// A sent is a beat that was sent. Its lists never change, so beats can share them.
 type sent struct {
 	seq    uint64
 	at     time.Duration
 	groups []Led
 	marks  []uint64
-	bytes  []byte
 }
 
 // Exchange lists a group that this node leads in term in the beats to a node. It returns at the
@@ -364,7 +366,7 @@ func (s *Sender) setTimerLocked() {
 
 // beatLocked sends a beat to a node, if any group is listed for it.
 func (s *Sender) beatLocked(p *pair, now time.Duration) {
-	var groups []Led
+	groups := make([]Led, 0, fewGroups)
 	for name, l := range p.groups {
 		source := s.sources[name]
 		switch {
@@ -400,27 +402,33 @@ func (s *Sender) beatLocked(p *pair, now time.Duration) {
 	if p.paths.datagramsWork(now, s.interval()) && p.paths.stream.silentFor(replaceAfter, now) {
 		s.dialLocked(p, now)
 	}
-	s.sendLocked(p, groups)
+	s.sendLocked(p, groups, now)
 }
 
-// sendLocked sends a beat for groups on the open connection.
-func (s *Sender) sendLocked(p *pair, groups []Led) {
-	m := sent{groups: groups, marks: make([]uint64, len(groups))}
-	for i, g := range groups {
-		m.marks[i] = s.sources[g.Group].Mark(p.node)
+// sendLocked sends a beat for groups on the open connection. now was read before the call, so it is
+// before the first send.
+func (s *Sender) sendLocked(p *pair, groups []Led, now time.Duration) {
+	marks := make([]uint64, 0, fewGroups)
+	for _, g := range groups {
+		marks = append(marks, s.sources[g.Group].Mark(p.node))
 	}
-	p.seq++
-	m.seq = p.seq
-	m.bytes = AppendBeat(nil, Beat{Seq: m.seq, Groups: groups})
-	m.at = s.o.Now() // timestamp before sending
-	p.last = m.at
+	m := sent{seq: p.newest.seq + 1, at: now, groups: shareOrClone(p.newest.groups, groups), marks: shareOrClone(p.newest.marks, marks)}
+	p.newest, p.message = m, AppendBeat(p.message[:0], Beat{Seq: m.seq, Groups: m.groups})
 	p.outstanding = append(p.outstanding, m)
 	on := p.paths.probe(m.at)
 	if len(groups) > 0 {
 		interval := s.interval()
 		on, p.repeat = p.paths.first(m.at, interval), p.paths.next(m.at, m.at, interval)
 	}
-	s.transmitLocked(p, m.bytes, on, m.at)
+	s.transmitLocked(p, p.message, on, m.at)
+}
+
+// shareOrClone returns kept if it equals list, and otherwise a copy of list.
+func shareOrClone[T comparable](kept, list []T) []T {
+	if slices.Equal(kept, list) {
+		return kept
+	}
+	return append([]T(nil), list...) // slices.Clone would move list to the heap
 }
 
 // repeatLocked repeats the newest unanswered beat. It keeps its original timestamp.
@@ -431,7 +439,7 @@ func (s *Sender) repeatLocked(p *pair, now time.Duration) {
 	}
 	m, interval := p.outstanding[n-1], s.interval()
 	p.repeat = p.paths.next(m.at, now, interval)
-	s.transmitLocked(p, m.bytes, p.paths.again(m.at, now, interval), now)
+	s.transmitLocked(p, p.message, p.paths.again(m.at, now, interval), now)
 }
 
 // Close ends all calls of Exchange. Run calls it when it ends.

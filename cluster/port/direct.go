@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"sync"
 	"syscall"
 	"time"
 	"unsafe"
@@ -23,9 +24,21 @@ type direct struct {
 	net.Conn
 	raw syscall.RawConn
 	// impatient makes a write fail instead of waiting.
-	impatient bool
-	// limit applies to the writes that may wait. The socket's write lock guards it.
+	impatient        bool
+	reading, writing operation
+	// limit applies to the writes that may wait. writing.mu guards it.
 	limit inflight.Limit
+}
+
+// An operation is the read or write in progress. It is kept with the connection, because a closure
+// for each call would make every heartbeat allocate.
+type operation struct {
+	mu    sync.Mutex
+	try   func(fd uintptr) (done bool)
+	b     []byte
+	n     int
+	pause time.Duration
+	err   error
 }
 
 // directly wraps a socket connection in a direct. It returns other connections unchanged.
@@ -38,7 +51,9 @@ func directly(conn net.Conn) net.Conn {
 	if err != nil {
 		return conn
 	}
-	return &direct{Conn: conn, raw: raw}
+	c := &direct{Conn: conn, raw: raw}
+	c.reading.try, c.writing.try = c.tryRead, c.tryWrite
+	return c
 }
 
 // failBlockedWrites makes every later write fail instead of waiting.
@@ -56,10 +71,12 @@ func (c *direct) Read(b []byte) (n int, err error) {
 	if len(b) == 0 {
 		return 0, nil
 	}
-	failed := c.raw.Read(func(fd uintptr) bool {
-		n, err = transfer(syscall.SYS_READ, fd, b)
-		return err != syscall.EAGAIN
-	})
+	op := &c.reading
+	op.mu.Lock()
+	defer op.mu.Unlock()
+	op.b = b
+	failed := c.raw.Read(op.try)
+	op.b, n, err = nil, op.n, op.err
 	switch {
 	case failed != nil:
 		return 0, failed
@@ -69,6 +86,12 @@ func (c *direct) Read(b []byte) (n int, err error) {
 		return 0, io.EOF
 	}
 	return n, nil
+}
+
+func (c *direct) tryRead(fd uintptr) bool {
+	op := &c.reading
+	op.n, op.err = transfer(syscall.SYS_READ, fd, op.b)
+	return op.err != syscall.EAGAIN
 }
 
 // Write implements net.Conn.
@@ -84,19 +107,12 @@ func (c *direct) Write(b []byte) (written int, err error) {
 
 // writeSome writes until b ends, an error occurs, or the limit asks for a pause.
 func (c *direct) writeSome(b []byte) (written int, pause time.Duration, err error) {
-	failed := c.raw.Write(func(fd uintptr) bool {
-		for err = nil; written < len(b) && err == nil; {
-			n := len(b) - written
-			if !c.impatient {
-				if n, pause = c.limit.Take(int(fd), n); n == 0 {
-					break
-				}
-			}
-			n, err = transfer(syscall.SYS_WRITE, fd, b[written:written+n])
-			written += n
-		}
-		return err != syscall.EAGAIN || c.impatient
-	})
+	op := &c.writing
+	op.mu.Lock()
+	defer op.mu.Unlock()
+	op.b, op.n, op.pause = b, 0, 0
+	failed := c.raw.Write(op.try)
+	op.b, written, pause, err = nil, op.n, op.pause, op.err
 	switch {
 	case failed != nil:
 		return written, 0, failed
@@ -106,6 +122,21 @@ func (c *direct) writeSome(b []byte) (written int, pause time.Duration, err erro
 		return written, 0, c.failure("write", err)
 	}
 	return written, pause, nil
+}
+
+func (c *direct) tryWrite(fd uintptr) bool {
+	op := &c.writing
+	for op.err = nil; op.n < len(op.b) && op.err == nil; {
+		n := len(op.b) - op.n
+		if !c.impatient {
+			if n, op.pause = c.limit.Take(int(fd), n); n == 0 {
+				break
+			}
+		}
+		n, op.err = transfer(syscall.SYS_WRITE, fd, op.b[op.n:op.n+n])
+		op.n += n
+	}
+	return op.err != syscall.EAGAIN || c.impatient
 }
 
 func (c *direct) failure(op string, err error) error {

@@ -93,3 +93,19 @@ func TestHurriedConnection(t *testing.T) {
 		t.Errorf("nobody reads, and a write returned %v", err)
 	}
 }
+
+func TestDirectConnectionDoesNotAllocate(t *testing.T) {
+	a, b := pairOf(t)
+	failBlockedWrites(a)
+	b, message := directly(b), []byte("beat")
+	allocations := testing.AllocsPerRun(100, func() {
+		_, sendErr := a.Write(message)
+		_, receiveErr := io.ReadFull(b, message)
+		if err := errors.Join(sendErr, receiveErr); err != nil {
+			t.Fatal(err)
+		}
+	})
+	if allocations != 0 {
+		t.Errorf("%v allocations for each message", allocations)
+	}
+}

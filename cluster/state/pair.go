@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"regexp"
 	"slices"
+	"strings"
 )
 
 // PairLevel is the first feature level at which two voters can have a tie-breaker.
@@ -97,11 +98,12 @@ type Pair struct {
 func (p Pair) Voter() string { return fmt.Sprintf("tiebreak.%d", p.Series) }
 
 // thirdVoter matches no node ID, because those end in a hyphen and a random suffix.
-var thirdVoter = regexp.MustCompile(`^tiebreak\.[0-9]+$`)
-
 // IsThirdVoter reports whether a server in a Raft configuration is a pair's third voter. That voter
 // is not a node.
-func IsThirdVoter(id string) bool { return thirdVoter.MatchString(id) }
+func IsThirdVoter(id string) bool {
+	number, ok := strings.CutPrefix(id, "tiebreak.")
+	return ok && number != "" && strings.Trim(number, "0123456789") == ""
+}
 
 // A PairCommand creates a Pair under the current tie-breaker. Without nodes it records that the
 // cluster has more than two voters.

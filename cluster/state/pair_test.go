@@ -15,3 +15,14 @@ func TestRebuiltClusterFindsNoOldCells(t *testing.T) {
 		t.Errorf("two pairs at one log index share the cells %s", first)
 	}
 }
+
+func TestIsThirdVoter(t *testing.T) {
+	for id, want := range map[string]bool{
+		"tiebreak.8": true, "tiebreak.120": true,
+		"tiebreak.": false, "tiebreak.1-2": false, "tiebreak.1\n": false, "a.tiebreak.1": false, "12": false,
+	} {
+		if IsThirdVoter(id) != want {
+			t.Errorf("%q: want %v", id, want)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package wait
 import (
 	"fmt"
 	"os"
+	"runtime"
 	"syscall"
 	"time"
 	"unsafe"
@@ -18,6 +19,7 @@ import (
 // off. It goes on while the machine is suspended.
 type Alarm struct {
 	file *os.File
+	fd   uintptr
 	raw  syscall.RawConn
 }
 
@@ -27,7 +29,7 @@ func NewAlarm() (*Alarm, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make a timer: %w", err)
 	}
-	a := &Alarm{file: os.NewFile(uintptr(fd), "timer")}
+	a := &Alarm{file: os.NewFile(uintptr(fd), "timer"), fd: uintptr(fd)}
 	if a.raw, err = a.file.SyscallConn(); err != nil {
 		return nil, fmt.Errorf("make a timer: %w", err)
 	}
@@ -38,21 +40,20 @@ func NewAlarm() (*Alarm, error) {
 // be called by any goroutine.
 func (a *Alarm) Set(d time.Duration) {
 	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(max(d, 1)))}
-	// An error means that the alarm is closed.
-	_ = a.raw.Control(func(fd uintptr) {
-		syscall.RawSyscall6(unix.SYS_TIMERFD_SETTIME, fd, 0, uintptr(unsafe.Pointer(&spec)), 0, 0, 0)
-	})
+	syscall.RawSyscall6(unix.SYS_TIMERFD_SETTIME, a.fd, 0, uintptr(unsafe.Pointer(&spec)), 0, 0, 0)
+	runtime.KeepAlive(a.file) // only the garbage collector closes it
 }
 
 // Wait returns when the alarm has rung since it was waited for last. Only one goroutine may
 // wait.
 func (a *Alarm) Wait() {
+	_ = a.raw.Read(hasRung) // an error means that the alarm is closed
+}
+
+func hasRung(fd uintptr) bool {
 	var count [8]byte
-	// An error means that the alarm is closed.
-	_ = a.raw.Read(func(fd uintptr) bool {
-		_, _, errno := syscall.RawSyscall(unix.SYS_READ, fd, uintptr(unsafe.Pointer(&count)), uintptr(len(count)))
-		return errno != unix.EAGAIN && errno != unix.EINTR
-	})
+	_, _, errno := syscall.RawSyscall(unix.SYS_READ, fd, uintptr(unsafe.Pointer(&count)), uintptr(len(count)))
+	return errno != unix.EAGAIN && errno != unix.EINTR
 }
 
 // NewDeadlines returns a Deadlines whose timers expire while Run runs.
