@@ -140,9 +140,6 @@ func (a *clsactAttacher) ensure(dev device, dir direction, p *program) (change, 
 
 func (a *clsactAttacher) ensureFilter(dev device, dir direction, p *program) (change, error) {
 	k := hook{dev.index, dir}
-	if err := a.ensureQdisc(dev.index); err != nil {
-		return unchanged, err
-	}
 	filters, err := clsactFilters(a.nl, dev.index, dir)
 	if err != nil {
 		return unchanged, err
@@ -153,6 +150,13 @@ func (a *clsactAttacher) ensureFilter(dev device, dir direction, p *program) (ch
 		used[f.Attrs().Handle] = true
 		if inst, _ := filterInstance(f); inst == a.instance {
 			mine = append(mine, f.(*netlink.BpfFilter))
+		}
+	}
+	// Our filter proves that its qdisc is still there. A listing of qdiscs covers all interfaces, which
+	// is too much for every periodic check.
+	if _, known := a.qdiscs[dev.index]; !known || len(mine) == 0 {
+		if err := a.ensureQdisc(dev.index); err != nil {
+			return unchanged, err
 		}
 	}
 	if len(mine) == 1 && firstFilter(filters, a.instance) == netlink.Filter(mine[0]) {
