@@ -109,17 +109,35 @@ func (srv *Server) nodeRemove(ctx context.Context, in api.NodeRequest) (api.Done
 	if err != nil {
 		return api.Done{}, err
 	}
-	done := api.Done{Message: n.Name + " is no longer a member"}
+	var votes []string
 	// A node that leaves sends this request itself and is about to be disconnected, so do not wait.
 	if port.PeerFromContext(ctx) != n.ID {
-		if votes := srv.awaitVoteless(ctx, n.ID); len(votes) > 0 {
-			done.Message += fmt.Sprintf(", but still counts as a voter%s until a majority commits the change; see raftvip status", ofGroups(votes))
-		}
+		votes = srv.awaitVoteless(ctx, n.ID)
+	}
+	return removalDone(n.Name, votes, left), nil
+}
+
+// removalDone describes a removal. The node still votes in the groups that votes names, and left
+// voters remain.
+func removalDone(name string, votes []string, left int) api.Done {
+	done := api.Done{Message: name + " is no longer a member"}
+	if len(votes) > 0 {
+		done.Message += fmt.Sprintf(", but still counts as a voter%s until a majority commits the change; see raftvip status", ofGroups(votes))
 	}
 	if text := SurvivalWarning(left); text != "" {
 		done.Message += "; " + text
 	}
-	return done, nil
+	return done
+}
+
+// votersWithout counts the voters of the default group other than one node.
+func (srv *Server) votersWithout(id string) (left int) {
+	for other, suffrage := range srv.Node.Suffrages() {
+		if other != id && suffrage == cluster.SuffrageVoter {
+			left++
+		}
+	}
+	return left
 }
 
 // votelessWithin bounds how long a removal waits for the vote to be gone.
@@ -175,17 +193,20 @@ func (srv *Server) removeNode(ctx context.Context, in api.NodeRequest) (n state.
 			return n, 0, err
 		}
 	}
-	left = len(srv.voters(s))
-	if srv.Node.Suffrages()[n.ID] == cluster.SuffrageVoter {
-		left--
-	}
+	left = srv.votersWithout(n.ID)
 	if slices.ContainsFunc(srv.Node.Groups(), func(id string) bool {
 		return neededForMajority(answering(s, srv.Node.Self().NodeID, srv.Node.SuffragesIn(id), srv.defaultRaft().Contact), n.Name)
 	}) {
 		api.Progress(ctx, "removing %s from the voters of every group", n.Name)
-		return n, left, srv.Node.WithdrawAndRemove(ctx, n.ID)
+		err = srv.Node.WithdrawAndRemove(ctx, n.ID)
+	} else {
+		err = srv.Node.Apply(ctx, state.Command{RemoveNode: &n.ID})
 	}
-	return n, left, srv.Node.Apply(ctx, state.Command{RemoveNode: &n.ID})
+	// The removal disconnects a node that asked for it, which can end ctx before Apply returns.
+	if _, member := srv.Node.State().Nodes[n.ID]; !member {
+		err = nil
+	}
+	return n, left, err
 }
 
 // neededForMajority reports whether the answering voters are a majority only with the named one.
@@ -394,7 +415,7 @@ func (srv *Server) LeaveCluster(ctx context.Context, in api.LeaveRequest) (api.D
 	}
 	srv.Connections.Finish(ctx) // the new owner listens only to members
 	api.Progress(ctx, "asking the leader to remove %s", self.Name)
-	done, err := askToLeave(self.Name, func() (api.Done, error) {
+	done, err := askToLeave(self.Name, srv.votersWithout(self.NodeID), func() (api.Done, error) {
 		return askLeader(ctx, srv, api.PathRemove, api.NodeRequest{Node: self.NodeID, Force: in.Force}, srv.nodeRemove)
 	})
 	if err != nil {
@@ -408,14 +429,14 @@ func (srv *Server) LeaveCluster(ctx context.Context, in api.LeaveRequest) (api.D
 
 // askToLeave requests this node's removal, and repeats the request if it gets no answer. The leader
 // disconnects a removed node, possibly before the answer is sent.
-func askToLeave(name string, ask func() (api.Done, error)) (api.Done, error) {
+func askToLeave(name string, votersLeft int, ask func() (api.Done, error)) (api.Done, error) {
 	done, err := ask()
 	if _, refused := errors.AsType[*state.Refusal](err); err == nil || refused {
 		return done, err
 	}
 	_, again := ask()
 	if r, refused := errors.AsType[*state.Refusal](again); again == nil || refused && (r.Code == state.CodeRemoved || r.Code == state.CodeNotFound) {
-		return api.Done{Message: name + " is no longer a member"}, nil
+		return removalDone(name, nil, votersLeft), nil
 	}
 	return done, err
 }

@@ -120,9 +120,12 @@ func TestLeaveWhoseAnswerIsLost(t *testing.T) {
 		{[]error{io.EOF, noLeader}, io.EOF}, // it may have been done all the same
 	} {
 		asked := 0
-		_, err := askToLeave("lb1", func() (api.Done, error) { asked++; return api.Done{}, tt.answers[asked-1] })
+		done, err := askToLeave("lb1", 2, func() (api.Done, error) { asked++; return api.Done{}, tt.answers[asked-1] })
 		if err != tt.want {
 			t.Errorf("%v: %v, want %v", tt.answers, err, tt.want)
+		}
+		if err == nil && asked == 2 && !strings.Contains(done.Message, SurvivalWarning(2)) {
+			t.Errorf("%v: the warning was lost with the answer: %q", tt.answers, done.Message)
 		}
 	}
 }
