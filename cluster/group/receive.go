@@ -2,6 +2,7 @@ package group
 
 import (
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -88,8 +89,12 @@ func (t *leaseTransport) receive(rpc raft.RPC) {
 				return
 			}
 			defer t.excludeSnapshots()()
-			defer t.installing.begin(req.LastLogTerm, req.LastLogIndex)()
-			t.pass(rpc, func(r raft.RPCResponse) raft.RPCResponse { return t.agree(req.Term, r) })
+			end := sync.OnceFunc(t.installing.begin(req.LastLogTerm, req.LastLogIndex))
+			defer end()
+			t.pass(rpc, func(r raft.RPCResponse) raft.RPCResponse {
+				end() // a snapshot that is created after the reply is this node's own
+				return t.agree(req.Term, r)
+			})
 		case *raft.RequestPreVoteRequest:
 			t.preVote(rpc, req)
 		case *raft.RequestVoteRequest:
