@@ -374,7 +374,8 @@ func (s *sim) quiet() {
 		s.mu.Lock()
 		stable := s.stable
 		s.mu.Unlock()
-		if now-since > 3*s.hb && stable {
+		// Bare Raft, which only tests the checker, does not always finish a change of members.
+		if now-since > 3*s.hb && (stable || s.o.raw && now-began > bound) {
 			s.stats.recovery = max(s.stats.recovery, since-began)
 			return
 		}
