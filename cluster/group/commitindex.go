@@ -2,6 +2,7 @@ package group
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 )
@@ -11,6 +12,8 @@ type commitSent struct {
 	mu    sync.Mutex
 	term  uint64
 	index map[raft.ServerID]uint64
+	// offered is the commit index that was last sent to all followers.
+	offered atomic.Uint64
 }
 
 // note records that a node has accepted a commit index.
@@ -50,6 +53,7 @@ func (g *Group) sendCommitIndex() {
 		return
 	}
 	committed := g.raft.CommitIndex()
+	g.commitSent.offered.Store(committed)
 	for _, s := range g.raft.GetConfiguration().Configuration().Servers {
 		if string(s.ID) != g.self && !isThirdVoter(s.ID) && g.commitSent.upTo(term, s.ID) < committed {
 			g.sendCommitAsync(term, s)
@@ -65,6 +69,20 @@ func (g *Group) followerRestarted(term uint64, id string) {
 	if now := g.now(); now-g.won.in(term, now) < pollInterval {
 		return
 	}
+	g.sendCommitTo(term, id)
+}
+
+// followerStored is called when a follower has stored entries. It has refused a commit index that
+// arrived before them, so that index is sent again.
+func (g *Group) followerStored(id string) {
+	term, _ := g.fence.until()
+	offered := g.commitSent.offered.Load()
+	if term != 0 && g.trans.matches(term, id) == offered && g.commitSent.upTo(term, raft.ServerID(id)) < offered {
+		g.sendCommitTo(term, id)
+	}
+}
+
+func (g *Group) sendCommitTo(term uint64, id string) {
 	for _, s := range g.raft.GetConfiguration().Configuration().Servers {
 		if string(s.ID) == id {
 			g.sendCommitAsync(term, s)

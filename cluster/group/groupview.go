@@ -90,9 +90,13 @@ func (v *liveView) exchangeBeat(node, address string, term uint64) (beat.Result,
 // sendingAlone assumes that the node may have restarted and lost the commit index.
 func (v *liveView) sendingAlone(node string) { v.g.commitSent.forget(raft.ServerID(node)) }
 
-// replicated announces a nonvoter that has caught up and can be promoted.
+// replicated also announces a nonvoter that has caught up and can be promoted.
 func (v *liveView) replicated(node string) {
-	if v.opened.Load() && !slices.Contains(v.g.Voters(), node) && v.g.HasLog(node) {
+	if !v.opened.Load() {
+		return
+	}
+	v.g.followerStored(node)
+	if !slices.Contains(v.g.Voters(), node) && v.g.HasLog(node) {
 		v.g.changed.Notify()
 	}
 }
