@@ -111,6 +111,10 @@ func (w *worker) loop(ctx context.Context) {
 	w.due = true
 	for ctx.Err() == nil {
 		if w.due && w.run == nil {
+			select {
+			case <-w.tick.C: // this run also serves a tick that is due now
+			default:
+			}
 			w.start()
 		}
 		var done <-chan script.Outcome
@@ -150,10 +154,6 @@ func (w *worker) loop(ctx context.Context) {
 
 func (w *worker) start() {
 	w.due, w.missed, w.waited, w.ending, w.ignore = false, false, false, false, false
-	select {
-	case <-w.tick.C: // this run also serves a tick that is due now
-	default:
-	}
 	w.startedAt = time.Now()
 	w.run = w.runner.Start(script.Command{Argv: w.cmd.script.Argv, User: w.cmd.script.User, Group: w.cmd.script.Group, Policy: w.cmd.policy})
 	w.setLimit(w.timeout())
