@@ -13,7 +13,7 @@ import (
 // A Conn carries messages between two nodes. It may lose, reorder or duplicate them; this package
 // copes with that.
 type Conn interface {
-	// Send sends a message. It must not block, or keep the message.
+	// Send sends a message. It must not block.
 	Send([]byte) error
 	// Receive returns the next message, which is valid until the next call.
 	Receive() ([]byte, error)

@@ -172,7 +172,7 @@ type pair struct {
 	notBefore     time.Duration // earliest time of the next dial
 	ordinary      time.Duration // until then, ordinary heartbeats are required
 	newest        sent
-	message       []byte // newest, encoded
+	message       []byte // newest, encoded; never overwritten, because a Conn may keep it
 	outstanding   []sent // oldest first
 	repeat        time.Duration
 	paths         paths
@@ -413,7 +413,7 @@ func (s *Sender) sendLocked(p *pair, groups []Led, now time.Duration) {
 		marks = append(marks, s.sources[g.Group].Mark(p.node))
 	}
 	m := sent{seq: p.newest.seq + 1, at: now, groups: shareOrClone(p.newest.groups, groups), marks: shareOrClone(p.newest.marks, marks)}
-	p.newest, p.message = m, AppendBeat(p.message[:0], Beat{Seq: m.seq, Groups: m.groups})
+	p.newest, p.message = m, AppendBeat(nil, Beat{Seq: m.seq, Groups: m.groups})
 	p.outstanding = append(p.outstanding, m)
 	on := p.paths.probe(m.at)
 	if len(groups) > 0 {
