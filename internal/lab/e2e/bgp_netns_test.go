@@ -94,7 +94,7 @@ func followsOwner(t *testing.T, c *Cluster, router *netlab.Host, file func(*Node
 			return err
 		})
 	}
-	first := get[*Node](t)(c.WaitAgreed(bounded(t, 20*time.Second), ""))
+	first := get[*Node](t)(c.WaitAgreed(bounded(t, 20*time.Second), "", noMoveDue))
 	reaches(first)
 	var r api.DrillResult
 	must(t, first.JSON(t.Context(), &r, "drill"))

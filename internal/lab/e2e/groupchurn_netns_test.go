@@ -52,13 +52,13 @@ func TestOwnershipChangesWhileAnOwnerIsLost(t *testing.T) {
 			}
 			write("together")
 			must(t, c.Found(bounded(t, 60*time.Second)))
-			o := get[*Node](t)(c.WaitAgreed(bounded(t, 40*time.Second), ""))
+			o := get[*Node](t)(c.WaitAgreed(bounded(t, 40*time.Second), "", noMoveDue))
 			answers(t, c, groupVIPs[2], o)
 			while(o, "separate")
 			best := map[string]string{"a": c.Nodes[0].Name, "b": c.Nodes[1].Name, "c": c.Nodes[2].Name}
 			ownersNow(t, c, best)
 			while(c.Nodes[1], "together")
-			o = get[*Node](t)(c.WaitAgreed(bounded(t, 40*time.Second), ""))
+			o = get[*Node](t)(c.WaitAgreed(bounded(t, 40*time.Second), "", noMoveDue))
 			for _, a := range groupVIPs[:3] {
 				answers(t, c, a, o)
 			}

@@ -94,7 +94,7 @@ func TestSeparateOwners(t *testing.T) {
 	for _, n := range c.Nodes {
 		run(t, n, "reload")
 	}
-	one := get[*Node](t)(c.WaitAgreed(ctx, ""))
+	one := get[*Node](t)(c.WaitAgreed(ctx, "", noMoveDue))
 	for _, vip := range groupVIPs[:3] {
 		get[*netlab.Host](t)(c.Lab.WaitOwner(ctx, vip, one.Host))
 	}

@@ -151,10 +151,8 @@ func TestHybridContinues(t *testing.T) {
 // owns and answers.
 func othersOwner(t *testing.T, c *Cluster, n *Node) {
 	t.Helper()
-	others := c.Others(n)
-	nextOwner(t, &Cluster{Lab: c.Lab, Nodes: others}, n)
-	// The first one to own may hand over to a better one.
-	_, err := c.Lab.WaitOwner(bounded(t, 20*time.Second), vip4, others[0].Host, others[1].Host)
+	next := nextOwner(t, &Cluster{Lab: c.Lab, Nodes: c.Others(n)}, n)
+	_, err := c.Lab.WaitOwner(bounded(t, 20*time.Second), vip4, next.Host)
 	must(t, err)
 }
 
@@ -314,7 +312,7 @@ func TestHybridIPv6(t *testing.T) {
 		configure(t, n, i, in)
 	}
 	must(t, c.Found(bounded(t, 60*time.Second)))
-	o, err := c.WaitAgreed(bounded(t, 20*time.Second), "")
+	o, err := c.WaitAgreed(bounded(t, 20*time.Second), "", noMoveDue)
 	must(t, err)
 	must(t, c.WaitHeldBy(bounded(t, 20*time.Second), o, vip6))
 	next := c.Others(o)[0]

@@ -101,7 +101,7 @@ func newSwapped(t *testing.T, s setup, vip string) (c *Cluster, odd *Node) {
 func TestWrongInterfaceIsAFault(t *testing.T) {
 	c, odd := newSwapped(t, setup{}, vip4.String()+"/24@eth0")
 	const says = "eth0 has no address in 10.99.0.0/24, but eth1 does"
-	o := get[*Node](t)(c.WaitAgreed(bounded(t, 40*time.Second), ""))
+	o := get[*Node](t)(c.WaitAgreed(bounded(t, 40*time.Second), "", noMoveDue))
 	netlab.MustWait(t, 20*time.Second, "the fault to be known", func() error {
 		st := status(t, o)
 		if st.Cluster.Voters != 3 {

@@ -216,33 +216,6 @@ func status(t *testing.T, n *Node) api.Status {
 	return get[api.Status](t)(n.Status(t.Context()))
 }
 
-// owner waits until all running nodes agree, on a given owner if it is not nil,
-// and the address is there and nowhere else.
-func owner(t *testing.T, c *Cluster, want *Node, conds ...func(api.Status) error) *Node {
-	t.Helper()
-	name := ""
-	if want != nil {
-		name = want.Name
-	}
-	n, err := c.WaitAgreed(bounded(t, 20*time.Second), name, conds...)
-	must(t, err)
-	must(t, c.WaitHeldBy(bounded(t, 10*time.Second), n, vip4))
-	return n
-}
-
-// nextOwner is owner where it has to be another than before.
-func nextOwner(t *testing.T, c *Cluster, before *Node) *Node {
-	t.Helper()
-	n, err := c.WaitAgreed(bounded(t, 20*time.Second), "", func(st api.Status) error {
-		if st.Groups[0].Owner == before.Name {
-			return fmt.Errorf("%s still owns", before.Name)
-		}
-		return nil
-	})
-	must(t, err)
-	return n
-}
-
 // lastMove waits until every running node has the same newest entry in its
 // history, to this node, and returns it.
 func lastMove(t *testing.T, c *Cluster, to *Node) api.Move {

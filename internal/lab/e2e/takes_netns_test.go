@@ -17,7 +17,7 @@ import (
 // and that the network answers from it.
 func settled(t *testing.T, c *Cluster, not ...*Node) *Node {
 	t.Helper()
-	n, err := c.WaitAgreed(bounded(t, 30*time.Second), "", func(st api.Status) error {
+	n, err := c.WaitAgreed(bounded(t, 30*time.Second), "", noMoveDue, func(st api.Status) error {
 		if slices.ContainsFunc(not, func(n *Node) bool { return st.Groups[0].Owner == n.Name }) {
 			return fmt.Errorf("%s owns", st.Groups[0].Owner)
 		}

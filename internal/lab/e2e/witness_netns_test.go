@@ -41,7 +41,7 @@ func TestWitness(t *testing.T) {
 	}
 	fails(t, lb1, 1, []string{"tie", "witness"}, "transfer", "tie")
 
-	owner := get[*Node](t)(c.WaitAgreed(ctx, ""))
+	owner := get[*Node](t)(c.WaitAgreed(ctx, "", noMoveDue))
 	other := lb1
 	if owner == lb1 {
 		other = lb2
