@@ -204,6 +204,7 @@ func TestPortWithAddress(t *testing.T) {
 		case BPFClsact:
 			run(t, w.node, "tc", "qdisc", "del", "dev", "eth0", "clsact")
 		case NFT:
+			g.backend.(*nftBackend).stopWriter() // a pending write would restore the table
 			run(t, w.node, "nft", "delete", "table", "netdev", nftTableName(defaultInstance))
 		default:
 			in(t, w.node, func() error {
