@@ -14,6 +14,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/owner/gates"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/vip"
@@ -26,7 +27,7 @@ import (
 // instances.
 type Hybrid struct {
 	log      *slog.Logger
-	holdings *Holdings
+	holdings *gates.Holdings
 	// config returns the node's file and report the results of its checks.
 	config func() *config.Config
 	report func() check.Report
@@ -34,8 +35,8 @@ type Hybrid struct {
 	members func() map[string][]Member
 	// newSlot creates a slot and fails if the guard has no free number. freeSlot frees a slot whose
 	// Holding is closed. newSpeaker creates an instance's virtual router.
-	newSlot    func(name string) (*slot, error)
-	freeSlot   func(*slot)
+	newSlot    func() (*gates.Slot, error)
+	freeSlot   func(*gates.Slot)
 	newSpeaker func(name string, s speakerSettings, addrs []netip.Addr, priority uint8, sink vrrpnet.Sink) (speaker, error)
 	wake       func()
 	now        func() time.Duration
@@ -58,7 +59,7 @@ type Member struct {
 // A HybridConfig holds the dependencies of a Hybrid.
 type HybridConfig struct {
 	Log      *slog.Logger
-	Holdings *Holdings
+	Holdings *gates.Holdings
 	// File returns the node's file as last read. Report returns the results of its checks.
 	File   func() *config.Config
 	Report func() check.Report
@@ -66,7 +67,7 @@ type HybridConfig struct {
 	Members func() map[string][]Member
 	// Hold creates a gate with its own number in the guard, and an address set under that gate. It
 	// fails if no number is free. Free is called after that Holding has been closed.
-	Hold func() (*vip.Gate, Holding, error)
+	Hold func() (*vip.Gate, gates.Holding, error)
 	Free func(*vip.Gate)
 	// Slow is true if no guard silences the addresses when a gate is shut.
 	Slow bool
@@ -80,11 +81,11 @@ type HybridConfig struct {
 func NewHybrid(c HybridConfig) *Hybrid {
 	return &Hybrid{
 		log: c.Log, holdings: c.Holdings, config: c.File, report: c.Report, members: c.Members,
-		newSlot: func(name string) (*slot, error) {
+		newSlot: func() (*gates.Slot, error) {
 			gate, holding, err := c.Hold()
-			return &slot{name: name, gate: gate, holding: holding, slow: c.Slow}, err
+			return &gates.Slot{Gate: gate, Holding: holding, Unguarded: c.Slow}, err
 		},
-		freeSlot: func(s *slot) { c.Free(s.gate) },
+		freeSlot: func(s *gates.Slot) { c.Free(s.Gate) },
 		newSpeaker: func(name string, s speakerSettings, addrs []netip.Addr, priority uint8, sink vrrpnet.Sink) (speaker, error) {
 			s.net.IsVirtual = c.IsVirtual
 			return vrrpnet.NewRouter(s.config(addrs, priority, sink, c.Log.With("instance", name)))
@@ -96,7 +97,7 @@ func NewHybrid(c HybridConfig) *Hybrid {
 // A virtualRouter is the VRRP state of one instance. Writers hold Hybrid.mu.
 type virtualRouter struct {
 	name string
-	slot *slot // nil if no slot is available
+	slot *gates.Slot // nil if no slot is available
 
 	speaker      speaker // nil: the instance does not speak
 	settings     speakerSettings
@@ -132,7 +133,7 @@ func (h *Hybrid) Follow(s *state.State, owning bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	c := h.config()
-	of := make(map[netip.Addr]*slot)
+	of := make(map[netip.Addr]*gates.Slot)
 	seen := make(map[string]bool)
 	for _, in := range s.Instances {
 		p := h.routers[in.Name]
@@ -157,7 +158,7 @@ func (h *Hybrid) Follow(s *state.State, owning bool) {
 			h.release(p)
 		}
 		if p.fault != "" && p.slot != nil {
-			p.slot.revoke()
+			p.slot.Revoke()
 		}
 	}
 	for name, p := range h.routers {
@@ -167,7 +168,7 @@ func (h *Hybrid) Follow(s *state.State, owning bool) {
 			h.drop(p)
 		}
 	}
-	h.holdings.assign(of)
+	h.holdings.Assign(of)
 	h.updatePeers()
 }
 
@@ -176,12 +177,12 @@ func (h *Hybrid) giveSlot(p *virtualRouter) error {
 	if p.slot != nil {
 		return nil
 	}
-	s, err := h.newSlot(p.name)
+	s, err := h.newSlot()
 	if err != nil {
 		return err
 	}
 	p.slot = s
-	h.holdings.gates.add(s)
+	h.holdings.Gates.Add(s)
 	return nil
 }
 
@@ -189,16 +190,16 @@ func (h *Hybrid) giveSlot(p *virtualRouter) error {
 // slot has addresses, because they may still move to another slot.
 func (h *Hybrid) drop(p *virtualRouter) {
 	s := p.slot
-	if s != nil && len(s.holding.Status().Addresses) > 0 {
+	if s != nil && len(s.Holding.Status().Addresses) > 0 {
 		return
 	}
 	delete(h.routers, p.name)
 	if s == nil {
 		return
 	}
-	h.holdings.gates.remove(s)
+	h.holdings.Gates.Remove(s)
 	h.tasks.start(func(ctx context.Context) error {
-		if s.holding.Close(ctx) == nil { // else the daemon ends
+		if s.Holding.Close(ctx) == nil { // else the daemon ends
 			h.freeSlot(s)
 		}
 		return nil
@@ -244,8 +245,8 @@ func (h *Hybrid) configure(p *virtualRouter, in state.Instance, c *config.Config
 		h.adjust(p, addrs, priority)
 		return
 	}
-	succeeds := owning && (p.speaker == nil || p.slot.permitted())
-	sink := p.slot.attach(succeeds) // the old router no longer controls the slot
+	succeeds := owning && (p.speaker == nil || p.slot.Permitted())
+	sink := p.slot.Attach(succeeds) // the old router no longer controls the slot
 	h.silence(p, succeeds)
 	r, err := h.newSpeaker(in.Name, settings, addrs, priority, sink)
 	if err != nil {
@@ -317,7 +318,7 @@ func effective(r check.Report, in *config.Instance) uint8 {
 // release puts an instance that does not speak VRRP under the control of Raft alone.
 func (h *Hybrid) release(p *virtualRouter) {
 	if p.slot != nil {
-		p.slot.detach()
+		p.slot.Detach()
 	}
 	h.silence(p, false)
 }
@@ -408,19 +409,19 @@ func (h *Hybrid) continues(p *virtualRouter, st vrrpnet.Status) bool {
 
 // observe applies a virtual router's current state to its slot.
 func (h *Hybrid) observe(p *virtualRouter) (master bool, other string) {
-	m := p.slot.checkpoint()
+	m := p.slot.Checkpoint()
 	st := p.speaker.Status()
 	if st.State == vrrpcompat.Master {
-		p.slot.mastered(m)
+		p.slot.Mastered(m)
 	}
 	if st.Other != nil {
 		other = fmt.Sprintf("%s with priority %d", st.Other.Addr, st.Other.Priority)
 	}
 	if st.Announcements > p.claims {
-		p.slot.holding.Counter(p.lowerPrio.Repeat, p.lowerPrio.Delay)
+		p.slot.Holding.Counter(p.lowerPrio.Repeat, p.lowerPrio.Delay)
 	}
 	p.claims = st.Announcements
-	return p.slot.permitted(), other
+	return p.slot.Permitted(), other
 }
 
 // Faults returns the VRRP faults that keep this node from owning instances, by instance.

@@ -14,6 +14,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/owner/gates"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/vip"
 	"github.com/raftvip/raftvip/vrrpcompat"
@@ -85,25 +86,24 @@ type rig struct {
 	known    map[string][]Member
 	clock    time.Duration
 	full     error // no slot is to be had
-	freed    chan *slot
+	freed    chan *gates.Slot
 }
 
 func newRig(t *testing.T) *rig {
-	r := &rig{state: &state.State{ClusterID: "c"}, freed: make(chan *slot, 1)}
-	holdings := NewHoldings(NewGates(vip.NewGate(nil, 0, nil)), &fakeHolding{}, func() {})
+	r := &rig{state: &state.State{ClusterID: "c"}, freed: make(chan *gates.Slot, 1)}
+	holdings := gates.NewHoldings(gates.New(vip.NewGate(nil, 0, nil)), &fakeHolding{}, func() {})
 	r.Hybrid = &Hybrid{
 		log: slog.New(slog.DiscardHandler), holdings: holdings, routers: map[string]*virtualRouter{},
 		config: func() *config.Config { return r.conf }, report: func() check.Report { return r.reports },
 		members: func() map[string][]Member { return r.known }, wake: func() {},
 		now: func() time.Duration { return r.clock },
-		newSlot: func(name string) (*slot, error) {
+		newSlot: func() (*gates.Slot, error) {
 			if r.full != nil {
 				return nil, r.full
 			}
-			s, _ := newSlot(name)
-			return s, nil
+			return &gates.Slot{Gate: vip.NewGate(nil, 1, func() time.Duration { return 0 }), Holding: &fakeHolding{}}, nil
 		},
-		freeSlot: func(s *slot) { r.freed <- s },
+		freeSlot: func(s *gates.Slot) { r.freed <- s },
 		newSpeaker: func(_ string, s speakerSettings, addrs []netip.Addr, priority uint8, sink vrrpnet.Sink) (speaker, error) {
 			f := &fakeSpeaker{sink: sink, st: vrrpnet.Status{Priority: priority, Source: netip.MustParseAddr("10.0.0.9")}}
 			f.say("new with " + join(addrs))
@@ -140,7 +140,7 @@ func (r *rig) turn(own, successor, owning bool) {
 
 func (r *rig) last() *fakeSpeaker { return r.speakers[len(r.speakers)-1] }
 
-func (r *rig) up() bool { return r.routers["V"].last.up && r.routers["V"].slot.permitted() }
+func (r *rig) up() bool { return r.routers["V"].last.up && r.routers["V"].slot.Permitted() }
 
 func TestHybridFollowsOwnership(t *testing.T) {
 	r := newRig(t)
@@ -165,7 +165,7 @@ func TestHybridFollowsOwnership(t *testing.T) {
 		t.Error("owner and master, and not up")
 	}
 	f.become(vrrpcompat.Backup)
-	if r.routers["V"].slot.permitted() {
+	if r.routers["V"].slot.Permitted() {
 		t.Error("still permitted when the loss has been told")
 	}
 	if r.turn(true, false, true); r.up() || f.take() != "" {
@@ -179,7 +179,7 @@ func TestHybridFollowsOwnership(t *testing.T) {
 	if got := f.take(); got != "priority" || f.st.Priority != 42 || !r.up() {
 		t.Errorf("after a check: %q, priority %d", got, f.st.Priority)
 	}
-	if k := r.routers["V"].slot.holding.(*fakeHolding); !slices.Equal(k.announce, []string{"2, 3s"}) {
+	if k := r.routers["V"].slot.Holding.(*fakeHolding); !slices.Equal(k.announce, []string{"2, 3s"}) {
 		t.Errorf("announced after another router's claim: %q", k.announce)
 	}
 	r.turn(false, true, false)
@@ -266,15 +266,15 @@ func TestHybridSlots(t *testing.T) {
 	r.holdings.Set(vip.Wanted{Own: true, Term: 1, Addresses: []vip.Address{address("10.0.0.1/24"), address("10.0.0.2/24")}})
 	r.state.Instances = nil
 	r.turn(true, false, true)
-	if len(r.routers) != 1 || len(r.holdings.gates.all()) != 1 {
+	if len(r.routers) != 1 || len(r.holdings.Gates.Slots()) != 1 {
 		t.Error("the slot is gone before its addresses are another's")
 	}
 	r.holdings.Set(vip.Wanted{Own: true, Term: 1})
 	r.turn(true, false, true)
-	if len(r.routers) != 0 || len(r.holdings.gates.all()) != 0 {
+	if len(r.routers) != 0 || len(r.holdings.Gates.Slots()) != 0 {
 		t.Fatal("the slot stays")
 	}
-	if got := <-r.freed; got != s || !s.holding.(*fakeHolding).closed {
+	if got := <-r.freed; got != s || !s.Holding.(*fakeHolding).closed {
 		t.Error("the number of a slot is free before its addresses are gone")
 	}
 }
@@ -332,7 +332,7 @@ func TestHybridSyncGroup(t *testing.T) {
 	}
 	a.become(vrrpcompat.Master)
 	b.st.Willing = false
-	if r.turn(true, false, true); a.st.State == vrrpcompat.Master || r.routers["A"].slot.permitted() {
+	if r.turn(true, false, true); a.st.State == vrrpcompat.Master || r.routers["A"].slot.Permitted() {
 		t.Error("A goes on without B")
 	}
 }

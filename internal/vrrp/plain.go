@@ -13,6 +13,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/owner/gates"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip"
@@ -34,7 +35,7 @@ type Plain struct {
 	// place resolves the addresses of an instance on this node. vmacs are the interfaces
 	// with a virtual MAC, by instance.
 	place      func(in state.Instance, vmacs map[string]string) (addrs []vip.Address, faults []string)
-	hold       func(*vip.Gate) Holding
+	hold       func(*vip.Gate) gates.Holding
 	keep       func(context.Context) error // runs what puts addresses up
 	newSpeaker func(vrrpnet.Config) (router, error)
 	isVirtual  func(netip.Addr) bool
@@ -75,7 +76,7 @@ func NewPlain(c PlainConfig) *Plain {
 	return &Plain{
 		log: c.Log, config: c.File, report: c.Report, now: boottime.Now, changed: c.Changed,
 		claimed: c.Claimed, place: c.Place, woken: make(chan struct{}, 1),
-		hold: func(g *vip.Gate) Holding { return c.Keeper.Hold(g) }, keep: c.Keeper.Run,
+		hold: func(g *vip.Gate) gates.Holding { return c.Keeper.Hold(g) }, keep: c.Keeper.Run,
 		newSpeaker: func(c vrrpnet.Config) (router, error) { return vrrpnet.NewRouter(c) }, isVirtual: c.IsVirtual,
 	}
 }
@@ -107,7 +108,7 @@ type router interface {
 // A plainRouter is that of one instance. It is written with Plain.mu held.
 type plainRouter struct {
 	name     string
-	slot     *slot
+	slot     *gates.Slot
 	sink     vrrpnet.Sink // of the speaker
 	speaker  router
 	settings speakerSettings
@@ -164,7 +165,7 @@ func (p *Plain) Run(ctx context.Context) error {
 	p.mu.Lock()
 	for _, vr := range p.routers {
 		p.end(vr)
-		vr.slot.holding.Set(vip.Wanted{})
+		vr.slot.Holding.Set(vip.Wanted{})
 	}
 	p.mu.Unlock()
 	stop() // the keeper deletes what is left
@@ -197,16 +198,16 @@ func (p *Plain) iterate() time.Duration {
 	for _, g := range groups {
 		g.decide()
 	}
-	var all []Holding
+	var all []gates.Holding
 	var wants []vip.Wanted
 	for _, vr := range p.routers {
 		want := vip.Wanted{}
 		if vr.instance != nil {
 			want = p.follow(vr)
 		}
-		all, wants = append(all, vr.slot.holding), append(wants, want)
+		all, wants = append(all, vr.slot.Holding), append(wants, want)
 	}
-	setAll(all, wants)
+	gates.SetAll(all, wants)
 	p.turned = true
 	if len(p.routers) == 0 {
 		return time.Minute // whoever reads a file with one wakes this loop
@@ -260,12 +261,12 @@ func (p *Plain) Status(names map[netip.Addr]string) []api.VirtualRouter {
 		if vr.speaker != nil {
 			describeSpeaker(&v, vr.settings, vr.speaker.Status(), names)
 		}
-		v.State, v.Up, v.Losses = vr.last.state, vr.last.up && vr.slot.permitted(), vr.slot.checkpoint().losses
+		v.State, v.Up, v.Losses = vr.last.state, vr.last.up && vr.slot.Permitted(), vr.slot.Checkpoint().Losses
 		v.Why = vr.last.why
 		if v.Why == "" && vr.speaker != nil {
 			v.Why = vr.speaker.Status().Reason
 		}
-		for _, k := range vr.slot.holding.Status().Addresses {
+		for _, k := range vr.slot.Holding.Status().Addresses {
 			v.Addresses = append(v.Addresses, KeptAddress(vr.name, k))
 		}
 		out = append(out, v)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/owner/gates"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/vip"
 	"github.com/raftvip/raftvip/vrrpcompat"
@@ -55,20 +56,20 @@ func (vr *plainRouter) is(in *config.Instance) bool {
 
 func (p *Plain) addRouter() *plainRouter {
 	gate := vip.NewGate(nil, 0, nil)
-	vr := &plainRouter{slot: &slot{gate: gate, holding: p.hold(gate), lease: true, slow: true}}
+	vr := &plainRouter{slot: &gates.Slot{Gate: gate, Holding: p.hold(gate), OwnLease: true, Unguarded: true}}
 	if len(p.routers) == 0 {
 		p.tasks.start(p.keep)
 	}
 	p.routers = append(p.routers, vr)
 	// Only the Holding signals changes of an address, such as its announcement.
-	p.tasks.start(func(ctx context.Context) error { forward(ctx, vr.slot.holding.Changed, p.changed); return nil })
+	p.tasks.start(func(ctx context.Context) error { forward(ctx, vr.slot.Holding.Changed, p.changed); return nil })
 	return vr
 }
 
 // end stops an instance: the peers are told when its addresses are down.
 func (p *Plain) end(vr *plainRouter) {
 	vr.endSpeaker()
-	vr.slot.revoke()
+	vr.slot.Revoke()
 	vr.last = plainDecision{}
 }
 
@@ -120,14 +121,14 @@ func (p *Plain) instruct(vr *plainRouter) {
 // follow applies the file, the checks and the VRRP state to one instance. It returns the wanted
 // state of the instance's Holding.
 func (p *Plain) follow(vr *plainRouter) vip.Wanted {
-	m, st := vr.slot.checkpoint(), vrrpnet.Status{}
+	m, st := vr.slot.Checkpoint(), vrrpnet.Status{}
 	if vr.speaker != nil {
 		if st = vr.speaker.Status(); st.State == vrrpcompat.Master {
-			vr.slot.mastered(m)
-			vr.inputs.master = vr.slot.permitted()
+			vr.slot.Mastered(m)
+			vr.inputs.master = vr.slot.Permitted()
 		}
 		if st.Announcements > vr.claims {
-			vr.slot.holding.Counter(vr.instance.VRRP.LowerPrio.Repeat, vr.instance.VRRP.LowerPrio.Delay)
+			vr.slot.Holding.Counter(vr.instance.VRRP.LowerPrio.Repeat, vr.instance.VRRP.LowerPrio.Delay)
 		}
 		vr.claims = st.Announcements
 	}
@@ -140,10 +141,10 @@ func (p *Plain) follow(vr *plainRouter) vip.Wanted {
 	}
 	vr.last = d
 	// A term of ownership ends with a loss, and routers come and go.
-	term, own := m.losses+1, false
+	term, own := m.Losses+1, false
 	if d.up {
-		if own, _ = vr.slot.open(term); own {
-			vr.slot.gate.Renew(term, st.Until)
+		if own, _ = vr.slot.Open(term); own {
+			vr.slot.Gate.Renew(term, st.Until)
 		}
 	}
 	return vip.Wanted{Own: own, Term: term, Addresses: vr.wanted, Schedule: placement.ScheduleOf(placement.InstanceOf(vr.instance).GARP, false)}
@@ -169,7 +170,7 @@ func (p *Plain) configure(vr *plainRouter, s speakerSettings, addrs []netip.Addr
 		return p.adjust(vr, addrs, priority)
 	}
 	vr.endSpeaker()
-	vr.sink = vr.slot.attach(false)
+	vr.sink = vr.slot.Attach(false)
 	r, err := p.newSpeaker(p.describe(vr, s, addrs, priority))
 	if err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/owner/gates"
 	"github.com/raftvip/raftvip/vip"
 	"github.com/raftvip/raftvip/vrrpcompat"
 	"github.com/raftvip/raftvip/vrrpcompat/vrrpnet"
@@ -57,7 +58,7 @@ func newPlainRig(t *testing.T, file string) *plainRig {
 			}
 			return addrs, nil
 		},
-		hold: func(*vip.Gate) Holding { return &fakeHolding{} },
+		hold: func(*vip.Gate) gates.Holding { return &fakeHolding{} },
 		newSpeaker: func(c vrrpnet.Config) (router, error) {
 			f := &fakeRouter{fakeSpeaker: fakeSpeaker{sink: c.Sink, st: vrrpnet.Status{Source: netip.MustParseAddr("10.0.0.9")}}}
 			r.routers = append(r.routers, f)

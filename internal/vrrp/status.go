@@ -37,7 +37,7 @@ func (p *virtualRouter) status(names map[netip.Addr]string) api.VirtualRouter {
 	v := api.VirtualRouter{Instance: p.name, Mode: string(config.VRRPHybrid), State: "fault", Why: p.last.why, Guarantee: hybridGuarantee}
 	if p.speaker != nil {
 		describeSpeaker(&v, p.settings, p.speaker.Status(), names)
-		v.Up, v.Losses = p.last.up && p.slot.permitted(), p.slot.checkpoint().losses
+		v.Up, v.Losses = p.last.up && p.slot.Permitted(), p.slot.Checkpoint().Losses
 	}
 	if p.fault != "" {
 		v.State, v.Why, v.Up = "fault", p.fault, false

@@ -2,6 +2,7 @@ package grouprunner
 
 import (
 	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/owner/gates"
 	"github.com/raftvip/raftvip/internal/vrrp"
 	"github.com/raftvip/raftvip/vip"
 )
@@ -12,7 +13,7 @@ func (s *Set) newHybrid(t *Runner, name string, slow bool) *vrrp.Hybrid {
 	return vrrp.NewHybrid(vrrp.HybridConfig{
 		Log: s.log.With("group", name), Holdings: t.Kept,
 		File: s.file.Config, Report: s.Checks.Report, Members: s.routers,
-		Hold: func() (*vip.Gate, vrrp.Holding, error) {
+		Hold: func() (*vip.Gate, gates.Holding, error) {
 			gate, err := s.kernel.NewGate()
 			if err != nil {
 				return nil, nil, err

@@ -13,6 +13,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/owner"
+	"github.com/raftvip/raftvip/internal/owner/gates"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/vrrp"
 	"github.com/raftvip/raftvip/internal/wait"
@@ -24,10 +25,10 @@ import (
 type Runner struct {
 	ID    string       // of the group
 	Owner *owner.Owner // nil until the group runs
-	Kept  *vrrp.Holdings
+	Kept  *gates.Holdings
 
 	gate    *vip.Gate
-	gates   *vrrp.Gates // with those of VRRP
+	gates   *gates.Gates // with those of VRRP
 	sink    *owner.Sink
 	holding *vip.Holding // nil on a witness
 	hybrid  *vrrp.Hybrid // nil on a witness
@@ -76,7 +77,7 @@ func (s *Set) Sink(id string) group.LeaseSink {
 		return barredSink{}
 	}
 	t.gate = gate
-	t.gates = vrrp.NewGates(t.gate)
+	t.gates = gates.New(t.gate)
 	t.sink = owner.NewSink(t.gates, s.kernel.Lateness(), s.Deadlines)
 	if !s.kernel.Silences() {
 		t.sink.Release = func(ctx context.Context) error {
@@ -92,7 +93,7 @@ func (s *Set) Sink(id string) group.LeaseSink {
 	return t.sink
 }
 
-func (s *Set) kept(t *Runner) *vrrp.Holdings {
+func (s *Set) kept(t *Runner) *gates.Holdings {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return t.Kept
@@ -112,10 +113,10 @@ func (s *Set) open(t *Runner) {
 	}
 	name := s.Node.GroupName(t.ID)
 	log := s.log.With("group", name)
-	kept := vrrp.NewHoldings(t.gates, vrrp.NoHolding{}, g.RefreshLease)
+	kept := gates.NewHoldings(t.gates, gates.NoHolding{}, g.RefreshLease)
 	if !s.kernel.Witness() {
 		t.holding = s.kernel.Keeper.Hold(t.gate)
-		kept = vrrp.NewHoldings(t.gates, t.holding, g.RefreshLease)
+		kept = gates.NewHoldings(t.gates, t.holding, g.RefreshLease)
 	}
 	s.mu.Lock()
 	t.Kept = kept

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/raftvip/raftvip/internal/owner"
-	"github.com/raftvip/raftvip/internal/vrrp"
+	"github.com/raftvip/raftvip/internal/owner/gates"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -41,7 +41,7 @@ func TestLetWent(t *testing.T) {
 // still put up what was on the one before.
 func TestReleasedWaitsForTheOwner(t *testing.T) {
 	s := &Set{}
-	kept := vrrp.NewHoldings(vrrp.NewGates(vip.NewGate(vip.NoGuard{}, 0, nil)), vrrp.NoHolding{}, func() {})
+	kept := gates.NewHoldings(gates.New(vip.NewGate(vip.NoGuard{}, 0, nil)), gates.NoHolding{}, func() {})
 	s.all = map[string]*Runner{"g1.1": {ID: "g1.1", Kept: kept, Owner: owner.New(owner.Config{})}}
 	if s.Released("g1.1", 5, nil) {
 		t.Error("an owner that has not turned yet has released")

@@ -1,4 +1,4 @@
-package vrrp
+package gates
 
 import (
 	"context"
@@ -25,30 +25,30 @@ type Holding interface {
 // Holdings combines the address sets of an ownership group: one for the addresses that depend on
 // Raft alone, and one for each slot.
 type Holdings struct {
+	Gates *Gates
 	main  Holding
-	gates *Gates
 	// refresh gives the current lease to a gate that has just been opened.
 	refresh func()
 
 	mu sync.Mutex
-	of map[netip.Addr]*slot // each address's slot; nil for the group's main set
+	of map[netip.Addr]*Slot // each address's slot; nil for the group's main set
 }
 
 // NewHoldings returns the Holdings of a group. main holds the addresses that depend on Raft alone,
 // and signals the changes of all sets. refresh gives the current lease to a gate that has just been
 // opened.
 func NewHoldings(gates *Gates, main Holding, refresh func()) *Holdings {
-	return &Holdings{main: main, gates: gates, refresh: refresh}
+	return &Holdings{main: main, Gates: gates, refresh: refresh}
 }
 
-// assign records which addresses belong to slots. The next Set moves them.
-func (hs *Holdings) assign(of map[netip.Addr]*slot) {
+// Assign records which addresses belong to slots. The next Set moves them.
+func (hs *Holdings) Assign(of map[netip.Addr]*Slot) {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
 	hs.of = of
 }
 
-func (hs *Holdings) owners() map[netip.Addr]*slot {
+func (hs *Holdings) owners() map[netip.Addr]*Slot {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
 	return hs.of
@@ -57,8 +57,8 @@ func (hs *Holdings) owners() map[netip.Addr]*slot {
 // all returns all Holdings, that of the group first.
 func (hs *Holdings) all() []Holding {
 	out := []Holding{hs.main}
-	for _, s := range hs.gates.all() {
-		out = append(out, s.holding)
+	for _, s := range hs.Gates.Slots() {
+		out = append(out, s.Holding)
 	}
 	return out
 }
@@ -66,49 +66,49 @@ func (hs *Holdings) all() []Holding {
 // Set distributes the wanted addresses over the sets. A slot is owned only if VRRP also permits it,
 // and only while the group's gate is open.
 func (hs *Holdings) Set(w vip.Wanted) {
-	slots := hs.gates.all()
+	slots := hs.Gates.Slots()
 	if len(slots) == 0 {
 		hs.main.Set(w)
 		return
 	}
 	of := hs.owners()
-	lists := make(map[*slot][]vip.Address)
+	lists := make(map[*Slot][]vip.Address)
 	for _, a := range w.Addresses {
 		s := of[a.Prefix.Addr()]
 		lists[s] = append(lists[s], a)
 	}
-	part := func(s *slot, own bool) vip.Wanted {
+	part := func(s *Slot, own bool) vip.Wanted {
 		part := w
 		part.Own, part.Addresses = own, lists[s]
 		return part
 	}
 	wants := []vip.Wanted{part(nil, w.Own)}
 	fresh := false
-	_, leased := hs.gates.Term()
+	_, leased := hs.Gates.Term()
 	for _, s := range slots {
 		opened := false
 		if w.Own && leased {
 			var first bool
-			opened, first = s.open(w.Term)
+			opened, first = s.Open(w.Term)
 			fresh = fresh || first
 		}
 		if !opened {
-			s.gate.Shut()
+			s.Gate.Shut()
 		}
 		wants = append(wants, part(s, opened))
 	}
 	all := []Holding{hs.main}
 	for _, s := range slots {
-		all = append(all, s.holding)
+		all = append(all, s.Holding)
 	}
 	if fresh { // a new gate needs its lease before an address moves under it
 		hs.refresh()
 	}
-	setAll(all, wants)
+	SetAll(all, wants)
 }
 
-// setAll updates all sets atomically, so that an address that moves between sets stays up.
-func setAll(all []Holding, wants []vip.Wanted) {
+// SetAll updates all sets atomically, so that an address that moves between sets stays up.
+func SetAll(all []Holding, wants []vip.Wanted) {
 	var wanted []vip.Want
 	for i, h := range all {
 		if h, ok := h.(*vip.Holding); ok {
@@ -145,8 +145,8 @@ func (hs *Holdings) Release(ctx context.Context) error {
 // Status returns the combined status of all sets.
 func (hs *Holdings) Status() vip.Status {
 	st := hs.main.Status()
-	for _, s := range hs.gates.all() {
-		more := s.holding.Status()
+	for _, s := range hs.Gates.Slots() {
+		more := s.Holding.Status()
 		st.Applied = st.Applied && more.Applied
 		st.NotRemoved += more.NotRemoved
 		st.Addresses = append(st.Addresses, more.Addresses...)
@@ -171,7 +171,7 @@ func (hs *Holdings) Announce(reason string) {
 // this node.
 func (hs *Holdings) Waits(ip netip.Addr) bool {
 	s := hs.owners()[ip]
-	return s != nil && !s.permitted()
+	return s != nil && !s.Permitted()
 }
 
 // NoHolding is the Holding of a witness, which never has addresses.

@@ -1,9 +1,8 @@
-package vrrp
+package gates
 
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/netip"
 	"slices"
 	"sync"
@@ -18,11 +17,11 @@ import (
 
 // fakeHolding has what was Set, at once.
 type fakeHolding struct {
+	NoHolding
 	mu       sync.Mutex
 	wanted   vip.Wanted
 	announce []string
 	released int
-	closed   bool
 	release  func(context.Context) error // if not nil
 }
 
@@ -59,19 +58,6 @@ func (k *fakeHolding) Announce(reason string) {
 	k.announce = append(k.announce, reason)
 }
 
-func (k *fakeHolding) Counter(repeat int, delay time.Duration) {
-	k.Announce(fmt.Sprintf("%d, %v", repeat, delay))
-}
-
-func (k *fakeHolding) WaitReleased(context.Context) error { return nil }
-func (k *fakeHolding) Changed() <-chan struct{}           { return nil }
-func (k *fakeHolding) Close(context.Context) error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.closed = true
-	return nil
-}
-
 func (k *fakeHolding) list() (own bool, addrs []string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -81,42 +67,42 @@ func (k *fakeHolding) list() (own bool, addrs []string) {
 	return k.wanted.Own, addrs
 }
 
-func newSlot(name string) (*slot, *fakeHolding) {
+func newSlot() (*Slot, *fakeHolding) {
 	k := &fakeHolding{}
-	return &slot{name: name, gate: vip.NewGate(nil, 1, func() time.Duration { return 0 }), holding: k}, k
+	return &Slot{Gate: vip.NewGate(nil, 1, func() time.Duration { return 0 }), Holding: k}, k
 }
 
 // TestSlot: a gate opens only for a router that is master, and not for one that
 // has told its loss since it was asked.
 func TestSlot(t *testing.T) {
-	s, _ := newSlot("V")
-	if opened, _ := s.open(1); opened {
+	s, _ := newSlot()
+	if opened, _ := s.Open(1); opened {
 		t.Error("opened before anybody has a say")
 	}
-	sink := s.attach(false)
-	m := s.checkpoint()
-	s.mastered(m)
-	if opened, fresh := s.open(1); !opened || !fresh {
+	sink := s.Attach(false)
+	m := s.Checkpoint()
+	s.Mastered(m)
+	if opened, fresh := s.Open(1); !opened || !fresh {
 		t.Error("a master does not open")
 	}
-	if opened, fresh := s.open(1); !opened || fresh {
+	if opened, fresh := s.Open(1); !opened || fresh {
 		t.Error("open twice is the same")
 	}
-	s.gate.Renew(1, time.Second)
-	m = s.checkpoint()
+	s.Gate.Renew(1, time.Second)
+	m = s.Checkpoint()
 	sink.Backup("lost")
-	if s.gate.Valid(0) || s.permitted() {
+	if s.Gate.Valid(0) || s.Permitted() {
 		t.Error("not silent when the loss was told")
 	}
-	s.mastered(m) // what was seen before the loss
-	if opened, _ := s.open(1); opened {
+	s.Mastered(m) // what was seen before the loss
+	if opened, _ := s.Open(1); opened {
 		t.Error("opened by an old look")
 	}
-	s.mastered(s.checkpoint())
-	if opened, _ := s.open(2); !opened {
+	s.Mastered(s.Checkpoint())
+	if opened, _ := s.Open(2); !opened {
 		t.Error("not opened after it is master again")
 	}
-	if sink.Renew(time.Hour); s.gate.Deadline() != 0 {
+	if sink.Renew(time.Hour); s.Gate.Deadline() != 0 {
 		t.Error("VRRP moved the deadline of a lease of Raft")
 	}
 }
@@ -124,38 +110,38 @@ func TestSlot(t *testing.T) {
 // TestSlotChangesHands: what an old router says does not count, and what was open
 // stays open only where that was asked for.
 func TestSlotChangesHands(t *testing.T) {
-	s, _ := newSlot("V")
-	old := s.attach(false)
-	s.mastered(s.checkpoint())
-	s.open(1)
-	s.gate.Renew(1, time.Second)
-	next := s.attach(true)
+	s, _ := newSlot()
+	old := s.Attach(false)
+	s.Mastered(s.Checkpoint())
+	s.Open(1)
+	s.Gate.Renew(1, time.Second)
+	next := s.Attach(true)
 	old.Backup("ended")
-	if !s.permitted() || !s.gate.Valid(0) {
+	if !s.Permitted() || !s.Gate.Valid(0) {
 		t.Error("the old router's end closed it")
 	}
 	next.Backup("started")
-	if s.permitted() || s.gate.Valid(0) {
+	if s.Permitted() || s.Gate.Valid(0) {
 		t.Error("the new router's start did not")
 	}
-	s.mastered(s.checkpoint())
-	s.open(1)
-	s.gate.Renew(1, time.Second)
-	s.attach(false)
-	if s.permitted() || s.gate.Valid(0) {
+	s.Mastered(s.Checkpoint())
+	s.Open(1)
+	s.Gate.Renew(1, time.Second)
+	s.Attach(false)
+	if s.Permitted() || s.Gate.Valid(0) {
 		t.Error("open without anybody who is master")
 	}
-	s.detach()
-	if opened, _ := s.open(1); !opened {
+	s.Detach()
+	if opened, _ := s.Open(1); !opened {
 		t.Error("without VRRP Raft alone decides")
 	}
-	s.gate.Renew(1, time.Second)
-	s.attach(true)
-	if !s.permitted() || !s.gate.Valid(0) {
+	s.Gate.Renew(1, time.Second)
+	s.Attach(true)
+	if !s.Permitted() || !s.Gate.Valid(0) {
 		t.Error("closed though it was to stay")
 	}
-	s.revoke()
-	if s.permitted() || s.gate.Valid(0) {
+	s.Revoke()
+	if s.Permitted() || s.Gate.Valid(0) {
 		t.Error("open though barred")
 	}
 }
@@ -163,42 +149,42 @@ func TestSlotChangesHands(t *testing.T) {
 // TestSlotWithoutGuard: where no guard silences, the addresses are deleted before
 // the loss has been told; a lease of VRRP itself is the gate's.
 func TestSlotWithoutGuard(t *testing.T) {
-	s, k := newSlot("V")
-	s.slow, s.lease = true, true
-	sink := s.attach(false)
-	s.mastered(s.checkpoint())
-	s.open(1)
-	if sink.Renew(time.Second); !s.gate.Valid(0) {
+	s, k := newSlot()
+	s.Unguarded, s.OwnLease = true, true
+	sink := s.Attach(false)
+	s.Mastered(s.Checkpoint())
+	s.Open(1)
+	if sink.Renew(time.Second); !s.Gate.Valid(0) {
 		t.Error("an advertisement that was sent is no lease")
 	}
-	if sink.Backup("lost"); k.released != 1 || s.gate.Valid(0) {
-		t.Errorf("released %d times, open %v", k.released, s.gate.Valid(0))
+	if sink.Backup("lost"); k.released != 1 || s.Gate.Valid(0) {
+		t.Errorf("released %d times, open %v", k.released, s.Gate.Valid(0))
 	}
-	s.attach(false)
+	s.Attach(false)
 	if sink.Backup("an old one"); k.released != 1 {
 		t.Error("an old router's loss deletes")
 	}
 }
 
 func TestGates(t *testing.T) {
-	a, _ := newSlot("A")
-	b, _ := newSlot("B")
+	a, _ := newSlot()
+	b, _ := newSlot()
 	g := &Gates{main: vip.NewGate(nil, 0, func() time.Duration { return 0 })}
-	g.add(a)
-	g.add(b)
+	g.Add(a)
+	g.Add(b)
 	g.Open(3)
-	a.attach(false)
-	a.mastered(a.checkpoint())
-	a.open(3)
+	a.Attach(false)
+	a.Mastered(a.Checkpoint())
+	a.Open(3)
 	g.Renew(3, time.Second)
-	if !g.main.Valid(0) || !a.gate.Valid(0) || b.gate.Valid(0) {
+	if !g.main.Valid(0) || !a.Gate.Valid(0) || b.Gate.Valid(0) {
 		t.Error("a renewal is for whatever is open")
 	}
 	g.Shut()
-	if g.main.Valid(0) || a.gate.Valid(0) {
+	if g.main.Valid(0) || a.Gate.Valid(0) {
 		t.Error("shut is for all")
 	}
-	if g.Renew(3, 2*time.Second); a.gate.Valid(0) {
+	if g.Renew(3, 2*time.Second); a.Gate.Valid(0) {
 		t.Error("renewed after it was shut")
 	}
 }
@@ -209,7 +195,7 @@ func address(s string) vip.Address {
 
 // TestHoldings: each Holding gets its own part, a slot's only while VRRP permits it.
 func TestHoldings(t *testing.T) {
-	s, slotHolding := newSlot("V")
+	s, slotHolding := newSlot()
 	main := &fakeHolding{}
 	refreshed := 0
 	hs := NewHoldings(&Gates{main: vip.NewGate(nil, 0, nil)}, main, func() { refreshed++ })
@@ -226,16 +212,16 @@ func TestHoldings(t *testing.T) {
 	both := []string{"10.0.0.1", "10.0.0.2"}
 	check("no slots", both, false, nil)
 
-	hs.gates.add(s)
-	hs.assign(map[netip.Addr]*slot{netip.MustParseAddr("10.0.0.2"): s})
-	sink := s.attach(false)
+	hs.Gates.Add(s)
+	hs.Assign(map[netip.Addr]*Slot{netip.MustParseAddr("10.0.0.2"): s})
+	sink := s.Attach(false)
 	check("a slot has the other", both[:1], false, both[1:])
 	if !hs.Waits(netip.MustParseAddr("10.0.0.2")) || hs.Waits(netip.MustParseAddr("10.0.0.1")) {
 		t.Error("only the slot's address waits for VRRP")
 	}
-	s.mastered(s.checkpoint())
+	s.Mastered(s.Checkpoint())
 	check("the lease has lapsed", both[:1], false, both[1:])
-	hs.gates.Open(1)
+	hs.Gates.Open(1)
 	check("VRRP permits it", both[:1], true, both[1:])
 	check("again", both[:1], true, both[1:])
 	if refreshed != 1 {
@@ -249,7 +235,7 @@ func TestHoldings(t *testing.T) {
 	}
 	sink.Backup("lost")
 	check("VRRP has taken it", both[:1], false, both[1:])
-	s.mastered(s.checkpoint())
+	s.Mastered(s.Checkpoint())
 	all.Own = false
 	check("not the owner", both[:1], false, both[1:])
 }
@@ -265,9 +251,9 @@ func TestHoldingsChangeHands(t *testing.T) {
 		keeper := vip.NewKeeper(vip.KeeperConfig{Host: host, Announcer: &viptest.Announcer{}, Guard: guard, Now: now})
 		main := vip.NewGate(guard, 0, now)
 		holding := keeper.Hold(main)
-		gates := NewGates(main)
+		gates := New(main)
 		gate := vip.NewGate(guard, 1, now)
-		s := &slot{name: "V", gate: gate, holding: holding.Beside(gate)}
+		s := &Slot{Gate: gate, Holding: holding.Beside(gate)}
 		hs := NewHoldings(gates, holding, func() { gates.Renew(1, now()+time.Minute) })
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
@@ -296,10 +282,10 @@ func TestHoldingsChangeHands(t *testing.T) {
 		}
 		expect("the group's own", 0, true, "arm 10.0.0.1,10.0.0.2", "add 10.0.0.1/24 eth0", "add 10.0.0.2/24 eth0")
 
-		gates.add(s)
-		s.attach(true)
-		s.mastered(s.checkpoint())
-		hs.assign(map[netip.Addr]*slot{second: s})
+		gates.Add(s)
+		s.Attach(true)
+		s.Mastered(s.Checkpoint())
+		hs.Assign(map[netip.Addr]*Slot{second: s})
 		changed := hs.Changed()
 		turn()
 		expect("the slot's, which VRRP permits", 1, true, "move 0 1 10.0.0.2")
@@ -308,11 +294,11 @@ func TestHoldingsChangeHands(t *testing.T) {
 		default:
 			t.Error("the group is not told what changes in a slot")
 		}
-		hs.assign(nil)
+		hs.Assign(nil)
 		turn()
 		expect("the group's own again", 0, true, "move 1 0 10.0.0.2")
-		s.revoke()
-		hs.assign(map[netip.Addr]*slot{second: s})
+		s.Revoke()
+		hs.Assign(map[netip.Addr]*Slot{second: s})
 		turn()
 		expect("the slot's, which VRRP does not permit", 1, false, "move 0 1 10.0.0.2", "delete 10.0.0.2/24 eth0", "disarm 10.0.0.2")
 		stop()
@@ -327,7 +313,7 @@ func TestRelease(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	stuck, other := errors.New("still present"), make(chan struct{})
-	s, second := newSlot("V")
+	s, second := newSlot()
 	first := &fakeHolding{release: func(ctx context.Context) error {
 		select {
 		case <-other:
@@ -337,8 +323,8 @@ func TestRelease(t *testing.T) {
 		return stuck
 	}}
 	second.release = func(context.Context) error { close(other); return vip.ErrOwned }
-	hs := NewHoldings(NewGates(vip.NewGate(nil, 0, nil)), first, nil)
-	hs.gates.add(s)
+	hs := NewHoldings(New(vip.NewGate(nil, 0, nil)), first, nil)
+	hs.Gates.Add(s)
 	if err := hs.Release(ctx); !errors.Is(err, stuck) || !errors.Is(err, vip.ErrOwned) {
 		t.Errorf("%v", err)
 	}
