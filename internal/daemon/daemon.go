@@ -239,7 +239,7 @@ func (d *Daemon) openRunners(listen string) {
 		parts.Depart, parts.Observe = d.connections.Depart, func() { d.observers.Look(); d.connections.Look() }
 		d.claims = server.NewClaims(server.ClaimsConfig{
 			Reached: func() []string { return []string{d.node.Advertise(), listen} }, IsVirtual: d.isVirtual,
-			Log: d.log, Keeper: d.kernel.Keeper, Links: d.kernel.Links, Member: d.runners.MemberOf, Took: d.runners.Took,
+			Log: d.log, Host: server.Linux{}, Keeper: d.kernel.Keeper, Links: d.kernel.Links, Member: d.runners.MemberOf, Took: d.runners.Took,
 			Hybrid: func(a netip.Addr) bool { return vrrp.IsHybrid(d.node.State(), a) },
 		})
 	}

@@ -13,7 +13,7 @@ import (
 // openServer builds the API server for operators and members.
 func (d *Daemon) openServer() {
 	c := server.Config{
-		Daemon: serverDaemon{d}, File: serverFile{d.file, d}, Observers: d.observers,
+		Host: server.Linux{}, Daemon: serverDaemon{d}, File: serverFile{d.file, d}, Observers: d.observers,
 		Places: d.places, Links: d.kernel.Links, Checks: d.checks, Connections: d.connections,
 		Program: d.settings.Program, Started: d.started, Log: d.log,
 	}

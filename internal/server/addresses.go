@@ -121,7 +121,7 @@ func (srv *Server) probeNew(ctx context.Context, s *state.State, instances []sta
 		a := p.Address
 		a.Dev = p.Link
 		tasks.Go(func() error {
-			_, err := probe(ctx, srv.Links.Current(), a, false)
+			_, err := probe(ctx, srv.Host, srv.Links.Current(), a, false)
 			return err
 		})
 	}
@@ -180,7 +180,7 @@ func (srv *Server) vipAdd(ctx context.Context, in api.VIPRequest) (api.Done, err
 	var done api.Done
 	if srv.Places != nil {
 		links := srv.Links.Current()
-		link, err := probe(ctx, links, address, in.Force)
+		link, err := probe(ctx, srv.Host, links, address, in.Force)
 		if err != nil {
 			return api.Done{}, err
 		}
@@ -206,7 +206,7 @@ func (srv *Server) vipAdd(ctx context.Context, in api.VIPRequest) (api.Done, err
 
 // probe returns the interface of an address. It rejects an address that has no interface, or that
 // another machine answers for (RFC 5227) on a link with neighbours.
-func probe(ctx context.Context, links []vip.Link, a state.Address, force bool) (string, error) {
+func probe(ctx context.Context, host Host, links []vip.Link, a state.Address, force bool) (string, error) {
 	link, err := vip.Resolve(a.Prefix, a.Dev, "", links)
 	if err != nil {
 		return "", state.Refuse(state.CodeBadRequest, "give the interface: "+a.Prefix.String()+"@INTERFACE", "%s", err)
@@ -227,7 +227,7 @@ func probe(ctx context.Context, links []vip.Link, a state.Address, force bool) (
 	if alone {
 		return link, nil // a loopback or tunnel has no neighbours to ask
 	}
-	mac, found, err := vip.ProbeConflict(ctx, link, a.Prefix.Addr())
+	mac, found, err := host.ProbeConflict(ctx, link, a.Prefix.Addr())
 	switch {
 	case err != nil:
 		return "", state.Refuse(state.CodeBadRequest, "repeat with --force to add it without this check",
@@ -256,7 +256,7 @@ func ProbeAddresses(ctx context.Context, addrs []state.Address, force bool) (war
 	on := make([]string, len(addrs))
 	for i, a := range addrs {
 		tasks.Go(func() (err error) {
-			on[i], err = probe(ctx, links, a, force)
+			on[i], err = probe(ctx, Linux{}, links, a, force)
 			return err
 		})
 	}

@@ -148,7 +148,7 @@ func (b *claimRecord) hints(now time.Duration) []health.Claim {
 // own address.
 type Claims struct {
 	log      *slog.Logger
-	listener *vip.ClaimListener
+	listener ConflictListener
 	// serves and defend are the keeper's.
 	serves func(link int, a netip.Addr) bool
 	defend func(link int, a netip.Addr)
@@ -197,6 +197,7 @@ type ClaimsConfig struct {
 		Defend(link int, a netip.Addr)
 	}
 	Links *placement.Links
+	Host  Host
 	// Member returns the name of the other member that has reported this MAC address, or "".
 	Member func(mac string) string
 	// Took is when this node's ownership began, as boottime.Now.
@@ -224,7 +225,7 @@ func NewClaims(c ClaimsConfig) *Claims {
 			return c.Links.Current()
 		},
 	}
-	out.listener = vip.NewClaimListener(c.Log, out.heard)
+	out.listener = c.Host.NewConflictListener(c.Log, out.heard)
 	return out
 }
 

@@ -83,7 +83,7 @@ func (srv *Server) clientLinkTroubles(ctx context.Context) (out []doctor.Trouble
 			}
 		}
 		all.Go(func() {
-			mac, found, err := vip.ProbeConflict(ctx, link, ip)
+			mac, found, err := srv.Host.ProbeConflict(ctx, link, ip)
 			if err != nil {
 				return // the interface's own checks say more
 			}

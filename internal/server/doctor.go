@@ -14,7 +14,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/doctor"
@@ -70,7 +69,7 @@ func (srv *Server) doctor(ctx context.Context) (doctor.Report, error) {
 	}
 	srv.eachMember(members, func(m *doctor.Member) {
 		if err := srv.askFacts(ctx, m); err != nil {
-			m.Error, m.Cause = oneLine(err), causeOf(ctx, err, m.Address)
+			m.Error, m.Cause = oneLine(err), causeOf(ctx, srv.Host, err, m.Address)
 		}
 	})
 	srv.eachMember(members, func(m *doctor.Member) {
@@ -235,7 +234,7 @@ func (srv *Server) askFacts(ctx context.Context, m *doctor.Member) error {
 
 // doctorFacts checks this node.
 func (srv *Server) doctorFacts(ctx context.Context) (doctor.Facts, error) {
-	f, err := doctor.Gather(srv.doctorSubject(ctx))
+	f, err := srv.Host.Gather(srv.doctorSubject(ctx))
 	f.File = srv.File.OnDisk()
 	if fault := srv.Node.DiskHealth().Fault; fault != "" {
 		f.FsyncError = doctor.Clean(fault)
@@ -367,13 +366,13 @@ func (srv *Server) dialMember(ctx context.Context, n state.NodeRecord) doctor.Di
 	var at api.DoctorTime
 	start := time.Now()
 	if err := caller.Call(bounded, n.Address, api.PathDoctorTime, struct{}{}, &at); err != nil {
-		out.Error, out.Cause = dialError(err, n.Address, doctorDial), causeOf(ctx, err, n.Address)
+		out.Error, out.Cause = dialError(err, n.Address, doctorDial), causeOf(ctx, srv.Host, err, n.Address)
 		return out
 	}
 	out.Connected = time.Since(start)
 	start = time.Now()
 	if err := caller.Call(bounded, n.Address, api.PathDoctorTime, struct{}{}, &at); err != nil {
-		out.Error, out.Cause = dialError(err, n.Address, doctorDial), causeOf(ctx, err, n.Address)
+		out.Error, out.Cause = dialError(err, n.Address, doctorDial), causeOf(ctx, srv.Host, err, n.Address)
 		return out
 	}
 	out.RTT = time.Since(start)
@@ -387,11 +386,11 @@ func (srv *Server) dialMember(ctx context.Context, n state.NodeRecord) doctor.Di
 }
 
 // causeOf tells a machine that does not answer from a daemon that does not, by a plain TCP connection.
-func causeOf(ctx context.Context, err error, address string) dialerr.Cause {
+func causeOf(ctx context.Context, host Host, err error, address string) dialerr.Cause {
 	ctx, cancel := context.WithTimeout(ctx, doctorReach)
 	defer cancel()
 	cause := dialerr.CauseOf(err)
-	if cause == dialerr.Silent && cluster.Reach(ctx, address) == nil {
+	if cause == dialerr.Silent && host.Connect(ctx, address) == nil {
 		return dialerr.Stalled
 	}
 	return cause
@@ -432,10 +431,5 @@ func (srv *Server) doctorProbe(ctx context.Context, in api.DoctorProbe) (doctor.
 	if plan.Self < 0 {
 		return doctor.Probed{}, state.Refuse(state.CodeBadRequest, "", "node %s is not in the probe", srv.Node.Self().Name)
 	}
-	subject := srv.doctorSubject(ctx)
-	plan.Local = subject.Local
-	if plan.Interfaces, err = doctor.Interfaces(subject); err != nil {
-		return doctor.Probed{}, err
-	}
-	return doctor.Probe(ctx, plan)
+	return srv.Host.Probe(ctx, srv.doctorSubject(ctx), plan)
 }

@@ -158,7 +158,7 @@ func (a alone) reach(ctx context.Context, peer *doctor.Member) doctor.Dial {
 	}
 	out.Connected = time.Since(start)
 	if err != nil {
-		out.Error, out.Cause = dialError(err, peer.Address, doctorDial), causeOf(ctx, err, peer.Address)
+		out.Error, out.Cause = dialError(err, peer.Address, doctorDial), causeOf(ctx, Linux{}, err, peer.Address)
 	}
 	return out
 }

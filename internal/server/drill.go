@@ -288,7 +288,7 @@ func (srv *Server) observe(ctx context.Context, in api.ObserveRequest) (api.Obse
 		var seen vip.Observation
 		var err error
 		if in.Routed {
-			seen, err = vip.Reach(ctx, in.Address, reachEvery)
+			seen, err = srv.Host.Reach(ctx, in.Address, reachEvery)
 		} else {
 			seen, err = srv.observeOnLink(ctx, p.Link, in.Address)
 		}
@@ -315,7 +315,7 @@ func (srv *Server) observeOnLink(ctx context.Context, link string, ip netip.Addr
 		_, _, has := t.State().AddressOf(ip)
 		return has && t.Owner.View().Owning
 	})
-	seen, err := vip.Observe(ctx, link, ip, observeEvery)
+	seen, err := srv.Host.Observe(ctx, link, ip, observeEvery)
 	if i := slices.Index(seen.Gaps, seen.First); owned >= 0 && seen.Answers > 0 && i >= 0 {
 		stopped := time.Now().Add(groups[owned].Owner.View().Since - boottime.Now())
 		seen.Gaps[i] = max(seen.Began.Add(seen.First).Sub(stopped), 0)

@@ -73,6 +73,7 @@ type Config struct {
 		Status() guard.Status
 		Entries() ([]guard.Entry, error)
 	}
+	Host   Host
 	Daemon Daemon
 	File   File
 	// Hints gives the members' health reports, and this node's own troubles.

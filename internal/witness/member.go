@@ -234,7 +234,7 @@ func (m *member) open() (_ *store.DataDir, _ *running, err error) {
 	branch.Know(r.node.IsMemberAt)
 	branch.FollowNames(r.node.ServerNames)
 	r.server = server.New(server.Config{
-		Node: r.node, Data: data, Daemon: idleDaemon{r.groupViews}, File: noFile{}, Hints: r, Checks: noChecks,
+		Node: r.node, Data: data, Host: server.Linux{}, Daemon: idleDaemon{r.groupViews}, File: noFile{}, Hints: r, Checks: noChecks,
 		Quorum: server.NewQuorumWatch(m.log), Program: m.program, Started: m.started, Log: m.log,
 	})
 	r.server.Routes(members, http.NewServeMux())

@@ -1,0 +1,63 @@
+package server
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"net/netip"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster"
+	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/vip"
+)
+
+// A Host inspects this machine and probes its network. Each method behaves as the function that
+// Linux calls for it.
+type Host interface {
+	ProbeConflict(ctx context.Context, link string, ip netip.Addr) (net.HardwareAddr, bool, error)
+	Observe(ctx context.Context, link string, ip netip.Addr, every time.Duration) (vip.Observation, error)
+	Reach(ctx context.Context, ip netip.Addr, every time.Duration) (vip.Observation, error)
+	Connect(ctx context.Context, address string) error
+	NewConflictListener(log *slog.Logger, sink func(vip.Claim)) ConflictListener
+	Gather(doctor.Subject) (doctor.Facts, error)
+	Probe(context.Context, doctor.Subject, doctor.Plan) (doctor.Probed, error)
+	LocalRoute(netip.Addr) (route string, found bool)
+}
+
+// A ConflictListener is a *vip.ClaimListener.
+type ConflictListener interface {
+	Listen([]netip.Addr)
+	Run(context.Context) error
+}
+
+// Linux is the real Host.
+type Linux struct{}
+
+func (Linux) ProbeConflict(ctx context.Context, link string, ip netip.Addr) (net.HardwareAddr, bool, error) {
+	return vip.ProbeConflict(ctx, link, ip)
+}
+
+func (Linux) Observe(ctx context.Context, link string, ip netip.Addr, every time.Duration) (vip.Observation, error) {
+	return vip.Observe(ctx, link, ip, every)
+}
+
+func (Linux) Reach(ctx context.Context, ip netip.Addr, every time.Duration) (vip.Observation, error) {
+	return vip.Reach(ctx, ip, every)
+}
+
+func (Linux) NewConflictListener(log *slog.Logger, sink func(vip.Claim)) ConflictListener {
+	return vip.NewClaimListener(log, sink)
+}
+
+func (Linux) Connect(ctx context.Context, address string) error { return cluster.Reach(ctx, address) }
+func (Linux) Gather(s doctor.Subject) (doctor.Facts, error)     { return doctor.Gather(s) }
+func (Linux) LocalRoute(ip netip.Addr) (string, bool)           { return doctor.LocalRoute(ip) }
+
+func (Linux) Probe(ctx context.Context, s doctor.Subject, plan doctor.Plan) (_ doctor.Probed, err error) {
+	plan.Local = s.Local
+	if plan.Interfaces, err = doctor.Interfaces(s); err != nil {
+		return doctor.Probed{}, err
+	}
+	return doctor.Probe(ctx, plan)
+}
