@@ -1,15 +1,18 @@
 // Command mutate shows that the checkers can fail. It plants one fault in a copy of the source, and
 // demands that the checker reports it. The arguments choose checkers; the default is all. Run it as
-// root in the root of the repository.
+// root in the root of the repository. With -compile it only checks that the faults compile, which
+// needs no root.
 package main
 
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
 	"os/signal"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -18,9 +21,12 @@ import (
 	"github.com/raftvip/raftvip/internal/lab/overlay"
 )
 
+var compileOnly = flag.Bool("compile", false, "compile each fault, and run no checker")
+
 func main() {
+	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, os.Args[1:])
+	err := run(ctx, flag.Args())
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "error:", err)
@@ -40,6 +46,8 @@ func run(ctx context.Context, checkers []string) error {
 	for _, m := range mutations {
 		switch {
 		case len(checkers) > 0 && !slices.Contains(checkers, m.checker):
+		case *compileOnly:
+			others = append(others, m)
 		case strings.HasPrefix(m.command, inGuest):
 			guests = append(guests, m)
 		case strings.HasPrefix(m.command, inSimulation):
@@ -62,11 +70,22 @@ func tryAll(ctx context.Context, all []mutation) error {
 		fmt.Printf("%s, without the rule that %s ...\n", m.checker, m.rule)
 		if finding, err := m.try(ctx); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", m.checker, err))
-		} else {
+		} else if !*compileOnly {
 			fmt.Printf("\t%s caught it: %s\n", m.checker, finding)
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// compile type-checks the mutated package with its tests. The analyzer is only there because vet
+// demands one, and the others would object to some faults.
+func (m mutation) compile(ctx context.Context, setting string) error {
+	cmd := exec.CommandContext(ctx, "go", "vet", "-atomic", "-tags", "sim", "./"+path.Dir(m.file))
+	cmd.Env = append(os.Environ(), setting)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("the fault does not compile: %w\n%s", err, out)
+	}
+	return nil
 }
 
 // try returns what the checker says of the mutated product.
@@ -79,6 +98,9 @@ func (m mutation) try(ctx context.Context) (finding string, err error) {
 	setting, err := overlay.Write(dir, overlay.Patch{File: m.file, Old: m.old, New: m.new})
 	if err != nil {
 		return "", err
+	}
+	if *compileOnly {
+		return "", m.compile(ctx, setting)
 	}
 	words := strings.Fields(m.command)
 	first := slices.IndexFunc(words, func(w string) bool { return !strings.Contains(w, "=") })

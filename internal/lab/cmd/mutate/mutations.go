@@ -11,7 +11,8 @@ type mutation struct {
 }
 
 const (
-	e2e          = "test -count=1 -vet=off -ldflags=-w ./internal/lab/e2e -run "
+	unit         = "test -count=1 -vet=off -ldflags=-w "
+	e2e          = unit + "./internal/lab/e2e -run "
 	inSimulation = "run ./internal/lab/cmd/sim "
 	simulate     = inSimulation + "-seed 1 -faults 60"
 	inGuest      = "run ./internal/lab/cmd/vmtest -timeout 10m -kernels 5.10 -suites "
@@ -161,12 +162,42 @@ var mutations = []mutation{
 	{
 		"fuzz", "a node's address has no control characters",
 		"cluster/admission.go", "state.CheckAddress(req.Address)", "error(nil)",
-		"test -count=1 -vet=off -ldflags=-w ./cluster -run ^FuzzJoin$", `accepted: \S+`,
+		unit + "./cluster -run ^FuzzJoin$", `accepted: \S+`,
 	},
 	{
 		"fuzz-api", "a request that is refused changes nothing",
 		"internal/server/addresses.go", "return api.Done{}, srv.Node.Apply(ctx, state.Command{DelVIP: &ip})",
 		`srv.Node.Apply(ctx, state.Command{DelVIP: &ip}); return api.Done{}, state.Refuse(state.CodeNotFound, "", "no")`,
 		"test -count=5 -failfast -vet=off -ldflags=-w ./internal/daemon -run ^FuzzAPI$", `\S+ refuses .* and changes`,
+	},
+	{
+		"rest", "the third vote rests for a whole promise before it returns",
+		"internal/pair/loop.go", "l.rest.complete(now, seen.promise)", "l.rest.complete(now, 0)",
+		unit + "./internal/pair -run ^TestVoteRestsBeforeItIsReturned$", `the vote rests: .*`,
+	},
+	{
+		"stand-in", "a stand-in marks its replies, so that they give its peer no lease",
+		"cluster/group/receive.go", "r.Response = markStandIn(resp)", "r.Response = resp",
+		unit + "./cluster/group -run ^TestStandInPromisesNothing$", `an acknowledgement is not marked`,
+	},
+	{
+		"lan-lease", "a lease from the LAN counts from the question to the gateway",
+		"cluster/group/fence_pair.go", "min(asked, now) + f.length", "now + f.length",
+		unit + "./cluster/group -run ^TestLANKeepsOnlyARunningLease$", `a lease of \S+ does not count from the question`,
+	},
+	{
+		"datagram", "a datagram is accepted only once",
+		"cluster/port/internal/datagram/datagram.go", "counter <= d.counter", "counter < d.counter",
+		unit + "./cluster/port/internal/datagram -run ^TestOnlyNewAuthenticDatagramsArrive$", `replayed: received .*`,
+	},
+	{
+		"draining", "the kernel is given the deadline of draining",
+		"internal/connections/relays.go", "r.peer, g.out.until[ip]", "r.peer, g.out.until[ip]+time.Hour",
+		unit + "./internal/connections -run ^TestDrainEndsBeforeTheKernelsDeadline$", `deadline: \S+, want \S+`,
+	},
+	{
+		"draining-guard", "the kernel drops a connection without a lease after the deadline of draining",
+		"vip/guard/drain_program.go", `g.ifPast(entryFinishUntil, "drop")`, `g.ifPast(entryRelayUntil, "drop")`,
+		unit + "./vip/guard -run ^TestDrainVerdicts$", `no lease after the deadline.*`,
 	},
 }
