@@ -255,3 +255,24 @@ func (a Address) Short() string {
 	}
 	return a.Prefix.String()
 }
+
+// addressList declares a block of addresses. to has the excluded ones and the others.
+func addressList(name string, to *[]Address, excluded bool) keyword {
+	own := slices.DeleteFunc(slices.Clone(*to), func(a Address) bool { return a.Excluded != excluded })
+	return lineList(name, own, func(l *loader, n *syntax.Node) { *to = append(*to, l.addresses(n, excluded)...) },
+		func(a Address) (string, Pos) { return a.text(), a.Pos })
+}
+
+func (a Address) text() string {
+	text := a.Prefix.String()
+	for _, w := range []struct{ keyword, value string }{{"dev", a.Dev}, {"brd", a.Brd}, {"scope", a.Scope}, {"label", a.Label}, {"track_group", a.TrackGroup}} {
+		if w.value != "" {
+			text += " " + w.keyword + " " + w.value
+		}
+	}
+	text = joinWords(text, a.Options.String(), a.VMAC.text())
+	for _, by := range a.Announcers { // the rest of a line is theirs
+		text += " announce " + by.text()
+	}
+	return text
+}

@@ -57,18 +57,13 @@ func (in *Instance) AnnouncersOf(a Address) []Announcer {
 	return in.Announcers
 }
 
-// announceStatements adds the keywords of an instance.
-func (l *loader) announceStatements(known map[string]statement, in *instanceBlock) {
-	known["announce"] = statement{many: true, read: func(n *syntax.Node) {
-		if len(n.Args()) == 0 {
-			l.errorf(n.Pos, "announce: missing value; must be %s", announceAllowed)
-			return
-		}
+// announceKeyword declares the announcers of an instance.
+func (in *Instance) announceKeyword() keyword {
+	return keyword{name: "announce", many: true, read: func(l *loader, n *syntax.Node) {
 		in.Announcers, _ = l.announcers(n.Pos, n.Words, in.Announcers)
-	}}
-	known["on_announce_failure"] = statement{read: func(n *syntax.Node) {
-		if v := l.oneOf(n, string(FailureTransfer), string(FailureKeep), string(FailureFault)); v != "" {
-			in.OnAnnounceFailure = OnFailure(v)
+	}, show: func(s *shower) {
+		for _, a := range in.Announcers {
+			s.item("announce "+a.text(), a.Pos)
 		}
 	}}
 }
@@ -270,7 +265,7 @@ func (l *loader) checkLinkLocal(a Address, all []Announcer) {
 // checkDriver checks the command of exec as that of a script is checked.
 func (l *loader) checkDriver(h *Hook) {
 	if h.User != "" && !l.knownUser(h.User, h.Group) {
-		l.errorf(h.Pos, "%s: no user %s; a user and a group may follow the command", h.Keyword, shorten(userGroup(h.User, h.Group)))
+		l.errorf(h.Pos, "%s: no user %s; a user and a group may follow the command", h.Keyword, shorten(joinWords(h.User, h.Group)))
 		return
 	}
 	c := command{

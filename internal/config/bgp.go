@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -27,44 +28,7 @@ func (l *loader) bgp(n *syntax.Node) {
 	}
 	b := &BGP{Pos: n.Pos, Settings: message.BGP{Name: name, HoldTime: 9 * time.Second, PreferEpoch: message.PreferMED, Linger: time.Second}}
 	s := &b.Settings
-	var preferPos Pos
-	l.statements(ctxBGP, n.Block, map[string]statement{
-		"local_as": {read: l.setAS(&s.LocalAS)},
-		"router_id": {read: func(n *syntax.Node) {
-			const allowed = "an IPv4 address, or auto"
-			v, ok := l.value(n, allowed)
-			if !ok || v == "auto" {
-				return
-			}
-			a, err := netip.ParseAddr(v)
-			if err != nil || !a.Is4() || a.IsUnspecified() {
-				l.errorf(n.Pos, "router_id %s: must be %s", shorten(v), allowed)
-				return
-			}
-			s.RouterID = a
-		}},
-		"hold_time": {read: func(n *syntax.Node) {
-			const allowed = "whole seconds between 3s and 65535s"
-			if d, ok := l.duration(n, allowed, 3*time.Second, 65535*time.Second); ok && d%time.Second != 0 {
-				l.errorf(n.Pos, "hold_time %s: must be %s", d, allowed)
-			} else if ok {
-				s.HoldTime = d
-			}
-		}},
-		"prefer_epoch": {read: func(n *syntax.Node) {
-			preferPos = n.Pos
-			if v := l.oneOf(n, string(message.PreferMED), string(message.PreferLocalPref), string(message.PreferNone)); v != "" {
-				s.PreferEpoch = message.Preference(v)
-			}
-		}},
-		"linger": {read: func(n *syntax.Node) {
-			if d, ok := l.duration(n, "between 0 and 60s, with unit, or without one in seconds", 0, time.Minute); ok {
-				s.Linger = d
-			}
-		}},
-		"communities": {many: true, read: func(n *syntax.Node) { l.communities(n, s) }},
-		"neighbor":    {block: true, many: true, read: func(n *syntax.Node) { l.neighbor(n, s) }},
-	})
+	l.statements(ctxBGP, n.Block, b.keywords())
 	if l.brokenWithin(n.Pos, n.End) {
 		l.cfg.BGPs = append(l.cfg.BGPs, b)
 		return // a setting may look missing only because its line has an error
@@ -77,7 +41,7 @@ func (l *loader) bgp(n *syntax.Node) {
 	}
 	for _, r := range s.Neighbors {
 		if s.PreferEpoch == message.PreferLocalPref && r.RemoteAS != s.LocalAS {
-			l.errorf(preferPos, "prefer_epoch local_pref: neighbor %s is in another autonomous system, which does not receive LOCAL_PREF; must be med", r.Name())
+			l.errorf(l.cfg.Written[l.block+"/prefer_epoch"], "prefer_epoch local_pref: neighbor %s is in another autonomous system, which does not receive LOCAL_PREF; must be med", r.Name())
 			break
 		}
 	}
@@ -91,20 +55,39 @@ func (b *BGP) usesBFD() bool {
 	return slices.ContainsFunc(b.Settings.Neighbors, func(n message.Neighbor) bool { return n.BFD != nil })
 }
 
-// setAS returns a reader of the number of an autonomous system.
-func (l *loader) setAS(to *uint32) func(*syntax.Node) {
-	return func(n *syntax.Node) {
-		s, ok := l.value(n, asAllowed)
-		if !ok {
-			return
-		}
-		v, err := strconv.ParseUint(s, 10, 32)
-		if err != nil || v == 0 {
-			l.errorf(n.Pos, "%s %s: must be %s", n.Keyword(), shorten(s), asAllowed)
-			return
-		}
-		*to = uint32(v)
+func (b *BGP) keywords() keywords {
+	s := &b.Settings
+	return keywords{
+		autonomousSystem("local_as", &s.LocalAS),
+		scalar("router_id", &s.RouterID, (*loader).routerID, func(a netip.Addr) string { return cmp.Or(wordIf(a.IsValid(), a.String()), "auto") }),
+		scalar("hold_time", &s.HoldTime, (*loader).holdTime, time.Duration.String),
+		enum("prefer_epoch", &s.PreferEpoch, message.PreferMED, message.PreferLocalPref, message.PreferNone),
+		duration("linger", &s.Linger, "0", "60s"),
+		{name: "communities", many: true, read: func(l *loader, n *syntax.Node) { l.communities(n, s) }, text: func() string { return strings.Join(s.Communities, " ") }},
+		namedBlocks("neighbor", s.Neighbors, func(l *loader, n *syntax.Node) { l.neighbor(n, s) },
+			func(r message.Neighbor) (string, keywords) { return r.Name(), neighborKeywords(&r) }),
 	}
+}
+
+func (l *loader) routerID(n *syntax.Node) (netip.Addr, bool) {
+	const allowed = "an IPv4 address, or auto"
+	v, ok := l.value(n, allowed)
+	a, _ := netip.ParseAddr(v)
+	return a, ok && v != "auto" && l.require(a.Is4() && !a.IsUnspecified(), n, allowed)
+}
+
+func (l *loader) holdTime(n *syntax.Node) (time.Duration, bool) {
+	const allowed = "whole seconds between 3s and 65535s"
+	d, ok := l.duration(n, allowed, 3*time.Second, 65535*time.Second)
+	return d, ok && l.require(d%time.Second == 0, n, allowed)
+}
+
+func autonomousSystem(name string, to *uint32) keyword {
+	return scalar(name, to, func(l *loader, n *syntax.Node) (uint32, bool) {
+		s, ok := l.value(n, asAllowed)
+		v, err := strconv.ParseUint(s, 10, 32)
+		return uint32(v), ok && l.require(err == nil && v != 0, n, asAllowed)
+	}, func(v uint32) string { return strconv.FormatUint(uint64(v), 10) })
 }
 
 // communities reads one line; several add up.
@@ -140,7 +123,7 @@ func (l *loader) neighborName(n *syntax.Node) (r message.Neighbor, ok bool) {
 		}
 	}
 	r.Address, ok = l.plainAddress(n, "the IPv4 or IPv6 address of a router, or interface NAME", false)
-	if r.Address.Is6() && r.Address.IsLinkLocalUnicast() {
+	if ok && r.Address.Is6() && r.Address.IsLinkLocalUnicast() {
 		l.errorf(n.Pos, "neighbor %s: is link-local, and may be on any interface; must name it, as in %[1]s%%eth0", r.Address)
 		return r, false
 	}
@@ -158,38 +141,8 @@ func (l *loader) neighbor(n *syntax.Node, s *message.BGP) {
 		l.errorf(n.Pos, "neighbor %s: already defined; each neighbor needs its own address", name)
 		return
 	}
-	outer := l.block
-	defer func() { l.block = outer }()
-	l.block += " neighbor " + name
 	r.Port = 179
-	l.statements(ctxNeighbor, n.Block, map[string]statement{
-		"remote_as": {read: l.setAS(&r.RemoteAS)},
-		"port": {read: func(n *syntax.Node) {
-			if v, ok := l.integer(n, 1, 65535); ok {
-				r.Port = uint16(v)
-			}
-		}},
-		"source": {read: func(n *syntax.Node) {
-			v, ok := l.plainAddress(n, "an address of this node", false)
-			if ok && v.Is4() != r.Address.Is4() {
-				l.errorf(n.Pos, "source %s: must be of the same family as neighbor %s", v, name)
-			} else if ok {
-				r.Source = v
-			}
-		}},
-		"password_file": {read: l.setSecretFile(&r.PasswordFile)},
-		"multihop": {read: func(n *syntax.Node) {
-			if v, ok := l.integer(n, 2, 255); ok {
-				r.Multihop = uint8(v)
-			}
-		}},
-		"ttl_security": {read: func(n *syntax.Node) {
-			if v, ok := l.integer(n, 1, 254); ok {
-				r.TTLSecurity = uint8(v)
-			}
-		}},
-		"bfd": {block: true, read: func(n *syntax.Node) { r.BFD = l.bfd(n) }},
-	})
+	l.inner(ctxNeighbor, "neighbor "+name, n, neighborKeywords(&r))
 	switch {
 	case l.brokenWithin(n.Pos, n.End):
 	case r.RemoteAS == 0:
@@ -204,23 +157,25 @@ func (l *loader) neighbor(n *syntax.Node, s *message.BGP) {
 	s.Neighbors = append(s.Neighbors, r)
 }
 
-func (l *loader) bfd(n *syntax.Node) *message.BFD {
-	l.noMore(n, 0)
-	b := &message.BFD{Interval: 300 * time.Millisecond, Multiplier: 3}
-	outer := l.block
-	defer func() { l.block = outer }()
-	l.block += " bfd"
-	l.statements(ctxBFD, n.Block, map[string]statement{
-		"interval": {read: func(n *syntax.Node) {
-			if d, ok := l.duration(n, "between 10ms and 10s, with unit, or without one in seconds", 10*time.Millisecond, 10*time.Second); ok {
-				b.Interval = d
-			}
-		}},
-		"multiplier": {read: func(n *syntax.Node) {
-			if v, ok := l.integer(n, 1, 255); ok {
-				b.Multiplier = uint8(v)
-			}
-		}},
-	})
-	return b
+func neighborKeywords(r *message.Neighbor) keywords {
+	return keywords{
+		autonomousSystem("remote_as", &r.RemoteAS),
+		number("port", &r.Port, 1, 65535),
+		scalar("source", &r.Source, func(l *loader, n *syntax.Node) (netip.Addr, bool) {
+			v, ok := l.plainAddress(n, "an address of this node", false)
+			return v, ok && l.require(v.Is4() == r.Address.Is4(), n, "of the same family as neighbor "+r.Name())
+		}, netip.Addr.String).shownIf(r.Source.IsValid()),
+		scalar("password_file", &r.PasswordFile, (*loader).secretFile, verbatim),
+		number("multihop", &r.Multihop, 2, 255),
+		number("ttl_security", &r.TTLSecurity, 1, 254),
+		singleBlock("bfd", func(l *loader, n *syntax.Node) {
+			l.noMore(n, 0)
+			r.BFD = &message.BFD{Interval: 300 * time.Millisecond, Multiplier: 3}
+			l.inner(ctxBFD, "bfd", n, bfdKeywords(r.BFD))
+		}, func() keywords { return bfdKeywords(r.BFD) }).shownIf(r.BFD != nil),
+	}
+}
+
+func bfdKeywords(b *message.BFD) keywords {
+	return keywords{duration("interval", &b.Interval, "10ms", "10s"), number("multiplier", &b.Multiplier, 1, 255)}
 }

@@ -29,6 +29,8 @@ type Cloud struct {
 // to it.
 const DefaultVerifyInterval = 30 * time.Second
 
+var cloudDrivers = "one of " + strings.Join(slices.Sorted(maps.Keys(message.CloudDrivers)), ", ")
+
 func (l *loader) cloud(n *syntax.Node) {
 	name, ok := l.newAnnouncer(AnnounceCloud, n)
 	if !ok {
@@ -36,45 +38,10 @@ func (l *loader) cloud(n *syntax.Node) {
 	}
 	c := &Cloud{Pos: n.Pos, Settings: message.Cloud{Name: name, MaxMoves: 20}}
 	s := &c.Settings
-	allowed := strings.Join(slices.Sorted(maps.Keys(message.CloudDrivers)), ", ")
-	driverWritten, before := false, len(l.diags)
-	l.statements(ctxCloud, n.Block, map[string]statement{
-		"driver": {read: func(n *syntax.Node) {
-			driverWritten = true
-			v, ok := l.value(n, "one of "+allowed)
-			if _, known := message.CloudDrivers[v]; ok && !known {
-				l.errorf(n.Pos, "driver %s: must be one of %s", shorten(v), allowed)
-			} else if ok {
-				s.Driver = v
-			}
-		}},
-		"region":      {read: l.autoWord(&s.Region, "a region of the provider, or auto")},
-		"project":     {read: l.autoWord(&s.Project, "a project or subscription, or auto")},
-		"profile":     {read: l.autoWord(&s.Profile, "a profile of the credentials file, or auto")},
-		"credentials": {read: l.setSecretFile(&s.Credentials)},
-		"endpoint":    {read: l.setURL(&s.Endpoint)},
-		"metadata":    {read: l.setURL(&s.Metadata)},
-		"max_moves": {read: func(n *syntax.Node) {
-			if v, ok := l.integer(n, 1, 3600); ok {
-				s.MaxMoves = v
-			}
-		}},
-		"fencing": {read: func(n *syntax.Node) {
-			s.Strict = l.oneOf(n, "fast", "strict") == "strict"
-		}},
-		"timeout": {read: func(n *syntax.Node) {
-			if d, ok := l.duration(n, "between 1s and 10m, with unit, or without one in seconds", time.Second, 10*time.Minute); ok {
-				c.Timeout = d
-			}
-		}},
-		"verify_interval": {read: func(n *syntax.Node) {
-			if d, ok := l.duration(n, "between 5s and 1h, with unit, or without one in seconds", 5*time.Second, time.Hour); ok {
-				c.VerifyInterval = d
-			}
-		}},
-	})
-	if !driverWritten {
-		l.errorf(n.Pos, "cloud %s: no driver; a line driver NAME is required, one of %s", shorten(name), allowed)
+	before := len(l.diags)
+	l.statements(ctxCloud, n.Block, c.keywords())
+	if !l.written("driver") {
+		l.errorf(n.Pos, "cloud %s: no driver; a line driver NAME is required, %s", shorten(name), cloudDrivers)
 	} else if err := s.Check(); err != nil && !HasErrors(l.diags[before:]) {
 		l.errorf(n.Pos, "cloud %s: %v", shorten(name), err)
 	}
@@ -83,57 +50,60 @@ func (l *loader) cloud(n *syntax.Node) {
 	l.cfg.Clouds = append(l.cfg.Clouds, c)
 }
 
-// autoWord returns a reader of one word, where "auto" means unset.
-func (l *loader) autoWord(to *string, allowed string) func(*syntax.Node) {
-	return func(n *syntax.Node) {
-		if v, ok := l.value(n, allowed); ok && v != "auto" {
-			*to = v
-		} else if ok {
-			*to = ""
-		}
+func (c *Cloud) keywords() keywords {
+	s := &c.Settings
+	return keywords{
+		checkedWord("driver", &s.Driver, cloudDrivers, func(v string) bool { _, ok := message.CloudDrivers[v]; return ok }),
+		wordOrAuto("region", &s.Region, "a region of the provider, or auto"),
+		wordOrAuto("project", &s.Project, "a project or subscription, or auto"),
+		scalar("credentials", &s.Credentials, (*loader).secretFile, verbatim),
+		wordOrAuto("profile", &s.Profile, "a profile of the credentials file, or auto"),
+		scalar("endpoint", &s.Endpoint, (*loader).url, verbatim),
+		scalar("metadata", &s.Metadata, (*loader).url, verbatim),
+		number("max_moves", &s.MaxMoves, 1, 3600),
+		either("fencing", &s.Strict, "fast", "strict"),
+		duration("timeout", &c.Timeout, "1s", "10m"),
+		duration("verify_interval", &c.VerifyInterval, "5s", "1h"),
 	}
 }
 
-// setSecretFile returns a reader of the path of a file with a secret, which the driver reads.
-func (l *loader) setSecretFile(to *string) func(*syntax.Node) {
-	return func(n *syntax.Node) {
-		path, ok := l.path(n)
-		if !ok {
-			return
-		}
-		*to = path
-		if l.opt.Lstat == nil {
-			return
-		}
-		p, err := l.walk(path)
-		st := p.File
-		switch {
-		case err != nil:
-			l.absentf(n.Pos, func() []string { return nil }, "%s: %v; must be there, with mode 600", n.Keyword(), err)
-		case st.Mode.Perm()&0o077 != 0:
-			l.absentf(n.Pos, func() []string { return nil }, "%s %s: group or others can access it, so it is not read; must have mode 600", n.Keyword(), shorten(path))
-		case st.UID != 0:
-			l.warnf(n.Pos, "%s %s: belongs to user %d; it must belong to root or to the daemon's user", n.Keyword(), shorten(path), st.UID)
-		}
-	}
-}
-
-// setURL returns a reader of a URL.
-func (l *loader) setURL(to *string) func(*syntax.Node) {
-	return func(n *syntax.Node) {
-		const allowed = "a URL such as https://api.example.com"
+// wordOrAuto declares one word, where "auto" means unset.
+func wordOrAuto(name string, to *string, allowed string) keyword {
+	return scalar(name, to, func(l *loader, n *syntax.Node) (string, bool) {
 		v, ok := l.value(n, allowed)
-		if !ok {
-			return
-		}
-		u, err := url.Parse(v)
-		switch {
-		case err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https":
-			l.errorf(n.Pos, "%s: must be %s", n.Keyword(), allowed)
-		case u.User != nil:
-			l.errorf(n.Pos, "%s: no user and password are allowed in a URL; put them in the credentials file", n.Keyword())
-		default:
-			*to = strings.TrimRight(v, "/")
-		}
+		return wordIf(v != "auto", v), ok
+	}, func(v string) string { return quoteWord(cmp.Or(v, "auto")) })
+}
+
+// secretFile reads the path of a file with a secret, which the driver reads.
+func (l *loader) secretFile(n *syntax.Node) (string, bool) {
+	path, ok := l.path(n)
+	if !ok || l.opt.Lstat == nil {
+		return path, ok
 	}
+	switch p, err := l.walk(path); {
+	case err != nil:
+		l.absentf(n.Pos, func() []string { return nil }, "%s: %v; must be there, with mode 600", n.Keyword(), err)
+	case p.File.Mode.Perm()&0o077 != 0:
+		l.absentf(n.Pos, func() []string { return nil }, "%s %s: group or others can access it, so it is not read; must have mode 600", n.Keyword(), shorten(path))
+	case p.File.UID != 0:
+		l.warnf(n.Pos, "%s %s: belongs to user %d; it must belong to root or to the daemon's user", n.Keyword(), shorten(path), p.File.UID)
+	}
+	return path, true
+}
+
+// url reads a URL. Its errors do not repeat the text, which may hold a password.
+func (l *loader) url(n *syntax.Node) (string, bool) {
+	const allowed = "a URL such as https://api.example.com"
+	v, ok := l.value(n, allowed)
+	switch u, err := url.Parse(v); {
+	case !ok:
+	case err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https":
+		l.errorf(n.Pos, "%s: must be %s", n.Keyword(), allowed)
+	case u.User != nil:
+		l.errorf(n.Pos, "%s: no user and password are allowed in a URL; put them in the credentials file", n.Keyword())
+	default:
+		return strings.TrimRight(v, "/"), true
+	}
+	return "", false
 }

@@ -32,25 +32,21 @@ func (in *Instance) DrainObstacle() string {
 	return ""
 }
 
-func (l *loader) connectionStatements(known map[string]statement, in *instanceBlock) {
-	known["tickle_connections"] = statement{read: l.setFlag(&in.TickleConnections)}
-	known["drain_connections"] = statement{read: func(n *syntax.Node) {
-		d, _ := l.duration(n, allowedDrain+", with unit, or without one in seconds", 0, maxDrain)
-		if err := CheckDrain(d); err != nil {
-			l.errorf(n.Pos, "drain_connections %v", err)
-			return
-		}
-		in.DrainConnections = d
-	}}
+func (l *loader) drainTime(n *syntax.Node) (time.Duration, bool) {
+	d, ok := l.duration(n, allowedDrain+", with unit, or without one in seconds", 0, maxDrain)
+	if err := CheckDrain(d); ok && err != nil {
+		l.errorf(n.Pos, "drain_connections %v", err)
+		return 0, false
+	}
+	return d, ok
 }
 
 // checkConnections warns where drain_connections or tickle_connections cannot work.
 func (l *loader) checkConnections(in *instanceBlock) {
-	written := func(keyword string) Pos { return l.cfg.Written["vrrp_instance "+in.Name+"/"+keyword] }
 	if in.TickleConnections && !in.Shared() {
-		l.warnf(written("tickle_connections"), "tickle_connections: has no effect with vrrp only")
+		l.warnf(l.pos(in, "tickle_connections"), "tickle_connections: has no effect with vrrp only")
 	}
-	switch pos, guard := written("drain_connections"), l.cfg.Raft.Guard; {
+	switch pos, guard := l.pos(in, "drain_connections"), l.cfg.Raft.Guard; {
 	case in.DrainConnections == 0:
 	case in.DrainObstacle() != "":
 		l.warnf(pos, "drain_connections: has no effect, because %s", in.DrainObstacle())

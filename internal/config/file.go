@@ -1,6 +1,8 @@
 package config
 
 import (
+	"strconv"
+
 	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
@@ -15,27 +17,26 @@ func (l *loader) trackFile(n *syntax.Node) {
 		return
 	}
 	f := &File{Pos: n.Pos, Name: name, Weight: 1}
-	seq, written := l.seq, false
+	seq := l.seq
 	l.block = "track_file " + name
-	l.statements(ctxFile, n.Block, map[string]statement{
-		"file": {read: func(n *syntax.Node) {
-			written = true
-			if path, ok := l.path(n); ok {
-				f.Path = path
-			}
-		}},
-		"weight":    {read: l.setWeight(&f.Weight, &f.Reverse, trackFile.maxWeight())},
-		"init_file": {read: func(n *syntax.Node) { l.initFile(n, f) }},
-	})
-	if !written {
+	l.statements(ctxFile, n.Block, f.keywords())
+	if !l.written("file") {
 		l.errorf(n.Pos, "track_file %s: no file; a line file PATH is required", shorten(name))
 	}
 	l.trackers[trackFile][name] = &tracker{pos: n.Pos, seq: seq, weight: f.Weight, reverse: f.Reverse}
 	l.cfg.TrackedFiles = append(l.cfg.TrackedFiles, f)
 }
 
-// initFile reads init_file [VALUE] [overwrite].
-func (l *loader) initFile(n *syntax.Node, f *File) {
+func (f *File) keywords() keywords {
+	return keywords{
+		scalar("file", &f.Path, (*loader).path, strconv.Quote),
+		weight(&f.Weight, &f.Reverse, trackFile.maxWeight()),
+		keyword{name: "init_file", read: f.readInit, text: func() string { return joinWords(strconv.Itoa(f.InitValue), wordIf(f.Overwrite, "overwrite")) }}.shownIf(f.Init),
+	}
+}
+
+// readInit reads init_file [VALUE] [overwrite].
+func (f *File) readInit(l *loader, n *syntax.Node) {
 	f.Init, f.InitValue, f.Overwrite = true, 0, false
 	args := n.Args()
 	if len(args) > 0 && args[0].Text != "overwrite" {

@@ -61,37 +61,31 @@ const (
 	maxHMACWindow          = 300 * time.Second
 )
 
-// hmac reads auth_hmac. A key is never shown.
-func (l *loader) hmac(n *syntax.Node, v *vrrpBlock) {
+// readHMAC reads auth_hmac. A key is never shown.
+func (v *vrrpBlock) readHMAC(l *loader, n *syntax.Node) {
 	l.noMore(n, 0)
 	h := &HMAC{Mode: HMACEnforce}
 	v.HMAC, v.hmacByTime = h, true
 	bad := false
-	l.statements(ctxHMAC, n.Block, map[string]statement{
-		"key": {many: true, read: func(n *syntax.Node) {
+	l.statements(ctxHMAC, n.Block, keywords{
+		{name: "key", many: true, read: func(l *loader, n *syntax.Node) {
 			k, ok := l.hmacKey(n)
 			if slices.ContainsFunc(h.Keys, func(o HMACKey) bool { return o.ID == k.ID }) {
 				l.errorf(n.Pos, "key %d: already defined", k.ID)
 			}
 			h.Keys, bad = append(h.Keys, k), bad || !ok
 		}},
-		"active_key": {read: func(n *syntax.Node) {
+		{name: "active_key", read: func(l *loader, n *syntax.Node) {
 			i, ok := l.integer(n, 1, 255)
 			h.Active, bad = i, bad || !ok
 		}},
-		"time_window": {read: func(n *syntax.Node) {
+		{name: "time_window", read: func(l *loader, n *syntax.Node) {
 			if i, ok := l.integer(n, 1, int(maxHMACWindow/time.Second)); ok {
 				h.Window = time.Duration(i) * time.Second
 			}
 		}},
-		"anti_replay": {read: func(n *syntax.Node) {
-			v.hmacByTime = l.oneOf(n, "time", "monotonic") != "monotonic"
-		}},
-		"mode": {read: func(n *syntax.Node) {
-			if m := l.oneOf(n, string(HMACEnforce), string(HMACPermissive), string(HMACReceiveOnly)); m != "" {
-				h.Mode = HMACMode(m)
-			}
-		}},
+		either("anti_replay", &v.hmacByTime, "monotonic", "time"),
+		enum("mode", &h.Mode, HMACEnforce, HMACPermissive, HMACReceiveOnly),
 	})
 	switch {
 	case bad:
@@ -102,17 +96,6 @@ func (l *loader) hmac(n *syntax.Node, v *vrrpBlock) {
 	case !slices.ContainsFunc(h.Keys, func(k HMACKey) bool { return k.ID == h.Active }):
 		l.errorf(n.Pos, "auth_hmac: active_key %d: there is no such key", h.Active)
 	}
-}
-
-// oneOf reads a word that must be one of those, or "".
-func (l *loader) oneOf(n *syntax.Node, words ...string) string {
-	allowed := strings.Join(words, ", ")
-	s, ok := l.value(n, allowed)
-	if ok && !slices.Contains(words, s) {
-		l.errorf(n.Pos, "%s %s: must be %s", n.Keyword(), shorten(s), allowed)
-		return ""
-	}
-	return s
 }
 
 // hmacKey reads ID and hex:DIGITS, file:PATH or the key itself.
@@ -176,17 +159,17 @@ func (l *loader) resolveHMAC(in *instanceBlock, r *VRRP) {
 	}
 	v := in.vrrp
 	if r.Password != "" {
-		l.warnf(v.positions["authentication"], "authentication: ignored with auth_hmac, as in keepalived")
+		l.warnf(l.pos(in, "authentication"), "authentication: ignored with auth_hmac, as in keepalived")
 		r.Password = ""
 	}
 	if r.Strict && r.HMAC.Mode != HMACEnforce {
-		l.warnf(v.positions["auth_hmac"], "auth_hmac: mode is enforce with vrrp_strict, as in keepalived")
+		l.warnf(l.pos(in, "auth_hmac"), "auth_hmac: mode is enforce with vrrp_strict, as in keepalived")
 		r.HMAC.Mode = HMACEnforce
 	}
 	switch {
 	case !v.hmacByTime:
 		if r.HMAC.Window != 0 {
-			l.warnf(v.positions["auth_hmac"], "auth_hmac: time_window has no effect with anti_replay monotonic")
+			l.warnf(l.pos(in, "auth_hmac"), "auth_hmac: time_window has no effect with anti_replay monotonic")
 		}
 		r.HMAC.Window = 0
 	case r.HMAC.Window == 0:

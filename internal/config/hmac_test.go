@@ -38,7 +38,7 @@ func TestHMAC(t *testing.T) {
 		{"no file", "key 1 file:" + dir + "/none\nactive_key 1", "", "cannot read its file"},
 		{"too much in a file", "key 1 file:" + long + "\nactive_key 1", "", "too long for a key"},
 		{"bad ID", "key 256 " + key + "\nactive_key 1", "", "must be a whole number between 1 and 255"},
-		{"bad mode", "key 1 " + key + "\nactive_key 1\nmode off", "", "mode off: must be enforce, permissive, receive-only"},
+		{"bad mode", "key 1 " + key + "\nactive_key 1\nmode off", "", "mode off: must be enforce, permissive or receive-only"},
 	} {
 		text := "vrrp_instance V {\nvrrp only\ninterface eth0\nvirtual_router_id 9\n" + tt.more + "\nauth_hmac {\n" + tt.block + "\n}\nvirtual_ipaddress {\n10.0.0.9\n}\n}\n"
 		c, diags := config.LoadBytes("x", []byte(text), machine())

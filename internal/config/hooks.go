@@ -1,6 +1,7 @@
 package config
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -62,53 +63,51 @@ type Once struct {
 	Timeout time.Duration
 }
 
-// A hookBlock holds the hooks of a block until the global settings are read.
+// A hookBlock is an instance or a sync group with its hooks.
 type hookBlock struct {
 	pos Pos
 	to  *Hooks
-	// mail and priorities are as written, or nil.
-	mail, priorities *bool
 }
 
-// hookStatements adds the keywords of hooks that instances and sync groups have.
-func (l *loader) hookStatements(known map[string]statement, pos Pos, to *Hooks) {
-	b := &hookBlock{pos: pos, to: to}
-	for keyword, hook := range map[string]**Hook{
-		"notify_master": &to.Master, "notify_backup": &to.Backup, "notify_fault": &to.Fault,
-		"notify_stop": &to.Stop, "notify": &to.Any,
-	} {
-		known[keyword] = l.hook(hook)
+// startHooks gives the hooks of a block the defaults of global_defs.
+func (l *loader) startHooks(pos Pos, to *Hooks) {
+	to.Mail, to.Priorities = l.defaults.mailAll, l.defaults.priorities
+	if l.cfg.isWritten("global_defs", "smtp_alert_vrrp") {
+		to.Mail = l.defaults.mailVRRP
 	}
-	known["smtp_alert"] = l.choice(&b.mail)
-	known["notify_priority_changes"] = l.choice(&b.priorities)
-	l.hookBlocks = append(l.hookBlocks, b)
+	l.hookBlocks = append(l.hookBlocks, hookBlock{pos, to})
 }
 
-// choice reads a flag that also has a global setting.
-func (l *loader) choice(to **bool) statement {
-	return statement{read: func(n *syntax.Node) {
-		if v, ok := l.flag(n); ok {
-			*to = &v
+// keywords are those of an instance, or of a sync group.
+func (h *Hooks) keywords(instance bool) keywords {
+	ks := keywords{hook("notify_master", &h.Master), hook("notify_backup", &h.Backup), hook("notify_fault", &h.Fault), hook("notify_stop", &h.Stop)}
+	priorities := flag("notify_priority_changes", &h.Priorities)
+	if instance {
+		deleted := hook("notify_deleted", &h.Deleted)
+		readCommand := deleted.read
+		deleted.show = func(s *shower) { s.value(h.Deleted.text()) }
+		deleted.read = func(l *loader, n *syntax.Node) {
+			if h.TellDeleted = true; len(n.Args()) > 0 {
+				readCommand(l, n)
+			}
 		}
-	}}
+		ks = append(ks, deleted.shownIf(h.TellDeleted), hook("notify_master_rx_lower_pri", &h.LowerPriority))
+		priorities = priorities.inherits("vrrp_notify_priority_changes")
+	}
+	return append(ks, hook("notify", &h.Any), priorities, flag("smtp_alert", &h.Mail))
 }
 
-// instanceHookStatements also adds the hook keywords that only instances have.
-func (l *loader) instanceHookStatements(known map[string]statement, pos Pos, to *Hooks) {
-	l.hookStatements(known, pos, to)
-	known["notify_master_rx_lower_pri"] = l.hook(&to.LowerPriority)
-	deleted := l.hook(&to.Deleted)
-	known["notify_deleted"] = statement{many: true, read: func(n *syntax.Node) {
-		to.TellDeleted = true
-		if len(n.Args()) > 0 {
-			deleted.read(n)
-		}
-	}}
+// text is a hook as it is written after its keyword.
+func (h *Hook) text() string {
+	if h == nil {
+		return ""
+	}
+	return joinWords(quoteCommand(h.Argv), h.User, h.Group)
 }
 
-// hook reads a line KEYWORD "COMMAND" [USER [GROUP]]. Of several the first one counts.
-func (l *loader) hook(to **Hook) statement {
-	return statement{many: true, read: func(n *syntax.Node) {
+// hook declares a line KEYWORD "COMMAND" [USER [GROUP]]. Of several the first one counts.
+func hook(name string, to **Hook) keyword {
+	return keyword{name: name, many: true, command: true, text: (*to).text, read: func(l *loader, n *syntax.Node) {
 		if *to != nil {
 			l.warnf(n.Pos, "%s: already set at %s; the first one counts, as in keepalived", n.Keyword(), (*to).Pos)
 			return
@@ -136,64 +135,63 @@ func (l *loader) hook(to **Hook) statement {
 	}}
 }
 
-// onceStatements adds startup_script or shutdown_script, and its timeout.
-func (l *loader) onceStatements(known map[string]statement, keyword string, to *Once) {
-	known[keyword] = l.hook(&to.Hook)
-	known[keyword+"_timeout"] = statement{read: func(n *syntax.Node) {
+// keywords are startup_script or shutdown_script, and its timeout.
+func (o *Once) keywords(name string) keywords {
+	return keywords{hook(name, &o.Hook), scalar(name+"_timeout", &o.Timeout, func(l *loader, n *syntax.Node) (time.Duration, bool) {
 		if args := n.Args(); len(args) > 0 {
 			if d, ok := parseSeconds(args[0].Text); ok && (d < time.Second || d > 1000*time.Second) {
-				l.takenAs(n, args[0].Text, formatSeconds(to.Timeout))
-				return
+				l.takenAs(n, args[0].Text, formatSeconds(o.Timeout))
+				return 0, false
 			}
 		}
-		l.setSeconds(&to.Timeout, "1", "1000")(n)
-	}}
+		return l.seconds(n, "1", "1000")
+	}, formatSeconds).shownIf(o.Hook != nil)}
 }
 
-// fifoStatements adds a FIFO and the script that reads it.
-func (l *loader) fifoStatements(known map[string]statement, keyword string, f *FIFO) {
-	known[keyword] = statement{read: func(n *syntax.Node) {
-		args := n.Args()
-		if len(args) == 0 {
-			l.errorf(n.Pos, "%s: missing value; must be an absolute path, and a user and a group if wanted", keyword)
-			return
+// fifoKeywords are the two FIFOs and the scripts that read them. Those of the file come first.
+func fifoKeywords(c *Config, d *defaults) (ks keywords) {
+	for _, f := range slices.Concat(c.FIFOs, []*FIFO{&d.notifyFIFO, &d.vrrpFIFO}) {
+		if !ks.has(f.Keyword) {
+			pipe := keyword{name: f.Keyword, read: f.read, text: func() string { return joinWords(f.Path, f.User, f.Group) }}
+			pipe.command = f.Keyword == "notify_fifo" // a reload reports no value of a notify keyword
+			ks = append(ks, pipe, hook(f.Keyword+"_script", &f.Script))
 		}
-		path, ok := l.absolute(n, args[0].Text)
-		if !ok {
-			return
-		}
-		for _, other := range l.cfg.FIFOs {
-			if other != f && other.Path == path {
-				l.errorf(n.Pos, "%s %s: already used at %s; must be another path", keyword, shorten(path), other.Pos)
-				return
-			}
-		}
-		l.noMore(n, 3)
-		if f.Path == "" {
-			l.cfg.FIFOs = append(l.cfg.FIFOs, f)
-		}
-		f.Pos, f.Keyword, f.Path, f.User, f.Group = n.Pos, keyword, path, "", ""
-		if len(args) > 1 {
-			f.User = args[1].Text
-		}
-		if len(args) > 2 {
-			f.Group = strings.TrimPrefix(args[2].Text, ":")
-		}
-	}}
-	known[keyword+"_script"] = l.hook(&f.Script)
-}
-
-// resolveHooks applies the global settings to the hooks and checks that each hook can run.
-func (l *loader) resolveHooks() {
-	for _, b := range l.hookBlocks {
-		b.to.Mail = chosen(b.mail, l.mailVRRP, l.mailAll)
-		b.to.Priorities = chosen(b.priorities, l.priorities)
 	}
-	for _, f := range []*FIFO{&l.notifyFIFO, &l.vrrpFIFO} {
+	return ks
+}
+
+// read reads PATH [USER [GROUP]].
+func (f *FIFO) read(l *loader, n *syntax.Node) {
+	args := n.Args()
+	if len(args) == 0 {
+		l.errorf(n.Pos, "%s: missing value; must be an absolute path, and a user and a group if wanted", f.Keyword)
+		return
+	}
+	path, ok := l.absolute(n, args[0].Text)
+	if !ok {
+		return
+	}
+	for _, other := range l.cfg.FIFOs {
+		if other != f && other.Path == path {
+			l.errorf(n.Pos, "%s %s: already used at %s; must be another path", f.Keyword, shorten(path), other.Pos)
+			return
+		}
+	}
+	l.noMore(n, 3)
+	if f.Path == "" {
+		l.cfg.FIFOs = append(l.cfg.FIFOs, f)
+	}
+	owner := append(texts(args[1:]), "", "")
+	f.Pos, f.Path, f.User, f.Group = n.Pos, path, owner[0], strings.TrimPrefix(owner[1], ":")
+}
+
+// resolveHooks checks that each hook can run.
+func (l *loader) resolveHooks() {
+	for _, f := range []*FIFO{&l.defaults.notifyFIFO, &l.defaults.vrrpFIFO} {
 		switch {
 		case f.Path == "" && f.Script != nil:
 			l.warnf(f.Script.Pos, "%s: has no effect without %s", f.Script.Keyword, strings.TrimSuffix(f.Script.Keyword, "_script"))
-			l.hooks = without(l.hooks, f.Script)
+			l.hooks = slices.DeleteFunc(l.hooks, func(h *Hook) bool { return h == f.Script })
 		case f.Path != "" && f.User != "" && !l.knownUser(f.User, f.Group):
 			l.warnf(f.Pos, "the user or group of %s does not exist; the daemon's user will own the FIFO", shorten(f.Path))
 			f.User, f.Group = "", ""
@@ -203,25 +201,6 @@ func (l *loader) resolveHooks() {
 		l.checkHook(h)
 	}
 	l.checkMail()
-}
-
-// chosen returns the first flag that is set in the file, or false.
-func chosen(all ...*bool) bool {
-	for _, b := range all {
-		if b != nil {
-			return *b
-		}
-	}
-	return false
-}
-
-func without(hooks []*Hook, drop *Hook) (rest []*Hook) {
-	for _, h := range hooks {
-		if h != drop {
-			rest = append(rest, h)
-		}
-	}
-	return rest
 }
 
 func (l *loader) knownUser(user, group string) bool {

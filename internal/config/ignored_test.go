@@ -69,7 +69,7 @@ var lists = map[string]string{
 // package, or the keyword is known to act here.
 func TestNothingIsAcceptedAndIgnored(t *testing.T) {
 	read := selectedOutside(t)
-	fields := config.Fields()
+	fields := config.Fields(t)
 	for _, all := range []map[string][]string{config.Supported(), config.SupportedVRRP()} {
 		for block, keywords := range all {
 			for _, k := range keywords {

@@ -2,7 +2,7 @@ package config
 
 import (
 	"cmp"
-	"maps"
+	"slices"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/config/syntax"
@@ -14,18 +14,12 @@ const defaultScriptInterval = time.Second
 // instanceBlock is an instance with what is needed until all blocks are read.
 type instanceBlock struct {
 	*Instance
-	end             Pos           // of the block
-	garp            []func(*GARP) // the instance's own settings over the global ones
-	vrrp            *vrrpBlock    // nil: off
-	advertPos       Pos
-	interfacePos    Pos
-	vridPos         Pos
-	priorityWritten bool
-	noPreemptPos    Pos
-	preemptDelayPos Pos
-	noAddresses     bool
-	vmacAddr        bool // use_vmac_addr
-	tracked         trackLines
+	end          Pos        // of the block
+	vrrp         *vrrpBlock // nil: off
+	noPreemptPos Pos
+	noAddresses  bool
+	vmacAddr     bool // use_vmac_addr
+	tracked      trackLines
 }
 
 func (l *loader) vrrpInstance(n *syntax.Node) {
@@ -39,14 +33,14 @@ func (l *loader) vrrpInstance(n *syntax.Node) {
 	}
 	l.instanceNames[name] = n.Pos
 
-	in := &instanceBlock{end: n.End, Instance: &Instance{Pos: n.Pos, Name: name, Priority: 100, AdvertInt: time.Second, OnAnnounceFailure: FailureTransfer}, tracked: trackLines{}}
-	known := l.instanceStatements(in)
+	in := &instanceBlock{end: n.End, Instance: &Instance{Pos: n.Pos, Name: name, Priority: 100, AdvertInt: time.Second, OnAnnounceFailure: FailureTransfer, GARP: l.cfg.Global.GARP}, tracked: trackLines{}}
+	l.startHooks(in.Pos, &in.Hooks)
 	if mode, pos := l.vrrpMode(n.Block); mode != "" {
-		in.vrrp = &vrrpBlock{VRRP: VRRP{Pos: cmp.Or(pos, n.Pos), Mode: mode, TTL: 255}, positions: map[string]Pos{}}
-		maps.Copy(known, l.vrrpStatements(in.vrrp))
+		in.vrrp = &vrrpBlock{VRRP: l.defaults.vrrp}
+		in.vrrp.Pos, in.vrrp.Mode = cmp.Or(pos, n.Pos), mode
 	}
 	l.block = "vrrp_instance " + name
-	l.statements(ctxInstance, n.Block, known)
+	l.statements(ctxInstance, n.Block, in.keywords())
 	if len(in.Addresses) > 1 {
 		// virtual_ipaddress first, whatever the order in the file.
 		var first, excluded []Address
@@ -63,90 +57,76 @@ func (l *loader) vrrpInstance(n *syntax.Node) {
 	l.cfg.Instances = append(l.cfg.Instances, in.Instance)
 }
 
-func (l *loader) instanceStatements(in *instanceBlock) map[string]statement {
-	known := map[string]statement{
-		"interface": {read: func(n *syntax.Node) {
-			in.interfacePos = n.Pos
-			if v, ok := l.value(n, "an interface name"); ok && l.interfaceName(n.Pos, "interface", v) {
-				in.Interface = v
-			}
-		}},
-		"state": {many: true, read: func(n *syntax.Node) {
-			v, ok := l.value(n, "MASTER or BACKUP")
-			if in.InitialState != "" && ok && v != in.InitialState {
-				l.warnf(n.Pos, "state: both MASTER and BACKUP are written; MASTER counts, as in keepalived")
-				v = "MASTER"
-			}
-			if ok && v != "MASTER" && v != "BACKUP" {
-				l.warnf(n.Pos, "state %s: taken as BACKUP, as in keepalived; must be MASTER or BACKUP", shorten(v))
-				v = "BACKUP"
-			}
-			in.InitialState = v
-		}},
-		"virtual_router_id": {read: func(n *syntax.Node) {
-			in.vridPos = n.Pos
-			if v, ok := l.integer(n, 1, 255); ok {
-				in.VirtualRouterID = v
-			}
-		}},
-		"priority": {read: func(n *syntax.Node) {
-			in.priorityWritten = true
-			if v, ok := l.integer(n, 1, 255); ok {
-				in.Priority = v
-			}
-		}},
-		"advert_int": {read: func(n *syntax.Node) {
-			in.advertPos = n.Pos
-			before := len(l.diags)
-			l.setSeconds(&in.AdvertInt, "0.01", "255")(n)
-			if in.vrrp == nil {
-				l.excuse(l.since(before))
-			}
-		}},
-		"vrrp": {read: l.readVRRPMode},
-		"virtual_ipaddress": {block: true, many: true, read: func(n *syntax.Node) {
-			in.Addresses = append(in.Addresses, l.addresses(n, false)...)
-		}},
-		"virtual_ipaddress_excluded": {block: true, many: true, read: func(n *syntax.Node) {
-			in.Addresses = append(in.Addresses, l.addresses(n, true)...)
-		}},
-		"virtual_routes":       {block: true, many: true, read: l.routes(&in.Routes)},
-		"virtual_rules":        {block: true, many: true, read: l.rules(&in.Rules)},
-		"promote_secondaries":  {read: l.noValue}, // always so
-		"no_virtual_ipaddress": {read: l.setBareFlag(&in.noAddresses)},
-		"nopreempt": {read: func(n *syntax.Node) {
-			l.noValue(n)
-			in.NoPreempt, in.noPreemptPos = true, n.Pos
-		}},
-		"preempt": {read: func(n *syntax.Node) {
-			l.noValue(n)
-			in.NoPreempt, in.noPreemptPos = false, n.Pos
-		}},
-		"preempt_delay": {read: func(n *syntax.Node) {
-			in.preemptDelayPos = n.Pos
-			l.setSeconds(&in.PreemptDelay, "0", "1000")(n)
-		}},
-		"dont_track_primary": {read: l.setBareFlag(&in.DontTrackPrimary)},
-		"use_vmac": {read: func(n *syntax.Node) {
-			l.noMore(n, 2)
-			var words []string
-			for _, a := range n.Args()[:min(len(n.Args()), 2)] {
-				words = append(words, a.Text)
-			}
-			in.VMAC = l.useVMAC(n.Pos, words)
-		}},
-		"no_accept": {read: l.setBareFlag(&in.NoAccept)},
-		"accept": {read: func(n *syntax.Node) {
-			accept := false
-			l.setBareFlag(&accept)(n)
-			in.NoAccept = in.NoAccept && !accept
-		}},
-		"use_vmac_addr": {read: l.setBareFlag(&in.vmacAddr)},
+// pos returns where an instance has a keyword, or the zero Pos.
+func (l *loader) pos(in *instanceBlock, keyword string) Pos {
+	return l.cfg.Written["vrrp_instance "+in.Name+"/"+keyword]
+}
+
+func shownInstance(in *Instance) (string, keywords) {
+	block := instanceBlock{Instance: in}
+	if in.VRRP != nil {
+		block.vrrp = &vrrpBlock{VRRP: *in.VRRP}
 	}
-	l.trackStatements(known, in.tracked)
-	l.garpStatements(known, "", &GARP{}, &in.garp)
-	l.instanceHookStatements(known, in.Pos, &in.Hooks)
-	l.announceStatements(known, in)
-	l.connectionStatements(known, in)
-	return known
+	return in.Name, block.keywords()
+}
+
+func (in *instanceBlock) keywords() keywords {
+	mode, vrrp := VRRPMode("off"), keywords(nil)
+	if in.vrrp != nil {
+		mode, vrrp = in.vrrp.Mode, in.vrrp.keywords()
+	}
+	return slices.Concat(keywords{
+		enum("vrrp", &mode, "off", VRRPHybrid, VRRPOnly), // only checked here: vrrpMode has found the value
+		{name: "state", many: true, read: in.readState, text: func() string { return in.InitialState }},
+		interfaceWord("interface", &in.Interface, "an interface name").inherits("default_interface"),
+		number("virtual_router_id", &in.VirtualRouterID, 1, 255),
+		number("priority", &in.Priority, 1, 255),
+		scalar("advert_int", &in.AdvertInt, in.advertInt, formatSeconds),
+		bareFlag("nopreempt", &in.NoPreempt).at(&in.noPreemptPos),
+		opposite("preempt", &in.NoPreempt).at(&in.noPreemptPos),
+		seconds("preempt_delay", &in.PreemptDelay, "0", "1000"),
+		bareFlag("dont_track_primary", &in.DontTrackPrimary),
+		bareFlag("no_accept", &in.NoAccept),
+		opposite("accept", &in.NoAccept),
+		keyword{name: "use_vmac", read: in.readVMAC, show: func(s *shower) { s.value(joinWords(in.VMAC.Name, in.VMAC.Address.String())) }}.shownIf(in.VMAC != nil),
+		bareFlag("use_vmac_addr", &in.vmacAddr),
+		bareFlag("no_virtual_ipaddress", &in.noAddresses),
+		{name: "promote_secondaries", read: (*loader).noValue}, // always so
+		scalar("drain_connections", &in.DrainConnections, (*loader).drainTime, formatSeconds).shownIf(in.DrainConnections > 0),
+		flag("tickle_connections", &in.TickleConnections),
+		enum("on_announce_failure", &in.OnAnnounceFailure, FailureTransfer, FailureKeep, FailureFault).shownIf(in.NeedsAnnouncers()),
+		in.announceKeyword(),
+	}, in.GARP.keywords(""), vrrp, keywords{
+		addressList("virtual_ipaddress", &in.Addresses, false),
+		addressList("virtual_ipaddress_excluded", &in.Addresses, true),
+		routeList("virtual_routes", &in.Routes),
+		ruleList("virtual_rules", &in.Rules),
+	}, in.tracked.keywords(in.Instance), in.Hooks.keywords(true))
+}
+
+func (in *instanceBlock) readState(l *loader, n *syntax.Node) {
+	v, ok := l.value(n, "MASTER or BACKUP")
+	if in.InitialState != "" && ok && v != in.InitialState {
+		l.warnf(n.Pos, "state: both MASTER and BACKUP are written; MASTER counts, as in keepalived")
+		v = "MASTER"
+	}
+	if ok && v != "MASTER" && v != "BACKUP" {
+		l.warnf(n.Pos, "state %s: taken as BACKUP, as in keepalived; must be MASTER or BACKUP", shorten(v))
+		v = "BACKUP"
+	}
+	in.InitialState = v
+}
+
+func (in *instanceBlock) advertInt(l *loader, n *syntax.Node) (time.Duration, bool) {
+	before := len(l.diags)
+	d, ok := l.seconds(n, "0.01", "255")
+	if in.vrrp == nil {
+		l.excuse(l.since(before))
+	}
+	return d, ok
+}
+
+func (in *instanceBlock) readVMAC(l *loader, n *syntax.Node) {
+	l.noMore(n, 2)
+	in.VMAC = l.useVMAC(n.Pos, texts(n.Args()[:min(len(n.Args()), 2)]))
 }

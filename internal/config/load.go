@@ -134,29 +134,23 @@ type loader struct {
 	// interfaces caches the answers of Options.InterfaceExists.
 	interfaces map[string]bool
 
-	// declared, if not nil, collects the statements of each block that is read.
-	declared keywordTable
+	defaults *defaults
+	// speaksVRRP is true if any instance does.
+	speaksVRRP bool
 
 	// block is the one that is read, such as "vrrp_instance VI_1".
 	block string
 	// seq numbers statements in the order they are read, across files.
-	seq                     int
-	defaultInterfaceWritten bool
-	scripts                 map[string]*scriptBlock
-	trackers                map[trackBlock]map[string]*tracker
-	instances               []*instanceBlock
-	globalVRRP              [][]*syntax.Node // VRRP settings of each global_defs
-	instanceNames           map[string]Pos
-	syncGroups              []*syncGroup
-	unprioritized           map[bool]uint32 // number of rules without a priority so far; the key is true for IPv6
-	announcerBlocks         map[Announcement]map[string]*announcerBlock
+	seq             int
+	trackers        map[trackBlock]map[string]*tracker
+	instances       []*instanceBlock
+	instanceNames   map[string]Pos
+	syncGroups      []*syncGroup
+	unprioritized   map[bool]uint32 // number of rules without a priority so far; the key is true for IPv6
+	announcerBlocks map[Announcement]map[string]*announcerBlock
 
-	hooks                []*Hook // all that were read
-	hookBlocks           []*hookBlock
-	notifyFIFO, vrrpFIFO FIFO
-	// mailAll, mailVRRP and priorities are the global settings, or nil.
-	mailAll, mailVRRP, priorities *bool
-	mailUser                      Pos // position of smtp_user or smtp_password_file, whichever comes first
+	hooks      []*Hook // all that were read
+	hookBlocks []hookBlock
 }
 
 func newLoader(opt Options) *loader {
@@ -170,7 +164,7 @@ func newLoader(opt Options) *loader {
 		opt:           opt,
 		interfaces:    map[string]bool{},
 		cfg:           Default(opt.HostName),
-		scripts:       map[string]*scriptBlock{},
+		defaults:      newDefaults(),
 		trackers:      map[trackBlock]map[string]*tracker{trackScript: {}, trackProcess: {}, trackFile: {}},
 		instanceNames: map[string]Pos{}, unprioritized: map[bool]uint32{},
 		announcerBlocks: map[Announcement]map[string]*announcerBlock{},
@@ -191,8 +185,20 @@ func (l *loader) load(tree *syntax.Tree, problems []syntax.Problem) (*Config, []
 	}
 	l.cfg.Files = tree.Files
 
-	known := l.rootStatements()
-	l.statements(ctxRoot, tree.Nodes, known)
+	// global_defs has the defaults of other blocks wherever it stands, so it is read first.
+	var global, rest []*syntax.Node
+	for _, n := range tree.Nodes {
+		if n.Keyword() == "global_defs" {
+			global = append(global, n)
+			continue
+		}
+		rest = append(rest, n)
+		if mode, _ := l.vrrpMode(n.Block); mode != "" && n.Keyword() == "vrrp_instance" {
+			l.speaksVRRP = true
+		}
+	}
+	known := rootKeywords(l.cfg)
+	l.statements(ctxRoot, append(global, rest...), known)
 	if !anyKnown(tree.Nodes, known) && !HasErrors(l.diags) && len(tree.Files) > 0 {
 		l.diags = nil // each line is unknown
 		l.errorf(Pos{File: tree.Files[0], Line: 1}, "no known block, such as vrrp_instance or raft: the file is empty or is not a configuration file")
@@ -212,26 +218,28 @@ func (l *loader) load(tree *syntax.Tree, problems []syntax.Problem) (*Config, []
 	return l.cfg, l.diags
 }
 
-func (l *loader) rootStatements() map[string]statement {
-	return map[string]statement{
-		"global_defs":              {block: true, many: true, read: l.globalDefs},
-		"interface_up_down_delays": {block: true, many: true, read: l.interfaceDelays},
-		"track_file":               {block: true, many: true, read: l.trackFile},
-		"vrrp_track_file":          {block: true, many: true, read: l.trackFile},
-		"track_process":            {block: true, many: true, read: l.trackProcess},
-		"vrrp_track_process":       {block: true, many: true, read: l.trackProcess},
-		"vrrp_script":              {block: true, many: true, read: l.vrrpScript},
-		"vrrp_instance":            {block: true, many: true, read: l.vrrpInstance},
-		"vrrp_sync_group":          {block: true, many: true, read: l.vrrpSyncGroup},
-		"static_ipaddress": {block: true, many: true, read: func(n *syntax.Node) {
-			l.cfg.Static.Addresses = append(l.cfg.Static.Addresses, l.addresses(n, false)...)
-		}},
-		"static_routes": {block: true, many: true, read: l.routes(&l.cfg.Static.Routes)},
-		"static_rules":  {block: true, many: true, read: l.rules(&l.cfg.Static.Rules)},
-		"track_group":   {block: true, many: true, read: l.trackGroup},
-		"raft":          {block: true, read: l.raft},
-		"cloud":         {block: true, many: true, read: l.cloud},
-		"bgp":           {block: true, many: true, read: l.bgp},
-		"probe":         {block: true, many: true, read: l.probe},
+func rootKeywords(c *Config) keywords {
+	processes := namedBlocks("vrrp_track_process", c.Processes, (*loader).trackProcess, func(p *Process) (string, keywords) { return p.Name, p.keywords() })
+	files := namedBlocks("track_file", c.TrackedFiles, (*loader).trackFile, func(f *File) (string, keywords) { return f.Name, f.keywords() })
+	return keywords{
+		{name: "global_defs", block: true, many: true, read: (*loader).globalDefs, show: c.showGlobalDefs},
+		singleBlock("raft", (*loader).raft, func() keywords { return raftKeywords(&c.Raft, &c.Mail) }),
+		namedBlocks("vrrp_script", c.Scripts, (*loader).vrrpScript, func(s *Script) (string, keywords) { return s.Name, s.keywords() }),
+		processes, processes.alias("track_process"),
+		files, files.alias("vrrp_track_file"),
+		lineList("interface_up_down_delays", c.InterfaceDelays, (*loader).interfaceDelays, func(d InterfaceDelay) (string, Pos) {
+			return joinWords(d.Name, formatSeconds(d.Down), formatSeconds(d.Up)), d.Pos
+		}),
+		namedBlocks("cloud", c.Clouds, (*loader).cloud, func(c *Cloud) (string, keywords) { return c.Settings.Name, c.keywords() }),
+		namedBlocks("bgp", c.BGPs, (*loader).bgp, func(b *BGP) (string, keywords) { return b.Settings.Name, b.keywords() }),
+		namedBlocks("probe", c.Probes, (*loader).probe, func(p *Probe) (string, keywords) { return p.Name, p.keywords() }),
+		namedBlocks("vrrp_instance", c.Instances, (*loader).vrrpInstance, shownInstance),
+		namedBlocks("vrrp_sync_group", c.SyncGroups, (*loader).vrrpSyncGroup, c.shownSyncGroup),
+		namedBlocks("track_group", c.TrackGroups, (*loader).trackGroup, func(g *TrackGroup) (string, keywords) {
+			return g.Name, keywords{{show: func(s *shower) { s.item("group "+inBraces(g.Instances), g.Pos) }}}
+		}),
+		addressList("static_ipaddress", &c.Static.Addresses, false),
+		routeList("static_routes", &c.Static.Routes),
+		ruleList("static_rules", &c.Static.Rules),
 	}
 }

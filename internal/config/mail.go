@@ -1,6 +1,8 @@
 package config
 
 import (
+	"cmp"
+	"fmt"
 	"net"
 	"net/mail"
 	"strconv"
@@ -44,100 +46,85 @@ type Mail struct {
 // defaultMailPort is that of SMTP (RFC 5321).
 const defaultMailPort = "25"
 
-func (l *loader) mailStatements(known map[string]statement) {
-	m := &l.cfg.Mail
-	address := func(n *syntax.Node, w syntax.Word) (mail.Address, bool) {
-		a, err := mail.ParseAddress(w.Text)
-		if err != nil {
-			// keepalived sends to names without a host, too.
-			if validNodeID(w.Text) {
-				return mail.Address{Address: w.Text}, true
+// keywords are those of global_defs. The raft block has the ones that keepalived lacks.
+func (m *Mail) keywords() keywords {
+	return keywords{
+		keyword{name: "notification_email", block: true, many: true, read: m.readTo, text: func() string {
+			var to []string
+			for _, a := range m.To {
+				to = append(to, mailText(a))
 			}
-			l.warnf(w.Pos, "%s %s: not a mail address, ignored; must be NAME@HOST, or \"Name <NAME@HOST>\"", n.Keyword(), shorten(w.Text))
-			return mail.Address{}, false
-		}
-		return *a, true
+			return inBraces(to)
+		}}.shownIf(len(m.To) > 0),
+		scalar("notification_email_from", &m.From, func(l *loader, n *syntax.Node) (a mail.Address, ok bool) {
+			if _, ok = l.value(n, "a mail address"); ok {
+				a, ok = l.mailAddress(n, n.Args()[0])
+			}
+			return a, ok
+		}, mailText),
+		scalar("smtp_server", &m.Server, (*loader).mailServer, func(server string) string {
+			host, port, _ := net.SplitHostPort(server) // it was joined here, or is ""
+			return joinWords(host, port)
+		}),
+		seconds("smtp_connect_timeout", &m.Timeout, "0.001", "4294"),
+		word("smtp_helo_name", &m.HELO, "a name"),
+		bareFlag("no_email_faults", &m.NoFaults),
 	}
-	known["notification_email"] = statement{block: true, many: true, read: func(n *syntax.Node) {
-		for _, line := range n.Block {
-			for _, w := range line.Words {
-				if a, ok := address(n, w); ok {
-					m.To = append(m.To, a)
-				}
-			}
-		}
-	}}
-	known["notification_email_from"] = statement{read: func(n *syntax.Node) {
-		if _, ok := l.value(n, "a mail address"); ok {
-			if a, ok := address(n, n.Args()[0]); ok {
-				m.From = a
-			}
-		}
-	}}
-	known["smtp_server"] = statement{read: func(n *syntax.Node) {
-		args := n.Args()
-		if len(args) == 0 {
-			l.errorf(n.Pos, "smtp_server: missing value; must be a host, and a port if wanted")
-			return
-		}
-		l.noMore(n, 2)
-		host, port := args[0].Text, defaultMailPort
-		if len(args) > 1 {
-			port = args[1].Text
-		}
-		if v, err := strconv.ParseUint(port, 10, 16); err != nil || v == 0 {
-			l.errorf(n.Pos, "smtp_server %s %s: must be a host and a port between 1 and 65535", shorten(host), shorten(port))
-			return
-		}
-		m.Server = net.JoinHostPort(host, port)
-	}}
-	known["smtp_connect_timeout"] = statement{read: l.setSeconds(&m.Timeout, "0.001", "4294")}
-	known["smtp_helo_name"] = statement{read: func(n *syntax.Node) {
-		if v, ok := l.value(n, "a name"); ok {
-			m.HELO = v
-		}
-	}}
-	known["smtp_alert"] = l.choice(&l.mailAll)
-	known["smtp_alert_vrrp"] = l.choice(&l.mailVRRP)
-	known["no_email_faults"] = statement{read: l.setBareFlag(&m.NoFaults)}
 }
 
-// raftMailStatements adds the mail keywords that keepalived does not have.
-func (l *loader) raftMailStatements(known map[string]statement) {
-	m := &l.cfg.Mail
-	known["smtp_tls"] = statement{read: func(n *syntax.Node) {
-		const allowed = "auto, starttls, tls or off"
-		v, ok := l.value(n, allowed)
-		switch t := MailTLS(v); {
-		case !ok:
-		case t == TLSAuto, t == TLSRequired, t == TLSImplicit, t == TLSOff:
-			m.TLS = t
-		default:
-			l.errorf(n.Pos, "smtp_tls %s: must be %s", shorten(v), allowed)
+func (m *Mail) readTo(l *loader, n *syntax.Node) {
+	for _, line := range n.Block {
+		for _, w := range line.Words {
+			if a, ok := l.mailAddress(n, w); ok {
+				m.To = append(m.To, a)
+			}
 		}
-	}}
-	known["smtp_user"] = statement{read: func(n *syntax.Node) {
-		if v, ok := l.value(n, "a name"); ok {
-			m.User = v
-			l.mailUser = n.Pos
-		}
-	}}
-	known["smtp_password_file"] = statement{read: func(n *syntax.Node) {
-		l.setPath(&m.PasswordFile)(n)
-		if l.mailUser == (Pos{}) {
-			l.mailUser = n.Pos
-		}
-	}}
+	}
+}
+
+func (l *loader) mailAddress(n *syntax.Node, w syntax.Word) (mail.Address, bool) {
+	if a, err := mail.ParseAddress(w.Text); err == nil {
+		return *a, true
+	}
+	if validNodeID(w.Text) { // keepalived sends to names without a host, too
+		return mail.Address{Address: w.Text}, true
+	}
+	l.warnf(w.Pos, "%s %s: not a mail address, ignored; must be NAME@HOST, or \"Name <NAME@HOST>\"", n.Keyword(), shorten(w.Text))
+	return mail.Address{}, false
+}
+
+// mailText is a mail address as a word of a file.
+func mailText(a mail.Address) string {
+	if a.Name == "" {
+		return a.Address
+	}
+	return fmt.Sprintf("\"%s <%s>\"", a.Name, a.Address)
+}
+
+// mailServer reads HOST [PORT].
+func (l *loader) mailServer(n *syntax.Node) (string, bool) {
+	if len(n.Args()) == 0 {
+		l.errorf(n.Pos, "smtp_server: missing value; must be a host, and a port if wanted")
+		return "", false
+	}
+	l.noMore(n, 2)
+	words := append(texts(n.Args()), defaultMailPort)
+	host, port := words[0], words[1]
+	if v, err := strconv.ParseUint(port, 10, 16); err != nil || v == 0 {
+		l.errorf(n.Pos, "smtp_server %s %s: must be a host and a port between 1 and 65535", shorten(host), shorten(port))
+		return "", false
+	}
+	return net.JoinHostPort(host, port), true
 }
 
 // checkMail says why mail that is asked for would not be sent.
 func (l *loader) checkMail() {
-	m := l.cfg.Mail
+	m, user := l.cfg.Mail, cmp.Or(l.cfg.Written["raft/smtp_user"], l.cfg.Written["raft/smtp_password_file"])
 	if (m.User == "") != (m.PasswordFile == "") {
-		l.errorf(l.mailUser, "smtp_user and smtp_password_file: one of them is missing; must be both or none")
+		l.errorf(user, "smtp_user and smtp_password_file: one of them is missing; must be both or none")
 	}
 	if m.User != "" && m.TLS == TLSOff {
-		l.errorf(l.mailUser, "smtp_user: with smtp_tls off the password would be sent in clear; must be auto, starttls or tls")
+		l.errorf(user, "smtp_user: with smtp_tls off the password would be sent in clear; must be auto, starttls or tls")
 	}
 	for _, b := range l.hookBlocks {
 		if HasErrors(l.diags) || !b.to.Mail || m.Server != "" && len(m.To) > 0 {

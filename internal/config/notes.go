@@ -20,9 +20,8 @@ func (l *loader) notef(pos Pos, format string, args ...any) {
 var harmless = []string{onlyVRRP, noVRRPGarp, noFirewall, noLVS, noTuning, alwaysChecked, separately, linkState, alwaysSo, firstRun}
 
 // inert reports whether a supported keyword changes nothing in a block with these statements.
-func inert(keyword string, known map[string]statement) bool {
-	_, speaksVRRP := known["version"]
-	return keyword == "advert_int" && !speaksVRRP ||
+func inert(keyword string, known keywords) bool {
+	return keyword == "advert_int" && !known.has("version") ||
 		slices.Contains([]string{"promote_secondaries", "no_virtual_ipaddress", "sync_group_tracking_weight"}, keyword)
 }
 

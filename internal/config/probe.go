@@ -36,38 +36,31 @@ func (l *loader) probe(n *syntax.Node) {
 		return
 	}
 	p := &Probe{Pos: n.Pos, Name: name, Response: ProbeTCP}
-	listenWritten := false
-	l.statements(ctxProbe, n.Block, map[string]statement{
-		"listen": {read: func(n *syntax.Node) {
-			listenWritten = true
-			const allowed = "ADDRESS:PORT, such as 0.0.0.0:61000, or :61000 for all addresses of both families"
-			v, ok := l.value(n, allowed)
-			if !ok {
-				return
-			}
-			if strings.HasPrefix(v, ":") {
-				v = "[::]" + v
-			}
-			at, err := netip.ParseAddrPort(v)
-			if err != nil || at.Port() == 0 || at.Addr().IsMulticast() || at.Addr().Is4In6() {
-				l.errorf(n.Pos, "listen %s: must be %s", shorten(n.Args()[0].Text), allowed)
-				return
-			}
-			p.Listen = at
-		}},
-		"response": {read: func(n *syntax.Node) {
-			if v := l.oneOf(n, string(ProbeTCP), string(ProbeHTTP)); v != "" {
-				p.Response = ProbeResponse(v)
-			}
-		}},
-	})
-	if !listenWritten {
+	l.statements(ctxProbe, n.Block, p.keywords())
+	if !l.written("listen") {
 		l.errorf(n.Pos, "probe %s: no listen; a line listen ADDRESS:PORT is required", shorten(name))
 	}
 	if i := slices.IndexFunc(l.cfg.Probes, func(o *Probe) bool { return samePort(o.Listen, p.Listen) }); i >= 0 {
 		l.errorf(n.Pos, "probe %s: listens where probe %s does; must be another port", shorten(name), shorten(l.cfg.Probes[i].Name))
 	}
 	l.cfg.Probes = append(l.cfg.Probes, p)
+}
+
+func (p *Probe) keywords() keywords {
+	return keywords{
+		scalar("listen", &p.Listen, (*loader).probeListen, netip.AddrPort.String),
+		enum("response", &p.Response, ProbeTCP, ProbeHTTP),
+	}
+}
+
+func (l *loader) probeListen(n *syntax.Node) (netip.AddrPort, bool) {
+	const allowed = "ADDRESS:PORT, such as 0.0.0.0:61000, or :61000 for all addresses of both families"
+	v, ok := l.value(n, allowed)
+	if strings.HasPrefix(v, ":") {
+		v = "[::]" + v
+	}
+	at, err := netip.ParseAddrPort(v)
+	return at, ok && l.require(err == nil && at.Port() != 0 && !at.Addr().IsMulticast() && !at.Addr().Is4In6(), n, allowed)
 }
 
 // samePort reports whether two listen addresses conflict.

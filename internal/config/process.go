@@ -1,6 +1,7 @@
 package config
 
 import (
+	"strconv"
 	"strings"
 
 	"github.com/raftvip/raftvip/internal/config/syntax"
@@ -17,63 +18,57 @@ func (l *loader) trackProcess(n *syntax.Node) {
 		return
 	}
 	p := &Process{Pos: n.Pos, Name: name, Quorum: 1, QuorumMax: -1}
-	seq, quorumWritten := l.seq, false
-	var command *syntax.Node
-	before := len(l.diags)
+	seq, before := l.seq, len(l.diags)
 	l.block = "vrrp_track_process " + name
-	l.statements(ctxProcess, n.Block, map[string]statement{
-		"process": {read: func(n *syntax.Node) {
-			command = n
-			if args := n.Args(); len(args) == 0 || args[0].Text == "" {
-				l.errorf(n.Pos, "process: missing value; must be the name of a process, and its arguments if wanted")
-				return
-			}
-			p.Command, p.Params = n.Args()[0].Text, nil
-			for _, w := range n.Args()[1:] {
-				p.Params = append(p.Params, w.Text)
-			}
-		}},
-		"param_match": {read: func(n *syntax.Node) {
-			switch v, ok := l.value(n, "initial or partial"); {
-			case !ok:
-			case v == string(MatchInitial), v == string(MatchPartial):
-				p.ParamMatch = ParamMatch(v)
-			default:
-				l.errorf(n.Pos, "param_match %s: must be initial or partial", shorten(v))
-			}
-		}},
-		"full_command": {read: l.setBareFlag(&p.FullCommand)},
-		"weight":       {read: l.setWeight(&p.Weight, &p.Reverse, trackProcess.maxWeight())},
-		"quorum": {read: func(n *syntax.Node) {
-			if v, ok := l.integer(n, 1, 65535); ok {
-				p.Quorum, quorumWritten = v, true
-			}
-		}},
-		"quorum_max": {read: func(n *syntax.Node) {
-			if v, ok := l.integer(n, 0, 65535); ok {
-				p.QuorumMax = v
-			}
-		}},
-		"delay": {read: func(n *syntax.Node) {
-			l.setSeconds(&p.ForkDelay, "0", "3600")(n)
-			p.TerminateDelay = p.ForkDelay
-		}},
-		"fork_delay":      {read: l.setSeconds(&p.ForkDelay, "0", "3600")},
-		"terminate_delay": {read: l.setSeconds(&p.TerminateDelay, "0", "3600")},
-	})
-	if command == nil {
+	l.statements(ctxProcess, n.Block, p.keywords())
+	if !l.written("process") {
 		l.errorf(n.Pos, "vrrp_track_process %s: no process; a line process NAME is required", shorten(name))
 	} else {
-		l.matchProcess(p, command.Pos)
+		l.matchProcess(p, l.cfg.Written[l.block+"/process"])
 	}
 	switch {
-	case p.QuorumMax == 0 && !quorumWritten:
+	case p.QuorumMax == 0 && !l.written("quorum"):
 		p.Quorum = 0 // none must run
 	case p.QuorumMax >= 0 && p.QuorumMax < p.Quorum:
 		l.errorf(n.Pos, "vrrp_track_process %s: quorum_max %d is less than quorum %d, so no number of processes can match", shorten(name), p.QuorumMax, p.Quorum)
 	}
 	l.trackers[trackProcess][name] = &tracker{diags: l.since(before), pos: n.Pos, seq: seq, weight: p.Weight, reverse: p.Reverse}
 	l.cfg.Processes = append(l.cfg.Processes, p)
+}
+
+func (p *Process) keywords() keywords {
+	match := enum("param_match", &p.ParamMatch, MatchInitial, MatchPartial)
+	if p.ParamMatch == MatchExact { // it has no word: arguments imply it, and so does param_match without any
+		match.text = func() string { return string(MatchPartial) }
+	}
+	return keywords{
+		{name: "process", read: p.readCommand, text: func() string {
+			words := []string{strconv.Quote(p.Command)}
+			for _, w := range p.Params {
+				words = append(words, strconv.Quote(w))
+			}
+			return joinWords(words...)
+		}},
+		bareFlag("full_command", &p.FullCommand),
+		match.shownIf(p.ParamMatch != MatchExact || len(p.Params) == 0),
+		weight(&p.Weight, &p.Reverse, trackProcess.maxWeight()),
+		number("quorum", &p.Quorum, 1, 65535),
+		number("quorum_max", &p.QuorumMax, 0, 65535),
+		{name: "delay", read: func(l *loader, n *syntax.Node) {
+			p.ForkDelay, _ = l.seconds(n, "0", "3600")
+			p.TerminateDelay = p.ForkDelay
+		}},
+		seconds("fork_delay", &p.ForkDelay, "0", "3600"),
+		seconds("terminate_delay", &p.TerminateDelay, "0", "3600"),
+	}
+}
+
+func (p *Process) readCommand(l *loader, n *syntax.Node) {
+	if args := n.Args(); len(args) == 0 || args[0].Text == "" {
+		l.errorf(n.Pos, "process: missing value; must be the name of a process, and its arguments if wanted")
+	} else {
+		p.Command, p.Params = args[0].Text, texts(args[1:])
+	}
 }
 
 // matchProcess settles what is compared: with arguments, or param_match, it is the command

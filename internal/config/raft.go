@@ -19,145 +19,77 @@ const maxSocketPath = 107
 
 func (l *loader) raft(n *syntax.Node) {
 	l.noMore(n, 0)
-	r := &l.cfg.Raft
-	r.Pos = n.Pos
-	l.block = "raft"
-	known := map[string]statement{
-		"node_id": {read: func(n *syntax.Node) {
-			if v, ok := l.value(n, nodeIDAllowed); !ok {
-				return
-			} else if !validNodeID(v) {
-				l.errorf(n.Pos, "node_id %s: must be %s", shorten(v), nodeIDAllowed)
-			} else {
-				r.NodeID = v
-			}
-		}},
-		"listen": {read: func(n *syntax.Node) {
-			if v, ok := l.hostPort(n, "[HOST][:PORT]", true); ok {
-				r.Listen = v
-			}
-		}},
-		"advertise": {read: func(n *syntax.Node) {
-			if v, ok := l.hostPort(n, "HOST[:PORT]", false); ok {
-				r.Advertise = v
-			}
-		}},
-		"peers": {many: true, read: l.peers},
-		"secret_file": {read: func(n *syntax.Node) {
-			if v, ok := l.path(n); ok {
-				r.SecretFile, r.SecretPos = v, n.Pos
-			}
-		}},
-		"data_dir": {read: l.setPath(&r.DataDir)},
-		"socket": {read: func(n *syntax.Node) {
-			if v, ok := l.path(n); ok && len(v) > maxSocketPath {
-				l.errorf(n.Pos, "socket %s: path of %d bytes; must be at most %d bytes", shorten(v), len(v), maxSocketPath)
-			} else if ok {
-				r.Socket = v
-			}
-		}},
-		"socket_group": {read: func(n *syntax.Node) {
-			if v, ok := l.value(n, "the name or number of a group"); ok {
-				r.SocketGroup = v
-			}
-		}},
-		"socket_read_all":   {read: l.setFlag(&r.SocketReadAll)},
-		"heartbeat_timeout": {read: l.heartbeatTimeout},
-		"ownership":         {read: l.ownership},
-		"on_quorum_loss":    {read: l.fixed("release", "keep")},
-		"guard": {read: func(n *syntax.Node) {
-			const allowed = "auto, bpf, bpf-tcx, bpf-clsact, nft, lifetime or off"
-			v, ok := l.value(n, allowed)
-			if ok && !slices.Contains([]string{"auto", "bpf", "bpf-tcx", "bpf-clsact", "nft", "lifetime", "off"}, v) {
-				l.errorf(n.Pos, "guard %s: must be %s", shorten(v), allowed)
-			} else if ok {
-				r.Guard = v
-			}
-		}},
-		"metrics_listen": {read: func(n *syntax.Node) {
-			if v, ok := l.value(n, "HOST:PORT, such as 127.0.0.1:7356"); !ok {
-				return
-			} else if _, port, err := net.SplitHostPort(v); err != nil || port == "" {
-				l.errorf(n.Pos, "metrics_listen %s: must be HOST:PORT, such as 127.0.0.1:7356, or :7356 for all addresses", shorten(v))
-			} else if at, ok := hostPort(v, true); !ok {
-				l.errorf(n.Pos, "metrics_listen %s: must be HOST:PORT with a port between 1 and 65535", shorten(v))
-			} else {
-				r.MetricsListen = at
-			}
-		}},
-		"guard_pin_dir": {read: l.setPath(&r.GuardPinDir)},
-		"witness":       {read: l.setFlag(&r.Witness)},
-		"tiebreak":      {read: l.tiebreak},
-		"tls":           {block: true, read: l.tls},
-		"register":      {block: true, read: l.register},
-		"remove_dead_after": {read: func(n *syntax.Node) {
-			if d, ok := l.duration(n, "between 10s and 8760h, with unit, or without one in seconds", 10*time.Second, 8760*time.Hour); ok {
-				r.RemoveDeadAfter = d
-			}
-		}},
-		"dscp": {read: func(n *syntax.Node) {
-			if v, ok := l.integer(n, 0, 63); ok {
-				r.DSCP = v
-			}
-		}},
-		"hook_timeout": {read: func(n *syntax.Node) {
-			if d, ok := l.duration(n, "between 1s and 1h, with unit, or without one in seconds", time.Second, time.Hour); ok {
-				r.HookTimeout = d
-			}
-		}},
+	l.cfg.Raft.Pos, l.block = n.Pos, "raft"
+	l.statements(ctxRaft, n.Block, raftKeywords(&l.cfg.Raft, &l.cfg.Mail))
+}
+
+func raftKeywords(r *Raft, m *Mail) keywords {
+	return keywords{
+		checkedWord("node_id", &r.NodeID, nodeIDAllowed, validNodeID),
+		endpoint("listen", &r.Listen, "[HOST][:PORT]", true).needsRestart(),
+		endpoint("advertise", &r.Advertise, "HOST[:PORT]", false),
+		keyword{name: "peers", many: true, read: (*loader).peers, text: func() string { return strings.Join(r.Peers, " ") }}.needsRestart(),
+		absolutePath("secret_file", &r.SecretFile).at(&r.SecretPos).needsRestart(),
+		absolutePath("data_dir", &r.DataDir).needsRestart(),
+		scalar("socket", &r.Socket, (*loader).socketPath, verbatim).needsRestart(),
+		word("socket_group", &r.SocketGroup, "the name or number of a group").needsRestart(),
+		flag("socket_read_all", &r.SocketReadAll).needsRestart(),
+		scalar("heartbeat_timeout", &r.HeartbeatTimeout, (*loader).heartbeatTimeout, time.Duration.String).at(&r.HeartbeatPos),
+		enum("ownership", &r.Ownership, Together, Separate).at(&r.OwnershipPos),
+		{name: "on_quorum_loss", read: (*loader).onQuorumLoss},
+		scalar("tiebreak", &r.Tiebreak, (*loader).tiebreak, verbatim).at(&r.TiebreakPos),
+		enum("guard", &r.Guard, "auto", "bpf", "bpf-tcx", "bpf-clsact", "nft", "lifetime", "off").needsRestart(),
+		scalar("metrics_listen", &r.MetricsListen, (*loader).metricsListen, verbatim).needsRestart(),
+		absolutePath("guard_pin_dir", &r.GuardPinDir).needsRestart(),
+		flag("witness", &r.Witness),
+		duration("remove_dead_after", &r.RemoveDeadAfter, "10s", "8760h").shownIf(r.RemoveDeadAfter > 0),
+		number("dscp", &r.DSCP, 0, 63).needsRestart(),
+		duration("hook_timeout", &r.HookTimeout, "1s", "1h"),
+		enum("smtp_tls", &m.TLS, TLSAuto, TLSRequired, TLSImplicit, TLSOff),
+		word("smtp_user", &m.User, "a name"),
+		absolutePath("smtp_password_file", &m.PasswordFile),
+		singleBlock("tls", (*loader).tls, r.TLS.keywords).at(&r.TLSPos).shownIf(r.TLS != TLS{}),
+		singleBlock("register", (*loader).register, r.Register.keywords).at(&r.Register.Pos).shownIf(r.Register.Pos != Pos{}),
 	}
-	l.raftMailStatements(known)
-	l.statements(ctxRaft, n.Block, known)
+}
+
+func (l *loader) socketPath(n *syntax.Node) (string, bool) {
+	v, ok := l.path(n)
+	if len(v) > maxSocketPath {
+		l.errorf(n.Pos, "socket %s: path of %d bytes; must be at most %d bytes", shorten(v), len(v), maxSocketPath)
+		return "", false
+	}
+	return v, ok
+}
+
+func (l *loader) metricsListen(n *syntax.Node) (string, bool) {
+	v, ok := l.value(n, "HOST:PORT, such as 127.0.0.1:7356")
+	_, port, _ := net.SplitHostPort(v)
+	at, valid := hostPort(v, true)
+	return at, ok && l.require(port != "", n, "HOST:PORT, such as 127.0.0.1:7356, or :7356 for all addresses") &&
+		l.require(valid, n, "HOST:PORT with a port between 1 and 65535")
+}
+
+func (t *TLS) keywords() keywords {
+	return keywords{absolutePath("ca", &t.CA), absolutePath("cert", &t.Cert), absolutePath("key", &t.Key)}
 }
 
 // tls reads the files of the operator's own PKI.
 func (l *loader) tls(n *syntax.Node) {
 	l.noMore(n, 0)
 	t := &l.cfg.Raft.TLS
-	l.cfg.Raft.TLSPos = n.Pos
-	outer := l.block
-	defer func() { l.block = outer }()
-	l.block += " tls"
-	l.statements(ctxTLS, n.Block, map[string]statement{
-		"ca": {read: l.setPath(&t.CA)}, "cert": {read: l.setPath(&t.Cert)}, "key": {read: l.setPath(&t.Key)},
-	})
+	l.inner(ctxTLS, "tls", n, t.keywords())
 	if t.Cert == "" || t.Key == "" {
 		l.errorf(n.Pos, "tls: cert or key is missing; must name both, and ca to require certificates from the other nodes")
 	}
 }
 
-func (l *loader) setPath(to *string) func(*syntax.Node) {
-	return func(n *syntax.Node) {
-		if v, ok := l.path(n); ok {
-			*to = v
-		}
-	}
-}
-
-// ownership reads who owns what.
-func (l *loader) ownership(n *syntax.Node) {
-	const allowed = "together or separate"
-	v, ok := l.value(n, allowed)
-	switch o := Ownership(v); {
-	case !ok:
-	case o == Together, o == Separate:
-		l.cfg.Raft.Ownership, l.cfg.Raft.OwnershipPos = o, n.Pos
-	default:
-		l.errorf(n.Pos, "ownership %s: must be %s", shorten(v), allowed)
-	}
-}
-
-// fixed reads a keyword of which this version supports one value.
-func (l *loader) fixed(allowed, later string) func(*syntax.Node) {
-	return func(n *syntax.Node) {
-		v, ok := l.value(n, allowed)
-		switch {
-		case !ok || v == allowed:
-		case v == later:
-			l.errorf(n.Pos, "%s %s: not supported by this version; allowed: %s", n.Keyword(), v, allowed)
-		default:
-			l.errorf(n.Pos, "%s %s: must be %s", n.Keyword(), shorten(v), allowed)
-		}
+// onQuorumLoss reads a keyword of which this version supports one value.
+func (l *loader) onQuorumLoss(n *syntax.Node) {
+	if v, ok := l.value(n, "release"); v == "keep" {
+		l.errorf(n.Pos, "on_quorum_loss keep: not supported by this version; allowed: release")
+	} else if ok {
+		l.require(v == "release", n, "release")
 	}
 }
 
@@ -169,12 +101,8 @@ func validNodeID(s string) bool {
 	})
 }
 
-const heartbeatAllowed = "between 20ms and 10s, with unit (as 300ms), or without one in seconds"
-
-func (l *loader) heartbeatTimeout(n *syntax.Node) {
-	if d, ok := l.duration(n, heartbeatAllowed, 20*time.Millisecond, 10*time.Second); ok {
-		l.cfg.Raft.HeartbeatTimeout, l.cfg.Raft.HeartbeatPos = d, n.Pos
-	}
+func (l *loader) heartbeatTimeout(n *syntax.Node) (time.Duration, bool) {
+	return l.duration(n, "between 20ms and 10s, with unit (as 300ms), or without one in seconds", 20*time.Millisecond, maxHeartbeat)
 }
 
 // duration reads seconds, or a duration with its unit.
@@ -189,11 +117,7 @@ func (l *loader) duration(n *syntax.Node, allowed string, low, high time.Duratio
 		d, err = time.ParseDuration(s)
 		ok = err == nil
 	}
-	if !ok || d < low || d > high {
-		l.errorf(n.Pos, "%s %s: must be %s", n.Keyword(), shorten(s), allowed)
-		return 0, false
-	}
-	return d, true
+	return d, l.require(ok && d >= low && d <= high, n, allowed)
 }
 
 // peers reads one line of peers; several lines add up.
@@ -215,16 +139,13 @@ func (l *loader) peers(n *syntax.Node) {
 	}
 }
 
-func (l *loader) hostPort(n *syntax.Node, form string, anyHost bool) (string, bool) {
-	s, ok := l.value(n, form)
-	if !ok {
-		return "", false
-	}
-	v, ok := hostPort(s, anyHost)
-	if !ok {
-		l.errorf(n.Pos, "%s %s: must be %s with a port between 1 and 65535, and IPv6 addresses in brackets if a port follows", n.Keyword(), shorten(s), form)
-	}
-	return v, ok
+// endpoint declares a host and a port.
+func endpoint(name string, to *string, form string, anyHost bool) keyword {
+	return scalar(name, to, func(l *loader, n *syntax.Node) (string, bool) {
+		s, ok := l.value(n, form)
+		v, valid := hostPort(s, anyHost)
+		return v, ok && l.require(valid, n, form+" with a port between 1 and 65535, and IPv6 addresses in brackets if a port follows")
+	}, verbatim)
 }
 
 // hostPort completes HOST, HOST:PORT or :PORT. anyHost permits an empty or

@@ -19,20 +19,27 @@ type BlockKeywords struct {
 // Reference returns the loader's keyword tables, from which the documentation is generated.
 func Reference() []BlockKeywords {
 	var blocks []BlockKeywords
-	onlyVRRP := new(loader).supportedVRRP()
 	for _, ctx := range contexts {
 		b := BlockKeywords{
 			Block:     string(ctx),
-			Supported: slices.Sorted(maps.Keys(supported()[ctx])),
-			VRRPOnly:  slices.Sorted(maps.Keys(onlyVRRP[ctx])),
+			Supported: supported(ctx).names(),
+			VRRPOnly:  supportedVRRP(ctx).names(),
 			Ignored:   make(map[string][]string),
 		}
 		for _, keyword := range slices.Sorted(maps.Keys(noEffectTable[ctx])) {
-			if reason := noEffectTable[ctx][keyword]; !onlyVRRP.has(ctx, keyword) {
+			if reason := noEffectTable[ctx][keyword]; !slices.Contains(b.VRRPOnly, keyword) {
 				b.Ignored[reason] = append(b.Ignored[reason], keyword)
 			}
 		}
 		blocks = append(blocks, b)
 	}
 	return blocks
+}
+
+func (ks keywords) names() (sorted []string) {
+	for _, k := range ks {
+		sorted = append(sorted, k.name)
+	}
+	slices.Sort(sorted)
+	return sorted
 }

@@ -24,38 +24,35 @@ type registerCommand struct {
 
 func (l *loader) register(n *syntax.Node) {
 	l.noMore(n, 0)
-	r := &l.cfg.Raft.Register
-	r.Pos = n.Pos
-	outer := l.block
-	defer func() { l.block = outer }()
-	l.block += " register"
-	l.statements(ctxRegister, n.Block, map[string]statement{
-		"key":         {read: l.setPath(&r.Key)},
-		"known_hosts": {read: l.setPath(&r.KnownHosts)},
-		"credentials": {read: l.setPath(&r.Credentials)},
-		"ca":          {read: l.setPath(&r.CA)},
-		"endpoint":    {read: l.setServer(&r.Endpoint)},
-		"metadata":    {read: l.setServer(&r.Metadata)},
-		"command":     {many: true, read: l.registerCommand},
-		"driver": {read: func(n *syntax.Node) {
-			if v, ok := l.path(n); ok {
-				r.Driver, r.DriverPos = v, n.Pos
-			}
-		}},
-	})
+	l.inner(ctxRegister, "register", n, l.cfg.Raft.Register.keywords())
 }
 
-func (l *loader) setServer(to *string) func(*syntax.Node) {
-	return func(n *syntax.Node) {
-		v, ok := l.value(n, "https://HOST[:PORT]")
-		if !ok {
-			return
-		}
-		var err error
-		if *to, err = register.ParseEndpoint(v); err != nil {
-			l.errorf(n.Pos, "%s: %v", n.Keyword(), err)
-		}
+func (r *Register) keywords() keywords {
+	return keywords{
+		absolutePath("key", &r.Key),
+		absolutePath("known_hosts", &r.KnownHosts),
+		absolutePath("credentials", &r.Credentials),
+		absolutePath("ca", &r.CA),
+		scalar("endpoint", &r.Endpoint, (*loader).registerServer, verbatim),
+		scalar("metadata", &r.Metadata, (*loader).registerServer, verbatim),
+		absolutePath("driver", &r.Driver).at(&r.DriverPos),
+		{name: "command", many: true, command: true, read: (*loader).registerCommand, show: func(s *shower) {
+			for _, c := range r.written {
+				// Arguments may hold a password, and a debug bundle has this text.
+				program := Hook{Argv: c.Argv[:1], User: c.User, Group: c.Group}
+				s.line("command", c.Name+" "+program.text(), c.Pos.String()+"; arguments are not shown")
+			}
+		}},
 	}
+}
+
+func (l *loader) registerServer(n *syntax.Node) (string, bool) {
+	v, ok := l.value(n, "https://HOST[:PORT]")
+	server, err := register.ParseEndpoint(v)
+	if ok && err != nil {
+		l.errorf(n.Pos, "%s: %v", n.Keyword(), err)
+	}
+	return server, ok && err == nil
 }
 
 // registerCommand reads NAME "COMMAND" [USER [GROUP]].
@@ -90,30 +87,6 @@ func (l *loader) resolveRegister() {
 			refuse: func(format string, args ...any) { l.errorf(r.DriverPos, format, args...) },
 		})
 	}
-}
-
-var registerSettings = []setting[Register]{
-	word("key", "Key", func(r Register) string { return r.Key }),
-	word("known_hosts", "KnownHosts", func(r Register) string { return r.KnownHosts }),
-	word("credentials", "Credentials", func(r Register) string { return r.Credentials }),
-	word("ca", "CA", func(r Register) string { return r.CA }),
-	word("endpoint", "Endpoint", func(r Register) string { return r.Endpoint }),
-	word("metadata", "Metadata", func(r Register) string { return r.Metadata }),
-	word("driver", "Driver", func(r Register) string { return r.Driver }),
-}
-
-func (s *shower) register(r Register) {
-	if r.Pos == (Pos{}) {
-		return
-	}
-	s.within("register", func() {
-		showAll(s, registerSettings, r)
-		for _, c := range r.written {
-			// Arguments may hold a password, and a debug bundle has this text.
-			program := Hook{Argv: c.Argv[:1], User: c.User, Group: c.Group}
-			s.line("command "+c.Name+" "+program.text(), c.Pos.String()+"; arguments are not shown")
-		}
-	})
 }
 
 // changedArguments lists the changes that the shown text leaves out.

@@ -10,16 +10,11 @@ import (
 // resolve runs the checks that need all blocks. Block order does not matter to raftvip, but
 // keepalived needs a script above the instances that use it.
 func (l *loader) resolve() {
-	global := l.vrrpGlobalDefs()
 	l.resolveRegister()
 	l.joinSyncGroups()
 	for _, in := range l.instances {
-		if in.Interface == "" && l.defaultInterfaceWritten {
+		if in.Interface == "" && l.cfg.isWritten("global_defs", "default_interface") {
 			in.Interface = l.cfg.Global.DefaultInterface
-		}
-		in.GARP = l.cfg.Global.GARP
-		for _, set := range in.garp {
-			set(&in.GARP)
 		}
 		l.trackForGroup(in)
 		in.TrackScripts = l.resolveTracked(trackScript, in.tracked[trackScript])
@@ -39,11 +34,11 @@ func (l *loader) resolve() {
 				l.errorf(a.Pos, "virtual address %s: a link-local address needs its interface: dev, or interface of the instance", a.Prefix)
 			}
 		}
-		l.resolveVRRP(in, global)
+		l.resolveVRRP(in)
 		l.resolveVMAC(in)
 		l.resolveAnnouncers(in)
 		l.checkConnections(in)
-		if in.VirtualRouterID == 0 && in.vridPos == (Pos{}) && in.vrrp == nil && !l.brokenWithin(in.Pos, in.end) {
+		if in.VirtualRouterID == 0 && l.pos(in, "virtual_router_id") == (Pos{}) && in.vrrp == nil && !l.brokenWithin(in.Pos, in.end) {
 			l.notef(in.Pos, "vrrp_instance %s: no virtual_router_id; raftvip does not need it, keepalived and VRRP do (1 to 255)", shorten(in.Name))
 		}
 	}
@@ -60,7 +55,7 @@ func (l *loader) resolve() {
 	l.checkCloudLimits()
 	for _, s := range l.cfg.Scripts {
 		if l.trackers[trackScript][s.Name].used {
-			l.checkScript(l.scripts[s.Name])
+			l.checkScript(s)
 		} else {
 			l.warnf(s.Pos, "vrrp_script %s: not used by any vrrp_instance; it is not run", shorten(s.Name))
 		}
@@ -139,7 +134,7 @@ func (l *loader) resolveTracked(block trackBlock, lines []trackLine) (refs []Tra
 // resolvePreemption applies keepalived's rules for combinations of state,
 // priority, nopreempt and preempt_delay.
 func (l *loader) resolvePreemption(in *instanceBlock) {
-	if in.InitialState == "MASTER" && !in.priorityWritten && !l.brokenWithin(in.Pos, in.end) {
+	if in.InitialState == "MASTER" && l.pos(in, "priority") == (Pos{}) && !l.brokenWithin(in.Pos, in.end) {
 		l.warnf(in.Pos, "vrrp_instance %s: state MASTER without priority: 255 is used, as in keepalived; write a priority", shorten(in.Name))
 		in.Priority = 255
 	}
@@ -161,7 +156,7 @@ func (l *loader) resolvePreemption(in *instanceBlock) {
 			why = "nopreempt"
 		}
 		if why != "" {
-			l.warnf(in.preemptDelayPos, "preempt_delay: ignored with %s, as in keepalived", why)
+			l.warnf(l.pos(in, "preempt_delay"), "preempt_delay: ignored with %s, as in keepalived", why)
 			in.PreemptDelay = 0
 		}
 	}
@@ -182,8 +177,8 @@ func (l *loader) checkInterfaces(in *instanceBlock) {
 		}
 		return func() []string { return nil }
 	}
-	if in.interfacePos != (Pos{}) {
-		l.checkInterface(in.interfacePos, "interface", in.Interface, needed(true))
+	if l.pos(in, "interface") != (Pos{}) {
+		l.checkInterface(l.pos(in, "interface"), "interface", in.Interface, needed(true))
 	} else {
 		l.checkInterface(in.Pos, "default_interface", in.Interface, needed(true))
 	}
@@ -329,12 +324,12 @@ func (l *loader) checkVRIDs() {
 		}
 		if first, ok := uses[k]; ok && in.vrrp != nil && first.vrrp != nil {
 			if !apart(in.VRRP, first.VRRP) {
-				l.errorf(in.vridPos, "virtual_router_id %d: also used by vrrp_instance %s at %s; must be unique: both speak VRRP on %s", k.vrid, shorten(first.Name), first.vridPos, k.dev)
+				l.errorf(l.pos(in, "virtual_router_id"), "virtual_router_id %d: also used by vrrp_instance %s at %s; must be unique: both speak VRRP on %s", k.vrid, shorten(first.Name), l.pos(first, "virtual_router_id"), k.dev)
 			}
 		} else if ok && l.sameVMAC(in, first) {
-			l.errorf(in.vridPos, "virtual_router_id %d: also used by vrrp_instance %s at %s; must be unique: with use_vmac both would have one MAC address on %s, and may have different owners", k.vrid, shorten(first.Name), first.vridPos, k.dev)
+			l.errorf(l.pos(in, "virtual_router_id"), "virtual_router_id %d: also used by vrrp_instance %s at %s; must be unique: with use_vmac both would have one MAC address on %s, and may have different owners", k.vrid, shorten(first.Name), l.pos(first, "virtual_router_id"), k.dev)
 		} else if ok {
-			l.warnf(in.vridPos, "virtual_router_id %d: also used by vrrp_instance %s at %s; raftvip accepts this, but keepalived and VRRP refuse it on one interface", k.vrid, shorten(first.Name), first.vridPos)
+			l.warnf(l.pos(in, "virtual_router_id"), "virtual_router_id %d: also used by vrrp_instance %s at %s; raftvip accepts this, but keepalived and VRRP refuse it on one interface", k.vrid, shorten(first.Name), l.pos(first, "virtual_router_id"))
 		} else {
 			uses[k] = in
 		}
@@ -344,5 +339,7 @@ func (l *loader) checkVRIDs() {
 // apart reports whether two virtual routers of one number on one interface cannot
 // hear each other's advertisements: both have peers, and none in common.
 func apart(a, b *VRRP) bool {
-	return len(a.Peers) > 0 && len(b.Peers) > 0 && !slices.ContainsFunc(a.Peers, func(p VRRPPeer) bool { return indexPeer(b.Peers, p.Addr) >= 0 })
+	return len(a.Peers) > 0 && len(b.Peers) > 0 && !slices.ContainsFunc(a.Peers, func(p VRRPPeer) bool {
+		return slices.ContainsFunc(b.Peers, func(o VRRPPeer) bool { return o.Addr == p.Addr })
+	})
 }

@@ -56,21 +56,21 @@ func (l *loader) item(pos Pos, block string, words []string, warnings []string, 
 	return err == nil
 }
 
-// routes reads a virtual_routes or static_routes block.
-func (l *loader) routes(to *[]Route) func(*syntax.Node) {
-	return func(n *syntax.Node) {
+// routeList declares a virtual_routes or static_routes block.
+func routeList(name string, to *[]Route) keyword {
+	return lineList(name, *to, func(l *loader, n *syntax.Node) {
 		l.lines(n, func(pos Pos, words []string) {
 			r, warnings, err := iproute.ParseRoute(words, l.opt.Names)
 			if l.item(pos, n.Keyword(), words, warnings, err) {
 				*to = append(*to, Route{Pos: pos, Route: r})
 			}
 		})
-	}
+	}, func(r Route) (string, Pos) { return r.Text, r.Pos })
 }
 
-// rules reads a virtual_rules or static_rules block.
-func (l *loader) rules(to *[]Rule) func(*syntax.Node) {
-	return func(n *syntax.Node) {
+// ruleList declares a virtual_rules or static_rules block.
+func ruleList(name string, to *[]Rule) keyword {
+	return lineList(name, *to, func(l *loader, n *syntax.Node) {
 		l.lines(n, func(pos Pos, words []string) {
 			r, warnings, err := iproute.ParseRule(words, l.opt.Names)
 			if !l.item(pos, n.Keyword(), words, warnings, err) {
@@ -87,7 +87,7 @@ func (l *loader) rules(to *[]Rule) func(*syntax.Node) {
 			}
 			*to = append(*to, Rule{Pos: pos, Rule: r})
 		})
-	}
+	}, func(r Rule) (string, Pos) { return r.Text, r.Pos })
 }
 
 // trackGroup reads a track_group block.

@@ -1,85 +1,68 @@
 package config
 
 import (
+	"cmp"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
-// scriptBlock is a script with what is needed until all blocks are read.
-type scriptBlock struct {
-	*Script
-	command *syntax.Node
-	user    *syntax.Node
-}
-
 func (l *loader) vrrpScript(n *syntax.Node) {
 	name, ok := l.name(n)
 	if !ok {
 		return
 	}
-	if first, ok := l.scripts[name]; ok {
-		l.warnf(n.Pos, "vrrp_script %s: defined before, at %s; the first counts, as in keepalived, and this one is skipped", shorten(name), first.Pos)
+	if first, ok := l.trackers[trackScript][name]; ok {
+		l.warnf(n.Pos, "vrrp_script %s: defined before, at %s; the first counts, as in keepalived, and this one is skipped", shorten(name), first.pos)
 		return
 	}
-	s := &scriptBlock{
-		Script: &Script{Pos: n.Pos, Name: name, Interval: defaultScriptInterval, Rise: 1, Fall: 1},
-	}
-	seq, timeoutWritten := l.seq, false
-	before := len(l.diags)
+	s := &Script{Pos: n.Pos, Name: name, Interval: defaultScriptInterval, Rise: 1, Fall: 1}
+	seq, before := l.seq, len(l.diags)
 	l.block = "vrrp_script " + name
-	l.statements(ctxScript, n.Block, map[string]statement{
-		"script": {read: func(n *syntax.Node) {
-			s.command = n
-			s.Argv = l.command(n)
-		}},
-		"interval": {read: l.setRunTime(&s.Interval)},
-		"timeout": {read: func(n *syntax.Node) {
-			timeoutWritten = true
-			l.setRunTime(&s.Timeout)(n)
-		}},
-		"weight": {read: l.setWeight(&s.Weight, &s.Reverse, trackScript.maxWeight())},
-		"rise": {read: func(n *syntax.Node) {
-			if v, ok := l.positive(n, 1000000); ok {
-				s.Rise = v
-			}
-		}},
-		"fall": {read: func(n *syntax.Node) {
-			if v, ok := l.positive(n, 1000000); ok {
-				s.Fall = v
-			}
-		}},
-		"user": {read: func(n *syntax.Node) {
-			if user, group, ok := l.userAndGroup(n); ok {
-				s.User, s.Group, s.user = user, group, n
-			}
-		}},
-	})
-	if !timeoutWritten {
-		s.Timeout = s.Interval
-	}
-	if s.command == nil {
+	l.statements(ctxScript, n.Block, s.keywords())
+	s.Timeout = cmp.Or(s.Timeout, s.Interval)
+	if !l.written("script") {
 		l.errorf(n.Pos, `vrrp_script %s: no script; a line script "COMMAND" is required`, shorten(name))
 	}
-	l.scripts[name] = s
 	l.trackers[trackScript][name] = &tracker{diags: l.since(before), pos: n.Pos, seq: seq, weight: s.Weight, reverse: s.Reverse}
-	l.cfg.Scripts = append(l.cfg.Scripts, s.Script)
+	l.cfg.Scripts = append(l.cfg.Scripts, s)
 }
 
-// setRunTime returns a reader of the interval or timeout of a script, which keepalived
-// takes as 1 s where it is 0.
-func (l *loader) setRunTime(to *time.Duration) func(*syntax.Node) {
-	return func(n *syntax.Node) {
-		if args := n.Args(); len(args) > 0 {
-			if d, ok := parseSeconds(args[0].Text); ok && d == 0 {
-				l.takenAs(n, args[0].Text, "1")
-				*to = time.Second
-				return
-			}
-		}
-		l.setSeconds(to, "0.001", "4294")(n)
+func (s *Script) keywords() keywords {
+	return keywords{
+		{name: "script", command: true, read: func(l *loader, n *syntax.Node) { s.Argv = l.command(n) }, text: func() string { return quoteCommand(s.Argv) }},
+		scalar("interval", &s.Interval, (*loader).runTime, formatSeconds),
+		scalar("timeout", &s.Timeout, (*loader).runTime, formatSeconds),
+		weight(&s.Weight, &s.Reverse, trackScript.maxWeight()),
+		scalar("rise", &s.Rise, (*loader).positive, strconv.Itoa),
+		scalar("fall", &s.Fall, (*loader).positive, strconv.Itoa),
+		userAndGroup("user", &s.User, &s.Group),
 	}
+}
+
+// runTime reads the interval or timeout of a script, which keepalived takes as 1 s where it is 0.
+func (l *loader) runTime(n *syntax.Node) (time.Duration, bool) {
+	if args := n.Args(); len(args) > 0 {
+		if d, ok := parseSeconds(args[0].Text); ok && d == 0 {
+			l.takenAs(n, args[0].Text, "1")
+			return time.Second, true
+		}
+	}
+	return l.seconds(n, "0.001", "4294")
+}
+
+// quoteCommand writes a command as one word that is split again into the same arguments.
+func quoteCommand(argv []string) string {
+	out := make([]string, len(argv))
+	for i, a := range argv {
+		if a == "" || strings.ContainsAny(a, " \t'\"\\") {
+			a = "'" + strings.ReplaceAll(a, "'", `'\''`) + "'"
+		}
+		out[i] = a
+	}
+	return strconv.Quote(strings.Join(out, " "))
 }
 
 // command reads the command of a script line.
@@ -147,12 +130,16 @@ func (l *loader) fileToOpen(n *syntax.Node, argv []string) []string {
 	return []string{"<" + path}
 }
 
-// userAndGroup reads USER [GROUP].
-func (l *loader) userAndGroup(n *syntax.Node) (user, group string, ok bool) {
+// userAndGroup declares USER [GROUP].
+func userAndGroup(name string, user, group *string) keyword {
+	return keyword{name: name, text: func() string { return joinWords(*user, *group) }, read: func(l *loader, n *syntax.Node) { *user, *group = l.userAndGroup(n) }}
+}
+
+func (l *loader) userAndGroup(n *syntax.Node) (user, group string) {
 	args := n.Args()
 	if len(args) == 0 || args[0].Text == "" {
 		l.errorf(n.Pos, "%s: missing value; must be a user, and a group if wanted", n.Keyword())
-		return "", "", false
+		return "", ""
 	}
 	l.noMore(n, 2)
 	user = args[0].Text
@@ -169,5 +156,5 @@ func (l *loader) userAndGroup(n *syntax.Node) (user, group string, ok bool) {
 			}
 		}
 	}
-	return user, group, true
+	return user, group
 }

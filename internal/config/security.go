@@ -22,11 +22,11 @@ type command struct {
 
 // checkScript checks that a script can run, and that it is safe to if
 // enable_script_security is set. It is called for scripts in use only.
-func (l *loader) checkScript(s *scriptBlock) {
+func (l *loader) checkScript(s *Script) {
 	if len(s.Argv) == 0 || strings.HasPrefix(s.Argv[0], "<") {
 		return
 	}
-	pos := s.command.Pos
+	pos := l.cfg.Written["vrrp_script "+s.Name+"/script"]
 	c := command{
 		keyword: "script", pos: pos, argv: s.Argv, user: s.User,
 		refuse: func(format string, args ...any) {

@@ -9,30 +9,18 @@ import (
 	"github.com/raftvip/raftvip/internal/display"
 )
 
-// A statement is how one supported keyword is read.
-type statement struct {
-	// block: the keyword takes a block. Otherwise it takes none.
-	block bool
-	// many: the keyword may be repeated. Otherwise the last one counts, as in
-	// keepalived, with a warning; of a repeated block it is an error.
-	many bool
-	read func(*syntax.Node)
-}
-
 // statements reads the statements of one block.
-func (l *loader) statements(ctx context, nodes []*syntax.Node, known map[string]statement) {
-	if l.declared != nil {
-		l.declared[ctx] = known
-	}
+func (l *loader) statements(ctx context, nodes []*syntax.Node, known keywords) {
 	seen := map[string]Pos{}
 	for _, n := range nodes {
 		l.seq++
 		keyword := n.Keyword()
-		s, ok := known[keyword]
-		if !ok {
+		i := known.index(keyword)
+		if i < 0 {
 			l.notRead(ctx, n, known)
 			continue
 		}
+		s := known[i]
 		switch {
 		case s.block && !n.HasBlock:
 			l.errorf(n.Pos, "%s: missing {; a block in braces must follow", keyword)
@@ -51,8 +39,24 @@ func (l *loader) statements(ctx context, nodes []*syntax.Node, known map[string]
 			seen[keyword] = n.Pos
 		}
 		l.cfg.Written[l.block+"/"+keyword] = n.Pos
-		s.read(n)
+		s.read(l, n)
 	}
+}
+
+// inner reads a block in a block. name is what Config.Written adds to the outer block's name.
+func (l *loader) inner(ctx context, name string, n *syntax.Node, known keywords) {
+	outer := l.block
+	l.block += " " + name
+	l.statements(ctx, n.Block, known)
+	l.block = outer
+}
+
+// written reports whether the block that is read has the keyword.
+func (l *loader) written(keyword string) bool { return l.cfg.isWritten(l.block, keyword) }
+
+func (c *Config) isWritten(block, keyword string) bool {
+	_, ok := c.Written[block+"/"+keyword]
+	return ok
 }
 
 // conflictMarkers are what git leaves around lines that it could not merge.
@@ -60,7 +64,7 @@ var conflictMarkers = []string{"<<<<<<<", "|||||||", "=======", ">>>>>>>"}
 
 // notRead reports a statement that has no effect: by the table of keywords
 // that keepalived knows, else as unknown. A block is skipped as a whole.
-func (l *loader) notRead(ctx context, n *syntax.Node, known map[string]statement) {
+func (l *loader) notRead(ctx context, n *syntax.Node, known keywords) {
 	keyword := n.Keyword()
 	if slices.Contains(conflictMarkers, keyword) {
 		l.errorf(n.Pos, "%s: unresolved merge conflict; must be resolved", keyword)
@@ -87,7 +91,7 @@ func (l *loader) notRead(ctx context, n *syntax.Node, known map[string]statement
 	}
 	hint, meant := suggestion(ctx, keyword, known)
 	message := fmt.Sprintf("unknown %s %s", what, quoteUnknown(keyword))
-	if _, effective := known[meant]; effective && !inert(meant, known) || ctx.own() {
+	if known.has(meant) && !inert(meant, known) || ctx.own() {
 		// The author relies on the effect of the intended keyword.
 		l.errorf(n.Pos, "%s%s", message, hint)
 		return
@@ -106,13 +110,10 @@ func quoteUnknown(word string) string {
 
 // suggestion returns "; did you mean ...?" with the keyword meant, or where the keyword
 // belongs, or "".
-func suggestion(ctx context, keyword string, known map[string]statement) (text, meant string) {
+func suggestion(ctx context, keyword string, known keywords) (text, meant string) {
 	has := func(k string) bool {
-		_, ok := known[k]
-		if !ok {
-			_, ok = noEffect(ctx, k)
-		}
-		return ok
+		_, ignored := noEffect(ctx, k)
+		return ignored || known.has(k)
 	}
 	// A keyword of another block is misplaced, not misspelt. keepalived ignores it too.
 	home, misplaced := homeOf(ctx, keyword)
@@ -129,8 +130,8 @@ func suggestion(ctx context, keyword string, known map[string]statement) (text, 
 		return "; it belongs in " + home.where(), ""
 	}
 	var candidates []string
-	for k := range known {
-		candidates = append(candidates, k)
+	for _, k := range known {
+		candidates = append(candidates, k.name)
 	}
 	for k := range noEffectTable[ctx] {
 		if !strings.Contains(k, "*") {
@@ -146,7 +147,7 @@ func suggestion(ctx context, keyword string, known map[string]statement) (text, 
 // homeOf finds another kind of block that has the keyword. It prefers one where it has an effect.
 func homeOf(ctx context, keyword string) (context, bool) {
 	for _, other := range contexts {
-		if other != ctx && supported().has(other, keyword) {
+		if other != ctx && supported(other).has(keyword) {
 			return other, true
 		}
 	}
@@ -204,10 +205,9 @@ func distance(a, b string) int {
 // anyKnown reports whether a file has something at the top that raftvip or keepalived
 // knows. Another program's file, or one that was cut off, must not pass for a
 // configuration without addresses.
-func anyKnown(nodes []*syntax.Node, known map[string]statement) bool {
+func anyKnown(nodes []*syntax.Node, known keywords) bool {
 	for _, n := range nodes {
-		_, read := known[n.Keyword()]
-		if _, ok := noEffect(ctxRoot, n.Keyword()); ok || read {
+		if _, ok := noEffect(ctxRoot, n.Keyword()); ok || known.has(n.Keyword()) {
 			return true
 		}
 	}

@@ -1,74 +1,32 @@
 package config
 
-import (
-	"sync"
+import "github.com/raftvip/raftvip/internal/announce/message"
 
-	"github.com/raftvip/raftvip/internal/config/syntax"
-)
-
-// A keyword is supported because the reader of its block has a statement for it. This file derives
-// the lists of keywords from those readers, so that no second list must be kept in step.
-
-// A keywordTable has the statements of each kind of block.
-type keywordTable map[context]map[string]statement
-
-func (t keywordTable) has(ctx context, keyword string) bool {
-	_, ok := t[ctx][keyword]
-	return ok
-}
-
-// skeleton has one block of each kind. Loading it makes each reader declare its statements.
-const skeleton = `
-global_defs {
-}
-raft {
-	tls {
-	}
-	register {
-	}
-}
-vrrp_instance a {
-}
-vrrp_sync_group b {
-}
-vrrp_script c {
-}
-vrrp_track_process d {
-}
-track_file e {
-}
-cloud f {
-}
-probe g {
-}
-bgp h {
-	neighbor 192.0.2.1 {
-		bfd {
-		}
-	}
-}
-`
-
-// declared cannot be a sync.OnceValue, whose initializer would refer to itself through the loader.
-var declared struct {
-	once  sync.Once
-	table keywordTable
-}
-
-// supported returns the keywords that always have an effect.
-func supported() keywordTable {
-	declared.once.Do(func() {
-		l := newLoader(Options{HostName: "skeleton"})
-		l.declared = keywordTable{}
-		tree, _ := syntax.ParseBytes("skeleton", []byte(skeleton), l.parserOptions())
-		l.statements(ctxRoot, tree.Nodes, l.rootStatements()) // empty blocks are errors, which do not matter here
-		declared.table = l.declared
-	})
-	return declared.table
+// supported returns the keywords of a kind of block that always have an effect. They are bound to
+// blank values.
+func supported(ctx context) keywords {
+	c := new(Config)
+	return map[context]func() keywords{
+		ctxRoot:     func() keywords { return rootKeywords(c) },
+		ctxGlobal:   func() keywords { return globalKeywords(c, newDefaults(), nil) },
+		ctxRaft:     func() keywords { return raftKeywords(&c.Raft, &c.Mail) },
+		ctxTLS:      c.Raft.TLS.keywords,
+		ctxRegister: c.Raft.Register.keywords,
+		ctxInstance: (&instanceBlock{Instance: new(Instance)}).keywords,
+		ctxSync:     new(syncGroup).keywords,
+		ctxScript:   new(Script).keywords,
+		ctxProcess:  new(Process).keywords,
+		ctxFile:     new(File).keywords,
+		ctxCloud:    new(Cloud).keywords,
+		ctxProbe:    new(Probe).keywords,
+		ctxBGP:      new(BGP).keywords,
+		ctxNeighbor: func() keywords { return neighborKeywords(new(message.Neighbor)) },
+		ctxBFD:      func() keywords { return bfdKeywords(new(message.BFD)) },
+	}[ctx]()
 }
 
 // supportedVRRP returns the keywords that have an effect only in an instance with "vrrp hybrid" or
 // "vrrp only". Those of global_defs have an effect if there is any such instance.
-func (l *loader) supportedVRRP() keywordTable {
-	return keywordTable{ctxGlobal: l.vrrpGlobalStatements(&vrrpGlobals{}), ctxInstance: l.vrrpStatements(&vrrpBlock{})}
+func supportedVRRP(ctx context) keywords {
+	return map[context]keywords{ctxGlobal: newDefaults().vrrpKeywords(), ctxInstance: new(vrrpBlock).keywords()}[ctx]
 }

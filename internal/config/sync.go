@@ -61,22 +61,34 @@ func (l *loader) vrrpSyncGroup(n *syntax.Node) {
 	g := &syncGroup{Pos: n.Pos, Name: name, tracked: trackLines{}}
 	l.syncGroups = append(l.syncGroups, g)
 	l.block = "vrrp_sync_group " + name
-	known := map[string]statement{
-		"group": {block: true, read: func(n *syntax.Node) {
-			l.noMore(n, 0)
-			for _, line := range n.Block {
-				if line.HasBlock {
-					l.errorf(line.Pos, "group: no block in braces is allowed here; write names of instances")
-					continue
-				}
-				g.words = append(g.words, line.Words...)
-			}
-		}},
-		"sync_group_tracking_weight": {read: l.setBareFlag(&g.ownWeights)},
+	l.startHooks(g.Pos, &g.hooks)
+	l.statements(ctxSync, n.Block, g.keywords())
+}
+
+func (c *Config) shownSyncGroup(g *SyncGroup) (string, keywords) {
+	block := syncGroup{hooks: g.Hooks, ownWeights: c.isWritten("vrrp_sync_group "+g.Name, "sync_group_tracking_weight")}
+	for _, name := range g.Members {
+		block.words = append(block.words, syntax.Word{Text: name})
 	}
-	l.trackStatements(known, g.tracked)
-	l.hookStatements(known, g.Pos, &g.hooks)
-	l.statements(ctxSync, n.Block, known)
+	return g.Name, block.keywords()
+}
+
+func (g *syncGroup) keywords() keywords {
+	return slices.Concat(keywords{
+		{name: "group", block: true, read: g.readMembers, text: func() string { return inBraces(texts(g.words)) }},
+		bareFlag("sync_group_tracking_weight", &g.ownWeights),
+	}, g.tracked.keywords(new(Instance)), g.hooks.keywords(false)) // the members show what the group tracks
+}
+
+func (g *syncGroup) readMembers(l *loader, n *syntax.Node) {
+	l.noMore(n, 0)
+	for _, line := range n.Block {
+		if line.HasBlock {
+			l.errorf(line.Pos, "group: no block in braces is allowed here; write names of instances")
+			continue
+		}
+		g.words = append(g.words, line.Words...)
+	}
 }
 
 // joinSyncGroups puts the instances into their groups. It ignores invalid members, as keepalived

@@ -34,15 +34,10 @@ func ParseTiebreak(text string) (state.Tiebreak, error) {
 	return state.Tiebreak{}, errors.New("must be off, owner, lan, lan gateway ADDRESS, or a register such as ssh://USER@HOST/DIR")
 }
 
-func (l *loader) tiebreak(n *syntax.Node) {
-	var words []string
-	for _, arg := range n.Args() {
-		words = append(words, arg.Text)
-	}
-	t, err := ParseTiebreak(strings.Join(words, " "))
+func (l *loader) tiebreak(n *syntax.Node) (string, bool) {
+	t, err := ParseTiebreak(strings.Join(texts(n.Args()), " "))
 	if err != nil {
 		l.errorf(n.Pos, "tiebreak: %s", err)
-		return
 	}
-	l.cfg.Raft.Tiebreak, l.cfg.Raft.TiebreakPos = t.String(), n.Pos
+	return t.String(), err == nil
 }

@@ -1,6 +1,8 @@
 package config
 
 import (
+	"strconv"
+
 	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
@@ -49,12 +51,18 @@ type trackLine struct {
 // trackLines are the lines of the trackBlocks of an instance or a sync group.
 type trackLines map[trackBlock][]trackLine
 
-func (l *loader) trackStatements(known map[string]statement, lines trackLines) {
-	for _, block := range trackBlocks {
-		known[string(block)] = statement{block: true, many: true, read: func(n *syntax.Node) {
-			lines[block] = l.track(n, lines[block])
-		}}
+// keywords declares the trackBlocks, and shows the resolved lines of in.
+func (lines trackLines) keywords(in *Instance) (ks keywords) {
+	for i, refs := range [][]TrackRef{in.TrackScripts, in.TrackProcesses, in.TrackFiles, in.TrackInterfaces} {
+		block := trackBlocks[i]
+		ks = append(ks, lineList(string(block), refs, func(l *loader, n *syntax.Node) { lines[block] = l.track(n, lines[block]) },
+			func(r TrackRef) (string, Pos) { return r.Name + " weight " + weightText(r.Weight, r.Reverse), r.Pos }))
 	}
+	return ks
+}
+
+func weightText(weight int, reverse bool) string {
+	return joinWords(strconv.Itoa(weight), wordIf(reverse, "reverse"))
 }
 
 // track reads a trackBlock: lines of
@@ -110,16 +118,16 @@ func (l *loader) trackOptions(block trackBlock, node *syntax.Node, line *trackLi
 	return ok
 }
 
-// setWeight returns a reader of the weight of a tracker, and of reverse after it.
-func (l *loader) setWeight(weight *int, reverse *bool, limit int) func(*syntax.Node) {
-	return func(n *syntax.Node) {
+// weight declares the weight of a tracker, and reverse after it.
+func weight(to *int, reverse *bool, limit int) keyword {
+	return keyword{name: "weight", text: func() string { return weightText(*to, *reverse) }, read: func(l *loader, n *syntax.Node) {
 		args := n.Args()
 		if len(args) == 0 {
 			l.errorf(n.Pos, "weight: missing value; must be %s, and reverse if wanted", wholeNumber(-limit, limit))
 			return
 		}
 		if v, ok := l.integerWord(n.Pos, "weight", args[0].Text, -limit, limit); ok {
-			*weight = v
+			*to = v
 		}
 		if len(args) > 1 {
 			if *reverse = args[1].Text == "reverse"; !*reverse && args[1].Text != "noreverse" {
@@ -127,7 +135,7 @@ func (l *loader) setWeight(weight *int, reverse *bool, limit int) func(*syntax.N
 			}
 			l.noMore(n, 2)
 		}
-	}
+	}}
 }
 
 func findLine(lines []trackLine, name string) *trackLine {

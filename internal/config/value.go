@@ -24,6 +24,14 @@ func (l *loader) value(n *syntax.Node, allowed string) (string, bool) {
 	return args[0].Text, true
 }
 
+// require reports the value of a statement as an error unless it is valid, and returns valid.
+func (l *loader) require(valid bool, n *syntax.Node, allowed string) bool {
+	if !valid {
+		l.errorf(n.Pos, "%s %s: must be %s", n.Keyword(), shorten(n.Args()[0].Text), allowed)
+	}
+	return valid
+}
+
 // noMore warns about values after the first count ones.
 func (l *loader) noMore(n *syntax.Node, count int) {
 	if args := n.Args(); len(args) > count {
@@ -60,7 +68,8 @@ func (l *loader) integerWord(pos Pos, keyword, s string, low, high int) (int, bo
 }
 
 // positive reads a whole number of at least 1. keepalived takes a smaller one as 1.
-func (l *loader) positive(n *syntax.Node, high int) (int, bool) {
+func (l *loader) positive(n *syntax.Node) (int, bool) {
+	const high = 1000000
 	s, ok := l.value(n, wholeNumber(1, high))
 	if !ok {
 		return 0, false
@@ -141,26 +150,8 @@ func (l *loader) flag(n *syntax.Node) (value, ok bool) {
 		return true, true
 	}
 	s, ok := l.value(n, booleans)
-	if !ok {
-		return false, false
-	}
-	switch s {
-	case "on", "true", "yes":
-		return true, true
-	case "off", "false", "no":
-		return false, true
-	}
-	l.errorf(n.Pos, "%s %s: must be %s", n.Keyword(), shorten(s), booleans)
-	return false, false
-}
-
-// setBareFlag returns a reader that stores true. keepalived gives these keywords no value
-// and ignores what follows, even "off".
-func (l *loader) setBareFlag(to *bool) func(*syntax.Node) {
-	return func(n *syntax.Node) {
-		l.noValue(n)
-		*to = true
-	}
+	on := s == "on" || s == "true" || s == "yes"
+	return on, ok && l.require(on || s == "off" || s == "false" || s == "no", n, booleans)
 }
 
 // noValue warns of what follows a keyword that takes no value.
@@ -171,15 +162,6 @@ func (l *loader) noValue(n *syntax.Node) {
 }
 
 const booleans = "on, true or yes, off, false or no, or nothing (which means on)"
-
-// setFlag returns a reader that stores a flag.
-func (l *loader) setFlag(to *bool) func(*syntax.Node) {
-	return func(n *syntax.Node) {
-		if v, ok := l.flag(n); ok {
-			*to = v
-		}
-	}
-}
 
 // name returns the name of a block: the word after its keyword.
 func (l *loader) name(n *syntax.Node) (string, bool) {
@@ -228,4 +210,11 @@ func shorten(s string) string {
 		return strconv.Quote(s)
 	}
 	return s
+}
+
+func texts(words []syntax.Word) (all []string) {
+	for _, w := range words {
+		all = append(all, w.Text)
+	}
+	return all
 }

@@ -25,25 +25,17 @@ func (v *VMAC) text() string {
 	if v == nil {
 		return ""
 	}
-	return strings.TrimSpace("use_vmac " + strings.TrimSpace(v.Name+" "+v.Address.String()))
+	return joinWords("use_vmac", v.Name, v.Address.String())
 }
 
 // maxVMACPrefix leaves room for "99.255" in the name of an interface.
 const maxVMACPrefix = 9
 
 // vmacPrefix reads vmac_prefix and vmac_addr_prefix.
-func (l *loader) vmacPrefix(to *string) func(*syntax.Node) {
-	return func(n *syntax.Node) {
-		const allowed = "the beginning of an interface name, 1 to 9 bytes"
-		v, ok := l.value(n, allowed)
-		switch {
-		case !ok:
-		case len(v) > maxVMACPrefix:
-			l.errorf(n.Pos, "%s %s: must be %s", n.Keyword(), shorten(v), allowed)
-		case l.interfaceName(n.Pos, n.Keyword(), v):
-			*to = v
-		}
-	}
+func (l *loader) vmacPrefix(n *syntax.Node) (string, bool) {
+	const allowed = "the beginning of an interface name, 1 to 9 bytes"
+	v, ok := l.value(n, allowed)
+	return v, ok && l.require(len(v) <= maxVMACPrefix, n, allowed) && l.interfaceName(n.Pos, n.Keyword(), v)
 }
 
 // useVMAC reads the words after use_vmac: [NAME] [MAC]. A MAC address of five bytes gets
@@ -97,7 +89,7 @@ func (l *loader) resolveVMAC(in *instanceBlock) {
 		}
 		all = append(all, a.VMAC)
 	}
-	numbered := in.VirtualRouterID != 0 || in.vridPos != (Pos{}) || in.vrrp != nil // else an error already
+	numbered := in.VirtualRouterID != 0 || l.pos(in, "virtual_router_id") != (Pos{}) || in.vrrp != nil // else an error already
 	for _, v := range slices.DeleteFunc(all, func(v *VMAC) bool { return v == nil }) {
 		if !numbered && (v.Address == nil || v.short()) {
 			l.errorf(in.Pos, "vrrp_instance %s: missing virtual_router_id; must be between 1 and 255 with use_vmac, whose MAC address ends with it", shorten(in.Name))

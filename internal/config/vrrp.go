@@ -1,7 +1,10 @@
 package config
 
 import (
+	"fmt"
 	"net/netip"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -97,25 +100,12 @@ type LowerPrio struct {
 	Delay  time.Duration
 }
 
-// vrrpGlobals are the VRRP settings of global_defs.
-type vrrpGlobals struct {
-	VRRP
-	group4, group6 netip.Addr
-	lowerPrio      []func(*LowerPrio)
-}
-
 // vrrpBlock is the VRRP part of an instance until all blocks are read.
 type vrrpBlock struct {
 	VRRP
-	positions  map[string]Pos // of keywords
-	set        []func(*VRRP)  // over the global settings
-	versionSet bool
-	groupSet   netip.Addr
 	sourceWord string
 	hmacByTime bool // anti_replay time
 }
-
-const vrrpAllowed = "off, hybrid or only"
 
 // vrrpMode finds the mode of an instance first, because other keywords depend on it wherever it
 // appears in the block. The last occurrence counts, as with other keywords.
@@ -139,153 +129,79 @@ func (l *loader) vrrpMode(block []*syntax.Node) (mode VRRPMode, pos Pos) {
 	return mode, pos
 }
 
-// readVRRPMode checks the keyword itself.
-func (l *loader) readVRRPMode(n *syntax.Node) {
-	v, ok := l.value(n, vrrpAllowed)
-	if !ok {
-		return
-	}
-	switch v {
-	case "off", string(VRRPHybrid), string(VRRPOnly):
-	default:
-		l.errorf(n.Pos, "vrrp %s: must be %s", shorten(v), vrrpAllowed)
+// keywords are those of an instance that only VRRP uses. Where VRRP is off they have no effect, and
+// nothing in them is looked at.
+func (v *vrrpBlock) keywords() keywords {
+	source := scalar("unicast_src_ip", &v.Source, func(l *loader, n *syntax.Node) (netip.Addr, bool) {
+		v.sourceWord = n.Keyword()
+		return l.plainAddress(n, "an IPv4 or IPv6 address of this node", false)
+	}, netip.Addr.String)
+	return keywords{
+		number("version", &v.Version, 2, 3).inherits("vrrp_version"),
+		source.shownIf(v.Source.IsValid()), source.alias("mcast_src_ip"),
+		bareFlag("track_src_ip", &v.TrackSource),
+		scalar("mcast_dst_ip", &v.Group, (*loader).multicastAddress, netip.Addr.String).inherits("vrrp_mcast_group4").shownIf(len(v.Peers) == 0),
+		number("unicast_ttl", &v.TTL, 0, 255),
+		bareFlag("check_unicast_src", &v.CheckSource).inherits("vrrp_check_unicast_src"),
+		bareFlag("unicast_fault_no_peer", &v.NoPeerIsFault),
+		flag("vmac_xmit_base", &v.VMACBase),
+		flag("v3_checksum_as_v2", &v.PlainChecksum).inherits("v3_checksum_as_v2"),
+		flag("skip_check_adv_addr", &v.SkipCheckAddresses).inherits("vrrp_skip_check_adv_addr"),
+		flag("lower_prio_no_advert", &v.LowerPrioNoAdvert).inherits("vrrp_lower_prio_no_advert"),
+		flag("higher_prio_send_advert", &v.HigherPrioSendAdvert).inherits("vrrp_higher_prio_send_advert"),
+		flag("owner_ignore_adverts", &v.OwnerIgnoreAdverts).inherits("vrrp_owner_ignore_adverts"),
+		number("down_timer_adverts", &v.DownTimerAdverts, 1, 100).inherits("vrrp_down_timer_adverts"),
+		interfaceWord("vrf", &v.VRF, "the name of a VRF"),
+		seconds("garp_lower_prio_delay", &v.LowerPrio.Delay, "0", "4294").inherits("vrrp_garp_lower_prio_delay"),
+		number("garp_lower_prio_repeat", &v.LowerPrio.Repeat, 0, 10000).inherits("vrrp_garp_lower_prio_repeat"),
+		flag("strict_mode", &v.Strict).inherits("vrrp_strict"),
+		{name: "native_ipv6", read: (*loader).noValue}, // deprecated: always so
+		lineList("unicast_peer", v.Peers, v.readPeers, func(p VRRPPeer) (string, Pos) {
+			return joinWords(p.Addr.String(), wordIf(p.MinTTL >= 0, "min_ttl "+strconv.Itoa(p.MinTTL)), wordIf(p.MaxTTL >= 0, "max_ttl "+strconv.Itoa(p.MaxTTL))), p.Pos
+		}),
+		keyword{name: "authentication", block: true, read: v.readAuthentication, show: func(s *shower) {
+			s.secrets[s.block] = v.Password
+			s.line("#", "authentication { auth_type PASS }", s.where()+"; its password is not shown")
+		}}.shownIf(v.Password != ""),
+		keyword{name: "auth_hmac", block: true, read: v.readHMAC, show: func(s *shower) {
+			s.secrets[s.block] = fmt.Sprint(v.HMAC.Keys)
+			s.line("#", fmt.Sprintf("auth_hmac { active_key %d ; mode %s }", v.HMAC.Active, v.HMAC.Mode), s.where()+"; its keys are not shown")
+		}}.shownIf(v.HMAC != nil),
 	}
 }
 
-// vrrpStatements are the keywords of an instance that only VRRP uses. Where VRRP
-// is off they have no effect, and nothing in them is looked at.
-func (l *loader) vrrpStatements(v *vrrpBlock) map[string]statement {
-	set := func(f func(*VRRP)) { v.set = append(v.set, f) }
-	at := func(read func(n *syntax.Node)) statement {
-		return statement{read: func(n *syntax.Node) {
-			v.positions[n.Keyword()] = n.Pos
-			read(n)
-		}}
+// vrrpKeywords are those of global_defs that only VRRP uses. The instances show what they inherit.
+func (d *defaults) vrrpKeywords() keywords {
+	group := func(name string, to *netip.Addr, family string) keyword {
+		return scalar(name, to, func(l *loader, n *syntax.Node) (netip.Addr, bool) {
+			a, ok := l.multicastAddress(n)
+			if ok && a.Is6() != to.Is6() {
+				l.errorf(n.Pos, "%s %s: wrong family; must be an %s multicast address", name, a, family)
+				return a, false
+			}
+			return a, ok
+		}, netip.Addr.String)
 	}
-	flag := func(store func(*VRRP, bool)) statement {
-		return at(func(n *syntax.Node) {
-			if b, ok := l.flag(n); ok {
-				set(func(r *VRRP) { store(r, b) })
-			}
-		})
+	v := &d.vrrp
+	return keywords{
+		group("vrrp_mcast_group4", &d.group4, "IPv4").hidden(),
+		group("vrrp_mcast_group6", &d.group6, "IPv6").hidden(),
+		bareFlag("vrrp_skip_check_adv_addr", &v.SkipCheckAddresses).hidden(),
+		bareFlag("vrrp_check_unicast_src", &v.CheckSource).hidden(),
+		flag("vrrp_lower_prio_no_advert", &v.LowerPrioNoAdvert).hidden(),
+		flag("vrrp_higher_prio_send_advert", &v.HigherPrioSendAdvert).hidden(),
+		flag("vrrp_owner_ignore_adverts", &v.OwnerIgnoreAdverts).hidden(),
+		bareFlag("vrrp_strict", &v.Strict).hidden(),
+		flag("v3_checksum_as_v2", &v.PlainChecksum).hidden(),
+		number("vrrp_down_timer_adverts", &v.DownTimerAdverts, 1, 100).hidden(),
+		seconds("vrrp_garp_lower_prio_delay", &v.LowerPrio.Delay, "0", "4294").hidden(),
+		number("vrrp_garp_lower_prio_repeat", &v.LowerPrio.Repeat, 0, 10000).hidden(),
+		seconds("vrrp_startup_delay", &v.StartupDelay, "0", "4294"),
 	}
-	source := at(func(n *syntax.Node) {
-		if a, ok := l.plainAddress(n, "an IPv4 or IPv6 address of this node", false); ok {
-			v.Source, v.sourceWord = a, n.Keyword()
-		}
-	})
-	known := map[string]statement{
-		"version": at(func(n *syntax.Node) {
-			if i, ok := l.integer(n, 2, 3); ok {
-				v.Version, v.versionSet = i, true
-			}
-		}),
-		"authentication": {block: true, read: func(n *syntax.Node) {
-			v.positions[n.Keyword()] = n.Pos
-			l.authentication(n, v)
-		}},
-		"auth_hmac": {block: true, read: func(n *syntax.Node) {
-			v.positions[n.Keyword()] = n.Pos
-			l.hmac(n, v)
-		}},
-		"unicast_src_ip": source,
-		"mcast_src_ip":   source,
-		"track_src_ip":   at(l.setBareFlag(&v.TrackSource)),
-		"unicast_peer": {block: true, many: true, read: func(n *syntax.Node) {
-			if v.positions[n.Keyword()] == (Pos{}) {
-				v.positions[n.Keyword()] = n.Pos
-			}
-			l.unicastPeers(n, v)
-		}},
-		"unicast_ttl": at(func(n *syntax.Node) {
-			if i, ok := l.integer(n, 0, 255); ok {
-				v.TTL = i
-			}
-		}),
-		"check_unicast_src": at(func(n *syntax.Node) {
-			l.noValue(n)
-			set(func(r *VRRP) { r.CheckSource = true })
-		}),
-		"unicast_fault_no_peer": at(l.setBareFlag(&v.NoPeerIsFault)),
-		"mcast_dst_ip": at(func(n *syntax.Node) {
-			if a, ok := l.plainAddress(n, "a multicast address", true); ok {
-				v.groupSet = a
-			}
-		}),
-		"vmac_xmit_base":          at(l.setFlag(&v.VMACBase)),
-		"v3_checksum_as_v2":       flag(func(r *VRRP, b bool) { r.PlainChecksum = b }),
-		"skip_check_adv_addr":     flag(func(r *VRRP, b bool) { r.SkipCheckAddresses = b }),
-		"lower_prio_no_advert":    flag(func(r *VRRP, b bool) { r.LowerPrioNoAdvert = b }),
-		"higher_prio_send_advert": flag(func(r *VRRP, b bool) { r.HigherPrioSendAdvert = b }),
-		"owner_ignore_adverts":    flag(func(r *VRRP, b bool) { r.OwnerIgnoreAdverts = b }),
-		"strict_mode":             flag(func(r *VRRP, b bool) { r.Strict = b }),
-		"down_timer_adverts": at(func(n *syntax.Node) {
-			if i, ok := l.integer(n, 1, 100); ok {
-				set(func(r *VRRP) { r.DownTimerAdverts = i })
-			}
-		}),
-		"vrf": at(func(n *syntax.Node) {
-			if s, ok := l.value(n, "the name of a VRF"); ok && l.interfaceName(n.Pos, "vrf", s) {
-				v.VRF = s
-			}
-		}),
-		"native_ipv6": at(l.noValue), // deprecated: always so
-	}
-	for k, read := range l.lowerPrio("", func(f func(*LowerPrio)) { set(func(r *VRRP) { f(&r.LowerPrio) }) }) {
-		known[k] = at(read)
-	}
-	return known
 }
 
-// vrrpGlobalStatements are those of global_defs.
-func (l *loader) vrrpGlobalStatements(g *vrrpGlobals) map[string]statement {
-	group := func(to *netip.Addr, want6 bool) statement {
-		return statement{read: func(n *syntax.Node) {
-			a, ok := l.plainAddress(n, "a multicast address", true)
-			if ok && a.Is6() != want6 {
-				l.errorf(n.Pos, "%s %s: wrong family; must be %s multicast address", n.Keyword(), a, map[bool]string{false: "an IPv4", true: "an IPv6"}[want6])
-			} else if ok {
-				*to = a
-			}
-		}}
-	}
-	known := map[string]statement{
-		"vrrp_mcast_group4":            group(&g.group4, false),
-		"vrrp_mcast_group6":            group(&g.group6, true),
-		"vrrp_skip_check_adv_addr":     {read: l.setBareFlag(&g.SkipCheckAddresses)},
-		"vrrp_check_unicast_src":       {read: l.setBareFlag(&g.CheckSource)},
-		"vrrp_lower_prio_no_advert":    {read: l.setFlag(&g.LowerPrioNoAdvert)},
-		"vrrp_higher_prio_send_advert": {read: l.setFlag(&g.HigherPrioSendAdvert)},
-		"vrrp_owner_ignore_adverts":    {read: l.setFlag(&g.OwnerIgnoreAdverts)},
-		"vrrp_strict":                  {read: l.setBareFlag(&g.Strict)},
-		"v3_checksum_as_v2":            {read: l.setFlag(&g.PlainChecksum)},
-		"vrrp_startup_delay":           {read: l.setSeconds(&g.StartupDelay, "0", "4294")},
-		"vrrp_down_timer_adverts": {read: func(n *syntax.Node) {
-			if i, ok := l.integer(n, 1, 100); ok {
-				g.DownTimerAdverts = i
-			}
-		}},
-	}
-	for k, read := range l.lowerPrio("vrrp_", func(f func(*LowerPrio)) { g.lowerPrio = append(g.lowerPrio, f) }) {
-		known[k] = statement{read: read}
-	}
-	return known
-}
-
-// lowerPrio are the keywords garp_lower_prio_* with a prefix.
-func (l *loader) lowerPrio(prefix string, set func(func(*LowerPrio))) map[string]func(*syntax.Node) {
-	return map[string]func(*syntax.Node){
-		prefix + "garp_lower_prio_delay": func(n *syntax.Node) {
-			if d, ok := l.seconds(n, "0", "4294"); ok {
-				set(func(p *LowerPrio) { p.Delay = d })
-			}
-		},
-		prefix + "garp_lower_prio_repeat": func(n *syntax.Node) {
-			if i, ok := l.integer(n, 0, 10000); ok {
-				set(func(p *LowerPrio) { p.Repeat = i })
-			}
-		},
-	}
+func (l *loader) multicastAddress(n *syntax.Node) (netip.Addr, bool) {
+	return l.plainAddress(n, "a multicast address", true)
 }
 
 // plainAddress reads an address without length or zone.
@@ -295,11 +211,7 @@ func (l *loader) plainAddress(n *syntax.Node, allowed string, multicast bool) (n
 		return netip.Addr{}, false
 	}
 	a, err := netip.ParseAddr(l.withoutLength(n.Pos, n.Keyword(), s))
-	if err != nil || a.Zone() != "" || a.Is4In6() || a.IsUnspecified() || a.IsLoopback() || a.IsMulticast() != multicast {
-		l.errorf(n.Pos, "%s %s: must be %s", n.Keyword(), shorten(s), allowed)
-		return netip.Addr{}, false
-	}
-	return a, true
+	return a, l.require(err == nil && a.Zone() == "" && !a.Is4In6() && !a.IsUnspecified() && !a.IsLoopback() && a.IsMulticast() == multicast, n, allowed)
 }
 
 // withoutLength takes the prefix length off an address that needs none.
@@ -315,13 +227,13 @@ func (l *loader) withoutLength(pos Pos, keyword, s string) string {
 // maxPassword is what fits into an advertisement of version 2.
 const maxPassword = 8
 
-// authentication reads auth_type and auth_pass. The password is never shown.
-func (l *loader) authentication(n *syntax.Node, v *vrrpBlock) {
+// readAuthentication reads auth_type and auth_pass. The password is never shown.
+func (v *vrrpBlock) readAuthentication(l *loader, n *syntax.Node) {
 	l.noMore(n, 0)
 	kind := ""
 	var pass string
-	l.statements(ctxAuthentication, n.Block, map[string]statement{
-		"auth_type": {read: func(n *syntax.Node) {
+	l.statements(ctxAuthentication, n.Block, keywords{
+		{name: "auth_type", read: func(l *loader, n *syntax.Node) {
 			const allowed = "PASS"
 			s, ok := l.value(n, allowed)
 			switch {
@@ -337,7 +249,7 @@ func (l *loader) authentication(n *syntax.Node, v *vrrpBlock) {
 				kind = s
 			}
 		}},
-		"auth_pass": {read: func(n *syntax.Node) {
+		{name: "auth_pass", read: func(l *loader, n *syntax.Node) {
 			args := n.Args()
 			if len(args) == 0 || args[0].Text == "" {
 				l.errorf(n.Pos, "auth_pass: missing value; must be a password of 1 to 8 bytes")
@@ -368,8 +280,8 @@ func (l *loader) authentication(n *syntax.Node, v *vrrpBlock) {
 	}
 }
 
-// unicastPeers reads lines of ADDRESS [min_ttl N] [max_ttl N].
-func (l *loader) unicastPeers(n *syntax.Node, v *vrrpBlock) {
+// readPeers reads lines of ADDRESS [min_ttl N] [max_ttl N].
+func (v *vrrpBlock) readPeers(l *loader, n *syntax.Node) {
 	l.noMore(n, 0)
 	for _, line := range n.Block {
 		l.seq++
@@ -384,7 +296,7 @@ func (l *loader) unicastPeers(n *syntax.Node, v *vrrpBlock) {
 		}
 		p := VRRPPeer{Pos: line.Pos, Addr: a, MinTTL: -1, MaxTTL: -1}
 		if l.peerOptions(line, &p) {
-			if i := indexPeer(v.Peers, a); i >= 0 {
+			if i := slices.IndexFunc(v.Peers, func(o VRRPPeer) bool { return o.Addr == a }); i >= 0 {
 				l.warnf(line.Pos, "unicast_peer: %s is written twice, first at %s; the second is ignored", a, v.Peers[i].Pos)
 				continue
 			}
@@ -419,13 +331,4 @@ func (l *loader) peerOptions(line *syntax.Node, p *VRRPPeer) bool {
 		return false
 	}
 	return true
-}
-
-func indexPeer(peers []VRRPPeer, a netip.Addr) int {
-	for i, p := range peers {
-		if p.Addr == a {
-			return i
-		}
-	}
-	return -1
 }

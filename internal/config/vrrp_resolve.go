@@ -1,76 +1,31 @@
 package config
 
 import (
+	"cmp"
 	"math"
 	"net/netip"
 	"slices"
 	"strconv"
 	"time"
-
-	"github.com/raftvip/raftvip/internal/config/syntax"
 )
-
-// vrrpGlobalDefs reads the VRRP settings of global_defs if some instance speaks
-// VRRP; otherwise they have no effect, and each is reported as such.
-func (l *loader) vrrpGlobalDefs() *vrrpGlobals {
-	g := &vrrpGlobals{group4: vrrpGroup4, group6: vrrpGroup6}
-	g.DownTimerAdverts = 3
-	used := slices.ContainsFunc(l.instances, func(in *instanceBlock) bool { return in.vrrp != nil })
-	known := l.vrrpGlobalStatements(g)
-	for _, block := range l.globalVRRP {
-		if used {
-			l.block = "global_defs"
-			l.statements(ctxGlobal, block, known)
-			continue
-		}
-		for _, n := range block {
-			l.notRead(ctxGlobal, n, nil)
-		}
-	}
-	return g
-}
-
-// splitVRRP takes the statements that only VRRP uses out of a global_defs block.
-func (l *loader) splitVRRP(block []*syntax.Node) (rest []*syntax.Node) {
-	var vrrp []*syntax.Node
-	onlyVRRP := l.supportedVRRP()
-	for _, n := range block {
-		keyword, known := n.Keyword(), supported()[ctxGlobal]
-		if _, ignored := noEffect(ctxGlobal, keyword); !ignored && known[keyword].read == nil && !onlyVRRP.has(ctxGlobal, keyword) {
-			_, keyword = suggestion(ctxGlobal, keyword, known) // a misspelt one matters only with VRRP too
-		}
-		if onlyVRRP.has(ctxGlobal, keyword) {
-			vrrp = append(vrrp, n)
-		} else {
-			rest = append(rest, n)
-		}
-	}
-	l.globalVRRP = append(l.globalVRRP, vrrp)
-	return rest
-}
 
 // resolveVRRP fills in defaults and checks what RFC 9568, RFC 3768 and keepalived
 // demand of a virtual router.
-func (l *loader) resolveVRRP(in *instanceBlock, g *vrrpGlobals) {
+func (l *loader) resolveVRRP(in *instanceBlock) {
 	v := in.vrrp
 	if v == nil {
 		return
 	}
 	r := v.VRRP
-	r.SkipCheckAddresses, r.CheckSource, r.Strict = g.SkipCheckAddresses, g.CheckSource, g.Strict
-	r.LowerPrioNoAdvert, r.HigherPrioSendAdvert = g.LowerPrioNoAdvert, g.HigherPrioSendAdvert
-	r.OwnerIgnoreAdverts, r.PlainChecksum = g.OwnerIgnoreAdverts, g.PlainChecksum
-	r.DownTimerAdverts, r.StartupDelay = g.DownTimerAdverts, g.StartupDelay
-	r.LowerPrio = LowerPrio{Repeat: in.GARP.MasterRepeat, Delay: in.GARP.MasterDelay}
-	for _, set := range g.lowerPrio {
-		set(&r.LowerPrio)
+	if r.LowerPrio.Repeat < 0 {
+		r.LowerPrio.Repeat = in.GARP.MasterRepeat
 	}
-	for _, set := range v.set {
-		set(&r)
+	if r.LowerPrio.Delay < 0 {
+		r.LowerPrio.Delay = in.GARP.MasterDelay
 	}
 	l.vrrpIdentity(in, &r)
 	l.vrrpVersion(in, &r)
-	l.vrrpTransport(in, &r, g)
+	l.vrrpTransport(in, &r)
 	l.vrrpStrict(in, &r)
 	l.resolveHMAC(in, &r)
 	if r.Mode == VRRPHybrid {
@@ -105,7 +60,7 @@ func (l *loader) vrrpIdentity(in *instanceBlock, r *VRRP) {
 	}
 	if first == nil {
 		// The other settings then determine the family.
-		for _, a := range []netip.Addr{in.vrrp.Source, in.vrrp.groupSet} {
+		for _, a := range []netip.Addr{in.vrrp.Source, in.vrrp.Group} {
 			r.IPv6 = r.IPv6 || a.Is6()
 		}
 		r.IPv6 = r.IPv6 || len(r.Peers) > 0 && r.Peers[0].Addr.Is6()
@@ -117,27 +72,22 @@ func (l *loader) vrrpIdentity(in *instanceBlock, r *VRRP) {
 
 // vrrpVersion settles the version and what depends on it.
 func (l *loader) vrrpVersion(in *instanceBlock, r *VRRP) {
-	v := in.vrrp
-	if !v.versionSet {
+	if r.Version == 0 {
 		r.Version = l.cfg.Global.VRRPVersion
 		if r.IPv6 {
 			r.Version = 3
 		}
 	} else if r.Version == 2 && r.IPv6 {
-		l.errorf(v.positions["version"], "version 2: IPv4 only; must be 3 with IPv6 addresses")
+		l.errorf(l.pos(in, "version"), "version 2: IPv4 only; must be 3 with IPv6 addresses")
 		r.Version = 3
 	}
-	where := in.advertPos
-	if where == (Pos{}) {
-		where = in.Pos
-	}
 	if used := advertInterval(r.Version, in.AdvertInt); used != in.AdvertInt {
-		l.warnf(where, "advert_int %s: taken as %s, as in keepalived; VRRP version %d has %s", formatSeconds(in.AdvertInt), formatSeconds(used), r.Version,
+		l.warnf(cmp.Or(l.pos(in, "advert_int"), in.Pos), "advert_int %s: taken as %s, as in keepalived; VRRP version %d has %s", formatSeconds(in.AdvertInt), formatSeconds(used), r.Version,
 			map[int]string{2: "whole seconds", 3: "steps of 0.01 up to 40.95 seconds"}[r.Version])
 		in.AdvertInt = used
 	}
 	if r.Version == 3 && r.Password != "" {
-		l.notef(v.positions["authentication"], "authentication: ignored with VRRP version 3, as in keepalived; version 3 has none")
+		l.notef(l.pos(in, "authentication"), "authentication: ignored with VRRP version 3, as in keepalived; version 3 has none")
 		r.Password = ""
 	}
 	if r.PlainChecksum && (r.Version == 2 || r.IPv6) {
@@ -158,25 +108,19 @@ func advertInterval(version int, d time.Duration) time.Duration {
 }
 
 // vrrpTransport settles where advertisements go.
-func (l *loader) vrrpTransport(in *instanceBlock, r *VRRP, g *vrrpGlobals) {
+func (l *loader) vrrpTransport(in *instanceBlock, r *VRRP) {
 	v := in.vrrp
 	family := map[bool]string{false: "IPv4", true: "IPv6"}[r.IPv6]
-	r.Group = g.group4
-	if r.IPv6 {
-		r.Group = g.group6
-	}
-	if v.groupSet.IsValid() {
-		if v.groupSet.Is6() != r.IPv6 {
-			l.errorf(v.positions["mcast_dst_ip"], "mcast_dst_ip %s: must be %s like the addresses", v.groupSet, family)
-		}
-		r.Group = v.groupSet
+	group := map[bool]netip.Addr{false: l.defaults.group4, true: l.defaults.group6}[r.IPv6]
+	if r.Group = cmp.Or(r.Group, group); r.Group.Is6() != r.IPv6 {
+		l.errorf(l.pos(in, "mcast_dst_ip"), "mcast_dst_ip %s: must be %s like the addresses", r.Group, family)
 	}
 	if r.Source.IsValid() {
 		if r.Source.Is6() != r.IPv6 {
-			l.errorf(v.positions[v.sourceWord], "%s %s: must be %s like the addresses", v.sourceWord, r.Source, family)
+			l.errorf(l.pos(in, v.sourceWord), "%s %s: must be %s like the addresses", v.sourceWord, r.Source, family)
 		}
 	} else if r.TrackSource {
-		l.warnf(v.positions["track_src_ip"], "track_src_ip: has no effect without unicast_src_ip or mcast_src_ip")
+		l.warnf(l.pos(in, "track_src_ip"), "track_src_ip: has no effect without unicast_src_ip or mcast_src_ip")
 		r.TrackSource = false
 	}
 	r.Peers = slices.DeleteFunc(r.Peers, func(p VRRPPeer) bool {
@@ -195,14 +139,14 @@ func (l *loader) vrrpTransport(in *instanceBlock, r *VRRP, g *vrrpGlobals) {
 		}
 	}
 	if len(r.Peers) > 0 {
-		if pos, ok := v.positions["mcast_dst_ip"]; ok {
+		if pos := l.pos(in, "mcast_dst_ip"); pos != (Pos{}) {
 			l.warnf(pos, "mcast_dst_ip: has no effect with unicast_peer")
-			r.Group = map[bool]netip.Addr{false: g.group4, true: g.group6}[r.IPv6]
+			r.Group = group
 		}
 		return
 	}
 	for _, k := range []string{"unicast_src_ip", "unicast_ttl", "check_unicast_src"} {
-		if pos, ok := v.positions[k]; ok && !r.NoPeerIsFault {
+		if pos := l.pos(in, k); pos != (Pos{}) && !r.NoPeerIsFault {
 			l.warnf(pos, "%s without unicast_peer: advertisements go to the group %s, as in keepalived", k, r.Group)
 		}
 	}
@@ -214,17 +158,17 @@ func (l *loader) vrrpStrict(in *instanceBlock, r *VRRP) {
 	if !r.Strict {
 		return
 	}
-	v, name := in.vrrp, shorten(in.Name)
+	name := shorten(in.Name)
 	l.notef(in.Pos, "vrrp_instance %s: vrrp_strict: its firewall rule is not applied, so the addresses accept traffic; its other rules apply", name)
 	if len(r.Peers) > 0 {
-		l.errorf(v.positions["unicast_peer"], "unicast_peer: vrrp_strict forbids it; write strict_mode off in this instance, or use multicast")
+		l.errorf(l.pos(in, "unicast_peer"), "unicast_peer: vrrp_strict forbids it; write strict_mode off in this instance, or use multicast")
 	}
 	if r.Password != "" {
-		l.warnf(v.positions["authentication"], "authentication: ignored with vrrp_strict, as in keepalived")
+		l.warnf(l.pos(in, "authentication"), "authentication: ignored with vrrp_strict, as in keepalived")
 		r.Password = ""
 	}
 	if in.PreemptDelay > 0 {
-		l.warnf(in.preemptDelayPos, "preempt_delay: ignored with vrrp_strict, as in keepalived")
+		l.warnf(l.pos(in, "preempt_delay"), "preempt_delay: ignored with vrrp_strict, as in keepalived")
 		in.PreemptDelay = 0
 	}
 	if r.DownTimerAdverts != 3 {
