@@ -41,7 +41,7 @@ func (d *Daemon) Reload(ctx context.Context, in api.ReloadRequest) (api.ReloadRe
 	}
 	d.wake()
 	result.Here = config.Changes(before, read.Config)
-	waits := slices.Concat(lacking(read.Config), needStart(d.initial, read.Config.Raft))
+	waits := slices.Concat(lacking(read.Config), config.NeedRestart(d.initial, read.Config.Raft))
 	if len(result.Changes) == 0 { // else the leader has judged the file
 		waits = append(waits, doubts...)
 	}
@@ -154,23 +154,6 @@ func (d *Daemon) inForce(c *config.Config) {
 func lacking(c *config.Config) (lines []string) {
 	for _, a := range c.Absent {
 		lines = append(lines, a.String())
-	}
-	return lines
-}
-
-// needStart lists the settings of the raft block that differ from those that this
-// daemon began with: a reload does not change them.
-func needStart(begun, now config.Raft) (lines []string) {
-	for _, s := range []struct{ name, begun, now string }{
-		{"listen", begun.Listen, now.Listen}, {"peers", strings.Join(begun.Peers, " "), strings.Join(now.Peers, " ")},
-		{"guard", begun.Guard, now.Guard}, {"guard_pin_dir", begun.GuardPinDir, now.GuardPinDir},
-		{"socket_group", begun.SocketGroup, now.SocketGroup}, {"socket_read_all", fmt.Sprint(begun.SocketReadAll), fmt.Sprint(now.SocketReadAll)},
-		{"data_dir", begun.DataDir, now.DataDir}, {"socket", begun.Socket, now.Socket}, {"dscp", fmt.Sprint(begun.DSCP), fmt.Sprint(now.DSCP)},
-		{"secret_file", begun.SecretFile, now.SecretFile}, {"metrics_listen", begun.MetricsListen, now.MetricsListen},
-	} {
-		if s.begun != s.now {
-			lines = append(lines, fmt.Sprintf("%s: %q takes effect when the daemon is started again; the value in use is %q", s.name, s.now, s.begun))
-		}
 	}
 	return lines
 }
