@@ -21,7 +21,7 @@ type Status struct {
 	API     int    `json:"api"`
 	Program string `json:"program"` // version of raftvip
 	Node    Self   `json:"node"`
-	// Health says whether clients are served. It follows from the other fields.
+	// Health says whether clients are served. It follows from Problems.
 	Health Health `json:"health,omitzero"`
 	// Phase says what the node is waiting for if it is not a member yet, and is otherwise "".
 	Phase   string  `json:"phase,omitempty"`
@@ -42,7 +42,9 @@ type Status struct {
 	Announcers []Announcer `json:"announcers,omitempty"`
 	// Findings lists identity conflicts and diverged state that the members have detected.
 	Findings []identity.Finding `json:"findings,omitempty"`
-	// Warnings lists the problems that an operator should fix, worst first.
+	// Problems lists what is wrong, worst first. Only an older daemon omits it.
+	Problems []Problem `json:"problems,omitzero"`
+	// Warnings has a line for each of the problems.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -118,6 +120,8 @@ type GroupNode struct {
 	Owner      bool   `json:"owner,omitempty"`
 	Eligible   bool   `json:"eligible"`
 	Why        string `json:"why,omitempty"` // the reason if it is not eligible
+	// Fault is true if that reason is a fault, such as a failed check.
+	Fault bool `json:"fault,omitempty"`
 }
 
 // Kinds of troubles.
@@ -230,6 +234,8 @@ type Node struct {
 	Drift       []string `json:"drift,omitempty"`
 	ConfigError string   `json:"config_error,omitempty"`
 	Program     string   `json:"program,omitempty"`
+	// Guard is the kind of the node's guard.
+	Guard string `json:"guard,omitempty"`
 }
 
 // Claim is an address conflict: another machine uses an address that belongs to the node.
@@ -297,9 +303,6 @@ type ForeignCopy struct {
 	Serves bool   `json:"serves"`
 	Why    string `json:"why"`
 }
-
-// Answers reports whether the node answers for the copy without owning it.
-func (f ForeignCopy) Answers() bool { return !f.Silent && !f.Serves }
 
 // Guard is the kernel mechanism that enforces the lease on this node.
 type Guard struct {

@@ -5,9 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -177,8 +177,9 @@ func (t *tour) visit(ctx context.Context, step *tourStep, home bool) error {
 			}
 		}
 		// A node that fails may lose the group between two of its reports.
-		if why := now.MissingWhy + now.Why; why != before.MissingWhy+before.Why && strings.Contains(why, "not announced") {
-			return errors.New(why)
+		worse := now.Missing > before.Missing || before.Eligible && !now.Eligible
+		if worse && !slices.EqualFunc(t.announcers(before), step.Announcers, func(a, b api.Announcer) bool { return maps.Equal(a.Errors, b.Errors) }) {
+			return errors.New(cmp.Or(now.MissingWhy, now.Why))
 		}
 	}
 }

@@ -27,11 +27,8 @@ const (
 	exitUsage    = 2
 	exitNoDaemon = 3
 	exitNoQuorum = 4
-	// Of status, the worst first; see exitOf.
-	exitNobody  = 5
-	exitUnknown = 6
-	exitStray   = 7
-	exitDown    = 8
+	// Codes 5 to 8 are those of status; see verdict.ExitCode.
+
 	// exitNeedsForce: refused, as it would silence all addresses or undo newer changes.
 	exitNeedsForce = 9
 )

@@ -7,7 +7,6 @@ import (
 	"io"
 	"io/fs"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -85,7 +84,7 @@ func examine(ctx context.Context, talk io.Writer, g *globals, members []string) 
 		finding.Result, finding.Seen = doctor.OK, "members were named, so only this node and its connections were checked"
 	case alone && !st.Standalone:
 		finding.Seen, finding.Do = "the daemon cannot start yet: "+st.Phase, "run raftvip init or raftvip join; raftvip doctor MEMBER tests the connection to a member first"
-		if !strings.Contains(st.Phase, store.ErrEmptyDataDir.Error()) {
+		if !verdict.NoIdentity.In(st.Problems) {
 			finding.Result, finding.Do = doctor.Fail, "fix the cause; the daemon retries by itself"
 		}
 	case alone:
@@ -109,7 +108,8 @@ func examine(ctx context.Context, talk io.Writer, g *globals, members []string) 
 		return err
 	})
 	if alone && st.Phase == "" {
-		server.AddHealth(&r, verdict.Of(st, time.Now()))
+		verdict.Complete(&st, time.Now())
+		server.AddProblems(&r, st)
 	}
 	return r, err
 }

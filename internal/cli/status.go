@@ -33,7 +33,8 @@ Without --check, the first exit code that applies is returned:
   6  this node cannot tell which node owns them
   7  a node that is not the owner has an address and its guard does not block it,
      or another machine claimed an address within the last 30 s
-  8  the owner does not serve one of the addresses
+  8  the owner does not serve one of the addresses, or the network delivers
+     it to another machine
   1  two machines use one node's identity, a node was restored to an older state,
      or the replicated state differs between nodes
   0  the owner serves all addresses, and no other machine does`,
@@ -55,11 +56,8 @@ Without --check, the first exit code that applies is returned:
 			if err := printStatus(cmd.OutOrStdout(), st, g.json); err != nil {
 				return err
 			}
-			if code := exitOf(st, time.Now()); code != exitOK {
+			if code := verdict.ExitCode(st.Problems); code != exitOK {
 				return quietError{code}
-			}
-			if len(st.Findings) > 0 {
-				return quietError{exitError}
 			}
 			return nil
 		},
@@ -79,10 +77,9 @@ func askStatus(cmd *cobra.Command, g *globals, group string) (st api.Status, err
 	return st, err
 }
 
-// judge limits a status to a group, if one is named, and sets the verdict. The daemon's own verdict
-// covers all groups, and a daemon of the first release sends none.
+// judge completes the status of an older daemon, and limits it to a group if one is named.
 func judge(st *api.Status, group string) error {
-	st.Health = verdict.Of(verdict.Narrow(*st, group), time.Now())
+	verdict.Complete(st, time.Now())
 	return keepGroup(st, group)
 }
 
@@ -95,6 +92,7 @@ func keepGroup(st *api.Status, name string) error {
 	for _, gr := range st.Groups {
 		if gr.Name == name {
 			st.Groups = []api.Group{gr}
+			verdict.Narrow(st, name)
 			for i := range st.Nodes { // as where there is only this one
 				for _, n := range gr.Nodes {
 					if n.Name == st.Nodes[i].Name {
@@ -109,70 +107,18 @@ func keepGroup(st *api.Status, name string) error {
 	return api.WithHint(fmt.Errorf("no group %q", name), "the groups are: "+strings.Join(names, ", "))
 }
 
-// exitOf is the exit code of status.
-func exitOf(st api.Status, now time.Time) int {
-	if st.Standalone {
-		return exitOfStandalone(st.VRRP)
-	}
-	standsIn := slices.ContainsFunc(st.Groups, func(g api.Group) bool { return g.StandIn })
-	if st.Cluster.Leader == "" && !standsIn {
-		return exitNoQuorum
-	}
-	has := func(kind string) bool {
-		return slices.ContainsFunc(st.Groups, func(g api.Group) bool {
-			return slices.ContainsFunc(g.Troubles, func(t api.Trouble) bool { return t.Kind == kind })
-		})
-	}
-	unowned := func(unknown bool) bool {
-		return slices.ContainsFunc(st.Groups, func(g api.Group) bool {
-			return g.Owner == "" && g.Unknown == unknown && len(g.Addresses) > 0
-		})
-	}
-	switch {
-	case unowned(false):
-		return exitNobody
-	case unowned(true):
-		return exitUnknown
-	case has(api.TroubleStray), claimed(st.Nodes, now):
-		return exitStray
-	case has(api.TroubleDown):
-		return exitDown
-	}
-	return exitOK
-}
-
-// claimed tells whether another machine has just claimed an address of the owner's, or
-// uses a node's own, of which it seldom speaks: that counts for as long as it is shown.
-func claimed(nodes []api.Node, now time.Time) bool {
-	return slices.ContainsFunc(nodes, func(n api.Node) bool {
-		return len(n.AddressClaims) > 0 || slices.ContainsFunc(n.Claims, func(c api.Claim) bool { return now.Sub(c.Last) < verdict.ClaimFresh })
-	})
-}
-
-// exitOfStandalone is that of a node whose instances are all "vrrp only": another
-// router may well be master, but what this node is to have it has to have.
-func exitOfStandalone(all []api.VirtualRouter) int {
-	for _, v := range all {
-		if v.State == "fault" {
-			return exitDown
-		}
-		for _, a := range v.Addresses {
-			if v.Up && a.State != "present" {
-				return exitDown
-			}
-		}
-	}
-	return exitOK
-}
-
 func printStatus(w io.Writer, st api.Status, asJSON bool) error {
 	if asJSON {
 		return printJSON(w, st)
 	}
 	st = withoutRepeatedFindings(st)
 	fmt.Fprintln(w, st.Health)
-	for _, text := range st.Warnings {
-		fmt.Fprintln(w, "warning:", text)
+	for i, p := range st.Problems {
+		if i > 0 || p.Severity == api.Warning {
+			fmt.Fprintln(w, "warning:", p)
+		} else if p.Fix != "" { // the verdict has its text
+			fmt.Fprintln(w, "hint:", p.Fix)
+		}
 	}
 	fmt.Fprintln(w)
 	if st.Standalone {
@@ -218,21 +164,20 @@ func printStatus(w io.Writer, st api.Status, asJSON bool) error {
 	return nil
 }
 
-// withoutRepeatedFindings replaces the text of each identity finding by a reference to its
-// warning. A barred node gives that text as the reason for everything that it cannot do.
+// withoutRepeatedFindings replaces the reasons that a fenced node gives by a reference to its problem.
 func withoutRepeatedFindings(st api.Status) api.Status {
-	var pairs []string
-	for _, f := range st.Findings {
-		pairs = append(pairs, f.Text, "see the identity problem")
-	}
-	refer := strings.NewReplacer(pairs...).Replace
-	st.Phase, st.Health.Reason = refer(st.Phase), refer(st.Health.Reason)
+	const reference = "see the identity problem"
 	st.Groups, st.Nodes = slices.Clone(st.Groups), slices.Clone(st.Nodes)
-	for i := range st.Groups {
-		st.Groups[i].Why = refer(st.Groups[i].Why)
+	if st.Cluster.Leader == "" && verdict.Fenced(st.Findings, st.Node.ID) {
+		st.Phase = ""
+		for i := range st.Groups {
+			st.Groups[i].Why = reference
+		}
 	}
-	for i := range st.Nodes {
-		st.Nodes[i].Why = refer(st.Nodes[i].Why)
+	for i, n := range st.Nodes {
+		if verdict.Fenced(st.Findings, n.ID) {
+			st.Nodes[i].Why = reference
+		}
 	}
 	return st
 }

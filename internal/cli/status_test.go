@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -9,53 +8,8 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/verdict"
 )
-
-func TestExitOfStatus(t *testing.T) {
-	addrs := []api.Address{{Prefix: netip.MustParsePrefix("10.0.0.1/24"), State: "present"}}
-	stray := api.Trouble{Node: "lb2", Kind: api.TroubleStray}
-	down := api.Trouble{Node: "lb1", Kind: api.TroubleDown}
-	led := func(g api.Group) api.Status {
-		return api.Status{Cluster: api.Cluster{Leader: "lb1"}, Groups: []api.Group{g}}
-	}
-	now := time.Now()
-	claim := func(ago time.Duration) api.Status {
-		st := led(api.Group{Owner: "lb1", Addresses: addrs})
-		st.Nodes = []api.Node{{Name: "lb1", Claims: []api.Claim{{Last: now.Add(-ago)}}}}
-		return st
-	}
-	twin := led(api.Group{Owner: "lb1", Addresses: addrs})
-	twin.Nodes = []api.Node{{Name: "lb1", AddressClaims: []api.Claim{{Last: now.Add(-9 * time.Minute)}}}}
-	alone := func(v api.VirtualRouter) api.Status {
-		return api.Status{Standalone: true, VRRP: []api.VirtualRouter{v}}
-	}
-	absent := []api.Address{addrs[0], {Prefix: addrs[0].Prefix, State: "absent"}}
-	for _, tt := range []struct {
-		name string
-		st   api.Status
-		want int
-	}{
-		{"well", led(api.Group{Owner: "lb1", Addresses: addrs}), 0},
-		{"no leader", api.Status{Groups: []api.Group{{Addresses: addrs, Unknown: true}}}, 4},
-		{"nobody owns", led(api.Group{Addresses: addrs}), 5},
-		{"nobody owns, and a standby answers", led(api.Group{Addresses: addrs, Troubles: []api.Trouble{stray}}), 5},
-		{"not known", led(api.Group{Addresses: addrs, Unknown: true}), 6},
-		{"a standby answers", led(api.Group{Owner: "lb1", Addresses: addrs, Troubles: []api.Trouble{down, stray}}), 7},
-		{"an address is down", led(api.Group{Owner: "lb1", Addresses: addrs, Troubles: []api.Trouble{down}}), 8},
-		{"another machine claims it", claim(time.Second), 7},
-		{"another machine claimed it once", claim(time.Minute), 0},
-		{"another machine uses a node's own", twin, 7},
-		{"there is nothing to own", led(api.Group{}), 0},
-		{"vrrp only, backup", alone(api.VirtualRouter{State: "backup", Addresses: absent}), 0},
-		{"vrrp only, master", alone(api.VirtualRouter{State: "master", Up: true, Addresses: addrs}), 0},
-		{"vrrp only, master, half of the addresses", alone(api.VirtualRouter{State: "master", Up: true, Addresses: absent}), 8},
-		{"vrrp only, fault", alone(api.VirtualRouter{State: "fault"}), 8},
-	} {
-		if got := exitOf(tt.st, now); got != tt.want {
-			t.Errorf("%s: %d, want %d", tt.name, got, tt.want)
-		}
-	}
-}
 
 // TestStatusText: what is printed of the voters and of the owner fits together.
 func TestStatusText(t *testing.T) {
@@ -119,12 +73,14 @@ func TestStatusText(t *testing.T) {
 func TestStatusShowsAnIdentityProblemOnce(t *testing.T) {
 	const text = "the cluster was recovered without it"
 	st := api.Status{
-		Phase: text, Cluster: api.Cluster{ID: "c1"},
-		Findings: []identity.Finding{{Text: text}},
-		Warnings: []string{"IDENTITY PROBLEM: lb2 cannot vote or own addresses: " + text},
+		Node: api.Self{Name: "lb2", ID: "id2"}, Phase: text, Cluster: api.Cluster{ID: "c1"},
+		Findings: []identity.Finding{{Node: "id2", Kind: identity.FindingSucceeded, Text: text}},
 		Groups:   []api.Group{{Name: "default", Unknown: true, Why: text}},
-		Nodes:    []api.Node{{Name: "lb2", Alive: true, Why: "fault: " + text}},
+		Nodes:    []api.Node{{Name: "lb2", ID: "id2", Alive: true, Why: "fault: " + text}},
 	}
+	var found verdict.List
+	found.Add(verdict.LogFault, "lb2", "this node does not take part: %s", text)
+	verdict.Judge(&st, time.Now(), found)
 	var out strings.Builder
 	if err := printStatus(&out, st, false); err != nil {
 		t.Fatal(err)
@@ -134,6 +90,18 @@ func TestStatusShowsAnIdentityProblemOnce(t *testing.T) {
 	}
 	if st.Groups[0].Why != text {
 		t.Errorf("the caller's status was changed: %q", st.Groups[0].Why)
+	}
+}
+
+func TestStatusPrintsEachProblemOnce(t *testing.T) {
+	st := api.Status{Standalone: true, Node: api.Self{Name: "lb1"}, Config: api.Config{Rival: "keepalived runs"}, Guard: api.Guard{Warnings: []string{"weak"}}}
+	verdict.Judge(&st, time.Now(), nil)
+	var out strings.Builder
+	if err := printStatus(&out, st, false); err != nil {
+		t.Fatal(err)
+	}
+	if want := "degraded: keepalived runs\nhint: stop either it or raftvip\nwarning: weak\n\n"; !strings.HasPrefix(out.String(), want) {
+		t.Errorf("got\n%s\nwant\n%s", &out, want)
 	}
 }
 

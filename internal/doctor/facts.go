@@ -24,10 +24,10 @@ type Facts struct {
 	Others int `json:"others"`
 	// Missing are virtual addresses that have no interface here, with the reason.
 	Missing []string `json:"missing,omitempty"`
-	// Troubles are what the node's daemon finds wrong with virtual addresses.
-	Troubles []Trouble `json:"troubles,omitempty"`
+	// Problems are what the node's daemon finds wrong with virtual addresses.
+	Problems []Problem `json:"troubles,omitempty"`
 	// Identities are what the node knows to be wrong with who holds which identity.
-	Identities []Trouble `json:"identities,omitempty"`
+	Identities []Problem `json:"identities,omitempty"`
 	// NonlocalBind4 and NonlocalBind6 are net.ipv4.ip_nonlocal_bind and its sibling.
 	NonlocalBind4 bool `json:"nonlocal_bind4"`
 	NonlocalBind6 bool `json:"nonlocal_bind6"`
@@ -131,8 +131,8 @@ type File struct {
 	Drift []string `json:"drift,omitempty"`
 }
 
-// A Trouble is something wrong with one virtual address on a node.
-type Trouble struct {
+// A Problem is something wrong with one virtual address on a node.
+type Problem struct {
 	Interface string `json:"interface,omitempty"`
 	// Serious: clients notice, or the address answers in two places.
 	Serious bool `json:"serious,omitempty"`
@@ -182,7 +182,7 @@ func (f Facts) Validate() error {
 	for _, l := range f.Filters {
 		t.add(l.Packet, l.Rule)
 	}
-	for _, a := range f.Troubles {
+	for _, a := range f.Problems {
 		t.add(a.Interface, a.Seen, a.Do)
 	}
 	if f.File != nil {

@@ -63,14 +63,14 @@ func (n *notes) interfaces(f Facts) {
 
 // addresses passes on what the daemon finds wrong with virtual addresses.
 func (n *notes) addresses(f Facts) {
-	for _, a := range f.Troubles {
+	for _, a := range f.Problems {
 		result := Warn
 		if a.Serious {
 			result = Fail
 		}
 		n.add(CheckAddress, a.Interface, result, a.Do, "%s", a.Seen)
 	}
-	if len(f.Troubles) == 0 && !f.Witness {
+	if len(f.Problems) == 0 && !f.Witness {
 		n.add(CheckAddress, "", OK, "", "no problem with virtual addresses is known on this node")
 	}
 }

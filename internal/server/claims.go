@@ -419,36 +419,6 @@ func (c *Claims) now() (recent []health.Claim, total uint64) {
 	return c.book.recent(boottime.Now()), c.book.total
 }
 
-// claimProblem words another machine's claim of an address that the named node owns.
-func claimProblem(owner string, c api.Claim) problem {
-	if c.Member != "" {
-		return problem{
-			link: c.Link, serious: true,
-			what: fmt.Sprintf("TWO NODES CLAIM %s: %s owns it, and %s", c.Address, owner, c.Seen),
-			fix:  "run raftvip status on " + c.Member + "; if that node is not the owner, stop its daemon and check its interfaces",
-		}
-	}
-	return problem{
-		link: c.Link, serious: true,
-		what: fmt.Sprintf("%s; %s owns and defends the address", c.Seen, owner),
-		fix:  "find that machine and remove the address from it",
-	}
-}
-
-// claimWarnings returns the status warnings about claims by members, or those about claims by
-// other machines. Status shows the claims of members first: they mean that two nodes serve one
-// address.
-func claimWarnings(nodes []api.Node, members bool) (w []string) {
-	for _, n := range nodes {
-		for _, c := range n.Claims {
-			if (c.Member != "") == members {
-				w = append(w, claimProblem(n.Name, c).warning())
-			}
-		}
-	}
-	return w
-}
-
 // apiClaims converts claims for the API. It cleans their text, which may come from another node.
 func apiClaims(list []health.Claim) []api.Claim {
 	var out []api.Claim
@@ -457,14 +427,6 @@ func apiClaims(list []health.Claim) []api.Claim {
 			Address: c.Addr, MAC: doctor.Clean(c.MAC), Link: doctor.Clean(c.Link), Port: doctor.Clean(c.Port), Member: doctor.Clean(c.Member),
 			Count: c.Count, First: c.First, Last: c.Last, Seen: doctor.Clean(c.Text()),
 		})
-	}
-	return out
-}
-
-// claimTroubles returns the claims that the named node has heard, for doctor.
-func claimTroubles(owner string, list []health.Claim) (out []doctor.Trouble) {
-	for _, c := range apiClaims(list) {
-		out = append(out, claimProblem(owner, c).trouble())
 	}
 	return out
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/vip"
@@ -105,17 +106,15 @@ func TestClaimsHeard(t *testing.T) {
 	if asked > 2 {
 		t.Errorf("the interfaces were listed %d times", asked)
 	}
-	nodes := []api.Node{{Name: "lb1", Claims: apiClaims(got)}}
-	for members, want := range map[bool]string{
-		true:  "TWO NODES CLAIM 10.0.0.100: lb1 owns it, and 10.0.0.100 is claimed by lb2 (02:00:00:00:00:09) on eth0, bridge port port7: once",
-		false: "10.0.0.100 is claimed by 02:00:00:00:00:08 on eth0, bridge port port7: 3 times",
+	st := api.Status{Nodes: []api.Node{{Name: "lb1", Alive: true, Claims: apiClaims(got)}}}
+	verdict.Judge(&st, time.Now(), nil)
+	for i, want := range []string{
+		"TWO NODES CLAIM 10.0.0.100: lb1 owns it, and 10.0.0.100 is claimed by lb2 (02:00:00:00:00:09) on eth0, bridge port port7: once",
+		"10.0.0.100 is claimed by 02:00:00:00:00:08 on eth0, bridge port port7: 3 times",
 	} {
-		if w := claimWarnings(nodes, members); len(w) != 1 || !strings.Contains(w[0], want) {
-			t.Errorf("warnings %q, want %q", w, want)
+		if !strings.Contains(st.Warnings[i], want) {
+			t.Errorf("warnings %q, want %q", st.Warnings, want)
 		}
-	}
-	if n := len(claimTroubles("lb1", got)); n != 2 {
-		t.Errorf("%d troubles", n)
 	}
 }
 

@@ -22,9 +22,9 @@ const (
 	askWithin = 2 * time.Second
 )
 
-// clientLinkTroubles checks the interfaces of the virtual addresses, which face the clients. It
+// clientLinkProblems checks the interfaces of the virtual addresses, which face the clients. It
 // reports addresses without a suitable interface, and probes which machine replies for them.
-func (srv *Server) clientLinkTroubles(ctx context.Context) (out []doctor.Trouble) {
+func (srv *Server) clientLinkProblems(ctx context.Context) (out []doctor.Problem) {
 	s := srv.Node.State()
 	places := srv.Places.Place(s.Instances)
 	instances := instancesByAddress(s)
@@ -35,10 +35,7 @@ func (srv *Server) clientLinkTroubles(ctx context.Context) (out []doctor.Trouble
 			virtual[p.Address.Prefix.Addr()] = p.Link
 		}
 		link := p.Carrier()
-		t := doctor.Trouble{Interface: link, Do: "set the interface of the address with dev in the node's configuration file"}
-		if t.Interface != "" && doctor.CheckInterfaceName(t.Interface) != nil {
-			t.Interface = ""
-		}
+		t := doctor.Problem{Interface: link, Do: "set the interface of the address with dev in the node's configuration file"}
 		if i := instances[p.Address.Prefix.Addr()]; p.Err == nil && p.Warning == "" && i.VRRP == "" { // a VRRP master may have the others
 			if _, asked := ask[link]; !asked && len(ask) < maxAsked && resolvesNeighbours(link, srv.Links.Current()) {
 				ask[link] = p.Address.Prefix.Addr()
@@ -46,16 +43,16 @@ func (srv *Server) clientLinkTroubles(ctx context.Context) (out []doctor.Trouble
 		}
 		switch {
 		case p.Err != nil:
-			t.Serious, t.Seen = true, doctor.Clean(p.Err.Error())
+			t.Serious, t.Seen = true, p.Err.Error()
 		case p.Warning != "":
-			t.Seen = doctor.Clean(fmt.Sprintf("%s: %s", p.Address.Prefix.Addr(), p.Warning))
+			t.Seen = fmt.Sprintf("%s: %s", p.Address.Prefix.Addr(), p.Warning)
 		case offSubnet(p.Address, link, srv.Links.Current()) != "":
-			t.Seen = doctor.Clean(offSubnet(p.Address, link, srv.Links.Current()))
+			t.Seen = offSubnet(p.Address, link, srv.Links.Current())
 			t.Do = "if a router has a route to this address, ignore this warning; otherwise choose an address in the interface's subnet, or another interface"
 		default:
 			continue
 		}
-		if len(out) < maxTroubles/2 {
+		if len(out) < maxProblems/2 {
 			out = append(out, t)
 		}
 	}
@@ -115,16 +112,16 @@ func (srv *Server) remoteOwner(t GroupView, s *state.State) (name string, macs [
 }
 
 // judgeAnswer checks the reply to a probe against the owner's MAC addresses.
-func judgeAnswer(owner string, macs []string, link string, ip netip.Addr, mac net.HardwareAddr, found bool) (t doctor.Trouble, bad bool) {
+func judgeAnswer(owner string, macs []string, link string, ip netip.Addr, mac net.HardwareAddr, found bool) (t doctor.Problem, bad bool) {
 	t.Interface = link
 	switch {
 	case !found:
-		t.Seen = doctor.Clean(fmt.Sprintf("%s gets no ARP or NDP reply on this interface, although %s owns it", ip, owner))
-		t.Do = "check that this interface is on the same network as " + doctor.Clean(owner) + ", and that nothing between the two nodes drops ARP or NDP"
+		t.Seen = fmt.Sprintf("%s gets no ARP or NDP reply on this interface, although %s owns it", ip, owner)
+		t.Do = "check that this interface is on the same network as " + owner + ", and that nothing between the two nodes drops ARP or NDP"
 	case !slices.Contains(macs, mac.String()):
 		t.Serious = true
-		t.Seen = doctor.Clean(fmt.Sprintf("%s replies for %s on this interface, but %s has the address on another interface (%s), so its announcements do not reach this network", mac, ip, owner, strings.Join(macs, ", ")))
-		t.Do = "set the right interface with dev in the configuration file of " + doctor.Clean(owner)
+		t.Seen = fmt.Sprintf("%s replies for %s on this interface, but %s has the address on another interface (%s), so its announcements do not reach this network", mac, ip, owner, strings.Join(macs, ", "))
+		t.Do = "set the right interface with dev in the configuration file of " + owner
 	default:
 		return t, false
 	}

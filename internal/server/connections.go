@@ -117,9 +117,9 @@ func (srv *Server) NoteTerm(ctx context.Context, group string, term uint64, text
 }
 
 // drainProblems tests whether this node's connections could drain.
-func (srv *Server) drainProblems(ctx context.Context) (out []problem) {
+func (srv *Server) drainProblems(ctx context.Context) (out []doctor.Problem) {
 	for _, why := range srv.Connections.Obstacles(ctx) {
-		out = append(out, problem{what: "a planned move would reset connections instead of draining them: " + why, fix: "remove the cause, or remove drain_connections"})
+		out = append(out, doctor.Problem{Seen: "a planned move would reset connections instead of draining them: " + why, Do: "remove the cause, or remove drain_connections"})
 	}
 	return out
 }

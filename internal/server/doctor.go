@@ -107,47 +107,9 @@ func (srv *Server) doctor(ctx context.Context) (doctor.Report, error) {
 		return doctor.Report{}, err
 	}
 	r := doctor.Examine(srv.Node.Self().NodeID, members)
-	shown := srv.shownGroups()
-	for i, seen := range eachGroup(shown, func(t GroupView) ownershipView { return srv.viewOwnership(ctx, t) }) {
-		name := ""
-		if len(shown) > 1 {
-			name = shown[i].Name
-		}
-		r.Add(ownerFinding(srv.Node.Self().Name, name, countAddresses(shown[i].State().Instances), seen))
-	}
-	srv.addTiebreakAndHealth(ctx, &r)
+	srv.addStatus(ctx, &r)
 	r.API = api.Version
 	return r, nil
-}
-
-// AddHealth adds the verdict of status to a report, with a finding for each cause.
-func AddHealth(r *doctor.Report, h api.Health) {
-	r.Health = h.String()
-	for _, c := range h.Causes {
-		f := doctor.Finding{Check: doctor.CheckHealth, Node: r.Node, Result: doctor.Warn, Seen: c.Reason, Do: "run raftvip status for details"}
-		if c.State == api.Outage {
-			f.Result = doctor.Fail
-		}
-		r.Add(f)
-	}
-}
-
-// ownerFinding reports whether a group has an owner.
-func ownerFinding(self, group string, addresses int, seen ownershipView) doctor.Finding {
-	what := "the addresses"
-	if group != "" {
-		what += " of group " + group
-	}
-	f := doctor.Finding{Check: doctor.CheckOwner, Node: self, Result: doctor.OK, Seen: seen.owner + " owns " + what}
-	switch {
-	case seen.owner == "" && addresses == 0:
-		f.Seen = "there is no virtual address"
-	case seen.owner == "" && seen.known:
-		f.Result, f.Seen, f.Do = doctor.Fail, "nobody owns "+what+": "+doctor.Clean(seen.why), "run raftvip status for details"
-	case seen.owner == "":
-		f.Result, f.Seen, f.Do = doctor.Fail, "this node does not know who owns "+what+": "+doctor.Clean(seen.why), "run raftvip status on another node"
-	}
-	return f
 }
 
 // oneLine makes an error safe to display, because it may hold text from another machine.
@@ -239,22 +201,12 @@ func (srv *Server) doctorFacts(ctx context.Context) (doctor.Facts, error) {
 	if fault := srv.Node.DiskHealth().Fault; fault != "" {
 		f.FsyncError = doctor.Clean(fault)
 	}
+	addOwnProblems(&f, srv.StatusHere())
 	if err == nil && srv.Places != nil {
-		heard, _ := srv.Claims.now()
-		f.Troubles = claimTroubles(srv.Node.Self().Name, heard)
-		for _, t := range srv.Daemon.Groups() {
-			f.Troubles = append(f.Troubles, addressTroubles(t.Kept.Status(), t.Owner.View().Owning)...)
-		}
-		f.Troubles = append(f.Troubles, announcerTroubles(srv.Node.Self().Name, srv.Announcers.Status())...)
-		f.Troubles = append(f.Troubles, asTroubles(srv.platformProblems())...)
-		f.Troubles = append(f.Troubles, asTroubles(srv.guestProblems())...)
-		f.Troubles = append(f.Troubles, asTroubles(srv.localRouteProblems())...)
-		f.Troubles = append(f.Troubles, asTroubles(srv.drainProblems(ctx))...)
-		f.Troubles = f.Troubles[:min(len(f.Troubles), maxTroubles)]
-		f.Troubles = append(f.Troubles, srv.clientLinkTroubles(ctx)...)
-		f.Troubles = append(f.Troubles, duplicateIPTroubles(srv.Node.Self().Name, srv.Claims.duplicateIPs())...)
+		probed := slices.Concat(srv.guestProblems(), srv.localRouteProblems(), srv.drainProblems(ctx), srv.clientLinkProblems(ctx))
+		f.Problems = append(f.Problems, probed[:min(len(probed), maxProblems)]...)
 	}
-	f.Identities = asTroubles(identityProblems(srv.Node.Known(), srv.Node.Findings()))
+	f.Problems, f.Identities = printable(f.Problems), printable(f.Identities)
 	return f, err
 }
 

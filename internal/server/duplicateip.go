@@ -156,38 +156,12 @@ func (c *Claims) ownAddresses(ctx context.Context) (addrs []netip.Addr, ok bool)
 	return addrs, ok
 }
 
-// duplicateIPProblem words another machine's use of a node's own address.
-func duplicateIPProblem(c api.Claim) problem {
-	return problem{
-		link: c.Link, serious: true, what: c.Seen,
-		fix: "if one machine is a clone of the other, stop the clone and see raftvip node move-here; otherwise give one of them another address",
-	}
-}
-
 // apiDuplicateIPs converts duplicates for the API. It cleans their text, which may come from
 // another node.
 func apiDuplicateIPs(node, itself string, list []health.Claim) []api.Claim {
 	out := apiClaims(list)
 	for i := range out {
 		out[i].Seen = doctor.Clean(list[i].TwinText(node, itself))
-	}
-	return out
-}
-
-// duplicateIPWarnings warns of nodes whose own address another machine uses.
-func duplicateIPWarnings(nodes []api.Node) (w []string) {
-	for _, n := range nodes {
-		for _, c := range n.AddressClaims {
-			w = append(w, duplicateIPProblem(c).warning())
-		}
-	}
-	return w
-}
-
-// duplicateIPTroubles returns the other uses of the named node's own address, for doctor.
-func duplicateIPTroubles(node string, list []health.Claim) (out []doctor.Trouble) {
-	for _, c := range apiDuplicateIPs(node, node+" itself", list) {
-		out = append(out, duplicateIPProblem(c).trouble())
 	}
 	return out
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/vip"
 )
@@ -76,12 +77,11 @@ func TestTwins(t *testing.T) {
 		"this one":   "two machines use the address 10.0.0.1 of node lb1: this one and 02:00:00:00:00:08 on eth0, heard 3 times since ",
 		"lb1 itself": "two machines use the address 10.0.0.1 of node lb1: lb1 itself and 02:00:00:00:00:08 on eth0, heard 3 times since ",
 	} {
-		w := duplicateIPWarnings([]api.Node{{Name: "lb1", AddressClaims: apiDuplicateIPs("lb1", itself, got)}})
+		st := api.Status{Standalone: true, Nodes: []api.Node{{Name: "lb1", AddressClaims: apiDuplicateIPs("lb1", itself, got)}}}
+		verdict.Judge(&st, time.Now(), nil)
+		w := st.Warnings
 		if len(w) != 2 || !strings.HasPrefix(w[1], want) || !strings.Contains(w[1], "raftvip node move-here") {
 			t.Errorf("warnings %q, want %q", w, want)
 		}
-	}
-	if tr := duplicateIPTroubles("lb1", got); len(tr) != 2 || !tr[0].Serious || !strings.Contains(tr[0].Do, "move-here") {
-		t.Errorf("troubles: %+v", tr)
 	}
 }

@@ -8,11 +8,12 @@ import (
 	"slices"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api/verdict"
 )
 
-// pendingGroupMoves warns of addresses that were assigned to another group but that their previous
+// findPendingGroupMoves finds addresses that were assigned to another group but that their previous
 // group has not released. That group has no owner, or its owner has not seen the change yet.
-func pendingGroupMoves(s *state.State) (warnings []string) {
+func findPendingGroupMoves(found *verdict.List, s *state.State) {
 	type way struct{ from, to string }
 	held := make(map[way][]netip.Addr)
 	for _, in := range s.Instances {
@@ -28,9 +29,8 @@ func pendingGroupMoves(s *state.State) (warnings []string) {
 		if more := len(held[w]) - 1; more > 0 {
 			which += fmt.Sprintf(" and %d more", more)
 		}
-		warnings = append(warnings, fmt.Sprintf("%s: moving to group %s, but group %s has not released it yet", which, w.to, w.from))
+		found.Add(verdict.GroupMovePending, "", "%s: moving to group %s, but group %s has not released it yet", which, w.to, w.from).Groups = []string{w.from, w.to}
 	}
-	return warnings
 }
 
 // holderOf returns the name of the group that may own an address now. to is the group that the

@@ -6,10 +6,10 @@ import (
 	"testing"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api/verdict"
 )
 
-// TestHeldBack: an address on its way from one group to another is told.
-func TestHeldBack(t *testing.T) {
+func TestAddressThatItsOldGroupHoldsIsReported(t *testing.T) {
 	addr := func(last byte) netip.Addr { return netip.AddrFrom4([4]byte{192, 0, 2, last}) }
 	in := func(group string, lasts ...byte) state.Instance {
 		i := state.Instance{Name: group, Group: group}
@@ -30,6 +30,14 @@ func TestHeldBack(t *testing.T) {
 	want := []string{
 		"192.0.2.3 and 1 more: moving to group b, but group a has not released it yet",
 		"192.0.2.5: moving to group default, but group b has not released it yet",
+	}
+	pendingGroupMoves := func(s *state.State) (texts []string) {
+		var found verdict.List
+		findPendingGroupMoves(&found, s)
+		for _, p := range found {
+			texts = append(texts, p.Text)
+		}
+		return texts
 	}
 	if got := pendingGroupMoves(s); !slices.Equal(got, want) {
 		t.Errorf("got %q", got)

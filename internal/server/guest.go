@@ -10,12 +10,13 @@ import (
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/doctor/guest"
 	"github.com/raftvip/raftvip/internal/machine"
 )
 
 // guestProblems names the agents of a cloud image that interfere with this node's addresses.
-func (srv *Server) guestProblems() []problem {
+func (srv *Server) guestProblems() []doctor.Problem {
 	plans := srv.Announcers.Plan()
 	if len(plans) == 0 {
 		return nil
@@ -23,19 +24,19 @@ func (srv *Server) guestProblems() []problem {
 	routes, err := guest.GoogleRoutes()
 	problems := guestProblems(os.DirFS("/"), srv.Platform, routes, plans)
 	if err != nil {
-		problems = append(problems, problem{what: "cannot " + err.Error(), fix: "run raftvip doctor again"})
+		problems = append(problems, doctor.Problem{Seen: "cannot " + err.Error(), Do: "run raftvip doctor again"})
 	}
 	return problems
 }
 
-func guestProblems(root fs.FS, cloud machine.Platform, routes []netip.Prefix, plans []api.AnnouncerPlan) (out []problem) {
+func guestProblems(root fs.FS, cloud machine.Platform, routes []netip.Prefix, plans []api.AnnouncerPlan) (out []doctor.Problem) {
 	named := make(map[guest.Agent]bool)
 	for _, plan := range plans {
 		for _, a := range plan.Request.Addresses {
 			if i := slices.IndexFunc(routes, func(p netip.Prefix) bool { return p.Contains(a.Address) }); i >= 0 {
-				out = append(out, problem{
-					serious: true, what: fmt.Sprintf("Google's guest agent has added a local route for %s, so this node answers for it even as a standby", a.Address),
-					fix: fmt.Sprintf("%s; then run: ip route flush table local proto %d %s", guest.StopGoogle, guest.GoogleProtocol, routes[i]),
+				out = append(out, doctor.Problem{
+					Serious: true, Seen: fmt.Sprintf("Google's guest agent has added a local route for %s, so this node answers for it even as a standby", a.Address),
+					Do: fmt.Sprintf("%s; then run: ip route flush table local proto %d %s", guest.StopGoogle, guest.GoogleProtocol, routes[i]),
 				})
 			}
 			if !inMetadata(cloud, plan.Announcer, a.Words) {
@@ -44,7 +45,7 @@ func guestProblems(root fs.FS, cloud machine.Platform, routes []netip.Prefix, pl
 			for _, agent := range guest.Agents(root, cloud, a.Device) {
 				if !named[agent] {
 					named[agent] = true
-					out = append(out, problem{link: a.Device, what: fmt.Sprintf("%s configures %s by itself, and its copy can outlast a move", agent.Name, a.Address), fix: agent.Stop})
+					out = append(out, doctor.Problem{Interface: a.Device, Seen: fmt.Sprintf("%s configures %s by itself, and its copy can outlast a move", agent.Name, a.Address), Do: agent.Stop})
 				}
 			}
 		}

@@ -21,12 +21,12 @@ func TestOppositeOwners(t *testing.T) {
 		{"equal for one", []api.Node{node("lb1", 150, 100), node("lb2", 100, 100)}, ""},
 		{"each for one", []api.Node{node("lb1", 150, 100), node("lb2", 100, 120), {Name: "witness"}}, "A is wanted on lb1 and B on lb2, but with ownership together all have one owner: lb1,"},
 	} {
-		got := strings.Join(oppositeOwners(api.Status{Groups: make([]api.Group, 1), Nodes: tt.nodes}), "")
+		got := oppositeOwners(api.Status{Groups: make([]api.Group, 1), Nodes: tt.nodes})
 		if !strings.Contains(got, tt.says) || tt.says == "" && got != "" {
 			t.Errorf("%s: %q", tt.name, got)
 		}
 	}
-	if got := oppositeOwners(api.Status{Groups: make([]api.Group, 2), Nodes: []api.Node{node("lb1", 150, 100), node("lb2", 100, 120)}}); got != nil {
+	if got := oppositeOwners(api.Status{Groups: make([]api.Group, 2), Nodes: []api.Node{node("lb1", 150, 100), node("lb2", 100, 120)}}); got != "" {
 		t.Errorf("each has an owner: %q", got)
 	}
 }

@@ -2,12 +2,10 @@ package server
 
 import (
 	"context"
-	"slices"
 
 	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
@@ -32,40 +30,10 @@ func (srv *Server) tiebreak() *api.Tiebreak {
 // hasThirdVote reports whether the cluster is a pair in which one node can be a majority.
 func hasThirdVote(t *api.Tiebreak) bool { return t != nil && len(t.Nodes) > 0 }
 
-func tiebreakProblems(t *api.Tiebreak) (out []problem) {
-	if t == nil {
-		return nil
-	}
-	for _, p := range t.Problems {
-		out = append(out, problem{what: p.What, fix: p.Fix})
-	}
-	return out
-}
-
 // allowForStandIn corrects the view of a leader without a lease, whose peer may be standing in.
 func (srv *Server) allowForStandIn(standing group.Standing, seen ownershipView) ownershipView {
 	if standing.LeaseUntil <= boottime.Now() && srv.Node.State().Pair.Tiebreak.Mode == state.TiebreakLAN {
 		seen.known, seen.why = false, "the peer does not respond and may be standing in: a machine answers for the addresses, or this node cannot serve them or reach the gateway"
 	}
 	return seen
-}
-
-// addTiebreakAndHealth tests the tie-breaker of a pair for doctor, and then adds the verdict without
-// the causes that the test has already reported.
-func (srv *Server) addTiebreakAndHealth(ctx context.Context, r *doctor.Report) {
-	var t api.Tiebreak
-	if srv.tiebreak() != nil {
-		t = srv.Tiebreaker.Test(ctx)
-		if len(t.Problems) == 0 {
-			r.Add(doctor.Finding{Check: doctor.CheckTiebreak, Node: r.Node, Result: doctor.OK, Seen: t.Setting + ": " + t.Promise})
-		}
-	}
-	st := srv.Status(ctx)
-	addHeartbeatFindings(r, st.Nodes)
-	health := st.Health
-	for _, p := range t.Problems {
-		r.Add(doctor.Finding{Check: doctor.CheckTiebreak, Node: r.Node, Result: doctor.Warn, Seen: p.What, Do: p.Fix})
-		health.Causes = slices.DeleteFunc(health.Causes, func(c api.Cause) bool { return c.Reason == p.What })
-	}
-	AddHealth(r, health)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/machine"
 )
@@ -13,23 +14,23 @@ import (
 // PlatformWarning warns of addresses that this node's file announces only by ARP on a cloud
 // platform that ignores ARP. It returns "" if there are none.
 func PlatformWarning(p machine.Platform, file *config.Config, instances []state.Instance) string {
-	if problems := arpIgnored(p, onlyByARP(file, instances)); len(problems) > 0 {
-		return problems[0].warning()
+	var found verdict.List
+	if findIgnoredARP(&found, "", p, onlyByARP(file, instances)); len(found) > 0 {
+		return found[0].String()
 	}
 	return ""
 }
 
-// arpIgnored returns one problem for all of the addresses, or nil if the platform honours ARP.
-func arpIgnored(p machine.Platform, byARP []netip.Addr) []problem {
+// findIgnoredARP adds one problem for all of the addresses, unless the platform honours ARP.
+func findIgnoredARP(found *verdict.List, node string, p machine.Platform, byARP []netip.Addr) {
 	if p == "" || len(byARP) == 0 {
-		return nil
+		return
 	}
 	which, verb := byARP[0].String(), "is"
 	if more := len(byARP) - 1; more > 0 {
 		which, verb = fmt.Sprintf("%s and %d more", which, more), "are"
 	}
-	what := fmt.Sprintf("%s %s announced only by ARP, which the %s network ignores: clients cannot reach the owner", which, verb, p)
-	return []problem{{serious: true, what: what, fix: p.Deliver()}}
+	found.Add(verdict.ARPIgnored, node, "%s %s announced only by ARP, which the %s network ignores: clients cannot reach the owner", which, verb, p).Fix = p.Deliver()
 }
 
 // onlyByARP returns the addresses that the file announces only by ARP. It omits link-local
@@ -45,9 +46,4 @@ func onlyByARP(file *config.Config, instances []state.Instance) (out []netip.Add
 		}
 	}
 	return out
-}
-
-// platformProblems returns what is wrong with announcing on this node's cloud platform.
-func (srv *Server) platformProblems() []problem {
-	return arpIgnored(srv.Platform, onlyByARP(srv.File.Config(), srv.Node.Known().Instances))
 }

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"encoding/base64"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -205,12 +204,4 @@ func (srv *Server) backup(ctx context.Context, in api.BackupRequest) (api.Backup
 	return api.Backup{
 		Cluster: b.ClusterID, Node: b.Node, Nodes: len(b.Default().State.Nodes), Data: base64.StdEncoding.EncodeToString(data), Warning: warning,
 	}, nil
-}
-
-// lostWarnings warns of nodes that a recovery removed and that have come back.
-func (srv *Server) lostWarnings() (w []string) {
-	for _, l := range srv.Node.Returned() {
-		w = append(w, fmt.Sprintf("%s at %s is back, but the cluster was recovered without it, so it cannot vote or own addresses; run raftvip join --replace on that node", l.Name, l.Address))
-	}
-	return w
 }

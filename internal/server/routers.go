@@ -2,21 +2,14 @@ package server
 
 import (
 	"cmp"
-	"fmt"
 	"net/netip"
 	"slices"
-	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
-	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/node/health"
 )
-
-// problemFresh is how long a mismatch in another router's advertisements causes a warning. At all
-// but the longest VRRP intervals, a lasting mismatch recurs within that time.
-const problemFresh = time.Minute
 
 // virtualRouters is the status of all instances that speak VRRP on this node.
 func (srv *Server) virtualRouters() []api.VirtualRouter {
@@ -44,30 +37,6 @@ func speakerNames(s *state.State, hints map[string]health.Seen) map[netip.Addr]s
 		}
 	}
 	return out
-}
-
-// vrrpWarnings are what an operator should change about VRRP.
-func vrrpWarnings(all []api.VirtualRouter) []string {
-	var w []string
-	for _, v := range all {
-		for _, p := range v.Problems {
-			if p.Age > problemFresh.Seconds() {
-				continue
-			}
-			from := p.From.String()
-			if p.Node != "" {
-				from = fmt.Sprintf("%s (node %s)", from, p.Node)
-			}
-			w = append(w, fmt.Sprintf("vrrp %s: %s %s", v.Instance, from, p.Text))
-		}
-		switch {
-		case v.Mode == string(config.VRRPOnly):
-			w = append(w, fmt.Sprintf("vrrp %s: %s", v.Instance, v.Guarantee))
-		case v.State == "fault":
-			w = append(w, fmt.Sprintf("vrrp %s: %s", v.Instance, v.Why))
-		}
-	}
-	return w
 }
 
 // checkOf is what the checks say about an instance.

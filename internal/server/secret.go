@@ -7,6 +7,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/pki"
@@ -54,24 +55,24 @@ func (srv *Server) rotateSecret(ctx context.Context, in api.RotateRequest) (api.
 	}
 }
 
-// trustWarnings say what an operator has to do about the secret and the certificate.
-func (srv *Server) trustWarnings(s *state.State) (w []string) {
+// findTrustProblems say what an operator has to do about the secret and the certificate.
+func (srv *Server) findTrustProblems(found *verdict.List, s *state.State) {
+	here := srv.Node.Self().Name
 	if s.Secret.Rotating {
 		if waits := srv.Node.RotationWaits(s.Secret.Fingerprint); waits != "" {
-			w = append(w, "the old secret is still accepted, and no node can join: the rotation waits for "+waits)
+			found.Add(verdict.RotationPending, "", "the old secret is still accepted, and no node can join: the rotation waits for %s", waits)
 		}
 	}
 	if path, secret := srv.File.Config().Raft.SecretFile, srv.Node.Secret(); path != "" && secret.Generation() > 0 {
 		if written, err := pki.ReadSecretFile(path); err == nil && written != secret {
-			w = append(w, fmt.Sprintf("secret_file is out of date, so this node could not rejoin after losing its data directory; update it: raftvip secret show > %s", path))
+			found.Add(verdict.SecretFileStale, here, "secret_file is out of date, so this node could not rejoin after losing its data directory").Fix = "update it: raftvip secret show > " + path
 		}
 	}
-	if err := srv.Node.External().Check(srv.Node.Self().Name, time.Now()); err != nil {
-		w = append(w, fmt.Sprintf("this node's certificate is not valid (%s); replace it, then run raftvip reload", err))
+	if err := srv.Node.External().Check(here, time.Now()); err != nil {
+		found.Add(verdict.CertInvalid, here, "this node's certificate is not valid (%s)", err)
 	} else if end := srv.Node.External().Expires(); !end.IsZero() && time.Until(end) < expiryWarning {
-		w = append(w, fmt.Sprintf("this node's certificate expires at %s; renew it, then run raftvip reload", display.UTC(end)))
+		found.Add(verdict.CertExpiring, here, "this node's certificate expires at %s", display.UTC(end))
 	}
-	return w
 }
 
 // LoadTLS reads the files of a tls block, and checks that they are good now for the node of

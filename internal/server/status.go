@@ -12,12 +12,8 @@ import (
 
 	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/cluster/group"
-	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/api/verdict"
-	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/owner"
@@ -28,12 +24,8 @@ import (
 	"github.com/raftvip/raftvip/vip/guard"
 )
 
-const (
-	// aliveAge is the age up to which a report says that its node is alive.
-	aliveAge = 3 * time.Second
-	// clockWarning is the difference of wall clocks that is worth a warning.
-	clockWarning = 10 * time.Second
-)
+// aliveAge is the age up to which a report says that its node is alive.
+const aliveAge = 3 * time.Second
 
 // Status gathers everything this node knows, and asks the leader who owns.
 func (srv *Server) Status(ctx context.Context) api.Status {
@@ -85,8 +77,7 @@ func (srv *Server) status(look func(GroupView) ownershipView, ask func() map[str
 	addDiskHealth(st.Nodes, srv.Node.Reports())
 	srv.addHeartbeatPaths(st.Nodes)
 	st.Cluster.Tolerates = srv.tolerates(st, seen.silent)
-	st.Warnings = withIdentityWarnings(s, st.Findings, append(srv.warnings(st), srv.trustWarnings(s)...))
-	st.Health = verdict.Of(st, time.Now())
+	srv.judge(&st)
 	return st
 }
 
@@ -97,29 +88,6 @@ func (srv *Server) probeSilent(ctx context.Context) map[string]bool {
 	defer cancel()
 	hints := srv.Hints.Seen()
 	return srv.Node.Answer(ctx, func(id string) bool { return !alive(hints[id]) })
-}
-
-// identityProblems words what is wrong with the identities of members.
-func identityProblems(s *state.State, findings []identity.Finding) (out []problem) {
-	for _, f := range findings {
-		effect := "cannot vote or own addresses"
-		if f.Kind == identity.FindingDiverged {
-			effect = "has diverged"
-		}
-		what := fmt.Sprintf("IDENTITY PROBLEM: %s %s: %s", cmp.Or(s.Nodes[f.Node].Name, f.Node), effect, f.Text)
-		out = append(out, problem{serious: true, what: what, fix: f.Hint})
-	}
-	return out
-}
-
-// withIdentityWarnings puts the identity problems before the other warnings. It drops the other
-// warnings that only repeat one: a barred node gives the same text as the reason for its missing
-// leader and for its log fault.
-func withIdentityWarnings(s *state.State, findings []identity.Finding, others []string) []string {
-	others = slices.DeleteFunc(others, func(w string) bool {
-		return slices.ContainsFunc(findings, func(f identity.Finding) bool { return strings.HasSuffix(w, f.Text) })
-	})
-	return append(asWarnings(identityProblems(s, findings)), others...)
 }
 
 func (srv *Server) clusterStatus(s *state.State, standing group.Standing, seen ownershipView) api.Cluster {
@@ -214,7 +182,7 @@ func (srv *Server) groupNodes(t GroupView, owner string, hints map[string]health
 	told := health.In(t.ID, hints)
 	var out []api.GroupNode
 	for _, n := range srv.candidates(t, hints, connected) {
-		v := api.GroupNode{Name: n.Name, Priority: n.Priority, Owner: owner != "" && n.Name == owner}
+		v := api.GroupNode{Name: n.Name, Priority: n.Priority, Owner: owner != "" && n.Name == owner, Fault: len(n.Faults) > 0 && !n.Drained && !n.Witness}
 		if n.Self {
 			v.Priority = t.Report().Priority
 		}
@@ -267,7 +235,7 @@ func (srv *Server) nodeStatus(s *state.State, standing group.Standing, groups []
 			Name: n.Name, ID: n.ID, Address: n.Address, Role: string(cluster.SuffrageNone),
 			Leader: n.ID == standing.LeaderID, Owner: len(owns[n.Name]) > 0, Owns: owns[n.Name], Drained: n.Drained, DrainedIn: s.DrainedIn(n),
 			ReportAge: -1, Priority: h.Check.Priority, Checks: h.Check.Instances,
-			ClockOffset: h.Offset.Seconds(), Drift: h.Drift, ConfigError: h.ConfigError, Program: h.Program,
+			ClockOffset: h.Offset.Seconds(), Drift: h.Drift, ConfigError: h.ConfigError, Program: h.Program, Guard: doctor.Clean(h.Guard),
 			DiskFault: doctor.Clean(h.DiskFault), Announcers: cleanAnnouncers(h.Announcers), Connections: h.Connections,
 		}
 		if n.ID == self {
@@ -314,6 +282,17 @@ func (srv *Server) nodeStatus(s *state.State, standing group.Standing, groups []
 	return out
 }
 
+// cleanAnnouncers makes another member's announcer states safe to display.
+func cleanAnnouncers(all []api.Announcer) []api.Announcer {
+	out := make([]api.Announcer, len(all))
+	for i, a := range all {
+		a.Instance, a.Announcer, a.Holder = doctor.Clean(a.Instance), doctor.Clean(a.Announcer), doctor.Clean(a.Holder)
+		a.Error, a.Unready, a.Warning = doctor.Clean(a.Error), doctor.Clean(a.Unready), doctor.Clean(a.Warning)
+		out[i] = a
+	}
+	return out
+}
+
 func (srv *Server) guardStatus() api.Guard {
 	if srv.Guard == nil {
 		return api.Guard{Kind: "none", Guarantee: "this node is a witness and never owns an address"}
@@ -335,179 +314,11 @@ func (srv *Server) guardStatus() api.Guard {
 	return out
 }
 
-// warnings are what an operator should change.
-func (srv *Server) warnings(st api.Status) []string {
-	var w []string
-	answering := make(map[string]bool) // problems that already have a warning
-	add := func(format string, args ...any) { w = append(w, fmt.Sprintf(format, args...)) }
-	for _, n := range st.Nodes {
-		if n.DiskFault != "" && n.Alive {
-			add("%s CANNOT WRITE to its data directory and does not count towards a majority until it can: %s", n.Name, n.DiskFault)
-		}
-	}
-	w = append(w, claimWarnings(st.Nodes, true)...)
-	w = append(w, duplicateIPWarnings(st.Nodes)...)
-	for _, n := range st.Nodes {
-		for _, f := range n.Foreign {
-			if f.Answers() {
-				add("%s ANSWERS FOR %s even when it is not the owner: %s", n.Name, f.Prefix.Addr(), f.Why)
-				answering[f.Why] = true
-			}
-		}
-	}
-	w = append(w, ownershipWarnings(st, srv.Node.Known().Founded())...)
-	w = append(w, asWarnings(tiebreakProblems(st.Tiebreak))...)
-	if srv.Quorum.lost() && !hasThirdVote(st.Tiebreak) {
-		add("%s", lostHint)
-	}
-	w = append(w, failoverWarnings(st, srv.Node.Known(), srv.Node.Reports())...)
-	w = append(w, pendingGroupMoves(srv.Node.Known())...)
-	for _, n := range st.Nodes {
-		if err := srv.Node.ClockFault(n.ID); err != nil {
-			add("cannot open new connections to %s: %s", n.Name, err)
-		}
-		// Without a leader nobody passes reports on, and all others seem silent.
-		if age := time.Duration(n.ReportAge * float64(time.Second)); !n.Alive && age >= 0 && st.Cluster.Leader != "" {
-			text := "%s has been silent for %s"
-			if n.Answers {
-				text = "%s answers this node, but has not reached the leader for %s"
-			}
-			add(text, n.Name, display.Duration(age.Round(100*time.Millisecond)))
-		}
-		w = append(w, takeWarnings(n, st.Node.Name)...)
-		w = append(w, announcerWarnings(n)...)
-		if n.ConfigError != "" {
-			add("%s: its configuration file is not in force: %s", n.Name, firstLine(n.ConfigError))
-		}
-		for _, in := range n.Checks {
-			for _, t := range in.Terms {
-				if t.Stale != "" {
-					add("%s: %s %s %s; its last result still applies", n.Name, t.Kind, t.Name, t.Stale)
-				}
-			}
-		}
-		if len(n.Drift) > 0 {
-			add("%s: its file differs from the cluster (differences: %d); run raftvip status on that node to list them", n.Name, len(n.Drift))
-		}
-		if off := time.Duration(n.ClockOffset * float64(time.Second)); off.Abs() > clockWarning {
-			add("%s: its clock is off by %s; synchronise it with NTP, because tokens and the history need the right time (ownership does not)", n.Name, display.Duration(off.Round(time.Second)))
-		}
-	}
-	w = append(w, claimWarnings(st.Nodes, false)...)
-	{
-		for _, g := range st.Groups {
-			for _, t := range g.Troubles {
-				if t.Kind == api.TroubleStray && !t.Address.IsValid() && t.Node != st.Node.Name {
-					add("%s: %s; run raftvip status on that node", t.Node, t.Why)
-				}
-			}
-			if n := g.NotRemoved; n > 0 {
-				add("%d addresses CANNOT BE REMOVED from this node, and only the guard stops it from serving them; see the log, or take the interface down", n)
-			}
-			for _, a := range g.Addresses {
-				if a.Problem != "" && !answering[a.Problem] {
-					add("%s: %s", a.Prefix.Addr(), a.Problem)
-				}
-			}
-		}
-	}
-	w = append(w, srv.lostWarnings()...)
-	w = append(w, srv.levelWarnings()...)
-	w = append(w, srv.Places.Warnings()...)
-	w = append(w, asWarnings(srv.platformProblems())...)
-	w = append(w, srv.itemWarnings()...)
-	if srv.File.Config().Raft.OwnershipPos == (config.Pos{}) { // otherwise the operator chose it
-		w = append(w, oppositeOwners(st)...)
-	}
-	w = append(w, vrrpWarnings(st.VRRP)...)
-	w = append(w, hookWarnings(st.Hooks)...)
-	w = append(w, st.Guard.Warnings...)
-	return slices.Compact(w)
-}
-
-// itemWarnings are about routes, rules and static addresses of this node.
-func (srv *Server) itemWarnings() []string {
-	if srv.Observers == nil {
-		return nil
-	}
-	return srv.Observers.Problems()
-}
-
-// levelWarnings warns if this node cannot apply or store the cluster's log, and of members whose
-// older version keeps the cluster at a lower feature level.
-func (srv *Server) levelWarnings() (w []string) {
-	if fault := srv.Node.LogFault(); fault != "" && fault != srv.Node.DiskFault() {
-		w = append(w, fault)
-	}
-	if text := srv.Node.Unkept(); text != "" && srv.Node.DiskFault() == "" {
-		w = append(w, text)
-	}
-	s := srv.Node.Known()
-	for _, r := range srv.Node.Reports() {
-		if n, ok := s.Nodes[r.NodeID]; ok && max(r.Level, 1) < state.FeatureLevel {
-			w = append(w, fmt.Sprintf("%s runs an older raftvip: the cluster stays at feature level %d until that node is upgraded", n.Name, s.FeatureLevel()))
-		}
-	}
-	return w
-}
-
-// ownershipWarnings warns of groups without a known owner, and of missing voters.
-func ownershipWarnings(st api.Status, founded bool) (w []string) {
-	add := func(format string, args ...any) { w = append(w, fmt.Sprintf(format, args...)) }
-	for _, g := range st.Groups {
-		what := "the addresses"
-		if len(st.Groups) > 1 {
-			what += " of group " + g.Name
-		}
-		switch {
-		case st.Phase != "" || !founded || len(g.Addresses) == 0 && st.Cluster.Leader != "":
-			// There is nothing to own, or the line "waiting" says why.
-		case g.StandIn: // the tie-breaker has its own warning
-		case st.Cluster.Leader == "":
-			add("%s", g.Why)
-		case g.Unknown:
-			add("this node does not know who owns %s: %s", what, g.Why)
-		case g.Owner == "":
-			add("nobody owns %s: %s", what, g.Why)
-		}
-		if founded && g.Voters > 0 && g.Voters < st.Cluster.Voters {
-			add("group %s has only %d of %d voters so far; it tolerates fewer failures", g.Name, g.Voters, st.Cluster.Voters)
-		}
-	}
-	c := st.Cluster
-	if text := SurvivalWarning(c.Voters); text != "" && st.Phase == "" && founded && st.Tiebreak == nil {
-		w = append(w, text)
-	}
-	if c.Tolerates != nil && c.Reachable < c.Voters {
-		add("%d of %d voters answer; further failures tolerated: %d", c.Reachable, c.Voters, *c.Tolerates)
-	}
-	return w
-}
-
 func (srv *Server) hooks() []api.Hook {
 	if srv.Observers == nil {
 		return nil
 	}
 	return srv.Observers.HookRuns()
-}
-
-// hookWarnings warns of hooks whose last run failed. A failed hook does not affect ownership.
-func hookWarnings(hooks []api.Hook) (w []string) {
-	for _, h := range hooks {
-		if h.Running || h.Exited && h.Status == 0 {
-			continue
-		}
-		text := h.Hook
-		if h.Name != "" {
-			text += " of " + h.Name
-		}
-		text += " " + h.Result
-		if h.Output != "" {
-			text += ": " + h.Output
-		}
-		w = append(w, text)
-	}
-	return w
 }
 
 // SurvivalWarning says plainly when a cluster cannot survive the failure of a
@@ -524,15 +335,6 @@ func SurvivalWarning(voters int) string {
 	return ""
 }
 
-func firstLine(s string) string {
-	for i, r := range s {
-		if r == '\n' {
-			return s[:i]
-		}
-	}
-	return s
-}
-
 // StandaloneStatus is Status of a daemon without a cluster.
 func (srv *Server) StandaloneStatus() api.Status {
 	c := srv.File.Config()
@@ -543,11 +345,7 @@ func (srv *Server) StandaloneStatus() api.Status {
 		Guard: api.Guard{Kind: string(guard.Off), Lateness: -1,
 			Guarantee: fmt.Sprintf("none: if the daemon dies, its addresses expire after %s", vrrp.PlainLifetime)},
 	}
-	st.Warnings = slices.Concat(vrrpWarnings(st.VRRP), hookWarnings(st.Hooks), srv.itemWarnings())
-	if c := st.Config; c.Error != "" {
-		st.Warnings = append(st.Warnings, "the configuration file is not in force: "+firstLine(c.Error))
-	}
-	st.Health = verdict.Of(st, time.Now())
+	srv.judge(&st)
 	return st
 }
 

@@ -2,7 +2,6 @@ package server
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
@@ -11,9 +10,9 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor"
-	"github.com/raftvip/raftvip/internal/owner"
 )
 
 // A reserve is what one group has left for a failover.
@@ -109,38 +108,23 @@ func addDiskHealth(nodes []api.Node, reports []cluster.SeenReport) {
 	}
 }
 
-// failoverWarnings warns of what does no harm now, but would delay or prevent the next failover.
-func failoverWarnings(st api.Status, s *state.State, reports []cluster.SeenReport) (w []string) {
-	add := func(format string, args ...any) { w = append(w, fmt.Sprintf(format, args...)) }
+// findFailoverRisks finds what does no harm now, but would delay or prevent the next failover.
+func findFailoverRisks(found *verdict.List, s *state.State, reports []cluster.SeenReport) {
 	for _, r := range reports {
-		if _, member := s.Nodes[r.NodeID]; !member || r.Age >= aliveAge {
+		n, member := s.Nodes[r.NodeID]
+		if !member || r.Age >= aliveAge {
 			continue
 		}
-		name := owner.NameOf(s, r.NodeID)
 		for _, u := range r.Unheard {
 			other, member := s.Nodes[u.Node]
 			if member && u.Group == "" {
-				add("%s cannot reach %s, and could not get its vote in a failover; run raftvip doctor", name, other.Name)
+				found.Add(verdict.PeerUnreachable, n.Name, "%s cannot reach %s, and could not get its vote in a failover", n.Name, other.Name)
 			} else if g, ok := s.Groups[u.Group]; member && ok {
-				add("%s does not take part in group %s, and does not count towards its majority; see the log of %[1]s", other.Name, g.Name)
+				found.Add(verdict.AbsentFromGroup, other.Name, "%s does not take part in group %s, and does not count towards its majority", other.Name, g.Name).Groups = []string{g.Name}
 			}
 		}
 		if r.Disk.Fault == "" && r.Disk.Sync >= store.SlowSync {
-			add("%s has a slow disk: a write takes %s, and delays a failover that needs its vote; put its data directory on a faster disk",
-				name, display.Duration(r.Disk.Sync.Round(10*time.Millisecond)))
+			found.Add(verdict.SlowDisk, n.Name, "%s has a slow disk: a write takes %s, and delays a failover that needs its vote", n.Name, display.Duration(r.Disk.Sync.Round(10*time.Millisecond)))
 		}
 	}
-	// Too few voters, and silent ones, have their own warnings.
-	if c := st.Cluster; (c.Voters > 2 || hasThirdVote(st.Tiebreak)) && c.Reachable == c.Voters {
-		var alone []string
-		for _, g := range st.Groups {
-			if len(g.Addresses) > 0 && g.Owner != "" && !slices.ContainsFunc(g.Nodes, func(n api.GroupNode) bool { return n.Eligible && !n.Owner }) {
-				alone = append(alone, g.Name)
-			}
-		}
-		if len(alone) > 0 {
-			add("no other node could take over%s if the owner failed; make a second node eligible", ofGroups(alone))
-		}
-	}
-	return w
 }

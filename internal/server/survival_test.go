@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/verdict"
 )
 
 func TestSurvives(t *testing.T) {
@@ -51,7 +53,6 @@ func TestHiddenFaultsAreCountedAndNamed(t *testing.T) {
 		reports       []cluster.Report
 		silent        []string
 		findings      []identity.Finding
-		groups        []api.Group
 		able, warning string
 	}{
 		{name: "healthy", able: "abc"},
@@ -61,11 +62,9 @@ func TestHiddenFaultsAreCountedAndNamed(t *testing.T) {
 		{name: "slow", reports: []cluster.Report{{NodeID: "c", Disk: store.DiskHealth{Sync: 501 * time.Millisecond}}}, able: "abc", warning: "c has a slow disk: a write takes 500ms"},
 		{name: "cut between followers", reports: []cluster.Report{unheard("b", "c", ""), unheard("c", "b", "")}, able: "ab", warning: "b cannot reach c"},
 		{name: "absent from a group", reports: []cluster.Report{unheard("a", "b", "g1")}, able: "ac", warning: "b does not take part in group web"},
-		{name: "no standby", groups: []api.Group{{Name: "web", Owner: "a", Addresses: make([]api.Address, 1), Nodes: []api.GroupNode{{Owner: true, Eligible: true}, {}}}},
-			able: "abc", warning: "no other node could take over in group web"},
 	} {
 		st := api.Status{
-			Cluster: api.Cluster{Voters: 3, Reachable: 3}, Findings: c.findings, Groups: c.groups,
+			Cluster: api.Cluster{Voters: 3, Reachable: 3}, Findings: c.findings,
 			Nodes: []api.Node{{ID: "a", Name: "a"}, {ID: "b", Name: "b"}, {ID: "c", Name: "c"}},
 		}
 		var reports []cluster.SeenReport
@@ -76,7 +75,9 @@ func TestHiddenFaultsAreCountedAndNamed(t *testing.T) {
 		if got := strings.Join(slices.Sorted(maps.Keys(ableNodes(st, c.silent, reports))), ""); got != c.able {
 			t.Errorf("%s: %s could vote, want %s", c.name, got, c.able)
 		}
-		if got := strings.Join(failoverWarnings(st, s, reports), "\n"); !strings.HasPrefix(got, c.warning) || c.warning == "" && got != "" {
+		var found verdict.List
+		findFailoverRisks(&found, s, reports)
+		if got := strings.Trim(fmt.Sprint(found), "[]"); !strings.HasPrefix(got, c.warning) || c.warning == "" && got != "" {
 			t.Errorf("%s: warnings %q, want %q", c.name, got, c.warning)
 		}
 	}

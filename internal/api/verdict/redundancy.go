@@ -5,15 +5,24 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 // The rules in this file ask whether clients stay served after the next failure.
 
-func identities(j *judge) {
-	if len(j.Findings) > 0 {
-		j.add(api.Degraded, "a member has an identity problem or a diverged state")
+func tiebreak(j *judge) {
+	if j.Tiebreak == nil {
+		return
+	}
+	k := tiebreakUnready
+	if j.Tiebreak.Ready {
+		k = tiebreakWarning
+	}
+	for _, p := range j.Tiebreak.Problems {
+		j.Add(k, "", "%s", p.What).Fix = p.Fix
 	}
 }
 
@@ -24,36 +33,52 @@ func voters(j *judge) {
 	}
 	var lost []string
 	for _, n := range j.Nodes {
-		switch {
-		case n.Role != "voter" && n.Role != "witness":
-		case !n.Alive:
-			lost = append(lost, n.Name+" is silent")
-		case n.DiskFault != "":
+		votes := n.Role == "voter" || n.Role == "witness"
+		k, age := memberSilent, display.Duration(seconds(n.ReportAge).Round(100*time.Millisecond))
+		if votes && !n.Alive {
+			k, lost = voterSilent, append(lost, n.Name+" is silent")
+		} else if votes && n.DiskFault != "" {
 			lost = append(lost, n.Name+" cannot write to its disk")
+		}
+		switch {
+		case n.Alive, n.ReportAge < 0 && !votes:
+		case n.ReportAge < 0:
+			j.Add(k, n.Name, "%s has not reported to the leader yet", n.Name)
+		case n.Answers:
+			j.Add(k, n.Name, "%s answers this node, but has not reached the leader for %s", n.Name, age)
+		default:
+			j.Add(k, n.Name, "%s has been silent for %s", n.Name, age)
 		}
 	}
 	// A follower that has not asked the leader counts the reports instead.
 	tolerates := (c.Voters-1)/2 - len(lost)
-	if j.Tiebreak != nil { // a tie-breaker that is not ready has its own cause
+	if j.Tiebreak != nil { // a tie-breaker that is not ready is a problem of its own
 		tolerates++
 	}
 	if c.Tolerates != nil && (j.Tiebreak == nil || j.Tiebreak.Ready) {
 		tolerates = *c.Tolerates
 	}
 	why := strings.Join(lost, ", ")
-	if why == "" && 0 < c.Reachable && c.Reachable < c.Voters {
-		why = fmt.Sprintf("%d of %d voters answer", c.Reachable, c.Voters)
+	if 0 < c.Reachable && c.Reachable < c.Voters {
+		answer := fmt.Sprintf("%d of %d voters answer", c.Reachable, c.Voters)
+		j.Add(votersMissing, "", "%s; further failures tolerated: %d", answer, tolerates)
+		why = cmp.Or(why, answer)
 	}
 	switch {
-	case tolerates > 0 && why == "":
 	case tolerates > 0:
-		j.add(api.Degraded, "%s", why)
 	case why != "":
-		j.add(api.Degraded, "the cluster survives no further loss: %s", why)
+		j.Add(lastMajority, "", "the cluster survives no further loss: %s", why)
 	case c.Voters == 1:
-		j.add(api.Degraded, "the cluster has only one voter")
+		j.Add(oneVoter, "", "this cluster has one voter and cannot survive its failure")
+	case c.Voters == 2 && j.Tiebreak == nil:
+		j.Add(twoVoters, "", "this cluster has two voters, and survives a failure only if both can own addresses and have a tie-breaker")
 	default:
-		j.add(api.Degraded, "the cluster of %d voters cannot survive the loss of one", c.Voters)
+		j.Add(noReserve, "", "the cluster of %d voters cannot survive the loss of one", c.Voters)
+	}
+	for _, g := range j.Groups {
+		if 0 < g.Voters && g.Voters < c.Voters {
+			j.Add(groupLacksVoters, "", "group %s has only %d of %d voters so far; it tolerates fewer failures", g.Name, g.Voters, c.Voters).Groups = []string{g.Name}
+		}
 	}
 }
 
@@ -75,14 +100,18 @@ func standbys(j *judge) {
 			}
 		}
 		if len(unfit) == others && j.Cluster.Voters > 1 {
-			j.add(api.Degraded, "no healthy node can take over from %s: %s", g.Owner, cmp.Or(strings.Join(unfit, "; "), "the other members are witnesses"))
+			why := cmp.Or(strings.Join(unfit, "; "), "the other members are witnesses")
+			j.Add(noStandby, "", "no healthy node can take over from %s: %s", g.Owner, why).Groups = []string{g.Name}
 		}
 	}
 }
 
 // unfit says why a node would not serve a group's clients, or returns "".
 func (j *judge) unfit(g api.Group, n api.GroupNode) string {
-	if strings.HasPrefix(n.Why, "fault:") {
+	if Fenced(j.Findings, j.member(n.Name).ID) {
+		return n.Name + " has an identity problem"
+	}
+	if n.Fault {
 		return n.Name + " is in " + n.Why
 	}
 	if !n.Eligible {

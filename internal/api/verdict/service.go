@@ -1,7 +1,7 @@
 package verdict
 
 import (
-	"cmp"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -11,29 +11,46 @@ import (
 
 // The rules in this file ask whether clients are served now.
 
-// ClaimFresh is how long another machine's claim of an owned address counts. It is shown for
-// longer. The clocks of the nodes are taken to agree.
-const ClaimFresh = 30 * time.Second
+const (
+	// conflictFresh is how long another machine's use of an owned address is an outage. It is shown
+	// for longer. The clocks of the nodes are taken to agree.
+	conflictFresh = 30 * time.Second
+	// mismatchFresh is how long a mismatch in another router's advertisements is shown. At all but
+	// the longest VRRP intervals, a lasting mismatch recurs within that time.
+	mismatchFresh = time.Minute
+)
 
 func ownership(j *judge) {
-	if j.Phase != "" {
-		j.add(api.Unknown, "this node is not in a cluster: %s", j.Phase)
+	leaderless := j.Cluster.Leader == "" && !j.Standalone && !slices.ContainsFunc(j.Groups, func(g api.Group) bool { return g.StandIn })
+	if leaderless {
+		j.Add(noLeader, j.Node.Name, "this node knows no leader")
+	}
+	switch phase := j.unlessFenced(j.Phase); {
+	case j.Phase != "" && leaderless:
+		j.Add(noCluster, j.Node.Name, "this node is not in a cluster: %s", phase)
 		return
+	case j.Phase != "":
+		j.Add(joining, j.Node.Name, "this node is not in a cluster: %s", phase)
 	}
 	for _, g := range j.Groups {
 		unserved := slices.DeleteFunc(slices.Clone(g.Addresses), func(a api.Address) bool { return j.otherMaster(a.Instance) != "" })
+		why, group := j.unlessFenced(g.Why), []string{g.Name}
 		switch {
-		case g.Owner != "", len(g.Addresses) == 0 && j.Cluster.Leader != "":
+		case g.Owner != "", len(g.Addresses) == 0 && !leaderless:
 		case len(g.Addresses) == 0:
-			j.add(api.Unknown, "%s", g.Why)
+			j.Add(noCluster, j.Node.Name, "%s", why).Groups = group
 		case len(unserved) == 0:
-			j.add(api.Degraded, "only %s can serve %s: %s", j.otherMaster(g.Addresses[0].Instance), named(g.Addresses), g.Why)
+			k := vrrpNoOwner
+			if g.Unknown {
+				k = vrrpOwnerUnknown
+			}
+			j.Add(k, "", "only %s can serve %s: %s", j.otherMaster(g.Addresses[0].Instance), named(g.Addresses), why).Groups = group
 		case g.Unknown && j.noneEligible(g):
-			j.add(api.Outage, "no node serves %s: no node is eligible", named(unserved))
+			j.Add(noneEligible, "", "no node serves %s: no node is eligible", named(unserved)).Groups = group
 		case g.Unknown:
-			j.add(api.Unknown, "this node knows no owner of %s: %s", named(unserved), g.Why)
+			j.Add(ownerUnknown, "", "this node knows no owner of %s: %s", named(unserved), why).Groups = group
 		default:
-			j.add(api.Outage, "no node serves %s: %s", named(unserved), g.Why)
+			j.Add(noOwner, "", "no node serves %s: %s", named(unserved), why).Groups = group
 		}
 	}
 }
@@ -44,17 +61,32 @@ func (j *judge) noneEligible(g api.Group) bool {
 	return j.member(j.Cluster.Leader).Alive && !slices.ContainsFunc(g.Nodes, func(n api.GroupNode) bool { return n.Eligible })
 }
 
-func troubles(j *judge) {
+// addressFaults finds addresses that are missing on their owner, or present elsewhere.
+func addressFaults(j *judge) {
 	for _, g := range j.Groups {
-		for _, t := range g.Troubles {
+		for _, t := range g.Troubles { // the first group lists those of all groups
 			switch {
 			case t.Kind == api.TroubleDown:
-				j.add(api.Outage, "%s is the owner, but %s", t.Node, t.Why)
+				j.Add(addressDown, t.Node, "%s is the owner, but %s", t.Node, t.Why).Groups = j.groups(func(g api.Group) bool { return g.Owner == t.Node })
 			case t.Address.IsValid():
-				j.add(api.Outage, "%s answers for %s without owning it", t.Node, t.Address)
-			default: // the guard silences addresses that cannot be removed
-				j.add(api.Degraded, "%s: %s", t.Node, t.Why)
+				j.locate(j.Add(strayCopy, t.Node, "%s ANSWERS FOR %s even when it is not the owner: %s", t.Node, t.Address, t.Why), t.Address, "")
+			default:
+				j.Add(notRemoved, t.Node, "%s: %s", t.Node, t.Why)
 			}
+		}
+		for _, a := range g.Addresses {
+			if ip := a.Prefix.Addr(); a.Problem != "" {
+				p := j.Add(addressProblem, j.Node.Name, "%s: %s", ip, a.Problem)
+				p.Address, p.Interface, p.Groups = ip, a.Link, []string{g.Name}
+			}
+		}
+	}
+	for _, n := range j.Nodes {
+		for _, f := range n.Foreign {
+			j.locate(j.Add(foreignCopy, n.Name, "%s: %s", n.Name, f.Why), f.Prefix.Addr(), f.Link)
+		}
+		if n.Missing > 0 {
+			j.Add(cannotAdd, n.Name, "%s is not preferred as owner because it %s", n.Name, n.MissingWhy)
 		}
 	}
 }
@@ -62,12 +94,20 @@ func troubles(j *judge) {
 func conflicts(j *judge) {
 	for _, n := range j.Nodes {
 		for _, c := range n.Claims {
-			if j.now.Sub(c.Last) < ClaimFresh {
-				j.add(api.Outage, "another machine (%s) also answers for %s", cmp.Or(c.Member, c.MAC), c.Address)
+			k := pastConflict
+			if j.now.Sub(c.Last) < conflictFresh {
+				k = addressConflict
 			}
+			if c.Member == "" || k == pastConflict && !n.Alive {
+				j.locate(j.Add(k, n.Name, "%s; %s owns and defends the address", c.Seen, n.Name), c.Address, c.Link)
+				continue
+			}
+			p := j.Add(twoOwners, n.Name, "TWO NODES CLAIM %s: %s owns it, and %s", c.Address, n.Name, c.Seen)
+			p.Fix = "run raftvip status on " + c.Member + "; if that node is not the owner, stop its daemon and check its interfaces"
+			j.locate(p, c.Address, c.Link)
 		}
 		for _, c := range n.AddressClaims {
-			j.add(api.Degraded, "another machine (%s) uses %s, the address of %s", c.MAC, c.Address, n.Name)
+			j.locate(j.Add(duplicateNodeIP, n.Name, "%s", c.Seen), c.Address, c.Link)
 		}
 	}
 }
@@ -75,31 +115,48 @@ func conflicts(j *judge) {
 func announcers(j *judge) {
 	for _, n := range j.Nodes {
 		for _, a := range n.Announcers {
-			switch {
-			case !n.Alive || !a.Wanted:
-			case !a.Here && a.Holder != "":
-				j.add(api.Outage, "the network delivers the addresses of %s to %s, not to the owner %s", a.Instance, a.Holder, n.Name)
-			case a.Error != "":
-				j.add(api.Degraded, "announcer %s fails on the owner %s: %s", a.Announcer, n.Name, a.Error)
+			add := func(applies bool, k *Kind, format string, args ...any) {
+				if applies && n.Alive {
+					j.Add(k, n.Name, format, args...).Groups = j.groups(func(g api.Group) bool { return includes(g, a.Instance) })
+				}
 			}
+			add(a.Wanted && !a.Here && a.Holder != "", deliveredElsewhere, "the network delivers the addresses of %s to %s, not to the owner %s", a.Instance, a.Holder, n.Name)
+			add(a.Wanted && a.Error != "", announcerFails, "announcer %s fails for %s on the owner %s: %s", a.Announcer, a.Instance, n.Name, a.Error)
+			add(!a.Wanted && a.Unready != "", announcerUnready, "%s: %s is not ready to take over the addresses of %s: %s", n.Name, a.Announcer, a.Instance, a.Unready)
+			add(a.Warning != "", announcerWarning, "%s: %s: %s", n.Name, a.Announcer, a.Warning)
 		}
 	}
 }
 
 // routers judges the instances that speak VRRP. Only those with "vrrp only" list addresses.
 func routers(j *judge) {
+	here := j.Node.Name
 	for _, v := range j.VRRP {
+		fault := vrrpFault
+		if v.Mode == "only" {
+			fault = vrrpOnlyFault
+			j.Add(vrrpOnly, here, "vrrp %s: %s", v.Instance, v.Guarantee)
+		}
 		missing := slices.DeleteFunc(slices.Clone(v.Addresses), func(a api.Address) bool { return a.State == "present" })
 		switch {
 		case v.Up && len(missing) > 0:
-			j.add(api.Outage, "%s is the VRRP master, but does not serve %s", j.Node.Name, named(missing))
+			j.Add(vrrpAddressDown, here, "%s is the VRRP master, but does not serve %s", here, named(missing))
 		case v.State == "fault":
-			j.add(api.Degraded, "%s is in fault on %s: %s", v.Instance, j.Node.Name, v.Why)
+			j.Add(fault, here, "%s is in fault on %s: %s", v.Instance, here, v.Why)
 		case !v.Up && v.Master == nil && len(v.Addresses) > 0:
-			j.add(api.Unknown, "this node has not heard a VRRP master of %s", named(v.Addresses))
+			j.Add(noVRRPMaster, here, "this node has not heard a VRRP master of %s", named(v.Addresses))
 		case v.Mode == "only" && v.Check != nil:
 			for _, name := range failing(*v.Check) {
-				j.add(api.Degraded, "%s fails on the VRRP %s %s", name, v.State, j.Node.Name)
+				j.Add(checkFails, here, "%s fails on the VRRP %s %s", name, v.State, here)
+			}
+		}
+		for _, p := range v.Problems {
+			from := p.From.String()
+			if p.Node != "" {
+				from += " (node " + p.Node + ")"
+			}
+			if p.Age <= mismatchFresh.Seconds() {
+				j.Add(vrrpMismatch, here, "vrrp %s: %s %s", v.Instance, from, p.Text)
 			}
 		}
 	}
@@ -110,21 +167,50 @@ func routers(j *judge) {
 func ownerChecks(j *judge) {
 	for _, g := range j.Groups {
 		for _, name := range j.failingIn(g, g.Owner) {
-			j.add(api.Degraded, "%s fails on the owner %s", name, g.Owner)
+			j.Add(checkFails, g.Owner, "%s fails on the owner %s", name, g.Owner).Groups = []string{g.Name}
 		}
 	}
 }
 
-// ownerHooks finds a failed notify_master, which often starts the service. Hook results are not
-// shared, so only the owner sees this cause.
-func ownerHooks(j *judge) {
+// hooks finds hooks whose last run failed. That does not affect ownership, but notify_master often
+// starts the service. Hook results are not shared, so only this node sees them.
+func hooks(j *judge) {
 	for _, h := range j.Hooks {
-		owns := slices.ContainsFunc(j.Groups, func(g api.Group) bool { return g.State == "owner" && includes(g, h.Name) }) ||
-			slices.ContainsFunc(j.VRRP, func(v api.VirtualRouter) bool { return v.Up && v.Instance == h.Name })
-		if owns && h.Hook == "notify_master" && !h.Running && (!h.Exited || h.Status != 0) {
-			j.add(api.Degraded, "notify_master of %s %s on the owner %s", h.Name, h.Result, j.Node.Name)
+		name, output := h.Hook, ""
+		if h.Name != "" {
+			name += " of " + h.Name
+		}
+		if h.Output != "" {
+			output = ": " + h.Output
+		}
+		owned := j.groups(func(g api.Group) bool { return g.State == "owner" && includes(g, h.Name) })
+		master := slices.ContainsFunc(j.VRRP, func(v api.VirtualRouter) bool { return v.Up && v.Instance == h.Name })
+		switch {
+		case h.Running, h.Exited && h.Status == 0:
+		case h.Hook == "notify_master" && (master || len(owned) > 0):
+			j.Add(masterHookFailed, j.Node.Name, "%s %s on the owner %s%s", name, h.Result, j.Node.Name, output).Groups = owned
+		default:
+			j.Add(hookFailed, j.Node.Name, "%s %s%s", name, h.Result, output)
 		}
 	}
+}
+
+// groups names the groups that match.
+func (j *judge) groups(match func(api.Group) bool) (names []string) {
+	for _, g := range j.Groups {
+		if match(g) {
+			names = append(names, g.Name)
+		}
+	}
+	return names
+}
+
+// locate makes an address, its group and an interface the subject of a problem.
+func (j *judge) locate(p *api.Problem, ip netip.Addr, link string) {
+	p.Address, p.Interface = ip, link
+	p.Groups = j.groups(func(g api.Group) bool {
+		return slices.ContainsFunc(g.Addresses, func(a api.Address) bool { return a.Prefix.Addr() == ip })
+	})
 }
 
 // failingIn names the checks of a group's instances that fail on a node.

@@ -1,5 +1,5 @@
-// Package verdict decides from a status whether clients are served. It is pure. The commands, the
-// metrics and the status page all show its result, so they judge alike.
+// Package verdict finds the problems in a status. The first line of status, its warnings and exit
+// code, the metrics, the status page and doctor all derive from that one list. The package is pure.
 package verdict
 
 import (
@@ -12,40 +12,110 @@ import (
 	"github.com/raftvip/raftvip/internal/display"
 )
 
-// rules find the causes. Among causes of the same state, that of the earlier rule comes first.
-var rules = []func(*judge){
-	keepalived, ownership, troubles, conflicts, announcers, routers,
-	ownerChecks, ownerHooks, identities, tiebreak, voters, standbys,
+// A List collects problems.
+type List []api.Problem
+
+// Add appends a problem of a node, or of the cluster if node is "". The caller may complete the
+// result until the next Add.
+func (l *List) Add(k *Kind, node, format string, args ...any) *api.Problem {
+	*l = append(*l, api.Problem{
+		Code: k.code, Severity: k.severity, Exit: k.exit, Node: node,
+		Text: display.Line(fmt.Sprintf(format, args...)), Fix: strings.ReplaceAll(k.fix, "NODE", node),
+	})
+	return &(*l)[len(*l)-1]
 }
 
-// Of returns the verdict on a status.
-func Of(st api.Status, now time.Time) api.Health {
-	j := judge{Status: st, now: now}
+// A judge collects the problems in one status.
+type judge struct {
+	*api.Status
+	List
+	now time.Time
+}
+
+var rules = []func(*judge){
+	ownership, addressFaults, conflicts, announcers, routers, ownerChecks, hooks,
+	identities, tiebreak, voters, standbys, members, thisNode,
+}
+
+// Judge sets the problems, warnings and health of a status. found are the problems that only the
+// daemon can see.
+func Judge(st *api.Status, now time.Time, found List) {
+	j := judge{st, found, now}
 	for _, rule := range rules {
 		rule(&j)
 	}
-	if len(j.causes) == 0 {
-		return api.Health{State: api.Healthy, Reason: j.serving()}
+	slices.SortStableFunc(j.List, func(a, b api.Problem) int { return slices.Index(codes, a.Code) - slices.Index(codes, b.Code) })
+	st.Problems = []api.Problem{}
+	byCode := make(map[string][]api.Problem)
+	for _, p := range j.List {
+		explained := slices.ContainsFunc(kinds[p.Code].causes, func(k *Kind) bool {
+			return slices.ContainsFunc(byCode[k.code], func(cause api.Problem) bool { return sameSubject(cause, p) })
+		})
+		byCode[p.Code] = append(byCode[p.Code], p)
+		if explained {
+			continue
+		}
+		// Several groups, or several instances with one check, can have the same problem.
+		if i := slices.IndexFunc(st.Problems, func(o api.Problem) bool { return o.Code == p.Code && o.Node == p.Node && o.Text == p.Text }); i >= 0 {
+			st.Problems[i].Groups = slices.Compact(slices.Concat(st.Problems[i].Groups, p.Groups))
+		} else {
+			st.Problems = append(st.Problems, p)
+		}
 	}
-	slices.SortStableFunc(j.causes, func(a, b api.Cause) int {
-		return slices.Index(api.HealthStates, a.State) - slices.Index(api.HealthStates, b.State)
-	})
-	return api.Health{State: j.causes[0].State, Reason: j.causes[0].Reason, Causes: j.causes}
+	summarize(st)
 }
 
-// A judge collects the causes in one status.
-type judge struct {
-	api.Status
-	now    time.Time
-	causes []api.Cause
+// sameSubject reports whether two problems agree in the node and the address, where both have one.
+func sameSubject(a, b api.Problem) bool {
+	return (a.Node == "" || b.Node == "" || a.Node == b.Node) && (!a.Address.IsValid() || !b.Address.IsValid() || a.Address == b.Address)
 }
 
-// add records a cause once.
-func (j *judge) add(state api.HealthState, format string, args ...any) {
-	c := api.Cause{State: state, Reason: display.Line(fmt.Sprintf(format, args...))}
-	if !slices.Contains(j.causes, c) {
-		j.causes = append(j.causes, c)
+// Complete judges the status of an older daemon, which sends its warnings as text and no problems.
+func Complete(st *api.Status, now time.Time) {
+	if st.Problems != nil {
+		return
 	}
+	var sent List
+	for _, text := range st.Warnings {
+		sent.Add(olderDaemon, "", "%s", text)
+	}
+	Judge(st, now, nil)
+	st.Problems = append(slices.DeleteFunc(st.Problems, func(p api.Problem) bool { return p.Severity == warning }), sent...)
+	summarize(st)
+}
+
+// Narrow drops the problems that concern only other groups than the named one.
+func Narrow(st *api.Status, group string) {
+	st.Problems = slices.DeleteFunc(st.Problems, func(p api.Problem) bool { return len(p.Groups) > 0 && !slices.Contains(p.Groups, group) })
+	summarize(st)
+}
+
+// summarize derives the warnings and the health from the sorted problems.
+func summarize(st *api.Status) {
+	var causes []api.Cause
+	st.Warnings = nil
+	for _, p := range st.Problems {
+		st.Warnings = append(st.Warnings, p.String())
+		if p.Severity != warning {
+			causes = append(causes, api.Cause{State: api.HealthState(p.Severity), Reason: p.Text})
+		}
+	}
+	if len(causes) == 0 {
+		st.Health = api.Health{State: api.Healthy, Reason: (&judge{Status: st}).serving()}
+	} else {
+		st.Health = api.Health{State: causes[0].State, Reason: causes[0].Reason, Causes: causes}
+	}
+}
+
+// ExitCode returns the exit code of raftvip status: the first that a problem has, in the
+// documented order.
+func ExitCode(problems []api.Problem) int {
+	for _, code := range []int{4, 5, 6, 7, 8, 1} {
+		if slices.ContainsFunc(problems, func(p api.Problem) bool { return p.Exit == code }) {
+			return code
+		}
+	}
+	return 0
 }
 
 // serving says which machines serve the addresses.

@@ -1,7 +1,14 @@
 package verdict
 
 import (
+	"cmp"
+	"encoding/json"
+	"fmt"
 	"net/netip"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -16,10 +23,10 @@ var address = api.Address{Prefix: netip.MustParsePrefix("192.0.2.10/24"), Instan
 func healthy() api.Status {
 	node := func(name string) api.Node {
 		term := check.Term{Kind: check.KindScript, Name: "chk", Weight: 2, Known: true, OK: true}
-		return api.Node{Name: name, Role: "voter", Alive: true, Checks: []check.InstanceReport{{Name: "web", Terms: []check.Term{term}}}}
+		return api.Node{Name: name, ID: "id-" + name, Role: "voter", Alive: true, Checks: []check.InstanceReport{{Name: "web", Terms: []check.Term{term}}}}
 	}
 	return api.Status{
-		Node:    api.Self{Name: "lb1"},
+		Node:    api.Self{Name: "lb1", ID: "id-lb1"},
 		Cluster: api.Cluster{Leader: "lb1", Voters: 3, Reachable: 3, Tolerates: new(1)},
 		Nodes:   []api.Node{node("lb1"), node("lb2"), {Name: "w", Role: "witness", Alive: true}},
 		Groups: []api.Group{{
@@ -29,89 +36,251 @@ func healthy() api.Status {
 	}
 }
 
-func TestOf(t *testing.T) {
+func codesOf(st api.Status) string {
+	var all []string
+	for _, p := range st.Problems {
+		all = append(all, p.Code)
+	}
+	return strings.Join(all, " ")
+}
+
+func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 	type status = *api.Status
 	const well = "healthy: lb1 serves 192.0.2.10"
 	now, ip := time.Now(), address.Prefix.Addr()
 	term := func(s status, node int) *check.Term { return &s.Nodes[node].Checks[0].Terms[0] }
 	peer := &api.VRRPMaster{Address: netip.MustParseAddr("192.0.2.2")}
-	claimed := func(ago time.Duration) func(status) {
-		return func(s status) { s.Nodes[0].Claims = []api.Claim{{Address: ip, MAC: "MAC", Last: now.Add(-ago)}} }
+	all := func(changes ...func(status)) func(status) {
+		return func(s status) {
+			for _, change := range changes {
+				change(s)
+			}
+		}
 	}
-	trouble := func(t api.Trouble) func(status) {
-		return func(s status) { s.Groups[0].Troubles = []api.Trouble{t} }
+	claimed := func(ago time.Duration, member string) func(status) {
+		return func(s status) {
+			s.Nodes[0].Claims = []api.Claim{{Address: ip, Member: member, Seen: "SEEN", Last: now.Add(-ago)}}
+		}
+	}
+	trouble := func(node, kind string, a netip.Addr) func(status) {
+		return func(s status) {
+			s.Groups[0].Troubles = append(s.Groups[0].Troubles, api.Trouble{Node: node, Kind: kind, Address: a, Why: "WHY"})
+		}
+	}
+	down, stray := trouble("lb1", api.TroubleDown, netip.Addr{}), trouble("lb2", api.TroubleStray, ip)
+	foreign := func(s status) { s.Nodes[1].Foreign = []api.ForeignCopy{{Prefix: address.Prefix, Why: "WHY"}} }
+	missing := func(node int) func(status) {
+		return func(s status) { s.Nodes[node].Missing, s.Nodes[node].MissingWhy = 1, "WHY" }
+	}
+	announcer := func(node int, a api.Announcer) func(status) {
+		a.Instance, a.Announcer = "web", "cloud aws"
+		return func(s status) { s.Nodes[node].Announcers = []api.Announcer{a} }
 	}
 	plain := func(v api.VirtualRouter, state string) func(status) {
 		v.Instance, v.Mode, v.Addresses = "web", "only", []api.Address{address}
 		v.Addresses[0].State = state
-		return func(s status) { *s = api.Status{Node: s.Node, Standalone: true, VRRP: []api.VirtualRouter{v}} }
+		return func(s status) {
+			*s = api.Status{Node: s.Node, Standalone: true, VRRP: []api.VirtualRouter{v}, Guard: api.Guard{Kind: "off"}}
+		}
 	}
+	pair := func(ready bool) func(status) {
+		return func(s status) {
+			s.Nodes, s.Groups[0].Nodes, s.Cluster.Voters, s.Cluster.Reachable = s.Nodes[:2], s.Groups[0].Nodes[:2], 2, 2
+			s.Tiebreak = &api.Tiebreak{Ready: ready, Problems: []api.TiebreakProblem{{What: "WHAT"}}}
+		}
+	}
+	nobody := func(s status) { s.Groups[0].Owner = "" }
+	unknown := func(s status) { s.Groups[0].Owner, s.Groups[0].Unknown = "", true }
+	leaderless := func(s status) { s.Cluster = api.Cluster{Voters: 3} }
+	peerServes := func(s status) { s.VRRP = []api.VirtualRouter{{Instance: "web", Master: peer}} }
 	failed := &check.InstanceReport{Terms: []check.Term{{Kind: check.KindScript, Name: "chk", Known: true}}}
+	seen := make(map[string]bool)
 	for _, tt := range []struct {
-		want   string
+		codes  string
+		exit   int
+		first  string
 		change func(status)
 	}{
-		{well, func(status) {}},
-		{well, func(s status) { s.Cluster.Reachable, s.Cluster.Tolerates = 0, nil }},
-		{well, func(s status) { term(s, 0).OK, term(s, 0).Reverse = false, true }},
-		{well, func(s status) { term(s, 0).OK, s.Nodes[0].Checks[0].Name = false, "of another group" }},
-		{well, claimed(time.Minute)},
-		{well, plain(api.VirtualRouter{Up: true}, "present")},
-		{"healthy: there is no virtual address", func(s status) { s.Groups[0].Addresses = nil }},
-		{"healthy: the VRRP router 192.0.2.2 serves 192.0.2.10", plain(api.VirtualRouter{Master: peer}, "absent")},
+		{"", 0, well, func(status) {}},
+		{"", 0, well, func(s status) { s.Cluster.Reachable, s.Cluster.Tolerates = 0, nil }},
+		{"", 0, well, func(s status) { term(s, 0).OK, term(s, 0).Reverse = false, true }},
+		{"", 0, well, func(s status) { term(s, 0).OK, s.Nodes[0].Checks[0].Name = false, "of another group" }},
+		{"", 0, "healthy: there is no virtual address", func(s status) { s.Groups[0].Addresses, s.Groups[0].Owner = nil, "" }},
+		{"past-conflict", 0, well, claimed(time.Minute, "")},
+		{"vrrp-only", 0, well, plain(api.VirtualRouter{Up: true}, "present")},
+		{"vrrp-only", 0, "healthy: the VRRP router 192.0.2.2 serves 192.0.2.10", plain(api.VirtualRouter{Master: peer}, "absent")},
+		{"vrrp-mismatch", 0, well, func(s status) { s.VRRP = []api.VirtualRouter{{Problems: []api.VRRPProblem{{Text: "new"}, {Age: 61}}}} }},
+		{"foreign-copy", 0, well, foreign},
+		{"address-problem", 0, well, func(s status) { s.Groups[0].Addresses[0].Problem = "WHY" }},
+		{"announcer-warning", 0, well, announcer(0, api.Announcer{Wanted: true, Here: true, Warning: "WHY"})},
+		{"tiebreak-warning", 0, well, pair(true)},
+		{"member-silent", 0, well, func(s status) { s.Nodes = append(s.Nodes, api.Node{Name: "new", Role: "nonvoter", ReportAge: 9}) }},
+		{"group-lacks-voters", 0, well, func(s status) { s.Groups[0].Voters = 2 }},
+		{"check-stale config-drift clock-offset", 0, well, func(s status) {
+			term(s, 1).Stale, s.Nodes[1].Drift, s.Nodes[1].ClockOffset = "cannot run", []string{"a"}, -11
+		}},
+		{"hook-failed", 0, well, func(s status) { s.Hooks = []api.Hook{{Hook: "notify_backup"}, {Running: true}, {Exited: true}} }},
+		{"guard-warning", 0, well, func(s status) { s.Guard.Warnings = []string{"weak"} }},
 
-		{"degraded: script chk fails on the owner lb1", func(s status) { term(s, 0).OK, term(s, 1).OK = false, false }},
-		{"degraded: no healthy node can take over from lb1: script chk fails on lb2", func(s status) { term(s, 1).OK = false }},
-		{"degraded: no healthy node can take over from lb1: lb2 is drained", func(s status) { s.Groups[0].Nodes[1] = api.GroupNode{Name: "lb2", Why: "is drained"} }},
-		{"degraded: no healthy node can take over from lb1: lb2 WHY", func(s status) { s.Nodes[1].Missing, s.Nodes[1].MissingWhy = 1, "WHY" }},
-		{"degraded: the cluster survives no further loss: 2 of 3 voters answer", func(s status) { s.Cluster.Reachable, s.Cluster.Tolerates = 2, new(0) }},
-		{"degraded: the cluster survives no further loss: w is silent", func(s status) { s.Nodes[2].Alive, s.Cluster.Tolerates = false, nil }},
-		{"degraded: w cannot write to its disk", func(s status) { s.Nodes[2].DiskFault, s.Cluster.Voters = "full", 5 }},
-		{"degraded: the cluster has only one voter", func(s status) { s.Cluster = api.Cluster{Leader: "lb1", Voters: 1} }},
-		{"degraded: a member has an identity problem or a diverged state", func(s status) { s.Findings = make([]identity.Finding, 1) }},
-		{"degraded: notify_master of web timed out on the owner lb1", func(s status) { s.Hooks = []api.Hook{{Hook: "notify_master", Name: "web", Result: "timed out"}} }},
-		{"degraded: web is in fault on lb1: WHY", plain(api.VirtualRouter{State: "fault", Why: "WHY"}, "absent")},
-		{"degraded: script chk fails on the VRRP master lb1", plain(api.VirtualRouter{State: "master", Up: true, Check: failed}, "present")},
-		{"degraded: only the VRRP router 192.0.2.2 can serve 192.0.2.10: WHY", func(s status) {
-			s.Groups[0].Owner, s.VRRP = "", []api.VirtualRouter{{Instance: "web", Master: peer}}
+		{"guard-off", 0, "degraded: lb1 runs with guard off", func(s status) { s.Guard = api.Guard{Kind: "off", Warnings: []string{"off"}} }},
+		{"guard-off", 0, "degraded: lb2 runs with guard off", func(s status) { s.Nodes[1].Guard = "off" }},
+		{"config-not-in-force", 0, "degraded: lb1: its configuration file is not in force: one", func(s status) { s.Config.Error, s.Nodes[0].ConfigError = "one\ntwo", "old" }},
+		{"config-not-in-force", 0, "degraded: lb2: its configuration file is not in force: WHY", func(s status) { s.Nodes[1].ConfigError = "WHY" }},
+		{"lvs-not-running keepalived-runs", 0, "degraded: LVS", func(s status) { s.Config = api.Config{Rival: "VRRP", Unbalanced: "LVS"} }},
+		{"check-fails no-standby", 0, "degraded: script chk fails on the owner lb1", func(s status) { term(s, 0).OK, term(s, 1).OK = false, false }},
+		{"no-standby", 0, "degraded: no healthy node can take over from lb1: script chk fails on lb2", func(s status) { term(s, 1).OK = false }},
+		{"no-standby", 0, "degraded: no healthy node can take over from lb1: lb2 is drained", func(s status) {
+			s.Groups[0].Nodes[1], s.Cluster.Tolerates = api.GroupNode{Name: "lb2", Why: "is drained"}, new(0)
 		}},
+		{"no-standby", 0, "degraded: no healthy node can take over from lb1: lb2 is in fault: x", func(s status) { s.Groups[0].Nodes[1] = api.GroupNode{Name: "lb2", Fault: true, Why: "fault: x"} }},
+		{"no-standby cannot-add", 0, "degraded: no healthy node can take over from lb1: lb2 WHY", missing(1)},
+		{"no-standby announcer-not-ready", 0, "degraded: no healthy", all(missing(1), announcer(1, api.Announcer{Unready: "denied"}))},
+		{"announcer-fails", 0, "degraded: announcer cloud aws fails for web on the owner lb1: WHY", announcer(0, api.Announcer{Wanted: true, Error: "WHY"})},
+		{"last-majority", 0, "degraded: the cluster survives no further loss: 2 of 3 voters answer", func(s status) { s.Cluster.Reachable, s.Cluster.Tolerates = 2, new(0) }},
+		{"last-majority voter-silent", 0, "degraded: the cluster survives no further loss: w is silent", func(s status) { s.Nodes[2].Alive, s.Cluster.Tolerates = false, nil }},
+		{"voter-silent", 0, "degraded: w has been silent for 5s", func(s status) { s.Nodes[2].Alive, s.Nodes[2].ReportAge, s.Cluster.Voters = false, 5, 5 }},
+		{"voters-missing", 0, "degraded: 4 of 5 voters answer; further failures tolerated: 1", func(s status) { s.Cluster.Voters, s.Cluster.Reachable = 5, 4 }},
+		{"disk-fault last-majority", 0, "degraded: w CANNOT WRITE", func(s status) { s.Nodes[2].DiskFault, s.Cluster.Tolerates = "full", new(0) }},
+		{"one-voter", 0, "degraded: this cluster has one voter", func(s status) { s.Cluster = api.Cluster{Leader: "lb1", Voters: 1} }},
+		{"two-voters", 0, "degraded: this cluster has two voters", func(s status) { s.Cluster = api.Cluster{Leader: "lb1", Voters: 2} }},
+		{"no-reserve", 0, "degraded: the cluster of 3 voters cannot survive the loss of one", func(s status) { s.Cluster.Tolerates = new(0) }},
+		{"tiebreak-not-ready", 0, "degraded: WHAT", pair(false)},
+		{"tiebreak-not-ready", 0, "degraded: WHAT", all(pair(false), leaderless, func(s status) { s.Groups[0].StandIn = true })},
+		{"identity-conflict no-standby", 1, "degraded: IDENTITY PROBLEM: lb2 cannot vote or own addresses: TEXT", func(s status) { s.Findings = []identity.Finding{{Node: "id-lb2", Text: "TEXT"}} }},
+		{"state-diverged", 1, "degraded: IDENTITY PROBLEM: lb2 has diverged", func(s status) { s.Findings = []identity.Finding{{Node: "id-lb2", Kind: identity.FindingDiverged}} }},
+		{"notify-master-failed", 0, "degraded: notify_master of web timed out on the owner lb1", func(s status) { s.Hooks = []api.Hook{{Hook: "notify_master", Name: "web", Result: "timed out"}} }},
+		{"vrrp-only-fault vrrp-only", 8, "degraded: web is in fault on lb1: WHY", plain(api.VirtualRouter{State: "fault", Why: "WHY"}, "absent")},
+		{"vrrp-fault", 0, "degraded: web is in fault on lb1", func(s status) { s.VRRP = []api.VirtualRouter{{Instance: "web", Mode: "hybrid", State: "fault"}} }},
+		{"check-fails vrrp-only", 0, "degraded: script chk fails on the VRRP master lb1", plain(api.VirtualRouter{State: "master", Up: true, Check: failed}, "present")},
+		{"vrrp-peer-no-owner", 5, "degraded: only the VRRP router 192.0.2.2 can serve 192.0.2.10: WHY", all(nobody, peerServes)},
+		{"vrrp-peer-owner-unknown", 6, "degraded: only the VRRP router", all(unknown, peerServes)},
+		{"not-removed", 7, "degraded: lb2: WHY", trouble("lb2", api.TroubleStray, netip.Addr{})},
+		{"duplicate-node-ip", 7, "degraded: SEEN", func(s status) {
+			s.Nodes[0].AddressClaims = []api.Claim{{Seen: "SEEN", Last: now.Add(-9 * time.Minute)}}
+		}},
+		{"no-leader", 4, "degraded: this node knows no leader", leaderless},
 
-		{"unknown: this node is not in a cluster: WHY", func(s status) { *s = api.Status{Phase: "WHY"} }},
-		{"unknown: this node knows no owner of 192.0.2.10: WHY", func(s status) { s.Groups[0].Owner, s.Groups[0].Unknown = "", true }},
-		{"unknown: this node has not heard a VRRP master of 192.0.2.10", plain(api.VirtualRouter{}, "absent")},
+		{"no-cluster", 4, "unknown: this node is not in a cluster: WHY", func(s status) { *s = api.Status{Phase: "WHY"} }},
+		{"no-cluster", 4, "unknown: WHY", all(leaderless, nobody, func(s status) { s.Groups[0].Addresses = nil })},
+		{"joining owner-unknown", 6, "unknown: this node is not in a cluster: WHY", all(unknown, func(s status) { s.Phase = "WHY" })},
+		{"owner-unknown", 6, "unknown: this node knows no owner of 192.0.2.10: WHY", unknown},
+		{"owner-unknown no-leader", 4, "unknown: this node knows no owner of 192.0.2.10: WHY", all(leaderless, unknown)},
+		{"no-vrrp-master vrrp-only", 0, "unknown: this node has not heard a VRRP master of 192.0.2.10", plain(api.VirtualRouter{}, "absent")},
 
-		{"outage: no node serves 192.0.2.10: WHY", func(s status) { s.Groups[0].Owner = "" }},
-		{"outage: no node serves 192.0.2.10: no node is eligible", func(s status) {
-			g := &s.Groups[0]
-			g.Owner, g.Unknown, g.Nodes[0].Eligible, g.Nodes[1].Eligible = "", true, false, false
-		}},
-		{"outage: lb1 is the owner, but WHY", trouble(api.Trouble{Node: "lb1", Kind: api.TroubleDown, Why: "WHY"})},
-		{"outage: lb2 answers for 192.0.2.10 without owning it", trouble(api.Trouble{Node: "lb2", Kind: api.TroubleStray, Address: ip})},
-		{"outage: another machine (MAC) also answers for 192.0.2.10", func(s status) {
-			trouble(api.Trouble{Kind: api.TroubleStray})(s) // a lesser cause of an earlier rule
-			claimed(time.Second)(s)
-		}},
-		{"outage: lb1 is the VRRP master, but does not serve 192.0.2.10", plain(api.VirtualRouter{Up: true}, "absent")},
-		{"outage: the network delivers the addresses of web to i-2, not to the owner lb1", func(s status) {
-			s.Nodes[0].Announcers = []api.Announcer{{Instance: "web", Wanted: true, Holder: "i-2"}}
-		}},
+		{"no-owner", 5, "outage: no node serves 192.0.2.10: WHY", nobody},
+		{"no-owner no-leader", 4, "outage: no node serves", all(leaderless, nobody)},
+		{"no-owner stray-copy", 5, "outage: no node serves", all(nobody, stray)},
+		{"none-eligible", 6, "outage: no node serves 192.0.2.10: no node is eligible", all(unknown, func(s status) { s.Groups[0].Nodes = nil })},
+		{"address-down", 8, "outage: lb1 is the owner, but WHY", all(down, missing(0))},
+		{"address-down no-standby cannot-add", 8, "outage: lb1 is the owner", all(down, missing(1))},
+		{"stray-copy address-down", 7, "outage: lb2 ANSWERS FOR 192.0.2.10 even when it is not the owner: WHY", all(down, stray, foreign)},
+		{"stray-copy foreign-copy", 7, "outage: lb2 ANSWERS FOR 192.0.2.11", all(trouble("lb2", api.TroubleStray, ip.Next()), foreign)},
+		{"address-conflict", 7, "outage: SEEN; lb1 owns and defends the address", claimed(time.Second, "")},
+		{"two-owners", 7, "outage: TWO NODES CLAIM 192.0.2.10: lb1 owns it", all(claimed(time.Minute, "lb2"), trouble("lb1", api.TroubleStray, ip))},
+		{"vrrp-address-down vrrp-only", 8, "outage: lb1 is the VRRP master, but does not serve 192.0.2.10", plain(api.VirtualRouter{Up: true}, "absent")},
+		{"delivered-elsewhere", 8, "outage: the network delivers the addresses of web to i-2, not to the owner lb1", announcer(0, api.Announcer{Wanted: true, Holder: "i-2"})},
 	} {
 		st := healthy()
 		tt.change(&st)
-		if got := Of(st, now).String(); got != tt.want {
-			t.Errorf("got  %s\nwant %s\nfor %+v", got, tt.want, st)
+		Judge(&st, now, nil)
+		if exit := ExitCode(st.Problems); codesOf(st) != tt.codes || exit != tt.exit || !strings.HasPrefix(st.Health.String(), tt.first) || len(st.Warnings) != len(st.Problems) {
+			t.Errorf("got  [%s] %d %s\nwant [%s] %d %s", codesOf(st), exit, st.Health, tt.codes, tt.exit, tt.first)
+		}
+		for _, p := range st.Problems {
+			seen[p.Code] = true
+		}
+	}
+	// The unexported kinds are those that the rules find.
+	for _, row := range regexp.MustCompile(`\t[a-z]\w+ += kind\("([^"]+)"`).FindAllStringSubmatch(read(t, "kinds.go"), -1) {
+		if !seen[row[1]] && row[1] != olderDaemon.code {
+			t.Errorf("no case has the problem %s", row[1])
 		}
 	}
 }
 
-func TestNarrow(t *testing.T) {
-	st := healthy()
-	st.Groups = append(st.Groups, st.Groups[0])
-	st.Groups[1].Name, st.Groups[1].Owner = "mail", "lb2"
-	st.Groups[0].Troubles = []api.Trouble{{Node: "lb2", Kind: api.TroubleDown}}
-	for group, want := range map[string]api.HealthState{"": api.Outage, "default": api.Healthy, "mail": api.Outage} {
-		if got := Of(Narrow(st, group), time.Now()); got.State != want {
-			t.Errorf("group %q: %s, want %s", group, got, want)
+func TestNarrowKeepsTheProblemsOfOneGroup(t *testing.T) {
+	for group, want := range map[string]string{"default": "check-fails guard-warning", "mail": "address-down check-fails guard-warning", "db": "guard-warning"} {
+		st := healthy()
+		st.Guard.Warnings = []string{"weak"}
+		st.Nodes[0].Checks[0].Terms[0].OK = false
+		st.Groups = append(st.Groups, st.Groups[0], api.Group{Name: "mail", Owner: "lb2"}, api.Group{Name: "db", Owner: "w"})
+		st.Groups[1].Name = "mail" // a second group with the failing check
+		st.Groups[0].Troubles = []api.Trouble{{Node: "lb2", Kind: api.TroubleDown}}
+		Judge(&st, time.Now(), nil)
+		if Narrow(&st, group); codesOf(st) != want || len(st.Warnings) != len(st.Problems) || (st.Health.State == api.Healthy) != (group == "db") {
+			t.Errorf("group %s: [%s] %s, want [%s]", group, codesOf(st), st.Health, want)
 		}
 	}
+}
+
+func TestCompleteJudgesOnlyTheStatusOfAnOlderDaemon(t *testing.T) {
+	sent := func(st api.Status) (got api.Status) {
+		t.Helper()
+		b, err := json.Marshal(st)
+		if err == nil {
+			err = json.Unmarshal(b, &got)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		Complete(&got, time.Now())
+		return got
+	}
+	old := healthy()
+	old.Groups[0].Owner, old.Guard.Warnings, old.Warnings = "", []string{"weak"}, []string{"slow disk", "weak"}
+	want := []string{"no node serves 192.0.2.10: WHY", "slow disk", "weak"}
+	if got := sent(old); ExitCode(got.Problems) != 5 || got.Health.State != api.Outage || !slices.Equal(got.Warnings, want) {
+		t.Errorf("older daemon: %s, %+v", got.Health, got.Problems)
+	}
+	// The daemon's clock decides whether a conflict is over.
+	current := healthy()
+	Judge(&current, time.Now(), nil)
+	current.Nodes[0].Claims = []api.Claim{{Last: time.Now()}}
+	if got := sent(current); len(got.Problems) > 0 {
+		t.Errorf("a status without problems was judged again: %+v", got.Problems)
+	}
+}
+
+func TestKindsAreSortedAndExplainedByWorseOnes(t *testing.T) {
+	rank := func(k *Kind) int { return slices.Index([]api.Severity{outage, unknown, degraded, warning}, k.severity) }
+	if len(codes) != len(kinds) || !slices.IsSortedFunc(codes, func(a, b string) int { return rank(kinds[a]) - rank(kinds[b]) }) {
+		t.Errorf("the kinds are not unique, or not sorted by severity: %v", codes)
+	}
+	for _, k := range kinds {
+		if k.severity == warning && k.exit != 0 {
+			t.Errorf("%s is healthy, but has an exit code", k.code)
+		}
+		for _, cause := range k.causes {
+			if k.exit != 0 && cause.exit != k.exit {
+				t.Errorf("%s would hide the exit code of %s", cause.code, k.code)
+			}
+		}
+	}
+}
+
+func TestDocsListEveryKind(t *testing.T) {
+	var want, got []string
+	for _, code := range codes {
+		k, inDoctor := kinds[code], ""
+		if k.Fails || k.severity == outage {
+			inDoctor = fmt.Sprintf(" `%s` fails", cmp.Or(k.Check, "health"))
+		} else if k.Check != "" || k.severity != warning {
+			inDoctor = fmt.Sprintf(" `%s` warns", cmp.Or(k.Check, "health"))
+		}
+		want = append(want, fmt.Sprintf("| `%s` | %s |%s |%s |", code, k.severity, strings.TrimSuffix(fmt.Sprint(" ", k.exit), " 0"), inDoctor))
+	}
+	_, table, _ := strings.Cut(read(t, "../../../docs/problems.md"), "## Codes")
+	got = regexp.MustCompile("(?m)^\\| `([^|]*\\|){4}").FindAllString(table, -1)
+	if !slices.Equal(got, want) {
+		t.Errorf("the rows of docs/problems.md must begin with:\n%s", strings.Join(want, "\n"))
+	}
+}
+
+func read(t *testing.T, path string) string {
+	t.Helper()
+	b, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(b)
 }

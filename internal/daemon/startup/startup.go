@@ -3,6 +3,7 @@ package startup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/node/configfile"
@@ -64,7 +66,11 @@ func (w *Waiting) Say(err error) {
 	w.mu.Lock()
 	news := w.status.Phase != text
 	w.status.Phase = text
-	w.status.Health = verdict.Of(w.status, time.Now())
+	var found verdict.List
+	if errors.Is(err, store.ErrEmptyDataDir) {
+		found.Add(verdict.NoIdentity, w.status.Node.Name, "this node is not in a cluster: %s", text)
+	}
+	verdict.Judge(&w.status, time.Now(), found)
 	w.mu.Unlock()
 	if news {
 		told := []any{"reason", text}

@@ -87,7 +87,7 @@ func TestDiskFull(t *testing.T) {
 	for _, n := range c.Nodes {
 		netlab.MustWait(t, 10*time.Second, "status to name the disk, first of all", func() error {
 			st, err := n.Status(t.Context())
-			if err == nil && (len(st.Warnings) == 0 || st.Warnings[0] != full.Name+" CANNOT WRITE to its data directory and does not count towards a majority until it can: "+fault || *st.Cluster.Tolerates != 0) {
+			if err == nil && (len(st.Warnings) == 0 || !strings.HasPrefix(st.Warnings[0], full.Name+" CANNOT WRITE to its data directory and does not count towards a majority until it can: "+fault) || *st.Cluster.Tolerates != 0) {
 				err = fmt.Errorf("%s: %q, %+v", n.Name, st.Warnings, st.Cluster)
 			}
 			return errors.Join(err, unfit(n))

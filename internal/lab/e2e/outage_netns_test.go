@@ -46,7 +46,7 @@ func TestOutage(t *testing.T) {
 		}
 		return err
 	})
-	if r, err := x.Run(t.Context(), "status"); err != nil || r.Code == 0 || !strings.Contains(r.Stdout, "n1 is the owner, but can add 1 of 2 addresses (instance B: interface upB is down)") {
+	if r, err := x.Run(t.Context(), "status"); err != nil || r.Code == 0 || !strings.Contains(r.Stdout, "n1 is the owner, but 1 of 2 addresses do not answer: instance B: interface upB is down") {
 		t.Errorf("status does not tell: %v, %v", r, err)
 	}
 

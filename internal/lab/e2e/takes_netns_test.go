@@ -106,7 +106,7 @@ func TestIPv6DisabledOnTheOwner(t *testing.T) {
 
 	// Nobody can: the last one stays with what it has.
 	disableIPv6(t, third, true)
-	warned(t, c, third.Name+" is the owner, but can add 1 of 2 addresses")
+	warned(t, c, third.Name+" is the owner, but 1 of 2 addresses do not answer")
 	stays(t, c, third, 5*time.Second)
 	get[any](t)(c.Lab.WaitOwner(bounded(t, 10*time.Second), vip4, third.Host))
 	if why := status(t, third).Groups[0].Why; !strings.Contains(why, "no eligible node can add more") {
@@ -213,7 +213,7 @@ func TestTugOfWar(t *testing.T) {
 		fight(n)
 	}
 	third := settled(t, c, first, second)
-	warned(t, c, third.Name+" is the owner, but can add 0 of 1 addresses")
+	warned(t, c, third.Name+" is the owner, but 1 of 1 addresses do not answer")
 	log, frames := strings.Count(third.Daemon().Output(), "\n"), capture.Count(vip4, third.Host.Name())
 	lasts := attackLasts(t, 6)
 	stays(t, c, third, lasts)

@@ -126,6 +126,7 @@ var (
 	configError  = gauge("config_last_reload_failed", "1 if the last reload failed and the old configuration stays in use.")
 	configLoaded = gauge("config_loaded_timestamp_seconds", "When the configuration was read.")
 	configDrift  = gauge("config_drift", "Differences between this node's file and the cluster's configuration.")
+	problems     = gauge("problems", "Number of problems of one kind in raftvip status. Kinds without a problem have no series.", "code", "severity")
 	warnings     = gauge("warnings", "Number of warnings in raftvip status.")
 	findings     = gauge("identity_findings", "Number of problems with the members' identities and states.")
 
@@ -224,6 +225,13 @@ func putNode(put putter, st api.Status) {
 	put(configDrift, float64(len(st.Config.Drift)))
 	if !st.Config.LoadedAt.IsZero() {
 		put(configLoaded, float64(st.Config.LoadedAt.Unix()))
+	}
+	counts := make(map[[2]string]float64)
+	for _, p := range st.Problems {
+		counts[[2]string{p.Code, string(p.Severity)}]++
+	}
+	for labels, n := range counts {
+		put(problems, n, labels[:]...)
 	}
 	put(warnings, float64(len(st.Warnings)))
 	put(findings, float64(len(st.Findings)))

@@ -55,6 +55,7 @@ func TestMetrics(t *testing.T) {
 			Name: "VI", Base: 100, Effective: 98, Terms: []check.Term{{Kind: "script", Name: "lb", Known: true, Applied: -2}, {Kind: "script", Name: "new"}},
 		}}}, {Name: "lb2", DiskFault: "read-only", DiskSync: 0.5, ReportAge: -1}},
 		Guard:      api.Guard{Kind: "bpf-tcx", Dropped: 3},
+		Problems:   []api.Problem{{Code: "guard-off", Severity: "degraded", Node: "lb1"}, {Code: "guard-off", Severity: "degraded", Node: "lb2"}},
 		Announcers: []api.Announcer{{Instance: "VI", Announcer: "cloud aws", Wanted: true, Checked: time.Now(), Unready: "no", Errors: map[string]uint64{"auth": 4}}},
 	}
 	moves := []api.Move{{Group: "default", Seq: 1, To: "lb2", Reason: "first owner of the cluster"}, {Group: "default", Seq: 2, To: "lb1", Reason: "election: lb2 was not heard for 300ms", Gap: 0.3}}
@@ -66,7 +67,7 @@ func TestMetrics(t *testing.T) {
 		`raftvip_cluster_failures_tolerated 0`, `raftvip_member_disk_writable{member="lb2"} 0`, `raftvip_member_disk_sync_seconds{member="lb2"} 0.5`,
 		`raftvip_guard_info{kind="bpf-tcx"} 1`, `raftvip_group_moves_total{group="default"} 2`, `raftvip_move_gap_seconds_count{group="default",kind="failure"} 1`,
 		`raftvip_announce_here{announcer="cloud aws",vrrp_instance="VI"} 0`, `raftvip_announce_preflight_ok{announcer="cloud aws",vrrp_instance="VI"} 0`,
-		`raftvip_announce_errors_total{announcer="cloud aws",class="auth",vrrp_instance="VI"} 4`,
+		`raftvip_announce_errors_total{announcer="cloud aws",class="auth",vrrp_instance="VI"} 4`, `raftvip_problems{code="guard-off",severity="degraded"} 2`,
 	} {
 		if !strings.Contains(out, want+"\n") {
 			t.Errorf("no %s in\n%s", want, out)

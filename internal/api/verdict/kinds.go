@@ -1,0 +1,135 @@
+package verdict
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/raftvip/raftvip/internal/api"
+)
+
+// A Kind says what one kind of problem means to every view of the status.
+type Kind struct {
+	code     string
+	severity api.Severity
+	exit     int    // of raftvip status
+	fix      string // NODE stands for the problem's node
+	causes   []*Kind
+	// Check is the check of raftvip doctor that reports the problem, or "" for "health".
+	Check string
+	// Fails makes doctor fail, as every outage does.
+	Fails bool
+}
+
+const (
+	outage   = api.Severity(api.Outage)
+	unknown  = api.Severity(api.Unknown)
+	degraded = api.Severity(api.Degraded)
+	warning  = api.Warning
+
+	checkAnnouncer = "fix the cause, then run raftvip announce check on NODE"
+	removeConflict = "find that machine and remove the address from it"
+)
+
+// The kinds of problems, worst first. A new problem needs a row here and in docs/problems.md.
+// The server reports the exported kinds, which do not follow from the status.
+var (
+	noOwner            = kind("no-owner", outage, 5, "").fails("owner")
+	noneEligible       = kind("none-eligible", outage, 6, "see why in the list of nodes of raftvip status").fails("owner")
+	twoOwners          = kind("two-owners", outage, 7, "").fails("address")
+	strayCopy          = kind("stray-copy", outage, 7, "", twoOwners).fails("address")
+	addressConflict    = kind("address-conflict", outage, 7, removeConflict).fails("address")
+	addressDown        = kind("address-down", outage, 8, "").fails("address")
+	deliveredElsewhere = kind("delivered-elsewhere", outage, 8, checkAnnouncer).fails("address")
+	vrrpAddressDown    = kind("vrrp-address-down", outage, 8, "see the log of NODE")
+
+	NoIdentity   = kind("no-identity", unknown, 4, "run raftvip init or raftvip join")
+	noCluster    = kind("no-cluster", unknown, 4, "", NoIdentity)
+	joining      = kind("joining", unknown, 0, "")
+	ownerUnknown = kind("owner-unknown", unknown, 6, "run raftvip status on another node").fails("owner")
+	noVRRPMaster = kind("no-vrrp-master", unknown, 0, "")
+
+	identityConflict = kind("identity-conflict", degraded, 1, "").fails("identity")
+	stateDiverged    = kind("state-diverged", degraded, 1, "").fails("identity")
+	diskFault        = kind("disk-fault", degraded, 0, "free space on that disk, or repair it")
+	lvsNotRunning    = kind("lvs-not-running", degraded, 0, "")
+	keepalivedRuns   = kind("keepalived-runs", degraded, 0, "stop either it or raftvip")
+	vrrpNoOwner      = kind("vrrp-peer-no-owner", degraded, 5, "").fails("owner")
+	vrrpOwnerUnknown = kind("vrrp-peer-owner-unknown", degraded, 6, "").fails("owner")
+	notRemoved       = kind("not-removed", degraded, 7, "only the guard keeps them silent; see the log of NODE, or take the interface down").fails("address")
+	duplicateNodeIP  = kind("duplicate-node-ip", degraded, 7, "if one machine is a clone of the other, stop the clone and see raftvip node move-here; otherwise give one of them another address").fails("address")
+	announcerFails   = kind("announcer-fails", degraded, 0, checkAnnouncer).fails("address")
+	vrrpOnlyFault    = kind("vrrp-only-fault", degraded, 8, "")
+	vrrpFault        = kind("vrrp-fault", degraded, 0, "")
+	checkFails       = kind("check-fails", degraded, 0, "")
+	masterHookFailed = kind("notify-master-failed", degraded, 0, "")
+	tiebreakUnready  = kind("tiebreak-not-ready", degraded, 0, "").warns("tiebreak")
+	NoQuorum         = kind("no-quorum", degraded, 4, "")
+	noLeader         = kind("no-leader", degraded, 4, "", NoIdentity, noCluster, NoQuorum)
+	lastMajority     = kind("last-majority", degraded, 0, "")
+	voterSilent      = kind("voter-silent", degraded, 0, "")
+	votersMissing    = kind("voters-missing", degraded, 0, "", lastMajority, voterSilent)
+	oneVoter         = kind("one-voter", degraded, 0, "join a second node")
+	twoVoters        = kind("two-voters", degraded, 0, "see raftvip tiebreak show")
+	noStandby        = kind("no-standby", degraded, 0, "")
+	noReserve        = kind("no-reserve", degraded, 0, "", noStandby)
+	guardOff         = kind("guard-off", degraded, 0, `remove "guard off" from the file of NODE, and restart its daemon`)
+	configNotInForce = kind("config-not-in-force", degraded, 0, "fix the file, then run raftvip reload on NODE")
+
+	pastConflict     = kind("past-conflict", warning, 0, removeConflict).fails("address")
+	tiebreakWarning  = kind("tiebreak-warning", warning, 0, "").warns("tiebreak")
+	LogFault         = kind("log-fault", warning, 0, "", identityConflict, diskFault)
+	memberSilent     = kind("member-silent", warning, 0, "")
+	PeerUnreachable  = kind("peer-unreachable", warning, 0, "run raftvip doctor")
+	AbsentFromGroup  = kind("absent-from-group", warning, 0, "see the log of NODE")
+	groupLacksVoters = kind("group-lacks-voters", warning, 0, "")
+	SlowDisk         = kind("slow-disk", warning, 0, "put its data directory on a faster disk")
+	GroupMovePending = kind("group-move-pending", warning, 0, "")
+	announcerUnready = kind("announcer-not-ready", warning, 0, checkAnnouncer).warns("address")
+	announcerWarning = kind("announcer-warning", warning, 0, checkAnnouncer).warns("address")
+	foreignCopy      = kind("foreign-copy", warning, 0, "", strayCopy).warns("address")
+	cannotAdd        = kind("cannot-add", warning, 0, "", addressDown, strayCopy, announcerUnready)
+	addressProblem   = kind("address-problem", warning, 0, "", strayCopy, foreignCopy)
+	Placement        = kind("placement", warning, 0, "")
+	ARPIgnored       = kind("arp-ignored", warning, 0, "").fails("address")
+	RouteFailed      = kind("route-failed", warning, 0, "")
+	checkStale       = kind("check-stale", warning, 0, "")
+	configDrift      = kind("config-drift", warning, 0, "run raftvip status on NODE to list them")
+	OppositeOwners   = kind("opposite-owners", warning, 0, "")
+	ClockRefused     = kind("clock-refused", warning, 0, "")
+	clockOffset      = kind("clock-offset", warning, 0, "synchronise it with NTP, because tokens and the history need the right time (ownership does not)")
+	LostNodeBack     = kind("lost-node-back", warning, 0, "run raftvip join --replace on that node")
+	OlderVersion     = kind("older-version", warning, 0, "")
+	RotationPending  = kind("rotation-pending", warning, 0, "")
+	SecretFileStale  = kind("secret-file-stale", warning, 0, "")
+	CertInvalid      = kind("certificate-invalid", warning, 0, "replace it, then run raftvip reload")
+	CertExpiring     = kind("certificate-expiring", warning, 0, "renew it, then run raftvip reload")
+	vrrpMismatch     = kind("vrrp-mismatch", warning, 0, "")
+	vrrpOnly         = kind("vrrp-only", warning, 0, "")
+	hookFailed       = kind("hook-failed", warning, 0, "")
+	guardWarning     = kind("guard-warning", warning, 0, "", guardOff)
+	olderDaemon      = kind("older-daemon-warning", warning, 0, "")
+)
+
+// codes lists the codes of the kinds in the order of the table.
+var (
+	codes []string
+	kinds = make(map[string]*Kind)
+)
+
+// kind adds a row to the table. A problem is dropped if one of causes, which are earlier rows, is
+// reported for the same subject.
+func kind(code string, severity api.Severity, exit int, fix string, causes ...*Kind) *Kind {
+	codes, kinds[code] = append(codes, code), &Kind{code: code, severity: severity, exit: exit, fix: fix, causes: causes}
+	return kinds[code]
+}
+
+func (k *Kind) warns(check string) *Kind { k.Check = check; return k }
+func (k *Kind) fails(check string) *Kind { k.Check, k.Fails = check, true; return k }
+
+// In reports whether a list has a problem of this kind.
+func (k *Kind) In(problems []api.Problem) bool {
+	return slices.ContainsFunc(problems, func(p api.Problem) bool { return p.Code == k.code })
+}
+
+// KindOf returns the kind of a problem, or the zero Kind if a newer daemon reported it.
+func KindOf(p api.Problem) Kind { return *cmp.Or(kinds[p.Code], new(Kind)) }

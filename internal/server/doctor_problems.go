@@ -1,0 +1,83 @@
+package server
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/verdict"
+	"github.com/raftvip/raftvip/internal/doctor"
+)
+
+// addStatus adds what follows from the status to a report. It tests the tie-breaker first.
+func (srv *Server) addStatus(ctx context.Context, r *doctor.Report) {
+	st := srv.Status(ctx)
+	if st.Tiebreak != nil {
+		st.Tiebreak = new(srv.Tiebreaker.Test(ctx))
+		srv.judge(&st)
+		if t := st.Tiebreak; len(t.Problems) == 0 {
+			r.Add(doctor.Finding{Check: doctor.CheckTiebreak, Node: r.Node, Result: doctor.OK, Seen: t.Setting + ": " + t.Promise})
+		}
+	}
+	for _, g := range st.Groups {
+		f := doctor.Finding{Check: doctor.CheckOwner, Node: r.Node, Result: doctor.OK, Seen: g.Owner + " owns the addresses"}
+		if len(st.Groups) > 1 {
+			f.Seen += " of group " + g.Name
+		}
+		if g.Owner == "" {
+			f.Seen = "there is no virtual address"
+		}
+		if g.Owner != "" || len(g.Addresses) == 0 {
+			r.Add(f)
+		}
+	}
+	addHeartbeatFindings(r, st.Nodes)
+	AddProblems(r, st)
+}
+
+// AddProblems adds the verdict and the problems of a status to a report. It omits the warnings
+// that belong to no check, and the problems that each member has reported by itself.
+func AddProblems(r *doctor.Report, st api.Status) {
+	r.Health = st.Health.String()
+	for _, p := range st.Problems {
+		k := verdict.KindOf(p)
+		check := cmp.Or(doctor.Check(k.Check), doctor.CheckHealth)
+		if k.Check == "" && p.Severity == api.Warning || r.Daemon && (check == doctor.CheckAddress || check == doctor.CheckIdentity) {
+			continue
+		}
+		f := doctor.Finding{Check: check, Node: r.Node, Interface: p.Interface, Result: doctor.Warn, Seen: p.Text, Do: cmp.Or(p.Fix, "run raftvip status for details")}
+		if k.Fails || api.HealthState(p.Severity) == api.Outage {
+			f.Result = doctor.Fail
+		}
+		r.Add(f)
+	}
+}
+
+// addOwnProblems adds to this node's facts its problems with addresses, and the identity problems
+// that it knows. Without a leader, the node that runs doctor could not learn them otherwise.
+func addOwnProblems(f *doctor.Facts, st api.Status) {
+	for _, p := range st.Problems {
+		k := verdict.KindOf(p)
+		out := doctor.Problem{Interface: p.Interface, Serious: k.Fails, Seen: p.Text, Do: p.Fix}
+		switch check := doctor.Check(k.Check); {
+		case check == doctor.CheckIdentity:
+			f.Identities = append(f.Identities, out)
+		case check == doctor.CheckAddress && p.Node == st.Node.Name && len(f.Problems) < maxProblems:
+			f.Problems = append(f.Problems, out)
+		}
+	}
+}
+
+// maxProblems limits each list of problems that a node reports to doctor.
+const maxProblems = 32
+
+// printable cleans problems in place. The node that runs doctor rejects long or unprintable text.
+func printable(all []doctor.Problem) []doctor.Problem {
+	for i, p := range all {
+		all[i].Seen, all[i].Do = doctor.Clean(p.Seen), doctor.Clean(p.Do)
+		if doctor.CheckInterfaceName(p.Interface) != nil {
+			all[i].Interface = ""
+		}
+	}
+	return all
+}
