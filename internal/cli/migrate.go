@@ -70,7 +70,7 @@ To go back, run "raftvip migrate --undo" on one machine after the other.`,
 func newMigration(cmd *cobra.Command, g *globals, n *nodeFlags, o migrate.Options) *migrate.Migration {
 	g.stage = config.StageBeside
 	return &migrate.Migration{
-		Options: o, Out: cmd.OutOrStdout(), Talk: cmd.ErrOrStderr(), Systemctl: systemctl,
+		Options: o, Host: migrate.ThisHost(), Out: cmd.OutOrStdout(), Talk: cmd.ErrOrStderr(), Systemctl: systemctl,
 		Call: func(ctx context.Context, path string, in, out any) error { return g.client().Call(ctx, path, in, out) },
 		Enrol: func(ctx context.Context, token string) error {
 			if err := installMissingUnits(ctx, cmd.ErrOrStderr()); err != nil {

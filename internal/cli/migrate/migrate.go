@@ -33,6 +33,7 @@ type Options struct {
 // A Migration is one run of "raftvip migrate" on this machine.
 type Migration struct {
 	Options
+	Host Host
 	// Out gets results, and Talk progress and warnings.
 	Out, Talk io.Writer
 	// Call asks this machine's daemon.
@@ -58,7 +59,7 @@ func (m *Migration) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !m.old.retired() && !m.running(ctx) {
+	if !m.retired() && !m.running(ctx) {
 		if err := m.checkOrder(); err != nil {
 			return err
 		}
@@ -71,31 +72,20 @@ func (m *Migration) Run(ctx context.Context) error {
 	if err := m.enrol(ctx); err != nil {
 		return err
 	}
+	const goOn = `"raftvip doctor" may show the cause; repeat this command to continue, or go back with "raftvip migrate --undo"`
 	if m.Peer != "" {
-		if err := m.second(ctx); err != nil {
-			return api.WithHint(err, `"raftvip doctor" may show the cause; repeat this command to continue, or go back with "raftvip migrate --undo"`)
-		}
-		return nil
+		return api.WithHint(m.second(ctx), goOn)
 	}
-	if err := m.first(ctx); err != nil {
-		if begun {
-			return err
-		}
+	// After an earlier swap the cluster may have turned VRRP off, so only this run's swap is rolled back.
+	swaps := m.oldSpeaksVRRP() && !m.running(ctx)
+	switch err := m.first(ctx); {
+	case err == nil:
+		return m.invite(ctx)
+	case swaps:
 		return errors.Join(err, m.restore(ctx)) // the master has no backup meanwhile
+	default:
+		return api.WithHint(err, goOn)
 	}
-	return m.invite(ctx)
-}
-
-// resume loads what an earlier run has recorded, and reports whether there was one.
-func (m *Migration) resume() (begun bool, err error) {
-	if m.old, begun, err = recorded(); !begun {
-		return false, err
-	}
-	text, err := os.ReadFile(configfile.MigratedPath)
-	if err != nil {
-		return true, err
-	}
-	return true, m.load(text)
 }
 
 // running reports whether raftvip has already taken keepalived's place.
@@ -133,14 +123,14 @@ func (m *Migration) enrol(ctx context.Context) error {
 		}
 	}
 	token, _, _ := strings.Cut(m.Token, digestMark)
-	if configfile.DefaultPath() == configfile.MigratedPath {
+	if exists(m.confPath()) {
 		return m.Enrol(ctx, token)
 	}
-	if err := write(configfile.MigratedPath, m.old.conf(m.withOwn)); err != nil {
+	if err := write(m.confPath(), m.conf()); err != nil {
 		return err
 	}
 	if err := m.Enrol(ctx, token); err != nil {
-		return errors.Join(err, os.Remove(configfile.MigratedPath))
+		return errors.Join(err, os.Remove(m.confPath()))
 	}
 	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -15,7 +14,6 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/node/configfile"
-	"github.com/raftvip/raftvip/internal/node/keepalived"
 	"github.com/raftvip/raftvip/internal/placement"
 )
 
@@ -26,7 +24,7 @@ func (m *Migration) survey(ctx context.Context) error {
 		return err
 	}
 	host, _, _ = strings.Cut(host, ".")
-	p, err := choose(keepalived.Find(), host)
+	p, err := choose(m.Host.Keepalived(), host)
 	if err != nil {
 		return err
 	}
@@ -43,16 +41,17 @@ func (m *Migration) survey(ctx context.Context) error {
 		return err
 	}
 	m.old = service{Unit: p.Unit, File: p.File, Enabled: enabled == "enabled", Alias: m.KeepName}
-	own, path, err := configfile.Settings{}.LoadConfig()
-	if err != nil {
-		return err
+	if path := m.Host.Path(configfile.DefaultConfigPath); exists(path) {
+		own, _, err := configfile.Settings{ConfigPath: path}.LoadConfig()
+		if err != nil {
+			return err
+		}
+		// raftvip's file may be a copy of keepalived's, which would define each instance twice.
+		if m.withOwn = len(own.Instances) == 0; !m.withOwn {
+			fmt.Fprintf(m.Talk, "warning: %s has instances of its own, and will not be read any more\n", path)
+		}
 	}
-	// raftvip's file may be a copy of keepalived's, which would define each instance twice.
-	m.withOwn = path != "" && len(own.Instances) == 0
-	if path != "" && !m.withOwn {
-		fmt.Fprintf(m.Talk, "warning: %s has instances of its own, and will not be read any more\n", path)
-	}
-	if err := m.load(m.old.conf(m.withOwn)); err != nil {
+	if err := m.load(m.conf()); err != nil {
 		return err
 	}
 	if p.LVS && len(m.file.VirtualServers) > 0 {
@@ -89,8 +88,8 @@ func (m *Migration) checkAlias(ctx context.Context) error {
 		return err
 	case m.old.Checker != nil:
 		err = errors.New("it must go on running the virtual_server blocks")
-	case m.old.retired():
-		err = fmt.Errorf("%s exists", m.old.override())
+	case m.retired():
+		err = fmt.Errorf("%s exists", m.override())
 	case strings.Contains(dropIns, m.old.Unit+".d/"):
 		err = fmt.Errorf("its drop-ins would apply to raftvip: %s", dropIns)
 	default:
@@ -101,30 +100,19 @@ func (m *Migration) checkAlias(ctx context.Context) error {
 
 // member reports whether this machine has an identity in a cluster.
 func (m *Migration) member() bool {
-	_, err := os.Stat(filepath.Join(m.file.Raft.DataDir, "node.json"))
+	_, err := os.Stat(filepath.Join(m.Host.Path(m.file.Raft.DataDir), "node.json"))
 	return err == nil
 }
 
-// served returns a virtual address that is on this machine, or the zero Addr. Loopback does not
-// count, because a real server of LVS has the address there permanently.
+// served returns a virtual address that is on this machine, or the zero Addr.
 func (m *Migration) served() (netip.Addr, error) {
-	links, err := net.Interfaces()
-	if err != nil {
-		return netip.Addr{}, err
-	}
-	virtual := placement.FileAddresses(m.file)
-	for _, link := range links {
-		addrs, err := link.Addrs()
-		if err != nil {
-			return netip.Addr{}, err
-		}
-		for _, a := range addrs {
-			if p, err := netip.ParsePrefix(a.String()); err == nil && link.Flags&net.FlagLoopback == 0 && slices.Contains(virtual, p.Addr()) {
-				return p.Addr(), nil
-			}
+	here, err := m.Host.Addresses()
+	for _, addr := range placement.FileAddresses(m.file) {
+		if slices.Contains(here, addr) {
+			return addr, nil
 		}
 	}
-	return netip.Addr{}, nil
+	return netip.Addr{}, err
 }
 
 // digest identifies the cluster-wide part of a file. It travels with the token, so that the second
@@ -144,11 +132,11 @@ func (m *Migration) printPlan() {
 	}
 	switch {
 	case s.Checker != nil:
-		item("restart %s with --check, for the virtual_server blocks only (%s)", s.Unit, s.override())
+		item("restart %s with --check, for the virtual_server blocks only (%s)", s.Unit, m.override())
 	case s.Alias:
-		item("stop and disable %s, and give its name to raftvip (%s)", s.Unit, s.override())
+		item("stop and disable %s, and give its name to raftvip (%s)", s.Unit, m.override())
 	default:
-		item("stop and disable %s, and keep it from starting (%s)", s.Unit, s.override())
+		item("stop and disable %s, and keep it from starting (%s)", s.Unit, m.override())
 	}
 	switch {
 	case m.Peer == "":
@@ -167,7 +155,7 @@ func (m *Migration) printPlan() {
 		fmt.Fprintf(m.Out, "One machine will own all %d instances, unless %s says ownership separate.\n", n, configfile.DefaultConfigPath)
 	}
 	if s.Alias {
-		fmt.Fprintf(m.Out, "Removing the package of %s will stop raftvip. Delete %s first.\n", s.Unit, s.override())
+		fmt.Fprintf(m.Out, "Removing the package of %s will stop raftvip. Delete %s first.\n", s.Unit, m.override())
 	} else {
 		fmt.Fprintf(m.Out, "Scripts that stop or reload %s to move an address must name raftvip instead.\n", s.Unit)
 	}

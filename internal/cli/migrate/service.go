@@ -58,36 +58,38 @@ func choose(running []keepalived.Process, host string) (p keepalived.Process, er
 	return p, api.WithHint(err, byHand)
 }
 
-// conf returns the content of configfile.MigratedPath. withOwn includes raftvip's own file.
-func (s service) conf(withOwn bool) []byte {
-	record, _ := json.Marshal(s) // strings and flags always encode
+// conf returns the content of configfile.MigratedPath.
+func (m *Migration) conf() []byte {
+	record, _ := json.Marshal(m.old) // strings and flags always encode
 	text := "# Written by \"raftvip migrate\", and removed by \"raftvip migrate --undo\".\n" +
 		"# raftvip starts from this file while it exists. Edit the files that it includes.\n" + recordMark + string(record) + "\n"
-	if withOwn {
-		text += "include " + configfile.DefaultConfigPath + "\n"
+	if m.withOwn {
+		text += "include " + m.Host.Path(configfile.DefaultConfigPath) + "\n"
 	}
-	return []byte(text + "includem " + s.File + "\n")
+	return []byte(text + "includem " + m.old.File + "\n")
 }
 
-// recorded returns the service that an earlier run has begun to replace.
-func recorded() (s service, ok bool, err error) {
-	text, err := os.ReadFile(configfile.MigratedPath)
+func (m *Migration) confPath() string { return m.Host.Path(configfile.MigratedPath) }
+
+// resume loads what an earlier run has recorded, and reports whether there was one.
+func (m *Migration) resume() (begun bool, err error) {
+	text, err := os.ReadFile(m.confPath())
 	if err != nil {
-		return s, false, ignoreMissing(err)
+		return false, ignoreMissing(err)
 	}
 	_, record, _ := strings.Cut(string(text), recordMark)
-	if err := json.NewDecoder(strings.NewReader(record)).Decode(&s); err != nil {
-		return s, false, fmt.Errorf("%s: the line %q is missing or damaged: %w", configfile.MigratedPath, recordMark, err)
+	if err := json.NewDecoder(strings.NewReader(record)).Decode(&m.old); err != nil {
+		return false, fmt.Errorf("%s: the line %q is missing or damaged: %w", configfile.MigratedPath, recordMark, err)
 	}
-	return s, true, nil
+	return true, m.load(text)
 }
 
 // override returns the path of the one file that migrate gives to systemd.
-func (s service) override() string {
-	if s.Alias {
-		return filepath.Join(unitDir, s.Unit)
+func (m *Migration) override() string {
+	if m.old.Alias {
+		return filepath.Join(m.Host.Path(unitDir), m.old.Unit)
 	}
-	return filepath.Join(unitDir, s.Unit+".d", "zz-raftvip-migrate.conf")
+	return filepath.Join(m.Host.Path(unitDir), m.old.Unit+".d", "zz-raftvip-migrate.conf")
 }
 
 // dropIn keeps the service from speaking VRRP, even if a package upgrade or a script starts it.
@@ -104,15 +106,22 @@ func (s service) dropIn() string {
 }
 
 // retired reports whether the service has been stopped for good.
-func (s service) retired() bool {
-	_, err := os.Lstat(s.override())
+func (m *Migration) retired() bool { return exists(m.override()) }
+
+// oldSpeaksVRRP reports whether the service runs, and not only for its virtual_server blocks.
+func (m *Migration) oldSpeaksVRRP() bool {
+	return slices.ContainsFunc(m.Host.Keepalived(), func(p keepalived.Process) bool { return p.VRRP && p.Unit == m.old.Unit })
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
 	return err == nil
 }
 
 // retire takes VRRP away from the service. It can be repeated.
 func (m *Migration) retire(ctx context.Context) error {
 	s := m.old
-	if !s.retired() {
+	if !m.retired() {
 		m.step("stopping %s", s.Unit)
 		stop := []string{"disable", "--now", s.Unit}
 		if s.Checker != nil {
@@ -134,13 +143,13 @@ func (m *Migration) retire(ctx context.Context) error {
 
 func (m *Migration) writeOverride(ctx context.Context) error {
 	if !m.old.Alias {
-		return write(m.old.override(), []byte(m.old.dropIn()))
+		return write(m.override(), []byte(m.old.dropIn()))
 	}
 	target, err := m.property(ctx, ownUnit, "FragmentPath")
 	if err != nil {
 		return err
 	}
-	return os.Symlink(target, m.old.override())
+	return os.Symlink(target, m.override())
 }
 
 func (m *Migration) property(ctx context.Context, unit, name string) (string, error) {

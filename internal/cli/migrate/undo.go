@@ -47,8 +47,9 @@ func (m *Migration) Undo(ctx context.Context) error {
 func (m *Migration) withdraw(ctx context.Context) error {
 	st, err := m.status(ctx)
 	if err != nil {
-		if active, _ := m.property(ctx, m.old.Unit, "ActiveState"); active == "active" && !m.old.retired() {
-			fmt.Fprintf(m.Out, "%s was never stopped. If another machine has admitted this one, run raftvip node remove there.\n", m.old.Unit)
+		// There is nothing to hand over before the swap, or after an undo that failed halfway.
+		if own, _ := m.property(ctx, ownUnit, "UnitFileState"); !m.retired() && (m.oldSpeaksVRRP() || own == "disabled") {
+			fmt.Fprintln(m.Out, "raftvip does not run here. If another machine still lists this one as a member, run raftvip node remove there.")
 			return nil
 		}
 		return err
@@ -128,19 +129,20 @@ func (m *Migration) handBack(ctx context.Context, st api.Status) error {
 // restore stops raftvip, starts keepalived as it was, and removes what migrate wrote. The record
 // goes last, so that an interrupted run can be repeated.
 func (m *Migration) restore(ctx context.Context) error {
-	s, dataDir := m.old, configfile.Settings{}.Raft().DataDir
-	start := "start"
-	if s.retired() {
-		start = "restart" // it may run with --check
+	s, dataDir := m.old, m.Host.Path(configfile.Settings{ConfigPath: m.confPath()}.Raft().DataDir)
+	start := "restart" // it may run with --check
+	if m.oldSpeaksVRRP() && !m.retired() {
+		start = "start" // it may be the master
 	}
+	const again = `fix that, and run "raftvip migrate --undo --force" on this machine`
 	m.step("stopping raftvip")
 	if err := m.systemctl(ctx, "disable", "--now", ownUnit); err != nil {
-		return err
+		return api.WithHint(err, again)
 	}
 	// Anything but the link in the place of an alias is not ours.
-	if target, _ := os.Readlink(s.override()); !s.Alias || filepath.Base(target) == ownUnit {
-		if err := ignoreMissing(os.Remove(s.override())); err != nil {
-			return err
+	if target, _ := os.Readlink(m.override()); !s.Alias || filepath.Base(target) == ownUnit {
+		if err := ignoreMissing(os.Remove(m.override())); err != nil {
+			return api.WithHint(err, again)
 		}
 	}
 	m.step("starting %s", s.Unit)
@@ -150,11 +152,11 @@ func (m *Migration) restore(ctx context.Context) error {
 	}
 	for _, args := range commands {
 		if err := m.systemctl(ctx, args...); err != nil {
-			return err
+			return api.WithHint(err, again)
 		}
 	}
 	kept := dataDir + ".undone-" + time.Now().UTC().Format("20060102-150405")
-	if err := errors.Join(ignoreMissing(os.Rename(dataDir, kept)), os.Remove(configfile.MigratedPath)); err != nil {
+	if err := errors.Join(ignoreMissing(os.Rename(dataDir, kept)), os.Remove(m.confPath())); err != nil {
 		return fmt.Errorf("%s runs again, but cleaning up failed: %w", s.Unit, err)
 	}
 	fmt.Fprintf(m.Out, "%s runs again. raftvip's data is in %s, and can be deleted.\n", s.Unit, kept)

@@ -1,0 +1,42 @@
+package migrate
+
+import (
+	"net"
+	"net/netip"
+
+	"github.com/raftvip/raftvip/internal/node/keepalived"
+)
+
+// A Host is the machine that is migrated.
+type Host interface {
+	// Path returns where a standard path, such as configfile.MigratedPath, is.
+	Path(standard string) string
+	Keepalived() []keepalived.Process
+	// Addresses omits loopback, where a real server of LVS has the virtual address permanently.
+	Addresses() ([]netip.Addr, error)
+}
+
+// ThisHost returns the machine that the command runs on.
+func ThisHost() Host { return thisHost{} }
+
+type thisHost struct{}
+
+func (thisHost) Path(standard string) string { return standard }
+
+func (thisHost) Keepalived() []keepalived.Process { return keepalived.Find() }
+
+func (thisHost) Addresses() (all []netip.Addr, err error) {
+	links, err := net.Interfaces()
+	for _, link := range links {
+		addrs, err := link.Addrs()
+		if err != nil {
+			return nil, err
+		}
+		for _, a := range addrs {
+			if p, err := netip.ParsePrefix(a.String()); err == nil && link.Flags&net.FlagLoopback == 0 {
+				all = append(all, p.Addr())
+			}
+		}
+	}
+	return all, err
+}
