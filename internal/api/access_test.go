@@ -25,7 +25,7 @@ func TestRoleOf(t *testing.T) {
 	}
 }
 
-func TestWhatLeadsToRootIsForAdmins(t *testing.T) {
+func TestRoutesThatCouldGiveRootNeedTheAdminRole(t *testing.T) {
 	for _, path := range []string{
 		PathCheck, PathReload, PathConfig, PathVIPAdd, PathToken, PathBackup, PathRecover, PathPeers, PathAnnouncePlan,
 		"/v1/new", "/owner/../v1/backup", PathStatus + "/../backup",

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// TestNoAnswerTellsTheTimeWaited: that of the caller, where it is shorter than the client's own.
-func TestNoAnswerTellsTheTimeWaited(t *testing.T) {
+// TestTimeoutErrorSaysHowLongItWaited: that of the caller, where it is shorter than the client's own.
+func TestTimeoutErrorSaysHowLongItWaited(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "sock")
 	frozen, err := net.Listen("unix", path)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 )
 
-func TestTourSparesOtherAddresses(t *testing.T) {
+func TestAnnounceTestSparesOtherAddresses(t *testing.T) {
 	spare, used := netip.MustParsePrefix("10.0.0.99/24"), netip.MustParsePrefix("10.0.0.50/24")
 	st := api.Status{
 		Groups: []api.Group{{Name: "default", Owner: "lb1", Addresses: []api.Address{{Prefix: used}, {Prefix: spare}}}},

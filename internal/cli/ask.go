@@ -29,7 +29,7 @@ func waiting(talk io.Writer, f func() error) error {
 	}
 }
 
-// progress tells people what a command waits for now. A program that asks for JSON is not told.
+// progress prints what a command waits for now. It prints nothing with --json.
 func (g *globals) progress(cmd *cobra.Command, step string) {
 	if !g.json {
 		fmt.Fprintln(cmd.ErrOrStderr(), step, "...")

@@ -79,7 +79,7 @@ func printError(w io.Writer, journal bool, err error) {
 		if journal {
 			text = prioritized(priority, text)
 		}
-		w.Write(text) // who cannot be told is not told
+		w.Write(text) // there is no other way to report a failed write
 	}
 	for line := range strings.SplitSeq(err.Error(), "\n") {
 		say(priorityError, "error: "+display.Line(display.LocalizeTimes(line)))
@@ -153,7 +153,7 @@ func (g *globals) settings() configfile.Settings {
 	}
 }
 
-// client returns a client of the daemon. The configuration file is only looked at
+// client returns a client of the daemon. The configuration file is only read
 // for the socket's path, so a file with errors does not stop "raftvip status".
 func (g *globals) client() *api.Client {
 	s := g.settings()

@@ -44,7 +44,7 @@ func runAsInit() (code int, ok bool, err error) {
 	return 0, true, nil
 }
 
-// reap waits for all children that have ended, and tells how the one did that counts.
+// reap waits for all children that have ended, and returns the result of the main child.
 func reap(main int) (status syscall.WaitStatus, ended bool) {
 	for {
 		var s syscall.WaitStatus

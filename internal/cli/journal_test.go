@@ -47,8 +47,8 @@ func TestJournalLines(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	var out bytes.Buffer
-	printError(&out, true, api.WithHint(errors.New("a.conf:1: one\na.conf:2: two"), "mend it"))
-	if got, want := out.String(), "<3>error: a.conf:1: one\n<3>error: a.conf:2: two\n<6>hint: mend it\n"; got != want {
+	printError(&out, true, api.WithHint(errors.New("a.conf:1: one\na.conf:2: two"), "fix it"))
+	if got, want := out.String(), "<3>error: a.conf:1: one\n<3>error: a.conf:2: two\n<6>hint: fix it\n"; got != want {
 		t.Errorf("report: got %q, want %q", got, want)
 	}
 }

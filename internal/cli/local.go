@@ -237,10 +237,10 @@ func checkedByDaemon(g *globals, path string) ([]config.Diagnostic, bool) {
 	defer cancel()
 	var got api.Checked
 	err = g.client().Call(ctx, api.PathCheck, api.CheckRequest{File: path, ConfigID: g.configID, AllIncludes: g.allConfig}, &got)
-	return got.Diagnostics, err == nil // otherwise the command looks itself
+	return got.Diagnostics, err == nil // otherwise the command checks the file by itself
 }
 
-// checkMachine looks at what a file names outside of itself.
+// checkMachine checks the interfaces, programs and files that a file names.
 func checkMachine(c *config.Config) (diags []config.Diagnostic) {
 	if c.Raft.SecretFile != "" {
 		_, err := server.ReadSecretFile(c.Raft.SecretFile)

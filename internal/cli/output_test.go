@@ -16,7 +16,7 @@ import (
 
 // What other nodes say of themselves does nothing to the operator's terminal, and makes
 // no line of its own in a table.
-func TestOthersWordsAreHarmless(t *testing.T) {
+func TestTextFromOtherNodesIsEscaped(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "sock")
 	ln, err := net.Listen("unix", socket)
 	if err != nil {

@@ -27,15 +27,15 @@ const (
 func waitOut(ctx context.Context, talk io.Writer, f func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, leaderWithin)
 	defer cancel()
-	told := ""
+	printed := ""
 	for {
 		err := f(ctx)
 		var r *state.Refusal
 		if !errors.As(err, &r) || r.Code != state.CodeNoLeader && r.Code != state.CodeNotReady && r.Code != state.CodeNotLeader {
 			return err
 		}
-		if r.Message != told {
-			told = r.Message
+		if r.Message != printed {
+			printed = r.Message
 			fmt.Fprintf(talk, "%s; waiting up to %s ...\n", r.Message, leaderWithin)
 		}
 		select {

@@ -92,7 +92,7 @@ func TestInstallUnitsChangesNothing(t *testing.T) {
 	}
 }
 
-func TestFitForUnit(t *testing.T) {
+func TestProgramThatOthersCanWriteIsUnfitForAUnit(t *testing.T) {
 	writable := filepath.Join(t.TempDir(), "raftvip")
 	if err := os.WriteFile(writable, nil, 0o755); err != nil {
 		t.Fatal(err)

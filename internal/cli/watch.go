@@ -76,9 +76,9 @@ func (w watcher) status(ctx context.Context) (st api.Status, err error) {
 	return st, err
 }
 
-// look asks the daemon for one frame. An error takes the place of the status, which would
+// nextFrame asks the daemon for one frame. An error takes the place of the status, which would
 // otherwise go on naming an owner of the past.
-func (w watcher) look(ctx context.Context) frame {
+func (w watcher) nextFrame(ctx context.Context) frame {
 	var text strings.Builder
 	st, err := w.status(ctx)
 	if err != nil {
@@ -120,7 +120,7 @@ func (w watcher) live(ctx context.Context, out *os.File) error {
 	tasks.Go(func() {
 		for ; ctx.Err() == nil; wait.Sleep(ctx, watchEvery) {
 			select {
-			case frames <- w.look(ctx):
+			case frames <- w.nextFrame(ctx):
 			case <-ctx.Done():
 			}
 		}

@@ -122,7 +122,7 @@ func (w *whileOwner) supervise(leases <-chan api.Lease, refused <-chan error, si
 		}
 		select {
 		case l := <-leases:
-			if err := w.look(l); err != nil {
+			if err := w.applyLease(l); err != nil {
 				return err
 			}
 		case <-w.expiry.C:
@@ -144,10 +144,10 @@ func (w *whileOwner) supervise(leases <-chan api.Lease, refused <-chan error, si
 
 // follow passes leases on until ctx ends or the daemon refuses.
 func (w *whileOwner) follow(ctx context.Context, leases chan<- api.Lease) error {
-	told := false
+	printed := false
 	for {
 		err := w.client.Leases(ctx, w.group, func(l api.Lease) {
-			told = false
+			printed = false
 			select {
 			case leases <- l:
 			case <-ctx.Done():
@@ -156,8 +156,8 @@ func (w *whileOwner) follow(ctx context.Context, leases chan<- api.Lease) error 
 		if ctx.Err() != nil || !errors.Is(err, api.ErrNoDaemon) {
 			return err
 		}
-		if !told {
-			told = true
+		if !printed {
+			printed = true
 			fmt.Fprintf(w.talk, "waiting for the daemon: %v\n", err)
 		}
 		select {
@@ -168,8 +168,8 @@ func (w *whileOwner) follow(ctx context.Context, leases chan<- api.Lease) error 
 	}
 }
 
-// look starts or ends the command as a lease says.
-func (w *whileOwner) look(l api.Lease) error {
+// applyLease starts or ends the command as a lease says.
+func (w *whileOwner) applyLease(l api.Lease) error {
 	w.until = time.Duration(l.End * float64(time.Second))
 	left := w.until - boottime.Now()
 	switch owns := l.Owner && left > 0; {

@@ -62,7 +62,7 @@ type Dial struct {
 // times what fits into a packet.
 const PayloadSize = 64 << 10
 
-// ValidateDials rejects what no node would answer that was told to dial these.
+// ValidateDials rejects what no node would answer that was asked to dial these.
 func ValidateDials(dials []Dial, targets []string) error {
 	t := texts{}
 	if len(dials) > len(targets) {

@@ -93,7 +93,7 @@ func TestExamineHealthy(t *testing.T) {
 	}
 }
 
-func TestVerdict(t *testing.T) {
+func TestTransportVerdict(t *testing.T) {
 	cases := []struct {
 		name    string
 		change  func([]Member)
@@ -274,7 +274,7 @@ func TestNonlocalBind(t *testing.T) {
 }
 
 // A witness is not asked for what it does not do.
-func TestWitness(t *testing.T) {
+func TestWitnessNeedsNoPrivilegesOrProbes(t *testing.T) {
 	m := cluster(3)
 	makeWitness(&m[2])
 	m[2].Facts.Lacking, m[2].Facts.FilterError = []string{"CAP_NET_ADMIN", "CAP_NET_RAW", "CAP_BPF"}, "not permitted (CAP_NET_ADMIN)"

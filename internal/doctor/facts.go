@@ -83,7 +83,7 @@ type Interface struct {
 	AcceptLocal int `json:"accept_local"`
 }
 
-// has tells whether the interface has an own address of a family that neighbours
+// has reports whether the interface has an own address of a family that neighbours
 // could use: a subnet of more than one address. Link-local IPv6 alone is none.
 func (i Interface) has(six bool) bool {
 	for _, p := range i.Addresses {
@@ -94,7 +94,7 @@ func (i Interface) has(six bool) bool {
 	return false
 }
 
-// shares tells whether two interfaces have a subnet of a family in common.
+// shares reports whether two interfaces have a subnet of a family in common.
 func (i Interface) shares(o Interface, six bool) bool {
 	for _, p := range i.Addresses {
 		for _, q := range o.Addresses {
@@ -252,7 +252,7 @@ func Clean(s string) string {
 // maxInterfaceName is the longest name of an interface (IFNAMSIZ without its zero).
 const maxInterfaceName = 15
 
-// CheckInterfaceName tells whether an interface can have this name (dev_valid_name), and
+// CheckInterfaceName reports whether an interface can have this name (dev_valid_name), and
 // it can be shown.
 func CheckInterfaceName(name string) error {
 	if name == "" || len(name) > maxInterfaceName || name == "." || name == ".." || !utf8.ValidString(name) ||

@@ -86,7 +86,7 @@ func TestValidateDials(t *testing.T) {
 	}
 }
 
-func TestChoose(t *testing.T) {
+func TestChooseInterfacesToCheck(t *testing.T) {
 	peer := eth0("192.168.0.1/24")
 	peer.Name = "eth1"
 	lo := eth0("127.0.0.1/8")

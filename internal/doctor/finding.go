@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// A Check names what was looked at.
+// A Check names what was checked.
 type Check string
 
 // Checks, in the order in which they are reported.
@@ -50,7 +50,7 @@ const (
 	Fail Result = "fail"
 )
 
-// A Finding is one thing that was looked at.
+// A Finding is the result of one check.
 type Finding struct {
 	Check Check `json:"check"`
 	// Node is the name of the node that it is about; of two, the one that sends.

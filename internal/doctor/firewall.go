@@ -44,14 +44,14 @@ func familyName(f nftables.TableFamily) string {
 	return fmt.Sprintf("family %d", f)
 }
 
-// drops tells whether the rules drop the packet, whether that is certain, and where.
+// drops reports whether the rules drop the packet, whether that is certain, and where.
 func (r ruleset) drops(p packet) (dropped, certain bool, where string) {
 	for _, c := range r {
 		if !c.sees(p) {
 			continue
 		}
 		// nftables does not say through the library to which device a chain is bound.
-		w := walk{rules: r, packet: p, doubt: c.Table.Family == nftables.TableFamilyNetdev && c.Device == ""}
+		w := walk{rules: r, packet: p, uncertain: c.Table.Family == nftables.TableFamilyNetdev && c.Device == ""}
 		end := w.chain(c, 0)
 		if end == fellThrough && c.Policy != nil && *c.Policy == nftables.ChainPolicyDrop {
 			w.drop(c.where() + ", policy drop")
@@ -66,7 +66,7 @@ func (r ruleset) drops(p packet) (dropped, certain bool, where string) {
 	return dropped, false, where
 }
 
-// sees tells whether a base chain is on the packet's way. Chains of type nat judge
+// sees reports whether a base chain is on the packet's way. Chains of type nat judge
 // nothing.
 func (c *ruleChain) sees(p packet) bool {
 	if c.Hooknum == nil || c.Type == nftables.ChainTypeNAT {
@@ -104,16 +104,16 @@ const maxJumps = 16
 type walk struct {
 	rules  ruleset
 	packet packet
-	// doubt: a rule before may have accepted the packet.
-	doubt bool
-	// dropped is where the packet is dropped first, or may be; certain tells which.
+	// uncertain: a rule before may have accepted the packet.
+	uncertain bool
+	// dropped is where the packet is dropped first, or may be; certain says which.
 	dropped string
 	certain bool
 }
 
 // drop notes that the packet ends here, unless it was accepted before.
 func (w *walk) drop(where string) {
-	if w.doubt {
+	if w.uncertain {
 		w.perhaps(where)
 		return
 	}
@@ -155,15 +155,15 @@ func (w *walk) chain(c *ruleChain, depth int) end {
 			if m == yes {
 				return accepted
 			}
-			w.doubt = true
+			w.uncertain = true
 		case expr.VerdictQueue, expr.VerdictStolen:
-			w.doubt = true
+			w.uncertain = true
 			w.perhaps(where)
 		case expr.VerdictReturn:
 			if m == yes {
 				return fellThrough
 			}
-			w.doubt = true
+			w.uncertain = true
 		case expr.VerdictJump, expr.VerdictGoto:
 			if e, over := w.jump(c, verdict, m, depth); over {
 				return e
@@ -173,20 +173,20 @@ func (w *walk) chain(c *ruleChain, depth int) end {
 	return fellThrough
 }
 
-// jump walks another chain; over tells whether this one is at its end.
+// jump walks another chain; over is true if this chain has ended.
 func (w *walk) jump(c *ruleChain, verdict *expr.Verdict, m match, depth int) (e end, over bool) {
 	i := slices.IndexFunc(w.rules, func(o *ruleChain) bool {
 		return o.Name == verdict.Chain && o.Table.Name == c.Table.Name && o.Table.Family == c.Table.Family
 	})
 	if i < 0 || depth >= maxJumps {
-		w.doubt = true
+		w.uncertain = true
 		return fellThrough, false
 	}
 	if m == maybe {
 		// Whatever it does there may happen or not.
-		inner := walk{rules: w.rules, packet: w.packet, doubt: true}
-		if inner.chain(w.rules[i], depth+1) == accepted || inner.doubt {
-			w.doubt = true
+		inner := walk{rules: w.rules, packet: w.packet, uncertain: true}
+		if inner.chain(w.rules[i], depth+1) == accepted || inner.uncertain {
+			w.uncertain = true
 		}
 		if inner.dropped != "" {
 			w.perhaps(inner.dropped)

@@ -10,9 +10,9 @@ import (
 	"github.com/google/nftables/xt"
 )
 
-// TestExtensions: rules as iptables-nft writes them, in a chain that drops the rest.
+// TestFirewallReadsIptablesMatches: rules as iptables-nft writes them, in a chain that drops the rest.
 // All else about rules is in TestFirewall, which has the kernel and nft.
-func TestExtensions(t *testing.T) {
+func TestFirewallReadsIptablesMatches(t *testing.T) {
 	tcp := func(low, high uint16, inverted xt.TcpInvFlagset) *expr.Match {
 		return &expr.Match{Name: "tcp", Info: &xt.Tcp{SrcPorts: [2]uint16{0, math.MaxUint16}, DstPorts: [2]uint16{low, high}, InvFlags: inverted}}
 	}

@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Gather looks at this node. What cannot be looked at is said in the facts; the error
+// Gather checks this node. What cannot be checked is noted in the facts; the error
 // is that the interfaces cannot be listed, without which nothing has a meaning.
 func Gather(s Subject) (Facts, error) {
 	all, err := listInterfaces(s)

@@ -131,7 +131,7 @@ func (n *notes) sysctls(f Facts) {
 			add(OK, "", "arp_filter is %d", i.ARPFilter)
 		}
 		// Both are harmless: an owner may name a virtual address in its ARP, and
-		// whoever does not own is silenced by the guard.
+		// a standby is silenced by the guard.
 		add(OK, "", "arp_announce is %d, accept_local is %d; raftvip works with any value", i.ARPAnnounce, i.AcceptLocal)
 	}
 }

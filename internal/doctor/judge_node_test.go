@@ -118,7 +118,7 @@ func TestJudgeNodeOtherInterface(t *testing.T) {
 	}
 }
 
-func TestShort(t *testing.T) {
+func TestShortDurationFormat(t *testing.T) {
 	for d, want := range map[time.Duration]string{
 		1234567 * time.Nanosecond: "1.2ms", 999 * time.Nanosecond: "1µs", -12345 * time.Millisecond: "12s", 1555 * time.Millisecond: "1.56s", 0: "0s",
 	} {

@@ -21,7 +21,7 @@ func readRules() (ruleset, error) {
 		return nil, fmt.Errorf("list nftables chains: %w", err)
 	}
 	var out ruleset
-	sets := make(map[string]*ruleChain) // by table: whoever has its sets
+	sets := make(map[string]*ruleChain) // by table: a chain that has its sets
 	for _, c := range chains {
 		switch c.Table.Family {
 		case nftables.TableFamilyINet, nftables.TableFamilyIPv4, nftables.TableFamilyIPv6, nftables.TableFamilyNetdev:

@@ -81,7 +81,7 @@ func FuzzParseDatagram(f *testing.F) {
 	})
 }
 
-func TestSession(t *testing.T) {
+func TestParseProbeSession(t *testing.T) {
 	if s, err := parseSession("0102030405060708"); err != nil || s != testDatagram().session {
 		t.Errorf("%v, %v", s, err)
 	}
@@ -92,7 +92,7 @@ func TestSession(t *testing.T) {
 	}
 }
 
-func TestRoundSet(t *testing.T) {
+func TestRoundSetCountsReceivedProbes(t *testing.T) {
 	cases := []struct {
 		set   RoundSet
 		count int

@@ -88,14 +88,14 @@ type RoundSet uint8
 
 func (s RoundSet) count() int { return bits.OnesCount8(uint8(s)) }
 
-// lossy tells whether a round is missing between two that arrived: the first ones may
+// lossy reports whether a round is missing between two that arrived: the first ones may
 // have been too early, and the last too late.
 func (s RoundSet) lossy() bool {
 	v := uint8(s)
 	return v != 0 && bits.Len8(v)-bits.TrailingZeros8(v) != bits.OnesCount8(v)
 }
 
-// maxEntries bounds what a node tells of a probe: one entry for each kind, family,
+// maxEntries bounds what a node reports of a probe: one entry for each kind, family,
 // sender, and pair of interfaces.
 const maxEntries = 4096
 

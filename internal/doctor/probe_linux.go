@@ -405,7 +405,7 @@ func (s *socket) read(buf []byte) (n int, dst netip.Addr, index int, err error) 
 	return n, dst.Unmap(), index, err
 }
 
-// takes tells whether a packet came in as its kind says.
+// takes reports whether a packet came in as its kind says.
 func (s *socket) takes(kind Kind, dst netip.Addr) bool {
 	if kind.multicast() {
 		return kind == s.multicast && dst.WithZone("") == map[bool]netip.Addr{false: group4, true: group6}[s.six]

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A Subject is what a node's own program knows of it, to look closer at.
+// A Subject is what the daemon or the command knows of a node before Gather checks it.
 type Subject struct {
 	Name    string
 	Address string // HOST:PORT
@@ -33,7 +33,7 @@ type VIP struct {
 	VMAC bool
 }
 
-// isVIP tells whether an address is virtual.
+// isVIP reports whether an address is virtual.
 func (s Subject) isVIP(a netip.Addr) bool {
 	return slices.ContainsFunc(s.VIPs, func(v VIP) bool { return v.Prefix.Addr() == a })
 }

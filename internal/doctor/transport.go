@@ -213,7 +213,7 @@ func (e *examination) verdict(silent []string) (Transport, string) {
 	return TransportTCP, "only TCP (raftvip's own) works " + among + ", neither multicast nor unicast VRRP does"
 }
 
-// multicastWorks tells whether VRRP's packets reach every other node's group, in each
+// multicastWorks reports whether VRRP's packets reach every other node's group, in each
 // family of the virtual addresses, on the interfaces that carry them. The probes need a shared
 // subnet. If the nodes have none there, the other ways decide, and exact is false.
 func (e *examination) multicastWorks(owners []numbered) (works, exact bool) {
@@ -239,7 +239,7 @@ func (e *examination) multicastWorks(owners []numbered) (works, exact bool) {
 	return true, exact
 }
 
-// matters tells whether VRRP would use this way: where there are virtual addresses of
+// matters reports whether VRRP would use this way: where there are virtual addresses of
 // the family, or none on the node at all.
 func (w way) matters() bool {
 	placed := func(i Interface) bool {
@@ -248,7 +248,7 @@ func (w way) matters() bool {
 	return placed(w.out) || !slices.ContainsFunc(w.from.Facts.Interfaces, placed)
 }
 
-// unicastWorks tells whether protocol 112 passes between all pairs.
+// unicastWorks reports whether protocol 112 passes between all pairs.
 func (e *examination) unicastWorks(owners []numbered) bool {
 	for _, a := range owners {
 		for _, b := range owners {

@@ -6,8 +6,8 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 )
 
-// TestArithmetic: a node's priority is that in the one group there is.
-func TestArithmetic(t *testing.T) {
+// TestNodePriorityIsThatOfTheOnlyGroup: a node's priority is that in the one group there is.
+func TestNodePriorityIsThatOfTheOnlyGroup(t *testing.T) {
 	in := func(name, text string) api.Group {
 		return api.Group{Name: name, Nodes: []api.GroupNode{{Name: "lb1", Arithmetic: text}}}
 	}

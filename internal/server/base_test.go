@@ -18,7 +18,7 @@ func (l *fakeLeaderLog) Barrier(context.Context) error { return nil }
 func (l *fakeLeaderLog) Standing() group.Standing      { return group.Standing{Term: l.term} }
 func (l *fakeLeaderLog) State() *state.State           { return new(l.applied) }
 
-func TestReloadNeedsItsBase(t *testing.T) {
+func TestReloadIsRefusedIfTheAddressListChangedMeanwhile(t *testing.T) {
 	for name, tt := range map[string]struct {
 		meanwhile func(*fakeLeaderLog)
 		want      error

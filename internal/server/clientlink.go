@@ -26,11 +26,11 @@ const (
 // reports addresses without a suitable interface, and probes which machine replies for them.
 func (srv *Server) clientLinkProblems(ctx context.Context) (out []doctor.Problem) {
 	s := srv.Node.State()
-	places := srv.Places.Place(s.Instances)
+	placements := srv.Places.Place(s.Instances)
 	instances := instancesByAddress(s)
 	ask := make(map[string]netip.Addr)
 	virtual := make(map[netip.Addr]string) // interfaces with a virtual MAC address
-	for _, p := range places {
+	for _, p := range placements {
 		if p.Base != "" {
 			virtual[p.Address.Prefix.Addr()] = p.Link
 		}
@@ -84,7 +84,7 @@ func (srv *Server) clientLinkProblems(ctx context.Context) (out []doctor.Problem
 			if err != nil {
 				return // the interface's own checks say more
 			}
-			if t, bad := judgeAnswer(owner, macs, link, ip, mac, found); bad && !moved() {
+			if t, bad := judgeProbeReply(owner, macs, link, ip, mac, found); bad && !moved() {
 				mu.Lock()
 				defer mu.Unlock()
 				out = append(out, t)
@@ -111,8 +111,8 @@ func (srv *Server) remoteOwner(t GroupView, s *state.State) (name string, macs [
 	return s.Nodes[leader].Name, h.Fronts
 }
 
-// judgeAnswer checks the reply to a probe against the owner's MAC addresses.
-func judgeAnswer(owner string, macs []string, link string, ip netip.Addr, mac net.HardwareAddr, found bool) (t doctor.Problem, bad bool) {
+// judgeProbeReply checks the reply to a probe against the owner's MAC addresses.
+func judgeProbeReply(owner string, macs []string, link string, ip netip.Addr, mac net.HardwareAddr, found bool) (t doctor.Problem, bad bool) {
 	t.Interface = link
 	switch {
 	case !found:

@@ -86,11 +86,11 @@ func (srv *Server) RemoveDead(ctx context.Context) {
 }
 
 func (srv *Server) liveness() (members []liveness) {
-	s, suffrages, hints := srv.Node.State(), srv.Node.Suffrages(), srv.Hints.Seen()
+	s, suffrages, reports := srv.Node.State(), srv.Node.Suffrages(), srv.Hints.Seen()
 	answers := srv.voters(s)
 	for _, n := range s.SortedNodes() {
-		reports := alive(hints[n.ID])
-		members = append(members, liveness{node: n, voter: suffrages[n.ID] == cluster.SuffrageVoter, heard: answers[n.Name] || reports})
+		reported := alive(reports[n.ID])
+		members = append(members, liveness{node: n, voter: suffrages[n.ID] == cluster.SuffrageVoter, heard: answers[n.Name] || reported})
 	}
 	return members
 }

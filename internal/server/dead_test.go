@@ -7,7 +7,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 )
 
-func TestDeadWatch(t *testing.T) {
+func TestWhichSilentMemberIsReplaced(t *testing.T) {
 	// A letter is a member: V a voter, N a nonvoter, D a drained voter; lower case is silent.
 	members := func(letters string) (out []liveness) {
 		for i, c := range letters {

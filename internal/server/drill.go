@@ -118,9 +118,9 @@ func watched(s *state.State, file *config.Config) (subject, error) {
 // and each move is watched by the node that gives the addresses up.
 func (srv *Server) drillNodes(t GroupView, home string) (target, observer state.NodeRecord, err error) {
 	s := t.State()
-	hints := srv.Hints.Seen()
-	connected := func(id string) bool { return alive(hints[id]) }
-	nodes := srv.candidates(t, hints, connected)
+	reports := srv.Hints.Seen()
+	connected := func(id string) bool { return alive(reports[id]) }
+	nodes := srv.candidates(t, reports, connected)
 	for _, id := range policy.Rank(nodes, "") {
 		if n := s.Nodes[id]; n.Name != home {
 			target = n
@@ -206,12 +206,12 @@ func (srv *Server) checkReplyingLink(owner, observer string, ip netip.Addr, hold
 		return nil
 	}
 	last := holders[len(holders)-1]
-	hints := srv.Hints.Seen()
+	reports := srv.Hints.Seen()
 	for id, n := range srv.Node.State().Nodes {
 		if n.Name != owner {
 			continue
 		}
-		h := hints[id].NodeReport
+		h := reports[id].NodeReport
 		if id == srv.Node.Self().NodeID {
 			srv.Daemon.Describe(&h)
 		}

@@ -101,13 +101,13 @@ func (c *Claims) noteDuplicateIP(claim vip.Claim, link string, fresh bool) {
 		c.mu.Unlock()
 		return
 	}
-	seen, counts, tell := c.duplicates.note(now, now-handoverClaims, time.Now(), by, link, member)
+	seen, counts, logIt := c.duplicates.note(now, now-handoverClaims, time.Now(), by, link, member)
 	var count uint64
 	if counts {
 		count = seen.count
 	}
 	c.mu.Unlock()
-	if !tell {
+	if !logIt {
 		return
 	}
 	c.logClaim(&c.duplicates, seen, claim, func(port string) {
@@ -123,7 +123,7 @@ func (c *Claims) TwinHints() []health.Claim {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.duplicates.hints(boottime.Now())
+	return c.duplicates.toReport(boottime.Now())
 }
 
 // duplicateIPs returns the machines that have recently used this node's own address.
@@ -159,7 +159,7 @@ func (c *Claims) ownAddresses(ctx context.Context) (addrs []netip.Addr, ok bool)
 // apiDuplicateIPs converts duplicates for the API. It cleans their text, which may come from
 // another node.
 func apiDuplicateIPs(node, itself string, list []health.Claim) []api.Claim {
-	out := apiClaims(list)
+	out := apiConflicts(list)
 	for i := range out {
 		out[i].Seen = doctor.Clean(list[i].TwinText(node, itself))
 	}

@@ -14,9 +14,9 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// TestTwins: another machine uses this node's own address. Nothing is defended, and
+// TestDuplicateNodeIPIsDetected: another machine uses this node's own address. Nothing is defended, and
 // what this machine itself sends, on whatever interface, is no other machine.
-func TestTwins(t *testing.T) {
+func TestDuplicateNodeIPIsDetected(t *testing.T) {
 	own, second, virtual := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.1.1"), netip.MustParseAddr("10.0.0.100")
 	mac := func(last byte) net.HardwareAddr { return net.HardwareAddr{2, 0, 0, 0, 0, last} }
 	vrrp := net.HardwareAddr{0, 0, 0x5e, 0, 1, 51}
@@ -57,7 +57,7 @@ func TestTwins(t *testing.T) {
 		c.heard(none)
 	}
 	if got := c.duplicateIPs(); len(got) != 0 {
-		t.Fatalf("twins: %+v", got)
+		t.Fatalf("duplicates: %+v", got)
 	}
 	c.asked = 0 // a second later
 	for range 3 {
@@ -66,9 +66,9 @@ func TestTwins(t *testing.T) {
 	c.heard(vip.Claim{Addr: own, MAC: mac(7), Link: 2}) // the links were listed before: may be a new one
 	c.asked = 0
 	c.heard(vip.Claim{Addr: own, MAC: mac(9), Link: 2}) // a member, at whatever time
-	got, told := c.duplicateIPs(), c.TwinHints()
-	if len(got) != 2 || len(told) != 2 || got[0].Member != "lb2" || got[1].Count != 3 || got[1].MAC != mac(8).String() {
-		t.Fatalf("twins: %+v, told %+v", got, told)
+	got, reported := c.duplicateIPs(), c.TwinHints()
+	if len(got) != 2 || len(reported) != 2 || got[0].Member != "lb2" || got[1].Count != 3 || got[1].MAC != mac(8).String() {
+		t.Fatalf("duplicates: %+v, reported %+v", got, reported)
 	}
 	if virtualClaims, n := c.now(); n != 0 || len(virtualClaims) != 0 {
 		t.Errorf("counted as claims of virtual addresses: %+v", virtualClaims)

@@ -11,9 +11,9 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil"
 )
 
-// TestWhileLeads: a leader's answer is waited for as long as it leads, and for a while
+// TestForwardedRequestEndsSoonAfterItsLeaderStepsDown: a leader's answer is waited for as long as it leads, and for a while
 // after that.
-func TestWhileLeads(t *testing.T) {
+func TestForwardedRequestEndsSoonAfterItsLeaderStepsDown(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		var leads atomic.Bool
 		changes := make(chan struct{})

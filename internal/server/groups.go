@@ -110,12 +110,12 @@ func (srv *Server) groupByName(name string) (GroupView, error) {
 	return GroupView{}, state.Refuse(state.CodeNotFound, "the groups are: "+strings.Join(names, ", "), "no group %.80q", name)
 }
 
-// candidates are the members as the policy sees them in a group. connected tells whether
+// candidates are the members as the policy sees them in a group. connected reports whether
 // a node answers.
-func (srv *Server) candidates(t GroupView, hints map[string]health.Seen, connected func(nodeID string) bool) []policy.Node {
+func (srv *Server) candidates(t GroupView, reports map[string]health.Seen, connected func(nodeID string) bool) []policy.Node {
 	suffrages := srv.Node.SuffragesIn(t.ID)
 	votes := func(id string) bool { return suffrages[id] == cluster.SuffrageVoter }
-	return health.Candidates(t.State(), t.ID, srv.Node.Self().NodeID, health.In(t.ID, hints), votes, connected, false)
+	return health.Candidates(t.State(), t.ID, srv.Node.Self().NodeID, health.In(t.ID, reports), votes, connected, false)
 }
 
 // electable returns a group's candidates for checking an operator's request. It judges their

@@ -8,8 +8,8 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 )
 
-// TestInOrder: a loss stands where it was, with the number that it was given.
-func TestInOrder(t *testing.T) {
+// TestHistoryIsSortedByTime: a loss stands where it was, with the number that it was given.
+func TestHistoryIsSortedByTime(t *testing.T) {
 	at := func(s int) time.Time { return time.Unix(int64(s), 0) }
 	moves := []api.Move{{Seq: 1, At: at(1)}, {Seq: 2, At: at(9)}, {Seq: 3, At: at(5), Loss: true}, {Seq: 4, At: at(3)}}
 	inOrder(moves)

@@ -259,7 +259,7 @@ func electing(g group.Standing, heartbeat time.Duration) bool {
 // A contact returns how long ago a member last answered; ok is false if it never has.
 type contact func(id string) (ago time.Duration, ok bool)
 
-// recent tells whether a member counts as one that answers.
+// recent reports whether a member counts as one that answers.
 func (c contact) recent(s *state.State, id string) bool {
 	ago, ok := c(id)
 	return ok && policy.InContact(ago, s.Heartbeat.Current)

@@ -68,7 +68,7 @@ func TestLeaderOfAGroupIsNotRemoved(t *testing.T) {
 	}
 }
 
-func TestElecting(t *testing.T) {
+func TestWhenAnElectionCountsAsInProgress(t *testing.T) {
 	for name, c := range map[string]struct {
 		g    group.Standing
 		want bool
@@ -84,7 +84,7 @@ func TestElecting(t *testing.T) {
 	}
 }
 
-func TestQuorumWithout(t *testing.T) {
+func TestQuorumAfterRemovingAVoter(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		voters  map[string]bool
@@ -138,7 +138,7 @@ type fixedDaemon struct {
 
 func (d fixedDaemon) Groups() []GroupView { return d.groups }
 
-func TestNeededForMajority(t *testing.T) {
+func TestWhetherAVoterIsNeededForTheMajority(t *testing.T) {
 	for _, c := range []struct {
 		voters map[string]bool
 		want   bool

@@ -45,11 +45,11 @@ type ownershipView struct {
 	moving bool
 	// why explains the owner, its absence, or why it is unknown.
 	why string
-	// reachable (the number of voters, 0 if unknown) and troubles describe the whole cluster. They
+	// reachable (the number of voters, 0 if unknown) and addressFaults describe the whole cluster. They
 	// are set only for the default group.
-	reachable int
-	silent    []string // the other voters, by name
-	troubles  []api.Trouble
+	reachable     int
+	silent        []string // the other voters, by name
+	addressFaults []api.Trouble
 }
 
 // localKnowledge is what a node that is not the leader knows by itself.
@@ -168,7 +168,7 @@ func (srv *Server) viewNow(t GroupView, standing group.Standing, ask func(leader
 		}
 	}
 	if view := t.Owner.View(); standing.StandIn && view.Owning {
-		return srv.withOwnTroubles(t, ownershipView{owner: self.Name, known: true, why: self.Name + " stands in: its peer does not back the lease, and the gateway answers"})
+		return srv.withOwnAddressFaults(t, ownershipView{owner: self.Name, known: true, why: self.Name + " stands in: its peer does not back the lease, and the gateway answers"})
 	}
 	in := localKnowledge{
 		phase: srv.Node.Phase(), founded: s.Founded(), heard: standing.Heard, lease: lease.Length(s.Heartbeat.Counted()),
@@ -180,34 +180,34 @@ func (srv *Server) viewNow(t GroupView, standing group.Standing, ask func(leader
 		in.outdated = f.Text
 	}
 	if standing.LeaderID == "" || standing.LeaderID == self.NodeID {
-		return srv.withOwnTroubles(t, localView(in))
+		return srv.withOwnAddressFaults(t, localView(in))
 	}
 	in.leader = owner.NameOf(s, standing.LeaderID)
-	hints := srv.Hints.Seen()
-	in.owned = owner.OwnedIn(s, t.Name, standing.LeaderID, standing.Term, health.Owns(health.In(t.ID, hints)))
+	reports := srv.Hints.Seen()
+	in.owned = owner.OwnedIn(s, t.Name, standing.LeaderID, standing.Term, health.Owns(health.In(t.ID, reports)))
 	var answer api.Ownership
 	if in.asked = ask(standing.LeaderID, &answer); in.asked == nil {
-		return srv.withOwnTroubles(t, leaderView(answer))
+		return srv.withOwnAddressFaults(t, leaderView(answer))
 	}
 	seen := localView(in)
 	if seen.owner != "" {
 		seen.why = whyOwner(s, seen.owner)
 	}
 	if t.ID == state.DefaultGroup {
-		seen.troubles = reportedTroubles(s, hints)
+		seen.addressFaults = reportedAddressFaults(s, reports)
 	}
-	return srv.withOwnTroubles(t, seen)
+	return srv.withOwnAddressFaults(t, seen)
 }
 
 // leaderView converts the leader's answer.
 func leaderView(own api.Ownership) ownershipView {
-	return ownershipView{owner: own.Owner, known: true, moving: own.Moving, why: own.Why, reachable: own.Reachable, silent: own.Silent, troubles: own.Troubles}
+	return ownershipView{owner: own.Owner, known: true, moving: own.Moving, why: own.Why, reachable: own.Reachable, silent: own.Silent, addressFaults: own.Troubles}
 }
 
-// withOwnTroubles adds this node's own troubles to the view of the default group.
-func (srv *Server) withOwnTroubles(t GroupView, seen ownershipView) ownershipView {
+// withOwnAddressFaults adds this node's own address faults to the view of the default group.
+func (srv *Server) withOwnAddressFaults(t GroupView, seen ownershipView) ownershipView {
 	if t.ID == state.DefaultGroup {
-		seen.troubles = mergeTroubles(seen.troubles, srv.Hints.Troubles(), srv.Node.Self().Name)
+		seen.addressFaults = mergeAddressFaults(seen.addressFaults, srv.Hints.Troubles(), srv.Node.Self().Name)
 	}
 	return seen
 }
@@ -245,10 +245,10 @@ func (srv *Server) askOwner(ctx context.Context, t GroupView, leader string, ans
 	}
 	ctx, cancel := context.WithTimeout(ctx, askOwnerWithin)
 	defer cancel()
-	places := srv.asking.of(leader, members)
-	err := places.Acquire(ctx, 1)
+	slots := srv.asking.of(leader, members)
+	err := slots.Acquire(ctx, 1)
 	if err == nil {
-		defer places.Release(1)
+		defer slots.Release(1)
 		err = srv.Node.Call(ctx, address, api.PathOwner, api.OwnerRequest{Group: t.named()}, answer)
 	}
 	if ctx.Err() != nil {
@@ -298,7 +298,7 @@ func (srv *Server) ownershipIn(t GroupView) (api.Ownership, error) {
 	if out.Reachable < len(voters) && !srv.changes.of(t.ID, srv.Node.State()).quiet(boottime.Now(), standing) {
 		out.Reachable = 0 // a new leader has not heard from everyone yet
 	}
-	out.Troubles = mergeTroubles(reportedTroubles(s, srv.Hints.Seen()), srv.Hints.Troubles(), self.Name)
+	out.Troubles = mergeAddressFaults(reportedAddressFaults(s, srv.Hints.Seen()), srv.Hints.Troubles(), self.Name)
 	return out, nil
 }
 
@@ -312,9 +312,9 @@ func whyOwner(s *state.State, owner string) string {
 	return ""
 }
 
-// reportedTroubles are those of the nodes that are alive, in all groups.
-func reportedTroubles(s *state.State, hints map[string]health.Seen) (all []api.Trouble) {
-	for id, h := range hints {
+// reportedAddressFaults are those of the nodes that are alive, in all groups.
+func reportedAddressFaults(s *state.State, reports map[string]health.Seen) (all []api.Trouble) {
+	for id, h := range reports {
 		if h.Age < aliveAge {
 			all = append(all, h.Troubles(owner.NameOf(s, id))...)
 		}
@@ -322,14 +322,14 @@ func reportedTroubles(s *state.State, hints map[string]health.Seen) (all []api.T
 	return all
 }
 
-// mergeTroubles replaces what others report about this node by its own troubles.
-func mergeTroubles(all, own []api.Trouble, self string) []api.Trouble {
+// mergeAddressFaults replaces what others report about this node by its own address faults.
+func mergeAddressFaults(all, own []api.Trouble, self string) []api.Trouble {
 	all = slices.DeleteFunc(all, func(t api.Trouble) bool { return t.Node == self })
 	all = append(all, own...)
-	slices.SortFunc(all, compareTroubles)
+	slices.SortFunc(all, compareAddressFaults)
 	return all
 }
 
-func compareTroubles(a, b api.Trouble) int {
+func compareAddressFaults(a, b api.Trouble) int {
 	return cmp.Or(cmp.Compare(a.Node, b.Node), a.Address.Compare(b.Address), cmp.Compare(a.Kind, b.Kind))
 }

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// TestSeenFromHere: what a node says that does not lead and gets no answer is true, or
+// TestFollowerWithoutAnAnswerNeverGuessesTheOwner: what a node says that does not lead and gets no answer is true, or
 // it is that it does not know.
-func TestSeenFromHere(t *testing.T) {
+func TestFollowerWithoutAnAnswerNeverGuessesTheOwner(t *testing.T) {
 	const lease = 270 * time.Millisecond
 	for _, tt := range []struct {
 		name  string

@@ -31,7 +31,7 @@ func (srv *Server) judge(st *api.Status) {
 			addEach(verdict.OppositeOwners, oppositeOwners(*st))
 		}
 		if st.Cluster.Leader == "" && srv.Quorum.lost() && !hasThirdVote(st.Tiebreak) {
-			found.Add(verdict.NoQuorum, "", "no quorum").Fix = lostHint
+			found.Add(verdict.NoQuorum, "", "no quorum").Fix = noQuorumFix
 		}
 		srv.findMemberProblems(&found, s)
 		srv.findTrustProblems(&found, s)

@@ -28,8 +28,8 @@ const (
 	remindEvery = time.Minute
 )
 
-// lostHint is what to do when there is no quorum.
-const lostHint = `start the missing nodes again; only if they are lost permanently, run raftvip recover (docs/operations.md)`
+// noQuorumFix is what to do when there is no quorum.
+const noQuorumFix = `start the missing nodes again; only if they are lost permanently, run raftvip recover (docs/operations.md)`
 
 // A QuorumWatch logs, on every remaining node and once per change, that the cluster has no quorum
 // and which voters are missing.
@@ -39,13 +39,13 @@ type QuorumWatch struct {
 	mu sync.Mutex
 	// since is when there was last a leader, or when the watch began.
 	since time.Duration
-	// told is the last warning logged, or "" once there is a leader again. noneCan is true if no
+	// logged is the last warning logged, or "" once there is a leader again. noneCan is true if no
 	// node can own.
-	told    string
-	toldAt  time.Duration
-	noneCan bool
-	now     owner.QuorumLoss // the current loss; Missing is nil if there is none
-	last    owner.QuorumLoss // the last one that ended
+	logged   string
+	loggedAt time.Duration
+	noneCan  bool
+	now      owner.QuorumLoss // the current loss; Missing is nil if there is none
+	last     owner.QuorumLoss // the last one that ended
 }
 
 // NewQuorumWatch makes a watch that begins now. logger may not be nil.
@@ -81,17 +81,17 @@ func (q quorumPoll) String() string {
 func (q *QuorumWatch) led(now time.Duration, leader string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.told != "" {
+	if q.logged != "" {
 		q.log.Warn("there is a leader again", "leader", leader, "after", owner.RoundTime(now-q.since))
 	}
 	if q.now.Missing != nil {
 		q.now.Until = now
 		q.last, q.now = q.now, owner.QuorumLoss{}
 	}
-	q.since, q.told, q.noneCan = now, "", false
+	q.since, q.logged, q.noneCan = now, "", false
 }
 
-// leaderless tells for how long there has been no leader.
+// leaderless returns for how long there has been no leader.
 func (q *QuorumWatch) leaderless(now time.Duration) time.Duration {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -103,11 +103,11 @@ func (q *QuorumWatch) saw(now time.Duration, wall time.Time, s quorumPoll) {
 	slices.Sort(s.missing)
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if text := s.String(); text != q.told || s.lost() && now-q.toldAt >= remindEvery {
-		q.told, q.toldAt, q.noneCan = text, now, s.noneCan()
+	if text := s.String(); text != q.logged || s.lost() && now-q.loggedAt >= remindEvery {
+		q.logged, q.loggedAt, q.noneCan = text, now, s.noneCan()
 		attrs := []any{"without_a_leader_for", owner.RoundTime(now - q.since)}
 		if s.lost() {
-			attrs = append(attrs, "hint", lostHint)
+			attrs = append(attrs, "hint", noQuorumFix)
 		}
 		q.log.Warn(text, attrs...)
 	}
@@ -141,10 +141,10 @@ func (q *QuorumWatch) Loss(now time.Duration) owner.QuorumLoss {
 func (q *QuorumWatch) state() (text string, noneCan bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.told, q.noneCan
+	return q.logged, q.noneCan
 }
 
-// lost tells whether there is no quorum now.
+// lost reports whether there is no quorum now.
 func (q *QuorumWatch) lost() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -194,17 +194,17 @@ func (srv *Server) pollVoters(ctx context.Context, s *state.State) {
 	if srv.defaultRaft().Standing().LeaderID != "" || ctx.Err() != nil {
 		return
 	}
-	sight := quorumPoll{led: led}
+	poll := quorumPoll{led: led}
 	for id, suffrage := range srv.Node.Suffrages() {
 		if suffrage != cluster.SuffrageVoter {
 			continue
 		}
-		sight.voters++
+		poll.voters++
 		if !answers[id] {
-			sight.missing = append(sight.missing, owner.NameOf(s, id))
+			poll.missing = append(poll.missing, owner.NameOf(s, id))
 		}
 	}
-	srv.Quorum.saw(boottime.Now(), time.Now(), sight)
+	srv.Quorum.saw(boottime.Now(), time.Now(), poll)
 }
 
 // reportLoss asks the leader to record a loss. It returns false if the call should be retried.

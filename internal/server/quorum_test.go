@@ -14,8 +14,8 @@ import (
 	"github.com/raftvip/raftvip/internal/owner"
 )
 
-// TestQuorumWatch: one line for each change, with who is missing.
-func TestQuorumWatch(t *testing.T) {
+// TestQuorumChangesAreLoggedOnceWithTheMissingVoters: one line for each change, with who is missing.
+func TestQuorumChangesAreLoggedOnceWithTheMissingVoters(t *testing.T) {
 	var out bytes.Buffer
 	q := QuorumWatch{log: slog.New(slog.NewTextHandler(&out, nil))}
 	begin := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
@@ -75,9 +75,9 @@ func TestQuorumWatch(t *testing.T) {
 	}
 }
 
-// TestQuorumSight: who is left is no majority at half of the voters either; that nobody
+// TestQuorumPollSeparatesNoQuorumFromNoOwner: who is left is no majority at half of the voters either; that nobody
 // can own takes more than that.
-func TestQuorumSight(t *testing.T) {
+func TestQuorumPollSeparatesNoQuorumFromNoOwner(t *testing.T) {
 	for _, tt := range []struct {
 		voters, missing int
 		led             bool
@@ -104,7 +104,7 @@ func TestQuorumSight(t *testing.T) {
 	}
 }
 
-func TestLossMove(t *testing.T) {
+func TestQuorumLossIsRecordedInTheHistoryOnce(t *testing.T) {
 	begin := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 	after := func(s int) time.Time { return begin.Add(time.Duration(s) * time.Second) }
 	take := func(s int, term uint64, to string) state.Move {
@@ -162,8 +162,8 @@ func withHistory(moves ...state.Move) *state.State {
 	return s
 }
 
-// TestLossIsToldEachMinute: with who is missing and what to do, as long as it lasts.
-func TestLossIsToldEachMinute(t *testing.T) {
+// TestQuorumLossIsLoggedEachMinute: with who is missing and what to do, as long as it lasts.
+func TestQuorumLossIsLoggedEachMinute(t *testing.T) {
 	var out bytes.Buffer
 	q := QuorumWatch{log: slog.New(slog.NewTextHandler(&out, nil))}
 	for second := range 181 {

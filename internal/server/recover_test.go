@@ -10,7 +10,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 )
 
-func TestRefuseRecovery(t *testing.T) {
+func TestWhenRecoveryIsRefused(t *testing.T) {
 	voters := func(text string) map[string]bool { // "lb1 -lb2": lb2 does not answer
 		out := make(map[string]bool)
 		for _, name := range strings.Fields(text) {

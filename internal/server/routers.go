@@ -29,9 +29,9 @@ func (srv *Server) virtualRouters() []api.VirtualRouter {
 }
 
 // speakerNames maps the VRRP source addresses of the members to their names.
-func speakerNames(s *state.State, hints map[string]health.Seen) map[netip.Addr]string {
+func speakerNames(s *state.State, reports map[string]health.Seen) map[netip.Addr]string {
 	out := make(map[netip.Addr]string)
-	for id, h := range hints {
+	for id, h := range reports {
 		for _, v := range h.VRRP {
 			out[v.Source] = s.Nodes[id].Name
 		}

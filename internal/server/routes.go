@@ -156,7 +156,7 @@ func callLeader[In, Out any](ctx context.Context, srv *Server, who func() (leadi
 	}
 }
 
-// forward sends a request on to the leader at an address; leads tells whether it still does.
+// forward sends a request on to the leader at an address; leads reports whether it still does.
 func (srv *Server) forward(ctx context.Context, address string, leads func() bool, path string, in, out any) error {
 	var sent atomic.Bool
 	asking, done := whileLeads(ctx, leads, sent.Load, srv.Node.Changed)

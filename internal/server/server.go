@@ -76,7 +76,7 @@ type Config struct {
 	Host   Host
 	Daemon Daemon
 	File   File
-	// Hints gives the members' health reports, and this node's own troubles.
+	// Hints gives the members' health reports, and this node's own address faults.
 	Hints interface {
 		Seen() map[string]health.Seen // by node ID
 		Troubles() []api.Trouble

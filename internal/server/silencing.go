@@ -127,14 +127,14 @@ func (srv *Server) RefuseUnfit(c *config.Config, force bool) error {
 		return nil
 	}
 	self := srv.Node.Self()
-	hints := srv.Hints.Seen()
-	connected := func(id string) bool { return alive(hints[id]) }
+	reports := srv.Hints.Seen()
+	connected := func(id string) bool { return alive(reports[id]) }
 	for _, t := range srv.Daemon.Groups() {
 		why, where := silenced(t.State().Instances, has)
 		if why == "" {
 			continue
 		}
-		if err := refuseSilence(t.State(), srv.candidates(t, hints, connected), srv.ownerID(t), self.NodeID, "loading this file ("+why+")", where, false); err != nil {
+		if err := refuseSilence(t.State(), srv.candidates(t, reports, connected), srv.ownerID(t), self.NodeID, "loading this file ("+why+")", where, false); err != nil {
 			return err
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/raftvip/raftvip/internal/policy"
 )
 
-func TestRefuseSilence(t *testing.T) {
+func TestChangeThatLeavesNoEligibleNodeIsRefused(t *testing.T) {
 	fit := func(id string) policy.Node {
 		return policy.Node{ID: id, Name: id, Voter: true, Connected: true, CaughtUp: true, Ready: true}
 	}
@@ -44,8 +44,8 @@ func TestRefuseSilence(t *testing.T) {
 		{"one that may not own anyway", one, []policy.Node{fit("lb1"), failing}, "lb2", "lb1", false, ""},
 		{"nobody may own before", one, []policy.Node{drained, witness}, "lb2", "", false, ""},
 		{"the last one, which does not own yet", one, []policy.Node{fit("lb1"), drained}, "lb1", "", false, "no other node can own them"},
-		{"the owner whose checks begin anew, the other one", one, []policy.Node{unready, fit("lb2")}, "lb2", "lb1", false, ""},
-		{"the owner whose checks begin anew", one, []policy.Node{unready, drained}, "lb1", "lb1", false, "no other node can own them"},
+		{"the owner whose checks have restarted, the other one", one, []policy.Node{unready, fit("lb2")}, "lb2", "lb1", false, ""},
+		{"the owner whose checks have restarted", one, []policy.Node{unready, drained}, "lb1", "lb1", false, "no other node can own them"},
 	} {
 		err := refuseSilence(tt.s, tt.nodes, tt.owner, tt.id, "to drain it", "", tt.force)
 		checkRefusal(t, tt.name, err, state.CodeSilences, tt.refuse)
@@ -68,7 +68,7 @@ func checkRefusal(t *testing.T, name string, err error, code, says string) {
 	}
 }
 
-func TestRefuseEmpty(t *testing.T) {
+func TestChangeThatRemovesAllAddressesIsRefused(t *testing.T) {
 	list := func(texts ...string) []state.Instance {
 		return []state.Instance{{Name: "a", Addresses: virtual(texts...)}}
 	}
@@ -102,7 +102,7 @@ func virtual(texts ...string) []state.Address {
 	return out
 }
 
-func TestSilenced(t *testing.T) {
+func TestWhichGroupsAChangeWouldSilence(t *testing.T) {
 	all := []state.Instance{{Name: "a"}, {Name: "b"}}
 	for _, tt := range []struct {
 		unfit      map[string]string

@@ -40,19 +40,19 @@ func (srv *Server) StatusHere() api.Status {
 	return srv.status(func(t GroupView) ownershipView { return srv.viewNow(t, t.Group.Standing(), notAsked) }, func() map[string]bool { return nil })
 }
 
-// status builds the status. look finds each group's owner, and ask probes the silent members.
-func (srv *Server) status(look func(GroupView) ownershipView, ask func() map[string]bool) api.Status {
+// status builds the status. viewOf finds each group's owner, and ask probes the silent members.
+func (srv *Server) status(viewOf func(GroupView) ownershipView, ask func() map[string]bool) api.Status {
 	shown := srv.shownGroups()
 	var answers map[string]bool
 	var asked sync.WaitGroup
 	asked.Go(func() { answers = ask() })
-	sights := eachGroup(shown, look)
+	views := eachGroup(shown, viewOf)
 	base := srv.defaultGroup()
 	s := srv.Node.Known()
 	standing := base.Group.Standing()
-	seen := sights[0]
+	seen := views[0]
 	if shown[0].ID != base.ID {
-		seen = look(base)
+		seen = viewOf(base)
 	}
 	self := srv.Node.Self()
 	st := api.Status{
@@ -63,13 +63,13 @@ func (srv *Server) status(look func(GroupView) ownershipView, ask func() map[str
 		Config:  srv.File.Status(),
 	}
 	st.Tiebreak = srv.tiebreak()
-	hints := srv.Hints.Seen()
+	reports := srv.Hints.Seen()
 	for i, t := range shown {
-		st.Groups = append(st.Groups, srv.groupStatus(t, sights[i], hints))
+		st.Groups = append(st.Groups, srv.groupStatus(t, views[i], reports))
 	}
 	asked.Wait()
-	// Only the default group's view has troubles, and they cover all groups.
-	st.Groups[0].Troubles = seen.troubles
+	// Only the default group's view has address faults, and they cover all groups.
+	st.Groups[0].Troubles = seen.addressFaults
 	st.Nodes = srv.nodeStatus(s, standing, st.Groups, answers)
 	problemsFirst(st.Groups)
 	st.VRRP, st.Hooks, st.Announcers = srv.virtualRouters(), srv.hooks(), srv.Announcers.Status()
@@ -86,8 +86,8 @@ func (srv *Server) status(look func(GroupView) ownershipView, ask func() map[str
 func (srv *Server) probeSilent(ctx context.Context) map[string]bool {
 	ctx, cancel := context.WithTimeout(ctx, askOwnerWithin)
 	defer cancel()
-	hints := srv.Hints.Seen()
-	return srv.Node.Answer(ctx, func(id string) bool { return !alive(hints[id]) })
+	reports := srv.Hints.Seen()
+	return srv.Node.Answer(ctx, func(id string) bool { return !alive(reports[id]) })
 }
 
 func (srv *Server) clusterStatus(s *state.State, standing group.Standing, seen ownershipView) api.Cluster {
@@ -118,11 +118,11 @@ func (srv *Server) ownerName(t GroupView) string {
 	return ""
 }
 
-func (srv *Server) groupStatus(t GroupView, seen ownershipView, hints map[string]health.Seen) api.Group {
+func (srv *Server) groupStatus(t GroupView, seen ownershipView, reports map[string]health.Seen) api.Group {
 	view, s, standing := t.Owner.View(), t.State(), t.Group.Standing()
 	g := api.Group{
 		Name: t.Name, Owner: seen.owner, Unknown: seen.owner == "" && !seen.known, Why: seen.why,
-		State: "standby", Term: standing.Term, Nodes: srv.groupNodes(t, seen.owner, hints),
+		State: "standby", Term: standing.Term, Nodes: srv.groupNodes(t, seen.owner, reports),
 	}
 	switch {
 	case view.Owning:
@@ -177,16 +177,16 @@ func (srv *Server) groupStatus(t GroupView, seen ownershipView, hints map[string
 }
 
 // groupNodes are the members as the group's policy sees them, by name.
-func (srv *Server) groupNodes(t GroupView, owner string, hints map[string]health.Seen) []api.GroupNode {
-	connected := func(id string) bool { return alive(hints[id]) }
-	told := health.In(t.ID, hints)
+func (srv *Server) groupNodes(t GroupView, owner string, reports map[string]health.Seen) []api.GroupNode {
+	connected := func(id string) bool { return alive(reports[id]) }
+	inGroup := health.In(t.ID, reports)
 	var out []api.GroupNode
-	for _, n := range srv.candidates(t, hints, connected) {
+	for _, n := range srv.candidates(t, reports, connected) {
 		v := api.GroupNode{Name: n.Name, Priority: n.Priority, Owner: owner != "" && n.Name == owner, Fault: len(n.Faults) > 0 && !n.Drained && !n.Witness}
 		if n.Self {
 			v.Priority = t.Report().Priority
 		}
-		if h := told[n.ID]; h.Known {
+		if h := inGroup[n.ID]; h.Known {
 			v.Arithmetic = h.Check.Arithmetic()
 		}
 		v.Eligible, v.Why = policy.Eligible(n)
@@ -214,12 +214,12 @@ func arithmetic(groups []api.Group, node string, inDefault string) string {
 }
 
 func (srv *Server) nodeStatus(s *state.State, standing group.Standing, groups []api.Group, answers map[string]bool) []api.Node {
-	hints := srv.Hints.Seen()
+	reports := srv.Hints.Seen()
 	suffrages := srv.Node.Suffrages()
 	self := srv.Node.Self().NodeID
-	connected := func(id string) bool { return alive(hints[id]) }
+	connected := func(id string) bool { return alive(reports[id]) }
 	views := make(map[string]policy.Node)
-	for _, n := range srv.candidates(srv.shownGroups()[0], hints, connected) {
+	for _, n := range srv.candidates(srv.shownGroups()[0], reports, connected) {
 		views[n.ID] = n
 	}
 	owns := make(map[string][]string) // groups, by the owner's name
@@ -230,7 +230,7 @@ func (srv *Server) nodeStatus(s *state.State, standing group.Standing, groups []
 	}
 	var out []api.Node
 	for _, n := range s.SortedNodes() {
-		h := hints[n.ID]
+		h := reports[n.ID]
 		v := api.Node{
 			Name: n.Name, ID: n.ID, Address: n.Address, Role: string(cluster.SuffrageNone),
 			Leader: n.ID == standing.LeaderID, Owner: len(owns[n.Name]) > 0, Owns: owns[n.Name], Drained: n.Drained, DrainedIn: s.DrainedIn(n),
@@ -268,11 +268,11 @@ func (srv *Server) nodeStatus(s *state.State, standing group.Standing, groups []
 				v.Checks = append(v.Checks, in.Check.Instances...)
 			}
 		}
-		v.Claims = apiClaims(h.Claims)
+		v.Claims = apiConflicts(h.Claims)
 		v.AddressClaims = apiDuplicateIPs(n.Name, n.Name+" itself", h.Twins)
 		if n.ID == self {
 			heard, _ := srv.Claims.now()
-			v.Claims = apiClaims(heard)
+			v.Claims = apiConflicts(heard)
 			v.AddressClaims = apiDuplicateIPs(n.Name, "this one", srv.Claims.duplicateIPs())
 			v.Announcers = srv.Announcers.Status()
 		}

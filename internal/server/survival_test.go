@@ -16,7 +16,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api/verdict"
 )
 
-func TestSurvives(t *testing.T) {
+func TestNumberOfFailuresTolerated(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		groups []reserve
@@ -43,7 +43,7 @@ func TestNothingIsPromisedIfTheVotersAreUnknown(t *testing.T) {
 	}
 }
 
-func TestHiddenFaultsAreCountedAndNamed(t *testing.T) {
+func TestFaultsThatPreventAFailoverAreCountedAndReported(t *testing.T) {
 	s := &state.State{Nodes: map[string]state.NodeRecord{"a": {Name: "a"}, "b": {Name: "b"}, "c": {Name: "c"}}, Groups: map[string]state.GroupRecord{"g1": {Name: "web"}}}
 	unheard := func(by, node, group string) cluster.Report {
 		return cluster.Report{NodeID: by, Unheard: []cluster.Unheard{{Node: node, Group: group}}}

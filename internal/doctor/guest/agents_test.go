@@ -9,7 +9,7 @@ import (
 	"github.com/raftvip/raftvip/internal/machine"
 )
 
-func TestAgents(t *testing.T) {
+func TestGuestAgentsAreFoundByTheirFiles(t *testing.T) {
 	type file struct{ name, text string }
 	for _, tt := range []struct {
 		agent             string

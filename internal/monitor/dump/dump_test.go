@@ -25,7 +25,7 @@ func master() Instance {
 	}}
 }
 
-func TestJSONIsKeepalived(t *testing.T) {
+func TestJSONHasKeepalivedsFormat(t *testing.T) {
 	got, err := JSON([]Instance{master()}, 1)
 	if err != nil {
 		t.Fatal(err)
@@ -60,7 +60,7 @@ func must(b []byte, err error) []byte {
 	return b
 }
 
-func TestTexts(t *testing.T) {
+func TestDataAndStatsFilesMatchKeepalived(t *testing.T) {
 	data := string(Data("lb1", []Instance{master()}))
 	for _, line := range []string{" VRRP Instance = VI_1", "   State = MASTER", "   Effective priority = 100", "     10.0.0.9/24 dev eth0 scope global set"} {
 		if !strings.Contains(data, line+"\n") {

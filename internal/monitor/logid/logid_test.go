@@ -81,7 +81,7 @@ func TestEachMessageGetsItsID(t *testing.T) {
 	}
 }
 
-func TestMatches(t *testing.T) {
+func TestMessageMatchesItsPattern(t *testing.T) {
 	for message, want := range map[string]bool{
 		"a(x) is y up": true, "a() is  up": true, "a(x) is up": false, "ba(x) is y up": false, "a(x) is y up!": false, "a(x) y up": false,
 	} {

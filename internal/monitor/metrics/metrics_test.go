@@ -93,7 +93,7 @@ func TestMovesCountOnce(t *testing.T) {
 	}
 }
 
-func TestMovesBeforeTheStartAreNotNew(t *testing.T) {
+func TestMovesBeforeTheDaemonStartedAreNotCounted(t *testing.T) {
 	start := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	out := scrape(t, source(&api.Status{Node: api.Self{Started: start.Format(time.RFC3339)}}, []api.Move{
 		{Group: "g", Seq: 1, To: "a", At: start.Add(-time.Hour), Reason: "election: b was not heard for 300ms"},
@@ -102,7 +102,7 @@ func TestMovesBeforeTheStartAreNotNew(t *testing.T) {
 	has(t, out, `raftvip_group_takeovers_total{group="g",reason="election"} 0`, `raftvip_group_takeovers_total{group="g",reason="drill"} 1`)
 }
 
-func TestCauseOf(t *testing.T) {
+func TestMoveReasonGivesTheMetricsLabels(t *testing.T) {
 	for text, want := range map[string]string{
 		"quorum is back after 3s: b and c had not answered":          "quorum failure",
 		"handed over by w, which led without owning: w is a witness": "election failure",
@@ -138,7 +138,7 @@ func timed() (Source, *api.Status) {
 	return s, st
 }
 
-func TestTimingsEndWithWhatTheyMeasure(t *testing.T) {
+func TestTimingsOfRemovedChecksAndMembersAreDropped(t *testing.T) {
 	s, st := timed()
 	has(t, scrape(t, s), `raftvip_member_round_trip_seconds_sum{member="b"} 0.002`, `raftvip_check_duration_seconds_sum{check="chk",result="failure"} 1`)
 	st.Nodes = nil

@@ -54,9 +54,9 @@ func (s *stream) write(text string) {
 	}
 }
 
-// follow calls tell at each pace until the watcher is gone. stale says that the status may differ
+// follow calls send at each pace until the watcher is gone. stale says that the status may differ
 // from that of the last call; it is true in the first.
-func (s *server) follow(w http.ResponseWriter, r *http.Request, tell func(out *stream, stale bool)) {
+func (s *server) follow(w http.ResponseWriter, r *http.Request, send func(out *stream, stale bool)) {
 	select {
 	case s.watchers <- struct{}{}:
 		defer func() { <-s.watchers }()
@@ -80,7 +80,7 @@ func (s *server) follow(w http.ResponseWriter, r *http.Request, tell func(out *s
 		if stale {
 			changed, read = s.Changed(), time.Now()
 		}
-		tell(out, stale)
+		send(out, stale)
 		select {
 		case <-ticks.C:
 		case <-r.Context().Done():
@@ -100,18 +100,18 @@ func (s *server) snapshots(w http.ResponseWriter, r *http.Request) {
 
 // owners sends an api.OwnerEvent for each group at once, and then for each change of its owner.
 func (s *server) owners(w http.ResponseWriter, r *http.Request) {
-	told := make(map[string]api.OwnerEvent)
+	sent := make(map[string]api.OwnerEvent)
 	s.follow(w, r, func(out *stream, stale bool) {
 		if !stale {
 			return
 		}
 		for _, g := range s.Status().Groups {
-			last, ok := told[g.Name]
+			last, ok := sent[g.Name]
 			if !ok || last.Owner != g.Owner || last.Unknown != g.Unknown || g.Owner != "" && last.Term != g.Term {
-				told[g.Name] = api.OwnerEvent{At: time.Now(), Group: g.Name, Owner: g.Owner, Unknown: g.Unknown, Term: g.Term, Why: g.Why}
-				out.send("owner", told[g.Name])
+				sent[g.Name] = api.OwnerEvent{At: time.Now(), Group: g.Name, Owner: g.Owner, Unknown: g.Unknown, Term: g.Term, Why: g.Why}
+				out.send("owner", sent[g.Name])
 			}
 		}
-		out.write(":\n\n") // a comment, by which the watcher tells a quiet cluster from a frozen daemon
+		out.write(":\n\n") // a comment, by which the watcher distinguishes a quiet cluster from a frozen daemon
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 )
 
-func TestOutages(t *testing.T) {
+func TestOutagesAreRecordedForTheTimeline(t *testing.T) {
 	const right, typo = "192.0.2.10", "192.0.2.100"
 	at := func(second int) time.Time { return time.Unix(int64(second), 0) }
 	var o Outages

@@ -75,7 +75,7 @@ func answer(w http.ResponseWriter, code int, format string, args ...any) {
 	fmt.Fprintf(w, format+"\n", args...)
 }
 
-// health is for whoever restarts a daemon that hangs.
+// health is for a supervisor that restarts a hung daemon.
 func (s *server) health(w http.ResponseWriter, _ *http.Request) {
 	if err := s.Alive(); err != nil {
 		answer(w, http.StatusServiceUnavailable, "%v", err)
@@ -84,7 +84,7 @@ func (s *server) health(w http.ResponseWriter, _ *http.Request) {
 	answer(w, http.StatusOK, "ok")
 }
 
-// ready tells whether the node takes part in its cluster.
+// ready reports whether the node takes part in its cluster.
 func (s *server) ready(w http.ResponseWriter, _ *http.Request) {
 	switch st := s.Status(); {
 	case st.Standalone:

@@ -15,7 +15,7 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil"
 )
 
-func TestAnswers(t *testing.T) {
+func TestHealthReadyAndOwnerEndpoints(t *testing.T) {
 	st := api.Status{Cluster: api.Cluster{Leader: "lb1"}, Groups: []api.Group{
 		{Name: "web", State: "owner", LeaseRemaining: 0.1, Term: 3}, {Name: "old", State: "owner", Why: "its lease has ended"}, {Name: "db", State: "standby", Why: "lb2 owns"},
 	}}
@@ -49,7 +49,7 @@ func TestAnswers(t *testing.T) {
 	ask("GET", "/readyz", 503, "no leader")
 }
 
-// A watcher is told at once, and again when something has changed.
+// A watcher gets the status at once, and again when something has changed.
 func TestEvents(t *testing.T) {
 	changes := make(chan chan struct{}, 10)
 	owner := "lb1"
@@ -84,7 +84,7 @@ func TestEvents(t *testing.T) {
 	next()
 }
 
-// An owner is told once, however often the status is read, and again in a new term.
+// An owner is reported once, however often the status is read, and again in a new term.
 func TestOwnerEvents(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())

@@ -120,21 +120,21 @@ func (h NodeReport) All() []GroupReport {
 }
 
 // In narrows each report to one ownership group.
-func In(group string, hints map[string]Seen) map[string]Seen {
+func In(group string, reports map[string]Seen) map[string]Seen {
 	if group == state.DefaultGroup {
-		return hints
+		return reports
 	}
-	out := make(map[string]Seen, len(hints))
-	for id, s := range hints {
+	out := make(map[string]Seen, len(reports))
+	for id, s := range reports {
 		out[id] = s.In(group)
 	}
 	return out
 }
 
 // Owns returns a function that reports whether a node, by ID, claims to be the owner in a term.
-func Owns(hints map[string]Seen) func(nodeID string, term uint64) bool {
+func Owns(reports map[string]Seen) func(nodeID string, term uint64) bool {
 	return func(id string, term uint64) bool {
-		h := hints[id]
+		h := reports[id]
 		return h.Known && h.Owning && h.OwningTerm == term
 	}
 }
@@ -197,10 +197,10 @@ func (r *Reader) Read(reports []Report) map[string]Seen {
 
 // Candidates builds the policy's view of the members. votes and connected report whether a node, by
 // ID, is a voter and is reachable. held disables preemption.
-func Candidates(s *state.State, group, self string, hints map[string]Seen, votes, connected func(nodeID string) bool, held bool) []policy.Node {
+func Candidates(s *state.State, group, self string, reports map[string]Seen, votes, connected func(nodeID string) bool, held bool) []policy.Node {
 	nodes := make([]policy.Node, 0, len(s.Nodes))
 	for id, n := range s.Nodes {
-		h := hints[id]
+		h := reports[id]
 		p := policy.Node{
 			ID: id, Name: n.Name, Self: id == self,
 			Voter: votes(id), Connected: connected(id),
@@ -295,9 +295,9 @@ func (c Claim) times() string {
 // Troubles lists the problems with a node's addresses: those that should serve and do not, and
 // those that serve and should not.
 func (h NodeReport) Troubles(node string) []api.Trouble {
-	out := h.troubles(node)
+	out := h.addressFaults(node)
 	for _, id := range slices.Sorted(maps.Keys(h.Groups)) {
-		out = append(out, h.Groups[id].troubles(node)...)
+		out = append(out, h.Groups[id].addressFaults(node)...)
 	}
 	for _, c := range h.Claims {
 		if c.Member != "" { // a member that says so answers, too
@@ -307,7 +307,7 @@ func (h NodeReport) Troubles(node string) []api.Trouble {
 	return out
 }
 
-func (h GroupReport) troubles(node string) (out []api.Trouble) {
+func (h GroupReport) addressFaults(node string) (out []api.Trouble) {
 	if h.Owning && h.Take != nil && h.Take.Missing > 0 {
 		out = append(out, api.Trouble{Node: node, Kind: api.TroubleDown,
 			Why: fmt.Sprintf("%d of %d addresses do not answer: %s", h.Take.Missing, h.Take.Wanted, doctor.Clean(h.Take.Reason))})

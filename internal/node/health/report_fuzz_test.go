@@ -9,9 +9,9 @@ import (
 	"github.com/raftvip/raftvip/internal/policy"
 )
 
-// FuzzHint: whatever a member says of itself, it is not chosen while it is a witness or drained,
+// FuzzHealthReport: whatever a member says of itself, it is not chosen while it is a witness or drained,
 // and a sound node stays eligible.
-func FuzzHint(f *testing.F) {
+func FuzzHealthReport(f *testing.F) {
 	const sound = `{"check":{"ready":true,"priority":100},"groups":{"g1":{"check":{"ready":true,"priority":100}}}}`
 	f.Add([]byte(sound))
 	f.Add([]byte(`{"check":{"ready":true,"priority":255,"preempt_delay":-1},"out":["V"],"faults":["x"],"take":{},"groups":{"g1":null}}`))
@@ -22,9 +22,9 @@ func FuzzHint(f *testing.F) {
 	}
 	yes := func(string) bool { return true }
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		hints := new(Reader).Read([]Report{{NodeID: "sound", Raw: []byte(sound)}, {NodeID: "liar", Raw: raw}, {NodeID: "witness", Raw: raw}, {NodeID: "drained", Raw: raw}})
+		reports := new(Reader).Read([]Report{{NodeID: "sound", Raw: []byte(sound)}, {NodeID: "liar", Raw: raw}, {NodeID: "witness", Raw: raw}, {NodeID: "drained", Raw: raw}})
 		for _, group := range []string{state.DefaultGroup, "g1"} {
-			nodes := Candidates(s, group, "sound", In(group, hints), yes, yes, false)
+			nodes := Candidates(s, group, "sound", In(group, reports), yes, yes, false)
 			policy.Step(policy.State{}, time.Hour, "sound", true, nodes)
 			if ranked := policy.Rank(nodes, "sound"); !slices.Contains(ranked, "sound") || slices.Contains(ranked, "witness") || slices.Contains(ranked, "drained") {
 				t.Errorf("%s: ranked %v", group, ranked)

@@ -9,7 +9,7 @@ import (
 	"github.com/raftvip/raftvip/internal/policy"
 )
 
-func TestTroubles(t *testing.T) {
+func TestAddressFaultsOfAReport(t *testing.T) {
 	ip := netip.MustParsePrefix("10.0.0.1/24")
 	missing := &policy.Take{Wanted: 2, Missing: 1, Reason: "fd00::1: permission denied"}
 	for _, tt := range []struct {

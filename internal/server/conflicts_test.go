@@ -17,20 +17,20 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// TestClaimBook judges claims of one address; this node owns since 100 s.
-func TestClaimBook(t *testing.T) {
+// TestConflictsAreCountedAndLoggedAtALimitedRate judges claims of one address; this node owns since 100 s.
+func TestConflictsAreCountedAndLoggedAtALimitedRate(t *testing.T) {
 	a := netip.MustParseAddr("10.0.0.100")
 	wall := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	const took = 100 * time.Second
-	var b claimRecord
+	var b conflictRecord
 	for i, st := range []struct {
-		at           time.Duration
-		mac, member  string
-		counts, tell bool
-		count        uint64
+		at            time.Duration
+		mac, member   string
+		counts, logIt bool
+		count         uint64
 	}{
 		{101 * time.Second, "m1", "lb2", false, false, 0}, // what the old owner sent before
-		{102 * time.Second, "x", "", true, true, 1},       // a stranger at any time
+		{102 * time.Second, "x", "", true, true, 1},       // another machine at any time
 		{103 * time.Second, "x", "", true, false, 2},
 		{104 * time.Second, "m1", "lb2", true, true, 1}, // it goes on
 		{105 * time.Second, "m1", "lb2", true, false, 2},
@@ -38,9 +38,9 @@ func TestClaimBook(t *testing.T) {
 		{162 * time.Second, "x", "", true, true, 4}, // a line a minute
 		{163 * time.Second, "x", "lb3", true, true, 5},
 	} {
-		seen, counts, tell := b.note(st.at, took, wall, claimant{a, st.mac}, "eth0", st.member)
-		if counts != st.counts || tell != st.tell || counts && seen.count != st.count {
-			t.Errorf("claim %d: counts %v, tell %v, %+v; want %+v", i, counts, tell, seen, st)
+		seen, counts, logIt := b.note(st.at, took, wall, claimant{a, st.mac}, "eth0", st.member)
+		if counts != st.counts || logIt != st.logIt || counts && seen.count != st.count {
+			t.Errorf("claim %d: counts %v, logIt %v, %+v; want %+v", i, counts, logIt, seen, st)
 		}
 	}
 	if b.total != 7 {
@@ -50,24 +50,24 @@ func TestClaimBook(t *testing.T) {
 	if len(got) != 2 || got[0].Member == "" || got[1].Member == "" {
 		t.Errorf("recent: %+v", got)
 	}
-	if got = b.recent(105*time.Second + claimShown); len(got) != 1 || got[0].MAC != "x" {
+	if got = b.recent(105*time.Second + conflictShown); len(got) != 1 || got[0].MAC != "x" {
 		t.Errorf("recent, later: %+v", got)
 	}
-	// Strangers without number do not fill the memory, nor the hints.
+	// Any number of other machines fills neither the memory nor the health report.
 	for i := range 500 {
 		b.note(200*time.Second+time.Duration(i), took, wall, claimant{a, fmt.Sprint("y", i)}, "eth0", "")
 	}
-	if len(b.seen) != maxClaims || len(b.recent(201*time.Second)) != maxClaimHints {
-		t.Errorf("%d remembered, %d told", len(b.seen), len(b.recent(201*time.Second)))
+	if len(b.seen) != maxConflicts || len(b.recent(201*time.Second)) != maxReportedConflicts {
+		t.Errorf("%d remembered, %d reported", len(b.seen), len(b.recent(201*time.Second)))
 	}
 }
 
-// TestClaimsHeard: what is this node's own, or is not served here, is none.
-func TestClaimsHeard(t *testing.T) {
+// TestOwnAndUnservedAddressesAreNoConflict: what is this node's own, or is not served here, is none.
+func TestOwnAndUnservedAddressesAreNoConflict(t *testing.T) {
 	a := netip.MustParseAddr("10.0.0.100")
 	mac := func(last byte) net.HardwareAddr { return net.HardwareAddr{2, 0, 0, 0, 0, last} }
 	defended, asked := 0, 0
-	// Whoever is asked may ask for the hints beneath a lock of its own.
+	// Whoever is asked may ask for the reports beneath a lock of its own.
 	var c *Claims
 	c = &Claims{
 		log:    slog.New(slog.DiscardHandler),
@@ -106,7 +106,7 @@ func TestClaimsHeard(t *testing.T) {
 	if asked > 2 {
 		t.Errorf("the interfaces were listed %d times", asked)
 	}
-	st := api.Status{Nodes: []api.Node{{Name: "lb1", Alive: true, Claims: apiClaims(got)}}}
+	st := api.Status{Nodes: []api.Node{{Name: "lb1", Alive: true, Claims: apiConflicts(got)}}}
 	verdict.Judge(&st, time.Now(), nil)
 	for i, want := range []string{
 		"TWO NODES CLAIM 10.0.0.100: lb1 owns it, and 10.0.0.100 is claimed by lb2 (02:00:00:00:00:09) on eth0, bridge port port7: once",
@@ -118,9 +118,9 @@ func TestClaimsHeard(t *testing.T) {
 	}
 }
 
-// TestClaimOfAVRRPRouter: the announcement of a router that preempts this node may be heard
+// TestVRRPRouterThatPreemptsIsNoConflict: the announcement of a router that preempts this node may be heard
 // before its advertisement has had an effect.
-func TestClaimOfAVRRPRouter(t *testing.T) {
+func TestVRRPRouterThatPreemptsIsNoConflict(t *testing.T) {
 	for _, tt := range []struct {
 		name, member string
 		yields       bool
@@ -156,8 +156,8 @@ func TestClaimOfAVRRPRouter(t *testing.T) {
 	}
 }
 
-// TestFloodOfClaims: the log says once that it leaves claims out, and still tells a member's.
-func TestFloodOfClaims(t *testing.T) {
+// TestFloodOfConflictsDoesNotFloodTheLog: the log says once that it leaves claims out, and still logs a member's.
+func TestFloodOfConflictsDoesNotFloodTheLog(t *testing.T) {
 	var log strings.Builder
 	c := &Claims{
 		log:    slog.New(slog.NewTextHandler(&log, nil)),
@@ -169,7 +169,7 @@ func TestFloodOfClaims(t *testing.T) {
 	for i := range byte(100) {
 		c.judge(vip.Claim{Addr: netip.MustParseAddr("10.0.0.100"), MAC: net.HardwareAddr{2, 0, 0, 0, 0, i}}, "eth0")
 	}
-	for line, want := range map[string]int{"another machine claims": maxClaimLines, "not logging further": 1, "A MEMBER CLAIMS": 1} {
+	for line, want := range map[string]int{"another machine claims": maxConflictLines, "not logging further": 1, "A MEMBER CLAIMS": 1} {
 		if got := strings.Count(log.String(), line); got != want {
 			t.Errorf("%d lines with %q, want %d", got, line, want)
 		}

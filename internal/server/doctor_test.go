@@ -10,8 +10,8 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil"
 )
 
-// TestOnceKnown: a member that has just started is asked until it knows who asks.
-func TestOnceKnown(t *testing.T) {
+// TestRequestIsRetriedUntilTheMemberKnowsTheCaller: a member that has just started is asked until it knows who asks.
+func TestRequestIsRetriedUntilTheMemberKnowsTheCaller(t *testing.T) {
 	early, gone, other := state.Refuse(state.CodeNotLeader, "", "does not know"), state.Refuse(state.CodeNotMember, "", "no member"), errors.New("reset")
 	for name, tt := range map[string]struct {
 		answers []error // the last one again and again

@@ -8,7 +8,7 @@ import (
 	"github.com/raftvip/raftvip/internal/check"
 )
 
-func TestOppositeOwners(t *testing.T) {
+func TestWarnsOfPrioritiesThatPreferDifferentNodes(t *testing.T) {
 	node := func(name string, a, b int) api.Node {
 		return api.Node{Name: name, Checks: []check.InstanceReport{{Name: "A", Base: a}, {Name: "B", Base: b}}}
 	}

@@ -12,9 +12,9 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 )
 
-// TestUnanswered: only a request that was never sent may be sent again, and nobody is left
+// TestOnlyAnUnsentRequestIsRetried: only a request that was never sent may be sent again, and nobody is left
 // without advice.
-func TestUnanswered(t *testing.T) {
+func TestOnlyAnUnsentRequestIsRetried(t *testing.T) {
 	call := func(err error) error { return fmt.Errorf("call 10.0.0.1:7355: %w", err) }
 	said := state.Refuse(state.CodeSilences, "mind", "it would silence")
 	for _, tt := range []struct {

@@ -27,20 +27,20 @@ const (
 	// routers. A better router announces the address right after its advertisement, before this
 	// node has yielded. Defending the address then would draw the clients to the backup.
 	preemptionClaims = time.Second
-	// claimLogEvery is the minimum time between two log lines about one address and machine.
-	claimLogEvery = time.Minute
-	// maxClaimLines limits the log lines per claimLogEvery, separately for members and for other
+	// conflictLogEvery is the minimum time between two log lines about one address and machine.
+	conflictLogEvery = time.Minute
+	// maxConflictLines limits the log lines per conflictLogEvery, separately for members and for other
 	// machines, because MAC addresses can be forged.
-	maxClaimLines = 16
-	// claimShown is how long a warning stays after the last claim.
-	claimShown = 10 * time.Minute
-	// maxClaims limits the remembered pairs of address and machine, and maxClaimHints those that
+	maxConflictLines = 16
+	// conflictShown is how long a warning stays after the last claim.
+	conflictShown = 10 * time.Minute
+	// maxConflicts limits the remembered pairs of address and machine, and maxReportedConflicts those that
 	// are reported to other nodes.
-	maxClaims     = 64
-	maxClaimHints = 8
-	// claimHintPeriod is the minimum time between two updates of claims that were already reported,
+	maxConflicts         = 64
+	maxReportedConflicts = 8
+	// conflictReportPeriod is the minimum time between two updates of claims that were already reported,
 	// because each update causes a health report.
-	claimHintPeriod = 5 * time.Second
+	conflictReportPeriod = 5 * time.Second
 )
 
 // A claimant is one machine that claims one address which this node owns.
@@ -49,98 +49,98 @@ type claimant struct {
 	mac  string
 }
 
-// A claimSeen summarises the claims of one claimant.
-type claimSeen struct {
+// A conflict summarises the claims of one claimant.
+type conflict struct {
 	claimant
-	link, port string
-	member     string // node name, "" if the machine is not a member
-	count      uint64
-	first      time.Time // wall clock, for display only
-	lastAt     time.Time
-	last, told time.Duration
+	link, port     string
+	member         string // node name, "" if the machine is not a member
+	count          uint64
+	first          time.Time // wall clock, for display only
+	lastAt         time.Time
+	last, loggedAt time.Duration
 }
 
-// A claimRecord remembers the machines that claim this node's addresses. It is pure.
-type claimRecord struct {
-	seen   map[claimant]*claimSeen
-	total  uint64
-	hinted []health.Claim // as reported to other nodes at hintAt
-	hintAt time.Duration
+// A conflictRecord remembers the machines that claim this node's addresses. It is pure.
+type conflictRecord struct {
+	seen       map[claimant]*conflict
+	total      uint64
+	reported   []health.Claim // as reported to other nodes at reportedAt
+	reportedAt time.Duration
 	// lines counts the log lines until linesEnd; the key is whether they are about members.
 	lines    map[bool]int
 	linesEnd time.Duration
 }
 
-// mayLog counts a log line, and reports whether it is within maxClaimLines.
-func (b *claimRecord) mayLog(now time.Duration, member bool) bool {
+// mayLog counts a log line, and reports whether it is within maxConflictLines.
+func (b *conflictRecord) mayLog(now time.Duration, member bool) bool {
 	if now >= b.linesEnd {
-		b.lines, b.linesEnd = map[bool]int{}, now+claimLogEvery
+		b.lines, b.linesEnd = map[bool]int{}, now+conflictLogEvery
 	}
 	b.lines[member]++
-	return b.lines[member] <= maxClaimLines
+	return b.lines[member] <= maxConflictLines
 }
 
 // exhausted reports whether mayLog allows no further line for now.
-func (b *claimRecord) exhausted(member bool) bool { return b.lines[member] >= maxClaimLines }
+func (b *conflictRecord) exhausted(member bool) bool { return b.lines[member] >= maxConflictLines }
 
 // note records a claim heard at now, which is at by the wall clock. member is the claimant's node
 // name or "", and took is when this node became the owner. counts is false for a claim that a
-// hand-over explains. tell is true if the claim should be logged.
-func (b *claimRecord) note(now, took time.Duration, at time.Time, by claimant, link, member string) (seen *claimSeen, counts, tell bool) {
+// hand-over explains. logIt is true if the claim should be logged.
+func (b *conflictRecord) note(now, took time.Duration, at time.Time, by claimant, link, member string) (seen *conflict, counts, logIt bool) {
 	if member != "" && now-took < handoverClaims {
 		return nil, false, false
 	}
 	b.total++
 	s := b.seen[by]
 	if s == nil {
-		if len(b.seen) >= maxClaims {
-			oldest := slices.MinFunc(slices.Collect(maps.Values(b.seen)), func(a, b *claimSeen) int { return cmp.Compare(a.last, b.last) })
+		if len(b.seen) >= maxConflicts {
+			oldest := slices.MinFunc(slices.Collect(maps.Values(b.seen)), func(a, b *conflict) int { return cmp.Compare(a.last, b.last) })
 			delete(b.seen, oldest.claimant)
 		}
 		if b.seen == nil {
-			b.seen = make(map[claimant]*claimSeen)
+			b.seen = make(map[claimant]*conflict)
 		}
-		s = &claimSeen{claimant: by, first: at}
+		s = &conflict{claimant: by, first: at}
 		b.seen[by] = s
-		tell = true
+		logIt = true
 	}
-	tell = (tell || now-s.told >= claimLogEvery || s.member != member) && b.mayLog(now, member != "")
-	if tell {
-		s.told = now
+	logIt = (logIt || now-s.loggedAt >= conflictLogEvery || s.member != member) && b.mayLog(now, member != "")
+	if logIt {
+		s.loggedAt = now
 	}
 	s.link, s.member, s.last, s.lastAt = link, member, now, at
 	s.count++
-	return s, true, tell
+	return s, true, logIt
 }
 
 // recent returns the claims that still cause a warning: those of members first, then the newest.
-func (b *claimRecord) recent(now time.Duration) []health.Claim {
-	var list []*claimSeen
+func (b *conflictRecord) recent(now time.Duration) []health.Claim {
+	var list []*conflict
 	for _, s := range b.seen {
-		if now-s.last < claimShown {
+		if now-s.last < conflictShown {
 			list = append(list, s)
 		}
 	}
-	slices.SortFunc(list, func(a, b *claimSeen) int {
+	slices.SortFunc(list, func(a, b *conflict) int {
 		if (a.member == "") != (b.member == "") {
 			return cmp.Compare(b.member, a.member)
 		}
 		return cmp.Or(cmp.Compare(b.last, a.last), a.addr.Compare(b.addr), cmp.Compare(a.mac, b.mac))
 	})
 	var out []health.Claim
-	for _, s := range list[:min(len(list), maxClaimHints)] {
+	for _, s := range list[:min(len(list), maxReportedConflicts)] {
 		out = append(out, health.Claim{Addr: s.addr, MAC: s.mac, Link: s.link, Port: s.port, Member: s.member, Count: s.count, First: s.first, Last: s.lastAt})
 	}
 	return out
 }
 
-// hints returns the claims to report to other nodes. The result changes at most once per
-// claimHintPeriod.
-func (b *claimRecord) hints(now time.Duration) []health.Claim {
-	if b.hintAt == 0 || now-b.hintAt >= claimHintPeriod {
-		b.hinted, b.hintAt = b.recent(now), now
+// reports returns the claims to report to other nodes. The result changes at most once per
+// conflictReportPeriod.
+func (b *conflictRecord) toReport(now time.Duration) []health.Claim {
+	if b.reportedAt == 0 || now-b.reportedAt >= conflictReportPeriod {
+		b.reported, b.reportedAt = b.recent(now), now
 	}
-	return b.hinted
+	return b.reported
 }
 
 // Claims detects address conflicts. It reports other machines that claim an address which this node
@@ -176,9 +176,9 @@ type Claims struct {
 	virtual, own []netip.Addr // the addresses listened for
 
 	mu         sync.Mutex
-	book       claimRecord   // claims of virtual addresses
-	duplicates claimRecord   // claims of this node's own addresses
-	asked      time.Duration // when fresh links were last asked for
+	virtualIPs conflictRecord // claims of virtual addresses
+	duplicates conflictRecord // claims of this node's own addresses
+	asked      time.Duration  // when fresh links were last asked for
 }
 
 // A deferredClaim is judged at due; see preemptionClaims.
@@ -216,7 +216,7 @@ func NewClaims(c ClaimsConfig) *Claims {
 	out := &Claims{
 		log: c.Log, serves: c.Keeper.Serves, defend: c.Keeper.Defend, member: c.Member, took: c.Took,
 		reached: c.Reached, isVirtual: c.IsVirtual, moved: make(chan struct{}, 1),
-		hybrid: c.Hybrid, deferred: make(chan deferredClaim, maxClaims),
+		hybrid: c.Hybrid, deferred: make(chan deferredClaim, maxConflicts),
 		port: func(link int, mac []byte) string { return vip.BridgePort(link, mac) },
 		links: func(fresh bool) []vip.Link {
 			if fresh {
@@ -336,7 +336,7 @@ func (c *Claims) judge(claim vip.Claim, link string) {
 	by := claimant{claim.Addr, mac}
 	member, took := c.member(mac), c.took()
 	c.mu.Lock()
-	seen, counts, tell := c.book.note(now, took, time.Now(), by, link, member)
+	seen, counts, logIt := c.virtualIPs.note(now, took, time.Now(), by, link, member)
 	var count uint64
 	if counts {
 		count = seen.count
@@ -346,10 +346,10 @@ func (c *Claims) judge(claim vip.Claim, link string) {
 		return
 	}
 	c.defend(claim.Link, claim.Addr)
-	if !tell {
+	if !logIt {
 		return
 	}
-	c.logClaim(&c.book, seen, claim, func(port string) {
+	c.logClaim(&c.virtualIPs, seen, claim, func(port string) {
 		if member != "" {
 			c.log.Error("A MEMBER CLAIMS AN ADDRESS THAT THIS NODE OWNS", "vip", claim.Addr, "member", member, "mac", mac, "link", link, "port", port, "claims", count)
 		} else {
@@ -359,14 +359,14 @@ func (c *Claims) judge(claim vip.Claim, link string) {
 }
 
 // logClaim looks up and records the bridge port of a claim, and calls log with it.
-func (c *Claims) logClaim(book *claimRecord, seen *claimSeen, claim vip.Claim, log func(port string)) {
+func (c *Claims) logClaim(virtualIPs *conflictRecord, seen *conflict, claim vip.Claim, log func(port string)) {
 	port := c.port(claim.Link, claim.MAC)
 	c.mu.Lock()
 	seen.port = port
 	if seen.count == 1 {
-		book.hintAt = 0 // report the first claim immediately
+		virtualIPs.reportedAt = 0 // report the first claim immediately
 	}
-	last := book.exhausted(seen.member != "")
+	last := virtualIPs.exhausted(seen.member != "")
 	c.mu.Unlock()
 	log(port)
 	if last {
@@ -406,7 +406,7 @@ func (c *Claims) Hints() []health.Claim {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.book.hints(boottime.Now())
+	return c.virtualIPs.toReport(boottime.Now())
 }
 
 // now returns the recent claims, and the total since the daemon started.
@@ -416,13 +416,13 @@ func (c *Claims) now() (recent []health.Claim, total uint64) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.book.recent(boottime.Now()), c.book.total
+	return c.virtualIPs.recent(boottime.Now()), c.virtualIPs.total
 }
 
-// apiClaims converts claims for the API. It cleans their text, which may come from another node.
-func apiClaims(list []health.Claim) []api.Claim {
+// apiConflicts converts claims for the API. It cleans their text, which may come from another node.
+func apiConflicts(list []health.Claim) []api.Claim {
 	var out []api.Claim
-	for _, c := range list[:min(len(list), maxClaimHints)] {
+	for _, c := range list[:min(len(list), maxReportedConflicts)] {
 		out = append(out, api.Claim{
 			Address: c.Addr, MAC: doctor.Clean(c.MAC), Link: doctor.Clean(c.Link), Port: doctor.Clean(c.Port), Member: doctor.Clean(c.Member),
 			Count: c.Count, First: c.First, Last: c.Last, Seen: doctor.Clean(c.Text()),
