@@ -210,9 +210,9 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, fo
 	}
 	id := store.Identity{
 		ClusterID: secret.ClusterID(), NodeID: store.NewNodeID(n.name), Name: n.name,
-		Advertise: n.advertise, Local: advertise.Local(n.advertise), Witness: c.Raft.Witness, Origin: store.OriginInit,
+		Advertise: n.advertise, Local: advertise.Local(advertise.Linux{}, n.advertise), Witness: c.Raft.Witness, Origin: store.OriginInit,
 	}
-	if id.Chosen, err = advertise.Address(id, c, nil, addrs); err != nil {
+	if id.Chosen, err = advertise.Address(advertise.Linux{}, id, c, nil, addrs); err != nil {
 		return err
 	}
 	if err := ownPort(id, c); err != nil {
@@ -376,13 +376,13 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 		return api.WithHint(err, dialerr.CauseOf(err).Advice(address))
 	}
 	id := store.Identity{
-		NodeID: store.NewNodeID(n.name), Name: n.name, Advertise: n.advertise, Local: advertise.Local(n.advertise),
+		NodeID: store.NewNodeID(n.name), Name: n.name, Advertise: n.advertise, Local: advertise.Local(advertise.Linux{}, n.advertise),
 		Witness: witness || c.Raft.Witness, Origin: store.OriginJoin,
 	}
 	if err := ownPort(id, c); err != nil {
 		return err // before the token is used up
 	}
-	if id.Chosen, err = advertise.Address(id, c, []string{address}, nil); err != nil {
+	if id.Chosen, err = advertise.Address(advertise.Linux{}, id, c, []string{address}, nil); err != nil {
 		return err
 	}
 	var got cluster.JoinAnswer

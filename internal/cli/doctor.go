@@ -126,7 +126,7 @@ func examineAlone(ctx context.Context, s configfile.Settings, members []string, 
 	}
 	// Without an address that others could use there is still much to look at.
 	reachedAt := func(id store.Identity, peers []string) string {
-		address, _ := advertise.Address(id, c, peers, placement.FileAddresses(c))
+		address, _ := advertise.Address(advertise.Linux{}, id, c, peers, placement.FileAddresses(c))
 		return address
 	}
 	return server.DoctorAlone(ctx, c, reachedAt, finding)

@@ -108,7 +108,7 @@ THIS IS WRONG while any of them is running: two machines would serve the address
 			virtual = append(virtual, a.Prefix.Addr())
 		}
 	}
-	if id.Chosen, err = advertise.Address(id, c, nil, virtual); err != nil {
+	if id.Chosen, err = advertise.Address(advertise.Linux{}, id, c, nil, virtual); err != nil {
 		return err
 	}
 	epoch, err := newestEpoch(s, data, old, b.ClusterID)

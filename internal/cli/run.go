@@ -86,7 +86,7 @@ func runDaemon(g *globals, o runOptions) error {
 
 // runOnce runs a daemon to its end; again tells that another one is to go on.
 func runOnce(ctx context.Context, g *globals, o runOptions, log *slog.Logger, hup <-chan os.Signal) (again bool, err error) {
-	d, err := daemon.Start(ctx, g.settings(), log, hup)
+	d, err := daemon.Start(ctx, g.settings(), daemon.Linux(log), hup)
 	if ctx.Err() != nil && d == nil {
 		return false, nil // asked to end before it could begin
 	}

@@ -21,7 +21,7 @@ func serveScriptsCommand() *cobra.Command {
 			// which scripts would inherit.
 			_, stopHangups := signal.NotifyContext(ctx, syscall.SIGHUP)
 			defer stopHangups()
-			return script.ServeScripts(ctx, args[0], systemd.Ready)
+			return script.ServeScripts(ctx, args[0], systemd.Socket{}.Ready)
 		},
 	}
 }

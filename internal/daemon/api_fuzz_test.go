@@ -202,12 +202,9 @@ func start(t *testing.T, dir string) *running {
 	t.Helper()
 	d, err := New(configfile.Settings{
 		ConfigPath: filepath.Join(dir, "conf"), DataDir: filepath.Join(dir, "data"), Socket: filepath.Join(dir, "socket"),
-	}, testutil.Logger(t, "lb1"))
+	}, Linux(testutil.Logger(t, "lb1")))
 	must(t, err)
-	members := http.NewServeMux()
-	d.server.Routes(members, http.NewServeMux())
-	d.connections.Routes(members)
-	r := &running{Daemon: d, members: members, done: make(chan error, 1)}
+	r := &running{Daemon: d, members: d.member.Peers, done: make(chan error, 1)}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	ready := make(chan struct{})
 	go func() {

@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"net/http"
 
 	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/internal/connections"
@@ -12,15 +11,15 @@ import (
 )
 
 // openConnections builds the service that drains and resets connections. A witness has none.
-func (d *Daemon) openConnections(node *http.ServeMux) {
+func (d *Daemon) openConnections() {
 	if d.kernel.Witness() {
 		return
 	}
 	d.connections = connections.New(connections.Config{
-		Node: connectionsNode{d.runners, d}, Kernel: connections.Linux(d.kernel.Drainer, d.links),
+		Node: connectionsNode{d.runners, d}, Kernel: d.kernel.Connections,
 		File: d.file.Config, Log: d.log, Now: boottime.Now,
 	})
-	d.connections.Routes(node)
+	d.connections.Routes(d.member.Peers)
 }
 
 // connectionsNode implements connections.Node.

@@ -10,7 +10,6 @@ import (
 	"net/netip"
 	"path/filepath"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster"
@@ -22,6 +21,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/connections"
 	"github.com/raftvip/raftvip/internal/daemon/grouprunner"
+	"github.com/raftvip/raftvip/internal/daemon/member"
 	"github.com/raftvip/raftvip/internal/daemon/reporting"
 	"github.com/raftvip/raftvip/internal/daemon/tiebreak"
 	"github.com/raftvip/raftvip/internal/dataplane"
@@ -32,7 +32,6 @@ import (
 	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/server"
-	"github.com/raftvip/raftvip/internal/server/audit"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/sys/qos"
 	"github.com/raftvip/raftvip/internal/sys/systemd"
@@ -43,6 +42,7 @@ import (
 
 // A Daemon is one running raftvip.
 type Daemon struct {
+	env      Env
 	settings configfile.Settings
 	log      *slog.Logger
 	started  time.Time
@@ -51,17 +51,16 @@ type Daemon struct {
 	data      *store.DataDir
 	file      *configfile.File
 	kernel    *dataplane.Kernel
-	node      *cluster.Node // nil without a cluster
+	member    *member.Member // nil without a cluster
+	node      *cluster.Node  // member.Node, or nil
 	checks    *check.Checks
-	places    *placement.Places   // nil on a witness
-	runners   *grouprunner.Set    // nil without a cluster
-	plain     *vrrp.Plain         // nil on a witness
-	claims    *server.Claims      // nil on a witness
-	reached   *advertise.Follower // nil without a cluster
-	tiebreak  *tiebreak.Service   // nil without a cluster
+	places    *placement.Places // nil on a witness
+	runners   *grouprunner.Set  // nil without a cluster
+	plain     *vrrp.Plain       // nil on a witness
+	claims    *server.Claims    // nil on a witness
+	tiebreak  *tiebreak.Service // nil without a cluster
 	observers *reporting.Observers
 	timings   reporting.Timings
-	quorum    *server.QuorumWatch
 	server    *server.Server
 	socket    http.Handler
 	watch     *systemd.Watchdog
@@ -69,22 +68,19 @@ type Daemon struct {
 
 	connections *connections.Service // nil on a witness and without a cluster
 
-	leave context.CancelFunc
-	// again is set if a new daemon is to replace this one in the same process after Run.
-	again     atomic.Bool
+	leave     context.CancelFunc
 	reloading sync.Mutex // one reload at a time: the last one wins everywhere
 }
 
 // New builds a daemon: it reads the configuration, opens the data directory, the
 // port, the guard and the control socket, and removes what an earlier run left.
-// Nothing runs before Run. logger may be nil.
-func New(s configfile.Settings, logger *slog.Logger) (_ *Daemon, err error) {
-	if logger == nil {
-		logger = slog.New(slog.DiscardHandler)
-	}
+// Nothing runs before Run.
+func New(s configfile.Settings, env Env) (_ *Daemon, err error) {
+	logger := env.Log
+	s.Files = env.Files
 	d := &Daemon{
-		settings: s, log: logger, started: time.Now(), kernel: &dataplane.Kernel{},
-		watch: systemd.NewWatchdog(), quorum: server.NewQuorumWatch(logger), timings: reporting.NewTimings(),
+		env: env, settings: s, log: logger, started: time.Now(), kernel: &dataplane.Kernel{},
+		watch: systemd.NewWatchdog(), timings: reporting.NewTimings(),
 	}
 	d.file = configfile.Open(s, logger)
 	if d.data, err = store.OpenDataDir(d.file.Config().Raft.DataDir); err != nil {
@@ -101,7 +97,7 @@ func New(s configfile.Settings, logger *slog.Logger) (_ *Daemon, err error) {
 	}()
 	id, err := ownIdentity(d.data, c, logger)
 	if !id.Witness {
-		if err := refuseRival(c); err != nil {
+		if err := d.refuseRival(c); err != nil {
 			return nil, err
 		}
 	}
@@ -112,8 +108,8 @@ func New(s configfile.Settings, logger *slog.Logger) (_ *Daemon, err error) {
 		return nil, d.file.Explain(err)
 	}
 	d.file.Witness(id.Witness)
-	if err := mayListen(id, c); err != nil {
-		return nil, err
+	if _, err := advertise.Address(env.Addresses, id, c, nil, placement.FileAddresses(c)); err != nil {
+		return nil, err // before the guard is opened
 	}
 	// The peers judge whether the certificate is valid, because this node's clock may not be set
 	// yet.
@@ -137,7 +133,7 @@ func New(s configfile.Settings, logger *slog.Logger) (_ *Daemon, err error) {
 
 // openKernel opens the guard and the interfaces. A witness does not call it.
 func (d *Daemon) openKernel(guardKind string) (err error) {
-	d.kernel, err = dataplane.Open(dataplane.Config{
+	d.kernel, err = d.env.Machine.OpenKernel(dataplane.Config{
 		Guard: guardKind, PinDir: d.initial.GuardPinDir, Journal: filepath.Join(d.data.Path(), dataplane.JournalFile),
 		Lease: store.LongestLease(d.initial.DataDir), Log: d.log,
 	})
@@ -153,20 +149,12 @@ func (d *Daemon) openKernel(guardKind string) (err error) {
 }
 
 // openNode opens the cluster node and the parts that act on its leases.
-func (d *Daemon) openNode(id store.Identity, external *pki.External) error {
-	cache, err := d.data.Cache()
-	if err != nil {
-		return err
-	}
+func (d *Daemon) openNode(id store.Identity, external *pki.External) (err error) {
 	c := d.file.Config()
-	if id.Advertise != "" && !id.Local && advertise.Local(id.Advertise) { // an older version did not record Local
+	if id.Advertise != "" && !id.Local && advertise.Local(d.env.Addresses, id.Advertise) { // an older version did not record Local
 		if id, err = d.data.MarkLocal(id); err != nil {
 			return err
 		}
-	}
-	reached, err := advertise.Address(id, c, cache.Addresses, placement.FileAddresses(c))
-	if err != nil {
-		return err
 	}
 	if err := d.timings.FollowRaft(); err != nil {
 		return fmt.Errorf("collect the metrics of Raft: %w", err)
@@ -175,27 +163,24 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) error {
 	if d.runners.Deadlines, err = wait.NewDeadlines(); err != nil {
 		return err
 	}
-	d.tiebreak = tiebreak.New(tiebreak.Config{Log: d.log, File: d.file.Config, Owners: d.runners, Links: d.links, IsVirtual: d.isVirtual})
-	listen := advertise.Listen(id, c)
-	nodeMux, control := http.NewServeMux(), http.NewServeMux()
-	d.node, err = cluster.OpenNode(cluster.Options{
-		DataDir: d.data, Identity: id, External: external,
-		Listen: listen, Advertise: reached,
+	d.tiebreak = tiebreak.New(tiebreak.Config{Log: d.log, File: d.file.Config, Owners: d.runners, Links: d.links, IsVirtual: d.isVirtual, Env: d.env.Tiebreak})
+	d.member, err = member.Open(cluster.Options{
+		DataDir: d.data, Identity: id, External: external, Listener: d.env.Network.Port(), Machine: d.env.Machine.Facts,
 		Peers: c.Raft.Peers, Heartbeat: c.Raft.HeartbeatTimeout, MinHeartbeat: minHeartbeat(d.kernel.Lateness()), Lateness: d.kernel.Lateness(),
 		Content: func() []state.Instance { return placement.InstancesOf(d.file.Config()) },
 		Order:   d.runners.Order,
 		Sink:    d.runners.Sink, Released: d.runners.Released, RoundTrip: d.timings.RoundTrip,
 		Owns: d.runners.Owns, Rush: &d.runners.Rush, Deadlines: d.runners.Deadlines, DSCP: c.Raft.DSCP,
 		Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
-			return qos.Dialer(c.Raft.DSCP, placement.Source(d.node.Advertise(), d.isVirtual).Control).DialContext(ctx, network, address)
+			return d.env.Network.Dial(ctx, qos.Dialer(c.Raft.DSCP, placement.Source(d.node.Advertise(), d.isVirtual).Control), network, address)
 		},
 		Pair: d.tiebreak.Keeper(), Tiebreak: tiebreak.Initial(c),
-		Restart: func() { d.again.Store(true); d.leave() },
-		Handler: audit.Requests(d.log, nodeMux), Log: d.log.With("node", id.Name), RaftLog: d.log.With("node", id.Name),
-	})
+		Log: d.log.With("node", id.Name),
+	}, d.env.Addresses, d.file.Config)
 	if err != nil {
 		return nodeHint(err)
 	}
+	d.node = d.member.Node
 	d.tiebreak.Attach(d.node)
 	if err := d.file.Join(d.node); err != nil {
 		return err
@@ -203,19 +188,13 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) error {
 	if err := d.restage(); err != nil {
 		return err
 	}
-	d.checks = check.New(check.Config{Config: d.file.Config(), Logger: d.log, Ran: d.timings.CheckRan, Observe: func() { d.observers.Look() }})
 	d.openObservers()
-	d.openConnections(nodeMux)
-	d.openRunners(listen)
-	d.reached = advertise.NewFollower(advertise.Follower{
-		Node: d.node, File: d.file.Config, Log: d.log, Moved: d.claims.Moved,
-		Virtual: func() []netip.Addr {
-			return append(placement.FileAddresses(d.file.Config()), d.node.State().VirtualAddresses()...)
-		},
-	})
+	d.openConnections()
+	d.openRunners(advertise.Listen(id, c))
+	d.member.Address.Moved = d.claims.Moved
 	d.openServer()
-	d.server.Routes(nodeMux, control)
-	d.tiebreak.Routes(nodeMux, control)
+	control := d.member.Control
+	d.tiebreak.Routes(d.member.Peers, control)
 	api.Handle(control, api.PathCheck, d.file.Check)
 	control.Handle("GET /", d.observers.Page())
 	d.socket = control
@@ -228,7 +207,7 @@ func (d *Daemon) openRunners(listen string) {
 	parts := grouprunner.Parts{
 		Node: d.node, Checks: d.checks, Places: d.places, Describe: d.describe, Watchdog: d.watch, IsVirtual: d.isVirtual,
 		Claims: func(group string) owner.Listener { return d.claims.Of(group) },
-		Loss:   func() owner.QuorumLoss { return d.quorum.Loss(boottime.Now()) }, Observe: d.observers.Look,
+		Loss:   func() owner.QuorumLoss { return d.member.Quorum.Loss(boottime.Now()) }, Observe: d.observers.Look,
 		Unannounced: d.observers.Announcers.Obstacles, Withdrawn: d.observers.Announcers.Withdrawn,
 	}
 	if !d.kernel.Witness() {
@@ -239,7 +218,7 @@ func (d *Daemon) openRunners(listen string) {
 		parts.Depart, parts.Observe = d.connections.Depart, func() { d.observers.Look(); d.connections.Look() }
 		d.claims = server.NewClaims(server.ClaimsConfig{
 			Reached: func() []string { return []string{d.node.Advertise(), listen} }, IsVirtual: d.isVirtual,
-			Log: d.log, Host: server.Linux{}, Keeper: d.kernel.Keeper, Links: d.kernel.Links, Member: d.runners.MemberOf, Took: d.runners.Took,
+			Log: d.log, Host: d.env.Inspector, Keeper: d.kernel.Keeper, Links: d.kernel.Links, Member: d.runners.MemberOf, Took: d.runners.Took,
 			Hybrid: func(a netip.Addr) bool { return vrrp.IsHybrid(d.node.State(), a) },
 		})
 	}
@@ -248,13 +227,20 @@ func (d *Daemon) openRunners(listen string) {
 	d.file.NotifyDrift(d.wake)
 }
 
-// openObservers builds the hooks, announcers, routes, metrics and status page.
+// openObservers builds the checks, hooks, announcers, routes, metrics and status page.
 func (d *Daemon) openObservers() {
+	d.checks = check.New(check.Config{Config: d.file.Config(), Links: d.env.Tracked, Logger: d.log, Ran: d.timings.CheckRan, Observe: func() { d.observers.Look() }})
 	d.observers = reporting.New(reporting.Config{
 		Log: d.log, File: d.file.Config, DataDir: d.data.Path(), Checks: d.checks, Node: d.node, Runners: d.runners, Timings: d.timings,
-		Routers: d.virtualRouters, Kernel: d.kernel.Routes, Static: func() []vip.Address { return placement.Static(d.file.Config()) }, IsVirtual: d.isVirtual, Witness: d.kernel.Witness(), Listen: d.initial.MetricsListen,
+		Routers: d.virtualRouters, Kernel: d.kernel.Routes, Static: func() []vip.Address { return placement.Static(d.file.Config()) }, IsVirtual: d.isVirtual, Witness: d.kernel.Witness(), Service: d.env.Service,
 	})
 }
+
+// Node returns the cluster node, or nil without a cluster.
+func (d *Daemon) Node() *cluster.Node { return d.node }
+
+// Tiebreak returns the tie-breakers, or nil without a cluster.
+func (d *Daemon) Tiebreak() *tiebreak.Service { return d.tiebreak }
 
 // Dump writes one of the files that keepalived writes on a signal, and returns its path. what
 // is DATA, STATS or JSON.

@@ -16,8 +16,8 @@ import (
 
 // refuseRival keeps the daemon from starting beside a keepalived that has the same addresses. The
 // guard would silence them.
-func refuseRival(c *config.Config) error {
-	if rival := keepalived.Rival(keepalived.Find(), placement.FileAddresses(c)); rival != "" {
+func (d *Daemon) refuseRival(c *config.Config) error {
+	if rival := keepalived.Rival(d.env.Machine.Keepalived(), placement.FileAddresses(c)); rival != "" {
 		return errors.New(rival + "; take over with raftvip migrate, or stop it")
 	}
 	return nil
@@ -43,7 +43,7 @@ func (d *Daemon) fileStatus() api.Config {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.file != c || time.Since(b.at) > besideFresh {
-		running, addresses := keepalived.Find(), placement.FileAddresses(c)
+		running, addresses := d.env.Machine.Keepalived(), placement.FileAddresses(c)
 		if d.node != nil {
 			addresses = append(addresses, d.node.State().VirtualAddresses()...)
 		}

@@ -11,7 +11,6 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/server"
-	"github.com/raftvip/raftvip/internal/sys/systemd"
 )
 
 // Reload reads the file again, and applies all of it or nothing. Cluster-wide settings apply when
@@ -20,8 +19,8 @@ func (d *Daemon) Reload(ctx context.Context, in api.ReloadRequest) (api.ReloadRe
 	d.reloading.Lock()
 	defer d.reloading.Unlock()
 	if !in.DryRun {
-		systemd.Reloading()
-		defer systemd.Ready()
+		d.env.Service.Reloading()
+		defer d.env.Service.Ready()
 	}
 	before := d.file.Config()
 	read, err := d.read(in.Stage)
@@ -144,8 +143,8 @@ func (d *Daemon) inForce(c *config.Config) {
 	d.observers.Look()
 	d.connections.Look()
 	d.wake()
-	if d.reached != nil {
-		d.reached.Look()
+	if d.member != nil {
+		d.member.Address.Look()
 		d.tiebreak.Reloaded()
 	}
 }

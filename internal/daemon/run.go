@@ -6,9 +6,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/server/audit"
-	"github.com/raftvip/raftvip/internal/sys/systemd"
 )
 
 // readyPoll is how often a starting daemon checks whether its loops have run once.
@@ -18,7 +16,7 @@ const readyPoll = 5 * time.Millisecond
 // returns. ready is called once everything listens and each ownership loop has run once.
 func (d *Daemon) Run(ctx context.Context, ready func()) error {
 	defer d.close() // the guard is closed last
-	ln, err := configfile.ListenSocket(d.initial, d.log)
+	ln, err := d.env.Network.ListenControl(d.initial, d.log)
 	if err != nil {
 		return err
 	}
@@ -36,13 +34,15 @@ func (d *Daemon) Run(ctx context.Context, ready func()) error {
 
 // Again reports, after Run has returned, that the data directory now belongs to another identity.
 // The caller then starts a new daemon with it.
-func (d *Daemon) Again() bool { return d.again.Load() }
+func (d *Daemon) Again() bool { return d.member != nil && d.member.MustRestart() }
 
 // commonTasks are the tasks of a daemon with or without a cluster.
 func (d *Daemon) commonTasks(s *supervisor, ln net.Listener) []task {
 	tasks := []task{
 		{"control socket", phaseCluster, func(ctx context.Context) error { return api.Serve(ctx, ln, audit.Requests(d.log, d.socket)) }},
-		{"status page", phaseCluster, infallible(d.observers.ServePage)},
+		{"status page", phaseCluster, infallible(func(ctx context.Context) {
+			d.observers.ServePage(ctx, d.initial.MetricsListen, d.env.Network.ListenPage)
+		})},
 		{"configuration file", phaseCluster, infallible(func(ctx context.Context) { d.awaitFile(ctx); <-ctx.Done() })},
 		{"hooks", phaseAddresses, infallible(func(ctx context.Context) {
 			d.observers.Hooks.Run(s.context(phaseOwnership), ctx.Done())
@@ -64,12 +64,11 @@ func (d *Daemon) commonTasks(s *supervisor, ln net.Listener) []task {
 // clusterTasks are the further tasks of a cluster member.
 func (d *Daemon) clusterTasks(s *supervisor, ready func()) []task {
 	tasks := []task{
-		{"cluster", phaseCluster, d.node.Run},
+		{"cluster", phaseCluster, d.member.Run},
+		{"restart", phaseOwnership, infallible(d.member.AwaitRestart)},
 		{"lease timers", phaseCluster, infallible(d.runners.Deadlines.Run)},
-		{"node address", phaseCluster, infallible(d.reached.Run)},
 		{"configuration base", phaseCluster, infallible(d.file.Follow)},
 		{"migration", phaseCluster, infallible(d.followMigration)},
-		{"quorum", phaseCluster, infallible(d.server.WatchQuorum)},
 		{"dead nodes", phaseCluster, infallible(d.server.RemoveDead)},
 		{"announcers", phaseConnections, infallible(func(ctx context.Context) { d.observers.Announcers.Run(ctx.Done()); <-ctx.Done() })},
 		{"owner", phaseOwnership, func(ctx context.Context) error {
@@ -77,7 +76,7 @@ func (d *Daemon) clusterTasks(s *supervisor, ready func()) []task {
 		}},
 		{"tie-breaker", phaseOwnership, infallible(d.tiebreak.Run)},
 		{"third vote", phaseConnections, infallible(d.tiebreak.Leave)},
-		{"ready", phaseOwnership, infallible(func(ctx context.Context) { signalReady(ctx, d.runners.HasTurned, ready); <-ctx.Done() })},
+		{"ready", phaseOwnership, infallible(func(ctx context.Context) { d.signalReady(ctx, d.runners.HasTurned, ready); <-ctx.Done() })},
 	}
 	if k := d.kernel; !k.Witness() {
 		tasks = append(tasks,
@@ -95,9 +94,9 @@ func (d *Daemon) clusterTasks(s *supervisor, ready func()) []task {
 func (d *Daemon) phaseStopped(p phase) {
 	switch {
 	case p == phaseOwnership && d.Again():
-		systemd.Alive() // the next daemon reports readiness when its loops run
+		d.env.Service.Alive() // the next daemon reports readiness when its loops run
 	case p == phaseOwnership:
-		systemd.Stopping()
+		d.env.Service.Stopping()
 	case p == phaseAddresses && d.runners != nil:
 		d.runners.WaitReleased()
 	case p == phaseCluster && d.runners != nil:
@@ -106,7 +105,7 @@ func (d *Daemon) phaseStopped(p phase) {
 }
 
 // signalReady notifies systemd and the caller as soon as isReady holds. ready may be nil.
-func signalReady(ctx context.Context, isReady func() bool, ready func()) {
+func (d *Daemon) signalReady(ctx context.Context, isReady func() bool, ready func()) {
 	for !isReady() {
 		select {
 		case <-time.After(readyPoll):
@@ -114,7 +113,7 @@ func signalReady(ctx context.Context, isReady func() bool, ready func()) {
 			return
 		}
 	}
-	systemd.Ready()
+	d.env.Service.Ready()
 	if ready != nil {
 		ready()
 	}

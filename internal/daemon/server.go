@@ -4,7 +4,6 @@ import (
 	"github.com/raftvip/raftvip/cluster/backup"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/doctor"
-	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/server"
@@ -13,18 +12,20 @@ import (
 // openServer builds the API server for operators and members.
 func (d *Daemon) openServer() {
 	c := server.Config{
-		Host: server.Linux{}, Daemon: serverDaemon{d}, File: serverFile{d.file, d}, Observers: d.observers,
+		Host: d.env.Inspector, Daemon: serverDaemon{d}, File: serverFile{d.file, d}, Observers: d.observers,
 		Places: d.places, Links: d.kernel.Links, Checks: d.checks, Connections: d.connections,
 		Program: d.settings.Program, Started: d.started, Log: d.log,
 	}
-	if d.node != nil {
-		c.Node, c.Data, c.Hints, c.Quorum = d.node, d.data, d.runners, d.quorum
-		c.Claims, c.Announcers, c.Tiebreaker = d.claims, d.observers.Announcers, d.tiebreak
+	if d.member == nil {
+		d.server = server.New(c)
+	} else {
+		c.Hints, c.Claims, c.Announcers, c.Tiebreaker = d.runners, d.claims, d.observers.Announcers, d.tiebreak
 		if d.kernel.Guard != nil {
-			c.Guard, c.Platform = d.kernel.Guard, machine.OnPlatform()
+			c.Guard, c.Platform = d.kernel.Guard, d.env.Machine.Platform()
 		}
+		d.member.Serve(c)
+		d.server = d.member.Server
 	}
-	d.server = server.New(c)
 	d.observers.Server = d.server
 }
 

@@ -9,7 +9,6 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/vip/guard"
 )
@@ -33,7 +32,6 @@ func (d *Daemon) openStandalone() error {
 	if err := d.openKernel(string(guard.Off)); err != nil {
 		return err
 	}
-	d.checks = check.New(check.Config{Config: d.file.Config(), Logger: d.log, Ran: d.timings.CheckRan, Observe: func() { d.observers.Look() }})
 	d.openObservers()
 	d.openPlain()
 	d.openServer()
@@ -64,7 +62,7 @@ func (d *Daemon) wake() {
 // driveStandalone signals readiness, feeds the watchdog, and wakes the virtual routers when a check
 // changes. In a cluster the ownership loops do that.
 func (d *Daemon) driveStandalone(ctx context.Context, ready func()) {
-	signalReady(ctx, d.plain.Ready, ready)
+	d.signalReady(ctx, d.plain.Ready, ready)
 	beat := time.NewTicker(time.Second)
 	defer beat.Stop()
 	for {

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"log/slog"
-	"net"
 	"os"
 	"time"
 
@@ -13,11 +11,8 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/daemon/startup"
 	"github.com/raftvip/raftvip/internal/dataplane"
-	"github.com/raftvip/raftvip/internal/node/advertise"
 	"github.com/raftvip/raftvip/internal/node/configfile"
-	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/server"
-	"github.com/raftvip/raftvip/internal/sys/systemd"
 	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip/guard"
 )
@@ -33,19 +28,20 @@ const (
 // address or a mounted disk, because a voter that exits may cost the cluster its majority.
 // Meanwhile the control socket, systemd and the log give the reason. now, which may be nil, ends a
 // pause early.
-func Start(ctx context.Context, s configfile.Settings, log *slog.Logger, now <-chan os.Signal) (*Daemon, error) {
+func Start(ctx context.Context, s configfile.Settings, env Env, now <-chan os.Signal) (*Daemon, error) {
+	s.Files = env.Files
 	var w *startup.Waiting
 	defer func() { w.End() }()
 	for {
-		d, err := New(s, log)
-		if err == nil || ends(err, w != nil) {
+		d, err := New(s, env)
+		if err == nil || ends(err, w != nil, env.Service.Listens()) {
 			return d, err
 		}
 		if w == nil {
-			w = startup.New(s, log)
+			w = startup.New(s, env.Log, env.Service, env.Network.ListenControl)
 		}
-		w.Say(err)
-		systemd.Alive()
+		w.Say(err, errors.Is(err, store.ErrEmptyDataDir))
+		env.Service.Alive()
 		select {
 		case <-ctx.Done():
 			return nil, err
@@ -61,12 +57,12 @@ var errOtherSecret = errors.New("the secret belongs to another cluster")
 // ends reports whether waiting cannot help: another process is this node, the identity belongs to
 // another machine, the log is lost, or a permission is missing. waited says whether the process has
 // already waited.
-func ends(err error, waited bool) bool {
+func ends(err error, waited, isService bool) bool {
 	var moved *store.OtherMachineError
 	var other *store.OtherClusterError
 	switch {
 	case errors.Is(err, store.ErrEmptyDataDir):
-		return !systemd.Listens() // an operator who types "run" gets the error at once; a service waits for init or join
+		return !isService // an operator who types "run" gets the error at once; a service waits for init or join
 	case errors.Is(err, store.ErrDataDirInUse):
 		return !waited // after a wait, init or join holds the directory
 	case errors.As(err, &moved), errors.As(err, &other), errors.Is(err, fs.ErrPermission):
@@ -110,17 +106,4 @@ func (d *Daemon) acceptsFixedFile(c *config.Config) bool {
 		d.node.SetExternal(external)
 	}
 	return err == nil
-}
-
-// mayListen checks that this node has an address to advertise and one to listen on, before the
-// daemon opens anything.
-func mayListen(id store.Identity, c *config.Config) error {
-	if _, err := advertise.Address(id, c, nil, placement.FileAddresses(c)); err != nil {
-		return err
-	}
-	ln, err := net.Listen("tcp", advertise.Listen(id, c))
-	if err != nil {
-		return nil // OpenNode gives a better error
-	}
-	return ln.Close()
 }

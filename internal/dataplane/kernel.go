@@ -35,16 +35,16 @@ const JournalFile = "addresses.json"
 // A Kernel holds the kernel resources that Open acquires. A witness uses the zero Kernel, which has
 // no addresses and whose gates block nothing.
 type Kernel struct {
-	Host      vip.Host
-	Announcer vip.Announcer
-	Hearing   *vip.Hearing // detects traffic on the client-side interfaces
-	Links     *placement.Links
-	Guard     Guard
-	Drainer   connections.Guard // the guard's part that drains connections
-	Journal   *vip.Journal
-	VMACs     *VMACs
-	Keeper    *vip.Keeper // reconciles the addresses of all gates; set by Keep
-	Routes    *route.Netlink
+	Host        vip.Host
+	Announcer   vip.Announcer
+	Hearing     Hearing // detects traffic on the client-side interfaces
+	Links       *placement.Links
+	Guard       Guard
+	Connections connections.Kernel
+	Journal     *vip.Journal
+	VMACs       *VMACs
+	Keeper      *vip.Keeper // reconciles the addresses of all gates; set by Keep
+	Routes      route.Kernel
 
 	log     *slog.Logger
 	pinDir  string
@@ -67,7 +67,15 @@ type Guard interface {
 	Entries() ([]guard.Entry, error)
 }
 
-// Over returns a Kernel of these parts, which it does not close. Its Guard is to be set before Keep.
+// A Hearing is a *vip.Hearing, or its double in a simulation.
+type Hearing interface {
+	vip.Hearer
+	Follow(ask map[string]netip.Addr)
+	Settling() string
+	Run(context.Context, vip.Host) error
+}
+
+// Over returns a Kernel of these parts, which it does not close. Set its other parts before Keep.
 func Over(host vip.Host, announcer vip.Announcer, log *slog.Logger) *Kernel {
 	return &Kernel{Host: host, Announcer: announcer, Hearing: vip.NewHearing(log), Links: placement.NewLinks(host, log), VMACs: newVMACs(log), log: log}
 }
@@ -126,7 +134,7 @@ func Open(c Config) (_ *Kernel, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("attach guard: %w", guardHint(err))
 	}
-	k.Guard, k.Drainer = g, g
+	k.Guard, k.Connections = g, connections.Linux(g, k.Links.Current)
 	k.closers = append(k.closers, func() {
 		k.VMACs.close() // while the guard still blocks their frames
 		if err := g.Close(); err != nil {
@@ -143,11 +151,12 @@ func Open(c Config) (_ *Kernel, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("remove left-over addresses: %w", err)
 	}
-	if k.Routes, err = route.Open(host); err != nil {
+	routes, err := route.Open(host)
+	if err != nil {
 		return nil, err
 	}
-	k.closers = append(k.closers, k.Routes.Close)
-	also, err := k.Routes.RemoveLeftovers()
+	k.Routes, k.closers = routes, append(k.closers, routes.Close)
+	also, err := routes.RemoveLeftovers()
 	for _, name := range also {
 		c.Log.Warn("removed a route or rule that an earlier run left", "item", name)
 	}

@@ -57,7 +57,9 @@ type Config struct {
 	// File is the node's file as last read.
 	File    func() *config.Config
 	Links   *Links
-	Hearing *vip.Hearing
+	Hearing interface {
+		Follow(ask map[string]netip.Addr)
+	}
 	// VMACs are the interfaces with a virtual MAC, by instance with vrrp hybrid.
 	VMACs func() map[string]string
 	// Virtual are the interfaces with a virtual MAC of instances without VRRP.

@@ -21,10 +21,15 @@ type Alarm struct {
 	file *os.File
 	fd   uintptr
 	raw  syscall.RawConn
+	// virtual replaces the other fields in virtual time.
+	virtual *time.Timer
 }
 
 // NewAlarm returns an alarm that is not set. It needs no Close: what is forgotten is freed.
 func NewAlarm() (*Alarm, error) {
+	if _, ok := boottime.Virtual(); ok {
+		return &Alarm{virtual: time.NewTimer(never)}, nil
+	}
 	fd, err := unix.TimerfdCreate(unix.CLOCK_BOOTTIME, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
 	if err != nil {
 		return nil, fmt.Errorf("make a timer: %w", err)
@@ -39,6 +44,10 @@ func NewAlarm() (*Alarm, error) {
 // Set has the alarm ring after d, or at once, instead of when it was to ring before. It may
 // be called by any goroutine.
 func (a *Alarm) Set(d time.Duration) {
+	if a.virtual != nil {
+		a.virtual.Reset(d)
+		return
+	}
 	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(max(d, 1)))}
 	syscall.RawSyscall6(unix.SYS_TIMERFD_SETTIME, a.fd, 0, uintptr(unsafe.Pointer(&spec)), 0, 0, 0)
 	runtime.KeepAlive(a.file) // only the garbage collector closes it
@@ -47,6 +56,10 @@ func (a *Alarm) Set(d time.Duration) {
 // Wait returns when the alarm has rung since it was waited for last. Only one goroutine may
 // wait.
 func (a *Alarm) Wait() {
+	if a.virtual != nil {
+		<-a.virtual.C
+		return
+	}
 	_ = a.raw.Read(hasRung) // an error means that the alarm is closed
 }
 

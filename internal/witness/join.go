@@ -48,7 +48,7 @@ func (r *root) join(ctx context.Context, in api.WitnessAdd, host, listen string)
 		_, port, _ := net.SplitHostPort(member)
 		return "", api.WithHint(err, "check that the daemon is running there, and that every firewall on the path allows TCP port "+port)
 	}
-	id := store.Identity{NodeID: store.NewNodeID(in.Name), Name: in.Name, Advertise: in.Advertise, Local: advertise.Local(in.Advertise), Witness: true, Origin: store.OriginJoin}
+	id := store.Identity{NodeID: store.NewNodeID(in.Name), Name: in.Name, Advertise: in.Advertise, Local: advertise.Local(advertise.Linux{}, in.Advertise), Witness: true, Origin: store.OriginJoin}
 	if id.Chosen, err = reachedAt(id, listen, []string{member}); err != nil {
 		return "", err
 	}
@@ -85,5 +85,5 @@ func (r *root) join(ctx context.Context, in api.WitnessAdd, host, listen string)
 // reachedAt is HOST:PORT at which members of a cluster reach this witness, which listens at
 // listen. peers are some of them.
 func reachedAt(id store.Identity, listen string, peers []string) (string, error) {
-	return advertise.Address(id, &config.Config{Raft: config.Raft{Listen: listen}}, peers, nil)
+	return advertise.Address(advertise.Linux{}, id, &config.Config{Raft: config.Raft{Listen: listen}}, peers, nil)
 }

@@ -7,13 +7,10 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"net/http"
-	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -26,13 +23,13 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
+	nodes "github.com/raftvip/raftvip/internal/daemon/member"
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/node/advertise"
 	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/server"
-	"github.com/raftvip/raftvip/internal/server/audit"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -76,13 +73,9 @@ type member struct {
 
 // A running is a member's node while it takes part.
 type running struct {
-	node   *cluster.Node
-	server *server.Server
-	hints  health.Reader
-	log    *slog.Logger
-	// again: the node is to be opened anew when it has ended, as restart has it do.
-	again   atomic.Bool
-	restart atomic.Pointer[context.CancelFunc]
+	*nodes.Member
+	hints health.Reader
+	log   *slog.Logger
 
 	mu    sync.Mutex
 	leads map[string]*lead
@@ -152,14 +145,12 @@ func (m *member) takePart(ctx context.Context) error {
 	leading, stopLeading := context.WithCancel(ctx)
 	defer stopLeading()
 	var node, rest errgroup.Group
-	r.restart.Store(&stopLeading)
-	node.Go(func() error { defer stopLeading(); return r.node.Run(nodeCtx) })
-	rest.Go(func() error { r.server.WatchQuorum(leading); return nil })
-	rest.Go(func() error { m.follow(r.node).Run(leading); return nil })
+	node.Go(func() error { defer stopLeading(); return r.Run(nodeCtx) })
+	rest.Go(func() error { defer stopLeading(); r.AwaitRestart(leading); return nil })
 	r.keepLeads(leading)
 	_ = rest.Wait() // nil
 	stopNode()
-	if err := node.Wait(); err != nil || !r.again.Load() {
+	if err := node.Wait(); err != nil || !r.MustRestart() {
 		return err
 	}
 	return errAgain
@@ -167,15 +158,6 @@ func (m *member) takePart(ctx context.Context) error {
 
 // errAgain ends a node that is to go on under another identity.
 var errAgain = errors.New("the cluster was recovered and is in a new epoch")
-
-// follow gives the other nodes another address when this host has another one.
-func (m *member) follow(n *cluster.Node) *advertise.Follower {
-	file := &config.Config{Raft: config.Raft{Listen: m.listen}}
-	return advertise.NewFollower(advertise.Follower{
-		Node: n, File: func() *config.Config { return file }, Log: m.log,
-		Virtual: func() []netip.Addr { return n.State().VirtualAddresses() },
-	})
-}
 
 // open opens the node. Nothing runs yet.
 func (m *member) open() (_ *store.DataDir, _ *running, err error) {
@@ -210,39 +192,28 @@ func (m *member) open() (_ *store.DataDir, _ *running, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	cache, err := data.Cache()
-	if err != nil {
-		return nil, nil, err
-	}
-	reached, err := reachedAt(id, m.listen, cache.Addresses)
-	if err != nil {
-		return nil, nil, err
-	}
 	r := &running{log: m.log, leads: make(map[string]*lead)}
 	branch := m.port.Listen(authority.ServerNames())
-	members := http.NewServeMux()
-	r.node, err = cluster.OpenNode(cluster.Options{
-		DataDir: data, Identity: id, External: external, Listener: branch, Advertise: reached, MaxLogs: maxLogs, DSCP: m.dscp,
-		Machine: m.machine, Order: r.order, Handler: audit.Requests(m.log, members),
-		Restart: func() { r.again.Store(true); (*r.restart.Load())() },
-		Log:     m.log, RaftLog: m.log,
-	})
+	file := &config.Config{Raft: config.Raft{Listen: m.listen}}
+	r.Member, err = nodes.Open(cluster.Options{
+		DataDir: data, Identity: id, External: external, Listener: branch, MaxLogs: maxLogs, DSCP: m.dscp,
+		Machine: m.machine, Order: r.order, Log: m.log,
+	}, advertise.Linux{}, func() *config.Config { return file })
 	if err != nil {
 		branch.Close()
 		return nil, nil, withHint(err)
 	}
-	branch.Know(r.node.IsMemberAt)
-	branch.FollowNames(r.node.ServerNames)
-	r.server = server.New(server.Config{
-		Node: r.node, Data: data, Host: server.Linux{}, Daemon: idleDaemon{r.groupViews}, File: noFile{}, Hints: r, Checks: noChecks,
-		Quorum: server.NewQuorumWatch(m.log), Program: m.program, Started: m.started, Log: m.log,
+	branch.Know(r.Node.IsMemberAt)
+	branch.FollowNames(r.Node.ServerNames)
+	r.Serve(server.Config{
+		Host: server.Linux{}, Daemon: idleDaemon{r.groupViews}, File: noFile{}, Hints: r, Checks: noChecks,
+		Program: m.program, Started: m.started, Log: m.log,
 	})
-	r.server.Routes(members, http.NewServeMux())
 	told, err := json.Marshal(health.NodeReport{GroupReport: health.GroupReport{Check: noChecks.Report()}, Program: m.program})
 	if err != nil {
 		panic("witness: cannot encode the health report: " + err.Error()) // plain data
 	}
-	r.node.SetHint(told)
+	r.Node.SetHint(told)
 	return data, r, nil
 }
 
@@ -263,7 +234,7 @@ func withHint(err error) error {
 // order has this witness stand for election after everybody else.
 func (r *running) order(_, lost string) []string {
 	var ids []string
-	for _, n := range r.node.State().SortedNodes() {
+	for _, n := range r.Node.State().SortedNodes() {
 		if !n.Witness && n.ID != lost {
 			ids = append(ids, n.ID)
 		}
@@ -273,7 +244,7 @@ func (r *running) order(_, lost string) []string {
 
 // Seen implements operate's hints.
 func (r *running) Seen() map[string]health.Seen {
-	reports := r.node.Reports()
+	reports := r.Node.Reports()
 	out := make([]health.Report, len(reports))
 	for i, rep := range reports {
 		out[i] = health.Report{NodeID: rep.NodeID, Raw: rep.Hint, Age: rep.Age, Offset: rep.ClockOffset, Applied: rep.Applied}
@@ -289,14 +260,14 @@ func (r *running) groups() []*lead {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var out []*lead
-	here := r.node.Groups()
+	here := r.Node.Groups()
 	for _, id := range here {
-		g := r.node.Group(id)
+		g := r.Node.Group(id)
 		if g == nil {
 			continue // it has just ended
 		}
 		if r.leads[id] == nil {
-			r.leads[id] = &lead{id: id, node: r.node, group: g, hints: r.Seen, log: r.log}
+			r.leads[id] = &lead{id: id, node: r.Node, group: g, hints: r.Seen, log: r.log}
 		}
 		out = append(out, r.leads[id])
 	}
@@ -312,7 +283,7 @@ func (r *running) groupViews() []server.GroupView {
 	var out []server.GroupView
 	for _, l := range r.groups() {
 		out = append(out, server.GroupView{
-			ID: l.id, Name: r.node.GroupName(l.id), Group: l.group, Owner: l, Kept: l,
+			ID: l.id, Name: r.Node.GroupName(l.id), Group: l.group, Owner: l, Kept: l,
 			State: l.state, Report: noChecks.Report, Apply: l.group.Apply,
 		})
 	}
@@ -324,7 +295,7 @@ func (r *running) keepLeads(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
-		changed := r.node.Changed()
+		changed := r.Node.Changed()
 		next := lookAtAll(ctx, r.groups())
 		if next == time.Second {
 			next = wait.UntilAligned(next)
@@ -354,10 +325,10 @@ func (m *member) leave(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("this witness does not vote in cluster %s: %w", m.cluster, fault)
 	case r == nil:
 		return "", fmt.Errorf("this witness does not vote in cluster %s yet", m.cluster)
-	case r.node.Removed():
+	case r.Node.Removed():
 		return "the cluster had removed it already", nil
 	}
-	done, err := r.server.LeaveCluster(ctx, api.LeaveRequest{})
+	done, err := r.Server.LeaveCluster(ctx, api.LeaveRequest{})
 	return done.Message, err
 }
 
@@ -373,12 +344,12 @@ func (m *member) status() api.WitnessCluster {
 		}
 		return out
 	}
-	s, standing := r.node.State(), r.node.Group(state.DefaultGroup).Standing()
-	out.Address, out.Groups = r.node.Advertise(), len(r.node.Groups())
+	s, standing := r.Node.State(), r.Node.Group(state.DefaultGroup).Standing()
+	out.Address, out.Groups = r.Node.Advertise(), len(r.Node.Groups())
 	for _, n := range s.SortedNodes() {
 		out.Members = append(out.Members, n.Name)
 	}
-	for nodeID, suffrage := range r.node.Suffrages() {
+	for nodeID, suffrage := range r.Node.Suffrages() {
 		if suffrage == cluster.SuffrageVoter {
 			out.Voters++
 			if nodeID == id.NodeID {
@@ -391,19 +362,19 @@ func (m *member) status() api.WitnessCluster {
 	} else if out.State == api.WitnessVotes {
 		out.State = api.WitnessNoLeader
 	}
-	if phase := r.node.Phase(); phase != "" {
+	if phase := r.Node.Phase(); phase != "" {
 		out.Faults = append(out.Faults, phase)
 	}
-	if r.node.Removed() {
+	if r.Node.Removed() {
 		out.State = api.WitnessRemoved
 	}
-	for _, f := range r.node.Findings() {
+	for _, f := range r.Node.Findings() {
 		out.Faults = append(out.Faults, f.Text+"; "+f.Hint)
 	}
-	if fault := r.node.LogFault(); fault != "" {
+	if fault := r.Node.LogFault(); fault != "" {
 		out.Faults = append(out.Faults, fault)
 	}
-	if barred := r.node.Barred(); barred != nil {
+	if barred := r.Node.Barred(); barred != nil {
 		out.State = api.WitnessFault
 	}
 	return out

@@ -61,17 +61,16 @@ func (o *Observers) alive() error {
 	return nil
 }
 
-// ServePage serves Page on metrics_listen until ctx ends. It retries if it cannot listen, because
+// ServePage serves Page at address, which is metrics_listen, until ctx ends. It retries if it cannot listen, because
 // that is no reason to stop owning addresses.
-func (o *Observers) ServePage(ctx context.Context) {
-	address := o.Listen
+func (o *Observers) ServePage(ctx context.Context, address string, listen func(string) (net.Listener, error)) {
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	if address != "" && o.Node != nil {
 		watching.Go(func() { o.watchOutages(ctx) })
 	}
 	for pause := time.Second; address != "" && ctx.Err() == nil; pause = min(2*pause, time.Minute) {
-		ln, err := net.Listen("tcp", address)
+		ln, err := listen(address)
 		if err == nil {
 			o.Log.Info("serving metrics and the status page", "listen", ln.Addr().String())
 			err = api.Serve(ctx, netutil.LimitListener(ln, maxPageConns), o.Page())

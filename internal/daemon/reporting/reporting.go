@@ -48,8 +48,7 @@ type Config struct {
 	IsVirtual func(netip.Addr) bool
 	// Witness: this node never owns.
 	Witness bool
-	// Listen is the HOST:PORT of metrics and the status page, or empty for none.
-	Listen string
+	Service systemd.Manager
 	// Timings are what the parts of the daemon measure for the metrics.
 	Timings Timings
 }
@@ -78,7 +77,7 @@ type Observers struct {
 func New(c Config) *Observers {
 	o := &Observers{Config: c, runner: script.NewExecutor()}
 	o.Hooks = hook.New(hook.Config{
-		Log: c.Log, File: c.File, Present: func() []hook.Present { return routed(c.File(), o.present(), o.Routes.Tried) }, Runner: o.runner, Started: c.Checks.Started, Say: systemd.Status,
+		Log: c.Log, File: c.File, Present: func() []hook.Present { return routed(c.File(), o.present(), o.Routes.Tried) }, Runner: o.runner, Started: c.Checks.Started, Say: c.Service.Status,
 		Path: filepath.Join(c.DataDir, hooksFile),
 	})
 	if !c.Witness {

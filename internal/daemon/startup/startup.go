@@ -3,40 +3,41 @@ package startup
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/verdict"
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/sys/systemd"
 )
 
 // A Waiting serves the control socket in place of a daemon that cannot start yet.
 type Waiting struct {
-	log  *slog.Logger
-	stop context.CancelFunc
-	all  sync.WaitGroup
+	log     *slog.Logger
+	service systemd.Manager
+	stop    context.CancelFunc
+	all     sync.WaitGroup
 
 	mu     sync.Mutex
 	status api.Status
 }
 
 // New starts to serve the control socket.
-func New(s configfile.Settings, log *slog.Logger) *Waiting {
+func New(s configfile.Settings, log *slog.Logger, service systemd.Manager, listen func(config.Raft, *slog.Logger) (net.Listener, error)) *Waiting {
 	r := s.Raft()
 	ctx, stop := context.WithCancel(context.Background())
-	w := &Waiting{log: log, stop: stop, status: api.Status{
+	w := &Waiting{log: log, service: service, stop: stop, status: api.Status{
 		API: api.Version, Program: s.Program, Node: api.Self{Name: r.NodeID, Started: time.Now().Format(time.RFC3339)},
 	}}
-	ln, err := configfile.ListenSocket(r, log)
+	ln, err := listen(r, log)
 	if err != nil {
 		log.Warn("cannot serve the control socket while waiting to start", "error", err)
 		return w
@@ -60,14 +61,15 @@ func (w *Waiting) now() api.Status {
 	return w.status
 }
 
-// Say publishes the reason for the wait. It logs each reason once.
-func (w *Waiting) Say(err error) {
+// Say publishes the reason for the wait. It logs each reason once. noCluster means that neither
+// init nor join has run.
+func (w *Waiting) Say(err error, noCluster bool) {
 	text := strings.ReplaceAll(err.Error(), "\n", "; ")
 	w.mu.Lock()
 	news := w.status.Phase != text
 	w.status.Phase = text
 	var found verdict.List
-	if errors.Is(err, store.ErrEmptyDataDir) {
+	if noCluster {
 		found.Add(verdict.NoIdentity, w.status.Node.Name, "this node is not in a cluster: %s", text)
 	}
 	verdict.Judge(&w.status, time.Now(), found)
@@ -78,7 +80,7 @@ func (w *Waiting) Say(err error) {
 			told = append(told, "hint", hint)
 		}
 		w.log.Warn("cannot start yet; retrying", told...)
-		systemd.Waiting(fmt.Sprintf("cannot start yet: %s", text))
+		w.service.Waiting(fmt.Sprintf("cannot start yet: %s", text))
 	}
 }
 

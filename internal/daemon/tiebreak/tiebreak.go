@@ -50,7 +50,11 @@ type Config struct {
 	Owners    Owners
 	Links     func() []vip.Link
 	IsVirtual func(netip.Addr) bool
-	// Network and Register, if not nil, replace the kernel and the drivers. The simulation sets them.
+	Env
+}
+
+// An Env replaces the kernel and the register drivers in a simulation. Nil means the real ones.
+type Env struct {
 	Network  lan.Network
 	Register pair.Register
 }

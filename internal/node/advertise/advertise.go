@@ -31,8 +31,8 @@ func Listen(id store.Identity, c *config.Config) string {
 // address towards one of peers (HOST:PORT), then an address in the subnet of a virtual address,
 // then the first. It never returns one of vips or an address that is about to expire. If there is
 // no better address, the previous choice stays.
-func Address(id store.Identity, c *config.Config, peers []string, vips []netip.Addr) (string, error) {
-	address, err := chooseAdvertised(id, c, peers, vips)
+func Address(machine Host, id store.Identity, c *config.Config, peers []string, vips []netip.Addr) (string, error) {
+	address, err := chooseAdvertised(machine, id, c, peers, vips)
 	if err == nil {
 		if err := state.CheckAddress(address); err != nil {
 			return "", fmt.Errorf("advertise: %w", err)
@@ -41,13 +41,13 @@ func Address(id store.Identity, c *config.Config, peers []string, vips []netip.A
 	return address, err
 }
 
-func chooseAdvertised(id store.Identity, c *config.Config, peers []string, vips []netip.Addr) (string, error) {
+func chooseAdvertised(machine Host, id store.Identity, c *config.Config, peers []string, vips []netip.Addr) (string, error) {
 	listen := Listen(id, c)
 	host, port, err := net.SplitHostPort(listen)
 	if err != nil {
 		return "", fmt.Errorf("listen %s: %w", listen, err)
 	}
-	own, err := hostAddresses()
+	own, err := hostAddresses(machine)
 	if err != nil {
 		return "", err
 	}
@@ -77,7 +77,7 @@ func chooseAdvertised(id store.Identity, c *config.Config, peers []string, vips 
 		}
 	}
 	for _, peer := range peers {
-		if source, ok := sourceTowards(peer); ok {
+		if source, ok := machine.SourceTowards(peer); ok {
 			if a, ok := here.longestLived(source); ok {
 				return net.JoinHostPort(a.String(), port), nil
 			}
@@ -103,9 +103,7 @@ func notVirtual(address string, vips []netip.Addr) error {
 		"give an address that stays with this node, with advertise in the raft block or --advertise HOST")
 }
 
-// sourceTowards returns the address that this host would use to reach another:
-// the kernel's routing decision, for which nothing is sent.
-func sourceTowards(address string) (netip.Addr, bool) {
+func (Linux) SourceTowards(address string) (netip.Addr, bool) {
 	conn, err := net.DialTimeout("udp", address, time.Second) // a name has to be looked up
 	if err != nil {
 		return netip.Addr{}, false

@@ -71,7 +71,7 @@ func TestAdvertiseIsNeverVirtual(t *testing.T) {
 		{"advertise names another than listen", store.Identity{}, config.Raft{Listen: "10.0.0.50:7355", Advertise: "10.0.0.11"}, "10.0.0.11:7355"},
 		{"a name is not looked up", store.Identity{}, config.Raft{Advertise: "n1.example"}, "n1.example:7355"},
 	} {
-		got, err := Address(tt.id, &config.Config{Raft: tt.raft}, nil, vips)
+		got, err := Address(Linux{}, tt.id, &config.Config{Raft: tt.raft}, nil, vips)
 		if tt.want == "" && err == nil || tt.want != "" && (err != nil || got != tt.want) {
 			t.Errorf("%s: %q, %v; want %q", tt.name, got, err, tt.want)
 		}

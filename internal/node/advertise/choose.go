@@ -91,7 +91,7 @@ func (s addresses) best() (netip.Addr, error) {
 }
 
 // Local tells whether HOST or HOST:PORT is an address that this host has now.
-func Local(address string) bool {
-	own, err := hostAddresses()
+func Local(host Host, address string) bool {
+	own, err := hostAddresses(host)
 	return err == nil && addresses{own: own}.has(WithPort(address))
 }

@@ -40,6 +40,7 @@ type Node interface {
 // A Follower advertises a new address when the current one is no longer usable.
 type Follower struct {
 	Node Node
+	Host Host
 	// File is the node's file as last read, Virtual the virtual addresses.
 	File    func() *config.Config
 	Virtual func() []netip.Addr
@@ -95,7 +96,7 @@ func (f *Follower) Run(ctx context.Context) {
 
 func (f *Follower) watch(ctx context.Context) {
 	for ctx.Err() == nil {
-		if err := Watch(ctx, f.Look); err != nil {
+		if err := f.Host.Watch(ctx, f.Look); err != nil {
 			f.Log.Debug("cannot follow this host's addresses", "error", err)
 			select {
 			case <-time.After(pollInterval):
@@ -108,7 +109,7 @@ func (f *Follower) watch(ctx context.Context) {
 
 // follow checks the addresses once and returns when to check again, or 0.
 func (f *Follower) follow() (again time.Duration) {
-	has, err := Has()
+	has, err := allAddresses(f.Host)
 	if err != nil {
 		f.logFailure(err)
 		return 0
@@ -116,7 +117,7 @@ func (f *Follower) follow() (again time.Duration) {
 	f.Node.LeftAddresses(func(ip netip.Addr) bool { return has[ip] })
 	id, present, c := f.Node.Self(), f.Node.Advertise(), f.File()
 	id.Chosen = present
-	next, err := Address(id, c, f.Node.Reached(), f.Virtual())
+	next, err := Address(f.Host, id, c, f.Node.Reached(), f.Virtual())
 	f.logFailure(err)
 	if err != nil || next == present {
 		f.gone = time.Time{}

@@ -25,11 +25,24 @@ type hostAddress struct {
 	preferred uint32
 }
 
-func listAddresses() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) }
+// A Host has the addresses of a machine.
+type Host interface {
+	List() ([]netlink.Addr, error)
+	// Watch calls changed, one call at a time, whenever addresses have come, gone or been deprecated.
+	// It returns nil when ctx ends, and an error when it can no longer see changes.
+	Watch(ctx context.Context, changed func()) error
+	// SourceTowards returns the address from which the machine would reach HOST:PORT. It sends nothing.
+	SourceTowards(address string) (netip.Addr, bool)
+}
+
+// Linux is the real Host.
+type Linux struct{}
+
+func (Linux) List() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) }
 
 // hostAddresses lists what others could reach this machine at.
-func hostAddresses() ([]hostAddress, error) {
-	all, err := nldump.Addresses(listAddresses)
+func hostAddresses(host Host) ([]hostAddress, error) {
+	all, err := nldump.Addresses(host.List)
 	if err != nil {
 		return nil, fmt.Errorf("list addresses: %w", err)
 	}
@@ -55,9 +68,9 @@ func hostAddresses() ([]hostAddress, error) {
 	return out, nil
 }
 
-// Has lists all addresses of this machine, including those unfit for advertising.
-func Has() (map[netip.Addr]bool, error) {
-	all, err := nldump.Addresses(listAddresses)
+// allAddresses lists all addresses of this machine, including those unfit for advertising.
+func allAddresses(host Host) (map[netip.Addr]bool, error) {
+	all, err := nldump.Addresses(host.List)
 	if err != nil {
 		return nil, fmt.Errorf("list addresses: %w", err)
 	}
@@ -70,10 +83,7 @@ func Has() (map[netip.Addr]bool, error) {
 	return out, nil
 }
 
-// Watch calls changed, one call at a time, whenever addresses of this machine have come,
-// gone or been deprecated, until ctx ends (it then returns nil) or changes can no more
-// be seen.
-func Watch(ctx context.Context, changed func()) error {
+func (Linux) Watch(ctx context.Context, changed func()) error {
 	updates, done := make(chan netlink.AddrUpdate, 64), make(chan struct{})
 	var failure error
 	if err := netlink.AddrSubscribeWithOptions(updates, done, netlink.AddrSubscribeOptions{ErrorCallback: func(err error) { failure = err }}); err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
 // Defaults of the global flags.
@@ -38,6 +39,8 @@ type Settings struct {
 	Program string
 	// Stage is the step of a migration at which the file is read.
 	Stage config.Stage
+	// Files, if not nil, replaces this machine's files and the checks against this machine.
+	Files *config.Options
 }
 
 // A ConfigError lists all errors of a configuration file.
@@ -64,7 +67,12 @@ func (s Settings) LoadConfig() (c *config.Config, path string, err error) {
 }
 
 func (s Settings) options() config.Options {
-	return config.System(config.Options{ConfigID: s.ConfigID, AllIncludes: s.AllIncludes, Witness: s.Witness, Stage: s.Stage})
+	o := config.System(config.Options{FS: syntax.OS()})
+	if s.Files != nil {
+		o = *s.Files
+	}
+	o.ConfigID, o.AllIncludes, o.Witness, o.Stage = s.ConfigID, s.AllIncludes, s.Witness, s.Stage
+	return o
 }
 
 // load is LoadConfig that also returns the files read. With mayCome, items that the machine lacks
@@ -81,8 +89,8 @@ func (s Settings) load(mayCome bool) (c *config.Config, path string, read Snapsh
 			return s.override(config.Default(host)), "", read, nil
 		}
 	}
-	files := newRecorder(path)
 	options := s.options()
+	files := newRecorder(options.FS, path)
 	options.FS, options.MayCome = files, mayCome
 	c, diags := config.Load(path, options)
 	if config.HasErrors(diags) || c == nil {

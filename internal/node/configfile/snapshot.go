@@ -27,8 +27,8 @@ type recorder struct {
 	Snapshot
 }
 
-func newRecorder(path string) *recorder {
-	return &recorder{syntax.OS(), Snapshot{Path: path, At: time.Now().Round(time.Second), Files: map[string]string{}, Globs: map[string][]string{}}}
+func newRecorder(files syntax.FileSystem, path string) *recorder {
+	return &recorder{files, Snapshot{Path: path, At: time.Now().Round(time.Second), Files: map[string]string{}, Globs: map[string][]string{}}}
 }
 
 func (r *recorder) ReadFile(name string) ([]byte, error) {

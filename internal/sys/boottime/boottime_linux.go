@@ -12,6 +12,9 @@ import (
 // than the monotonic clock of package time, goes on while the machine is
 // suspended (clock_gettime(2)).
 func Now() time.Duration {
+	if now, ok := Virtual(); ok {
+		return now
+	}
 	var ts unix.Timespec
 	// A raw system call, because it never blocks. An ordinary one would wake the Go scheduler's
 	// monitor thread in an idle process.
@@ -23,3 +26,7 @@ func Now() time.Duration {
 	}
 	return time.Duration(ts.Nano())
 }
+
+// Virtual returns the time of a goroutine that runs in virtual time. Only the tests that run whole
+// daemons replace it, before they start any goroutine.
+var Virtual = func() (now time.Duration, ok bool) { return 0, false }

@@ -41,7 +41,7 @@ func Pause(ctx context.Context, log *slog.Logger) {
 	for {
 		select {
 		case <-feed.C:
-			Alive()
+			Socket{}.Alive()
 		case <-end:
 			return
 		case <-ctx.Done():
@@ -68,7 +68,7 @@ func forgetFailures() {
 // failures returns the path of the failure counter, which survives a restart of the service. It
 // returns "" if no service manager restarts the daemon.
 func failures() string {
-	if dir := os.Getenv("RUNTIME_DIRECTORY"); dir != "" && Listens() {
+	if dir := os.Getenv("RUNTIME_DIRECTORY"); dir != "" && listens() {
 		return filepath.Join(dir, failuresFile)
 	}
 	return ""

@@ -31,7 +31,7 @@ func TestPause(t *testing.T) {
 		if got := fail(stopped); got != 0 {
 			t.Errorf("asked to end: after %v", got)
 		}
-		Ready()
+		Socket{}.Ready()
 		if got := fail(context.Background()); got != 0 {
 			t.Errorf("after it has worked: %v", got)
 		}

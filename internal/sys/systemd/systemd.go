@@ -12,23 +12,40 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Ready, Reloading and Stopping report the daemon's state. They ignore errors, which only mean that
-// no service manager is listening.
-func Ready() {
+// A Manager receives the daemon's state.
+type Manager interface {
+	Ready()
+	Reloading()
+	Stopping()
+	// Alive feeds the watchdog once. It is for times when no ownership loop is running.
+	Alive()
+	// Status sets the line that "systemctl status" shows.
+	Status(text string)
+	// Waiting reports the daemon as started, with the reason that it cannot work yet, so that
+	// "systemctl start" does not block.
+	Waiting(text string)
+	// Listens reports whether a service manager has started this process.
+	Listens() bool
+}
+
+// Socket is the Manager at NOTIFY_SOCKET. It ignores errors, which only mean that no service
+// manager is listening.
+type Socket struct{}
+
+func (Socket) Ready() {
 	shown.Lock()
 	defer shown.Unlock()
 	notify(sd.SdNotifyReady + "\nSTATUS=" + shown.text)
 	forgetFailures()
 }
 
-func Reloading() { notify(sd.SdNotifyReloading) }
-func Stopping()  { notify(sd.SdNotifyStopping) }
+func (Socket) Reloading()          { notify(sd.SdNotifyReloading) }
+func (Socket) Stopping()           { notify(sd.SdNotifyStopping) }
+func (Socket) Alive()              { notify(sd.SdNotifyWatchdog) }
+func (Socket) Waiting(text string) { notify(sd.SdNotifyReady + "\nSTATUS=" + text) }
+func (Socket) Listens() bool       { return listens() }
 
-// Alive feeds the watchdog once. It is for times when no ownership loop is running.
-func Alive() { notify(sd.SdNotifyWatchdog) }
-
-// Status is a line that "systemctl status" shows.
-func Status(text string) {
+func (Socket) Status(text string) {
 	shown.Lock()
 	defer shown.Unlock()
 	shown.text = text
@@ -42,12 +59,7 @@ var shown struct {
 	text string
 }
 
-// Waiting reports the daemon as started, with the reason that it cannot work yet, so that
-// "systemctl start" does not block.
-func Waiting(text string) { notify(sd.SdNotifyReady + "\nSTATUS=" + text) }
-
-// Listens tells whether a service manager has started this process and wants to know how it is.
-func Listens() bool { return os.Getenv("NOTIFY_SOCKET") != "" }
+func listens() bool { return os.Getenv("NOTIFY_SOCKET") != "" }
 
 // notifyTimeout bounds the wait for a service manager whose queue is full.
 const notifyTimeout = 5 * time.Second
@@ -57,7 +69,7 @@ func notify(state string) { _ = send(state, 0) }
 // send sends one notification (sd_notify(3)). The library's function can neither time out nor
 // decline to wait. With the flag unix.MSG_DONTWAIT a full queue is an error.
 func send(state string, flags int) error {
-	if !Listens() {
+	if !listens() {
 		return nil
 	}
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)

@@ -221,20 +221,22 @@ func TestLayersOfCluster(t *testing.T) {
 		{"cluster/port", "cluster/group", "what carries messages does not know what is in them"},
 	}
 	groups := []string{
-		"cluster",                     // opens them
-		"internal/owner",              // owns by their lease
-		"internal/server",             // tells operators of it, and asks the members; TestGrants holds it to that
-		"internal/daemon/grouprunner", // builds the owner of each group
-		"internal/daemon/reporting",   // tells observers what operators are told; TestGrants holds it to that
-		"internal/daemon/tiebreak",    // builds the tie-breakers of a pair, and has no gate: TestGrants
-		"internal/daemon",             // joins the parts
-		"internal/witness",            // hands over what it is elected to lead, and has no gate: TestGrants
-		"internal/cli",                // wires the daemon up
-		"cmd/raftvip",                 // calls internal/cli
-		"internal/lab/e2e",            // test code: looks at the whole product
-		"internal/lab/cmd/chaos",      // test code: the same, beside keepalived
-		"internal/lab/trial",          // test code: the trials of that
-		"internal/lab/cmd/sim",        // test code: joins the parts as the daemon does
+		"cluster",                      // opens them
+		"internal/owner",               // owns by their lease
+		"internal/server",              // tells operators of it, and asks the members; TestGrants holds it to that
+		"internal/daemon/grouprunner",  // builds the owner of each group
+		"internal/daemon/reporting",    // tells observers what operators are told; TestGrants holds it to that
+		"internal/daemon/tiebreak",     // builds the tie-breakers of a pair, and has no gate: TestGrants
+		"internal/daemon",              // joins the parts
+		"internal/daemon/member",       // opens a node and its API server, and has no gate: TestGrants
+		"internal/witness",             // hands over what it is elected to lead, and has no gate: TestGrants
+		"internal/cli",                 // wires the daemon up
+		"cmd/raftvip",                  // calls internal/cli
+		"internal/lab/e2e",             // test code: looks at the whole product
+		"internal/lab/cmd/chaos",       // test code: the same, beside keepalived
+		"internal/lab/trial",           // test code: the trials of that
+		"internal/lab/cmd/sim",         // test code: runs whole daemons
+		"internal/testutil/daemontest", // test code: the same
 	}
 	for _, p := range list(t) {
 		all := append(slices.Clone(p.deps), p.tests...)
@@ -254,19 +256,21 @@ func TestLayersOfCluster(t *testing.T) {
 func TestOwnerJoinsBoth(t *testing.T) {
 	const reason = "authority flows one way, from the lease to the addresses, in one place that can be read"
 	exempt := []string{
-		"internal/owner",              // joins them
-		"internal/server",             // tells operators of both; TestGrants holds it to that
-		"internal/daemon/grouprunner", // builds the owner of each group
-		"internal/daemon/reporting",   // tells observers what operators are told; TestGrants holds it to that
-		"internal/daemon/tiebreak",    // builds the tie-breakers of a pair, and has no gate: TestGrants
-		"internal/daemon",             // joins the parts
-		"internal/witness",            // tells operators that it has no address
-		"internal/cli",                // wires the daemon up, and cleans addresses up without it
-		"cmd/raftvip",                 // calls internal/cli
-		"internal/lab/e2e",            // test code: looks at the whole product
-		"internal/lab/cmd/chaos",      // test code: the same, beside keepalived
-		"internal/lab/trial",          // test code: the trials of that
-		"internal/lab/cmd/sim",        // test code: joins the parts as the daemon does
+		"internal/owner",               // joins them
+		"internal/server",              // tells operators of both; TestGrants holds it to that
+		"internal/daemon/grouprunner",  // builds the owner of each group
+		"internal/daemon/reporting",    // tells observers what operators are told; TestGrants holds it to that
+		"internal/daemon/tiebreak",     // builds the tie-breakers of a pair, and has no gate: TestGrants
+		"internal/daemon",              // joins the parts
+		"internal/daemon/member",       // opens a node and its API server, and has no gate: TestGrants
+		"internal/witness",             // tells operators that it has no address
+		"internal/cli",                 // wires the daemon up, and cleans addresses up without it
+		"cmd/raftvip",                  // calls internal/cli
+		"internal/lab/e2e",             // test code: looks at the whole product
+		"internal/lab/cmd/chaos",       // test code: the same, beside keepalived
+		"internal/lab/trial",           // test code: the trials of that
+		"internal/lab/cmd/sim",         // test code: runs whole daemons
+		"internal/testutil/daemontest", // test code: the same
 	}
 	for _, p := range list(t) {
 		if among(p.path, exempt) {
@@ -323,19 +327,19 @@ func TestWhoImports(t *testing.T) {
 		"internal/owner/gates":        {[]string{"internal/vrrp", "internal/daemon/grouprunner"}, "whoever has the gates of a group can renew its deadline"},
 		"internal/pair":               {[]string{"cluster", "cluster/group", "internal/pair/lan", "internal/daemon/tiebreak"}, "whoever has the Vote can grant the third vote, and a lease from the LAN"},
 		"internal/node/health":        {[]string{"internal/server", "internal/daemon/grouprunner", "internal/daemon", "internal/witness"}, "hints are advice: they reach the owner as what the policy makes of them"},
-		"internal/placement":          {[]string{"internal/dataplane", "internal/node/configfile", "internal/vrrp", "internal/daemon/grouprunner", "internal/server", "internal/daemon", "internal/cli", "internal/cli/migrate"}, "the owner is given addresses, not where they come from"},
+		"internal/placement":          {[]string{"internal/dataplane", "internal/node/configfile", "internal/vrrp", "internal/daemon/grouprunner", "internal/daemon/member", "internal/server", "internal/daemon", "internal/cli", "internal/cli/migrate"}, "the owner is given addresses, not where they come from"},
 		"internal/vrrp":               {[]string{"internal/server", "internal/daemon/grouprunner", "internal/daemon"}, "the owner asks for consent, and does not know whose"},
 		"internal/dataplane":          {[]string{"internal/daemon/grouprunner", "internal/daemon", "internal/cli"}, "whoever holds the kernel can put an address on it"},
 		"internal/hook":               {[]string{"internal/daemon/reporting", "internal/monitor/dump"}, "observers are given what is, in one place"},
 		"internal/daemon/grouprunner": {[]string{"internal/daemon/reporting", "internal/daemon"}, "what owns is asked by operators through what they are given of it"},
 		"internal/node/configfile":    {[]string{"internal/daemon/startup", "internal/daemon", "internal/cli", "internal/cli/migrate"}, "the parts are given what the file says, not how it is read"},
 		"internal/sys/systemd":        {[]string{"internal/daemon/startup", "internal/daemon/reporting", "internal/daemon", "internal/cli"}, "only what knows how the daemon is tells the service manager"},
-		"internal/server":             {[]string{"internal/daemon/reporting", "internal/daemon", "internal/witness", "internal/cli"}, "nothing depends on what operators ask"},
+		"internal/server":             {[]string{"internal/daemon/reporting", "internal/daemon/member", "internal/daemon", "internal/witness", "internal/cli"}, "nothing depends on what operators ask"},
 		"internal/daemon":             {[]string{"internal/cli"}, "nothing depends on how the parts are joined"},
 		"internal/witness":            {[]string{"internal/cli"}, "nothing depends on how the parts are joined"},
 	} {
 		for _, p := range all {
-			if p.path == room || within(p.path, "internal/lab/e2e") || within(p.path, "internal/lab/cmd/chaos") || p.path == "internal/lab/trial" || p.path == "internal/lab/cmd/sim" {
+			if p.path == room || within(p.path, "internal/lab/e2e") || within(p.path, "internal/lab/cmd/chaos") || p.path == "internal/lab/trial" || p.path == "internal/lab/cmd/sim" || p.path == "internal/testutil/daemontest" {
 				continue
 			}
 			if slices.Contains(slices.Concat(p.uses, p.tests), module+room) && !slices.Contains(rule.by, p.path) {

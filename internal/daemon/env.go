@@ -1,0 +1,74 @@
+package daemon
+
+import (
+	"context"
+	"log/slog"
+	"net"
+
+	"github.com/raftvip/raftvip/internal/check"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/daemon/tiebreak"
+	"github.com/raftvip/raftvip/internal/dataplane"
+	"github.com/raftvip/raftvip/internal/machine"
+	"github.com/raftvip/raftvip/internal/node/advertise"
+	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/node/keepalived"
+	"github.com/raftvip/raftvip/internal/server"
+	"github.com/raftvip/raftvip/internal/sys/systemd"
+)
+
+// An Env is everything through which a daemon touches its machine, apart from the paths that its
+// configuration names: the data directory, certificates and scripts. Linux returns the real one,
+// and internal/testutil/daemontest a simulated one.
+type Env struct {
+	Log       *slog.Logger
+	Machine   Machine
+	Network   Network
+	Addresses advertise.Host
+	Inspector server.Host
+	Service   systemd.Manager
+
+	// For the fields below, the zero value means the real machine.
+	Files    *config.Options
+	Tracked  check.LinkSource
+	Tiebreak tiebreak.Env
+}
+
+// A Machine has a daemon's kernel, identity and neighbouring processes.
+type Machine interface {
+	OpenKernel(dataplane.Config) (*dataplane.Kernel, error)
+	Facts() machine.Facts
+	Platform() machine.Platform
+	Keepalived() []keepalived.Process
+}
+
+// A Network has a daemon's stream sockets.
+type Network interface {
+	// Port returns the node's port, or nil if the cluster node opens it itself.
+	Port() net.Listener
+	Dial(ctx context.Context, d *net.Dialer, network, address string) (net.Conn, error)
+	ListenControl(config.Raft, *slog.Logger) (net.Listener, error)
+	ListenPage(address string) (net.Listener, error)
+}
+
+// Linux returns the Env of this machine.
+func Linux(log *slog.Logger) Env {
+	return Env{Log: log, Machine: linux{}, Network: linux{}, Addresses: advertise.Linux{}, Inspector: server.Linux{}, Service: systemd.Socket{}}
+}
+
+type linux struct{}
+
+func (linux) OpenKernel(c dataplane.Config) (*dataplane.Kernel, error) { return dataplane.Open(c) }
+func (linux) Facts() machine.Facts                                     { return machine.Read() }
+func (linux) Platform() machine.Platform                               { return machine.OnPlatform() }
+func (linux) Keepalived() []keepalived.Process                         { return keepalived.Find() }
+func (linux) Port() net.Listener                                       { return nil }
+func (linux) ListenPage(address string) (net.Listener, error)          { return net.Listen("tcp", address) }
+
+func (linux) Dial(ctx context.Context, d *net.Dialer, network, address string) (net.Conn, error) {
+	return d.DialContext(ctx, network, address)
+}
+
+func (linux) ListenControl(r config.Raft, log *slog.Logger) (net.Listener, error) {
+	return configfile.ListenSocket(r, log)
+}
