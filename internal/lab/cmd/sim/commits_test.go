@@ -28,8 +28,8 @@ type groupVersion struct {
 // write has every node write to each group that it believes to lead. It does not wait.
 func (w *world) write() {
 	for _, n := range w.nodes {
-		for _, id := range n.cluster.Groups() {
-			if g := n.cluster.Group(id); g != nil && !n.listener.closed {
+		for _, id := range n.Node().Groups() {
+			if g := n.Node().Group(id); g != nil && n.Running() {
 				w.compareState(n, g)
 				go w.commit(n, g)
 			}
@@ -44,11 +44,11 @@ func (w *world) commit(n *node, g *group.Group) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	had, acknowledged := g.State().Version, w.commits.acknowledged[g.Name()]
-	if g.Apply(ctx, state.Command{Note: &state.NoteCommand{Group: g.Name(), To: n.name, Note: fmt.Sprint(w.step)}}) != nil {
+	if g.Apply(ctx, state.Command{Note: &state.NoteCommand{Group: g.Name(), To: n.Name, Note: fmt.Sprint(w.step)}}) != nil {
 		return // nothing was promised
 	}
 	if had < acknowledged {
-		w.fail("P4: %s has committed in %s on top of version %d, although %d was acknowledged", n.name, g.Name(), had, acknowledged)
+		w.fail("P4: %s has committed in %s on top of version %d, although %d was acknowledged", n.Name, g.Name(), had, acknowledged)
 	}
 	w.commits.count++
 	w.commits.acknowledged[g.Name()] = max(w.commits.acknowledged[g.Name()], g.State().Version)
@@ -61,6 +61,6 @@ func (w *world) compareState(n *node, g *group.Group) {
 	if first, seen := w.commits.states[at]; !seen {
 		w.commits.states[at] = s
 	} else if s.Version > 0 && first != s && !sameBytes(first, s) {
-		w.fail("P4: %s has another state of %s at version %d than was seen before", n.name, at.group, at.version)
+		w.fail("P4: %s has another state of %s at version %d than was seen before", n.Name, at.group, at.version)
 	}
 }

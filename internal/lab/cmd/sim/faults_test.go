@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/internal/placement"
+	"github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
 
 // A fault is done to a node, which has one at a time.
@@ -22,18 +22,18 @@ type fault struct {
 }
 
 var faults = []fault{
-	{"kill -9", true, func(_ *world, n *node) func() { n.kill(); return n.start }},
-	{"SIGTERM", true, func(_ *world, n *node) func() { n.term(); return n.start }},
+	{"kill -9", true, func(_ *world, n *node) func() { n.Kill(); return n.start }},
+	{"SIGTERM", true, func(_ *world, n *node) func() { n.Terminate(); return n.start }},
 	{"power loss", true, powerLoss},
 	{"power loss in a write", true, powerLossInWrite},
-	{"stall", true, stall},
-	{"partition", true, (*world).isolate},
-	{"mute", true, func(w *world, n *node) func() { out, _ := w.directions(n); return w.net.cut(out...) }},
-	{"deaf", true, func(w *world, n *node) func() { _, in := w.directions(n); return w.net.cut(in...) }},
+	{"stall", true, func(_ *world, n *node) func() { return n.Stall() }},
+	{"partition", true, func(_ *world, n *node) func() { return n.Isolate() }},
+	{"mute", true, func(w *world, n *node) func() { out, _ := n.Directions(); return w.Net.Cut(out...) }},
+	{"deaf", true, func(w *world, n *node) func() { _, in := n.Directions(); return w.Net.Cut(in...) }},
 	{"slow links", false, slowLinks},
-	{"datagrams blocked", false, badDatagrams(weather{lost: 100})},
-	{"datagrams lost, repeated and late", false, badDatagrams(weather{lost: 40, repeated: 30, late: 50})},
-	{"connections reset", false, func(w *world, n *node) func() { w.net.reset(n.ip); return nil }},
+	{"datagrams blocked", false, badDatagrams(daemontest.Weather{Lost: 100})},
+	{"datagrams lost, repeated and late", false, badDatagrams(daemontest.Weather{Lost: 40, Repeated: 30, Late: 50})},
+	{"connections reset", false, func(w *world, n *node) func() { w.Net.Reset(n.IP); return nil }},
 	{"check in fault", true, func(_ *world, n *node) func() { return n.lose("backend") }},
 	{"check with a weight", false, func(_ *world, n *node) func() { n.penalty = uplinkWeight; return n.lose("uplink") }},
 	{"check in fault, log blocked", true, faultWithBlockedLog},
@@ -42,37 +42,35 @@ var faults = []fault{
 	{"ownership", false, changeOwnership},
 }
 
-func (w *world) directions(n *node) (out, in []direction) {
-	if *asPair {
-		out, in = []direction{{n.ip, router}}, []direction{{router, n.ip}}
-	}
-	for _, other := range w.nodes {
-		out, in = append(out, direction{n.ip, other.ip}), append(in, direction{other.ip, n.ip})
-	}
-	return out, in
-}
+// fairWeather prevails without a fault, so that every other fault meets some bad datagrams.
+var fairWeather = daemontest.Weather{Lost: 2, Repeated: 2, Late: 2}
 
-func (w *world) isolate(n *node) func() { return w.net.cut(slices.Concat(w.directions(n))...) }
+// badDatagrams returns a fault of the datagrams that a node sends, receives, or both.
+func badDatagrams(bad daemontest.Weather) func(*world, *node) func() {
+	return func(w *world, n *node) func() {
+		out, in := n.Directions()
+		return w.Net.SetWeather(bad, [][]daemontest.Direction{out, in, slices.Concat(out, in)}[w.r.IntN(3)]...)
+	}
+}
 
 func (n *node) lose(link string) func() {
-	n.tracked.Set(link, false)
-	return func() { n.tracked.Set(link, true) }
+	n.Tracked.Set(link, false)
+	return func() { n.Tracked.Set(link, true) }
 }
 
-func powerLoss(w *world, n *node) func() {
-	plugIn := w.isolate(n)
-	n.kill()
-	n.kernel.powerOff()
-	return func() { plugIn(); n.start() }
+func powerLoss(_ *world, n *node) func() {
+	boot := n.PowerOff()
+	return func() { n.loaded = n.file(); boot() }
 }
 
 // powerLossInWrite has the last entry of each group that the node leads reach the last node only,
 // which may be a witness, or the node itself.
 func powerLossInWrite(w *world, n *node) func() {
-	out, _ := w.directions(n)
-	defer w.net.cut(out[:len(out)-1]...)()
-	for _, seat := range n.seats.All() {
-		if g := n.cluster.Group(seat.ID); g != nil {
+	out, _ := n.Directions()
+	last := w.nodes[len(w.nodes)-1].IP
+	defer w.Net.Cut(slices.DeleteFunc(out, func(d daemontest.Direction) bool { return d.To == last })...)()
+	for _, id := range n.Node().Groups() {
+		if g := n.Node().Group(id); g != nil {
 			ctx, cancel := context.WithTimeout(context.Background(), 2*time.Millisecond)
 			_ = g.Apply(ctx, state.Command{Note: &state.NoteCommand{}}) // that it is refused or lost does not matter
 			cancel()
@@ -81,25 +79,21 @@ func powerLossInWrite(w *world, n *node) func() {
 	return powerLoss(w, n)
 }
 
-// stall holds up all that a process sends, receives and asks of its kernel, and lets it through
-// late. Unlike under SIGSTOP its timers go on.
-func stall(w *world, n *node) func() {
-	reconnect := w.isolate(n)
-	n.kernel.thawed = make(chan struct{})
-	return func() { close(n.kernel.thawed); n.kernel.thawed = nil; reconnect() }
-}
-
 func slowLinks(w *world, n *node) func() {
-	out, _ := w.directions(n)
+	out, _ := n.Directions()
 	for _, d := range out {
-		w.net.delays[d] = w.upTo(heartbeat / 5)
+		w.Net.Delay(d, w.upTo(heartbeat/5))
 	}
-	return func() { clear(w.net.delays) }
+	return func() {
+		for _, d := range out {
+			w.Net.Delay(d, 0)
+		}
+	}
 }
 
 func drain(w *world, n *node) func() {
 	set := func(drained bool) {
-		w.propose(state.Command{Drain: &state.DrainCommand{NodeID: n.cluster.Self().NodeID, Drained: drained}})
+		w.propose(state.Command{Drain: &state.DrainCommand{NodeID: n.Node().Self().NodeID, Drained: drained}})
 	}
 	set(true)
 	return func() { set(false) }
@@ -108,7 +102,7 @@ func drain(w *world, n *node) func() {
 func changeOwnership(w *world, n *node) func() {
 	w.ownership = map[string]string{"together": "separate", "separate": "together"}[w.ownership]
 	w.reconfigure()
-	w.propose(state.Command{Configure: &state.Configuration{Instances: placement.InstancesOf(n.file)}})
+	w.propose(state.Command{Configure: &state.Configuration{Instances: n.instances()}})
 	return nil
 }
 
@@ -148,8 +142,8 @@ func (w *world) apply(c state.Command) error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	for _, n := range w.nodes {
-		if n.kernel.thawed == nil && !n.listener.closed && n.cluster.Group(state.DefaultGroup).Standing().Leading {
-			return n.cluster.Apply(ctx, c)
+		if !n.Stalled() && n.Running() && n.Node().Group(state.DefaultGroup).Standing().Leading {
+			return n.Node().Apply(ctx, c)
 		}
 	}
 	return errors.New("no leader")

@@ -43,11 +43,11 @@ const hiddenShare = 5
 func (w *world) hiddenRound(all []fault) {
 	n, f := w.nodes[w.r.IntN(len(w.nodes))], all[w.r.IntN(len(all))]
 	w.step++
-	w.say("fault %d: %s, %s", w.step, f.name, n.name)
+	w.Say("fault %d: %s, %s", w.step, f.name, n.Name)
 	n.unfit = f.unfit
 	heal := f.inject(w, n)
 	w.checkSurvival(n, hiddenNoticed)
-	w.say("healed: %s, %s", f.name, n.name)
+	w.Say("healed: %s, %s", f.name, n.Name)
 	heal()
 	n.unfit = false
 }
@@ -88,7 +88,7 @@ func (w *world) useDisk(fd int, sync bool) error {
 		}
 		path, err := os.Readlink(fmt.Sprint("/proc/self/fd/", fd))
 		switch {
-		case err != nil || !strings.HasPrefix(path, n.dir):
+		case err != nil || !strings.HasPrefix(path, n.Dir):
 		case n.disk.readOnly:
 			return syscall.EROFS
 		case sync:
@@ -118,39 +118,40 @@ func faultWithBlockedLog(w *world, n *node) func() {
 }
 
 func cutOneLink(w *world, n *node) func() {
-	d := direction{n.ip, w.anyBut(n).ip}
-	return w.net.cut(d, d.reverse())
+	return n.CutFrom(w.anyBut(n).Machine)
 }
+
+// blockTCP leaves a node only its datagrams. It can then keep a lease, but cannot vote or take over.
+func blockTCP(w *world, n *node) func() { return w.Net.CutStreams(slices.Concat(n.Directions())...) }
 
 // rollBack restores a snapshot of the node's disk, since which only one group has written. The
 // operator heals that by removing the node and installing it again.
 func rollBack(w *world, n *node) func() {
-	snapshot := n.dir + ".snapshot"
+	snapshot := n.Dir + ".snapshot"
 	synctest.Wait()
-	syscall.Umask(0o077) // CopyFS does not keep the modes
-	w.must(os.CopyFS(snapshot, os.DirFS(n.dir)))
-	groups := n.cluster.Groups()
+	w.must(n.CopyDir(snapshot))
+	groups := n.Node().Groups()
 	id := groups[w.r.IntN(len(groups))]
 	for _, other := range w.nodes {
-		if g := other.cluster.Group(id); g.Standing().Leading {
+		if g := other.Node().Group(id); g.Standing().Leading {
 			// The second entry tells all that the first is committed.
 			w.must(errors.Join(g.Barrier(context.Background()), g.Barrier(context.Background())))
 		}
 	}
 	time.Sleep(heartbeat)
-	n.kill()
-	<-n.ended
-	w.must(errors.Join(os.RemoveAll(n.dir), os.Rename(snapshot, n.dir)))
+	n.Kill()
+	w.must(n.Wait())
+	w.must(n.RestoreDir(snapshot))
 	n.start()
 	return func() {
-		if n.cluster.Barred() == nil {
-			w.fail("P7: the rollback of %s in group %s was not found", n.name, id)
+		if n.Node().Barred() == nil {
+			w.fail("P7: the rollback of %s in group %s was not found", n.Name, id)
 		}
-		n.kill()
-		<-n.ended
-		w.propose(state.Command{RemoveNode: new(n.cluster.Self().NodeID)})
+		n.Kill()
+		w.must(n.Wait())
+		w.propose(state.Command{RemoveNode: new(n.Node().Self().NodeID)})
 		w.await(settledWithin, w.committed)
-		n.install()
+		n.InstallPeer(n.witness)
 		n.start()
 	}
 }

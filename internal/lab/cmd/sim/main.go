@@ -1,6 +1,5 @@
-// Command sim runs whole nodes through random faults in virtual time. The cluster, TLS port, disks,
-// group runners, policy, checks and keeper are those of the daemon; network and kernels are in
-// memory. The simulation itself is this package's test with the tag sim.
+// Command sim runs whole daemons through random faults in virtual time, on the simulated machines of
+// internal/testutil/daemontest. The simulation itself is this package's test with the tag sim.
 //
 // It is compiled with a deterministic Go runtime, so a seed replays exactly; the first seed runs
 // twice to prove that. Run sim in the root of the repository with an installed Go. A toolchain that

@@ -8,8 +8,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"runtime"
 	"slices"
 	"time"
@@ -17,8 +15,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/pair"
-	"github.com/raftvip/raftvip/internal/sys/boottime"
-	"github.com/raftvip/raftvip/internal/testutil/netlab"
+	"github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
 
 var settings = []string{"owner", "file:///register", "lan"}
@@ -27,10 +24,14 @@ var settings = []string{"owner", "file:///register", "lan"}
 var losses = []string{"kill -9", "power loss", "power loss in a write", "stall", "partition", "mute", "deaf"}
 
 var storeFaults = []fault{
-	{"register slow", false, func(w *world, _ *node) func() { return w.setStore(storeFault{slow: 4 * time.Second >> w.r.IntN(7)}) }},
-	{"register creates late", false, func(w *world, _ *node) func() { return w.setStore(storeFault{lateBy: 2 * time.Second >> w.r.IntN(7)}) }},
-	{"register absent", false, func(w *world, _ *node) func() { return w.setStore(storeFault{absent: true}) }},
-	{"register not mounted", false, func(w *world, _ *node) func() { return w.setStore(storeFault{unmounted: true}) }},
+	{"register slow", false, func(w *world, _ *node) func() {
+		return w.Register.Break(daemontest.RegisterFault{Slow: 4 * time.Second >> w.r.IntN(7)})
+	}},
+	{"register creates late", false, func(w *world, _ *node) func() {
+		return w.Register.Break(daemontest.RegisterFault{LateBy: 2 * time.Second >> w.r.IntN(7)})
+	}},
+	{"register absent", false, func(w *world, _ *node) func() { return w.Register.Break(daemontest.RegisterFault{Absent: true}) }},
+	{"register not mounted", false, func(w *world, _ *node) func() { return w.Register.Break(daemontest.RegisterFault{Unmounted: true}) }},
 }
 
 // pairEvents may happen beside a fault of each node.
@@ -38,7 +39,7 @@ var pairEvents = []fault{
 	{"port blocked", false, cutOneLink},
 	{"late messages", false, lateMessages},
 	{"transfer", false, func(w *world, n *node) func() {
-		groups := n.cluster.Groups()
+		groups := n.Node().Groups()
 		return attempt(n, api.PathTransfer, api.TransferRequest{Group: groups[w.r.IntN(len(groups))], Preemptible: true})
 	}},
 	{"tiebreak set", false, func(w *world, n *node) func() {
@@ -46,28 +47,16 @@ var pairEvents = []fault{
 	}},
 }
 
-func (w *world) setStore(f storeFault) (heal func()) {
-	w.outside.store = f
-	return func() { w.outside.store = storeFault{} }
-}
-
 func lateMessages(w *world, n *node) func() {
-	d := direction{n.ip, w.anyBut(n).ip}
-	w.net.delays[d] = w.upTo(2 * heartbeat)
-	return func() { delete(w.net.delays, d) }
+	d := daemontest.Direction{From: n.IP, To: w.anyBut(n).IP}
+	w.Net.Delay(d, w.upTo(2*heartbeat))
+	return func() { w.Net.Delay(d, 0) }
 }
 
 // command sends an operator's request to the node's control socket.
 func command[In any](ctx context.Context, n *node, path string, in In) error {
-	if n.listener.closed {
-		return errors.New("the daemon does not run")
-	}
-	body, err := json.Marshal(in)
-	n.w.must(err)
-	reply := httptest.NewRecorder()
-	n.control.ServeHTTP(reply, httptest.NewRequestWithContext(ctx, http.MethodPost, path, bytes.NewReader(body)))
-	if reply.Code != http.StatusOK {
-		return fmt.Errorf("%s %s on %s: %s", path, body, n.name, bytes.TrimSpace(reply.Body.Bytes()))
+	if _, err := daemontest.CallContext[json.RawMessage](ctx, n.Machine, path, in); err != nil {
+		return fmt.Errorf("%s %+v on %s: %w", path, in, n.Name, err)
 	}
 	return nil
 }
@@ -75,7 +64,7 @@ func command[In any](ctx context.Context, n *node, path string, in In) error {
 // attempt starts a command that may fail.
 func attempt[In any](n *node, path string, in In) (interrupt func()) {
 	ctx, cancel := context.WithCancel(context.Background())
-	go func() { n.w.say("result of %s: %v", path, command(ctx, n, path, in)) }()
+	go func() { n.w.Say("result of %s: %v", path, command(ctx, n, path, in)) }()
 	return cancel
 }
 
@@ -86,7 +75,6 @@ func insist[In any](n *node, path string, in In) {
 
 func newPair(dir string) *world {
 	w := newWorld(dir, 2, false)
-	w.outside.cells = map[string]string{}
 	w.commits = commits{acknowledged: map[string]uint64{}, states: map[groupVersion]*state.State{}}
 	w.settle()
 	if *seed%2 == 0 {
@@ -100,13 +88,15 @@ func (w *world) setTiebreak() {
 	insist(w.nodes[0], api.PathTiebreakSet, api.TiebreakRequest{Setting: settings[*seed%3]})
 }
 
-func (w *world) mode() state.TiebreakMode { return w.nodes[0].cluster.State().Tiebreak.Mode }
+func (w *world) mode() state.TiebreakMode { return w.nodes[0].Node().State().Tiebreak.Mode }
 
-func (n *node) holdsVote() bool { return n.tiebreak.Keeper().Status().Own.Stance == pair.Holder }
+func (n *node) holdsVote() bool {
+	return n.Daemon().Tiebreak().Keeper().Status().Own.Stance == pair.Holder
+}
 
 // voteIsHeld is the best that a pair under "tiebreak owner" can be.
 func (w *world) voteIsHeld() error {
-	if t := w.nodes[0].tiebreak.Status(); t == nil || t.Pending || !slices.ContainsFunc(w.nodes, (*node).holdsVote) {
+	if t := w.nodes[0].Daemon().Tiebreak().Status(); t == nil || t.Pending || !slices.ContainsFunc(w.nodes, (*node).holdsVote) {
 		return fmt.Errorf("P7: no node of a healthy pair holds the third vote: %+v", t)
 	}
 	return nil
@@ -116,11 +106,11 @@ func (w *world) voteIsHeld() error {
 func (w *world) begin(n *node, choice []fault) (f fault, heal func()) {
 	f = choice[w.r.IntN(len(choice))]
 	w.step++
-	w.say("fault %d: %s, %s", w.step, f.name, n.name)
+	w.Say("fault %d: %s, %s", w.step, f.name, n.Name)
 	n.unfit = n.unfit || f.unfit
 	undo := f.inject(w, n)
 	return f, func() {
-		if w.say("healed: %s, %s", f.name, n.name); undo != nil {
+		if w.Say("healed: %s, %s", f.name, n.Name); undo != nil {
 			undo()
 		}
 		n.unfit, n.penalty = false, 0
@@ -132,7 +122,7 @@ func (w *world) begin(n *node, choice []fault) (f fault, heal func()) {
 func (w *world) checkWaiters() {
 	stacks := make([]byte, 4<<20)
 	waiting := bytes.Count(stacks[:runtime.Stack(stacks, true)], []byte("(*thirdVoter).await("))
-	if groups := len(w.nodes[0].cluster.Groups()); waiting == 0 || waiting > 2*groups {
+	if groups := len(w.nodes[0].Node().Groups()); waiting == 0 || waiting > 2*groups {
 		w.fail("%d requests wait for the third voter in %d groups", waiting, groups)
 	}
 }
@@ -180,10 +170,10 @@ func (w *world) hiddenFault(n *node) {
 	time.Sleep(hiddenNoticed)
 	w.must(w.fitNodesAnswer())
 	asked := w.nodes[w.r.IntN(2)]
-	asked.tiebreak.Test(context.Background()) // instead of waiting for the next preflight
+	asked.Daemon().Tiebreak().Test(context.Background()) // instead of waiting for the next preflight
 	time.Sleep(heartbeat)
 	if survives, _ := asked.survives(); survives > 0 {
-		w.loseAlso(w.anyBut(n), asked, deafWithin+6*n.disk.sync+8*w.outside.store.slow)
+		w.loseAlso(w.anyBut(n), asked, deafWithin+6*n.disk.sync+8*w.Register.Fault().Slow)
 	}
 	heal()
 }
@@ -192,13 +182,13 @@ func (w *world) hiddenFault(n *node) {
 // the other must not.
 func (w *world) split(n *node) {
 	w.step++
-	w.say("fault %d: split with a gateway on each side", w.step)
-	w.outside.split = true
+	w.Say("fault %d: split with a gateway on each side", w.step)
+	join := w.LAN.Split()
 	reconnect := cutOneLink(w, n)
 	time.Sleep(4*heartbeat + w.upTo(2*time.Second))
 	w.write()
-	w.say("healed: split")
-	w.outside.split = false
+	w.Say("healed: split")
+	join()
 	time.AfterFunc(w.upTo(2*time.Second>>w.r.IntN(8)), reconnect) // TCP backs off
 	for end, served := time.Now().Add(4*time.Second), time.Now(); time.Now().Before(end); time.Sleep(heartbeat / 30) {
 		if err := w.fitNodesAnswer(); err == nil {
@@ -207,12 +197,7 @@ func (w *world) split(n *node) {
 			w.fail("after a split: %v", err)
 		}
 	}
-	w.p1 = netlab.HoldChecker{}
-	for _, vip := range vips {
-		for _, holder := range w.holders[vip] {
-			w.p1.Begin(boottime.Now(), vip, holder.name)
-		}
-	}
+	w.ForgetOverlaps()
 }
 
 // storm begins and heals faults in any order while the leaders write. It demands only safety.
@@ -249,19 +234,19 @@ func (w *world) storm() {
 	}
 	if w.mode() == state.TiebreakRegister {
 		w.settle()
-		w.nodes[0].tiebreak.Test(context.Background()) // finds a late create of a process that has ended
+		w.nodes[0].Daemon().Tiebreak().Test(context.Background()) // finds a late create of a process that has ended
 	}
 }
 
 // rollingRestart stops each node soon after the other is back, while the vote may still be moving.
 // A clean stop needs no register.
 func (w *world) rollingRestart(n *node) {
-	defer w.setStore(storeFault{absent: true})()
+	defer w.Register.Break(daemontest.RegisterFault{Absent: true})()
 	for range 3 {
 		w.step++
-		w.say("fault %d: rolling restart, %s", w.step, n.name)
-		n.term()
-		<-n.ended
+		w.Say("fault %d: rolling restart, %s", w.step, n.Name)
+		n.Terminate()
+		w.must(n.Wait())
 		time.Sleep(2 * heartbeat)
 		w.await(deafWithin, w.fitNodesAnswer)
 		n.start()
@@ -273,8 +258,8 @@ func (w *world) rollingRestart(n *node) {
 
 func (w *world) inTouch() error {
 	for _, n := range w.nodes {
-		if !n.tiebreak.Keeper().Status().InTouch {
-			return fmt.Errorf("%s is not in touch with its peer", n.name)
+		if !n.Daemon().Tiebreak().Keeper().Status().InTouch {
+			return fmt.Errorf("%s is not in touch with its peer", n.Name)
 		}
 	}
 	return nil
@@ -284,34 +269,35 @@ func (w *world) inTouch() error {
 func (w *world) replace(n *node) {
 	w.step++
 	if n.holdsVote() || w.r.IntN(3) == 0 {
-		w.say("fault %d: leaves and is replaced, %s", w.step, n.name)
+		w.Say("fault %d: leaves and is replaced, %s", w.step, n.Name)
 		insist(n, api.PathLeave, api.LeaveRequest{})
 	} else {
-		w.say("fault %d: dies and is replaced, %s", w.step, n.name)
-		n.kill()
+		w.Say("fault %d: dies and is replaced, %s", w.step, n.Name)
+		n.Kill()
 		time.Sleep(silenceNoticed)
-		insist(w.anyBut(n), api.PathRemove, api.NodeRequest{Node: n.name})
+		insist(w.anyBut(n), api.PathRemove, api.NodeRequest{Node: n.Name})
 	}
-	<-n.ended
+	w.must(n.Wait())
 	w.await(deafWithin, w.fitNodesAnswer)
 	w.write()
-	n.install()
+	n.InstallPeer(n.witness)
 	n.start()
 }
 
 // growAndShrink lets a third node join in a storm, and leave again.
 func (w *world) growAndShrink() {
-	w.say("a third node joins")
+	w.Say("a third node joins")
 	n := w.addNode(false)
 	w.reconfigure()
 	n.start()
 	time.Sleep(w.upTo(4 * heartbeat >> w.r.IntN(5)))
 	w.storm()
 	w.settle()
-	w.say("the third node leaves")
+	w.Say("the third node leaves")
 	insist(n, api.PathLeave, api.LeaveRequest{})
-	<-n.ended
-	w.nodes, w.peers = w.nodes[:2], slices.Clone(w.peers[:2])
+	w.must(n.Wait())
+	w.nodes, w.Machines, w.peers = w.nodes[:2], w.Machines[:2], slices.Clone(w.peers[:2])
+	w.reconfigure()
 	w.storm()
 	w.settle()
 	w.setTiebreak()

@@ -32,7 +32,7 @@ func stableHash(typ *abi.MapType, key unsafe.Pointer, seed uintptr) uintptr {
 }
 `
 
-// patches make a synctest bubble deterministic on one processor, and the nodes' clock its own.
+// patches make a synctest bubble deterministic on one processor.
 // They are for Go 1.26; one that does not fit another version is an error.
 func patches(goroot string) (all []overlay.Patch) {
 	patch := func(file, old, new string) { all = append(all, overlay.Patch{File: file, Old: old, New: new}) }
@@ -78,9 +78,5 @@ func patches(goroot string) (all []overlay.Patch) {
 		patch("cluster/store/"+file, "unix.Fdatasync(int(f.Fd()))", "f.Sync()")
 		patch("cluster/store/"+file, "", "var _ = unix.Fdatasync")
 	}
-
-	// The kernel's clock and timers know nothing of a bubble, whose time begins with the year 2000.
-	after("internal/sys/boottime/boottime_linux.go", "func Now() time.Duration {", " if true { return time.Since(time.Unix(946684800, 0)) + time.Hour }")
-	patch("cluster/beat/sender.go", "if o.Alarm == nil {", "if true {")
 	return all
 }

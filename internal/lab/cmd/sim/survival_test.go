@@ -3,50 +3,19 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/server"
 )
 
 // Status may take silenceNoticed to show an ordinary fault, and hiddenNoticed for a hidden one.
 const silenceNoticed, hiddenNoticed = 2 * time.Second, 20 * time.Second
 
-// served and servedFile give the API server what its status needs.
-type served struct {
-	server.Daemon
-	process *process
-}
-
-type servedFile struct {
-	server.File
-	node *node
-}
-
-func (f servedFile) Config() *config.Config { return f.node.file }
-func (servedFile) Status() api.Config       { return api.Config{} }
-func (s served) Leave()                     { s.process.term() }
-func (served) Routers() []server.Routers    { return nil }
-
-func (s served) Groups() (out []server.GroupView) {
-	for _, t := range s.process.seats.All() {
-		if g := s.process.cluster.Group(t.ID); g != nil {
-			out = append(out, server.GroupView{
-				ID: t.ID, Name: s.process.cluster.GroupName(t.ID), Group: g, Owner: t.Owner, Kept: t.Kept, State: t.State, Report: t.Report, Apply: g.Apply,
-			})
-		}
-	}
-	return out
-}
-
 // survives returns the N of "survives the loss of N" in the node's status, or 0, and its warnings.
 func (n *node) survives() (int, []string) {
-	st := n.server.Status(context.Background())
+	st := n.Status()
 	if st.Cluster.Tolerates == nil {
 		return 0, st.Warnings
 	}
@@ -74,12 +43,12 @@ func (w *world) checkSurvival(faulty *node, noticed time.Duration) {
 	time.Sleep(noticed)
 	asked := w.anyBut(faulty)
 	survives, warnings := asked.survives()
-	if w.say("%s: survives the loss of %d; %q", asked.name, survives, warnings); survives == 0 {
+	if w.Say("%s: survives the loss of %d; %q", asked.Name, survives, warnings); survives == 0 {
 		return
 	}
 	victim := w.anyBut(faulty)
-	if owners := w.holders[vips[w.r.IntN(len(vips))]]; len(owners) > 0 && owners[0] != faulty {
-		victim = owners[0]
+	if owner := w.owner(vips[w.r.IntN(len(vips))]); owner != nil && owner != faulty {
+		victim = owner
 	}
 	w.loseAlso(victim, asked, deafWithin+3*faulty.disk.sync)
 }
@@ -87,12 +56,12 @@ func (w *world) checkSurvival(faulty *node, noticed time.Duration) {
 // loseAlso cuts the power of a node after the status of asked has said that the cluster survives that.
 func (w *world) loseAlso(victim, asked *node, within time.Duration) {
 	w.losses++
-	w.say("further loss: %s", victim.name)
+	w.Say("further loss: %s", victim.Name)
 	victim.unfit = true
 	powerOn := powerLoss(w, victim)
 	w.await(within, func() error {
 		if err := w.fitNodesAnswer(); err != nil {
-			return fmt.Errorf("P7: %s said that the cluster survives a loss, but without %s: %w", asked.name, victim.name, err)
+			return fmt.Errorf("P7: %s said that the cluster survives a loss, but without %s: %w", asked.Name, victim.Name, err)
 		}
 		return nil
 	})

@@ -13,7 +13,6 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"syscall"
@@ -23,11 +22,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/cluster/store"
-	"github.com/raftvip/raftvip/internal/check/checktest"
-	"github.com/raftvip/raftvip/internal/pki"
-	"github.com/raftvip/raftvip/internal/sys/boottime"
-	"github.com/raftvip/raftvip/internal/testutil/netlab"
+	"github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
 
 var (
@@ -41,7 +36,7 @@ var (
 var vips = []netip.Addr{netip.MustParseAddr("192.0.2.101"), netip.MustParseAddr("192.0.2.102"), netip.MustParseAddr("192.0.2.103")}
 
 const (
-	heartbeat = 300 * time.Millisecond
+	heartbeat = daemontest.Heartbeat
 	// failoverWithin bounds how long after a single fault a fit node answers (P2); settledWithin how
 	// long it takes until that is the best one, also after many faults (P3).
 	failoverWithin = 3 * heartbeat
@@ -57,26 +52,23 @@ const (
 
 // A world is the nodes of one seed, and the judge of what their kernels do.
 type world struct {
+	*daemontest.World
 	r         *rand.Rand
 	dir       string
-	net       *network
 	nodes     []*node
 	peers     []string
 	ownership string
-	secret    pki.Secret
-	outside   outside
 	commits   commits
 	// proposals are the commands that are not committed yet; refusal says why the first is not.
 	proposals []state.Command
 	refusal   error
 
-	step, moves int
+	step int
 	// losses counts the nodes that were killed to check P7.
-	losses      int
+	losses int
+	// connections is how many had been made when the nodes last settled.
 	connections int
 	trace       hash.Hash64
-	p1          netlab.HoldChecker
-	holders     map[netip.Addr][]*node
 }
 
 // TestNodes is one seed; see the command, which builds and runs it.
@@ -108,24 +100,17 @@ func TestNodes(t *testing.T) {
 				w.fail("no fault has %q in its name", *only)
 			}
 		}
-		if w.net.delivered == 0 {
+		if w.Net.Traffic().Datagrams == 0 {
 			w.fail("the nodes have exchanged no datagram")
 		}
-		w.end(0, "%d nodes, %d faults, %d further losses, %d writes and %d takes in %v", len(w.nodes), w.step, w.losses, w.commits.count, w.moves, time.Since(began).Round(time.Second))
+		w.end(0, "%d nodes, %d faults, %d further losses, %d writes and %d takes in %v", len(w.nodes), w.step, w.losses, w.commits.count, w.Takeovers(), time.Since(began).Round(time.Second))
 	})
 }
 
 func newWorld(dir string, nodes int, witness bool) *world {
-	w := &world{
-		r: rand.New(rand.NewPCG(*seed, 1)), net: newNetwork(rand.New(rand.NewPCG(*seed, 2))),
-		dir: dir, ownership: "separate", trace: fnv.New64a(), holders: map[netip.Addr][]*node{},
-	}
-	w.net.connected = func() {
-		if w.connections++; w.connections > maxConnections {
-			w.fail("the nodes connect to one another without end")
-		}
-	}
-	w.secret = pki.NewSecret()
+	w := &world{r: rand.New(rand.NewPCG(*seed, 1)), dir: dir, ownership: "separate", trace: fnv.New64a()}
+	w.World = daemontest.NewWorld(w, dir, rand.New(rand.NewPCG(*seed, 2)), w)
+	w.Net.SetUsualWeather(fairWeather)
 	hookDisks(w.useDisk)
 	for i := 1; i <= nodes; i++ {
 		w.addNode(witness && i == nodes)
@@ -139,25 +124,11 @@ func newWorld(dir string, nodes int, witness bool) *world {
 
 // addNode installs a further machine, and does not start it.
 func (w *world) addNode(witness bool) *node {
-	i := len(w.nodes) + 1
-	name := fmt.Sprint("n", i)
-	n := &node{
-		w: w, name: name, ip: netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}), dir: filepath.Join(w.dir, name), witness: witness,
-		priorities: make([]int, len(vips)), tracked: checktest.NewFakeLinks("eth0", "uplink", "backend"),
-	}
-	n.install()
-	w.nodes, w.peers = append(w.nodes, n), append(w.peers, n.address().String())
+	n := &node{Machine: w.Add(""), w: w, witness: witness, priorities: make([]int, len(vips))}
+	n.Log = n
+	n.InstallPeer(witness)
+	w.nodes, w.peers = append(w.nodes, n), append(w.peers, n.Address())
 	return n
-}
-
-// install gives the node an empty data directory and a new identity.
-func (n *node) install() {
-	w := n.w
-	w.must(os.RemoveAll(n.dir))
-	data, err := store.OpenDataDir(n.dir)
-	w.must(err)
-	id := store.Identity{ClusterID: w.secret.ClusterID(), NodeID: store.NewNodeID(n.name), Name: n.name, Witness: n.witness, Origin: store.OriginPeers}
-	w.must(errors.Join(data.Create(id, w.secret, store.Cache{}, nil), data.Close()))
 }
 
 // Write takes a line of the trace, whose hash shows that two runs were the same.
@@ -168,10 +139,6 @@ func (w *world) Write(line []byte) (int, error) {
 		os.Stdout.Write(stable)
 	}
 	return len(line), nil
-}
-
-func (w *world) say(format string, args ...any) {
-	fmt.Fprintf(w, "time=%s ### %s\n", time.Now().Format("2006-01-02T15:04:05.000000Z"), fmt.Sprintf(format, args...))
 }
 
 // end ends the process, from any goroutine: nodes that hang would not let a test return.
@@ -193,31 +160,26 @@ func (w *world) must(err error) {
 
 func (w *world) upTo(d time.Duration) time.Duration { return time.Duration(w.r.Int64N(int64(d))) }
 
-// answers is told by the kernels.
-func (w *world) answers(n *node, vip netip.Addr, yes bool) {
-	switch was := slices.Contains(w.holders[vip], n); {
-	case yes && !was:
-		w.say("%s answers for %v", n.name, vip)
-		w.holders[vip] = append(w.holders[vip], n)
-		w.p1.Begin(boottime.Now(), vip, n.name)
-		w.moves++
-	case was && !yes:
-		w.say("%s is silent for %v", n.name, vip)
-		w.holders[vip] = slices.DeleteFunc(w.holders[vip], func(o *node) bool { return o == n })
-		w.p1.End(boottime.Now(), vip, n.name)
+// Helper and Fatalf implement daemontest.Judge.
+func (w *world) Helper()                           {}
+func (w *world) Fatalf(format string, args ...any) { w.fail(format, args...) }
+
+// owner returns the node that answers for an address, or nil.
+func (w *world) owner(vip netip.Addr) *node {
+	if i := slices.IndexFunc(w.nodes, func(n *node) bool { return n.Machine == w.Owner(vip) }); i >= 0 {
+		return w.nodes[i]
 	}
+	return nil
 }
 
-// await lets time pass until the condition holds, and judges P1 meanwhile.
+// await is Await that also judges the number of connections.
 func (w *world) await(within time.Duration, holds func() error) {
-	for end := time.Now().Add(within); ; time.Sleep(heartbeat / 6) {
-		w.must(w.p1.Check(boottime.Now()).Err())
-		if err := holds(); err == nil {
-			return
-		} else if time.Now().After(end) {
-			w.fail("%v after %v", err, within)
+	w.Await(within, func() error {
+		if w.Net.Traffic().Connections-w.connections > maxConnections {
+			w.fail("the nodes connect to one another without end")
 		}
-	}
+		return holds()
+	})
 }
 
 // round does one fault, which the cluster must get over while it lasts, or several that overlap.
@@ -236,13 +198,13 @@ func (w *world) round(choice []fault) {
 	for _, i := range victims {
 		n, f := w.nodes[i], choice[w.r.IntN(len(choice))]
 		w.step++
-		w.say("fault %d: %s, %s", w.step, f.name, n.name)
+		w.Say("fault %d: %s, %s", w.step, f.name, n.Name)
 		n.unfit = f.unfit
 		if f.name == "deaf" {
 			within = deafWithin
 		}
 		if heal := f.inject(w, n); heal != nil {
-			heals = append(heals, func() { w.say("healed: %s, %s", f.name, n.name); heal(); n.unfit, n.penalty = false, 0 })
+			heals = append(heals, func() { w.Say("healed: %s, %s", f.name, n.Name); heal(); n.unfit, n.penalty = false, 0 })
 		} else {
 			heals = append(heals, func() {})
 		}
@@ -268,14 +230,14 @@ func (w *world) settle() {
 		w.await(settledWithin, func() error { return errors.Join(w.bestNodesAnswer(), w.nodesAgree()) })
 	}
 	w.await(settledWithin, w.statusIsGreen)
-	w.connections = 0
+	w.connections = w.Net.Traffic().Connections
 	synctest.Wait()
 	runtime.GC()
 }
 
 func (w *world) fitNodesAnswer() error {
 	for _, vip := range vips {
-		if all := w.holders[vip]; len(all) == 0 || all[0].unfit {
+		if n := w.owner(vip); n == nil || n.unfit {
 			return fmt.Errorf("P2: no fit node answers for %v", vip)
 		}
 	}
@@ -287,10 +249,10 @@ func (w *world) bestNodesAnswer() error {
 		return err
 	}
 	for i, vip := range vips {
-		holder := w.holders[vip][0]
+		holder := w.owner(vip)
 		for _, n := range w.nodes {
 			if !n.witness && !n.unfit && n.priorities[i]-n.penalty > holder.priorities[i]-holder.penalty {
-				return fmt.Errorf("P3: %s answers for %v, and %s is better", holder.name, vip, n.name)
+				return fmt.Errorf("P3: %s answers for %v, and %s is better", holder.Name, vip, n.Name)
 			}
 		}
 	}
@@ -310,18 +272,25 @@ func (w *world) nodesAgree() error {
 		return err
 	}
 	for _, n := range w.nodes {
-		for _, seat := range n.seats.All() {
-			g := n.cluster.Group(seat.ID)
+		if n.loaded != n.file() {
+			return fmt.Errorf("%s has not accepted its file", n.Name)
+		}
+		for _, id := range n.Node().Groups() {
+			g := n.Node().Group(id)
 			if g == nil || len(g.Voters()) != max(len(w.nodes), 3) { // a pair has its third voter
-				return fmt.Errorf("%s: not all vote in %s", n.name, seat.ID)
+				return fmt.Errorf("%s: not all vote in %s", n.Name, id)
 			}
-			if first := w.nodes[0].cluster.Group(seat.ID); first == nil || !sameBytes(g.State(), first.State()) {
-				return fmt.Errorf("P4: %s has another state of %s than n1; %s", n.name, seat.ID, w.progress(seat.ID))
+			if first := w.nodes[0].Node().Group(id); first == nil || !sameBytes(g.State(), first.State()) {
+				return fmt.Errorf("P4: %s has another state of %s than n1; %s", n.Name, id, w.progress(id))
 			}
-			s := seat.State()
+			s := *g.State()
+			if id == state.DefaultGroup {
+				s.Instances = s.ListOf(id)
+			}
+			s.Moves = slices.DeleteFunc(slices.Clone(s.Moves), func(m state.Move) bool { return m.Loss })
 			for _, vip := range s.VirtualAddresses() {
-				if last := len(s.Moves) - 1; len(w.holders[vip]) > 0 && (last < 0 || s.Moves[last].To != w.holders[vip][0].name || s.Moves[last].Reason == "") {
-					return fmt.Errorf("P5: %s does not know why %s has %v", n.name, w.holders[vip][0].name, vip)
+				if owner, last := w.owner(vip), len(s.Moves)-1; owner != nil && (last < 0 || s.Moves[last].To != owner.Name || s.Moves[last].Reason == "") {
+					return fmt.Errorf("P5: %s does not know why %s has %v", n.Name, owner.Name, vip)
 				}
 			}
 		}
@@ -338,8 +307,8 @@ func sameBytes(a, b any) bool {
 // progress says how far each node is in a group.
 func (w *world) progress(id string) (out []string) {
 	for _, n := range w.nodes {
-		if g := n.cluster.Group(id); g != nil {
-			out = append(out, fmt.Sprintf("%s: version %d, log %v", n.name, g.State().Version, g.Position()))
+		if g := n.Node().Group(id); g != nil {
+			out = append(out, fmt.Sprintf("%s: version %d, log %v", n.Name, g.State().Version, g.Position()))
 		}
 	}
 	return out

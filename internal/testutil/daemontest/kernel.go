@@ -1,0 +1,226 @@
+package daemontest
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/dataplane"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/vip"
+	"github.com/raftvip/raftvip/vip/guard"
+	"github.com/raftvip/raftvip/vip/route"
+	"github.com/raftvip/raftvip/vip/viptest"
+)
+
+// A kernel is the interfaces and the eBPF guard of one process. It knows exactly when an address
+// begins and ends to answer.
+type kernel struct {
+	*viptest.Host
+	*viptest.Guard
+	p      *process
+	claims chan vip.Claim
+
+	// The fields below are guarded by the world's mutex.
+	kind   guard.Kind
+	expiry *time.Timer
+	// added has each address that the daemon has ever added, and up those that are still there.
+	added []netip.Addr
+	up    map[netip.Addr]bool
+	// thawed is closed when the process's calls go on. It is nil unless they are stalled.
+	thawed      chan struct{}
+	routes      []string
+	connections connectionTable
+}
+
+func newKernel(p *process) *kernel {
+	k := &kernel{Host: viptest.NewHost(nil, Link), Guard: &viptest.Guard{}, p: p, claims: make(chan vip.Claim), up: map[netip.Addr]bool{}}
+	k.ChangeLink(Link, func(l *vip.Link) { l.MAC = p.MAC })
+	k.Configure(Link, p.IP.String()+"/24")
+	k.expiry = time.AfterFunc(time.Hour, func() {
+		p.w.mu.Lock()
+		defer p.w.mu.Unlock()
+		k.evaluate()
+	})
+	return k
+}
+
+// Host returns the interfaces of the running daemon, for a test to change.
+func (m *Machine) Host() *viptest.Host { return m.process.kernel.Host }
+
+// OpenKernel implements daemon.Machine.
+func (p *process) OpenKernel(c dataplane.Config) (*dataplane.Kernel, error) {
+	kind, err := guard.ParseKind(c.Guard)
+	if kind != guard.Off {
+		kind = guard.BPFTCX
+	}
+	p.w.mu.Lock()
+	p.kernel.kind = kind
+	p.w.mu.Unlock()
+	k := dataplane.Over(p.kernel, p.kernel, c.Log)
+	k.Guard, k.Hearing, k.Routes, k.Connections = p.kernel, busyLinks{}, routeTable{p.kernel}, connectionKernel{p.kernel, k.Links.Current}
+	return k, err
+}
+
+// evaluate tells the world which addresses answer now. The world's mutex is held.
+func (k *kernel) evaluate() {
+	next, m := time.Hour, k.p.Machine
+	for _, a := range k.added {
+		group, armed := k.Group(a)
+		left := k.Deadline(group) - boottime.Now()
+		if armed && left > 0 {
+			next = min(next, left)
+		}
+		answers := k.up[a] && (!armed || left > 0 || k.kind == guard.Off)
+		if answers != slices.Contains(m.w.holders[a], m) {
+			m.record("%s %v", map[bool]string{true: "answers", false: "silent"}[answers], a)
+			m.w.setAnswers(m, a, answers)
+		}
+	}
+	k.expiry.Reset(next)
+}
+
+func (k *kernel) powerOff() {
+	k.p.w.mu.Lock()
+	defer k.p.w.mu.Unlock()
+	k.p.dead = true
+	clear(k.up)
+	k.evaluate()
+	k.added = nil
+	k.expiry.Stop()
+}
+
+// thaw ends a stall. The world's mutex is held.
+func (k *kernel) thaw() {
+	if k.thawed != nil {
+		close(k.thawed)
+		k.thawed = nil
+	}
+}
+
+// call is each change that the process makes.
+func (k *kernel) call(change func()) {
+	mu := &k.p.w.mu
+	mu.Lock()
+	defer mu.Unlock()
+	if thawed := k.thawed; thawed != nil {
+		mu.Unlock()
+		<-thawed
+		mu.Lock()
+	}
+	if !k.p.dead {
+		change()
+		k.evaluate()
+	}
+}
+
+func (k *kernel) Change(changes []vip.Change) (errs []error) {
+	k.call(func() {
+		errs = k.Host.Change(changes)
+		for i, c := range changes {
+			a, present := c.Address.Prefix.Addr(), c.Kind != vip.DeleteAddress
+			if errs != nil && errs[i] != nil || k.up[a] == present {
+				continue
+			}
+			k.p.record("%s %v", map[bool]string{true: "add", false: "delete"}[present], a)
+			if k.up[a] = present; !slices.Contains(k.added, a) {
+				k.added = append(k.added, a)
+			}
+		}
+	})
+	return errs
+}
+
+func (k *kernel) SetDeadline(group uint32, until time.Duration) {
+	k.call(func() { k.Guard.SetDeadline(group, until) })
+}
+
+func (k *kernel) Arm(group uint32, addrs []netip.Addr) (err error) {
+	k.call(func() { err = k.Guard.Arm(group, addrs) })
+	return err
+}
+
+func (k *kernel) Disarm(group uint32, addrs []netip.Addr) (err error) {
+	k.call(func() { err = k.Guard.Disarm(group, addrs) })
+	return err
+}
+
+func (k *kernel) Move(from, to uint32, addrs []netip.Addr) (err error) {
+	k.call(func() { err = k.Guard.Move(from, to, addrs) })
+	return err
+}
+
+func (k *kernel) Announce(_ vip.Link, a netip.Addr) error {
+	k.call(func() { k.p.record("announce %v", a) })
+	return nil
+}
+
+func (k *kernel) Kind() guard.Kind {
+	k.p.w.mu.Lock()
+	defer k.p.w.mu.Unlock()
+	return k.kind
+}
+
+func (k *kernel) Status() guard.Status {
+	return guard.Status{Kind: k.Kind(), Armed: len(k.Armed()), Lateness: k.Lateness()}
+}
+
+func (*kernel) Lateness() time.Duration                { return time.Millisecond }
+func (*kernel) AddressLifetime() time.Duration         { return 30 * time.Second }
+func (*kernel) Covers(int) error                       { return nil }
+func (*kernel) Hush(uint32)                            {}
+func (*kernel) Run(ctx context.Context) error          { <-ctx.Done(); return nil }
+func (*kernel) Entries() ([]guard.Entry, error)        { return nil, errors.ErrUnsupported }
+func (*kernel) TryListen(uint32, netip.AddrPort) error { return errors.ErrUnsupported }
+
+func (*kernel) Listen(uint32, netip.AddrPort) (net.Listener, error) {
+	return nil, errors.ErrUnsupported
+}
+
+// busyLinks is the dataplane.Hearing of links that always have traffic.
+type busyLinks struct{}
+
+func (busyLinks) Heard(int) bool                            { return true }
+func (busyLinks) Forget(int)                                {}
+func (busyLinks) Tell(func(int))                            {}
+func (busyLinks) Follow(map[string]netip.Addr)              {}
+func (busyLinks) Settling() string                          { return "" }
+func (busyLinks) Run(ctx context.Context, _ vip.Host) error { <-ctx.Done(); return nil }
+
+// routeTable is the route.Kernel of a kernel.
+type routeTable struct{ k *kernel }
+
+func (t routeTable) Missing(items []route.Item) (missing []route.Item, _ error) {
+	t.k.call(func() {
+		missing = slices.DeleteFunc(slices.Clone(items), func(i route.Item) bool { return slices.Contains(t.k.routes, i.String()) })
+	})
+	return missing, nil
+}
+
+func (t routeTable) Add(i route.Item) (err error) {
+	t.k.call(func() {
+		if slices.Contains(t.k.routes, i.String()) {
+			err = route.ErrExists
+			return
+		}
+		t.k.routes = append(t.k.routes, i.String())
+		t.k.p.record("add %v", i)
+	})
+	return err
+}
+
+func (t routeTable) Remove(i route.Item) (err error) {
+	t.k.call(func() {
+		at := slices.Index(t.k.routes, i.String())
+		if at < 0 {
+			err = route.ErrGone
+			return
+		}
+		t.k.routes = slices.Delete(t.k.routes, at, at+1)
+		t.k.p.record("delete %v", i)
+	})
+	return err
+}

@@ -1,0 +1,230 @@
+package daemontest
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"net"
+	"net/http"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing/fstest"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster"
+	"github.com/raftvip/raftvip/cluster/port"
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/cluster/store"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/check/checktest"
+	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/node/keepalived"
+	"github.com/raftvip/raftvip/internal/pki"
+)
+
+// Link is the interface of every machine. Its name is one that the real machine does not have.
+const Link = "simlan0"
+
+// Port is the port of every node.
+const Port = 7355
+
+// A Machine outlives the processes of its daemon. Set its fields while no daemon runs, and call
+// the methods that start and end a daemon only from the test's own goroutine.
+type Machine struct {
+	Name string
+	IP   netip.Addr
+	MAC  net.HardwareAddr
+	// Dir is the data directory.
+	Dir string
+	// ConfigPath is the file that the daemon reads.
+	ConfigPath string
+	// Tracked has the interfaces of track_interface: Link, "uplink" and "backend" are up at first.
+	Tracked *checktest.FakeLinks
+	// Keepalived are the keepalived processes on the machine.
+	Keepalived []keepalived.Process
+	// Log, if not nil, receives the daemon's log in place of the world's trace.
+	Log io.Writer
+
+	w       *World
+	files   files
+	process *process
+	events  []string // guarded by w.mu
+}
+
+// Add adds a machine with a configuration file and an empty data directory.
+func (w *World) Add(file string) *Machine {
+	i := byte(len(w.Machines) + 1)
+	name := fmt.Sprint("n", i)
+	m := &Machine{
+		w: w, Name: name, IP: netip.AddrFrom4([4]byte{192, 0, 2, i}), MAC: net.HardwareAddr{2, 0, 0, 0, 1, i}, Dir: filepath.Join(w.dir, name),
+		ConfigPath: configfile.DefaultConfigPath, Tracked: checktest.NewFakeLinks(Link, "uplink", "backend"),
+	}
+	m.WriteConfig(file)
+	w.Machines = append(w.Machines, m)
+	return m
+}
+
+func (m *Machine) String() string {
+	if m == nil {
+		return "no machine"
+	}
+	return m.Name
+}
+
+// Address is the HOST:PORT of the node.
+func (m *Machine) Address() string { return netip.AddrPortFrom(m.IP, Port).String() }
+
+// WriteConfig replaces the configuration file. It does not reload it.
+func (m *Machine) WriteConfig(text string) { m.WriteFile(m.ConfigPath, text) }
+
+// WriteFile writes a file that the configuration can include.
+func (m *Machine) WriteFile(path, text string) {
+	next := fstest.MapFS{}
+	if before := m.files.Load(); before != nil {
+		next = maps.Clone(*before)
+	}
+	next[strings.TrimPrefix(path, "/")] = &fstest.MapFile{Data: []byte(text), Mode: 0o600}
+	m.files.Store(&next)
+}
+
+// files is a file system that a test may change while the daemon reads it.
+type files struct{ atomic.Pointer[fstest.MapFS] }
+
+func (f *files) Open(name string) (fs.File, error) { return f.Load().Open(name) }
+
+// Init makes the machine the first node of a cluster, as "raftvip init" does.
+func (m *Machine) Init() {
+	m.w.must(m.install(m.identity(store.OriginInit, false), m.w.secret, store.Cache{}, &store.Seed{}))
+}
+
+// InstallPeer gives the machine a new identity in the world's cluster, as peers and secret_file do.
+func (m *Machine) InstallPeer(witness bool) {
+	m.w.must(m.install(m.identity(store.OriginPeers, witness), m.w.secret, store.Cache{}, nil))
+}
+
+// JoinOptions are the flags of "raftvip join".
+type JoinOptions struct {
+	// Token is the token to present. If it is empty, the member creates one.
+	Token            string
+	Witness, Replace bool
+}
+
+// Join asks a member to admit the machine, and replaces its data directory, as "raftvip join" does.
+func (m *Machine) Join(member *Machine, o JoinOptions) error {
+	if m.process != nil {
+		<-m.process.ended
+	}
+	if o.Token == "" {
+		created, err := Call[api.Token](member, api.PathToken, api.TokenRequest{TTL: time.Hour, Uses: 1})
+		if err != nil {
+			return err
+		}
+		o.Token = created.Text
+	}
+	token, err := pki.ParseToken(o.Token)
+	if err != nil {
+		return err
+	}
+	client := &http.Client{Transport: &http.Transport{
+		DisableKeepAlives: true,
+		DialTLSContext: func(ctx context.Context, _, address string) (net.Conn, error) {
+			conn, err := m.w.Net.dial(ctx, m.IP, address)
+			if err != nil {
+				return nil, err
+			}
+			return tls.Client(conn, pki.JoinClient(token.Pin, nil, time.Now)), nil
+		},
+	}}
+	ctx, cancel := context.WithTimeout(context.Background(), Patience)
+	defer cancel()
+	id := m.identity(store.OriginJoin, o.Witness)
+	var got cluster.JoinAnswer
+	if err := port.PostJSON(ctx, client, member.Address(), "/peer/join", cluster.JoinRequest{
+		NodeID: id.NodeID, Name: id.Name, Address: m.Address(), Witness: o.Witness, Replace: o.Replace,
+		TokenID: token.ID, Proof: token.Proof(), Level: state.FeatureLevel, Clock: time.Now(),
+	}, &got); err != nil {
+		return err
+	}
+	secret, err := pki.ParseSecret(got.Secret)
+	if err != nil {
+		return err
+	}
+	id.ClusterID, id.Epoch = got.ClusterID, got.Epoch
+	cache := store.Cache{Heartbeat: got.Heartbeat}
+	for _, n := range got.Nodes {
+		if n.ID != id.NodeID {
+			cache.Addresses = append(cache.Addresses, n.Address)
+		}
+	}
+	return m.install(id, secret, cache, nil)
+}
+
+func (m *Machine) identity(origin store.Origin, witness bool) store.Identity {
+	return store.Identity{ClusterID: m.w.secret.ClusterID(), NodeID: store.NewNodeID(m.Name), Name: m.Name, Witness: witness, Origin: origin}
+}
+
+func (m *Machine) install(id store.Identity, secret pki.Secret, cache store.Cache, seed *store.Seed) error {
+	if m.process != nil {
+		<-m.process.ended
+	}
+	if err := os.RemoveAll(m.Dir); err != nil {
+		return err
+	}
+	data, err := store.OpenDataDir(m.Dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(data.Create(id, secret, cache, seed), data.Close())
+}
+
+// CopyDir copies the data directory, as a snapshot of the disk would. No goroutine may be writing.
+func (m *Machine) CopyDir(to string) error {
+	return filepath.Walk(m.Dir, func(path string, info fs.FileInfo, err error) error {
+		if err != nil {
+			return err
+		}
+		copied := to + strings.TrimPrefix(path, m.Dir)
+		if info.IsDir() {
+			return os.Mkdir(copied, info.Mode().Perm())
+		}
+		content, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		return os.WriteFile(copied, content, info.Mode().Perm())
+	})
+}
+
+// RestoreDir replaces the data directory by a copy.
+func (m *Machine) RestoreDir(from string) error {
+	return errors.Join(os.RemoveAll(m.Dir), os.Rename(from, m.Dir))
+}
+
+// Events returns what the daemons have done to the machine since the last call, in order:
+//
+//	systemd ready, systemd reloading, systemd stopping, systemd waiting: REASON
+//	answers IP, silent IP, add IP, delete IP, announce IP, add ROUTE, delete ROUTE
+//	reset connection PORT, close control socket
+func (m *Machine) Events() (events []string) {
+	m.w.mu.Lock()
+	defer m.w.mu.Unlock()
+	events, m.events = m.events, nil
+	return events
+}
+
+// maxEvents bounds the memory of a long simulation, which does not read the events.
+const maxEvents = 1000
+
+// record adds an event. w.mu is held.
+func (m *Machine) record(format string, args ...any) {
+	if len(m.events) < maxEvents {
+		m.events = append(m.events, fmt.Sprintf(format, args...))
+	}
+}
