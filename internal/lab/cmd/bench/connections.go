@@ -171,38 +171,6 @@ func (w *waiting) try(ctx context.Context, lb *balancers) error {
 	return nil
 }
 
-func (c connectionResults) judge() (vs []verdict) {
-	for _, u := range c.Upgrades {
-		if u.Ours && u.Trials > 0 {
-			vs = append(vs, verdict{
-				What: "upgrade of both balancers", Target: "0 errors, every download", N: u.Trials,
-				Got: fmt.Sprintf("%d errors, %d downloads", u.Errors, u.Downloads), Status: yes(u.Errors == 0 && u.Downloads == u.Trials),
-			})
-		}
-	}
-	for _, w := range c.Waits {
-		if !w.Ours || len(w.Gaps) == 0 {
-			continue
-		}
-		last, limit := trial.Summarize(w.Last), 100*time.Millisecond
-		if w.Crash {
-			limit = slices.Min(w.Gaps) + time.Second
-		}
-		vs = append(vs, verdict{
-			What: "last reset after a " + w.event(), Target: "<= " + trial.Millis(limit) + " ms", N: len(w.Gaps),
-			Got: fmt.Sprintf("%s ms, %d hung", pair(last), w.Hung), Status: yes(w.Hung == 0 && last.Worst <= limit),
-		})
-	}
-	if c.Plain.N > 0 && c.Draining.N > 0 {
-		limit := c.Plain.Median + netlab.DefaultWindow // the resolution of a gap
-		vs = append(vs, verdict{
-			What: "median gap with draining", Target: "<= " + trial.Millis(limit) + " ms", N: c.Draining.N,
-			Got: trial.Millis(c.Draining.Median) + " ms", Status: yes(c.Draining.Median <= limit),
-		})
-	}
-	return vs
-}
-
 func (c connectionResults) write(out io.Writer) {
 	if len(c.Upgrades) == 0 {
 		return

@@ -2,7 +2,6 @@ package main
 
 import (
 	"testing"
-	"time"
 )
 
 func TestParseWrk(t *testing.T) {
@@ -17,19 +16,5 @@ func TestParseWrk(t *testing.T) {
 	}
 	if _, _, err := parseWrk("unable to connect"); err == nil {
 		t.Error("a run without requests has no error")
-	}
-}
-
-func TestJudgeWaitingClients(t *testing.T) {
-	for _, tc := range []struct {
-		crash bool
-		hung  int
-		last  time.Duration
-		want  status
-	}{{false, 0, 100, met}, {false, 0, 101, missed}, {false, 1, 1, missed}, {true, 0, 1300, met}, {true, 0, 1301, missed}} {
-		w := waiting{Ours: true, Crash: tc.crash, Hung: tc.hung, Gaps: []time.Duration{300 * time.Millisecond}, Last: []time.Duration{tc.last * time.Millisecond}}
-		if vs := (connectionResults{Waits: []*waiting{&w}}).judge(); len(vs) != 1 || vs[0].Status != tc.want {
-			t.Errorf("%+v: %+v", tc, vs)
-		}
 	}
 }

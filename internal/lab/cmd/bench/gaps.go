@@ -106,7 +106,7 @@ func gapOf(p trial.Product, f trial.Fault, rs []trial.Result, threshold time.Dur
 	return g
 }
 
-// ours reports whether p is the build that the targets apply to.
+// ours reports whether p is the build that is measured.
 func ours(p trial.Product) bool {
 	r, ok := p.(trial.Raftvip)
 	return ok && r.Older == ""

@@ -102,17 +102,13 @@ func TestElectionOf(t *testing.T) {
 	}
 }
 
-// TestApartFrom: what is done under load does not count among the others.
-func TestApartFrom(t *testing.T) {
-	r := report{Gaps: []gap{{Product: "a"}}, Elections: []election{{Product: "a", Failures: 1}}}
-	apart := r.apartFrom()
-	r.Gaps = append(r.Gaps, gap{Product: "b"})
-	r.Elections[0].Failures = 2
-	r.Elections = append(r.Elections, election{Product: "b"})
-	if got := apart(); len(got) != 1 || got[0].Product != "b" {
-		t.Errorf("%+v", got)
+func TestOlderBuildIsNotKeepalived(t *testing.T) {
+	row := func(p trial.Product, d time.Duration) gap {
+		return gapOf(p, trial.Fault{Name: "power"}, []trial.Result{{Gap: d, Detection: 300 * ms}}, ms)
 	}
-	if len(r.Gaps) != 1 || len(r.Elections) != 1 || r.Elections[0].Failures != 1 {
-		t.Errorf("%+v, %+v", r.Gaps, r.Elections)
+	r := report{Gaps: []gap{row(trial.Raftvip{}, ms), row(trial.Raftvip{Older: "old"}, 2*ms), row(sameDetection, 3*ms)}}
+	r.compare()
+	if r.Gaps[0].Ratio != 3 || r.Gaps[1].Ours {
+		t.Errorf("%+v", r.Gaps)
 	}
 }

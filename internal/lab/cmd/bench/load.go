@@ -21,8 +21,6 @@ type load struct {
 	Window    string        `json:"window"`
 	Product   string        `json:"product"`
 	Ours      bool          `json:"ours"`
-	Default   bool          `json:"default_timeout"`
-	Variant   string        `json:"variant,omitempty"`
 	Detection time.Duration `json:"detection_ns"`
 	For       time.Duration `json:"over_ns"`
 	// Failovers is how often another node than the owner began to answer.
@@ -108,9 +106,6 @@ func (b *bench) window(ctx context.Context, name string, products []trial.Produc
 	for i, r := range rigs {
 		l := load{
 			Window: name, Product: r.Product.Name(), Ours: ours(r.Product), Detection: r.System.Detection(), For: to - from,
-		}
-		if p, ok := r.Product.(trial.Raftvip); ok {
-			l.Default, l.Variant = p.Heartbeat == 0 || p.Heartbeat == defaultHeartbeat, p.Variant
 		}
 		l.observe(r, owners[i].Name(), from, to, b.threshold)
 		now, err := electionsOf(ctx, r, owners[i])

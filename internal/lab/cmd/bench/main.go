@@ -1,9 +1,8 @@
 // Command bench measures raftvip and keepalived in one run: the gap that a client sees, elections,
 // takeovers of many addresses, false failovers under load, and resource use. It needs root.
 //
-// It writes Markdown and JSON after each step, with the targets beside the results. A missed target
-// is a result, not a failure. The exit code is 1 if two raftvip nodes answered for one address, or
-// if a step of raftvip could not be run. See docs/performance.md.
+// It writes Markdown and JSON after each step. The exit code is 1 if two raftvip nodes answered for
+// one address, or if a step of raftvip could not be run. See docs/performance.md.
 package main
 
 import (

@@ -54,6 +54,8 @@ func (g *grid) write(w io.Writer) {
 	fmt.Fprintln(w)
 }
 
+func mib(bytes int64) float64 { return float64(bytes) / (1 << 20) }
+
 func times(r float64) string {
 	if r == 0 {
 		return "-"
@@ -80,14 +82,15 @@ func (r *report) markdown(w io.Writer) {
 no processor stood still for longer than %s ms; "all" has every trial. docs/performance.md tells how to read the rest.
 
 `, trial.Millis(r.Threshold))
-	r.writeTargets(w)
+	if sum, n := r.overlap(); n > 0 {
+		fmt.Fprintf(w, "Two raftvip nodes answered for %s ms in %d trials and windows.\n\n", trial.Millis(sum), n)
+	}
 	r.writeGaps(w)
 	r.Connections.write(w)
 	r.writeElections(w)
 	r.writeNetwork(w)
 	r.writeAddresses(w)
 	r.writeLoad(w)
-	r.writeTuning(w)
 	r.writeOwners(w)
 	r.writeCosts(w)
 	r.writeScale(w)
@@ -98,23 +101,6 @@ no processor stood still for longer than %s ms; "all" has every trial. docs/perf
 			fmt.Fprintf(w, "- %s\n", strings.ReplaceAll(e, "\n", " "))
 		}
 	}
-}
-
-func (r *report) writeTargets(w io.Writer) {
-	if len(r.Targets) == 0 {
-		return
-	}
-	fmt.Fprint(w, "## Targets\n\n")
-	n := 0
-	t := table("what", "target", "measured", "n", "result")
-	for _, v := range r.Targets {
-		t.add(v.What, v.Target, v.Got, fmt.Sprint(v.N), string(v.Status))
-		if v.Status == met {
-			n++
-		}
-	}
-	fmt.Fprintf(w, "%d of %d met.\n\n", n, len(r.Targets))
-	t.write(w)
 }
 
 func (r *report) writeGaps(w io.Writer) {
@@ -131,7 +117,7 @@ func (r *report) writeGaps(w io.Writer) {
 }
 
 func gapTable(gaps []gap, planned bool) *grid {
-	t := table("what", "product", "detection", "n", "all", "clean", "stalled", "by detection", "two answered", "keepalived by raftvip", "target", "result")
+	t := table("what", "product", "detection", "n", "all", "clean", "stalled", "by detection", "two answered", "keepalived by raftvip")
 	sorted := slices.Clone(gaps)
 	var order []string
 	for _, g := range gaps {
@@ -159,11 +145,7 @@ func gapTable(gaps []gap, planned bool) *grid {
 		if g.Ratio > 0 {
 			against += " (" + g.Against + ")"
 		}
-		v, ok := g.judge()
-		if !ok {
-			v.Target, v.Status = "-", "-"
-		}
-		t.add(g.Title, g.Product, trial.Millis(g.Detection), n, all, pair(g.Gap.Clean), fmt.Sprint(g.Gap.Stalled), by, pair(g.Overlap), against, v.Target, string(v.Status))
+		t.add(g.Title, g.Product, trial.Millis(g.Detection), n, all, pair(g.Gap.Clean), fmt.Sprint(g.Gap.Stalled), by, pair(g.Overlap), against)
 	}
 	return t
 }
@@ -190,7 +172,7 @@ func (r *report) writeAddresses(w io.Writer) {
 		return
 	}
 	fmt.Fprint(w, "## Many addresses\n\n")
-	t := table("addresses", "product", "node", "n", "stalled", "first", "median one", "last", "last, clean", "first to last", "keepalived by raftvip", "target", "result")
+	t := table("addresses", "product", "node", "n", "stalled", "first", "median one", "last", "last, clean", "first to last", "keepalived by raftvip")
 	for _, a := range r.Addresses {
 		what := fmt.Sprintf("%d %s", a.Count, a.Family)
 		if a.Instances {
@@ -200,11 +182,7 @@ func (r *report) writeAddresses(w io.Writer) {
 		if len(a.Problems) > 0 {
 			n += fmt.Sprintf(" (%d failed)", len(a.Problems))
 		}
-		v, ok := a.judge()
-		if !ok {
-			v.Target, v.Status = "-", "-"
-		}
-		t.add(what, a.Product, a.Kind, n, fmt.Sprint(a.Spread.Stalled), pair(a.First.All), pair(a.Median.All), pair(a.Last.All), pair(a.Last.Clean), pair(a.Spread.All), times(a.Ratio), v.Target, string(v.Status))
+		t.add(what, a.Product, a.Kind, n, fmt.Sprint(a.Spread.Stalled), pair(a.First.All), pair(a.Median.All), pair(a.Last.All), pair(a.Last.Clean), pair(a.Spread.All), times(a.Ratio))
 	}
 	t.write(w)
 }
@@ -224,18 +202,6 @@ func (r *report) writeLoad(w io.Writer) {
 		last = l.Window
 		t.add(window, l.Product, trial.Millis(l.Detection), fmt.Sprintf("%.0f", l.For.Seconds()), fmt.Sprint(l.Failovers), fmt.Sprint(l.Excused), fmt.Sprint(l.Terms),
 			fmt.Sprint(l.Silences), trial.Millis(l.Silent), trial.Millis(l.Overlap), fmt.Sprint(l.Stalls), trial.Millis(l.Stall))
-	}
-	t.write(w)
-}
-
-func (r *report) writeTuning(w io.Writer) {
-	if len(r.Tuning) == 0 {
-		return
-	}
-	fmt.Fprintf(w, "## Ways to run it, with %d busy loops\n\n", busyLoops)
-	t := table("product", "what", "n", "all", "clean", "stalled", "two answered")
-	for _, g := range r.Tuning {
-		t.add(g.Product, g.Title, fmt.Sprint(g.Gap.All.N), pair(g.Gap.All), pair(g.Gap.Clean), fmt.Sprint(g.Gap.Stalled), pair(g.Overlap))
 	}
 	t.write(w)
 }

@@ -26,12 +26,14 @@ type impairment struct {
 	Problem     string        `json:"problem,omitempty"`
 }
 
-// The faults that have targets of their own.
-const heavyLoss, deathUnderLoss, fullLink = "loss-50", "loss-power", "full-link"
+// fullLink has no figure for silence: the client waits in the owner's queue, whatever the product.
+const fullLink = "full-link"
+
+const deathUnderLoss = "loss-power"
 
 // networkSteps are the steps of the sections loss and link.
 func (b *bench) networkSteps() (out []step, err error) {
-	faults, err := trial.Find(fullLink, deathUnderLoss, "loss-20", "loss-30", heavyLoss)
+	faults, err := trial.Find(fullLink, deathUnderLoss, "loss-20", "loss-30", "loss-50")
 	if err != nil {
 		return nil, err
 	}
@@ -73,29 +75,6 @@ func (b *bench) impairmentStep(section string, p trial.Product, f trial.Fault, h
 			return err
 		},
 	}
-}
-
-// judge has a verdict for the measured build only. On a full link the client waits in the owner's
-// queue, so its silence says nothing about the product.
-func (i impairment) judge() (verdict, bool) {
-	v := verdict{What: i.Product + ", " + i.Title, N: 1}
-	ok := i.Moves == 0 && i.Problem == ""
-	if i.Fault == fullLink {
-		v.Target, v.Got = "no transition, no move", fmt.Sprintf("%d transitions, %d moves", i.Transitions, i.Moves)
-		v.Status = yes(ok && i.Transitions == 0)
-	} else {
-		var limit time.Duration
-		if i.Fault == heavyLoss {
-			limit = i.For / 100
-		}
-		v.Target = fmt.Sprintf("silent <= %s ms, no move", trial.Millis(limit))
-		v.Got = fmt.Sprintf("%s ms, %d moves", trial.Millis(i.Silent), i.Moves)
-		v.Status = yes(ok && i.Silent <= limit)
-	}
-	if i.Problem != "" {
-		v.Got += "; the trial failed"
-	}
-	return v, i.Ours
 }
 
 func (r *report) writeNetwork(w io.Writer) {

@@ -16,7 +16,7 @@ import (
 )
 
 // sectionNames are what a run consists of, in this order.
-var sectionNames = []string{"gaps", "moves", "connections", "elections", "loss", "link", "addresses", "load", "tuning", "idle", "groups", "scale", "growth", "size"}
+var sectionNames = []string{"gaps", "moves", "connections", "elections", "loss", "link", "addresses", "load", "idle", "groups", "scale", "growth", "size"}
 
 // defaultHeartbeat is that of a cluster whose configuration does not say.
 const defaultHeartbeat = 300 * time.Millisecond
@@ -76,7 +76,7 @@ func parseOptions(args []string, out io.Writer) (options, error) {
 	f.StringVar(&heartbeats, "heartbeats", "1s,300ms,200ms,100ms,50ms,30ms", "heartbeat `TIMEOUTS` of raftvip for gaps after failures")
 	f.StringVar(&loadHeartbeats, "load-heartbeats", "1s,500ms,300ms,200ms,100ms,50ms,30ms", "heartbeat `TIMEOUTS` for false failovers")
 	f.StringVar(&adverts, "adverts", "v2/1s,v3/100ms,v3/10ms", "VRRP versions and advert `INTERVALS` of keepalived; may be empty")
-	f.StringVar(&env, "env", "", "environment of raftvip, `KEY=VALUE`, separated by commas; the tuning section has its own")
+	f.StringVar(&env, "env", "", "environment of raftvip, `KEY=VALUE`, separated by commas")
 	f.DurationVar(&o.busyFor, "busy", time.Minute, "how long false failovers are counted")
 	f.DurationVar(&o.idleFor, "idle", 10*time.Second, "over how long idle processor time is measured")
 	f.DurationVar(&o.lossFor, "loss", 20*time.Second, "how long each rate of packet loss lasts")

@@ -22,7 +22,6 @@ type report struct {
 	Took     time.Duration `json:"took_ns"`
 	// Threshold is what the machine may stand still in a clean trial.
 	Threshold time.Duration `json:"stall_threshold_ns"`
-	Targets   []verdict     `json:"targets"`
 
 	Connections connectionResults `json:"connections,omitzero"`
 
@@ -35,7 +34,6 @@ type report struct {
 	Owners    []owners         `json:"groups,omitempty"`
 	Scale     []point          `json:"scale,omitempty"`
 	Growth    []growth         `json:"growth,omitempty"`
-	Tuning    []gap            `json:"tuning_under_load,omitempty"`
 	Startup   timing           `json:"startup_single_node"`
 	Sizes     map[string]int64 `json:"binary_bytes,omitempty"`
 	// Overlaps are the times in which two raftvip nodes answered that no row has.
@@ -53,12 +51,10 @@ func (r *report) addOverlap(p trial.Product, res trial.Result) {
 // overlap is how long two raftvip nodes answered for one address, in all that was
 // done: the worst of each row. judged is how many trials and windows were looked at.
 func (r *report) overlap() (sum time.Duration, judged int) {
-	for _, gs := range [][]gap{r.Gaps, r.Tuning} {
-		for _, g := range gs {
-			if g.Ours && g.Fault != moveBack.Name { // SIGTERM has the same trials
-				sum += g.Overlap.Worst
-				judged += g.Overlap.N
-			}
+	for _, g := range r.Gaps {
+		if g.Ours && g.Fault != moveBack.Name { // SIGTERM has the same trials
+			sum += g.Overlap.Worst
+			judged += g.Overlap.N
 		}
 	}
 	for _, l := range r.Load {
@@ -93,7 +89,6 @@ func (r *report) name() string {
 func (r *report) save(dir string) error {
 	r.compare()
 	r.compareAddresses()
-	r.Targets = r.judge()
 	r.Took = time.Since(r.Env.Started)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return fmt.Errorf("save results: %w", err)

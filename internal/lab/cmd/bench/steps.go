@@ -45,7 +45,7 @@ type contender struct {
 }
 
 // contenders returns the products with about the default detection time. The older build gets half
-// the trials, because no target depends on them.
+// the trials, because it is only there for comparison.
 func (b *bench) contenders() []contender {
 	out := []contender{{b.raftvip(0), defaultHeartbeat, b.n}}
 	for _, p := range b.builds(0)[1:] {
@@ -121,13 +121,6 @@ func (b *bench) steps() ([]step, error) {
 		for _, ps := range b.windows() {
 			add(b.windowStep("load", ps[0].Name(), ps, b.busyFor))
 		}
-	}
-	if b.has("tuning") {
-		ts, err := b.tunings(100*time.Millisecond, max(1, b.n/2))
-		if err != nil {
-			return nil, err
-		}
-		add(ts...)
 	}
 	if b.has("idle") {
 		add(b.idleSteps()...)
