@@ -4,25 +4,12 @@ package registertest
 import (
 	"context"
 	"fmt"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/raftvip/raftvip/internal/register"
 )
-
-// BuildDriver builds raftvip-register and returns its path, for register.Local.Driver.
-func BuildDriver(t testing.TB) string {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), "raftvip-register")
-	build := exec.CommandContext(t.Context(), "go", "build", "-ldflags", "-s -w", "-o", path, "github.com/raftvip/raftvip/cmd/raftvip-register")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build raftvip-register: %v: %s", err, out)
-	}
-	return path
-}
 
 // Start returns a client that runs until the test ends.
 func Start(t testing.TB, location string, local register.Local) *register.Client {
