@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"sync"
 	"syscall"
@@ -14,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/raftvip/raftvip/internal/sys/neighbor"
+	"github.com/raftvip/raftvip/internal/sys/packetsock"
 )
 
 // sendBuffer holds the frames of a burst for a thousand addresses on a slow link.
@@ -52,22 +52,14 @@ func (p *PacketAnnouncer) open() error {
 	if p.conn != nil {
 		return nil
 	}
-	// Interface index 0 binds to no interface, and protocol 0 receives nothing.
-	conn, err := packet.Listen(&net.Interface{}, packet.Raw, 0, nil)
+	conn, err := packetsock.Open(0, 0)
 	if err != nil {
-		if errors.Is(err, unix.EPERM) {
-			return fmt.Errorf("open packet socket: %w (CAP_NET_RAW is needed)", err)
-		}
-		return fmt.Errorf("open packet socket: %w", err)
+		return err
+	}
+	if packetsock.SetOption(conn, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, sendBuffer) != nil {
+		_ = packetsock.SetOption(conn, unix.SOL_SOCKET, unix.SO_SNDBUF, sendBuffer)
 	}
 	raw, err := conn.SyscallConn()
-	if err == nil {
-		err = raw.Control(func(fd uintptr) {
-			if unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, sendBuffer) != nil {
-				_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_SNDBUF, sendBuffer)
-			}
-		})
-	}
 	if err != nil {
 		_ = conn.Close()
 		return fmt.Errorf("open packet socket: %w", err)

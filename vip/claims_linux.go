@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/raftvip/raftvip/internal/sys/neighbor"
+	"github.com/raftvip/raftvip/internal/sys/packetsock"
 )
 
 // Listening must stay cheap during a flood of claims. The reader pauses for claimPause after
@@ -126,19 +127,16 @@ func (l *ClaimListener) keepReading(ctx context.Context, what string, read func(
 // readARP reads ARP until ctx ends or an error occurs, which it returns.
 func (l *ClaimListener) readARP(ctx context.Context) error {
 	// Nothing is passed before the filter is set.
-	nothing := mustAssemble(bpf.RetConstant{Val: 0})
-	conn, err := packet.Listen(&net.Interface{}, packet.Raw, int(ethernet.EtherTypeARP), &packet.Config{Filter: nothing})
+	conn, err := packetsock.Open(0, int(ethernet.EtherTypeARP), bpf.RetConstant{Val: 0})
 	if err != nil {
-		return fmt.Errorf("open packet socket: %w", err)
+		return err
 	}
 	defer func() { _ = conn.Close() }()
 	raw, err := conn.SyscallConn()
 	if err != nil {
 		return fmt.Errorf("open packet socket: %w", err)
 	}
-	_ = raw.Control(func(fd uintptr) {
-		_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF, claimBuffer)
-	})
+	_ = packetsock.SetOption(conn, unix.SOL_SOCKET, unix.SO_RCVBUF, claimBuffer)
 	l.mu.Lock()
 	l.arp = conn
 	l.filter()

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/raftvip/raftvip/internal/sys/neighbor"
+	"github.com/raftvip/raftvip/internal/sys/packetsock"
 )
 
 // askEvery is the interval between probes while no traffic arrives.
@@ -24,11 +25,7 @@ const askEvery = time.Second
 // address ask, which changes no neighbour cache. It ignores a switch's own frames (BPDUs, LLDP,
 // IGMP and MLD queries), because those also arrive on ports that do not forward.
 func listenOnce(ctx context.Context, l Link, ask netip.Addr) error {
-	filter, err := bpf.Assemble(fromOthers(l.MAC))
-	if err != nil {
-		return fmt.Errorf("listen on %s: %w", l.Name, err)
-	}
-	conn, err := packet.Listen(&net.Interface{Index: l.Index}, packet.Raw, unix.ETH_P_ALL, &packet.Config{Filter: filter})
+	conn, err := packetsock.Open(l.Index, unix.ETH_P_ALL, fromOthers(l.MAC)...)
 	if err != nil {
 		if errors.Is(err, unix.ENODEV) || errors.Is(err, unix.ENXIO) || errors.Is(err, unix.ENETDOWN) {
 			return fmt.Errorf("listen on %s: %w: %w", l.Name, ErrGone, err)

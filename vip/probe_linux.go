@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/raftvip/raftvip/internal/sys/neighbor"
+	"github.com/raftvip/raftvip/internal/sys/packetsock"
 )
 
 // A conflict probe is sent probeCount times, probeGap apart, and waits probeGap after the last.
@@ -93,21 +94,21 @@ func openProber(link string, addr netip.Addr) (prober, error) {
 	if err != nil {
 		return prober{}, err
 	}
-	conn, err := packet.Listen(&net.Interface{Index: l.Index}, packet.Raw, int(etherType), &packet.Config{Filter: forThisNode})
+	conn, err := packetsock.Open(l.Index, int(etherType), forThisNode...)
 	if err != nil {
-		return prober{}, fmt.Errorf("open packet socket: %w", err)
+		return prober{}, err
 	}
 	return prober{conn: conn, frame: frame, to: &packet.Addr{HardwareAddr: frame[:6]}, own: localMACs(links)}, nil
 }
 
 // forThisNode passes only frames of this node's own LAN. Frames of a VLAN that has no device here
 // arrive with the packet type "other host", which packet.Addr does not report.
-var forThisNode = mustAssemble(
+var forThisNode = []bpf.Instruction{
 	bpf.LoadExtension{Num: bpf.ExtType},
 	bpf.JumpIf{Cond: bpf.JumpLessThan, Val: unix.PACKET_OTHERHOST, SkipFalse: 1},
 	bpf.RetConstant{Val: 1 << 18}, // all of it
 	bpf.RetConstant{Val: 0},
-)
+}
 
 // ask sends the frame and returns the first claimant of addr that is not one of
 // own, or nil if there is none within probeGap.

@@ -2,14 +2,16 @@ package check
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
+	"syscall"
 
 	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"github.com/raftvip/raftvip/internal/sys/nldump"
+	"github.com/raftvip/raftvip/internal/sys/nlwatch"
 )
 
 // NetlinkLinks is the LinkSource of the kernel: route netlink, in the network
@@ -19,73 +21,35 @@ type NetlinkLinks struct{}
 // Watch implements LinkSource. An interface is up if it has the flags IFF_UP and
 // IFF_RUNNING (netdevice(7)): switched on, and with carrier as far as the driver
 // can tell.
-//
-// It returns an error when the kernel has dropped notifications or the socket
-// fails; calling it again begins with a complete new state.
 func (NetlinkLinks) Watch(ctx context.Context, report func(up map[string]bool)) error {
-	updates := make(chan netlink.LinkUpdate, 16)
-	done := make(chan struct{})
-	failed := make(chan error, 1)
-	err := netlink.LinkSubscribeWithOptions(updates, done, netlink.LinkSubscribeOptions{
-		ErrorCallback: func(err error) {
-			select {
-			case failed <- err:
-			default: // keep only the first error
-			}
-		},
-	})
-	if err != nil {
-		return fmt.Errorf("subscribe to link changes: %w", err)
-	}
-	defer func() {
-		close(done)
-		for range updates { // let the sender see that the socket is closed
-		}
-	}()
-
-	// Subscribed first, so that no change falls between the two.
-	table, err := listLinks()
-	if err != nil {
-		return err
-	}
-	last := table.byName()
-	report(maps.Clone(last))
-	reason := errors.New("the socket was closed")
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case reason = <-failed:
-			// A notification is lost. Those that are still queued must not be applied to a newer list.
-			if table, err = listLinks(); err != nil {
-				return err
-			}
-			report(table.byName())
-			return fmt.Errorf("follow link changes: %w", reason)
-		case u, ok := <-updates:
-			if !ok {
-				select {
-				case reason = <-failed:
-				default:
-				}
-				return fmt.Errorf("follow link changes: %w", reason)
-			}
-			// A bridge sends messages of its own family when a port joins or leaves
-			// it. A deletion of that family does not delete the interface.
-			if u.Family == unix.AF_BRIDGE {
-				continue
-			}
-			if u.Header.Type == unix.RTM_DELLINK {
-				delete(table, u.Attrs().Index)
-			} else {
-				table.set(u.Link)
-			}
-		}
-		if now := table.byName(); !maps.Equal(now, last) {
+	var table linkTable
+	var last map[string]bool
+	update := func() {
+		if now := table.byName(); last == nil || !maps.Equal(now, last) {
 			last = now
 			report(maps.Clone(now))
 		}
 	}
+	return nlwatch.Follow(ctx, func() (err error) {
+		if table, err = listLinks(); err == nil {
+			update()
+		}
+		return err
+	}, func(m syscall.NetlinkMessage) {
+		// A bridge sends messages of its own family when a port joins or leaves
+		// it. A deletion of that family does not delete the interface.
+		if len(m.Data) < unix.SizeofIfInfomsg || nl.DeserializeIfInfomsg(m.Data).Family == unix.AF_BRIDGE {
+			return
+		}
+		switch link, err := netlink.LinkDeserialize((*unix.NlMsghdr)(&m.Header), m.Data); {
+		case err != nil: // the kernel sends no such message
+		case m.Header.Type == unix.RTM_DELLINK:
+			delete(table, link.Attrs().Index)
+		default:
+			table.set(link)
+		}
+		update()
+	}, unix.RTNLGRP_LINK)
 }
 
 // listLinks returns the current interfaces.

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/raftvip/raftvip/internal/sys/nldump"
+	"github.com/raftvip/raftvip/internal/sys/nlwatch"
 )
 
 // A hostAddress is an address of this machine, with its lifetime according to the kernel.
@@ -84,25 +85,5 @@ func allAddresses(host Host) (map[netip.Addr]bool, error) {
 }
 
 func (Linux) Watch(ctx context.Context, changed func()) error {
-	updates, done := make(chan netlink.AddrUpdate, 64), make(chan struct{})
-	var failure error
-	if err := netlink.AddrSubscribeWithOptions(updates, done, netlink.AddrSubscribeOptions{ErrorCallback: func(err error) { failure = err }}); err != nil {
-		return fmt.Errorf("watch addresses: %w", err)
-	}
-	defer func() {
-		close(done)
-		for range updates { // it is closed when the reader has ended
-		}
-	}()
-	for {
-		select {
-		case _, ok := <-updates:
-			if !ok {
-				return fmt.Errorf("watch addresses: %w", failure)
-			}
-			changed()
-		case <-ctx.Done():
-			return nil
-		}
-	}
+	return nlwatch.Notify(ctx, changed, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR)
 }

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/raftvip/raftvip/internal/sys/neighbor"
+	"github.com/raftvip/raftvip/internal/sys/packetsock"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -72,7 +73,7 @@ func (w *wire) socket(link string, protocol int) (*packet.Conn, vip.Link, error)
 	if w.sockets[key] == nil {
 		conn, err := listen(l.Index, protocol)
 		if err != nil {
-			return nil, l, fmt.Errorf("open a packet socket on %s: %w", link, err)
+			return nil, l, fmt.Errorf("listen on %s: %w", link, err)
 		}
 		w.sockets[key] = conn
 	}
@@ -80,19 +81,13 @@ func (w *wire) socket(link string, protocol int) (*packet.Conn, vip.Link, error)
 }
 
 func listen(index, protocol int) (*packet.Conn, error) {
-	filter, err := bpf.Assemble(neighbours)
+	conn, err := packetsock.Open(index, protocol, neighbours...)
 	if err != nil {
 		return nil, err
 	}
-	conn, err := packet.Listen(&net.Interface{Index: index}, packet.Raw, protocol, &packet.Config{Filter: filter})
-	if err != nil {
-		return nil, err
-	}
-	if err := control(conn, func(fd int) error {
-		return errors.Join(
-			unix.SetsockoptInt(fd, unix.SOL_PACKET, unix.PACKET_IGNORE_OUTGOING, 1), // saves a copy of each frame sent
-			unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PRIORITY, controlPriority))
-	}); err != nil {
+	if err := errors.Join(
+		packetsock.SetOption(conn, unix.SOL_PACKET, unix.PACKET_IGNORE_OUTGOING, 1), // saves a copy of each frame sent
+		packetsock.SetOption(conn, unix.SOL_SOCKET, unix.SO_PRIORITY, controlPriority)); err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
 	return conn, nil

@@ -3,8 +3,6 @@ package tcpconn
 import (
 	"bytes"
 	"encoding/binary"
-	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 	"time"
@@ -12,6 +10,8 @@ import (
 	"github.com/mdlayher/packet"
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/sys/packetsock"
 )
 
 // A Probe tests whether a link carries a client's segment from one machine to another. Port security
@@ -43,19 +43,15 @@ type Prober struct {
 // OpenProber starts to listen for p, whose sender need not be known yet.
 func OpenProber(link int, p Probe) (*Prober, error) {
 	size := uint32(len(p.frame()))
-	filter, err := bpf.Assemble([]bpf.Instruction{
+	// Only a socket for all protocols sees a frame before the guard does.
+	conn, err := packetsock.Open(link, unix.ETH_P_ALL,
 		bpf.LoadAbsolute{Off: size - tcpSize + 4, Size: 4},
 		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: p.Nonce, SkipTrue: 1},
 		bpf.RetConstant{Val: size},
 		bpf.RetConstant{},
-	})
+	)
 	if err != nil {
-		return nil, fmt.Errorf("assemble the filter of a probe: %w", err)
-	}
-	// Only a socket for all protocols sees a frame before the guard does.
-	conn, err := packet.Listen(&net.Interface{Index: link}, packet.Raw, unix.ETH_P_ALL, &packet.Config{Filter: filter})
-	if err != nil {
-		return nil, fmt.Errorf("open a packet socket: %w", err)
+		return nil, err
 	}
 	return &Prober{conn, p}, nil
 }
