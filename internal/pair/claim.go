@@ -20,7 +20,7 @@ const (
 	claimRetryMin, claimRetryMax = 20 * time.Millisecond, 500 * time.Millisecond
 	// PreflightEvery is how often a healthy tie-breaker is tested, and PreflightRetry a faulty one.
 	PreflightEvery, PreflightRetry = time.Minute, 5 * time.Second
-	// scratchEvery is how often a preflight also creates a cell, to prove the permission.
+	// scratchEvery is how often a preflight creates a new cell. Cells are never deleted.
 	scratchEvery = time.Hour
 )
 
@@ -157,7 +157,7 @@ func (c *claimant) contend(ctx context.Context, cell string) (won bool, err erro
 	return err == nil, err
 }
 
-// keepTesting runs the preflights. One that was asked for, or that follows a failure, also writes.
+// keepTesting runs the preflights. One that was asked for, or that follows a failure, creates a new cell.
 func (c *claimant) keepTesting(ctx context.Context) {
 	var writeAt time.Duration
 	for {
@@ -202,6 +202,9 @@ func (c *claimant) preflight(ctx context.Context, write bool) (took time.Duratio
 	}
 	if write {
 		_, err = c.contend(ctx, c.pair.Cells+"/scratch-"+rand.Text())
+	} else {
+		// A file is written before it gets its name, so this fails on a full disk, and leaves nothing behind.
+		_, err = c.register.Create(ctx, markerCell(c.pair.Tiebreak.Marker), c.pair.Tiebreak.Marker)
 	}
 	return c.now() - began, err
 }

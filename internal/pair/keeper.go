@@ -24,8 +24,8 @@ type Config struct {
 	Now func() time.Duration // as boottime.Now
 	// Open returns a client for the register at a location. It starts nothing.
 	Open func(location string) (Register, error)
-	// Fit reports whether this node could own some address.
-	Fit func() bool
+	// Fitness says how much this node could own.
+	Fitness func() Fitness
 }
 
 // A Host is the cluster node of a Keeper.

@@ -14,10 +14,11 @@ const byOwner, byRegister = state.TiebreakOwner, state.TiebreakRegister
 func TestHealthyPairSendsOnlyPreflights(t *testing.T) {
 	inLab(t, byRegister, func(l *lab, _, _ *machine) {
 		l.reads, l.creates = 0, 0
+		cells := len(l.cells)
 		l.expect(time.Hour, "", "both are well")
-		// Each node reads the marker and the cell every minute, and writes and checks a scratch cell every hour.
-		if l.reads != 2*2*(60+1) || l.creates != 2 {
-			t.Errorf("%d reads and %d creates in an hour", l.reads, l.creates)
+		// Each node reads the marker and the cell and tries a create every minute. It adds one cell an hour.
+		if l.reads != 2*2*(60+1) || l.creates != 2*60 || len(l.cells) != cells+2 {
+			t.Errorf("%d reads, %d creates and %d new cells in an hour", l.reads, l.creates, len(l.cells)-cells)
 		}
 	})
 }
@@ -29,10 +30,40 @@ func TestOwnerWinsUnlessItIsUnfit(t *testing.T) {
 		l.expect(labTimeout*6/10, "b", "before the owner's lease ends")
 		l.heal()
 		l.expect(aWhile, "", "the peer is back")
-		b.unfit = true
+		b.fitness = Unfit
 		l.cut()
 		l.expect(labTimeout*11/10, "a", "the leader is unfit")
 		l.expect(2*unfitDelay, "a", "the leader has claimed too")
+	})
+}
+
+func TestOwnerThatHasLostALinkLetsItsPeerWin(t *testing.T) {
+	inLab(t, byRegister, func(l *lab, a, b *machine) {
+		a.fitness = Outdone
+		l.cut()
+		l.expect(labTimeout*11/10, "b", "the peer can serve more")
+		l.heal()
+		l.expect(aWhile, "", "the peer is back")
+		b.kill()
+		l.expect(labTimeout*21/10, "a", "the peer is dead")
+	})
+}
+
+func TestOwnPauseIsNoReasonToClaim(t *testing.T) {
+	inLab(t, byRegister, func(l *lab, a, _ *machine) {
+		a.pausedUntil = time.Now().Add(10 * latency)
+		l.expect(labTimeout/2, "", "the owner has paused")
+		a.kill()
+		l.expect(labTimeout*11/10, "b", "the owner has died")
+	})
+}
+
+func TestFullRegisterIsFoundWithinAMinute(t *testing.T) {
+	inLab(t, byRegister, func(l *lab, _, b *machine) {
+		l.full = true
+		l.expect(PreflightEvery, "a", "the register is full")
+		b.kill()
+		l.expect(aWhile, "a", "the standby has died")
 	})
 }
 
@@ -189,7 +220,7 @@ func TestFailedCreateIsReadBack(t *testing.T) {
 	inLab(t, byRegister, func(l *lab, _, b *machine) {
 		l.lateBy = latency / 2
 		b.kill()
-		l.expect(labTimeout/2+4*latency, "a", "after the marker, the create, the read and the check")
+		l.expect(labTimeout/2+labTimeout/graceShare+4*latency, "a", "after the marker, the create, the read and the check")
 	})
 }
 

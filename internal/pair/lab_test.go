@@ -39,7 +39,7 @@ type lab struct {
 	cells map[string]string
 	// reads and creates count the requests to the register.
 	reads, creates int
-	absent         bool
+	absent, full   bool
 	// lateBy, if not 0, makes a create fail and take effect that much later.
 	lateBy time.Duration
 }
@@ -60,7 +60,10 @@ type machine struct {
 	syncTime  time.Duration
 	saveFails bool
 	// deaf loses the register's replies.
-	deaf, unfit bool
+	deaf    bool
+	fitness Fitness
+	// pausedUntil is when the heartbeats that followed a pause of the process are answered.
+	pausedUntil time.Time
 	// held is the last grant. usedAt is when the vote was last usable.
 	held   bool
 	usedAt time.Time
@@ -138,8 +141,8 @@ func (m *machine) start() {
 	boot := time.Now().Add(-time.Hour)
 	k := NewKeeper(Config{
 		Log: slog.New(slog.DiscardHandler), Now: func() time.Duration { return time.Since(boot) },
-		Open: func(string) (Register, error) { return labRegister{m}, nil },
-		Fit:  func() (fit bool) { m.locked(func() { fit = !m.unfit }); return fit },
+		Open:    func(string) (Register, error) { return labRegister{m}, nil },
+		Fitness: func() (f Fitness) { m.locked(func() { f = m.fitness }); return f },
 	})
 	k.Bind(m, m)
 	k.Vote().Attach(state.DefaultGroup, labGroup{m: m})
@@ -235,6 +238,11 @@ func (g labGroup) View() (v View) {
 			v.Silence = time.Since(g.m.cutAt)
 		}
 	})
+	g.m.locked(func() {
+		if time.Now().Before(g.m.pausedUntil) {
+			v.Silence = labTimeout * 6 / 10
+		}
+	})
 	if time.Now().Before(g.silentUntil) {
 		v.Silence = time.Minute
 	}
@@ -271,7 +279,10 @@ func (r labRegister) Create(ctx context.Context, cell, value string) (created bo
 		return !exists
 	}
 	err = r.request(ctx, func() bool {
-		if r.creates++; r.lateBy != 0 && !strings.Contains(cell, "scratch") {
+		if r.creates++; r.full {
+			return false
+		}
+		if r.lateBy != 0 && !strings.Contains(cell, "scratch") && cell != markerCell("m") {
 			time.AfterFunc(r.lateBy, func() { r.locked(func() { create() }) })
 			return false
 		}

@@ -1,6 +1,7 @@
 package pair
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -32,6 +33,7 @@ type loop struct {
 	saving   saving
 	rest     rest
 	askAt    time.Duration // when to ask for the peer's logs again
+	quietAt  time.Duration // when this loop first saw the present silence, or 0
 	register registerSlot
 }
 
@@ -223,10 +225,20 @@ func (l *loop) useRegister(ctx context.Context, in inputs, status Status, seen s
 		l.openRegister(ctx, in.reopen)
 	}
 	d, next := demand{round: r.Round, markerFresh: seen.promise}, idlePoll
+	now := l.cfg.Now()
+	if l.quietAt = cmp.Or(l.quietAt, now); !seen.quiet {
+		l.quietAt = 0
+	}
+	// The vote follows the owner only when both nodes have found the fault.
+	faulty := in.peer.Preflight.Fault != ""
+	if faulty && !l.register.peerFaulty {
+		wait.Notify(l.recheck)
+	}
+	l.register.peerFaulty = faulty
 	if r.Stance == Shared && seen.quiet && !seen.blocked && l.saving.synced && !in.stopping && !in.removed {
-		fit := l.cfg.Fit()
+		fitness := l.cfg.Fitness()
 		for _, v := range seen.paired {
-			claimIn, prepare := urgency(v, fit)
+			claimIn, prepare := urgency(v, fitness, now-l.quietAt)
 			d.prepare, d.claim = d.prepare || prepare, d.claim || claimIn <= 0
 			if claimIn > 0 {
 				next = min(next, claimIn)
@@ -265,6 +277,8 @@ type registerSlot struct {
 	cancel   context.CancelFunc // nil while the slot is empty
 	reopen   uint64             // inputs.reopen when the slot was filled
 	running  sync.WaitGroup
+	// peerFaulty is set while the peer says that it cannot use the register.
+	peerFaulty bool
 }
 
 func (s *registerSlot) outcome() (o outcome) {

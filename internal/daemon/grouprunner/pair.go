@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/pair"
 	"github.com/raftvip/raftvip/internal/pair/lan"
 	"github.com/raftvip/raftvip/internal/policy"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
@@ -24,17 +24,33 @@ func (s *Set) OwnerOnLAN(id string) lan.Owner {
 	return nil
 }
 
-// Fit reports whether this node could own some address. That is true of a cluster without addresses.
-func (s *Set) Fit() bool {
-	serving := false
+// Fitness says how much this node could own. It is fit in a cluster without addresses.
+func (s *Set) Fitness() pair.Fitness {
+	serving, own, peer := false, 0, 0
 	for _, t := range s.All() {
-		if slices.ContainsFunc(t.State().Instances, func(in state.Instance) bool { return len(in.Addresses) > 0 }) {
-			if serving = true; (pairOwner{t}).Fit() {
-				return true
+		list, wanted := t.State(), 0
+		for _, in := range list.Instances {
+			wanted += len(in.Addresses)
+		}
+		serving = serving || wanted > 0
+		for _, n := range t.advice.Candidates(list, func(string) bool { return false }, false) {
+			self := n.Self
+			n.Self = true // the peer is judged by its last report, however old
+			switch eligible, _ := policy.Eligible(n); {
+			case eligible && self:
+				own += max(wanted-n.Take.Missing, min(wanted, 1))
+			case eligible:
+				peer += wanted - n.Take.Missing
 			}
 		}
 	}
-	return !serving
+	switch {
+	case serving && own == 0:
+		return pair.Unfit
+	case peer > own:
+		return pair.Outdone
+	}
+	return pair.Fit
 }
 
 // Fit implements lan.Owner.

@@ -17,8 +17,8 @@ const (
 	waitFix    = "wait a moment before you stop either node"
 	toRegister = "; a register rules that out (docs/pair.md)"
 	// claimShare is the part of the heartbeat timeout that an owner has to claim the vote: from the
-	// overdue reply at 0.5 to the end of its lease at 0.9.
-	claimShare = 0.4
+	// claim at 0.57 to the end of its lease at 0.9.
+	claimShare = 1.0 / 3
 )
 
 // facts are what one node knows about the tie-breaker.

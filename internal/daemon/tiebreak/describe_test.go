@@ -43,7 +43,7 @@ func TestDescribe(t *testing.T) {
 		"the register is on a node":  {register, func(f *facts) { f.inside = true }, false, "third machine"},
 		"the holder is away":         {owner, func(f *facts) { f.status.Away = true }, false, "raftvip recover"},
 		"a stand-in":                 {lan, func(f *facts) { f.status.Away = true }, false, "lb1 can stand in"},
-		"a distant register":         {register, func(f *facts) { f.status.Own.Preflight.Took = 370 * time.Millisecond }, true, "heartbeat_timeout 1s"},
+		"a distant register":         {register, func(f *facts) { f.status.Own.Preflight.Took = 370 * time.Millisecond }, true, "heartbeat_timeout 1.2s"},
 	} {
 		f := healthy(tt.mode)
 		tt.change(&f)

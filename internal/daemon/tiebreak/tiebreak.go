@@ -39,7 +39,7 @@ const testWithin, listenWithin = 6 * time.Second, 2 * time.Second
 
 // Owners are this node's ownership loops: a grouprunner.Set.
 type Owners interface {
-	Fit() bool
+	Fitness() pair.Fitness
 	OwnerOnLAN(group string) lan.Owner
 }
 
@@ -77,7 +77,7 @@ type Service struct {
 // New returns a Service. Give Keeper to the cluster node, and then call Attach.
 func New(c Config) *Service {
 	s := &Service{cfg: c, reloaded: make(chan struct{}, 1)}
-	s.keeper = pair.NewKeeper(pair.Config{Log: c.Log, Now: boottime.Now, Open: s.openRegister, Fit: c.Owners.Fit})
+	s.keeper = pair.NewKeeper(pair.Config{Log: c.Log, Now: boottime.Now, Open: s.openRegister, Fitness: c.Owners.Fitness})
 	if c.Network == nil {
 		c.Network = lan.Kernel{Links: c.Links, IsVirtual: c.IsVirtual, OfPair: s.ofPair}
 	}
