@@ -140,7 +140,7 @@ test -e %[1]s/$RAFTVIP_DO && echo '{"ok": false, "error": {"class": "auth", "tex
 			return errors.New(out)
 		}
 		r, err := first.Run(t.Context(), "status")
-		if err == nil && !strings.Contains(r.Stdout, others[0].Name+" is not preferred as owner because it can add 0 of 1 addresses (10.99.0.100: preflight check failed: exec") {
+		if err == nil && !strings.Contains(r.Stdout, filepath.Join(others[0].Dir, "driver.sh")+" is not ready to take over the addresses of V: denied") {
 			err = errors.New(r.Stdout)
 		}
 		return err
