@@ -54,11 +54,11 @@ type Daemon struct {
 	member    *member.Member // nil without a cluster
 	node      *cluster.Node  // member.Node, or nil
 	checks    *check.Checks
-	places    *placement.Places // nil on a witness
-	runners   *grouprunner.Set  // nil without a cluster
-	plain     *vrrp.Plain       // nil on a witness
-	claims    *server.Claims    // nil on a witness
-	tiebreak  *tiebreak.Service // nil without a cluster
+	places    *placement.Places        // nil on a witness
+	runners   *grouprunner.Set         // nil without a cluster
+	plain     *vrrp.Plain              // nil on a witness
+	conflicts *server.ConflictDetector // nil on a witness
+	tiebreak  *tiebreak.Service        // nil without a cluster
 	observers *reporting.Observers
 	timings   reporting.Timings
 	server    *server.Server
@@ -191,7 +191,7 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) (err error)
 	d.openObservers()
 	d.openConnections()
 	d.openRunners(advertise.Listen(id, c))
-	d.member.Address.Moved = d.claims.Moved
+	d.member.Address.Moved = d.conflicts.Moved
 	d.openServer()
 	control := d.member.Control
 	d.tiebreak.Routes(d.member.Peers, control)
@@ -206,7 +206,7 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) (err error)
 func (d *Daemon) openRunners(listen string) {
 	parts := grouprunner.Parts{
 		Node: d.node, Checks: d.checks, Places: d.places, Describe: d.describe, Watchdog: d.watch, IsVirtual: d.isVirtual,
-		Claims: func(group string) owner.Listener { return d.claims.Of(group) },
+		Claims: func(group string) owner.Listener { return d.conflicts.Of(group) },
 		Loss:   func() owner.QuorumLoss { return d.member.Quorum.Loss(boottime.Now()) }, Observe: d.observers.Look,
 		Unannounced: d.observers.Announcers.Obstacles, Withdrawn: d.observers.Announcers.Withdrawn,
 	}
@@ -216,7 +216,7 @@ func (d *Daemon) openRunners(listen string) {
 		d.openPlain()
 		parts.Turned = d.plain.Turned
 		parts.Depart, parts.Observe = d.connections.Depart, func() { d.observers.Look(); d.connections.Look() }
-		d.claims = server.NewClaims(server.ClaimsConfig{
+		d.conflicts = server.NewConflictDetector(server.ConflictConfig{
 			Reached: func() []string { return []string{d.node.Advertise(), listen} }, IsVirtual: d.isVirtual,
 			Log: d.log, Host: d.env.Inspector, Keeper: d.kernel.Keeper, Links: d.kernel.Links, Member: d.runners.MemberOf, Took: d.runners.Took,
 			Hybrid: func(a netip.Addr) bool { return vrrp.IsHybrid(d.node.State(), a) },
@@ -338,8 +338,8 @@ func (d *Daemon) describe(h *health.NodeReport) {
 		h.Guard = string(d.kernel.Guard.Kind())
 	}
 	h.VRRP = d.runners.RoutersHere()
-	h.Claims, h.Twins = d.claims.Hints(), d.claims.TwinHints()
-	h.MACs, h.Fronts = d.places.Hardware()
+	h.Conflicts, h.DuplicateIPs = d.conflicts.Reported(), d.conflicts.ReportedDuplicateIPs()
+	h.MACs, h.ClientMACs = d.places.Hardware()
 	if d.kernel.Hearing != nil {
 		h.Settling = d.kernel.Hearing.Settling()
 	}

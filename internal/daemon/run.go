@@ -82,7 +82,7 @@ func (d *Daemon) clusterTasks(s *supervisor, ready func()) []task {
 		tasks = append(tasks,
 			task{"connections", phaseConnections, infallible(d.connections.Run)},
 			task{"addresses", phaseAddresses, k.Keeper.Run},
-			task{"address conflicts", phaseAddresses, d.claims.Run},
+			task{"address conflicts", phaseAddresses, d.conflicts.Run},
 			task{"guard", phaseAddresses, k.Guard.Run},
 			task{"virtual MAC addresses", phaseAddresses, infallible(func(ctx context.Context) { k.VMACs.Run(ctx, d.wake) })},
 		)

@@ -19,7 +19,7 @@ func (d *Daemon) openServer() {
 	if d.member == nil {
 		d.server = server.New(c)
 	} else {
-		c.Hints, c.Claims, c.Announcers, c.Tiebreaker = d.runners, d.claims, d.observers.Announcers, d.tiebreak
+		c.Reports, c.Conflicts, c.Announcers, c.Tiebreaker = d.runners, d.conflicts, d.observers.Announcers, d.tiebreak
 		if d.kernel.Guard != nil {
 			c.Guard, c.Platform = d.kernel.Guard, d.env.Machine.Platform()
 		}

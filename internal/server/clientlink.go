@@ -104,11 +104,11 @@ func resolvesNeighbours(link string, links []vip.Link) bool {
 // is "" if no other member is the owner or it has not reported its MAC addresses.
 func (srv *Server) remoteOwner(t GroupView, s *state.State) (name string, macs []string) {
 	leader := t.Group.Standing().LeaderID
-	h := srv.Hints.Seen()[leader].In(t.ID)
-	if leader == srv.Node.Self().NodeID || !h.Owning || h.Age > aliveAge || len(h.Fronts) == 0 || len(h.Fronts) >= placement.MaxMACs {
+	h := srv.Reports.Seen()[leader].In(t.ID)
+	if leader == srv.Node.Self().NodeID || !h.Owning || h.Age > aliveAge || len(h.ClientMACs) == 0 || len(h.ClientMACs) >= placement.MaxMACs {
 		return "", nil
 	}
-	return s.Nodes[leader].Name, h.Fronts
+	return s.Nodes[leader].Name, h.ClientMACs
 }
 
 // judgeProbeReply checks the reply to a probe against the owner's MAC addresses.

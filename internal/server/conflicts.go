@@ -64,7 +64,7 @@ type conflict struct {
 type conflictRecord struct {
 	seen       map[claimant]*conflict
 	total      uint64
-	reported   []health.Claim // as reported to other nodes at reportedAt
+	reported   []health.Conflict // as reported to other nodes at reportedAt
 	reportedAt time.Duration
 	// lines counts the log lines until linesEnd; the key is whether they are about members.
 	lines    map[bool]int
@@ -114,7 +114,7 @@ func (b *conflictRecord) note(now, took time.Duration, at time.Time, by claimant
 }
 
 // recent returns the claims that still cause a warning: those of members first, then the newest.
-func (b *conflictRecord) recent(now time.Duration) []health.Claim {
+func (b *conflictRecord) recent(now time.Duration) []health.Conflict {
 	var list []*conflict
 	for _, s := range b.seen {
 		if now-s.last < conflictShown {
@@ -127,26 +127,26 @@ func (b *conflictRecord) recent(now time.Duration) []health.Claim {
 		}
 		return cmp.Or(cmp.Compare(b.last, a.last), a.addr.Compare(b.addr), cmp.Compare(a.mac, b.mac))
 	})
-	var out []health.Claim
+	var out []health.Conflict
 	for _, s := range list[:min(len(list), maxReportedConflicts)] {
-		out = append(out, health.Claim{Addr: s.addr, MAC: s.mac, Link: s.link, Port: s.port, Member: s.member, Count: s.count, First: s.first, Last: s.lastAt})
+		out = append(out, health.Conflict{Addr: s.addr, MAC: s.mac, Link: s.link, Port: s.port, Member: s.member, Count: s.count, First: s.first, Last: s.lastAt})
 	}
 	return out
 }
 
 // reports returns the claims to report to other nodes. The result changes at most once per
 // conflictReportPeriod.
-func (b *conflictRecord) toReport(now time.Duration) []health.Claim {
+func (b *conflictRecord) toReport(now time.Duration) []health.Conflict {
 	if b.reportedAt == 0 || now-b.reportedAt >= conflictReportPeriod {
 		b.reported, b.reportedAt = b.recent(now), now
 	}
 	return b.reported
 }
 
-// Claims detects address conflicts. It reports other machines that claim an address which this node
+// A ConflictDetector detects address conflicts. It reports other machines that claim an address which this node
 // owns, and makes the keeper defend the address. It also reports machines that claim this node's
 // own address.
-type Claims struct {
+type ConflictDetector struct {
 	log      *slog.Logger
 	listener ConflictListener
 	// serves and defend are the keeper's.
@@ -160,14 +160,14 @@ type Claims struct {
 	took func() time.Duration
 	port func(link int, mac []byte) string
 
-	// hybrid is as in ClaimsConfig; the claims of such addresses wait in deferred.
+	// hybrid is as in ConflictConfig; the claims of such addresses wait in deferred.
 	hybrid   func(netip.Addr) bool
 	deferred chan deferredClaim
 
 	owned sync.Mutex
 	addrs map[string][]vip.Address // the last argument of Follow, by group
 
-	// reached and isVirtual are as in ClaimsConfig.
+	// reached and isVirtual are as in ConflictConfig.
 	reached   func() []string
 	isVirtual func(netip.Addr) bool
 	moved     chan struct{} // signals that the result of reached may have changed
@@ -188,8 +188,8 @@ type deferredClaim struct {
 	due  time.Time
 }
 
-// A ClaimsConfig holds the dependencies of Claims.
-type ClaimsConfig struct {
+// A ConflictConfig holds the dependencies of a ConflictDetector.
+type ConflictConfig struct {
 	Log *slog.Logger
 	// Keeper has the addresses: it serves and defends them.
 	Keeper interface {
@@ -211,9 +211,9 @@ type ClaimsConfig struct {
 	Hybrid func(netip.Addr) bool
 }
 
-// NewClaims returns a conflict detector. It does not listen until Run is called.
-func NewClaims(c ClaimsConfig) *Claims {
-	out := &Claims{
+// NewConflictDetector returns a conflict detector. It does not listen until Run is called.
+func NewConflictDetector(c ConflictConfig) *ConflictDetector {
+	out := &ConflictDetector{
 		log: c.Log, serves: c.Keeper.Serves, defend: c.Keeper.Defend, member: c.Member, took: c.Took,
 		reached: c.Reached, isVirtual: c.IsVirtual, moved: make(chan struct{}, 1),
 		hybrid: c.Hybrid, deferred: make(chan deferredClaim, maxConflicts),
@@ -230,7 +230,7 @@ func NewClaims(c ClaimsConfig) *Claims {
 }
 
 // Run listens until ctx ends; it fails if it cannot.
-func (c *Claims) Run(ctx context.Context) error {
+func (c *ConflictDetector) Run(ctx context.Context) error {
 	var all sync.WaitGroup
 	defer all.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -241,18 +241,18 @@ func (c *Claims) Run(ctx context.Context) error {
 }
 
 // Of returns the handle through which one group's owner sets the addresses to listen for.
-func (c *Claims) Of(group string) ClaimsOf { return ClaimsOf{c, group} }
+func (c *ConflictDetector) Of(group string) GroupConflicts { return GroupConflicts{c, group} }
 
-// ClaimsOf is the part of Claims for one group.
-type ClaimsOf struct {
-	claims *Claims
-	group  string
+// GroupConflicts is the part of a ConflictDetector for one group.
+type GroupConflicts struct {
+	detector *ConflictDetector
+	group    string
 }
 
 // Follow sets the addresses to listen for, which is none while the node is not the owner. The
 // owner's loop calls it in every iteration.
-func (o ClaimsOf) Follow(addrs []vip.Address) {
-	c := o.claims
+func (o GroupConflicts) Follow(addrs []vip.Address) {
+	c := o.detector
 	if c == nil {
 		return
 	}
@@ -276,8 +276,8 @@ func (o ClaimsOf) Follow(addrs []vip.Address) {
 }
 
 // heard handles one claim, on a goroutine of the listener. It calls no callback while holding mu:
-// the callees have their own locks, and call Hints while holding them.
-func (c *Claims) heard(claim vip.Claim) {
+// the callees have their own locks, and call Reported while holding them.
+func (c *ConflictDetector) heard(claim vip.Claim) {
 	served := c.serves(claim.Link, claim.Addr)
 	if !served && !c.uses(claim, c.links(false)) {
 		return
@@ -310,7 +310,7 @@ func (c *Claims) heard(claim vip.Claim) {
 
 // judgeDeferred judges the deferred claims of addresses that this node has not yielded
 // meanwhile, until ctx ends.
-func (c *Claims) judgeDeferred(ctx context.Context) {
+func (c *ConflictDetector) judgeDeferred(ctx context.Context) {
 	for {
 		var d deferredClaim
 		select {
@@ -331,7 +331,7 @@ func (c *Claims) judgeDeferred(ctx context.Context) {
 
 // judge records another machine's claim of an address that this node serves on the named
 // link, and has the address defended.
-func (c *Claims) judge(claim vip.Claim, link string) {
+func (c *ConflictDetector) judge(claim vip.Claim, link string) {
 	now, mac := boottime.Now(), claim.MAC.String()
 	by := claimant{claim.Addr, mac}
 	member, took := c.member(mac), c.took()
@@ -359,7 +359,7 @@ func (c *Claims) judge(claim vip.Claim, link string) {
 }
 
 // logClaim looks up and records the bridge port of a claim, and calls log with it.
-func (c *Claims) logClaim(virtualIPs *conflictRecord, seen *conflict, claim vip.Claim, log func(port string)) {
+func (c *ConflictDetector) logClaim(virtualIPs *conflictRecord, seen *conflict, claim vip.Claim, log func(port string)) {
 	port := c.port(claim.Link, claim.MAC)
 	c.mu.Lock()
 	seen.port = port
@@ -375,7 +375,7 @@ func (c *Claims) logClaim(virtualIPs *conflictRecord, seen *conflict, claim vip.
 }
 
 // mayAsk limits fresh listings of the links to one per second.
-func (c *Claims) mayAsk(now time.Duration) bool {
+func (c *ConflictDetector) mayAsk(now time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.asked > 0 && now-c.asked < time.Second {
@@ -398,9 +398,9 @@ func ownClaim(claim vip.Claim, links []vip.Link) (link string, own bool) {
 	return link, own
 }
 
-// Hints returns the claims to report to other nodes, or nil if c is nil. The result does not change
+// Reported returns the claims to report to other nodes, or nil if c is nil. The result does not change
 // with each claim.
-func (c *Claims) Hints() []health.Claim {
+func (c *ConflictDetector) Reported() []health.Conflict {
 	if c == nil {
 		return nil
 	}
@@ -410,7 +410,7 @@ func (c *Claims) Hints() []health.Claim {
 }
 
 // now returns the recent claims, and the total since the daemon started.
-func (c *Claims) now() (recent []health.Claim, total uint64) {
+func (c *ConflictDetector) now() (recent []health.Conflict, total uint64) {
 	if c == nil {
 		return nil, 0
 	}
@@ -420,7 +420,7 @@ func (c *Claims) now() (recent []health.Claim, total uint64) {
 }
 
 // apiConflicts converts claims for the API. It cleans their text, which may come from another node.
-func apiConflicts(list []health.Claim) []api.Claim {
+func apiConflicts(list []health.Conflict) []api.Claim {
 	var out []api.Claim
 	for _, c := range list[:min(len(list), maxReportedConflicts)] {
 		out = append(out, api.Claim{

@@ -68,13 +68,13 @@ func TestOwnAndUnservedAddressesAreNoConflict(t *testing.T) {
 	mac := func(last byte) net.HardwareAddr { return net.HardwareAddr{2, 0, 0, 0, 0, last} }
 	defended, asked := 0, 0
 	// Whoever is asked may ask for the reports beneath a lock of its own.
-	var c *Claims
-	c = &Claims{
+	var c *ConflictDetector
+	c = &ConflictDetector{
 		log:    slog.New(slog.DiscardHandler),
 		serves: func(link int, ip netip.Addr) bool { return link == 2 && ip == a },
 		defend: func(int, netip.Addr) { defended++ },
 		links: func(fresh bool) []vip.Link {
-			c.Hints()
+			c.Reported()
 			links := []vip.Link{{Index: 2, Name: "eth0", MAC: mac(1)}, {Index: 3, Name: "vrrp.51", MAC: mac(2)}}
 			if fresh {
 				asked++
@@ -82,10 +82,10 @@ func TestOwnAndUnservedAddressesAreNoConflict(t *testing.T) {
 			}
 			return links
 		},
-		member: func(m string) string { c.Hints(); return map[string]string{mac(9).String(): "lb2"}[m] },
+		member: func(m string) string { c.Reported(); return map[string]string{mac(9).String(): "lb2"}[m] },
 		hybrid: func(netip.Addr) bool { return false },
 		took:   func() time.Duration { return boottime.Now() - time.Minute },
-		port:   func(int, []byte) string { c.Hints(); return "port7" },
+		port:   func(int, []byte) string { c.Reported(); return "port7" },
 	}
 	for _, m := range []byte{1, 2, 3} {
 		c.heard(vip.Claim{Addr: a, MAC: mac(m), Link: 2})
@@ -133,7 +133,7 @@ func TestVRRPRouterThatPreemptsIsNoConflict(t *testing.T) {
 		testutil.Synctest(t, func(t *testing.T) {
 			var yielded atomic.Bool
 			var defended atomic.Uint64
-			c := &Claims{
+			c := &ConflictDetector{
 				log:      slog.New(slog.DiscardHandler),
 				serves:   func(int, netip.Addr) bool { return !yielded.Load() },
 				defend:   func(int, netip.Addr) { defended.Add(1) },
@@ -159,7 +159,7 @@ func TestVRRPRouterThatPreemptsIsNoConflict(t *testing.T) {
 // TestFloodOfConflictsDoesNotFloodTheLog: the log says once that it leaves claims out, and still logs a member's.
 func TestFloodOfConflictsDoesNotFloodTheLog(t *testing.T) {
 	var log strings.Builder
-	c := &Claims{
+	c := &ConflictDetector{
 		log:    slog.New(slog.NewTextHandler(&log, nil)),
 		defend: func(int, netip.Addr) {},
 		member: func(mac string) string { return map[string]string{"02:00:00:00:00:63": "lb2"}[mac] },

@@ -86,7 +86,7 @@ func (srv *Server) RemoveDead(ctx context.Context) {
 }
 
 func (srv *Server) liveness() (members []liveness) {
-	s, suffrages, reports := srv.Node.State(), srv.Node.Suffrages(), srv.Hints.Seen()
+	s, suffrages, reports := srv.Node.State(), srv.Node.Suffrages(), srv.Reports.Seen()
 	answers := srv.voters(s)
 	for _, n := range s.SortedNodes() {
 		reported := alive(reports[n.ID])

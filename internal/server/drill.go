@@ -118,7 +118,7 @@ func watched(s *state.State, file *config.Config) (subject, error) {
 // and each move is watched by the node that gives the addresses up.
 func (srv *Server) drillNodes(t GroupView, home string) (target, observer state.NodeRecord, err error) {
 	s := t.State()
-	reports := srv.Hints.Seen()
+	reports := srv.Reports.Seen()
 	connected := func(id string) bool { return alive(reports[id]) }
 	nodes := srv.candidates(t, reports, connected)
 	for _, id := range policy.Rank(nodes, "") {
@@ -206,7 +206,7 @@ func (srv *Server) checkReplyingLink(owner, observer string, ip netip.Addr, hold
 		return nil
 	}
 	last := holders[len(holders)-1]
-	reports := srv.Hints.Seen()
+	reports := srv.Reports.Seen()
 	for id, n := range srv.Node.State().Nodes {
 		if n.Name != owner {
 			continue
@@ -215,10 +215,10 @@ func (srv *Server) checkReplyingLink(owner, observer string, ip netip.Addr, hold
 		if id == srv.Node.Self().NodeID {
 			srv.Daemon.Describe(&h)
 		}
-		if len(h.Fronts) > 0 && len(h.Fronts) < placement.MaxMACs && !slices.Contains(h.Fronts, last) {
+		if len(h.ClientMACs) > 0 && len(h.ClientMACs) < placement.MaxMACs && !slices.Contains(h.ClientMACs, last) {
 			return state.Refuse(state.CodeNotReady, "set the right interface with dev in the configuration file of "+owner,
 				"%s sees %s reply for %s from %s, but the owner has the address on another interface (%s), so its announcements do not reach this network",
-				observer, owner, ip, last, strings.Join(h.Fronts, ", "))
+				observer, owner, ip, last, strings.Join(h.ClientMACs, ", "))
 		}
 	}
 	return nil

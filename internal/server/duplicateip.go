@@ -28,7 +28,7 @@ const (
 // can forge one.
 
 // followOwn keeps the listener at this node's own addresses until ctx ends.
-func (c *Claims) followOwn(ctx context.Context) {
+func (c *ConflictDetector) followOwn(ctx context.Context) {
 	for {
 		wait := reachedEvery
 		if addrs, ok := c.ownAddresses(ctx); ok {
@@ -46,7 +46,7 @@ func (c *Claims) followOwn(ctx context.Context) {
 }
 
 // Moved signals that this node's address has changed. It does nothing if c is nil.
-func (c *Claims) Moved() {
+func (c *ConflictDetector) Moved() {
 	if c == nil {
 		return
 	}
@@ -54,7 +54,7 @@ func (c *Claims) Moved() {
 }
 
 // setOwn sets the addresses that are this node's own if an interface has them.
-func (c *Claims) setOwn(addrs []netip.Addr) {
+func (c *ConflictDetector) setOwn(addrs []netip.Addr) {
 	c.listening.Lock()
 	defer c.listening.Unlock()
 	if !slices.Equal(c.own, addrs) {
@@ -64,7 +64,7 @@ func (c *Claims) setOwn(addrs []netip.Addr) {
 }
 
 // setVirtual sets the virtual addresses to listen for.
-func (c *Claims) setVirtual(addrs []netip.Addr) {
+func (c *ConflictDetector) setVirtual(addrs []netip.Addr) {
 	c.listening.Lock()
 	defer c.listening.Unlock()
 	c.virtual = addrs
@@ -72,12 +72,12 @@ func (c *Claims) setVirtual(addrs []netip.Addr) {
 }
 
 // listen is called with listening held.
-func (c *Claims) listen() { c.listener.Listen(slices.Concat(c.virtual, c.own)) }
+func (c *ConflictDetector) listen() { c.listener.Listen(slices.Concat(c.virtual, c.own)) }
 
 // uses reports whether a claim is for this node's own address, on the link that has it. A virtual
 // router's MAC address is ignored: it belongs to whichever router is master (RFC 9568 7.3), and so
 // identifies no machine.
-func (c *Claims) uses(claim vip.Claim, links []vip.Link) bool {
+func (c *ConflictDetector) uses(claim vip.Claim, links []vip.Link) bool {
 	c.listening.Lock()
 	own := slices.Contains(c.own, claim.Addr)
 	c.listening.Unlock()
@@ -93,7 +93,7 @@ func virtualMAC(mac net.HardwareAddr) bool {
 
 // noteDuplicateIP records another machine's claim of this node's own address. A new claimant is
 // accepted only if the links were just listed, because its warning stays for a long time.
-func (c *Claims) noteDuplicateIP(claim vip.Claim, link string, fresh bool) {
+func (c *ConflictDetector) noteDuplicateIP(claim vip.Claim, link string, fresh bool) {
 	mac, now := claim.MAC.String(), boottime.Now()
 	by, member := claimant{claim.Addr, mac}, c.member(mac)
 	c.mu.Lock()
@@ -115,9 +115,9 @@ func (c *Claims) noteDuplicateIP(claim vip.Claim, link string, fresh bool) {
 	})
 }
 
-// TwinHints returns the duplicates of this node's address to report to other nodes, or nil if c is
+// ReportedDuplicateIPs returns the duplicates of this node's address to report to other nodes, or nil if c is
 // nil.
-func (c *Claims) TwinHints() []health.Claim {
+func (c *ConflictDetector) ReportedDuplicateIPs() []health.Conflict {
 	if c == nil {
 		return nil
 	}
@@ -127,7 +127,7 @@ func (c *Claims) TwinHints() []health.Claim {
 }
 
 // duplicateIPs returns the machines that have recently used this node's own address.
-func (c *Claims) duplicateIPs() []health.Claim {
+func (c *ConflictDetector) duplicateIPs() []health.Conflict {
 	if c == nil {
 		return nil
 	}
@@ -138,7 +138,7 @@ func (c *Claims) duplicateIPs() []health.Claim {
 
 // ownAddresses returns the addresses at which members reach this node, without wildcard, loopback
 // and virtual addresses. ok is false if a host name does not resolve yet.
-func (c *Claims) ownAddresses(ctx context.Context) (addrs []netip.Addr, ok bool) {
+func (c *ConflictDetector) ownAddresses(ctx context.Context) (addrs []netip.Addr, ok bool) {
 	ok = true
 	for _, address := range c.reached() {
 		if host, _, err := net.SplitHostPort(address); err != nil || host == "" {
@@ -158,10 +158,10 @@ func (c *Claims) ownAddresses(ctx context.Context) (addrs []netip.Addr, ok bool)
 
 // apiDuplicateIPs converts duplicates for the API. It cleans their text, which may come from
 // another node.
-func apiDuplicateIPs(node, itself string, list []health.Claim) []api.Claim {
+func apiDuplicateIPs(node, itself string, list []health.Conflict) []api.Claim {
 	out := apiConflicts(list)
 	for i := range out {
-		out[i].Seen = doctor.Clean(list[i].TwinText(node, itself))
+		out[i].Seen = doctor.Clean(list[i].DuplicateIPText(node, itself))
 	}
 	return out
 }

@@ -27,7 +27,7 @@ func TestDuplicateNodeIPIsDetected(t *testing.T) {
 		{Index: 4, Name: "macvlan0", MAC: mac(3)},
 		{Index: 5, Name: "bond-port", MAC: mac(4), Port: true},
 	}
-	c := &Claims{
+	c := &ConflictDetector{
 		log:    slog.New(slog.DiscardHandler),
 		serves: func(int, netip.Addr) bool { return false },
 		defend: func(int, netip.Addr) { t.Error("the address is defended") },
@@ -66,7 +66,7 @@ func TestDuplicateNodeIPIsDetected(t *testing.T) {
 	c.heard(vip.Claim{Addr: own, MAC: mac(7), Link: 2}) // the links were listed before: may be a new one
 	c.asked = 0
 	c.heard(vip.Claim{Addr: own, MAC: mac(9), Link: 2}) // a member, at whatever time
-	got, reported := c.duplicateIPs(), c.TwinHints()
+	got, reported := c.duplicateIPs(), c.ReportedDuplicateIPs()
 	if len(got) != 2 || len(reported) != 2 || got[0].Member != "lb2" || got[1].Count != 3 || got[1].MAC != mac(8).String() {
 		t.Fatalf("duplicates: %+v, reported %+v", got, reported)
 	}

@@ -126,7 +126,7 @@ func (srv *Server) electable(t GroupView) []policy.Node {
 		ago, ok := leads.Contact(id)
 		return ok && policy.InContact(ago, s.Heartbeat.Current)
 	}
-	return srv.candidates(t, srv.Hints.Seen(), connected)
+	return srv.candidates(t, srv.Reports.Seen(), connected)
 }
 
 // ownerID returns the owner of a group as far as this node knows without asking, or "".
@@ -134,7 +134,7 @@ func (srv *Server) ownerID(t GroupView) string {
 	if t.Owner.View().Owning {
 		return srv.Node.Self().NodeID
 	}
-	if standing := t.Group.Standing(); health.Owns(health.In(t.ID, srv.Hints.Seen()))(standing.LeaderID, standing.Term) {
+	if standing := t.Group.Standing(); health.Owns(health.In(t.ID, srv.Reports.Seen()))(standing.LeaderID, standing.Term) {
 		return standing.LeaderID
 	}
 	return ""

@@ -183,7 +183,7 @@ func (srv *Server) viewNow(t GroupView, standing group.Standing, ask func(leader
 		return srv.withOwnAddressFaults(t, localView(in))
 	}
 	in.leader = owner.NameOf(s, standing.LeaderID)
-	reports := srv.Hints.Seen()
+	reports := srv.Reports.Seen()
 	in.owned = owner.OwnedIn(s, t.Name, standing.LeaderID, standing.Term, health.Owns(health.In(t.ID, reports)))
 	var answer api.Ownership
 	if in.asked = ask(standing.LeaderID, &answer); in.asked == nil {
@@ -207,7 +207,7 @@ func leaderView(own api.Ownership) ownershipView {
 // withOwnAddressFaults adds this node's own address faults to the view of the default group.
 func (srv *Server) withOwnAddressFaults(t GroupView, seen ownershipView) ownershipView {
 	if t.ID == state.DefaultGroup {
-		seen.addressFaults = mergeAddressFaults(seen.addressFaults, srv.Hints.Troubles(), srv.Node.Self().Name)
+		seen.addressFaults = mergeAddressFaults(seen.addressFaults, srv.Reports.AddressFaults(), srv.Node.Self().Name)
 	}
 	return seen
 }
@@ -298,7 +298,7 @@ func (srv *Server) ownershipIn(t GroupView) (api.Ownership, error) {
 	if out.Reachable < len(voters) && !srv.changes.of(t.ID, srv.Node.State()).quiet(boottime.Now(), standing) {
 		out.Reachable = 0 // a new leader has not heard from everyone yet
 	}
-	out.Troubles = mergeAddressFaults(reportedAddressFaults(s, srv.Hints.Seen()), srv.Hints.Troubles(), self.Name)
+	out.Troubles = mergeAddressFaults(reportedAddressFaults(s, srv.Reports.Seen()), srv.Reports.AddressFaults(), self.Name)
 	return out, nil
 }
 
@@ -316,7 +316,7 @@ func whyOwner(s *state.State, owner string) string {
 func reportedAddressFaults(s *state.State, reports map[string]health.Seen) (all []api.Trouble) {
 	for id, h := range reports {
 		if h.Age < aliveAge {
-			all = append(all, h.Troubles(owner.NameOf(s, id))...)
+			all = append(all, h.AddressFaults(owner.NameOf(s, id))...)
 		}
 	}
 	return all

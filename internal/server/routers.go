@@ -15,7 +15,7 @@ import (
 func (srv *Server) virtualRouters() []api.VirtualRouter {
 	names := make(map[netip.Addr]string)
 	if srv.Node != nil {
-		names = speakerNames(srv.Node.Known(), srv.Hints.Seen())
+		names = speakerNames(srv.Node.Known(), srv.Reports.Seen())
 	}
 	var out []api.VirtualRouter
 	for _, r := range srv.Daemon.Routers() {

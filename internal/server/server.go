@@ -64,7 +64,7 @@ type Observers interface {
 }
 
 // A Config holds the dependencies of a Server. A daemon without a cluster has no Node and nothing
-// that depends on one. A witness has no Guard, Places, Links, Claims or Routers.
+// that depends on one. A witness has no Guard, Places, Links, Conflicts or Routers.
 type Config struct {
 	Node *cluster.Node
 	Data *store.DataDir
@@ -76,16 +76,16 @@ type Config struct {
 	Host   Host
 	Daemon Daemon
 	File   File
-	// Hints gives the members' health reports, and this node's own address faults.
-	Hints interface {
+	// Reports gives the members' health reports, and this node's own address faults.
+	Reports interface {
 		Seen() map[string]health.Seen // by node ID
-		Troubles() []api.Trouble
+		AddressFaults() []api.Trouble
 	}
-	Quorum *QuorumWatch
-	Places *placement.Places
-	Links  *placement.Links
-	Claims *Claims
-	Checks interface{ Report() check.Report }
+	Quorum    *QuorumWatch
+	Places    *placement.Places
+	Links     *placement.Links
+	Conflicts *ConflictDetector
+	Checks    interface{ Report() check.Report }
 	// Observers is nil on a shared witness.
 	Observers Observers
 	// Announcers holds this node's announcers other than ARP. It may be nil.

@@ -127,7 +127,7 @@ func (srv *Server) RefuseUnfit(c *config.Config, force bool) error {
 		return nil
 	}
 	self := srv.Node.Self()
-	reports := srv.Hints.Seen()
+	reports := srv.Reports.Seen()
 	connected := func(id string) bool { return alive(reports[id]) }
 	for _, t := range srv.Daemon.Groups() {
 		why, where := silenced(t.State().Instances, has)

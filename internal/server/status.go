@@ -63,7 +63,7 @@ func (srv *Server) status(viewOf func(GroupView) ownershipView, ask func() map[s
 		Config:  srv.File.Status(),
 	}
 	st.Tiebreak = srv.tiebreak()
-	reports := srv.Hints.Seen()
+	reports := srv.Reports.Seen()
 	for i, t := range shown {
 		st.Groups = append(st.Groups, srv.groupStatus(t, views[i], reports))
 	}
@@ -86,7 +86,7 @@ func (srv *Server) status(viewOf func(GroupView) ownershipView, ask func() map[s
 func (srv *Server) probeSilent(ctx context.Context) map[string]bool {
 	ctx, cancel := context.WithTimeout(ctx, askOwnerWithin)
 	defer cancel()
-	reports := srv.Hints.Seen()
+	reports := srv.Reports.Seen()
 	return srv.Node.Answer(ctx, func(id string) bool { return !alive(reports[id]) })
 }
 
@@ -112,7 +112,7 @@ func (srv *Server) ownerName(t GroupView) string {
 		return srv.Node.Self().Name
 	}
 	s, standing := t.State(), t.Group.Standing()
-	if owner.OwnedIn(s, t.Name, standing.LeaderID, standing.Term, health.Owns(health.In(t.ID, srv.Hints.Seen()))) {
+	if owner.OwnedIn(s, t.Name, standing.LeaderID, standing.Term, health.Owns(health.In(t.ID, srv.Reports.Seen()))) {
 		return owner.NameOf(s, standing.LeaderID)
 	}
 	return ""
@@ -151,7 +151,7 @@ func (srv *Server) groupStatus(t GroupView, seen ownershipView, reports map[stri
 	kernel := t.Kept.Status()
 	byIP := owner.ByIP(kernel.Addresses)
 	g.NotRemoved = kernel.NotRemoved
-	_, g.ForeignClaims = srv.Claims.now()
+	_, g.ForeignClaims = srv.Conflicts.now()
 	for _, in := range s.Instances {
 		for _, a := range in.Addresses {
 			out := api.Address{Prefix: a.Prefix, Instance: in.Name, Excluded: a.Excluded, State: "absent"}
@@ -214,7 +214,7 @@ func arithmetic(groups []api.Group, node string, inDefault string) string {
 }
 
 func (srv *Server) nodeStatus(s *state.State, standing group.Standing, groups []api.Group, answers map[string]bool) []api.Node {
-	reports := srv.Hints.Seen()
+	reports := srv.Reports.Seen()
 	suffrages := srv.Node.Suffrages()
 	self := srv.Node.Self().NodeID
 	connected := func(id string) bool { return alive(reports[id]) }
@@ -268,12 +268,12 @@ func (srv *Server) nodeStatus(s *state.State, standing group.Standing, groups []
 				v.Checks = append(v.Checks, in.Check.Instances...)
 			}
 		}
-		v.Claims = apiConflicts(h.Claims)
-		v.AddressClaims = apiDuplicateIPs(n.Name, n.Name+" itself", h.Twins)
+		v.Claims = apiConflicts(h.Conflicts)
+		v.AddressClaims = apiDuplicateIPs(n.Name, n.Name+" itself", h.DuplicateIPs)
 		if n.ID == self {
-			heard, _ := srv.Claims.now()
+			heard, _ := srv.Conflicts.now()
 			v.Claims = apiConflicts(heard)
-			v.AddressClaims = apiDuplicateIPs(n.Name, "this one", srv.Claims.duplicateIPs())
+			v.AddressClaims = apiDuplicateIPs(n.Name, "this one", srv.Conflicts.duplicateIPs())
 			v.Announcers = srv.Announcers.Status()
 		}
 		v.Eligible, v.Why = policy.Eligible(views[n.ID])

@@ -24,11 +24,11 @@ const stopWithin = 500 * time.Millisecond
 // has the newest log, or nobody else can. It hands the group over to the best node that may
 // own. It implements operate.Owner.
 type lead struct {
-	id    string
-	node  *cluster.Node
-	group *group.Group
-	hints func() map[string]health.Seen
-	log   *slog.Logger
+	id      string
+	node    *cluster.Node
+	group   *group.Group
+	reports func() map[string]health.Seen
+	log     *slog.Logger
 
 	mu      sync.Mutex // one hand-over at a time
 	policy  policy.State
@@ -110,7 +110,7 @@ func (l *lead) candidates() []policy.Node {
 		ago, ok := l.group.Contact(id)
 		return ok && policy.InContact(ago, s.Heartbeat.Current)
 	}
-	return health.Candidates(s, l.id, l.node.Self().NodeID, health.In(l.id, l.hints()), votes, connected, false)
+	return health.Candidates(s, l.id, l.node.Self().NodeID, health.In(l.id, l.reports()), votes, connected, false)
 }
 
 // View implements operate.Owner: a witness owns nothing.

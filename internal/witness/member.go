@@ -74,8 +74,8 @@ type member struct {
 // A running is a member's node while it takes part.
 type running struct {
 	*nodes.Member
-	hints health.Reader
-	log   *slog.Logger
+	reports health.Reader
+	log     *slog.Logger
 
 	mu    sync.Mutex
 	leads map[string]*lead
@@ -206,7 +206,7 @@ func (m *member) open() (_ *store.DataDir, _ *running, err error) {
 	branch.Know(r.Node.IsMemberAt)
 	branch.FollowNames(r.Node.ServerNames)
 	r.Serve(server.Config{
-		Host: server.Linux{}, Daemon: idleDaemon{r.groupViews}, File: noFile{}, Hints: r, Checks: noChecks,
+		Host: server.Linux{}, Daemon: idleDaemon{r.groupViews}, File: noFile{}, Reports: r, Checks: noChecks,
 		Program: m.program, Started: m.started, Log: m.log,
 	})
 	told, err := json.Marshal(health.NodeReport{GroupReport: health.GroupReport{Check: noChecks.Report()}, Program: m.program})
@@ -242,18 +242,18 @@ func (r *running) order(_, lost string) []string {
 	return ids
 }
 
-// Seen implements operate's hints.
+// Seen implements server.Config.Reports.
 func (r *running) Seen() map[string]health.Seen {
 	reports := r.Node.Reports()
 	out := make([]health.Report, len(reports))
 	for i, rep := range reports {
 		out[i] = health.Report{NodeID: rep.NodeID, Raw: rep.Hint, Age: rep.Age, Offset: rep.ClockOffset, Applied: rep.Applied}
 	}
-	return r.hints.Read(out)
+	return r.reports.Read(out)
 }
 
-// Troubles implements operate's hints: a witness has no address that could be in trouble.
-func (r *running) Troubles() []api.Trouble { return nil }
+// AddressFaults implements server.Config.Reports: a witness has no address that could be in trouble.
+func (r *running) AddressFaults() []api.Trouble { return nil }
 
 // groups are the leads of the groups that run here, the default one's first.
 func (r *running) groups() []*lead {
@@ -267,7 +267,7 @@ func (r *running) groups() []*lead {
 			continue // it has just ended
 		}
 		if r.leads[id] == nil {
-			r.leads[id] = &lead{id: id, node: r.Node, group: g, hints: r.Seen, log: r.log}
+			r.leads[id] = &lead{id: id, node: r.Node, group: g, reports: r.Seen, log: r.log}
 		}
 		out = append(out, r.leads[id])
 	}

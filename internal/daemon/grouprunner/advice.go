@@ -83,7 +83,7 @@ func (t *ownReport) last() health.NodeReport {
 
 // Seen returns the members' newest health reports, by node ID.
 func (s *Set) Seen() map[string]health.Seen {
-	all, self := s.hints.Read(reported(s.Node.Reports())), s.Node.Self().NodeID
+	all, self := s.decoder.Read(reported(s.Node.Reports())), s.Node.Self().NodeID
 	if own, ok := all[self]; ok && s.own.abridged.Load() {
 		own.NodeReport = s.own.last()
 		all[self] = own
@@ -98,7 +98,7 @@ func (a *advice) here() map[string]health.Seen { return health.In(a.id, a.Seen()
 func (a *advice) Publish(t owner.Told) {
 	of := health.GroupReport{
 		Check: a.report(), Faults: t.Faults, Out: t.Out, Owning: t.Owning, OwningTerm: t.Term,
-		Take: t.Take, Foreign: foreignHints(t.Foreign), NotRemoved: t.NotRemoved,
+		Take: t.Take, Foreign: foreignCopies(t.Foreign), NotRemoved: t.NotRemoved,
 	}
 	// The default group's owner publishes the rest in each iteration of its loop.
 	if a.id != state.DefaultGroup && a.own.has(a.id, of) {
@@ -117,8 +117,8 @@ func (a *advice) Publish(t owner.Told) {
 	a.Node.SetHint(b)
 }
 
-// foreignHints converts foreign copies of addresses to their form in a health report.
-func foreignHints(copies []vip.AddressStatus) []health.ForeignCopy {
+// foreignCopies converts foreign copies of addresses to their form in a health report.
+func foreignCopies(copies []vip.AddressStatus) []health.ForeignCopy {
 	var out []health.ForeignCopy
 	for _, c := range copies {
 		out = append(out, health.ForeignCopy{Prefix: c.Foreign, Link: c.Link, Silent: c.Silent, Serves: c.State == vip.StateBorrowed, Why: c.Why})
@@ -128,10 +128,10 @@ func foreignHints(copies []vip.AddressStatus) []health.ForeignCopy {
 
 // Candidates implements owner.Advice.
 func (a *advice) Candidates(s *state.State, connected func(nodeID string) bool, held bool) []policy.Node {
-	self, hints := a.Node.Self().NodeID, a.here()
+	self, reports := a.Node.Self().NodeID, a.here()
 	// This node's present state is newer than its last report.
-	hints[self] = health.Seen{NodeReport: a.own.last(), Known: true, Applied: s.Version}.In(a.id)
-	return health.Candidates(s, a.id, self, hints, votes(a.Node.SuffragesIn(a.id)), connected, held)
+	reports[self] = health.Seen{NodeReport: a.own.last(), Known: true, Applied: s.Version}.In(a.id)
+	return health.Candidates(s, a.id, self, reports, votes(a.Node.SuffragesIn(a.id)), connected, held)
 }
 
 // Owns implements owner.Advice.
@@ -140,8 +140,8 @@ func (a *advice) Owns(id string, term uint64) bool { return health.Owns(a.here()
 // Unguarded implements owner.Advice.
 func (a *advice) Unguarded(id string) bool { return a.Seen()[id].Guard == string(guard.Off) }
 
-// Troubles returns this node's problems, as of its last health report.
-func (s *Set) Troubles() []api.Trouble { return s.own.last().Troubles(s.Node.Self().Name) }
+// AddressFaults returns this node's problems, as of its last health report.
+func (s *Set) AddressFaults() []api.Trouble { return s.own.last().AddressFaults(s.Node.Self().Name) }
 
 // MemberOf names the other member that has reported this hardware address.
 func (s *Set) MemberOf(mac string) string {

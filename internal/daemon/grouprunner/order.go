@@ -11,10 +11,10 @@ import (
 // Order ranks the nodes that may own in a group by their latest health reports. The election after
 // the loss of a leader uses that order.
 func (s *Set) Order(group, lost string) []string {
-	hints := health.In(group, s.ranked.get(time.Now(), s.Seen))
+	reports := health.In(group, s.ranked.get(time.Now(), s.Seen))
 	connected := func(id string) bool { return id != lost }
 	now := s.Node.State()
-	candidates := health.Candidates(now, group, "", hints, votes(s.Node.SuffragesIn(group)), connected, false)
+	candidates := health.Candidates(now, group, "", reports, votes(s.Node.SuffragesIn(group)), connected, false)
 	for i := range candidates {
 		// Reports travel through the leader, so none has arrived during the timeout that detected
 		// its loss.

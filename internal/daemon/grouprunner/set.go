@@ -71,7 +71,7 @@ type Set struct {
 	kernel  *dataplane.Kernel
 	file    File
 	turns   owner.Turns // of hand-overs
-	hints   health.Reader
+	decoder health.Reader
 	own     ownReport
 	reports groupReports
 	ranked  rankedReports

@@ -45,15 +45,15 @@ type NodeReport struct {
 	// GroupReport is the report for the default group. Groups has the other groups, by ID.
 	GroupReport
 	Groups map[string]GroupReport `json:"groups,omitempty"`
-	// Claims lists conflicts for addresses that the node owns. MACs are the hardware addresses that
+	// Conflicts lists conflicts for addresses that the node owns. MACs are the hardware addresses that
 	// the node announces from.
-	Claims []Claim  `json:"claims,omitempty"`
-	MACs   []string `json:"macs,omitempty"`
-	// Twins lists conflicts for the node's own advertised IP address.
-	Twins []Claim `json:"twins,omitempty"`
-	// Fronts are the hardware addresses of the client-side interfaces, on which the virtual
+	Conflicts []Conflict `json:"claims,omitempty"`
+	MACs      []string   `json:"macs,omitempty"`
+	// DuplicateIPs lists conflicts for the node's own advertised IP address.
+	DuplicateIPs []Conflict `json:"twins,omitempty"`
+	// ClientMACs are the hardware addresses of the client-side interfaces, on which the virtual
 	// addresses belong. A reply with another hardware address does not come from those interfaces.
-	Fronts []string `json:"fronts,omitempty"`
+	ClientMACs []string `json:"fronts,omitempty"`
 	// Settling names the client-side interfaces that have received no traffic since they came up,
 	// or is empty.
 	Settling string `json:"settling,omitempty"`
@@ -245,9 +245,9 @@ type ForeignCopy struct {
 	Why string `json:"why"`
 }
 
-// A Claim is an address conflict: another machine uses an address that the node owns or advertises.
+// A Conflict is an address conflict: another machine uses an address that the node owns or advertises.
 // It is reported to other nodes and to operators.
-type Claim struct {
+type Conflict struct {
 	Addr netip.Addr `json:"addr"`
 	MAC  string     `json:"mac"`
 	Link string     `json:"link"` // interface on which it was heard
@@ -261,7 +261,7 @@ type Claim struct {
 }
 
 // who names the machine.
-func (c Claim) who() string {
+func (c Conflict) who() string {
 	s := c.MAC
 	if c.Member != "" {
 		s = c.Member + " (" + c.MAC + ")"
@@ -274,32 +274,32 @@ func (c Claim) who() string {
 }
 
 // Text describes the conflict as the owner of the address saw it.
-func (c Claim) Text() string {
+func (c Conflict) Text() string {
 	return fmt.Sprintf("%s is claimed by %s: %s, last at %s", c.Addr, c.who(), c.times(), display.UTC(c.Last))
 }
 
-// TwinText describes a conflict for the node's advertised IP address. itself names the node's own
+// DuplicateIPText describes a conflict for the node's advertised IP address. itself names the node's own
 // machine; the claimant is the second machine.
-func (c Claim) TwinText(node, itself string) string {
+func (c Conflict) DuplicateIPText(node, itself string) string {
 	return fmt.Sprintf("two machines use the address %s of node %s: %s and %s, heard %s since %s, last at %s",
 		c.Addr, node, itself, c.who(), c.times(), display.UTC(c.First), display.UTC(c.Last))
 }
 
-func (c Claim) times() string {
+func (c Conflict) times() string {
 	if c.Count == 1 {
 		return "once"
 	}
 	return fmt.Sprintf("%d times", c.Count)
 }
 
-// Troubles lists the problems with a node's addresses: those that should serve and do not, and
+// AddressFaults lists the problems with a node's addresses: those that should serve and do not, and
 // those that serve and should not.
-func (h NodeReport) Troubles(node string) []api.Trouble {
+func (h NodeReport) AddressFaults(node string) []api.Trouble {
 	out := h.addressFaults(node)
 	for _, id := range slices.Sorted(maps.Keys(h.Groups)) {
 		out = append(out, h.Groups[id].addressFaults(node)...)
 	}
-	for _, c := range h.Claims {
+	for _, c := range h.Conflicts {
 		if c.Member != "" { // a member that says so answers, too
 			out = append(out, api.Trouble{Node: node, Address: c.Addr, Kind: api.TroubleStray, Why: doctor.Clean(c.Text())})
 		}

@@ -27,7 +27,7 @@ func TestAddressFaultsOfAReport(t *testing.T) {
 		{"it cannot be removed", NodeReport{GroupReport: GroupReport{NotRemoved: 2}}, api.TroubleStray, "2 addresses cannot be removed"},
 	} {
 		kinds, text := "", ""
-		for _, got := range tt.h.Troubles("lb1") {
+		for _, got := range tt.h.AddressFaults("lb1") {
 			kinds += got.Kind
 			text += got.Why
 		}
