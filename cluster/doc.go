@@ -4,6 +4,15 @@
 // The package does not decide who owns an address. For each group it reports whether this node
 // leads and when its lease ends. In the raftvip daemon, internal/owner makes that decision.
 //
+// A program in another module cannot create or join a cluster, because secrets and tokens have
+// internal types. "raftvip init" or "raftvip join" must create the data directory, which the program
+// then opens with [store.OpenDataDir] and [OpenNode]. The page docs/embedding.md has a whole program
+// that connects a lease to a vip.Gate.
+//
+// The subpackages state, store, group, lease and backup have what such a program needs. The
+// subpackages beat, port, identity and raftlog are parts of a node, and are not meant for other
+// programs. Wherever these packages take a logger, nil discards the messages.
+//
 // The package requires github.com/hashicorp/raft v1.8.0; see package
 // [github.com/raftvip/raftvip/cluster/group].
 package cluster

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log"
-	"log/slog"
 	"net/netip"
 	"os"
 	"time"
@@ -39,8 +38,6 @@ func Example() {
 		Listener:  listener,
 		Advertise: listener.Addr().String(),
 		Heartbeat: 300 * time.Millisecond,
-		Content:   func() []state.Instance { return nil },
-		Log:       slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		log.Fatal(err)

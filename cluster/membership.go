@@ -165,7 +165,10 @@ func (n *Node) found(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	instances := n.opts.Content()
+	var instances []state.Instance
+	if n.opts.Content != nil {
+		instances = n.opts.Content()
+	}
 	for _, in := range seed.Instances {
 		if !slices.ContainsFunc(instances, func(o state.Instance) bool { return o.Name == in.Name }) {
 			instances = append(instances, in)

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,7 +54,7 @@ type Options struct {
 	MinHeartbeat time.Duration
 	// Machine returns the facts that identify this machine. Nil means machine.Read.
 	Machine func() machine.Facts
-	// Content returns the instances of a new cluster, if this node bootstraps one.
+	// Content returns the instances of a new cluster, if this node bootstraps one. Nil means none.
 	Content func() []state.Instance
 	// Order returns the eligible nodes of a group, best first, without the lost leader (a node ID,
 	// or ""). The best node campaigns first. If Order is nil, Raft's own timers decide.
@@ -79,13 +80,12 @@ type Options struct {
 	// this node. If it is nil, the kernel chooses the source.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// Restart asks for the node to be closed and reopened from its data directory. It does not
-	// wait. If it is nil, the node stays as it is.
+	// wait. If it is nil, the node stays as it is, and Recover fails.
 	Restart func()
 	// Handler, if not nil, serves the node API requests that this package does not serve itself.
 	Handler http.Handler
-	Log     *slog.Logger
-	// RaftLog receives Raft's own log messages.
-	RaftLog *slog.Logger
+	// Log receives the node's messages, and RaftLog those of Raft itself. Nil discards them.
+	Log, RaftLog *slog.Logger
 	// RoundTrip, if not nil, is called with a node's response time for each beat. It must not
 	// block.
 	RoundTrip func(node string, took time.Duration)
@@ -168,9 +168,11 @@ type joinStatus struct {
 
 // OpenNode opens the listening port and the logs. The node does nothing until Run is called.
 func OpenNode(o Options) (*Node, error) {
-	if o.RaftLog == nil {
-		o.RaftLog = slog.New(slog.DiscardHandler)
+	if o.DataDir == nil {
+		return nil, errors.New("open a node: Options.DataDir is nil")
 	}
+	discard := slog.New(slog.DiscardHandler)
+	o.Log, o.RaftLog = cmp.Or(o.Log, discard), cmp.Or(o.RaftLog, discard)
 	keyring, err := o.DataDir.Keyring()
 	if err != nil {
 		return nil, err

@@ -145,6 +145,9 @@ func (n *Node) handleYield(ctx context.Context, in YieldRequest) (any, error) {
 // A failure changes nothing, except that some survivors may have paused. They notice that this node
 // has aborted, and resume.
 func (n *Node) Recover(ctx context.Context, survivors []string, reason string) (before string, err error) {
+	if n.opts.Restart == nil {
+		return "", errors.New("recover the cluster: Options.Restart is nil")
+	}
 	e := &n.epochs
 	e.mu.Lock()
 	if !e.founding.IsZero() {

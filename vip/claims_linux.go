@@ -1,6 +1,7 @@
 package vip
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,9 +51,7 @@ type ClaimListener struct {
 // NewClaimListener returns a listener that watches no address yet. Two goroutines call sink for
 // every claim of a watched address, including this node's own claims. logger may be nil.
 func NewClaimListener(logger *slog.Logger, sink func(Claim)) *ClaimListener {
-	if logger == nil {
-		logger = slog.New(slog.DiscardHandler)
-	}
+	logger = cmp.Or(logger, slog.New(slog.DiscardHandler))
 	return &ClaimListener{log: logger, sink: sink}
 }
 

@@ -1,6 +1,7 @@
 package vip
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -29,9 +30,7 @@ type Leftover struct {
 // It continues after an error, and returns the removed addresses together with all errors. It
 // deletes the journal file only if there was no error.
 func RemoveLeftovers(host Host, journalPath string, logger *slog.Logger) ([]Leftover, error) {
-	if logger == nil {
-		logger = slog.New(slog.DiscardHandler)
-	}
+	logger = cmp.Or(logger, slog.New(slog.DiscardHandler))
 	changes, names, err := leftovers(host, journalPath, logger)
 	if err != nil {
 		return nil, fmt.Errorf("remove leftover addresses: %w", err)

@@ -1,6 +1,7 @@
 package beat
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -106,6 +107,7 @@ type Sender struct {
 // NewSender returns a Sender without groups.
 func NewSender(o Options) *Sender {
 	ctx, stop := context.WithCancel(context.Background())
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	if o.Alarm == nil {
 		o.Alarm = timer{time.NewTimer(time.Hour)}
 	}

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -171,7 +172,7 @@ func Open(p Options) (*Group, error) {
 	if p.Begun {
 		f.promise = lease.NewPromise(p.Now()-p.Heartbeat.Promise(), p.Heartbeat.Promise(), term) // already expired
 	}
-	log := p.Log.With("group", p.Name)
+	log := cmp.Or(p.Log, slog.New(slog.DiscardHandler)).With("group", p.Name)
 	g := &Group{
 		name: p.Name, self: p.Self, log: log, now: p.Now, changed: p.Changed,
 		logs: p.Logs, peers: p.Peers, siblings: p.Siblings, rush: p.Rush,

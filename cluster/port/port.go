@@ -1,6 +1,7 @@
 package port
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -81,7 +82,7 @@ type Port struct {
 func New(ln net.Listener, creds *pki.Credentials, log *slog.Logger, authorize func(proto, nodeID string) error, expect func(string) string, isMember func(netip.Addr) bool) *Port {
 	p := &Port{
 		done: make(chan struct{}),
-		ln:   ln, creds: creds, log: log, authorize: authorize, expect: expect, isMember: isMember,
+		ln:   ln, creds: creds, log: cmp.Or(log, slog.New(slog.DiscardHandler)), authorize: authorize, expect: expect, isMember: isMember,
 		dials:      dialGates{now: time.Now},
 		strangers:  newSlotPool(strangerHandshakes, strangerPerSource),
 		members:    newSlotPool(memberHandshakes, memberPerSource),

@@ -1,6 +1,7 @@
 package port
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -54,7 +55,7 @@ type Shared struct {
 // NewShared returns a shared port on ln. It accepts no connections until Run is called.
 func NewShared(ln net.Listener, log *slog.Logger) *Shared {
 	return &Shared{
-		ln: ln, log: log,
+		ln: ln, log: cmp.Or(log, slog.New(slog.DiscardHandler)),
 		strangers: newSlotPool(strangerHandshakes, strangerPerSource),
 		members:   newSlotPool(sharedHellos, sharedPerSource),
 

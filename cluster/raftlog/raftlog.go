@@ -2,6 +2,7 @@
 package raftlog
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -14,7 +15,7 @@ import (
 // New returns a logger that writes all of Raft's messages to l at the debug level. Raft repeats
 // itself while a peer is down, and raftvip logs what an operator needs to know once, elsewhere.
 func New(l *slog.Logger) hclog.Logger {
-	return &raftLogger{log: l}
+	return &raftLogger{log: cmp.Or(l, slog.New(slog.DiscardHandler))}
 }
 
 // A raftLogger is an hclog.Logger on top of slog.

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,7 +50,7 @@ type DiskWatch struct {
 // WatchDisk returns a DiskWatch for dir. It calls changed when the fault changes, and test to
 // make a test write.
 func WatchDisk(dir string, log *slog.Logger, changed func(), test func() error) *DiskWatch {
-	return &DiskWatch{dir: dir, log: log, changed: changed, test: test, every: diskTestEvery, wake: make(chan struct{}, 1)}
+	return &DiskWatch{dir: dir, log: cmp.Or(log, slog.New(slog.DiscardHandler)), changed: changed, test: test, every: diskTestEvery, wake: make(chan struct{}, 1)}
 }
 
 // wrote is called when entries have been written.

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,7 +54,7 @@ type DiskProbe struct {
 // waits for it.
 func ProbeDisk(dir string, log *slog.Logger) *DiskProbe {
 	return &DiskProbe{
-		dir: dir, log: log,
+		dir: dir, log: cmp.Or(log, slog.New(slog.DiscardHandler)),
 		check: func() error { return checkWritable(filepath.Join(dir, "vote")) },
 		write: func() error { return writeBlock(filepath.Join(dir, "probe")) },
 	}

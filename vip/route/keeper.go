@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,7 +23,7 @@ const (
 	remind = time.Minute
 )
 
-// Config configures a Keeper. All fields are required.
+// Config configures a Keeper. All fields but Log are required.
 type Config struct {
 	Kernel Kernel
 	// Wanted returns the wanted items in the order in which to add them: a route comes after the
@@ -61,6 +62,7 @@ type Keeper struct {
 
 // NewKeeper returns a Keeper with no items. It starts nothing; call Run.
 func NewKeeper(c Config) *Keeper {
+	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	return &Keeper{Config: c, woken: make(chan struct{}, 1), problems: map[string]Problem{}, restored: map[string]time.Time{}}
 }
 

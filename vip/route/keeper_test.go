@@ -178,3 +178,13 @@ func TestOthersItems(t *testing.T) {
 		t.Errorf("put %v, problems %v", k.put, got)
 	}
 }
+
+func TestKeeperWithoutALoggerRestoresARoute(t *testing.T) {
+	kernel := &fake{}
+	k := NewKeeper(Config{Kernel: kernel, Looked: func() {}, Told: func([]Problem) {}})
+	for range 2 {
+		kernel.has = nil
+		k.reconcile([]Item{routeItem("a")})
+		kernel.took(t, "added", "+route a")
+	}
+}

@@ -1,6 +1,7 @@
 package vrrpnet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -113,10 +114,7 @@ func NewRouter(c Config) (*Router, error) {
 	if r.sink == nil {
 		r.sink = noSink{}
 	}
-	if r.log == nil {
-		r.log = slog.New(slog.DiscardHandler)
-	}
-	r.log = r.log.With("vrid", o.VRID)
+	r.log = cmp.Or(r.log, slog.New(slog.DiscardHandler)).With("vrid", o.VRID)
 	r.stat.Since, r.stat.Reason = boottime.Now(), "not started"
 	return r, nil
 }

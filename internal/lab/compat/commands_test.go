@@ -2,6 +2,7 @@ package compat
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -102,6 +103,12 @@ func (p program) testExitCodes(t *testing.T) {
 	group := func(fields string) string {
 		return `{"cluster":{"id":"c","leader":"lb1"},"groups":[{"name":"default","addresses":[{"prefix":"192.0.2.10/24"}],` + fields + `}]}`
 	}
+	voters := func(reachable, tolerates int) string {
+		node := `{"name":"lb%d","role":"voter","alive":%t,"eligible":%[2]t}`
+		return fmt.Sprintf(`{"node":{"name":"lb1"},"cluster":{"id":"c","leader":"lb1","voters":3,"reachable":%d,"tolerates":%d},"nodes":[%s,%s,%s],`+
+			`"groups":[{"name":"default","owner":"lb1","addresses":[{"prefix":"192.0.2.10/24"}]}]}`,
+			reachable, tolerates, fmt.Sprintf(node, 1, true), fmt.Sprintf(node, 2, true), fmt.Sprintf(node, 3, reachable == 3))
+	}
 	for _, c := range []struct {
 		code   int
 		args   string
@@ -123,6 +130,10 @@ func (p program) testExitCodes(t *testing.T) {
 		{8, "status", http.StatusOK, group(`"owner":"lb1","troubles":[{"kind":"down"}]`)},
 		{9, "drain lb1", http.StatusConflict, `{"code":"silences","message":"m"}`},
 		{9, "reload", http.StatusConflict, `{"code":"older","message":"m"}`},
+		{0, "status --check", http.StatusOK, voters(3, 1)},
+		{1, "status --check", http.StatusOK, voters(2, 0)},
+		{2, "status --check", http.StatusOK, group(`"owner":""`)},
+		{3, "status --check", 0, ""},
 	} {
 		dir := t.TempDir()
 		socket, invalid := filepath.Join(dir, "s"), filepath.Join(dir, "invalid.conf")

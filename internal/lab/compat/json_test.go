@@ -136,15 +136,18 @@ func jsonObjects(file *ast.File) (objects [][]string) {
 }
 
 // TestJSONOutput covers the JSON that the API document does not describe: the --json output that
-// commands build themselves, the dump files and the driver protocol. An entry is the field names
-// of one object, and some struct must still have them all. Field types are not compared.
+// commands build themselves, the dump files, the record of migrate and the driver protocols. An entry
+// is the field names of one object, and some struct must still have them all. Field types are not
+// compared.
 func TestJSONOutput(t *testing.T) {
 	var objects [][]string
 	var printed []string
 	for path, file := range productFiles(t) {
 		for _, names := range jsonObjects(file) {
 			objects = append(objects, names)
-			if slices.Contains([]string{"internal/cli", "internal/placement", "internal/monitor/dump", "internal/announce/message"}, filepath.Dir(path)) {
+			if slices.Contains([]string{
+				"internal/cli", "internal/cli/migrate", "internal/placement", "internal/monitor/dump", "internal/announce/message", "internal/register",
+			}, filepath.Dir(path)) {
 				printed = append(printed, strings.Join(names, " "))
 			}
 		}

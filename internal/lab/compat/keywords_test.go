@@ -26,6 +26,7 @@ var blocks = map[string]string{
 	"vrrp_track_process": "vrrp_track_process p {\n%s\n}",
 	"track_file":         "track_file f {\n%s\n}",
 	"raft":               "raft {\n%s\n}",
+	"raft/register":      "raft {\nregister {\n%s\n}\n}",
 	"raft/tls":           "raft {\ntls {\n%s\n}\n}",
 	"cloud":              "cloud c {\n%s\n}",
 	"bgp":                "bgp b {\n%s\n}",
