@@ -29,16 +29,21 @@ func (p program) run(t *testing.T, args ...string) (output string, exitCode int)
 	return string(out), cmd.ProcessState.ExitCode()
 }
 
-func TestCommandLine(t *testing.T) {
+func build(t *testing.T) program {
 	// The test cache cannot see what the compiler reads, so read the sources here as well.
 	productFiles(t)
 	binary := filepath.Join(t.TempDir(), "raftvip")
-	build := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", binary, root+"/cmd/raftvip")
-	if out, err := build.CombinedOutput(); err != nil {
+	cmd := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", binary, root+"/cmd/raftvip")
+	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("build raftvip: %v\n%s", err, out)
 	}
-	t.Run("commands and flags", program(binary).testCommands)
-	t.Run("exit codes", program(binary).testExitCodes)
+	return program(binary)
+}
+
+func TestCommandLine(t *testing.T) {
+	raftvip := build(t)
+	t.Run("commands and flags", raftvip.testCommands)
+	t.Run("exit codes", raftvip.testExitCodes)
 }
 
 // testCommands passes each command all of its released flags. An entry is a command, optionally
@@ -105,9 +110,9 @@ func (p program) testExitCodes(t *testing.T) {
 	}
 	voters := func(reachable, tolerates int) string {
 		node := `{"name":"lb%d","role":"voter","alive":%t,"eligible":%[2]t}`
-		return fmt.Sprintf(`{"node":{"name":"lb1"},"cluster":{"id":"c","leader":"lb1","voters":3,"reachable":%d,"tolerates":%d},"nodes":[%s,%s,%s],`+
-			`"groups":[{"name":"default","owner":"lb1","addresses":[{"prefix":"192.0.2.10/24"}]}]}`,
-			reachable, tolerates, fmt.Sprintf(node, 1, true), fmt.Sprintf(node, 2, true), fmt.Sprintf(node, 3, reachable == 3))
+		nodes := fmt.Sprintf(node, 1, true) + "," + fmt.Sprintf(node, 2, true) + "," + fmt.Sprintf(node, 3, reachable == 3)
+		return fmt.Sprintf(`{"node":{"name":"lb1"},"cluster":{"id":"c","leader":"lb1","voters":3,"reachable":%d,"tolerates":%d},"nodes":[%s],`+
+			`"groups":[{"name":"default","owner":"lb1","nodes":[%[3]s],"addresses":[{"prefix":"192.0.2.10/24"}]}]}`, reachable, tolerates, nodes)
 	}
 	for _, c := range []struct {
 		code   int

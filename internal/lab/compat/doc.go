@@ -10,7 +10,8 @@
 // Recording never removes a line. It does not find hidden commands and flags; add those by hand.
 //
 // The archives in testdata/written hold data directories and backups written by older binaries.
-// At a release, add one with testdata/written/record.sh.
+// At a release, add one of each kind with testdata/written/record.sh.
 //
-// The comparison of the Go API needs the git history, so it runs only with "-tags compat".
+// The comparison of the Go API needs the git history, so it runs only with "-tags compat". So does
+// the program of docs/embedding.md, which is built in a module of its own.
 package compat

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -19,8 +20,11 @@ import (
 
 const module = "github.com/raftvip/raftvip/"
 
-// firstCommit is the oldest version that programs were written against.
-const firstCommit = "c9b7863cb062228c53fd7751d1c0f09ba0219446"
+const (
+	// firstCommit is the oldest version that programs were written against.
+	firstCommit  = "c9b7863cb062228c53fd7751d1c0f09ba0219446"
+	firstRelease = "5ed6bda3ad7112e248a202269d41eb61737f3442"
+)
 
 func output(t *testing.T, dir string, argv ...string) []byte {
 	t.Helper()
@@ -71,7 +75,7 @@ func load(t *testing.T, dir string) map[string]*types.Package {
 	return packages
 }
 
-func internal(path string) bool { return strings.HasPrefix(path, "internal/") }
+func internal(path string) bool { return strings.Contains("/"+path, "/internal/") }
 
 // exposed returns the named types of the module that callers can reach from the public packages,
 // as "PATH.NAME". Public signatures use types of internal packages, so their exported fields and
@@ -135,27 +139,97 @@ func subject(message string) string {
 	return strings.FieldsFunc(message, func(r rune) bool { return strings.ContainsRune("(*).:, ", r) })[0]
 }
 
+// incompatible lists the changes that can break a program written against old.
+func incompatible(old, current map[string]*types.Package) (changes []string) {
+	reachable := exposed(old)
+	for path, p := range old {
+		now := current[path]
+		if now == nil {
+			now = types.NewPackage(p.Path(), p.Name())
+		}
+		for _, change := range apidiff.Changes(p, now).Changes {
+			if !change.Compatible && (!internal(path) || reachable[path+"."+subject(change.Message)]) {
+				changes = append(changes, path+": "+change.Message)
+			}
+		}
+	}
+	return changes
+}
+
+// withInternalTypes lists the exported names, fields and methods of the public packages whose type
+// names a type of an internal package.
+func withInternalTypes(packages map[string]*types.Package) (names []string) {
+	check := func(name string, typ types.Type) {
+		found := false
+		types.TypeString(typ, func(p *types.Package) string {
+			found = found || internal(p.Path())
+			return p.Name()
+		})
+		if found {
+			names = append(names, name)
+		}
+	}
+	for path, p := range packages {
+		for _, name := range p.Scope().Names() {
+			if internal(path) || !token.IsExported(name) {
+				continue
+			}
+			typ, name := types.Unalias(p.Scope().Lookup(name).Type()), path+"."+name
+			named, ok := typ.(*types.Named)
+			if !ok || named.String() != module+name {
+				check(name, typ)
+				continue
+			}
+			for method := range types.NewMethodSet(types.NewPointer(named)).Methods() {
+				if method.Obj().Exported() {
+					check(name+"."+method.Obj().Name(), method.Type())
+				}
+			}
+			switch underlying := named.Underlying().(type) {
+			case *types.Struct:
+				for field := range underlying.Fields() {
+					if field.Exported() {
+						check(name+"."+field.Name(), field.Type())
+					}
+				}
+			default:
+				check(name, underlying)
+			}
+		}
+	}
+	return names
+}
+
 func TestGoAPI(t *testing.T) {
 	// The test cache cannot see what the compiler reads, so read the sources here as well.
 	productFiles(t)
 	current := load(t, root)
+	previous := load(t, checkout(t, strings.TrimSpace(string(read(t, root+"/deploy/previous-release")))))
 
 	t.Run("previous release", func(t *testing.T) {
-		old := load(t, checkout(t, strings.TrimSpace(string(read(t, root+"/deploy/previous-release")))))
-		reachable := exposed(old)
-		for path, p := range old {
-			now := current[path]
-			if now == nil {
-				now = types.NewPackage(p.Path(), p.Name())
+		for _, change := range incompatible(previous, current) {
+			t.Error(change)
+		}
+	})
+
+	t.Run("first release", func(t *testing.T) {
+		for _, change := range incompatible(load(t, checkout(t, firstRelease)), current) {
+			// FeatureLevel is defined as the newest level that the program supports.
+			if !strings.HasPrefix(change, "cluster/state: FeatureLevel: value changed") {
+				t.Error(change)
 			}
-			for _, change := range apidiff.Changes(p, now).Changes {
-				// FeatureLevel is defined as the newest level that the program supports.
-				if path == "cluster/state" && strings.HasPrefix(change.Message, "FeatureLevel: value changed") {
-					continue
-				}
-				if !change.Compatible && (!internal(path) || reachable[path+"."+subject(change.Message)]) {
-					t.Errorf("%s: %s", path, change.Message)
-				}
+		}
+	})
+
+	// Another module cannot use such a name, and its internal type can never change again.
+	t.Run("nothing new has an internal type", func(t *testing.T) {
+		released := withInternalTypes(previous)
+		if !slices.Contains(released, "cluster.Options.External") {
+			t.Fatalf("the search misses a known name: %q", released)
+		}
+		for _, name := range withInternalTypes(current) {
+			if !slices.Contains(released, name) {
+				t.Errorf("%s is exported with an internal type", name)
 			}
 		}
 	})

@@ -25,6 +25,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/machine"
+	"github.com/raftvip/raftvip/internal/pair"
 	"github.com/raftvip/raftvip/internal/pki"
 )
 
@@ -76,7 +77,7 @@ func readReport(t *testing.T, dir string) report {
 			t.Fatalf("%s.json: %v", name, err)
 		}
 	}
-	if len(r.status.Nodes) != 2 || len(r.history) < 4 || len(r.tokens) < 2 || len(r.vips) != 4 {
+	if len(r.status.Nodes) < 2 || len(r.history) < 4 || len(r.tokens) < 2 || len(r.vips) != 4 {
 		t.Fatalf("the archive lacks content that record.sh creates: %+v", r)
 	}
 	return r
@@ -95,6 +96,9 @@ func tokenFact(id string, expires time.Time, uses int) string {
 // content lists the facts that survive a recovery from a backup.
 func (r report) content() []string {
 	facts := []string{"cluster " + r.status.Cluster.ID, fmt.Sprint("heartbeat ", r.status.Cluster.HeartbeatTimeout)}
+	if tb := r.status.Tiebreak; tb != nil {
+		facts = append(facts, "tiebreak "+tb.Setting)
+	}
 	for _, g := range r.status.Groups {
 		facts = append(facts, "group "+g.Name)
 	}
@@ -126,7 +130,7 @@ func (r report) all() []string {
 func requireFacts(t *testing.T, b *backup.Backup, want []string) {
 	t.Helper()
 	s := b.Default().State
-	facts := []string{"cluster " + s.ClusterID, fmt.Sprint("heartbeat ", s.Heartbeat.Current.Seconds())}
+	facts := []string{"cluster " + s.ClusterID, fmt.Sprint("heartbeat ", s.Heartbeat.Current.Seconds()), "tiebreak " + s.Tiebreak.String()}
 	for _, n := range s.Nodes {
 		facts = append(facts, fmt.Sprintf("node %s %s at %s drained %t", n.Name, n.ID, n.Address, n.Drained))
 	}
@@ -168,13 +172,13 @@ func (n network) dial(ctx context.Context, protocol, address string) (net.Conn, 
 }
 
 // open opens the node in a data directory. The node runs from the call of start to the end of the
-// test.
-func (n network) open(t *testing.T, dir, address string) (node *cluster.Node, start func()) {
+// test. keeper is nil unless the node is one of a pair.
+func (n network) open(t *testing.T, dir, address string, keeper *pair.Keeper) (node *cluster.Node, start func()) {
 	data := must(store.OpenDataDir(dir))(t)
 	t.Cleanup(func() { data.Close() })
 	n[address] = must(net.Listen("tcp", "127.0.0.1:0"))(t)
 	node = must(cluster.OpenNode(cluster.Options{
-		DataDir: data, Identity: must(data.Identity())(t), Advertise: address, Listener: n[address], Dial: n.dial,
+		DataDir: data, Identity: must(data.Identity())(t), Advertise: address, Listener: n[address], Dial: n.dial, Pair: keeper,
 		Machine: func() machine.Facts { return machine.Facts{} }, // matches any recorded machine
 		Log:     slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}))(t)
@@ -194,7 +198,8 @@ func requireCommit(t *testing.T, nodes ...*cluster.Node) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	token := state.TokenRecord{ID: "0123456789ab", Hash: strings.Repeat("0", 64), Created: time.Now(), Expires: time.Now().Add(time.Hour), Uses: 1}
+	id := fmt.Sprintf("%012x", len(nodes)) // a test may commit again with more nodes
+	token := state.TokenRecord{ID: id, Hash: strings.Repeat("0", 64), Created: time.Now(), Expires: time.Now().Add(time.Hour), Uses: 1}
 	var err error
 	for i := 0; slices.ContainsFunc(nodes, func(n *cluster.Node) bool { return n.State().Tokens[token.ID].ID == "" }); i++ {
 		if ctx.Err() != nil {
@@ -208,7 +213,7 @@ func requireCommit(t *testing.T, nodes ...*cluster.Node) {
 // TestDataDirectories opens the data directories of each old version, finds all that the old
 // version reported, and runs the cluster from them.
 func TestDataDirectories(t *testing.T) {
-	for _, version := range []string{"c9b7863", "262af67", "5ed6bda"} {
+	for _, version := range []string{"c9b7863", "262af67", "5ed6bda", "6c70adf5-voters"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			dir := unpack(t, "testdata/written/"+version+".tar.gz")
@@ -216,7 +221,7 @@ func TestDataDirectories(t *testing.T) {
 			var nodes []*cluster.Node
 			var starts []func()
 			for _, member := range r.status.Nodes {
-				node, start := lan.open(t, filepath.Join(dir, member.Name), member.Address)
+				node, start := lan.open(t, filepath.Join(dir, member.Name), member.Address, nil)
 				requireFacts(t, must(node.Backup())(t), r.all())
 				nodes = append(nodes, node)
 				starts = append(starts, start)
@@ -229,18 +234,25 @@ func TestDataDirectories(t *testing.T) {
 	}
 }
 
-// TestBackups reads the backup of each old version and recovers a cluster from it. Versions
+// TestBackups reads the backups of each old version and recovers a cluster from each. Versions
 // c9b7863 and 262af67 had no backups.
 func TestBackups(t *testing.T) {
-	for _, version := range []string{"5ed6bda"} {
-		t.Run(version, func(t *testing.T) {
+	for _, name := range []string{
+		"5ed6bda/backup", "6c70adf5-voters/lb1.backup", "6c70adf5-voters/lb2.backup", "6c70adf5-voters/lb3.backup",
+		"6c70adf5-lan/lb1.backup", "6c70adf5-lan/lb2.backup", "6c70adf5-register/lb1.backup", "6c70adf5-register/lb2.backup",
+	} {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			version, file, _ := strings.Cut(name, "/")
 			dir := unpack(t, "testdata/written/"+version+".tar.gz")
 			r := readReport(t, dir)
-			b := must(backup.Decode(read(t, filepath.Join(dir, "backup"))))(t)
+			b := must(backup.Decode(read(t, filepath.Join(dir, file))))(t)
 			requireFacts(t, b, r.all())
+			if version != "5ed6bda" && (len(b.Files) != 1 || !bytes.Contains(b.Files[0].Content, []byte("node_id "+b.Node))) {
+				t.Errorf("the backup has lost the configuration file of %s: %q", b.Node, b.Files)
+			}
 
-			member := state.NodeRecord{ID: store.NewNodeID("lb3"), Name: "lb3", Address: "192.0.2.3:7355"}
+			member := state.NodeRecord{ID: store.NewNodeID("lb4"), Name: "lb4", Address: "192.0.2.4:7355"}
 			data := must(store.OpenDataDir(filepath.Join(dir, member.Name)))(t)
 			must(cluster.BeginEpoch(data, store.Identity{}, pki.Keyring{Primary: must(pki.ParseSecret(b.Secret))(t)}, []*backup.Backup{b},
 				state.Renewal{Epoch: b.Default().State.Epoch.Next(), At: time.Now(), Nodes: []state.NodeRecord{member}, Reason: "test"},
@@ -248,7 +260,7 @@ func TestBackups(t *testing.T) {
 			if err := data.Close(); err != nil {
 				t.Fatal(err)
 			}
-			node, start := network{}.open(t, data.Path(), member.Address)
+			node, start := network{}.open(t, data.Path(), member.Address, nil)
 			requireFacts(t, must(node.Backup())(t), r.content())
 			start()
 			requireCommit(t, node)

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -8,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -19,30 +21,87 @@ import (
 // beforeSecretLevel is a commit whose program cannot rotate the secret.
 const beforeSecretLevel = "93f5a5a67f4e35ef380890fca022aa92c9cbba13"
 
-// buildCommit builds the program of a commit, at a priority that does not stall other tests.
-func buildCommit(t *testing.T, commit string) string {
-	t.Helper()
-	dir := t.TempDir()
-	archive, program := filepath.Join(dir, "source.tar"), filepath.Join(dir, "raftvip")
+// buildCommit builds programs of a commit into an empty directory, at a priority that does not stall
+// other tests. It returns the path of raftvip.
+func buildCommit(dir, commit string, programs ...string) (string, error) {
+	archive := filepath.Join(dir, "source.tar")
 	for _, argv := range [][]string{
 		{"git", "-C", "../../..", "archive", "-o", archive, commit},
 		{"tar", "-C", dir, "-xf", archive},
-		{"nice", "go", "-C", dir, "build", "-buildvcs=false", "-ldflags", "-s -w -X main.version=previous", "-o", program, "./cmd/raftvip"},
+		append([]string{"nice", "go", "-C", dir, "build", "-buildvcs=false", "-ldflags", "-s -w -X main.version=previous", "-o", "."}, programs...),
 	} {
-		if out, err := exec.CommandContext(t.Context(), argv[0], argv[1:]...).CombinedOutput(); err != nil {
-			t.Fatalf("build commit %s (a shallow clone needs git fetch --unshallow): %v: %v\n%s", commit, argv, err, out)
+		if out, err := exec.Command(argv[0], argv[1:]...).CombinedOutput(); err != nil {
+			return "", fmt.Errorf("build commit %s (a shallow clone needs git fetch --unshallow): %v: %w\n%s", commit, argv, err, out)
 		}
 	}
-	return program
+	return filepath.Join(dir, "raftvip"), nil
 }
+
+// previousRelease builds the previous release with its register driver. Call binary first.
+var previousRelease = sync.OnceValues(func() (string, error) {
+	dir := filepath.Join(built.dir, "previous")
+	commit, err := os.ReadFile("../../../deploy/previous-release")
+	if err := errors.Join(err, os.Mkdir(dir, 0o755)); err != nil {
+		return "", err
+	}
+	return buildCommit(dir, strings.TrimSpace(string(commit)), "./cmd/raftvip", "./cmd/raftvip-register")
+})
 
 // TestRollingUpgrade takes three nodes from the previous release to this version, back, and forth
 // again, each while it owns. A cluster of both versions can use all of the release's features.
 func TestRollingUpgrade(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
 	c := newCluster(t, setup{nodes: 3})
-	previous := buildCommit(t, strings.TrimSpace(string(get[[]byte](t)(os.ReadFile("../../../deploy/previous-release")))))
-	rollThrice(t, c, previous, func(n *Node) { run(t, n, "secret", "rotate") })
+	rollThrice(t, c, get[string](t)(previousRelease()), func(n *Node) { run(t, n, "secret", "rotate") })
+}
+
+// TestRollingUpgradeOfAPair takes a pair from the previous release to this version and back. The
+// address and the third vote pass between the versions in both directions. At the end, an upgraded
+// standby takes over from an owner that fails before its upgrade.
+func TestRollingUpgradeOfAPair(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
+	t.Parallel()
+	for _, mode := range []string{"lan", "register"} {
+		t.Run(mode, func(t *testing.T) {
+			p := newPair(t, pairSetup{gateway: mode == "lan"})
+			previous := get[string](t)(previousRelease())
+			for _, n := range p.Nodes {
+				n.binary, n.Env = previous, []string{"RAFTVIP_RT_PRIORITY=1"}
+			}
+			if mode == "register" {
+				needRegisterDriver(t)
+				p.addToRaft(p.a, "tiebreak "+p.fileRegister())
+			}
+			p.form(mode)
+			prober := get[*netlab.Prober](t)(p.Lab.StartProber(netlab.ProberOptions{VIPs: p.vips}))
+			defer prober.Stop()
+			control := netlab.StartControl(0)
+			defer control.Stop()
+
+			start := func(n *Node, program string) {
+				t.Helper()
+				n.binary = program
+				must(t, n.Start())
+				p.settled(mode, p.a)
+				newTicket(t, n)
+				p.await(n, "the version of "+n.Name, func(st api.Status) bool {
+					return len(st.Findings) == 0 && (st.Nodes[slices.Index(p.Nodes, n)].Program == "previous") == (program == previous)
+				})
+			}
+			for _, step := range []struct {
+				node    *Node
+				program string
+			}{{p.b, p.binary}, {p.a, p.binary}, {p.b, previous}, {p.a, previous}, {p.b, p.binary}} {
+				p.stop(step.node)
+				start(step.node, step.program)
+			}
+			judgePlannedMoves(t, prober.Answers(), control, 4, pairTimeout)
+
+			must(t, p.a.Kill())
+			p.serves(p.b)
+			start(p.a, p.binary)
+		})
+	}
 }
 
 // TestUpgradeAcrossAFeatureLevel does the same with a program that lacks a feature. That feature
@@ -50,7 +109,7 @@ func TestRollingUpgrade(t *testing.T) {
 func TestUpgradeAcrossAFeatureLevel(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
 	c := newCluster(t, setup{nodes: 3})
-	previous := buildCommit(t, beforeSecretLevel)
+	previous := get[string](t)(buildCommit(t.TempDir(), beforeSecretLevel, "./cmd/raftvip"))
 	rollThrice(t, c, previous, func(n *Node) {
 		fails(t, n, 1, []string{c.Nodes[0].Name + " runs an older raftvip"}, "secret", "rotate")
 	})
@@ -108,27 +167,32 @@ func rollThrice(t *testing.T, c *Cluster, previous string, mixed func(*Node)) {
 			})
 		}
 	}
-	judgePlannedMoves(t, prober.Answers(), control)
+	judgePlannedMoves(t, prober.Answers(), control, 9, patientHeartbeat)
 }
 
 // judgePlannedMoves holds the gap at each change of the answering node against 50 ms, beside what
-// the machine stalled. The control probe misses stalls of the disk, so two moves may take longer,
-// though not as long as a failover.
-func judgePlannedMoves(t *testing.T, answers []netlab.Answer, control *netlab.ControlProbe) {
+// the machine stalled. The control probe misses stalls of the disk, so two moves may take longer.
+// No silence, with or without a move, may be as long as a failover.
+func judgePlannedMoves(t *testing.T, answers []netlab.Answer, control *netlab.ControlProbe, moves int, timeout time.Duration) {
 	t.Helper()
 	var gaps, unexcused []time.Duration
+	var longest time.Duration
 	for i := 1; i < len(answers); i++ {
-		if last, first := answers[i-1], answers[i]; last.Holder != first.Holder {
+		last, first := answers[i-1], answers[i]
+		if first.At-last.At > longest {
+			longest = max(longest, first.At-last.At-control.Total(last.At, first.At))
+		}
+		if last.Holder != first.Holder {
 			gaps = append(gaps, first.At-last.At)
 			unexcused = append(unexcused, first.At-last.At-control.Total(last.At, first.At))
 		}
 	}
-	if len(gaps) < 9 {
-		t.Fatalf("the prober saw %d moves in nine restarts of the owner", len(gaps))
+	if len(gaps) < moves {
+		t.Fatalf("the prober saw %d moves, want at least %d", len(gaps), moves)
 	}
 	slices.Sort(gaps)
 	slices.Sort(unexcused)
 	t.Logf("%d moves: median %v, worst %v", len(gaps), gaps[len(gaps)/2], gaps[len(gaps)-1])
 	within(t, "the third slowest move", unexcused[len(gaps)-3], 50*time.Millisecond, 0)
-	within(t, "the slowest move", unexcused[len(gaps)-1], patientHeartbeat/2, 0)
+	within(t, "the longest silence", longest, timeout/2, 0)
 }
