@@ -71,7 +71,7 @@ var (
 	oneVoter         = kind("one-voter", degraded, 0, "join a second node")
 	twoVoters        = kind("two-voters", degraded, 0, "see raftvip tiebreak show")
 	noStandby        = kind("no-standby", degraded, 0, "")
-	noReserve        = kind("no-reserve", degraded, 0, "", noStandby)
+	noReserve        = kind("no-reserve", degraded, 0, "", noOwner, noneEligible, noStandby)
 	guardOff         = kind("guard-off", degraded, 0, `remove "guard off" from the file of NODE, and restart its daemon`)
 	configNotInForce = kind("config-not-in-force", degraded, 0, "fix the file, then run raftvip reload on NODE")
 

@@ -32,11 +32,12 @@ func ownership(j *judge) {
 	case j.Phase != "":
 		j.Add(joining, j.Node.Name, "this node is not in a cluster: %s", phase)
 	}
-	for _, g := range j.Groups {
+	groups, names := j.unowned(leaderless)
+	for i, g := range groups {
 		unserved := slices.DeleteFunc(slices.Clone(g.Addresses), func(a api.Address) bool { return j.otherMaster(a.Instance) != "" })
-		why, group := j.unlessFenced(g.Why), []string{g.Name}
+		why, group := j.unlessFenced(g.Why), names[i]
 		switch {
-		case g.Owner != "", len(g.Addresses) == 0 && !leaderless:
+		case len(g.Addresses) == 0 && !leaderless:
 		case len(g.Addresses) == 0:
 			j.Add(noCluster, j.Node.Name, "%s", why).Groups = group
 		case len(unserved) == 0:
@@ -53,6 +54,21 @@ func ownership(j *judge) {
 			j.Add(noOwner, "", "no node serves %s: %s", named(unserved), why).Groups = group
 		}
 	}
+}
+
+// unowned returns the groups without a known owner, and their names. Without a leader all of them
+// have one cause, so those that are alike are merged.
+func (j *judge) unowned(leaderless bool) (groups []api.Group, names [][]string) {
+	for _, g := range j.Groups {
+		switch last := len(groups) - 1; {
+		case g.Owner != "":
+		case leaderless && last >= 0 && groups[last].Unknown == g.Unknown:
+			groups[last].Addresses, names[last] = slices.Concat(groups[last].Addresses, g.Addresses), append(names[last], g.Name)
+		default:
+			groups, names = append(groups, g), append(names, []string{g.Name})
+		}
+	}
+	return groups, names
 }
 
 // noneEligible reports whether the members' reports rule out any owner. A follower that has not

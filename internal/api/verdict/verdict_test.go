@@ -165,9 +165,13 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 		{"joining owner-unknown", 6, "unknown: this node is not in a cluster: WHY", all(unknown, func(s status) { s.Phase = "WHY" })},
 		{"owner-unknown", 6, "unknown: this node knows no owner of 192.0.2.10: WHY", unknown},
 		{"owner-unknown no-leader", 4, "unknown: this node knows no owner of 192.0.2.10: WHY", all(leaderless, unknown)},
+		{"owner-unknown no-leader", 4, "unknown: this node knows no owner of 192.0.2.10 and 2 more addresses: WHY", all(leaderless, unknown, func(s status) {
+			s.Groups = slices.Repeat(s.Groups, 3)
+		})},
 		{"no-vrrp-master vrrp-only", 0, "unknown: this node has not heard a VRRP master of 192.0.2.10", plain(api.VirtualRouter{}, "absent")},
 
 		{"no-owner", 5, "outage: no node serves 192.0.2.10: WHY", nobody},
+		{"no-owner", 5, "outage: no node serves", all(nobody, func(s status) { s.Cluster.Tolerates = new(0) })},
 		{"no-owner no-leader", 4, "outage: no node serves", all(leaderless, nobody)},
 		{"no-owner stray-copy", 5, "outage: no node serves", all(nobody, stray)},
 		{"none-eligible", 6, "outage: no node serves 192.0.2.10: no node is eligible", all(unknown, func(s status) { s.Groups[0].Nodes = nil })},
