@@ -20,7 +20,7 @@ import (
 // reachable. It changes nothing. advertise returns the address at which other nodes reach this
 // node, if it has one. daemon is the finding about the daemon.
 func DoctorAlone(ctx context.Context, c *config.Config, advertise func(id store.Identity, peers []string) string, daemon doctor.Finding) (doctor.Report, error) {
-	a := alone{}
+	a := alone{host: Linux{}}
 	var cache store.Cache
 	var err, unreadable error
 	a.id, a.secret, cache, err = store.PeekDataDir(c.Raft.DataDir)
@@ -64,7 +64,7 @@ func (srv *Server) doctorBeforeBootstrap(ctx context.Context) (doctor.Report, er
 	}
 	c := srv.File.Config()
 	a := alone{
-		id: srv.Node.Self(), secret: secret, external: srv.Node.External(), trusted: true, advertise: srv.Node.Advertise(), peers: append(cache.Addresses, c.Raft.Peers...),
+		host: srv.Host, id: srv.Node.Self(), secret: secret, external: srv.Node.External(), trusted: true, advertise: srv.Node.Advertise(), peers: append(cache.Addresses, c.Raft.Peers...),
 		file:    srv.File.OnDisk(),
 		subject: doctor.Subject{DataDir: srv.Data.Path(), Guard: srv.doctorGuard(), VIPs: fileVIPs(c)},
 	}
@@ -95,6 +95,7 @@ func fileVIPs(c *config.Config) []doctor.VIP {
 
 // An alone is a node that knows its peers only from its file and from its data directory's cache.
 type alone struct {
+	host      Host
 	id        store.Identity
 	secret    pki.Secret
 	external  *pki.External
@@ -119,7 +120,7 @@ func (a alone) examine(ctx context.Context, daemon doctor.Finding) (doctor.Repor
 			a.subject.Peers = append(a.subject.Peers, at)
 		}
 	}
-	facts, err := doctor.Gather(a.subject)
+	facts, err := a.host.Gather(a.subject)
 	if err != nil {
 		return doctor.Report{}, err
 	}
@@ -144,12 +145,12 @@ func (a alone) reach(ctx context.Context, peer *doctor.Member) doctor.Dial {
 	defer cancel()
 	out := doctor.Dial{To: peer.ID}
 	start := time.Now()
-	err := cluster.Reach(bounded, peer.Address)
+	err := a.host.Connect(bounded, peer.Address)
 	out.RTT = time.Since(start)
 	if err == nil && a.trusted {
 		sent := time.Now()
 		var h cluster.Hello
-		if h, err = cluster.Ask(bounded, peer.Address, a.secret, a.external, a.id.NodeID); err == nil {
+		if h, err = a.host.Hello(bounded, peer.Address, a.secret, a.external, a.id.NodeID); err == nil {
 			peer.Clock = doctor.ReadClock(sent, time.Now(), h.Clock)
 			if state.CheckName(h.Name) == nil {
 				peer.Name = h.Name

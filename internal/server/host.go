@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -19,6 +20,7 @@ type Host interface {
 	Observe(ctx context.Context, link string, ip netip.Addr, every time.Duration) (vip.Observation, error)
 	Reach(ctx context.Context, ip netip.Addr, every time.Duration) (vip.Observation, error)
 	Connect(ctx context.Context, address string) error
+	Hello(ctx context.Context, address string, secret pki.Secret, external *pki.External, nodeID string) (cluster.Hello, error)
 	NewConflictListener(log *slog.Logger, sink func(vip.Claim)) ConflictListener
 	Gather(doctor.Subject) (doctor.Facts, error)
 	Probe(context.Context, doctor.Subject, doctor.Plan) (doctor.Probed, error)
@@ -48,6 +50,10 @@ func (Linux) Reach(ctx context.Context, ip netip.Addr, every time.Duration) (vip
 
 func (Linux) NewConflictListener(log *slog.Logger, sink func(vip.Claim)) ConflictListener {
 	return vip.NewClaimListener(log, sink)
+}
+
+func (Linux) Hello(ctx context.Context, address string, secret pki.Secret, external *pki.External, nodeID string) (cluster.Hello, error) {
+	return cluster.Ask(ctx, address, secret, external, nodeID)
 }
 
 func (Linux) Connect(ctx context.Context, address string) error { return cluster.Reach(ctx, address) }

@@ -2,6 +2,7 @@ package daemontest
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -10,9 +11,11 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/node/keepalived"
+	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/server"
 	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip"
@@ -133,6 +136,11 @@ func (i inspector) Connect(ctx context.Context, address string) error {
 		return err
 	}
 	return conn.Close()
+}
+
+// Hello is not simulated.
+func (inspector) Hello(context.Context, string, pki.Secret, *pki.External, string) (cluster.Hello, error) {
+	return cluster.Hello{}, errors.ErrUnsupported
 }
 
 func (i inspector) Gather(s doctor.Subject) (doctor.Facts, error) {
