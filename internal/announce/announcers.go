@@ -47,8 +47,9 @@ type Config struct {
 	Sockets probe.Sockets
 	// Note adds text to the group's newest history entry, which names this node as the owner.
 	Note func(group, text string)
-	// Changed is called when the result of Obstacles changes. It must not block.
-	Changed func()
+	// Snapshots says when the results of File and Instances may have changed. Changed is notified
+	// when the result of Obstacles changes.
+	Snapshots, Changed *wait.Signal
 }
 
 // Announcers runs the announcers of one node.
@@ -95,18 +96,14 @@ func New(c Config) *Announcers {
 		c.Now = boottime.Now
 	}
 	a := &Announcers{Config: c, woken: make(chan struct{}, 1), tasks: make(map[string]*task), drivers: make(map[string]*opened), renewals: make(map[string]renewal)}
+	c.Snapshots.Subscribe(wait.Token(a.woken))
 	a.obstacles.Store(&Obstacles{})
 	a.status.Store(new([]api.Announcer))
 	return a
 }
 
 // Look wakes the loop to read the state again. It never blocks.
-func (a *Announcers) Look() {
-	if a == nil {
-		return
-	}
-	wait.Notify(a.woken)
-}
+func (a *Announcers) Look() { wait.Notify(a.woken) }
 
 // Run keeps the network in line with this node's ownership. The caller closes released once the
 // node has given up every group. Run returns when all drivers have ended.

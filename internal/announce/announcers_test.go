@@ -89,7 +89,7 @@ func newSite(t *testing.T, more string, fail map[message.Verb]*message.Error) *s
 	s := &site{fabric: &fabric{said: make(chan string, 100), fail: fail}, group: "g", file: read(t, "announce exec /driver\n"+more)}
 	released := make(chan struct{})
 	s.Announcers = New(Config{
-		Log: testutil.Logger(t, "lb1"), Node: "lb1", Runner: s.fabric, Note: func(string, string) {}, Changed: func() {},
+		Log: testutil.Logger(t, "lb1"), Node: "lb1", Runner: s.fabric, Note: func(string, string) {},
 		File: s.config,
 		Instances: func() []Instance {
 			s.mu.Lock()

@@ -27,7 +27,7 @@ func TestHandoffWaitsForTheProbePort(t *testing.T) {
 		file := read(t, "announce probe lb\n}\nprobe lb {\nlisten 127.0.0.1:61000")
 		sockets, group, now := &loopback{}, "old", time.Hour
 		a := New(Config{
-			Log: testutil.Logger(t, "lb1"), Sockets: sockets, Note: func(string, string) {}, Changed: func() {},
+			Log: testutil.Logger(t, "lb1"), Sockets: sockets, Note: func(string, string) {},
 			File: func() *config.Config { return file }, Now: func() time.Duration { return now },
 			Lease: func(string) (uint64, time.Duration) { return 7, now + time.Second },
 			Instances: func() []Instance {

@@ -64,7 +64,7 @@ func (a *Announcers) publish(now time.Duration) {
 	a.status.Store(&status)
 	if !reflect.DeepEqual(all, *a.obstacles.Load()) {
 		a.obstacles.Store(&all)
-		a.Changed()
+		a.Changed.Notify()
 	}
 }
 

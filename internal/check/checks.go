@@ -28,9 +28,8 @@ type Config struct {
 	Processes ProcessSource
 	// Logger gets one line for each change of state. Nil: none.
 	Logger *slog.Logger
-	// Observe, if not nil, is called when the report has changed, in addition to Changed. It must
-	// not block.
-	Observe func()
+	// Changed is notified when the report has changed. It may be nil.
+	Changed *wait.Signal
 	// Ran, if not nil, is called for each script run whose result counts. It must not block.
 	Ran func(script string, ok bool, took time.Duration)
 }
@@ -43,9 +42,10 @@ type Checks struct {
 	runner    runner
 	ran       func(script string, ok bool, took time.Duration)
 
-	changed  chan struct{} // a token: the report has changed
-	observe  func()
-	reloaded chan struct{} // a token: the configuration has changed
+	changed   *wait.Signal
+	reloaded  chan struct{} // a token: the configuration has changed
+	file      File
+	following sync.Mutex // held while the file is read and applied
 
 	mu       sync.Mutex
 	config   *config.Config
@@ -68,9 +68,8 @@ func New(c Config) *Checks {
 		links:     c.Links,
 		processes: c.Processes,
 		log:       c.Logger,
-		observe:   c.Observe,
 		ran:       c.Ran,
-		changed:   make(chan struct{}, 1),
+		changed:   c.Changed,
 		reloaded:  make(chan struct{}, 1),
 		config:    c.Config,
 		awaited:   time.Now().Round(0),
@@ -121,15 +120,34 @@ func (k *Checks) Miss(all []Missing) {
 
 // Report returns the present state. It must not be changed.
 func (k *Checks) Report() Report {
+	k.catchUp()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.report
 }
 
-// Changed returns a channel that gives one value after one or more changes of the
-// report. Call Report after each receive: so a slow reader may miss a state in
-// between, but never the last one. It serves one reader.
-func (k *Checks) Changed() <-chan struct{} { return k.changed }
+// A File has the configuration in force.
+type File interface{ Config() *config.Config }
+
+// Follow makes the checks reload whenever the file has another configuration. applied says when it
+// may have. Call Follow before any concurrent use.
+func (k *Checks) Follow(file File, applied *wait.Signal) {
+	k.file = file
+	applied.Subscribe(wait.Token(k.reloaded))
+}
+
+// catchUp reloads if the file has changed. Readers call it too, so no report is older than the
+// configuration that its reader has seen.
+func (k *Checks) catchUp() {
+	if k.file == nil {
+		return
+	}
+	k.following.Lock()
+	defer k.following.Unlock()
+	if c := k.file.Config(); c != k.config { // only Reload writes it
+		k.Reload(c)
+	}
+}
 
 // Reload applies a new configuration and updates the report at once. A script that keeps its name
 // keeps its state, even if its settings change, and is restarted. Reload does not block.
@@ -191,6 +209,7 @@ func (k *Checks) Run(ctx context.Context) error {
 		}
 	}()
 	for {
+		k.catchUp()
 		k.mu.Lock()
 		cfg := k.config
 		k.mu.Unlock()
@@ -327,10 +346,7 @@ func (k *Checks) refresh() {
 		}
 	}
 	k.report = next
-	wait.Notify(k.changed)
-	if k.observe != nil {
-		k.observe()
-	}
+	k.changed.Notify()
 }
 
 // evaluate calculates the report. k.mu is held, or k is not shared yet.

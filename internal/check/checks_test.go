@@ -300,7 +300,7 @@ func TestChanged(t *testing.T) {
 		synctest.Wait()
 		token := func() bool {
 			select {
-			case <-b.Changed():
+			case <-b.changes:
 				return true
 			default:
 				return false
@@ -398,4 +398,19 @@ func TestStarved(t *testing.T) {
 		b.want("unready, 100 (a has no result yet)")
 		b.end()
 	})
+}
+
+type fileInForce struct{ c *config.Config }
+
+func (f *fileInForce) Config() *config.Config { return f.c }
+
+// An owner that has seen a new instance must not read a report without it, or it would hand over.
+func TestReportIsNeverOlderThanTheFile(t *testing.T) {
+	file := &fileInForce{&config.Config{}}
+	k := New(Config{Config: file.c, Links: checktest.NewFakeLinks()})
+	k.Follow(file, nil)
+	file.c = testConfig()
+	if r := k.Report(); len(r.Instances) != len(file.c.Instances) || len(r.Instances) == 0 {
+		t.Errorf("the report has %d instances, the file %d", len(r.Instances), len(file.c.Instances))
+	}
 }

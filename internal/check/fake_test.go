@@ -14,6 +14,7 @@ import (
 	"github.com/raftvip/raftvip/internal/check/checktest"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/script"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // A fakeRunner plays processes: each run takes its time and has its outcome as
@@ -110,20 +111,21 @@ func inTurn(runs ...fakeRun) func(string, int) fakeRun {
 // A bench has checks with a fake runner in a synctest bubble.
 type bench struct {
 	*Checks
-	t      *testing.T
-	run    *fakeRunner
-	links  *checktest.FakeLinks
-	log    *bytes.Buffer // read it after sleep
-	stop   context.CancelFunc
-	ended  chan struct{}
-	before time.Time
+	changes wait.Token
+	t       *testing.T
+	run     *fakeRunner
+	links   *checktest.FakeLinks
+	log     *bytes.Buffer // read it after sleep
+	stop    context.CancelFunc
+	ended   chan struct{}
+	before  time.Time
 }
 
 // newBench starts checks of one instance with base priority 100 and interface
 // eth0, which is up, that tracks all the scripts with their own weights.
 func newBench(t *testing.T, play func(string, int) fakeRun, scripts ...*config.Script) *bench {
 	b := &bench{t: t, run: newFakeRunner(play), links: checktest.NewFakeLinks("eth0"), log: new(bytes.Buffer), ended: make(chan struct{})}
-	b.Checks = New(Config{
+	b.Checks, b.changes = subscribed(Config{
 		Config: testConfig(scripts...),
 		Links:  b.links,
 		Logger: slog.New(slog.NewTextHandler(b.log, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
@@ -230,3 +232,11 @@ var (
 	fail1 = fakeRun{out: script.Exited(1)}
 	hang  = fakeRun{never: true}
 )
+
+// subscribed returns checks with a channel that has a token after each change of their report.
+func subscribed(c Config) (*Checks, wait.Token) {
+	changes := make(wait.Token, 1)
+	c.Changed = &wait.Signal{}
+	c.Changed.Subscribe(changes)
+	return New(c), changes
+}

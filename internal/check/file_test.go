@@ -78,7 +78,7 @@ func TestFollowFile(t *testing.T) {
 	path := filepath.Join(dir, "number")
 	block := config.File{Name: "f", Path: path, Weight: 1, Init: true, InitValue: 3}
 	c := &config.Config{TrackedFiles: []*config.File{&block}, Instances: []*config.Instance{{Name: "VI", Priority: 100, TrackFiles: []config.TrackRef{{Name: "f", Weight: 1}}}}}
-	k := New(Config{Config: c, Links: checktest.NewFakeLinks()})
+	k, changes := subscribed(Config{Config: c, Links: checktest.NewFakeLinks()})
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- k.Run(ctx) }()
@@ -92,7 +92,7 @@ func TestFollowFile(t *testing.T) {
 				return
 			}
 			select {
-			case <-k.Changed():
+			case <-changes:
 			case <-limit:
 				t.Fatalf("%s: got %+v, want priority %d", what, r, priority)
 			}

@@ -10,6 +10,7 @@ import (
 	"github.com/raftvip/raftvip/internal/check/checktest"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/testutil"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // TestChecksReal runs everything together, with real processes.
@@ -22,14 +23,14 @@ func TestChecksReal(t *testing.T) {
 		&config.Script{Name: "good", Argv: []string{good}, Interval: 20 * ms, Timeout: 10 * time.Second},
 		&config.Script{Name: "slow", Argv: []string{slow}, Interval: time.Minute, Timeout: 300 * ms, Weight: -10},
 	)
-	k := New(Config{Config: conf, Links: checktest.NewFakeLinks("eth0")})
+	k, changes := subscribed(Config{Config: conf, Links: checktest.NewFakeLinks("eth0")})
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- k.Run(ctx) }()
 	until := func(what string, ok func(Report) bool) {
 		t.Helper()
 		for !ok(k.Report()) {
-			testutil.Receive(t, k.Changed(), what)
+			testutil.Receive(t, changes, what)
 		}
 	}
 	until("both results", func(r Report) bool { return r.Ready && r.Priority == 90 && len(r.Faults) == 0 })
@@ -52,14 +53,16 @@ func TestChecksReal(t *testing.T) {
 func TestNotReadyBeforeStartup(t *testing.T) {
 	file := testConfig()
 	file.Startup = config.Once{Hook: &config.Hook{Keyword: "startup_script"}}
-	told := 0
-	k := New(Config{Config: file, Links: checktest.NewFakeLinks("eth0"), Observe: func() { told++ }})
+	var changed wait.Signal
+	changes := make(wait.Token, 9)
+	changed.Subscribe(changes)
+	k := New(Config{Config: file, Links: checktest.NewFakeLinks("eth0"), Changed: &changed})
 	k.setLinks(map[string]bool{"eth0": true})
 	if r := k.Report(); r.Ready || len(r.Faults) > 0 {
 		t.Errorf("%+v", r)
 	}
 	k.Started()
-	if r := k.Report(); !r.Ready || told != 2 {
-		t.Errorf("told %d times: %+v", told, r)
+	if r := k.Report(); !r.Ready || len(changes) != 2 {
+		t.Errorf("told %d times: %+v", len(changes), r)
 	}
 }

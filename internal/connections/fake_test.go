@@ -112,7 +112,7 @@ func (n *fakeNode) now() (m machine) {
 
 func (n *fakeNode) own(owns bool) {
 	n.do(func() { n.role = Role{Leading: owns, Owning: owns, Announced: owns} })
-	n.service.Look()
+	n.service.Notify()
 }
 
 // serve gives the node so many connections.

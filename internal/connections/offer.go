@@ -117,7 +117,7 @@ func (s *Service) accept(ctx context.Context, o offer) (acceptance, error) {
 	if o.Group == "" {
 		return reply, nil
 	}
-	defer s.Look() // the arrival expires
+	defer s.Notify() // the arrival expires
 	s.tickles.dropShared(o.Group)
 	return reply, s.relays.arrive(o.Group, &arrival{from: s.cfg.Node.Caller(ctx), move: o.Move, chained: o.Chained, routes: routes})
 }

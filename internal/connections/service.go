@@ -50,8 +50,10 @@ type Config struct {
 	Node   Node
 	Kernel Kernel
 	File   func() *config.Config
-	Log    *slog.Logger
-	Now    func() time.Duration // as boottime.Now
+	// Snapshots says when a role or the file may have changed.
+	Snapshots *wait.Signal
+	Log       *slog.Logger
+	Now       func() time.Duration // as boottime.Now
 }
 
 // A Service follows the connections of all groups on one node. It is safe for concurrent use.
@@ -72,12 +74,14 @@ type Service struct {
 
 // New returns a Service. It starts nothing; call Run.
 func New(c Config) *Service {
-	return &Service{
+	s := &Service{
 		cfg: c, leaveBy: never, census: census{kernel: c.Kernel, now: c.Now}, share: make(chan struct{}, 1),
 		relays:    relays{cfg: c, groups: make(map[string]*groupRelays)},
 		tickles:   tickleQueue{wake: make(chan struct{}, 1)},
 		overrides: overrides{byGroup: make(map[string]override)},
 	}
+	c.Snapshots.Subscribe(s)
+	return s
 }
 
 // Run works until ctx ends, which must be after the last hand-over. It then waits for the connections
@@ -113,11 +117,8 @@ func (s *Service) Finish(ctx context.Context) {
 	}
 }
 
-// Look tells the Service that a role or the file has changed. It never blocks.
-func (s *Service) Look() {
-	if s == nil {
-		return
-	}
+// Notify tells the Service that a role or the file has changed. It never blocks.
+func (s *Service) Notify() {
 	wait.Notify(s.share)
 	wait.Notify(s.tickles.wake)
 }

@@ -144,7 +144,7 @@ func TestTicklesAreBounded(t *testing.T) {
 		expect(w, "requests for an unchanged list", w.a.now().calls, 3)
 		w.a.own(false)
 		w.b.do(func() { w.b.role.Owning = true })
-		w.b.service.Look()
+		w.b.service.Notify()
 		time.Sleep(time.Second)
 		expect(w, "tickles before the announcement", w.b.now().tickles, 0)
 		w.b.own(true)

@@ -17,7 +17,7 @@ func (d *Daemon) openConnections() {
 	}
 	d.connections = connections.New(connections.Config{
 		Node: connectionsNode{d.runners, d}, Kernel: d.kernel.Connections,
-		File: d.file.Config, Log: d.log, Now: boottime.Now,
+		File: d.file.Config, Log: d.log, Now: boottime.Now, Snapshots: &d.snapshots,
 	})
 	d.connections.Routes(d.member.Peers)
 }

@@ -10,62 +10,79 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/server"
 )
+
+// A reloadPlan is what a reload would do. Making one changes nothing.
+type reloadPlan struct {
+	configfile.Reading
+	before *config.Config
+	force  bool
+	// external has the certificates that the file names.
+	external *pki.External
+	// shared is true if the file has a part for the cluster, and changes are what that part changes there.
+	shared  bool
+	changes []string
+	// doubt says why the comparison with the cluster may be out of date, or is "".
+	doubt string
+}
 
 // Reload reads the file again, and applies all of it or nothing. Cluster-wide settings apply when
 // the leader has accepted them, and the node's own settings apply at the same time.
 func (d *Daemon) Reload(ctx context.Context, in api.ReloadRequest) (api.ReloadResult, error) {
 	d.reloading.Lock()
 	defer d.reloading.Unlock()
-	if !in.DryRun {
-		d.env.Service.Reloading()
-		defer d.env.Service.Ready()
+	if in.DryRun {
+		plan, err := d.planHere(ctx, in)
+		if err == nil {
+			err = d.planInCluster(ctx, plan, true)
+		}
+		return d.resultOf(plan, err)
 	}
-	before := d.file.Config()
-	read, err := d.read(in.Stage)
-	result := api.ReloadResult{File: read.Path}
-	var doubts []string
+	d.env.Service.Reloading()
+	defer d.env.Service.Ready()
+	plan, err := d.planHere(ctx, in)
 	if err == nil {
-		doubts = d.catchUp(ctx, read)
-		result.Changes, result.Pending, err = d.take(ctx, read, in)
+		err = d.apply(ctx, plan)
 	}
 	if err != nil {
-		if !in.DryRun {
-			d.file.Refuse(err)
-			d.wake()
-			d.log.Error("reload changed nothing", "file", read.Path, "error", err)
-		}
-		return api.ReloadResult{File: read.Path}, err
+		d.file.Refuse(err)
+		d.log.Error("reload changed nothing", "file", plan.Path, "error", err)
+		return d.resultOf(plan, err)
 	}
-	d.wake()
-	result.Here = config.Changes(before, read.Config)
-	waits := slices.Concat(lacking(read.Config), config.NeedRestart(d.initial, read.Config.Raft))
-	if len(result.Changes) == 0 { // else the leader has judged the file
-		waits = append(waits, doubts...)
-	}
-	result.Warnings = slices.Concat(read.Warnings(), waits)
-	if in.DryRun {
-		return result, nil
-	}
-	d.log.Info("reloaded", "file", read.Path, "changes", strings.Join(result.Here, "; "), "cluster_changes", strings.Join(result.Changes, "; "))
-	for _, w := range slices.Concat(waits, result.Pending) { // an operator who sent SIGHUP sees only the log
+	result, _ := d.resultOf(plan, nil)
+	d.log.Info("reloaded", "file", plan.Path, "changes", strings.Join(result.Here, "; "), "cluster_changes", strings.Join(result.Changes, "; "))
+	for _, w := range slices.Concat(d.delays(plan), plan.Pending) { // an operator who sent SIGHUP sees only the log
 		d.log.Warn("configuration", "reason", w)
 	}
 	return result, nil
 }
 
-// catchUp brings this node's state up to date before a file is compared with it. Otherwise a node
-// that has just started, or was cut off, could find nothing to change. A failure is only a warning,
-// because priorities and checks must be changeable without a quorum.
-func (d *Daemon) catchUp(ctx context.Context, r configfile.Reading) []string {
-	if d.node == nil || r.Path == "" {
-		return nil
+// planHere reads the file and runs the checks that need no leader. The plan is never nil.
+func (d *Daemon) planHere(ctx context.Context, in api.ReloadRequest) (p *reloadPlan, err error) {
+	p = &reloadPlan{before: d.file.Config(), force: in.Force}
+	if p.Reading, err = d.read(in.Stage); err != nil {
+		return p, err
 	}
-	if err := d.server.CatchUp(ctx); err != nil {
-		return []string{fmt.Sprintf("no change was proposed to the cluster, because this node's state may be out of date: %s", err)}
+	if d.node == nil && !needsNoCluster(p.Config) {
+		return p, errNeedsCluster
 	}
-	return nil
+	// A node that has just started, or was cut off, could otherwise find nothing to change. A failure
+	// is only a warning, because priorities and checks must be changeable without a quorum.
+	if d.node != nil && p.Path != "" {
+		if err := d.server.CatchUp(ctx); err != nil {
+			p.doubt = fmt.Sprintf("no change was proposed to the cluster, because this node's state may be out of date: %s", err)
+		}
+		p.shared = d.node.Known().Founded()
+	}
+	if err := d.server.RefuseUnfit(p.Config, in.Force); err != nil || d.node == nil {
+		return p, err
+	}
+	if p.external, err = server.LoadTLS(p.Config.Raft.TLS, d.node.Self().Name); err != nil || in.Force {
+		return p, err
+	}
+	return p, d.node.TryExternal(ctx, p.external)
 }
 
 // read reads the file, or the configuration in force at another stage of a migration.
@@ -79,80 +96,67 @@ func (d *Daemon) read(stage config.Stage) (configfile.Reading, error) {
 	return d.file.Staged(stage)
 }
 
-// take applies a configuration. It returns the changes that it made to the cluster, or the reasons
-// for which they are pending.
-func (d *Daemon) take(ctx context.Context, r configfile.Reading, in api.ReloadRequest) (changes, pending []string, err error) {
-	if d.node == nil && !needsNoCluster(r.Config) {
-		return nil, nil, errNeedsCluster
+// planInCluster finds the removals that must wait for other nodes. It runs the leader's checks if
+// the leader will not be asked: in a dry run, and while a removal is pending.
+func (d *Daemon) planInCluster(ctx context.Context, p *reloadPlan, dryRun bool) error {
+	if !p.shared {
+		return nil
 	}
-	if err := d.server.RefuseUnfit(r.Config, in.Force); err != nil {
-		return nil, nil, err
-	}
-	if d.node == nil {
-		if !in.DryRun {
-			d.file.Take(r)
-		}
-		return nil, nil, nil
-	}
-	external, err := server.LoadTLS(r.Config.Raft.TLS, d.node.Self().Name)
-	if err == nil && !in.Force {
-		err = d.node.TryExternal(ctx, external)
-	}
-	if err != nil {
-		return nil, nil, err
-	}
-	// A node that is cut off for its certificate needs the renewed one to reach a leader, so new
-	// content of the same files does not wait for one.
-	if r.Config.Raft.TLS == d.file.Config().Raft.TLS && !in.DryRun {
-		d.node.SetExternal(external)
-	}
-	proposes := r.Path != "" && d.node.Known().Founded()
-	if proposes {
-		changes, r.Pending, err = d.preview(ctx, r.Config, in)
-	}
-	if err != nil || in.DryRun {
-		return changes, r.Pending, err
-	}
-	if !proposes || len(r.Pending) > 0 {
-		d.file.Take(r)
-	} else if changes, err = d.file.Propose(ctx, d.server, r, in.Force); err != nil {
-		return nil, nil, err
-	}
-	d.node.SetExternal(external)
-	return changes, r.Pending, nil
-}
-
-// preview finds pending removals, and runs the leader's checks if the leader will not be asked.
-func (d *Daemon) preview(ctx context.Context, c *config.Config, in api.ReloadRequest) (changes, pending []string, err error) {
 	s := d.node.Known()
-	request, err := d.file.Request(s, c, in.Force)
+	request, err := d.file.Request(s, p.Config, p.force)
 	if request == nil || err != nil {
-		return nil, nil, err
+		return err
 	}
-	if pending = d.server.Pending(ctx, *request); len(pending) > 0 {
+	if p.Pending = d.server.Pending(ctx, *request); len(p.Pending) > 0 {
 		_, _, err = d.server.Vet(ctx, s, *request)
-	} else if in.DryRun {
-		_, changes, err = d.server.Vet(ctx, s, *request)
+	} else if dryRun {
+		_, p.changes, err = d.server.Vet(ctx, s, *request)
 	}
-	return changes, pending, err
+	return err
 }
 
-// inForce notifies every part that depends on the file that the file has changed.
-func (d *Daemon) inForce(c *config.Config) {
-	d.checks.Reload(c)
-	d.observers.Look()
-	d.connections.Look()
-	d.wake()
-	if d.member != nil {
-		d.member.Address.Look()
-		d.tiebreak.Reloaded()
+// apply puts a plan in force.
+func (d *Daemon) apply(ctx context.Context, p *reloadPlan) (err error) {
+	if d.node == nil {
+		d.file.Take(p.Reading)
+		return nil
 	}
+	// A node that is cut off for its certificate needs the renewed one to reach a leader. New content
+	// of the same files is therefore the one change that applies even if the reload fails.
+	if p.Config.Raft.TLS == p.before.Raft.TLS {
+		d.node.SetExternal(p.external)
+	}
+	if err := d.planInCluster(ctx, p, false); err != nil {
+		return err
+	}
+	if !p.shared || len(p.Pending) > 0 {
+		d.file.Take(p.Reading)
+	} else if p.changes, err = d.file.Propose(ctx, d.server, p.Reading, p.force); err != nil {
+		return err
+	}
+	d.node.SetExternal(p.external)
+	return nil
 }
 
-// lacking lists what the file names and this machine does not have.
-func lacking(c *config.Config) (lines []string) {
-	for _, a := range c.Absent {
+// resultOf describes a plan for the operator.
+func (d *Daemon) resultOf(p *reloadPlan, err error) (api.ReloadResult, error) {
+	if err != nil {
+		return api.ReloadResult{File: p.Path}, err
+	}
+	return api.ReloadResult{
+		File: p.Path, Here: config.Changes(p.before, p.Config), Changes: p.changes, Pending: p.Pending,
+		Warnings: slices.Concat(p.Warnings(), d.delays(p)),
+	}, nil
+}
+
+// delays lists the parts of a plan that do not take effect at once.
+func (d *Daemon) delays(p *reloadPlan) (lines []string) {
+	for _, a := range p.Config.Absent {
 		lines = append(lines, a.String())
+	}
+	lines = append(lines, config.NeedRestart(d.initial, p.Config.Raft)...)
+	if p.doubt != "" && len(p.changes) == 0 { // otherwise the leader has judged the file
+		lines = append(lines, p.doubt)
 	}
 	return lines
 }

@@ -84,7 +84,7 @@ func (d *Daemon) clusterTasks(s *supervisor, ready func()) []task {
 			task{"addresses", phaseAddresses, k.Keeper.Run},
 			task{"address conflicts", phaseAddresses, d.conflicts.Run},
 			task{"guard", phaseAddresses, k.Guard.Run},
-			task{"virtual MAC addresses", phaseAddresses, infallible(func(ctx context.Context) { k.VMACs.Run(ctx, d.wake) })},
+			task{"virtual MAC addresses", phaseAddresses, infallible(func(ctx context.Context) { k.VMACs.Run(ctx, d.inputs.Notify) })},
 		)
 	}
 	return tasks

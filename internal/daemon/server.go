@@ -53,3 +53,29 @@ func (f serverFile) Sources() (files []backup.File) {
 	}
 	return files
 }
+
+// groupViews returns the API server's view of each group.
+func (d *Daemon) groupViews() []server.GroupView {
+	var out []server.GroupView
+	for _, t := range d.runners.All() {
+		g := d.node.Group(t.ID)
+		if g == nil {
+			continue
+		}
+		out = append(out, server.GroupView{
+			ID: t.ID, Name: d.node.GroupName(t.ID), Group: g, Owner: t.Owner, Reader: t, Apply: g.Apply,
+		})
+	}
+	return out
+}
+
+// virtualRouters returns this node's VRRP routers for the API server.
+func (d *Daemon) virtualRouters() []server.Routers {
+	var out []server.Routers
+	if d.runners != nil {
+		for _, t := range d.runners.All() {
+			out = append(out, t.Routers())
+		}
+	}
+	return append(out, d.plain)
+}

@@ -35,7 +35,6 @@ func (d *Daemon) openStandalone() error {
 	d.openObservers()
 	d.openPlain()
 	d.openServer()
-	d.file.Notify(d.inForce)
 	mux := http.NewServeMux()
 	api.Handle(mux, api.PathStatus, func(context.Context, struct{}) (api.Status, error) { return d.server.StandaloneStatus(), nil })
 	api.Handle(mux, api.PathCheck, d.file.Check)
@@ -49,18 +48,7 @@ func (d *Daemon) openStandalone() error {
 	return nil
 }
 
-// wake makes the ownership loops and the VRRP routers decide again.
-func (d *Daemon) wake() {
-	if d.runners != nil {
-		d.runners.Wake()
-	}
-	if d.plain != nil {
-		d.plain.Wake()
-	}
-}
-
-// driveStandalone signals readiness, feeds the watchdog, and wakes the virtual routers when a check
-// changes. In a cluster the ownership loops do that.
+// driveStandalone signals readiness and feeds the watchdog. In a cluster the ownership loops feed it.
 func (d *Daemon) driveStandalone(ctx context.Context, ready func()) {
 	d.signalReady(ctx, d.plain.Ready, ready)
 	beat := time.NewTicker(time.Second)
@@ -68,8 +56,6 @@ func (d *Daemon) driveStandalone(ctx context.Context, ready func()) {
 	for {
 		d.watch.Beat("")
 		select {
-		case <-d.checks.Changed():
-			d.plain.Wake()
 		case <-beat.C:
 		case <-ctx.Done():
 			return

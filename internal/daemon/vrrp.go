@@ -13,8 +13,9 @@ func (d *Daemon) openPlain() {
 		Keeper: vip.NewKeeper(vip.KeeperConfig{
 			Host: d.kernel.Host, Announcer: d.kernel.Announcer, Logger: d.log, Journal: d.kernel.Journal, Lifetime: vrrp.PlainLifetime, Hearing: d.kernel.Hearing,
 		}),
-		IsVirtual: d.isVirtual, Changed: d.observers.Look,
+		IsVirtual: d.isVirtual, Changed: &d.snapshots,
 	})
+	d.inputs.Subscribe(d.plain)
 }
 
 // claimed says why the cluster controls an instance that has "vrrp only", or returns "".

@@ -30,7 +30,9 @@ type Config struct {
 	// Present returns the current state of the instances, without their hooks. An instance that is
 	// missing has been removed from this node.
 	Present func() []Present
-	Runner  Runner
+	// Snapshots says when the result of Present may have changed.
+	Snapshots *wait.Signal
+	Runner    Runner
 	// Say sends a one-line status to the service manager.
 	Say func(string)
 	// Started is called when startup_script has ended.
@@ -64,6 +66,7 @@ func New(c Config) *Hooks {
 		Config: c, record: openRecord(c.Path, c.Log), woken: make(chan struct{}, 1),
 		known: make(map[Subject]Present), followers: make(map[Subject]*follower),
 	}
+	c.Snapshots.Subscribe(wait.Token(h.woken))
 	h.mailer = newMailer(c.Log, func() (config.Mail, string) { f := c.File(); return f.Mail, f.Global.RouterID })
 	return h
 }

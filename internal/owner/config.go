@@ -139,8 +139,6 @@ type Config struct {
 	Beat func()
 	// Loss, if not nil, returns the most recent loss of quorum.
 	Loss func() QuorumLoss
-	// Turned, if not nil, is called in each loop iteration, because something may have changed.
-	Turned func()
 	// Patience is how long the loop may delay its reaction to a change elsewhere in the cluster, to
 	// batch it with later ones. With many groups, each change in one wakes all loops.
 	Patience time.Duration

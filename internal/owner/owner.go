@@ -123,9 +123,6 @@ func (o *Owner) Run(ctx context.Context) error {
 // iteration is due.
 func (o *Owner) step(ctx context.Context) time.Duration {
 	o.cfg.Beat()
-	if o.cfg.Turned != nil {
-		o.cfg.Turned()
-	}
 	// Read the lease before the state. A leader has applied all earlier address lists of its group,
 	// so a list read after the lease contains no address that was given to another group.
 	standing := o.standing()

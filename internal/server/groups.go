@@ -11,11 +11,10 @@ import (
 	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/node/snapshot"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/policy"
-	"github.com/raftvip/raftvip/vip"
 )
 
 // An Owner is the part of owner.Owner that the server uses.
@@ -35,17 +34,19 @@ type Group interface {
 	Contact(nodeID string) (time.Duration, bool)
 }
 
+// A Reader reads the state of a group on this node.
+type Reader interface {
+	// State returns the cluster's state, with only this group's instances and history.
+	State() *state.State
+	Snapshot() snapshot.Group
+}
+
 // A GroupView gives the server access to one ownership group on this node.
 type GroupView struct {
 	ID, Name string
 	Group    Group
 	Owner    Owner
-	// Kept reports the state of the group's addresses in the kernel.
-	Kept interface{ Status() vip.Status }
-	// State returns the cluster's state, with only this group's instances and history.
-	State func() *state.State
-	// Report is what the checks say about the group's instances.
-	Report func() check.Report
+	Reader
 	// Apply commits a command to the group's log. It fails unless this node leads the group.
 	Apply func(context.Context, state.Command) error
 }

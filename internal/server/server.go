@@ -19,6 +19,7 @@ import (
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/placement"
+	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip/guard"
 )
 
@@ -107,7 +108,7 @@ type Server struct {
 
 	changes  changeWatches
 	asking   leaderLimits
-	changing sync.Mutex // serialises requests that change or may silence the addresses
+	changing wait.Mutex // serialises requests that change or may silence the addresses
 	probing  sync.Mutex // one network probe at a time, to bound what a member can request
 	// observing is a semaphore for the running observations.
 	observing chan struct{}

@@ -119,15 +119,16 @@ func (srv *Server) ownerName(t GroupView) string {
 }
 
 func (srv *Server) groupStatus(t GroupView, seen ownershipView, reports map[string]health.Seen) api.Group {
-	view, s, standing := t.Owner.View(), t.State(), t.Group.Standing()
+	now := t.Snapshot()
+	view, s, standing := now.Owner, now.State, t.Group.Standing()
 	g := api.Group{
 		Name: t.Name, Owner: seen.owner, Unknown: seen.owner == "" && !seen.known, Why: seen.why,
-		State: "standby", Term: standing.Term, Nodes: srv.groupNodes(t, seen.owner, reports),
+		State: "standby", Term: standing.Term, Nodes: srv.groupNodes(t, now.Checks.Priority, seen.owner, reports),
 	}
 	switch {
 	case view.Owning:
 		g.State, g.StandIn = "owner", standing.StandIn
-	case len(view.Faults) > 0, len(t.Report().Faults) > 0 && view.Outage.Addresses == 0:
+	case len(view.Faults) > 0, len(now.Checks.Faults) > 0 && view.Outage.Addresses == 0:
 		g.State = "fault"
 	}
 	if left := standing.LeaseUntil - boottime.Now(); left > 0 {
@@ -148,7 +149,7 @@ func (srv *Server) groupStatus(t GroupView, seen ownershipView, reports map[stri
 			placed[listed{p.Instance, p.Given, p.Address.Prefix.Addr()}] = p
 		}
 	}
-	kernel := t.Kept.Status()
+	kernel := now.Addresses
 	byIP := owner.ByIP(kernel.Addresses)
 	g.NotRemoved = kernel.NotRemoved
 	_, g.ForeignClaims = srv.Conflicts.now()
@@ -177,14 +178,14 @@ func (srv *Server) groupStatus(t GroupView, seen ownershipView, reports map[stri
 }
 
 // groupNodes are the members as the group's policy sees them, by name.
-func (srv *Server) groupNodes(t GroupView, owner string, reports map[string]health.Seen) []api.GroupNode {
+func (srv *Server) groupNodes(t GroupView, ownPriority int, owner string, reports map[string]health.Seen) []api.GroupNode {
 	connected := func(id string) bool { return alive(reports[id]) }
 	inGroup := health.In(t.ID, reports)
 	var out []api.GroupNode
 	for _, n := range srv.candidates(t, reports, connected) {
 		v := api.GroupNode{Name: n.Name, Priority: n.Priority, Owner: owner != "" && n.Name == owner, Fault: len(n.Faults) > 0 && !n.Drained && !n.Witness}
 		if n.Self {
-			v.Priority = t.Report().Priority
+			v.Priority = ownPriority
 		}
 		if h := inGroup[n.ID]; h.Known {
 			v.Arithmetic = h.Check.Arithmetic()

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
-	"slices"
 	"sync"
 	"time"
 
@@ -39,7 +38,7 @@ type Plain struct {
 	keep       func(context.Context) error // runs what puts addresses up
 	newSpeaker func(vrrpnet.Config) (router, error)
 	isVirtual  func(netip.Addr) bool
-	changed    func()
+	changed    *wait.Signal
 	now        func() time.Duration
 	woken      chan struct{}
 	tasks      tasks
@@ -66,8 +65,8 @@ type PlainConfig struct {
 	Keeper *vip.Keeper
 	// IsVirtual reports whether an address is virtual and therefore unusable as a VRRP source.
 	IsVirtual func(netip.Addr) bool
-	// Changed is called when the result of Status may have changed. It must not block.
-	Changed func()
+	// Changed is notified when the result of Status may have changed.
+	Changed *wait.Signal
 }
 
 // NewPlain makes the routers of the instances with "vrrp only". It runs nothing before
@@ -124,21 +123,8 @@ type plainRouter struct {
 	wanted []vip.Address
 }
 
-// Wake wakes the loop.
-func (p *Plain) Wake() {
-	wait.Notify(p.woken)
-}
-
-// Turned wakes the loop after an iteration of an owner's loop. It does nothing if no instance has
-// "vrrp only".
-func (p *Plain) Turned() {
-	p.mu.Lock()
-	idle := p.turned && len(p.routers) == 0
-	p.mu.Unlock()
-	if !idle || slices.ContainsFunc(p.config().Instances, plain) {
-		p.Wake()
-	}
-}
+// Notify tells the loop that the file, a check or the cluster's state may have changed.
+func (p *Plain) Notify() { wait.Notify(p.woken) }
 
 func plain(in *config.Instance) bool { return in.VRRP != nil && in.VRRP.Mode == config.VRRPOnly }
 

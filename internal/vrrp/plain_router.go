@@ -62,7 +62,7 @@ func (p *Plain) addRouter() *plainRouter {
 	}
 	p.routers = append(p.routers, vr)
 	// Only the Holding signals changes of an address, such as its announcement.
-	p.tasks.start(func(ctx context.Context) error { forward(ctx, vr.slot.Holding.Changed, p.changed); return nil })
+	p.tasks.start(func(ctx context.Context) error { forward(ctx, vr.slot.Holding.Changed, p.changed.Notify); return nil })
 	return vr
 }
 
@@ -136,7 +136,7 @@ func (p *Plain) follow(vr *plainRouter) vip.Wanted {
 	if d.state != vr.last.state {
 		p.log.Info("vrrp only", "instance", vr.name, "state", d.state, "priority", vr.priority, "reason", cmpReason(d.why, st.Reason))
 		if !d.up { // else the addresses tell, when they are announced
-			defer p.changed()
+			defer p.changed.Notify()
 		}
 	}
 	vr.last = d
@@ -180,7 +180,7 @@ func (p *Plain) configure(vr *plainRouter, s speakerSettings, addrs []netip.Addr
 	vr.stop = p.tasks.start(func(ctx context.Context) error {
 		var ends sync.WaitGroup
 		defer ends.Wait()
-		ends.Go(func() { forward(ctx, r.Changed, p.Wake) })
+		ends.Go(func() { forward(ctx, r.Changed, p.Notify) })
 		return r.Run(ctx)
 	})
 	return nil

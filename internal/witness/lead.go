@@ -11,6 +11,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/node/snapshot"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/policy"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
@@ -185,8 +186,8 @@ func anyVoter(nodes []policy.Node) string {
 	return ""
 }
 
-// state is the cluster's, with what the group's own log says of what it may own.
-func (l *lead) state() *state.State {
+// State is the cluster's, with what the group's own log says of what it may own.
+func (l *lead) State() *state.State {
 	s := l.node.State()
 	if l.id == state.DefaultGroup {
 		return s
@@ -199,5 +200,7 @@ func (l *lead) state() *state.State {
 	return &joined
 }
 
-// Status is what a witness has on its interfaces for a group.
-func (l *lead) Status() vip.Status { return vip.Status{Applied: true} }
+// Snapshot implements server.Reader. A witness has no checks and no addresses.
+func (l *lead) Snapshot() snapshot.Group {
+	return snapshot.Group{ID: l.id, Owner: l.View(), State: l.State(), Checks: noChecks.Report(), Addresses: vip.Status{Applied: true}}
+}

@@ -283,8 +283,7 @@ func (r *running) groupViews() []server.GroupView {
 	var out []server.GroupView
 	for _, l := range r.groups() {
 		out = append(out, server.GroupView{
-			ID: l.id, Name: r.Node.GroupName(l.id), Group: l.group, Owner: l, Kept: l,
-			State: l.state, Report: noChecks.Report, Apply: l.group.Apply,
+			ID: l.id, Name: r.Node.GroupName(l.id), Group: l.group, Owner: l, Reader: l, Apply: l.group.Apply,
 		})
 	}
 	return out

@@ -19,7 +19,7 @@ func (s *Set) placed(t *Runner, list *state.State) (p owner.Placed) {
 			checks[in.Name] = in.Faults
 		}
 	}
-	unannounced := s.Unannounced()
+	unannounced := s.Announcers.Obstacles()
 	p.Unannounced = unannounced.Addresses
 	for _, in := range list.Instances {
 		if texts := unannounced.Faults[in.Name]; len(texts) > 0 {

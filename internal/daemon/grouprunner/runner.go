@@ -12,6 +12,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/check"
+	"github.com/raftvip/raftvip/internal/node/snapshot"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/owner/gates"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
@@ -54,6 +55,11 @@ func (t *Runner) State() *state.State {
 
 // Report is what the checks say about the group's instances.
 func (t *Runner) Report() check.Report { return t.advice.report() }
+
+// Snapshot reads the group's state.
+func (t *Runner) Snapshot() snapshot.Group {
+	return snapshot.Group{ID: t.ID, Owner: t.Owner.View(), State: t.State(), Checks: t.Report(), Addresses: t.Kept.Status()}
+}
 
 // Routers are the virtual routers of the group's instances with "vrrp hybrid".
 func (t *Runner) Routers() *vrrp.Hybrid { return t.hybrid }
@@ -140,9 +146,6 @@ func (s *Set) open(t *Runner) {
 		c.Silent = s.kernel.Silences()
 		c.Links = s.kernel.Links.Current
 		t.hybrid = s.newHybrid(t, name, !c.Silent)
-		if t.ID == state.DefaultGroup {
-			c.Turned = s.Turned
-		}
 	}
 	if s.Depart != nil {
 		c.Depart = func(to string, fault bool) func(bool) { return s.Depart(t.ID, to, fault) }
@@ -163,6 +166,8 @@ func (s *Set) Run(ctx, keeping, recording context.Context) error {
 		default: // one is enough
 		}
 	}
+	inputs := make(wait.Token, 1)
+	s.Inputs.Subscribe(inputs)
 	ticks := wait.NewTicker(time.Second)
 	defer ticks.Stop()
 	for {
@@ -188,9 +193,12 @@ func (s *Set) Run(ctx, keeping, recording context.Context) error {
 		}
 		select {
 		case <-changed:
+			s.ClusterChanged.Notify()
 		case <-ticks.C:
-		case <-s.Checks.Changed(): // it serves one reader, and any group may track the check
-			s.Wake()
+		case <-inputs:
+			for _, t := range s.All() {
+				t.Owner.Wake()
+			}
 		case err := <-failures:
 			for _, t := range s.All() {
 				if t.stop != nil {
@@ -242,7 +250,7 @@ func (s *Set) run(ctx, keeping, recording context.Context, t *Runner, failed fun
 func (s *Set) observe(ctx context.Context, o *owner.Owner) {
 	for {
 		changed := o.Changed()
-		s.Observe()
+		s.Snapshots.Notify()
 		select {
 		case <-changed:
 		case <-ctx.Done():

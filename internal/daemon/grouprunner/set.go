@@ -50,19 +50,15 @@ type Parts struct {
 	// Loss is the last time without a majority of the voters.
 	Loss     func() owner.QuorumLoss
 	Watchdog Watchdog
-	// Turned, if not nil, is called in each iteration of the default group's loop.
-	Turned func()
 	// Depart, if not nil, is owner.Config.Depart for a group.
 	Depart func(group, to string, fault bool) (done func(moved bool))
-	// Observe is called when an owner's View has changed. It must not block.
-	Observe func()
+	// Inputs says when the owners must decide again. Snapshots is notified when an owner's View has
+	// changed.
+	Inputs, Snapshots *wait.Signal
 	// IsVirtual reports whether an address is virtual. VRRP never uses one as its source.
 	IsVirtual func(netip.Addr) bool
-	// Unannounced returns the instances that the network does not, or would not, deliver to this
-	// node.
-	Unannounced func() *announce.Obstacles
-	// Withdrawn, if not nil, reports whether the announcers have given up what has left a group.
-	Withdrawn func(group string) bool
+	// Announcers is nil on a witness.
+	Announcers *announce.Announcers
 }
 
 // A Set has this node's runners, one for each ownership group.
@@ -76,6 +72,8 @@ type Set struct {
 	reports groupReports
 	ranked  rankedReports
 	Parts
+	// ClusterChanged is notified when the replicated state or a leader has changed.
+	ClusterChanged wait.Signal
 	// Rush is shared by the groups and their owners.
 	Rush wait.Rush
 	// Deadlines, if not nil, runs the timers of the leases. Set it before the first call of Sink.
@@ -135,13 +133,6 @@ func (s *Set) All() []*Runner {
 	return out
 }
 
-// Wake makes every ownership loop decide again.
-func (s *Set) Wake() {
-	for _, t := range s.All() {
-		t.Owner.Wake()
-	}
-}
-
 // HasTurned reports whether the default group's loop has run once.
 func (s *Set) HasTurned() bool { return s.get(state.DefaultGroup).Owner.View().LastTurn != 0 }
 
@@ -190,7 +181,7 @@ func (s *Set) Released(id string, version uint64, addresses []netip.Addr) bool {
 	if id == state.DefaultGroup {
 		follows = view.Version
 	}
-	return follows >= version && letWent(kept.Status(), addresses) && (s.Withdrawn == nil || s.Withdrawn(id))
+	return follows >= version && letWent(kept.Status(), addresses) && s.Announcers.Withdrawn(id)
 }
 
 // Owns implements cluster.Options.Owns.

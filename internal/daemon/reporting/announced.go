@@ -12,18 +12,18 @@ import (
 
 // announced returns the cluster's instances that this node announces by other means than ARP.
 func (o *Observers) announced() (out []announce.Instance) {
-	c := o.File()
-	if !slices.ContainsFunc(c.Instances, (*config.Instance).NeedsAnnouncers) {
+	if !slices.ContainsFunc(o.File().Instances, (*config.Instance).NeedsAnnouncers) {
 		return nil
 	}
-	cluster, file := o.readCluster(), c.InstancesByName()
-	for _, p := range o.presentIn(cluster) {
-		in := cluster.instances[p.Name]
+	s := o.snapshot()
+	file := s.File.InstancesByName()
+	for _, p := range o.present(s) {
+		in := s.instances[p.Name]
 		if f := file[p.Name]; f == nil || !f.NeedsAnnouncers() || in.group == nil {
 			continue
 		}
 		out = append(out, announce.Instance{
-			Name: in.Name, Group: in.group.id, Owned: p.Owns, Addresses: announcedAddresses(in.Instance, in.group.kept),
+			Name: in.Name, Group: in.group.ID, Owned: p.Owns, Addresses: announcedAddresses(in.Instance, in.group.kept),
 		})
 	}
 	return out

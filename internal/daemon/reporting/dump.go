@@ -3,7 +3,6 @@ package reporting
 import (
 	"errors"
 
-	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/hook"
 	"github.com/raftvip/raftvip/internal/monitor/dump"
 )
@@ -20,8 +19,8 @@ const (
 
 // Dump writes one, and returns its path.
 func (o *Observers) Dump(what Dump) (path string, err error) {
-	c := o.File()
-	all := o.instances(o.Server.StatusHere())
+	s := o.snapshot()
+	c, all := s.File, o.instances(s)
 	content := []byte(nil)
 	switch what {
 	case DumpData:
@@ -36,17 +35,17 @@ func (o *Observers) Dump(what Dump) (path string, err error) {
 }
 
 // instances are those of the node's file, each with its state.
-func (o *Observers) instances(status api.Status) []dump.Instance {
-	var all []dump.Instance
-	transitions, routers := make(map[string]hook.Transition), make(map[string]*api.VirtualRouter)
+func (o *Observers) instances(s view) (all []dump.Instance) {
+	transitions := make(map[string]hook.Transition)
 	for _, t := range o.Hooks.Transitions() {
 		transitions[t.Name] = t
 	}
-	for i, v := range status.VRRP {
-		routers[v.Instance] = &status.VRRP[i]
-	}
-	for _, in := range o.File().Instances {
-		all = append(all, dump.Instance{File: in, Transition: transitions[in.Name], VRRP: routers[in.Name]})
+	for _, in := range s.File.Instances {
+		one := dump.Instance{File: in, Transition: transitions[in.Name]}
+		if router, speaks := s.Routers[in.Name]; speaks {
+			one.VRRP = &router
+		}
+		all = append(all, one)
 	}
 	return all
 }

@@ -8,18 +8,12 @@ import (
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/hook"
+	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/vip/route"
 )
 
 // errVirtual: the address came to the cluster after the file was read.
 var errVirtual = errors.New("the address is a virtual address, which only its owner may have")
-
-// Look notifies the observers that something may have changed. It never blocks.
-func (o *Observers) Look() {
-	o.Announcers.Look()
-	o.Routes.Look()
-	o.Hooks.Look()
-}
 
 // items returns what the kernel must have besides virtual addresses: the static items, and the
 // routes and rules of instances in which this node is master. Their addresses are added and
@@ -27,7 +21,7 @@ func (o *Observers) Look() {
 // when it becomes master, so more is true while such an instance may have items.
 func (o *Observers) items() (out []route.Item, more bool) {
 	c := o.File()
-	for _, a := range o.Static() {
+	for _, a := range placement.Static(c) {
 		item := route.Item{Address: &a}
 		// Another node may have the same link-local address on another link, if the file says so.
 		if ip := a.Prefix.Addr(); !ip.IsLinkLocalUnicast() && o.IsVirtual(ip) {
@@ -42,7 +36,7 @@ func (o *Observers) items() (out []route.Item, more bool) {
 	}
 	masters := make(map[string]bool)
 	refused := make(map[string][]netip.Prefix)
-	for _, p := range o.present() {
+	for _, p := range o.present(o.snapshot()) {
 		refused[p.Name] = p.Addresses
 		masters[p.Name] = p.State == hook.Master || p.Owns && o.masters[p.Name]
 	}

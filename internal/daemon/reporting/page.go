@@ -45,8 +45,8 @@ type Timings struct{ *metrics.Timings }
 // NewTimings returns empty timings.
 func NewTimings() Timings { return Timings{metrics.NewTimings()} }
 
-func (o *Observers) scrapedInstances(st api.Status) (all []metrics.Instance) {
-	for _, in := range o.instances(st) {
+func (o *Observers) scrapedInstances(api.Status) (all []metrics.Instance) {
+	for _, in := range o.instances(o.snapshot()) {
 		all = append(all, metrics.Instance{File: in.File, State: in.State(), Became: in.Transition.Became, Left: in.Transition.Left, VRRP: in.VRRP})
 	}
 	return all

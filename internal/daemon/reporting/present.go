@@ -12,35 +12,26 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/hook"
 	"github.com/raftvip/raftvip/internal/owner"
-	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/vip"
 )
 
 // present returns this node's state in each instance of its file.
-func (o *Observers) present() []hook.Present { return o.presentIn(o.readCluster()) }
-
-func (o *Observers) presentIn(cluster clusterView) []hook.Present {
+func (o *Observers) present(s view) []hook.Present {
 	if o.Witness {
 		return nil // it never owns, nor stands by
 	}
 	reports := make(map[string]check.InstanceReport)
-	for _, r := range o.Checks.Report().Instances {
+	for _, r := range s.Checks.Instances {
 		reports[r.Name] = r
 	}
-	routers := make(map[string]api.VirtualRouter)
-	for _, r := range o.Routers() {
-		for _, v := range r.Status(nil) {
-			routers[v.Instance] = v
-		}
-	}
 	var out []hook.Present
-	for _, in := range o.File().Instances {
+	for _, in := range s.File.Instances {
 		p := hook.Present{Subject: hook.Subject{Kind: hook.Instance, Name: in.Name}, Priority: in.Priority}
 		checks, checked := reports[in.Name]
 		if checked {
 			p.Priority = checks.Effective
 		}
-		v, speaks := routers[in.Name]
+		v, speaks := s.Routers[in.Name]
 		if speaks {
 			p.Lower, p.Ownership.Turn = v.Claims, v.Losses
 		}
@@ -57,15 +48,15 @@ func (o *Observers) presentIn(cluster clusterView) []hook.Present {
 			out = append(out, p)
 			continue
 		}
-		if o.Node == nil {
+		if s.Cluster == nil {
 			continue
 		}
-		if _, known := cluster.instances[in.Name]; !known && (!cluster.state.Founded() || !o.sawLeader.Load()) {
+		if _, known := s.instances[in.Name]; !known && (!s.Cluster.Founded() || !s.HadLeader) {
 			// A node that starts without a quorum cannot apply its log, but it certainly owns nothing.
 			p.State, p.Provisional = hook.StateOf(hook.Facts{Ready: checks.Ready, Faults: checks.Faults}), true
 			p.Reason = cmp.Or(strings.Join(checks.Faults, "; "), "this node is waiting for a quorum")
 			out = append(out, p)
-		} else if cluster.present(in, &p, v, speaks) {
+		} else if s.present(in, &p, v, speaks) {
 			out = append(out, p)
 		}
 	}
@@ -86,8 +77,8 @@ func plainState(v api.VirtualRouter, checks check.InstanceReport) (hook.State, s
 
 // present fills in what this node is in an instance of the cluster. It returns false
 // if the cluster does not have it.
-func (c clusterView) present(in *config.Instance, p *hook.Present, v api.VirtualRouter, speaks bool) bool {
-	s := c.state
+func (c view) present(in *config.Instance, p *hook.Present, v api.VirtualRouter, speaks bool) bool {
+	s := c.Cluster
 	shared, ok := c.instances[in.Name]
 	if !ok {
 		return false
@@ -106,16 +97,16 @@ func (c clusterView) present(in *config.Instance, p *hook.Present, v api.Virtual
 			p.Link = k.Link
 		}
 	}
-	view, checks := g.owner, g.checks
-	p.OwnedBy, p.Ownership.Term, p.Reason = s.GroupName(g.id), view.Term, view.Why
+	view, checks := g.Owner, g.Checks
+	p.OwnedBy, p.Ownership.Term, p.Reason = s.GroupName(g.ID), view.Term, view.Why
 	facts := hook.Facts{
-		Owns: view.Holds(boottime.Now()) && !shared.awaited && !slices.Contains(view.Outage.Instances, in.Name), Announced: view.Announced, Ready: checks.Ready && view.LastTurn > 0,
+		Owns: view.Holds(c.At) && !shared.awaited && !slices.Contains(view.Outage.Instances, in.Name), Announced: view.Announced, Ready: checks.Ready && view.LastTurn > 0,
 		Faults: slices.DeleteFunc(slices.Clone(view.FaultsOf(in.Name, checks.Faults)), func(f string) bool { return f == owner.Leaving }),
 	}
 	if speaks {
 		facts.Owns, facts.Announced = facts.Owns && v.Up, facts.Announced && settled(kept)
 	} else {
-		facts.Announced = facts.Announced && !arriving(p.Addresses, kept, view.Version >= s.Version, boottime.Now())
+		facts.Announced = facts.Announced && !arriving(p.Addresses, kept, view.Version >= s.Version, c.At)
 	}
 	if shared.awaited && view.Owning {
 		p.Reason = "the instance has not been handed to its ownership group yet"

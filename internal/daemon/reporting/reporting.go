@@ -1,7 +1,7 @@
 // Package reporting passes this node's state on to the parts that follow it: hooks, announcers,
 // routes, the status page, metrics and keepalived's dump files.
 //
-// These parts read the latest state. No part that owns or votes waits for them.
+// Each part takes a snapshot in its own loop. No part that owns or votes waits for them.
 package reporting
 
 import (
@@ -22,7 +22,7 @@ import (
 	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/server"
 	"github.com/raftvip/raftvip/internal/sys/systemd"
-	"github.com/raftvip/raftvip/vip"
+	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip/route"
 )
 
@@ -40,10 +40,11 @@ type Config struct {
 	Runners *grouprunner.Set
 	// Routers are the virtual routers of this node.
 	Routers func() []server.Routers
-	// Kernel receives routes and rules. Static returns the addresses that this node has regardless
-	// of ownership. A witness has neither.
+	// Kernel receives routes, rules and static addresses. It is nil on a witness.
 	Kernel route.Kernel
-	Static func() []vip.Address
+	// Snapshots says when this node's state may have changed. Inputs is notified when the owners must
+	// decide again.
+	Snapshots, Inputs *wait.Signal
 	// IsVirtual reports whether an address is one of the cluster's or of the node's file.
 	IsVirtual func(netip.Addr) bool
 	// Witness: this node never owns.
@@ -69,29 +70,39 @@ type Observers struct {
 	masters  map[string]bool
 	handoffs handoffs
 	outages  statuspage.Outages
-	// sawLeader is set once the cluster has had a leader since this daemon started.
-	sawLeader atomic.Bool
+	// hadLeader is set once the cluster has had a leader since this daemon started.
+	hadLeader atomic.Bool
 }
 
 // New builds the observers and starts nothing.
 func New(c Config) *Observers {
 	o := &Observers{Config: c, runner: script.NewExecutor()}
 	o.Hooks = hook.New(hook.Config{
-		Log: c.Log, File: c.File, Present: func() []hook.Present { return routed(c.File(), o.present(), o.Routes.Tried) }, Runner: o.runner, Started: c.Checks.Started, Say: c.Service.Status,
+		Log: c.Log, File: c.File, Present: o.presentForHooks, Snapshots: c.Snapshots, Runner: o.runner, Started: c.Checks.Started, Say: c.Service.Status,
 		Path: filepath.Join(c.DataDir, hooksFile),
 	})
 	if !c.Witness {
 		o.Routes = route.NewKeeper(route.Config{Kernel: c.Kernel, Wanted: o.items, Log: c.Log, Looked: o.Hooks.Look, Told: func(all []route.Problem) {
 			c.Checks.Miss(missing(c.File(), all))
 		}})
+		c.Snapshots.Subscribe(routesSubscriber{o.Routes})
 	}
 	if !c.Witness && c.Node != nil {
 		o.Announcers = announce.New(announce.Config{
 			Log: c.Log, Node: c.Node.Self().Name, File: c.File, Instances: o.announced, Lease: c.Runners.Lease, Runner: o.runner, Sockets: c.Runners,
-			Note: c.Runners.Note, Changed: c.Runners.Wake,
+			Note: c.Runners.Note, Snapshots: c.Snapshots, Changed: c.Inputs,
 		})
 	}
 	return o
+}
+
+type routesSubscriber struct{ *route.Keeper }
+
+func (r routesSubscriber) Notify() { r.Look() }
+
+func (o *Observers) presentForHooks() []hook.Present {
+	s := o.snapshot()
+	return routed(s.File, o.present(s), o.Routes.Tried)
 }
 
 // ServeHooks starts the executor of hooks. The function that it returns runs shutdown_script and

@@ -7,15 +7,16 @@ import (
 	"sync"
 
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/internal/check"
-	"github.com/raftvip/raftvip/internal/daemon/grouprunner"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/node/snapshot"
 	"github.com/raftvip/raftvip/internal/owner"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/vip"
 )
 
-// A clusterView is one reading of the cluster's instances and of their groups on this node.
-type clusterView struct {
-	state     *state.State
+// A view is a snapshot with the cluster's instances, each joined to its group on this node.
+type view struct {
+	snapshot.Node
 	instances map[string]sharedInstance // by name
 }
 
@@ -28,38 +29,43 @@ type sharedInstance struct {
 	awaited bool
 }
 
-// A groupView is one reading of a group's runner.
+// A groupView is the snapshot of a group, indexed.
 type groupView struct {
-	id     string
-	owner  owner.View
-	checks check.Report
+	snapshot.Group
 	listed map[string][]state.Address // by instance, as in the group's own log
 	kept   map[netip.Addr][]vip.AddressStatus
 }
 
-func viewOf(t *grouprunner.Runner) *groupView {
-	// Like the ownership loop, read the ownership before the list.
-	g := &groupView{id: t.ID, owner: t.Owner.View(), checks: t.Report(), listed: make(map[string][]state.Address)}
-	for _, in := range t.State().Instances {
+func viewOf(s snapshot.Group) *groupView {
+	g := &groupView{Group: s, listed: make(map[string][]state.Address), kept: owner.ByIP(s.Addresses.Addresses)}
+	for _, in := range s.State.Instances {
 		g.listed[in.Name] = in.Addresses
 	}
-	g.kept = owner.ByIP(t.Kept.Status().Addresses)
 	return g
 }
 
-// readCluster returns the present view, which is empty without a cluster.
-func (o *Observers) readCluster() clusterView {
-	if o.Node == nil {
-		return clusterView{}
+// snapshot reads the node's state. It is the only function of this package that reads the parts.
+func (o *Observers) snapshot() (v view) {
+	if o.Node != nil {
+		groups := make(map[string]*groupView)
+		for _, t := range o.Runners.All() {
+			g := t.Snapshot()
+			v.Groups, groups[g.ID] = append(v.Groups, g), viewOf(g)
+		}
+		base := o.Node.Group(state.DefaultGroup)
+		if base.Standing().LeaderID != "" {
+			o.hadLeader.Store(true)
+		}
+		v.Cluster, v.instances = o.handoffs.join(base.Tentative, groups)
 	}
-	groups := make(map[string]*groupView)
-	for _, t := range o.Runners.All() {
-		groups[t.ID] = viewOf(t)
+	v.HadLeader, v.File, v.Checks, v.Routers = o.hadLeader.Load(), o.File(), o.Checks.Report(), make(map[string]api.VirtualRouter)
+	for _, r := range o.Routers() {
+		for _, router := range r.Status(nil) {
+			v.Routers[router.Instance] = router
+		}
 	}
-	if g := o.Node.Group(state.DefaultGroup); g != nil && g.Standing().LeaderID != "" {
-		o.sawLeader.Store(true)
-	}
-	return o.handoffs.view(o.Node.Group(state.DefaultGroup).Tentative, groups)
+	v.At = boottime.Now()
+	return v
 }
 
 // handoffs follows instances from one group to another. The state records only the hand-off of
@@ -70,8 +76,8 @@ type handoffs struct {
 	settled map[string]string
 }
 
-// view joins the state with the groups, which are by ID.
-func (h *handoffs) view(current func() *state.State, groups map[string]*groupView) clusterView {
+// join reads the state, and joins its instances with the groups, which are by ID.
+func (h *handoffs) join(current func() *state.State, groups map[string]*groupView) (*state.State, map[string]sharedInstance) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	s := current() // under the lock, so that settled never goes back
@@ -83,7 +89,7 @@ func (h *handoffs) view(current func() *state.State, groups map[string]*groupVie
 	for _, holder := range s.Holders {
 		releasing[holder.Group] = releasing[holder.Group] || holder.Leaving != 0
 	}
-	v := clusterView{state: s, instances: make(map[string]sharedInstance, len(s.Instances))}
+	instances := make(map[string]sharedInstance, len(s.Instances))
 	settled := make(map[string]string, len(s.Instances))
 	for _, in := range s.Instances {
 		id := ids[cmp.Or(in.Group, state.DefaultGroup)]
@@ -94,10 +100,10 @@ func (h *handoffs) view(current func() *state.State, groups map[string]*groupVie
 		} else if addresses, ok := one.group.handed(s, in); ok {
 			one.Addresses, one.awaited = addresses, false
 		}
-		v.instances[in.Name] = one
+		instances[in.Name] = one
 	}
 	h.settled = settled
-	return v
+	return s, instances
 }
 
 // handed returns the addresses of an instance that no other group holds, and whether the group has

@@ -10,6 +10,7 @@ import (
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/hook"
+	"github.com/raftvip/raftvip/internal/node/snapshot"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
@@ -40,12 +41,14 @@ func TestInstanceWaitsForTheHandoff(t *testing.T) {
 	} {
 		var h handoffs
 		if !tt.restarted {
-			h.view(stateOf("a", old, state.Holder{Group: "g1"}), nil)
+			h.join(stateOf("a", old, state.Holder{Group: "g1"}), nil)
 		}
-		groups := map[string]*groupView{"g2": {id: "g2", owner: owner.View{Owning: true, Announced: true}, listed: map[string][]state.Address{"V": tt.listed}}}
+		groups := map[string]*groupView{"g2": {Group: snapshot.Group{ID: "g2", Owner: owner.View{Owning: true, Announced: true}}, listed: map[string][]state.Address{"V": tt.listed}}}
 		for range 2 {
 			var p hook.Present
-			h.view(stateOf("b", tt.addresses, tt.holder), groups).present(&config.Instance{Name: "V"}, &p, api.VirtualRouter{}, false)
+			var v view
+			v.Cluster, v.instances = h.join(stateOf("b", tt.addresses, tt.holder), groups)
+			v.present(&config.Instance{Name: "V"}, &p, api.VirtualRouter{}, false)
 			if p.Owns != tt.owns || (p.State == hook.Master) != tt.owns {
 				t.Errorf("%s: %+v", name, p)
 			}
@@ -64,7 +67,7 @@ func TestLapseChangesNothingForHooksAndRoutes(t *testing.T) {
 		"after the grace period":  {owner.View{Term: 7, GraceUntil: boottime.Now()}, hook.Backup},
 	} {
 		tt.view.FirstTerm, tt.view.LastTurn = 7, 1
-		c := clusterView{state.New(), map[string]sharedInstance{"V": {group: &groupView{owner: tt.view, checks: check.Report{Ready: true}}}}}
+		c := view{snapshot.Node{Cluster: state.New(), At: boottime.Now()}, map[string]sharedInstance{"V": {group: &groupView{Group: snapshot.Group{Owner: tt.view, Checks: check.Report{Ready: true}}}}}}
 		var p hook.Present
 		c.present(&config.Instance{Name: "V"}, &p, api.VirtualRouter{}, false)
 		if p.State != tt.want || p.Owns != (tt.want != hook.Backup) || p.Ownership.Term != 7 {

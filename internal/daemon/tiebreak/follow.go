@@ -14,8 +14,8 @@ import (
 // latest. Each attempt may write to a store.
 const retryMin, retryMax = 250 * time.Millisecond, time.Minute
 
-// Reloaded tells the Service that the configuration file was read again.
-func (s *Service) Reloaded() {
+// Notify tells the Service that the configuration file was read again.
+func (s *Service) Notify() {
 	s.keeper.Reopen() // keys and credentials may have changed, even if the file has not
 	wait.Notify(s.reloaded)
 }

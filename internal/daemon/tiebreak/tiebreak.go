@@ -22,6 +22,7 @@ import (
 	"github.com/raftvip/raftvip/internal/pair/lan"
 	"github.com/raftvip/raftvip/internal/register"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -68,7 +69,7 @@ type Service struct {
 	trial  trial
 	// setting serializes the changes of the tie-breaker that start on this node, and committing those
 	// that it commits as leader.
-	setting, committing sync.Mutex
+	setting, committing wait.Mutex
 	// fileFault says why the setting in this node's file is not in force, or is nil.
 	fileFault atomic.Pointer[string]
 	reloaded  chan struct{}

@@ -59,10 +59,8 @@ func NewFollower(f Follower) *Follower {
 	return &f
 }
 
-// Look requests another check of the addresses. It does not block.
-func (f *Follower) Look() {
-	wait.Notify(f.recheck)
-}
+// Notify requests another check of the addresses. It does not block.
+func (f *Follower) Notify() { wait.Notify(f.recheck) }
 
 // Run follows this host's addresses until ctx ends.
 func (f *Follower) Run(ctx context.Context) {
@@ -96,14 +94,14 @@ func (f *Follower) Run(ctx context.Context) {
 
 func (f *Follower) watch(ctx context.Context) {
 	for ctx.Err() == nil {
-		if err := f.Host.Watch(ctx, f.Look); err != nil {
+		if err := f.Host.Watch(ctx, f.Notify); err != nil {
 			f.Log.Debug("cannot follow this host's addresses", "error", err)
 			select {
 			case <-time.After(pollInterval):
 			case <-ctx.Done():
 			}
 		}
-		f.Look() // for what was missed
+		f.Notify() // for what was missed
 	}
 }
 
@@ -143,7 +141,7 @@ func (f *Follower) follow() (again time.Duration) {
 // logFailure logs an error unless it repeats the last one.
 func (f *Follower) logFailure(err error) {
 	if errors.Is(err, netlink.ErrDumpInterrupted) {
-		f.Look() // the addresses have changed while they were listed
+		f.Notify() // the addresses have changed while they were listed
 		return
 	}
 	text := ""

@@ -11,16 +11,11 @@ import (
 // drift is the comparison of the file with the cluster. It has its own lock, because the ownership
 // loops take File.mu.
 type drift struct {
-	changed func()
-	last    atomic.Pointer[[]string]
+	last atomic.Pointer[[]string]
 
 	mu    sync.Mutex
 	cache placement.Drift
 }
-
-// NotifyDrift registers a function that is called when LastDrift changes. It must not block. Call
-// NotifyDrift before any concurrent use of the File.
-func (f *File) NotifyDrift(changed func()) { f.drift.changed = changed }
 
 // Drift compares the file with the cluster now, and lists the differences.
 func (f *File) Drift() (lines []string) {
@@ -38,8 +33,8 @@ func (f *File) Drift() (lines []string) {
 	same := slices.Equal(f.LastDrift(), lines)
 	f.drift.last.Store(new(lines))
 	f.drift.mu.Unlock()
-	if !same && f.drift.changed != nil {
-		f.drift.changed()
+	if !same {
+		f.Changed.Notify()
 	}
 	return lines
 }

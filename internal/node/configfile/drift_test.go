@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 func TestOnlyFollowComparesForTheOwner(t *testing.T) {
@@ -14,8 +15,8 @@ func TestOnlyFollowComparesForTheOwner(t *testing.T) {
 	if err := f.Join(&leader{state: &state.State{ClusterID: "c"}}); err != nil {
 		t.Fatal(err)
 	}
-	woken := 0
-	f.NotifyDrift(func() { woken++ })
+	changed := make(wait.Token, 9)
+	f.Changed.Subscribe(changed)
 	if lines := f.LastDrift(); lines != nil {
 		t.Errorf("LastDrift has compared: %q", lines)
 	}
@@ -23,7 +24,7 @@ func TestOnlyFollowComparesForTheOwner(t *testing.T) {
 	cancel()
 	f.Follow(ctx)
 	f.Follow(ctx)
-	if lines := f.LastDrift(); len(lines) != 1 || woken != 1 {
-		t.Errorf("drift %q, the owner was woken %d times", lines, woken)
+	if lines := f.LastDrift(); len(lines) != 1 || len(changed) != 1 {
+		t.Errorf("drift %q, the owner was woken %d times", lines, len(changed))
 	}
 }

@@ -36,6 +36,10 @@ type Store interface {
 // A File is this node's configuration file as last read, with its status. Its methods hold no lock
 // while they call other components.
 type File struct {
+	// Applied is notified when a configuration takes effect. Changed is notified then too, and when
+	// the result of Refused or LastDrift changes.
+	Applied, Changed wait.Signal
+
 	settings Settings
 	log      *slog.Logger
 	cluster  Cluster // nil without one
@@ -58,14 +62,13 @@ type File struct {
 	offered *offer
 	// pending is Reading.Pending of the configuration in effect.
 	pending []string
-
-	inForce func(*config.Config)
 }
 
 // Open reads the file for the first time. Errors and missing items do not prevent the node from
 // voting: Keep finds a configuration to continue with.
 func Open(s Settings, log *slog.Logger) *File {
 	f := &File{settings: s, log: log, loadedAt: time.Now()}
+	f.Applied.Subscribe(&f.Changed)
 	if f.config, f.path, f.read, f.refused = s.load(true); f.refused != nil {
 		f.config, f.unusable = s.bare(), true
 		f.fallback = "this node votes but cannot own addresses: it has no earlier configuration"
@@ -157,10 +160,6 @@ func (f *File) Check(_ context.Context, in api.CheckRequest) (api.Checked, error
 	return api.Checked{Diagnostics: diags}, nil
 }
 
-// Notify registers f to be called at the moment that each later configuration takes effect. f must
-// not block. Call Notify before any concurrent use of the File.
-func (f *File) Notify(inForce func(*config.Config)) { f.inForce = inForce }
-
 // A Reading is a configuration that has been read and is not in force yet.
 type Reading struct {
 	Config *config.Config
@@ -212,15 +211,14 @@ func (f *File) takeLocked(r Reading) {
 }
 
 func (f *File) taken(r Reading) {
-	if f.inForce != nil {
-		f.inForce(r.Config)
-	}
+	f.Applied.Notify()
 	f.Drift()
 	f.keep(r.of)
 }
 
 // Refuse records why the last reading was not applied.
 func (f *File) Refuse(err error) {
+	defer f.Changed.Notify()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.refused = err

@@ -86,9 +86,7 @@ func (f *File) settle() {
 	}
 	f.takeLocked(o.Reading)
 	f.mu.Unlock()
-	if f.inForce != nil {
-		f.inForce(o.Config)
-	}
+	f.Applied.Notify()
 }
 
 // differs reports whether a configuration would change the cluster.

@@ -229,6 +229,7 @@ func TestLayersOfCluster(t *testing.T) {
 		"internal/daemon/tiebreak",     // builds the tie-breakers of a pair, and has no gate: TestGrants
 		"internal/daemon",              // joins the parts
 		"internal/daemon/member",       // opens a node and its API server, and has no gate: TestGrants
+		"internal/node/snapshot",       // has what an owner last showed, and no gate: TestGrants
 		"internal/witness",             // hands over what it is elected to lead, and has no gate: TestGrants
 		"internal/cli",                 // wires the daemon up
 		"cmd/raftvip",                  // calls internal/cli
@@ -263,6 +264,7 @@ func TestOwnerJoinsBoth(t *testing.T) {
 		"internal/daemon/tiebreak",     // builds the tie-breakers of a pair, and has no gate: TestGrants
 		"internal/daemon",              // joins the parts
 		"internal/daemon/member",       // opens a node and its API server, and has no gate: TestGrants
+		"internal/node/snapshot",       // has what an owner last showed, and no gate: TestGrants
 		"internal/witness",             // tells operators that it has no address
 		"internal/cli",                 // wires the daemon up, and cleans addresses up without it
 		"cmd/raftvip",                  // calls internal/cli
@@ -323,11 +325,11 @@ func TestWhoImports(t *testing.T) {
 		by     []string
 		reason string
 	}{
-		"internal/owner":              {[]string{"internal/daemon/reporting", "internal/server", "internal/daemon/grouprunner", "internal/daemon", "internal/witness"}, "what owns is built in one place, and looked at and asked to move in one other"},
+		"internal/owner":              {[]string{"internal/node/snapshot", "internal/daemon/reporting", "internal/server", "internal/daemon/grouprunner", "internal/daemon", "internal/witness"}, "what owns is built in one place, and looked at and asked to move in one other"},
 		"internal/owner/gates":        {[]string{"internal/vrrp", "internal/daemon/grouprunner"}, "whoever has the gates of a group can renew its deadline"},
 		"internal/pair":               {[]string{"cluster", "cluster/group", "internal/pair/lan", "internal/daemon/tiebreak", "internal/lab/compat"}, "whoever has the Vote can grant the third vote, and a lease from the LAN"},
 		"internal/node/health":        {[]string{"internal/server", "internal/daemon/grouprunner", "internal/daemon", "internal/witness"}, "hints are advice: they reach the owner as what the policy makes of them"},
-		"internal/placement":          {[]string{"internal/dataplane", "internal/node/configfile", "internal/vrrp", "internal/daemon/grouprunner", "internal/daemon/member", "internal/server", "internal/daemon", "internal/cli", "internal/cli/migrate"}, "the owner is given addresses, not where they come from"},
+		"internal/placement":          {[]string{"internal/dataplane", "internal/node/configfile", "internal/vrrp", "internal/daemon/grouprunner", "internal/daemon/member", "internal/daemon/reporting", "internal/server", "internal/daemon", "internal/cli", "internal/cli/migrate"}, "the owner is given addresses, not where they come from"},
 		"internal/vrrp":               {[]string{"internal/server", "internal/daemon/grouprunner", "internal/daemon"}, "the owner asks for consent, and does not know whose"},
 		"internal/dataplane":          {[]string{"internal/daemon/grouprunner", "internal/daemon", "internal/cli"}, "whoever holds the kernel can put an address on it"},
 		"internal/hook":               {[]string{"internal/daemon/reporting", "internal/monitor/dump"}, "observers are given what is, in one place"},

@@ -118,9 +118,7 @@ type JoinOptions struct {
 
 // Join asks a member to admit the machine, and replaces its data directory, as "raftvip join" does.
 func (m *Machine) Join(member *Machine, o JoinOptions) error {
-	if m.process != nil {
-		<-m.process.ended
-	}
+	m.awaitEnd()
 	if o.Token == "" {
 		created, err := Call[api.Token](member, api.PathToken, api.TokenRequest{TTL: time.Hour, Uses: 1})
 		if err != nil {
@@ -171,9 +169,7 @@ func (m *Machine) identity(origin store.Origin, witness bool) store.Identity {
 }
 
 func (m *Machine) install(id store.Identity, secret pki.Secret, cache store.Cache, seed *store.Seed) error {
-	if m.process != nil {
-		<-m.process.ended
-	}
+	m.awaitEnd()
 	if err := os.RemoveAll(m.Dir); err != nil {
 		return err
 	}
@@ -182,6 +178,13 @@ func (m *Machine) install(id store.Identity, secret pki.Secret, cache store.Cach
 		return err
 	}
 	return errors.Join(data.Create(id, secret, cache, seed), data.Close())
+}
+
+// awaitEnd waits for the end of a daemon that has the data directory open.
+func (m *Machine) awaitEnd() {
+	if m.process != nil && m.Daemon() != nil {
+		<-m.process.ended
+	}
 }
 
 // CopyDir copies the data directory, as a snapshot of the disk would. No goroutine may be writing.

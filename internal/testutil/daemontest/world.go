@@ -4,8 +4,8 @@
 // directories are real, and so are the scripts that a file names. Each machine has the interface
 // [Link]. VRRP and use_vmac are not simulated: such an instance finds no interface.
 //
-// Virtual time stands still while a goroutine waits for a sync.Mutex. A test therefore hangs if it
-// starts two commands that exclude each other while the first one waits for a timeout.
+// Virtual time stands still while a goroutine waits for a sync.Mutex. A lock that is held across a
+// network call must therefore be a wait.Mutex.
 package daemontest
 
 import (
