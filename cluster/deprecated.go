@@ -128,7 +128,7 @@ type RemovedNode = state.RemovedNode
 // Deprecated: Use [store.Seed].
 type Seed = store.Seed
 
-// Standing has moved to package group.
+// Standing is the group status. It has moved to package group.
 //
 // Deprecated: Use [group.Standing].
 type Standing = group.Standing

@@ -102,8 +102,8 @@ func New(c Config) *Announcers {
 	return a
 }
 
-// Look wakes the loop to read the state again. It never blocks.
-func (a *Announcers) Look() { wait.Notify(a.woken) }
+// Wake wakes the loop to read the state again. It never blocks.
+func (a *Announcers) Wake() { wait.Notify(a.woken) }
 
 // Run keeps the network in line with this node's ownership. The caller closes released once the
 // node has given up every group. Run returns when all drivers have ended.
@@ -115,11 +115,11 @@ func (a *Announcers) Run(released <-chan struct{}) {
 	defer timer.Stop()
 	var patience <-chan time.Time
 	for ends := false; !ends || a.releasing(); {
-		look := true
+		refresh := true
 		select {
 		case <-a.woken:
 		case <-timer.C:
-			look = false
+			refresh = false
 		case <-released:
 			ends, released, patience = true, nil, time.After(releaseTimeout)
 		case <-patience:
@@ -127,7 +127,7 @@ func (a *Announcers) Run(released <-chan struct{}) {
 			a.close()
 			return
 		}
-		timer.Reset(a.iterate(look))
+		timer.Reset(a.iterate(refresh))
 	}
 	a.close()
 }
@@ -159,9 +159,9 @@ func (a *Announcers) close() {
 }
 
 // iterate runs one iteration of the loop and returns the delay until the next.
-func (a *Announcers) iterate(look bool) time.Duration {
+func (a *Announcers) iterate(refresh bool) time.Duration {
 	now := a.Now()
-	if look = look || now-a.polled >= pollInterval; look {
+	if refresh = refresh || now-a.polled >= pollInterval; refresh {
 		a.polled = now
 		a.read()
 	}
@@ -238,7 +238,7 @@ func (a *Announcers) follow(file *config.Config, units []unit) {
 		}
 		t.unit, t.kind, t.driver, t.gone = u, k, d, false
 		if changed {
-			t.flight.at, t.takes = 0, policy.Takes{}
+			t.flight.at, t.takeovers = 0, policy.Takeovers{}
 		}
 		a.advance(t, changed)
 	}
@@ -321,16 +321,16 @@ func (a *Announcers) renew(now time.Duration) time.Duration {
 	}
 	next := pollInterval
 	for group, of := range drivers {
-		told, l := a.renewals[group], a.leaseOf(group)
-		if l.epoch == told.epoch && (l.epoch == 0 || now < told.at) {
+		last, l := a.renewals[group], a.leaseOf(group)
+		if l.epoch == last.epoch && (l.epoch == 0 || now < last.at) {
 			if l.epoch != 0 {
-				next = min(next, told.at-now)
+				next = min(next, last.at-now)
 			}
 			continue
 		}
 		epoch := l.epoch
 		if epoch == 0 {
-			epoch = told.epoch // report the end of the previous lease
+			epoch = last.epoch // report the end of the previous lease
 		}
 		for d := range of {
 			d.Renew(group, epoch)

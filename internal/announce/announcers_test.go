@@ -130,7 +130,7 @@ func (s *site) own(epoch uint64, lasts time.Duration) {
 	s.mu.Lock()
 	s.lease = ownership{epoch, s.now() + lasts}
 	s.mu.Unlock()
-	s.Look()
+	s.Wake()
 }
 
 func (s *site) config() *config.Config {
@@ -144,7 +144,7 @@ func (s *site) reload(c *config.Config) {
 	s.mu.Lock()
 	s.file = c
 	s.mu.Unlock()
-	s.Look()
+	s.Wake()
 }
 
 func (s *site) expect(t *testing.T, want ...string) {
@@ -182,7 +182,7 @@ func TestAnnouncers(t *testing.T) {
 	s.own(9, time.Minute)
 	s.expect(t, "ensure V 9 10.0.0.1")
 	s.ahead.Add(int64(time.Minute))
-	s.Look()
+	s.Wake()
 	s.expect(t, "lapsed g")
 	s.own(10, time.Hour)
 	s.expect(t, "ensure V 10 10.0.0.1")
@@ -199,7 +199,7 @@ func TestLeaseThatEndsWhileItIsRead(t *testing.T) {
 	s.own(7, time.Minute)
 	s.expect(t, "ensure V 7 10.0.0.1")
 	s.slow.Store(true)
-	s.Look()
+	s.Wake()
 	var c schedule
 	testutil.Eventually(t, "the end of the lease", func() bool {
 		s.Announcers.mu.Lock()
@@ -264,7 +264,7 @@ func TestNewGroup(t *testing.T) {
 	s.mu.Lock()
 	s.group, s.lease = "g2", ownership{}
 	s.mu.Unlock()
-	s.Look()
+	s.Wake()
 	s.expect(t, "lapsed g", "release V 57 10.0.0.1", "preflight V 0 10.0.0.1")
 	s.own(2, time.Hour)
 	s.expect(t, "ensure V 2 10.0.0.1")

@@ -40,12 +40,12 @@ func (a *Announcers) publish(now time.Duration) {
 		switch {
 		case t.gone, t.onFailure == config.FailureKeep:
 		case t.onFailure == config.FailureFault:
-			var seen policy.Take
+			var seen policy.Coverage
 			if why != "" {
-				seen = policy.Take{Wanted: 1, Missing: 1, Reason: why}
+				seen = policy.Coverage{Wanted: 1, Missing: 1, Reason: why}
 			}
 			// A failure still counts for a while after it has cost this node its ownership.
-			if t.takes, seen = t.takes.Look(now, t.schedule.epoch != 0, "", seen); seen.Missing > 0 {
+			if t.takeovers, seen = t.takeovers.Update(now, t.schedule.epoch != 0, "", seen); seen.Missing > 0 {
 				if all.Faults == nil {
 					all.Faults = make(map[string][]string)
 				}
@@ -91,7 +91,7 @@ func (a *Announcers) Status() []api.Announcer {
 // the loop may not have read them yet.
 func (a *Announcers) catchUp() {
 	a.read()
-	a.Look()
+	a.Wake()
 }
 
 // Check runs the preflight check of every announcer now and returns the resulting status.

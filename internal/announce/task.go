@@ -30,8 +30,8 @@ type task struct {
 	errors    map[string]uint64                 // by class
 	warnings  struct{ preflight, other string } // of the last answers
 	// noted is the last epoch whose move duration was added to the history.
-	noted uint64
-	takes policy.Takes // how this node's attempts ended, for on_announce_failure fault
+	noted     uint64
+	takeovers policy.Takeovers // how this node's attempts ended, for on_announce_failure fault
 
 	round  context.Context // context of this round's requests
 	cancel context.CancelFunc
@@ -63,7 +63,7 @@ func (a *Announcers) died(d Driver) {
 			t.schedule = t.schedule.died(a.Now())
 		}
 	}
-	a.Look()
+	a.Wake()
 }
 
 // step sends the requests that are due and returns the delay until the next. The caller holds mu.
@@ -112,7 +112,7 @@ func (a *Announcers) ask(ctx context.Context, t *task, verb message.Verb) <-chan
 		begun := time.Now()
 		answer := d.Ask(ctx, r)
 		a.applyAnswer(t, round, verb, answer, time.Since(begun))
-		a.Look()
+		a.Wake()
 	})
 	return answered
 }

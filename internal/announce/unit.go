@@ -98,11 +98,11 @@ func setBeside(file *config.Config, units []unit) {
 	for _, c := range file.Clouds {
 		providers[c.Settings.Name] = c.Settings.Driver
 	}
-	type place struct{ group, provider string }
-	taken := make(map[place][]message.Address)
+	type scope struct{ group, provider string }
+	taken := make(map[scope][]message.Address)
 	for i, u := range units {
 		if u.by.Kind == config.AnnounceCloud {
-			at := place{u.group, providers[u.by.Name]}
+			at := scope{u.group, providers[u.by.Name]}
 			units[i].beside = taken[at][:min(len(taken[at]), maxBeside)]
 			taken[at] = append(taken[at], u.addresses...)
 		}

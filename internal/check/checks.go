@@ -243,14 +243,14 @@ func (k *Checks) Run(ctx context.Context) error {
 
 // watchLinks watches the interfaces and subscribes again after a failure.
 func (k *Checks) watchLinks(ctx context.Context) {
-	told := ""
+	logged := ""
 	for {
 		err := k.links.Watch(ctx, k.setLinks)
 		if ctx.Err() != nil {
 			return
 		}
-		if text := fmt.Sprint(err); text != told {
-			told = text
+		if text := fmt.Sprint(err); text != logged {
+			logged = text
 			k.log.Error("cannot watch the interfaces, retrying", "error", err)
 		}
 		select {

@@ -76,23 +76,23 @@ func (q *quorum) detail() string {
 
 // followProcess publishes the state of a vrrp_track_process block until ctx ends.
 func followProcess(ctx context.Context, block *config.Process, source ProcessSource, log *slog.Logger, publish func(status)) {
-	type sighting struct {
+	type result struct {
 		count int
 		err   error
 	}
-	sightings := make(chan sighting)
+	results := make(chan result)
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	tell := func(s sighting) {
+	send := func(s result) {
 		select {
-		case sightings <- s:
+		case results <- s:
 		case <-ctx.Done():
 		}
 	}
 	wg.Go(func() {
 		for ctx.Err() == nil {
-			if err := source.Watch(ctx, block, func(count int) { tell(sighting{count: count}) }); err != nil {
-				tell(sighting{err: err})
+			if err := source.Watch(ctx, block, func(count int) { send(result{count: count}) }); err != nil {
+				send(result{err: err})
 			}
 			select {
 			case <-ctx.Done():
@@ -111,7 +111,7 @@ func followProcess(ctx context.Context, block *config.Process, source ProcessSou
 		select {
 		case <-ctx.Done():
 			return
-		case s := <-sightings:
+		case s := <-results:
 			if s.err != nil {
 				// A failure to count processes says nothing about the service.
 				if state.stale == "" {

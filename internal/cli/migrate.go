@@ -52,7 +52,7 @@ To go back, run "raftvip migrate --undo" on one machine after the other.`,
 				return m.Undo(cmd.Context())
 			}
 			if err = m.Run(cmd.Context()); err == nil && o.Peer != "" && !o.DryRun {
-				reportPair(cmd.Context(), g, m.Out, m.Talk)
+				reportPair(cmd.Context(), g, m.Out, m.Progress)
 			}
 			return err
 		},
@@ -70,7 +70,7 @@ To go back, run "raftvip migrate --undo" on one machine after the other.`,
 func newMigration(cmd *cobra.Command, g *globals, n *nodeFlags, o migrate.Options) *migrate.Migration {
 	g.stage = config.StageBeside
 	return &migrate.Migration{
-		Options: o, Host: migrate.ThisHost(), Out: cmd.OutOrStdout(), Talk: cmd.ErrOrStderr(), Systemctl: systemctl,
+		Options: o, Host: migrate.ThisHost(), Out: cmd.OutOrStdout(), Progress: cmd.ErrOrStderr(), Systemctl: systemctl,
 		Call: func(ctx context.Context, path string, in, out any) error { return g.client().Call(ctx, path, in, out) },
 		Enrol: func(ctx context.Context, token string) error {
 			if err := installMissingUnits(ctx, cmd.ErrOrStderr()); err != nil {

@@ -107,13 +107,13 @@ func (l *loader) brokenWithin(from, to Pos) bool {
 
 // distinct removes duplicate diagnostics for the same line, and repeated notes anywhere.
 func distinct(diags []Diagnostic) []Diagnostic {
-	said := make(map[Diagnostic]bool, len(diags))
+	seen := make(map[Diagnostic]bool, len(diags))
 	return slices.DeleteFunc(diags, func(d Diagnostic) bool {
 		if d.Severity == SeverityNote {
 			d.Pos = Pos{}
 		}
-		again := said[d]
-		said[d] = true
+		again := seen[d]
+		seen[d] = true
 		return again
 	})
 }

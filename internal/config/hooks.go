@@ -27,8 +27,8 @@ type Hooks struct {
 	Deleted, LowerPriority *Hook
 	// Any runs after the other hooks, with four more arguments that describe the event.
 	Any *Hook
-	// TellDeleted reports an instance that was removed from the file as DELETED, not as FAULT.
-	TellDeleted bool
+	// NotifyDeleted reports an instance that was removed from the file as DELETED, not as FAULT.
+	NotifyDeleted bool
 	// Mail sends a mail for each state change.
 	Mail bool
 	// Priorities writes each priority change to the FIFOs.
@@ -87,11 +87,11 @@ func (h *Hooks) keywords(instance bool) keywords {
 		readCommand := deleted.read
 		deleted.show = func(s *shower) { s.value(h.Deleted.text()) }
 		deleted.read = func(l *loader, n *syntax.Node) {
-			if h.TellDeleted = true; len(n.Args()) > 0 {
+			if h.NotifyDeleted = true; len(n.Args()) > 0 {
 				readCommand(l, n)
 			}
 		}
-		ks = append(ks, deleted.shownIf(h.TellDeleted), hook("notify_master_rx_lower_pri", &h.LowerPriority))
+		ks = append(ks, deleted.shownIf(h.NotifyDeleted), hook("notify_master_rx_lower_pri", &h.LowerPriority))
 		priorities = priorities.inherits("vrrp_notify_priority_changes")
 	}
 	return append(ks, hook("notify", &h.Any), priorities, flag("smtp_alert", &h.Mail))

@@ -53,7 +53,7 @@ vrrp_sync_group G {
 	if m := a.Master; !reflect.DeepEqual(m.Argv, []string{"/opt/check", "two words", "A"}) || m.User != "haproxy" || m.Group != "root" || m.Keyword != "notify_master" {
 		t.Errorf("%+v", m)
 	}
-	if a.Any == nil || a.Backup != nil || a.Deleted != nil || !a.TellDeleted || !a.Mail || a.Priorities {
+	if a.Any == nil || a.Backup != nil || a.Deleted != nil || !a.NotifyDeleted || !a.Mail || a.Priorities {
 		t.Errorf("%+v", a)
 	}
 	if b != (config.Hooks{Priorities: true}) {

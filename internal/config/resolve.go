@@ -77,13 +77,13 @@ const maxHeartbeat = 10 * time.Second
 
 // onlyForVRRP adds one note for each of the VRRP settings in instances that do not speak VRRP.
 func (l *loader) onlyForVRRP() {
-	said := map[string]bool{}
+	noted := map[string]bool{}
 	once := func(in *instanceBlock, keyword, format string, args ...any) {
 		pos, ok := l.cfg.Written["vrrp_instance "+in.Name+"/"+keyword]
-		if in.vrrp != nil || !ok || said[keyword] {
+		if in.vrrp != nil || !ok || noted[keyword] {
 			return
 		}
-		said[keyword] = true
+		noted[keyword] = true
 		l.notef(pos, format, args...)
 	}
 	for _, in := range l.instances {

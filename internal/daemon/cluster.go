@@ -87,7 +87,7 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) (err error)
 // HOST:PORT.
 func (d *Daemon) openRunners(listen string) {
 	parts := grouprunner.Parts{
-		Node: d.node, Checks: d.checks, Places: d.places, Describe: d.describe, Watchdog: d.watch, IsVirtual: d.isVirtual,
+		Node: d.node, Checks: d.checks, Resolver: d.resolver, Describe: d.describe, Watchdog: d.watch, IsVirtual: d.isVirtual,
 		Claims:     func(group string) owner.Listener { return d.conflicts.Of(group) },
 		Loss:       func() owner.QuorumLoss { return d.member.Quorum.Loss(boottime.Now()) },
 		Announcers: d.observers.Announcers, Inputs: &d.inputs, Snapshots: &d.snapshots,
@@ -128,7 +128,7 @@ func (d *Daemon) describe(h *health.NodeReport) {
 	}
 	h.VRRP = d.runners.RoutersHere()
 	h.Conflicts, h.DuplicateIPs = d.conflicts.Reported(), d.conflicts.ReportedDuplicateIPs()
-	h.MACs, h.ClientMACs = d.places.Hardware()
+	h.MACs, h.ClientMACs = d.resolver.Hardware()
 	if d.kernel.Hearing != nil {
 		h.Settling = d.kernel.Hearing.Settling()
 	}

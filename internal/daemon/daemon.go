@@ -47,7 +47,7 @@ type Daemon struct {
 	member    *member.Member // nil without a cluster
 	node      *cluster.Node  // member.Node, or nil
 	checks    *check.Checks
-	places    *placement.Places        // nil on a witness
+	resolver  *placement.Resolver      // nil on a witness
 	runners   *grouprunner.Set         // nil without a cluster
 	plain     *vrrp.Plain              // nil on a witness
 	conflicts *server.ConflictDetector // nil on a witness
@@ -140,7 +140,7 @@ func (d *Daemon) openKernel(guardKind string) (err error) {
 		d.kernel = &dataplane.Kernel{}
 		return err
 	}
-	d.places = placement.New(placement.Config{
+	d.resolver = placement.New(placement.Config{
 		Log: d.log, File: d.file.Config, Links: d.kernel.Links, Hearing: d.kernel.Hearing,
 		VMACs: d.vmacs, Virtual: d.kernel.VMACs, Unguarded: d.kernel.Unguarded,
 	})

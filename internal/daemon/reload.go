@@ -118,7 +118,7 @@ func (d *Daemon) planInCluster(ctx context.Context, p *reloadPlan, dryRun bool) 
 // apply puts a plan in force.
 func (d *Daemon) apply(ctx context.Context, p *reloadPlan) (err error) {
 	if d.node == nil {
-		d.file.Take(p.Reading)
+		d.file.Apply(p.Reading)
 		return nil
 	}
 	// A node that is cut off for its certificate needs the renewed one to reach a leader. New content
@@ -130,7 +130,7 @@ func (d *Daemon) apply(ctx context.Context, p *reloadPlan) (err error) {
 		return err
 	}
 	if !p.shared || len(p.Pending) > 0 {
-		d.file.Take(p.Reading)
+		d.file.Apply(p.Reading)
 	} else if p.changes, err = d.file.Propose(ctx, d.server, p.Reading, p.force); err != nil {
 		return err
 	}

@@ -88,7 +88,7 @@ func (d *Daemon) awaitFile(ctx context.Context) {
 			return
 		}
 		d.reloading.Lock()
-		if d.file.Mended(d.acceptsFixedFile) {
+		if d.file.ApplyIfFixed(d.acceptsFixedFile) {
 			d.log.Info("the configuration file no longer has errors and was applied")
 		}
 		d.reloading.Unlock()

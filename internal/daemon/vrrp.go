@@ -9,7 +9,7 @@ import (
 // openPlain makes the routers of the instances with "vrrp only".
 func (d *Daemon) openPlain() {
 	d.plain = vrrp.NewPlain(vrrp.PlainConfig{
-		Log: d.log, File: d.file.Config, Report: d.checks.Report, Claimed: d.claimed, Place: d.places.PlaceVRRPOnly,
+		Log: d.log, File: d.file.Config, Report: d.checks.Report, Claimed: d.claimed, Place: d.resolver.ResolveVRRPOnly,
 		Keeper: vip.NewKeeper(vip.KeeperConfig{
 			Host: d.kernel.Host, Announcer: d.kernel.Announcer, Logger: d.log, Journal: d.kernel.Journal, Lifetime: vrrp.PlainLifetime, Hearing: d.kernel.Hearing,
 		}),

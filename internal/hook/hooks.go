@@ -71,8 +71,8 @@ func New(c Config) *Hooks {
 	return h
 }
 
-// Look asks Run to check for state changes. It never blocks.
-func (h *Hooks) Look() {
+// Wake asks Run to check for state changes. It never blocks.
+func (h *Hooks) Wake() {
 	wait.Notify(h.woken)
 }
 
@@ -154,7 +154,7 @@ func (h *Hooks) notifyChanges(ordinary, final context.Context, file *config.Conf
 		}
 	}
 	for _, p := range now {
-		if _, told := h.known[p.Subject]; !told {
+		if _, known := h.known[p.Subject]; !known {
 			before := h.followers[p.Subject] // it may still be running its final commands
 			f := newFollower(h)
 			h.followers[p.Subject], h.known[p.Subject] = f, Present{Subject: p.Subject}
@@ -177,7 +177,7 @@ func gone(p Present) Present {
 	switch {
 	case p.Kind == Group || p.State == Unknown || p.Provisional:
 		p.State = Unknown
-	case p.Hooks.TellDeleted:
+	case p.Hooks.NotifyDeleted:
 		p.State = Deleted
 	default:
 		p.State = Fault

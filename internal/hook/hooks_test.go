@@ -120,7 +120,7 @@ func (b *bench) set(now ...Present) {
 	b.mu.Lock()
 	b.now = now
 	b.mu.Unlock()
-	b.Look()
+	b.Wake()
 	synctest.Wait()
 }
 
@@ -292,7 +292,7 @@ func TestReload(t *testing.T) {
 		time.Sleep(time.Second)
 		b.want("0s A master", "2s new master", "3s A fault")
 		b.is(Backup, 1, time.Second)
-		change(func(in *config.Instance) { in.Hooks.TellDeleted = true })
+		change(func(in *config.Instance) { in.Hooks.NotifyDeleted = true })
 		b.set()
 		b.want("0s A master", "2s new master", "3s A fault", "4s another", "5s new master", "6s A deleted")
 		if took := b.end(); took != 0 {

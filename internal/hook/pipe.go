@@ -162,13 +162,13 @@ func (p *pipe) run(ctx context.Context, h *Hooks) {
 
 // open creates and opens the FIFO, retrying until the pipe is closed.
 func (p *pipe) open() *os.File {
-	for told := ""; ; {
+	for logged := ""; ; {
 		f, err := p.make()
 		if err == nil {
 			return f
 		}
-		if told != err.Error() {
-			told = err.Error()
+		if logged != err.Error() {
+			logged = err.Error()
 			p.log.Error("cannot write the FIFO, trying again", "error", err)
 		}
 		select {
@@ -239,6 +239,6 @@ func (p *pipe) read(ctx context.Context, h *Hooks) {
 		}
 		pause = min(2*pause, lastPause)
 		p.resend.Store(true)
-		h.Look()
+		h.Wake()
 	}
 }

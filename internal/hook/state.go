@@ -84,8 +84,8 @@ type Present struct {
 }
 
 // An Ownership identifies an ownership period of a node, in one Raft term of the group. VRRP may
-// take the addresses away and return them within a term; Turn counts those changes.
-type Ownership struct{ Term, Turn uint64 }
+// take the addresses away and return them within a term; Period counts those changes.
+type Ownership struct{ Term, Period uint64 }
 
 // groups derives the state of each sync group from its instances: MASTER if all are MASTER, FAULT
 // if any is FAULT.
@@ -107,7 +107,7 @@ func groups(instances []Present, all []*config.SyncGroup) []Present {
 		var states []State
 		for _, in := range members[g.Name] {
 			states = append(states, in.State)
-			p.Ownership.Term, p.Ownership.Turn = max(p.Ownership.Term, in.Ownership.Term), p.Ownership.Turn+in.Ownership.Turn
+			p.Ownership.Term, p.Ownership.Period = max(p.Ownership.Term, in.Ownership.Term), p.Ownership.Period+in.Ownership.Period
 			p.OwnedBy = in.OwnedBy
 			p.Addresses = append(p.Addresses, in.Addresses...)
 			if p.Reason == "" || in.State == Fault {

@@ -69,11 +69,11 @@ func (h *Hooks) entered(now Present) {
 	if now.Kind != Instance {
 		return
 	}
-	told := []any{"priority", now.Priority, "reason", now.Reason}
+	attrs := []any{"priority", now.Priority, "reason", now.Reason}
 	if text := now.announced(); text != "" {
-		told = append(told, "announced", text)
+		attrs = append(attrs, "announced", text)
 	}
-	h.Log.Info(fmt.Sprintf("(%s) Entering %s STATE", now.Name, now.State), told...)
+	h.Log.Info(fmt.Sprintf("(%s) Entering %s STATE", now.Name, now.State), attrs...)
 	h.unsaid = true
 }
 

@@ -66,8 +66,8 @@ type Consent interface {
 	Decide(own, successor bool, out []string)
 }
 
-// Placed is a group's configuration resolved against this node's interfaces.
-type Placed struct {
+// Resolved is a group's configuration resolved against this node's interfaces.
+type Resolved struct {
 	Addresses []vip.Address
 	Schedule  vip.Schedule
 	// Faults are the reasons why this node must not own the group, excluding failed health checks.
@@ -85,7 +85,7 @@ type Listener interface{ Follow([]vip.Address) }
 // handover, but never brings an address up.
 type Advice interface {
 	// Publish sends this node's report to the other members.
-	Publish(Told)
+	Publish(Report)
 	// Candidates returns the members as input for the policy, with this node as last published.
 	// connected reports whether a node is reachable. held disables preemption.
 	Candidates(s *state.State, connected func(nodeID string) bool, held bool) []policy.Node
@@ -95,18 +95,18 @@ type Advice interface {
 	Unguarded(nodeID string) bool
 }
 
-// Told is the ownership loop's part of this node's health report.
-type Told struct {
+// Report is the ownership loop's part of this node's health report.
+type Report struct {
 	// Faults are the reasons why this node cannot own, excluding failed health checks.
 	Faults []string
 	// Out lists the instances that this node must not own. It may own the rest.
 	Out    []string
 	Owning bool
 	Term   uint64 // the term in which this node owns
-	// Take describes the addresses that cannot come up here, or is nil. Foreign lists copies of the
+	// Coverage describes the addresses that cannot come up here, or is nil. Foreign lists copies of the
 	// addresses that other software configured. NotRemoved counts the addresses that cannot be
 	// removed.
-	Take       *policy.Take
+	Coverage   *policy.Coverage
 	Foreign    []vip.AddressStatus
 	NotRemoved int
 }
@@ -127,7 +127,7 @@ type Config struct {
 	// then need not wait for their deletion, and a short lapse of the lease does not delete them.
 	Silent bool
 	// Addresses resolves the group's addresses on this node.
-	Addresses func(*state.State) Placed
+	Addresses func(*state.State) Resolved
 	// Links returns this node's interfaces. It is nil on a node that never has addresses.
 	Links func() []vip.Link
 	// Depart, if not nil, is called before an owner shuts its gate for a handover, and done after the
@@ -142,8 +142,8 @@ type Config struct {
 	// Patience is how long the loop may delay its reaction to a change elsewhere in the cluster, to
 	// batch it with later ones. With many groups, each change in one wakes all loops.
 	Patience time.Duration
-	// Turns is shared by all owners of a node.
-	Turns Turns
+	// Slots is shared by all owners of a node.
+	Slots Slots
 	// Rush may be nil. After a move the loop waits for its end, and only then tells anyone.
 	Rush *wait.Rush
 	Now  func() time.Duration // as boottime.Now

@@ -29,5 +29,5 @@ func (o *Owner) depart(ctx context.Context, to string) (_ context.Context, done 
 
 // brokenSelf reports whether n is this node and has a fault that no operator has asked for.
 func brokenSelf(n policy.Node) bool {
-	return n.Self && (n.Take.Missing > 0 || slices.ContainsFunc(n.Faults, func(f string) bool { return f != stopping && f != Leaving }))
+	return n.Self && (n.Coverage.Missing > 0 || slices.ContainsFunc(n.Faults, func(f string) bool { return f != stopping && f != Leaving }))
 }

@@ -14,7 +14,7 @@ func TestBrokenSelf(t *testing.T) {
 		{policy.Node{Self: true, Drained: true}, false},
 		{policy.Node{Self: true, Faults: []string{stopping, Leaving}}, false},
 		{policy.Node{Self: true, Faults: []string{stopping, "script chk fails"}}, true},
-		{policy.Node{Self: true, Take: policy.Take{Missing: 1}}, true},
+		{policy.Node{Self: true, Coverage: policy.Coverage{Missing: 1}}, true},
 		{policy.Node{Faults: []string{"script chk fails"}}, false},
 	} {
 		if got := brokenSelf(tc.node); got != tc.want {

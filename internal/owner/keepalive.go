@@ -20,7 +20,7 @@ func (o *Owner) keepAlive(limit time.Duration) (stop func()) {
 			select {
 			case <-time.After(pollInterval):
 				o.cfg.Beat()
-				o.views.turned(o.cfg.Now())
+				o.views.iterated(o.cfg.Now())
 			case <-ctx.Done():
 				return
 			}

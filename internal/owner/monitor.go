@@ -13,20 +13,20 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// TakePatience is how long an owner's address may be down before it counts as failed. The Keeper
+// AddressTimeout is how long an owner's address may be down before it counts as failed. The Keeper
 // retries after 10 ms, 20 ms, 40 ms and so on, and a transient error is no reason to move.
-const TakePatience = 500 * time.Millisecond
+const AddressTimeout = 500 * time.Millisecond
 
-// SlowTakePatience replaces TakePatience while no error is known. A busy kernel can delay an
+// SlowAddressTimeout replaces AddressTimeout while no error is known. A busy kernel can delay an
 // address for seconds, and a node that counts as failed is avoided for minutes.
-const SlowTakePatience = 5 * time.Second
+const SlowAddressTimeout = 5 * time.Second
 
-// patienceFor returns how long an owner's address may stay down in its present state.
-func patienceFor(a vip.AddressStatus) time.Duration {
+// timeoutFor returns how long an owner's address may stay down in its present state.
+func timeoutFor(a vip.AddressStatus) time.Duration {
 	if Coming(a) {
-		return SlowTakePatience
+		return SlowAddressTimeout
 	}
-	return TakePatience
+	return AddressTimeout
 }
 
 // announceTries is the number of consecutive failed announcements that counts as a failure.
@@ -35,8 +35,8 @@ const announceTries = 3
 // An addressMonitor tracks how many of the group's addresses this node has up, or could bring up.
 // Only the ownership loop uses it.
 type addressMonitor struct {
-	memory policy.Takes
-	now    policy.Take // the latest result
+	memory policy.Takeovers
+	now    policy.Coverage // the latest result
 	// foreign are the copies of the addresses that other software configured, as last seen.
 	foreign []vip.AddressStatus
 	// notRemoved is the number of addresses that cannot be removed from the kernel.
@@ -88,13 +88,13 @@ func (t *addressMonitor) check(now time.Duration, owns bool, addrs []vip.Address
 	st := keeper.Status()
 	kept := st.Addresses
 	t.notRemoved = st.NotRemoved
-	var seen policy.Take
+	var seen policy.Coverage
 	if owns {
 		seen = t.failed(now, unannounced, links, kept, keeper.Waits)
 	} else {
 		seen, t.unsettled, t.missed, t.up = predict(addrs, unannounced, links, kept), 0, nil, 0
 	}
-	t.memory, t.now = t.memory.Look(now, owns, t.cause, seen)
+	t.memory, t.now = t.memory.Update(now, owns, t.cause, seen)
 	t.foreign = foreignCopies(kept)
 	t.until = now + monitorInterval
 	if t.unsettled > 0 {
@@ -131,17 +131,17 @@ func (o *obstacles) add(ip netip.Addr, why string) {
 	}
 }
 
-func (o obstacles) take(wanted int) policy.Take {
-	t := policy.Take{Wanted: wanted, Missing: o.n, Reason: o.first}
+func (o obstacles) coverage(wanted int) policy.Coverage {
+	t := policy.Coverage{Wanted: wanted, Missing: o.n, Reason: o.first}
 	if o.n > 1 {
 		t.Reason += fmt.Sprintf(", and %d more", o.n-1)
 	}
 	return t
 }
 
-// failed returns the owner's addresses that are still down after patienceFor, counted from when
+// failed returns the owner's addresses that are still down after timeoutFor, counted from when
 // each was first seen down.
-func (t *addressMonitor) failed(now time.Duration, unannounced map[netip.Addr]string, links []vip.Link, kept []vip.AddressStatus, waits func(netip.Addr) bool) policy.Take {
+func (t *addressMonitor) failed(now time.Duration, unannounced map[netip.Addr]string, links []vip.Link, kept []vip.AddressStatus, waits func(netip.Addr) bool) policy.Coverage {
 	var in obstacles
 	byName := linksByName(links)
 	wanted := 0
@@ -162,7 +162,7 @@ func (t *addressMonitor) failed(now time.Duration, unannounced map[netip.Addr]st
 			continue
 		}
 		wanted++
-		why := Hindrance(a)
+		why := AddressFault(a)
 		if l, ok := byName[a.Carrier()]; why == "" && ok && !l.Running {
 			why = "interface " + l.Name + " is down"
 		}
@@ -178,7 +178,7 @@ func (t *addressMonitor) failed(now time.Duration, unannounced map[netip.Addr]st
 			since = now
 		}
 		t.missed[a.Addr()] = since
-		switch until := since + patienceFor(a); {
+		switch until := since + timeoutFor(a); {
 		case now < until && !a.Contested && !a.Up():
 			if t.unsettled == 0 || until < t.unsettled {
 				t.unsettled = until
@@ -188,7 +188,7 @@ func (t *addressMonitor) failed(now time.Duration, unannounced map[netip.Addr]st
 			in.add(ip, why)
 		}
 	}
-	return in.take(wanted)
+	return in.coverage(wanted)
 }
 
 // coming reports whether any of the owner's addresses may still come up.
@@ -203,8 +203,8 @@ func Coming(a vip.AddressStatus) bool {
 	return a.Wanted && !a.Up() && a.Err == nil && open
 }
 
-// Hindrance returns why an owner's address is not served properly, or "".
-func Hindrance(a vip.AddressStatus) string {
+// AddressFault returns why an owner's address is not served properly, or "".
+func AddressFault(a vip.AddressStatus) string {
 	switch {
 	case a.Contested:
 		return a.Why
@@ -230,7 +230,7 @@ func linksByName(links []vip.Link) map[string]vip.Link {
 
 // predict returns the addresses that would fail on this node, as far as that is visible without a
 // takeover. An address that is not known to fail is assumed to work.
-func predict(addrs []vip.Address, unannounced map[netip.Addr]string, links []vip.Link, kept []vip.AddressStatus) policy.Take {
+func predict(addrs []vip.Address, unannounced map[netip.Addr]string, links []vip.Link, kept []vip.AddressStatus) policy.Coverage {
 	var in obstacles
 	byName := linksByName(links)
 	foreign := make(map[netip.Addr]string)
@@ -257,7 +257,7 @@ func predict(addrs []vip.Address, unannounced map[netip.Addr]string, links []vip
 			in.add(ip, unannounced[ip])
 		}
 	}
-	return in.take(len(addrs))
+	return in.coverage(len(addrs))
 }
 
 // maxForeign limits the number of foreign copies that a node reports.

@@ -64,7 +64,7 @@ func TestTaken(t *testing.T) {
 		// Of an address that was taken from the list nothing is expected.
 		kept := []vip.AddressStatus{tt.a, {Address: takeAddress("10.0.0.9/24"), State: vip.StateRemoving, Present: true}}
 		var tk addressMonitor
-		var got policy.Take
+		var got policy.Coverage
 		for _, now := range tt.at {
 			got = tk.failed(now, nil, []vip.Link{tt.link}, kept, func(netip.Addr) bool { return tt.waits })
 		}
@@ -102,11 +102,11 @@ func TestTakenOneByOne(t *testing.T) {
 	}
 	for i := range 3 {
 		kept[i].State, kept[i].Present = vip.StatePresent, true
-		if got := check(time.Duration(i+1) * SlowTakePatience); got != 0 {
+		if got := check(time.Duration(i+1) * SlowAddressTimeout); got != 0 {
 			t.Errorf("%d missing while they come", got)
 		}
 	}
-	if got := check(4 * SlowTakePatience); got != 1 {
+	if got := check(4 * SlowAddressTimeout); got != 1 {
 		t.Errorf("%d missing when no more come, want 1", got)
 	}
 }

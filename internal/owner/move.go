@@ -161,8 +161,8 @@ func chooseTarget(s *state.State, nodes []policy.Node, to string) (string, error
 			return "", state.Refuse(state.CodeTransfer, `see "raftvip status"`, "%s cannot take over: it %s", n.Name, why)
 		}
 		// The policy would move the group straight back.
-		if n.Take.Missing > missingHere(nodes) {
-			return "", state.Refuse(state.CodeTransfer, `fix that first; see "raftvip status"`, "%s %s, fewer than this node", n.Name, n.Take)
+		if n.Coverage.Missing > missingHere(nodes) {
+			return "", state.Refuse(state.CodeTransfer, `fix that first; see "raftvip status"`, "%s %s, fewer than this node", n.Name, n.Coverage)
 		}
 		return to, nil
 	}
@@ -183,7 +183,7 @@ func anyVoter(nodes []policy.Node) string {
 func missingHere(nodes []policy.Node) int {
 	for _, n := range nodes {
 		if n.Self {
-			return n.Take.Missing
+			return n.Coverage.Missing
 		}
 	}
 	return 0

@@ -19,7 +19,7 @@ func TestDrainedOwnerAsksTheNextNode(t *testing.T) {
 	g.o.step(t.Context())
 	g.drained = true
 	g.o.step(t.Context())
-	g.o.slot.slots = NewTurns(1)
+	g.o.slot.slots = NewSlots(1)
 	g.o.slot.slots.tryAcquire()
 	if next := g.o.step(t.Context()); next > time.Millisecond {
 		t.Errorf("pauses for %v", next)

@@ -23,8 +23,8 @@ const LevelTransition = slog.LevelInfo + 2
 const (
 	// pollInterval is how often the loop runs when no change is signalled.
 	pollInterval = time.Second
-	// takeTime is about how long the Keeper needs to add and announce an address.
-	takeTime = 2 * time.Millisecond
+	// takeoverTime is about how long the Keeper needs to add and announce an address.
+	takeoverTime = 2 * time.Millisecond
 	// releaseWait limits how long a handover waits for the addresses to be deleted when no guard
 	// silences them.
 	releaseWait = 2 * time.Second
@@ -56,7 +56,7 @@ type Owner struct {
 	monitor    addressMonitor
 	reannounce reannouncer
 	outage     policy.Outage
-	// reportedOwning is the value of Told.Owning that was last published.
+	// reportedOwning is the value of Report.Owning that was last published.
 	reportedOwning bool
 	// version and listVersion identify the state that the Keeper's address list came from.
 	version, listVersion uint64
@@ -79,7 +79,7 @@ func New(c Config) *Owner {
 		cfg:      c,
 		requests: make(chan *Request),
 		views:    publisher{changed: make(chan struct{})},
-		slot:     handoverSlot{slots: c.Turns},
+		slot:     handoverSlot{slots: c.Slots},
 	}
 }
 
@@ -239,7 +239,7 @@ func (o *Owner) yield() bool {
 		return false
 	}
 	o.slot.release()
-	o.cfg.Rush.Extend(takeTime)
+	o.cfg.Rush.Extend(takeoverTime)
 	<-o.cfg.Rush.Over()
 	return true
 }
@@ -314,9 +314,9 @@ func (o *Owner) unreachablePeers(s *state.State) []string {
 }
 
 func (o *Owner) publishReport(faults []string) {
-	t := Told{
+	t := Report{
 		Faults: faults, Out: o.outage.Instances, Owning: o.state == owning,
-		Take: o.take(), Foreign: o.monitor.foreign, NotRemoved: o.monitor.notRemoved,
+		Coverage: o.coverage(), Foreign: o.monitor.foreign, NotRemoved: o.monitor.notRemoved,
 	}
 	if t.Owning {
 		t.Term = o.periods.latest.term
@@ -325,13 +325,13 @@ func (o *Owner) publishReport(faults []string) {
 	o.cfg.Advice.Publish(t)
 }
 
-// take returns the report of the addresses that cannot come up, or nil if there are none.
-func (o *Owner) take() *policy.Take {
-	take := o.outage.In(o.monitor.now)
-	if take.Missing == 0 {
+// coverage returns the report of the addresses that cannot come up, or nil if there are none.
+func (o *Owner) coverage() *policy.Coverage {
+	coverage := o.outage.In(o.monitor.now)
+	if coverage.Missing == 0 {
 		return nil
 	}
-	return &take
+	return &coverage
 }
 
 // setOutage records the part of the group that this node must not own, and logs each new reason.

@@ -23,7 +23,7 @@ import (
 type fakeGroup struct {
 	o     *Owner
 	did   []string
-	told  Told
+	told  Report
 	state state.State
 	wake  chan struct{}
 	term  uint64 // in which it leads, 0 for 7
@@ -76,7 +76,7 @@ func (g *fakeGroup) LogFault() string                            { return "" }
 func (g *fakeGroup) Self() store.Identity {
 	return store.Identity{NodeID: "id1", Name: "lb1"}
 }
-func (g *fakeGroup) Publish(t Told)              { g.told = t }
+func (g *fakeGroup) Publish(t Report)            { g.told = t }
 func (g *fakeGroup) Owns(string, uint64) bool    { return false }
 func (g *fakeGroup) Unguarded(string) bool       { return false }
 func (g *fakeGroup) Follow(*state.State, bool)   {}
@@ -133,9 +133,9 @@ func shutdownHandsOver(t *testing.T, unready string) {
 	g.o = New(Config{
 		Name: "default", Group: g, Members: g, Gate: gate, Sink: NewSink(gate, 0, nil), Keeper: noAddresses{}, Consent: g, Advice: g,
 		Log: slog.New(slog.DiscardHandler), Now: func() time.Duration { return time.Minute }, Silent: true,
-		Addresses: func(*state.State) Placed { return Placed{} },
+		Addresses: func(*state.State) Resolved { return Resolved{} },
 	})
-	g.o.state, g.o.slot.slots = owning, NewTurns(1)
+	g.o.state, g.o.slot.slots = owning, NewSlots(1)
 	g.o.shutdown()
 	want := []string{
 		"prepare, address up, others wait", "kernel shut, deadline 0s, others wait", "transfer to id2, saying it is stopping, others wait",
@@ -163,8 +163,8 @@ func TestStrayKeepsTheGateShut(t *testing.T) {
 		Name: "default", Group: g, Members: g, Gate: gate, Sink: NewSink(gate, 0, nil), Keeper: keeper, Consent: g, Advice: g,
 		Log: slog.New(slog.DiscardHandler), Now: func() time.Duration { return time.Minute }, Silent: true, Beat: func() {},
 		Record: func(state.Move) {}, Claims: noClaims{},
-		Addresses: func(*state.State) Placed {
-			return Placed{Addresses: []vip.Address{listed}}
+		Addresses: func(*state.State) Resolved {
+			return Resolved{Addresses: []vip.Address{listed}}
 		},
 	})
 	keeper.kept = []vip.AddressStatus{
@@ -204,7 +204,7 @@ func ownerOf(g *fakeGroup) *Owner {
 	return New(Config{
 		Name: "default", Group: g, Members: g, Gate: gate, Sink: NewSink(gate, 0, nil), Keeper: noAddresses{}, Consent: g, Advice: g,
 		Log: slog.New(slog.DiscardHandler), Now: func() time.Duration { return time.Minute }, Silent: true, Beat: func() {},
-		Record: func(state.Move) {}, Claims: noClaims{}, Addresses: func(*state.State) Placed { return Placed{} },
+		Record: func(state.Move) {}, Claims: noClaims{}, Addresses: func(*state.State) Resolved { return Resolved{} },
 	})
 }
 
@@ -237,9 +237,9 @@ func TestListIsAsNewAsTheLease(t *testing.T) {
 		Name: "default", Group: g, Members: g, Gate: gate, Sink: NewSink(gate, 0, nil), Keeper: noAddresses{}, Consent: g, Advice: g,
 		Log: slog.New(slog.DiscardHandler), Now: func() time.Duration { return time.Minute }, Silent: true, Beat: func() {},
 		Record: func(state.Move) {}, Claims: noClaims{},
-		Addresses: func(s *state.State) Placed {
+		Addresses: func(s *state.State) Resolved {
 			read = s.Version
-			return Placed{}
+			return Resolved{}
 		},
 	})
 	g.o.step(t.Context())
@@ -273,7 +273,7 @@ func TestRequestOfOneThatLeaves(t *testing.T) {
 		g.o = New(Config{
 			Name: "default", Group: g, Members: g, Gate: gate, Sink: NewSink(gate, 0, nil), Keeper: noAddresses{}, Consent: g, Advice: g,
 			Log: slog.New(slog.DiscardHandler), Now: func() time.Duration { return time.Minute }, Silent: true,
-			Addresses: func(*state.State) Placed { return Placed{} },
+			Addresses: func(*state.State) Resolved { return Resolved{} },
 		})
 		r.done = make(chan error, 1)
 		g.o.request(t.Context(), r)

@@ -33,18 +33,18 @@ func TestPatience(t *testing.T) {
 			g := &fakeGroup{state: state.State{}}
 			cluster := elsewhere{g, group.NewBroadcast()}
 			gate := oneGate{vip.NewGate(&viptest.Guard{}, 1, nil)}
-			turns := 0
+			iterations := 0
 			g.o = New(Config{
 				Name: "web", Group: elsewhere{g, group.NewBroadcast()}, Members: cluster, Gate: gate, Sink: NewSink(gate, 0, nil), Keeper: noAddresses{}, Consent: g, Advice: g, Claims: deaf{},
 				Log: slog.New(slog.DiscardHandler), Now: func() time.Duration { return time.Minute }, Silent: true, Patience: tt.patience,
-				Addresses: func(*state.State) Placed { return Placed{} },
-				Beat:      func() { turns++ },
+				Addresses: func(*state.State) Resolved { return Resolved{} },
+				Beat:      func() { iterations++ },
 			})
 			ctx, stop := context.WithCancel(t.Context())
 			done := make(chan struct{})
 			go func() { defer close(done); _ = g.o.Run(ctx) }()
 			synctest.Wait()
-			before := turns
+			before := iterations
 			for range 20 {
 				cluster.changes.Notify()
 				synctest.Wait()
@@ -52,13 +52,13 @@ func TestPatience(t *testing.T) {
 			}
 			time.Sleep(20 * time.Millisecond)
 			synctest.Wait()
-			if n := turns - before; n < tt.least || n > tt.most {
+			if n := iterations - before; n < tt.least || n > tt.most {
 				t.Errorf("patience %v: %d turns after 20 changes, want %d to %d", tt.patience, n, tt.least, tt.most)
 			}
-			before = turns
+			before = iterations
 			g.o.Wake()
 			synctest.Wait()
-			if turns == before {
+			if iterations == before {
 				t.Errorf("patience %v: what is its own waits", tt.patience)
 			}
 			stop()

@@ -5,19 +5,19 @@ import (
 	"time"
 )
 
-// Turns is a semaphore that limits how many groups of one node are handed over at a time. A
-// handover is a chain of short waits, and concurrent handovers lengthen each other's. A nil Turns
+// Slots is a semaphore that limits how many groups of one node are handed over at a time. A
+// handover is a chain of short waits, and concurrent handovers lengthen each other's. A nil Slots
 // sets no limit.
-type Turns chan struct{}
+type Slots chan struct{}
 
-// NewTurns returns a semaphore with n slots.
-func NewTurns(n int) Turns { return make(Turns, n) }
+// NewSlots returns a semaphore with n slots.
+func NewSlots(n int) Slots { return make(Slots, n) }
 
 // slotWait limits how long an owner postpones its handover while it waits for a slot.
 const slotWait = time.Second
 
 // tryAcquire takes a slot if one is free.
-func (t Turns) tryAcquire() bool {
+func (t Slots) tryAcquire() bool {
 	if t == nil {
 		return true
 	}
@@ -30,7 +30,7 @@ func (t Turns) tryAcquire() bool {
 }
 
 // acquire waits for a slot. It returns false, without a slot, if ctx ends first.
-func (t Turns) acquire(ctx context.Context) bool {
+func (t Slots) acquire(ctx context.Context) bool {
 	if t == nil {
 		return true
 	}
@@ -43,15 +43,15 @@ func (t Turns) acquire(ctx context.Context) bool {
 }
 
 // release frees a slot.
-func (t Turns) release() {
+func (t Slots) release() {
 	if t != nil {
 		<-t
 	}
 }
 
-// A handoverSlot is one owner's use of the node's Turns.
+// A handoverSlot is one owner's use of the node's Slots.
 type handoverSlot struct {
-	slots        Turns
+	slots        Slots
 	waitingSince time.Duration // 0 if the owner is not waiting
 	held         bool          // released at the end of each loop iteration
 }
@@ -71,7 +71,7 @@ func (s *handoverSlot) ready(now time.Duration) bool {
 
 // awaited returns the channel on which a send acquires the slot, or nil if the owner is not
 // waiting.
-func (s *handoverSlot) awaited() Turns {
+func (s *handoverSlot) awaited() Slots {
 	if s.waitingSince == 0 {
 		return nil
 	}

@@ -8,8 +8,8 @@ import (
 
 // Owners hand over a few at a time, and none waits for ever.
 func TestTurns(t *testing.T) {
-	turns := NewTurns(2)
-	first, second, third := &handoverSlot{slots: turns}, &handoverSlot{slots: turns}, &handoverSlot{slots: turns}
+	slots := NewSlots(2)
+	first, second, third := &handoverSlot{slots: slots}, &handoverSlot{slots: slots}, &handoverSlot{slots: slots}
 	for _, o := range []*handoverSlot{first, second} {
 		if may := o.ready(time.Minute); !may || !o.held {
 			t.Fatalf("may hand over %v, has a turn %v", may, o.held)
@@ -20,7 +20,7 @@ func TestTurns(t *testing.T) {
 	}
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	if turns.acquire(ended) {
+	if slots.acquire(ended) {
 		t.Error("a turn beside two others")
 	}
 	if may := third.ready(time.Minute + slotWait); !may || third.held {

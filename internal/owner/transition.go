@@ -64,7 +64,7 @@ func (o *Owner) recordTakeover(term uint64) {
 	if o.periods.upAt == 0 && !coming(k.Addresses, o.cfg.Keeper.Waits) {
 		o.periods.upAt = lastUp(k.Addresses, o.periods.began, o.cfg.Now())
 	}
-	take := o.outage.In(o.monitor.failed(o.cfg.Now(), nil, nil, k.Addresses, o.cfg.Keeper.Waits))
+	coverage := o.outage.In(o.monitor.failed(o.cfg.Now(), nil, nil, k.Addresses, o.cfg.Keeper.Waits))
 	if o.monitor.unsettled > 0 {
 		return
 	}
@@ -74,9 +74,9 @@ func (o *Owner) recordTakeover(term uint64) {
 	o.periods.recorded = true
 	s := o.cfg.Members.State()
 	entry := o.explain(s, term)
-	if take.Missing > 0 {
-		entry.reason += fmt.Sprintf("; %d of %d addresses up; %s", take.Wanted-take.Missing, take.Wanted, take.Reason)
-		o.cfg.Log.Error("not all addresses are up", "term", term, "up", take.Wanted-take.Missing, "wanted", take.Wanted, "reason", take.Reason)
+	if coverage.Missing > 0 {
+		entry.reason += fmt.Sprintf("; %d of %d addresses up; %s", coverage.Wanted-coverage.Missing, coverage.Wanted, coverage.Reason)
+		o.cfg.Log.Error("not all addresses are up", "term", term, "up", coverage.Wanted-coverage.Missing, "wanted", coverage.Wanted, "reason", coverage.Reason)
 	}
 	move := state.Move{
 		Group: o.cfg.Name, Term: term, From: entry.from, To: o.cfg.Members.Self().Name,

@@ -12,11 +12,11 @@ import (
 
 // A View is a snapshot of the ownership loop's state, for other goroutines.
 type View struct {
-	Owning   bool
-	Why      string        // why this node owns the group, or does not
-	Since    time.Duration // when Owning last changed, as boottime.Now
-	LastTurn time.Duration // last loop iteration, as boottime.Now; 0 before the first
-	Faults   []string      // why this node cannot own, excluding failed health checks
+	Owning        bool
+	Why           string        // why this node owns the group, or does not
+	Since         time.Duration // when Owning last changed, as boottime.Now
+	LastIteration time.Duration // last loop iteration, as boottime.Now; 0 before the first
+	Faults        []string      // why this node cannot own, excluding failed health checks
 	// Outage is the part of the group that this node must not own. It may own the rest.
 	Outage policy.Outage
 	// Owner and Term are the node ID and term of the last owner known to this node. Both are zero
@@ -60,7 +60,7 @@ func (v View) differs(old View) bool {
 	if v.Owning && !v.Announced {
 		return false
 	}
-	return old.LastTurn == 0 || v.Owning != old.Owning || v.Owner != old.Owner || v.Term != old.Term ||
+	return old.LastIteration == 0 || v.Owning != old.Owning || v.Owner != old.Owner || v.Term != old.Term ||
 		v.GraceUntil != old.GraceUntil || v.Owning && (v.Version != old.Version || v.ListVersion != old.ListVersion) ||
 		!slices.Equal(v.Faults, old.Faults) || !slices.Equal(v.Outage.Instances, old.Outage.Instances)
 }
@@ -85,11 +85,11 @@ func (v *publisher) notify() {
 	}
 }
 
-// turned records that the loop is alive.
-func (v *publisher) turned(now time.Duration) {
+// iterated records that the loop is alive.
+func (v *publisher) iterated(now time.Duration) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.latest.LastTurn = now
+	v.latest.LastIteration = now
 }
 
 func (o *Owner) setView(why string, faults []string) {
@@ -100,7 +100,7 @@ func (o *Owner) setView(why string, faults []string) {
 		since = now
 	}
 	o.views.latest = View{
-		Owning: o.state == owning, Why: why, Since: since, LastTurn: now, Faults: faults, Outage: o.outage,
+		Owning: o.state == owning, Why: why, Since: since, LastIteration: now, Faults: faults, Outage: o.outage,
 		Owner: o.periods.latest.id, Term: o.periods.latest.term, Announced: o.state == owning && o.periods.upAt > 0,
 		Version: o.version, ListVersion: o.listVersion, FirstTerm: o.periods.firstTerm, GraceUntil: o.lapse.until,
 		Addresses: o.addresses, Unrecorded: o.standIn.unrecorded,

@@ -39,15 +39,15 @@ func (l *Links) Run(ctx context.Context) {
 	for {
 		select {
 		case <-ticks.C:
-			l.Look()
+			l.Refresh()
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// Look queries the kernel now. It returns nil if the query fails.
-func (l *Links) Look() []vip.Link {
+// Refresh queries the kernel now. It returns nil if the query fails.
+func (l *Links) Refresh() []vip.Link {
 	links, err := l.host.Links()
 	if nldump.Interrupted(err) {
 		return l.known() // many addresses are changing, as in a takeover
@@ -83,7 +83,7 @@ func (l *Links) Current() []vip.Link {
 	if links := l.known(); links != nil {
 		return links
 	}
-	return l.Look()
+	return l.Refresh()
 }
 
 // MaxMACs limits the hardware addresses that a node reports.

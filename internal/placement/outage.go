@@ -66,7 +66,7 @@ func join(a, b map[string][]string) map[string][]string {
 
 // without returns the addresses of a group, minus those of some instances. It returns the same
 // slice until something changes.
-func (p *Places) without(group string, now resolvedGroup, out []string) []vip.Address {
+func (p *Resolver) without(group string, now resolvedGroup, out []string) []vip.Address {
 	if len(out) == 0 {
 		return now.addrs
 	}

@@ -64,18 +64,18 @@ func (s *Sites) until() (at time.Duration) {
 }
 
 // forget forgets the addresses that are not among those placed.
-func (s *Sites) forget(places []Placement) {
+func (s *Sites) forget(placements []Placement) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.last) <= 2*len(places)+16 {
+	if len(s.last) <= 2*len(placements)+16 {
 		return
 	}
 	type address struct {
 		instance string
 		prefix   netip.Prefix
 	}
-	kept := make(map[address]bool, len(places))
-	for _, p := range places {
+	kept := make(map[address]bool, len(placements))
+	for _, p := range placements {
 		kept[address{p.Instance, p.Address.Prefix}] = true
 	}
 	for key := range s.last {

@@ -47,7 +47,7 @@ func vmacOf(in *config.Instance, v *config.VMAC) string {
 // onVirtual moves an address to the interface with its virtual MAC address. If that interface is
 // pending, the address waits, because some neighbours keep the first MAC address they learn. An
 // address that is already on the parent interface keeps serving there meanwhile.
-func (p *Places) onVirtual(at *Placement, made map[VirtualMAC]Made) {
+func (p *Resolver) onVirtual(at *Placement, made map[VirtualMAC]Made) {
 	if at.VMAC == "" || at.Link == "" || at.Err != nil && !errors.Is(at.Err, vip.ErrNoLink) {
 		return
 	}
@@ -65,11 +65,11 @@ func (p *Places) onVirtual(at *Placement, made map[VirtualMAC]Made) {
 }
 
 // onItself reports whether an address was last put directly on its resolved interface.
-func (p *Places) onItself(at Placement) bool {
+func (p *Resolver) onItself(at Placement) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, group := range p.resolved {
-		for _, was := range group.places {
+		for _, was := range group.placements {
 			if was.Instance == at.Instance && was.Given == at.Given && was.Address.Prefix.Addr() == at.Address.Prefix.Addr() {
 				return was.Link == at.Link && was.Err == nil
 			}
@@ -79,9 +79,9 @@ func (p *Places) onItself(at Placement) bool {
 }
 
 // virtualOf returns the virtual MAC interfaces that the placements need, with the names to try.
-func virtualOf(places []Placement, instances []state.Instance, c *config.Config) map[VirtualMAC][]string {
+func virtualOf(placements []Placement, instances []state.Instance, c *config.Config) map[VirtualMAC][]string {
 	want := make(map[VirtualMAC][]string)
-	for _, at := range places {
+	for _, at := range placements {
 		key := VirtualMAC{at.Carrier(), at.VMAC}
 		if at.VMAC == "" || key.Base == "" || want[key] != nil {
 			continue

@@ -48,14 +48,14 @@ func TestPlaceOnVirtualMAC(t *testing.T) {
 	with := read(t, strings.Replace(file, "%", "use_vmac\n", 1))
 	conf, virtual := read(t, strings.Replace(file, "%", "", 1)), &makes{}
 	log := slog.New(slog.NewTextHandler(io.Discard, nil))
-	places := func() *Places {
+	placements := func() *Resolver {
 		return New(Config{
 			Log: log, File: func() *config.Config { return conf }, Links: NewLinks(oneLink{}, log), Virtual: virtual,
 			VMACs: func() map[string]string { return nil }, Unguarded: func(string) string { return "" },
 		})
 	}
 	key := VirtualMAC{"eth0", "00:00:5e:00:01:33"}
-	p := places()
+	p := placements()
 	expect := func(step, link, base string) {
 		t.Helper()
 		addrs, _, faults, _ := p.Addresses("default", 0, &state.State{Instances: []state.Instance{InstanceOf(conf.Instances[0])}}, nil, nil)
@@ -79,7 +79,7 @@ func TestPlaceOnVirtualMAC(t *testing.T) {
 	if w := p.Warnings(); len(w) != 1 || !strings.Contains(w[0], "taken") {
 		t.Errorf("warnings: %q", w)
 	}
-	virtual.made, p = nil, places()
+	virtual.made, p = nil, placements()
 	expect("after a start", "eth0/00:00:5e:00:01:33", "eth0")
 	p.Drop("default")
 	if len(virtual.want) > 0 {

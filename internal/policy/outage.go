@@ -13,7 +13,7 @@ type Outage struct {
 
 // In adds the outage to what the node has up, or could put up, of the rest. So the group goes to
 // a node that can own all of it, and if there is none, to the one that can own most.
-func (o Outage) In(t Take) Take {
+func (o Outage) In(t Coverage) Coverage {
 	if o.Addresses == 0 {
 		return t
 	}
@@ -21,5 +21,5 @@ func (o Outage) In(t Take) Take {
 	if t.Missing > 0 {
 		reason = fmt.Sprintf("%s; %s", reason, t.Reason)
 	}
-	return Take{Wanted: o.Total, Missing: min(t.Missing+o.Addresses, o.Total), Reason: reason}
+	return Coverage{Wanted: o.Total, Missing: min(t.Missing+o.Addresses, o.Total), Reason: reason}
 }

@@ -46,8 +46,8 @@ type Node struct {
 	// Settling says why the node may not be reached by clients yet, such as a link that
 	// has just come up; it reads well after the node's name. Empty: no reason.
 	Settling string
-	// Take is how many of the group's addresses it has up, or could put up.
-	Take Take
+	// Coverage is how many of the group's addresses it has up, or could put up.
+	Coverage Coverage
 	// Degraded: some weighted check of it fails and lowers its priority. It does
 	// not prevent owning. For keepalived's nopreempt to the letter
 	// (nopreempt_strict) the caller leaves this false for the owner.
@@ -159,7 +159,7 @@ func ranked(nodes []Node, owner string) []Node {
 			}
 			return -1
 		}
-		if c := cmp.Or(cmp.Compare(a.Take.Missing, b.Take.Missing), cmp.Compare(b.Priority, a.Priority)); c != 0 {
+		if c := cmp.Or(cmp.Compare(a.Coverage.Missing, b.Coverage.Missing), cmp.Compare(b.Priority, a.Priority)); c != 0 {
 			return c
 		}
 		if (a.ID == owner) != (b.ID == owner) {

@@ -68,7 +68,7 @@ type Decision struct {
 //  3. A leader that has not all addresses up hands over at once to the best eligible
 //     node that, by what is known, can put up more. If all fail alike it stays. No
 //     node takes over that can put up fewer. Priorities, nopreempt and preempt_delay
-//     decide among those that can put up as many ([Takes] is the damping).
+//     decide among those that can put up as many ([Takeovers] is the damping).
 //  4. A node with a strictly higher effective priority takes over, at once or
 //     after it has been better for its preempt_delay. If the best one still
 //     waits, the next best that need not wait takes over, as in keepalived.
@@ -130,14 +130,14 @@ func Step(s State, now time.Duration, owner string, owning bool, nodes []Node) (
 	var d Decision
 	if why := self.barred(); why != "" {
 		s.better = nil
-		d = leave(ownWords(self, why), candidates)
+		d = leave(aboutLeader(self, why), candidates)
 		d.Release = !d.Transfer
 	} else if !self.Ready {
 		s.better = nil
 		d = notReady(self, now-s.since, owning, candidates, nodes)
-	} else if len(candidates) > 0 && candidates[0].Take.Missing < self.Take.Missing && (candidates[0].Settling == "" || !owning) {
+	} else if len(candidates) > 0 && candidates[0].Coverage.Missing < self.Coverage.Missing && (candidates[0].Settling == "" || !owning) {
 		s.better = nil
-		d = leave(self.name()+" "+self.Take.asOf(owning), candidates)
+		d = leave(self.name()+" "+self.Coverage.asOf(owning), candidates)
 	} else {
 		d = compare(&s, now, self, owning, candidates)
 	}
@@ -147,9 +147,9 @@ func Step(s State, now time.Duration, owner string, owning bool, nodes []Node) (
 	return s, d
 }
 
-// ownWords turns the reason of barred into the beginning of a sentence about the
+// aboutLeader turns the reason of barred into the beginning of a sentence about the
 // leader. It is read on other nodes too, so that it names the leader.
-func ownWords(self Node, why string) string {
+func aboutLeader(self Node, why string) string {
 	if strings.HasPrefix(why, "is ") {
 		return self.name() + " " + why
 	}
@@ -163,8 +163,8 @@ func leave(why string, candidates []Node) Decision {
 	}
 	best := candidates[0]
 	why = fmt.Sprintf("%s; the best eligible node is %s with priority %d", why, best.name(), best.Priority)
-	if best.Take.Missing > 0 {
-		why += ", which " + best.Take.can()
+	if best.Coverage.Missing > 0 {
+		why += ", which " + best.Coverage.can()
 	}
 	return Decision{
 		Transfer:  true,
@@ -204,9 +204,9 @@ func compare(s *State, now time.Duration, self Node, owning bool, candidates []N
 		if n.Priority <= self.Priority {
 			continue
 		}
-		if n.Take.Missing > self.Take.Missing {
+		if n.Coverage.Missing > self.Coverage.Missing {
 			if unable == "" {
-				unable = "; " + n.name() + " " + n.Take.can()
+				unable = "; " + n.name() + " " + n.Coverage.can()
 			}
 			continue
 		}
@@ -248,8 +248,8 @@ func compare(s *State, now time.Duration, self Node, owning bool, candidates []N
 	d.Reason = waiting
 	switch {
 	case waiting != "":
-	case self.Take.Missing > 0:
-		d.Reason = fmt.Sprintf("%s %s; no eligible node can add more", self.name(), self.Take.asOf(owning))
+	case self.Coverage.Missing > 0:
+		d.Reason = fmt.Sprintf("%s %s; no eligible node can add more", self.name(), self.Coverage.asOf(owning))
 	default:
 		d.Reason = fmt.Sprintf("no eligible node is better than %s with priority %d%s", self.name(), self.Priority, unable)
 	}

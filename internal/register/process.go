@@ -138,8 +138,8 @@ func (p *process) wait(grace time.Duration) script.Result {
 
 // describe says how a process ended, with the end of its standard error.
 func describe(r script.Result) string {
-	if said := strings.Join(strings.Fields(r.Output), " "); said != "" {
-		return r.Text + ": " + strings.TrimPrefix(said, "error: ")
+	if output := strings.Join(strings.Fields(r.Output), " "); output != "" {
+		return r.Text + ": " + strings.TrimPrefix(output, "error: ")
 	}
 	return r.Text
 }

@@ -101,7 +101,7 @@ const probesAtOnce = 100
 // error in a file cannot take another machine's address. It skips an address that has no interface
 // on this node, because other nodes may use it.
 func (srv *Server) probeNew(ctx context.Context, s *state.State, instances []state.Instance, force bool) error {
-	if srv.Places == nil || force {
+	if srv.Resolver == nil || force {
 		return nil
 	}
 	var tasks errgroup.Group
@@ -178,7 +178,7 @@ func (srv *Server) vipAdd(ctx context.Context, in api.VIPRequest) (api.Done, err
 	}
 	address := state.Address{Prefix: in.Prefix, Dev: in.Dev, Added: true}
 	var done api.Done
-	if srv.Places != nil {
+	if srv.Resolver != nil {
 		links := srv.Links.Current()
 		link, err := probe(ctx, srv.Host, links, address, in.Force)
 		if err != nil {

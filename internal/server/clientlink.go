@@ -26,7 +26,7 @@ const (
 // reports addresses without a suitable interface, and probes which machine replies for them.
 func (srv *Server) clientLinkProblems(ctx context.Context) (out []doctor.Problem) {
 	s := srv.Node.State()
-	placements := srv.Places.Place(s.Instances)
+	placements := srv.Resolver.ResolveWithVMACs(s.Instances)
 	instances := instancesByAddress(s)
 	ask := make(map[string]netip.Addr)
 	virtual := make(map[netip.Addr]string) // interfaces with a virtual MAC address

@@ -220,7 +220,7 @@ func NewConflictDetector(c ConflictConfig) *ConflictDetector {
 		port: func(link int, mac []byte) string { return vip.BridgePort(link, mac) },
 		links: func(fresh bool) []vip.Link {
 			if fresh {
-				return c.Links.Look()
+				return c.Links.Refresh()
 			}
 			return c.Links.Current()
 		},

@@ -202,7 +202,7 @@ func (srv *Server) doctorFacts(ctx context.Context) (doctor.Facts, error) {
 		f.FsyncError = doctor.Clean(fault)
 	}
 	addOwnProblems(&f, srv.StatusHere())
-	if err == nil && srv.Places != nil {
+	if err == nil && srv.Resolver != nil {
 		probed := slices.Concat(srv.guestProblems(), srv.localRouteProblems(), srv.drainProblems(ctx), srv.clientLinkProblems(ctx))
 		f.Problems = append(f.Problems, probed[:min(len(probed), maxProblems)]...)
 	}
@@ -223,7 +223,7 @@ func (srv *Server) doctorSubject(ctx context.Context) doctor.Subject {
 			out.Peers = append(out.Peers, a)
 		}
 	}
-	if srv.Places == nil {
+	if srv.Resolver == nil {
 		for _, in := range s.Instances {
 			for _, a := range in.Addresses {
 				out.VIPs = append(out.VIPs, doctor.VIP{Prefix: a.Prefix})
@@ -231,7 +231,7 @@ func (srv *Server) doctorSubject(ctx context.Context) doctor.Subject {
 		}
 		return out
 	}
-	for _, p := range srv.Places.Place(s.Instances) {
+	for _, p := range srv.Resolver.ResolveWithVMACs(s.Instances) {
 		out.VIPs = append(out.VIPs, doctor.VIP{Prefix: p.Address.Prefix, Link: p.Carrier(), VMAC: p.Base != ""})
 	}
 	return out

@@ -264,7 +264,7 @@ func (srv *Server) waitOwner(ctx context.Context, t GroupView, name string) erro
 
 // observe probes an address and records which machines reply.
 func (srv *Server) observe(ctx context.Context, in api.ObserveRequest) (api.Observation, error) {
-	if srv.Places == nil {
+	if srv.Resolver == nil {
 		return api.Observation{}, state.Refuse(state.CodeBadRequest, "", "this node is a witness and cannot watch a virtual address")
 	}
 	if in.For <= 0 || in.For > observeMax {
@@ -276,7 +276,7 @@ func (srv *Server) observe(ctx context.Context, in api.ObserveRequest) (api.Obse
 	default:
 		return api.Observation{}, state.Refuse(state.CodeNotReady, "try again in a moment", "this node is already running %d measurements, which is the limit", observeAtOnce)
 	}
-	for _, p := range srv.Places.Resolve(srv.Node.State().Instances) {
+	for _, p := range srv.Resolver.Resolve(srv.Node.State().Instances) {
 		if p.Address.Prefix.Addr() != in.Address {
 			continue
 		}

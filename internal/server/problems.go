@@ -26,7 +26,7 @@ func (srv *Server) judge(st *api.Status) {
 	if !st.Standalone {
 		s, file := srv.Node.Known(), srv.File.Config()
 		addEach(verdict.LogFault, srv.Node.LogFault(), srv.Node.Unkept())
-		addEach(verdict.Placement, srv.Places.Warnings()...)
+		addEach(verdict.Placement, srv.Resolver.Warnings()...)
 		if file.Raft.OwnershipPos == (config.Pos{}) { // otherwise the operator chose it
 			addEach(verdict.OppositeOwners, oppositeOwners(*st))
 		}

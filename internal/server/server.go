@@ -65,7 +65,7 @@ type Observers interface {
 }
 
 // A Config holds the dependencies of a Server. A daemon without a cluster has no Node and nothing
-// that depends on one. A witness has no Guard, Places, Links, Conflicts or Routers.
+// that depends on one. A witness has no Guard, Resolver, Links, Conflicts or Routers.
 type Config struct {
 	Node *cluster.Node
 	Data *store.DataDir
@@ -83,7 +83,7 @@ type Config struct {
 		AddressFaults() []api.Trouble
 	}
 	Quorum    *QuorumWatch
-	Places    *placement.Places
+	Resolver  *placement.Resolver
 	Links     *placement.Links
 	Conflicts *ConflictDetector
 	Checks    interface{ Report() check.Report }

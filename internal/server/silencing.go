@@ -117,7 +117,7 @@ func (srv *Server) ineligibleWith(s *state.State, c *config.Config) map[string]s
 // RefuseUnfit rejects, with state.CodeSilences, a file that would make this node ineligible when it
 // is the last eligible node.
 func (srv *Server) RefuseUnfit(c *config.Config, force bool) error {
-	if srv.Node == nil || srv.Places == nil || force {
+	if srv.Node == nil || srv.Resolver == nil || force {
 		return nil
 	}
 	s := srv.Node.State()

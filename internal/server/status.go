@@ -144,8 +144,8 @@ func (srv *Server) groupStatus(t GroupView, seen ownershipView, reports map[stri
 		ip            netip.Addr
 	}
 	placed := make(map[listed]placement.Placement)
-	if srv.Places != nil {
-		for _, p := range srv.Places.Place(s.Instances) {
+	if srv.Resolver != nil {
+		for _, p := range srv.Resolver.ResolveWithVMACs(s.Instances) {
 			placed[listed{p.Instance, p.Given, p.Address.Prefix.Addr()}] = p
 		}
 	}
@@ -255,9 +255,9 @@ func (srv *Server) nodeStatus(s *state.State, standing group.Standing, groups []
 		}
 		v.Answers = !v.Alive && answers[n.ID]
 		for _, in := range h.All() {
-			if in.Take != nil {
-				v.Missing += in.Take.Missing
-				v.MissingWhy = cmp.Or(v.MissingWhy, doctor.Clean(in.Take.String()))
+			if in.Coverage != nil {
+				v.Missing += in.Coverage.Missing
+				v.MissingWhy = cmp.Or(v.MissingWhy, doctor.Clean(in.Coverage.String()))
 			}
 			for _, f := range in.Foreign {
 				v.Foreign = append(v.Foreign, api.ForeignCopy{Prefix: f.Prefix, Link: f.Link, Silent: f.Silent, Serves: f.Serves, Why: doctor.Clean(f.Why)})

@@ -438,8 +438,8 @@ func (h *Hybrid) Faults() map[string][]string {
 // Run runs the virtual routers until ctx ends. It returns their errors.
 func (h *Hybrid) Run(ctx context.Context) error { return h.tasks.run(ctx) }
 
-// Told returns this node's VRRP state by instance, for its report to the other members.
-func (h *Hybrid) Told() map[string]Member {
+// Report returns this node's VRRP state by instance, for its report to the other members.
+func (h *Hybrid) Report() map[string]Member {
 	out := make(map[string]Member)
 	h.each(func(p *virtualRouter) {
 		if p.speaker == nil {

@@ -377,7 +377,7 @@ func TestHybridFaults(t *testing.T) {
 	var none *Hybrid // a witness
 	none.Follow(r.state, false)
 	none.Decide(true, false, nil)
-	if len(none.Faults()) != 0 || len(none.Told()) != 0 {
+	if len(none.Faults()) != 0 || len(none.Report()) != 0 {
 		t.Error("a witness has no VRRP half")
 	}
 }

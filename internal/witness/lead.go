@@ -88,9 +88,9 @@ func (l *lead) look(ctx context.Context, standing group.Standing) time.Duration 
 func (l *lead) say(why string) {
 	l.view.Lock()
 	defer l.view.Unlock()
-	l.view.LastTurn = boottime.Now()
+	l.view.LastIteration = boottime.Now()
 	if l.view.Why != why {
-		l.view.Why, l.view.Since = why, l.view.LastTurn
+		l.view.Why, l.view.Since = why, l.view.LastIteration
 	}
 }
 

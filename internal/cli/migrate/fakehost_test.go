@@ -82,7 +82,7 @@ func (h *fakeHost) migration(o Options) *Migration {
 	h.steps = nil
 	h.out.Reset()
 	h.talk.Reset()
-	return &Migration{Options: o, Host: h, Out: &h.out, Talk: &h.talk, Call: h.call, Systemctl: h.systemctl, Enrol: h.enrol}
+	return &Migration{Options: o, Host: h, Out: &h.out, Progress: &h.talk, Call: h.call, Systemctl: h.systemctl, Enrol: h.enrol}
 }
 
 func (h *fakeHost) run(o Options) error  { return h.migration(o).Run(h.t.Context()) }

@@ -34,8 +34,8 @@ type Options struct {
 type Migration struct {
 	Options
 	Host Host
-	// Out gets results, and Talk progress and warnings.
-	Out, Talk io.Writer
+	// Out gets results, and Progress steps and warnings.
+	Out, Progress io.Writer
 	// Call asks this machine's daemon.
 	Call      func(ctx context.Context, path string, in, out any) error
 	Systemctl func(ctx context.Context, args ...string) (string, error)

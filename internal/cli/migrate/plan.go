@@ -48,7 +48,7 @@ func (m *Migration) survey(ctx context.Context) error {
 		}
 		// raftvip's file may be a copy of keepalived's, which would define each instance twice.
 		if m.withOwn = len(own.Instances) == 0; !m.withOwn {
-			fmt.Fprintf(m.Talk, "warning: %s has instances of its own, and will not be read any more\n", path)
+			fmt.Fprintf(m.Progress, "warning: %s has instances of its own, and will not be read any more\n", path)
 		}
 	}
 	if err := m.load(m.conf()); err != nil {
@@ -148,7 +148,7 @@ func (m *Migration) printPlan() {
 	}
 	for _, w := range m.file.Warnings {
 		if s.Checker == nil || !slices.Contains(m.file.VirtualServers, w.Pos) {
-			fmt.Fprintln(m.Talk, w)
+			fmt.Fprintln(m.Progress, w)
 		}
 	}
 	if n := len(m.file.Instances); n > 1 && m.file.Raft.OwnershipPos.Line == 0 {

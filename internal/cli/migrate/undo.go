@@ -28,7 +28,7 @@ func (m *Migration) Undo(ctx context.Context) error {
 	}
 	fmt.Fprintf(m.Out, "raftvip will hand over, stop and be disabled. %s will run %s again.\n", m.old.Unit, m.old.File)
 	if m.file != nil && slices.ContainsFunc(m.file.Instances, func(in *config.Instance) bool { return in.VMAC != nil }) {
-		fmt.Fprintln(m.Talk, "warning: addresses with use_vmac are silent for a few seconds when VRRP is turned on again")
+		fmt.Fprintln(m.Progress, "warning: addresses with use_vmac are silent for a few seconds when VRRP is turned on again")
 	}
 	if m.DryRun {
 		fmt.Fprintln(m.Out, "dry run; nothing was changed")
@@ -122,7 +122,7 @@ func (m *Migration) handBack(ctx context.Context, st api.Status) error {
 			return nil
 		}
 	}
-	fmt.Fprintln(m.Talk, "warning: no keepalived preempts this node, so the addresses move by a VRRP failover")
+	fmt.Fprintln(m.Progress, "warning: no keepalived preempts this node, so the addresses move by a VRRP failover")
 	return nil
 }
 

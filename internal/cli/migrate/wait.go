@@ -13,11 +13,13 @@ import (
 
 const (
 	poll = 100 * time.Millisecond
-	// tellEvery is how often a wait prints its reason.
-	tellEvery = 5 * time.Second
+	// reportEvery is how often a wait prints its reason.
+	reportEvery = 5 * time.Second
 )
 
-func (m *Migration) step(format string, args ...any) { fmt.Fprintf(m.Talk, format+" ...\n", args...) }
+func (m *Migration) step(format string, args ...any) {
+	fmt.Fprintf(m.Progress, format+" ...\n", args...)
+}
 
 // patience is how long a step may take with the timers of the file.
 func (m *Migration) patience() time.Duration {
@@ -35,13 +37,13 @@ func (m *Migration) await(ctx context.Context, what string, try func() error) er
 	m.step("waiting until %s", what)
 	ctx, cancel := context.WithTimeout(ctx, m.patience())
 	defer cancel()
-	for told := time.Now(); ; {
+	for reported := time.Now(); ; {
 		err := try()
 		if err == nil {
 			return nil
 		}
-		if time.Since(told) > tellEvery {
-			told = time.Now()
+		if time.Since(reported) > reportEvery {
+			reported = time.Now()
 			m.step("still waiting: %s", err)
 		}
 		if wait.Sleep(ctx, poll) != nil {

@@ -95,10 +95,10 @@ func (s *Set) Seen() map[string]health.Seen {
 func (a *advice) here() map[string]health.Seen { return health.In(a.id, a.Seen()) }
 
 // Publish implements owner.Advice.
-func (a *advice) Publish(t owner.Told) {
+func (a *advice) Publish(t owner.Report) {
 	of := health.GroupReport{
 		Check: a.report(), Faults: t.Faults, Out: t.Out, Owning: t.Owning, OwningTerm: t.Term,
-		Take: t.Take, Foreign: foreignCopies(t.Foreign), NotRemoved: t.NotRemoved,
+		Coverage: t.Coverage, Foreign: foreignCopies(t.Foreign), NotRemoved: t.NotRemoved,
 	}
 	// The default group's owner publishes the rest in each iteration of its loop.
 	if a.id != state.DefaultGroup && a.own.has(a.id, of) {

@@ -38,9 +38,9 @@ func (s *Set) Fitness() pair.Fitness {
 			n.Self = true // the peer is judged by its last report, however old
 			switch eligible, _ := policy.Eligible(n); {
 			case eligible && self:
-				own += max(wanted-n.Take.Missing, min(wanted, 1))
+				own += max(wanted-n.Coverage.Missing, min(wanted, 1))
 			case eligible:
-				peer += wanted - n.Take.Missing
+				peer += wanted - n.Coverage.Missing
 			}
 		}
 	}

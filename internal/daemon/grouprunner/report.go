@@ -12,7 +12,7 @@ import (
 )
 
 // placed says whether this node can own a group, going by its interfaces, its checks and VRRP.
-func (s *Set) placed(t *Runner, list *state.State) (p owner.Placed) {
+func (s *Set) placed(t *Runner, list *state.State) (p owner.Resolved) {
 	routers, checks := t.hybrid.Faults(), make(map[string][]string)
 	for _, in := range t.Report().Instances {
 		if len(in.Faults) > 0 {
@@ -26,7 +26,7 @@ func (s *Set) placed(t *Runner, list *state.State) (p owner.Placed) {
 			routers[in.Name] = append(routers[in.Name], texts...)
 		}
 	}
-	p.Addresses, p.Schedule, p.Faults, p.Outage = s.Places.Addresses(t.ID, t.gate.Group(), list, routers, checks)
+	p.Addresses, p.Schedule, p.Faults, p.Outage = s.Resolver.Addresses(t.ID, t.gate.Group(), list, routers, checks)
 	if fault := s.file.Fault(); fault != "" {
 		p.Faults = append(p.Faults, fault)
 	}

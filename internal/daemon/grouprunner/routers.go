@@ -43,7 +43,7 @@ func (s *Set) routers() map[string][]vrrp.Member {
 func (s *Set) RoutersHere() map[string]health.VirtualRouter {
 	out := make(map[string]health.VirtualRouter)
 	for _, t := range s.All() {
-		for name, m := range t.hybrid.Told() {
+		for name, m := range t.hybrid.Report() {
 			out[name] = health.VirtualRouter{Source: m.Source, Master: m.Master}
 		}
 	}

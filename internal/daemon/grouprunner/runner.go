@@ -134,10 +134,10 @@ func (s *Set) open(t *Runner) {
 		patience = 0
 	}
 	c := owner.Config{
-		Patience: patience, Turns: s.turns, Rush: &s.Rush,
+		Patience: patience, Slots: s.slots, Rush: &s.Rush,
 		Name: name, Group: g, Members: t.members, Gate: t.gates, Sink: t.sink, Keeper: t.Kept, Advice: t.advice,
 		Log: log, Now: boottime.Now,
-		Addresses: func(list *state.State) owner.Placed { return s.placed(t, list) },
+		Addresses: func(list *state.State) owner.Resolved { return s.placed(t, list) },
 		Record:    func(m state.Move) { s.write(t, state.Command{Move: &m}) },
 		Loss:      s.Loss,
 		Beat:      func() { s.Watchdog.Beat(t.ID) },
@@ -264,7 +264,7 @@ func (s *Set) close(ctx context.Context, t *Runner) {
 	t.stop()
 	_ = t.ended.Wait() // nil
 	t.stopRecording()
-	s.Places.Drop(t.ID)
+	s.Resolver.Drop(t.ID)
 	s.own.drop(t.ID)
 	s.Claims(t.ID).Follow(nil)
 	if t.hybrid != nil {

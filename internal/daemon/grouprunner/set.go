@@ -40,9 +40,9 @@ type Watchdog interface {
 
 // Parts are the parts of the daemon that the runners need.
 type Parts struct {
-	Node   *cluster.Node
-	Checks *check.Checks
-	Places *placement.Places // nil on a witness
+	Node     *cluster.Node
+	Checks   *check.Checks
+	Resolver *placement.Resolver // nil on a witness
 	// Claims returns the listener for address conflicts in a group.
 	Claims func(group string) owner.Listener
 	// Describe adds the fields that belong to no group to this node's health report.
@@ -66,7 +66,7 @@ type Set struct {
 	log     *slog.Logger
 	kernel  *dataplane.Kernel
 	file    File
-	turns   owner.Turns // of hand-overs
+	slots   owner.Slots // of hand-overs
 	decoder health.Reader
 	own     ownReport
 	reports groupReports
@@ -91,7 +91,7 @@ type Set struct {
 // New returns an empty set. It can receive leases (Sink) at once; everything else starts with Open
 // and Run.
 func New(k *dataplane.Kernel, file File, log *slog.Logger) *Set {
-	return &Set{log: log, kernel: k, file: file, turns: owner.NewTurns(handOvers), all: make(map[string]*Runner)}
+	return &Set{log: log, kernel: k, file: file, slots: owner.NewSlots(handOvers), all: make(map[string]*Runner)}
 }
 
 // Open gives the set the parts that it needs to own addresses, and completes the default group's
@@ -134,7 +134,7 @@ func (s *Set) All() []*Runner {
 }
 
 // HasTurned reports whether the default group's loop has run once.
-func (s *Set) HasTurned() bool { return s.get(state.DefaultGroup).Owner.View().LastTurn != 0 }
+func (s *Set) HasTurned() bool { return s.get(state.DefaultGroup).Owner.View().LastIteration != 0 }
 
 // Took is when this node last began to own in a group, as boottime.Now.
 func (s *Set) Took() (at time.Duration) {

@@ -54,7 +54,7 @@ func (o *Observers) scrapedInstances(api.Status) (all []metrics.Instance) {
 
 func (o *Observers) alive() error {
 	for _, t := range o.Runners.All() {
-		if since := boottime.Now() - t.Owner.View().LastTurn; since > hung {
+		if since := boottime.Now() - t.Owner.View().LastIteration; since > hung {
 			return fmt.Errorf("the ownership loop of group %s has not run for %s", o.Node.GroupName(t.ID), since.Round(time.Second))
 		}
 	}

@@ -33,7 +33,7 @@ func (o *Observers) present(s view) []hook.Present {
 		}
 		v, speaks := s.Routers[in.Name]
 		if speaks {
-			p.Lower, p.Ownership.Turn = v.Claims, v.Losses
+			p.Lower, p.Ownership.Period = v.Claims, v.Losses
 		}
 		if !in.Shared() {
 			p.State, p.Reason = plainState(v, checks)
@@ -100,7 +100,7 @@ func (c view) present(in *config.Instance, p *hook.Present, v api.VirtualRouter,
 	view, checks := g.Owner, g.Checks
 	p.OwnedBy, p.Ownership.Term, p.Reason = s.GroupName(g.ID), view.Term, view.Why
 	facts := hook.Facts{
-		Owns: view.Holds(c.At) && !shared.awaited && !slices.Contains(view.Outage.Instances, in.Name), Announced: view.Announced, Ready: checks.Ready && view.LastTurn > 0,
+		Owns: view.Holds(c.At) && !shared.awaited && !slices.Contains(view.Outage.Instances, in.Name), Announced: view.Announced, Ready: checks.Ready && view.LastIteration > 0,
 		Faults: slices.DeleteFunc(slices.Clone(view.FaultsOf(in.Name, checks.Faults)), func(f string) bool { return f == owner.Leaving }),
 	}
 	if speaks {
@@ -137,6 +137,6 @@ func arriving(addresses []netip.Prefix, kept []vip.AddressStatus, told bool, now
 		return !told && len(addresses) > 0
 	}
 	return slices.ContainsFunc(kept, func(k vip.AddressStatus) bool {
-		return k.Announced == 0 && now-k.Since < owner.SlowTakePatience && owner.Coming(k)
+		return k.Announced == 0 && now-k.Since < owner.SlowAddressTimeout && owner.Coming(k)
 	})
 }

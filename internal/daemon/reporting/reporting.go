@@ -82,7 +82,7 @@ func New(c Config) *Observers {
 		Path: filepath.Join(c.DataDir, hooksFile),
 	})
 	if !c.Witness {
-		o.Routes = route.NewKeeper(route.Config{Kernel: c.Kernel, Wanted: o.items, Log: c.Log, Looked: o.Hooks.Look, Told: func(all []route.Problem) {
+		o.Routes = route.NewKeeper(route.Config{Kernel: c.Kernel, Wanted: o.items, Log: c.Log, Looked: o.Hooks.Wake, Told: func(all []route.Problem) {
 			c.Checks.Miss(missing(c.File(), all))
 		}})
 		c.Snapshots.Subscribe(routesSubscriber{o.Routes})

@@ -66,7 +66,7 @@ func TestLapseChangesNothingForHooksAndRoutes(t *testing.T) {
 		"resumed in a later term": {owner.View{Term: 8, Owning: true, Announced: true}, hook.Master},
 		"after the grace period":  {owner.View{Term: 7, GraceUntil: boottime.Now()}, hook.Backup},
 	} {
-		tt.view.FirstTerm, tt.view.LastTurn = 7, 1
+		tt.view.FirstTerm, tt.view.LastIteration = 7, 1
 		c := view{snapshot.Node{Cluster: state.New(), At: boottime.Now()}, map[string]sharedInstance{"V": {group: &groupView{Group: snapshot.Group{Owner: tt.view, Checks: check.Report{Ready: true}}}}}}
 		var p hook.Present
 		c.present(&config.Instance{Name: "V"}, &p, api.VirtualRouter{}, false)

@@ -128,9 +128,9 @@ func (f *File) Fault() string {
 	return fmt.Sprintf("its configuration file %s has errors, and it has no earlier one", f.path)
 }
 
-// Mended rereads a file that had errors at start-up, and applies it if the errors are fixed and fit
+// ApplyIfFixed rereads a file that had errors at start-up, and applies it if the errors are fixed and fit
 // accepts it. It reports whether the file was applied.
-func (f *File) Mended(fit func(*config.Config) bool) bool {
+func (f *File) ApplyIfFixed(fit func(*config.Config) bool) bool {
 	f.mu.Lock()
 	waits := f.fallback != ""
 	f.mu.Unlock()
@@ -141,7 +141,7 @@ func (f *File) Mended(fit func(*config.Config) bool) bool {
 	if err != nil || !fit(r.Config) {
 		return false
 	}
-	f.Take(r)
+	f.Apply(r)
 	return true
 }
 
@@ -172,7 +172,7 @@ type Reading struct {
 // Warnings returns the warnings about the file.
 func (r Reading) Warnings() []string { return texts(r.Config.Warnings) }
 
-// Read reads the file again, for Take or Propose. Items that the machine lacks may appear later, so
+// Read reads the file again, for Apply or Propose. Items that the machine lacks may appear later, so
 // they are listed in Config.Absent and are not errors.
 func (f *File) Read() (r Reading, err error) {
 	s := f.settings
@@ -197,8 +197,8 @@ func (f *File) Config() *config.Config {
 	return f.config
 }
 
-// Take applies a configuration that Read returned.
-func (f *File) Take(r Reading) {
+// Apply applies a configuration that Read returned.
+func (f *File) Apply(r Reading) {
 	f.mu.Lock()
 	f.takeLocked(r)
 	f.mu.Unlock()

@@ -127,11 +127,11 @@ func TestStartWithErrors(t *testing.T) {
 		t.Errorf("told: %q", got)
 	}
 	any := func(*config.Config) bool { return true }
-	if f.Mended(any) {
+	if f.ApplyIfFixed(any) {
 		t.Error("taken with its errors")
 	}
 	write(t, path, "vrrp_instance C {\nvirtual_router_id 3\n}\n")
-	if !f.Mended(any) || f.Refused() != "" || f.Config().Instances[0].Name != "C" {
+	if !f.ApplyIfFixed(any) || f.Refused() != "" || f.Config().Instances[0].Name != "C" {
 		t.Errorf("mended, and not in force: %q", f.Refused())
 	}
 

@@ -32,7 +32,7 @@ func (f *File) Propose(ctx context.Context, by Configurer, r Reading, force bool
 	case waits && err != nil:
 		return nil, err
 	case waits:
-		f.Take(r) // the change will reach this node shortly
+		f.Apply(r) // the change will reach this node shortly
 	default:
 		f.keep(r.of)
 		if err != nil { // only the answer is lost

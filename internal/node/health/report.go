@@ -26,16 +26,16 @@ type GroupReport struct {
 	Check check.Report `json:"check"`
 	// Faults lists faults that do not come from checks, such as an address without an interface.
 	Faults []string `json:"faults,omitempty"`
-	// Out lists the instances that a fault excludes while the node may own the rest. Take then
+	// Out lists the instances that a fault excludes while the node may own the rest. Coverage then
 	// counts their addresses as missing, and check faults do not make the node ineligible.
 	Out    []string `json:"out,omitempty"`
 	Owning bool     `json:"owning"`
 	// OwningTerm is the term in which it owns.
 	OwningTerm uint64 `json:"owning_term,omitempty"`
-	// Take counts the addresses that the node has installed or could install; nil if nothing is
+	// Coverage counts the addresses that the node has installed or could install; nil if nothing is
 	// wrong. Foreign lists copies of the addresses that other software configured on the node.
-	Take    *policy.Take  `json:"take,omitempty"`
-	Foreign []ForeignCopy `json:"foreign,omitempty"`
+	Coverage *policy.Coverage `json:"take,omitempty"`
+	Foreign  []ForeignCopy    `json:"foreign,omitempty"`
 	// NotRemoved is how many addresses the node cannot take off its kernel.
 	NotRemoved int `json:"not_removed,omitempty"`
 }
@@ -211,8 +211,8 @@ func Candidates(s *state.State, group, self string, reports map[string]Seen, vot
 			ReportAge: h.Age, Tie: tieOf(group, id),
 		}
 		p.Settling = doctor.Clean(h.Settling)
-		if h.Take != nil {
-			p.Take = *h.Take
+		if h.Coverage != nil {
+			p.Coverage = *h.Coverage
 		}
 		if !h.Known {
 			p.ReportAge = time.Hour // never
@@ -308,9 +308,9 @@ func (h NodeReport) AddressFaults(node string) []api.Trouble {
 }
 
 func (h GroupReport) addressFaults(node string) (out []api.Trouble) {
-	if h.Owning && h.Take != nil && h.Take.Missing > 0 {
+	if h.Owning && h.Coverage != nil && h.Coverage.Missing > 0 {
 		out = append(out, api.Trouble{Node: node, Kind: api.TroubleDown,
-			Why: fmt.Sprintf("%d of %d addresses do not answer: %s", h.Take.Missing, h.Take.Wanted, doctor.Clean(h.Take.Reason))})
+			Why: fmt.Sprintf("%d of %d addresses do not answer: %s", h.Coverage.Missing, h.Coverage.Wanted, doctor.Clean(h.Coverage.Reason))})
 	}
 	for _, f := range h.Foreign {
 		if !f.Silent && !f.Serves {

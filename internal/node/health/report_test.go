@@ -11,7 +11,7 @@ import (
 
 func TestAddressFaultsOfAReport(t *testing.T) {
 	ip := netip.MustParsePrefix("10.0.0.1/24")
-	missing := &policy.Take{Wanted: 2, Missing: 1, Reason: "fd00::1: permission denied"}
+	missing := &policy.Coverage{Wanted: 2, Missing: 1, Reason: "fd00::1: permission denied"}
 	for _, tt := range []struct {
 		name string
 		h    NodeReport
@@ -19,8 +19,8 @@ func TestAddressFaultsOfAReport(t *testing.T) {
 		says string
 	}{
 		{"well", NodeReport{GroupReport: GroupReport{Owning: true}}, "", ""},
-		{"an owner with one of two", NodeReport{GroupReport: GroupReport{Owning: true, Take: missing}}, api.TroubleDown, "1 of 2 addresses do not answer: fd00::1: permission denied"},
-		{"a standby that could put up one of two", NodeReport{GroupReport: GroupReport{Take: missing}}, "", ""},
+		{"an owner with one of two", NodeReport{GroupReport: GroupReport{Owning: true, Coverage: missing}}, api.TroubleDown, "1 of 2 addresses do not answer: fd00::1: permission denied"},
+		{"a standby that could put up one of two", NodeReport{GroupReport: GroupReport{Coverage: missing}}, "", ""},
 		{"someone else's copy answers", NodeReport{GroupReport: GroupReport{Foreign: []ForeignCopy{{Prefix: ip, Why: "remove it: ip address del"}}}}, api.TroubleStray, "ip address del"},
 		{"someone else's copy is silent", NodeReport{GroupReport: GroupReport{Foreign: []ForeignCopy{{Prefix: ip, Silent: true}}}}, "", ""},
 		{"someone else's copy serves", NodeReport{GroupReport: GroupReport{Owning: true, Foreign: []ForeignCopy{{Prefix: ip, Silent: true, Serves: true}}}}, "", ""},

@@ -39,14 +39,14 @@ type pool struct {
 
 type conn struct {
 	*http.ClientConn
-	host  string
-	rtt   time.Duration // of the last exchange
-	heard time.Time
+	host      string
+	rtt       time.Duration // of the last exchange
+	lastReply time.Time
 }
 
 // read sends a request that may be repeated.
 func (p *pool) read(r *http.Request) (response, error) {
-	c := p.take(r.URL, time.Time{})
+	c := p.acquire(r.URL, time.Time{})
 	if c == nil {
 		return p.send(nil, r)
 	}
@@ -57,12 +57,12 @@ func (p *pool) read(r *http.Request) (response, error) {
 
 // write sends a request once: a repetition could find the object that the first attempt created.
 func (p *pool) write(r *http.Request) (response, error) {
-	return p.send(p.take(r.URL, time.Now().Add(-proven)), r)
+	return p.send(p.acquire(r.URL, time.Now().Add(-proven)), r)
 }
 
 // warm opens a connection unless one is idle.
 func (p *pool) warm(ctx context.Context, to *url.URL) (err error) {
-	c := p.take(to, time.Time{})
+	c := p.acquire(to, time.Time{})
 	if c == nil {
 		if c, err = p.dial(ctx, to); err != nil {
 			return err
@@ -90,7 +90,7 @@ func (p *pool) send(c *conn, r *http.Request) (_ response, err error) {
 		c.Close()
 		return response{}, fmt.Errorf("request to %s: %w", r.URL.Host, err)
 	}
-	c.rtt, c.heard = time.Since(began), time.Now()
+	c.rtt, c.lastReply = time.Since(began), time.Now()
 	if a.Close {
 		c.Close()
 	} else {
@@ -99,12 +99,12 @@ func (p *pool) send(c *conn, r *http.Request) (_ response, err error) {
 	return response{a.StatusCode, a.Header, body}, nil
 }
 
-// take returns an idle connection that has answered after since, or nil.
-func (p *pool) take(to *url.URL, since time.Time) *conn {
+// acquire returns an idle connection that has answered after since, or nil.
+func (p *pool) acquire(to *url.URL, since time.Time) *conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, c := range slices.Backward(p.idle) {
-		if c.host == to.Host && c.Err() == nil && c.heard.After(since) {
+		if c.host == to.Host && c.Err() == nil && c.lastReply.After(since) {
 			p.idle = slices.Delete(p.idle, i, i+1)
 			return c
 		}

@@ -95,14 +95,14 @@ type Watchdog struct {
 	every time.Duration // 0: nobody watches
 	feed  func() error  // never blocks
 
-	mu     sync.Mutex
-	last   time.Time
-	turned map[string]bool // by group: since last
+	mu       sync.Mutex
+	last     time.Time
+	iterated map[string]bool // by group: since last
 }
 
 // NewWatchdog returns the daemon's Watchdog.
 func NewWatchdog() *Watchdog {
-	w := &Watchdog{feed: func() error { return send(sd.SdNotifyWatchdog, unix.MSG_DONTWAIT) }, turned: make(map[string]bool)}
+	w := &Watchdog{feed: func() error { return send(sd.SdNotifyWatchdog, unix.MSG_DONTWAIT) }, iterated: make(map[string]bool)}
 	if interval, err := sd.SdWatchdogEnabled(false); err == nil && interval > 0 {
 		w.every = interval / 3
 	}
@@ -116,7 +116,7 @@ func (w *Watchdog) Beat(group string) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.turned[group] = true
+	w.iterated[group] = true
 	w.feedLocked()
 }
 
@@ -124,7 +124,7 @@ func (w *Watchdog) Beat(group string) {
 func (w *Watchdog) Forget(group string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	delete(w.turned, group)
+	delete(w.iterated, group)
 }
 
 func (w *Watchdog) feedLocked() {
@@ -132,8 +132,8 @@ func (w *Watchdog) feedLocked() {
 	if now.Sub(w.last) < w.every {
 		return
 	}
-	for _, turned := range w.turned {
-		if !turned {
+	for _, iterated := range w.iterated {
+		if !iterated {
 			return
 		}
 	}
@@ -141,7 +141,7 @@ func (w *Watchdog) feedLocked() {
 		return // the next Beat tries again
 	}
 	w.last = now
-	for group := range w.turned {
-		w.turned[group] = false
+	for group := range w.iterated {
+		w.iterated[group] = false
 	}
 }

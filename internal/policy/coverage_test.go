@@ -6,7 +6,7 @@ import (
 )
 
 func missing(n int) func(*Node) {
-	return func(x *Node) { x.Take = Take{Wanted: 4, Missing: n, Reason: "fd00::1: permission denied"} }
+	return func(x *Node) { x.Coverage = Coverage{Wanted: 4, Missing: n, Reason: "fd00::1: permission denied"} }
 }
 
 // TestStepByTakes: who cannot put all addresses up hands over to who can.
@@ -50,27 +50,27 @@ func TestStepByTakes(t *testing.T) {
 
 // TestTakes is a story of one node: at each step what it sees and what it tells.
 func TestTakes(t *testing.T) {
-	bad := func(n int) Take { return Take{Wanted: 4, Missing: n, Reason: "x"} }
-	all := Take{Wanted: 4}
+	bad := func(n int) Coverage { return Coverage{Wanted: 4, Missing: n, Reason: "x"} }
+	all := Coverage{Wanted: 4}
 	min := time.Minute
 	type step struct {
 		at     time.Duration
 		owning bool
 		cause  string
-		seen   Take
+		seen   Coverage
 		want   int // missing
 	}
 	for name, steps := range map[string][]step{
 		"a failed take is remembered, and longer each time": {
 			{1 * sec, true, "c", bad(1), 1},
 			{2 * sec, false, "c", all, 1},
-			{2*sec + MinTakePause - 1, false, "c", all, 1},
-			{2*sec + MinTakePause, false, "c", all, 0},
+			{2*sec + MinRetryPause - 1, false, "c", all, 1},
+			{2*sec + MinRetryPause, false, "c", all, 0},
 			{10 * min, true, "c", all, 0}, // until it is known
 			{10*min + sec, true, "c", bad(1), 1},
 			{10*min + 2*sec, false, "c", all, 1},
-			{10*min + 2*sec + 2*MinTakePause - 1, false, "c", all, 1},
-			{10*min + 2*sec + 2*MinTakePause, false, "c", all, 0},
+			{10*min + 2*sec + 2*MinRetryPause - 1, false, "c", all, 1},
+			{10*min + 2*sec + 2*MinRetryPause, false, "c", all, 0},
 		},
 		"it is forgotten when the cause has changed": {
 			{1 * sec, true, "c", bad(1), 1},
@@ -87,10 +87,10 @@ func TestTakes(t *testing.T) {
 			{1 * sec, true, "c", bad(1), 1},
 			{2 * sec, false, "c", all, 1},
 			{10 * min, true, "c", all, 0},
-			{10*min + MinTakePause, true, "c", all, 0},
+			{10*min + MinRetryPause, true, "c", all, 0},
 			{20 * min, true, "c", bad(1), 1},
 			{20*min + sec, false, "c", all, 1},
-			{20*min + sec + MinTakePause, false, "c", all, 0},
+			{20*min + sec + MinRetryPause, false, "c", all, 0},
 		},
 		"what is foreseen counts without a take": {
 			{1 * sec, false, "c", bad(2), 2},
@@ -103,22 +103,22 @@ func TestTakes(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var s Takes
+			var s Takeovers
 			for _, st := range steps {
-				var got Take
-				if s, got = s.Look(st.at, st.owning, st.cause, st.seen); got.Missing != st.want {
+				var got Coverage
+				if s, got = s.Update(st.at, st.owning, st.cause, st.seen); got.Missing != st.want {
 					t.Errorf("at %v: %+v, want %d missing", st.at, got, st.want)
 				}
 			}
 		})
 	}
 	// The pause has a limit.
-	var s Takes
+	var s Takeovers
 	now := sec
 	for range 10 {
-		s, _ = s.Look(now, true, "c", bad(1))
-		s, _ = s.Look(now+sec, false, "c", all)
-		if got := s.until - now - sec; got > MaxTakePause {
+		s, _ = s.Update(now, true, "c", bad(1))
+		s, _ = s.Update(now+sec, false, "c", all)
+		if got := s.until - now - sec; got > MaxRetryPause {
 			t.Errorf("pause %v", got)
 		}
 		now = s.until + sec
@@ -128,20 +128,20 @@ func TestTakes(t *testing.T) {
 // TestNoPingPongByTakes: three nodes that fail alike, each with its memory. The
 // group is tried on each and then stays.
 func TestNoPingPongByTakes(t *testing.T) {
-	takes := map[string]Takes{}
-	told := map[string]Take{}
+	takes := map[string]Takeovers{}
+	told := map[string]Coverage{}
 	ids := []string{"a", "b", "c"}
 	owner, since, moves := "a", sec, 0
 	var s State
 	for now := sec; now < time.Minute; now += 100 * ms {
 		var nodes []Node
 		for _, id := range ids {
-			seen := Take{Wanted: 4}
+			seen := Coverage{Wanted: 4}
 			if id == owner && now-since > 500*ms {
 				seen.Missing, seen.Reason = 1, "x"
 			}
-			takes[id], told[id] = takes[id].Look(now, id == owner, "c", seen)
-			nodes = append(nodes, node(id, 100, aged(0), func(n *Node) { n.Take = told[id] }))
+			takes[id], told[id] = takes[id].Update(now, id == owner, "c", seen)
+			nodes = append(nodes, node(id, 100, aged(0), func(n *Node) { n.Coverage = told[id] }))
 		}
 		var d Decision
 		if s, d = Step(s, now, owner, true, nodes); d.Transfer {
@@ -157,14 +157,14 @@ func TestOutageInTake(t *testing.T) {
 	out := Outage{Instances: []string{"B"}, Addresses: 2, Total: 5, Reason: "instance B: eth1 is down"}
 	for _, tt := range []struct {
 		out  Outage
-		take Take
+		take Coverage
 		want string
 	}{
-		{Outage{}, Take{Wanted: 5}, ""},
-		{Outage{}, Take{Wanted: 5, Missing: 1, Reason: "x"}, "can add 4 of 5 addresses (x)"},
-		{out, Take{Wanted: 3}, "can add 3 of 5 addresses (instance B: eth1 is down)"},
-		{out, Take{Wanted: 5}, "can add 3 of 5 addresses (instance B: eth1 is down)"}, // an owner that has not let go yet
-		{out, Take{Wanted: 3, Missing: 1, Reason: "x"}, "can add 2 of 5 addresses (instance B: eth1 is down; x)"},
+		{Outage{}, Coverage{Wanted: 5}, ""},
+		{Outage{}, Coverage{Wanted: 5, Missing: 1, Reason: "x"}, "can add 4 of 5 addresses (x)"},
+		{out, Coverage{Wanted: 3}, "can add 3 of 5 addresses (instance B: eth1 is down)"},
+		{out, Coverage{Wanted: 5}, "can add 3 of 5 addresses (instance B: eth1 is down)"}, // an owner that has not let go yet
+		{out, Coverage{Wanted: 3, Missing: 1, Reason: "x"}, "can add 2 of 5 addresses (instance B: eth1 is down; x)"},
 	} {
 		if got := tt.out.In(tt.take).String(); got != tt.want {
 			t.Errorf("%+v of %+v: %q", tt.take, tt.out, got)

@@ -29,13 +29,13 @@ func Same[T any](a, b []T) bool {
 
 // resolvedGroup caches the resolved addresses of one group.
 type resolvedGroup struct {
-	places    []Placement
-	instances []state.Instance
-	config    *config.Config
-	links     []vip.Link
-	vmacs     map[string]string
-	made      map[VirtualMAC]Made
-	gate      uint32
+	placements []Placement
+	instances  []state.Instance
+	config     *config.Config
+	links      []vip.Link
+	vmacs      map[string]string
+	made       map[VirtualMAC]Made
+	gate       uint32
 
 	addrs  []vip.Address
 	of     []string            // the instance of each
@@ -68,9 +68,9 @@ type Config struct {
 	Unguarded func(link string) string
 }
 
-// Places resolves addresses to this node's interfaces, both for the cluster and for local instances
-// with "vrrp only". A witness has a nil Places, which resolves no addresses.
-type Places struct {
+// Resolver resolves addresses to this node's interfaces, both for the cluster and for local instances
+// with "vrrp only". A witness has a nil Resolver, which resolves no addresses.
+type Resolver struct {
 	Config
 
 	mu       sync.Mutex
@@ -84,8 +84,8 @@ type Places struct {
 	sites, plainSites Sites
 }
 
-// New returns a Places with no addresses.
-func New(c Config) *Places { return &Places{Config: c} }
+// New returns a Resolver with no addresses.
+func New(c Config) *Resolver { return &Resolver{Config: c} }
 
 // Addresses resolves the addresses of a group to this node's interfaces. gate is the group's gate
 // number in the guard. routers and checks have the faults of virtual routers and checks, by
@@ -95,7 +95,7 @@ func New(c Config) *Places { return &Places{Config: c} }
 // interface, or a fault of a virtual router. If these faults and those of the checks affect only
 // some instances of the default group, out names those instances and their addresses are omitted.
 // The caller must not modify the results.
-func (p *Places) Addresses(group string, gate uint32, s *state.State, routers, checks map[string][]string) (addrs []vip.Address, schedule vip.Schedule, faults []string, out policy.Outage) {
+func (p *Resolver) Addresses(group string, gate uint32, s *state.State, routers, checks map[string][]string) (addrs []vip.Address, schedule vip.Schedule, faults []string, out policy.Outage) {
 	schedule = vip.DefaultSchedule()
 	if p == nil {
 		return nil, schedule, nil, out
@@ -107,10 +107,10 @@ func (p *Places) Addresses(group string, gate uint32, s *state.State, routers, c
 	if was.config == now.config && Same(was.instances, now.instances) && Same(was.links, now.links) && maps.Equal(was.vmacs, now.vmacs) && maps.Equal(was.made, now.made) && (was.until == 0 || boottime.Now() < was.until) {
 		now = was
 	} else {
-		now.places = p.Place(s.Instances)
-		p.Virtual.Follow(gate, virtualOf(now.places, s.Instances, now.config))
-		p.forget(group, now.places)
-		now.fill(now.places, schedule)
+		now.placements = p.ResolveWithVMACs(s.Instances)
+		p.Virtual.Follow(gate, virtualOf(now.placements, s.Instances, now.config))
+		p.forget(group, now.placements)
+		now.fill(now.placements, schedule)
 		now.until = p.sites.until()
 		for _, w := range now.warnings {
 			if !slices.Contains(was.warnings, w) {
@@ -143,14 +143,14 @@ func (p *Places) Addresses(group string, gate uint32, s *state.State, routers, c
 	return addrs, schedule, faults, out
 }
 
-// forget removes the sites of addresses that no group has any more. places holds the placements of
-// one group.
-func (p *Places) forget(group string, places []Placement) {
+// forget removes the sites of addresses that no group has any more. placements are those of one
+// group.
+func (p *Resolver) forget(group string, placements []Placement) {
 	p.mu.Lock()
-	all := slices.Clone(places)
+	all := slices.Clone(placements)
 	for name, other := range p.resolved {
 		if name != group {
-			all = append(all, other.places...)
+			all = append(all, other.placements...)
 		}
 	}
 	p.mu.Unlock()
@@ -158,7 +158,7 @@ func (p *Places) forget(group string, places []Placement) {
 }
 
 // Drop forgets a group.
-func (p *Places) Drop(group string) {
+func (p *Resolver) Drop(group string) {
 	if p == nil {
 		return
 	}
@@ -171,7 +171,7 @@ func (p *Places) Drop(group string) {
 	delete(p.resolved, group)
 }
 
-func (p *resolvedGroup) fill(places []Placement, usual vip.Schedule) {
+func (p *resolvedGroup) fill(placements []Placement, usual vip.Schedule) {
 	p.faults = make(map[string][]string)
 	garps := make(map[string]state.GARP)
 	for _, in := range p.instances {
@@ -179,7 +179,7 @@ func (p *resolvedGroup) fill(places []Placement, usual vip.Schedule) {
 	}
 	file := p.config.Index()
 	unclear := make(map[string][]netip.Addr)
-	for _, at := range places {
+	for _, at := range placements {
 		per := usual
 		if g := garps[at.Instance]; g != (state.GARP{}) {
 			per = ScheduleOf(g, at.Base != "")
@@ -214,7 +214,7 @@ func (p *resolvedGroup) fill(places []Placement, usual vip.Schedule) {
 
 // listenOn watches the interfaces of the addresses for traffic. Nothing is sent from a virtual MAC
 // interface, because that would draw the MAC address away from the master.
-func (p *Places) listenOn(who string, addrs []vip.Address, vmacs map[string]string) {
+func (p *Resolver) listenOn(who string, addrs []vip.Address, vmacs map[string]string) {
 	ask := make(map[string]netip.Addr)
 	for _, a := range addrs {
 		listen(ask, a)
@@ -261,9 +261,9 @@ func (d *Drift) Lines(s *state.State, c *config.Config, heartbeat time.Duration)
 	return d.result
 }
 
-// PlaceVRRPOnly resolves the addresses of an instance with "vrrp only". vmacs are the
+// ResolveVRRPOnly resolves the addresses of an instance with "vrrp only". vmacs are the
 // interfaces with a virtual MAC, by instance.
-func (p *Places) PlaceVRRPOnly(in state.Instance, vmacs map[string]string) (addrs []vip.Address, faults []string) {
+func (p *Resolver) ResolveVRRPOnly(in state.Instance, vmacs map[string]string) (addrs []vip.Address, faults []string) {
 	for _, at := range Resolve([]state.Instance{in}, p.File(), p.Links.Current(), &p.plainSites) {
 		if link, ok := vmacs[at.Instance]; ok && at.Address.Dev == "" {
 			at.Base, at.Link, at.Err = at.Link, link, nil
@@ -286,13 +286,13 @@ func (p *Places) PlaceVRRPOnly(in state.Instance, vmacs map[string]string) (addr
 }
 
 // Resolve resolves the cluster's addresses on this node.
-func (p *Places) Resolve(instances []state.Instance) []Placement {
+func (p *Resolver) Resolve(instances []state.Instance) []Placement {
 	return Resolve(instances, p.File(), p.Links.Current(), &p.sites)
 }
 
 // Warnings describes the addresses that stay on their interface although resolution is now
 // ambiguous.
-func (p *Places) Warnings() []string {
+func (p *Resolver) Warnings() []string {
 	if p == nil {
 		return nil
 	}
@@ -309,7 +309,7 @@ func (p *Places) Warnings() []string {
 
 // Hardware returns this node's hardware addresses. macs has all of them, client-side interfaces
 // first. clientMACs has only those of the client-side interfaces.
-func (p *Places) Hardware() (macs, clientMACs []string) {
+func (p *Resolver) Hardware() (macs, clientMACs []string) {
 	if p == nil {
 		return nil, nil
 	}
@@ -325,9 +325,9 @@ func (p *Places) Hardware() (macs, clientMACs []string) {
 	return macsOf(on, known), clientMACsOf(on, known)
 }
 
-// Place resolves the cluster's addresses on this node, those of a virtual router with a
+// ResolveWithVMACs resolves the cluster's addresses on this node, those of a virtual router with a
 // virtual MAC on its interface.
-func (p *Places) Place(instances []state.Instance) []Placement {
+func (p *Resolver) ResolveWithVMACs(instances []state.Instance) []Placement {
 	out := p.Resolve(instances)
 	vmacs, made := p.VMACs(), p.Virtual.Made()
 	for i, at := range out {
