@@ -165,21 +165,21 @@ E2E = RAFTVIP_NETNS=1 $(GO) test ./internal/lab/e2e -v -timeout 0
 # RAFTVIP_SEED=N replays their order.
 SOAK ?= 1h
 soak:
-	RAFTVIP_SOAK=$(SOAK) $(E2E) -count=1 -parallel 2 -run 'TestSoak$$'
+	RAFTVIP_SOAK=$(SOAK) $(E2E) -count=1 -parallel 2 -run 'TestSoakOfRandomFaultsKeepsOneOwner$$'
 
 # hostile has each attack of a stranger, a local user and a member last a minute; needs root.
 ATTACK_SECONDS ?= 60
 hostile:
-	RAFTVIP_HOSTILE_SECONDS=$(ATTACK_SECONDS) $(E2E) -count=1 -run 'Test(Hostile|HostileDatagrams|TugOfWar|OutOfDescriptors)$$'
+	RAFTVIP_HOSTILE_SECONDS=$(ATTACK_SECONDS) $(E2E) -count=1 -run 'Test(ClusterServesUnderHostileTraffic|ForgedAndReplayedDatagramsAreIgnored|RepeatedAddressRemovalMovesTheGroup|OwnerWithoutFileDescriptorsKeepsOwning)$$'
 
 # linearizable checks twenty histories of concurrent changes under faults; needs root.
 HISTORIES ?= 20
 linearizable:
-	$(E2E) -count=$(HISTORIES) -run 'TestLinearizable$$'
+	$(E2E) -count=$(HISTORIES) -run 'TestConcurrentChangesAreLinearizable$$'
 
 # cloud-faults does 200 faults to a cluster in an imitated cloud; needs root.
 cloud-faults:
-	RAFTVIP_CLOUD_FAULTS=$${RAFTVIP_CLOUD_FAULTS:-200} $(E2E) -count=1 -timeout 2h -run 'TestCloudFaults$$'
+	RAFTVIP_CLOUD_FAULTS=$${RAFTVIP_CLOUD_FAULTS:-200} $(E2E) -count=1 -timeout 2h -run 'TestCloudDeliversToTheNewestOwnerDespiteFaults$$'
 
 # mutations shows that each checker finds a planted fault; needs root. ARGS name checkers.
 mutations:
@@ -188,7 +188,7 @@ mutations:
 # year lives an operator's life with clusters of three and five nodes, drawn by seed; needs
 # root. RAFTVIP_YEAR_SEED=N replays one.
 year:
-	RAFTVIP_NETNS=1 RAFTVIP_YEAR_STEPS=$${RAFTVIP_YEAR_STEPS:-200} RAFTVIP_YEAR_SEEDS=$${RAFTVIP_YEAR_SEEDS:-10} $(GO) test -count=1 -v -run 'TestYear$$' -timeout 24h ./internal/lab/e2e
+	RAFTVIP_NETNS=1 RAFTVIP_YEAR_STEPS=$${RAFTVIP_YEAR_STEPS:-200} RAFTVIP_YEAR_SEEDS=$${RAFTVIP_YEAR_SEEDS:-10} $(GO) test -count=1 -v -run 'TestRandomOperatorCommandsKeepTheClusterConsistent$$' -timeout 24h ./internal/lab/e2e
 
 # demo shows the main job in namespaces; KEEP=1 leaves the cluster up.
 demo: PACKAGES = iproute2 nftables iputils-arping util-linux

@@ -40,7 +40,7 @@ func kindOf(m *member, node string) identity.FindingKind {
 
 // A copy of a node's data directory runs beside the node, on the same machine and at
 // another address.
-func TestCopyOfANodeIsFoundByAll(t *testing.T) {
+func TestClonedNodeIsDetectedByAllMembers(t *testing.T) {
 	for _, which := range []string{"leader", "follower"} {
 		t.Run(which, func(t *testing.T) {
 			all, _ := threeNodes(t)
@@ -132,7 +132,7 @@ func TestCopyOfANodeIsFoundByAll(t *testing.T) {
 }
 
 // A node may be found to have gone back while it is connected.
-func TestConnectionsOfABarredNodeAreCut(t *testing.T) {
+func TestConnectionsOfAFencedOutNodeAreClosed(t *testing.T) {
 	all, _ := threeNodes(t)
 	m, other := all[0], all[1].Self().NodeID
 	eventually(t, "a connection", func() bool { return m.group.Streams(other) > 0 })
@@ -142,7 +142,7 @@ func TestConnectionsOfABarredNodeAreCut(t *testing.T) {
 
 // Members are asked what they know of a node's holders. One that is silent must not keep
 // this node from acting on what it knows itself.
-func TestSilentMemberDelaysNoBar(t *testing.T) {
+func TestUnresponsiveMemberDoesNotDelayFencing(t *testing.T) {
 	var token pki.Token
 	m, _ := startFirst(t, &token)
 	eventually(t, "founded", func() bool { return m.State().Founded() })

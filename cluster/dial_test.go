@@ -12,7 +12,7 @@ import (
 )
 
 // A machine that stands still takes connections, and never answers.
-func TestDialToASilentMemberEnds(t *testing.T) {
+func TestDialToAFrozenMemberTimesOut(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

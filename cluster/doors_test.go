@@ -158,7 +158,7 @@ func TestJoinConnectionsAreBounded(t *testing.T) {
 }
 
 // Wrong tokens are counted, and slowed down, but not for others.
-func TestGuessesAreFew(t *testing.T) {
+func TestWrongTokensAreRateLimited(t *testing.T) {
 	var token pki.Token
 	lb1, secret := startFirst(t, &token)
 	eventually(t, "founded", func() bool { return lb1.State().Founded() })
@@ -190,7 +190,7 @@ func TestGuessesAreFew(t *testing.T) {
 }
 
 // A follower does not bother the leader with a token that it can see is wrong.
-func TestFollowerLooksAtTheToken(t *testing.T) {
+func TestFollowerRefusesAWrongTokenItself(t *testing.T) {
 	var token pki.Token
 	lb1, secret := startFirst(t, &token)
 	eventually(t, "founded", func() bool { return lb1.State().Founded() })
@@ -216,7 +216,7 @@ func TestFollowerLooksAtTheToken(t *testing.T) {
 
 // Who takes a lost member's place is decided by the entry that uses the token, and
 // nobody takes a living one's.
-func TestReplaceIsDecidedInTheLog(t *testing.T) {
+func TestReplacementOfALostMemberIsDecidedInTheLog(t *testing.T) {
 	all, secret := threeNodes(t)
 	authority, err := pki.NewAuthority(secret)
 	if err != nil {
@@ -289,7 +289,7 @@ func TestReplaceIsDecidedInTheLog(t *testing.T) {
 
 // After a restart of all a new leader has heard of nobody, and a member that is alive may
 // not be where it was.
-func TestLeaderListensBeforeItTakesAMemberForLost(t *testing.T) {
+func TestNewLeaderWaitsBeforeItCountsAMemberAsLost(t *testing.T) {
 	all, _ := threeNodes(t)
 	absent := all[2].Self().NodeID
 	for _, m := range all {

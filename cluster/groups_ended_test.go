@@ -13,11 +13,11 @@ import (
 	"github.com/raftvip/raftvip/cluster/store"
 )
 
-// TestEndedGroupDoesNotBeginAnew: a node that starts again goes through the states of
+// TestRemovedGroupIsNotRecreatedByLogReplay: a node that starts again goes through the states of
 // before. A group of which it has removed everything must not begin again then: without
 // the log and the votes of before, it could help a node that has not heard of the end to
 // own what others own by now.
-func TestEndedGroupDoesNotBeginAnew(t *testing.T) {
+func TestRemovedGroupIsNotRecreatedByLogReplay(t *testing.T) {
 	nodes, _ := threeNodes(t)
 	all := nodes[:]
 	configure(t, all, instancesIn("default", "default"))

@@ -126,9 +126,9 @@ func lengthen(t *testing.T, all []*member, timeout time.Duration) {
 	})
 }
 
-// TestNewGroupWaitsForNoLeader: its voters have promised nothing, and miss nobody. That is
+// TestNewGroupElectsWithoutWaitingForATimeout: its voters have promised nothing, and miss nobody. That is
 // so once. Who had its addresses leads it first.
-func TestNewGroupWaitsForNoLeader(t *testing.T) {
+func TestNewGroupElectsWithoutWaitingForATimeout(t *testing.T) {
 	all := patientNodes(t)
 	began, had := time.Now(), leading(all...)
 	configure(t, all, instancesIn("a"))
@@ -152,7 +152,7 @@ func TestNewGroupWaitsForNoLeader(t *testing.T) {
 	}
 }
 
-func TestGroupsBeginAndEnd(t *testing.T) {
+func TestGroupsAreCreatedAndRemoved(t *testing.T) {
 	nodes, _ := threeNodes(t)
 	all := nodes[:]
 	configure(t, all, instancesIn("default", "default", "default"))
@@ -239,9 +239,9 @@ func TestGroupsBeginAndEnd(t *testing.T) {
 	})
 }
 
-// TestAddressIsKeptUntilItIsReleased: no group has an address before the owner in the group
+// TestAddressChangesGroupOnlyAfterItsRelease: no group has an address before the owner in the group
 // that had it says that it is not on the kernel.
-func TestAddressIsKeptUntilItIsReleased(t *testing.T) {
+func TestAddressChangesGroupOnlyAfterItsRelease(t *testing.T) {
 	nodes, _ := threeNodes(t)
 	all := nodes[:]
 	for _, to := range []string{"b", "a", "default", "b"} {
@@ -274,9 +274,9 @@ func TestAddressIsKeptUntilItIsReleased(t *testing.T) {
 	}
 }
 
-// TestOnlyTheLeaderLetsGo: a node that has led a group until just now has none of its
+// TestOnlyTheGroupLeaderConfirmsARelease: a node that has led a group until just now has none of its
 // addresses, and says nothing, as the one that leads may have them.
-func TestOnlyTheLeaderLetsGo(t *testing.T) {
+func TestOnlyTheGroupLeaderConfirmsARelease(t *testing.T) {
 	nodes, _ := threeNodes(t)
 	all := nodes[:]
 	configure(t, all, instancesIn("a", "b"))

@@ -14,7 +14,7 @@ func settingOf(current, previous time.Duration) state.HeartbeatSetting {
 
 // After a start the state is that of a snapshot, and what the voter had promised may be by a
 // newer one.
-func TestGroupBeginsWithTheNewestTiming(t *testing.T) {
+func TestGroupStartsWithTheNewestHeartbeatTimeout(t *testing.T) {
 	at := func(version uint64, h time.Duration) *state.State {
 		s := state.New()
 		s.ClusterID, s.Version, s.Heartbeat = "c", version, settingOf(h, h)
@@ -43,7 +43,7 @@ func TestGroupBeginsWithTheNewestTiming(t *testing.T) {
 	}
 }
 
-func TestNobodyIsListedBeforeTheLogIsApplied(t *testing.T) {
+func TestNoMemberIsListedBeforeTheLogIsApplied(t *testing.T) {
 	s := state.New()
 	s.Version, s.Nodes["r"] = 5, state.NodeRecord{ID: "r"}
 	if got := listedBy(s, 7); len(got.Nodes) > 0 || got.Founded() {
@@ -56,7 +56,7 @@ func TestNobodyIsListedBeforeTheLogIsApplied(t *testing.T) {
 
 // A removed node is not asked what it has, and may lead another group by the timing that it
 // knows: whoever would follow it has to know first that it is removed.
-func TestRemovalBeginsTheChangeAnew(t *testing.T) {
+func TestMemberRemovalRestartsAHeartbeatChange(t *testing.T) {
 	s := state.New()
 	s.Version, s.Heartbeat = 5, settingOf(time.Second, 3*time.Second)
 	s.Nodes["a"], s.Nodes["b"] = state.NodeRecord{ID: "a"}, state.NodeRecord{ID: "b"}

@@ -230,7 +230,7 @@ func TestHostileMemberIsContained(t *testing.T) {
 
 // Another node may have the address of the one that is asked, which is then found where it
 // is, or not at all.
-func TestOnlyTheNodeThatWasAskedAnswers(t *testing.T) {
+func TestAnotherNodeAtTheDialledAddressIsRefused(t *testing.T) {
 	all, _ := threeNodes(t)
 	eventually(t, "all have answered for themselves", func() bool {
 		leader := leading(all[:]...)

@@ -10,9 +10,9 @@ import (
 	"github.com/raftvip/raftvip/internal/pki"
 )
 
-// TestLeaderThatJoinedInOnesAbsence: a voter comes back that has never heard of the
+// TestReturningVoterFollowsALeaderThatJoinedMeanwhile: a voter comes back that has never heard of the
 // node that leads now, and knows the members of before from its snapshot.
-func TestLeaderThatJoinedInOnesAbsence(t *testing.T) {
+func TestReturningVoterFollowsALeaderThatJoinedMeanwhile(t *testing.T) {
 	all, secret := threeNodes(t)
 	// The newcomer has to keep its leadership, for which it needs each node that is there.
 	lengthen(t, all[:], 3*time.Second)
@@ -65,8 +65,8 @@ func TestLeaderThatJoinedInOnesAbsence(t *testing.T) {
 	})
 }
 
-// TestWhoMayLead: whom a node lets speak Raft to it.
-func TestWhoMayLead(t *testing.T) {
+// TestWhichPeersMaySendRaftRequests: whom a node lets speak Raft to it.
+func TestWhichPeersMaySendRaftRequests(t *testing.T) {
 	s := &state.State{
 		ClusterID: "c", Nodes: map[string]state.NodeRecord{"member": {ID: "member"}},
 		Removed: map[string]state.RemovedNode{"gone": {Name: "lb9"}},

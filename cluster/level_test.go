@@ -9,7 +9,7 @@ import (
 	"github.com/raftvip/raftvip/internal/pki"
 )
 
-func TestLevelIsRaisedWhenAllKnowIt(t *testing.T) {
+func TestFeatureLevelRisesWhenAllMembersSupportIt(t *testing.T) {
 	s, err := state.New().Apply(state.Command{At: time.Now(), Found: &state.Founding{
 		ClusterID: "c", Node: state.NodeRecord{ID: "lb1-00000001", Name: "lb1", Address: "192.0.2.1:7946"}, Heartbeat: time.Second,
 	}}, 1)

@@ -10,7 +10,7 @@ import (
 )
 
 // The whole node: its test writes where Raft does, and leaves nothing.
-func TestDiskTest(t *testing.T) {
+func TestPeriodicDiskTestWritesBesideTheLogAndCleansUp(t *testing.T) {
 	var token pki.Token
 	m, _ := startFirst(t, &token)
 	eventually(t, "a leader", func() bool { return leading(m) != nil })

@@ -104,7 +104,7 @@ func TestLostLogIsNoticed(t *testing.T) {
 
 // Where the disk of a voter fails, it takes no part until it has recovered, and the
 // process lives.
-func TestVoterThatCannotWriteItsTerm(t *testing.T) {
+func TestVoterThatCannotWriteItsTermAbstainsUntilItsDiskRecovers(t *testing.T) {
 	all, _ := threeNodes(t)
 	var leader *member
 	eventually(t, "a leader of three voters", func() bool {

@@ -429,7 +429,7 @@ func TestRemovedNodeIsCutOff(t *testing.T) {
 	eventually(t, "others still agree", func() bool { return stays.Group(state.DefaultGroup).Standing().LeaderID != "" })
 }
 
-func TestLostLogIsNotForgotten(t *testing.T) {
+func TestLostLogKeepsTheNodeFromStarting(t *testing.T) {
 	var token pki.Token
 	lb1, _ := startFirst(t, &token)
 	eventually(t, "founded", func() bool { return lb1.State().Founded() })
@@ -449,7 +449,7 @@ func TestLostLogIsNotForgotten(t *testing.T) {
 	}
 }
 
-func TestPortInUse(t *testing.T) {
+func TestPortInUseFailsTheStart(t *testing.T) {
 	var token pki.Token
 	lb1, secret := startFirst(t, &token)
 	dir := filepath.Join(t.TempDir(), "data")

@@ -25,7 +25,7 @@ func pairOfAB(members string, dead bool) pairFacts {
 	return pairFacts{state: s, self: "a", alive: up, current: up, status: pair.Status{Pair: s.Pair, Own: saved, Peer: saved}}
 }
 
-func TestThirdVoterComesAndGoes(t *testing.T) {
+func TestThirdVoterExistsOnlyInAPair(t *testing.T) {
 	removed := func(f *pairFacts) { f.state.Removed["b"] = state.RemovedNode{} }
 	holds := func(f *pairFacts) { f.status.Own.Stance = pair.Holder }
 	for name, tt := range map[string]struct {
@@ -114,7 +114,7 @@ func TestAddressChangesItsGroupOnlyWithThePeer(t *testing.T) {
 	}
 }
 
-func TestClusterThatShrinksKeepsItsGuarantee(t *testing.T) {
+func TestClusterThatShrinksToAPairGetsTiebreakOwner(t *testing.T) {
 	f := pairOfAB("a b c", false)
 	f.state.ClusterID = "cluster"
 	grown, err := f.state.Apply(state.Command{Pair: f.pairCommand([]string{"a", "b", "c"}, false)}, 9)

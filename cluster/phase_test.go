@@ -30,7 +30,7 @@ func TestWaitingIsLoggedOnce(t *testing.T) {
 }
 
 // A cluster that cannot be founded says why, instead of trying again and again in silence.
-func TestFoundingThatFailsIsTold(t *testing.T) {
+func TestFailedBootstrapIsReported(t *testing.T) {
 	secret, dir := pki.NewSecret(), t.TempDir()
 	twice := []state.Address{{Prefix: netip.MustParsePrefix("192.0.2.10/24")}, {Prefix: netip.MustParsePrefix("192.0.2.10/24")}}
 	prepare(t, dir, store.Identity{ClusterID: secret.ClusterID(), NodeID: store.NewNodeID("lb1"), Name: "lb1", Origin: store.OriginInit}, secret, store.Cache{},

@@ -40,7 +40,7 @@ func TestGroupLeaderGetsReportsDirectly(t *testing.T) {
 	}
 }
 
-func TestNewerOfPushAndReportCounts(t *testing.T) {
+func TestNewerOfPushedAndRegularReportWins(t *testing.T) {
 	for _, tt := range []struct {
 		ahead, age time.Duration // of the push
 		want       string

@@ -164,7 +164,7 @@ func openAndForgetEpoch(t *testing.T, dir string) {
 	}
 }
 
-func TestLostMajorityThatReturnsIsSilent(t *testing.T) {
+func TestOldMajorityDoesNotOwnAfterARecovery(t *testing.T) {
 	survivor, back, leases := recovered(t, true)
 	for _, m := range back {
 		eventually(t, m.Self().Name+" finds out", func() bool {
@@ -199,7 +199,7 @@ func TestLostMajorityThatReturnsIsSilent(t *testing.T) {
 }
 
 // The same without the rule has two owners: the checker would see them.
-func TestLostMajorityOwnsWithoutEpochs(t *testing.T) {
+func TestCheckerFindsTwoOwnersWithoutRecoveryGenerations(t *testing.T) {
 	_, _, leases := recovered(t, false)
 	eventually(t, "two own at once", func() bool { return leases.seen() != "" })
 }
@@ -340,7 +340,7 @@ func TestPeersComeBackToARecoveredCluster(t *testing.T) {
 
 // Two survivors that do not hear each other are both recovered: when they do, one of the two
 // clusters ends.
-func TestOneOfTwoRecoveriesEnds(t *testing.T) {
+func TestOnlyOneOfTwoConcurrentRecoveriesSurvives(t *testing.T) {
 	all, _ := threeNodes(t)
 	all[0].stop()
 	lb2, lb3 := all[1], all[2]
@@ -371,7 +371,7 @@ func TestOneOfTwoRecoveriesEnds(t *testing.T) {
 
 // Something with the cluster's secret has ended the epoch, as a copy for a test would, and is
 // gone: the nodes that it has silenced begin the next one.
-func TestEpochThatNobodyIsIn(t *testing.T) {
+func TestClusterRecoversFromAnAbandonedGeneration(t *testing.T) {
 	leases := watchLeases(t)
 	all, secret := threeNodes(t)
 	leases.add(all[:]...)
@@ -425,7 +425,7 @@ func TestEpochThatNobodyIsIn(t *testing.T) {
 
 // A node that has yielded does not tell of the epoch, which may never begin: whoever heard of
 // it would be out for good. Once it has, everybody is told.
-func TestYieldedNodeKeepsTheEpochToItself(t *testing.T) {
+func TestSurvivorDoesNotSpreadAGenerationBeforeItStarts(t *testing.T) {
 	var token pki.Token
 	lb1, secret := startFirst(t, &token)
 	eventually(t, "founded", func() bool { return lb1.State().Founded() })
@@ -462,7 +462,7 @@ func TestYieldedNodeKeepsTheEpochToItself(t *testing.T) {
 
 // The survivor that was to begin the epoch dies when the other one has yielded to it: that one
 // is recovered in turn, and the first finds out when it is back.
-func TestRecoverAfterTheFounderIsLost(t *testing.T) {
+func TestRecoveryIsRepeatedWhenItsFirstNodeDies(t *testing.T) {
 	leases := watchLeases(t)
 	all, _ := fiveNodes(t)
 	leases.add(all...)

@@ -12,8 +12,8 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil"
 )
 
-// TestReleasesOfOneMomentAreOneMessage: a node that is deaf has one connection for it.
-func TestReleasesOfOneMomentAreOneMessage(t *testing.T) {
+// TestSimultaneousReleasesShareOneMessage: a node that is deaf has one connection for it.
+func TestSimultaneousReleasesShareOneMessage(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		var mu sync.Mutex
 		sent := make(map[string][]int) // how many were in each message, by address

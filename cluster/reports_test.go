@@ -13,7 +13,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 )
 
-func TestCheckReport(t *testing.T) {
+func TestInvalidMemberReportIsRefused(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		change func(*Report)
@@ -38,7 +38,7 @@ func TestCheckReport(t *testing.T) {
 }
 
 // Followers read the leader's answer up to MaxBody: a longer one tells them nothing.
-func TestAnswerWithLargeHintsStaysShort(t *testing.T) {
+func TestReplyWithLargeHealthReportsStaysWithinTheLimit(t *testing.T) {
 	var reports []SeenReport
 	for range 20 {
 		reports = append(reports, SeenReport{Report: Report{Hint: json.RawMessage(`"` + strings.Repeat("x", maxHint-2) + `"`)}})
@@ -51,7 +51,7 @@ func TestAnswerWithLargeHintsStaysShort(t *testing.T) {
 }
 
 // What Raft does not take of one node does not keep the others from being added.
-func TestMembershipGoesOnPastARefusal(t *testing.T) {
+func TestOneRefusedVoterDoesNotBlockAddingOthers(t *testing.T) {
 	s := state.New()
 	for _, n := range []state.NodeRecord{{ID: "a", Name: "a", Address: "h:1"}, {ID: "b", Name: "b", Address: "h:1"}, {ID: "c", Name: "c", Address: "h:3"}} {
 		s.Nodes[n.ID] = n
@@ -79,7 +79,7 @@ func TestMembershipGoesOnPastARefusal(t *testing.T) {
 	}
 }
 
-func TestAddressOfAMemberIsTaken(t *testing.T) {
+func TestAddressOfAMemberCannotBeReused(t *testing.T) {
 	s := state.New()
 	s.ClusterID, s.Level = "c", state.FeatureLevel
 	s.Nodes["a-1"] = state.NodeRecord{ID: "a-1", Name: "a", Address: "10.0.0.1:7355"}

@@ -23,7 +23,7 @@ func stampedTable(self string, age time.Duration) *reportTable {
 	return table
 }
 
-func TestStampsRefreshReports(t *testing.T) {
+func TestUnchangedStampKeepsAReportFresh(t *testing.T) {
 	unchanged := func(*reportTable) {}
 	for name, tt := range map[string]struct {
 		from, to string
@@ -71,7 +71,7 @@ func FuzzStamps(f *testing.F) {
 	})
 }
 
-func TestOnlyNewsIsReported(t *testing.T) {
+func TestReportIsSentOnlyWhenItChanges(t *testing.T) {
 	for name, tt := range map[string]struct {
 		after     time.Duration
 		change    func(*Report)

@@ -7,7 +7,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 )
 
-func TestColdMembers(t *testing.T) {
+func TestConnectionsToMembersAreOpenedAheadAndRetried(t *testing.T) {
 	start := time.Unix(0, 0)
 	nodes := map[string]state.NodeRecord{"a": {ID: "a", Address: "10.0.0.1:1"}, "b": {ID: "b", Address: "10.0.0.2:1"}}
 	runs := map[string]string{}

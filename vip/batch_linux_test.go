@@ -60,7 +60,7 @@ func has(t *testing.T, h *Netlink, changes []Change) int {
 	return n
 }
 
-func TestNetnsBatch(t *testing.T) {
+func TestNetnsBatchAddsAndDeletesManyAddresses(t *testing.T) {
 	h := loopbackHost(t)
 	add, del := changesOf(AddAddress, 1000), changesOf(DeleteAddress, 1000)
 	if errs := h.Change(add); errs != nil || has(t, h, add) != 1000 {
@@ -109,7 +109,7 @@ func TestNetnsBatch(t *testing.T) {
 
 // A batch of which answers are lost is one that failed in part: what is not known
 // is not taken for done, and the next batch is not answered with what is left of it.
-func TestNetnsBatchLosesAnswers(t *testing.T) {
+func TestNetnsBatchWithLostRepliesFailsInPart(t *testing.T) {
 	h := loopbackHost(t)
 	if err := unix.SetsockoptInt(h.changes.s.GetFd(), unix.SOL_SOCKET, unix.SO_RCVBUF, 1); err != nil { // the least there is
 		t.Fatal(err)
@@ -137,7 +137,7 @@ func TestNetnsBatchLosesAnswers(t *testing.T) {
 
 // A watcher that cannot keep up gets a Snapshot in place of what was lost, and no event from
 // before that Snapshot.
-func TestNetnsWatchOverflow(t *testing.T) {
+func TestNetnsWatchOverflowGivesASnapshot(t *testing.T) {
 	h := loopbackHost(t)
 	h2 := loopbackHost(t)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -186,7 +186,7 @@ func TestNetnsWatchOverflow(t *testing.T) {
 	}
 }
 
-func TestAnswers(t *testing.T) {
+func TestNetlinkErrorRepliesAreParsed(t *testing.T) {
 	answer := func(size int, flags uint16, seq uint32, errno int32, rest ...byte) []byte {
 		b := binary.NativeEndian.AppendUint32(nil, uint32(size))
 		b = binary.NativeEndian.AppendUint16(b, unix.NLMSG_ERROR)
@@ -253,7 +253,7 @@ func members(t *testing.T, link string) int {
 }
 
 // The groups of many addresses outlive them, those of a few do not.
-func TestNetnsLinger(t *testing.T) {
+func TestNetnsMulticastGroupsOutliveManyAddresses(t *testing.T) {
 	h := loopbackHost(t)
 	must := func(errs []error) {
 		t.Helper()

@@ -14,9 +14,9 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// TestNetnsClaims: what others claim is heard over IPv4 and IPv6, also after the
+// TestNetnsAddressConflictsAreDetected: what others claim is heard over IPv4 and IPv6, also after the
 // link was made anew; other addresses and ordinary traffic are not.
-func TestNetnsClaims(t *testing.T) {
+func TestNetnsAddressConflictsAreDetected(t *testing.T) {
 	l := newLab(t)
 	var mu sync.Mutex
 	var heard []vip.Claim

@@ -13,7 +13,7 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/neighbor"
 )
 
-func TestClaims(t *testing.T) {
+func TestAddressConflictsAreRecognizedInFrames(t *testing.T) {
 	v4, v6 := netip.MustParseAddr("10.99.0.100"), netip.MustParseAddr("fd00:99::61")
 	icmp := func(b []byte) []byte { return b[neighbor.EtherLen+ipv6.HeaderLen:] }
 	for _, tt := range []struct {
@@ -57,8 +57,8 @@ func FuzzClaims(f *testing.F) {
 	})
 }
 
-// TestClaimFilter runs the program on frames as the kernel does.
-func TestClaimFilter(t *testing.T) {
+// TestConflictFilterPassesOnlyOurAddresses runs the program on frames as the kernel does.
+func TestConflictFilterPassesOnlyOurAddresses(t *testing.T) {
 	var many []netip.Addr
 	for i := range maxFiltered + 1 {
 		many = append(many, netip.AddrFrom4([4]byte{10, 1, byte(i >> 8), byte(i)}))

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestTug(t *testing.T) {
+func TestRepeatedRemovalIsDetected(t *testing.T) {
 	for _, tt := range []struct {
 		name     string
 		gap      time.Duration

@@ -12,9 +12,9 @@ import (
 	"github.com/raftvip/raftvip/vip/viptest"
 )
 
-// TestAnnouncedUntilHeard: on a silent link the burst is repeated with growing
+// TestAnnouncementsRepeatUntilTheLinkHasTraffic: on a silent link the burst is repeated with growing
 // intervals; when something is heard at last everything is announced anew.
-func TestAnnouncedUntilHeard(t *testing.T) {
+func TestAnnouncementsRepeatUntilTheLinkHasTraffic(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		hearer := &viptest.Hearer{}
 		b := newBench(t, func(_ *bench, c *vip.KeeperConfig) { c.Hearing = hearer })
@@ -59,8 +59,8 @@ func TestAnnouncedUntilHeard(t *testing.T) {
 	})
 }
 
-// TestEchoesAreBounded: what a thousand addresses send on a silent link.
-func TestEchoesAreBounded(t *testing.T) {
+// TestRepeatedAnnouncementsAreBounded: what a thousand addresses send on a silent link.
+func TestRepeatedAnnouncementsAreBounded(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		hearer := &viptest.Hearer{}
 		b := newBench(t, func(_ *bench, c *vip.KeeperConfig) { c.Hearing = hearer })

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// TestNewAddressIsNew: an address that has just been listed has not been absent for as
+// TestNewAddressCountsAsAbsentOnlySinceItWasListed: an address that has just been listed has not been absent for as
 // long as the keeper runs: whoever is patient with addresses counts from Since.
-func TestNewAddressIsNew(t *testing.T) {
+func TestNewAddressCountsAsAbsentOnlySinceItWasListed(t *testing.T) {
 	h := &Holding{k: &Keeper{byAddr: make(map[netip.Addr]*entry)}, byKey: make(map[key]*entry)}
 	h.wanted.Addresses = []Address{{Prefix: netip.MustParsePrefix("10.0.0.1/24"), Link: "eth0"}}
 	h.listEntries(5 * time.Second)

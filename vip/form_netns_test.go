@@ -39,10 +39,10 @@ func (l *lab) isSecondary(prefix string) bool {
 	return false
 }
 
-// TestNetnsNetworkRestart: all addresses are flushed, the machine's own come back
+// TestNetnsNetworkRestartKeepsTheMachinesSourceAddress: all addresses are flushed, the machine's own come back
 // later, with their routes. The virtual address must be neither the source of what
 // the machine sends nor the primary of its own address.
-func TestNetnsNetworkRestart(t *testing.T) {
+func TestNetnsNetworkRestartKeepsTheMachinesSourceAddress(t *testing.T) {
 	for _, tt := range []struct{ name, own, gateway, vip, form string }{
 		{"in a subnet", "10.0.0.1/24", "10.0.0.2", "10.0.0.5/24", "/24 scope global secondary"},
 		{"single address, gateway on the link", "10.0.0.1/32", "10.0.0.2", "10.0.0.5/24", "/32"},
@@ -88,9 +88,9 @@ func TestNetnsNetworkRestart(t *testing.T) {
 	}
 }
 
-// TestNetnsExpiryTakesNobodyAlong: the machine's own address comes when the process
+// TestNetnsExpirySparesTheMachinesOwnAddress: the machine's own address comes when the process
 // is frozen, so that ours stays its primary until it expires.
-func TestNetnsExpiryTakesNobodyAlong(t *testing.T) {
+func TestNetnsExpirySparesTheMachinesOwnAddress(t *testing.T) {
 	l := newLab(t)
 	l.must(os.WriteFile("/proc/sys/net/ipv4/conf/v0/promote_secondaries", []byte("0\n"), 0))
 	l.ip("addr flush dev v0 scope global")
@@ -112,8 +112,8 @@ func TestNetnsExpiryTakesNobodyAlong(t *testing.T) {
 	}
 }
 
-// TestNetnsOtherScope: the kernel refuses a secondary whose scope differs from its primary's.
-func TestNetnsOtherScope(t *testing.T) {
+// TestNetnsAddressWithAnotherScopeThanThePrimary: the kernel refuses a secondary whose scope differs from its primary's.
+func TestNetnsAddressWithAnotherScopeThanThePrimary(t *testing.T) {
 	l := newLab(t)
 	l.ip("addr add 10.8.0.1/24 dev v0 scope link")
 	k, _ := l.keeper(0)

@@ -12,9 +12,9 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// TestFormFollowsTheLink: what covers an address decides about its form whenever it
+// TestPrefixLengthFollowsTheLinksOtherAddresses: what covers an address decides about its form whenever it
 // changes, and the address is there all the time.
-func TestFormFollowsTheLink(t *testing.T) {
+func TestPrefixLengthFollowsTheLinksOtherAddresses(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.gate.Open(1)
@@ -82,8 +82,8 @@ func TestFormFollowsTheLink(t *testing.T) {
 	})
 }
 
-// TestFormChangeThatFails: the old form stays and is there until the new one works.
-func TestFormChangeThatFails(t *testing.T) {
+// TestFailedPrefixChangeKeepsTheAddress: the old form stays and is there until the new one works.
+func TestFailedPrefixChangeKeepsTheAddress(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.host.Unconfigure("eth0", "10.0.0.1/24")
@@ -116,9 +116,9 @@ func TestFormChangeThatFails(t *testing.T) {
 	})
 }
 
-// TestStandsBehindTheMachinesOwn: the first fitting address of a link is the source
+// TestVirtualAddressIsOrderedAfterTheMachinesOwn: the first fitting address of a link is the source
 // of what the machine sends, so that ours stands behind one that came later.
-func TestStandsBehindTheMachinesOwn(t *testing.T) {
+func TestVirtualAddressIsOrderedAfterTheMachinesOwn(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.own("10.0.0.5/32", "10.0.0.6/24", "fd00::5/64") // a secondary can stay where it is
@@ -151,9 +151,9 @@ func TestStandsBehindTheMachinesOwn(t *testing.T) {
 	})
 }
 
-// TestRemovedBeforeItIsKnown: somebody removes an address between the kernel's adding
+// TestAddressRemovedDuringItsAddIsRestored: somebody removes an address between the kernel's adding
 // it and the keeper's noting that.
-func TestRemovedBeforeItIsKnown(t *testing.T) {
+func TestAddressRemovedDuringItsAddIsRestored(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		const each = 100 * time.Microsecond
 		var b *bench
@@ -182,7 +182,7 @@ func TestRemovedBeforeItIsKnown(t *testing.T) {
 }
 
 // The pause between two moves of an address does not apply after it was put back.
-func TestNetworkRestartsTwice(t *testing.T) {
+func TestAddressIsReorderedAfterEachNetworkRestart(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.gate.Open(1)

@@ -28,7 +28,7 @@ func (g *storeGuard) get() time.Duration {
 	return g.deadline
 }
 
-func TestGate(t *testing.T) {
+func TestGateStoresADeadlineOnlyForItsOpenTerm(t *testing.T) {
 	type op struct {
 		do    string
 		term  uint64
@@ -124,7 +124,7 @@ func TestGate(t *testing.T) {
 
 // A renewal in flight must not re-open the gate: whatever the other goroutines do,
 // after Shut has returned the stored deadline is 0 until the next Open.
-func TestGateShutAgainstRenewals(t *testing.T) {
+func TestConcurrentRenewalCannotReopenAShutGate(t *testing.T) {
 	g := &storeGuard{}
 	gate := NewGate(g, 1, func() time.Duration { return 1 })
 	stop := make(chan struct{})

@@ -48,7 +48,7 @@ func TestWaitsForTheGuard(t *testing.T) {
 }
 
 // What was added while the guard was lost is taken off again.
-func TestGuardLostWhileAdding(t *testing.T) {
+func TestAddressIsRemovedIfTheGuardIsLostDuringTheAdd(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		lost := false
 		b := newBench(t, func(b *bench, _ *vip.KeeperConfig) {
@@ -76,7 +76,7 @@ func TestGuardLostWhileAdding(t *testing.T) {
 
 // A process that is short of descriptors cannot tell whether the guard is attached. It
 // was, and what was added stays.
-func TestShortWhileAdding(t *testing.T) {
+func TestResourceExhaustionKeepsAnAddedAddress(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, func(b *bench, _ *vip.KeeperConfig) {
 			b.host.BeforeBatch = func([]vip.Change) { b.guard.Detach(eth0Index, fmt.Errorf("ask: %w", syscall.EMFILE)) }
@@ -93,7 +93,7 @@ func TestShortWhileAdding(t *testing.T) {
 }
 
 // What is to be taken off again and cannot be deleted is not let be.
-func TestGuardLostAndNotDeletable(t *testing.T) {
+func TestUnguardedAddressThatCannotBeDeletedIsRetried(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		lost := false
 		b := newBench(t, func(b *bench, _ *vip.KeeperConfig) {
@@ -133,7 +133,7 @@ func TestGuardLostAndNotDeletable(t *testing.T) {
 
 // Neither a refresh of lifetimes nor a place further back leaves an address where the
 // guard was lost meanwhile: both put it there, whether it was there or not.
-func TestGuardLostWhilePutting(t *testing.T) {
+func TestAddressIsRemovedIfTheGuardIsLostDuringARefresh(t *testing.T) {
 	for name, change := range map[string]func(b *bench){
 		"refresh": func(*bench) { time.Sleep(11 * time.Second) },
 		"requeue": func(b *bench) { b.host.Configure("eth0", "10.0.0.2/24"); time.Sleep(time.Second) },
@@ -170,7 +170,7 @@ func TestGuardLostWhilePutting(t *testing.T) {
 }
 
 // An address is not put further back while the guard is not attached, and then it is.
-func TestNoRequeueWithoutGuard(t *testing.T) {
+func TestNoReorderingWithoutGuard(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.own("10.0.0.5/32")

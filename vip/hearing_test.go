@@ -73,7 +73,7 @@ func (h eventHost) Watch(ctx context.Context, sink func(Event)) error {
 	return nil
 }
 
-func TestHearing(t *testing.T) {
+func TestLinkTrafficIsDetected(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		a := &air{listening: map[int]chan struct{}{}}
 		start := time.Now()

@@ -125,11 +125,11 @@ func (h stuckHost) Change(changes []vip.Change) []error {
 	return errs
 }
 
-// TestMoveOnKernel: an address that becomes another group's obeys that one's gate from
+// TestAddressObeysItsNewGroupsGateOnKernel: an address that becomes another group's obeys that one's gate from
 // the moment on from which the one before has it no more: it answers without a break
 // where that gate is open, and not once where it is shut, as another node may answer,
 // though the kernel does not delete it.
-func TestMoveOnKernel(t *testing.T) {
+func TestAddressObeysItsNewGroupsGateOnKernel(t *testing.T) {
 	x := netip.MustParseAddr("10.0.0.5")
 	for _, kind := range []guard.Kind{guard.BPFClsact, guard.NFT} {
 		for _, tt := range []struct {

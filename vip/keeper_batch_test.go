@@ -103,7 +103,7 @@ func TestSlowKernelGetsSmallBatches(t *testing.T) {
 	})
 }
 
-func TestOneOfABatchFails(t *testing.T) {
+func TestOneFailureDoesNotStopABatch(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		fails := func(op string, _ int, p netip.Prefix) error {
@@ -153,7 +153,7 @@ func TestOneOfABatchFails(t *testing.T) {
 
 // Someone configures some of the addresses, and the kernel says so in the middle of
 // a batch.
-func TestForeignWithinABatch(t *testing.T) {
+func TestForeignAddressesInABatchAreRecognized(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := manyBench(t, func(b *bench, n int, changes []vip.Change) {
 			if n == 3 {
@@ -180,7 +180,7 @@ func TestForeignWithinABatch(t *testing.T) {
 }
 
 // A release in the middle of a take waits for one batch, not for the others.
-func TestReleaseDuringABatch(t *testing.T) {
+func TestReleaseWaitsForOneBatchOnly(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := manyBench(t, func(b *bench, n int, _ []vip.Change) {
 			if n == 3 {
@@ -200,7 +200,7 @@ func TestReleaseDuringABatch(t *testing.T) {
 }
 
 // And a take in the middle of a release.
-func TestTakeDuringABatchOfDeletions(t *testing.T) {
+func TestTakeoverInterruptsBatchedDeletions(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		deletions := 0
 		b := manyBench(t, func(b *bench, _ int, changes []vip.Change) {
@@ -228,7 +228,7 @@ func TestTakeDuringABatchOfDeletions(t *testing.T) {
 
 // The lease ends between two batches: what has been asked of the kernel is done,
 // and nothing after it.
-func TestLapseBetweenBatches(t *testing.T) {
+func TestLeaseLapseStopsFurtherBatches(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := manyBench(t, func(b *bench, n int, _ []vip.Change) {
 			if n == 3 {
@@ -254,7 +254,7 @@ func TestLapseBetweenBatches(t *testing.T) {
 }
 
 // Everything at once, for the race detector; at the end nothing is left.
-func TestManyRace(t *testing.T) {
+func TestConcurrentChangesLeaveNoAddressBehind(t *testing.T) {
 	trace := &viptest.Trace{}
 	host := viptest.NewHost(trace, "eth0")
 	guard := &viptest.Guard{Trace: trace}

@@ -17,7 +17,7 @@ import (
 
 // Someone deletes the address every 10 ms for a while: it comes back all the time,
 // but neither the log nor the network is filled.
-func TestTugOfWarIsBounded(t *testing.T) {
+func TestRepeatedRemovalFloodsNeitherLogNorNetwork(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		log := &errorLog{}
 		b := newBench(t, func(_ *bench, c *vip.KeeperConfig) { c.Logger = slog.New(log) })
@@ -113,7 +113,7 @@ func TestFailedAnnouncementsAreTriedAgain(t *testing.T) {
 
 // Claims of other machines are answered by one announcement each 10 s, however many
 // they are, and only while the address is served here.
-func TestDefendIsBounded(t *testing.T) {
+func TestRepliesToConflictsAreRateLimited(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		ip := netip.MustParseAddr("10.0.0.5")

@@ -202,7 +202,7 @@ func TestRunGivesUpDeletingAfterABound(t *testing.T) {
 	})
 }
 
-func TestGuardRefusesNothingIsAdded(t *testing.T) {
+func TestNothingIsAddedIfTheGuardRefuses(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.guard.FailArm(errors.New("map is full"))
@@ -231,7 +231,7 @@ func thousand() (addrs []string) {
 	return addrs
 }
 
-func TestReleaseDoesNotWaitForALongTake(t *testing.T) {
+func TestReleaseDoesNotWaitForALongTakeover(t *testing.T) {
 	for _, failing := range []bool{false, true} {
 		t.Run(fmt.Sprintf("failing=%v", failing), func(t *testing.T) {
 			testutil.Synctest(t, func(t *testing.T) {
@@ -387,7 +387,7 @@ func TestAnnounceErrorsAreReportedAndRetriedBySchedule(t *testing.T) {
 	})
 }
 
-func TestListingFailsAtFirst(t *testing.T) {
+func TestFailedFirstListingIsRetried(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, func(b *bench, _ *vip.KeeperConfig) {
 			b.host.Fail(func(op string, _ int, _ netip.Prefix) error { return errors.New("no netlink") })
@@ -439,7 +439,7 @@ func TestSnapshotOlderThanAnAddIsNoLoss(t *testing.T) {
 	})
 }
 
-func TestJournalAndLeftovers(t *testing.T) {
+func TestJournalFindsLeftoverAddresses(t *testing.T) {
 	for _, noMarks := range []bool{false, true} {
 		t.Run(fmt.Sprintf("noMarks=%v", noMarks), func(t *testing.T) {
 			testutil.Synctest(t, func(t *testing.T) {

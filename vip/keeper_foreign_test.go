@@ -30,7 +30,7 @@ func guarded(t *testing.T) *bench {
 
 // A copy that someone else has configured answers only under the lease: it is
 // silent on a standby, serves on the owner, and is silent again after it.
-func TestForeignAddressUnderTheGuard(t *testing.T) {
+func TestForeignAddressAnswersOnlyUnderTheLease(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := guarded(t)
 		b.host.Configure("eth0", "10.0.0.5/24")
@@ -106,7 +106,7 @@ func TestForeignIsArmedBeforeTheLease(t *testing.T) {
 
 // What cannot be silenced, or not without silencing what is the operator's, is left
 // alone and said with the command that removes it.
-func TestForeignThatMustNotBeGuarded(t *testing.T) {
+func TestUnguardableForeignAddressIsReported(t *testing.T) {
 	for name, c := range map[string]struct{ addr, link, elsewhere, why string }{
 		"also elsewhere":        {"10.0.0.5/24", "eth0", "lo", "without silencing the same address on lo"},
 		"of a member":           {"10.0.0.9/24", "eth0", "", "a member is reached at it"},
@@ -154,7 +154,7 @@ func TestForeignThatMustNotBeGuarded(t *testing.T) {
 	})
 }
 
-func TestForeignThatTheGuardRefuses(t *testing.T) {
+func TestForeignAddressThatTheGuardRefusesIsReported(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := guarded(t)
 		b.guard.FailArm(errors.New("map full"))
@@ -204,7 +204,7 @@ func TestForeignIsFreedWhenItIsNoLongerListed(t *testing.T) {
 
 // A copy that is under the guard stays there when its link is renamed: it is the same
 // address on the same network, and nobody else silences it.
-func TestForeignOnARenamedLink(t *testing.T) {
+func TestForeignAddressStaysGuardedOnARenamedLink(t *testing.T) {
 	rename := func(b *bench, from, to string) {
 		synctest.Wait()
 		b.host.ChangeLink(from, func(l *vip.Link) { l.Name = to })

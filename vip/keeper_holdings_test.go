@@ -55,8 +55,8 @@ func (h half) state(ip string) vip.State {
 	return -1
 }
 
-// TestOneWatch: however many Holdings there are, the kernel is watched once.
-func TestOneWatch(t *testing.T) {
+// TestAllHoldingsShareOneKernelWatch: however many Holdings there are, the kernel is watched once.
+func TestAllHoldingsShareOneKernelWatch(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		for i := range 5 {
@@ -122,8 +122,8 @@ func TestHoldingsAreIndependent(t *testing.T) {
 	})
 }
 
-// TestGuardRefusesOne: a group whose addresses cannot be armed holds up no other.
-func TestGuardRefusesOne(t *testing.T) {
+// TestGuardErrorOfOneGroupBlocksNoOther: a group whose addresses cannot be armed holds up no other.
+func TestGuardErrorOfOneGroupBlocksNoOther(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		one, two := b.first(), b.second()
@@ -147,10 +147,10 @@ func TestGuardRefusesOne(t *testing.T) {
 	})
 }
 
-// TestAddressMoves: an address that another Holding lists from now on is that one's at
+// TestAddressMovesBetweenHoldingsWithoutAGap: an address that another Holding lists from now on is that one's at
 // once: it stays on the kernel where that one owns it, obeys its gate alone from the
 // first moment, and goes where it does not own.
-func TestAddressMoves(t *testing.T) {
+func TestAddressMovesBetweenHoldingsWithoutAGap(t *testing.T) {
 	const x = "10.0.0.5/24"
 	ip := netip.MustParseAddr("10.0.0.5")
 	for name, tt := range map[string]struct {
@@ -221,9 +221,9 @@ func TestAddressMoves(t *testing.T) {
 	}
 }
 
-// TestBothList: of two Holdings that list and own an address the one that has it keeps
+// TestAddressInTwoHoldingsStaysWithTheFirst: of two Holdings that list and own an address the one that has it keeps
 // it until it has let go, of the guard entry, too.
-func TestBothList(t *testing.T) {
+func TestAddressInTwoHoldingsStaysWithTheFirst(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		one, two := b.first(), b.second()
@@ -265,9 +265,9 @@ func TestBothList(t *testing.T) {
 	})
 }
 
-// TestBothFail: of two Holdings that list and own an address that neither can put up, one
+// TestAddressThatFailsInTwoHoldingsIsStillRetried: of two Holdings that list and own an address that neither can put up, one
 // goes on trying.
-func TestBothFail(t *testing.T) {
+func TestAddressThatFailsInTwoHoldingsIsStillRetried(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		one, two := b.first(), b.second()
@@ -290,9 +290,9 @@ func TestBothFail(t *testing.T) {
 	})
 }
 
-// TestRefreshedTogether: lifetimes whose refreshes are due at about the same time are
+// TestLifetimesAreRefreshedTogether: lifetimes whose refreshes are due at about the same time are
 // refreshed at once from then on.
-func TestRefreshedTogether(t *testing.T) {
+func TestLifetimesAreRefreshedTogether(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, func(_ *bench, c *vip.KeeperConfig) { c.Lifetime = 30 * time.Second })
 		one, two := b.first(), b.second()
@@ -312,8 +312,8 @@ func TestRefreshedTogether(t *testing.T) {
 	})
 }
 
-// TestBeside: a Holding tells of the changes of those beside it, and of no others.
-func TestBeside(t *testing.T) {
+// TestHoldingSignalsOnlyChangesOfItsSiblings: a Holding tells of the changes of those beside it, and of no others.
+func TestHoldingSignalsOnlyChangesOfItsSiblings(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		beside := half{b.h.Beside(vip.NewGate(b.guard, 5, b.now)), b, nil}
@@ -340,9 +340,9 @@ func TestBeside(t *testing.T) {
 	})
 }
 
-// TestMoveRefused: what the guard does not move is let go by the one and taken by the
+// TestAddressStaysGuardedIfTheGuardCannotMoveIt: what the guard does not move is let go by the one and taken by the
 // other, and is under the guard all the time.
-func TestMoveRefused(t *testing.T) {
+func TestAddressStaysGuardedIfTheGuardCannotMoveIt(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		one, two := b.first(), b.second()
@@ -360,9 +360,9 @@ func TestMoveRefused(t *testing.T) {
 	})
 }
 
-// TestMoveToAnotherLink: an address whose next group has it on another link goes from
+// TestMoveToAnotherLinkDeletesBeforeItAdds: an address whose next group has it on another link goes from
 // the one before it comes to the other.
-func TestMoveToAnotherLink(t *testing.T) {
+func TestMoveToAnotherLinkDeletesBeforeItAdds(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		one, two := b.first(), b.second()
@@ -379,9 +379,9 @@ func TestMoveToAnotherLink(t *testing.T) {
 	})
 }
 
-// TestLinkLocalOfTwoOwners: a link-local address on two links is two addresses, and the
+// TestLinkLocalAddressHasAnOwnerPerLink: a link-local address on two links is two addresses, and the
 // guard knows each by its link, also when that is made anew.
-func TestLinkLocalOfTwoOwners(t *testing.T) {
+func TestLinkLocalAddressHasAnOwnerPerLink(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		one, two := b.first(), b.second()
@@ -408,9 +408,9 @@ func TestLinkLocalOfTwoOwners(t *testing.T) {
 	})
 }
 
-// TestGivenAwayIsNotReleased: what a Holding gave to one that does not own it is released
+// TestMovedAddressIsReleasedOnlyWhenDeleted: what a Holding gave to one that does not own it is released
 // when it is off the kernel, and no sooner: there may be no guard.
-func TestGivenAwayIsNotReleased(t *testing.T) {
+func TestMovedAddressIsReleasedOnlyWhenDeleted(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		one, two := b.first(), b.second()
@@ -437,9 +437,9 @@ func TestGivenAwayIsNotReleased(t *testing.T) {
 	})
 }
 
-// TestCopyMoves: someone else's copy that is silent on a standby serves as soon as
+// TestForeignAddressServesForItsNewGroup: someone else's copy that is silent on a standby serves as soon as
 // another group, which lists the address as well, owns it.
-func TestCopyMoves(t *testing.T) {
+func TestForeignAddressServesForItsNewGroup(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, func(_ *bench, c *vip.KeeperConfig) {
 			c.Unguarded = func(string, netip.Addr) string { return "" }
@@ -461,9 +461,9 @@ func TestCopyMoves(t *testing.T) {
 	})
 }
 
-// TestClose: a Holding that has been closed leaves nothing on the kernel and in the
+// TestClosedHoldingLeavesNothing: a Holding that has been closed leaves nothing on the kernel and in the
 // guard, and its gate does nothing any more to the number, which may be another's.
-func TestClose(t *testing.T) {
+func TestClosedHoldingLeavesNothing(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		one, two := b.first(), b.second()

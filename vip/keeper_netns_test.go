@@ -24,9 +24,9 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// TestNetnsOptions: what a line says besides the address is so on the kernel, survives a
+// TestNetnsAddressOptionsReachTheKernel: what a line says besides the address is so on the kernel, survives a
 // refresh, and the address goes as any other.
-func TestNetnsOptions(t *testing.T) {
+func TestNetnsAddressOptionsReachTheKernel(t *testing.T) {
 	l := newLab(t)
 	l.ip("addr add fd07::1/64 dev v0 nodad")
 	k, _ := l.keeper(3 * time.Second)
@@ -166,7 +166,7 @@ func TestNetnsRouterFlag(t *testing.T) {
 	}
 }
 
-func TestNetnsRemovedBySomeoneElse(t *testing.T) {
+func TestNetnsRemovedBySomeoneElseComesBack(t *testing.T) {
 	l := newLab(t)
 	s := l.sniff()
 	k, _ := l.keeper(30 * time.Second)
@@ -215,7 +215,7 @@ func TestNetnsLinkDownAndUp(t *testing.T) {
 	})
 }
 
-func TestNetnsLinkMadeAnew(t *testing.T) {
+func TestNetnsRecreatedLinkGetsItsAddresses(t *testing.T) {
 	l := newLab(t)
 	k, _ := l.keeper(30 * time.Second)
 	k.Set(vip.Wanted{Own: true, Term: 1, Addresses: v0("10.0.0.5/24"), Schedule: quick})
@@ -277,7 +277,7 @@ func TestNetnsDeleteSparesSecondaries(t *testing.T) {
 	}
 }
 
-func TestNetnsLifetime(t *testing.T) {
+func TestNetnsLifetimeIsRefreshedWhileOwning(t *testing.T) {
 	l := newLab(t)
 	k, gate := l.keeper(2 * time.Second)
 	k.Set(vip.Wanted{Own: true, Term: 1, Addresses: v0("10.0.0.5/24", "fd00::5/64"), Schedule: quick})
@@ -296,7 +296,7 @@ func TestNetnsLifetime(t *testing.T) {
 	t.Logf("lifetime 2 s: gone %v after the gate was shut", took)
 }
 
-func TestNetnsLeftovers(t *testing.T) {
+func TestNetnsLeftoversAreRemoved(t *testing.T) {
 	l := newLab(t)
 	netlab.Needs(t, netlab.AddressProtocol)
 	link, err := netlink.LinkByName("v0")
@@ -382,7 +382,7 @@ func TestNetnsBridgePortIsNotALink(t *testing.T) {
 
 // A full queue, a link that is down or made anew is the announcer's daily bread: it
 // never waits, and one and the same goes on.
-func TestNetnsAnnouncer(t *testing.T) {
+func TestNetnsAnnouncerNeverBlocks(t *testing.T) {
 	l := newLab(t)
 	ann := vip.NewAnnouncer()
 	l.must(ann.Prepare())

@@ -220,7 +220,7 @@ func TestScheduleChecksGateBeforeEachAnnouncement(t *testing.T) {
 	})
 }
 
-func TestAnnouncementGap(t *testing.T) {
+func TestAnnouncementsKeepTheirInterval(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		var at []time.Duration
 		b := newBench(t, func(b *bench, _ *vip.KeeperConfig) {
@@ -249,7 +249,7 @@ func TestAnnouncementGap(t *testing.T) {
 }
 
 // What something else announces is on the interface, and no frame speaks of it.
-func TestQuietAddress(t *testing.T) {
+func TestQuietAddressIsNotAnnounced(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.gate.Open(1)
@@ -271,7 +271,7 @@ func TestQuietAddress(t *testing.T) {
 }
 
 // Another router's claim is answered by bursts of their own length, and by none where that is 0.
-func TestCounter(t *testing.T) {
+func TestAnotherRoutersClaimIsAnsweredByABurst(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.gate.Open(1)
@@ -298,7 +298,7 @@ func TestCounter(t *testing.T) {
 	})
 }
 
-func TestDoubtsAnnounceAgain(t *testing.T) {
+func TestReannouncementIsSentOnRequest(t *testing.T) {
 	for name, doubt := range map[string]func(b *bench){
 		"asked":     func(b *bench) { b.h.Announce("a peer is back") },
 		"new term":  func(b *bench) { b.h.Set(b.wanted(true, 2, "10.0.0.5/24")) },
@@ -357,8 +357,8 @@ func TestRemovedBySomeoneElseComesBack(t *testing.T) {
 	})
 }
 
-// TestNoTrackStaysAway: until the next ownership, or until the line does not say so any more.
-func TestNoTrackStaysAway(t *testing.T) {
+// TestRemovedNoTrackAddressIsNotRestored: until the next ownership, or until the line does not say so any more.
+func TestRemovedNoTrackAddressIsNotRestored(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		b.own()
@@ -477,7 +477,7 @@ func TestForeignAddressIsLeftAlone(t *testing.T) {
 	})
 }
 
-func TestExistingUnderTheSamePrefixIsJudged(t *testing.T) {
+func TestAddressThatAlreadyExistsIsClassified(t *testing.T) {
 	// The mirror has not heard of the address yet when it is added.
 	for name, protocol := range map[string]uint8{"foreign": 0, "ours": vip.AddrProtocol} {
 		t.Run(name, func(t *testing.T) {

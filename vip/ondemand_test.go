@@ -30,7 +30,7 @@ func newVirtualBench(t *testing.T) *bench {
 
 // A link with a virtual MAC is up from before the first address until the last has gone,
 // and the machine's address on the interface beneath counts as on it.
-func TestLinkOnDemand(t *testing.T) {
+func TestVMACLinkIsUpOnlyWhileItHasAddresses(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newVirtualBench(t)
 		b.h.Set(virtual(true, 1, "10.0.0.5/24", "fd00::5/64"))
@@ -57,7 +57,7 @@ func TestLinkOnDemand(t *testing.T) {
 }
 
 // Who owns has the link on, whoever switches it off, and whatever refuses it at first.
-func TestLinkOnDemandIsKeptOn(t *testing.T) {
+func TestOwnerKeepsItsVMACLinkUp(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newVirtualBench(t)
 		busy := errors.New("another interface has this address")

@@ -17,7 +17,7 @@ func kaddr(s string, proto uint8) KernelAddress {
 	return KernelAddress{Prefix: pfx(s), Subnet: pfx(s).Masked(), Protocol: proto}
 }
 
-func TestResolve(t *testing.T) {
+func TestResolveChoosesTheInterfaceOfAnAddress(t *testing.T) {
 	links := []Link{
 		{Index: 1, Name: "lo", Up: true, Addresses: []KernelAddress{kaddr("127.0.0.1/8", 0), kaddr("10.5.0.9/32", 0)}},
 		{Index: 2, Name: "eth0", Up: true, Addresses: []KernelAddress{kaddr("10.1.2.9/24", 0), kaddr("fe80::1/64", 0), kaddr("10.9.0.1/24", AddrProtocol)}},
@@ -53,9 +53,9 @@ func TestResolve(t *testing.T) {
 	}
 }
 
-// TestSiteStays: an address that was placed stays where it is when that is not clear
+// TestAddressKeepsItsInterfaceWhenResolutionIsAmbiguous: an address that was placed stays where it is when that is not clear
 // any more.
-func TestSiteStays(t *testing.T) {
+func TestAddressKeepsItsInterfaceWhenResolutionIsAmbiguous(t *testing.T) {
 	const addr, second = "10.1.2.3/24", time.Second
 	mac := net.HardwareAddr{2, 0, 0, 0, 0, 1}
 	on := func(name string, addrs ...string) Link {
@@ -127,7 +127,7 @@ func TestSiteStays(t *testing.T) {
 	}
 }
 
-func TestKernelForm(t *testing.T) {
+func TestAddressIsConvertedToItsKernelForm(t *testing.T) {
 	tests := []struct {
 		name     string
 		a        Address
@@ -162,7 +162,7 @@ func TestKernelForm(t *testing.T) {
 	}
 }
 
-func TestCoveredBy(t *testing.T) {
+func TestAddressIsCoveredByAnotherSubnet(t *testing.T) {
 	for _, tt := range []struct {
 		a, own string
 		want   cover
@@ -207,7 +207,7 @@ func TestParseScopeAndBroadcast(t *testing.T) {
 	}
 }
 
-func TestDecide(t *testing.T) {
+func TestReconcilerChoosesStepsForEachAddressState(t *testing.T) {
 	up := &Link{Index: 2, Name: "eth0", Up: true, Running: true}
 	down := &Link{Index: 2, Name: "eth0"}
 	target := linkAddr{2, pfx("10.0.0.5/32")}
@@ -275,7 +275,7 @@ func drain(q *burstQueue[string], now time.Duration) string {
 	}
 }
 
-func TestBurstQueue(t *testing.T) {
+func TestBurstQueueOrdersAnnouncements(t *testing.T) {
 	l4, l6 := lane{link: 2}, lane{link: 2, is6: true}
 
 	q := newBurstQueue[string]()
@@ -359,7 +359,7 @@ func TestBurstQueue(t *testing.T) {
 	}
 }
 
-func TestReleaseAtLeast(t *testing.T) {
+func TestKernelReleaseIsCompared(t *testing.T) {
 	for release, want := range map[string]bool{"5.18.0": true, "5.17.9-arch1": false, "6.1.0-13-amd64": true, "5.14.0-503.el9": false, "5.18": true, "x": false, "": false} {
 		if got := releaseAtLeast(release, 5, 18); got != want {
 			t.Errorf("releaseAtLeast(%q) = %v", release, got)

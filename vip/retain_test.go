@@ -10,7 +10,7 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-func TestRetain(t *testing.T) {
+func TestRetainedAddressStaysWithoutOwnership(t *testing.T) {
 	for name, end := range map[string]func(*bench){
 		"no longer retained": func(b *bench) { b.h.Retain(nil) },
 		"no longer listed":   func(b *bench) { b.h.Set(b.wanted(false, 0)) },

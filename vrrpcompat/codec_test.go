@@ -94,7 +94,7 @@ func TestGoldenChecksums(t *testing.T) {
 	}
 }
 
-func TestRoundTrip(t *testing.T) {
+func TestAdvertisementRoundTrips(t *testing.T) {
 	many4 := make([]netip.Addr, 255)
 	many6 := make([]netip.Addr, 255)
 	for i := range many4 {
@@ -160,7 +160,7 @@ func TestZonesAndMappedAddresses(t *testing.T) {
 	}
 }
 
-func TestAppendErrors(t *testing.T) {
+func TestInvalidAdvertisementIsNotEncoded(t *testing.T) {
 	good := Advertisement{Version: V3, VRID: 7, Priority: 100, Interval: time.Second, Addresses: addrs("10.0.0.9")}
 	good2 := good
 	good2.Version = V2
@@ -197,7 +197,7 @@ func TestAppendErrors(t *testing.T) {
 	}
 }
 
-func TestParseDrops(t *testing.T) {
+func TestMalformedPacketsAreDropped(t *testing.T) {
 	tests := []struct {
 		name, hex string
 		ipv6      bool
@@ -227,7 +227,7 @@ func TestParseDrops(t *testing.T) {
 	}
 }
 
-func TestPassword(t *testing.T) {
+func TestPasswordIsPaddedToEightBytes(t *testing.T) {
 	if Password("12345678") != Password("12345678 and more") {
 		t.Error("what follows the eighth byte counts")
 	}

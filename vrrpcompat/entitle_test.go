@@ -38,10 +38,10 @@ var (
 	start = func(m *Machine, now time.Duration) []Action { return m.Startup(now) }
 )
 
-// TestHybrid tells what a node of a cluster does beside routers of another party.
+// TestHybridMemberBesideForeignRouters tells what a node of a cluster does beside routers of another party.
 // Each script begins with a machine that has started at 0 and is not entitled;
 // its priority is 100, its down interval 3.609 s, its skew time 0.609 s.
-func TestHybrid(t *testing.T) {
+func TestHybridMemberBesideForeignRouters(t *testing.T) {
 	tests := []struct {
 		name   string
 		config func(*MachineConfig)
@@ -285,7 +285,7 @@ func TestHybrid(t *testing.T) {
 }
 
 // A machine without Raft is always entitled, and no rival is a fellow.
-func TestPlainIgnoresEntitlement(t *testing.T) {
+func TestPlainRouterNeedsNoRaftLease(t *testing.T) {
 	m, now := in(t, Master, config())
 	m.SetFellows([]netip.Addr{fellow})
 	if got := brief(m.Disentitle(now, false)) + brief(m.Entitle(now, true)); got != "" || !m.Entitled() || m.State() != Master {
@@ -296,7 +296,7 @@ func TestPlainIgnoresEntitlement(t *testing.T) {
 	}
 }
 
-func TestDuplicateSpeaker(t *testing.T) {
+func TestDuplicateSpeakerIsReported(t *testing.T) {
 	c := config()
 	c.Hybrid = true
 	m := NewMachine(c)

@@ -55,9 +55,9 @@ func setByte(at int, v byte) func([]byte) []byte {
 	return func(b []byte) []byte { b[at] = v; return b }
 }
 
-// TestReceivingPackets has a row for each sentence of RFC 9568 section 7.1 and of
+// TestReceivedPacketsAreCheckedAsInTheRFCs has a row for each sentence of RFC 9568 section 7.1 and of
 // RFC 3768 section 7.1, and for what keepalived adds.
-func TestReceivingPackets(t *testing.T) {
+func TestReceivedPacketsAreCheckedAsInTheRFCs(t *testing.T) {
 	unicast := func(e *Expect, p *packet) {
 		e.Peers = []Peer{{Address: addr("10.0.0.2")}, {Address: addr("10.0.0.3")}}
 		p.dst = addr("10.0.0.1")
@@ -219,7 +219,7 @@ func TestPaddingIsTolerated(t *testing.T) {
 	}
 }
 
-func TestMismatches(t *testing.T) {
+func TestConfigurationMismatchesAreDetected(t *testing.T) {
 	e := goodExpect(V3)
 	a := goodPacket(V3).ad
 	if got := e.Mismatches(a); got != nil {
@@ -235,7 +235,7 @@ func TestMismatches(t *testing.T) {
 	}
 }
 
-func TestCounters(t *testing.T) {
+func TestDropsAndMismatchesAreCounted(t *testing.T) {
 	var c Counters
 	c.Count(DropNone)
 	c.Count(DropNone, MismatchAddresses, MismatchInterval)
@@ -251,7 +251,7 @@ func TestCounters(t *testing.T) {
 }
 
 // Names are labels of metrics: they do not change, and none is used twice.
-func TestNames(t *testing.T) {
+func TestMetricLabelsAreStableAndUnique(t *testing.T) {
 	want := "length vrid own address_owner ttl version unsigned hmac auth_type auth_data interval type checksum checksum_form not_unicast not_multicast vrid_collision address_list source peer_ttl stale replay"
 	var got []byte
 	for _, d := range Drops() {

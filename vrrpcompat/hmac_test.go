@@ -75,7 +75,7 @@ func TestHMACVectors(t *testing.T) {
 	}
 }
 
-func TestSequence(t *testing.T) {
+func TestHMACSequenceRejectsReplays(t *testing.T) {
 	from, other := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")
 	now := time.Unix(1_800_000_000, 500_000_000)
 	h := HMAC{Window: 5 * time.Second}

@@ -137,10 +137,10 @@ func master(want netip.Addr, interval time.Duration) func(*Machine) string {
 
 func priority(p uint8) func(*MachineConfig) { return func(c *MachineConfig) { c.Priority = p } }
 
-// TestStandard has a row for each sentence of RFC 9568 sections 6.1 and 6.4 that
+// TestElectionFollowsRFC9568 has a row for each sentence of RFC 9568 sections 6.1 and 6.4 that
 // is about the election. What they say of ARP, neighbour discovery, MAC addresses
 // and forwarding is for who acts on BecomeMaster and BecomeBackup.
-func TestStandard(t *testing.T) {
+func TestElectionFollowsRFC9568(t *testing.T) {
 	two := func(c *MachineConfig) { c.Version = V2 }
 	startup := func(m *Machine, now time.Duration) []Action { return m.Startup(now) }
 	shutdown := func(m *Machine, now time.Duration) []Action { return m.Shutdown(now) }
@@ -204,9 +204,9 @@ func TestStandard(t *testing.T) {
 	}
 }
 
-// TestTimesSeen compares with times that were measured of keepalived; its own
+// TestTimersMatchThoseMeasuredOfKeepalived compares with times that were measured of keepalived; its own
 // formula is within the error of measurement.
-func TestTimesSeen(t *testing.T) {
+func TestTimersMatchThoseMeasuredOfKeepalived(t *testing.T) {
 	if got := SkewTime(V2, 102, sec).Round(100 * time.Microsecond); got != 601600*time.Microsecond {
 		t.Errorf("version 2, priority 102, 1 s: %v, want 601.6ms", got)
 	}
@@ -231,8 +231,8 @@ func TestSkewTellsPrioritiesApart(t *testing.T) {
 	}
 }
 
-// TestKeepalived has what keepalived does beyond the standards.
-func TestKeepalived(t *testing.T) {
+// TestKeepalivedExtensionsAreFollowed has what keepalived does beyond the standards.
+func TestKeepalivedExtensionsAreFollowed(t *testing.T) {
 	delay := func(c *MachineConfig) { c.PreemptDelay = 5 * sec }
 	at := func(after time.Duration, p uint8) func(*Machine, time.Duration) {
 		return func(m *Machine, now time.Duration) { m.Receive(now+after, heard(p, sec), lower) }
@@ -326,7 +326,7 @@ func TestMasterIsKnown(t *testing.T) {
 }
 
 // Reasons are read by operators.
-func TestReasons(t *testing.T) {
+func TestTransitionsHaveReadableReasons(t *testing.T) {
 	m, _ := in(t, Backup, config())
 	m.Receive(sec, heard(120, sec), higher)
 	reason := func(actions []Action) string {
@@ -354,7 +354,7 @@ func TestReasons(t *testing.T) {
 	}
 }
 
-func TestNewMachinePanics(t *testing.T) {
+func TestNewMachinePanicsOnInvalidSettings(t *testing.T) {
 	for name, change := range map[string]func(*MachineConfig){
 		"version 0":  func(c *MachineConfig) { c.Version = 0 },
 		"priority 0": func(c *MachineConfig) { c.Priority = 0 },

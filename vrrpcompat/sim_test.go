@@ -198,11 +198,11 @@ func seed(t *testing.T) uint64 {
 // settle is longer than any down interval and preempt delay in the simulation.
 const settle = 20 * sec
 
-// TestSimulation lets routers crash, start, change their priority and lose and
+// TestSimulationOfRoutersUnderRandomFaults lets routers crash, start, change their priority and lose and
 // delay packets, some of them as members of a hybrid cluster of which at most one
 // is entitled. Then the link heals, and there has to be one master, and no other
 // again. Without nopreempt and preempt_delay nobody may be better than it.
-func TestSimulation(t *testing.T) {
+func TestSimulationOfRoutersUnderRandomFaults(t *testing.T) {
 	r := rand.New(rand.NewPCG(seed(t), 3))
 	moves := 0
 	for round := range 300 {
@@ -299,11 +299,11 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
-// TestSuccession is what a hybrid cluster is for: the owner changes, also to a
+// TestOwnerChangeKeepsTheClusterMaster is what a hybrid cluster is for: the owner changes, also to a
 // node of lower priority than a foreign router's, and as long as the cluster's
 // priority is the better one the foreign router never becomes master. Where the
 // cluster loses its quorum, that router takes over in its skew time.
-func TestSuccession(t *testing.T) {
+func TestOwnerChangeKeepsTheClusterMaster(t *testing.T) {
 	for _, version := range []Version{V2, V3} {
 		t.Run(fmt.Sprint("version ", version), func(t *testing.T) {
 			n := newNetwork(t, nil)

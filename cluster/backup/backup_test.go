@@ -38,7 +38,7 @@ func encoded(t testing.TB, b *Backup) []byte {
 	return data
 }
 
-func TestBackupIsReadAgain(t *testing.T) {
+func TestBackupRoundTrips(t *testing.T) {
 	secret := pki.NewSecret()
 	b := sample(t, secret)
 	b.Secret = secret.Text()
@@ -51,7 +51,7 @@ func TestBackupIsReadAgain(t *testing.T) {
 	}
 }
 
-func TestBackupIsRefusedInWords(t *testing.T) {
+func TestDamagedBackupIsRefusedWithAReason(t *testing.T) {
 	good := encoded(t, sample(t, pki.NewSecret()))
 	other := sample(t, pki.NewSecret())
 	other.Secret = pki.NewSecret().Text()
@@ -85,7 +85,7 @@ func TestBackupIsRefusedInWords(t *testing.T) {
 	}
 }
 
-func TestNewestLog(t *testing.T) {
+func TestNewestLogOfEachGroupIsChosen(t *testing.T) {
 	log := func(group string, term, index uint64) Log {
 		return Log{Term: term, Index: index, State: &state.State{Group: group}}
 	}

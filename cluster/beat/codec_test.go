@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestMessagesComeBack(t *testing.T) {
+func TestMessagesRoundTrip(t *testing.T) {
 	beats := []Beat{
 		{Seq: 1},
 		{Seq: 1 << 63, Groups: []Led{{"default", 7}, {"VI_2", 1<<60 + 3}, {strings.Repeat("x", maxName), 0}}},
@@ -45,7 +45,7 @@ func cutOff(t *testing.T, b []byte, parse func([]byte) error) {
 	}
 }
 
-func TestTooManyGroups(t *testing.T) {
+func TestMessageWithTooManyGroupsIsRefused(t *testing.T) {
 	if err := ParseBeat(AppendBeat(nil, Beat{Groups: make([]Led, MaxGroups+1)}), new(Beat)); !errors.Is(err, ErrFormat) {
 		t.Error(err)
 	}

@@ -129,7 +129,7 @@ func TestStreamReplacesBlockedDatagrams(t *testing.T) {
 	})
 }
 
-func TestForgottenStreamIsReplacedWithoutAGap(t *testing.T) {
+func TestStreamThatThePeerLostIsReplacedWithoutAGap(t *testing.T) {
 	runDual(t, time.Millisecond, func(l *dualLab) {
 		l.stream.forgot.Store(1)
 		l.holds(3*replaceAfter, "udp")

@@ -47,9 +47,9 @@ func TestOneBeatForAllGroupsAndNodesAtOnce(t *testing.T) {
 	})
 }
 
-// TestRepeatedBeatKeepsItsStamp: the first copy is lost. The answer to the second one is
+// TestRetransmittedBeatKeepsItsFirstSendTime: the first copy is lost. The answer to the second one is
 // evidence of the moment before the first.
-func TestRepeatedBeatKeepsItsStamp(t *testing.T) {
+func TestRetransmittedBeatKeepsItsFirstSendTime(t *testing.T) {
 	run(t, func(t *testing.T) {
 		l := newLab(t, "b")
 		defer l.end()
@@ -87,8 +87,8 @@ func TestRepeatedBeatKeepsItsStamp(t *testing.T) {
 	})
 }
 
-// TestLateAnswerIsOfItsOwnBeat: an answer to an earlier beat is no evidence of a later one.
-func TestLateAnswerIsOfItsOwnBeat(t *testing.T) {
+// TestLateReplyDoesNotAcknowledgeALaterBeat: an answer to an earlier beat is no evidence of a later one.
+func TestLateReplyDoesNotAcknowledgeALaterBeat(t *testing.T) {
 	run(t, func(t *testing.T) {
 		l := newLab(t, "b")
 		defer l.end()
@@ -130,7 +130,7 @@ func TestLateAnswerIsOfItsOwnBeat(t *testing.T) {
 	})
 }
 
-func TestGroupThatIsNotLedIsNotListed(t *testing.T) {
+func TestBeatListsOnlyGroupsThatTheNodeLeads(t *testing.T) {
 	run(t, func(t *testing.T) {
 		l := newLab(t, "b")
 		defer l.end()
@@ -153,9 +153,9 @@ func TestGroupThatIsNotLedIsNotListed(t *testing.T) {
 	})
 }
 
-// TestRaftThatHangsIsNotListed: it asks for nothing any more, while another group on the
+// TestBeatOmitsAGroupWhoseRaftHangs: it asks for nothing any more, while another group on the
 // same node does.
-func TestRaftThatHangsIsNotListed(t *testing.T) {
+func TestBeatOmitsAGroupWhoseRaftHangs(t *testing.T) {
 	run(t, func(t *testing.T) {
 		l := newLab(t, "b")
 		hangs, lives, v := &leader{term: 3}, &leader{term: 5}, l.voters["b"]
@@ -181,7 +181,7 @@ func TestRaftThatHangsIsNotListed(t *testing.T) {
 	})
 }
 
-func TestNodeThatDoesNotAnswer(t *testing.T) {
+func TestSenderReconnectsToANodeThatDoesNotReply(t *testing.T) {
 	run(t, func(t *testing.T) {
 		l := newLab(t, "b")
 		defer l.end()
@@ -220,9 +220,9 @@ func TestNodeThatDoesNotAnswer(t *testing.T) {
 	})
 }
 
-// TestIdlePair: between nodes of which neither leads there is a connection, and one that
+// TestDeadConnectionBetweenFollowersIsDetected: between nodes of which neither leads there is a connection, and one that
 // is dead is found out.
-func TestIdlePair(t *testing.T) {
+func TestDeadConnectionBetweenFollowersIsDetected(t *testing.T) {
 	run(t, func(t *testing.T) {
 		l := newLab(t, "b")
 		defer l.end()
@@ -270,9 +270,9 @@ func TestIdlePair(t *testing.T) {
 	})
 }
 
-// TestPaceThatChangesWhileNothingIsSent: a group that nobody had asked for a while counts as
+// TestIdleSenderSleepsWhenTheIntervalChanges: a group that nobody had asked for a while counts as
 // asked for again when the pace gets slower, and the sender sleeps all the same.
-func TestPaceThatChangesWhileNothingIsSent(t *testing.T) {
+func TestIdleSenderSleepsWhenTheIntervalChanges(t *testing.T) {
 	run(t, func(t *testing.T) {
 		l := newLab(t, "b")
 		defer l.end()
@@ -292,7 +292,7 @@ func TestPaceThatChangesWhileNothingIsSent(t *testing.T) {
 	})
 }
 
-func TestVerdicts(t *testing.T) {
+func TestVoterResultsReachTheLeader(t *testing.T) {
 	run(t, func(t *testing.T) {
 		l := newLab(t, "b")
 		defer l.end()
@@ -316,7 +316,7 @@ func TestVerdicts(t *testing.T) {
 	})
 }
 
-func TestProgramWithoutBeats(t *testing.T) {
+func TestSenderFallsBackForAVersionWithoutBeats(t *testing.T) {
 	run(t, func(t *testing.T) {
 		l := newLab(t, "b")
 		defer l.end()
@@ -345,7 +345,7 @@ func TestProgramWithoutBeats(t *testing.T) {
 	})
 }
 
-func TestEndOfTheSender(t *testing.T) {
+func TestStoppingTheSenderEndsPendingRequests(t *testing.T) {
 	run(t, func(t *testing.T) {
 		l := newLab(t, "b")
 		l.sender.Follow("g", &leader{term: 3})
@@ -363,9 +363,9 @@ func TestEndOfTheSender(t *testing.T) {
 	})
 }
 
-// TestGroupThatEnds: who waits for an answer about it has one, what comes later is about
+// TestEndingOneGroupLeavesTheOthersBeating: who waits for an answer about it has one, what comes later is about
 // nothing, and the other groups of the pair go on.
-func TestGroupThatEnds(t *testing.T) {
+func TestEndingOneGroupLeavesTheOthersBeating(t *testing.T) {
 	run(t, func(t *testing.T) {
 		l := newLab(t, "b")
 		defer l.end()
@@ -422,7 +422,7 @@ func TestGroupThatEnds(t *testing.T) {
 
 func first[A, B any](a A, _ B) A { return a }
 
-func TestConn(t *testing.T) {
+func TestConnFramesMessagesAndRefusesLongOnes(t *testing.T) {
 	a, b := net.Pipe()
 	x, y := NewConn(a), NewConn(b)
 	defer x.Close()
@@ -444,9 +444,9 @@ func TestConn(t *testing.T) {
 	}
 }
 
-// TestExchangeSleepsThroughAgreements: a Raft that sleeps is listed, and is woken up by what
+// TestAcknowledgedBeatsDoNotWakeRaft: a Raft that sleeps is listed, and is woken up by what
 // is no agreement, by an answer that does not come, and after a while.
-func TestExchangeSleepsThroughAgreements(t *testing.T) {
+func TestAcknowledgedBeatsDoNotWakeRaft(t *testing.T) {
 	run(t, func(t *testing.T) {
 		l := newLab(t, "b")
 		defer l.end()

@@ -8,7 +8,7 @@ import (
 
 // Two nodes may have the same address, one after the other, within one term: a vote is for
 // an identity, and Raft compares what it has written down of the candidate.
-func TestVoteIsForAnIdentity(t *testing.T) {
+func TestVoteIsForANodeIDNotAnAddress(t *testing.T) {
 	r := newRig(t, 1).awake()
 	written := func(id string) string {
 		v := vote(3, id)

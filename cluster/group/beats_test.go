@@ -15,9 +15,9 @@ func (r *rig) beaten(term uint64, leader string) beat.Result {
 	return r.trans.receiveBeat(Speaker{ID: leader}, leader, term)
 }
 
-// TestBeatBindsAndDoesNotAgreeBeforeItIsFollowed: Raft must not learn of a leader from two
+// TestBeatOfANewLeaderStartsAPromiseButIsNotAcknowledged: Raft must not learn of a leader from two
 // goroutines, and who has heard one helps no other.
-func TestBeatBindsAndDoesNotAgreeBeforeItIsFollowed(t *testing.T) {
+func TestBeatOfANewLeaderStartsAPromiseButIsNotAcknowledged(t *testing.T) {
 	r := newRig(t, 1).awake()
 	fast := 0
 	r.trans.SetHeartbeatHandler(func(rpc raft.RPC) {
@@ -55,9 +55,9 @@ func TestBeatBindsAndDoesNotAgreeBeforeItIsFollowed(t *testing.T) {
 	}
 }
 
-// TestBeatIsAnsweredAsAHeartbeatIs: consent to a leader is withheld once a later term was
+// TestBeatFollowsTheRulesOfAHeartbeat: consent to a leader is withheld once a later term was
 // helped, and a released term binds nobody.
-func TestBeatIsAnsweredAsAHeartbeatIs(t *testing.T) {
+func TestBeatFollowsTheRulesOfAHeartbeat(t *testing.T) {
 	r := newRig(t, 1).awake()
 	r.ask(entries(4, "b"))
 	r.trans.SetHeartbeatHandler(func(rpc raft.RPC) {
@@ -83,9 +83,9 @@ func TestBeatIsAnsweredAsAHeartbeatIs(t *testing.T) {
 	}
 }
 
-// TestAnswerToABeatIsEvidenceOfItsSending: of the moment before it left for the first
+// TestLeaseCountsFromTheFirstSendTimeOfABeat: of the moment before it left for the first
 // time, in its own term, and only if the voter agrees.
-func TestAnswerToABeatIsEvidenceOfItsSending(t *testing.T) {
+func TestLeaseCountsFromTheFirstSendTimeOfABeat(t *testing.T) {
 	r := newRig(t, 1).awake()
 	r.fence.lead(2)
 	g := &Group{trans: r.trans, now: r.now}
@@ -115,8 +115,8 @@ func TestAnswerToABeatIsEvidenceOfItsSending(t *testing.T) {
 	}
 }
 
-// TestHeartbeatLeavesInABeat: and by itself where that is asked for; nothing else does.
-func TestHeartbeatLeavesInABeat(t *testing.T) {
+// TestOnlyHeartbeatsAreCoalescedIntoBeats: and by itself where that is asked for; nothing else does.
+func TestOnlyHeartbeatsAreCoalescedIntoBeats(t *testing.T) {
 	r := newRig(t, 1).awake()
 	answer := error(nil)
 	var terms []uint64
@@ -147,7 +147,7 @@ func TestHeartbeatLeavesInABeat(t *testing.T) {
 	}
 }
 
-func TestPaceOfBeats(t *testing.T) {
+func TestBeatIntervalFollowsTimeoutAndLease(t *testing.T) {
 	const ms = time.Millisecond
 	for _, c := range []struct {
 		name                            string

@@ -75,7 +75,7 @@ func TestNewerEntriesStopTheNode(t *testing.T) {
 	}
 }
 
-func TestRefusedSnapshotsAreSeen(t *testing.T) {
+func TestRefusedSnapshotsAreLogged(t *testing.T) {
 	for name, tt := range map[string]struct {
 		data, want string
 		newer      bool
@@ -107,7 +107,7 @@ func TestRefusedSnapshotsAreSeen(t *testing.T) {
 }
 
 // A daemon that is started with an older program says what is the matter.
-func TestOlderProgramOnNewerData(t *testing.T) {
+func TestOlderVersionExplainsWhyItCannotReadNewerData(t *testing.T) {
 	dir := t.TempDir()
 	mem := raft.NewInmemStore()
 	snaps, err := raft.NewFileSnapshotStoreWithLogger(dir, 2, raftlog.New(slog.New(slog.DiscardHandler)))

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-func TestFaultyNodeDoesNotStand(t *testing.T) {
+func TestNodeWithADiskFaultDoesNotCampaign(t *testing.T) {
 	r := newRig(t, 1).awake()
 	fault := "cannot write the log in /data: no space left on device"
 	r.group.diskFault = func() string { return fault }
@@ -28,7 +28,7 @@ func TestFaultyNodeDoesNotStand(t *testing.T) {
 // A leader whose disk hangs keeps its lease as long as voters answer: a heartbeat
 // writes nothing. Cut off as well, its lease ends by the evidence alone, as Raft
 // cannot step down before its disk goes on.
-func TestOwnersDiskHangs(t *testing.T) {
+func TestLeaseContinuesWhileTheOwnersDiskHangs(t *testing.T) {
 	directed(t, 3, func(s *sim, owner *simHost, others []*simHost) {
 		p := owner.proc
 		term := p.raft.CurrentTerm()

@@ -6,7 +6,7 @@ import (
 )
 
 // Promises are made to a run of a node; who reads of its leaders asks for the node.
-func TestHeardLeadersAreNodes(t *testing.T) {
+func TestPastLeadersAreReportedByNodeID(t *testing.T) {
 	now := time.Second
 	f := newFence("n1", func() time.Duration { return now }, time.Second, time.Second, 1, &recordingSink{})
 	g := &Group{fence: f}

@@ -30,8 +30,8 @@ func reference(t *testing.T, address string, reply func(raft.RPC)) *raft.Network
 	return trans
 }
 
-// TestRequestsAreThoseOfRaft: its own transport understands them, and is understood.
-func TestRequestsAreThoseOfRaft(t *testing.T) {
+// TestRequestsAreCompatibleWithRaftsTransport: its own transport understands them, and is understood.
+func TestRequestsAreCompatibleWithRaftsTransport(t *testing.T) {
 	at := time.Date(2026, 12, 1, 2, 3, 4, 5, time.UTC)
 	snapshot := strings.Repeat("state", 100_000)
 	peer := reference(t, "127.0.0.1:0", func(rpc raft.RPC) {
@@ -86,8 +86,8 @@ func TestRequestsAreThoseOfRaft(t *testing.T) {
 	}
 }
 
-// TestConnectionsBelongToANode: whoever is at an address by now is not asked for another.
-func TestConnectionsBelongToANode(t *testing.T) {
+// TestConnectionIsNotReusedForAnotherNodeAtTheAddress: whoever is at an address by now is not asked for another.
+func TestConnectionIsNotReusedForAnotherNodeAtTheAddress(t *testing.T) {
 	var dialled []string
 	o := newOutbound(func(node, address string, _ time.Duration) (net.Conn, error) {
 		dialled = append(dialled, node+"@"+address)
@@ -118,8 +118,8 @@ func serveOne(conn net.Conn) {
 	close(in.consumer)
 }
 
-// TestAnswersAreWaitedForByTheHeartbeat: also after a change of the timeout.
-func TestAnswersAreWaitedForByTheHeartbeat(t *testing.T) {
+// TestRequestTimeoutFollowsTheHeartbeatTimeout: also after a change of the timeout.
+func TestRequestTimeoutFollowsTheHeartbeatTimeout(t *testing.T) {
 	var dialled time.Duration
 	o := newOutbound(func(_, _ string, timeout time.Duration) (net.Conn, error) {
 		dialled = timeout

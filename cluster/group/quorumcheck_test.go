@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-func TestTouchEnds(t *testing.T) {
+func TestQuorumContactEndsWithTheMajoritysLastReply(t *testing.T) {
 	const s = time.Second
 	for _, tt := range []struct {
 		name     string
@@ -30,8 +30,8 @@ func TestTouchEnds(t *testing.T) {
 	}
 }
 
-// TestVictoryIsOfItsTerm: a leader that has just won is not silent since its last victory.
-func TestVictoryIsOfItsTerm(t *testing.T) {
+// TestQuorumCheckCountsFromTheLatestElection: a leader that has just won is not silent since its last victory.
+func TestQuorumCheckCountsFromTheLatestElection(t *testing.T) {
 	const s = time.Second
 	var v electionWin
 	for _, tt := range []struct {

@@ -22,7 +22,7 @@ func TestRaftVersionIsTheReviewedOne(t *testing.T) {
 }
 
 // If the last check fails, Raft's public API may have become able to replace the private writes.
-func TestPrivateFieldsOfRaft(t *testing.T) {
+func TestPrivateFieldsOfRaftStillExist(t *testing.T) {
 	config := raftConfig("a", time.Minute)
 	config.LogOutput = io.Discard
 	store := raft.NewInmemStore()

@@ -13,7 +13,7 @@ import (
 
 // How long the voters of a group promise is in another log than its configuration. A node
 // that was removed there knows of no change since.
-func TestLeaseOfAGroupRestsOnMembers(t *testing.T) {
+func TestGroupLeaseCountsOnlyClusterMembers(t *testing.T) {
 	members := map[string]bool{"a": true, "c": true}
 	of := func(id string) bool { return members[id] }
 	r := newRig(t, 1).awake()
@@ -40,7 +40,7 @@ func TestLeaseOfAGroupRestsOnMembers(t *testing.T) {
 	}
 }
 
-func TestVoterOfAGroupFollowsMembers(t *testing.T) {
+func TestGroupVoterFollowsOnlyClusterMembers(t *testing.T) {
 	r := newRig(t, 1).awake()
 	removed := false
 	r.fence.member = func(id string) bool { return !removed || id != "b" }

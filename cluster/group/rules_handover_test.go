@@ -65,7 +65,7 @@ func TestNoReleaseAfterTheHandOverIsOver(t *testing.T) {
 }
 
 // Raft would stand again, and give up what it has just won.
-func TestTimeoutNowOfAnElectionThatIsOver(t *testing.T) {
+func TestLateTimeoutNowStartsNoElection(t *testing.T) {
 	r := newRig(t, 1).awake()
 	for _, following := range []bool{true, false} {
 		r.mu.Lock()
@@ -81,7 +81,7 @@ func TestTimeoutNowOfAnElectionThatIsOver(t *testing.T) {
 	}
 }
 
-func TestFailedHandOverComesBackOnlyThroughRebind(t *testing.T) {
+func TestLeaseReturnsAfterAFailedHandOverOnlyWithNewPromises(t *testing.T) {
 	r := newRig(t, 1).awake().leads(2)
 	r.sink.revoked = 0
 	seq := r.fence.release(2, []string{"b", "c"})
@@ -105,7 +105,7 @@ func TestFailedHandOverComesBackOnlyThroughRebind(t *testing.T) {
 	}
 }
 
-func TestOldReleaseDoesNotFreeARestartedVoter(t *testing.T) {
+func TestOldReleaseDoesNotEndARestartedVotersPromise(t *testing.T) {
 	// It had promised the leader of term 7, and has forgotten it.
 	r := newRig(t, 7)
 	r.fence.releaseReceived(6, 1)
@@ -120,7 +120,7 @@ func TestOldReleaseDoesNotFreeARestartedVoter(t *testing.T) {
 
 // In a planned move the voter promises to follow the candidate, says so in its vote,
 // and keeps it.
-func TestVoterInAHandOverIsBound(t *testing.T) {
+func TestVoteInAHandOverCarriesAPromise(t *testing.T) {
 	handover := vote(3, "c")
 	handover.LeadershipTransfer = true
 	said := func(a raft.RPCResponse) bool {
@@ -164,7 +164,7 @@ func TestVoterInAHandOverIsBound(t *testing.T) {
 	}
 }
 
-func TestVoteIsEvidenceOnlyIfItSaysSo(t *testing.T) {
+func TestVoteGivesALeaseOnlyIfItCarriesAPromise(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		resp raft.RequestVoteResponse

@@ -10,7 +10,7 @@ import (
 
 // How evidence becomes a lease, and how that ends.
 
-func TestEvidenceIsStampedBeforeSending(t *testing.T) {
+func TestLeaseCountsFromSendTimeNotReplyTime(t *testing.T) {
 	r := newRig(t, 1).awake()
 	r.fence.lead(2)
 	r.net.before = func() { r.pass(60 * time.Millisecond) }
@@ -59,7 +59,7 @@ func TestRevokedTermStaysRevoked(t *testing.T) {
 	}
 }
 
-func TestHeartbeatFastPath(t *testing.T) {
+func TestOnlyTheKnownLeadersHeartbeatsTakeTheFastPath(t *testing.T) {
 	r := newRig(t, 1).awake()
 	fast := 0
 	r.trans.SetHeartbeatHandler(func(rpc raft.RPC) {
@@ -111,7 +111,7 @@ func TestPipelineIsRefused(t *testing.T) {
 	}
 }
 
-func TestSnapshotCountsAsHearing(t *testing.T) {
+func TestSnapshotFromTheLeaderRenewsThePromise(t *testing.T) {
 	r := newRig(t, 1).awake()
 	r.ask(snapshotOf(2, "b"))
 	if granted(r.ask(vote(3, "c"))) {
@@ -119,7 +119,7 @@ func TestSnapshotCountsAsHearing(t *testing.T) {
 	}
 }
 
-func TestAcknowledgementIsWithheld(t *testing.T) {
+func TestAcknowledgementIsWithheldAfterVotingInALaterTerm(t *testing.T) {
 	r := newRig(t, 1).awake()
 	inner := r.raft
 	r.raft = func(command any) any {
@@ -150,7 +150,7 @@ func TestAcknowledgementIsWithheld(t *testing.T) {
 }
 
 // It would not know the term after a restart, and an older release could free it.
-func TestNoConsentInATermThatIsNotWritten(t *testing.T) {
+func TestNoAcknowledgementBeforeTheTermIsOnDisk(t *testing.T) {
 	r := newRig(t, 1).awake()
 	saved := false
 	r.group.saved = func() bool { return saved }

@@ -138,7 +138,7 @@ func TestLANKeepsOnlyARunningLease(t *testing.T) {
 	}
 }
 
-func TestLANGivesNoLease(t *testing.T) {
+func TestLANGivesNoLeaseUnlessAllConditionsHold(t *testing.T) {
 	for name, obstacle := range map[string]func(*rig){
 		"during a promise":   func(r *rig) { r.ask(entries(2, "b")); r.pass(rigPromise - 1) },
 		"under a register":   func(r *rig) { r.grant(notHeld) },
@@ -176,7 +176,7 @@ func TestStandInPromisesNothing(t *testing.T) {
 	}
 }
 
-func TestRepliesOfAStandInAreNoEvidence(t *testing.T) {
+func TestRepliesOfAStandInDoNotExtendALease(t *testing.T) {
 	r := newPairRig(t, heldOnLAN)
 	r.fence.lead(2)
 	err := errors.Join(
@@ -187,7 +187,7 @@ func TestRepliesOfAStandInAreNoEvidence(t *testing.T) {
 	}
 }
 
-func TestDeposedLeaderStandsInUntilItsGateShuts(t *testing.T) {
+func TestDeposedLeaderIsAStandInUntilItsGateShuts(t *testing.T) {
 	r := newPairRig(t, heldOnLAN).standsIn()
 	r.pass(rigLength / 2)
 	r.leads(2).fence.revoke(2)

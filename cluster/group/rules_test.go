@@ -6,95 +6,95 @@ package group
 //
 // Leases (rules_lease_test.go)
 //
-//	late replies counted by arrival            TestEvidenceIsStampedBeforeSending
-//	evidence of those who are no voters        lease.TestUntil
+//	late replies counted by arrival            TestLeaseCountsFromSendTimeNotReplyTime
+//	evidence of those who are no voters        lease.TestLeaseNeedsAMajorityOfVoters
 //	vote leaves before own lease has ended     TestGrantedVoteEndsOwnLeaseFirst
 //	late reply revives a revoked term          TestRevokedTermStaysRevoked
-//	leader learnt of from two goroutines       TestHeartbeatFastPath
+//	leader learnt of from two goroutines       TestOnlyTheKnownLeadersHeartbeatsTakeTheFastPath
 //	pipelined requests are not stamped         TestPipelineIsRefused
-//	snapshot does not count as hearing         TestSnapshotCountsAsHearing
-//	voters of before an installed snapshot     TestVotersOfAnInstalledSnapshot
-//	acknowledgement after helping a later term TestAcknowledgementIsWithheld
-//	consent in a term that is not written down TestNoConsentInATermThatIsNotWritten
+//	snapshot does not count as hearing         TestSnapshotFromTheLeaderRenewsThePromise
+//	voters of before an installed snapshot     TestLeaseCountsTheVotersOfAnInstalledSnapshot
+//	acknowledgement after helping a later term TestAcknowledgementIsWithheldAfterVotingInALaterTerm
+//	consent in a term that is not written down TestNoAcknowledgementBeforeTheTermIsOnDisk
 //	lone voter needs nobody's vote             TestLoneVoterKeepsItsPromise
-//	answer of another node at the address      TestAnswerOfAnotherNodeIsNoEvidence, cluster.TestOnlyTheNodeThatWasAskedAnswers
+//	answer of another node at the address      TestReplyFromAnotherNodeDoesNotExtendTheLease, cluster.TestAnotherNodeAtTheDialledAddressIsRefused
 //
 // Votes (rules_votes_test.go)
 //
-//	restarted voter votes too early            TestRestartedVoterIsSilent
-//	the same of a group that it had begun      cluster.TestNewGroupWaitsForNoLeader
-//	bound voter votes, whatever the flag says  TestBoundVoterHelpsNobodyElse
-//	bound voter stands itself                  TestBoundVoterDoesNotStand
+//	restarted voter votes too early            TestRestartedVoterWaitsBeforeItVotesOrCampaigns
+//	the same of a group that it had begun      cluster.TestNewGroupElectsWithoutWaitingForATimeout
+//	bound voter votes, whatever the flag says  TestVoterUnderAPromiseVotesForNobodyElse
+//	bound voter stands itself                  TestVoterUnderAPromiseDoesNotCampaign
 //	leader heard between grant and sending     TestVoteIsWithheldAfterHearingALeader
-//	bound again while asking for votes         TestCandidateIsNotBoundAgain
-//	copy of the leader, helped at once         TestPromiseIsMadeToARun
-//	two hold an identity, or it forgot votes   TestBarredNodeTakesNoPart, identity.TestHoldersAreToldApart, identity.TestRolledBackNodeIsFound
-//	majority of an earlier epoch that is back  cluster.TestLostMajorityThatReturnsIsSilent, TestHeldNodeNeitherStandsNorOwns
+//	bound again while asking for votes         TestCandidateMakesNoPromiseInAnOlderTerm
+//	copy of the leader, helped at once         TestPromiseIsMadeToAProcessNotToItsClone
+//	two hold an identity, or it forgot votes   TestFencedOutNodeNeitherCampaignsNorAcknowledges, identity.TestRestartsAreDistinguishedFromClones, identity.TestRolledBackNodeIsFound
+//	majority of an earlier epoch that is back  cluster.TestOldMajorityDoesNotOwnAfterARecovery, TestNodeInStartUpHoldNeitherCampaignsNorOwns
 //	own vote counted before it is on disk      TestCandidateDoesNotWinBeforeItsVoteIsOnDisk
-//	vote written ahead, forgotten by a crash   store.TestVoteWrittenAhead
-//	log lost beside an intact vote             store.TestExtentWhole, cluster.TestLostLogIsNoticed
-//	uncommitted entries below a snapshot       TestEntriesThatASnapshotReplacesAreNotReplicated, TestDropReplaced
-//	stale entries after a request committed    TestCommitIndexEndsWithTheRequest, found by the simulation
+//	vote written ahead, forgotten by a crash   store.TestVoteWrittenAheadIsNotSyncedAgain
+//	log lost beside an intact vote             store.TestIncompleteLogIsDetected, cluster.TestLostLogIsNoticed
+//	uncommitted entries below a snapshot       TestEntriesThatASnapshotReplacesAreNotReplicated, TestSnapshotDropsTheEntriesThatItReplaces
+//	stale entries after a request committed    TestCommitIndexIsLimitedToTheMatchedEntries, found by the simulation
 //
 // Planned moves, and leaders that give up (rules_handover_test.go)
 //
 //	hand-over while the old lease runs         TestNoHandOverBeforeRelease, TestTransferWithLateReplies
 //	release that begins after it was undone    TestNoReleaseAfterTheHandOverIsOver
-//	released term bound again by heartbeats    lease.TestPromiseRelease
-//	failed hand-over, voters still free        TestFailedHandOverComesBackOnlyThroughRebind
-//	release that arrives after its rebind      lease.TestPromiseLateRelease
-//	answer to an earlier rebind                lease.TestLedgerBind
-//	older release frees a restarted voter      TestOldReleaseDoesNotFreeARestartedVoter
-//	release by who does not lead               cluster.TestHostileMemberIsContained, lease.TestWhoMayFreeAVoter
-//	vote counted without a promise             TestVoteIsEvidenceOnlyIfItSaysSo, TestVoterInAHandOverIsBound
-//	deaf leader goes on binding its voters     TestHearing, TestDeafOwnerGivesUp (no overlap, a gap)
-//	leader that can never own                  TestLeaderThatCannotOwnGivesUp, TestLeadAfterASnapshotThatEndsInARefusal (the same)
+//	released term bound again by heartbeats    lease.TestReleaseEndsThePromiseOfItsTerm
+//	failed hand-over, voters still free        TestLeaseReturnsAfterAFailedHandOverOnlyWithNewPromises
+//	release that arrives after its rebind      lease.TestWithdrawnReleaseDoesNotEndAPromise
+//	answer to an earlier rebind                lease.TestLedgerNeedsNewPromisesAfterARelease
+//	older release frees a restarted voter      TestOldReleaseDoesNotEndARestartedVotersPromise
+//	release by who does not lead               cluster.TestHostileMemberIsContained, lease.TestOnlyTheTermsLeaderEndsAPromise
+//	vote counted without a promise             TestVoteGivesALeaseOnlyIfItCarriesAPromise, TestVoteInAHandOverCarriesAPromise
+//	deaf leader goes on binding its voters     TestLeaderDetectsThatItReceivesNothing, TestOwnerThatReceivesNothingStepsDown (no overlap, a gap)
+//	leader that can never own                  TestLeaderThatCannotOwnStepsDown, TestLeaderDoesNotWaitForARefusedCommandInASnapshot (the same)
 //
 // Heartbeat timeouts that change (rules_timing_test.go)
 //
-//	changed heartbeat timeout                  TestChangeOfHeartbeat
-//	longer promise, heard before it was made   TestLongerPromiseCountsFromItsOwnEvidence, lease.TestLedgerLengths
+//	changed heartbeat timeout                  TestHeartbeatChangePromisesTheLongerAndCountsTheShorterTimeout
+//	longer promise, heard before it was made   TestLongerLeaseNeedsAcknowledgementsSentAfterTheChange, lease.TestLedgerUsesTheLengthInForceAtSendTime
 //	restarted voter promises the shorter one   TestShorterPromiseWaitsForLongerLeases, found by the model
-//	evidence taken before the log was applied  TestNewLeaderCountsByTheStateItLeadsWith
-//	older state puts a shorter promise back    TestTimingFollowsTheNewestState, TestStartKeepsThePromise
+//	evidence taken before the log was applied  TestNewLeaderUsesTheLeaseLengthOfItsCommittedState
+//	older state puts a shorter promise back    TestTimingFollowsTheNewestState, TestLogReplayDoesNotShortenThePromise
 //
 // Beats (beats_test.go)
 //
-//	repeated beat, stamped anew                beat.TestRepeatedBeatKeepsItsStamp, TestAnswerToABeatIsEvidenceOfItsSending
-//	late answer taken for a newer beat's       beat.TestLateAnswerIsOfItsOwnBeat
-//	beat agreed to before Raft has accepted it TestBeatBindsAndDoesNotAgreeBeforeItIsFollowed
-//	beat of a term that is over                beat.TestGroupThatIsNotLedIsNotListed
-//	beat after a later term was helped         TestBeatIsAnsweredAsAHeartbeatIs
-//	beat binds a voter that was freed          TestBeatIsAnsweredAsAHeartbeatIs
-//	beat of a removed node                     TestVoterOfAGroupFollowsMembers
-//	group that hangs on a node that lives      beat.TestRaftThatHangsIsNotListed (no overlap, an owner for ever)
-//	beats too rare for a lease that is cut     TestPaceOfBeats (no overlap, gaps)
-//	connection that hangs                      beat.TestNodeThatDoesNotAnswer (the same)
-//	pace that changes while nobody asks        beat.TestPaceThatChangesWhileNothingIsSent (the same), found by the simulation
+//	repeated beat, stamped anew                beat.TestRetransmittedBeatKeepsItsFirstSendTime, TestLeaseCountsFromTheFirstSendTimeOfABeat
+//	late answer taken for a newer beat's       beat.TestLateReplyDoesNotAcknowledgeALaterBeat
+//	beat agreed to before Raft has accepted it TestBeatOfANewLeaderStartsAPromiseButIsNotAcknowledged
+//	beat of a term that is over                beat.TestBeatListsOnlyGroupsThatTheNodeLeads
+//	beat after a later term was helped         TestBeatFollowsTheRulesOfAHeartbeat
+//	beat binds a voter that was freed          TestBeatFollowsTheRulesOfAHeartbeat
+//	beat of a removed node                     TestGroupVoterFollowsOnlyClusterMembers
+//	group that hangs on a node that lives      beat.TestBeatOmitsAGroupWhoseRaftHangs (no overlap, an owner for ever)
+//	beats too rare for a lease that is cut     TestBeatIntervalFollowsTimeoutAndLease (no overlap, gaps)
+//	connection that hangs                      beat.TestSenderReconnectsToANodeThatDoesNotReply (the same)
+//	pace that changes while nobody asks        beat.TestIdleSenderSleepsWhenTheIntervalChanges (the same), found by the simulation
 //
 // Groups whose members are in another log (rules_groups_test.go)
 //
-//	group's lease rests on a removed voter     TestLeaseOfAGroupRestsOnMembers
-//	removed leader of a group is followed      TestVoterOfAGroupFollowsMembers
-//	members of before the last run             cluster.TestNobodyIsListedBeforeTheLogIsApplied
-//	timing of before the last run              cluster.TestGroupBeginsWithTheNewestTiming
-//	changed timeout, unknown to a removed one  cluster.TestRemovalBeginsTheChangeAnew
+//	group's lease rests on a removed voter     TestGroupLeaseCountsOnlyClusterMembers
+//	removed leader of a group is followed      TestGroupVoterFollowsOnlyClusterMembers
+//	members of before the last run             cluster.TestNoMemberIsListedBeforeTheLogIsApplied
+//	timing of before the last run              cluster.TestGroupStartsWithTheNewestHeartbeatTimeout
+//	changed timeout, unknown to a removed one  cluster.TestMemberRemovalRestartsAHeartbeatChange
 //
 // Addresses that move between groups (sim_groups_test.go finds the first six)
 //
 //	list by the default group's log            TestSimulationFindsBrokenRulesOfGroups
-//	given away without the owner's word        cluster.TestAddressIsKeptUntilItIsReleased
+//	given away without the owner's word        cluster.TestAddressChangesGroupOnlyAfterItsRelease
 //	ID of an earlier group                     state.TestAddressesMoveBetweenGroups
-//	elected between a look at list and lease   owner.TestListIsAsNewAsTheLease
-//	left on the kernel from a list of before   owner.TestStrayKeepsTheGateShut
+//	elected between a look at list and lease   owner.TestNewLeaderDoesNotActOnAStaleAddressList
+//	left on the kernel from a list of before   owner.TestLeftoverAddressKeepsTheGateShut
 //	address that is about to be put up         grouprunner.TestReleasedWaitsForTheOwner
-//	older list in a group's log                state.TestListOfAGroup, state.TestAddressIsInOneLog
-//	word of a leader that lags in default      state.TestDoneUpTo
-//	word of who does not lead any more         cluster.TestOnlyTheLeaderLetsGo
-//	group begun anew after its end             cluster.TestEndedGroupDoesNotBeginAnew
+//	older list in a group's log                state.TestGroupOwnsOnlyItsCommittedAddressList, state.TestAddressIsInAtMostOneGroupsLog
+//	word of a leader that lags in default      state.TestLaggingLeaderConfirmsOnlyReleasesThatItKnows
+//	word of who does not lead any more         cluster.TestOnlyTheGroupLeaderConfirmsARelease
+//	group begun anew after its end             cluster.TestRemovedGroupIsNotRecreatedByLogReplay
 //	vote written ahead, found by two starts    store.TestGroupVoteWrittenAheadOutlivesTwoStarts
 //	all groups' logs and votes lost at once    store.TestGroupsLostLogIsNoticed
-//	state of another group                     TestSnapshotOfAnotherGroupIsRefused, state.TestGroupsLogTakesNothingElse
+//	state of another group                     TestSnapshotOfAnotherGroupIsRefused, state.TestGroupCommandChangesNoOtherState
 //
 // The third voter of a pair (rules_pair_test.go, and two Keepers in internal/pair)
 //
@@ -107,7 +107,7 @@ package group
 //	record lost                                pair.TestLostRecordDoesNotBeginAgain
 //	record restored from a snapshot            pair.TestRestoredHolderAsksItsPeerFirst, pair.TestRestoredNodeLearnsOfItsGift
 //	store emptied or not mounted               pair.TestStoreWithoutTheMarkerIsNotUsed, pair.TestStoreThatVanishesAfterTheMarkerWasRead, found by the simulation
-//	cells of an earlier cluster                state.TestRebuiltClusterFindsNoOldCells
+//	cells of an earlier cluster                state.TestRebuiltPairUsesNewRegisterCells
 //	other register or node in a round          pair.TestNewPairEndsTheOldVote, cluster.TestNewPairNeedsBothNodes
 //	both give the vote                         pair.TestBothStopAtOnce, pair.TestAdvance
 //	deaf or unfit node wins the cell           pair.TestDeafNodeDoesNotClaim, pair.TestOwnerWinsUnlessItIsUnfit (no overlap, no owner)
@@ -120,13 +120,13 @@ package group
 //
 //	lease kept after it had ended              TestLANKeepsOnlyARunningLease
 //	gateway's answer counted by arrival        TestLANKeepsOnlyARunningLease, lan.TestAnswerCountsFromTheOldestQuestion
-//	taken during a promise, or not under lan   TestLANGivesNoLease
+//	taken during a promise, or not under lan   TestLANGivesNoLeaseUnlessAllConditionsHold
 //	silence that proves nothing                lan.TestTake, lan.TestWhenSilenceGivesALease, lan.TestJudge
 //	two stand-ins stay                         lan.TestKeep
-//	stand-in supports its peer's lease         TestStandInPromisesNothing, TestRepliesOfAStandInAreNoEvidence
-//	gate outlasts the marks                    TestDeposedLeaderStandsInUntilItsGateShuts
+//	stand-in supports its peer's lease         TestStandInPromisesNothing, TestRepliesOfAStandInDoNotExtendALease
+//	gate outlasts the marks                    TestDeposedLeaderIsAStandInUntilItsGateShuts
 //	hand-over while standing in                TestReleaseEndsTheLeaseFromTheLAN
-//	new voter outvotes a stand-in              cluster.TestThirdVoterComesAndGoes
+//	new voter outvotes a stand-in              cluster.TestThirdVoterExistsOnlyInAPair
 //	stand-in's address given to another group  cluster.TestAddressChangesItsGroupOnlyWithThePeer, found by the simulation
 //	probes of a node that cannot serve         lan.TestNodeThatCannotServeLetsItsPeerTry (no overlap, no owner)
 
@@ -139,8 +139,8 @@ import (
 	"testing"
 )
 
-// TestIndexOfRules: the tests that are named above are there, in the package that is named.
-func TestIndexOfRules(t *testing.T) {
+// TestIndexOfRulesNamesExistingTests: the tests that are named above are there, in the package that is named.
+func TestIndexOfRulesNamesExistingTests(t *testing.T) {
 	there := make(map[string]bool)
 	function := regexp.MustCompile(`(?m)^func (Test\w+)\(`)
 	root := filepath.Join("..", "..")

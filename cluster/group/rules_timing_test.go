@@ -10,7 +10,7 @@ import (
 
 // A heartbeat timeout that changes.
 
-func TestChangeOfHeartbeat(t *testing.T) {
+func TestHeartbeatChangePromisesTheLongerAndCountsTheShorterTimeout(t *testing.T) {
 	for _, h := range []state.HeartbeatSetting{
 		{Current: 100 * time.Millisecond, Previous: 300 * time.Millisecond},
 		{Current: 300 * time.Millisecond, Previous: 100 * time.Millisecond},
@@ -30,7 +30,7 @@ func TestChangeOfHeartbeat(t *testing.T) {
 }
 
 // A voter that has heard the request before it knew of the change has promised less.
-func TestLongerPromiseCountsFromItsOwnEvidence(t *testing.T) {
+func TestLongerLeaseNeedsAcknowledgementsSentAfterTheChange(t *testing.T) {
 	r := newRig(t, 1).awake().leads(2)
 	old := r.now()
 	r.pass(10 * time.Millisecond)
@@ -89,7 +89,7 @@ func TestShorterPromiseWaitsForLongerLeases(t *testing.T) {
 }
 
 // Voters may have a shorter promise, long since, than whoever has just been elected knows.
-func TestNewLeaderCountsByTheStateItLeadsWith(t *testing.T) {
+func TestNewLeaderUsesTheLeaseLengthOfItsCommittedState(t *testing.T) {
 	r := newRig(t, 1).awake()
 	r.peers = []string{"a", "b", "c", "d", "e"}
 	r.fence.setTiming(1, 10*rigPromise, 10*rigLength)
@@ -121,7 +121,7 @@ func TestTimingFollowsTheNewestState(t *testing.T) {
 
 // A process that starts applies its log again, from states that are older than the one
 // that it told its leader of.
-func TestStartKeepsThePromise(t *testing.T) {
+func TestLogReplayDoesNotShortenThePromise(t *testing.T) {
 	directed(t, 3, func(s *sim, _ *simHost, others []*simHost) {
 		h := others[0]
 		h.kill()

@@ -12,7 +12,7 @@ import (
 
 // Whom a voter may help, and when.
 
-func TestRestartedVoterIsSilent(t *testing.T) {
+func TestRestartedVoterWaitsBeforeItVotesOrCampaigns(t *testing.T) {
 	r := newRig(t, 4)
 	r.pass(rigPromise - time.Millisecond)
 	if granted(r.ask(vote(5, "b"))) || r.raftAsked() != 0 {
@@ -27,7 +27,7 @@ func TestRestartedVoterIsSilent(t *testing.T) {
 	}
 }
 
-func TestBoundVoterHelpsNobodyElse(t *testing.T) {
+func TestVoterUnderAPromiseVotesForNobodyElse(t *testing.T) {
 	r := newRig(t, 1).awake()
 	r.ask(entries(2, "b"))
 	before := r.raftAsked()
@@ -49,7 +49,7 @@ func TestBoundVoterHelpsNobodyElse(t *testing.T) {
 }
 
 // Raft would refuse until its own randomized timer says that the leader is gone.
-func TestEndOfPromiseDecidesNotRaftsTimer(t *testing.T) {
+func TestVoterVotesWhenItsPromiseEndsDespiteRaftsTimer(t *testing.T) {
 	r := newRig(t, 1).awake()
 	r.ask(entries(2, "b"))
 	r.pass(rigPromise)
@@ -93,7 +93,7 @@ func TestVoteIsHeldUntilThePromiseEnds(t *testing.T) {
 	}
 }
 
-func TestBoundVoterDoesNotStand(t *testing.T) {
+func TestVoterUnderAPromiseDoesNotCampaign(t *testing.T) {
 	r := newRig(t, 1).awake()
 	r.ask(entries(2, "b"))
 	if err := r.trans.RequestVote("c", "c", vote(3, "a"), &raft.RequestVoteResponse{}); !errors.Is(err, errPromised) {
@@ -121,7 +121,7 @@ func TestVoteIsWithheldAfterHearingALeader(t *testing.T) {
 	}
 }
 
-func TestCandidateIsNotBoundAgain(t *testing.T) {
+func TestCandidateMakesNoPromiseInAnOlderTerm(t *testing.T) {
 	r := newRig(t, 1).awake()
 	r.ask(entries(2, "b"))
 	r.fence.releaseReceived(2, 1)
@@ -134,7 +134,7 @@ func TestCandidateIsNotBoundAgain(t *testing.T) {
 }
 
 // A copy of the leader's data directory is no leader that its voters follow.
-func TestPromiseIsMadeToARun(t *testing.T) {
+func TestPromiseIsMadeToAProcessNotToItsClone(t *testing.T) {
 	r := newRig(t, 1).awake()
 	as := func(boot string, command any) raft.RPCResponse {
 		answers := make(chan raft.RPCResponse, 1)
@@ -155,7 +155,7 @@ func TestPromiseIsMadeToARun(t *testing.T) {
 
 // A process that has started votes, and neither stands nor owns before it has asked all
 // members whether the cluster has gone on without it.
-func TestHeldNodeNeitherStandsNorOwns(t *testing.T) {
+func TestNodeInStartUpHoldNeitherCampaignsNorOwns(t *testing.T) {
 	r := newRig(t, 1).awake()
 	r.fence.startupHold = true
 	if !granted(r.ask(vote(2, "b"))) {
@@ -181,7 +181,7 @@ func TestHeldNodeNeitherStandsNorOwns(t *testing.T) {
 	}
 }
 
-func TestBarredNodeTakesNoPart(t *testing.T) {
+func TestFencedOutNodeNeitherCampaignsNorAcknowledges(t *testing.T) {
 	r := newRig(t, 1).awake().leads(2)
 	r.fence.fenceOut("two hold its identity")
 	if _, until := r.fence.until(); until != 0 || r.sink.until != 0 {
@@ -223,7 +223,7 @@ func TestBarredNodeTakesNoPart(t *testing.T) {
 }
 
 // The follower may have entries of a deposed leader after those that the request has matched.
-func TestCommitIndexEndsWithTheRequest(t *testing.T) {
+func TestCommitIndexIsLimitedToTheMatchedEntries(t *testing.T) {
 	for leader, want := range map[uint64]uint64{3: 3, 5: 5, 9: 5} {
 		r := newRig(t, 1).awake()
 		reply := r.ask(&raft.AppendEntriesRequest{

@@ -60,7 +60,7 @@ func TestFirstAppendYieldsToTheTakeover(t *testing.T) {
 	})
 }
 
-func TestWakeGrace(t *testing.T) {
+func TestGraceAfterAStallIsSkippedDuringElections(t *testing.T) {
 	const heartbeat = 300 * time.Millisecond
 	for name, tt := range map[string]struct {
 		late     time.Duration

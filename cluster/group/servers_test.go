@@ -17,7 +17,7 @@ type unanswered struct{ end chan struct{} }
 func (f unanswered) Error() error { <-f.end; return nil }
 
 // A change that Raft was asked for in the moment of its shutdown keeps nobody from ending.
-func TestChangeThatIsNeverAnswered(t *testing.T) {
+func TestUnansweredVoterChangeDoesNotBlockShutdown(t *testing.T) {
 	g := &Group{activity: activity{ended: make(chan struct{})}}
 	f := unanswered{make(chan struct{})}
 	defer close(f.end)
@@ -28,7 +28,7 @@ func TestChangeThatIsNeverAnswered(t *testing.T) {
 }
 
 // A beginning that was cut short after its term was written is completed.
-func TestBeginIsCompleted(t *testing.T) {
+func TestInterruptedBootstrapIsCompleted(t *testing.T) {
 	store := raft.NewInmemStore()
 	if err := store.SetUint64([]byte("CurrentTerm"), 1); err != nil {
 		t.Fatal(err)

@@ -158,7 +158,7 @@ func TestFailedTransferBringsTheLeaseBack(t *testing.T) {
 }
 
 // A restarted voter knows no leader, and the frozen owner still answers.
-func TestRestartsWhileTheOwnerIsFrozen(t *testing.T) {
+func TestRestartedVotersWaitForAFrozenOwnersLease(t *testing.T) {
 	directed(t, 3, func(s *sim, owner *simHost, others []*simHost) {
 		owner.freeze()
 		for _, o := range others {
@@ -172,7 +172,7 @@ func TestRestartsWhileTheOwnerIsFrozen(t *testing.T) {
 }
 
 // Heartbeats bypass Raft's main loop, which waits for the disk.
-func TestHeartbeatsPassSlowDisks(t *testing.T) {
+func TestHeartbeatsDoNotWaitForSlowDisks(t *testing.T) {
 	directed(t, 3, func(s *sim, owner *simHost, others []*simHost) {
 		term := owner.proc.raft.CurrentTerm()
 		for _, o := range others {
@@ -199,7 +199,7 @@ func TestLateStepDownKeepsALaterTerm(t *testing.T) {
 }
 
 // Raft leaves a hand-over unanswered that it was asked for before it shut down.
-func TestCloseWhileHandingOver(t *testing.T) {
+func TestCloseDuringAHandOverReturns(t *testing.T) {
 	directed(t, 3, func(s *sim, owner *simHost, others []*simHost) {
 		s.net.change(owner.name, others[0].name, func(l *simLink) { l.delay = s.hb })
 		done := s.handOver(owner, others[0])
@@ -238,7 +238,7 @@ func TestReturningNodeHasTheLogAtOnce(t *testing.T) {
 
 // A process that has just started is held. It says so before the addresses fall silent; and where
 // a hand-over is made all the same, they are back without waiting for an election that nobody holds.
-func TestTargetThatWouldNotStandSaysSo(t *testing.T) {
+func TestTransferTargetInStartUpHoldRefusesEarly(t *testing.T) {
 	directed(t, 5, func(s *sim, owner *simHost, others []*simHost) {
 		target := others[0]
 		others[1].freeze() // its answer is not waited for
@@ -267,7 +267,7 @@ func TestTargetThatWouldNotStandSaysSo(t *testing.T) {
 
 // A node that was cut off answers its leader before its own connections work again. Its election
 // would be lost, and its term would depose the owner afterwards.
-func TestTargetWhoseRequestsStall(t *testing.T) {
+func TestTransferToATargetThatCannotSendIsRefused(t *testing.T) {
 	for _, c := range []struct {
 		nodes, stalled int
 		moves          bool
@@ -352,7 +352,7 @@ func TestRemovedNodeIsForgotten(t *testing.T) {
 }
 
 // That the target has agreed a moment ago does not show that it still does.
-func TestTargetThatNoLongerAgreesIsNotPrepared(t *testing.T) {
+func TestTransferIsNotPreparedOnAStaleAcknowledgement(t *testing.T) {
 	directed(t, 3, func(s *sim, owner *simHost, others []*simHost) {
 		target := others[0]
 		f := target.proc.group.fence
@@ -366,7 +366,7 @@ func TestTargetThatNoLongerAgreesIsNotPrepared(t *testing.T) {
 }
 
 // A node that stops asks the next voter at once, whose answer to the rebind may be the last one.
-func TestNextTargetAfterARefusal(t *testing.T) {
+func TestTransferTriesTheNextTargetAfterARefusal(t *testing.T) {
 	directed(t, 3, func(s *sim, owner *simHost, others []*simHost) {
 		f := others[0].proc.group.fence
 		f.mu.Lock()

@@ -15,9 +15,9 @@ import (
 	"github.com/raftvip/raftvip/cluster/identity"
 )
 
-// TestSimulationOfShortLogs has the faults of TestSimulation meet snapshots. No two nodes have
+// TestSimulationWithFrequentSnapshots has the faults of TestSimulationOfRandomFaultsKeepsOneOwner meet snapshots. No two nodes have
 // different entries where they have applied them, and every node catches up when the faults end.
-func TestSimulationOfShortLogs(t *testing.T) {
+func TestSimulationWithFrequentSnapshots(t *testing.T) {
 	faults, err := strconv.Atoi(os.Getenv("RAFTVIP_SIM_FAULTS"))
 	if err != nil {
 		faults = simFaults
@@ -210,7 +210,7 @@ func TestEntriesThatASnapshotReplacesAreNotReplicated(t *testing.T) {
 }
 
 // The entries of a stranded leader reach to the end of the snapshot that it is sent, or beyond.
-func TestStrandedLogAsLongAsTheSnapshot(t *testing.T) {
+func TestSnapshotReplacesAnUncommittedLogOfEqualLength(t *testing.T) {
 	for _, beyond := range []uint64{0, 3} {
 		directed(t, 5, func(s *sim, first *simHost, others []*simHost) {
 			s.write(first, 1)
@@ -244,7 +244,7 @@ func TestCandidateThatWasSentASnapshotVotes(t *testing.T) {
 }
 
 // Recovery reads the log of a node that has nothing but a snapshot, whose last entries changed nothing.
-func TestLastOfALogThatIsASnapshot(t *testing.T) {
+func TestLastIndexOfALogWithOnlyASnapshot(t *testing.T) {
 	directed(t, 3, func(s *sim, owner *simHost, others []*simHost) {
 		back := others[0]
 		snapshot := s.leaveBehind(back, owner)
@@ -256,7 +256,7 @@ func TestLastOfALogThatIsASnapshot(t *testing.T) {
 	})
 }
 
-func TestDropReplaced(t *testing.T) {
+func TestSnapshotDropsTheEntriesThatItReplaces(t *testing.T) {
 	for name, c := range map[string]struct {
 		snapshot identity.Position
 		first    uint64 // of a log that had entries 5 to 9 of term 2
@@ -280,7 +280,7 @@ func TestDropReplaced(t *testing.T) {
 	}
 }
 
-func TestAfterSnapshot(t *testing.T) {
+func TestAppendIsTrimmedToFollowTheSnapshot(t *testing.T) {
 	end := identity.Position{Term: 2, Index: 10}
 	for name, c := range map[string]struct {
 		previous identity.Position

@@ -37,10 +37,10 @@ const (
 	simPPM = 52500
 )
 
-// TestSimulation runs real Raft under the lease rules in virtual time, on a
+// TestSimulationOfRandomFaultsKeepsOneOwner runs real Raft under the lease rules in virtual time, on a
 // network, clocks, disks and processes that do everything they may, and looks for
 // an instant at which two hosts answer.
-func TestSimulation(t *testing.T) {
+func TestSimulationOfRandomFaultsKeepsOneOwner(t *testing.T) {
 	faults, err := strconv.Atoi(os.Getenv("RAFTVIP_SIM_FAULTS"))
 	if err != nil {
 		faults = 2 * simFaults

@@ -22,7 +22,7 @@ func configurationOf(ids ...string) raft.Configuration {
 
 // A snapshot comes in while an append of an older configuration hangs on the disk. Raft
 // deals with one after the other, and its last configuration is that of the snapshot.
-func TestVotersOfAnInstalledSnapshot(t *testing.T) {
+func TestLeaseCountsTheVotersOfAnInstalledSnapshot(t *testing.T) {
 	r := newRig(t, 1).awake()
 	snapshots := groupSnapshots{&memSnapshots{}, r.fence, &r.trans.installing, &stateMachine{}}
 	log := &voterLog{raft.NewInmemStore(), r.fence}
@@ -86,7 +86,7 @@ func TestVotersOfAnInstalledSnapshot(t *testing.T) {
 
 // The last command before a snapshot was refused. It does not come again, and nobody may
 // wait for it.
-func TestLeadAfterASnapshotThatEndsInARefusal(t *testing.T) {
+func TestLeaderDoesNotWaitForARefusedCommandInASnapshot(t *testing.T) {
 	directed(t, 3, func(s *sim, owner *simHost, _ []*simHost) {
 		s.advance(5 * time.Second)
 		unknown := "no such token"

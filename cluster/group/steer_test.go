@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestStandDelay(t *testing.T) {
+func TestCampaignDelayFollowsRank(t *testing.T) {
 	const h = 300 * time.Millisecond
 	order := []string{"a", "b", "c"}
 	for _, tt := range []struct {
@@ -36,7 +36,7 @@ func TestStandDelay(t *testing.T) {
 	}
 }
 
-func TestHoldDelay(t *testing.T) {
+func TestPreVoteForAWorseCandidateIsDelayed(t *testing.T) {
 	order := []string{"a", "b", "c"}
 	const h = 300 * time.Millisecond
 	for _, tt := range []struct {
@@ -58,7 +58,7 @@ func TestHoldDelay(t *testing.T) {
 	}
 }
 
-func TestCrowdDelay(t *testing.T) {
+func TestElectionDelayGrowsWithTheNumberOfGroups(t *testing.T) {
 	const ms = time.Millisecond
 	for _, tt := range []struct {
 		groups          int
@@ -70,7 +70,7 @@ func TestCrowdDelay(t *testing.T) {
 	}
 }
 
-func TestBallot(t *testing.T) {
+func TestNodeDoesNotBothCampaignAndYieldInOneWindow(t *testing.T) {
 	const window = 50 * time.Millisecond
 	type step struct {
 		advance bool // else yield

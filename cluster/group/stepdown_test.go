@@ -9,7 +9,7 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil"
 )
 
-func TestHearing(t *testing.T) {
+func TestLeaderDetectsThatItReceivesNothing(t *testing.T) {
 	const ms = time.Millisecond
 	const promise = 300 * ms
 	type look struct {
@@ -46,7 +46,7 @@ func TestHearing(t *testing.T) {
 
 // The others own as soon as its lease has ended: what they hear of it does not bind them.
 // It is measured in TestFailoverTakesOneHeartbeatTimeout.
-func TestDeafOwnerGivesUp(t *testing.T) {
+func TestOwnerThatReceivesNothingStepsDown(t *testing.T) {
 	for _, nodes := range []int{3, 5} {
 		directed(t, nodes, func(s *sim, owner *simHost, others []*simHost) {
 			term := owner.proc.raft.CurrentTerm()
@@ -99,7 +99,7 @@ func withTwoGroups(t *testing.T, script func(s *sim, owner *simHost, first, seco
 func hasLease(g *Group) bool { return g.Standing().LeaseUntil > g.now() }
 
 // A group that has written since the last beat has a later lease. A deaf node can send one message.
-func TestDeafOwnerGivesAllGroupsUpTogether(t *testing.T) {
+func TestOwnerThatReceivesNothingStepsDownInAllGroups(t *testing.T) {
 	withTwoGroups(t, func(s *sim, owner *simHost, first, second *Group) {
 		s.within(s.hb, "the last beat is some time ago", func() bool {
 			s.write(owner, 1)
@@ -115,7 +115,7 @@ func TestDeafOwnerGivesAllGroupsUpTogether(t *testing.T) {
 	})
 }
 
-func TestGroupThatIsAnsweredIsNotGivenUpWithAnother(t *testing.T) {
+func TestAcknowledgedGroupDoesNotStepDownWithAnother(t *testing.T) {
 	withTwoGroups(t, func(s *sim, _ *simHost, first, second *Group) {
 		term := first.Standing().Term
 		second.stepDownIsolated(context.Background(), second.Standing().Term)
@@ -127,7 +127,7 @@ func TestGroupThatIsAnsweredIsNotGivenUpWithAnother(t *testing.T) {
 
 // A leader that will never own does not stay leader, and where nobody can own the nodes do
 // not pass leadership round for ever.
-func TestLeaderThatCannotOwnGivesUp(t *testing.T) {
+func TestLeaderThatCannotOwnStepsDown(t *testing.T) {
 	directed(t, 3, func(s *sim, owner *simHost, others []*simHost) {
 		unable := others[0]
 		unable.store.unreadable.Store(true)
@@ -167,7 +167,7 @@ func TestLeaderThatCannotOwnGivesUp(t *testing.T) {
 }
 
 // That it gave up once, long ago, is no reason to keep what it cannot use.
-func TestLeaderThatCannotOwnGivesUpAnotherTime(t *testing.T) {
+func TestLeaderThatCannotOwnStepsDownASecondTime(t *testing.T) {
 	directed(t, 3, func(s *sim, owner *simHost, others []*simHost) {
 		unable := others[0]
 		unable.store.unreadable.Store(true)

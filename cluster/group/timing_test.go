@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestPaceOf(t *testing.T) {
+func TestHeartbeatIntervalDuringATimeoutChange(t *testing.T) {
 	const ms = time.Millisecond
 	for _, c := range []struct {
 		name                              string

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-func TestExamine(t *testing.T) {
+func TestMalformedRaftRequestsAreRefused(t *testing.T) {
 	own := logView{term: 7, commit: 3, termAt: func(i uint64) uint64 { return min(i, 5) }}
 	log := func(index, term uint64) *raft.Log { return &raft.Log{Index: index, Term: term} }
 	conf := func(s ...raft.Server) *raft.Log {
@@ -59,7 +59,7 @@ func TestExamine(t *testing.T) {
 
 // An answer of another node than the one that was asked is nobody's: a host that was
 // installed anew under another name would acknowledge for the dead voter.
-func TestAnswerOfAnotherNodeIsNoEvidence(t *testing.T) {
+func TestReplyFromAnotherNodeDoesNotExtendTheLease(t *testing.T) {
 	r := newRig(t, 1).awake()
 	r.net.answer = from("d")
 	if err := r.send(2); !errors.Is(err, errMessage) {

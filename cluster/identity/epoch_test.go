@@ -26,14 +26,14 @@ func TestEpochsAreOrdered(t *testing.T) {
 }
 
 // What no cluster can have reached is not believed: nothing could come after it.
-func TestEpochOutOfReach(t *testing.T) {
+func TestImpossiblyHighEpochIsRefused(t *testing.T) {
 	const a = "00000000000000aa"
 	if e := (Epoch{5, a}); !e.GoesOnIn(Epoch{6, a}) || !e.GoesOnIn(Epoch{5 + epochReach, a}) || e.GoesOnIn(Epoch{6 + epochReach, a}) || e.GoesOnIn(e) || e.GoesOnIn(Epoch{}) {
 		t.Error("reach")
 	}
 }
 
-func TestEpochText(t *testing.T) {
+func TestEpochTextRoundTrips(t *testing.T) {
 	for _, e := range []Epoch{{}, Epoch{}.Next(), {MaxTerm, "0123456789abcdef"}} {
 		if got, ok := ParseEpoch(e.Text()); !ok || got != e {
 			t.Errorf("%v: read as %v, %v", e, got, ok)

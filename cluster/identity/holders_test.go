@@ -12,7 +12,7 @@ import (
 // the notes follow one another, runs that follow one another are never taken for two
 // holders nor to have lost what they acknowledged, and two that live at the same time are
 // found once both have spoken after the other was known.
-func TestHoldersAreToldApart(t *testing.T) {
+func TestRestartsAreDistinguishedFromClones(t *testing.T) {
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 7))
 		var now time.Duration
@@ -116,7 +116,7 @@ func TestHoldersAreToldApart(t *testing.T) {
 	}
 }
 
-func TestOwnIdentityElsewhere(t *testing.T) {
+func TestNodeDetectsItsOwnClone(t *testing.T) {
 	now := time.Hour
 	h := New("a", Run{Boot: NewBoot()}, func() time.Duration { now++; return now }, func() {})
 	h.Met("a", Run{Boot: NewBoot()}, now+1, "")
@@ -173,7 +173,7 @@ func TestRolledBackNodeIsFound(t *testing.T) {
 }
 
 // A run that is heard of late may have ended long ago: what the node says now is not of it.
-func TestAnswersAreOfTheRunThatGaveThem(t *testing.T) {
+func TestAnswersCountOnlyForTheProcessThatGaveThem(t *testing.T) {
 	now := time.Hour
 	clock := func() time.Duration { now++; return now }
 	everyone := func(string) bool { return true }
@@ -199,7 +199,7 @@ func TestAnswersAreOfTheRunThatGaveThem(t *testing.T) {
 	}
 }
 
-func TestRunText(t *testing.T) {
+func TestProcessIncarnationRoundTripsAsText(t *testing.T) {
 	want := Run{Boot: NewBoot(), Claim: 3, Start: Position{4, 5}}
 	if got, ok := ParseRun(want.Text()); !ok || got != want {
 		t.Errorf("got %+v", got)
@@ -231,7 +231,7 @@ func FuzzLearn(f *testing.F) {
 
 // News makes a node tell all others at once, so peers that have forgotten different runs must not
 // go on teaching them to one another. What forgotten runs had acknowledged still counts.
-func TestNewsEndsAfterManyRestarts(t *testing.T) {
+func TestGossipConvergesAfterManyRestarts(t *testing.T) {
 	for seed := range uint64(100) {
 		rng := rand.New(rand.NewPCG(seed, 8))
 		var now time.Duration

@@ -8,13 +8,13 @@ import (
 
 const ms = time.Millisecond
 
-func TestLength(t *testing.T) {
+func TestLeaseIsShorterThanThePromise(t *testing.T) {
 	if got := Length(300 * ms); got != 270*ms {
 		t.Errorf("got %v", got)
 	}
 }
 
-func TestUntil(t *testing.T) {
+func TestLeaseNeedsAMajorityOfVoters(t *testing.T) {
 	const now, length = 1000 * ms, 90 * ms
 	type acks map[string]time.Duration
 	for _, c := range []struct {
@@ -52,7 +52,7 @@ func TestUntil(t *testing.T) {
 	}
 }
 
-func TestLedgerTerms(t *testing.T) {
+func TestLedgerIgnoresOlderTermsAndOlderAcknowledgements(t *testing.T) {
 	voters := []string{"a", "b", "c"}
 	until := func(l *Ledger, term uint64) time.Duration { return l.Until(term, 100*ms, "a", voters, 90*ms) }
 	var l Ledger
@@ -89,7 +89,7 @@ func TestLedgerTerms(t *testing.T) {
 }
 
 // A changed promise counts only with what was heard under it.
-func TestLedgerLengths(t *testing.T) {
+func TestLedgerUsesTheLengthInForceAtSendTime(t *testing.T) {
 	voters := []string{"a", "b", "c"}
 	var l Ledger
 	until := func(now, length time.Duration) time.Duration { return l.Until(3, now, "a", voters, length) }
@@ -120,7 +120,7 @@ func TestLedgerLengths(t *testing.T) {
 	}
 }
 
-func TestLedgerBind(t *testing.T) {
+func TestLedgerNeedsNewPromisesAfterARelease(t *testing.T) {
 	voters := []string{"a", "b", "c"}
 	var l Ledger
 	l.Acknowledge(3, "b", 50*ms, 90*ms)
@@ -163,7 +163,7 @@ func TestLedgerBind(t *testing.T) {
 	}
 }
 
-func TestPromiseVoted(t *testing.T) {
+func TestVoteStartsAPromiseToTheCandidate(t *testing.T) {
 	const length = 100 * ms
 	free := func() Promise { // of what the start of the process and term 3 bound it to
 		p := NewPromise(0, length, 3)
@@ -208,7 +208,7 @@ func TestPromiseVoted(t *testing.T) {
 	}
 }
 
-func TestPromise(t *testing.T) {
+func TestPromiseLastsOneTimeoutAfterStartOrHeartbeat(t *testing.T) {
 	const length = 100 * ms
 	p := NewPromise(0, length, 3)
 	for _, c := range []string{"a", "b"} {
@@ -239,7 +239,7 @@ func TestPromise(t *testing.T) {
 	}
 }
 
-func TestPromiseRelease(t *testing.T) {
+func TestReleaseEndsThePromiseOfItsTerm(t *testing.T) {
 	const length = 100 * ms
 	p := NewPromise(0, length, 1)
 	p.Heard(0, 5, "a")
@@ -276,7 +276,7 @@ func TestPromiseRelease(t *testing.T) {
 	}
 }
 
-func TestPromiseLateRelease(t *testing.T) {
+func TestWithdrawnReleaseDoesNotEndAPromise(t *testing.T) {
 	const length = 100 * ms
 	p := NewPromise(0, length, 1)
 	p.Heard(0, 5, "a")
@@ -303,7 +303,7 @@ func TestPromiseLateRelease(t *testing.T) {
 }
 
 // Only whom a voter follows, or was freed by, speaks for the leader of a term.
-func TestWhoMayFreeAVoter(t *testing.T) {
+func TestOnlyTheTermsLeaderEndsAPromise(t *testing.T) {
 	p := NewPromise(0, 100*ms, 4)
 	speaks := func(term uint64, who string, want bool) {
 		t.Helper()

@@ -8,7 +8,7 @@ import (
 // A term has one leader. Whoever else speaks in it, such as a node that read its
 // own term a moment before it won a later one, must not become the one that may
 // be helped while the real leader's lease counts on this voter.
-func TestPromiseKeepsItsHolderForTheTerm(t *testing.T) {
+func TestPromiseIsToOneLeaderPerTerm(t *testing.T) {
 	p := NewPromise(0, time.Second, 3)
 	p.Heard(10*time.Second, 4, "x")
 	p.Heard(10*time.Second+1, 4, "b")

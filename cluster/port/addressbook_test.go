@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestAddressBook(t *testing.T) {
+func TestAddressBookChoosesTheAddressToDial(t *testing.T) {
 	var b AddressBook
 	dials := func(what, known, want string) {
 		t.Helper()
@@ -54,7 +54,7 @@ func TestAddressBook(t *testing.T) {
 }
 
 // Two nodes exchange their addresses.
-func TestNodeAtAnAddress(t *testing.T) {
+func TestAddressBookFollowsNodesThatSwapAddresses(t *testing.T) {
 	var b AddressBook
 	b.Heard("n", "a:1")
 	if id, proven := b.NodeAt("a:1"); id != "n" || proven {

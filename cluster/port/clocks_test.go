@@ -9,7 +9,7 @@ import (
 	"github.com/raftvip/raftvip/internal/pki"
 )
 
-func TestClockFaults(t *testing.T) {
+func TestClockErrorsInHandshakesAreReported(t *testing.T) {
 	var c ClockFaults
 	now, clock := time.Now(), fmt.Errorf("dial: %w", pki.ErrClock)
 	for _, step := range []struct {

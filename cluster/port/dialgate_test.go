@@ -11,7 +11,7 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil"
 )
 
-func TestDialGate(t *testing.T) {
+func TestFailedDialsAreRateLimited(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		g := dialGates{now: time.Now}
 		refused := errors.New("connection refused")

@@ -31,7 +31,7 @@ func pairOf(t *testing.T) (net.Conn, net.Conn) {
 	return directly(a), b
 }
 
-func TestDirectConnection(t *testing.T) {
+func TestDirectConnectionCarriesDataBothWays(t *testing.T) {
 	a, b := pairOf(t)
 	// More than the kernel has room for, so that both ends have to wait.
 	sent := bytes.Repeat([]byte("0123456789abcdef"), 1<<20)
@@ -66,8 +66,8 @@ func TestDirectConnection(t *testing.T) {
 	}
 }
 
-// TestDirectConnectionThatIsReset: group.again makes a call once more for these errors.
-func TestDirectConnectionThatIsReset(t *testing.T) {
+// TestResetConnectionGivesRetryableErrors: group.again makes a call once more for these errors.
+func TestResetConnectionGivesRetryableErrors(t *testing.T) {
 	a, b := pairOf(t)
 	b.(*net.TCPConn).SetLinger(0)
 	b.Close()
@@ -79,8 +79,8 @@ func TestDirectConnectionThatIsReset(t *testing.T) {
 	}
 }
 
-// TestHurriedConnection: who sends beats holds a lock that a renewal of the lease needs.
-func TestHurriedConnection(t *testing.T) {
+// TestBeatConnectionNeverBlocksItsWriter: who sends beats holds a lock that a renewal of the lease needs.
+func TestBeatConnectionNeverBlocksItsWriter(t *testing.T) {
 	a, _ := pairOf(t)
 	failBlockedWrites(a)
 	var err error

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestPlaces(t *testing.T) {
+func TestFullConnectionSlotsEvictTheBusiestSource(t *testing.T) {
 	var evicted []string
 	p := newSlotPool(4, 3)
 	held := make(map[string]*slot)
@@ -46,7 +46,7 @@ func TestPlaces(t *testing.T) {
 	none.leave()
 }
 
-func TestSources(t *testing.T) {
+func TestConnectionsAreGroupedBySourcePrefix(t *testing.T) {
 	for _, tt := range []struct{ ip, want string }{
 		{"192.0.2.1", "192.0.2.1/32"},
 		{"::ffff:192.0.2.1", "192.0.2.1/32"},
@@ -59,7 +59,7 @@ func TestSources(t *testing.T) {
 	}
 }
 
-func TestLimiter(t *testing.T) {
+func TestAttemptsAreLimitedPerSourceAndInTotal(t *testing.T) {
 	now := time.Now()
 	l := NewLimiter(1, 3, 10, 5, true)
 	source := func(i int) netip.Prefix {

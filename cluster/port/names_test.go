@@ -12,7 +12,7 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil"
 )
 
-func TestNames(t *testing.T) {
+func TestHostNamesResolveWithoutBlockingADial(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		one, two := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2")
 		lookups, slow := 0, time.Duration(0)

@@ -15,7 +15,7 @@ import (
 	"github.com/raftvip/raftvip/internal/pki"
 )
 
-func TestRefusalsAreNewsOnceAMinute(t *testing.T) {
+func TestRefusalsAreLoggedOnceAMinute(t *testing.T) {
 	var r Refusals
 	now := time.Now()
 	for _, tt := range []struct {
@@ -40,7 +40,7 @@ func TestRefusalsAreNewsOnceAMinute(t *testing.T) {
 	}
 }
 
-func TestFailedHandshakesAreNewsByHostAndCause(t *testing.T) {
+func TestFailedHandshakesAreLoggedByHostAndCause(t *testing.T) {
 	var r Refusals
 	untrusted := errors.New("tls: bad certificate")
 	for i, tt := range []struct {

@@ -138,8 +138,8 @@ func TestGroupsShareAConnection(t *testing.T) {
 	}
 }
 
-// TestMemberOfAnEarlierVersion has a connection for each group.
-func TestMemberOfAnEarlierVersion(t *testing.T) {
+// TestMemberOfAnEarlierVersionGetsAConnectionPerGroup has a connection for each group.
+func TestMemberOfAnEarlierVersionGetsAConnectionPerGroup(t *testing.T) {
 	a, b := two(t)
 	echo(b, "g1")
 	a.earlier["b"] = time.Now()
@@ -216,7 +216,7 @@ func (s *slow) Write(b []byte) (int, error) {
 
 func (s *slow) Close() error { return nil }
 
-func TestWritesAreGathered(t *testing.T) {
+func TestWritesAreBatched(t *testing.T) {
 	s := &slow{begun: make(chan struct{}, 9), let: make(chan struct{}, 9)}
 	g := newGathered(&Conn{Conn: s, port: &Port{}})
 	done := make(chan struct{})

@@ -133,7 +133,7 @@ func TestSharedPortTellsClustersApart(t *testing.T) {
 }
 
 // Connections that say nothing keep nobody out.
-func TestSharedPortWithSilentConnections(t *testing.T) {
+func TestIdleConnectionsDoNotBlockTheSharedPort(t *testing.T) {
 	s := runShared(t)
 	a := newTenant(t, s, "a")
 	a.branch.Know(func(netip.Addr) bool { return true })
@@ -156,7 +156,7 @@ func TestSharedPortWithSilentConnections(t *testing.T) {
 	}
 }
 
-func TestThrottle(t *testing.T) {
+func TestThrottleLimitsTheReadRate(t *testing.T) {
 	now := time.Unix(1000, 0)
 	th := newThrottle()
 	th.now = func() time.Time { return now }

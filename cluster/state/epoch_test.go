@@ -18,7 +18,7 @@ func renewal(names ...string) Renewal {
 	return r
 }
 
-func TestRenewKeepsWhatOperatorsMade(t *testing.T) {
+func TestRecoveryKeepsTheOperatorsSettings(t *testing.T) {
 	g := grouped(t)
 	g.put("a 1 2", "b 3")
 	g.do(Command{PutToken: &TokenRecord{ID: "t", Hash: "h", Expires: time.Unix(2000, 0), Uses: 1}})
@@ -75,7 +75,7 @@ func TestRenewKeepsWhatOperatorsMade(t *testing.T) {
 
 // An address was on its way from one group to another: what either group's log says of
 // it may be older or newer than the state that is left. It ends up in one list.
-func TestRenewLeavesNoAddressInTwoLists(t *testing.T) {
+func TestRecoveryLeavesNoAddressInTwoGroups(t *testing.T) {
 	g := grouped(t)
 	g.put("a 1 2", "b 3")
 	a, _ := g.GroupByName("a")
@@ -114,7 +114,7 @@ func TestRenewLeavesNoAddressInTwoLists(t *testing.T) {
 }
 
 // A cluster that worked at an older level begins its epoch at one that knows of them.
-func TestRenewOfAnOlderCluster(t *testing.T) {
+func TestRecoveryRaisesAnOldFeatureLevel(t *testing.T) {
 	s := New()
 	s, err := s.Apply(Command{Found: &Founding{ClusterID: "c", Node: NodeRecord{ID: "n1", Name: "n1", Address: "10.0.0.1:1"}, Heartbeat: time.Second,
 		Instances: []Instance{{Name: "vi", Group: "a", Addresses: []Address{{Prefix: netip.MustParsePrefix("192.0.2.1/24")}}}}}}, 1)

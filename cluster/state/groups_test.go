@@ -162,7 +162,7 @@ func TestAddressesMoveBetweenGroups(t *testing.T) {
 	}
 }
 
-func TestRemovedAddressIsFreeWhenItsGroupSaysSo(t *testing.T) {
+func TestRemovedAddressIsFreeAfterItsGroupConfirms(t *testing.T) {
 	g := grouped(t)
 	g.put("default 1 2")
 	ip := netip.MustParseAddr("192.0.2.2")
@@ -176,7 +176,7 @@ func TestRemovedAddressIsFreeWhenItsGroupSaysSo(t *testing.T) {
 	g.want("freed", "default: 1", "a: 2")
 }
 
-func TestGroupBeginsOnTheNodesThatVote(t *testing.T) {
+func TestNewGroupStartsWithTheClustersVoters(t *testing.T) {
 	g := grouped(t)
 	g.put("a 1")
 	id, _ := g.GroupByName("a")
@@ -207,7 +207,7 @@ func TestGroupBeginsOnTheNodesThatVote(t *testing.T) {
 
 // Below the level that knows of groups every instance is the default group's, on all
 // programs; when the level is raised they become groups.
-func TestGroupsNeedTheirLevel(t *testing.T) {
+func TestGroupsNeedTheirFeatureLevel(t *testing.T) {
 	s := New()
 	s, err := s.Apply(Command{Found: &Founding{ClusterID: "c", Node: NodeRecord{ID: "n1", Name: "n1", Address: "10.0.0.1:1"}, Heartbeat: time.Second, Level: 2}}, 1)
 	if err != nil {
@@ -228,7 +228,7 @@ func TestGroupsNeedTheirLevel(t *testing.T) {
 	}
 }
 
-func TestListOfAGroup(t *testing.T) {
+func TestGroupOwnsOnlyItsCommittedAddressList(t *testing.T) {
 	s := NewGroup(GroupRecord{ID: "g1.1", Level: 3})
 	if s.Founded() {
 		t.Error("a group without a list has something to own")
@@ -282,7 +282,7 @@ func TestListOfAGroup(t *testing.T) {
 
 // An address is in the log of one group at most, whatever is asked for, in whatever order
 // groups let go, and however far the leader of a group lags in the log of the default one.
-func TestAddressIsInOneLog(t *testing.T) {
+func TestAddressIsInAtMostOneGroupsLog(t *testing.T) {
 	const seed = 1
 	moved := 0
 	for run := range uint64(300) {
@@ -357,7 +357,7 @@ func TestAddressIsInOneLog(t *testing.T) {
 }
 
 // What comes along with a group's command is no way to change anything else in its state.
-func TestGroupsLogTakesNothingElse(t *testing.T) {
+func TestGroupCommandChangesNoOtherState(t *testing.T) {
 	s := NewGroup(GroupRecord{ID: "g1.1", Level: groupsLevel})
 	id := "x"
 	next, err := s.Apply(Command{
@@ -370,7 +370,7 @@ func TestGroupsLogTakesNothingElse(t *testing.T) {
 }
 
 // A group whose first list needs a level that came after the group can have it.
-func TestGroupIsRaisedBeforeItsFirstList(t *testing.T) {
+func TestGroupsLevelRisesBeforeItsFirstAddressList(t *testing.T) {
 	s := NewGroup(GroupRecord{ID: "g1.1", Level: groupsLevel})
 	next, err := s.Apply(Command{Raise: &RaiseCommand{Level: groupsLevel + 1}}, 2)
 	if err != nil || next.FeatureLevel() != groupsLevel+1 || next.Founded() {
@@ -383,7 +383,7 @@ func TestGroupIsRaisedBeforeItsFirstList(t *testing.T) {
 
 // A leader that lags in the default group's log looks for what it knows of, and says no
 // more than that.
-func TestDoneUpTo(t *testing.T) {
+func TestLaggingLeaderConfirmsOnlyReleasesThatItKnows(t *testing.T) {
 	s := New()
 	s.Version = 10
 	s.Holders = map[netip.Addr]Holder{netip.MustParseAddr("192.0.2.1"): {Group: "g1.1", Leaving: 8}, netip.MustParseAddr("192.0.2.2"): {Group: "g1.2"}}
@@ -398,7 +398,7 @@ func TestDoneUpTo(t *testing.T) {
 }
 
 // A leader that lags in the default group's log does not even propose its list.
-func TestListDue(t *testing.T) {
+func TestLaggingLeaderProposesNoAddressList(t *testing.T) {
 	g := grouped(t)
 	g.put("a 1", "b 2")
 	id, _ := g.GroupByName("a")

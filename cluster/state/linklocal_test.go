@@ -54,9 +54,9 @@ func TestLinkLocalAddressOnSeveralLinks(t *testing.T) {
 	}
 }
 
-// TestLinkLocalAddressMoves: what one group has on a link, no other group has there, also
+// TestLinkLocalAddressHasOneGroupPerLink: what one group has on a link, no other group has there, also
 // where the link has got another name.
-func TestLinkLocalAddressMoves(t *testing.T) {
+func TestLinkLocalAddressHasOneGroupPerLink(t *testing.T) {
 	g := grouped(t)
 	// put gives each instance, "NAME GROUP", the gateway of its LAN.
 	put := func(instances ...string) {

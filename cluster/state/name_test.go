@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestCheckAddress(t *testing.T) {
+func TestCheckAddressAcceptsOnlyHostAndPort(t *testing.T) {
 	for _, good := range []string{"192.0.2.1:7946", "[2001:db8::1]:7946", "[fe80::1%eth0.5]:1", "lb1:7946", "lb1.example.org.:65535", "lb_1:7946", "127.0.0.1:7946"} {
 		if err := CheckAddress(good); err != nil {
 			t.Errorf("%s: %v", good, err)
@@ -26,7 +26,7 @@ func TestCheckAddress(t *testing.T) {
 	}
 }
 
-func TestIdentitiesAreNoNames(t *testing.T) {
+func TestNodeIDIsNotAValidNodeName(t *testing.T) {
 	for _, tt := range []struct {
 		name, id string
 		ok       bool

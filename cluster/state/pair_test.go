@@ -2,7 +2,7 @@ package state
 
 import "testing"
 
-func TestRebuiltClusterFindsNoOldCells(t *testing.T) {
+func TestRebuiltPairUsesNewRegisterCells(t *testing.T) {
 	cells := func(nonce string) string {
 		s := New()
 		s.Tiebreak.Mode, s.Nodes = TiebreakOwner, map[string]NodeRecord{"a": {}, "b": {}}

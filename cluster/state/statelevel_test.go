@@ -47,7 +47,7 @@ func fieldsOf(t reflect.Type, into map[string]bool) {
 
 // The fields of level 1 are what the first programs know. One more without a tag would
 // be written into clusters whose members do not know it.
-func TestNewFieldsHaveALevel(t *testing.T) {
+func TestNewFieldsHaveAFeatureLevel(t *testing.T) {
 	fields := make(map[string]bool)
 	fieldsOf(reflect.TypeFor[Command](), fields)
 	fieldsOf(reflect.TypeFor[State](), fields)
@@ -85,7 +85,7 @@ func founded(level int) *State {
 	return s
 }
 
-func TestCommandsWaitForTheLevel(t *testing.T) {
+func TestCommandsWaitForTheFeatureLevel(t *testing.T) {
 	join := Command{Join: &JoinCommand{Node: NodeRecord{ID: "lb2-00000002", Name: "lb2", Address: "192.0.2.2:7946"}, Trusted: true, Level: 2}}
 	b, err := EncodeCommand(join, 1)
 	if err != nil {
@@ -109,7 +109,7 @@ func TestCommandsWaitForTheLevel(t *testing.T) {
 }
 
 // A cluster is founded with all that its founder knows.
-func TestFoundingKeepsWhatIsNew(t *testing.T) {
+func TestBootstrapKeepsFieldsOfNewerLevels(t *testing.T) {
 	instances := []Instance{{Name: "V", Group: DefaultGroup, VMAC: "00:00:5e:00:01:33"}}
 	for level, want := range map[int]bool{3: false, FeatureLevel: true} {
 		b, err := EncodeCommand(Command{Found: &Founding{ClusterID: "c", Instances: instances, Level: level}}, 1)

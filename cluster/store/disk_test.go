@@ -30,7 +30,7 @@ func (s fullStore) StoreLogs(logs []*raft.Log) error {
 	return s.LogStore.StoreLogs(logs)
 }
 
-func TestLogFault(t *testing.T) {
+func TestFailedLogWriteIsAFaultUntilADiskTestPasses(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		var full atomic.Bool
 		changes, tests := 0, 0
@@ -81,7 +81,7 @@ func TestLogFault(t *testing.T) {
 }
 
 // A write that fails while the test succeeds is news that the test does not have.
-func TestLogFaultDuringATest(t *testing.T) {
+func TestFailedWriteDuringADiskTestStaysAFault(t *testing.T) {
 	var d *DiskWatch
 	d = WatchDisk("/data", testutil.Logger(t, "a"), func() {}, func() error {
 		d.Note("log", syscall.EIO, true)
@@ -95,7 +95,7 @@ func TestLogFaultDuringATest(t *testing.T) {
 }
 
 // A node that has missed an entry may lead again, but not own before it has it.
-func TestLogFaultUntilCaughtUp(t *testing.T) {
+func TestLogFaultBlocksOwningUntilTheNodeCatchesUp(t *testing.T) {
 	changes := 0
 	d := WatchDisk("/data", testutil.Logger(t, "a"), func() { changes++ }, func() error { return nil })
 	log := &WatchedStore{raft.NewInmemStore(), d}
@@ -122,7 +122,7 @@ func TestLogFaultUntilCaughtUp(t *testing.T) {
 	}
 }
 
-func TestVoteFault(t *testing.T) {
+func TestFailedVoteWriteIsAFault(t *testing.T) {
 	s, err := openVoteStore(filepath.Join(t.TempDir(), "vote"), true, true)
 	if err != nil {
 		t.Fatal(err)

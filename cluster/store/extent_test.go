@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestExtentWhole(t *testing.T) {
+func TestIncompleteLogIsDetected(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		have    extent

@@ -243,7 +243,7 @@ func TestGroupVoteWrittenAheadOutlivesTwoStarts(t *testing.T) {
 }
 
 // An ID is the name of a directory that is removed with its group.
-func TestGroupIDIsNoPath(t *testing.T) {
+func TestGroupIDCannotEscapeItsDirectory(t *testing.T) {
 	dir := t.TempDir()
 	g := mustOpenGroups(t, dir)
 	beside := filepath.Join(dir, RaftDir, "default", "raft.db")
@@ -264,7 +264,7 @@ func TestGroupIDIsNoPath(t *testing.T) {
 }
 
 // What waits while something is written is written at once.
-func TestBatchGathers(t *testing.T) {
+func TestWaitingWritesAreBatched(t *testing.T) {
 	var calls, most atomic.Int64
 	entered, leave := make(chan struct{}, 100), make(chan struct{})
 	b := batch[int]{do: func(all []int) []error {
@@ -305,7 +305,7 @@ func TestBatchGathers(t *testing.T) {
 }
 
 // Who has what it asked for does not stay to serve others.
-func TestBatchLetsGo(t *testing.T) {
+func TestWriterReturnsAfterItsOwnBatch(t *testing.T) {
 	doing := make(chan chan struct{})
 	b := batch[int]{do: func(all []int) []error {
 		leave := make(chan struct{})

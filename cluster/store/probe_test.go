@@ -13,7 +13,7 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil"
 )
 
-func TestDiskProbe(t *testing.T) {
+func TestDiskProbeWritesPeriodically(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		type disk struct {
 			check, write error

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-func TestBoundedLog(t *testing.T) {
+func TestLogQuotaRefusesFurtherEntries(t *testing.T) {
 	dir := t.TempDir()
 	disk, err := Open(dir, false, 0, slog.New(slog.DiscardHandler))
 	if err != nil {

@@ -66,14 +66,14 @@ func isReplaced(t *testing.T, dir, before string) {
 	}
 }
 
-func TestReplace(t *testing.T) {
+func TestReplacedDataDirectorySurvivesReopening(t *testing.T) {
 	dir, before := replaced(t)
 	isReplaced(t, dir, before)
 	isReplaced(t, dir, before) // and stays
 }
 
 // A machine may lose its power after any step.
-func TestReplaceThatIsCutShort(t *testing.T) {
+func TestReplaceSurvivesPowerLossAfterAnyStep(t *testing.T) {
 	for stop := 0; ; stop++ {
 		dir, before := replaced(t)
 		next := filepath.Join(dir, nextPrefix+filepath.Base(before)[len(beforePrefix):])

@@ -35,7 +35,7 @@ func expectVote(t *testing.T, s *VoteStore, term, voteTerm uint64, candidate str
 	}
 }
 
-func TestVoteStore(t *testing.T) {
+func TestVoteStorePersistsTermAndVote(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "vote")
 	s, err := openVoteStore(path, true, true)
 	if err != nil {
@@ -124,7 +124,7 @@ func crash(t *testing.T, path string, s *VoteStore) *VoteStore {
 	return opened(t, path, s, false)
 }
 
-func TestVoteWrittenAhead(t *testing.T) {
+func TestVoteWrittenAheadIsNotSyncedAgain(t *testing.T) {
 	// vote is what Raft does when it votes.
 	vote := func(s *VoteStore, term uint64, candidate string) error {
 		s.SetUint64([]byte(keyCurrentTerm), term)
@@ -242,7 +242,7 @@ func TestVoteWrittenAhead(t *testing.T) {
 }
 
 // Raft takes the process down if its term cannot be written.
-func TestTermThatCannotBeWritten(t *testing.T) {
+func TestFailedTermWriteDoesNotCrashRaft(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "vote")
 	s, err := openVoteStore(path, true, true)
 	if err != nil {
@@ -280,7 +280,7 @@ func TestTermThatCannotBeWritten(t *testing.T) {
 }
 
 // A file of before votes were written ahead.
-func TestVoteStoreFirstFormat(t *testing.T) {
+func TestVoteStoreReadsItsFirstFormat(t *testing.T) {
 	b := []byte(voteMagic1)
 	b = binary.BigEndian.AppendUint64(b, 3)
 	b = binary.BigEndian.AppendUint64(b, 9)

@@ -32,8 +32,8 @@ func sdkFile(t *testing.T, module, file string) string {
 	return string(text)
 }
 
-// TestRequestFields: each field that a driver writes is spelled as in the provider's types.
-func TestRequestFields(t *testing.T) {
+// TestRequestFieldsMatchTheProvidersSDKs: each field that a driver writes is spelled as in the provider's types.
+func TestRequestFieldsMatchTheProvidersSDKs(t *testing.T) {
 	lb1 := cloudfake.Machine{Name: "lb1", Address: netip.MustParseAddr("10.0.0.1")}
 	own, shared := cloudfake.NewGCP(netip.MustParsePrefix("10.0.0.0/24"), lb1), cloudfake.NewGCP(netip.MustParsePrefix("10.0.0.0/24"), lb1)
 	shared.Host = "host"

@@ -18,7 +18,7 @@ func TestProvidersAreConfigurable(t *testing.T) {
 	}
 }
 
-func TestRun(t *testing.T) {
+func TestCommandLineAndUsageErrors(t *testing.T) {
 	for _, tt := range []struct {
 		args      []string
 		in        string

@@ -19,7 +19,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func TestRegisters(t *testing.T) {
+func TestRegistersInAzureAndGCS(t *testing.T) {
 	self, err := os.Executable()
 	testutil.Must(t, err)
 	for kind, account := range map[string]string{"azure": "azure://account/", "gcs": "gcs://"} {

@@ -41,7 +41,7 @@ func fileClient(t *testing.T, dir string) *register.Client {
 	return registertest.Start(t, "file://"+dir, register.Local{Driver: self(t)})
 }
 
-func TestFile(t *testing.T) {
+func TestRegisterOnAFileShare(t *testing.T) {
 	dir := t.TempDir()
 	registertest.Conformance(t, fileClient(t, dir), fileClient(t, dir), 20)
 	for pattern, want := range map[string]int{"*": 1, "raftvip-cells/*.tmp": 0} {
@@ -51,7 +51,7 @@ func TestFile(t *testing.T) {
 	}
 }
 
-func TestFileWithoutShare(t *testing.T) {
+func TestUnmountedShareIsRefused(t *testing.T) {
 	registertest.WantError(t, fileClient(t, t.TempDir()+"/missing"), "mount the share")
 }
 
@@ -61,7 +61,7 @@ func TestFileStaysInItsDirectory(t *testing.T) {
 	registertest.WantError(t, fileClient(t, dir), "escapes")
 }
 
-func TestFileWithTruncatedCell(t *testing.T) {
+func TestTruncatedCellIsAnError(t *testing.T) {
 	dir := t.TempDir()
 	c := fileClient(t, dir)
 	registertest.WantCreate(t, c, "a/b", "lb10", true)

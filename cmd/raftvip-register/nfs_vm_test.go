@@ -31,7 +31,7 @@ rpc.mountd
 rpc.nfsd --grace-time 10 4
 `
 
-func TestNFS(t *testing.T) {
+func TestRegisterOnNFS(t *testing.T) {
 	if os.Getenv("RAFTVIP_VM") != "1" {
 		t.Skip("changes the whole machine: make kernels")
 	}

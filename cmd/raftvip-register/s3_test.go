@@ -100,7 +100,7 @@ func TestS3RefusedWrites(t *testing.T) {
 	}
 }
 
-func TestS3SaysWhatToDo(t *testing.T) {
+func TestS3ErrorsNameTheFix(t *testing.T) {
 	f := newFakeS3(t)
 	for _, tt := range []struct{ location, credentials, ca, want string }{
 		{"s3://other", "", f.local.CA, "NoSuchBucket; create the bucket"},

@@ -100,14 +100,14 @@ func (s site) example(name, settings string) {
 	registertest.WantError(s.t, client(0, unreachable+"\nETCDCTL_COMMAND_TIMEOUT=0.2s"), "exited with status")
 }
 
-func TestEtcd(t *testing.T) {
+func TestRegisterOnEtcd(t *testing.T) {
 	s := newSite(t, netlab.Interop)
 	url := "http://" + s.address + ":2379"
 	s.start(netlab.Cmd{Args: []string{"etcd", "--data-dir", s.Dir() + "/etcd", "--listen-client-urls", url, "--advertise-client-urls", url}})
 	s.example("etcd.sh", "ETCDCTL_ENDPOINTS="+url)
 }
 
-func TestPostgreSQL(t *testing.T) {
+func TestRegisterOnPostgreSQL(t *testing.T) {
 	s := newSite(t, netlab.Interop)
 	const nobody = 65534
 	programs, _ := filepath.Glob("/usr/lib/postgresql/*/bin")
@@ -131,7 +131,7 @@ func TestPostgreSQL(t *testing.T) {
 	s.example("postgresql.sh", "PGUSER=postgres\nPGHOST="+s.address)
 }
 
-func TestSeaweedFS(t *testing.T) {
+func TestRegisterOnSeaweedFS(t *testing.T) {
 	s := newSite(t, netlab.Interop)
 	if _, err := exec.LookPath("weed"); err != nil {
 		t.Fatalf("%v; make setup installs it", err)

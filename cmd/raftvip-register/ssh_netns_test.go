@@ -23,7 +23,7 @@ func (s site) sshd() (*netlab.SSHD, register.Local) {
 	return d, register.Local{Key: d.Key, KnownHosts: d.KnownHosts}
 }
 
-func TestSSH(t *testing.T) {
+func TestRegisterOverSSH(t *testing.T) {
 	s := newSite(t, netlab.Interop)
 	d, local := s.sshd()
 	sameByIPv6 := fmt.Sprintf("ssh://root@[%s]/~/register", s.server.Addr6(netlab.Front))
@@ -51,7 +51,7 @@ func TestSSHReplacesADeadConnection(t *testing.T) {
 	registertest.WantValue(t, c, "first", "lb1")
 }
 
-func TestSSHSaysWhatToDo(t *testing.T) {
+func TestSSHErrorsNameTheFix(t *testing.T) {
 	s := newSite(t, netlab.Interop)
 	d, _ := s.sshd()
 	other, err := s.StartSSHD(t.Context(), s.Nodes()[1])

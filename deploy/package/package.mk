@@ -163,4 +163,4 @@ $(ROOTS):
 	mv $@.part $@
 
 test-packages: $(ROOTS)
-	RAFTVIP_NETNS=1 RAFTVIP_ROOTS=$$(echo $(ROOTS) | tr ' ' :) $(GO) test -count=1 -v -run 'TestPackage$$' -timeout 30m ./internal/lab/e2e
+	RAFTVIP_NETNS=1 RAFTVIP_ROOTS=$$(echo $(ROOTS) | tr ' ' :) $(GO) test -count=1 -v -run 'TestPackageInstallsUpgradesAndPurges$$' -timeout 30m ./internal/lab/e2e

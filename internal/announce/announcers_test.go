@@ -166,7 +166,7 @@ func (s *site) expect(t *testing.T, want ...string) {
 	}
 }
 
-func TestAnnouncers(t *testing.T) {
+func TestDriverIsCalledThroughAnOwnershipPeriod(t *testing.T) {
 	s := newSite(t, "", nil)
 	s.expect(t, "preflight V 0 10.0.0.1")
 	s.own(7, time.Hour)
@@ -193,7 +193,7 @@ func TestAnnouncers(t *testing.T) {
 
 // A lease that ends while the loop reads it has lapsed. It was not given up by plan, so the driver
 // must get no release: another node may have the addresses by then.
-func TestLeaseThatEndsWhileItIsRead(t *testing.T) {
+func TestLapsedLeaseSendsNoRelease(t *testing.T) {
 	s := newSite(t, "", nil)
 	s.expect(t, "preflight V 0 10.0.0.1")
 	s.own(7, time.Minute)
@@ -216,7 +216,7 @@ func TestLeaseThatEndsWhileItIsRead(t *testing.T) {
 
 // A reload that takes an announcer away has it give up what it had, and one that changes it another
 // one take that over.
-func TestReloadedAnnouncers(t *testing.T) {
+func TestReloadReleasesRemovedAnnouncers(t *testing.T) {
 	s := newSite(t, "", nil)
 	s.expect(t, "preflight V 0 10.0.0.1")
 	s.own(7, time.Hour)
@@ -232,7 +232,7 @@ func TestReloadedAnnouncers(t *testing.T) {
 }
 
 // What an operator asks for is about the file and the cluster as they are now.
-func TestCheckCatchesUp(t *testing.T) {
+func TestCheckUsesTheCurrentConfiguration(t *testing.T) {
 	s := newSite(t, "", nil)
 	s.expect(t, "preflight V 0 10.0.0.1")
 	s.mu.Lock()
@@ -244,7 +244,7 @@ func TestCheckCatchesUp(t *testing.T) {
 }
 
 // What a driver had announced may have ended with it, as routes do.
-func TestKilledDriver(t *testing.T) {
+func TestRestartedDriverAnnouncesAgain(t *testing.T) {
 	s := newSite(t, "", nil)
 	s.expect(t, "preflight V 0 10.0.0.1")
 	s.own(7, time.Hour)
@@ -256,7 +256,7 @@ func TestKilledDriver(t *testing.T) {
 }
 
 // With "ownership separate" an instance comes into a group of its own, whose terms begin anew.
-func TestNewGroup(t *testing.T) {
+func TestInstanceInANewGroupIsAnnouncedWithItsTerm(t *testing.T) {
 	s := newSite(t, "", nil)
 	s.expect(t, "preflight V 0 10.0.0.1")
 	s.own(57, time.Hour)
@@ -271,7 +271,7 @@ func TestNewGroup(t *testing.T) {
 }
 
 // What an owner cannot announce, and what a standby could not, is said as the file wants it.
-func TestObstacles(t *testing.T) {
+func TestFailuresAreReportedAsConfigured(t *testing.T) {
 	denied := &message.Error{Class: message.Auth, Text: "denied"}
 	for more, want := range map[string]string{
 		"":                              "map[10.0.0.1:%s: exec /driver: denied] map[]",
@@ -316,7 +316,7 @@ type told struct {
 func (d *told) Renew(_ string, epoch uint64) { d.leases = append(d.leases, epoch) }
 
 // A driver is told of a lease each third of it, and once of its end.
-func TestRenewals(t *testing.T) {
+func TestDriverGetsLeaseRenewalsAndTheirEnd(t *testing.T) {
 	var lease ownership
 	a := New(Config{Lease: func(string) (uint64, time.Duration) { return lease.epoch, lease.until }})
 	d := &told{}

@@ -10,7 +10,7 @@ import (
 )
 
 // Each message in the description is one.
-func TestDocumentedMessages(t *testing.T) {
+func TestDocumentedMessagesAreValid(t *testing.T) {
 	text, err := os.ReadFile("../../docs/announce.md")
 	if err != nil {
 		t.Fatal(err)

@@ -41,7 +41,7 @@ func ensure(deadline time.Duration) message.Request {
 }
 
 // A driver that goes on is asked as one process, and one that ends as many.
-func TestProcessIsFoundOut(t *testing.T) {
+func TestPersistentAndOneShotDriversAreDetected(t *testing.T) {
 	const say = `say() { printf '{"ok": true, "holder": "%s %s"}\n' $$ "$1"; }` + "\n"
 	for name, script := range map[string]string{
 		"many": say + `read -r line; say "$RAFTVIP_DO $RAFTVIP_TERM"`,
@@ -64,7 +64,7 @@ func TestProcessIsFoundOut(t *testing.T) {
 }
 
 // Whatever a driver does, who asks it has an answer in time, and who renews a lease does not wait.
-func TestProcessMisbehaves(t *testing.T) {
+func TestMisbehavingDriverBlocksNoCaller(t *testing.T) {
 	const hello = `read -r line; echo '{"ok": true}'` + "\n"
 	for name, tt := range map[string]struct {
 		script, says string
@@ -110,7 +110,7 @@ func TestProcessMisbehaves(t *testing.T) {
 }
 
 // After a failure a driver is not started again at once, unless an owner needs it.
-func TestProcessPauses(t *testing.T) {
+func TestFailedDriverIsRestartedWithBackoff(t *testing.T) {
 	p := command(t, "exit 1")
 	p.Ask(t.Context(), ensure(time.Second))
 	if a := p.Ask(t.Context(), ensure(time.Second)); a.Error.RetryAfterMS == 0 {
@@ -128,7 +128,7 @@ type runs int
 func (r *runs) Run(context.Context, script.Command) script.Result { *r++; return script.Result{} }
 
 // What waits for its turn when the level changes is not asked any more: no command is started for it.
-func TestProcessIsNotAskedLate(t *testing.T) {
+func TestQueuedRequestIsDroppedWhenOwnershipChanges(t *testing.T) {
 	p := command(t, "")
 	var started runs
 	p.runner, p.single = &started, true

@@ -10,7 +10,7 @@ import (
 )
 
 // Each row is a sequence of what happens, and of what is asked when as long as nothing else does.
-func TestCourse(t *testing.T) {
+func TestRequestScheduleFollowsOwnership(t *testing.T) {
 	const verify = 30 * time.Second
 	yes, here := message.Answer{OK: true}, message.Answer{OK: true, Here: true}
 	no := func(c message.Class, after int64) message.Answer {
@@ -91,7 +91,7 @@ func TestCourse(t *testing.T) {
 }
 
 // What is being answered is waited for, unless the level changes; other addresses are moved at once.
-func TestCourseAsksOnce(t *testing.T) {
+func TestPendingRequestIsNotRepeated(t *testing.T) {
 	c, verb := schedule{}.update(1, ownership{5, 100}, false).due(1)
 	if verb != message.Ensure {
 		t.Fatal(verb)
@@ -107,7 +107,7 @@ func TestCourseAsksOnce(t *testing.T) {
 	}
 }
 
-func TestPreflight(t *testing.T) {
+func TestPreflightIsRepeatedWithBackoff(t *testing.T) {
 	no := message.Answer{Error: &message.Error{Class: message.Auth}}
 	var p preflight
 	var got []string

@@ -43,7 +43,7 @@ func TestPreflightNamesTheGroupsOtherAddresses(t *testing.T) {
 }
 
 // A move that cannot be confirmed is neither delivered nor failing, however long that lasts.
-func TestPendingMove(t *testing.T) {
+func TestUnconfirmedMoveIsNeitherDoneNorFailed(t *testing.T) {
 	owner := task{kind: kind{verify: time.Minute, timeout: time.Second}, schedule: schedule{}.update(0, ownership{1, time.Hour}, false)}
 	throttled := message.Answer{Error: &message.Error{Class: message.Throttled}}
 	for i, a := range []message.Answer{{OK: true, Pending: true}, throttled, throttled, {OK: true, Here: true}} {

@@ -19,8 +19,8 @@ func sim(t *testing.T, name string, f func(t *testing.T)) {
 	t.Run(name, func(t *testing.T) { testutil.Synctest(t, f) })
 }
 
-// TestSchedule: when scripts are run.
-func TestSchedule(t *testing.T) {
+// TestScriptsRunAtTheirInterval: when scripts are run.
+func TestScriptsRunAtTheirInterval(t *testing.T) {
 	sim(t, "at once, then at every interval", func(t *testing.T) {
 		b := newBench(t, always(ok0), chk("a", 0, every(2*time.Second)))
 		b.at(5 * time.Second)
@@ -65,8 +65,8 @@ func TestSchedule(t *testing.T) {
 	})
 }
 
-// TestResults: what results do to the report, with the log lines.
-func TestResults(t *testing.T) {
+// TestScriptResultsChangeReportAndLog: what results do to the report, with the log lines.
+func TestScriptResultsChangeReportAndLog(t *testing.T) {
 	sim(t, "not ready until the first result", func(t *testing.T) {
 		b := newBench(t, always(fakeRun{takes: 300 * ms, out: script.Succeeded()}), chk("a", 6), chk("b", 0))
 		b.at(299 * ms)
@@ -132,8 +132,8 @@ func TestResults(t *testing.T) {
 	})
 }
 
-// TestTimeout: how runs that take too long are ended, and counted.
-func TestTimeout(t *testing.T) {
+// TestSlowScriptIsKilledAndCounted: how runs that take too long are ended, and counted.
+func TestSlowScriptIsKilledAndCounted(t *testing.T) {
 	sim(t, "deaf to SIGTERM: killed two seconds later", func(t *testing.T) {
 		b := newBench(t, inTurn(fakeRun{never: true, deaf: true}, ok0), chk("a", 0))
 		b.at(time.Second)
@@ -179,8 +179,8 @@ func TestTimeout(t *testing.T) {
 	})
 }
 
-// TestLinkChanges: interfaces go and come.
-func TestLinkChanges(t *testing.T) {
+// TestLinkChangesUpdateTheReport: interfaces go and come.
+func TestLinkChangesUpdateTheReport(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, always(ok0), chk("a", 0))
 		b.want("ready, 100")
@@ -198,8 +198,8 @@ func TestLinkChanges(t *testing.T) {
 	})
 }
 
-// TestMissingItems: what cannot be there is a fault of the instances that need it.
-func TestMissingItems(t *testing.T) {
+// TestMissingItemsFaultTheInstancesThatNeedThem: what cannot be there is a fault of the instances that need it.
+func TestMissingItemsFaultTheInstancesThatNeedThem(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, always(ok0), chk("a", 0))
 		b.want("ready, 100")
@@ -212,8 +212,8 @@ func TestMissingItems(t *testing.T) {
 	})
 }
 
-// TestReload: keepalived keeps the states of scripts by name.
-func TestReload(t *testing.T) {
+// TestReloadKeepsScriptStatesByName: keepalived keeps the states of scripts by name.
+func TestReloadKeepsScriptStatesByName(t *testing.T) {
 	sim(t, "the same name keeps its state, whatever else changes", func(t *testing.T) {
 		b := newBench(t, inTurn(ok0, hang), chk("a", 6))
 		b.want("ready, 106 = 100 + 6 a")
@@ -293,8 +293,8 @@ func TestReload(t *testing.T) {
 	})
 }
 
-// TestChanged: a token after each change, and none without.
-func TestChanged(t *testing.T) {
+// TestChangedIsSignalledOnlyAfterAChange: a token after each change, and none without.
+func TestChangedIsSignalledOnlyAfterAChange(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, inTurn(ok0, ok0, ok0, fail1), chk("a", 6))
 		synctest.Wait()
@@ -328,9 +328,9 @@ func TestChanged(t *testing.T) {
 	})
 }
 
-// TestStandstill: a run gets back, once, the time for which the machine stood
+// TestMachinePauseExtendsAScriptsTimeoutOnce: a run gets back, once, the time for which the machine stood
 // still, which shows by a timer that comes late.
-func TestStandstill(t *testing.T) {
+func TestMachinePauseExtendsAScriptsTimeoutOnce(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		var got []status
 		r := newFakeRunner(always(hang))
@@ -353,8 +353,8 @@ func TestStandstill(t *testing.T) {
 	})
 }
 
-// TestStarved: the last result counts while a script cannot be run.
-func TestStarved(t *testing.T) {
+// TestLastResultCountsWhileResourcesAreExhausted: the last result counts while a script cannot be run.
+func TestLastResultCountsWhileResourcesAreExhausted(t *testing.T) {
 	short := fakeRun{out: script.Outcome{Starved: true, Text: "cannot be run now: too many open files"}}
 	stale := func(b *bench) string {
 		for _, term := range b.Report().Instances[0].Terms {

@@ -14,10 +14,10 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the files named want")
 
-// TestCorpus loads the files of whole clusters, in the styles in which programs and people write
+// TestCorpusGivesTheExpectedPriorities loads the files of whole clusters, in the styles in which programs and people write
 // them, and compares with the file "want" beside them what is said of them, the priority of each
 // node, and who owns: while all is well, and when a check fails on the owner.
-func TestCorpus(t *testing.T) {
+func TestCorpusGivesTheExpectedPriorities(t *testing.T) {
 	styles, err := filepath.Glob("../config/testdata/corpus/*")
 	if err != nil || len(styles) < 9 {
 		t.Fatalf("test data is missing: %v %v", styles, err)

@@ -2,9 +2,9 @@ package check
 
 import "testing"
 
-// TestCounter has the sentences of keepalived's rise and fall. A result is s or
+// TestRiseAndFallMatchKeepalived has the sentences of keepalived's rise and fall. A result is s or
 // f, the state after it + (OK) or - (KO).
-func TestCounter(t *testing.T) {
+func TestRiseAndFallMatchKeepalived(t *testing.T) {
 	for _, tt := range []struct {
 		name       string
 		rise, fall int
@@ -48,7 +48,7 @@ func TestCounter(t *testing.T) {
 	}
 }
 
-func TestCounterLimitsChange(t *testing.T) {
+func TestChangedRiseAndFallApplyToTheNextResult(t *testing.T) {
 	c := newCounter(1, 5)
 	c.add(true)
 	for range 4 {

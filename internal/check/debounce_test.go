@@ -11,9 +11,9 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil"
 )
 
-// TestDebouncer: what is heard of eth0 at each second, + up, - down, . missing, and what
+// TestLinkChangesCountAfterTheirDelay: what is heard of eth0 at each second, + up, - down, . missing, and what
 // counts.
-func TestDebouncer(t *testing.T) {
+func TestLinkChangesCountAfterTheirDelay(t *testing.T) {
 	tests := []struct {
 		name        string
 		down, up    time.Duration // in seconds

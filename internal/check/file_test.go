@@ -11,8 +11,8 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 )
 
-// TestParseNumber: observed with keepalived 2.2.7.
-func TestParseNumber(t *testing.T) {
+// TestParseNumberOfATrackedFile: observed with keepalived 2.2.7.
+func TestParseNumberOfATrackedFile(t *testing.T) {
 	for text, want := range map[string]int{
 		"10\n": 10, "10x": 10, "abc": 0, " 7 ": 7, "+7": 7, "-7": -7, "": 0, "-0": 0, "0x10": 16, "010": 8, "08": 0, "5\n6": 5, "1.5": 1, "0x": 0,
 		"2147483647": 1<<31 - 1, "-2147483648": -1 << 31,
@@ -37,8 +37,8 @@ func FuzzParseNumber(f *testing.F) {
 	})
 }
 
-// TestFileInTheReport: observed with keepalived 2.2.7.
-func TestFileInTheReport(t *testing.T) {
+// TestTrackedFileChangesThePriority: observed with keepalived 2.2.7.
+func TestTrackedFileChangesThePriority(t *testing.T) {
 	tests := []struct {
 		base, value, weight int
 		reverse             bool
@@ -72,8 +72,8 @@ func TestFileInTheReport(t *testing.T) {
 	}
 }
 
-// TestFollowFile changes a file in the ways in which people and programs do.
-func TestFollowFile(t *testing.T) {
+// TestTrackedFileChangesAreSeen changes a file in the ways in which people and programs do.
+func TestTrackedFileChangesAreSeen(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "later")
 	path := filepath.Join(dir, "number")
 	block := config.File{Name: "f", Path: path, Weight: 1, Init: true, InitValue: 3}
@@ -133,7 +133,7 @@ func TestFollowFile(t *testing.T) {
 	until("a directory", 100, true)
 }
 
-func TestInitFile(t *testing.T) {
+func TestTrackedFileIsInitialized(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "number")
 	for _, step := range []struct {
 		block config.File

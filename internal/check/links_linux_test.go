@@ -36,8 +36,8 @@ func await(t *testing.T, states <-chan map[string]bool, what string, ok func(map
 	}
 }
 
-// TestNetlinkLinks follows real interfaces in a network namespace of its own.
-func TestNetlinkLinks(t *testing.T) {
+// TestNetlinkLinksFollowsRealInterfaces follows real interfaces in a network namespace of its own.
+func TestNetlinkLinksFollowsRealInterfaces(t *testing.T) {
 	needRoot(t)
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()

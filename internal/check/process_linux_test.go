@@ -20,8 +20,8 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 )
 
-// TestDescribes: keepalived.conf(5), vrrp_track_process.
-func TestDescribes(t *testing.T) {
+// TestProcessMatchingFollowsKeepalived: keepalived.conf(5), vrrp_track_process.
+func TestProcessMatchingFollowsKeepalived(t *testing.T) {
 	tests := []struct {
 		block      config.Process
 		comm, line string
@@ -66,7 +66,7 @@ func FuzzParseProcessEvent(f *testing.F) {
 
 // A program of this name starts, forks and ends, and is counted: as the kernel tells it, and
 // where it tells nothing.
-func TestKernelProcesses(t *testing.T) {
+func TestRealProcessesAreCounted(t *testing.T) {
 	t.Run("connector", func(t *testing.T) {
 		needRoot(t)
 		events, err := listenToProcesses(t.Context())

@@ -13,8 +13,8 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil"
 )
 
-// TestQuorum: at one second after another there are so many processes.
-func TestQuorum(t *testing.T) {
+// TestProcessQuorumAndDelays: at one second after another there are so many processes.
+func TestProcessQuorumAndDelays(t *testing.T) {
 	const s = time.Second
 	tests := []struct {
 		name   string
@@ -64,7 +64,7 @@ func (f fakeProcesses) Watch(ctx context.Context, _ *config.Process, report func
 	}
 }
 
-func TestProcessesInTheReport(t *testing.T) {
+func TestTrackedProcessesChangeThePriority(t *testing.T) {
 	track := func(weight int, delay time.Duration) *config.Config {
 		return &config.Config{
 			Processes: []*config.Process{{Name: "lb", Command: "haproxy", Quorum: 1, QuorumMax: -1, TerminateDelay: delay}},

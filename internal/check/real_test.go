@@ -13,8 +13,8 @@ import (
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
-// TestChecksReal runs everything together, with real processes.
-func TestChecksReal(t *testing.T) {
+// TestChecksRunRealScripts runs everything together, with real processes.
+func TestChecksRunRealScripts(t *testing.T) {
 	dir := t.TempDir()
 	flag := testutil.WriteFile(t, filepath.Join(dir, "flag"), "", 0o644)
 	good := testutil.WriteFile(t, filepath.Join(dir, "good.sh"), "#!/bin/sh\ntest -e "+flag+" || { echo no flag; exit 1; }\n", 0o755)

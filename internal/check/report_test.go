@@ -19,9 +19,9 @@ var (
 	failing = status{known: true, detail: "failed (exited with status 1)"}
 )
 
-// TestPriority has one case for each sentence about the effective priority. "a"
+// TestEffectivePriorityFollowsWeights has one case for each sentence about the effective priority. "a"
 // succeeds, "f" fails, "n" has no result yet.
-func TestPriority(t *testing.T) {
+func TestEffectivePriorityFollowsWeights(t *testing.T) {
 	states := map[string]status{"a": good, "a2": good, "f": failing, "f2": failing}
 	for _, tt := range []struct {
 		name     string
@@ -96,8 +96,8 @@ func TestPriority(t *testing.T) {
 
 func jsonNumber(n int) string { b, _ := json.Marshal(n); return string(b) }
 
-// TestLowered: what a move is blamed on.
-func TestLowered(t *testing.T) {
+// TestReportNamesWhatLoweredThePriority: what a move is blamed on.
+func TestReportNamesWhatLoweredThePriority(t *testing.T) {
 	states := map[string]status{"a": good, "f": failing, "f2": failing}
 	for _, tt := range []struct {
 		name  string
@@ -129,8 +129,8 @@ func TestLowered(t *testing.T) {
 	}
 }
 
-// TestInterfaces: the rules of track_interface and of the own interface.
-func TestInterfaces(t *testing.T) {
+// TestTrackedAndOwnInterfacesCauseFaults: the rules of track_interface and of the own interface.
+func TestTrackedAndOwnInterfacesCauseFaults(t *testing.T) {
 	ifs := links{"eth0": {up: true}, "eth1": {}}
 	for _, tt := range []struct {
 		name   string
@@ -185,7 +185,7 @@ func TestFaultShowsOutput(t *testing.T) {
 	}
 }
 
-func TestCombine(t *testing.T) {
+func TestGroupReportCombinesItsInstances(t *testing.T) {
 	one := InstanceReport{Name: "A", Base: 101, Effective: 107, Ready: true}
 	two := InstanceReport{Name: "B", Base: 100, Effective: 50, Ready: true, Degraded: true, NoPreempt: true, PreemptDelay: time.Second, Faults: []string{"x", "y"}}
 	three := InstanceReport{Name: "C", Base: 90, Effective: 90, Faults: []string{"y"}, PreemptDelay: time.Minute}
@@ -221,8 +221,8 @@ func TestCombine(t *testing.T) {
 	}
 }
 
-// TestReportJSON: a report survives being sent.
-func TestReportJSON(t *testing.T) {
+// TestReportJSONRoundTrips: a report survives being sent.
+func TestReportJSONRoundTrips(t *testing.T) {
 	f := failing
 	f.since = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	r := Combine([]InstanceReport{evaluate(&config.Instance{
@@ -242,7 +242,7 @@ func TestReportJSON(t *testing.T) {
 	}
 }
 
-func TestLastLine(t *testing.T) {
+func TestLastLineOfScriptOutput(t *testing.T) {
 	if got := lastLine("a\n" + strings.Repeat("é", 100)); got != strings.Repeat("é", 60)+"..." {
 		t.Errorf("lastLine = %q", got)
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // Addresses have the announcers of their line, else those of their instance, else ARP.
-func TestAnnouncersOf(t *testing.T) {
+func TestAddressInheritsAnnouncersFromItsInstance(t *testing.T) {
 	text, err := os.ReadFile("testdata/announcers.conf")
 	if err != nil {
 		t.Fatal(err)
@@ -39,7 +39,7 @@ func TestAnnouncersOf(t *testing.T) {
 }
 
 // A command may have a password in it.
-func TestChangedAnnouncers(t *testing.T) {
+func TestChangesOmitAnnouncerCommands(t *testing.T) {
 	file := func(instance string) *config.Config {
 		return load(t, "vrrp_instance A {\nvirtual_router_id 1\n"+instance+"\n}", machine())
 	}

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestNeighborsOnALink(t *testing.T) {
+func TestLinkLocalAndUnnumberedNeighbors(t *testing.T) {
 	block := func(name, neighbor, more string) string {
 		return fmt.Sprintf("bgp %s {\nlocal_as 1\nneighbor %s {\nremote_as 2\n%s\n}\n}\n", name, neighbor, more)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 )
 
-func TestChanges(t *testing.T) {
+func TestChangesListSettingsButNoSecrets(t *testing.T) {
 	load := func(text string) *config.Config {
 		c, diags := config.LoadBytes("f", []byte(text), config.Options{HostName: "lb1"})
 		if c == nil {

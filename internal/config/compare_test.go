@@ -8,7 +8,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 )
 
-func TestCompare(t *testing.T) {
+func TestDifferencesBetweenNodesFilesAreReported(t *testing.T) {
 	instance := func(name, lines, address string) string {
 		return "vrrp_instance " + name + " {\ninterface eth0\nvirtual_router_id 1\n" + lines + "\nvirtual_ipaddress {\n" + address + "\n}\n}\n"
 	}

@@ -94,7 +94,7 @@ func TestExampleActiveActive(t *testing.T) {
 	}
 }
 
-func TestDefaults(t *testing.T) {
+func TestOmittedKeywordsGetTheirDefaults(t *testing.T) {
 	cfg := load(t, "vrrp_instance A {\nno_virtual_ipaddress\n}\nvrrp_script s {\nscript /x\n}", config.Options{HostName: "lb1.example.net"})
 	want := config.Default("lb1.example.net")
 	if cfg.Global != want.Global || !reflect.DeepEqual(cfg.Raft, want.Raft) {
@@ -120,7 +120,7 @@ func TestDefaults(t *testing.T) {
 }
 
 // Blocks may stand in any order: global settings below the instances count.
-func TestOrderIndependence(t *testing.T) {
+func TestOrderOfBlocksDoesNotMatter(t *testing.T) {
 	blocks := []string{
 		"vrrp_instance A {\nvirtual_router_id 1\ngarp_master_repeat 2\nvirtual_ipaddress {\n10.0.0.1\n}\ntrack_script {\ns\n}\n}\n",
 		"vrrp_script s {\nscript pgrep\nweight 7 reverse\n}\n",
@@ -192,7 +192,7 @@ vrrp_instance J {
 	}
 }
 
-func TestRaft(t *testing.T) {
+func TestRaftBlockIsParsed(t *testing.T) {
 	for _, tt := range []struct {
 		in   string
 		want func(*config.Raft)
@@ -241,7 +241,7 @@ func TestRaft(t *testing.T) {
 }
 
 // Addresses keep what is written; excluded ones come last whatever the order.
-func TestAddresses(t *testing.T) {
+func TestAddressesKeepTheirOptionsAndOrder(t *testing.T) {
 	in := load(t, `vrrp_instance I {
 	virtual_router_id 1
 	virtual_ipaddress_excluded {
@@ -262,7 +262,7 @@ func TestAddresses(t *testing.T) {
 }
 
 // keepalived: nopreempt and preempt_delay do nothing with state MASTER.
-func TestPreemption(t *testing.T) {
+func TestStateMasterCancelsNopreempt(t *testing.T) {
 	for in, want := range map[string]string{
 		"":                                    "false 0s 100",
 		"nopreempt":                           "true 0s 100",
@@ -324,7 +324,7 @@ func TestOrderOfDiagnostics(t *testing.T) {
 	}
 }
 
-func TestLoadMissing(t *testing.T) {
+func TestLoadMissingFileIsAnError(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "raftvip.conf")
 	cfg, diags := config.Load(path, config.Options{})
 	if want := path + ": cannot read the file: no such file or directory\n"; cfg != nil || list(diags) != want {
@@ -350,7 +350,7 @@ func TestSecretsAreNotShown(t *testing.T) {
 }
 
 // The real machine's hooks.
-func TestSystem(t *testing.T) {
+func TestSystemOptionsCheckTheRealMachine(t *testing.T) {
 	opt := config.System(config.Options{HostName: "x"})
 	dir := t.TempDir()
 	script := filepath.Join(dir, "check")

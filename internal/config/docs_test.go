@@ -15,7 +15,7 @@ import (
 
 // The reference file loads without a word, and has every keyword that has an
 // effect.
-func TestReferenceFile(t *testing.T) {
+func TestReferenceFileLoadsAndHasEveryKeyword(t *testing.T) {
 	const name = "../../deploy/examples/raftvip.conf"
 	cfg, diags := config.Load(name, onDisk())
 	if len(diags) > 0 {

@@ -6,7 +6,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 )
 
-func TestTrackFile(t *testing.T) {
+func TestTrackFileIsParsed(t *testing.T) {
 	for lines, want := range map[string]config.File{
 		"":                                       {Weight: 1},
 		"weight -2 reverse":                      {Weight: -2, Reverse: true},

@@ -20,9 +20,9 @@ func list(diags []config.Diagnostic) string {
 	return b.String()
 }
 
-// TestDiagnostics compares the diagnostics of each testdata/*.conf with the
+// TestDiagnosticsMatchGoldenFiles compares the diagnostics of each testdata/*.conf with the
 // .want file beside it.
-func TestDiagnostics(t *testing.T) {
+func TestDiagnosticsMatchGoldenFiles(t *testing.T) {
 	names, err := filepath.Glob("testdata/*.conf")
 	broken, err2 := filepath.Glob("testdata/broken/*.conf")
 	if err != nil || err2 != nil || len(names) == 0 || len(broken) < 25 {

@@ -10,7 +10,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 )
 
-func TestHMAC(t *testing.T) {
+func TestAuthHMACIsParsedAndValidated(t *testing.T) {
 	const key = "01234567890123456789012345678901"
 	dir := t.TempDir()
 	file := func(name, text string, mode os.FileMode) string {

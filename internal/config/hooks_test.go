@@ -10,7 +10,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 )
 
-func TestHooks(t *testing.T) {
+func TestHooksAndMailSettingsAreParsed(t *testing.T) {
 	cfg := load(t, `
 global_defs {
 	smtp_alert

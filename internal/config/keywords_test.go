@@ -32,8 +32,8 @@ func TestKeywordsWithoutEffect(t *testing.T) {
 	}
 }
 
-// TestBFDIsToldOnce: a file with BFD has it in many places, and one line says what becomes of it.
-func TestBFDIsToldOnce(t *testing.T) {
+// TestBFDGivesOneWarning: a file with BFD has it in many places, and one line says what becomes of it.
+func TestBFDGivesOneWarning(t *testing.T) {
 	text := "bfd_instance b {\nneighbor_ip 10.0.0.2\n}\n"
 	for i, name := range []string{"I", "J"} {
 		text += fmt.Sprintf("vrrp_instance %s {\nno_virtual_ipaddress\nvirtual_router_id %d\ntrack_bfd {\nb\n}\n}\n", name, i+1)
@@ -45,7 +45,7 @@ func TestBFDIsToldOnce(t *testing.T) {
 }
 
 // Two families match these keywords; the reason must not depend on chance.
-func TestFamiliesAreDeterminate(t *testing.T) {
+func TestWildcardKeywordsGiveAStableReason(t *testing.T) {
 	text := "global_defs {\nchecker_process_name x\nlvs_netlink_cmd_rcv_bufs 1\nsmtp_alerts\nsmpt_alert\n}"
 	_, diags := config.LoadBytes("x", []byte(text), machine())
 	first := list(diags)

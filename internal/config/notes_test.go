@@ -8,8 +8,8 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 )
 
-// TestSlips: a slip refuses a file only if it could change what raftvip does.
-func TestSlips(t *testing.T) {
+// TestHarmlessMistakesAreOnlyWarnings: a slip refuses a file only if it could change what raftvip does.
+func TestHarmlessMistakesAreOnlyWarnings(t *testing.T) {
 	const file = "global_defs {\n%s\n}\n%s\nvrrp_instance V {\ninterface eth0\nvirtual_router_id 1\nvirtual_ipaddress { 10.0.0.1 }\n%s\n}\n"
 	const script = "vrrp_script s {\nscript pgrep\nintervall 2\nweight 999\n}"
 	for _, tt := range []struct {

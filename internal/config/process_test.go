@@ -8,8 +8,8 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 )
 
-// TestProcess: what keepalived 2.2.7 makes of the same lines, as its dump (-d) shows.
-func TestProcess(t *testing.T) {
+// TestTrackProcessIsParsedAsInKeepalived: what keepalived 2.2.7 makes of the same lines, as its dump (-d) shows.
+func TestTrackProcessIsParsedAsInKeepalived(t *testing.T) {
 	tests := []struct {
 		lines string
 		want  config.Process

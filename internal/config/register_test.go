@@ -15,7 +15,7 @@ func loadRegister(lines string) (*config.Config, []config.Diagnostic) {
 	return config.LoadBytes("x", []byte("raft {\nregister {\n"+lines+"\n}\n}\nglobal_defs {\nenable_script_security\nscript_user root\n}\n"), machine())
 }
 
-func TestRegister(t *testing.T) {
+func TestRegisterBlockIsParsedAndShown(t *testing.T) {
 	const lines = "key /k\nknown_hosts /h\ncredentials /c\nca /a\nendpoint https://nas/\nmetadata http://meta\ndriver /opt/check\n"
 	c, diags := loadRegister(lines + `command db "/opt/check hunter2" root`)
 	if c == nil {
@@ -39,7 +39,7 @@ func TestRegister(t *testing.T) {
 	}
 }
 
-func TestRegisterRefuses(t *testing.T) {
+func TestInvalidRegisterBlockIsRefused(t *testing.T) {
 	for lines, want := range map[string]string{
 		"key id_rsa":                                   "x:3: key",
 		"endpoint https://a:hunter2@nas":               "x:3: endpoint: must be https://",

@@ -9,7 +9,7 @@ import (
 )
 
 // Whoever can change what a script of root's names decides what root does.
-func TestScriptsOfRoot(t *testing.T) {
+func TestRootScriptsMustNotBeWritableByOthers(t *testing.T) {
 	for _, tt := range []struct{ command, unsafe string }{
 		{"/opt/check", ""},
 		{"/opt/check /etc/none /home/user/sock", ""},

@@ -21,7 +21,7 @@ func show(t *testing.T, c *config.Config) string {
 	return b.String()
 }
 
-func TestShowNamesSources(t *testing.T) {
+func TestShowNamesTheLineOfEachValue(t *testing.T) {
 	c := load(t, "global_defs {\nvrrp_garp_master_repeat 3\n}\nvrrp_instance A {\nvirtual_router_id 1\npriority 90\npriority 91\nvirtual_ipaddress {\n10.0.0.1/24 dev eth0\n}\n}", machine())
 	out := strings.Join(strings.Fields(show(t, c)), " ")
 	for _, want := range []string{

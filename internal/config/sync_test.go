@@ -24,9 +24,9 @@ func members(c *config.Config) string {
 	return strings.Join(out, " ")
 }
 
-// TestSyncGroup: the forms that keepalived 2.2.7 takes, and what it leaves out of a group
+// TestSyncGroupsAreParsedAsInKeepalived: the forms that keepalived 2.2.7 takes, and what it leaves out of a group
 // with a word about it.
-func TestSyncGroup(t *testing.T) {
+func TestSyncGroupsAreParsedAsInKeepalived(t *testing.T) {
 	instances := vi("a") + vi("b") + vi("c d")
 	for _, tt := range []struct{ name, in, want, warns string }{
 		{"one per line", "vrrp_sync_group G {\ngroup {\na\nb\n}\n}", "a=G b=G", ""},
@@ -97,8 +97,8 @@ func TestVRRPInSyncGroup(t *testing.T) {
 	}
 }
 
-// TestOwnership: what is refused with "ownership separate", and what is not.
-func TestOwnership(t *testing.T) {
+// TestSeparateOwnershipRefusesConflictingInstances: what is refused with "ownership separate", and what is not.
+func TestSeparateOwnershipRefusesConflictingInstances(t *testing.T) {
 	many := func(n int) string {
 		var b strings.Builder
 		for i := range n {
@@ -127,9 +127,9 @@ func TestOwnership(t *testing.T) {
 	}
 }
 
-// TestApart: a file that looks as if its instances were to be on different nodes gives one
+// TestActiveActiveFileWithoutOwnershipGetsAWarning: a file that looks as if its instances were to be on different nodes gives one
 // warning, unless it says who owns what.
-func TestApart(t *testing.T) {
+func TestActiveActiveFileWithoutOwnershipGetsAWarning(t *testing.T) {
 	const sync = "vrrp_sync_group G { group { a b } }\n"
 	for _, tt := range []struct{ name, in, want string }{
 		{"one instance", vi("a", "state MASTER", "priority 150"), ""},
@@ -163,7 +163,7 @@ func TestApart(t *testing.T) {
 // What a group tracks counts for each of its instances with its weight, and what they track
 // themselves counts as it is written (keepalived 2.2.7 does the first, and the second with
 // sync_group_tracking_weight).
-func TestGroupTracks(t *testing.T) {
+func TestSyncGroupTrackersApplyToEachMember(t *testing.T) {
 	const text = `vrrp_script own {
 	script /usr/bin/pgrep
 	weight 5

@@ -48,9 +48,9 @@ func table(t *testing.T) (rows []row) {
 	return rows
 }
 
-// TestTableIsComplete: the table has each keyword that the loader knows, and each row names a
+// TestKeywordTableIsComplete: the table has each keyword that the loader knows, and each row names a
 // class and a test that exists.
-func TestTableIsComplete(t *testing.T) {
+func TestKeywordTableIsComplete(t *testing.T) {
 	there := map[string]bool{}
 	for _, r := range table(t) {
 		there[r.block+"/"+r.keyword()] = true
@@ -70,7 +70,7 @@ func TestTableIsComplete(t *testing.T) {
 	}
 }
 
-// testExists tells whether a package has a test: "internal/config.TestTableIsComplete".
+// testExists tells whether a package has a test: "internal/config.TestKeywordTableIsComplete".
 func testExists(t *testing.T, name string) bool {
 	t.Helper()
 	dir, test := path.Split(name)
@@ -185,9 +185,9 @@ func adds(t *testing.T, r row, mode string) (lines []string) {
 	return slices.Compact(lines) // what is so in both instances
 }
 
-// TestKeywords compares what each example of the table does with testdata/keywords/want. With VRRP it
+// TestKeywordExamplesMatchGoldenFile compares what each example of the table does with testdata/keywords/want. With VRRP it
 // may be something else.
-func TestKeywords(t *testing.T) {
+func TestKeywordExamplesMatchGoldenFile(t *testing.T) {
 	var b strings.Builder
 	block := ""
 	for _, r := range table(t) {

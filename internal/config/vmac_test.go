@@ -8,7 +8,7 @@ import (
 )
 
 // Which addresses have a virtual MAC address, and what is said about it.
-func TestVMAC(t *testing.T) {
+func TestUseVMACAppliesToTheRightAddresses(t *testing.T) {
 	const addresses = "virtual_ipaddress {\n10.0.0.1/24\n10.0.0.2/24 dev eth1\n10.0.0.3/24 dev eth0\n}\n"
 	for lines, want := range map[string]string{
 		addresses:                                             "- - - -",

@@ -10,7 +10,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 )
 
-func TestVRRP(t *testing.T) {
+func TestVRRPSettingsAreResolved(t *testing.T) {
 	addr := netip.MustParseAddr
 	const head = "vrrp_instance A {\ninterface eth0\nvirtual_router_id 51\nvirtual_ipaddress { 10.0.0.1/24 }\n"
 	defaults := config.VRRP{
@@ -74,7 +74,7 @@ func TestVRRP(t *testing.T) {
 }
 
 // Without VRRP, or with it written off again, nothing of it is looked at.
-func TestVRRPOff(t *testing.T) {
+func TestVRRPKeywordsAreIgnoredWithoutVRRP(t *testing.T) {
 	for _, mode := range []string{"", "vrrp off", "vrrp hybrid\nvrrp off"} {
 		cfg, diags := config.LoadBytes("x", []byte("vrrp_instance A {\ninterface eth0\nvirtual_router_id 51\n"+mode+
 			"\nunicast_ttl 999\nauthentication {\nauth_type AH\n}\nvirtual_ipaddress { 10.0.0.1/24 }\n}"), machine())

@@ -23,7 +23,7 @@ func (w *world) expectNothingDrains() {
 	}
 }
 
-func TestUnusedCostsOneListing(t *testing.T) {
+func TestMoveWithoutDrainingListsSocketsOnce(t *testing.T) {
 	inWorld(t, config.Instance{}, func(w *world) {
 		time.Sleep(time.Hour)
 		w.move(w.a, w.b)
@@ -51,7 +51,7 @@ func TestDrainEndsBeforeTheKernelsDeadline(t *testing.T) {
 	})
 }
 
-func TestWhatAMoveLeaves(t *testing.T) {
+func TestConnectionsLeftAfterEachKindOfMove(t *testing.T) {
 	for name, tc := range map[string]struct {
 		act  func(*world)
 		left int // connections on a, 20 s later
@@ -92,7 +92,7 @@ func TestMiddleNodeRelaysWithoutConnections(t *testing.T) {
 	})
 }
 
-func TestOverrideIsForOneMove(t *testing.T) {
+func TestDrainOverrideAppliesToOneMove(t *testing.T) {
 	inWorld(t, config.Instance{}, func(w *world) {
 		for _, want := range []bool{true, false} {
 			if want {
@@ -109,7 +109,7 @@ func TestOverrideIsForOneMove(t *testing.T) {
 	})
 }
 
-func TestStop(t *testing.T) {
+func TestDrainAtShutdownIsBounded(t *testing.T) {
 	for elected, want := range map[bool]time.Duration{false: stopLimit, true: takeoverPause} {
 		inWorld(t, draining, func(w *world) {
 			w.a.serve(3)
@@ -123,7 +123,7 @@ func TestStop(t *testing.T) {
 	}
 }
 
-func TestFinish(t *testing.T) {
+func TestShutdownWaitsForDrainingUpToALimit(t *testing.T) {
 	inWorld(t, draining, func(w *world) {
 		w.a.serve(3)
 		w.move(w.a, w.b)
@@ -156,7 +156,7 @@ func TestTicklesAreBounded(t *testing.T) {
 	})
 }
 
-func TestBadLists(t *testing.T) {
+func TestInvalidConnectionListsAreRefused(t *testing.T) {
 	inWorld(t, config.Instance{}, func(w *world) {
 		flow := []byte{0, 80, 4, 0, 10, 1, 0, 1}
 		for name, tc := range map[string]struct {
@@ -176,7 +176,7 @@ func TestBadLists(t *testing.T) {
 	})
 }
 
-func TestSiteOf(t *testing.T) {
+func TestRelayNeedsARunningEthernetInterface(t *testing.T) {
 	link := vip.Link{Name: "eth0", Running: true, MAC: make(net.HardwareAddr, 6)}
 	for _, own := range []string{"10.0.0.1/24", "fe80::1/64", "fd00::1/64"} {
 		p := netip.MustParsePrefix(own)

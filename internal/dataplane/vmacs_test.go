@@ -6,7 +6,7 @@ import (
 )
 
 // An instance that changes its ownership group keeps its interface meanwhile.
-func TestOutlived(t *testing.T) {
+func TestVMACInterfaceSurvivesAChangeOfGroup(t *testing.T) {
 	s, at := &standby{}, time.Now()
 	for _, step := range []struct {
 		after        time.Duration

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestText(t *testing.T) {
+func TestTextEscapesControlCharacters(t *testing.T) {
 	for _, tt := range []struct{ in, text, line string }{
 		{"lb1", "lb1", "lb1"},
 		{"größe → ✓", "größe → ✓", "größe → ✓"},
@@ -29,7 +29,7 @@ func TestText(t *testing.T) {
 	}
 }
 
-func TestValue(t *testing.T) {
+func TestValueEscapesNestedStrings(t *testing.T) {
 	type part struct {
 		Name  string
 		Raw   []byte

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestShown(t *testing.T) {
+func TestTimesAreShownInTheLocalZone(t *testing.T) {
 	was := time.Local
 	t.Cleanup(func() { time.Local = was })
 	at := time.Date(2026, 7, 1, 23, 30, 0, 0, time.FixedZone("JST", 9*3600))

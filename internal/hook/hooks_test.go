@@ -150,7 +150,7 @@ func at(takes time.Duration, status int) func(string, int) (time.Duration, int) 
 	return func(string, int) (time.Duration, int) { return takes, status }
 }
 
-func TestOneAfterTheOther(t *testing.T) {
+func TestHooksOfAnInstanceRunInOrder(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, at(3*time.Second, 0))
 		b.is(Backup, 1, time.Second)
@@ -163,7 +163,7 @@ func TestOneAfterTheOther(t *testing.T) {
 	})
 }
 
-func TestLatestStateCounts(t *testing.T) {
+func TestOvertakenStateRunsNoHook(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, at(3*time.Second, 0))
 		b.is(Backup, 1, time.Second)
@@ -176,8 +176,8 @@ func TestLatestStateCounts(t *testing.T) {
 	})
 }
 
-// TestBackupComesFirst: also if this node is master before anybody has looked.
-func TestBackupComesFirst(t *testing.T) {
+// TestBackupHookRunsBeforeTheFirstMasterHook: also if this node is master before anybody has looked.
+func TestBackupHookRunsBeforeTheFirstMasterHook(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, at(time.Second, 0))
 		f := newFollower(b.Hooks)
@@ -197,7 +197,7 @@ func TestBackupComesFirst(t *testing.T) {
 
 // A command that hangs is ended after its time, and run again as long as its state lasts;
 // it keeps the next state's waiting, and nothing else.
-func TestHangs(t *testing.T) {
+func TestHangingHookIsKilledAndRetried(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, func(command string, run int) (time.Duration, int) {
 			if command == "A master" && run < 3 {
@@ -216,7 +216,7 @@ func TestHangs(t *testing.T) {
 	})
 }
 
-func TestExitCodes(t *testing.T) {
+func TestHookIsRetriedOnlyAfterExitTempFail(t *testing.T) {
 	for status, want := range map[int]string{0: "0s A master", 1: "0s A master", exitTempFail: "0s A master\n1s A master\n3s A master\n7s A master"} {
 		testutil.Synctest(t, func(t *testing.T) {
 			b := newBench(t, at(0, status))
@@ -232,7 +232,7 @@ func TestExitCodes(t *testing.T) {
 
 // A daemon that stops waits until it has given everything up, ends what still runs after a
 // moment, and then runs notify_stop, for no longer than it may take.
-func TestStop(t *testing.T) {
+func TestShutdownRunsNotifyStopWithinALimit(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, at(hangs, 0))
 		b.is(Master, 1, time.Second)
@@ -250,7 +250,7 @@ func TestStop(t *testing.T) {
 }
 
 // startup_script is first, with a time of its own, and shutdown_script last.
-func TestStartupAndShutdown(t *testing.T) {
+func TestStartupScriptRunsFirstAndShutdownScriptLast(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, func(command string, _ int) (time.Duration, int) {
 			if command == "start" {
@@ -271,7 +271,7 @@ func TestStartupAndShutdown(t *testing.T) {
 	})
 }
 
-func TestReload(t *testing.T) {
+func TestReloadNotifiesAddedAndDeletedInstances(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, at(0, 0))
 		b.is(Master, 1, time.Second)
@@ -301,7 +301,7 @@ func TestReload(t *testing.T) {
 	})
 }
 
-func TestGroupsRunTheirOwn(t *testing.T) {
+func TestSyncGroupsRunTheirOwnHooks(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, at(0, 0), func(c *config.Config) {
 			c.Instances = append(c.Instances, &config.Instance{Name: "B"})
@@ -323,7 +323,7 @@ func TestGroupsRunTheirOwn(t *testing.T) {
 	})
 }
 
-func TestEnvironment(t *testing.T) {
+func TestHookEnvironmentDescribesTheEvent(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, at(0, 0))
 		b.is(Backup, 1, time.Second)
@@ -338,7 +338,7 @@ func TestEnvironment(t *testing.T) {
 
 // After a crash the command of the present state runs again, and learns which one had run
 // before.
-func TestRestart(t *testing.T) {
+func TestHookRunsAgainAfterACrash(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, at(0, 0))
 		b.is(Master, 1, time.Second)

@@ -152,7 +152,7 @@ func oneMail(t *testing.T, s *mailServer, has ...string) {
 }
 
 // The subject, sender and recipients are those of keepalived 2.2.7.
-func TestMail(t *testing.T) {
+func TestMailMatchesKeepalived(t *testing.T) {
 	s := newMailServer(t, nil)
 	m := startMailer(t, mailTo(s.addr))
 	m.enqueue(master(100))
@@ -160,7 +160,7 @@ func TestMail(t *testing.T) {
 		"Subject: [lb1] VRRP Instance VI_1 - Entering MASTER state\r\n", "\"Zweite\" <two@example.com>", "lb2 is stopping", "10.0.0.50/24")
 }
 
-func TestLetters(t *testing.T) {
+func TestMailSubjectForEachState(t *testing.T) {
 	for _, c := range []struct{ kind, what, want string }{
 		{Instance, "MASTER", "[lb1] VRRP Instance X - Entering MASTER state"},
 		{Instance, "BACKUP", "[lb1] VRRP Instance X - Entering BACKUP state"},
@@ -214,7 +214,7 @@ func certificate() *tls.Config {
 
 // Mail is encrypted where the server can, whoever it is; a password is only for one whose
 // certificate is right.
-func TestMailEncrypted(t *testing.T) {
+func TestMailUsesTLSAndProtectsThePassword(t *testing.T) {
 	unknown := newMailServer(t, func(s *mailServer) { s.tls = certificate() })
 	known := newMailServer(t, func(s *mailServer) { s.tls = trusted })
 	clear := newMailServer(t, nil)
@@ -259,7 +259,7 @@ func TestMailEncrypted(t *testing.T) {
 }
 
 // A server that takes connections and says nothing holds up nobody, and is given up.
-func TestMailServerHangs(t *testing.T) {
+func TestHangingMailServerBlocksNothing(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -283,7 +283,7 @@ func TestMailServerHangs(t *testing.T) {
 	}
 }
 
-func TestMailRefused(t *testing.T) {
+func TestRefusedMailIsDropped(t *testing.T) {
 	s := newMailServer(t, func(s *mailServer) { s.refuses = "550 not you" })
 	m := startMailer(t, mailTo(s.addr))
 	m.enqueue(master(100))

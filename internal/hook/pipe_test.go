@@ -85,7 +85,7 @@ func waitFIFO(t *testing.T, path string) {
 	}
 }
 
-func TestFIFO(t *testing.T) {
+func TestFIFOGetsStateLinesAndIsRemoved(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "fifo")
 	h, file := openPipes(t, nil, &config.FIFO{Path: path})
 	waitFIFO(t, path)
@@ -125,7 +125,7 @@ func TestFIFO(t *testing.T) {
 }
 
 // Nobody reads: writing goes on, and what is read in the end is the newest.
-func TestFIFOWithoutReader(t *testing.T) {
+func TestFIFOWithoutReaderKeepsTheNewestLines(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "fifo")
 	h, _ := openPipes(t, nil, &config.FIFO{Path: path})
 	waitFIFO(t, path)
@@ -151,7 +151,7 @@ func TestFIFOWithoutReader(t *testing.T) {
 }
 
 // A script that ends is started again, and told what is.
-func TestFIFOScript(t *testing.T) {
+func TestFIFOScriptIsRestarted(t *testing.T) {
 	r := readRunner{lines: make(chan string), each: 1}
 	h, file := openPipes(t, r, &config.FIFO{Path: filepath.Join(t.TempDir(), "fifo"), Script: notify("/read", "it")})
 	receive(t, r.lines, `INSTANCE "A" BACKUP 100`)
@@ -165,7 +165,7 @@ func TestFIFOScript(t *testing.T) {
 }
 
 // What is in the way of a FIFO is left alone.
-func TestFIFOIsAFile(t *testing.T) {
+func TestFileAtTheFIFOPathIsLeftAlone(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "fifo")
 	if err := os.WriteFile(path, []byte("precious"), 0o600); err != nil {
 		t.Fatal(err)

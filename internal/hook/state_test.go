@@ -9,7 +9,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 )
 
-func TestStateOf(t *testing.T) {
+func TestInstanceStateFollowsOwnershipAndFaults(t *testing.T) {
 	faults := []string{"script chk failed"}
 	for name, c := range map[string]struct {
 		facts Facts
@@ -29,7 +29,7 @@ func TestStateOf(t *testing.T) {
 	}
 }
 
-func TestGroups(t *testing.T) {
+func TestSyncGroupStateFollowsItsMembers(t *testing.T) {
 	for states, want := range map[string]State{
 		"MASTER MASTER": Master, "MASTER BACKUP": Backup, "MASTER FAULT": Fault, "BACKUP FAULT": Fault, "BACKUP BACKUP": Backup,
 		"MASTER ?": Unknown, "? ?": Unknown,
@@ -47,7 +47,7 @@ func TestGroups(t *testing.T) {
 }
 
 // The lines are those of keepalived 2.2.7, as it writes them.
-func TestBetween(t *testing.T) {
+func TestTransitionsGiveKeepalivedsFIFOLines(t *testing.T) {
 	told := config.Hooks{Priorities: true}
 	at := func(s State, priority int, change ...func(*Present)) Present {
 		p := Present{Subject: Subject{Instance, "VI_1"}, State: s, Priority: priority, Hooks: told}
@@ -94,7 +94,7 @@ func TestBetween(t *testing.T) {
 	}
 }
 
-func TestDue(t *testing.T) {
+func TestHooksDueForEachTransition(t *testing.T) {
 	hook := func(keyword string, argv ...string) *config.Hook {
 		return &config.Hook{Keyword: keyword, Argv: append([]string{"/" + keyword}, argv...)}
 	}

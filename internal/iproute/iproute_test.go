@@ -89,7 +89,7 @@ func TestParseRule(t *testing.T) {
 	}
 }
 
-func TestMistakes(t *testing.T) {
+func TestInvalidRoutesAndRulesAreExplained(t *testing.T) {
 	parse := map[string]func([]string) ([]string, error){
 		"route": func(words []string) ([]string, error) { _, w, err := ParseRoute(words, names(t)); return w, err },
 		"rule":  func(words []string) ([]string, error) { _, w, err := ParseRule(words, names(t)); return w, err },

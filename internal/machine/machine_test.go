@@ -2,7 +2,7 @@ package machine
 
 import "testing"
 
-func TestDiffers(t *testing.T) {
+func TestAnotherMachineIsDetected(t *testing.T) {
 	host := Facts{MachineID: "m1", ProductUUID: "u1", Hardware: []string{"a", "b"}, Device: true}
 	with := func(change func(*Facts)) Facts { f := host; change(&f); return f }
 	for _, tt := range []struct {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestPlatformOf(t *testing.T) {
+func TestCloudPlatformIsDetected(t *testing.T) {
 	for _, tt := range []struct {
 		says map[string]string
 		want Platform
@@ -30,7 +30,7 @@ func TestPlatformOf(t *testing.T) {
 }
 
 // What an operator is told to read is there.
-func TestDeliver(t *testing.T) {
+func TestPlatformAdviceNamesExistingPages(t *testing.T) {
 	for p, d := range deliveries {
 		if _, err := os.Stat(filepath.Join("..", "..", "docs", "cloud", d.page)); err != nil || !strings.Contains(p.Deliver(), d.page) {
 			t.Errorf("%s: %q: %v", p, p.Deliver(), err)

@@ -10,7 +10,7 @@ import (
 	"github.com/raftvip/raftvip/internal/policy"
 )
 
-func TestDecide(t *testing.T) {
+func TestOwningNeedsLeadershipLeaseAndEligibility(t *testing.T) {
 	const now = 10 * time.Second
 	fit := policy.Node{ID: "a", Name: "lb1", Self: true, Ready: true, Priority: 100}
 	base := ownInputs{
@@ -58,7 +58,7 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-func TestChooseTarget(t *testing.T) {
+func TestChooseTargetOfAHandOver(t *testing.T) {
 	s := &state.State{}
 	fit := func(id string, priority int) policy.Node {
 		return policy.Node{ID: id, Name: id, Voter: true, Connected: true, CaughtUp: true, Ready: true, Priority: priority}
@@ -87,9 +87,9 @@ func TestChooseTarget(t *testing.T) {
 	}
 }
 
-// TestNewReign: a node that has seen its new term as a candidate still notices that
+// TestNewLeadershipIsNoticedAfterCandidacy: a node that has seen its new term as a candidate still notices that
 // it leads, or it would not know that an operator moved the group here.
-func TestNewReign(t *testing.T) {
+func TestNewLeadershipIsNoticedAfterCandidacy(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		term    uint64

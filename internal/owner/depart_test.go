@@ -6,7 +6,7 @@ import (
 	"github.com/raftvip/raftvip/internal/policy"
 )
 
-func TestBrokenSelf(t *testing.T) {
+func TestOnlyFaultsAndMissingAddressesMakeAnOwnerBroken(t *testing.T) {
 	for _, tc := range []struct {
 		node policy.Node
 		want bool

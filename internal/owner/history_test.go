@@ -26,9 +26,9 @@ const ms = time.Millisecond
 // nobody says that it owns.
 func nobody(string, uint64) bool { return false }
 
-// TestAccount: times are those of lb1, which owns in term 9 and has the addresses up
+// TestHistoryEntryExplainsAMove: times are those of lb1, which owns in term 9 and has the addresses up
 // at 100 s.
-func TestAccount(t *testing.T) {
+func TestHistoryEntryExplainsAMove(t *testing.T) {
 	const up = 100 * time.Second
 	base := takeover{group: "default", self: "id1", term: 9, took: up - 5*ms, arrived: up, lease: 270 * ms}
 	with := func(s *state.State, change func(*takeover)) takeover {
@@ -122,8 +122,8 @@ func TestAccount(t *testing.T) {
 	}
 }
 
-// TestAccountAfterLoss: what is done before the quorum is back is named too.
-func TestAccountAfterLoss(t *testing.T) {
+// TestHistoryEntryExplainsAQuorumLoss: what is done before the quorum is back is named too.
+func TestHistoryEntryExplainsAQuorumLoss(t *testing.T) {
 	got := takeover{
 		state: members(moved(7, "", "lb3")), group: "default", self: "id1", term: 9, took: time.Minute, arrived: time.Minute,
 		before: period{"id3", 7, 20 * time.Second}, loss: QuorumLoss{Since: 20 * time.Second, Until: 59 * time.Second, Missing: []string{"lb3", "lb2"}},
@@ -135,7 +135,7 @@ func TestAccountAfterLoss(t *testing.T) {
 	}
 }
 
-func TestOwnedIn(t *testing.T) {
+func TestOwnerOfATermIsFound(t *testing.T) {
 	says := func(id string, term uint64) func(string, uint64) bool {
 		return func(i string, t uint64) bool { return i == id && t == term }
 	}
@@ -166,8 +166,8 @@ func TestOwnedIn(t *testing.T) {
 	}
 }
 
-// TestHeardOwner: the leader before the last one counts if only that one owned.
-func TestHeardOwner(t *testing.T) {
+// TestPreviousOwnerIsFoundAmongPastLeaders: the leader before the last one counts if only that one owned.
+func TestPreviousOwnerIsFoundAmongPastLeaders(t *testing.T) {
 	heard := [2]group.HeardLeader{{NodeID: "id2", Term: 8, At: 9 * time.Second}, {NodeID: "id3", Term: 7, At: 5 * time.Second}}
 	for _, tt := range []struct {
 		name  string

@@ -101,7 +101,7 @@ func TestShortLapseIsNoTransition(t *testing.T) {
 	}
 }
 
-func TestLapseEnds(t *testing.T) {
+func TestLongLapseEndsOwnership(t *testing.T) {
 	for name, event := range map[string]func(*leaseRig){
 		"after the grace period":   func(r *leaseRig) { r.now += time.Second },
 		"with another leader":      func(r *leaseRig) { r.heard = group.HeardLeader{NodeID: "id2", Term: 8} },

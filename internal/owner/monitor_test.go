@@ -18,9 +18,9 @@ func takeAddress(prefix string) vip.Address {
 
 func upLink() vip.Link { return vip.Link{Index: 2, Name: "eth0", Up: true, Running: true} }
 
-// TestTaken judges one address of an owner, beside one that is up. It is looked at
+// TestOwnersAddressFailsAfterItsTimeout judges one address of an owner, beside one that is up. It is looked at
 // once for each instant, as it is, and judged after the last.
-func TestTaken(t *testing.T) {
+func TestOwnersAddressFailsAfterItsTimeout(t *testing.T) {
 	const ms = time.Millisecond
 	denied := fmt.Errorf("add fd00::1/64: %w", errors.New("permission denied"))
 	long := []time.Duration{10000 * ms, 10500 * ms}
@@ -90,8 +90,8 @@ func TestTaken(t *testing.T) {
 	}
 }
 
-// TestTakenOneByOne: many addresses take the kernel longer than one is waited for.
-func TestTakenOneByOne(t *testing.T) {
+// TestAddressesAreNotLateWhileTheKernelMakesProgress: many addresses take the kernel longer than one is waited for.
+func TestAddressesAreNotLateWhileTheKernelMakesProgress(t *testing.T) {
 	var tk addressMonitor
 	kept := make([]vip.AddressStatus, 4)
 	for i := range kept {
@@ -111,7 +111,7 @@ func TestTakenOneByOne(t *testing.T) {
 	}
 }
 
-func TestForeseen(t *testing.T) {
+func TestStandbyPredictsAddressFailures(t *testing.T) {
 	addrs := []vip.Address{takeAddress("10.0.0.1/24"), takeAddress("fd00::1/64"), takeAddress("fd00::2/64")}
 	copyOf := func(unreachable bool, mute string) []vip.AddressStatus {
 		return []vip.AddressStatus{{Address: addrs[0], Wanted: true, Foreign: addrs[0].Prefix, Silent: unreachable, Mute: mute, Why: "a copy"}}
@@ -142,8 +142,8 @@ func TestForeseen(t *testing.T) {
 	}
 }
 
-// TestUnannounced: an address that the network does not deliver here counts as not up, at once.
-func TestUnannounced(t *testing.T) {
+// TestUndeliveredAddressCountsAsDown: an address that the network does not deliver here counts as not up, at once.
+func TestUndeliveredAddressCountsAsDown(t *testing.T) {
 	addrs := []vip.Address{takeAddress("10.0.0.1/24"), takeAddress("10.0.0.2/24")}
 	why := map[netip.Addr]string{addrs[0].Prefix.Addr(): "not announced"}
 	const want = "10.0.0.1: not announced"
@@ -160,8 +160,8 @@ func TestUnannounced(t *testing.T) {
 	}
 }
 
-// TestUntrackedAddress: one with no_track is no reason to own elsewhere.
-func TestUntrackedAddress(t *testing.T) {
+// TestUntrackedAddressCausesNoMove: one with no_track is no reason to own elsewhere.
+func TestUntrackedAddressCausesNoMove(t *testing.T) {
 	a := takeAddress("fd00::1/64")
 	a.NoTrack = true
 	if got := predict([]vip.Address{a}, nil, []vip.Link{{Name: "eth0"}}, nil); got.Missing != 0 {
@@ -177,7 +177,7 @@ func TestUntrackedAddress(t *testing.T) {
 
 // An interface with a virtual MAC address is up on the owner only: what counts before a take
 // is the one beneath.
-func TestForeseenOnVirtualMAC(t *testing.T) {
+func TestPredictionUsesTheParentOfAVirtualMAC(t *testing.T) {
 	base, virtual := upLink(), vip.Link{Index: 9, Name: "vrrp.51"}
 	a := takeAddress("10.0.0.1/24")
 	a.Link, a.Base = virtual.Name, base.Name
@@ -195,8 +195,8 @@ func TestForeseenOnVirtualMAC(t *testing.T) {
 	}
 }
 
-// TestComing: routes and hooks wait for an address for as long as it may yet come up.
-func TestComing(t *testing.T) {
+// TestPendingAddressIsAwaited: routes and hooks wait for an address for as long as it may yet come up.
+func TestPendingAddressIsAwaited(t *testing.T) {
 	noLink := vip.AddressStatus{Wanted: true, State: vip.StateNoLink, Why: "interface eth0/00:00:5e:00:01:33 does not exist"}
 	onDemand := noLink
 	onDemand.OnDemand = true
@@ -217,8 +217,8 @@ func TestComing(t *testing.T) {
 	}
 }
 
-// TestCauseOf: what is worth another try, and what is not.
-func TestCauseOf(t *testing.T) {
+// TestFailedTakeoverIsRetriedWhenItsCauseChanges: what is worth another try, and what is not.
+func TestFailedTakeoverIsRetriedWhenItsCauseChanges(t *testing.T) {
 	addrs := []vip.Address{takeAddress("10.0.0.1/24")}
 	links := []vip.Link{upLink(), {Index: 3, Name: "veth7", Up: true}}
 	base := causeOf(addrs, links)

@@ -151,7 +151,7 @@ func shutdownHandsOver(t *testing.T, unready string) {
 
 // Another group may own what is left here from a list of before: with the gate it would
 // answer.
-func TestStrayKeepsTheGateShut(t *testing.T) {
+func TestLeftoverAddressKeepsTheGateShut(t *testing.T) {
 	g := &fakeGroup{wake: make(chan struct{}), state: state.State{
 		ClusterID: "c", Version: 9, Nodes: map[string]state.NodeRecord{"id1": {ID: "id1", Name: "lb1"}, "id2": {ID: "id2", Name: "lb2"}},
 		Groups: map[string]state.GroupRecord{"g1.1": {ID: "g1.1", Name: "b"}},
@@ -210,7 +210,7 @@ func ownerOf(g *fakeGroup) *Owner {
 
 // Nodes report to a new leader at once, which may be before its first turn, and next after a
 // second. A report from before the election does not count.
-func TestReportBeforeTheFirstTurn(t *testing.T) {
+func TestReportBeforeTheLeadersFirstIterationCounts(t *testing.T) {
 	for age, want := range map[time.Duration]bool{5 * time.Millisecond: true, 15 * time.Millisecond: false} {
 		g := &fakeGroup{wake: make(chan struct{}), since: time.Minute - 10*time.Millisecond, state: state.State{
 			ClusterID: "c", Nodes: map[string]state.NodeRecord{"id1": {ID: "id1", Name: "lb1"}, "id2": {ID: "id2", Name: "lb2"}},
@@ -226,7 +226,7 @@ func TestReportBeforeTheFirstTurn(t *testing.T) {
 
 // A node that is elected between two looks must not act on a list of before: what is on it
 // may be another group's.
-func TestListIsAsNewAsTheLease(t *testing.T) {
+func TestNewLeaderDoesNotActOnAStaleAddressList(t *testing.T) {
 	g := &fakeGroup{wake: make(chan struct{}), state: state.State{
 		ClusterID: "c", Version: 4, Nodes: map[string]state.NodeRecord{"id1": {ID: "id1", Name: "lb1"}, "id2": {ID: "id2", Name: "lb2"}},
 	}}
@@ -263,7 +263,7 @@ func (noClaims) Follow([]vip.Address) {}
 
 // A node that leaves says so before it hands over, or it would be given the group back; and
 // the group may go on to a better node. What an operator moves stays.
-func TestRequestOfOneThatLeaves(t *testing.T) {
+func TestLeavingNodeReportsBeforeItHandsOver(t *testing.T) {
 	for says, r := range map[string]*Request{
 		"transfer to id2, saying it is leaving the cluster": {Leaves: true},
 		"transfer to id2, saying nothing, to stay there":    {Manual: true},

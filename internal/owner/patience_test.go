@@ -24,7 +24,7 @@ func (e elsewhere) Changed() <-chan struct{} { return e.changes.Wait() }
 
 // A burst of changes elsewhere is one turn of an owner that has patience; what is its own is
 // looked at at once.
-func TestPatience(t *testing.T) {
+func TestChangesElsewhereAreBatched(t *testing.T) {
 	for _, tt := range []struct {
 		patience    time.Duration
 		least, most int

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestDoubts(t *testing.T) {
+func TestReannouncementTriggers(t *testing.T) {
 	const lease = 200 * time.Millisecond
 	var d reannouncer
 	for i, step := range []struct {

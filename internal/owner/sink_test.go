@@ -78,7 +78,7 @@ func TestRevokeWaitsForTheDeletion(t *testing.T) {
 }
 
 // Revoke of an older term does nothing to what is owned in a newer one.
-func TestRevokeOfAnOlderTerm(t *testing.T) {
+func TestRevokeOfAnOlderTermDoesNothing(t *testing.T) {
 	gate := oneGate{vip.NewGate(&viptest.Guard{}, 1, nil)}
 	gate.Open(3)
 	s := NewSink(gate, 0, nil)

@@ -7,7 +7,7 @@ import (
 )
 
 // Owners hand over a few at a time, and none waits for ever.
-func TestTurns(t *testing.T) {
+func TestConcurrentHandOversAreLimited(t *testing.T) {
 	slots := NewSlots(2)
 	first, second, third := &handoverSlot{slots: slots}, &handoverSlot{slots: slots}, &handoverSlot{slots: slots}
 	for _, o := range []*handoverSlot{first, second} {

@@ -13,7 +13,7 @@ import (
 
 // A new owner opens its gate at once. It reports when the takeovers are over, unless only its loop
 // can silence the addresses.
-func TestNewOwnerReportsAfterTheRush(t *testing.T) {
+func TestNewOwnerReportsAfterItsTakeovers(t *testing.T) {
 	for _, guarded := range []bool{true, false} {
 		testutil.Synctest(t, func(t *testing.T) {
 			g := &fakeGroup{state: state.State{ClusterID: "c", Nodes: map[string]state.NodeRecord{"id1": {ID: "id1", Name: "lb1"}}}}
@@ -33,7 +33,7 @@ func TestNewOwnerReportsAfterTheRush(t *testing.T) {
 	}
 }
 
-func TestLastUp(t *testing.T) {
+func TestTimeOfTheLastAddressToComeUp(t *testing.T) {
 	const began, now = 10, 20
 	for name, tt := range map[string]struct {
 		kept []vip.AddressStatus

@@ -106,7 +106,7 @@ func connectTo(t *testing.T, server, client *tls.Config, h *handshake) handshake
 	return *h
 }
 
-func TestSameCluster(t *testing.T) {
+func TestMembersOfOneClusterConnect(t *testing.T) {
 	secret := NewSecret()
 	// Each node derives the authority for itself.
 	lb1 := NewCredentials(newAuthority(t, secret), "lb1-id", nil)
@@ -142,7 +142,7 @@ func TestSameCluster(t *testing.T) {
 	}
 }
 
-func TestOtherCluster(t *testing.T) {
+func TestOtherClusterIsRefused(t *testing.T) {
 	ours := NewCredentials(newAuthority(t, NewSecret()), "lb1-id", nil)
 	theirs := NewCredentials(newAuthority(t, NewSecret()), "lb1-id", nil)
 	for _, proto := range []string{ProtoRaft, ProtoAPI, ProtoJoin} {
@@ -185,7 +185,7 @@ func TestOtherCluster(t *testing.T) {
 	}
 }
 
-func TestClocks(t *testing.T) {
+func TestHandshakeToleratesADayOfClockSkew(t *testing.T) {
 	a := newAuthority(t, NewSecret())
 	for _, tc := range []struct {
 		name           string
@@ -229,7 +229,7 @@ func TestClocks(t *testing.T) {
 	}
 }
 
-func TestWrongNode(t *testing.T) {
+func TestWrongNodeIsRefused(t *testing.T) {
 	a := newAuthority(t, NewSecret())
 	h := connect(t, NewCredentials(a, "lb3-id", nil), NewCredentials(a, "lb2-id", nil).Client(ProtoRaft, "lb1-id"), nil)
 	var wrong *WrongNodeError
@@ -241,7 +241,7 @@ func TestWrongNode(t *testing.T) {
 	}
 }
 
-func TestNoClientCertificate(t *testing.T) {
+func TestNoClientCertificateIsRefused(t *testing.T) {
 	a := newAuthority(t, NewSecret())
 	server := NewCredentials(a, "lb1-id", nil)
 	for _, proto := range []string{ProtoRaft, ProtoAPI} {
@@ -276,7 +276,7 @@ func TestNoClientCertificate(t *testing.T) {
 	}
 }
 
-func TestJoin(t *testing.T) {
+func TestJoinHandshakeAdmitsANewNode(t *testing.T) {
 	a := newAuthority(t, NewSecret())
 	server := NewCredentials(a, "lb1-id", nil)
 	h := connect(t, server, JoinClient(a.Pin(), nil, nil), nil)
@@ -308,7 +308,7 @@ func TestJoin(t *testing.T) {
 	}
 }
 
-func TestRemovedNode(t *testing.T) {
+func TestRemovedNodeIsRefused(t *testing.T) {
 	a := newAuthority(t, NewSecret())
 	server := NewCredentials(a, "lb1-id", nil)
 	removed := errors.New("node was removed")
@@ -336,7 +336,7 @@ func TestRemovedNode(t *testing.T) {
 	}
 }
 
-func TestRenewal(t *testing.T) {
+func TestCertificateIsRenewedBeforeItExpires(t *testing.T) {
 	now := noon
 	c := NewCredentials(newAuthority(t, NewSecret()), "lb1-id", func() time.Time { return now })
 	certificate := func() *tls.Certificate {
@@ -390,8 +390,8 @@ func TestRenewal(t *testing.T) {
 	}
 }
 
-// TestClockIsSet: a machine boots without a clock, and gets the time while the node runs.
-func TestClockIsSet(t *testing.T) {
+// TestCertificateFollowsAClockThatIsSetLate: a machine boots without a clock, and gets the time while the node runs.
+func TestCertificateFollowsAClockThatIsSetLate(t *testing.T) {
 	now := jump(t, time.Now(), -20*365*24*time.Hour)
 	a := newAuthority(t, NewSecret())
 	c, other := NewCredentials(a, "lb1-id", func() time.Time { return now }), NewCredentials(a, "lb2-id", nil)
@@ -415,7 +415,7 @@ func jump(t *testing.T, now time.Time, by time.Duration) time.Time {
 	return set
 }
 
-func TestCertificateNamesTheRun(t *testing.T) {
+func TestCertificateNamesTheProcessIncarnation(t *testing.T) {
 	a, err := NewAuthority(NewSecret())
 	if err != nil {
 		t.Fatal(err)

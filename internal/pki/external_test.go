@@ -66,7 +66,7 @@ func TestExternalIsDemandedBesideTheSecret(t *testing.T) {
 	}
 }
 
-func TestLoadExternalRefuses(t *testing.T) {
+func TestLoadExternalRefusesBadFiles(t *testing.T) {
 	ca := testutil.NewCA(t)
 	cert, key := ca.Issue(t.TempDir(), "lb1", time.Hour)
 	_, otherKey := ca.Issue(t.TempDir(), "lb1", time.Hour)

@@ -16,7 +16,7 @@ func TestRotatedSecretKeepsItsCluster(t *testing.T) {
 	}
 }
 
-func TestKeyringSteps(t *testing.T) {
+func TestKeyringFollowsTheStepsOfARotation(t *testing.T) {
 	a := NewSecret()
 	b, stray := a.Next(), a.Next()
 	c := b.Next()
@@ -45,7 +45,7 @@ func TestKeyringSteps(t *testing.T) {
 }
 
 // Nodes are at most one step of a rotation apart, and exactly then they accept each other.
-func TestNeighbouringStepsConnect(t *testing.T) {
+func TestNodesOneRotationStepApartConnect(t *testing.T) {
 	a := NewSecret()
 	b := a.Next()
 	var steps []*Credentials

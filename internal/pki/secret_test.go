@@ -22,7 +22,7 @@ func fixedSecret(t *testing.T) Secret {
 	return s
 }
 
-func TestSecretsDiffer(t *testing.T) {
+func TestNewSecretsAreUnique(t *testing.T) {
 	a, b := NewSecret(), NewSecret()
 	if a == b || a == (Secret{}) {
 		t.Error("not random")
@@ -97,7 +97,7 @@ func TestParseSecret(t *testing.T) {
 	}
 }
 
-func TestSecretFile(t *testing.T) {
+func TestSecretFileRoundTripsWithMode600(t *testing.T) {
 	defer syscall.Umask(syscall.Umask(0)) // the mode must not depend on it
 	path := filepath.Join(t.TempDir(), "secret")
 	s := NewSecret()
@@ -171,7 +171,7 @@ func TestSecretFilePermissions(t *testing.T) {
 	}
 }
 
-func TestBadSecretFile(t *testing.T) {
+func TestBadSecretFileIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	if _, err := ReadSecretFile(filepath.Join(dir, "none")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("no file: %v", err)

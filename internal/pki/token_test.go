@@ -19,7 +19,7 @@ func newAuthority(t *testing.T, s Secret) *Authority {
 	return a
 }
 
-func TestToken(t *testing.T) {
+func TestTokenRoundTripsAndPinsTheAuthority(t *testing.T) {
 	a := newAuthority(t, NewSecret())
 	token, other := NewToken(a), NewToken(a)
 	if token.ID == other.ID || token.Proof() == other.Proof() {
@@ -68,7 +68,7 @@ func TestTokenSecretIsNeverPrinted(t *testing.T) {
 	}
 }
 
-func TestBadToken(t *testing.T) {
+func TestBadTokenIsRefused(t *testing.T) {
 	text := NewToken(newAuthority(t, NewSecret())).Text()
 	raw, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(text, tokenPrefix))
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 )
 
 // What the file has announced by something else than ARP alone is quiet; what it does not know is not.
-func TestQuietAddresses(t *testing.T) {
+func TestAddressesWithoutARPAnnouncerSendNoARP(t *testing.T) {
 	c := read(t, `vrrp_instance V {
 interface eth0
 virtual_router_id 51

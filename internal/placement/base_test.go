@@ -21,8 +21,8 @@ func added(in state.Instance) state.Instance {
 	return in
 }
 
-// TestChanges: what was done is told as done.
-func TestChanges(t *testing.T) {
+// TestAppliedChangesAreDescribed: what was done is told as done.
+func TestAppliedChangesAreDescribed(t *testing.T) {
 	one := instance("v", true, "10.0.0.1/24")
 	wider := instance("v", true, "10.0.0.1/16")
 	vrid := one
@@ -63,8 +63,8 @@ func TestChanges(t *testing.T) {
 	}
 }
 
-// TestRefuseOlder: a file may change what is as it was, and not what is newer.
-func TestRefuseOlder(t *testing.T) {
+// TestStaleFileCannotUndoNewerChanges: a file may change what is as it was, and not what is newer.
+func TestStaleFileCannotUndoNewerChanges(t *testing.T) {
 	one, two := instance("v", true, "10.0.0.1/24"), instance("v", true, "10.0.0.1/24", "10.0.0.2/24")
 	three := instance("v", true, "10.0.0.1/24", "10.0.0.3/24")
 	all := instance("v", true, "10.0.0.1/24", "10.0.0.2/24", "10.0.0.3/24")
@@ -110,9 +110,9 @@ func TestRefuseOlder(t *testing.T) {
 	}
 }
 
-// TestAddedStays: what vip add put into an instance of a file stays at a reload, also
+// TestAddressFromVipAddSurvivesAReload: what vip add put into an instance of a file stays at a reload, also
 // when the instance goes, until a file names it.
-func TestAddedStays(t *testing.T) {
+func TestAddressFromVipAddSurvivesAReload(t *testing.T) {
 	have := []state.Instance{added(instance("v", true, "10.0.0.1/24", "10.0.0.7/24"))}
 	file := instance("v", true, "10.0.0.1/24")
 	if got := Difference(have, []state.Instance{file}, 0, 0); len(got) != 0 {

@@ -20,7 +20,7 @@ func addressesOf(texts ...string) []state.Address {
 	return out
 }
 
-func TestDifference(t *testing.T) {
+func TestDifferenceBetweenFileAndClusterIsDescribed(t *testing.T) {
 	file := func(name string, addrs ...state.Address) state.Instance {
 		return state.Instance{Name: name, FromFile: true, VirtualRouterID: 51, Addresses: addrs}
 	}
@@ -65,7 +65,7 @@ func TestDifference(t *testing.T) {
 	}
 }
 
-func TestProposalKeepsWhatNoFileBroughtIn(t *testing.T) {
+func TestProposalKeepsInstancesMadeByCommands(t *testing.T) {
 	byHand := state.Instance{Name: "default", Addresses: addressesOf("10.0.0.9/24")}
 	old := state.Instance{Name: "old", FromFile: true}
 	fresh := state.Instance{Name: "new", FromFile: true}
@@ -100,7 +100,7 @@ func TestProposalTakesOverAddresses(t *testing.T) {
 	}
 }
 
-func TestPlace(t *testing.T) {
+func TestAddressesResolveToInterfaces(t *testing.T) {
 	links := []vip.Link{
 		{Name: "eth0", Up: true, Addresses: []vip.KernelAddress{{
 			Prefix: netip.MustParsePrefix("10.0.0.11/24"), Subnet: netip.MustParsePrefix("10.0.0.0/24"),
@@ -139,7 +139,7 @@ func TestPlace(t *testing.T) {
 }
 
 // On the wire is virtual_ipaddress, in its order, without the excluded ones.
-func TestAdvertised(t *testing.T) {
+func TestAdvertisedAddressesOmitExcludedOnes(t *testing.T) {
 	c, diags := config.LoadBytes("x", []byte("vrrp_instance V {\ninterface eth0\nvirtual_router_id 51\nvrrp hybrid\nvirtual_ipaddress {\n10.0.0.2/24\n10.0.0.1/24\n}\n"+
 		"virtual_ipaddress_excluded {\n10.0.0.3/24\n}\n}"), config.Options{HostName: "h"})
 	if c == nil {

@@ -40,7 +40,7 @@ func in(name, group string, addrs ...string) state.Instance {
 	return state.Instance{Name: name, Group: group, FromFile: true, Addresses: addressesOf(addrs...)}
 }
 
-func TestGroupOf(t *testing.T) {
+func TestOwnershipGroupOfAnInstance(t *testing.T) {
 	const sync = "vrrp_sync_group G { group { a b } }\n"
 	for _, tt := range []struct{ name, file, want string }{
 		{"nothing said", sync, "a=default b=default c=default"},
@@ -58,8 +58,8 @@ func TestGroupOf(t *testing.T) {
 	}
 }
 
-// TestActiveActive: the example has two owners as soon as the file says so.
-func TestActiveActive(t *testing.T) {
+// TestActiveActiveExampleHasTwoGroups: the example has two owners as soon as the file says so.
+func TestActiveActiveExampleHasTwoGroups(t *testing.T) {
 	for _, host := range []string{"lb1", "lb2"} {
 		c, diags := config.Load("../../deploy/examples/nginx-active-active.conf", config.Options{HostName: host})
 		if c == nil {
@@ -78,8 +78,8 @@ func TestActiveActive(t *testing.T) {
 	}
 }
 
-// TestInstancesIn: a file that does not say who owns what leaves that as it is.
-func TestInstancesIn(t *testing.T) {
+// TestFileWithoutOwnershipKeepsTheClustersGroups: a file that does not say who owns what leaves that as it is.
+func TestFileWithoutOwnershipKeepsTheClustersGroups(t *testing.T) {
 	const sync = "vrrp_sync_group G { group { a b } }\n"
 	apart := []state.Instance{in("a", "a"), in("b", "")}
 	for _, tt := range []struct {
@@ -103,9 +103,9 @@ func TestInstancesIn(t *testing.T) {
 	}
 }
 
-// TestGroupChange: another group is drift, is said in words, and is what a reload
+// TestGroupChangeIsDriftAndIsProposed: another group is drift, is said in words, and is what a reload
 // proposes.
-func TestGroupChange(t *testing.T) {
+func TestGroupChangeIsDriftAndIsProposed(t *testing.T) {
 	have := []state.Instance{in("web", "default", "10.0.0.1/24"), in("db", "", "10.0.0.2/24")}
 	want := []state.Instance{in("web", "web", "10.0.0.1/24"), in("db", "default", "10.0.0.2/24")}
 	if got := Difference(have, want, 0, 0); !slices.Equal(got, []string{"instance web: ownership group is web in the file, default in the cluster"}) {
@@ -130,9 +130,9 @@ func TestGroupChange(t *testing.T) {
 	}
 }
 
-// TestGroupsAndBase: a base from before there were groups is that of a cluster with one,
+// TestUnchangedFileDoesNotUndoNewGroups: a base from before there were groups is that of a cluster with one,
 // and a file that has not been touched since does not undo what came later.
-func TestGroupsAndBase(t *testing.T) {
+func TestUnchangedFileDoesNotUndoNewGroups(t *testing.T) {
 	stateOf := func(group string) *state.State {
 		return &state.State{ClusterID: "c", Heartbeat: state.HeartbeatSetting{Configured: time.Second},
 			Instances: []state.Instance{{Name: "a", Group: group, FromFile: true, VirtualRouterID: 1, GARP: InstanceOf(fileOf(t, "", "a").Instances[0]).GARP, Addresses: addressesOf("10.0.0.1/24")}}}
@@ -175,8 +175,8 @@ func TestGroupsAndBase(t *testing.T) {
 	}
 }
 
-// TestGroupsStay: instances that no file brought in keep their group.
-func TestGroupsStay(t *testing.T) {
+// TestInstancesMadeByCommandsKeepTheirGroup: instances that no file brought in keep their group.
+func TestInstancesMadeByCommandsKeepTheirGroup(t *testing.T) {
 	byHand := in("hand", "hand", "10.0.0.9/24")
 	byHand.FromFile = false
 	gone := in("old", "G", "10.0.0.8/24", "10.0.0.7/24")
@@ -187,7 +187,7 @@ func TestGroupsStay(t *testing.T) {
 	}
 }
 
-func TestGroupOfNew(t *testing.T) {
+func TestGroupOfNewInstance(t *testing.T) {
 	apart := []state.Instance{in("a", "G"), in("b", "G"), in("c", "c")}
 	for _, tt := range []struct {
 		name, file, instance string
@@ -209,9 +209,9 @@ func TestGroupOfNew(t *testing.T) {
 	}
 }
 
-// TestRefuseMerged: nobody said that what vip add made is to move with a sync group that
+// TestSyncGroupCannotAbsorbAGroupFromVipAdd: nobody said that what vip add made is to move with a sync group that
 // has its name.
-func TestRefuseMerged(t *testing.T) {
+func TestSyncGroupCannotAbsorbAGroupFromVipAdd(t *testing.T) {
 	byHand := in("x", "x", "10.0.0.9/24")
 	byHand.FromFile = false
 	gone := in("old", "G", "10.0.0.8/24")

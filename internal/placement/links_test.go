@@ -9,7 +9,7 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-func TestMACsOf(t *testing.T) {
+func TestClientSideMACsAreListedFirst(t *testing.T) {
 	mac := func(last byte) net.HardwareAddr { return net.HardwareAddr{2, 0, 0, 0, 0, last} }
 	addr := func(s string) []vip.KernelAddress { return []vip.KernelAddress{{Prefix: netip.MustParsePrefix(s)}} }
 	links := []vip.Link{

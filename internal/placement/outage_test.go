@@ -9,9 +9,9 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 )
 
-// TestOutage: a fault of one instance is that of its vrrp_sync_group, and leaves the others
+// TestFaultOfAnInstanceExcludesItsSyncGroup: a fault of one instance is that of its vrrp_sync_group, and leaves the others
 // where some address is left.
-func TestOutage(t *testing.T) {
+func TestFaultOfAnInstanceExcludesItsSyncGroup(t *testing.T) {
 	c := &config.Config{Instances: []*config.Instance{{Name: "A"}, {Name: "B"}, {Name: "C", SyncGroup: "G"}, {Name: "D", SyncGroup: "G"}, {Name: "new"}}}
 	address := []state.Address{{Prefix: netip.MustParsePrefix("10.0.0.1/24")}}
 	var all []state.Instance

@@ -43,7 +43,7 @@ func read(t *testing.T, text string) *config.Config {
 
 // An address goes where its virtual MAC address is: it waits for the interface, unless it
 // answers without it already, and does without where there can be none.
-func TestPlaceOnVirtualMAC(t *testing.T) {
+func TestAddressResolvesToItsVirtualMACInterface(t *testing.T) {
 	const file = "global_defs {\nvmac_prefix v\n}\nvrrp_instance V {\ninterface eth0\nvirtual_router_id 51\n%virtual_ipaddress { 10.0.0.50/24 }\n}"
 	with := read(t, strings.Replace(file, "%", "use_vmac\n", 1))
 	conf, virtual := read(t, strings.Replace(file, "%", "", 1)), &makes{}
@@ -111,7 +111,7 @@ func TestVirtualMACNames(t *testing.T) {
 }
 
 // garp_extra_if is a refresh of what has a virtual MAC address, or of all, if it is the shorter one.
-func TestExtraRefresh(t *testing.T) {
+func TestGarpExtraIfShortensTheRefresh(t *testing.T) {
 	for lines, want := range map[string][2]time.Duration{ // without and with a virtual MAC address
 		"":                      {time.Minute, time.Minute},
 		"garp_extra_if 9":       {time.Minute, 9 * time.Second},

@@ -9,8 +9,8 @@ func missing(n int) func(*Node) {
 	return func(x *Node) { x.Coverage = Coverage{Wanted: 4, Missing: n, Reason: "fd00::1: permission denied"} }
 }
 
-// TestStepByTakes: who cannot put all addresses up hands over to who can.
-func TestStepByTakes(t *testing.T) {
+// TestOwnerWithMissingAddressesHandsOver: who cannot put all addresses up hands over to who can.
+func TestOwnerWithMissingAddressesHandsOver(t *testing.T) {
 	const some = " (fd00::1: permission denied)"
 	for _, tt := range []struct {
 		name     string
@@ -48,8 +48,8 @@ func TestStepByTakes(t *testing.T) {
 	}
 }
 
-// TestTakes is a story of one node: at each step what it sees and what it tells.
-func TestTakes(t *testing.T) {
+// TestFailedTakeoversAreRememberedWithBackoff is a story of one node: at each step what it sees and what it tells.
+func TestFailedTakeoversAreRememberedWithBackoff(t *testing.T) {
 	bad := func(n int) Coverage { return Coverage{Wanted: 4, Missing: n, Reason: "x"} }
 	all := Coverage{Wanted: 4}
 	min := time.Minute
@@ -125,9 +125,9 @@ func TestTakes(t *testing.T) {
 	}
 }
 
-// TestNoPingPongByTakes: three nodes that fail alike, each with its memory. The
+// TestNoPingPongWhenAllNodesFailAlike: three nodes that fail alike, each with its memory. The
 // group is tried on each and then stays.
-func TestNoPingPongByTakes(t *testing.T) {
+func TestNoPingPongWhenAllNodesFailAlike(t *testing.T) {
 	takes := map[string]Takeovers{}
 	told := map[string]Coverage{}
 	ids := []string{"a", "b", "c"}
@@ -153,7 +153,7 @@ func TestNoPingPongByTakes(t *testing.T) {
 	}
 }
 
-func TestOutageInTake(t *testing.T) {
+func TestFaultyInstancesCountAsMissingAddresses(t *testing.T) {
 	out := Outage{Instances: []string{"B"}, Addresses: 2, Total: 5, Reason: "instance B: eth1 is down"}
 	for _, tt := range []struct {
 		out  Outage

@@ -42,9 +42,9 @@ func randomNode(r *rand.Rand, id string) Node {
 	return n
 }
 
-// TestRandomSteps walks through random inputs and asserts what must hold of each
+// TestRandomDecisionsKeepTheInvariants walks through random inputs and asserts what must hold of each
 // single decision.
-func TestRandomSteps(t *testing.T) {
+func TestRandomDecisionsKeepTheInvariants(t *testing.T) {
 	r := rand.New(rand.NewPCG(seed(t), 1))
 	transfers := 0
 	for range 2000 {
@@ -99,9 +99,9 @@ func TestRandomSteps(t *testing.T) {
 	}
 }
 
-// TestRandomSettles carries decisions out with constant inputs: after few moves
+// TestRandomInputsSettleWithoutPingPong carries decisions out with constant inputs: after few moves
 // nothing moves any more, and no two nodes play ping-pong.
-func TestRandomSettles(t *testing.T) {
+func TestRandomInputsSettleWithoutPingPong(t *testing.T) {
 	r := rand.New(rand.NewPCG(seed(t), 2))
 	moved := 0
 	for range 5000 {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestRetries(t *testing.T) {
+func TestFailedTransfersAreRetriedWithBackoff(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		fit   bool

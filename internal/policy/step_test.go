@@ -39,7 +39,7 @@ func notVoter(n *Node)     { n.Voter = false }
 func disconnected(n *Node) { n.Connected = false }
 func behind(n *Node)       { n.CaughtUp = false }
 
-func TestEligible(t *testing.T) {
+func TestIneligibleNodesHaveAReason(t *testing.T) {
 	const chk = "script chk_lb failed (exited with status 1)"
 	for _, tt := range []struct {
 		name string
@@ -70,7 +70,7 @@ func TestEligible(t *testing.T) {
 	}
 }
 
-func TestRank(t *testing.T) {
+func TestRankOrdersCandidates(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
 		owner string
@@ -92,9 +92,9 @@ func TestRank(t *testing.T) {
 	}
 }
 
-// TestStep has one case for each sentence of the rules. The leader is "a", owns,
+// TestStepFollowsEachRuleOfThePolicy has one case for each sentence of the rules. The leader is "a", owns,
 // and has led for an hour unless the case says otherwise.
-func TestStep(t *testing.T) {
+func TestStepFollowsEachRuleOfThePolicy(t *testing.T) {
 	const chk = "script chk_lb failed (exited with status 1)"
 	for _, tt := range []struct {
 		name     string
@@ -223,9 +223,9 @@ func TestStep(t *testing.T) {
 	}
 }
 
-// TestPreemptDelayCounts: the delay counts from when the node was first seen
+// TestPreemptDelayCountsFromWhenTheNodeBecameBetter: the delay counts from when the node was first seen
 // better, and starts again when it has stopped being better.
-func TestPreemptDelayCounts(t *testing.T) {
+func TestPreemptDelayCountsFromWhenTheNodeBecameBetter(t *testing.T) {
 	up := []Node{node("a", 101), node("b", 106, delayed(10*sec))}
 	low := []Node{node("a", 101), node("b", 100, delayed(10*sec))}
 	gone := []Node{node("a", 101), node("b", 106, delayed(10*sec), disconnected)}
@@ -254,8 +254,8 @@ func TestPreemptDelayCounts(t *testing.T) {
 	}
 }
 
-// TestStepKeepsItsArgument: a decision is a function of its arguments.
-func TestStepKeepsItsArgument(t *testing.T) {
+// TestStepDoesNotModifyItsInput: a decision is a function of its arguments.
+func TestStepDoesNotModifyItsInput(t *testing.T) {
 	up := []Node{node("a", 101), node("b", 106, delayed(10*sec))}
 	s0, _ := Step(State{}, 0, "a", true, up)
 	s1, _ := Step(s0, 1*sec, "a", true, up)
@@ -291,7 +291,7 @@ func TestNoPingPongOnOldReport(t *testing.T) {
 	}
 }
 
-func TestWitnessGoesByOlderReports(t *testing.T) {
+func TestLeadingWitnessAcceptsOlderReports(t *testing.T) {
 	for _, handedOver := range []bool{false, true} {
 		nodes := []Node{node("w", 100, witness), node("a", 100, func(n *Node) { n.HandedOver = handedOver })}
 		if _, d := Step(State{}, sec, "w", false, nodes); d.Transfer == handedOver {

@@ -17,7 +17,7 @@ func shell(t *testing.T, line string) *register.Client {
 	return registertest.Start(t, "exec:db", register.Local{Commands: map[string]script.Command{"db": command}})
 }
 
-func TestBadCellsReachNoStore(t *testing.T) {
+func TestInvalidCellsAreNotSentToTheStore(t *testing.T) {
 	c := shell(t, "echo created")
 	registertest.WantCreate(t, c, "a", "v", true)
 	for _, bad := range [][2]string{
@@ -30,7 +30,7 @@ func TestBadCellsReachNoStore(t *testing.T) {
 	}
 }
 
-func TestOnlyAClearAnswerCounts(t *testing.T) {
+func TestAmbiguousDriverReplyIsAnError(t *testing.T) {
 	for line, want := range map[string]string{
 		"true":                      "must print only",
 		"echo created; echo exists": "must print only",
@@ -58,7 +58,7 @@ func TestAbandonedCommandIsStopped(t *testing.T) {
 	testutil.Eventually(t, "the command to end", func() bool { return testutil.ProcessGone(pid) })
 }
 
-func TestMissingPrograms(t *testing.T) {
+func TestMissingProgramsAreExplained(t *testing.T) {
 	registertest.WantError(t, registertest.Start(t, "exec:true", register.Local{}), `add command true "PROGRAM"`)
 	registertest.WantError(t, registertest.Start(t, "file:///mnt", register.Local{Driver: t.TempDir() + "/none"}), "no such file")
 }

@@ -18,7 +18,7 @@ var locations = []struct{ text, canonical, host string }{
 	{"exec:etcd", "", ""},
 }
 
-func TestParse(t *testing.T) {
+func TestParseLocation(t *testing.T) {
 	for _, tt := range locations {
 		if l, err := Parse(tt.text); err != nil || l.String() != cmp.Or(tt.canonical, tt.text) || l.Host() != tt.host {
 			t.Errorf("%s: %s with host %q, %v", tt.text, l, l.Host(), err)
@@ -26,7 +26,7 @@ func TestParse(t *testing.T) {
 	}
 }
 
-func TestParseRefuses(t *testing.T) {
+func TestParseRefusesBadLocationsWithoutShowingSecrets(t *testing.T) {
 	for text, want := range map[string]string{
 		"hunter2":                                   "must begin with",
 		"ssh://lb:hunter2@nas/pair":                 "password",

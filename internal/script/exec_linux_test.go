@@ -53,7 +53,7 @@ func (c Command) as(user string) Command {
 	return c
 }
 
-func TestExecOutcomes(t *testing.T) {
+func TestExecReportsExitStatusAndOutput(t *testing.T) {
 	r := newExec(t)
 	dir := t.TempDir()
 	file := testutil.WriteFile(t, filepath.Join(dir, "up"), "", 0o644)
@@ -106,9 +106,9 @@ func TestExecOutcomes(t *testing.T) {
 	}
 }
 
-// TestExecStarved: what cannot be run for want of descriptors or processes is no
+// TestResourceExhaustionIsNotAScriptFailure: what cannot be run for want of descriptors or processes is no
 // failure of what it checks.
-func TestExecStarved(t *testing.T) {
+func TestResourceExhaustionIsNotAScriptFailure(t *testing.T) {
 	for err, starved := range map[error]bool{
 		fmt.Errorf("make a pipe: %w", os.NewSyscallError("pipe2", syscall.EMFILE)):   true,
 		fmt.Errorf("look up user x: %w", syscall.ENFILE):                             true,
@@ -139,8 +139,8 @@ func TestExecStarved(t *testing.T) {
 	}
 }
 
-// TestExecVanishes: a script that is deleted after it has worked is a failure.
-func TestExecVanishes(t *testing.T) {
+// TestDeletedScriptIsAFailure: a script that is deleted after it has worked is a failure.
+func TestDeletedScriptIsAFailure(t *testing.T) {
 	r := newExec(t)
 	c := sh(t, "exit 0")
 	if out := testutil.Receive(t, r.Start(c).Done(), "the outcome"); !out.OK {
@@ -171,8 +171,8 @@ exit 1`)
 	}
 }
 
-// TestExecUser: the script's user, group and supplementary groups.
-func TestExecUser(t *testing.T) {
+// TestScriptRunsAsItsUserAndGroups: the script's user, group and supplementary groups.
+func TestScriptRunsAsItsUserAndGroups(t *testing.T) {
 	needRoot(t)
 	r := newExec(t)
 	dir := t.TempDir()
@@ -196,9 +196,9 @@ func TestExecUser(t *testing.T) {
 	}
 }
 
-// TestExecSignalsGroup: a signal reaches all of the group, and nothing of it
+// TestSignalReachesTheWholeProcessGroup: a signal reaches all of the group, and nothing of it
 // outlives the run.
-func TestExecSignalsGroup(t *testing.T) {
+func TestSignalReachesTheWholeProcessGroup(t *testing.T) {
 	r := newExec(t)
 	dir := t.TempDir()
 	for _, tt := range []struct{ name, text string }{
@@ -227,9 +227,9 @@ func TestExecSignalsGroup(t *testing.T) {
 	})
 }
 
-// TestExecDaemon: something that a script leaves behind and that holds its output
+// TestBackgroundChildNeitherDelaysNorIsKilled: something that a script leaves behind and that holds its output
 // neither delays the outcome, nor is it killed, nor does writing break it.
-func TestExecDaemon(t *testing.T) {
+func TestBackgroundChildNeitherDelaysNorIsKilled(t *testing.T) {
 	r := newExec(t)
 	dir := t.TempDir()
 	p := r.Start(sh(t, fmt.Sprintf(`echo started
@@ -256,8 +256,8 @@ exit 1`, dir)))
 	})
 }
 
-// TestExecHeldPipes: leftovers do not use up descriptors without a limit.
-func TestExecHeldPipes(t *testing.T) {
+// TestBackgroundChildrenCannotExhaustDescriptors: leftovers do not use up descriptors without a limit.
+func TestBackgroundChildrenCannotExhaustDescriptors(t *testing.T) {
 	var k pipeKeeper
 	var ends []*os.File
 	for range maxHeldPipes {
@@ -282,9 +282,9 @@ func TestExecHeldPipes(t *testing.T) {
 	}
 }
 
-// TestExecParentDeath: a script survives the end of threads, and gets SIGTERM when
+// TestScriptGetsSIGTERMWhenItsParentDies: a script survives the end of threads, and gets SIGTERM when
 // the runner, or the daemon, ends without doing anything about it.
-func TestExecParentDeath(t *testing.T) {
+func TestScriptGetsSIGTERMWhenItsParentDies(t *testing.T) {
 	r := NewExecutor()
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan struct{})
@@ -315,8 +315,8 @@ func TestExecParentDeath(t *testing.T) {
 	}
 }
 
-// TestDaemonKilled: the whole daemon is killed; its scripts get SIGTERM.
-func TestDaemonKilled(t *testing.T) {
+// TestScriptsEndWhenTheDaemonIsKilled: the whole daemon is killed; its scripts get SIGTERM.
+func TestScriptsEndWhenTheDaemonIsKilled(t *testing.T) {
 	if file := os.Getenv("RAFTVIP_TEST_DAEMON"); file != "" {
 		r := NewExecutor()
 		go r.Serve(context.Background())
@@ -325,7 +325,7 @@ func TestDaemonKilled(t *testing.T) {
 	}
 	dir := t.TempDir()
 	script := testutil.WriteFile(t, filepath.Join(dir, "chk.sh"), "#!/bin/sh\necho $$ > "+dir+"/pid\nexec sleep 1000\n", 0o755)
-	daemon := exec.Command(os.Args[0], "-test.run=^TestDaemonKilled$")
+	daemon := exec.Command(os.Args[0], "-test.run=^TestScriptsEndWhenTheDaemonIsKilled$")
 	daemon.Env = append(os.Environ(), "RAFTVIP_TEST_DAEMON="+script)
 	testutil.Must(t, daemon.Start())
 	pid := testutil.PIDIn(t, filepath.Join(dir, "pid"))

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestPrintable(t *testing.T) {
+func TestOutputIsMadePrintable(t *testing.T) {
 	for in, want := range map[string]string{
 		" a\tb\r\n":            "a b",
 		"\x1b[31mred\x00":      "[31mred",

@@ -13,7 +13,7 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil"
 )
 
-func TestRunnerRuns(t *testing.T) {
+func TestRunnerReportsOutcomes(t *testing.T) {
 	r := newExec(t)
 	dir := t.TempDir()
 	for text, want := range map[string]Result{
@@ -32,7 +32,7 @@ func TestRunnerRuns(t *testing.T) {
 }
 
 // What has taken too long is ended with all that it has started.
-func TestRunnerEndsTheGroup(t *testing.T) {
+func TestTimeoutKillsTheProcessGroup(t *testing.T) {
 	r := newExec(t)
 	pids := filepath.Join(t.TempDir(), "pid")
 	path := testutil.WriteFile(t, filepath.Join(t.TempDir(), "hook.sh"), "#!/bin/sh\nsleep 1000 &\necho $! > "+pids+"\nwait\n", 0o755)
@@ -65,7 +65,7 @@ func (p stubbornProcess) Signal(sig syscall.Signal) {
 	}
 }
 
-func TestRunnerGivesUp(t *testing.T) {
+func TestTimeoutEscalatesFromSIGTERMToSIGKILL(t *testing.T) {
 	for name, c := range map[string]struct {
 		endsOn syscall.Signal
 		exits  Outcome // after a second, unless it is zero

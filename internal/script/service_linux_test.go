@@ -88,7 +88,7 @@ func TestServiceEndsScriptsOfADaemonThatIsGone(t *testing.T) {
 	awaitEnd()
 }
 
-func TestServiceThatIsAway(t *testing.T) {
+func TestScriptServiceIsUnavailable(t *testing.T) {
 	path := scriptSocket(t)
 	stop, r := serveScripts(t, path), newExec(t)
 	p, awaitEnd := sleeper(t, r)

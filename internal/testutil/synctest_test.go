@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// TestExpiredTimers does what kills the race detector in a bubble with two threads. Its bubbles
+// TestSynctestWrapperSurvivesConcurrentExpiredTimers does what kills the race detector in a bubble with two threads. Its bubbles
 // end at different times, and the threads must come back with the last.
-func TestExpiredTimers(t *testing.T) {
+func TestSynctestWrapperSurvivesConcurrentExpiredTimers(t *testing.T) {
 	before := runtime.GOMAXPROCS(0)
 	t.Cleanup(func() {
 		if now := runtime.GOMAXPROCS(0); now != before {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestOptions(t *testing.T) {
+func TestAddressOptionsRoundTrip(t *testing.T) {
 	for text, want := range map[string]Options{
 		"":                       {},
 		"peer 10.0.0.2/24":       {Peer: netip.MustParsePrefix("10.0.0.2/24")},

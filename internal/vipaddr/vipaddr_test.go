@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestCheckLink(t *testing.T) {
+func TestAddressAndInterfaceAreValidated(t *testing.T) {
 	for _, tt := range []struct{ prefix, dev, want string }{
 		{"192.0.2.10/24", "", ""},
 		{"192.0.2.10/32", "eth0", ""},

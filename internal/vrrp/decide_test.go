@@ -50,7 +50,7 @@ func TestDecideHybrid(t *testing.T) {
 }
 
 // Whatever VRRP says, an address needs Raft, and where the instance speaks, VRRP.
-func TestDecideHybridNeedsBoth(t *testing.T) {
+func TestHybridAddressNeedsBothLeaseAndVRRPMaster(t *testing.T) {
 	each := []bool{false, true}
 	for _, own := range each {
 		for _, successor := range each {
@@ -71,7 +71,7 @@ func TestDecideHybridNeedsBoth(t *testing.T) {
 	}
 }
 
-func TestDecidePlain(t *testing.T) {
+func TestDecideVRRPOnly(t *testing.T) {
 	ready := plainInputs{started: true, check: check.InstanceReport{Ready: true, Effective: 120}}
 	with := func(change func(*plainInputs)) plainInputs {
 		in := ready
@@ -107,7 +107,7 @@ func instanceFrom(t *testing.T, lines string) *config.Instance {
 	return c.Instances[0]
 }
 
-func TestSettingsOf(t *testing.T) {
+func TestRouterSettingsExcludeThePriority(t *testing.T) {
 	addr := netip.MustParseAddr
 	in := instanceFrom(t, "vrrp hybrid\nversion 3\nadvert_int 0.5\npriority 255\nnopreempt\nowner_ignore_adverts\nv3_checksum_as_v2\nskip_check_adv_addr\n"+
 		"unicast_src_ip 10.0.0.9\nunicast_ttl 64\ncheck_unicast_src\nuse_vmac x\nvmac_xmit_base\nlower_prio_no_advert\nhigher_prio_send_advert\n"+

@@ -250,7 +250,7 @@ func TestHybridFollowsTheFile(t *testing.T) {
 
 // The slot of an instance that is gone is free once its addresses are another's; a node
 // without a free one must not own.
-func TestHybridSlots(t *testing.T) {
+func TestHybridGateSlotsAreReusedAndLimited(t *testing.T) {
 	r := newRig(t)
 	r.state.Instances = placement.InstancesOf(r.conf)
 	r.full = errors.New("no number left")
@@ -281,7 +281,7 @@ func TestHybridSlots(t *testing.T) {
 
 // A virtual router that has just begun to listen goes on where a member was master
 // a moment ago, unless it has heard another one itself.
-func TestHybridSucceedsMember(t *testing.T) {
+func TestNewOwnerContinuesAsVRRPMaster(t *testing.T) {
 	foreign := &vrrpnet.Speaker{Addr: netip.MustParseAddr("10.0.0.7"), Priority: 200}
 	for name, c := range map[string]struct {
 		master bool
@@ -311,8 +311,8 @@ func TestHybridSucceedsMember(t *testing.T) {
 	}
 }
 
-// TestHybridSyncGroup: a group is VRRP master in all its instances or in none.
-func TestHybridSyncGroup(t *testing.T) {
+// TestHybridSyncGroupIsMasterInAllInstancesOrNone: a group is VRRP master in all its instances or in none.
+func TestHybridSyncGroupIsMasterInAllInstancesOrNone(t *testing.T) {
 	r := newRig(t)
 	instance := "vrrp_instance %s {\nvrrp hybrid\ninterface eth0\nvirtual_router_id %d\nvirtual_ipaddress { 10.0.0.%d }\n}\n"
 	c, diags := config.LoadBytes("f", []byte(fmt.Sprintf(instance+instance, "A", 1, 1, "B", 2, 2)+"vrrp_sync_group G { group { A B } }\n"), config.Options{HostName: "h"})
@@ -338,7 +338,7 @@ func TestHybridSyncGroup(t *testing.T) {
 }
 
 // A node that cannot speak must not own.
-func TestHybridFaults(t *testing.T) {
+func TestNodeThatCannotSendVRRPDoesNotOwn(t *testing.T) {
 	r := newRig(t)
 	r.state.Instances = placement.InstancesOf(r.conf)
 	r.file(t, "")

@@ -7,7 +7,7 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-func TestKeptAddress(t *testing.T) {
+func TestAddressStateIsDescribed(t *testing.T) {
 	for _, tt := range []struct {
 		in    vip.AddressStatus
 		state string

@@ -116,8 +116,8 @@ func (r *plainRig) want(what, want string) {
 	}
 }
 
-// TestPlainReload: a master goes on as long as it is the same virtual router, whatever its name.
-func TestPlainReload(t *testing.T) {
+// TestVRRPOnlyMasterSurvivesAReload: a master goes on as long as it is the same virtual router, whatever its name.
+func TestVRRPOnlyMasterSurvivesAReload(t *testing.T) {
 	r := newPlainRig(t, "A 1\nB 2")
 	for _, f := range r.routers {
 		f.become(vrrpcompat.Master)
@@ -145,8 +145,8 @@ func TestPlainReload(t *testing.T) {
 	}
 }
 
-// TestPlainSyncGroup: all are master or none, and a fault of one is a fault of all.
-func TestPlainSyncGroup(t *testing.T) {
+// TestVRRPOnlySyncGroupMovesTogether: all are master or none, and a fault of one is a fault of all.
+func TestVRRPOnlySyncGroupMovesTogether(t *testing.T) {
 	r := newPlainRig(t, "A 1\nB 2\nC 3\ngroup A B")
 	a, b := r.routers[0], r.routers[1]
 	a.st.Willing = true

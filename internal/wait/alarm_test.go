@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestAlarm(t *testing.T) {
+func TestAlarmRingsOnceAtItsTime(t *testing.T) {
 	a, err := NewAlarm()
 	if err != nil {
 		t.Fatal(err)

@@ -19,7 +19,7 @@ type virtualAlarm struct {
 func (a *virtualAlarm) Set(d time.Duration) { a.Reset(d) }
 func (a *virtualAlarm) Wait()               { <-a.C; a.rings++ }
 
-func TestDeadlines(t *testing.T) {
+func TestDeadlinesExpireWithFewWakeUps(t *testing.T) {
 	const ms = time.Millisecond
 	for name, tt := range map[string]struct {
 		use     func(a, b Timer)

@@ -9,7 +9,7 @@ import (
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
-func TestRush(t *testing.T) {
+func TestTakeoversDelayOtherWorkForALimitedTime(t *testing.T) {
 	const ms = time.Millisecond
 	for name, tt := range map[string]struct {
 		steps          int // 2 ms apart, each for 3 ms

@@ -9,7 +9,7 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil"
 )
 
-func TestNotifyMerges(t *testing.T) {
+func TestNotificationsAreCoalesced(t *testing.T) {
 	c := make(chan struct{}, 1)
 	Notify(c)
 	Notify(c)

@@ -92,7 +92,7 @@ func attack(ctx context.Context, t *testing.T, address string, secret pki.Secret
 
 // One cluster's members do their worst, and the witness is all that another cluster has: its
 // leader owns by the witness's word alone, and must not lose that.
-func TestMaliceOfOneClusterCostsNoOtherItsLease(t *testing.T) {
+func TestHostileClusterCannotCostAnotherItsLease(t *testing.T) {
 	s := settings(t)
 	w, _ := start(t, s)
 	// Long enough for a machine that is busy with other tests, and with the attack itself.

@@ -20,16 +20,16 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 )
 
-// EnvScale is for how many clusters TestScale measures a witness, and EnvScaleHeartbeat
+// EnvScale is for how many clusters TestScaleToManyIdlePairs measures a witness, and EnvScaleHeartbeat
 // their heartbeat timeout.
 const (
 	EnvScale          = "RAFTVIP_WITNESS_SCALE"
 	EnvScaleHeartbeat = "RAFTVIP_WITNESS_HEARTBEAT"
 )
 
-// TestScale measures what a witness takes of its machine for many pairs of nodes that are
+// TestScaleToManyIdlePairs measures what a witness takes of its machine for many pairs of nodes that are
 // idle: the program itself, with its own limits, in a process of its own.
-func TestScale(t *testing.T) {
+func TestScaleToManyIdlePairs(t *testing.T) {
 	count, _ := strconv.Atoi(os.Getenv(EnvScale))
 	if count == 0 {
 		t.Skipf("set %s to a number of clusters, and %s to 300ms or another timeout", EnvScale, EnvScaleHeartbeat)

@@ -73,7 +73,7 @@ func refusedWith(t *testing.T, err error, code string) {
 	}
 }
 
-func TestPairsSurviveByOneWitness(t *testing.T) {
+func TestSeveralPairsFailOverWithOneWitness(t *testing.T) {
 	s := settings(t)
 	w, stop := start(t, s)
 	ctx := context.Background()
@@ -236,7 +236,7 @@ func TestWitnessHandsOverToTheNextNode(t *testing.T) {
 }
 
 // What is wrong with one cluster's directory is that cluster's, and is told.
-func TestDamagedDirectoryIsOneClusters(t *testing.T) {
+func TestDamagedDirectoryAffectsOnlyItsCluster(t *testing.T) {
 	s := settings(t)
 	w, stop := start(t, s)
 	var pairs []*pair

@@ -14,7 +14,7 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
-func TestKeysOfAddresses(t *testing.T) {
+func TestAddressKeysRoundTrip(t *testing.T) {
 	keys := map[[16]byte]bool{}
 	for _, text := range []string{"10.0.0.1", "fd00::1", "fe80::1%2", "fe80::1%3", "fe80::2%2", "fe80::1%70000", "169.254.0.1"} {
 		a := netip.MustParseAddr(text)
@@ -46,8 +46,8 @@ func TestKeysOfAddresses(t *testing.T) {
 	}
 }
 
-// TestLinkLocalOnTwoLinks: one address on two links, each under a group of its own.
-func TestLinkLocalOnTwoLinks(t *testing.T) {
+// TestLinkLocalAddressIsGuardedPerLink: one address on two links, each under a group of its own.
+func TestLinkLocalAddressIsGuardedPerLink(t *testing.T) {
 	forKinds(t, func(t *testing.T, opts Options) {
 		w := newWire(t)
 		in(t, w.node, func() error {

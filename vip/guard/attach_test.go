@@ -54,7 +54,7 @@ func indexOf(t testing.TB, ns *netNS, name string) (index int) {
 	return index
 }
 
-func TestLinkAppearsLater(t *testing.T) {
+func TestLinkThatAppearsLaterIsGuarded(t *testing.T) {
 	forKinds(t, func(t *testing.T, opts Options) {
 		ns := newNS(t)
 		opts.Recheck = time.Hour // Only events can find it.
@@ -160,7 +160,7 @@ func TestCloseLeavesNothing(t *testing.T) {
 	})
 }
 
-func TestNoLocal(t *testing.T) {
+func TestNoLocalLeavesLoopbackUnguarded(t *testing.T) {
 	forKinds(t, func(t *testing.T, opts Options) {
 		ns := newNS(t)
 		opts.NoLocal = true
@@ -222,7 +222,7 @@ func foreignFilter(ifindex int, p *ebpf.Program, dir direction, prio uint16) err
 	})
 }
 
-func TestOvertakenIsRepaired(t *testing.T) {
+func TestGuardMovesBackAheadOfOtherPrograms(t *testing.T) {
 	needKernel(t)
 	overtake := map[Kind]func(t *testing.T, w *wire){
 		BPFTCX: func(t *testing.T, w *wire) {
@@ -272,7 +272,7 @@ func TestOvertakenIsRepaired(t *testing.T) {
 	})
 }
 
-func TestRemovedIsRepaired(t *testing.T) {
+func TestRemovedGuardIsReattached(t *testing.T) {
 	remove := map[Kind]func(t *testing.T, w *wire, g *Guard){
 		BPFTCX: func(t *testing.T, w *wire, g *Guard) {
 			if err := removePinnedLinks(g.Status().PinDir, func(string) bool { return true }); err != nil {
@@ -328,7 +328,7 @@ func waitShut(t *testing.T, g *Guard, group uint32) {
 	t.Logf("shut after %v", d)
 }
 
-func TestInstances(t *testing.T) {
+func TestTwoGuardInstancesCoexist(t *testing.T) {
 	forKinds(t, func(t *testing.T, opts Options) {
 		ns := newNS(t)
 		opts.Instance = "one"
@@ -429,7 +429,7 @@ func heard(fd int) int {
 
 // Maps and programs are locked memory to Linux before 5.11: there a limit that root
 // may not raise rules eBPF out, and nftables, which locks nothing, is next.
-func TestNoLockedMemory(t *testing.T) {
+func TestLowMemlockLimitFallsBackToNFT(t *testing.T) {
 	needKernel(t)
 	var old unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_MEMLOCK, &old); err != nil {
@@ -452,7 +452,7 @@ func TestNoLockedMemory(t *testing.T) {
 	}
 }
 
-func TestAutoAndRefusals(t *testing.T) {
+func TestAutoChoosesAMechanismOrExplainsWhyNot(t *testing.T) {
 	needKernel(t)
 	pins := newBPFFS(t)
 	g := open(t, newNS(t), Options{PinDir: pins})

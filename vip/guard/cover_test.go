@@ -52,7 +52,7 @@ func dialTCP(t *testing.T, server, client *netNS, a netip.Addr) error {
 
 // A local client writing to an address that this host no longer owns is split brain
 // as well.
-func TestLoopback(t *testing.T) {
+func TestLocalClientsAreBlockedAfterTheDeadline(t *testing.T) {
 	forKinds(t, func(t *testing.T, opts Options) {
 		w := newWire(t)
 		g := open(t, w.node, opts)
@@ -83,7 +83,7 @@ func TestLoopback(t *testing.T) {
 }
 
 // The kernel answers for its addresses on every interface.
-func TestSecondInterface(t *testing.T) {
+func TestAddressIsSilentOnEveryInterface(t *testing.T) {
 	forKinds(t, func(t *testing.T, opts Options) {
 		w := newWire(t)
 		other := newNS(t)
@@ -138,7 +138,7 @@ func TestSecondInterface(t *testing.T) {
 }
 
 // The kernel takes the tag of a priority-tagged frame off and answers it.
-func TestPriorityTag(t *testing.T) {
+func TestPriorityTaggedFramesAreGuarded(t *testing.T) {
 	forKinds(t, func(t *testing.T, opts Options) {
 		w := newWire(t)
 		g := open(t, w.node, opts)
@@ -193,7 +193,7 @@ func TestStandbyReachesOwner(t *testing.T) {
 }
 
 // On a device with a virtual MAC nothing leaves after the deadline, whatever it is.
-func TestVMACDevice(t *testing.T) {
+func TestVMACDeviceSendsNothingAfterTheDeadline(t *testing.T) {
 	for _, k := range []Kind{BPFTCX, BPFClsact, NFT} {
 		t.Run(string(k), func(t *testing.T) {
 			needKernel(t, k)

@@ -46,7 +46,7 @@ func delVIPs(t *testing.T, ns *netNS) {
 
 // After a crash the addresses are still there. Whatever mechanism the next process
 // uses, at no instant are they answered, and what the dead one left goes.
-func TestAdoptionAfterCrash(t *testing.T) {
+func TestAddressesStaySilentWhenAGuardIsAdopted(t *testing.T) {
 	needKernel(t)
 	kinds := []Kind{BPFTCX, BPFClsact, NFT}
 	for _, from := range kinds {
@@ -114,7 +114,7 @@ func TestAdoptionAfterCrash(t *testing.T) {
 
 // A process that attaches nothing leaves the dead one's guard until its addresses
 // are gone.
-func TestCrashThenLifetime(t *testing.T) {
+func TestLifetimeGuardKeepsTheDeadProcessesGuard(t *testing.T) {
 	forKinds(t, func(t *testing.T, opts Options) {
 		w := newWire(t)
 		g, err := tryOpen(w.node, opts)
@@ -139,7 +139,7 @@ func TestCrashThenLifetime(t *testing.T) {
 }
 
 // An inherited address may be armed again while it is still on the interface.
-func TestArmInherited(t *testing.T) {
+func TestInheritedAddressCanBeArmedAgain(t *testing.T) {
 	forKinds(t, func(t *testing.T, opts Options) {
 		w := newWire(t)
 		if err := addVIPs(w.node); err != nil {
@@ -189,7 +189,7 @@ func TestCleanupOfDeadNamespace(t *testing.T) {
 	})
 }
 
-func TestCleanup(t *testing.T) {
+func TestCleanupRemovesOnlyADeadProcessesGuard(t *testing.T) {
 	forKinds(t, func(t *testing.T, opts Options) {
 		w := newWire(t)
 		clean := func(o Options) (err error) {

@@ -129,8 +129,8 @@ func TestNoPacketSlipsThrough(t *testing.T) {
 	})
 }
 
-// TestInterimTableOfADeadProcess: left in place it would keep the addresses shut for ever.
-func TestInterimTableOfADeadProcess(t *testing.T) {
+// TestInterimTableOfADeadProcessIsRemoved: left in place it would keep the addresses shut for ever.
+func TestInterimTableOfADeadProcessIsRemoved(t *testing.T) {
 	needKernel(t, NFT)
 	forKinds(t, func(t *testing.T, opts Options) {
 		w := newWire(t)

@@ -320,7 +320,7 @@ func statusUnder(t *testing.T, ns *netNS, args childArgs, wrap ...string) Status
 }
 
 // In a time namespace the eBPF gate would never shut. nftables counts relatively.
-func TestTimeNamespace(t *testing.T) {
+func TestTimeNamespaceRulesOutBPF(t *testing.T) {
 	needKernel(t)
 	if _, err := exec.LookPath("unshare"); err != nil {
 		t.Fatal("no unshare: make setup")
@@ -334,7 +334,7 @@ func TestTimeNamespace(t *testing.T) {
 }
 
 // A rootless container may not use bpf(2), but nftables.
-func TestUserNamespace(t *testing.T) {
+func TestUserNamespaceFallsBackToNFT(t *testing.T) {
 	needKernel(t)
 	if _, err := exec.LookPath("unshare"); err != nil {
 		t.Fatal("no unshare: make setup")
@@ -348,7 +348,7 @@ func TestUserNamespace(t *testing.T) {
 
 // Without any privilege the lifetime of addresses is all that is left, and the
 // status says why.
-func TestNoPrivilege(t *testing.T) {
+func TestNoPrivilegeFallsBackToLifetimes(t *testing.T) {
 	needKernel(t)
 	if _, err := exec.LookPath("setpriv"); err != nil {
 		t.Fatal("no setpriv: make setup")

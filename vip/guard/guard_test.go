@@ -22,7 +22,7 @@ func TestParseKind(t *testing.T) {
 	}
 }
 
-func TestOptionsRefused(t *testing.T) {
+func TestInvalidOptionsAreRefused(t *testing.T) {
 	for _, o := range []Options{
 		{Kind: "ebpf"}, {Instance: "a/b"}, {Instance: "a.b"}, {Instance: "a@1"}, {Instance: strings.Repeat("x", 65)}, {Interfaces: []string{"eth["}},
 	} {
@@ -34,7 +34,7 @@ func TestOptionsRefused(t *testing.T) {
 }
 
 // The kinds that attach nothing need no privilege.
-func TestNullKinds(t *testing.T) {
+func TestLifetimeAndOffNeedNoPrivilege(t *testing.T) {
 	for _, k := range []Kind{Lifetime, Off} {
 		g := &Guard{backend: nullBackend(k), armed: map[netip.Addr]uint32{}}
 		a := netip.MustParseAddr("10.0.0.1")
@@ -55,7 +55,7 @@ func TestNullKinds(t *testing.T) {
 	}
 }
 
-func TestArmRules(t *testing.T) {
+func TestArmValidatesAddressesAndGroups(t *testing.T) {
 	g := &Guard{backend: nullBackend(Off), armed: map[netip.Addr]uint32{}}
 	a := netip.MustParseAddr("10.0.0.1")
 	mapped := netip.MustParseAddr("::ffff:10.0.0.1")
@@ -119,7 +119,7 @@ func TestSelectDevices(t *testing.T) {
 	}
 }
 
-func TestInstanceDir(t *testing.T) {
+func TestPinDirectoryOfAnInstance(t *testing.T) {
 	name := instanceDir("raftvip", 4026531833)
 	if inst, inode, ok := splitInstanceDir(name); !ok || inst != "raftvip" || inode != 4026531833 {
 		t.Errorf("%s: %s, %d, %v", name, inst, inode, ok)

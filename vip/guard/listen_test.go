@@ -152,7 +152,7 @@ func unacked(t testing.TB, c net.Conn) uint32 {
 
 // What a socket is guarded by comes and goes with it, whoever closes it, and is there again
 // after the ruleset was flushed.
-func TestListenerGoes(t *testing.T) {
+func TestListenerGuardEndsWithItsSocket(t *testing.T) {
 	forKinds(t, func(t *testing.T, opts Options) {
 		w := newWire(t)
 		g := open(t, w.node, opts)

@@ -36,7 +36,7 @@ func (b *nftBackend) lockedLeft(t testing.TB, group uint32) time.Duration {
 
 // nft 1.0.6 aborts on some tables that a program can make. The listing must show
 // every part of ours, in words that nft itself accepts.
-func TestNFTListing(t *testing.T) {
+func TestNFTCanListOurTable(t *testing.T) {
 	ns, g, b := openNFTGuard(t)
 	addDevice(t, ns, "eth0")
 	if err := g.Check(); err != nil {
@@ -81,7 +81,7 @@ func TestNFTListing(t *testing.T) {
 }
 
 // Adding an element again does not refresh it; the writer must.
-func TestNFTRefreshExtends(t *testing.T) {
+func TestNFTRefreshExtendsTheTimeout(t *testing.T) {
 	_, g, b := openNFTGuard(t)
 	if err := g.Arm(1, vips); err != nil {
 		t.Fatal(err)
@@ -152,7 +152,7 @@ func TestNFTStalledWriterIsRefused(t *testing.T) {
 }
 
 // A deadline set before the first address is armed is not lost.
-func TestNFTDeadlineBeforeArm(t *testing.T) {
+func TestNFTDeadlineBeforeArmIsKept(t *testing.T) {
 	_, g, b := openNFTGuard(t)
 	start(t, g)
 	g.SetDeadline(1, boottime.Now()+time.Hour)
@@ -163,7 +163,7 @@ func TestNFTDeadlineBeforeArm(t *testing.T) {
 	eventually(t, "lease", func() bool { return b.lockedLeft(t, 1) > 0 })
 }
 
-func TestNFTFlushBetweenArms(t *testing.T) {
+func TestNFTFlushBetweenArmsIsRepaired(t *testing.T) {
 	ns, g, b := openNFTGuard(t)
 	if err := g.Arm(1, []netip.Addr{vip4}); err != nil {
 		t.Fatal(err)
@@ -190,7 +190,7 @@ func TestNFTFlushBetweenArms(t *testing.T) {
 }
 
 // Many addresses and groups go through in pieces.
-func TestManyAddresses(t *testing.T) {
+func TestManyAddressesAreArmedInChunks(t *testing.T) {
 	forKinds(t, func(t *testing.T, opts Options) {
 		ns := newNS(t)
 		g := open(t, ns, opts)
@@ -250,7 +250,7 @@ func BenchmarkNFTWriteLease(b *testing.B) {
 }
 
 // Replacing a chain may let a packet through, so it takes an answer that the chain is broken.
-func TestNFTKeepsChainsWhenAQuestionFails(t *testing.T) {
+func TestNFTKeepsChainsWhenAQueryFails(t *testing.T) {
 	ns, g, b := openNFTGuard(t)
 	addDevice(t, ns, "eth0")
 	if err := g.Check(); err != nil {

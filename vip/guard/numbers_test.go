@@ -2,9 +2,9 @@ package guard
 
 import "testing"
 
-// TestNumbers: a number belongs to one at a time, and there are no more than the guard
+// TestGroupNumbersAreUniqueAndLimited: a number belongs to one at a time, and there are no more than the guard
 // has groups.
-func TestNumbers(t *testing.T) {
+func TestGroupNumbersAreUniqueAndLimited(t *testing.T) {
 	var n Numbers
 	for want := range uint32(MaxGroups) {
 		if got, err := n.Take(); got != want || err != nil {

@@ -121,7 +121,7 @@ func verdict(t *testing.T, p *program, f []byte) uint32 {
 // refused stands for a frame that the kernel would not test.
 const refused = 0xbad
 
-func TestVerdictTable(t *testing.T) {
+func TestProgramVerdictForEachKindOfPacket(t *testing.T) {
 	b := testPrograms(t)
 	const group = 3
 	vips := []netip.Addr{vip4, vip6}
@@ -177,7 +177,7 @@ func TestVerdictTable(t *testing.T) {
 }
 
 // Two groups are judged apart, also within one packet.
-func TestVerdictTwoGroups(t *testing.T) {
+func TestProgramJudgesGroupsIndependently(t *testing.T) {
 	b := testPrograms(t)
 	mac := net.HardwareAddr{2, 0, 0, 0, 0, 1}
 	open6 := netip.MustParseAddr("fd00::ff:2")

@@ -95,7 +95,7 @@ func (w *wire) plug(t *testing.T, index int) {
 
 // An interface that is there again under its number is not taken for the one that has gone: it
 // may have an address since.
-func TestMadeAnewIsNotLeft(t *testing.T) {
+func TestRecreatedInterfaceStaysGuarded(t *testing.T) {
 	forKinds(t, func(t *testing.T, opts Options) {
 		w := newWire(t)
 		g := open(t, w.node, opts)
@@ -110,7 +110,7 @@ func TestMadeAnewIsNotLeft(t *testing.T) {
 
 // An interface that is made anew gets its addresses only when the guard is attached
 // to it: a daemon that freezes the moment they are there falls silent all the same.
-func TestFrozenWhileInterfaceIsMadeAnew(t *testing.T) {
+func TestFrozenWhileAnInterfaceIsRecreatedStaysSilent(t *testing.T) {
 	forKinds(t, func(t *testing.T, opts Options) {
 		w := newSocket(t)
 		// The more interfaces there are, the longer it takes the guard to find the new one.
@@ -155,7 +155,7 @@ func TestFrozenWhileInterfaceIsMadeAnew(t *testing.T) {
 
 // A guard does not leave a device that has an armed address, also when that became
 // the port of a bridge, and Hold permits no new one there once it has left.
-func TestPortWithAddress(t *testing.T) {
+func TestBridgePortWithAnAddressStaysGuarded(t *testing.T) {
 	forKinds(t, func(t *testing.T, opts Options) {
 		w := newWire(t)
 		opts.Recheck = time.Hour
@@ -230,7 +230,7 @@ func TestPortWithAddress(t *testing.T) {
 
 // A process that takes over from a dead one stays on a device that has one of its
 // addresses, although it would not want it otherwise.
-func TestAdoptPortWithAddress(t *testing.T) {
+func TestAdoptedBridgePortStaysGuarded(t *testing.T) {
 	forKinds(t, func(t *testing.T, opts Options) {
 		w := newWire(t)
 		g, _ := own(t, w, opts, 0)

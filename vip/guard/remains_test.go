@@ -132,7 +132,7 @@ func TestFailedOpenKeepsShut(t *testing.T) {
 
 // Await returns when the lease of the dead process has ended, until which its
 // addresses are answered, and not at once or much later.
-func TestAwait(t *testing.T) {
+func TestAwaitReturnsWhenTheDeadProcessesLeaseEnds(t *testing.T) {
 	forKinds(t, func(t *testing.T, opts Options) {
 		w := newWire(t)
 		p := newProber(t, w, time.Millisecond)
@@ -186,7 +186,7 @@ func TestAwait(t *testing.T) {
 }
 
 // Where the lifetime is the only guard, Await waits until the address has gone.
-func TestAwaitLifetime(t *testing.T) {
+func TestAwaitWaitsForAddressLifetimes(t *testing.T) {
 	needKernel(t)
 	w := newWire(t)
 	run(t, w.node, "ip", "address", "add", vip4.String()+"/32", "dev", "eth0", "valid_lft", "1", "preferred_lft", "1")
@@ -237,7 +237,7 @@ func TestAdoptFiltersWithoutRights(t *testing.T) {
 
 // Settle returns when the kernel is shut, however long others have the lock of
 // nftables, and no later than the lease would have ended by itself.
-func TestSettleUnderLockWait(t *testing.T) {
+func TestSettleIsBoundedWhileNFTIsLocked(t *testing.T) {
 	needKernel(t, NFT)
 	w := newWire(t)
 	g, _ := own(t, w, Options{Kind: NFT}, time.Hour)
@@ -305,7 +305,7 @@ func TestSettleUnderLockWait(t *testing.T) {
 }
 
 // Any user may bind the names of the lock; only root's count.
-func TestLockIsRoots(t *testing.T) {
+func TestOnlyRootCanHoldTheInstanceLock(t *testing.T) {
 	needKernel(t)
 	ns := newNS(t)
 	bind := func(uid int, name string) (fd int) {
@@ -360,7 +360,7 @@ func TestLockIsRoots(t *testing.T) {
 }
 
 // Of processes that begin at once one at most has the instance.
-func TestLockRace(t *testing.T) {
+func TestOnlyOneConcurrentProcessGetsTheLock(t *testing.T) {
 	needKernel(t)
 	ns := newNS(t)
 	var have, won atomic.Int32
@@ -395,7 +395,7 @@ func TestLockRace(t *testing.T) {
 	t.Logf("taken %d times", won.Load())
 }
 
-func TestHolds(t *testing.T) {
+func TestLockHolderIsRecognized(t *testing.T) {
 	const name, mine = "@raftvip-guard/x", "@raftvip-guard/x/mine"
 	for _, tt := range []struct {
 		what string

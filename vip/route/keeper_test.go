@@ -63,7 +63,7 @@ func (f *fake) took(t *testing.T, step, want string) {
 func routeItem(text string) Item { return Item{Route: &iproute.Route{Text: text}} }
 func ruleItem(text string) Item  { return Item{Rule: &iproute.Rule{Text: text}} }
 
-func TestKeeper(t *testing.T) {
+func TestKeeperAddsRestoresAndRemovesRoutes(t *testing.T) {
 	kernel := &fake{fail: map[string]error{}}
 	var log strings.Builder
 	var told []string
@@ -134,8 +134,8 @@ func TestKeeper(t *testing.T) {
 	}
 }
 
-// TestRun: it is looked when that is asked for, and each second while anything may be wanted.
-func TestRun(t *testing.T) {
+// TestRunReconcilesOnRequestAndEverySecond: it is looked when that is asked for, and each second while anything may be wanted.
+func TestRunReconcilesOnRequestAndEverySecond(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		var looks atomic.Int32
 		var more atomic.Bool
@@ -168,7 +168,7 @@ func TestRun(t *testing.T) {
 }
 
 // What the machine has without raftvip is not taken away.
-func TestOthersItems(t *testing.T) {
+func TestForeignRoutesAndRulesAreKept(t *testing.T) {
 	address := Item{Address: &vip.Address{Link: "eth0"}}
 	adding := Item{Route: &iproute.Route{Text: "a add", Order: iproute.Add}}
 	kernel := &fake{fail: map[string]error{address.String(): ErrExists, adding.String(): ErrExists}}

@@ -71,7 +71,7 @@ func inNamespace(t *testing.T) (n *Netlink, ip func(string) string) {
 
 // Everything that a line can say is taken by the kernel, found again, and removed: by who put it
 // there, and by the mark alone.
-func TestKernel(t *testing.T) {
+func TestKernelAcceptsListsAndRemovesEveryKindOfItem(t *testing.T) {
 	n, ip := inNamespace(t)
 	ip("route add 10.9.0.0/24 via 10.0.0.9")
 	ip("rule add from 10.9.0.0/24 table 9 priority 9")

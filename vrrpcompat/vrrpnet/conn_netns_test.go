@@ -53,7 +53,7 @@ func nothing(t *testing.T, c *Conn, why string) {
 	}
 }
 
-func TestConn(t *testing.T) {
+func TestConnSendsMulticastAndUnicast(t *testing.T) {
 	l := netlab.ForTest(t, netlab.Options{Nodes: 2, PeerNetwork: true})
 	a, b := l.Node(0), l.Node(1)
 	for _, ipv6 := range []bool{false, true} {
@@ -187,7 +187,7 @@ func TestSendNeverWaits(t *testing.T) {
 	t.Error("10000 packets were kept for a peer that is not there")
 }
 
-func TestOpenErrors(t *testing.T) {
+func TestSocketErrorsAreExplained(t *testing.T) {
 	l := netlab.ForTest(t, netlab.Options{Nodes: 1})
 	h := l.Node(0)
 	mustExec(t, h, `ip link add name bare type bridge; ip link set bare up

@@ -220,7 +220,7 @@ func silence(all []seen, should, other netip.Addr, interval time.Duration) time.
 	return began.Sub(last)
 }
 
-func TestSilence(t *testing.T) {
+func TestHelperMeasuresTheSilenceBeforeATakeover(t *testing.T) {
 	a, b := ip("10.0.0.1"), ip("10.0.0.2")
 	for _, x := range []struct {
 		name string
@@ -256,7 +256,7 @@ func TestSilence(t *testing.T) {
 // Both directions of an election: who is there first, who comes later, and two that
 // were master at the same time, as after a partition; at every relation of priority
 // and address (RFC 9568 sections 6.4.2 and 6.4.3).
-func TestElection(t *testing.T) {
+func TestElectionWithKeepalivedInBothDirections(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	t.Parallel()
 	for _, v := range rivals {

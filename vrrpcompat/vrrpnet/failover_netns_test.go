@@ -25,7 +25,7 @@ func lastOf(t *testing.T, w *wire, vrid uint8, src netip.Addr) seen {
 
 // Takeover from a router that dies without a word comes after the down interval, of
 // one that says that it leaves long before (RFC 9568 sections 6.1 and 6.4).
-func TestTakeover(t *testing.T) {
+func TestTakeoverFollowsTheDownIntervalOrPriorityZero(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	t.Parallel()
 	for _, v := range []rival{
@@ -163,7 +163,7 @@ func logged(p *netlab.Proc, text string) func() error {
 
 // A master that was frozen while a better one took over looks at what has arrived
 // before it says anything.
-func TestThaw(t *testing.T) {
+func TestThawedMasterReadsBeforeItSends(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	t.Parallel()
 	l := netlab.ForTest(t, netlab.Options{Nodes: 2})
@@ -230,7 +230,7 @@ func TestThaw(t *testing.T) {
 
 // Hybrid: two members of one cluster, of which Raft says who speaks, beside a
 // keepalived that hears one continuous master.
-func TestHybrid(t *testing.T) {
+func TestHybridMembersLookLikeOneMasterToKeepalived(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	t.Parallel()
 	l := netlab.ForTest(t, netlab.Options{Nodes: 3})
@@ -309,7 +309,7 @@ func TestHybrid(t *testing.T) {
 
 // Two who should not both speak: members of one cluster that are both entitled, and
 // routers that have the same address.
-func TestDuplicates(t *testing.T) {
+func TestDuplicateSpeakersAreDetected(t *testing.T) {
 	t.Parallel()
 	l := netlab.ForTest(t, netlab.Options{Nodes: 2})
 	const interval = 200 * time.Millisecond

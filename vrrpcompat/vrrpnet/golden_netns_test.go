@@ -30,7 +30,7 @@ func withoutKernel(s seen) []byte {
 
 // What we send is, from the same machine with the same configuration, byte for byte
 // what keepalived sends, and nothing in it is wrong to tcpdump.
-func TestGolden(t *testing.T) {
+func TestPacketsEqualKeepalivedsByteForByte(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	t.Parallel()
 	l := netlab.ForTest(t, netlab.Options{Nodes: 2})

@@ -13,7 +13,7 @@ import (
 
 // Differences between our configuration and that of a keepalived that is master:
 // what fits takes part in the election, what does not is named with its sender.
-func TestMismatch(t *testing.T) {
+func TestMismatchWithKeepalivedIsReported(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	t.Parallel()
 	l := netlab.ForTest(t, netlab.Options{Nodes: 2})
@@ -122,7 +122,7 @@ func TestMismatch(t *testing.T) {
 
 // Unicast: to peers only, with the TTL that was asked for, from an address that
 // they can answer; and what is not from a peer has no say.
-func TestUnicast(t *testing.T) {
+func TestUnicastReachesAndAcceptsOnlyPeers(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	t.Parallel()
 	l := netlab.ForTest(t, netlab.Options{Nodes: 3})

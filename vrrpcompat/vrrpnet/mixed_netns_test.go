@@ -28,7 +28,7 @@ func (w *wire) masters(vrid uint8, interval time.Duration) []netip.Addr {
 
 // Three implementations are one virtual router. However they are cut off from one
 // another, each side has one master, its best; together again the best of all is.
-func TestThreeMixed(t *testing.T) {
+func TestThreeImplementationsElectOneMaster(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	t.Parallel()
 	needKeepalived(t)

@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// TestSourceOfOthersVirtual: the virtual address of another router of this machine
+// TestOtherRoutersVirtualAddressIsNoSource: the virtual address of another router of this machine
 // is no source, also where nothing else is there.
-func TestSourceOfOthersVirtual(t *testing.T) {
+func TestOtherRoutersVirtualAddressIsNoSource(t *testing.T) {
 	other, own := netip.MustParseAddr("10.0.0.100"), netip.MustParseAddr("10.0.0.11")
 	o := Options{IsVirtual: func(a netip.Addr) bool { return a == other }}
 	have := []address{{addr: other, index: 2}, {addr: own, index: 2, secondary: true}}

@@ -170,7 +170,7 @@ func readSetting(t *testing.T, h *netlab.Host, name string) string {
 
 // A virtual MAC on our side, and on the other where keepalived has one as well: then
 // both have the same MAC address.
-func TestVMAC(t *testing.T) {
+func TestVirtualMACWorksWithKeepalived(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	t.Parallel()
 	for _, ipv6 := range []bool{false, true} {
@@ -334,7 +334,7 @@ func TestVMACOnMacvlan(t *testing.T) {
 
 // What was not made here is left alone: an interface that has the name, keepalived's
 // of the same virtual router, and one that another process uses now.
-func TestVMACOfOthers(t *testing.T) {
+func TestForeignVMACInterfacesAreLeftAlone(t *testing.T) {
 	t.Parallel()
 	l := netlab.ForTest(t, netlab.Options{Nodes: 1})
 	h := l.Node(0)

@@ -16,7 +16,7 @@ import (
 
 func ip(s string) netip.Addr { return netip.MustParseAddr(s) }
 
-func TestOptions(t *testing.T) {
+func TestOptionsAreValidatedAndGetDefaults(t *testing.T) {
 	good := Options{Interface: "eth0", VRID: 51}
 	for _, x := range []struct {
 		name   string
@@ -86,7 +86,7 @@ func TestVMACNames(t *testing.T) {
 	}
 }
 
-func TestTransmitsVMAC(t *testing.T) {
+func TestWhichOptionsSendFromTheVirtualMAC(t *testing.T) {
 	peers := []netip.Addr{ip("10.0.0.1")}
 	for _, x := range []struct {
 		o    Options
@@ -103,7 +103,7 @@ func TestTransmitsVMAC(t *testing.T) {
 	}
 }
 
-func TestSource(t *testing.T) {
+func TestSourceAddressIsChosen(t *testing.T) {
 	const dev, other = 2, 3
 	v4 := Options{Interface: "eth0"}
 	v6 := Options{Interface: "eth0", IPv6: true}
@@ -170,8 +170,8 @@ func TestSource(t *testing.T) {
 	}
 }
 
-// TestVRF: of two interfaces with one address that in the VRF is meant.
-func TestVRF(t *testing.T) {
+// TestVRFSelectsTheInterfaceOfASource: of two interfaces with one address that in the VRF is meant.
+func TestVRFSelectsTheInterfaceOfASource(t *testing.T) {
 	link := func(name string, index, master int) netlink.Link {
 		return &netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: name, Index: index, MasterIndex: master}}
 	}
@@ -186,7 +186,7 @@ func TestVRF(t *testing.T) {
 	}
 }
 
-func TestSamePlace(t *testing.T) {
+func TestRecreatedInterfaceIsDetected(t *testing.T) {
 	at := func(index int, name, source string) binding {
 		return binding{base: &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: index, Name: name}}, source: ip(source)}
 	}
@@ -284,7 +284,7 @@ func TestFilterVRID(t *testing.T) {
 	}
 }
 
-func TestNotes(t *testing.T) {
+func TestPeerProblemsAreBoundedAndExpire(t *testing.T) {
 	var all notes
 	n := Note{Reason: "version", Sender: ip("10.0.0.1"), Detail: "version 2", Dropped: true}
 	for i, want := range []bool{true, false, false} {
@@ -311,7 +311,7 @@ func TestNotes(t *testing.T) {
 	}
 }
 
-func TestDetail(t *testing.T) {
+func TestDropDetailsShowNoPassword(t *testing.T) {
 	adv := vrrpcompat.Advertisement{Version: 2, VRID: 51, Priority: 100, Interval: 3 * time.Second, AuthType: vrrpcompat.AuthPass, Auth: vrrpcompat.Password("hunter2")}
 	for i := range 10 {
 		adv.Addresses = append(adv.Addresses, netip.AddrFrom4([4]byte{10, 0, 0, byte(i)}))
@@ -346,7 +346,7 @@ func TestDetail(t *testing.T) {
 	}
 }
 
-func TestCoalesce(t *testing.T) {
+func TestQueuedActionsAreCoalesced(t *testing.T) {
 	type actions = []vrrpcompat.Action
 	send := func(p uint8) vrrpcompat.Action { return vrrpcompat.SendAdvertisement{Priority: p} }
 	for _, x := range []struct {
@@ -447,7 +447,7 @@ func TestRouterWithoutSocket(t *testing.T) {
 
 // Our own advertisement that comes back is told from another router's with our
 // address.
-func TestOwnOrSameAddress(t *testing.T) {
+func TestOwnEchoIsDistinguishedFromADuplicateAddress(t *testing.T) {
 	r := &Router{}
 	d := vrrpcompat.Datagram{Payload: []byte{0x31, 51, 100}}
 	for _, x := range []struct {

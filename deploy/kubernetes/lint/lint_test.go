@@ -15,8 +15,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/serializer/json"
 )
 
-// TestManifests decodes each as the API server does with strict field validation.
-func TestManifests(t *testing.T) {
+// TestManifestsPassStrictValidation decodes each as the API server does with strict field validation.
+func TestManifestsPassStrictValidation(t *testing.T) {
 	scheme := runtime.NewScheme()
 	paths, err := filepath.Glob("../*.yaml")
 	if err = errors.Join(err, core.AddToScheme(scheme), apps.AddToScheme(scheme)); err != nil || len(paths) == 0 {

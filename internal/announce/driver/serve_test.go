@@ -35,7 +35,7 @@ func (recorder) Do(ctx context.Context, r message.Request) (message.Answer, erro
 
 func (r recorder) Lapsed(group string) { r.lapsed <- group }
 
-func TestServe(t *testing.T) {
+func TestServePassesRequestsAndTheLease(t *testing.T) {
 	in, requests := io.Pipe()
 	answers, out := io.Pipe()
 	d := recorder{make(chan string, 4)}
@@ -107,7 +107,7 @@ func TestServe(t *testing.T) {
 	}
 }
 
-func TestServeRefuses(t *testing.T) {
+func TestServeRefusesMalformedRequests(t *testing.T) {
 	if err := Serve(t.Context(), strings.NewReader("ensure\n"), io.Discard, recorder{}); err == nil {
 		t.Error("a line that is no request was taken")
 	}

@@ -90,8 +90,8 @@ func ended(t *testing.T, c net.Conn) {
 	}
 }
 
-// TestLevel: the port is open while one of its instances is owned.
-func TestLevel(t *testing.T) {
+// TestPortIsOpenOnlyWhileAnInstanceIsOwned: the port is open while one of its instances is owned.
+func TestPortIsOpenOnlyWhileAnInstanceIsOwned(t *testing.T) {
 	b := newBench(t, false)
 	b.refuses(t)
 	b.ask(t, message.Preflight, "A", false)
@@ -122,8 +122,8 @@ func TestLevel(t *testing.T) {
 	}
 }
 
-// TestFaults: what keeps the port closed is told in words, before and when it matters.
-func TestFaults(t *testing.T) {
+// TestReasonForAClosedPortIsReported: what keeps the port closed is told in words, before and when it matters.
+func TestReasonForAClosedPortIsReported(t *testing.T) {
 	b := newBench(t, false)
 	other, err := net.Listen("tcp", b.Listen.String())
 	if err != nil {
@@ -145,8 +145,8 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// TestHTTP: any request is answered, and who holds many connections open keeps nobody from that.
-func TestHTTP(t *testing.T) {
+// TestHTTPProbeAnswersDespiteIdleConnections: any request is answered, and who holds many connections open keeps nobody from that.
+func TestHTTPProbeAnswersDespiteIdleConnections(t *testing.T) {
 	b := newBench(t, true)
 	b.ask(t, message.Ensure, "A", true)
 	first, err := b.dial(t)

@@ -7,7 +7,7 @@ import (
 	"github.com/raftvip/raftvip/internal/node/keepalived"
 )
 
-func TestChoose(t *testing.T) {
+func TestOnlyASingleSystemdKeepalivedIsChosen(t *testing.T) {
 	type running = []keepalived.Process
 	usual := keepalived.Process{Unit: "k.service", File: "/k.conf", VRRP: true}
 	if p, err := choose(running{{LVS: true}, usual}, "lb1"); err != nil || p.Unit != usual.Unit {

@@ -12,7 +12,7 @@ import (
 )
 
 // A reload that includes a pipe must come to an end.
-func TestPipeWithoutWriter(t *testing.T) {
+func TestIncludedPipeDoesNotBlock(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(name, 0o600); err != nil {
 		t.Fatal(err)

@@ -39,7 +39,7 @@ func problems(list []syntax.Problem) string {
 	return b.String()
 }
 
-func TestParse(t *testing.T) {
+func TestParseBuildsTheTreeAndReportsProblems(t *testing.T) {
 	long := strings.Repeat("x", 1100)
 	tests := []struct {
 		name, in, want string
@@ -115,7 +115,7 @@ func TestParse(t *testing.T) {
 	}
 }
 
-func TestInclude(t *testing.T) {
+func TestIncludeDirectives(t *testing.T) {
 	file := func(s string) *fstest.MapFile { return &fstest.MapFile{Data: []byte(s), Mode: 0o644} }
 	fsys := fstest.MapFS{
 		"etc/kv/a.conf":      file("a 1\ninclude sub/b.conf\na 2\n"),
@@ -242,7 +242,7 @@ func TestSplitCommand(t *testing.T) {
 }
 
 // The two steps of a script line: words, then the command's arguments.
-func TestSplitCommandTwice(t *testing.T) {
+func TestScriptLineIsSplitIntoWordsAndArguments(t *testing.T) {
 	tree, _ := syntax.ParseBytes("x", []byte(`script "/bin/sh -c \"a 'b'\" # c" root`), syntax.Options{})
 	words, err := syntax.SplitCommand(tree.Nodes[0].Raw)
 	if err != nil || len(words) != 3 {

@@ -40,7 +40,7 @@ func build(t *testing.T) program {
 	return program(binary)
 }
 
-func TestCommandLine(t *testing.T) {
+func TestReleasedCommandLineStillWorks(t *testing.T) {
 	raftvip := build(t)
 	t.Run("commands and flags", raftvip.testCommands)
 	t.Run("exit codes", raftvip.testExitCodes)

@@ -200,7 +200,7 @@ func withInternalTypes(packages map[string]*types.Package) (names []string) {
 	return names
 }
 
-func TestGoAPI(t *testing.T) {
+func TestReleasedGoAPIIsKept(t *testing.T) {
 	// The test cache cannot see what the compiler reads, so read the sources here as well.
 	productFiles(t)
 	current := load(t, root)

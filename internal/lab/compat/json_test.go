@@ -60,9 +60,9 @@ func (d *openAPI) fields(path string, s schema) []string {
 	return out
 }
 
-// TestAPI checks the routes and their JSON fields in docs/openapi.json. The openapi package tests
+// TestReleasedRoutesAndFieldsAreKept checks the routes and their JSON fields in docs/openapi.json. The openapi package tests
 // that this document matches the code.
-func TestAPI(t *testing.T) {
+func TestReleasedRoutesAndFieldsAreKept(t *testing.T) {
 	var doc openAPI
 	if err := json.Unmarshal(read(t, root+"/docs/openapi.json"), &doc); err != nil {
 		t.Fatal(err)
@@ -135,11 +135,11 @@ func jsonObjects(file *ast.File) (objects [][]string) {
 	return objects
 }
 
-// TestJSONOutput covers the JSON that the API document does not describe: the --json output that
+// TestReleasedJSONOutputIsKept covers the JSON that the API document does not describe: the --json output that
 // commands build themselves, the dump files, the record of migrate and the driver protocols. An entry
 // is the field names of one object, and some struct must still have them all. Field types are not
 // compared.
-func TestJSONOutput(t *testing.T) {
+func TestReleasedJSONOutputIsKept(t *testing.T) {
 	var objects [][]string
 	var printed []string
 	for path, file := range productFiles(t) {

@@ -82,9 +82,9 @@ func classifier(t *testing.T) func(block, keyword string) string {
 	}
 }
 
-// TestKeywords requires that no released keyword becomes unknown, and no supported one ignored.
+// TestReleasedKeywordsAreKept requires that no released keyword becomes unknown, and no supported one ignored.
 // An entry is "BLOCK KEYWORD CLASS".
-func TestKeywords(t *testing.T) {
+func TestReleasedKeywordsAreKept(t *testing.T) {
 	classify := classifier(t)
 	for block := range blocks {
 		if class := classify(block, "no_such_keyword"); class != unknown {

@@ -40,8 +40,8 @@ func busyNode(t *testing.T) metrics.Source {
 	}
 }
 
-// TestMetrics checks the name, type and labels of each metric in a real scrape.
-func TestMetrics(t *testing.T) {
+// TestReleasedMetricsAreKept checks the name, type and labels of each metric in a real scrape.
+func TestReleasedMetricsAreKept(t *testing.T) {
 	scrape := httptest.NewRecorder()
 	metrics.Handler(busyNode(t)).ServeHTTP(scrape, httptest.NewRequest(http.MethodGet, "/metrics", nil))
 	label := regexp.MustCompile(`[{,](\w+)="`)

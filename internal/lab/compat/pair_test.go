@@ -97,9 +97,9 @@ func (n pairNode) await(t *testing.T, what string, ok func(pair.Status) bool) {
 	}
 }
 
-// TestPairDataDirectories opens both nodes of a pair in which lb1 failed and lb2 then stopped. lb2
+// TestOldPairDataDirectoriesOpen opens both nodes of a pair in which lb1 failed and lb2 then stopped. lb2
 // must still hold the third vote, and lb1 must rejoin the same pair.
-func TestPairDataDirectories(t *testing.T) {
+func TestOldPairDataDirectoriesOpen(t *testing.T) {
 	// Under a register, lb1 failed before it could learn that it had lost the vote.
 	for version, other := range map[string]pair.Stance{"6c70adf5-lan": pair.Out, "6c70adf5-register": pair.Shared} {
 		t.Run(version, func(t *testing.T) {

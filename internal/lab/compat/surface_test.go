@@ -58,9 +58,9 @@ func requireReleased(t *testing.T, name string, current []string) {
 	}
 }
 
-// TestMessageIDs requires every released ID to have a message. The logid package tests that its
+// TestReleasedMessageIDsAreKept requires every released ID to have a message. The logid package tests that its
 // catalog matches the log calls in the source.
-func TestMessageIDs(t *testing.T) {
+func TestReleasedMessageIDsAreKept(t *testing.T) {
 	var ids []string
 	for _, line := range lines(read(t, root+"/internal/monitor/logid/messages.txt")) {
 		if id, text, _ := strings.Cut(line, " "); text != "" {

@@ -210,9 +210,9 @@ func requireCommit(t *testing.T, nodes ...*cluster.Node) {
 	}
 }
 
-// TestDataDirectories opens the data directories of each old version, finds all that the old
+// TestOldDataDirectoriesOpen opens the data directories of each old version, finds all that the old
 // version reported, and runs the cluster from them.
-func TestDataDirectories(t *testing.T) {
+func TestOldDataDirectoriesOpen(t *testing.T) {
 	for _, version := range []string{"c9b7863", "262af67", "5ed6bda", "6c70adf5-voters"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
@@ -234,9 +234,9 @@ func TestDataDirectories(t *testing.T) {
 	}
 }
 
-// TestBackups reads the backups of each old version and recovers a cluster from each. Versions
+// TestOldBackupsRecover reads the backups of each old version and recovers a cluster from each. Versions
 // c9b7863 and 262af67 had no backups.
-func TestBackups(t *testing.T) {
+func TestOldBackupsRecover(t *testing.T) {
 	for _, name := range []string{
 		"5ed6bda/backup", "6c70adf5-voters/lb1.backup", "6c70adf5-voters/lb2.backup", "6c70adf5-voters/lb3.backup",
 		"6c70adf5-lan/lb1.backup", "6c70adf5-lan/lb2.backup", "6c70adf5-register/lb1.backup", "6c70adf5-register/lb2.backup",

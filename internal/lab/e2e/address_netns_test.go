@@ -13,9 +13,9 @@ import (
 
 var vip6 = netip.MustParseAddr("fd00:99::100")
 
-// TestAddressDeleted: what somebody deletes is back at once and announced anew,
+// TestDeletedAddressIsRestoredAndAnnounced: what somebody deletes is back at once and announced anew,
 // and what somebody else has put up stays.
-func TestAddressDeleted(t *testing.T) {
+func TestDeletedAddressIsRestoredAndAnnounced(t *testing.T) {
 	c := newFormed(t, setup{nodes: 3})
 	o := owner(t, c, nil)
 	foreign := []string{"10.99.0.150/24", "192.0.2.1/32", "fd00:99::150/64"}
@@ -109,9 +109,9 @@ func checkBursts(t *testing.T, c *Cluster, capture *netlab.Capture, o *Node) {
 	}
 }
 
-// TestBursts: five announcements now and five after five seconds, of each family,
+// TestAnnouncementsComeInTwoBursts: five announcements now and five after five seconds, of each family,
 // and neighbours get an answer when they ask.
-func TestBursts(t *testing.T) {
+func TestAnnouncementsComeInTwoBursts(t *testing.T) {
 	c := newCluster(t, setup{nodes: 2, vips: []netip.Addr{vip4, vip6}})
 	for _, n := range c.Nodes {
 		// A peer that misses a heartbeat starts a new burst. The timeout outlasts a busy machine's delays.

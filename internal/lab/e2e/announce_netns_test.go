@@ -14,9 +14,9 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestAnnounceExec: the examples of docs/announce.md have a file, which stands for a cloud, name
+// TestExecAnnouncerFollowsTheOwner: the examples of docs/announce.md have a file, which stands for a cloud, name
 // the owner, whatever becomes of the owner before.
-func TestAnnounceExec(t *testing.T) {
+func TestExecAnnouncerFollowsTheOwner(t *testing.T) {
 	t.Parallel()
 	for _, script := range []string{"one-shot.sh", "long-lived.py"} {
 		t.Run(script, func(t *testing.T) {
@@ -106,9 +106,9 @@ func announced(t *testing.T, n *Node) {
 	})
 }
 
-// TestAnnounceFailure: the addresses go where they can be announced, and a node that could not take
+// TestAddressesMoveToANodeThatCanAnnounce: the addresses go where they can be announced, and a node that could not take
 // them is known before.
-func TestAnnounceFailure(t *testing.T) {
+func TestAddressesMoveToANodeThatCanAnnounce(t *testing.T) {
 	c := newCluster(t, setup{nodes: 3})
 	for _, n := range c.Nodes {
 		driver := get[string](t)(n.WriteFile("driver.sh", fmt.Sprintf(`#!/bin/sh
@@ -164,8 +164,8 @@ test -e %[1]s/$RAFTVIP_DO && echo '{"ok": false, "error": {"class": "auth", "tex
 	})
 }
 
-// TestAnnounceHybrid: with vrrp hybrid the network follows the VRRP master too, whoever has the lease.
-func TestAnnounceHybrid(t *testing.T) {
+// TestAnnouncerFollowsTheVRRPMaster: with vrrp hybrid the network follows the VRRP master too, whoever has the lease.
+func TestAnnouncerFollowsTheVRRPMaster(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	c := newCluster(t, setup{nodes: 1, rivals: 1})
 	k, n := rivals(t, c)[0], c.Nodes[0]

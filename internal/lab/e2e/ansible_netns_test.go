@@ -50,9 +50,9 @@ func (c *controlNode) changesNothing(args string) {
 	}
 }
 
-// TestAnsible: the shipped inventory gives three nodes and a witness, and a second play changes
+// TestAnsibleRoleBuildsAClusterIdempotently: the shipped inventory gives three nodes and a witness, and a second play changes
 // nothing.
-func TestAnsible(t *testing.T) {
+func TestAnsibleRoleBuildsAClusterIdempotently(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
 	c := newControlNode(t, 4)
 	for _, command := range c.guide("docs/ansible.md").take() {

@@ -10,8 +10,8 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestAnsibleChanges has the role refuse a bad file, reload, upgrade and restart a running cluster.
-func TestAnsibleChanges(t *testing.T) {
+// TestAnsibleChangesARunningClusterSafely has the role refuse a bad file, reload, upgrade and restart a running cluster.
+func TestAnsibleChangesARunningClusterSafely(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
 	c := newControlNode(t, 4)
 	// The member with the lowest address founds the cluster: here the witness, whose file has no address.

@@ -19,9 +19,9 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestSocketRoles: the socket's group may look and move, others may look if the file says so, and
+// TestSocketRolesLimitWhatUsersMayDo: the socket's group may look and move, others may look if the file says so, and
 // neither gets anything that leads to root.
-func TestSocketRoles(t *testing.T) {
+func TestSocketRolesLimitWhatUsersMayDo(t *testing.T) {
 	const group = 4711
 	c := newObserved(t, setup{}, fmt.Sprintf("socket_group %d\n@lb2 socket_read_all", group))
 	lb1, lb2 := c.Nodes[0], c.Nodes[1]
@@ -114,8 +114,8 @@ func withNull(v any) any {
 	return v
 }
 
-// TestAPI: a running cluster answers as the OpenAPI file says, and the listener changes nothing.
-func TestAPI(t *testing.T) {
+// TestAPIMatchesTheOpenAPIDocument: a running cluster answers as the OpenAPI file says, and the listener changes nothing.
+func TestAPIMatchesTheOpenAPIDocument(t *testing.T) {
 	c := newObserved(t, setup{}, "")
 	lb1, lb2, lb3, client := c.Nodes[0], c.Nodes[1], c.Nodes[2], c.Lab.Client(0)
 	for path, in := range map[string]any{

@@ -16,8 +16,8 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestNoQuorum: one of three is left.
-func TestNoQuorum(t *testing.T) {
+// TestCommandsExplainALostQuorum: one of three is left.
+func TestCommandsExplainALostQuorum(t *testing.T) {
 	c := newFormed(t, setup{nodes: 3})
 	o := owner(t, c, nil)
 	// On a busy machine the leader may have changed before.
@@ -94,8 +94,8 @@ func TestNoQuorum(t *testing.T) {
 	}
 }
 
-// TestTokens: a wrong one, an old one, a used one, one of another cluster.
-func TestTokens(t *testing.T) {
+// TestBadTokensAreRefused: a wrong one, an old one, a used one, one of another cluster.
+func TestBadTokensAreRefused(t *testing.T) {
 	c := newFormed(t, setup{nodes: 1})
 	member := owner(t, c, nil)
 	newcomer := func(name string) *Node { return c.NewNode(c.Lab.Client(0), name) }
@@ -160,8 +160,8 @@ func wrongSecret(token string) string {
 	return string(b)
 }
 
-// TestBadStart: a daemon that can never be its node says why and ends.
-func TestBadStart(t *testing.T) {
+// TestHopelessStartExitsWithAReason: a daemon that can never be its node says why and ends.
+func TestHopelessStartExitsWithAReason(t *testing.T) {
 	c := newFormed(t, setup{nodes: 1})
 	running := owner(t, c, nil)
 	h := c.Lab.Client(0)
@@ -218,8 +218,8 @@ func TestBadStart(t *testing.T) {
 	owner(t, c, running)
 }
 
-// TestNoRoot: as a user that may do nothing.
-func TestNoRoot(t *testing.T) {
+// TestUnprivilegedUserGetsClearErrors: as a user that may do nothing.
+func TestUnprivilegedUserGetsClearErrors(t *testing.T) {
 	c := newFormed(t, setup{nodes: 1})
 	running := owner(t, c, nil)
 	n := c.NewNode(c.Lab.Client(0), "nobody")
@@ -254,8 +254,8 @@ func TestNoRoot(t *testing.T) {
 	owner(t, c, running)
 }
 
-// TestBadAddress: virtual addresses that cannot be added.
-func TestBadAddress(t *testing.T) {
+// TestInvalidVirtualAddressesAreRefused: virtual addresses that cannot be added.
+func TestInvalidVirtualAddressesAreRefused(t *testing.T) {
 	c := newFormed(t, setup{nodes: 1})
 	n := owner(t, c, nil)
 	add := func(code int, address string, says ...string) {

@@ -11,9 +11,9 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 )
 
-// TestBadNetwork: either UDP or TCP keeps the lease, also under heavy loss. The pair has no
+// TestLeaseSurvivesLossOnUDPOrTCP: either UDP or TCP keeps the lease, also under heavy loss. The pair has no
 // tie-breaker, so the owner depends on its peer's replies.
-func TestBadNetwork(t *testing.T) {
+func TestLeaseSurvivesLossOnUDPOrTCP(t *testing.T) {
 	p := newPair(t, pairSetup{})
 	p.addToRaft(p.a, "tiebreak off\n dscp 46")
 	p.addToRaft(p.b, "tiebreak off")
@@ -42,8 +42,8 @@ func TestBadNetwork(t *testing.T) {
 	})
 }
 
-// TestFaultWithoutTCP: an owner that cannot hand over must not hold its voters by datagrams.
-func TestFaultWithoutTCP(t *testing.T) {
+// TestFaultyOwnerWithoutTCPLosesItsLease: an owner that cannot hand over must not hold its voters by datagrams.
+func TestFaultyOwnerWithoutTCPLosesItsLease(t *testing.T) {
 	p := newPair(t, pairSetup{spare: 1})
 	p.Nodes = append(p.Nodes, p.spare...)
 	fault := filepath.Join(t.TempDir(), "fault")

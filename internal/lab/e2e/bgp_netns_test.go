@@ -16,9 +16,9 @@ import (
 // elsewhere is the address of tests in which a router stands before the nodes.
 var elsewhere = netip.MustParseAddr("192.0.2.50")
 
-// TestAnnounceBGP: a client behind a router reaches the owner, whoever that is; its routes come from
+// TestBGPRoutesClientsToTheOwner: a client behind a router reaches the owner, whoever that is; its routes come from
 // raftvip-bgp, or from a FRR that each node runs by itself.
-func TestAnnounceBGP(t *testing.T) {
+func TestBGPRoutesClientsToTheOwner(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	t.Parallel()
 	t.Run("raftvip-bgp", func(t *testing.T) {

@@ -25,10 +25,10 @@ func claim(t *testing.T, h *netlab.Host, a netip.Addr) {
 	}))
 }
 
-// TestForeignClaims: another machine, and then a member, says that it has the
+// TestAddressConflictsAreReportedOnEveryNode: another machine, and then a member, says that it has the
 // addresses. That is told on every node with its hardware address, counted, and
 // answered at a bounded rate.
-func TestForeignClaims(t *testing.T) {
+func TestAddressConflictsAreReportedOnEveryNode(t *testing.T) {
 	c := newCluster(t, setup{nodes: 3, vips: []netip.Addr{vip4, vip6}})
 	must(t, c.Found(bounded(t, 60*time.Second), "--vip", vip4.String()+"/24@eth0", "--vip", vip6.String()+"/64@eth0"))
 	o := owner(t, c, nil)
@@ -84,9 +84,9 @@ func TestForeignClaims(t *testing.T) {
 	}
 }
 
-// TestNodeAddressClaimed: a machine that is no copy says that it has a node's own
+// TestDuplicateNodeIPIsReportedButFencesNobody: a machine that is no copy says that it has a node's own
 // address. Every node tells of it, and nobody is barred: whoever is on the link can say so.
-func TestNodeAddressClaimed(t *testing.T) {
+func TestDuplicateNodeIPIsReportedButFencesNobody(t *testing.T) {
 	c := newFormed(t, setup{nodes: 3})
 	o := owner(t, c, nil)
 	victim, stranger := c.Others(o)[0], c.Lab.Client(0)

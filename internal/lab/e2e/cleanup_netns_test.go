@@ -8,9 +8,9 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestCleanup: a dead daemon's addresses and guards go, with or without its data
+// TestCleanupRemovesOnlyADeadDaemonsAddresses: a dead daemon's addresses and guards go, with or without its data
 // directory, an operator's address stays, and a running daemon is left alone.
-func TestCleanup(t *testing.T) {
+func TestCleanupRemovesOnlyADeadDaemonsAddresses(t *testing.T) {
 	t.Parallel()
 	for name, lose := range map[string]bool{"WithDataDir": false, "DataDirDeleted": true} {
 		t.Run(name, func(t *testing.T) {

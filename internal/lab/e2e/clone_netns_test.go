@@ -70,9 +70,9 @@ func sees(n *Node, kind identity.FindingKind) func() error {
 	}
 }
 
-// TestCopyIsRefusedElsewhere: a copied data directory does not start on another
+// TestCopiedDataDirectoryIsRefusedOnAnotherMachine: a copied data directory does not start on another
 // machine before an operator says so, and then the original is the one that is out.
-func TestCopyIsRefusedElsewhere(t *testing.T) {
+func TestCopiedDataDirectoryIsRefusedOnAnotherMachine(t *testing.T) {
 	c, spare := cloned(t)
 	old := owner(t, c, nil)
 	clone := copyOf(t, c, old, spare, true)
@@ -99,9 +99,9 @@ func TestCopyIsRefusedElsewhere(t *testing.T) {
 	owner(t, c, nil)
 }
 
-// TestTwoHoldersAreSilenced: nothing keeps the copy from starting. It is found, both
+// TestNodeAndItsCloneAreBothFencedOut: nothing keeps the copy from starting. It is found, both
 // are silenced, and the rest goes on.
-func TestTwoHoldersAreSilenced(t *testing.T) {
+func TestNodeAndItsCloneAreBothFencedOut(t *testing.T) {
 	t.Parallel()
 	for _, which := range []string{"owner", "voter"} {
 		t.Run(which, func(t *testing.T) {
@@ -141,9 +141,9 @@ func TestTwoHoldersAreSilenced(t *testing.T) {
 	}
 }
 
-// TestCopyBehindAPartition: the copy of a voter is started on the owner's side of a cut,
+// TestCloneBehindAPartitionRefusesToStart: the copy of a voter is started on the owner's side of a cut,
 // where nobody hears the original. It was bound to its machine.
-func TestCopyBehindAPartition(t *testing.T) {
+func TestCloneBehindAPartitionRefusesToStart(t *testing.T) {
 	c, spare := cloned(t)
 	old := owner(t, c, nil)
 	others := c.Others(old)
@@ -157,8 +157,8 @@ func TestCopyBehindAPartition(t *testing.T) {
 	must(t, c.WaitFormed(bounded(t, 30*time.Second)))
 }
 
-// TestRolledBackNode: a node is put back to an older state of its disk.
-func TestRolledBackNode(t *testing.T) {
+// TestRolledBackNodeIsDetected: a node is put back to an older state of its disk.
+func TestRolledBackNodeIsDetected(t *testing.T) {
 	c := newFormed(t, setup{nodes: 3})
 	old := owner(t, c, nil)
 	back := c.Others(old)[0]
@@ -197,11 +197,11 @@ func TestRolledBackNode(t *testing.T) {
 	ends(t, back, "older than what its node has acknowledged", "--replace")
 }
 
-// TestCopyWithTheSameAddress: a machine is cloned on its own network, and the two have
+// TestCloneWithTheSameIPAddressIsDetected: a machine is cloned on its own network, and the two have
 // one address of their own, so that peers may hear only one of them. No question for the
 // virtual address is answered by two, and who hears the other says so: the original at
 // once, all when neighbours have heard of both.
-func TestCopyWithTheSameAddress(t *testing.T) {
+func TestCloneWithTheSameIPAddressIsDetected(t *testing.T) {
 	t.Parallel()
 	for _, which := range []string{"owner", "voter"} {
 		t.Run(which, func(t *testing.T) {

@@ -16,10 +16,10 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestAnnounceCloud: a client reaches the owner in a network that ignores what machines say of
+// TestCloudDeliversAddressesToTheOwner: a client reaches the owner in a network that ignores what machines say of
 // themselves and delivers an address as its interface was told, here a fake one of AWS. Whoever
 // has lost the address does not get it back from there.
-func TestAnnounceCloud(t *testing.T) {
+func TestCloudDeliversAddressesToTheOwner(t *testing.T) {
 	c, fake := newCloud(t, nil)
 	client := c.Lab.Client(0)
 	requests := get[*netlab.Client](t)(client.StartClient(netlab.ClientOptions{VIP: vip4}))
@@ -66,9 +66,9 @@ func TestAnnounceCloud(t *testing.T) {
 	}
 }
 
-// TestAnnounceTour: announce test takes the address to each node and back, and names a permission
+// TestAnnounceTestVisitsEachNode: announce test takes the address to each node and back, and names a permission
 // that was withdrawn after the preflight. doctor names a route of a guest agent.
-func TestAnnounceTour(t *testing.T) {
+func TestAnnounceTestVisitsEachNode(t *testing.T) {
 	read, faults, err := os.Pipe()
 	must(t, err)
 	defer read.Close()

@@ -14,7 +14,7 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// EnvCloudFaults is how many random faults TestCloudFaults makes.
+// EnvCloudFaults is how many random faults TestCloudDeliversToTheNewestOwnerDespiteFaults makes.
 const EnvCloudFaults = "RAFTVIP_CLOUD_FAULTS"
 
 // cloudVerify is the verify_interval of newCloud.
@@ -52,9 +52,9 @@ func watchThieves(owner, holder func() string, stop <-chan struct{}) (worst thie
 	}
 }
 
-// TestCloudFaults: whatever a cloud does wrong while owners come and go, it delivers to the newest
+// TestCloudDeliversToTheNewestOwnerDespiteFaults: whatever a cloud does wrong while owners come and go, it delivers to the newest
 // one in the end, and nobody who has lost the address takes it back from there.
-func TestCloudFaults(t *testing.T) {
+func TestCloudDeliversToTheNewestOwnerDespiteFaults(t *testing.T) {
 	count, seed := 4, rand.Uint64()
 	for env, set := range map[string]func(uint64){EnvCloudFaults: func(n uint64) { count = int(n) }, "RAFTVIP_SEED": func(n uint64) { seed = n }} {
 		if text := os.Getenv(env); text != "" {

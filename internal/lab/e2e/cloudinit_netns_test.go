@@ -33,9 +33,9 @@ func (f *fleet) firstBoot(m *netlab.Machine, example string, words ...string) er
 	return err
 }
 
-// TestCloudInit: three machines found a cluster from the same user data, and a fourth joins
+// TestCloudInitBootstrapsACluster: three machines found a cluster from the same user data, and a fourth joins
 // with a token. A package with another checksum is not installed.
-func TestCloudInit(t *testing.T) {
+func TestCloudInitBootstrapsACluster(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
 	f := newFleet(t, 4)
 	get[string](t)(shell(f.ctx, repository, "make bin/cloud-init.deb"))

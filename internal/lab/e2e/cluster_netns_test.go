@@ -12,14 +12,14 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestThreeNodes is the main job: init, join, join, and every node tells the same.
+// TestThreeNodesFormAClusterWithOneOwner is the main job: init, join, join, and every node tells the same.
 // besides returns the warnings that are not among others: what the guard warns of may be
 // the test machine's own, such as its clock source.
 func besides(warnings, others []string) []string {
 	return slices.DeleteFunc(slices.Clone(warnings), func(w string) bool { return slices.Contains(others, w) })
 }
 
-func TestThreeNodes(t *testing.T) {
+func TestThreeNodesFormAClusterWithOneOwner(t *testing.T) {
 	c := newFormed(t, setup{nodes: 3})
 	o := owner(t, c, nil)
 	m := lastMove(t, c, o)
@@ -105,8 +105,8 @@ func sameEverywhere(t *testing.T, c *Cluster) {
 	})
 }
 
-// TestOnePlainMachine: two commands, and two seconds later the address is owned.
-func TestOnePlainMachine(t *testing.T) {
+// TestSingleNodeOwnsAfterInit: two commands, and two seconds later the address is owned.
+func TestSingleNodeOwnsAfterInit(t *testing.T) {
 	c := newCluster(t, setup{nodes: 1})
 	n := c.Nodes[0]
 	r, err := n.Must(t.Context(), "init", "--vip", vip4.String()+"/24@eth0", "--name", n.Name)

@@ -55,8 +55,8 @@ func TestStatusWatch(t *testing.T) {
 	shows(`^before\s+restored\s*$`)
 }
 
-// TestProgressAndHistory: commands that wait say for what, and history finds what they did.
-func TestProgressAndHistory(t *testing.T) {
+// TestCommandsShowProgressAndAppearInHistory: commands that wait say for what, and history finds what they did.
+func TestCommandsShowProgressAndAppearInHistory(t *testing.T) {
 	c := newObserved(t, setup{}, "")
 	lb1, lb2, lb3 := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	tells := func(n *Node, command string, steps ...string) {
@@ -86,8 +86,8 @@ func TestProgressAndHistory(t *testing.T) {
 	tells(owner(t, c, lb1), "leave", "handing over", "asking the leader to remove lb1")
 }
 
-// TestDebugBundle: that of an owner has what the kernel enforces, and no secret.
-func TestDebugBundle(t *testing.T) {
+// TestDebugBundleHasGuardStateAndNoSecret: that of an owner has what the kernel enforces, and no secret.
+func TestDebugBundleHasGuardStateAndNoSecret(t *testing.T) {
 	n := newObserved(t, setup{}, "guard bpf").Nodes[0]
 	ticket := get[Ticket](t)(TicketFrom(run(t, n, "token", "create")))
 	bundle := filepath.Join(n.Dir, "bundle.tar.gz")

@@ -99,7 +99,7 @@ func TestConnectionsDrain(t *testing.T) {
 }
 
 // A pair with two groups and virtual MAC addresses drains on a weighted check, on preemption and when it stops.
-func TestConnectionsDrainUnasked(t *testing.T) {
+func TestConnectionsDrainOnAutomaticMoves(t *testing.T) {
 	c := newServed(t, 2, "ownership separate", drains+"\n use_vmac")
 	a, b := c.Nodes[0], c.Nodes[1]
 	onA := c.connect(a)
@@ -122,7 +122,7 @@ func TestConnectionsDrainUnasked(t *testing.T) {
 }
 
 // A segment that neither node knows is relayed once in each direction at most, and is then reset.
-func TestConnectionsUnknownSegment(t *testing.T) {
+func TestConnectionsUnknownSegmentIsResetWithoutALoop(t *testing.T) {
 	c := newServed(t, 2, "", drains)
 	a, b := c.Nodes[0], c.Nodes[1]
 	kept, lost := c.connect(a), c.connect(a)
@@ -186,7 +186,7 @@ func TestConnectionsDrainUnderFaults(t *testing.T) {
 }
 
 // Port security drops relayed frames. doctor says so, and the move resets the connections.
-func TestConnectionsCannotDrain(t *testing.T) {
+func TestConnectionsAreResetIfRelayingFails(t *testing.T) {
 	c := newServed(t, 2, "", drains)
 	a, b := c.Nodes[0], c.Nodes[1]
 	must(t, c.Lab.SecurePort(t.Context(), b.Host, vip4))

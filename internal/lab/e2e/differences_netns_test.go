@@ -120,9 +120,9 @@ func addUplink(t *testing.T, h *netlab.Host) {
 	exec1(t, h, "ip", "link", "set", "up0", "up")
 }
 
-// TestDifferences has a pair with keepalived, and one with raftvip and a witness, run the same file
+// TestBehaviourIsComparedWithKeepalived has a pair with keepalived, and one with raftvip and a witness, run the same file
 // through the same events, and compares what they tell and who answers.
-func TestDifferences(t *testing.T) {
+func TestBehaviourIsComparedWithKeepalived(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	t.Parallel()
 	t.Run("keepalived", func(t *testing.T) {
@@ -208,8 +208,8 @@ func (b *teller) tellsOf(t *testing.T, what string, priority int, changes string
 	}
 }
 
-// TestDifferencesPage: the page for users has what differs, and what does not.
-func TestDifferencesPage(t *testing.T) {
+// TestDifferencesPageListsWhatDiffers: the page for users has what differs, and what does not.
+func TestDifferencesPageListsWhatDiffers(t *testing.T) {
 	same := "In these events both tell the same, and the same machine answers:\n\n"
 	differs := "| What happens to lb1 | keepalived | raftvip | Why |\n| --- | --- | --- | --- |\n"
 	for _, e := range events {

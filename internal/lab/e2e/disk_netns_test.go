@@ -47,9 +47,9 @@ func fill(t *testing.T, n *Node) string {
 	return f.Name()
 }
 
-// TestDiskFull: an owner that cannot write its log gives the address up, says why
+// TestOwnerWithAFullDiskHandsOver: an owner that cannot write its log gives the address up, says why
 // everywhere, and is fit again when there is room.
-func TestDiskFull(t *testing.T) {
+func TestOwnerWithAFullDiskHandsOver(t *testing.T) {
 	c := newCluster(t, setup{nodes: 3})
 	full := c.Nodes[0]
 	smallDisk(t, full)
@@ -117,7 +117,7 @@ func TestDiskFull(t *testing.T) {
 }
 
 // An idle standby writes nothing, so only its own test can find the fault before a failover does.
-func TestReadOnlyDiskOfAStandby(t *testing.T) {
+func TestReadOnlyDiskOfAStandbyIsDetected(t *testing.T) {
 	c := newCluster(t, setup{nodes: 3})
 	must(t, c.Found(bounded(t, 60*time.Second), "--vip", vip4.String()+"/24@eth0"))
 	first := owner(t, c, nil)

@@ -45,9 +45,9 @@ func forge(t *testing.T, n *Node, from, to string) {
 	}
 }
 
-// TestStatesThatDifferAreAnAlarm: one node has another command in its log than the rest
+// TestDivergedStateFailsStatusAndDoctor: one node has another command in its log than the rest
 // at the same place. status and doctor fail for it on every node, and name it.
-func TestStatesThatDifferAreAnAlarm(t *testing.T) {
+func TestDivergedStateFailsStatusAndDoctor(t *testing.T) {
 	c := newFormed(t, setup{nodes: 3})
 	old := owner(t, c, nil)
 	odd := c.Others(old)[0]

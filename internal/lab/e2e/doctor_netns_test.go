@@ -117,9 +117,9 @@ func block(t *testing.T, n *Node, rules ...string) (unblock func()) {
 	}
 }
 
-// TestDoctor: doctor says which transport works and names who is to blame if one does
+// TestDoctorNamesTheBlockedTransport: doctor says which transport works and names who is to blame if one does
 // not.
-func TestDoctor(t *testing.T) {
+func TestDoctorNamesTheBlockedTransport(t *testing.T) {
 	c := newFormed(t, setup{nodes: 3})
 	n1, n2, n3 := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	type finding = doctor.Finding
@@ -198,9 +198,9 @@ func TestDoctor(t *testing.T) {
 	exec1(t, n2.Host, "sysctl", "-qw", "net.ipv4.conf.eth0.rp_filter=0", "net.ipv4.conf.eth0.arp_ignore=0")
 }
 
-// TestDoctorSilence: doctor names a member that does not answer, and without the daemon
+// TestDoctorNamesAnUnresponsiveMember: doctor names a member that does not answer, and without the daemon
 // of its own node it says so and does what it can.
-func TestDoctorSilence(t *testing.T) {
+func TestDoctorNamesAnUnresponsiveMember(t *testing.T) {
 	c := newFormed(t, setup{nodes: 3})
 	o := owner(t, c, nil)
 	gone, other := c.Others(o)[0], c.Others(o)[1]
@@ -255,9 +255,9 @@ func serveOn(t *testing.T, n *Node, address string) {
 	t.Cleanup(func() { _ = ln.Close() })
 }
 
-// TestDoctorWitness: a witness without a single capability takes part, says what it
+// TestDoctorAcceptsAnUnprivilegedWitness: a witness without a single capability takes part, says what it
 // cannot do, and does not stand in the way of the verdict.
-func TestDoctorWitness(t *testing.T) {
+func TestDoctorAcceptsAnUnprivilegedWitness(t *testing.T) {
 	c := newCluster(t, setup{nodes: 3, names: []string{"lb1", "lb2", "tie"}})
 	ctx := bounded(t, 90*time.Second)
 	lb1, lb2, tie := c.Nodes[0], c.Nodes[1], c.Nodes[2]

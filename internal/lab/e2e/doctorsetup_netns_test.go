@@ -56,9 +56,9 @@ func TestDoctorWhileTheDaemonWaits(t *testing.T) {
 	}})
 }
 
-// TestDoctorBlamesTheRightThing: a virtual MAC address is no fault, a traffic shaper hears of the
+// TestDoctorAvoidsFalseDiagnoses: a virtual MAC address is no fault, a traffic shaper hears of the
 // clsact guard, and a frozen daemon is no firewall.
-func TestDoctorBlamesTheRightThing(t *testing.T) {
+func TestDoctorAvoidsFalseDiagnoses(t *testing.T) {
 	c := newCluster(t, setup{nodes: 3})
 	for _, n := range c.Nodes {
 		n.Config = get[string](t)(n.WriteFile("raftvip.conf", fmt.Sprintf(

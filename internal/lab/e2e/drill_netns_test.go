@@ -8,9 +8,9 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestDrill: the addresses go there and back, a third node measures, the history
+// TestDrillMovesAddressesAndMeasuresTheGap: the addresses go there and back, a third node measures, the history
 // has what it saw; whichever node is asked.
-func TestDrill(t *testing.T) {
+func TestDrillMovesAddressesAndMeasuresTheGap(t *testing.T) {
 	c := newFormed(t, setup{nodes: 3})
 	home := owner(t, c, nil)
 	drilled := func(r api.DrillResult) {

@@ -28,8 +28,8 @@ bpftool net 2>/dev/null | grep -i raftvip
 true`)
 }
 
-// TestOwnerKilled: kill -9, take-over, and a return that removes what was left.
-func TestOwnerKilled(t *testing.T) {
+// TestKilledOwnerIsReplaced: kill -9, take-over, and a return that removes what was left.
+func TestKilledOwnerIsReplaced(t *testing.T) {
 	c := newFormed(t, setup{nodes: 3})
 	old := owner(t, c, nil)
 	must(t, old.Kill())
@@ -55,8 +55,8 @@ func TestOwnerKilled(t *testing.T) {
 	}
 }
 
-// TestSIGTERM: a planned stop hands over, ends within a second and leaves nothing.
-func TestSIGTERM(t *testing.T) {
+// TestSIGTERMHandsOverAndCleansUp: a planned stop hands over, ends within a second and leaves nothing.
+func TestSIGTERMHandsOverAndCleansUp(t *testing.T) {
 	c := newFormed(t, setup{nodes: 3})
 	before := map[*Node]string{}
 	old := owner(t, c, nil)
@@ -97,8 +97,8 @@ func TestSIGTERM(t *testing.T) {
 	owner(t, c, next)
 }
 
-// TestTransfer: to a node by name, to the best, and what is refused.
-func TestTransfer(t *testing.T) {
+// TestTransferMovesToTheNamedOrBestNode: to a node by name, to the best, and what is refused.
+func TestTransferMovesToTheNamedOrBestNode(t *testing.T) {
 	c := newFormed(t, setup{nodes: 3})
 	first := owner(t, c, nil)
 	to := c.Others(first)[1]
@@ -123,8 +123,8 @@ func TestTransfer(t *testing.T) {
 	owner(t, c, now)
 }
 
-// TestDrain: a drained node gives up, gets nothing, and may again when undrained.
-func TestDrain(t *testing.T) {
+// TestDrainKeepsANodeFromOwning: a drained node gives up, gets nothing, and may again when undrained.
+func TestDrainKeepsANodeFromOwning(t *testing.T) {
 	c := newFormed(t, setup{nodes: 3})
 	first := owner(t, c, nil)
 	run(t, first, "drain")
@@ -147,9 +147,9 @@ func TestDrain(t *testing.T) {
 	owner(t, c, first)
 }
 
-// TestOwnerFrozen: a stopped daemon is silent, another owns, and when it goes on
+// TestFrozenOwnerIsSilencedAndReplaced: a stopped daemon is silent, another owns, and when it goes on
 // it follows.
-func TestOwnerFrozen(t *testing.T) {
+func TestFrozenOwnerIsSilencedAndReplaced(t *testing.T) {
 	c := newFormed(t, setup{nodes: 3})
 	old := owner(t, c, nil)
 	must(t, old.Daemon().Stop())
@@ -159,8 +159,8 @@ func TestOwnerFrozen(t *testing.T) {
 	owner(t, c, c.Node(next.Name()))
 }
 
-// TestSIGHUP reloads and keeps.
-func TestSIGHUP(t *testing.T) {
+// TestSIGHUPReloadsAndKeepsOwnership reloads and keeps.
+func TestSIGHUPReloadsAndKeepsOwnership(t *testing.T) {
 	c := newCluster(t, setup{nodes: 1})
 	n := c.Nodes[0]
 	file := func(priority int) string {

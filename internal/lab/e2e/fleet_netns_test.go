@@ -219,7 +219,7 @@ func shell(ctx context.Context, dir, script string, env ...string) (string, erro
 }
 
 // quickDeb returns a Debian package of "make install" and the shipped maintainer scripts, with
-// the program that the tests have built anyway. TestPackage has the package of "make packages".
+// the program that the tests have built anyway. TestPackageInstallsUpgradesAndPurges has the package of "make packages".
 func quickDeb(t *testing.T, version string) string {
 	t.Helper()
 	get[string](t)(shell(t.Context(), repository, `

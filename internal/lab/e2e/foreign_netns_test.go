@@ -11,9 +11,9 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestForeignCopy: copies of the addresses that somebody else configured on every
+// TestAddressConfiguredByOthersIsSilentOnStandbys: copies of the addresses that somebody else configured on every
 // node. Those of standbys are silent, which the P1 checker judges; the owner's serve its clients, across moves too; none is ever removed.
-func TestForeignCopy(t *testing.T) {
+func TestAddressConfiguredByOthersIsSilentOnStandbys(t *testing.T) {
 	c := newCluster(t, setup{nodes: 3, unjudged: true}) // for a moment after it was added a copy does answer
 	must(t, c.Found(bounded(t, 60*time.Second), "--vip", vip4.String()+"/24@eth0", "--vip", vip6.String()+"/64@eth0"))
 	o := owner(t, c, nil)

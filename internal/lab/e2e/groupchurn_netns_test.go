@@ -68,10 +68,10 @@ func TestOwnershipChangesWhileAnOwnerIsLost(t *testing.T) {
 	}
 }
 
-// TestGroupsUnderChurn: addresses are given from group to group, and groups come and go,
+// TestGroupChangesUnderFaultsKeepOneOwner: addresses are given from group to group, and groups come and go,
 // while nodes are frozen, killed and cut off, at random. P1 is judged over all of it, and in
 // the end each address is answered for.
-func TestGroupsUnderChurn(t *testing.T) {
+func TestGroupChangesUnderFaultsKeepOneOwner(t *testing.T) {
 	const seconds = 15
 	r := rand.New(rand.NewPCG(seeded(t), 1))
 	c := newCluster(t, setup{nodes: 3, vips: groupVIPs})

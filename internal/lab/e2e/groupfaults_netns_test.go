@@ -222,9 +222,9 @@ func movesOf(ctx context.Context, n *Node, group string) ([]api.Move, error) {
 	return moves, err
 }
 
-// TestTargetThatReachesOnlyTheOwner: the second best node could not win an election. It refuses a
+// TestTransferTargetWithoutAQuorumRefuses: the second best node could not win an election. It refuses a
 // transfer while the owner still answers, and a drain goes to the third.
-func TestTargetThatReachesOnlyTheOwner(t *testing.T) {
+func TestTransferTargetWithoutAQuorumRefuses(t *testing.T) {
 	c := newCluster(t, setup{nodes: 4})
 	must(t, c.separate(slowHeartbeat, groupInstance{name: "a", vips: []netip.Addr{vip4}, best: []int{0, 1, 2}}))
 	must(t, c.Begin(bounded(t, time.Minute), "--token-uses", "3"))
@@ -240,8 +240,8 @@ func TestTargetThatReachesOnlyTheOwner(t *testing.T) {
 	answers(t, c, vip4, third)
 }
 
-// TestFaultsWithFourGroups: whatever happens to a node moves its own groups, and no other.
-func TestFaultsWithFourGroups(t *testing.T) {
+// TestFaultMovesOnlyTheNodesOwnGroups: whatever happens to a node moves its own groups, and no other.
+func TestFaultMovesOnlyTheNodesOwnGroups(t *testing.T) {
 	t.Parallel()
 	ins := []groupInstance{
 		{name: "a", checked: true, vips: groupVIPs[:1], best: []int{0, 1, 2}},

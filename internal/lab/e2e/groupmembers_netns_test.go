@@ -126,9 +126,9 @@ func sixteen() (ins []groupInstance, vips []netip.Addr) {
 	return ins, vips
 }
 
-// TestSixteenGroups: a node joins and leaves, one is drained, one is removed, and all are
+// TestMembershipChangesWithSixteenGroups: a node joins and leaves, one is drained, one is removed, and all are
 // started again at once, with sixteen groups spread over them.
-func TestSixteenGroups(t *testing.T) {
+func TestMembershipChangesWithSixteenGroups(t *testing.T) {
 	ins, vips := sixteen()
 	c := newCluster(t, setup{nodes: 4, vips: vips})
 	must(t, c.separate(slowHeartbeat, ins...))
@@ -231,9 +231,9 @@ func TestSixteenGroups(t *testing.T) {
 	step("it has joined anew")
 }
 
-// TestHeartbeatOfFourGroups: the timeout is changed in large steps while four groups have
+// TestHeartbeatChangeWithFourGroups: the timeout is changed in large steps while four groups have
 // owners, and one of them is lost in that moment.
-func TestHeartbeatOfFourGroups(t *testing.T) {
+func TestHeartbeatChangeWithFourGroups(t *testing.T) {
 	c := newCluster(t, setup{nodes: 3, vips: groupVIPs})
 	var ins []groupInstance
 	usual := map[string]string{}
@@ -291,9 +291,9 @@ func TestHeartbeatOfFourGroups(t *testing.T) {
 	}
 }
 
-// TestVRRPBesideGroups: an instance with a group of its own goes on, whatever becomes of a
+// TestVRRPInstancesDoNotDisturbOtherGroups: an instance with a group of its own goes on, whatever becomes of a
 // hybrid one and of one with VRRP alone beside it.
-func TestVRRPBesideGroups(t *testing.T) {
+func TestVRRPInstancesDoNotDisturbOtherGroups(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	c := newCluster(t, setup{nodes: 3, rivals: 1, vips: groupVIPs[:2]})
 	k := rivals(t, c)[0]

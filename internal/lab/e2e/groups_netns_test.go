@@ -28,10 +28,10 @@ func separateFile(ownership string, priorities ...int) string {
 	return b.String()
 }
 
-// TestSeparateOwners: each instance has an owner of its own, the best node for it; an
+// TestEachInstanceGetsItsOwnOwner: each instance has an owner of its own, the best node for it; an
 // owner that dies gives away its own only; together and back move nothing at the moment of
 // change.
-func TestSeparateOwners(t *testing.T) {
+func TestEachInstanceGetsItsOwnOwner(t *testing.T) {
 	c := newCluster(t, setup{nodes: 3, vips: groupVIPs[:3]})
 	ctx := bounded(t, 150*time.Second)
 	write := func(ownership string, best ...int) {
@@ -120,9 +120,9 @@ func TestSeparateOwners(t *testing.T) {
 	get[map[string]*Node](t)(c.WaitOwners(ctx, 3, best))
 }
 
-// TestTroubleInOneGroup: a copy of one group's address that answers on a standby is in the status
+// TestProblemOfOneGroupShowsOnEveryNode: a copy of one group's address that answers on a standby is in the status
 // of every node, whichever groups it leads.
-func TestTroubleInOneGroup(t *testing.T) {
+func TestProblemOfOneGroupShowsOnEveryNode(t *testing.T) {
 	c := newCluster(t, setup{nodes: 3, unjudged: true})
 	for i, n := range c.Nodes {
 		n.Config = get[string](t)(n.WriteFile("raftvip.conf", separateFile("separate", 100+50*btoi(i == 0), 100+50*btoi(i == 1))))
@@ -153,9 +153,9 @@ func btoi(b bool) int {
 	return 0
 }
 
-// TestActiveActive: two balancers with the example of two addresses, each the owner of one, and a
+// TestActiveActiveExampleHasTwoOwners: two balancers with the example of two addresses, each the owner of one, and a
 // witness.
-func TestActiveActive(t *testing.T) {
+func TestActiveActiveExampleHasTwoOwners(t *testing.T) {
 	vips := []netip.Addr{netip.MustParseAddr("10.99.0.60"), netip.MustParseAddr("10.99.0.61")}
 	c := newCluster(t, setup{nodes: 3, names: []string{"lb1", "lb2", "tie"}, vips: vips})
 	ctx := bounded(t, 90*time.Second)

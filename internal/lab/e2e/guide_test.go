@@ -61,7 +61,7 @@ func parseCommands(lines []string) (commands []typedCommand) {
 	return commands
 }
 
-func TestCommandBlocks(t *testing.T) {
+func TestCommandBlocksAreExtractedFromGuides(t *testing.T) {
 	page := "```conf\nraft {\n```\n1. Step\n   ```\n   lb1# a \\\n   b\n   out\n   $ cat <<'END'\n   lb2# c\n   END\n   ```\n```sh\nd\ne\n```\n"
 	want := [][]typedCommand{
 		{{"lb1", "a \\\nb", "out\n"}, {"", "cat <<'END'\nlb2# c\nEND", ""}},
@@ -91,9 +91,9 @@ func runnableBlocks(t *testing.T, file string) [][]typedCommand {
 	})
 }
 
-// TestEveryPageIsFollowed: some test opens each page with commands as a guide, and a guide fails
+// TestEveryGuideHasATestThatRunsIt: some test opens each page with commands as a guide, and a guide fails
 // its test unless all its blocks are run.
-func TestEveryPageIsFollowed(t *testing.T) {
+func TestEveryGuideHasATestThatRunsIt(t *testing.T) {
 	var tests strings.Builder
 	for _, file := range get[[]string](t)(filepath.Glob("*_netns_test.go")) {
 		tests.Write(get[[]byte](t)(os.ReadFile(file)))

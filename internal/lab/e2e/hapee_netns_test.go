@@ -83,8 +83,8 @@ func (h *hapee) on(t *testing.T, n *Node, lb1, lb2 string) {
 	}
 }
 
-// TestHapeeCheck: hapee-lb disappears from lb1 and comes back.
-func TestHapeeCheck(t *testing.T) {
+// TestHapeeTrackedProcessMovesTheAddress: hapee-lb disappears from lb1 and comes back.
+func TestHapeeTrackedProcessMovesTheAddress(t *testing.T) {
 	h := newHapee(t)
 	const lb1, lb2 = "107 = 101 + 6 chk_lb", "106 = 100 + 6 chk_lb"
 	h.on(t, h.lb1, lb1, lb2)

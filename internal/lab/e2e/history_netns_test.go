@@ -12,9 +12,9 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestHistoryTells: the gaps of the history are those that a client saw, whoever led
+// TestHistoryMatchesWhatAClientSaw: the gaps of the history are those that a client saw, whoever led
 // meanwhile, and a move for a failed check names it.
-func TestHistoryTells(t *testing.T) {
+func TestHistoryMatchesWhatAClientSaw(t *testing.T) {
 	c := newCluster(t, setup{nodes: 3})
 	good := func(n *Node) string { return filepath.Join(n.Dir, "good") }
 	for i, n := range c.Nodes {

@@ -98,9 +98,9 @@ func (n *Node) teller(t *testing.T, priority int) *teller {
 	}
 }
 
-// TestHooksAsKeepalived: keepalived and raftvip run the same file through the same failures,
+// TestHooksMatchKeepalived: keepalived and raftvip run the same file through the same failures,
 // and tell the same with each.
-func TestHooksAsKeepalived(t *testing.T) {
+func TestHooksMatchKeepalived(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	t.Parallel()
 	t.Run("keepalived", func(t *testing.T) {
@@ -167,8 +167,8 @@ func clusterFile(l *listener, name string, priority int, more string) string {
 `, priority, vip4, more)
 }
 
-// TestHooksInCluster: what an owner and its standbys tell, whatever moves the addresses.
-func TestHooksInCluster(t *testing.T) {
+// TestHooksFollowEveryKindOfMove: what an owner and its standbys tell, whatever moves the addresses.
+func TestHooksFollowEveryKindOfMove(t *testing.T) {
 	c := newCluster(t, setup{nodes: 3})
 	of := make(map[*Node]*listener)
 	priority := make(map[*Node]int)
@@ -261,9 +261,9 @@ func TestHooksInCluster(t *testing.T) {
 	}
 }
 
-// TestHooksHybrid: the owner of a cluster beside a VRRP router of higher priority stands by,
+// TestHooksFollowTheVRRPStateInHybridMode: the owner of a cluster beside a VRRP router of higher priority stands by,
 // and is told to be master when that leaves.
-func TestHooksHybrid(t *testing.T) {
+func TestHooksFollowTheVRRPStateInHybridMode(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	c := newCluster(t, setup{nodes: 1, rivals: 1})
 	n, k := c.Nodes[0], rivals(t, c)[0]

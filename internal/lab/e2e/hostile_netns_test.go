@@ -36,10 +36,10 @@ const (
 	crowdLogLines = 2 * 2 * 2 * crowdSize
 )
 
-// TestHostile attacks the owner and the only other voter that runs. The address keeps answering,
+// TestClusterServesUnderHostileTraffic attacks the owner and the only other voter that runs. The address keeps answering,
 // nobody is elected, changes are made in time, and memory, descriptors and the log are bounded.
 // At last the owner freezes under the crowd's attacks and forged releases, and is replaced.
-func TestHostile(t *testing.T) {
+func TestClusterServesUnderHostileTraffic(t *testing.T) {
 	lasts := attackLasts(t, 2)
 	c := newCluster(t, setup{nodes: 4, serial: true, interval: 20 * time.Millisecond})
 	member := c.Nodes[3]

@@ -16,9 +16,9 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestHostileDatagrams sends forged and replayed datagrams to both nodes of a pair, from each
+// TestForgedAndReplayedDatagramsAreIgnored sends forged and replayed datagrams to both nodes of a pair, from each
 // other's address and port, and from a stranger. No node answers one, and the heartbeats go on.
-func TestHostileDatagrams(t *testing.T) {
+func TestForgedAndReplayedDatagramsAreIgnored(t *testing.T) {
 	p := newPair(t, pairSetup{})
 	for _, n := range p.Nodes {
 		p.addToRaft(n, "tiebreak off")

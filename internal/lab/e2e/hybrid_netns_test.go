@@ -16,9 +16,9 @@ func hybridV(priority int) Instance {
 	return Instance{Name: "V", VRID: 51, Priority: priority, VIPs: []netip.Addr{vip4}, VRRP: "hybrid"}
 }
 
-// TestHybridYields: a keepalived of higher priority is master and respected, and
+// TestHybridYieldsToAHigherPriorityKeepalived: a keepalived of higher priority is master and respected, and
 // when it leaves the Raft owner, which was ready, has the address again.
-func TestHybridYields(t *testing.T) {
+func TestHybridYieldsToAHigherPriorityKeepalived(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	c := newCluster(t, setup{nodes: 3, rivals: 1})
 	k := rivals(t, c)[0]
@@ -60,9 +60,9 @@ func TestHybridYields(t *testing.T) {
 	waitItems(t, other.Host, ours, routed)
 }
 
-// TestHybridContinues: whatever becomes of the Raft owner, a keepalived of lower
+// TestHybridLooksLikeOneMasterAcrossFailovers: whatever becomes of the Raft owner, a keepalived of lower
 // priority sees one master all the time.
-func TestHybridContinues(t *testing.T) {
+func TestHybridLooksLikeOneMasterAcrossFailovers(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	c := newCluster(t, setup{nodes: 3, rivals: 1})
 	k := rivals(t, c)[0]
@@ -156,9 +156,9 @@ func othersOwner(t *testing.T, c *Cluster, n *Node) {
 	must(t, err)
 }
 
-// TestHybridNoQuorum: an owner without a majority says that it leaves, and
+// TestHybridYieldsToKeepalivedWithoutAQuorum: an owner without a majority says that it leaves, and
 // keepalived takes over at once; when the majority is back, so is the owner.
-func TestHybridNoQuorum(t *testing.T) {
+func TestHybridYieldsToKeepalivedWithoutAQuorum(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	c := newCluster(t, setup{nodes: 3, rivals: 1})
 	k := rivals(t, c)[0]
@@ -185,8 +185,8 @@ func TestHybridNoQuorum(t *testing.T) {
 	owner(t, c, nil)
 }
 
-// TestHybridLastNode: a cluster that is shut down says so.
-func TestHybridLastNode(t *testing.T) {
+// TestHybridLastNodeSendsPriorityZero: a cluster that is shut down says so.
+func TestHybridLastNodeSendsPriorityZero(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	c := newCluster(t, setup{nodes: 1, rivals: 1})
 	k := rivals(t, c)[0]
@@ -204,9 +204,9 @@ func TestHybridLastNode(t *testing.T) {
 	w.waitResigned(t, o)
 }
 
-// TestHybridInstances: one instance's loss of VRRP mastership does not touch
+// TestHybridInstancesAreIndependent: one instance's loss of VRRP mastership does not touch
 // another, nor one without VRRP.
-func TestHybridInstances(t *testing.T) {
+func TestHybridInstancesAreIndependent(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	other, plain := netip.MustParseAddr("10.99.0.101"), netip.MustParseAddr("10.99.0.102")
 	c := newCluster(t, setup{nodes: 2, rivals: 1, vips: []netip.Addr{vip4, other, plain}})
@@ -265,9 +265,9 @@ func TestHybridInstances(t *testing.T) {
 	must(t, c.WaitHeldBy(bounded(t, 10*time.Second), next, plain))
 }
 
-// TestHybridWithoutFile: a node whose file does not have the instance cannot own
+// TestHybridNodeWithoutTheInstanceCannotOwn: a node whose file does not have the instance cannot own
 // it: it would not speak.
-func TestHybridWithoutFile(t *testing.T) {
+func TestHybridNodeWithoutTheInstanceCannotOwn(t *testing.T) {
 	c := newCluster(t, setup{nodes: 2})
 	configure(t, c.Nodes[0], 0, hybridV(150))
 	must(t, c.Nodes[0].Host.Do(func() error { return nil }))
@@ -291,8 +291,8 @@ func TestHybridWithoutFile(t *testing.T) {
 	fails(t, c.Nodes[0], 1, []string{"cannot take over"}, "transfer", c.Nodes[1].Name)
 }
 
-// TestHybridIPv6: the same with IPv6, to unicast peers, on virtual MAC interfaces.
-func TestHybridIPv6(t *testing.T) {
+// TestHybridIPv6WithUnicastPeers: the same with IPv6, to unicast peers, on virtual MAC interfaces.
+func TestHybridIPv6WithUnicastPeers(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	vip6 := netip.MustParseAddr("fd00:99::100")
 	c := newCluster(t, setup{nodes: 2, rivals: 1, vips: []netip.Addr{vip6}})
@@ -326,9 +326,9 @@ func TestHybridIPv6(t *testing.T) {
 	must(t, c.WaitHeldBy(bounded(t, 20*time.Second), next, vip6))
 }
 
-// TestHybridVMAC: the addresses are on an interface with the virtual MAC address,
+// TestHybridAddressesUseTheVirtualMAC: the addresses are on an interface with the virtual MAC address,
 // which is there on every node and has them on one.
-func TestHybridVMAC(t *testing.T) {
+func TestHybridAddressesUseTheVirtualMAC(t *testing.T) {
 	c := newCluster(t, setup{nodes: 2})
 	in := hybridV(150)
 	in.More = []string{"use_vmac"}

@@ -44,10 +44,10 @@ type operators struct {
 	history []porcupine.Operation
 }
 
-// TestLinearizable: addresses, drains, members and a setting are changed at all nodes at once
+// TestConcurrentChangesAreLinearizable: addresses, drains, members and a setting are changed at all nodes at once
 // while leaders die, freeze and are cut off. What the operators were told fits one order of their
 // requests, so no acknowledged change is lost, and after each fault all nodes have the same bytes.
-func TestLinearizable(t *testing.T) {
+func TestConcurrentChangesAreLinearizable(t *testing.T) {
 	c := newCluster(t, setup{nodes: 4, vips: yearVIPs, interval: 10 * time.Millisecond})
 	o := &operators{t: t, c: c, vips: yearVIPs[1:], newcomer: c.Nodes[3], states: map[uint64]string{}}
 	c.Nodes = c.Nodes[:3]

@@ -10,9 +10,9 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestGatewayOfSeveralLANs: fe80::1 is another address on each link, and the router of two
+// TestSameLinkLocalAddressOnSeveralLANs: fe80::1 is another address on each link, and the router of two
 // networks has both.
-func TestGatewayOfSeveralLANs(t *testing.T) {
+func TestSameLinkLocalAddressOnSeveralLANs(t *testing.T) {
 	gateway := netip.MustParseAddr("fe80::1")
 	c := newCluster(t, setup{nodes: 3, peerNetwork: true, vips: []netip.Addr{vip4, gateway}})
 	lan := func(name, dev, more string) string {

@@ -107,8 +107,8 @@ func httpGet(from *netlab.Host, url string, status int) (string, error) {
 	return string(body), err
 }
 
-// TestPrometheus: a real server with the shipped rules follows a cluster through its moves.
-func TestPrometheus(t *testing.T) {
+// TestPrometheusRulesFollowMoves: a real server with the shipped rules follows a cluster through its moves.
+func TestPrometheusRulesFollowMoves(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
 	c := newObserved(t, setup{serial: true}, "")
 	lb1, lb2, lb3, client := c.Nodes[0], c.Nodes[1], c.Nodes[2], c.Lab.Client(0)

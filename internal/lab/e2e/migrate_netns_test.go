@@ -12,9 +12,9 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestMigration migrates by hand, with a witness: a keepalived pair becomes a
+// TestManualMigrationFromKeepalivedAndBack migrates by hand, with a witness: a keepalived pair becomes a
 // raftvip cluster, and a keepalived pair again. A client prints what it noticed.
-func TestMigration(t *testing.T) {
+func TestManualMigrationFromKeepalivedAndBack(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	c := newCluster(t, setup{nodes: 3, names: []string{"lb1", "lb2", "third"}, unjudged: true})
 	lb1, lb2, third := c.Nodes[0], c.Nodes[1], c.Nodes[2]

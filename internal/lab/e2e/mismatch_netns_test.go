@@ -44,9 +44,9 @@ func hasProblem(t *testing.T, n *Node, instance, reason string, from netip.Addr,
 	return fmt.Errorf("%s has no problem %s from %s: %+v", instance, reason, from, v.Problems)
 }
 
-// TestVRRPMismatch: whatever differs between a keepalived and the cluster is named
+// TestVRRPMismatchIsNamedInStatus: whatever differs between a keepalived and the cluster is named
 // in status, with the peer's address.
-func TestVRRPMismatch(t *testing.T) {
+func TestVRRPMismatchIsNamedInStatus(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	c := newCluster(t, setup{nodes: 1, rivals: 1, unjudged: true})
 	n, k := c.Nodes[0], rivals(t, c)[0]
@@ -96,9 +96,9 @@ func TestVRRPMismatch(t *testing.T) {
 	}
 }
 
-// TestVRRPDuplicateSpeaker: something on a member's machine speaks for the virtual
+// TestVRRPDuplicateSpeakerIsDetected: something on a member's machine speaks for the virtual
 // router while this node owns the group.
-func TestVRRPDuplicateSpeaker(t *testing.T) {
+func TestVRRPDuplicateSpeakerIsDetected(t *testing.T) {
 	c := newCluster(t, setup{nodes: 3, unjudged: true})
 	configureAll(t, c, hybridV(150))
 	must(t, c.Found(bounded(t, 60*time.Second)))

@@ -49,8 +49,8 @@ func TestRemovalWaitsForTheOwner(t *testing.T) {
 	p.serves(p.a)
 }
 
-// TestEveryChangeOfMode walks through all six changes, on the standby first where that is harmless.
-func TestEveryChangeOfMode(t *testing.T) {
+// TestEveryChangeOfVRRPMode walks through all six changes, on the standby first where that is harmless.
+func TestEveryChangeOfVRRPMode(t *testing.T) {
 	p := newPair(t, pairSetup{instance: "vrrp off\n version 3\n advert_int 0.7", unjudged: true})
 	p.form("owner")
 	from := "off"

@@ -10,9 +10,9 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestOutage: where all instances have one owner, a fault of one takes all to a node without; and
+// TestFaultyInstanceIsLeftOutIfNoNodeIsHealthy: where all instances have one owner, a fault of one takes all to a node without; and
 // where each node has a fault, what has none there is owned all the same.
-func TestOutage(t *testing.T) {
+func TestFaultyInstanceIsLeftOutIfNoNodeIsHealthy(t *testing.T) {
 	second := netip.MustParseAddr("10.99.0.101")
 	c := newCluster(t, setup{nodes: 2, vips: []netip.Addr{vip4, second}})
 	a, b := Instance{Name: "A", VRID: 51, VIPs: []netip.Addr{vip4}}, Instance{Name: "B", VRID: 52, VIPs: []netip.Addr{second}}

@@ -11,10 +11,10 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestReloadOwnership: a reload takes who owns what from a file into the cluster, and back.
+// TestReloadSwitchesBetweenTogetherAndSeparate: a reload takes who owns what from a file into the cluster, and back.
 // A file that does not say it follows, one that says otherwise is told, and refused where
 // it would undo that.
-func TestReloadOwnership(t *testing.T) {
+func TestReloadSwitchesBetweenTogetherAndSeparate(t *testing.T) {
 	c := newCluster(t, setup{nodes: 3})
 	vip5 := c.Lab.VIP4(101)
 	file := func(n *Node, ownership string, more ...string) {

@@ -30,9 +30,9 @@ var (
 	rpm = packager{"rpm", "rpm " + forced + " --nodeps -U %s", "rpm " + forced + " -e raftvip", ""}
 )
 
-// TestPackage: a package does what its users expect of one, from the first installation to the
+// TestPackageInstallsUpgradesAndPurges: a package does what its users expect of one, from the first installation to the
 // last trace.
-func TestPackage(t *testing.T) {
+func TestPackageInstallsUpgradesAndPurges(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
 	files := packagesOf(t, "deb", "1.0", "1.1")
 	t.Run("here", func(t *testing.T) { livesWith(t, "/", dpkg, files) })

@@ -14,11 +14,11 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// envScreenshots names the folder to which TestStatusPage writes the pictures of docs/img.
+// envScreenshots names the folder to which TestStatusPageFollowsAFailover writes the pictures of docs/img.
 const envScreenshots = "RAFTVIP_SCREENSHOTS"
 
-// TestStatusPage follows a cluster through a failover in a real browser.
-func TestStatusPage(t *testing.T) {
+// TestStatusPageFollowsAFailover follows a cluster through a failover in a real browser.
+func TestStatusPageFollowsAFailover(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
 	c := newObserved(t, setup{serial: true}, "")
 	lb2, lb3 := c.Nodes[1], c.Nodes[2]

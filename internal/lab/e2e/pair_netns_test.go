@@ -27,9 +27,9 @@ func needRegisterDriver(t *testing.T) {
 	must(t, registerBuilt.err)
 }
 
-// TestPairOwner: without a gateway a new pair gets tiebreak owner. It survives clean stops and the
+// TestPairWithTiebreakOwnerSurvivesTheStandbysLoss: without a gateway a new pair gets tiebreak owner. It survives clean stops and the
 // loss of the standby, and says beforehand that it does not survive the loss of the owner.
-func TestPairOwner(t *testing.T) {
+func TestPairWithTiebreakOwnerSurvivesTheStandbysLoss(t *testing.T) {
 	p := newPair(t, pairSetup{vips: twoGroups})
 	p.form("owner")
 	if st := p.warns(p.b, "if "+p.a.Name+" fails, the other node cannot take over"); *st.Cluster.Tolerates != 0 || st.Health.State != api.Degraded {
@@ -57,8 +57,8 @@ func TestPairOwner(t *testing.T) {
 	p.settled("owner", p.a)
 }
 
-// TestPairRegister: with an ssh account as its tie-breaker, a pair survives the loss of either node.
-func TestPairRegister(t *testing.T) {
+// TestPairWithARegisterSurvivesEitherLoss: with an ssh account as its tie-breaker, a pair survives the loss of either node.
+func TestPairWithARegisterSurvivesEitherLoss(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	p := newPair(t, pairSetup{vips: twoGroups})
 	needRegisterDriver(t)
@@ -107,9 +107,9 @@ func TestPairRegister(t *testing.T) {
 	p.serves(p.b)
 }
 
-// TestPairMembers: a dead node is replaced without a recovery, the third vote leaves when a third
+// TestPairReplacesAndAddsMembers: a dead node is replaced without a recovery, the third vote leaves when a third
 // voter joins, and it returns when that one leaves.
-func TestPairMembers(t *testing.T) {
+func TestPairReplacesAndAddsMembers(t *testing.T) {
 	p := newPair(t, pairSetup{vips: twoGroups, spare: 1})
 	needRegisterDriver(t)
 	p.addToRaft(p.b, "tiebreak "+p.fileRegister())

@@ -11,8 +11,8 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestPairLAN: init and join on a LAN with a gateway give a pair that survives the loss of either node.
-func TestPairLAN(t *testing.T) {
+// TestPairLANSurvivesEitherLoss: init and join on a LAN with a gateway give a pair that survives the loss of either node.
+func TestPairLANSurvivesEitherLoss(t *testing.T) {
 	p := newPair(t, pairSetup{vips: twoGroups, gateway: true})
 	p.form("lan")
 	if out := run(t, p.b, "status"); !strings.HasPrefix(out, "healthy") || !strings.Contains(out, "both nodes can answer if") {
@@ -57,9 +57,9 @@ func TestPairLANStandInStays(t *testing.T) {
 	}
 }
 
-// TestPairLANTwoOwners: isolated ports give the two owners that the documentation admits. One yields
+// TestPairLANTwoOwnersEndWhenARPPassesAgain: isolated ports give the two owners that the documentation admits. One yields
 // as soon as ARP passes again, even while the daemons still cannot talk.
-func TestPairLANTwoOwners(t *testing.T) {
+func TestPairLANTwoOwnersEndWhenARPPassesAgain(t *testing.T) {
 	p := newPair(t, pairSetup{gateway: true, unjudged: true})
 	p.form("lan")
 	owners := func(want int) {
@@ -75,8 +75,8 @@ func TestPairLANTwoOwners(t *testing.T) {
 	p.settled("lan", p.a)
 }
 
-// TestPairLANWithoutARP: a standby whose probes get no answer from a live owner must not take over.
-func TestPairLANWithoutARP(t *testing.T) {
+// TestPairLANStandbyWaitsWhileARPIsBlocked: a standby whose probes get no answer from a live owner must not take over.
+func TestPairLANStandbyWaitsWhileARPIsBlocked(t *testing.T) {
 	p := newPair(t, pairSetup{gateway: true})
 	p.form("lan")
 	exec1(t, p.a.Host, "nft", "table arp deaf { chain in { type filter hook input priority 0; ether saddr "+p.b.Host.MAC(netlab.Front).String()+" arp saddr ip 0.0.0.0 drop; }; }")

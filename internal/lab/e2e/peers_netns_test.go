@@ -58,9 +58,9 @@ func clusterID(t *testing.T, c *Cluster) string {
 	return id
 }
 
-// TestPeers: three daemons and no command make one cluster, which outlives a
+// TestPeersKeywordBootstrapsACluster: three daemons and no command make one cluster, which outlives a
 // restart of each and of all.
-func TestPeers(t *testing.T) {
+func TestPeersKeywordBootstrapsACluster(t *testing.T) {
 	c := newPeers(t)
 	startAll(t, c, 2, 0, 1)
 	owner(t, c, nil)
@@ -98,9 +98,9 @@ func TestPeers(t *testing.T) {
 	})
 }
 
-// TestPeersDataDirLost: such a node is another node of the same name, and takes
+// TestPeerWithALostDataDirectoryReplacesItself: such a node is another node of the same name, and takes
 // the place of the one it was.
-func TestPeersDataDirLost(t *testing.T) {
+func TestPeerWithALostDataDirectoryReplacesItself(t *testing.T) {
 	c := newPeers(t)
 	startAll(t, c, 0, 1, 2)
 	o := owner(t, c, nil)
@@ -131,8 +131,8 @@ func TestPeersDataDirLost(t *testing.T) {
 	owner(t, c, lost)
 }
 
-// TestLogLost: a node without its log may have voted and must not come back.
-func TestLogLost(t *testing.T) {
+// TestNodeWithALostLogDoesNotRejoin: a node without its log may have voted and must not come back.
+func TestNodeWithALostLogDoesNotRejoin(t *testing.T) {
 	c := newFormed(t, setup{nodes: 3})
 	o := owner(t, c, nil)
 	n := c.Others(o)[0]
@@ -153,8 +153,8 @@ func TestLogLost(t *testing.T) {
 	owner(t, c, o)
 }
 
-// TestAddressOfNodeChanged: a node is known by its identity, not by its address.
-func TestAddressOfNodeChanged(t *testing.T) {
+// TestNodeRejoinsWithANewIPAddress: a node is known by its identity, not by its address.
+func TestNodeRejoinsWithANewIPAddress(t *testing.T) {
 	c := newFormed(t, setup{nodes: 3})
 	o := owner(t, c, nil)
 	n := c.Others(o)[0]
@@ -184,10 +184,10 @@ func TestAddressOfNodeChanged(t *testing.T) {
 	owner(t, c, n)
 }
 
-// TestAddressOfNodeChangedAmongNewcomers: a node starts with the state of its last snapshot, in
+// TestNodeRejoinsWithANewIPAddressAndAStaleMemberList: a node starts with the state of its last snapshot, in
 // which another member is at the leader's address. Its own address is new, so that nobody finds
 // it: it must find them.
-func TestAddressOfNodeChangedAmongNewcomers(t *testing.T) {
+func TestNodeRejoinsWithANewIPAddressAndAStaleMemberList(t *testing.T) {
 	c := newCluster(t, setup{nodes: 5})
 	must(t, c.Found(bounded(t, 60*time.Second), "--vip", vip4.String()+"/24@eth0", "--token-uses", "4"))
 	n, other, third := c.Nodes[0], c.Nodes[1], c.Nodes[2]

@@ -11,10 +11,10 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestPlacedStays: interfaces with an address in the same subnet come on every node,
+// TestAddressStaysOnItsInterfaceWhenSubnetsChange: interfaces with an address in the same subnet come on every node,
 // and then the own address of the first interface goes for a moment. Nobody gives the
 // address up for that; a node that starts then does not take it.
-func TestPlacedStays(t *testing.T) {
+func TestAddressStaysOnItsInterfaceWhenSubnetsChange(t *testing.T) {
 	c := newCluster(t, setup{nodes: 3, peerNetwork: true})
 	advertise := func(n *Node) string { return n.Host.Addr4(netlab.Peer).String() }
 	first := c.Nodes[0]
@@ -130,10 +130,10 @@ func TestWrongInterfaceIsAFault(t *testing.T) {
 	})
 }
 
-// TestDrillAsksWhereTheClientsAre: the address is in no subnet of the machines, so that
+// TestDrillProbesOnTheClientSideInterface: the address is in no subnet of the machines, so that
 // only its interface's name counts, which is another network on one node. A node answers
 // on all its interfaces, but what it announces is not heard where the others ask.
-func TestDrillAsksWhereTheClientsAre(t *testing.T) {
+func TestDrillProbesOnTheClientSideInterface(t *testing.T) {
 	c, _ := newSwapped(t, setup{unprobed: true}, "198.51.100.5/24@eth0")
 	must(t, c.WaitFormed(bounded(t, 40*time.Second)))
 	for _, n := range c.Nodes[:2] {

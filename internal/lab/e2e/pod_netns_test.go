@@ -111,9 +111,9 @@ func fakeAPIServer(t *testing.T, m *netlab.Machine) *atomic.Bool {
 	return ready
 }
 
-// TestPods follows docs/kubernetes.md with Podman in the kubelet's place. The first node
+// TestKubernetesGuideWithPodman follows docs/kubernetes.md with Podman in the kubelet's place. The first node
 // answers alone and before its API server is ready; later the address follows a ready one.
-func TestPods(t *testing.T) {
+func TestKubernetesGuideWithPodman(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
 	f := newFleet(t, 3)
 	f.withPodman()

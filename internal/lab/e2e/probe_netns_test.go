@@ -11,10 +11,10 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestHealthCheck: a load balancer sees one node pass, the owner, whatever becomes of the one
+// TestLoadBalancerProbePassesOnlyOnTheOwner: a load balancer sees one node pass, the owner, whatever becomes of the one
 // before: moved on purpose, killed, frozen or cut off. The address is on the loopback, as behind a
 // load balancer that leaves packets as they are.
-func TestHealthCheck(t *testing.T) {
+func TestLoadBalancerProbePassesOnlyOnTheOwner(t *testing.T) {
 	t.Parallel()
 	for _, guard := range []string{"auto", "nft"} {
 		t.Run(guard, func(t *testing.T) {

@@ -78,9 +78,9 @@ func TestAllRenumberedAtOnce(t *testing.T) {
 	reachedAt(t, c, want)
 }
 
-// TestAllMoveWithPeers: a new site, with the new addresses in everybody's file. They may be
+// TestAllNodesAreRenumberedByPeers: a new site, with the new addresses in everybody's file. They may be
 // those of other nodes before.
-func TestAllMoveWithPeers(t *testing.T) {
+func TestAllNodesAreRenumberedByPeers(t *testing.T) {
 	t.Parallel()
 	for name, address := range map[string]func(c *Cluster, i int) string{
 		"new addresses": func(_ *Cluster, i int) string { return at(i) },
@@ -113,9 +113,9 @@ func TestAllMoveWithPeers(t *testing.T) {
 	}
 }
 
-// TestAllMoveWithJoin: restored machines at a new site, of a cluster that was made with
+// TestAllNodesAreRenumberedByJoin: restored machines at a new site, of a cluster that was made with
 // tokens. One command on one node is enough, with its daemon or without.
-func TestAllMoveWithJoin(t *testing.T) {
+func TestAllNodesAreRenumberedByJoin(t *testing.T) {
 	t.Parallel()
 	for _, running := range []bool{true, false} {
 		t.Run(fmt.Sprintf("daemon runs %v", running), func(t *testing.T) {

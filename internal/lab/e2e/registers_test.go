@@ -61,7 +61,7 @@ var registers = porcupine.Model{
 	},
 }
 
-func TestRegisters(t *testing.T) {
+func TestLinearizabilityModelJudgesHistories(t *testing.T) {
 	add, absent, present := request{"a", "", "there"}, request{"a", "", ""}, request{"a", "there", "there"}
 	type step struct {
 		request

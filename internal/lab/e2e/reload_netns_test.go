@@ -13,9 +13,9 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestReload: an invalid file changes nothing and is told everywhere, a node whose
+// TestReloadProposesValidFilesAndRefusesInvalidOnes: an invalid file changes nothing and is told everywhere, a node whose
 // file differs follows the cluster and says so, and a reload proposes.
-func TestReload(t *testing.T) {
+func TestReloadProposesValidFilesAndRefusesInvalidOnes(t *testing.T) {
 	c := newCluster(t, setup{nodes: 3})
 	file := func(lines string) string {
 		return "vrrp_instance v {\n    interface eth0\n    virtual_router_id 51\n    virtual_ipaddress {\n" + lines + "    }\n}\n"
@@ -188,9 +188,9 @@ func TestReload(t *testing.T) {
 	fails(t, third, 9, []string{"the file would remove the only virtual address: 10.99.0.100"}, "reload")
 }
 
-// TestReloadAsksTheNetwork: a typing error in a file does not take the address of
+// TestReloadRefusesAnAddressOfAnotherMachine: a typing error in a file does not take the address of
 // another machine.
-func TestReloadAsksTheNetwork(t *testing.T) {
+func TestReloadRefusesAnAddressOfAnotherMachine(t *testing.T) {
 	c := newCluster(t, setup{nodes: 1})
 	n := c.Nodes[0]
 	file := func(addresses ...string) string {

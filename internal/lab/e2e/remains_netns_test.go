@@ -12,10 +12,10 @@ import (
 
 var errNotYet = errors.New("not yet")
 
-// TestKilledThenCleaned: whatever follows a kill -9 at once, the clean-up that
+// TestCleanupAfterAKillDoesNotDelayFailover: whatever follows a kill -9 at once, the clean-up that
 // systemd runs or a supervisor's restart, clients wait no longer than without it: the
 // old kernel goes on answering until its lease ends, and no longer.
-func TestKilledThenCleaned(t *testing.T) {
+func TestCleanupAfterAKillDoesNotDelayFailover(t *testing.T) {
 	t.Parallel()
 	const heartbeat = 2 * time.Second
 	for name, after := range map[string]func(*testing.T, *Node){

@@ -8,11 +8,11 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestNetworkRestart: all addresses of the owner are flushed, and its own comes back
+// TestNetworkRestartOnTheOwnerKeepsItsSourceAddress: all addresses of the owner are flushed, and its own comes back
 // a moment later, so that the virtual one was there before it. No connection to a
 // member may leave with the virtual address, the own one must not be its secondary,
 // and what the machine sends must come from the own one.
-func TestNetworkRestart(t *testing.T) {
+func TestNetworkRestartOnTheOwnerKeepsItsSourceAddress(t *testing.T) {
 	c := newFormed(t, setup{nodes: 3})
 	gateway := c.Lab.Client(0).Addr4(netlab.Front).String()
 	for _, n := range c.Nodes {

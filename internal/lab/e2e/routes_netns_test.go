@@ -93,9 +93,9 @@ const ours = "118"
 
 func none(items string) bool { return items == "" }
 
-// TestRoutesAsKeepalived: the same file gives the same routes and rules. Others' removal is made
+// TestRoutesMatchKeepalived: the same file gives the same routes and rules. Others' removal is made
 // good, and nothing is left by a daemon that stops, or by one that was killed.
-func TestRoutesAsKeepalived(t *testing.T) {
+func TestRoutesMatchKeepalived(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	c := newCluster(t, setup{nodes: 1, rivals: 1, unjudged: true})
 	n, k := c.Nodes[0], rivals(t, c)[0]
@@ -169,8 +169,8 @@ func TestRoutesFollowTheOwner(t *testing.T) {
 	waitItems(t, other.Host, ours, none)
 }
 
-// TestStaticAddressGivesWay: one that becomes virtual later is on one node, whatever files say.
-func TestStaticAddressGivesWay(t *testing.T) {
+// TestStaticAddressThatBecomesVirtualHasOneOwner: one that becomes virtual later is on one node, whatever files say.
+func TestStaticAddressThatBecomesVirtualHasOneOwner(t *testing.T) {
 	c := newCluster(t, setup{nodes: 2, unjudged: true})
 	for _, n := range c.Nodes {
 		n.Config = get[string](t)(n.WriteFile("raftvip.conf", "static_ipaddress {\n    10.7.0.1/24 dev eth0\n}\n"+Instance{Name: "V", VRID: 51, Priority: 150, VIPs: []netip.Addr{vip4}}.Conf()))

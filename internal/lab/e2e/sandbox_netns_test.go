@@ -53,9 +53,9 @@ vrrp_instance a {
 }
 `
 
-// TestSandbox: the shipped unit confines the daemon, which has its guards all the same, and not its
+// TestShippedUnitConfinesTheDaemonButNotScripts: the shipped unit confines the daemon, which has its guards all the same, and not its
 // scripts, whose service comes, goes and comes back as the daemon needs it.
-func TestSandbox(t *testing.T) {
+func TestShippedUnitConfinesTheDaemonButNotScripts(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
 	path := binary(t)
 	t.Parallel()

@@ -31,9 +31,9 @@ fi
 mv /run/seen.new /run/seen
 `
 
-// TestScriptsSeeTheMachine: under the shipped unit a check may do what keepalived's may, and what
+// TestScriptsRunUnconfinedUnderTheShippedUnit: under the shipped unit a check may do what keepalived's may, and what
 // it has started outlives the daemon.
-func TestScriptsSeeTheMachine(t *testing.T) {
+func TestScriptsRunUnconfinedUnderTheShippedUnit(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
 	path := binary(t)
 	t.Parallel()
@@ -87,9 +87,9 @@ func TestScriptsSeeTheMachine(t *testing.T) {
 	get[string](t)(m.Must(ctx, "journalctl -u raftvip -p notice | grep 'level=NOTICE msg=owner .*transition=\"standby to owner\"'"))
 }
 
-// TestHardened: in the sandbox that is offered, the daemon owns under the guard, and a check may
+// TestHardenedUnitStillOwnsAndRunsChecks: in the sandbox that is offered, the daemon owns under the guard, and a check may
 // look at what it needs.
-func TestHardened(t *testing.T) {
+func TestHardenedUnitStillOwnsAndRunsChecks(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
 	path := binary(t)
 	t.Parallel()
@@ -120,8 +120,8 @@ func TestHardened(t *testing.T) {
 	get[string](t)(m.Must(ctx, "systemctl is-active made && systemctl restart raftvip && systemctl stop raftvip && ! ip address show | grep -q "+vip4.String()))
 }
 
-// TestProcessOne: in a container without an init, what scripts leave behind does not pile up.
-func TestProcessOne(t *testing.T) {
+// TestDaemonAsPID1ReapsOrphans: in a container without an init, what scripts leave behind does not pile up.
+func TestDaemonAsPID1ReapsOrphans(t *testing.T) {
 	c := newCluster(t, setup{nodes: 1})
 	n := c.Nodes[0]
 	ran := filepath.Join(n.Dir, "ran")

@@ -136,8 +136,8 @@ func TestSecretFileAfterRotation(t *testing.T) {
 	must(t, c.WaitFormed(bounded(t, time.Minute)))
 }
 
-// TestOwnPKI: a running cluster comes to demand the operator's certificates, and renews them.
-func TestOwnPKI(t *testing.T) {
+// TestRunningClusterAdoptsOperatorCertificates: a running cluster comes to demand the operator's certificates, and renews them.
+func TestRunningClusterAdoptsOperatorCertificates(t *testing.T) {
 	all := newCluster(t, setup{nodes: 3})
 	c, tie, ca := &Cluster{Lab: all.Lab, Nodes: all.Nodes[:2]}, all.Nodes[2], testutil.NewCA(t)
 	first := foundWith(t, c, "")
@@ -198,8 +198,8 @@ func TestRemoveDeadAfter(t *testing.T) {
 	}
 }
 
-// TestAuditLog: the node that is asked names the user, and the leader names that node.
-func TestAuditLog(t *testing.T) {
+// TestAuditLogNamesUserAndNode: the node that is asked names the user, and the leader names that node.
+func TestAuditLogNamesUserAndNode(t *testing.T) {
 	c := newCluster(t, setup{nodes: 2})
 	leader := foundWith(t, c, "")
 	n := c.Others(leader)[0]

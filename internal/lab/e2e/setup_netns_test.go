@@ -32,7 +32,7 @@ func binary(t *testing.T) string {
 		if built.dir, built.err = os.MkdirTemp("", "raftvip-e2e-"); built.err != nil {
 			return
 		}
-		if built.err = os.Chmod(built.dir, 0o755); built.err != nil { // for TestNoRoot
+		if built.err = os.Chmod(built.dir, 0o755); built.err != nil { // for TestUnprivilegedUserGetsClearErrors
 			return
 		}
 		built.path, built.err = Build(context.Background(), built.dir)

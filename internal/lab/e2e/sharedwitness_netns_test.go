@@ -36,10 +36,10 @@ func votersAre(n int) func(api.Status) error {
 	}
 }
 
-// TestSharedWitness: one process without a single capability is the third vote of two pairs.
+// TestSharedWitnessServesTwoPairs: one process without a single capability is the third vote of two pairs.
 // Each survives the loss of its owner, also after a restart of the witness, and whatever
 // becomes of the other pair.
-func TestSharedWitness(t *testing.T) {
+func TestSharedWitnessServesTwoPairs(t *testing.T) {
 	vips := []netip.Addr{vip4, netip.MustParseAddr("10.99.0.101")}
 	all := newCluster(t, setup{nodes: 5, names: []string{"a1", "a2", "b1", "b2", "tie"}, vips: vips})
 	ctx := bounded(t, 4*time.Minute)

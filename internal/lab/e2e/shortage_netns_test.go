@@ -28,9 +28,9 @@ func starve(t *testing.T, n *Node) (end func()) {
 	return func() { must(t, unix.Prlimit(pid, unix.RLIMIT_NOFILE, &old, nil)) }
 }
 
-// TestOutOfDescriptors: an owner that is well stays owner when it has no descriptor
+// TestOwnerWithoutFileDescriptorsKeepsOwning: an owner that is well stays owner when it has no descriptor
 // left to run its checks and to look after its guard with; status says so.
-func TestOutOfDescriptors(t *testing.T) {
+func TestOwnerWithoutFileDescriptorsKeepsOwning(t *testing.T) {
 	c := newCluster(t, setup{nodes: 3})
 	for _, n := range c.Nodes {
 		must(t, os.MkdirAll(n.Dir, 0o755))

@@ -9,9 +9,9 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestSilencing: what would leave nobody who answers is refused, with the reason and
+// TestCommandsThatWouldCauseAnOutageNeedForce: what would leave nobody who answers is refused, with the reason and
 // an exit code of its own, and done with --force.
-func TestSilencing(t *testing.T) {
+func TestCommandsThatWouldCauseAnOutageNeedForce(t *testing.T) {
 	c := newFormed(t, setup{nodes: 3})
 	first := owner(t, c, nil)
 	second, third := c.Others(first)[0], c.Others(first)[1]

@@ -46,11 +46,11 @@ type soak struct {
 	samples  []usage // of the elder, after each step
 }
 
-// TestSoak does faults and changes in a random order to clusters of three and five voters, with a
+// TestSoakOfRandomFaultsKeepsOneOwner does faults and changes in a random order to clusters of three and five voters, with a
 // witness and two ownership groups. Promise P1 holds, each silence is charged to a fault within
 // its budget, all nodes have the same bytes after each round of steps, and a daemon that is never
 // restarted does not grow. "make soak" is the long form.
-func TestSoak(t *testing.T) {
+func TestSoakOfRandomFaultsKeepsOneOwner(t *testing.T) {
 	netlab.Require(t, netlab.Netns)
 	seed, sizes := uint64(1), []int{3}
 	var lasts time.Duration

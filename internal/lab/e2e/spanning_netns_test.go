@@ -14,12 +14,12 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestPortThatDoesNotForwardYet: the clients' switch has a spanning tree, and Raft is
+// TestNodeWaitsForItsSwitchPortToForward: the clients' switch has a spanning tree, and Raft is
 // on another network. A better node whose link has just come up does not take the
 // address before its port forwards. If it is the only one that can, it takes it at
 // once, and is heard as soon as its port forwards, though what it announced before was
 // swallowed.
-func TestPortThatDoesNotForwardYet(t *testing.T) {
+func TestNodeWaitsForItsSwitchPortToForward(t *testing.T) {
 	const delay = 3 * time.Second // forwards after twice that, which is later than the second burst
 	c := newCluster(t, setup{nodes: 3, peerNetwork: true})
 	secret := pki.NewSecret()

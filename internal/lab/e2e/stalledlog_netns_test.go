@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// TestStalledLogReader: a node whose standard error is a full pipe still takes over and hands over.
-func TestStalledLogReader(t *testing.T) {
+// TestStalledLogReaderDoesNotBlockFailover: a node whose standard error is a full pipe still takes over and hands over.
+func TestStalledLogReaderDoesNotBlockFailover(t *testing.T) {
 	c := newCluster(t, setup{nodes: 3})
 	fifo := filepath.Join(c.Lab.Dir(), "stderr")
 	must(t, syscall.Mkfifo(fifo, 0o600))

@@ -51,9 +51,9 @@ func seen(t *testing.T, c *Cluster, name, what string, is func(api.Node) bool) {
 	}
 }
 
-// TestStartWithoutWhatIsMissing: a node votes whatever its machine lacks, says what, and may own
+// TestNodeVotesWhileInterfacesOrScriptsAreMissing: a node votes whatever its machine lacks, says what, and may own
 // as soon as it is there.
-func TestStartWithoutWhatIsMissing(t *testing.T) {
+func TestNodeVotesWhileInterfacesOrScriptsAreMissing(t *testing.T) {
 	c := newFormed(t, setup{nodes: 3})
 	o := owner(t, c, nil)
 	n := c.Others(o)[0]
@@ -113,9 +113,9 @@ func TestStartWithoutWhatIsMissing(t *testing.T) {
 	owner(t, c, o)
 }
 
-// TestStartWithoutAddress: a machine whose address comes late, as by DHCP, takes part as soon as
+// TestNodeWaitsForItsOwnIPAddress: a machine whose address comes late, as by DHCP, takes part as soon as
 // it is there.
-func TestStartWithoutAddress(t *testing.T) {
+func TestNodeWaitsForItsOwnIPAddress(t *testing.T) {
 	c := newFormed(t, setup{nodes: 3})
 	o := owner(t, c, nil)
 	n := c.Others(o)[0]
@@ -142,9 +142,9 @@ func TestStartWithoutAddress(t *testing.T) {
 	owner(t, c, o)
 }
 
-// TestStartWithAnotherDisk: what becomes of a node whose data directory cannot be written to,
+// TestStartWithAReadOnlyDiskOrANewHostName: what becomes of a node whose data directory cannot be written to,
 // and whose machine has got another name meanwhile.
-func TestStartWithAnotherDisk(t *testing.T) {
+func TestStartWithAReadOnlyDiskOrANewHostName(t *testing.T) {
 	c := newFormed(t, setup{nodes: 3})
 	o := owner(t, c, nil)
 	n := c.Others(o)[0]
@@ -193,9 +193,9 @@ func TestStartWithAnotherDisk(t *testing.T) {
 	owner(t, c, o)
 }
 
-// TestSlowFirstCheck: when all nodes start and their check takes long, everybody can read who is
+// TestSlowFirstCheckIsShownAsWaiting: when all nodes start and their check takes long, everybody can read who is
 // awaited and since when, and nobody who waits is said to be able to own.
-func TestSlowFirstCheck(t *testing.T) {
+func TestSlowFirstCheckIsShownAsWaiting(t *testing.T) {
 	c := newCluster(t, setup{nodes: 3})
 	answer := filepath.Join(c.Lab.Dir(), "answer")
 	for _, n := range c.Nodes {

@@ -131,9 +131,9 @@ func TestIPv6DisabledOnTheOwner(t *testing.T) {
 	get[any](t)(c.Lab.WaitOwner(bounded(t, 10*time.Second), vip6, second.Host))
 }
 
-// TestTakeThatFails: nothing tells beforehand that the announcements of a node do not
+// TestFailedTakeoverIsRemembered: nothing tells beforehand that the announcements of a node do not
 // leave it. It is tried once and remembered.
-func TestTakeThatFails(t *testing.T) {
+func TestFailedTakeoverIsRemembered(t *testing.T) {
 	c := newFormed(t, setup{nodes: 3, unjudged: true}) // the kernel's answers are dropped, too
 	first := owner(t, c, nil)
 	others := c.Others(first)
@@ -157,10 +157,10 @@ func TestTakeThatFails(t *testing.T) {
 	stays(t, c, next, 3*time.Second)
 }
 
-// TestForeignCopyThatAnswers: the same address is on lo as well, so that the copy on
+// TestUnguardedCopyOfAnAddressIsReported: the same address is on lo as well, so that the copy on
 // a standby cannot be silenced: every node says so, with the command, and the group
 // does not go there.
-func TestForeignCopyThatAnswers(t *testing.T) {
+func TestUnguardedCopyOfAnAddressIsReported(t *testing.T) {
 	c := newFormed(t, setup{nodes: 3, unjudged: true})
 	o := owner(t, c, nil)
 	n := c.Others(o)[0]
@@ -185,10 +185,10 @@ func TestForeignCopyThatAnswers(t *testing.T) {
 	})
 }
 
-// TestTugOfWar: somebody deletes the address again and again. The log and the
+// TestRepeatedAddressRemovalMovesTheGroup: somebody deletes the address again and again. The log and the
 // network stay quiet, the group moves to a node where nobody does, and where all
 // have that trouble it stays and the address comes back all the time.
-func TestTugOfWar(t *testing.T) {
+func TestRepeatedAddressRemovalMovesTheGroup(t *testing.T) {
 	c := newFormed(t, setup{nodes: 3})
 	first := owner(t, c, nil)
 	capture := get[*netlab.Capture](t)(c.Lab.Client(0).StartCapture(netlab.Front))

@@ -10,9 +10,9 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestTrackers: a process, a number in a file and an interface that flaps, two of them tracked
+// TestProcessFileAndInterfaceTrackersMoveTheGroup: a process, a number in a file and an interface that flaps, two of them tracked
 // for a sync group.
-func TestTrackers(t *testing.T) {
+func TestProcessFileAndInterfaceTrackersMoveTheGroup(t *testing.T) {
 	c := newCluster(t, setup{nodes: 2, unjudged: true})
 	a, b := c.Nodes[0], c.Nodes[1]
 	sleep := get[string](t)(exec.LookPath("sleep"))

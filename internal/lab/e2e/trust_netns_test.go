@@ -79,10 +79,10 @@ func TestStatusWarnsOfAClockThatIsOff(t *testing.T) {
 	}
 }
 
-// TestScriptsStayWithTheirFile: a node owns an instance of another node's file, and neither runs
+// TestScriptsAreNotReplicatedToOtherNodes: a node owns an instance of another node's file, and neither runs
 // nor stores that instance's check, hook and announcer. The history names the announcer's
 // program, without its arguments, once that has had the address delivered.
-func TestScriptsStayWithTheirFile(t *testing.T) {
+func TestScriptsAreNotReplicatedToOtherNodes(t *testing.T) {
 	c := newCluster(t, setup{nodes: 2})
 	author, other := c.Nodes[0], c.Nodes[1]
 	script := filepath.Join(c.Lab.Dir(), "authors-script")

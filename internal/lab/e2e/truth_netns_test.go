@@ -15,9 +15,9 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestCommandsTellTheTruth: what a command says is so when it returns, and what it did not
+// TestCommandResultsHoldWhenTheyReturn: what a command says is so when it returns, and what it did not
 // do it does not say.
-func TestCommandsTellTheTruth(t *testing.T) {
+func TestCommandResultsHoldWhenTheyReturn(t *testing.T) {
 	c := newCluster(t, setup{nodes: 4})
 	spare := c.Nodes[3]
 	c.Nodes = c.Nodes[:3]
@@ -181,9 +181,9 @@ func portFile(t *testing.T, n *Node) string {
 	return get[string](t)(n.WriteFile("port.conf", "raft {\n listen :7399\n}\n"))
 }
 
-// TestRemovalJustAfterADeath: a voter that died a moment ago does not count towards the majority
+// TestRemovalDoesNotCountAVoterThatJustDied: a voter that died a moment ago does not count towards the majority
 // that has to be left.
-func TestRemovalJustAfterADeath(t *testing.T) {
+func TestRemovalDoesNotCountAVoterThatJustDied(t *testing.T) {
 	c := newFormed(t, setup{nodes: 3})
 	leader := owner(t, c, nil)
 	dead, living := c.Others(leader)[0], c.Others(leader)[1]

@@ -13,9 +13,9 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestVirtualMAC: the owner answers at the virtual MAC address, whoever it is, and no frame of
+// TestOnlyTheOwnerUsesTheVirtualMAC: the owner answers at the virtual MAC address, whoever it is, and no frame of
 // it comes from anybody else, whatever becomes of a daemon. Nothing of it is left.
-func TestVirtualMAC(t *testing.T) {
+func TestOnlyTheOwnerUsesTheVirtualMAC(t *testing.T) {
 	c := newCluster(t, setup{nodes: 3})
 	mac := net.HardwareAddr{0, 0, 0x5e, 0, 1, 51}
 	for i, n := range c.Nodes {

@@ -36,8 +36,8 @@ func masterOnly(t *testing.T, c *Cluster, n *Node) {
 	})
 }
 
-// TestVRRPOnlyPair: two nodes, no cluster and no third machine.
-func TestVRRPOnlyPair(t *testing.T) {
+// TestVRRPOnlyPairNeedsNoCluster: two nodes, no cluster and no third machine.
+func TestVRRPOnlyPairNeedsNoCluster(t *testing.T) {
 	c := newCluster(t, setup{nodes: 2, unjudged: true})
 	a, b := c.Nodes[0], c.Nodes[1]
 	configureAll(t, c, onlyV(150, "auth_hmac {", "key 1 01234567890123456789012345678901", "active_key 1", "}"))
@@ -79,8 +79,8 @@ func TestVRRPOnlyPair(t *testing.T) {
 // exitNoQuorum is the exit code of a command that needs a leader.
 const exitNoQuorum = 4
 
-// TestVRRPOnlyChecks: weights, faults, nopreempt and reload as in keepalived.
-func TestVRRPOnlyChecks(t *testing.T) {
+// TestVRRPOnlyChecksWorkAsInKeepalived: weights, faults, nopreempt and reload as in keepalived.
+func TestVRRPOnlyChecksWorkAsInKeepalived(t *testing.T) {
 	c := newCluster(t, setup{nodes: 2, unjudged: true})
 	a, b := c.Nodes[0], c.Nodes[1]
 	check := func(n *Node, weight string) string {
@@ -129,9 +129,9 @@ func TestVRRPOnlyChecks(t *testing.T) {
 	masterOnly(t, c, a)
 }
 
-// TestVRRPOnlyReload: whatever a reload changes, a master stays master as long as it is the same
+// TestVRRPOnlyReloadKeepsTheMaster: whatever a reload changes, a master stays master as long as it is the same
 // virtual router.
-func TestVRRPOnlyReload(t *testing.T) {
+func TestVRRPOnlyReloadKeepsTheMaster(t *testing.T) {
 	c := newCluster(t, setup{nodes: 1, unjudged: true})
 	a := c.Nodes[0]
 	in := onlyV(200, "nopreempt")

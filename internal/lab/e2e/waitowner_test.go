@@ -62,7 +62,7 @@ func noMoveDue(st api.Status) error {
 	return nil
 }
 
-func TestNoMoveDue(t *testing.T) {
+func TestHelperDetectsAPendingPreemption(t *testing.T) {
 	better := api.Node{Name: "n1", Priority: 150, Eligible: true}
 	for _, tc := range []struct {
 		name  string

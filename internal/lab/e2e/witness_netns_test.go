@@ -29,8 +29,8 @@ func newWitnessed(t *testing.T) *Cluster {
 	return c
 }
 
-// TestWitness: two nodes and a witness survive the loss of any one of the three.
-func TestWitness(t *testing.T) {
+// TestTwoNodesAndAWitnessSurviveAnyOneLoss: two nodes and a witness survive the loss of any one of the three.
+func TestTwoNodesAndAWitnessSurviveAnyOneLoss(t *testing.T) {
 	c := newWitnessed(t)
 	ctx := bounded(t, 90*time.Second)
 	lb1, lb2, tie := c.Nodes[0], c.Nodes[1], c.Nodes[2]

@@ -37,10 +37,10 @@ func number(t *testing.T, env string, usual int) int {
 	return get[int](t)(strconv.Atoi(text))
 }
 
-// TestYear is an operator's life with a cluster, drawn by seed. Each step works, or is refused
+// TestRandomOperatorCommandsKeepTheClusterConsistent is an operator's life with a cluster, drawn by seed. Each step works, or is refused
 // in words with nothing changed; after each every node that runs tells what the model holds, and
 // promise P1 is judged over all of it. "make year" is the long form.
-func TestYear(t *testing.T) {
+func TestRandomOperatorCommandsKeepTheClusterConsistent(t *testing.T) {
 	netlab.Require(t, netlab.Netns)
 	t.Parallel()
 	steps, seeds := number(t, EnvYearSteps, 4), number(t, EnvYearSeeds, 4)

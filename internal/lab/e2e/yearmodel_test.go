@@ -93,8 +93,8 @@ func sameSet(what string, got, want []string) error {
 	return nil
 }
 
-// TestYearModel: what the model holds against a status.
-func TestYearModel(t *testing.T) {
+// TestYearModelDetectsAWrongStatus: what the model holds against a status.
+func TestYearModelDetectsAWrongStatus(t *testing.T) {
 	m := yearModel{
 		members: map[string]yearNode{"a": {running: true}, "b": {running: true, drained: true}, "w": {running: true, witness: true}},
 		vips:    map[netip.Addr]bool{vip4: true},
@@ -134,8 +134,8 @@ func TestYearModel(t *testing.T) {
 	}
 }
 
-// TestWhatToDoIsLived: what the operations page begins with is what the year does.
-func TestWhatToDoIsLived(t *testing.T) {
+// TestYearScenarioCoversTheOperationsGuide: what the operations page begins with is what the year does.
+func TestYearScenarioCoversTheOperationsGuide(t *testing.T) {
 	page := string(get[[]byte](t)(os.ReadFile("../../../docs/operations.md")))
 	verbs := string(get[[]byte](t)(os.ReadFile("yearverbs_netns_test.go"))) + string(get[[]byte](t)(os.ReadFile("year_netns_test.go")))
 	table, _, ok := strings.Cut(page, "\n## ")

@@ -13,9 +13,9 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestDevices: on each kind of interface a frozen owner falls silent and another takes over, and
+// TestFrozenOwnerIsSilentOnEveryDeviceKind: on each kind of interface a frozen owner falls silent and another takes over, and
 // a bond's failover moves nothing.
-func TestDevices(t *testing.T) {
+func TestFrozenOwnerIsSilentOnEveryDeviceKind(t *testing.T) {
 	for _, stack := range netlab.Stacks() {
 		for _, guard := range []string{"bpf", "nft"} {
 			t.Run(stack.Name+"/"+guard, func(t *testing.T) {
@@ -52,10 +52,10 @@ func bondFailsOver(t *testing.T, r *Rig) {
 	}
 }
 
-// TestNetem measures what a bad network between the nodes costs while all of them are well, beside
+// TestNetemMeasuresABadNetwork measures what a bad network between the nodes costs while all of them are well, beside
 // keepalived at about the same detection time, and logs the rows of docs/testing.md. It
 // fails if raftvip has two owners, or does not settle when the network is well again.
-func TestNetem(t *testing.T) {
+func TestNetemMeasuresABadNetwork(t *testing.T) {
 	const lasts, interval = 20 * time.Second, 20 * time.Millisecond
 	path, pins := setup(t)
 	netlab.Needs(t, netlab.Netem)

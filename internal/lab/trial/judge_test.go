@@ -8,8 +8,8 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestStrays: who may announce when, told by who answers.
-func TestStrays(t *testing.T) {
+// TestAnnouncementsOfNonOwnersAreDetected: who may announce when, told by who answers.
+func TestAnnouncementsOfNonOwnersAreDetected(t *testing.T) {
 	vip := netip.MustParseAddr("192.0.2.1")
 	ms := time.Millisecond
 	// a answers until 100 ms, b from 400 ms to 800 ms, a again from 900 ms.
@@ -54,7 +54,7 @@ func TestStrays(t *testing.T) {
 	}
 }
 
-func TestFind(t *testing.T) {
+func TestFaultsAreFoundByName(t *testing.T) {
 	fs, err := Find("freeze", "kill")
 	if err != nil || len(fs) != 2 || fs[0].Name != "freeze" {
 		t.Errorf("%v, %v", fs, err)

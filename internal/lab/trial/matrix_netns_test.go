@@ -69,9 +69,9 @@ func open(t *testing.T, p Product, s Setup) *Rig {
 	return r
 }
 
-// TestFaults is the short form of the fault matrix: the faults that found the
+// TestShortFaultMatrixKeepsOneOwner is the short form of the fault matrix: the faults that found the
 // most, for each guard that silences a dead daemon.
-func TestFaults(t *testing.T) {
+func TestShortFaultMatrixKeepsOneOwner(t *testing.T) {
 	// The two one-way cuts take turns, to keep this short.
 	for guard, oneWay := range map[string]string{"bpf-tcx": "cut-out", "bpf-clsact": "cut-in", "nft": "cut-out"} {
 		t.Run(guard, func(t *testing.T) {
@@ -97,10 +97,10 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// TestChangeOfHeartbeat changes the heartbeat timeout up and down under the prober: two
+// TestHeartbeatChangeKeepsExactlyOneOwner changes the heartbeat timeout up and down under the prober: two
 // nodes never answer, and somebody always does. A cluster with the slow guard has changed
 // it once by itself when it has settled.
-func TestChangeOfHeartbeat(t *testing.T) {
+func TestHeartbeatChangeKeepsExactlyOneOwner(t *testing.T) {
 	for _, guard := range []string{"bpf-tcx", "lifetime"} {
 		t.Run(guard, func(t *testing.T) {
 			path, pins := setup(t)
@@ -123,9 +123,9 @@ func TestChangeOfHeartbeat(t *testing.T) {
 	}
 }
 
-// TestMembership changes who the nodes are under the prober: two never answer, and where
+// TestMembershipChangesKeepOneOwner changes who the nodes are under the prober: two never answer, and where
 // the owner stays there is no gap. The guards take turns, to keep this short.
-func TestMembership(t *testing.T) {
+func TestMembershipChangesKeepOneOwner(t *testing.T) {
 	for guard, names := range map[string][]string{
 		"bpf-tcx": {"join", "remove-frozen"},
 		"nft":     {"replace", "leave", "remove-killed"},
@@ -156,9 +156,9 @@ func TestMembership(t *testing.T) {
 	}
 }
 
-// TestOffOverlaps shows that the tests above can fail: without a guard, a frozen
+// TestCheckerFindsTwoOwnersWithGuardOff shows that the tests above can fail: without a guard, a frozen
 // owner goes on answering, and the judge sees it.
-func TestOffOverlaps(t *testing.T) {
+func TestCheckerFindsTwoOwnersWithGuardOff(t *testing.T) {
 	path, _ := setup(t)
 	t.Parallel()
 	r := open(t, Raftvip{Binary: path, Guard: "off"}, Setup{})

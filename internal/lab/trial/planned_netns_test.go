@@ -7,12 +7,12 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
-// TestPlanned: each planned move goes to the next best node, once, and the first
+// TestPlannedMovesGoToTheNextBestNode: each planned move goes to the next best node, once, and the first
 // gets the addresses back when it is undone. An operator's transfer goes to a node
 // that is not the best one and has to stay there: a few of them, as it took a race
 // to find that it did not. On a machine that stalls for long, an owner is taken for
 // dead with good reason; such a trial proves nothing but that there is one owner.
-func TestPlanned(t *testing.T) {
+func TestPlannedMovesGoToTheNextBestNode(t *testing.T) {
 	path, pins := setup(t)
 	t.Parallel()
 	r := open(t, Raftvip{Binary: path, PinDir: pins, Ranked: true}, Setup{V4: 1, Check: true})
@@ -52,9 +52,9 @@ func try(t *testing.T, r *Rig, f Fault) {
 	t.Errorf("%s: not judged, because the machine stalled in each of %d attempts", f.Name, tries)
 }
 
-// TestLockedMoves: a planned move gives nothing away before the kernel is silent,
+// TestPlannedMoveWaitsForALockedGuard: a planned move gives nothing away before the kernel is silent,
 // also while somebody else keeps the lock that the guard needs for that.
-func TestLockedMoves(t *testing.T) {
+func TestPlannedMoveWaitsForALockedGuard(t *testing.T) {
 	path, pins := setup(t)
 	t.Parallel()
 	r := open(t, Raftvip{Binary: path, Guard: "nft", PinDir: pins, Heartbeat: time.Second}, Setup{})

@@ -42,8 +42,8 @@ func mustTry(t *testing.T, r *Rig, f Fault) Result {
 	return res
 }
 
-// TestPromises judges each promise of docs/testing.md with each guard, by the same faults.
-func TestPromises(t *testing.T) {
+// TestPromisesHoldWithEveryGuard judges each promise of docs/testing.md with each guard, by the same faults.
+func TestPromisesHoldWithEveryGuard(t *testing.T) {
 	for _, guard := range []string{"bpf-tcx", "bpf-clsact", "nft", "lifetime"} {
 		t.Run(guard, func(t *testing.T) {
 			path, pins := setup(t)
@@ -114,9 +114,9 @@ func badFileChangesNothing(t *testing.T, r *Rig, owner *e2e.Node) {
 	must(t, err)
 }
 
-// TestClockSteps steps the wall clock of all nodes: the owner goes on answering, and is replaced
+// TestClockStepsDoNotDisturbOwnership steps the wall clock of all nodes: the owner goes on answering, and is replaced
 // when it dies, by nodes whose certificates were made at another time.
-func TestClockSteps(t *testing.T) {
+func TestClockStepsDoNotDisturbOwnership(t *testing.T) {
 	path, pins := setup(t)
 	r := open(t, Raftvip{Binary: path, PinDir: pins}, Setup{Interval: vmInterval})
 	const year = 365 * 24 * time.Hour

@@ -9,7 +9,7 @@ import (
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
-func TestOnlyFollowComparesForTheOwner(t *testing.T) {
+func TestDriftIsComparedOutsideTheOwnerLoop(t *testing.T) {
 	f := Open(Settings{ConfigPath: writeFile(t, "vrrp_instance A {\nvirtual_router_id 1\n}\n")}, slog.New(slog.DiscardHandler))
 	f.Keep(&memory{})
 	if err := f.Join(&leader{state: &state.State{ClusterID: "c"}}); err != nil {

@@ -52,9 +52,9 @@ func (m *memory) LastConfig(into any) error {
 	return json.Unmarshal(m.last, into)
 }
 
-// TestHoldsNothing: the owner's loop has locks of its own while it asks for the file, and
+// TestFileLockIsNotHeldDuringCallbacks: the owner's loop has locks of its own while it asks for the file, and
 // those who have the file's must not wait for them.
-func TestHoldsNothing(t *testing.T) {
+func TestFileLockIsNotHeldDuringCallbacks(t *testing.T) {
 	f := Open(Settings{ConfigPath: writeFile(t, "vrrp_instance A {\nvirtual_router_id 1\n}\n")}, slog.New(slog.DiscardHandler))
 	f.Keep(&memory{})
 	if err := f.Join(curious{t, f}); err != nil {
@@ -65,8 +65,8 @@ func TestHoldsNothing(t *testing.T) {
 	}
 }
 
-// TestOnDisk: what the next start or reload would find is known before.
-func TestOnDisk(t *testing.T) {
+// TestEditsOnDiskAreDetectedBeforeAReload: what the next start or reload would find is known before.
+func TestEditsOnDiskAreDetectedBeforeAReload(t *testing.T) {
 	path := writeFile(t, "vrrp_instance A {\nvirtual_router_id 1\n}\n")
 	settings := Settings{ConfigPath: path}
 	f := Open(settings, slog.New(slog.DiscardHandler))
@@ -95,9 +95,9 @@ func writeFile(t *testing.T, text string) string {
 	return path
 }
 
-// TestStartWithErrors: a file with an error does not keep a node from voting, nor from owning
+// TestBrokenFileStartsWithTheLastGoodConfiguration: a file with an error does not keep a node from voting, nor from owning
 // by what it ran with before, with all includes; and the file counts again once it is mended.
-func TestStartWithErrors(t *testing.T) {
+func TestBrokenFileStartsWithTheLastGoodConfiguration(t *testing.T) {
 	good := "raft {\nnode_id lb7\n}\ninclude parts/*.conf\nvrrp_instance A {\nvirtual_router_id 1\ntrack_script {\nchk\n}\n}\n"
 	path := writeFile(t, good)
 	parts := filepath.Join(filepath.Dir(path), "parts")

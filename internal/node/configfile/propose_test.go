@@ -38,9 +38,9 @@ func (l *leader) Configure(_ context.Context, in api.ConfigureRequest) (api.Conf
 	return api.Configured{Changes: []string{"a change"}}, nil
 }
 
-// TestPropose: a file is in force as a whole, at the instant at which the cluster does what it
+// TestFileAppliesAtomicallyWithTheClusterChange: a file is in force as a whole, at the instant at which the cluster does what it
 // says, or not at all.
-func TestPropose(t *testing.T) {
+func TestFileAppliesAtomicallyWithTheClusterChange(t *testing.T) {
 	const old = "vrrp_instance A {\nvirtual_router_id 1\npriority 90\n}\n"
 	for _, tt := range []struct {
 		name    string

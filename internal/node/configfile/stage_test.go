@@ -8,7 +8,7 @@ import (
 	"github.com/raftvip/raftvip/internal/placement"
 )
 
-func TestStages(t *testing.T) {
+func TestMigrationStageFollowsTheClusterState(t *testing.T) {
 	load := func(line string, stage config.Stage) *config.Config {
 		text := "vrrp_instance A {\n" + line + "\ninterface eth0\nvirtual_router_id 1\nnopreempt\nvirtual_ipaddress { 192.0.2.10 }\n}\n"
 		c, diags := config.LoadBytes("a.conf", []byte(text), config.Options{Stage: stage})

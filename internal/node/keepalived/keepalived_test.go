@@ -11,7 +11,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 )
 
-func TestParse(t *testing.T) {
+func TestParseCommandLine(t *testing.T) {
 	const standard = "/etc/keepalived/keepalived.conf"
 	for _, c := range []struct {
 		args, file        string
@@ -31,8 +31,8 @@ func TestParse(t *testing.T) {
 	}
 }
 
-// TestFind: children, other users' processes and other network namespaces do not count.
-func TestFind(t *testing.T) {
+// TestFindSkipsChildrenAndOtherUsersAndNamespaces: children, other users' processes and other network namespaces do not count.
+func TestFindSkipsChildrenAndOtherUsersAndNamespaces(t *testing.T) {
 	proc := t.TempDir()
 	for _, p := range []struct{ pid, uid, net, arg string }{
 		{"self", "0", "here", ""}, {"10", "0", "here", "-n"}, {"11", "0", "here", "-n"}, {"12", "1000", "here", "-D"}, {"13", "0", "there", "-l"},
@@ -53,7 +53,7 @@ func TestFind(t *testing.T) {
 	}
 }
 
-func TestBeside(t *testing.T) {
+func TestConflictsWithARunningKeepalivedAreReported(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "keepalived.conf")
 	if err := os.WriteFile(file, []byte("vrrp_instance A {\n virtual_ipaddress { 192.0.2.10 }\n}\nvirtual_server 192.0.2.10 80 {\n}\n"), 0o600); err != nil {
 		t.Fatal(err)

@@ -72,9 +72,9 @@ func newSlot() (*Slot, *fakeHolding) {
 	return &Slot{Gate: vip.NewGate(nil, 1, func() time.Duration { return 0 }), Holding: k}, k
 }
 
-// TestSlot: a gate opens only for a router that is master, and not for one that
+// TestSlotOpensOnlyForTheVRRPMaster: a gate opens only for a router that is master, and not for one that
 // has told its loss since it was asked.
-func TestSlot(t *testing.T) {
+func TestSlotOpensOnlyForTheVRRPMaster(t *testing.T) {
 	s, _ := newSlot()
 	if opened, _ := s.Open(1); opened {
 		t.Error("opened before anybody has a say")
@@ -107,9 +107,9 @@ func TestSlot(t *testing.T) {
 	}
 }
 
-// TestSlotChangesHands: what an old router says does not count, and what was open
+// TestSlotIgnoresItsPreviousRouter: what an old router says does not count, and what was open
 // stays open only where that was asked for.
-func TestSlotChangesHands(t *testing.T) {
+func TestSlotIgnoresItsPreviousRouter(t *testing.T) {
 	s, _ := newSlot()
 	old := s.Attach(false)
 	s.Mastered(s.Checkpoint())
@@ -146,9 +146,9 @@ func TestSlotChangesHands(t *testing.T) {
 	}
 }
 
-// TestSlotWithoutGuard: where no guard silences, the addresses are deleted before
+// TestSlotWithoutGuardDeletesAddressesFirst: where no guard silences, the addresses are deleted before
 // the loss has been told; a lease of VRRP itself is the gate's.
-func TestSlotWithoutGuard(t *testing.T) {
+func TestSlotWithoutGuardDeletesAddressesFirst(t *testing.T) {
 	s, k := newSlot()
 	s.Unguarded, s.OwnLease = true, true
 	sink := s.Attach(false)
@@ -166,7 +166,7 @@ func TestSlotWithoutGuard(t *testing.T) {
 	}
 }
 
-func TestGates(t *testing.T) {
+func TestRenewalReachesOnlyOpenGates(t *testing.T) {
 	a, _ := newSlot()
 	b, _ := newSlot()
 	g := &Gates{main: vip.NewGate(nil, 0, func() time.Duration { return 0 })}
@@ -193,8 +193,8 @@ func address(s string) vip.Address {
 	return vip.Address{Prefix: netip.MustParsePrefix(s), Link: "eth0"}
 }
 
-// TestHoldings: each Holding gets its own part, a slot's only while VRRP permits it.
-func TestHoldings(t *testing.T) {
+// TestEachAddressSetGetsItsOwnAddresses: each Holding gets its own part, a slot's only while VRRP permits it.
+func TestEachAddressSetGetsItsOwnAddresses(t *testing.T) {
 	s, slotHolding := newSlot()
 	main := &fakeHolding{}
 	refreshed := 0
@@ -240,9 +240,9 @@ func TestHoldings(t *testing.T) {
 	check("not the owner", both[:1], false, both[1:])
 }
 
-// TestHoldingsChangeHands: an address that becomes a slot's, or the group's own again,
+// TestAddressStaysUpWhenItChangesGates: an address that becomes a slot's, or the group's own again,
 // is on the kernel all the time, and the slot's gate alone says whether it answers.
-func TestHoldingsChangeHands(t *testing.T) {
+func TestAddressStaysUpWhenItChangesGates(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		trace := &viptest.Trace{}
 		host, guard := viptest.NewHost(trace, "eth0"), &viptest.Guard{Trace: trace}
@@ -308,8 +308,8 @@ func TestHoldingsChangeHands(t *testing.T) {
 	})
 }
 
-// TestRelease: one that cannot delete its addresses holds up nobody else.
-func TestRelease(t *testing.T) {
+// TestFailedDeletionDoesNotBlockOtherReleases: one that cannot delete its addresses holds up nobody else.
+func TestFailedDeletionDoesNotBlockOtherReleases(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	stuck, other := errors.New("still present"), make(chan struct{})

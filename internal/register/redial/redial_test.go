@@ -10,7 +10,7 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil"
 )
 
-func TestHedge(t *testing.T) {
+func TestSlowAttemptIsHedgedByASecondOne(t *testing.T) {
 	type attempt func(context.Context) (string, error)
 	reset, refused := errors.New("reset"), errors.New("refused")
 	after := func(d time.Duration, value string, err error) attempt {
@@ -44,7 +44,7 @@ func TestHedge(t *testing.T) {
 	}
 }
 
-func TestKeepBacksOff(t *testing.T) {
+func TestReconnectionBacksOff(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 42*time.Second)
 		defer cancel()

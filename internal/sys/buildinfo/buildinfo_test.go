@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestChoose(t *testing.T) {
+func TestVersionComesFromLinkerOrBuildInfo(t *testing.T) {
 	module := func(version string) *debug.BuildInfo { return &debug.BuildInfo{Main: debug.Module{Version: version}} }
 	for _, c := range []struct {
 		name, linked string

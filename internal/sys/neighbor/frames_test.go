@@ -31,7 +31,7 @@ func frame(b []byte, err error) []byte {
 	return b
 }
 
-func TestFrames(t *testing.T) {
+func TestFramesMatchCapturedBytes(t *testing.T) {
 	v4, v6 := netip.MustParseAddr("10.99.0.100"), netip.MustParseAddr("fd00:99::61")
 	tests := []struct {
 		name string
@@ -86,7 +86,7 @@ func TestFrames(t *testing.T) {
 	}
 }
 
-func TestClaimant(t *testing.T) {
+func TestSenderOfAnAddressClaimIsParsed(t *testing.T) {
 	v4, v6 := netip.MustParseAddr("10.99.0.100"), netip.MustParseAddr("fd00:99::61")
 	other4, other6 := netip.MustParseAddr("10.99.0.101"), netip.MustParseAddr("fd00:99::62")
 	reply := frame(GratuitousARP(testMAC, v4))

@@ -6,7 +6,7 @@ import (
 	"github.com/vishvananda/netlink/nl"
 )
 
-func TestRetry(t *testing.T) {
+func TestInterruptedDumpIsRetried(t *testing.T) {
 	for _, interruptions := range []int{0, 1, attempts - 1, attempts} {
 		calls := 0
 		got, err := Retry(func() (int, error) {
@@ -21,7 +21,7 @@ func TestRetry(t *testing.T) {
 	}
 }
 
-func TestAddresses(t *testing.T) {
+func TestAddressDumpIsRepeatedUntilItIsStable(t *testing.T) {
 	for name, lengths := range map[string][]int{
 		"one part":          {onePart},
 		"several parts":     {500, 500},

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func TestFromEnv(t *testing.T) {
+func TestSettingsAreReadFromTheEnvironment(t *testing.T) {
 	for _, tt := range []struct {
 		env  map[string]string
 		want Settings
@@ -34,12 +34,12 @@ func TestFromEnv(t *testing.T) {
 	}
 }
 
-// TestApply is done in a process of its own: this one could not become ordinary
+// TestApplySetsThePriorityOfAllThreads is done in a process of its own: this one could not become ordinary
 // again without a capability. To be less urgent needs none.
-func TestApply(t *testing.T) {
+func TestApplySetsThePriorityOfAllThreads(t *testing.T) {
 	const child = "RAFTVIP_SCHED_TEST"
 	if os.Getenv(child) != "1" {
-		cmd := exec.Command(os.Args[0], "-test.run", "^TestApply$", "-test.v")
+		cmd := exec.Command(os.Args[0], "-test.run", "^TestApplySetsThePriorityOfAllThreads$", "-test.v")
 		cmd.Env = append(os.Environ(), child+"=1")
 		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "all threads looked at") {
 			t.Fatalf("%v\n%s", err, out)
@@ -77,8 +77,8 @@ func TestApply(t *testing.T) {
 	t.Log("all threads looked at")
 }
 
-// TestOrdinary: an urgent thread forks programs that are not.
-func TestOrdinary(t *testing.T) {
+// TestChildrenDoNotInheritAHighPriority: an urgent thread forks programs that are not.
+func TestChildrenDoNotInheritAHighPriority(t *testing.T) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestIs(t *testing.T) {
+func TestResourceExhaustionIsRecognized(t *testing.T) {
 	for _, tt := range []struct {
 		err           error
 		is, processes bool

@@ -10,8 +10,8 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil"
 )
 
-// TestPause: a service that fails again and again is started ever less often, until it works.
-func TestPause(t *testing.T) {
+// TestRestartsBackOffUntilTheServiceWorks: a service that fails again and again is started ever less often, until it works.
+func TestRestartsBackOffUntilTheServiceWorks(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("RUNTIME_DIRECTORY", dir)
 	t.Setenv("NOTIFY_SOCKET", "/does/not/exist")

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestBubblesSpareTheRaceDetector: a test that calls synctest.Test itself crashes once in many runs.
-func TestBubblesSpareTheRaceDetector(t *testing.T) {
+// TestSynctestIsUsedOnlyThroughItsWrapper: a test that calls synctest.Test itself crashes once in many runs.
+func TestSynctestIsUsedOnlyThroughItsWrapper(t *testing.T) {
 	for _, p := range list(t) {
 		// The simulation of whole nodes is built without the detector.
 		if p.path == "internal/testutil" || p.path == "internal/lab/cmd/sim" {

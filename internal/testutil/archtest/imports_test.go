@@ -123,7 +123,7 @@ func using(paths []string, root string) []string {
 	})
 }
 
-func TestStandardLibraryOnly(t *testing.T) {
+func TestPurePackagesUseOnlyTheStandardLibrary(t *testing.T) {
 	rules := []struct {
 		path   string
 		below  bool // the packages in its folder as well
@@ -155,7 +155,7 @@ func TestStandardLibraryOnly(t *testing.T) {
 	}
 }
 
-func TestClusterAndAddressesApart(t *testing.T) {
+func TestClusterAndVipDoNotImportEachOther(t *testing.T) {
 	rules := []struct{ path, not, reason string }{
 		{"vip", "cluster", "what puts an address on an interface is told until when, never by whom or why"},
 		{"cluster", "vip", "the lease is decided without knowing what it is for; it reaches the addresses through internal/owner alone"},
@@ -185,9 +185,9 @@ func TestClusterAndAddressesApart(t *testing.T) {
 	}
 }
 
-// TestCloudsAreApart: the libraries of providers are large, parse what others send and hold
+// TestDaemonLinksNoCloudSDK: the libraries of providers are large, parse what others send and hold
 // credentials, so the daemon has none of them. It talks to the programs that do.
-func TestCloudsAreApart(t *testing.T) {
+func TestDaemonLinksNoCloudSDK(t *testing.T) {
 	for _, p := range list(t) {
 		for _, part := range []string{"cmd/raftvip-cloud/internal/cloud", "internal/testutil/cloudfake", "cmd/raftvip-bgp/internal/bgp"} {
 			if bad := using(p.deps, part); p.path == "cmd/raftvip" && len(bad) > 0 {
@@ -207,8 +207,8 @@ func TestCloudsAreApart(t *testing.T) {
 	}
 }
 
-// TestLayersOfCluster: authority flows down the list of cluster/DESIGN.md, "Parts".
-func TestLayersOfCluster(t *testing.T) {
+// TestClusterPackagesImportOnlyLowerLayers: authority flows down the list of cluster/DESIGN.md, "Parts".
+func TestClusterPackagesImportOnlyLowerLayers(t *testing.T) {
 	rules := []struct{ path, not, reason string }{
 		{"cluster/state", "cluster/store", "what the nodes agree on does not depend on a node"},
 		{"cluster/state", "cluster/port", "what the nodes agree on does not depend on a node"},
@@ -223,14 +223,14 @@ func TestLayersOfCluster(t *testing.T) {
 	groups := []string{
 		"cluster",                      // opens them
 		"internal/owner",               // owns by their lease
-		"internal/server",              // tells operators of it, and asks the members; TestGrants holds it to that
+		"internal/server",              // tells operators of it, and asks the members; TestOnlyListedPackagesCanOpenAGate holds it to that
 		"internal/daemon/grouprunner",  // builds the owner of each group
-		"internal/daemon/reporting",    // tells observers what operators are told; TestGrants holds it to that
-		"internal/daemon/tiebreak",     // builds the tie-breakers of a pair, and has no gate: TestGrants
+		"internal/daemon/reporting",    // tells observers what operators are told; TestOnlyListedPackagesCanOpenAGate holds it to that
+		"internal/daemon/tiebreak",     // builds the tie-breakers of a pair, and has no gate: TestOnlyListedPackagesCanOpenAGate
 		"internal/daemon",              // joins the parts
-		"internal/daemon/member",       // opens a node and its API server, and has no gate: TestGrants
-		"internal/node/snapshot",       // has what an owner last showed, and no gate: TestGrants
-		"internal/witness",             // hands over what it is elected to lead, and has no gate: TestGrants
+		"internal/daemon/member",       // opens a node and its API server, and has no gate: TestOnlyListedPackagesCanOpenAGate
+		"internal/node/snapshot",       // has what an owner last showed, and no gate: TestOnlyListedPackagesCanOpenAGate
+		"internal/witness",             // hands over what it is elected to lead, and has no gate: TestOnlyListedPackagesCanOpenAGate
 		"internal/cli",                 // wires the daemon up
 		"cmd/raftvip",                  // calls internal/cli
 		"internal/lab/e2e",             // test code: looks at the whole product
@@ -252,19 +252,19 @@ func TestLayersOfCluster(t *testing.T) {
 	}
 }
 
-// TestOwnerJoinsBoth: the lease becomes addresses in one place. Others see the addresses
+// TestOnlyOwnerImportsBothLeaseAndAddresses: the lease becomes addresses in one place. Others see the addresses
 // and of the cluster its replicated state only, which grants nothing.
-func TestOwnerJoinsBoth(t *testing.T) {
+func TestOnlyOwnerImportsBothLeaseAndAddresses(t *testing.T) {
 	const reason = "authority flows one way, from the lease to the addresses, in one place that can be read"
 	exempt := []string{
 		"internal/owner",               // joins them
-		"internal/server",              // tells operators of both; TestGrants holds it to that
+		"internal/server",              // tells operators of both; TestOnlyListedPackagesCanOpenAGate holds it to that
 		"internal/daemon/grouprunner",  // builds the owner of each group
-		"internal/daemon/reporting",    // tells observers what operators are told; TestGrants holds it to that
-		"internal/daemon/tiebreak",     // builds the tie-breakers of a pair, and has no gate: TestGrants
+		"internal/daemon/reporting",    // tells observers what operators are told; TestOnlyListedPackagesCanOpenAGate holds it to that
+		"internal/daemon/tiebreak",     // builds the tie-breakers of a pair, and has no gate: TestOnlyListedPackagesCanOpenAGate
 		"internal/daemon",              // joins the parts
-		"internal/daemon/member",       // opens a node and its API server, and has no gate: TestGrants
-		"internal/node/snapshot",       // has what an owner last showed, and no gate: TestGrants
+		"internal/daemon/member",       // opens a node and its API server, and has no gate: TestOnlyListedPackagesCanOpenAGate
+		"internal/node/snapshot",       // has what an owner last showed, and no gate: TestOnlyListedPackagesCanOpenAGate
 		"internal/witness",             // tells operators that it has no address
 		"internal/cli",                 // wires the daemon up, and cleans addresses up without it
 		"cmd/raftvip",                  // calls internal/cli
@@ -288,9 +288,9 @@ func TestOwnerJoinsBoth(t *testing.T) {
 	}
 }
 
-// TestAdviceIsNoAuthority: what leads from the lease to the addresses does not see what
+// TestSafetyCoreImportsNoHealthChecks: what leads from the lease to the addresses does not see what
 // advises it. Of advice the owner takes what internal/policy makes of it.
-func TestAdviceIsNoAuthority(t *testing.T) {
+func TestSafetyCoreImportsNoHealthChecks(t *testing.T) {
 	authority := []string{"cluster", "internal/pair", "internal/owner", "vip"}
 	all := list(t)
 	for advice, reason := range map[string]string{
@@ -318,8 +318,8 @@ func TestAdviceIsNoAuthority(t *testing.T) {
 	}
 }
 
-// TestWhoImports: the rooms of the daemon are entered by those that are named here.
-func TestWhoImports(t *testing.T) {
+// TestInternalPackagesHaveOnlyListedImporters: the rooms of the daemon are entered by those that are named here.
+func TestInternalPackagesHaveOnlyListedImporters(t *testing.T) {
 	all := list(t)
 	for room, rule := range map[string]struct {
 		by     []string
@@ -351,9 +351,9 @@ func TestWhoImports(t *testing.T) {
 	}
 }
 
-// TestGrants: who sees both the lease and the addresses, or builds what does, is not yet
+// TestOnlyListedPackagesCanOpenAGate: who sees both the lease and the addresses, or builds what does, is not yet
 // who lets an address answer. The names that do are used in few places.
-func TestGrants(t *testing.T) {
+func TestOnlyListedPackagesCanOpenAGate(t *testing.T) {
 	grants := map[string][]string{
 		"vip":           {"Gate", "NewGate", "ShutAll", "Keeper", "NewKeeper", "KeeperConfig", "Holding", "SetAll", "Want", "Wanted"},
 		"cluster/group": {"LeaseSink"},
@@ -417,9 +417,9 @@ func selected(t *testing.T, file, path string) []string {
 	return names
 }
 
-// TestObserversAreLeaves: what only shows what a node is cannot change it, and nothing
+// TestMonitoringCannotChangeOwnership: what only shows what a node is cannot change it, and nothing
 // that owns waits for it.
-func TestObserversAreLeaves(t *testing.T) {
+func TestMonitoringCannotChangeOwnership(t *testing.T) {
 	all := list(t)
 	for _, observer := range []string{"internal/monitor/metrics", "internal/monitor/statuspage", "internal/monitor/dump"} {
 		for _, p := range all {

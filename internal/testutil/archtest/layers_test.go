@@ -20,9 +20,9 @@ func TestProductHasNoTestCode(t *testing.T) {
 	}
 }
 
-// TestLibrariesKnowNoDaemon: a program that imports a public package gets none of the daemon's
+// TestPublicPackagesImportNoDaemonCode: a program that imports a public package gets none of the daemon's
 // configuration, API or wiring with it.
-func TestLibrariesKnowNoDaemon(t *testing.T) {
+func TestPublicPackagesImportNoDaemonCode(t *testing.T) {
 	low := []string{
 		"cluster", "vip", "vrrpcompat",
 		"internal/pki", "internal/machine", "internal/iproute", "internal/vipaddr", "internal/policy", "internal/pair", "internal/announce/message",
@@ -40,8 +40,8 @@ func TestLibrariesKnowNoDaemon(t *testing.T) {
 	}
 }
 
-// TestInternalIsSmall: a reader must be able to take in the list of folders at once.
-func TestInternalIsSmall(t *testing.T) {
+// TestInternalHasFewTopLevelFolders: a reader must be able to take in the list of folders at once.
+func TestInternalHasFewTopLevelFolders(t *testing.T) {
 	folders := make(map[string]bool)
 	for _, p := range list(t) {
 		if rest, ok := strings.CutPrefix(p.path, "internal/"); ok {

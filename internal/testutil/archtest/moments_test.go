@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// TestMomentsNameTheirZone: nodes may be in different zones, and what one says stands on the
+// TestTimestampsNameTheirZone: nodes may be in different zones, and what one says stands on the
 // screen of another.
-func TestMomentsNameTheirZone(t *testing.T) {
+func TestTimestampsNameTheirZone(t *testing.T) {
 	for _, p := range list(t) {
 		files, err := filepath.Glob(filepath.Join("..", "..", "..", filepath.FromSlash(p.path), "*.go"))
 		if err != nil {

@@ -175,7 +175,7 @@ func (c *AWS) act(r *http.Request) answer {
 	return text(http.StatusOK, element(action+"Response", out))
 }
 
-// awsParameters are those that the fake accepts. TestAWSParameters compares them with Amazon's model.
+// awsParameters are those that the fake accepts. TestAWSParametersAreChecked compares them with Amazon's model.
 var awsParameters = map[string][]string{
 	"DescribeNetworkInterfaces":  {"Filter", "NetworkInterfaceId"},
 	"DescribeAddresses":          {"AllocationId"},

@@ -15,8 +15,8 @@ import (
 	"testing"
 )
 
-// TestAWSClient has Amazon's own client understand the fake, and the fake it.
-func TestAWSClient(t *testing.T) {
+// TestAWSClientWorksWithTheFake has Amazon's own client understand the fake, and the fake it.
+func TestAWSClientWorksWithTheFake(t *testing.T) {
 	fake := NewAWS(netip.MustParsePrefix("10.0.0.0/24"),
 		Machine{Name: "lb1", MAC: "02:00:00:00:00:01", Address: netip.MustParseAddr("10.0.0.1")}, Machine{Name: "lb2", MAC: "02:00:00:00:00:02", Address: netip.MustParseAddr("10.0.0.2")})
 	server := httptest.NewServer(fake)
@@ -57,7 +57,7 @@ func TestAWSClient(t *testing.T) {
 }
 
 // The fake refuses other parameters, so this checks all that the driver sends.
-func TestAWSParameters(t *testing.T) {
+func TestAWSParametersAreChecked(t *testing.T) {
 	text, err := os.ReadFile("/usr/lib/python3/dist-packages/awscli/botocore/data/ec2/2016-11-15/service-2.json")
 	if err != nil {
 		t.Fatal(err)

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestControlTotals(t *testing.T) {
+func TestMachineStallsAreSummed(t *testing.T) {
 	c := &ControlProbe{stalls: []Stall{
 		{From: 30 * ms, To: 40 * ms, CPU: 0},
 		{From: 10 * ms, To: 20 * ms, CPU: 0},
@@ -27,7 +27,7 @@ func TestControlTotals(t *testing.T) {
 }
 
 // Outages are judged from what was sent and answered, without a network.
-func TestOutages(t *testing.T) {
+func TestOutagesAreComputedFromRequestsAndReplies(t *testing.T) {
 	c := &Client{o: ClientOptions{Interval: ms, AnswerWithin: 20 * ms}}
 	for i := range 100 {
 		r := request{sent: time.Duration(i) * ms, rtt: 50 * time.Microsecond}

@@ -228,7 +228,7 @@ func TestPeerNetworkIsCutAlone(t *testing.T) {
 	}
 }
 
-func TestLinkDown(t *testing.T) {
+func TestLinkDownDropsTrafficButKeepsAddresses(t *testing.T) {
 	l := ForTest(t, Options{Nodes: 2})
 	a, b := l.Node(0), l.Node(1)
 	carrier := func(want string) {
@@ -275,7 +275,7 @@ func TestLinkDown(t *testing.T) {
 	})
 }
 
-func TestDelay(t *testing.T) {
+func TestDelaySlowsOnlyTheChosenPath(t *testing.T) {
 	l := ForTest(t, Options{Nodes: 2})
 	a, c := l.Node(0), l.Client(0)
 	ctl := StartControl(0)

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestLedger(t *testing.T) {
+func TestOutagesAreExcusedOnlyWithinAFaultsBudget(t *testing.T) {
 	a, b := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")
 	answers := []Answer{{At: 30, VIP: a}, {At: 5, VIP: a}, {At: 10, VIP: a}, {At: 35, VIP: a}, {At: 99, VIP: b}}
 	first, second, never := Silence{a, 10, 30}, Silence{a, 35, 50}, Silence{b, 0, 50}

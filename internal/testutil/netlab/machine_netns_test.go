@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestMachine: a machine has a service manager, files and a network of its own.
-func TestMachine(t *testing.T) {
+// TestMachineHasItsOwnServicesFilesAndNetwork: a machine has a service manager, files and a network of its own.
+func TestMachineHasItsOwnServicesFilesAndNetwork(t *testing.T) {
 	Require(t, Deploy)
 	lab := ForTest(t, Options{Nodes: 1})
 	m, err := lab.Node(0).Boot(t.Context(), "box", map[string]string{"10.99.0.12": "other"})

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestObserversLeaveAProcessor: together, real-time metronomes cannot run on every processor.
-func TestObserversLeaveAProcessor(t *testing.T) {
+// TestRealTimeObserversLeaveOneProcessorFree: together, real-time metronomes cannot run on every processor.
+func TestRealTimeObserversLeaveOneProcessorFree(t *testing.T) {
 	Require(t, Netns)
 	taken := map[int]bool{}
 	for range 4 {

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TestNFTLoad: the lock of nftables is really held for long, again and again.
-func TestNFTLoad(t *testing.T) {
+// TestNFTLoadHoldsTheNftablesLock: the lock of nftables is really held for long, again and again.
+func TestNFTLoadHoldsTheNftablesLock(t *testing.T) {
 	Require(t, Netns)
 	lab := ForTest(t, Options{Nodes: 1})
 	l, err := lab.Nodes()[0].LoadNFTables()

@@ -88,7 +88,7 @@ func TestProberMatchesQuestions(t *testing.T) {
 }
 
 // What a busy kernel hands on late is no second holder.
-func TestProberJudgesDepartures(t *testing.T) {
+func TestLateDeliveryIsNotASecondOwner(t *testing.T) {
 	l := ForTest(t, Options{Nodes: 2})
 	vip := l.VIP4(100)
 	old, next := l.Node(0), l.Node(1)
@@ -169,7 +169,7 @@ func duplicate(t *testing.T, l *Lab, vip netip.Addr) (overlap, took, late time.D
 }
 
 // One probe is enough: the address is on the second node for an instant only.
-func TestProberFindsInstant(t *testing.T) {
+func TestProberFindsAMomentaryDuplicate(t *testing.T) {
 	l := ForTest(t, Options{Nodes: 2})
 	vip := l.VIP4(100)
 	p := startProber(t, l, vip)
@@ -197,7 +197,7 @@ func TestProberFindsInstant(t *testing.T) {
 
 // A hand-over by hand, address off here and then on there, is clean, again and
 // again; and the client sees a gap about as long as the address was nowhere.
-func TestMoveByHand(t *testing.T) {
+func TestManualMoveShowsAGapAndNoOverlap(t *testing.T) {
 	l := ForTest(t, Options{Nodes: 2})
 	ctl := StartControl(0)
 	defer ctl.Stop()
@@ -328,9 +328,9 @@ func TestCaptureSeesAnnouncements(t *testing.T) {
 	}
 }
 
-// TestProbersAtOnce: each counts the answers to its own questions only. Else a
+// TestConcurrentProbersCountOnlyTheirOwnReplies: each counts the answers to its own questions only. Else a
 // holder's last answer and another's first could look like answers to one question.
-func TestProbersAtOnce(t *testing.T) {
+func TestConcurrentProbersCountOnlyTheirOwnReplies(t *testing.T) {
 	l := ForTest(t, Options{})
 	v4, v6 := l.VIP4(100), l.VIP6(100)
 	for _, a := range []string{v4.String() + "/32", v6.String() + "/128"} {

@@ -54,7 +54,7 @@ func timeline(s string, withProbes bool) []Answer {
 	return as
 }
 
-func TestCheckP1(t *testing.T) {
+func TestCheckP1FindsTwoAnsweringNodes(t *testing.T) {
 	tests := []struct {
 		name, line string
 		violations int
@@ -193,7 +193,7 @@ func TestCheckP1OverlapIsCountedOnce(t *testing.T) {
 	}
 }
 
-func TestCheckHolds(t *testing.T) {
+func TestCheckHoldsFindsOverlappingOwners(t *testing.T) {
 	h := func(holder string, from, to int) Hold {
 		return Hold{VIP: vipA, Holder: holder, From: time.Duration(from) * ms, To: time.Duration(to) * ms}
 	}
@@ -219,7 +219,7 @@ func TestCheckHolds(t *testing.T) {
 	}
 }
 
-func TestHoldChecker(t *testing.T) {
+func TestHoldCheckerFindsOverlapsIncrementally(t *testing.T) {
 	var c HoldChecker
 	if rep := c.Check(0); rep.Err() != nil {
 		t.Fatal(rep.Err())
@@ -280,7 +280,7 @@ func TestHoldCheckerAgreesWithCheckHolds(t *testing.T) {
 }
 
 // With a long window a move and its return fit between three probes.
-func TestReturnWithinALongWindow(t *testing.T) {
+func TestMoveAndReturnBetweenProbesIsNoOverlap(t *testing.T) {
 	const window = 50 * time.Millisecond
 	answers := []Answer{{At: window, Holder: "a"}, {At: 2 * window, Holder: "b"}, {At: 3 * window, Holder: "a"}}
 	if err := CheckP1(answers, window).Err(); err != nil {

@@ -121,7 +121,7 @@ func TestProcOwnPIDs(t *testing.T) {
 	}
 }
 
-func TestThrottle(t *testing.T) {
+func TestThrottleLimitsAProcessesCPU(t *testing.T) {
 	l := ForTest(t, Options{Nodes: 1})
 	p, err := l.Node(0).Start(Cmd{Args: []string{"bash", "-c", "while :; do :; done"}})
 	if err != nil {
@@ -163,11 +163,11 @@ func TestThrottle(t *testing.T) {
 	}
 }
 
-// TestCrashingProcess is the process that TestSweep kills.
+// TestCrashingProcess is the process that TestSweepRemovesWhatACrashedTestLeft kills.
 func TestCrashingProcess(t *testing.T) {
 	file := os.Getenv("RAFTVIP_TESTNET_CRASH")
 	if file == "" {
-		t.Skip("only as a child of TestSweep")
+		t.Skip("only as a child of TestSweepRemovesWhatACrashedTestLeft")
 	}
 	l, err := New(t.Context(), Options{Nodes: 1})
 	if err != nil {
@@ -194,7 +194,7 @@ func TestCrashingProcess(t *testing.T) {
 	select {}
 }
 
-func TestSweep(t *testing.T) {
+func TestSweepRemovesWhatACrashedTestLeft(t *testing.T) {
 	Require(t, Netns)
 	ForTest(t, Options{Nodes: 1}) // one that must survive
 	file := filepath.Join(t.TempDir(), "crashed")
@@ -244,7 +244,7 @@ func TestSweep(t *testing.T) {
 	}
 }
 
-func TestOrphan(t *testing.T) {
+func TestLabOfADeadProcessIsRecognized(t *testing.T) {
 	for name, want := range map[string]bool{
 		fmt.Sprintf("rvt-%d-1-n1", os.Getpid()): false,
 		"rvt-1-1-n1":                            false,

@@ -2,7 +2,7 @@ package netlab
 
 import "testing"
 
-func TestRequested(t *testing.T) {
+func TestSuitesAreSelectedByTheEnvironment(t *testing.T) {
 	for _, tt := range []struct {
 		list        string
 		suite       Suite

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestFake(t *testing.T) {
+func TestFakeAnswersOnlyUntilTheDeadline(t *testing.T) {
 	var f Fake
 	a := netip.MustParseAddr("10.0.0.1")
 	if !f.Answers(a, 5) {

@@ -93,7 +93,7 @@ func TestOnlyNewAuthenticDatagramsArrive(t *testing.T) {
 	}
 }
 
-func TestLongMessageIsLost(t *testing.T) {
+func TestOversizedMessageIsNotSent(t *testing.T) {
 	longest := string(make([]byte, MaxMessage))
 	d := sent(t, "a", true, longest, longest+"x")
 	if len(d) != 1 || len(d[0])+40+8 >= 1200 || !slices.Equal(received(t, d...), []string{longest}) {

@@ -14,9 +14,9 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestNewestOwner: whatever becomes of an owner and its route, the router sends everything to
+// TestRouterPrefersTheNewestOwner: whatever becomes of an owner and its route, the router sends everything to
 // the newest owner as soon as that is there.
-func TestNewestOwner(t *testing.T) {
+func TestRouterPrefersTheNewestOwner(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	l := newLab(t)
 	l.startFRR()
@@ -80,9 +80,9 @@ func TestNewestOwner(t *testing.T) {
 	l.allBy(n1)
 }
 
-// TestSessions: what a session may need beside a neighbor, with BIRD as the router: a password
+// TestSessionsWithPasswordBFDAndIPv6: what a session may need beside a neighbor, with BIRD as the router: a password
 // and BFD to n1, and only IPv6 to n2.
-func TestSessions(t *testing.T) {
+func TestSessionsWithPasswordBFDAndIPv6(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	l := newLab(t)
 	n1, n2 := l.Node(0), l.Node(1)

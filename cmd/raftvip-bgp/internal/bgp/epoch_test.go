@@ -9,7 +9,7 @@ import (
 	"github.com/raftvip/raftvip/internal/announce/message"
 )
 
-func TestPreferences(t *testing.T) {
+func TestNewerEpochHasBetterMEDAndLocalPref(t *testing.T) {
 	for _, c := range []struct {
 		epoch          uint64
 		med, localPref uint32
@@ -50,7 +50,7 @@ func TestPreferences(t *testing.T) {
 	}
 }
 
-func TestCommunities(t *testing.T) {
+func TestCommunitiesAreEncoded(t *testing.T) {
 	all, err := communities([]string{"65000:1", "65000:1:2", "4200000000:0:4294967295", "0:65535"})
 	if err != nil || len(all) != 2 {
 		t.Fatalf("%v, %v", all, err)

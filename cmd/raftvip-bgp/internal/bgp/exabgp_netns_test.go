@@ -13,8 +13,8 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestExaBGP: a third program understands what routers are told.
-func TestExaBGP(t *testing.T) {
+// TestExaBGPUnderstandsOurRoutes: a third program understands what routers are told.
+func TestExaBGPUnderstandsOurRoutes(t *testing.T) {
 	l := newLab(t)
 	dir := t.TempDir()
 	heard, config := filepath.Join(dir, "heard"), filepath.Join(dir, "exabgp.conf")

@@ -12,9 +12,9 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestLinkLocal: each node has a cable of its own to FRR, with only link-local addresses. n1 is
+// TestUnnumberedAndLinkLocalNeighbors: each node has a cable of its own to FRR, with only link-local addresses. n1 is
 // unnumbered, and n2 names the router's address and asks for BFD, which the router lacks.
-func TestLinkLocal(t *testing.T) {
+func TestUnnumberedAndLinkLocalNeighbors(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	t.Parallel()
 	l := newLab(t)

@@ -15,9 +15,9 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestRacks measures how long a dead owner's route attracts packets when each node's switch has an
+// TestRacksWithdrawADeadOwnersRoute measures how long a dead owner's route attracts packets when each node's switch has an
 // AS of its own, so that the spine never sees the MED.
-func TestRacks(t *testing.T) {
+func TestRacksWithdrawADeadOwnersRoute(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	for name, bfd := range map[string]*message.BFD{"hold time": nil, "BFD": {Interval: 300 * time.Millisecond, Multiplier: 3}} {
 		t.Run(name, func(t *testing.T) {

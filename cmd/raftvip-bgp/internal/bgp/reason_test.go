@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestReason(t *testing.T) {
+func TestSessionErrorsAreShortened(t *testing.T) {
 	for _, c := range []struct {
 		message string
 		attrs   []slog.Attr

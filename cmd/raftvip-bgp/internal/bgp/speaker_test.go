@@ -40,9 +40,9 @@ func newRouter(t *testing.T, at string, as uint32) (*server.BgpServer, message.N
 	return s, message.Neighbor{Address: netip.MustParseAddr(at), Port: uint16(port), RemoteAS: as, Source: netip.MustParseAddr("127.0.0.1")}
 }
 
-// TestOnlyOwnRoutes: what one neighbor says reaches no other, and is not taken for the node's own.
+// TestSpeakerAdvertisesOnlyItsOwnRoutes: what one neighbor says reaches no other, and is not taken for the node's own.
 // One that is not there is named.
-func TestOnlyOwnRoutes(t *testing.T) {
+func TestSpeakerAdvertisesOnlyItsOwnRoutes(t *testing.T) {
 	one, a := newRouter(t, "127.0.0.2", 65002)
 	two, b := newRouter(t, "127.0.0.3", 65003)
 	gone := a
@@ -92,8 +92,8 @@ func TestOnlyOwnRoutes(t *testing.T) {
 	}
 }
 
-// TestLocalPref: within one autonomous system the epoch is in both attributes.
-func TestLocalPref(t *testing.T) {
+// TestInternalBGPCarriesTheEpochInLocalPref: within one autonomous system the epoch is in both attributes.
+func TestInternalBGPCarriesTheEpochInLocalPref(t *testing.T) {
 	r, n := newRouter(t, "127.0.0.2", 65001)
 	s, err := startSpeaker(message.BGP{LocalAS: 65001, HoldTime: 9 * time.Second, PreferEpoch: message.PreferLocalPref, Neighbors: []message.Neighbor{n}}, log.New(io.Discard, "", 0))
 	if err != nil {
@@ -121,9 +121,9 @@ func TestLocalPref(t *testing.T) {
 	}
 }
 
-// TestNoRouterLeft: an owner whose routers are gone does not have the address, so it is asked to
+// TestAnnouncementFailsWithoutARouter: an owner whose routers are gone does not have the address, so it is asked to
 // announce it again, which fails, and another node takes over.
-func TestNoRouterLeft(t *testing.T) {
+func TestAnnouncementFailsWithoutARouter(t *testing.T) {
 	gone := message.Neighbor{Address: netip.MustParseAddr("127.0.0.4"), Port: 1, RemoteAS: 65000, Source: netip.MustParseAddr("127.0.0.1")}
 	d := &Driver{Log: log.New(io.Discard, "", 0)}
 	if err := d.Hello(t.Context(), message.Settings{BGP: &message.BGP{LocalAS: 65001, HoldTime: 9 * time.Second, Neighbors: []message.Neighbor{gone}}}); err != nil {

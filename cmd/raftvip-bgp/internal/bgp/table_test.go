@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// TestTable follows two addresses of an instance through an owner's life.
-func TestTable(t *testing.T) {
+// TestRouteTableFollowsOwnership follows two addresses of an instance through an owner's life.
+func TestRouteTableFollowsOwnership(t *testing.T) {
 	a, b := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("2001:db8::1")
 	lease := make(map[uint64]time.Duration) // by epoch
 	now := time.Now()

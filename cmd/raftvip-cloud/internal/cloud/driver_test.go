@@ -67,7 +67,7 @@ func start(t *testing.T, s message.Cloud, trace httptrace.ClientTrace, answer ht
 
 func fine(http.ResponseWriter, *http.Request) {}
 
-func TestOnlyEnsureChanges(t *testing.T) {
+func TestOnlyEnsureChangesTheCloud(t *testing.T) {
 	n, _, arrived := start(t, message.Cloud{}, httptrace.ClientTrace{}, fine)
 	n.Lease(1, time.Minute)
 	if a := n.Ask(message.Preflight); a.OK || arrived.Load() != 0 {
@@ -79,7 +79,7 @@ func TestOnlyEnsureChanges(t *testing.T) {
 }
 
 // A request that has waited for its connection is not sent when another epoch has begun.
-func TestLeaseEndsWhileConnecting(t *testing.T) {
+func TestRequestIsNotSentIfTheLeaseEndsWhileConnecting(t *testing.T) {
 	var n *cloudtest.Node
 	ended := httptrace.ClientTrace{ConnectDone: func(string, string, error) {
 		n.Lease(2, time.Minute)
@@ -91,7 +91,7 @@ func TestLeaseEndsWhileConnecting(t *testing.T) {
 	}
 }
 
-func TestMaxMoves(t *testing.T) {
+func TestMaxMovesLimitsMovesPerHour(t *testing.T) {
 	n, _, arrived := start(t, message.Cloud{MaxMoves: 4}, httptrace.ClientTrace{}, fine)
 	for range 2 {
 		if a := n.Own(1); !a.OK {
@@ -107,7 +107,7 @@ func TestMaxMoves(t *testing.T) {
 	}
 }
 
-func TestRetryAfter(t *testing.T) {
+func TestDriverHonoursRetryAfter(t *testing.T) {
 	n, _, arrived := start(t, message.Cloud{}, httptrace.ClientTrace{}, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Retry-After", "60")
 		w.WriteHeader(http.StatusTooManyRequests)
@@ -123,7 +123,7 @@ func TestRetryAfter(t *testing.T) {
 	}
 }
 
-func TestCredentialsChange(t *testing.T) {
+func TestChangedCredentialsAreReloaded(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "token")
 	write := func(s string) {
 		if err := os.WriteFile(file, []byte(s), 0o600); err != nil {

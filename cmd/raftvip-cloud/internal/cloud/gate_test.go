@@ -19,7 +19,7 @@ func TestRetryAfterHeader(t *testing.T) {
 	}
 }
 
-func TestBudget(t *testing.T) {
+func TestMoveBudgetRefillsOverTime(t *testing.T) {
 	b := budget{max: 4} // two at once, and one each half an hour
 	now := 100 * time.Hour
 	for _, step := range []struct {

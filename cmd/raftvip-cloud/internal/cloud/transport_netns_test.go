@@ -15,7 +15,7 @@ import (
 )
 
 // A request that was given up while the machine was cut off does not arrive when it is back.
-func TestGivenUpIsNotSentLater(t *testing.T) {
+func TestCancelledRequestIsNotSentLater(t *testing.T) {
 	netlab.Require(t, netlab.Netns)
 	lab := netlab.ForTest(t, netlab.Options{Nodes: 1})
 	node, far := lab.Node(0), lab.Client(0)

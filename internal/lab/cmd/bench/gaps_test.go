@@ -21,7 +21,7 @@ func find(t *testing.T, name string) trial.Fault {
 	return fs[0]
 }
 
-func TestGapOf(t *testing.T) {
+func TestGapRowSummarizesTrials(t *testing.T) {
 	p := trial.Raftvip{Heartbeat: 300 * ms}
 	rs := []trial.Result{
 		{Gap: 310 * ms, Detection: 300 * ms}, {Gap: 290 * ms, Detection: 300 * ms, FaultStall: 50 * ms, Stall: 90 * ms},
@@ -44,8 +44,8 @@ func TestGapOf(t *testing.T) {
 	}
 }
 
-// TestCompare: who is compared with whom.
-func TestCompare(t *testing.T) {
+// TestRowsAreComparedAtSimilarDetectionTimes: who is compared with whom.
+func TestRowsAreComparedAtSimilarDetectionTimes(t *testing.T) {
 	our := func(h time.Duration, fault string, planned bool, d time.Duration) gap {
 		return gap{Product: "raftvip " + h.String(), Ours: true, Detection: h, Fault: fault, Planned: planned, Gap: of(d)}
 	}
@@ -76,7 +76,7 @@ func TestCompare(t *testing.T) {
 	}
 }
 
-func TestElectionOf(t *testing.T) {
+func TestElectionsAreCountedFromTrials(t *testing.T) {
 	first := trial.Result{From: "n1", Best: "n2", During: "n2", Elections: 1, Moves: 1}
 	change := func(f func(*trial.Result)) trial.Result { r := first; f(&r); return r }
 	got := electionOf("raftvip", []trial.Result{

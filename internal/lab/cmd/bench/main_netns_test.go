@@ -11,9 +11,9 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestCommand runs the whole command with one trial: results are written, and
+// TestCommandWritesResultsAndCleansUp runs the whole command with one trial: results are written, and
 // nothing stays behind.
-func TestCommand(t *testing.T) {
+func TestCommandWritesResultsAndCleansUp(t *testing.T) {
 	netlab.Require(t, netlab.Netns)
 	dir := t.TempDir()
 	o := parse(t, "-sections", "gaps", "-n", "1", "-heartbeats", "300ms", "-adverts", "", "-commit", "test", "-out", dir)

@@ -11,7 +11,7 @@ import (
 	"github.com/raftvip/raftvip/internal/lab/trial"
 )
 
-func TestGrid(t *testing.T) {
+func TestMarkdownTableIsAligned(t *testing.T) {
 	var b strings.Builder
 	g := table("what", "n")
 	g.write(&b)
@@ -32,8 +32,8 @@ func TestGrid(t *testing.T) {
 	}
 }
 
-// TestMarkdown: every kind of row is there, and the files can be read again.
-func TestMarkdown(t *testing.T) {
+// TestReportHasEveryKindOfRow: every kind of row is there, and the files can be read again.
+func TestReportHasEveryKindOfRow(t *testing.T) {
 	r := report{
 		Env: trial.Env{
 			Commit: "v1-3-gabc-dirty", Kernel: "6.18", CPUs: 2, Go: "go1.26", Keepalived: "Keepalived v2.2.7",

@@ -68,7 +68,7 @@ func TestParseOptions(t *testing.T) {
 	}
 }
 
-func TestTrialsOf(t *testing.T) {
+func TestKeepalivedGetsFewerTrials(t *testing.T) {
 	slow, quick := trial.Keepalived{Version: 2, Advert: time.Second}, trial.Keepalived{Version: 3, Advert: 100 * ms}
 	if o := (options{n: 20}); o.trialsOf(slow) != 5 || o.trialsOf(quick) != 10 {
 		t.Errorf("%d and %d", o.trialsOf(slow), o.trialsOf(quick))
@@ -81,9 +81,9 @@ func TestTrialsOf(t *testing.T) {
 	}
 }
 
-// TestSteps: each section has steps, of that section only, and elections are topped
+// TestEachSectionHasItsOwnSteps: each section has steps, of that section only, and elections are topped
 // up to what was asked for.
-func TestSteps(t *testing.T) {
+func TestEachSectionHasItsOwnSteps(t *testing.T) {
 	for _, s := range sectionNames {
 		b := &bench{options: parse(t, "-sections", s), rep: &report{}}
 		steps, err := b.steps()

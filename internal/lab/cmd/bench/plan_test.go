@@ -11,9 +11,9 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil"
 )
 
-// TestPlan: results are saved after every step, a failed one does not end the run,
+// TestPlanSavesAfterEachStepAndSurvivesFailures: results are saved after every step, a failed one does not end the run,
 // and the time left follows from how long the steps took.
-func TestPlan(t *testing.T) {
+func TestPlanSavesAfterEachStepAndSurvivesFailures(t *testing.T) {
 	now := time.Unix(0, 0)
 	var out bytes.Buffer
 	p := &plan{out: &out, now: func() time.Time { return now }}
@@ -53,8 +53,8 @@ func TestPlan(t *testing.T) {
 	}
 }
 
-// TestPlanBounded: a keepalived that does not settle ends its own step only.
-func TestPlanBounded(t *testing.T) {
+// TestHangingStepDoesNotEndTheRun: a keepalived that does not settle ends its own step only.
+func TestHangingStepDoesNotEndTheRun(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		p := &plan{out: &bytes.Buffer{}, now: time.Now}
 		later := false
@@ -71,8 +71,8 @@ func TestPlanBounded(t *testing.T) {
 	})
 }
 
-// TestPlanEnded: what a step has measured before Ctrl-C is saved.
-func TestPlanEnded(t *testing.T) {
+// TestInterruptedRunSavesItsResults: what a step has measured before Ctrl-C is saved.
+func TestInterruptedRunSavesItsResults(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	p := &plan{out: &bytes.Buffer{}, now: time.Now}
 	later := false

@@ -15,9 +15,9 @@ func of(values ...time.Duration) timing {
 	return timingOf(ss, 10*ms)
 }
 
-// TestOverlap: wherever two raftvip nodes answered, the run fails; keepalived's
+// TestTwoAnsweringNodesFailTheRun: wherever two raftvip nodes answered, the run fails; keepalived's
 // are findings.
-func TestOverlap(t *testing.T) {
+func TestTwoAnsweringNodesFailTheRun(t *testing.T) {
 	two := trialSummary(1, ms)
 	for _, tt := range []struct {
 		name string

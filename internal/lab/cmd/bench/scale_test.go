@@ -2,7 +2,7 @@ package main
 
 import "testing"
 
-func TestExponent(t *testing.T) {
+func TestExponentOfAScalingCurve(t *testing.T) {
 	curve := []point{{Size: 1}, {Size: 10}, {Size: 100}}
 	for want, y := range map[string]func(point) float64{
 		"0.00": func(point) float64 { return 7 },

@@ -26,8 +26,8 @@ func ann(at time.Duration, holder string, vip netip.Addr) netlab.Announcement {
 	return netlab.Announcement{At: at, Holder: holder, Addr: vip}
 }
 
-// TestTakeoverOf: n2 takes three addresses, of which A and C are asked for.
-func TestTakeoverOf(t *testing.T) {
+// TestTakeoverTimesAreReadFromObservations: n2 takes three addresses, of which A and C are asked for.
+func TestTakeoverTimesAreReadFromObservations(t *testing.T) {
 	answers := []netlab.Answer{
 		ans(98*ms, "n1", vipA), ans(100*ms, "n1", vipC), ans(103*ms, "n2", vipA), ans(110*ms, "n2", vipC), ans(111*ms, "n2", vipA),
 	}
@@ -65,7 +65,7 @@ func TestTakeoverOf(t *testing.T) {
 	}
 }
 
-func TestTaking(t *testing.T) {
+func TestTakeoverRowSummarizesTrials(t *testing.T) {
 	var k taking
 	k.add(takeover{spread: ms, silent: true, first: ms, median: ms, last: 2 * ms}, nil, 0)
 	k.add(takeover{spread: 3 * ms}, nil, 0)
@@ -76,8 +76,8 @@ func TestTaking(t *testing.T) {
 	}
 }
 
-// TestTakenAt: what is a failover, seen from outside.
-func TestTakenAt(t *testing.T) {
+// TestFailoverIsDetectedFromOutside: what is a failover, seen from outside.
+func TestFailoverIsDetectedFromOutside(t *testing.T) {
 	run := func(holder string, from, to time.Duration) (out []netlab.Answer) {
 		for at := from; at < to; at += 5 * ms {
 			out = append(out, ans(at, holder, vipA))
@@ -102,7 +102,7 @@ func TestTakenAt(t *testing.T) {
 	}
 }
 
-func TestMatching(t *testing.T) {
+func TestKeepalivedIsMatchedByDetectionTime(t *testing.T) {
 	for h, advert := range map[time.Duration]time.Duration{
 		30 * ms: 10 * ms, 50 * ms: 10 * ms, 100 * ms: 30 * ms, 300 * ms: 80 * ms, 1000 * ms: 280 * ms,
 	} {
@@ -112,8 +112,8 @@ func TestMatching(t *testing.T) {
 	}
 }
 
-// TestWindows: each raftvip has its match, and each keepalived asked for runs once.
-func TestWindows(t *testing.T) {
+// TestLoadWindowsPairRaftvipWithKeepalived: each raftvip has its match, and each keepalived asked for runs once.
+func TestLoadWindowsPairRaftvipWithKeepalived(t *testing.T) {
 	b := &bench{options: options{
 		loadHeartbeats: []time.Duration{1000 * ms, 300 * ms, 30 * ms},
 		adverts:        []trial.Keepalived{{Version: 2, Advert: time.Second}, {Version: 3, Advert: 100 * ms}, {Version: 3, Advert: 10 * ms}},

@@ -9,9 +9,9 @@ import (
 
 const ms = time.Millisecond
 
-// TestTiming: a trial during which the machine stood still counts in All, and is
+// TestStalledTrialsAreNotCountedAsClean: a trial during which the machine stood still counts in All, and is
 // only left out of Clean.
-func TestTiming(t *testing.T) {
+func TestStalledTrialsAreNotCountedAsClean(t *testing.T) {
 	got := timingOf([]sample{{5 * ms, 0}, {400 * ms, 30 * ms}, {7 * ms, 10 * ms}, {6 * ms, 2 * ms}}, 10*ms)
 	if want := (trial.Summary{N: 4, Median: 6500 * time.Microsecond, Worst: 400 * ms}); got.All != want {
 		t.Errorf("all: %+v, want %+v", got.All, want)
@@ -27,7 +27,7 @@ func TestTiming(t *testing.T) {
 	}
 }
 
-func TestRatio(t *testing.T) {
+func TestRatioOfMedians(t *testing.T) {
 	for _, tt := range []struct {
 		theirs, ours time.Duration
 		want         float64

@@ -13,9 +13,9 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestCommand runs the whole command with one fault: raftvip passes, keepalived is
+// TestCommandPassesRaftvipAndCatchesKeepalived runs the whole command with one fault: raftvip passes, keepalived is
 // caught, the results are written and nothing stays behind.
-func TestCommand(t *testing.T) {
+func TestCommandPassesRaftvipAndCatchesKeepalived(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	file := filepath.Join(t.TempDir(), "chaos.json")
 	o := options{guards: "bpf-tcx", faults: "freeze", udp: trial.UDPOneWay, trials: 1, frozen: time.Second, keepalived: true, json: file, commit: "test"}

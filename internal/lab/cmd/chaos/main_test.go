@@ -9,9 +9,9 @@ import (
 	"github.com/raftvip/raftvip/internal/lab/trial"
 )
 
-// TestVerdict: any overlap, stray announcement or problem of raftvip fails the run;
+// TestOnlyRaftvipsFaultsFailTheRun: any overlap, stray announcement or problem of raftvip fails the run;
 // what keepalived does is a finding.
-func TestVerdict(t *testing.T) {
+func TestOnlyRaftvipsFaultsFailTheRun(t *testing.T) {
 	good := trial.Result{Fault: "kill", Gap: 300 * time.Millisecond}
 	for _, tt := range []struct {
 		name      string
@@ -46,7 +46,7 @@ func TestVerdict(t *testing.T) {
 	}
 }
 
-func TestMatrixIsKnown(t *testing.T) { must(trial.Find(strings.Split(matrix, ",")...)) }
+func TestMatrixNamesOnlyKnownFaults(t *testing.T) { must(trial.Find(strings.Split(matrix, ",")...)) }
 
 func must[T any](v T, err error) T {
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestReport(t *testing.T) {
+func TestUnexpectedSkipFailsTheRun(t *testing.T) {
 	const pass = `{"Action":"pass","Package":"p","Test":"TestA"}`
 	ended := func(action, output string) string {
 		return `{"Action":"output","Package":"p","Test":"TestB","Output":"` + output + `"}{"Action":"` + action + `","Package":"p","Test":"TestB"}`

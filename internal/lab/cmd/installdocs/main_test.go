@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestRelink(t *testing.T) {
+func TestLinksAreRewrittenForInstallation(t *testing.T) {
 	manual := map[string]string{"README.md": "raftvip/README.md", "docs/a.md": "raftvip/a.md"}
 	for _, c := range []struct{ name, installed, link, want string }{
 		{"README.md", "raftvip/README.md", "docs/a.md#part", "a.md#part"},
@@ -25,8 +25,8 @@ func TestRelink(t *testing.T) {
 	}
 }
 
-// TestInstalledLinks installs the real manual and a driver's page, and follows every local link.
-func TestInstalledLinks(t *testing.T) {
+// TestInstalledLinksResolve installs the real manual and a driver's page, and follows every local link.
+func TestInstalledLinksResolve(t *testing.T) {
 	repository, dir := os.DirFS("../../../.."), t.TempDir()
 	for pkg, pages := range map[string][]string{"raftvip": nil, "raftvip-bgp": {"docs/cloud/bgp.md"}} {
 		if err := install(repository, dir, pkg, pages); err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestPage: a page reads well in a terminal, and its commands can be copied from there.
-func TestPage(t *testing.T) {
+// TestManualPageRendersInATerminal: a page reads well in a terminal, and its commands can be copied from there.
+func TestManualPageRendersInATerminal(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
 	const text = "# Title\n\nSee [hooks](hooks.md#commands).\n\n| Word | Value | Default |\n| --- | --- | --- |\n| `weight` | `N [a\\|b]` | 0 |\n| `flag` | | off |\n\n" +
 		"```\nraftvip join --token-file -    # | no table\n```\n"

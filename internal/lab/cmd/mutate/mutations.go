@@ -34,7 +34,7 @@ var mutations = []mutation{
 	{
 		"prober", "the kernel's deadline is the end of the lease",
 		"internal/daemon/grouprunner/runner.go", "owner.NewSink(t.gates, s.kernel.Lateness(), s.Deadlines)", "owner.NewSink(t.gates, -5*time.Second, s.Deadlines)",
-		e2e + "^TestOwnerKilled$ -count=3 -failfast", `P1 violated.*`,
+		e2e + "^TestKilledOwnerIsReplaced$ -count=3 -failfast", `P1 violated.*`,
 	},
 	{
 		"sim-P1", "the kernel's deadline is the end of the lease",
@@ -79,85 +79,85 @@ var mutations = []mutation{
 	{
 		"promises", "a move is written into the history",
 		"internal/daemon/grouprunner/runner.go", "s.write(t, state.Command{Move: &m})", "",
-		inGuest + "promises -run ^TestPromises$/bpf-clsact/P5", `\S+ explains \d of \d moves`,
+		inGuest + "promises -run ^TestPromisesHoldWithEveryGuard$/bpf-clsact/P5", `\S+ explains \d of \d moves`,
 	},
 	{
 		"devices", "the kernel's deadline is the end of the lease",
 		"internal/daemon/grouprunner/runner.go", "owner.NewSink(t.gates, s.kernel.Lateness(), s.Deadlines)", "owner.NewSink(t.gates, -5*time.Second, s.Deadlines)",
-		inGuest + "devices -run ^TestDevices$/vlan-on-bond/bpf", `P1 violated.*`,
+		inGuest + "devices -run ^TestFrozenOwnerIsSilentOnEveryDeviceKind$/vlan-on-bond/bpf", `P1 violated.*`,
 	},
 	{
 		"clock", "a lease goes by a clock that cannot be set",
 		"cluster/open.go", "Now: boottime.Now", "Now: " + wallClock,
-		inGuest + "clock -run ^TestClockSteps$/-2h", `[\d.]+ was silent from \S+ for [\d.]+m?s`,
+		inGuest + "clock -run ^TestClockStepsDoNotDisturbOwnership$/-2h", `[\d.]+ was silent from \S+ for [\d.]+m?s`,
 	},
 	{
 		"ledger", "the kernel answers until the lease is renewed",
 		"internal/daemon/grouprunner/runner.go", "owner.NewSink(t.gates, s.kernel.Lateness(), s.Deadlines)", "owner.NewSink(t.gates, 800*time.Millisecond, s.Deadlines)",
-		e2e + "^TestSoak$", `may cost .*? was silent`,
+		e2e + "^TestSoakOfRandomFaultsKeepsOneOwner$", `may cost .*? was silent`,
 	},
 	{
 		"growth", "the goroutines of a request end with it",
 		"internal/server/status.go", "asked.Go(func() { answers = ask() })", "asked.Go(func() { answers = ask() }); for range 20 { go func() { select {} }() }",
-		e2e + "^TestSoak$", `goroutines grew.*`,
+		e2e + "^TestSoakOfRandomFaultsKeepsOneOwner$", `goroutines grew.*`,
 	},
 	{
 		// The nodes compare the state of the default group themselves, and say so first.
 		"soak-states", "a command has the same effect on every node, in each group",
 		"cluster/group/fsm.go", applyCommand, `if m.state.Load().Group != "" { ` + applyOwnWay + "}; " + applyCommand,
-		e2e + "^TestSoak$", inVain + `the same states on all nodes.*P4: \S+`,
+		e2e + "^TestSoakOfRandomFaultsKeepsOneOwner$", inVain + `the same states on all nodes.*P4: \S+`,
 	},
 	{
 		"year", "an address that was acknowledged is there",
 		"internal/server/addresses.go", "srv.Node.Apply(ctx, state.Command{AddVIP:", "func(state.Command) error { return nil }(state.Command{AddVIP:",
 		// The first step of this seed is "vip add".
-		"RAFTVIP_YEAR_SEED=86 RAFTVIP_YEAR_PROBE_MS=20 " + e2e + "^TestYear$", inVain + `all nodes to tell the same after vip add.*addresses are.*`,
+		"RAFTVIP_YEAR_SEED=86 RAFTVIP_YEAR_PROBE_MS=20 " + e2e + "^TestRandomOperatorCommandsKeepTheClusterConsistent$", inVain + `all nodes to tell the same after vip add.*addresses are.*`,
 	},
 	{
 		"linearizable", "a change is acknowledged only when it is committed",
 		"internal/server/addresses.go", "return api.Done{}, srv.Node.Apply(ctx, state.Command{DelVIP: &ip})",
 		"go srv.Node.Apply(context.Background(), state.Command{DelVIP: &ip}); return api.Done{}, nil",
-		e2e + "^TestLinearizable$ -count=5 -failfast", `not linearizable \(Illegal\)`,
+		e2e + "^TestConcurrentChangesAreLinearizable$ -count=5 -failfast", `not linearizable \(Illegal\)`,
 	},
 	{
 		"same-bytes", "a command has the same effect on every node",
 		"cluster/group/fsm.go", applyCommand, applyOwnWay + applyCommand,
-		e2e + "^TestLinearizable$", `P4: .*`,
+		e2e + "^TestConcurrentChangesAreLinearizable$", `P4: .*`,
 	},
 	{
 		"hostile", "strangers get few connections",
 		"internal/daemon/reporting/page.go", "maxPageConns = 256", "maxPageConns = 1 << 20",
-		e2e + "^TestHostile$/idle_at_the_page", `descriptors grew.*`,
+		e2e + "^TestClusterServesUnderHostileTraffic$/idle_at_the_page", `descriptors grew.*`,
 	},
 	{
 		"hostile-memory", "headers are small",
 		"internal/api/server.go", "maxHeader = 16 << 10", "maxHeader = 1 << 20",
-		e2e + "^TestHostile$/held_headers_at_the_page", `resident MiB grew.*`,
+		e2e + "^TestClusterServesUnderHostileTraffic$/held_headers_at_the_page", `resident MiB grew.*`,
 	},
 	{
 		"hostile-log", "a refusal is logged once a minute",
 		"cluster/port/port.go", "refusalQuiet = time.Minute", "refusalQuiet = 0",
-		e2e + "^TestHostile$/^noise", `\d{3,} lines were logged`,
+		e2e + "^TestClusterServesUnderHostileTraffic$/^noise", `\d{3,} lines were logged`,
 	},
 	{
 		"hostile-latency", "a change waits for nothing but its commit",
 		"internal/server/tokens.go", "if in.TTL <= 0 ||", "if in.Uses == 1 && in.TTL == time.Hour { time.Sleep(5100 * time.Millisecond) }; if in.TTL <= 0 ||",
-		e2e + "^TestHostile$/^noise", `a change took [5-9]\.\d+s`,
+		e2e + "^TestClusterServesUnderHostileTraffic$/^noise", `a change took [5-9]\.\d+s`,
 	},
 	{
 		"hostile-silence", "the kernel answers until the lease is renewed",
 		"internal/daemon/grouprunner/runner.go", "owner.NewSink(t.gates, s.kernel.Lateness(), s.Deadlines)", "owner.NewSink(t.gates, 1700*time.Millisecond, s.Deadlines)",
-		e2e + "^TestHostile$/^noise", `[\d.]+ was silent from \S+ for [\d.]+m?s`,
+		e2e + "^TestClusterServesUnderHostileTraffic$/^noise", `[\d.]+ was silent from \S+ for [\d.]+m?s`,
 	},
 	{
 		"tug-of-war", "an address that is removed again and again is announced once a second",
 		"vip/contest.go", "contestAnnounce = time.Second", "contestAnnounce = 0",
-		e2e + "^TestTugOfWar$", `\d\d+ announcements in \S+`,
+		e2e + "^TestRepeatedAddressRemovalMovesTheGroup$", `\d\d+ announcements in \S+`,
 	},
 	{
 		"descriptors", "a check that cannot be started for lack of descriptors has not failed",
 		"internal/sys/syserr/syserr.go", "syscall.EMFILE, ", "",
-		e2e + "^TestOutOfDescriptors$", `moves: \S+|the owner is "\w*"`,
+		e2e + "^TestOwnerWithoutFileDescriptorsKeepsOwning$", `moves: \S+|the owner is "\w*"`,
 	},
 	{
 		"fuzz", "a node's address has no control characters",

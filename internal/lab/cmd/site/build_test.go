@@ -19,7 +19,7 @@ func repositoryWith(pageA string) fstest.MapFS {
 	}
 }
 
-func TestLinks(t *testing.T) {
+func TestLinksAreRewrittenAndBrokenOnesRefused(t *testing.T) {
 	for _, tt := range []struct{ markdown, html, problem string }{
 		{markdown: "[x](../README.md#the-a_b-block-too)", html: `href="../index.html#the-a_b-block-too"`},
 		{markdown: "[x](../README.md#twice-1)", html: `href="../index.html#twice-1"`},
@@ -42,7 +42,7 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-func TestUnlistedPage(t *testing.T) {
+func TestUnlistedPageFailsTheBuild(t *testing.T) {
 	repository := repositoryWith("")
 	repository["docs/b.md"] = &fstest.MapFile{}
 	if _, err := build(repository, nil); err == nil || !strings.Contains(err.Error(), "docs/b.md: not listed") {
@@ -50,8 +50,8 @@ func TestUnlistedPage(t *testing.T) {
 	}
 }
 
-// TestDocumentation builds the real pages, which checks their links.
-func TestDocumentation(t *testing.T) {
+// TestDocumentationBuildsWithoutBrokenLinks builds the real pages, which checks their links.
+func TestDocumentationBuildsWithoutBrokenLinks(t *testing.T) {
 	manual, err := os.ReadFile("../../../../docs/configuration.md")
 	if err != nil {
 		t.Fatal(err)

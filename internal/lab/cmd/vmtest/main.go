@@ -46,12 +46,12 @@ var suites = []suite{
 	{"guard", "vip/guard", ".", false},
 	{"vip", "vip", "^TestNetns|OnKernel$", false},
 	{"route", "vip/route", "^Test", false},
-	{"promises", "internal/lab/trial", "^TestPromises$", true},
-	{"devices", "internal/lab/trial", "^TestDevices$", true},
-	{"clock", "internal/lab/trial", "^TestClockSteps$", true},
-	{"netem", "internal/lab/trial", "^TestNetem$", true},
-	{"daemon", "internal/lab/e2e", "^(TestCleanup|TestSIGTERM|TestOwnerKilled)$", true},
-	{"nfs", "cmd/raftvip-register", "^TestNFS$", false},
+	{"promises", "internal/lab/trial", "^TestPromisesHoldWithEveryGuard$", true},
+	{"devices", "internal/lab/trial", "^TestFrozenOwnerIsSilentOnEveryDeviceKind$", true},
+	{"clock", "internal/lab/trial", "^TestClockStepsDoNotDisturbOwnership$", true},
+	{"netem", "internal/lab/trial", "^TestNetemMeasuresABadNetwork$", true},
+	{"daemon", "internal/lab/e2e", "^(TestCleanupRemovesOnlyADeadDaemonsAddresses|TestSIGTERMHandsOverAndCleansUp|TestKilledOwnerIsReplaced)$", true},
+	{"nfs", "cmd/raftvip-register", "^TestRegisterOnNFS$", false},
 }
 
 type options struct {

@@ -19,7 +19,7 @@ var guards = []string{"bpf-tcx", "bpf-clsact", "nft", "lifetime"}
 
 // verdict says whether all six properties held with a guard.
 func (r result) verdict(guard string) string {
-	test := "TestPromises/" + guard
+	test := "TestPromisesHoldWithEveryGuard/" + guard
 	if _, skipped := r.Skipped[test]; skipped {
 		return "not in this kernel"
 	}

@@ -18,7 +18,7 @@ PASS
 vmtest: end guard 0
 `
 
-func TestConsoleAgainstTable(t *testing.T) {
+func TestGuestOutputIsComparedWithRecordedResults(t *testing.T) {
 	expected := result{Passed: []string{"TestA", "TestA/nft"}, Skipped: map[string]string{"TestA/tcx": "the kernel lacks tcx"}}
 	for _, tt := range []struct{ name, old, new, says string }{
 		{"as expected", "", "", ""},
@@ -44,7 +44,7 @@ func TestConsoleAgainstTable(t *testing.T) {
 	}
 }
 
-func TestPageSaysWhatTheTablesSay(t *testing.T) {
+func TestDocsMatchTheRecordedResults(t *testing.T) {
 	if is, want, err := page("../../../.."); err != nil || is != want {
 		t.Errorf("%s is not as make kernels ARGS=-update writes it (%v)", pagePath, err)
 	}

@@ -59,7 +59,7 @@ func (token) GetToken(context.Context, policy.TokenRequestOptions) (azcore.Acces
 	return azcore.AccessToken{Token: "token", ExpiresOn: time.Now().Add(time.Hour)}, nil
 }
 
-func TestAzure(t *testing.T) {
+func TestAzureSDKWorksWithTheFake(t *testing.T) {
 	fake := cloudfake.NewAzure(machines...)
 	fake.Set(cloudfake.Faults{Steps: 2})
 	server := httptest.NewServer(fake)
@@ -94,7 +94,7 @@ func TestAzure(t *testing.T) {
 	delivered(t, fake.Holders(), map[string]string{"10.0.0.50": "lb2", "172.31.255.10": "lb1"})
 }
 
-func TestGoogleCloud(t *testing.T) {
+func TestGoogleCloudSDKWorksWithTheFake(t *testing.T) {
 	fake := cloudfake.NewGCP(netip.MustParsePrefix("10.0.0.0/24"), machines...)
 	fake.Set(cloudfake.Faults{Steps: 2})
 	server := httptest.NewServer(fake)
@@ -125,7 +125,7 @@ func TestGoogleCloud(t *testing.T) {
 	delivered(t, fake.Holders(), map[string]string{"10.0.0.50": "lb2", "172.31.255.10": "lb1"})
 }
 
-func TestOracleCloud(t *testing.T) {
+func TestOracleCloudSDKWorksWithTheFake(t *testing.T) {
 	fake := cloudfake.NewOCI("10.0.0.50")
 	server := httptest.NewServer(fake)
 	defer server.Close()

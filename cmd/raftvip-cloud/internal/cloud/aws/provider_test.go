@@ -48,7 +48,7 @@ func subnet(all ...message.Address) *cloudfake.AWS {
 
 var maker = cloud.Maker{New: aws.New}
 
-func TestContract(t *testing.T) {
+func TestMeetsTheProviderContract(t *testing.T) {
 	for name, c := range map[string]cloudtest.Contract{
 		"private address":         {Address: private, Settings: settings, Slow: true},
 		"private address, strict": {Address: private, Settings: strict, Slow: true},
@@ -64,7 +64,7 @@ func TestContract(t *testing.T) {
 }
 
 // Both families, an elastic address and what it leads to come and go together.
-func TestTogether(t *testing.T) {
+func TestBothFamiliesAndElasticIPMoveTogether(t *testing.T) {
 	all := []message.Address{cloudtest.Address("198.51.100.7", "elastic_ip", "eipalloc-1", "to", "10.0.0.50"), private, six, routed}
 	f := subnet()
 	url := cloudtest.Serve(t, f)
@@ -82,7 +82,7 @@ func TestTogether(t *testing.T) {
 	}
 }
 
-func TestFaults(t *testing.T) {
+func TestMisconfigurationsAreExplained(t *testing.T) {
 	url := cloudtest.Serve(t, subnet())
 	elsewhere := settings(url, "lb1")
 	elsewhere.Region = "us-east-1"
@@ -158,7 +158,7 @@ func TestAutomaticPublicAddress(t *testing.T) {
 	lb1.Ready("203.0.113.1", elastic)
 }
 
-func TestPrivateLimits(t *testing.T) {
+func TestPreflightChecksPrivateAddressLimits(t *testing.T) {
 	f := subnet()
 	lb1, lb2 := nodes(t, f)
 	lb1.Refuses(message.Config, "primary address", cloudtest.Address("10.0.0.2", "private_ip"))
@@ -170,7 +170,7 @@ func TestPrivateLimits(t *testing.T) {
 	lb1.Ready("ec2:DescribeInstanceTypes", private)
 }
 
-func TestPermissionsForLater(t *testing.T) {
+func TestPreflightChecksPermissionsOfLaterMoves(t *testing.T) {
 	f := subnet(elastic)
 	lb1, _ := nodes(t, f)
 	f.Set(cloudfake.Faults{Forbid: "ReplaceRoute"})
@@ -182,7 +182,7 @@ func TestPermissionsForLater(t *testing.T) {
 	cloudtest.Start(t, maker, strict(cloudtest.Serve(t, f), "lb1")).Refuses(message.Auth, "ec2:DisassociateAddress", elastic)
 }
 
-func TestListedIsNotDelivered(t *testing.T) {
+func TestEnsureWaitsUntilTheAddressIsDelivered(t *testing.T) {
 	f := subnet()
 	lb1, _ := nodes(t, f)
 	f.Set(cloudfake.Faults{Steps: -1})
@@ -194,7 +194,7 @@ func TestListedIsNotDelivered(t *testing.T) {
 	lb1.Sees(false, private)
 }
 
-func TestDefaultRoute(t *testing.T) {
+func TestDefaultRouteMoves(t *testing.T) {
 	f := subnet()
 	lb1, lb2 := nodes(t, f)
 	nat := cloudtest.Address("172.31.255.10", "route", "rtb-1", "destination", "0.0.0.0/0")
@@ -222,7 +222,7 @@ func TestMetadataBypassesTheProxy(t *testing.T) {
 	cloudtest.Start(t, maker, s).Ready("", private)
 }
 
-func TestLimitsAcrossInstances(t *testing.T) {
+func TestAddressLimitsCountAllInstances(t *testing.T) {
 	lb1, _ := nodes(t, subnet())
 	others := cloudtest.Addresses("10.0.0.51", 3, "private_ip")
 	others[0].Device = "" // another name of the same interface
@@ -245,7 +245,7 @@ func TestPermissionsForPrivateAddresses(t *testing.T) {
 	}
 }
 
-func TestThrottledFirstRoute(t *testing.T) {
+func TestFirstRouteIsCreatedWhileReadsAreThrottled(t *testing.T) {
 	f := subnet()
 	lb1, _ := nodes(t, f)
 	f.Set(cloudfake.Faults{ThrottleReads: true})
@@ -256,7 +256,7 @@ func TestThrottledFirstRoute(t *testing.T) {
 }
 
 // "Multiple IP addresses" in the EC2 user guide: unassigning an address disassociates its elastic IP.
-func TestStrictKeepsTheElasticIP(t *testing.T) {
+func TestStrictFencingKeepsTheElasticIP(t *testing.T) {
 	f := subnet()
 	fast, lb2 := nodes(t, f)
 	public := cloudtest.Address("198.51.100.7", "elastic_ip", "eipalloc-1", "to", "10.0.0.50")

@@ -41,7 +41,7 @@ func subscription(all ...message.Address) *cloudfake.Azure {
 	return f
 }
 
-func TestContract(t *testing.T) {
+func TestMeetsTheProviderContract(t *testing.T) {
 	for name, c := range map[string]cloudtest.Contract{
 		"IP configuration": {Address: configured},
 		"route":            {Address: routed},
@@ -53,7 +53,7 @@ func TestContract(t *testing.T) {
 }
 
 // A network interface is written as a whole: what else is said of it must stay.
-func TestRestOfInterfaceStays(t *testing.T) {
+func TestOtherSettingsOfTheInterfaceAreKept(t *testing.T) {
 	f := subscription(configured)
 	url := cloudtest.Serve(t, f)
 	if a := cloudtest.Start(t, maker, settings(url, "lb1")).Own(1, configured, routed, cloudtest.Address("10.0.0.51", "nic_ip")); !a.OK {
@@ -66,7 +66,7 @@ func TestRestOfInterfaceStays(t *testing.T) {
 	}
 }
 
-func TestServicePrincipal(t *testing.T) {
+func TestServicePrincipalCanLogIn(t *testing.T) {
 	url := cloudtest.Serve(t, subscription())
 	s := settings(url, "lb1")
 	s.Credentials = filepath.Join(t.TempDir(), "key.json")
@@ -83,7 +83,7 @@ func TestServicePrincipal(t *testing.T) {
 	}
 }
 
-func TestFaults(t *testing.T) {
+func TestMisconfigurationsAreExplained(t *testing.T) {
 	url := cloudtest.Serve(t, subscription())
 	for name, tt := range map[string]struct {
 		a    message.Address
@@ -114,7 +114,7 @@ func withOwnPublic() *cloudfake.Azure {
 		cloudfake.Machine{Name: "lb2", Address: netip.MustParseAddr("10.0.0.2"), Public: "own"})
 }
 
-func TestPermissions(t *testing.T) {
+func TestMissingPermissionsAreNamed(t *testing.T) {
 	f := withOwnPublic()
 	f.Give("lb2", configured.Address)
 	lb1, _ := nodes(t, f)
@@ -140,7 +140,7 @@ func TestPublicAddressMoves(t *testing.T) {
 	cloudtest.Holds(t, f, "lb2", "10.0.0.50", "web", "own")
 }
 
-func TestInterfacesOfOthers(t *testing.T) {
+func TestUnusualInterfacesOfOtherMachinesAreTolerated(t *testing.T) {
 	f := subscription(configured)
 	f.Others = []json.RawMessage{
 		[]byte(`{"properties": {"ipConfigurations": [{"properties": {"privateIPAddress": "10.0.0.128/28"}}]}}`),
@@ -150,14 +150,14 @@ func TestInterfacesOfOthers(t *testing.T) {
 	lb1.Takes(1, configured, routed)
 }
 
-func TestListLags(t *testing.T) {
+func TestMoveSucceedsWhileTheListingLags(t *testing.T) {
 	f := subscription(configured)
 	f.Unlisted = 3
 	lb1, _ := nodes(t, f)
 	lb1.Takes(1, configured)
 }
 
-func TestListedIsNotDelivered(t *testing.T) {
+func TestEnsureWaitsUntilTheAddressIsDelivered(t *testing.T) {
 	for _, a := range []message.Address{configured, routed} {
 		f := subscription(a)
 		_, lb2 := nodes(t, f)
@@ -172,7 +172,7 @@ func TestListedIsNotDelivered(t *testing.T) {
 	}
 }
 
-func TestOneIPv6Address(t *testing.T) {
+func TestOnlyOneIPv6AddressPerInterface(t *testing.T) {
 	six, other := cloudtest.Address("2001:db8::50", "nic_ip"), cloudtest.Address("2001:db8::2", "nic_ip")
 	lb1, lb2 := nodes(t, subscription(other))
 	lb1.Ready("", six)
@@ -180,7 +180,7 @@ func TestOneIPv6Address(t *testing.T) {
 	lb2.Refuses(message.Config, "one IPv6", six)
 }
 
-func TestNextHopDoesNotMove(t *testing.T) {
+func TestMovingAnAddressLeavesARoutesNextHop(t *testing.T) {
 	f := subscription(configured)
 	lb1, lb2 := nodes(t, f)
 	lb2.Takes(1, routed)
@@ -188,7 +188,7 @@ func TestNextHopDoesNotMove(t *testing.T) {
 	cloudtest.Holds(t, f, "lb2", "172.31.255.10")
 }
 
-func TestDefaultRoute(t *testing.T) {
+func TestDefaultRouteMoves(t *testing.T) {
 	f := subscription()
 	lb1, lb2 := nodes(t, f)
 	nat := cloudtest.Address("172.31.255.10", "route", "t", "destination", "0.0.0.0/0")
@@ -198,7 +198,7 @@ func TestDefaultRoute(t *testing.T) {
 	cloudtest.Holds(t, f, "lb2", "0.0.0.0/0", "0.0.0.0/1")
 }
 
-func TestSeveralIdentities(t *testing.T) {
+func TestSeveralManagedIdentitiesNeedAChoice(t *testing.T) {
 	f := subscription()
 	f.Identity = "client-1"
 	s := settings(cloudtest.Serve(t, f), "lb1")
@@ -234,7 +234,7 @@ func TestOldTokenIsReplaced(t *testing.T) {
 	}
 }
 
-func TestLimitsAcrossInstances(t *testing.T) {
+func TestAddressLimitsCountAllInstances(t *testing.T) {
 	lb1, _ := nodes(t, subscription())
 	lb1.Overflows("one IPv6", cloudtest.Address("2001:db8::50", "nic_ip"), cloudtest.Address("2001:db8::51", "nic_ip"), configured, routed)
 	lb1.Overflows("allows 256", configured, cloudtest.Addresses("10.0.1.0", 255, "nic_ip")...)
@@ -253,7 +253,7 @@ func refusing(f http.Handler, nth int32, status int, code string) http.HandlerFu
 }
 
 // "Throttling Resource Manager requests" describes the lock. A failed holder may have been deleted.
-func TestPassingRefusals(t *testing.T) {
+func TestTransientErrorsAreRetried(t *testing.T) {
 	for code, status := range map[string]int{"RetryableErrorDueToAnotherOperation": http.StatusTooManyRequests, "ResourceNotFound": http.StatusNotFound} {
 		lb1, _ := nodes(t, refusing(subscription(configured), 1, status, code))
 		lb1.Takes(1, configured)

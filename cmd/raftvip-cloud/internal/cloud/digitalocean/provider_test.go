@@ -14,7 +14,7 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/cloudfake"
 )
 
-func TestContract(t *testing.T) {
+func TestMeetsTheProviderContract(t *testing.T) {
 	for _, a := range []string{"198.51.100.7", "2001:db8::7"} {
 		t.Run(a, cloudtest.Contract{
 			Maker: cloud.Maker{New: digitalocean.New},
@@ -44,7 +44,7 @@ func TestOneReservedIPOfAFamily(t *testing.T) {
 }
 
 // The action cannot be polled, so the driver sees only that the address is locked for a while.
-func TestActionInProgress(t *testing.T) {
+func TestLockedAddressIsRetried(t *testing.T) {
 	f := cloudfake.NewDigitalOcean("198.51.100.7")
 	f.Set(cloudfake.Faults{Steps: 3})
 	at := cloudtest.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -39,7 +39,7 @@ func project(all ...message.Address) *cloudfake.GCP {
 	return f
 }
 
-func TestContract(t *testing.T) {
+func TestMeetsTheProviderContract(t *testing.T) {
 	for name, c := range map[string]cloudtest.Contract{
 		"alias": {Address: alias},
 		"route": {Address: routed},
@@ -51,7 +51,7 @@ func TestContract(t *testing.T) {
 }
 
 // Each epoch has its own route, and leaves no other behind.
-func TestRouteOfEachEpoch(t *testing.T) {
+func TestEachEpochReplacesThePreviousRoute(t *testing.T) {
 	f := project()
 	url := cloudtest.Serve(t, f)
 	lb1, lb2 := cloudtest.Start(t, maker, settings(url, "lb1")), cloudtest.Start(t, maker, settings(url, "lb2"))
@@ -68,7 +68,7 @@ func TestRouteOfEachEpoch(t *testing.T) {
 	}
 }
 
-func TestFaults(t *testing.T) {
+func TestMisconfigurationsAreExplained(t *testing.T) {
 	url := cloudtest.Serve(t, project())
 	for name, tt := range map[string]struct {
 		a    message.Address
@@ -108,7 +108,7 @@ func TestSharedVPC(t *testing.T) {
 	cloudtest.Holds(t, f, "lb1", "172.31.255.10", "10.0.0.50")
 }
 
-func TestOtherNetworksStay(t *testing.T) {
+func TestOtherNetworksAreNotChanged(t *testing.T) {
 	f := project(alias)
 	f.AddTwin("10.0.0.50/32")
 	f.AddRoute("raftvip-172-31-255-10-7", "staging", "172.31.255.10/32")
@@ -121,7 +121,7 @@ func TestOtherNetworksStay(t *testing.T) {
 	}
 }
 
-func TestForeignRoute(t *testing.T) {
+func TestForeignRouteBlocksTheMove(t *testing.T) {
 	f := project(routed)
 	f.AddRoute("vip-of-pacemaker", "default", "172.31.255.10/32") // on the second page
 	lb1, _ := nodes(t, f)
@@ -131,7 +131,7 @@ func TestForeignRoute(t *testing.T) {
 	}
 }
 
-func TestPassingRefusalsOfRoutes(t *testing.T) {
+func TestTransientRouteErrorsAreRetried(t *testing.T) {
 	f := project(routed)
 	var posts atomic.Int32
 	lb1, _ := nodes(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -148,7 +148,7 @@ func TestPassingRefusalsOfRoutes(t *testing.T) {
 	cloudtest.Holds(t, f, "lb1", "172.31.255.10")
 }
 
-func TestPreflight(t *testing.T) {
+func TestPreflightRefusesUnusableAddresses(t *testing.T) {
 	f := project()
 	lb1, _ := nodes(t, f)
 	lb1.Refuses(message.Config, "primary address", cloudtest.Address("10.0.0.2", "alias_ip"))
@@ -158,7 +158,7 @@ func TestPreflight(t *testing.T) {
 	}
 }
 
-func TestDefaultRoute(t *testing.T) {
+func TestDefaultRouteMoves(t *testing.T) {
 	f := project()
 	f.AddRoute("default-route", "default", "0.0.0.0/0")
 	lb1, lb2 := nodes(t, f)
@@ -174,13 +174,13 @@ func TestDefaultRoute(t *testing.T) {
 	lb1.Ready("own traffic", cloudtest.Address("172.31.255.10", "route", "default", "destination", "0.0.0.0/0"))
 }
 
-func TestLimitsAcrossInstances(t *testing.T) {
+func TestAddressLimitsCountAllInstances(t *testing.T) {
 	_, lb2 := nodes(t, project())
 	lb2.Overflows("allows 150", alias, append(cloudtest.Addresses("10.9.0.1", 149, "alias_ip", "vips"), routed)...)
 }
 
 // The address has arrived once the preferred route is made, whatever becomes of the old route.
-func TestOldRouteCannotBeDeleted(t *testing.T) {
+func TestMoveSucceedsIfTheOldRouteCannotBeDeleted(t *testing.T) {
 	for epoch, arrives := range map[uint64]bool{2: true, 60000: false} { // the second has the old route's priority
 		f := project(routed)
 		lb1, _ := nodes(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -22,7 +22,7 @@ func settings(url, machine string) message.Cloud {
 	return message.Cloud{Endpoint: url, Metadata: url + "/machine/" + machine, Credentials: "token\n"}
 }
 
-func TestContract(t *testing.T) {
+func TestMeetsTheProviderContract(t *testing.T) {
 	for name, c := range map[string]cloudtest.Contract{
 		"floating IP": {Address: cloudtest.Address("198.51.100.7", "floating_ip", "fip0")},
 		"alias IP":    {Address: cloudtest.Address("10.0.0.50", "alias_ip"), Swaps: true, Fresh: true}, // what another server has is refused
@@ -53,7 +53,7 @@ func provider(t *testing.T, fake *cloudfake.Hetzner) cloud.Provider {
 }
 
 // Groups that come to a server together write the same list of its aliases.
-func TestAliasesTogether(t *testing.T) {
+func TestConcurrentMovesKeepAllAliases(t *testing.T) {
 	all := []string{"10.0.0.50", "10.0.0.51", "10.0.0.52"}
 	fake := cloudfake.NewHetzner(nil, all...)
 	fake.Set(cloudfake.Faults{Steps: 1})
@@ -75,7 +75,7 @@ func TestAliasesTogether(t *testing.T) {
 }
 
 // An IPv6 floating IP is a network, which moves once for all of its addresses.
-func TestFloatingIPv6(t *testing.T) {
+func TestFloatingIPv6NetworkMovesOnce(t *testing.T) {
 	fake := cloudfake.NewHetzner([]string{"2001:db8:1::/64"})
 	all := []message.Address{cloudtest.Address("2001:db8:1::7", "floating_ip"), cloudtest.Address("2001:db8:1::8", "floating_ip")}
 	changed, err := provider(t, fake).Ensure(t.Context(), all)
@@ -85,7 +85,7 @@ func TestFloatingIPv6(t *testing.T) {
 }
 
 // A server that takes part in an action may be locked for others.
-func TestFloatingIPsTogether(t *testing.T) {
+func TestConcurrentFloatingIPMovesSucceed(t *testing.T) {
 	all := []string{"198.51.100.7", "198.51.100.8", "198.51.100.9"}
 	fake := cloudfake.NewHetzner(all)
 	fake.Set(cloudfake.Faults{Steps: 1})
@@ -107,7 +107,7 @@ func node(t *testing.T, f http.Handler, server string) *cloudtest.Node {
 	return cloudtest.Start(t, cloud.Maker{New: hetzner.New, Reads: hetzner.Reads}, cloudtest.WithFile(t, settings(cloudtest.Serve(t, f), server)))
 }
 
-func TestListedIsNotDelivered(t *testing.T) {
+func TestEnsureWaitsUntilTheAddressIsDelivered(t *testing.T) {
 	f, alias := cloudfake.NewHetzner(nil, "10.0.0.50"), cloudtest.Address("10.0.0.50", "alias_ip")
 	n := node(t, f, "3")
 	f.SetStatus(3, "updating")
@@ -133,7 +133,7 @@ func TestAliasLimits(t *testing.T) {
 	cloudtest.Holds(t, f, "1", "10.0.0.50")
 }
 
-func TestLimitsAcrossInstances(t *testing.T) {
+func TestAddressLimitsCountAllInstances(t *testing.T) {
 	floating := cloudtest.Addresses("198.51.100.1", 21, "floating_ip")
 	var all []string
 	for _, a := range floating {
@@ -157,7 +157,7 @@ func TestThrottledAliasDoesNotHoldUpFloatingIP(t *testing.T) {
 	cloudtest.Holds(t, f, "1", "198.51.100.7")
 }
 
-func TestHolderIsDeleted(t *testing.T) {
+func TestMoveSucceedsIfTheOldServerIsDeleted(t *testing.T) {
 	f := cloudfake.NewHetzner(nil, "10.0.0.50")
 	var posts atomic.Int32
 	node(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -19,7 +19,7 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/cloudfake"
 )
 
-func TestContract(t *testing.T) {
+func TestMeetsTheProviderContract(t *testing.T) {
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		t.Fatal(err)
@@ -56,7 +56,7 @@ func TestPreflightCannotMove(t *testing.T) {
 	n.Refuses(message.Config, "primary address", cloudtest.Address("10.0.0.3", "private_ip"))
 }
 
-func TestLimitsAcrossInstances(t *testing.T) {
+func TestAddressLimitsCountAllInstances(t *testing.T) {
 	at := cloudtest.Serve(t, cloudfake.NewOCI("10.0.0.50", "10.0.0.51"))
 	t.Setenv("OCI_SDK_AUTH_CLIENT_REGION_URL", at)
 	n := cloudtest.Start(t, cloud.Maker{New: oci.New, Reads: oci.Reads}, message.Cloud{Endpoint: at, Metadata: at + "/machine/a"})

@@ -33,7 +33,7 @@ import (
 
 // The network service is Debian's neutron-server, without a network beneath; identity and metadata
 // are fakes.
-func TestNeutron(t *testing.T) {
+func TestNeutronServerAcceptsTheDriversRequests(t *testing.T) {
 	neutron := startNeutron(t)
 	mux := http.NewServeMux()
 	mux.Handle("/", cloudfake.NewOpenStack(nil))

@@ -7,7 +7,7 @@ import (
 	"github.com/gophercloud/gophercloud/v2/openstack/networking/v2/ports"
 )
 
-func TestPortAccepts(t *testing.T) {
+func TestPortSecurityAndAllowedAddressPairs(t *testing.T) {
 	const mac = "fa:16:3e:00:00:01"
 	secure := func(on bool) port {
 		p := port{Port: ports.Port{MACAddress: mac}}

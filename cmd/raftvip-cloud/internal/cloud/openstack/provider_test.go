@@ -22,7 +22,7 @@ clouds:
     region_name: one
 `
 
-func TestContract(t *testing.T) {
+func TestMeetsTheProviderContract(t *testing.T) {
 	for name, c := range map[string]cloudtest.Contract{
 		"floating IP": {Address: cloudtest.Address("198.51.100.7", "floating_ip"), Next: "b", Swaps: true},
 		"pair":        {Address: cloudtest.Address("10.0.0.50", "allowed_address_pair"), Fresh: true},
@@ -65,7 +65,7 @@ func TestPreflight(t *testing.T) {
 }
 
 // Instances that come to a node together write the same list of pairs.
-func TestPairsTogether(t *testing.T) {
+func TestConcurrentMovesKeepAllAllowedAddressPairs(t *testing.T) {
 	f := cloudfake.NewOpenStack(nil)
 	f.Set(cloudfake.Faults{Latency: 10 * time.Millisecond})
 	at := cloudtest.Serve(t, f)

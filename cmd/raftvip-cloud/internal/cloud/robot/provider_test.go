@@ -30,7 +30,7 @@ var maker = cloud.Maker{New: func(ctx context.Context, c message.Cloud, client *
 	return p, err
 }}
 
-func TestContract(t *testing.T) {
+func TestMeetsTheProviderContract(t *testing.T) {
 	cloudtest.Contract{
 		Maker: maker, Scarce: true,
 		New: func() cloudtest.World {
@@ -62,7 +62,7 @@ func TestRefusedCredentialsAreNotSentAgain(t *testing.T) {
 	}
 }
 
-func TestFailoverHas(t *testing.T) {
+func TestFailoverSubnetContainsAddress(t *testing.T) {
 	for _, tt := range []struct {
 		f    failover
 		a    string
@@ -81,7 +81,7 @@ func TestFailoverHas(t *testing.T) {
 	}
 }
 
-func TestLookingLeavesTheQuota(t *testing.T) {
+func TestPollingStaysWithinTheQuota(t *testing.T) {
 	f := cloudfake.NewRobot([]string{"192.0.2.1", "192.0.2.2"}, "198.51.100.7", "198.51.100.8")
 	n := cloudtest.Start(t, maker, cloudtest.WithFile(t, message.Cloud{Endpoint: cloudtest.Serve(t, f), Profile: "192.0.2.1", Credentials: "user:password"}))
 	for range 60 {
