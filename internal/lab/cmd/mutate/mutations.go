@@ -102,9 +102,9 @@ var mutations = []mutation{
 		e2e + "^TestSoakOfRandomFaultsKeepsOneOwner$", `goroutines grew.*`,
 	},
 	{
-		// The nodes compare the state of the default group themselves, and say so first.
+		// The nodes compare their states themselves, and would say so first. That comparison is taken out too.
 		"soak-states", "a command has the same effect on every node, in each group",
-		"cluster/group/fsm.go", applyCommand, `if m.state.Load().Group != "" { ` + applyOwnWay + "}; " + applyCommand,
+		"cluster/group/fsm.go", "m.kept.Keep(entry.Index, m.state.Load())\n\t}()", `}(); if m.group != "" { ` + applyOwnWay + "}",
 		e2e + "^TestSoakOfRandomFaultsKeepsOneOwner$", inVain + `the same states on all nodes.*P4: \S+`,
 	},
 	{
