@@ -148,6 +148,10 @@ func incompatible(old, current map[string]*types.Package) (changes []string) {
 			now = types.NewPackage(p.Path(), p.Name())
 		}
 		for _, change := range apidiff.Changes(p, now).Changes {
+			// FeatureLevel is defined as the newest level that the program supports.
+			if path == "cluster/state" && strings.HasPrefix(change.Message, "FeatureLevel: value changed") {
+				continue
+			}
 			if !change.Compatible && (!internal(path) || reachable[path+"."+subject(change.Message)]) {
 				changes = append(changes, path+": "+change.Message)
 			}
@@ -214,10 +218,7 @@ func TestReleasedGoAPIIsKept(t *testing.T) {
 
 	t.Run("first release", func(t *testing.T) {
 		for _, change := range incompatible(load(t, checkout(t, firstRelease)), current) {
-			// FeatureLevel is defined as the newest level that the program supports.
-			if !strings.HasPrefix(change, "cluster/state: FeatureLevel: value changed") {
-				t.Error(change)
-			}
+			t.Error(change)
 		}
 	})
 
