@@ -2,6 +2,9 @@ package main
 
 import (
 	"os"
+	"io/fs"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -20,6 +23,27 @@ func TestMutationsApplyAndAreListed(t *testing.T) {
 		}
 		if row := "| `" + m.checker + "` | " + m.rule + " |"; !strings.Contains(string(page), row) {
 			t.Errorf("docs/testing.md has no row %s", row)
+		}
+	}
+}
+
+// TestCheckersExist: a checker whose test was renamed would run nothing, and pass.
+func TestCheckersExist(t *testing.T) {
+	var source strings.Builder
+	err := filepath.WalkDir("../../../..", func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(path, "_test.go") {
+			return err
+		}
+		text, err := os.ReadFile(path)
+		source.Write(text)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, m := range mutations {
+		if name := regexp.MustCompile(`-run \^(\w+)\$`).FindStringSubmatch(m.command); name != nil && !strings.Contains(source.String(), "func "+name[1]+"(") {
+			t.Errorf("%s: there is no test %s", m.checker, name[1])
 		}
 	}
 }
