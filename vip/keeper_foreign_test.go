@@ -84,7 +84,7 @@ func TestForeignThatServesIsReplacedWhenItGoes(t *testing.T) {
 }
 
 // The lease is not valid: nothing is announced, and the copy is armed all the same.
-func TestForeignIsArmedBeforeTheLease(t *testing.T) {
+func TestForeignAddressIsGuardedWithoutALease(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := guarded(t)
 		b.host.Configure("eth0", "10.0.0.5/24")

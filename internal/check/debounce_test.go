@@ -54,7 +54,7 @@ func TestLinkChangesCountAfterTheirDelay(t *testing.T) {
 }
 
 // Nothing more is heard of an interface that stays down: it counts all the same, in time.
-func TestDelayedLinkInTheReport(t *testing.T) {
+func TestInterfaceThatStaysDownCountsAfterItsDelay(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		links := checktest.NewFakeLinks("eth0")
 		delayed := func(down time.Duration) *config.Config {

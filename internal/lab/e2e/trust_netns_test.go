@@ -49,8 +49,8 @@ func asMember(t *testing.T) (leader *Node, id string, call func(path string, in 
 	}
 }
 
-// TestMembersProbeOnlyMembers: a member cannot have another one send to a stranger, or flood.
-func TestMembersProbeOnlyMembers(t *testing.T) {
+// TestMemberCannotDirectProbesAtOtherHosts: a member cannot have another one send to a stranger, or flood.
+func TestMemberCannotDirectProbesAtOtherHosts(t *testing.T) {
 	leader, member, call := asMember(t)
 	self, _ := credentialsOf(t, leader)
 	probe := func(peer string) error {

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func TestProcSignals(t *testing.T) {
+func TestLabProcessReceivesSignals(t *testing.T) {
 	l := ForTest(t, Options{Nodes: 1})
 	for _, sysfs := range []bool{false, true} {
 		p, err := l.Node(0).Start(Cmd{Args: []string{"bash", "-c", "trap 'echo bye; exit 3' TERM; ls /sys/class/net; while :; do echo x >> $F; sleep 0.005; done"},
