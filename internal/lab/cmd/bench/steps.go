@@ -1,13 +1,11 @@
 package main
 
 import (
-	"context"
 	"path/filepath"
 	"strings"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/lab/trial"
-	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
 // failures and moves are what is done to the owner. keepalived has no transfer and
@@ -153,9 +151,4 @@ func (b *bench) addressSteps() []step {
 		}
 	}
 	return out
-}
-
-// emptyLab is a lab in which no product runs.
-func (b *bench) emptyLab(ctx context.Context) (*netlab.Lab, error) {
-	return netlab.New(ctx, netlab.Options{Nodes: 1})
 }
