@@ -45,6 +45,8 @@ func (h pairHost) Self() (id string, claim uint64) {
 
 func (h pairHost) StatusChanged() { h.reconcileSoon() }
 
+func (h pairHost) Keys(purpose string) [][]byte { return h.trust.keyring.Load().Derive(purpose) }
+
 func (h pairHost) Exchange(ctx context.Context, peer string, out pair.Note) (in pair.Note, err error) {
 	address := port.Nowhere(peer) // the address book may know better than an unapplied state
 	if node, ok := h.Known().Nodes[peer]; ok {
@@ -156,7 +158,7 @@ func (f pairFacts) canPair(voters []string) bool {
 func (f pairFacts) pairCommand(voters []string, settled bool) *state.PairCommand {
 	s := f.state
 	if len(voters) > 2 {
-		if s.Pair.Series != 0 || s.Tiebreak.Mode == state.TiebreakAuto || s.Tiebreak.Mode == state.TiebreakLAN {
+		if s.Pair.Series != 0 {
 			return &state.PairCommand{}
 		}
 		return nil
@@ -177,13 +179,20 @@ func (n *Node) reconcilePair(ctx context.Context, s *state.State, reports map[st
 	voters := nodeVoters(n.group.Configuration())
 	settled := len(voters) == 2 && !slices.ContainsFunc(n.all(), func(g *group.Group) bool { return !slices.Equal(nodeVoters(g.Configuration()), voters) })
 	// More of the configured peers are about to join a new cluster.
-	forming := s.Tiebreak.Mode == state.TiebreakAuto && len(n.opts.Peers) > 2
+	forming := s.Tiebreak.Mode == state.TiebreakAuto && len(n.opts.Peers) > 2 && len(s.Removed) == 0
 	c := n.pairFacts(n.group, s, reports).pairCommand(voters, settled && !forming)
 	if c == nil {
 		return nil
 	}
 	c.Nonce = rand.Text()
-	return n.Apply(ctx, state.Command{Pair: c})
+	if err := n.Apply(ctx, state.Command{Pair: c}); err != nil || len(c.Nodes) > 0 {
+		return err
+	}
+	if mode := s.Tiebreak.Mode; mode != state.TiebreakAuto && mode != state.TiebreakLAN {
+		return nil
+	}
+	// The end of a pair has replaced that setting. A cluster that shrinks again must survive its owner.
+	return n.Apply(ctx, state.Command{Tiebreak: &s.Tiebreak})
 }
 
 // withThirdVoter adjusts the changes that a group's nodes need. The third voter is in the

@@ -196,9 +196,9 @@ func (f *fence) pairView() pair.View {
 	defer f.mu.Unlock()
 	now := f.now()
 	return pair.View{
-		Voter: thirdVoterOf(f.votersLocked()), Leading: f.leading != 0,
+		Voter: thirdVoterOf(f.votersLocked()), Leader: f.leaders[0].NodeID, Leading: f.leading != 0,
 		Blocked: f.startupHold || f.fencedOut != "" || f.pair.closed,
 		Backed:  f.untilLocked() > now, OnLAN: f.onLANLocked(), Silence: now - f.pair.contactAt,
-		Promise: f.promise.Length(), Pace: f.paceLocked(), Retiming: now < f.longUntil,
+		Bound: f.promise.Bound(now, f.self), Promise: f.promise.Length(), Pace: f.paceLocked(), Retiming: now < f.longUntil,
 	}
 }

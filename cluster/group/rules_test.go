@@ -119,16 +119,19 @@ package group
 // Leases from the LAN (rules_pair_test.go)
 //
 //	lease kept after it had ended              TestLANKeepsOnlyARunningLease
-//	gateway's answer counted by arrival        TestLANKeepsOnlyARunningLease, lan.TestAnswerCountsFromTheOldestQuestion
+//	gateway's answer counted by arrival        TestLANKeepsOnlyARunningLease, lan.TestAnswerCountsFromTheFirstQuickRepetition
+//	acknowledgement counted by arrival         lan.TestDialogueCountsFromTheAcknowledgedAdvertisement
+//	forged advertisement                       lan.TestOnlyWholeAuthenticAdvertisementsAreRead
 //	taken during a promise, or not under lan   TestLANGivesNoLeaseUnlessAllConditionsHold
-//	silence that proves nothing                lan.TestTake, lan.TestWhenSilenceGivesALease, lan.TestJudge
-//	two stand-ins stay                         lan.TestKeep
+//	silence that proves nothing                lan.TestWhenAStandbyTakesOver, lan.TestPreflightJudgesTheAnswers,
+//	                                           tiebreak.TestStandbyThatWouldMissALiveOwnerDoesNotTakeOver
+//	two stand-ins stay                         lan.TestWhenAnOwnerYields
 //	stand-in supports its peer's lease         TestStandInPromisesNothing, TestRepliesOfAStandInDoNotExtendALease
 //	gate outlasts the marks                    TestDeposedLeaderIsAStandInUntilItsGateShuts
 //	hand-over while standing in                TestReleaseEndsTheLeaseFromTheLAN
 //	new voter outvotes a stand-in              cluster.TestThirdVoterExistsOnlyInAPair
 //	stand-in's address given to another group  cluster.TestAddressChangesItsGroupOnlyWithThePeer, found by the simulation
-//	probes of a node that cannot serve         lan.TestNodeThatCannotServeLetsItsPeerTry (no overlap, no owner)
+//	probes of a node that cannot serve         lan.TestLeaseThatServesNothingGivesThePeerATurn (no overlap, no owner)
 
 import (
 	"io/fs"

@@ -127,7 +127,7 @@ func (s *State) setTiebreak(t Tiebreak) error {
 func (s *State) pair(c PairCommand) error {
 	if len(c.Nodes) == 0 {
 		s.Pair = Pair{}
-		// A cluster that shrinks again must not weaken its guarantee without being asked to.
+		// Stored logs and older nodes rely on this. The leader restores the setting with its next command.
 		if s.Tiebreak.Mode == TiebreakAuto || s.Tiebreak.Mode == TiebreakLAN {
 			s.Tiebreak = Tiebreak{Mode: TiebreakOwner}
 		}

@@ -110,7 +110,7 @@ func tiebreakText(t api.Tiebreak) string {
 // newPair is what join says about a pair that does not run yet.
 const newPair = `The two nodes form a pair. Unless a tie-breaker is set, a new pair tests its LAN and uses
 "lan": it survives the loss of either node, but both nodes can answer if they cannot hear each
-other at all. If the test fails it uses "owner", which does not survive the loss of the owner.
+other at all. While the test fails it acts as "owner", which does not survive the loss of the owner.
 "raftvip status" shows which applies. A register removes both limits: raftvip tiebreak set --help`
 
 // pairWithin limits how long join waits for a new pair to choose its tie-breaker.

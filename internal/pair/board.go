@@ -13,6 +13,8 @@ type Status struct {
 	// PeerID is the other node. Peer is its last condition, or zero.
 	PeerID    string
 	Own, Peer Condition
+	// PeerProcess changes when the peer has restarted.
+	PeerProcess string
 	// Active means that some group has the third voter, and Complete that all groups have it.
 	Active, Complete bool
 	// InTouch means that the peer responds in every group. Away means that it has been silent for a
@@ -80,7 +82,7 @@ func (b *board) publish(s Status) (changed, tell bool) {
 		return false, false
 	}
 	if s.PeerID != old.PeerID {
-		b.in.peer, b.in.logs, s.Peer = Note{}, Logs{}, Condition{}
+		b.in.peer, b.in.logs, s.Peer, s.PeerProcess = Note{}, Logs{}, Condition{}, ""
 	}
 	if tell = s.Own != old.Own || s.PeerID != old.PeerID; tell {
 		b.seq++

@@ -24,8 +24,9 @@ type Config struct {
 	Now func() time.Duration // as boottime.Now
 	// Open returns a client for the register at a location. It starts nothing.
 	Open func(location string) (Register, error)
-	// Fitness says how much this node could own.
-	Fitness func() Fitness
+	// Fit reports whether this node could own some address, and whether the peer, as it last
+	// reported, could own more.
+	Fit func() (fit, outdone bool)
 }
 
 // A Host is the cluster node of a Keeper.
@@ -39,6 +40,8 @@ type Host interface {
 	Exchange(ctx context.Context, peer string, n Note) (Note, error)
 	// StatusChanged is called when the Keeper's Status has changed. It must not block.
 	StatusChanged()
+	// Keys returns the keys that the nodes share for a purpose, the one in use first.
+	Keys(purpose string) [][]byte
 }
 
 // A Keeper runs the protocol of the third vote on one node.
@@ -79,6 +82,9 @@ func (k *Keeper) Status() Status {
 	s, _, _ := k.board.read()
 	return s
 }
+
+// AdvertKeys returns the keys of the advertisements on the LAN, the one in use first.
+func (k *Keeper) AdvertKeys() [][]byte { return k.host.Keys("pair advertisement") }
 
 // Changed returns a channel that is closed when Status changes. Call it before Status.
 func (k *Keeper) Changed() <-chan struct{} {

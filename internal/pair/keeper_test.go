@@ -30,7 +30,7 @@ func TestOwnerWinsUnlessItIsUnfit(t *testing.T) {
 		l.expect(labTimeout*6/10, "b", "before the owner's lease ends")
 		l.heal()
 		l.expect(aWhile, "", "the peer is back")
-		b.fitness = Unfit
+		b.unfit = true
 		l.cut()
 		l.expect(labTimeout*11/10, "a", "the leader is unfit")
 		l.expect(2*unfitDelay, "a", "the leader has claimed too")
@@ -39,7 +39,7 @@ func TestOwnerWinsUnlessItIsUnfit(t *testing.T) {
 
 func TestOwnerThatHasLostALinkLetsItsPeerWin(t *testing.T) {
 	inLab(t, byRegister, func(l *lab, a, b *machine) {
-		a.fitness = Outdone
+		a.outdone = true
 		l.cut()
 		l.expect(labTimeout*11/10, "b", "the peer can serve more")
 		l.heal()

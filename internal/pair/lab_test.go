@@ -60,8 +60,8 @@ type machine struct {
 	syncTime  time.Duration
 	saveFails bool
 	// deaf loses the register's replies.
-	deaf    bool
-	fitness Fitness
+	deaf           bool
+	unfit, outdone bool
 	// pausedUntil is when the heartbeats that followed a pause of the process are answered.
 	pausedUntil time.Time
 	// held is the last grant. usedAt is when the vote was last usable.
@@ -141,8 +141,11 @@ func (m *machine) start() {
 	boot := time.Now().Add(-time.Hour)
 	k := NewKeeper(Config{
 		Log: slog.New(slog.DiscardHandler), Now: func() time.Duration { return time.Since(boot) },
-		Open:    func(string) (Register, error) { return labRegister{m}, nil },
-		Fitness: func() (f Fitness) { m.locked(func() { f = m.fitness }); return f },
+		Open: func(string) (Register, error) { return labRegister{m}, nil },
+		Fit: func() (fit, outdone bool) {
+			m.locked(func() { fit, outdone = !m.unfit, m.outdone })
+			return fit, outdone
+		},
 	})
 	k.Bind(m, m)
 	k.Vote().Attach(state.DefaultGroup, labGroup{m: m})
@@ -182,6 +185,7 @@ func (m *machine) follow() {
 func (m *machine) Self() (string, uint64)   { return m.id, 0 }
 func (m *machine) Changed() <-chan struct{} { return nil }
 func (m *machine) StatusChanged()           {}
+func (m *machine) Keys(string) [][]byte     { return nil }
 
 func (m *machine) State() *state.State {
 	s := state.New()

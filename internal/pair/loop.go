@@ -189,8 +189,8 @@ func (l *loop) grant(in inputs) {
 func (l *loop) status(s *state.State, in inputs, seen survey) Status {
 	r := l.record
 	out := Status{
-		Peer: in.peer.Condition,
-		Own:  Condition{Stopping: in.stopping, Preflight: in.preflight, Lost: l.lost, DiskFault: l.saving.fault, Sync: l.saving.took},
+		Peer: in.peer.Condition, PeerProcess: in.peer.Process,
+		Own: Condition{Stopping: in.stopping, Preflight: in.preflight, Lost: l.lost, DiskFault: l.saving.fault, Sync: l.saving.took},
 	}
 	if l.saving.synced {
 		out.Own.Series, out.Own.Position = r.Series, r.Position
@@ -236,9 +236,9 @@ func (l *loop) useRegister(ctx context.Context, in inputs, status Status, seen s
 	}
 	l.register.peerFaulty = faulty
 	if r.Stance == Shared && seen.quiet && !seen.blocked && l.saving.synced && !in.stopping && !in.removed {
-		fitness := l.cfg.Fitness()
+		fit, outdone := l.cfg.Fit()
 		for _, v := range seen.paired {
-			claimIn, prepare := urgency(v, fitness, now-l.quietAt)
+			claimIn, prepare := urgency(v, fit, outdone, now-l.quietAt)
 			d.prepare, d.claim = d.prepare || prepare, d.claim || claimIn <= 0
 			if claimIn > 0 {
 				next = min(next, claimIn)

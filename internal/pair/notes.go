@@ -29,6 +29,11 @@ type Preflight struct {
 	Fault string `json:"fault,omitempty"`
 	// Took is how long the register needed.
 	Took time.Duration `json:"took,omitempty"`
+	// Silent means that the gateway did not answer. Forwards means that it passes advertisements on.
+	Silent   bool `json:"silent,omitempty"`
+	Forwards bool `json:"forwards,omitempty"`
+	// Remark is a finding that does not prevent a takeover.
+	Remark string `json:"remark,omitempty"`
 }
 
 // PreflightOf returns the result of a test that ended with err, which may be nil.
@@ -72,7 +77,7 @@ func (n Note) check() error {
 		return errors.New("its stance is unknown")
 	case n.Round > identity.MaxTerm:
 		return errors.New("its round is out of range")
-	case len(n.Preflight.Fault) > 2*maxFault || len(n.DiskFault) > 2*maxFault || max(len(n.Process), len(n.Relieves)) > 64:
+	case max(len(n.Preflight.Fault), len(n.Preflight.Remark), len(n.DiskFault)) > 2*maxFault || max(len(n.Process), len(n.Relieves)) > 64:
 		return errors.New("a text is too long")
 	}
 	return nil

@@ -151,17 +151,6 @@ func (r rest) complete(now, promise time.Duration) bool { return r.running && no
 // meanwhile. The node does claim in the end, because "undrain" and "node remove" need a majority.
 const unfitDelay = 10 * time.Second
 
-// A Fitness says how much of the addresses a node could serve.
-type Fitness int
-
-// The values of Fitness.
-const (
-	Fit Fitness = iota
-	// Outdone means that the peer could serve more, as far as it has last reported.
-	Outdone
-	Unfit
-)
-
 // graceShare is the timeout divided by how long a running process must have missed its peer before
 // it claims. After its own pause every reply is overdue, and the next heartbeat is answered.
 const graceShare = 15
@@ -169,12 +158,11 @@ const graceShare = 15
 // urgency returns how long until a group needs the vote, and whether the marker should be read now.
 // A leader claims as soon as a reply is overdue and a follower only after the timeout, so the owner
 // wins if both nodes are alive. noticed is for how long this process has seen the silence.
-func urgency(v View, fitness Fitness, noticed time.Duration) (claimIn time.Duration, prepare bool) {
-	switch fitness {
-	case Outdone:
-		v.Silence -= v.Promise * 3 / 2
-	case Unfit:
+func urgency(v View, fit, outdone bool, noticed time.Duration) (claimIn time.Duration, prepare bool) {
+	if !fit {
 		v.Silence -= unfitDelay
+	} else if outdone {
+		v.Silence -= v.Promise * 3 / 2
 	}
 	after := v.Promise
 	if v.Leading {

@@ -99,20 +99,20 @@ func TestRestLastsAWholePromise(t *testing.T) {
 func TestUrgency(t *testing.T) {
 	for name, tt := range map[string]struct {
 		leading                   bool
-		fitness                   Fitness
+		fit, outdone              bool
 		silence, noticed, claimIn time.Duration
 		prepare                   bool
 	}{
-		"a healthy leader":         {true, Fit, timeout / 3, timeout, timeout / 6, false},
-		"an unanswered leader":     {true, Fit, timeout / 2, timeout, 0, true},
-		"a leader that was paused": {true, Fit, timeout, 0, timeout / graceShare, true},
-		"a leader that is outdone": {true, Outdone, timeout, timeout, timeout, false},
-		"an overdue heartbeat":     {false, Fit, timeout / 2, timeout, timeout / 2, true},
-		"a silent leader":          {false, Fit, timeout, timeout, 0, true},
-		"a node that cannot own":   {false, Unfit, timeout, timeout, unfitDelay, false},
-		"the same, after a while":  {false, Unfit, timeout + unfitDelay, timeout, 0, true},
+		"a healthy leader":         {true, true, false, timeout / 3, timeout, timeout / 6, false},
+		"an unanswered leader":     {true, true, false, timeout / 2, timeout, 0, true},
+		"a leader that was paused": {true, true, false, timeout, 0, timeout / graceShare, true},
+		"a leader that is outdone": {true, true, true, timeout, timeout, timeout, false},
+		"an overdue heartbeat":     {false, true, false, timeout / 2, timeout, timeout / 2, true},
+		"a silent leader":          {false, true, false, timeout, timeout, 0, true},
+		"a node that cannot own":   {false, false, false, timeout, timeout, unfitDelay, false},
+		"the same, after a while":  {false, false, false, timeout + unfitDelay, timeout, 0, true},
 	} {
-		claimIn, prepare := urgency(View{Leading: tt.leading, Silence: tt.silence, Promise: timeout, Pace: timeout / 3}, tt.fitness, tt.noticed)
+		claimIn, prepare := urgency(View{Leading: tt.leading, Silence: tt.silence, Promise: timeout, Pace: timeout / 3}, tt.fit, tt.outdone, tt.noticed)
 		if claimIn != tt.claimIn || prepare != tt.prepare {
 			t.Errorf("%s: claim in %v, prepare %t", name, claimIn, prepare)
 		}

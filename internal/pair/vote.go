@@ -18,7 +18,7 @@ type Group interface {
 	// GrantChanged makes the group read the Grant again.
 	GrantChanged()
 
-	// KeepOnLAN extends a running lease, because the gateway answered a question sent at asked.
+	// KeepOnLAN extends a running lease, because of evidence from the instant asked.
 	KeepOnLAN(asked time.Duration)
 	// TakeOnLAN does the same without a running lease. It fails while a promise to the peer runs.
 	TakeOnLAN(asked time.Duration) bool
@@ -30,6 +30,8 @@ type Group interface {
 type View struct {
 	// Voter is the third voter in the group's configuration, or "".
 	Voter string
+	// Leader is the node that was last heard as leader, or "".
+	Leader string
 	// Leading is set on the leader. Serves is set if the group has addresses.
 	Leading, Serves bool
 	// Blocked is set while this node may not own: it has just started, or it is fenced out.
@@ -38,6 +40,8 @@ type View struct {
 	Backed, OnLAN bool
 	// Silence is the time since the peer last supported this leader, or was heard as leader.
 	Silence time.Duration
+	// Bound is how long this node's promise to its peer still runs. Zero or less means that it has ended.
+	Bound time.Duration
 	// Promise is the heartbeat timeout, and Pace the time between two heartbeats.
 	Promise, Pace time.Duration
 	// Retiming is set while a lease under an earlier, longer timeout may still run.

@@ -20,6 +20,14 @@ type Keyring struct {
 
 func (k Keyring) all() []Secret { return append([]Secret{k.Primary}, k.Others...) }
 
+// Derive returns a key for a purpose from each secret, that of the primary first.
+func (k Keyring) Derive(purpose string) (keys [][]byte) {
+	for _, s := range k.all() {
+		keys = append(keys, s.derive(purpose, 32))
+	}
+	return keys
+}
+
 // Equal tells whether both have the same secrets in the same roles.
 func (k Keyring) Equal(o Keyring) bool { return slices.Equal(k.all(), o.all()) }
 

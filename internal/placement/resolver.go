@@ -157,6 +157,17 @@ func (p *Resolver) forget(group string, placements []Placement) {
 	p.sites.forget(all)
 }
 
+// Placements returns where Addresses last placed all addresses of a group, whatever their faults.
+// The caller must not modify the result.
+func (p *Resolver) Placements(group string) []Placement {
+	if p == nil {
+		return nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.resolved[group].placements
+}
+
 // Drop forgets a group.
 func (p *Resolver) Drop(group string) {
 	if p == nil {

@@ -1,10 +1,10 @@
 package grouprunner
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 
-	"github.com/raftvip/raftvip/internal/pair"
 	"github.com/raftvip/raftvip/internal/pair/lan"
 	"github.com/raftvip/raftvip/internal/policy"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
@@ -24,8 +24,9 @@ func (s *Set) OwnerOnLAN(id string) lan.Owner {
 	return nil
 }
 
-// Fitness says how much this node could own. It is fit in a cluster without addresses.
-func (s *Set) Fitness() pair.Fitness {
+// Fit reports whether this node could own some address, and whether its peer could own more. A node
+// is fit in a cluster without addresses.
+func (s *Set) Fit() (fit, outdone bool) {
 	serving, own, peer := false, 0, 0
 	for _, t := range s.All() {
 		list, wanted := t.State(), 0
@@ -44,34 +45,46 @@ func (s *Set) Fitness() pair.Fitness {
 			}
 		}
 	}
-	switch {
-	case serving && own == 0:
-		return pair.Unfit
-	case peer > own:
-		return pair.Outdone
+	return !serving || own > 0, peer > own
+}
+
+// SetUnreached makes addresses count as missing on this node, so that a node that clients reach gets them.
+func (s *Set) SetUnreached(why map[netip.Addr]string) {
+	s.unreached.Store(&why)
+
+}
+
+// Role implements lan.Owner.
+func (o pairOwner) Role() lan.Role {
+	nodes := append(o.t.advice.Candidates(o.t.State(), func(string) bool { return false }, false), policy.Node{Self: true}) // unfit unless a member
+	self := nodes[slices.IndexFunc(nodes, func(n policy.Node) bool { return n.Self })]
+	fit, _ := policy.Eligible(self)
+	return lan.Role{
+		Owning: o.t.Owner.View().Owning, Answers: o.answers(func(netip.Addr) bool { return true }),
+		Fit: fit, Preempts: !self.NoPreempt, Missing: self.Coverage.Missing, Priority: self.Priority,
 	}
-	return pair.Fit
 }
 
-// Fit implements lan.Owner.
-func (o pairOwner) Fit() bool {
-	nodes := o.t.advice.Candidates(o.t.State(), func(string) bool { return false }, false)
-	return slices.ContainsFunc(nodes, func(n policy.Node) bool {
-		eligible, _ := policy.Eligible(n)
-		return n.Self && eligible
-	})
-}
-
-// Served implements lan.Owner.
-func (o pairOwner) Served() ([]vip.Address, bool) {
-	view := o.t.Owner.View()
-	return view.Addresses, view.Owning
+// Targets implements lan.Owner.
+func (o pairOwner) Targets() []lan.Target {
+	places := o.t.advice.Resolver.Placements(o.t.ID)
+	targets := make([]lan.Target, 0, len(places))
+	for _, at := range places {
+		if link := cmp.Or(at.Base, at.Link); link != "" {
+			targets = append(targets, lan.Target{Instance: at.Instance, Link: link, Addr: at.Address.Prefix.Addr().WithZone("")})
+		}
+	}
+	return targets
 }
 
 // Answers implements lan.Owner.
 func (o pairOwner) Answers(addr netip.Addr) bool {
+	return o.answers(func(a netip.Addr) bool { return a == addr })
+}
+
+func (o pairOwner) answers(matches func(netip.Addr) bool) bool {
 	return o.t.gate.Valid(boottime.Now()) && slices.ContainsFunc(o.t.Kept.Status().Addresses, func(a vip.AddressStatus) bool {
-		return a.Prefix.Addr() == addr && a.Up()
+		return a.Up() && matches(a.Prefix.Addr())
 	})
 }
 

@@ -1,6 +1,7 @@
 package grouprunner
 
 import (
+	"maps"
 	"slices"
 	"sync"
 
@@ -21,6 +22,10 @@ func (s *Set) placed(t *Runner, list *state.State) (p owner.Resolved) {
 	}
 	unannounced := s.Announcers.Obstacles()
 	p.Unannounced = unannounced.Addresses
+	if why := s.unreached.Load(); why != nil && len(*why) > 0 {
+		p.Unannounced = maps.Clone(*why)
+		maps.Copy(p.Unannounced, unannounced.Addresses)
+	}
 	for _, in := range list.Instances {
 		if texts := unannounced.Faults[in.Name]; len(texts) > 0 {
 			routers[in.Name] = append(routers[in.Name], texts...)

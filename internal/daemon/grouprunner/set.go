@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -71,6 +72,8 @@ type Set struct {
 	own     ownReport
 	reports groupReports
 	ranked  rankedReports
+	// unreached is the argument of SetUnreached.
+	unreached atomic.Pointer[map[netip.Addr]string]
 	Parts
 	// ClusterChanged is notified when the replicated state or a leader has changed.
 	ClusterChanged wait.Signal

@@ -36,19 +36,23 @@ type facts struct {
 	inside bool
 }
 
-// promiseOf says what a pair survives under a setting, and when two nodes can answer.
-func promiseOf(t state.Tiebreak) string {
+// promiseOf says what a pair survives under a setting, and when two nodes can answer. forwards means
+// that the gateway passes advertisements on.
+func promiseOf(t state.Tiebreak, forwards bool) string {
 	switch {
 	case t.Mode == state.TiebreakOff:
 		return "the addresses are silent while either node is down; two nodes never answer"
 	case t.Mode == state.TiebreakRegister:
 		return "survives the loss of either node; two nodes never answer"
 	case t.Gateway == state.NoGateway:
-		return "survives the loss of either node; BOTH NODES ANSWER if both have a carrier but one cannot hear the other, not even by ARP " +
+		return "survives the loss of either node; no gateway arbitrates, so as with VRRP both nodes can answer if both have a carrier but one cannot hear the other " +
 			"(a split LAN, isolated ports, one-way or heavy loss)" + toRegister
+	case t.Mode == state.TiebreakLAN && forwards:
+		return "survives the loss of either node; both nodes can answer if they hear each other neither directly nor through the gateway, which forwards for them " +
+			"(a gateway on each side of a split, heavy loss)" + toRegister
 	case t.Mode == state.TiebreakLAN:
-		return "survives the loss of either node; both nodes can answer if both reach the gateway but one cannot hear the other, not even by ARP " +
-			"(isolated ports, a gateway on each side of a split, one-way or heavy loss)" + toRegister
+		return "survives the loss of either node; both nodes can answer if both reach the gateway but cannot hear each other, because it was not seen to forward for them " +
+			"(isolated ports, a gateway on each side of a split, heavy loss)" + toRegister
 	}
 	return "survives a clean stop of either node and the loss of the standby, but not the loss of the owner; two nodes never answer"
 }
@@ -57,6 +61,8 @@ func promiseOf(t state.Tiebreak) string {
 type description struct {
 	facts
 	api.Tiebreak
+	// lanFault says why a pair under owner cannot use lan, or is "".
+	lanFault string
 }
 
 func (d *description) problem(fix, format string, args ...any) {
@@ -69,7 +75,7 @@ func describe(f facts) api.Tiebreak {
 	if f.status.Active {
 		t = f.status.Pair.Tiebreak // it stays in force until both nodes have the next
 	}
-	d := description{f, api.Tiebreak{Mode: cmp.Or(string(t.Mode), "off"), Setting: t.String(), Promise: promiseOf(t)}}
+	d := description{facts: f, Tiebreak: api.Tiebreak{Mode: cmp.Or(string(t.Mode), "off"), Setting: t.String(), Promise: promiseOf(t, f.status.Own.Preflight.Forwards && f.status.Peer.Preflight.Forwards)}}
 	if f.peer == "" {
 		return d.Tiebreak
 	}
@@ -80,6 +86,9 @@ func describe(f facts) api.Tiebreak {
 	d.Ready = len(d.Problems) == 0
 	if f.fileFault != "" {
 		d.problem("fix that and run raftvip reload", "the tie-breaker in the file of %s is not in force: %s", f.self, f.fileFault)
+	}
+	if remark := cmp.Or(f.status.Own.Preflight.Remark, f.status.Peer.Preflight.Remark); remark != "" {
+		d.problem(`fix that, and test it with "raftvip tiebreak show"`, "%s", remark)
 	}
 	for _, n := range d.Nodes {
 		if claim := time.Duration(n.Claim * float64(time.Second)); n.Claim > claimShare*f.timeout.Seconds() {
@@ -98,6 +107,9 @@ func (d *description) nodes(t state.Tiebreak) {
 		peer = pair.Condition{} // what it said last may no longer hold
 	}
 	for i, c := range []pair.Condition{own, peer} {
+		if t.Mode == state.TiebreakOwner {
+			d.lanFault, c.Preflight = cmp.Or(d.lanFault, c.Preflight.Fault), pair.Preflight{}
+		}
 		n := api.TiebreakNode{
 			Name: []string{d.self, d.peer}[i], Stance: string(c.Stance),
 			Tested: c.Preflight.Done, Fault: display.Line(cmp.Or(c.DiskFault, c.Preflight.Fault)),
@@ -129,6 +141,10 @@ func (d *description) risks(t state.Tiebreak) {
 	case !s.Complete || !s.Recorded(s.Pair) || t != d.setting.Effective():
 		d.Pending = true
 		d.problem("start both nodes, and "+waitFix, "the tie-breaker is not in force yet, so the pair needs both nodes")
+	case t.Mode == state.TiebreakOwner && d.choosing && d.lanFault != "":
+		d.Pending = d.Holder == ""
+		d.problem("fix that, and the pair switches to lan within a minute; or name a register: raftvip tiebreak set ssh://USER@HOST/DIR (docs/pair.md)",
+			"if %s fails, the other node cannot take over (tiebreak owner): %s", cmp.Or(d.Holder, "the owner"), d.lanFault)
 	case t.Mode == state.TiebreakOwner:
 		d.Pending = d.choosing && d.fileFault == "" || d.Holder == ""
 		d.problem(ownerFix, "if %s fails, the other node cannot take over (tiebreak owner)", cmp.Or(d.Holder, "the owner"))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/pair"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -26,7 +27,7 @@ func (s *Service) follow(ctx context.Context) {
 	for {
 		changed, paired := s.node.Changed(), s.keeper.Changed()
 		var retry <-chan time.Time
-		if s.followOnce(ctx) {
+		if s.followOnce(ctx, pause > retryMin) {
 			pause = 0
 		} else {
 			pause = min(max(2*pause, retryMin), retryMax)
@@ -44,8 +45,8 @@ func (s *Service) follow(ctx context.Context) {
 	}
 }
 
-// followOnce returns false if it must be retried.
-func (s *Service) followOnce(ctx context.Context) bool {
+// followOnce returns false if it must be retried. persists means that it has failed twice already.
+func (s *Service) followOnce(ctx context.Context, persists bool) bool {
 	now, written := s.node.State(), s.cfg.File().Raft.Tiebreak
 	differs := written != "" && written != now.Tiebreak.String()
 	if !differs {
@@ -67,6 +68,12 @@ func (s *Service) followOnce(ctx context.Context) bool {
 	if err != nil {
 		s.cfg.Log.Debug("cannot choose the tie-breaker yet", "error", err)
 	}
+	if persists && refusedWith(err, state.CodeBadRequest) {
+		if s.keeper.Status().Own.Preflight.Fault == "" {
+			s.cfg.Log.Warn("the LAN cannot be the tie-breaker, so this pair does not survive the loss of its owner", "error", err, "hint", "the test is repeated every minute")
+		}
+		s.keeper.Report(now.Pair.Series, pair.PreflightOf(0, err))
+	}
 	return err == nil
 }
 
@@ -85,12 +92,12 @@ func (s *Service) applyFile(ctx context.Context, written string, from state.Tieb
 	return false // the next attempt sees the result in the state
 }
 
-// chooseDefault sets lan if its test passes, and owner if the test fails.
+// chooseDefault sets lan if its test passes, without an arbiter if a node has no gateway. A test that
+// fails settles nothing: the pair acts as under owner, and the test is repeated.
 func (s *Service) chooseDefault(ctx context.Context, from state.Tiebreak) error {
 	_, err := s.change(ctx, state.Tiebreak{Mode: state.TiebreakLAN}, &from)
-	if refusedWith(err, state.CodeBadRequest) {
-		s.cfg.Log.Warn("the LAN cannot be the tie-breaker, so this pair does not survive the loss of its owner", "error", err, "hint", ownerFix)
-		_, err = s.change(ctx, state.Tiebreak{Mode: state.TiebreakOwner}, &from)
+	if refusedWith(err, codeNoGateway) {
+		_, err = s.change(ctx, state.Tiebreak{Mode: state.TiebreakLAN, Gateway: state.NoGateway}, &from)
 	}
 	return err
 }

@@ -20,6 +20,9 @@ const (
 	inForcePoll                 = 20 * time.Millisecond
 )
 
+// codeNoGateway refuses lan on a node without a default gateway.
+const codeNoGateway = state.CodeNotFound
+
 // needsTest reports whether a setting depends on something outside the two nodes.
 func needsTest(t state.Tiebreak) bool {
 	return t.Mode == state.TiebreakLAN || t.Mode == state.TiebreakRegister
@@ -181,7 +184,7 @@ func (s *Service) tryHere(ctx context.Context, t state.Tiebreak) (api.Done, erro
 	return api.Done{}, nil
 }
 
-// unusable turns the error of a test into a refusal. Only a test with a result gets CodeBadRequest.
+// unusable turns the error of a test into a refusal. A test without a result gets CodeNotReady.
 func (s *Service) unusable(t state.Tiebreak, err error) error {
 	if err == nil {
 		return nil
@@ -190,6 +193,8 @@ func (s *Service) unusable(t state.Tiebreak, err error) error {
 	switch {
 	case errors.Is(err, lan.ErrUndecided):
 		return state.Refuse(state.CodeNotReady, `nothing has changed; see "raftvip status", and try again`, "%s", text)
+	case errors.Is(err, lan.ErrNoGateway):
+		return state.Refuse(codeNoGateway, "nothing has changed; run raftvip tiebreak set lan gateway none, or name a host on that LAN in place of none", "%s", text)
 	case t.Mode == state.TiebreakLAN:
 		return state.Refuse(state.CodeBadRequest, "nothing has changed; fix that, or use a register (docs/pair.md)", "%s", text)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/pair"
+	"github.com/raftvip/raftvip/internal/pair/lan"
 	"github.com/raftvip/raftvip/internal/register"
 )
 
@@ -30,7 +31,7 @@ func (s *Service) Test(ctx context.Context) api.Tiebreak {
 	var asking sync.WaitGroup
 	if !status.Away {
 		asking.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, testWithin+listenWithin)
+			ctx, cancel := context.WithTimeout(ctx, testWithin+lan.CallWithin)
 			defer cancel()
 			if err := s.node.Call(ctx, peer.Address, pathTest, struct{}{}, &there); err != nil {
 				there = pair.PreflightOf(0, err)

@@ -3,8 +3,8 @@
 package tiebreak
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -28,20 +28,20 @@ import (
 
 // Paths that only the other node uses.
 const (
-	pathListen = "/peer/tiebreak-listen"
 	pathTest   = "/peer/tiebreak-test"
 	pathTry    = "/peer/tiebreak-try"
 	pathRace   = "/peer/tiebreak-race"
 	pathCommit = "/peer/tiebreak-commit"
 )
 
-// testWithin limits a preflight that an operator waits for, and listenWithin the peer's part of one.
-const testWithin, listenWithin = 6 * time.Second, 2 * time.Second
+// testWithin limits a preflight that an operator waits for.
+const testWithin = 6 * time.Second
 
 // Owners are this node's ownership loops: a grouprunner.Set.
 type Owners interface {
-	Fitness() pair.Fitness
+	Fit() (fit, outdone bool)
 	OwnerOnLAN(group string) lan.Owner
+	SetUnreached(map[netip.Addr]string)
 }
 
 // Config holds the dependencies of a Service.
@@ -78,14 +78,7 @@ type Service struct {
 // New returns a Service. Give Keeper to the cluster node, and then call Attach.
 func New(c Config) *Service {
 	s := &Service{cfg: c, reloaded: make(chan struct{}, 1)}
-	s.keeper = pair.NewKeeper(pair.Config{Log: c.Log, Now: boottime.Now, Open: s.openRegister, Fitness: c.Owners.Fitness})
-	if c.Network == nil {
-		c.Network = lan.Kernel{Links: c.Links, IsVirtual: c.IsVirtual, OfPair: s.ofPair}
-	}
-	s.lan = lan.New(lan.Config{
-		Log: c.Log, Now: boottime.Now, Keeper: s.keeper, Owner: c.Owners.OwnerOnLAN, AskPeer: s.askToListen,
-		Network: c.Network, Obstacle: func() error { return onlyARP(c.File()) },
-	})
+	s.keeper = pair.NewKeeper(pair.Config{Log: c.Log, Now: boottime.Now, Open: s.openRegister, Fit: c.Owners.Fit})
 	return s
 }
 
@@ -93,7 +86,14 @@ func New(c Config) *Service {
 func (s *Service) Keeper() *pair.Keeper { return s.keeper }
 
 // Attach gives the Service its node, before anything runs.
-func (s *Service) Attach(n *cluster.Node) { s.node = n }
+func (s *Service) Attach(n *cluster.Node) {
+	c := s.cfg
+	s.node, s.lan = n, lan.New(lan.Config{
+		Log: c.Log, Now: boottime.Now, Keeper: s.keeper, Node: n, Owner: c.Owners.OwnerOnLAN, Unreached: c.Owners.SetUnreached,
+		Network: cmp.Or[lan.Network](c.Network, lan.Kernel{}), Links: c.Links, IsVirtual: c.IsVirtual, OfPair: s.ofPair,
+		Obstacle: func() error { return onlyARP(c.File()) },
+	})
+}
 
 // Initial returns the setting of a new cluster. One that needs a test follows when the peer has joined.
 func Initial(c *config.Config) state.Tiebreak {
@@ -120,7 +120,8 @@ func (s *Service) Leave(ctx context.Context) {
 
 // Routes registers the API for the other node and for the control socket.
 func (s *Service) Routes(node, control *http.ServeMux) {
-	api.HandlePeer(node, pathListen, s.lan.Listen)
+	api.HandlePeer(node, lan.PathListen, s.lan.Listen)
+	api.HandlePeer(node, lan.PathSuspect, s.lan.Suspect)
 	api.HandlePeer(node, pathTest, func(ctx context.Context, _ struct{}) (pair.Preflight, error) { return s.testHere(ctx), nil })
 	api.HandlePeer(node, pathTry, s.tryHere)
 	api.HandlePeer(node, pathRace, s.trial.race)
@@ -175,17 +176,6 @@ func (s *Service) peer() (peer state.NodeRecord, ok bool) {
 		}
 	}
 	return peer, ok && voters == 2 && peer.ID != "" && !peer.Witness
-}
-
-func (s *Service) askToListen(ctx context.Context, in lan.ListenRequest) (out lan.Heard, err error) {
-	peer, ok := s.peer()
-	if !ok {
-		return out, errors.New("the cluster is not a pair")
-	}
-	ctx, cancel := context.WithTimeout(ctx, listenWithin)
-	defer cancel()
-	err = s.node.Call(ctx, peer.Address, pathListen, in, &out)
-	return out, err
 }
 
 // RefuseRemoval refuses to remove a peer that may be standing in. This node would become the only

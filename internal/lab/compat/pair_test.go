@@ -73,7 +73,7 @@ func openPairNode(t *testing.T, lan network, dir string, cells *share, member ap
 		t.Fatalf("%s has the record %+v, want the stance %s and %+v", member.Name, record, stance, said)
 	}
 	keeper := pair.NewKeeper(pair.Config{
-		Log: slog.New(slog.DiscardHandler), Now: boottime.Now, Fitness: func() pair.Fitness { return pair.Fit },
+		Log: slog.New(slog.DiscardHandler), Now: boottime.Now, Fit: func() (fit, outdone bool) { return true, false },
 		Open: func(string) (pair.Register, error) { return cells, nil },
 	})
 	node, start := lan.open(t, filepath.Join(dir, member.Name), member.Address, keeper)

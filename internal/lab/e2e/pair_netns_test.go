@@ -27,7 +27,7 @@ func needRegisterDriver(t *testing.T) {
 	must(t, registerBuilt.err)
 }
 
-// TestPairWithTiebreakOwnerSurvivesTheStandbysLoss: without a gateway a new pair gets tiebreak owner. It survives clean stops and the
+// TestPairWithTiebreakOwnerSurvivesTheStandbysLoss: a pair under tiebreak owner survives clean stops and the
 // loss of the standby, and says beforehand that it does not survive the loss of the owner.
 func TestPairWithTiebreakOwnerSurvivesTheStandbysLoss(t *testing.T) {
 	p := newPair(t, pairSetup{vips: twoGroups})

@@ -57,8 +57,8 @@ func TestPairLANStandInStays(t *testing.T) {
 	}
 }
 
-// TestPairLANTwoOwnersEndWhenARPPassesAgain: isolated ports give the two owners that the documentation admits. One yields
-// as soon as ARP passes again, even while the daemons still cannot talk.
+// TestPairLANTwoOwnersEndWhenARPPassesAgain: isolated ports and a gateway that does not forward give the two owners that
+// the documentation admits. One yields as soon as frames pass again, even while the daemons still cannot talk.
 func TestPairLANTwoOwnersEndWhenARPPassesAgain(t *testing.T) {
 	p := newPair(t, pairSetup{gateway: true, unjudged: true})
 	p.form("lan")
@@ -75,11 +75,93 @@ func TestPairLANTwoOwnersEndWhenARPPassesAgain(t *testing.T) {
 	p.settled("lan", p.a)
 }
 
-// TestPairLANStandbyWaitsWhileARPIsBlocked: a standby whose probes get no answer from a live owner must not take over.
+// TestPairLANKeepsOneOwnerOnIsolatedPorts: nodes that hear each other only through a router keep one owner, and
+// the standby still replaces a dead one.
+func TestPairLANKeepsOneOwnerOnIsolatedPorts(t *testing.T) {
+	t.Parallel()
+	for _, addr := range []netip.Addr{vip4, netip.MustParseAddr("fd00:99::100")} {
+		t.Run(addr.String(), func(t *testing.T) {
+			p := newPair(t, pairSetup{vips: []netip.Addr{addr}, gateway: true, forwards: true})
+			p.form("lan")
+			if out := run(t, p.b, "tiebreak", "show"); !strings.Contains(out, "which forwards for them") {
+				t.Errorf("tiebreak show printed:\n%s", out)
+			}
+			p.undisturbed(p.a, func() { must(t, p.Lab.Cut(p.a.Host, p.b.Host)) })
+			p.undisturbed(p.a, func() { must(t, p.Lab.CutBoth(p.a.Host, p.b.Host)) })
+			must(t, p.a.Kill())
+			p.serves(p.b)
+		})
+	}
+}
+
+// TestPairLANKeepsOneOwnerInOneWayLoss: advertisements keep one owner, even if the gateway does not forward.
+func TestPairLANKeepsOneOwnerInOneWayLoss(t *testing.T) {
+	p := newPair(t, pairSetup{gateway: true})
+	p.form("lan")
+	p.undisturbed(p.a, func() { must(t, p.Lab.Cut(p.b.Host, p.a.Host)) })
+	must(t, p.Lab.Heal())
+	p.settled("lan", p.a)
+	must(t, p.Lab.Cut(p.a.Host, p.b.Host))
+	p.serves(p.b)
+	p.undisturbed(p.b, func() {})
+}
+
+// TestPairWithoutAGatewaySurvivesItsOwner: routers with a virtual MAC address get lan without an arbiter.
+func TestPairWithoutAGatewaySurvivesItsOwner(t *testing.T) {
+	p := newPair(t, pairSetup{instance: "use_vmac"})
+	p.form("lan")
+	if out := run(t, p.b, "status"); !strings.Contains(out, "lan gateway none") || !strings.Contains(out, "no gateway arbitrates") {
+		t.Errorf("status printed:\n%s", out)
+	}
+	p.undisturbed(p.a, func() { p.blockPort() })
+	must(t, p.a.Kill())
+	p.serves(p.b)
+}
+
+// TestPairMovesWhenTheOwnersPortStopsForwarding: heartbeats on a cable of their own do not keep the addresses
+// on an owner that no client reaches.
+func TestPairMovesWhenTheOwnersPortStopsForwarding(t *testing.T) {
+	p := newPair(t, pairSetup{gateway: true, cable: true})
+	p.form("lan")
+	must(t, p.Lab.Isolate(p.a.Host, netlab.Front))
+	p.serves(p.b)
+	run(t, p.b, "tiebreak", "show") // the failed test must not keep the standby from standing in
+	p.undisturbed(p.b, func() { must(t, p.a.Kill()) })
+}
+
+// TestPairMovesWhenTheOwnerLosesOneOfTwoLANs: the heartbeats use the LAN that is lost, so no hand-over is possible.
+func TestPairMovesWhenTheOwnerLosesOneOfTwoLANs(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []string{"lan", "register"} {
+		t.Run(mode, func(t *testing.T) {
+			p := newPair(t, pairSetup{gateway: true, cable: true})
+			second := p.a.Host.Addr4(netlab.Peer).As4()
+			second[3] = 100
+			for i, n := range p.Nodes {
+				instance := strings.Replace(pairInstance(2, i, "", netip.AddrFrom4(second)), "eth0", "eth1", 1)
+				p.edit(n, "vrrp_instance", instance+"vrrp_instance")
+			}
+			if mode == "register" {
+				needRegisterDriver(t)
+				p.addToRaft(p.a, "tiebreak "+p.fileRegister())
+			}
+			p.form(mode)
+			must(t, p.Lab.LinkDown(p.a.Host, netlab.Peer))
+			p.serves(p.b)
+			p.await(p.b, "the address on the second LAN", func(api.Status) bool {
+				return strings.Contains(exec1(t, p.b.Host, "ip", "address", "show", "eth1"), netip.AddrFrom4(second).String())
+			})
+		})
+	}
+}
+
+// TestPairLANStandbyWaitsWhileARPIsBlocked: a standby that hears neither the answers nor the advertisements of a live
+// owner must not take over.
 func TestPairLANStandbyWaitsWhileARPIsBlocked(t *testing.T) {
 	p := newPair(t, pairSetup{gateway: true})
 	p.form("lan")
 	exec1(t, p.a.Host, "nft", "table arp deaf { chain in { type filter hook input priority 0; ether saddr "+p.b.Host.MAC(netlab.Front).String()+" arp saddr ip 0.0.0.0 drop; }; }")
+	exec1(t, p.a.Host, "nft", "table netdev mute { chain out { type filter hook egress device eth0 priority 0; ether type 0x88b5 drop; }; }")
 	run(t, p.b, "tiebreak", "show")
 	if st := p.warns(p.a, "does not pass between the nodes"); st.Health.State != api.Degraded {
 		t.Errorf("health: %s", st.Health)

@@ -1,7 +1,9 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -25,6 +27,8 @@ type testPair struct {
 	// spare are further nodes, which have not joined.
 	spare []*Node
 	vips  []netip.Addr
+	// vmac is set if the first instance has use_vmac.
+	vmac bool
 }
 
 type pairSetup struct {
@@ -32,7 +36,11 @@ type pairSetup struct {
 	vips []netip.Addr
 	// gateway makes the lab's client the default gateway of the nodes.
 	gateway bool
-	spare   int
+	// forwards lets that gateway forward.
+	forwards bool
+	// cable gives the daemons a network of their own, on eth1.
+	cable bool
+	spare int
 	// instance has further lines for each instance.
 	instance string
 	unjudged bool
@@ -44,8 +52,11 @@ func newPair(t *testing.T, s pairSetup) *testPair {
 	if s.vips == nil {
 		s.vips = []netip.Addr{vip4}
 	}
-	c := newCluster(t, setup{nodes: 2 + s.spare, vips: s.vips, unjudged: s.unjudged, interval: 2 * time.Millisecond})
-	p := &testPair{Cluster: c, t: t, a: c.Nodes[0], b: c.Nodes[1], spare: c.Nodes[2:], vips: s.vips}
+	c := newCluster(t, setup{nodes: 2 + s.spare, vips: s.vips, unjudged: s.unjudged, peerNetwork: s.cable, interval: 2 * time.Millisecond})
+	p := &testPair{Cluster: c, t: t, a: c.Nodes[0], b: c.Nodes[1], spare: c.Nodes[2:], vips: s.vips, vmac: s.instance == "use_vmac"}
+	if s.forwards {
+		exec1(t, c.Lab.Client(0), "sysctl", "-qw", "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1")
+	}
 	for i, n := range c.Nodes {
 		if s.gateway {
 			p.routeVia(n, c.Lab.Client(0))
@@ -53,6 +64,9 @@ func newPair(t *testing.T, s pairSetup) *testPair {
 		conf := fmt.Sprintf("global_defs {\n script_user root\n}\nraft {\n heartbeat_timeout %s\n}\n", pairTimeout)
 		if len(s.vips) > 1 {
 			conf = strings.Replace(conf, "raft {", "raft {\n ownership separate", 1)
+		}
+		if s.cable {
+			conf = strings.Replace(conf, "raft {", fmt.Sprintf("raft {\n advertise %s", n.Host.Addr4(netlab.Peer)), 1)
 		}
 		for k, a := range s.vips {
 			conf += pairInstance(k+1, i, s.instance, a)
@@ -86,6 +100,10 @@ func (p *testPair) addToRaft(n *Node, lines string) {
 func (p *testPair) form(mode string) {
 	p.t.Helper()
 	must(p.t, p.Begin(bounded(p.t, time.Minute)))
+	if mode == "owner" { // no pair gets it by default
+		p.settled("lan", p.a)
+		run(p.t, p.a, "tiebreak", "set", "owner")
+	}
 	p.settled(mode, p.a)
 }
 
@@ -135,6 +153,17 @@ func (p *testPair) warns(n *Node, text string) api.Status {
 // serves waits until a client finds all addresses on a node.
 func (p *testPair) serves(n *Node) {
 	p.t.Helper()
+	if p.vmac { // the answers do not name their sender, but the switch knows it
+		netlab.MustWait(p.t, 30*time.Second, "the virtual MAC address on "+n.Name, func() error {
+			owners, err := p.Lab.Owners(p.vips[0])
+			at, atErr := p.Lab.LearnedAt(net.HardwareAddr{0, 0, 0x5e, 0, 1, 1})
+			if len(owners) != 1 || at != n.Host {
+				return errors.Join(fmt.Errorf("%v answer from the port of %v", owners, at), err, atErr)
+			}
+			return nil
+		})
+		return
+	}
 	for _, a := range p.vips {
 		_, err := p.Lab.WaitOwner(bounded(p.t, 30*time.Second), a, n.Host)
 		must(p.t, err)

@@ -97,9 +97,22 @@ func TestRollingUpgradeOfAPair(t *testing.T) {
 			}
 			judgePlannedMoves(t, prober.Answers(), control, 4, pairTimeout)
 
-			must(t, p.a.Kill())
-			p.serves(p.b)
-			start(p.a, p.binary)
+			// The owner is the previous release, and then the standby is.
+			cutAndKill := func() {
+				var unblock func()
+				p.undisturbed(p.a, func() { unblock = p.blockPort() })
+				unblock()
+				p.settled(mode, p.a)
+				must(t, p.a.Kill())
+				p.serves(p.b)
+				start(p.a, p.binary)
+			}
+			cutAndKill()
+			if mode == "lan" {
+				p.stop(p.b)
+				start(p.b, previous)
+				cutAndKill()
+			}
 		})
 	}
 }

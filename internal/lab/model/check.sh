@@ -131,6 +131,14 @@ for rule in NO_PROMISE NO_REST NO_WAIT NO_TERM NO_INDEX NO_WRITE_FIRST NO_OUT_ON
 	[ $rule != NO_INDEX ] || entries=2
 	run unsafe $rule -D$rule -DMAXLEN=$entries
 done
+
+# Leases from the LAN.
+model=lan
+run holds 'lan: all rules'
+run reached '  the standby takes over' -DREACH
+for rule in LEASE_NOT_SHORTER NO_ADVERT_FIRST NO_WAIT_AFTER_ADVERT NO_WAIT_AFTER_CUT NO_LEASE_ENDED NO_FIRST_COME NO_RUNNING_LEASE NO_EVIDENCE; do
+	run overlap $rule -D$rule
+done
 model=lease
 
 if [ "${1:-}" = deep ]; then

@@ -5,86 +5,34 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"sync"
+	"syscall"
+	"time"
 
+	"github.com/mdlayher/packet"
 	"github.com/vishvananda/netlink"
+	"golang.org/x/net/bpf"
+	"golang.org/x/net/ipv4"
+	"golang.org/x/net/ipv6"
 	"golang.org/x/sys/unix"
 
-	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/sys/neighbor"
+	"github.com/raftvip/raftvip/internal/sys/packetsock"
 	"github.com/raftvip/raftvip/vip"
 )
+
+// maxFrame is how much of a frame is read. It holds an advertisement of all groups.
+const maxFrame = 1024
 
 // The routes to these reserved addresses (RFC 7600, RFC 5180) are the default routes. Nothing is
 // sent to them. Listing all routes instead would take seconds on a router with a full table.
 var remote = []netip.Addr{netip.MustParseAddr("192.0.0.8"), netip.MustParseAddr("2001:2::1")}
 
 // A Kernel is the Network of a Linux machine.
-type Kernel struct {
-	// Links returns the machine's interfaces. It must not block.
-	Links func() []vip.Link
-	// OfPair reports whether an address is virtual, or is that of either node.
-	OfPair func(netip.Addr) bool
-	// IsVirtual reports whether an address is virtual.
-	IsVirtual func(netip.Addr) bool
-}
+type Kernel struct{}
 
-// link returns an interface on which neighbours can be asked.
-func (k Kernel) link(name string) (vip.Link, error) {
-	links := k.Links()
-	i := slices.IndexFunc(links, func(l vip.Link) bool { return l.Name == name })
-	switch {
-	case i < 0 || !links[i].Running:
-		return vip.Link{}, fmt.Errorf("interface %s is down", name)
-	case len(links[i].MAC) != 6 || links[i].NoARP:
-		return vip.Link{}, fmt.Errorf("interface %s does not use ARP", name)
-	}
-	return links[i], nil
-}
-
-// MACs implements Network.
-func (k Kernel) MACs() (out []string) {
-	for _, l := range k.Links() {
-		if len(l.MAC) == 6 {
-			out = append(out, l.MAC.String())
-		}
-	}
-	return out
-}
-
-// Gateway implements Network.
-func (k Kernel) Gateway(setting string, targets []Target) (Gateway, error) {
-	if setting == state.NoGateway {
-		return Gateway{Link: targets[0].Link}, nil
-	}
-	for _, t := range targets {
-		l, err := k.link(t.Link)
-		if err != nil {
-			return Gateway{}, err
-		}
-		addr, err := gatewayOn(l, setting)
-		switch {
-		case err != nil:
-			return Gateway{}, err
-		case k.OfPair(addr):
-			return Gateway{}, fmt.Errorf("the gateway %s is an address of the pair itself; name another host on the LAN: tiebreak lan gateway ADDRESS", addr)
-		case addr.IsValid():
-			return Gateway{Link: l.Name, Addr: addr, Source: k.source(l, addr)}, nil
-		}
-	}
-	if setting != "" {
-		return Gateway{}, fmt.Errorf("the gateway %s is not in a subnet of this machine on %s", setting, targets[0].Link)
-	}
-	return Gateway{}, fmt.Errorf("interface %s has no default gateway; name a host on that LAN: tiebreak lan gateway ADDRESS", targets[0].Link)
-}
-
-// gatewayOn returns the configured or default gateway if it is on the link, or the zero value.
-func gatewayOn(l vip.Link, setting string) (netip.Addr, error) {
-	if setting != "" {
-		addr, err := netip.ParseAddr(setting)
-		if err != nil || !slices.ContainsFunc(l.Addresses, func(a vip.KernelAddress) bool { return a.Prefix.Contains(addr) }) {
-			return netip.Addr{}, err
-		}
-		return addr, nil
-	}
+// DefaultGateway implements Network.
+func (Kernel) DefaultGateway(l vip.Link) (netip.Addr, error) {
 	for _, to := range remote {
 		routes, err := netlink.RouteGetWithOptions(to.AsSlice(), &netlink.RouteGetOptions{OifIndex: l.Index})
 		if err != nil && !noRoute(err) {
@@ -104,12 +52,118 @@ func noRoute(err error) bool {
 	return slices.ContainsFunc([]error{unix.ENETUNREACH, unix.EHOSTUNREACH, unix.EOPNOTSUPP, unix.EINVAL, unix.EACCES}, func(e error) bool { return errors.Is(err, e) })
 }
 
-// source returns this machine's own address in the gateway's subnet, or the zero value.
-func (k Kernel) source(l vip.Link, gateway netip.Addr) netip.Addr {
-	for _, a := range l.Addresses {
-		if a.Prefix.Contains(gateway) && !k.IsVirtual(a.Prefix.Addr()) {
-			return a.Prefix.Addr()
+// filterOf passes the frames of a kind that arrive on the link's own VLAN. A test that fails jumps
+// to the last instruction.
+func filterOf(kind Kind) []bpf.Instruction {
+	udp := func(protocolAt, header uint32) []bpf.Instruction {
+		return []bpf.Instruction{
+			bpf.LoadAbsolute{Off: neighbor.EtherLen + protocolAt, Size: 1},
+			bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: protoUDP, SkipTrue: 3},
+			bpf.LoadAbsolute{Off: neighbor.EtherLen + header + 2, Size: 2},
+			bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: advertPort, SkipTrue: 1},
 		}
 	}
-	return netip.Addr{}
+	var tests []bpf.Instruction
+	switch kind {
+	case Routed4:
+		tests = udp(9, ipv4.HeaderLen)
+	case Routed6:
+		tests = udp(6, ipv6.HeaderLen)
+	case Tap, ND:
+		tests = []bpf.Instruction{
+			bpf.LoadAbsolute{Off: 12, Size: 2},
+			bpf.JumpIf{Cond: bpf.JumpEqual, Val: unix.ETH_P_ARP, SkipTrue: 6},
+			bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.ETH_P_IPV6, SkipTrue: 6},
+			bpf.LoadAbsolute{Off: neighbor.EtherLen + 6, Size: 1},
+			bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: neighbor.ProtoICMPv6, SkipTrue: 4},
+			bpf.LoadAbsolute{Off: neighbor.EtherLen + ipv6.HeaderLen, Size: 1},
+			bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(ipv6.ICMPTypeNeighborSolicitation), SkipTrue: 1},
+			bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: uint32(ipv6.ICMPTypeNeighborAdvertisement), SkipTrue: 1},
+		}
+	}
+	n := uint8(len(tests))
+	return slices.Concat([]bpf.Instruction{
+		bpf.LoadExtension{Num: bpf.ExtType},
+		bpf.JumpIf{Cond: bpf.JumpGreaterOrEqual, Val: unix.PACKET_OTHERHOST, SkipTrue: n + 5},
+		bpf.LoadExtension{Num: bpf.ExtVLANTagPresent},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: 0, SkipTrue: 2},
+		bpf.LoadExtension{Num: bpf.ExtVLANTag},
+		bpf.JumpIf{Cond: bpf.JumpBitsSet, Val: 0xfff, SkipTrue: n + 1},
+	}, tests, []bpf.Instruction{bpf.RetConstant{Val: maxFrame}, bpf.RetConstant{Val: 0}})
+}
+
+// A packetSocket is a Socket. Its descriptor is non-blocking.
+type packetSocket struct {
+	conn     *packet.Conn
+	raw      syscall.RawConn
+	buf      [maxFrame]byte
+	closed   chan struct{}
+	watching sync.WaitGroup
+}
+
+// Listen implements Network.
+func (Kernel) Listen(l vip.Link, kind Kind, arrived func()) (Socket, error) {
+	protocol := int(kind.EtherType())
+	if kind == Tap {
+		protocol = unix.ETH_P_ALL
+	}
+	conn, err := packetsock.Open(l.Index, protocol, filterOf(kind)...)
+	if err != nil {
+		return nil, err
+	}
+	raw, err := conn.SyscallConn()
+	if err := errors.Join(err,
+		packetsock.SetOption(conn, unix.SOL_PACKET, unix.PACKET_IGNORE_OUTGOING, 1), // saves a copy of each frame sent
+		packetsock.SetOption(conn, unix.SOL_SOCKET, unix.SO_PRIORITY, 7),            // TC_PRIO_CONTROL passes the queue of a full link
+	); err != nil {
+		return nil, errors.Join(err, conn.Close())
+	}
+	s := &packetSocket{conn: conn, raw: raw, closed: make(chan struct{})}
+	if arrived != nil {
+		s.watching.Go(func() { s.watch(arrived) })
+	}
+	return s, nil
+}
+
+// watch reports each arrival, and reads nothing. A process that was paused therefore finds every
+// frame in the queue, whichever goroutine resumes first.
+func (s *packetSocket) watch(arrived func()) {
+	for {
+		_ = s.raw.Read(func(uintptr) bool { arrived(); return false }) // ends at Close, or while the link reports an error
+		select {
+		case <-s.closed:
+			return
+		case <-time.After(100 * time.Millisecond):
+		}
+	}
+}
+
+func (s *packetSocket) control(f func(fd int) error) (err error) {
+	if closed := s.raw.Control(func(fd uintptr) { err = f(int(fd)) }); closed != nil {
+		return closed
+	}
+	return err
+}
+
+func (s *packetSocket) Send(frame []byte) error {
+	return s.control(func(fd int) error { _, err := unix.Write(fd, frame); return err })
+}
+
+func (s *packetSocket) Receive() []byte {
+	n := 0
+	read := func(fd int) (err error) { n, err = unix.Read(fd, s.buf[:]); return err }
+	err := s.control(read)
+	if errors.Is(err, unix.ENETDOWN) { // reported once after the link was down
+		err = s.control(read)
+	}
+	if err != nil {
+		return nil // the queue is empty; a broken socket also fails to send
+	}
+	return s.buf[:n]
+}
+
+func (s *packetSocket) Close() {
+	close(s.closed)
+	s.conn.Close()
+	s.watching.Wait()
 }

@@ -1,46 +1,53 @@
 package lan
 
-import "net/netip"
+import (
+	"net/netip"
 
-// A Gateway is the host whose answers show that this node is connected to its LAN.
-type Gateway struct {
-	Link string
-	// Addr is invalid if a carrier on Link is enough.
-	Addr netip.Addr
-	// Source is this machine's own address on the link, or invalid if it has none.
-	Source netip.Addr
-}
+	"github.com/mdlayher/ethernet"
 
-// A Frame is a claim of an address, or a probe for it, that this node has received.
-type Frame struct {
-	Target
-	MAC   string
-	Probe bool
-	// Own means that this machine may have sent the frame. Switches can reflect frames, and two
-	// interfaces can be on one LAN.
-	Own bool
-}
+	"github.com/raftvip/raftvip/vip"
+)
 
-// A Network is this machine's access to its LANs.
+// A Network is this machine's access to its LANs, in whole Ethernet frames. A simulation replaces it.
 type Network interface {
-	// Gateway resolves a state.Tiebreak.Gateway on the links of the targets.
-	Gateway(setting string, targets []Target) (Gateway, error)
-	// MACs returns this machine's hardware addresses.
-	MACs() []string
-	Open() Wire
+	// DefaultGateway returns the next hop of the default route on a link, or the zero value.
+	DefaultGateway(vip.Link) (netip.Addr, error)
+	// Listen opens a socket. If arrived is not nil, it is called when a frame has been queued. It
+	// does not block.
+	Listen(l vip.Link, kind Kind, arrived func()) (Socket, error)
 }
 
-// A Wire is a set of sockets for one goroutine. Only Close blocks.
-type Wire interface {
-	// Listen starts to receive frames on a link, unless it already does.
-	Listen(link string) error
-	// Probe asks who has an address, without changing any neighbour cache.
-	Probe(Target) error
-	// Receive returns the frames since the last call, including those that a guard drops.
-	Receive() []Frame
-	// Ask asks the gateway for its hardware address. Answered reports whether an answer has arrived
-	// since the last call.
-	Ask(Gateway) error
-	Answered(Gateway) bool
+// A Socket sends any frame, and queues the frames of its Kind that other machines send to this
+// one or to a group. Only Close blocks.
+type Socket interface {
+	Send(frame []byte) error
+	// Receive returns the next queued frame, or nil. The frame is valid until the next call.
+	Receive() []byte
 	Close()
+}
+
+// A Kind selects the frames that a Socket must receive. Further frames are harmless.
+type Kind int
+
+// The values of Kind.
+const (
+	// Tap is ARP and neighbour discovery before any filter. The guard drops probes on a node
+	// without a lease.
+	Tap Kind = iota
+	// ARP and ND are the same after the machine's ingress filters.
+	ARP
+	ND
+	// Direct is the advertisements that the peer broadcasts.
+	Direct
+	// Routed4 and Routed6 are the advertisements that the gateway forwards.
+	Routed4
+	Routed6
+)
+
+// EtherType returns the protocol of the frames, or 0 for all protocols.
+func (k Kind) EtherType() ethernet.EtherType {
+	return [...]ethernet.EtherType{
+		ARP: ethernet.EtherTypeARP, ND: ethernet.EtherTypeIPv6,
+		Direct: advertEtherType, Routed4: ethernet.EtherTypeIPv4, Routed6: ethernet.EtherTypeIPv6,
+	}[k]
 }

@@ -1,6 +1,7 @@
 package lan
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,14 +14,17 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/pair"
 	"github.com/raftvip/raftvip/internal/wait"
-	"github.com/raftvip/raftvip/vip"
 )
 
 const (
 	// A test waits for a frame for testRounds times testPause.
 	testRounds, testPause = 25, 20 * time.Millisecond
+	// testEvery is the time between the frames of a test. A lease needs that rate at the default timeout.
+	testEvery = 210 * time.Millisecond
 	// testTries is how often the test with the peer must fail. The addresses may move during one.
 	testTries = 3
+	// PathListen and PathSuspect are where the members serve Listen and Suspect. CallWithin limits a call.
+	PathListen, PathSuspect, CallWithin = "/peer/tiebreak-listen", "/peer/gateway-test", 2 * time.Second
 	// undecidedRetry is the pause after a preflight without a result.
 	undecidedRetry = time.Second
 )
@@ -31,146 +35,213 @@ var ErrUndecided = errors.New("the LAN cannot be tested now")
 // errUnheard marks the result that would let this node take the addresses from a live owner.
 var errUnheard = errors.New("ARP or neighbour discovery does not pass between the nodes")
 
-// A ListenRequest asks the peer to watch for this node's probe.
-type ListenRequest struct {
+// A Request names the address that a call of Listen or Suspect is about.
+type Request struct {
 	Addr netip.Addr `json:"addr"`
 }
 
-// Heard is the reply to a ListenRequest.
+// Heard is the reply of Listen.
 type Heard struct {
 	// Probe is set if the probe arrived. Answers is set if the node answered for the address meanwhile.
 	Probe   bool     `json:"probe"`
 	Answers bool     `json:"answers"`
 	MACs    []string `json:"macs"`
+	// Advertises is false in versions without advertisements. Addr is where the gateway can send them.
+	Advertises bool       `json:"advertises,omitempty"`
+	Addr       netip.Addr `json:"addr,omitzero"`
 }
 
-// keepTesting runs the preflight for each new pair, and then periodically.
+// keepTesting runs the preflight for each new pair, when the peer has restarted or has news of the
+// gateway, and periodically.
 func (w *Watcher) keepTesting(ctx context.Context) {
-	var tested state.Pair
+	var tested pair.Status
 	var due <-chan time.Time
 	for {
-		changed := w.cfg.Keeper.Changed()
-		if p := w.cfg.Keeper.Status().Pair; p.Tiebreak.Mode != state.TiebreakLAN {
+		changed, s := w.cfg.Keeper.Changed(), w.cfg.Keeper.Status()
+		if s.Pair.Tiebreak.Mode != state.TiebreakLAN {
 			due = nil
-		} else if p != tested {
+		} else if s.Pair != tested.Pair || s.PeerProcess != tested.PeerProcess || s.Peer.Preflight.Silent != tested.Peer.Preflight.Silent {
 			pause := pair.PreflightEvery
-			if result := w.Preflight(ctx); !result.Done {
+			if result := w.Preflight(ctx); !result.Done || s.Away { // no frame is sent while the peer is away
 				pause = undecidedRetry
 			} else if result.Fault != "" {
 				pause = pair.PreflightRetry
 			}
-			tested, due = p, time.After(pause)
+			tested, due = s, time.After(pause)
 		}
 		select {
 		case <-changed:
-		case <-w.lookUp:
-			if _, err := w.findGateway(tested.Tiebreak.Gateway); err != nil && wait.Sleep(ctx, testRounds*testPause) != nil {
-				return
-			}
 		case <-due:
-			tested = state.Pair{}
+			tested = pair.Status{}
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// findGateway looks up the gateway of the current pair, and makes the Watcher use it.
-func (w *Watcher) findGateway(setting string) (Gateway, error) {
-	gateway, err := w.lookUpGateway(setting)
-	if err == nil {
-		w.gateway.Store(&gateway)
-	}
-	return gateway, err
-}
-
-func (w *Watcher) lookUpGateway(setting string) (Gateway, error) {
-	targets := targetsOf(w.addresses(), 1)
-	if len(targets) == 0 {
-		return Gateway{}, fmt.Errorf("%w: this node has no virtual address on a working interface", ErrUndecided)
-	}
-	return w.cfg.Network.Gateway(setting, targets)
-}
-
 // Preflight tests the LAN of the current pair, and reports the result to the Keeper. The result is
 // zero if the test could not be completed.
 func (w *Watcher) Preflight(ctx context.Context) pair.Preflight {
-	p := w.cfg.Keeper.Status().Pair
-	gateway, err := w.findGateway(p.Tiebreak.Gateway)
-	if err == nil {
-		err = w.test(ctx, gateway)
-	}
+	s := w.cfg.Keeper.Status()
+	result, err := w.preflight(ctx, s)
 	switch {
 	case ctx.Err() != nil:
 		return pair.Preflight{}
 	case errors.Is(err, ErrUndecided):
-		if !w.unheard.Load() && w.cfg.Keeper.Status().Own.Preflight.Fault != "" {
-			w.cfg.Keeper.Report(p.Series, pair.Preflight{}) // the earlier fault was not found again
+		if w.knowledge().unheard == nil && w.cfg.Keeper.Status().Own.Preflight.Fault != "" {
+			w.cfg.Keeper.Report(s.Pair.Series, pair.Preflight{}) // the earlier fault was not found again
 		}
 		return pair.Preflight{}
-	case err == nil || errors.Is(err, errUnheard):
-		w.unheard.Store(err != nil)
 	}
-	result := pair.PreflightOf(0, err)
-	w.cfg.Keeper.Report(p.Series, result)
+	result.Done, result.Fault = true, pair.PreflightOf(0, err).Fault
+	w.cfg.Keeper.Report(s.Pair.Series, result)
 	return result
+}
+
+func (w *Watcher) preflight(ctx context.Context, s pair.Status) (result pair.Preflight, err error) {
+	gateway, unreached := w.cfg.gatewayOf(s.Pair.Tiebreak.Gateway, w.targets())
+	use := func(k *knowledge) {
+		if gateway.mac != nil || unreached == nil && (k.gateway.Link != gateway.Link || k.gateway.Addr != gateway.Addr) {
+			k.gateway = gateway
+			wait.Notify(w.wake)
+		}
+	}
+	w.learn(use)
+	if err := w.cfg.Obstacle(); err != nil || errors.Is(unreached, ErrUndecided) {
+		return result, cmp.Or(err, unreached)
+	}
+	if s.Active && s.Away { // the loop asks the gateway, and the peer would take probes for a takeover
+		if unreached == nil && w.knowledge().silent {
+			unreached = silentError(gateway)
+		}
+		result.Silent = unreached != nil && s.Own.Preflight.Silent
+		return result, cmp.Or(unreached, fmt.Errorf("%w: the peer does not respond", ErrUndecided))
+	}
+	t := w.newTest()
+	defer t.wire.close()
+	steady := unreached != nil || t.askGateway(ctx, &gateway, 2, testEvery) == 2
+	if w.learn(use); !steady && gateway.mac == nil {
+		unreached = silentError(gateway)
+	}
+	link, err := t.probePeer(ctx)
+	advertised, forwards := w.greet(ctx)
+	if advertised && errors.Is(err, errUnheard) {
+		err = nil
+	}
+	w.learn(func(k *knowledge) {
+		if t.peer.MACs != nil {
+			k.peer = t.peer
+		}
+		// Heartbeats that pass where probes do not show a filter. On a cable of their own they show
+		// nothing: the owner's port may be the faulty one, and its peer must be able to replace it.
+		peer := w.addrOf(s.PeerID)
+		if errors.Is(err, errUnheard) && (!t.peer.Advertises || !peer.IsValid() || w.cfg.onLink(link, peer)) {
+			k.unheard = err
+		} else if err == nil || errors.Is(err, errUnheard) {
+			k.unheard = nil
+		}
+	})
+	result = pair.Preflight{Silent: unreached != nil, Forwards: forwards, Remark: t.stranger}
+	if !steady && !forwards && unreached == nil {
+		result.Remark = fmt.Sprintf("the gateway %s misses requests, so the addresses may pause for %s when a node fails", gateway.Addr, goneAfter)
+	}
+	return result, cmp.Or(unreached, err)
+}
+
+// greet has the loop exchange advertisements with the peer. It reports whether the peer replied,
+// and whether the gateway forwarded one.
+func (w *Watcher) greet(ctx context.Context) (replied, forwarded bool) {
+	began := w.cfg.Now()
+	for try := 0; try < testTries && !(replied && forwarded); try++ {
+		if wait.Notify(w.hello); wait.Sleep(ctx, testPause<<try) != nil {
+			break
+		}
+		k := w.knowledge()
+		replied, forwarded = k.ackedAt >= began, k.routedAt >= began
+	}
+	return replied, forwarded
 }
 
 // Try tests a setting that is not in force yet.
 func (w *Watcher) Try(ctx context.Context, setting string) error {
-	gateway, err := w.lookUpGateway(setting)
-	if err != nil {
+	gateway, err := w.cfg.gatewayOf(setting, w.targets())
+	if err := cmp.Or(w.cfg.Obstacle(), err); err != nil {
 		return err
 	}
-	return w.test(ctx, gateway)
+	t := w.newTest()
+	defer t.wire.close()
+	if t.askGateway(ctx, &gateway, 1, testEvery) == 0 {
+		return silentError(gateway)
+	}
+	_, err = t.probePeer(ctx)
+	return err
 }
 
-// Gateway returns the gateway that was last found, or the zero value.
-func (w *Watcher) Gateway() Gateway {
-	if g := w.gateway.Load(); g != nil {
-		return *g
-	}
-	return Gateway{}
+// A test is one run of the questions and probes that a takeover needs.
+type test struct {
+	*Watcher
+	wire *wire
+	peer Heard
+	// stranger names a third machine that answers for an address, or is "".
+	stranger string
 }
 
-func (w *Watcher) test(ctx context.Context, gateway Gateway) (err error) {
-	if err := w.cfg.Obstacle(); err != nil {
-		return err
-	}
-	wire := w.cfg.Network.Open()
-	defer wire.Close()
-	if err := testGateway(ctx, wire, gateway); err != nil {
-		return err
-	}
-	if s := w.cfg.Keeper.Status(); s.Active && s.Away { // the peer would take the probes for a takeover
-		return fmt.Errorf("%w: the peer does not respond", ErrUndecided)
-	}
-	for _, t := range targetsOf(w.addresses(), 1) {
-		for range testTries {
-			if err = w.testPeer(ctx, wire, t); err == nil || errors.Is(err, ErrUndecided) {
-				break
-			}
-		}
-		if err != nil {
+func (w *Watcher) newTest() *test { return &test{Watcher: w, wire: newWire(&w.cfg, nil)} }
+
+// await waits until a frame leaves room for a takeover in the budget, for at most a second.
+func (t *test) await(ctx context.Context) error {
+	for end := t.cfg.Now() + time.Second; !t.spend(maxARP/2) && t.cfg.Now() < end; {
+		if err := wait.Sleep(ctx, testPause); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func testGateway(ctx context.Context, wire Wire, g Gateway) error {
-	for range testRounds {
-		if err := errors.Join(wire.Ask(g), wait.Sleep(ctx, testPause)); err != nil || wire.Answered(g) {
-			return err
-		}
-	}
+func silentError(g Gateway) error {
 	return fmt.Errorf("the gateway %s does not answer on %s", g.Addr, g.Link)
 }
 
-// testPeer probes for an address while the peer listens. An answer alone would prove nothing:
+// askGateway fills in the gateway's hardware address. It asks until it has the wanted number of
+// answers in a row, and returns how many it has. Where a carrier is enough, it asks nothing.
+func (t *test) askGateway(ctx context.Context, g *Gateway, want int, every time.Duration) (inRow int) {
+	t.wire.gatewayAnswer(*g)
+	for try := 0; try < testTries*want && inRow < want; try++ {
+		if inRow++; !g.Addr.IsValid() {
+			continue
+		}
+		t.debug("cannot ask the gateway", cmp.Or(t.await(ctx), t.wire.askGateway(*g, nil), wait.Sleep(ctx, every)))
+		if mac := t.wire.gatewayAnswer(*g); mac != nil {
+			g.mac = mac
+		} else {
+			inRow = 0
+		}
+	}
+	return inRow
+}
+
+// probePeer tests each link and family, and returns the first link that fails.
+func (t *test) probePeer(ctx context.Context) (link string, err error) {
+	for _, target := range perLink(t.targets()) {
+		for range testTries {
+			if err = t.probeOnce(ctx, target); err == nil || errors.Is(err, ErrUndecided) {
+				break
+			}
+		}
+		if err != nil {
+			return target.Link, err
+		}
+	}
+	return "", nil
+}
+
+// probeOnce probes for an address while the peer listens. An answer alone would prove nothing:
 // hypervisors and some switches answer in the owner's name, even after its death.
-func (w *Watcher) testPeer(ctx context.Context, wire Wire, t Target) error {
-	if err := wire.Listen(t.Link); err != nil {
+func (t *test) probeOnce(ctx context.Context, target Target) error {
+	if _, err := t.wire.listen(target.Link, Tap); err != nil {
+		return err
+	}
+	if err := t.await(ctx); err != nil {
 		return err
 	}
 	var heard Heard
@@ -179,10 +250,12 @@ func (w *Watcher) testPeer(ctx context.Context, wire Wire, t Target) error {
 	listening, done := context.WithCancel(ctx)
 	asking.Go(func() {
 		defer done()
-		heard, askErr = w.cfg.AskPeer(listening, ListenRequest{t.Addr})
+		askErr = t.call(listening, t.cfg.Keeper.Status().PeerID, PathListen, Request{target.Addr}, &heard)
 	})
-	for probeErr == nil && wait.Sleep(listening, testPause) == nil {
-		probeErr = wire.Probe(t)
+	for pause := 2 * testPause; probeErr == nil && wait.Sleep(listening, pause) == nil; pause = testEvery {
+		if pause != testEvery || t.spend(maxARP) {
+			probeErr = t.wire.probe(target)
+		}
 	}
 	asking.Wait()
 	if probeErr != nil {
@@ -191,59 +264,59 @@ func (w *Watcher) testPeer(ctx context.Context, wire Wire, t Target) error {
 	if err := errors.Join(askErr, wait.Sleep(ctx, testPause)); err != nil {
 		return fmt.Errorf("%w: %w", ErrUndecided, err)
 	}
-	return judge(t, heard, wire.Receive())
+	stranger, err := judge(target, heard, t.wire.sightings())
+	t.peer, t.stranger = heard, cmp.Or(stranger, t.stranger)
+	return err
 }
 
 // judge evaluates the frames that this node received while the peer listened for its probes.
-func judge(t Target, peer Heard, frames []Frame) error {
-	answered, stranger := false, ""
+func judge(t Target, peer Heard, frames []sighting) (stranger string, err error) {
+	answered := false
 	for _, f := range frames {
 		switch {
-		case f.Target != t || f.Probe:
-		case slices.Contains(peer.MACs, f.MAC):
+		case !f.of(t) || f.probe:
+		case slices.Contains(peer.MACs, f.mac):
 			answered = true
-		case !f.Own:
-			stranger = f.MAC
+		case !f.own:
+			stranger = fmt.Sprintf("%s, which is neither node, answers for %s on %s (proxy ARP or a duplicate address)", f.mac, t.Addr, t.Link)
 		}
 	}
 	switch {
 	case !peer.Probe:
-		return fmt.Errorf("%w: the peer did not receive a probe for %s from %s", errUnheard, t.Addr, t.Link)
+		err = fmt.Errorf("%w: the peer did not receive a probe for %s from %s", errUnheard, t.Addr, t.Link)
 	case peer.Answers && !answered:
-		return fmt.Errorf("%w: the peer's answer for %s did not arrive on %s", errUnheard, t.Addr, t.Link)
-	case stranger != "":
-		return fmt.Errorf("%s, which is neither node, answers for %s on %s (proxy ARP or a duplicate address)", stranger, t.Addr, t.Link)
+		err = fmt.Errorf("%w: the peer's answer for %s did not arrive on %s", errUnheard, t.Addr, t.Link)
 	}
-	return nil
+	return stranger, err
 }
 
 // Listen is the peer's side of a preflight. It returns as soon as the probe has arrived.
-func (w *Watcher) Listen(ctx context.Context, in ListenRequest) (Heard, error) {
-	wire := w.cfg.Network.Open()
-	defer wire.Close()
-	var serving Owner
-	for _, owner := range w.owners() {
-		addresses, _ := owner.Served()
-		for _, a := range addresses {
-			if t := targetOf(a); t.Addr == in.Addr {
-				if err := wire.Listen(t.Link); err != nil {
-					return Heard{}, err
-				}
-				serving = owner
-			}
-		}
-	}
-	if serving == nil {
+func (w *Watcher) Listen(ctx context.Context, in Request) (Heard, error) {
+	wait.Notify(w.wake) // an advertisement follows, perhaps on a link that is new
+	wire := newWire(&w.cfg, nil)
+	defer wire.close()
+	targets := w.targets()
+	at := slices.IndexFunc(targets, func(t Target) bool { return t.Addr == in.Addr })
+	if at < 0 {
 		return Heard{}, state.Refuse(state.CodeNotReady, "", "the peer has no working interface for %s", in.Addr)
 	}
-	out := Heard{Answers: serving.Answers(in.Addr), MACs: w.cfg.Network.MACs()}
+	if _, err := wire.listen(targets[at].Link, Tap); err != nil {
+		return Heard{}, err
+	}
+	answers := func() bool { return slices.ContainsFunc(w.owners(), func(o Owner) bool { return o.Answers(in.Addr) }) }
+	out := Heard{Answers: answers(), Advertises: true, Addr: w.cfg.routedAddr(w.Gateway())}
 	for round := 0; round < testRounds && !out.Probe; round++ {
 		if err := wait.Sleep(ctx, testPause); err != nil {
 			return Heard{}, err
 		}
-		out.Probe = slices.ContainsFunc(wire.Receive(), func(f Frame) bool { return f.Probe && !f.Own && f.Addr == in.Addr })
+		out.Probe = slices.ContainsFunc(wire.sightings(), func(f sighting) bool { return f.probe && !f.own && f.addr == in.Addr })
 	}
-	out.Answers = out.Answers && serving.Answers(in.Addr)
+	for _, l := range w.cfg.Links() {
+		if len(l.MAC) == 6 {
+			out.MACs = append(out.MACs, l.MAC.String())
+		}
+	}
+	out.Answers = out.Answers && answers()
 	return out, nil
 }
 
@@ -256,15 +329,15 @@ func (w *Watcher) owners() (out []Owner) {
 	return out
 }
 
-// addresses returns the addresses of all groups. Those that this node does not own come first,
+// targets returns the addresses of all groups. Those that this node does not own come first,
 // because only they show whether the peer's answers arrive.
-func (w *Watcher) addresses() []vip.Address {
-	var others, owned []vip.Address
+func (w *Watcher) targets() []Target {
+	var others, owned []Target
 	for _, owner := range w.owners() {
-		if addresses, owning := owner.Served(); owning {
-			owned = append(owned, addresses...)
+		if owner.Role().Owning {
+			owned = append(owned, owner.Targets()...)
 		} else {
-			others = append(others, addresses...)
+			others = append(others, owner.Targets()...)
 		}
 	}
 	return append(others, owned...)

@@ -1,134 +1,250 @@
 package lan
 
-import "time"
-
-const (
-	// tickShare is the number of iterations per heartbeat timeout while an answer is awaited.
-	tickShare = 20
-	// probeShare is the number of probes per timeout while nobody answers for the addresses.
-	probeShare = 10
-	// conflictEvery is how often an owner without its peer looks for a second owner, and how often
-	// it may announce because of one.
-	conflictEvery = time.Second
-	// contestFor is how long an owner announces after the peer has become audible on the LAN. The
-	// peer may have owned on its side of a split.
-	contestFor = 3 * conflictEvery
+import (
+	"cmp"
+	"time"
 )
 
-// reach tracks whether the gateway answers. Instants are 0 for never.
-type reach struct {
-	// pending is when the oldest unanswered question was sent. ARP cannot tell which question an
-	// answer belongs to, so that one gets the credit.
-	pending time.Duration
-	// asked is when the last question was sent, and answered when the last answered one was.
-	asked, answered time.Duration
-}
+const (
+	// A takeover needs this many unanswered probes: the last few of the timeout if the peer's
+	// advertisements are known to arrive, and otherwise probes throughout a timeout.
+	quickProbes, slowProbes = 3, 4
+	// quickShare is the timeout divided by the time between quick probes. All of them fit between
+	// the end of the owner's lease and the end of the timeout.
+	quickShare = 33
+	// conflictEvery is how often an owner that hears no advertisements looks for a second owner, and
+	// how often an owner may announce because of one.
+	conflictEvery = time.Second
+)
 
-// step records an answer, if one has arrived, and reports whether to ask now.
-func (r reach) step(now, pace, promise time.Duration, answer bool) (next reach, ask bool) {
-	if answer && r.pending != 0 {
-		r.answered, r.pending = r.pending, 0
-	}
-	retry := promise / tickShare
-	if r.pending != 0 && now-r.pending > promise {
-		retry = pace // the gateway is gone, and no lease is left to save
-	}
-	if r.pending == 0 && r.answered != 0 && now-r.answered < pace || r.pending != 0 && now-r.asked < retry {
-		return r, false
-	}
-	if r.asked = now; r.pending == 0 {
-		r.pending = now
-	}
-	return r, true
-}
-
-// A sight is what one iteration knows about one group.
+// A sight is what one iteration knows about one group. Instants are 0 for never.
 type sight struct {
-	now, promise, pace time.Duration
-	// answered is reach.answered.
-	answered time.Duration
+	timing
+	now time.Duration
 	// lower is set on the node with the lower ID, which wins a tie.
 	lower bool
 	// leased means that a lease of any kind runs, and alone that the peer does not back it.
 	leased, alone bool
-	// owning means that this node serves the addresses. fit means that it could, and may try.
-	owning, fit bool
-	// claimed means that another machine has answered for an address since the last iteration, and
-	// probed that one has probed for it.
-	claimed, probed bool
+	// answers means that this node serves the group. fit means that it could, and
+	// may try. preempts means that it has no nopreempt.
+	answers, fit, preempts bool
+	own                    post
+	// bound is how long this node's promise to the peer still runs.
+	bound time.Duration
+	// silent is since when this node has heard no heartbeat, although it could have heard one.
+	silent time.Duration
+	// evidence means that this node has recently been shown not to be cut off. connected means that
+	// the gateway has shown it.
+	evidence, connected bool
+	rival
+}
+
+// A rival is what a node knows about its peer on the LAN.
+type rival struct {
+	// peer is the entry in a recent advertisement, which arrived at heardAt.
+	peer    post
+	heardAt time.Duration
+	// mutual means that the peer hears this node. credible means that it hears this node or its gateway.
+	mutual, credible bool
+	// advertises means that the peer's advertisements are known to arrive, and legacy that its
+	// version sends none.
+	advertises, legacy bool
+	// Since the last iteration, the peer has answered for an address (claimed), has probed for one
+	// (probed), or has probed for one that this node does not serve (wanted).
+	claimed, probed, wanted bool
+}
+
+// outranked reports whether the peer should have the group if both nodes want it.
+func (s sight) outranked() bool {
+	order := cmp.Or(cmp.Compare(s.peer.missing, s.own.missing), cmp.Compare(s.own.priority, s.peer.priority))
+	return order < 0 || order == 0 && !s.lower
 }
 
 // actions are what one iteration does for one group.
-type actions struct{ probe, keep, take, yield, announce bool }
+type actions struct {
+	stance                      stance
+	probe, keep, take, announce bool
+	// yield is the reason to give up the lease, or "".
+	yield string
+	// urgent means that the group needs evidence.
+	urgent bool
+	// due is when the next step is needed, or 0 if the next advertisement is soon enough.
+	due time.Duration
+}
 
-// A contest is this node's attempt to own one group without its peer. Instants are 0 for never.
+// A contest is this node's attempt to own one group without its peer.
 type contest struct {
-	// since is the start of the time in which nobody has answered for the addresses.
-	since time.Duration
-	// began is when this node started to probe. refuted is set from an answer until the next probe.
-	began   time.Duration
+	// heldAt is when the peer last advertised that it serves or takes the group.
+	heldAt time.Duration
+	// probes counts the probes since the last answer. The newest was sent at probedAt.
+	probes   int
+	probedAt time.Duration
+	// refuted is set once the peer has answered without advertising.
 	refuted bool
-	probeAt time.Duration // when the next probe is due
-	// rivalAt is when the peer was last heard on the LAN. Announcements go on until announceUntil.
-	rivalAt, announceUntil, announceAt time.Duration
+	// tookAt is when this node took its lease, until the addresses answer.
+	tookAt time.Duration
 	// pauseUntil is the end of the peer's turn, after an attempt of this node that served nothing.
 	pauseUntil time.Duration
+	tenure
+}
+
+// A tenure is the part of a contest that belongs to one lease.
+type tenure struct {
+	// rivalSince is since when the peer advertises that it serves too.
+	rivalSince time.Duration
+	// metAt is when the peer last advertised, and probeSeenAt when it last probed.
+	metAt, probeSeenAt time.Duration
+	// owed means that clients may have the peer's hardware address.
+	owed        bool
+	announcedAt time.Duration
 }
 
 func (c contest) step(s sight) (contest, actions) {
-	switch {
-	case s.leased && s.owning:
+	if s.leased {
 		return c.keep(s)
-	case !s.leased && s.fit && s.now >= c.pauseUntil:
-		return c.take(s)
 	}
-	return contest{pauseUntil: c.pauseUntil}, actions{}
+	if c.tookAt != 0 {
+		c = pause(s)
+	}
+	if c.tenure = (tenure{}); !s.fit || s.now < c.pauseUntil {
+		c.probes = 0
+		return c.listen(s), actions{stance: idle, due: c.pauseUntil}
+	}
+	return c.listen(s).take(s)
 }
 
-// pauseEnd returns when a node may probe again after a failed attempt. The probes of the lower ID
-// would otherwise keep its peer from taking over for ever.
-func pauseEnd(s sight) time.Duration { return s.now + s.promise*3/2 }
+// pause gives the peer a turn. The lower ID would otherwise keep it from taking over for ever.
+func pause(s sight) contest { return contest{pauseUntil: s.now + s.promise*3/2} }
 
-// keep is the step of an owner. Only the higher ID yields, so only that node probes.
+// yields returns why an owner must give up its lease from the LAN, or "".
+func (c contest) yields(s sight) string {
+	switch stance := s.peer.stance; {
+	case !s.fit && !s.answers:
+		return "this node cannot serve the addresses"
+	case stance == serving && s.credible && (s.outranked() || s.now-c.rivalSince >= s.promise/2):
+		return "the peer serves the addresses too"
+	case stance >= taking && !s.mutual && (stance == taking && s.credible || !s.credible && !s.connected && s.peer.priority > s.own.priority):
+		// Without an arbiter, either node may be the faulty one. Priorities decide, as in VRRP.
+		return "the peer does not hear this node, and takes the addresses"
+	case stance == ready && s.mutual && s.peer.missing < s.own.missing, s.now < c.pauseUntil:
+		return "the peer can serve more of the addresses"
+	case stance == unknown && s.alone && !s.lower && s.claimed:
+		return "another machine answers for the addresses too"
+	}
+	return ""
+}
+
+// keep is the step of a node with a lease.
 func (c contest) keep(s sight) (contest, actions) {
-	a := actions{keep: true}
-	c.since = 0
-	switch {
-	case !s.alone:
-	case !s.lower && s.claimed:
-		return contest{}, actions{yield: true}
-	case !s.lower && s.now >= c.probeAt:
-		a.probe, c.probeAt = true, s.now+conflictEvery
-	case s.lower && (s.claimed || s.probed):
-		if c.rivalAt == 0 || s.now-c.rivalAt > contestFor {
-			c.announceUntil = s.now + contestFor
-		}
-		c.rivalAt = s.now
+	c.probes, c.refuted = 0, false
+	if s.answers {
+		c.tookAt = 0
 	}
-	if s.now < c.announceUntil && s.now >= c.announceAt {
-		a.announce, c.announceAt = true, s.now+conflictEvery
+	if s.legacy && s.wanted && s.own.missing > 0 {
+		c.pauseUntil = s.now + 3*s.promise // such a peer may take the group on the silence of these addresses
+	}
+	c.tenure = c.observe(s)
+	a := actions{stance: serving, yield: c.yields(s)}
+	// A lease that serves nothing would only keep the peer from serving.
+	a.keep = a.yield == "" && (s.answers || c.tookAt != 0 && s.now-c.tookAt < s.promise)
+	if a.urgent = a.keep; !a.keep {
+		a.due = s.now + s.tick() // the peer waits to hear that the lease has ended
+		return c, a
+	}
+	// Without advertisements only the higher ID yields, so only that node probes.
+	if s.alone && !s.lower && s.peer.stance == unknown && s.now-c.probedAt >= conflictEvery {
+		a.probe, c.probedAt = true, s.now
+	}
+	if c.owed && s.now-c.announcedAt >= conflictEvery {
+		a.announce, c.owed, c.announcedAt = true, false, s.now
 	}
 	return c, a
 }
 
-// take is the step of a node without a lease. Silence counts only while the gateway answers: a node
-// that is cut off, or was frozen, hears no owner either. It counts from the first unanswered probe,
-// because the owner may have renewed its lease until then.
+// observe notes whether the peer serves the addresses, or may have served them on its side of a split.
+func (t tenure) observe(s sight) tenure {
+	t.metAt = cmp.Or(t.metAt, s.now)
+	if s.peer.stance != serving {
+		t.rivalSince = 0
+	} else if t.rivalSince == 0 {
+		t.rivalSince, t.owed = s.now, true
+	}
+	if s.peer.stance != unknown {
+		t.owed, t.metAt = t.owed || s.now-t.metAt > s.promise, s.now
+	} else if s.probed {
+		t.owed, t.probeSeenAt = t.owed || t.probeSeenAt == 0 || s.now-t.probeSeenAt > 3*conflictEvery, s.now
+	}
+	t.owed = t.owed || s.claimed
+	return t
+}
+
+// listen notes an advertisement that keeps this node from taking over. A peer that hears neither
+// this node nor a gateway may serve nobody. Priorities then decide, as in VRRP.
+func (c contest) listen(s sight) contest {
+	holds := s.peer.stance == serving || s.peer.stance == taking && (c.probes <= 1 || s.outranked() || !s.mutual)
+	if holds && (s.credible || !s.preempts || s.own.priority <= s.peer.priority) && s.heardAt > c.heldAt {
+		c.heldAt, c.probes, c.refuted = s.heardAt, 0, false
+	}
+	return c
+}
+
+// take is the step of a fit node without a lease. It ends with a series of unanswered probes, and
+// at least one timeout after the peer can last have renewed a lease.
 func (c contest) take(s sight) (contest, actions) {
-	if c.since == 0 {
-		c = contest{since: s.now, began: s.now}
+	free := s.peer.stance == idle || s.peer.stance == ready // the peer says that it has no lease
+	c.refuted = c.refuted && !free || s.claimed
+	need, gap, end := quickProbes, s.promise/quickShare, max(s.silent, c.heldAt)+s.promise
+	switch {
+	case free && c.heldAt != 0:
+		end = 0
+	case free:
+		end += s.promise / 2 // both nodes run, and may be in an election
+	case c.refuted || !s.advertises:
+		need, gap = slowProbes, s.promise/slowProbes
 	}
-	deaf := s.answered == 0 || s.now-s.answered > 2*s.pace
-	if c.refuted = c.refuted || s.claimed; deaf || c.refuted || s.probed && !s.lower {
-		c.since = s.now
+	start := max(end, s.now+s.bound) - time.Duration(need)*gap
+	next := c.probedAt + gap
+	if c.refuted && (c.probes == 0 || s.claimed) {
+		next = c.probedAt + max(s.promise, slowAsk) // the owner is alive, so there is no hurry
+		if lapse := end - quickProbes*s.promise/quickShare; c.probedAt < lapse {
+			next = lapse // unless its last known lease gave the answer
+		}
 	}
-	if s.claimed && s.now-c.began > s.promise {
-		c.probeAt = s.now + s.pace // the owner has renewed its lease, so there is no hurry
+	defers := s.peer.stance == ready && s.credible && s.outranked() || s.peer.stance == unknown && s.probed && !s.lower
+	// A probe whose answer this node could have missed proves nothing.
+	if !s.claimed && c.probes > 0 && s.now > next+s.promise/2 {
+		c.probes, c.refuted = 0, c.refuted && s.evidence
 	}
-	a := actions{take: s.now-c.since >= s.promise}
-	// The probes of a node that only sends would keep its peer from taking over.
-	if !deaf && s.now >= c.probeAt {
-		a.probe, c.probeAt, c.refuted = true, s.now+s.promise/probeShare, false
+	if s.claimed || defers || start > s.now || !s.evidence && !(c.refuted && c.probes == 1) {
+		c.probes = 0
+	}
+	a := actions{stance: ready, due: max(start, next), urgent: s.now-c.heldAt > s.pace*3/2 && (!c.refuted || c.probes > 0)}
+	switch {
+	case s.bound > 0 && free:
+		a.due = min(a.due, s.now+s.tick()) // the peer may release this node from its promise
+	case c.heldAt != 0 && !a.urgent && !c.refuted:
+		a.due = min(a.due, c.heldAt+s.pace*3/2+s.tick())
+	}
+	switch {
+	case defers || s.now < max(start, next):
+	case !s.evidence && !(c.refuted && c.probes == 0):
+		// The probes of a node that only sends would keep its peer from taking over.
+	case c.probes < need:
+		a.probe, a.due = true, s.now+gap
+		c.probes, c.probedAt = c.probes+1, s.now
+	case s.now >= end && s.bound <= 0:
+		a.take = true
+	default:
+		a.due = max(end, s.now+s.bound)
+	}
+	// An owner that answers the first probe need not hear of this attempt.
+	if c.probes > 1 {
+		a.stance = taking
 	}
 	return c, a
+}
+
+// took returns the contest of a node that has just taken a lease, and so announces the addresses.
+func took(s sight) contest {
+	return contest{tookAt: s.now, probedAt: s.now, tenure: tenure{announcedAt: s.now}}
 }

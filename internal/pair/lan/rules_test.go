@@ -1,30 +1,26 @@
 package lan
 
 import (
-	"errors"
-	"net/netip"
-	"slices"
 	"testing"
 	"time"
-
-	"github.com/raftvip/raftvip/vip"
 )
 
 const (
 	start   = time.Hour
-	timeout = 300 * time.Millisecond
-	tick    = timeout / tickShare
+	timeout = 330 * time.Millisecond // every share of it is a whole number of milliseconds, or nearly
+	ms      = time.Millisecond
 	never   = -1
 )
 
-// first steps a contest for ten seconds, and returns when an action first occurs.
-func first(base sight, vary func(elapsed time.Duration, s *sight), action func(actions) bool) time.Duration {
+var usual = timing{timeout, timeout / 3}
+
+// first steps a contest each millisecond from the last heartbeat on, and returns when an action first occurs.
+func first(vary func(elapsed time.Duration, probed bool, s *sight), action func(actions) bool) time.Duration {
 	var c contest
-	for elapsed := time.Duration(0); elapsed < 10*time.Second; elapsed += tick {
-		s := base
-		s.now, s.answered, s.promise, s.pace = start+elapsed, start+elapsed, timeout, timeout/3
-		vary(elapsed, &s)
-		var a actions
+	var a actions
+	for elapsed := timeout / 2; elapsed < 10*time.Second; elapsed += ms {
+		s := sight{timing: usual, now: start + elapsed, silent: start, bound: timeout - elapsed, fit: true, evidence: true, rival: rival{advertises: true}}
+		vary(elapsed, a.probe, &s)
 		if c, a = c.step(s); action(a) {
 			return elapsed
 		}
@@ -32,125 +28,140 @@ func first(base sight, vary func(elapsed time.Duration, s *sight), action func(a
 	return never
 }
 
-func TestTake(t *testing.T) {
+// says makes the peer advertise a stance until an instant.
+func (s *sight) says(stance stance, until time.Duration) {
+	if s.now <= start+until {
+		s.peer.stance, s.heardAt = stance, s.now
+	}
+}
+
+func TestWhenAStandbyTakesOver(t *testing.T) {
+	const slow, always = 4 * ms, time.Hour // slow is what rounding adds to four probes
 	for name, tt := range map[string]struct {
-		vary func(time.Duration, *sight)
+		vary func(at time.Duration, probed bool, s *sight)
 		want time.Duration
 	}{
-		"nobody answers":         {func(time.Duration, *sight) {}, timeout},
-		"this node is unfit":     {func(_ time.Duration, s *sight) { s.fit = false }, never},
-		"the owner answers":      {func(at time.Duration, s *sight) { s.claimed = at%(timeout/2) == 0 }, never},
-		"the owner's lease ends": {func(at time.Duration, s *sight) { s.claimed = at <= timeout }, 2 * timeout},
-		// The owner may renew its lease until just before the next probe.
-		"the owner is cut off between slow probes": {func(at time.Duration, s *sight) { s.claimed = at <= 10*timeout }, 11*timeout + 7*tick},
-		"the gateway never answers":                {func(_ time.Duration, s *sight) { s.answered = 0 }, never},
-		"the gateway answers once":                 {func(_ time.Duration, s *sight) { s.answered = start }, never},
-		"both probe, higher ID":                    {func(_ time.Duration, s *sight) { s.probed = true }, never},
-		"both probe, lower ID":                     {func(_ time.Duration, s *sight) { s.probed, s.lower = true, true }, timeout},
-		"the link returns": {func(at time.Duration, s *sight) {
-			if at <= 3*timeout {
-				s.answered = start
-			}
-		}, 4 * timeout},
+		"nobody answers":        {func(time.Duration, bool, *sight) {}, timeout},
+		"this node is unfit":    {func(_ time.Duration, _ bool, s *sight) { s.fit = false }, never},
+		"this node is cut off":  {func(_ time.Duration, _ bool, s *sight) { s.evidence = false }, never},
+		"this node was cut off": {func(_ time.Duration, _ bool, s *sight) { s.silent += timeout }, 2 * timeout},
+		"a promise runs":        {func(at time.Duration, _ bool, s *sight) { s.bound = 3*timeout - at }, 3 * timeout},
+		"the owner advertises":  {func(_ time.Duration, _ bool, s *sight) { s.says(serving, always) }, never},
+		"the owner then dies":   {func(_ time.Duration, _ bool, s *sight) { s.says(serving, 2*timeout) }, 3 * timeout},
+		"the owner's lease ends": {func(_ time.Duration, _ bool, s *sight) {
+			s.says(idle, always)
+			s.says(serving, 2*timeout)
+		}, 2*timeout + 31*ms},
+		"the owner only answers": {func(_ time.Duration, probed bool, s *sight) { s.claimed = probed }, never},
+		// The owner may have renewed its lease until the first unanswered probe.
+		"the owner answers once":            {func(at time.Duration, probed bool, s *sight) { s.claimed = probed && at < timeout }, 300*ms + 2*timeout + slow/2},
+		"advertisements are not known":      {func(_ time.Duration, _ bool, s *sight) { s.advertises = false }, timeout*3/2 + slow/2},
+		"the same, and the daemon is dead":  {func(at time.Duration, probed bool, s *sight) { s.advertises, s.claimed = false, probed && at < 297*ms }, 300*ms + timeout + slow/2},
+		"both probe, higher ID":             {func(_ time.Duration, _ bool, s *sight) { s.probed = true }, never},
+		"both probe, lower ID":              {func(_ time.Duration, _ bool, s *sight) { s.probed, s.lower = true, true }, timeout},
+		"a better peer is ready":            {func(_ time.Duration, _ bool, s *sight) { s.says(ready, always); s.credible = true }, never},
+		"a better peer receives nothing":    {func(_ time.Duration, _ bool, s *sight) { s.says(ready, always) }, timeout * 3 / 2},
+		"a peer that can serve less":        {func(_ time.Duration, _ bool, s *sight) { s.says(ready, always); s.credible, s.peer.missing = true, 1 }, timeout * 3 / 2},
+		"a peer takes without hearing this": {func(_ time.Duration, _ bool, s *sight) { s.says(taking, always); s.lower = true }, never},
+		"a worse peer has begun to take":    {func(_ time.Duration, _ bool, s *sight) { s.says(taking, timeout); s.lower, s.mutual = true, true }, 2 * timeout},
+		"a deaf owner of lower priority":    {func(_ time.Duration, _ bool, s *sight) { s.says(serving, always); s.preempts, s.own.priority = true, 1 }, timeout},
+		"the same, with nopreempt":          {func(_ time.Duration, _ bool, s *sight) { s.says(serving, always); s.own.priority = 1 }, never},
 	} {
-		if got := first(sight{fit: true}, tt.vary, func(a actions) bool { return a.take }); got != tt.want {
+		if got := first(tt.vary, func(a actions) bool { return a.take }); got != tt.want {
 			t.Errorf("%s: taken after %v, want %v", name, got, tt.want)
 		}
 	}
 }
 
-func TestDeafNodeDoesNotProbe(t *testing.T) {
-	deaf := func(_ time.Duration, s *sight) { s.answered = start - timeout }
-	if at := first(sight{fit: true, lower: true}, deaf, func(a actions) bool { return a.probe }); at != never {
+func TestNodeThatReceivesNothingDoesNotProbe(t *testing.T) {
+	if at := first(func(_ time.Duration, _ bool, s *sight) { s.evidence = false }, func(a actions) bool { return a.probe }); at != never {
 		t.Errorf("a probe after %v", at)
 	}
 }
 
-func TestKeep(t *testing.T) {
+func TestProbesOfAPausedProcessDoNotCount(t *testing.T) {
+	s := sight{timing: usual, now: start + time.Minute, silent: start, fit: true, evidence: true, rival: rival{advertises: true}}
+	if _, a := (contest{probes: quickProbes, probedAt: start + timeout}).step(s); a.take || !a.probe {
+		t.Errorf("%+v", a)
+	}
+}
+
+func TestWhenAnOwnerYields(t *testing.T) {
 	for name, tt := range map[string]struct {
 		sight
-		want actions
+		want time.Duration
 	}{
-		"the peer is only late":      {sight{leased: true, owning: true, claimed: true}, actions{keep: true}},
-		"alone, lower ID":            {sight{leased: true, owning: true, alone: true, lower: true}, actions{keep: true}},
-		"alone, higher ID":           {sight{leased: true, owning: true, alone: true}, actions{keep: true, probe: true}},
-		"a second owner, higher ID":  {sight{leased: true, owning: true, alone: true, claimed: true}, actions{yield: true}},
-		"a second owner, lower ID":   {sight{leased: true, owning: true, alone: true, lower: true, probed: true}, actions{keep: true, announce: true}},
-		"a lease that serves nobody": {sight{leased: true, alone: true, fit: true}, actions{}},
-		"the lease has lapsed":       {sight{owning: true, alone: true, fit: true}, actions{probe: true}},
+		"alone":                              {sight{}, never},
+		"the peer stands by":                 {sight{rival: rival{peer: post{stance: ready}, mutual: true, credible: true}}, never},
+		"the peer can serve more":            {sight{own: post{missing: 1}, rival: rival{peer: post{stance: ready}, mutual: true, credible: true}}, timeout / 2},
+		"the same, but it does not hear":     {sight{own: post{missing: 1}, rival: rival{peer: post{stance: ready}, credible: true}}, never},
+		"an old peer probes for the rest":    {sight{own: post{missing: 1}, rival: rival{legacy: true, wanted: true}}, timeout / 2},
+		"a rival wins the tie":               {sight{rival: rival{peer: post{stance: serving}, credible: true}}, timeout / 2},
+		"a rival loses it and does not stop": {sight{lower: true, rival: rival{peer: post{stance: serving}, credible: true}}, timeout},
+		"a rival receives nothing":           {sight{connected: true, rival: rival{peer: post{stance: serving, priority: 1}}}, never},
+		"no arbiter, higher priority":        {sight{own: post{priority: 1}, rival: rival{peer: post{stance: serving}}}, never},
+		"no arbiter, lower priority":         {sight{rival: rival{peer: post{stance: serving, priority: 1}}}, timeout / 2},
+		"the peer takes and hears this node": {sight{rival: rival{peer: post{stance: taking}, mutual: true, credible: true}}, never},
+		"the peer takes and does not":        {sight{lower: true, rival: rival{peer: post{stance: taking}, credible: true}}, timeout / 2},
+		"an answer, higher ID":               {sight{rival: rival{claimed: true}}, timeout / 2},
+		"an answer, lower ID":                {sight{lower: true, rival: rival{claimed: true}}, never},
 	} {
-		tt.now, tt.answered, tt.promise = start, start, timeout
-		if _, got := (contest{}).step(tt.sight); got != tt.want {
-			t.Errorf("%s: %+v, want %+v", name, got, tt.want)
+		got := first(func(_ time.Duration, _ bool, s *sight) {
+			s.leased, s.alone, s.answers = true, true, true
+			s.lower, s.connected, s.own, s.rival = tt.lower, tt.connected, tt.own, tt.rival
+		}, func(a actions) bool {
+			if a.keep == (a.yield != "") {
+				t.Fatalf("%s: %+v", name, a)
+			}
+			return !a.keep
+		})
+		if got != tt.want {
+			t.Errorf("%s: yields after %v, want %v", name, got, tt.want)
 		}
 	}
 }
 
-func TestAnnouncementsEndWhileThePeerKeepsProbing(t *testing.T) {
-	count := 0
-	first(sight{leased: true, owning: true, alone: true, lower: true, probed: true}, func(time.Duration, *sight) {}, func(a actions) bool {
-		if a.announce {
-			count++
-		}
-		return false
-	})
-	if count != 3 {
-		t.Errorf("%d announcements, want 3", count)
+func TestLeaseThatServesNothingGivesThePeerATurn(t *testing.T) {
+	s := sight{timing: usual, now: start, leased: true, alone: true, fit: true, evidence: true}
+	c, a := took(s).step(s)
+	if !a.keep {
+		t.Error("the addresses get no time to come up")
+	}
+	s.now += timeout
+	if c, a = c.step(s); a.keep {
+		t.Error("the lease is kept")
+	}
+	s.leased = false
+	if _, a = c.step(s); a.stance != idle || a.due < s.now+timeout {
+		t.Errorf("after the lease: %+v", a)
 	}
 }
 
-func TestAnswerCountsFromTheOldestQuestion(t *testing.T) {
-	var r reach
-	for i, tt := range []struct {
-		at          time.Duration
-		answer, ask bool
-		answered    time.Duration
-	}{
-		{start, true, true, 0}, // nothing was asked yet
-		{start + tick/2, false, false, 0},
-		{start + tick, false, true, 0},
-		{start + 2*tick, true, false, start},
-		{start + timeout/3, false, true, start},
-		{start + time.Minute, true, true, start + timeout/3}, // the process was frozen
-	} {
-		var ask bool
-		if r, ask = r.step(tt.at, timeout/3, timeout, tt.answer); ask != tt.ask || r.answered != tt.answered {
-			t.Fatalf("step %d: ask %t, %+v", i, ask, r)
-		}
-	}
-}
-
-func TestJudge(t *testing.T) {
-	target := Target{"eth0", netip.MustParseAddr("192.0.2.10")}
-	owner, standby := Heard{Probe: true, Answers: true, MACs: []string{"peer"}}, Heard{Probe: true}
-	answer, proxy := Frame{Target: target, MAC: "peer"}, Frame{Target: target, MAC: "router"}
+func TestOwnerAnnouncesOnceWhenThePeerAppears(t *testing.T) {
 	for name, tt := range map[string]struct {
-		peer           Heard
-		frames         []Frame
-		fails, unheard bool
+		appear func(*sight)
+		from   time.Duration
+		want   int
 	}{
-		"the owner answers":                  {owner, []Frame{answer}, false, false},
-		"this node owns":                     {standby, []Frame{{Target: target, MAC: "own", Own: true}}, false, false},
-		"the answer is lost":                 {owner, nil, true, true},
-		"a hypervisor answers for the owner": {Heard{Answers: true, MACs: owner.MACs}, []Frame{answer}, true, true},
-		"proxy ARP":                          {owner, []Frame{answer, proxy}, true, false},
+		"it probes":           {func(s *sight) { s.probed = true }, 0, 1},
+		"it serves":           {func(s *sight) { s.peer.stance = serving }, 0, 1},
+		"it was never away":   {func(s *sight) { s.peer.stance = ready }, 0, 0},
+		"it is back":          {func(s *sight) { s.peer.stance = ready }, time.Second, 1},
+		"it keeps announcing": {func(s *sight) { s.claimed = true }, 0, 10},
 	} {
-		if err := judge(target, tt.peer, tt.frames); (err != nil) != tt.fails || errors.Is(err, errUnheard) != tt.unheard {
-			t.Errorf("%s: %v", name, err)
+		got := 0
+		first(func(at time.Duration, _ bool, s *sight) {
+			if s.leased, s.alone, s.answers, s.lower = true, true, true, true; at >= tt.from {
+				tt.appear(s)
+			}
+		}, func(a actions) bool {
+			if a.announce {
+				got++
+			}
+			return false
+		})
+		if got != tt.want {
+			t.Errorf("%s: %d announcements, want %d", name, got, tt.want)
 		}
-	}
-}
-
-func TestTargetsCoverEachLinkAndFamily(t *testing.T) {
-	var all []vip.Address
-	for i := range byte(100) {
-		all = append(all, vip.Address{Link: "eth0", Prefix: netip.PrefixFrom(netip.AddrFrom4([4]byte{192, 0, 2, i}), 24)})
-	}
-	all = append(all, vip.Address{Link: "eth0", Prefix: netip.MustParsePrefix("2001:db8::1/64")},
-		vip.Address{Link: "vrrp.51", Base: "eth1", Prefix: netip.MustParsePrefix("198.51.100.1/24")})
-	ip := netip.MustParseAddr
-	want := []Target{{"eth0", ip("192.0.2.0")}, {"eth0", ip("192.0.2.50")}, {"eth0", ip("2001:db8::1")}, {"eth1", ip("198.51.100.1")}}
-	if got := targetsOf(all, 2); !slices.Equal(got, want) {
-		t.Errorf("%v, want %v", got, want)
 	}
 }

@@ -1,45 +1,35 @@
 package lan
 
 import (
-	"cmp"
 	"net/netip"
 	"slices"
-
-	"github.com/raftvip/raftvip/vip"
 )
 
-// maxTargets limits the probed addresses of one group on one link and in one family. An owner
-// answers for all its addresses, so a few stand for the rest.
-const maxTargets = 4
-
-// A Target is an address that is probed, and the interface on which the probe is sent.
+// A Target is an address of a group, and the interface on which it is probed. With a virtual MAC
+// address that is the parent, because the address's own interface is down on a standby.
 type Target struct {
-	Link string
-	Addr netip.Addr
+	Instance, Link string
+	Addr           netip.Addr
 }
 
-// targetOf uses the parent of an interface with a virtual MAC address, which is down on a standby.
-func targetOf(a vip.Address) Target {
-	return Target{Link: cmp.Or(a.Base, a.Link), Addr: a.Prefix.Addr().WithZone("")}
-}
-
-func (t Target) alike(o Target) bool { return t.Link == o.Link && t.Addr.Is4() == o.Addr.Is4() }
-
-// targetsOf selects up to limit addresses for each link and family, spread over the list.
-func targetsOf(addresses []vip.Address, limit int) (out []Target) {
-	var kinds [][]Target
-	for _, a := range addresses {
-		t := targetOf(a)
-		if i := slices.IndexFunc(kinds, func(k []Target) bool { return k[0].alike(t) }); i >= 0 {
-			kinds[i] = append(kinds[i], t)
-		} else {
-			kinds = append(kinds, []Target{t})
+// sample selects one address for each instance, link and family. An owner may serve one instance
+// and not another. Successive turns select different addresses. An instance's targets are adjacent.
+func sample(targets []Target, turn int) (out []Target) {
+	for len(targets) > 0 {
+		n := 1
+		for n < len(targets) && targets[n].Instance == targets[0].Instance {
+			n++
 		}
+		out, targets = append(out, perLink(slices.Concat(targets[turn%n:n], targets[:turn%n]))...), targets[n:]
 	}
-	for _, all := range kinds {
-		n := min(limit, len(all))
-		for i := range n {
-			out = append(out, all[i*len(all)/n])
+	return out
+}
+
+// perLink returns the first target of each link and family.
+func perLink(targets []Target) (out []Target) {
+	for _, t := range targets {
+		if !slices.ContainsFunc(out, func(o Target) bool { return o.Link == t.Link && o.Addr.Is4() == t.Addr.Is4() }) {
+			out = append(out, t)
 		}
 	}
 	return out

@@ -1,40 +1,89 @@
 package daemontest
 
 import (
+	"bytes"
+	"encoding/binary"
+	"net"
 	"net/netip"
 	"slices"
 	"time"
 
+	"github.com/mdlayher/ethernet"
+
 	"github.com/raftvip/raftvip/internal/pair/lan"
+	"github.com/raftvip/raftvip/internal/sys/neighbor"
+	"github.com/raftvip/raftvip/vip"
 )
 
-// Router is the switch and the gateway. ARP passes through it, so a cut between two machines blocks
-// only their connections. Two machines that reach the gateway therefore hear each other's ARP,
+// Router is the switch and the gateway. Frames pass through it, so a cut between two machines blocks
+// only their connections. Two machines that reach the gateway therefore hear each other's frames,
 // which is the condition under which the LAN tie-breaker promises one owner.
 var Router = netip.MustParseAddr("192.0.2.254")
 
-// frameDelay is how long a frame is in flight.
-const frameDelay = 300 * time.Microsecond
+var routerMAC, strangerMAC = net.HardwareAddr{2, 0, 0, 0, 1, 254}, net.HardwareAddr{2, 0, 0, 0, 1, 253}
 
-// A LAN carries the frames of "tiebreak lan". The world's mutex guards it.
+const (
+	// frameDelay is how long a frame is in flight.
+	frameDelay = 300 * time.Microsecond
+	// maxQueued is how many frames a socket holds.
+	maxQueued = 200
+)
+
+// A LAN carries the IPv4 frames of "tiebreak lan". The world's mutex guards it.
 type LAN struct {
-	w     *World
-	wires []*wire
-	// split means that each machine reaches only the gateway.
-	split bool
+	w       *World
+	sockets []*socket
+	faults  LANFaults
+	// answeredAt is when the gateway last answered ARP.
+	answeredAt time.Time
+	// asked has the times of each machine's ARP requests.
+	asked map[*Machine][]time.Time
 }
+
+// LANFaults are the ways in which a LAN differs from a healthy one with a gateway that forwards.
+type LANFaults struct {
+	// NoRoute means that the machines have no default route.
+	NoRoute bool
+	// GatewayOff means that the gateway does nothing, and NoForwarding that it only answers ARP.
+	GatewayOff, NoForwarding bool
+	// GatewayIgnores is a machine for which the gateway is off.
+	GatewayIgnores *Machine
+	// ARPEvery is the shortest time between two ARP replies of the gateway.
+	ARPEvery time.Duration
+	// Split means that each machine reaches only a gateway of its own.
+	Split bool
+	// Lost are the directions between machines in which frames are lost. Connections are not affected.
+	Lost []Direction
+	// OnlyARP means that all other frames are lost.
+	OnlyARP bool
+	// Stranger is an address for which a third machine answers.
+	Stranger netip.Addr
+}
+
+// Set replaces the faults.
+func (l *LAN) Set(f LANFaults) { l.w.Net.change(func() { l.faults = f }) }
 
 // Split isolates the switch ports from each other. It does not cut the daemons' connections.
 func (l *LAN) Split() (heal func()) {
-	set := func(split bool) { l.w.Net.change(func() { l.split = split }) }
+	set := func(split bool) { l.w.Net.change(func() { l.faults.Split = split }) }
 	set(true)
 	return func() { set(false) }
+}
+
+// Requests returns when a machine's daemon has sent ARP requests since the last call, apart from announcements.
+func (l *LAN) Requests(m *Machine) []time.Time {
+	l.w.mu.Lock()
+	defer l.w.mu.Unlock()
+	defer delete(l.asked, m)
+	return l.asked[m]
 }
 
 func (l *LAN) sends(m *Machine) bool    { return l.w.Net.cuts[Direction{m.IP, Router}] <= 0 }
 func (l *LAN) receives(m *Machine) bool { return l.w.Net.cuts[Direction{Router, m.IP}] <= 0 }
 
-func (l *LAN) passes(from, to *Machine) bool { return !l.split && l.sends(from) && l.receives(to) }
+func (l *LAN) passes(from, to *Machine) bool {
+	return !l.faults.Split && l.sends(from) && l.receives(to) && !slices.Contains(l.faults.Lost, Direction{from.IP, to.IP})
+}
 
 func (l *LAN) after(d time.Duration, f func()) {
 	time.AfterFunc(d, func() {
@@ -44,90 +93,116 @@ func (l *LAN) after(d time.Duration, f func()) {
 	})
 }
 
-// broadcast delivers a frame to the other machines. Their kernels answer a probe, even without a process.
-func (l *LAN) broadcast(from *Machine, t lan.Target, probe bool) {
-	if !l.sends(from) || l.split {
+func etherTypeOf(frame []byte) ethernet.EtherType {
+	return ethernet.EtherType(binary.BigEndian.Uint16(frame[12:]))
+}
+
+// deliver queues a frame in the sockets of a machine.
+func (l *LAN) deliver(to *Machine, frame []byte) {
+	for _, s := range l.sockets {
+		wanted := s.kind.EtherType() == etherTypeOf(frame) || s.kind == lan.Tap && etherTypeOf(frame) == ethernet.EtherTypeARP
+		if s.Machine == to && wanted && l.receives(to) && len(s.queue) < maxQueued {
+			if s.queue = append(s.queue, frame); s.arrived != nil {
+				s.arrived()
+			}
+		}
+	}
+}
+
+// reply answers an ARP request. Its receiver tells a reply from a request by the Ethernet address.
+func (l *LAN) reply(to *Machine, from net.HardwareAddr, addr netip.Addr) {
+	frame, err := neighbor.ARPRequest(from, addr, to.MAC, to.IP)
+	l.w.must(err)
+	copy(frame, to.MAC)
+	l.after(frameDelay, func() { l.deliver(to, frame) })
+}
+
+// carry takes a frame from a machine to all that receive it. Kernels answer even without a process.
+func (l *LAN) carry(from *Machine, frame []byte) {
+	f, isARP := l.faults, etherTypeOf(frame) == ethernet.EtherTypeARP
+	if !l.sends(from) || f.OnlyARP && !isARP {
 		return
 	}
-	l.after(frameDelay, func() {
-		for _, c := range l.wires {
-			if c.Machine != from && c.listening && l.receives(c.Machine) {
-				c.frames = append(c.frames, lan.Frame{Target: t, MAC: from.MAC.String(), Probe: probe})
+	f.GatewayOff = f.GatewayOff || f.GatewayIgnores == from
+	var asked netip.Addr
+	if isARP {
+		asked = netip.AddrFrom4([4]byte(frame[38:]))
+	}
+	for _, to := range l.w.Machines {
+		switch {
+		case bytes.HasPrefix(frame, ethernet.Broadcast) && to != from && l.passes(from, to):
+			if l.deliver(to, frame); slices.Contains(l.w.holders[asked], to) && l.passes(to, from) {
+				l.reply(from, to.MAC, asked)
 			}
+		case etherTypeOf(frame) != ethernet.EtherTypeIPv4 || f.GatewayOff || f.NoForwarding || f.Split && to != from:
+		case bytes.HasPrefix(frame, routerMAC) && netip.AddrFrom4([4]byte(frame[30:])) == to.IP:
+			l.after(frameDelay, func() { l.deliver(to, slices.Concat(to.MAC, routerMAC, frame[12:])) })
 		}
-		for _, m := range l.w.holders[t.Addr] {
-			if probe && m != from && l.receives(m) {
-				l.broadcast(m, t, false)
-			}
-		}
-	})
+	}
+	if asked == Router && !f.GatewayOff && time.Since(l.answeredAt) >= f.ARPEvery {
+		l.answeredAt = time.Now()
+		l.reply(from, routerMAC, Router)
+	}
+	if isARP && asked == f.Stranger {
+		l.reply(from, strangerMAC, asked)
+	}
 }
 
 // A lanPort is the lan.Network of one process.
 type lanPort struct{ *process }
 
-func (p lanPort) Gateway(string, []lan.Target) (lan.Gateway, error) {
-	return lan.Gateway{Link: Link, Addr: Router, Source: p.IP}, nil
-}
-
-func (p lanPort) MACs() []string { return []string{p.MAC.String()} }
-
-func (p lanPort) Open() lan.Wire {
+func (p lanPort) DefaultGateway(vip.Link) (netip.Addr, error) {
 	p.w.mu.Lock()
 	defer p.w.mu.Unlock()
-	c := &wire{process: p.process}
-	p.w.LAN.wires = append(p.w.LAN.wires, c)
-	return c
+	if p.w.LAN.faults.NoRoute {
+		return netip.Addr{}, nil
+	}
+	return Router, nil
 }
 
-// A wire is a lan.Wire. A frame that meets a cut is lost.
-type wire struct {
+func (p lanPort) Listen(_ vip.Link, kind lan.Kind, arrived func()) (lan.Socket, error) {
+	p.w.mu.Lock()
+	defer p.w.mu.Unlock()
+	s := &socket{process: p.process, kind: kind, arrived: arrived}
+	p.w.LAN.sockets = append(p.w.LAN.sockets, s)
+	return s, nil
+}
+
+// A socket is a lan.Socket.
+type socket struct {
 	*process
-	listening, answered bool
-	frames              []lan.Frame
+	kind    lan.Kind
+	arrived func()
+	queue   [][]byte
 }
 
-func (c *wire) Listen(string) error {
-	c.w.mu.Lock()
-	defer c.w.mu.Unlock()
-	c.listening = true
-	return nil
-}
-
-func (c *wire) Probe(t lan.Target) error {
-	c.w.mu.Lock()
-	defer c.w.mu.Unlock()
-	if !c.dead {
-		c.w.LAN.broadcast(c.Machine, t, true)
+func (s *socket) Send(frame []byte) error {
+	s.w.mu.Lock()
+	defer s.w.mu.Unlock()
+	l := s.w.LAN
+	if s.dead {
+		return nil
+	}
+	if etherTypeOf(frame) == ethernet.EtherTypeARP && len(l.asked[s.Machine]) < maxEvents {
+		l.asked[s.Machine] = append(l.asked[s.Machine], time.Now())
+	}
+	if l.sends(s.Machine) {
+		l.after(frameDelay, func() { l.carry(s.Machine, frame) })
 	}
 	return nil
 }
 
-func (c *wire) Receive() (frames []lan.Frame) {
-	c.w.mu.Lock()
-	defer c.w.mu.Unlock()
-	frames, c.frames = c.frames, nil
-	return frames
-}
-
-func (c *wire) Ask(lan.Gateway) error {
-	c.w.mu.Lock()
-	defer c.w.mu.Unlock()
-	if l := c.w.LAN; l.sends(c.Machine) {
-		l.after(2*frameDelay, func() { c.answered = c.answered || l.receives(c.Machine) })
+func (s *socket) Receive() (frame []byte) {
+	s.w.mu.Lock()
+	defer s.w.mu.Unlock()
+	if len(s.queue) > 0 {
+		frame, s.queue = s.queue[0], s.queue[1:]
 	}
-	return nil
+	return frame
 }
 
-func (c *wire) Answered(lan.Gateway) (answered bool) {
-	c.w.mu.Lock()
-	defer c.w.mu.Unlock()
-	answered, c.answered = c.answered, false
-	return answered
-}
-
-func (c *wire) Close() {
-	c.w.mu.Lock()
-	defer c.w.mu.Unlock()
-	c.w.LAN.wires = slices.DeleteFunc(c.w.LAN.wires, func(other *wire) bool { return other == c })
+func (s *socket) Close() {
+	s.w.mu.Lock()
+	defer s.w.mu.Unlock()
+	s.w.LAN.sockets = slices.DeleteFunc(s.w.LAN.sockets, func(other *socket) bool { return other == s })
 }

@@ -98,7 +98,7 @@ func emptyPools() {
 // draws the latencies. trace receives the daemons' logs, and who answers.
 func NewWorld(judge Judge, dir string, random *rand.Rand, trace io.Writer) *World {
 	w := &World{judge: judge, dir: dir, trace: trace, secret: pki.NewSecret(), holders: map[netip.Addr][]*Machine{}}
-	w.Net, w.LAN, w.Register = newNetwork(&w.mu, random), &LAN{w: w}, &Register{w: w, cells: map[string]string{}}
+	w.Net, w.LAN, w.Register = newNetwork(&w.mu, random), &LAN{w: w, asked: map[*Machine][]time.Time{}}, &Register{w: w, cells: map[string]string{}}
 	return w
 }
 

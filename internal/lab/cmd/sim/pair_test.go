@@ -76,6 +76,7 @@ func insist[In any](n *node, path string, in In) {
 func newPair(dir string) *world {
 	w := newWorld(dir, 2, false)
 	w.commits = commits{acknowledged: map[string]uint64{}, states: map[groupVersion]*state.State{}}
+	w.LAN.Set(daemontest.LANFaults{NoForwarding: *seed%6 == 5})
 	w.settle()
 	if *seed%2 == 0 {
 		changeOwnership(w, w.nodes[0])
@@ -200,6 +201,37 @@ func (w *world) split(n *node) {
 	w.ForgetOverlaps()
 }
 
+// A solitude finds the two owners that tiebreak lan admits: a node whose peer is gone keeps serving
+// when it is cut off, and the peer may come back meanwhile.
+type solitude struct {
+	// Each node counts as gone between these instants.
+	from, until [2]time.Time
+	cutOff      bool
+}
+
+func (s *solitude) began(node int, f fault) {
+	now, peer := time.Now(), 1-node
+	if slices.Contains([]string{"stall", "partition", "mute", "deaf"}, f.name) && now.After(s.from[peer]) && now.Before(s.until[peer]) {
+		s.cutOff = true
+	}
+	from := now
+	if slices.Contains(losses, f.name) {
+		from = now.Add(2 * time.Second)
+	} else if f.name != "SIGTERM" {
+		return
+	}
+	if now.After(s.until[node]) || from.Before(s.from[node]) {
+		s.from[node] = from
+	}
+	s.until[node] = now.Add(time.Hour)
+}
+
+func (s *solitude) healed(slot int) {
+	if back := time.Now().Add(heartbeat); slot < 2 && back.Before(s.until[slot]) {
+		s.until[slot] = back
+	}
+}
+
 // storm begins and heals faults in any order while the leaders write. It demands only safety.
 func (w *world) storm() {
 	ofNodes := slices.Concat(faults, hiddenFaults)
@@ -209,13 +241,18 @@ func (w *world) storm() {
 		slots = append(slots, storeFaults)
 	}
 	heals := make([]func(), len(slots))
+	var alone solitude
+	onLAN := w.mode() == state.TiebreakLAN
 	toggle := func(i int) {
 		switch {
 		case heals[i] != nil:
 			heals[i]()
 			heals[i] = nil
+			alone.healed(i)
 		case i < 2:
-			_, heals[i] = w.begin(w.nodes[i], slots[i])
+			var f fault
+			f, heals[i] = w.begin(w.nodes[i], slots[i])
+			alone.began(i, f)
 		default:
 			_, heals[i] = w.begin(w.nodes[w.r.IntN(2)], slots[i])
 		}
@@ -231,6 +268,10 @@ func (w *world) storm() {
 		if heals[i] != nil {
 			toggle(i)
 		}
+	}
+	if alone.cutOff && (onLAN || w.mode() == state.TiebreakLAN) {
+		time.Sleep(2 * heartbeat)
+		w.ForgetOverlaps()
 	}
 	if w.mode() == state.TiebreakRegister {
 		w.settle()

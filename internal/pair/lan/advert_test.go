@@ -1,0 +1,91 @@
+package lan
+
+import (
+	"encoding/hex"
+	"errors"
+	"net/netip"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/raftvip/raftvip/cluster/state"
+)
+
+var (
+	key, oldKey = []byte("key"), []byte("old key")
+	example     = advert{flags: fromLower | connected, seq: 2, ack: 1, posts: map[uint32]post{keyOf("default"): {serving, 3, 150}}}
+)
+
+// Nodes of different versions exchange this format.
+func TestFormatOfAnAdvertisement(t *testing.T) {
+	const want = "52565031" + "09" + "01" + "0000000000000002" + "0000000000000001" + "e35e00df" + "04" + "0003" + "0096"
+	if got := hex.EncodeToString(example.seal(key)); got[:len(got)-2*tagLen] != want {
+		t.Errorf("%s, want %s and a tag", got, want)
+	}
+}
+
+func TestOnlyWholeAuthenticAdvertisementsAreRead(t *testing.T) {
+	sealed, keys := example.seal(oldKey), [][]byte{key, oldKey}
+	if got, ok := openAdvert(append(slices.Clone(sealed), 0, 0), keys); !ok || !reflect.DeepEqual(got, example) {
+		t.Errorf("with padding: %+v, %t", got, ok)
+	}
+	if _, ok := openAdvert(sealed, keys[:1]); ok {
+		t.Error("another cluster's advertisement was read")
+	}
+	for i := range sealed {
+		changed := slices.Clone(sealed)
+		changed[i] ^= 1
+		_, forged := openAdvert(changed, keys)
+		if _, short := openAdvert(sealed[:i:i], keys); forged || short {
+			t.Errorf("byte %d: read if changed %t, if missing %t", i, forged, short)
+		}
+	}
+}
+
+func TestAdvertisementOfAllGroupsFitsAFrame(t *testing.T) {
+	a, addr, mac := advert{posts: map[uint32]post{}}, netip.MustParseAddr("2001:db8::1"), make([]byte, 6)
+	for i := range uint32(state.MaxGroups + 1) {
+		a.posts[i] = post{}
+	}
+	frame := routedFrame(mac, mac, addr, addr, a.seal(key))
+	if got, ok := openAdvert(payloadOf(frame, Routed6), [][]byte{key}); !ok || len(got.posts) != len(a.posts) || len(frame) > maxFrame {
+		t.Errorf("%d groups in %d bytes", len(got.posts), len(frame))
+	}
+}
+
+func TestChecksumOfRFC1071(t *testing.T) {
+	if got := checksum([]byte{0, 1, 0xf2, 3, 0xf4, 0xf5, 0xf6, 0xf7}); got != ^uint16(0xddf2) {
+		t.Errorf("%#x", got)
+	}
+}
+
+func TestPreflightJudgesTheAnswers(t *testing.T) {
+	target := Target{Link: "eth0", Addr: netip.MustParseAddr("192.0.2.10")}
+	from := func(mac string) sighting {
+		return sighting{link: "eth0", addr: target.Addr, mac: mac, own: mac == "own"}
+	}
+	owner, standby := Heard{Probe: true, Answers: true, MACs: []string{"peer"}}, Heard{Probe: true}
+	for name, tt := range map[string]struct {
+		peer              Heard
+		frames            []sighting
+		stranger, unheard bool
+	}{
+		"the owner answers":                  {owner, []sighting{from("peer")}, false, false},
+		"this node owns":                     {standby, []sighting{from("own")}, false, false},
+		"the answer is lost":                 {owner, nil, false, true},
+		"a hypervisor answers for the owner": {Heard{Answers: true, MACs: owner.MACs}, []sighting{from("peer")}, false, true},
+		"proxy ARP":                          {owner, []sighting{from("peer"), from("router")}, true, false},
+	} {
+		if stranger, err := judge(target, tt.peer, tt.frames); (stranger != "") != tt.stranger || errors.Is(err, errUnheard) != tt.unheard {
+			t.Errorf("%s: %q, %v", name, stranger, err)
+		}
+	}
+}
+
+func TestProbesCoverEachInstanceLinkAndFamily(t *testing.T) {
+	at := func(instance, link, addr string) Target { return Target{instance, link, netip.MustParseAddr(addr)} }
+	all := []Target{at("a", "eth0", "192.0.2.1"), at("a", "eth0", "192.0.2.2"), at("a", "eth0", "2001:db8::1"), at("a", "eth1", "198.51.100.1"), at("b", "eth0", "192.0.2.3")}
+	if got := sample(all, 1); !slices.Equal(got, all[1:]) {
+		t.Errorf("%v, want %v", got, all[1:])
+	}
+}

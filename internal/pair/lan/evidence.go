@@ -1,0 +1,163 @@
+package lan
+
+import "time"
+
+// This file has the pure bookkeeping of what shows that a node is not the one that is cut off.
+// Instants are 0 for never.
+
+const (
+	// tickShare is the number of iterations per heartbeat timeout while something is awaited.
+	tickShare = 30
+	// retries is how often an unanswered question is repeated at once.
+	retries = 2
+	// slowAsk is the time between questions to a gateway that is gone, and idleAsk between those
+	// that no lease waits for.
+	slowAsk, idleAsk = 300 * time.Millisecond, time.Second
+	// goneAfter is how long the gateway must have answered without the peer, before the peer counts
+	// as gone. The ports of a failing switch do not all stop at the same instant.
+	goneAfter = 2 * time.Second
+	// maxARP limits the questions and probes in any second. A burst of five announcements still fits
+	// under the 15 frames at which switches with ARP inspection disable a port.
+	maxARP = 10
+)
+
+// timing is the heartbeat timeout, and the time between two heartbeats.
+type timing struct{ promise, pace time.Duration }
+
+func (t timing) tick() time.Duration { return t.promise / tickShare }
+
+// askEvery is the longest time between questions that sustains a lease: 0.7 timeouts.
+func (t timing) askEvery() time.Duration { return t.pace * 21 / 10 }
+
+// recent reports whether an instant is at most 0.8 timeouts old. A lease that starts then still runs.
+func (t timing) recent(now, at time.Duration) bool { return at != 0 && now-at <= t.pace*12/5 }
+
+// reach tracks whether the gateway answers.
+type reach struct {
+	// answered is when the newest answered question or echo was sent.
+	answered time.Duration
+	// since is when the gateway answered again after it had not. Until then this node may have been
+	// cut off, and may have missed its peer.
+	since time.Duration
+	// pending is when the oldest unanswered question was sent, and asked when the newest was.
+	pending, asked time.Duration
+	// credit is the question that an answer counts for. ARP cannot tell, so it is the first of a
+	// series of quick repetitions.
+	credit time.Duration
+	tries  int
+	// delay is how much longer than a quick gateway this one needed for its first answer.
+	delay time.Duration
+}
+
+// answer records that the gateway has answered what was sent at an instant.
+func (r reach) answer(now, sent time.Duration, t timing) reach {
+	if sent <= r.answered {
+		return r
+	}
+	late := now - r.pending - 2*t.tick()
+	if r.pending != 0 && late > 0 && (r.answered == 0 || now-r.answered > t.promise) {
+		r.since = now
+	}
+	if r.pending != 0 && r.answered == 0 {
+		r.delay = min(max(late, 0), t.pace*3/5)
+	}
+	r.answered, r.pending, r.credit, r.tries = sent, 0, 0, 0
+	return r
+}
+
+// due returns when to ask next. urgent means that a lease depends on the answer.
+func (r reach) due(t timing, urgent bool) time.Duration {
+	switch {
+	case r.asked == 0:
+		return 0
+	case r.pending != 0 && r.tries <= retries && urgent:
+		return r.asked + r.delay + 2*t.tick()
+	case r.pending != 0 && (urgent || r.tries <= retries):
+		return r.asked + min(slowAsk, t.promise)
+	case r.pending == 0 && urgent:
+		return r.answered + t.askEvery() - r.delay
+	}
+	return max(r.asked, r.answered) + idleAsk
+}
+
+// ask records a question.
+func (r reach) ask(now time.Duration, t timing) reach {
+	if r.pending == 0 {
+		r.pending = now
+	}
+	if r.credit == 0 || now-r.credit > t.askEvery() {
+		r.credit = now
+	}
+	r.asked, r.tries = now, r.tries+1
+	return r
+}
+
+func (r reach) flags(now time.Duration, t timing) flags {
+	return flagIf(r.answered != 0 && (r.pending == 0 || now-r.pending < t.pace), connected) |
+		flagIf(r.answered != 0 && now-r.answered <= t.promise, justAnswered) | flagIf(r.pending != 0 && now-r.pending > t.promise, cutOff)
+}
+
+// A solitude decides whether the peer is gone. A node that then loses its gateway is not the one
+// that was cut off from its peer, and goes on with a carrier alone.
+type solitude struct {
+	// seen is when the peer last showed that it could take over.
+	seen time.Duration
+	gone bool
+}
+
+func (s solitude) step(seen time.Duration, r reach, t timing) solitude {
+	if seen > s.seen {
+		s = solitude{seen: seen}
+	}
+	s.gone = s.gone || r.answered-max(s.seen, r.since) >= max(goneAfter, 2*t.promise)
+	return s
+}
+
+// A budget holds the times of the last questions and probes, newest first.
+type budget [maxARP]time.Duration
+
+// spend records a frame, unless limit frames were sent in the last second.
+func (b *budget) spend(now time.Duration, limit int) bool {
+	if at := b[limit-1]; at != 0 && now-at <= time.Second {
+		return false
+	}
+	copy(b[1:], b[:])
+	b[0] = now
+	return true
+}
+
+// A dialogue is the exchange of advertisements with the peer.
+type dialogue struct {
+	// seq is that of this node's newest advertisement. sent has the times of the last ones.
+	seq  uint64
+	sent [64]time.Duration
+	// peer is the peer's newest advertisement, which arrived at heardAt.
+	peer    advert
+	heardAt time.Duration
+	// ackedAt is when this node sent the newest advertisement that the peer has acknowledged.
+	ackedAt time.Duration
+}
+
+// send numbers an advertisement.
+func (d *dialogue) send(now time.Duration, a advert) advert {
+	d.seq++
+	d.sent[d.seq%uint64(len(d.sent))], a.seq, a.ack = now, d.seq, d.peer.seq
+	return a
+}
+
+// sentAt returns when an advertisement of this process was sent, or 0 if that is not known.
+func (d *dialogue) sentAt(seq uint64) time.Duration {
+	if d.seq-seq >= uint64(len(d.sent)) {
+		return 0
+	}
+	return d.sent[seq%uint64(len(d.sent))]
+}
+
+// hear records an advertisement of the peer. It refuses a copy, and an older one of the same process.
+func (d *dialogue) hear(now time.Duration, a advert) bool {
+	if d.heardAt != 0 && d.peer.seq-a.seq < 1<<40 {
+		return false
+	}
+	d.peer, d.heardAt, d.ackedAt = a, now, max(d.ackedAt, d.sentAt(a.ack))
+	return true
+}

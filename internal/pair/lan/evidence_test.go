@@ -1,0 +1,82 @@
+package lan
+
+import (
+	"testing"
+	"time"
+)
+
+func TestAnswerCountsFromTheFirstQuickRepetition(t *testing.T) {
+	r := reach{}.ask(start, usual)
+	r = r.ask(r.due(usual, true), usual)
+	if r = r.answer(r.asked+ms, r.credit, usual); r.answered != start || r.since == 0 {
+		t.Errorf("after a repetition: %+v", r)
+	}
+	r = r.ask(start+time.Second, usual).ask(start+2*time.Second, usual)
+	if r = r.answer(start+time.Minute, r.credit, usual); r.answered != start+2*time.Second {
+		t.Errorf("after a lost question and a pause of the process: %+v", r)
+	}
+}
+
+func TestSlowGatewayIsAskedEarlier(t *testing.T) {
+	for _, took := range []time.Duration{ms, 40 * ms, 100 * ms} {
+		r := reach{}.ask(start, usual).answer(start+took, start, usual)
+		if answer := r.due(usual, true) + took - start; answer >= timeout*9/10 {
+			t.Errorf("a gateway that needs %v answers again after %v", took, answer)
+		}
+	}
+}
+
+func TestWhenThePeerCountsAsGone(t *testing.T) {
+	for name, tt := range map[string]struct {
+		reach reach
+		want  bool
+	}{
+		"the gateway has answered for long": {reach{answered: start + goneAfter}, true},
+		"it failed soon after the peer":     {reach{answered: start + goneAfter/2}, false},
+		"this node was cut off":             {reach{answered: start + goneAfter, since: start + goneAfter/2}, false},
+	} {
+		if got := (solitude{}).step(start, tt.reach, usual).gone; got != tt.want {
+			t.Errorf("%s: %t", name, got)
+		}
+	}
+	gone, now := solitude{seen: start, gone: true}, start+time.Minute
+	if !gone.step(start, reach{}, usual).gone || gone.step(now, reach{}, usual).gone {
+		t.Error("the peer's return must end it, and a silent gateway must not")
+	}
+}
+
+func TestBudgetCountsAnySecond(t *testing.T) {
+	var b budget
+	sent := 0
+	for at := start; at <= start+time.Second; at += ms {
+		if b.spend(at, maxARP) {
+			sent++
+		}
+	}
+	if sent != maxARP || !b.spend(start+time.Second+ms, maxARP) {
+		t.Errorf("%d frames in a second", sent)
+	}
+}
+
+func TestDialogueCountsFromTheAcknowledgedAdvertisement(t *testing.T) {
+	d := dialogue{seq: 1 << 50}
+	sent := d.send(start, advert{})
+	d.send(start+ms, advert{})
+	for name, tt := range map[string]struct {
+		advert
+		accepted bool
+		ackedAt  time.Duration
+	}{
+		"the next one":                       {advert{seq: 8, ack: sent.seq}, true, start},
+		"a copy":                             {advert{seq: 7, ack: sent.seq}, false, 0},
+		"an older one":                       {advert{seq: 6, ack: sent.seq}, false, 0},
+		"one of a new process":               {advert{seq: 1 << 60}, true, 0},
+		"one for an earlier process of ours": {advert{seq: 8, ack: 99}, true, 0},
+	} {
+		d := d
+		d.hear(start, advert{seq: 7})
+		if got := d.hear(start+time.Second, tt.advert); got != tt.accepted || d.ackedAt != tt.ackedAt {
+			t.Errorf("%s: accepted %t, acknowledged at %v", name, got, d.ackedAt)
+		}
+	}
+}

@@ -1,0 +1,354 @@
+package lan
+
+import (
+	"errors"
+	"maps"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/pair"
+	"github.com/raftvip/raftvip/internal/wait"
+)
+
+// provenFor is how long an advertisement of the peer shows that its next ones will arrive.
+const provenFor = 3 * pair.PreflightEvery
+
+// A loop applies the rules. It runs only when something happens, or while heartbeats are overdue.
+type loop struct {
+	*Watcher
+	wire *wire
+	dialogue
+	// process is the peer's process when it was last heard. macs has its hardware address on each link.
+	process string
+	macs    map[string]string
+	// said is this node's last advertisement, sent at saidAt.
+	said   advert
+	saidAt time.Duration
+	// episode is nil while the pair is well.
+	episode *episode
+}
+
+// An episode lasts while either node misses the other's heartbeats.
+type episode struct {
+	began    time.Duration
+	reach    reach
+	solitude solitude
+	contests map[string]contest
+	turn     int // of sample
+}
+
+// A round is the inputs of one iteration.
+type round struct {
+	timing
+	now    time.Duration
+	status pair.Status
+	known  knowledge
+	groups []watched
+	// links have addresses and a carrier.
+	links []string
+	// overdue means that some group misses its heartbeats, or stands in.
+	overdue bool
+}
+
+func (r round) lower() bool { return r.status.Pair.Nodes[1] == r.status.PeerID }
+
+// A watched is a group that has the third voter.
+type watched struct {
+	id      string
+	group   pair.Group
+	view    pair.View
+	owner   Owner
+	targets []Target
+}
+
+// step runs one iteration, and returns when the next is due. It reads the clock before the sockets,
+// so a process that was paused knows of every frame up to that instant.
+func (l *loop) step(hello bool) (due time.Duration) {
+	r := l.survey()
+	replies := l.receive(r)
+	due = r.now + time.Hour
+	switch {
+	case len(r.groups) > 0 && (r.overdue || l.peer.has(overdue) && r.recent(r.now, l.heardAt)):
+		due = l.contend(r, hello, replies)
+	case r.promise != 0 && (hello || replies):
+		l.advertise(r, nil, hello)
+		fallthrough
+	default:
+		l.episode = nil
+	}
+	if l.wire.sweep(r.now) {
+		due = min(due, r.now+linger)
+	}
+	l.learn(func(k *knowledge) {
+		e := l.episode
+		k.ackedAt, k.silent = l.ackedAt, e != nil && (e.reach.flags(r.now, r.timing).has(cutOff) || e.reach.answered == 0 && r.status.Own.Preflight.Silent)
+	})
+	return due
+}
+
+// survey reads the groups, and listens for advertisements. A standby must hear the very first one,
+// because the owner renews its lease with it.
+func (l *loop) survey() round {
+	r := round{now: l.cfg.Now(), status: l.cfg.Keeper.Status(), known: l.knowledge()}
+	vote, standby := l.cfg.Keeper.Vote(), false
+	grant := vote.Grant()
+	for id, g := range vote.Groups() {
+		w := watched{id: id, group: g, view: g.View(), owner: l.cfg.Owner(id)}
+		if !grant.LAN || w.owner == nil {
+			continue
+		}
+		w.targets, r.timing = w.owner.Targets(), timing{w.view.Promise, w.view.Pace}
+		for _, t := range perLink(w.targets) {
+			if _, err := l.wire.listen(t.Link, Direct); err == nil && !slices.Contains(r.links, t.Link) {
+				r.links = append(r.links, t.Link)
+			}
+		}
+		// A process that has just started says nothing of a group. Its predecessor's lease may still run.
+		if standby = standby || len(w.targets) > 0 && !w.view.Backed; w.view.Voter == grant.Voter && !w.view.Blocked {
+			r.groups, r.overdue = append(r.groups, w), r.overdue || w.view.Quiet() || w.view.OnLAN
+		}
+	}
+	// This socket sees every packet, which an owner with a healthy peer is spared.
+	if g := r.known.gateway; g.Addr.IsValid() && (standby || r.overdue) {
+		_, kind := kindsOf(g)
+		_, err := l.wire.listen(g.Link, kind)
+		l.debug("cannot listen for advertisements", err)
+	}
+	return r
+}
+
+// receive reads the advertisements, and reports whether one wants a reply.
+func (l *loop) receive(r round) (replies bool) {
+	l.wire.drain(func(key socketKey, frame []byte) {
+		a, ok := openAdvert(payloadOf(frame, key.kind), l.cfg.Keeper.AdvertKeys())
+		if !ok {
+			return
+		}
+		switch own := a.has(fromLower) == r.lower(); {
+		case !own:
+			if key.kind == Direct {
+				l.macs[key.link] = net.HardwareAddr(frame[6:12]).String()
+			}
+			if l.hear(r.now, a) {
+				l.process, replies = r.status.PeerProcess, replies || a.has(wantsReply)
+			}
+		case key.kind != Direct && l.episode != nil && l.sentAt(a.seq) >= l.episode.began:
+			l.episode.reach = l.episode.reach.answer(r.now, l.sentAt(a.seq), r.timing)
+		}
+		if key.kind != Direct {
+			l.learn(func(k *knowledge) { k.routedAt = r.now })
+		}
+	}, Direct, Routed4, Routed6)
+	return replies
+}
+
+// advertise sends an advertisement on every path. An error changes nothing: the probes remain.
+func (l *loop) advertise(r round, posts map[uint32]post, ask bool) {
+	f := flagIf(r.lower(), fromLower) | flagIf(ask, wantsReply) | flagIf(r.overdue, overdue) | flagIf(r.status.Own.Stopping, stopping)
+	if l.episode != nil {
+		f |= l.episode.reach.flags(r.now, r.timing)
+	}
+	a := l.send(r.now, advert{flags: f, posts: posts})
+	if l.said = a; ask {
+		l.saidAt = r.now
+	}
+	payload := a.seal(l.cfg.Keeper.AdvertKeys()[0])
+	for _, link := range r.links {
+		l.debug("cannot advertise", l.wire.broadcast(link, payload))
+	}
+	gateway, peer := l.Gateway(), l.addrOf(r.status.PeerID)
+	if !l.cfg.onLink(gateway.Link, peer) || peer.Is4() != gateway.Addr.Is4() {
+		peer = r.known.peer.Addr
+	}
+	l.debug("cannot advertise through the gateway", l.wire.route(gateway, peer, payload))
+}
+
+// contend is the iteration of an episode.
+func (l *loop) contend(r round, hello, replies bool) (due time.Duration) {
+	seen := l.wire.sightings()
+	if l.episode == nil {
+		l.episode, seen = &episode{began: r.now, contests: map[string]contest{}}, nil
+	}
+	e := l.episode
+	base, carrierSuffices := l.assess(r)
+	due = r.now + r.pace
+	posts, urgent := map[uint32]post{}, l.peer.has(cutOff) && r.recent(r.now, l.heardAt) && !e.reach.flags(r.now, r.timing).has(cutOff)
+	sights, todo := make([]sight, len(r.groups)), make([]actions, len(r.groups))
+	for i, g := range r.groups {
+		s := l.sightOf(r, g, base, seen)
+		s.evidence = carrierSuffices || r.recent(r.now, l.evidenceFor(g))
+		sights[i], todo[i] = s, l.decide(r, g, s)
+		posts[keyOf(g.id)] = post{todo[i].stance, s.own.missing, s.own.priority}
+		urgent = urgent || todo[i].urgent && !carrierSuffices && r.now-l.ackFor(g) > r.pace*3/2
+	}
+	asked := l.askGateway(r, urgent)
+	periodic := r.overdue && r.now-l.saidAt >= r.pace-r.tick()/2
+	news := !maps.Equal(posts, l.said.posts) || slices.ContainsFunc(todo, func(a actions) bool { return a.probe && a.stance == taking || a.announce })
+	// A renewal counts from an advertisement, so each question comes with one.
+	if ask := hello || periodic || news || asked; ask || replies {
+		l.advertise(r, posts, ask)
+	}
+	for i, g := range r.groups {
+		from := l.evidenceFor(g)
+		if carrierSuffices {
+			from = r.now
+		}
+		l.act(g, sights[i], todo[i], min(from, l.sentAt(l.seq)))
+		if at := todo[i].due; at > r.now {
+			due = min(due, at)
+		}
+	}
+	if r.overdue {
+		due = min(due, l.saidAt+r.pace)
+	}
+	if at := e.reach.due(r.timing, urgent); e.reach.pending != 0 && r.now-e.reach.asked < r.pace {
+		due = min(due, r.now+r.tick())
+	} else if r.known.gateway.Addr.IsValid() {
+		due = min(due, max(at, r.now+r.tick()))
+	}
+	return due
+}
+
+// assess returns what holds for all groups, and whether a carrier is evidence enough.
+func (l *loop) assess(r round) (s sight, carrierSuffices bool) {
+	e, gateway := l.episode, r.known.gateway
+	if mac := l.wire.gatewayAnswer(gateway); mac != nil {
+		e.reach = e.reach.answer(r.now, e.reach.credit, r.timing)
+		l.learn(func(k *knowledge) { k.gateway.mac = mac })
+	}
+	own, heard := e.reach.flags(r.now, r.timing), r.recent(r.now, l.heardAt)
+	s = sight{timing: r.timing, now: r.now, lower: r.lower(), connected: own.has(connected), rival: rival{
+		heardAt: l.heardAt, mutual: r.recent(r.now, l.ackedAt), legacy: r.known.peer.MACs != nil && !r.known.peer.Advertises && !heard,
+		advertises: l.heardAt != 0 && r.now-l.heardAt < provenFor && l.process == r.status.PeerProcess,
+	}}
+	seen := e.began // when the peer last showed that it could take over
+	if s.credible = s.mutual || heard && l.peer.has(connected); s.credible {
+		seen = max(seen, l.heardAt)
+	}
+	if len(r.links) == 0 || slices.ContainsFunc(r.groups, func(g watched) bool { return !g.view.Quiet() }) {
+		seen = r.now // without a carrier this node learns nothing
+	}
+	e.solitude = e.solitude.step(seen, e.reach, r.timing)
+	// The peer has said that it stops, or both nodes knew that the gateway is away.
+	excused := r.status.Peer.Stopping || r.status.Own.Preflight.Silent && r.status.Peer.Preflight.Silent
+	if l.heardAt > e.began {
+		excused = l.peer.has(stopping) || l.peer.has(cutOff) && own.has(cutOff)
+	}
+	noArbiter := gateway.Link != "" && !gateway.Addr.IsValid()
+	return s, (noArbiter || excused || e.solitude.gone) && len(r.links) > 0
+}
+
+// ackFor returns when this node sent an advertisement that the peer has acknowledged without wanting
+// the group, or 0. The peer waits a timeout after it, as after a heartbeat.
+func (l *loop) ackFor(g watched) time.Duration {
+	if l.peer.posts[keyOf(g.id)].stance >= taking {
+		return 0
+	}
+	return l.ackedAt
+}
+
+func (l *loop) evidenceFor(g watched) time.Duration {
+	return max(l.episode.reach.answered, l.ackFor(g))
+}
+
+// sightOf completes the sight of one group.
+func (l *loop) sightOf(r round, g watched, s sight, seen []sighting) sight {
+	v, role, e := g.view, g.owner.Role(), l.episode
+	s.leased, s.alone, s.bound = v.Backed || v.OnLAN, !v.Backed, v.Bound
+	s.silent, s.preempts, s.own = max(r.now-v.Silence, l.wire.since, e.reach.since), role.Preempts, post{missing: role.Missing, priority: role.Priority}
+	// Only answers hold back a peer that knows no advertisements.
+	s.answers = role.Answers || role.Owning && (len(g.targets) == 0 || !s.legacy)
+	// A group without addresses needs a lease only on its leader, which would otherwise step down.
+	s.fit = role.Fit && (s.leased || (v.Quiet() || v.Bound <= 0) && (len(g.targets) > 0 || v.Leading && !v.Serves) && l.Hindrance() == nil)
+	if r.recent(r.now, l.heardAt) {
+		s.peer = l.peer.posts[keyOf(g.id)]
+	}
+	// Reaching the clients is part of being fit.
+	behind := s.peer.stance != unknown && l.peer.has(justAnswered) && e.reach.flags(r.now, r.timing).has(cutOff)
+	for _, t := range g.targets {
+		if behind && t.Link == r.known.gateway.Link {
+			s.own.missing++
+		}
+		if slices.Contains(r.links, t.Link) {
+			_, err := l.wire.listen(t.Link, Tap)
+			l.debug("cannot listen for probes", err)
+		}
+		for _, f := range seen {
+			// A node without a lease claims nothing, so such a claim is the peer's, from a shared virtual MAC.
+			if f.of(t) && (!f.own || !f.probe && !s.leased) && l.mayBePeer(r, f) {
+				s.claimed, s.probed = s.claimed || !f.probe, s.probed || f.probe
+				s.wanted = s.wanted || f.probe && !g.owner.Answers(t.Addr)
+			}
+		}
+	}
+	return s
+}
+
+// mayBePeer is false for a third machine, which must not keep the pair from serving.
+func (l *loop) mayBePeer(r round, f sighting) bool {
+	unknown := r.known.peer.MACs == nil && l.macs[f.link] == ""
+	return f.mac == l.macs[f.link] || slices.Contains(r.known.peer.MACs, f.mac) || (f.shared || unknown) && f.mac != r.known.gateway.mac.String()
+}
+
+// decide runs the step of one group, and sends its probes.
+func (l *loop) decide(r round, g watched, s sight) actions {
+	e := l.episode
+	c, do := e.contests[g.id].step(s)
+	if g.view.Backed && !g.view.Quiet() {
+		// The peer is back, and the lease from the LAN runs out.
+		c.pauseUntil, do = 0, actions{stance: serving, announce: do.announce && g.view.OnLAN}
+	}
+	if do.probe && len(g.targets) > 0 {
+		e.turn++
+		targets := sample(g.targets, e.turn)
+		// The rest is for the questions that keep a lease. Several groups must not wait for each other.
+		alone := !slices.ContainsFunc(r.groups, func(o watched) bool { return o.id != g.id && len(o.targets) > 0 })
+		if alone && !l.spend(maxARP-2) {
+			c.probes, do.due = max(c.probes-1, 0), s.now+s.tick()
+			targets = nil
+		}
+		for _, t := range targets {
+			// A node serves nobody on a link that is down. Elsewhere silence proves nothing without a probe.
+			if err := l.wire.probe(t); err != nil && !errors.Is(err, errDown) && !s.leased {
+				l.debug("cannot probe for an address", err)
+				c, do = pause(s), actions{stance: idle}
+			}
+		}
+	}
+	e.contests[g.id] = c
+	return do
+}
+
+// act changes the lease of one group. from is where a new or renewed lease starts.
+func (l *loop) act(g watched, s sight, do actions, from time.Duration) {
+	switch {
+	case do.keep && from != 0:
+		g.group.KeepOnLAN(from)
+	case do.take && g.group.TakeOnLAN(from):
+		l.episode.contests[g.id] = took(s)
+		l.cfg.Log.Info("standing in for the peer, which neither advertises nor answers for the addresses", "group", g.id)
+		wait.Notify(l.wake)
+	case do.yield != "" && g.view.OnLAN:
+		g.group.YieldOnLAN()
+		l.cfg.Log.Warn("this node stops standing in", "group", g.id, "reason", do.yield, "hint", "repair the connection between the nodes")
+		wait.Notify(l.wake)
+	}
+	if do.announce {
+		g.owner.Announce("the peer is on the LAN, and may have answered for the addresses")
+	}
+}
+
+// askGateway sends a question if one is due, and reports whether it did. Echoes make most unnecessary.
+func (l *loop) askGateway(r round, urgent bool) bool {
+	reach, gateway := &l.episode.reach, l.Gateway()
+	if !gateway.Addr.IsValid() || r.now < reach.due(r.timing, urgent) || !l.spend(maxARP) {
+		return false
+	}
+	if reach.pending != 0 {
+		gateway.mac = nil // it may have changed
+	}
+	*reach = reach.ask(r.now, r.timing)
+	l.debug("cannot ask the gateway", l.wire.askGateway(gateway, gateway.mac))
+	return true
+}

@@ -1,0 +1,223 @@
+package lan
+
+import (
+	"bytes"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/mdlayher/ethernet"
+
+	"github.com/raftvip/raftvip/internal/sys/neighbor"
+	"github.com/raftvip/raftvip/vip"
+)
+
+const (
+	// maxFrames is how many frames are read from a socket at once.
+	maxFrames = 1024
+	// linger is how long a socket stays open after its last use.
+	linger = 2 * time.Second
+)
+
+// A wire is the sockets of one goroutine.
+type wire struct {
+	cfg *Config
+	// arrived, if not nil, is called when an advertisement is queued.
+	arrived func()
+	sockets map[socketKey]*socket
+	// since is when the newest socket for advertisements was opened. Earlier ones were missed.
+	since   time.Duration
+	closing sync.WaitGroup
+}
+
+type socketKey struct {
+	link string
+	kind Kind
+}
+
+type socket struct {
+	Socket
+	link vip.Link
+	used time.Duration
+}
+
+func newWire(c *Config, arrived func()) *wire {
+	return &wire{cfg: c, arrived: arrived, sockets: map[socketKey]*socket{}}
+}
+
+// listen returns a socket, and opens it if necessary.
+func (w *wire) listen(link string, kind Kind) (*socket, error) {
+	key := socketKey{link, kind}
+	l, err := w.cfg.link(link)
+	if s := w.sockets[key]; s != nil && (err != nil || s.link.Index != l.Index) {
+		w.drop(key)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if w.sockets[key] == nil {
+		var arrived func()
+		if kind >= Direct {
+			arrived = w.arrived
+		}
+		s, err := w.cfg.Network.Listen(l, kind, arrived)
+		if err != nil {
+			return nil, fmt.Errorf("listen on %s: %w", link, err)
+		}
+		if w.sockets[key] = (&socket{Socket: s}); kind >= Direct {
+			w.since = w.cfg.Now()
+		}
+	}
+	s := w.sockets[key]
+	s.link, s.used = l, w.cfg.Now()
+	return s, nil
+}
+
+// drop closes a socket in the background, because that takes milliseconds.
+func (w *wire) drop(key socketKey) {
+	w.closing.Go(w.sockets[key].Close)
+	delete(w.sockets, key)
+}
+
+// sweep closes the sockets that have lingered, and reports whether others were not used since now.
+func (w *wire) sweep(now time.Duration) (lingering bool) {
+	for key, s := range w.sockets {
+		if now-s.used >= linger {
+			w.drop(key)
+		} else if s.used < now {
+			lingering = true
+		}
+	}
+	return lingering
+}
+
+func (w *wire) close() {
+	for key := range w.sockets {
+		w.drop(key)
+	}
+	w.closing.Wait()
+}
+
+// drain passes the queued frames of some kinds to each.
+func (w *wire) drain(each func(socketKey, []byte), kinds ...Kind) {
+	for key, s := range w.sockets {
+		for n := 0; n < maxFrames && slices.Contains(kinds, key.kind); n++ {
+			frame := s.Receive()
+			if len(frame) < neighbor.EtherLen {
+				break
+			}
+			each(key, frame)
+		}
+	}
+}
+
+// ask sends an ARP request or a solicitation. A solicitation is broadcast too, because a standby
+// has not joined the multicast group of a virtual address.
+func (w *wire) ask(link string, kind Kind, src, addr netip.Addr, to net.HardwareAddr) error {
+	s, err := w.listen(link, kind)
+	if err != nil {
+		return err
+	}
+	frame, err := neighbor.Ask(s.link.MAC, src, addr)
+	if err != nil {
+		return err
+	}
+	if copy(frame, to) == 0 {
+		copy(frame, ethernet.Broadcast)
+	}
+	if err := s.Send(frame); err != nil {
+		return fmt.Errorf("ask for %s on %s: %w", addr, link, err)
+	}
+	return nil
+}
+
+// probe asks who has an address, without changing any neighbour cache.
+func (w *wire) probe(t Target) error { return w.ask(t.Link, Tap, netip.Addr{}, t.Addr, nil) }
+
+// A sighting is a claim of an address, or a probe for it.
+type sighting struct {
+	link  string
+	addr  netip.Addr
+	mac   string
+	probe bool
+	// own means that this machine may have sent the frame. Switches can reflect frames, and two
+	// interfaces can be on one LAN. shared means that both nodes may have that MAC address.
+	own, shared bool
+}
+
+func (s sighting) of(t Target) bool { return s.addr == t.Addr && s.link == t.Link }
+
+// sightings returns the claims and probes since the last call.
+func (w *wire) sightings() (out []sighting) {
+	links := w.cfg.Links()
+	w.drain(func(key socketKey, frame []byte) {
+		if m, ok := neighbor.Parse(frame); ok {
+			own := slices.ContainsFunc(links, func(l vip.Link) bool { return bytes.Equal(l.MAC, m.MAC) })
+			virtual := bytes.HasPrefix(m.MAC, []byte{0, 0, 0x5e, 0}) // RFC 9568 7.3
+			out = append(out, sighting{key.link, m.Addr, m.MAC.String(), m.Probe, own && !(virtual && isUnicast(frame)), own || virtual})
+		}
+	}, Tap)
+	return out
+}
+
+func isUnicast(frame []byte) bool { return frame[0]&1 == 0 }
+
+// kindsOf returns the sockets for a gateway's answers and for what it forwards.
+func kindsOf(g Gateway) (answers, routed Kind) {
+	if g.Addr.Is4() {
+		return ARP, Routed4
+	}
+	return ND, Routed6
+}
+
+func (w *wire) sourceFor(g Gateway) netip.Addr {
+	return w.cfg.ownAddr(g.Link, func(p netip.Prefix) bool { return p.Contains(g.Addr) })
+}
+
+// askGateway asks the gateway for its hardware address, by broadcast if to is nil.
+func (w *wire) askGateway(g Gateway, to net.HardwareAddr) error {
+	kind, _ := kindsOf(g)
+	return w.ask(g.Link, kind, w.sourceFor(g), g.Addr, to)
+}
+
+// gatewayAnswer returns the hardware address in an answer since the last call, or nil.
+func (w *wire) gatewayAnswer(g Gateway) (mac net.HardwareAddr) {
+	w.drain(func(key socketKey, frame []byte) {
+		// The gateway's own broadcasts do not show that it hears this node. Only the answer to a
+		// solicitation without a source is a multicast (RFC 4861 7.2.4).
+		m, ok := neighbor.Parse(frame)
+		if ok && key.link == g.Link && m.Addr == g.Addr && !m.Probe && (isUnicast(frame) || g.Addr.Is6() && !w.sourceFor(g).IsValid()) {
+			mac = slices.Clone(m.MAC)
+		}
+	}, ARP, ND)
+	return mac
+}
+
+// broadcast sends an advertisement on a link.
+func (w *wire) broadcast(link string, payload []byte) error {
+	s, err := w.listen(link, Direct)
+	if err != nil {
+		return err
+	}
+	return s.Send(etherFrame(ethernet.Broadcast, s.link.MAC, advertEtherType, payload))
+}
+
+// route sends an advertisement through the gateway, if that is possible: to the peer, and back to
+// this node as an echo.
+func (w *wire) route(g Gateway, peer netip.Addr, payload []byte) error {
+	src := w.cfg.routedAddr(g)
+	if g.mac == nil || !src.IsValid() {
+		return nil
+	}
+	_, kind := kindsOf(g)
+	s, err := w.listen(g.Link, kind)
+	for _, dst := range []netip.Addr{peer, src} {
+		if err == nil && dst.BitLen() == src.BitLen() {
+			err = s.Send(routedFrame(g.mac, s.link.MAC, src, dst, payload))
+		}
+	}
+	return err
+}
