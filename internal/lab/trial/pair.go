@@ -44,11 +44,6 @@ func (f Fault) OnPair(tiebreak string) Fault {
 	return f
 }
 
-// MayOverlap reports whether docs/safety.md admits two owners in this fault.
-func MayOverlap(fault, tiebreak string) bool {
-	return tiebreak == "lan" && slices.Contains(betweenNodes, fault)
-}
-
 type injector = func(context.Context, *Rig, *netlab.Host) (undo, error)
 
 func onStandby(inject injector) injector {
@@ -111,7 +106,8 @@ func (r *Rig) prepareTiebreak(ctx context.Context, tiebreak string) (string, err
 	case "":
 		return "", nil
 	case "lan":
-		return "", r.Lab.RouteVia(ctx, r.Gateway()) // lan is then the default
+		_, err := r.Gateway().Exec(ctx, "sysctl", "-qw", "net.ipv4.ip_forward=1")
+		return "", errors.Join(err, r.Lab.RouteVia(ctx, r.Gateway())) // lan is then the default
 	case "register":
 		sshd, err := r.Lab.StartSSHD(ctx, r.Gateway())
 		if err != nil {

@@ -154,7 +154,7 @@ func (m *table) verdict() error {
 			errs = append(errs, fmt.Errorf("%s: %w", s.label(), s.err))
 		}
 		for _, r := range s.results {
-			if r.OK() || r.Problem == "" && trial.MayOverlap(r.Fault, s.tiebreak) {
+			if r.OK() {
 				continue
 			}
 			what := append(append([]string{}, r.Violations...), r.Strays...)
