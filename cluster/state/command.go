@@ -37,6 +37,7 @@ type Command struct {
 	ForgetLost *struct{}      `json:"forget_lost,omitempty" level:"6"`
 	Tiebreak   *Tiebreak      `json:"tiebreak,omitempty" level:"7"`
 	Pair       *PairCommand   `json:"pair,omitempty" level:"7"`
+	Track      *TrackCommand  `json:"track,omitempty" level:"8"`
 
 	// Voters are the node IDs of the initial voters of any group that the command creates.
 	Voters []string `json:"voters,omitempty" level:"3,drop"`
@@ -53,6 +54,8 @@ type Founding struct {
 	Level int `json:"level,omitempty" level:"2"`
 	// Tiebreak is the initial setting for two voters.
 	Tiebreak Tiebreak `json:"tiebreak,omitzero" level:"7"`
+	// Services are the initial State.Services.
+	Services []string `json:"services,omitempty" level:"8"`
 }
 
 // A JoinCommand admits a node.
@@ -173,6 +176,8 @@ func (s *State) Apply(c Command, index uint64) (*State, error) {
 		n.Lost = nil
 	case c.Tiebreak != nil:
 		err = n.setTiebreak(*c.Tiebreak)
+	case c.Track != nil:
+		err = n.track(*c.Track)
 	case c.Pair != nil:
 		err = n.pair(*c.Pair)
 	default:
@@ -214,6 +219,11 @@ func (s *State) found(f Founding, at time.Time) error {
 	s.Heartbeat = HeartbeatSetting{Configured: f.Heartbeat, Current: f.Heartbeat, Previous: f.Heartbeat}
 	if err := s.setTiebreak(f.Tiebreak); err != nil {
 		return err
+	}
+	for _, name := range f.Services {
+		if err := s.track(TrackCommand{name, true}); err != nil {
+			return err
+		}
 	}
 	f.Node.Joined = at
 	if err := s.putNode(f.Node); err != nil {

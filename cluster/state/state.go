@@ -55,6 +55,9 @@ type State struct {
 	// Tiebreak is the setting for two voters, and Pair the third voter that follows from it.
 	Tiebreak Tiebreak `json:"tiebreak,omitzero" level:"7"`
 	Pair     Pair     `json:"pair,omitzero" level:"7"`
+	// Services are the systemd services that a node tracks for each group for which its file names
+	// none. They are sorted.
+	Services []string `json:"services,omitempty" level:"8"`
 }
 
 // A HeartbeatSetting is the failure detection time, including a change in progress. Until every

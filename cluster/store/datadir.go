@@ -119,6 +119,7 @@ type Cache struct {
 type Seed struct {
 	Instances []state.Instance    `json:"instances,omitempty"`
 	Tokens    []state.TokenRecord `json:"tokens,omitempty"`
+	Services  []string            `json:"services,omitempty"`
 }
 
 // A DataDir is a node's data directory.

@@ -10,5 +10,4 @@ raftvip:
     raftvip_vips: [192.0.2.10/24]
     # A register, such as ssh://raftvip@nas.example.net/srv/raftvip, is safer: see docs/pair.md.
     raftvip_raft: {tiebreak: lan}
-    raftvip_checks:
-      haproxy: {script: /usr/bin/pgrep -x haproxy, interval: 2, weight: -60}
+    raftvip_services: [haproxy]

@@ -58,7 +58,7 @@ install-raftvip:
 	install -D -m 755 $(PROGRAM_DIR)/raftvip $(DESTDIR)$(PREFIX)/sbin/raftvip
 	install -m 755 $(PROGRAM_DIR)/raftvip-register $(DESTDIR)$(PREFIX)/sbin/raftvip-register
 	install -d $(DESTDIR)$(PREFIX)/lib/systemd/system
-	for unit in raftvip raftvip-scripts raftvip-witness; do \
+	for unit in raftvip raftvip-scripts raftvip-track@ raftvip-witness; do \
 		sed 's|/usr/sbin/|$(PREFIX)/sbin/|' deploy/$$unit.service >$(DESTDIR)$(PREFIX)/lib/systemd/system/$$unit.service || exit 1; \
 	done
 	install -D -m 644 deploy/package/raftvip.sysusers $(DESTDIR)$(PREFIX)/lib/sysusers.d/raftvip.conf

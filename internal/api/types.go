@@ -122,6 +122,8 @@ type GroupNode struct {
 	Why        string `json:"why,omitempty"` // the reason if it is not eligible
 	// Fault is true if that reason is a fault, such as a failed check.
 	Fault bool `json:"fault,omitempty"`
+	// Services are the systemd services that the node tracks for the group.
+	Services []Service `json:"services,omitempty"`
 }
 
 // Kinds of troubles.
@@ -236,6 +238,8 @@ type Node struct {
 	Program     string   `json:"program,omitempty"`
 	// Guard is the kind of the node's guard.
 	Guard string `json:"guard,omitempty"`
+	// Services are the systemd services that the node tracks for any group. It is empty unless the node is alive.
+	Services []Service `json:"services,omitempty"`
 }
 
 // Claim is an address conflict: another machine uses an address that belongs to the node.

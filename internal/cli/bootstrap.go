@@ -126,7 +126,7 @@ func otherCluster(err *store.OtherClusterError) error {
 
 func initCommand(g *globals) *cobra.Command {
 	var n nodeFlags
-	var vips []string
+	var vips, services []string
 	var force bool
 	var ttl time.Duration
 	var uses int
@@ -138,11 +138,12 @@ directory. The cluster starts when the daemon runs. Virtual addresses come from 
 and from the configuration file, if there is one.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return initCluster(cmd, g, &n, vips, force, ttl, uses)
+			return initCluster(cmd, g, &n, vips, services, force, ttl, uses)
 		},
 	}
 	n.register(c)
 	c.Flags().StringArrayVar(&vips, "vip", nil, "virtual `ADDRESS[/LENGTH][@INTERFACE]`; may be repeated")
+	c.Flags().StringArrayVar(&services, "service", nil, "systemd `SERVICE` that the owner must have up; may be repeated")
 	c.Flags().BoolVar(&force, "force", false, "use the virtual addresses even if another machine answers for them")
 	c.Flags().DurationVar(&ttl, "token-ttl", time.Hour, "how long the printed join token is valid")
 	c.Flags().Lookup("token-ttl").DefValue = display.Duration(ttl)
@@ -150,12 +151,15 @@ and from the configuration file, if there is one.`,
 	return c
 }
 
-func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, force bool, ttl time.Duration, uses int) error {
+func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips, services []string, force bool, ttl time.Duration, uses int) error {
 	if ttl <= 0 || ttl > server.MaxTokenTTL || uses < 1 || uses > server.MaxTokenUses {
 		return usageError{fmt.Errorf("--token-ttl must be more than 0 and at most %s, and --token-uses must be 1 to %d", display.Duration(server.MaxTokenTTL), server.MaxTokenUses)}
 	}
 	seed, addrs, err := seedOf(vips)
 	if err != nil {
+		return err
+	}
+	if services, err = parseServices(services); err != nil {
 		return err
 	}
 	data, c, err := n.prepare(g)
@@ -218,7 +222,8 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, fo
 	if err := ownPort(id, c); err != nil {
 		warnings = append(warnings, err.Error()+"; "+hintOf(err))
 	}
-	s := store.Seed{Tokens: []state.TokenRecord{record}}
+	warnings = append(warnings, warnUnknownServices(cmd.Context(), services)...)
+	s := store.Seed{Tokens: []state.TokenRecord{record}, Services: services}
 	if len(seed.addresses) > 0 {
 		s.Instances = []state.Instance{placement.DefaultInstance(seed.addresses)}
 	}
@@ -228,6 +233,9 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, fo
 	fmt.Fprintf(out, "cluster %s: first node %s at %s, data in %s\n", id.ClusterID, id.Name, id.Chosen, data.Path())
 	for _, a := range probes {
 		fmt.Fprintf(out, "virtual address %s\n", a.Prefix)
+	}
+	for _, name := range services {
+		fmt.Fprintf(out, "tracked service %s\n", name)
 	}
 	for _, text := range spoken {
 		fmt.Fprintf(out, "virtual address %s\n", text)

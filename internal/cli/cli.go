@@ -187,7 +187,7 @@ func rootCommand() *cobra.Command {
 	root.AddCommand(
 		runCommand(g), initCommand(g), joinCommand(g), tokenCommand(g), secretCommand(g),
 		statusCommand(g), vipCommand(g), transferCommand(g), drillCommand(g), doctorCommand(g), drainCommand(g), undrainCommand(g),
-		historyCommand(g), nodeCommand(g), leaveCommand(g), tiebreakCommand(g), witnessCommand(g),
+		historyCommand(g), nodeCommand(g), leaveCommand(g), tiebreakCommand(g), serviceCommand(g), witnessCommand(g),
 		reloadCommand(g), checkConfigCommand(g), checkURLCommand(), configCommand(g), importCommand(g), migrateCommand(g), cleanupCommand(g), versionCommand(g),
 		backupCommand(g), recoverCommand(g), runWhileOwnerCommand(g), debugCommand(g), announceCommand(g), manualCommand(), serveScriptsCommand(),
 	)

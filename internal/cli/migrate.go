@@ -12,6 +12,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/cli/migrate"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/sys/systemctl"
 )
 
 func migrateCommand(g *globals) *cobra.Command {
@@ -70,7 +71,7 @@ To go back, run "raftvip migrate --undo" on one machine after the other.`,
 func newMigration(cmd *cobra.Command, g *globals, n *nodeFlags, o migrate.Options) *migrate.Migration {
 	g.stage = config.StageBeside
 	return &migrate.Migration{
-		Options: o, Host: migrate.ThisHost(), Out: cmd.OutOrStdout(), Progress: cmd.ErrOrStderr(), Systemctl: systemctl,
+		Options: o, Host: migrate.ThisHost(), Out: cmd.OutOrStdout(), Progress: cmd.ErrOrStderr(), Systemctl: systemctl.Run,
 		Call: func(ctx context.Context, path string, in, out any) error { return g.client().Call(ctx, path, in, out) },
 		Enrol: func(ctx context.Context, token string) error {
 			if err := installMissingUnits(ctx, cmd.ErrOrStderr()); err != nil {
@@ -84,7 +85,7 @@ func newMigration(cmd *cobra.Command, g *globals, n *nodeFlags, o migrate.Option
 				return join(quiet, g, n, o.Peer, tokenFlags{text: token}, false, false)
 			}
 			quiet.SetErr(io.Discard)
-			return initCluster(quiet, g, n, nil, false, time.Second, 1) // its token is never shown
+			return initCluster(quiet, g, n, nil, nil, false, time.Second, 1) // its token is never shown
 		},
 	}
 }

@@ -297,11 +297,18 @@ func printNodes(w io.Writer, nodes []api.Node) {
 	if priorities {
 		header += "\tPRIORITY"
 	}
+	services := slices.ContainsFunc(nodes, func(n api.Node) bool { return len(n.Services) > 0 })
+	if services {
+		header += "\tSERVICE"
+	}
 	var rows [][]string
 	for _, n := range nodes {
 		row := []string{n.Name, n.Address, n.Role, nodeState(n)}
 		if priorities {
 			row = append(row, dash(n.Arithmetic))
+		}
+		if services {
+			row = append(row, dash(servicesText(n.Services)))
 		}
 		rows = append(rows, row)
 	}

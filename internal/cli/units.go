@@ -1,6 +1,6 @@
 package cli
 
-//go:generate sh -c "for unit in raftvip.service raftvip-scripts.service; do grep -v '^#' ../../deploy/${DOLLAR}unit >units/${DOLLAR}unit; done"
+//go:generate sh -c "for unit in raftvip.service raftvip-scripts.service raftvip-track@.service; do grep -v '^#' ../../deploy/${DOLLAR}unit >units/${DOLLAR}unit; done"
 
 import (
 	"bytes"
@@ -11,11 +11,11 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
-	"strings"
 	"syscall"
+
+	"github.com/raftvip/raftvip/internal/sys/systemctl"
 )
 
 // unitFiles are the units of deploy/ without their comments. They are copies, because a package
@@ -26,7 +26,7 @@ var unitFiles embed.FS
 
 // unitNames are the units that a node needs. The main unit is last, so that an interrupted
 // installation still counts as missing.
-var unitNames = []string{"raftvip-scripts.service", "raftvip.service"}
+var unitNames = []string{"raftvip-scripts.service", "raftvip-track@.service", "raftvip.service"}
 
 // packagedProgram is the path of raftvip in unitFiles.
 const packagedProgram = "/usr/sbin/raftvip"
@@ -43,7 +43,7 @@ func installMissingUnits(ctx context.Context, talk io.Writer) error {
 
 // installUnits writes units for program below prefix, unless systemd already knows raftvip.service.
 func installUnits(ctx context.Context, program, prefix string, talk io.Writer) error {
-	loadState, err := systemctl(ctx, "show", "--property=LoadState", "raftvip.service")
+	loadState, err := systemctl.Run(ctx, "show", "--property=LoadState", "raftvip.service")
 	if err != nil || loadState != "LoadState=not-found" {
 		return err
 	}
@@ -63,7 +63,7 @@ func installUnits(ctx context.Context, program, prefix string, talk io.Writer) e
 			return err
 		}
 	}
-	_, err = systemctl(ctx, "daemon-reload")
+	_, err = systemctl.Run(ctx, "daemon-reload")
 	return err
 }
 
@@ -127,13 +127,4 @@ func installFile(path string, content []byte, mode fs.FileMode, talk io.Writer) 
 	}
 	fmt.Fprintln(talk, "installed", path)
 	return nil
-}
-
-// systemctl runs a systemctl command and returns its output.
-func systemctl(ctx context.Context, args ...string) (string, error) {
-	out, err := exec.CommandContext(ctx, "systemctl", args...).Output()
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		return "", fmt.Errorf("systemctl %s: %w: %s", args[0], err, bytes.TrimSpace(exit.Stderr))
-	}
-	return strings.TrimSpace(string(out)), err
 }

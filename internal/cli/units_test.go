@@ -58,7 +58,7 @@ func TestInstallUnits(t *testing.T) {
 	}
 	for _, name := range unitNames {
 		unit := fileText(t, prefix+"/lib/systemd/system/"+name)
-		if !strings.Contains(unit, "ExecStart="+installed+" ") || strings.Contains(unit, packagedProgram) {
+		if !regexp.MustCompile(`(?m)^Exec(Start=|Stop=-)`+regexp.QuoteMeta(installed)+" ").MatchString(unit) || strings.Contains(unit, packagedProgram) {
 			t.Errorf("%s does not run %s:\n%s", name, installed, unit)
 		}
 	}

@@ -54,6 +54,8 @@ type Options struct {
 	Text func(path string) ([]byte, error)
 	// InterfaceExists reports whether the machine has a network interface.
 	InterfaceExists func(name string) bool
+	// HasSystemd reports whether systemd manages the machine.
+	HasSystemd func() bool
 	// LookupUser and LookupGroup return the id of a user or group by name or number.
 	LookupUser  func(name string) (uint32, error)
 	LookupGroup func(name string) (uint32, error)

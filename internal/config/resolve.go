@@ -38,6 +38,7 @@ func (l *loader) resolve() {
 		l.resolveVMAC(in)
 		l.resolveAnnouncers(in)
 		l.checkConnections(in)
+		l.resolveServices(in)
 		if in.VirtualRouterID == 0 && l.pos(in, "virtual_router_id") == (Pos{}) && in.vrrp == nil && !l.brokenWithin(in.Pos, in.end) {
 			l.notef(in.Pos, "vrrp_instance %s: no virtual_router_id; raftvip does not need it, keepalived and VRRP do (1 to 255)", shorten(in.Name))
 		}
@@ -56,6 +57,7 @@ func (l *loader) resolve() {
 	for _, s := range l.cfg.Scripts {
 		if l.trackers[trackScript][s.Name].used {
 			l.checkScript(s)
+			l.suggestService(s)
 		} else {
 			l.warnf(s.Pos, "vrrp_script %s: not used by any vrrp_instance; it is not run", shorten(s.Name))
 		}

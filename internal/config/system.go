@@ -11,12 +11,14 @@ import (
 	"syscall"
 
 	"github.com/raftvip/raftvip/internal/script"
+	"github.com/raftvip/raftvip/internal/sys/systemctl"
 )
 
 // System returns opt with all hooks set to check against this machine.
 func System(opt Options) Options {
 	opt.Names = systemNames()
 	opt.LookPath = exec.LookPath
+	opt.HasSystemd = systemctl.Booted
 	opt.Lstat = script.Lstat
 	opt.Head = script.Head
 	opt.Text = func(path string) ([]byte, error) { return begin(path, 64<<10) }

@@ -14,9 +14,10 @@ const (
 	trackProcess   trackBlock = "track_process"
 	trackFile      trackBlock = "track_file"
 	trackInterface trackBlock = "track_interface"
+	trackService   trackBlock = "track_service"
 )
 
-var trackBlocks = []trackBlock{trackScript, trackProcess, trackFile, trackInterface}
+var trackBlocks = []trackBlock{trackScript, trackProcess, trackFile, trackInterface, trackService}
 
 // trackedBlocks are the blocks that define what the others name.
 var trackedBlocks = map[trackBlock]string{trackScript: "vrrp_script", trackProcess: "vrrp_track_process", trackFile: "track_file at the top level"}
@@ -58,7 +59,7 @@ func (lines trackLines) keywords(in *Instance) (ks keywords) {
 		ks = append(ks, lineList(string(block), refs, func(l *loader, n *syntax.Node) { lines[block] = l.track(n, lines[block]) },
 			func(r TrackRef) (string, Pos) { return r.Name + " weight " + weightText(r.Weight, r.Reverse), r.Pos }))
 	}
-	return ks
+	return append(ks, lines.serviceKeyword(in))
 }
 
 func weightText(weight int, reverse bool) string {

@@ -295,6 +295,8 @@ type Instance struct {
 	TrackProcesses  []TrackRef
 	TrackFiles      []TrackRef
 	TrackInterfaces []TrackRef
+	// TrackServices name systemd services, and have no weight.
+	TrackServices []TrackRef
 	// DontTrackPrimary: the instance's own interface being down is no fault.
 	DontTrackPrimary bool
 	GARP             GARP

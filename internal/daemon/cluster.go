@@ -18,6 +18,7 @@ import (
 	"github.com/raftvip/raftvip/internal/daemon/tiebreak"
 	"github.com/raftvip/raftvip/internal/node/advertise"
 	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/placement"
@@ -95,6 +96,10 @@ func (d *Daemon) openRunners(listen string) {
 	if !d.kernel.Witness() {
 		d.kernel.Keep(d.memberAt)
 		d.kernel.Hearing.Tell(func(int) { d.inputs.Notify() })
+		d.services = service.New(d.env.Units, &d.inputs, d.log)
+		d.file.Applied.Subscribe(d.services)
+		d.runners.ClusterChanged.Subscribe(d.services)
+		parts.Services = d.services
 		d.openPlain()
 		d.runners.ClusterChanged.Subscribe(d.plain)
 		parts.Depart = d.connections.Depart

@@ -24,6 +24,7 @@ import (
 	"github.com/raftvip/raftvip/internal/dataplane"
 	"github.com/raftvip/raftvip/internal/node/advertise"
 	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/server"
@@ -60,6 +61,7 @@ type Daemon struct {
 	beside    beside
 
 	connections *connections.Service // nil on a witness and without a cluster
+	services    *service.Tracker     // likewise
 
 	// inputs is notified when something changes that ownership is decided from, and snapshots when
 	// anything changes that a snapshot shows. Each part subscribes itself.

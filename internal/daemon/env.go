@@ -13,6 +13,7 @@ import (
 	"github.com/raftvip/raftvip/internal/node/advertise"
 	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/node/keepalived"
+	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/server"
 	"github.com/raftvip/raftvip/internal/sys/systemd"
 )
@@ -27,6 +28,7 @@ type Env struct {
 	Addresses advertise.Host
 	Inspector server.Host
 	Service   systemd.Manager
+	Units     service.Manager
 
 	// For the fields below, the zero value means the real machine.
 	Files    *config.Options
@@ -53,7 +55,7 @@ type Network interface {
 
 // Linux returns the Env of this machine.
 func Linux(log *slog.Logger) Env {
-	return Env{Log: log, Machine: linux{}, Network: linux{}, Addresses: advertise.Linux{}, Inspector: server.Linux{}, Service: systemd.Socket{}}
+	return Env{Log: log, Machine: linux{}, Network: linux{}, Addresses: advertise.Linux{}, Inspector: server.Linux{}, Service: systemd.Socket{}, Units: service.Systemd{}}
 }
 
 type linux struct{}

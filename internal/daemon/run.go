@@ -80,6 +80,7 @@ func (d *Daemon) clusterTasks(s *supervisor, ready func()) []task {
 	}
 	if k := d.kernel; !k.Witness() {
 		tasks = append(tasks,
+			task{"services", phaseOwnership, infallible(func(ctx context.Context) { d.services.Run(ctx, d.file, d.node) })},
 			task{"connections", phaseConnections, infallible(d.connections.Run)},
 			task{"addresses", phaseAddresses, k.Keeper.Run},
 			task{"address conflicts", phaseAddresses, d.conflicts.Run},

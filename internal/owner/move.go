@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/policy"
@@ -163,6 +164,9 @@ func chooseTarget(s *state.State, nodes []policy.Node, to string) (string, error
 		// The policy would move the group straight back.
 		if n.Coverage.Missing > missingHere(nodes) {
 			return "", state.Refuse(state.CodeTransfer, `fix that first; see "raftvip status"`, "%s %s, fewer than this node", n.Name, n.Coverage)
+		}
+		if slices.ContainsFunc(nodes, func(self policy.Node) bool { return self.Self && len(self.Down) < len(n.Down) }) {
+			return "", state.Refuse(state.CodeTransfer, "on "+n.Name+", run: systemctl start "+strings.Join(n.Down, " "), "%s", n.ServicesDown())
 		}
 		return to, nil
 	}

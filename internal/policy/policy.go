@@ -48,6 +48,10 @@ type Node struct {
 	Settling string
 	// Coverage is how many of the group's addresses it has up, or could put up.
 	Coverage Coverage
+	// Down names its tracked services that are down. It may still own, but ranks below the nodes
+	// with fewer of them. JustStarted names a service that has only just started, or is "".
+	Down        []string
+	JustStarted string
 	// Degraded: some weighted check of it fails and lowers its priority. It does
 	// not prevent owning. For keepalived's nopreempt to the letter
 	// (nopreempt_strict) the caller leaves this false for the owner.
@@ -120,6 +124,11 @@ func Eligible(n Node) (bool, string) {
 	return true, ""
 }
 
+// ServicesDown says which of the node's services are down.
+func (n Node) ServicesDown() string {
+	return "service " + strings.Join(n.Down, ", ") + " is down on " + n.name()
+}
+
 // waits says that the node's checks have not all given a result.
 func (n Node) waits() string {
 	if n.Awaited == "" {
@@ -130,7 +139,7 @@ func (n Node) waits() string {
 
 // Rank returns the IDs of the eligible nodes, the best first: those that clients are
 // known to reach, of these those that can put up
-// most addresses, and of these the one with the highest priority. Among equal
+// most addresses, of these those with the fewest services down, and of these the one with the highest priority. Among equal
 // priorities the owner (an ID, or "" if there is none) comes first, because
 // nothing moves to a node that is not better; after it the order of the IDs
 // decides, so that all nodes agree.
@@ -159,7 +168,7 @@ func ranked(nodes []Node, owner string) []Node {
 			}
 			return -1
 		}
-		if c := cmp.Or(cmp.Compare(a.Coverage.Missing, b.Coverage.Missing), cmp.Compare(b.Priority, a.Priority)); c != 0 {
+		if c := cmp.Or(cmp.Compare(a.Coverage.Missing, b.Coverage.Missing), cmp.Compare(len(a.Down), len(b.Down)), cmp.Compare(b.Priority, a.Priority)); c != 0 {
 			return c
 		}
 		if (a.ID == owner) != (b.ID == owner) {

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -68,7 +69,10 @@ type Decision struct {
 //  3. A leader that has not all addresses up hands over at once to the best eligible
 //     node that, by what is known, can put up more. If all fail alike it stays. No
 //     node takes over that can put up fewer. Priorities, nopreempt and preempt_delay
-//     decide among those that can put up as many ([Takeovers] is the damping).
+//     decide among those that can put up as many ([Takeovers] is the damping). Among those,
+//     tracked services count likewise: the leader hands over at once to a node with fewer
+//     of them down. A node takes nothing by priority from an owner while one of its own
+//     is down or has just started.
 //  4. A node with a strictly higher effective priority takes over, at once or
 //     after it has been better for its preempt_delay. If the best one still
 //     waits, the next best that need not wait takes over, as in keepalived.
@@ -138,6 +142,9 @@ func Step(s State, now time.Duration, owner string, owning bool, nodes []Node) (
 	} else if len(candidates) > 0 && candidates[0].Coverage.Missing < self.Coverage.Missing && (candidates[0].Settling == "" || !owning) {
 		s.better = nil
 		d = leave(self.name()+" "+self.Coverage.asOf(owning), candidates)
+	} else if len(candidates) > 0 && candidates[0].Coverage.Missing == self.Coverage.Missing && len(candidates[0].Down) < len(self.Down) && (candidates[0].Settling == "" || !owning) {
+		s.better = nil
+		d = leave(self.ServicesDown(), candidates)
 	} else {
 		d = compare(&s, now, self, owning, candidates)
 	}
@@ -210,6 +217,10 @@ func compare(s *State, now time.Duration, self Node, owning bool, candidates []N
 			}
 			continue
 		}
+		if len(n.Down) > len(self.Down) || len(n.Down) > 0 && owning {
+			unable = cmp.Or(unable, "; "+n.ServicesDown())
+			continue
+		}
 		since, known := s.better[n.ID]
 		if !known {
 			since = now
@@ -222,6 +233,8 @@ func compare(s *State, now time.Duration, self Node, owning bool, candidates []N
 		switch {
 		case n.Settling != "" && (owning || self.Settling == ""):
 			held = n.Settling
+		case n.JustStarted != "" && (owning || self.JustStarted == ""):
+			held = "its service " + n.JustStarted + " has only just started"
 		case !owning || self.Degraded:
 		case n.Held:
 			held = fmt.Sprintf("an operator moved the addresses to %s: they stay until a check fails or the next move", self.name())
@@ -250,6 +263,8 @@ func compare(s *State, now time.Duration, self Node, owning bool, candidates []N
 	case waiting != "":
 	case self.Coverage.Missing > 0:
 		d.Reason = fmt.Sprintf("%s %s; no eligible node can add more", self.name(), self.Coverage.asOf(owning))
+	case len(self.Down) > 0:
+		d.Reason = self.ServicesDown() + "; no eligible node has it up"
 	default:
 		d.Reason = fmt.Sprintf("no eligible node is better than %s with priority %d%s", self.name(), self.Priority, unable)
 	}

@@ -203,7 +203,7 @@ func (srv *Server) doctorFacts(ctx context.Context) (doctor.Facts, error) {
 	}
 	addOwnProblems(&f, srv.StatusHere())
 	if err == nil && srv.Resolver != nil {
-		probed := slices.Concat(srv.guestProblems(), srv.localRouteProblems(), srv.drainProblems(ctx), srv.clientLinkProblems(ctx))
+		probed := slices.Concat(srv.guestProblems(), srv.localRouteProblems(), srv.drainProblems(ctx), srv.serviceCaveats(ctx), srv.clientLinkProblems(ctx))
 		f.Problems = append(f.Problems, probed[:min(len(probed), maxProblems)]...)
 	}
 	f.Problems, f.Identities = printable(f.Problems), printable(f.Identities)

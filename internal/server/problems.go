@@ -35,6 +35,7 @@ func (srv *Server) judge(st *api.Status) {
 		}
 		srv.findMemberProblems(&found, s)
 		srv.findTrustProblems(&found, s)
+		srv.findServiceProblems(&found, s)
 		findFailoverRisks(&found, s, srv.Node.Reports())
 		findPendingGroupMoves(&found, s)
 		findIgnoredARP(&found, st.Node.Name, srv.Platform, onlyByARP(file, s.Instances))

@@ -78,6 +78,8 @@ func (srv *Server) Routes(node, control *http.ServeMux) {
 	api.HandlePeer(node, api.PathDrain, asLeader(srv, srv.drain))
 	api.Handle(control, api.PathDrain, srv.drainWithLimit)
 	srv.connectionRoutes(node, control)
+	leaderDoes(srv, node, control, api.PathTrack, srv.track)
+	api.Handle(control, api.PathServiceStop, srv.serviceStop)
 	leaderDoes(srv, node, control, api.PathVIPAdd, srv.vipAdd)
 	leaderDoes(srv, node, control, api.PathVIPDel, srv.vipDel)
 	leaderDoes(srv, node, control, api.PathRemove, srv.nodeRemove)

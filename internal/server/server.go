@@ -18,6 +18,7 @@ import (
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip/guard"
@@ -91,8 +92,9 @@ type Config struct {
 	Observers Observers
 	// Announcers holds this node's announcers other than ARP. It may be nil.
 	Announcers *announce.Announcers
-	// Connections is nil on a witness.
+	// Connections and Services are nil on a witness.
 	Connections *connections.Service
+	Services    *service.Tracker
 	// Tiebreaker is nil on a shared witness.
 	Tiebreaker Tiebreaker
 	// Platform is where this node runs, "" on a witness.

@@ -189,6 +189,10 @@ func (srv *Server) groupNodes(t GroupView, ownPriority int, owner string, report
 		}
 		if h := inGroup[n.ID]; h.Known {
 			v.Arithmetic = h.Check.Arithmetic()
+			for _, s := range h.Services {
+				s.Name, s.Error = doctor.Clean(s.Name), doctor.Clean(s.Error)
+				v.Services = append(v.Services, s)
+			}
 		}
 		v.Eligible, v.Why = policy.Eligible(n)
 		out = append(out, v)
@@ -252,6 +256,9 @@ func (srv *Server) nodeStatus(s *state.State, standing group.Standing, groups []
 			v.ReportAge = h.Age.Seconds()
 			v.Alive = h.Age < aliveAge || n.ID == self
 			v.Arithmetic = arithmetic(groups, n.Name, h.Check.Arithmetic())
+		}
+		if v.Alive {
+			v.Services = servicesIn(groups, n.Name)
 		}
 		v.Answers = !v.Alive && answers[n.ID]
 		for _, in := range h.All() {

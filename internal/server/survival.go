@@ -59,7 +59,7 @@ func (srv *Server) tolerates(st api.Status, silent []string) *int {
 			if r.voters++; able[node] != "" {
 				r.able++
 			}
-			if slices.ContainsFunc(shown, func(n api.GroupNode) bool { return n.Eligible && n.Name == able[node] }) {
+			if slices.ContainsFunc(shown, func(n api.GroupNode) bool { return n.Eligible && n.Serves() && n.Name == able[node] }) {
 				r.owners++
 			}
 		}

@@ -41,6 +41,7 @@ var (
 	addressDown        = kind("address-down", outage, 8, "").fails("address")
 	deliveredElsewhere = kind("delivered-elsewhere", outage, 8, checkAnnouncer).fails("address")
 	vrrpAddressDown    = kind("vrrp-address-down", outage, 8, "see the log of NODE")
+	ownerServiceDown   = kind("owner-service-down", outage, 0, "")
 
 	NoIdentity   = kind("no-identity", unknown, 4, "run raftvip init or raftvip join")
 	noCluster    = kind("no-cluster", unknown, 4, "", NoIdentity)
@@ -60,6 +61,8 @@ var (
 	announcerFails   = kind("announcer-fails", degraded, 0, checkAnnouncer).fails("address")
 	vrrpOnlyFault    = kind("vrrp-only-fault", degraded, 8, "")
 	vrrpFault        = kind("vrrp-fault", degraded, 0, "")
+	serviceDown      = kind("service-down", degraded, 0, "")
+	ServiceIgnored   = kind("service-ignored", degraded, 0, "upgrade raftvip on NODE")
 	checkFails       = kind("check-fails", degraded, 0, "")
 	masterHookFailed = kind("notify-master-failed", degraded, 0, "")
 	tiebreakUnready  = kind("tiebreak-not-ready", degraded, 0, "").warns("tiebreak")
@@ -71,7 +74,7 @@ var (
 	oneVoter         = kind("one-voter", degraded, 0, "join a second node")
 	twoVoters        = kind("two-voters", degraded, 0, "see raftvip tiebreak show")
 	noStandby        = kind("no-standby", degraded, 0, "")
-	noReserve        = kind("no-reserve", degraded, 0, "", noOwner, noneEligible, noStandby)
+	noReserve        = kind("no-reserve", degraded, 0, "", noOwner, noneEligible, noStandby, serviceDown, ownerServiceDown)
 	guardOff         = kind("guard-off", degraded, 0, `remove "guard off" from the file of NODE, and restart its daemon`)
 	configNotInForce = kind("config-not-in-force", degraded, 0, "fix the file, then run raftvip reload on NODE")
 

@@ -128,6 +128,12 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 		{"config-not-in-force", 0, "degraded: lb2: its configuration file is not in force: WHY", func(s status) { s.Nodes[1].ConfigError = "WHY" }},
 		{"lvs-not-running keepalived-runs", 0, "degraded: LVS", func(s status) { s.Config = api.Config{Rival: "VRRP", Unbalanced: "LVS"} }},
 		{"check-fails no-standby", 0, "degraded: script chk fails on the owner lb1", func(s status) { term(s, 0).OK, term(s, 1).OK = false, false }},
+		{"service-down", 0, "degraded: service haproxy is down on lb2", func(s status) {
+			s.Groups[0].Nodes[1].Services, s.Cluster.Tolerates = []api.Service{{Name: "haproxy", State: api.ServiceDown}}, new(0)
+		}},
+		{"owner-service-down", 0, "outage: service haproxy cannot be tracked on the owner lb1", func(s status) {
+			s.Groups[0].Nodes[0].Services = []api.Service{{Name: "haproxy", State: api.ServiceDown, Error: "WHY"}}
+		}},
 		{"no-standby", 0, "degraded: no healthy node can take over from lb1: script chk fails on lb2", func(s status) { term(s, 1).OK = false }},
 		{"no-standby", 0, "degraded: no healthy node can take over from lb1: lb2 is drained", func(s status) {
 			s.Groups[0].Nodes[1], s.Cluster.Tolerates = api.GroupNode{Name: "lb2", Why: "is drained"}, new(0)

@@ -12,6 +12,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/policy"
 	"github.com/raftvip/raftvip/vip"
@@ -22,10 +23,15 @@ import (
 // owner.Advice.
 type advice struct {
 	*Set
-	id string // of the group
+	id      string // of the group
+	members *members
 }
 
 func (a *advice) report() check.Report { return a.reportOf(a.id) }
+
+func (a *advice) services() []api.Service {
+	return a.Services.States(service.Of(a.members.State().Instances, a.file.Config(), a.Node.Known()))
+}
 
 // ownReport is this node's health report, with one part for each group.
 type ownReport struct {
@@ -98,7 +104,7 @@ func (a *advice) here() map[string]health.Seen { return health.In(a.id, a.Seen()
 func (a *advice) Publish(t owner.Report) {
 	of := health.GroupReport{
 		Check: a.report(), Faults: t.Faults, Out: t.Out, Owning: t.Owning, OwningTerm: t.Term,
-		Coverage: t.Coverage, Foreign: foreignCopies(t.Foreign), NotRemoved: t.NotRemoved,
+		Coverage: t.Coverage, Foreign: foreignCopies(t.Foreign), NotRemoved: t.NotRemoved, Services: a.services(),
 	}
 	// The default group's owner publishes the rest in each iteration of its loop.
 	if a.id != state.DefaultGroup && a.own.has(a.id, of) {

@@ -18,6 +18,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/dataplane"
 	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/wait"
@@ -43,6 +44,7 @@ type Watchdog interface {
 type Parts struct {
 	Node     *cluster.Node
 	Checks   *check.Checks
+	Services *service.Tracker    // nil on a witness
 	Resolver *placement.Resolver // nil on a witness
 	// Claims returns the listener for address conflicts in a group.
 	Claims func(group string) owner.Listener

@@ -101,6 +101,7 @@ var (
 	memberAge        = gauge("member_report_age_seconds", "Age of the member's newest report.", "member")
 	memberClock      = gauge("member_clock_offset_seconds", "How far the member's wall clock is ahead of the leader's.", "member")
 	memberDrained    = gauge("member_drained", "1 if an operator has drained the member.", "member")
+	serviceUp        = gauge("service_up", "1 if a tracked systemd service is up on the member.", "member", "service")
 
 	connectionsDraining = gauge("connections_draining", "TCP connections that this node still serves as a previous owner.")
 	connectionsFinished = counter("connections_finished_total", "TCP connections that ended on this node while they drained.")
@@ -281,6 +282,9 @@ func putCluster(put putter, st api.Status) {
 			put(memberDiskSync, n.DiskSync, n.Name)
 		}
 		put(memberDrained, truth(n.Drained), n.Name)
+		for _, s := range n.Services {
+			put(serviceUp, truth(s.State != api.ServiceDown), n.Name, s.Name)
+		}
 		if n.Name == st.Node.Name {
 			putConnections(put, n.Connections)
 		}

@@ -26,6 +26,7 @@ var causes = []cause{
 	{"quorum", "failure", regexp.MustCompile(`^quorum is back`)},
 	{"regained", "failure", regexp.MustCompile(`^(owns again|lease regained)`)},
 	{"fault", "planned", regexp.MustCompile(`^fault of `)},
+	{"service", "planned", regexp.MustCompile(`^service .* is down on`)},
 	{"priority", "planned", regexp.MustCompile(`^\S+ has priority \d+, higher`)},
 	{"transfer", "planned", regexp.MustCompile(`^requested with`)},
 	{"drill", "planned", regexp.MustCompile(`^drill`)},

@@ -38,6 +38,8 @@ type GroupReport struct {
 	Foreign  []ForeignCopy    `json:"foreign,omitempty"`
 	// NotRemoved is how many addresses the node cannot take off its kernel.
 	NotRemoved int `json:"not_removed,omitempty"`
+	// Services are the systemd services that the node tracks for the group.
+	Services []api.Service `json:"services,omitempty"`
 }
 
 // A NodeReport is a node's health report.
@@ -210,6 +212,7 @@ func Candidates(s *state.State, group, self string, reports map[string]Seen, vot
 			Priority: h.Check.Priority, Lowered: h.Check.Lowered(), NoPreempt: h.Check.NoPreempt, Held: held, PreemptDelay: h.Check.PreemptDelay,
 			ReportAge: h.Age, Tie: tieOf(group, id),
 		}
+		p.Down, p.JustStarted = ServiceStates(h.Services)
 		p.Settling = doctor.Clean(h.Settling)
 		if h.Coverage != nil {
 			p.Coverage = *h.Coverage
@@ -221,6 +224,19 @@ func Candidates(s *state.State, group, self string, reports map[string]Seen, vot
 	}
 	slices.SortFunc(nodes, func(a, b policy.Node) int { return cmp.Compare(a.ID, b.ID) })
 	return nodes
+}
+
+// ServiceStates returns the services that are down, and one that is new.
+func ServiceStates(all []api.Service) (down []string, justStarted string) {
+	for _, s := range all {
+		switch s.State {
+		case api.ServiceDown:
+			down = append(down, doctor.Clean(s.Name))
+		case api.ServiceNew:
+			justStarted = doctor.Clean(s.Name)
+		}
+	}
+	return down, justStarted
 }
 
 // tieOf breaks ties between equally good nodes. The default group, which may be the only group,

@@ -47,6 +47,8 @@ type Machine struct {
 	ConfigPath string
 	// Tracked has the interfaces of track_interface: Link, "uplink" and "backend" are up at first.
 	Tracked *checktest.FakeLinks
+	// Units are the machine's systemd services.
+	Units Units
 	// Keepalived are the keepalived processes on the machine.
 	Keepalived []keepalived.Process
 	// Log, if not nil, receives the daemon's log in place of the world's trace.
@@ -100,8 +102,8 @@ type files struct{ atomic.Pointer[fstest.MapFS] }
 func (f *files) Open(name string) (fs.File, error) { return f.Load().Open(name) }
 
 // Init makes the machine the first node of a cluster, as "raftvip init" does.
-func (m *Machine) Init() {
-	m.w.must(m.install(m.identity(store.OriginInit, false), m.w.secret, store.Cache{}, &store.Seed{}))
+func (m *Machine) Init(services ...string) {
+	m.w.must(m.install(m.identity(store.OriginInit, false), m.w.secret, store.Cache{}, &store.Seed{Services: services}))
 }
 
 // InstallPeer gives the machine a new identity in the world's cluster, as peers and secret_file do.

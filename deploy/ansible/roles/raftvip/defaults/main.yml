@@ -14,6 +14,8 @@ raftvip_witness: false
 # The lines of virtual_ipaddress, such as "192.0.2.10/24" or "192.0.2.10/24 dev eth1".
 raftvip_vips: []
 raftvip_priority: 100
+# The systemd services that the owner must have up, such as [haproxy].
+raftvip_services: []
 # The keywords of a vrrp_script for each name, such as {lb: {script: /usr/bin/pgrep nginx, fall: 2}}.
 raftvip_checks: {}
 # Further text of raftvip.conf, such as a whole keepalived.conf. A witness does not get it.

@@ -1,0 +1,46 @@
+package state
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+)
+
+const (
+	// ServicesLevel is the first feature level at which nodes rank by their systemd services.
+	ServicesLevel = 8
+	// MaxServices limits State.Services.
+	MaxServices = 16
+)
+
+// serviceName leaves out backslashes and wildcards, and leaves room for the name of the tracking unit.
+var serviceName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.:@-]{0,199}$`)
+
+// CheckService returns an error unless name is that of a systemd service, without ".service".
+func CheckService(name string) error {
+	if !serviceName.MatchString(name) || name[len(name)-1] == '@' {
+		return fmt.Errorf("service %.80q: must be the name of a systemd service, such as haproxy or postgresql@15-main", name)
+	}
+	return nil
+}
+
+// A TrackCommand adds a service to State.Services, or removes it.
+type TrackCommand struct {
+	Service string `json:"service"`
+	Tracked bool   `json:"tracked"`
+}
+
+func (s *State) track(c TrackCommand) error {
+	if err := CheckService(c.Service); err != nil {
+		return Refuse(CodeBadRequest, "", "%s", err)
+	}
+	all := slices.DeleteFunc(slices.Clone(s.Services), func(name string) bool { return name == c.Service })
+	if c.Tracked {
+		all = append(all, c.Service)
+	}
+	if len(all) > MaxServices {
+		return Refuse(CodeBadRequest, "", "the cluster can track at most %d services", MaxServices)
+	}
+	s.Services = slices.Sorted(slices.Values(all))
+	return nil
+}

@@ -1,0 +1,128 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/node/service"
+	"github.com/raftvip/raftvip/internal/sys/systemctl"
+	"github.com/raftvip/raftvip/internal/wait"
+)
+
+// The limits for which the stop of a service waits, and the interval at which it asks the daemon.
+const moveWithin, drainWithin, stopPoll = 2 * time.Second, 25 * time.Second, 10 * time.Millisecond
+
+// softStopAfter leaves a server the time to accept the connections that were opening during the move.
+const softStopAfter = 200 * time.Millisecond
+
+func serviceCommand(g *globals) *cobra.Command {
+	c := &cobra.Command{Use: "service", Short: "Make the addresses follow a systemd service"}
+	c.AddCommand(
+		trackCommand(g, "track SERVICE", "Keep the addresses on a node where this service is up", true),
+		trackCommand(g, "untrack SERVICE", "Stop tracking a service", false),
+		&cobra.Command{
+			Use: "await-move SERVICE", Short: "Wait until a service of this node may stop", Args: cobra.ExactArgs(1), Hidden: true,
+			Run: func(cmd *cobra.Command, args []string) {
+				awaitMove(cmd.Context(), g.client(), args[0], service.StopSoftly, cmd.ErrOrStderr())
+			},
+		})
+	needCommand(c)
+	return c
+}
+
+func trackCommand(g *globals, use, short string, tracked bool) *cobra.Command {
+	c := &cobra.Command{
+		Use: use, Short: short, Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			name, err := config.ParseService(args[0])
+			if err != nil {
+				return usageError{err}
+			}
+			return call(cmd, g, api.PathTrack, api.TrackRequest{Service: name, Tracked: tracked}, func(d api.Done) string { return d.Message })
+		},
+	}
+	g.jsonFlag(c)
+	return c
+}
+
+// A caller is an *api.Client.
+type caller interface {
+	Call(ctx context.Context, path string, in, out any) error
+}
+
+// awaitMove holds up the stop of a service until this node has handed over and its connections have
+// drained. It never fails, because the service must stop in any case.
+func awaitMove(ctx context.Context, daemon caller, name string, stopSoftly func(context.Context, string) error, talk io.Writer) {
+	began, moved, told := time.Now(), time.Now(), false
+	for ctx.Err() == nil {
+		var stop api.ServiceStop
+		bounded, cancel := context.WithTimeout(ctx, moveWithin)
+		err := daemon.Call(bounded, api.PathServiceStop, api.ServiceStopRequest{Service: name}, &stop)
+		cancel()
+		switch waited := time.Since(began); {
+		case err != nil:
+			fmt.Fprintf(talk, "%s stops without a hand-over: %v\n", name, err)
+			return
+		case stop.Moving && waited >= moveWithin:
+			fmt.Fprintf(talk, "%s stops, although the addresses have not moved within %s\n", name, moveWithin)
+			return
+		case !stop.Moving && (!stop.Draining || waited >= drainWithin):
+			return
+		case stop.Moving:
+			moved = time.Now()
+		case !told && time.Since(moved) >= softStopAfter:
+			told = true
+			fmt.Fprintf(talk, "waiting up to %s for the connections of %s to drain\n", drainWithin, name)
+			if err := stopSoftly(ctx, name); err != nil {
+				fmt.Fprintf(talk, "cannot ask %s to end its keep-alive connections: %v\n", name, err)
+			}
+		}
+		_ = wait.Sleep(ctx, stopPoll) // the loop tests ctx
+	}
+}
+
+func servicesText(all []api.Service) string {
+	var texts []string
+	for _, s := range all {
+		texts = append(texts, s.Name+" "+strings.Replace(string(s.State), string(api.ServiceNew), "just started", 1))
+	}
+	return strings.Join(texts, ", ")
+}
+
+// parseServices reads the values of init --service.
+func parseServices(units []string) (names []string, _ error) {
+	for _, unit := range units {
+		name, err := config.ParseService(unit)
+		if err != nil {
+			return nil, usageError{fmt.Errorf("--service: %w", err)}
+		}
+		names = append(names, name)
+	}
+	switch {
+	case len(names) > state.MaxServices:
+		return nil, usageError{fmt.Errorf("--service: at most %d services are allowed", state.MaxServices)}
+	case len(names) > 0 && !systemctl.Booted():
+		return nil, api.WithHint(errors.New("--service needs systemd, which this machine does not run"),
+			"omit --service, and use vrrp_track_process or a vrrp_script in the configuration file")
+	}
+	return names, nil
+}
+
+// warnUnknownServices catches a typing error. The service may also be installed later.
+func warnUnknownServices(ctx context.Context, names []string) (warnings []string) {
+	for _, name := range names {
+		if out, _ := systemctl.Run(ctx, "show", "--property=LoadState", name+".service"); out == "LoadState=not-found" {
+			warnings = append(warnings, fmt.Sprintf("this machine has no service %s; if the name is wrong, run later: raftvip service untrack %[1]s", name))
+		}
+	}
+	return warnings
+}

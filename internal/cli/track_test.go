@@ -1,0 +1,54 @@
+package cli
+
+import (
+	"context"
+	"io"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/testutil"
+)
+
+// A stoppingDaemon moves the addresses and drains the connections by the given times.
+type stoppingDaemon struct {
+	began          time.Time
+	moves, drains  time.Duration
+	frozen, absent bool
+}
+
+func (d stoppingDaemon) Call(ctx context.Context, _ string, _, out any) error {
+	switch {
+	case d.absent:
+		return api.ErrNoDaemon
+	case d.frozen:
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	*out.(*api.ServiceStop) = api.ServiceStop{Moving: time.Since(d.began) < d.moves, Draining: time.Since(d.began) < d.drains}
+	return nil
+}
+
+func TestStopOfAServiceIsNeverBlockedForLong(t *testing.T) {
+	for name, tt := range map[string]struct {
+		daemon stoppingDaemon
+		want   time.Duration
+	}{
+		"nothing to wait for":  {},
+		"no daemon":            {daemon: stoppingDaemon{absent: true}},
+		"frozen daemon":        {stoppingDaemon{frozen: true}, 2 * time.Second},
+		"a move":               {stoppingDaemon{moves: 20 * time.Millisecond}, 20 * time.Millisecond},
+		"a move that fails":    {stoppingDaemon{moves: time.Hour, drains: time.Hour}, 2 * time.Second},
+		"draining":             {stoppingDaemon{drains: 7 * time.Second}, 7 * time.Second},
+		"draining without end": {stoppingDaemon{drains: time.Hour}, 25 * time.Second},
+	} {
+		testutil.Synctest(t, func(t *testing.T) {
+			tt.daemon.began = time.Now()
+			softStop := false
+			awaitMove(t.Context(), tt.daemon, "haproxy", func(context.Context, string) error { softStop = true; return nil }, io.Discard)
+			if got := time.Since(tt.daemon.began); got != tt.want || softStop != (tt.want > moveWithin) {
+				t.Errorf("%s: waited %v, want %v; soft stop: %t", name, got, tt.want, softStop)
+			}
+		})
+	}
+}

@@ -1,0 +1,104 @@
+package server
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/verdict"
+	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/node/service"
+	"github.com/raftvip/raftvip/internal/policy"
+)
+
+// track changes the services that the cluster tracks.
+func (srv *Server) track(ctx context.Context, in api.TrackRequest) (api.Done, error) {
+	done := api.Done{Message: "the nodes now track " + in.Service}
+	if !in.Tracked {
+		done.Message = "the nodes no longer track " + in.Service
+		if !slices.Contains(srv.Node.State().Services, in.Service) {
+			return api.Done{}, state.Refuse(state.CodeNotFound, "if a file has it in track_service, remove it there and run raftvip reload", "the cluster does not track service %.80q", in.Service)
+		}
+	}
+	if err := srv.Node.RaiseLevel(ctx, state.ServicesLevel); err != nil {
+		return api.Done{}, err
+	}
+	return done, srv.Node.Apply(ctx, state.Command{Track: &state.TrackCommand{Service: in.Service, Tracked: in.Tracked}})
+}
+
+func (srv *Server) servicesOf(t GroupView) []string {
+	return service.Of(t.State().Instances, srv.File.Config(), srv.Node.Known())
+}
+
+// serviceStop says what the stop of a service on this node must wait for.
+func (srv *Server) serviceStop(_ context.Context, in api.ServiceStopRequest) (out api.ServiceStop, _ error) {
+	if srv.Services == nil {
+		return out, nil
+	}
+	srv.Services.Refresh() // the request may have overtaken the event of the marker
+	for _, t := range srv.Daemon.Groups() {
+		names := srv.servicesOf(t)
+		if !slices.Contains(names, in.Service) {
+			continue
+		}
+		if t.Owner.View().Owning || t.Group.Standing().Leading {
+			down, _ := health.ServiceStates(srv.Services.States(names))
+			out.Moving = out.Moving || slices.ContainsFunc(srv.electableIn(t), func(n policy.Node) bool {
+				eligible, _ := policy.Eligible(n)
+				return eligible && !n.Self && len(n.Down) < len(down)
+			})
+		}
+		// Draining begins before the ownership ends, so it is read second.
+		out.Draining = out.Draining || srv.Connections.Progress(t.ID).Busy
+	}
+	return out, nil
+}
+
+// electableIn returns the candidates of a group that this node leads.
+func (srv *Server) electableIn(t GroupView) []policy.Node {
+	heartbeat := srv.Node.State().Heartbeat.Current
+	return srv.candidates(t, srv.Reports.Seen(), func(id string) bool {
+		ago, ok := t.Group.Contact(id)
+		return ok && policy.InContact(ago, heartbeat)
+	})
+}
+
+// findServiceProblems names the members that would ignore a service that is down.
+func (srv *Server) findServiceProblems(found *verdict.List, s *state.State) {
+	if !slices.ContainsFunc(srv.Daemon.Groups(), func(t GroupView) bool { return len(srv.servicesOf(t)) > 0 }) {
+		return
+	}
+	for _, r := range srv.Node.Reports() {
+		if n, ok := s.Nodes[r.NodeID]; ok && !n.Witness && r.Level < state.ServicesLevel {
+			found.Add(verdict.ServiceIgnored, n.Name, "%s runs an older raftvip, which keeps or takes the addresses although a tracked service is down", n.Name)
+		}
+	}
+}
+
+// serviceCaveats names the tracked services whose state says little.
+func (srv *Server) serviceCaveats(ctx context.Context) (out []doctor.Problem) {
+	var names []string
+	for _, t := range srv.Daemon.Groups() {
+		names = append(names, srv.servicesOf(t)...)
+	}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		if why := srv.Services.Caveat(ctx, name); why != "" {
+			out = append(out, doctor.Problem{Seen: doctor.Clean("service " + name + ": " + why), Do: "track the unit of the server itself, or add a vrrp_script with raftvip check-url"})
+		}
+	}
+	return out
+}
+
+// servicesIn returns the services that a node tracks for any of the groups, each once.
+func servicesIn(groups []api.Group, node string) (all []api.Service) {
+	for _, g := range groups {
+		if i := slices.IndexFunc(g.Nodes, func(n api.GroupNode) bool { return n.Name == node }); i >= 0 {
+			all = append(all, g.Nodes[i].Services...)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b api.Service) int { return strings.Compare(a.Name, b.Name) })
+	return slices.CompactFunc(all, func(a, b api.Service) bool { return a.Name == b.Name })
+}
