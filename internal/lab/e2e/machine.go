@@ -20,8 +20,10 @@ func Boot(ctx context.Context, lab *netlab.Lab, binary, unit string) ([]*netlab.
 		if err := m.Install(unit, "/usr/lib/systemd/system/raftvip.service", 0o644); err != nil {
 			return err
 		}
-		if err := m.Install(filepath.Join(filepath.Dir(unit), "raftvip-scripts.service"), "/usr/lib/systemd/system/raftvip-scripts.service", 0o644); err != nil {
-			return err
+		for _, name := range []string{"raftvip-scripts.service", "raftvip-track@.service"} {
+			if err := m.Install(filepath.Join(filepath.Dir(unit), name), "/usr/lib/systemd/system/"+name, 0o644); err != nil {
+				return err
+			}
 		}
 		if err := m.Install(filepath.Join(filepath.Dir(unit), "package", "raftvip.conf"), "/etc/raftvip/raftvip.conf", 0o640); err != nil {
 			return err

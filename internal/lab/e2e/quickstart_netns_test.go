@@ -27,13 +27,10 @@ func TestQuickStart(t *testing.T) {
 	f.install()
 	must(t, f.lab.RouteVia(t.Context(), f.lab.Client(0)))
 	readme := string(get[[]byte](t)(os.ReadFile(filepath.Join(repository, "README.md"))))
-	_, conf, _ := strings.Cut(readme, "```conf\n")
-	conf, _, _ = strings.Cut(conf, "```")
 	ctx, on := bounded(t, 3*time.Minute), make(map[string]*netlab.Machine)
 	for _, m := range f.machines {
 		on[m.Name] = m
-		must(t, m.WriteFile("/etc/raftvip/raftvip.conf", conf, 0o640))
-		follow(ctx, t, on, m.Name+"# cp /bin/sleep /usr/local/bin/haproxy && systemd-run /usr/local/bin/haproxy infinity")
+		must(t, StartHAProxy(ctx, m))
 	}
 	if ran := follow(ctx, t, on, readme); ran < 8 {
 		t.Errorf("only %d commands found in README.md", ran)

@@ -87,6 +87,7 @@ no processor stood still for longer than %s ms; "all" has every trial. docs/perf
 	}
 	r.writeGaps(w)
 	r.Connections.write(w)
+	r.Service.write(w)
 	r.writeElections(w)
 	r.writeNetwork(w)
 	r.writeAddresses(w)

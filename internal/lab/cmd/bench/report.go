@@ -24,6 +24,7 @@ type report struct {
 	Threshold time.Duration `json:"stall_threshold_ns"`
 
 	Connections connectionResults `json:"connections,omitzero"`
+	Service     serviceResults    `json:"service,omitempty"`
 
 	Gaps      []gap            `json:"gaps,omitempty"`
 	Elections []election       `json:"elections,omitempty"`

@@ -104,6 +104,9 @@ func (b *bench) steps() ([]step, error) {
 	if b.has("connections") {
 		add(b.connectionSteps()...)
 	}
+	if b.has("service") {
+		add(b.serviceSteps()...)
+	}
 	if b.has("elections") {
 		add(b.moreElections(b.elections, sofar))
 	}
