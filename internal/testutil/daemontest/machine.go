@@ -69,6 +69,8 @@ func (w *World) Add(file string) *Machine {
 		ConfigPath: configfile.DefaultConfigPath, Tracked: checktest.NewFakeLinks(Link, "uplink", "backend"),
 	}
 	m.WriteConfig(file)
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	w.Machines = append(w.Machines, m)
 	return m
 }
