@@ -45,6 +45,8 @@ func (h pairHost) Self() (id string, claim uint64) {
 
 func (h pairHost) StatusChanged() { h.reconcileSoon() }
 
+var _ pair.KeyedHost = pairHost{}
+
 func (h pairHost) Keys(purpose string) [][]byte { return h.trust.keyring.Load().Derive(purpose) }
 
 func (h pairHost) Exchange(ctx context.Context, peer string, out pair.Note) (in pair.Note, err error) {

@@ -40,8 +40,6 @@ type Host interface {
 	Exchange(ctx context.Context, peer string, n Note) (Note, error)
 	// StatusChanged is called when the Keeper's Status has changed. It must not block.
 	StatusChanged()
-	// Keys returns the keys that the nodes share for a purpose, the one in use first.
-	Keys(purpose string) [][]byte
 }
 
 // A Keeper runs the protocol of the third vote on one node.
@@ -84,7 +82,12 @@ func (k *Keeper) Status() Status {
 }
 
 // AdvertKeys returns the keys of the advertisements on the LAN, the one in use first.
-func (k *Keeper) AdvertKeys() [][]byte { return k.host.Keys("pair advertisement") }
+func (k *Keeper) AdvertKeys() [][]byte {
+	if host, ok := k.host.(KeyedHost); ok {
+		return host.Keys("pair advertisement")
+	}
+	return nil
+}
 
 // Changed returns a channel that is closed when Status changes. Call it before Status.
 func (k *Keeper) Changed() <-chan struct{} {
@@ -191,4 +194,10 @@ func (k *Keeper) Leave(ctx context.Context) {
 	if s := k.Status(); s.Active && !passed(s) {
 		k.cfg.Log.Warn("stopping without having passed the third vote to the peer", "stance", s.Own.Stance, "hint", "start this node first, or both nodes together")
 	}
+}
+
+// A KeyedHost is a Host with the cluster secret. Host itself is part of the released API, and cannot grow.
+type KeyedHost interface {
+	// Keys returns the keys that the nodes share for a purpose, the one in use first.
+	Keys(purpose string) [][]byte
 }
