@@ -40,6 +40,7 @@ type inputs struct {
 	preflight      Preflight
 	preflights     uint64 // counts the results
 	reopen         uint64 // counts the calls of Keeper.Reopen
+	dismissed      uint64 // the series whose other node an operator has declared gone, or 0
 }
 
 // A board is the state that the Keeper's loop shares with other goroutines.

@@ -44,11 +44,12 @@ type Host interface {
 
 // A Keeper runs the protocol of the third vote on one node.
 type Keeper struct {
-	cfg   Config
-	host  Host
-	disk  Disk
-	vote  Vote
-	board board
+	cfg      Config
+	host     Host
+	disk     Disk
+	vote     Vote
+	board    board
+	survivor survivor
 	// wake wakes the loop, send the exchange of notes, and recheck the register's preflight.
 	wake, send, recheck chan struct{}
 }
@@ -57,7 +58,7 @@ type Keeper struct {
 func NewKeeper(c Config) *Keeper {
 	k := &Keeper{cfg: c, send: make(chan struct{}, 1), recheck: make(chan struct{}, 1)}
 	k.board.process, k.board.changed = rand.Text(), make(chan struct{})
-	k.wake = k.vote.Alarms()
+	k.wake, k.survivor.servesAt = k.vote.Alarms(), make(map[string]time.Duration)
 	return k
 }
 

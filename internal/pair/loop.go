@@ -127,7 +127,7 @@ func (l *loop) step(ctx context.Context) time.Duration {
 // decide applies the rules once, and returns when they are due again.
 func (l *loop) decide(in inputs, status Status, seen survey) time.Duration {
 	known := l.register.outcome()
-	f := facts{own: l.record.Position, lower: l.record.Nodes[0] == l.self, cell: known.verdict}
+	f := facts{own: l.record.Position, lower: l.record.Nodes[0] == l.self, cell: known.verdict, dismissed: in.dismissed == l.record.Series}
 	if status.Recorded(l.record.Pair) {
 		f.peer = status.Peer.Position
 	}
@@ -179,9 +179,10 @@ func (l *loop) grant(in inputs) {
 		l.vote.Set(Grant{})
 		return
 	}
+	sole := in.dismissed == r.Series && r.Stance == Holder && needsThirdVoter(surveyOf(l.vote.Groups(), r.Voter()).paired)
 	outdated := in.peer.Series == r.Series && in.peer.Round > r.Round
 	l.vote.Set(Grant{
-		Voter: r.Voter(), LAN: r.Tiebreak.Mode == state.TiebreakLAN,
+		Voter: r.Voter(), LAN: r.Tiebreak.Mode == state.TiebreakLAN && !sole,
 		Held: r.Stance == Holder && l.saving.synced && !l.rest.running && in.tried && !outdated,
 	})
 }

@@ -44,10 +44,12 @@ type facts struct {
 	// returnable means that the third voter has rested for a whole promise, and that the peer has
 	// caught up since.
 	returnable bool
+	// dismissed means that an operator has declared the peer gone for good.
+	dismissed bool
 }
 
 // advance returns this node's next position, and the reason if that is a change. Safety depends on
-// own, peer, cell and returnable. The other facts only choose among safe steps.
+// own, peer, cell, returnable and dismissed. The other facts only choose among safe steps.
 func advance(f facts) (next Position, reason string) {
 	round, stance := f.own.Round, f.own.Stance
 	given := f.peer == Position{round, Out}
@@ -55,6 +57,9 @@ func advance(f facts) (next Position, reason string) {
 	switch {
 	case f.peer.Round > round:
 		return Position{f.peer.Round, Shared}, "the peer has returned the vote"
+	case f.dismissed && stance != Holder:
+		// The peer can be one round ahead. If it does come back, it gives way to a later round.
+		return Position{round + 2, Holder}, "an operator has declared the peer gone"
 	case given && stance == Shared:
 		return Position{round, Holder}, "the peer has given up the vote"
 	case given && stance == Out && f.lower:

@@ -179,6 +179,9 @@ func (l *loop) contend(r round, hello, replies bool) (due time.Duration) {
 		s := l.sightOf(r, g, base, seen)
 		s.evidence = carrierSuffices || r.recent(r.now, l.evidenceFor(g))
 		sights[i], todo[i] = s, l.decide(r, g, s)
+		if claims := s.claimed && !s.leased; claims || r.recent(r.now, l.heardAt) {
+			l.cfg.Keeper.Sight(g.id, claims || s.peer.stance == serving)
+		}
 		posts[keyOf(g.id)] = post{todo[i].stance, s.own.missing, s.own.priority}
 		urgent = urgent || todo[i].urgent && !carrierSuffices && r.now-l.ackFor(g) > r.pace*3/2
 	}
