@@ -143,6 +143,7 @@ func printStatus(w io.Writer, st api.Status, asJSON bool) error {
 	}
 	fmt.Fprintf(w, "cluster   %s, leader %s, term %d, %s\n", st.Cluster.ID, leader, st.Cluster.Term, votersText(st.Cluster))
 	printTiebreak(w, st.Tiebreak)
+	printTimeout(w, st.Cluster)
 	if text := versionsText(st); text != "" {
 		fmt.Fprintln(w, "versions ", text)
 	}
