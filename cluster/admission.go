@@ -50,8 +50,16 @@ func (n *Node) handleJoin(ctx context.Context, req JoinRequest) (any, error) {
 		return nil, state.Refuse(state.CodeClock, "set both clocks by NTP, then join again",
 			"the clock of %s is %s %s that of %s", req.Name, offset.Abs().Round(time.Second), aheadOf(offset), n.opts.Identity.Name)
 	}
+	done, err := n.succeedPeer(ctx, req, trusted)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 	if !n.group.Standing().Leading {
 		return n.forwardJoin(ctx, req)
+	}
+	if err := n.commitKeptToken(ctx, req.TokenID); err != nil {
+		return nil, err
 	}
 	s := n.State()
 	if !s.Founded() {
@@ -63,10 +71,7 @@ func (n *Node) handleJoin(ctx context.Context, req JoinRequest) (any, error) {
 				"%s cannot be reached at %s: that is a virtual address of this cluster", req.Name, a.Prefix.Addr())
 		}
 	}
-	join := state.JoinCommand{
-		Node:    state.NodeRecord{ID: req.NodeID, Name: req.Name, Address: req.Address, Witness: req.Witness},
-		TokenID: req.TokenID, Trusted: trusted, Level: req.Level,
-	}
+	join := joinCommand(req, trusted)
 	if old, ok := s.NodeByName(req.Name); ok && old.ID != req.NodeID && req.Replace {
 		join.Replace = old.ID
 		join.Node.Drained = old.Drained // replacing a node does not end its maintenance
@@ -90,6 +95,13 @@ func (n *Node) handleJoin(ctx context.Context, req JoinRequest) (any, error) {
 	}
 	n.log.Info("node admitted", "member", req.Name, "address", req.Address, "token", req.TokenID)
 	return got, nil
+}
+
+func joinCommand(req JoinRequest, trusted bool) state.JoinCommand {
+	return state.JoinCommand{
+		Node:    state.NodeRecord{ID: req.NodeID, Name: req.Name, Address: req.Address, Witness: req.Witness},
+		TokenID: req.TokenID, Trusted: trusted, Level: req.Level,
+	}
 }
 
 // checkJoin validates a request by the same rules as the joining node's command line.
@@ -127,7 +139,7 @@ func (n *Node) checkToken(ctx context.Context, req JoinRequest) error {
 	defer wait.Stop()
 	for {
 		changed := n.Changed()
-		t, ok := n.State().Tokens[req.TokenID]
+		t, ok := n.tokenOf(req.TokenID)
 		switch {
 		case ok && proofMatches(req.Proof, t.Hash):
 			return nil

@@ -158,7 +158,7 @@ func (n *Node) outdated() *identity.Finding {
 		f.Hint = "raftvip witness remove --force, then raftvip witness add --replace"
 		return f
 	}
-	f.Hint = fmt.Sprintf("stop its daemon, move %s away, and join again: raftvip join --replace (if the configuration file lists peers, it rejoins by itself)", n.opts.DataDir.Path())
+	f.Hint = fmt.Sprintf("stop its daemon, move %s away, and paste there the line that a member prints for: raftvip token create --replace %s (if the configuration file lists peers, it rejoins by itself)", n.opts.DataDir.Path(), n.opts.Identity.Name)
 	return f
 }
 
@@ -263,7 +263,7 @@ func (n *Node) seek(ctx context.Context, calls *sync.WaitGroup) {
 			n.epochs.told[id] = true
 			if !outdated && h.NodeID == id && !n.epochs.returned[id] {
 				n.epochs.returned[id] = true
-				n.log.Warn("a node that was declared lost in a recovery is back, and is excluded from the cluster", "member", h.Name, "address", address, "hint", "join it again: raftvip join --replace")
+				n.log.Warn("a node that was declared lost in a recovery is back, and is excluded from the cluster", "member", h.Name, "address", address, "hint", "to join it again, run: raftvip token create --replace "+h.Name)
 			}
 		})
 	}

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -75,7 +74,7 @@ func (n *Node) leaderAwaitsVersion() bool {
 func (n *Node) keep() (version uint64) {
 	version, err := n.persist()
 	text := ""
-	if err = cmp.Or(err, n.savePauses()); err != nil {
+	if err != nil {
 		text = "cannot write the data directory: " + err.Error()
 	}
 	if before := n.persisted.fault.Swap(&text); text != "" && (before == nil || *before != text) {

@@ -169,7 +169,7 @@ func TestOldMajorityDoesNotOwnAfterARecovery(t *testing.T) {
 	for _, m := range back {
 		eventually(t, m.Self().Name+" finds out", func() bool {
 			f := m.Barred()
-			return f != nil && f.Kind == identity.FindingSucceeded && strings.Contains(f.Hint, "join --replace")
+			return f != nil && f.Kind == identity.FindingSucceeded && strings.Contains(f.Hint, "token create --replace")
 		})
 	}
 	eventually(t, "the survivor knows that they are back", func() bool { return len(survivor.Returned()) == 2 })

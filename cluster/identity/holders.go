@@ -414,7 +414,7 @@ func (h *Holders) Barred(id, boot string) *Finding {
 
 const (
 	hintHolders = `stop raftvip on all machines but one; there run "raftvip node move-here" before you start it again`
-	hintBack    = `stop its daemon, clear its data directory, and join again under the same name: raftvip join --replace`
+	hintBack    = `stop its daemon, clear its data directory, and paste there the line that a member prints for: raftvip token create --replace`
 )
 
 func (h *Holders) barredLocked(id string, v *identity, boot string) *Finding {

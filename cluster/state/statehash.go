@@ -95,7 +95,7 @@ func (d *Divergence) Compare(node, name string, index uint64, sum string) bool {
 	d.found[node] = identity.Finding{
 		Node: node, Kind: identity.FindingDiverged,
 		Text: fmt.Sprintf("the replicated state of %s differs from this node's state at log entry %d", name, index),
-		Hint: `compare "raftvip vip list" on all nodes; on the node that differs from the others, clear the data directory and join again: raftvip join --replace`,
+		Hint: `compare "raftvip vip list" on all nodes; on the node that differs from the others, clear the data directory, and paste there the line that a member prints for: raftvip token create --replace`,
 	}
 	return true
 }

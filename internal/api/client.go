@@ -41,12 +41,17 @@ type Client struct {
 
 // NewClient returns a client of the daemon on the socket at path. Nothing is
 // connected yet.
-func NewClient(path string) *Client {
+func NewClient(path string) *Client { return NewClientOver(new(net.Dialer), path) }
+
+// A Dialer opens connections, as a net.Dialer does.
+type Dialer interface {
+	DialContext(ctx context.Context, network, address string) (net.Conn, error)
+}
+
+// NewClientOver is NewClient with the given Dialer.
+func NewClientOver(d Dialer, path string) *Client {
 	return &Client{path: path, http: &http.Client{Transport: &http.Transport{
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			var d net.Dialer
-			return d.DialContext(ctx, "unix", path)
-		},
+		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return d.DialContext(ctx, "unix", path) },
 		DisableKeepAlives: true,
 	}}}
 }

@@ -40,13 +40,17 @@ type LossRequest struct {
 	For time.Duration `json:"for"`
 	// Missing are the names of the voters that did not answer.
 	Missing []string `json:"missing"`
+	// StoodIn is for how long of that time the sender served without its peer.
+	StoodIn time.Duration `json:"stood_in,omitempty"`
 }
 
 // RecoveryPlan describes the effect of recovering a cluster whose majority is lost permanently.
 type RecoveryPlan struct {
-	Node    string `json:"node"` // the node that would restart the cluster
-	Cluster string `json:"cluster"`
-	Voters  int    `json:"voters"`
+	// Replaceable names the silent peer of a pair, if it can be replaced without a recovery.
+	Replaceable string `json:"replaceable,omitempty"`
+	Node        string `json:"node"` // the node that would restart the cluster
+	Cluster     string `json:"cluster"`
+	Voters      int    `json:"voters"`
 	// Ended is set if the cluster was already recovered without this node and no member of the
 	// recovered cluster answers. It describes that recovery.
 	Ended string `json:"ended,omitempty"`
@@ -121,7 +125,8 @@ type DrainRequest struct {
 // NodeRequest names a node.
 type NodeRequest struct {
 	Node string `json:"node"`
-	// Force removes the node even if no eligible node remains.
+	// Force removes the node even if no eligible node remains. In a pair it also declares a silent
+	// peer gone for good.
 	Force bool `json:"force,omitempty"`
 }
 
@@ -163,6 +168,8 @@ type Token struct {
 	Uses    int       `json:"uses"`
 	// Join is the command to run on the new node.
 	Join string `json:"join,omitempty"`
+	// Replaces names the silent peer of a pair, if the token admits only its replacement.
+	Replaces string `json:"replaces,omitempty"`
 }
 
 // TokenRevoke names a token.

@@ -33,8 +33,20 @@ type Tiebreak struct {
 	Gateway string `json:"gateway,omitempty"`
 	// Nodes has this node first. It is empty unless the cluster is a pair with a third vote.
 	Nodes []TiebreakNode `json:"nodes,omitempty"`
+	// Away is set while the other node of a pair with a third vote does not respond.
+	Away *AwayPeer `json:"away,omitempty"`
 	// Problems lists what an operator should know or fix, worst first.
 	Problems []TiebreakProblem `json:"problems,omitempty"`
+}
+
+// An AwayPeer is the node of a pair that does not respond.
+type AwayPeer struct {
+	Name string `json:"name"`
+	// Stopped is true if its daemon has said that it stops.
+	Stopped bool `json:"stopped,omitempty"`
+	// Runs is true while its frames arrive on the LAN. Serves has the IDs of the groups that it serves.
+	Runs   bool     `json:"runs,omitempty"`
+	Serves []string `json:"serves,omitempty"`
 }
 
 // A TiebreakNode is one node's part in the tie-breaker.

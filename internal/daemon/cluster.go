@@ -48,9 +48,6 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) (err error)
 	d.member, err = member.Open(cluster.Options{
 		DataDir: d.data, Identity: id, External: external, Listener: d.env.Network.Port(), Machine: d.env.Machine.Facts,
 		Peers: c.Raft.Peers, Heartbeat: c.Raft.HeartbeatTimeout, MinHeartbeat: minHeartbeat(d.kernel.Lateness()), Lateness: d.kernel.Lateness(),
-		AutoHeartbeat: func() time.Duration {
-			return d.file.Config().HeartbeatLimit(cluster.AutoHeartbeatMin, cluster.AutoHeartbeatMax)
-		},
 		Content: func() []state.Instance { return placement.InstancesOf(d.file.Config()) },
 		Order:   d.runners.Order,
 		Sink:    d.runners.Sink, Released: d.runners.Released, RoundTrip: d.timings.RoundTrip,
@@ -151,7 +148,7 @@ func nodeHint(err error) error {
 	case errors.As(err, &moved):
 		return api.WithHint(err, `if the node no longer runs on the other machine, run "raftvip node move-here"; otherwise join this machine as a new node, with an empty data directory`)
 	case errors.Is(err, store.ErrRolledBack), errors.Is(err, store.ErrLogLost):
-		return api.WithHint(err, `this node must not vote under its old identity: move the data directory away and rejoin with "raftvip join --replace" (with peers and secret_file, just start the daemon)`)
+		return api.WithHint(err, `this node must not vote under its old identity: move the data directory away, and paste here the line that "raftvip token create --replace" prints on a member (with peers and secret_file, just start the daemon)`)
 	}
 	return err
 }

@@ -8,9 +8,6 @@ import (
 	"github.com/raftvip/raftvip/internal/policy"
 )
 
-// stopping is the fault that a node reports while its daemon stops.
-const stopping = "it is stopping"
-
 // depart calls Config.Depart, and returns the context for the rest of the handover. Depart may wait for
 // the target, and that time must not use up the short deadline of a shutdown.
 func (o *Owner) depart(ctx context.Context, to string) (_ context.Context, done func(moved bool)) {
@@ -29,5 +26,5 @@ func (o *Owner) depart(ctx context.Context, to string) (_ context.Context, done 
 
 // brokenSelf reports whether n is this node and has a fault that no operator has asked for.
 func brokenSelf(n policy.Node) bool {
-	return n.Self && (n.Coverage.Missing > 0 || slices.ContainsFunc(n.Faults, func(f string) bool { return f != stopping && f != Leaving }))
+	return n.Self && (n.Coverage.Missing > 0 || slices.ContainsFunc(n.Faults, func(f string) bool { return f != policy.Stopping && f != Leaving }))
 }

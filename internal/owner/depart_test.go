@@ -12,8 +12,8 @@ func TestOnlyFaultsAndMissingAddressesMakeAnOwnerBroken(t *testing.T) {
 		want bool
 	}{
 		{policy.Node{Self: true, Drained: true}, false},
-		{policy.Node{Self: true, Faults: []string{stopping, Leaving}}, false},
-		{policy.Node{Self: true, Faults: []string{stopping, "script chk fails"}}, true},
+		{policy.Node{Self: true, Faults: []string{policy.Stopping, Leaving}}, false},
+		{policy.Node{Self: true, Faults: []string{policy.Stopping, "script chk fails"}}, true},
 		{policy.Node{Self: true, Coverage: policy.Coverage{Missing: 1}}, true},
 		{policy.Node{Faults: []string{"script chk fails"}}, false},
 	} {

@@ -75,6 +75,7 @@ type QuorumLoss struct {
 	At           time.Time     // wall clock time of Since
 	Since, Until time.Duration // as boottime.Now
 	Missing      []string      // names of the unreachable voters
+	StoodIn      time.Duration // for how long this node served meanwhile, under a lease from the LAN
 }
 
 // A takeover is everything known at the moment this node has brought the addresses up.
@@ -138,7 +139,7 @@ func (t takeover) summarize() summary {
 	heard := t.heard[0]
 	switch {
 	case t.standIn:
-		a.reason = "stand-in: the peer was silent, the gateway answered, and no machine answered for the addresses"
+		a.reason = "stand-in: the peer was silent, and did not answer for the addresses"
 		return a
 	case planned && known && t.release.From == t.before.id && t.release.Term == t.before.term:
 		a.gap = t.arrived - t.releasedAt

@@ -207,7 +207,7 @@ func isSelf(nodes []policy.Node, id string) bool {
 func (o *Owner) shutdown() {
 	s := o.cfg.Members.State()
 	// Report a fault. Otherwise the best node would get the group back while it is still reachable.
-	o.publishReport([]string{stopping})
+	o.publishReport([]string{policy.Stopping})
 	// If VRRP still advertises when shutdown returns, there is no successor.
 	defer o.cfg.Consent.Decide(false, false, nil)
 	release := func() {

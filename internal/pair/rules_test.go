@@ -25,6 +25,8 @@ func TestAdvance(t *testing.T) {
 		"the peer was out a round ago":      {facts{own: shared, peer: Position{2, Out}}, shared},
 		"both are out, lower ID":            {facts{own: out, peer: out, lower: true}, holder},
 		"both are out, higher ID":           {facts{own: out, peer: out}, out},
+		"an operator dismisses the holder":  {facts{own: out, peer: holder, dismissed: true}, Position{5, Holder}},
+		"a dismissed holder comes back":     {facts{own: holder, peer: Position{5, Holder}}, Position{5, Shared}},
 		"a gift":                            {facts{own: shared, peer: shared, offers: true}, out},
 		"a holder cannot give":              {facts{own: holder, peer: out, offers: true}, holder},
 		"a return":                          {facts{own: holder, peer: out, returnable: true}, Position{4, Shared}},

@@ -86,6 +86,11 @@ func (n Node) name() string {
 	return n.ID
 }
 
+// Stopping is the fault that a node reports while its daemon stops.
+const Stopping = "it is stopping"
+
+const inFault = "is in fault: "
+
 // barred returns why the node must not own an address whatever the others do,
 // or "". Such a node gives up its addresses even if nobody else can take them.
 func (n Node) barred() string {
@@ -94,14 +99,16 @@ func (n Node) barred() string {
 		return "is a witness"
 	case n.Drained:
 		return "is drained"
+	case slices.Contains(n.Faults, Stopping):
+		return "is stopping"
 	case len(n.Faults) > 0:
-		return "fault: " + strings.Join(n.Faults, ", ")
+		return inFault + strings.Join(n.Faults, ", ")
 	}
 	return ""
 }
 
 // Eligible says whether ownership may be given to the node, and if not, why.
-// The reason reads well after the node's name and a colon.
+// The reason reads well after the node's name.
 func Eligible(n Node) (bool, string) {
 	if why := n.barred(); why != "" {
 		return false, why

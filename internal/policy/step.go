@@ -157,10 +157,10 @@ func Step(s State, now time.Duration, owner string, owning bool, nodes []Node) (
 // aboutLeader turns the reason of barred into the beginning of a sentence about the
 // leader. It is read on other nodes too, so that it names the leader.
 func aboutLeader(self Node, why string) string {
-	if strings.HasPrefix(why, "is ") {
-		return self.name() + " " + why
+	if faults, ok := strings.CutPrefix(why, inFault); ok {
+		return "fault of " + self.name() + ": " + faults
 	}
-	return strings.Replace(why, "fault: ", "fault of "+self.name()+": ", 1)
+	return self.name() + " " + why
 }
 
 // leave hands over to the best candidate, if there is one.

@@ -13,6 +13,9 @@ import (
 // askToDrain forwards a drain to the leader. It refuses to drain a single group if the leader may
 // be too old to support that, because such a leader would drain the whole node.
 func (srv *Server) askToDrain(ctx context.Context, in api.DrainRequest) (api.Done, error) {
+	if done, ok := srv.undrainAlone(in); ok {
+		return done, nil
+	}
 	if in.Group != "" {
 		if err := srv.Node.Understood(state.GroupDrainLevel); err != nil {
 			return api.Done{}, err

@@ -16,26 +16,32 @@ func (srv *Server) History() []api.Move {
 	}
 	var out []api.Move
 	for _, t := range srv.Daemon.Groups() {
-		moves := t.State().Moves
-		if view := t.Owner.View(); view.Owning && view.Unrecorded != nil {
-			m := *view.Unrecorded
-			if m.Seq = 1; len(moves) > 0 {
-				m.Seq += moves[len(moves)-1].Seq
-			}
-			moves = append(slices.Clip(moves), m)
-		}
-		for _, m := range moves {
-			out = append(out, api.Move{
-				Seq: m.Seq, At: m.At, Group: m.Group, Term: m.Term, From: m.From, To: m.To, Reason: m.Reason,
-				Gap: m.Gap.Seconds(), GapLeast: m.GapLeast.Seconds(), Loss: m.Loss,
-			})
-		}
+		out = append(out, historyOf(t)...)
 	}
 	// Each group's entries are already in order. Merge the groups by their leaders' clocks.
 	if len(srv.Daemon.Groups()) > 1 {
 		slices.SortStableFunc(out, func(a, b api.Move) int { return a.At.Compare(b.At) })
 	}
 	inOrder(out)
+	return out
+}
+
+// historyOf returns the history of a group, with a takeover that a stand-in could not record yet.
+func historyOf(t GroupView) (out []api.Move) {
+	moves := t.State().Moves
+	if view := t.Owner.View(); view.Unrecorded != nil && (view.Owning || t.Group.Standing().LeaderID == "") {
+		m := *view.Unrecorded
+		if m.Seq = 1; len(moves) > 0 {
+			m.Seq += moves[len(moves)-1].Seq
+		}
+		moves = append(slices.Clip(moves), m)
+	}
+	for _, m := range moves {
+		out = append(out, api.Move{
+			Seq: m.Seq, At: m.At, Group: m.Group, Term: m.Term, From: m.From, To: m.To, Reason: m.Reason,
+			Gap: m.Gap.Seconds(), GapLeast: m.GapLeast.Seconds(), Loss: m.Loss,
+		})
+	}
 	return out
 }
 

@@ -114,20 +114,29 @@ func (srv *Server) nodeRemove(ctx context.Context, in api.NodeRequest) (api.Done
 	if port.PeerFromContext(ctx) != n.ID {
 		votes = srv.awaitVoteless(ctx, n.ID)
 	}
-	return removalDone(n.Name, votes, left), nil
+	return removalDone(n.Name, votes, srv.outlookWithout(n.ID, left)), nil
 }
 
-// removalDone describes a removal. The node still votes in the groups that votes names, and left
-// voters remain.
-func removalDone(name string, votes []string, left int) api.Done {
+// removalDone describes a removal. The node still votes in the groups that votes names. outlook says
+// what the rest survives, or is "".
+func removalDone(name string, votes []string, outlook string) api.Done {
 	done := api.Done{Message: name + " is no longer a member"}
 	if len(votes) > 0 {
 		done.Message += fmt.Sprintf(", but still counts as a voter%s until a majority commits the change; see raftvip status", ofGroups(votes))
 	}
-	if text := SurvivalWarning(left); text != "" {
-		done.Message += "; " + text
+	if outlook != "" {
+		done.Message += "\n" + outlook
 	}
 	return done
+}
+
+// outlookWithout says what the left voters survive without a node, if that is less than usual.
+func (srv *Server) outlookWithout(id string, left int) string {
+	witness := slices.ContainsFunc(srv.Node.State().SortedNodes(), func(n state.NodeRecord) bool { return n.Witness && n.ID != id })
+	if left == 2 && !witness && srv.Tiebreaker != nil {
+		return srv.Tiebreaker.Outlook()
+	}
+	return SurvivalWarning(left)
 }
 
 // votersWithout counts the voters of the default group other than one node.
@@ -415,7 +424,7 @@ func (srv *Server) LeaveCluster(ctx context.Context, in api.LeaveRequest) (api.D
 	}
 	srv.Connections.Finish(ctx) // the new owner listens only to members
 	api.Progress(ctx, "asking the leader to remove %s", self.Name)
-	done, err := askToLeave(self.Name, srv.votersWithout(self.NodeID), func() (api.Done, error) {
+	done, err := askToLeave(self.Name, srv.outlookWithout(self.NodeID, srv.votersWithout(self.NodeID)), func() (api.Done, error) {
 		return askLeader(ctx, srv, api.PathRemove, api.NodeRequest{Node: self.NodeID, Force: in.Force}, srv.nodeRemove)
 	})
 	if err != nil {
@@ -429,14 +438,14 @@ func (srv *Server) LeaveCluster(ctx context.Context, in api.LeaveRequest) (api.D
 
 // askToLeave requests this node's removal, and repeats the request if it gets no answer. The leader
 // disconnects a removed node, possibly before the answer is sent.
-func askToLeave(name string, votersLeft int, ask func() (api.Done, error)) (api.Done, error) {
+func askToLeave(name, outlook string, ask func() (api.Done, error)) (api.Done, error) {
 	done, err := ask()
 	if _, refused := errors.AsType[*state.Refusal](err); err == nil || refused {
 		return done, err
 	}
 	_, again := ask()
 	if r, refused := errors.AsType[*state.Refusal](again); again == nil || refused && (r.Code == state.CodeRemoved || r.Code == state.CodeNotFound) {
-		return removalDone(name, nil, votersLeft), nil
+		return removalDone(name, nil, outlook), nil
 	}
 	return done, err
 }

@@ -120,7 +120,7 @@ func TestLeaveWhoseAnswerIsLost(t *testing.T) {
 		{[]error{io.EOF, noLeader}, io.EOF}, // it may have been done all the same
 	} {
 		asked := 0
-		done, err := askToLeave("lb1", 2, func() (api.Done, error) { asked++; return api.Done{}, tt.answers[asked-1] })
+		done, err := askToLeave("lb1", SurvivalWarning(2), func() (api.Done, error) { asked++; return api.Done{}, tt.answers[asked-1] })
 		if err != tt.want {
 			t.Errorf("%v: %v, want %v", tt.answers, err, tt.want)
 		}

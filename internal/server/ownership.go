@@ -164,11 +164,11 @@ func (srv *Server) viewNow(t GroupView, standing group.Standing, ask func(leader
 	self, s := srv.Node.Self(), t.State()
 	if standing.Leading {
 		if own, err := srv.ownershipIn(t); err == nil {
-			return srv.allowForStandIn(standing, leaderView(own))
+			return srv.viewWithoutPeer(t, leaderView(own))
 		}
 	}
 	if view := t.Owner.View(); standing.StandIn && view.Owning {
-		return srv.withOwnAddressFaults(t, ownershipView{owner: self.Name, known: true, why: self.Name + " stands in: its peer does not back the lease, and the gateway answers"})
+		return srv.withOwnAddressFaults(t, ownershipView{owner: self.Name, known: true, why: self.Name + " stands in for its peer"})
 	}
 	in := localKnowledge{
 		phase: srv.Node.Phase(), founded: s.Founded(), heard: standing.Heard, lease: lease.Length(s.Heartbeat.Counted()),
@@ -180,7 +180,7 @@ func (srv *Server) viewNow(t GroupView, standing group.Standing, ask func(leader
 		in.outdated = f.Text
 	}
 	if standing.LeaderID == "" || standing.LeaderID == self.NodeID {
-		return srv.withOwnAddressFaults(t, localView(in))
+		return srv.withOwnAddressFaults(t, srv.viewWithoutPeer(t, localView(in)))
 	}
 	in.leader = owner.NameOf(s, standing.LeaderID)
 	reports := srv.Reports.Seen()

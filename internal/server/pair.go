@@ -2,8 +2,8 @@ package server
 
 import (
 	"context"
+	"slices"
 
-	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
@@ -15,8 +15,17 @@ type Tiebreaker interface {
 	Status() *api.Tiebreak
 	// Test tests the tie-breaker from both nodes.
 	Test(context.Context) api.Tiebreak
+	// Outlook says what the cluster will survive as a pair.
+	Outlook() string
 	// RefuseRemoval refuses to remove a peer that may be standing in.
 	RefuseRemoval(state.NodeRecord) error
+	// Dismiss takes the third vote from the silent peer. Call done after removing that peer.
+	Dismiss(ctx context.Context, name string) (done func(), err error)
+	// KeepToken keeps a join token that cannot be committed.
+	KeepToken(state.TokenRecord)
+	// IgnoreDrain lets this node own although the state has it drained, or ends that.
+	IgnoreDrain(bool)
+	IgnoresDrain() bool
 }
 
 // tiebreak returns the status of the tie-breaker, or nil unless the cluster is a pair.
@@ -30,10 +39,18 @@ func (srv *Server) tiebreak() *api.Tiebreak {
 // hasThirdVote reports whether the cluster is a pair in which one node can be a majority.
 func hasThirdVote(t *api.Tiebreak) bool { return t != nil && len(t.Nodes) > 0 }
 
-// allowForStandIn corrects the view of a leader without a lease, whose peer may be standing in.
-func (srv *Server) allowForStandIn(standing group.Standing, seen ownershipView) ownershipView {
-	if standing.LeaseUntil <= boottime.Now() && srv.Node.State().Pair.Tiebreak.Mode == state.TiebreakLAN {
-		seen.known, seen.why = false, "the peer does not respond and may be standing in: a machine answers for the addresses, or this node cannot serve them or reach the gateway"
+// viewWithoutPeer corrects the view of a group that has no owner here, while the peer is away.
+func (srv *Server) viewWithoutPeer(t GroupView, seen ownershipView) ownershipView {
+	tiebreak := srv.tiebreak()
+	if seen.owner != "" || tiebreak == nil || tiebreak.Away == nil {
+		return seen
+	}
+	switch peer := tiebreak.Away; {
+	case slices.Contains(peer.Serves, t.ID):
+		seen.owner, seen.known, seen.why = peer.Name, true, "its frames on the LAN show that"
+	case t.Group.Standing().LeaseUntil <= boottime.Now():
+		// The peer may have the third vote, or stand in.
+		seen.known, seen.why = peer.Stopped, tiebreak.Problems[0].What
 	}
 	return seen
 }

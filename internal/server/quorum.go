@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,6 +45,7 @@ type QuorumWatch struct {
 	logged   string
 	loggedAt time.Duration
 	noneCan  bool
+	polledAt time.Duration
 	now      owner.QuorumLoss // the current loss; Missing is nil if there is none
 	last     owner.QuorumLoss // the last one that ended
 }
@@ -58,6 +60,9 @@ type quorumPoll struct {
 	voters  int
 	missing []string // voters that do not answer, by name
 	led     bool     // some member knows a leader
+	// standsIn means that this node serves without its peer. fix is what to do in a pair, or "".
+	standsIn bool
+	fix      string
 }
 
 // lost reports whether the voters that answer are fewer than a majority, and none knows a leader.
@@ -107,7 +112,7 @@ func (q *QuorumWatch) saw(now time.Duration, wall time.Time, s quorumPoll) {
 		q.logged, q.loggedAt, q.noneCan = text, now, s.noneCan()
 		attrs := []any{"without_a_leader_for", owner.RoundTime(now - q.since)}
 		if s.lost() {
-			attrs = append(attrs, "hint", noQuorumFix)
+			attrs = append(attrs, "hint", cmp.Or(s.fix, noQuorumFix))
 		}
 		q.log.Warn(text, attrs...)
 	}
@@ -115,8 +120,12 @@ func (q *QuorumWatch) saw(now time.Duration, wall time.Time, s quorumPoll) {
 		return
 	}
 	if q.now.Missing == nil {
-		q.now = owner.QuorumLoss{At: wall.Add(q.since - now), Since: q.since}
+		q.now, q.polledAt = owner.QuorumLoss{At: wall.Add(q.since - now), Since: q.since}, q.since
 	}
+	if s.standsIn {
+		q.now.StoodIn += now - q.polledAt
+	}
+	q.polledAt = now
 	// Record every voter that was missing at any time during the loss.
 	for _, name := range s.missing {
 		q.now.Missing = appendNew(q.now.Missing, name)
@@ -166,10 +175,13 @@ func (srv *Server) WatchQuorum(ctx context.Context) {
 		case successor != nil: // the cluster goes on without this node
 		case !s.Founded() || !member || standing.Leading || standing.LeaderID != "":
 			srv.Quorum.led(now, owner.NameOf(s, standing.LeaderID))
-			if last := srv.Quorum.Loss(now); last.Missing != nil && last.Until > reported && standing.LeaderID != "" {
-				if srv.reportLoss(ctx, s, last) {
-					reported = last.Until
-				}
+			if standing.LeaderID == "" {
+				break
+			}
+			srv.commitUndrain(ctx)
+			// A node that still serves writes the entry of its takeover, which says more.
+			if last := srv.Quorum.Loss(now); last.Missing != nil && last.Until > reported && (last.StoodIn > 0 && srv.owns() || srv.reportLoss(ctx, s, last)) {
+				reported = last.Until
 			}
 		case srv.Quorum.leaderless(now) > max(leaderlessAfter, 3*s.Heartbeat.Promise()):
 			srv.pollVoters(ctx, s)
@@ -194,7 +206,10 @@ func (srv *Server) pollVoters(ctx context.Context, s *state.State) {
 	if srv.defaultRaft().Standing().LeaderID != "" || ctx.Err() != nil {
 		return
 	}
-	poll := quorumPoll{led: led}
+	poll := quorumPoll{led: led, standsIn: srv.standsIn()}
+	if alone := srv.refuseAlone(); alone != nil {
+		poll.fix = alone.Hint
+	}
 	for id, suffrage := range srv.Node.Suffrages() {
 		if suffrage != cluster.SuffrageVoter {
 			continue
@@ -211,7 +226,7 @@ func (srv *Server) pollVoters(ctx context.Context, s *state.State) {
 func (srv *Server) reportLoss(ctx context.Context, s *state.State, l owner.QuorumLoss) bool {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	_, err := askLeader(ctx, srv, api.PathLoss, api.LossRequest{At: l.At, For: l.Until - l.Since, Missing: l.Missing}, srv.noteLoss)
+	_, err := askLeader(ctx, srv, api.PathLoss, api.LossRequest{At: l.At, For: l.Until - l.Since, Missing: l.Missing, StoodIn: l.StoodIn}, srv.noteLoss)
 	if err != nil {
 		srv.Log.Debug("the loss of the quorum is not in the history", "error", err)
 	}
@@ -238,8 +253,8 @@ func (srv *Server) noteLoss(ctx context.Context, in api.LossRequest) (api.Done, 
 	defer srv.changing.Unlock()
 	s := srv.Node.State()
 	own := srv.Quorum.Loss(boottime.Now())
-	if srv.Started.After(in.At) {
-		own = owner.QuorumLoss{At: in.At, Until: in.For, Missing: in.Missing} // this daemon was not running, so trust the report
+	if srv.Started.After(in.At) || in.StoodIn > 0 {
+		own = owner.QuorumLoss{At: in.At, Until: in.For, Missing: in.Missing} // this daemon cannot know better
 	}
 	move, err := lossMove(s, state.DefaultGroup, in, own, time.Now())
 	if err != nil || move.Group == "" {
@@ -280,10 +295,12 @@ func lossMove(s *state.State, group string, in api.LossRequest, own owner.Quorum
 			return state.Move{}, nil // a node took the addresses, which needs a quorum
 		}
 	}
-	return state.Move{
-		Group: group, Term: before.Term, From: before.To, At: in.At, Loss: true,
-		Reason: fmt.Sprintf("quorum lost for %s: %s did not answer", display.Duration(owner.RoundTime(in.For)), owner.ListOf(in.Missing)),
-	}, nil
+	length, missing := display.Duration(owner.RoundTime(in.For)), owner.ListOf(in.Missing)
+	reason := fmt.Sprintf("quorum lost for %s: %s did not answer", length, missing)
+	if in.StoodIn > 0 {
+		reason = fmt.Sprintf("%s did not answer for %s; its peer stood in for about %s", missing, length, display.Duration(in.StoodIn.Round(time.Second)))
+	}
+	return state.Move{Group: group, Term: before.Term, From: before.To, At: in.At, Loss: true, Reason: reason}, nil
 }
 
 func appendNew(list []string, text string) []string {

@@ -41,13 +41,13 @@ func TestQuorumChangesAreLoggedOnceWithTheMissingVoters(t *testing.T) {
 	q.led(at, "lb1")
 	logged()
 	at = 12 * time.Second
-	q.saw(at, wall(), quorumPoll{3, []string{"lb3", "lb2"}, false})
+	q.saw(at, wall(), quorumPoll{voters: 3, missing: []string{"lb3", "lb2"}, led: false})
 	logged("no quorum: 1 of 3 voters answer; missing: lb2 and lb3")
 	at = 13 * time.Second
-	q.saw(at, wall(), quorumPoll{3, []string{"lb2", "lb3"}, false})
+	q.saw(at, wall(), quorumPoll{voters: 3, missing: []string{"lb2", "lb3"}, led: false})
 	logged()
 	at = 20 * time.Second
-	q.saw(at, wall(), quorumPoll{3, []string{"lb2"}, false})
+	q.saw(at, wall(), quorumPoll{voters: 3, missing: []string{"lb2"}, led: false})
 	logged("no leader, though 2 of 3 voters answer")
 	if text, none := q.state(); !none || text == "" {
 		t.Errorf("state: %q %v", text, none)
@@ -68,8 +68,8 @@ func TestQuorumChangesAreLoggedOnceWithTheMissingVoters(t *testing.T) {
 		t.Errorf("state: %q %v", text, lost)
 	}
 	// All that were missing at some time are, also who is back before the loss is over.
-	q.saw(30*time.Second, wall(), quorumPoll{5, []string{"lb2", "lb3", "lb4"}, false})
-	q.saw(31*time.Second, wall(), quorumPoll{5, []string{"lb3", "lb4", "lb5"}, false})
+	q.saw(30*time.Second, wall(), quorumPoll{voters: 5, missing: []string{"lb2", "lb3", "lb4"}, led: false})
+	q.saw(31*time.Second, wall(), quorumPoll{voters: 5, missing: []string{"lb3", "lb4", "lb5"}, led: false})
 	if l := q.Loss(31 * time.Second); !slices.Equal(l.Missing, []string{"lb2", "lb3", "lb4", "lb5"}) {
 		t.Errorf("one after the other: %+v", l)
 	}
@@ -167,7 +167,7 @@ func TestQuorumLossIsLoggedEachMinute(t *testing.T) {
 	var out bytes.Buffer
 	q := QuorumWatch{log: slog.New(slog.NewTextHandler(&out, nil))}
 	for second := range 181 {
-		q.saw(time.Duration(second)*time.Second, time.Unix(int64(second), 0), quorumPoll{3, []string{"lb3", "lb2"}, false})
+		q.saw(time.Duration(second)*time.Second, time.Unix(int64(second), 0), quorumPoll{voters: 3, missing: []string{"lb3", "lb2"}, led: false})
 	}
 	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
 	if len(lines) != 4 {

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"encoding/base64"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -41,7 +42,7 @@ func refuseRecovery(in recoverySurvey) error {
 	slices.Sort(names)
 	switch {
 	case in.later != "":
-		return state.Refuse(state.CodeAlreadyExists, `clear this node's data directory and join it: raftvip join --replace`,
+		return state.Refuse(state.CodeAlreadyExists, fmt.Sprintf("clear this node's data directory, and paste here the line that %s prints for: raftvip token create --replace %s", in.later, in.self),
 			"the cluster was recovered already: %s is a member of the recovered cluster", in.later)
 	case in.barred != nil && in.barred.Kind != identity.FindingSucceeded:
 		return state.Refuse(state.CodeIdentity, in.barred.Hint, "%s cannot recover the cluster: %s", in.self, in.barred.Text)
@@ -120,6 +121,9 @@ func (srv *Server) recoveryPlan(ctx context.Context) (api.RecoveryPlan, error) {
 		return api.RecoveryPlan{}, err
 	}
 	p := api.RecoveryPlan{Node: in.self, Cluster: s.ClusterID, Voters: len(in.voters), Survivors: in.survivors(), Started: srv.Started}
+	if peer := srv.awayPeer(); peer != nil {
+		p.Replaceable = peer.Name
+	}
 	if in.barred != nil {
 		p.Ended = in.barred.Text
 	}

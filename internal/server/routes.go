@@ -82,9 +82,11 @@ func (srv *Server) Routes(node, control *http.ServeMux) {
 	api.Handle(control, api.PathServiceStop, srv.serviceStop)
 	leaderDoes(srv, node, control, api.PathVIPAdd, srv.vipAdd)
 	leaderDoes(srv, node, control, api.PathVIPDel, srv.vipDel)
-	leaderDoes(srv, node, control, api.PathRemove, srv.nodeRemove)
+	api.HandlePeer(node, api.PathRemove, asLeader(srv, srv.nodeRemove))
+	api.Handle(control, api.PathRemove, srv.askToRemove)
 	leaderDoes(srv, node, control, api.PathPromote, srv.nodePromote)
-	leaderDoes(srv, node, control, api.PathToken, srv.tokenCreate)
+	api.HandlePeer(node, api.PathToken, asLeader(srv, srv.tokenCreate))
+	api.Handle(control, api.PathToken, srv.askForToken)
 	leaderDoes(srv, node, control, api.PathRevoke, srv.tokenRevoke)
 	leaderDoes(srv, node, control, api.PathConfig, srv.configure)
 }
@@ -119,11 +121,17 @@ func asLeader[In, Out any](srv *Server, f func(context.Context, In) (Out, error)
 
 // unconfirmed is the refusal of a leader that may have been replaced.
 func (srv *Server) unconfirmed() *state.Refusal {
+	if alone := srv.refuseAlone(); alone != nil {
+		return alone
+	}
 	return state.Refuse(state.CodeNoLeader, `see "raftvip status", and try again`, "%s was elected leader, but no majority of the voters has acknowledged its heartbeats", srv.Node.Self().Name)
 }
 
 // leaderWait bounds how long a request waits for a leader to appear.
 const leaderWait = 3 * time.Second
+
+// ordinaryMove is how long a request waits for a leader without saying so. A hand-over is shorter.
+const ordinaryMove = 500 * time.Millisecond
 
 // askLeader executes a request on the leader of the default group, which may be this node.
 func askLeader[In, Out any](ctx context.Context, srv *Server, path string, in In, here func(context.Context, In) (Out, error)) (Out, error) {
@@ -148,7 +156,9 @@ func callLeader[In, Out any](ctx context.Context, srv *Server, who func() (leadi
 		if !errors.As(err, &r) || r.Code != state.CodeNotLeader && r.Code != state.CodeNoLeader || time.Now().After(deadline) {
 			return out, err
 		}
-		api.Progress(ctx, "waiting up to %s for a leader", leaderWait)
+		if time.Until(deadline) < leaderWait-ordinaryMove {
+			api.Progress(ctx, "waiting up to %s for a leader", leaderWait)
+		}
 		select {
 		case <-changed:
 		case <-time.After(100 * time.Millisecond):
@@ -180,6 +190,9 @@ func (srv *Server) noLeader() *state.Refusal {
 	}
 	if !srv.Node.Known().Founded() {
 		return state.Refuse(state.CodeNoLeader, `see "raftvip status"`, "the cluster has not been bootstrapped yet")
+	}
+	if alone := srv.refuseAlone(); alone != nil {
+		return alone
 	}
 	if text, _ := srv.Quorum.state(); text != "" {
 		return state.Refuse(state.CodeNoLeader,

@@ -53,7 +53,11 @@ func refuseSilence(s *state.State, nodes []policy.Node, owner, id, what, where s
 		return nil
 	}
 	if others, last := lastEligible(nodes, id, owner); last {
-		return state.Refuse(state.CodeSilences, silenceHint,
+		hint := silenceHint
+		if i := slices.IndexFunc(nodes, func(n policy.Node) bool { return n.Drained && n.ID != id }); i >= 0 {
+			hint = "first run: raftvip undrain " + nodes[i].Name + "; or repeat with --force"
+		}
+		return state.Refuse(state.CodeSilences, hint,
 			"%s would silence all addresses%s: no other node can own them (%s)", what, where, others)
 	}
 	return nil

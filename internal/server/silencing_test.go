@@ -35,7 +35,7 @@ func TestChangeThatLeavesNoEligibleNodeIsRefused(t *testing.T) {
 	}{
 		{"another one may own", one, []policy.Node{fit("lb1"), fit("lb2"), witness}, "lb1", "lb1", false, ""},
 		{"the others are drained and a witness", one, []policy.Node{fit("lb1"), drained, witness}, "lb1", "lb1", false, "no other node can own them (lb2 is drained; tie is a witness)"},
-		{"the other one is in fault", one, []policy.Node{fit("lb1"), failing}, "lb1", "lb1", false, "lb2 fault: script chk failed"},
+		{"the other one is in fault", one, []policy.Node{fit("lb1"), failing}, "lb1", "lb1", false, "lb2 is in fault: script chk failed"},
 		{"the other one does not answer", one, []policy.Node{fit("lb1"), silent}, "lb1", "lb1", false, "lb2 is not connected"},
 		{"the other one has not reported for long", one, []policy.Node{fit("lb1"), old}, "lb1", "lb1", false, "lb2 has sent no report for 60s"},
 		{"the only node", one, []policy.Node{fit("lb1")}, "lb1", "lb1", false, "it is the only node"},

@@ -94,7 +94,6 @@ func (srv *Server) clusterStatus(s *state.State, standing group.Standing, seen o
 	c := api.Cluster{
 		ID: srv.Node.Self().ClusterID, Term: standing.Term, Version: s.Version,
 		HeartbeatTimeout: s.Heartbeat.Current.Seconds(), Reachable: seen.reachable, Epoch: s.Epoch.Number, FeatureLevel: s.FeatureLevel(),
-		Heartbeat: explainHeartbeat(s, srv.Node.Reports()),
 	}
 	if standing.LeaderID != "" {
 		c.Leader = owner.NameOf(s, standing.LeaderID)
@@ -131,6 +130,14 @@ func (srv *Server) groupStatus(t GroupView, seen ownershipView, reports map[stri
 		g.State, g.StandIn = "owner", standing.StandIn
 	case len(view.Faults) > 0, len(now.Checks.Faults) > 0 && view.Outage.Addresses == 0:
 		g.State = "fault"
+	}
+	for _, m := range slices.Backward(historyOf(t)) {
+		if !m.Loss {
+			if m.To != "" && m.To == seen.owner {
+				g.Takeover = &m
+			}
+			break
+		}
 	}
 	if left := standing.LeaseUntil - boottime.Now(); left > 0 {
 		g.LeaseRemaining = left.Seconds()
@@ -337,7 +344,7 @@ func SurvivalWarning(voters int) string {
 	case 0:
 		return ""
 	case 1:
-		return "this cluster has one voter and cannot survive its failure: join a second node"
+		return "this cluster has one voter and cannot survive its failure; to add a second node, run: raftvip token create"
 	case 2:
 		return "this cluster has two voters, and survives a failure only if both can own addresses and have a tie-breaker: see raftvip tiebreak show"
 	}

@@ -133,7 +133,7 @@ func TestNodeWithoutAnIdentityAsksForInitOrJoin(t *testing.T) {
 	dt.Run(t, func(t *testing.T, w *dt.World) {
 		m := w.Add(dt.File(100))
 		m.Start()
-		if st := awaitProblems(t, w, m, "no-identity"); verdict.ExitCode(st.Problems) != 4 || !strings.Contains(st.Warnings[0], "raftvip init or raftvip join") {
+		if st := awaitProblems(t, w, m, "no-identity"); verdict.ExitCode(st.Problems) != 4 || !strings.Contains(st.Warnings[0], "raftvip init --now, or paste") {
 			t.Errorf("%q", st.Warnings)
 		}
 	})

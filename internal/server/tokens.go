@@ -21,31 +21,29 @@ const (
 )
 
 func (srv *Server) tokenCreate(ctx context.Context, in api.TokenRequest) (api.Token, error) {
-	if in.TTL <= 0 || in.TTL > MaxTokenTTL {
-		return api.Token{}, state.Refuse(state.CodeBadRequest, "set it with --ttl, such as --ttl 1h", "token lifetime %s: must be more than 0 and at most %s", display.Duration(in.TTL), display.Duration(MaxTokenTTL))
-	}
-	if in.Uses < 1 || in.Uses > MaxTokenUses {
-		return api.Token{}, state.Refuse(state.CodeBadRequest, "set the number with --uses", "token uses %d: must be 1 to %d", in.Uses, MaxTokenUses)
-	}
 	token, record, err := srv.newToken(in)
-	if err != nil {
-		return api.Token{}, err
+	if err == nil {
+		err = srv.Node.Apply(ctx, state.Command{PutToken: &record})
 	}
-	if err := srv.Node.Apply(ctx, state.Command{PutToken: &record}); err != nil {
-		return api.Token{}, err
-	}
-	return api.Token{
-		ID: token.ID, Text: token.Text(), Expires: record.Expires, Uses: record.Uses,
-		Join: JoinCommand(srv.Node.Advertise(), token.Text()),
-	}, nil
+	return token, err
 }
 
-func (srv *Server) newToken(in api.TokenRequest) (pki.Token, state.TokenRecord, error) {
+func (srv *Server) newToken(in api.TokenRequest) (out api.Token, record state.TokenRecord, err error) {
+	if in.TTL <= 0 || in.TTL > MaxTokenTTL {
+		return out, record, state.Refuse(state.CodeBadRequest, "set it with --ttl, such as --ttl 1h", "token lifetime %s: must be more than 0 and at most %s", display.Duration(in.TTL), display.Duration(MaxTokenTTL))
+	}
+	if in.Uses < 1 || in.Uses > MaxTokenUses {
+		return out, record, state.Refuse(state.CodeBadRequest, "set the number with --uses", "token uses %d: must be 1 to %d", in.Uses, MaxTokenUses)
+	}
 	secret, err := srv.Data.Secret()
 	if err != nil {
-		return pki.Token{}, state.TokenRecord{}, err
+		return out, record, err
 	}
-	return NewToken(secret, in.TTL, in.Uses)
+	token, record, err := NewToken(secret, in.TTL, in.Uses)
+	if err != nil {
+		return out, record, err
+	}
+	return api.Token{ID: token.ID, Text: token.Text(), Expires: record.Expires, Uses: record.Uses, Join: JoinCommand(srv.Node.Advertise(), token.Text())}, record, nil
 }
 
 // JoinCommand returns the command to run on a new node. echo is a shell builtin, so the token does

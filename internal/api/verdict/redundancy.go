@@ -26,9 +26,12 @@ func tiebreak(j *judge) {
 	}
 }
 
+// peerAway reports whether a pair lacks a node. The tie-breaker's problem then says all that follows from it.
+func (j *judge) peerAway() bool { return j.Tiebreak != nil && j.Tiebreak.Away != nil }
+
 func voters(j *judge) {
 	c := j.Cluster
-	if c.Leader == "" { // reports go through the leader, so all members would seem silent
+	if c.Leader == "" || j.peerAway() { // reports go through the leader, so all members would seem silent
 		return
 	}
 	var lost []string
@@ -73,7 +76,7 @@ func voters(j *judge) {
 	case c.Voters == 2 && j.Tiebreak == nil:
 		j.Add(twoVoters, "", "this cluster has two voters, and survives a failure only if both can own addresses and have a tie-breaker")
 	default:
-		j.Add(noReserve, "", "the cluster of %d voters cannot survive the loss of one", c.Voters)
+		j.Add(noReserve, "", "the cluster of %d voters cannot survive the loss of one", c.Voters).Fix = "see the STATE of each node in raftvip status"
 	}
 	for _, g := range j.Groups {
 		if 0 < g.Voters && g.Voters < c.Voters {
@@ -85,7 +88,7 @@ func voters(j *judge) {
 // standbys finds groups that no other node could serve.
 func standbys(j *judge) {
 	for _, g := range j.Groups {
-		if g.Owner == "" || !slices.ContainsFunc(g.Addresses, func(a api.Address) bool { return j.otherMaster(a.Instance) == "" }) {
+		if g.Owner == "" || j.peerAway() || !slices.ContainsFunc(g.Addresses, func(a api.Address) bool { return j.otherMaster(a.Instance) == "" }) {
 			continue
 		}
 		var unfit []string
@@ -101,18 +104,26 @@ func standbys(j *judge) {
 		}
 		if len(unfit) == others && j.Cluster.Voters > 1 {
 			why := cmp.Or(strings.Join(unfit, "; "), "the other members are witnesses")
-			j.Add(noStandby, "", "no healthy node can take over from %s: %s", g.Owner, why).Groups = []string{g.Name}
+			p := j.Add(noStandby, "", "no healthy node can take over from %s: %s", g.Owner, why)
+			p.Groups, p.Fix = []string{g.Name}, j.undrainFix(g)
 		}
 	}
+}
+
+// undrainFix returns the command that ends the drain of a node in a group, or "" if none is drained.
+func (j *judge) undrainFix(g api.Group) string {
+	for _, n := range j.Nodes {
+		if n.Drained || slices.Contains(n.DrainedIn, g.Name) {
+			return "when its maintenance is over, run: raftvip undrain " + n.Name
+		}
+	}
+	return ""
 }
 
 // unfit says why a node would not serve a group's clients, or returns "".
 func (j *judge) unfit(g api.Group, n api.GroupNode) string {
 	if Fenced(j.Findings, j.member(n.Name).ID) {
 		return n.Name + " has an identity problem"
-	}
-	if n.Fault {
-		return n.Name + " is in " + n.Why
 	}
 	if !n.Eligible {
 		return n.Name + " " + n.Why

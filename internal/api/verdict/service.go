@@ -23,7 +23,7 @@ const (
 func ownership(j *judge) {
 	leaderless := j.Cluster.Leader == "" && !j.Standalone && !slices.ContainsFunc(j.Groups, func(g api.Group) bool { return g.StandIn })
 	if leaderless {
-		j.Add(noLeader, j.Node.Name, "this node knows no leader")
+		j.Add(NoLeader, j.Node.Name, "this node knows no leader")
 	}
 	switch phase := j.unlessFenced(j.Phase); {
 	case j.Phase != "" && leaderless:
@@ -51,7 +51,8 @@ func ownership(j *judge) {
 		case g.Unknown:
 			j.Add(ownerUnknown, "", "this node knows no owner of %s: %s", named(unserved), why).Groups = group
 		default:
-			j.Add(noOwner, "", "no node serves %s: %s", named(unserved), why).Groups = group
+			p := j.Add(noOwner, "", "no node serves %s: %s", named(unserved), why)
+			p.Groups, p.Fix = group, j.undrainFix(g)
 		}
 	}
 }

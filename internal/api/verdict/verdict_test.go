@@ -138,7 +138,7 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 		{"no-standby", 0, "degraded: no healthy node can take over from lb1: lb2 is drained", func(s status) {
 			s.Groups[0].Nodes[1], s.Cluster.Tolerates = api.GroupNode{Name: "lb2", Why: "is drained"}, new(0)
 		}},
-		{"no-standby", 0, "degraded: no healthy node can take over from lb1: lb2 is in fault: x", func(s status) { s.Groups[0].Nodes[1] = api.GroupNode{Name: "lb2", Fault: true, Why: "fault: x"} }},
+		{"no-standby", 0, "degraded: no healthy node can take over from lb1: lb2 is in fault: x", func(s status) { s.Groups[0].Nodes[1] = api.GroupNode{Name: "lb2", Fault: true, Why: "is in fault: x"} }},
 		{"no-standby cannot-add", 0, "degraded: no healthy node can take over from lb1: lb2 WHY", missing(1)},
 		{"no-standby announcer-not-ready", 0, "degraded: no healthy", all(missing(1), announcer(1, api.Announcer{Unready: "denied"}))},
 		{"announcer-fails", 0, "degraded: announcer cloud aws fails for web on the owner lb1: WHY", announcer(0, api.Announcer{Wanted: true, Error: "WHY"})},

@@ -3,6 +3,7 @@ package grouprunner
 import (
 	"reflect"
 	"sync"
+	"sync/atomic"
 
 	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/cluster/group"
@@ -16,11 +17,14 @@ type members struct {
 	*cluster.Node
 	group *group.Group
 	id    string
+	// undrained is set while this node ignores its own drain.
+	undrained *atomic.Bool
 
-	mu     sync.Mutex
-	of     *state.State // the default group's state
-	own    *state.State // the state of this group's own log
-	joined *state.State // the join of the two
+	mu      sync.Mutex
+	of      *state.State // the default group's state
+	own     *state.State // the state of this group's own log
+	joined  *state.State // the join of the two
+	ignores bool         // undrained, when they were joined
 }
 
 // State returns the cluster's replicated state, with the instances and the history from the group's
@@ -29,11 +33,17 @@ func (m *members) State() *state.State {
 	s, own := m.Node.Group(state.DefaultGroup).Tentative(), m.group.Tentative()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.of == s && m.own == own {
+	undrained := m.undrained.Load()
+	if m.of == s && m.own == own && m.ignores == undrained {
 		return m.joined
 	}
 	before := m.joined
-	m.of, m.own = s, own
+	if m.of, m.own, m.ignores = s, own, undrained; undrained {
+		// The command fails only for a node that is no member, which has no drain.
+		if next, err := s.Apply(state.Command{Drain: &state.DrainCommand{NodeID: m.Self().NodeID}}, s.Version); err == nil {
+			s = next
+		}
+	}
 	m.joined = joinStates(m.id, s, own)
 	// Readers compare the slice to see that nothing has changed.
 	if before != nil && sameList(before.Instances, m.joined.Instances) {

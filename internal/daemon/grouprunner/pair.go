@@ -51,8 +51,13 @@ func (s *Set) Fit() (fit, outdone bool) {
 // SetUnreached makes addresses count as missing on this node, so that a node that clients reach gets them.
 func (s *Set) SetUnreached(why map[netip.Addr]string) {
 	s.unreached.Store(&why)
-
 }
+
+// IgnoreDrain lets this node own although the cluster's state has it drained, or ends that.
+func (s *Set) IgnoreDrain(ignore bool) { s.undrained.Store(ignore) }
+
+// IgnoresDrain returns the last argument of IgnoreDrain.
+func (s *Set) IgnoresDrain() bool { return s.undrained.Load() }
 
 // Role implements lan.Owner.
 func (o pairOwner) Role() lan.Role {

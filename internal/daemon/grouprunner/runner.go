@@ -127,7 +127,7 @@ func (s *Set) open(t *Runner) {
 	s.mu.Lock()
 	t.Kept = kept
 	s.mu.Unlock()
-	t.members = &members{Node: s.Node, group: g, id: t.ID}
+	t.members = &members{Node: s.Node, group: g, id: t.ID, undrained: &s.undrained}
 	t.advice = &advice{s, t.ID, t.members}
 	patience := ownPatience
 	if t.ID == state.DefaultGroup {

@@ -76,6 +76,8 @@ type Set struct {
 	ranked  rankedReports
 	// unreached is the argument of SetUnreached.
 	unreached atomic.Pointer[map[netip.Addr]string]
+	// undrained is the argument of IgnoreDrain.
+	undrained atomic.Bool
 	Parts
 	// ClusterChanged is notified when the replicated state or a leader has changed.
 	ClusterChanged wait.Signal

@@ -34,6 +34,9 @@ type facts struct {
 	fileFault string
 	// inside means that the register is on one of the nodes, or behind a virtual address.
 	inside bool
+	// empty means that the cluster has no address.
+	empty    bool
+	solitude // while the peer is away
 }
 
 // promiseOf says what a pair survives under a setting, and when two nodes can answer. forwards means
@@ -176,19 +179,4 @@ func (d *description) settling(t state.Tiebreak) {
 		return
 	}
 	d.Pending = true
-}
-
-// alone describes a node whose peer does not respond.
-func (d *description) alone(t state.Tiebreak) {
-	recoverFix := fmt.Sprintf("start %s; only if it is lost permanently, run raftvip recover on this node", d.peer)
-	switch {
-	case d.Holder == d.self:
-		d.problem(fmt.Sprintf("start %s, or replace it: raftvip join --replace", d.peer), "%s does not respond; %s holds the third vote and goes on alone", d.peer, d.self)
-	case t.Mode == state.TiebreakLAN:
-		d.problem(recoverFix, "%s does not respond; %s can stand in for it, but cannot change the cluster without the third vote", d.peer, d.self)
-	case d.Holder == d.peer:
-		d.problem(recoverFix, "%s waits for %s, which holds the third vote and may have newer data", d.self, d.peer)
-	default:
-		d.problem(recoverFix, "%s does not respond, and %s has not obtained the third vote", d.peer, d.self)
-	}
 }

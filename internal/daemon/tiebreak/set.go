@@ -125,7 +125,8 @@ func (s *Service) checkFile(t state.Tiebreak) error {
 // tryWith tests a setting on this node and then on its peer.
 func (s *Service) tryWith(ctx context.Context, peer state.NodeRecord, t state.Tiebreak) (state.Tiebreak, error) {
 	if !s.node.Answer(ctx, func(id string) bool { return id == peer.ID })[peer.ID] {
-		return t, state.Refuse(state.CodeNotReady, "start it, or remove it: raftvip node remove "+peer.Name, "%s does not respond, and the tie-breaker changes only with both nodes", peer.Name)
+		return t, state.Refuse(state.CodeNotReady, fmt.Sprintf("start %s; only if it is off for good, run: raftvip node remove %[1]s --force", peer.Name),
+			"%s does not respond, and the tie-breaker changes only with both nodes", peer.Name)
 	}
 	there := func(t state.Tiebreak) error {
 		if needsTest(t) {

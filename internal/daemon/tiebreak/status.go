@@ -2,7 +2,9 @@ package tiebreak
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
+	"strings"
 	"sync"
 
 	"github.com/raftvip/raftvip/cluster/state"
@@ -18,6 +20,19 @@ func (s *Service) Status() *api.Tiebreak {
 		return new(describe(f))
 	}
 	return nil
+}
+
+// Outlook says what the cluster will survive as a pair.
+func (s *Service) Outlook() string {
+	t, how := s.node.Known().Tiebreak, "with tiebreak %s, which %s"
+	if t.Mode == state.TiebreakAuto {
+		t, how = state.Tiebreak{Mode: state.TiebreakLAN}, "that uses tiebreak %s if its test passes, and then %s"
+	}
+	survives, _, _ := strings.Cut(promiseOf(t, false), ";")
+	if t.Mode == state.TiebreakOff {
+		survives = "survives the loss of neither node"
+	}
+	return fmt.Sprintf("the other two nodes form a pair "+how+"; see there: raftvip tiebreak show", t, survives)
 }
 
 // Test tests the tie-breaker from both nodes, and describes it.
@@ -66,6 +81,9 @@ func (s *Service) facts() facts {
 	}
 	f.peer, f.status, f.gateway = peer.Name, s.keeper.Status(), s.lan.Gateway().Addr
 	f.choosing = f.setting.Mode == state.TiebreakAuto && len(known.VirtualAddresses()) > 0
+	if f.empty = len(known.VirtualAddresses()) == 0; f.status.Away {
+		f.solitude = s.solitude()
+	}
 	if text := s.fileFault.Load(); text != nil {
 		f.fileFault = *text
 	}

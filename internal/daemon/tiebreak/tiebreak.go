@@ -42,6 +42,8 @@ type Owners interface {
 	Fit() (fit, outdone bool)
 	OwnerOnLAN(group string) lan.Owner
 	SetUnreached(map[netip.Addr]string)
+	IgnoreDrain(bool)
+	IgnoresDrain() bool
 }
 
 // Config holds the dependencies of a Service.
@@ -176,19 +178,4 @@ func (s *Service) peer() (peer state.NodeRecord, ok bool) {
 		}
 	}
 	return peer, ok && voters == 2 && peer.ID != "" && !peer.Witness
-}
-
-// RefuseRemoval refuses to remove a peer that may be standing in. This node would become the only
-// voter, and own beside it.
-func (s *Service) RefuseRemoval(removed state.NodeRecord) error {
-	if status := s.keeper.Status(); status.PeerID != removed.ID || status.Pair.Tiebreak.Mode != state.TiebreakLAN {
-		return nil
-	}
-	for _, g := range s.keeper.Vote().Groups() {
-		if v := g.View(); v.Serves && v.Silence >= v.Promise && !v.OnLAN {
-			return state.Refuse(state.CodeNotReady, "stop raftvip on "+removed.Name+", and wait until this node owns the addresses",
-				"%s does not respond, but may be serving the addresses", removed.Name)
-		}
-	}
-	return nil
 }

@@ -15,7 +15,7 @@ import (
 func TestPairLANSurvivesEitherLoss(t *testing.T) {
 	p := newPair(t, pairSetup{vips: twoGroups, gateway: true})
 	p.form("lan")
-	if out := run(t, p.b, "status"); !strings.HasPrefix(out, "healthy") || !strings.Contains(out, "both nodes can answer if") {
+	if out := run(t, p.b, "status", "--verbose"); !strings.HasPrefix(out, "healthy") || !strings.Contains(out, "both nodes can answer if") {
 		t.Errorf("status printed:\n%s", out)
 	}
 	var unblock func()
@@ -25,7 +25,7 @@ func TestPairLANSurvivesEitherLoss(t *testing.T) {
 
 	must(t, p.a.Kill())
 	p.serves(p.b)
-	if st := p.warns(p.b, "can stand in"); st.Health.State != api.Degraded {
+	if st := p.warns(p.b, "stands in for it"); st.Health.State != api.Degraded {
 		t.Errorf("health of a stand-in: %s", st.Health)
 	}
 	// A stand-in that restarts cannot apply its log, and must serve all the same.
@@ -110,7 +110,7 @@ func TestPairLANKeepsOneOwnerInOneWayLoss(t *testing.T) {
 func TestPairWithoutAGatewaySurvivesItsOwner(t *testing.T) {
 	p := newPair(t, pairSetup{instance: "use_vmac"})
 	p.form("lan")
-	if out := run(t, p.b, "status"); !strings.Contains(out, "lan gateway none") || !strings.Contains(out, "no gateway arbitrates") {
+	if out := run(t, p.b, "status", "--verbose"); !strings.Contains(out, "lan gateway none") || !strings.Contains(out, "no gateway arbitrates") {
 		t.Errorf("status printed:\n%s", out)
 	}
 	p.undisturbed(p.a, func() { p.blockPort() })
@@ -179,10 +179,24 @@ func TestPairLANRecovery(t *testing.T) {
 	p.form("lan")
 	must(t, p.a.Kill())
 	p.serves(p.b)
-	p.warns(p.b, "run raftvip recover")
+	p.warns(p.b, "raftvip token create --replace "+p.a.Name)
 	run(t, p.b, "backup", p.b.Dir+"/pair.backup")
 	run(t, p.b, "recover", "--i-know", p.b.Name)
 	p.serves(p.b)
 	p.joinNew(p.a, p.b)
 	p.settled("lan", p.a)
+}
+
+// TestPairLANReplacesItsOwnerWithoutAGap: two commands replace the dead holder of the third vote.
+func TestPairLANReplacesItsOwnerWithoutAGap(t *testing.T) {
+	p := newPair(t, pairSetup{gateway: true, instance: "nopreempt"})
+	p.form("lan")
+	must(t, p.a.Kill())
+	p.serves(p.b)
+	p.undisturbed(p.b, func() {
+		p.joinNew(p.a, p.b, "--replace")
+		p.settled("lan", p.b)
+	})
+	must(t, p.b.Kill())
+	p.serves(p.a)
 }

@@ -80,7 +80,7 @@ func TestRecoverOnTheLastOfThree(t *testing.T) {
 	}
 	for _, n := range c.Nodes[:2] {
 		netlab.MustWait(t, 30*time.Second, n.Name+" finds out", sees(n, identity.FindingSucceeded))
-		if r := get[Result](t)(n.Run(t.Context(), "status")); !strings.Contains(r.Stdout, "join --replace") {
+		if r := get[Result](t)(n.Run(t.Context(), "status")); !strings.Contains(r.Stdout, "token create --replace") {
 			t.Errorf("%s does not say how it comes back: %v", n.Name, r)
 		}
 		if r := get[Result](t)(n.Run(t.Context(), "doctor")); r.Code == 0 || !strings.Contains(r.Stdout, "was recovered without") {
@@ -89,7 +89,7 @@ func TestRecoverOnTheLastOfThree(t *testing.T) {
 		fails(t, n, 1, []string{"recovered already", last.Name}, "recover", "--i-know", n.Name)
 	}
 	netlab.MustWait(t, 20*time.Second, "the cluster says that they are back", func() error {
-		if st := status(t, last); !hasWarning(st, c.Nodes[0].Name, "is back", "raftvip join --replace") {
+		if st := status(t, last); !hasWarning(st, c.Nodes[0].Name, "is back", "raftvip token create --replace") {
 			return fmt.Errorf("%q", st.Warnings)
 		}
 		return nil

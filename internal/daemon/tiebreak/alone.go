@@ -1,0 +1,112 @@
+package tiebreak
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/pair"
+)
+
+// This file describes a node whose peer is away, and passes on what an operator asks of it.
+
+// A solitude is what a node does without its peer.
+type solitude struct {
+	sighting pair.Sighting
+	// serving means that the node answers for some address.
+	serving bool
+	// hindrance says why it could not, or is "". drained is one such reason.
+	hindrance string
+	drained   bool
+}
+
+func (s *Service) solitude() solitude {
+	known := s.node.Known()
+	self := known.Nodes[s.node.Self().NodeID]
+	out := solitude{sighting: s.keeper.Sighting(), drained: (self.Drained || len(known.DrainedIn(self)) > 0) && !s.IgnoresDrain()}
+	for id := range s.keeper.Vote().Groups() {
+		if owner := s.cfg.Owners.OwnerOnLAN(id); owner != nil && owner.Role().Answers {
+			out.serving = true
+		}
+	}
+	fit, _ := s.cfg.Owners.Fit()
+	switch err := s.lan.Hindrance(); {
+	case !fit:
+		out.hindrance = "it is not eligible"
+	case err != nil:
+		out.hindrance = err.Error()
+	case s.lan.Gateway().Addr.IsValid():
+		out.hindrance = fmt.Sprintf("it must reach the gateway %s, or it may be the one that is cut off", s.lan.Gateway().Addr)
+	}
+	return out
+}
+
+// alone describes a node whose peer does not respond.
+func (d *description) alone(t state.Tiebreak) {
+	d.Away = &api.AwayPeer{Name: d.peer, Stopped: d.status.Peer.Stopping && !d.sighting.Runs, Runs: d.sighting.Runs, Serves: d.sighting.Serves}
+	peer := d.peer + " does not respond"
+	start := fmt.Sprintf("start %s; to replace it for good, switch it off and run: raftvip token create --replace %[1]s", d.peer)
+	recover := fmt.Sprintf("start %s; only if it is lost permanently, run: raftvip recover", d.peer)
+	switch {
+	case d.Away.Runs:
+		peer = d.peer + " runs, but no connection to it works"
+		start = "open the daemons' port between the nodes, or repair that link; see: raftvip doctor"
+	case d.Away.Stopped:
+		peer = d.peer + " was stopped"
+		start = "start raftvip on " + d.peer + " again: systemctl start raftvip"
+	}
+	onLAN, holds := t.Mode == state.TiebreakLAN, d.Holder == d.self
+	switch {
+	case len(d.Away.Serves) > 0 && !d.serving:
+		d.problem(start, "%s serves the addresses, but no connection to it works", d.peer)
+	case holds && (d.serving || d.empty):
+		d.problem(start, "%s; %s serves alone", peer, d.self)
+	case onLAN && (d.serving || d.empty):
+		d.problem(start, "%s; %s stands in for it", peer, d.self)
+	case (onLAN || holds) && d.drained:
+		d.problem("raftvip undrain "+d.self, "%s, and %s is drained", peer, d.self)
+	case onLAN && !d.Away.Runs:
+		d.problem(fmt.Sprintf("fix that, or start %s; only if %[1]s is off for good, run: raftvip node remove %[1]s --force", d.peer),
+			"%s, and %s cannot stand in: %s", peer, d.self, cmp.Or(d.hindrance, "it has no carrier, or another machine answers for the addresses"))
+	case onLAN, holds:
+		d.problem(start, "%s, and %s serves no address", peer, d.self)
+	case d.Holder == d.peer:
+		d.problem(recover, "%s waits for %s, which holds the third vote and may have newer data", d.self, d.peer)
+	default:
+		d.problem(recover, "%s, and %s has not obtained the third vote", peer, d.self)
+	}
+}
+
+// RefuseRemoval refuses to remove a peer that may be standing in. This node would become the only
+// voter, and own beside it.
+func (s *Service) RefuseRemoval(removed state.NodeRecord) error {
+	if status := s.keeper.Status(); status.PeerID != removed.ID || !s.keeper.Vote().Grant().LAN {
+		return nil
+	}
+	if !slices.ContainsFunc(slices.Collect(maps.Values(s.keeper.Vote().Groups())), func(g pair.Group) bool {
+		v := g.View()
+		return v.Serves && v.Silence >= v.Promise && !v.OnLAN
+	}) {
+		return nil
+	}
+	return state.Refuse(state.CodeNotReady, fmt.Sprintf("switch %s off, and run: raftvip node remove %[1]s --force", removed.Name),
+		"%s does not respond, but may be serving the addresses", removed.Name)
+}
+
+// Dismiss is pair.Keeper.Dismiss.
+func (s *Service) Dismiss(ctx context.Context, name string) (done func(), err error) {
+	return s.keeper.Dismiss(ctx, name)
+}
+
+// KeepToken is pair.Keeper.KeepToken.
+func (s *Service) KeepToken(t state.TokenRecord) { s.keeper.KeepToken(t) }
+
+// IgnoreDrain lets this node own although the cluster's state has it drained, or ends that.
+func (s *Service) IgnoreDrain(ignore bool) { s.cfg.Owners.IgnoreDrain(ignore) }
+
+// IgnoresDrain returns the last argument of IgnoreDrain.
+func (s *Service) IgnoresDrain() bool { return s.cfg.Owners.IgnoresDrain() }
