@@ -339,7 +339,12 @@ every user of the machine can see it while the command runs.
 
 A witness votes but never owns an address. It is a small third machine that lets a pair
 of nodes survive a failure.`,
-		Args: cobra.ExactArgs(1),
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return api.WithHint(errors.New("the address of a member is missing"), `"raftvip token create" on a member prints the whole line; add --replace there to replace a node`)
+			}
+			return cobra.ExactArgs(1)(cmd, args)
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return join(cmd, g, &n, args[0], from, witness, replace)
 		},
@@ -347,7 +352,7 @@ of nodes survive a failure.`,
 	n.register(c)
 	from.register(c)
 	c.Flags().BoolVar(&witness, "witness", false, "vote, but never own an address")
-	c.Flags().BoolVar(&replace, "replace", false, "replace a dead member of the same name")
+	c.Flags().BoolVar(&replace, "replace", false, "replace a dead member of the same name; it must be off for good")
 	return c
 }
 

@@ -2,10 +2,12 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
 	"os"
 	"slices"
 	"strings"
@@ -18,6 +20,7 @@ import (
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/sys/systemctl"
 )
 
 // Exit codes, as documented in docs/commands.md.
@@ -45,15 +48,21 @@ func Main(programVersion string, args []string) int {
 func run(args []string) int {
 	root := rootCommand()
 	root.SetArgs(keepalivedArgs(args))
-	cmd, err := root.ExecuteC()
+	err := execute(root)
 	if err == nil {
 		return exitOK
 	}
-	if usage := (usageError{}); cmd != root && errors.As(err, &usage) && api.HintOf(err) == "" {
-		err = api.WithHint(err, fmt.Sprintf("see %q", cmd.CommandPath()+" --help"))
-	}
 	report(err)
 	return exitCode(err)
+}
+
+// execute runs the command line. An error in its use gets the help of that command as a hint.
+func execute(root *cobra.Command) error {
+	cmd, err := root.ExecuteC()
+	if usage := (usageError{}); cmd != root && errors.As(err, &usage) && api.HintOf(err) == "" {
+		return api.WithHint(err, fmt.Sprintf("see %q", cmd.CommandPath()+" --help"))
+	}
+	return err
 }
 
 // usageError is an error in how the command was called.
@@ -136,6 +145,9 @@ type globals struct {
 	notes bool
 	// stage is the step of a migration at which the file is read.
 	stage config.Stage
+	// dialer reaches the control socket. systemd is set if systemd runs this machine.
+	dialer  api.Dialer
+	systemd bool
 }
 
 // settings merges flags and environment; a flag wins.
@@ -157,14 +169,15 @@ func (g *globals) settings() configfile.Settings {
 // for the socket's path, so a file with errors does not stop "raftvip status".
 func (g *globals) client() *api.Client {
 	s := g.settings()
-	if s.Socket != "" {
-		return api.NewClient(s.Socket)
+	if s.Socket == "" {
+		s.Socket = s.Raft().Socket
 	}
-	return api.NewClient(s.Raft().Socket)
+	return api.NewClientOver(cmp.Or[api.Dialer](g.dialer, new(net.Dialer)), s.Socket)
 }
 
-func rootCommand() *cobra.Command {
-	g := &globals{}
+func rootCommand() *cobra.Command { return commandsOn(&globals{systemd: systemctl.Booted()}) }
+
+func commandsOn(g *globals) *cobra.Command {
 	var legacy keepalivedFlags
 	root := &cobra.Command{
 		Use:           "raftvip",
@@ -172,7 +185,7 @@ func rootCommand() *cobra.Command {
 		Long:          rootHelp,
 		SilenceErrors: true,
 		SilenceUsage:  true,
-		Args:          cobra.NoArgs,
+		Args:          refuseUnknownCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return legacy.run(cmd, g)
 		},
@@ -184,13 +197,13 @@ func rootCommand() *cobra.Command {
 	p.StringVar(&g.socket, "socket", "", "control socket `PATH` (default /run/raftvip/raftvip.sock; RAFTVIP_SOCKET)")
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return usageError{err} })
 	legacy.register(root)
-	root.AddCommand(
-		runCommand(g), initCommand(g), joinCommand(g), tokenCommand(g), secretCommand(g),
-		statusCommand(g), vipCommand(g), transferCommand(g), drillCommand(g), doctorCommand(g), drainCommand(g), undrainCommand(g),
-		historyCommand(g), nodeCommand(g), leaveCommand(g), tiebreakCommand(g), serviceCommand(g), witnessCommand(g),
-		reloadCommand(g), checkConfigCommand(g), checkURLCommand(), configCommand(g), importCommand(g), migrateCommand(g), cleanupCommand(g), versionCommand(g),
-		backupCommand(g), recoverCommand(g), runWhileOwnerCommand(g), debugCommand(g), announceCommand(g), manualCommand(), serveScriptsCommand(),
-	)
+	addGroup(root, "Set up", initCommand(g), joinCommand(g), tokenCommand(g), migrateCommand(g), serviceCommand(g), tiebreakCommand(g), vipCommand(g))
+	addGroup(root, "Inspect", statusCommand(g), doctorCommand(g), historyCommand(g), announceCommand(g), debugCommand(g), versionCommand(g))
+	addGroup(root, "Maintain", drainCommand(g), undrainCommand(g), transferCommand(g), drillCommand(g), reloadCommand(g), nodeCommand(g), leaveCommand(g), secretCommand(g))
+	addGroup(root, "Recover", backupCommand(g), recoverCommand(g), cleanupCommand(g))
+	addGroup(root, "Work with files", checkConfigCommand(g), configCommand(g), importCommand(g))
+	addGroup(root, "Run", runCommand(g), witnessCommand(g), runWhileOwnerCommand(g), checkURLCommand(), manualCommand(), serveScriptsCommand())
+	addExamples(root)
 	wrapArgs(root)
 	root.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)
 	completeArgs(g, root)
@@ -206,11 +219,12 @@ func needCommand(c *cobra.Command) {
 		for _, sub := range cmd.Commands() {
 			names = append(names, sub.Name())
 		}
+		slices.Sort(names)
 		what := "a command is missing"
 		if len(args) > 0 {
 			what = fmt.Sprintf("unknown command %q", args[0])
 		}
-		return usageError{fmt.Errorf("%s: %s; must be %s", cmd.CommandPath(), what, strings.Join(names, ", "))}
+		return withSuggestion(cmd, args, usageError{fmt.Errorf("%s: %s; must be %s", cmd.CommandPath(), what, strings.Join(names, ", "))})
 	}
 }
 
@@ -219,7 +233,7 @@ func wrapArgs(c *cobra.Command) {
 	if check := c.Args; check != nil {
 		c.Args = func(cmd *cobra.Command, args []string) error {
 			if err := check(cmd, args); err != nil {
-				return usageError{fmt.Errorf("%s: %w", cmd.CommandPath(), err)}
+				return usageError{fmt.Errorf("%s: %w", cmd.CommandPath(), inWords(cmd, args, err))}
 			}
 			// As of "$NODE" where that is not set; it must not mean "any node".
 			if slices.Contains(args, "") {
@@ -232,15 +246,3 @@ func wrapArgs(c *cobra.Command) {
 		wrapArgs(sub)
 	}
 }
-
-const rootHelp = `raftvip keeps virtual IP addresses alive where multicast does not work. Nodes
-form a Raft group over TCP; its leader owns the addresses.
-
-  first node:    raftvip init --vip 192.0.2.10/24@eth0
-  other nodes:   raftvip join 192.0.2.11 --token-file FILE
-  on each:       raftvip run        (or: systemctl enable --now raftvip)
-  then:          raftvip status
-
-Where keepalived runs, begin with "raftvip migrate" on its backup instead.
-
-keepalived's flags are understood without a command, such as -D -f FILE -p FILE, or -t.`

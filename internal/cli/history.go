@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -74,18 +75,17 @@ func (f historyFilter) apply(moves []api.Move) []api.Move {
 	return out
 }
 
-// printHistory leaves out the sequence numbers, which are not in the order of time: each group has
-// its own, and a quorum loss is recorded after it has ended.
+// printHistory leaves out the terms and the sequence numbers, which are not in the order of time: each
+// group has its own, and a quorum loss is recorded after it has ended.
 func printHistory(w io.Writer, moves []api.Move, withGroup bool) {
-	head := "WHEN\tTERM\tOWNER\tGAP\tWHY"
+	head := "WHEN\tOWNER\tGAP\tWHY"
 	if withGroup {
 		head = "GROUP\t" + head
 	}
 	var rows [][]string
 	for _, m := range moves {
 		row := []string{
-			display.TimeMillis(m.At), fmt.Sprint(m.Term),
-			dash(m.From) + " -> " + dash(m.To), gapText(m), m.Reason,
+			display.TimeMillis(m.At), ownerChange(m), gapText(m), m.Reason,
 		}
 		if withGroup {
 			row = append([]string{m.Group}, row...)
@@ -93,6 +93,17 @@ func printHistory(w io.Writer, moves []api.Move, withGroup bool) {
 		rows = append(rows, row)
 	}
 	table(w, head, rows)
+}
+
+// ownerChange shows who owned before and after an entry. A quorum loss or a recovery names no new owner.
+func ownerChange(m api.Move) string {
+	switch {
+	case m.Loss:
+		return "-"
+	case m.From == "", m.From == m.To:
+		return cmp.Or(m.To, "nobody")
+	}
+	return m.From + " -> " + cmp.Or(m.To, "nobody")
 }
 
 // gapText is how long clients were without an answer, from the least to the most that

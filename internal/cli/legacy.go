@@ -73,6 +73,8 @@ func (k *keepalivedFlags) register(root *cobra.Command) {
 		}
 		f.Lookup(i.long).Hidden = true
 	}
+	// Only the manual lists these options.
+	root.SetHelpFunc(withoutOwnFlags(root.HelpFunc()))
 }
 
 // keepalivedArgs writes -tFILE, which getopt understands and pflag does not, as -t=FILE.

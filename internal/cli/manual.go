@@ -50,6 +50,9 @@ func writeCommands(w io.Writer, c *cobra.Command) {
 		}
 		_, args, _ := strings.Cut(sub.Use, " ")
 		fmt.Fprintf(w, "### %s\n\n%s\n\n", strings.TrimSpace(sub.CommandPath()+" "+args), prose(text))
+		if sub.Example != "" {
+			fmt.Fprintf(w, "%s\n\n", prose("Examples:\n\n"+sub.Example))
+		}
 		writeFlags(w, sub.LocalNonPersistentFlags())
 	}
 }

@@ -6,14 +6,12 @@ import (
 	"io"
 	"os"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/node/advertise"
 )
 
@@ -299,7 +297,7 @@ func nodeCommand(g *globals) *cobra.Command {
 			if g.json {
 				return printJSON(cmd.OutOrStdout(), st.Nodes)
 			}
-			printNodes(cmd.OutOrStdout(), st.Nodes)
+			printNodes(cmd.OutOrStdout(), st)
 			return nil
 		},
 	}
@@ -317,7 +315,7 @@ func nodeCommand(g *globals) *cobra.Command {
 	}
 	var removal, promotion api.NodeRequest
 	remove := request("remove NODE", "Remove a member, running or not; it cannot rejoin with its old identity", api.PathRemove, &removal)
-	forceSilence(remove, &removal.Force)
+	remove.Flags().BoolVar(&removal.Force, "force", false, "proceed even if no eligible node remains; in a pair, also declare the silent NODE off for good")
 	c.AddCommand(moveHereCommand(g), list, peersCommand(g), remove, request("promote NODE", "Make a non-voter that has caught up a voter immediately", api.PathPromote, &promotion))
 	needCommand(c)
 	return c
@@ -333,64 +331,12 @@ join again later, move the data directory away first.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return call(cmd, g, api.PathLeave, in, func(d api.Done) string {
-				return d.Message + "; if systemd runs the daemon, also run: systemctl disable --now raftvip"
+				return d.Message + "\nif systemd runs the daemon, also run: systemctl disable --now raftvip"
 			})
 		},
 	}
 	forceSilence(c, &in.Force)
 	g.jsonFlag(c)
-	return c
-}
-
-func tokenCommand(g *globals) *cobra.Command {
-	c := &cobra.Command{Use: "token", Short: "Create, list or revoke join tokens"}
-	var in api.TokenRequest
-	create := &cobra.Command{
-		Use: "create", Short: "Create a token that lets a node join", Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return call(cmd, g, api.PathToken, in, func(t api.Token) string {
-				return fmt.Sprintf("Valid for %s until %s. On the new node:\n\n    %s\n", count(t.Uses, "node"), display.Time(t.Expires), t.Join)
-			})
-		},
-	}
-	create.Flags().DurationVar(&in.TTL, "ttl", time.Hour, "how long the token is valid")
-	create.Flags().Lookup("ttl").DefValue = display.Duration(in.TTL)
-	create.Flags().IntVar(&in.Uses, "uses", 1, "how many nodes can join with the token")
-	g.jsonFlag(create)
-	list := &cobra.Command{
-		Use: "list", Short: "List the tokens that are not used up", Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			var tokens []api.Token
-			if err := ask(cmd, g, api.PathTokens, struct{}{}, &tokens); err != nil {
-				return err
-			}
-			if g.json {
-				return printJSON(cmd.OutOrStdout(), tokens)
-			}
-			var rows [][]string
-			for _, t := range tokens {
-				state := "valid until " + display.Time(t.Expires)
-				if time.Now().After(t.Expires) {
-					state = "expired " + display.Time(t.Expires)
-				}
-				rows = append(rows, []string{t.ID, fmt.Sprint(t.Uses), state})
-			}
-			table(cmd.OutOrStdout(), "TOKEN\tNODES\tSTATE", rows)
-			return nil
-		},
-	}
-	g.jsonFlag(list)
-	revoke := &cobra.Command{
-		Use: "revoke TOKEN", Short: "Revoke a token, by the name that token list shows", Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return call(cmd, g, api.PathRevoke, api.TokenRevoke{ID: args[0]}, func(api.Done) string {
-				return "token " + args[0] + " revoked"
-			})
-		},
-	}
-	g.jsonFlag(revoke)
-	c.AddCommand(create, list, revoke)
-	needCommand(c)
 	return c
 }
 

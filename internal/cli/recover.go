@@ -188,6 +188,9 @@ func explainRecovery(w io.Writer, p api.RecoveryPlan, now time.Time) {
 		fmt.Fprintf(w, "\ncluster %s has lost its majority: %d of %d voters are needed.\n\n", p.Cluster, p.Voters/2+1, p.Voters)
 	}
 	fmt.Fprintf(w, "left:  %s\n", strings.Join(p.Survivors, ", "))
+	if p.Replaceable != "" {
+		defer fmt.Fprintf(w, "warning: a recovery silences the addresses for about 10 s, and this pair needs none\nhint: to replace %s without a gap, run: raftvip token create --replace %[1]s\n", p.Replaceable)
+	}
 	var older []string
 	for _, m := range p.Lost {
 		since := "not heard since this node's daemon started " + ago(now, p.Started)

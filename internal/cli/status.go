@@ -3,8 +3,6 @@ package cli
 import (
 	"errors"
 	"fmt"
-	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -12,11 +10,10 @@ import (
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/verdict"
-	"github.com/raftvip/raftvip/internal/display"
 )
 
 func statusCommand(g *globals) *cobra.Command {
-	var watch, plugin bool
+	var watch, plugin, verbose bool
 	var only string
 	c := &cobra.Command{
 		Use:   "status",
@@ -44,7 +41,7 @@ Without --check, the first exit code that applies is returned:
 				return usageError{errors.New("--check and --watch cannot be combined")}
 			}
 			if watch {
-				return watcher{g.client(), only, g.json}.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
+				return watcher{g.client(), only, g.json, verbose}.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
 			}
 			st, err := askStatus(cmd, g, only)
 			if plugin {
@@ -53,7 +50,7 @@ Without --check, the first exit code that applies is returned:
 			if err != nil {
 				return err
 			}
-			if err := printStatus(cmd.OutOrStdout(), st, g.json); err != nil {
+			if err := printStatus(cmd.OutOrStdout(), st, g.json, verbose); err != nil {
 				return err
 			}
 			if code := verdict.ExitCode(st.Problems); code != exitOK {
@@ -65,6 +62,7 @@ Without --check, the first exit code that applies is returned:
 	g.jsonFlag(c)
 	c.Flags().BoolVar(&watch, "watch", false, "show a live view with the latest moves; in a pipe or with --json, print the status every second")
 	c.Flags().BoolVar(&plugin, "check", false, "print one line and exit with 0, 1, 2 or 3, as a monitoring plugin does")
+	c.Flags().BoolVarP(&verbose, "verbose", "v", false, "also show each address, the promise of a pair, the hooks, the guard and the configuration file")
 	groupFlag(c, &only)
 	return c
 }
@@ -105,307 +103,4 @@ func keepGroup(st *api.Status, name string) error {
 		names = append(names, gr.Name)
 	}
 	return api.WithHint(fmt.Errorf("no group %q", name), "the groups are: "+strings.Join(names, ", "))
-}
-
-func printStatus(w io.Writer, st api.Status, asJSON bool) error {
-	if asJSON {
-		return printJSON(w, st)
-	}
-	st = withoutRepeatedFindings(st)
-	fmt.Fprintln(w, st.Health)
-	for i, p := range st.Problems {
-		if i > 0 || p.Severity == api.Warning {
-			fmt.Fprintln(w, "warning:", p)
-		} else if p.Fix != "" { // the verdict has its text
-			fmt.Fprintln(w, "hint:", p.Fix)
-		}
-	}
-	fmt.Fprintln(w)
-	if st.Standalone {
-		fmt.Fprintf(w, "node      %s\ncluster   none: every instance is vrrp only\n", st.Node.Name)
-		printVRRP(w, st.VRRP)
-		printHooks(w, st.Hooks)
-		printGuard(w, st.Guard)
-		printConfig(w, st.Config)
-		return nil
-	}
-	if st.Cluster.ID == "" && st.Phase != "" { // the daemon cannot start yet
-		fmt.Fprintf(w, "node      %s\nwaiting   %s\n", st.Node.Name, st.Phase)
-		return nil
-	}
-	fmt.Fprintf(w, "node      %s (%s)\n", st.Node.Name, st.Node.Address)
-	if st.Phase != "" {
-		fmt.Fprintf(w, "waiting   %s\n", st.Phase)
-	}
-	leader := st.Cluster.Leader
-	if leader == "" {
-		leader = "none"
-	}
-	fmt.Fprintf(w, "cluster   %s, leader %s, term %d, %s\n", st.Cluster.ID, leader, st.Cluster.Term, votersText(st.Cluster))
-	printTiebreak(w, st.Tiebreak)
-	printTimeout(w, st.Cluster)
-	if text := versionsText(st); text != "" {
-		fmt.Fprintln(w, "versions ", text)
-	}
-	if len(st.Groups) == 1 {
-		printGroup(w, st.Groups[0])
-	} else {
-		printGroups(w, st.Groups)
-	}
-	printVRRP(w, st.VRRP)
-	if len(st.Nodes) > 0 {
-		fmt.Fprintln(w)
-	}
-	printNodes(w, st.Nodes)
-	printConnections(w, st.Nodes)
-	printAnnouncers(w, st.Announcers)
-	printHooks(w, st.Hooks)
-	printGuard(w, st.Guard)
-	printConfig(w, st.Config)
-	return nil
-}
-
-// withoutRepeatedFindings replaces the reasons that a fenced node gives by a reference to its problem.
-func withoutRepeatedFindings(st api.Status) api.Status {
-	const reference = "see the identity problem"
-	st.Groups, st.Nodes = slices.Clone(st.Groups), slices.Clone(st.Nodes)
-	if st.Cluster.Leader == "" && verdict.Fenced(st.Findings, st.Node.ID) {
-		st.Phase = ""
-		for i := range st.Groups {
-			st.Groups[i].Why = reference
-		}
-	}
-	for i, n := range st.Nodes {
-		if verdict.Fenced(st.Findings, n.ID) {
-			st.Nodes[i].Why = reference
-		}
-	}
-	return st
-}
-
-// votersText says how many voters there are and how many may fail, as far as it is known.
-func votersText(c api.Cluster) string {
-	text := count(c.Voters, "voter")
-	switch {
-	case c.Tolerates == nil:
-		return text
-	case c.Reachable < c.Voters:
-		text += fmt.Sprintf(", %d reachable", c.Reachable)
-	}
-	if *c.Tolerates == 0 {
-		return text + ", survives no further loss"
-	}
-	return text + fmt.Sprintf(", survives the loss of %d", *c.Tolerates)
-}
-
-func printGroup(w io.Writer, g api.Group) {
-	fmt.Fprintf(w, "owner     %s\n", ownerText(g))
-	if g.Why != "" {
-		fmt.Fprintf(w, "why       %s\n", display.Line(g.Why))
-	}
-	here := "here      " + g.State
-	if g.LeaseRemaining > 0 {
-		here += ", lease " + seconds(g.LeaseRemaining)
-	}
-	fmt.Fprintln(w, here)
-	if len(g.Addresses) == 0 {
-		fmt.Fprintln(w, "\nno virtual addresses; add one with: raftvip vip add ADDRESS/LENGTH@INTERFACE")
-		return
-	}
-	fmt.Fprintln(w)
-	var rows [][]string
-	for _, a := range g.Addresses {
-		state := a.State
-		if a.Problem != "" {
-			state += ": " + a.Problem
-		}
-		rows = append(rows, []string{a.Prefix.String(), a.Instance, dash(a.Link), state})
-	}
-	table(w, "ADDRESS\tINSTANCE\tINTERFACE\tHERE", rows)
-}
-
-// printGroups shows several groups, a line for each, and why where nobody owns.
-func printGroups(w io.Writer, groups []api.Group) {
-	fmt.Fprintln(w)
-	var rows [][]string
-	for _, g := range groups {
-		owner, here := ownerText(g), g.State
-		if g.LeaseRemaining > 0 {
-			here += ", lease " + seconds(g.LeaseRemaining)
-		}
-		var nodes []string
-		for _, n := range g.Nodes {
-			text := fmt.Sprintf("%s %d", n.Name, n.Priority)
-			if !n.Eligible {
-				text = n.Name + " -"
-			}
-			nodes = append(nodes, text)
-		}
-		rows = append(rows, []string{g.Name, owner, fmt.Sprint(len(g.Addresses)), here, strings.Join(nodes, ", ")})
-	}
-	table(w, "GROUP\tOWNER\tADDRESSES\tHERE\tPRIORITIES", rows)
-	for _, text := range unownedWhy(groups) {
-		fmt.Fprintln(w, text)
-	}
-	fmt.Fprintln(w)
-	rows = nil
-	for _, g := range groups {
-		for _, a := range g.Addresses {
-			state := a.State
-			if a.Problem != "" {
-				state += ": " + a.Problem
-			}
-			rows = append(rows, []string{a.Prefix.String(), g.Name, a.Instance, dash(a.Link), state})
-		}
-	}
-	table(w, "ADDRESS\tGROUP\tINSTANCE\tINTERFACE\tHERE", rows)
-}
-
-// unownedWhy says why groups have no owner, once for those that lack it for one reason.
-func unownedWhy(groups []api.Group) (lines []string) {
-	var whys []string
-	names := make(map[string][]string)
-	for _, g := range groups {
-		if g.Owner == "" && g.Why != "" && len(g.Addresses) > 0 {
-			if names[g.Why] == nil {
-				whys = append(whys, g.Why)
-			}
-			names[g.Why] = append(names[g.Why], g.Name)
-		}
-	}
-	for _, why := range whys {
-		lines = append(lines, strings.Join(names[why], ", ")+": "+display.Line(why))
-	}
-	return lines
-}
-
-func ownerText(g api.Group) string {
-	switch {
-	case g.Unknown:
-		return "unknown to this node"
-	case g.Owner == "":
-		return "nobody"
-	}
-	return g.Owner
-}
-
-func printNodes(w io.Writer, nodes []api.Node) {
-	if len(nodes) == 0 {
-		return
-	}
-	// With several groups a node has a priority in each, and they are in the table above.
-	header, priorities := "NODE\tADDRESS\tROLE\tSTATE", slices.ContainsFunc(nodes, func(n api.Node) bool { return n.Arithmetic != "" })
-	if priorities {
-		header += "\tPRIORITY"
-	}
-	services := slices.ContainsFunc(nodes, func(n api.Node) bool { return len(n.Services) > 0 })
-	if services {
-		header += "\tSERVICE"
-	}
-	var rows [][]string
-	for _, n := range nodes {
-		row := []string{n.Name, n.Address, n.Role, nodeState(n)}
-		if priorities {
-			row = append(row, dash(n.Arithmetic))
-		}
-		if services {
-			row = append(row, dash(servicesText(n.Services)))
-		}
-		rows = append(rows, row)
-	}
-	table(w, header, rows)
-	for _, n := range nodes {
-		if n.HeartbeatPath == "tcp" && n.Alive {
-			fmt.Fprintf(w, "Heartbeats to %s use TCP: UDP gets no reply.\n", n.Name)
-		}
-		for _, in := range n.Checks {
-			for _, t := range in.Terms {
-				if t.Failing() {
-					fmt.Fprintf(w, "%s: %s %s %s\n", n.Name, t.Kind, t.Name, display.Line(t.Detail))
-				}
-			}
-		}
-	}
-}
-
-// nodeState is one word, and a reason where one is needed.
-func nodeState(n api.Node) string {
-	if groups := n.DrainedIn; len(groups) > 0 {
-		n.DrainedIn = nil
-		return nodeState(n) + "; drained in " + strings.Join(groups, ", ")
-	}
-	switch {
-	case !n.Alive:
-		if n.Answers && n.ReportAge < 0 {
-			return "reachable, no report yet"
-		}
-		if n.Answers {
-			return "reachable, last report " + seconds(n.ReportAge) + " ago"
-		}
-		if n.ReportAge < 0 {
-			return "unknown"
-		}
-		return "silent for " + seconds(n.ReportAge)
-	case len(n.Owns) > 0 && n.Owns[0] != "default", len(n.Owns) > 1:
-		return "owner of " + strings.Join(n.Owns, ", ")
-	case n.Owner:
-		return "owner"
-	case n.Drained:
-		return "drained"
-	case !n.Eligible:
-		return "not eligible: " + n.Why
-	}
-	return "standby"
-}
-
-func printGuard(w io.Writer, g api.Guard) {
-	fmt.Fprintf(w, "\nguard     %s", g.Kind)
-	var attached []string
-	for _, i := range g.Interfaces {
-		if i.Attached {
-			attached = append(attached, i.Name)
-		}
-	}
-	if len(attached) > 0 {
-		fmt.Fprintf(w, " on %s", strings.Join(attached, " "))
-	}
-	fmt.Fprintf(w, "\n          %s\n", g.Guarantee)
-	for _, i := range g.Interfaces {
-		if !i.Attached {
-			fmt.Fprintf(w, "          not on %s: %s\n", i.Name, i.Problem)
-		}
-	}
-	for _, r := range g.Refused {
-		fmt.Fprintf(w, "          not used: %s\n", strings.ReplaceAll(r, "\n", "; "))
-	}
-}
-
-func printConfig(w io.Writer, c api.Config) {
-	if c.File == "" {
-		fmt.Fprintln(w, "config    no file")
-	} else {
-		fmt.Fprintf(w, "config    %s, read %s\n", c.File, display.Time(c.LoadedAt))
-	}
-	if c.Error != "" {
-		fmt.Fprintln(w, "          the configuration file is not in force:")
-		for _, line := range strings.Split(c.Error, "\n") {
-			fmt.Fprintf(w, "          %s\n", line)
-		}
-	}
-	if len(c.Warnings) > 0 {
-		fmt.Fprintf(w, "          %s; see them with: raftvip check-config %s\n", count(len(c.Warnings), "warning"), c.File)
-	}
-	for _, why := range c.Pending {
-		fmt.Fprintf(w, "          pending: %s\n", why)
-	}
-	for _, d := range c.Drift {
-		fmt.Fprintf(w, "          drift: %s\n", d)
-	}
-}
-
-func dash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return s
 }

@@ -33,7 +33,7 @@ func TestStatusText(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 	out.Reset()
-	if printNodes(&out, []api.Node{{Name: "lb1"}}); !strings.HasPrefix(out.String(), "NODE ") {
+	if printNodes(&out, api.Status{Nodes: []api.Node{{Name: "lb1"}}}); !strings.HasPrefix(out.String(), "NODE ") {
 		t.Errorf("node list begins with %q", out.String())
 	}
 	if strings.Contains(out.String(), "PRIORITY") {
@@ -82,7 +82,7 @@ func TestStatusShowsAnIdentityProblemOnce(t *testing.T) {
 	found.Add(verdict.LogFault, "lb2", "this node does not take part: %s", text)
 	verdict.Judge(&st, time.Now(), found)
 	var out strings.Builder
-	if err := printStatus(&out, st, false); err != nil {
+	if err := printStatus(&out, st, false, true); err != nil {
 		t.Fatal(err)
 	}
 	if n := strings.Count(out.String(), text); n != 1 {
@@ -97,7 +97,7 @@ func TestStatusPrintsEachProblemOnce(t *testing.T) {
 	st := api.Status{Standalone: true, Node: api.Self{Name: "lb1"}, Config: api.Config{Rival: "keepalived runs"}, Guard: api.Guard{Warnings: []string{"weak"}}}
 	verdict.Judge(&st, time.Now(), nil)
 	var out strings.Builder
-	if err := printStatus(&out, st, false); err != nil {
+	if err := printStatus(&out, st, false, true); err != nil {
 		t.Fatal(err)
 	}
 	if want := "degraded: keepalived runs\nhint: stop either it or raftvip\nwarning: weak\n\n"; !strings.HasPrefix(out.String(), want) {

@@ -31,9 +31,9 @@ const (
 
 // A watcher is status --watch.
 type watcher struct {
-	client *api.Client
-	group  string // "" for all
-	json   bool
+	client        *api.Client
+	group         string // "" for all
+	json, verbose bool
 }
 
 // run shows the status until it is interrupted. Only the first question has to succeed: a daemon
@@ -58,7 +58,7 @@ func (w watcher) run(ctx context.Context, out, talk io.Writer) error {
 		if !w.json {
 			fmt.Fprintf(out, "--- %s\n", display.Time(time.Now()))
 		}
-		if err := printStatus(out, st, w.json); err != nil {
+		if err := printStatus(out, st, w.json, w.verbose); err != nil {
 			return err
 		}
 	}
@@ -85,7 +85,7 @@ func (w watcher) nextFrame(ctx context.Context) frame {
 		printError(&text, false, err)
 		return frame{"no status; trying again", styleBad, text.String(), time.Now()}
 	}
-	_ = printStatus(&text, st, false) // only JSON can fail
+	_ = printStatus(&text, st, false, w.verbose) // only JSON can fail
 	var moves []api.Move
 	// A daemon without a cluster has no history.
 	if w.client.Call(ctx, api.PathHistory, struct{}{}, &moves) == nil && len(moves) > 0 {

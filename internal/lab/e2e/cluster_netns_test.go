@@ -36,7 +36,7 @@ func TestThreeNodesFormAClusterWithOneOwner(t *testing.T) {
 			t.Errorf("group on %s: %+v", n.Name, g)
 		}
 		states[n.Name] = st.Groups[0].State + " " + st.Groups[0].Addresses[0].State
-		if text := run(t, n, "status"); !strings.Contains(text, "owner     "+o.Name) || !strings.Contains(text, vip4.String()) {
+		if text := run(t, n, "status", "--verbose"); !strings.Contains(text, "owner     "+o.Name) || !strings.Contains(text, vip4.String()) {
 			t.Errorf("status as text on %s:\n%s", n.Name, text)
 		}
 		run(t, n, "history")

@@ -77,7 +77,7 @@ func TestConnectionsDrain(t *testing.T) {
 
 	t.Log("drain --wait")
 	onB.close()
-	c.prints(b, "status", "connections on "+b.Name+": 0 draining, 4 finished, 0 reset")
+	c.prints(b, "status --verbose", "connections on "+b.Name+": 0 draining, 4 finished, 0 reset")
 	waiter := get[*netlab.Proc](t)(b.Host.Start(netlab.Cmd{Name: "drain", Args: b.args("drain", a.Name, "--wait"), Env: noEnv}))
 	c.says(waiter, "4 draining")
 	onA.served()
@@ -225,7 +225,7 @@ func TestConnectionsAreTickled(t *testing.T) {
 	c := newServed(t, 3, "", "tickle_connections")
 	a, b := c.Nodes[0], c.Nodes[1]
 	old := c.connect(a)
-	c.prints(b, "status", "; 4 known for a failover")
+	c.prints(b, "status --verbose", "; 4 known for a failover")
 	must(t, errors.Join(c.Lab.LinkDown(a.Host), a.Kill()))
 	old.woken()
 	c.prints(b, "history", "connections of "+a.Name+": 4 tickled")

@@ -189,7 +189,7 @@ func (cs clients) close() {
 func (c servedCluster) prints(n *Node, command, text string) {
 	c.t.Helper()
 	netlab.MustWait(c.t, connectionWait, fmt.Sprintf("%s on %s to print %q", command, n.Name, text), func() error {
-		r, err := n.Run(c.t.Context(), command)
+		r, err := n.Run(c.t.Context(), strings.Fields(command)...)
 		if err == nil && !strings.Contains(strings.Join(strings.Fields(r.Stdout), " "), text) {
 			err = errors.New(r.String())
 		}

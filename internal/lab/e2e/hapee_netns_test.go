@@ -88,7 +88,7 @@ func TestHapeeTrackedProcessMovesTheAddress(t *testing.T) {
 	h := newHapee(t)
 	const lb1, lb2 = "107 = 101 + 6 chk_lb", "106 = 100 + 6 chk_lb"
 	h.on(t, h.lb1, lb1, lb2)
-	if r, err := h.third.Run(t.Context(), "status"); err != nil || !strings.Contains(r.Stdout, lb1) || !strings.Contains(r.Stdout, lb2) {
+	if r, err := h.third.Run(t.Context(), "status", "--verbose"); err != nil || !strings.Contains(r.Stdout, lb1) || !strings.Contains(r.Stdout, lb2) {
 		t.Errorf("the arithmetic is not in the status of the third node: %v %v", r, err)
 	}
 	if out := exec1(t, h.lb1.Host, "ip", "-o", "-4", "address", "show", "label", "eth0:vip"); !strings.Contains(out, "inet 10.99.0.51/") {

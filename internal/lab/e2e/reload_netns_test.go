@@ -41,7 +41,7 @@ func TestReloadProposesValidFilesAndRefusesInvalidOnes(t *testing.T) {
 	if st := status(t, n); !strings.Contains(st.Config.Error, at) {
 		t.Errorf("status does not tell: %+v", st.Config)
 	}
-	if out := run(t, n, "status"); !strings.Contains(out, "the configuration file is not in force") || !strings.Contains(out, at) {
+	if out := run(t, n, "status", "--verbose"); !strings.Contains(out, "the configuration file is not in force") || !strings.Contains(out, at) {
 		t.Errorf("status as text does not tell:\n%s", out)
 	}
 	if log := n.Daemon().Output(); !strings.Contains(log, "reload changed nothing") || !strings.Contains(log, at) {

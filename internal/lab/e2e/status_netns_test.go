@@ -75,7 +75,7 @@ func exits(t *testing.T, c *Cluster, code int, says ...string) {
 	t.Helper()
 	for _, n := range c.Nodes {
 		netlab.MustWait(t, 15*time.Second, fmt.Sprintf("exit code %d on %s", code, n.Name), func() error {
-			r, err := n.Run(t.Context(), "status")
+			r, err := n.Run(t.Context(), "status", "--verbose")
 			if err == nil && r.Code != code {
 				err = fmt.Errorf("%v", r)
 			}

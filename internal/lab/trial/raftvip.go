@@ -80,8 +80,9 @@ func (p Raftvip) config(r *Rig, h *netlab.Host, priority int, tiebreak string) s
 	if p.PinDir != "" {
 		fmt.Fprintf(&b, "    guard_pin_dir %s\n", p.PinDir)
 	}
-	// Under auto, the faults of one trial would slow down the next.
-	fmt.Fprintf(&b, "    heartbeat_timeout %v\n", cmp.Or(p.Heartbeat, 300*time.Millisecond))
+	if p.Heartbeat > 0 {
+		fmt.Fprintf(&b, "    heartbeat_timeout %v\n", p.Heartbeat)
+	}
 	if r.Setup.Separate {
 		b.WriteString("    ownership separate\n")
 	}

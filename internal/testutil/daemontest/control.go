@@ -33,17 +33,24 @@ func (p *process) ListenPage(string) (net.Listener, error) {
 	return p.page, nil
 }
 
+func (m *Machine) dialLocal(at func(*process) *listener) (net.Conn, error) {
+	m.w.mu.Lock()
+	defer m.w.mu.Unlock()
+	here, there := net.Pipe()
+	if m.process == nil || m.process.dead || !at(m.process).offer(there) {
+		return nil, api.ErrNoDaemon
+	}
+	return here, nil
+}
+
+// DialContext connects to the control socket, whatever the address. It makes a Machine an api.Dialer.
+func (m *Machine) DialContext(context.Context, string, string) (net.Conn, error) {
+	return m.dialLocal(func(p *process) *listener { return p.control })
+}
+
 // roundTrip sends one request to a local listener of the daemon.
 func (m *Machine) roundTrip(request *http.Request, at func(*process) *listener) (status int, body []byte, err error) {
-	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(context.Context, string, string) (net.Conn, error) {
-		m.w.mu.Lock()
-		defer m.w.mu.Unlock()
-		here, there := net.Pipe()
-		if m.process == nil || m.process.dead || !at(m.process).offer(there) {
-			return nil, api.ErrNoDaemon
-		}
-		return here, nil
-	}}
+	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(context.Context, string, string) (net.Conn, error) { return m.dialLocal(at) }}
 	response, err := transport.RoundTrip(request)
 	if err != nil {
 		return 0, nil, err

@@ -1,0 +1,393 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/verdict"
+	"github.com/raftvip/raftvip/internal/display"
+)
+
+func printStatus(w io.Writer, st api.Status, asJSON, verbose bool) error {
+	if asJSON {
+		return printJSON(w, st)
+	}
+	st = withoutRepeatedFindings(st)
+	printProblems(w, st)
+	fmt.Fprintln(w)
+	if verbose || st.Standalone || st.Phase != "" {
+		printDetails(w, st)
+	} else {
+		printSummary(w, st)
+	}
+	return nil
+}
+
+// printProblems writes the verdict, and each further problem and fix once.
+func printProblems(w io.Writer, st api.Status) {
+	fmt.Fprintln(w, st.Health)
+	var fixes []string
+	for _, p := range st.Problems {
+		// A pair without a node says what that means.
+		implied := st.Tiebreak != nil && st.Tiebreak.Away != nil && verdict.NoLeader.In([]api.Problem{p})
+		if !implied && !strings.Contains(st.Health.Reason, p.Text) {
+			fmt.Fprintln(w, "warning:", p.Text)
+		}
+		if p.Fix != "" && !slices.Contains(fixes, p.Fix) {
+			fmt.Fprintln(w, "hint:", p.Fix)
+			fixes = append(fixes, p.Fix)
+		}
+	}
+}
+
+// printSummary writes the nodes, and of the details only what is unusual.
+func printSummary(w io.Writer, st api.Status) {
+	printNodes(w, st)
+	printConnections(w, slices.DeleteFunc(slices.Clone(st.Nodes), func(n api.Node) bool { return n.Connections.Draining == 0 }))
+	if len(st.Groups) > 1 {
+		printGroups(w, st.Groups)
+	}
+	printVRRP(w, st.VRRP)
+	fmt.Fprintln(w)
+	if g := st.Groups; len(g) == 1 && len(g[0].Addresses) == 0 {
+		fmt.Fprintln(w, noAddresses)
+	} else if len(g) == 1 && g[0].Takeover != nil {
+		m := g[0].Takeover
+		fmt.Fprintf(w, "owner     %s since %s\nwhy       %s\n", m.To, display.Time(m.At), display.Truncate(display.Line(m.Reason), reasonWidth))
+	}
+	cluster := votersText(st.Cluster)
+	if t := st.Tiebreak; t != nil {
+		cluster += ", tiebreak " + t.Setting
+	}
+	fmt.Fprintln(w, "cluster  ", cluster)
+	if text := versionsText(st); text != "" {
+		fmt.Fprintln(w, "versions ", text)
+	}
+	if c := st.Config; strings.Contains(c.Error, "\n") || len(c.Pending)+len(c.Drift) > 0 {
+		printConfig(w, c)
+	}
+	fmt.Fprintln(w, "details   raftvip status --verbose")
+}
+
+// reasonWidth keeps the summary within 80 columns.
+const reasonWidth = 67
+
+const noAddresses = "no virtual addresses; add one with: raftvip vip add ADDRESS/LENGTH@INTERFACE"
+
+func printDetails(w io.Writer, st api.Status) {
+	if st.Standalone {
+		fmt.Fprintf(w, "node      %s\ncluster   none: every instance is vrrp only\n", st.Node.Name)
+		printVRRP(w, st.VRRP)
+		printHooks(w, st.Hooks)
+		printGuard(w, st.Guard)
+		printConfig(w, st.Config)
+		return
+	}
+	if st.Cluster.ID == "" && st.Phase != "" { // the daemon cannot start yet
+		fmt.Fprintf(w, "node      %s\nwaiting   %s\n", st.Node.Name, st.Phase)
+		return
+	}
+	fmt.Fprintf(w, "node      %s (%s)\n", st.Node.Name, st.Node.Address)
+	if st.Phase != "" {
+		fmt.Fprintf(w, "waiting   %s\n", st.Phase)
+	}
+	leader := st.Cluster.Leader
+	if leader == "" {
+		leader = "none"
+	}
+	fmt.Fprintf(w, "cluster   %s, leader %s, term %d, %s\n", st.Cluster.ID, leader, st.Cluster.Term, votersText(st.Cluster))
+	printTiebreak(w, st.Tiebreak)
+	if text := versionsText(st); text != "" {
+		fmt.Fprintln(w, "versions ", text)
+	}
+	if len(st.Groups) == 1 {
+		printGroup(w, st.Groups[0])
+	} else {
+		printGroups(w, st.Groups)
+		printGroupAddresses(w, st.Groups)
+	}
+	printVRRP(w, st.VRRP)
+	if len(st.Nodes) > 0 {
+		fmt.Fprintln(w)
+	}
+	printNodes(w, st)
+	printConnections(w, st.Nodes)
+	printAnnouncers(w, st.Announcers)
+	printHooks(w, st.Hooks)
+	printGuard(w, st.Guard)
+	printConfig(w, st.Config)
+}
+
+// withoutRepeatedFindings replaces the reasons that a fenced node gives by a reference to its problem.
+func withoutRepeatedFindings(st api.Status) api.Status {
+	const reference = "see the identity problem"
+	st.Groups, st.Nodes = slices.Clone(st.Groups), slices.Clone(st.Nodes)
+	if st.Cluster.Leader == "" && verdict.Fenced(st.Findings, st.Node.ID) {
+		st.Phase = ""
+		for i := range st.Groups {
+			st.Groups[i].Why = reference
+		}
+	}
+	for i, n := range st.Nodes {
+		if verdict.Fenced(st.Findings, n.ID) {
+			st.Nodes[i].Why = reference
+		}
+	}
+	return st
+}
+
+// votersText says how many voters there are and how many may fail, as far as it is known.
+func votersText(c api.Cluster) string {
+	text := count(c.Voters, "voter")
+	switch {
+	case c.Tolerates == nil:
+		return text
+	case c.Reachable < c.Voters:
+		text += fmt.Sprintf(", %d reachable", c.Reachable)
+	}
+	if *c.Tolerates == 0 {
+		return text + ", survives no further loss"
+	}
+	return text + fmt.Sprintf(", survives the loss of %d", *c.Tolerates)
+}
+
+func printGroup(w io.Writer, g api.Group) {
+	fmt.Fprintf(w, "owner     %s\n", ownerText(g))
+	if g.Why != "" {
+		fmt.Fprintf(w, "why       %s\n", display.Line(g.Why))
+	}
+	here := "here      " + g.State
+	if g.LeaseRemaining > 0 {
+		here += ", lease " + seconds(g.LeaseRemaining)
+	}
+	fmt.Fprintln(w, here)
+	if len(g.Addresses) == 0 {
+		fmt.Fprintln(w, "\n"+noAddresses)
+		return
+	}
+	fmt.Fprintln(w)
+	var rows [][]string
+	for _, a := range g.Addresses {
+		state := a.State
+		if a.Problem != "" {
+			state += ": " + a.Problem
+		}
+		rows = append(rows, []string{a.Prefix.String(), a.Instance, dash(a.Link), state})
+	}
+	table(w, "ADDRESS\tINSTANCE\tINTERFACE\tHERE", rows)
+}
+
+// printGroups shows several groups, a line for each, and why where nobody owns.
+func printGroups(w io.Writer, groups []api.Group) {
+	fmt.Fprintln(w)
+	var rows [][]string
+	for _, g := range groups {
+		owner, here := ownerText(g), g.State
+		if g.LeaseRemaining > 0 {
+			here += ", lease " + seconds(g.LeaseRemaining)
+		}
+		var nodes []string
+		for _, n := range g.Nodes {
+			text := fmt.Sprintf("%s %d", n.Name, n.Priority)
+			if !n.Eligible {
+				text = n.Name + " -"
+			}
+			nodes = append(nodes, text)
+		}
+		rows = append(rows, []string{g.Name, owner, fmt.Sprint(len(g.Addresses)), here, strings.Join(nodes, ", ")})
+	}
+	table(w, "GROUP\tOWNER\tADDRESSES\tHERE\tPRIORITIES", rows)
+	for _, text := range unownedWhy(groups) {
+		fmt.Fprintln(w, text)
+	}
+}
+
+func printGroupAddresses(w io.Writer, groups []api.Group) {
+	fmt.Fprintln(w)
+	var rows [][]string
+	for _, g := range groups {
+		for _, a := range g.Addresses {
+			state := a.State
+			if a.Problem != "" {
+				state += ": " + a.Problem
+			}
+			rows = append(rows, []string{a.Prefix.String(), g.Name, a.Instance, dash(a.Link), state})
+		}
+	}
+	table(w, "ADDRESS\tGROUP\tINSTANCE\tINTERFACE\tHERE", rows)
+}
+
+// unownedWhy says why groups have no owner, once for those that lack it for one reason.
+func unownedWhy(groups []api.Group) (lines []string) {
+	var whys []string
+	names := make(map[string][]string)
+	for _, g := range groups {
+		if g.Owner == "" && g.Why != "" && len(g.Addresses) > 0 {
+			if names[g.Why] == nil {
+				whys = append(whys, g.Why)
+			}
+			names[g.Why] = append(names[g.Why], g.Name)
+		}
+	}
+	for _, why := range whys {
+		lines = append(lines, strings.Join(names[why], ", ")+": "+display.Line(why))
+	}
+	return lines
+}
+
+func ownerText(g api.Group) string {
+	switch {
+	case g.Unknown:
+		return "unknown to this node"
+	case g.Owner == "":
+		return "nobody"
+	}
+	return g.Owner
+}
+
+// printNodes writes the table of the members.
+func printNodes(w io.Writer, st api.Status) {
+	nodes, pair := st.Nodes, st.Tiebreak
+	if len(nodes) == 0 {
+		return
+	}
+	// With several groups a node has a priority in each, and they are in the table above.
+	header, priorities := "NODE\tADDRESS\tROLE\tSTATE", slices.ContainsFunc(nodes, func(n api.Node) bool { return n.Arithmetic != "" })
+	if priorities {
+		header += "\tPRIORITY"
+	}
+	services := slices.ContainsFunc(nodes, func(n api.Node) bool { return len(n.Services) > 0 })
+	if services {
+		header += "\tSERVICE"
+	}
+	var rows [][]string
+	for _, n := range nodes {
+		row := []string{n.Name, n.Address, n.Role, nodeState(n)}
+		if n.Name == st.Node.Name {
+			row[0] += " (this)"
+		}
+		if pair != nil && pair.Away != nil && pair.Away.Name == n.Name {
+			row[3] = awayState(*pair.Away, n)
+		}
+		if priorities {
+			row = append(row, dash(n.Arithmetic))
+		}
+		if services {
+			row = append(row, dash(servicesText(n.Services)))
+		}
+		rows = append(rows, row)
+	}
+	table(w, header, rows)
+	for _, n := range nodes {
+		if n.HeartbeatPath == "tcp" && n.Alive {
+			fmt.Fprintf(w, "Heartbeats to %s use TCP: UDP gets no reply.\n", n.Name)
+		}
+		for _, in := range n.Checks {
+			for _, t := range in.Terms {
+				if t.Failing() && !strings.Contains(n.Why, t.Name) { // or the table has it
+					fmt.Fprintf(w, "%s: %s %s %s\n", n.Name, t.Kind, t.Name, display.Line(t.Detail))
+				}
+			}
+		}
+	}
+}
+
+// awayState is nodeState for the silent node of a pair, whose last report is out of date.
+func awayState(peer api.AwayPeer, n api.Node) string {
+	switch {
+	case len(peer.Serves) > 0:
+		return "owner, not connected"
+	case peer.Runs:
+		return "not connected"
+	case peer.Stopped:
+		return "stopped"
+	case n.Alive || n.ReportAge < 0:
+		return "silent"
+	}
+	return nodeState(n)
+}
+
+// nodeState is one word, and a reason where one is needed.
+func nodeState(n api.Node) string {
+	if groups := n.DrainedIn; len(groups) > 0 {
+		n.DrainedIn = nil
+		return nodeState(n) + "; drained in " + strings.Join(groups, ", ")
+	}
+	switch {
+	case !n.Alive:
+		if n.Answers && n.ReportAge < 0 {
+			return "reachable, no report yet"
+		}
+		if n.Answers {
+			return "reachable, last report " + seconds(n.ReportAge) + " ago"
+		}
+		if n.ReportAge < 0 {
+			return "unknown"
+		}
+		return "silent for " + seconds(n.ReportAge)
+	case len(n.Owns) > 0 && n.Owns[0] != "default", len(n.Owns) > 1:
+		return "owner of " + strings.Join(n.Owns, ", ")
+	case n.Owner:
+		return "owner"
+	case n.Drained:
+		return "drained"
+	case !n.Eligible:
+		return "not eligible: " + strings.TrimPrefix(n.Why, "is ")
+	}
+	return "standby"
+}
+
+func printGuard(w io.Writer, g api.Guard) {
+	fmt.Fprintf(w, "\nguard     %s", g.Kind)
+	var attached []string
+	for _, i := range g.Interfaces {
+		if i.Attached {
+			attached = append(attached, i.Name)
+		}
+	}
+	if len(attached) > 0 {
+		fmt.Fprintf(w, " on %s", strings.Join(attached, " "))
+	}
+	fmt.Fprintf(w, "\n          %s\n", g.Guarantee)
+	for _, i := range g.Interfaces {
+		if !i.Attached {
+			fmt.Fprintf(w, "          not on %s: %s\n", i.Name, i.Problem)
+		}
+	}
+	for _, r := range g.Refused {
+		fmt.Fprintf(w, "          not used: %s\n", strings.ReplaceAll(r, "\n", "; "))
+	}
+}
+
+func printConfig(w io.Writer, c api.Config) {
+	if c.File == "" {
+		fmt.Fprintln(w, "config    no file")
+	} else {
+		fmt.Fprintf(w, "config    %s, read %s\n", c.File, display.Time(c.LoadedAt))
+	}
+	if c.Error != "" {
+		fmt.Fprintln(w, "          the configuration file is not in force:")
+		for _, line := range strings.Split(c.Error, "\n") {
+			fmt.Fprintf(w, "          %s\n", line)
+		}
+	}
+	if len(c.Warnings) > 0 {
+		fmt.Fprintf(w, "          %s; see them with: raftvip check-config %s\n", count(len(c.Warnings), "warning"), c.File)
+	}
+	for _, why := range c.Pending {
+		fmt.Fprintf(w, "          pending: %s\n", why)
+	}
+	for _, d := range c.Drift {
+		fmt.Fprintf(w, "          drift: %s\n", d)
+	}
+}
+
+func dash(s string) string {
+	if s == "" {
+		return "-"
+	}
+	return s
+}

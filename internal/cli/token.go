@@ -1,0 +1,107 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/display"
+)
+
+func tokenCommand(g *globals) *cobra.Command {
+	c := &cobra.Command{Use: "token", Short: "Create, list or revoke join tokens"}
+	list := &cobra.Command{
+		Use: "list", Short: "List the tokens that are not used up", Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var tokens []api.Token
+			if err := ask(cmd, g, api.PathTokens, struct{}{}, &tokens); err != nil {
+				return err
+			}
+			if g.json {
+				return printJSON(cmd.OutOrStdout(), tokens)
+			}
+			var rows [][]string
+			for _, t := range tokens {
+				state := "valid until " + display.Time(t.Expires)
+				if time.Now().After(t.Expires) {
+					state = "expired " + display.Time(t.Expires)
+				}
+				rows = append(rows, []string{t.ID, fmt.Sprint(t.Uses), state})
+			}
+			table(cmd.OutOrStdout(), "TOKEN\tNODES\tSTATE", rows)
+			return nil
+		},
+	}
+	g.jsonFlag(list)
+	revoke := &cobra.Command{
+		Use: "revoke TOKEN", Short: "Revoke a token, by the name that token list shows", Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return call(cmd, g, api.PathRevoke, api.TokenRevoke{ID: args[0]}, func(api.Done) string {
+				return "token " + args[0] + " revoked"
+			})
+		},
+	}
+	g.jsonFlag(revoke)
+	c.AddCommand(tokenCreateCommand(g), list, revoke)
+	needCommand(c)
+	return c
+}
+
+func tokenCreateCommand(g *globals) *cobra.Command {
+	var in api.TokenRequest
+	var replace bool
+	c := &cobra.Command{
+		Use: "create [--replace [NODE]]", Short: "Create a token, and print the line that lets a node join", Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			name := strings.Join(args, "")
+			if name != "" && !replace {
+				return usageError{errors.New("token create: a node is named only with --replace")}
+			}
+			if err := state.CheckName(name); name != "" && err != nil {
+				return usageError{err}
+			}
+			var t api.Token
+			if err := ask(cmd, g, api.PathToken, in, &t); err != nil {
+				return err
+			}
+			name = cmp.Or(t.Replaces, name)
+			// A program that runs the line of --json starts the daemon in its own way.
+			t.Join = joinLine(t.Join, replace, name, g.systemd && !g.json)
+			if g.json {
+				return printJSON(cmd.OutOrStdout(), t)
+			}
+			where := "On the new node"
+			if name != "" {
+				where = "Make sure that the old " + name + " is off for good. Then, on its replacement"
+			}
+			fmt.Fprintf(cmd.OutOrStdout(), "Valid for %s until %s.\n%s:\n\n    %s\n\n", count(t.Uses, "node"), display.Time(t.Expires), where, t.Join)
+			return nil
+		},
+	}
+	c.Flags().DurationVar(&in.TTL, "ttl", time.Hour, "how long the token is valid")
+	c.Flags().Lookup("ttl").DefValue = display.Duration(in.TTL)
+	c.Flags().IntVar(&in.Uses, "uses", 1, "how many nodes can join with the token")
+	c.Flags().BoolVar(&replace, "replace", false, "print the line for a machine that replaces the dead member NODE (default: of its own name)")
+	g.jsonFlag(c)
+	return c
+}
+
+// joinLine completes the daemon's command for a new node. replaced is the name of a dead member, or "".
+func joinLine(join string, replace bool, replaced string, now bool) string {
+	if replace || replaced != "" {
+		join += " --replace"
+	}
+	if replaced != "" {
+		join += " --name " + replaced
+	}
+	if now {
+		join += " --now"
+	}
+	return join
+}
