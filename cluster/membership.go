@@ -351,5 +351,5 @@ func (n *Node) ledFor() time.Duration {
 	if n.led.term != standing.Term {
 		n.led.term, n.led.since = standing.Term, boottime.Now()
 	}
-	return boottime.Now() - n.led.since
+	return max(boottime.Now()-n.led.since, time.Nanosecond)
 }

@@ -1,28 +1,40 @@
 package tiebreak_test
 
 import (
+	"context"
 	"fmt"
 	"net/netip"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
 	dt "github.com/raftvip/raftvip/internal/testutil/daemontest"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
-// withoutGap runs an operator's steps, and fails if an address is ever silent meanwhile or soon after.
+// withoutGap runs an operator's steps, and fails unless one machine answers at every millisecond of
+// them and of the next seconds.
 func (p lanPair) withoutGap(on *dt.Machine, steps func()) {
 	p.t.Helper()
-	on.Events()
-	steps()
-	time.Sleep(10 * time.Second)
-	for _, event := range on.Events() {
-		if strings.HasPrefix(event, "silent") {
-			p.t.Fatalf("%s: %s", on.Name, event)
+	var missed int
+	var watching sync.WaitGroup
+	ctx, cancel := context.WithCancel(p.t.Context())
+	defer cancel()
+	watching.Go(func() {
+		for wait.Sleep(ctx, time.Millisecond) == nil {
+			if p.Owner(dt.VIP) != on {
+				missed++
+			}
 		}
+	})
+	steps()
+	time.Sleep(3 * time.Second)
+	cancel()
+	if watching.Wait(); missed > 0 {
+		p.t.Fatalf("%s did not answer for %d ms", on.Name, missed)
 	}
-	p.AwaitOwner(dt.VIP, on)
 }
 
 // replacementOf returns a new machine with the name of a dead one.
