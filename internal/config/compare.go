@@ -218,21 +218,21 @@ func effect(r TrackRef) int {
 	return r.Weight
 }
 
-// weights finds checks whose weight is smaller than the preferred node's lead in priority.
+// weights finds checks whose weight does not exceed the preferred node's lead in priority.
 func (c *comparison) weights(name string, in *Instance, owner, next string, gap int) {
 	all := 0
 	var weak []string
 	for _, r := range in.trackers() {
 		cost := max(r.Weight, -r.Weight)
 		all += cost
-		if r.Weight != 0 && cost < gap {
+		if r.Weight != 0 && cost <= gap {
 			weak = append(weak, fmt.Sprintf("%s (%d)", shorten(r.Name), r.Weight))
 		}
 	}
 	switch {
 	case len(weak) == 0:
-	case all < gap:
-		c.addf("vrrp_instance %s: %s is ahead of %s by %d, more than all its weights together: the address never moves for a failed check (%s); make the priorities closer or the weights larger",
+	case all <= gap:
+		c.addf("vrrp_instance %s: %s is ahead of %s by %d, at least as much as all its weights together: the address never moves for a failed check (%s); make the priorities closer or the weights larger",
 			shorten(name), owner, next, gap, strings.Join(weak, ", "))
 	default:
 		c.addf("vrrp_instance %s: %s is ahead of %s by %d: the failure of %s alone never moves the address", shorten(name), owner, next, gap, strings.Join(weak, ", or of "))

@@ -26,7 +26,7 @@ func TestDifferencesBetweenNodesFilesAreReported(t *testing.T) {
 		{"nothing to say", []string{peers + instance("V", "priority 101", "10.0.0.1"), peers + instance("V", "priority 100", "10.0.0.1")}, nil},
 		{"weights that never move it", []string{
 			scripts + peers + instance("V", "priority 110"+tracked, "10.0.0.1"), scripts + peers + instance("V", "priority 100"+tracked, "10.0.0.1"),
-		}, []string{"vrrp_instance V: f0 is ahead of f1 by 10, more than all its weights together: the address never moves for a failed check (lb (2))"}},
+		}, []string{"vrrp_instance V: f0 is ahead of f1 by 10, at least as much as all its weights together: the address never moves for a failed check (lb (2))"}},
 		{"one weight that does not", []string{
 			scripts + peers + instance("V", "priority 110\ntrack_script {\nlb\nweb\n}", "10.0.0.1"), scripts + peers + instance("V", "priority 100"+tracked, "10.0.0.1"),
 		}, []string{"vrrp_instance V: f0 is ahead of f1 by 10: the failure of lb (2) alone never moves the address"}},

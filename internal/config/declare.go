@@ -23,6 +23,8 @@ type keyword struct {
 	restart bool
 	// command: the value may contain a password, so a reload does not report it.
 	command bool
+	// cosmetic: the keyword cannot change who owns an address, so a mistake in it is only a warning.
+	cosmetic bool
 	// global is the keyword of global_defs that gives the default, or "".
 	global string
 	read   func(*loader, *syntax.Node)
@@ -40,6 +42,14 @@ func (ks keywords) index(name string) int {
 }
 
 func (ks keywords) has(name string) bool { return ks.index(name) >= 0 }
+
+// cosmetic marks keywords that cannot change who owns an address.
+func cosmetic(ks ...keyword) keywords {
+	for i := range ks {
+		ks[i].cosmetic = true
+	}
+	return ks
+}
 
 func (k keyword) needsRestart() keyword { k.restart = true; return k }
 

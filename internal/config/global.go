@@ -55,8 +55,7 @@ func globalKeywords(c *Config, d *defaults, vrrp keywords) keywords {
 		}
 		g.DynamicInterfaces = true
 	}
-	return slices.Concat(keywords{
-		word("router_id", &g.RouterID, "a name for this node"),
+	return slices.Concat(cosmetic(word("router_id", &g.RouterID, "a name for this node")), keywords{
 		userAndGroup("script_user", &g.ScriptUser, &g.ScriptGroup),
 		bareFlag("enable_script_security", &g.EnableScriptSecurity),
 		interfaceWord("default_interface", &g.DefaultInterface, "an interface name").hidden(),
@@ -72,10 +71,11 @@ func globalKeywords(c *Config, d *defaults, vrrp keywords) keywords {
 				g.GARP.MasterRepeat, g.GARP.MasterDelay = 1, 0
 			}
 		}},
+	}, g.GARP.keywords("vrrp_"), vrrp, cosmetic(slices.Concat(keywords{
 		flag("smtp_alert", &d.mailAll).hidden(),
 		flag("smtp_alert_vrrp", &d.mailVRRP).hidden(),
 		flag("vrrp_notify_priority_changes", &d.priorities).hidden(),
-	}, g.GARP.keywords("vrrp_"), vrrp, c.Mail.keywords(), fifoKeywords(c, d), c.Startup.keywords("startup_script"), c.Shutdown.keywords("shutdown_script"))
+	}, c.Mail.keywords(), fifoKeywords(c, d), c.Startup.keywords("startup_script"), c.Shutdown.keywords("shutdown_script"))...))
 }
 
 // keywords are those of an instance, or with the prefix vrrp_ those of global_defs.
@@ -83,14 +83,14 @@ func (g *GARP) keywords(prefix string) keywords {
 	extra := keyword{name: prefix + "garp_extra_if", read: g.readExtra, text: func() string {
 		return joinWords(wordIf(g.ExtraAll, "all"), formatSeconds(g.Extra))
 	}}
-	return keywords{
+	return cosmetic(
 		seconds(prefix+"garp_master_delay", &g.MasterDelay, "0", "4294").inherits("vrrp_garp_master_delay"),
 		scalar(prefix+"garp_master_repeat", &g.MasterRepeat, (*loader).repeats, strconv.Itoa).inherits("vrrp_garp_master_repeat"),
 		seconds(prefix+"garp_master_refresh", &g.MasterRefresh, "0", "4294967295").inherits("vrrp_garp_master_refresh"),
 		scalar(prefix+"garp_master_refresh_repeat", &g.MasterRefreshRepeat, (*loader).repeats, strconv.Itoa).inherits("vrrp_garp_master_refresh_repeat"),
 		extra.inherits("vrrp_garp_extra_if").shownIf(g.Extra > 0),
-		extra.alias(prefix + "vmac_garp_intvl"),
-	}
+		extra.alias(prefix+"vmac_garp_intvl"),
+	)
 }
 
 // repeats reads the number of announcements in a burst.

@@ -94,7 +94,7 @@ func (h *Hooks) keywords(instance bool) keywords {
 		ks = append(ks, deleted.shownIf(h.NotifyDeleted), hook("notify_master_rx_lower_pri", &h.LowerPriority))
 		priorities = priorities.inherits("vrrp_notify_priority_changes")
 	}
-	return append(ks, hook("notify", &h.Any), priorities, flag("smtp_alert", &h.Mail))
+	return cosmetic(append(ks, hook("notify", &h.Any), priorities, flag("smtp_alert", &h.Mail))...)
 }
 
 // text is a hook as it is written after its keyword.

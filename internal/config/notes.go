@@ -19,9 +19,9 @@ func (l *loader) notef(pos Pos, format string, args ...any) {
 // of LVS are among them, because virtual_server has its own warning.
 var harmless = []string{onlyVRRP, noVRRPGarp, noFirewall, noLVS, noTuning, alwaysChecked, separately, linkState, alwaysSo, firstRun}
 
-// inert reports whether a supported keyword changes nothing in a block with these statements.
+// inert reports whether a keyword of known cannot change who owns an address.
 func inert(keyword string, known keywords) bool {
-	return keyword == "advert_int" && !known.has("version") ||
+	return known[known.index(keyword)].cosmetic || keyword == "advert_int" && !known.has("version") ||
 		slices.Contains([]string{"promote_secondaries", "no_virtual_ipaddress", "sync_group_tracking_weight"}, keyword)
 }
 

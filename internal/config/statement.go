@@ -39,7 +39,10 @@ func (l *loader) statements(ctx context, nodes []*syntax.Node, known keywords) {
 			seen[keyword] = n.Pos
 		}
 		l.cfg.Written[l.block+"/"+keyword] = n.Pos
-		s.read(l, n)
+		before := len(l.diags)
+		if s.read(l, n); s.cosmetic {
+			l.excuse(l.since(before))
+		}
 	}
 }
 

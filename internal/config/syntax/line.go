@@ -157,6 +157,9 @@ var lookAlikes = map[rune]string{
 	'！':      "!",
 }
 
+// isAnyBlank reports whether a character is a blank, or looks like one.
+func isAnyBlank(c rune) bool { return strings.ContainsRune(blanks+"\u00a0\u2003\u200b\u3000", c) }
+
 // lookAlike finds such a character outside double quotes. serious is true for
 // blanks and braces, which decide what a line says; the others at worst spoil
 // a value, which is then reported.

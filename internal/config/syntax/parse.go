@@ -212,7 +212,13 @@ func (p *parser) statements(text string, pos Pos, base int) {
 		p.errorf(pos, "%s: must be at the beginning of a line, as only the rest of the line is repeated", word)
 		return
 	}
-	if r, meant, serious := lookAlike(text); r != 0 {
+	// A blank of another kind at the end of a line changes nothing if it is dropped.
+	written, text := text, strings.TrimRightFunc(text, isAnyBlank)
+	r, meant, serious := lookAlike(text)
+	if r == 0 {
+		r, meant, _ = lookAlike(written[len(text):])
+	}
+	if r != 0 {
 		p.report(Problem{
 			Pos:     pos,
 			Warning: !serious,
