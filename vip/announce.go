@@ -49,7 +49,7 @@ func (k *Keeper) announce(e *entry, now time.Duration) {
 
 // start starts a burst of e. It is called with mu held.
 func (k *Keeper) start(e *entry, now time.Duration, b burst) {
-	e.announce.burst, e.announce.echo.from = b, now
+	e.announce.burst, e.announce.echo.from, e.announce.byReply = b, now, false
 	k.scheduleEcho(e, 0)
 	k.send(e, now)
 	if b.delay > 0 {
@@ -101,7 +101,7 @@ func (k *Keeper) sendDue(freshOnly bool, seq uint64) (stale bool) {
 			link = l.Link
 		}
 		gap := k.schedule(e).gap(e.ip())
-		placed := e.serves()
+		placed, byReply := e.serves(), e.announce.byReply
 		k.mu.Unlock()
 		if !placed || l == nil {
 			q.drop(e)
@@ -111,7 +111,7 @@ func (k *Keeper) sendDue(freshOnly bool, seq uint64) (stale bool) {
 			q.drop(e)
 			continue
 		}
-		err := k.cfg.Announcer.Announce(link, e.ip())
+		err := k.announceOnce(link, e.ip(), byReply)
 		if errors.Is(err, ErrBusy) && !k.busyTooLong(e, now) {
 			q.pause(laneOf(e.kernel.at.link, e.ip()), e, gap, now+busyPause)
 			continue
@@ -120,6 +120,19 @@ func (k *Keeper) sendDue(freshOnly bool, seq uint64) (stale bool) {
 		k.announced(e, err, now)
 		k.mu.Unlock()
 	}
+}
+
+// A replier is an Announcer that can also send gratuitous ARP as a reply. Some devices heed only one
+// form. The forms alternate, so that a burst has no more frames than switches with ARP inspection allow.
+type replier interface {
+	announceByReply(link Link, addr netip.Addr) error
+}
+
+func (k *Keeper) announceOnce(link Link, addr netip.Addr, byReply bool) error {
+	if r, ok := k.cfg.Announcer.(replier); ok && byReply {
+		return r.announceByReply(link, addr)
+	}
+	return k.cfg.Announcer.Announce(link, addr)
 }
 
 // defendInterval is the minimum time between two announcements that answer an address conflict (RFC
@@ -221,6 +234,7 @@ func (k *Keeper) announced(e *entry, err error, now time.Duration) {
 	}
 	e.announce.result.err, e.announce.result.failures, e.announce.result.busySince = nil, 0, 0
 	e.announce.result.sent++
+	e.announce.byReply = !e.announce.byReply
 	e.announce.result.sentAt = now
 	if e.ip().Is4() {
 		e.h.counters.Announced4++

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"sync"
 	"syscall"
@@ -81,6 +82,15 @@ func (p *PacketAnnouncer) close() error {
 // Announce sends one gratuitous ARP or unsolicited neighbour advertisement on the link, from the
 // link's MAC address. It never waits: it returns ErrBusy if the transmit queue is full.
 func (p *PacketAnnouncer) Announce(link Link, addr netip.Addr) error {
+	return p.announce(link, addr, neighbor.GratuitousARP)
+}
+
+// announceByReply implements replier.
+func (p *PacketAnnouncer) announceByReply(link Link, addr netip.Addr) error {
+	return p.announce(link, addr, neighbor.GratuitousARPReply)
+}
+
+func (p *PacketAnnouncer) announce(link Link, addr netip.Addr, gratuitous func(net.HardwareAddr, netip.Addr) ([]byte, error)) error {
 	if len(link.MAC) != 6 {
 		return fmt.Errorf("announce %s: interface %s has no Ethernet address", addr, link.Name)
 	}
@@ -88,7 +98,7 @@ func (p *PacketAnnouncer) Announce(link Link, addr netip.Addr) error {
 	var err error
 	etherType := ethernet.EtherTypeARP
 	if addr.Is4() {
-		frame, err = neighbor.GratuitousARP(link.MAC, addr)
+		frame, err = gratuitous(link.MAC, addr)
 	} else {
 		etherType = ethernet.EtherTypeIPv6
 		frame, err = neighbor.UnsolicitedNA(link.MAC, addr, link.Forwards6)

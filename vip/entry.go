@@ -73,6 +73,7 @@ type retryState struct {
 type announceState struct {
 	moved     bool          // the address came from another Holding and must be announced
 	burst     burst         // the latest burst
+	byReply   bool          // the next gratuitous ARP is a reply
 	secondAt  time.Duration // time of the second burst, or 0
 	refreshAt time.Duration // time of the next refresh, or 0
 	echo      echoState

@@ -95,8 +95,8 @@ func checkBursts(t *testing.T, c *Cluster, capture *netlab.Capture, o *Node) {
 			return nil
 		})
 		early := 0
-		for _, x := range anns {
-			if x.Holder != o.Host.Name() || x.Kind != want[0] && x.Kind != want[len(want)-1] || x.Kind == netlab.UnsolicitedNA && !x.Override {
+		for i, x := range anns {
+			if x.Holder != o.Host.Name() || x.Kind != want[i%len(want)] || x.Kind == netlab.UnsolicitedNA && !x.Override {
 				t.Errorf("announcement %+v", x)
 			}
 			if x.At-anns[0].At < 2*time.Second {

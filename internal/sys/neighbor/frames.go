@@ -28,6 +28,12 @@ func GratuitousARP(mac net.HardwareAddr, addr netip.Addr) ([]byte, error) {
 	return ARPRequest(mac, addr, ethernet.Broadcast, addr)
 }
 
+// GratuitousARPReply is the other form of that announcement (RFC 5227 3): a broadcast ARP reply whose
+// target is its sender.
+func GratuitousARPReply(mac net.HardwareAddr, addr netip.Addr) ([]byte, error) {
+	return broadcastARP(arp.OperationReply, mac, addr, mac, addr)
+}
+
 // ARPProbe returns the frame that asks whether addr is in use (RFC 5227 2.1.1). Its sender protocol
 // address is 0.0.0.0, so it changes no ARP cache.
 func ARPProbe(mac net.HardwareAddr, addr netip.Addr) ([]byte, error) {
@@ -36,7 +42,11 @@ func ARPProbe(mac net.HardwareAddr, addr netip.Addr) ([]byte, error) {
 
 // ARPRequest returns a broadcast ARP request with these sender and target addresses.
 func ARPRequest(sha net.HardwareAddr, spa netip.Addr, tha net.HardwareAddr, tpa netip.Addr) ([]byte, error) {
-	p, err := arp.NewPacket(arp.OperationRequest, sha, spa, tha, tpa)
+	return broadcastARP(arp.OperationRequest, sha, spa, tha, tpa)
+}
+
+func broadcastARP(op arp.Operation, sha net.HardwareAddr, spa netip.Addr, tha net.HardwareAddr, tpa netip.Addr) ([]byte, error) {
+	p, err := arp.NewPacket(op, sha, spa, tha, tpa)
 	if err != nil {
 		return nil, err
 	}
