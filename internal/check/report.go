@@ -150,6 +150,18 @@ func (r *InstanceReport) finish() {
 	}
 }
 
+// Healthy returns the effective priority while no tracker fails.
+func (r InstanceReport) Healthy() int {
+	if r.Base == 255 {
+		return r.Base
+	}
+	total := r.Base
+	for _, t := range r.Terms {
+		total += t.gain(t.Kind == KindFile || !t.Reverse)
+	}
+	return min(max(total, 1), 254)
+}
+
 // Arithmetic shows how the effective priority comes about: the base, the terms
 // that are applied, and in parentheses what is missing. Examples:
 //

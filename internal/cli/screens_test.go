@@ -201,6 +201,15 @@ var situations = map[string]func(s *terminal){
 		s.after("HAProxy dies on n1")
 		s.show(s.n1, "status")
 	},
+	"weak-check": func(s *terminal) {
+		for m, priority := range map[*dt.Machine]int{s.n1: 150, s.n2: 100} {
+			m.WriteConfig(dt.File(priority, "track_interface { uplink weight 2 }"))
+		}
+		s.run(s.n1, "reload")
+		s.run(s.n2, "reload")
+		s.after("both files get weight 2")
+		s.show(s.n2, "status")
+	},
 	"bad-file": func(s *terminal) {
 		s.n2.WriteConfig(strings.Replace(trackingFile(100), "192.0.2.100", "192.0.2.300", 1))
 		s.show(s.n2, "reload")

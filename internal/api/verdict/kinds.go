@@ -95,6 +95,7 @@ var (
 	Placement        = kind("placement", warning, 0, "")
 	ARPIgnored       = kind("arp-ignored", warning, 0, "").fails("address")
 	RouteFailed      = kind("route-failed", warning, 0, "")
+	weakCheck        = kind("weak-check", warning, 0, "").warns("config")
 	checkStale       = kind("check-stale", warning, 0, "")
 	configDrift      = kind("config-drift", warning, 0, "run raftvip status on NODE to list them")
 	OppositeOwners   = kind("opposite-owners", warning, 0, "")

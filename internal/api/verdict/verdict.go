@@ -33,7 +33,7 @@ type judge struct {
 }
 
 var rules = []func(*judge){
-	ownership, addressFaults, conflicts, announcers, routers, trackedServices, ownerChecks, hooks,
+	ownership, addressFaults, conflicts, announcers, routers, trackedServices, ownerChecks, weakChecks, hooks,
 	identities, tiebreak, voters, standbys, members, thisNode,
 }
 
