@@ -26,6 +26,7 @@ type Holding struct {
 	// The following fields are written with k.mu held.
 	wanted   Wanted
 	retained map[netip.Addr]bool // see Retain
+	fenced   []Address           // see Fence
 	seq      uint64              // calls of Set so far
 	applied  uint64              // the latest seq that the loop has processed
 	ended    bool                // Close was called

@@ -65,6 +65,9 @@ type KeeperConfig struct {
 	// named link, or "" if it can. It must not block. If it is nil, foreign copies are never
 	// silenced.
 	Unguarded func(link string, addr netip.Addr) string
+	// Fence receives the addresses of Holding.Fence with the indexes of their links, as guard.Guard.Fence
+	// does. It may be nil.
+	Fence func(links map[netip.Addr]int) error
 	// Now is the clock. Nil means CLOCK_BOOTTIME.
 	Now func() time.Duration
 }

@@ -31,7 +31,8 @@ type loopState struct {
 	reload    bool          // the mirror must be reread
 	// announceAt is when a failed announcement is retried, or never.
 	announceAt time.Duration
-	raised     map[int]bool // on-demand links that the Keeper has set up
+	raised     map[int]bool       // on-demand links that the Keeper has set up
+	fenced     map[netip.Addr]int // as the guard has them; nil if that is not certain
 }
 
 // An arming is the guard entry of an address. It determines which Holding has the address. It is
@@ -100,7 +101,7 @@ func (k *Keeper) pass() (next time.Duration) {
 		}
 		next = now
 	}
-	next = min(next, k.disarm(now), k.switchLinks(now)) // last, so that no takeover waits for it
+	next = min(next, k.fence(now), k.disarm(now), k.switchLinks(now)) // last, so that no takeover waits for it
 	if now >= k.loop.lifeAt && k.refreshLifetimes(seq) {
 		return now
 	}

@@ -136,7 +136,7 @@ func New(s configfile.Settings, env Env) (_ *Daemon, err error) {
 func (d *Daemon) openKernel(guardKind string) (err error) {
 	d.kernel, err = d.env.Machine.OpenKernel(dataplane.Config{
 		Guard: guardKind, PinDir: d.initial.GuardPinDir, Journal: filepath.Join(d.data.Path(), dataplane.JournalFile),
-		Lease: store.LongestLease(d.initial.DataDir), Log: d.log,
+		Lease: store.LongestLease(d.initial.DataDir), Supervised: d.watch.Watched(), Log: d.log,
 	})
 	if err != nil {
 		d.kernel = &dataplane.Kernel{}

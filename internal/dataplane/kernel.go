@@ -46,10 +46,11 @@ type Kernel struct {
 	Keeper      *vip.Keeper // reconciles the addresses of all gates; set by Keep
 	Routes      route.Kernel
 
-	log     *slog.Logger
-	pinDir  string
-	numbers guard.Numbers // of the gates
-	closers []func()      // of what Open has opened, in that order
+	log       *slog.Logger
+	cleanedUp bool // see addressLifetime
+	fence     func(map[netip.Addr]int) error
+	numbers   guard.Numbers // of the gates
+	closers   []func()      // of what Open has opened, in that order
 }
 
 // A Guard is a *guard.Guard, or its double in a simulation.
@@ -87,7 +88,9 @@ type Config struct {
 	Journal       string // path of the journal
 	// Lease is the longest lease that a killed earlier process may still hold.
 	Lease time.Duration
-	Log   *slog.Logger
+	// Supervised means that a service manager kills a frozen daemon and cleans up after a dead one.
+	Supervised bool
+	Log        *slog.Logger
 }
 
 // Open acquires the kernel resources. It attaches the guard first, which adopts the shut gates of
@@ -107,7 +110,7 @@ func Open(c Config) (_ *Kernel, err error) {
 	announcer := vip.NewAnnouncer()
 	_ = announcer.Prepare() // saves time in the first takeover; each announcement retries and reports a failure
 	k := Over(host, announcer, c.Log)
-	k.pinDir = c.PinDir
+	k.cleanedUp = c.Supervised && c.PinDir == ""
 	k.Journal, k.closers = vip.NewJournal(c.Journal), []func(){host.Close, func() { announcer.Close() }}
 	defer func() {
 		if err != nil {
@@ -142,7 +145,7 @@ func Open(c Config) (_ *Kernel, err error) {
 		}
 	})
 	if k.Silences() {
-		k.VMACs.guard = g
+		k.VMACs.guard, k.fence = g, g.Fence
 	}
 	removed, err := vip.RemoveLeftovers(k.Host, c.Journal, c.Log)
 	for _, l := range removed {
@@ -182,7 +185,7 @@ func (k *Kernel) Witness() bool { return k.Host == nil }
 func (k *Kernel) Keep(member func(netip.Addr) string) {
 	k.Keeper = vip.NewKeeper(vip.KeeperConfig{
 		Host: k.Host, Announcer: k.Announcer, Guard: k.Guard, Logger: k.log, Journal: k.Journal,
-		Lifetime: addressLifetime(k.Guard.Kind(), k.pinDir, k.Guard.AddressLifetime()), Hearing: k.Hearing,
+		Lifetime: addressLifetime(k.Guard.Kind(), k.cleanedUp, k.Guard.AddressLifetime()), Hearing: k.Hearing, Fence: k.fence,
 		Unguarded: func(link string, addr netip.Addr) string { return k.notToSilence(link, addr, member) },
 	})
 }
@@ -216,11 +219,11 @@ func (k *Kernel) Silences() bool {
 	return kind != guard.Lifetime && kind != guard.Off
 }
 
-// addressLifetime is unlimited, as under keepalived, if no routine command can remove the guard.
-// Otherwise it limits how long the node of a dead daemon could answer. A pin directory is given in
-// containers, where no service manager removes what a dead daemon leaves.
-func addressLifetime(kind guard.Kind, pinDir string, limited time.Duration) time.Duration {
-	if kind == guard.BPFTCX && pinDir == "" {
+// addressLifetime is unlimited, as under keepalived, if no routine command can remove the guard and a
+// dead daemon is cleaned up after. Otherwise it limits how long the node could answer, as on an interface
+// that appears later. A pin directory is given in containers, where nothing cleans up.
+func addressLifetime(kind guard.Kind, cleanedUp bool, limited time.Duration) time.Duration {
+	if kind == guard.BPFTCX && cleanedUp {
 		return 0
 	}
 	return limited

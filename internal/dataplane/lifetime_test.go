@@ -9,11 +9,11 @@ import (
 
 func TestOnlyTCXMakesAddressesPermanent(t *testing.T) {
 	for _, kind := range []guard.Kind{guard.BPFTCX, guard.BPFClsact, guard.NFT, guard.Lifetime, guard.Off} {
-		if got := addressLifetime(kind, "", time.Second); (got == 0) != (kind == guard.BPFTCX) {
+		if got := addressLifetime(kind, true, time.Second); (got == 0) != (kind == guard.BPFTCX) {
 			t.Errorf("guard %s: lifetime %v", kind, got)
 		}
 	}
-	if addressLifetime(guard.BPFTCX, "/host/bpf", time.Second) == 0 {
-		t.Error("the address of a dead container never expires")
+	if addressLifetime(guard.BPFTCX, false, time.Second) == 0 {
+		t.Error("the address that nothing cleans up never expires")
 	}
 }

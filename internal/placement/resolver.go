@@ -168,6 +168,14 @@ func (p *Resolver) Placements(group string) []Placement {
 	return p.resolved[group].placements
 }
 
+// Listed returns the addresses of a group that Addresses last placed, including those that it omitted.
+// The caller must not modify the result.
+func (p *Resolver) Listed(group string) []vip.Address {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.resolved[group].addrs
+}
+
 // Drop forgets a group.
 func (p *Resolver) Drop(group string) {
 	if p == nil {

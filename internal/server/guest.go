@@ -35,7 +35,7 @@ func guestProblems(root fs.FS, cloud machine.Platform, routes []netip.Prefix, pl
 		for _, a := range plan.Request.Addresses {
 			if i := slices.IndexFunc(routes, func(p netip.Prefix) bool { return p.Contains(a.Address) }); i >= 0 {
 				out = append(out, doctor.Problem{
-					Serious: true, Seen: fmt.Sprintf("Google's guest agent has added a local route for %s, so this node answers for it even as a standby", a.Address),
+					Serious: true, Seen: fmt.Sprintf("Google's guest agent has added a local route for %s, so as a standby this node answers for it wherever the guard does not reach, as for its own programs", a.Address),
 					Do: fmt.Sprintf("%s; then run: ip route flush table local proto %d %s", guest.StopGoogle, guest.GoogleProtocol, routes[i]),
 				})
 			}

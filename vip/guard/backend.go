@@ -15,7 +15,7 @@ import (
 type backend interface {
 	kind() Kind
 	// arm puts the addresses under the group's deadline. An address that is already armed moves to
-	// that group.
+	// that group. The group may be a fence.
 	arm(group uint32, addrs []netip.Addr) error
 	// disarm stops guarding the addresses. It ignores addresses that are not armed.
 	disarm(group uint32, addrs []netip.Addr) error

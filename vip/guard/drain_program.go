@@ -55,9 +55,10 @@ func drainProgram(d *drainer, dir direction) asm.Instructions {
 
 // checkDraining is check for a packet that draining may exempt. exempt emits code that gives a verdict
 // or jumps to the label plain. The ordinary gate has only a tail call in its place, which falls through
-// while nothing drains.
-func (g *gate) checkDraining(open, plain string, exempt func()) {
+// while nothing drains. fenced is the judge of ifFenced.
+func (g *gate) checkDraining(open, plain string, fenced, exempt func()) {
 	g.armed(open)
+	g.ifFenced(plain, open, fenced)
 	switch {
 	case g.tunnel:
 	case g.drainer == nil:
@@ -81,7 +82,7 @@ func (g *gate) checkDraining(open, plain string, exempt func()) {
 // checkIP is checkDraining for the address of an IP packet.
 func (g *gate) checkIP(f family, open string) {
 	plain := f.label("plain")
-	g.checkDraining(open, plain, func() {
+	g.checkDraining(open, plain, func() { g.fencedIP(open) }, func() {
 		if g.dir == egress {
 			g.finishOut(f, plain)
 			return

@@ -14,6 +14,8 @@ type Entry struct {
 	Slot uint32 `json:"slot"`
 	// Deadline is when the kernel stops answering, on CLOCK_BOOTTIME. It is 0 if the gate is shut.
 	Deadline time.Duration `json:"deadline_since_boot_ns"`
+	// Fence is the index of the only interface on which an address that is not armed is silent, or 0.
+	Fence int `json:"fence,omitempty"`
 }
 
 // Entries reads the eBPF maps from the kernel and returns their entries, sorted by address. Other
@@ -32,11 +34,15 @@ func (g *Guard) Entries() ([]Entry, error) {
 	)
 	it := b.maps.vips.Iterate()
 	for it.Next(&key, &slot) {
+		if isFence(slot) {
+			entries = append(entries, Entry{Address: addrOf(key), Fence: int(slot & fenceLink)})
+			continue
+		}
 		var deadline uint64
 		if err := b.maps.deadlines.Lookup(slot, &deadline); err != nil {
 			return nil, fmt.Errorf("bpf: read deadline of group %d: %w", slot, err)
 		}
-		entries = append(entries, Entry{addrOf(key), slot, time.Duration(deadline)})
+		entries = append(entries, Entry{Address: addrOf(key), Slot: slot, Deadline: time.Duration(deadline)})
 	}
 	if err := it.Err(); err != nil {
 		return nil, fmt.Errorf("bpf: read address map: %w", err)

@@ -103,6 +103,7 @@ type Guard struct {
 	arming sync.Mutex
 	armed  map[netip.Addr]uint32
 	old    []netip.Addr // kept silent by the guard of an earlier process; see retire
+	fences fences
 
 	listening sync.Mutex
 	listeners map[*listener]struct{}
@@ -135,6 +136,7 @@ func Open(opts Options) (_ *Guard, err error) {
 		log:     opts.Logger.With("component", "guard"),
 		lockFD:  -1,
 		armed:   map[netip.Addr]uint32{},
+		fences:  fences{written: map[netip.Addr]uint32{}},
 		vmacs:   map[int]uint32{},
 		devices: map[int]*InterfaceStatus{},
 	}
@@ -242,9 +244,9 @@ func (g *Guard) Move(from, to uint32, addrs []netip.Addr) error {
 	return nil
 }
 
-// Disarm stops guarding addresses. Call it only after they are removed from all interfaces, or the
-// kernel will answer for them. It ignores addresses that are not armed. An address of another group
-// is an error and stays armed.
+// Disarm stops guarding addresses, except by their fences. Call it only after they are removed from all
+// interfaces, or the kernel will answer for them. It ignores addresses that are not armed. An address of
+// another group is an error and stays armed.
 func (g *Guard) Disarm(group uint32, addrs []netip.Addr) error {
 	g.arming.Lock()
 	defer g.arming.Unlock()
@@ -265,13 +267,8 @@ func (g *Guard) Disarm(group uint32, addrs []netip.Addr) error {
 			del = append(del, a)
 		}
 	}
-	if len(del) > 0 {
-		if err := g.backend.disarm(group, del); err != nil {
-			return errors.Join(append(errs, fmt.Errorf("guard: %w", err))...)
-		}
-		for _, a := range del {
-			delete(g.armed, a)
-		}
+	if err := g.disarm(del); err != nil {
+		errs = append(errs, fmt.Errorf("guard: %w", err))
 	}
 	return errors.Join(errs...)
 }

@@ -24,17 +24,23 @@ type residue struct {
 	// could be read.
 	guarded bool
 	addrs   []netip.Addr
+	fences  map[netip.Addr]int // the links of its fenced addresses
 	// until is when the last lease of an armed address expires, on CLOCK_BOOTTIME, or 0 if there is
 	// no lease. It is unreliable if unread is not nil.
 	until  time.Duration
 	unread error // why some of the state could not be read
 }
 
+// groupsOf has the group or the fence of each address in a mechanism.
+type groupsOf map[netip.Addr]uint32
+
 // add merges the state that one mechanism left.
-func (e *residue) add(addrs []netip.Addr, until time.Duration) {
+func (e *residue) add(entries groupsOf, until time.Duration) {
 	e.guarded = true
-	for _, a := range addrs {
-		if a = canonical(a); a.IsValid() && !slices.Contains(e.addrs, a) {
+	for a, group := range entries {
+		if a = canonical(a); isFence(group) {
+			e.fences[a] = int(group & fenceLink)
+		} else if a.IsValid() && !slices.Contains(e.addrs, a) {
 			e.addrs = append(e.addrs, a)
 		}
 	}
@@ -43,7 +49,7 @@ func (e *residue) add(addrs []netip.Addr, until time.Duration) {
 
 // survey reads the state that earlier processes of an instance left, for all mechanisms.
 func survey(nl *netlink.Handle, ns *netNS, pinDir, instance string, now func() time.Duration) residue {
-	var e residue
+	e := residue{fences: map[netip.Addr]int{}}
 	pinned := false // the maps were read from a bpffs, so the filters need not be readable
 	var errs []error
 	for _, b := range pinBases(pinDir) {
@@ -56,7 +62,7 @@ func survey(nl *netlink.Handle, ns *netNS, pinDir, instance string, now func() t
 	}
 	program, found, err := clsactProgram(nl, instance)
 	if found {
-		var addrs []netip.Addr
+		var addrs groupsOf
 		var until time.Duration
 		if addrs, until, err = programResidue(program); err != nil && pinned {
 			err = nil
@@ -78,14 +84,22 @@ func survey(nl *netlink.Handle, ns *netNS, pinDir, instance string, now func() t
 
 // inherit returns the addresses that must be silent from the start: those that are on an interface
 // and were armed by an earlier process of this instance, or are in Options.Leftovers. Without this,
-// replacing the old programs by new ones with an empty map would open the gate for them.
+// replacing the old programs by new ones with an empty map would open the gate for them. It also
+// takes over the fences, and fences the links of those addresses for the time after their removal.
 func (g *Guard) inherit() ([]netip.Addr, error) {
 	e := survey(g.nl, g.ns, g.opts.PinDir, g.opts.Instance, g.opts.Now)
 	candidates := slices.Concat(g.opts.Leftovers, e.addrs)
-	if len(candidates) == 0 {
+	if len(candidates)+len(e.fences) == 0 {
 		return nil, e.unread
 	}
-	present, err := presentAddresses(g.nl)
+	list, err := listAddresses(g.nl, nil)
+	present, links := map[netip.Addr]bool{}, map[netip.Addr]int{}
+	for _, a := range list {
+		if ip, ok := onLink(a.IP, a.LinkIndex); ok {
+			present[ip], links[ip] = true, a.LinkIndex
+			delete(e.fences, ip)
+		}
+	}
 	var out []netip.Addr
 	for _, a := range candidates {
 		there := among(present, a)
@@ -98,12 +112,18 @@ func (g *Guard) inherit() ([]netip.Addr, error) {
 			}
 		}
 	}
+	for _, a := range out {
+		if links[a] != 0 {
+			e.fences[a] = links[a]
+		}
+	}
+	g.fences.inherited, g.fences.inheritedUntil = e.fences, g.opts.Now()+inheritFencesFor
 	return out, errors.Join(e.unread, err)
 }
 
 // pinnedResidue reads the pin directory of an earlier process. It prefers the pinned maps, and
 // falls back to the maps of the pinned links' programs.
-func pinnedResidue(dir string) (addrs []netip.Addr, until time.Duration, found bool, err error) {
+func pinnedResidue(dir string) (addrs groupsOf, until time.Duration, found bool, err error) {
 	if m, err := ebpf.LoadPinnedMap(filepath.Join(dir, vipsPin), nil); err == nil {
 		defer m.Close()
 		d, err := ebpf.LoadPinnedMap(filepath.Join(dir, deadlinesPin), nil)
@@ -139,7 +159,7 @@ func pinnedResidue(dir string) (addrs []netip.Addr, until time.Duration, found b
 
 // programResidue reads the maps of an earlier process's program. Opening eBPF objects by ID needs
 // CAP_SYS_ADMIN.
-func programResidue(id ebpf.ProgramID) ([]netip.Addr, time.Duration, error) {
+func programResidue(id ebpf.ProgramID) (groupsOf, time.Duration, error) {
 	p, err := ebpf.NewProgramFromID(id)
 	if err != nil {
 		return nil, 0, fmt.Errorf("bpf: open program %d of an earlier process: %w", id, err)
@@ -170,9 +190,9 @@ func programResidue(id ebpf.ProgramID) ([]netip.Addr, time.Duration, error) {
 	return mapsResidue(vips, deadlines)
 }
 
-// mapsResidue returns the armed addresses in the maps of an earlier process, and the latest
+// mapsResidue returns the entries in the maps of an earlier process, and the latest
 // deadline of their groups.
-func mapsResidue(vips, deadlines *ebpf.Map) (addrs []netip.Addr, until time.Duration, err error) {
+func mapsResidue(vips, deadlines *ebpf.Map) (addrs groupsOf, until time.Duration, err error) {
 	if vips.KeySize() != 16 || vips.ValueSize() != vipsEntryGroup {
 		return nil, 0, errors.New("bpf: not an address map of raftvip")
 	}
@@ -181,10 +201,12 @@ func mapsResidue(vips, deadlines *ebpf.Map) (addrs []netip.Addr, until time.Dura
 		group  uint32
 		groups = map[uint32]bool{}
 	)
+	addrs = groupsOf{}
 	it := vips.Iterate()
 	for it.Next(&key, &group) {
-		addrs = append(addrs, addrOf(key))
-		groups[group] = true
+		if addrs[addrOf(key)] = group; !isFence(group) {
+			groups[group] = true
+		}
 	}
 	if err := it.Err(); err != nil {
 		return addrs, 0, fmt.Errorf("bpf: read address map: %w", err)
@@ -247,7 +269,7 @@ func stillThere(nl *netlink.Handle, addrs []netip.Addr) []netip.Addr {
 }
 
 // sweep disarms inherited addresses that are no longer on any interface. An entry must outlive its
-// address, but not for long, or a router would drop the packets that it forwards to the new owner.
+// address, but then become a fence, or a router would drop the packets that it forwards to the new owner.
 func (g *Guard) sweep() error {
 	if len(g.inheritedNow()) == 0 {
 		return nil
@@ -258,18 +280,13 @@ func (g *Guard) sweep() error {
 	}
 	g.arming.Lock()
 	defer g.arming.Unlock()
-	var errs []error
+	var gone []netip.Addr
 	for a, group := range g.armed {
-		if group != slotInherited || present[a] {
-			continue
+		if group == slotInherited && !present[a] {
+			gone = append(gone, a)
 		}
-		if err := g.backend.disarm(slotInherited, []netip.Addr{a}); err != nil {
-			errs = append(errs, err)
-			continue
-		}
-		delete(g.armed, a)
 	}
-	return errors.Join(errs...)
+	return g.disarm(gone)
 }
 
 // inheritedNow returns the inherited addresses that have not been armed or disarmed since.

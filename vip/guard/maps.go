@@ -3,6 +3,7 @@ package guard
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net/netip"
 	"sync/atomic"
 	"time"
@@ -29,13 +30,15 @@ const (
 
 // gateMaps are the maps of the eBPF gate.
 type gateMaps struct {
-	vips      *ebpf.Map // address (keyOf) -> group
+	vips      *ebpf.Map // address (keyOf) -> group or fence
 	deadlines *ebpf.Map // group -> deadline, ns of CLOCK_BOOTTIME
 	drops     *ebpf.Map // direction -> packets, per CPU
 	// detours has, by direction, the program that takes over while an address drains. It is never
 	// pinned, so the kernel empties it when this process ends.
 	detours *ebpf.Map
 	cells   *[slots]uint64
+	// tag is the tc_index of a packet that passes a fence. It is random, so that guards ignore each other's.
+	tag int32
 }
 
 func newMap(spec ebpf.MapSpec) (*ebpf.Map, error) {
@@ -51,7 +54,7 @@ func newMap(spec ebpf.MapSpec) (*ebpf.Map, error) {
 }
 
 func newGateMaps() (_ *gateMaps, err error) {
-	m := &gateMaps{}
+	m := &gateMaps{tag: 0xe000 + rand.Int32N(0x1000)}
 	defer func() {
 		if err != nil {
 			m.close()

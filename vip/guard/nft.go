@@ -70,7 +70,7 @@ type nftBackend struct {
 
 // openNFT creates the table with the inherited addresses silenced, replacing the table of an
 // earlier process. It then tests that timeouts work.
-func openNFT(ns *netNS, opts Options, log *slog.Logger, damaged func(string), inherited []netip.Addr) (*nftBackend, error) {
+func openNFT(ns *netNS, opts Options, log *slog.Logger, damaged func(string), inherited []netip.Addr, fenced map[netip.Addr]int) (*nftBackend, error) {
 	b := &nftBackend{
 		ns:      ns,
 		table:   &nftables.Table{Family: nftables.TableFamilyNetdev, Name: nftTableName(opts.Instance)},
@@ -85,6 +85,9 @@ func openNFT(ns *netNS, opts Options, log *slog.Logger, damaged func(string), in
 		groups:  map[uint32]bool{},
 		devs:    map[int]string{},
 		vmacs:   map[int]uint32{},
+	}
+	for a, link := range fenced {
+		b.armed[a] = fenceFlag | fenceRouting | uint32(link)
 	}
 	for _, a := range inherited {
 		b.armed[a] = slotInherited
@@ -175,11 +178,12 @@ func (b *nftBackend) arm(group uint32, addrs []netip.Addr) error {
 
 func (b *nftBackend) armChunk(group uint32, addrs []netip.Addr) error {
 	var moved, fresh []netip.Addr
+	from := map[uint32][]netip.Addr{}
 	for _, a := range addrs {
 		if old, ok := b.armed[a]; !ok {
 			fresh = append(fresh, a)
 		} else if old != group {
-			moved = append(moved, a)
+			moved, from[old] = append(moved, a), append(from[old], a)
 		}
 	}
 	if len(moved)+len(fresh) == 0 {
@@ -191,8 +195,8 @@ func (b *nftBackend) armChunk(group uint32, addrs []netip.Addr) error {
 				return err
 			}
 		}
-		for _, a := range moved {
-			if err := b.delAddresses(b.armed[a], []netip.Addr{a}); err != nil {
+		for old, part := range from {
+			if err := b.delAddresses(old, part); err != nil {
 				return err
 			}
 		}
@@ -272,7 +276,7 @@ func (b *nftBackend) setDeadline(group uint32, sinceBoot time.Duration) {
 // touch asks the writer to write the deadline of a group.
 func (b *nftBackend) touch(group uint32) {
 	if group >= MaxGroups {
-		return // The inherited addresses have no deadline.
+		return // Inherited and fenced addresses have no deadline.
 	}
 	b.dirty[group].Store(true)
 	wait.Notify(b.wake)
@@ -530,9 +534,10 @@ func ignoreMissing(err error) error {
 	return err
 }
 
-// nftResidue returns the addresses armed in the table of an earlier process, and the remaining time
+// nftResidue returns the entries in the table of an earlier process, and the remaining time
 // of its longest lease.
-func nftResidue(ns *netNS, table string) (addrs []netip.Addr, left time.Duration, found bool, err error) {
+func nftResidue(ns *netNS, table string) (addrs groupsOf, left time.Duration, found bool, err error) {
+	addrs = groupsOf{}
 	err = withNFT(ns, func(c *nftables.Conn) error {
 		tables, err := c.ListTablesOfFamily(nftables.TableFamilyNetdev)
 		if err != nil {
@@ -560,7 +565,7 @@ func nftResidue(ns *netNS, table string) (addrs []netip.Addr, left time.Duration
 					if lease {
 						left = max(left, e.Expires)
 					} else if a, ok := nftAddr(s.Name, e.Key); ok {
-						addrs = append(addrs, a)
+						addrs[a] = fenceIn(e)
 					}
 				}
 			}

@@ -55,7 +55,12 @@ var nftPriority = nftables.ChainPriorityRef(-500)
 func inChain(ifindex int) string  { return "in_" + strconv.Itoa(ifindex) }
 func outChain(ifindex int) string { return "out_" + strconv.Itoa(ifindex) }
 
-func gateChain(group uint32) string { return fmt.Sprintf("gate_%d", group) }
+func gateChain(group uint32) string {
+	if isFence(group) {
+		return fmt.Sprintf(fenceChain, group)
+	}
+	return fmt.Sprintf("gate_%d", group)
+}
 
 // addressKeys are the maps of armed addresses, with the types of their keys.
 var addressKeys = map[string]nftables.SetDatatype{
@@ -125,6 +130,9 @@ func (b *nftBackend) rebuild(devs map[int]string) error {
 			return err
 		}
 		b.addRules()
+		if err := b.addHearing(); err != nil {
+			return err
+		}
 		for group := range groups {
 			if err := b.addGate(group); err != nil {
 				return err
@@ -219,6 +227,10 @@ func (b *nftBackend) restore(why string) error {
 }
 
 func (b *nftBackend) addGate(group uint32) error {
+	if isFence(group) {
+		b.addFence(group)
+		return nil
+	}
 	lease := b.leaseSet(group)
 	if err := b.conn.AddSet(lease, nil); err != nil {
 		return err
@@ -247,12 +259,6 @@ func (b *nftBackend) addRules() {
 		in        = b.conn.AddChain(&nftables.Chain{Name: nftIn, Table: b.table})
 		out       = b.conn.AddChain(&nftables.Chain{Name: nftOut, Table: b.table})
 	)
-	is := func(key expr.MetaKey, value []byte) []expr.Any {
-		return []expr.Any{
-			&expr.Meta{Key: key, Register: 1},
-			&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: value},
-		}
-	}
 	field := func(base expr.PayloadBase, off, n uint32, value []byte) []expr.Any {
 		return []expr.Any{
 			&expr.Payload{DestRegister: 1, Base: base, Offset: off, Len: n},
@@ -284,19 +290,19 @@ func (b *nftBackend) addRules() {
 			&expr.Lookup{SourceRegister: unix.NFT_REG32_00, DestRegister: 0, IsDestRegSet: true, SetName: "link6"},
 		}
 	}
-	advert := append(is(expr.MetaKeyL4PROTO, []byte{unix.IPPROTO_ICMPV6}), field(transport, 0, 1, []byte{136})...)
-	rule(in, is(expr.MetaKeyPROTOCOL, ip4), vmap(network, 16, 4))
-	rule(in, is(expr.MetaKeyPROTOCOL, ip6), vmap(network, 24, 16))
-	rule(in, is(expr.MetaKeyPROTOCOL, ip6), byLink(expr.MetaKeyIIF, network, 24))
+	advert := append(metaIs(expr.MetaKeyL4PROTO, []byte{unix.IPPROTO_ICMPV6}), field(transport, 0, 1, []byte{136})...)
+	rule(in, metaIs(expr.MetaKeyPROTOCOL, ip4), vmap(network, 16, 4))
+	rule(in, metaIs(expr.MetaKeyPROTOCOL, ip6), vmap(network, 24, 16))
+	rule(in, metaIs(expr.MetaKeyPROTOCOL, ip6), byLink(expr.MetaKeyIIF, network, 24))
 
 	b.conn.AddChain(&nftables.Chain{Name: nftSockets, Table: b.table})
 	rule(out, []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: nftSockets}})
-	rule(out, is(expr.MetaKeyPROTOCOL, arp), vmap(network, 14, 4))
-	rule(out, is(expr.MetaKeyPROTOCOL, ip4), vmap(network, 12, 4))
-	rule(out, is(expr.MetaKeyPROTOCOL, ip6), vmap(network, 8, 16))
-	rule(out, is(expr.MetaKeyPROTOCOL, ip6), byLink(expr.MetaKeyOIF, network, 8))
-	rule(out, is(expr.MetaKeyPROTOCOL, ip6), advert, vmap(transport, 8, 16))
-	rule(out, is(expr.MetaKeyPROTOCOL, ip6), advert, byLink(expr.MetaKeyOIF, transport, 8))
+	rule(out, metaIs(expr.MetaKeyPROTOCOL, arp), vmap(network, 14, 4))
+	rule(out, metaIs(expr.MetaKeyPROTOCOL, ip4), vmap(network, 12, 4))
+	rule(out, metaIs(expr.MetaKeyPROTOCOL, ip6), vmap(network, 8, 16))
+	rule(out, metaIs(expr.MetaKeyPROTOCOL, ip6), byLink(expr.MetaKeyOIF, network, 8))
+	rule(out, metaIs(expr.MetaKeyPROTOCOL, ip6), advert, vmap(transport, 8, 16))
+	rule(out, metaIs(expr.MetaKeyPROTOCOL, ip6), advert, byLink(expr.MetaKeyOIF, transport, 8))
 }
 
 func (b *nftBackend) addAddresses(group uint32, addrs []netip.Addr) error {
@@ -320,6 +326,17 @@ func (b *nftBackend) eachMap(group uint32, addrs []netip.Addr, do func(*nftables
 	for name, of := range elements {
 		if err := do(addressMap(b.table, name), of); err != nil {
 			return err
+		}
+	}
+	for _, f := range b.families() {
+		var routed []nftables.SetElement
+		for _, e := range elements["addr"+f.name] {
+			routed = append(routed, nftables.SetElement{Key: e.Key})
+		}
+		if group&fenceRouting != 0 && len(routed) > 0 {
+			if err := do(f.routed, routed); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

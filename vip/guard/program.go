@@ -174,13 +174,14 @@ func (g *gate) deadline(open string) {
 }
 
 // check drops the packet if the address at stackKey is armed and its group has expired, and
-// otherwise jumps to open.
-func (g *gate) check(open string) {
+// otherwise jumps to open. name makes the labels unique.
+func (g *gate) check(name, open string) {
 	g.armed(open)
+	g.ifFenced(name, open, g.fencedClaim)
 	g.deadline(open)
 }
 
-// armed leaves the group of the address at stackKey at stackIndex, or jumps to miss.
+// armed leaves the group of the address at stackKey in R1 and at stackIndex, or jumps to miss.
 func (g *gate) armed(miss string) {
 	g.lookup(g.maps.vips, stackKey, miss)
 	g.add(
@@ -230,7 +231,7 @@ func (g *gate) tags() {
 func (g *gate) arp() {
 	if g.dir == egress {
 		g.key4(14)
-		g.checkDraining("pass", "sender", func() { g.requestAsSelf("sender") })
+		g.checkDraining("pass", "sender", g.fencedClaim, func() { g.requestAsSelf("sender") })
 		return
 	}
 	g.load(14, stackSPA, 4, "pass")
@@ -240,7 +241,7 @@ func (g *gate) arp() {
 		asm.LoadMem(asm.R1, asm.RFP, stackKey+12, asm.Word),
 		asm.JEq.Reg(asm.R0, asm.R1, "pass"),
 	)
-	g.check("pass")
+	g.check("arp", "pass")
 }
 
 // ip4 checks the destination address on ingress and the source address on egress (RFC 791).
@@ -248,6 +249,7 @@ func (g *gate) ip4() {
 	off := int32(16)
 	if g.dir == egress {
 		off = 12
+		g.checkTag(familyIPv4)
 	}
 	g.key4(off)
 	g.checkIP(familyIPv4, "pass")
@@ -261,6 +263,7 @@ func (g *gate) ip6() {
 	off, ndType := int32(24), int32(135)
 	if g.dir == egress {
 		off, ndType = 8, 136
+		g.checkTag(familyIPv6)
 	}
 	g.key6(off, "address")
 	g.checkIP(familyIPv6, "nd")
@@ -276,7 +279,7 @@ func (g *gate) ip6() {
 		asm.JNE.Imm(asm.R0, ndType, "pass"),
 	)
 	g.key6(48, "target")
-	g.check("pass")
+	g.check("nd", "pass")
 }
 
 // end emits the code of the two verdicts.

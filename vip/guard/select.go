@@ -89,7 +89,7 @@ func (g *Guard) try(k Kind, inherited []netip.Addr) (backend, error) {
 	case BPFTCX, BPFClsact:
 		b, err = g.openBPF(k)
 	case NFT:
-		b, err = openNFT(g.ns, g.opts, g.log, g.damaged, inherited)
+		b, err = openNFT(g.ns, g.opts, g.log, g.damaged, inherited, g.fences.inherited)
 	default:
 		g.backend = nullBackend(k)
 		return g.backend, nil
@@ -103,6 +103,7 @@ func (g *Guard) try(k Kind, inherited []netip.Addr) (backend, error) {
 		g.pinPath = ""
 		clear(g.devices)
 		clear(g.armed)
+		clear(g.fences.written)
 		return b, err
 	}
 	return b, nil
@@ -139,6 +140,9 @@ func (g *Guard) start(inherited []netip.Addr) error {
 	}
 	for _, a := range inherited {
 		g.armed[a] = slotInherited
+	}
+	if err := g.writeFences(); err != nil {
+		return err
 	}
 	if err := g.probe(); err != nil {
 		return err

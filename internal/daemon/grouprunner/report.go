@@ -32,6 +32,9 @@ func (s *Set) placed(t *Runner, list *state.State) (p owner.Resolved) {
 		}
 	}
 	p.Addresses, p.Schedule, p.Faults, p.Outage = s.Resolver.Addresses(t.ID, t.gate.Group(), list, routers, checks)
+	if t.holding != nil {
+		t.holding.Fence(s.Resolver.Listed(t.ID))
+	}
 	if fault := s.file.Fault(); fault != "" {
 		p.Faults = append(p.Faults, fault)
 	}

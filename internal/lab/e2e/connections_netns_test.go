@@ -18,7 +18,7 @@ const drains = "drain_connections 10m"
 
 // Without draining, a planned move resets both ends, whatever the guard.
 func TestConnectionsAreReset(t *testing.T) {
-	c := newServed(t, 2, "guard nft", "")
+	c := plain.start(t, 2, "guard nft", "")
 	a, b := c.Nodes[0], c.Nodes[1]
 	old := c.connect(a)
 	own := clients{t, a.Name, []net.Conn{get[net.Conn](t)(dialName(t, c.Lab.Client(0), a.Host.Addr4(netlab.Front)))}}
@@ -40,7 +40,7 @@ func TestConnectionsAreReset(t *testing.T) {
 }
 
 func TestConnectionsDrain(t *testing.T) {
-	c := newServed(t, 3, "", drains)
+	c := plain.start(t, 3, "", drains)
 	a, b, third := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	onA := c.connect(a)
 	stopA := onA.busy()
@@ -100,7 +100,7 @@ func TestConnectionsDrain(t *testing.T) {
 
 // A pair with two groups and virtual MAC addresses drains on a weighted check, on preemption and when it stops.
 func TestConnectionsDrainOnAutomaticMoves(t *testing.T) {
-	c := newServed(t, 2, "ownership separate", drains+"\n use_vmac")
+	c := plain.start(t, 2, "ownership separate", drains+"\n use_vmac")
 	a, b := c.Nodes[0], c.Nodes[1]
 	onA := c.connect(a)
 	get[string](t)(a.WriteFile("load", "1"))
@@ -123,7 +123,7 @@ func TestConnectionsDrainOnAutomaticMoves(t *testing.T) {
 
 // A segment that neither node knows is relayed once in each direction at most, and is then reset.
 func TestConnectionsUnknownSegmentIsResetWithoutALoop(t *testing.T) {
-	c := newServed(t, 2, "", drains)
+	c := plain.start(t, 2, "", drains)
 	a, b := c.Nodes[0], c.Nodes[1]
 	kept, lost := c.connect(a), c.connect(a)
 	exec1(t, c.Lab.Client(0), "nft", "add table inet t; add chain inet t c { type filter hook input priority 0; }; add rule inet t c tcp flags & rst == rst counter drop")
@@ -149,7 +149,7 @@ func TestConnectionsDrainUnderFaults(t *testing.T) {
 	t.Parallel()
 	for _, signal := range []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP} {
 		t.Run("previous owner "+signal.String(), func(t *testing.T) {
-			c := newServed(t, 3, "", drains)
+			c := plain.start(t, 3, "", drains)
 			a, b := c.Nodes[0], c.Nodes[1]
 			waiting, stale := c.connect(a), c.connect(a)
 			c.transfer(b, "--drain-connections", "5s")
@@ -171,7 +171,7 @@ func TestConnectionsDrainUnderFaults(t *testing.T) {
 			}
 		})
 		t.Run("new owner "+signal.String(), func(t *testing.T) {
-			c := newServed(t, 3, "", drains)
+			c := plain.start(t, 3, "", drains)
 			a, b, third := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 			old := c.connect(a)
 			run(t, a, "drain")
@@ -187,7 +187,7 @@ func TestConnectionsDrainUnderFaults(t *testing.T) {
 
 // Port security drops relayed frames. doctor says so, and the move resets the connections.
 func TestConnectionsAreResetIfRelayingFails(t *testing.T) {
-	c := newServed(t, 2, "", drains)
+	c := plain.start(t, 2, "", drains)
 	a, b := c.Nodes[0], c.Nodes[1]
 	must(t, c.Lab.SecurePort(t.Context(), b.Host, vip4))
 	reason := "frames that " + b.Name + " relays do not arrive on eth0"
@@ -203,7 +203,7 @@ func TestConnectionsAreResetIfRelayingFails(t *testing.T) {
 
 // Connections to a container's published port have no socket with the virtual address.
 func TestConnectionsDrainBehindNAT(t *testing.T) {
-	c := newServed(t, 2, "", drains)
+	c := plain.start(t, 2, "", drains)
 	a, b := c.Nodes[0], c.Nodes[1]
 	for _, n := range c.Nodes {
 		exec1(t, n.Host, "nft", fmt.Sprintf("add table inet t; add chain inet t c { type nat hook prerouting priority -100; };"+
@@ -222,7 +222,7 @@ func TestConnectionsDrainBehindNAT(t *testing.T) {
 }
 
 func TestConnectionsAreTickled(t *testing.T) {
-	c := newServed(t, 3, "", "tickle_connections")
+	c := plain.start(t, 3, "", "tickle_connections")
 	a, b := c.Nodes[0], c.Nodes[1]
 	old := c.connect(a)
 	c.prints(b, "status --verbose", "; 4 known for a failover")

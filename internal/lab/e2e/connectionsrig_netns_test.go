@@ -30,11 +30,15 @@ var bothFamilies = []netip.Addr{vip4, netip.MustParseAddr("fd00:99::100")}
 type nameServer struct{ aborted atomic.Int32 }
 
 func serveName(t *testing.T, h *netlab.Host, name string) *nameServer {
+	return serveNameOn(t, h, namePort, name)
+}
+
+func serveNameOn(t *testing.T, h *netlab.Host, port int, name string) *nameServer {
 	var ln net.Listener
 	must(t, h.Do(func() (err error) {
 		c := net.ListenConfig{KeepAlive: -1}
 		c.SetMultipathTCP(false)
-		ln, err = c.Listen(t.Context(), "tcp", fmt.Sprint(":", namePort))
+		ln, err = c.Listen(t.Context(), "tcp", fmt.Sprint(":", port))
 		return err
 	}))
 	s := &nameServer{}
@@ -67,14 +71,67 @@ type servedCluster struct {
 	*Cluster
 	t       *testing.T
 	servers map[*Node]*nameServer
+	setting setting
+	client  *netlab.Host
+	// backends are where the servers run.
+	backends map[*Node]*netlab.Host
 }
 
-// newServed starts nodes with one instance for each of bothFamilies. raft and instance are further lines of
+// A setting is what lies between the clients and the servers.
+type setting string
+
+const (
+	plain       setting = "plain"
+	published   setting = "published"   // destination NAT into a container's namespace
+	redirected  setting = "redirected"  // destination NAT of the port only
+	masqueraded setting = "masqueraded" // the clients are behind a NAT router
+)
+
+// behind makes a namespace behind a host that routes for it, with the addresses 172.16.N.2 and fd16:N::2.
+func behind(t *testing.T, router *netlab.Host, n int) *netlab.Host {
+	h := router.Inner(t)
+	exec1(t, router, "sh", "-ec", fmt.Sprintf("sysctl -w net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 net.ipv4.conf.all.send_redirects=0 net.ipv4.conf.eth0.send_redirects=0;"+
+		"ip link add inner up type veth peer name eth0 netns %s; ip a add 172.16.%d.1/24 dev inner; ip a add fd16:%[2]d::1/64 dev inner nodad", h.Namespace(), n))
+	exec1(t, h, "sh", "-ec", fmt.Sprintf("ip link set eth0 up; ip a add 172.16.%d.2/24 dev eth0; ip a add fd16:%[1]d::2/64 dev eth0 nodad;"+
+		"ip r add default via 172.16.%[1]d.1; ip r add default via fd16:%[1]d::1", n))
+	return h
+}
+
+// serve starts a node's server.
+func (c servedCluster) serve(i int, n *Node) {
+	host, port, targets := n.Host, namePort, [2]string{}
+	switch c.setting {
+	case published:
+		host, targets = behind(c.t, n.Host, i), [2]string{fmt.Sprintf("dnat ip to 172.16.%d.2", i), fmt.Sprintf("dnat ip6 to fd16:%d::2", i)}
+	case redirected:
+		port++
+		targets = [2]string{fmt.Sprintf("dnat ip to %v:%d", vip4, port), fmt.Sprintf("dnat ip6 to [%v]:%d", bothFamilies[1], port)}
+	}
+	if targets[0] != "" {
+		exec1(c.t, n.Host, "nft", fmt.Sprintf("add table inet published; add chain inet published c { type nat hook prerouting priority -100; };"+
+			"add rule inet published c tcp sport < 2000 accept;"+ // the prober reuses its ports
+			"add rule inet published c ip daddr %v tcp dport %d %s; add rule inet published c ip6 daddr %v tcp dport %[2]d %[5]s",
+			vip4, namePort, targets[0], bothFamilies[1], targets[1]))
+		if c.setting == published {
+			serveName(c.t, n.Host, n.Name)
+		}
+	}
+	c.servers[n], c.backends[n] = serveNameOn(c.t, host, port, n.Name), host
+}
+
+// start starts nodes with one instance for each of bothFamilies. raft and instance are further lines of
 // those blocks. The first node owns.
-func newServed(t *testing.T, nodes int, raft, instance string) servedCluster {
-	c := servedCluster{newCluster(t, setup{nodes: nodes, vips: bothFamilies, port: namePort, interval: 5 * time.Millisecond}), t, map[*Node]*nameServer{}}
+func (s setting) start(t *testing.T, nodes int, raft, instance string) servedCluster {
+	c := servedCluster{
+		Cluster: newCluster(t, setup{nodes: nodes, vips: bothFamilies, port: namePort, interval: 5 * time.Millisecond}),
+		t:       t, setting: s, servers: map[*Node]*nameServer{}, backends: map[*Node]*netlab.Host{},
+	}
+	if c.client = c.Lab.Client(0); s == masqueraded {
+		exec1(t, c.client, "nft", "add table inet router; add chain inet router c { type nat hook postrouting priority 100; }; add rule inet router c iifname inner masquerade")
+		c.client = behind(t, c.client, 9)
+	}
 	for i, n := range c.Nodes {
-		c.servers[n] = serveName(t, n.Host, n.Name)
+		c.serve(i, n)
 		// A lease that a busy machine loses would be a failover, which breaks connections.
 		text := fmt.Sprintf("raft {\n heartbeat_timeout 1s\n %s\n}\ntrack_file load {\n file %s\n}\n", raft, get[string](t)(n.WriteFile("load", "0")))
 		for k, prefix := range []string{"/24", "/64"} {
@@ -133,7 +190,7 @@ func (c servedCluster) connect(n *Node) clients {
 	})
 	cs := clients{t: c.t, server: n.Name}
 	for _, vip := range slices.Repeat(bothFamilies, 2) {
-		cs.conns = append(cs.conns, get[net.Conn](c.t)(dialName(c.t, c.Lab.Client(0), vip)))
+		cs.conns = append(cs.conns, get[net.Conn](c.t)(dialName(c.t, c.client, vip)))
 	}
 	cs.served()
 	return cs

@@ -17,6 +17,9 @@ import (
 func TestAddressLooksAsUnderKeepalived(t *testing.T) {
 	c := newCluster(t, setup{nodes: 3})
 	vip6 := c.Lab.VIP6(100)
+	for _, n := range c.Nodes {
+		n.Env = []string{"WATCHDOG_USEC=3600000000"} // as under the systemd unit
+	}
 	must(t, c.Found(bounded(t, time.Minute), "--vip", vip4.String()+"/24@eth0", "--vip", vip6.String()+"/64@eth0"))
 	o := owner(t, c, nil)
 	must(t, c.WaitHeldBy(bounded(t, time.Minute), o, vip6))

@@ -109,6 +109,9 @@ func NewWatchdog() *Watchdog {
 	return w
 }
 
+// Watched reports whether the service manager kills a daemon that stops feeding the watchdog.
+func (w *Watchdog) Watched() bool { return w.every > 0 }
+
 // Beat is called by a group's loop in each iteration.
 func (w *Watchdog) Beat(group string) {
 	if w.every == 0 {

@@ -1,0 +1,56 @@
+package vip
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+)
+
+// Fence names the addresses that this node must not answer for while it does not own them, not even
+// through a NAT rule or a local route. It replaces the previous list and never blocks. It needs
+// KeeperConfig.Fence.
+func (h *Holding) Fence(addrs []Address) {
+	h.k.mu.Lock()
+	defer h.k.mu.Unlock()
+	if !slices.Equal(addrs, h.fenced) {
+		h.fenced = slices.Clone(addrs)
+		h.k.wake()
+	}
+}
+
+// fence gives the guard the fences of all Holdings, and returns when to try again, or never. Owned
+// addresses have theirs too, so that a release leaves no gap.
+func (k *Keeper) fence(now time.Duration) time.Duration {
+	if k.cfg.Fence == nil {
+		return never
+	}
+	links := make(map[netip.Addr]int, len(k.loop.fenced))
+	k.mu.Lock()
+	copied := map[netip.Addr]bool{}
+	for _, l := range k.mirror.links {
+		for _, a := range l.others {
+			copied[a.Prefix.Addr()] = true
+		}
+	}
+	for _, h := range k.holdings {
+		for _, a := range h.fenced {
+			// The frames of a virtual MAC address pass its parent too. A link-local address is not the parent's.
+			ip, l := a.Prefix.Addr(), k.mirror.link(a.Carrier())
+			if l != nil && !h.ended && (!copied[ip] || k.unguarded(l, ip) == "") && (a.Base == "" || !isLinkLocal(ip)) {
+				links[guardAddr(ip, l.Index)] = l.Index
+			}
+		}
+	}
+	k.mu.Unlock()
+	if k.loop.fenced != nil && maps.Equal(links, k.loop.fenced) {
+		return never
+	}
+	err := k.cfg.Fence(links)
+	if k.setErr("guarding absent addresses", err); err != nil {
+		k.loop.fenced = nil
+		return now + maxBackoff
+	}
+	k.loop.fenced = links
+	return never
+}
