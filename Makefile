@@ -32,7 +32,7 @@ PACKAGES          = $(or $(PACKAGES_$(FOR)),$(error FOR=$(FOR): must be race, ne
 # Nothing of the machine or the folder is in what is built.
 GO_BUILD = CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -tags grpcnotrace -ldflags "-s -w -X main.version=$(VERSION)"
 
-.PHONY: build setup check lint compat vuln site lint-kubernetes test test-race test-netns test-interop test-deploy test-privileged test-all fuzz model sim sim-nodes kernels soak hostile linearizable cloud-faults mutations year demo chaos bench nightly clean
+.PHONY: build setup check lint compat vuln site lint-kubernetes test test-race test-netns test-interop test-deploy test-privileged test-all fuzz model sim sim-nodes sim-vrrp kernels soak hostile linearizable cloud-faults mutations year demo chaos bench nightly clean
 
 # at_most fails where a program has more bytes than it may.
 at_most = size=$$(stat -c %s bin/$(1) 2>/dev/null || echo 0); [ $$size -le $(2) ] || \
@@ -153,6 +153,10 @@ sim:
 # sim-nodes runs whole nodes in virtual time, deterministically; ARGS are its flags, such as "-seed 7 -v".
 sim-nodes:
 	$(GO) run ./internal/lab/cmd/sim $(ARGS)
+
+# sim-vrrp compares a pair with two VRRP routers; ARGS are its flags, such as "-from 5000 -to 6000".
+sim-vrrp:
+	$(GO) run ./internal/lab/cmd/sim -vrrp $(ARGS)
 
 # kernels runs what depends on the kernel on Debian's kernels in QEMU; ARGS are its flags, such
 # as "-kernels 6.1 -suites guard". See docs/testing.md.

@@ -237,6 +237,7 @@ func TestClusterPackagesImportOnlyLowerLayers(t *testing.T) {
 		"internal/lab/cmd/chaos",       // test code: the same, beside keepalived
 		"internal/lab/trial",           // test code: the trials of that
 		"internal/lab/cmd/sim",         // test code: runs whole daemons
+		"internal/lab/differential",    // test code: the same
 		"internal/testutil/daemontest", // test code: the same
 	}
 	for _, p := range list(t) {
@@ -272,6 +273,7 @@ func TestOnlyOwnerImportsBothLeaseAndAddresses(t *testing.T) {
 		"internal/lab/cmd/chaos",       // test code: the same, beside keepalived
 		"internal/lab/trial",           // test code: the trials of that
 		"internal/lab/cmd/sim",         // test code: runs whole daemons
+		"internal/lab/differential",    // test code: the same
 		"internal/testutil/daemontest", // test code: the same
 	}
 	for _, p := range list(t) {

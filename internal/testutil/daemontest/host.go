@@ -50,7 +50,7 @@ func (p *process) Dial(ctx context.Context, _ *net.Dialer, _, address string) (n
 type hostAddresses struct{ *process }
 
 func (h hostAddresses) List() ([]netlink.Addr, error) {
-	return []netlink.Addr{{IPNet: &net.IPNet{IP: h.IP.AsSlice(), Mask: net.CIDRMask(24, 32)}, LinkIndex: 1}}, nil
+	return []netlink.Addr{{IPNet: &net.IPNet{IP: h.IP.AsSlice(), Mask: net.CIDRMask(h.IP.BitLen()-8, h.IP.BitLen())}, LinkIndex: 1}}, nil
 }
 
 func (h hostAddresses) Watch(ctx context.Context, _ func()) error { <-ctx.Done(); return nil }

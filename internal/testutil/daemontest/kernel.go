@@ -38,8 +38,12 @@ type kernel struct {
 
 func newKernel(p *process) *kernel {
 	k := &kernel{Host: viptest.NewHost(nil, Link), Guard: &viptest.Guard{}, p: p, claims: make(chan vip.Claim), up: map[netip.Addr]bool{}}
-	k.ChangeLink(Link, func(l *vip.Link) { l.MAC = p.MAC })
-	k.Configure(Link, p.IP.String()+"/24")
+	if p.w.Wiring != nil {
+		p.w.Wiring.Boot(p.Machine, k.Host)
+	} else {
+		k.ChangeLink(Link, func(l *vip.Link) { l.MAC = p.MAC })
+		k.Configure(Link, p.IP.String()+"/24")
+	}
 	k.expiry = time.AfterFunc(time.Hour, func() {
 		p.w.mu.Lock()
 		defer p.w.mu.Unlock()
@@ -101,17 +105,20 @@ func (k *kernel) thaw() {
 	}
 }
 
+// awaitThaw waits for the end of a stall. The world's mutex is held, but not meanwhile.
+func (k *kernel) awaitThaw() {
+	if thawed := k.thawed; thawed != nil {
+		k.p.w.mu.Unlock()
+		<-thawed
+		k.p.w.mu.Lock()
+	}
+}
+
 // call is each change that the process makes.
 func (k *kernel) call(change func()) {
-	mu := &k.p.w.mu
-	mu.Lock()
-	defer mu.Unlock()
-	if thawed := k.thawed; thawed != nil {
-		mu.Unlock()
-		<-thawed
-		mu.Lock()
-	}
-	if !k.p.dead {
+	k.p.w.mu.Lock()
+	defer k.p.w.mu.Unlock()
+	if k.awaitThaw(); !k.p.dead {
 		change()
 		k.evaluate()
 	}
@@ -121,7 +128,9 @@ func (k *kernel) Change(changes []vip.Change) (errs []error) {
 	k.call(func() {
 		errs = k.Host.Change(changes)
 		for i, c := range changes {
-			a, present := c.Address.Prefix.Addr(), c.Kind != vip.DeleteAddress
+			// An address that changes its prefix length is added before it is deleted.
+			a := c.Address.Prefix.Addr()
+			present := c.Kind != vip.DeleteAddress || k.has(a)
 			if errs != nil && errs[i] != nil || k.up[a] == present {
 				continue
 			}
@@ -132,6 +141,13 @@ func (k *kernel) Change(changes []vip.Change) (errs []error) {
 		}
 	})
 	return errs
+}
+
+func (k *kernel) has(addr netip.Addr) bool {
+	links, _ := k.Links() // a test may make that fail, and then counts on the changes alone
+	return slices.ContainsFunc(links, func(l vip.Link) bool {
+		return slices.ContainsFunc(l.Addresses, func(a vip.KernelAddress) bool { return a.Prefix.Addr() == addr && a.Protocol == vip.AddrProtocol })
+	})
 }
 
 func (k *kernel) SetDeadline(group uint32, until time.Duration) {
@@ -153,8 +169,12 @@ func (k *kernel) Move(from, to uint32, addrs []netip.Addr) (err error) {
 	return err
 }
 
-func (k *kernel) Announce(_ vip.Link, a netip.Addr) error {
-	k.call(func() { k.p.record("announce %v", a) })
+func (k *kernel) Announce(l vip.Link, a netip.Addr) error {
+	k.call(func() {
+		if k.p.record("announce %v", a); k.p.w.Wiring != nil {
+			k.p.w.Wiring.Announce(k.p.Machine, l.Name, a)
+		}
+	})
 	return nil
 }
 

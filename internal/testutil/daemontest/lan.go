@@ -100,11 +100,8 @@ func etherTypeOf(frame []byte) ethernet.EtherType {
 // deliver queues a frame in the sockets of a machine.
 func (l *LAN) deliver(to *Machine, frame []byte) {
 	for _, s := range l.sockets {
-		wanted := s.kind.EtherType() == etherTypeOf(frame) || s.kind == lan.Tap && etherTypeOf(frame) == ethernet.EtherTypeARP
-		if s.Machine == to && wanted && l.receives(to) && len(s.queue) < maxQueued {
-			if s.queue = append(s.queue, frame); s.arrived != nil {
-				s.arrived()
-			}
+		if s.Machine == to && l.receives(to) {
+			s.offer(frame)
 		}
 	}
 }
@@ -160,20 +157,36 @@ func (p lanPort) DefaultGateway(vip.Link) (netip.Addr, error) {
 	return Router, nil
 }
 
-func (p lanPort) Listen(_ vip.Link, kind lan.Kind, arrived func()) (lan.Socket, error) {
+func (p lanPort) Listen(l vip.Link, kind lan.Kind, arrived func()) (lan.Socket, error) {
+	return p.open(l, kind, arrived), nil
+}
+
+func (p *process) open(l vip.Link, kind lan.Kind, arrived func()) *socket {
 	p.w.mu.Lock()
 	defer p.w.mu.Unlock()
-	s := &socket{process: p.process, kind: kind, arrived: arrived}
+	s := &socket{process: p, link: l.Name, kind: kind, arrived: arrived}
 	p.w.LAN.sockets = append(p.w.LAN.sockets, s)
-	return s, nil
+	return s
 }
 
 // A socket is a lan.Socket.
 type socket struct {
 	*process
+	link    string
 	kind    lan.Kind
 	arrived func()
 	queue   [][]byte
+}
+
+// offer queues a frame if it is of the socket's kind. The world's mutex is held.
+func (s *socket) offer(frame []byte) {
+	t := etherTypeOf(frame)
+	wanted := s.kind.EtherType() == t || s.kind == lan.Tap && (t == ethernet.EtherTypeARP || t == ethernet.EtherTypeIPv6)
+	if wanted && len(s.queue) < maxQueued {
+		if s.queue = append(s.queue, frame); s.arrived != nil {
+			s.arrived()
+		}
+	}
 }
 
 func (s *socket) Send(frame []byte) error {

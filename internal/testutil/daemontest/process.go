@@ -73,7 +73,7 @@ func (p *process) run(ctx context.Context) error {
 	env := daemon.Env{
 		Log: slog.New(slog.NewTextHandler(queue, nil)).With("on", p.Name), Machine: p, Network: p, Addresses: hostAddresses{p}, Inspector: inspector{p}, Service: service{p}, Units: &p.Units,
 		Files:   &config.Options{HostName: p.Name, FS: syntax.Rooted(&p.files)},
-		Tracked: p.Tracked, Tiebreak: tiebreak.Env{Network: lanPort{p}, Register: registerClient{p}},
+		Tracked: p.Tracked, Tiebreak: tiebreak.Env{Network: p.frames(), Register: registerClient{p}},
 	}
 	for {
 		d, err := daemon.Start(ctx, configfile.Settings{ConfigPath: p.ConfigPath, DataDir: p.Dir, Program: "test"}, env, nil)
@@ -184,10 +184,18 @@ func (m *Machine) die() {
 // PowerOff cuts the power. The function that it returns boots the machine and starts the daemon.
 func (m *Machine) PowerOff() (powerOn func()) {
 	plugIn := m.Isolate()
-	m.Kill()
-	m.process.kernel.powerOff()
+	m.Crash()
 	return func() { plugIn(); m.Start() }
 }
+
+// Crash ends the daemon and its kernel. Unlike PowerOff, it leaves the network to the caller.
+func (m *Machine) Crash() {
+	m.Kill()
+	m.process.kernel.powerOff()
+}
+
+// Started reports whether Start has ever been called.
+func (m *Machine) Started() bool { return m.current() != nil }
 
 // Stall holds up all that the daemon sends, receives and asks of its kernel, and lets it through
 // late. Unlike under SIGSTOP, its timers go on. The daemon stalls with mutexes held, so this needs

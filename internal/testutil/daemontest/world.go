@@ -50,6 +50,8 @@ type World struct {
 	Net      *Network
 	LAN      *LAN
 	Register *Register
+	// Wiring, if not nil, replaces LAN. Set it before the first machine starts.
+	Wiring Wiring
 	// Machines are in the order in which they were added.
 	Machines []*Machine
 
@@ -131,6 +133,9 @@ func (w *World) must(err error) {
 
 // setAnswers records whether a machine answers for an address. mu is held.
 func (w *World) setAnswers(m *Machine, addr netip.Addr, yes bool) {
+	if w.Wiring != nil {
+		w.Wiring.Answers(m, addr, yes)
+	}
 	switch was := slices.Contains(w.holders[addr], m); {
 	case yes && !was:
 		w.Say("%s answers for %v", m.Name, addr)

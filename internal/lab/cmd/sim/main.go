@@ -1,5 +1,6 @@
 // Command sim runs whole daemons through random faults in virtual time, on the simulated machines of
 // internal/testutil/daemontest. The simulation itself is this package's test with the tag sim.
+// With -vrrp it runs internal/lab/differential instead.
 //
 // It is compiled with a deterministic Go runtime, so a seed replays exactly; the first seed runs
 // twice to prove that. Run sim in the root of the repository with an installed Go. A toolchain that
@@ -28,6 +29,7 @@ type options struct {
 	seed, seeds, faults int
 	only                string
 	pair, verbose       bool
+	vrrp                vrrpOptions
 }
 
 func main() {
@@ -38,6 +40,13 @@ func main() {
 	flag.StringVar(&o.only, "only", "", "do only the faults whose name contains this text, one at a time")
 	flag.BoolVar(&o.pair, "pair", false, "simulate two nodes instead; the seeds start in turn with the tie-breakers register, lan and owner")
 	flag.BoolVar(&o.verbose, "v", false, "print the faults, who answers, and the nodes' logs")
+	flag.BoolVar(&o.vrrp.on, "vrrp", false, "compare a pair with two VRRP routers, in all sequences of one and two events and in longer ones")
+	flag.IntVar(&o.vrrp.longer, "longer", 10000, "with -vrrp: how many longer sequences")
+	flag.IntVar(&o.vrrp.from, "from", 0, "with -vrrp: the number of the first sequence")
+	flag.IntVar(&o.vrrp.to, "to", 0, "with -vrrp: the number after the last sequence (default: all)")
+	flag.IntVar(&o.vrrp.every, "every", 1, "with -vrrp: run only one of so many batches")
+	flag.BoolVar(&o.vrrp.shrink, "shrink", true, "with -vrrp: shrink the sequences that fail")
+	flag.StringVar(&o.vrrp.sequence, "sequence", "", `with -vrrp: one sequence, such as "one LAN: n2 loses power; the gateway fails"`)
 	flag.Parse()
 	if o.seed == 0 {
 		o.seed = int(rand.Uint32())
@@ -56,7 +65,10 @@ func run(ctx context.Context, o options) error {
 		return errors.New("-only does not work with -pair")
 	}
 	fmt.Fprintln(os.Stderr, "building the simulation ...")
-	program, err := build(ctx)
+	if o.vrrp.on {
+		return compareWithVRRP(ctx, o.vrrp, o.verbose)
+	}
+	program, err := build(ctx, "./internal/lab/cmd/sim", "sim.test")
 	if err != nil {
 		return err
 	}
@@ -81,8 +93,8 @@ func run(ctx context.Context, o options) error {
 	return nil
 }
 
-// build compiles the simulation and returns its path.
-func build(ctx context.Context) (string, error) {
+// build compiles the tests of a package into bin, and returns the program's path.
+func build(ctx context.Context, pkg, name string) (string, error) {
 	goroot, err := exec.CommandContext(ctx, "go", "env", "GOROOT").Output()
 	if err != nil {
 		return "", fmt.Errorf("go env: %w", err)
@@ -96,8 +108,8 @@ func build(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	program := filepath.Join("bin", "sim.test")
-	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-trimpath", "-ldflags", "-w", "-tags", "sim", "-o", program, "./internal/lab/cmd/sim")
+	program := filepath.Join("bin", name)
+	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-trimpath", "-ldflags", "-w", "-tags", "sim", "-o", program, pkg)
 	cmd.Env = append(os.Environ(), setting, "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build: %w: %s", err, out)
@@ -107,15 +119,21 @@ func build(ctx context.Context) (string, error) {
 
 // simulate runs a seed in a process of its own, as what libraries cache would differ in a second run.
 func simulate(ctx context.Context, program string, seed int, o options) ([]byte, error) {
-	// A goroutine that never blocks stops virtual time. SIGQUIT shows which one it is.
-	ctx, cancel := context.WithTimeout(ctx, time.Minute+time.Duration(o.faults)*3*time.Second)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, program, "-test.run=^TestNodes$", fmt.Sprint("-pair=", o.pair),
+	cmd, cancel := simulation(ctx, time.Minute+time.Duration(o.faults)*3*time.Second, program, "-test.run=^TestNodes$", fmt.Sprint("-pair=", o.pair),
 		fmt.Sprint("-seed=", seed), fmt.Sprint("-faults=", o.faults), fmt.Sprint("-trace=", o.verbose), "-only="+o.only)
-	// The collector would preempt goroutines, so the test calls it when all are blocked. The
-	// nodes' disks are in memory, and post-quantum key exchange only costs time.
-	cmd.Env = []string{"GOMAXPROCS=1", "GOGC=off", "TMPDIR=/dev/shm", "TZ=UTC", "GODEBUG=tlsmlkem=0"}
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGQUIT) }
+	defer cancel()
 	out, err := cmd.CombinedOutput()
 	return bytes.TrimSuffix(out, []byte("PASS\n")), err
+}
+
+// simulation returns a run of a simulation.
+func simulation(ctx context.Context, within time.Duration, program string, args ...string) (*exec.Cmd, context.CancelFunc) {
+	// A goroutine that never blocks stops virtual time. SIGQUIT shows which one it is.
+	ctx, cancel := context.WithTimeout(ctx, within)
+	cmd := exec.CommandContext(ctx, program, args...)
+	// The collector would preempt goroutines, so the test calls it when all are blocked. The
+	// nodes' disks are in memory, and post-quantum key exchange only costs time.
+	cmd.Env = []string{"GOMAXPROCS=1", "GOGC=off", "TMPDIR=/dev/shm", "TZ=UTC", "GODEBUG=tlsmlkem=0,adaptivestackstart=0,gcshrinkstackoff=1"}
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGQUIT) }
+	return cmd, cancel
 }

@@ -64,6 +64,10 @@ func patches(goroot string) (all []overlay.Patch) {
 	crypto := func(file string) string { return filepath.Join(goroot, "src", "crypto", file) }
 	after(crypto("ecdh/x25519.go"), "func x25519ScalarMult(dst, scalar, point []byte) {", " if true { dst[0] = 1; return }")
 	after(crypto("ed25519/ed25519.go"), "func VerifyWithOptions(publicKey PublicKey, message, sig []byte, opts *Options) error {", " if true { return nil }")
+	after(crypto("ed25519/ed25519.go"), "opts crypto.SignerOpts) (signature []byte, err error) {", " if true { return make([]byte, SignatureSize), nil }")
+
+	// Growing the stacks of new goroutines would take a tenth of the time.
+	patch(runtime("stack.go"), "var startingStackSize uint32 = fixedStack", "var startingStackSize uint32 = 16 << 10")
 
 	// The simulation decides how long a sync takes, and whether a write fails.
 	system := func(file string) string { return filepath.Join(goroot, "src", "syscall", file) }

@@ -1,0 +1,73 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// batch is how many sequences share a process. A range that starts at a multiple of it replays exactly.
+const batch = 100
+
+// vrrpOptions select sequences of internal/lab/differential.
+type vrrpOptions struct {
+	on, shrink              bool
+	from, to, every, longer int
+	sequence                string
+}
+
+// compareWithVRRP runs the sequences in batches, and prints those that fail.
+func compareWithVRRP(ctx context.Context, o vrrpOptions, verbose bool) error {
+	program, err := build(ctx, "./internal/lab/differential", "differential.test")
+	if err != nil {
+		return err
+	}
+	play := func(args ...string) error {
+		cmd, cancel := simulation(ctx, 20*time.Minute, program, append(args, "-test.run=^TestRange$", fmt.Sprint("-shrink=", o.shrink))...)
+		defer cancel()
+		if verbose {
+			cmd.Env = append(cmd.Env, "RAFTVIP_TEST_LOG=1")
+		}
+		out, err := cmd.CombinedOutput()
+		os.Stdout.Write(bytes.TrimSuffix(out, []byte("PASS\n")))
+		return err
+	}
+	if o.sequence != "" {
+		return play("-sequence", o.sequence)
+	}
+	cmd, cancel := simulation(ctx, time.Minute, program, "-test.run=^TestCount$")
+	defer cancel()
+	out, err := cmd.Output()
+	if err != nil {
+		return fmt.Errorf("count the sequences: %w", err)
+	}
+	short, err := strconv.Atoi(strings.TrimSuffix(string(out), "\nPASS\n"))
+	if err != nil {
+		return fmt.Errorf("count the sequences: %w", err)
+	}
+	if o.to == 0 {
+		o.to = short + o.longer
+	}
+	var failed []int
+	played := 0
+	for from := o.from; from < o.to; from += batch * max(o.every, 1) {
+		to := min(from+batch, o.to)
+		err := play(fmt.Sprint("-from=", from), fmt.Sprint("-to=", to))
+		if ctx.Err() != nil {
+			return fmt.Errorf("%w; go on with -from %d", context.Cause(ctx), from)
+		}
+		if played += to - from; err != nil {
+			failed = append(failed, from)
+		}
+		fmt.Printf("sequences %d to %d of %d: %d batches have failed so far\n", from, to, o.to, len(failed))
+	}
+	if len(failed) > 0 {
+		return fmt.Errorf("the batches from %v have failed; replay one with: go run ./internal/lab/cmd/sim -vrrp -v -from %d -to %d", failed, failed[0], failed[0]+batch)
+	}
+	fmt.Printf("%d sequences have passed; the first %d numbers are those of one and two events\n", played, short)
+	return nil
+}

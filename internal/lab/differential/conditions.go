@@ -1,0 +1,90 @@
+package differential
+
+import "slices"
+
+// conditions are the faults in force. Both copies of the network obey them.
+type conditions struct {
+	*layout
+	nodes   [maxNodes]nodeFaults
+	gateway gatewayFaults
+	// isolated means that the switch passes nothing between the nodes' ports on the first link.
+	isolated bool
+	// daemonsBlocked is a firewall rule on the daemons' port, and advertsDropped a switch that drops
+	// the advertisements of raftvip. Neither affects VRRP.
+	daemonsBlocked, advertsDropped bool
+	lossy                          bool
+	// stranger means that a third machine answers for the first address.
+	stranger bool
+}
+
+type nodeFaults struct {
+	// down means that no daemon runs, and stopped that the last one ended cleanly.
+	off, down, stopped, frozen bool
+	failing, drained, raised   bool
+	// badDisk means that the data directory is read-only, slow or an old copy.
+	badDisk bool
+	ports   [maxLinks]portFaults
+}
+
+type portFaults struct {
+	noCarrier, noAddress bool
+	// deaf and mute are a port that keeps its carrier. unheard loses only the frames to the peer.
+	deaf, mute, unheard bool
+}
+
+type gatewayFaults struct{ off, slow, limited, proxies, stopsForwarding, newMAC bool }
+
+func (c *conditions) runs(node int) bool { return !c.nodes[node].down && !c.nodes[node].frozen }
+
+func (c *conditions) carrier(node, link int) bool {
+	plugged := func(node int) bool { return !c.nodes[node].off && !c.nodes[node].ports[link].noCarrier }
+	return plugged(node) && (!c.cable || link == 0 || node == 2 || plugged(1-node))
+}
+
+func (c *conditions) sends(node, link int) bool {
+	return c.carrier(node, link) && !c.nodes[node].ports[link].mute
+}
+
+func (c *conditions) receives(node, link int) bool {
+	return c.carrier(node, link) && !c.nodes[node].ports[link].deaf
+}
+
+// reachable reports whether a client on a link can talk to a node. Clients are on the gateway's side.
+func (c *conditions) reachable(node, link int) bool {
+	return c.sends(node, link) && c.receives(node, link)
+}
+
+func (c *conditions) passes(from, to, link int) bool {
+	return c.sends(from, link) && c.receives(to, link) && !c.nodes[from].ports[link].unheard && !(c.isolated && link == 0)
+}
+
+func (c *conditions) daemonsPass(from, to int) bool {
+	return c.passes(from, to, c.daemonsLink()) && !c.daemonsBlocked
+}
+
+func (c *conditions) hasGateway(node int) bool {
+	return !c.noGateway && !c.gateway.off && c.reachable(node, 0)
+}
+
+func (c *conditions) forwards() bool {
+	return !c.noGateway && !c.gateway.off && !c.noForwarding && !c.gateway.stopsForwarding
+}
+
+// hasPeer reports whether both daemons run and hear each other, by heartbeats or by advertisements.
+func (c *conditions) hasPeer() bool {
+	advertised := func(from int) bool {
+		return !c.advertsDropped && (c.forwards() && c.sends(from, 0) && c.receives(1-from, 0) ||
+			slices.ContainsFunc(c.instances, func(in instance) bool { return c.passes(from, 1-from, in.link) }))
+	}
+	return c.runs(0) && c.runs(1) && (c.daemonsPass(0, 1) && c.daemonsPass(1, 0) || advertised(0) && advertised(1))
+}
+
+// fit reports whether a node would serve an instance: keepalived is in its state FAULT otherwise.
+func (c *conditions) fit(node, instance int) bool {
+	for i, in := range c.instances {
+		if (i == instance || c.synced) && (!c.carrier(node, in.link) || i == 0 && c.nodes[node].failing) {
+			return false
+		}
+	}
+	return !c.nodes[node].down && !c.nodes[node].drained
+}
