@@ -12,6 +12,10 @@ const busyPause = time.Millisecond
 // busyMax is how long a full transmit queue is tolerated before it counts as a failure.
 const busyMax = time.Second
 
+// burstsApart is the time after a burst in which a further one is a single frame. A peer's return
+// gives several reasons to announce, and switches with ARP inspection disable a port above 15 frames a second.
+const burstsApart = time.Second
+
 // schedule returns the announcement schedule of e. It is called with mu held.
 func (k *Keeper) schedule(e *entry) Schedule {
 	for _, s := range []Schedule{e.want.Schedule, e.h.wanted.Schedule} {
@@ -59,7 +63,13 @@ func (k *Keeper) start(e *entry, now time.Duration, b burst) {
 
 // send queues the announcements of the latest burst of e. It is called with mu held.
 func (k *Keeper) send(e *entry, now time.Duration) {
-	k.announceTimes(e, e.announce.burst.repeat)
+	repeat := e.announce.burst.repeat
+	if e.announce.fullAt != 0 && now-e.announce.fullAt < burstsApart {
+		repeat = min(repeat, 1)
+	} else {
+		e.announce.fullAt = now
+	}
+	k.announceTimes(e, repeat)
 	e.announce.secondAt, e.announce.refreshAt = 0, 0
 	if s := k.schedule(e); s.Refresh > 0 {
 		e.announce.refreshAt = now + s.Refresh
@@ -199,7 +209,7 @@ func (k *Keeper) announceAgain(e *entry, now time.Duration) {
 	e.announce.result.failures++
 	e.announce.result.failedAt = now
 	at := now + min(announceRetry<<min(e.announce.result.failures-1, 10), announceRetryMax)
-	if e.announce.secondAt == 0 || at < e.announce.secondAt {
+	if e.announce.fullAt = 0; e.announce.secondAt == 0 || at < e.announce.secondAt {
 		e.announce.secondAt = at
 	}
 	k.loop.announceAt = min(k.loop.announceAt, e.announce.secondAt)

@@ -74,6 +74,7 @@ type announceState struct {
 	moved     bool          // the address came from another Holding and must be announced
 	burst     burst         // the latest burst
 	byReply   bool          // the next gratuitous ARP is a reply
+	fullAt    time.Duration // time of the latest burst that was sent in full, or 0
 	secondAt  time.Duration // time of the second burst, or 0
 	refreshAt time.Duration // time of the next refresh, or 0
 	echo      echoState

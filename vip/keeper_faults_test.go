@@ -350,6 +350,25 @@ func TestListChangesWhileOwning(t *testing.T) {
 	})
 }
 
+func TestBurstWithinASecondOfAnotherIsOneFrame(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
+		b := newBench(t, func(*bench, *vip.KeeperConfig) {})
+		time.Sleep(time.Second)
+		b.gate.Open(1)
+		b.gate.Renew(1, b.now()+time.Hour)
+		w := b.wanted(true, 1, "10.0.0.5/24")
+		w.Schedule = vip.Schedule{Repeat: 5}
+		b.h.Set(w)
+		for _, want := range []uint64{5, 6, 11} {
+			time.Sleep(600 * time.Millisecond)
+			if s := b.expectState("10.0.0.5", vip.StatePresent); s.Announced != want {
+				t.Fatalf("%d announcements, want %d", s.Announced, want)
+			}
+			b.h.Announce("test")
+		}
+	})
+}
+
 func TestAnnounceErrorsAreReportedAndRetriedBySchedule(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		var fail atomic.Pointer[error]

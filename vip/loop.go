@@ -313,6 +313,7 @@ func (k *Keeper) planHolding(h *Holding, now time.Duration, jobs []job, next tim
 			e.announce.moved = false
 			k.announce(e, now)
 		case counter.repeat > 0:
+			e.announce.fullAt = 0 // VRRP sets the size of this burst
 			k.start(e, now, counter)
 		case e.announce.secondAt > 0 && now >= e.announce.secondAt:
 			k.send(e, now)

@@ -76,6 +76,9 @@ type Resolved struct {
 	Outage policy.Outage
 	// Unannounced holds, by address, why the network does not or would not deliver it here.
 	Unannounced map[netip.Addr]string
+	// Unreached means that some of those reasons are a gateway that does not answer. A standby goes on
+	// testing it, so the node need not be avoided once it answers again.
+	Unreached bool
 }
 
 // A Listener watches for address conflicts on the owned addresses. Follow(nil) stops it.

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 	"unsafe"
@@ -51,6 +52,8 @@ type addressMonitor struct {
 	// unannounced holds, by address, why the network does not deliver it here, as of the last
 	// check.
 	unannounced map[netip.Addr]string
+	// unreached is Resolved.Unreached.
+	unreached bool
 
 	// cause caches causeOf(addrs, links) until either slice is replaced.
 	cause string
@@ -94,7 +97,7 @@ func (t *addressMonitor) check(now time.Duration, owns bool, addrs []vip.Address
 	} else {
 		seen, t.unsettled, t.missed, t.up = predict(addrs, unannounced, links, kept), 0, nil, 0
 	}
-	t.memory, t.now = t.memory.Update(now, owns, t.cause, seen)
+	t.memory, t.now = t.memory.Update(now, owns, t.cause+strconv.FormatBool(t.unreached), seen)
 	t.foreign = foreignCopies(kept)
 	t.until = now + monitorInterval
 	if t.unsettled > 0 {

@@ -138,6 +138,7 @@ func (o *Owner) step(ctx context.Context) time.Duration {
 	if o.leaving.Load() {
 		faults = append(faults, Leaving)
 	}
+	o.monitor.unreached = placed.Unreached
 	o.checkAddresses(addrs, placed.Unannounced)
 	o.publishReport(faults)
 	o.periods.latest = heardOwner(o.periods.latest, s, o.cfg.Name, o.cfg.Group.HeardLeaders(), o.cfg.Advice.Owns)
@@ -197,11 +198,20 @@ func (o *Owner) step(ctx context.Context) time.Duration {
 		return 10 * time.Millisecond
 	case state == owning:
 		took := o.state != owning
+		if took {
+			o.reannounce.quiet = quietSpell{until: now + quietAfterTake}
+		}
 		if o.becomeOwner(standing.Term, why, addrs, schedule); took && o.yield() {
 			return 0
 		}
 		if reason := o.reannounce.check(now, o.unreachablePeers(s), standing.LeaseUntil-now); reason != "" {
-			o.cfg.Keeper.Announce(reason)
+			o.reannounce.quiet.held = reason
+		}
+		if q := &o.reannounce.quiet; q.held != "" && now < q.until {
+			next = min(next, q.until-now)
+		} else if q.held != "" {
+			o.cfg.Keeper.Announce(q.held)
+			q.held = ""
 		}
 		// The sink's timer already covers the expiry that the gates know.
 		if left := standing.LeaseUntil - o.cfg.Now(); left > 0 && standing.LeaseUntil != o.cfg.Sink.until() {

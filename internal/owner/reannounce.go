@@ -16,6 +16,17 @@ type reannouncer struct {
 	checked     time.Duration
 	unreachable []string
 	low         bool
+	quiet       quietSpell
+}
+
+// quietAfterTake is how long a new owner puts off further announcements. Its takeover has used most
+// of the 15 frames a second that switches with ARP inspection allow.
+const quietAfterTake = time.Second
+
+// A quietSpell holds a reason to announce until an instant.
+type quietSpell struct {
+	until time.Duration
+	held  string
 }
 
 // check returns the reason to announce again, or "". The owner calls it in each iteration. left is
@@ -23,7 +34,7 @@ type reannouncer struct {
 func (d *reannouncer) check(now time.Duration, unreachable []string, left time.Duration) string {
 	before := *d
 	slices.Sort(unreachable)
-	*d = reannouncer{checked: now, unreachable: unreachable, low: left < lowLease}
+	*d = reannouncer{checked: now, unreachable: unreachable, low: left < lowLease, quiet: before.quiet}
 	switch {
 	case before.checked != 0 && now-before.checked > frozenFor:
 		return "this process was paused"
