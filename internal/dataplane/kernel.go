@@ -184,7 +184,7 @@ func (k *Kernel) Witness() bool { return k.Host == nil }
 // advertises an address, or "".
 func (k *Kernel) Keep(member func(netip.Addr) string) {
 	k.Keeper = vip.NewKeeper(vip.KeeperConfig{
-		Host: k.Host, Announcer: k.Announcer, Guard: k.Guard, Logger: k.log, Journal: k.Journal,
+		Host: k.Links.Beside(k.Host), Announcer: k.Announcer, Guard: k.Guard, Logger: k.log, Journal: k.Journal,
 		Lifetime: addressLifetime(k.Guard.Kind(), k.cleanedUp, k.Guard.AddressLifetime()), Hearing: k.Hearing, Fence: k.fence,
 		Unguarded: func(link string, addr netip.Addr) string { return k.notToSilence(link, addr, member) },
 	})

@@ -17,10 +17,15 @@ import (
 // and the guard use kernel events instead.
 const LinkPoll = 2 * time.Second
 
+// linkPause is the shortest time between two queries that events cause.
+const linkPause = 100 * time.Millisecond
+
 // Links are this node's interfaces, without the addresses that raftvip has put there.
 type Links struct {
 	log  *slog.Logger
 	host interface{ Links() ([]vip.Link, error) }
+	// stale holds a signal after an event.
+	stale chan struct{}
 
 	mu   sync.Mutex
 	list []vip.Link
@@ -28,7 +33,7 @@ type Links struct {
 
 // NewLinks makes the list of the host's interfaces. logger may not be nil.
 func NewLinks(host interface{ Links() ([]vip.Link, error) }, logger *slog.Logger) *Links {
-	return &Links{host: host, log: logger}
+	return &Links{host: host, log: logger, stale: make(chan struct{}, 1)}
 }
 
 // Run refreshes the list of interfaces until ctx ends, so that a takeover need not query the kernel
@@ -40,10 +45,31 @@ func (l *Links) Run(ctx context.Context) {
 		select {
 		case <-ticks.C:
 			l.Refresh()
+		case <-l.stale:
+			if l.Refresh(); wait.Sleep(ctx, linkPause) != nil {
+				return
+			}
 		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+// Beside returns a host whose watchers also keep the list fresh. A node whose link has just
+// returned could otherwise not take over until the next poll.
+func (l *Links) Beside(host vip.Host) vip.Host { return watchedHost{host, l.stale} }
+
+type watchedHost struct {
+	vip.Host
+	stale chan struct{}
+}
+
+func (h watchedHost) Watch(ctx context.Context, sink func(vip.Event)) error {
+	return h.Host.Watch(ctx, func(e vip.Event) {
+		if sink(e); e.Address.Protocol != vip.AddrProtocol {
+			wait.Notify(h.stale)
+		}
+	})
 }
 
 // Refresh queries the kernel now. It returns nil if the query fails.
