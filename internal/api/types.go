@@ -124,6 +124,8 @@ type GroupNode struct {
 	Why        string `json:"why,omitempty"` // the reason if it is not eligible
 	// Fault is true if that reason is a fault, such as a failed check.
 	Fault bool `json:"fault,omitempty"`
+	// Missing counts the group's addresses that the node could not serve.
+	Missing int `json:"missing,omitempty"`
 	// Services are the systemd services that the node tracks for the group.
 	Services []Service `json:"services,omitempty"`
 }

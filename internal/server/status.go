@@ -192,7 +192,7 @@ func (srv *Server) groupNodes(t GroupView, ownPriority int, owner string, report
 	var out []api.GroupNode
 	for _, n := range srv.candidates(t, reports, connected) {
 		v := api.GroupNode{Name: n.Name, Priority: n.Priority, Owner: owner != "" && n.Name == owner, Fault: len(n.Faults) > 0 && !n.Drained && !n.Witness}
-		if n.Self {
+		if v.Missing = n.Coverage.Missing; n.Self {
 			v.Priority = ownPriority
 		}
 		if h := inGroup[n.ID]; h.Known {

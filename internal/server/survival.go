@@ -37,6 +37,11 @@ func survives(groups []reserve) int {
 	return max(n, 0)
 }
 
+// replaces reports whether a node could serve as much of a group as any other.
+func replaces(n api.GroupNode, all []api.GroupNode) bool {
+	return n.Eligible && n.Serves() && !slices.ContainsFunc(all, func(o api.GroupNode) bool { return o.Eligible && o.Missing < n.Missing })
+}
+
 // tolerates applies survives to a status. It returns nil if the answering voters are unknown.
 // silent names the voters that do not answer the cluster's leader.
 func (srv *Server) tolerates(st api.Status, silent []string) *int {
@@ -59,7 +64,7 @@ func (srv *Server) tolerates(st api.Status, silent []string) *int {
 			if r.voters++; able[node] != "" {
 				r.able++
 			}
-			if slices.ContainsFunc(shown, func(n api.GroupNode) bool { return n.Eligible && n.Serves() && n.Name == able[node] }) {
+			if slices.ContainsFunc(shown, func(n api.GroupNode) bool { return n.Name == able[node] && replaces(n, shown) }) {
 				r.owners++
 			}
 		}

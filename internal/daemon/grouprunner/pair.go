@@ -51,6 +51,7 @@ func (s *Set) Fit() (fit, outdone bool) {
 // SetUnreached makes addresses count as missing on this node, so that a node that clients reach gets them.
 func (s *Set) SetUnreached(why map[netip.Addr]string) {
 	s.unreached.Store(&why)
+	s.Inputs.Notify()
 }
 
 // IgnoreDrain lets this node own although the cluster's state has it drained, or ends that.

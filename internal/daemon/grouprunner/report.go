@@ -23,7 +23,7 @@ func (s *Set) placed(t *Runner, list *state.State) (p owner.Resolved) {
 	unannounced := s.Announcers.Obstacles()
 	p.Unannounced = unannounced.Addresses
 	if why := s.unreached.Load(); why != nil && len(*why) > 0 {
-		p.Unannounced = maps.Clone(*why)
+		p.Unannounced, p.Unreached = maps.Clone(*why), true
 		maps.Copy(p.Unannounced, unannounced.Addresses)
 	}
 	for _, in := range list.Instances {

@@ -17,8 +17,9 @@ const (
 	// as gone. The ports of a failing switch do not all stop at the same instant.
 	goneAfter = 2 * time.Second
 	// maxARP limits the questions and probes in any second. A burst of five announcements still fits
-	// under the 15 frames at which switches with ARP inspection disable a port.
-	maxARP = 10
+	// under the 15 frames at which switches with ARP inspection disable a port. Frames that can wait
+	// stop at spareARP, so that a takeover always has enough.
+	maxARP, spareARP = 10, 5
 )
 
 // timing is the heartbeat timeout, and the time between two heartbeats.
@@ -45,8 +46,11 @@ type reach struct {
 	// series of quick repetitions.
 	credit time.Duration
 	tries  int
-	// delay is how much longer than a quick gateway this one needed for its first answer.
+	// delay is how much longer than a quick gateway this one needed for its first answer, or for the
+	// last one to a question that was not repeated.
 	delay time.Duration
+	// serving means that this node has a lease. Its peer must soon learn that it was cut off.
+	serving bool
 }
 
 // answer records that the gateway has answered what was sent at an instant.
@@ -58,7 +62,7 @@ func (r reach) answer(now, sent time.Duration, t timing) reach {
 	if r.pending != 0 && late > 0 && (r.answered == 0 || now-r.answered > t.promise) {
 		r.since = now
 	}
-	if r.pending != 0 && r.answered == 0 {
+	if r.pending != 0 && (r.answered == 0 || r.tries == 1) {
 		r.delay = min(max(late, 0), t.pace*3/5)
 	}
 	r.answered, r.pending, r.credit, r.tries = sent, 0, 0, 0
@@ -76,6 +80,8 @@ func (r reach) due(t timing, urgent bool) time.Duration {
 		return r.asked + min(slowAsk, t.promise)
 	case r.pending == 0 && urgent:
 		return r.answered + t.askEvery() - r.delay
+	case r.pending == 0 && r.serving:
+		return r.answered + max(slowAsk, t.promise)
 	}
 	return max(r.asked, r.answered) + idleAsk
 }
@@ -124,6 +130,14 @@ func (b *budget) spend(now time.Duration, limit int) bool {
 	copy(b[1:], b[:])
 	b[0] = now
 	return true
+}
+
+// shareOf returns the limit for a frame, which is lower if no lease waits for it.
+func shareOf(urgent bool, limit int) int {
+	if urgent {
+		return limit
+	}
+	return spareARP
 }
 
 // A dialogue is the exchange of advertisements with the peer.

@@ -185,6 +185,7 @@ func (l *loop) contend(r round, hello, replies bool) (due time.Duration) {
 		posts[keyOf(g.id)] = post{todo[i].stance, s.own.missing, s.own.priority}
 		urgent = urgent || todo[i].urgent && !carrierSuffices && r.now-l.ackFor(g) > r.pace*3/2
 	}
+	e.reach.serving = slices.ContainsFunc(sights, func(s sight) bool { return s.leased && s.alone })
 	asked := l.askGateway(r, urgent)
 	periodic := r.overdue && r.now-l.saidAt >= r.pace-r.tick()/2
 	news := !maps.Equal(posts, l.said.posts) || slices.ContainsFunc(todo, func(a actions) bool { return a.probe && a.stance == taking || a.announce })
@@ -307,7 +308,7 @@ func (l *loop) decide(r round, g watched, s sight) actions {
 		targets := sample(g.targets, e.turn)
 		// The rest is for the questions that keep a lease. Several groups must not wait for each other.
 		alone := !slices.ContainsFunc(r.groups, func(o watched) bool { return o.id != g.id && len(o.targets) > 0 })
-		if alone && !l.spend(maxARP-2) {
+		if alone && !l.spend(shareOf(!s.leased, maxARP-1)) {
 			c.probes, do.due = max(c.probes-1, 0), s.now+s.tick()
 			targets = nil
 		}
@@ -345,7 +346,7 @@ func (l *loop) act(g watched, s sight, do actions, from time.Duration) {
 // askGateway sends a question if one is due, and reports whether it did. Echoes make most unnecessary.
 func (l *loop) askGateway(r round, urgent bool) bool {
 	reach, gateway := &l.episode.reach, l.Gateway()
-	if !gateway.Addr.IsValid() || r.now < reach.due(r.timing, urgent) || !l.spend(maxARP) {
+	if !gateway.Addr.IsValid() || r.now < reach.due(r.timing, urgent) || !l.spend(shareOf(urgent, maxARP)) {
 		return false
 	}
 	if reach.pending != 0 {

@@ -7,74 +7,117 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
-// patrolIdle is how often a node checks whether it has to patrol, and how long it pauses after a finding.
-const patrolIdle = 2 * time.Second
+const (
+	// patrolIdle is how often a node checks whether it has to patrol.
+	patrolIdle = 2 * time.Second
+	// answerWithin is how long a patrol waits for the gateway. Three questions outlast a rate limit of five a second.
+	answerWithin = 80 * time.Millisecond
+)
 
-// keepPatrolling probes the owners whose heartbeats use another link than their clients, in a
-// cluster of any size. An owner's kernel answers, so its daemon stays idle.
+// A Suspicion is what a standby tells an owner that does not answer its probes for Addr.
+type Suspicion struct {
+	Addr netip.Addr `json:"addr"`
+	// Connected means that the gateway on that link has answered the standby.
+	Connected bool `json:"connected"`
+}
+
+// A patrol probes the owners whose heartbeats use another link than their clients, in a cluster of
+// any size. An owner's kernel answers, so its daemon stays idle.
+type patrol struct {
+	*test
+	// missed means that the last round got no answer. The next sends fewer frames.
+	missed bool
+}
+
 func (w *Watcher) keepPatrolling(ctx context.Context) {
-	t := w.newTest()
-	defer t.wire.close()
-	for pause := patrolIdle; wait.Sleep(ctx, pause) == nil; t.wire.sweep(w.cfg.Now()) {
-		if unreached := w.knowledge().unreached; unreached.IsValid() {
-			pause = idleAsk
-			t.checkReach(ctx, unreached)
-		} else if pause = t.patrol(ctx); pause == 0 {
-			pause = wait.UntilAligned(patrolIdle)
+	p := patrol{test: w.newTest()}
+	p.limit = spareARP + 1
+	defer p.wire.close()
+	for timer := time.NewTimer(0); ctx.Err() == nil; p.wire.sweep(w.cfg.Now()) {
+		var roused chan struct{}
+		if pause := p.round(ctx); pause != 0 {
+			timer.Reset(pause)
+		} else {
+			roused = w.roused
+			timer.Reset(wait.UntilAligned(patrolIdle))
+		}
+		select {
+		case <-timer.C:
+		case <-roused:
+			_ = wait.Sleep(ctx, answerWithin) // until the new leader is known
+		case <-ctx.Done():
 		}
 	}
 }
 
-// patrol probes the leader of one group, and returns the time until the next probe or 0. If only
-// the gateway answers, that leader is asked to test its own link.
-func (t *test) patrol(ctx context.Context) time.Duration {
-	s, known := t.cfg.Keeper.Status(), t.cfg.Node.Known()
+// round probes the leader of one group, and returns the time until the next round or 0. If the leader
+// does not answer, the gateway shows which of the two nodes has the faulty port.
+func (p *patrol) round(ctx context.Context) time.Duration {
+	if addr := p.knowledge().unreached; addr.IsValid() && !p.checkReach(ctx, addr, 1, true) {
+		return slowAsk - answerWithin
+	}
+	s, known := p.cfg.Keeper.Status(), p.cfg.Node.Known()
 	suspected := s.Peer.Preflight.Silent && !s.Own.Preflight.Silent
-	for id, g := range t.cfg.Keeper.Vote().Groups() { // in random order
-		v, owner := g.View(), t.cfg.Owner(id)
+	for id, g := range p.cfg.Keeper.Vote().Groups() { // in random order
+		v, owner := g.View(), p.cfg.Owner(id)
 		if v.Leading || v.OnLAN || v.Quiet() || owner == nil {
 			continue
 		}
-		targets := slices.DeleteFunc(perLink(owner.Targets()), func(o Target) bool { return !suspected && t.cfg.onLink(o.Link, t.addrOf(v.Leader)) })
-		gateway, err := t.cfg.gatewayOf(known.Tiebreak.Gateway, targets)
-		if err != nil || !gateway.Addr.IsValid() || t.cfg.Obstacle() != nil {
+		targets := slices.DeleteFunc(perLink(owner.Targets()), func(o Target) bool { return !suspected && p.cfg.onLink(o.Link, p.addrOf(v.Leader)) })
+		gateway, err := p.cfg.gatewayOf(known.Tiebreak.Gateway, targets)
+		if err != nil || !gateway.Addr.IsValid() || p.cfg.Obstacle() != nil {
 			continue
 		}
-		target := targets[slices.IndexFunc(targets, func(o Target) bool { return o.Link == gateway.Link })]
-		t.wire.sightings()
-		for try := 0; try < testTries && !suspected; try++ {
-			if t.await(ctx) != nil || t.wire.probe(target) != nil || wait.Sleep(ctx, v.Promise/15) != nil ||
-				slices.ContainsFunc(t.wire.sightings(), func(f sighting) bool { return f.of(target) && !f.probe && !f.own }) {
-				return max(v.Promise, slowAsk) * time.Duration(len(known.Nodes)-1)
+		target, tries := targets[slices.IndexFunc(targets, func(o Target) bool { return o.Link == gateway.Link })], 2
+		if p.missed {
+			tries = 1
+		}
+		if p.missed = suspected || !p.answered(ctx, target, tries, v.Promise/15); p.missed && !g.View().Quiet() {
+			in, reached := Suspicion{target.Addr, p.askGateway(ctx, &gateway, 1, tries, answerWithin*2/3) > 0}, false
+			p.debug("cannot ask the owner to test its gateway", p.call(ctx, v.Leader, PathSuspect, in, &reached))
+			if reached && !in.Connected {
+				p.checkReach(ctx, in.Addr, testTries, true)
 			}
 		}
-		if t.askGateway(ctx, &gateway, 1, v.Promise/15) > 0 {
-			t.debug("cannot ask the owner to test its gateway", t.call(ctx, v.Leader, PathSuspect, Request{target.Addr}, nil))
-		}
-		break
+		return max(v.Promise, slowAsk) * time.Duration(len(known.Nodes)-1)
 	}
+	p.missed = false
 	return 0
 }
 
-// Suspect is called by a node that reaches the gateway on the link of an address, and doubts that
-// this node does.
-func (w *Watcher) Suspect(ctx context.Context, in Request) (struct{}, error) {
-	t := w.newTest()
-	defer t.wire.close()
-	t.checkReach(ctx, in.Addr)
-	return struct{}{}, nil
+// answered is false if no other node answers a probe for an address. Proxy ARP and third machines do not count.
+func (p *patrol) answered(ctx context.Context, target Target, tries int, within time.Duration) bool {
+	k, paired := p.knowledge(), p.cfg.Keeper.Status().Active
+	answers := func(f sighting) bool {
+		stranger := paired && k.peer.MACs != nil && !f.shared && !slices.Contains(k.peer.MACs, f.mac)
+		return f.of(target) && !f.probe && !f.own && !stranger && f.mac != k.gateway.mac.String()
+	}
+	for p.wire.sightings(); tries > 0; tries-- {
+		if !p.spend(p.limit) || p.wire.probe(target) != nil || wait.Sleep(ctx, within) != nil || slices.ContainsFunc(p.wire.sightings(), answers) {
+			return true
+		}
+	}
+	return false
 }
 
-// checkReach makes the addresses on the link of addr count as missing, unless the gateway answers there.
-func (t *test) checkReach(ctx context.Context, addr netip.Addr) {
+// Suspect is called by a node that gets no answer from this one. It reports whether the gateway answers here.
+func (w *Watcher) Suspect(ctx context.Context, in Suspicion) (reached bool, _ error) {
+	t := w.newTest()
+	t.limit = maxARP - 1
+	defer t.wire.close()
+	return !w.knowledge().unreached.IsValid() && t.checkReach(ctx, in.Addr, testTries, in.Connected), nil
+}
+
+// checkReach reports whether the gateway answers on the link of addr. If it does not, and has answered
+// another node, the addresses on that link count as missing.
+func (t *test) checkReach(ctx context.Context, addr netip.Addr, tries int, answersOthers bool) bool {
 	all, why := t.targets(), map[netip.Addr]string{}
 	g, err := t.cfg.gatewayOf(t.cfg.Node.Known().Tiebreak.Gateway, slices.DeleteFunc(slices.Clone(all), func(o Target) bool { return o.Addr != addr }))
-	every := t.cfg.Keeper.Vote().Groups()[state.DefaultGroup].View().Promise / 6
-	if err != nil || t.askGateway(ctx, &g, 1, every) > 0 || ctx.Err() != nil {
+	reached := err == nil && t.askGateway(ctx, &g, 1, tries, answerWithin) > 0
+	if reached || err != nil || !answersOthers || ctx.Err() != nil {
 		all, addr = nil, netip.Addr{}
 	}
 	for _, o := range all {
@@ -82,6 +125,10 @@ func (t *test) checkReach(ctx context.Context, addr netip.Addr) {
 			why[o.Addr] = fmt.Sprintf("the gateway %s has answered another node, but does not answer this one on %s", g.Addr, g.Link)
 		}
 	}
-	t.learn(func(k *knowledge) { k.unreached = addr })
-	t.cfg.Unreached(why)
+	if t.knowledge().unreached != addr {
+		t.learn(func(k *knowledge) { k.unreached = addr })
+		t.cfg.Unreached(why)
+		wait.Notify(t.roused)
+	}
+	return reached
 }

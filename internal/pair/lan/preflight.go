@@ -35,7 +35,7 @@ var ErrUndecided = errors.New("the LAN cannot be tested now")
 // errUnheard marks the result that would let this node take the addresses from a live owner.
 var errUnheard = errors.New("ARP or neighbour discovery does not pass between the nodes")
 
-// A Request names the address that a call of Listen or Suspect is about.
+// A Request names the address that a call of Listen is about.
 type Request struct {
 	Addr netip.Addr `json:"addr"`
 }
@@ -119,7 +119,7 @@ func (w *Watcher) preflight(ctx context.Context, s pair.Status) (result pair.Pre
 	}
 	t := w.newTest()
 	defer t.wire.close()
-	steady := unreached != nil || t.askGateway(ctx, &gateway, 2, testEvery) == 2
+	steady := unreached != nil || t.askGateway(ctx, &gateway, 2, 2*testTries, testEvery) == 2
 	if w.learn(use); !steady && gateway.mac == nil {
 		unreached = silentError(gateway)
 	}
@@ -170,7 +170,7 @@ func (w *Watcher) Try(ctx context.Context, setting string) error {
 	}
 	t := w.newTest()
 	defer t.wire.close()
-	if t.askGateway(ctx, &gateway, 1, testEvery) == 0 {
+	if t.askGateway(ctx, &gateway, 1, testTries, testEvery) == 0 {
 		return silentError(gateway)
 	}
 	_, err = t.probePeer(ctx)
@@ -181,16 +181,20 @@ func (w *Watcher) Try(ctx context.Context, setting string) error {
 type test struct {
 	*Watcher
 	wire *wire
-	peer Heard
+	// limit is its share of the budget.
+	limit int
+	peer  Heard
 	// stranger names a third machine that answers for an address, or is "".
 	stranger string
 }
 
-func (w *Watcher) newTest() *test { return &test{Watcher: w, wire: newWire(&w.cfg, nil)} }
+func (w *Watcher) newTest() *test {
+	return &test{Watcher: w, wire: newWire(&w.cfg, nil), limit: spareARP - 1}
+}
 
 // await waits until a frame leaves room for a takeover in the budget, for at most a second.
 func (t *test) await(ctx context.Context) error {
-	for end := t.cfg.Now() + time.Second; !t.spend(maxARP/2) && t.cfg.Now() < end; {
+	for end := t.cfg.Now() + time.Second; !t.spend(t.limit) && t.cfg.Now() < end; {
 		if err := wait.Sleep(ctx, testPause); err != nil {
 			return err
 		}
@@ -204,9 +208,9 @@ func silentError(g Gateway) error {
 
 // askGateway fills in the gateway's hardware address. It asks until it has the wanted number of
 // answers in a row, and returns how many it has. Where a carrier is enough, it asks nothing.
-func (t *test) askGateway(ctx context.Context, g *Gateway, want int, every time.Duration) (inRow int) {
+func (t *test) askGateway(ctx context.Context, g *Gateway, want, tries int, every time.Duration) (inRow int) {
 	t.wire.gatewayAnswer(*g)
-	for try := 0; try < testTries*want && inRow < want; try++ {
+	for try := 0; try < tries && inRow < want; try++ {
 		if inRow++; !g.Addr.IsValid() {
 			continue
 		}
@@ -253,7 +257,7 @@ func (t *test) probeOnce(ctx context.Context, target Target) error {
 		askErr = t.call(listening, t.cfg.Keeper.Status().PeerID, PathListen, Request{target.Addr}, &heard)
 	})
 	for pause := 2 * testPause; probeErr == nil && wait.Sleep(listening, pause) == nil; pause = testEvery {
-		if pause != testEvery || t.spend(maxARP) {
+		if pause != testEvery || t.spend(spareARP) {
 			probeErr = t.wire.probe(target)
 		}
 	}

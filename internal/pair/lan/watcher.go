@@ -62,8 +62,9 @@ type Config struct {
 // it only patrols.
 type Watcher struct {
 	cfg Config
-	// wake wakes the loop, and hello makes it exchange an advertisement with the peer.
-	wake, hello chan struct{}
+	// wake wakes the loop, and hello makes it exchange an advertisement with the peer. roused tells the
+	// patrol that the roles may have changed.
+	wake, hello, roused chan struct{}
 
 	mu     sync.Mutex
 	known  knowledge
@@ -88,7 +89,7 @@ type knowledge struct {
 
 // New returns a Watcher. It starts nothing; call Run.
 func New(c Config) *Watcher {
-	return &Watcher{cfg: c, wake: c.Keeper.Vote().Alarms(), hello: make(chan struct{}, 1)}
+	return &Watcher{cfg: c, wake: c.Keeper.Vote().Alarms(), hello: make(chan struct{}, 1), roused: make(chan struct{}, 1)}
 }
 
 // Run watches the LAN and runs the preflights until ctx ends.
@@ -112,6 +113,7 @@ func (w *Watcher) Run(ctx context.Context) {
 			return
 		}
 		timer.Reset(l.step(hello) - w.cfg.Now())
+		wait.Notify(w.roused)
 	}
 }
 
@@ -140,7 +142,7 @@ func (w *Watcher) addrOf(id string) netip.Addr {
 	return at.Addr().Unmap().WithZone("")
 }
 
-func (w *Watcher) call(ctx context.Context, id, path string, in Request, out any) error {
+func (w *Watcher) call(ctx context.Context, id, path string, in, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, CallWithin)
 	defer cancel()
 	return w.cfg.Node.Call(ctx, w.cfg.Node.Known().Nodes[id].Address, path, in, out)
