@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"time"
 )
 
 // A Register is a store of write-once cells: a register.Client.
@@ -14,6 +15,24 @@ type Register interface {
 	// Create writes a cell unless it exists. After an error the cell may still be created later.
 	Create(ctx context.Context, cell, value string) (created bool, err error)
 	Read(ctx context.Context, cell string) (value string, found bool, err error)
+}
+
+// requestWithin limits each request of a claim or a preflight.
+const requestWithin = 5 * time.Second
+
+// limited is a Register whose requests end after requestWithin.
+type limited struct{ Register }
+
+func (r limited) Create(ctx context.Context, cell, value string) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestWithin)
+	defer cancel()
+	return r.Register.Create(ctx, cell, value)
+}
+
+func (r limited) Read(ctx context.Context, cell string) (string, bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestWithin)
+	defer cancel()
+	return r.Register.Read(ctx, cell)
 }
 
 // ErrNoMarker means that a store responds, but is not the one that was set up.

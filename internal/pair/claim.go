@@ -2,9 +2,9 @@ package pair
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -14,14 +14,10 @@ import (
 )
 
 const (
-	// registerTimeout limits one attempt to use the register.
-	registerTimeout = 5 * time.Second
 	// A failed claim is retried after claimRetryMin at first, and after claimRetryMax at the latest.
 	claimRetryMin, claimRetryMax = 20 * time.Millisecond, 500 * time.Millisecond
-	// PreflightEvery is how often a healthy tie-breaker is tested, and PreflightRetry a faulty one.
-	PreflightEvery, PreflightRetry = time.Minute, 5 * time.Second
-	// scratchEvery is how often a preflight creates a new cell. Cells are never deleted.
-	scratchEvery = time.Hour
+	// A node that has not read the round's cell for 1/lookShare of a promise reads it before its create.
+	lookShare = 6
 )
 
 // A demand is what the Keeper needs from the register.
@@ -42,6 +38,8 @@ type claimant struct {
 	// report receives the result of each preflight and claim, and wakes the Keeper.
 	report        func(Preflight)
 	wake, recheck chan struct{}
+	// overwrites is set while the preflights find that the store overwrites cells.
+	overwrites atomic.Bool
 
 	mu      sync.Mutex
 	demand  demand
@@ -94,19 +92,19 @@ func (c *claimant) run(ctx context.Context) {
 // keepClaiming reads the marker before each create. A node that can send but not receive would
 // otherwise win the vote and never learn of it.
 func (c *claimant) keepClaiming(ctx context.Context) {
-	var markedUntil, pause time.Duration
+	ctx = wait.Urgently(ctx)
+	var markedUntil, lookedUntil, pause time.Duration
 	for ctx.Err() == nil {
 		d, known := c.read()
 		open := known.round != d.round || !known.won && !known.lost
-		attempt, cancel := context.WithTimeout(ctx, registerTimeout)
 		var err error
 		switch {
 		case open && d.prepare && c.now() >= markedUntil:
-			if err = ReadMarker(attempt, c.register, c.pair.Tiebreak.Marker); err == nil {
-				markedUntil = c.now() + d.markerFresh
+			if err = c.prepare(ctx, d.round); err == nil {
+				markedUntil, lookedUntil = c.now()+d.markerFresh, c.now()+d.markerFresh/lookShare
 			}
 		case open && d.claim:
-			markedUntil, err = 0, c.claim(attempt, d.round)
+			markedUntil, err = 0, c.claim(ctx, d.round, c.now() < lookedUntil)
 		default:
 			pause = 0
 			select {
@@ -114,7 +112,6 @@ func (c *claimant) keepClaiming(ctx context.Context) {
 			case <-ctx.Done():
 			}
 		}
-		cancel()
 		if err != nil && ctx.Err() == nil {
 			c.report(PreflightOf(0, err))
 			wait.Notify(c.recheck)
@@ -126,8 +123,38 @@ func (c *claimant) keepClaiming(ctx context.Context) {
 	}
 }
 
-func (c *claimant) claim(ctx context.Context, round uint64) error {
+// prepare reads the marker and the round's cell at once.
+func (c *claimant) prepare(ctx context.Context, round uint64) error {
+	holder, err := c.readMarked(ctx, c.cell(round))
+	if err == nil {
+		c.found(round, holder)
+	}
+	return err
+}
+
+// found records the value of a round's cell, which is "" if the cell is absent.
+func (c *claimant) found(round uint64, holder string) {
+	if holder != "" {
+		c.learn(outcome{verdict: verdict{round: round, won: holder == c.value, lost: holder != c.value}})
+	}
+}
+
+// claim creates the round's cell only if it was just seen absent. A store that has begun to overwrite
+// since the last preflight can then fail only two nodes that claim at the same moment.
+func (c *claimant) claim(ctx context.Context, round uint64, seenAbsent bool) error {
+	if c.overwrites.Load() {
+		return errOverwrites
+	}
 	began := c.now()
+	if !seenAbsent {
+		switch holder, found, err := c.register.Read(ctx, c.cell(round)); {
+		case err != nil:
+			return err
+		case found && holder != c.value:
+			c.found(round, holder)
+			return nil
+		}
+	}
 	won, err := c.contend(ctx, c.cell(round))
 	if err != nil {
 		c.learn(outcome{verdict: verdict{round: round}, doubt: true})
@@ -144,67 +171,18 @@ func (c *claimant) contend(ctx context.Context, cell string) (won bool, err erro
 	if won, err = Contend(ctx, c.register, cell, c.value); !won {
 		return false, err
 	}
-	var reads errgroup.Group
-	reads.Go(func() error { return ReadMarker(ctx, c.register, c.pair.Tiebreak.Marker) })
-	reads.Go(func() error {
-		value, _, err := c.register.Read(ctx, cell)
-		if err == nil && value != c.value {
-			return fmt.Errorf("cell %s does not hold what this node has just written", cell)
-		}
-		return err
-	})
-	err = reads.Wait()
+	value, err := c.readMarked(ctx, cell)
+	if err == nil && value != c.value {
+		err = fmt.Errorf("cell %s does not hold what was just written", cell)
+	}
 	return err == nil, err
 }
 
-// keepTesting runs the preflights. One that was asked for, or that follows a failure, creates a new cell.
-func (c *claimant) keepTesting(ctx context.Context) {
-	var writeAt time.Duration
-	for {
-		write := c.now() >= writeAt
-		took, err := c.preflight(ctx, write)
-		if ctx.Err() != nil {
-			return
-		}
-		c.report(PreflightOf(took, err))
-		pause := PreflightEvery
-		if err != nil {
-			pause, writeAt = PreflightRetry, 0
-		} else if write {
-			writeAt = c.now() + scratchEvery
-		}
-		select {
-		case <-time.After(pause):
-		case <-c.recheck:
-			writeAt = 0
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// preflight tests the register, and finds a create that took effect late. It returns the duration
-// of the requests after the first, which may have had to open the connection.
-func (c *claimant) preflight(ctx context.Context, write bool) (took time.Duration, err error) {
-	ctx, cancel := context.WithTimeout(ctx, registerTimeout)
-	defer cancel()
-	if err := ReadMarker(ctx, c.register, c.pair.Tiebreak.Marker); err != nil {
-		return 0, err
-	}
-	d, _ := c.read()
-	began := c.now()
-	holder, found, err := c.register.Read(ctx, c.cell(d.round))
-	if err != nil {
-		return 0, err
-	}
-	if found {
-		c.learn(outcome{verdict: verdict{round: d.round, won: holder == c.value, lost: holder != c.value}})
-	}
-	if write {
-		_, err = c.contend(ctx, c.pair.Cells+"/scratch-"+rand.Text())
-	} else {
-		// A file is written before it gets its name, so this fails on a full disk, and leaves nothing behind.
-		_, err = c.register.Create(ctx, markerCell(c.pair.Tiebreak.Marker), c.pair.Tiebreak.Marker)
-	}
-	return c.now() - began, err
+// readMarked reads a cell and the marker at once. The value of an absent cell is "".
+func (c *claimant) readMarked(ctx context.Context, cell string) (value string, err error) {
+	var reads errgroup.Group
+	reads.Go(func() error { return ReadMarker(ctx, c.register, c.pair.Tiebreak.Marker) })
+	reads.Go(func() (err error) { value, _, err = c.register.Read(ctx, cell); return err })
+	err = reads.Wait()
+	return value, err
 }

@@ -16,8 +16,8 @@ func TestHealthyPairSendsOnlyPreflights(t *testing.T) {
 		l.reads, l.creates = 0, 0
 		cells := len(l.cells)
 		l.expect(time.Hour, "", "both are well")
-		// Each node reads the marker and the cell and tries a create every minute. It adds one cell an hour.
-		if l.reads != 2*2*(60+1) || l.creates != 2*60 || len(l.cells) != cells+2 {
+		// Each node reads three cells and tries a create every minute. It adds one cell an hour.
+		if l.reads != 2*(3*60+2) || l.creates != 2*(60+1) || len(l.cells) != cells+2 {
 			t.Errorf("%d reads, %d creates and %d new cells in an hour", l.reads, l.creates, len(l.cells)-cells)
 		}
 	})

@@ -40,6 +40,12 @@ type lab struct {
 	// reads and creates count the requests to the register.
 	reads, creates int
 	absent, full   bool
+	// overwrites makes each create succeed. With silently, it still reports an existing cell.
+	overwrites, silently bool
+	// forgetful makes new cells unreadable.
+	forgetful bool
+	// storeTime is the extra time of a create that stores a cell, and slow that of each request.
+	storeTime, slow time.Duration
 	// lateBy, if not 0, makes a create fail and take effect that much later.
 	lateBy time.Duration
 }
@@ -263,7 +269,9 @@ type labRegister struct{ *machine }
 func (labRegister) Run(ctx context.Context) error { <-ctx.Done(); return nil }
 
 func (r labRegister) request(ctx context.Context, serve func() (ok bool)) error {
-	if err := wait.Sleep(ctx, latency); err != nil {
+	var slow time.Duration
+	r.locked(func() { slow = r.slow })
+	if err := wait.Sleep(ctx, latency+slow); err != nil {
 		return err
 	}
 	r.mu.Lock()
@@ -277,20 +285,24 @@ func (r labRegister) request(ctx context.Context, serve func() (ok bool)) error 
 func (r labRegister) Create(ctx context.Context, cell, value string) (created bool, err error) {
 	create := func() bool {
 		_, exists := r.cells[cell]
-		if !exists {
+		if !exists || r.overwrites {
 			r.cells[cell] = value
 		}
-		return !exists
+		return !exists || r.overwrites && !r.silently
 	}
+	var storing time.Duration
+	defer func() { time.Sleep(storing) }()
 	err = r.request(ctx, func() bool {
 		if r.creates++; r.full {
 			return false
 		}
-		if r.lateBy != 0 && !strings.Contains(cell, "scratch") && cell != markerCell("m") {
+		if r.lateBy != 0 && !strings.Contains(cell, "scratch") {
 			time.AfterFunc(r.lateBy, func() { r.locked(func() { create() }) })
 			return false
 		}
-		created = create()
+		if created = create(); created {
+			storing = r.storeTime
+		}
 		return true
 	})
 	return created, err
@@ -300,7 +312,7 @@ func (r labRegister) Read(ctx context.Context, cell string) (value string, found
 	err = r.request(ctx, func() bool {
 		r.reads++
 		value, found = r.cells[cell]
-		return true
+		return !r.forgetful || !strings.Contains(cell, "scratch")
 	})
 	return value, found, err
 }

@@ -265,7 +265,7 @@ func (l *loop) openRegister(ctx context.Context, reopen uint64) {
 	}
 	id, claim := l.host.Self()
 	c := &claimant{
-		register: register, pair: p, value: fmt.Sprintf("%s %d", id, claim), now: l.cfg.Now, report: report,
+		register: limited{register}, pair: p, value: fmt.Sprintf("%s %d", id, claim), now: l.cfg.Now, report: report,
 		wake: make(chan struct{}, 1), recheck: l.recheck, demand: demand{round: l.record.Round},
 	}
 	l.register.claimant = c
