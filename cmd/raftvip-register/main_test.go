@@ -70,3 +70,25 @@ func TestTruncatedCellIsAnError(t *testing.T) {
 		t.Errorf("Read = %q, %v; want an error", value, err)
 	}
 }
+
+// sweeps checks that a driver keeps only its newest scratch cell, and every other cell.
+func sweeps(t *testing.T, a, b *register.Client) {
+	t.Helper()
+	registertest.WantCreate(t, b, "scratch/b", "lb2", true)
+	for _, cell := range []string{"scratch/1", "round/1", "scratch/2", "round/2"} {
+		registertest.WantCreate(t, a, cell, "lb1", true)
+		registertest.WantCreate(t, a, cell, "again", false)
+	}
+	testutil.Eventually(t, "the old scratch cell to be removed", func() bool {
+		_, found, err := b.Read(t.Context(), "scratch/1")
+		return err == nil && !found
+	})
+	for cell, value := range map[string]string{"scratch/b": "lb2", "scratch/2": "lb1", "round/1": "lb1"} {
+		registertest.WantValue(t, b, cell, value)
+	}
+}
+
+func TestScratchCellsDoNotPileUpOnAShare(t *testing.T) {
+	dir := t.TempDir()
+	sweeps(t, fileClient(t, dir), fileClient(t, dir))
+}

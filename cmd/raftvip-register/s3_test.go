@@ -29,14 +29,20 @@ type fakeS3 struct {
 	*httptest.Server
 	local                 register.Local
 	connections, requests atomic.Int32
+	// failures is the number of requests that still get status 503.
+	failures atomic.Int32
 	// next replaces the bucket for one request.
 	next chan http.HandlerFunc
 }
 
 func newFakeS3(t *testing.T) *fakeS3 {
-	f, bucket := &fakeS3{next: make(chan http.HandlerFunc, 1)}, &cloudfake.Bucket{Kind: "s3"}
+	f, bucket := &fakeS3{next: make(chan http.HandlerFunc, 1)}, &cloudfake.Bucket{Kind: "s3", Locked: true}
 	f.Server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		f.requests.Add(1)
+		if f.failures.Add(-1) >= 0 {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return
+		}
 		if r.Method == http.MethodPut && len(f.next) > 0 {
 			(<-f.next)(w, r)
 			return
@@ -60,7 +66,7 @@ func newFakeS3(t *testing.T) *fakeS3 {
 func TestS3WithRole(t *testing.T) {
 	f := newFakeS3(t)
 	a := registertest.Start(t, "s3://pair", f.local)
-	testutil.Eventually(t, "a connection", func() bool { return f.connections.Load() > 0 })
+	testutil.Eventually(t, "two connections", func() bool { return f.connections.Load() == 2 })
 	if n := f.requests.Load(); n != 0 {
 		t.Errorf("an idle driver has sent %d requests", n)
 	}
@@ -89,7 +95,7 @@ func TestS3RefusedWrites(t *testing.T) {
 		"307": func(w http.ResponseWriter, r *http.Request) {
 			http.Redirect(w, r, f.local.Metadata+r.URL.Path, http.StatusTemporaryRedirect)
 		},
-		"500":        func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) },
+		"507":        func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInsufficientStorage) },
 		"request to": func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) },
 	} {
 		f.next <- answer
@@ -100,12 +106,23 @@ func TestS3RefusedWrites(t *testing.T) {
 	}
 }
 
+func TestS3RepeatsRequestsAfterPassingErrors(t *testing.T) {
+	f := newFakeS3(t)
+	c := registertest.Start(t, "s3://pair", f.local)
+	f.failures.Store(2)
+	registertest.WantCreate(t, c, "cell", "lb1", true)
+	f.failures.Store(2)
+	registertest.WantValue(t, c, "cell", "lb1")
+	f.failures.Store(100)
+	registertest.WantError(t, c, "503")
+}
+
 func TestS3ErrorsNameTheFix(t *testing.T) {
 	f := newFakeS3(t)
 	for _, tt := range []struct{ location, credentials, ca, want string }{
 		{"s3://other", "", f.local.CA, "NoSuchBucket; create the bucket"},
 		{"s3://pair", "", "", "with ca in the register block"},
-		{"s3://pair", private(t, accessKey(cloudfake.BucketToken)), f.local.CA, "s3:ListBucket"},
+		{"s3://pair", private(t, accessKey(cloudfake.BucketToken)), f.local.CA, "s3:ListBucket, and with SSE-KMS"},
 		{"s3://pair", private(t, cloudfake.BucketToken), f.local.CA, "must have a section [default]"},
 	} {
 		local := f.local

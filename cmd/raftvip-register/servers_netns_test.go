@@ -45,6 +45,17 @@ func (s site) client(node int, location string, local register.Local) *register.
 	return registertest.Start(s.t, location, local)
 }
 
+// resolving returns a client on the first node for which store.test is the server, until lose has fired.
+func (s site) resolving(location string, local register.Local) (c *register.Client, lose func() <-chan time.Time) {
+	hosts := private(s.t, s.address+" store.test\n")
+	local.Driver = s.in(0, fmt.Sprintf(`unshare --mount sh -ec 'mount --bind %s /etc/hosts; mount --bind %s /etc/resolv.conf; exec %s'`,
+		hosts, private(s.t, "nameserver "+s.Nodes()[1].Addr4(netlab.Front).String()+"\n"), self(s.t)))
+	return registertest.Start(s.t, location, local), func() <-chan time.Time {
+		testutil.Must(s.t, os.Truncate(hosts, 0))
+		return time.After(5100 * time.Millisecond) // Go caches /etc/hosts for 5 s
+	}
+}
+
 func (s site) start(c netlab.Cmd) *netlab.Proc {
 	c.Env = append(c.Env, "no_proxy=*", "NO_PROXY=*")
 	p, err := s.server.Start(c)
@@ -84,14 +95,17 @@ func (s site) forget(port string) {
 
 const examples = "../../deploy/examples/register/"
 
-// example tests a script of the examples with its file of settings.
-func (s site) example(name, settings string) {
+// command returns a client that runs a script of the examples with its file of settings.
+func (s site) command(node int, name, settings string) *register.Client {
 	path, err := filepath.Abs(examples + name)
 	testutil.Must(s.t, err)
-	client := func(node int, settings string) *register.Client {
-		command := script.Command{Argv: []string{s.in(node, path), private(s.t, settings)}, User: "root"}
-		return registertest.Start(s.t, "exec:db", register.Local{Commands: map[string]script.Command{"db": command}})
-	}
+	command := script.Command{Argv: []string{s.in(node, path), private(s.t, settings)}, User: "root"}
+	return registertest.Start(s.t, "exec:db", register.Local{Commands: map[string]script.Command{"db": command}})
+}
+
+// example tests a script of the examples.
+func (s site) example(name, settings string) {
+	client := func(node int, settings string) *register.Client { return s.command(node, name, settings) }
 	a := client(0, settings)
 	s.ready(a, "ready")
 	registertest.Conformance(s.t, a, client(1, settings), 3)
@@ -129,6 +143,11 @@ func TestRegisterOnPostgreSQL(t *testing.T) {
 	testutil.Must(t, err)
 	s.await(programs[0]+"/psql", "-h", s.address, "-U", "postgres", "-c", string(regexp.MustCompile("CREATE TABLE.*").Find(text)))
 	s.example("postgresql.sh", "PGUSER=postgres\nPGHOST="+s.address)
+
+	dead := s.Nodes()[1]
+	_, err = dead.Exec(t.Context(), "nft", "table inet dead { chain in { type filter hook input priority 0; tcp dport 5432 drop; }; }")
+	testutil.Must(t, err)
+	registertest.WantValue(t, s.command(0, "postgresql.sh", fmt.Sprintf("PGUSER=postgres\nPGHOST=%s,%s", dead.Addr4(netlab.Front), s.address)), "ready", "yes")
 }
 
 func TestRegisterOnSeaweedFS(t *testing.T) {
@@ -145,12 +164,14 @@ func TestRegisterOnSeaweedFS(t *testing.T) {
 		exec weed server -dir=. -ip="$2" -master.peers=none -master.telemetry=false -s3 -s3.config=users.json`, "sh", users, s.address}})
 	location := "s3://pair/lb?endpoint=http://" + s.address + ":8333"
 	local := register.Local{Credentials: private(t, accessKey("right"))}
-	a := s.client(0, location, local)
+	a, loseResolver := s.resolving(strings.Replace(location, s.address, "store.test", 1), local)
 	// An administrator's first write creates the bucket. SeaweedFS then holds writes for 15 s.
 	s.ready(a, "first")
+	lost := loseResolver()
 	s.ready(a, "ready")
 	registertest.Conformance(t, a, s.client(1, location, local), 2) // a race takes seconds
 
+	<-lost
 	s.forget("8333")
 	registertest.WantValue(t, a, "ready", "yes")
 	registertest.WantCreate(t, a, "after", "lb1", true)

@@ -15,6 +15,7 @@ import (
 	"github.com/raftvip/raftvip/internal/register/registertest"
 	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 func (s site) sshd() (*netlab.SSHD, register.Local) {
@@ -27,7 +28,9 @@ func TestRegisterOverSSH(t *testing.T) {
 	s := newSite(t, netlab.Interop)
 	d, local := s.sshd()
 	sameByIPv6 := fmt.Sprintf("ssh://root@[%s]/~/register", s.server.Addr6(netlab.Front))
-	registertest.Conformance(t, s.client(0, d.Location, local), s.client(1, sameByIPv6, local), 20)
+	a, b := s.client(0, d.Location, local), s.client(1, sameByIPv6, local)
+	registertest.Conformance(t, a, b, 20)
+	sweeps(t, a, b)
 	testutil.Eventually(t, "the drafts to be removed", func() bool {
 		drafts, err := filepath.Glob(d.Dir + "/*/*.tmp")
 		return err == nil && len(drafts) == 0
@@ -70,6 +73,37 @@ func TestSSHErrorsNameTheFix(t *testing.T) {
 	if strings.Contains(d.Output(), "Accepted") {
 		t.Error("a client has logged in")
 	}
+}
+
+func TestSSHBacksOffAfterARefusedKey(t *testing.T) {
+	s := newSite(t, netlab.Interop)
+	d, local := s.sshd()
+	testutil.Must(t, os.Rename(d.Key+".pub", d.Key+".away")) // as a home directory that is not mounted yet
+	c := s.client(0, d.Location, local)
+	for range 5 {
+		registertest.WantError(t, c, "refuses the node's key")
+	}
+	testutil.Must(t, os.Rename(d.Key+".away", d.Key+".pub"))
+	if _, err := c.Create(wait.Urgently(t.Context()), "claim", "lb1"); err != nil {
+		t.Errorf("a claim has to wait: %v", err)
+	}
+	testutil.Eventually(t, "the login in the log", func() bool { return strings.Contains(d.Output(), "Accepted") })
+	if n := strings.Count(d.Output(), "authenticating user"); n > 1 {
+		t.Errorf("%d logins have failed:\n%s", n, d.Output())
+	}
+}
+
+func TestSSHReconnectsWithoutTheResolver(t *testing.T) {
+	s := newSite(t, netlab.Interop)
+	d, local := s.sshd()
+	pinned, err := os.ReadFile(d.KnownHosts)
+	testutil.Must(t, err)
+	local.KnownHosts = private(t, "store.test,"+string(pinned))
+	c, loseResolver := s.resolving(strings.Replace(d.Location, s.address, "store.test", 1), local)
+	registertest.WantCreate(t, c, "before", "lb1", true)
+	<-loseResolver()
+	s.forget("22")
+	registertest.WantCreate(t, c, "after", "lb1", true)
 }
 
 // createWithDefaults stands in for the daemon: it creates a cell without any local setting.

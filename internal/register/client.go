@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/script"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // maxError limits the length of an error text that comes from a store.
@@ -96,6 +97,7 @@ func (c *Client) exchange(ctx context.Context, r request) (answer, error) {
 	if err := errors.Join(r.check(), context.Cause(ctx)); err != nil {
 		return answer{}, err
 	}
+	r.Urgent = wait.IsUrgent(ctx)
 	call, calls := newCall(ctx, r), c.calls
 	for {
 		select {

@@ -41,7 +41,7 @@ func (c *Client) runCommands(ctx context.Context, executor *script.Executor) {
 func (c *Client) runCommand(ctx context.Context, executor *script.Executor, r call) (answer, error) {
 	command, known := c.local.Commands[c.location.Name]
 	if !known {
-		return answer{}, fmt.Errorf(`this node has no command named %s; add command %[1]s "PROGRAM" to the register block in its raft block, and reload`, c.location.Name)
+		return answer{}, fmt.Errorf(`no command is named %s; add command %[1]s "PROGRAM" to the register block in the node's raft block, and reload`, c.location.Name)
 	}
 	command.Timeout = requestTimeout
 	command.Argv = append(slices.Clone(command.Argv), string(r.Do), r.Cell)

@@ -55,7 +55,7 @@ var (
 	bucketName    = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]+[a-z0-9]$`)
 	accountName   = regexp.MustCompile(`^[a-z0-9]{3,24}$`)
 	// awsRegion is strict, because the region becomes part of a host name that gets credentials.
-	awsRegion = regexp.MustCompile(`^[a-z]{2}(-[a-z]+)+-[0-9]+$`)
+	awsRegion = regexp.MustCompile(`^([a-z]{2}|eusc)(-[a-z]+)+-[0-9]+$`)
 
 	errSecret = errors.New("a register's location must not contain a password or key, because all members store and show it; put credentials into a file on each node")
 )

@@ -10,6 +10,7 @@ var locations = []struct{ text, canonical, host string }{
 	{"ssh://lb@NAS.example.net:22/srv/pair/", "ssh://lb@nas.example.net/srv/pair", "nas.example.net"},
 	{"ssh://lb@[2001:db8::22]:2222/~/pair", "", "2001:db8::22"},
 	{"s3://pair", "", ""},
+	{"s3://pair?region=eusc-de-east-1", "", ""},
 	{"s3://pair/a/b?region=us-gov-west-1", "", ""},
 	{"s3://pair/?region=auto&endpoint=https%3A%2F%2Fnas:9000/", "s3://pair?endpoint=https://nas:9000&region=auto", "nas"},
 	{"azure://account/container/lb", "", ""},

@@ -8,6 +8,8 @@ import (
 	"io"
 	"sync"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // protocol is the version of the JSON lines between a Client and its driver: one hello, then
@@ -36,6 +38,8 @@ type request struct {
 	Do    operation `json:"do"`
 	Cell  string    `json:"cell,omitempty"`
 	Value string    `json:"value,omitempty"`
+	// Urgent passes wait.Urgently on to the store.
+	Urgent bool `json:"urgent,omitempty"`
 }
 
 func (r request) check() error {
@@ -116,6 +120,9 @@ func Serve(ctx context.Context, in io.Reader, out io.Writer, open func(Location,
 func perform(ctx context.Context, store Store, r request) answer {
 	ctx, cancel := context.WithTimeoutCause(ctx, requestTimeout, fmt.Errorf("the store has not answered within %s", requestTimeout))
 	defer cancel()
+	if r.Urgent {
+		ctx = wait.Urgently(ctx)
+	}
 	a, err := answer{ID: r.ID}, r.check()
 	switch {
 	case err != nil:

@@ -6,7 +6,7 @@
 set -eu
 set -a
 ETCDCTL_API=3
-ETCDCTL_COMMAND_TIMEOUT=5s
+ETCDCTL_COMMAND_TIMEOUT=4s # raftvip waits for 5 s, and should see etcd's own error
 . "$1"
 set +a
 key=/raftvip/$3

@@ -9,18 +9,23 @@
 set -eu
 set -a
 PGCLIENTENCODING=UTF8
+PGCONNECT_TIMEOUT=2 # raftvip waits for 5 s, in which libpq must get past a dead host
 PGTARGETSESSIONATTRS=read-write # a replica may lag
 . "$1"
 set +a
 
 case $2 in
 create)
-	sql="SET synchronous_commit = on;
+	# A pooler keeps only a transaction in one session. The result is printed after the commit.
+	sql="BEGIN;
+		SET LOCAL synchronous_commit = on;
 		WITH won AS (INSERT INTO raftvip_cells VALUES (:'cell', :'value') ON CONFLICT DO NOTHING RETURNING 1)
-		SELECT CASE count(*) WHEN 1 THEN 'created' ELSE 'exists' END FROM won"
+		SELECT CASE count(*) WHEN 1 THEN 'created' ELSE 'exists' END AS result FROM won \\gset
+		COMMIT;
+		\\echo :result"
 	;;
-read) sql="SELECT coalesce((SELECT 'found ' || value FROM raftvip_cells WHERE cell = :'cell'), 'absent')" ;;
+read) sql="SELECT coalesce((SELECT 'found ' || value FROM raftvip_cells WHERE cell = :'cell'), 'absent');" ;;
 *) exit 2 ;;
 esac
-printf '%s;\n' "$sql" | psql --no-psqlrc --no-password --quiet --tuples-only --no-align \
+printf '%s\n' "$sql" | psql --no-psqlrc --no-password --quiet --tuples-only --no-align \
 	--set=ON_ERROR_STOP=1 --set=cell="$3" --set=value="${4-}"

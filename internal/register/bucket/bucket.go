@@ -17,6 +17,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/register"
 	"github.com/raftvip/raftvip/internal/register/redial"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // A Service describes one provider's bucket.
@@ -74,7 +75,7 @@ func (s *Store) current(ctx context.Context) (*Service, error) {
 	return s.service, nil
 }
 
-// Run keeps a connection open and the token valid. It sends no request to the bucket.
+// Run keeps connections open and the token valid. It sends no request to the bucket.
 func (s *Store) Run(ctx context.Context) error {
 	defer s.pool.close()
 	redial.Keep(ctx, func(ctx context.Context) error {
@@ -112,13 +113,27 @@ func (s *Store) request(ctx context.Context, method, cell string, body []byte) (
 	return service, r, nil
 }
 
+// repeats is how often a request is repeated after a server's passing error.
+const repeats = 3
+
+// exchange sends a request. A PUT that has taken effect despite an error finds its own object when it
+// is repeated, and the caller then reads the value.
+func (s *Store) exchange(ctx context.Context, method, cell string, body []byte, send func(*http.Request) (response, error)) (*Service, response, error) {
+	for i := 0; ; i++ {
+		service, r, err := s.request(ctx, method, cell, body)
+		if err != nil {
+			return nil, response{}, err
+		}
+		a, err := send(r)
+		if err != nil || !a.passing() || i == repeats || wait.Sleep(ctx, 5*time.Millisecond<<(2*i)) != nil {
+			return service, a, err
+		}
+	}
+}
+
 // Read implements register.Store.
 func (s *Store) Read(ctx context.Context, cell string) (string, bool, error) {
-	service, r, err := s.request(ctx, http.MethodGet, cell, nil)
-	if err != nil {
-		return "", false, err
-	}
-	switch a, err := s.pool.read(r); {
+	switch service, a, err := s.exchange(ctx, http.MethodGet, cell, nil, s.pool.read); {
 	case err != nil:
 		return "", false, err
 	case a.status == http.StatusOK:
@@ -134,11 +149,7 @@ func (s *Store) Read(ctx context.Context, cell string) (string, bool, error) {
 // Create implements register.Store.
 func (s *Store) Create(ctx context.Context, cell, value string) (bool, error) {
 	for pause := 5 * time.Millisecond; ; pause *= 2 {
-		service, r, err := s.request(ctx, http.MethodPut, cell, register.Encode(value))
-		if err != nil {
-			return false, err
-		}
-		a, err := s.pool.write(r)
+		service, a, err := s.exchange(ctx, http.MethodPut, cell, register.Encode(value), s.pool.write)
 		if err != nil {
 			return false, err
 		}

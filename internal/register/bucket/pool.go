@@ -31,7 +31,8 @@ const (
 // A pool has the idle connections. Unlike an http.Transport it can open one without a request. It
 // follows no redirect, which would take the credentials elsewhere.
 type pool struct {
-	ca string // file with the authorities, or ""
+	ca     string // file with the authorities, or ""
+	dialer redial.Dialer
 
 	mu   sync.Mutex
 	idle []*conn // the most recently used is last
@@ -60,15 +61,19 @@ func (p *pool) write(r *http.Request) (response, error) {
 	return p.send(p.acquire(r.URL, time.Now().Add(-proven)), r)
 }
 
-// warm opens a connection unless one is idle.
-func (p *pool) warm(ctx context.Context, to *url.URL) (err error) {
-	c := p.acquire(to, time.Time{})
-	if c == nil {
-		if c, err = p.dial(ctx, to); err != nil {
+// warm keeps two connections open, because a claim reads two cells at once.
+func (p *pool) warm(ctx context.Context, to *url.URL) error {
+	p.mu.Lock()
+	p.idle = slices.DeleteFunc(p.idle, func(c *conn) bool { return c.Err() != nil })
+	missing := 2 - len(p.idle)
+	p.mu.Unlock()
+	for range missing {
+		c, err := p.dial(ctx, to)
+		if err != nil {
 			return err
 		}
+		p.put(c)
 	}
-	p.put(c)
 	return nil
 }
 
@@ -131,7 +136,7 @@ func (p *pool) close() {
 }
 
 func (p *pool) dial(ctx context.Context, to *url.URL) (*conn, error) {
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: &tls.Config{}}
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: p.dialer.DialContext, TLSClientConfig: &tls.Config{}}
 	if p.ca != "" {
 		pem, err := os.ReadFile(p.ca)
 		if err != nil {

@@ -25,15 +25,20 @@ func (r response) code() string {
 	return problem.Code
 }
 
+// passing reports whether the status is one with which providers ask for a retry.
+func (r response) passing() bool {
+	return r.status == http.StatusTooManyRequests || r.status >= 500 && r.status <= 504 && r.status != http.StatusNotImplemented
+}
+
 // refusal turns an error response into an error that says what to do.
 func (r response) refusal(permissions string) error {
 	text := strings.TrimSpace(fmt.Sprintf("the server answers %d %s %.60s", r.status, http.StatusText(r.status), r.code()))
 	region := r.header.Get("X-Amz-Bucket-Region")
 	switch {
 	case r.code() == "RequestTimeTooSkewed":
-		text += "; set this machine's clock"
+		text += "; set the node's clock"
 	case r.status == http.StatusUnauthorized || r.status == http.StatusForbidden:
-		text += "; this node's credentials must be valid and have " + permissions
+		text += "; the node's credentials must be valid and have " + permissions
 	case r.status == http.StatusNotFound:
 		text += "; create the bucket or container, or correct the location"
 	case r.status == http.StatusNotImplemented:

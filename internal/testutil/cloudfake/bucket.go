@@ -1,6 +1,8 @@
 package cloudfake
 
 import (
+	"crypto/md5"
+	"encoding/base64"
 	"fmt"
 	"io"
 	"net/http"
@@ -17,6 +19,8 @@ const BucketToken = "token-of-the-role"
 type Bucket struct {
 	// Kind is "s3", "azure" or "gcs".
 	Kind string
+	// Locked turns on Object Lock, with which S3's PutObject needs a checksum.
+	Locked bool
 
 	mu      sync.Mutex
 	objects map[string][]byte
@@ -64,6 +68,7 @@ func (b *Bucket) object(w http.ResponseWriter, r *http.Request) (status int, cod
 		}
 	}
 	body, err := io.ReadAll(r.Body)
+	sum := md5.Sum(body)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch content, exists := b.objects[r.URL.Path]; {
@@ -77,6 +82,8 @@ func (b *Bucket) object(w http.ResponseWriter, r *http.Request) (status int, cod
 		return http.StatusNotFound, noObject
 	case r.Method == http.MethodGet:
 		w.Write(content)
+	case b.Locked && r.Header.Get("Content-Md5") != base64.StdEncoding.EncodeToString(sum[:]):
+		return http.StatusBadRequest, "InvalidRequest"
 	case exists && conditional && b.Kind == "azure":
 		return http.StatusConflict, "BlobAlreadyExists"
 	case exists && conditional:

@@ -17,7 +17,10 @@ import (
 
 // A share is a directory on a mounted file share. Its system calls cannot be cancelled; if they
 // hang, the daemon replaces the driver.
-type share struct{ dir string }
+type share struct {
+	dir     string
+	scratch *scratch
+}
 
 // Run implements register.Store. The kernel keeps the connection.
 func (share) Run(context.Context) error { return nil }
@@ -57,15 +60,20 @@ func (s share) Create(_ context.Context, cell, value string) (bool, error) {
 		return false, s.explain(err)
 	}
 	defer cells.Remove(draft) // a draft that stays behind is harmless
+	defer f.Close()
 	_, err = f.Write(register.Encode(value))
-	if err := cmp.Or(err, f.Sync(), f.Close()); err != nil {
+	if err := cmp.Or(err, f.Sync()); err != nil {
 		return false, fmt.Errorf("write a file: %w", bare(err))
 	}
 	// NFS can report an error for a link that it has made, when the request is retransmitted.
 	switch err := cells.Link(draft, fileName(cell)); {
 	case err == nil || sameFile(cells, draft, fileName(cell)):
+		if old, ok := s.scratch.replaced(cell); ok {
+			defer cells.Remove(old) // as harmless as a draft
+		}
 		showChange(cells)
-		return true, syncDirectory(cells)
+		// An SMB client sends nothing for the sync of a directory, so the linked file is synced too.
+		return true, cmp.Or(f.Sync(), syncDirectory(cells))
 	case errors.Is(err, fs.ErrExist):
 		return false, nil
 	default:

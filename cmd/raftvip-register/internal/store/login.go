@@ -26,6 +26,10 @@ type login struct {
 	address  string
 	config   ssh.ClientConfig
 	keyFiles []string
+	// files changes when a key or a pinned host key does.
+	files string
+	// hostKey is the key that the server has presented, or nil.
+	hostKey ssh.PublicKey
 }
 
 func readLogin(at register.Location, local register.Local) (*login, error) {
@@ -44,7 +48,11 @@ func readLogin(at register.Location, local register.Local) (*login, error) {
 		return nil, fmt.Errorf("the host key of %s is not known; add it, and compare it with the server's: ssh-keyscan -p %s %s >>%s",
 			at.Name, port, at.Host(), cmp.Or(local.KnownHosts, register.DefaultKnownHosts))
 	}
+	for _, key := range pinned.HostKeys(l.address) {
+		l.files += string(key.Marshal())
+	}
 	l.config.HostKeyCallback = func(host string, remote net.Addr, key ssh.PublicKey) error {
+		l.hostKey = key
 		if err := pinned.HostKeyCallback()(host, remote, key); err != nil {
 			return fmt.Errorf("host key %s is refused (%w); if the server was reinstalled, replace its line in %s", ssh.FingerprintSHA256(key), err, strings.Join(files, " or "))
 		}
@@ -56,12 +64,13 @@ func readLogin(at register.Location, local register.Local) (*login, error) {
 // readKeys uses each file that has a usable key. It fails if none has.
 func (l *login) readKeys(files []string) error {
 	var keys []ssh.Signer
-	problem := errors.New("this node has no ssh key")
+	problem := errors.New("there is no ssh key")
 	for _, file := range files {
 		if key, err := readKey(file); err != nil {
 			problem = err
 		} else {
 			keys, l.keyFiles = append(keys, key), append(l.keyFiles, file)
+			l.files += string(key.PublicKey().Marshal())
 		}
 	}
 	if len(keys) == 0 {
@@ -86,7 +95,7 @@ func readKey(file string) (ssh.Signer, error) {
 // explain adds the next step to the error of a handshake.
 func (l *login) explain(err error) error {
 	if strings.Contains(err.Error(), "unable to authenticate") { // the library has no type for it
-		return fmt.Errorf("%s refuses this node's key; add %s.pub to the authorized_keys of %s there", l.address, l.keyFiles[0], l.config.User)
+		return fmt.Errorf("%s refuses the node's key; add %s.pub to the authorized_keys of %s there", l.address, l.keyFiles[0], l.config.User)
 	}
 	return fmt.Errorf("log in to %s: %w", l.address, err)
 }

@@ -3,7 +3,9 @@ package store
 import (
 	"cmp"
 	"context"
+	"crypto/md5"
 	"crypto/sha256"
+	"encoding/base64"
 	"fmt"
 	"net/http"
 	"strings"
@@ -36,11 +38,15 @@ func (s s3) describe(ctx context.Context, file string) (bucket.Service, error) {
 	signer := v4.NewSigner()
 	return bucket.Service{
 		URL: s.url(region), IfAbsent: http.Header{"If-None-Match": {"*"}}, Absent: "NoSuchKey",
-		Permissions: "s3:GetObject, s3:PutObject and s3:ListBucket",
+		Permissions: "s3:GetObject, s3:PutObject and s3:ListBucket, and with SSE-KMS also kms:GenerateDataKey and kms:Decrypt",
 		Sign: func(r *http.Request, body []byte) error {
 			keys, err := source.Retrieve(r.Context())
 			if err != nil {
 				return err
+			}
+			if r.Method == http.MethodPut { // a bucket with Object Lock demands a checksum
+				sum := md5.Sum(body)
+				r.Header.Set("Content-Md5", base64.StdEncoding.EncodeToString(sum[:]))
 			}
 			hash := fmt.Sprintf("%x", sha256.Sum256(body))
 			r.Header.Set("X-Amz-Content-Sha256", hash)
@@ -61,7 +67,7 @@ func (s s3) credentials(ctx context.Context, file string) (aws.CredentialsProvid
 		}
 	}
 	if token := file == "" || keys.SessionToken != ""; token && s.at.Endpoint != "" && s.at.Endpoint != s.local.Endpoint {
-		return nil, "", fmt.Errorf(`this node has no permanent access key for %s; put one into %s, or allow session tokens with "endpoint %[1]s" in the register block`,
+		return nil, "", fmt.Errorf(`there is no permanent access key for %s; put one into %s, or allow session tokens with "endpoint %[1]s" in the register block`,
 			s.at.Endpoint, cmp.Or(file, register.DefaultCredentials))
 	}
 	if file != "" {
@@ -101,6 +107,8 @@ func (s s3) url(region string) string {
 	host := "s3." + region + ".amazonaws.com"
 	if strings.HasPrefix(region, "cn-") {
 		host += ".cn"
+	} else if strings.HasPrefix(region, "eusc-") {
+		host = "s3." + region + ".amazonaws.eu"
 	}
 	if strings.ContainsAny(s.at.Name, "._") { // Amazon's certificate does not cover such a host name
 		return "https://" + host + "/" + s.at.Name + "/" + s.at.Path

@@ -17,6 +17,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/register"
 	"github.com/raftvip/raftvip/internal/register/redial"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // idlePatience is the extra time that a keepalive may take while no request waits for it.
@@ -27,6 +28,9 @@ type sshStore struct {
 	at      register.Location
 	local   register.Local
 	dialing *semaphore.Weighted
+	dialer  redial.Dialer
+	refusal refusal // guarded by dialing
+	scratch scratch
 	current atomic.Pointer[sshConn]
 	// background has the goroutines that end when their connection is closed.
 	background sync.WaitGroup
@@ -58,7 +62,11 @@ func (s *sshStore) Run(ctx context.Context) error {
 // Create implements register.Store.
 func (s *sshStore) Create(ctx context.Context, cell, value string) (created bool, err error) {
 	err = s.use(ctx, func(cells *remoteCells) (err error) {
-		created, err = cells.create(fileName(cell), value)
+		if created, err = cells.create(fileName(cell), value); created {
+			if old, ok := s.scratch.replaced(cell); ok {
+				cells.later(func() { cells.files.Remove(path.Join(cells.dir, old)) })
+			}
+		}
 		return err
 	})
 	return created, err
@@ -137,7 +145,10 @@ func (s *sshStore) dial(ctx context.Context) (*sshConn, error) {
 		return nil, err
 	}
 	began := time.Now()
-	tcp, err := new(net.Dialer).DialContext(ctx, "tcp", l.address)
+	if err := s.refusal.stands(began, l.files, wait.IsUrgent(ctx)); err != nil {
+		return nil, err
+	}
+	tcp, err := s.dialer.DialContext(ctx, "tcp", l.address)
 	if err != nil {
 		return nil, err
 	}
@@ -146,6 +157,10 @@ func (s *sshStore) dial(ctx context.Context) (*sshConn, error) {
 	err = s.handshake(c, tcp, l)
 	if !stop() {
 		err = l.explain(context.Cause(ctx))
+	} else if err == nil {
+		s.refusal = refusal{}
+	} else if l.hostKey != nil && c.Client == nil { // the server works, and one side has refused the other's key
+		s.refusal.record(time.Now(), wait.IsUrgent(ctx), err)
 	}
 	if err != nil {
 		tcp.Close()
