@@ -6,12 +6,40 @@ const (
 	PathTiebreak = "/v1/tiebreak"
 	// PathTiebreakSet tests another tie-breaker, and turns it on.
 	PathTiebreakSet = "/v1/tiebreak-set"
+	// PathTiebreakLogin prepares both nodes to log in to an ssh register.
+	PathTiebreakLogin = "/v1/tiebreak-login"
 )
 
 // A TiebreakRequest names a tie-breaker.
 type TiebreakRequest struct {
 	// Setting is what follows the keyword tiebreak in a configuration file.
 	Setting string `json:"setting"`
+}
+
+// A TiebreakLoginRequest names an ssh register. A node that the server refuses creates a key.
+type TiebreakLoginRequest struct {
+	// Setting is the register's location.
+	Setting string `json:"setting"`
+	// HostKey, in ssh's wire format, is pinned on each node that knows no key of the server.
+	HostKey []byte `json:"host_key,omitempty"`
+}
+
+// TiebreakLogins says what the nodes still need in order to log in.
+type TiebreakLogins struct {
+	// Nodes has this node first. It is empty unless both nodes of a pair can take part.
+	Nodes []TiebreakLogin `json:"nodes,omitempty"`
+}
+
+// A TiebreakLogin is the result of one node's attempt to log in.
+type TiebreakLogin struct {
+	Name string `json:"name"`
+	// HostKey is the server's key in ssh's wire format. Trusted is true if the node has pinned it.
+	HostKey []byte `json:"host_key"`
+	Trusted bool   `json:"trusted"`
+	// Refused is the node's Ed25519 public key, of 32 bytes, if the server does not accept it yet.
+	Refused []byte `json:"refused,omitempty"`
+	// Dropbear is true if the server is Dropbear.
+	Dropbear bool `json:"dropbear,omitempty"`
 }
 
 // Tiebreak is the state of the third vote of a pair.

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/register"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -36,6 +38,7 @@ func tiebreakShowCommand(g *globals) *cobra.Command {
 }
 
 func tiebreakSetCommand(g *globals) *cobra.Command {
+	var hostKey string
 	c := &cobra.Command{
 		Use:   "set SETTING",
 		Short: "Test a tie-breaker from both nodes, and turn it on",
@@ -44,12 +47,15 @@ The addresses stay up. If the test fails, nothing changes.
 
 With a register, the pair survives the loss of either node, and two nodes never answer:
 
-  ssh://USER@HOST/DIR                an account on any third machine
+  ssh://USER@HOST[/DIR]              an account on any third machine
   s3://BUCKET/PREFIX                 S3 or a compatible store
   azure://ACCOUNT/CONTAINER/PREFIX   Azure Blob Storage
   gcs://BUCKET/PREFIX                Google Cloud Storage
   file:///DIR                        an NFS or SMB mount
   exec:NAME                          a command from each node's configuration file
+
+For ssh, the command asks you to confirm the host key, creates a key on each node, and installs
+both through your own ssh login. If that fails, it prints one line to run on the server.
 
 Without a register:
 
@@ -63,9 +69,18 @@ Without a register:
 			if err != nil {
 				return usageError{fmt.Errorf("tiebreak: %w", err)}
 			}
+			if at, _ := register.Parse(t.Register); at.Kind == register.SSH {
+				err = sshSetup{cmd, g, at, hostKey}.run()
+			} else if hostKey != "" {
+				err = usageError{errors.New("tiebreak: --host-key needs an ssh register")}
+			}
+			if err != nil {
+				return err
+			}
 			return call(cmd, g, api.PathTiebreakSet, api.TiebreakRequest{Setting: t.String()}, tiebreakText)
 		},
 	}
+	c.Flags().StringVar(&hostKey, "host-key", "", "trust the ssh server without asking if its key has this `FINGERPRINT`, such as SHA256:...")
 	g.jsonFlag(c)
 	return c
 }

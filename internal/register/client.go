@@ -87,10 +87,13 @@ func (c *Client) ask(ctx context.Context, r request) (answer, error) {
 	case a.Found:
 		err = checkValue(a.Value)
 	}
-	if err != nil {
-		return answer{}, fmt.Errorf("%s a cell in %s: %w", r.Do, c.location, err)
+	if err == nil {
+		return a, nil
 	}
-	return a, nil
+	if r.Do != opPrepare {
+		err = fmt.Errorf("%s a cell in %s: %w", r.Do, c.location, err)
+	}
+	return answer{}, err
 }
 
 func (c *Client) exchange(ctx context.Context, r request) (answer, error) {

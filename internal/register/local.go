@@ -22,6 +22,8 @@ type Local struct {
 	// Key and KnownHosts are the files with the private key and the pinned host keys for SSH.
 	Key        string `json:"key,omitempty"`
 	KnownHosts string `json:"known_hosts,omitempty"`
+	// Dir is the node's data directory, or "". It has OwnKey and OwnKnownHosts.
+	Dir string `json:"dir,omitempty"`
 	// Credentials is the file with the credentials for a bucket.
 	Credentials string `json:"credentials,omitempty"`
 	// CA is the file with the authorities of a bucket's server, instead of the system's.

@@ -24,7 +24,7 @@ const (
 )
 
 var forms = map[Kind]string{
-	SSH:   "ssh://USER@HOST[:PORT]/DIRECTORY",
+	SSH:   "ssh://USER@HOST[:PORT][/DIRECTORY]",
 	S3:    "s3://BUCKET[/PREFIX][?endpoint=https://HOST[:PORT]&region=REGION]",
 	Azure: "azure://ACCOUNT/CONTAINER[/PREFIX]",
 	GCS:   "gcs://BUCKET[/PREFIX]",
@@ -106,6 +106,8 @@ func (l *Location) parse(rest string) error {
 		form = directoryName
 	}
 	switch {
+	case l.Path == "" && l.Kind == SSH:
+		l.Path = "~"
 	case l.Path == "" && l.Kind != S3 && l.Kind != GCS:
 		return errors.New("the path is missing")
 	case l.Path != "" && !validPath(l.Path, form):

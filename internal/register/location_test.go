@@ -9,6 +9,7 @@ import (
 var locations = []struct{ text, canonical, host string }{
 	{"ssh://lb@NAS.example.net:22/srv/pair/", "ssh://lb@nas.example.net/srv/pair", "nas.example.net"},
 	{"ssh://lb@[2001:db8::22]:2222/~/pair", "", "2001:db8::22"},
+	{"ssh://lb@nas", "ssh://lb@nas/~", "nas"},
 	{"s3://pair", "", ""},
 	{"s3://pair?region=eusc-de-east-1", "", ""},
 	{"s3://pair/a/b?region=us-gov-west-1", "", ""},

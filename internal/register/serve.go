@@ -28,16 +28,18 @@ type hello struct {
 type operation string
 
 const (
-	opCreate operation = "create"
-	opRead   operation = "read"
-	opPing   operation = "ping" // answered by the driver without the store
+	opCreate  operation = "create"
+	opRead    operation = "read"
+	opPrepare operation = "prepare"
+	opPing    operation = "ping" // answered by the driver without the store
 )
 
 type request struct {
-	ID    uint64    `json:"id"`
-	Do    operation `json:"do"`
-	Cell  string    `json:"cell,omitempty"`
-	Value string    `json:"value,omitempty"`
+	ID      uint64    `json:"id"`
+	Do      operation `json:"do"`
+	Cell    string    `json:"cell,omitempty"`
+	Value   string    `json:"value,omitempty"`
+	HostKey []byte    `json:"host_key,omitempty"`
 	// Urgent passes wait.Urgently on to the store.
 	Urgent bool `json:"urgent,omitempty"`
 }
@@ -48,7 +50,7 @@ func (r request) check() error {
 		return errors.Join(checkCell(r.Cell), checkValue(r.Value))
 	case opRead:
 		return checkCell(r.Cell)
-	case opPing:
+	case opPing, opPrepare:
 		return nil
 	}
 	return fmt.Errorf("unknown request %q", r.Do)
@@ -59,6 +61,7 @@ type answer struct {
 	Created bool   `json:"created,omitempty"`
 	Found   bool   `json:"found,omitempty"`
 	Value   string `json:"value,omitempty"`
+	Login   Login  `json:"login,omitzero"`
 	Error   string `json:"error,omitempty"`
 }
 
@@ -130,6 +133,8 @@ func perform(ctx context.Context, store Store, r request) answer {
 		a.Created, err = store.Create(ctx, r.Cell, r.Value)
 	case r.Do == opRead:
 		a.Value, a.Found, err = store.Read(ctx, r.Cell)
+	case r.Do == opPrepare:
+		a.Login, err = prepare(ctx, store, r.HostKey)
 	}
 	if err != nil {
 		return answer{ID: r.ID, Error: err.Error()}

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -30,6 +31,7 @@ import (
 const (
 	pathTest   = "/peer/tiebreak-test"
 	pathTry    = "/peer/tiebreak-try"
+	pathLogin  = "/peer/tiebreak-login"
 	pathRace   = "/peer/tiebreak-race"
 	pathCommit = "/peer/tiebreak-commit"
 )
@@ -50,6 +52,7 @@ type Owners interface {
 type Config struct {
 	Log       *slog.Logger
 	File      func() *config.Config
+	DataDir   string
 	Owners    Owners
 	Links     func() []vip.Link
 	IsVirtual func(netip.Addr) bool
@@ -70,8 +73,8 @@ type Service struct {
 	lan    *lan.Watcher
 	trial  trial
 	// setting serializes the changes of the tie-breaker that start on this node, and committing those
-	// that it commits as leader.
-	setting, committing wait.Mutex
+	// that it commits as leader. preparing serializes the writes of ssh keys.
+	setting, committing, preparing wait.Mutex
 	// fileFault says why the setting in this node's file is not in force, or is nil.
 	fileFault atomic.Pointer[string]
 	reloaded  chan struct{}
@@ -126,10 +129,12 @@ func (s *Service) Routes(node, control *http.ServeMux) {
 	api.HandlePeer(node, lan.PathSuspect, s.lan.Suspect)
 	api.HandlePeer(node, pathTest, func(ctx context.Context, _ struct{}) (pair.Preflight, error) { return s.testHere(ctx), nil })
 	api.HandlePeer(node, pathTry, s.tryHere)
+	api.HandlePeer(node, pathLogin, s.loginHere)
 	api.HandlePeer(node, pathRace, s.trial.race)
 	api.HandlePeer(node, pathCommit, s.commitHere)
 	api.Handle(control, api.PathTiebreak, func(ctx context.Context, _ struct{}) (api.Tiebreak, error) { return s.Test(ctx), nil })
 	api.Handle(control, api.PathTiebreakSet, s.set)
+	api.Handle(control, api.PathTiebreakLogin, s.logins)
 }
 
 func (s *Service) openRegister(text string) (pair.Register, error) {
@@ -140,7 +145,13 @@ func (s *Service) openRegister(text string) (pair.Register, error) {
 	if s.cfg.Register != nil {
 		return s.cfg.Register, nil
 	}
-	return register.New(location, s.cfg.File().Raft.Register.Local, s.cfg.Log), nil
+	return s.client(location), nil
+}
+
+func (s *Service) client(at register.Location) *register.Client {
+	local := s.cfg.File().Raft.Register.Local
+	local.Dir, _ = filepath.Abs(s.cfg.DataDir) // the driver runs in another directory
+	return register.New(at, local, s.cfg.Log)
 }
 
 // onlyARP refuses a file in which something other than ARP delivers an address.

@@ -37,6 +37,7 @@ var calls = []call{
 	{api.PathToken, "Make a join token", api.TokenRequest{}, api.Token{}},
 	{api.PathRevoke, "Revoke a join token", api.TokenRevoke{}, api.Done{}},
 	{api.PathTiebreak, "Test the tie-breaker of a pair from both nodes", struct{}{}, api.Tiebreak{}},
+	{api.PathTiebreakLogin, "Prepare both nodes to log in to an ssh register", api.TiebreakLoginRequest{}, api.TiebreakLogins{}},
 	{api.PathTiebreakSet, "Test another tie-breaker, and turn it on", api.TiebreakRequest{}, api.Tiebreak{}},
 	{api.PathRotate, "Replace the cluster secret on all members", api.RotateRequest{}, api.Rotated{}},
 	{api.PathBackup, "The cluster's state as a file", api.BackupRequest{}, api.Backup{}},

@@ -46,6 +46,7 @@ var actions = map[string]action{
 	api.PathRevoke:        {name: "token-revoke"},
 	api.PathRotate:        {name: "secret-rotate"},
 	api.PathTiebreakSet:   {name: "tiebreak-set", hidden: true},
+	api.PathTiebreakLogin: {name: "tiebreak-login", hidden: true},
 	api.PathBackup:        {name: "backup"},
 	api.PathRecover:       {name: "recover"},
 	api.PathWitnessAdd:    {name: "witness-add", hidden: true},

@@ -20,33 +20,60 @@ import (
 	"github.com/raftvip/raftvip/internal/register"
 )
 
+var (
+	errUnknownHost = errors.New("the host key is not known")
+	errRefused     = errors.New("refuses the node's key")
+)
+
 // A login has what an ssh connection needs. It is read for each connection, so that corrected files
 // take effect without a reload.
 type login struct {
-	address  string
+	at      register.Location
+	local   register.Local
+	address string
+	// ownKey and ownPins are the files that Prepare creates, or "" if the configuration names others.
+	ownKey, ownPins string
+
 	config   ssh.ClientConfig
 	keyFiles []string
 	// files changes when a key or a pinned host key does.
 	files string
 	// hostKey is the key that the server has presented, or nil.
-	hostKey ssh.PublicKey
+	hostKey  ssh.PublicKey
+	dropbear bool
 }
 
-func readLogin(at register.Location, local register.Local) (*login, error) {
+func newLogin(at register.Location, local register.Local) *login {
 	port := cmp.Or((&url.URL{Host: at.Name}).Port(), "22")
-	l := &login{address: net.JoinHostPort(at.Host(), port), config: ssh.ClientConfig{User: at.User}}
-	if err := l.readKeys(chooseFiles(local.Key, register.DefaultKey, inHome("id_ed25519", "id_ecdsa", "id_rsa"))); err != nil {
-		return nil, fmt.Errorf("%w; create a key with: ssh-keygen -t ed25519 -N '' -f %s", err, cmp.Or(local.Key, register.DefaultKey))
+	l := &login{at: at, local: local, address: net.JoinHostPort(at.Host(), port), config: ssh.ClientConfig{User: at.User}}
+	if local.Dir != "" && local.Key == "" {
+		l.ownKey = filepath.Join(local.Dir, register.OwnKey)
 	}
-	files := chooseFiles(local.KnownHosts, register.DefaultKnownHosts, append(inHome("known_hosts"), "/etc/ssh/ssh_known_hosts"))
+	if local.Dir != "" && local.KnownHosts == "" {
+		l.ownPins = filepath.Join(local.Dir, register.OwnKnownHosts)
+	}
+	return l
+}
+
+// advise adds the next step to an error: the command that creates the file own, or else byHand.
+func (l *login) advise(err error, own, byHand string, args ...any) error {
+	if own != "" {
+		return fmt.Errorf("%w; run on either node: raftvip tiebreak set %s", err, l.at)
+	}
+	return fmt.Errorf("%w; %s", err, fmt.Sprintf(byHand, args...))
+}
+
+func (l *login) readPins() error {
+	files := chooseFiles(l.local.KnownHosts, l.ownPins, register.DefaultKnownHosts, append(inHome("known_hosts"), "/etc/ssh/ssh_known_hosts"))
 	pinned, err := knownhosts.NewDB(files...)
 	if err != nil {
-		return nil, fmt.Errorf("read the known host keys: %w", err)
+		return fmt.Errorf("read the known host keys: %w", err)
 	}
 	// The server must present a key of a type that is pinned, whichever it prefers.
 	if l.config.HostKeyAlgorithms = pinned.HostKeyAlgorithms(l.address); len(l.config.HostKeyAlgorithms) == 0 {
-		return nil, fmt.Errorf("the host key of %s is not known; add it, and compare it with the server's: ssh-keyscan -p %s %s >>%s",
-			at.Name, port, at.Host(), cmp.Or(local.KnownHosts, register.DefaultKnownHosts))
+		host, port, _ := net.SplitHostPort(l.address)
+		return l.advise(errUnknownHost, l.ownPins, "add it, and compare it with the server's: ssh-keyscan -p %s %s >>%s",
+			port, host, cmp.Or(l.local.KnownHosts, register.DefaultKnownHosts))
 	}
 	for _, key := range pinned.HostKeys(l.address) {
 		l.files += string(key.Marshal())
@@ -54,18 +81,19 @@ func readLogin(at register.Location, local register.Local) (*login, error) {
 	l.config.HostKeyCallback = func(host string, remote net.Addr, key ssh.PublicKey) error {
 		l.hostKey = key
 		if err := pinned.HostKeyCallback()(host, remote, key); err != nil {
-			return fmt.Errorf("host key %s is refused (%w); if the server was reinstalled, replace its line in %s", ssh.FingerprintSHA256(key), err, strings.Join(files, " or "))
+			return l.advise(fmt.Errorf("host key %s is refused (%w); if the server was reinstalled, remove its line from %s",
+				ssh.FingerprintSHA256(key), err, strings.Join(files, " or ")), l.ownPins, "then add the new key")
 		}
 		return nil
 	}
-	return l, nil
+	return nil
 }
 
 // readKeys uses each file that has a usable key. It fails if none has.
-func (l *login) readKeys(files []string) error {
+func (l *login) readKeys() error {
 	var keys []ssh.Signer
 	problem := errors.New("there is no ssh key")
-	for _, file := range files {
+	for _, file := range chooseFiles(l.local.Key, l.ownKey, register.DefaultKey, inHome("id_ed25519", "id_ecdsa", "id_rsa")) {
 		if key, err := readKey(file); err != nil {
 			problem = err
 		} else {
@@ -74,7 +102,7 @@ func (l *login) readKeys(files []string) error {
 		}
 	}
 	if len(keys) == 0 {
-		return problem
+		return l.advise(problem, l.ownKey, "create a key with: ssh-keygen -t ed25519 -N '' -f %s", cmp.Or(l.local.Key, register.DefaultKey))
 	}
 	l.config.Auth = []ssh.AuthMethod{ssh.PublicKeys(keys...)}
 	return nil
@@ -95,22 +123,26 @@ func readKey(file string) (ssh.Signer, error) {
 // explain adds the next step to the error of a handshake.
 func (l *login) explain(err error) error {
 	if strings.Contains(err.Error(), "unable to authenticate") { // the library has no type for it
-		return fmt.Errorf("%s refuses the node's key; add %s.pub to the authorized_keys of %s there", l.address, l.keyFiles[0], l.config.User)
+		return l.advise(fmt.Errorf("%s %w", l.address, errRefused), l.ownKey, "add %s.pub to the authorized_keys of %s there", l.keyFiles[0], l.config.User)
 	}
 	return fmt.Errorf("log in to %s: %w", l.address, err)
 }
 
-// chooseFiles returns the configured file, else raftvip's own if it exists, else those of OpenSSH's
-// that exist.
-func chooseFiles(configured, own string, openSSH []string) []string {
-	missing := func(file string) bool {
-		_, err := os.Lstat(file)
-		return errors.Is(err, fs.ErrNotExist)
+// chooseFiles returns the configured file. Without one it returns those that exist of: own, and the
+// usual file or else OpenSSH's.
+func chooseFiles(configured, own, usual string, openSSH []string) []string {
+	if configured != "" {
+		return []string{configured}
 	}
-	if configured != "" || !missing(own) {
-		return []string{cmp.Or(configured, own)}
+	if !missing(usual) {
+		openSSH = []string{usual}
 	}
-	return slices.DeleteFunc(openSSH, missing)
+	return slices.DeleteFunc(append([]string{own}, openSSH...), missing)
+}
+
+func missing(file string) bool {
+	_, err := os.Lstat(file)
+	return errors.Is(err, fs.ErrNotExist)
 }
 
 // inHome returns paths in ~/.ssh. systemd does not set HOME for the service.

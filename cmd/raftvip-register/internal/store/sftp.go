@@ -28,7 +28,7 @@ type remoteCells struct {
 func (r *remoteCells) create(name, value string) (bool, error) {
 	draft, err := r.newDraft()
 	if err != nil {
-		return false, fmt.Errorf("create a file in %s: %w; the user must be able to write there", r.dir, bare(err))
+		return false, fmt.Errorf("create a file in %s: %w; the user must be able to write there, or name another directory: ssh://USER@HOST/DIR", r.dir, bare(err))
 	}
 	defer r.later(func() {
 		draft.Close()

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -31,6 +32,7 @@ type sshStore struct {
 	dialer  redial.Dialer
 	refusal refusal // guarded by dialing
 	scratch scratch
+	last    atomic.Pointer[login] // of the last handshake
 	current atomic.Pointer[sshConn]
 	// background has the goroutines that end when their connection is closed.
 	background sync.WaitGroup
@@ -140,8 +142,8 @@ func (s *sshStore) replace(ctx context.Context, old *sshConn) (*sshConn, error) 
 }
 
 func (s *sshStore) dial(ctx context.Context) (*sshConn, error) {
-	l, err := readLogin(s.at, s.local)
-	if err != nil {
+	l := newLogin(s.at, s.local)
+	if err := cmp.Or(l.readKeys(), l.readPins()); err != nil {
 		return nil, err
 	}
 	began := time.Now()
@@ -154,7 +156,11 @@ func (s *sshStore) dial(ctx context.Context) (*sshConn, error) {
 	}
 	c := &sshConn{rtt: time.Since(began)}
 	stop := context.AfterFunc(ctx, func() { tcp.Close() })
-	err = s.handshake(c, tcp, l)
+	greeted := &greeted{Conn: tcp}
+	err = s.handshake(c, greeted, l)
+	if l.dropbear = greeted.dropbear.Load(); l.hostKey != nil {
+		s.last.Store(l)
+	}
 	if !stop() {
 		err = l.explain(context.Cause(ctx))
 	} else if err == nil {
@@ -169,6 +175,22 @@ func (s *sshStore) dial(ctx context.Context) (*sshConn, error) {
 	return c, nil
 }
 
+// A greeted connection notes the server's name, which the library reveals only after a login.
+type greeted struct {
+	net.Conn
+	head     []byte
+	dropbear atomic.Bool
+}
+
+func (g *greeted) Read(p []byte) (int, error) {
+	n, err := g.Conn.Read(p)
+	if len(g.head) < 32 {
+		g.head = append(g.head, p[:n]...)
+		g.dropbear.Store(bytes.HasPrefix(g.head, []byte("SSH-2.0-dropbear")))
+	}
+	return n, err
+}
+
 func (s *sshStore) handshake(c *sshConn, tcp net.Conn, l *login) error {
 	conn, channels, requests, err := ssh.NewClientConn(tcp, l.address, &l.config)
 	if err != nil {
@@ -177,7 +199,7 @@ func (s *sshStore) handshake(c *sshConn, tcp net.Conn, l *login) error {
 	c.Client = ssh.NewClient(conn, channels, requests)
 	files, err := sftp.NewClient(c.Client)
 	if err != nil {
-		return fmt.Errorf("start SFTP on %s: %w; enable SFTP for %s there", l.address, err, s.at.User)
+		return fmt.Errorf("start SFTP on %s: %w; enable SFTP for %s there, for which Dropbear needs OpenSSH's sftp-server", l.address, err, s.at.User)
 	}
 	s.background.Go(func() {
 		_ = files.Wait() // for whatever reason SFTP has ended, the connection is useless
