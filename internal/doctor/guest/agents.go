@@ -42,8 +42,14 @@ func (f files) agents(cloud machine.Platform, link string) (found []Agent) {
 	if cloud == machine.AWS && f.exist("run/systemd/network/70-"+link+".network.d/eni.conf") && !f.exist(mask) {
 		found = append(found, Agent{"amazon-ec2-net-utils", "run: install -D -m 644 /dev/null /" + mask + " && networkctl reload"})
 	}
-	if cloud == machine.Azure && f.cloudInit() {
+	if cloud == machine.Azure && f.cloudInit("apply_network_config", "apply_network_config_for_secondary_ips") {
 		found = append(found, Agent{"cloud-init", `put "datasource: {Azure: {apply_network_config_for_secondary_ips: false}}" into /etc/cloud/cloud.cfg.d/99-raftvip.cfg`})
+	}
+	if cloud == machine.AWS && f.cloudInit("apply_full_imds_network_config") {
+		found = append(found, Agent{"cloud-init", `put "datasource: {Ec2: {apply_full_imds_network_config: false}}" into /etc/cloud/cloud.cfg.d/99-raftvip.cfg`})
+	}
+	if cloud == machine.OracleCloud && f.ocid() {
+		found = append(found, Agent{"ocid", `run: printf '[vnic]\nenabled = false\n' >/etc/oci-utils.conf.d/99-raftvip.conf && systemctl restart ocid`})
 	}
 	if cloud == machine.GoogleCloud && f.exist("usr/bin/google_guest_agent*") &&
 		!off(f.setting("ip_forwarding", "etc/default/instance_configs.cfg.distro", "etc/default/instance_configs.cfg.template", "etc/default/instance_configs.cfg")) {
@@ -61,10 +67,17 @@ func (f files) agents(cloud machine.Platform, link string) (found []Agent) {
 // files reads other programs' settings. A file that cannot be read counts as absent.
 type files struct{ fs.FS }
 
-func (f files) cloudInit() bool {
+// cloudInit reports whether cloud-init configures the network, and none of the keys is off.
+func (f files) cloudInit(keys ...string) bool {
 	setting := func(key string) string { return f.setting(key, "etc/cloud/cloud.cfg", "etc/cloud/cloud.cfg.d/*.cfg") }
 	return f.exist("etc/cloud/cloud.cfg") && !f.exist("etc/cloud/cloud-init.disabled") && setting("config") != "disabled" &&
-		!off(setting("apply_network_config")) && !off(setting("apply_network_config_for_secondary_ips"))
+		!slices.ContainsFunc(keys, func(key string) bool { return off(setting(key)) })
+}
+
+// ocid reports whether Oracle's agent configures interfaces. Each of its sections has a key "enabled".
+func (f files) ocid() bool {
+	inSection := regexp.MustCompile(`(?m)^\[vnic\][^[]*?^enabled[ \t]*[:=][ \t]*(\w+)`)
+	return f.exist("etc/systemd/system/*.wants/ocid.service") && !off(f.last(inSection, "etc/oci-utils.conf.d/*"))
 }
 
 func (f files) exist(pattern string) bool {
@@ -73,8 +86,11 @@ func (f files) exist(pattern string) bool {
 }
 
 // setting returns the last value of a key in shell, INI or YAML files, in lower case, or "".
-func (f files) setting(key string, patterns ...string) (value string) {
-	assignment := regexp.MustCompile(`(?m)^[^#;\n]*\b` + key + `[ \t]*[:=][ \t]*["']?(\w+)`)
+func (f files) setting(key string, patterns ...string) string {
+	return f.last(regexp.MustCompile(`(?m)^[^#;\n]*\b`+key+`[ \t]*[:=][ \t]*["']?(\w+)`), patterns...)
+}
+
+func (f files) last(assignment *regexp.Regexp, patterns ...string) (value string) {
 	for _, pattern := range patterns {
 		names, _ := fs.Glob(f.FS, pattern)
 		for _, name := range names {

@@ -19,6 +19,7 @@ type AWS struct {
 	machines []*awsMachine
 	elastic  map[string]*awsElastic       // by allocation
 	tables   map[string]map[string]string // to the interface, by route table and destination
+	implicit bool
 
 	// Moved is called when an address is delivered to another machine; nil: it is not.
 	Moved func(a netip.Addr, to string)
@@ -31,6 +32,8 @@ type Machine struct {
 	Address netip.Addr
 	// Public is a public address that the cloud gave the machine at its start, or "".
 	Public string
+	// Zone is the availability zone on Azure, or "".
+	Zone string
 }
 
 type awsMachine struct {
@@ -45,12 +48,12 @@ type awsElastic struct{ public, association, nic, private string }
 
 // NewAWS returns a subnet with these machines, the elastic addresses 198.51.100.7 (eipalloc-1) and
 // 198.51.100.9 (eipalloc-2), and the route tables rtb-1 and rtb-2, in the region eu-west-1. The subnet
-// itself uses rtb-2.
+// itself uses rtb-2. The main table is rtb-main.
 func NewAWS(subnet netip.Prefix, machines ...Machine) *AWS {
 	c := &AWS{
 		subnet:  subnet,
 		elastic: map[string]*awsElastic{"eipalloc-1": {public: "198.51.100.7"}, "eipalloc-2": {public: "198.51.100.9"}},
-		tables:  map[string]map[string]string{"rtb-1": {}, "rtb-2": {}},
+		tables:  map[string]map[string]string{"rtb-1": {}, "rtb-2": {}, "rtb-main": {}},
 	}
 	for _, m := range machines {
 		c.machines = append(c.machines, &awsMachine{Machine: m})
@@ -179,7 +182,7 @@ func (c *AWS) act(r *http.Request) answer {
 var awsParameters = map[string][]string{
 	"DescribeNetworkInterfaces":  {"Filter", "NetworkInterfaceId"},
 	"DescribeAddresses":          {"AllocationId"},
-	"DescribeRouteTables":        {"RouteTableId"},
+	"DescribeRouteTables":        {"RouteTableId", "Filter"},
 	"DescribeInstanceTypes":      {"InstanceType"},
 	"AssignPrivateIpAddresses":   {"NetworkInterfaceId", "PrivateIpAddress", "AllowReassignment"},
 	"UnassignPrivateIpAddresses": {"NetworkInterfaceId", "PrivateIpAddress"},

@@ -88,17 +88,34 @@ func (c *AWS) disassociate(r *http.Request) (object, *awsError) {
 
 func (c *AWS) routeTables(r *http.Request) (object, *awsError) {
 	subnets := map[string]string{"rtb-1": "subnet-clients", "rtb-2": "subnet-1"}
-	all := []object{}
-	for _, id := range list(r, "RouteTableId") {
+	if c.implicit {
+		subnets["rtb-2"] = "subnet-other"
+	}
+	all, ids := []object{}, list(r, "RouteTableId")
+	for id, subnet := range subnets {
+		if r.FormValue("Filter.1.Name") == "association.subnet-id" && slices.Contains(list(r, "Filter.1.Value"), subnet) {
+			ids = append(ids, id)
+		}
+	}
+	for _, id := range ids {
 		table, ok := c.tables[id]
 		if !ok {
 			return nil, &awsError{"InvalidRouteTableID.NotFound", "The routeTable ID '" + id + "' does not exist"}
 		}
 		to := []object{{"destinationCidrBlock": c.subnet, "gatewayId": "local", "state": "active"}}
 		for _, destination := range slices.Sorted(maps.Keys(table)) {
-			to = append(to, object{"destinationCidrBlock": destination, "networkInterfaceId": table[destination], "state": "active"})
+			kind := "networkInterfaceId"
+			if table[destination] == "igw-1" {
+				kind = "gatewayId"
+			}
+			to = append(to, object{"destinationCidrBlock": destination, kind: table[destination], "state": "active"})
 		}
-		all = append(all, object{"routeTableId": id, "routeSet": to, "associationSet": []object{{"subnetId": subnets[id]}}})
+		// EC2's RouteTableAssociation has no subnet ID for an implicit association.
+		association := object{"main": id == "rtb-main"}
+		if subnets[id] != "" {
+			association["subnetId"] = subnets[id]
+		}
+		all = append(all, object{"routeTableId": id, "routeSet": to, "associationSet": []object{association}})
 	}
 	return object{"routeTableSet": all}, nil
 }
@@ -175,4 +192,11 @@ func (c *AWS) Holders() map[string]string {
 		}
 	}
 	return all
+}
+
+// UseMainTable removes the subnet's association, and gives the main table an internet gateway.
+func (c *AWS) UseMainTable() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.implicit, c.tables["rtb-main"]["0.0.0.0/0"] = true, "igw-1"
 }

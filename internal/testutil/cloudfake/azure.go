@@ -23,8 +23,16 @@ type Azure struct {
 	Others []json.RawMessage
 	// Unlisted is the number of lists that are still empty (Azure/azure-rest-api-specs#28600).
 	Unlisted int
+	// Publics describes public addresses by name. Any other is Standard, static and zone-redundant.
+	Publics map[string]AzurePublic
 	// Identity is the client ID that a token request must name, as with several identities, or "".
 	Identity string
+}
+
+// An AzurePublic is the kind of a public address.
+type AzurePublic struct {
+	SKU, Allocation string
+	Zones           []string
 }
 
 // azureMachine has its network interface as it was last written.
@@ -68,6 +76,7 @@ func NewAzure(machines ...Machine) *Azure {
 	c.handle("GET /machine/{name}/metadata/{item...}", c.tell)
 	c.handle("GET /subscriptions/s/providers/Microsoft.Network/networkInterfaces", c.list)
 	c.handle("GET "+azureGroup+"Microsoft.Network/networkInterfaces", c.list)
+	c.handle("GET "+azureGroup+"Microsoft.Compute/virtualMachines/{name}", c.machine)
 	c.handle("GET "+azurePublic+"{name}", c.public)
 	c.handle("GET "+azureGroup+"{resource...}", c.permissions)
 	c.handle("PUT "+azureGroup+"Microsoft.Network/networkInterfaces/{name}", c.write)
@@ -101,7 +110,11 @@ func (c *Azure) tell(r *http.Request) answer {
 		return answer{status: http.StatusBadRequest}
 	case r.PathValue("item") == "instance/compute":
 		name := r.PathValue("name")
-		return ok(object{"name": name, "resourceGroupName": "g", "subscriptionId": "s", "resourceId": azureGroup + "Microsoft.Compute/virtualMachines/" + name})
+		zone := ""
+		if i := slices.IndexFunc(c.machines, func(m *azureMachine) bool { return m.Name == name }); i >= 0 {
+			zone = c.machines[i].Zone
+		}
+		return ok(object{"name": name, "zone": zone, "resourceGroupName": "g", "subscriptionId": "s", "resourceId": azureGroup + "Microsoft.Compute/virtualMachines/" + name})
 	case r.FormValue("client_id") != c.Identity:
 		return says(http.StatusBadRequest, object{"error": "invalid_request", "error_description": "Multiple user assigned identities exist"})
 	case r.PathValue("item") == "identity/oauth2/token":
@@ -156,6 +169,10 @@ func (c *Azure) write(r *http.Request) answer {
 		}
 	}
 	for name := range (&azureMachine{nic: to}).publics() {
+		// MicrosoftDocs/azure-docs#64801 has this error for a Basic address.
+		if kind := c.kindOf(name); m.Zone != "" && !slices.Contains(kind.Zones, m.Zone) && (kind.Zones != nil || kind.SKU == "Basic") {
+			return failed(http.StatusBadRequest, "ComputeResourceZoneConstraintDoesNotMatchPublicIPAddressZoneConstraint", "The zone constraints differ.")
+		}
 		for _, other := range c.machines {
 			if other != m && other.publics()[name] != "" {
 				return failed(http.StatusBadRequest, "PublicIPAddressInUse", "The public IP address is in use.")

@@ -47,14 +47,31 @@ func (c *Azure) one(r *http.Request) answer {
 	return failed(http.StatusNotFound, "ResourceNotFound", "The interface was not found")
 }
 
+func (c *Azure) machine(r *http.Request) answer {
+	if c.faults.Forbid == "Microsoft.Compute/virtualMachines/read" {
+		return failed(http.StatusForbidden, "AuthorizationFailed", "The client does not have authorization")
+	}
+	nics := []object{{"id": azureGroup + "Microsoft.Network/networkInterfaces/nic-" + r.PathValue("name")}}
+	return ok(object{"properties": object{"networkProfile": object{"networkInterfaces": nics}}})
+}
+
+func (c *Azure) kindOf(public string) AzurePublic {
+	if kind, ok := c.Publics[public]; ok {
+		return kind
+	}
+	return AzurePublic{"Standard", "Static", []string{"1", "2", "3"}}
+}
+
 // public describes a public address. The resource group has one of every name.
 func (c *Azure) public(r *http.Request) answer {
+	kind := c.kindOf(r.PathValue("name"))
+	p := object{"publicIPAllocationMethod": kind.Allocation}
 	for _, m := range c.machines {
 		if id := m.publics()[r.PathValue("name")]; id != "" {
-			return ok(object{"properties": object{"ipConfiguration": object{"id": id}}})
+			p["ipConfiguration"] = object{"id": id}
 		}
 	}
-	return ok(object{"properties": object{}})
+	return ok(object{"sku": object{"name": kind.SKU}, "zones": kind.Zones, "properties": p})
 }
 
 // permissions follows https://learn.microsoft.com/rest/api/authorization/permissions/list-for-resource.

@@ -105,6 +105,10 @@ func (c *GCP) instance(m *gcpMachine) object {
 }
 
 func (c *GCP) permissions(r *http.Request) answer {
+	// The reference of subnetworks.testIamPermissions demands this permission.
+	if strings.Contains(r.URL.Path, "/subnetworks/") && c.faults.Forbid == "compute.subnetworks.list" {
+		return gcpFailed(http.StatusForbidden, "forbidden", "Required 'compute.subnetworks.list' permission")
+	}
 	var asked struct{ Permissions []string }
 	read(r, &asked)
 	return ok(object{"permissions": slices.DeleteFunc(asked.Permissions, func(p string) bool { return p == c.faults.Forbid })})

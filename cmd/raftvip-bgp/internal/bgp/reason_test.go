@@ -2,8 +2,12 @@ package bgp
 
 import (
 	"log/slog"
+	"net/netip"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/announce/message"
 )
 
 func TestSessionErrorsAreShortened(t *testing.T) {
@@ -26,5 +30,12 @@ func TestSessionErrorsAreShortened(t *testing.T) {
 		if got := reason(r); got != c.want {
 			t.Errorf("%s %v: %q, not %q", c.message, c.attrs, got, c.want)
 		}
+	}
+}
+
+func TestBFDWarningSaysThatSourceIsIgnored(t *testing.T) {
+	n := message.Neighbor{Address: netip.MustParseAddr("192.0.2.1"), Source: netip.MustParseAddr("192.0.2.11")}
+	if got := bfdDown(n); !strings.Contains(got, `"ip route get 192.0.2.1" must show src 192.0.2.11`) {
+		t.Error(got)
 	}
 }

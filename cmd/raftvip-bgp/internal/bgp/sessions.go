@@ -149,6 +149,16 @@ func (s *speaker) reach(all []netip.Addr) (warning string, err error) {
 	return warning, nil
 }
 
+// bfdDown says what can keep BFD from coming up. The library sends it from the kernel's choice of
+// address, and a router ignores BFD from another address than its neighbor's.
+func bfdDown(n message.Neighbor) string {
+	text := fmt.Sprintf("BFD with neighbor %s is not up: enable it on the router, open UDP port 3784, and run no other BFD daemon or bgp block with bfd here", n.Name())
+	if n.Source.IsValid() {
+		text += fmt.Sprintf(`; BFD ignores source, so "ip route get %s" must show src %s`, n.Address, n.Source)
+	}
+	return text
+}
+
 // withoutBFD describes the neighbors whose BFD has not come up. Their BGP sessions work, but the
 // router would keep a dead node's route for the whole hold time.
 func (s *speaker) withoutBFD() (problems []string) {
@@ -158,7 +168,7 @@ func (s *speaker) withoutBFD() (problems []string) {
 	})
 	for _, one := range s.sessions.list() {
 		if one.BFD != nil && one.up && !up[one.Address.String()] && time.Since(one.since) > bfdGrace+2*one.BFD.Interval {
-			problems = append(problems, fmt.Sprintf("BFD with neighbor %s is not up: enable it on the router, open UDP port 3784, and run no other BFD daemon here", one.Name()))
+			problems = append(problems, bfdDown(one.Neighbor))
 		}
 	}
 	return problems

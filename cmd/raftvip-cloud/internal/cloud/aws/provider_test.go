@@ -206,6 +206,19 @@ func TestDefaultRouteMoves(t *testing.T) {
 	lb1.Ready("own traffic", cloudtest.Address("172.31.255.10", "route", "rtb-2", "destination", "0.0.0.0/0"))
 }
 
+func TestNodesOwnWayOutIsNotReplaced(t *testing.T) {
+	nat := cloudtest.Address("172.31.255.10", "route", "rtb-main", "destination", "0.0.0.0/0")
+	lb1, _ := nodes(t, subnet())
+	lb1.Ready("", nat) // the nodes' subnet has a table of its own
+
+	f := subnet()
+	f.UseMainTable()
+	lb1, lb2 := nodes(t, f)
+	lb1.Refuses(message.Config, "own way out (igw-1)", nat)
+	lb1.Takes(1, nat) // as the operator would by hand
+	lb2.Ready("own traffic", nat)
+}
+
 // TestMain sets a proxy that refuses everything. Go reads the variable only once.
 func TestMain(m *testing.M) {
 	proxy := httptest.NewServer(http.NotFoundHandler())

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
 	"github.com/raftvip/raftvip/internal/announce/message"
@@ -25,6 +26,8 @@ type route struct {
 type routeTable struct {
 	target  string
 	subnets []string
+	// main is set for the table of the subnets that no table lists.
+	main bool
 }
 
 // findRoutes returns the route tables by their IDs.
@@ -38,6 +41,7 @@ func (p *Provider) findRoutes(ctx context.Context, r routes) (nic, map[string]ro
 			ID      string   `xml:"routeTableId"`
 			Routes  []route  `xml:"routeSet>item"`
 			Subnets []string `xml:"associationSet>item>subnetId"`
+			Main    []bool   `xml:"associationSet>item>main"`
 		} `xml:"routeTableSet>item"`
 	}
 	if err := p.call(ctx, "look for the routes to "+r.destination.String(), act("DescribeRouteTables").list("RouteTableId", r.tables...), &out); err != nil {
@@ -45,7 +49,7 @@ func (p *Provider) findRoutes(ctx context.Context, r routes) (nic, map[string]ro
 	}
 	found := make(map[string]routeTable)
 	for _, t := range out.Tables {
-		table := routeTable{subnets: t.Subnets}
+		table := routeTable{subnets: t.Subnets, main: slices.Contains(t.Main, true)}
 		for _, to := range t.Routes {
 			if to.IPv4 == r.destination.String() || to.IPv6 == r.destination.String() {
 				table.target = cmp.Or(to.NIC, to.Instance, to.Gateway, to.Transit, "another target")
@@ -85,12 +89,39 @@ func (p *Provider) checkRoutes(ctx context.Context, r routes) error {
 		return cloud.Fault(attempt, errors.New("the interface's source/destination check drops the packets: switch it off"), message.Config)
 	}
 	for _, table := range r.tables {
-		if r.destination.Bits() == 0 && slices.Contains(found[table].subnets, own.subnet) {
-			cloud.WarnOwnRoute(ctx, table, "give the nodes' subnet its own route table")
+		if r.destination.Bits() == 0 {
+			if err := p.checkOwnRoute(ctx, attempt+" in "+table, table, found[table], own); err != nil {
+				return err
+			}
 		}
 		if err := p.mayRoute(ctx, attempt+" in "+table, r, table, own, found[table].target != ""); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// checkOwnRoute refuses to replace the gateway through which the nodes reach EC2, because they could
+// not undo that. It only warns once the route leads to a machine: the operator has then allowed it.
+func (p *Provider) checkOwnRoute(ctx context.Context, attempt, id string, t routeTable, own nic) error {
+	used := slices.Contains(t.subnets, own.subnet)
+	if !used && t.main {
+		var out struct {
+			Tables []string `xml:"routeTableSet>item>routeTableId"`
+		}
+		find := act("DescribeRouteTables").with("Filter.1.Name", "association.subnet-id").list("Filter.1.Value", own.subnet)
+		if err := p.call(ctx, "look for the route table of "+own.subnet, find, &out); err != nil {
+			return err
+		}
+		used = len(out.Tables) == 0
+	}
+	const advice = "give the nodes' subnet its own route table"
+	switch {
+	case !used:
+	case t.target == "" || strings.HasPrefix(t.target, "eni-") || strings.HasPrefix(t.target, "i-"):
+		cloud.WarnOwnRoute(ctx, id, advice)
+	default:
+		return cloud.Fault(attempt, fmt.Errorf("that would replace the nodes' own way out (%s); %s, or point the route to %s yourself if they reach EC2 by a VPC endpoint", t.target, advice, own.id), message.Config)
 	}
 	return nil
 }

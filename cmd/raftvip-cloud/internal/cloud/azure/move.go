@@ -109,20 +109,33 @@ func (p *Provider) checkConfigured(ctx context.Context, n network, all []configu
 	return p.permitted(ctx, needs...)
 }
 
-// checkPublic checks that a public IP is free, or attached to the address that it moves with.
+// checkPublic checks that a public IP fits this machine, and that it is free or attached to the address
+// that it moves with. Azure would refuse it only after the old owner has lost it.
 func (p *Provider) checkPublic(ctx context.Context, a configured, holder *nic) error {
-	if holder != nil && strings.EqualFold(holder.find(a.address).Properties.Public.ID, a.public) {
-		return nil
-	}
 	attempt := fmt.Sprintf("attach public IP %s to %s", last(a.public), a.address)
 	var public struct {
-		Properties struct{ IPConfiguration reference }
+		Zones      []string
+		SKU        struct{ Name string }
+		Properties struct {
+			IPConfiguration reference
+			Allocation      string `json:"publicIPAllocationMethod"`
+		}
 	}
+	held := holder != nil && strings.EqualFold(holder.find(a.address).Properties.Public.ID, a.public)
 	if err := p.get(ctx, attempt, a.public, &public); err != nil {
+		if held { // a move does not need this read
+			cloud.Optional(ctx, err)
+			return nil
+		}
 		return err
 	}
-	if at := public.Properties.IPConfiguration.ID; at != "" && last(at) != name(a.address) {
+	switch at, zone := public.Properties.IPConfiguration.ID, p.self.Zone; {
+	case !held && at != "" && last(at) != name(a.address):
 		return cloud.Fault(attempt, fmt.Errorf("it is attached to %s; detach it there", at), message.Config)
+	case zone != "" && !slices.Contains(public.Zones, zone) && (len(public.Zones) > 0 || public.SKU.Name == "Basic"):
+		return cloud.Fault(attempt, fmt.Errorf("it is not available in this machine's zone %s; use a Standard, zone-redundant public IP", zone), message.Config)
+	case public.Properties.Allocation == "Dynamic":
+		cloud.Warn(ctx, "public IP "+last(a.public)+" is dynamic, so a move changes its address; make it static")
 	}
 	return nil
 }

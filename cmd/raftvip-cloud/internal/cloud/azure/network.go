@@ -24,6 +24,9 @@ type network struct {
 func (p *Provider) network(ctx context.Context, w wanted) (network, error) {
 	n := network{self: p.self}
 	err := p.search(ctx, &n, w, networkPath(p.self.Subscription, p.self.Group))
+	if err == nil && !n.complete(w) {
+		err = p.unlisted(ctx, &n)
+	}
 	if cloud.Is(err, message.Auth) || err == nil && !n.complete(w) {
 		err = p.search(ctx, &n, w, "/subscriptions/"+p.self.Subscription+"/providers/Microsoft.Network/")
 	}
@@ -36,24 +39,58 @@ func (p *Provider) search(ctx context.Context, n *network, w wanted, scope strin
 		return err
 	}
 	for _, entry := range entries {
-		var listed, fresh nic
+		var listed nic
 		if listed.UnmarshalJSON(entry) != nil || !n.needs(&listed, w) {
 			continue // an unreadable interface of another machine must not stop a move
 		}
-		switch err := p.get(ctx, "read network interface "+listed.Name, listed.ID, &fresh); {
-		case err == nil:
-			n.all = append(n.all, &fresh)
-		case !cloud.Is(err, message.Config): // else it was deleted
+		if err := p.add(ctx, n, listed.ID); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (n network) needs(i *nic, w wanted) bool {
-	if slices.ContainsFunc(n.all, func(known *nic) bool { return strings.EqualFold(known.ID, i.ID) }) {
-		return false
+// unlisted adds the interfaces that a lagging list may have missed: those that have mattered before,
+// and those that this machine's own resource names, if the role may read that.
+func (p *Provider) unlisted(ctx context.Context, n *network) error {
+	var vm struct {
+		Properties struct {
+			NetworkProfile struct{ NetworkInterfaces []reference }
+		}
 	}
+	if _, err := n.own(""); err != nil {
+		_ = p.get(ctx, "read this machine", p.endpoint+p.self.ID+"?api-version=2024-07-01", &vm) // own reports what is missing
+	}
+	for _, i := range vm.Properties.NetworkProfile.NetworkInterfaces {
+		p.seen.Store(i.ID, true)
+	}
+	for id := range p.seen.Range {
+		if err := p.add(ctx, n, id.(string)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// add reads an interface by its ID, unless the network has it already.
+func (p *Provider) add(ctx context.Context, n *network, id string) error {
+	if slices.ContainsFunc(n.all, func(known *nic) bool { return strings.EqualFold(known.ID, id) }) {
+		return nil
+	}
+	var fresh nic
+	switch err := p.get(ctx, "read network interface "+last(id), id, &fresh); {
+	case err == nil:
+		n.all = append(n.all, &fresh)
+		p.seen.Store(id, true)
+	case cloud.Is(err, message.Config): // it was deleted
+		p.seen.Delete(id)
+	default:
+		return err
+	}
+	return nil
+}
+
+func (n network) needs(i *nic, w wanted) bool {
 	return strings.EqualFold(i.Properties.Machine.ID, n.self.ID) ||
 		slices.ContainsFunc(w.configured, func(a configured) bool { return i.find(a.address) != nil })
 }

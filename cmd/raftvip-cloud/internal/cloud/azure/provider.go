@@ -15,6 +15,7 @@ import (
 	"net/netip"
 	"net/url"
 	"strings"
+	"sync"
 
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
@@ -33,6 +34,8 @@ type Provider struct {
 	moving   cloud.ChangeLock // to change network interfaces
 	networks cloud.Memory[network]
 	tables   cloud.Memory[routeTable]
+	// seen has the IDs of the interfaces that have mattered before, as keys.
+	seen sync.Map
 }
 
 // A machine is this one, as the metadata have it.
@@ -41,6 +44,7 @@ type machine struct {
 	Name         string `json:"name"`
 	Group        string `json:"resourceGroupName"`
 	Subscription string `json:"subscriptionId"`
+	Zone         string `json:"zone"`
 }
 
 // New returns a provider. It asks the metadata which machine this is.

@@ -157,6 +157,45 @@ func TestMoveSucceedsWhileTheListingLags(t *testing.T) {
 	lb1.Takes(1, configured)
 }
 
+func TestInterfacesAreReadByIDWhileNoListShowsThem(t *testing.T) {
+	f := subscription(configured)
+	var lags atomic.Bool
+	lb1, lb2 := nodes(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if lags.Load() && strings.HasSuffix(r.URL.Path, "/networkInterfaces") {
+			fmt.Fprint(w, `{"value": []}`)
+			return
+		}
+		f.ServeHTTP(w, r)
+	}))
+	lb1.Ready("", configured)
+	lags.Store(true)
+	lb2.Sees(true, configured) // it has never seen a list
+	f.Set(cloudfake.Faults{Forbid: "Microsoft.Compute/virtualMachines/read"})
+	lb1.Takes(1, configured)
+	cloudtest.Holds(t, f, "lb1", "10.0.0.50")
+}
+
+func TestPublicAddressMustFitTheMachinesZone(t *testing.T) {
+	f := cloudfake.NewAzure(
+		cloudfake.Machine{Name: "lb1", Address: netip.MustParseAddr("10.0.0.1"), Zone: "1"},
+		cloudfake.Machine{Name: "lb2", Address: netip.MustParseAddr("10.0.0.2"), Zone: "2"})
+	f.Publics = map[string]cloudfake.AzurePublic{
+		"zonal":   {SKU: "Standard", Allocation: "Static", Zones: []string{"1"}},
+		"basic":   {SKU: "Basic", Allocation: "Static"},
+		"nowhere": {SKU: "Standard", Allocation: "Static"},
+		"dynamic": {SKU: "Basic", Allocation: "Dynamic", Zones: []string{"2"}},
+	}
+	lb1, lb2 := nodes(t, f)
+	with := func(public string) message.Address { return cloudtest.Address("10.0.0.50", "nic_ip", "public", public) }
+	lb2.Ready("", with("redundant"))
+	lb2.Ready("", with("nowhere"))
+	lb2.Ready("make it static", with("dynamic"))
+	lb2.Refuses(message.Config, "zone 2", with("basic"))
+	lb1.Ready("", with("zonal"))
+	lb1.Takes(1, with("zonal"))
+	lb2.Refuses(message.Config, "zone 2", with("zonal"))
+}
+
 func TestEnsureWaitsUntilTheAddressIsDelivered(t *testing.T) {
 	for _, a := range []message.Address{configured, routed} {
 		f := subscription(a)

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"os"
 	"regexp"
 	"strings"
 	"sync/atomic"
@@ -155,6 +156,17 @@ func TestPreflightRefusesUnusableAddresses(t *testing.T) {
 	for _, permission := range []string{"compute.instances.updateNetworkInterface", "compute.subnetworks.use", "compute.routes.delete", "compute.instances.use"} {
 		f.Set(cloudfake.Faults{Forbid: permission})
 		lb1.Refuses(message.Auth, permission, alias, routed)
+	}
+}
+
+func TestPermissionThatTheCheckNeedsIsDocumented(t *testing.T) {
+	const permission = "compute.subnetworks.list"
+	f := project()
+	f.Set(cloudfake.Faults{Forbid: permission})
+	lb1, _ := nodes(t, f)
+	lb1.Ready(permission, alias)
+	if page, err := os.ReadFile("../../../../../docs/cloud/gcp.md"); err != nil || !strings.Contains(string(page), permission) {
+		t.Errorf("the documented role lacks %s (%v)", permission, err)
 	}
 }
 
