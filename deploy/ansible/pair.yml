@@ -8,6 +8,6 @@ raftvip:
     # The file may be encrypted with ansible-vault.
     raftvip_secret: "{{ lookup('ansible.builtin.file', inventory_dir + '/secret') }}"
     raftvip_vips: [192.0.2.10/24]
-    # A register, such as ssh://raftvip@nas.example.net/srv/raftvip, is safer: see docs/pair.md.
+    # A register, such as ssh://raftvip@nas.example.net, is safer: see docs/pair.md.
     raftvip_raft: {tiebreak: lan}
     raftvip_services: [haproxy]

@@ -115,11 +115,11 @@ func (s sshSetup) remotely(hostKey []byte, line string) error {
 		return err
 	}
 	defer os.Remove(pinned.Name())
-	_, err = fmt.Fprintf(pinned, "register %s %s\n", kind[1], base64.StdEncoding.EncodeToString(hostKey))
+	_, err = fmt.Fprintf(pinned, "%s %s %s\n", s.at.Host(), kind[1], base64.StdEncoding.EncodeToString(hostKey))
 	if err := errors.Join(err, pinned.Close()); err != nil {
 		return err
 	}
-	args := []string{"-o", "HostKeyAlias=register", "-o", "UserKnownHostsFile=" + pinned.Name(), "-o", "StrictHostKeyChecking=yes", "-o", "ConnectTimeout=10"}
+	args := []string{"-o", "HostKeyAlias=" + s.at.Host(), "-o", "UserKnownHostsFile=" + pinned.Name(), "-o", "StrictHostKeyChecking=yes", "-o", "ConnectTimeout=10"}
 	if !interactive() {
 		args = append(args, "-o", "BatchMode=yes")
 	}

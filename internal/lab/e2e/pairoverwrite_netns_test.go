@@ -39,6 +39,8 @@ func TestPairNoticesAnS3ServerThatBeginsToOverwrite(t *testing.T) {
 				r.Out.Header.Del("If-None-Match")
 			}
 		},
+		// The driver abandons the slower of two reads, which is not worth a log line.
+		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) },
 		Transport: &http.Transport{DialContext: func(ctx context.Context, network, address string) (c net.Conn, err error) {
 			err = nas.Do(func() (err error) { c, err = new(net.Dialer).DialContext(ctx, network, address); return err })
 			return c, err
@@ -57,7 +59,7 @@ func TestPairNoticesAnS3ServerThatBeginsToOverwrite(t *testing.T) {
 	p.form("lan")
 	for _, path := range []string{"pair", "pair/first", "pair/ready"} { // SeaweedFS holds the first writes
 		netlab.MustWait(t, time.Minute, "the bucket", func() error {
-			_, err := nas.Exec(t.Context(), "curl", "--noproxy", "*", "-fsS", "-X", "PUT", "-d", "", fmt.Sprintf("http://%s:8333/%s", host, path))
+			_, err := nas.Exec(t.Context(), "curl", "--noproxy", "*", "-fsS", "-X", "PUT", "-d", strings.TrimPrefix(path, "pair"), fmt.Sprintf("http://%s:8333/%s", host, path))
 			return err
 		})
 	}
