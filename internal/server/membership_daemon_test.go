@@ -177,3 +177,10 @@ func TestPeersAcceptsOnlyAddresses(t *testing.T) {
 		refused(t, m, api.PathLeave, api.LeaveRequest{Force: true}, state.CodeLastVoter, "the only node")
 	})
 }
+
+func TestLeaveRetriesARefusedHandOver(t *testing.T) {
+	withThree(t, func(t *testing.T, w *dt.World, n1, n2, n3 *dt.Machine) {
+		time.AfterFunc(time.Second, w.Net.CutStreams(dt.Direction{From: n2.IP, To: n1.IP}, dt.Direction{From: n2.IP, To: n3.IP}))
+		answered(t, n1, api.PathLeave, api.LeaveRequest{}, "n1 is no longer a member")
+	})
+}
