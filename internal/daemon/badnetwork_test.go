@@ -94,12 +94,16 @@ func TestRepeatedAndLateDatagramsDuringElectionsGiveOneOwner(t *testing.T) {
 func TestGroupThatFailsEverywhereLeavesOthersTheirToleranceOfLoss(t *testing.T) {
 	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
 		broken := netip.MustParseAddr("192.0.2.101")
-		file := "raft {\n heartbeat_timeout 300ms\n ownership separate\n}\n" + daemontest.File(100) +
-			fmt.Sprintf("vrrp_instance DB {\n interface %s\n virtual_ipaddress {\n %v/24\n }\n track_interface {\n backend\n }\n}\n", daemontest.Link, broken)
-		all := w.Start(file, file, file)
-		w.AwaitHealthy(all...)
-		for _, m := range all {
+		file := func(priority int) string {
+			return "raft {\n heartbeat_timeout 300ms\n ownership separate\n}\n" + daemontest.File(priority) + fmt.Sprintf(
+				"vrrp_instance DB {\n interface %s\n priority %d\n virtual_ipaddress {\n %v/24\n }\n track_interface {\n backend\n }\n}\n", daemontest.Link, priority, broken)
+		}
+		all := w.Start(file(150), file(120), file(100))
+		w.AwaitOwner(daemontest.VIP, all[0])
+		w.AwaitOwner(broken, all[0])
+		for _, m := range slices.Backward(all) { // the first node goes on leading both groups
 			m.Tracked.Set("backend", false)
+			time.Sleep(time.Second)
 		}
 		w.AwaitOwner(broken, nil)
 		time.Sleep(5 * time.Second)

@@ -179,8 +179,10 @@ func TestPeersAcceptsOnlyAddresses(t *testing.T) {
 }
 
 func TestLeaveRetriesARefusedHandOver(t *testing.T) {
-	withThree(t, func(t *testing.T, w *dt.World, n1, n2, n3 *dt.Machine) {
-		time.AfterFunc(time.Second, w.Net.CutStreams(dt.Direction{From: n2.IP, To: n1.IP}, dt.Direction{From: n2.IP, To: n3.IP}))
+	withThree(t, func(t *testing.T, w *dt.World, n1, n2, _ *dt.Machine) {
+		slow := dt.Direction{From: n2.IP, To: n1.IP} // too slow to prepare a hand-over
+		w.Net.Delay(slow, 150*time.Millisecond)
+		time.AfterFunc(1500*time.Millisecond, func() { w.Net.Delay(slow, 0) })
 		answered(t, n1, api.PathLeave, api.LeaveRequest{}, "n1 is no longer a member")
 	})
 }
