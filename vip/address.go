@@ -35,6 +35,8 @@ type Address struct {
 	// Label is the IPv4 label (interface alias), shorter than 16 bytes, or empty.
 	Label string
 	vipaddr.Options
+	// Deprecated keeps an IPv6 address deprecated even if the link has no other one in its prefix.
+	Deprecated bool
 	// Schedule says when to announce the address. The zero value selects Wanted.Schedule.
 	Schedule Schedule
 }
@@ -152,6 +154,12 @@ func (a Address) kernelForm(c cover, lifetime time.Duration) KernelAddress {
 	}
 	k.Subnet = k.subnet()
 	return k
+}
+
+// standsForItsPrefix reports whether a is the only address of its IPv6 prefix on the link, as on a router.
+// It is then not deprecated, because dnsmasq and radvd pass that state on to the clients of the prefix.
+func (a Address) standsForItsPrefix(c cover) bool {
+	return c == uncovered && !a.Deprecated && !a.Prefix.IsSingleIP() && !a.Peer.IsValid() && !a.Prefix.Addr().IsLinkLocalUnicast()
 }
 
 // StaticForm returns the kernel form of a as one of the machine's own addresses: with the

@@ -460,6 +460,7 @@ func (k *Keeper) view(e *entry, valid bool) (view, KernelAddress) {
 	}
 	around := k.coverageOf(e, l)
 	form := e.want.kernelForm(around.cover, k.cfg.Lifetime)
+	form.Deprecated = form.Deprecated && !e.want.standsForItsPrefix(around.cover)
 	if e.kernel.placed && e.kernel.at.link == l.Index {
 		same := e.kernel.spec.samePlacing(e.want)
 		v.put = same && form == e.kernel.form

@@ -43,6 +43,7 @@ func (l *loader) preferredLifetime(pos Pos, block, s string, a *Address) bool {
 		l.warnf(pos, "%s: preferred_lft %s: taken as forever, which is for as long as this node owns the address", block, s)
 	}
 	a.Options.Preferred = err != nil || seconds > 0
+	a.Deprecated = !a.Options.Preferred
 	return true
 }
 

@@ -230,6 +230,8 @@ type Address struct {
 	// Label is the IPv4 interface label (under 16 bytes), or "".
 	Label   string
 	Options vipaddr.Options
+	// Deprecated is set if the line says preferred_lft 0.
+	Deprecated bool
 	// TrackGroup names the track_group whose instances are in fault while this static address is
 	// missing, or is "".
 	TrackGroup string

@@ -98,6 +98,8 @@ type Placement struct {
 	// up only on the owner.
 	Base     string
 	OnDemand bool
+	// Deprecated is set if this node's file says preferred_lft 0.
+	Deprecated bool
 	// VMAC is the MAC address that its interface is to have, or "" for its own.
 	VMAC string
 	// Warning explains why the interface is ambiguous. The address stays on its previous interface.
@@ -145,6 +147,7 @@ func Resolve(instances []state.Instance, c *config.Config, links []vip.Link, sit
 				a.Dev, a.Label = line.Dev, line.Label
 			}
 			p := Placement{Instance: in.Name, Address: a, Given: given, VMAC: a.VMAC}
+			p.Deprecated = line.Deprecated
 			if given == "" {
 				p.VMAC = cmp.Or(a.VMAC, in.VMAC)
 			}
@@ -173,7 +176,7 @@ func (p Placement) addressOf(schedule vip.Schedule) (vip.Address, error) {
 	if p.Err != nil {
 		return vip.Address{}, p.Err
 	}
-	a := vip.Address{Prefix: p.Address.Prefix, Link: p.Link, Base: p.Base, OnDemand: p.OnDemand, Schedule: schedule}
+	a := vip.Address{Prefix: p.Address.Prefix, Link: p.Link, Base: p.Base, OnDemand: p.OnDemand, Deprecated: p.Deprecated, Schedule: schedule}
 	if a.Prefix.Addr().Is4() {
 		a.Label = p.Address.Label
 		var err error
