@@ -8,15 +8,7 @@ func (s *Sender) read(p *pair, conn, path Conn, on via) {
 		if err != nil {
 			break
 		}
-		if !isKind(b, kindReply) {
-			err = ParseAnswer(b, &in)
-		} else if reply, bad := parseCall(b); bad == nil {
-			s.called(p, conn, on, reply)
-			continue
-		} else {
-			err = bad
-		}
-		if err != nil {
+		if err := ParseAnswer(b, &in); err != nil {
 			s.o.Log.Warn("closed a connection", "member", p.node, "reason", err)
 			break
 		}
@@ -39,8 +31,11 @@ func (s *Sender) answered(p *pair, conn Conn, on via, in Answer) bool {
 		s.mu.Unlock()
 		return false
 	}
-	p.paths.reply(on)
-	p.takesCalls = p.takesCalls || in.Seq == callsOffered
+	if on == viaStream {
+		p.paths.stream.reply()
+	} else {
+		p.paths.datagram.reply()
+	}
 	at := -1
 	for i, m := range p.outstanding {
 		if m.seq == in.Seq {

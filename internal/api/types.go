@@ -348,6 +348,8 @@ type Config struct {
 	Pending []string `json:"pending,omitempty"`
 	// Rival describes a keepalived on this machine that manages one of the addresses.
 	Rival string `json:"rival,omitempty"`
+	// Migrating is true between the steps of "raftvip migrate", while the node speaks VRRP.
+	Migrating bool `json:"migrating,omitempty"`
 	// Unbalanced describes virtual_server blocks that no keepalived on this machine runs.
 	Unbalanced string `json:"unbalanced,omitempty"`
 }

@@ -17,6 +17,10 @@ type VirtualRouter struct {
 	Why   string `json:"why,omitempty"`
 	// Up is true if this node should serve the addresses.
 	Up bool `json:"up"`
+	// Period changes when the instance has lost its addresses. Continuing is set while a new virtual
+	// router takes the place of the last. Both are for the hooks.
+	Period     uint64 `json:"-"`
+	Continuing bool   `json:"-"`
 	// Losses counts how often the instance stopped being master on this node. Claims counts how
 	// often it heard another master of lower priority while it was master.
 	Losses uint64 `json:"losses"`

@@ -19,6 +19,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/node/keepalived"
 	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/sys/systemctl"
 )
@@ -106,6 +107,8 @@ func hintOf(err error) string {
 	switch {
 	case errors.As(err, &usage):
 		return `see "raftvip help"`
+	case errors.Is(err, api.ErrNoDaemon) && slices.ContainsFunc(keepalived.Find(), func(p keepalived.Process) bool { return p.VRRP }):
+		return "keepalived runs on this machine; to see how raftvip would replace it, run: raftvip migrate --dry-run"
 	case errors.Is(err, api.ErrNoDaemon):
 		return "start it with: systemctl start raftvip (or: raftvip run); if it uses another control socket, give that with --socket"
 	case errors.Is(err, pki.ErrOpenPermissions):

@@ -15,7 +15,7 @@ func printStatus(w io.Writer, st api.Status, asJSON, verbose bool) error {
 	if asJSON {
 		return printJSON(w, st)
 	}
-	st = withoutRepeatedFindings(st)
+	st = withVRRPMaster(withoutRepeatedFindings(st))
 	printProblems(w, st)
 	fmt.Fprintln(w)
 	if verbose || st.Standalone || st.Phase != "" {
@@ -134,6 +134,31 @@ func withoutRepeatedFindings(st api.Status) api.Status {
 	for i, n := range st.Nodes {
 		if verdict.Fenced(st.Findings, n.ID) {
 			st.Nodes[i].Why = reference
+		}
+	}
+	return st
+}
+
+// withVRRPMaster shows another VRRP router as the owner of a group whose addresses it all serves. The
+// lease alone does not make this node answer for them.
+func withVRRPMaster(st api.Status) api.Status {
+	for i, g := range st.Groups {
+		var master *api.VRRPMaster
+		served := func(a api.Address) bool {
+			return slices.ContainsFunc(st.VRRP, func(v api.VirtualRouter) bool {
+				master = v.Master
+				return v.Instance == a.Instance && !v.Up && master != nil && master.Node == ""
+			})
+		}
+		if g.State != "owner" || len(g.Addresses) == 0 || slices.ContainsFunc(g.Addresses, func(a api.Address) bool { return !served(a) }) {
+			continue
+		}
+		g.Owner, g.State, g.Takeover = "the VRRP router "+master.Address.String(), "VRRP backup", nil
+		g.Why = "this node takes over if that router fails"
+		st.Groups[i] = g
+		for k, n := range st.Nodes {
+			st.Nodes[k].Owns = slices.DeleteFunc(slices.Clone(n.Owns), func(name string) bool { return name == g.Name })
+			st.Nodes[k].Owner = len(st.Nodes[k].Owns) > 0
 		}
 	}
 	return st

@@ -1,8 +1,10 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -17,8 +19,12 @@ import (
 // refuseRival keeps the daemon from starting beside a keepalived that has the same addresses. The
 // guard would silence them.
 func (d *Daemon) refuseRival(c *config.Config) error {
-	if rival := keepalived.Rival(d.env.Machine.Keepalived(), placement.FileAddresses(c)); rival != "" {
+	rival, doubt := keepalived.Rival(d.env.Machine.Keepalived(), placement.FileAddresses(c))
+	if rival != "" {
 		return errors.New(rival + "; take over with raftvip migrate, or stop it")
+	}
+	if doubt != "" {
+		d.log.Warn("configuration", "reason", doubt)
 	}
 	return nil
 }
@@ -37,6 +43,7 @@ type beside struct {
 // fileStatus is the status of the file, with the findings about keepalived.
 func (d *Daemon) fileStatus() api.Config {
 	st, c, b := d.file.Status(), d.file.Config(), &d.beside
+	st.Migrating = configfile.Migrated(c) && c.Stage.SpeaksVRRP()
 	if d.kernel.Witness() {
 		return st
 	}
@@ -47,7 +54,7 @@ func (d *Daemon) fileStatus() api.Config {
 		if d.node != nil {
 			addresses = append(addresses, d.node.State().VirtualAddresses()...)
 		}
-		b.at, b.file, b.rival, b.unbalanced = time.Now(), c, keepalived.Rival(running, addresses), keepalived.Unbalanced(running, c)
+		b.at, b.file, b.rival, b.unbalanced = time.Now(), c, cmp.Or(keepalived.Rival(running, addresses)), keepalived.Unbalanced(running, c)
 	}
 	st.Rival, st.Unbalanced = b.rival, b.unbalanced
 	return st
@@ -85,7 +92,9 @@ func (d *Daemon) restage() error {
 	s, c, votes := d.node.Known(), d.file.Config(), d.node.Suffrages()
 	joining := false
 	for id, n := range s.Nodes {
-		joining = joining || !n.Witness && votes[id] != cluster.SuffrageVoter
+		// A member that leaves loses its vote first, but it has reported.
+		reported := slices.ContainsFunc(d.node.Reports(), func(r cluster.SeenReport) bool { return r.NodeID == id })
+		joining = joining || !n.Witness && votes[id] != cluster.SuffrageVoter && !reported
 	}
 	stage := configfile.StageIn(s, c, joining && votes[d.node.Self().NodeID] == cluster.SuffrageVoter)
 	if stage == c.Stage {

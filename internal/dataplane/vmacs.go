@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -27,6 +28,8 @@ type VMACs struct {
 		SetVMAC(ifindex int, group uint32) error
 	} // nil if the guard does not filter frames
 	wake chan struct{} // cap 1
+	// yield makes the next pass remove the interfaces that no gate wants, without a delay.
+	yield atomic.Bool
 
 	mu     sync.Mutex
 	wanted map[uint32]map[placement.VirtualMAC][]string // by gate
@@ -66,9 +69,13 @@ func newVMACs(log *slog.Logger) *VMACs {
 }
 
 // Follow implements placement.VirtualMACs.
-func (v *VMACs) Follow(gate uint32, want map[placement.VirtualMAC][]string) {
+func (v *VMACs) Follow(gate uint32, want map[placement.VirtualMAC][]string, yield bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	if yield {
+		v.yield.Store(true)
+		wait.Notify(v.wake)
+	}
 	if len(want) == 0 && len(v.wanted[gate]) == 0 || maps.EqualFunc(v.wanted[gate], want, slices.Equal[[]string]) {
 		return
 	}
@@ -129,13 +136,12 @@ func (v *VMACs) requests() map[placement.VirtualMAC]vmacRequest {
 // reconcile creates and removes interfaces to match the requests, and reports whether anything
 // changed.
 func (v *VMACs) reconcile() (changed bool) {
-	wishes := v.requests()
-	now := time.Now()
+	yield, wishes, now := v.yield.Swap(false), v.requests(), time.Now()
 	for key, at := range v.there {
 		w, wanted := wishes[key]
 		base, err := netlink.LinkByName(key.Base)
 		renamed := wanted && !slices.Contains(w.names, at.Name()) // in the file
-		if err != nil || renamed || !at.Present(base) || at.obsolete(wanted && w.err == nil, now) {
+		if err != nil || renamed || yield && !wanted || !at.Present(base) || at.obsolete(wanted && w.err == nil, now) {
 			v.remove(key)
 		} else if w.err != nil {
 			w.err, w.gate = nil, at.gate

@@ -75,6 +75,8 @@ type Resolver struct {
 
 	mu       sync.Mutex
 	resolved map[string]resolvedGroup // by group
+	// unguardedSince has the virtual MAC interfaces that the guard does not cover yet.
+	unguardedSince map[string]time.Duration
 	// asked has the interfaces to watch for traffic, keyed by the requesting group or "vrrp only"
 	// instance.
 	asked map[string]map[string]netip.Addr
@@ -108,7 +110,7 @@ func (p *Resolver) Addresses(group string, gate uint32, s *state.State, routers,
 		now = was
 	} else {
 		now.placements = p.ResolveWithVMACs(s.Instances)
-		p.Virtual.Follow(gate, virtualOf(now.placements, s.Instances, now.config))
+		p.Virtual.Follow(gate, virtualOf(now.placements, s.Instances, now.config), len(now.vmacs) > len(was.vmacs))
 		p.forget(group, now.placements)
 		now.fill(now.placements, schedule)
 		now.until = p.sites.until()
@@ -138,7 +140,7 @@ func (p *Resolver) Addresses(group string, gate uint32, s *state.State, routers,
 		}
 	}
 	for _, link := range now.on {
-		faults = addNew(faults, p.Unguarded(link))
+		faults = addNew(faults, p.unguarded(link, now))
 	}
 	return addrs, schedule, faults, out
 }
@@ -185,7 +187,7 @@ func (p *Resolver) Drop(group string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if was, ok := p.resolved[group]; ok {
-		p.Virtual.Follow(was.gate, nil)
+		p.Virtual.Follow(was.gate, nil, false)
 	}
 	delete(p.resolved, group)
 }

@@ -6,9 +6,12 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
+	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/sys/vmac"
 	"github.com/raftvip/raftvip/vip"
 )
@@ -25,8 +28,9 @@ type Made struct {
 // VirtualMACs creates the virtual MAC interfaces that ownership groups need.
 type VirtualMACs interface {
 	// Follow sets the interfaces that a group needs, with the names to try for each. The group is
-	// identified by its gate number in the guard. Follow does not block.
-	Follow(gate uint32, want map[VirtualMAC][]string)
+	// identified by its gate number in the guard. With yield, a virtual router is waiting to make the
+	// others itself. Follow does not block.
+	Follow(gate uint32, want map[VirtualMAC][]string, yield bool)
 	// Made returns the result for each interface. The returned map is immutable.
 	Made() map[VirtualMAC]Made
 }
@@ -131,4 +135,30 @@ func listen(on map[string]netip.Addr, a vip.Address) {
 	if _, ok := on[a.Carrier()]; !ok {
 		on[a.Carrier()] = a.Prefix.Addr()
 	}
+}
+
+// guardWithin is how long the guard may need for a virtual MAC interface that was just made.
+const guardWithin = time.Second
+
+// unguarded returns the fault of a link that the guard does not cover, or "". A virtual MAC interface is
+// made anew when VRRP is turned on or off, which must not move the addresses. No address is added
+// before the guard covers its link.
+func (p *Resolver) unguarded(link string, g resolvedGroup) string {
+	why := p.Unguarded(link)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if why == "" {
+		delete(p.unguardedSince, link)
+		return ""
+	}
+	if !slices.ContainsFunc(g.addrs, func(a vip.Address) bool { return a.Link == link && a.Base != "" }) {
+		return why
+	}
+	if p.unguardedSince == nil {
+		p.unguardedSince = make(map[string]time.Duration)
+	}
+	if p.unguardedSince[link] = cmp.Or(p.unguardedSince[link], boottime.Now()); boottime.Now()-p.unguardedSince[link] < guardWithin {
+		return ""
+	}
+	return why
 }

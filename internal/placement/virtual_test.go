@@ -29,8 +29,8 @@ type makes struct {
 	made map[VirtualMAC]Made
 }
 
-func (m *makes) Follow(_ uint32, want map[VirtualMAC][]string) { m.want = want }
-func (m *makes) Made() map[VirtualMAC]Made                     { return m.made }
+func (m *makes) Follow(_ uint32, want map[VirtualMAC][]string, _ bool) { m.want = want }
+func (m *makes) Made() map[VirtualMAC]Made                             { return m.made }
 
 func read(t *testing.T, text string) *config.Config {
 	t.Helper()

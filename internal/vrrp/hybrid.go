@@ -38,6 +38,7 @@ type Hybrid struct {
 	newSlot    func() (*gates.Slot, error)
 	freeSlot   func(*gates.Slot)
 	newSpeaker func(name string, s speakerSettings, addrs []netip.Addr, priority uint8, sink vrrpnet.Sink) (speaker, error)
+	isVirtual  func(netip.Addr) bool
 	wake       func()
 	now        func() time.Duration
 	began      time.Duration
@@ -90,7 +91,7 @@ func NewHybrid(c HybridConfig) *Hybrid {
 			s.net.IsVirtual = c.IsVirtual
 			return vrrpnet.NewRouter(s.config(addrs, priority, sink, c.Log.With("instance", name)))
 		},
-		wake: c.Wake, now: boottime.Now, began: boottime.Now(), routers: make(map[string]*virtualRouter),
+		isVirtual: c.IsVirtual, wake: c.Wake, now: boottime.Now, began: boottime.Now(), routers: make(map[string]*virtualRouter),
 	}
 }
 
@@ -100,6 +101,7 @@ type virtualRouter struct {
 	slot *gates.Slot // nil if no slot is available
 
 	speaker      speaker // nil: the instance does not speak
+	sink         vrrpnet.Sink
 	settings     speakerSettings
 	began        time.Duration // of the speaker
 	stop         func()
@@ -121,6 +123,22 @@ type virtualRouter struct {
 	// silentUntil is the end of vrrp_startup_delay.
 	silentUntil time.Duration
 	last        hybridDecision
+	// tenure counts this node's periods as master. A router that continues one begins no new period.
+	tenure tenure
+}
+
+// A tenure counts the times that an instance has lost its addresses, including losses between two decisions.
+type tenure struct {
+	ended, losses uint64
+	held          bool
+}
+
+// step takes the slot's losses so far. continuing means that a new router is taking the place of the last.
+func (t tenure) step(losses uint64, up, continuing bool) tenure {
+	if t.held && losses != t.losses && !continuing {
+		t.ended++
+	}
+	return tenure{t.ended, losses, up || t.held && continuing}
 }
 
 // Follow updates the virtual routers from the replicated state and the node's file. The state
@@ -152,7 +170,7 @@ func (h *Hybrid) Follow(s *state.State, owning bool) {
 			}
 		}
 		p.fault = ""
-		if p.speaks = in.VRRP != ""; p.speaks {
+		if p.speaks = in.VRRP != "" && !aboutToSpeak(c, in.Name); p.speaks {
 			h.configure(p, in, c, owning, noSlot)
 		} else {
 			h.release(p)
@@ -170,6 +188,13 @@ func (h *Hybrid) Follow(s *state.State, owning bool) {
 	}
 	h.holdings.Assign(of)
 	h.updatePeers()
+}
+
+// aboutToSpeak reports whether a migrated node has yet to read an instance as hybrid. It follows the
+// cluster in a moment, and a fault meanwhile would move the addresses.
+func aboutToSpeak(c *config.Config, name string) bool {
+	in := c.InstancesByName()[name]
+	return c.Stage == config.StageDone && in != nil && c.Staged(in)
 }
 
 // giveSlot gives the instance a slot if it has none, or says why it cannot have one.
@@ -241,7 +266,7 @@ func (h *Hybrid) configure(p *virtualRouter, in state.Instance, c *config.Config
 	}
 	p.silentUntil, p.lowerPrio = h.began+file.VRRP.StartupDelay, file.VRRP.LowerPrio
 	settings, priority := settingsOf(file), effective(h.report(), file)
-	if p.speaker != nil && reflect.DeepEqual(p.settings, settings) {
+	if p.speaker != nil && (reflect.DeepEqual(p.settings, settings) || h.reconfigure(p, settings)) {
 		h.adjust(p, addrs, priority)
 		return
 	}
@@ -253,7 +278,7 @@ func (h *Hybrid) configure(p *virtualRouter, in state.Instance, c *config.Config
 		p.fault = fmt.Sprintf("instance %s: %s", in.Name, err)
 		return
 	}
-	p.speaker, p.settings, p.addrs, p.priority, p.succeeds = r, settings, addrs, priority, succeeds
+	p.speaker, p.sink, p.settings, p.addrs, p.priority, p.succeeds = r, sink, settings, addrs, priority, succeeds
 	p.clusterPeers, p.claims, p.began = nil, 0, h.now()
 	p.stop = h.tasks.start(func(ctx context.Context) error {
 		var ends sync.WaitGroup
@@ -261,6 +286,20 @@ func (h *Hybrid) configure(p *virtualRouter, in state.Instance, c *config.Config
 		ends.Go(func() { forward(ctx, r.Changed, h.wake) })
 		return r.Run(ctx)
 	})
+}
+
+// reconfigure applies a change of preemption or timers to the running router, and reports whether it
+// did. A new router would make its virtual MAC interface anew, and so interrupt the addresses.
+func (h *Hybrid) reconfigure(p *virtualRouter, s speakerSettings) bool {
+	if !reflect.DeepEqual(p.settings.net, s.net) || !reflect.DeepEqual(p.settings.expect, s.expect) {
+		return false
+	}
+	c := s.config(p.addrs, p.priority, p.sink, h.log.With("instance", p.name))
+	if c.Options.IsVirtual = h.isVirtual; p.speaker.Reconfigure(c) != nil {
+		return false // a new router reports the error
+	}
+	p.settings = s
+	return true
 }
 
 // adjust applies the changes that need no restart of the virtual router.
@@ -372,6 +411,7 @@ func (h *Hybrid) Decide(own, successor bool, out []string) {
 		if in.fault == "" && slices.Contains(out, p.name) {
 			in.fault = "the instance has a fault on this node, which owns the other instances"
 		}
+		continuing := p.speaker != nil && p.succeeds && own && in.fault == ""
 		if p.speaker != nil {
 			h.instruct(p, decideHybrid(in))
 			in.master, in.other = h.observe(p)
@@ -380,7 +420,7 @@ func (h *Hybrid) Decide(own, successor bool, out []string) {
 		if d != p.last && p.speaks {
 			h.log.Info("vrrp", "instance", p.name, "up", d.up, "reason", d.why)
 		}
-		p.last = d
+		p.last, p.tenure = d, p.tenure.step(p.slot.Checkpoint().Losses, d.up, continuing)
 	}
 }
 

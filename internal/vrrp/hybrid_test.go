@@ -52,8 +52,9 @@ func (f *fakeSpeaker) SetAddresses(a []netip.Addr) error {
 	f.say("addresses " + join(a))
 	return nil
 }
-func (f *fakeSpeaker) Status() vrrpnet.Status   { return f.st }
-func (f *fakeSpeaker) Changed() <-chan struct{} { return nil }
+func (f *fakeSpeaker) Reconfigure(vrrpnet.Config) error { f.say("reconfigure"); return nil }
+func (f *fakeSpeaker) Status() vrrpnet.Status           { return f.st }
+func (f *fakeSpeaker) Changed() <-chan struct{}         { return nil }
 
 func (f *fakeSpeaker) become(s vrrpcompat.State) {
 	if f.st.State == vrrpcompat.Master || s == vrrpcompat.Backup {

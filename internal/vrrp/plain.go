@@ -96,12 +96,11 @@ func Claimed(s *state.State, in *config.Instance) string {
 	return ""
 }
 
-// A router is a speaker that can leave the election for a while, and be reconfigured.
+// A router is a speaker that can leave the election for a while.
 type router interface {
 	speaker
 	Startup()
 	Shutdown()
-	Reconfigure(vrrpnet.Config) error
 }
 
 // A plainRouter is that of one instance. It is written with Plain.mu held.
@@ -248,7 +247,7 @@ func (p *Plain) Status(names map[netip.Addr]string) []api.VirtualRouter {
 			describeSpeaker(&v, vr.settings, vr.speaker.Status(), names)
 		}
 		v.State, v.Up, v.Losses = vr.last.state, vr.last.up && vr.slot.Permitted(), vr.slot.Checkpoint().Losses
-		v.Why = vr.last.why
+		v.Why, v.Period = vr.last.why, v.Losses
 		if v.Why == "" && vr.speaker != nil {
 			v.Why = vr.speaker.Status().Reason
 		}

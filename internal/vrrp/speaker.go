@@ -96,6 +96,7 @@ type speaker interface {
 	SetPriority(uint8)
 	SetFellows([]netip.Addr)
 	SetAddresses([]netip.Addr) error
+	Reconfigure(vrrpnet.Config) error
 	Status() vrrpnet.Status
 	Changed() <-chan struct{}
 }

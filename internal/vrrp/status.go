@@ -38,6 +38,7 @@ func (p *virtualRouter) status(names map[netip.Addr]string) api.VirtualRouter {
 	if p.speaker != nil {
 		describeSpeaker(&v, p.settings, p.speaker.Status(), names)
 		v.Up, v.Losses = p.last.up && p.slot.Permitted(), p.slot.Checkpoint().Losses
+		v.Period, v.Continuing = p.tenure.ended, p.tenure.held && !v.Up && p.succeeds
 	}
 	if p.fault != "" {
 		v.State, v.Why, v.Up = "fault", p.fault, false

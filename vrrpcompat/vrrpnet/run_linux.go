@@ -137,7 +137,7 @@ func (r *Router) read(ctx context.Context, c *Conn) {
 // only to apply the result. It returns the remaining virtual MAC interface.
 func (r *Router) maintainConn(ctx context.Context, tasks *sync.WaitGroup) (kept *vmac.Interface) {
 	var conn *Conn
-	for {
+	for began := time.Now(); ; {
 		var err error
 		if conn != nil {
 			err = conn.check(r.options())
@@ -160,7 +160,10 @@ func (r *Router) maintainConn(ctx context.Context, tasks *sync.WaitGroup) (kept 
 			}
 		}
 		var retry <-chan time.Time
-		if err != nil {
+		if errors.Is(err, vmac.ErrTaken) && time.Since(began) < retryOpen {
+			// The interface's previous user may be removing it, and the addresses are silent meanwhile.
+			retry, err = time.After(checkPause), nil
+		} else if err != nil {
 			retry = time.After(retryOpen)
 		}
 		select {

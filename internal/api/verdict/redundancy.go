@@ -71,6 +71,8 @@ func voters(j *judge) {
 	case tolerates > 0:
 	case why != "":
 		j.Add(lastMajority, "", "the cluster survives no further loss: %s", why)
+	case c.Voters == 1 && j.Config.Migrating:
+		j.Add(oneVoter, "", "the migration is half done: this node speaks VRRP with keepalived").Fix = "to print the line for the next machine, run: raftvip migrate"
 	case c.Voters == 1:
 		j.Add(oneVoter, "", "this cluster has one voter and cannot survive its failure")
 	case c.Voters == 2 && j.Tiebreak == nil:

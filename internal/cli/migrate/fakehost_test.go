@@ -48,6 +48,8 @@ type fakeHost struct {
 	loaded string
 	// checkOnly is true while keepalived runs with --check.
 	checkOnly bool
+	// alter changes the keepalived that is found, if it is not nil.
+	alter func(*keepalived.Process)
 	// properties override what "systemctl show" prints.
 	properties map[string]string
 
@@ -94,7 +96,11 @@ func (h *fakeHost) Keepalived() []keepalived.Process {
 	if !h.old.active {
 		return nil
 	}
-	return []keepalived.Process{{PID: 77, Name: "keepalived", Argv: []string{"/sbin/keepalived", "-n"}, Unit: oldUnit, File: h.Path(oldFile), VRRP: !h.checkOnly, LVS: true}}
+	found := []keepalived.Process{{PIDs: []int{76, 77}, Name: "keepalived", Argv: []string{"/sbin/keepalived", "-n"}, Unit: oldUnit, File: h.Path(oldFile), VRRP: !h.checkOnly, LVS: true}}
+	if h.alter != nil {
+		h.alter(&found[0])
+	}
+	return found
 }
 
 func (h *fakeHost) Addresses() ([]netip.Addr, error) {
@@ -180,8 +186,6 @@ func (h *fakeHost) call(_ context.Context, path string, in, out any) error {
 	case api.TokenRequest:
 		out.(*api.Token).Text = "TOKEN"
 		return h.step("token")
-	case api.TransferRequest:
-		return h.step("transfer", in.Group, in.Node)
 	case api.LeaveRequest:
 		return h.step("leave")
 	case api.ReloadRequest:

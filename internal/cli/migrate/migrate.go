@@ -104,8 +104,11 @@ func (m *Migration) checkOrder() error {
 		return nil
 	}
 	addr, err := m.served()
-	if err != nil || !addr.IsValid() || m.Force {
+	if err != nil || !addr.IsValid() || m.Force && !m.old.KeepsAddresses {
 		return err
+	}
+	if m.Force {
+		return api.WithHint(fmt.Errorf("%s runs with -V, and would leave %s on this machine", m.old.Unit, addr), "remove -V from its options, restart it, and try again")
 	}
 	return state.Refuse(state.CodeSilences, `run "raftvip migrate" on the backup first; if each machine serves some address, --force accepts a VRRP failover`,
 		"this machine serves %s, and stopping %s would interrupt that", addr, m.old.Unit)
@@ -184,7 +187,9 @@ func (m *Migration) invite(ctx context.Context) error {
 // second waits until the cluster has the addresses, and makes this machine a node of it.
 func (m *Migration) second(ctx context.Context) error {
 	if !m.running(ctx) {
-		if err := m.await(ctx, m.Peer+" has taken over the addresses", m.vacated); err != nil && !m.Force {
+		if err := m.await(ctx, m.Peer+" has taken over the addresses", m.vacated); err != nil && m.old.KeepsAddresses {
+			return fmt.Errorf("%w; --force cannot stop keepalived here, because it runs with -V", err)
+		} else if err != nil && !m.Force {
 			return fmt.Errorf("%w; --force stops keepalived anyway, which costs a VRRP failover", err)
 		}
 		if err := m.swap(ctx); err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/node/keepalived"
 	"github.com/raftvip/raftvip/internal/testutil"
 )
 
@@ -241,6 +242,35 @@ func TestSecondMachineContinuesAfterAFailedStep(t *testing.T) {
 			h.wantRaftvip()
 			h.wantFiles(configfile.MigratedPath, dropInFile, identity)
 			wantText(t, h.out.String(), "The migration is complete")
+		})
+	}
+}
+
+func TestInstallationThatMigrateWouldDamageIsRefused(t *testing.T) {
+	for name, c := range map[string]struct {
+		alter          func(*keepalived.Process)
+		property, says string
+		force          bool
+	}{
+		"container":          {alter: func(p *keepalived.Process) { p.Root = "/proc/77/root" }, says: "runs in a container", force: true},
+		"two default files":  {alter: func(p *keepalived.Process) { p.OtherFiles = []string{"/other"} }, says: "or /other", force: true},
+		"a master with -V":   {alter: func(p *keepalived.Process) { p.KeepsAddresses = true }, says: "runs with -V", force: true},
+		"required by a unit": {property: "RequiredBy", says: "tied to haproxy.service"},
+		"a unit is bound":    {property: "BoundBy", says: "tied to haproxy.service"},
+		"a unit is its part": {property: "ConsistsOf", says: "tied to haproxy.service"},
+		"bound to a unit":    {property: "BindsTo", says: "tied to haproxy.service"},
+		"part of a unit":     {property: "PartOf", says: "tied to haproxy.service"},
+	} {
+		onBackup(t, name, instance, func(t *testing.T, h *fakeHost) {
+			h.alter, h.serves = c.alter, c.force
+			h.properties["Requires"], h.properties[c.property] = "system.slice sysinit.target", "haproxy.service"
+			wantError(t, h.run(Options{Force: c.force}), c.says)
+			h.wantSteps()
+			if c.property != "" {
+				testutil.Must(t, h.run(Options{DryRun: true}))
+				wantText(t, h.talk.String(), "warning: ", "haproxy.service")
+				testutil.Must(t, h.run(Options{Force: true}))
+			}
 		})
 	}
 }

@@ -33,14 +33,14 @@ func (m *Migration) survey(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if name, _ := os.ReadFile("/proc/" + main + "/comm"); main != strconv.Itoa(p.PID) && strings.TrimSpace(string(name)) != p.Name {
-		return api.WithHint(fmt.Errorf("%s (process %d) is not the main process of %s", p.Name, p.PID, p.Unit), "run it as a service of its own first")
+	if !slices.ContainsFunc(p.PIDs, func(pid int) bool { return strconv.Itoa(pid) == main }) {
+		return api.WithHint(fmt.Errorf("%s (process %d) is not the main process of %s", p.Name, p.PIDs[0], p.Unit), "run it as a service of its own first")
 	}
 	enabled, err := m.property(ctx, p.Unit, "UnitFileState")
 	if err != nil {
 		return err
 	}
-	m.old = service{Unit: p.Unit, File: p.File, Enabled: enabled == "enabled", Alias: m.KeepName}
+	m.old = service{Unit: p.Unit, File: p.File, Enabled: enabled == "enabled", Alias: m.KeepName, KeepsAddresses: p.KeepsAddresses}
 	if path := m.Host.Path(configfile.DefaultConfigPath); exists(path) {
 		own, _, err := configfile.Settings{ConfigPath: path}.LoadConfig()
 		if err != nil {
@@ -61,7 +61,10 @@ func (m *Migration) survey(ctx context.Context) error {
 		return api.WithHint(errors.New("this machine already belongs to a raftvip cluster"),
 			fmt.Sprintf(`to start afresh, run "systemctl stop raftvip" and move %s away`, m.file.Raft.DataDir))
 	}
-	return m.checkAlias(ctx)
+	if err := m.checkAlias(ctx); err != nil {
+		return err
+	}
+	return m.checkTies(ctx)
 }
 
 // load reads the configuration as the daemon will.
@@ -133,6 +136,7 @@ func (m *Migration) printPlan() {
 	switch {
 	case s.Checker != nil:
 		item("restart %s with --check, for the virtual_server blocks only (%s)", s.Unit, m.override())
+		item("fix its command line in that file, so that its options in /etc/default or /etc/sysconfig no longer apply")
 	case s.Alias:
 		item("stop and disable %s, and give its name to raftvip (%s)", s.Unit, m.override())
 	default:
@@ -155,7 +159,7 @@ func (m *Migration) printPlan() {
 		fmt.Fprintf(m.Out, "One machine will own all %d instances, unless %s says ownership separate.\n", n, configfile.DefaultConfigPath)
 	}
 	if s.Alias {
-		fmt.Fprintf(m.Out, "Removing the package of %s will stop raftvip. Delete %s first.\n", s.Unit, m.override())
+		fmt.Fprintf(m.Out, "Upgrading the package of %s will restart raftvip, and removing it will stop raftvip. Delete %s first.\n", s.Unit, m.override())
 	} else {
 		fmt.Fprintf(m.Out, "Scripts that stop or reload %s to move an address must name raftvip instead.\n", s.Unit)
 	}

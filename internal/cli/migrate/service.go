@@ -32,6 +32,8 @@ type service struct {
 	Enabled bool   `json:"enabled"`
 	// Checker is the command line with which it stays for its virtual_server blocks, or nil.
 	Checker []string `json:"checker,omitempty"`
+	// KeepsAddresses is true if it runs with -V.
+	KeepsAddresses bool `json:"keeps_addresses,omitempty"`
 	// Alias is true if its name becomes a name of raftvip's service.
 	Alias bool `json:"alias,omitempty"`
 }
@@ -46,8 +48,12 @@ func choose(running []keepalived.Process, host string) (p keepalived.Process, er
 	switch p = running[0]; {
 	case len(running) > 1:
 		err = fmt.Errorf("%d keepalived daemons run on this machine", len(running))
+	case p.Root != "":
+		err = fmt.Errorf("%s (process %d) runs in a container", p.Name, p.PIDs[0])
+	case len(p.OtherFiles) > 0:
+		return p, api.WithHint(fmt.Errorf("%s has no -f, and may have read %s or %s", p.Name, p.File, p.OtherFiles[0]), "move the unused file away, or add -f FILE to its service")
 	case p.Unit == "":
-		err = fmt.Errorf("%s (process %d) is not a systemd service", p.Name, p.PID)
+		err = fmt.Errorf("%s (process %d) is not a systemd service", p.Name, p.PIDs[0])
 	case p.ConfigID != "" && p.ConfigID != host:
 		err = fmt.Errorf("%s runs with the configuration ID %q, and raftvip would use the host name", p.Name, p.ConfigID)
 	case !filepath.IsAbs(p.File) || strings.ContainsAny(p.File, " \t\n\"#!$*?[{\\"):

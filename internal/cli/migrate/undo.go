@@ -27,9 +27,6 @@ func (m *Migration) Undo(ctx context.Context) error {
 		return fmt.Errorf("there is no migration to undo: %s does not exist", configfile.MigratedPath)
 	}
 	fmt.Fprintf(m.Out, "raftvip will hand over, stop and be disabled. %s will run %s again.\n", m.old.Unit, m.old.File)
-	if m.file != nil && slices.ContainsFunc(m.file.Instances, func(in *config.Instance) bool { return in.VMAC != nil }) {
-		fmt.Fprintln(m.Progress, "warning: addresses with use_vmac are silent for a few seconds when VRRP is turned on again")
-	}
 	if m.DryRun {
 		fmt.Fprintln(m.Out, "dry run; nothing was changed")
 		return nil
@@ -70,7 +67,7 @@ func (m *Migration) withdraw(ctx context.Context) error {
 		return m.handBack(ctx, st)
 	}
 	if len(st.VRRP) == 0 {
-		if err := m.turnVRRPOn(ctx, st); err != nil {
+		if err := m.turnVRRPOn(ctx); err != nil {
 			return err
 		}
 	}
@@ -85,17 +82,8 @@ func (m *Migration) withdraw(ctx context.Context) error {
 	return nil
 }
 
-// turnVRRPOn makes the cluster speak VRRP. This node owns meanwhile, because the others are in
-// fault for the moment that they need to follow.
-func (m *Migration) turnVRRPOn(ctx context.Context, st api.Status) error {
-	for _, g := range st.Groups {
-		if g.Owner != st.Node.Name && len(g.Addresses) > 0 {
-			m.step("moving group %s to this node", g.Name)
-			if err := m.Call(ctx, api.PathTransfer, api.TransferRequest{Group: g.Name, Node: st.Node.Name}, new(api.TransferResult)); err != nil {
-				return err
-			}
-		}
-	}
+// turnVRRPOn makes the cluster speak VRRP. The addresses stay where they are.
+func (m *Migration) turnVRRPOn(ctx context.Context) error {
 	m.step("turning VRRP on")
 	if err := m.stage(ctx, config.StageBeside); err != nil {
 		return err

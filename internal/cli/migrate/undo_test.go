@@ -18,7 +18,7 @@ func TestUndoTurnsVRRPOnAndLeavesBeforeItStartsKeepalived(t *testing.T) {
 	onBackup(t, "pair", instance, func(t *testing.T, h *fakeHost) {
 		testutil.Must(t, h.run(joining))
 		testutil.Must(t, h.undo(Options{}))
-		h.wantSteps(slices.Concat([]string{"transfer main here", "stage beside", "leave"}, restoreSteps)...)
+		h.wantSteps(slices.Concat([]string{"stage beside", "leave"}, restoreSteps)...)
 		h.wantKeepalived()
 		h.wantFiles(keptData)
 		wantText(t, h.out.String(), "there still runs raftvip", "raftvip's data is in "+h.Path(keptData))
@@ -53,7 +53,6 @@ func TestUndoKeepsRaftvipUnlessTheHandOverSucceeds(t *testing.T) {
 		failAt string
 		spoil  func(*api.Status)
 	}{
-		"transfer":              {failAt: "transfer main here"},
 		"stage":                 {failAt: "stage beside"},
 		"leave":                 {failAt: "leave"},
 		"peer in fault":         {spoil: func(st *api.Status) { st.Nodes[1].Eligible = false }},

@@ -33,7 +33,7 @@ func (o *Observers) present(s view) []hook.Present {
 		}
 		v, speaks := s.Routers[in.Name]
 		if speaks {
-			p.Lower, p.Ownership.Period = v.Claims, v.Losses
+			p.Lower, p.Ownership.Period = v.Claims, v.Period
 		}
 		if !in.Shared() {
 			p.State, p.Reason = plainState(v, checks)
@@ -104,7 +104,7 @@ func (c view) present(in *config.Instance, p *hook.Present, v api.VirtualRouter,
 		Faults: slices.DeleteFunc(slices.Clone(view.FaultsOf(in.Name, checks.Faults)), func(f string) bool { return f == owner.Leaving }),
 	}
 	if speaks {
-		facts.Owns, facts.Announced = facts.Owns && v.Up, facts.Announced && settled(kept)
+		facts.Owns, facts.Announced = facts.Owns && (v.Up || v.Continuing), facts.Announced && v.Up && settled(kept)
 	} else {
 		facts.Announced = facts.Announced && !arriving(p.Addresses, kept, view.Version >= s.Version, c.At)
 	}

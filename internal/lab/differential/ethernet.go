@@ -19,9 +19,8 @@ import (
 const (
 	// hop is the time from one host to another.
 	hop = 300 * time.Microsecond
-	// A slow gateway answers after slowGateway, and one with a rate limit once in limitedGateway,
-	// with bursts as nftables allows by default.
-	slowGateway, limitedGateway, limitedBurst = 40 * time.Millisecond, 200 * time.Millisecond, 5
+	// A slow gateway answers after slowGateway, and one with a rate limit once in limitedGateway.
+	slowGateway, limitedGateway = 40 * time.Millisecond, 200 * time.Millisecond
 	// lossPercent is the share of frames and datagrams that a lossy LAN drops.
 	lossPercent = 5
 )
@@ -29,8 +28,8 @@ const (
 // A wiring is the daemons' copy of the Ethernet.
 type wiring struct {
 	*world
-	// refilledAt is when the bucket of the gateway's rate limit will be full again.
-	refilledAt time.Time
+	// answeredAt is when the gateway last answered a request.
+	answeredAt time.Time
 }
 
 func nodeOf(m *daemontest.Machine) int { return int(m.MAC[5]) - 1 }
@@ -79,10 +78,7 @@ func (w *wiring) DefaultGateway(m *daemontest.Machine, link string) netip.Addr {
 func (w *wiring) Answers(m *daemontest.Machine, addr netip.Addr, yes bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	node := nodeOf(m)
-	if w.judge.addresses[addr].answers[node] = yes; yes && len(w.judge.ordered) == 1 {
-		w.judge.takes[node] = append(w.judge.takes[node], time.Now())
-	}
+	w.judge.addresses[addr].answers[nodeOf(m)] = yes
 	w.judge.observe()
 }
 
@@ -149,10 +145,10 @@ func (c *conditions) gatewayMAC() net.HardwareAddr {
 // atGateway answers or forwards a frame. Only answers pass the gateway's processor, which may be slow.
 func (w *wiring) atGateway(f fields, frame []byte, answer func(time.Duration, net.HardwareAddr)) {
 	if f.asked == w.addr(0, gatewayHost) || w.gateway.proxies && f.asked.IsValid() {
-		if w.gateway.limited && !w.withinLimit() {
+		if w.gateway.limited && time.Since(w.answeredAt) < limitedGateway {
 			return
 		}
-		if w.gateway.slow {
+		if w.answeredAt = time.Now(); w.gateway.slow {
 			answer(slowGateway, w.gatewayMAC())
 		} else {
 			answer(hop, w.gatewayMAC())
@@ -163,15 +159,6 @@ func (w *wiring) atGateway(f fields, frame []byte, answer func(time.Duration, ne
 			w.deliver(2*hop, to, 0, slices.Concat(macOf(0, to+1), w.gatewayMAC(), frame[12:]))
 		}
 	}
-}
-
-func (w *wiring) withinLimit() bool {
-	debt := max(time.Until(w.refilledAt), 0) + limitedGateway
-	if debt > limitedBurst*limitedGateway {
-		return false
-	}
-	w.refilledAt = time.Now().Add(debt)
-	return true
 }
 
 // deliver reports whether a frame is on its way to a node.

@@ -16,8 +16,6 @@ var (
 	sequence = flag.String("sequence", "", "one sequence, in words")
 )
 
-func init() { patchedRuntime = true }
-
 // TestRange is one process of "sim -vrrp". The short sequences have the first numbers.
 func TestRange(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 1)
@@ -27,7 +25,7 @@ func TestRange(t *testing.T) {
 		if i < len(short) {
 			all = append(all, short[i])
 		} else {
-			all = append(all, Longer(i-len(short)))
+			all = append(all, Longer(i-len(short), true))
 		}
 	}
 	if *sequence != "" {

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"net/netip"
 	"strings"
 	"testing"
@@ -60,13 +61,29 @@ func (f *fleet) unnoticed(what string, vip netip.Addr, steps func()) {
 	}
 }
 
+// becameMaster checks how often each machine has run its hook for MASTER since the last call, each time with the address.
+func (f *fleet) becameMaster(during string, times ...int) {
+	f.t.Helper()
+	for i, m := range f.machines {
+		f.eventually(fmt.Sprintf("%d hooks for MASTER on %s during %s", times[i], m.Name, during), func() error {
+			states := f.run(m, "touch /root/states; cat /root/states")
+			if strings.Count(states, "MASTER") != times[i] || strings.Contains(states, "MASTER 0") || strings.Contains(states, "FAULT") {
+				return fmt.Errorf("its hooks: %q", states)
+			}
+			return nil
+		})
+		f.run(m, "rm /root/states")
+	}
+}
+
 // TestMigrationGuide follows the page on a running keepalived pair, with the slips of a new user.
 func TestMigrationGuide(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
 	f, lb1, lb2 := newPairFleet(t)
 	for i, m := range f.machines {
 		in := Instance{Name: "VI_1", VRID: 51, Priority: 150 - 50*i, AdvertInt: "1", Version: 2, VIPs: []netip.Addr{documentedVIP},
-			More: []string{"authentication {", "auth_type PASS", "auth_pass secret", "}"}}
+			More: []string{"authentication {", "auth_type PASS", "auth_pass secret", "}", `notify "/root/hook"`}}
+		must(t, m.WriteFile("/root/hook", "#!/bin/sh\necho $3 $(ip -o address | grep -c "+documentedVIP.String()+"/) >>/root/states\n", 0o755))
 		must(t, m.WriteFile(keepalivedFile, in.Conf()+"include lvs*.conf\n", 0o644))
 	}
 	// lb2 has a virtual server. keepalived must not see it, because the kernel may lack IPVS.
@@ -76,6 +93,7 @@ func TestMigrationGuide(t *testing.T) {
 	const listFiles = "find /etc/keepalived /etc/raftvip /etc/default /etc/systemd/system -type f | sort | xargs md5sum"
 	f.runAll("touch /root/empty && systemctl daemon-reload && systemctl enable --now keepalived && " + listFiles + " >/root/files")
 	f.waitOwner(documentedVIP, lb1)
+	f.becameMaster("the start of keepalived", 1, 0)
 	g := f.guide("docs/migration.md")
 
 	f.unnoticed("a start beside keepalived", documentedVIP, func() {
@@ -90,6 +108,8 @@ func TestMigrationGuide(t *testing.T) {
 		f.run(lb2, listFiles+" | diff - /root/files")
 		g.next()
 		f.waitOwner(documentedVIP, lb1)
+		f.prints(lb2, "raftvip status", "run: raftvip migrate")
+		f.prints(lb2, "raftvip status --verbose", "here      VRRP backup")
 		token, _, _ := strings.Cut(g.token, "+")
 		f.prints(lb1, "echo "+token+"+00000000 | raftvip migrate lb2 --token-file -", "the files here and on lb2 differ")
 		g.next()
@@ -99,6 +119,7 @@ func TestMigrationGuide(t *testing.T) {
 		f.runAll("md5sum --check /root/files && raftvip config diff && ! raftvip status --json | grep hybrid")
 		f.run(lb1, "! systemctl is-enabled keepalived && ! systemctl start keepalived && ! systemctl is-active keepalived")
 	})
+	f.becameMaster("the migration", 1, 1)
 	f.unnoticed("changes on the standby", documentedVIP, func() {
 		f.run(lb2, "systemctl is-enabled keepalived && pgrep -a keepalived | grep -e --check && systemctl stop keepalived")
 		for _, command := range []string{"check-config", "status", "doctor"} {
@@ -114,6 +135,8 @@ func TestMigrationGuide(t *testing.T) {
 		f.waitOwner(documentedVIP, lb1)
 		f.runAll(listFiles + " | diff - /root/files && systemctl is-enabled keepalived && ! systemctl is-enabled raftvip && pgrep -a keepalived | grep -ve --check")
 	})
+	f.becameMaster("the way back", 1, 1)
+	f.prints(lb1, "raftvip status", "keepalived runs on this machine")
 
 	// Again with nopreempt, and back in the other order. The last step is a VRRP failover.
 	f.runAll("rm -f /etc/keepalived/lvs.conf /etc/systemd/system/keepalived.service.d/* && systemctl daemon-reload && " +
@@ -123,8 +146,25 @@ func TestMigrationGuide(t *testing.T) {
 		f.waitOwner(documentedVIP, lb2)
 		f.run(lb1, "raftvip migrate --undo")
 	})
+	f.becameMaster("the migration with nopreempt", 0, 1)
 	f.run(lb2, "raftvip migrate --undo")
 	f.waitOwner(documentedVIP, lb1)
+
+	// And with use_vmac, whose interface is made anew when VRRP is turned on or off.
+	f.runAll("sed -i '/^vrrp_instance/a use_vmac' " + keepalivedFile + " && systemctl stop keepalived")
+	for _, m := range f.machines {
+		f.run(m, "rm -f /root/states && systemctl start keepalived")
+		f.prints(lb1, "ip address", documentedVIP.String()+"/")
+	}
+	f.becameMaster("the start of keepalived", 1, 0)
+	// While two machines have the virtual MAC address, the switch can have the wrong port until the next advertisement.
+	f.run(lb1, joinCommand.FindString(f.run(lb2, "raftvip migrate")))
+	f.prints(lb2, "ip address", documentedVIP.String()+"/")
+	f.unnoticed("the way back with use_vmac", documentedVIP, func() { f.run(lb1, "raftvip migrate --undo") })
+	f.becameMaster("the migration with use_vmac", 0, 1)
+	f.run(lb2, "raftvip migrate --undo")
+	f.prints(lb1, "ip address", documentedVIP.String()+"/")
+	f.runAll("sed -i '/^use_vmac/d' " + keepalivedFile)
 
 	// From vrrp only to a cluster, as the hint says. raftvip's file is a link, which a purge must not follow.
 	f.runAll("systemctl stop keepalived && sed -i '/^vrrp_instance/a vrrp only' " + keepalivedFile + " && ln -sf " + keepalivedFile + " " + ownFile + " && systemctl start raftvip")

@@ -2,32 +2,84 @@ package keepalived
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"net/netip"
+	"path/filepath"
 	"slices"
+	"strings"
+	"sync"
+	"time"
 
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/script"
 )
 
-// Rival describes a keepalived whose VRRP part manages one of the addresses, or returns "".
-func Rival(running []Process, addresses []netip.Addr) string {
+// searchWithin limits the search of a file that this process cannot load.
+const searchWithin = 2 * time.Second
+
+// Rival describes a keepalived whose VRRP part manages one of the addresses, or returns "". If it finds
+// none, doubt describes a keepalived whose addresses are unknown, or is "".
+func Rival(running []Process, addresses []netip.Addr) (rival, doubt string) {
 	for _, p := range running {
-		if !p.VRRP {
+		if !p.VRRP || len(addresses) == 0 {
 			continue
 		}
-		c, _ := config.Load(p.File, config.Options{ConfigID: p.ConfigID})
-		if c == nil {
-			continue // its addresses are unknown
-		}
-		for _, in := range c.Instances {
-			for _, a := range in.Addresses {
-				if slices.Contains(addresses, a.Prefix.Addr()) {
-					return fmt.Sprintf("%s is running on this machine and manages %s (%s)", cmp.Or(p.Unit, p.Name), a.Prefix.Addr(), p.File)
-				}
+		who := cmp.Or(p.Unit, p.Name) + " is running on this machine"
+		for _, file := range slices.Concat([]string{p.File}, p.OtherFiles) {
+			managed, known := p.manages(file, addresses)
+			if managed != "" {
+				return fmt.Sprintf("%s and manages %s (%s)", who, managed, file), ""
+			}
+			if !known {
+				doubt = fmt.Sprintf("%s, and raftvip cannot read its file %s; if that has a virtual address of this cluster, the guard silences it", who, file)
 			}
 		}
 	}
-	return ""
+	return "", doubt
+}
+
+// manages names an address that a file of the process has, or returns "".
+func (p Process) manages(file string, addresses []netip.Addr) (managed string, known bool) {
+	var c *config.Config
+	if p.Root == "" { // includes would be looked up outside a container
+		c, _ = config.Load(file, config.Options{ConfigID: p.ConfigID})
+	}
+	if c == nil {
+		return mentioned(filepath.Join(p.Root, file), addresses)
+	}
+	for _, in := range c.Instances {
+		if i := slices.IndexFunc(in.Addresses, func(a config.Address) bool { return slices.Contains(addresses, a.Prefix.Addr()) }); i >= 0 {
+			return in.Addresses[i].Prefix.Addr().String(), true
+		}
+	}
+	return "", true
+}
+
+// mentioned searches the text of a file for the addresses, and that of a directory of keepalived's own,
+// which has the includes. The search runs as a script, because the daemon's sandbox hides a container's files.
+func mentioned(file string, addresses []netip.Addr) (managed string, known bool) {
+	if dir := filepath.Dir(file); strings.Contains(filepath.Base(dir), "keepalived") {
+		file = dir
+	}
+	argv := []string{"grep", "-RiwFq"}
+	for _, a := range addresses {
+		argv = append(argv, "-e", a.String())
+	}
+	var serving sync.WaitGroup
+	defer serving.Wait()
+	ctx, cancel := context.WithTimeout(context.Background(), searchWithin)
+	defer cancel()
+	scripts := script.NewExecutor()
+	serving.Go(func() { scripts.Serve(ctx) })
+	r := scripts.Run(ctx, script.Command{Argv: append(argv, "--", file), Own: true})
+	switch {
+	case r.Exited && r.Status == 0 && len(addresses) == 1:
+		return addresses[0].String(), true
+	case r.Exited && r.Status == 0:
+		return "one of the virtual addresses", true
+	}
+	return "", r.Exited && r.Status == 1
 }
 
 // Unbalanced describes the loss if a file has virtual_server blocks and no keepalived runs LVS.

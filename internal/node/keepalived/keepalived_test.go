@@ -1,18 +1,21 @@
 package keepalived
 
 import (
+	"cmp"
 	"errors"
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 func TestParseCommandLine(t *testing.T) {
-	const standard = "/etc/keepalived/keepalived.conf"
+	const standard = "" // it depends on the program
 	for _, c := range []struct {
 		args, file        string
 		vrrp, lvs, daemon bool
@@ -48,7 +51,7 @@ func TestFindSkipsChildrenAndOtherUsersAndNamespaces(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := find(proc); len(got) != 1 || got[0].PID != 10 || got[0].Unit != "k.service" {
+	if got := find(proc); len(got) != 1 || !slices.Equal(got[0].PIDs, []int{10, 11}) || got[0].Unit != "k.service" {
 		t.Errorf("found %+v", got)
 	}
 }
@@ -69,9 +72,57 @@ func TestConflictsWithARunningKeepalivedAreReported(t *testing.T) {
 		{[]Process{{File: file, VRRP: true}}, "192.0.2.10", true, true},
 		{[]Process{{File: file, VRRP: true, LVS: true}}, "192.0.2.11", false, false},
 	} {
-		rival, unbalanced := Rival(c.running, []netip.Addr{netip.MustParseAddr(c.addr)}), Unbalanced(c.running, loaded)
+		rival, unbalanced := cmp.Or(Rival(c.running, []netip.Addr{netip.MustParseAddr(c.addr)})), Unbalanced(c.running, loaded)
 		if (rival != "") != c.rival || (unbalanced != "") != c.unbalanced {
 			t.Errorf("%+v: %q, %q", c, rival, unbalanced)
+		}
+	}
+}
+
+// procWith returns a /proc with one process of root, whose files are in the directory that it also returns.
+func procWith(t *testing.T, comm string, contained bool) (proc, root string) {
+	proc, root = t.TempDir(), t.TempDir()
+	for pid, files := range map[string]map[string]string{
+		"self": {"mountinfo": "1 0 8:1 / / rw\n"},
+		"10": {
+			"comm": comm + "\n", "status": "\nUid:\t0\t0\n",
+			"mountinfo": map[bool]string{false: "7 0 8:1 / / rw\n8 7 0:9 / /tmp rw\n", true: "7 0 0:55 / / rw\n"}[contained],
+		},
+	} {
+		dir := filepath.Join(proc, pid)
+		testutil.Must(t, errors.Join(os.MkdirAll(filepath.Join(proc, "ns/dev"), 0o700), os.Mkdir(dir, 0o700), os.Symlink("../ns", dir+"/net"), os.Symlink(root, dir+"/root")))
+		for name, text := range files {
+			testutil.Must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+		}
+	}
+	return proc, root
+}
+
+func TestRivalIsFoundInEachKindOfInstallation(t *testing.T) {
+	const good, refused = "vrrp_instance A {\n virtual_ipaddress { 192.0.2.10/24 }\n}\n", "vrrp_instance A {\n priorty 3\n virtual_ipaddress { 192.0.2.10/24 }\n}\n"
+	for name, c := range map[string]struct {
+		comm, commandLine, path, text string // ROOT is the directory of the files
+		contained                     bool
+		want                          string
+	}{
+		"the snap":              {"keepalived-519", "/snap/keepalived/9/usr/sbin/keepalived-519 -f ROOT/k.conf", "k.conf", good, false, "rival"},
+		"process_name":          {"ka_main", "/usr/sbin/keepalived -f ROOT/k.conf", "k.conf", good, false, "rival"},
+		"a build from source":   {"keepalived", "ROOT/sbin/keepalived", "etc/keepalived/keepalived.conf", good, false, "rival"},
+		"a container":           {"keepalived", "/usr/sbin/keepalived", "etc/keepalived/keepalived.conf", good, true, "rival"},
+		"a container's include": {"keepalived", "/usr/sbin/keepalived", "etc/keepalived/conf.d/a.conf", good, true, "rival"},
+		"a refused file":        {"keepalived", "keepalived -f ROOT/k.conf", "k.conf", refused, false, "rival"},
+		"a longer address":      {"keepalived", "keepalived -f ROOT/k.conf", "k.conf", strings.Replace(refused, ".10/", ".100/", 1), false, ""},
+		"a file that is gone":   {"keepalived", "keepalived -f ROOT/gone.conf", "k.conf", good, false, "doubt"},
+		"the exporter":          {"keepalived-expo", "/usr/bin/keepalived-exporter -f ROOT/k.conf", "k.conf", good, false, ""},
+		"an editor of the file": {"vi", "vi ROOT/keepalived", "keepalived", good, false, ""},
+	} {
+		proc, root := procWith(t, c.comm, c.contained)
+		path := filepath.Join(root, c.path)
+		commandLine := strings.NewReplacer("ROOT", root, " ", "\x00").Replace(c.commandLine)
+		testutil.Must(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(c.text), 0o600), os.WriteFile(proc+"/10/cmdline", []byte(commandLine), 0o600)))
+		rival, doubt := Rival(find(proc), []netip.Addr{netip.MustParseAddr("192.0.2.10")})
+		if (rival != "") != (c.want == "rival") || (doubt != "") != (c.want == "doubt") {
+			t.Errorf("%s: rival %q, doubt %q", name, rival, doubt)
 		}
 	}
 }

@@ -4,9 +4,12 @@ package keepalived
 
 import (
 	"cmp"
+	"errors"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,22 +17,41 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// defaultFiles has the configuration file of each program. hapee-vrrp is the VRRP module of
-// HAProxy Enterprise.
-var defaultFiles = map[string]string{
-	"keepalived": "/etc/keepalived/keepalived.conf",
-	"hapee-vrrp": "/etc/hapee-extras/hapee-vrrp.cfg",
+// program matches the file names of keepalived. The snap has one for each kernel, such as keepalived-519.
+// hapee-vrrp is the VRRP module of HAProxy Enterprise.
+var program = regexp.MustCompile(`^(keepalived(-\d+)?|hapee-vrrp)$`)
+
+// defaultFiles returns the files that a program may read without -f, the likeliest first. A build has
+// its prefix compiled in, and falls back to /etc.
+func defaultFiles(exe string) []string {
+	const file = "/etc/keepalived/keepalived.conf"
+	switch dir := filepath.Dir(exe); {
+	case filepath.Base(exe) == "hapee-vrrp":
+		return []string{"/etc/hapee-extras/hapee-vrrp.cfg"}
+	case dir == "/usr/sbin", dir == "/sbin", dir == "/usr/bin":
+		return []string{file}
+	case filepath.IsAbs(dir) && !strings.HasPrefix(dir, "/snap/"):
+		return slices.Compact([]string{filepath.Join(filepath.Dir(dir), file), file})
+	}
+	return []string{"/usr/local" + file, file}
 }
 
 // A Process is a running keepalived.
 type Process struct {
-	PID  int
+	// PIDs are those of the parent and its children, in no order.
+	PIDs []int
 	Name string
 	Argv []string
 	// Unit is its systemd service, or "".
 	Unit string
 	// File is its configuration file, and ConfigID the value of -i.
 	File, ConfigID string
+	// OtherFiles are further files that exist and that it may have read in place of File.
+	OtherFiles []string
+	// Root is where the files of its container are seen, or "" if it has this machine's.
+	Root string
+	// KeepsAddresses means that it leaves its addresses behind when it stops (-V).
+	KeepsAddresses bool
 	// VRRP and LVS say which parts its options allow.
 	VRRP, LVS bool
 }
@@ -42,6 +64,7 @@ func find(proc string) (found []Process) {
 	entries, _ := os.ReadDir(proc)
 	// Each network namespace has its own net/dev. Unlike ns/net, it needs no right to trace.
 	here, _ := os.Stat(filepath.Join(proc, "self/net/dev"))
+	mounts, _ := os.ReadFile(filepath.Join(proc, "self/mountinfo"))
 	for _, e := range entries {
 		pid, err := strconv.Atoi(e.Name())
 		if err != nil {
@@ -51,9 +74,14 @@ func find(proc string) (found []Process) {
 			b, _ := os.ReadFile(filepath.Join(proc, e.Name(), name))
 			return strings.TrimRight(string(b), "\x00\n")
 		}
-		// Any user can give a process this name, and must not be able to stop raftvip that way.
-		name := read("comm")
-		if defaultFiles[name] == "" || !strings.Contains(read("status"), "\nUid:\t0\t") {
+		// process_name changes comm, but not the command line. Any user can give a process such a name,
+		// and must not be able to stop raftvip that way.
+		argv := strings.Split(read("cmdline"), "\x00")
+		name := filepath.Base(argv[0])
+		if !program.MatchString(name) {
+			name = read("comm")
+		}
+		if !program.MatchString(name) || !strings.Contains(read("status"), "\nUid:\t0\t") {
 			continue
 		}
 		if there, err := os.Stat(filepath.Join(proc, e.Name(), "net/dev")); err != nil || !os.SameFile(here, there) {
@@ -63,13 +91,49 @@ func find(proc string) (found []Process) {
 		if sameFile(filepath.Join(proc, "self/exe"), filepath.Join(proc, e.Name(), "exe")) {
 			continue
 		}
-		p, ok := parse(name, strings.Split(read("cmdline"), "\x00"))
-		p.PID, p.Unit = pid, unitOf(read("cgroup"))
-		if ok && !slices.ContainsFunc(found, func(parent Process) bool { return slices.Equal(parent.Argv, p.Argv) }) {
+		p, ok := parse(name, argv)
+		p.PIDs, p.Unit = []int{pid}, unitOf(read("cgroup"))
+		contained := rootOf(read("mountinfo")) != rootOf(string(mounts))
+		if i := slices.IndexFunc(found, func(o Process) bool {
+			return slices.Equal(o.Argv, argv) && o.Unit == p.Unit && (o.Root != "") == contained
+		}); i >= 0 {
+			found[i].PIDs = append(found[i].PIDs, pid)
+		} else if ok {
+			if contained {
+				p.Root = filepath.Join(proc, e.Name(), "root")
+			}
+			exe, _ := os.Readlink(filepath.Join(proc, e.Name(), "exe")) // it needs the right to trace
+			p.findFile(filepath.Join(filepath.Dir(cmp.Or(exe, argv[0])), name))
 			found = append(found, p)
 		}
 	}
 	return found
+}
+
+// findFile sets the files of a process that has no -f.
+func (p *Process) findFile(exe string) {
+	if p.File != "" {
+		return
+	}
+	all := defaultFiles(exe)
+	there := slices.DeleteFunc(slices.Clone(all), func(file string) bool {
+		_, err := os.Stat(filepath.Join(p.Root, file))
+		return errors.Is(err, fs.ErrNotExist)
+	})
+	if len(there) == 0 {
+		there = all[len(all)-1:]
+	}
+	p.File, p.OtherFiles = there[0], there[1:]
+}
+
+// rootOf returns the device and the directory that are mounted at / in the content of /proc/PID/mountinfo.
+func rootOf(mountinfo string) (root string) {
+	for line := range strings.Lines(mountinfo) {
+		if f := strings.Fields(line); len(f) > 4 && f[4] == "/" {
+			root = f[2] + " " + f[3]
+		}
+	}
+	return root
 }
 
 // parse reads a command line. ok is false if it does not start a daemon.
@@ -79,17 +143,17 @@ func parse(name string, argv []string) (p Process, ok bool) {
 	flags.ParseErrorsAllowlist.UnknownFlags = true
 	file, id := flags.StringP("use-file", "f", "", ""), flags.StringP("config-id", "i", "", "")
 	vrrp, lvs := flags.BoolP("vrrp", "P", false, ""), flags.BoolP("check", "C", false, "")
-	test := flags.BoolP("config-test", "t", false, "")
+	test, keeps := flags.BoolP("config-test", "t", false, ""), flags.BoolP("dont-release-vrrp", "V", false, "")
 	for _, short := range strings.Split("prcbsuSA", "") { // a value may be attached to these
 		flags.StringP(short, short, "", "")
 	}
-	for _, short := range strings.Split("nlDdRVIXxGBeam", "") { // these may be grouped with -f
+	for _, short := range strings.Split("nlDdRIXxGBeam", "") { // these may be grouped with -f
 		flags.CountP(short, short, "")
 	}
 	args := slices.DeleteFunc(slices.Clone(argv[1:]), func(a string) bool { return strings.HasPrefix(a, "-g") })
 	ok = flags.Parse(args) == nil && !*test && argv[0] != ""
 	return Process{
-		Name: name, Argv: argv, File: cmp.Or(*file, defaultFiles[name]), ConfigID: *id,
+		Name: name, Argv: argv, File: *file, ConfigID: *id, KeepsAddresses: *keeps,
 		VRRP: *vrrp || !*lvs, LVS: *lvs || !*vrrp,
 	}, ok
 }
