@@ -59,17 +59,21 @@ func (n *Node) withDatagrams(stream beat.Conn, conn *port.Conn) beat.Conn {
 // HeartbeatPath returns how this node's heartbeats reach a member: "udp", "tcp", or "" if unknown.
 func (n *Node) HeartbeatPath(nodeID string) string { return n.beats.Path(nodeID) }
 
-// leadsWithoutOwning reports whether this node leads a group that it does not serve.
-func (n *Node) leadsWithoutOwning() bool {
-	return slices.ContainsFunc(n.all(), func(g *group.Group) bool {
-		return g.Standing().Leading && (n.opts.Owns == nil || !n.opts.Owns(g.Name()))
-	})
+// ledWithoutOwning returns the groups that this node leads but does not serve.
+func (n *Node) ledWithoutOwning() (groups []beat.Led) {
+	for _, g := range n.all() {
+		if s := g.Standing(); s.Leading && (n.opts.Owns == nil || !n.opts.Owns(g.Name())) {
+			groups = append(groups, beat.Led{Group: g.Name(), Term: s.Term})
+		}
+	}
+	return groups
 }
 
 // keepBeats keeps a connection for beats open to every member.
 func (n *Node) keepBeats(ctx context.Context) {
 	ticks := wait.NewTicker(membershipInterval)
 	defer ticks.Stop()
+	var unserved []beat.Led
 	for {
 		members := n.State().Nodes
 		for id, node := range members {
@@ -78,9 +82,10 @@ func (n *Node) keepBeats(ctx context.Context) {
 			}
 		}
 		n.beats.Forget(func(id string) bool { _, ok := members[id]; return ok })
-		if n.leadsWithoutOwning() {
-			n.beats.RequireStreams()
-		}
+		// Twice in a row, because a new leader does not own yet, and a lease may lapse for a moment.
+		before := unserved
+		unserved = n.ledWithoutOwning()
+		n.beats.RequireStreamsFor(slices.DeleteFunc(before, func(l beat.Led) bool { return !slices.Contains(unserved, l) }))
 		select {
 		case <-ticks.C:
 		case <-ctx.Done():
@@ -137,11 +142,16 @@ func (n *Node) answerBeatsOf(conn *port.Conn) error {
 	if n.holders.Barred(from.ID, from.Boot) == nil {
 		n.said(from.ID, address)
 	}
-	return beat.Serve(n.withDatagrams(c, conn), func(l beat.Led) beat.Result {
+	return beat.ServeCalls(n.withDatagrams(c, conn), func(l beat.Led) beat.Result {
 		g := n.Group(l.Group)
 		if g == nil {
 			return beat.Result{Verdict: beat.Failed, Why: "the group does not run on this node"}
 		}
 		return g.Beaten(from, address, l.Term)
+	}, func(id string, request []byte) []byte {
+		if g := n.Group(id); g != nil {
+			return g.Called(from, request)
+		}
+		return nil
 	})
 }

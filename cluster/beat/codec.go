@@ -68,6 +68,8 @@ var ErrFormat = errors.New("not a beat that this version understands")
 const (
 	kindBeat   = 0x01
 	kindAnswer = 0x02
+	kindCall   = 0x03
+	kindReply  = 0x04
 )
 
 // AppendBeat appends the encoding of a beat.

@@ -16,8 +16,8 @@ func (s *Sender) transmitLocked(p *pair, message []byte, on via, now time.Durati
 		err = d.datagrams.Send(message)
 	}
 	// A dead stream is spared, because a full buffer would end the datagrams too.
-	spared := p.paths.stream.silentFor(replaceAfter, now) && p.paths.datagramsWork(now, s.interval())
-	if !both || on&viaStream != 0 && !spared {
+	spared := p.paths.stream.silentFor(replaceAfter, now)
+	if on&viaStream != 0 && !spared || !both {
 		p.paths.stream.send(now)
 		err = errors.Join(err, p.conn.Send(message))
 	}
@@ -32,15 +32,26 @@ func (s *Sender) breakLocked(p *pair) {
 		p.conn.Close()
 		p.conn = nil
 	}
-	p.outstanding, p.repeat, p.paths = nil, 0, paths{}
+	p.outstanding, p.repeat, p.paths, p.takesCalls = nil, 0, paths{}, false
 	p.answer(ErrOrdinary)
+}
+
+// replaceLocked is called while a connection is not answered in time. It tries a new one: rarely if
+// datagrams still work, and otherwise at once.
+func (s *Sender) replaceLocked(p *pair, now time.Duration) {
+	switch {
+	case p.paths.silentFor(abandonAfter, now):
+		s.breakLocked(p)
+	case !p.paths.datagramsWork(now, s.interval()) || now-p.dialled >= replaceAfter:
+		s.dialLocked(p, now)
+	}
 }
 
 // dialLocked starts to connect to a node. An open connection stays in use until the node has replied
 // on the new one.
 func (s *Sender) dialLocked(p *pair, now time.Duration) {
 	replaces := p.conn != nil
-	if p.dialing || s.closed || now < p.notBefore || replaces && now-p.dialled < replaceAfter {
+	if p.dialing || s.closed || now < p.notBefore {
 		return
 	}
 	p.dialing, p.dialled = true, now
@@ -48,8 +59,9 @@ func (s *Sender) dialLocked(p *pair, now time.Duration) {
 	s.readers.Go(func() {
 		bounded, cancel := context.WithTimeout(s.ctx, patience)
 		conn, err := s.o.Dial(bounded, p.node, address)
+		var first Answer
 		if err == nil && replaces {
-			err = awaitReply(bounded, conn)
+			err = awaitReply(bounded, conn, &first)
 		}
 		cancel()
 		s.mu.Lock()
@@ -60,6 +72,7 @@ func (s *Sender) dialLocked(p *pair, now time.Duration) {
 			err = net.ErrClosed
 		}
 		if err == nil {
+			p.takesCalls = first.Seq == callsOffered
 			s.useLocked(p, conn)
 			return
 		}
@@ -74,11 +87,15 @@ func (s *Sender) dialLocked(p *pair, now time.Duration) {
 }
 
 // awaitReply exchanges an empty beat on a new connection. It closes the connection if that fails.
-func awaitReply(ctx context.Context, conn Conn) error {
+func awaitReply(ctx context.Context, conn Conn, reply *Answer) error {
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	err := conn.Send(AppendBeat(nil, Beat{}))
+	var b []byte
 	if err == nil {
-		_, err = conn.Receive()
+		b, err = conn.Receive()
+	}
+	if err == nil {
+		err = ParseAnswer(b, reply)
 	}
 	if !stop() {
 		return ctx.Err()

@@ -16,6 +16,9 @@ const (
 	// replaceAfter is how long the stream may stay unanswered, while datagrams are answered, before a
 	// new connection is tried. It is also the time between such tries.
 	replaceAfter = 5 * time.Second
+	// abandonAfter is how long a connection is kept while nothing is answered and no new one can be
+	// made. Under heavy loss a handshake rarely succeeds, and the datagrams need the old keys.
+	abandonAfter = 30 * time.Second
 )
 
 // A via is a set of paths.
@@ -58,6 +61,19 @@ type paths struct {
 
 func (p paths) datagramsWork(now, interval time.Duration) bool {
 	return p.datagram.replied && !p.datagram.silentFor(lostAfter*interval, now)
+}
+
+func (p *paths) reply(on via) {
+	if on == viaStream {
+		p.stream.reply()
+	} else {
+		p.datagram.reply()
+	}
+}
+
+// silentFor reports whether nothing has arrived on any path for d.
+func (p paths) silentFor(d, now time.Duration) bool {
+	return p.stream.silentFor(d, now) && (!p.datagram.replied || p.datagram.silentFor(d, now))
 }
 
 // first returns the paths for the first copy of a beat.

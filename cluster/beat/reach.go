@@ -1,7 +1,12 @@
 package beat
 
+import (
+	"slices"
+	"time"
+)
+
 // Unreachable reports whether a node that supports beats has no working stream, although Warm or
-// Exchange has asked for one. Votes need TCP, so datagrams do not count.
+// Exchange has asked for one. The log needs TCP, so datagrams do not count.
 func (s *Sender) Unreachable(node string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -17,14 +22,31 @@ func (s *Sender) Path(node string) string {
 	case p == nil:
 	case p.paths.datagramsWork(s.o.Now(), s.interval()):
 		return "udp"
-	case p.paths.stream.replied:
+	case p.paths.stream.replied && !p.paths.stream.silentFor(s.patience(), s.o.Now()):
 		return "tcp"
 	}
 	return ""
 }
 
-// RequireStreams closes the connections on which only datagrams are answered. A leader that must
-// hand over cannot do so without TCP, and its beats would keep the others from electing a successor.
+// RequireStreamsFor names the groups that send no beats or calls to a node whose stream is silent. A
+// leader that must hand over cannot do so without TCP, and its datagrams would keep the others from
+// electing a successor. Call it about once a second.
+func (s *Sender) RequireStreamsFor(groups []Led) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.needTCP = groups
+	for _, p := range s.pairs {
+		p.paths.stream.used = p.paths.stream.used && len(groups) == 0 // the next beat probes it
+	}
+}
+
+// withheldLocked reports whether RequireStreamsFor keeps a group's messages from a node.
+func (s *Sender) withheldLocked(p *pair, group Led, now time.Duration) bool {
+	return slices.Contains(s.needTCP, group) && p.paths.stream.silentFor(s.patience(), now)
+}
+
+// RequireStreams closes the connections on which only datagrams are answered. That affects all
+// groups, unlike RequireStreamsFor.
 func (s *Sender) RequireStreams() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

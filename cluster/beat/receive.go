@@ -28,27 +28,36 @@ func (r *Replier) Reply(m []byte, answer func(Led) Result) ([]byte, error) {
 
 // Serve replies to the beats on a connection until the connection ends. On a connection from
 // WithDatagrams it calls answer concurrently, and replies on the path that a beat took.
-func Serve(conn Conn, answer func(Led) Result) error {
+func Serve(conn Conn, answer func(Led) Result) error { return serve(conn, answer, nil) }
+
+// serve is Serve. calls may be nil.
+func serve(conn Conn, answer func(Led) Result, calls *callServer) error {
 	d, ok := conn.(*dual)
 	if !ok {
-		return servePath(conn, answer)
+		return servePath(conn, answer, calls)
 	}
 	ended := make(chan error, 2)
-	go func() { ended <- servePath(d.Conn, answer) }()
-	go func() { ended <- servePath(d.datagrams, answer) }()
+	go func() { ended <- servePath(d.Conn, answer, calls) }()
+	go func() { ended <- servePath(d.datagrams, answer, calls) }()
 	cause := <-ended
 	d.Close()
 	<-ended
 	return cause
 }
 
-func servePath(conn Conn, answer func(Led) Result) error {
+func servePath(conn Conn, answer func(Led) Result, calls *callServer) error {
 	var r Replier
 	var last, reply []byte
 	for {
 		m, err := conn.Receive()
 		if err != nil {
 			return err
+		}
+		if calls != nil && isKind(m, kindCall) {
+			if err := calls.serve(conn, m); err != nil {
+				return err
+			}
+			continue
 		}
 		// A repeated beat gets the same reply, as if the network had copied it. A busy node with many
 		// groups would otherwise fall further behind with every repetition.

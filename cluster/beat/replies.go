@@ -8,7 +8,15 @@ func (s *Sender) read(p *pair, conn, path Conn, on via) {
 		if err != nil {
 			break
 		}
-		if err := ParseAnswer(b, &in); err != nil {
+		if !isKind(b, kindReply) {
+			err = ParseAnswer(b, &in)
+		} else if reply, bad := parseCall(b); bad == nil {
+			s.called(p, conn, on, reply)
+			continue
+		} else {
+			err = bad
+		}
+		if err != nil {
 			s.o.Log.Warn("closed a connection", "member", p.node, "reason", err)
 			break
 		}
@@ -31,11 +39,8 @@ func (s *Sender) answered(p *pair, conn Conn, on via, in Answer) bool {
 		s.mu.Unlock()
 		return false
 	}
-	if on == viaStream {
-		p.paths.stream.reply()
-	} else {
-		p.paths.datagram.reply()
-	}
+	p.paths.reply(on)
+	p.takesCalls = p.takesCalls || in.Seq == callsOffered
 	at := -1
 	for i, m := range p.outstanding {
 		if m.seq == in.Seq {

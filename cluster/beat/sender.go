@@ -100,6 +100,7 @@ type Sender struct {
 	last    time.Duration // the last tick
 	sources map[string]Source
 	pairs   map[string]*pair // by node
+	needTCP []Led            // see RequireStreamsFor
 	asleep  bool             // no beat is scheduled
 	readers sync.WaitGroup   // goroutines that dial and read
 }
@@ -146,7 +147,12 @@ func (s *Sender) Warm(node, address string) {
 	case p.conn == nil:
 		s.dialLocked(p, now)
 	case len(p.outstanding) > 0 && now-p.outstanding[0].at > s.patience():
-		s.breakLocked(p)
+		s.replaceLocked(p, now)
+		if p.conn != nil && len(p.newest.groups) == 0 {
+			s.transmitLocked(p, p.message, viaDatagram, now)
+		} else if p.conn != nil && now-p.newest.at > s.patience() {
+			s.sendLocked(p, nil, now) // a beat is not repeated after its leader has stopped
+		}
 	case len(p.outstanding) == 0 && now-p.newest.at >= idleFor:
 		s.sendLocked(p, nil, now)
 	}
@@ -178,6 +184,9 @@ type pair struct {
 	outstanding   []sent // oldest first
 	repeat        time.Duration
 	paths         paths
+	takesCalls    bool // the node has offered that on conn
+	lastCall      uint64
+	calls         map[uint64]chan []byte // the pending calls, by ID
 }
 
 // A listed is one group in the beats to one node.
@@ -217,7 +226,7 @@ func (s *Sender) Exchange(group, node, address string, term uint64) (Result, err
 	}
 	now := s.o.Now()
 	p := s.pairLocked(node, address)
-	if now < p.ordinary {
+	if now < p.ordinary || s.withheldLocked(p, Led{group, term}, now) {
 		s.mu.Unlock()
 		return Result{}, ErrOrdinary
 	}
@@ -249,7 +258,7 @@ func (s *Sender) Exchange(group, node, address string, term uint64) (Result, err
 func (s *Sender) pairLocked(node, address string) *pair {
 	p := s.pairs[node]
 	if p == nil {
-		p = &pair{node: node, address: address, groups: make(map[string]*listed)}
+		p = &pair{node: node, address: address, groups: make(map[string]*listed), calls: make(map[uint64]chan []byte)}
 		s.pairs[node] = p
 	}
 	if p.address != address {
@@ -341,7 +350,7 @@ func (s *Sender) interval() time.Duration {
 	return max(shortest, time.Millisecond)
 }
 
-// patience returns how long beats may stay unanswered before the connection is closed. It is also
+// patience returns how long beats may stay unanswered before the connection is replaced. It is also
 // the dial timeout.
 func (s *Sender) patience() time.Duration { return max(6*s.interval(), 500*time.Millisecond) }
 
@@ -377,6 +386,9 @@ func (s *Sender) beatLocked(p *pair, now time.Duration) {
 		case source == nil || !source.Leads(l.term):
 			l.answer(outcome{err: ErrNotLed})
 			delete(p.groups, name)
+		case s.withheldLocked(p, Led{name, l.term}, now):
+			l.answer(outcome{err: ErrOrdinary})
+			delete(p.groups, name)
 		case len(groups) < MaxGroups:
 			if len(l.waiters) > 0 {
 				l.asked = now // a waiting Raft counts as asking
@@ -392,8 +404,8 @@ func (s *Sender) beatLocked(p *pair, now time.Duration) {
 		if n > 1 || !p.paths.datagramsWork(now, s.interval()) {
 			p.answer(ErrOrdinary)
 		}
-		if now-p.outstanding[0].at > s.patience() || n >= maxOutstanding {
-			s.breakLocked(p)
+		if now-p.outstanding[0].at > s.patience() {
+			s.replaceLocked(p, now)
 		}
 	}
 	if p.conn == nil {
@@ -401,8 +413,11 @@ func (s *Sender) beatLocked(p *pair, now time.Duration) {
 		s.dialLocked(p, now)
 		return
 	}
-	if p.paths.datagramsWork(now, s.interval()) && p.paths.stream.silentFor(replaceAfter, now) {
-		s.dialLocked(p, now)
+	if p.paths.stream.silentFor(replaceAfter, now) {
+		s.replaceLocked(p, now)
+	}
+	if p.conn == nil {
+		return
 	}
 	s.sendLocked(p, groups, now)
 }
@@ -416,6 +431,9 @@ func (s *Sender) sendLocked(p *pair, groups []Led, now time.Duration) {
 	}
 	m := sent{seq: p.newest.seq + 1, at: now, groups: shareOrClone(p.newest.groups, groups), marks: shareOrClone(p.newest.marks, marks)}
 	p.newest, p.message = m, AppendBeat(nil, Beat{Seq: m.seq, Groups: m.groups})
+	if len(p.outstanding) >= maxOutstanding {
+		p.outstanding = slices.Delete(p.outstanding, 1, 2) // the first says since when the node is silent
+	}
 	p.outstanding = append(p.outstanding, m)
 	on := p.paths.probe(m.at)
 	if len(groups) > 0 {
@@ -441,6 +459,10 @@ func (s *Sender) repeatLocked(p *pair, now time.Duration) {
 	}
 	m, interval := p.outstanding[n-1], s.interval()
 	p.repeat = p.paths.next(m.at, now, interval)
+	// A firewall may have forgotten the connection. Its successor must work before the lease ends.
+	if !p.paths.datagramsWork(now, interval) && p.paths.stream.silentFor(2*p.paths.roundTrip, now) && now-p.dialled > s.patience() {
+		s.dialLocked(p, now)
+	}
 	s.transmitLocked(p, p.message, p.paths.again(m.at, now, interval), now)
 }
 

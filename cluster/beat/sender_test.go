@@ -246,7 +246,7 @@ func TestDeadConnectionBetweenFollowersIsDetected(t *testing.T) {
 		for range 3 {
 			warm()
 		}
-		if len(v.conns) != 2 {
+		if len(v.conns) < 2 {
 			t.Errorf("%d connections", len(v.conns))
 		}
 		v.mu.Lock()

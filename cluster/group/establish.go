@@ -2,10 +2,13 @@ package group
 
 import (
 	"context"
+	"reflect"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/raftvip/raftvip/cluster/state"
 )
 
 // establish turns Raft leadership into a lease. All earlier committed entries must be applied
@@ -139,7 +142,7 @@ func (b *confirmations) end(id raft.ServerID, term uint64) {
 	}
 }
 
-// appliedAll reports whether every command in the log is applied. An elected leader's log holds
+// appliedAll reports whether every command in the log is applied that could affect ownership. An elected leader's log holds
 // everything that earlier leaders committed (Raft thesis, 3.5, Leader Completeness), so nothing is
 // missing then. Entries that were compacted are in a snapshot, which is applied.
 func (g *Group) appliedAll() bool {
@@ -150,11 +153,19 @@ func (g *Group) appliedAll() bool {
 	last := g.raft.LastIndex()
 	for i := max(g.machine.applied.Load()+1, first); i <= last; i++ {
 		var entry raft.Log
-		if err := g.logs.GetLog(i, &entry); err != nil || entry.Type == raft.LogCommand {
+		if err := g.logs.GetLog(i, &entry); err != nil || entry.Type == raft.LogCommand && !onlyRecords(&entry) {
 			return false
 		}
 	}
 	return true
+}
+
+// onlyRecords reports whether an entry has a command that changes only the history or the join
+// tokens. A new leader need not commit it first, which would take four more syncs.
+func onlyRecords(entry *raft.Log) bool {
+	c, err := state.DecodeCommand(entry.Data, entry.Index)
+	c.At, c.Level, c.Move, c.Note, c.PutToken, c.DropToken = time.Time{}, 0, nil, nil, nil, nil
+	return err == nil && reflect.ValueOf(c).IsZero()
 }
 
 // termAt returns the term of a log entry, or 0 if the log does not have it.

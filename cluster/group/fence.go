@@ -368,6 +368,7 @@ func (f *fence) renewLocked() {
 		return
 	}
 	f.countThirdVoterLocked()
+	f.outliveReleaseLocked()
 	if until := f.untilLocked(); until > 0 {
 		f.pair.backedUntil = max(f.pair.backedUntil, until)
 		f.sink.Renew(f.leading, until)

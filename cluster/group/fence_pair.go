@@ -74,6 +74,18 @@ func (f *fence) withdrawRelease() {
 	}
 }
 
+// outliveReleaseLocked withdraws a release whose voters have all been removed, and so can neither confirm
+// that nor use it. Only the leader of a pair can remove voters while it is released.
+func (f *fence) outliveReleaseLocked() {
+	if !f.ledger.Released(f.leading) {
+		return
+	}
+	voters := f.votersLocked()
+	if _, released := f.ledger.Unbound(f.leading); len(released) > 0 && !slices.ContainsFunc(released, func(v string) bool { return slices.Contains(voters, v) }) {
+		f.ledger.Withdraw(f.leading)
+	}
+}
+
 // contactLocked records that the peer was there at an instant.
 func (f *fence) contactLocked(at time.Duration) {
 	p := &f.pair

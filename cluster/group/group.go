@@ -191,7 +191,7 @@ func Open(p Options) (*Group, error) {
 		f.member = func(id string) bool { _, ok := p.Members().Nodes[id]; return ok }
 	}
 	view := &liveView{g: g, diskFault: p.DiskFault, saved: p.TermSaved}
-	g.trans = newLeaseTransport(p.Inner, f, view, func() time.Duration { promise, _ := f.timing(); return promise })
+	g.trans = newLeaseTransport(withHedging(p), f, view, func() time.Duration { promise, _ := f.timing(); return promise })
 	config := raftConfig(p.Self, p.Heartbeat.Promise())
 	config.NotifyCh = g.wake.leadership
 	config.Logger = raftlog.New(p.RaftLog)

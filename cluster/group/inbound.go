@@ -60,6 +60,7 @@ type inbound struct {
 
 	consumer chan raft.RPC
 	large    chan struct{}
+	called   chan struct{} // holds a token for each running Group.Called
 	done     chan struct{}
 	refusals port.Refusals
 
@@ -113,7 +114,7 @@ func receiveOn(layer net.Listener, log *slog.Logger, snapshot func([]byte) error
 	in := &inbound{
 		layer: layer, log: log, snapshot: snapshot,
 		consumer: make(chan raft.RPC), large: make(chan struct{}, maxLarge), done: make(chan struct{}),
-		streams: make(map[net.Conn]string),
+		streams: make(map[net.Conn]string), called: make(chan struct{}, maxStreams),
 	}
 	in.wg.Add(1)
 	go func() {
@@ -184,15 +185,8 @@ func (in *inbound) serve(conn net.Conn, from Speaker) (err error) {
 		}
 		answer := in.dispatch(rpc, heartbeat)
 		free()
-		text := ""
-		if answer.Error != nil {
-			text = answer.Error.Error()
-		}
 		conn.SetWriteDeadline(time.Now().Add(arriveTimeout))
-		if err := enc.Encode(text); err != nil {
-			return err
-		}
-		if err := enc.Encode(answer.Response); err != nil {
+		if err := encodeReply(enc, answer); err != nil {
 			return err
 		}
 		if err := w.Flush(); err != nil {
@@ -229,35 +223,8 @@ func (in *inbound) read(conn net.Conn, r *bufio.Reader, kind byte, from Speaker)
 			return raft.ErrTransportShutdown
 		}
 	}
-	limit := maxSmall
-	switch kind {
-	case wireAppendEntries:
-		limit = maxAppend
-		rpc.Command = &raft.AppendEntriesRequest{}
-	case wireRequestVote:
-		rpc.Command = &raft.RequestVoteRequest{}
-	case wireRequestPreVote:
-		rpc.Command = &raft.RequestPreVoteRequest{}
-	case wireInstallSnapshot:
-		rpc.Command = &raft.InstallSnapshotRequest{}
-	case wireTimeoutNow:
-		// Transfers do not use this message; see Group.Released.
-		return rpc, false, free, fmt.Errorf("%w: TimeoutNow is not accepted from the network", errMessage)
-	default:
-		return rpc, false, free, fmt.Errorf("%w: unknown kind %d", errMessage, kind)
-	}
-	body, err := readValue(r, limit, grow)
-	if errors.Is(err, errWireSize) || errors.Is(err, errWireShape) {
-		return rpc, false, free, fmt.Errorf("%w: %w", errMessage, err)
-	} else if err != nil {
+	if rpc.Command, err = decodeRequest(r, kind, from, grow); err != nil {
 		return rpc, false, free, err
-	}
-	if err := codec.NewDecoderBytes(body, plainCodec).Decode(rpc.Command); err != nil {
-		return rpc, false, free, fmt.Errorf("%w: %w", errMessage, err)
-	}
-	header := rpc.Command.(raft.WithRPCHeader).GetRPCHeader()
-	if string(header.ID) != from.ID {
-		return rpc, false, free, fmt.Errorf("%w: the header names node %q, which is not the sender", errMessage, clip(string(header.ID)))
 	}
 	content := &senderReader{Reader: bytes.NewReader(nil), from: from}
 	switch req := rpc.Command.(type) {
@@ -283,6 +250,54 @@ func (in *inbound) read(conn net.Conn, r *bufio.Reader, kind byte, from Speaker)
 	conn.SetReadDeadline(time.Time{})
 	rpc.Reader = content
 	return rpc, heartbeat, free, nil
+}
+
+// decodeRequest reads a request of a kind, and checks that its header names the sender. grow is that
+// of readValue.
+func decodeRequest(r io.Reader, kind byte, from Speaker, grow func() error) (command raft.WithRPCHeader, err error) {
+	limit := maxSmall
+	switch kind {
+	case wireAppendEntries:
+		limit = maxAppend
+		command = &raft.AppendEntriesRequest{}
+	case wireRequestVote:
+		command = &raft.RequestVoteRequest{}
+	case wireRequestPreVote:
+		command = &raft.RequestPreVoteRequest{}
+	case wireInstallSnapshot:
+		command = &raft.InstallSnapshotRequest{}
+	case wireTimeoutNow:
+		// Transfers do not use this message; see Group.Released.
+		return nil, fmt.Errorf("%w: TimeoutNow is not accepted from the network", errMessage)
+	default:
+		return nil, fmt.Errorf("%w: unknown kind %d", errMessage, kind)
+	}
+	body, err := readValue(r, limit, grow)
+	if errors.Is(err, errWireSize) || errors.Is(err, errWireShape) {
+		return nil, fmt.Errorf("%w: %w", errMessage, err)
+	} else if err != nil {
+		return nil, err
+	}
+	if err := codec.NewDecoderBytes(body, plainCodec).Decode(command); err != nil {
+		return nil, fmt.Errorf("%w: %w", errMessage, err)
+	}
+	header := command.GetRPCHeader()
+	if string(header.ID) != from.ID {
+		return nil, fmt.Errorf("%w: the header names node %q, which is not the sender", errMessage, clip(string(header.ID)))
+	}
+	return command, nil
+}
+
+// encodeReply writes a reply, which always consists of an error text and a response.
+func encodeReply(enc *codec.Encoder, answer raft.RPCResponse) error {
+	text := ""
+	if answer.Error != nil {
+		text = answer.Error.Error()
+	}
+	if err := enc.Encode(text); err != nil {
+		return err
+	}
+	return enc.Encode(answer.Response)
 }
 
 // checkSnapshot validates a snapshot. It accepts one that only a newer version understands, so that

@@ -49,8 +49,7 @@ func FuzzAnswer(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var appended raft.AppendEntriesResponse
 		for _, resp := range []any{new(raft.RequestVoteResponse), new(raft.RequestPreVoteResponse), new(raft.InstallSnapshotResponse), &appended} {
-			s := stream{r: bufio.NewReader(bytes.NewReader(b))}
-			if s.receive(resp) != nil || resp != &appended || validateReply("b", appended.RPCHeader, appended.Term, own) != nil {
+			if receiveReply(bytes.NewReader(b), resp) != nil || resp != &appended || validateReply("b", appended.RPCHeader, appended.Term, own) != nil {
 				continue
 			}
 			if id := string(appended.ID); id != "" && id != "b" || appended.Term > math.MaxUint64/2 {
@@ -58,4 +57,28 @@ func FuzzAnswer(f *testing.F) {
 			}
 		}
 	})
+}
+
+// A repeated call passes the same checks as a request on a connection, and cannot carry entries.
+func TestCallsCarryOnlyTheSendersVotesAndHeartbeats(t *testing.T) {
+	heartbeat := raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ID: []byte("b"), Addr: []byte("192.0.2.1:7355")}, Term: 7}
+	entries, forged := heartbeat, heartbeat
+	entries.Entries, forged.ID = []*raft.Log{{Index: 1, Term: 7}}, []byte("c")
+	call := func(kind byte, request any) []byte { return append([]byte{kind}, packed(t, request)...) }
+	in := &inbound{heartbeat: func(rpc raft.RPC) { rpc.Respond(&raft.AppendEntriesResponse{}, nil) }}
+	if err := in.answerCall(Speaker{ID: "b"}, call(wireAppendEntries, &heartbeat)).Error; err != nil {
+		t.Error(err)
+	}
+	for name, request := range map[string][]byte{
+		"entries":      call(wireAppendEntries, &entries),
+		"another name": call(wireAppendEntries, &forged),
+		"snapshot":     call(wireInstallSnapshot, &raft.InstallSnapshotRequest{RPCHeader: from("b")}),
+		"TimeoutNow":   call(wireTimeoutNow, &raft.TimeoutNowRequest{RPCHeader: from("b")}),
+		"truncated":    call(wireAppendEntries, &heartbeat)[:20],
+		"empty":        nil,
+	} {
+		if in.answerCall(Speaker{ID: "b"}, request).Error == nil {
+			t.Errorf("%s: accepted", name)
+		}
+	}
 }

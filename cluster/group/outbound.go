@@ -81,7 +81,7 @@ func (o *outbound) get(node raft.ServerID, address raft.ServerAddress) (*stream,
 	o.mu.Unlock()
 	conn, err := o.dial(string(node), string(address), o.timeout())
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w: %w", errNoStream, err)
 	}
 	s := &stream{conn, bufio.NewReaderSize(conn, streamBuffer), bufio.NewWriterSize(conn, streamBuffer), node, address}
 	o.mu.Lock()
@@ -114,6 +114,8 @@ func (o *outbound) put(s *stream, good bool) {
 	}
 }
 
+var errNoStream = errors.New("cannot connect")
+
 // errAnswered is an error that the peer sent in place of a response.
 type errAnswered string
 
@@ -128,7 +130,7 @@ func (o *outbound) call(id raft.ServerID, target raft.ServerAddress, kind byte, 
 	}
 	s.SetDeadline(time.Now().Add(within)) // if the stream is closed, the next write fails
 	if err = s.send(kind, args, follows); err == nil {
-		err = s.receive(resp)
+		err = receiveReply(s.r, resp)
 	}
 	_, answered := errors.AsType[errAnswered](err)
 	o.put(s, (err == nil || answered) && follows == nil)
@@ -150,11 +152,11 @@ func (s *stream) send(kind byte, args any, follows io.Reader) error {
 	return s.w.Flush()
 }
 
-// receive reads a reply, which always consists of an error text and a response.
-func (s *stream) receive(resp any) error {
+// receiveReply reads what encodeReply has written.
+func receiveReply(r io.Reader, resp any) error {
 	var text string
 	for _, value := range []any{&text, resp} {
-		b, err := readValue(s.r, maxSmall, nil)
+		b, err := readValue(r, maxSmall, nil)
 		if err != nil {
 			return fmt.Errorf("read reply: %w", err)
 		}

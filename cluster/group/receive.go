@@ -2,6 +2,7 @@ package group
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -216,6 +217,10 @@ func (t *leaseTransport) preVote(rpc raft.RPC, req *raft.RequestPreVoteRequest) 
 		return
 	}
 	t.steer.dropStaleLeader()
+	if voter := t.proxyFor(candidate, req.LastLogTerm, req.LastLogIndex); voter != "" {
+		asked := *req
+		asked.ID, rpc.Command = []byte(voter), &asked
+	}
 	t.pass(rpc, func(r raft.RPCResponse) raft.RPCResponse {
 		resp, ok := r.Response.(*raft.RequestPreVoteResponse)
 		if !ok || r.Error != nil || !resp.Granted || candidate == t.fence.self {
@@ -268,6 +273,9 @@ func (t *leaseTransport) vote(rpc raft.RPC, req *raft.RequestVoteRequest) {
 	asked := *req
 	asked.LeadershipTransfer = true
 	asked.Addr = voteKey(string(req.ID))
+	if voter := t.proxyFor(string(req.ID), req.LastLogTerm, req.LastLogIndex); voter != "" {
+		asked.ID = []byte(voter)
+	}
 	rpc.Command = &asked
 	// A transfer is expected to succeed, so this vote also counts as an acknowledged heartbeat. The
 	// candidate then owns one round trip sooner. In other elections the cost is too high: a promise
@@ -288,6 +296,20 @@ func (t *leaseTransport) vote(rpc raft.RPC, req *raft.RequestVoteRequest) {
 		r.Response = &reply
 		return r
 	})
+}
+
+// proxyFor returns a voter's ID under which Raft must see a candidate's request, or "". Raft refuses
+// a candidate that is no voter in its own latest configuration, and uses the ID for nothing else. If the
+// candidate's log is newer, that configuration may be obsolete or never committed, and the refusal
+// could leave the group without a leader permanently (Raft thesis, 4.1).
+func (t *leaseTransport) proxyFor(candidate string, lastTerm, lastIndex uint64) string {
+	if t.steer == nil {
+		return ""
+	}
+	if voters := t.steer.voterIDs(); len(voters) > 0 && !slices.Contains(voters, candidate) && t.steer.compare(lastTerm, lastIndex) < 0 {
+		return voters[0]
+	}
+	return ""
 }
 
 // voteKey returns the name under which Raft records a vote for a candidate. Raft would use the

@@ -16,6 +16,7 @@ package group
 //	voters of before an installed snapshot     TestLeaseCountsTheVotersOfAnInstalledSnapshot
 //	acknowledgement after helping a later term TestAcknowledgementIsWithheldAfterVotingInALaterTerm
 //	consent in a term that is not written down TestNoAcknowledgementBeforeTheTermIsOnDisk
+//	owns before a command that matters         TestNewLeaderWaitsForAllCommandsButRecords
 //	lone voter needs nobody's vote             TestLoneVoterKeepsItsPromise
 //	answer of another node at the address      TestReplyFromAnotherNodeDoesNotExtendTheLease, cluster.TestAnotherNodeAtTheDialledAddressIsRefused
 //
@@ -32,6 +33,7 @@ package group
 //	majority of an earlier epoch that is back  cluster.TestOldMajorityDoesNotOwnAfterARecovery, TestNodeInStartUpHoldNeitherCampaignsNorOwns
 //	own vote counted before it is on disk      TestCandidateDoesNotWinBeforeItsVoteIsOnDisk
 //	vote written ahead, forgotten by a crash   store.TestVoteWrittenAheadIsNotSyncedAgain
+//	two removals that were never committed     TestTwoUncommittedRemovalsStillAllowAnElection (no overlap, no owner)
 //	log lost beside an intact vote             store.TestIncompleteLogIsDetected, cluster.TestLostLogIsNoticed
 //	uncommitted entries below a snapshot       TestEntriesThatASnapshotReplacesAreNotReplicated, TestSnapshotDropsTheEntriesThatItReplaces
 //	stale entries after a request committed    TestCommitIndexIsLimitedToTheMatchedEntries, found by the simulation
@@ -71,6 +73,13 @@ package group
 //	beats too rare for a lease that is cut     TestBeatIntervalFollowsTimeoutAndLease (no overlap, gaps)
 //	connection that hangs                      beat.TestSenderReconnectsToANodeThatDoesNotReply (the same)
 //	pace that changes while nobody asks        beat.TestIdleSenderSleepsWhenTheIntervalChanges (the same), found by the simulation
+//
+// Votes and heartbeats as repeated calls (hedge.go; the simulations deliver late copies)
+//
+//	late reply taken for a newer call's        beat.TestRepeatedCallIsAnsweredOnceAndGetsOnlyItsOwnReply
+//	call in another node's name                TestCallsCarryOnlyTheSendersVotesAndHeartbeats
+//	older version closes its connection        beat.TestOlderNodeIsSentNoCalls (no overlap, gaps)
+//	faulty leader without TCP stays            daemon.TestFaultyOwnerWithoutTCPLetsTheOthersElect (no overlap, no owner)
 //
 // Groups whose members are in another log (rules_groups_test.go)
 //

@@ -261,14 +261,43 @@ func request[Req, Resp any](t *simTransport, target raft.ServerAddress, req *Req
 		time.Sleep(net.timeout)
 		return errUnreachable
 	}
-	v, err := t.seat.call(context.Background(), string(target), func(to *simSeat) (any, error) {
-		return to.trans.deliver(t.seat.proc.speaker(), &sent, bytes.NewReader(data))
-	})
+	send := func() (any, error) {
+		return t.seat.call(context.Background(), string(target), func(to *simSeat) (any, error) {
+			return to.trans.deliver(t.seat.proc.speaker(), &sent, bytes.NewReader(data))
+		})
+	}
+	t.seat.proc.host.net.sendAgain(t.seat.proc, string(target), &sent, send)
+	v, err := send()
 	if err != nil {
 		return err
 	}
 	*resp = *v.(*Resp)
 	return nil
+}
+
+// sendAgain delivers a late second copy of a pre-vote, vote or heartbeat on a lossy or slow link, as
+// a hedgedNetwork does.
+func (n *simNet) sendAgain(from *simProc, address string, request any, send func() (any, error)) {
+	req, appends := request.(*raft.AppendEntriesRequest)
+	if _, snapshot := request.(*raft.InstallSnapshotRequest); snapshot || appends && !isHeartbeat(req) {
+		return
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	to := n.procs[address]
+	if to == nil {
+		return
+	}
+	if l := n.links[[2]string{from.host.name, to.host.name}]; l != nil && (l.loss > 0 || l.delay > 0) {
+		late := time.After(time.Duration(n.rng.Int64N(int64(n.timeout) >> n.rng.IntN(6))))
+		go func() {
+			select {
+			case <-late:
+				_, _ = send() // the first reply has counted
+			case <-n.done:
+			}
+		}()
+	}
 }
 
 // AppendEntries implements raft.Transport.

@@ -3,10 +3,12 @@ package group
 import (
 	"context"
 	"fmt"
+	"reflect"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/testutil"
 )
@@ -159,14 +161,42 @@ func TestFailoverWithSlowDisks(t *testing.T) {
 // The survivors have a command that they do not know to be committed. The new leader must commit an
 // entry before it owns, which takes two more syncs on each disk, and must not give up meanwhile.
 func TestSlowLeaderHasTimeToCommit(t *testing.T) {
+	checkDeathDuringCommit(t, state.Command{Settle: &struct{}{}}, 5)
+}
+
+func TestNewLeaderOwnsBeforeItCommitsTheHistory(t *testing.T) {
+	checkDeathDuringCommit(t, state.Command{Move: &state.Move{Group: state.DefaultGroup}}, 1)
+}
+
+func TestNewLeaderWaitsForAllCommandsButRecords(t *testing.T) {
+	fields := reflect.TypeFor[state.Command]()
+	for i := range fields.NumField() {
+		var c state.Command
+		name, field := fields.Field(i).Name, reflect.ValueOf(&c).Elem().Field(i)
+		if field.Kind() != reflect.Pointer {
+			continue
+		}
+		field.Set(reflect.New(field.Type().Elem()))
+		data, err := state.EncodeCommand(c, state.FeatureLevel)
+		if got := onlyRecords(&raft.Log{Data: data}); err != nil || got != slices.Contains([]string{"Move", "Note", "PutToken", "DropToken"}, name) {
+			t.Errorf("%s: skipped is %v: %v", name, got, err)
+		}
+	}
+	if onlyRecords(&raft.Log{Data: []byte(`{"level":999,"move":{}}`)}) {
+		t.Error("a command of a newer version is skipped")
+	}
+}
+
+// checkDeathDuringCommit kills the owner while it commits c, and allows a gap of so many syncs.
+func checkDeathDuringCommit(t *testing.T, c state.Command, syncs time.Duration) {
 	const sync = time.Second
-	checkGaps(t, 3, 2*defaultTimeout+5*sync, func(s *sim, owner *simHost, others []*simHost) time.Duration {
+	checkGaps(t, 3, 2*defaultTimeout+syncs*sync, func(s *sim, owner *simHost, others []*simHost) time.Duration {
 		for _, h := range others {
 			s.net.change(h.name, owner.name, func(l *simLink) { l.cut(false) })
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), s.hb/10)
 		defer cancel()
-		if err := owner.proc.group.Apply(ctx, state.Command{Settle: &struct{}{}}); err == nil {
+		if err := owner.proc.group.Apply(ctx, c); err == nil {
 			t.Error("the command was committed")
 		}
 		for _, h := range others {

@@ -478,9 +478,7 @@ func (s *sim) keepMembers() {
 		if !changeMembers(r, want, knows) || r.Barrier(time.Second).Error() != nil {
 			continue
 		}
-		// A change that some node alone has in its log could meet another one. Two
-		// that are both uncommitted can leave a cluster without a leader for good, as
-		// Raft v1.8.0 lets nobody vote for a node that its own configuration lacks.
+		// The membership is settled only when every node has the change.
 		agreed := true
 		s.net.mu.Lock()
 		for _, p := range s.net.procs {

@@ -49,6 +49,16 @@ func (g *Group) yieldToStandIn(ctx context.Context) {
 	}
 }
 
+// Apart reports whether this node is in a pair under the LAN tie-breaker, and does not hear its peer's
+// heartbeats. Any lease that it gets then needs neither a vote nor a commit.
+func (g *Group) Apart() bool {
+	if !g.fence.pair.vote.Grant().LAN {
+		return false
+	}
+	v := g.fence.pairView()
+	return v.Voter != "" && v.Quiet()
+}
+
 // tentativeState caches the state at the end of the log.
 type tentativeState struct {
 	mu      sync.Mutex

@@ -368,6 +368,8 @@ type electorate interface {
 	order() []string
 	// voters returns the number of voters.
 	voters() int
+	// voterIDs returns the voters.
+	voterIDs() []string
 	// groups returns the number of ownership groups, without the default group.
 	groups() int
 	// isCandidate reports whether Raft is a candidate.
@@ -393,6 +395,7 @@ func (e groupElectorate) order() []string {
 }
 
 func (e groupElectorate) voters() int               { return len(e.g.Voters()) }
+func (e groupElectorate) voterIDs() []string        { return e.g.Voters() }
 func (e groupElectorate) groups() int               { return len(e.g.members().Groups) }
 func (e groupElectorate) isCandidate() bool         { return e.g.raft.State() == raft.Candidate }
 func (e groupElectorate) end() (term, index uint64) { return e.g.end() }

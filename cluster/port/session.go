@@ -66,6 +66,8 @@ type discard struct{}
 // Write implements io.Writer. yamux logs only what it also returns as errors.
 func (discard) Write(b []byte) (int, error) { return len(b), nil }
 
+func (s *session) usable() bool { return !s.IsClosed() && !s.conn.stalled.Load() }
+
 // keep writes the queued data until the session ends.
 func (s *session) keep() {
 	s.conn.send()
@@ -85,6 +87,8 @@ func accepted(conn *gathered, config *yamux.Config) (*yamux.Session, error) {
 type gathered struct {
 	*Conn
 	more chan struct{} // holds a token while data is queued
+	// stalled keeps new requests off the connection; see timedOut.
+	stalled atomic.Bool
 
 	mu      sync.Mutex
 	room    sync.Cond
@@ -191,15 +195,24 @@ func (g *gathered) Read(b []byte) (int, error) {
 	defer g.mu.Unlock()
 	if n > 0 {
 		g.heard = boottime.Now()
+		g.stalled.Store(false)
 	}
 	return n, err
 }
 
-// silentSince reports whether nothing was read since at.
-func (g *gathered) silentSince(at time.Duration) bool {
+// timedOut is called when a request that was written at asked gets no reply. If nothing was read
+// since, the peer is dead or unreachable over this connection. The connection is then stalled, until
+// it receives something. It is not closed, because under loss it recovers sooner than a handshake succeeds.
+func (g *gathered) timedOut(asked time.Duration) {
 	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.heard < at
+	silent, full := g.heard < asked, len(g.waiting) > 0
+	if silent {
+		g.stalled.Store(true)
+	}
+	g.mu.Unlock()
+	if silent && full { // closing a stream would block
+		g.Close()
+	}
 }
 
 // Close implements io.Closer.
@@ -225,8 +238,8 @@ func (c *carried) Close() error {
 	return c.Stream.Close()
 }
 
-// Ended reports whether the session is closed.
-func (c *carried) Ended() bool { return c.session.IsClosed() }
+// Ended reports whether the session is closed or stalled.
+func (c *carried) Ended() bool { return !c.session.usable() }
 
 // Write implements net.Conn.
 func (c *carried) Write(b []byte) (int, error) {
@@ -235,15 +248,14 @@ func (c *carried) Write(b []byte) (int, error) {
 	return n, c.failure(err)
 }
 
-// Read implements net.Conn. If it times out and no stream has received anything since the request,
-// it closes the session: the peer is dead, or unreachable over this connection.
+// Read implements net.Conn.
 func (c *carried) Read(b []byte) (int, error) {
 	n, err := c.session.conn.readStream(c.Stream, b)
 	if err != nil && c.closed.Load() {
 		return n, net.ErrClosed // also if the peer has closed its side in return
 	}
-	if errors.Is(err, yamux.ErrTimeout) && c.asked > 0 && c.session.conn.silentSince(c.asked) {
-		c.session.conn.Close()
+	if errors.Is(err, yamux.ErrTimeout) && c.asked > 0 {
+		c.session.conn.timedOut(c.asked)
 	}
 	return n, c.failure(err)
 }
@@ -309,11 +321,20 @@ func (p *Port) begin(ctx context.Context, nodeID, address string) (*session, err
 	if err != nil {
 		return nil, err
 	}
+	var obsolete *session
+	defer func() { // outside the lock, which closing takes
+		if obsolete != nil {
+			obsolete.conn.Close()
+		}
+	}()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
-		s.conn.Close()
+		obsolete = s
 		return nil, net.ErrClosed
+	}
+	if old := p.sessions[nodeID]; old != nil && !old.usable() {
+		obsolete = old
 	}
 	p.sessions[nodeID] = s
 	p.wg.Go(func() {
@@ -331,7 +352,7 @@ func (p *Port) begin(ctx context.Context, nodeID, address string) (*session, err
 func (p *Port) sessionWith(nodeID string) *session {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if s := p.sessions[nodeID]; s != nil && !s.IsClosed() {
+	if s := p.sessions[nodeID]; s != nil && s.usable() {
 		return s
 	}
 	return nil

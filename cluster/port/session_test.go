@@ -193,7 +193,18 @@ func TestSilentConnectionIsReplaced(t *testing.T) {
 	}
 	ask()
 	if wait(); !hung.(*carried).Ended() {
-		t.Error("a connection on which nothing comes is kept")
+		t.Error("a connection on which nothing comes gets new requests")
+	}
+	if _, err := said(lively, "x"); err != nil || hung.(*carried).Ended() {
+		t.Errorf("a connection that recovers is not used again: %v", err)
+	}
+	ask()
+	wait()
+	if _, err := a.Layer("g1").Dial("b", at, 5*time.Second); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := said(lively, "x"); err == nil {
+		t.Error("the old connection stays open beside its successor")
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/policy"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // transfer hands a group to a node.
@@ -416,8 +417,12 @@ func (srv *Server) LeaveCluster(ctx context.Context, in api.LeaveRequest) (api.D
 			continue
 		}
 		api.Progress(ctx, "handing over%s", ofGroups([]string{t.Name}))
-		r := &owner.Request{Reason: self.Name + " leaves the cluster", Leaves: true, Anyone: in.Force}
-		if err := t.Owner.Move(ctx, r); err != nil {
+		if err := retryHandOver(ctx, func() error {
+			if !t.Group.Standing().Leading {
+				return nil
+			}
+			return t.Owner.Move(ctx, &owner.Request{Reason: self.Name + " leaves the cluster", Leaves: true, Anyone: in.Force})
+		}); err != nil {
 			srv.stay()
 			return api.Done{}, err
 		}
@@ -434,6 +439,21 @@ func (srv *Server) LeaveCluster(ctx context.Context, in api.LeaveRequest) (api.D
 	srv.Log.Info("left the cluster")
 	time.AfterFunc(50*time.Millisecond, srv.Daemon.Leave)
 	return done, nil
+}
+
+// retryHandOver repeats a refused hand-over for about three seconds. A target that has just started,
+// or is still receiving the log, refuses only for a moment.
+func retryHandOver(ctx context.Context, move func() error) error {
+	for pause := 100 * time.Millisecond; ; pause *= 2 {
+		err := move()
+		if _, refused := errors.AsType[*state.Refusal](err); !refused || pause > 2*time.Second {
+			return err
+		}
+		api.Progress(ctx, "trying again: %v", err)
+		if wait.Sleep(ctx, pause) != nil {
+			return err
+		}
+	}
 }
 
 // askToLeave requests this node's removal, and repeats the request if it gets no answer. The leader

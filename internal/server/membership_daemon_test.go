@@ -177,3 +177,12 @@ func TestPeersAcceptsOnlyAddresses(t *testing.T) {
 		refused(t, m, api.PathLeave, api.LeaveRequest{Force: true}, state.CodeLastVoter, "the only node")
 	})
 }
+
+func TestLeaveRetriesARefusedHandOver(t *testing.T) {
+	withThree(t, func(t *testing.T, w *dt.World, n1, n2, _ *dt.Machine) {
+		slow := dt.Direction{From: n2.IP, To: n1.IP} // too slow to prepare a hand-over
+		w.Net.Delay(slow, 150*time.Millisecond)
+		time.AfterFunc(1500*time.Millisecond, func() { w.Net.Delay(slow, 0) })
+		answered(t, n1, api.PathLeave, api.LeaveRequest{}, "n1 is no longer a member")
+	})
+}

@@ -54,6 +54,14 @@ func (m *members) State() *state.State {
 	return m.joined
 }
 
+// LogFault implements owner.Members. A node that stands in writes nothing, so a full disk is no obstacle.
+func (m *members) LogFault() string {
+	if fault := m.Node.LogFault(); fault == "" || fault != m.DiskFault() || !m.group.Apart() {
+		return fault
+	}
+	return ""
+}
+
 // Self implements owner.Members.
 func (m *members) Self() store.Identity { return m.Node.Self() }
 

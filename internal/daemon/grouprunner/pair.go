@@ -8,17 +8,21 @@ import (
 	"github.com/raftvip/raftvip/internal/pair/lan"
 	"github.com/raftvip/raftvip/internal/policy"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip"
 )
 
 // A pairOwner presents a runner to the tie-breakers of a pair.
-type pairOwner struct{ t *Runner }
+type pairOwner struct {
+	t      *Runner
+	inputs *wait.Signal
+}
 
 // OwnerOnLAN returns the ownership loop of a group, or nil if it does not run yet.
 func (s *Set) OwnerOnLAN(id string) lan.Owner {
 	for _, t := range s.All() {
 		if t.ID == id {
-			return pairOwner{t}
+			return pairOwner{t, s.Inputs}
 		}
 	}
 	return nil
@@ -96,3 +100,6 @@ func (o pairOwner) answers(matches func(netip.Addr) bool) bool {
 
 // Announce implements lan.Owner.
 func (o pairOwner) Announce(reason string) { o.t.Kept.Announce(reason) }
+
+// Reconsider implements lan.Owner.
+func (o pairOwner) Reconsider() { o.inputs.Notify() }

@@ -20,10 +20,11 @@ type conditions struct {
 type nodeFaults struct {
 	// down means that no daemon runs, and stopped that the last one ended cleanly.
 	off, down, stopped, frozen bool
-	failing, drained, raised   bool
-	// badDisk means that the data directory is read-only, slow or an old copy.
-	badDisk bool
-	ports   [maxLinks]portFaults
+	failing, drained           bool
+	// raised means that the node has the higher priority. A reload takes it from raisedInFile.
+	raised, raisedInFile bool
+	readOnly, slowDisk   bool
+	ports                [maxLinks]portFaults
 }
 
 type portFaults struct {

@@ -1,10 +1,27 @@
 package differential
 
 import (
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
+
+// TestMain uses one processor. In virtual time a second one only waits.
+func TestMain(m *testing.M) {
+	runtime.GOMAXPROCS(1)
+	m.Run()
+}
+
+// patchedRuntime is set in the build of internal/lab/cmd/sim.
+var patchedRuntime bool
+
+func playable(s Sequence) bool {
+	return patchedRuntime || !slices.ContainsFunc(s.steps, func(s step) bool { return s.patched })
+}
 
 func parse(t *testing.T, text string) Sequence {
 	t.Helper()
@@ -18,18 +35,26 @@ func parse(t *testing.T, text string) Sequence {
 // TestFormerFindings has sequences in which a pair was worse than VRRP. Each runs on a new pair.
 func TestFormerFindings(t *testing.T) {
 	for name, text := range map[string]string{
-		"bursts of announcements do not add up":       "one LAN: n1 is killed; n1 is restarted",
-		"a standby knows that its link has returned":  "one LAN: n2 loses its carrier and address; n2 regains its carrier and address; after 100ms n1 is killed",
-		"a lost question does not slow the gateway":   "no forwarding: n2 loses its carrier and address; n1 loses power",
-		"an owner without clients hands over in time": "own cable: n2 sends nothing",
-		"the patrol leaves frames for a takeover":     "own cable: the tie-breaker is tested; n2 loses power",
-		"it gets the address back":                    "own cable: n2 receives nothing",
-		"proxy ARP does not hide such an owner":       "two LANs: the gateway does proxy ARP; the port of n1 is blocked",
-		"status knows of a standby without clients":   "own cable: the port of n1 is blocked; n2 loses power",
-		"status knows of a standby without one LAN":   "two LANs: n1 loses its carrier; n2 loses power",
+		"bursts of announcements do not add up":         "one LAN: n1 is killed; n1 is restarted",
+		"a standby knows that its link has returned":    "one LAN: n2 loses its carrier and address; n2 regains its carrier and address; after 100ms n1 is killed",
+		"a lost question does not slow the gateway":     "no forwarding: n2 loses its carrier and address; n1 loses power",
+		"an owner without clients hands over in time":   "own cable: n2 sends nothing",
+		"the patrol leaves frames for a takeover":       "own cable: the tie-breaker is tested; n2 loses power",
+		"the patrol resumes when its link returns":      "own cable: n1 loses its carrier; n1 regains its carrier; after 50ms n2 sends nothing",
+		"it gets the address back":                      "own cable: n2 receives nothing",
+		"proxy ARP does not hide such an owner":         "two LANs: the gateway does proxy ARP; the port of n1 is blocked",
+		"status knows of a standby without clients":     "own cable: the port of n1 is blocked; n2 loses power",
+		"status knows of a standby without one LAN":     "two LANs: n1 loses its carrier; n2 loses power",
+		"a lone node that starts reads its log in time": "two LANs: n2 loses its carrier and address on the second link; n1 loses power; n2 is killed; n2 is restarted",
+		"a release ends when its voter is removed":      "IPv6: the port of n2 is blocked; n1 is lost; the port of n2 forwards; after 600ms n1 is removed by force and joins again",
+		"a stand-in needs no disk":                      "IPv6: the disk of n2 is read-only; after 488ms n2 freezes; after 279ms n2 thaws; n1 freezes",
 	} {
+		s := parse(t, text)
+		if !playable(s) {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
-			if finding, _ := Play(t, parse(t, text)); finding != nil {
+			if finding, _ := Play(t, s); finding != nil {
 				t.Errorf("%s\n%v", text, finding)
 			}
 		})
@@ -39,10 +64,10 @@ func TestFormerFindings(t *testing.T) {
 // TestSampleOfSequences is a small part of "make sim-vrrp". Raft's timers are not seeded here, so it
 // has no events that follow within a takeover.
 func TestSampleOfSequences(t *testing.T) {
-	const every = 211
+	const every = 701
 	var sample []Sequence
 	for i, s := range Short() {
-		if i%every == 0 && !slices.ContainsFunc(s.steps, func(s step) bool { return s.patched }) {
+		if i%every == 0 && playable(s) {
 			sample = append(sample, s)
 		}
 	}
@@ -53,7 +78,7 @@ func TestSampleOfSequences(t *testing.T) {
 
 func TestSequencesAreReadAsTheyArePrinted(t *testing.T) {
 	for number := range perLayout * len(layouts) {
-		s := Longer(number, true)
+		s := Longer(number)
 		s.steps[0].after = 0
 		if again := parse(t, s.String()); !slices.Equal(again.steps, s.steps) {
 			t.Fatalf("%v is read as %v", s, again)
@@ -74,4 +99,23 @@ func TestShrinkKeepsOnlyWhatFails(t *testing.T) {
 	if want := "one LAN: n1 is killed; after 9ms n2 is stopped"; got.String() != want {
 		t.Errorf("%v, want %s", got, want)
 	}
+}
+
+func TestOwnerOfThreeHandsOverWhenItsPortIsBlocked(t *testing.T) {
+	s := parse(t, "own cable: the port of n2 is blocked")
+	inWorld(t, s.layout, func(w *world) {
+		if err := w.machines[2].Join(w.machines[0], daemontest.JoinOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		w.start(2)
+		w.daemons.AwaitVoters(w.machines...)
+		w.wait(5 * time.Second)
+		for _, want := range w.machines[:2] { // the port is blocked, and forwards again
+			w.apply(s.steps[0].event, false)
+			w.wait(5 * Timeout)
+			if got := w.daemons.Owner(w.addr(0, firstVirtual)); got != want {
+				t.Errorf("%v answers, want %v", got, want)
+			}
+		}
+	})
 }

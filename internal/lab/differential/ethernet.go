@@ -19,8 +19,9 @@ import (
 const (
 	// hop is the time from one host to another.
 	hop = 300 * time.Microsecond
-	// A slow gateway answers after slowGateway, and one with a rate limit once in limitedGateway.
-	slowGateway, limitedGateway = 40 * time.Millisecond, 200 * time.Millisecond
+	// A slow gateway answers after slowGateway, and one with a rate limit once in limitedGateway,
+	// with bursts as nftables allows by default.
+	slowGateway, limitedGateway, limitedBurst = 40 * time.Millisecond, 200 * time.Millisecond, 5
 	// lossPercent is the share of frames and datagrams that a lossy LAN drops.
 	lossPercent = 5
 )
@@ -28,8 +29,8 @@ const (
 // A wiring is the daemons' copy of the Ethernet.
 type wiring struct {
 	*world
-	// answeredAt is when the gateway last answered a request.
-	answeredAt time.Time
+	// refilledAt is when the bucket of the gateway's rate limit will be full again.
+	refilledAt time.Time
 }
 
 func nodeOf(m *daemontest.Machine) int { return int(m.MAC[5]) - 1 }
@@ -78,7 +79,10 @@ func (w *wiring) DefaultGateway(m *daemontest.Machine, link string) netip.Addr {
 func (w *wiring) Answers(m *daemontest.Machine, addr netip.Addr, yes bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.judge.addresses[addr].answers[nodeOf(m)] = yes
+	node := nodeOf(m)
+	if w.judge.addresses[addr].answers[node] = yes; yes && len(w.judge.ordered) == 1 {
+		w.judge.takes[node] = append(w.judge.takes[node], time.Now())
+	}
 	w.judge.observe()
 }
 
@@ -145,10 +149,10 @@ func (c *conditions) gatewayMAC() net.HardwareAddr {
 // atGateway answers or forwards a frame. Only answers pass the gateway's processor, which may be slow.
 func (w *wiring) atGateway(f fields, frame []byte, answer func(time.Duration, net.HardwareAddr)) {
 	if f.asked == w.addr(0, gatewayHost) || w.gateway.proxies && f.asked.IsValid() {
-		if w.gateway.limited && time.Since(w.answeredAt) < limitedGateway {
+		if w.gateway.limited && !w.withinLimit() {
 			return
 		}
-		if w.answeredAt = time.Now(); w.gateway.slow {
+		if w.gateway.slow {
 			answer(slowGateway, w.gatewayMAC())
 		} else {
 			answer(hop, w.gatewayMAC())
@@ -159,6 +163,15 @@ func (w *wiring) atGateway(f fields, frame []byte, answer func(time.Duration, ne
 			w.deliver(2*hop, to, 0, slices.Concat(macOf(0, to+1), w.gatewayMAC(), frame[12:]))
 		}
 	}
+}
+
+func (w *wiring) withinLimit() bool {
+	debt := max(time.Until(w.refilledAt), 0) + limitedGateway
+	if debt > limitedBurst*limitedGateway {
+		return false
+	}
+	w.refilledAt = time.Now().Add(debt)
+	return true
 }
 
 // deliver reports whether a frame is on its way to a node.

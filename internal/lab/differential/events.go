@@ -29,6 +29,11 @@ func toggle(begins, ends, slot string, field func(*conditions) *bool) *event {
 	return &event{begins: begins, ends: ends, slot: slot, apply: func(w *world, on bool) { w.change(func(c *conditions) { *field(c) = on }) }}
 }
 
+func patched(e *event) *event {
+	e.patched = true
+	return e
+}
+
 // eventsOf returns all that can happen in a layout.
 func eventsOf(l *layout) (all []*event) {
 	for node := range 2 {
@@ -45,7 +50,7 @@ func eventsOf(l *layout) (all []*event) {
 		}
 		all = append(all, own...)
 	}
-	all = append(all, lanEvents()...)
+	all = append(append(all, lanEvents()...), clusterEvents(l)...)
 	switch {
 	case l.register:
 		all = append(all, registerEvents()...)
@@ -75,8 +80,9 @@ func machineEvents(node int) []*event {
 			w.thaws[node]()
 		}
 	}
+	powerLoss := ended("%s loses power", "%s boots", nodeFaults{off: true}, (*daemontest.Machine).Crash)
 	return []*event{
-		ended("%s loses power", "%s boots", nodeFaults{off: true}, (*daemontest.Machine).Crash),
+		powerLoss,
 		ended("%s is stopped", "%s is started", nodeFaults{stopped: true}, (*daemontest.Machine).Terminate),
 		ended("%s is killed", "%s is restarted", nodeFaults{}, (*daemontest.Machine).Kill),
 		{begins: "%s freezes", ends: "%s thaws", slot: "daemon", loss: true, patched: true, apply: freeze},
@@ -84,6 +90,18 @@ func machineEvents(node int) []*event {
 			freeze(w, true)
 			w.wait(Timeout * 17 / 30) // long enough to miss a heartbeat, and too short to lose the lease
 			freeze(w, false)
+		}},
+		patched(toggle("the disk of %s is read-only", "the disk of %s is writable", "disk", func(c *conditions) *bool { return &c.nodes[node].readOnly })),
+		patched(toggle("the disk of %s is slow", "the disk of %s is quick", "disk", func(c *conditions) *bool { return &c.nodes[node].slowDisk })),
+		{begins: "%s dies for good", ends: "%s is replaced", slot: "daemon", loss: true, apply: func(w *world, on bool) {
+			if on || !w.replace(node, false) {
+				powerLoss.apply(w, on)
+			}
+		}},
+		{begins: "%s is lost", ends: "%s is removed by force and joins again", slot: "daemon", loss: true, apply: func(w *world, on bool) {
+			if on || !w.replace(node, true) {
+				powerLoss.apply(w, on)
+			}
 		}},
 		toggle("the check of %s fails", "the check of %s recovers", "check", func(c *conditions) *bool { return &c.nodes[node].failing }),
 	}
@@ -118,6 +136,7 @@ func lanEvents() []*event {
 	return []*event{
 		toggle("the ports are isolated", "the ports are joined", "isolation", func(c *conditions) *bool { return &c.isolated }),
 		toggle("the daemons' port is blocked", "the daemons' port is opened", "firewall", func(c *conditions) *bool { return &c.daemonsBlocked }),
+		toggle("the switch drops the advertisements", "the switch passes the advertisements", "filter", func(c *conditions) *bool { return &c.advertsDropped }),
 		toggle("the LAN loses frames", "the LAN loses no frames", "loss", func(c *conditions) *bool { return &c.lossy }),
 		toggle("a third machine answers", "the third machine is gone", "stranger", func(c *conditions) *bool { return &c.stranger }),
 		{begins: "the tie-breaker is tested", slot: "test", apply: func(w *world, _ bool) {
@@ -161,22 +180,4 @@ func registerEvents() []*event {
 		fault("the register is not mounted", "the register is mounted", daemontest.RegisterFault{Unmounted: true}),
 		toggle("the gateway fails", "the gateway returns", "gateway", func(c *conditions) *bool { return &c.gateway.off }),
 	}
-}
-
-func operatorEvents(node int) []*event {
-	name := fmt.Sprint("n", node+1)
-	return []*event{{
-		begins: "%s is drained", ends: "%s is undrained", slot: "drain",
-		apply:  func(w *world, on bool) { command(w, node, api.PathDrain, api.DrainRequest{Node: name, Drained: on}) },
-		repeat: func(w *world) error { return call(w.machines[node], api.PathDrain, api.DrainRequest{Node: name}) },
-	}, {
-		begins: "%s gets the higher priority", ends: "%s gets its old priority", slot: "priority",
-		apply: func(w *world, on bool) {
-			w.machines[node].WriteConfig(w.file(node, on))
-			if w.change(func(c *conditions) { c.nodes[node].raised = on }); w.operator(node) == w.machines[node] {
-				command(w, node, api.PathReload, api.ReloadRequest{})
-			}
-		},
-		repeat: func(w *world) error { return call(w.machines[node], api.PathReload, api.ReloadRequest{}) },
-	}}
 }

@@ -15,6 +15,9 @@ const goneAfter = 2*time.Second + 2*Timeout
 // then for its peer.
 const startupHold = 2*time.Second + Timeout
 
+// diskRetest is how soon a daemon notices that its disk can be written again.
+const diskRetest = 2 * time.Second
+
 // A history is what the exceptions need to know of the past.
 type history struct {
 	c *conditions
@@ -23,8 +26,12 @@ type history struct {
 	// free means that a node has had reason to think its peer gone, and so needs no gateway.
 	free      [2]bool
 	startedAt [2]time.Time
+	// unwritable lasts while a node's disk is read-only.
+	unwritable [2]spell
 	// met means that a node has heard its peer since it started.
 	met [2]bool
+	// bridged lasts while both nodes can hear each other through the gateway.
+	bridged spell
 	// tested means that both nodes have tested the LAN since it last changed, and warned that such a
 	// test has found the gateway silent.
 	tested, warned bool
@@ -44,21 +51,26 @@ func (h *history) note(before *conditions) {
 		h.free[node] = h.free[node] || h.alone[node].length() >= goneAfter ||
 			before.hasPeer() && c.nodes[1-node].stopped && before.daemonsPass(1-node, node) || before.hasPeer() && h.warned
 		h.free[node] = h.free[node] && c.runs(node) && c.carrier(node, 0) && !c.hasPeer()
+		h.unwritable[node].set(c.nodes[node].readOnly)
 		h.alone[node].set(c.runs(node) && c.hasGateway(node) && !c.hasPeer())
 		h.met[node] = !c.nodes[node].down && (h.met[node] || before.hasPeer() && time.Since(h.rewiredAt) > time.Second)
 		if before.nodes[node].ports != c.nodes[node].ports || before.isolated != c.isolated || before.runs(node) != c.runs(node) {
 			h.rewiredAt = time.Now()
 		}
 	}
+	h.bridged.set(c.forwards() && !c.advertsDropped && c.runs(0) && c.runs(1) && c.hasGateway(0) && c.hasGateway(1))
 	h.warned = h.warned && c.gateway.off
 }
 
-// slack is the extra time for a takeover by probes alone.
-func (h *history) slack() time.Duration {
+// slack is the extra time for a takeover by probes alone, and for the syncs of an election.
+func (h *history) slack() (d time.Duration) {
 	if h.c.advertsDropped {
-		return Timeout / 2
+		d += Timeout / 2
 	}
-	return 0
+	if h.c.nodes[0].slowDisk || h.c.nodes[1].slowDisk {
+		d += 4 * slowSync
+	}
+	return d
 }
 
 // maySilence reports whether raftvip need not serve an address that VRRP serves.
@@ -77,6 +89,8 @@ func (j *judge) maySilence(a *address) bool {
 		switch peer := 1 - node; {
 		case time.Since(j.startedAt[node]) < startupHold:
 			return true // it has just started
+		case j.unwritable[node].within(diskRetest) && (c.hasPeer() || j.unwritable[node].since.Before(j.startedAt[node])):
+			return true // it cannot be elected, or cannot start
 		case !c.noGateway && !c.hasGateway(node) && !c.hasPeer() && !j.free[node]:
 			return true // it has lost its peer and its gateway
 		case a.answers[peer] && c.carrier(peer, a.link) && c.hasPeer() && (a.link != 0 || !c.hasGateway(node)):
@@ -89,6 +103,3 @@ func (j *judge) maySilence(a *address) bool {
 	}
 	return false
 }
-
-// mayDouble reports whether two nodes may answer for an address that has one owner under VRRP.
-func (j *judge) mayDouble(*address) bool { return false }

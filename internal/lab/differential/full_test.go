@@ -16,6 +16,8 @@ var (
 	sequence = flag.String("sequence", "", "one sequence, in words")
 )
 
+func init() { patchedRuntime = true }
+
 // TestRange is one process of "sim -vrrp". The short sequences have the first numbers.
 func TestRange(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 1)
@@ -25,7 +27,7 @@ func TestRange(t *testing.T) {
 		if i < len(short) {
 			all = append(all, short[i])
 		} else {
-			all = append(all, Longer(i-len(short), true))
+			all = append(all, Longer(i-len(short)))
 		}
 	}
 	if *sequence != "" {

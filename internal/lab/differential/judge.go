@@ -51,7 +51,8 @@ type judge struct {
 	// step is the last event, which happened at stepAt.
 	step   string
 	stepAt time.Time
-	arp    [maxNodes][]time.Time
+	// arp and takes have the times of each node's frames and takeovers.
+	arp, takes [maxNodes][]time.Time
 	// finding is nil while all promises hold. Nothing is judged unless active is set.
 	finding *Finding
 	active  bool
@@ -146,7 +147,7 @@ func (j *judge) observe() {
 			j.find(Unserved, a.unserved.since, "VRRP serves %v, and raftvip does not for %v", a.Addr, d)
 		}
 		if d := a.doubled.length(); d > j.tolerated(a) {
-			j.find(TwoOwners, a.doubled.since, "VRRP has one owner of %v, and raftvip has two for %v", a.Addr, d)
+			j.find(TwoOwners, a.doubled.since, "%v has two owners for %v", a.Addr, d)
 		}
 		ours, theirs := j.owners(a)
 		if !a.unserved.on {
@@ -156,11 +157,14 @@ func (j *judge) observe() {
 		if j.splits(a) { // VRRP has two masters, or will within a timeout
 			theirs = j.count(a, func(node int) bool { return node < 2 })
 		}
+		if j.bridged.length() > settledWithin { // the pair promises more than VRRP
+			theirs = count{}
+		}
 		a.contested.set(theirs.plugged > 1)
 		if j.w.register {
 			a.doubled.set(a.answers[0] && a.answers[1])
 		} else {
-			a.doubled.set((ours.plugged > 1 && theirs.plugged < 2 || ours.reached > 1 && theirs.reached < 2) && !j.mayDouble(a))
+			a.doubled.set(ours.plugged > 1 && theirs.plugged < 2 || ours.reached > 1 && theirs.reached < 2)
 		}
 	}
 }
@@ -191,9 +195,15 @@ func (j *judge) tolerated(a *address) time.Duration {
 // countARP records a frame of a node.
 func (j *judge) countARP(node int) {
 	recent := slices.DeleteFunc(j.arp[node], func(at time.Time) bool { return time.Since(at) >= time.Second })
-	if j.arp[node] = append(recent, time.Now()); len(j.ordered) == 1 && len(j.arp[node]) > maxARP {
+	if j.arp[node] = append(recent, time.Now()); len(j.ordered) == 1 && len(j.arp[node]) > maxARP+j.retakes(node) {
 		j.find(Noisy, time.Now(), "n%d sends %d frames in a second", node+1, len(j.arp[node]))
 	}
+}
+
+// retakes counts the takeovers of the last second beyond the first. Each has to be announced.
+func (j *judge) retakes(node int) int {
+	j.takes[node] = slices.DeleteFunc(j.takes[node], func(at time.Time) bool { return time.Since(at) >= time.Second })
+	return max(len(j.takes[node])-1, 0)
 }
 
 // undecided reports whether a difference lasts that is no finding yet.

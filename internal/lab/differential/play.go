@@ -134,12 +134,11 @@ func (w *world) awaitHealth() (err error) {
 // repeatCommands insists on the commands that undo those of a sequence.
 func (w *world) repeatCommands(s Sequence) error {
 	for _, step := range s.steps {
-		for began := time.Now(); step.repeat != nil; w.wait(Timeout) {
-			if err := step.repeat(w); err == nil {
-				break
-			} else if time.Since(began) > recoverWithin {
-				return err
-			}
+		if step.repeat == nil {
+			continue
+		}
+		if err := w.insist(func() error { return step.repeat(w) }); err != nil {
+			return err
 		}
 	}
 	return nil

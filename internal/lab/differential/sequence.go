@@ -67,6 +67,9 @@ func (s Sequence) Steps() (words []string) {
 // Layout returns the name of the layout.
 func (s Sequence) Layout() string { return s.layout.name }
 
+// Preferred returns the name of the node that has the higher priority for the first address.
+func (s Sequence) Preferred() string { return fmt.Sprint("n", s.layout.instances[0].preferred+1) }
+
 func (s Sequence) String() string {
 	words := s.Steps()
 	for i, step := range s.steps {
@@ -129,8 +132,8 @@ func Short() (all []Sequence) {
 const perLayout = 50
 
 // Longer returns the sequence with a number. It has three to six events, of which some follow before
-// the last has settled. patched allows the events that need the runtime of internal/lab/cmd/sim.
-func Longer(number int, patched bool) Sequence {
+// the last has settled.
+func Longer(number int) Sequence {
 	r := rand.New(rand.NewPCG(uint64(number), 8))
 	s := Sequence{layout: layouts[number/perLayout%len(layouts)]}
 	for length := 3 + r.IntN(4); len(s.steps) < length; {
@@ -142,7 +145,7 @@ func Longer(number int, patched bool) Sequence {
 		if r.IntN(3) > 0 {
 			next.after = time.Duration(1+r.IntN(1200>>r.IntN(4))) * time.Millisecond
 		}
-		if longer, possible := s.then(next); possible && (patched || !next.patched) {
+		if longer, possible := s.then(next); possible {
 			s = longer
 		}
 	}

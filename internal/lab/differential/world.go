@@ -50,6 +50,7 @@ func inWorld(t *testing.T, l *layout, use func(*world)) {
 		w := &world{t: t, daemons: daemons, heals: map[daemontest.Direction]func(){}, conditions: conditions{layout: l}, random: rand.New(rand.NewPCG(1, 1))}
 		w.judge, daemons.Wiring = newJudge(w), &wiring{world: w}
 		w.addRouters()
+		hookDisks(w.useDisk)
 		for node := range maxNodes {
 			m := daemons.Add(l.file(node, false))
 			m.IP = l.addr(l.daemonsLink(), node+1)
@@ -111,21 +112,25 @@ func (w *world) now() conditions {
 	return w.conditions
 }
 
+// changeRouters alters the conditions without telling the daemons. Any goroutine may call it.
+func (w *world) changeRouters(alter func(*conditions)) (before, after conditions) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.judge.observe()
+	before = w.conditions
+	alter(&w.conditions)
+	w.judge.note(&before)
+	for _, both := range w.routers {
+		both[0].follow()
+		both[1].follow()
+	}
+	w.judge.observe()
+	return before, w.conditions
+}
+
 // change alters the conditions, and tells both sides.
 func (w *world) change(alter func(*conditions)) {
-	var before, after conditions
-	w.locked(func() {
-		w.judge.observe()
-		before = w.conditions
-		alter(&w.conditions)
-		after = w.conditions
-		w.judge.note(&before)
-		for _, both := range w.routers {
-			both[0].follow()
-			both[1].follow()
-		}
-		w.judge.observe()
-	})
+	before, after := w.changeRouters(alter)
 	for from, m := range w.machines {
 		for to, other := range w.machines {
 			w.cut(daemontest.Direction{From: m.IP, To: other.IP}, from != to && !after.daemonsPass(from, to))
@@ -165,7 +170,10 @@ func (w *world) start(node int) {
 	if m.Started() {
 		w.daemons.Say("the last daemon of %s has ended: %v", m.Name, m.Wait())
 	}
-	w.change(func(c *conditions) { n := &c.nodes[node]; n.off, n.down, n.stopped = false, false, false })
+	w.change(func(c *conditions) {
+		n := &c.nodes[node]
+		n.off, n.down, n.stopped, n.raised = false, false, false, n.raisedInFile
+	})
 	m.Start()
 }
 
@@ -198,10 +206,14 @@ func (w *world) wait(d time.Duration) {
 	for end := time.Now().Add(d); time.Now().Before(end); {
 		time.Sleep(min(time.Until(end), AdvertEvery))
 		for node, m := range w.machines[:2] {
-			if now := w.now(); now.runs(node) && m.Daemon() != nil && m.Node().Known().Nodes[m.Node().Self().NodeID].Drained != now.nodes[node].drained {
+			if now := w.now(); now.runs(node) && m.Daemon() != nil && drained(m) != now.nodes[node].drained {
 				w.change(func(c *conditions) { c.nodes[node].drained = !c.nodes[node].drained })
 			}
 		}
 		w.locked(w.judge.observe) // some exceptions end with time
 	}
+}
+
+func drained(m *daemontest.Machine) bool {
+	return m.Node().Known().Nodes[m.Node().Self().NodeID].Drained
 }

@@ -18,7 +18,8 @@ func badNetworkFaults() []Fault {
 		{Name: "loss-20", Title: "20 % loss between the nodes", inject: lose(20)},
 		{Name: "loss-30", Title: "30 % loss between the nodes", inject: lose(30)},
 		{Name: "loss-50", Title: "50 % loss between the nodes", inject: lose(50)},
-		{Name: "loss-power", Title: "power loss at 20 % loss", Moves: true, CutsClient: true, inject: powerUnderLoss},
+		{Name: "loss-power", Title: "power loss at 20 % loss", Moves: true, CutsClient: true, inject: powerUnderLoss(20)},
+		{Name: "loss-power-50", Title: "power loss at 50 % loss", Moves: true, CutsClient: true, inject: powerUnderLoss(50)},
 		{Name: "full-link", Title: "the owner fills its 20 Mbit/s link", inject: fillLink},
 	}
 }
@@ -42,13 +43,15 @@ func lose(percent int) injector {
 	}
 }
 
-func powerUnderLoss(ctx context.Context, r *Rig, o *netlab.Host) (undo, error) {
-	heal, err := lose(20)(ctx, r, o)
-	if err = errors.Join(err, sleep(ctx, time.Second)); err != nil {
-		return heal, err
+func powerUnderLoss(percent int) injector {
+	return func(ctx context.Context, r *Rig, o *netlab.Host) (undo, error) {
+		heal, err := lose(percent)(ctx, r, o)
+		if err = errors.Join(err, sleep(ctx, time.Second)); err != nil {
+			return heal, err
+		}
+		back, err := power(ctx, r, o)
+		return both(heal, back), err
 	}
-	back, err := power(ctx, r, o)
-	return both(heal, back), err
 }
 
 // fillLink keeps about half a second of ordinary traffic in the owner's queue. Clients wait in that

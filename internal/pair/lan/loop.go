@@ -169,6 +169,7 @@ func (l *loop) contend(r round, hello, replies bool) (due time.Duration) {
 	seen := l.wire.sightings()
 	if l.episode == nil {
 		l.episode, seen = &episode{began: r.now, contests: map[string]contest{}}, nil
+		r.groups[0].owner.Reconsider()
 	}
 	e := l.episode
 	base, carrierSuffices := l.assess(r)

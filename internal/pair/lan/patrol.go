@@ -2,6 +2,7 @@ package lan
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -68,6 +69,9 @@ func (p *patrol) round(ctx context.Context) time.Duration {
 		}
 		targets := slices.DeleteFunc(perLink(owner.Targets()), func(o Target) bool { return !suspected && p.cfg.onLink(o.Link, p.addrOf(v.Leader)) })
 		gateway, err := p.cfg.gatewayOf(known.Tiebreak.Gateway, targets)
+		if errors.Is(err, errDown) {
+			return slowAsk // nothing rouses the patrol when a link returns
+		}
 		if err != nil || !gateway.Addr.IsValid() || p.cfg.Obstacle() != nil {
 			continue
 		}
@@ -96,7 +100,7 @@ func (p *patrol) answered(ctx context.Context, target Target, tries int, within 
 		return f.of(target) && !f.probe && !f.own && !stranger && f.mac != k.gateway.mac.String()
 	}
 	for p.wire.sightings(); tries > 0; tries-- {
-		if !p.spend(p.limit) || p.wire.probe(target) != nil || wait.Sleep(ctx, within) != nil || slices.ContainsFunc(p.wire.sightings(), answers) {
+		if p.await(ctx) != nil || p.wire.probe(target) != nil || wait.Sleep(ctx, within) != nil || slices.ContainsFunc(p.wire.sightings(), answers) {
 			return true
 		}
 	}
@@ -108,7 +112,11 @@ func (w *Watcher) Suspect(ctx context.Context, in Suspicion) (reached bool, _ er
 	t := w.newTest()
 	t.limit = maxARP - 1
 	defer t.wire.close()
-	return !w.knowledge().unreached.IsValid() && t.checkReach(ctx, in.Addr, testTries, in.Connected), nil
+	tries := 1
+	if in.Connected {
+		tries = testTries // a wrong result would move the addresses
+	}
+	return !w.knowledge().unreached.IsValid() && t.checkReach(ctx, in.Addr, tries, in.Connected), nil
 }
 
 // checkReach reports whether the gateway answers on the link of addr. If it does not, and has answered

@@ -23,6 +23,8 @@ type Owner interface {
 	// Answers reports whether this node's kernel answers for an address now.
 	Answers(netip.Addr) bool
 	Announce(reason string)
+	// Reconsider makes the loops of all groups read their lists again, which change when the peer is overdue.
+	Reconsider()
 }
 
 // A Role is what a node does for a group, and what it could do.

@@ -8,7 +8,25 @@ import (
 
 // A Weather says how many percent of the datagrams are lost, repeated and late. A late one is
 // overtaken by those after it, and may outlast a lease.
-type Weather struct{ Lost, Repeated, Late int }
+type Weather struct {
+	Lost, Repeated, Late int
+	// LostSegments is the percentage of lost TCP packets. It must be below 100.
+	LostSegments int
+}
+
+// weatherOf returns the weather of a direction. mu is held.
+func (n *Network) weatherOf(d Direction) Weather {
+	if w, ok := n.weather[d]; ok {
+		return w
+	}
+	return n.usual
+}
+
+// losesSegment draws the fate of one TCP packet. mu is held.
+func (n *Network) losesSegment(d Direction) bool {
+	percent := n.weatherOf(d).LostSegments
+	return percent > 0 && n.random.IntN(100) < percent
+}
 
 // SetUsualWeather sets the weather of all directions that have none of their own.
 func (n *Network) SetUsualWeather(w Weather) { n.change(func() { n.usual = w }) }
@@ -53,10 +71,7 @@ func (s *datagramSocket) Write(b []byte) (int, error) {
 	if s.shut || s.closed {
 		return 0, net.ErrClosed
 	}
-	now, ok := n.weather[s.out]
-	if !ok {
-		now = n.usual
-	}
+	now := n.weatherOf(s.out)
 	happens := func(percent int) bool { return n.random.IntN(100) < percent }
 	b = bytes.Clone(b)
 	for again := n.passesDatagrams(s.out) && !happens(now.Lost); again; again = happens(now.Repeated) {

@@ -105,6 +105,16 @@ func (n *Network) Reset(ip netip.Addr) {
 	}
 }
 
+// Forget drops all further segments of a machine's open connections, as a strict firewall does
+// that has lost its table. New connections pass.
+func (n *Network) Forget(ip netip.Addr) {
+	n.change(func() {
+		for _, c := range n.conns {
+			c.forgotten = c.forgotten || c.out.From == ip || c.out.To == ip
+		}
+	})
+}
+
 // unplug closes all sockets of a machine, as the end of its daemon does.
 func (n *Network) unplug(ip netip.Addr) {
 	n.mu.Lock()
@@ -133,7 +143,7 @@ func (n *Network) dial(ctx context.Context, from netip.Addr, address string) (ne
 		if err != nil {
 			return nil, &net.OpError{Op: "dial", Err: ctx.Err()}
 		}
-		if n.cuts[d]+n.cuts[d.Reverse()] == 0 {
+		if n.cuts[d]+n.cuts[d.Reverse()] == 0 && !n.losesSegment(d) && !n.losesSegment(d.Reverse()) {
 			break
 		}
 	}

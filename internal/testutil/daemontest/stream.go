@@ -25,6 +25,7 @@ type conn struct {
 	// last segment that was read was due.
 	written, arrives, read time.Time
 
+	forgotten bool // see Network.Forget
 	datagrams *datagramSocket
 }
 
@@ -85,6 +86,12 @@ func (c *conn) Read(b []byte) (int, error) {
 func (c *conn) send(data []byte) {
 	if now := time.Now(); !now.Equal(c.written) {
 		c.written, c.arrives = now, now.Add(c.net.latency(c.out))
+		for retransmit := 200 * time.Millisecond; c.net.losesSegment(c.out); retransmit *= 2 {
+			c.arrives = c.arrives.Add(retransmit)
+		}
+	}
+	if c.forgotten {
+		return
 	}
 	c.peer.incoming = append(c.peer.incoming, segment{data, c.arrives})
 	c.peer.wake()

@@ -173,6 +173,17 @@ func (m *Machine) Journal(ctx context.Context, unit string) (string, error) {
 	return m.Must(ctx, "journalctl --no-pager -o short-monotonic "+unit)
 }
 
+// Pause stops the machine's processes and drops its frames for a time, as a hypervisor does for a
+// snapshot. Its clocks go on. Pause ends by healing all faults of the lab.
+func (m *Machine) Pause(d time.Duration) error {
+	freeze := func(value string) error {
+		return os.WriteFile(filepath.Join(m.cgroup, "cgroup.freeze"), []byte(value), 0)
+	}
+	err := errors.Join(freeze("1"), m.Host.lab.Isolate(m.Host))
+	time.Sleep(d)
+	return errors.Join(err, m.Host.lab.Heal(), freeze("0"))
+}
+
 // PowerOff ends the machine at once, as when its power fails. Its files are gone.
 func (m *Machine) PowerOff() error {
 	if err := m.init.Kill(); err != nil {

@@ -30,6 +30,8 @@ type cost struct {
 	// CPU is in percent of one processor.
 	CPU float64 `json:"cpu_percent"`
 	RSS int64   `json:"rss_bytes"`
+	// Own is RssAnon: RSS without the mapped program file.
+	Own int64 `json:"rss_anon_bytes"`
 	// Sent and Received are packets of all kinds a second on the node's link.
 	Sent     float64       `json:"packets_sent_per_second"`
 	Received float64       `json:"packets_received_per_second"`
@@ -105,9 +107,9 @@ func (b *bench) cost(ctx context.Context, p trial.Product, s trial.Setup, groups
 		cpu            time.Duration
 		sent, received uint64
 	}
-	look := func(h *netlab.Host) (s state, rss int64, err error) {
+	look := func(h *netlab.Host) (s state, rss memory, err error) {
 		if s.cpu, rss, err = usage(r.System.Pids(h)); err != nil {
-			return s, 0, err
+			return s, rss, err
 		}
 		s.sent, s.received, err = h.Packets(netlab.Front)
 		return s, rss, err
@@ -136,7 +138,7 @@ func (b *bench) cost(ctx context.Context, p trial.Product, s trial.Setup, groups
 		per := func(n uint64) float64 { return float64(n) / (end - start).Seconds() }
 		cs = append(cs, cost{
 			Product: name, Ours: ours(p), Voters: p.Nodes(), Addresses: s.V4, Groups: groups, Node: h.Name(), Owner: h == owner || s.Spread,
-			CPU: 100 * float64(now.cpu-before[h].cpu) / float64(end-start), RSS: rss,
+			CPU: 100 * float64(now.cpu-before[h].cpu) / float64(end-start), RSS: rss.all, Own: rss.own,
 			Sent: per(now.sent - before[h].sent), Received: per(now.received - before[h].received),
 			For: end - start, Stall: r.Control.Within(start, end),
 		})
@@ -144,14 +146,17 @@ func (b *bench) cost(ctx context.Context, p trial.Product, s trial.Setup, groups
 	return cs, nil
 }
 
+// memory is VmRSS and RssAnon in bytes.
+type memory struct{ all, own int64 }
+
 // usage sums processor time and resident memory of the processes. The scheduler's
 // own account is in nanoseconds (/proc/PID/task/TID/schedstat, proc_schedstat in
 // the kernel); that of proc_pid_stat(5) would be in hundredths of a second.
-func usage(pids []int) (cpu time.Duration, rss int64, err error) {
+func usage(pids []int) (cpu time.Duration, rss memory, err error) {
 	for _, pid := range pids {
 		tasks, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
 		if err != nil {
-			return 0, 0, err
+			return 0, rss, err
 		}
 		for _, t := range tasks {
 			b, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%s/schedstat", pid, t.Name()))
@@ -165,12 +170,14 @@ func usage(pids []int) (cpu time.Duration, rss int64, err error) {
 		}
 		b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 		if err != nil {
-			return 0, 0, err
+			return 0, rss, err
 		}
 		for _, line := range bytes.Split(b, []byte("\n")) {
 			var kib int64
 			if _, err := fmt.Sscanf(string(line), "VmRSS: %d kB", &kib); err == nil {
-				rss += kib << 10
+				rss.all += kib << 10
+			} else if _, err := fmt.Sscanf(string(line), "RssAnon: %d kB", &kib); err == nil {
+				rss.own += kib << 10
 			}
 		}
 	}

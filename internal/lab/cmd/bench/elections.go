@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/lab/trial"
@@ -37,7 +38,7 @@ func (e *election) add(o election) {
 
 // count adds the trials of a fault that ended in an election.
 func (r *report) count(p trial.Product, f trial.Fault, rs []trial.Result) {
-	if !ours(p) || f.Planned || f.Name == deathUnderLoss { // lost votes may change the winner
+	if !ours(p) || f.Planned || strings.HasPrefix(f.Name, deathUnderLoss) { // lost votes may change the winner
 		return
 	}
 	e := electionOf(p.Name(), rs, r.Threshold)

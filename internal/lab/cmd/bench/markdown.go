@@ -223,12 +223,27 @@ func (r *report) writeOwners(w io.Writer) {
 	t.write(w)
 }
 
+// ownMemoryTarget is the most RssAnon that an idle daemon with one address may have.
+const ownMemoryTarget = 12 << 20
+
+// ownMemory returns RssAnon, and compares it with the target where that applies.
+func (c cost) ownMemory() string {
+	text := fmt.Sprintf("%.1f", mib(c.Own))
+	switch {
+	case !c.Ours || c.Addresses > 1 || c.Groups > 1:
+		return text
+	case c.Own > ownMemoryTarget:
+		return text + fmt.Sprintf(" (over %d)", ownMemoryTarget>>20)
+	}
+	return text + fmt.Sprintf(" (within %d)", ownMemoryTarget>>20)
+}
+
 func (r *report) writeCosts(w io.Writer) {
 	if len(r.Costs) > 0 {
 		fmt.Fprint(w, "## Idle\n\n")
-		t := table("product", "voters", "addresses", "groups", "node", "CPU % of one", "RSS MiB", "packets/s sent", "received", "longest stall")
+		t := table("product", "voters", "addresses", "groups", "node", "CPU % of one", "RSS MiB", "own MiB", "packets/s sent", "received", "longest stall")
 		for _, c := range r.Costs {
-			t.add(c.Product, fmt.Sprint(c.Voters), fmt.Sprint(c.Addresses), fmt.Sprint(max(c.Groups, 1)), c.Node+" ("+c.role()+")", fmt.Sprintf("%.2f", c.CPU), fmt.Sprintf("%.1f", mib(c.RSS)),
+			t.add(c.Product, fmt.Sprint(c.Voters), fmt.Sprint(c.Addresses), fmt.Sprint(max(c.Groups, 1)), c.Node+" ("+c.role()+")", fmt.Sprintf("%.2f", c.CPU), fmt.Sprintf("%.1f", mib(c.RSS)), c.ownMemory(),
 				fmt.Sprintf("%.1f", c.Sent), fmt.Sprintf("%.1f", c.Received), trial.Millis(c.Stall))
 		}
 		t.write(w)

@@ -55,7 +55,7 @@ func TestReportHasEveryKindOfRow(t *testing.T) {
 			{Window: "w", Product: "raftvip H=50ms", Ours: true, Detection: 50 * ms, For: time.Minute, Failovers: 2, Excused: 1, Terms: 4, Silences: 3, Silent: 70 * ms},
 			{Window: "w", Product: "keepalived v3 10ms", Detection: 36 * ms, For: time.Minute},
 		},
-		Costs:   []cost{{Product: "raftvip", Ours: true, Voters: 3, Addresses: 1, Node: "n1", Owner: true, CPU: 0.31, RSS: 20 << 20, Sent: 44.5}},
+		Costs:   []cost{{Product: "raftvip", Ours: true, Voters: 3, Addresses: 1, Node: "n1", Owner: true, CPU: 0.31, RSS: 20 << 20, Own: 13 << 20, Sent: 44.5}},
 		Startup: of(250 * ms), Sizes: map[string]int64{"raftvip": 19 << 20},
 		Errors: []string{"idle: went\nwrong"},
 	}
@@ -79,7 +79,7 @@ func TestReportHasEveryKindOfRow(t *testing.T) {
 		"| all | 4 | 3 (75.0 %) | 4 | 1.00 | 0 |",
 		"| 1000 IPv6 | raftvip | again | 1 | 0 | 1.0 / 1.0 | 5.0 / 5.0 | 9.0 / 9.0 | 9.0 / 9.0 | 8.0 / 8.0 | 10.00 |",
 		"| w | raftvip H=50ms | 50.0 | 60 | 2 | 1 | 4 | 3 | 70.0 |", "| | keepalived v3 10ms | 36.0 | 60 | 0 |",
-		"| raftvip | 3 | 1 | 1 | n1 (owner) | 0.31 | 20.0 | 44.5 |",
+		"| raftvip | 3 | 1 | 1 | n1 (owner) | 0.31 | 20.0 | 13.0 (over 12) | 44.5 |",
 		"| program raftvip | 1 | 19.0 MiB |", "250 / 250 ms in 1 clean", "- idle: went wrong",
 	} {
 		if !strings.Contains(got, want) {

@@ -29,19 +29,26 @@ type impairment struct {
 // fullLink has no figure for silence: the client waits in the owner's queue, whatever the product.
 const fullLink = "full-link"
 
+// deathUnderLoss is a fault, and the prefix of its variant at 50 %.
 const deathUnderLoss = "loss-power"
 
 // networkSteps are the steps of the sections loss and link.
 func (b *bench) networkSteps() (out []step, err error) {
-	faults, err := trial.Find(fullLink, deathUnderLoss, "loss-20", "loss-30", "loss-50")
+	faults, err := trial.Find(fullLink, deathUnderLoss, deathUnderLoss+"-50", "loss-20", "loss-30", "loss-50")
 	if err != nil {
 		return nil, err
 	}
-	link, death, losses := faults[0], faults[1:2], faults[2:]
+	link, death, losses := faults[0], faults[1:3], faults[3:]
+	if b.lossFor == 0 {
+		losses = nil
+	}
 	if b.has("loss") {
 		for _, c := range b.contenders() {
 			for _, f := range losses {
 				out = append(out, b.impairmentStep("loss", c.product, f, b.lossFor))
+			}
+			if !ours(c.product) {
+				death = death[:1] // at 50 % the others do not keep one owner even before the fault
 			}
 			out = append(out, b.gapSeries("loss", c.product, c.detection, death, c.trials))
 		}

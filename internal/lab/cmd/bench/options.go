@@ -79,7 +79,7 @@ func parseOptions(args []string, out io.Writer) (options, error) {
 	f.StringVar(&env, "env", "", "environment of raftvip, `KEY=VALUE`, separated by commas")
 	f.DurationVar(&o.busyFor, "busy", time.Minute, "how long false failovers are counted")
 	f.DurationVar(&o.idleFor, "idle", 10*time.Second, "over how long idle processor time is measured")
-	f.DurationVar(&o.lossFor, "loss", 20*time.Second, "how long each rate of packet loss lasts")
+	f.DurationVar(&o.lossFor, "loss", 20*time.Second, "how long each rate of packet loss lasts; 0 leaves only the power losses")
 	f.DurationVar(&o.linkFor, "link", 25*time.Second, "how long the owner's link is full")
 	f.StringVar(&o.older, "older", "", "also measure this `PROGRAM`, an older raftvip, in gaps, moves, loss, link, idle and groups")
 	f.BoolVar(&o.headline, "headline", false, "only loss, a full link, the moves of a restart, 1 and 64 groups, and three idle nodes")
@@ -120,7 +120,7 @@ func parseOptions(args []string, out io.Writer) (options, error) {
 	bound(o.n >= 1, "-n: must be at least 1")
 	bound(o.keepalivedN >= 0 && o.elections >= 0, "-keepalived-n, -elections: must not be negative")
 	bound(o.busyFor >= time.Second && o.idleFor >= time.Second, "-busy, -idle: must be at least 1s")
-	bound(o.lossFor >= time.Second && o.linkFor >= time.Second, "-loss, -link: must be at least 1s")
+	bound((o.lossFor == 0 || o.lossFor >= time.Second) && o.linkFor >= time.Second, "-loss, -link: must be at least 1s")
 	bound(o.threshold >= 5*time.Millisecond, "-stall: must be at least 5ms, below which nothing is recorded")
 	o.env = list(env)
 	for _, e := range o.env {

@@ -49,9 +49,12 @@ type serviceEvent struct {
 	Requests int `json:"wrk_requests,omitempty"`
 	Errors   int `json:"wrk_errors,omitempty"`
 
-	command     string
-	theirs, wrk bool
-	trials      int
+	// Cutting counts the pauses that cut open connections.
+	Cutting int `json:"pauses_that_cut,omitempty"`
+
+	command             string
+	theirs, wrk, pauses bool
+	trials              int
 	// lasts is how long the client goes on after the command. final ends the machine.
 	lasts time.Duration
 	final bool
@@ -63,33 +66,62 @@ func (b *bench) serviceSteps() (steps []step) {
 	const (
 		kill  = "systemctl kill --signal KILL haproxy"
 		loop  = "for i in $(seq 30); do " + kill + "; sleep 2; done"
-		brief = 300 * time.Millisecond
+		brief = 200 * time.Millisecond
+		// What dpkg runs when it replaces the package. Debian reloads HAProxy, which an image may forbid.
+		upgrade = "rm -f /usr/sbin/policy-rc.d; was=$(pgrep -n haproxy); export DPKG_MAINTSCRIPT_PACKAGE=haproxy; " +
+			"DPKG_MAINTSCRIPT_NAME=prerm /var/lib/dpkg/info/haproxy.prerm upgrade 99 && DPKG_MAINTSCRIPT_NAME=postinst /var/lib/dpkg/info/haproxy.postinst configure 2.0 && sleep 0.1 && " +
+			`test "$was" != "$(pgrep -n haproxy)"`
+		paused = "its machine pauses ten times for 1.5 s"
 	)
 	few := max(1, b.n/6)
 	events := serviceResults{
 		{Event: "is killed", command: kill, trials: b.n, lasts: brief},
 		{Event: "is stopped", command: "systemctl stop haproxy", trials: b.n, lasts: brief},
 		{Event: "is restarted", command: "systemctl restart haproxy", trials: b.n, lasts: brief},
+		{Event: "its package is upgraded", command: upgrade, trials: few, lasts: brief},
 		{Event: "is reloaded", command: "systemctl reload haproxy", trials: few, lasts: brief},
 		{Event: "is restarted under wrk, with drain_connections", command: "sleep 1; systemctl restart haproxy", trials: few, lasts: time.Second, wrk: true},
 		{Event: "its machine shuts down", command: "systemctl --no-block poweroff", trials: few, lasts: 2 * time.Second, final: true},
 		{Event: "crashes every 2 s for a minute", command: loop, trials: 1},
+		{Event: paused, trials: 10, lasts: 3 * time.Second, pauses: true},
 	}
 	if len(b.adverts) > 0 {
 		// Debian's unit restarts HAProxy before keepalived's check notices, so this one stays down.
-		events = append(events, &serviceEvent{Event: "is killed and stays down", command: kill + "; systemctl stop haproxy", trials: few, lasts: 7 * time.Second, theirs: true})
+		events = append(events, &serviceEvent{Event: "is killed and stays down", command: kill + "; systemctl stop haproxy", trials: few, lasts: 6500 * time.Millisecond, theirs: true},
+			&serviceEvent{Event: paused, trials: 10, lasts: 3 * time.Second, pauses: true, theirs: true})
 	}
+	// Events share a pair of machines, unless they need another file or end a machine. The pauses come
+	// last, because they raise the timeout.
+	var shared [2]serviceResults
+	add := func(name string, trials func(*serviceEvent) int, all ...*serviceEvent) {
+		takes := 2 * opening
+		for _, e := range all {
+			takes += time.Duration(trials(e)) * (e.lasts + time.Second)
+		}
+		steps = append(steps, step{
+			section: "service", name: all[0].Product + ": " + name, theirs: all[0].theirs, takes: takes,
+			run: func(ctx context.Context) error { return b.withServedPair(ctx, all, trials) },
+		})
+	}
+	planned := func(e *serviceEvent) int { return e.trials }
 	for _, e := range events {
 		e.Product = map[bool]string{false: "raftvip", true: "keepalived"}[e.theirs]
-		labs, each := 1, e.trials
-		if e.final {
-			labs, each = e.trials, 1
+		switch {
+		case e.final:
+			for range e.trials {
+				add(e.Event, func(*serviceEvent) int { return 1 }, e)
+			}
+		case e.wrk:
+			add("HAProxy "+e.Event, planned, e)
+		case e.theirs:
+			shared[1] = append(shared[1], e)
+		default:
+			shared[0] = append(shared[0], e)
 		}
-		for range labs {
-			steps = append(steps, step{
-				section: "service", name: e.Product + ": HAProxy " + e.Event, theirs: e.theirs, takes: 2*opening + time.Duration(each)*(e.lasts+time.Second),
-				run: func(ctx context.Context) error { return b.withServedPair(ctx, e, each) },
-			})
+	}
+	for _, all := range shared {
+		if len(all) > 0 {
+			add("faults of HAProxy, and pauses", planned, all...)
 		}
 	}
 	b.rep.Service = events
@@ -97,7 +129,7 @@ func (b *bench) serviceSteps() (steps []step) {
 }
 
 // withServedPair runs trials on two machines with systemd and HAProxy.
-func (b *bench) withServedPair(ctx context.Context, e *serviceEvent, trials int) (err error) {
+func (b *bench) withServedPair(ctx context.Context, events serviceResults, trials func(*serviceEvent) int) (err error) {
 	lab, err := netlab.New(ctx, netlab.Options{Nodes: 2})
 	if err != nil {
 		return err
@@ -108,12 +140,21 @@ func (b *bench) withServedPair(ctx context.Context, e *serviceEvent, trials int)
 		err = errors.Join(lab.RouteVia(ctx, lab.Client(0)), e2e.StartHAProxy(ctx, machines[0]), e2e.StartHAProxy(ctx, machines[1]))
 	}
 	if err == nil {
-		err = e.start(ctx, machines)
+		err = events[0].start(ctx, machines)
 	}
-	for i := 0; i < trials && err == nil; i++ {
-		err = e.try(ctx, lab, machines)
+	if err != nil {
+		return err
 	}
-	return err
+	for _, e := range events {
+		b.plan.note("%s: %s", e.Product, e.Event)
+		for range trials(e) {
+			if err := e.try(ctx, lab, machines); err != nil {
+				return fmt.Errorf("%s: %w", e.Event, err)
+			}
+			b.plan.advance(e.lasts + time.Second)
+		}
+	}
+	return nil
 }
 
 func (e *serviceEvent) start(ctx context.Context, machines []*netlab.Machine) error {
@@ -152,8 +193,11 @@ func (e *serviceEvent) settled(ctx context.Context, lab *netlab.Lab, machines []
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	ready := "sleep 0.3; raftvip status --check"
-	if e.theirs {
-		ready = fmt.Sprintf("sleep 3.%d; ip address | grep -q %v", len(e.Gaps)*37%100, serviceVIP) // at another phase of its check
+	switch back := fmt.Sprintf("ip address | grep -q %v", serviceVIP); {
+	case e.theirs && e.pauses:
+		ready = back
+	case e.theirs:
+		ready = fmt.Sprintf("%s && sleep 0.%02d", back, len(e.Gaps)*37%100) // at another phase of its check
 	}
 	for _, m := range machines {
 		if _, err := m.Must(ctx, "systemctl start haproxy"); err != nil {
@@ -181,6 +225,9 @@ func (e *serviceEvent) try(ctx context.Context, lab *netlab.Lab, machines []*net
 	}
 	if e.wrk {
 		return e.underWrk(lab, happen)
+	}
+	if e.pauses {
+		return e.pause(ctx, lab, owner)
 	}
 	var moves int
 	other := machines[map[bool]int{false: 0, true: 1}[owner == machines[0]]]
@@ -225,6 +272,8 @@ func (events serviceResults) write(out io.Writer) {
 		switch moves := fmt.Sprint(e.Moves); {
 		case e.wrk:
 			t.add(e.Product, e.Event, fmt.Sprint(e.trials), fmt.Sprintf("%d errors in %d requests", e.Errors, e.Requests), "-", "-", "-")
+		case e.pauses:
+			t.add(e.Product, e.Event, "1", fmt.Sprintf("%d of the pauses cut open connections", e.Cutting), "-", "-", "-")
 		case e.theirs:
 			moves = "-"
 			fallthrough

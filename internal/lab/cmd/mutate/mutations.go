@@ -186,6 +186,16 @@ var mutations = []mutation{
 		unit + "./cluster/group -run ^TestLANKeepsOnlyARunningLease$", `a lease of \S+ does not count from the question`,
 	},
 	{
+		"sim-P8", "a node whose peer is gone needs no gateway",
+		"internal/pair/lan/loop.go", "noArbiter || excused || e.solitude.gone", "noArbiter || excused && !excused",
+		inSimulation + "-vrrp -shrink=false -to 200", `unserved, .*`,
+	},
+	{
+		"sim-routed", "advertisements also go through the gateway",
+		"internal/pair/lan/wire.go", "g.mac == nil || !src.IsValid()", "g.mac != nil || !src.IsValid() || g.mac == nil",
+		inSimulation + "-vrrp -shrink=false -to 100", `two owners, .*`,
+	},
+	{
 		"datagram", "a datagram is accepted only once",
 		"cluster/port/internal/datagram/datagram.go", "counter <= d.counter", "counter < d.counter",
 		unit + "./cluster/port/internal/datagram -run ^TestOnlyNewAuthenticDatagramsArrive$", `replayed: received .*`,

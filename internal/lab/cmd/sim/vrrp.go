@@ -27,7 +27,7 @@ func compareWithVRRP(ctx context.Context, o vrrpOptions, verbose bool) error {
 		return err
 	}
 	play := func(args ...string) error {
-		cmd, cancel := simulation(ctx, 20*time.Minute, program, append(args, "-test.run=^TestRange$", fmt.Sprint("-shrink=", o.shrink))...)
+		cmd, cancel := simulation(ctx, 20*time.Minute, program, append([]string{"-test.run=^TestRange$", fmt.Sprint("-shrink=", o.shrink)}, args...)...)
 		defer cancel()
 		if verbose {
 			cmd.Env = append(cmd.Env, "RAFTVIP_TEST_LOG=1")
@@ -50,6 +50,9 @@ func compareWithVRRP(ctx context.Context, o vrrpOptions, verbose bool) error {
 		return fmt.Errorf("count the sequences: %w", err)
 	}
 	if o.to == 0 {
+		if err := play("-test.run=^TestFormerFindings$"); err != nil {
+			return fmt.Errorf("former findings: %w", err)
+		}
 		o.to = short + o.longer
 	}
 	var failed []int
