@@ -56,6 +56,14 @@ func (n *Node) withDatagrams(stream beat.Conn, conn *port.Conn) beat.Conn {
 	return beat.WithDatagrams(stream, &stampedConn{Conn: datagrams, reports: n.reports, peer: conn.Peer})
 }
 
+// beatAnswered is called with a member's response time for each beat.
+func (n *Node) beatAnswered(id string, took time.Duration) {
+	n.heardFrom(id)
+	if n.opts.RoundTrip != nil {
+		n.opts.RoundTrip(id, took)
+	}
+}
+
 // HeartbeatPath returns how this node's heartbeats reach a member: "udp", "tcp", or "" if unknown.
 func (n *Node) HeartbeatPath(nodeID string) string { return n.beats.Path(nodeID) }
 
@@ -146,6 +154,9 @@ func (n *Node) answerBeatsOf(conn *port.Conn) error {
 		g := n.Group(l.Group)
 		if g == nil {
 			return beat.Result{Verdict: beat.Failed, Why: "the group does not run on this node"}
+		}
+		if g == n.group {
+			defer n.heardFrom(from.ID)
 		}
 		return g.Beaten(from, address, l.Term)
 	}, func(id string, request []byte) []byte {

@@ -97,6 +97,7 @@ func (n *Node) meet(proto, nodeID, run string, begun time.Duration, address stri
 	if !ok || !n.member(nodeID) {
 		return nil
 	}
+	n.pauses.met(nodeID, r.Boot)
 	n.cut(nodeID, n.holders.Met(nodeID, r, begun, address))
 	if f := n.holders.Barred(nodeID, r.Boot); f != nil && proto != pki.ProtoAPI {
 		return fmt.Errorf("node %s does not take part: %s", nodeID, f.Text)

@@ -287,8 +287,8 @@ func (n *Node) changeRaft(g *group.Group, c raftChange) error {
 	return err
 }
 
-// settle sets the heartbeat timeout to the configured value, or to what the slowest guard of any
-// node needs. It ends a change when every voter has it.
+// settle sets the heartbeat timeout to the configured value, or to the longest that any node
+// needs. It ends a change when every voter has it.
 func (n *Node) settle(ctx context.Context, s *state.State, reports map[string]SeenReport, settle *settling) error {
 	if s.Heartbeat.Current == s.Heartbeat.Previous {
 		want := s.Heartbeat.Configured

@@ -101,9 +101,11 @@ type Report struct {
 	Applied uint64 `json:"applied"`
 	// Clock is the node's wall clock, which is used to detect wrong clocks.
 	Clock time.Time `json:"clock"`
-	// MinHeartbeat is the shortest heartbeat timeout at which the node's guard can keep a lease. 0
+	// MinHeartbeat is the shortest heartbeat timeout that the node's guard and Auto.Floor allow. 0
 	// means no limit.
 	MinHeartbeat time.Duration `json:"min_heartbeat,omitempty"`
+	// Auto is what the node knows about the pauses of members.
+	Auto AutoHeartbeat `json:"auto_heartbeat,omitzero"`
 	// Level is the feature level that the node supports. 0 means the first level.
 	Level int `json:"level,omitempty"`
 	// Run is the reporting process. At is the node's term and last log index.

@@ -52,6 +52,9 @@ type Options struct {
 	// MinHeartbeat is the shortest heartbeat timeout at which this node's guard can keep a lease. 0
 	// means no limit.
 	MinHeartbeat time.Duration
+	// AutoHeartbeat, if not nil, lets repeated pauses of members raise a configured timeout of
+	// AutoHeartbeatMin. It returns how far. The lowest limit of all members applies.
+	AutoHeartbeat func() (limit time.Duration)
 	// Machine returns the facts that identify this machine. Nil means machine.Read.
 	Machine func() machine.Facts
 	// Content returns the instances of a new cluster, if this node bootstraps one. Nil means none.
@@ -136,6 +139,7 @@ type Node struct {
 	status    joinStatus
 
 	unheard unheardSince
+	pauses  pauseWatch
 	running atomic.Bool
 	// waits limits the logging of repeated errors. The error for a peer that is down alternates
 	// between a timeout and no route.
@@ -244,7 +248,8 @@ func OpenNode(o Options) (*Node, error) {
 		ln.Close()
 		return nil, err
 	}
-	n.beats = beat.NewSender(beat.Options{Dial: n.dialBeat, Now: boottime.Now, Log: o.Log, Sleep: group.HeartbeatSleep, Alarm: alarm, RoundTrip: o.RoundTrip})
+	n.beats = beat.NewSender(beat.Options{Dial: n.dialBeat, Now: boottime.Now, Log: o.Log, Sleep: group.HeartbeatSleep, Alarm: alarm, RoundTrip: n.beatAnswered})
+	n.loadPauses()
 	n.persisted.marked = o.Identity.HasLog
 	n.persisted.cache.Store(&cache)
 	n.start.addresses, n.start.version = cache.Addresses, cache.Version

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -74,7 +75,7 @@ func (n *Node) leaderAwaitsVersion() bool {
 func (n *Node) keep() (version uint64) {
 	version, err := n.persist()
 	text := ""
-	if err != nil {
+	if err = cmp.Or(err, n.savePauses()); err != nil {
 		text = "cannot write the data directory: " + err.Error()
 	}
 	if before := n.persisted.fault.Swap(&text); text != "" && (before == nil || *before != text) {

@@ -189,13 +189,13 @@ func (n *Node) reportWhile(ctx context.Context, known string) (heard bool) {
 // leader would decide by what its predecessor was told.
 func (n *Node) report(ctx context.Context) (heard bool) {
 	applied, leading := n.persisted.reported.Load(), n.group.Standing().Leading
-	disk, unheard := n.DiskHealth(), n.findUnheard()
+	disk, unheard, auto := n.DiskHealth(), n.findUnheard(), n.updateAutoHeartbeat()
 	n.reports.mu.Lock()
 	n.reports.own.Disk, n.reports.own.Unheard = disk, unheard
 	n.reports.own.NodeID = n.opts.Identity.NodeID
 	n.reports.own.Address = n.Advertise()
 	n.reports.own.Applied = applied
-	n.reports.own.MinHeartbeat = n.opts.MinHeartbeat
+	n.reports.own.MinHeartbeat, n.reports.own.Auto = max(n.opts.MinHeartbeat, auto.Floor), auto
 	n.reports.own.Level = state.FeatureLevel
 	n.reports.own.Clock = time.Now()
 	n.reports.own.Run = n.holders.Run
@@ -340,9 +340,9 @@ func checkReport(r Report) error {
 	case badClock != nil:
 		return fmt.Errorf("its clock: %w", badClock)
 	case r.Address != "":
-		return state.CheckAddress(r.Address)
+		return errors.Join(state.CheckAddress(r.Address), r.Auto.check())
 	}
-	return nil
+	return r.Auto.check()
 }
 
 // boundHints drops the largest health reports until the rest fit into maxHints.

@@ -75,7 +75,27 @@ type Cluster struct {
 	// nil if the reachable voters are unknown.
 	Tolerates        *int    `json:"tolerates,omitempty"`
 	HeartbeatTimeout float64 `json:"heartbeat_timeout_seconds"`
+	// Heartbeat explains HeartbeatTimeout.
+	Heartbeat Heartbeat `json:"heartbeat,omitzero"`
 }
+
+// Heartbeat says why the heartbeat timeout has its value.
+type Heartbeat struct {
+	// Mode is "auto" if pauses can raise the timeout, and otherwise "fixed".
+	Mode string `json:"mode"`
+	// Why names the pause or the guard that has raised the timeout, or is "".
+	Why string `json:"why,omitempty"`
+	// FallsAfter is when a raised timeout falls by one step, unless a pause needs it again.
+	FallsAfter time.Time `json:"falls_after,omitzero"`
+	// LongestPause is the longest pause of a member in the last eight days, up to 2.4 s.
+	LongestPause float64 `json:"longest_pause_seconds"`
+}
+
+// The values of Heartbeat.Mode.
+const (
+	HeartbeatAuto  = "auto"
+	HeartbeatFixed = "fixed"
+)
 
 // Group is one ownership group.
 type Group struct {

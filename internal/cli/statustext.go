@@ -63,6 +63,9 @@ func printSummary(w io.Writer, st api.Status) {
 		cluster += ", tiebreak " + t.Setting
 	}
 	fmt.Fprintln(w, "cluster  ", cluster)
+	if st.Cluster.Heartbeat.Why != "" { // it was raised
+		printTimeout(w, st.Cluster)
+	}
 	if text := versionsText(st); text != "" {
 		fmt.Fprintln(w, "versions ", text)
 	}
@@ -100,6 +103,7 @@ func printDetails(w io.Writer, st api.Status) {
 	}
 	fmt.Fprintf(w, "cluster   %s, leader %s, term %d, %s\n", st.Cluster.ID, leader, st.Cluster.Term, votersText(st.Cluster))
 	printTiebreak(w, st.Tiebreak)
+	printTimeout(w, st.Cluster)
 	if text := versionsText(st); text != "" {
 		fmt.Fprintln(w, "versions ", text)
 	}

@@ -209,12 +209,15 @@ func TestRaftBlockIsParsed(t *testing.T) {
 			r.Peers = []string{"a:7355", "10.0.0.1:5", "[fe80::1]:7355", "[2001:db8::1]:7355"}
 		}},
 		{"heartbeat_timeout 20ms", func(r *config.Raft) {
+			r.HeartbeatFixed = true
 			r.HeartbeatTimeout, r.HeartbeatPos = 20*time.Millisecond, config.Pos{File: "x", Line: 2}
 		}},
 		{"heartbeat_timeout 1.5", func(r *config.Raft) {
+			r.HeartbeatFixed = true
 			r.HeartbeatTimeout, r.HeartbeatPos = 1500*time.Millisecond, config.Pos{File: "x", Line: 2}
 		}},
 		{"heartbeat_timeout 10s\nownership together\non_quorum_loss release", func(r *config.Raft) {
+			r.HeartbeatFixed = true
 			r.HeartbeatTimeout, r.HeartbeatPos = 10*time.Second, config.Pos{File: "x", Line: 2}
 			r.OwnershipPos = config.Pos{File: "x", Line: 3}
 		}},

@@ -113,7 +113,7 @@ func Default(hostName string) *Config {
 			Listen:           ":" + DefaultPort,
 			DataDir:          "/var/lib/raftvip",
 			Socket:           "/run/raftvip/raftvip.sock",
-			HeartbeatTimeout: 300 * time.Millisecond,
+			HeartbeatTimeout: defaultHeartbeat,
 			Guard:            "auto",
 			Ownership:        Together,
 			HookTimeout:      time.Minute,

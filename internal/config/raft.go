@@ -34,7 +34,7 @@ func raftKeywords(r *Raft, m *Mail) keywords {
 		scalar("socket", &r.Socket, (*loader).socketPath, verbatim).needsRestart(),
 		word("socket_group", &r.SocketGroup, "the name or number of a group").needsRestart(),
 		flag("socket_read_all", &r.SocketReadAll).needsRestart(),
-		scalar("heartbeat_timeout", &r.HeartbeatTimeout, (*loader).heartbeatTimeout, time.Duration.String).at(&r.HeartbeatPos),
+		scalar("heartbeat_timeout", &r.HeartbeatTimeout, (*loader).heartbeatTimeout, r.heartbeatText).at(&r.HeartbeatPos),
 		enum("ownership", &r.Ownership, Together, Separate).at(&r.OwnershipPos),
 		{name: "on_quorum_loss", read: (*loader).onQuorumLoss},
 		scalar("tiebreak", &r.Tiebreak, (*loader).tiebreak, verbatim).at(&r.TiebreakPos),
@@ -99,10 +99,6 @@ func validNodeID(s string) bool {
 	return s != "" && len(s) <= 63 && !strings.ContainsFunc(s, func(c rune) bool {
 		return (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && !strings.ContainsRune("-_.", c)
 	})
-}
-
-func (l *loader) heartbeatTimeout(n *syntax.Node) (time.Duration, bool) {
-	return l.duration(n, "between 20ms and 10s, with unit (as 300ms), or without one in seconds", 20*time.Millisecond, maxHeartbeat)
 }
 
 // duration reads seconds, or a duration with its unit.

@@ -384,6 +384,8 @@ type Raft struct {
 	// HeartbeatPos is where it is written, or unknown for the default.
 	HeartbeatTimeout time.Duration
 	HeartbeatPos     Pos
+	// HeartbeatFixed is set if the file has a number, and not the default, auto.
+	HeartbeatFixed bool
 	// Ownership is Together or Separate. Default Together. OwnershipPos is its position in the
 	// file. If the file does not set it, an existing cluster keeps its current ownership.
 	Ownership    Ownership

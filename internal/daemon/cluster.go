@@ -48,6 +48,9 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) (err error)
 	d.member, err = member.Open(cluster.Options{
 		DataDir: d.data, Identity: id, External: external, Listener: d.env.Network.Port(), Machine: d.env.Machine.Facts,
 		Peers: c.Raft.Peers, Heartbeat: c.Raft.HeartbeatTimeout, MinHeartbeat: minHeartbeat(d.kernel.Lateness()), Lateness: d.kernel.Lateness(),
+		AutoHeartbeat: func() time.Duration {
+			return d.file.Config().HeartbeatLimit(cluster.AutoHeartbeatMin, cluster.AutoHeartbeatMax)
+		},
 		Content: func() []state.Instance { return placement.InstancesOf(d.file.Config()) },
 		Order:   d.runners.Order,
 		Sink:    d.runners.Sink, Released: d.runners.Released, RoundTrip: d.timings.RoundTrip,

@@ -16,7 +16,7 @@ func TestOnlyASingleSystemdKeepalivedIsChosen(t *testing.T) {
 	for want, processes := range map[string]running{
 		"no keepalived":            {{LVS: true}},
 		"2 keepalived daemons":     {usual, usual},
-		"is not a systemd service": {{File: "/k.conf", VRRP: true}},
+		"is not a systemd service": {{PIDs: []int{7}, File: "/k.conf", VRRP: true}},
 		"configuration ID":         {{Unit: "k.service", File: "/k.conf", ConfigID: "left", VRRP: true}},
 		"cannot be used":           {{Unit: "k.service", File: "k.conf", VRRP: true}},
 	} {

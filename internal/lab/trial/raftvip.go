@@ -80,9 +80,8 @@ func (p Raftvip) config(r *Rig, h *netlab.Host, priority int, tiebreak string) s
 	if p.PinDir != "" {
 		fmt.Fprintf(&b, "    guard_pin_dir %s\n", p.PinDir)
 	}
-	if p.Heartbeat > 0 {
-		fmt.Fprintf(&b, "    heartbeat_timeout %v\n", p.Heartbeat)
-	}
+	// Under auto, the faults of one trial would slow down the next.
+	fmt.Fprintf(&b, "    heartbeat_timeout %v\n", cmp.Or(p.Heartbeat, 300*time.Millisecond))
 	if r.Setup.Separate {
 		b.WriteString("    ownership separate\n")
 	}

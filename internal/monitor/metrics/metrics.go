@@ -73,6 +73,7 @@ var (
 	clusterReachable = gauge("cluster_voters_reachable", "Voters that the leader can reach; reported only by the leader.")
 	clusterVersion   = gauge("cluster_state_version", "Version of the replicated state that this node has.")
 	heartbeat        = gauge("cluster_heartbeat_timeout_seconds", "Time without a heartbeat after which the owner counts as failed.")
+	longestPause     = gauge("cluster_longest_pause_seconds", "Longest pause of a member in the last eight days, between 0.15 and 2.4 s; otherwise 0.")
 
 	tiebreakReady  = gauge("tiebreak_ready", "1 if the tie-breaker would let either node of the pair go on alone.", "mode")
 	tiebreakHolder = gauge("tiebreak_holder", "1 if this node holds the third vote of its pair.")
@@ -243,6 +244,7 @@ func putCluster(put putter, st api.Status) {
 	put(clusterVoters, float64(st.Cluster.Voters))
 	put(clusterVersion, float64(st.Cluster.Version))
 	put(heartbeat, st.Cluster.HeartbeatTimeout)
+	put(longestPause, st.Cluster.Heartbeat.LongestPause)
 	if n := st.Cluster.Tolerates; n != nil {
 		put(clusterTolerates, float64(*n))
 	}
