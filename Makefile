@@ -32,7 +32,7 @@ PACKAGES          = $(or $(PACKAGES_$(FOR)),$(error FOR=$(FOR): must be race, ne
 # Nothing of the machine or the folder is in what is built.
 GO_BUILD = CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -tags grpcnotrace -ldflags "-s -w -X main.version=$(VERSION)"
 
-.PHONY: build setup check lint compat vuln site lint-kubernetes test test-race test-netns test-interop test-deploy test-privileged test-all fuzz model sim sim-nodes sim-vrrp kernels soak hostile linearizable cloud-faults mutations year demo chaos bench nightly clean
+.PHONY: build setup check lint compat vuln site lint-kubernetes test test-race test-netns test-interop test-deploy test-privileged test-all fuzz model sim sim-nodes sim-vrrp kernels connections soak hostile linearizable cloud-faults mutations year demo chaos bench nightly clean
 
 # at_most fails where a program has more bytes than it may.
 at_most = size=$$(stat -c %s bin/$(1) 2>/dev/null || echo 0); [ $$size -le $(2) ] || \
@@ -164,6 +164,11 @@ kernels:
 	$(GO) run ./internal/lab/cmd/vmtest $(ARGS)
 
 E2E = RAFTVIP_NETNS=1 $(GO) test ./internal/lab/e2e -v -timeout 0
+
+# connections runs the tests of open connections in each setting, with the variants that CI leaves out; needs root.
+connections:
+	for setting in plain published redirected masqueraded; do RAFTVIP_CONNECTIONS_SETTING=$$setting $(E2E) -count=1 -parallel 4 -run '^TestConnections(Are|Drain|Unknown)' || exit; done
+	RAFTVIP_CONNECTIONS_WHOLE=1 $(E2E) -count=1 -parallel 4 -run 'TestOnlyTheOwnerAnswers|TestKilledDaemonsAddressExpires|TestUnrelatedConntrack'
 
 # soak does random faults to two clusters for as long as SOAK says, such as 24h; needs root.
 # RAFTVIP_SEED=N replays their order.

@@ -38,6 +38,17 @@ func (links interfaces) elsewhere(a Address) bool {
 	})
 }
 
+// own returns the machine's own addresses.
+func (links interfaces) own() map[netip.Addr]bool {
+	all := make(map[netip.Addr]bool)
+	for _, l := range links {
+		for _, a := range l.Addresses {
+			all[a.Prefix.Addr()] = true
+		}
+	}
+	return all
+}
+
 // siteOf returns where an address drains, or why it cannot.
 func (links interfaces) siteOf(a Address) (site, error) {
 	if why := a.Instance.DrainObstacle(); why != "" {

@@ -6,13 +6,15 @@ import (
 	"net/netip"
 	"sync"
 	"time"
+
+	"github.com/raftvip/raftvip/vip/guard"
 )
 
 // Depart prepares a planned move of a group while this node still owns it. Call done after the hand-over.
 // The connections of a node with a fault do not drain, because its service may hang. Depart waits for
 // the other node only if an address is to drain.
 func (s *Service) Depart(group, to string, fault bool) (done func(moved bool)) {
-	d := &departure{to: to, move: rand.Uint32(), until: make(map[netip.Addr]time.Duration)}
+	d := &departure{to: to, move: rand.Uint32(), until: make(map[netip.Addr]time.Duration), staying: make(map[netip.Addr]site)}
 	run := &drain{Service: s, departure: d, group: group, term: s.cfg.Node.Role(group).Term + 1}
 	override, overridden := s.overrides.get(group, s.cfg.Now())
 	limit := func(a Address) time.Duration {
@@ -22,13 +24,16 @@ func (s *Service) Depart(group, to string, fault bool) (done func(moved bool)) {
 		return a.Instance.DrainConnections
 	}
 	var draining []Address
-	links := interfaces(s.cfg.Kernel.Links())
+	links, kind := interfaces(s.cfg.Kernel.Links()), s.cfg.Kernel.Kind()
+	resets := kind == guard.BPFTCX || kind == guard.BPFClsact
 	for _, a := range s.cfg.Node.Addresses(group) {
 		if !a.Up || links.elsewhere(a) {
 			continue
 		}
 		d.until[a.Addr()] = 0
-		run.translated = run.translated || limit(a) > 0 || a.Instance.TickleConnections
+		if at, err := links.siteOf(a); err == nil && resets {
+			d.staying[a.Addr()] = at
+		}
 		if limit(a) > 0 && !fault {
 			draining = append(draining, a)
 		}
@@ -41,7 +46,8 @@ func (s *Service) Depart(group, to string, fault bool) (done func(moved bool)) {
 	}
 	now, longest := s.cfg.Now(), time.Duration(0)
 	for _, a := range draining {
-		if _, drains := d.routes[a.Addr()]; drains {
+		if r, drains := d.routes[a.Addr()]; drains {
+			d.staying[a.Addr()] = r.site
 			d.until[a.Addr()], longest = now+limit(a), max(longest, limit(a))
 			d.shown.Until = time.Now().Add(longest)
 		}

@@ -30,10 +30,9 @@ const (
 type drain struct {
 	*Service
 	*departure
-	group      string
-	term       uint64 // the first in which the successor can own
-	movedAt    time.Duration
-	translated bool // connections without a socket count too
+	group   string
+	term    uint64 // the first in which the successor can own
+	movedAt time.Duration
 	successor
 	outcome
 }
@@ -48,11 +47,19 @@ type successor struct {
 // An outcome counts the connections of a drain.
 type outcome struct {
 	open, finished, reset int
-	obstacle              error // why draining was impossible or was cut short
+	// Of the clients that got no reset from this node, the successor tickles some, and knows nothing of others.
+	tickled, untold int
+	obstacle        error // why draining was impossible or was cut short
 }
 
 func (o outcome) String() string {
 	text := fmt.Sprintf("connections: %d finished, %d reset", o.finished, o.reset)
+	if o.tickled > 0 {
+		text += fmt.Sprintf(", %d tickled", o.tickled)
+	}
+	if o.untold > 0 {
+		text += fmt.Sprintf(", %d closed without telling their clients", o.untold)
+	}
 	if o.open > 0 {
 		text += fmt.Sprintf(", %d kept when the addresses returned", o.open)
 	}
@@ -83,14 +90,14 @@ func (d *drain) run() {
 	}
 	noting.Wait()
 	if d.outcome != (outcome{}) {
-		d.cfg.Log.Info("the connections of a move have ended", "finished", d.finished, "reset", d.reset, "kept", d.open)
+		d.cfg.Log.Info("the connections of a move have ended", "finished", d.finished, "reset", d.reset, "tickled", d.tickled, "kept", d.open)
 		d.note(d.group, d.term, d.outcome.String())
 	}
 }
 
 // step counts the connections, resets those whose time is over, and reports to the successor.
 func (d *drain) step() (pause time.Duration, more bool) {
-	list, err := d.census.list(max(d.movedAt, d.cfg.Now()-drainPoll/2), d.translated)
+	list, err := d.census.list(max(d.movedAt, d.cfg.Now()-drainPoll/2), false)
 	if err != nil && d.obstacle == nil {
 		d.obstacle = err
 	}
@@ -98,23 +105,19 @@ func (d *drain) step() (pause time.Duration, more bool) {
 	owning := d.cfg.Node.Role(d.group).Owning
 	current, needed := d.relays.state(d.group, d.departure)
 	if owning || !current {
-		d.report(nil, nil, nil)
+		d.report(nil, nil, ending{})
 		return 0, false
 	}
 	now := d.cfg.Now()
 	p := planDrain(d.deadlines(now), list.conns, now, needed || list.conns == nil || now < d.movedAt+handshakeWait)
-	if len(p.reset) > 0 {
-		if err := d.cfg.Kernel.Abort(p.reset); err != nil {
-			d.cfg.Log.Warn("cannot close the sockets of an address that has moved; their programs must time out", "reason", err)
-		}
-	}
+	remote, local := splitOwn(p.reset, interfaces(d.cfg.Kernel.Links()).own())
 	// The successor stops relaying before the addresses leave this node.
-	d.report(slices.Collect(maps.Keys(p.draining)), p.open, p.reset)
+	draining, ended := slices.Collect(maps.Keys(p.draining)), d.abort(remote)
+	d.report(draining, p.open, ended)
 	if list.conns != nil {
-		reset := len(established(p.reset))
-		finished := max(d.open-len(p.open)-reset, 0)
-		d.open, d.finished, d.reset = len(p.open), d.finished+finished, d.reset+reset
-		d.count(finished, reset, 0)
+		finished := max(d.open-len(p.open)-len(established(p.reset)), 0)
+		d.open, d.finished, d.reset = len(p.open), d.finished+finished, d.reset+ended.reset
+		d.count(finished, ended.reset, 0)
 	}
 	changed := d.shown.Draining != d.open
 	d.relays.update(d.group, func(*groupRelays) {
@@ -124,7 +127,13 @@ func (d *drain) step() (pause time.Duration, more bool) {
 		}
 		maps.DeleteFunc(d.until, func(ip netip.Addr, _ time.Duration) bool { return !p.draining[ip] })
 		maps.DeleteFunc(d.routes, func(ip netip.Addr, _ route) bool { return !p.draining[ip] })
+		maps.DeleteFunc(d.staying, func(ip netip.Addr, _ site) bool { return !p.draining[ip] })
+		d.resetUntil = nil
 	})
+	if len(local) > 0 {
+		time.Sleep(takeoverPause)
+		d.report(draining, p.open, d.abort(local))
+	}
 	if changed {
 		d.cfg.Node.Publish()
 	}
@@ -196,11 +205,13 @@ func established(conns []tcpconn.Conn) []tcpconn.Conn {
 	return slices.DeleteFunc(slices.Clone(conns), func(c tcpconn.Conn) bool { return c.Opening })
 }
 
-func (d *drain) report(draining []netip.Addr, open, reset []tcpconn.Conn) {
+func (d *drain) report(draining []netip.Addr, open []tcpconn.Conn, e ending) {
+	reset := slices.Concat(e.unreached, e.others)
 	if !d.offered && len(reset) == 0 {
 		return
 	}
-	r := report{Group: d.group, Move: d.move, Draining: draining, Reset: pack(reset)}
+	tickled := min(len(e.unreached), maxFlows)
+	r := report{Group: d.group, Move: d.move, Draining: draining, Reset: pack(reset), Uncounted: min(len(reset), maxFlows) - tickled}
 	if !d.hasList {
 		r.Open = pack(open)
 	}
@@ -210,9 +221,11 @@ func (d *drain) report(draining []netip.Addr, open, reset []tcpconn.Conn) {
 		d.hasList, d.silentAt = true, d.cfg.Now()+silenceLimit
 	case err == nil:
 		d.silentAt = 0
-	case len(reset) > 0:
+	case len(e.unreached) > 0:
+		tickled = 0
 		d.cfg.Log.Warn("cannot ask the new owner to reset connections; their clients may wait", "to", d.cfg.Node.Name(d.to), "error", err)
 	}
+	d.tickled, d.untold = d.tickled+tickled, d.untold+len(e.unreached)-tickled
 }
 
 // leave ends the departure, unless a newer one has replaced it.

@@ -49,11 +49,12 @@ type fakeNode struct {
 }
 
 type machine struct {
-	role                   Role
-	conns                  []tcpconn.Conn
-	entry                  guard.Draining
-	cut, retains, loopback bool
-	calls, lists, tickles  int
+	role                         Role
+	conns                        []tcpconn.Conn
+	entry, atAbort               guard.Draining
+	cut, retains, loopback, nft  bool
+	calls, lists, walks, tickles int
+	walkTakes                    time.Duration
 }
 
 func inWorld(t *testing.T, instance config.Instance, test func(*world)) {
@@ -176,12 +177,24 @@ func (n *fakeNode) Sockets() ([]tcpconn.Conn, error) {
 	return slices.Clone(n.now().conns), nil
 }
 
-func (n *fakeNode) Abort(conns []tcpconn.Conn) error {
-	n.do(func() { n.conns = n.conns[len(conns):] })
-	return nil
+func (n *fakeNode) Abort(conns []tcpconn.Conn) ([]tcpconn.Conn, error) {
+	n.do(func() { n.conns, n.atAbort = n.conns[len(conns):], n.entry })
+	return nil, nil
 }
 
-func (n *fakeNode) Tickle(flows []tcpconn.Flow, _ uint32) error {
+func (n *fakeNode) Translated([]netip.Addr) ([]tcpconn.Conn, time.Duration, error) {
+	n.do(func() { n.walks++ })
+	return nil, n.now().walkTakes, nil
+}
+
+func (n *fakeNode) Kind() guard.Kind {
+	if n.now().nft {
+		return guard.NFT
+	}
+	return guard.BPFTCX
+}
+
+func (n *fakeNode) Tickle(flows []tcpconn.Flow, _ int) error {
 	n.do(func() { n.tickles += len(flows) })
 	return nil
 }
@@ -193,7 +206,7 @@ func (*fakeNode) Name(id string) string                         { return id }
 func (*fakeNode) Groups() []string                              { return []string{testGroup} }
 func (*fakeNode) Publish()                                      {}
 func (*fakeNode) CanDrain() error                               { return nil }
-func (*fakeNode) Translated() ([]tcpconn.Conn, error)           { return nil, nil }
+func (*fakeNode) Remember(_, _ netip.AddrPort, _ uint64) error  { return nil }
 func (*fakeNode) OpenProber(int, tcpconn.Probe) (Prober, error) { return openLink{}, nil }
 
 // An openLink carries every probe.

@@ -2,8 +2,10 @@ package connections
 
 import (
 	"net/netip"
-	"sync"
+	"runtime"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/raftvip/raftvip/internal/sys/tcpconn"
 	"github.com/raftvip/raftvip/vip"
@@ -12,7 +14,9 @@ import (
 
 // A Guard is the part of the kernel guard that drains. It cannot make an address answer ARP or a SYN.
 type Guard interface {
+	Kind() guard.Kind
 	CanDrain() error
+	Remember(client, local netip.AddrPort, period uint64) error
 	Drain(netip.Addr, guard.Draining) error
 }
 
@@ -22,9 +26,10 @@ type Kernel interface {
 	// Links returns the interfaces without the addresses that raftvip has added.
 	Links() []vip.Link
 	Sockets() ([]tcpconn.Conn, error)
-	Translated() ([]tcpconn.Conn, error)
-	Abort([]tcpconn.Conn) error
-	Tickle(flows []tcpconn.Flow, seq uint32) error
+	// Translated also returns the processor time that it took.
+	Translated([]netip.Addr) ([]tcpconn.Conn, time.Duration, error)
+	Abort([]tcpconn.Conn) (missed []tcpconn.Conn, _ error)
+	Tickle(flows []tcpconn.Flow, round int) error
 	OpenProber(link int, p tcpconn.Probe) (Prober, error)
 }
 
@@ -43,64 +48,21 @@ type linux struct {
 	links func() []vip.Link
 }
 
-func (l linux) Links() []vip.Link                           { return l.links() }
-func (linux) Sockets() ([]tcpconn.Conn, error)              { return tcpconn.Sockets() }
-func (linux) Translated() ([]tcpconn.Conn, error)           { return tcpconn.Translated() }
-func (linux) Abort(conns []tcpconn.Conn) error              { return tcpconn.Abort(conns) }
-func (linux) Tickle(flows []tcpconn.Flow, seq uint32) error { return tcpconn.Tickle(flows, seq) }
+func (l linux) Links() []vip.Link                                { return l.links() }
+func (linux) Sockets() ([]tcpconn.Conn, error)                   { return tcpconn.Sockets() }
+func (linux) Abort(conns []tcpconn.Conn) ([]tcpconn.Conn, error) { return tcpconn.Abort(conns) }
+func (linux) Tickle(flows []tcpconn.Flow, round int) error       { return tcpconn.Tickle(flows, round) }
+
+func (linux) Translated(to []netip.Addr) ([]tcpconn.Conn, time.Duration, error) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	var before, after unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &before) // this clock always exists
+	conns, err := tcpconn.Translated(to)
+	_ = unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &after)
+	return conns, time.Duration(after.Nano() - before.Nano()), err
+}
 
 func (linux) OpenProber(link int, p tcpconn.Probe) (Prober, error) {
 	return tcpconn.OpenProber(link, p)
-}
-
-// A listing has the machine's connections by local address. It is shared and never changed.
-type listing struct {
-	conns       map[netip.Addr][]tcpconn.Conn
-	translated  bool // includes those without a socket
-	began, took time.Duration
-}
-
-// pause returns the time until the next listing, so that listing takes at most a tenth of a processor.
-func (l listing) pause(least time.Duration) time.Duration { return max(least, 10*l.took) }
-
-// A census shares listings between groups, because each walks all sockets of the machine.
-type census struct {
-	kernel Kernel
-	now    func() time.Duration
-
-	mu   sync.Mutex
-	last listing
-}
-
-// list returns a listing that began at since or later. If only conntrack fails, it returns both the
-// sockets and the error.
-func (c *census) list(since time.Duration, translated bool) (listing, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.last.conns != nil && c.last.began >= since && (c.last.translated || !translated) {
-		return c.last, nil
-	}
-	l := listing{conns: make(map[netip.Addr][]tcpconn.Conn), began: c.now()}
-	all, err := c.kernel.Sockets()
-	if err != nil {
-		return listing{}, err
-	}
-	if translated {
-		var more []tcpconn.Conn
-		more, err = c.kernel.Translated()
-		all, l.translated = append(all, more...), err == nil
-	}
-	for _, conn := range all {
-		l.conns[conn.Local.Addr()] = append(l.conns[conn.Local.Addr()], conn)
-	}
-	l.took = c.now() - l.began
-	c.last = l
-	return l, err
-}
-
-// forget frees the last listing.
-func (c *census) forget() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.last = listing{}
 }

@@ -56,6 +56,9 @@ type report struct {
 	Open flowList `json:"open,omitempty"`
 	// Reset has the connections that the sender has given up.
 	Reset flowList `json:"reset,omitempty"`
+	// Uncounted is how many of those need no tickle ACK unless a segment was lost: the sender has reset
+	// them, or they were not established.
+	Uncounted int `json:"uncounted,omitempty"`
 }
 
 // A receipt answers a report.

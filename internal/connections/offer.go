@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
@@ -119,7 +120,23 @@ func (s *Service) accept(ctx context.Context, o offer) (acceptance, error) {
 	}
 	defer s.Notify() // the arrival expires
 	s.tickles.dropShared(o.Group)
+	if err := s.rememberOwn(o, routes); err != nil {
+		return acceptance{}, err
+	}
 	return reply, s.relays.arrive(o.Group, &arrival{from: s.cfg.Node.Caller(ctx), move: o.Move, chained: o.Chained, routes: routes})
+}
+
+// rememberOwn keeps the guard from relaying the connections that still drain here when their addresses
+// return. It finds sockets by itself, but no translated connection.
+func (s *Service) rememberOwn(o offer, routes map[netip.Addr]route) error {
+	if !s.relays.progress(o.Group).Busy {
+		return nil
+	}
+	conns, _, err := s.cfg.Kernel.Translated(slices.Collect(maps.Keys(routes)))
+	for i := 0; i < len(conns) && err == nil; i++ {
+		err = s.cfg.Kernel.Remember(conns[i].Remote, conns[i].Local, uint64(o.Move))
+	}
+	return err
 }
 
 func (s *Service) sendProbe(ip netip.Addr, r route, nonce uint32) error {

@@ -35,7 +35,10 @@ type departure struct {
 	move   uint32
 	routes map[netip.Addr]route         // of the addresses that drain
 	until  map[netip.Addr]time.Duration // of all addresses that are left
-	shown  api.Connections              // Draining and Until
+	// staying has the addresses that stay in the kernel until their resets have left. resetUntil lets those out.
+	staying    map[netip.Addr]site
+	resetUntil map[netip.Addr]time.Duration
+	shown      api.Connections // Draining and Until
 }
 
 // groupRelays are the moves of one group. Both are set after a second move.
@@ -58,6 +61,11 @@ func (g *groupRelays) entries() map[netip.Addr]guard.Draining {
 		for ip, r := range g.out.routes {
 			d := all[ip]
 			d.Link, d.MAC, d.Source, d.Successor, d.FinishUntil = r.link, r.mac, r.source, r.peer, g.out.until[ip]
+			all[ip] = d
+		}
+		for ip, until := range g.out.resetUntil {
+			d := all[ip]
+			d.Source, d.ResetUntil = g.out.staying[ip].source, until
 			all[ip] = d
 		}
 	}
@@ -95,7 +103,7 @@ func (r *relays) change(group string, f func(*groupRelays)) error {
 	}
 	var retained []netip.Addr
 	if g.out != nil {
-		retained = slices.SortedFunc(maps.Keys(g.out.routes), netip.Addr.Compare)
+		retained = slices.SortedFunc(maps.Keys(g.out.staying), netip.Addr.Compare)
 	}
 	if !slices.Equal(retained, g.retained) {
 		r.cfg.Node.Retain(group, retained)

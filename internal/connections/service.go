@@ -80,6 +80,7 @@ func New(c Config) *Service {
 		tickles:   tickleQueue{wake: make(chan struct{}, 1)},
 		overrides: overrides{byGroup: make(map[string]override)},
 	}
+	s.census.addresses = s.addresses
 	c.Snapshots.Subscribe(s)
 	return s
 }

@@ -27,10 +27,46 @@ func TestMoveWithoutDrainingListsSocketsOnce(t *testing.T) {
 	inWorld(t, config.Instance{}, func(w *world) {
 		time.Sleep(time.Hour)
 		w.move(w.a, w.b)
-		expect(w, "work in the gap", w.a.now(), machine{})
+		expect(w, "work in the gap", w.a.now(), machine{retains: true})
 		time.Sleep(time.Hour)
-		expect(w, "work after it", w.a.now(), machine{lists: 1})
+		expect(w, "work after it", w.a.now(), machine{lists: 1, walks: 1})
 		expect(w, "history", w.history(), nil)
+	})
+}
+
+func TestHistoryCountsResetsApartFromTickles(t *testing.T) {
+	for history, tc := range map[string]struct {
+		nft, cut       bool
+		reset, tickled uint64
+	}{
+		"connections: 0 finished, 3 reset":                                         {reset: 3},
+		"connections: 0 finished, 0 reset, 3 tickled":                              {nft: true, tickled: 3},
+		"connections: 0 finished, 0 reset, 3 closed without telling their clients": {nft: true, cut: true},
+	} {
+		inWorld(t, config.Instance{}, func(w *world) {
+			w.a.do(func() { w.a.nft, w.a.cut = tc.nft, tc.cut })
+			w.a.serve(3)
+			w.move(w.a, w.b)
+			expect(w, "the address stays for its resets", w.a.now().retains, !tc.nft)
+			time.Sleep(time.Minute)
+			expect(w, "history", w.history(), []string{history})
+			expect(w, "previous owner", w.a.service.Status(), api.Connections{Reset: tc.reset})
+			expect(w, "new owner", w.b.service.Status(), api.Connections{Tickled: tc.tickled})
+			expect(w, "the guard lets resets out", w.a.now().atAbort.ResetUntil > 0, !tc.nft)
+			expect(w, "the guard lets data in", w.a.now().atAbort.FinishUntil > 0, false)
+			w.expectNothingDrains()
+		})
+	}
+}
+
+func TestWalksOfALargeConntrackTableTakeUnderOnePercent(t *testing.T) {
+	inWorld(t, config.Instance{TickleConnections: true}, func(w *world) {
+		const walk, window = 40 * time.Millisecond, 10 * time.Minute
+		w.a.do(func() { w.a.walkTakes = walk })
+		time.Sleep(window)
+		if m := w.a.now(); m.walks == 0 || time.Duration(m.walks)*walk > window/100 || m.lists < int(window/sharePeriod) {
+			t.Errorf("%d walks of conntrack and %d lists of sockets", m.walks, m.lists)
+		}
 	})
 }
 
@@ -99,18 +135,18 @@ func TestDrainOverrideAppliesToOneMove(t *testing.T) {
 				w.a.service.Override(testGroup, new(time.Hour))
 			}
 			w.move(w.a, w.b)
-			expect(w, "drains", w.a.now().retains, want)
+			expect(w, "drains", w.a.now().entry.FinishUntil > 0, want)
 			w.move(w.b, w.a)
 		}
 		w.a.service.Override(testGroup, new(time.Hour))
 		time.Sleep(overrideFor)
 		w.move(w.a, w.b)
-		expect(w, "drains long after the request", w.a.now().retains, false)
+		expect(w, "drains long after the request", w.a.now().entry.FinishUntil > 0, false)
 	})
 }
 
 func TestDrainAtShutdownIsBounded(t *testing.T) {
-	for elected, want := range map[bool]time.Duration{false: stopLimit, true: takeoverPause} {
+	for elected, want := range map[bool]time.Duration{false: stopLimit + neighbourWait, true: takeoverPause + neighbourWait} {
 		inWorld(t, draining, func(w *world) {
 			w.a.serve(3)
 			w.move(w.a, w.b)

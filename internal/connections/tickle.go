@@ -32,6 +32,7 @@ var ticklePauses = [...]time.Duration{600 * time.Millisecond, 3 * time.Second, 1
 type batch struct {
 	group, from string
 	flows       []tcpconn.Flow
+	uncounted   int // see report
 	// shared marks an owner's periodic list, which its next one replaces. reported marks a list whose
 	// sender writes the history.
 	shared, reported bool
@@ -103,7 +104,7 @@ func (s *Service) hear(ctx context.Context, r report) (receipt, error) {
 	}
 	from := s.cfg.Node.Caller(ctx)
 	relaying := s.relays.renew(from, r, open, s.cfg.Node.Role(r.Group).Owning)
-	return receipt{relaying}, s.tickles.add(&batch{group: r.Group, from: from, flows: reset, reported: true, expires: s.cfg.Now() + takeoverWait})
+	return receipt{relaying}, s.tickles.add(&batch{group: r.Group, from: from, flows: reset, uncounted: max(r.Uncounted, 0), reported: true, expires: s.cfg.Now() + takeoverWait})
 }
 
 // flowsIn returns the listed connections to the addresses of a group. A member cannot make this node
@@ -175,14 +176,13 @@ func (s *Service) nextBatch() (best *batch, next time.Duration) {
 // tickle sends the next burst of a batch and returns its size.
 func (s *Service) tickle(b *batch) int {
 	burst := b.flows[b.sent:min(b.sent+tickleBurst, len(b.flows))]
-	// Each round has another sequence number, in case one lies in a client's window.
-	if err := s.cfg.Kernel.Tickle(burst, uint32(b.round)<<30); err != nil && b.sent == 0 {
+	if err := s.cfg.Kernel.Tickle(burst, b.round); err != nil && b.sent == 0 {
 		s.cannotTickle(err)
 	}
 	if b.sent += len(burst); b.sent < len(b.flows) {
 		return len(burst)
 	}
-	if b.round == 0 {
+	if b.round == 0 && len(b.flows) > b.uncounted {
 		s.recordTickled(b)
 	}
 	if b.round < len(ticklePauses) {
@@ -196,10 +196,10 @@ func (s *Service) recordTickled(b *batch) {
 	s.tickles.mu.Lock()
 	b.shared = false // the failover is over
 	s.tickles.mu.Unlock()
-	s.count(0, 0, len(b.flows))
+	s.count(0, 0, len(b.flows)-b.uncounted)
 	s.cfg.Node.Publish()
 	from, term := s.cfg.Node.Name(b.from), s.cfg.Node.Role(b.group).Term
-	s.cfg.Log.Info("sent tickle ACKs to the previous owner's clients", "from", from, "count", len(b.flows))
+	s.cfg.Log.Info("sent tickle ACKs to the previous owner's clients", "from", from, "count", len(b.flows)-b.uncounted)
 	if !b.reported {
 		s.background(func() { s.note(b.group, term, fmt.Sprintf("connections of %s: %d tickled", from, len(b.flows))) })
 	}

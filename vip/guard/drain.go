@@ -1,10 +1,12 @@
 package guard
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/cilium/ebpf"
@@ -21,6 +23,8 @@ type Draining struct {
 	// other segments, and every SYN, to Successor.
 	Successor   [6]byte
 	FinishUntil time.Duration
+	// Until ResetUntil, this node sends resets without a lease. That lets no packet in.
+	ResetUntil time.Duration
 	// Source is an own address of the same family. Meanwhile it replaces the virtual address in this
 	// node's ARP requests and neighbour solicitations.
 	Source netip.Addr
@@ -38,7 +42,7 @@ type drainEntry struct {
 	FinishUntil, RelayUntil, Period uint64
 	Successor, Predecessor          [2][6]byte
 	Source                          [16]byte
-	Link                            uint64
+	Link, ResetUntil                uint64
 }
 
 // Offsets in drainEntry.
@@ -50,14 +54,15 @@ const (
 	entryPredecessor = 36
 	entrySource      = 48
 	entryLink        = 64
-	entrySize        = 72
+	entryResetUntil  = 72
+	entrySize        = 80
 )
 
 func (d Draining) entry() drainEntry {
 	return drainEntry{
 		FinishUntil: uint64(max(d.FinishUntil, 0)), RelayUntil: uint64(max(d.RelayUntil, 0)), Period: d.Period,
 		Successor: [2][6]byte{d.Successor, d.MAC}, Predecessor: [2][6]byte{d.Predecessor, d.MAC},
-		Source: d.Source.As16(), Link: uint64(d.Link),
+		Source: d.Source.As16(), Link: uint64(d.Link), ResetUntil: uint64(max(d.ResetUntil, d.FinishUntil, 0)),
 	}
 }
 
@@ -76,6 +81,16 @@ func (g *Guard) Drain(addr netip.Addr, d Draining) error {
 		return fmt.Errorf("guard: drain: %w", err)
 	}
 	return g.withDrainer(func(dr *drainer) error { return dr.set(addr, d) })
+}
+
+// Remember says that this node has a connection for which it may have no socket, such as a translated one.
+// Its segments are not relayed to the predecessor in that Period.
+func (g *Guard) Remember(client, local netip.AddrPort, period uint64) error {
+	tuple := slices.Concat(client.Addr().AsSlice(), local.Addr().AsSlice())
+	tuple = binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(tuple, client.Port()), local.Port())
+	var key [tupleSize]byte
+	copy(key[:], tuple)
+	return g.withDrainer(func(dr *drainer) error { return dr.begun.Put(key, period) })
 }
 
 func (g *Guard) withDrainer(f func(*drainer) error) (err error) {

@@ -22,6 +22,7 @@ const (
 	loopbackIndex = 1
 	tcpFlags      = 13 // offset in the TCP header
 	tcpSYN        = 0x02
+	tcpRST        = 0x04
 )
 
 // A family has the layout of an IP header.
@@ -108,12 +109,17 @@ func (g *gate) ownerIn(f family) {
 	g.at(f.label("established"))
 	g.unlessRelayable("pass")
 	g.passIfSocket(f, f.label("older"))
-	g.lookup(g.drainer.begun, stackTuple, f.label("predecessor"))
+	g.passIfBegun(f.label("predecessor"))
+}
+
+// passIfBegun passes a segment whose connection is remembered in this period, and otherwise jumps.
+func (g *gate) passIfBegun(otherwise string) {
+	g.lookup(g.drainer.begun, stackTuple, otherwise)
 	g.add(
 		asm.LoadMem(asm.R0, asm.R0, 0, asm.DWord),
 		asm.LoadMem(asm.R1, rEntry, entryPeriod, asm.DWord),
 		asm.JEq.Reg(asm.R0, asm.R1, "pass"),
-		asm.Ja.Label(f.label("predecessor")),
+		asm.Ja.Label(otherwise),
 	)
 }
 
@@ -126,17 +132,20 @@ func (g *gate) finishIn(f family) {
 	g.add(asm.Ja.Label("drop"))
 	g.at(f.label("finishing"))
 	g.unlessRelayable("pass")
-	g.passIfSocket(f, f.label("unknown"))
+	g.passIfSocket(f, f.label("socketless"))
+	// During a move back, the successor still finishes too, and would reset this node's translated connections.
+	g.passIfBegun(f.label("unknown"))
+	g.at(f.label("unknown"))
 	g.unlessFrom(entrySuccessor, f.label("successor"))
 	g.ifPast(entryRelayUntil, "pass")
-	g.unlessFrom(entryPredecessor, f.label("older"))
+	g.unlessFrom(entryPredecessor, f.label("predecessor"))
 	g.add(asm.Ja.Label("pass"))
 }
 
-// finishOut lets a node without a lease send segments other than SYNs, and find its IPv6 neighbours.
+// finishOut lets a node without a lease send resets, or all segments other than SYNs, and find its IPv6 neighbours.
 func (g *gate) finishOut(f family, plain string) {
 	g.ifLeased(plain)
-	g.ifPast(entryFinishUntil, "drop")
+	g.ifPast(entryResetUntil, "drop")
 	g.transport(f, "drop")
 	if f == familyIPv6 {
 		g.add(asm.JNE.Imm(rVal, f.icmp, "segment"))
@@ -145,14 +154,16 @@ func (g *gate) finishOut(f family, plain string) {
 	}
 	g.add(asm.JNE.Imm(rVal, unix.IPPROTO_TCP, "drop"))
 	g.load8(tcpFlags, "drop")
-	g.add(asm.JSet.Imm(asm.R0, tcpSYN, "drop"), asm.Ja.Label("pass"))
+	g.add(asm.JSet.Imm(asm.R0, tcpSYN, "drop"), asm.JSet.Imm(asm.R0, tcpRST, "pass"))
+	g.ifPast(entryFinishUntil, "drop")
+	g.add(asm.Ja.Label("pass"))
 }
 
 // requestAsSelf replaces the sender of an ARP request. The kernel asks with the source of the packet
 // that waits, which would claim the virtual address.
 func (g *gate) requestAsSelf(plain string) {
 	g.ifLeased(plain)
-	g.ifPast(entryFinishUntil, "drop")
+	g.ifPast(entryResetUntil, "drop")
 	g.load16(6, "drop")
 	g.add(asm.JNE.Imm(rVal, 1, "drop"))
 	g.load(24, stackScratch, 4, "drop")

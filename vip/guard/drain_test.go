@@ -202,9 +202,34 @@ func TestDrainVerdicts(t *testing.T) {
 		if fate, out := r.judge(ingress, f); !bytes.Equal(out, slices.Concat(predecessorMAC, r.nodeMAC, r.withTTL(f, 8)[12:])) {
 			t.Errorf("a segment whose SYN came in an earlier period: %s as %x", fate, out)
 		}
+		r.must(r.guard.Remember(netip.AddrPortFrom(r.client, fresh), netip.AddrPortFrom(r.vip, servicePort), 9))
+		if fate, _ := r.judge(ingress, f); fate != "pass" {
+			t.Errorf("a connection that was there when the address returned: %s", fate)
+		}
+		r.set(false, true, true, 9)
+		for _, from := range []net.HardwareAddr{successorMAC, clientMAC} {
+			if fate, _ := r.judge(ingress, r.request(from, fresh, flagACK)); fate != "pass" {
+				t.Errorf("the same after the next move, from %v: %s", from, fate)
+			}
+		}
+		r.set(true, false, true, 10)
 		r.must(r.guard.Drain(r.vip, Draining{}))
 		if fate, _ := r.judge(ingress, f); fate != "pass" {
 			t.Errorf("after the end of draining: %s", fate)
+		}
+	})
+}
+
+func TestOnlyResetsLeaveAfterAMoveWithoutDraining(t *testing.T) {
+	forDrainRigs(t, func(t *testing.T, r *drainRig) {
+		for left, reset := range map[time.Duration]string{time.Hour: "pass", 0: "drop"} {
+			r.must(r.guard.Drain(r.vip, Draining{Source: r.own, ResetUntil: boottime.Now() + left}))
+			for flags, want := range map[byte]string{tcpRST: reset, tcpRST | flagACK: reset, tcpRST | tcpSYN: "drop", flagACK: "drop", tcpSYN | flagACK: "drop"} {
+				in, _ := r.judge(ingress, r.request(clientMAC, r.known, flags))
+				if out, _ := r.judge(egress, r.reply(r.known, flags)); out != want || in != "drop" {
+					t.Errorf("%v left, flags %#x: %s out and %s in, want %s and drop", left, flags, out, in, want)
+				}
+			}
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"strings"
 	"syscall"
@@ -18,20 +19,21 @@ const drains = "drain_connections 10m"
 
 // Without draining, a planned move resets both ends, whatever the guard.
 func TestConnectionsAreReset(t *testing.T) {
-	c := plain.start(t, 2, "guard nft", "")
+	c := chosenSetting(t).start(t, 2, "guard nft", "")
 	a, b := c.Nodes[0], c.Nodes[1]
 	old := c.connect(a)
-	own := clients{t, a.Name, []net.Conn{get[net.Conn](t)(dialName(t, c.Lab.Client(0), a.Host.Addr4(netlab.Front)))}}
+	own := clients{t, a.Name, []net.Conn{get[net.Conn](t)(dialName(t, c.client, a.Host.Addr4(netlab.Front)))}}
 	c.transfer(b)
 	old.woken()
 	c.freed(a, 4)
 	own.served()
-	c.prints(b, "history", "connections: 0 finished, 4 reset")
+	c.prints(b, "history", "connections: 0 finished, 0 reset, 4 tickled")
+	c.prints(a, "status --verbose", "connections on "+b.Name+": 0 draining, 0 finished, 0 reset, 4 tickled")
 
 	old = c.connect(b)
 	c.transfer(a, "--drain-connections", "1m")
 	old.woken()
-	c.prints(b, "history", "4 reset (draining needs an eBPF guard, and the guard is nft)")
+	c.prints(b, "history", "4 tickled (draining needs an eBPF guard, and the guard is nft)")
 
 	old = c.connect(a)
 	run(t, a, "leave")
@@ -40,12 +42,12 @@ func TestConnectionsAreReset(t *testing.T) {
 }
 
 func TestConnectionsDrain(t *testing.T) {
-	c := plain.start(t, 3, "", drains)
+	c := chosenSetting(t).start(t, 3, "", drains)
 	a, b, third := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	onA := c.connect(a)
 	stopA := onA.busy()
 	c.transfer(b)
-	exec1(t, b.Host, "sysctl", "-w", "net.ipv4.tcp_syncookies=2")
+	exec1(t, c.backends[b], "sysctl", "-w", "net.ipv4.tcp_syncookies=2")
 	onB := c.connect(b)
 	stopB := onB.busy()
 	c.prints(third, "status", "connections on "+a.Name+": 4 draining for at most")
@@ -100,7 +102,7 @@ func TestConnectionsDrain(t *testing.T) {
 
 // A pair with two groups and virtual MAC addresses drains on a weighted check, on preemption and when it stops.
 func TestConnectionsDrainOnAutomaticMoves(t *testing.T) {
-	c := plain.start(t, 2, "ownership separate", drains+"\n use_vmac")
+	c := chosenSetting(t).start(t, 2, "ownership separate", drains+"\n use_vmac")
 	a, b := c.Nodes[0], c.Nodes[1]
 	onA := c.connect(a)
 	get[string](t)(a.WriteFile("load", "1"))
@@ -123,19 +125,24 @@ func TestConnectionsDrainOnAutomaticMoves(t *testing.T) {
 
 // A segment that neither node knows is relayed once in each direction at most, and is then reset.
 func TestConnectionsUnknownSegmentIsResetWithoutALoop(t *testing.T) {
-	c := plain.start(t, 2, "", drains)
+	c := chosenSetting(t).start(t, 2, "", drains)
 	a, b := c.Nodes[0], c.Nodes[1]
 	kept, lost := c.connect(a), c.connect(a)
-	exec1(t, c.Lab.Client(0), "nft", "add table inet t; add chain inet t c { type filter hook input priority 0; }; add rule inet t c tcp flags & rst == rst counter drop")
+	exec1(t, c.client, "nft", "add table inet t; add chain inet t c { type filter hook input priority 0; }; add rule inet t c tcp flags & rst == rst counter drop")
 	for _, conn := range lost.conns {
-		exec1(t, a.Host, "ss", "-Kt", "dst", conn.LocalAddr().String())
+		from := netip.MustParseAddrPort(conn.LocalAddr().String())
+		if c.setting == masqueraded { // the router keeps the port
+			from = netip.AddrPortFrom(map[bool]netip.Addr{true: c.Lab.Client(0).Addr4(netlab.Front), false: c.Lab.Client(0).Addr6(netlab.Front)}[from.Addr().Is4()], from.Port())
+		}
+		exec1(t, c.backends[a], "ss", "-Kt", "dst", from.String())
 	}
 	c.freed(a, 4)
 	c.transfer(b)
 	c.connect(b)
 	// With this TTL, a third relay would drop the segment.
-	exec1(t, c.Lab.Client(0), "nft", "flush ruleset; add table inet t; add chain inet t c { type filter hook output priority 0; };"+
-		"add rule inet t c meta l4proto tcp ip ttl set 3; add rule inet t c meta l4proto tcp ip6 hoplimit set 3")
+	ttl := map[setting]string{plain: "3", redirected: "3", published: "4", masqueraded: "4"}[c.setting]
+	exec1(t, c.client, "nft", "flush ruleset; add table inet t; add chain inet t c { type filter hook output priority 0; };"+
+		"add rule inet t c meta l4proto tcp ip ttl set "+ttl+"; add rule inet t c meta l4proto tcp ip6 hoplimit set "+ttl)
 	for i, conn := range lost.conns {
 		c.pinClient(c.Nodes[i/2])
 		if _, err := askName(conn); !errors.Is(err, syscall.ECONNRESET) {
@@ -149,7 +156,7 @@ func TestConnectionsDrainUnderFaults(t *testing.T) {
 	t.Parallel()
 	for _, signal := range []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP} {
 		t.Run("previous owner "+signal.String(), func(t *testing.T) {
-			c := plain.start(t, 3, "", drains)
+			c := chosenSetting(t).start(t, 3, "", drains)
 			a, b := c.Nodes[0], c.Nodes[1]
 			waiting, stale := c.connect(a), c.connect(a)
 			c.transfer(b, "--drain-connections", "5s")
@@ -171,7 +178,7 @@ func TestConnectionsDrainUnderFaults(t *testing.T) {
 			}
 		})
 		t.Run("new owner "+signal.String(), func(t *testing.T) {
-			c := plain.start(t, 3, "", drains)
+			c := chosenSetting(t).start(t, 3, "", drains)
 			a, b, third := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 			old := c.connect(a)
 			run(t, a, "drain")
@@ -187,7 +194,7 @@ func TestConnectionsDrainUnderFaults(t *testing.T) {
 
 // Port security drops relayed frames. doctor says so, and the move resets the connections.
 func TestConnectionsAreResetIfRelayingFails(t *testing.T) {
-	c := plain.start(t, 2, "", drains)
+	c := chosenSetting(t).start(t, 2, "", drains)
 	a, b := c.Nodes[0], c.Nodes[1]
 	must(t, c.Lab.SecurePort(t.Context(), b.Host, vip4))
 	reason := "frames that " + b.Name + " relays do not arrive on eth0"
@@ -222,7 +229,7 @@ func TestConnectionsDrainBehindNAT(t *testing.T) {
 }
 
 func TestConnectionsAreTickled(t *testing.T) {
-	c := plain.start(t, 3, "", "tickle_connections")
+	c := chosenSetting(t).start(t, 3, "", "tickle_connections")
 	a, b := c.Nodes[0], c.Nodes[1]
 	old := c.connect(a)
 	c.prints(b, "status --verbose", "; 4 known for a failover")

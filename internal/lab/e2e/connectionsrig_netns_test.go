@@ -2,10 +2,12 @@ package e2e
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -25,6 +27,9 @@ const (
 )
 
 var bothFamilies = []netip.Addr{vip4, netip.MustParseAddr("fd00:99::100")}
+
+// holdOpen makes a nameServer neither read nor close a connection.
+const holdOpen = '.'
 
 // A nameServer answers each byte with its name.
 type nameServer struct{ aborted atomic.Int32 }
@@ -54,14 +59,17 @@ func serveNameOn(t *testing.T, h *netlab.Host, port int, name string) *nameServe
 }
 
 func (s *nameServer) answer(c net.Conn, name string) {
-	defer c.Close()
 	var err error
-	for err == nil {
-		if _, err = c.Read(make([]byte, 1)); err == nil {
+	for b := make([]byte, 1); err == nil; {
+		if _, err = c.Read(b); err == nil && b[0] == holdOpen {
+			return
+		} else if err == nil {
 			_, err = fmt.Fprintln(c, name)
 		}
 	}
-	if errors.Is(err, syscall.ECONNABORTED) {
+	c.Close()
+	// A container's socket is reset. The clients of these tests close theirs in order.
+	if errors.Is(err, syscall.ECONNABORTED) || errors.Is(err, syscall.ECONNRESET) {
 		s.aborted.Add(1)
 	}
 }
@@ -86,6 +94,15 @@ const (
 	redirected  setting = "redirected"  // destination NAT of the port only
 	masqueraded setting = "masqueraded" // the clients are behind a NAT router
 )
+
+// chosenSetting is the setting of the tests that work in all. "make connections" goes through them.
+func chosenSetting(t *testing.T) setting {
+	s := setting(cmp.Or(os.Getenv("RAFTVIP_CONNECTIONS_SETTING"), string(plain)))
+	if !slices.Contains([]setting{plain, published, redirected, masqueraded}, s) {
+		t.Fatalf("unknown setting %q", s)
+	}
+	return s
+}
 
 // behind makes a namespace behind a host that routes for it, with the addresses 172.16.N.2 and fd16:N::2.
 func behind(t *testing.T, router *netlab.Host, n int) *netlab.Host {
@@ -112,9 +129,7 @@ func (c servedCluster) serve(i int, n *Node) {
 			"add rule inet published c tcp sport < 2000 accept;"+ // the prober reuses its ports
 			"add rule inet published c ip daddr %v tcp dport %d %s; add rule inet published c ip6 daddr %v tcp dport %[2]d %[5]s",
 			vip4, namePort, targets[0], bothFamilies[1], targets[1]))
-		if c.setting == published {
-			serveName(c.t, n.Host, n.Name)
-		}
+		serveName(c.t, n.Host, n.Name) // for the prober, and for the node's own address
 	}
 	c.servers[n], c.backends[n] = serveNameOn(c.t, host, port, n.Name), host
 }
@@ -188,8 +203,14 @@ func (c servedCluster) connect(n *Node) clients {
 		}
 		return nil
 	})
+	return c.open(n, 4)
+}
+
+// open opens so many connections to the owner, half of them to each address.
+func (c servedCluster) open(n *Node, count int) clients {
+	c.t.Helper()
 	cs := clients{t: c.t, server: n.Name}
-	for _, vip := range slices.Repeat(bothFamilies, 2) {
+	for _, vip := range slices.Repeat(bothFamilies, count/2) {
 		cs.conns = append(cs.conns, get[net.Conn](c.t)(dialName(c.t, c.client, vip)))
 	}
 	cs.served()

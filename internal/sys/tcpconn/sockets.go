@@ -20,8 +20,9 @@ type Conn struct {
 	// Opening is true until the handshake is complete.
 	Opening bool
 
-	family uint8    // of the socket; 0 for a translated connection, which has none
+	family uint8    // of the socket; 0 if that is not in this namespace
 	id     [48]byte // struct inet_diag_sockid
+	nat    *translation
 }
 
 // The layout of struct inet_diag_msg (sock_diag(7)).
@@ -79,30 +80,27 @@ func parseSocket(m []byte) (c Conn, ok bool) {
 // ErrNoDestroy means that the kernel cannot abort other programs' sockets.
 var ErrNoDestroy = errors.New("the kernel was built without CONFIG_INET_DIAG_DESTROY")
 
-// Abort resets the sockets of the connections, like "ss -K". Their programs get ECONNABORTED. The
-// kernel compares each socket's cookie, so a newer connection with the same ports is safe.
-func Abort(conns []Conn) error {
+// destroy resets sockets, like "ss -K", and returns those that it did not get to. The kernel compares each
+// socket's cookie, so a newer connection with the same ports is safe.
+func destroy(conns []Conn) (left []Conn, _ error) {
 	socket, err := nl.Subscribe(unix.NETLINK_SOCK_DIAG)
 	if err != nil {
-		return fmt.Errorf("abort TCP sockets: %w", err)
+		return conns, fmt.Errorf("abort TCP sockets: %w", err)
 	}
 	defer socket.Close()
 	shared := map[int]*nl.SocketHandle{unix.NETLINK_SOCK_DIAG: {Socket: socket}}
-	for _, c := range conns {
-		if c.family == 0 {
-			continue
-		}
+	for i, c := range conns {
 		req := request(unix.SOCK_DESTROY, unix.NLM_F_ACK, c)
 		req.Sockets = shared
 		switch _, err := req.Execute(unix.NETLINK_SOCK_DIAG, 0); {
 		case err == nil, errors.Is(err, unix.ENOENT), errors.Is(err, unix.ESTALE):
 		case !errors.Is(err, unix.EOPNOTSUPP):
-			return fmt.Errorf("abort the TCP socket of %v: %w", c.Remote, err)
+			return conns[i:], fmt.Errorf("abort the TCP socket of %v: %w", c.Remote, err)
 		case !CanAbort(): // otherwise the socket has reached TIME-WAIT, which older kernels refuse
-			return ErrNoDestroy
+			return conns[i:], ErrNoDestroy
 		}
 	}
-	return nil
+	return nil, nil
 }
 
 // CanAbort reports whether the kernel supports Abort. It asks for a socket that cannot exist.

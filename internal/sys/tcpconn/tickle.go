@@ -1,7 +1,6 @@
 package tcpconn
 
 import (
-	"cmp"
 	"encoding/binary"
 	"fmt"
 	"net/netip"
@@ -11,6 +10,7 @@ import (
 )
 
 const (
+	flagSYN = 0x02
 	flagRST = 0x04
 	flagACK = 0x10
 	tcpSize = 20
@@ -19,42 +19,63 @@ const (
 // tickleBuffer lets thousands of segments wait for neighbours that are not resolved yet.
 const tickleBuffer = 8 << 20
 
-// Tickle sends each flow's peer an ACK with the sequence number seq. If that is outside its window, the
-// peer replies with the right numbers (RFC 9293 3.10.7.4), and a kernel without the connection resets
-// it. A live connection is not harmed. Tickle never blocks. It tries every flow and returns the first error.
-func Tickle(flows []Flow, seq uint32) (first error) {
-	for len(flows) > 0 {
-		n := slices.IndexFunc(flows, func(f Flow) bool { return f.Local.Addr() != flows[0].Local.Addr() })
-		if n < 0 {
-			n = len(flows)
+// Tickle sends each flow's peer a segment that is outside its window. The peer replies with the right
+// numbers (RFC 9293 3.10.7.4), and a kernel without the connection resets it. A live connection is not
+// harmed. Tickle never blocks. It tries every flow and returns the first error.
+//
+// Each round has another sequence number, in case one lies in a peer's window. Even rounds send a SYN-ACK,
+// which Linux's NAT passes without checking its numbers. Odd ones send an ACK, for filters that refuse that.
+func Tickle(flows []Flow, round int) (first error) {
+	out, flags := sender{}, byte(flagACK)
+	defer out.close()
+	if round%2 == 0 {
+		flags |= flagSYN
+	}
+	for _, f := range flows {
+		if err := out.send(f, uint32(round)<<30, flags, true); err != nil && first == nil {
+			first = fmt.Errorf("send tickle ACKs from %v: %w", f.Local.Addr(), err)
 		}
-		if err := tickleFrom(flows[0].Local.Addr(), flows[:n], seq); err != nil && first == nil {
-			first = fmt.Errorf("send tickle ACKs from %v: %w", flows[0].Local.Addr(), err)
-		}
-		flows = flows[n:]
 	}
 	return first
 }
 
-func tickleFrom(local netip.Addr, flows []Flow, seq uint32) (first error) {
-	family := unix.AF_INET6
-	if local.Is4() {
-		family = unix.AF_INET
+// A sender has raw sockets, by the address that they are bound to.
+type sender map[netip.Addr]int
+
+// send sends an empty segment. own means that its source is an address of this machine.
+func (s sender) send(f Flow, seq uint32, flags byte, own bool) error {
+	from := f.Local.Addr()
+	if !own {
+		from = netip.PrefixFrom(from, 0).Masked().Addr()
 	}
-	fd, err := unix.Socket(family, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.IPPROTO_RAW)
-	if err != nil {
-		return err
+	fd, open := s[from]
+	if !open {
+		var err error
+		if fd, err = unix.Socket(int(familyOf(from)), unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.IPPROTO_RAW); err != nil {
+			return err
+		}
+		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, tickleBuffer) // refused in a user namespace
+		// Routing rules see the bound address, not the one in the header.
+		if err := unix.Bind(fd, sockaddr(from)); err != nil {
+			unix.Close(fd)
+			return err
+		}
+		s[from] = fd
 	}
-	defer unix.Close(fd)
-	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, tickleBuffer) // refused in a user namespace
-	// Routing rules see the bound address, not the one in the header.
-	if err := unix.Bind(fd, sockaddr(local)); err != nil {
-		return err
+	return unix.Sendto(fd, segment(f, seq, flags), 0, sockaddr(f.Remote.Addr()))
+}
+
+func (s sender) close() {
+	for _, fd := range s {
+		unix.Close(fd)
 	}
-	for _, f := range flows {
-		first = cmp.Or(first, unix.Sendto(fd, segment(f, seq, flagACK), 0, sockaddr(f.Remote.Addr())))
+}
+
+func familyOf(a netip.Addr) uint8 {
+	if a.Is4() {
+		return unix.AF_INET
 	}
-	return first
+	return unix.AF_INET6
 }
 
 func sockaddr(a netip.Addr) unix.Sockaddr {

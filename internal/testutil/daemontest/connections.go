@@ -45,22 +45,26 @@ type connectionKernel struct {
 func (c connectionKernel) Links() []vip.Link                    { return c.links() }
 func (connectionKernel) CanDrain() error                        { return nil }
 func (connectionKernel) Drain(netip.Addr, guard.Draining) error { return nil }
-func (connectionKernel) Translated() ([]tcpconn.Conn, error)    { return nil, nil }
-func (connectionKernel) Tickle([]tcpconn.Flow, uint32) error    { return nil }
+func (connectionKernel) Translated([]netip.Addr) ([]tcpconn.Conn, time.Duration, error) {
+	return nil, 0, nil
+}
+func (connectionKernel) Tickle([]tcpconn.Flow, int) error             { return nil }
+func (connectionKernel) Remember(_, _ netip.AddrPort, _ uint64) error { return nil }
+func (c connectionKernel) Kind() guard.Kind                           { return c.k.Kind() }
 
 func (c connectionKernel) Sockets() (all []tcpconn.Conn, _ error) {
 	c.k.call(func() { all = slices.Clone(c.k.connections.open) })
 	return all, nil
 }
 
-func (c connectionKernel) Abort(all []tcpconn.Conn) error {
+func (c connectionKernel) Abort(all []tcpconn.Conn) ([]tcpconn.Conn, error) {
 	c.k.call(func() {
 		for _, conn := range all {
 			c.k.connections.remove(conn.Flow)
 			c.k.p.record("reset connection %d", conn.Remote.Port())
 		}
 	})
-	return nil
+	return nil, nil
 }
 
 func (connectionKernel) OpenProber(int, tcpconn.Probe) (connections.Prober, error) {
