@@ -95,8 +95,8 @@ func (j *judge) maySilence(a *address) bool {
 			return true // it has lost its peer and its gateway
 		case a.answers[peer] && c.carrier(peer, a.link) && c.hasPeer() && (a.link != 0 || !c.hasGateway(node)):
 			return true // the owner's port stops forwarding on a LAN without the gateway
-		case !c.separate && partial(node) && c.runs(peer) && slices.ContainsFunc(j.ordered, func(o *address) bool { return o.answers[peer] }):
-			return true // each node can serve only a part of the group
+		case !c.separate && (partial(node) || c.advertsDropped && !c.hasPeer()) && c.runs(peer) && slices.ContainsFunc(j.ordered, func(o *address) bool { return o.answers[peer] }):
+			return true // each node can serve only a part of the group, or cannot learn that its peer could serve more
 		case (c.stranger || c.gateway.proxies) && !j.met[node]:
 			return true // it takes a third machine for its peer
 		}
