@@ -80,8 +80,9 @@ func (w *wiring) Answers(m *daemontest.Machine, addr netip.Addr, yes bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	node := nodeOf(m)
-	if w.judge.addresses[addr].answers[node] = yes; yes && len(w.judge.ordered) == 1 {
-		w.judge.takes[node] = append(w.judge.takes[node], time.Now())
+	a := w.judge.addresses[addr]
+	if a.answers[node] = yes; yes {
+		a.takes[node] = append(lastSecond(a.takes[node]), time.Now())
 	}
 	w.judge.observe()
 }

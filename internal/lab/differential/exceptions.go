@@ -37,6 +37,9 @@ type history struct {
 	tested, warned bool
 	// rewiredAt is when a link last failed or returned.
 	rewiredAt time.Time
+	// settings counts the runs of "tiebreak set". interrupted means that the daemons have been apart since one.
+	settings    int
+	interrupted bool
 	// faults counts the events of the sequence.
 	faults int
 }
@@ -58,6 +61,7 @@ func (h *history) note(before *conditions) {
 			h.rewiredAt = time.Now()
 		}
 	}
+	h.interrupted = (h.interrupted || h.settings > 0) && !(c.runs(0) && c.runs(1) && c.daemonsPass(0, 1) && c.daemonsPass(1, 0))
 	h.bridged.set(c.forwards() && !c.advertsDropped && c.runs(0) && c.runs(1) && c.hasGateway(0) && c.hasGateway(1))
 	h.warned = h.warned && c.gateway.off
 }
@@ -87,6 +91,10 @@ func (j *judge) maySilence(a *address) bool {
 			continue
 		}
 		switch peer := 1 - node; {
+		case !c.noGateway && !c.forwards() && len(lastSecond(a.takes[node])) > 0:
+			return true // its last takeover has used the budget of ARP frames
+		case j.interrupted:
+			return true // one pair may be replacing another
 		case time.Since(j.startedAt[node]) < startupHold:
 			return true // it has just started
 		case j.unwritable[node].within(diskRetest) && (c.hasPeer() || j.unwritable[node].since.Before(j.startedAt[node])):

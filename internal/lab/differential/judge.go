@@ -51,8 +51,8 @@ type judge struct {
 	// step is the last event, which happened at stepAt.
 	step   string
 	stepAt time.Time
-	// arp and takes have the times of each node's frames and takeovers.
-	arp, takes [maxNodes][]time.Time
+	// arp has the times of each node's last frames.
+	arp [maxNodes][]time.Time
 	// finding is nil while all promises hold. Nothing is judged unless active is set.
 	finding *Finding
 	active  bool
@@ -63,6 +63,8 @@ type address struct {
 	netip.Addr
 	instance, link int
 	answers        [maxNodes]bool
+	// takes has the times at which each node last began to answer.
+	takes [maxNodes][]time.Time
 	// promised means that status has said that the last event would be survived.
 	promised bool
 	// faultAt is the time of the last event before unserved began.
@@ -192,18 +194,19 @@ func (j *judge) tolerated(a *address) time.Duration {
 	return 0
 }
 
-// countARP records a frame of a node.
+// countARP records a frame of a node. Each further takeover in the same second has to be announced.
 func (j *judge) countARP(node int) {
-	recent := slices.DeleteFunc(j.arp[node], func(at time.Time) bool { return time.Since(at) >= time.Second })
-	if j.arp[node] = append(recent, time.Now()); len(j.ordered) == 1 && len(j.arp[node]) > maxARP+j.retakes(node) {
+	j.arp[node] = append(lastSecond(j.arp[node]), time.Now())
+	if retakes := max(len(lastSecond(j.ordered[0].takes[node]))-1, 0); len(j.ordered) == 1 && len(j.arp[node]) > maxARP+retakes {
 		j.find(Noisy, time.Now(), "n%d sends %d frames in a second", node+1, len(j.arp[node]))
 	}
 }
 
-// retakes counts the takeovers of the last second beyond the first. Each has to be announced.
-func (j *judge) retakes(node int) int {
-	j.takes[node] = slices.DeleteFunc(j.takes[node], func(at time.Time) bool { return time.Since(at) >= time.Second })
-	return max(len(j.takes[node])-1, 0)
+func lastSecond(times []time.Time) []time.Time {
+	for len(times) > 0 && time.Since(times[0]) >= time.Second {
+		times = times[1:]
+	}
+	return times
 }
 
 // undecided reports whether a difference lasts that is no finding yet.

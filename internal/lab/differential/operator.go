@@ -21,7 +21,14 @@ func operatorEvents(node int) []*event {
 	}
 	return []*event{{
 		begins: "%s is drained", ends: "%s is undrained", slot: "drain",
-		apply:  func(w *world, on bool) { command(w, node, api.PathDrain, api.DrainRequest{Node: name, Drained: on}) },
+		apply: func(w *world, on bool) {
+			w.locked(func() { w.nodes[node].undrained = false })
+			command(w, node, api.PathDrain, api.DrainRequest{Node: name, Drained: on}, func(err error) {
+				if err == nil && !on {
+					w.changeRouters(func(c *conditions) { c.nodes[node].drained, c.nodes[node].undrained = false, true })
+				}
+			})
+		},
 		repeat: func(w *world) error { return call(w.machines[node], api.PathDrain, api.DrainRequest{Node: name}) },
 	}, {
 		begins: "%s gets the higher priority", ends: "%s gets its old priority", slot: "priority", repeat: reload,
@@ -41,7 +48,7 @@ func clusterEvents(l *layout) []*event {
 			if w.separate {
 				request.Group = "V0"
 			}
-			command(w, 0, api.PathTransfer, request)
+			command(w, 0, api.PathTransfer, request, func(error) {})
 		}},
 		{begins: "a third node joins and leaves", slot: "members", apply: func(w *world, _ bool) { w.growAndShrink() }},
 	}
@@ -56,7 +63,10 @@ func clusterEvents(l *layout) []*event {
 	}
 	return append(all, &event{
 		begins: "the tie-breaker is set", ends: "the tie-breaker is set back", slot: "setting",
-		apply:  func(w *world, on bool) { command(w, 0, api.PathTiebreakSet, set(on)) },
+		apply: func(w *world, on bool) {
+			w.locked(func() { w.judge.settings++ })
+			command(w, 0, api.PathTiebreakSet, set(on), func(error) { w.locked(func() { w.judge.settings-- }) })
+		},
 		repeat: func(w *world) error { return call(w.machines[0], api.PathTiebreakSet, set(false)) },
 	})
 }

@@ -172,7 +172,7 @@ func (w *world) start(node int) {
 	}
 	w.change(func(c *conditions) {
 		n := &c.nodes[node]
-		n.off, n.down, n.stopped, n.raised = false, false, false, n.raisedInFile
+		n.off, n.down, n.stopped, n.undrained, n.raised = false, false, false, false, n.raisedInFile
 	})
 	m.Start()
 }
@@ -195,10 +195,17 @@ func (w *world) operator(node int) *daemontest.Machine {
 }
 
 // command starts an operator's command, which may be refused. The next event may fall into it.
-func command[In any](w *world, node int, path string, in In) {
-	if m := w.operator(node); m != nil {
-		w.commands.Go(func() { w.daemons.Say("%s %+v on %s: %v", path, in, m.Name, call(m, path, in)) })
+func command[In any](w *world, node int, path string, in In, done func(error)) {
+	m := w.operator(node)
+	if m == nil {
+		done(api.ErrNoDaemon)
+		return
 	}
+	w.commands.Go(func() {
+		err := call(m, path, in)
+		w.daemons.Say("%s %+v on %s: %v", path, in, m.Name, err)
+		done(err)
+	})
 }
 
 // wait lets time pass. A router is drained while its node knows itself to be.
@@ -206,7 +213,7 @@ func (w *world) wait(d time.Duration) {
 	for end := time.Now().Add(d); time.Now().Before(end); {
 		time.Sleep(min(time.Until(end), AdvertEvery))
 		for node, m := range w.machines[:2] {
-			if now := w.now(); now.runs(node) && m.Daemon() != nil && drained(m) != now.nodes[node].drained {
+			if now := w.now(); now.runs(node) && m.Daemon() != nil && (drained(m) && !now.nodes[node].undrained) != now.nodes[node].drained {
 				w.change(func(c *conditions) { c.nodes[node].drained = !c.nodes[node].drained })
 			}
 		}

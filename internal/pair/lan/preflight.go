@@ -189,7 +189,7 @@ type test struct {
 }
 
 func (w *Watcher) newTest() *test {
-	return &test{Watcher: w, wire: newWire(&w.cfg, nil), limit: spareARP - 1}
+	return &test{Watcher: w, wire: newWire(&w.cfg, nil), limit: spareARP}
 }
 
 // await waits until a frame leaves room for a takeover in the budget, for at most a second.
