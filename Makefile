@@ -103,11 +103,16 @@ test:
 # GOTEST is go test that also fails on a skip, unless -allow-skip accepts the reason.
 GOTEST = $(GO) run ./internal/lab/cmd/gotest
 
-# test-race runs every test that needs no root, with the race detector. The tests mostly wait, so
-# more packages run at once than there are processors.
+# These take minutes with the race detector, and "make test" runs them whole. They test pure code, or
+# repeat what other tests run with the detector.
+UNRACED_PACKAGES := /(cluster/state|internal/(config|config/syntax|policy|testutil/archtest|lab/(compat|openapi|differential)))$$
+UNRACED_TESTS    := TestSimulationFindsBrokenRules|TestGossipConvergesAfterManyRestarts|TestRestartsAreDistinguishedFromClones|TestScreensOfAPair
+
+# test-race runs the tests that need no root with the race detector, also those in real time. The
+# tests mostly wait, so more packages run at once than there are processors.
 test-race:
-	GORACE="suppressions=$(CURDIR)/.ci/race" $(GOTEST) -allow-skip 'make test-|RAFTVIP_NETNS|needs root|only as a child' -- \
-		-race -vet=off -p 4 -timeout 25m ./...
+	CGO_ENABLED=1 GORACE="suppressions=$(CURDIR)/.ci/race" $(GOTEST) -allow-skip 'make test-|RAFTVIP_NETNS|needs root|only as a child' -- \
+		-race -vet=off -p 4 -timeout 25m -skip '$(UNRACED_TESTS)' $$($(GO) list ./... | grep -vE '$(UNRACED_PACKAGES)')
 
 # The packages with tests that need root are found, not listed, so that none is forgotten.
 PRIVILEGED = $(addprefix ./,$(sort $(dir $(shell grep -rlE 'RAFTVIP_NETNS|netlab\.(Require|ForTest)|^package netlab' --include='*_test.go' cluster cmd internal vip vrrpcompat))))
