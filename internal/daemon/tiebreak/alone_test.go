@@ -170,3 +170,24 @@ func TestSurvivorWithoutAGatewayServesOnceItsPeerIsRemoved(t *testing.T) {
 		})
 	}
 }
+
+func TestPairWithAStoredOwnerIsTestedAgainAndKeepsIt(t *testing.T) {
+	for advice, faults := range map[string]dt.LANFaults{
+		"run: raftvip tiebreak set lan":              {},
+		"run: raftvip tiebreak set lan gateway none": {NoRoute: true},
+		"name a register":                            {Split: true},
+	} {
+		t.Run(advice, func(t *testing.T) {
+			onLAN(t, dt.LANFaults{}, func(p lanPair) {
+				p.AwaitHealthy(p.owner, p.standby)
+				p.LAN.Set(faults)
+				dt.Must[api.Tiebreak](p.owner, api.PathTiebreakSet, api.TiebreakRequest{Setting: "owner"})
+				time.Sleep(30 * time.Second)
+				if got := p.standby.Status().Tiebreak; got.Setting != "owner" || !strings.Contains(got.Problems[0].Fix, advice) ||
+					strings.Contains(got.Problems[0].Fix, "passes its test") == faults.Split {
+					p.t.Fatalf("%+v", got)
+				}
+			})
+		})
+	}
+}

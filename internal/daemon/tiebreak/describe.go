@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/pair"
 )
@@ -64,8 +65,8 @@ func promiseOf(t state.Tiebreak, forwards bool) string {
 type description struct {
 	facts
 	api.Tiebreak
-	// lanFault says why a pair under owner cannot use lan, or is "".
-	lanFault string
+	// lanFault says why a pair under owner cannot use lan. lanPassed is the setting that it could use.
+	lanFault, lanPassed string
 }
 
 func (d *description) problem(fix, format string, args ...any) {
@@ -111,7 +112,8 @@ func (d *description) nodes(t state.Tiebreak) {
 	}
 	for i, c := range []pair.Condition{own, peer} {
 		if t.Mode == state.TiebreakOwner {
-			d.lanFault, c.Preflight = cmp.Or(d.lanFault, c.Preflight.Fault), pair.Preflight{}
+			d.lanFault, d.lanPassed = cmp.Or(d.lanFault, c.Preflight.Fault), cmp.Or(d.lanPassed, c.Preflight.Passed)
+			c.Preflight = pair.Preflight{}
 		}
 		n := api.TiebreakNode{
 			Name: []string{d.self, d.peer}[i], Stance: string(c.Stance),
@@ -150,7 +152,13 @@ func (d *description) risks(t state.Tiebreak) {
 			"if %s fails, the other node cannot take over (tiebreak owner): %s", cmp.Or(d.Holder, "the owner"), d.lanFault)
 	case t.Mode == state.TiebreakOwner:
 		d.Pending = d.choosing && d.fileFault == "" || d.Holder == ""
-		d.problem(ownerFix, "if %s fails, the other node cannot take over (tiebreak owner)", cmp.Or(d.Holder, "the owner"))
+		fix := ownerFix
+		if t, err := config.ParseTiebreak(d.lanPassed); err == nil && t.Mode == state.TiebreakLAN { // the peer may have sent it
+			fix = "the LAN passes its test; to survive the loss of either node, run: raftvip tiebreak set " + t.String()
+		} else if d.lanFault != "" {
+			fix = "lan fails its test (" + display.Line(d.lanFault) + "); name a register: raftvip tiebreak set ssh://USER@HOST"
+		}
+		d.problem(fix, "if %s fails, the other node cannot take over (tiebreak owner)", cmp.Or(d.Holder, "the owner"))
 	}
 	for i, n := range d.Nodes {
 		switch {

@@ -52,6 +52,9 @@ func (s *Service) followOnce(ctx context.Context, persists bool) bool {
 	if !differs {
 		s.fileFault.Store(nil)
 	}
+	if written == "" && now.Tiebreak.Mode == state.TiebreakOwner {
+		return s.retestLAN(ctx, now)
+	}
 	if !now.Founded() || !differs && now.Tiebreak.Mode != state.TiebreakAuto {
 		return true
 	}
@@ -100,6 +103,28 @@ func (s *Service) chooseDefault(ctx context.Context, from state.Tiebreak) error 
 		_, err = s.change(ctx, state.Tiebreak{Mode: state.TiebreakLAN, Gateway: state.NoGateway}, &from)
 	}
 	return err
+}
+
+// retestLAN tests lan once for a pair that has owner. The second release stored owner when its first test
+// failed, but an operator may have chosen it to rule out two owners. So status gets the result, and the setting stays.
+func (s *Service) retestLAN(ctx context.Context, now *state.State) bool {
+	peer, paired := s.peer()
+	if status := s.keeper.Status(); !paired || !s.leads() || !status.InTouch || status.Own.Preflight.Done || len(now.VirtualAddresses()) == 0 {
+		return true
+	}
+	t, err := s.tryWith(ctx, peer, state.Tiebreak{Mode: state.TiebreakLAN})
+	if refusedWith(err, codeNoGateway) {
+		t, err = s.tryWith(ctx, peer, state.Tiebreak{Mode: state.TiebreakLAN, Gateway: state.NoGateway})
+	}
+	if err != nil && !refusedWith(err, state.CodeBadRequest) {
+		return false // no result yet
+	}
+	result := pair.PreflightOf(0, err)
+	if err == nil {
+		result.Passed = t.String()
+	}
+	s.keeper.Report(now.Pair.Series, result)
+	return true
 }
 
 func refusedWith(err error, code string) bool {
