@@ -325,7 +325,7 @@ func (r Report) Arithmetic() string {
 	}
 	switch len(r.Instances) {
 	case 0:
-		return fmt.Sprintf("%d (default: no instance configured)", r.Priority)
+		return fmt.Sprintf("%d (default)", r.Priority)
 	case 1:
 		return r.Instances[0].Arithmetic()
 	}

@@ -216,7 +216,7 @@ func TestGroupReportCombinesItsInstances(t *testing.T) {
 	if got, want := Combine(r.Instances[1:]).Arithmetic(), "90"; got != want {
 		t.Errorf("Arithmetic = %q, want %q", got, want)
 	}
-	if got, want := Combine(nil).Arithmetic(), "100 (default: no instance configured)"; got != want {
+	if got, want := Combine(nil).Arithmetic(), "100 (default)"; got != want {
 		t.Errorf("Arithmetic = %q, want %q", got, want)
 	}
 }
