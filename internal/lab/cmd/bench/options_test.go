@@ -44,7 +44,7 @@ func TestParseOptions(t *testing.T) {
 		"-env A=1,=2":               `-env: "=2": must be like`,
 		"-sections gaps,wind":       `"wind"`,
 		"-older /no/raftvip":        "-older: ",
-		"-loss 1ms":                   "-loss, -link: must be at least 1s",
+		"-loss 1ms":                 "-loss, -link: must be at least 1s",
 		"-n 0":                      "-n: must be at least 1",
 		"-heartbeats fast":          `-heartbeats: "fast"`,
 		"-heartbeats 1ms":           "must be 20ms to 10s",

@@ -33,7 +33,7 @@ func (e *serviceEvent) pause(ctx context.Context, lab *netlab.Lab, owner *netlab
 		clients.Go(func() error { return requestUntil(ctx, conn, until) })
 	}
 	err := errors.Join(wait.Sleep(ctx, 100*time.Millisecond), owner.Pause(pauseLength))
-	if clients.Wait() != nil {
+	if e.Paused++; clients.Wait() != nil {
 		e.Cutting++
 	}
 	return err

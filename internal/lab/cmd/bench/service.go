@@ -49,7 +49,8 @@ type serviceEvent struct {
 	Requests int `json:"wrk_requests,omitempty"`
 	Errors   int `json:"wrk_errors,omitempty"`
 
-	// Cutting counts the pauses that cut open connections.
+	// Cutting counts those of the Paused that cut open connections.
+	Paused  int `json:"pauses,omitempty"`
 	Cutting int `json:"pauses_that_cut,omitempty"`
 
 	command             string
@@ -235,7 +236,7 @@ func (e *serviceEvent) try(ctx context.Context, lab *netlab.Lab, machines []*net
 		if e.theirs {
 			return nil
 		}
-		out, err := other.Must(ctx, "raftvip history | grep -c ' -> '")
+		out, err := other.Must(ctx, `raftvip history --json | grep -c '"to": *"lb' || true`)
 		if err == nil {
 			_, err = fmt.Sscan(out, &moves)
 		}
@@ -273,7 +274,7 @@ func (events serviceResults) write(out io.Writer) {
 		case e.wrk:
 			t.add(e.Product, e.Event, fmt.Sprint(e.trials), fmt.Sprintf("%d errors in %d requests", e.Errors, e.Requests), "-", "-", "-")
 		case e.pauses:
-			t.add(e.Product, e.Event, "1", fmt.Sprintf("%d of the pauses cut open connections", e.Cutting), "-", "-", "-")
+			t.add(e.Product, e.Event, "1", fmt.Sprintf("%d of %d pauses cut open connections", e.Cutting, e.Paused), "-", "-", "-")
 		case e.theirs:
 			moves = "-"
 			fallthrough
