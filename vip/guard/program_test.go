@@ -277,14 +277,16 @@ func BenchmarkProgram(b *testing.B) {
 	be.arm(1, []netip.Addr{vip4})
 	be.setDeadline(1, boottime.Now()+time.Hour)
 	mac := net.HardwareAddr{2, 0, 0, 0, 0, 1}
-	for name, dst := range map[string]netip.Addr{"guarded": vip4, "other": netip.MustParseAddr("10.0.0.9")} {
-		f := ether(mac, mac, unix.ETH_P_IP, ip4Packet(netip.MustParseAddr("10.0.0.2"), dst, 17, make([]byte, 8)))
-		b.Run(name, func(b *testing.B) {
-			_, d, err := be.progs[ingress].Benchmark(f, 1_000_000, nil)
-			if err != nil {
-				b.Fatal(err)
-			}
-			b.ReportMetric(float64(d.Nanoseconds()), "ns/packet")
-		})
+	for name, a := range map[string]netip.Addr{"guarded": vip4, "other": netip.MustParseAddr("10.0.0.9")} {
+		f := ether(mac, mac, unix.ETH_P_IP, ip4Packet(a, a, 17, make([]byte, 8)))
+		for _, dir := range []direction{ingress, egress} {
+			b.Run(name+" "+dir.String(), func(b *testing.B) {
+				_, d, err := be.progs[dir].Benchmark(f, 1_000_000, nil)
+				if err != nil {
+					b.Fatal(err)
+				}
+				b.ReportMetric(float64(d.Nanoseconds()), "ns/packet")
+			})
+		}
 	}
 }

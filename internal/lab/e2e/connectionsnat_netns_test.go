@@ -85,7 +85,7 @@ func TestNATRouterPassesTickles(t *testing.T) {
 func TestUnrelatedConntrackEntriesCostLittle(t *testing.T) {
 	entries, window := 20_000, time.Second
 	if os.Getenv(envWhole) == "1" {
-		entries, window = 200_000, time.Minute
+		entries, window = 200_000, 40*time.Second
 	}
 	c := published.start(t, 2, "", "tickle_connections")
 	a, b := c.Nodes[0], c.Nodes[1]
@@ -127,7 +127,7 @@ func TestUnrelatedConntrackEntriesCostLittle(t *testing.T) {
 	}))
 	mib, percent := measure()
 	t.Logf("idle: %.1f MiB, %.2f %%; with %d entries: %.1f MiB, %.2f %%", idleMiB, idlePercent, entries, mib, percent)
-	if mib > idleMiB+10 || window == time.Minute && percent > idlePercent+1 {
+	if mib > idleMiB+10 || window > time.Second && percent > idlePercent+1 {
 		t.Error("the target is at most 10 MiB and 1 % more than idle")
 	}
 	c.connect(a)
