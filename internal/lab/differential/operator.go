@@ -86,7 +86,13 @@ func (w *world) replace(node int, removeFirst bool) bool {
 	}
 	err := m.Wait()
 	if removeFirst && err == nil {
-		err = call(survivor, api.PathRemove, api.NodeRequest{Node: m.Name, Force: true})
+		id := m.Node().Self().NodeID
+		if err = call(survivor, api.PathRemove, api.NodeRequest{Node: m.Name, Force: true}); err != nil {
+			// A command that a change of the leader interrupts may have taken effect.
+			if w.wait(time.Second); survivor.Node().Known().Nodes[id].ID == "" {
+				err = nil
+			}
+		}
 	}
 	if err == nil {
 		err = m.Join(survivor, daemontest.JoinOptions{Replace: !removeFirst})
