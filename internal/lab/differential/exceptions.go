@@ -111,3 +111,9 @@ func (j *judge) maySilence(a *address) bool {
 	}
 	return false
 }
+
+// probesFail reports whether only probes are left, and those or their answers are lost. VRRP would have
+// two masters too if the switch dropped its advertisements.
+func (j *judge) probesFail(a *address) bool {
+	return j.c.advertsDropped && !(j.c.passes(0, 1, a.link) && j.c.passes(1, 0, a.link))
+}

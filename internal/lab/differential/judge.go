@@ -156,7 +156,7 @@ func (j *judge) observe() {
 			a.faultAt = j.stepAt
 		}
 		a.unserved.set(ours.reached == 0 && (a.promised || theirs.reached > 0 && !j.maySilence(a)))
-		if j.splits(a) { // VRRP has two masters, or will within a timeout
+		if j.splits(a) || j.probesFail(a) { // VRRP has two masters, or will within a timeout
 			theirs = j.count(a, func(node int) bool { return node < 2 })
 		}
 		if j.bridged.length() > settledWithin { // the pair promises more than VRRP
