@@ -41,6 +41,7 @@ func TestFormerFindings(t *testing.T) {
 		"an owner without clients hands over in time":   "own cable: n2 sends nothing",
 		"the patrol leaves frames for a takeover":       "own cable: the tie-breaker is tested; n2 loses power",
 		"the patrol resumes when its link returns":      "own cable: n1 loses its carrier; n1 regains its carrier; after 50ms n2 sends nothing",
+		"a thawed owner does not claim its old lease":   "two groups: n1 freezes; the check of n1 fails",
 		"it gets the address back":                      "own cable: n2 receives nothing",
 		"proxy ARP does not hide such an owner":         "two LANs: the gateway does proxy ARP; the port of n1 is blocked",
 		"status knows of a standby without clients":     "own cable: the port of n1 is blocked; n2 loses power",

@@ -188,6 +188,9 @@ func (l *loop) contend(r round, hello, replies bool) (due time.Duration) {
 	}
 	e.reach.serving = slices.ContainsFunc(sights, func(s sight) bool { return s.leased && s.alone })
 	asked := l.askGateway(r, urgent)
+	if l.cfg.Now()-r.now > r.promise {
+		return r.now // after such a pause, the posts would claim a lease that has ended
+	}
 	periodic := r.overdue && r.now-l.saidAt >= r.pace-r.tick()/2
 	news := !maps.Equal(posts, l.said.posts) || slices.ContainsFunc(todo, func(a actions) bool { return a.probe && a.stance == taking || a.announce })
 	// A renewal counts from an advertisement, so each question comes with one.
