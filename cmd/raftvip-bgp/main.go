@@ -5,7 +5,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"log"
 	"os"
 	"os/signal"
@@ -29,23 +28,7 @@ It reads requests from standard input and writes answers to standard output, a J
 func main() { os.Exit(run(os.Args[1:])) }
 
 func run(args []string) int {
-	switch {
-	case len(args) == 0:
-	case len(args) == 1 && (args[0] == "--help" || args[0] == "-h"):
-		fmt.Print(usage)
-		return 0
-	case len(args) == 1 && args[0] == "--version":
-		fmt.Println("raftvip-bgp", buildinfo.Version(version))
-		return 0
-	default:
-		fmt.Fprintf(os.Stderr, "error: %q is not known\nhint: see \"raftvip-bgp --help\"\n", args[0])
-		return 2
-	}
-	if err := serve(); err != nil {
-		fmt.Fprintln(os.Stderr, "error:", err)
-		return 1
-	}
-	return 0
+	return driver.Program{Name: "raftvip-bgp", Version: version, Usage: usage, Serve: serve}.Run(args, os.Stdout, os.Stderr)
 }
 
 func serve() error {

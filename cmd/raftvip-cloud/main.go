@@ -59,22 +59,8 @@ func main() { os.Exit(run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr)) }
 
 func run(args []string, in io.Reader, out, talk io.Writer) int {
 	serve := func() error { return driver.Serve(context.Background(), in, out, cloud.NewDriver(providers)) }
-	switch {
-	case len(args) == 1 && args[0] == "register":
-		serve = func() error { return register.Serve(context.Background(), in, out, openRegister) }
-	case len(args) == 1 && (args[0] == "--help" || args[0] == "-h"):
-		fmt.Fprint(out, usage)
-		return 0
-	case len(args) == 1 && args[0] == "--version":
-		fmt.Fprintln(out, "raftvip-cloud", buildinfo.Version(version))
-		return 0
-	case len(args) > 0:
-		fmt.Fprintf(talk, "error: %q is not known\nhint: see \"raftvip-cloud --help\"\n", args[0])
-		return 2
+	if len(args) == 1 && args[0] == "register" {
+		args, serve = nil, func() error { return register.Serve(context.Background(), in, out, openRegister) }
 	}
-	if err := serve(); err != nil {
-		fmt.Fprintln(talk, "error:", err)
-		return 1
-	}
-	return 0
+	return driver.Program{Name: "raftvip-cloud", Version: version, Usage: usage, Serve: serve}.Run(args, out, talk)
 }

@@ -4,11 +4,11 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"os"
 
 	"github.com/raftvip/raftvip/cmd/raftvip-register/internal/store"
+	"github.com/raftvip/raftvip/internal/announce/driver"
 	"github.com/raftvip/raftvip/internal/register"
 	"github.com/raftvip/raftvip/internal/sys/buildinfo"
 )
@@ -26,20 +26,6 @@ It reads requests from standard input and writes answers to standard output.
 func main() { os.Exit(run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr)) }
 
 func run(args []string, in io.Reader, out, talk io.Writer) int {
-	switch {
-	case len(args) == 1 && (args[0] == "--help" || args[0] == "-h"):
-		fmt.Fprint(out, usage)
-		return 0
-	case len(args) == 1 && args[0] == "--version":
-		fmt.Fprintln(out, "raftvip-register", buildinfo.Version(version))
-		return 0
-	case len(args) > 0:
-		fmt.Fprintf(talk, "error: %q is not known\nhint: see \"raftvip-register --help\"\n", args[0])
-		return 2
-	}
-	if err := register.Serve(context.Background(), in, out, store.Open); err != nil {
-		fmt.Fprintln(talk, "error:", err)
-		return 1
-	}
-	return 0
+	serve := func() error { return register.Serve(context.Background(), in, out, store.Open) }
+	return driver.Program{Name: "raftvip-register", Version: version, Usage: usage, Serve: serve}.Run(args, out, talk)
 }

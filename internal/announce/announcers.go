@@ -1,6 +1,7 @@
 package announce
 
 import (
+	"cmp"
 	"log/slog"
 	"reflect"
 	"slices"
@@ -328,10 +329,7 @@ func (a *Announcers) renew(now time.Duration) time.Duration {
 			}
 			continue
 		}
-		epoch := l.epoch
-		if epoch == 0 {
-			epoch = last.epoch // report the end of the previous lease
-		}
+		epoch := cmp.Or(l.epoch, last.epoch) // without a lease, report the end of the previous one
 		for d := range of {
 			d.Renew(group, epoch)
 		}

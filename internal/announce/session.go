@@ -3,6 +3,7 @@ package announce
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -178,9 +179,7 @@ func (s *session) renew(group string, epoch uint64) {
 func (s *session) stop(why string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.killed == "" {
-		s.killed = why
-	}
+	s.killed = cmp.Or(s.killed, why)
 	s.kill()
 }
 

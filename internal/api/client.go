@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
@@ -10,6 +11,7 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
+	"net/url"
 	"syscall"
 	"time"
 
@@ -108,6 +110,16 @@ func (c *Client) failed(err error) error {
 func (c *Client) Text(ctx context.Context, path string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusWithin)
 	defer cancel()
+	body, err := c.get(ctx, path)
+	if err != nil {
+		return nil, err
+	}
+	defer body.Close()
+	return io.ReadAll(io.LimitReader(body, maxBody))
+}
+
+// get returns the body of a successful GET. The caller closes it.
+func (c *Client) get(ctx context.Context, path string) (io.ReadCloser, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://raftvip"+path, nil)
 	if err != nil {
 		return nil, fmt.Errorf("call daemon: %w", err)
@@ -116,9 +128,42 @@ func (c *Client) Text(ctx context.Context, path string) ([]byte, error) {
 	if err != nil {
 		return nil, c.failed(err)
 	}
-	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
+		defer resp.Body.Close()
 		return nil, decodeAnswer(resp, nil)
 	}
-	return io.ReadAll(io.LimitReader(resp.Body, maxBody))
+	return resp.Body, nil
+}
+
+// A Lease says until when this node owns a group.
+type Lease struct {
+	Group string `json:"group"`
+	Owner bool   `json:"owner"`
+	Term  uint64 `json:"term"`
+	// End is when the lease expires unless it is renewed, in seconds since boot as in /proc/uptime.
+	// It is 0 if this node is not the owner.
+	End float64 `json:"lease_end"`
+}
+
+// Leases calls f with the lease of a group when ownership begins or ends, and as the lease is
+// renewed. The group may be "" if there is only one. Leases returns when ctx ends, or with an error
+// that matches ErrNoDaemon when the daemon closes the stream.
+func (c *Client) Leases(ctx context.Context, group string, f func(Lease)) error {
+	body, err := c.get(ctx, PathLease+"?group="+url.QueryEscape(group))
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	lines := bufio.NewScanner(body)
+	for lines.Scan() {
+		var l Lease
+		if err := json.Unmarshal(lines.Bytes(), &l); err != nil {
+			return fmt.Errorf("read answer: %w", err)
+		}
+		f(l)
+	}
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return ErrNoDaemon // the daemon closed the stream
 }

@@ -267,3 +267,41 @@ type DoctorProbe struct {
 	// Nodes lists the IDs of the participants. A node's index is its number in the probe.
 	Nodes []string `json:"nodes"`
 }
+
+// ObserveRequest makes a node probe an address every millisecond and record which machines reply.
+type ObserveRequest struct {
+	Address netip.Addr    `json:"address"`
+	For     time.Duration `json:"for"`
+	// Routed probes with echo requests, which can cross routers, instead of ARP.
+	Routed bool `json:"routed,omitempty"`
+}
+
+// Observation is what a node saw on the network.
+type Observation struct {
+	// Gaps are the periods without a reply, longest first, at most ten.
+	Gaps []float64 `json:"gaps_seconds"`
+	// Silent is the time from the last reply to the end of the observation.
+	Silent float64 `json:"silent_seconds,omitempty"`
+	// Holders are the hardware addresses that answered, in order of appearance.
+	Holders []string `json:"holders"`
+	Asked   int      `json:"asked"`
+	Answers int      `json:"answers"`
+}
+
+// PathRotate replaces the cluster secret.
+const PathRotate = PathLeader + "secret-rotate"
+
+// A RotateRequest asks for a new cluster secret.
+type RotateRequest struct {
+	// Force confirms that the nodes lost in a recovery will never run again with their data directories.
+	Force bool `json:"force,omitempty"`
+}
+
+// Rotated says that every member uses a new secret and refuses the old one.
+type Rotated struct {
+	// Fingerprint identifies the new secret without revealing it.
+	Fingerprint string `json:"fingerprint"`
+	// SecretFile is the secret_file of the node that received the request, or "". That file is now
+	// out of date.
+	SecretFile string `json:"secret_file,omitempty"`
+}

@@ -23,12 +23,10 @@ func (h *hinted) Unwrap() error { return h.error }
 
 // HintOf returns what the operator should do about an error, or "".
 func HintOf(err error) string {
-	var h *hinted
-	if errors.As(err, &h) {
+	if h, ok := errors.AsType[*hinted](err); ok {
 		return h.hint
 	}
-	var r *state.Refusal
-	if errors.As(err, &r) {
+	if r, ok := errors.AsType[*state.Refusal](err); ok {
 		return r.Hint
 	}
 	return ""

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -65,31 +66,19 @@ type Checks struct {
 // report has no results.
 func New(c Config) *Checks {
 	k := &Checks{
-		links:     c.Links,
-		processes: c.Processes,
-		log:       c.Logger,
+		links:     cmp.Or[LinkSource](c.Links, NetlinkLinks{}),
+		processes: cmp.Or[ProcessSource](c.Processes, KernelProcesses{}),
+		log:       cmp.Or(c.Logger, slog.New(slog.DiscardHandler)),
 		ran:       c.Ran,
 		changed:   c.Changed,
 		reloaded:  make(chan struct{}, 1),
-		config:    c.Config,
+		config:    cmp.Or(c.Config, &config.Config{}),
 		awaited:   time.Now().Round(0),
 		scripts:   make(map[string]status),
 		trackers:  make(map[tracker]status),
 	}
 	k.settle = time.NewTimer(0)
 	k.settle.Stop()
-	if k.links == nil {
-		k.links = NetlinkLinks{}
-	}
-	if k.processes == nil {
-		k.processes = KernelProcesses{}
-	}
-	if k.log == nil {
-		k.log = slog.New(slog.DiscardHandler)
-	}
-	if k.config == nil {
-		k.config = &config.Config{}
-	}
 	k.starting = k.config.Startup.Hook != nil
 	k.report = k.evaluate()
 	return k
@@ -253,10 +242,8 @@ func (k *Checks) watchLinks(ctx context.Context) {
 			logged = text
 			k.log.Error("cannot watch the interfaces, retrying", "error", err)
 		}
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, resubscribeDelay) != nil {
 			return
-		case <-time.After(resubscribeDelay):
 		}
 	}
 }

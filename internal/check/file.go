@@ -19,6 +19,7 @@ import (
 	"github.com/fsnotify/fsnotify"
 
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 const (
@@ -137,10 +138,8 @@ func awaitChange(ctx context.Context, changes *fsnotify.Watcher, path string, ti
 func readNumber(ctx context.Context, path string, last int) (int, error) {
 	content, err := readStart(path)
 	if err == nil && len(content) == 0 && last != 0 {
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, writeTime) != nil {
 			return last, nil
-		case <-time.After(writeTime):
 		}
 		content, err = readStart(path)
 	}

@@ -66,7 +66,9 @@ func listLinks() (linkTable, error) {
 }
 
 // A linkTable is what is known of the interfaces, by index: a name can change.
-type linkTable map[int]struct {
+type linkTable map[int]namedLink
+
+type namedLink struct {
 	name string
 	up   bool
 }
@@ -74,10 +76,7 @@ type linkTable map[int]struct {
 func (t linkTable) set(l netlink.Link) {
 	const up = unix.IFF_UP | unix.IFF_RUNNING
 	a := l.Attrs()
-	t[a.Index] = struct {
-		name string
-		up   bool
-	}{a.Name, a.RawFlags&up == up}
+	t[a.Index] = namedLink{a.Name, a.RawFlags&up == up}
 }
 
 func (t linkTable) byName() map[string]bool {

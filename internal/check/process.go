@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // A ProcessSource counts processes.
@@ -94,10 +95,7 @@ func followProcess(ctx context.Context, block *config.Process, source ProcessSou
 			if err := source.Watch(ctx, block, func(count int) { send(result{count: count}) }); err != nil {
 				send(result{err: err})
 			}
-			select {
-			case <-ctx.Done():
-			case <-time.After(resubscribeDelay):
-			}
+			_ = wait.Sleep(ctx, resubscribeDelay) // the loop tests ctx
 		}
 	})
 

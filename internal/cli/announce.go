@@ -12,13 +12,8 @@ import (
 )
 
 func announceCommand(g *globals) *cobra.Command {
-	c := &cobra.Command{
-		Use:   "announce",
-		Short: "Inspect the announcers that move addresses where ARP does not work",
-	}
-	needCommand(c)
-	c.AddCommand(announceStatusCommand(g), announceCheckCommand(g), announceMoveCommand(g), announceTestCommand(g))
-	return c
+	return parentCommand("announce", "Inspect the announcers that move addresses where ARP does not work",
+		announceStatusCommand(g), announceCheckCommand(g), announceMoveCommand(g), announceTestCommand(g))
 }
 
 func announceStatusCommand(g *globals) *cobra.Command {
@@ -51,9 +46,7 @@ last check, and whether the node could move them to itself.`,
 				return nil
 			}
 			table(cmd.OutOrStdout(), "NODE\t"+announcerHeader, rows)
-			for _, line := range why {
-				fmt.Fprintln(cmd.OutOrStdout(), line)
-			}
+			printLines(cmd.OutOrStdout(), "", why)
 			return nil
 		},
 	}
@@ -79,11 +72,9 @@ changed. The exit code is 1 if a check fails.`,
 			code := exitOK
 			var rows [][]string
 			for _, a := range all {
-				if a.Unready != "" {
-					code = exitError
-				}
 				text := readyText(a)
 				if a.Unready != "" {
+					code = exitError
 					text += ": " + a.Unready
 				} else if a.Warning != "" {
 					text += "; warning: " + display.Line(a.Warning)
@@ -100,10 +91,7 @@ changed. The exit code is 1 if a check fails.`,
 			default:
 				table(cmd.OutOrStdout(), "INSTANCE\tANNOUNCER\tREADY", rows)
 			}
-			if code != exitOK {
-				return quietError{code}
-			}
-			return nil
+			return exitWith(code)
 		},
 	}
 	g.jsonFlag(c)
@@ -148,10 +136,6 @@ func planText(all []api.AnnouncerPlan) string {
 const announcerHeader = "INSTANCE\tANNOUNCER\tADDRESSES\tOWNER\tDELIVERED HERE\tLAST MOVED HERE\tREADY"
 
 func announcerRow(a api.Announcer) []string {
-	var addresses []string
-	for _, ip := range a.Addresses {
-		addresses = append(addresses, ip.String())
-	}
 	has, moved := "-", "-"
 	switch {
 	case a.Error != "":
@@ -169,7 +153,7 @@ func announcerRow(a api.Announcer) []string {
 			moved += ", no change needed"
 		}
 	}
-	return []string{a.Instance, a.Announcer, strings.Join(addresses, " "), yesNo(a.Wanted), has, moved, readyText(a)}
+	return []string{a.Instance, a.Announcer, display.Join(a.Addresses, " "), yesNo(a.Wanted), has, moved, readyText(a)}
 }
 
 func readyText(a api.Announcer) string {
@@ -216,8 +200,6 @@ func printAnnouncers(w io.Writer, all []api.Announcer) {
 	}
 	table(w, announcerHeader, rows)
 	for _, a := range all {
-		for _, line := range announcerWhy("", a) {
-			fmt.Fprintln(w, line)
-		}
+		printLines(w, "", announcerWhy("", a))
 	}
 }

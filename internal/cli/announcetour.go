@@ -84,7 +84,7 @@ func (s tourStep) String() string {
 }
 
 func (t *tour) run(ctx context.Context) error {
-	st, err := t.status(ctx)
+	st, err := t.g.status(ctx)
 	if err != nil {
 		return err
 	}
@@ -208,13 +208,8 @@ func (t *tour) announcers(n api.Node) []api.Announcer {
 	return slices.DeleteFunc(slices.Clone(n.Announcers), func(a api.Announcer) bool { return !slices.Contains(a.Addresses, t.address) })
 }
 
-func (t *tour) status(ctx context.Context) (st api.Status, err error) {
-	err = t.g.client().Call(ctx, api.PathStatus, struct{}{}, &st)
-	return st, err
-}
-
 func (t *tour) node(ctx context.Context, name string) (api.Node, error) {
-	st, err := t.status(ctx)
+	st, err := t.g.status(ctx)
 	if i := slices.IndexFunc(st.Nodes, func(n api.Node) bool { return n.Name == name }); i >= 0 {
 		return st.Nodes[i], err
 	}

@@ -1,8 +1,11 @@
 package cli
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
+	"strings"
+	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -48,17 +51,81 @@ func ask(cmd *cobra.Command, g *globals, path string, in, out any) error {
 	return err
 }
 
-// call runs one request and prints its answer, or a line of text for people.
-func call[Out any](cmd *cobra.Command, g *globals, path string, in any, text func(Out) string) error {
+// list runs one request and prints its answer, for people through text.
+func list[Out any](cmd *cobra.Command, g *globals, path string, in any, text func(io.Writer, Out)) error {
 	var out Out
 	if err := ask(cmd, g, path, in, &out); err != nil {
 		return err
 	}
+	return g.show(cmd.OutOrStdout(), out, func() { text(cmd.OutOrStdout(), out) })
+}
+
+// call is list for an answer that people get as one text, which may be empty.
+func call[Out any](cmd *cobra.Command, g *globals, path string, in any, text func(Out) string) error {
+	return list(cmd, g, path, in, func(w io.Writer, out Out) {
+		if t := text(out); t != "" {
+			fmt.Fprintln(w, t)
+		}
+	})
+}
+
+// jsonFlag adds --json to a command that prints data.
+func (g *globals) jsonFlag(c *cobra.Command) {
+	c.Flags().BoolVar(&g.json, "json", false, "print JSON")
+}
+
+// show prints a result: as JSON with --json, and otherwise through text.
+func (g *globals) show(w io.Writer, result any, text func()) error {
 	if g.json {
-		return printJSON(cmd.OutOrStdout(), out)
+		return printJSON(w, result)
 	}
-	if t := text(out); t != "" {
-		fmt.Fprintln(cmd.OutOrStdout(), t)
-	}
+	text()
 	return nil
+}
+
+// printLines prints each line after a prefix.
+func printLines(w io.Writer, prefix string, lines []string) {
+	for _, line := range lines {
+		fmt.Fprintln(w, prefix+line)
+	}
+}
+
+func printJSON(w io.Writer, v any) error {
+	e := json.NewEncoder(w)
+	e.SetIndent("", "  ")
+	return e.Encode(v)
+}
+
+// table prints aligned columns.
+func table(w io.Writer, header string, rows [][]string) {
+	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+	fmt.Fprintln(t, header)
+	for _, r := range rows {
+		cells := make([]string, len(r))
+		for i, cell := range r {
+			cells[i] = display.Line(cell)
+		}
+		fmt.Fprintln(t, strings.Join(cells, "\t"))
+	}
+	t.Flush()
+}
+
+// seconds prints a number of seconds as a duration.
+func seconds(s float64) string {
+	d := time.Duration(s * float64(time.Second))
+	switch {
+	case d >= 10*time.Second:
+		return display.Duration(d.Round(time.Second))
+	case d >= time.Second:
+		return d.Round(100 * time.Millisecond).String()
+	}
+	return d.Round(100 * time.Microsecond).String()
+}
+
+// count prints a number of things: "1 voter", "2 voters".
+func count(n int, thing string) string {
+	if n == 1 {
+		return "1 " + thing
+	}
+	return fmt.Sprintf("%d %ss", n, thing)
 }

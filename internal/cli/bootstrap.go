@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -83,9 +84,7 @@ func (n *nodeFlags) prepare(g *globals) (*store.DataDir, *config.Config, error) 
 	if err != nil {
 		return nil, nil, err
 	}
-	if n.name == "" {
-		n.name = c.Raft.NodeID
-	}
+	n.name = cmp.Or(n.name, c.Raft.NodeID)
 	if err := state.CheckName(n.name); err != nil {
 		return nil, nil, usageError{err}
 	}
@@ -171,20 +170,16 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips, services []
 		return err
 	}
 	out := cmd.OutOrStdout()
-	probes := append([]state.Address{}, seed.addresses...)
+	probes := append([]state.Address{}, seed...)
 	var spoken []string // with VRRP: a master may well have them
 	given := slices.Clone(addrs)
 	for _, in := range c.Instances {
 		for _, a := range in.Addresses {
-			dev := a.Dev
-			if dev == "" {
-				dev = in.Interface
-			}
 			if slices.Contains(given, a.Prefix.Addr()) {
 				return usageError{fmt.Errorf("--vip %s: the address is also in the configuration file; omit it here", a.Prefix.Addr())}
 			}
 			if in.VRRP == nil {
-				probes = append(probes, state.Address{Prefix: a.Prefix, Dev: dev})
+				probes = append(probes, state.Address{Prefix: a.Prefix, Dev: cmp.Or(a.Dev, in.Interface)})
 			} else {
 				spoken = append(spoken, fmt.Sprintf("%s (%s, vrrp %s)", a.Prefix, in.Name, in.VRRP.Mode))
 			}
@@ -224,8 +219,8 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips, services []
 	}
 	warnings = append(warnings, warnUnknownServices(cmd.Context(), services)...)
 	s := store.Seed{Tokens: []state.TokenRecord{record}, Services: services}
-	if len(seed.addresses) > 0 {
-		s.Instances = []state.Instance{placement.DefaultInstance(seed.addresses)}
+	if len(seed) > 0 {
+		s.Instances = []state.Instance{placement.DefaultInstance(seed)}
 	}
 	if err := data.Create(id, secret, store.Cache{}, &s); err != nil {
 		return err
@@ -234,12 +229,8 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips, services []
 	for _, a := range probes {
 		fmt.Fprintf(out, "virtual address %s\n", a.Prefix)
 	}
-	for _, name := range services {
-		fmt.Fprintf(out, "tracked service %s\n", name)
-	}
-	for _, text := range spoken {
-		fmt.Fprintf(out, "virtual address %s\n", text)
-	}
+	printLines(out, "tracked service ", services)
+	printLines(out, "virtual address ", spoken)
 	if len(probes)+len(spoken) == 0 {
 		fmt.Fprintln(out, "no virtual address yet; add one with: raftvip vip add 192.0.2.10/24@eth0")
 	}
@@ -253,27 +244,21 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips, services []
 	if text := server.PlatformWarning(machine.OnPlatform(), c, append(s.Instances, placement.InstancesOf(c)...)); text != "" {
 		warnings = append(warnings, text)
 	}
-	for _, text := range append(warnings, server.SurvivalWarning(1)) {
-		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", text)
-	}
+	printLines(cmd.ErrOrStderr(), "warning: ", append(warnings, server.SurvivalWarning(1)))
 	return n.startService(cmd.Context(), g, data, out, cmd.ErrOrStderr())
 }
 
-// seedAddresses are the addresses of --vip.
-type seedAddresses struct{ addresses []state.Address }
-
-func seedOf(vips []string) (seed seedAddresses, addrs []netip.Addr, err error) {
+// seedOf reads the addresses of --vip.
+func seedOf(vips []string) (seed []state.Address, addrs []netip.Addr, err error) {
 	for _, text := range vips {
 		prefix, dev, err := parseNewVIP(text)
 		if err != nil {
 			return seed, nil, err
 		}
-		for _, a := range addrs {
-			if a == prefix.Addr() {
-				return seed, nil, usageError{fmt.Errorf("--vip %s: the address is given twice", a)}
-			}
+		if slices.Contains(addrs, prefix.Addr()) {
+			return seed, nil, usageError{fmt.Errorf("--vip %s: the address is given twice", prefix.Addr())}
 		}
-		seed.addresses = append(seed.addresses, state.Address{Prefix: prefix, Dev: dev})
+		seed = append(seed, state.Address{Prefix: prefix, Dev: dev})
 		addrs = append(addrs, prefix.Addr())
 	}
 	return seed, addrs, nil
@@ -400,11 +385,13 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 	}
 	var got cluster.JoinAnswer
 	var secret pki.Secret
-	err = waiting(cmd.ErrOrStderr(), func() (err error) {
-		got, secret, err = admitted(cmd.Context(), cmd.ErrOrStderr(), address, token, external, cluster.JoinRequest{
-			NodeID: id.NodeID, Name: id.Name, Address: id.Chosen, Witness: id.Witness, Replace: replace,
+	req := cluster.JoinRequest{NodeID: id.NodeID, Name: id.Name, Address: id.Chosen, Witness: id.Witness, Replace: replace}
+	err = waiting(cmd.ErrOrStderr(), func() error {
+		return waitOut(cmd.Context(), cmd.ErrOrStderr(), func(ctx context.Context) (err error) {
+			req.Clock = time.Now()
+			got, secret, err = cluster.Join(ctx, address, token, external, req)
+			return err
 		})
-		return err
 	})
 	switch {
 	case errors.Is(err, cluster.ErrOtherToken):
@@ -418,9 +405,8 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 	}
 	id.ClusterID, id.Epoch = got.ClusterID, got.Epoch
 	cache := store.Cache{Heartbeat: got.Heartbeat}
-	voters := 0
+	voters := len(got.Nodes)
 	for _, m := range got.Nodes {
-		voters++
 		if m.ID != id.NodeID {
 			cache.Addresses = append(cache.Addresses, m.Address)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -35,25 +36,15 @@ func runChecks(ctx context.Context, c *config.Config) []checkRun {
 	go func() { defer close(served); runner.Serve(serving) }()
 	defer func() { stop(); <-served }()
 
-	runs := []checkRun{}
-	for _, s := range c.Scripts {
-		if used[s.Name] {
-			runs = append(runs, checkRun{Script: s.Name})
-		}
-	}
+	scripts := slices.DeleteFunc(slices.Clone(c.Scripts), func(s *config.Script) bool { return !used[s.Name] })
+	runs := make([]checkRun, len(scripts))
 	var all sync.WaitGroup
-	for i := range runs {
-		for _, s := range c.Scripts {
-			if s.Name != runs[i].Script {
-				continue
-			}
-			all.Go(func() {
-				begun := time.Now()
-				r := runner.Run(ctx, script.Command{Argv: s.Argv, User: s.User, Group: s.Group, Policy: c.Global.ScriptPolicy(), Timeout: s.Timeout})
-				runs[i].OK, runs[i].Result = r.Exited && r.Status == 0, r.Text
-				runs[i].Took, runs[i].Output = time.Since(begun).Seconds(), r.Output
-			})
-		}
+	for i, s := range scripts {
+		all.Go(func() {
+			begun := time.Now()
+			r := runner.Run(ctx, script.Command{Argv: s.Argv, User: s.User, Group: s.Group, Policy: c.Global.ScriptPolicy(), Timeout: s.Timeout})
+			runs[i] = checkRun{Script: s.Name, OK: r.Exited && r.Status == 0, Result: r.Text, Took: time.Since(begun).Seconds(), Output: r.Output}
+		})
 	}
 	all.Wait()
 	return runs

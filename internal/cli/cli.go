@@ -3,6 +3,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -76,12 +77,19 @@ type quietError struct{ code int }
 
 func (q quietError) Error() string { return fmt.Sprintf("exit code %d", q.code) }
 
+// exitWith returns the error that ends a command with code, which is nil for exitOK.
+func exitWith(code int) error {
+	if code == exitOK {
+		return nil
+	}
+	return quietError{code}
+}
+
 // report prints "error:" and "hint:" lines to stderr.
 func report(err error) { printError(os.Stderr, inJournal(), err) }
 
 func printError(w io.Writer, journal bool, err error) {
-	var quiet quietError
-	if errors.As(err, &quiet) {
+	if _, quiet := errors.AsType[quietError](err); quiet {
 		return
 	}
 	say := func(priority int, line string) {
@@ -155,15 +163,9 @@ type globals struct {
 
 // settings merges flags and environment; a flag wins.
 func (g *globals) settings() configfile.Settings {
-	pick := func(flag, env string) string {
-		if flag != "" {
-			return flag
-		}
-		return os.Getenv(env)
-	}
 	return configfile.Settings{
-		ConfigPath: pick(g.config, "RAFTVIP_CONFIG"), ConfigID: g.configID, AllIncludes: g.allConfig,
-		DataDir: pick(g.dataDir, "RAFTVIP_DATA_DIR"), Socket: pick(g.socket, "RAFTVIP_SOCKET"),
+		ConfigPath: cmp.Or(g.config, os.Getenv("RAFTVIP_CONFIG")), ConfigID: g.configID, AllIncludes: g.allConfig,
+		DataDir: cmp.Or(g.dataDir, os.Getenv("RAFTVIP_DATA_DIR")), Socket: cmp.Or(g.socket, os.Getenv("RAFTVIP_SOCKET")),
 		Program: version, Stage: g.stage,
 	}
 }
@@ -176,6 +178,12 @@ func (g *globals) client() *api.Client {
 		s.Socket = s.Raft().Socket
 	}
 	return api.NewClientOver(cmp.Or[api.Dialer](g.dialer, new(net.Dialer)), s.Socket)
+}
+
+// status asks the daemon for its status, and prints nothing while it waits.
+func (g *globals) status(ctx context.Context) (st api.Status, err error) {
+	err = g.client().Call(ctx, api.PathStatus, struct{}{}, &st)
+	return st, err
 }
 
 func rootCommand() *cobra.Command { return commandsOn(&globals{systemd: systemctl.Booted()}) }
@@ -213,10 +221,11 @@ func commandsOn(g *globals) *cobra.Command {
 	return root
 }
 
-// needCommand makes a command of a group, such as vip, usable with one of its own
-// commands only; the alternative is help and exit code 0 for a misspelt one.
-func needCommand(c *cobra.Command) {
-	c.Args = cobra.ArbitraryArgs
+// parentCommand returns a command, such as vip, that is usable only with one of its subcommands.
+// Otherwise a misspelt one would print help and exit with 0.
+func parentCommand(use, short string, subs ...*cobra.Command) *cobra.Command {
+	c := &cobra.Command{Use: use, Short: short, Args: cobra.ArbitraryArgs}
+	c.AddCommand(subs...)
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		var names []string
 		for _, sub := range cmd.Commands() {
@@ -229,6 +238,7 @@ func needCommand(c *cobra.Command) {
 		}
 		return withSuggestion(cmd, args, usageError{fmt.Errorf("%s: %s; must be %s", cmd.CommandPath(), what, strings.Join(names, ", "))})
 	}
+	return c
 }
 
 // wrapArgs makes wrong arguments usage errors.

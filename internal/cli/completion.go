@@ -79,8 +79,8 @@ func completions(g *globals, of func(api.Status) []string) cobra.CompletionFunc 
 	return func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 		ctx, cancel := context.WithTimeout(context.Background(), completeWithin)
 		defer cancel()
-		var st api.Status
-		if err := g.client().Call(ctx, api.PathStatus, struct{}{}, &st); err != nil {
+		st, err := g.status(ctx)
+		if err != nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		names := of(st)

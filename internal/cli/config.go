@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"fmt"
-
 	"github.com/spf13/cobra"
 
 	"github.com/raftvip/raftvip/internal/api"
@@ -10,10 +8,7 @@ import (
 )
 
 func configCommand(g *globals) *cobra.Command {
-	c := &cobra.Command{Use: "config", Short: "Show the effective configuration, or compare it with the cluster's"}
-	c.AddCommand(configShowCommand(g), configDiffCommand(g))
-	needCommand(c)
-	return c
+	return parentCommand("config", "Show the effective configuration, or compare it with the cluster's", configShowCommand(g), configDiffCommand(g))
 }
 
 func configShowCommand(g *globals) *cobra.Command {
@@ -57,14 +52,8 @@ the file to the cluster.`,
 				return err
 			}
 			r := diffResult{File: st.Config.File, Differences: append([]string{}, st.Config.Drift...)}
-			if g.json {
-				if err := printJSON(cmd.OutOrStdout(), r); err != nil {
-					return err
-				}
-			} else {
-				for _, line := range r.Differences {
-					fmt.Fprintln(cmd.OutOrStdout(), line)
-				}
+			if err := g.show(cmd.OutOrStdout(), r, func() { printLines(cmd.OutOrStdout(), "", r.Differences) }); err != nil {
+				return err
 			}
 			if len(r.Differences) > 0 {
 				return quietError{exitError}

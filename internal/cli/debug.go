@@ -21,8 +21,7 @@ import (
 )
 
 func debugCommand(g *globals) *cobra.Command {
-	c := &cobra.Command{Use: "debug", Short: "Collect information for a bug report"}
-	c.AddCommand(&cobra.Command{
+	return parentCommand("debug", "Collect information for a bug report", &cobra.Command{
 		Use:   "bundle [FILE]",
 		Short: "Write this node's diagnostics to one archive, without secrets",
 		Long: `Write this node's diagnostics to FILE, a tar archive (default raftvip-HOST-TIME.tar.gz;
@@ -61,8 +60,6 @@ it.`,
 			return nil
 		},
 	})
-	needCommand(c)
-	return c
 }
 
 // A piece is a file of a bundle.

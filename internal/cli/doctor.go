@@ -68,9 +68,9 @@ func examine(ctx context.Context, talk io.Writer, g *globals, members []string) 
 	var r doctor.Report
 	var st api.Status
 	alone := false
-	err := waiting(talk, func() error {
+	err := waiting(talk, func() (err error) {
 		// A daemon that is frozen is found out sooner by what it could answer at once.
-		if err := g.client().Call(ctx, api.PathStatus, struct{}{}, &st); err != nil {
+		if st, err = g.status(ctx); err != nil {
 			return err
 		}
 		if alone = st.Cluster.ID == "" || len(members) > 0; alone {

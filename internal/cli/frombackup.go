@@ -1,13 +1,17 @@
 package cli
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -27,6 +31,7 @@ import (
 	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/server"
+	"github.com/raftvip/raftvip/internal/sys/atomicfile"
 )
 
 // recoverFromBackup begins a cluster from a file, in the data directory of a daemon that
@@ -67,10 +72,6 @@ func recoverFromBackup(cmd *cobra.Command, g *globals, n *nodeFlags, file string
 	}
 	s := b.Default().State
 	w := cmd.ErrOrStderr()
-	var lost []string
-	for _, node := range s.SortedNodes() {
-		lost = append(lost, node.Name)
-	}
 	if known {
 		fmt.Fprintln(w, "checking whether any member in the backup is still running ...")
 		if alive := answering(cmd.Context(), s, secret); len(alive) > 0 {
@@ -85,7 +86,7 @@ func recoverFromBackup(cmd *cobra.Command, g *globals, n *nodeFlags, file string
 backup are lost. The members in the backup (%s) are removed from the cluster.
 
 THIS IS WRONG while any of them is running: two machines would serve the addresses.
-`, file, b.ClusterID, b.Node, ago(time.Now(), b.Made), n.name, addressesOf(countAddresses(s)), strings.Join(lost, ", "))
+`, file, b.ClusterID, b.Node, ago(time.Now(), b.Made), n.name, addressesOf(len(s.VirtualAddresses())), strings.Join(server.NodeNames(s), ", "))
 	if !known {
 		fmt.Fprintln(w, "\nwarning: this node does not have the cluster's secret. The cluster gets a new secret and a new ID, and its\njoin tokens become invalid. Former members that come back NEVER LEARN of this recovery: keep them off, or\nclear their data directories.")
 	}
@@ -102,12 +103,7 @@ THIS IS WRONG while any of them is running: two machines would serve the address
 	}
 
 	id := store.Identity{NodeID: store.NewNodeID(n.name), Name: n.name, Advertise: n.advertise, Witness: c.Raft.Witness, Listen: old.Listen}
-	virtual := placement.FileAddresses(c)
-	for _, in := range s.Instances {
-		for _, a := range in.Addresses {
-			virtual = append(virtual, a.Prefix.Addr())
-		}
-	}
+	virtual := append(placement.FileAddresses(c), s.VirtualAddresses()...)
 	if id.Chosen, err = advertise.Address(advertise.Linux{}, id, c, nil, virtual); err != nil {
 		return err
 	}
@@ -226,9 +222,69 @@ func newestEpoch(s *state.State, data *store.DataDir, old store.Identity, cluste
 	return newest, err
 }
 
-func countAddresses(s *state.State) (n int) {
-	for _, in := range s.Instances {
-		n += len(in.Addresses)
+// restoreFiles copies the configuration files of a backup into the data directory. It also makes
+// them this machine's configuration, at path, if that loses nothing and can work.
+func restoreFiles(out, talk io.Writer, b *backup.Backup, own *config.Config, path, dataDir string) error {
+	if len(b.Files) == 0 {
+		if len(own.Instances) == 0 && slices.ContainsFunc(b.Default().State.Instances, func(in state.Instance) bool { return in.FromFile }) {
+			fmt.Fprintf(talk, "warning: the backup has no configuration file, so no checks or hooks run until you restore %s\n", path)
+		}
+		return nil
 	}
-	return n
+	dir, err := os.MkdirTemp(dataDir, "restored-")
+	if err != nil {
+		return err
+	}
+	same := true
+	for _, f := range b.Files {
+		here, err := os.ReadFile(f.Path)
+		same = same && err == nil && bytes.Equal(here, f.Content)
+		if err := installFile(filepath.Join(dir, filepath.Clean("/"+f.Path)), f.Content, 0o600, io.Discard); err != nil {
+			return err
+		}
+	}
+	if same && len(own.Files) > 0 && own.Files[0] == b.Files[0].Path {
+		return os.RemoveAll(dir)
+	}
+	if why := notRestorable(b.Files, own, path); why != "" {
+		fmt.Fprintf(talk, "warning: the checks and hooks of the backup are NOT in force: %s\n"+
+			"hint: its configuration files are in %s; put what you need into %s, and run raftvip reload\n", why, dir, path)
+		return nil
+	}
+	// The old file has only comments, which are kept too.
+	if old, err := os.ReadFile(path); err == nil {
+		if err := os.WriteFile(filepath.Join(dir, "replaced.conf"), old, 0o600); err != nil {
+			return err
+		}
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), atomicfile.Write(path, b.Files[0].Content, 0o600)); err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "%s is restored from the backup\n", path)
+	return nil
+}
+
+// notRestorable says why the files cannot become this machine's configuration, or returns "". A
+// backup never chooses which files are written.
+func notRestorable(files []backup.File, own *config.Config, path string) string {
+	for key := range own.Written {
+		if !strings.HasSuffix(key, "/raft") {
+			return "this machine has its own configuration"
+		}
+	}
+	if len(files) > 1 {
+		return "its configuration consists of several files"
+	}
+	c, diags := config.LoadBytes(path, files[0].Content, config.System(config.Options{}))
+	if c == nil {
+		return (&configfile.ConfigError{Diagnostics: diags}).Error()
+	}
+	for _, keyword := range []string{"node_id", "listen", "advertise", "peers", "data_dir", "socket", "secret_file", "witness", "tls"} {
+		if _, ok := c.Written["raft/"+keyword]; ok {
+			return "its configuration sets " + keyword + ", which may not suit this machine"
+		}
+	}
+	return ""
 }

@@ -54,9 +54,7 @@ func importFiles(w io.Writer, g *globals, paths []string, dir string) error {
 			spoken = append(spoken, config.NodeFile{Name: path, Config: c})
 		}
 	}
-	for _, line := range config.Compare(nodes) {
-		fmt.Fprintln(w, "warning:", line)
-	}
+	printLines(w, "warning: ", config.Compare(nodes))
 	imported, known := config.Import(nodes, spoken)
 	for i, one := range imported {
 		if dir == "" {

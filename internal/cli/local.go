@@ -112,22 +112,16 @@ func checkNodes(w io.Writer, g *globals, paths, ids []string) error {
 	if usable {
 		r.Together = append(r.Together, config.Compare(nodes)...)
 	}
-	if g.json {
-		if err := printJSON(w, r); err != nil {
-			return err
-		}
-	} else {
+	err := g.show(w, r, func() {
 		for _, f := range r.Files {
 			f.print(w, g.notes)
 		}
-		for _, line := range r.Together {
-			fmt.Fprintln(w, "warning:", line)
-		}
-	}
-	if !usable {
+		printLines(w, "warning: ", r.Together)
+	})
+	if err == nil && !usable {
 		return quietError{exitError}
 	}
-	return nil
+	return err
 }
 
 func resultOf(path string, c *config.Config, diags []config.Diagnostic) checkResult {
@@ -152,9 +146,7 @@ func resultOf(path string, c *config.Config, diags []config.Diagnostic) checkRes
 
 // print writes all that was said in the order of the file, and the ownership groups.
 func (r checkResult) print(w io.Writer, notes bool) {
-	for _, line := range r.said {
-		fmt.Fprintln(w, line)
-	}
+	printLines(w, "", r.said)
 	hidden := ""
 	switch {
 	case len(r.Notes) == 0:
@@ -188,23 +180,17 @@ func checkConfig(ctx context.Context, w io.Writer, g *globals, path string, run 
 	if run && r.OK {
 		r.Checks = runChecks(ctx, c)
 	}
-	if g.json {
-		if err := printJSON(w, r); err != nil {
-			return err
-		}
-	} else {
+	err := g.show(w, r, func() {
 		r.print(w, g.notes)
 		printRuns(w, r.Checks)
-		if r.OK {
-			if len(c.Raft.Peers) == 1 {
-				fmt.Fprintln(w, "warning:", server.SurvivalWarning(1))
-			}
+		if r.OK && len(c.Raft.Peers) == 1 {
+			fmt.Fprintln(w, "warning:", server.SurvivalWarning(1))
 		}
-	}
-	if !r.OK {
+	})
+	if err == nil && !r.OK {
 		return quietError{exitError}
 	}
-	return nil
+	return err
 }
 
 // judgeLVS replaces the warnings about virtual_server blocks. They need none if keepalived runs
@@ -344,13 +330,9 @@ func cleanup(cmd *cobra.Command, g *globals) error {
 	for _, l := range removed {
 		fmt.Fprintf(cmd.OutOrStdout(), "removed %s from %s\n", l.Prefix, l.Link)
 	}
-	for _, name := range also {
-		fmt.Fprintf(cmd.OutOrStdout(), "removed %s\n", name)
-	}
+	printLines(cmd.OutOrStdout(), "removed ", also)
 	interfaces, vmacErr := vmac.RemoveLeftovers()
-	for _, name := range interfaces {
-		fmt.Fprintf(cmd.OutOrStdout(), "removed interface %s\n", name)
-	}
+	printLines(cmd.OutOrStdout(), "removed interface ", interfaces)
 	// The guard goes last: until the addresses are gone it keeps them silent.
 	if err = errors.Join(err, vmacErr); err != nil {
 		return api.WithHint(fmt.Errorf("remove addresses: %w", err), "the guard stays and stops the node from serving them; remove them by hand (ip address del), then run raftvip cleanup again")
@@ -372,8 +354,7 @@ const noDaemonWait = 3 * time.Second
 func noDaemon(ctx context.Context, g *globals) error {
 	ctx, cancel := context.WithTimeout(ctx, noDaemonWait)
 	defer cancel()
-	var st api.Status
-	err := g.client().Call(ctx, api.PathStatus, struct{}{}, &st)
+	st, err := g.status(ctx)
 	switch {
 	case err == nil:
 		return api.WithHint(fmt.Errorf("a daemon is running here (node %s)", st.Node.Name), "stop the daemon first; it cleans up when it stops")
@@ -392,11 +373,7 @@ func versionCommand(g *globals) *cobra.Command {
 				Go      string `json:"go"`
 				API     int    `json:"api"`
 			}{version, runtime.Version(), api.Version}
-			if g.json {
-				return printJSON(cmd.OutOrStdout(), v)
-			}
-			fmt.Fprintf(cmd.OutOrStdout(), "raftvip %s (%s)\n", v.Version, v.Go)
-			return nil
+			return g.show(cmd.OutOrStdout(), v, func() { fmt.Fprintf(cmd.OutOrStdout(), "raftvip %s (%s)\n", v.Version, v.Go) })
 		},
 	}
 	g.jsonFlag(c)

@@ -134,26 +134,19 @@ func setDrain(g *globals, drained bool, use, short string) *cobra.Command {
 }
 
 func vipCommand(g *globals) *cobra.Command {
-	c := &cobra.Command{Use: "vip", Short: "List, add or delete virtual addresses"}
-	list := &cobra.Command{
+	ls := &cobra.Command{
 		Use: "list", Short: "List the virtual addresses", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			var vips []api.VIP
-			if err := ask(cmd, g, api.PathVIPs, struct{}{}, &vips); err != nil {
-				return err
-			}
-			if g.json {
-				return printJSON(cmd.OutOrStdout(), vips)
-			}
-			var rows [][]string
-			for _, v := range vips {
-				rows = append(rows, []string{v.Prefix.String(), v.Instance, dash(v.Dev), dash(v.Owner)})
-			}
-			table(cmd.OutOrStdout(), "ADDRESS\tINSTANCE\tINTERFACE\tOWNER", rows)
-			return nil
+			return list(cmd, g, api.PathVIPs, struct{}{}, func(w io.Writer, vips []api.VIP) {
+				var rows [][]string
+				for _, v := range vips {
+					rows = append(rows, []string{v.Prefix.String(), v.Instance, dash(v.Dev), dash(v.Owner)})
+				}
+				table(w, "ADDRESS\tINSTANCE\tINTERFACE\tOWNER", rows)
+			})
 		},
 	}
-	g.jsonFlag(list)
+	g.jsonFlag(ls)
 	var in api.VIPRequest
 	add := &cobra.Command{
 		Use: "add ADDRESS[/LENGTH][@INTERFACE]", Short: "Add a virtual address to the cluster", Args: cobra.ExactArgs(1),
@@ -164,9 +157,7 @@ func vipCommand(g *globals) *cobra.Command {
 			}
 			fmt.Fprintf(cmd.ErrOrStderr(), "asking the network whether %s is in use ...\n", in.Prefix.Addr())
 			return call(cmd, g, api.PathVIPAdd, in, func(d api.Done) string {
-				for _, text := range d.Warnings {
-					fmt.Fprintln(cmd.ErrOrStderr(), "warning:", text)
-				}
+				printLines(cmd.ErrOrStderr(), "warning: ", d.Warnings)
 				return fmt.Sprintf("virtual address %s added", in.Prefix)
 			})
 		},
@@ -190,9 +181,7 @@ func vipCommand(g *globals) *cobra.Command {
 	}
 	del.Flags().BoolVar(&forceDel, "force", false, "delete it even if it is the last virtual address")
 	g.jsonFlag(del)
-	c.AddCommand(list, add, del)
-	needCommand(c)
-	return c
+	return parentCommand("vip", "List, add or delete virtual addresses", ls, add, del)
 }
 
 func moveHereCommand(g *globals) *cobra.Command {
@@ -286,22 +275,17 @@ func storePeers(out io.Writer, g *globals, in api.PeersRequest) error {
 }
 
 func nodeCommand(g *globals) *cobra.Command {
-	c := &cobra.Command{Use: "node", Short: "List, remove, promote or find nodes"}
-	list := &cobra.Command{
+	ls := &cobra.Command{
 		Use: "list", Short: "List the members", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var st api.Status
 			if err := ask(cmd, g, api.PathStatus, struct{}{}, &st); err != nil {
 				return err
 			}
-			if g.json {
-				return printJSON(cmd.OutOrStdout(), st.Nodes)
-			}
-			printNodes(cmd.OutOrStdout(), st)
-			return nil
+			return g.show(cmd.OutOrStdout(), st.Nodes, func() { printNodes(cmd.OutOrStdout(), st) })
 		},
 	}
-	g.jsonFlag(list)
+	g.jsonFlag(ls)
 	request := func(use, short, path string, in *api.NodeRequest) *cobra.Command {
 		sub := &cobra.Command{
 			Use: use, Short: short, Args: cobra.ExactArgs(1),
@@ -316,9 +300,8 @@ func nodeCommand(g *globals) *cobra.Command {
 	var removal, promotion api.NodeRequest
 	remove := request("remove NODE", "Remove a member, running or not; it cannot rejoin with its old identity", api.PathRemove, &removal)
 	remove.Flags().BoolVar(&removal.Force, "force", false, "proceed even if no eligible node remains; in a pair, also declare the silent NODE off for good")
-	c.AddCommand(moveHereCommand(g), list, peersCommand(g), remove, request("promote NODE", "Make a non-voter that has caught up a voter immediately", api.PathPromote, &promotion))
-	needCommand(c)
-	return c
+	return parentCommand("node", "List, remove, promote or find nodes",
+		moveHereCommand(g), ls, peersCommand(g), remove, request("promote NODE", "Make a non-voter that has caught up a voter immediately", api.PathPromote, &promotion))
 }
 
 func leaveCommand(g *globals) *cobra.Command {
@@ -385,11 +368,9 @@ The removal of an address stays pending while the owner's file still has that ad
 	return c
 }
 
-var errNotRoot = errors.New("not permitted: this command must run as root")
-
 func requireRoot() error {
 	if os.Geteuid() != 0 {
-		return errNotRoot
+		return errors.New("not permitted: this command must run as root")
 	}
 	return nil
 }

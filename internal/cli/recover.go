@@ -17,6 +17,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/display"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 func backupCommand(g *globals) *cobra.Command {
@@ -166,9 +167,7 @@ func recoverHere(cmd *cobra.Command, g *globals, iKnow []string) error {
 	for _, gr := range st.Groups {
 		fmt.Fprintf(out, "owner of %s (%s): %s\n", gr.Name, addressesOf(len(gr.Addresses)), ownerText(gr))
 	}
-	for _, w := range st.Warnings {
-		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", w)
-	}
+	printLines(cmd.ErrOrStderr(), "warning: ", st.Warnings)
 	fmt.Fprintln(cmd.ErrOrStderr(), `to add new machines, or the lost ones with an empty data directory, start with: raftvip token create`)
 	return nil
 }
@@ -252,8 +251,7 @@ func awaitRecovered(ctx context.Context, g *globals, members int) (api.Status, e
 	defer cancel()
 	why := "the daemon does not answer"
 	for {
-		var st api.Status
-		err := g.client().Call(ctx, api.PathStatus, struct{}{}, &st)
+		st, err := g.status(ctx)
 		switch {
 		case err == nil:
 			why = ""
@@ -273,9 +271,7 @@ func awaitRecovered(ctx context.Context, g *globals, members int) (api.Status, e
 		case !errors.Is(err, api.ErrNoDaemon) && ctx.Err() == nil:
 			why = err.Error()
 		}
-		select {
-		case <-time.After(200 * time.Millisecond):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, 200*time.Millisecond) != nil {
 			return st, api.WithHint(fmt.Errorf("the cluster was restarted, but is not ready after %s: %s", display.Duration(recoverWithin), why), `see "raftvip status" and the daemon's log`)
 		}
 	}

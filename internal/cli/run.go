@@ -13,6 +13,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/daemon"
+	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/server/audit"
 	"github.com/raftvip/raftvip/internal/sys/atomicfile"
 	"github.com/raftvip/raftvip/internal/sys/sched"
@@ -130,4 +131,20 @@ func runOnce(ctx context.Context, g *globals, o runOptions, log *slog.Logger, hu
 // writePID replaces the file as a whole: whoever reads it meanwhile gets a number.
 func writePID(path string) error {
 	return atomicfile.Write(path, fmt.Appendln(nil, os.Getpid()), 0o644)
+}
+
+// serveScriptsCommand is what raftvip-scripts.service runs.
+func serveScriptsCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "serve-scripts SOCKET", Short: "Run scripts on behalf of a sandboxed daemon", Args: cobra.ExactArgs(1), Hidden: true,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
+			defer stop()
+			// "killall -HUP raftvip" means the daemon. The signal is caught rather than ignored,
+			// which scripts would inherit.
+			_, stopHangups := signal.NotifyContext(ctx, syscall.SIGHUP)
+			defer stopHangups()
+			return script.ServeScripts(ctx, args[0], systemd.Socket{}.Ready)
+		},
+	}
 }

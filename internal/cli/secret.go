@@ -13,7 +13,6 @@ import (
 )
 
 func secretCommand(g *globals) *cobra.Command {
-	c := &cobra.Command{Use: "secret", Short: "Create, show or rotate the cluster secret"}
 	create := &cobra.Command{
 		Use:   "new [FILE]",
 		Short: "Create a cluster secret, for nodes that are configured with peers and secret_file",
@@ -39,9 +38,7 @@ a secret.`,
 			return nil
 		},
 	}
-	c.AddCommand(create, secretShowCommand(g), secretRotateCommand(g))
-	needCommand(c)
-	return c
+	return parentCommand("secret", "Create, show or rotate the cluster secret", create, secretShowCommand(g), secretRotateCommand(g))
 }
 
 func secretShowCommand(g *globals) *cobra.Command {

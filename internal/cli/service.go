@@ -1,19 +1,25 @@
 package cli
 
 import (
+	"bytes"
 	"context"
+	"embed"
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"regexp"
+	"syscall"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/sys/systemctl"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 const (
@@ -30,30 +36,18 @@ func waitOut(ctx context.Context, talk io.Writer, f func(context.Context) error)
 	printed := ""
 	for {
 		err := f(ctx)
-		var r *state.Refusal
-		if !errors.As(err, &r) || r.Code != state.CodeNoLeader && r.Code != state.CodeNotReady && r.Code != state.CodeNotLeader {
+		r, refused := errors.AsType[*state.Refusal](err)
+		if !refused || r.Code != state.CodeNoLeader && r.Code != state.CodeNotReady && r.Code != state.CodeNotLeader {
 			return err
 		}
 		if r.Message != printed {
 			printed = r.Message
 			fmt.Fprintf(talk, "%s; waiting up to %s ...\n", r.Message, leaderWithin)
 		}
-		select {
-		case <-time.After(askAgain):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, askAgain) != nil {
 			return err
 		}
 	}
-}
-
-// admitted asks a member to admit this node. It retries while the cluster has no leader.
-func admitted(ctx context.Context, talk io.Writer, address string, token pki.Token, external *pki.External, req cluster.JoinRequest) (got cluster.JoinAnswer, secret pki.Secret, err error) {
-	err = waitOut(ctx, talk, func(ctx context.Context) error {
-		req.Clock = time.Now()
-		got, secret, err = cluster.Join(ctx, address, token, external, req)
-		return err
-	})
-	return got, secret, err
 }
 
 // startService implements --now. It installs the systemd service if necessary, starts it, and
@@ -72,8 +66,8 @@ func (n *nodeFlags) startService(ctx context.Context, g *globals, data *store.Da
 		return api.WithHint(fmt.Errorf("start the systemd service: %w", err), "the data directory is ready; see: journalctl -u raftvip; or start the daemon with: raftvip run")
 	}
 	return waitOut(ctx, talk, func(ctx context.Context) error {
-		var st api.Status
-		if err := g.client().Call(ctx, api.PathStatus, struct{}{}, &st); err != nil {
+		st, err := g.status(ctx)
+		if err != nil {
 			return err
 		}
 		if waits := notYet(st); waits != "" {
@@ -105,4 +99,115 @@ func notYet(st api.Status) string {
 		}
 	}
 	return st.Node.Name + " has no vote yet"
+}
+
+// unitFiles are the units of deploy/ without their comments. They are copies, because a package
+// can embed only files from its own directory.
+//
+//go:embed units/*.service
+var unitFiles embed.FS
+
+// unitNames are the units that a node needs. The main unit is last, so that an interrupted
+// installation still counts as missing.
+var unitNames = []string{"raftvip-scripts.service", "raftvip-track@.service", "raftvip.service"}
+
+// packagedProgram is the path of raftvip in unitFiles.
+const packagedProgram = "/usr/sbin/raftvip"
+
+// installMissingUnits installs the service for a raftvip that came without it, as from
+// "go install". It uses the same paths as "make install".
+func installMissingUnits(ctx context.Context, talk io.Writer) error {
+	program, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	return installUnits(ctx, program, "/usr/local", talk)
+}
+
+// installUnits writes units for program below prefix, unless systemd already knows raftvip.service.
+func installUnits(ctx context.Context, program, prefix string, talk io.Writer) error {
+	loadState, err := systemctl.Run(ctx, "show", "--property=LoadState", "raftvip.service")
+	if err != nil || loadState != "LoadState=not-found" {
+		return err
+	}
+	if installed := filepath.Join(prefix, "sbin", "raftvip"); program != installed && !fitForUnit(program) {
+		if err := installProgram(program, installed, talk); err != nil {
+			return err
+		}
+		program = installed
+	}
+	for _, name := range unitNames {
+		unit, err := unitFiles.ReadFile("units/" + name)
+		if err != nil {
+			return err
+		}
+		unit = bytes.ReplaceAll(unit, []byte(packagedProgram), []byte(program))
+		if err := installFile(filepath.Join(prefix, "lib/systemd/system", name), unit, 0o644, talk); err != nil {
+			return err
+		}
+	}
+	_, err = systemctl.Run(ctx, "daemon-reload")
+	return err
+}
+
+// installProgram copies raftvip. The daemon looks for the register driver beside itself, so that is
+// copied too if the same user has put it there.
+func installProgram(from, to string, talk io.Writer) error {
+	copyFile := func(from, to string) error {
+		content, err := os.ReadFile(from)
+		if err != nil {
+			return err
+		}
+		return installFile(to, content, 0o755, talk)
+	}
+	if err := copyFile(from, to); err != nil {
+		return err
+	}
+	driver := filepath.Join(filepath.Dir(from), "raftvip-register")
+	var own, other syscall.Stat_t
+	if syscall.Stat(from, &own) != nil || syscall.Lstat(driver, &other) != nil || other.Uid != own.Uid {
+		return nil
+	}
+	return copyFile(driver, filepath.Join(filepath.Dir(to), filepath.Base(driver)))
+}
+
+// fitForUnit reports whether a unit may run program from its present path. The service runs as
+// root, so only root may be able to replace the file. The path must also need no quoting.
+func fitForUnit(program string) bool {
+	if !regexp.MustCompile(`^/[\w./-]+$`).MatchString(program) {
+		return false
+	}
+	for path := program; path != "/"; path = filepath.Dir(path) {
+		var st syscall.Stat_t
+		if err := syscall.Stat(path, &st); err != nil || st.Uid != 0 || st.Mode&0o022 != 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// installFile creates a file. It never replaces a file with different content.
+func installFile(path string, content []byte, mode fs.FileMode, talk io.Writer) error {
+	switch old, err := os.ReadFile(path); {
+	case err == nil && bytes.Equal(old, content):
+		return nil
+	case err == nil:
+		return fmt.Errorf("%s already exists with different content", path)
+	case !errors.Is(err, fs.ErrNotExist):
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	// Rename, so that a full disk leaves no truncated file in place.
+	partial := path + ".partial"
+	if err := os.WriteFile(partial, content, mode); err != nil {
+		os.Remove(partial) // the first error is the one to report
+		return err
+	}
+	if err := os.Rename(partial, path); err != nil {
+		return err
+	}
+	fmt.Fprintln(talk, "installed", path)
+	return nil
 }

@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/verdict"
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 func statusCommand(g *globals) *cobra.Command {
@@ -53,10 +55,7 @@ Without --check, the first exit code that applies is returned:
 			if err := printStatus(cmd.OutOrStdout(), st, g.json, verbose); err != nil {
 				return err
 			}
-			if code := verdict.ExitCode(st.Problems); code != exitOK {
-				return quietError{code}
-			}
-			return nil
+			return exitWith(verdict.ExitCode(st.Problems))
 		},
 	}
 	g.jsonFlag(c)
@@ -103,4 +102,28 @@ func keepGroup(st *api.Status, name string) error {
 		names = append(names, gr.Name)
 	}
 	return api.WithHint(fmt.Errorf("no group %q", name), "the groups are: "+strings.Join(names, ", "))
+}
+
+// pluginResults are the words and exit codes of the Monitoring Plugins interface.
+var pluginResults = map[api.HealthState]struct {
+	word string
+	code int
+}{
+	api.Healthy: {"OK", 0}, api.Degraded: {"WARNING", 1}, api.Outage: {"CRITICAL", 2}, api.Unknown: {"UNKNOWN", 3},
+}
+
+// reportAsPlugin is status --check. failure is the error of the status request. It goes to w too,
+// because a monitoring system reads only standard output.
+func reportAsPlugin(w io.Writer, health api.Health, failure error, asJSON bool) error {
+	if failure != nil {
+		health = api.Health{State: api.Unknown, Reason: display.Line(failure.Error())}
+	}
+	result := pluginResults[health.State]
+	if !asJSON {
+		// A bar would start the performance data.
+		fmt.Fprintf(w, "RAFTVIP %s - %s\n", result.word, strings.ReplaceAll(health.String(), "|", "/"))
+	} else if err := printJSON(w, health); err != nil {
+		return err
+	}
+	return exitWith(result.code)
 }

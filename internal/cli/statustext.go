@@ -1,11 +1,14 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/display"
@@ -97,11 +100,7 @@ func printDetails(w io.Writer, st api.Status) {
 	if st.Phase != "" {
 		fmt.Fprintf(w, "waiting   %s\n", st.Phase)
 	}
-	leader := st.Cluster.Leader
-	if leader == "" {
-		leader = "none"
-	}
-	fmt.Fprintf(w, "cluster   %s, leader %s, term %d, %s\n", st.Cluster.ID, leader, st.Cluster.Term, votersText(st.Cluster))
+	fmt.Fprintf(w, "cluster   %s, leader %s, term %d, %s\n", st.Cluster.ID, cmp.Or(st.Cluster.Leader, "none"), st.Cluster.Term, votersText(st.Cluster))
 	printTiebreak(w, st.Tiebreak)
 	printTimeout(w, st.Cluster)
 	if text := versionsText(st); text != "" {
@@ -188,11 +187,7 @@ func printGroup(w io.Writer, g api.Group) {
 	if g.Why != "" {
 		fmt.Fprintf(w, "why       %s\n", display.Line(g.Why))
 	}
-	here := "here      " + g.State
-	if g.LeaseRemaining > 0 {
-		here += ", lease " + seconds(g.LeaseRemaining)
-	}
-	fmt.Fprintln(w, here)
+	fmt.Fprintln(w, "here     ", hereText(g))
 	if len(g.Addresses) == 0 {
 		fmt.Fprintln(w, "\n"+noAddresses)
 		return
@@ -200,13 +195,24 @@ func printGroup(w io.Writer, g api.Group) {
 	fmt.Fprintln(w)
 	var rows [][]string
 	for _, a := range g.Addresses {
-		state := a.State
-		if a.Problem != "" {
-			state += ": " + a.Problem
-		}
-		rows = append(rows, []string{a.Prefix.String(), a.Instance, dash(a.Link), state})
+		rows = append(rows, []string{a.Prefix.String(), a.Instance, dash(a.Link), addressState(a)})
 	}
 	table(w, "ADDRESS\tINSTANCE\tINTERFACE\tHERE", rows)
+}
+
+// hereText is this node's state in a group.
+func hereText(g api.Group) string {
+	if g.LeaseRemaining > 0 {
+		return g.State + ", lease " + seconds(g.LeaseRemaining)
+	}
+	return g.State
+}
+
+func addressState(a api.Address) string {
+	if a.Problem != "" {
+		return a.State + ": " + a.Problem
+	}
+	return a.State
 }
 
 // printGroups shows several groups, a line for each, and why where nobody owns.
@@ -214,10 +220,6 @@ func printGroups(w io.Writer, groups []api.Group) {
 	fmt.Fprintln(w)
 	var rows [][]string
 	for _, g := range groups {
-		owner, here := ownerText(g), g.State
-		if g.LeaseRemaining > 0 {
-			here += ", lease " + seconds(g.LeaseRemaining)
-		}
 		var nodes []string
 		for _, n := range g.Nodes {
 			text := fmt.Sprintf("%s %d", n.Name, n.Priority)
@@ -226,12 +228,10 @@ func printGroups(w io.Writer, groups []api.Group) {
 			}
 			nodes = append(nodes, text)
 		}
-		rows = append(rows, []string{g.Name, owner, fmt.Sprint(len(g.Addresses)), here, strings.Join(nodes, ", ")})
+		rows = append(rows, []string{g.Name, ownerText(g), fmt.Sprint(len(g.Addresses)), hereText(g), strings.Join(nodes, ", ")})
 	}
 	table(w, "GROUP\tOWNER\tADDRESSES\tHERE\tPRIORITIES", rows)
-	for _, text := range unownedWhy(groups) {
-		fmt.Fprintln(w, text)
-	}
+	printLines(w, "", unownedWhy(groups))
 }
 
 func printGroupAddresses(w io.Writer, groups []api.Group) {
@@ -239,11 +239,7 @@ func printGroupAddresses(w io.Writer, groups []api.Group) {
 	var rows [][]string
 	for _, g := range groups {
 		for _, a := range g.Addresses {
-			state := a.State
-			if a.Problem != "" {
-				state += ": " + a.Problem
-			}
-			rows = append(rows, []string{a.Prefix.String(), g.Name, a.Instance, dash(a.Link), state})
+			rows = append(rows, []string{a.Prefix.String(), g.Name, a.Instance, dash(a.Link), addressState(a)})
 		}
 	}
 	table(w, "ADDRESS\tGROUP\tINSTANCE\tINTERFACE\tHERE", rows)
@@ -399,24 +395,71 @@ func printConfig(w io.Writer, c api.Config) {
 	}
 	if c.Error != "" {
 		fmt.Fprintln(w, "          the configuration file is not in force:")
-		for _, line := range strings.Split(c.Error, "\n") {
-			fmt.Fprintf(w, "          %s\n", line)
-		}
+		printLines(w, "          ", strings.Split(c.Error, "\n"))
 	}
 	if len(c.Warnings) > 0 {
 		fmt.Fprintf(w, "          %s; see them with: raftvip check-config %s\n", count(len(c.Warnings), "warning"), c.File)
 	}
-	for _, why := range c.Pending {
-		fmt.Fprintf(w, "          pending: %s\n", why)
-	}
-	for _, d := range c.Drift {
-		fmt.Fprintf(w, "          drift: %s\n", d)
-	}
+	printLines(w, "          pending: ", c.Pending)
+	printLines(w, "          drift: ", c.Drift)
 }
 
-func dash(s string) string {
-	if s == "" {
-		return "-"
+func dash(s string) string { return cmp.Or(s, "-") }
+
+// printTimeout prints the heartbeat timeout in force, why it has that value, and how to fix it.
+func printTimeout(w io.Writer, c api.Cluster) {
+	h, timeout := c.Heartbeat, time.Duration(c.HeartbeatTimeout*float64(time.Second)).Round(time.Millisecond)
+	if h.Mode == "" || timeout == 0 { // an older daemon, or no cluster yet
+		return
 	}
-	return s
+	text := h.Mode
+	if h.Why != "" {
+		text += ": " + h.Why
+	}
+	if !h.FallsAfter.IsZero() {
+		text += "; falls after " + h.FallsAfter.Local().Format("2 January")
+	}
+	if h.Mode == api.HeartbeatAuto {
+		text += fmt.Sprintf("; to keep it fixed, set heartbeat_timeout %v", timeout)
+	}
+	fmt.Fprintf(w, "timeout   %v (%s)\n", timeout, text)
+}
+
+// versionsText shows how far an upgrade has come. It is "" when all nodes run the same program and
+// the cluster is at its feature level.
+func versionsText(st api.Status) string {
+	var nodes []string
+	mixed := false
+	for _, n := range st.Nodes {
+		if n.Program != "" {
+			nodes = append(nodes, n.Name+" "+n.Program)
+			mixed = mixed || n.Program != st.Program
+		}
+	}
+	level := st.Cluster.FeatureLevel
+	if level == 0 || len(nodes) == 0 || !mixed && level >= state.FeatureLevel {
+		return ""
+	}
+	return fmt.Sprintf("%s; feature level %d of %d", strings.Join(nodes, ", "), level, state.FeatureLevel)
+}
+
+// printHooks shows the last run of each command that the node's file names for changes of
+// state.
+func printHooks(w io.Writer, hooks []api.Hook) {
+	if len(hooks) == 0 {
+		return
+	}
+	fmt.Fprintln(w)
+	var rows [][]string
+	for _, h := range hooks {
+		took, result := seconds(h.Took), h.Result
+		if h.Running {
+			took, result = "-", "is running"
+		}
+		if h.Output != "" {
+			result += ": " + h.Output
+		}
+		rows = append(rows, []string{h.Hook, dash(h.Name), dash(h.State), display.Time(h.At), took, display.Line(result)})
+	}
+	table(w, "HOOK\tNAME\tSTATE\tLAST RUN\tTOOK\tRESULT", rows)
 }

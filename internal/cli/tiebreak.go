@@ -18,10 +18,7 @@ import (
 )
 
 func tiebreakCommand(g *globals) *cobra.Command {
-	c := &cobra.Command{Use: "tiebreak", Short: "Show or set what decides between two nodes that cannot reach each other"}
-	c.AddCommand(tiebreakShowCommand(g), tiebreakSetCommand(g))
-	needCommand(c)
-	return c
+	return parentCommand("tiebreak", "Show or set what decides between two nodes that cannot reach each other", tiebreakShowCommand(g), tiebreakSetCommand(g))
 }
 
 func tiebreakShowCommand(g *globals) *cobra.Command {
@@ -137,8 +134,7 @@ func reportPair(ctx context.Context, g *globals, out, talk io.Writer) {
 	defer cancel()
 	fmt.Fprintln(talk, "waiting for the two nodes to test their tie-breaker ...")
 	for wait.Sleep(ctx, 100*time.Millisecond) == nil {
-		var st api.Status
-		switch err := g.client().Call(ctx, api.PathStatus, struct{}{}, &st); {
+		switch st, err := g.status(ctx); {
 		case err != nil: // the daemon may still be starting
 		case len(st.Nodes) > 2:
 			return

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"time"
 
@@ -15,30 +16,23 @@ import (
 )
 
 func tokenCommand(g *globals) *cobra.Command {
-	c := &cobra.Command{Use: "token", Short: "Create, list or revoke join tokens"}
-	list := &cobra.Command{
+	ls := &cobra.Command{
 		Use: "list", Short: "List the tokens that are not used up", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			var tokens []api.Token
-			if err := ask(cmd, g, api.PathTokens, struct{}{}, &tokens); err != nil {
-				return err
-			}
-			if g.json {
-				return printJSON(cmd.OutOrStdout(), tokens)
-			}
-			var rows [][]string
-			for _, t := range tokens {
-				state := "valid until " + display.Time(t.Expires)
-				if time.Now().After(t.Expires) {
-					state = "expired " + display.Time(t.Expires)
+			return list(cmd, g, api.PathTokens, struct{}{}, func(w io.Writer, tokens []api.Token) {
+				var rows [][]string
+				for _, t := range tokens {
+					state := "valid until " + display.Time(t.Expires)
+					if time.Now().After(t.Expires) {
+						state = "expired " + display.Time(t.Expires)
+					}
+					rows = append(rows, []string{t.ID, fmt.Sprint(t.Uses), state})
 				}
-				rows = append(rows, []string{t.ID, fmt.Sprint(t.Uses), state})
-			}
-			table(cmd.OutOrStdout(), "TOKEN\tNODES\tSTATE", rows)
-			return nil
+				table(w, "TOKEN\tNODES\tSTATE", rows)
+			})
 		},
 	}
-	g.jsonFlag(list)
+	g.jsonFlag(ls)
 	revoke := &cobra.Command{
 		Use: "revoke TOKEN", Short: "Revoke a token, by the name that token list shows", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -48,9 +42,7 @@ func tokenCommand(g *globals) *cobra.Command {
 		},
 	}
 	g.jsonFlag(revoke)
-	c.AddCommand(tokenCreateCommand(g), list, revoke)
-	needCommand(c)
-	return c
+	return parentCommand("token", "Create, list or revoke join tokens", tokenCreateCommand(g), ls, revoke)
 }
 
 func tokenCreateCommand(g *globals) *cobra.Command {

@@ -25,8 +25,7 @@ const moveWithin, drainWithin, stopPoll = 2 * time.Second, 25 * time.Second, 10 
 const softStopAfter = 200 * time.Millisecond
 
 func serviceCommand(g *globals) *cobra.Command {
-	c := &cobra.Command{Use: "service", Short: "Make the addresses follow a systemd service"}
-	c.AddCommand(
+	return parentCommand("service", "Make the addresses follow a systemd service",
 		trackCommand(g, "track SERVICE", "Keep the addresses on a node where this service is up", true),
 		trackCommand(g, "untrack SERVICE", "Stop tracking a service", false),
 		&cobra.Command{
@@ -35,8 +34,6 @@ func serviceCommand(g *globals) *cobra.Command {
 				awaitMove(cmd.Context(), g.client(), args[0], service.StopSoftly, cmd.ErrOrStderr())
 			},
 		})
-	needCommand(c)
-	return c
 }
 
 func trackCommand(g *globals, use, short string, tracked bool) *cobra.Command {

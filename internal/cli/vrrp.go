@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
-	"strings"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 // printVRRP shows the instances that speak VRRP.
@@ -47,11 +47,7 @@ func printPlain(w io.Writer, v api.VirtualRouter) {
 		fmt.Fprintf(w, "%s: priority %s\n", v.Instance, v.Check.Arithmetic())
 	}
 	for _, a := range v.Addresses {
-		state := a.State
-		if a.Problem != "" {
-			state += ": " + a.Problem
-		}
-		fmt.Fprintf(w, "%s: %s on %s %s\n", v.Instance, a.Prefix, dash(a.Link), state)
+		fmt.Fprintf(w, "%s: %s on %s %s\n", v.Instance, a.Prefix, dash(a.Link), addressState(a))
 	}
 }
 
@@ -78,9 +74,5 @@ func wayText(v api.VirtualRouter) string {
 	if !v.Source.IsValid() {
 		return "not advertising"
 	}
-	var to []string
-	for _, d := range v.Destinations {
-		to = append(to, d.String())
-	}
-	return fmt.Sprintf("from %s to %s, %d sent, %d received", v.Source, strings.Join(to, " "), v.Sent, v.Received)
+	return fmt.Sprintf("from %s to %s, %d sent, %d received", v.Source, display.Join(v.Destinations, " "), v.Sent, v.Received)
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 func runWhileOwnerCommand(g *globals) *cobra.Command {
@@ -160,9 +161,7 @@ func (w *whileOwner) follow(ctx context.Context, leases chan<- api.Lease) error 
 			printed = true
 			fmt.Fprintf(w.talk, "waiting for the daemon: %v\n", err)
 		}
-		select {
-		case <-time.After(daemonAgain):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, daemonAgain) != nil {
 			return ctx.Err()
 		}
 	}
@@ -242,8 +241,8 @@ func (w *whileOwner) start(l api.Lease) error {
 
 // exited passes on how a command has ended.
 func exited(err error) error {
-	var e *exec.ExitError
-	if !errors.As(err, &e) {
+	e, ok := errors.AsType[*exec.ExitError](err)
+	if !ok {
 		return err
 	}
 	if st := e.Sys().(syscall.WaitStatus); st.Signaled() {

@@ -49,15 +49,11 @@ func (w *witnessFlags) settings() (witness.Settings, error) {
 }
 
 func witnessCommand(g *globals) *cobra.Command {
-	c := &cobra.Command{
-		Use: "witness", Short: "Vote in many clusters with one process",
-		Long: `Vote in many clusters with one process. A witness is the third vote that lets a pair of
+	c := parentCommand("witness", "Vote in many clusters with one process", witnessRunCommand(g), witnessAddCommand(g), witnessListCommand(g), witnessRemoveCommand(g))
+	c.Long = `Vote in many clusters with one process. A witness is the third vote that lets a pair of
 nodes survive a failure. It owns no address and needs no privileges. For these commands
 the default data directory is ` + witnessDataDir + `,
-and the default control socket is ` + witnessSocket + `.`,
-	}
-	c.AddCommand(witnessRunCommand(g), witnessAddCommand(g), witnessListCommand(g), witnessRemoveCommand(g))
-	needCommand(c)
+and the default control socket is ` + witnessSocket + `.`
 	return c
 }
 
@@ -163,15 +159,7 @@ is not running.`,
 			if err != nil {
 				return err
 			}
-			if g.json {
-				err = printJSON(cmd.OutOrStdout(), st)
-			} else {
-				showWitness(cmd.OutOrStdout(), st)
-			}
-			if code := witnessExit(st); err == nil && code != exitOK {
-				return quietError{code}
-			}
-			return err
+			return cmp.Or(g.show(cmd.OutOrStdout(), st, func() { showWitness(cmd.OutOrStdout(), st) }), exitWith(witnessExit(st)))
 		},
 	}
 	g.jsonFlag(c)
@@ -205,9 +193,7 @@ func showWitness(w io.Writer, st api.WitnessStatus) {
 		table(w, "CLUSTER\tNAME\tSTATE\tLEADER\tHEARD\tVOTERS\tMEMBERS", rows)
 	}
 	for _, c := range st.Clusters {
-		for _, fault := range c.Faults {
-			fmt.Fprintf(w, "warning: cluster %s: %s\n", c.Cluster, fault)
-		}
+		printLines(w, "warning: cluster "+c.Cluster+": ", c.Faults)
 	}
 	if !st.Running {
 		fmt.Fprintln(w, "the witness is not running, so it votes in no cluster; start it with: systemctl start raftvip-witness (or: raftvip witness run)")
@@ -238,11 +224,7 @@ to that cluster briefly in its place.`,
 			if err != nil {
 				return err
 			}
-			if g.json {
-				return printJSON(cmd.OutOrStdout(), done)
-			}
-			fmt.Fprintln(cmd.OutOrStdout(), done.Message)
-			return nil
+			return g.show(cmd.OutOrStdout(), done, func() { fmt.Fprintln(cmd.OutOrStdout(), done.Message) })
 		},
 	}
 	w.register(c)

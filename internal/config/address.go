@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -30,15 +31,11 @@ func (l *loader) addresses(n *syntax.Node, excluded bool) []Address {
 	return out
 }
 
-// addressWords are the words of an address line that have no effect, and how
-// many words follow them; -1: all the rest of the line.
-var addressWords = map[string]struct {
-	values int
-	reason string
-}{
-	"-nodad":   {0, "duplicate address detection stays off: it would take a second, and the lease prevents duplicates"},
-	"nodad":    {0, "duplicate address detection is off anyway"},
-	"autojoin": {0, "it is for multicast addresses"},
+// addressWords are the words of an address line that have no effect, with the reasons.
+var addressWords = map[string]string{
+	"-nodad":   "duplicate address detection stays off: it would take a second, and the lease prevents duplicates",
+	"nodad":    "duplicate address detection is off anyway",
+	"autojoin": "it is for multicast addresses",
 }
 
 // effectiveWords are the others.
@@ -118,11 +115,8 @@ func (l *loader) address(block string, line *syntax.Node) (Address, bool) {
 			if l.addressFlag(line.Pos, block, word, &a) {
 				continue
 			}
-			if w, known := addressWords[word]; known {
-				l.warnf(line.Pos, "%s: %s", block, noEffectMessage(word, w.reason))
-				if i += w.values; w.values < 0 {
-					i = len(words)
-				}
+			if reason, known := addressWords[word]; known {
+				l.warnf(line.Pos, "%s: %s", block, noEffectMessage(word, reason))
 			} else if isAddress(word) {
 				l.errorf(line.Pos, "%s: second address %s on the line; write one address per line", block, shorten(word))
 				ok = false
@@ -148,14 +142,10 @@ func isAddressWord(word string) bool {
 // nearestAddressWord returns the word with an effect of which a word of an address line
 // is a misspelling, or "".
 func nearestAddressWord(word string) string {
-	var candidates []string
-	for w := range addressWords {
-		candidates = append(candidates, w)
-	}
 	if lower := strings.ToLower(word); slices.Contains(effectiveWords, lower) {
 		return lower
 	}
-	if best := nearest(word, append(candidates, effectiveWords...)); slices.Contains(effectiveWords, best) {
+	if best := nearest(word, append(slices.Collect(maps.Keys(addressWords)), effectiveWords...)); slices.Contains(effectiveWords, best) {
 		return best
 	}
 	return ""
@@ -256,10 +246,14 @@ func (a Address) Short() string {
 	return a.Prefix.String()
 }
 
+// withExcluded returns the addresses of virtual_ipaddress_excluded, or the others.
+func withExcluded(all []Address, excluded bool) []Address {
+	return slices.DeleteFunc(slices.Clone(all), func(a Address) bool { return a.Excluded != excluded })
+}
+
 // addressList declares a block of addresses. to has the excluded ones and the others.
 func addressList(name string, to *[]Address, excluded bool) keyword {
-	own := slices.DeleteFunc(slices.Clone(*to), func(a Address) bool { return a.Excluded != excluded })
-	return lineList(name, own, func(l *loader, n *syntax.Node) { *to = append(*to, l.addresses(n, excluded)...) },
+	return lineList(name, withExcluded(*to, excluded), func(l *loader, n *syntax.Node) { *to = append(*to, l.addresses(n, excluded)...) },
 		func(a Address) (string, Pos) { return a.text(), a.Pos })
 }
 
@@ -275,4 +269,69 @@ func (a Address) text() string {
 		text += " announce " + by.text()
 	}
 	return text
+}
+
+const (
+	peerAllowed     = "an address of the same family, with /LENGTH if wanted"
+	lifetimeAllowed = "a number of seconds or forever"
+)
+
+// peer reads the remote end of a point-to-point address. Its prefix length applies to both ends.
+func (l *loader) peer(pos Pos, block, s string, a *Address) bool {
+	peer, err := netip.ParsePrefix(s)
+	if err != nil {
+		addr, bad := netip.ParseAddr(s)
+		err, peer = bad, netip.PrefixFrom(addr, addr.BitLen())
+	}
+	if err != nil || peer.Addr().Is4In6() || peer.Addr().Is4() != a.Prefix.Addr().Is4() || peer.Bits() < 1 || peer.Addr().IsUnspecified() {
+		l.errorf(pos, "%s: peer %s: must be %s", block, shorten(s), peerAllowed)
+		return false
+	}
+	if !a.Prefix.IsSingleIP() {
+		l.warnf(pos, "%s: %s: a point-to-point address uses the prefix length of its peer, /%d", block, a.Prefix, peer.Bits())
+		a.Prefix = netip.PrefixFrom(a.Prefix.Addr(), a.Prefix.Addr().BitLen())
+	}
+	a.Options.Peer = peer
+	return true
+}
+
+// preferredLifetime reads preferred_lft: whether this node may send from an IPv6 address.
+func (l *loader) preferredLifetime(pos Pos, block, s string, a *Address) bool {
+	seconds, err := strconv.ParseUint(s, 10, 32)
+	switch {
+	case s != "forever" && err != nil:
+		l.errorf(pos, "%s: preferred_lft %s: must be %s", block, shorten(s), lifetimeAllowed)
+		return false
+	case a.Prefix.Addr().Is4():
+		l.warnf(pos, "%s: preferred_lft: has no effect on IPv4 addresses", block)
+		return true
+	case err == nil && seconds > 0:
+		l.warnf(pos, "%s: preferred_lft %s: taken as forever, which is for as long as this node owns the address", block, s)
+	}
+	a.Options.Preferred = err != nil || seconds > 0
+	a.Deprecated = !a.Options.Preferred
+	return true
+}
+
+// addressFlag reads a word that has no value. It returns false for one that is none of these.
+func (l *loader) addressFlag(pos Pos, block, word string, a *Address) bool {
+	six := a.Prefix.Addr().Is6()
+	switch word {
+	case "noprefixroute":
+		a.Options.NoPrefixRoute = true
+	case "no_track":
+		a.Options.NoTrack = true
+	case "home":
+		a.Options.Home = six
+	case "mngtmpaddr":
+		if a.Options.ManageTemporary = six && a.Prefix.Bits() == 64; six && !a.Options.ManageTemporary {
+			l.warnf(pos, "%s: mngtmpaddr: has no effect on %s: the kernel makes temporary addresses of a /64 only", block, a.Prefix)
+		}
+	default:
+		return false
+	}
+	if !six && (word == "home" || word == "mngtmpaddr") {
+		l.warnf(pos, "%s: %s: has no effect on IPv4 addresses", block, word)
+	}
+	return true
 }

@@ -221,13 +221,11 @@ func (in *Instance) announced() string {
 	var kinds []string
 	for _, a := range in.Addresses {
 		for _, by := range in.AnnouncersOf(a) {
-			if !slices.Contains(kinds, string(by.Kind)) {
-				kinds = append(kinds, string(by.Kind))
-			}
+			kinds = append(kinds, string(by.Kind))
 		}
 	}
 	slices.Sort(kinds)
-	return cmp.Or(strings.Join(kinds, " and "), string(AnnounceNone))
+	return cmp.Or(strings.Join(slices.Compact(kinds), " and "), string(AnnounceNone))
 }
 
 // NeedsAnnouncers reports whether any address uses an announcer other than ARP.

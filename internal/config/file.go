@@ -8,12 +8,8 @@ import (
 
 // trackFile reads a track_file block at the top level.
 func (l *loader) trackFile(n *syntax.Node) {
-	name, ok := l.name(n)
+	name, ok := l.trackerName(trackFile, "track_file", n)
 	if !ok {
-		return
-	}
-	if first, ok := l.trackers[trackFile][name]; ok {
-		l.warnf(n.Pos, "track_file %s: defined before, at %s; the first counts, as in keepalived, and this one is skipped", shorten(name), first.pos)
 		return
 	}
 	f := &File{Pos: n.Pos, Name: name, Weight: 1}

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 // Imported is a keepalived file converted for raftvip.
@@ -70,11 +72,7 @@ func peersOf(nodes []NodeFile) []string {
 	family := all[0].Is4()
 	all = slices.DeleteFunc(all, func(a netip.Addr) bool { return a.Is4() != family })
 	slices.SortFunc(all, netip.Addr.Compare)
-	out := make([]string, len(all))
-	for i, a := range all {
-		out[i] = a.String()
-	}
-	return out
+	return display.Strings(all)
 }
 
 // nodeIDOf is the router_id if it is a name that no other file has, else that of the file.

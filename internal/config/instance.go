@@ -41,18 +41,8 @@ func (l *loader) vrrpInstance(n *syntax.Node) {
 	}
 	l.block = "vrrp_instance " + name
 	l.statements(ctxInstance, n.Block, in.keywords())
-	if len(in.Addresses) > 1 {
-		// virtual_ipaddress first, whatever the order in the file.
-		var first, excluded []Address
-		for _, a := range in.Addresses {
-			if a.Excluded {
-				excluded = append(excluded, a)
-			} else {
-				first = append(first, a)
-			}
-		}
-		in.Addresses = append(first, excluded...)
-	}
+	// virtual_ipaddress first, whatever the order in the file.
+	in.Addresses = append(withExcluded(in.Addresses, false), withExcluded(in.Addresses, true)...)
 	l.instances = append(l.instances, in)
 	l.cfg.Instances = append(l.cfg.Instances, in.Instance)
 }

@@ -9,12 +9,8 @@ import (
 
 // trackProcess reads a vrrp_track_process block.
 func (l *loader) trackProcess(n *syntax.Node) {
-	name, ok := l.name(n)
+	name, ok := l.trackerName(trackProcess, "vrrp_track_process", n)
 	if !ok {
-		return
-	}
-	if first, ok := l.trackers[trackProcess][name]; ok {
-		l.warnf(n.Pos, "vrrp_track_process %s: defined before, at %s; the first counts, as in keepalived, and this one is skipped", shorten(name), first.pos)
 		return
 	}
 	p := &Process{Pos: n.Pos, Name: name, Quorum: 1, QuorumMax: -1}

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"errors"
 	"net"
 	"net/netip"
 	"slices"
@@ -8,7 +9,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/config/syntax"
+	"github.com/raftvip/raftvip/internal/register"
 )
 
 // DefaultPort is the TCP port of the cluster.
@@ -188,4 +191,68 @@ func validHost(s string) bool {
 		}
 	}
 	return strings.ContainsFunc(s, func(c rune) bool { return c != '.' && (c < '0' || c > '9') })
+}
+
+// defaultHeartbeat is where "heartbeat_timeout auto" starts.
+const defaultHeartbeat = 300 * time.Millisecond
+
+func (l *loader) heartbeatTimeout(n *syntax.Node) (time.Duration, bool) {
+	args := n.Args()
+	if l.cfg.Raft.HeartbeatFixed = len(args) != 1 || args[0].Text != "auto"; !l.cfg.Raft.HeartbeatFixed {
+		return defaultHeartbeat, true
+	}
+	return l.duration(n, "auto, or between 20ms and 10s, with unit (as 300ms), or without one in seconds", 20*time.Millisecond, maxHeartbeat)
+}
+
+func (r *Raft) heartbeatText(d time.Duration) string {
+	if !r.HeartbeatFixed {
+		return "auto"
+	}
+	return d.String()
+}
+
+// HeartbeatLimit returns how far pauses may raise the heartbeat timeout, between low and high. A
+// number in the file allows no rise, and "vrrp hybrid" needs a failover before a VRRP peer takes over.
+func (c *Config) HeartbeatLimit(low, high time.Duration) time.Duration {
+	if c.Raft.HeartbeatFixed {
+		return low
+	}
+	for _, in := range c.Instances {
+		if r := in.VRRP; r != nil && r.Mode == VRRPHybrid {
+			high = min(high, time.Duration(r.DownTimerAdverts)*in.AdvertInt/raftTakeover)
+		}
+	}
+	return max(low, high)
+}
+
+// ParseTiebreak reads the words after the keyword tiebreak. The result has no marker. Errors do not
+// repeat the text, which may hold a password by mistake.
+func ParseTiebreak(text string) (state.Tiebreak, error) {
+	words := strings.Fields(text)
+	switch text = strings.Join(words, " "); {
+	case text == "off":
+		return state.Tiebreak{}, nil
+	case text == "owner", text == "lan":
+		return state.Tiebreak{Mode: state.TiebreakMode(text)}, nil
+	case text == "lan gateway "+state.NoGateway:
+		return state.Tiebreak{Mode: state.TiebreakLAN, Gateway: state.NoGateway}, nil
+	case len(words) == 3 && strings.HasPrefix(text, "lan gateway "):
+		ip, err := netip.ParseAddr(words[2])
+		if err != nil || ip.Zone() != "" || !ip.IsGlobalUnicast() && !ip.IsLinkLocalUnicast() {
+			return state.Tiebreak{}, errors.New("the gateway must be the IP address of a host on the LAN, or none")
+		}
+		return state.Tiebreak{Mode: state.TiebreakLAN, Gateway: ip.Unmap().String()}, nil
+	case len(words) == 1 && strings.Contains(text, ":"):
+		location, err := register.Parse(text)
+		return state.Tiebreak{Mode: state.TiebreakRegister, Register: location.String()}, err
+	}
+	return state.Tiebreak{}, errors.New("must be off, owner, lan, lan gateway ADDRESS, or a register such as ssh://USER@HOST/DIR")
+}
+
+func (l *loader) tiebreak(n *syntax.Node) (string, bool) {
+	t, err := ParseTiebreak(strings.Join(texts(n.Args()), " "))
+	if err != nil {
+		l.errorf(n.Pos, "tiebreak: %s", err)
+	}
+	return t.String(), err == nil
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
@@ -231,9 +232,7 @@ func (l *loader) checkAddresses() {
 		for _, a := range in.Addresses {
 			k := key{addr: a.Prefix.Addr()}
 			if k.addr.Is6() && k.addr.IsLinkLocalUnicast() {
-				if k.dev = a.Dev; k.dev == "" {
-					k.dev = in.Interface
-				}
+				k.dev = cmp.Or(a.Dev, in.Interface)
 			}
 			first, ok := uses[k]
 			switch {
@@ -344,4 +343,31 @@ func apart(a, b *VRRP) bool {
 	return len(a.Peers) > 0 && len(b.Peers) > 0 && !slices.ContainsFunc(a.Peers, func(p VRRPPeer) bool {
 		return slices.ContainsFunc(b.Peers, func(o VRRPPeer) bool { return o.Addr == p.Addr })
 	})
+}
+
+// The limits of the cluster's replicated state. A test keeps them equal to those of cluster/state.
+const (
+	maxInstances = 1024
+	maxAddresses = 4096
+)
+
+// checkLimits reports the first instance and the first address that the cluster would refuse.
+// Instances with "vrrp only" are not replicated, and do not count.
+func (l *loader) checkLimits() {
+	var instances, addresses []Pos
+	for _, in := range l.cfg.Instances {
+		if !in.Shared() {
+			continue
+		}
+		instances = append(instances, in.Pos)
+		for _, a := range in.Addresses {
+			addresses = append(addresses, a.Pos)
+		}
+	}
+	if len(instances) > maxInstances {
+		l.errorf(instances[maxInstances], "vrrp_instance: the file has %d instances; must be at most %d in a cluster", len(instances), maxInstances)
+	}
+	if len(addresses) > maxAddresses {
+		l.errorf(addresses[maxAddresses], "virtual address: the file has %d addresses; must be at most %d in a cluster", len(addresses), maxAddresses)
+	}
 }

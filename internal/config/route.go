@@ -27,11 +27,7 @@ func (l *loader) lines(n *syntax.Node, read func(pos Pos, words []string)) {
 			l.errorf(line.Pos, "%s: no block in braces is allowed here; write one per line", n.Keyword())
 			continue
 		}
-		words := make([]string, len(line.Words))
-		for i, w := range line.Words {
-			words[i] = w.Text
-		}
-		read(line.Pos, words)
+		read(line.Pos, texts(line.Words))
 	}
 }
 
@@ -146,9 +142,7 @@ func (l *loader) resolveStatic() {
 	var lines []Pos
 	for i, a := range static.Addresses {
 		lines = append(lines, a.Pos)
-		if a.Dev == "" {
-			static.Addresses[i].Dev = l.cfg.Global.DefaultInterface
-		}
+		static.Addresses[i].Dev = cmp.Or(a.Dev, l.cfg.Global.DefaultInterface)
 		l.checkTrackGroup(a.Pos, a.TrackGroup)
 		l.checkInterface(a.Pos, "dev", static.Addresses[i].Dev, func() []string { return l.tracking(a.TrackGroup) })
 		if a.VMAC != nil {

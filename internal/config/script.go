@@ -10,12 +10,8 @@ import (
 )
 
 func (l *loader) vrrpScript(n *syntax.Node) {
-	name, ok := l.name(n)
+	name, ok := l.trackerName(trackScript, "vrrp_script", n)
 	if !ok {
-		return
-	}
-	if first, ok := l.trackers[trackScript][name]; ok {
-		l.warnf(n.Pos, "vrrp_script %s: defined before, at %s; the first counts, as in keepalived, and this one is skipped", shorten(name), first.pos)
 		return
 	}
 	s := &Script{Pos: n.Pos, Name: name, Interval: defaultScriptInterval, Rise: 1, Fall: 1}

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -79,10 +80,7 @@ func (l *loader) checkCommand(c command) {
 // runsAsRoot reports whether a command runs as root. ok is false if the user is unknown or an error
 // was reported.
 func (l *loader) runsAsRoot(c command) (root, ok bool) {
-	user := c.user
-	if user == "" {
-		user = l.cfg.Global.ScriptUser
-	}
+	user := cmp.Or(c.user, l.cfg.Global.ScriptUser)
 	if l.opt.LookupUser == nil {
 		return user == "" || user == "root" || user == "0", true
 	}

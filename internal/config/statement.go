@@ -209,10 +209,8 @@ func distance(a, b string) int {
 // knows. Another program's file, or one that was cut off, must not pass for a
 // configuration without addresses.
 func anyKnown(nodes []*syntax.Node, known keywords) bool {
-	for _, n := range nodes {
-		if _, ok := noEffect(ctxRoot, n.Keyword()); ok || known.has(n.Keyword()) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(nodes, func(n *syntax.Node) bool {
+		_, ok := noEffect(ctxRoot, n.Keyword())
+		return ok || known.has(n.Keyword())
+	})
 }

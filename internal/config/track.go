@@ -147,3 +147,13 @@ func findLine(lines []trackLine, name string) *trackLine {
 	}
 	return nil
 }
+
+// trackerName reads the name of a block that defines a tracker. ok is false if the block is skipped.
+func (l *loader) trackerName(block trackBlock, keyword string, n *syntax.Node) (name string, ok bool) {
+	name, ok = l.name(n)
+	if first := l.trackers[block][name]; ok && first != nil {
+		l.warnf(n.Pos, "%s %s: defined before, at %s; the first counts, as in keepalived, and this one is skipped", keyword, shorten(name), first.pos)
+		return name, false
+	}
+	return name, ok
+}

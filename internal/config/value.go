@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"strconv"
@@ -130,9 +131,7 @@ func parseSeconds(s string) (time.Duration, bool) {
 			return 0, false
 		}
 	}
-	if whole == "" {
-		whole = "0"
-	}
+	whole = cmp.Or(whole, "0")
 	sec, err := strconv.ParseUint(whole, 10, 33)
 	if err != nil {
 		return 0, false

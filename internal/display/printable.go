@@ -97,3 +97,24 @@ func walk(v reflect.Value, f func(string) string) {
 		v.Set(out)
 	}
 }
+
+// Truncate shortens s to at most n characters, and marks the cut with "...".
+func Truncate(s string, n int) string {
+	for i := range s {
+		if n--; n < 0 {
+			return s[:i] + "..."
+		}
+	}
+	return s
+}
+
+// Join writes values as text, with sep between them.
+func Join[T fmt.Stringer](values []T, sep string) string { return strings.Join(Strings(values), sep) }
+
+// Strings returns the text of each value.
+func Strings[T fmt.Stringer](values []T) (texts []string) {
+	for _, v := range values {
+		texts = append(texts, v.String())
+	}
+	return texts
+}

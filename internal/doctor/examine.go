@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"iter"
 	"net/netip"
 	"slices"
 	"strings"
@@ -125,12 +126,14 @@ type examination struct {
 
 func (e *examination) add(f Finding) { e.findings = append(e.findings, f) }
 
-// pairs calls f for each ordered pair of members.
-func (e *examination) pairs(f func(from, to numbered)) {
-	for _, a := range e.members {
-		for _, b := range e.members {
-			if a.ID != b.ID {
-				f(a, b)
+// pairs yields each ordered pair of two members.
+func pairs(members []numbered) iter.Seq2[numbered, numbered] {
+	return func(yield func(from, to numbered) bool) {
+		for _, a := range members {
+			for _, b := range members {
+				if a.ID != b.ID && !yield(a, b) {
+					return
+				}
 			}
 		}
 	}
@@ -185,7 +188,9 @@ func (e *examination) tcp() {
 		}
 		e.add(f)
 	}
-	e.pairs(func(from, to numbered) { judge(from, to.Member) })
+	for from, to := range pairs(e.members) {
+		judge(from, to.Member)
+	}
 	for _, from := range e.members {
 		for _, to := range e.silent {
 			judge(from, to)
@@ -247,11 +252,11 @@ func (e *examination) mtus() {
 			}
 		}
 	}
-	e.pairs(func(from, to numbered) {
+	for from, to := range pairs(e.members) {
 		six, ok := unicastFamily(from, to)
 		full, sent := from.Probed.sent(UnicastFull, six, "", to.number)
 		if !ok || !sent || from.ProbeError != "" || to.ProbeError != "" {
-			return
+			continue
 		}
 		f := Finding{Check: CheckMTU, Node: from.Name, Peer: to.Name, Result: OK}
 		arrived := func(k Kind) bool { return to.Probed.seen(k, six, from.number, "", "") != 0 }
@@ -274,17 +279,15 @@ func (e *examination) mtus() {
 			}
 		}
 		e.add(f)
-	})
+	}
 }
 
 // unicastFamily is the family in which one node reaches another: that of their
 // addresses, if it is the same.
 func unicastFamily(from, to numbered) (six, ok bool) {
 	for _, six := range []bool{false, true} {
-		if _, sent := from.Probed.sent(UnicastUDP, six, "", to.number); sent {
-			return six, true
-		}
-		if _, sent := from.Probed.sent(UnicastVRRP, six, "", to.number); sent {
+		_, udp := from.Probed.sent(UnicastUDP, six, "", to.number)
+		if _, vrrp := from.Probed.sent(UnicastVRRP, six, "", to.number); udp || vrrp {
 			return six, true
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -86,12 +87,9 @@ type Interface struct {
 // has reports whether the interface has an own address of a family that neighbours
 // could use: a subnet of more than one address. Link-local IPv6 alone is none.
 func (i Interface) has(six bool) bool {
-	for _, p := range i.Addresses {
-		if p.Addr().Is6() == six && !p.IsSingleIP() && !p.Addr().IsLinkLocalUnicast() {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(i.Addresses, func(p netip.Prefix) bool {
+		return p.Addr().Is6() == six && !p.IsSingleIP() && !p.Addr().IsLinkLocalUnicast()
+	})
 }
 
 // shares reports whether two interfaces have a subnet of a family in common.

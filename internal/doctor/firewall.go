@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"math"
@@ -122,9 +123,7 @@ func (w *walk) drop(where string) {
 
 // perhaps notes that it may end here.
 func (w *walk) perhaps(where string) {
-	if w.dropped == "" {
-		w.dropped = where
-	}
+	w.dropped = cmp.Or(w.dropped, where)
 }
 
 // match is what is known of whether a rule applies.

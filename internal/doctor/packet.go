@@ -103,3 +103,11 @@ func parseSession(text string) (s [8]byte, err error) {
 	}
 	return [8]byte(b), nil
 }
+
+// groupOf returns VRRP's multicast group of a family.
+func groupOf(six bool) netip.Addr {
+	if six {
+		return group6
+	}
+	return group4
+}

@@ -14,6 +14,8 @@ import (
 	"golang.org/x/net/ipv4"
 	"golang.org/x/net/ipv6"
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // Probe takes part in a probe: it listens for ProbeLasts and sends meanwhile. Kinds
@@ -81,7 +83,7 @@ func (p *prober) open() {
 			udp, ip, any = "udp6", fmt.Sprintf("ip6:%d", protocolVRRP), "::"
 		}
 		if group {
-			p.openSocket(&socket{six: six, multicast: MulticastUDP, port: ProbePort}, udp, netip.AddrPortFrom(unspecified(six), ProbePort).String())
+			p.openSocket(&socket{six: six, multicast: MulticastUDP, port: ProbePort}, udp, net.JoinHostPort(any, fmt.Sprint(ProbePort)))
 		}
 		if local {
 			if s := p.openSocket(&socket{six: six, unicast: UnicastUDP}, udp, p.plan.Local.String()); s != nil {
@@ -101,13 +103,6 @@ func (p *prober) open() {
 			p.openSocket(s, ip, any)
 		}
 	}
-}
-
-func unspecified(six bool) netip.Addr {
-	if six {
-		return netip.IPv6Unspecified()
-	}
-	return netip.IPv4Unspecified()
 }
 
 func (p *prober) unable(kind Kind, six bool, iface string, err error) {
@@ -228,13 +223,11 @@ func (p *prober) run(ctx context.Context) (Probed, error) {
 
 func (p *prober) sendRounds(ctx context.Context) {
 	for round := range Rounds {
-		wait := probeEvery
+		pause := probeEvery
 		if round == 0 {
-			wait = probeFirst
+			pause = probeFirst
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, pause) != nil {
 			return
 		}
 		for _, s := range p.sockets {
@@ -408,7 +401,7 @@ func (s *socket) read(buf []byte) (n int, dst netip.Addr, index int, err error) 
 // takes reports whether a packet came in as its kind says.
 func (s *socket) takes(kind Kind, dst netip.Addr) bool {
 	if kind.multicast() {
-		return kind == s.multicast && dst.WithZone("") == map[bool]netip.Addr{false: group4, true: group6}[s.six]
+		return kind == s.multicast && dst.WithZone("") == groupOf(s.six)
 	}
 	return dst == s.local && (kind == s.unicast || kind == UnicastFull && s.unicast == UnicastUDP)
 }

@@ -75,7 +75,7 @@ func questions(interfaces []Interface, local netip.AddrPort, peers []netip.AddrP
 		here := slices.ContainsFunc(i.Addresses, func(a netip.Prefix) bool { return a.Addr() == local.Addr() })
 		for _, in := range []bool{true, false} {
 			for _, six := range []bool{false, true} {
-				group := map[bool]netip.Addr{false: group4, true: group6}[six]
+				group := groupOf(six)
 				if i.has(six) && i.Multicast {
 					add(packet{proto: protocolVRRP, in: in, iface: i.Name, index: i.Index, dst: group}, groupPacket(group))
 				}

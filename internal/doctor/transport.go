@@ -14,28 +14,20 @@ type way struct {
 	six      bool
 }
 
-func (w way) group() netip.Addr {
-	if w.six {
-		return group6
-	}
-	return group4
-}
+func (w way) group() netip.Addr { return groupOf(w.six) }
 
 // ways are those between all nodes that may own, over every subnet that they share.
 func (e *examination) ways() []way {
 	var out []way
-	owners := e.owners()
-	for _, a := range owners {
-		for _, b := range owners {
-			if a.ID == b.ID || a.ProbeError != "" || b.ProbeError != "" {
-				continue
-			}
-			for _, x := range a.Facts.Interfaces {
-				for _, y := range b.Facts.Interfaces {
-					for _, six := range []bool{false, true} {
-						if x.shares(y, six) {
-							out = append(out, way{a, b, x, y, six})
-						}
+	for a, b := range pairs(e.owners()) {
+		if a.ProbeError != "" || b.ProbeError != "" {
+			continue
+		}
+		for _, x := range a.Facts.Interfaces {
+			for _, y := range b.Facts.Interfaces {
+				for _, six := range []bool{false, true} {
+					if x.shares(y, six) {
+						out = append(out, way{a, b, x, y, six})
 					}
 				}
 			}
@@ -135,9 +127,9 @@ func (w way) filtered() string {
 
 // unicast judges protocol 112 between the addresses of nodes that may own.
 func (e *examination) unicast() {
-	e.pairs(func(from, to numbered) {
+	for from, to := range pairs(e.members) {
 		if from.Witness || to.Witness || from.ProbeError != "" || to.ProbeError != "" {
-			return
+			continue
 		}
 		f := Finding{Check: CheckUnicast, Node: from.Name, Peer: to.Name, Result: Warn}
 		six, ok := unicastFamily(from, to)
@@ -164,7 +156,7 @@ func (e *examination) unicast() {
 			f.Result, f.Seen = OK, "unicast protocol 112 arrives"
 		}
 		e.add(f)
-	})
+	}
 }
 
 // verdict says which transport works between all nodes that may own and answered.
@@ -185,11 +177,9 @@ func (e *examination) verdict(silent []string) (Transport, string) {
 		return TransportUnknown, text
 	}
 	var cut []string
-	for _, a := range owners {
-		for _, b := range owners {
-			if d, ok := a.dial(b.ID); a.ID != b.ID && (!ok || d.Error != "" || d.PayloadError != "") {
-				cut = append(cut, a.Name+" to "+b.Name)
-			}
+	for a, b := range pairs(owners) {
+		if d, ok := a.dial(b.ID); !ok || d.Error != "" || d.PayloadError != "" {
+			cut = append(cut, a.Name+" to "+b.Name)
 		}
 	}
 	tcp := "; raftvip's own TCP works"
@@ -220,19 +210,14 @@ func (e *examination) multicastWorks(owners []numbered) (works, exact bool) {
 	ways := e.ways()
 	exact = true
 	for _, six := range e.families() {
-		for _, a := range owners {
-			for _, b := range owners {
-				if a.ID == b.ID {
-					continue
-				}
-				between := slices.DeleteFunc(slices.Clone(ways), func(w way) bool { return w.from.ID != a.ID || w.to.ID != b.ID })
-				judged := slices.DeleteFunc(slices.Clone(between), func(w way) bool { return w.six != six || !w.matters() })
-				if len(judged) == 0 {
-					judged, exact = between, false
-				}
-				if len(judged) == 0 || slices.ContainsFunc(judged, func(w way) bool { return w.arrived(MulticastVRRP) == 0 }) {
-					return false, exact
-				}
+		for a, b := range pairs(owners) {
+			between := slices.DeleteFunc(slices.Clone(ways), func(w way) bool { return w.from.ID != a.ID || w.to.ID != b.ID })
+			judged := slices.DeleteFunc(slices.Clone(between), func(w way) bool { return w.six != six || !w.matters() })
+			if len(judged) == 0 {
+				judged, exact = between, false
+			}
+			if len(judged) == 0 || slices.ContainsFunc(judged, func(w way) bool { return w.arrived(MulticastVRRP) == 0 }) {
+				return false, exact
 			}
 		}
 	}
@@ -250,15 +235,10 @@ func (w way) matters() bool {
 
 // unicastWorks reports whether protocol 112 passes between all pairs.
 func (e *examination) unicastWorks(owners []numbered) bool {
-	for _, a := range owners {
-		for _, b := range owners {
-			if a.ID == b.ID {
-				continue
-			}
-			six, ok := unicastFamily(a, b)
-			if !ok || b.Probed.seen(UnicastVRRP, six, a.number, "", "") == 0 {
-				return false
-			}
+	for a, b := range pairs(owners) {
+		six, ok := unicastFamily(a, b)
+		if !ok || b.Probed.seen(UnicastVRRP, six, a.number, "", "") == 0 {
+			return false
 		}
 	}
 	return true
@@ -286,14 +266,12 @@ func ExamineAlone(why Finding, self Member, peers []Member) Report {
 	e.clocks()
 	sortFindings(e.findings)
 	r := Report{Node: self.Name, Members: []string{self.Name}, Findings: e.findings, Transport: TransportUnknown}
-	var names []string
 	for _, p := range peers {
-		names = append(names, p.Name)
+		r.Silent = append(r.Silent, p.Name)
 	}
-	r.Silent = names
 	r.Verdict = "cannot test transports: the probes need a running daemon that is a member of the cluster"
 	if len(peers) > 0 && !slices.ContainsFunc(e.findings, func(f Finding) bool { return f.Check == CheckTCP && f.Result != OK }) {
-		r.Verdict = "TCP (raftvip's own) works from here to " + strings.Join(names, ", ") + "; testing VRRP needs a running daemon that is a member of the cluster"
+		r.Verdict = "TCP (raftvip's own) works from here to " + strings.Join(r.Silent, ", ") + "; testing VRRP needs a running daemon that is a member of the cluster"
 	}
 	return r
 }

@@ -142,18 +142,13 @@ func (f *follower) follow(ctx, final context.Context) {
 // run runs a command and reports the result. It returns false if the command must be retried.
 func (f *follower) run(ctx context.Context, now Present, c call) (ended bool) {
 	file := f.settings()
-	entry := api.Hook{Kind: now.Kind, Name: now.Name, Hook: c.hook.Keyword, State: string(now.State), At: time.Now().Round(0), Running: true}
-	f.record.ran(entry)
-	begun := time.Now()
-	r := f.runner.Run(ctx, script.Command{
+	entry := api.Hook{Kind: now.Kind, Name: now.Name, Hook: c.hook.Keyword, State: string(now.State)}
+	r, took := f.record.run(ctx, f.runner, entry, script.Command{
 		Argv: append(c.hook.Argv[:len(c.hook.Argv):len(c.hook.Argv)], c.words...), User: c.hook.User, Group: c.hook.Group,
 		Policy: file.Global.ScriptPolicy(), Env: environment(now, f.record.before(now.Subject)), Timeout: file.Raft.HookTimeout,
 	})
-	entry.Running, entry.Took = false, time.Since(begun).Seconds()
-	entry.Exited, entry.Status, entry.Result, entry.Output = r.Exited, r.Status, r.Text, lastLine(r.Output)
-	f.record.ran(entry)
 	ended = r.Exited && r.Status != exitTempFail
-	attrs := []any{"hook", c.hook.Keyword, strings.ToLower(now.Kind), now.Name, "state", now.State, "took", time.Since(begun).Round(time.Millisecond)}
+	attrs := []any{"hook", c.hook.Keyword, strings.ToLower(now.Kind), now.Name, "state", now.State, "took", took.Round(time.Millisecond)}
 	switch {
 	case r.Exited && r.Status == 0:
 		f.log.Info("hook "+r.Text, attrs...)
@@ -167,10 +162,6 @@ func (f *follower) run(ctx context.Context, now Present, c call) (ended bool) {
 
 // environment returns the variables that give a command details beyond its arguments.
 func environment(now Present, before State) []string {
-	var addrs []string
-	for _, a := range now.Addresses {
-		addrs = append(addrs, a.String())
-	}
 	name := "RAFTVIP_INSTANCE"
 	if now.Kind == Group {
 		name = "RAFTVIP_SYNC_GROUP"
@@ -183,7 +174,7 @@ func environment(now Present, before State) []string {
 		fmt.Sprintf("RAFTVIP_TERM=%d", now.Ownership.Term),
 		fmt.Sprintf("RAFTVIP_PRIORITY=%d", now.Priority),
 		"RAFTVIP_REASON=" + display.Line(now.Reason),
-		"RAFTVIP_ADDRESSES=" + strings.Join(addrs, " "),
+		"RAFTVIP_ADDRESSES=" + display.Join(now.Addresses, " "),
 	}
 }
 

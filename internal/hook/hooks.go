@@ -1,6 +1,7 @@
 package hook
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -205,12 +206,8 @@ func compareSubjects(a, b Subject) int {
 		return -1
 	case a.Kind != b.Kind:
 		return 1
-	case a.Name < b.Name:
-		return -1
-	case a.Name > b.Name:
-		return 1
 	}
-	return 0
+	return cmp.Compare(a.Name, b.Name)
 }
 
 // notify passes a subject's current state to all kinds of notification.
@@ -244,18 +241,12 @@ func (h *Hooks) once(ctx context.Context, o config.Once) {
 	if o.Hook == nil {
 		return
 	}
-	entry := api.Hook{Hook: o.Keyword, At: time.Now().Round(0), Running: true}
-	h.record.ran(entry)
-	begun := time.Now()
-	r := h.Runner.Run(ctx, script.Command{Argv: o.Argv, User: o.User, Group: o.Group, Policy: h.File().Global.ScriptPolicy(), Timeout: o.Timeout})
-	entry.Running, entry.Took = false, time.Since(begun).Seconds()
-	entry.Exited, entry.Status, entry.Result, entry.Output = r.Exited, r.Status, r.Text, lastLine(r.Output)
-	h.record.ran(entry)
+	r, took := h.record.run(ctx, h.Runner, api.Hook{Hook: o.Keyword}, script.Command{Argv: o.Argv, User: o.User, Group: o.Group, Policy: h.File().Global.ScriptPolicy(), Timeout: o.Timeout})
 	level := slog.LevelInfo
 	if !r.Exited || r.Status != 0 {
 		level = slog.LevelWarn
 	}
-	h.Log.Log(ctx, level, o.Keyword+" "+r.Text, "took", time.Since(begun).Round(time.Millisecond), "output", r.Output)
+	h.Log.Log(ctx, level, o.Keyword+" "+r.Text, "took", took.Round(time.Millisecond), "output", r.Output)
 }
 
 // Shutdown runs shutdown_script, when everything else has ended.

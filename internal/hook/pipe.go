@@ -19,6 +19,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/script"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 const (
@@ -48,11 +49,7 @@ type pipe struct {
 func (h *Hooks) followPipes(ctx context.Context, file *config.Config) {
 	var keep []*pipe
 	for _, p := range h.pipes {
-		same := false
-		for _, f := range file.FIFOs {
-			same = same || p.is(*f)
-		}
-		if !same {
+		if !slices.ContainsFunc(file.FIFOs, func(f *config.FIFO) bool { return p.is(*f) }) {
 			p.close()
 			continue
 		}
@@ -62,11 +59,7 @@ func (h *Hooks) followPipes(ctx context.Context, file *config.Config) {
 		}
 	}
 	for _, f := range file.FIFOs {
-		found := false
-		for _, p := range keep {
-			found = found || p.is(*f)
-		}
-		if found {
+		if slices.ContainsFunc(keep, func(p *pipe) bool { return p.is(*f) }) {
 			continue
 		}
 		p := &pipe{file: *f, global: file.Global, log: h.Log.With("fifo", f.Path), lines: make(chan string, maxLines)}
@@ -171,9 +164,7 @@ func (p *pipe) open() *os.File {
 			logged = err.Error()
 			p.log.Error("cannot write the FIFO, trying again", "error", err)
 		}
-		select {
-		case <-time.After(time.Second):
-		case <-p.closing.Done():
+		if wait.Sleep(p.closing, time.Second) != nil {
 			return nil
 		}
 	}
@@ -214,19 +205,13 @@ func (p *pipe) read(ctx context.Context, h *Hooks) {
 	s := p.file.Script
 	pause := firstPause
 	for {
-		entry := api.Hook{Hook: s.Keyword, At: time.Now().Round(0), Running: true}
-		h.record.ran(entry)
-		begun := time.Now()
-		r := h.Runner.Run(ctx, script.Command{
+		r, took := h.record.run(ctx, h.Runner, api.Hook{Hook: s.Keyword}, script.Command{
 			Argv: append(s.Argv[:len(s.Argv):len(s.Argv)], p.file.Path), User: s.User, Group: s.Group, Policy: p.global.ScriptPolicy(),
 		})
-		entry.Running, entry.Took = false, time.Since(begun).Seconds()
-		entry.Exited, entry.Status, entry.Result, entry.Output = r.Exited, r.Status, r.Text, lastLine(r.Output)
-		h.record.ran(entry)
 		if ctx.Err() != nil || p.closing.Err() != nil {
 			return
 		}
-		if time.Since(begun) > lastPause {
+		if took > lastPause {
 			pause = firstPause
 		}
 		p.log.Warn(s.Keyword+" "+r.Text+"; it is started again", "output", r.Output, "pause", pause)

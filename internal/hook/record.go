@@ -1,6 +1,7 @@
 package hook
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/sys/atomicfile"
 	"github.com/raftvip/raftvip/internal/wait"
 )
@@ -119,4 +121,17 @@ func (r *record) write() error {
 	}
 	r.failed = err != nil
 	return err
+}
+
+// run runs a command, and records its start and its result under entry.
+func (r *record) run(ctx context.Context, runner Runner, entry api.Hook, c script.Command) (script.Result, time.Duration) {
+	begun := time.Now()
+	entry.At, entry.Running = begun.Round(0), true
+	r.ran(entry)
+	result := runner.Run(ctx, c)
+	took := time.Since(begun)
+	entry.Running, entry.Took = false, took.Seconds()
+	entry.Exited, entry.Status, entry.Result, entry.Output = result.Exited, result.Status, result.Text, lastLine(result.Output)
+	r.ran(entry)
+	return result, took
 }

@@ -106,11 +106,9 @@ func (l *ruleLine) option(word string) bool {
 	case "realms", "realm":
 		r.Realms = l.realms()
 	case "suppress_prefixlength", "sup_pl":
-		v := l.number(0, 128)
-		r.SuppressLength = &v
+		r.SuppressLength = new(l.number(0, 128))
 	case "suppress_ifgroup", "sup_group":
-		v := l.named(Groups, "the number or name of a group of interfaces", 1<<31-1)
-		r.SuppressGroup = &v
+		r.SuppressGroup = new(l.named(Groups, "the number or name of a group of interfaces", 1<<31-1))
 	case "iif", "dev":
 		r.Incoming = l.link()
 	case "oif":

@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"cmp"
 	"crypto/hkdf"
 	"crypto/rand"
 	"crypto/sha256"
@@ -115,15 +116,8 @@ func WriteSecretFile(path string, s Secret) error {
 	if err != nil {
 		return fmt.Errorf("write cluster secret: %w", err)
 	}
-	if _, err := f.WriteString(s.Text() + "\n"); err != nil {
-		f.Close()
-		return fmt.Errorf("write cluster secret: %w", err)
-	}
-	if err := f.Sync(); err != nil {
-		f.Close()
-		return fmt.Errorf("write cluster secret: %w", err)
-	}
-	if err := f.Close(); err != nil {
+	_, err = f.WriteString(s.Text() + "\n")
+	if err := cmp.Or(err, f.Sync(), f.Close()); err != nil {
 		return fmt.Errorf("write cluster secret: %w", err)
 	}
 	return nil

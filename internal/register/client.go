@@ -1,6 +1,7 @@
 package register
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,9 +41,7 @@ func (c call) fail(err error) { c.answer <- answer{Error: err.Error()} }
 
 // New returns a client for the register at a location. log may be nil.
 func New(location Location, local Local, log *slog.Logger) *Client {
-	if log == nil {
-		log = slog.New(slog.DiscardHandler)
-	}
+	log = cmp.Or(log, slog.New(slog.DiscardHandler))
 	return &Client{location, local, log.With("register", location.String()), make(chan call), make(chan struct{})}
 }
 

@@ -1,6 +1,7 @@
 package script
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -59,9 +60,7 @@ func (f Files) Walk(path string) (Path, error) {
 		if err != nil {
 			return Path{}, &fs.PathError{Op: "examine", Path: next, Err: reason(err)}
 		}
-		if p.Unsafe == "" {
-			p.Unsafe = changeable(next, st)
-		}
+		p.Unsafe = cmp.Or(p.Unsafe, changeable(next, st))
 		switch {
 		case st.Mode&fs.ModeSymlink != 0:
 			if links++; links > maxSymlinks {

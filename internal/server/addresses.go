@@ -13,6 +13,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/vipaddr"
 	"github.com/raftvip/raftvip/vip"
@@ -68,11 +69,9 @@ func (srv *Server) Vet(ctx context.Context, s *state.State, in api.ConfigureRequ
 	if err := placement.RefuseMerged(s.Instances, c.Instances); err != nil {
 		return c, nil, err
 	}
-	for _, in := range c.Instances {
-		for _, a := range in.Addresses {
-			if err := notANodes(s, a.Prefix.Addr()); err != nil {
-				return c, nil, err
-			}
+	for _, ip := range (&state.State{Instances: c.Instances}).VirtualAddresses() {
+		if err := notANodes(s, ip); err != nil {
+			return c, nil, err
 		}
 	}
 	if err := srv.probeNew(ctx, s, c.Instances, in.Force); err != nil {
@@ -156,9 +155,7 @@ const maxInstanceName = 64
 
 // vipAdd adds an address after probing that no other machine uses it.
 func (srv *Server) vipAdd(ctx context.Context, in api.VIPRequest) (api.Done, error) {
-	if in.Instance == "" {
-		in.Instance = "default"
-	}
+	in.Instance = cmp.Or(in.Instance, "default")
 	if len(in.Instance) > maxInstanceName || strings.ContainsFunc(in.Instance, func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsPrint(r) }) {
 		return api.Done{}, state.Refuse(state.CodeBadRequest, "", "instance %.80q: must be at most %d characters, without spaces", in.Instance, maxInstanceName)
 	}
@@ -242,12 +239,7 @@ func probe(ctx context.Context, host Host, links []vip.Link, a state.Address, fo
 // ProbeAddresses is probe for commands that run without a daemon. It returns the error of the first
 // unusable address, and a warning for each address outside its interface's subnets.
 func ProbeAddresses(ctx context.Context, addrs []state.Address, force bool) (warnings []string, err error) {
-	host, err := vip.OpenHost()
-	if err != nil {
-		return nil, err
-	}
-	defer host.Close()
-	links, err := host.Links()
+	links, err := machineLinks()
 	if err != nil {
 		return nil, err
 	}
@@ -304,7 +296,7 @@ func (srv *Server) vips(ctx context.Context) []api.VIP {
 	s := srv.Node.Known()
 	owners := make(map[string]string) // by group
 	shown := srv.shownGroups()
-	for i, seen := range eachGroup(shown, func(t GroupView) ownershipView {
+	for i, seen := range inParallel(shown, func(t GroupView) ownershipView {
 		if countAddresses(t.State().Instances) == 0 {
 			return ownershipView{}
 		}
@@ -323,3 +315,55 @@ func (srv *Server) vips(ctx context.Context) []api.VIP {
 
 // errMoved means that the cluster's configuration changed after the file was compared with it.
 var errMoved = state.Refuse(state.CodeMoved, "try again", "the cluster's configuration changed during this request")
+
+// offSubnet returns a warning if an address is in no subnet of its interface, or "". That can be
+// intended, because a router may have a route to the address.
+func offSubnet(a state.Address, name string, links []vip.Link) string {
+	for _, l := range links {
+		if l.Name != name || l.Reaches(a.Prefix.Addr()) {
+			continue
+		}
+		var subnets []string
+		for _, k := range l.Addresses {
+			if k.Protocol != vip.AddrProtocol && k.Subnet.Addr().Is4() == a.Prefix.Addr().Is4() && !k.Subnet.IsSingleIP() && !k.Subnet.Addr().IsLinkLocalUnicast() {
+				subnets = append(subnets, k.Subnet.String())
+			}
+		}
+		has := "the interface has no subnet of this family"
+		if len(subnets) > 0 {
+			has = "the interface has " + strings.Join(subnets, ", ")
+		}
+		return fmt.Sprintf("%s is in no subnet of %s (%s): only machines with a route to it will reach it", a.Prefix.Addr(), name, has)
+	}
+	return ""
+}
+
+// OffSubnets says which addresses of a file are in no subnet of their interface on this
+// machine.
+func OffSubnets(c *config.Config) (map[netip.Addr]string, error) {
+	links, err := machineLinks()
+	if err != nil {
+		return nil, err
+	}
+	return offSubnets(placement.InstancesOf(c), c, links), nil
+}
+
+func offSubnets(instances []state.Instance, c *config.Config, links []vip.Link) map[netip.Addr]string {
+	out := make(map[netip.Addr]string)
+	for _, p := range placement.Resolve(instances, c, links, nil) {
+		if text := offSubnet(p.Address, p.Link, links); text != "" && p.Err == nil {
+			out[p.Address.Prefix.Addr()] = text
+		}
+	}
+	return out
+}
+
+// machineLinks lists this machine's interfaces for a command that runs without a daemon.
+func machineLinks() ([]vip.Link, error) {
+	host, err := vip.OpenHost()
+	if err != nil {
+		return nil, err
+	}
+	defer host.Close()
+	return host.Links()
+}

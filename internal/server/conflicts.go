@@ -16,6 +16,7 @@ import (
 	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -318,9 +319,7 @@ func (c *ConflictDetector) judgeDeferred(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		select {
-		case <-time.After(time.Until(d.due)):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, time.Until(d.due)) != nil {
 			return
 		}
 		if c.serves(d.Link, d.Addr) {

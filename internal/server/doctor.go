@@ -18,6 +18,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/doctor/dialerr"
+	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip/guard"
 )
 
@@ -153,9 +154,7 @@ func retryUntilKnown(ctx context.Context, ask func() error) error {
 		if !errors.As(err, &unknown) || unknown.Code != state.CodeNotLeader {
 			return err
 		}
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, 100*time.Millisecond) != nil {
 			return unknown
 		}
 	}
@@ -282,13 +281,7 @@ func (srv *Server) doctorDial(ctx context.Context, in api.DoctorDial) ([]doctor.
 	if err != nil {
 		return nil, err
 	}
-	out := make([]doctor.Dial, len(targets))
-	var all sync.WaitGroup
-	for i, n := range targets {
-		all.Go(func() { out[i] = srv.dialMember(ctx, n) })
-	}
-	all.Wait()
-	return out, nil
+	return inParallel(targets, func(n state.NodeRecord) doctor.Dial { return srv.dialMember(ctx, n) }), nil
 }
 
 // membersOf returns the members with these IDs. Requests name nodes instead of addresses, so that
@@ -315,19 +308,14 @@ func (srv *Server) dialMember(ctx context.Context, n state.NodeRecord) doctor.Di
 	defer caller.Close()
 	bounded, cancel := context.WithTimeout(ctx, doctorDial)
 	defer cancel()
-	var at api.DoctorTime
-	start := time.Now()
-	if err := caller.Call(bounded, n.Address, api.PathDoctorTime, struct{}{}, &at); err != nil {
-		out.Error, out.Cause = dialError(err, n.Address, doctorDial), causeOf(ctx, srv.Host, err, n.Address)
-		return out
+	for _, took := range []*time.Duration{&out.Connected, &out.RTT} { // the first request also connects
+		start := time.Now()
+		if err := caller.Call(bounded, n.Address, api.PathDoctorTime, struct{}{}, new(api.DoctorTime)); err != nil {
+			out.Error, out.Cause = dialError(err, n.Address, doctorDial), causeOf(ctx, srv.Host, err, n.Address)
+			return out
+		}
+		*took = time.Since(start)
 	}
-	out.Connected = time.Since(start)
-	start = time.Now()
-	if err := caller.Call(bounded, n.Address, api.PathDoctorTime, struct{}{}, &at); err != nil {
-		out.Error, out.Cause = dialError(err, n.Address, doctorDial), causeOf(ctx, srv.Host, err, n.Address)
-		return out
-	}
-	out.RTT = time.Since(start)
 	bounded, cancel = context.WithTimeout(ctx, doctorPayload)
 	defer cancel()
 	payload := api.DoctorPayload{Padding: strings.Repeat("x", doctor.PayloadSize)}

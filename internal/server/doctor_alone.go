@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -68,10 +69,7 @@ func (srv *Server) doctorBeforeBootstrap(ctx context.Context) (doctor.Report, er
 		file:    srv.File.OnDisk(),
 		subject: doctor.Subject{DataDir: srv.Data.Path(), Guard: srv.doctorGuard(), VIPs: fileVIPs(c)},
 	}
-	why := srv.Node.Phase()
-	if why == "" {
-		why = "it is waiting for the other nodes to bootstrap the cluster, or for a leader"
-	}
+	why := cmp.Or(srv.Node.Phase(), "it is waiting for the other nodes to bootstrap the cluster, or for a leader")
 	return a.examine(ctx, doctor.Finding{
 		Check: doctor.CheckDaemon, Node: a.id.Name, Result: doctor.Warn,
 		Seen: "this node is not in a cluster yet: " + doctor.Clean(why), Do: "run raftvip doctor again when the node has joined; only this node and its connections to the others were checked",
@@ -83,11 +81,7 @@ func fileVIPs(c *config.Config) []doctor.VIP {
 	var out []doctor.VIP
 	for _, in := range c.Instances {
 		for _, a := range in.Addresses {
-			v := doctor.VIP{Prefix: a.Prefix, Link: a.Dev}
-			if v.Link == "" {
-				v.Link = in.Interface
-			}
-			out = append(out, v)
+			out = append(out, doctor.VIP{Prefix: a.Prefix, Link: cmp.Or(a.Dev, in.Interface)})
 		}
 	}
 	return out
@@ -126,13 +120,12 @@ func (a alone) examine(ctx context.Context, daemon doctor.Finding) (doctor.Repor
 	}
 	facts.File = a.file
 	self := doctor.Member{ID: a.id.NodeID, Name: a.id.Name, Address: a.advertise, Witness: a.id.Witness, Facts: facts}
-	dials := make([]doctor.Dial, len(peers))
+	self.Dials = make([]doctor.Dial, len(peers))
 	var all sync.WaitGroup
 	for i := range peers {
-		all.Go(func() { dials[i] = a.reach(ctx, &peers[i]) })
+		all.Go(func() { self.Dials[i] = a.reach(ctx, &peers[i]) })
 	}
 	all.Wait()
-	self.Dials = dials
 	daemon.Node = a.id.Name
 	r := doctor.ExamineAlone(daemon, self, peers)
 	r.API = api.Version

@@ -89,7 +89,7 @@ func (srv *Server) drainedText(ctx context.Context, n state.NodeRecord, groups [
 // undrainedText returns the message for the operator, which says whether the node is eligible.
 func (srv *Server) undrainedText(n state.NodeRecord, groups []GroupView, where string) string {
 	for _, t := range groups {
-		for _, c := range srv.electable(t) {
+		for _, c := range srv.electable(t, srv.defaultRaft()) {
 			c.Drained = false // this node's state may not have the undrain yet
 			if ok, why := policy.Eligible(c); c.ID == n.ID && !ok {
 				return fmt.Sprintf("%s is no longer drained%s, but cannot own addresses yet (%s)", n.Name, where, why)

@@ -14,6 +14,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/policy"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
@@ -119,9 +120,7 @@ func watched(s *state.State, file *config.Config) (subject, error) {
 func (srv *Server) drillNodes(t GroupView, home string) (target, observer state.NodeRecord, err error) {
 	s := t.State()
 	reports := srv.Reports.Seen()
-	connected := func(id string) bool { return alive(reports[id]) }
-	nodes := srv.candidates(t, reports, connected)
-	for _, id := range policy.Rank(nodes, "") {
+	for _, id := range policy.Rank(srv.reporting(t, reports), "") {
 		if n := s.Nodes[id]; n.Name != home {
 			target = n
 			break
@@ -131,7 +130,7 @@ func (srv *Server) drillNodes(t GroupView, home string) (target, observer state.
 		return target, observer, state.Refuse(state.CodeTransfer, `see "raftvip status"`, "no other node can take over")
 	}
 	for _, n := range s.SortedNodes() {
-		if n.Name != home && n.ID != target.ID && !n.Witness && connected(n.ID) {
+		if n.Name != home && n.ID != target.ID && !n.Witness && alive(reports[n.ID]) {
 			return target, n, nil
 		}
 	}
@@ -247,19 +246,10 @@ func (srv *Server) noteMove(ctx context.Context, in api.NoteRequest) (api.Done, 
 
 // waitOwner waits until this node has heard that a node owns.
 func (srv *Server) waitOwner(ctx context.Context, t GroupView, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, drillSettle)
-	defer cancel()
-	for {
-		changed := srv.Node.Changed()
-		if srv.ownerName(t) == name {
-			return nil
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return fmt.Errorf("%s did not become the owner within %s", name, drillSettle)
-		}
+	if !srv.await(ctx, drillSettle, func() bool { return srv.ownerName(t) == name }) {
+		return fmt.Errorf("%s did not become the owner within %s", name, drillSettle)
 	}
+	return nil
 }
 
 // observe probes an address and records which machines reply.
@@ -299,9 +289,7 @@ func (srv *Server) observe(ctx context.Context, in api.ObserveRequest) (api.Obse
 		for _, g := range seen.Gaps {
 			out.Gaps = append(out.Gaps, g.Seconds())
 		}
-		for _, mac := range seen.Holders {
-			out.Holders = append(out.Holders, mac.String())
-		}
+		out.Holders = display.Strings(seen.Holders)
 		return out, nil
 	}
 	return api.Observation{}, state.Refuse(state.CodeNotFound, "", "no virtual address %s", in.Address)

@@ -119,15 +119,16 @@ func (srv *Server) candidates(t GroupView, reports map[string]health.Seen, conne
 	return health.Candidates(t.State(), t.ID, srv.Node.Self().NodeID, health.In(t.ID, reports), votes, connected, false)
 }
 
+// reporting returns a group's candidates, of which those with a recent report count as connected.
+func (srv *Server) reporting(t GroupView, reports map[string]health.Seen) []policy.Node {
+	return srv.candidates(t, reports, func(id string) bool { return alive(reports[id]) })
+}
+
 // electable returns a group's candidates for checking an operator's request. It judges their
-// liveness from this node's contacts as the leader of the default group.
-func (srv *Server) electable(t GroupView) []policy.Node {
-	s, leads := srv.Node.State(), srv.defaultRaft()
-	connected := func(id string) bool {
-		ago, ok := leads.Contact(id)
-		return ok && policy.InContact(ago, s.Heartbeat.Current)
-	}
-	return srv.candidates(t, srv.Reports.Seen(), connected)
+// liveness from this node's contacts as the leader of leads.
+func (srv *Server) electable(t GroupView, leads Group) []policy.Node {
+	s := srv.Node.State()
+	return srv.candidates(t, srv.Reports.Seen(), func(id string) bool { return contact(leads.Contact).recent(s, id) })
 }
 
 // ownerID returns the owner of a group as far as this node knows without asking, or "".
@@ -149,7 +150,7 @@ func (srv *Server) refuseSilences(groups []GroupView, id, what string, force boo
 		if several {
 			where = " of group " + t.Name
 		}
-		if err := refuseSilence(t.State(), srv.electable(t), srv.ownerID(t), id, what, where, force); err != nil {
+		if err := refuseSilence(t.State(), srv.electable(t, srv.defaultRaft()), srv.ownerID(t), id, what, where, force); err != nil {
 			return err
 		}
 	}
@@ -181,27 +182,32 @@ func (srv *Server) noLeaderOf(t GroupView) error {
 
 // awaitLeader waits out an election, and returns a refusal if the group still has no leader.
 func (srv *Server) awaitLeader(ctx context.Context, t GroupView) error {
-	ctx, cancel := context.WithTimeout(ctx, leaderWait)
+	if !srv.await(ctx, leaderWait, func() bool { return t.Group.Standing().LeaderID != "" }) {
+		return srv.noLeaderOf(t)
+	}
+	return nil
+}
+
+// await tests done after each change of the node, and reports whether it held within limit.
+func (srv *Server) await(ctx context.Context, limit time.Duration, done func() bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	for {
-		changed := srv.Node.Changed()
-		if t.Group.Standing().LeaderID != "" {
-			return nil
-		}
+	for changed := srv.Node.Changed(); !done(); changed = srv.Node.Changed() {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return srv.noLeaderOf(t)
+			return false
 		}
 	}
+	return true
 }
 
-// eachGroup calls f for all groups in parallel, because each call may query another node. It
+// inParallel calls f for all items in parallel, because each call may query another node. It
 // returns when all calls have returned.
-func eachGroup[T any](groups []GroupView, f func(GroupView) T) []T {
-	out := make([]T, len(groups))
+func inParallel[In, Out any](items []In, f func(In) Out) []Out {
+	out := make([]Out, len(items))
 	var all sync.WaitGroup
-	for i, t := range groups {
+	for i, t := range items {
 		all.Go(func() { out[i] = f(t) })
 	}
 	all.Wait()

@@ -22,10 +22,7 @@ import (
 // transfer hands a group to a node.
 func (srv *Server) transfer(ctx context.Context, in api.TransferRequest) (api.TransferResult, error) {
 	started := time.Now()
-	r := &owner.Request{Reason: "requested with raftvip transfer", Manual: !in.Preemptible}
-	if in.Reason != "" {
-		r.Reason = in.Reason
-	}
+	r := &owner.Request{Reason: cmp.Or(in.Reason, "requested with raftvip transfer"), Manual: !in.Preemptible}
 	if len(in.Reason) > maxHistoryText {
 		return api.TransferResult{}, state.Refuse(state.CodeBadRequest, "", "reason: must be at most %d bytes", maxHistoryText)
 	}
@@ -90,11 +87,15 @@ func (srv *Server) peers(_ context.Context, in api.PeersRequest) (api.Done, erro
 }
 
 func noNode(s *state.State, name string) error {
-	var names []string
+	return state.Refuse(state.CodeNotFound, "the nodes are: "+strings.Join(NodeNames(s), ", "), "no node %s", name)
+}
+
+// NodeNames returns the names of the members, sorted.
+func NodeNames(s *state.State) (names []string) {
 	for _, n := range s.SortedNodes() {
 		names = append(names, n.Name)
 	}
-	return state.Refuse(state.CodeNotFound, "the nodes are: "+strings.Join(names, ", "), "no node %s", name)
+	return names
 }
 
 // ofGroups names groups in a sentence, where there are others than the default one.
@@ -141,13 +142,18 @@ func (srv *Server) outlookWithout(id string, left int) string {
 }
 
 // votersWithout counts the voters of the default group other than one node.
-func (srv *Server) votersWithout(id string) (left int) {
-	for other, suffrage := range srv.Node.Suffrages() {
-		if other != id && suffrage == cluster.SuffrageVoter {
-			left++
+func (srv *Server) votersWithout(id string) int {
+	return len(slices.DeleteFunc(voterIDs(srv.Node.Suffrages()), func(voter string) bool { return voter == id }))
+}
+
+// voterIDs returns the nodes that vote, in no particular order.
+func voterIDs(suffrages map[string]cluster.Suffrage) (ids []string) {
+	for id, suffrage := range suffrages {
+		if suffrage == cluster.SuffrageVoter {
+			ids = append(ids, id)
 		}
 	}
-	return left
+	return ids
 }
 
 // votelessWithin bounds how long a removal waits for the vote to be gone.
@@ -168,9 +174,7 @@ func (srv *Server) awaitVoteless(ctx context.Context, id string) (votes []string
 		if len(votes) == 0 {
 			return nil
 		}
-		select {
-		case <-time.After(settlePoll): // Raft does not signal configuration changes
-		case <-ctx.Done():
+		if wait.Sleep(ctx, settlePoll) != nil { // Raft does not signal configuration changes
 			return votes
 		}
 	}
@@ -246,12 +250,7 @@ func (srv *Server) awaitQuorumWithout(ctx context.Context, s *state.State, remov
 		if slices.ContainsFunc(srv.Daemon.Groups(), func(t GroupView) bool { return electing(t.Group.Standing(), heartbeat) }) {
 			within += electionsWithin * heartbeat
 		}
-		if time.Since(began) > within {
-			return err
-		}
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-ctx.Done():
+		if time.Since(began) > within || wait.Sleep(ctx, 20*time.Millisecond) != nil {
 			return err
 		}
 	}
@@ -334,10 +333,7 @@ func (srv *Server) voters(s *state.State) map[string]bool {
 // configuration is disconnected, so it counts as silent.
 func answering(s *state.State, self string, suffrages map[string]cluster.Suffrage, heard contact) map[string]bool {
 	out := make(map[string]bool)
-	for id, suffrage := range suffrages {
-		if suffrage != cluster.SuffrageVoter {
-			continue
-		}
+	for _, id := range voterIDs(suffrages) {
 		node, member := s.Nodes[id]
 		if !member {
 			out[id] = false

@@ -2,10 +2,13 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
@@ -53,4 +56,97 @@ func (srv *Server) viewWithoutPeer(t GroupView, seen ownershipView) ownershipVie
 		seen.known, seen.why = peer.Stopped, tiebreak.Problems[0].What
 	}
 	return seen
+}
+
+// A node of a pair must accept the following commands while its peer is away, although it may lack
+// the third vote.
+
+// survivorTokenTTL limits a token that is only in this process's memory, and cannot be revoked.
+const survivorTokenTTL = time.Hour
+
+// awayPeer returns the silent peer of a pair under the LAN tie-breaker, or nil.
+func (srv *Server) awayPeer() *api.AwayPeer {
+	if t := srv.tiebreak(); t != nil && t.Mode == string(state.TiebreakLAN) {
+		return t.Away
+	}
+	return nil
+}
+
+// askForToken creates a token. A survivor that cannot commit one keeps it for its peer's replacement.
+func (srv *Server) askForToken(ctx context.Context, in api.TokenRequest) (api.Token, error) {
+	peer := srv.awayPeer()
+	if peer == nil || srv.Node.Group(state.DefaultGroup).Current() {
+		return askChange(ctx, srv, api.PathToken, in, asLeader(srv, srv.tokenCreate))
+	}
+	in.TTL, in.Uses = min(in.TTL, survivorTokenTTL), min(in.Uses, 1)
+	token, record, err := srv.newToken(in)
+	if err != nil {
+		return api.Token{}, err
+	}
+	srv.Tiebreaker.KeepToken(record)
+	token.Replaces = peer.Name
+	return token, nil
+}
+
+// askToRemove removes a member. With force, a survivor takes the third vote from its silent peer first.
+func (srv *Server) askToRemove(ctx context.Context, in api.NodeRequest) (api.Done, error) {
+	if peer := srv.awayPeer(); peer != nil {
+		switch n, _ := srv.Node.Known().NodeByName(in.Node); {
+		case n.Name != peer.Name:
+		case !in.Force && !srv.Node.Group(state.DefaultGroup).Current():
+			return api.Done{}, state.Refuse(state.CodeNoLeader, fmt.Sprintf("only if %s is off for good, run: raftvip node remove %[1]s --force", peer.Name),
+				"%s does not respond, and this node cannot tell whether it is off or only cut off", peer.Name)
+		case in.Force:
+			api.Progress(ctx, "listening for %s on the LAN", peer.Name)
+			done, err := srv.Tiebreaker.Dismiss(ctx, peer.Name)
+			if err != nil {
+				return api.Done{}, err
+			}
+			defer done()
+		}
+	}
+	return askChange(ctx, srv, api.PathRemove, in, asLeader(srv, srv.nodeRemove))
+}
+
+// undrainAlone lets a drained survivor own at once. It returns false if the request is another one.
+func (srv *Server) undrainAlone(in api.DrainRequest) (api.Done, bool) {
+	peer, self := srv.awayPeer(), srv.Node.Self()
+	if n, _ := srv.Node.Known().NodeByName(in.Node); peer == nil || in.Drained || in.Group != "" || n.ID != self.NodeID {
+		return api.Done{}, false
+	}
+	srv.Tiebreaker.IgnoreDrain(true)
+	return api.Done{Message: self.Name + " may own addresses again; until " + peer.Name + " is back or replaced, a restart of the daemon drains it again"}, true
+}
+
+// commitUndrain commits what undrainAlone has promised. It is called while there is a leader.
+func (srv *Server) commitUndrain(ctx context.Context) {
+	if srv.Tiebreaker == nil || !srv.Tiebreaker.IgnoresDrain() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, leaderWait)
+	defer cancel()
+	if _, err := askChange(ctx, srv, api.PathDrain, api.DrainRequest{Node: srv.Node.Self().NodeID}, asLeader(srv, srv.drain)); err != nil {
+		srv.Log.Debug("the undrain is not committed yet", "error", err)
+		return
+	}
+	srv.Tiebreaker.IgnoreDrain(false)
+}
+
+// standsIn reports whether this node serves some group under a lease from the LAN.
+func (srv *Server) standsIn() bool {
+	return slices.ContainsFunc(srv.Daemon.Groups(), func(t GroupView) bool { return t.Owner.View().Owning && t.Group.Standing().StandIn })
+}
+
+// owns reports whether this node owns some group.
+func (srv *Server) owns() bool {
+	return slices.ContainsFunc(srv.Daemon.Groups(), func(t GroupView) bool { return t.Owner.View().Owning })
+}
+
+// refuseAlone explains why a node of a pair has no leader, or returns nil if its peer is there.
+func (srv *Server) refuseAlone() *state.Refusal {
+	t := srv.tiebreak()
+	if t == nil || t.Away == nil {
+		return nil
+	}
+	return state.Refuse(state.CodeNoLeader, t.Problems[0].Fix, "the cluster cannot be changed now: %s", display.Line(t.Problems[0].What))
 }

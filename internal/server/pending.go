@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
@@ -42,18 +41,10 @@ func (srv *Server) Pending(ctx context.Context, in api.ConfigureRequest) (lines 
 		if err := srv.Node.Call(ctx, owner.Address, pathFiled, struct{}{}, &filed); err != nil {
 			filed, why = removed, "its file cannot be checked ("+oneLine(err)+")"
 		}
-		var held []string
-		for _, a := range removed {
-			if slices.Contains(filed, a) {
-				held = append(held, a.String())
-			}
-		}
-		if len(held) > maxAddresses {
-			held = append(held[:maxAddresses], "...")
-		}
+		held := slices.DeleteFunc(slices.Clone(removed), func(a netip.Addr) bool { return !slices.Contains(filed, a) })
 		if len(held) > 0 {
 			lines = append(lines, fmt.Sprintf("the cluster keeps %s, because %s is the owner and %s; "+
-				`make the same change on %[2]s and run "raftvip reload" there, or run "raftvip reload --force" here`, strings.Join(held, ", "), owner.Name, why))
+				`make the same change on %[2]s and run "raftvip reload" there, or run "raftvip reload --force" here`, someOf(held), owner.Name, why))
 		}
 	}
 	return lines

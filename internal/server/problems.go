@@ -1,12 +1,18 @@
 package server
 
 import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/machine"
 )
 
 // judge completes a status with its problems. Package verdict finds those that follow from the
@@ -82,4 +88,73 @@ func oppositeOwners(st api.Status) string {
 		}
 	}
 	return config.Opposite(wants, names)
+}
+
+// findPendingGroupMoves finds addresses that were assigned to another group but that their previous
+// group has not released. That group has no owner, or its owner has not seen the change yet.
+func findPendingGroupMoves(found *verdict.List, s *state.State) {
+	type way struct{ from, to string }
+	held := make(map[way][]netip.Addr)
+	for _, in := range s.Instances {
+		to := cmp.Or(in.Group, state.DefaultGroup)
+		for _, a := range in.Addresses {
+			if from := holderOf(s, s.Key(in, a), to); from != to {
+				held[way{from, to}] = append(held[way{from, to}], a.Prefix.Addr())
+			}
+		}
+	}
+	for _, w := range slices.SortedFunc(maps.Keys(held), func(a, b way) int { return cmp.Or(cmp.Compare(a.to, b.to), cmp.Compare(a.from, b.from)) }) {
+		which := held[w][0].String()
+		if more := len(held[w]) - 1; more > 0 {
+			which += fmt.Sprintf(" and %d more", more)
+		}
+		found.Add(verdict.GroupMovePending, "", "%s: moving to group %s, but group %s has not released it yet", which, w.to, w.from).Groups = []string{w.from, w.to}
+	}
+}
+
+// holderOf returns the name of the group that may own an address now. to is the group that the
+// address is assigned to.
+func holderOf(s *state.State, key netip.Addr, to string) string {
+	h, ok := s.Holders[key]
+	if !ok || h.Leaving == 0 {
+		return to
+	}
+	return cmp.Or(s.GroupName(h.Group), to)
+}
+
+// PlatformWarning warns of addresses that this node's file announces only by ARP on a cloud
+// platform that ignores ARP. It returns "" if there are none.
+func PlatformWarning(p machine.Platform, file *config.Config, instances []state.Instance) string {
+	var found verdict.List
+	if findIgnoredARP(&found, "", p, onlyByARP(file, instances)); len(found) > 0 {
+		return found[0].String()
+	}
+	return ""
+}
+
+// findIgnoredARP adds one problem for all of the addresses, unless the platform honours ARP.
+func findIgnoredARP(found *verdict.List, node string, p machine.Platform, byARP []netip.Addr) {
+	if p == "" || len(byARP) == 0 {
+		return
+	}
+	which, verb := byARP[0].String(), "is"
+	if more := len(byARP) - 1; more > 0 {
+		which, verb = fmt.Sprintf("%s and %d more", which, more), "are"
+	}
+	found.Add(verdict.ARPIgnored, node, "%s %s announced only by ARP, which the %s network ignores: clients cannot reach the owner", which, verb, p).Fix = p.Deliver()
+}
+
+// onlyByARP returns the addresses that the file announces only by ARP. It omits link-local
+// addresses, for which there is no other way.
+func onlyByARP(file *config.Config, instances []state.Instance) (out []netip.Addr) {
+	index := file.Index()
+	for _, in := range instances {
+		for _, a := range in.Addresses {
+			ip := a.Prefix.Addr()
+			if !ip.IsLinkLocalUnicast() && !slices.ContainsFunc(index.Announcers(in.Name, ip, a.Dev), func(n config.Announcer) bool { return n.Kind != config.AnnounceARP }) {
+				out = append(out, ip)
+			}
+		}
+	}
+	return out
 }

@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/display"
@@ -127,10 +126,7 @@ func (q *QuorumWatch) saw(now time.Duration, wall time.Time, s quorumPoll) {
 	}
 	q.polledAt = now
 	// Record every voter that was missing at any time during the loss.
-	for _, name := range s.missing {
-		q.now.Missing = appendNew(q.now.Missing, name)
-	}
-	slices.Sort(q.now.Missing)
+	q.now.Missing = slices.Compact(slices.Sorted(slices.Values(slices.Concat(q.now.Missing, s.missing))))
 }
 
 // Loss returns the last quorum loss. A loss in progress is returned as ending now, because the
@@ -210,10 +206,7 @@ func (srv *Server) pollVoters(ctx context.Context, s *state.State) {
 	if alone := srv.refuseAlone(); alone != nil {
 		poll.fix = alone.Hint
 	}
-	for id, suffrage := range srv.Node.Suffrages() {
-		if suffrage != cluster.SuffrageVoter {
-			continue
-		}
+	for _, id := range voterIDs(srv.Node.Suffrages()) {
 		poll.voters++
 		if !answers[id] {
 			poll.missing = append(poll.missing, owner.NameOf(s, id))
@@ -236,14 +229,7 @@ func (srv *Server) reportLoss(ctx context.Context, s *state.State, l owner.Quoru
 // refusedForGood reports whether retrying a report of a loss cannot succeed.
 func refusedForGood(err error) bool {
 	refused, ok := errors.AsType[*state.Refusal](err)
-	if !ok {
-		return false
-	}
-	switch refused.Code {
-	case state.CodeBadRequest, state.CodeNotFound, state.CodeNotMember, state.CodeRemoved:
-		return true
-	}
-	return false
+	return ok && slices.Contains([]string{state.CodeBadRequest, state.CodeNotFound, state.CodeNotMember, state.CodeRemoved}, refused.Code)
 }
 
 // noteLoss records a quorum loss once. A partitioned node cannot tell its partition from a loss,
@@ -301,11 +287,4 @@ func lossMove(s *state.State, group string, in api.LossRequest, own owner.Quorum
 		reason = fmt.Sprintf("%s did not answer for %s; its peer stood in for about %s", missing, length, display.Duration(in.StoodIn.Round(time.Second)))
 	}
 	return state.Move{Group: group, Term: before.Term, From: before.To, At: in.At, Loss: true, Reason: reason}, nil
-}
-
-func appendNew(list []string, text string) []string {
-	if text == "" || slices.Contains(list, text) {
-		return list
-	}
-	return append(list, text)
 }

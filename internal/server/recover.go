@@ -31,11 +31,9 @@ type recoverySurvey struct {
 
 // refuseRecovery says why the cluster is not to be recovered here, or returns nil.
 func refuseRecovery(in recoverySurvey) error {
-	answering := 0
 	var names []string
 	for name, answers := range in.voters {
 		if answers {
-			answering++
 			names = append(names, name)
 		}
 	}
@@ -49,9 +47,9 @@ func refuseRecovery(in recoverySurvey) error {
 	case in.leader != "":
 		return state.Refuse(state.CodeAlreadyExists, `see "raftvip status"; remove lost members with "raftvip node remove"`,
 			"the cluster needs no recovery: it has a leader at %s", in.leader)
-	case 2*answering > len(in.voters):
+	case 2*len(names) > len(in.voters):
 		return state.Refuse(state.CodeAlreadyExists, `run "raftvip status" and "raftvip doctor" to find out why they have no leader`,
-			"the cluster needs no recovery: %s answer, and %d of %d voters are a majority that can elect a leader", owner.ListOf(names), answering, len(in.voters))
+			"the cluster needs no recovery: %s answer, and %d of %d voters are a majority that can elect a leader", owner.ListOf(names), len(names), len(in.voters))
 	}
 	return nil
 }
@@ -102,11 +100,9 @@ func (srv *Server) surveyRecovery(ctx context.Context) recoverySurvey {
 			}
 		}
 	}
-	for id, suffrage := range srv.Node.Suffrages() {
-		if suffrage == cluster.SuffrageVoter {
-			h, answers := hellos[id]
-			in.voters[owner.NameOf(s, id)] = id == self.NodeID && in.barred == nil || answers && h.NodeID == id && !h.Out
-		}
+	for _, id := range voterIDs(srv.Node.Suffrages()) {
+		h, answers := hellos[id]
+		in.voters[owner.NameOf(s, id)] = id == self.NodeID && in.barred == nil || answers && h.NodeID == id && !h.Out
 	}
 	return in
 }
@@ -143,11 +139,7 @@ func (srv *Server) recoveryPlan(ctx context.Context) (api.RecoveryPlan, error) {
 		m.Older = reported && r.Level < epochsKnown || !reported && s.FeatureLevel() < epochsKnown
 		p.Lost = append(p.Lost, m)
 	}
-	for _, i := range s.Instances {
-		for _, a := range i.Addresses {
-			p.Addresses = append(p.Addresses, a.Prefix.Addr())
-		}
-	}
+	p.Addresses = s.VirtualAddresses()
 	for _, name := range p.Survivors {
 		if n, ok := s.NodeByName(name); ok && n.Drained {
 			p.Drained = append(p.Drained, name)

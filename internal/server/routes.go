@@ -152,8 +152,8 @@ func callLeader[In, Out any](ctx context.Context, srv *Server, who func() (leadi
 		} else if address != "" && address != srv.Node.Advertise() {
 			err = srv.forward(ctx, address, func() bool { _, now, _ := who(); return now == address }, path, in, &out)
 		}
-		var r *state.Refusal
-		if !errors.As(err, &r) || r.Code != state.CodeNotLeader && r.Code != state.CodeNoLeader || time.Now().After(deadline) {
+		r, refused := errors.AsType[*state.Refusal](err)
+		if !refused || r.Code != state.CodeNotLeader && r.Code != state.CodeNoLeader || time.Now().After(deadline) {
 			return out, err
 		}
 		if time.Until(deadline) < leaderWait-ordinaryMove {
@@ -213,4 +213,44 @@ func unanswered(err error, address string) error {
 		return state.Refuse(state.CodeNoLeader, dialerr.CauseOf(err).Advice(address), "the leader cannot be reached: %s", oneLine(err))
 	}
 	return api.WithHint(fmt.Errorf("no response from the leader; the change may have been applied: %w", err), `see "raftvip status", and try again`)
+}
+
+// answerWait is how long a forwarded request waits for a node that is no longer the leader. A node
+// that has handed over answers soon; a partitioned or frozen node never does.
+const answerWait = 10 * time.Second
+
+// errLeaderGone is why such a request is given up.
+var errLeaderGone = errors.New("the node that received the request is no longer the leader and does not answer")
+
+// whileLeads returns a context that ends when leads has been false for answerWait. It ends
+// immediately if the request has not been sent yet, because a dial to a machine without power
+// outlasts the election. changed signals that leads may have changed. The caller must cancel the
+// context.
+func whileLeads(ctx context.Context, leads, sent func() bool, changed func() <-chan struct{}) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		var gone <-chan time.Time // runs while the node is not the leader
+		for {
+			change := changed()
+			switch {
+			case leads():
+				gone = nil
+			case !sent():
+				gone = time.After(0)
+			case gone == nil:
+				gone = time.After(answerWait)
+			}
+			select {
+			case <-change:
+			case <-gone:
+				cancel(errLeaderGone)
+				return
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	return ctx, func() { cancel(nil); <-ended }
 }

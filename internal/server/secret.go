@@ -11,6 +11,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 const (
@@ -47,9 +48,7 @@ func (srv *Server) rotateSecret(ctx context.Context, in api.RotateRequest) (api.
 			return out, nil
 		}
 		api.Progress(ctx, "waiting for %s", waits)
-		select {
-		case <-time.After(settlePoll):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, settlePoll) != nil {
 			return out, state.Refuse(state.CodeUncertain, `start or remove any node that is down; the rotation then continues automatically`, "the old secret is still accepted: the rotation waits for %s", waits)
 		}
 	}

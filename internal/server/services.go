@@ -46,7 +46,7 @@ func (srv *Server) serviceStop(_ context.Context, in api.ServiceStopRequest) (ou
 		}
 		if t.Owner.View().Owning || t.Group.Standing().Leading {
 			down, _ := health.ServiceStates(srv.Services.States(names))
-			out.Moving = out.Moving || slices.ContainsFunc(srv.electableIn(t), func(n policy.Node) bool {
+			out.Moving = out.Moving || slices.ContainsFunc(srv.electable(t, t.Group), func(n policy.Node) bool {
 				eligible, _ := policy.Eligible(n)
 				return eligible && !n.Self && len(n.Down) < len(down)
 			})
@@ -55,15 +55,6 @@ func (srv *Server) serviceStop(_ context.Context, in api.ServiceStopRequest) (ou
 		out.Draining = out.Draining || srv.Connections.Progress(t.ID).Busy
 	}
 	return out, nil
-}
-
-// electableIn returns the candidates of a group that this node leads.
-func (srv *Server) electableIn(t GroupView) []policy.Node {
-	heartbeat := srv.Node.State().Heartbeat.Current
-	return srv.candidates(t, srv.Reports.Seen(), func(id string) bool {
-		ago, ok := t.Group.Contact(id)
-		return ok && policy.InContact(ago, heartbeat)
-	})
 }
 
 // findServiceProblems names the members that would ignore a service that is down.

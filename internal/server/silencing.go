@@ -3,11 +3,13 @@ package server
 import (
 	"cmp"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/policy"
 )
@@ -74,7 +76,7 @@ func refuseEmpty(have, want []state.Instance, what string, force bool) error {
 		which = "all virtual addresses"
 	}
 	return state.Refuse(state.CodeSilences, "add another address first, or repeat with --force",
-		"%s would remove %s: %s", what, which, strings.Join(addressTexts(have), ", "))
+		"%s would remove %s: %s", what, which, someOf((&state.State{Instances: have}).VirtualAddresses()))
 }
 
 func countAddresses(instances []state.Instance) int {
@@ -88,17 +90,12 @@ func countAddresses(instances []state.Instance) int {
 // maxAddresses is how many addresses a sentence names.
 const maxAddresses = 5
 
-func addressTexts(instances []state.Instance) []string {
-	var out []string
-	for _, in := range instances {
-		for _, a := range in.Addresses {
-			if len(out) == maxAddresses {
-				return append(out, "...")
-			}
-			out = append(out, a.Prefix.Addr().String())
-		}
+// someOf names the first maxAddresses of the addresses.
+func someOf(all []netip.Addr) string {
+	if len(all) > maxAddresses {
+		return display.Join(all[:maxAddresses], ", ") + ", ..."
 	}
-	return out
+	return display.Join(all, ", ")
 }
 
 // ineligibleWith returns, by instance, why this node could not own it with the given file: an
@@ -132,13 +129,12 @@ func (srv *Server) RefuseUnfit(c *config.Config, force bool) error {
 	}
 	self := srv.Node.Self()
 	reports := srv.Reports.Seen()
-	connected := func(id string) bool { return alive(reports[id]) }
 	for _, t := range srv.Daemon.Groups() {
 		why, where := silenced(t.State().Instances, has)
 		if why == "" {
 			continue
 		}
-		if err := refuseSilence(t.State(), srv.candidates(t, reports, connected), srv.ownerID(t), self.NodeID, "loading this file ("+why+")", where, false); err != nil {
+		if err := refuseSilence(t.State(), srv.reporting(t, reports), srv.ownerID(t), self.NodeID, "loading this file ("+why+")", where, false); err != nil {
 			return err
 		}
 	}

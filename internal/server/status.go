@@ -14,6 +14,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/owner"
@@ -46,7 +47,7 @@ func (srv *Server) status(viewOf func(GroupView) ownershipView, ask func() map[s
 	var answers map[string]bool
 	var asked sync.WaitGroup
 	asked.Go(func() { answers = ask() })
-	views := eachGroup(shown, viewOf)
+	views := inParallel(shown, viewOf)
 	base := srv.defaultGroup()
 	s := srv.Node.Known()
 	standing := base.Group.Standing()
@@ -99,11 +100,7 @@ func (srv *Server) clusterStatus(s *state.State, standing group.Standing, seen o
 	if standing.LeaderID != "" {
 		c.Leader = owner.NameOf(s, standing.LeaderID)
 	}
-	for _, suffrage := range srv.Node.Suffrages() {
-		if suffrage == cluster.SuffrageVoter {
-			c.Voters++
-		}
-	}
+	c.Voters = len(voterIDs(srv.Node.Suffrages()))
 	return c
 }
 
@@ -143,11 +140,7 @@ func (srv *Server) groupStatus(t GroupView, seen ownershipView, reports map[stri
 	if left := standing.LeaseUntil - boottime.Now(); left > 0 {
 		g.LeaseRemaining = left.Seconds()
 	}
-	for _, suffrage := range srv.Node.SuffragesIn(t.ID) {
-		if suffrage == cluster.SuffrageVoter {
-			g.Voters++
-		}
-	}
+	g.Voters = len(voterIDs(srv.Node.SuffragesIn(t.ID)))
 	type listed struct {
 		instance, dev string
 		ip            netip.Addr
@@ -188,10 +181,9 @@ func (srv *Server) groupStatus(t GroupView, seen ownershipView, reports map[stri
 
 // groupNodes are the members as the group's policy sees them, by name.
 func (srv *Server) groupNodes(t GroupView, ownPriority int, owner string, reports map[string]health.Seen) []api.GroupNode {
-	connected := func(id string) bool { return alive(reports[id]) }
 	inGroup := health.In(t.ID, reports)
 	var out []api.GroupNode
-	for _, n := range srv.candidates(t, reports, connected) {
+	for _, n := range srv.reporting(t, reports) {
 		v := api.GroupNode{Name: n.Name, Priority: n.Priority, Owner: owner != "" && n.Name == owner, Fault: len(n.Faults) > 0 && !n.Drained && !n.Witness}
 		if v.Missing = n.Coverage.Missing; n.Self {
 			v.Priority = ownPriority
@@ -231,9 +223,8 @@ func (srv *Server) nodeStatus(s *state.State, standing group.Standing, groups []
 	reports := srv.Reports.Seen()
 	suffrages := srv.Node.Suffrages()
 	self := srv.Node.Self().NodeID
-	connected := func(id string) bool { return alive(reports[id]) }
 	views := make(map[string]policy.Node)
-	for _, n := range srv.candidates(srv.shownGroups()[0], reports, connected) {
+	for _, n := range srv.reporting(srv.shownGroups()[0], reports) {
 		views[n.ID] = n
 	}
 	owns := make(map[string][]string) // groups, by the owner's name
@@ -342,8 +333,6 @@ func (srv *Server) hooks() []api.Hook {
 // voter, and what to do.
 func SurvivalWarning(voters int) string {
 	switch voters {
-	case 0:
-		return ""
 	case 1:
 		return "this cluster has one voter and cannot survive its failure; to add a second node, run: raftvip token create"
 	case 2:
@@ -368,3 +357,41 @@ func (srv *Server) StandaloneStatus() api.Status {
 
 // alive reports whether a node has sent a health report recently.
 func alive(h health.Seen) bool { return h.Known && h.Age < aliveAge }
+
+// virtualRouters is the status of all instances that speak VRRP on this node.
+func (srv *Server) virtualRouters() []api.VirtualRouter {
+	names := make(map[netip.Addr]string)
+	if srv.Node != nil {
+		names = speakerNames(srv.Node.Known(), srv.Reports.Seen())
+	}
+	var out []api.VirtualRouter
+	for _, r := range srv.Daemon.Routers() {
+		out = append(out, r.Status(names)...)
+	}
+	slices.SortFunc(out, func(a, b api.VirtualRouter) int { return cmp.Compare(a.Instance, b.Instance) })
+	for i := range out {
+		out[i].Check = srv.checkOf(out[i].Instance)
+	}
+	return out
+}
+
+// speakerNames maps the VRRP source addresses of the members to their names.
+func speakerNames(s *state.State, reports map[string]health.Seen) map[netip.Addr]string {
+	out := make(map[netip.Addr]string)
+	for id, h := range reports {
+		for _, v := range h.VRRP {
+			out[v.Source] = s.Nodes[id].Name
+		}
+	}
+	return out
+}
+
+// checkOf is what the checks say about an instance.
+func (srv *Server) checkOf(instance string) *check.InstanceReport {
+	for _, i := range srv.Checks.Report().Instances {
+		if i.Name == instance {
+			return &i
+		}
+	}
+	return nil
+}

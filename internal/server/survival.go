@@ -57,10 +57,7 @@ func (srv *Server) tolerates(st api.Status, silent []string) *int {
 		if i := slices.IndexFunc(st.Groups, func(g api.Group) bool { return g.Name == name }); i >= 0 {
 			r.serves, shown = len(st.Groups[i].Addresses) > 0, st.Groups[i].Nodes
 		}
-		for node, suffrage := range srv.Node.SuffragesIn(id) {
-			if suffrage != cluster.SuffrageVoter {
-				continue
-			}
+		for _, node := range voterIDs(srv.Node.SuffragesIn(id)) {
 			if r.voters++; able[node] != "" {
 				r.able++
 			}

@@ -1,6 +1,7 @@
 package wait
 
 import (
+	"context"
 	"sync"
 	"time"
 )
@@ -74,3 +75,12 @@ func (r *Rush) Over() <-chan struct{} {
 
 // Running reports whether a rush is in progress.
 func (r *Rush) Running() bool { return r.Over() != noRush }
+
+type urgentKey struct{}
+
+// Urgently marks the requests of a context as ones that a failover or an operator waits for. They
+// may skip a backoff that routine requests obey.
+func Urgently(ctx context.Context) context.Context { return context.WithValue(ctx, urgentKey{}, true) }
+
+// IsUrgent reports whether ctx comes from Urgently.
+func IsUrgent(ctx context.Context) bool { return ctx.Value(urgentKey{}) != nil }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // What the commands do where no witness runs.
@@ -82,9 +83,7 @@ func (m *member) awaitLeader(ctx context.Context) error {
 		case st.State == api.WitnessFault:
 			return fmt.Errorf("cluster %s: %s", m.cluster, st.Faults[0])
 		}
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, 20*time.Millisecond) != nil {
 			return fmt.Errorf("cannot reach cluster %s: no leader was heard within %s", m.cluster, leaderWithin)
 		}
 	}

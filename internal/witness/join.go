@@ -1,6 +1,7 @@
 package witness
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,9 +27,7 @@ func (r *root) join(ctx context.Context, in api.WitnessAdd, host, listen string)
 	if err != nil {
 		return "", api.WithHint(err, `copy the whole token as "raftvip init" or "raftvip token create" printed it`)
 	}
-	if in.Name == "" {
-		in.Name = host
-	}
+	in.Name = cmp.Or(in.Name, host)
 	if err := state.CheckName(in.Name); err != nil {
 		return "", state.Refuse(state.CodeBadRequest, "choose another name with --name", "%s", err)
 	}

@@ -1,12 +1,14 @@
 package witness
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -97,9 +99,7 @@ func (m *member) keep(ctx context.Context) {
 			}
 			return
 		}
-		if err == nil {
-			err = errors.New("it stopped without reporting an error")
-		}
+		err = cmp.Or(err, errors.New("it stopped without reporting an error"))
 		m.mu.Lock()
 		news := m.fault == nil || m.fault.Error() != err.Error()
 		m.fault = err
@@ -110,9 +110,7 @@ func (m *member) keep(ctx context.Context) {
 		if news {
 			m.log.Error("this witness does not vote in the cluster", "error", err, "hint", api.HintOf(err), "again_in", pause)
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, pause) != nil {
 			return
 		}
 		pause = min(2*pause, retryMax)
@@ -271,11 +269,7 @@ func (r *running) groups() []*lead {
 		}
 		out = append(out, r.leads[id])
 	}
-	for id := range r.leads {
-		if !slices.Contains(here, id) {
-			delete(r.leads, id)
-		}
-	}
+	maps.DeleteFunc(r.leads, func(id string, _ *lead) bool { return !slices.Contains(here, id) })
 	return out
 }
 
@@ -345,9 +339,7 @@ func (m *member) status() api.WitnessCluster {
 	}
 	s, standing := r.Node.State(), r.Node.Group(state.DefaultGroup).Standing()
 	out.Address, out.Groups = r.Node.Advertise(), len(r.Node.Groups())
-	for _, n := range s.SortedNodes() {
-		out.Members = append(out.Members, n.Name)
-	}
+	out.Members = server.NodeNames(s)
 	for nodeID, suffrage := range r.Node.Suffrages() {
 		if suffrage == cluster.SuffrageVoter {
 			out.Voters++

@@ -73,8 +73,7 @@ func unread(file string, err error) error {
 
 // bare strips the path from an os error, because the caller's message already has it.
 func bare(err error) error {
-	var p *os.PathError
-	if errors.As(err, &p) {
+	if p, ok := errors.AsType[*os.PathError](err); ok {
 		return p.Err
 	}
 	return err

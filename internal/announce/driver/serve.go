@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/announce/message"
+	"github.com/raftvip/raftvip/internal/sys/buildinfo"
 )
 
 // A Driver moves addresses in the network. Its methods may be called concurrently. A *message.Error
@@ -121,4 +122,29 @@ func (s *server) answer(r message.Request, a message.Answer, err error) error {
 		return fmt.Errorf("write an answer: %w", err)
 	}
 	return nil
+}
+
+// A Program is one of the bundled commands that the daemon starts.
+type Program struct {
+	Name, Version, Usage string
+	Serve                func() error
+}
+
+// Run serves the daemon, or answers --help or --version. It returns the exit code.
+func (p Program) Run(args []string, out, talk io.Writer) int {
+	switch {
+	case len(args) == 1 && (args[0] == "--help" || args[0] == "-h"):
+		fmt.Fprint(out, p.Usage)
+	case len(args) == 1 && args[0] == "--version":
+		fmt.Fprintln(out, p.Name, buildinfo.Version(p.Version))
+	case len(args) > 0:
+		fmt.Fprintf(talk, "error: %q is not known\nhint: see \"%s --help\"\n", args[0], p.Name)
+		return 2
+	default:
+		if err := p.Serve(); err != nil {
+			fmt.Fprintln(talk, "error:", err)
+			return 1
+		}
+	}
+	return 0
 }

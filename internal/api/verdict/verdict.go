@@ -3,6 +3,7 @@
 package verdict
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -123,9 +124,7 @@ func (j *judge) serving() string {
 	var machines []string
 	served := make(map[string][]api.Address)
 	note := func(machine string, a api.Address) {
-		if master := j.otherMaster(a.Instance); master != "" {
-			machine = master
-		}
+		machine = cmp.Or(j.otherMaster(a.Instance), machine)
 		if served[machine] == nil {
 			machines = append(machines, machine)
 		}

@@ -1,6 +1,7 @@
 package syntax
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -55,10 +56,7 @@ type rooted struct{ fsys fs.FS }
 
 func (r rooted) path(name string) string {
 	name = strings.TrimPrefix(filepath.ToSlash(filepath.Clean(name)), "/")
-	if name == "" {
-		return "."
-	}
-	return name
+	return cmp.Or(name, ".")
 }
 
 func (r rooted) ReadFile(name string) ([]byte, error)  { return fs.ReadFile(r.fsys, r.path(name)) }

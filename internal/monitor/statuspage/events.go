@@ -54,9 +54,8 @@ func (s *stream) write(text string) {
 	}
 }
 
-// follow calls send at each pace until the watcher is gone. stale says that the status may differ
-// from that of the last call; it is true in the first.
-func (s *server) follow(w http.ResponseWriter, r *http.Request, send func(out *stream, stale bool)) {
+// follow calls send at once, and then whenever the status may have changed, until the watcher is gone.
+func (s *server) follow(w http.ResponseWriter, r *http.Request, send func(out *stream)) {
 	select {
 	case s.watchers <- struct{}{}:
 		defer func() { <-s.watchers }()
@@ -79,8 +78,8 @@ func (s *server) follow(w http.ResponseWriter, r *http.Request, send func(out *s
 		}
 		if stale {
 			changed, read = s.Changed(), time.Now()
+			send(out)
 		}
-		send(out, stale)
 		select {
 		case <-ticks.C:
 		case <-r.Context().Done():
@@ -91,20 +90,15 @@ func (s *server) follow(w http.ResponseWriter, r *http.Request, send func(out *s
 
 // snapshots feeds the page: a Snapshot after each change.
 func (s *server) snapshots(w http.ResponseWriter, r *http.Request) {
-	s.follow(w, r, func(out *stream, stale bool) {
-		if stale {
-			out.send("message", Snapshot{Now: time.Now(), Status: s.Status(), History: s.History(), Outages: s.Outages()})
-		}
+	s.follow(w, r, func(out *stream) {
+		out.send("message", Snapshot{Now: time.Now(), Status: s.Status(), History: s.History(), Outages: s.Outages()})
 	})
 }
 
 // owners sends an api.OwnerEvent for each group at once, and then for each change of its owner.
 func (s *server) owners(w http.ResponseWriter, r *http.Request) {
 	sent := make(map[string]api.OwnerEvent)
-	s.follow(w, r, func(out *stream, stale bool) {
-		if !stale {
-			return
-		}
+	s.follow(w, r, func(out *stream) {
 		for _, g := range s.Status().Groups {
 			last, ok := sent[g.Name]
 			if !ok || last.Owner != g.Owner || last.Unknown != g.Unknown || g.Owner != "" && last.Term != g.Term {

@@ -201,13 +201,7 @@ func routerID(all []message.Neighbor) (netip.Addr, error) {
 	if len(all) == 0 {
 		return netip.Addr{}, &message.Error{Class: message.Config, Text: "no neighbor"}
 	}
-	first := all[0]
-	for _, n := range all {
-		if n.Address.Is4() {
-			first = n
-			break
-		}
-	}
+	first := all[max(slices.IndexFunc(all, func(n message.Neighbor) bool { return n.Address.Is4() }), 0)]
 	source := first.Source
 	if name := first.Link(); name != "" {
 		// The MAC address is known even while the link is down.

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/announce/message"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // A Driver executes the daemon's requests for a "cloud" block. It implements driver.Driver and
@@ -119,10 +120,8 @@ func (d *Driver) ensure(ctx context.Context, p Provider, all []message.Address) 
 			return changed, err
 		}
 		conflict = err
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, max(pause, time.Duration(refused.RetryAfterMS)*time.Millisecond)) != nil {
 			return changed, err
-		case <-time.After(max(pause, time.Duration(refused.RetryAfterMS)*time.Millisecond)):
 		}
 	}
 }

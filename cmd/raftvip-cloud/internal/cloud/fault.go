@@ -1,8 +1,10 @@
 package cloud
 
 import (
+	"context"
 	"errors"
 	"net/http"
+	"slices"
 
 	"github.com/raftvip/raftvip/internal/announce/message"
 )
@@ -12,8 +14,7 @@ import (
 // class wins. The code that reads the provider's response adds the retry delay.
 func Fault(attempt string, err error, class message.Class) error {
 	f := &message.Error{Class: class, Text: attempt + ": " + err.Error()}
-	var known *message.Error
-	if errors.As(err, &known) {
+	if known, ok := errors.AsType[*message.Error](err); ok {
 		f.Class, f.RetryAfterMS = known.Class, known.RetryAfterMS
 	}
 	return f
@@ -39,4 +40,30 @@ func ClassOf(status int) message.Class {
 func Is(err error, class message.Class) bool {
 	known, ok := errors.AsType[*message.Error](err)
 	return ok && known.Class == class
+}
+
+type (
+	warnings    []string
+	warningsKey struct{}
+)
+
+// Warn reports a problem that need not prevent a move. It is not safe for
+// concurrent use with one context.
+func Warn(ctx context.Context, text string) {
+	if all, ok := ctx.Value(warningsKey{}).(*warnings); ok && !slices.Contains(*all, text) {
+		*all = append(*all, text)
+	}
+}
+
+// Optional takes the error of a check that a move does not depend on. A missing permission becomes a
+// warning. Any other failure says nothing about this node, and the next Preflight asks again.
+func Optional(ctx context.Context, err error) {
+	if Is(err, message.Auth) {
+		Warn(ctx, "cannot "+err.Error())
+	}
+}
+
+// WarnOwnRoute warns that a default route applies to the nodes themselves.
+func WarnOwnRoute(ctx context.Context, where, advice string) {
+	Warn(ctx, "the default route in "+where+" also takes this node's own traffic, so the node may not reach the API when the owner fails; "+advice)
 }

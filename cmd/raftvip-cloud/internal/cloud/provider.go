@@ -30,6 +30,13 @@ type Location struct {
 	Holder string // who has them otherwise, as the cloud calls it; "": nobody, or not known
 }
 
+// See adds one address to a location that began with Here. The first known holder counts.
+func (l *Location) See(here bool, holder string) {
+	if !here && (l.Here || l.Holder == "") {
+		*l = Location{Holder: holder}
+	}
+}
+
 // A Maker creates a provider. The provider must send every request, including a library's retries,
 // through the given client, which refuses changes when the lease is nearly over. It is best to turn
 // such retries off.

@@ -16,6 +16,8 @@ import (
 
 	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
 	"github.com/raftvip/raftvip/internal/announce/message"
+	"github.com/raftvip/raftvip/internal/display"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // confirmInterval is how often the metadata is polled for a newly assigned address.
@@ -123,8 +125,8 @@ func (p *Provider) holders(ctx context.Context, own nic, all []netip.Addr) (map[
 	for name, some := range byFamily(all) {
 		ask := act("DescribeNetworkInterfaces").
 			with("Filter.1.Name", "subnet-id").list("Filter.1.Value", own.subnet).
-			with("Filter.2.Name", name).list("Filter.2.Value", texts(some)...)
-		listed, err := p.findInterfaces(ctx, "find the holder of "+strings.Join(texts(some), ", "), ask)
+			with("Filter.2.Name", name).list("Filter.2.Value", display.Strings(some)...)
+		listed, err := p.findInterfaces(ctx, "find the holder of "+display.Join(some, ", "), ask)
 		if err != nil {
 			return nil, err
 		}
@@ -136,7 +138,7 @@ func (p *Provider) holders(ctx context.Context, own nic, all []netip.Addr) (map[
 				if ip, err := netip.ParseAddr(a.Address); err == nil {
 					found[ip] = holding{i.ID, a.Allocation}
 				}
-				if a.Primary && i.ID != own.id && slices.Contains(texts(some), a.Address) {
+				if a.Primary && i.ID != own.id && slices.Contains(display.Strings(some), a.Address) {
 					return nil, cloud.Fault("take "+a.Address+" from "+i.ID, errors.New("it is the primary address of that interface and cannot be removed"), message.Config)
 				}
 			}
@@ -156,14 +158,6 @@ func byFamily(all []netip.Addr) map[string][]netip.Addr {
 		by[name] = append(by[name], a)
 	}
 	return by
-}
-
-func texts(all []netip.Addr) []string {
-	var s []string
-	for _, a := range all {
-		s = append(s, a.String())
-	}
-	return s
 }
 
 // takePrivate assigns the addresses to the device's interface.
@@ -207,20 +201,20 @@ func (p *Provider) unassigns(a netip.Addr) bool { return p.strict || a.Is6() }
 
 // unassign takes addresses of one family from another interface.
 func (p *Provider) unassign(ctx context.Context, id string, all []netip.Addr) error {
-	take := act("UnassignPrivateIpAddresses").list("PrivateIpAddress", texts(all)...)
+	take := act("UnassignPrivateIpAddresses").list("PrivateIpAddress", display.Strings(all)...)
 	if all[0].Is6() {
-		take = act("UnassignIpv6Addresses").list("Ipv6Addresses", texts(all)...)
+		take = act("UnassignIpv6Addresses").list("Ipv6Addresses", display.Strings(all)...)
 	}
-	return p.call(ctx, "take "+strings.Join(texts(all), ", ")+" from "+id, take.with("NetworkInterfaceId", id), nil)
+	return p.call(ctx, "take "+display.Join(all, ", ")+" from "+id, take.with("NetworkInterfaceId", id), nil)
 }
 
 // assign assigns addresses of one family.
 func (p *Provider) assign(ctx context.Context, own nic, all []netip.Addr) error {
-	give := act("AssignPrivateIpAddresses").list("PrivateIpAddress", texts(all)...).with("AllowReassignment", strconv.FormatBool(!p.strict))
+	give := act("AssignPrivateIpAddresses").list("PrivateIpAddress", display.Strings(all)...).with("AllowReassignment", strconv.FormatBool(!p.strict))
 	if all[0].Is6() {
-		give = act("AssignIpv6Addresses").list("Ipv6Addresses", texts(all)...)
+		give = act("AssignIpv6Addresses").list("Ipv6Addresses", display.Strings(all)...)
 	}
-	return p.call(ctx, "assign "+strings.Join(texts(all), ", ")+" to "+own.id, give.with("NetworkInterfaceId", own.id), nil)
+	return p.call(ctx, "assign "+display.Join(all, ", ")+" to "+own.id, give.with("NetworkInterfaceId", own.id), nil)
 }
 
 // delivered returns a conflict unless the metadata lists the addresses.
@@ -240,7 +234,7 @@ func (p *Provider) delivered(ctx context.Context, own nic, all []netip.Addr) err
 			}
 		}
 		if len(missing) > 0 {
-			return &message.Error{Class: message.Conflict, Text: "the metadata of " + own.id + " does not list " + strings.Join(texts(missing), ", ") + " yet"}
+			return &message.Error{Class: message.Conflict, Text: "the metadata of " + own.id + " does not list " + display.Join(missing, ", ") + " yet"}
 		}
 	}
 	return nil
@@ -252,10 +246,8 @@ func (p *Provider) confirm(ctx context.Context, own nic, all []netip.Addr) error
 		if err := p.delivered(ctx, own, all); !cloud.Is(err, message.Conflict) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-			return cloud.Fault("wait until "+own.id+" has "+strings.Join(texts(all), ", "), context.Cause(ctx), message.Retryable)
-		case <-time.After(confirmInterval):
+		if wait.Sleep(ctx, confirmInterval) != nil {
+			return cloud.Fault("wait until "+own.id+" has "+display.Join(all, ", "), context.Cause(ctx), message.Retryable)
 		}
 	}
 }

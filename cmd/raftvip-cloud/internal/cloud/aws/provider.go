@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials/ec2rolecreds"
 	"github.com/aws/aws-sdk-go-v2/feature/ec2/imds"
@@ -100,11 +100,7 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Lo
 		return cloud.Location{}, err
 	}
 	sight := cloud.Location{Here: true}
-	see := func(here, holder string) {
-		if here != holder && (sight.Here || sight.Holder == "") {
-			sight = cloud.Location{Holder: holder}
-		}
-	}
+	see := func(own, holder string) { sight.See(own == holder, holder) }
 	for device, addresses := range w.private {
 		own, err := p.nic(ctx, device)
 		if err != nil {

@@ -8,7 +8,6 @@ import (
 	"encoding/xml"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"slices"
@@ -73,14 +72,9 @@ func (p *Provider) send(ctx context.Context, attempt string, a action, out any) 
 	if err := p.signer.SignHTTP(ctx, keys, r, hex.EncodeToString(sum[:]), "ec2", p.region, time.Now()); err != nil {
 		return cloud.Fault(attempt, err, message.Auth)
 	}
-	answer, err := p.client.Do(r)
+	answer, text, err := cloud.Send(p.client, attempt, r)
 	if err != nil {
-		return cloud.Fault(attempt, err, message.Retryable)
-	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(answer.Body)
-	if err != nil {
-		return cloud.Fault(attempt, fmt.Errorf("read the answer: %w", err), message.Retryable)
+		return err
 	}
 	if answer.StatusCode != http.StatusOK {
 		return refused(attempt, a, answer, text)

@@ -192,17 +192,12 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Lo
 		return cloud.Location{}, err
 	}
 	s := cloud.Location{Here: true}
-	see := func(here bool, holder string) {
-		if !here && (s.Here || s.Holder == "") {
-			s = cloud.Location{Holder: holder}
-		}
-	}
 	for _, a := range w.configured {
 		own, err := n.own(a.device)
 		if err != nil {
 			return cloud.Location{}, err
 		}
-		see(own.delivers(a), n.holder(own, a.address).machine())
+		s.See(own.delivers(a), n.holder(own, a.address).machine())
 	}
 	for _, r := range w.routes {
 		hop, err := n.hop(r)
@@ -213,7 +208,7 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Lo
 		if err != nil {
 			return cloud.Location{}, err
 		}
-		see(found.delivers(hop), found.holder())
+		s.See(found.delivers(hop), found.holder())
 	}
 	return s, nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
 	"github.com/raftvip/raftvip/internal/announce/message"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 const (
@@ -145,10 +146,8 @@ func (p *Provider) wait(ctx context.Context, attempt, at string) error {
 		case "Failed", "Canceled":
 			return cloud.Fault(attempt, fmt.Errorf("%s %w", o.Status, o.Error), o.Error.class(message.Retryable))
 		}
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, pollInterval) != nil {
 			return cloud.Fault(attempt+": wait", context.Cause(ctx), message.Retryable)
-		case <-time.After(pollInterval):
 		}
 	}
 	return nil

@@ -2,6 +2,7 @@
 package digitalocean
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
 	"github.com/raftvip/raftvip/internal/announce/driver"
 	"github.com/raftvip/raftvip/internal/announce/message"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // Provider is a team of DigitalOcean, seen from one of its droplets.
@@ -41,11 +43,7 @@ func New(_ context.Context, c message.Cloud, client *http.Client) (cloud.Provide
 	if err != nil {
 		return nil, cloud.Fault("cloud "+c.Name+": endpoint", err, message.Config)
 	}
-	p := &Provider{api: api, client: client, metadata: "http://169.254.169.254"}
-	if c.Metadata != "" {
-		p.metadata = strings.TrimRight(c.Metadata, "/")
-	}
-	return p, nil
+	return &Provider{api: api, client: client, metadata: strings.TrimRight(cmp.Or(c.Metadata, "http://169.254.169.254"), "/")}, nil
 }
 
 // Preflight checks that the reserved IPs exist and fit, and that the token may assign them.
@@ -135,10 +133,8 @@ func (p *Provider) assign(ctx context.Context, attempt string, r reserved, self 
 // wait waits until an action has brought a reserved IP to this droplet.
 func (p *Provider) wait(ctx context.Context, action *godo.Action, a message.Address, self int) error {
 	for pause := 100 * time.Millisecond; action.Status == godo.ActionInProgress; pause = min(2*pause, time.Second) {
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, pause) != nil {
 			return ctx.Err()
-		case <-time.After(pause):
 		}
 		next, _, err := p.api.Actions.Get(ctx, action.ID)
 		if err != nil {
@@ -230,8 +226,7 @@ func fault(attempt string, err error) error {
 		return nil
 	}
 	class := message.Retryable
-	var refused *godo.ErrorResponse
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*godo.ErrorResponse](err); ok {
 		class = cloud.ClassOf(refused.Response.StatusCode)
 		if refused.Response.StatusCode == http.StatusUnprocessableEntity && strings.Contains(refused.Message, "pending event") {
 			class = message.Conflict // another assignment is under way

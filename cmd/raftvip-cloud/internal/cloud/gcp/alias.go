@@ -12,6 +12,7 @@ import (
 
 	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
 	"github.com/raftvip/raftvip/internal/announce/message"
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 // A holder is an interface of another instance that has an address.
@@ -135,17 +136,14 @@ const maxAliases = 150
 
 // checkRoom checks that the interface can have the aliases, together with those of other instances.
 func (n nic) checkRoom(some []aliased, beside []netip.Addr) error {
-	var has, wanted, others []string
+	var has, wanted []string
 	for _, a := range n.Aliases {
 		has = append(has, strings.TrimSuffix(a.Range, "/32"))
 	}
 	for _, a := range n.without(some) {
 		wanted = append(wanted, a.address.String())
 	}
-	for _, a := range beside {
-		others = append(others, a.String())
-	}
-	return cloud.Fits("alias ranges on "+n.Name, "Google", maxAliases, has, wanted, others)
+	return cloud.Fits("alias ranges on "+n.Name, "Google", maxAliases, has, wanted, display.Strings(beside))
 }
 
 // address returns the alias's address, or the zero value if the alias is a larger range.

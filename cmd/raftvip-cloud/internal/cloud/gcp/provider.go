@@ -45,9 +45,7 @@ func New(_ context.Context, s message.Cloud, client *http.Client) (cloud.Provide
 		endpoint: strings.TrimRight(s.Endpoint, "/"), metadata: metadataURL(s.Metadata),
 	}
 	p.manager = cmp.Or(p.endpoint, "https://cloudresourcemanager.googleapis.com/v1")
-	if p.endpoint == "" {
-		p.endpoint = "https://compute.googleapis.com/compute/v1"
-	}
+	p.endpoint = cmp.Or(p.endpoint, "https://compute.googleapis.com/compute/v1")
 	var err error
 	p.client, err = cloud.WithTokens(client, func(c *http.Client) (oauth2.TokenSource, error) {
 		return tokenSource(c, s.Credentials, s.Metadata, platformScope)
@@ -242,11 +240,6 @@ func (p *Provider) Preflight(ctx context.Context, all, beside []message.Address)
 // Observe implements cloud.Provider.
 func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Location, error) {
 	s := cloud.Location{Here: true}
-	see := func(here bool, holder string) {
-		if !here && (s.Here || s.Holder == "") {
-			s = cloud.Location{Holder: holder}
-		}
-	}
 	err := p.each(ctx, all, func(m machine, own instance, n nic, some []aliased) error {
 		missing := n.without(some)
 		if len(missing) == 0 {
@@ -254,14 +247,14 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Lo
 		}
 		holders, err := p.holders(ctx, m, n, missing)
 		if len(holders) == 0 {
-			see(false, "")
+			s.See(false, "")
 		}
 		for _, h := range holders {
-			see(false, h.instance.Name)
+			s.See(false, h.instance.Name)
 		}
 		return err
 	}, func(r routing) error {
-		see(r.location())
+		s.See(r.location())
 		return nil
 	})
 	return s, err

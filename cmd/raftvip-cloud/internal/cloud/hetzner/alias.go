@@ -69,10 +69,7 @@ func (n network) check(self int64, beside []message.Address) error {
 // members lists the servers in a network with their addresses there.
 func (p *Provider) members(ctx context.Context, n *hcloud.Network) ([]*hcloud.NetworkMember, error) {
 	m, err := p.api.Network.AllMembersWithOpts(ctx, n, hcloud.NetworkMemberListOpts{Type: []hcloud.NetworkMemberType{hcloud.NetworkMemberTypeServer}})
-	if err != nil {
-		return nil, fault("list members of network "+n.Name, err)
-	}
-	return m, nil
+	return m, fault("list members of network "+n.Name, err)
 }
 
 // findNetworks returns the networks that the addresses are in, with those who have addresses

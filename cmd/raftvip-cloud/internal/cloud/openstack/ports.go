@@ -118,13 +118,17 @@ func (p *Provider) read(ctx context.Context, all []message.Address) (s state, er
 	return s, nil
 }
 
+func (s state) listFloating(ctx context.Context, which floatingips.ListOpts) ([]floatingips.FloatingIP, error) {
+	pages, err := floatingips.List(s.network, which).AllPages(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return floatingips.ExtractFloatingIPs(pages)
+}
+
 func (s state) findFloating(ctx context.Context, a netip.Addr) (*floatingips.FloatingIP, error) {
 	attempt := "look for floating IP " + a.String()
-	pages, err := floatingips.List(s.network, floatingips.ListOpts{FloatingIP: a.String()}).AllPages(ctx)
-	if err != nil {
-		return nil, fault(attempt, err)
-	}
-	found, err := floatingips.ExtractFloatingIPs(pages)
+	found, err := s.listFloating(ctx, floatingips.ListOpts{FloatingIP: a.String()})
 	if err != nil {
 		return nil, fault(attempt, err)
 	}

@@ -58,11 +58,7 @@ func (s state) checkFloating(ctx context.Context, at port, wanted []floatingips.
 	if len(wanted) == 0 {
 		return nil
 	}
-	var there []floatingips.FloatingIP
-	pages, err := floatingips.List(s.network, floatingips.ListOpts{PortID: at.ID, FixedIP: at.firstIPv4()}).AllPages(ctx)
-	if err == nil {
-		there, err = floatingips.ExtractFloatingIPs(pages)
-	}
+	there, err := s.listFloating(ctx, floatingips.ListOpts{PortID: at.ID, FixedIP: at.firstIPv4()})
 	if err != nil {
 		return fault("list the floating IPs of port "+at.ID, err)
 	}

@@ -166,8 +166,7 @@ func (p *Provider) id(ctx context.Context) (string, error) {
 
 func fault(attempt string, err error) error {
 	cause := err
-	var login *gophercloud.ErrUnableToReauthenticate
-	if errors.As(err, &login) {
+	if login, ok := errors.AsType[*gophercloud.ErrUnableToReauthenticate](err); ok {
 		cause = login.ErrReauth
 	}
 	class := message.Retryable
