@@ -167,8 +167,8 @@ func unwrapURL(err error) error {
 func Answer(w http.ResponseWriter, v any, err error) {
 	w.Header().Set("Content-Type", "application/json")
 	if err != nil {
-		var r *state.Refusal
-		if !errors.As(err, &r) {
+		r, ok := errors.AsType[*state.Refusal](err)
+		if !ok {
 			r = &state.Refusal{Code: "error", Message: err.Error()}
 		}
 		w.WriteHeader(http.StatusConflict)

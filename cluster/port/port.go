@@ -18,6 +18,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // A Port is a node's single TCP port. Its TLS 1.3 connections carry Raft, the node API or a join,
@@ -117,11 +118,7 @@ func (p *Port) Run(ctx context.Context) error {
 			conn.Close()
 			return
 		}
-		p.wg.Add(1)
-		go func() {
-			defer p.wg.Done()
-			p.serve(ctx, conn, config, at)
-		}()
+		p.wg.Go(func() { p.serve(ctx, conn, config, at) })
 	})
 	p.close()
 	p.wg.Wait()
@@ -147,10 +144,7 @@ func acceptAll(ctx context.Context, ln net.Listener, log *slog.Logger, refusals 
 		if refusals.News("accept "+err.Error(), time.Now()) {
 			log.Warn("cannot accept connections at the moment", "error", err)
 		}
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-ctx.Done():
-		}
+		_ = wait.Sleep(ctx, 100*time.Millisecond) // the next Accept notices the end
 	}
 }
 
@@ -359,26 +353,21 @@ func (p *Port) IsPeer(ip netip.Addr) bool {
 }
 
 // CutOff closes every connection with a node, in both directions.
-func (p *Port) CutOff(nodeID string) {
-	p.mu.Lock()
-	var cut []net.Conn
-	for conn, peer := range p.conns {
-		if peer == nodeID {
-			cut = append(cut, conn)
-		}
-	}
-	p.mu.Unlock()
-	for _, conn := range cut {
-		conn.Close()
-	}
-}
+func (p *Port) CutOff(nodeID string) { p.cutOff(nodeID, func(net.Conn) bool { return true }) }
 
 // CutOffRuns closes the connections to the incarnations of a node for which cutoff returns true.
 func (p *Port) CutOffRuns(nodeID string, cutoff func(run string) bool) {
+	p.cutOff(nodeID, func(conn net.Conn) bool {
+		t, ok := conn.(*Conn)
+		return ok && cutoff(t.Run)
+	})
+}
+
+func (p *Port) cutOff(nodeID string, match func(net.Conn) bool) {
 	p.mu.Lock()
 	var cut []net.Conn
 	for conn, peer := range p.conns {
-		if t, ok := conn.(*Conn); ok && peer == nodeID && cutoff(t.Run) {
+		if peer == nodeID && match(conn) {
 			cut = append(cut, conn)
 		}
 	}

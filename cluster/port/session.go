@@ -16,6 +16,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // A node has one connection to each member for the Raft requests of all groups, with one stream for
@@ -46,12 +47,12 @@ type session struct {
 }
 
 // newSession starts a session with yamux.Client or yamux.Server. The caller must run keep.
-func newSession(conn *Conn, begin func(*gathered, *yamux.Config) (*yamux.Session, error)) (*session, error) {
+func newSession(conn *Conn, begin func(io.ReadWriteCloser, *yamux.Config) (*yamux.Session, error)) (*session, error) {
 	config := yamux.DefaultConfig()
 	config.EnableKeepAlive = false // the requests' own timeouts detect a dead peer
 	config.StreamOpenTimeout = 0
 	config.StreamCloseTimeout = streamClosing
-	config.LogOutput, config.Logger = nil, log.New(discard{}, "", 0)
+	config.LogOutput, config.Logger = nil, log.New(io.Discard, "", 0) // yamux logs only what it also returns as errors
 	g := newGathered(conn)
 	s, err := begin(g, config)
 	if err != nil {
@@ -61,25 +62,12 @@ func newSession(conn *Conn, begin func(*gathered, *yamux.Config) (*yamux.Session
 	return &session{s, g}, nil
 }
 
-type discard struct{}
-
-// Write implements io.Writer. yamux logs only what it also returns as errors.
-func (discard) Write(b []byte) (int, error) { return len(b), nil }
-
 func (s *session) usable() bool { return !s.IsClosed() && !s.conn.stalled.Load() }
 
 // keep writes the queued data until the session ends.
 func (s *session) keep() {
 	s.conn.send()
 	s.Close()
-}
-
-func dialled(conn *gathered, config *yamux.Config) (*yamux.Session, error) {
-	return yamux.Client(conn, config)
-}
-
-func accepted(conn *gathered, config *yamux.Config) (*yamux.Session, error) {
-	return yamux.Server(conn, config)
 }
 
 // A gathered connection batches writes: everything queued during one write goes out in the next. An
@@ -116,15 +104,8 @@ func (g *gathered) Write(b []byte) (int, error) {
 		return 0, g.err
 	}
 	g.waiting = append(g.waiting, b...)
-	g.wake()
+	wait.Notify(g.more)
 	return len(b), nil
-}
-
-func (g *gathered) wake() {
-	select {
-	case g.more <- struct{}{}:
-	default:
-	}
 }
 
 // send writes until the connection ends.
@@ -159,7 +140,7 @@ func (g *gathered) end(err error) {
 		interrupt(s)
 	}
 	g.room.Broadcast()
-	g.wake()
+	wait.Notify(g.more)
 }
 
 // interrupt ends a blocked Read. In yamux v0.1.2, every blocked Read spins while its session is
@@ -317,7 +298,7 @@ func (p *Port) begin(ctx context.Context, nodeID, address string) (*session, err
 	} else if err != nil {
 		return nil, err
 	}
-	s, err := newSession(conn.(*Conn), dialled)
+	s, err := newSession(conn.(*Conn), yamux.Client)
 	if err != nil {
 		return nil, err
 	}
@@ -361,7 +342,7 @@ func (p *Port) sessionWith(nodeID string) *session {
 // carry passes the streams of a member's session to their groups until the session ends.
 func (p *Port) carry(conn *Conn) {
 	defer p.carriers.Add(conn)()
-	s, err := newSession(conn, accepted)
+	s, err := newSession(conn, yamux.Server)
 	if err != nil {
 		return
 	}

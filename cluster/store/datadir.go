@@ -280,11 +280,7 @@ func (d *DataDir) WriteKeyring(k pki.Keyring) error {
 
 // Seed reads the seed that "raftvip init" stored. It returns an empty seed if there is none.
 func (d *DataDir) Seed() (Seed, error) {
-	var s Seed
-	if err := d.read(seedFile, &s); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return Seed{}, err
-	}
-	return s, nil
+	return readOptional[Seed](d, seedFile)
 }
 
 // DropSeed removes the seed once the cluster exists.
@@ -297,21 +293,13 @@ func (d *DataDir) DropSeed() error {
 
 // Cache reads the cache. It returns an empty cache if there is none.
 func (d *DataDir) Cache() (Cache, error) {
-	var c Cache
-	if err := d.read(cacheFile, &c); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return Cache{}, err
-	}
-	return c, nil
+	return readOptional[Cache](d, cacheFile)
 }
 
 // Seeds reads the HOST:PORT addresses that an operator gave for the other nodes. It returns nil if
 // there are none.
 func (d *DataDir) Seeds() ([]string, error) {
-	var s []string
-	if err := d.read(seedsFile, &s); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
-	return s, nil
+	return readOptional[[]string](d, seedsFile)
 }
 
 // WriteSeeds stores the addresses that Seeds returns.
@@ -333,11 +321,7 @@ func LongestLease(dir string) time.Duration {
 // Base reads the settings on which this node's configuration file and the cluster last agreed. The
 // daemon compares new files with them. Base returns nil if none are stored.
 func (d *DataDir) Base() (map[string]string, error) {
-	var c map[string]string
-	if err := d.read(baseFile, &c); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
-	return c, nil
+	return readOptional[map[string]string](d, baseFile)
 }
 
 // WriteBase stores the settings that Base returns.
@@ -388,6 +372,15 @@ func (d *DataDir) read(name string, into any) error {
 		return fmt.Errorf("%s is %w: %w", d.file(name), ErrDamaged, err)
 	}
 	return nil
+}
+
+// readOptional returns the zero value for a file that does not exist.
+func readOptional[T any](d *DataDir, name string) (T, error) {
+	var v, zero T
+	if err := d.read(name, &v); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return zero, err
+	}
+	return v, nil
 }
 
 // write replaces a file so that a crash leaves the old or the new content.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 const (
@@ -93,10 +94,7 @@ func (d *DiskWatch) Note(what string, err error, entry bool) {
 	}
 	d.log.Error(fault+": this node can neither lead nor acknowledge a leader", "error", err)
 	d.changed()
-	select {
-	case d.wake <- struct{}{}:
-	default: // Run has already been woken
-	}
+	wait.Notify(d.wake)
 }
 
 // reasonOf returns the system's error within err, without the operation and the path.

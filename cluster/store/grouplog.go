@@ -153,13 +153,16 @@ type groupLog struct {
 	id []byte
 }
 
-func (l groupLog) bucket(tx *bbolt.Tx) (*bbolt.Bucket, error) {
-	if b := tx.Bucket(l.id); b != nil {
-		if log := b.Bucket(logBucket); log != nil {
-			return log, nil
+// in returns a transaction that calls use with the group's log.
+func (l groupLog) in(use func(*bbolt.Bucket) error) func(*bbolt.Tx) error {
+	return func(tx *bbolt.Tx) error {
+		if b := tx.Bucket(l.id); b != nil {
+			if log := b.Bucket(logBucket); log != nil {
+				return use(log)
+			}
 		}
+		return fmt.Errorf("the log of group %s was removed", l.id)
 	}
-	return nil, fmt.Errorf("the log of group %s was removed", l.id)
 }
 
 // FirstIndex implements raft.LogStore.
@@ -174,32 +177,24 @@ func (l groupLog) LastIndex() (uint64, error) {
 
 // edge returns the index at one end of the log, 0 if it is empty.
 func (l groupLog) edge(at func(*bbolt.Cursor) []byte) (index uint64, err error) {
-	err = l.db.View(func(tx *bbolt.Tx) error {
-		b, err := l.bucket(tx)
-		if err != nil {
-			return err
-		}
+	err = l.db.View(l.in(func(b *bbolt.Bucket) error {
 		if k := at(b.Cursor()); len(k) == 8 {
 			index = binary.BigEndian.Uint64(k)
 		}
 		return nil
-	})
+	}))
 	return index, err
 }
 
 // GetLog implements raft.LogStore.
 func (l groupLog) GetLog(index uint64, into *raft.Log) error {
-	return l.db.View(func(tx *bbolt.Tx) error {
-		b, err := l.bucket(tx)
-		if err != nil {
-			return err
-		}
+	return l.db.View(l.in(func(b *bbolt.Bucket) error {
 		v := b.Get(indexKey(index))
 		if v == nil {
 			return raft.ErrLogNotFound
 		}
 		return decodeEntry(v, into)
-	})
+	}))
 }
 
 // StoreLog implements raft.LogStore.
@@ -207,27 +202,19 @@ func (l groupLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.L
 
 // StoreLogs implements raft.LogStore.
 func (l groupLog) StoreLogs(entries []*raft.Log) error {
-	return l.update(func(tx *bbolt.Tx) error {
-		b, err := l.bucket(tx)
-		if err != nil {
-			return err
-		}
+	return l.update(l.in(func(b *bbolt.Bucket) error {
 		for _, e := range entries {
 			if err := b.Put(indexKey(e.Index), encodeEntry(e)); err != nil {
 				return err
 			}
 		}
 		return nil
-	})
+	}))
 }
 
 // DeleteRange implements raft.LogStore.
 func (l groupLog) DeleteRange(first, last uint64) error {
-	return l.update(func(tx *bbolt.Tx) error {
-		b, err := l.bucket(tx)
-		if err != nil {
-			return err
-		}
+	return l.update(l.in(func(b *bbolt.Bucket) error {
 		// A cursor that deletes skips every second key of a page that its transaction has written.
 		var indexes []uint64
 		c := b.Cursor()
@@ -240,7 +227,7 @@ func (l groupLog) DeleteRange(first, last uint64) error {
 			}
 		}
 		return nil
-	})
+	}))
 }
 
 func indexKey(index uint64) []byte { return binary.BigEndian.AppendUint64(nil, index) }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
@@ -115,14 +116,7 @@ func (d *DataDir) OpenGroups(raftLog *slog.Logger) (_ *Groups, err error) {
 
 // Records returns the groups that have a log on this node, sorted by ID.
 func (g *Groups) Records() []state.GroupRecord {
-	out := slices.Collect(maps.Values(g.records))
-	slices.SortFunc(out, func(a, b state.GroupRecord) int {
-		if a.ID < b.ID {
-			return -1
-		}
-		return 1
-	})
-	return out
+	return slices.SortedFunc(maps.Values(g.records), func(a, b state.GroupRecord) int { return strings.Compare(a.ID, b.ID) })
 }
 
 // Open opens or creates the store of a group. It returns ErrGroupEnded for a dropped group.

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io/fs"
+	"maps"
 	"os"
+	"slices"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -174,11 +176,7 @@ func (v *groupVotes) drop(id string) error {
 func (v *groupVotes) ids() []string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	var out []string
-	for id := range v.regions {
-		out = append(out, id)
-	}
-	return out
+	return slices.Collect(maps.Keys(v.regions))
 }
 
 func (v *groupVotes) sync() error { return v.syncs.add(struct{}{}) }
