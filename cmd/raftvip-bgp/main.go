@@ -25,10 +25,9 @@ It reads requests from standard input and writes answers to standard output, a J
   raftvip-bgp --version   print the version
 `
 
-func main() { os.Exit(run(os.Args[1:])) }
-
-func run(args []string) int {
-	return driver.Program{Name: "raftvip-bgp", Version: version, Usage: usage, Serve: serve}.Run(args, os.Stdout, os.Stderr)
+func main() {
+	program := driver.Program{Name: "raftvip-bgp", Version: version, Usage: usage, Serve: serve}
+	os.Exit(program.Run(os.Args[1:], os.Stdout, os.Stderr))
 }
 
 func serve() error {

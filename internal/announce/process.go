@@ -92,8 +92,8 @@ func (p *process) Ask(ctx context.Context, r message.Request) message.Answer {
 
 // unanswered turns an error into a failed answer.
 func unanswered(err error) message.Answer {
-	var e *message.Error
-	if !errors.As(err, &e) {
+	e, ok := errors.AsType[*message.Error](err)
+	if !ok {
 		e = &message.Error{Class: message.Retryable, Text: err.Error()}
 	}
 	return message.Answer{Error: e}

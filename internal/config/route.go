@@ -3,16 +3,12 @@ package config
 import (
 	"cmp"
 	"errors"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/raftvip/raftvip/internal/config/syntax"
 	"github.com/raftvip/raftvip/internal/iproute"
 )
-
-// systemNames are the names of tables and the like on this machine.
-func systemNames() iproute.Names { return iproute.Files(os.DirFS("/")) }
 
 // lastPriority is given to a family's first rule without a priority. Each later such rule gets one
 // less, as in keepalived.

@@ -205,11 +205,7 @@ func (l *loader) instance(name string) *Instance {
 }
 
 func (l *loader) nearestInstance(name string) string {
-	var names []string
-	for _, in := range l.cfg.Instances {
-		names = append(names, in.Name)
-	}
-	if best := nearest(name, names); best != "" {
+	if best := nearest(name, allNames(l.cfg.Instances)); best != "" {
 		return "; did you mean " + shorten(best) + "?"
 	}
 	return ""

@@ -10,13 +10,14 @@ import (
 	"strconv"
 	"syscall"
 
+	"github.com/raftvip/raftvip/internal/iproute"
 	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/sys/systemctl"
 )
 
 // System returns opt with all hooks set to check against this machine.
 func System(opt Options) Options {
-	opt.Names = systemNames()
+	opt.Names = iproute.Files(os.DirFS("/"))
 	opt.LookPath = exec.LookPath
 	opt.HasSystemd = systemctl.Booted
 	opt.Lstat = script.Lstat

@@ -122,14 +122,9 @@ func (l *loader) secondsWord(pos Pos, keyword, s, low, high string, to *time.Dur
 // parseSeconds reads digits with at most one decimal point. Digits after the
 // ninth place are dropped.
 func parseSeconds(s string) (time.Duration, bool) {
-	whole, fraction, point := strings.Cut(s, ".")
-	if whole == "" && fraction == "" || point && strings.Contains(fraction, ".") {
+	whole, fraction, _ := strings.Cut(s, ".")
+	if digits := whole + fraction; digits == "" || strings.Trim(digits, "0123456789") != "" {
 		return 0, false
-	}
-	for _, c := range whole + fraction {
-		if c < '0' || c > '9' {
-			return 0, false
-		}
 	}
 	whole = cmp.Or(whole, "0")
 	sec, err := strconv.ParseUint(whole, 10, 33)

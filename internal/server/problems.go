@@ -3,15 +3,20 @@ package server
 import (
 	"cmp"
 	"fmt"
+	"io/fs"
 	"maps"
 	"net/netip"
+	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/doctor/guest"
 	"github.com/raftvip/raftvip/internal/machine"
 )
 
@@ -154,6 +159,66 @@ func onlyByARP(file *config.Config, instances []state.Instance) (out []netip.Add
 			if !ip.IsLinkLocalUnicast() && !slices.ContainsFunc(index.Announcers(in.Name, ip, a.Dev), func(n config.Announcer) bool { return n.Kind != config.AnnounceARP }) {
 				out = append(out, ip)
 			}
+		}
+	}
+	return out
+}
+
+// guestProblems names the agents of a cloud image that interfere with this node's addresses.
+func (srv *Server) guestProblems() []doctor.Problem {
+	plans := srv.Announcers.Plan()
+	if len(plans) == 0 {
+		return nil
+	}
+	routes, err := guest.GoogleRoutes()
+	problems := guestProblems(os.DirFS("/"), srv.Platform, routes, plans)
+	if err != nil {
+		problems = append(problems, doctor.Problem{Seen: "cannot " + err.Error(), Do: "run raftvip doctor again"})
+	}
+	return problems
+}
+
+func guestProblems(root fs.FS, cloud machine.Platform, routes []netip.Prefix, plans []api.AnnouncerPlan) (out []doctor.Problem) {
+	named := make(map[guest.Agent]bool)
+	for _, plan := range plans {
+		for _, a := range plan.Request.Addresses {
+			if i := slices.IndexFunc(routes, func(p netip.Prefix) bool { return p.Contains(a.Address) }); i >= 0 {
+				out = append(out, doctor.Problem{
+					Serious: true, Seen: fmt.Sprintf("Google's guest agent has added a local route for %s, so as a standby this node answers for it wherever the guard does not reach, as for its own programs", a.Address),
+					Do: fmt.Sprintf("%s; then run: ip route flush table local proto %d %s", guest.StopGoogle, guest.GoogleProtocol, routes[i]),
+				})
+			}
+			if !inMetadata(cloud, plan.Announcer, a.Words) {
+				continue
+			}
+			for _, agent := range guest.Agents(root, cloud, a.Device) {
+				if !named[agent] {
+					named[agent] = true
+					out = append(out, doctor.Problem{Interface: a.Device, Seen: fmt.Sprintf("%s configures %s by itself, and its copy can outlast a move", agent.Name, a.Address), Do: agent.Stop})
+				}
+			}
+		}
+	}
+	return out
+}
+
+// inMetadata reports whether the cloud lists an address in the machine's metadata, where agents find it.
+func inMetadata(cloud machine.Platform, announcer string, words []string) bool {
+	if strings.HasPrefix(announcer, string(config.AnnounceProbe)+" ") {
+		return cloud == machine.GoogleCloud
+	}
+	return len(words) > 0 && slices.Contains([]string{"private_ip", "nic_ip", "alias_ip"}, words[0])
+}
+
+// localRouteProblems names the routes that make this node answer for a virtual address as a standby. The
+// guard silences them only on the address's own link, and only while it is in the kernel.
+func (srv *Server) localRouteProblems() (out []doctor.Problem) {
+	for _, addr := range srv.Node.Known().VirtualAddresses() {
+		if route, found := srv.Host.LocalRoute(addr); found {
+			out = append(out, doctor.Problem{
+				Serious: true, Seen: fmt.Sprintf("a route of type local covers %s, so as a standby this node answers for it wherever the guard does not reach, as for its own programs", addr),
+				Do: "ip route del " + route,
+			})
 		}
 	}
 	return out

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,6 +20,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/raftvip/raftvip/cluster"
+	"github.com/raftvip/raftvip/cluster/backup"
 	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
@@ -26,6 +28,7 @@ import (
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
 	nodes "github.com/raftvip/raftvip/internal/daemon/member"
+	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/node/advertise"
 	"github.com/raftvip/raftvip/internal/node/health"
@@ -416,3 +419,24 @@ func find(all []string, begins string) (string, error) {
 	}
 	return "", state.Refuse(state.CodeBadRequest, "give more characters of the cluster ID", "%q matches several clusters: %s", begins, strings.Join(found, ", "))
 }
+
+// idleDaemon is the server.Daemon of a member that only votes.
+type idleDaemon struct{ groups func() []server.GroupView }
+
+func (d idleDaemon) Groups() []server.GroupView { return d.groups() }
+func (idleDaemon) Routers() []server.Routers    { return nil }
+func (idleDaemon) Describe(*health.NodeReport)  {}
+func (idleDaemon) Leave()                       {} // the process serves other clusters too
+
+func (idleDaemon) Reload(context.Context, api.ReloadRequest) (api.ReloadResult, error) {
+	return api.ReloadResult{}, errors.New("a witness has no configuration file")
+}
+
+// noFile is the server.File of a witness, which has no configuration file.
+type noFile struct{}
+
+func (noFile) Config() *config.Config { return &config.Config{} }
+func (noFile) Status() api.Config     { return api.Config{} }
+func (noFile) OnDisk() *doctor.File   { return nil }
+func (noFile) Filed() []netip.Addr    { return nil }
+func (noFile) Sources() []backup.File { return nil }

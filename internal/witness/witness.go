@@ -20,6 +20,7 @@ import (
 	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/server/audit"
 )
 
@@ -73,7 +74,7 @@ func New(s Settings, log *slog.Logger) (*Witness, error) {
 	return &Witness{
 		settings: s, log: log, root: r, members: make(map[string]*member),
 		shared: shared{
-			port: port.NewShared(ln, log), listen: s.Listen, dscp: s.DSCP, machine: newMachine().facts,
+			port: port.NewShared(ln, log), listen: s.Listen, dscp: s.DSCP, machine: (&machineCache{read: machine.Read}).facts,
 			program: s.Program, started: time.Now(), log: log, opening: make(chan struct{}, openAtOnce),
 		},
 	}, nil
@@ -238,3 +239,25 @@ func memory() int64 {
 
 // sdNotify tells systemd, if it listens. An error means only that it does not.
 func sdNotify(state string) { _, _ = sd.SdNotify(false, state) }
+
+// machineEvery is how old what is known of this machine may be: each cluster's node asks now
+// and then, and they are many.
+const machineEvery = 10 * time.Second
+
+// A machineCache knows what this machine is known by.
+type machineCache struct {
+	read func() machine.Facts
+
+	mu    sync.Mutex
+	at    time.Time
+	known machine.Facts
+}
+
+func (c *machineCache) facts() machine.Facts {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.at.IsZero() || time.Since(c.at) >= machineEvery {
+		c.known, c.at = c.read(), time.Now()
+	}
+	return c.known
+}

@@ -121,10 +121,6 @@ func (p Permit) Check(margin time.Duration) error {
 
 type permitKey struct{}
 
-func withPermit(ctx context.Context, p Permit) context.Context {
-	return context.WithValue(ctx, permitKey{}, p)
-}
-
 // PermitOf returns the permit in a request's context. The zero value permits nothing.
 func PermitOf(ctx context.Context) Permit {
 	p, _ := ctx.Value(permitKey{}).(Permit)

@@ -104,7 +104,7 @@ func (s *server) take(ctx context.Context, r message.Request) error {
 			ctx, cancel = context.WithTimeout(ctx, time.Duration(r.DeadlineMS)*time.Millisecond)
 			defer cancel()
 		}
-		a, err := s.driver.Do(withPermit(ctx, s.leases.permit(r.Group, r.Epoch)), r)
+		a, err := s.driver.Do(context.WithValue(ctx, permitKey{}, s.leases.permit(r.Group, r.Epoch)), r)
 		// A daemon that stops reading answers also closes the input, which ends Serve.
 		_ = s.answer(r, a, err)
 	})

@@ -4,7 +4,9 @@ package cloud
 
 import (
 	"context"
+	"fmt"
 	"net/http"
+	"slices"
 
 	"github.com/raftvip/raftvip/internal/announce/message"
 )
@@ -45,4 +47,39 @@ type Maker struct {
 	// Reads reports whether a request other than GET or HEAD is read-only, such as a token request.
 	// It may be nil.
 	Reads func(*http.Request) bool
+}
+
+// Fits returns an error if a place, such as an interface, lacks some of the wanted addresses and
+// would exceed the provider's limit with them and those of other instances.
+func Fits[T comparable](place, provider string, limit int, has, wanted, beside []T) error {
+	all := make(map[T]bool)
+	for _, a := range slices.Concat(has, wanted, beside) {
+		all[a] = true
+	}
+	if len(all) <= limit || !slices.ContainsFunc(wanted, func(a T) bool { return !slices.Contains(has, a) }) {
+		return nil
+	}
+	return &message.Error{Class: message.Config, Text: fmt.Sprintf("there would be %d %s, and %s allows %d", len(all), place, provider, limit)}
+}
+
+// MovedBy returns the addresses whose first word is way.
+func MovedBy(way string, all []message.Address) []message.Address {
+	return slices.DeleteFunc(slices.Clone(all), func(a message.Address) bool { return len(a.Words) == 0 || a.Words[0] != way })
+}
+
+// A ChangeLock serialises changes to a resource that is written as a whole, where concurrent
+// changes would undo each other.
+type ChangeLock chan struct{}
+
+// NewChangeLock returns an unlocked ChangeLock.
+func NewChangeLock() ChangeLock { return make(ChangeLock, 1) }
+
+// Take waits for the lock or the end of ctx. done releases the lock.
+func (t ChangeLock) Take(ctx context.Context) (done func(), err error) {
+	select {
+	case t <- struct{}{}:
+		return func() { <-t }, nil
+	case <-ctx.Done():
+		return nil, Fault("wait for another move", context.Cause(ctx), message.Retryable)
+	}
 }

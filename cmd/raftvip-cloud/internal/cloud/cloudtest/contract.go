@@ -1,6 +1,9 @@
 package cloudtest
 
 import (
+	"bytes"
+	"context"
+	"io"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -149,5 +152,134 @@ func fails(t *testing.T, a message.Answer, want message.Class) {
 	t.Helper()
 	if a.Error == nil || a.Error.Class != want {
 		t.Errorf("%+v, %v: want an error of class %s", a, a.Error, want)
+	}
+}
+
+// late has an old owner's change refused as one too many, repeated by a library that knows of no
+// lease, and arrive when a new owner has the address: it must not take it back. Without the gate
+// it does, or the test would show nothing, unless the cloud itself refuses it.
+func (c Contract) late(t *testing.T, gated bool) {
+	w, settings := c.start(t)
+	repeats := &repeater{gated: gated, refused: make(chan struct{}), again: make(chan struct{})}
+	slow := c.Maker
+	slow.New = func(ctx context.Context, s message.Cloud, client *http.Client) (cloud.Provider, error) {
+		repeats.next = client.Transport
+		return c.Maker.New(ctx, s, &http.Client{Transport: repeats})
+	}
+	loser, winner := Start(t, slow, settings(c.Self)), Start(t, c.Maker, settings(c.Next))
+	w.Set(cloudfake.Faults{Throttle: 1})
+	loser.send(owned(1, []message.Address{c.Address}))
+	select {
+	case <-repeats.refused:
+	case <-time.After(15 * time.Second):
+		t.Fatal("the old owner has sent no change")
+	}
+	loser.Lease(2, 0)
+	if got := winner.Own(2, c.Address); !got.OK {
+		t.Fatalf("the new owner: %v", got.Error)
+	}
+	ip := c.Address.Address.String()
+	owner := w.Holders()[ip]
+	close(repeats.again)
+	got := loser.answer()
+	if after := w.Holders()[ip]; (after == owner) != (gated || c.Swaps) {
+		t.Errorf("%s had the address, and %q after a late request of the old owner (%+v)", owner, after, got.Error)
+	}
+	if gated && (got.OK || got.Error.Class != message.Expired) {
+		t.Errorf("the old owner was told %+v", got)
+	}
+}
+
+// A repeater sends the first change that is refused again, when it is told to.
+type repeater struct {
+	gated          bool
+	next           http.RoundTripper
+	refused, again chan struct{}
+}
+
+func (l *repeater) RoundTrip(r *http.Request) (*http.Response, error) {
+	var body []byte
+	if r.Body != nil {
+		var err error
+		if body, err = io.ReadAll(r.Body); err != nil {
+			return nil, err
+		}
+		r.Body.Close()
+	}
+	send := func(via http.RoundTripper) (*http.Response, error) {
+		r := r.Clone(context.WithoutCancel(r.Context()))
+		if body != nil {
+			r.Body = io.NopCloser(bytes.NewReader(body))
+		}
+		return via.RoundTrip(r)
+	}
+	answer, err := send(l.next)
+	if err != nil || answer.StatusCode < http.StatusBadRequest {
+		return answer, err
+	}
+	answer.Body.Close()
+	close(l.refused)
+	<-l.again
+	if !l.gated {
+		return send(http.DefaultTransport)
+	}
+	return send(l.next)
+}
+
+// throttledReads has a standby use up the quota for reads before it becomes the owner.
+func (c Contract) throttledReads(t *testing.T) {
+	w, settings := c.start(t)
+	n := Start(t, c.Maker, settings(c.Self))
+	n.Ready("", c.Address)
+	want := w.Holders()
+	want[c.Address.Address.String()] = c.Self
+	w.Set(cloudfake.Faults{ThrottleReads: true, RetryAfter: time.Minute})
+	if a := n.Ask(message.Observe, c.Address); !a.OK { // a driver may answer from its cache
+		fails(t, a, message.Throttled)
+	}
+	if c.Fresh {
+		w.Set(cloudfake.Faults{ThrottleReads: true})
+		fails(t, n.Own(1, c.Address), message.Throttled)
+		w.Set(cloudfake.Faults{})
+	}
+	n.Takes(1, c.Address)
+	if got := w.Holders(); !maps.Equal(got, want) {
+		t.Errorf("the addresses are with %v, want %v", got, want)
+	}
+}
+
+// unconfirmed has a change accepted that never ends, while reads are throttled.
+func (c Contract) unconfirmed(t *testing.T) {
+	w, settings := c.start(t)
+	n := Start(t, c.Maker, settings(c.Self))
+	n.Ready("", c.Address)
+	w.Set(cloudfake.Faults{ThrottleReads: true, Steps: -1})
+	c.honest(t, w, n.OwnWithin(100*time.Millisecond, c.Address))
+}
+
+// outdated has a node remember the address as its own, although another node has taken it since.
+func (c Contract) outdated(t *testing.T) {
+	w, settings := c.start(t)
+	n := Start(t, c.Maker, settings(c.Self))
+	n.Takes(1, c.Address)
+	n.Sees(true, c.Address)
+	Start(t, c.Maker, settings(c.Next)).Takes(2, c.Address)
+	w.Set(cloudfake.Faults{ThrottleReads: true})
+	again := owned(3, []message.Address{c.Address})
+	again.DeadlineMS = 100
+	a := n.ask(again)
+	if c.honest(t, w, a); a.OK {
+		Holds(t, w, c.Self, c.Address.Address.String())
+	}
+}
+
+// honest fails the test if an answer claims a delivery that did not happen, or blames the node.
+func (c Contract) honest(t *testing.T, w World, a message.Answer) {
+	t.Helper()
+	if a.OK && !a.Pending {
+		Holds(t, w, c.Self, c.Address.Address.String())
+	}
+	if !a.OK && a.Error.Class.Lasting() {
+		t.Errorf("a rate limit has caused %#v", a.Error)
 	}
 }
