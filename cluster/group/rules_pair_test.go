@@ -202,3 +202,16 @@ func TestReleaseEndsTheLeaseFromTheLAN(t *testing.T) {
 		t.Error("the node answers after its release")
 	}
 }
+
+func TestReleaseEndsWhenAllReleasedVotersAreRemoved(t *testing.T) {
+	r := newPairRig(t, heldOnLAN).leads(2)
+	r.fence.release(2, []string{"b"})
+	r.sink.revoked = 0 // the owner may open its gate again in the same term
+	if r.fence.renew(); r.leaseLeft() != 0 {
+		t.Error("a lease while the released peer is a voter")
+	}
+	r.fence.voters = []string{"a", rigThird}
+	if r.fence.renew(); r.leaseLeft() != rigLength {
+		t.Error("no lease after the removal of the released peer")
+	}
+}

@@ -110,6 +110,7 @@ package group
 //	lease from a vote that is not held         TestThirdVoterSupportsOnlyItsHolder
 //	vote or commit without holding             TestThirdVoterRepliesOnlyToItsHolder
 //	third voter undoes a release               TestHolderWithdrawsItsReleaseAlone
+//	release outlasts its voters                TestReleaseEndsWhenAllReleasedVotersAreRemoved
 //	lease outlasts the return of the vote      pair.TestVoteRestsBeforeItIsReturned
 //	peer lacks entries, term or a group's end  pair.TestReturnWaits, pair.TestCovers
 //	stance forgotten by a restart              pair.TestStanceIsSyncedBeforeUse, pair.TestStanceIsSyncedBeforeItIsTold, pair.TestFailedReturnMayBeOnDisk

@@ -8,6 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mdlayher/packet"
+
+	"github.com/raftvip/raftvip/internal/sys/neighbor"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 	"github.com/raftvip/raftvip/vip"
 )
@@ -71,7 +74,7 @@ func TestAddressConflictsAreReportedOnEveryNode(t *testing.T) {
 	if st := status(t, next); hasWarning(st, "TWO NODES CLAIM") || st.Groups[0].ForeignClaims != 0 {
 		t.Errorf("a planned move is an alarm: %d claims, %q", st.Groups[0].ForeignClaims, st.Warnings)
 	}
-	claim(t, o.Host, vip4)
+	claimFor(t, stranger, o.Host.MAC(netlab.Front), vip4) // the guard lets no claim out of the old owner itself
 	warned(t, c, "TWO NODES CLAIM "+vip4.String(), next.Name+" owns it", o.Name+" ("+o.Host.MAC(netlab.Front).String()+")")
 	for _, n := range c.Nodes {
 		netlab.MustWait(t, 10*time.Second, "status to fail on "+n.Name, func() error {
@@ -103,4 +106,23 @@ func TestDuplicateNodeIPIsReportedButFencesNobody(t *testing.T) {
 		}
 	}
 	must(t, c.WaitFormed(bounded(t, 20*time.Second)))
+}
+
+// claimFor sends a gratuitous ARP that gives an address to another machine's hardware address.
+func claimFor(t *testing.T, h *netlab.Host, mac net.HardwareAddr, a netip.Addr) {
+	t.Helper()
+	must(t, h.Do(func() error {
+		ifi, err := net.InterfaceByName("eth0")
+		if err != nil {
+			return err
+		}
+		frame := get[[]byte](t)(neighbor.GratuitousARP(mac, a))
+		copy(frame[6:], ifi.HardwareAddr) // or the switch would move that machine to this port
+		conn, err := packet.Listen(ifi, packet.Raw, 0, nil)
+		if err != nil {
+			return err
+		}
+		_, err = conn.WriteTo(frame, &packet.Addr{HardwareAddr: frame[:6]})
+		return errors.Join(err, conn.Close())
+	}))
 }
