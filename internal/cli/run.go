@@ -1,18 +1,11 @@
 package cli
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
-	"os/exec"
 	"os/signal"
-	"runtime/pprof"
-	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -20,7 +13,6 @@ import (
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/daemon"
-	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/server/audit"
 	"github.com/raftvip/raftvip/internal/sys/atomicfile"
 	"github.com/raftvip/raftvip/internal/sys/sched"
@@ -138,128 +130,4 @@ func runOnce(ctx context.Context, g *globals, o runOptions, log *slog.Logger, hu
 // writePID replaces the file as a whole: whoever reads it meanwhile gets a number.
 func writePID(path string) error {
 	return atomicfile.Write(path, fmt.Appendln(nil, os.Getpid()), 0o644)
-}
-
-// serveScriptsCommand is what raftvip-scripts.service runs.
-func serveScriptsCommand() *cobra.Command {
-	return &cobra.Command{
-		Use: "serve-scripts SOCKET", Short: "Run scripts on behalf of a sandboxed daemon", Args: cobra.ExactArgs(1), Hidden: true,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
-			defer stop()
-			// "killall -HUP raftvip" means the daemon. The signal is caught rather than ignored,
-			// which scripts would inherit.
-			_, stopHangups := signal.NotifyContext(ctx, syscall.SIGHUP)
-			defer stopHangups()
-			return script.ServeScripts(ctx, args[0], systemd.Socket{}.Ready)
-		},
-	}
-}
-
-// runAsInit runs this very program again as a child, if it is process 1 of a container, and
-// returns its exit code. Process 1 inherits what scripts have left behind, and has to wait for
-// each of these processes, or they stay as zombies until no new one can be made; the daemon
-// waits for its own children only. ok is false if the process is an ordinary one.
-func runAsInit() (code int, ok bool, err error) {
-	if os.Getpid() != 1 {
-		return 0, false, nil
-	}
-	signals := make(chan os.Signal, 64)
-	signal.Notify(signals)
-	self, err := os.Executable()
-	if err != nil {
-		return 0, false, fmt.Errorf("run as process 1: %w", err)
-	}
-	child := &exec.Cmd{Path: self, Args: os.Args, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr}
-	if err := child.Start(); err != nil {
-		return 0, false, fmt.Errorf("run as process 1: %w", err)
-	}
-	for sig := range signals {
-		switch sig {
-		case syscall.SIGCHLD:
-			if status, ended := reap(child.Process.Pid); ended {
-				if status.Signaled() {
-					return 128 + int(status.Signal()), true, nil
-				}
-				return status.ExitStatus(), true, nil
-			}
-		case syscall.SIGURG: // the runtime's own
-		default:
-			_ = child.Process.Signal(sig) // it may have ended just now
-		}
-	}
-	return 0, true, nil
-}
-
-// reap waits for all children that have ended, and returns the result of the main child.
-func reap(main int) (status syscall.WaitStatus, ended bool) {
-	for {
-		var s syscall.WaitStatus
-		pid, err := syscall.Wait4(-1, &s, syscall.WNOHANG, nil)
-		switch {
-		case errors.Is(err, syscall.EINTR):
-		case err != nil || pid <= 0:
-			return status, ended
-		case pid == main:
-			status, ended = s, true
-		}
-	}
-}
-
-const (
-	// abortLines bounds a report, and stackLines what it has of each stack.
-	abortLines = 80
-	stackLines = 12
-)
-
-// reportAborts has SIGABRT, which is what systemd's watchdog sends to a daemon whose ownership
-// loops hang, end the process with a report that can be read. The runtime's own has a stack for
-// each goroutine, some 1500 lines.
-func reportAborts(w io.Writer, journal bool) {
-	aborts := make(chan os.Signal, 1)
-	signal.Notify(aborts, syscall.SIGABRT)
-	go func() {
-		<-aborts
-		var all bytes.Buffer
-		_ = pprof.Lookup("goroutine").WriteTo(&all, 1) // a buffer takes everything
-		text := []byte(abortReport(all.String()))
-		if journal {
-			text = prioritized(priorityError, text)
-		}
-		exit := func() { os.Exit(128 + int(syscall.SIGABRT)) }
-		time.AfterFunc(flushTimeout, exit) // the reader of the log may hang
-		_, _ = w.Write(text)
-		exit()
-	}()
-}
-
-// abortReport is the part of a goroutine profile, in which equal stacks are one, that tells
-// what hangs: the ownership loops first, then the rest of this program.
-func abortReport(profile string) string {
-	stacks := strings.Split(strings.TrimSpace(profile), "\n\n")
-	rank := func(stack string) int {
-		switch {
-		case strings.Contains(stack, "internal/owner.(*Owner)"):
-			return 0
-		case strings.Contains(stack, "raftvip/internal/"):
-			return 1
-		case strings.Contains(stack, "raftvip/"):
-			return 2
-		}
-		return 3
-	}
-	slices.SortStableFunc(stacks, func(a, b string) int { return rank(a) - rank(b) })
-	lines := []string{"aborted by SIGABRT, which systemd's watchdog sends when an ownership loop hangs. Goroutine stacks follow, ownership loops first:"}
-	for _, stack := range stacks {
-		of := strings.Split(stack, "\n")
-		if len(of) > stackLines {
-			of = append(of[:stackLines], "#\t...")
-		}
-		if len(lines)+len(of) >= abortLines {
-			lines = append(lines, "further stacks omitted")
-			break
-		}
-		lines = append(lines, of...)
-	}
-	return strings.Join(lines, "\n") + "\n"
 }

@@ -129,6 +129,8 @@ func scalarOf(t reflect.Type) *jsonschema.Schema {
 	switch t {
 	case reflect.TypeFor[netip.Addr]():
 		return &jsonschema.Schema{Type: "string", Format: "ip"}
+	case reflect.TypeFor[[]byte]():
+		return &jsonschema.Schema{Type: "string", Format: "byte"}
 	case reflect.TypeFor[netip.Prefix]():
 		return &jsonschema.Schema{Type: "string", Format: "cidr"}
 	case reflect.TypeFor[time.Duration]():
