@@ -35,7 +35,7 @@ func TestStatusPageFollowsAFailover(t *testing.T) {
 	get[string](t)(askName(get[net.Conn](t)(dialName(t, c.Lab.Client(0), vip4))))
 	insistOnTransfer(t, lb3)
 	b.shows("h1", "lb3 serves")
-	b.shows("#nodes", "0 draining, 0 finished, 1 reset")
+	b.shows("#nodes", "0 draining, 0 finished, 0 reset, 1 tickled") // an instance with an announcer sends no resets
 	get[string](t)(lb3.WriteFile("down", ""))
 	b.shows("#nodes", "chk_haproxy is failing, would add 6")
 	b.shows("h1", "lb1 serves")
