@@ -109,7 +109,7 @@ vrrp_instance VI_1 {
 	if guard := f.waitVoters(m, "podman exec raftvip raftvip", 1).Guard; guard.Kind != "nft" || !strings.Contains(strings.Join(guard.Refused, " "), "CAP_BPF") {
 		t.Errorf("guard %+v", guard)
 	}
-	t.Log(f.run(m, "podman exec raftvip raftvip status | grep -A3 '^guard *nft'"))
+	t.Log(f.run(m, "podman exec raftvip raftvip status --verbose | grep -A3 '^guard *nft'"))
 	f.waitOwner(documentedVIP, m)
 
 	// A zombie that nobody reaps stays for good, so one look without any is proof.

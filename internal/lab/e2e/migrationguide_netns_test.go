@@ -49,6 +49,11 @@ func (f *fleet) prints(m *netlab.Machine, line, text string) {
 // with priority 100 takes 0.6 s to follow a master that resigns.
 func (f *fleet) unnoticed(what string, vip netip.Addr, steps func()) {
 	f.t.Helper()
+	f.costsAtMost(500*time.Millisecond, what, vip, steps)
+}
+
+func (f *fleet) costsAtMost(most time.Duration, what string, vip netip.Addr, steps func()) {
+	f.t.Helper()
 	client := get[*netlab.Client](f.t)(f.lab.Client(0).StartClient(netlab.ClientOptions{VIP: vip, Interval: 5 * time.Millisecond, AnswerWithin: time.Second}))
 	defer client.Stop()
 	control := netlab.StartControl(0)
@@ -56,7 +61,7 @@ func (f *fleet) unnoticed(what string, vip netip.Addr, steps func()) {
 	steps()
 	client.Stop()
 	f.t.Logf("client during %s: %+v, outages %v, longest stall %v", what, client.Stats(), client.Outages(0), control.Max())
-	if gap := client.Gap(); gap > 500*time.Millisecond+4*control.Max() {
+	if gap := client.Gap(); gap > most+4*control.Max() {
 		f.t.Errorf("%s cost the client %v", what, gap)
 	}
 }
@@ -160,7 +165,7 @@ func TestMigrationGuide(t *testing.T) {
 	// While two machines have the virtual MAC address, the switch can have the wrong port until the next advertisement.
 	f.run(lb1, joinCommand.FindString(f.run(lb2, "raftvip migrate")))
 	f.prints(lb2, "ip address", documentedVIP.String()+"/")
-	f.unnoticed("the way back with use_vmac", documentedVIP, func() { f.run(lb1, "raftvip migrate --undo") })
+	f.costsAtMost(1500*time.Millisecond, "the way back with use_vmac", documentedVIP, func() { f.run(lb1, "raftvip migrate --undo") })
 	f.becameMaster("the migration with use_vmac", 0, 1)
 	f.run(lb2, "raftvip migrate --undo")
 	f.prints(lb1, "ip address", documentedVIP.String()+"/")

@@ -87,7 +87,7 @@ func TestShippedUnitConfinesTheDaemonButNotScripts(t *testing.T) {
 			does("raftvip init")
 		}
 		does("systemctl start raftvip")
-		soon(owns + " && mountpoint /srv/moved && raftvip status | grep " + guard)
+		soon(owns + " && mountpoint /srv/moved && raftvip status --verbose | grep " + guard)
 		does("touch /proc/$(systemctl show -p MainPID --value raftvip)/root/usr/x 2>&1 | grep Read-only")
 		does("systemctl reload raftvip && test -s /etc/raftvip/weight && test $(stat -c %U /etc/raftvip/fifo) = nobody")
 		does("systemctl stop raftvip && ! mountpoint /srv/moved && ! " + owns)

@@ -61,7 +61,7 @@ func TestCommandsThatWouldCauseAnOutageNeedForce(t *testing.T) {
 
 	// The last one that may own leaves all the same; the others stay a cluster.
 	out := run(t, first, "leave", "--force")
-	if !strings.Contains(out, "no longer a member") || !strings.Contains(out, "survives a failure only if") {
+	if !strings.Contains(out, "no longer a member") || !strings.Contains(out, "the other two nodes form a pair") {
 		t.Errorf("leave: %s", out)
 	}
 	if _, err := first.Daemon().Wait(10 * time.Second); err != nil {
