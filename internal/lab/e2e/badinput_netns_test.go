@@ -46,7 +46,7 @@ func TestCommandsExplainALostQuorum(t *testing.T) {
 		}
 		return nil
 	})
-	if r, err := o.Run(t.Context(), "status", "--verbose"); err != nil || !strings.Contains(r.Stdout, "warning: no quorum") || !strings.Contains(r.Stdout, "owner     unknown to this node") {
+	if r, err := o.Run(t.Context(), "status", "--verbose"); err != nil || !strings.Contains(r.Stdout, "no quorum: 1 of 3") || !strings.Contains(r.Stdout, "hint: start the missing nodes") || !strings.Contains(r.Stdout, "owner     unknown to this node") {
 		t.Errorf("status: %v %v", r, err)
 	}
 	fails(t, o, 4, []string{"no quorum: 1 of 3 voters answer"}, "vip", "add", "10.99.0.101/24@eth0")

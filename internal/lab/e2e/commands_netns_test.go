@@ -40,7 +40,7 @@ func TestStatusWatch(t *testing.T) {
 			return err
 		})
 	}
-	shows(`^raftvip: .*owner +lb1.*108 = 102 \+ 6 chk_haproxy.*q quit`)
+	shows(`^raftvip: .*108 = 102 \+ 6 chk_haproxy.*owner +lb1.*q quit`)
 	insistOnTransfer(t, lb2)
 	shows(`owner +lb2.*lb1 -> lb2`)
 	get[time.Duration](t)(lb3.Stop())
