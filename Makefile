@@ -175,11 +175,11 @@ connections:
 	for setting in plain published redirected masqueraded; do RAFTVIP_CONNECTIONS_SETTING=$$setting $(E2E) -count=1 -parallel 4 -run '^TestConnections(Are|Drain|Unknown)' || exit; done
 	RAFTVIP_CONNECTIONS_WHOLE=1 $(E2E) -count=1 -parallel 4 -run 'TestOnlyTheOwnerAnswers|TestKilledDaemonsAddressExpires|TestUnrelatedConntrack'
 
-# soak does random faults to two clusters for as long as SOAK says, such as 24h; needs root.
+# soak does random faults to a pair and two larger clusters for as long as SOAK says, such as 24h; needs root.
 # RAFTVIP_SEED=N replays their order.
 SOAK ?= 1h
 soak:
-	RAFTVIP_SOAK=$(SOAK) $(E2E) -count=1 -parallel 2 -run 'TestSoakOfRandomFaultsKeepsOneOwner$$'
+	RAFTVIP_SOAK=$(SOAK) $(E2E) -count=1 -parallel 3 -run 'TestSoakOfRandomFaultsKeepsOneOwner$$'
 
 # hostile has each attack of a stranger, a local user and a member last a minute; needs root.
 ATTACK_SECONDS ?= 60

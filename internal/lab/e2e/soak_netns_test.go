@@ -26,18 +26,29 @@ const EnvSoak = "RAFTVIP_SOAK"
 const (
 	soakProbe = 20 * time.Millisecond
 	// soakLeast is the longest silence that the ledger does not see.
-	soakLeast = 100 * time.Millisecond
-	pins      = "pins"
+	soakLeast   = 100 * time.Millisecond
+	soakMetrics = "127.0.0.1:9355"
+)
+
+// What a soak measures beside usageOf.
+const (
+	pins = "pins"
+	anon = "RssAnon KiB"
+	// heap includes garbage. heapGoal is where the next collection starts: twice what the last
+	// one found alive, stacks included.
+	heap     = "heap KiB"
+	heapGoal = "heap goal KiB"
 )
 
 // soakGrowth is how much more the elder may use in the last quarter of a soak than in the second.
 // Each group's log grows to over 2000 entries before it is compacted, and bbolt doubles its file.
-var soakGrowth = usage{memory: 8, goroutines: 30, descriptors: 15, pins: 0, dataSize: 8 << 10}
+var soakGrowth = usage{memory: 8, goroutines: 30, descriptors: 15, pins: 0, anon: 4 << 10, heapGoal: 3 << 10, dataSize: 8 << 10}
 
 // A soak is a year with faults, whose cluster is whole again after each step.
 type soak struct {
 	*year
-	pinDir string
+	steps  []soakStep
+	pinDir string // "" in a pair
 
 	prober   *netlab.Prober
 	since    time.Duration // when the prober began
@@ -49,18 +60,18 @@ type soak struct {
 // TestSoakOfRandomFaultsKeepsOneOwner does faults and changes in a random order to clusters of three and five voters, with a
 // witness and two ownership groups. Promise P1 holds, each silence is charged to a fault within
 // its budget, all nodes have the same bytes after each round of steps, and a daemon that is never
-// restarted does not grow. "make soak" is the long form.
+// restarted does not grow. "make soak" is the long form, and adds a default pair.
 func TestSoakOfRandomFaultsKeepsOneOwner(t *testing.T) {
 	netlab.Require(t, netlab.Netns)
 	seed, sizes := uint64(1), []int{3}
 	var lasts time.Duration
 	if text := os.Getenv(EnvSoak); text != "" {
-		seed, lasts, sizes = seeded(t), get[time.Duration](t)(time.ParseDuration(text)), []int{3, 5}
+		seed, lasts, sizes = seeded(t), get[time.Duration](t)(time.ParseDuration(text)), []int{2, 3, 5}
 	}
 	for _, voters := range sizes {
 		t.Run(fmt.Sprint(voters), func(t *testing.T) {
 			s := beginSoak(t, seed, voters)
-			steps, began := soakSteps(), time.Now()
+			steps, began := s.steps, time.Now()
 			defer func() { s.report(time.Since(began)) }()
 			for round := 0; round == 0 || time.Since(began) < lasts; round++ {
 				// An order of its own, as what the steps draw depends on who owns.
@@ -70,15 +81,19 @@ func TestSoakOfRandomFaultsKeepsOneOwner(t *testing.T) {
 					}
 				}
 				s.mustAgree()
+				t.Logf("median of round %d: %v", round, medianOf(s.samples[len(s.samples)-len(steps):]))
 			}
 		})
 	}
 }
 
 func beginSoak(t *testing.T, seed uint64, voters int) *soak {
+	if voters == 2 {
+		return beginPairSoak(t, seed)
+	}
 	// Each step has a prober of its own, as the answers of a day would not fit into memory.
 	c := newCluster(t, setup{nodes: voters + 1, unjudged: true, serial: os.Getenv(EnvSoak) == "", interval: time.Second})
-	s := &soak{year: newYear(t, c, seed, voters-1), pinDir: filepath.Join(c.Lab.Dir(), "pins")}
+	s := &soak{year: newYear(t, c, seed, voters-1), steps: soakSteps(), pinDir: filepath.Join(c.Lab.Dir(), "pins")}
 	s.elder, s.m.separate, s.amend = c.Nodes[0], true, s.withScripts
 	must(t, os.Mkdir(s.pinDir, 0o700))
 	must(t, syscall.Mount("bpf", s.pinDir, "bpf", 0, ""))
@@ -96,8 +111,8 @@ func beginSoak(t *testing.T, seed uint64, voters int) *soak {
 	return s
 }
 
-// withScripts adds a check, a hook and an announcer to a node's file. Each fails while the file
-// that flag names exists.
+// withScripts adds a check, a hook and, except in a pair, an announcer to a node's file. Each fails
+// while the file that flag names exists.
 func (s *soak) withScripts(n *Node, file string) string {
 	script := func(name, text string) string {
 		path := filepath.Join(s.c.Lab.Dir(), n.Name+"."+name+".sh")
@@ -106,11 +121,17 @@ func (s *soak) withScripts(n *Node, file string) string {
 		}
 		return path
 	}
-	instance := fmt.Sprintf("    track_script {\n        well\n    }\n    notify %s\n    announce arp\n    announce exec %s\n",
-		script("hook", "|| { sleep 5; exit 1; }"), script("announcer", `&& echo '{"ok": true, "here": true}'`))
+	raft := "    metrics_listen " + soakMetrics + "\n"
+	instance := fmt.Sprintf("    track_script {\n        well\n    }\n    notify %s\n", script("hook", "|| { sleep 5; exit 1; }"))
+	if !s.isPair() {
+		raft += "    guard_pin_dir " + s.pinDir + "\n"
+		instance += fmt.Sprintf("    announce arp\n    announce exec %s\n", script("announcer", `&& echo '{"ok": true, "here": true}'`))
+	}
 	return fmt.Sprintf("global_defs {\n    script_user root\n}\nvrrp_script well {\n    script %s\n    interval 1\n    timeout 10\n}\n", script("check", "")) +
-		strings.NewReplacer("raft {\n", "raft {\n    guard_pin_dir "+s.pinDir+"\n", "    interface eth0\n", "    interface eth0\n"+instance).Replace(file)
+		strings.NewReplacer("raft {\n", "raft {\n"+raft, "    interface eth0\n", "    interface eth0\n"+instance).Replace(file)
 }
+
+func (s *soak) isPair() bool { return s.pinDir == "" }
 
 func (s *soak) flag(n *Node, script string) string {
 	return filepath.Join(s.c.Lab.Dir(), n.Name+"."+script+".fails")
@@ -144,6 +165,9 @@ func (s *soak) whole() error {
 	time.Sleep(300 * time.Millisecond)
 	st, err := s.status()
 	if err != nil {
+		return err
+	}
+	if err := survivesALoss(st); s.isPair() && err != nil {
 		return err
 	}
 	for _, n := range st.Nodes {
@@ -181,6 +205,10 @@ func (s *soak) mustAgree() {
 // sameStates tells whether the log of each group leads to the same bytes on all nodes.
 func (s *soak) sameStates() error {
 	var first map[string]string
+	logs := 1
+	if s.m.separate {
+		logs += len(soakVIPs)
+	}
 	for _, n := range s.c.Nodes {
 		var file api.Backup
 		if err := api.NewClient(n.Socket).Call(s.t.Context(), api.PathBackup, api.BackupRequest{}, &file); err != nil {
@@ -193,7 +221,7 @@ func (s *soak) sameStates() error {
 		if first == nil {
 			first = states
 		}
-		if len(states) != 1+len(soakVIPs) || !maps.Equal(states, first) {
+		if len(states) != logs || !maps.Equal(states, first) {
 			return fmt.Errorf("P4: %s has\n%s\nand not\n%s", n.Name, states, first)
 		}
 	}
@@ -214,9 +242,7 @@ func (s *soak) do(step soakStep) {
 	silences := netlab.Silences(p.Answers(), soakVIPs, from, s.since, soakLeast+stall)
 	s.silences = append(s.silences, silences...)
 	s.excuses = append(s.excuses, netlab.Excuse{Fault: step.name, From: from, To: s.since - 1, Budget: step.budget + stall})
-	used := usageOf(s.t, s.elder)
-	used[pins], _ = filesIn(s.pinDir)
-	s.samples = append(s.samples, used)
+	s.samples = append(s.samples, s.sample())
 	s.t.Logf("%s %s: %.60q %v", began.UTC().Format(time.TimeOnly), step.name, did, silences)
 	if _, unexcused := netlab.Attribute(silences, s.excuses[len(s.excuses)-1:]); len(unexcused) > 0 {
 		s.t.Errorf("%s may cost %v: %v", step.name, step.budget, unexcused)
@@ -224,6 +250,17 @@ func (s *soak) do(step soakStep) {
 			s.t.Logf("%s:\n%s", n.Name, n.Daemon().Tail(6000))
 		}
 	}
+}
+
+// sample measures the elder.
+func (s *soak) sample() usage {
+	used := usageOf(s.t, s.elder)
+	used[pins], _ = filesIn(s.pinDir)
+	used[anon] = numberAfter(s.t, get[[]byte](s.t)(os.ReadFile(fmt.Sprintf("/proc/%d/status", s.elder.Daemon().Pid()))), "RssAnon:")
+	metrics := []byte(exec1(s.t, s.elder.Host, "curl", "-sSf", "http://"+soakMetrics+"/metrics"))
+	used[heap] = numberAfter(s.t, metrics, "\ngo_memstats_heap_alloc_bytes") >> 10
+	used[heapGoal] = numberAfter(s.t, metrics, "\ngo_memstats_next_gc_bytes") >> 10
+	return used
 }
 
 // report logs the tables of docs/testing.md, and judges the elder's growth.
@@ -244,7 +281,7 @@ func (s *soak) report(lasted time.Duration) {
 			fmt.Fprintf(&b, "| %s | %d | %d | %d | %d |\n", r, q[0][r], q[1][r], q[2][r], q[3][r])
 		}
 		growth := maps.Clone(soakGrowth)
-		if quarter < len(soakSteps()) { // the quarters have had different steps, and the elder is not warm yet
+		if quarter < len(s.steps) { // the quarters have had different steps, and the elder is not warm yet
 			for resource := range growth {
 				growth[resource] *= 4
 			}

@@ -38,28 +38,19 @@ const (
 )
 
 func soakSteps() []soakStep {
-	verbs := func(all ...func(*year) string) func(*soak) string {
-		return func(s *soak) (did string) {
-			for _, verb := range all {
-				did += verb(s.year) + "; "
-				s.holds(did)
-			}
-			return did
-		}
-	}
-	steps := []soakStep{
+	return append([]soakStep{
 		{"nothing", 0, func(*soak) string { time.Sleep(faultLasts); return "" }},
-		{"token", 0, verbs(tokenMadeAndRevoked)},
-		{"address", 0, verbs(addVIP, delVIP)},
-		{"reload", plannedBudget, verbs(otherPriorities)},
-		{"broken file", 0, verbs(breakFile)},
-		{"drain", plannedBudget, verbs(drainOne, undrainOne)},
-		{"rolling restart", failoverBudget, verbs(upgradeAll)},
-		{"replace", failoverBudget, verbs(replaceOne)},
+		{"token", 0, inTurn(tokenMadeAndRevoked)},
+		{"address", 0, inTurn(addVIP, delVIP)},
+		{"reload", plannedBudget, inTurn(otherPriorities)},
+		{"broken file", 0, inTurn(breakFile)},
+		{"drain", plannedBudget, inTurn(drainOne, undrainOne)},
+		{"rolling restart", failoverBudget, inTurn(upgradeAll)},
+		{"replace", failoverBudget, inTurn(replaceOne)},
 		{"kill -9", failoverBudget, crashed},
 		{"memory pressure", brownoutBudget, shortOfMemory},
-		{"freeze", failoverBudget, lasting(faultLasts, func(s *soak, n *Node) (func() error, error) { return n.Daemon().Cont, n.Daemon().Stop() })},
-		{"partition", failoverBudget, lasting(faultLasts, func(s *soak, n *Node) (func() error, error) { return s.c.Lab.Heal, s.c.Lab.Isolate(n.Host) })},
+		{"freeze", failoverBudget, lasting(faultLasts, frozen)},
+		{"partition", failoverBudget, lasting(faultLasts, isolated)},
 		{"deaf", failoverBudget, lasting(faultLasts, deaf)},
 		{"CPU throttled", brownoutBudget, lasting(brownoutLasts, func(s *soak, n *Node) (func() error, error) {
 			limit, err := s.c.Lab.Throttle(0.005, n.Daemon().Pid())
@@ -69,22 +60,34 @@ func soakSteps() []soakStep {
 			limit, err := s.c.Lab.LimitWrites(n.Dir, 5, n.Daemon().Pid())
 			return limit.Lift, err
 		})},
-		{"disk full", failoverBudget, lasting(faultLasts, func(s *soak, n *Node) (func() error, error) {
-			ballast := fill(s.t, n)
-			return func() error { return os.Remove(ballast) }, nil
-		})},
-		{"link flaps", brownoutBudget, flapping(func(s *soak, n *Node) (func() error, error) { return s.c.Lab.Heal, s.c.Lab.LinkDown(n.Host) })},
+		{"disk full", failoverBudget, lasting(faultLasts, fullDisk)},
+		{"link flaps", brownoutBudget, flapping(unplugged)},
 		{"check flaps", 2 * plannedBudget, flapping(failing("check"))},
 		{"hook hangs", 2 * plannedBudget, moving(failing("hook"))},
 		{"announcer fails", 2 * plannedBudget, moving(failing("announcer"))},
+	}, clockSteps(2*plannedBudget)...)
+}
+
+// inTurn makes one step of several of an operator's commands.
+func inTurn(verbs ...func(*year) string) func(*soak) string {
+	return func(s *soak) (did string) {
+		for _, verb := range verbs {
+			did += verb(s.year) + "; "
+			s.holds(did)
+		}
+		return did
 	}
+}
+
+func clockSteps(moveBudget time.Duration) []soakStep {
 	if runtime.GOARCH != "amd64" { // see testnet.Proc.StepClock
-		return steps
+		return nil
 	}
-	return append(steps,
-		soakStep{"clock step", 0, lasting(faultLasts, steppedClock(time.Hour, 23*time.Hour, 10*365*24*time.Hour))},
+	return []soakStep{
+		{"clock step", 0, lasting(faultLasts, steppedClock(time.Hour, 23*time.Hour, 10*365*24*time.Hour))},
 		// A move needs new connections, and certificates allow for a day.
-		soakStep{"move, clock off", 2 * plannedBudget, moving(steppedClock(time.Hour, 23*time.Hour))})
+		{"move, clock off", moveBudget, moving(steppedClock(time.Hour, 23*time.Hour))},
+	}
 }
 
 // A nodeFault does something to a node, and returns what undoes it.
@@ -168,6 +171,23 @@ func steppedClock(times ...time.Duration) nodeFault {
 			return undo()
 		}, err
 	}
+}
+
+func frozen(_ *soak, n *Node) (undo func() error, err error) {
+	return n.Daemon().Cont, n.Daemon().Stop()
+}
+
+func isolated(s *soak, n *Node) (undo func() error, err error) {
+	return s.c.Lab.Heal, s.c.Lab.Isolate(n.Host)
+}
+
+func unplugged(s *soak, n *Node) (undo func() error, err error) {
+	return s.c.Lab.Heal, s.c.Lab.LinkDown(n.Host)
+}
+
+func fullDisk(s *soak, n *Node) (undo func() error, err error) {
+	ballast := fill(s.t, n)
+	return func() error { return os.Remove(ballast) }, nil
 }
 
 func deaf(s *soak, n *Node) (undo func() error, err error) {

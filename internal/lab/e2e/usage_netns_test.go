@@ -25,18 +25,22 @@ const (
 func usageOf(t *testing.T, n *Node) usage {
 	t.Helper()
 	proc := fmt.Sprint("/proc/", n.Daemon().Pid())
-	after := func(text []byte, label string) (number int) {
-		_, rest, _ := strings.Cut(string(text), label)
-		get[int](t)(fmt.Sscan(rest, &number))
-		return number
-	}
 	_, size := filesIn(n.DataDir)
 	return usage{
-		memory:      after(get[[]byte](t)(os.ReadFile(proc+"/status")), "VmRSS:") >> 10,
+		memory:      numberAfter(t, get[[]byte](t)(os.ReadFile(proc+"/status")), "VmRSS:") >> 10,
 		descriptors: len(get[[]os.DirEntry](t)(os.ReadDir(proc + "/fd"))),
-		goroutines:  after(get[[]byte](t)(api.NewClient(n.Socket).Text(t.Context(), api.PathGoroutines)), "total"),
+		goroutines:  numberAfter(t, get[[]byte](t)(api.NewClient(n.Socket).Text(t.Context(), api.PathGoroutines)), "total"),
 		dataSize:    size >> 10,
 	}
+}
+
+// numberAfter reads the number that follows a label.
+func numberAfter(t *testing.T, text []byte, label string) int {
+	t.Helper()
+	_, rest, _ := strings.Cut(string(text), label)
+	var number float64
+	get[int](t)(fmt.Sscan(rest, &number))
+	return int(number)
 }
 
 // filesIn counts the files below a directory and their bytes, but for those that go meanwhile.
