@@ -86,8 +86,8 @@ func (t *leaseTransport) receiveBeat(from Speaker, address string, term uint64) 
 		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(from.ID), Addr: []byte(address)},
 		Term:      term,
 	}
-	if !t.admits(req) {
-		return beat.Result{Verdict: beat.Failed, Why: errNotMember.Error()}
+	if err := t.admit(req); err != nil {
+		return beat.Result{Verdict: beat.Failed, Why: err.Error()}
 	}
 	if err := validate(req, t.group.logView()); err != nil {
 		return beat.Result{Verdict: beat.Failed, Why: err.Error()}

@@ -344,7 +344,7 @@ func (f *fence) acknowledged(term uint64, voter string, sent time.Duration) {
 // isMember reports whether a lease may rely on a node. The promise length is in the default group's
 // log, and a change takes effect only when all members have it. A removed node may still be a voter
 // in another group, and it misses all later changes. So a leader that knows of the removal does not
-// count that node, and a voter that knows does not follow it (see admits).
+// count that node, and a voter that knows does not follow it (see admit).
 func (f *fence) isMember(id string) bool { return f.member == nil || f.member(id) }
 
 // alone reports whether this node leads as the only voter. No acknowledgement then renews its

@@ -54,6 +54,9 @@ func (f *fence) grant() pair.Grant {
 	return f.grantLocked()
 }
 
+// shuns reports whether this node lets its promise to the peer end, in order to stand in.
+func (f *fence) shuns() bool { return f.pair.vote.Grant().LAN && f.pair.vote.Shuns(f.now()) }
+
 // countThirdVoterLocked lets a held third voter support the lease. The clock is read before the
 // grant, so no such support is younger than the start of a rest.
 func (f *fence) countThirdVoterLocked() {

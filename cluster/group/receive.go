@@ -18,7 +18,7 @@ func (t *leaseTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	t.handle.Store(&handle)
 	t.networkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		req, ok := rpc.Command.(*raft.AppendEntriesRequest)
-		if !ok || !t.admits(req) || validate(req, t.group.logView()) != nil || !t.follows(req.Term, speakerOf(rpc, req.ID)) {
+		if !ok || t.admit(req) != nil || validate(req, t.group.logView()) != nil || !t.follows(req.Term, speakerOf(rpc, req.ID)) {
 			t.receive(rpc)
 			return
 		}
@@ -26,11 +26,17 @@ func (t *leaseTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	})
 }
 
-// admits reports whether the sender of a request is a member according to this node's state. A
-// removed node may still lead or campaign in a group whose configuration lists it.
-func (t *leaseTransport) admits(request any) bool {
-	r, ok := request.(raft.WithRPCHeader)
-	return !ok || t.fence.isMember(string(r.GetRPCHeader().ID))
+// admit refuses a request whose sender is no member according to this node's state. A removed node
+// may still lead or campaign in a group whose configuration lists it. admit also refuses the appends
+// of a peer that this node shuns.
+func (t *leaseTransport) admit(request any) error {
+	if r, ok := request.(raft.WithRPCHeader); ok && !t.fence.isMember(string(r.GetRPCHeader().ID)) {
+		return errNotMember
+	}
+	if _, ok := request.(*raft.AppendEntriesRequest); ok && t.fence.shuns() {
+		return errShunned
+	}
+	return nil
 }
 
 // follows reports whether Raft's main loop has accepted from as the leader of term.
@@ -71,8 +77,8 @@ func (t *leaseTransport) receive(rpc raft.RPC) {
 			}
 		}()
 		own := t.group.logView()
-		if !t.admits(rpc.Command) {
-			rpc.Respond(nil, errNotMember)
+		if err := t.admit(rpc.Command); err != nil {
+			rpc.Respond(nil, err)
 			return
 		}
 		if err := validate(rpc.Command, own); err != nil {

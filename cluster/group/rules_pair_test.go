@@ -176,6 +176,28 @@ func TestStandInPromisesNothing(t *testing.T) {
 	}
 }
 
+func TestShunnedLeaderDoesNotRenewThePromise(t *testing.T) {
+	r := newPairRig(t, heldOnLAN)
+	r.trans.SetHeartbeatHandler(r.respond)
+	r.ask(entries(2, "b"))
+	r.fence.pair.vote.Shun(r.now() + 2*rigPromise)
+	r.pass(rigPromise - 1)
+	if a := r.ask(entries(2, "b")); !errors.Is(a.Error, errShunned) {
+		t.Errorf("an append: %+v", a)
+	}
+	if got := r.beaten(2, "b"); got.Verdict != beat.Failed {
+		t.Errorf("a beat: %+v", got)
+	}
+	if r.fence.leaseFromLAN(r.now(), true) {
+		t.Error("the last promise was broken")
+	}
+	r.pass(1)
+	r.standsIn().pass(rigPromise)
+	if a := r.ask(entries(2, "b")); a.Error != nil {
+		t.Errorf("the refusal does not end: %v", a.Error)
+	}
+}
+
 func TestRepliesOfAStandInDoNotExtendALease(t *testing.T) {
 	r := newPairRig(t, heldOnLAN)
 	r.fence.lead(2)

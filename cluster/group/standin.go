@@ -49,14 +49,14 @@ func (g *Group) yieldToStandIn(ctx context.Context) {
 	}
 }
 
-// Apart reports whether this node is in a pair under the LAN tie-breaker, and does not hear its peer's
-// heartbeats. Any lease that it gets then needs neither a vote nor a commit.
+// Apart reports whether this node is in a pair under the LAN tie-breaker, and stands in or does not hear its
+// peer's heartbeats. Any lease that it gets then needs neither a vote nor a commit.
 func (g *Group) Apart() bool {
 	if !g.fence.pair.vote.Grant().LAN {
 		return false
 	}
 	v := g.fence.pairView()
-	return v.Voter != "" && v.Quiet()
+	return v.Voter != "" && (v.Quiet() || v.OnLAN)
 }
 
 // tentativeState caches the state at the end of the log.

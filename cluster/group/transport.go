@@ -23,6 +23,7 @@ var (
 	errDisk        = errors.New("this node cannot campaign")
 	errTerm        = errors.New("this voter cannot write the current term to disk")
 	errLaterTerm   = errors.New("this voter is already in a later term")
+	errShunned     = errors.New("this node is about to stand in, because the sender stops or receives nothing")
 	errNotMember   = errors.New("this voter does not know the sender as a member of the cluster")
 	errNotReleased = errors.New("cannot transfer leadership before the lease is released")
 )

@@ -8,6 +8,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/pki"
@@ -169,6 +170,8 @@ type dialGate struct {
 	busy  chan struct{} // holds a token during a dial
 	pause time.Duration // backoff after the last failure
 	next  time.Time     // earliest time of the next attempt
+	// called means that the member has connected to this node since the last dial, which ends the backoff.
+	called atomic.Bool
 }
 
 // dialGates holds the dialGate of each member, by node ID.
@@ -211,7 +214,7 @@ func (g *dialGates) through(ctx context.Context, node string, dial func() error)
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	if g.now().Before(d.next) {
+	if !d.called.Swap(false) && g.now().Before(d.next) {
 		return errJustFailed
 	}
 	err := dial()

@@ -50,6 +50,14 @@ func TestFailedDialsAreRateLimited(t *testing.T) {
 			t.Errorf("the first pause is a short one: %v", err)
 		}
 
+		g.gate("b").called.Store(true)
+		if err := g.through(t.Context(), "b", fail); !errors.Is(err, refused) {
+			t.Errorf("after the member has connected to this node: %v", err)
+		}
+		if err := g.through(t.Context(), "b", fail); !errors.Is(err, errJustFailed) {
+			t.Errorf("its connection allows one attempt: %v", err)
+		}
+
 		// One at a time, and nobody waits for longer than it has.
 		hang := make(chan struct{})
 		groups.Go(func() { _ = g.through(t.Context(), "d", func() error { <-hang; return nil }) })

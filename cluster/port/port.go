@@ -311,6 +311,9 @@ func (p *Port) serve(ctx context.Context, raw net.Conn, config *tls.Config, at *
 			return
 		}
 	}
+	if state.NegotiatedProtocol != pki.ProtoJoin {
+		p.dials.gate(tracked.Peer).called.Store(true)
+	}
 	switch state.NegotiatedProtocol {
 	case pki.ProtoBeat:
 		p.Beats.put(tracked)

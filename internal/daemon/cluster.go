@@ -44,7 +44,10 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) (err error)
 	if d.runners.Deadlines, err = wait.NewDeadlines(); err != nil {
 		return err
 	}
-	d.tiebreak = tiebreak.New(tiebreak.Config{Log: d.log, File: d.file.Config, DataDir: d.data.Path(), Owners: d.runners, Links: d.links, IsVirtual: d.isVirtual, Env: d.env.Tiebreak})
+	d.tiebreak = tiebreak.New(tiebreak.Config{
+		Log: d.log, File: d.file.Config, DataDir: d.data.Path(), Owners: d.runners,
+		Links: d.links, Changed: &d.snapshots, IsVirtual: d.isVirtual, Env: d.env.Tiebreak,
+	})
 	d.member, err = member.Open(cluster.Options{
 		DataDir: d.data, Identity: id, External: external, Listener: d.env.Network.Port(), Machine: d.env.Machine.Facts,
 		Peers: c.Raft.Peers, Heartbeat: c.Raft.HeartbeatTimeout, MinHeartbeat: minHeartbeat(d.kernel.Lateness()), Lateness: d.kernel.Lateness(),

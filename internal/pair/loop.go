@@ -120,6 +120,9 @@ func (l *loop) step(ctx context.Context) time.Duration {
 	}
 	if changed {
 		l.host.StatusChanged()
+		if status.Peer.Stopping {
+			l.vote.Alarm() // the LAN's loop does not poll
+		}
 	}
 	return min(next, l.useRegister(ctx, in, status, seen))
 }

@@ -67,6 +67,8 @@ type Grant struct {
 // A Vote connects a Keeper to this node's groups. The nil Vote grants nothing.
 type Vote struct {
 	grant atomic.Pointer[Grant]
+	// shunUntil is an instant of boottime.Now.
+	shunUntil atomic.Int64
 
 	mu     sync.Mutex
 	groups map[string]Group // replaced, never modified
@@ -93,6 +95,13 @@ func (v *Vote) Set(g Grant) {
 	}
 	v.Alarm()
 }
+
+// Shun makes the groups refuse the peer's heartbeats and entries until an instant, so that their
+// promises end. For the lease that is the same as lost packets.
+func (v *Vote) Shun(until time.Duration) { v.shunUntil.Store(max(v.shunUntil.Load(), int64(until))) }
+
+// Shuns reports whether the peer's heartbeats are refused now. It does not block.
+func (v *Vote) Shuns(now time.Duration) bool { return v != nil && int64(now) < v.shunUntil.Load() }
 
 // Attach adds a group. The group must not use the grant before that.
 func (v *Vote) Attach(id string, g Group) {

@@ -50,11 +50,13 @@ type Owners interface {
 
 // Config holds the dependencies of a Service.
 type Config struct {
-	Log       *slog.Logger
-	File      func() *config.Config
-	DataDir   string
-	Owners    Owners
-	Links     func() []vip.Link
+	Log     *slog.Logger
+	File    func() *config.Config
+	DataDir string
+	Owners  Owners
+	Links   func() []vip.Link
+	// Changed is notified when the interfaces may have changed.
+	Changed   *wait.Signal
 	IsVirtual func(netip.Addr) bool
 	Env
 }
@@ -95,7 +97,7 @@ func (s *Service) Attach(n *cluster.Node) {
 	c := s.cfg
 	s.node, s.lan = n, lan.New(lan.Config{
 		Log: c.Log, Now: boottime.Now, Keeper: s.keeper, Node: n, Owner: c.Owners.OwnerOnLAN, Unreached: c.Owners.SetUnreached,
-		Network: cmp.Or[lan.Network](c.Network, lan.Kernel{}), Links: c.Links, IsVirtual: c.IsVirtual, OfPair: s.ofPair,
+		Network: cmp.Or[lan.Network](c.Network, lan.Kernel{}), Links: c.Links, Changed: c.Changed, IsVirtual: c.IsVirtual, OfPair: s.ofPair,
 		Obstacle: func() error { return onlyARP(c.File()) },
 	})
 }

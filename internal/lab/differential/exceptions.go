@@ -25,7 +25,7 @@ type history struct {
 	alone [2]spell
 	// free means that a node has had reason to think its peer gone, and so needs no gateway.
 	free      [2]bool
-	startedAt [2]time.Time
+	startedAt [maxNodes]time.Time
 	// unwritable lasts while a node's disk is read-only.
 	unwritable [2]spell
 	// met means that a node has heard its peer since it started.
@@ -51,7 +51,7 @@ func (h *history) note(before *conditions) {
 		if before.nodes[node].down {
 			h.startedAt[node] = time.Now()
 		}
-		h.free[node] = h.free[node] || h.alone[node].length() >= goneAfter ||
+		h.free[node] = h.free[node] || min(h.alone[node].length(), time.Since(h.startedAt[node])-startupHold) >= goneAfter ||
 			before.hasPeer() && c.nodes[1-node].stopped && before.daemonsPass(1-node, node) || before.hasPeer() && h.warned
 		h.free[node] = h.free[node] && c.runs(node) && c.carrier(node, 0) && !c.hasPeer()
 		h.unwritable[node].set(c.nodes[node].readOnly)
@@ -66,13 +66,16 @@ func (h *history) note(before *conditions) {
 	h.warned = h.warned && c.gateway.off
 }
 
-// slack is the extra time for a takeover by probes alone, and for the syncs of an election.
+// slack is the extra time for a takeover by probes alone, and for an election that waits for a disk.
 func (h *history) slack() (d time.Duration) {
 	if h.c.advertsDropped {
 		d += Timeout / 2
 	}
 	if h.c.nodes[0].slowDisk || h.c.nodes[1].slowDisk {
 		d += 4 * slowSync
+	}
+	if h.c.nodes[0].readOnly || h.c.nodes[1].readOnly {
+		d += Timeout
 	}
 	return d
 }
@@ -116,4 +119,11 @@ func (j *judge) maySilence(a *address) bool {
 // two masters too if the switch dropped its advertisements.
 func (j *judge) probesFail(a *address) bool {
 	return j.c.advertsDropped && !(j.c.passes(0, 1, a.link) && j.c.passes(1, 0, a.link))
+}
+
+// deafOwner reports whether a node takes its peer for gone, and cannot learn otherwise because it
+// receives nothing. It keeps the address, but gets no request to answer.
+func (j *judge) deafOwner(a *address) bool {
+	deaf := func(node int) bool { return j.free[node] && !j.c.receives(node, a.link) }
+	return deaf(0) || deaf(1)
 }

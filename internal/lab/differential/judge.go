@@ -166,7 +166,7 @@ func (j *judge) observe() {
 		if j.w.register {
 			a.doubled.set(a.answers[0] && a.answers[1])
 		} else {
-			a.doubled.set(ours.plugged > 1 && theirs.plugged < 2 || ours.reached > 1 && theirs.reached < 2)
+			a.doubled.set(ours.plugged > 1 && theirs.plugged < 2 && !j.deafOwner(a) || ours.reached > 1 && theirs.reached < 2)
 		}
 	}
 }

@@ -175,6 +175,7 @@ func (w *world) start(node int) {
 		n.off, n.down, n.stopped, n.undrained, n.raised = false, false, false, false, n.raisedInFile
 	})
 	m.Start()
+	w.locked(func() { w.judge.startedAt[node] = time.Now() }) // opening the data directory may have waited for the disk
 }
 
 func call[In any](m *daemontest.Machine, path string, in In) error {

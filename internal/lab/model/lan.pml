@@ -1,7 +1,7 @@
 /* Two nodes under tiebreak lan, whose heartbeats do not arrive. Node 0 starts with a lease from the
  * voters. Each node may be cut off from the LAN, and may stop at any moment, while its lease runs
  * on in its kernel. The gateway answers or not. Two nodes that are not cut off hear each
- * other's advertisements. Probes are left out: they can only delay a takeover. */
+ * other's advertisements. An operator may declare a node gone for good. Probes are left out: they can only delay a takeover. */
 #define H 4         /* the timeout, in ticks */
 #ifdef LEASE_NOT_SHORTER
 #define L (H + 1)
@@ -12,6 +12,16 @@
 #define FIRST_COME 0
 #else
 #define FIRST_COME 1
+#endif
+#ifdef NO_OPERATORS_WORD
+#define GONE true
+#else
+#define GONE gone[o]
+#endif
+#ifdef NO_SILENCE_FIRST
+#define SILENT true
+#else
+#define SILENT (linked[i] && wait[i] == 0)
 #endif
 #define IDLE 0
 #define TAKING 1
@@ -25,6 +35,8 @@ byte acked[2];      /* the same for the last advertisement that the peer has ack
 byte stance[2];
 bit announced[2];   /* it has advertised TAKING for a tick */
 bit rival[2];       /* the peer's newest advertisement wants the group */
+bit gone[2];        /* its daemon has ended for good */
+bit dismisser[2];   /* it has dismissed its peer, and the third voter supports its lease */
 #ifdef REACH
 bit secondowner = 1;
 #endif
@@ -83,10 +95,14 @@ end:	do
 	:: d_step { linked[i] && stance[i] == IDLE && wait[i] == 0 && EVIDENCE -> stance[i] = TAKING; advertise() }
 	:: d_step { stance[i] == TAKING && announced[i] && wait[i] == 0 && EVIDENCE ->
 		stance[i] = SERVING; announced[i] = 0; own(question[i]); own(acked[i]); advertise() }
+	/* The operator ends the guess. */
+	:: d_step { !gone[i] && GONE && SILENT -> dismisser[i] = 1 }
+	:: d_step { dismisser[i] && !gone[i] -> stance[i] = SERVING; own(L); advertise() }
 	/* faults */
+	:: d_step { !gone[i] -> gone[i] = 1; linked[i] = 0; question[i] = 0; acked[i] = 0 }
 	:: d_step { linked[i] -> linked[i] = 0 }
 	/* A node that was cut off notices it by a question without an answer, and starts its wait again. */
-	:: d_step { !linked[i] -> linked[i] = 1;
+	:: d_step { !linked[i] && !gone[i] -> linked[i] = 1;
 		if :: stance[i] == TAKING -> stance[i] = IDLE; announced[i] = 0 :: else fi;
 #ifndef NO_WAIT_AFTER_CUT
 		wait[i] = H

@@ -25,6 +25,8 @@ type loop struct {
 	// said is this node's last advertisement, sent at saidAt.
 	said   advert
 	saidAt time.Duration
+	// peerStops is whether the peer had said that it stops, at the last iteration.
+	peerStops bool
 	// episode is nil while the pair is well.
 	episode *episode
 }
@@ -67,6 +69,7 @@ type watched struct {
 func (l *loop) step(hello bool) (due time.Duration) {
 	r := l.survey()
 	replies := l.receive(r)
+	l.heedStop(r)
 	due = r.now + time.Hour
 	switch {
 	case len(r.groups) > 0 && (r.overdue || l.peer.has(overdue) && r.recent(r.now, l.heardAt)):
@@ -85,6 +88,16 @@ func (l *loop) step(hello bool) (due time.Duration) {
 		k.ackedAt, k.silent = l.ackedAt, e != nil && (e.reach.flags(r.now, r.timing).has(cutOff) || e.reach.answered == 0 && r.status.Own.Preflight.Silent)
 	})
 	return due
+}
+
+// heedStop lets this node stand in for a peer that has released its addresses to stop, but still leads
+// because its hand-over has failed. The refusal is short, so that the log can catch up afterwards.
+func (l *loop) heedStop(r round) {
+	stops := r.status.Peer.Stopping
+	if stops && !l.peerStops && slices.ContainsFunc(r.groups, func(g watched) bool { return len(g.targets) > 0 && !g.view.Leading }) {
+		l.cfg.Keeper.Vote().Shun(r.now + 2*r.promise)
+	}
+	l.peerStops = stops
 }
 
 // survey reads the groups, and listens for advertisements. A standby must hear the very first one,
@@ -269,6 +282,7 @@ func (l *loop) sightOf(r round, g watched, s sight, seen []sighting) sight {
 	s.answers = role.Answers || role.Owning && (len(g.targets) == 0 || !s.legacy)
 	// A group without addresses needs a lease only on its leader, which would otherwise step down.
 	s.fit = role.Fit && (s.leased || (v.Quiet() || v.Bound <= 0) && (len(g.targets) > 0 || v.Leading && !v.Serves) && l.Hindrance() == nil)
+	s.able = len(g.targets) > 0 && l.Hindrance() == nil
 	if r.recent(r.now, l.heardAt) {
 		s.peer = l.peer.posts[keyOf(g.id)]
 	}
@@ -341,6 +355,9 @@ func (l *loop) act(g watched, s sight, do actions, from time.Duration) {
 		g.group.YieldOnLAN()
 		l.cfg.Log.Warn("this node stops standing in", "group", g.id, "reason", do.yield, "hint", "repair the connection between the nodes")
 		wait.Notify(l.wake)
+	}
+	if do.shun {
+		l.cfg.Keeper.Vote().Shun(s.now + 2*s.pace)
 	}
 	if do.announce {
 		g.owner.Announce("the peer is on the LAN, and may have answered for the addresses")

@@ -52,31 +52,47 @@ type Heard struct {
 }
 
 // keepTesting runs the preflight for each new pair, when the peer has restarted or has news of the
-// gateway, and periodically.
+// gateway, when a link with addresses has failed or returned, and periodically.
 func (w *Watcher) keepTesting(ctx context.Context) {
 	var tested pair.Status
+	var links []string
 	var due <-chan time.Time
+	rewired := make(wait.Token, 1)
+	w.cfg.Changed.Subscribe(rewired)
 	for {
 		changed, s := w.cfg.Keeper.Changed(), w.cfg.Keeper.Status()
 		if s.Pair.Tiebreak.Mode != state.TiebreakLAN {
 			due = nil
-		} else if s.Pair != tested.Pair || s.PeerProcess != tested.PeerProcess || s.Peer.Preflight.Silent != tested.Peer.Preflight.Silent {
+		} else if now := w.runningLinks(); !slices.Equal(now, links) || s.Pair != tested.Pair || s.PeerProcess != tested.PeerProcess || s.Peer.Preflight.Silent != tested.Peer.Preflight.Silent {
 			pause := pair.PreflightEvery
 			if result := w.Preflight(ctx); !result.Done || s.Away { // no frame is sent while the peer is away
 				pause = undecidedRetry
 			} else if result.Fault != "" {
 				pause = pair.PreflightRetry
 			}
-			tested, due = s, time.After(pause)
+			tested, links, due = s, now, time.After(pause)
 		}
 		select {
 		case <-changed:
+		case <-rewired:
 		case <-due:
 			tested = pair.Status{}
 		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+// runningLinks returns the links that have addresses and a carrier.
+func (w *Watcher) runningLinks() (names []string) {
+	targets := w.targets()
+	for _, l := range w.cfg.Links() {
+		if l.Running && slices.ContainsFunc(targets, func(t Target) bool { return t.Link == l.Name }) {
+			names = append(names, l.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 // Preflight tests the LAN of the current pair, and reports the result to the Keeper. The result is

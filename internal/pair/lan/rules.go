@@ -25,10 +25,10 @@ type sight struct {
 	lower bool
 	// leased means that a lease of any kind runs, and alone that the peer does not back it.
 	leased, alone bool
-	// answers means that this node serves the group. fit means that it could, and
-	// may try. preempts means that it has no nopreempt.
-	answers, fit, preempts bool
-	own                    post
+	// answers means that this node serves the group, able that it could, and fit that it
+	// may try now. preempts means that it has no nopreempt.
+	answers, able, fit, preempts bool
+	own                          post
 	// bound is how long this node's promise to the peer still runs.
 	bound time.Duration
 	// silent is since when this node has heard no heartbeat, although it could have heard one.
@@ -60,10 +60,18 @@ func (s sight) outranked() bool {
 	return order < 0 || order == 0 && !s.lower
 }
 
+// tolerates reports whether this node leaves the group to a peer that serves it. A peer that hears
+// neither this node nor a gateway may serve nobody. Priorities then decide, as in VRRP.
+func (s sight) tolerates() bool {
+	return s.credible || !s.preempts || s.own.priority <= s.peer.priority
+}
+
 // actions are what one iteration does for one group.
 type actions struct {
 	stance                      stance
 	probe, keep, take, announce bool
+	// shun means that the peer's heartbeats must no longer renew this node's promise.
+	shun bool
 	// yield is the reason to give up the lease, or "".
 	yield string
 	// urgent means that the group needs evidence.
@@ -81,6 +89,8 @@ type contest struct {
 	probedAt time.Duration
 	// refuted is set once the peer has answered without advertising.
 	refuted bool
+	// deafSince is since when the peer advertises that it hears nobody.
+	deafSince time.Duration
 	// tookAt is when this node took its lease, until the addresses answer.
 	tookAt time.Duration
 	// pauseUntil is the end of the peer's turn, after an attempt of this node that served nothing.
@@ -100,6 +110,18 @@ type tenure struct {
 }
 
 func (c contest) step(s sight) (contest, actions) {
+	c, a := c.contend(s)
+	// A leader that only sends keeps its peer bound by heartbeats, although it serves nobody.
+	if s.leased || !s.able || !s.evidence || s.peer.stance == unknown || s.credible || s.peer.stance >= taking && s.tolerates() {
+		c.deafSince = 0
+	} else {
+		c.deafSince = cmp.Or(c.deafSince, s.now)
+		a.shun = s.now-c.deafSince >= s.pace
+	}
+	return c, a
+}
+
+func (c contest) contend(s sight) (contest, actions) {
 	if s.leased {
 		return c.keep(s)
 	}
@@ -178,11 +200,10 @@ func (t tenure) observe(s sight) tenure {
 	return t
 }
 
-// listen notes an advertisement that keeps this node from taking over. A peer that hears neither
-// this node nor a gateway may serve nobody. Priorities then decide, as in VRRP.
+// listen notes an advertisement that keeps this node from taking over.
 func (c contest) listen(s sight) contest {
 	holds := s.peer.stance == serving || s.peer.stance == taking && (c.probes <= 1 || s.outranked() || !s.mutual)
-	if holds && (s.credible || !s.preempts || s.own.priority <= s.peer.priority) && s.heardAt > c.heldAt {
+	if holds && s.tolerates() && s.heardAt > c.heldAt {
 		c.heldAt, c.probes, c.refuted = s.heardAt, 0, false
 	}
 	return c

@@ -121,6 +121,32 @@ func TestWhenAnOwnerYields(t *testing.T) {
 	}
 }
 
+func TestWhenAStandbyShunsItsLeader(t *testing.T) {
+	const soon = timeout/2 + timeout/3
+	for name, tt := range map[string]struct {
+		vary func(*sight)
+		want time.Duration
+	}{
+		"the leader hears nobody":        {func(*sight) {}, soon},
+		"it hears this node or a router": {func(s *sight) { s.credible = true }, never},
+		"it does not advertise":          {func(s *sight) { s.peer.stance = unknown }, never},
+		"it serves and outranks":         {func(s *sight) { s.peer.stance, s.peer.priority = serving, 150 }, never},
+		"it serves and is outranked":     {func(s *sight) { s.peer.stance = serving }, soon},
+		"the same with nopreempt":        {func(s *sight) { s.peer.stance, s.preempts = serving, false }, never},
+		"this node is cut off":           {func(s *sight) { s.evidence = false }, never},
+		"this node would not take over":  {func(s *sight) { s.able = false }, never},
+	} {
+		got := first(func(_ time.Duration, _ bool, s *sight) {
+			s.fit, s.able, s.preempts, s.bound, s.own.priority = false, true, true, timeout, 100
+			s.says(idle, time.Hour)
+			tt.vary(s)
+		}, func(a actions) bool { return a.shun })
+		if got != tt.want {
+			t.Errorf("%s: shuns after %v, want %v", name, got, tt.want)
+		}
+	}
+}
+
 func TestLeaseThatServesNothingGivesThePeerATurn(t *testing.T) {
 	s := sight{timing: usual, now: start, leased: true, alone: true, fit: true, evidence: true}
 	c, a := took(s).step(s)

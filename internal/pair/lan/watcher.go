@@ -50,6 +50,8 @@ type Config struct {
 	Network Network
 	// Links returns the machine's interfaces. It must not block.
 	Links func() []vip.Link
+	// Changed is notified when the interfaces may have changed.
+	Changed *wait.Signal
 	// IsVirtual reports whether an address is virtual, and OfPair whether it is that or a node's own.
 	IsVirtual, OfPair func(netip.Addr) bool
 	// Owner returns the ownership loop of a group, or nil.
