@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"syscall"
 )
@@ -15,11 +16,28 @@ import (
 const maxSegment = 1280 - 40 - 20
 
 // Listen opens a node's port.
-func Listen(address string) (net.Listener, error) {
+func Listen(address string) (net.Listener, error) { return listen(address, false) }
+
+// listenAsMember opens the port of a node that has so many peers. A node of a pair can serve without
+// its peer, so it does not wait for its own address: a cable to a machine that is off may have none.
+func listenAsMember(address string, peers int, log *slog.Logger) (net.Listener, error) {
+	ln, err := Listen(address)
+	if peers != 1 || !errors.Is(err, syscall.EADDRNOTAVAIL) {
+		return ln, err
+	}
+	log.Warn("no interface has the listen address; the peer cannot reach this node until one has", "address", address,
+		"hint", "start the peer or repair the link; if the address is wrong, correct listen in the raft block and restart raftvip")
+	return listen(address, true)
+}
+
+func listen(address string, absent bool) (net.Listener, error) {
 	config := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
 		var err error
 		closed := c.Control(func(fd uintptr) {
 			err = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_MAXSEG, maxSegment)
+			if absent && err == nil { // the option also applies to an IPv6 socket
+				err = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_IP, syscall.IP_FREEBIND, 1)
+			}
 		})
 		return cmp.Or(closed, err)
 	}}

@@ -205,7 +205,7 @@ func OpenNode(o Options) (*Node, error) {
 	}
 	ln := o.Listener
 	if ln == nil {
-		if ln, err = Listen(o.Listen); err != nil {
+		if ln, err = listenAsMember(o.Listen, len(cache.Addresses), o.Log); err != nil {
 			return nil, err
 		}
 	}

@@ -200,3 +200,27 @@ func TestPairLANReplacesItsOwnerWithoutAGap(t *testing.T) {
 	must(t, p.b.Kill())
 	p.serves(p.a)
 }
+
+// TestLoneNodeStartsWithoutItsListenAddress: a network manager configures a back-to-back cable only
+// while the peer is switched on. The node serves without that address, and finds its peer when it appears.
+func TestLoneNodeStartsWithoutItsListenAddress(t *testing.T) {
+	p := newPair(t, pairSetup{gateway: true, cable: true})
+	for _, n := range p.Nodes {
+		p.addToRaft(n, "listen "+n.Host.Addr4(netlab.Peer).String()+":7355")
+	}
+	p.form("lan")
+	must(t, p.a.Kill())
+	p.serves(p.b)
+	p.stop(p.b)
+	own := p.b.Host.Addr4(netlab.Peer).String() + "/24"
+	exec1(t, p.b.Host, "ip", "address", "del", own, "dev", "eth1")
+	must(t, p.b.Start())
+	p.serves(p.b)
+	if !strings.Contains(p.b.Daemon().Output(), "no interface has the listen address") {
+		t.Errorf("the log does not name the missing address:\n%s", p.b.Daemon().Output())
+	}
+
+	exec1(t, p.b.Host, "ip", "address", "add", own, "dev", "eth1")
+	must(t, p.a.Start())
+	p.settled("lan", p.a)
+}
