@@ -265,6 +265,20 @@ func TestTransferTargetInStartUpHoldRefusesEarly(t *testing.T) {
 	})
 }
 
+// A new leader may still have a report from before the target's disk failed.
+func TestTransferTargetWithADiskFaultRefusesEarly(t *testing.T) {
+	directed(t, 3, func(_ *sim, owner *simHost, others []*simHost) {
+		others[0].diskFull.Store(true)
+		if err := owner.proc.group.Prepare(context.Background(), others[0].id); err == nil || !strings.Contains(err.Error(), "no space left") {
+			t.Errorf("prepared: %v", err)
+		}
+		others[0].diskFull.Store(false)
+		if err := owner.proc.group.Prepare(context.Background(), others[0].id); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 // A node that was cut off answers its leader before its own connections work again. Its election
 // would be lost, and its term would depose the owner afterwards.
 func TestTransferToATargetThatCannotSendIsRefused(t *testing.T) {

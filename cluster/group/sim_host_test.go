@@ -28,6 +28,8 @@ type simHost struct {
 	name  string
 	net   *simNet
 	start time.Time // of the simulation
+	// diskFull is only reported: the disk still takes writes.
+	diskFull atomic.Bool
 	// offset and ppm say how far off the clock is, and how much faster it runs.
 	offset time.Duration
 	ppm    int64
@@ -218,7 +220,7 @@ func (h *simHost) boot() *simProc {
 	if h.raw {
 		p.bootRaw(ctx, disk.store)
 	} else {
-		parts := Options{Heartbeat: h.cache.Heartbeat, Version: h.cache.Version, Changed: p.changed, Beats: h.beatsOf(p, log)}
+		parts := Options{Heartbeat: h.cache.Heartbeat, Version: h.cache.Version, Changed: p.changed, Beats: h.beatsOf(p, log), DiskFault: h.diskFault}
 		if err := p.begin(disk, parts, log); err != nil {
 			h.t.Fatal(err)
 		}
@@ -441,4 +443,11 @@ func (p *simProc) writeCache(c store.Cache) bool {
 		p.host.cache = c
 	}
 	return true
+}
+
+func (h *simHost) diskFault() string {
+	if h.diskFull.Load() {
+		return "no space left on device"
+	}
+	return ""
 }

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -78,7 +79,7 @@ func (g *Group) Prepared(r Release) error {
 
 // checkCanCampaign refuses if this node would not campaign when the leader of term releases it.
 func (g *Group) checkCanCampaign(term uint64) error {
-	why := g.fence.campaignBlocker()
+	why := cmp.Or(g.fence.campaignBlocker(), g.trans.group.fault())
 	switch {
 	case why != "":
 	case g.raft.CurrentTerm() != term || g.raft.State() != raft.Follower:
