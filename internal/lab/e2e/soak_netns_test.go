@@ -49,6 +49,8 @@ type soak struct {
 	*year
 	steps  []soakStep
 	pinDir string // "" in a pair
+	// timeout is the line for heartbeat_timeout in the files of a pair.
+	timeout string
 
 	prober   *netlab.Prober
 	since    time.Duration // when the prober began
@@ -233,6 +235,9 @@ func (s *soak) do(step soakStep) {
 	from, began := s.since, time.Now()
 	did := step.do(s)
 	s.holds(step.name)
+	if s.isPair() {
+		did += s.lowerTimeout()
+	}
 	netlab.MustWait(s.t, yearHolds, "all nodes to be fit after "+step.name, s.whole)
 	p := s.prober
 	s.watch()

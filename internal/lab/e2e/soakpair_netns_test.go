@@ -26,7 +26,7 @@ func beginPairSoak(t *testing.T, seed uint64) *soak {
 	s := &soak{year: newYear(t, c, seed, 2), steps: pairSoakSteps()}
 	s.elder = c.Nodes[0]
 	s.amend = func(n *Node, file string) string {
-		return s.withScripts(n, strings.Replace(file, "    heartbeat_timeout 1s\n", "", 1))
+		return s.withScripts(n, strings.Replace(file, "    heartbeat_timeout 1s\n", s.timeout, 1))
 	}
 	gateway := c.Lab.Client(0)
 	exec1(t, gateway, "sysctl", "-qw", "net.ipv4.ip_forward=1")
@@ -39,6 +39,30 @@ func beginPairSoak(t *testing.T, seed uint64) *soak {
 	netlab.MustWait(t, yearHolds, "a settled pair", s.whole)
 	s.since = boottime.Now()
 	return s
+}
+
+// lowerTimeout does what docs/timing.md advises after a test. "auto" takes some of the soak's faults
+// for pauses, and a raised timeout would outlast the faults that follow.
+func (s *soak) lowerTimeout() (did string) {
+	netlab.MustWait(s.t, yearHolds, "a settled pair", s.whole)
+	raised := get[api.Status](s.t)(s.status()).Cluster.HeartbeatTimeout
+	if raised < 0.31 {
+		return ""
+	}
+	for _, value := range []string{"300ms", "auto"} {
+		s.timeout = "    heartbeat_timeout " + value + "\n"
+		if said, ok := s.reload(); !ok {
+			s.t.Errorf("heartbeat_timeout %s: %s", value, said)
+		}
+		netlab.MustWait(s.t, yearHolds, "the default timeout", func() error {
+			st, err := s.status()
+			if err == nil && st.Cluster.HeartbeatTimeout > 0.31 {
+				err = fmt.Errorf("it is %v s", st.Cluster.HeartbeatTimeout)
+			}
+			return errors.Join(err, s.whole())
+		})
+	}
+	return fmt.Sprintf("; the timeout had risen to %v s", raised)
 }
 
 // survivesALoss tells whether a status promises a failover under "tiebreak lan".
