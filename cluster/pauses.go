@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftvip/raftvip/cluster/beat"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/sys/atomicfile"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
@@ -85,7 +86,7 @@ func (n *Node) heardFrom(id string) {
 		return
 	}
 	leader, _ := n.group.Leader()
-	if n.pauses.heard(id, n.opts.Identity.NodeID, leader, boottime.Now(), n.State().Heartbeat.Promise()/3) {
+	if n.pauses.heard(id, n.opts.Identity.NodeID, leader, boottime.Now(), beat.Interval(n.State().Heartbeat.Promise()/3)) {
 		n.wake()
 	}
 }

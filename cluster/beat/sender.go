@@ -42,6 +42,10 @@ const (
 	fewGroups = 4
 )
 
+// Interval returns the time between beats for a group that needs one at least every pace. A silence
+// begins at the last beat, so slow beats would use up the margin that a long timeout has for pauses.
+func Interval(pace time.Duration) time.Duration { return max(min(pace, 400*time.Millisecond), pace/2) }
+
 // A Source is a group whose heartbeats a Sender sends.
 type Source interface {
 	// Pace returns the time between beats that the group needs. The shortest pace of all groups

@@ -490,3 +490,12 @@ func TestAcknowledgedBeatsDoNotWakeRaft(t *testing.T) {
 		}
 	})
 }
+
+func TestSlowBeatsAreSentMoreOften(t *testing.T) {
+	const ms = time.Millisecond
+	for pace, want := range map[time.Duration]time.Duration{100 * ms: 100 * ms, 400 * ms: 400 * ms, 500 * ms: 400 * ms, 800 * ms: 400 * ms, 1000 * ms: 500 * ms} {
+		if got := Interval(pace); got != want {
+			t.Errorf("Interval(%v) = %v, want %v", pace, got, want)
+		}
+	}
+}

@@ -37,7 +37,7 @@ func (g *Group) leaveBeats() {
 type beatSource struct{ g *Group }
 
 // Pace implements beat.Source.
-func (s beatSource) Pace() time.Duration { return s.g.beatPace() }
+func (s beatSource) Pace() time.Duration { return beat.Interval(s.g.beatPace()) }
 
 // Leads implements beat.Source. A forced step-down ends the beats, which wakes Raft's heartbeats.
 func (s beatSource) Leads(term uint64) bool {

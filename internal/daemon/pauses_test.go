@@ -68,6 +68,39 @@ func TestOnlyTheFirstTwoPausesMoveTheAddress(t *testing.T) {
 	}
 }
 
+// A silence begins at the last heartbeat, so the time between two heartbeats adds to a pause.
+func TestLastStepOutlastsAPauseThatBeginsAtAnyInstant(t *testing.T) {
+	const length = 1700 * time.Millisecond // a pause of 1.5 s, and a slow wake-up
+	plain := daemontest.File(100)
+	register := "raft {\n tiebreak file:///mnt/share\n}\n" + plain
+	for name, files := range map[string][]string{"lan": {plain, plain}, "register": {register, register}, "three voters": {plain, plain, plain}} {
+		t.Run(name, func(t *testing.T) {
+			daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
+				all := w.Start(files...)
+				w.AwaitHealthy(all...)
+				pause(w, all[1], length)
+				heal := all[1].Isolate()
+				time.Sleep(length)
+				heal()
+				time.Sleep(1800 * time.Millisecond) // the new timeout must be in force by then
+				owner, takeovers := w.Owner(daemontest.VIP), w.Takeovers()
+				for i := range 8 { // each begins 100 ms later between two heartbeats
+					heal := owner.Isolate()
+					time.Sleep(length)
+					if w.Owner(daemontest.VIP) != owner {
+						t.Errorf("the lease has ended in pause %d", i+3)
+					}
+					heal()
+					time.Sleep(2500*time.Millisecond - length)
+				}
+				if moves := w.Takeovers() - takeovers; moves > 0 {
+					t.Errorf("the address has moved %d times", moves)
+				}
+			})
+		})
+	}
+}
+
 func TestRestartsOutagesAndTransfersAreNoPauses(t *testing.T) {
 	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
 		all := w.Start(daemontest.File(100), daemontest.File(100), daemontest.File(100))
