@@ -62,6 +62,8 @@ func (s *soak) lowerTimeout() (did string) {
 			return errors.Join(err, s.whole())
 		})
 	}
+	// The standby keeps the promises that it gave under the longer timeout.
+	time.Sleep(time.Duration(raised * float64(time.Second)))
 	return fmt.Sprintf("; the timeout had risen to %v s", raised)
 }
 
