@@ -8,12 +8,17 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/pair"
+	"github.com/raftvip/raftvip/internal/register"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // A setting that could not be applied is retried after retryMin at first, and after retryMax at the
 // latest. Each attempt may write to a store.
 const retryMin, retryMax = 250 * time.Millisecond, time.Minute
+
+// These replace them after a failed test of an ssh register, because servers ban a client that keeps failing
+// to log in. The driver has the same backoff, but each test starts a new driver.
+const loginRetryMin, loginRetryMax = time.Minute, 5 * time.Minute
 
 // Notify tells the Service that the configuration file was read again.
 func (s *Service) Notify() {
@@ -30,7 +35,7 @@ func (s *Service) follow(ctx context.Context) {
 		if s.followOnce(ctx, pause > retryMin) {
 			pause = 0
 		} else {
-			pause = min(max(2*pause, retryMin), retryMax)
+			pause = s.nextPause(pause)
 			changed, paired, retry = nil, nil, time.After(pause)
 		}
 		select {
@@ -45,10 +50,18 @@ func (s *Service) follow(ctx context.Context) {
 	}
 }
 
+func (s *Service) nextPause(last time.Duration) time.Duration {
+	if s.loginFailed {
+		return min(max(2*last, loginRetryMin), loginRetryMax)
+	}
+	return min(max(2*last, retryMin), retryMax)
+}
+
 // followOnce returns false if it must be retried. persists means that it has failed twice already.
 func (s *Service) followOnce(ctx context.Context, persists bool) bool {
 	now, written := s.node.State(), s.cfg.File().Raft.Tiebreak
 	differs := written != "" && written != now.Tiebreak.String()
+	s.loginFailed = false
 	if !differs {
 		s.fileFault.Store(nil)
 	}
@@ -85,6 +98,8 @@ func (s *Service) applyFile(ctx context.Context, written string, from state.Tieb
 	if err == nil {
 		_, err = s.change(ctx, t, &from)
 	}
+	at, _ := register.Parse(t.Register) // the zero value for another tie-breaker
+	s.loginFailed = at.Kind == register.SSH && refusedWith(err, state.CodeBadRequest)
 	// The peer may have applied the same line first.
 	if err != nil && ctx.Err() == nil && !refusedWith(err, state.CodeMoved) {
 		text := err.Error()

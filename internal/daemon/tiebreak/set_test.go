@@ -86,3 +86,25 @@ func TestSettingInAFileAppliesAtAReload(t *testing.T) {
 		}
 	})
 }
+
+// Each attempt starts a new driver, which knows nothing of the logins that were refused before.
+func TestSSHSettingInAFileIsRetriedSlowly(t *testing.T) {
+	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
+		const setting = "ssh://raftvip@nas.example.net/cells"
+		const file = "raft {\n heartbeat_timeout 5s\n tiebreak " + setting + "\n}\n"
+		heal := w.Register.Break(daemontest.RegisterFault{Absent: true})
+		m := w.Start(file+daemontest.File(150), "raft {\n heartbeat_timeout 5s\n}\n"+daemontest.File(100))[0]
+		time.Sleep(4 * time.Minute)
+		if n := w.Register.TurnedAway(); n != 3 {
+			t.Errorf("%d logins in four minutes, want 3", n)
+		}
+		heal()
+		if _, err := m.Reload(file + daemontest.File(150)); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(20 * time.Second)
+		if got := m.Status().Tiebreak.Setting; got != setting {
+			t.Errorf("after a reload the setting is %s", got)
+		}
+	})
+}

@@ -80,6 +80,8 @@ type Service struct {
 	// fileFault says why the setting in this node's file is not in force, or is nil.
 	fileFault atomic.Pointer[string]
 	reloaded  chan struct{}
+	// loginFailed is set if the last attempt of follow was a failed test of an ssh register.
+	loginFailed bool
 }
 
 // New returns a Service. Give Keeper to the cluster node, and then call Attach.

@@ -3,6 +3,7 @@ package daemontest
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/wait"
@@ -13,6 +14,8 @@ type Register struct {
 	w     *World
 	cells map[string]string
 	fault RegisterFault
+	// turnedAway counts the requests while the register was absent.
+	turnedAway atomic.Int64
 }
 
 // A RegisterFault is the condition of the register. The zero value is healthy.
@@ -41,6 +44,9 @@ func (r *Register) Fault() RegisterFault {
 	return r.fault
 }
 
+// TurnedAway returns how many requests have failed at once.
+func (r *Register) TurnedAway() int64 { return r.turnedAway.Load() }
+
 // A registerClient is the pair.Register of one process.
 type registerClient struct{ *process }
 
@@ -63,6 +69,7 @@ func (c registerClient) travel(d Direction) {
 // request runs serve in the store, even if the caller has given up or died by then.
 func (c registerClient) request(ctx context.Context, serve func() string) (string, error) {
 	if c.isDead() || c.w.Register.Fault().Absent {
+		c.w.Register.turnedAway.Add(1)
 		return "", errors.Join(wait.Sleep(ctx, time.Millisecond), errors.New("connection refused"))
 	}
 	replied := make(chan string, 1)
