@@ -31,10 +31,25 @@ func (k *Keeper) schedule(e *entry) Schedule {
 // settings it forwards after 30 s at the latest.
 var echoes = [...]time.Duration{time.Second, 2 * time.Second, 4 * time.Second, 8 * time.Second, 16 * time.Second, 32 * time.Second}
 
-// scheduleEcho sets the time of the next echo after i echoes. It is called with mu held.
+// reclaims precede the echoes on the virtual MAC address of a VRRP router. The previous master sends
+// from that address until it has removed its addresses, if only to answer the burst, and each such
+// frame turns the switch back to it. So a reclaim is an ARP reply, which no machine answers.
+var reclaims = [...]time.Duration{10 * time.Millisecond, 50 * time.Millisecond, 250 * time.Millisecond}
+
+// firstEcho returns the index of the first echo of a burst. The reclaims have the negative ones.
+func firstEcho(a Address) int {
+	if a.Base != "" && !a.OnDemand {
+		return -len(reclaims)
+	}
+	return 0
+}
+
+// scheduleEcho sets the time of the echo with index i. It is called with mu held.
 func (k *Keeper) scheduleEcho(e *entry, i int) {
 	e.announce.echo.index, e.announce.echo.at = i, 0
-	if i < len(echoes) && k.cfg.Hearing != nil && !k.cfg.Hearing.Heard(e.kernel.at.link) {
+	if i < 0 {
+		e.announce.echo.at = e.announce.echo.from + reclaims[len(reclaims)+i]
+	} else if i < len(echoes) && k.cfg.Hearing != nil && !k.cfg.Hearing.Heard(e.kernel.at.link) {
 		e.announce.echo.at = e.announce.echo.from + echoes[i]
 	}
 }
@@ -54,7 +69,7 @@ func (k *Keeper) announce(e *entry, now time.Duration) {
 // start starts a burst of e. It is called with mu held.
 func (k *Keeper) start(e *entry, now time.Duration, b burst) {
 	e.announce.burst, e.announce.echo.from, e.announce.byReply = b, now, false
-	k.scheduleEcho(e, 0)
+	k.scheduleEcho(e, firstEcho(e.want))
 	k.send(e, now)
 	if b.delay > 0 {
 		e.announce.secondAt = now + b.delay

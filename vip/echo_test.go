@@ -80,3 +80,26 @@ func TestRepeatedAnnouncementsAreBounded(t *testing.T) {
 		}
 	})
 }
+
+// A VRRP master that has just lost an address can still send from the virtual MAC address.
+func TestVirtualMACOfVRRPIsAnnouncedAgainAtOnce(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
+		b := newBench(t, nil)
+		b.host.AddLink("vrrp.1")
+		w := virtual(true, 1, "10.0.0.5/24")
+		w.Addresses[0].OnDemand, w.Schedule = false, vip.DefaultSchedule()
+		b.gate.Open(1)
+		b.gate.Renew(1, b.now()+time.Hour)
+		b.h.Set(w)
+		var at []int
+		for ms := range 4000 {
+			for synctest.Wait(); uint64(len(at)) < b.h.Status().Announced4; {
+				at = append(at, ms)
+			}
+			time.Sleep(time.Millisecond)
+		}
+		if want := []int{0, 0, 0, 0, 0, 10, 50, 250}; !slices.Equal(at, want) {
+			t.Errorf("announced after %v ms, want %v", at, want)
+		}
+	})
+}

@@ -322,6 +322,7 @@ func (k *Keeper) planHolding(h *Holding, now time.Duration, jobs []job, next tim
 			k.announceTimes(e, s.RefreshRepeat)
 			e.announce.refreshAt = now + s.Refresh
 		case e.announce.echo.at > 0 && now >= e.announce.echo.at:
+			e.announce.byReply = e.announce.byReply || e.announce.echo.index < 0
 			k.announceTimes(e, 1)
 			k.scheduleEcho(e, e.announce.echo.index+1)
 		}

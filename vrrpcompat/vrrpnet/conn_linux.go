@@ -98,9 +98,9 @@ func (c *Conn) openSockets() error {
 	var group netip.Addr
 	if !c.opts.unicast() {
 		group = c.opts.Group
-		if c.vmac != nil {
-			// The kernel delivers a frame from the virtual MAC, as another master sends it, only to
-			// our interface with the same MAC and not to the base. Other frames reach both.
+		// The group is joined on the base if possible. A backup's IGMP or MLD report from the virtual
+		// MAC address would draw the master's traffic to this machine's switch port.
+		if c.vmac != nil && !c.vmac.BaseHearsPeers() {
 			in = link{c.vmac.Index(), c.vmac.Name()}
 		}
 	}

@@ -256,8 +256,12 @@ func TestVirtualMACWorksWithKeepalived(t *testing.T) {
 					t.Errorf("%s is %s, want %s", name, got, want)
 				}
 			}
-			if out := mustExec(t, us, "ip -o addr show dev vrrp.71; ip -d link show dev vrrp.71"); strings.Contains(out, "inet") || !strings.Contains(out, "mode private") {
+			if out := mustExec(t, us, "ip -o addr show dev vrrp.71; ip -d link show dev vrrp.71"); strings.Contains(out, "inet") || !strings.Contains(out, "mode vepa") {
 				t.Errorf("vrrp.71: %s", out)
+			}
+			// A backup that had joined the group there would send IGMP or MLD from the virtual MAC address.
+			if out := mustExec(t, us, "ip maddress show dev vrrp.74"); strings.Contains(out, "224.0.0.18") || strings.Contains(out, "ff02::12") {
+				t.Errorf("vrrp.74: %s", out)
 			}
 			// An address on it is answered for with its MAC, and not with the base's.
 			vip := l.VIP4(171)

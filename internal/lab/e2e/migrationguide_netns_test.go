@@ -13,6 +13,8 @@ import (
 const (
 	keepalivedFile = "/etc/keepalived/keepalived.conf"
 	ownFile        = "/etc/raftvip/raftvip.conf"
+	// virtualMACGap allows for the interface that is made anew when VRRP is turned on or off.
+	virtualMACGap = 150 * time.Millisecond
 )
 
 // newPairFleet boots two machines with a gateway and the package.
@@ -162,10 +164,13 @@ func TestMigrationGuide(t *testing.T) {
 		f.prints(lb1, "ip address", documentedVIP.String()+"/")
 	}
 	f.becameMaster("the start of keepalived", 1, 0)
-	// While two machines have the virtual MAC address, the switch can have the wrong port until the next advertisement.
-	f.run(lb1, joinCommand.FindString(f.run(lb2, "raftvip migrate")))
-	f.prints(lb2, "ip address", documentedVIP.String()+"/")
-	f.costsAtMost(1500*time.Millisecond, "the way back with use_vmac", documentedVIP, func() { f.run(lb1, "raftvip migrate --undo") })
+	f.prints(lb2, "ip -o link show up", "vrrp.51")
+	time.Sleep(time.Second) // keepalived's new interface may have turned the switch to lb2
+	f.costsAtMost(virtualMACGap, "the migration with use_vmac", documentedVIP, func() {
+		f.run(lb1, joinCommand.FindString(f.run(lb2, "raftvip migrate")))
+		f.prints(lb2, "ip address", documentedVIP.String()+"/")
+	})
+	f.costsAtMost(virtualMACGap, "the way back with use_vmac", documentedVIP, func() { f.run(lb1, "raftvip migrate --undo") })
 	f.becameMaster("the migration with use_vmac", 0, 1)
 	f.run(lb2, "raftvip migrate --undo")
 	f.prints(lb1, "ip address", documentedVIP.String()+"/")

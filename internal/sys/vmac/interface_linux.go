@@ -93,7 +93,11 @@ func Open(base netlink.Link, s Spec) (i *Interface, err error) {
 	i.holds = baseSettings(on)
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name, attrs.ParentIndex, attrs.HardwareAddr = name, base.Attrs().Index, s.Address
-	if err := netlink.LinkAdd(&netlink.Macvlan{LinkAttrs: attrs, Mode: netlink.MACVLAN_MODE_PRIVATE}); err != nil {
+	mode := netlink.MACVLAN_MODE_PRIVATE
+	if i.BaseHearsPeers() {
+		mode = netlink.MACVLAN_MODE_VEPA
+	}
+	if err := netlink.LinkAdd(&netlink.Macvlan{LinkAttrs: attrs, Mode: mode}); err != nil {
 		return i, fmt.Errorf("add %s: %w", name, err)
 	}
 	link, err := netlink.LinkByName(name)
@@ -172,6 +176,14 @@ func (i *Interface) Name() string { return i.link.Attrs().Name }
 
 // Index returns the number of the interface.
 func (i *Interface) Index() int { return i.link.Attrs().Index }
+
+// BaseHearsPeers reports whether multicast from another machine with the same virtual MAC address
+// reaches the base. A private macvlan keeps such frames for itself, and one in VEPA mode passes them on,
+// though not to a base that is itself a private macvlan.
+func (i *Interface) BaseHearsPeers() bool {
+	base, nested := i.base.(*netlink.Macvlan)
+	return !i.spec.Down && (!nested || base.Mode != netlink.MACVLAN_MODE_PRIVATE)
+}
 
 // Present tells whether the interface is still there, on the given base, and up unless it
 // was left down.
