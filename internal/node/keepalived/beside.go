@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -46,7 +47,7 @@ func (p Process) manages(file string, addresses []netip.Addr) (managed string, k
 		c, _ = config.Load(file, config.Options{ConfigID: p.ConfigID})
 	}
 	if c == nil {
-		return mentioned(filepath.Join(p.Root, file), addresses)
+		return p.mentions(filepath.Join(p.Root, file), addresses)
 	}
 	for _, in := range c.Instances {
 		if i := slices.IndexFunc(in.Addresses, func(a config.Address) bool { return slices.Contains(addresses, a.Prefix.Addr()) }); i >= 0 {
@@ -56,9 +57,9 @@ func (p Process) manages(file string, addresses []netip.Addr) (managed string, k
 	return "", true
 }
 
-// mentioned searches the text of a file for the addresses, and that of a directory of keepalived's own,
-// which has the includes. The search runs as a script, because the daemon's sandbox hides a container's files.
-func mentioned(file string, addresses []netip.Addr) (managed string, known bool) {
+// mentions searches the text of a file for the addresses, and that of a directory of keepalived's own,
+// which has the includes. A container's files are searched by a script of root, because the daemon's sandbox hides them.
+func (p Process) mentions(file string, addresses []netip.Addr) (managed string, known bool) {
 	if dir := filepath.Dir(file); strings.Contains(filepath.Base(dir), "keepalived") {
 		file = dir
 	}
@@ -72,7 +73,7 @@ func mentioned(file string, addresses []netip.Addr) (managed string, known bool)
 	defer cancel()
 	scripts := script.NewExecutor()
 	serving.Go(func() { scripts.Serve(ctx) })
-	r := scripts.Run(ctx, script.Command{Argv: append(argv, "--", file), Own: true})
+	r := scripts.Run(ctx, script.Command{Argv: append(argv, "--", file), User: "0", Own: p.Root == "" || os.Geteuid() != 0})
 	switch {
 	case r.Exited && r.Status == 0 && len(addresses) == 1:
 		return addresses[0].String(), true
