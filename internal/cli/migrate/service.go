@@ -36,6 +36,8 @@ type service struct {
 	KeepsAddresses bool `json:"keeps_addresses,omitempty"`
 	// Alias is true if its name becomes a name of raftvip's service.
 	Alias bool `json:"alias,omitempty"`
+	// Dependents are the running services that systemd stops with it.
+	Dependents []string `json:"dependents,omitempty"`
 }
 
 // choose picks the keepalived to replace. host is the short host name.

@@ -30,9 +30,17 @@ func (m *Migration) checkTies(ctx context.Context) error {
 			return err
 		}
 		for _, unit := range strings.Fields(units) {
-			if strings.HasSuffix(unit, ".service") { // every service requires a slice and a target
-				fmt.Fprintf(m.Progress, "warning: "+tie.effect+"\n", unit, m.old.Unit)
-				tied = append(tied, unit)
+			if !strings.HasSuffix(unit, ".service") { // every service requires a slice and a target
+				continue
+			}
+			fmt.Fprintf(m.Progress, "warning: "+tie.effect+"\n", unit, m.old.Unit)
+			tied = append(tied, unit)
+			active, err := m.property(ctx, unit, "ActiveState")
+			if err != nil {
+				return err
+			}
+			if tie.effect != followed && active == "active" && !slices.Contains(m.old.Dependents, unit) {
+				m.old.Dependents = append(m.old.Dependents, unit)
 			}
 		}
 	}

@@ -143,6 +143,12 @@ func (m *Migration) restore(ctx context.Context) error {
 			return api.WithHint(err, again)
 		}
 	}
+	for _, unit := range s.Dependents {
+		m.step("starting %s", unit)
+		if err := m.systemctl(ctx, "start", unit); err != nil { // it may have been uninstalled since
+			fmt.Fprintf(m.Progress, "warning: %s\n", err)
+		}
+	}
 	kept := dataDir + ".undone-" + time.Now().UTC().Format("20060102-150405")
 	if err := errors.Join(ignoreMissing(os.Rename(dataDir, kept)), os.Remove(m.confPath())); err != nil {
 		return fmt.Errorf("%s runs again, but cleaning up failed: %w", s.Unit, err)

@@ -157,3 +157,14 @@ func TestDryRunOfUndoChangesNothing(t *testing.T) {
 		h.wantFiles(configfile.MigratedPath, dropInFile, identity)
 	})
 }
+
+func TestUndoStartsTheServicesThatStoppedWithKeepalived(t *testing.T) {
+	onBackup(t, "pair", instance, func(t *testing.T, h *fakeHost) {
+		h.properties["RequiredBy"], h.properties["ConsistsOf"], h.properties["BindsTo"] = "needs.service", "needs.service", "proxy.service"
+		forced := joining
+		forced.Force = true
+		testutil.Must(t, h.run(forced))
+		testutil.Must(t, h.undo(Options{}))
+		h.wantSteps(slices.Concat([]string{"stage beside", "leave"}, restoreSteps, []string{"start needs"})...)
+	})
+}
