@@ -19,7 +19,7 @@ CLOUD_MAX   := 16600000
 # The Debian packages that each suite needs; "make setup FOR=netns" installs those of one suite.
 PACKAGES_race    := gcc libc6-dev
 PACKAGES_netns   := iproute2 nftables tcpdump iputils-arping procps util-linux e2fsprogs curl tmux
-PACKAGES_interop := $(PACKAGES_netns) keepalived frr bird2 openssh-server dropbear-bin etcd-server etcd-client postgresql conntrackd conntrack
+PACKAGES_interop := $(PACKAGES_netns) keepalived frr bird2 openssh-server dropbear-bin etcd-server etcd-client postgresql conntrackd conntrack dnsmasq-base
 PACKAGES_deploy  := $(PACKAGES_interop) systemd man-db prometheus chromium fonts-dejavu-core openapi-specification
 PACKAGES_deploy  += haproxy podman crun busybox-static ansible-core python3-apt python3-jsonschema python3-yaml
 # cloud-init needs these. cloud-init itself is not installed: see bin/cloud-init.deb.

@@ -157,7 +157,7 @@ func (a Address) kernelForm(c cover, lifetime time.Duration) KernelAddress {
 }
 
 // standsForItsPrefix reports whether a is the only address of its IPv6 prefix on the link, as on a router.
-// It is then not deprecated, because dnsmasq and radvd pass that state on to the clients of the prefix.
+// It is then not deprecated, because dnsmasq passes that state on to the clients of the prefix.
 func (a Address) standsForItsPrefix(c cover) bool {
 	return c == uncovered && !a.Deprecated && !a.Prefix.IsSingleIP() && !a.Peer.IsValid() && !a.Prefix.Addr().IsLinkLocalUnicast()
 }

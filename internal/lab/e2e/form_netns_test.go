@@ -2,7 +2,9 @@ package e2e
 
 import (
 	"errors"
+	"fmt"
 	"net"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -51,5 +53,52 @@ func TestAddressLooksAsUnderKeepalived(t *testing.T) {
 	}
 	if !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("after the move the local program gets %v, want a reset", err)
+	}
+}
+
+// dnsmasq advertises the prefixes that it finds on the interface, and passes on that an address is deprecated.
+func TestDnsmasqAdvertisesThePrefixOfARoutersAddress(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
+	c := newCluster(t, setup{nodes: 1})
+	n, client := c.Nodes[0], c.Lab.Client(0)
+	const router, prefix, named = "2001:db8:7::1", "2001:db8:7::/64", "2001:db8:8::/64"
+	beside := c.Lab.VIP6(100).String()
+	must(t, c.Found(bounded(t, time.Minute), "--vip", vip4.String()+"/24@eth0", "--vip", router+"/64@eth0", "--vip", beside+"/64@eth0",
+		"--vip", "2001:db8:8::1/64@eth0"))
+	// shows waits until a machine has a usable address in a prefix, which is deprecated or not.
+	shows := func(h *netlab.Host, in, flag string) {
+		t.Helper()
+		netlab.MustWait(t, time.Minute, fmt.Sprintf("an address in %s on %s that is %s", in, h, flag), func() error {
+			if exec1(t, h, "ip", "-6", "address", "show", "to", in, flag, "-tentative") == "" {
+				time.Sleep(100 * time.Millisecond)
+				return errors.New(exec1(t, h, "ip", "-6", "address"))
+			}
+			return nil
+		})
+	}
+	shows(n.Host, beside, "deprecated")
+	exec1(t, n.Host, "sysctl", "-w", "net.ipv6.conf.all.forwarding=1") // a router takes no address from advertisements
+	exec1(t, client, "sysctl", "-w", "net.ipv6.conf.eth0.accept_ra=2", "net.ipv6.conf.eth0.autoconf=1")
+	get[*netlab.Proc](t)(n.Host.Start(netlab.Cmd{Args: []string{"dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--port=0", "--leasefile-ro",
+		"--interface=eth0", "--enable-ra", "--dhcp-range=::,constructor:eth0,ra-only", "--dhcp-range=2001:db8:8::,ra-only"}}))
+	shows(client, prefix, "-deprecated")
+	shows(n.Host, router, "-deprecated")
+
+	// A constructor also passes on the address's lifetime, which is 30 s here. The manual advises to name the prefix.
+	shows(client, named, "-deprecated")
+	lastsLong(t, exec1(t, client, "ip", "-6", "address", "show", "to", named))
+
+	// The rule follows the node's own addresses.
+	exec1(t, n.Host, "ip", "address", "add", "2001:db8:7::2/64", "dev", "eth0", "nodad")
+	shows(n.Host, router, "deprecated")
+	exec1(t, n.Host, "ip", "address", "delete", "2001:db8:7::2/64", "dev", "eth0")
+	shows(n.Host, router, "-deprecated")
+}
+
+// lastsLong checks that the output of "ip address" has an address that is preferred for 1000 s or more.
+func lastsLong(t *testing.T, out string) {
+	t.Helper()
+	if !regexp.MustCompile(`preferred_lft (forever|\d{4,}sec)`).MatchString(out) {
+		t.Errorf("the address expires soon: %s", out)
 	}
 }

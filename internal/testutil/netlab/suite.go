@@ -21,7 +21,7 @@ type Suite string
 const (
 	// Netns needs root, iproute2, nftables, arping and tcpdump.
 	Netns Suite = "netns"
-	// Interop also needs keepalived, FRR, BIRD and the servers for registers.
+	// Interop also needs keepalived, FRR, BIRD, dnsmasq and the servers for registers.
 	Interop Suite = "interop"
 	// Deploy also needs systemd, Podman, Ansible, Chromium, Prometheus, man and the git history.
 	Deploy Suite = "deploy"
