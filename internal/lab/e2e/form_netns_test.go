@@ -61,10 +61,12 @@ func TestDnsmasqAdvertisesThePrefixOfARoutersAddress(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	c := newCluster(t, setup{nodes: 1})
 	n, client := c.Nodes[0], c.Lab.Client(0)
-	const router, prefix, named = "2001:db8:7::1", "2001:db8:7::/64", "2001:db8:8::/64"
+	// As under the systemd unit, the address is permanent. dnsmasq would pass on a lifetime too.
+	netlab.NeedsGuard(t, "bpf-tcx")
+	n.Env, n.Wrapper = []string{"WATCHDOG_USEC=3600000000"}, []string{"unshare", "-m", "sh", "-ec", `mount -t bpf bpf /sys/fs/bpf; exec "$@"`, "sh"}
+	const router, prefix = "2001:db8:7::1", "2001:db8:7::/64"
 	beside := c.Lab.VIP6(100).String()
-	must(t, c.Found(bounded(t, time.Minute), "--vip", vip4.String()+"/24@eth0", "--vip", router+"/64@eth0", "--vip", beside+"/64@eth0",
-		"--vip", "2001:db8:8::1/64@eth0"))
+	must(t, c.Found(bounded(t, time.Minute), "--vip", vip4.String()+"/24@eth0", "--vip", router+"/64@eth0", "--vip", beside+"/64@eth0"))
 	// shows waits until a machine has a usable address in a prefix, which is deprecated or not.
 	shows := func(h *netlab.Host, in, flag string) {
 		t.Helper()
@@ -80,13 +82,10 @@ func TestDnsmasqAdvertisesThePrefixOfARoutersAddress(t *testing.T) {
 	exec1(t, n.Host, "sysctl", "-w", "net.ipv6.conf.all.forwarding=1") // a router takes no address from advertisements
 	exec1(t, client, "sysctl", "-w", "net.ipv6.conf.eth0.accept_ra=2", "net.ipv6.conf.eth0.autoconf=1")
 	get[*netlab.Proc](t)(n.Host.Start(netlab.Cmd{Args: []string{"dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--port=0", "--leasefile-ro",
-		"--interface=eth0", "--enable-ra", "--dhcp-range=::,constructor:eth0,ra-only", "--dhcp-range=2001:db8:8::,ra-only"}}))
+		"--interface=eth0", "--enable-ra", "--dhcp-range=::,constructor:eth0,ra-only"}}))
 	shows(client, prefix, "-deprecated")
+	lastsLong(t, exec1(t, client, "ip", "-6", "address", "show", "to", prefix))
 	shows(n.Host, router, "-deprecated")
-
-	// A constructor also passes on the address's lifetime, which is 30 s here. The manual advises to name the prefix.
-	shows(client, named, "-deprecated")
-	lastsLong(t, exec1(t, client, "ip", "-6", "address", "show", "to", named))
 
 	// The rule follows the node's own addresses.
 	exec1(t, n.Host, "ip", "address", "add", "2001:db8:7::2/64", "dev", "eth0", "nodad")
