@@ -55,11 +55,14 @@ func TestAnsibleChangesARunningClusterSafely(t *testing.T) {
 }
 
 // TestAnsiblePair: the inventory of two nodes gives a pair that survives a loss, and an upgrade
-// restarts both nodes without an outage.
+// restarts both nodes without an outage. The address follows the service in raftvip_services.
 func TestAnsiblePair(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
 	c := newControlNode(t, 2)
 	must(t, c.lab.RouteVia(t.Context(), c.lab.Client(0)))
+	for _, m := range c.machines {
+		must(t, StartHAProxy(c.ctx, m))
+	}
 	get[string](t)(c.shell("openssl rand -hex 32 >secret; mv pair.yml inventory.yml"))
 	get[string](t)(c.play(""))
 	get[string](t)(c.shell("cp " + quickDeb(t, "1.1") + " raftvip.deb"))
@@ -68,4 +71,8 @@ func TestAnsiblePair(t *testing.T) {
 	if out := c.run(c.machines[0], "raftvip history"); !strings.Contains(out, "is stopping") || strings.Contains(out, "stand-in") || strings.Contains(out, "quorum") {
 		t.Errorf("the upgrade was not a planned move:\n%s", out)
 	}
+	c.waitOwner(documentedVIP, c.machines[0])
+	c.run(c.machines[0], "systemctl stop haproxy")
+	c.waitOwner(documentedVIP, c.machines[1])
+	c.prints(c.machines[1], "raftvip status", "service haproxy is down on lb1")
 }
