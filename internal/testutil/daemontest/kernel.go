@@ -171,6 +171,9 @@ func (k *kernel) Move(from, to uint32, addrs []netip.Addr) (err error) {
 
 func (k *kernel) Announce(l vip.Link, a netip.Addr) error {
 	k.call(func() {
+		if holders := k.p.w.holders[a]; len(holders) > 0 && !slices.Contains(holders, k.p.Machine) {
+			k.p.w.strays++
+		}
 		if k.p.record("announce %v", a); k.p.w.Wiring != nil {
 			k.p.w.Wiring.Announce(k.p.Machine, l.Name, a)
 		}

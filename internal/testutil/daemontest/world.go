@@ -65,6 +65,10 @@ type World struct {
 	holders map[netip.Addr][]*Machine
 	overlap netlab.HoldChecker
 	takes   int
+	// silentSince has the addresses that have lost their last holder. gap is for LongestGap.
+	silentSince map[netip.Addr]time.Time
+	gap         time.Duration
+	strays      int
 }
 
 // Run runs a test in virtual time. Afterwards it stops all daemons. RAFTVIP_TEST_LOG=1 prints their logs.
@@ -99,7 +103,7 @@ func emptyPools() {
 // NewWorld returns a world without machines, for a caller that has its own synctest bubble. random
 // draws the latencies. trace receives the daemons' logs, and who answers.
 func NewWorld(judge Judge, dir string, random *rand.Rand, trace io.Writer) *World {
-	w := &World{judge: judge, dir: dir, trace: trace, secret: pki.NewSecret(), holders: map[netip.Addr][]*Machine{}}
+	w := &World{judge: judge, dir: dir, trace: trace, secret: pki.NewSecret(), holders: map[netip.Addr][]*Machine{}, silentSince: map[netip.Addr]time.Time{}}
 	w.Net, w.LAN, w.Register = newNetwork(&w.mu, random), &LAN{w: w, asked: map[*Machine][]time.Time{}}, &Register{w: w, cells: map[string]string{}}
 	return w
 }
@@ -142,11 +146,36 @@ func (w *World) setAnswers(m *Machine, addr netip.Addr, yes bool) {
 		w.holders[addr] = append(w.holders[addr], m)
 		w.overlap.Begin(boottime.Now(), addr, m.Name)
 		w.takes++
+		if since, silent := w.silentSince[addr]; silent {
+			w.gap = max(w.gap, time.Since(since))
+			delete(w.silentSince, addr)
+		}
 	case was && !yes:
 		w.Say("%s is silent for %v", m.Name, addr)
 		w.holders[addr] = slices.DeleteFunc(w.holders[addr], func(o *Machine) bool { return o == m })
 		w.overlap.End(boottime.Now(), addr, m.Name)
+		if len(w.holders[addr]) == 0 {
+			w.silentSince[addr] = time.Now()
+		}
 	}
+}
+
+// LongestGap returns the longest silence of an address that has ended since the last call, or still lasts.
+func (w *World) LongestGap() (gap time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	gap, w.gap = w.gap, 0
+	for _, since := range w.silentSince {
+		gap = max(gap, time.Since(since))
+	}
+	return gap
+}
+
+// Strays counts the announcements of an address for which another machine answered.
+func (w *World) Strays() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.strays
 }
 
 // Owner returns the machine that answers for an address, or nil.
