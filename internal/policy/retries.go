@@ -6,10 +6,9 @@ import (
 )
 
 const (
-	// handoverPause is the time between two hand-overs that fail, for a leader that may own.
+	// handoverPause is the time between two hand-overs that fail, for a leader that serves everything.
 	handoverPause = time.Second
-	// firstPause is that of a leader that may not own, whose addresses are silent meanwhile. It
-	// doubles up to handoverPause.
+	// firstPause is that of a leader whose clients get no answer meanwhile. It doubles up to handoverPause.
 	firstPause = 50 * time.Millisecond
 )
 
@@ -19,7 +18,27 @@ const (
 type Retries struct {
 	failed   []string // IDs of the nodes that have failed since the last pause
 	failedAt time.Duration
-	pause    time.Duration // the next one of a leader that may not own
+	pause    time.Duration // the next one of a leader that does not serve everything
+}
+
+// A fitness is how much a leader can serve.
+type fitness int
+
+const (
+	servesNothing fitness = iota
+	servesPart            // an address or a service is down
+	servesAll
+)
+
+func fitnessOf(nodes []Node) fitness {
+	for _, n := range nodes {
+		if ok, _ := Eligible(n); n.Self && ok && (n.Coverage.Missing > 0 || len(n.Down) > 0) {
+			return servesPart
+		} else if n.Self && ok {
+			return servesAll
+		}
+	}
+	return servesNothing
 }
 
 // Fail notes that the hand-over to a node has failed. Failures of long before it began are forgotten.
@@ -36,8 +55,7 @@ func (r *Retries) Fail(began, now time.Duration, to string) {
 // arguments, and returns the decision to act on. If that is not due yet, its NextCheck says when it
 // is. answers tells whether the leader answers for the addresses now.
 func (r *Retries) Next(d Decision, s State, now time.Duration, self string, owning, answers bool, nodes []Node) (_ Decision, due bool) {
-	fit := slices.ContainsFunc(nodes, func(n Node) bool { ok, _ := Eligible(n); return n.Self && ok })
-	return r.next(now, d, fit, answers, func(failed []string) Decision {
+	return r.next(now, d, fitnessOf(nodes), answers, func(failed []string) Decision {
 		var others []Node
 		why := ""
 		for _, n := range nodes {
@@ -53,14 +71,13 @@ func (r *Retries) Next(d Decision, s State, now time.Duration, self string, owni
 	})
 }
 
-// next is Next. fit tells whether the leader may own, and owns whether it does; without is what is
-// decided if some nodes are left out.
-func (r *Retries) next(now time.Duration, d Decision, fit, owns bool, without func(ids []string) Decision) (_ Decision, due bool) {
+// next is Next. owns tells whether the leader owns; without is what is decided if some nodes are left out.
+func (r *Retries) next(now time.Duration, d Decision, fit fitness, owns bool, without func(ids []string) Decision) (_ Decision, due bool) {
 	if len(r.failed) == 0 {
 		return d, true
 	}
 	since, pause := now-r.failedAt, handoverPause
-	if !fit && since < handoverPause {
+	if fit == servesNothing && since < handoverPause {
 		if !slices.Contains(r.failed, d.To) {
 			return d, true
 		}
@@ -71,6 +88,8 @@ func (r *Retries) next(now time.Duration, d Decision, fit, owns bool, without fu
 		if other := without(r.failed); other.Transfer {
 			return other, true
 		}
+	}
+	if fit != servesAll {
 		pause = r.pause
 	}
 	if since < pause {
@@ -78,7 +97,7 @@ func (r *Retries) next(now time.Duration, d Decision, fit, owns bool, without fu
 		return d, false
 	}
 	r.failed = nil
-	if !fit {
+	if fit != servesAll {
 		r.pause = min(2*r.pause, handoverPause)
 	}
 	return d, true
