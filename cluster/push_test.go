@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"context"
 	"encoding/json"
+	"slices"
 	"testing"
 	"time"
 )
@@ -51,5 +53,17 @@ func TestNewerOfPushedAndRegularReportWins(t *testing.T) {
 		if got := table.withPushes(table.all())[0]; string(got.Hint) != tt.want || (got.Age == 0) != (tt.want == "pushed") {
 			t.Errorf("%+v: %s of age %v", tt, got.Hint, got.Age)
 		}
+	}
+}
+
+// The leader would otherwise decide by the old report until the next second.
+func TestReportThatDoesNotArriveIsDueAgain(t *testing.T) {
+	all := patientNodes(t)
+	leader := leading(all...)
+	from := all[(slices.Index(all, leader)+1)%len(all)]
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	if from.sendReport(ended, Report{}, leader.Self().NodeID, leader.Advertise()) {
+		t.Error("a report counts as heard although its call has failed")
 	}
 }

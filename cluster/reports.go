@@ -184,9 +184,9 @@ func (n *Node) reportWhile(ctx context.Context, known string) (heard bool) {
 	return heard
 }
 
-// report sends this node's report to the leader, if there is one. It returns false if the leader
-// was just elected and does not accept reports yet. The report must then be retried soon, or that
-// leader would decide by what its predecessor was told.
+// report sends this node's report to the leader, if there is one. It returns false if the call
+// failed, or the leader was just elected and does not accept reports yet. The report must then be
+// retried soon, or that leader would decide by old reports.
 func (n *Node) report(ctx context.Context) (heard bool) {
 	applied, leading := n.persisted.reported.Load(), n.group.Standing().Leading
 	disk, unheard, auto := n.DiskHealth(), n.findUnheard(), n.updateAutoHeartbeat()
@@ -245,7 +245,7 @@ func (n *Node) sendReport(ctx context.Context, own Report, id, address string) (
 		n.log.Debug("cannot report to the leader", "leader", address, "error", err)
 		n.notBelieved(err)
 		refused, ok := errors.AsType[*state.Refusal](err)
-		return !ok || refused.Code != state.CodeNotLeader
+		return ok && refused.Code != state.CodeNotLeader
 	}
 	n.reports.acceptedBy(id)
 	n.setPhase("")
