@@ -54,6 +54,7 @@ func TestFormerFindings(t *testing.T) {
 		"status follows a link that fails":                      "two LANs: n2 loses its carrier; n1 loses its carrier and address; n1 freezes",
 		"the gateway is found when a link returns":              "no forwarding: n2 is stopped; n2 is started; after 136ms n2 loses its carrier and address; n1 dies for good",
 		"a peer that connects is dialled at once":               "two groups: n2 freezes; the check of n1 fails; after 24ms the tie-breaker is set",
+		"a test sends no frame beyond the budget":               "no forwarding: n2 loses its carrier and address; after 182ms the ports are isolated; after 38ms n2 regains its carrier and address",
 		"a stand-in needs no disk":                              "IPv6: the disk of n2 is read-only; after 488ms n2 freezes; after 279ms n2 thaws; n1 freezes",
 	} {
 		s := parse(t, text)

@@ -28,6 +28,8 @@ type history struct {
 	startedAt [maxNodes]time.Time
 	// unwritable lasts while a node's disk is read-only.
 	unwritable [2]spell
+	// distrusted means that the gateway has answered only the other node, and not this one since.
+	distrusted [2]bool
 	// met means that a node has heard its peer since it started.
 	met [2]bool
 	// bridged lasts while both nodes can hear each other through the gateway.
@@ -48,9 +50,10 @@ type history struct {
 func (h *history) note(before *conditions) {
 	c := h.c
 	for node := range 2 {
-		if before.nodes[node].down {
+		if before.nodes[node].down || before.nodes[node].readOnly && h.unwritable[node].since.Before(h.startedAt[node]) {
 			h.startedAt[node] = time.Now()
 		}
+		h.distrusted[node] = !c.hasGateway(node) && (h.distrusted[node] || c.hasGateway(1-node))
 		h.free[node] = h.free[node] || min(h.alone[node].length(), time.Since(h.startedAt[node])-startupHold) >= goneAfter ||
 			before.hasPeer() && c.nodes[1-node].stopped && before.daemonsPass(1-node, node) || before.hasPeer() && h.warned
 		h.free[node] = h.free[node] && c.runs(node) && c.carrier(node, 0) && !c.hasPeer()
@@ -87,7 +90,7 @@ func (j *judge) maySilence(a *address) bool {
 		return j.faults > 1 || !c.nodes[0].down && !c.nodes[1].down && !c.nodes[0].frozen && !c.nodes[1].frozen
 	}
 	partial := func(node int) bool {
-		return slices.ContainsFunc(j.ordered, func(o *address) bool { return !c.fit(node, o.instance) || !c.reachable(node, o.link) })
+		return j.distrusted[node] || slices.ContainsFunc(j.ordered, func(o *address) bool { return !c.fit(node, o.instance) || !c.reachable(node, o.link) })
 	}
 	for node := range 2 {
 		if !j.master(a, node) || !c.reachable(node, a.link) {
@@ -102,7 +105,7 @@ func (j *judge) maySilence(a *address) bool {
 			return true // it has just started
 		case j.unwritable[node].within(diskRetest) && (c.hasPeer() || j.unwritable[node].since.Before(j.startedAt[node])):
 			return true // it cannot be elected, or cannot start
-		case !c.noGateway && !c.hasGateway(node) && !c.hasPeer() && !j.free[node]:
+		case !c.noGateway && !c.hasGateway(node) && (!c.hasPeer() || time.Since(j.startedAt[peer]) < startupHold) && !j.free[node]:
 			return true // it has lost its peer and its gateway
 		case a.answers[peer] && c.carrier(peer, a.link) && c.hasPeer() && (a.link != 0 || !c.hasGateway(node)):
 			return true // the owner's port stops forwarding on a LAN without the gateway

@@ -196,7 +196,8 @@ func (j *judge) tolerated(a *address) time.Duration {
 
 // countARP records a frame of a node. Each further takeover in the same second has to be announced.
 func (j *judge) countARP(node int) {
-	j.arp[node] = append(lastSecond(j.arp[node]), time.Now())
+	earlier := func(at time.Time) bool { return at.Before(j.startedAt[node]) } // a daemon knows only its own frames
+	j.arp[node] = append(slices.DeleteFunc(lastSecond(j.arp[node]), earlier), time.Now())
 	if retakes := max(len(lastSecond(j.ordered[0].takes[node]))-1, 0); len(j.ordered) == 1 && len(j.arp[node]) > maxARP+retakes {
 		j.find(Noisy, time.Now(), "n%d sends %d frames in a second", node+1, len(j.arp[node]))
 	}

@@ -46,8 +46,8 @@ type reach struct {
 	// series of quick repetitions.
 	credit time.Duration
 	tries  int
-	// delay is how much longer than a quick gateway this one needed for its first answer, or for the
-	// last one to a question that was not repeated.
+	// delay is how much longer than a quick gateway this one needed for its last answer. A repeated
+	// question may have been lost, so its answer raises the delay only by a step.
 	delay time.Duration
 	// serving means that this node has a lease. Its peer must soon learn that it was cut off.
 	serving bool
@@ -64,6 +64,8 @@ func (r reach) answer(now, sent time.Duration, t timing) reach {
 	}
 	if r.pending != 0 && (r.answered == 0 || r.tries == 1) {
 		r.delay = min(max(late, 0), t.pace*3/5)
+	} else if r.pending != 0 && r.tries <= retries+1 {
+		r.delay = min(max(late, 0), t.pace*3/5, r.delay+3*t.tick())
 	}
 	r.answered, r.pending, r.credit, r.tries = sent, 0, 0, 0
 	return r
@@ -84,6 +86,18 @@ func (r reach) due(t timing, urgent bool) time.Duration {
 		return r.answered + max(slowAsk, t.promise)
 	}
 	return max(r.asked, r.answered) + idleAsk
+}
+
+// resume makes a question due at once if this process was paused, or a link has returned. A question
+// from before a pause may never have been sent.
+func (r reach) resume(paused, replugged bool) reach {
+	if paused {
+		r.pending = 0
+	}
+	if paused || replugged {
+		r.asked, r.tries = 0, 0
+	}
+	return r
 }
 
 // ask records a question.

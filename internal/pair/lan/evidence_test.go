@@ -80,3 +80,37 @@ func TestDialogueCountsFromTheAcknowledgedAdvertisement(t *testing.T) {
 		}
 	}
 }
+
+// Repeating each question would use up the budget of ARP frames, and the lease would end.
+func TestGatewayThatBecomesSlowIsAskedOnceAgain(t *testing.T) {
+	for _, took := range []time.Duration{35 * ms, 55 * ms, 75 * ms} {
+		r, tries := reach{}.ask(start, usual).answer(start+ms, start, usual), 0
+		for range 3 {
+			first := r.due(usual, true)
+			for r = r.ask(first, usual); r.due(usual, true) < first+took; {
+				r = r.ask(r.due(usual, true), usual)
+			}
+			tries, r = r.tries, r.answer(first+took, r.credit, usual)
+		}
+		if tries != 1 {
+			t.Errorf("a gateway that needs %v is still asked %d times", took, tries)
+		}
+	}
+}
+
+func TestGatewayIsAskedAtOnceAfterAPauseOrALinksReturn(t *testing.T) {
+	r, now := reach{}, start+time.Second
+	for range retries + 2 {
+		r = r.ask(start, usual)
+	}
+	for name, tt := range map[string]struct{ paused, replugged, due, cutOff bool }{
+		"nothing has happened": {cutOff: true},
+		"a link has returned":  {replugged: true, due: true, cutOff: true},
+		"the process resumes":  {paused: true, due: true},
+	} {
+		got := r.resume(tt.paused, tt.replugged)
+		if due := got.due(usual, false) < now; due != tt.due || got.flags(now, usual).has(cutOff) != tt.cutOff {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}

@@ -38,6 +38,8 @@ type episode struct {
 	solitude solitude
 	contests map[string]contest
 	turn     int // of sample
+	// last is the previous iteration, or zero.
+	last round
 }
 
 // A round is the inputs of one iteration.
@@ -51,6 +53,16 @@ type round struct {
 	links []string
 	// overdue means that some group misses its heartbeats, or stands in.
 	overdue bool
+}
+
+// quiet counts the groups that miss their heartbeats.
+func (r round) quiet() (n int) {
+	for _, g := range r.groups {
+		if g.view.Quiet() {
+			n++
+		}
+	}
+	return n
 }
 
 func (r round) lower() bool { return r.status.Pair.Nodes[1] == r.status.PeerID }
@@ -182,9 +194,12 @@ func (l *loop) contend(r round, hello, replies bool) (due time.Duration) {
 	seen := l.wire.sightings()
 	if l.episode == nil {
 		l.episode, seen = &episode{began: r.now, contests: map[string]contest{}}, nil
-		r.groups[0].owner.Reconsider()
 	}
 	e := l.episode
+	if r.quiet() > e.last.quiet() {
+		r.groups[0].owner.Reconsider()
+	}
+	e.reach, e.last = e.reach.resume(r.now-e.last.now > r.promise, len(r.links) > len(e.last.links)), r
 	base, carrierSuffices := l.assess(r)
 	due = r.now + r.pace
 	posts, urgent := map[uint32]post{}, l.peer.has(cutOff) && r.recent(r.now, l.heardAt) && !e.reach.flags(r.now, r.timing).has(cutOff)
@@ -247,7 +262,7 @@ func (l *loop) assess(r round) (s sight, carrierSuffices bool) {
 	if s.credible = s.mutual || heard && l.peer.has(connected); s.credible {
 		seen = max(seen, l.heardAt)
 	}
-	if len(r.links) == 0 || slices.ContainsFunc(r.groups, func(g watched) bool { return !g.view.Quiet() }) {
+	if len(r.links) == 0 || r.quiet() < len(r.groups) {
 		seen = r.now // without a carrier this node learns nothing
 	}
 	e.solitude = e.solitude.step(seen, e.reach, r.timing)
@@ -291,12 +306,18 @@ func (l *loop) sightOf(r round, g watched, s sight, seen []sighting) sight {
 	for _, t := range g.targets {
 		if behind && t.Link == r.known.gateway.Link {
 			s.own.missing++
+			if !l.cfg.onLink(t.Link, l.addrOf(r.status.PeerID)) && !l.knowledge().unreached.IsValid() {
+				l.setUnreached(t.Addr, r.known.gateway) // heartbeats may return without that link, and the peer must not hand back
+			}
 		}
 		if slices.Contains(r.links, t.Link) {
 			_, err := l.wire.listen(t.Link, Tap)
 			l.debug("cannot listen for probes", err)
 		}
 		for _, f := range seen {
+			if f.unasked && !f.probe && !s.leased && s.peer.stance == serving {
+				continue // like its advertisement, this does not show that the peer receives
+			}
 			// A node without a lease claims nothing, so such a claim is the peer's, from a shared virtual MAC.
 			if f.of(t) && (!f.own || !f.probe && !s.leased) && l.mayBePeer(r, f) {
 				s.claimed, s.probed = s.claimed || !f.probe, s.probed || f.probe
@@ -367,10 +388,10 @@ func (l *loop) act(g watched, s sight, do actions, from time.Duration) {
 // askGateway sends a question if one is due, and reports whether it did. Echoes make most unnecessary.
 func (l *loop) askGateway(r round, urgent bool) bool {
 	reach, gateway := &l.episode.reach, l.Gateway()
-	if !gateway.Addr.IsValid() || r.now < reach.due(r.timing, urgent) || !l.spend(shareOf(urgent, maxARP)) {
+	if !gateway.Addr.IsValid() || r.now < reach.due(r.timing, urgent) || len(r.links) > 0 && !l.spend(shareOf(urgent, maxARP)) {
 		return false
 	}
-	if reach.pending != 0 {
+	if reach.pending != 0 || reach.answered == 0 {
 		gateway.mac = nil // it may have changed
 	}
 	*reach = reach.ask(r.now, r.timing)

@@ -35,7 +35,7 @@ type patrol struct {
 
 func (w *Watcher) keepPatrolling(ctx context.Context) {
 	p := patrol{test: w.newTest()}
-	p.limit = spareARP + 1
+	p.limit = maxARP - 2 // it must not wait for a preflight
 	defer p.wire.close()
 	for timer := time.NewTimer(0); ctx.Err() == nil; p.wire.sweep(w.cfg.Now()) {
 		var roused chan struct{}
@@ -122,21 +122,35 @@ func (w *Watcher) Suspect(ctx context.Context, in Suspicion) (reached bool, _ er
 // checkReach reports whether the gateway answers on the link of addr. If it does not, and has answered
 // another node, the addresses on that link count as missing.
 func (t *test) checkReach(ctx context.Context, addr netip.Addr, tries int, answersOthers bool) bool {
-	all, why := t.targets(), map[netip.Addr]string{}
-	g, err := t.cfg.gatewayOf(t.cfg.Node.Known().Tiebreak.Gateway, slices.DeleteFunc(slices.Clone(all), func(o Target) bool { return o.Addr != addr }))
+	// The patrol and a peer may suspect the same port, and the budget has room for one test.
+	before := t.knowledge().unreached
+	t.checking <- struct{}{}
+	defer func() { <-t.checking }()
+	if now := t.knowledge().unreached; now != before {
+		return !now.IsValid()
+	}
+	g, err := t.cfg.gatewayOf(t.cfg.Node.Known().Tiebreak.Gateway, slices.DeleteFunc(t.targets(), func(o Target) bool { return o.Addr != addr }))
 	reached := err == nil && t.askGateway(ctx, &g, 1, tries, answerWithin) > 0
 	if reached || err != nil || !answersOthers || ctx.Err() != nil {
-		all, addr = nil, netip.Addr{}
+		addr = netip.Addr{}
 	}
-	for _, o := range all {
-		if o.Link == g.Link {
+	t.setUnreached(addr, g)
+	return reached
+}
+
+// setUnreached makes the addresses on the gateway's link count as missing, until the patrol gets an
+// answer there. addr is one of them, or zero to end that.
+func (w *Watcher) setUnreached(addr netip.Addr, g Gateway) {
+	if w.knowledge().unreached == addr {
+		return
+	}
+	why := map[netip.Addr]string{}
+	for _, o := range w.targets() {
+		if addr.IsValid() && o.Link == g.Link {
 			why[o.Addr] = fmt.Sprintf("the gateway %s has answered another node, but does not answer this one on %s", g.Addr, g.Link)
 		}
 	}
-	if t.knowledge().unreached != addr {
-		t.learn(func(k *knowledge) { k.unreached = addr })
-		t.cfg.Unreached(why)
-		wait.Notify(t.roused)
-	}
-	return reached
+	w.learn(func(k *knowledge) { k.unreached = addr })
+	w.cfg.Unreached(why)
+	wait.Notify(w.roused)
 }

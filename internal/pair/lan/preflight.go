@@ -205,17 +205,25 @@ type test struct {
 }
 
 func (w *Watcher) newTest() *test {
-	return &test{Watcher: w, wire: newWire(&w.cfg, nil), limit: spareARP}
+	return &test{Watcher: w, wire: newWire(&w.cfg, nil), limit: spareARP - 1}
 }
 
-// await waits until a frame leaves room for a takeover in the budget, for at most a second.
-func (t *test) await(ctx context.Context) error {
-	for end := t.cfg.Now() + time.Second; !t.spend(t.limit) && t.cfg.Now() < end; {
-		if err := wait.Sleep(ctx, testPause); err != nil {
-			return err
+// spend reports whether the test may send a frame. It leaves nearly all frames to a takeover that may be due.
+func (t *test) spend() bool {
+	for _, g := range t.cfg.Keeper.Vote().Groups() {
+		if v := g.View(); v.Voter != "" && v.Quiet() && !v.Backed && !v.OnLAN && !t.knowledge().unreached.IsValid() {
+			return t.Watcher.spend(min(t.limit, spareARP-2))
 		}
 	}
-	return nil
+	return t.Watcher.spend(t.limit)
+}
+
+// await waits until a frame leaves room for a takeover in the budget.
+func (t *test) await(ctx context.Context) error {
+	for ctx.Err() == nil && !t.spend() {
+		_ = wait.Sleep(ctx, testPause)
+	}
+	return ctx.Err()
 }
 
 func silentError(g Gateway) error {
@@ -230,7 +238,10 @@ func (t *test) askGateway(ctx context.Context, g *Gateway, want, tries int, ever
 		if inRow++; !g.Addr.IsValid() {
 			continue
 		}
-		t.debug("cannot ask the gateway", cmp.Or(t.await(ctx), t.wire.askGateway(*g, nil), wait.Sleep(ctx, every)))
+		if t.await(ctx) != nil {
+			return 0
+		}
+		t.debug("cannot ask the gateway", cmp.Or(t.wire.askGateway(*g, nil), wait.Sleep(ctx, every)))
 		if mac := t.wire.gatewayAnswer(*g); mac != nil {
 			g.mac = mac
 		} else {
@@ -273,7 +284,7 @@ func (t *test) probeOnce(ctx context.Context, target Target) error {
 		askErr = t.call(listening, t.cfg.Keeper.Status().PeerID, PathListen, Request{target.Addr}, &heard)
 	})
 	for pause := 2 * testPause; probeErr == nil && wait.Sleep(listening, pause) == nil; pause = testEvery {
-		if pause != testEvery || t.spend(spareARP) {
+		if pause != testEvery || t.spend() {
 			probeErr = t.wire.probe(target)
 		}
 	}

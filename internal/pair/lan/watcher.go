@@ -69,6 +69,8 @@ type Watcher struct {
 	// wake wakes the loop, and hello makes it exchange an advertisement with the peer. roused tells the
 	// patrol that the roles may have changed.
 	wake, hello, roused chan struct{}
+	// checking holds a token during checkReach.
+	checking chan struct{}
 
 	mu     sync.Mutex
 	known  knowledge
@@ -93,7 +95,7 @@ type knowledge struct {
 
 // New returns a Watcher. It starts nothing; call Run.
 func New(c Config) *Watcher {
-	return &Watcher{cfg: c, wake: c.Keeper.Vote().Alarms(), hello: make(chan struct{}, 1), roused: make(chan struct{}, 1)}
+	return &Watcher{cfg: c, wake: c.Keeper.Vote().Alarms(), hello: make(chan struct{}, 1), roused: make(chan struct{}, 1), checking: make(chan struct{}, 1)}
 }
 
 // Run watches the LAN and runs the preflights until ctx ends.

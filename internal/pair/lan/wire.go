@@ -146,6 +146,8 @@ type sighting struct {
 	// own means that this machine may have sent the frame. Switches can reflect frames, and two
 	// interfaces can be on one LAN. shared means that both nodes may have that MAC address.
 	own, shared bool
+	// unasked means that the frame is no answer to a probe. In IPv6 the two look alike.
+	unasked bool
 }
 
 func (s sighting) of(t Target) bool { return s.addr == t.Addr && s.link == t.Link }
@@ -157,7 +159,7 @@ func (w *wire) sightings() (out []sighting) {
 		if m, ok := neighbor.Parse(frame); ok {
 			own := slices.ContainsFunc(links, func(l vip.Link) bool { return bytes.Equal(l.MAC, m.MAC) })
 			virtual := bytes.HasPrefix(m.MAC, []byte{0, 0, 0x5e, 0}) // RFC 9568 7.3
-			out = append(out, sighting{key.link, m.Addr, m.MAC.String(), m.Probe, own && !(virtual && isUnicast(frame)), own || virtual})
+			out = append(out, sighting{key.link, m.Addr, m.MAC.String(), m.Probe, own && !(virtual && isUnicast(frame)), own || virtual, m.Addr.Is4() && !isUnicast(frame)})
 		}
 	}, Tap)
 	return out
