@@ -25,7 +25,7 @@ PACKAGES_deploy  += haproxy podman crun busybox-static ansible-core python3-apt 
 # cloud-init needs these. cloud-init itself is not installed: see bin/cloud-init.deb.
 PACKAGES_deploy  += python3-configobj python3-jsonpatch python3-netifaces python3-oauthlib python3-requests python3-serial
 PACKAGES_all     := $(PACKAGES_race) $(PACKAGES_deploy) spin qemu-system-x86 cpio kmod xz-utils
-PACKAGES_nightly := $(PACKAGES_all) debootstrap lintian rpm awscli neutron-server exabgp qemu-system-arm wrk
+PACKAGES_nightly := $(PACKAGES_all) debootstrap lintian rpm awscli neutron-server exabgp qemu-system-arm wrk nginx
 FOR              ?= all
 PACKAGES          = $(or $(PACKAGES_$(FOR)),$(error FOR=$(FOR): must be race, netns, interop, deploy, all or nightly))
 

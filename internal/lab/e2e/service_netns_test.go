@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"io"
 	"net"
@@ -15,22 +16,27 @@ import (
 
 // TestAddressFollowsASystemdService runs the shipped tracking unit with real systemd and HAProxy.
 func TestAddressFollowsASystemdService(t *testing.T) {
+	followsService(t, "haproxy", StartHAProxy, func(err error) bool { return err == nil })
+}
+
+// followsService reloads, restarts, stops and kills a web server. closesWell judges the result of keepAlive.
+func followsService(t *testing.T, service string, start func(context.Context, *netlab.Machine) error, closesWell func(error) bool) {
 	netlab.Require(t, netlab.Deploy)
 	f := newFleet(t, 2)
 	f.install()
 	client := f.lab.Client(0)
 	must(t, f.lab.RouteVia(t.Context(), client))
 	for _, m := range f.machines {
-		must(t, StartHAProxy(f.ctx, m))
+		must(t, start(f.ctx, m))
 		// A long timeout keeps a busy machine from moving the address by itself.
 		must(t, m.WriteFile(ownFile, "raft {\n heartbeat_timeout 2s\n}\nvrrp_instance V {\n virtual_ipaddress { 192.0.2.10/24 }\n drain_connections 20\n}\n", 0o640))
 	}
-	f.found(f.machines, "--service haproxy")
+	f.found(f.machines, "--service "+service)
 	f.judgeP1()
 	roles := func() (owner, standby *netlab.Machine) {
 		t.Helper()
 		f.eventually("a healthy pair", func() error {
-			_, err := f.machines[0].Must(f.ctx, "raftvip status --check && test $(ls /run/raftvip-track) = haproxy")
+			_, err := f.machines[0].Must(f.ctx, "raftvip status --check && test $(ls /run/raftvip-track) = "+service)
 			return err
 		})
 		if owner = f.waitOwner(documentedVIP, f.machines...); owner == f.machines[0] {
@@ -42,7 +48,7 @@ func TestAddressFollowsASystemdService(t *testing.T) {
 
 	owner, standby := roles()
 	before := moves()
-	f.run(owner, "systemctl reload haproxy && systemctl daemon-reload")
+	f.run(owner, "systemctl reload "+service+" && systemctl daemon-reload")
 	f.run(standby, "systemctl restart raftvip")
 	if now, _ := roles(); now != owner || moves() != before {
 		t.Errorf("a reload of the service or a restart of the standby has moved the address to %s", now.Name)
@@ -52,31 +58,33 @@ func TestAddressFollowsASystemdService(t *testing.T) {
 		owner, standby = roles()
 		closed := keepAlive(t, client)
 		got := get[Requests](t)(RequestDuring(client, documentedVIP, 5*time.Millisecond, func() error {
-			_, err := owner.Must(f.ctx, "systemctl "+verb+" haproxy && sleep 0.3")
+			_, err := owner.Must(f.ctx, "systemctl "+verb+" "+service+" && sleep 0.3")
 			return err
 		}))
-		if err := <-closed; got.Refused+got.Reset > 0 || got.Succeeded == 0 || err != nil {
+		if err := <-closed; got.Refused+got.Reset > 0 || got.Succeeded == 0 || !closesWell(err) {
 			t.Errorf("%s: new connections %+v; the keep-alive connection ended with %v", verb, got, err)
 		}
+		t.Logf("%s: %+v", verb, got)
 		f.waitOwner(documentedVIP, standby)
 	}
 
 	f.run(owner, "systemctl restart raftvip")
 	f.eventually("status to name the stopped service", func() error {
-		_, err := standby.Must(f.ctx, "raftvip status | grep 'service haproxy is down on "+owner.Name+"'")
+		_, err := standby.Must(f.ctx, "raftvip status | grep 'service "+service+" is down on "+owner.Name+"'")
 		return err
 	})
-	f.run(owner, "! systemctl is-active haproxy && systemctl start haproxy")
+	f.run(owner, "! systemctl is-active "+service+" && systemctl start "+service)
 
 	owner, standby = roles()
-	f.run(owner, "systemctl kill --signal KILL haproxy")
+	f.run(owner, "systemctl kill --signal KILL "+service)
 	f.waitOwner(documentedVIP, standby)
+	f.run(owner, "systemctl start "+service) // Debian's nginx.service has no Restart=
 
 	roles()
-	f.run(owner, "raftvip service untrack haproxy")
+	f.run(owner, "raftvip service untrack "+service)
 	for _, m := range f.machines {
 		f.eventually("the tracking unit to go", func() error {
-			_, err := m.Must(f.ctx, "! ls /etc/systemd/system/haproxy.service.wants/* && ! ls /run/raftvip-track/* && systemctl is-active haproxy")
+			_, err := m.Must(f.ctx, "! ls /etc/systemd/system/"+service+".service.wants/* && ! ls /run/raftvip-track/* && systemctl is-active "+service)
 			return err
 		})
 	}

@@ -85,8 +85,8 @@ func (Systemd) Track(ctx context.Context, name string) error {
 // settledUp reports whether the unit runs and is not about to stop.
 func (u unit) settledUp() bool { return u.active == "reloading" || u.active == "active" && u.job == "" }
 
-// softStops are the signals at which a server closes each keep-alive connection after its next
-// response, and then exits.
+// softStops are the signals at which a server closes each keep-alive connection between two
+// requests, and then exits.
 var softStops = map[string]syscall.Signal{"haproxy": syscall.SIGUSR1, "hapee-lb": syscall.SIGUSR1, "nginx": syscall.SIGQUIT}
 
 // StopSoftly starts the graceful shutdown of a known server that systemd is about to stop. Its
