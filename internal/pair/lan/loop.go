@@ -388,7 +388,11 @@ func (l *loop) act(g watched, s sight, do actions, from time.Duration) {
 // askGateway sends a question if one is due, and reports whether it did. Echoes make most unnecessary.
 func (l *loop) askGateway(r round, urgent bool) bool {
 	reach, gateway := &l.episode.reach, l.Gateway()
-	if !gateway.Addr.IsValid() || r.now < reach.due(r.timing, urgent) || len(r.links) > 0 && !l.spend(shareOf(urgent, maxARP)) {
+	if !gateway.Addr.IsValid() || r.now < reach.due(r.timing, urgent) {
+		return false
+	}
+	// Without a carrier no frame leaves, and a takeover may need the budget when it returns.
+	if _, down := l.cfg.link(gateway.Link); down == nil && !l.spend(shareOf(urgent, maxARP)) {
 		return false
 	}
 	if reach.pending != 0 || reach.answered == 0 {
