@@ -26,7 +26,11 @@ func (srv *Server) askToDrain(ctx context.Context, in api.DrainRequest) (api.Don
 			return api.Done{}, err
 		}
 	}
-	return askChange(ctx, srv, api.PathDrain, in, asLeader(srv, srv.drain))
+	done, err := askChange(ctx, srv, api.PathDrain, in, asLeader(srv, srv.drain))
+	if err == nil && srv.Tiebreaker != nil && srv.namesWholeSelf(in) {
+		srv.Tiebreaker.IgnoreDrain(false) // an earlier undrain must not be committed after this request
+	}
+	return done, err
 }
 
 func (srv *Server) drain(ctx context.Context, in api.DrainRequest) (api.Done, error) {

@@ -108,10 +108,16 @@ func (srv *Server) askToRemove(ctx context.Context, in api.NodeRequest) (api.Don
 	return askChange(ctx, srv, api.PathRemove, in, asLeader(srv, srv.nodeRemove))
 }
 
+// namesWholeSelf reports whether a request is about this node in all groups.
+func (srv *Server) namesWholeSelf(in api.DrainRequest) bool {
+	n, _ := srv.Node.Known().NodeByName(in.Node)
+	return in.Group == "" && n.ID == srv.Node.Self().NodeID
+}
+
 // undrainAlone lets a drained survivor own at once. It returns false if the request is another one.
 func (srv *Server) undrainAlone(in api.DrainRequest) (api.Done, bool) {
 	peer, self := srv.awayPeer(), srv.Node.Self()
-	if n, _ := srv.Node.Known().NodeByName(in.Node); peer == nil || in.Drained || in.Group != "" || n.ID != self.NodeID {
+	if peer == nil || in.Drained || !srv.namesWholeSelf(in) {
 		return api.Done{}, false
 	}
 	srv.Tiebreaker.IgnoreDrain(true)

@@ -153,6 +153,21 @@ func TestDrainedSurvivorCanBeUndrained(t *testing.T) {
 	})
 }
 
+// The undrain waits for its commit, and must not undo a later drain.
+func TestDrainOfAnUndrainedSurvivorLasts(t *testing.T) {
+	onLAN(t, dt.LANFaults{}, func(p lanPair) {
+		drain := api.DrainRequest{Node: p.owner.Name, Drained: true, Force: true}
+		p.standby.Stop()
+		time.Sleep(5 * time.Second)
+		for _, request := range []api.DrainRequest{drain, {Node: p.owner.Name}, drain} {
+			dt.Must[api.Done](p.owner, api.PathDrain, request)
+		}
+		if time.Sleep(5 * time.Second); p.Owner(dt.VIP) != nil {
+			p.t.Error("the drained node serves")
+		}
+	})
+}
+
 func TestSurvivorWithoutAGatewayServesOnceItsPeerIsRemoved(t *testing.T) {
 	for _, role := range []string{"owner", "standby"} {
 		t.Run("the "+role+" dies", func(t *testing.T) {

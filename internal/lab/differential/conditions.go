@@ -21,8 +21,6 @@ type nodeFaults struct {
 	// down means that no daemon runs, and stopped that the last one ended cleanly.
 	off, down, stopped, frozen bool
 	failing, drained           bool
-	// undrained means that the process ignores a drain that it cannot remove without its peer.
-	undrained bool
 	// raised means that the node has the higher priority. A reload takes it from raisedInFile.
 	raised, raisedInFile bool
 	readOnly, slowDisk   bool

@@ -22,10 +22,9 @@ func operatorEvents(node int) []*event {
 	return []*event{{
 		begins: "%s is drained", ends: "%s is undrained", slot: "drain",
 		apply: func(w *world, on bool) {
-			w.locked(func() { w.nodes[node].undrained = false })
 			command(w, node, api.PathDrain, api.DrainRequest{Node: name, Drained: on}, func(err error) {
 				if err == nil && !on {
-					w.changeRouters(func(c *conditions) { c.nodes[node].drained, c.nodes[node].undrained = false, true })
+					w.changeRouters(func(c *conditions) { c.nodes[node].drained = false })
 				}
 			})
 		},

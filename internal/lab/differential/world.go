@@ -172,7 +172,7 @@ func (w *world) start(node int) {
 	}
 	w.change(func(c *conditions) {
 		n := &c.nodes[node]
-		n.off, n.down, n.stopped, n.undrained, n.raised = false, false, false, false, n.raisedInFile
+		n.off, n.down, n.stopped, n.raised = false, false, false, n.raisedInFile
 	})
 	m.Start()
 	w.locked(func() { w.judge.startedAt[node] = time.Now() }) // opening the data directory may have waited for the disk
@@ -214,7 +214,7 @@ func (w *world) wait(d time.Duration) {
 	for end := time.Now().Add(d); time.Now().Before(end); {
 		time.Sleep(min(time.Until(end), AdvertEvery))
 		for node, m := range w.machines[:2] {
-			if now := w.now(); now.runs(node) && m.Daemon() != nil && (drained(m) && !now.nodes[node].undrained) != now.nodes[node].drained {
+			if now := w.now(); now.runs(node) && m.Daemon() != nil && drained(m) != now.nodes[node].drained {
 				w.change(func(c *conditions) { c.nodes[node].drained = !c.nodes[node].drained })
 			}
 		}
@@ -223,5 +223,5 @@ func (w *world) wait(d time.Duration) {
 }
 
 func drained(m *daemontest.Machine) bool {
-	return m.Node().Known().Nodes[m.Node().Self().NodeID].Drained
+	return m.Node().Known().Nodes[m.Node().Self().NodeID].Drained && !m.Daemon().Tiebreak().IgnoresDrain()
 }
