@@ -63,8 +63,8 @@ type address struct {
 	netip.Addr
 	instance, link int
 	answers        [maxNodes]bool
-	// takes has the times at which each node last began to answer.
-	takes [maxNodes][]time.Time
+	// takes and ends have the times at which each node last began and ceased to answer.
+	takes, ends [maxNodes][]time.Time
 	// promised means that status has said that the last event would be survived.
 	promised bool
 	// faultAt is the time of the last event before unserved began.
@@ -194,11 +194,12 @@ func (j *judge) tolerated(a *address) time.Duration {
 	return 0
 }
 
-// countARP records a frame of a node. Each further takeover in the same second has to be announced.
+// countARP records a frame of a node. A node that loses the address and regains it has to announce that too.
 func (j *judge) countARP(node int) {
 	earlier := func(at time.Time) bool { return at.Before(j.startedAt[node]) } // a daemon knows only its own frames
 	j.arp[node] = append(slices.DeleteFunc(lastSecond(j.arp[node]), earlier), time.Now())
-	if retakes := max(len(lastSecond(j.ordered[0].takes[node]))-1, 0); len(j.ordered) == 1 && len(j.arp[node]) > maxARP+retakes {
+	first := j.ordered[0]
+	if retakes := min(len(lastSecond(first.takes[node])), len(lastSecond(first.ends[node]))); len(j.ordered) == 1 && len(j.arp[node]) > maxARP+retakes {
 		j.find(Noisy, time.Now(), "n%d sends %d frames in a second", node+1, len(j.arp[node]))
 	}
 }

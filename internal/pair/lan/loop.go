@@ -345,8 +345,9 @@ func (l *loop) decide(r round, g watched, s sight) actions {
 	if do.probe && len(g.targets) > 0 {
 		e.turn++
 		targets := sample(g.targets, e.turn)
-		// The rest is for the questions that keep a lease. Several groups must not wait for each other.
-		alone := !slices.ContainsFunc(r.groups, func(o watched) bool { return o.id != g.id && len(o.targets) > 0 })
+		// The rest is for the questions that keep a lease. Several groups must not wait for each other,
+		// and the announcements of three addresses exceed the budget anyway.
+		alone := len(g.targets) < 3 && !slices.ContainsFunc(r.groups, func(o watched) bool { return o.id != g.id && len(o.targets) > 0 })
 		if alone && !l.spend(shareOf(!s.leased, maxARP-1)) {
 			c.probes, do.due = max(c.probes-1, 0), s.now+s.tick()
 			targets = nil
