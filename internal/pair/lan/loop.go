@@ -349,7 +349,7 @@ func (l *loop) decide(r round, g watched, s sight) actions {
 		// and the announcements of three addresses exceed the budget anyway.
 		alone := len(g.targets) < 3 && !slices.ContainsFunc(r.groups, func(o watched) bool { return o.id != g.id && len(o.targets) > 0 })
 		if alone && !l.spend(shareOf(!s.leased, maxARP-1)) {
-			c.probes, do.due = max(c.probes-1, 0), s.now+s.tick()
+			c, do = c.unsent(s, do)
 			targets = nil
 		}
 		for _, t := range targets {

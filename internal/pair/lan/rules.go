@@ -265,6 +265,15 @@ func (c contest) take(s sight) (contest, actions) {
 	return c, a
 }
 
+// unsent corrects a step whose probe does not fit into the budget. The quick probes only confirm the
+// silence of the advertisements, so their first one is enough.
+func (c contest) unsent(s sight, a actions) (contest, actions) {
+	if c.probes <= 1 || c.refuted || !s.advertises {
+		c.probes, a.due = max(c.probes-1, 0), s.now+s.tick()
+	}
+	return c, a
+}
+
 // took returns the contest of a node that has just taken a lease, and so announces the addresses.
 func took(s sight) contest {
 	return contest{tookAt: s.now, probedAt: s.now, tenure: tenure{announcedAt: s.now}}

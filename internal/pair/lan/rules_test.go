@@ -191,3 +191,20 @@ func TestOwnerAnnouncesOnceWhenThePeerAppears(t *testing.T) {
 		}
 	}
 }
+
+func TestWhichProbesMustWaitForTheBudget(t *testing.T) {
+	for name, tt := range map[string]struct {
+		contest
+		advertises, waits bool
+	}{
+		"the first quick probe":          {contest{probes: 1}, true, true},
+		"a further quick probe":          {contest{probes: 2}, true, false},
+		"the peer has answered before":   {contest{probes: 2, refuted: true}, true, true},
+		"its advertisements may be lost": {contest{probes: 2}, false, true},
+	} {
+		c, _ := tt.unsent(sight{timing: usual, now: start, rival: rival{advertises: tt.advertises}}, actions{})
+		if waits := c.probes < tt.probes; waits != tt.waits {
+			t.Errorf("%s: waits %t", name, waits)
+		}
+	}
+}
