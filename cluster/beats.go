@@ -77,11 +77,16 @@ func (n *Node) ledWithoutOwning() (groups []beat.Led) {
 	return groups
 }
 
+// isLeaderless reports whether this node knows no leader of a group.
+func (n *Node) isLeaderless(name string) bool {
+	return slices.ContainsFunc(n.all(), func(g *group.Group) bool { return g.Name() == name && g.Standing().LeaderID == "" })
+}
+
 // keepBeats keeps a connection for beats open to every member.
 func (n *Node) keepBeats(ctx context.Context) {
 	ticks := wait.NewTicker(membershipInterval)
 	defer ticks.Stop()
-	var unserved []beat.Led
+	var unserved, withheld []beat.Led
 	for {
 		members := n.State().Nodes
 		for id, node := range members {
@@ -93,7 +98,10 @@ func (n *Node) keepBeats(ctx context.Context) {
 		// Twice in a row, because a new leader does not own yet, and a lease may lapse for a moment.
 		before := unserved
 		unserved = n.ledWithoutOwning()
-		n.beats.RequireStreamsFor(slices.DeleteFunc(before, func(l beat.Led) bool { return !slices.Contains(unserved, l) }))
+		// A leader that was deposed in this way would otherwise win the next election by datagrams.
+		kept := slices.DeleteFunc(slices.Clone(withheld), func(l beat.Led) bool { return !n.isLeaderless(l.Group) })
+		withheld = append(kept, slices.DeleteFunc(before, func(l beat.Led) bool { return !slices.Contains(unserved, l) })...)
+		n.beats.RequireStreamsFor(withheld)
 		select {
 		case <-ticks.C:
 		case <-ctx.Done():

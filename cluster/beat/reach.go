@@ -28,9 +28,9 @@ func (s *Sender) Path(node string) string {
 	return ""
 }
 
-// RequireStreamsFor names the groups that send no beats or calls to a node whose stream is silent. A
-// leader that must hand over cannot do so without TCP, and its datagrams would keep the others from
-// electing a successor. Call it about once a second.
+// RequireStreamsFor names the groups that send no beats or calls to a node whose stream is silent, from a
+// term on. A leader that must hand over cannot do so without TCP, and its datagrams would keep the others
+// from electing a successor. Call it about once a second.
 func (s *Sender) RequireStreamsFor(groups []Led) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -42,7 +42,8 @@ func (s *Sender) RequireStreamsFor(groups []Led) {
 
 // withheldLocked reports whether RequireStreamsFor keeps a group's messages from a node.
 func (s *Sender) withheldLocked(p *pair, group Led, now time.Duration) bool {
-	return slices.Contains(s.needTCP, group) && p.paths.stream.silentFor(s.patience(), now)
+	named := func(l Led) bool { return l.Group == group.Group && l.Term <= group.Term }
+	return slices.ContainsFunc(s.needTCP, named) && p.paths.stream.silentFor(s.patience(), now)
 }
 
 // RequireStreams closes the connections on which only datagrams are answered. That affects all
