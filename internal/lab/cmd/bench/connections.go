@@ -176,6 +176,10 @@ func (c connectionResults) write(out io.Writer) {
 		return
 	}
 	fmt.Fprint(out, "## Connections\n\n")
+	c.writeTables(out)
+}
+
+func (c connectionResults) writeTables(out io.Writer) {
 	t := table("upgrade of both balancers", "trials", "requests", "errors", "complete downloads")
 	for _, u := range c.Upgrades {
 		t.add(u.Product, fmt.Sprint(u.Trials), fmt.Sprint(u.Requests), fmt.Sprint(u.Errors), fmt.Sprint(u.Downloads))
@@ -186,5 +190,5 @@ func (c connectionResults) write(out io.Writer) {
 		t.add(w.Product, w.event(), fmt.Sprint(len(w.Gaps)), fmt.Sprint(w.Clients), pair(trial.Summarize(w.Gaps)), pair(trial.Summarize(w.Last)), fmt.Sprint(w.Hung))
 	}
 	t.write(out)
-	fmt.Fprintf(out, "The gap of a transfer was %s without draining, and %s with it.\n\n", pair(c.Plain), pair(c.Draining))
+	fmt.Fprintf(out, "The gap of a transfer was %s without draining, and %s with it (n %d).\n\n", pair(c.Plain), pair(c.Draining), c.Draining.N)
 }

@@ -24,6 +24,8 @@ type gap struct {
 	// Hidden: the client was answered by a node that should not have, so that the
 	// gap means little.
 	Hidden bool `json:"gap_hidden_by_overlap"`
+	// Stayed counts the trials in which no other node answered, so that the gap lasted as long as the fault.
+	Stayed int `json:"stayed,omitempty"`
 	// Against and Ratio: the keepalived whose detection time is nearest, and by what
 	// its median gap is longer. 0: nothing to compare with.
 	Against string  `json:"against,omitempty"`
@@ -95,6 +97,9 @@ func gapOf(p trial.Product, f trial.Fault, rs []trial.Result, threshold time.Dur
 		if r.Problem != "" {
 			g.Problems = append(g.Problems, r.Problem)
 			continue
+		}
+		if r.Moves == 0 {
+			g.Stayed++
 		}
 		samples = append(samples, sample{r.Gap, r.FaultStall})
 	}

@@ -51,6 +51,9 @@ type bench struct {
 }
 
 func run(ctx context.Context, o options) (err error) {
+	if o.publish != "" {
+		return publish(o.publish, ".")
+	}
 	if os.Geteuid() != 0 {
 		return errors.New("network namespaces need root")
 	}

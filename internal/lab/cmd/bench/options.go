@@ -36,6 +36,8 @@ type options struct {
 	linkFor        time.Duration
 	older          string // a program to compare with, or ""
 	headline       bool
+	manual         bool
+	publish        string // a report to write into the manual, or ""
 	threshold      time.Duration
 	env            []string // of raftvip, KEY=VALUE
 	out            string
@@ -51,6 +53,9 @@ var quick = map[string]string{
 
 // headline is the same for -headline.
 var headline = map[string]string{"sections": "moves,loss,link,idle,groups", "n": "10", "adverts": "v3/100ms"}
+
+// manual is the same for -manual.
+var manual = map[string]string{"adverts": "v3/100ms", "idle": "20s", "loss": "10s"}
 
 // setDefaults sets the flags that have not been set yet.
 func setDefaults(f *flag.FlagSet, values map[string]string) (err error) {
@@ -83,6 +88,8 @@ func parseOptions(args []string, out io.Writer) (options, error) {
 	f.DurationVar(&o.linkFor, "link", 25*time.Second, "how long the owner's link is full")
 	f.StringVar(&o.older, "older", "", "also measure this `PROGRAM`, an older raftvip, in gaps, moves, loss, link, idle and groups")
 	f.BoolVar(&o.headline, "headline", false, "only loss, a full link, the moves of a restart, 1 and 64 groups, and three idle nodes")
+	f.BoolVar(&o.manual, "manual", false, "measure what the manual quotes, in place of -sections")
+	f.StringVar(&o.publish, "publish", "", "measure nothing; write this JSON `REPORT` of -manual into README.md and docs/performance.md")
 	f.DurationVar(&o.threshold, "stall", 10*time.Millisecond, "how long the machine may stand still in a clean trial; 5ms at least")
 	f.StringVar(&o.out, "out", "bin/bench", "where DATE-COMMIT.md and .json are written")
 	f.StringVar(&o.commit, "commit", "", "what is measured (default: ask git)")
@@ -97,6 +104,9 @@ func parseOptions(args []string, out io.Writer) (options, error) {
 	check := func(err error) { errs = append(errs, err) }
 	if short {
 		check(setDefaults(f, quick))
+	}
+	if o.manual {
+		check(setDefaults(f, manual))
 	}
 	if o.headline {
 		check(setDefaults(f, headline))

@@ -1,11 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net/netip"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -18,7 +21,10 @@ import (
 var serviceVIP = netip.MustParseAddr("10.99.0.100")
 
 // keepalivedWithCheck has the most common check of public files.
-const keepalivedWithCheck = `vrrp_script haproxy {
+const keepalivedWithCheck = `global_defs {
+    vrrp_version 3
+}
+vrrp_script haproxy {
     script "/usr/bin/pgrep -x haproxy"
     interval 2
     weight 2
@@ -27,6 +33,7 @@ vrrp_instance WEB {
     interface %s
     virtual_router_id 51
     priority %d
+    advert_int %v
     virtual_ipaddress {
         %v/24
     }
@@ -35,6 +42,15 @@ vrrp_instance WEB {
     }
 }
 `
+
+// The products and events that the README's table quotes.
+const (
+	servedPair    = "default pair"
+	servedThree   = "three voters"
+	servedTheirs  = "keepalived, 100 ms"
+	killed        = "is killed"
+	killedForGood = "is killed and stays down"
+)
 
 // A serviceEvent sums up the trials of one thing that happens to HAProxy on the owner.
 type serviceEvent struct {
@@ -45,7 +61,8 @@ type serviceEvent struct {
 	Refused int             `json:"refused"`
 	Reset   int             `json:"reset"`
 	Moves   int             `json:"moves"`
-	// Requests and Errors are those of wrk.
+	// Requests and Errors are those of wrk in the Loaded trials.
+	Loaded   int `json:"wrk_trials,omitempty"`
 	Requests int `json:"wrk_requests,omitempty"`
 	Errors   int `json:"wrk_errors,omitempty"`
 
@@ -59,6 +76,8 @@ type serviceEvent struct {
 	// lasts is how long the client goes on after the command. final ends the machine.
 	lasts time.Duration
 	final bool
+	// standby moves the event to the other machine. That shows what its work alone costs on shared processors.
+	standby bool
 }
 
 type serviceResults []*serviceEvent
@@ -72,23 +91,27 @@ func (b *bench) serviceSteps() (steps []step) {
 		upgrade = "rm -f /usr/sbin/policy-rc.d; was=$(pgrep -n haproxy); export DPKG_MAINTSCRIPT_PACKAGE=haproxy; " +
 			"DPKG_MAINTSCRIPT_NAME=prerm /var/lib/dpkg/info/haproxy.prerm upgrade 99 && DPKG_MAINTSCRIPT_NAME=postinst /var/lib/dpkg/info/haproxy.postinst configure 2.0 && sleep 0.1 && " +
 			`test "$was" != "$(pgrep -n haproxy)"`
-		paused = "its machine pauses ten times for 1.5 s"
+		upgraded = "its package is upgraded"
+		paused   = "its machine pauses ten times for 1.5 s"
 	)
 	few := max(1, b.n/6)
 	events := serviceResults{
-		{Event: "is killed", command: kill, trials: b.n, lasts: brief},
+		{Event: killed, command: kill, trials: b.n, lasts: brief},
+		{Product: servedThree, Event: killed, command: kill, trials: max(1, b.n/3), lasts: brief},
 		{Event: "is stopped", command: "systemctl stop haproxy", trials: b.n, lasts: brief},
 		{Event: "is restarted", command: "systemctl restart haproxy", trials: b.n, lasts: brief},
-		{Event: "its package is upgraded", command: upgrade, trials: few, lasts: brief},
+		{Event: upgraded, command: upgrade, trials: few, lasts: brief},
 		{Event: "is reloaded", command: "systemctl reload haproxy", trials: few, lasts: brief},
 		{Event: "is restarted under wrk, with drain_connections", command: "sleep 1; systemctl restart haproxy", trials: few, lasts: time.Second, wrk: true},
 		{Event: "its machine shuts down", command: "systemctl --no-block poweroff", trials: few, lasts: 2 * time.Second, final: true},
+		{Event: "keeps running, and the standby shuts down", command: "systemctl --no-block poweroff", trials: few, lasts: 2 * time.Second, final: true, standby: true},
 		{Event: "crashes every 2 s for a minute", command: loop, trials: 1},
 		{Event: paused, trials: 10, lasts: 3 * time.Second, pauses: true},
 	}
 	if len(b.adverts) > 0 {
 		// Debian's unit restarts HAProxy before keepalived's check notices, so this one stays down.
-		events = append(events, &serviceEvent{Event: "is killed and stays down", command: kill + "; systemctl stop haproxy", trials: few, lasts: 6500 * time.Millisecond, theirs: true},
+		events = append(events, &serviceEvent{Product: servedTheirs, Event: killedForGood, command: kill + "; systemctl stop haproxy", trials: few, lasts: 3500 * time.Millisecond, theirs: true},
+			&serviceEvent{Event: upgraded, command: upgrade, trials: few, lasts: brief, theirs: true},
 			&serviceEvent{Event: paused, trials: 10, lasts: 3 * time.Second, pauses: true, theirs: true})
 	}
 	// Events share a pair of machines, unless they need another file or end a machine. The pauses come
@@ -106,13 +129,13 @@ func (b *bench) serviceSteps() (steps []step) {
 	}
 	planned := func(e *serviceEvent) int { return e.trials }
 	for _, e := range events {
-		e.Product = map[bool]string{false: "raftvip", true: "keepalived"}[e.theirs]
+		e.Product = cmp.Or(e.Product, map[bool]string{false: servedPair, true: "keepalived, 1 s"}[e.theirs])
 		switch {
 		case e.final:
 			for range e.trials {
 				add(e.Event, func(*serviceEvent) int { return 1 }, e)
 			}
-		case e.wrk:
+		case e.wrk, e.Product == servedThree, e.Product == servedTheirs:
 			add("HAProxy "+e.Event, planned, e)
 		case e.theirs:
 			shared[1] = append(shared[1], e)
@@ -129,16 +152,23 @@ func (b *bench) serviceSteps() (steps []step) {
 	return steps
 }
 
-// withServedPair runs trials on two machines with systemd and HAProxy.
+// withServedPair runs trials on two or three machines with systemd and HAProxy.
 func (b *bench) withServedPair(ctx context.Context, events serviceResults, trials func(*serviceEvent) int) (err error) {
-	lab, err := netlab.New(ctx, netlab.Options{Nodes: 2})
+	nodes := 2
+	if events[0].Product == servedThree {
+		nodes = 3
+	}
+	lab, err := netlab.New(ctx, netlab.Options{Nodes: nodes})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, lab.Close()) }()
 	machines, err := e2e.Boot(ctx, lab, b.binary, "deploy/raftvip.service")
 	if err == nil {
-		err = errors.Join(lab.RouteVia(ctx, lab.Client(0)), e2e.StartHAProxy(ctx, machines[0]), e2e.StartHAProxy(ctx, machines[1]))
+		err = lab.RouteVia(ctx, lab.Client(0))
+		for _, m := range machines {
+			err = errors.Join(err, e2e.StartHAProxy(ctx, m))
+		}
 	}
 	if err == nil {
 		err = events[0].start(ctx, machines)
@@ -160,8 +190,12 @@ func (b *bench) withServedPair(ctx context.Context, events serviceResults, trial
 
 func (e *serviceEvent) start(ctx context.Context, machines []*netlab.Machine) error {
 	if e.theirs {
+		advert := 1.0
+		if e.Product == servedTheirs {
+			advert = 0.1
+		}
 		for i, m := range machines {
-			file := fmt.Sprintf(keepalivedWithCheck, "eth0", 101-i, serviceVIP)
+			file := fmt.Sprintf(keepalivedWithCheck, "eth0", 101-i, advert, serviceVIP)
 			if _, err := m.Must(ctx, "echo '"+file+"' >/etc/keepalived/keepalived.conf && systemctl restart keepalived"); err != nil {
 				return err
 			}
@@ -183,8 +217,10 @@ func (e *serviceEvent) start(ctx context.Context, machines []*netlab.Machine) er
 		return err
 	}
 	ticket, err := e2e.TicketFrom(printed)
-	if err == nil {
-		_, err = machines[1].Must(ctx, "raftvip join lb1 --now --token "+ticket.Token)
+	for _, m := range machines[1:] {
+		if err == nil {
+			_, err = m.Must(ctx, "raftvip join lb1 --now --token "+ticket.Token)
+		}
 	}
 	return err
 }
@@ -209,16 +245,20 @@ func (e *serviceEvent) settled(ctx context.Context, lab *netlab.Lab, machines []
 		return nil, err
 	}
 	owner, err := lab.WaitOwner(ctx, serviceVIP, lab.Nodes()...)
-	if owner == machines[1].Host {
-		return machines[1], err
+	if err != nil {
+		return nil, err
 	}
-	return machines[0], err
+	return machines[slices.Index(lab.Nodes(), owner)], nil
 }
 
 func (e *serviceEvent) try(ctx context.Context, lab *netlab.Lab, machines []*netlab.Machine) error {
 	owner, err := e.settled(ctx, lab, machines)
 	if err != nil {
 		return err
+	}
+	other := machines[map[bool]int{false: 0, true: 1}[owner == machines[0]]]
+	if e.standby {
+		owner, other = other, owner
 	}
 	happen := func() error {
 		_, err := owner.Must(ctx, e.command)
@@ -231,7 +271,6 @@ func (e *serviceEvent) try(ctx context.Context, lab *netlab.Lab, machines []*net
 		return e.pause(ctx, lab, owner)
 	}
 	var moves int
-	other := machines[map[bool]int{false: 0, true: 1}[owner == machines[0]]]
 	countMoves := func(sign int) error {
 		if e.theirs {
 			return nil
@@ -259,7 +298,7 @@ func (e *serviceEvent) underWrk(lab *netlab.Lab, happen func() error) error {
 	err = errors.Join(happen(), wrk.Signal(syscall.SIGINT))
 	_, exitErr := wrk.Wait(10 * time.Second)
 	requests, failed, parseErr := parseWrk(wrk.Output())
-	e.Requests, e.Errors = e.Requests+requests, e.Errors+failed
+	e.Loaded, e.Requests, e.Errors = e.Loaded+1, e.Requests+requests, e.Errors+failed
 	return errors.Join(err, exitErr, parseErr)
 }
 
@@ -268,19 +307,25 @@ func (events serviceResults) write(out io.Writer) {
 		return
 	}
 	fmt.Fprint(out, "## A tracked service\n\n")
+	events.table().write(out)
+}
+
+// table leaves out the events that the run did not reach.
+func (events serviceResults) table() *grid {
 	t := table("product", "HAProxy on the owner", "trials", "new connections fail for", "refused", "reset", "moves")
 	for _, e := range events {
 		switch moves := fmt.Sprint(e.Moves); {
-		case e.wrk:
-			t.add(e.Product, e.Event, fmt.Sprint(e.trials), fmt.Sprintf("%d errors in %d requests", e.Errors, e.Requests), "-", "-", "-")
-		case e.pauses:
+		case e.Requests > 0:
+			t.add(e.Product, e.Event, fmt.Sprint(e.Loaded), fmt.Sprintf("%d errors in %d requests", e.Errors, e.Requests), "-", "-", "-")
+		case e.Paused > 0:
 			t.add(e.Product, e.Event, "1", fmt.Sprintf("%d of %d pauses cut open connections", e.Cutting, e.Paused), "-", "-", "-")
-		case e.theirs:
+		case len(e.Gaps) == 0:
+		case strings.HasPrefix(e.Product, "keepalived"):
 			moves = "-"
 			fallthrough
 		default:
 			t.add(e.Product, e.Event, fmt.Sprint(len(e.Gaps)), pair(trial.Summarize(e.Gaps)), fmt.Sprint(e.Refused), fmt.Sprint(e.Reset), moves)
 		}
 	}
-	t.write(out)
+	return t
 }

@@ -69,6 +69,9 @@ func (b *bench) trialTakes(p trial.Product, detection time.Duration) time.Durati
 
 // steps are those of all sections asked for.
 func (b *bench) steps() ([]step, error) {
+	if b.manual {
+		return b.manualSteps()
+	}
 	var out []step
 	add := func(s ...step) { out = append(out, s...) }
 	var faults [3][]trial.Fault

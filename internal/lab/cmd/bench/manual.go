@@ -1,0 +1,72 @@
+package main
+
+import (
+	"errors"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/lab/trial"
+)
+
+// The names of the products that the manual compares, as the report has them.
+var (
+	pairName   = trial.Raftvip{Tiebreak: "lan"}.Name()
+	threeName  = trial.Raftvip{}.Name()
+	fastName   = trial.Raftvip{Tiebreak: "lan", Heartbeat: fastHeartbeat}.Name()
+	theirsName = sameDetection.Name()
+)
+
+const fastHeartbeat = 100 * time.Millisecond
+
+// manualSteps measure every figure of the manual. The README's figures come first, so that an
+// interrupted run has them. -n is the number of trials of the default pair.
+func (b *bench) manualSteps() (out []step, err error) {
+	find := func(names ...string) []trial.Fault {
+		faults, findErr := trial.Find(names...)
+		err = errors.Join(err, findErr)
+		return faults
+	}
+	series := func(p trial.Product, n int, faults ...string) {
+		if ours(p) || len(b.adverts) > 0 {
+			out = append(out, b.gapSeries("manual", p, defaultHeartbeat, find(faults...), max(1, n)))
+		}
+	}
+	withTrials := func(n int) *bench {
+		other := *b
+		other.n = max(1, n)
+		return &other
+	}
+	three, two, fast := b.raftvip(0), b.raftvip(0), b.raftvip(fastHeartbeat)
+	two.Tiebreak, fast.Tiebreak = "lan", "lan"
+
+	all := []string{"power", "link", "kill", "freeze", "deaf", "term", "transfer"}
+	series(two, b.n, all...)
+	series(three, b.n/2, all...)
+	series(sameDetection, b.n, "power", "link")
+	series(sameDetection, b.n/2, "term")
+	series(sameDetection, b.n/10, "kill", "freeze", "deaf") // the outcome does not vary
+	out = append(out, withTrials(b.n*3/2).serviceSteps()...)
+
+	for _, tiebreak := range []string{"lan", ""} {
+		for _, p := range b.builds(0) {
+			p.Tiebreak = tiebreak
+			out = append(out, b.costStep(p, 1))
+		}
+	}
+	lossy := []trial.Product{two, three}
+	if len(b.adverts) > 0 {
+		out, lossy = append(out, b.costStep(sameDetection, 1)), append(lossy, sameDetection)
+	}
+
+	series(two, b.n/2, deathUnderLoss, deathUnderLoss+"-50")
+	series(three, b.n/2, deathUnderLoss, deathUnderLoss+"-50")
+	series(sameDetection, b.n/4, deathUnderLoss)
+	for _, f := range find("loss-50") {
+		for _, p := range lossy {
+			out = append(out, b.impairmentStep("manual", p, f, b.lossFor))
+		}
+	}
+
+	series(fast, b.n/4, "power", "kill")
+	out = append(out, b.ownersStep(three, defaultHeartbeat, 64, max(1, b.n/4)))
+	return append(out, withTrials(b.n/4).connectionSteps()...), err
+}
