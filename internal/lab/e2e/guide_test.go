@@ -76,7 +76,7 @@ func TestCommandBlocksAreExtractedFromGuides(t *testing.T) {
 var notRun = []string{
 	"az ", "gcloud ", "oci ", "openstack ", // need an account with a cloud
 	"ctr ", "kubeadm ", "kubectl ", // need a Kubernetes cluster
-	"make ", "sudo make ", "RAFTVIP_WITNESS_SCALE=", // are themselves builds, tests or benchmarks
+	"make ", "sudo make ", "RAFTVIP_WITNESS_SCALE=", "RAFTVIP_NETNS=1 go test ", // are themselves builds, tests or benchmarks
 }
 
 func (c typedCommand) runnable() bool {
