@@ -36,7 +36,8 @@ func (e *serviceEvent) pause(ctx context.Context, lab *netlab.Lab, owner *netlab
 	if e.Paused++; clients.Wait() != nil {
 		e.Cutting++
 	}
-	return err
+	// Cut connections end early. The next pause must not, or the daemon takes both for one.
+	return errors.Join(err, wait.Sleep(ctx, time.Until(until)))
 }
 
 // requestUntil makes requests on a connection, and closes it.
