@@ -101,7 +101,8 @@ func TestHardenedUnitStillOwnsAndRunsChecks(t *testing.T) {
 		"systemctl start made.service\n", 0o755))
 	must(t, m.WriteFile("/home/ops/private", "x", 0o600))
 	must(t, m.WriteFile("/etc/systemd/system/made.service", "[Service]\nExecStart=sleep infinity\n", 0o644))
-	get[string](t)(m.Must(ctx, "chown nobody /home/ops/private && systemctl daemon-reload && setsid su -s /bin/sh nobody -c 'exec sleep infinity' >/dev/null 2>&1 </dev/null &"))
+	get[string](t)(m.Must(ctx, "chown nobody /home/ops/private && systemctl daemon-reload"))
+	get[string](t)(m.Must(ctx, "setsid --fork su -s /bin/sh nobody -c 'exec sleep infinity' >/dev/null 2>&1 </dev/null"))
 	must(t, m.WriteFile("/etc/raftvip/raftvip.conf", "raft {\n guard_pin_dir /sys/fs/bpf/raftvip\n}\n"+
 		"vrrp_script chk {\n script /root/check.sh\n user root\n interval 2\n timeout 60\n}\n"+
 		"vrrp_instance a {\n interface eth0\n use_vmac\n virtual_router_id 51\n track_script {\n  chk\n }\n virtual_ipaddress {\n  "+vip4.String()+"/24\n }\n}\n", 0o644))
