@@ -21,11 +21,11 @@ PACKAGES_race    := gcc libc6-dev
 PACKAGES_netns   := iproute2 nftables tcpdump iputils-arping procps util-linux e2fsprogs curl tmux
 PACKAGES_interop := $(PACKAGES_netns) keepalived frr bird2 openssh-server dropbear-bin etcd-server etcd-client postgresql conntrackd conntrack dnsmasq-base
 PACKAGES_deploy  := $(PACKAGES_interop) systemd man-db prometheus chromium fonts-dejavu-core openapi-specification
-PACKAGES_deploy  += haproxy podman crun busybox-static ansible-core python3-apt python3-jsonschema python3-yaml
-# cloud-init needs these. cloud-init itself is not installed: see bin/cloud-init.deb.
-PACKAGES_deploy  += python3-configobj python3-jsonpatch python3-netifaces python3-oauthlib python3-requests python3-serial
+PACKAGES_deploy  += haproxy podman crun busybox-static
 PACKAGES_all     := $(PACKAGES_race) $(PACKAGES_deploy) spin qemu-system-x86 cpio kmod xz-utils
-PACKAGES_nightly := $(PACKAGES_all) debootstrap lintian rpm awscli neutron-server exabgp qemu-system-arm wrk nginx
+PACKAGES_nightly := $(PACKAGES_all) debootstrap lintian rpm awscli neutron-server exabgp qemu-system-arm wrk nginx ansible-core python3-apt
+# cloud-init needs these. cloud-init itself is not installed: see bin/cloud-init.deb.
+PACKAGES_nightly += python3-configobj python3-jsonpatch python3-jsonschema python3-netifaces python3-oauthlib python3-requests python3-serial python3-yaml
 FOR              ?= all
 PACKAGES          = $(or $(PACKAGES_$(FOR)),$(error FOR=$(FOR): must be race, netns, interop, deploy, all or nightly))
 
@@ -107,6 +107,10 @@ GOTEST = $(GO) run ./internal/lab/cmd/gotest
 # repeat what other tests run with the detector.
 UNRACED_PACKAGES := /(cluster/state|internal/(config|config/syntax|policy|testutil/archtest|lab/(compat|openapi|differential)))$$
 UNRACED_TESTS    := TestSimulationFindsBrokenRules|TestGossipConvergesAfterManyRestarts|TestRestartsAreDistinguishedFromClones|TestScreensOfAPair
+# These repeat one scenario with many settings or seeds, in virtual time.
+UNRACED_TESTS    := $(UNRACED_TESTS)|TestOnlyTheFirstTwoPauses|TestLastStepOutlastsAPause|TestRestartsOutagesAndTransfers|TestFailoverUnderPacketLoss
+UNRACED_TESTS    := $(UNRACED_TESTS)|TestFailoverTakesOneHeartbeatTimeout|TestFailoverWithSlowDisks|TestLeaderThatCannotOwnStepsDownASecondTime
+UNRACED_TESTS    := $(UNRACED_TESTS)|TestSimulationOfGroups|TestARPStaysWithinTheBudget|TestTakeoverTimes|TestOwnerOutlastsItsGateway|TestOneOwnerInOneWayLoss
 
 # test-race runs the tests that need no root with the race detector, also those in real time. The
 # tests mostly wait, so more packages run at once than there are processors.
@@ -146,9 +150,9 @@ fuzz:
 	done
 	RAFTVIP_NETNS=1 $(GO) test -run '^$$' -fuzz '^FuzzAPI$$' -fuzztime $(FUZZTIME) -fuzzminimizetime 20x ./internal/daemon
 
-# model checks the lease rules with spin.
+# model checks the lease rules with spin; ARGS is "quick" or "deep".
 model:
-	internal/lab/model/check.sh
+	internal/lab/model/check.sh $(ARGS)
 
 # sim runs 10 000 faults against real Raft in virtual time, and as many each against many groups
 # and against short logs.

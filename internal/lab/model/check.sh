@@ -2,7 +2,8 @@
 # Checks the models of the rules of leases, groups and pairs: exclusive ownership holds with
 # all of them, and fails when any one of them is taken away. README.md explains the rest.
 #
-#   check.sh         what CI runs
+#   check.sh quick   only with all rules, which is what CI runs
+#   check.sh         also without each rule
 #   check.sh deep    also larger bounds
 set -eu
 
@@ -18,7 +19,7 @@ work=$(mktemp -d)
 trap 'kill $(jobs -p) 2>/dev/null || :; rm -rf "$work"' EXIT
 trap 'exit 130' INT TERM
 jobs=$(nproc)
-model=lease started=0 told=0 failed=0
+depth=${1:-} model=lease started=0 told=0 failed=0
 
 # check WANT NAME [-DMACRO...] checks one configuration. WANT is what is expected:
 # holds, overlap (two nodes answer), rebound (a freed voter is bound by an ordinary
@@ -61,6 +62,9 @@ check() {
 
 # run has a configuration checked beside others, and tell the results in order.
 run() {
+	case "$depth $*" in
+	quick*-DNO_* | 'quick overlap'* | 'quick unsafe'*) return ;;
+	esac
 	started=$((started + 1))
 	mkdir "$work/$started"
 	(cd "$work/$started" && check "$@" >out 2>&1) &
@@ -142,7 +146,7 @@ for rule in LEASE_NOT_SHORTER NO_ADVERT_FIRST NO_WAIT_AFTER_ADVERT NO_WAIT_AFTER
 done
 model=lease
 
-if [ "${1:-}" = deep ]; then
+if [ "$depth" = deep ]; then
 	run holds 'promise shrinks, three terms' $down
 	run holds 'datagrams and a restart' $datagrams
 	run holds 'numbered nodes' -DNO_SYMMETRY -DRESTARTS=0
