@@ -206,3 +206,27 @@ func TestPairWithAStoredOwnerIsTestedAgainAndKeepsIt(t *testing.T) {
 		})
 	}
 }
+
+// The groups find each other again one by one. A group that is still served without the peer would lose
+// both its lease from the LAN and its third voter.
+func TestTiebreakChangeRightAfterACutLeavesNoGap(t *testing.T) {
+	second := func(priority int) string {
+		return fmt.Sprintf("vrrp_instance B {\n interface %s\n priority %d\n virtual_ipaddress { 192.0.2.101/24 }\n}\nraft {\n ownership separate\n}\n", dt.Link, priority)
+	}
+	for cut := 2600 * time.Millisecond; cut < 5*time.Second; cut += 600 * time.Millisecond {
+		t.Run(cut.String(), func(t *testing.T) {
+			withFiles(t, dt.LANFaults{}, dt.File(150)+second(100), dt.File(100)+second(150), func(p lanPair) {
+				p.AwaitHealthy(p.owner, p.standby)
+				heal := p.owner.CutFrom(p.standby)
+				time.Sleep(cut)
+				p.LongestGap()
+				heal()
+				dt.Must[api.Tiebreak](p.owner, api.PathTiebreakSet, api.TiebreakRequest{Setting: "lan gateway none"})
+				time.Sleep(3 * time.Second)
+				if gap := p.LongestGap(); gap > timeout/10 { // a hand-over takes a few milliseconds
+					p.t.Errorf("an address was silent for %v", gap)
+				}
+			})
+		})
+	}
+}

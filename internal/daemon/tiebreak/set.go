@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
@@ -18,6 +19,8 @@ const (
 	// changeWithin limits the test and the commit of a setting, and inForceWithin the wait afterwards.
 	changeWithin, inForceWithin = 33 * time.Second, 10 * time.Second
 	inForcePoll                 = 20 * time.Millisecond
+	// rejoinWithin is how long the groups get to find the peer again after a cut.
+	rejoinWithin = 5 * time.Second
 )
 
 // codeNoGateway refuses lan on a node without a default gateway.
@@ -128,6 +131,7 @@ func (s *Service) tryWith(ctx context.Context, peer state.NodeRecord, t state.Ti
 		return t, state.Refuse(state.CodeNotReady, fmt.Sprintf("start %s; only if it is off for good, run: raftvip node remove %[1]s --force", peer.Name),
 			"%s does not respond, and the tie-breaker changes only with both nodes", peer.Name)
 	}
+	s.awaitRejoin(ctx)
 	there := func(t state.Tiebreak) error {
 		if needsTest(t) {
 			api.Progress(ctx, "testing %s from %s", t, peer.Name)
@@ -164,11 +168,28 @@ func (s *Service) tryWith(ctx context.Context, peer state.NodeRecord, t state.Ti
 	return t, s.unusable(t, err)
 }
 
+// awaitRejoin waits while this node serves a group without its peer. A new setting would end that lease
+// before the group has elected a leader. The wait is bounded, because the setting may be the repair.
+func (s *Service) awaitRejoin(ctx context.Context) {
+	standsIn := func(id string) bool {
+		g := s.node.Group(id)
+		return g != nil && g.Standing().StandIn
+	}
+	ctx, cancel := context.WithTimeout(ctx, rejoinWithin)
+	defer cancel()
+	for first := true; slices.ContainsFunc(s.node.Groups(), standsIn) && wait.Sleep(ctx, inForcePoll) == nil; first = false {
+		if first {
+			api.Progress(ctx, "waiting until all groups have found the peer again")
+		}
+	}
+}
+
 // tryHere tests a setting from this node. A register stays open for the race.
 func (s *Service) tryHere(ctx context.Context, t state.Tiebreak) (api.Done, error) {
 	if err := s.checkFile(t); err != nil {
 		return api.Done{}, err
 	}
+	s.awaitRejoin(ctx)
 	ctx, cancel := context.WithTimeout(ctx, testWithin)
 	defer cancel()
 	switch t.Mode {
