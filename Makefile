@@ -140,15 +140,12 @@ test-privileged:
 test-all:
 	.ci/all
 
-# fuzz gives each target FUZZTIME. FuzzAPI runs a daemon, and needs root.
+# fuzz gives each target FUZZTIME, a duration or a count such as 1000x. FuzzAPI runs a daemon, and needs root.
 fuzz:
-	@for pkg in $$($(GO) list ./...); do \
-		targets=$$($(GO) test -list '^Fuzz' $$pkg) || exit 1; \
-		for f in $$(echo "$$targets" | grep '^Fuzz' | grep -vx FuzzAPI); do \
-			$(GO) test -run '^$$' -fuzz "^$$f\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 20x $$pkg || exit 1; \
-		done; \
-	done
-	RAFTVIP_NETNS=1 $(GO) test -run '^$$' -fuzz '^FuzzAPI$$' -fuzztime $(FUZZTIME) -fuzzminimizetime 20x ./internal/daemon
+	@status=0; for found in $$(git grep -Eo '^func Fuzz\w+' -- '*_test.go' | tr -d ' '); do \
+		f=$${found#*:func}; \
+		RAFTVIP_NETNS=$$([ $$f != FuzzAPI ] || echo 1) $(GO) test -run '^$$' -fuzz "^$$f\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 20x ./$${found%/*} || status=1; \
+	done; exit $$status
 
 # model checks the lease rules with spin; ARGS is "quick" or "deep".
 model:
