@@ -430,8 +430,8 @@ func (g *Group) call(ctx context.Context, voters []raft.Server, target string, w
 const renewalPause = 200 * time.Millisecond
 
 // renewPromises asks the released voters to renew their promises. After a failed transfer, the
-// leader has no lease until a majority has. It returns when the lease is back, or when all calls
-// have ended. Slow voters may still reply after it returns.
+// leader has no lease until a majority has. It returns when it has any lease again, or when all
+// calls have ended. Slow voters may still reply after it returns.
 func (g *Group) renewPromises(ctx context.Context, r Release, ask func(id string) bool) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	g.fence.withdrawRelease()
@@ -455,13 +455,15 @@ func (g *Group) renewPromises(ctx context.Context, r Release, ask func(id string
 		})
 	}
 	g.activity.calls.Go(func() { calls.Wait(); cancel() })
-	for range n {
-		if _, until := g.fence.until(); until > g.now() && g.fence.grant().Held {
-			break // a holder must not wait for a peer that may be dead
-		}
-		<-asked
-		if _, until := g.fence.until(); until > g.now() {
-			break
+	leased := func() bool { _, until := g.fence.until(); return until > g.now() }
+	// The node of a pair that can serve alone must not wait for a peer that may be dead.
+	for n > 0 && !(leased() && g.fence.grant().Held) && !g.fence.onLAN() {
+		select {
+		case <-asked:
+			if n--; leased() {
+				n = 0
+			}
+		case <-time.After(g.length() / 30):
 		}
 	}
 	g.changed.Notify()
