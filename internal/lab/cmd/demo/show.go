@@ -109,8 +109,7 @@ func (s *show) kill(ctx context.Context) error {
 	say("   %s owns it now: %v answers.", owner.Name, owner.Host.MAC(netlab.Front))
 	say("   The client was without an answer for %s.", milliseconds(gap))
 	say("   (heartbeat_timeout is %v. The dead node's kernel goes on answering until its", time.Duration(st.Cluster.HeartbeatTimeout*float64(time.Second)))
-	say("   lease ends, and then drops everything; the other takes over when its probes")
-	say("   have gone unanswered for one timeout. With a register it need not wait for that.)")
+	say("   lease ends, and then drops everything. The other node takes over just after that.)")
 	say("   %s  $ raftvip run        # it comes back, and follows", old.Name)
 	if err := old.Start(); err != nil {
 		return err
