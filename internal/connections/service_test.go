@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
@@ -169,6 +170,7 @@ func TestShutdownWaitsForDrainingUpToALimit(t *testing.T) {
 		})
 		w.a.service.Finish(w.t.Context())
 		expect(w, "time to finish", time.Since(began).Round(time.Second), stopLimit)
+		synctest.Wait() // the new owner tickles in a goroutine of its own
 		expect(w, "tickles", w.b.now().tickles, 3)
 	})
 }
