@@ -111,6 +111,7 @@ UNRACED_TESTS    := TestSimulationFindsBrokenRules|TestGossipConvergesAfterManyR
 UNRACED_TESTS    := $(UNRACED_TESTS)|TestOnlyTheFirstTwoPauses|TestLastStepOutlastsAPause|TestRestartsOutagesAndTransfers|TestFailoverUnderPacketLoss
 UNRACED_TESTS    := $(UNRACED_TESTS)|TestFailoverTakesOneHeartbeatTimeout|TestFailoverWithSlowDisks|TestLeaderThatCannotOwnStepsDownASecondTime
 UNRACED_TESTS    := $(UNRACED_TESTS)|TestSimulationOfGroups|TestARPStaysWithinTheBudget|TestTakeoverTimes|TestOwnerOutlastsItsGateway|TestOneOwnerInOneWayLoss
+UNRACED_TESTS    := $(UNRACED_TESTS)|TestTiebreakChangeRightAfterACut|TestDeathOfTheTargetOfAHandOver|TestGroupThatFailsEverywhere
 
 # test-race runs the tests that need no root with the race detector, also those in real time. The
 # tests mostly wait, so more packages run at once than there are processors.
