@@ -146,6 +146,9 @@ func TestFailedTakeoverIsRemembered(t *testing.T) {
 	next := settled(t, c, others[0])
 	moves := movesTo(t, c)
 	i := slices.IndexFunc(moves, func(m api.Move) bool { return m.To == others[0].Name })
+	for i >= 0 && i+1 < len(moves) && moves[i+1].To == others[0].Name {
+		i++ // a lease that was regained after a stall of the machine is no move
+	}
 	if i < 0 || i+1 >= len(moves) {
 		t.Fatalf("history: %+v", moves)
 	}
