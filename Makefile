@@ -131,11 +131,12 @@ AS_ROOT    = RAFTVIP_NETNS=1 RAFTVIP_SUITES=$(SUITES) $(GOTEST) -allow-skip 'is 
 test-netns test-interop test-deploy: test-%:
 	@$(MAKE) --no-print-directory test-privileged SUITES=$*
 
-# test-privileged runs the suites that SUITES lists; the default is all three.
+# test-privileged runs the suites that SUITES lists; the default is all three. LEAVE_OUT is a pattern of
+# end-to-end tests.
 test-privileged:
 	@[ "$$(id -u)" = 0 ] || { echo "error: these tests make network namespaces and need root" >&2; exit 1; }
 	$(AS_ROOT) -p 2 $(filter-out $(E2E_DIR),$(PRIVILEGED)); status=$$?; \
-	$(AS_ROOT) -parallel $(PARALLEL) $(E2E_DIR) && exit $$status
+	$(AS_ROOT) -parallel $(PARALLEL) -skip '$(LEAVE_OUT)' $(E2E_DIR) && exit $$status
 
 # test-all is everything that CI runs. It needs root and "make setup".
 test-all:
