@@ -131,7 +131,6 @@ func (s *Service) tryWith(ctx context.Context, peer state.NodeRecord, t state.Ti
 		return t, state.Refuse(state.CodeNotReady, fmt.Sprintf("start %s; only if it is off for good, run: raftvip node remove %[1]s --force", peer.Name),
 			"%s does not respond, and the tie-breaker changes only with both nodes", peer.Name)
 	}
-	s.awaitRejoin(ctx)
 	there := func(t state.Tiebreak) error {
 		if needsTest(t) {
 			api.Progress(ctx, "testing %s from %s", t, peer.Name)
@@ -147,6 +146,7 @@ func (s *Service) tryWith(ctx context.Context, peer state.NodeRecord, t state.Ti
 		}
 		return t, there(t)
 	}
+	s.awaitRejoin(ctx)
 	store, err := s.openRegister(t.Register)
 	if err != nil {
 		return t, s.unusable(t, err)
