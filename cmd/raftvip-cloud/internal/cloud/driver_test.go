@@ -83,7 +83,6 @@ func TestRequestIsNotSentIfTheLeaseEndsWhileConnecting(t *testing.T) {
 	var n *cloudtest.Node
 	ended := httptrace.ClientTrace{ConnectDone: func(string, string, error) {
 		n.Lease(2, time.Minute)
-		n.Lease(2, time.Minute) // is taken when the first one has been dealt with
 	}}
 	n, _, arrived := start(t, message.Cloud{}, ended, fine)
 	if a := n.Own(1); a.OK || a.Error.Class != message.Expired || arrived.Load() != 0 {

@@ -61,10 +61,15 @@ func Start(t testing.TB, maker cloud.Maker, s message.Cloud) *Node {
 	return n
 }
 
-// Lease says that the node owns in an epoch for so long; 0: not any more.
+// Lease says that the node owns in an epoch for so long; 0: not any more. It returns when the driver
+// has recorded the lease.
 func (n *Node) Lease(epoch uint64, left time.Duration) {
 	n.t.Helper()
 	n.send(message.Request{Do: message.Lease, Group: "default", Epoch: epoch, LeaseEnd: (boottime.Now() + left).Seconds()})
+	// A lease has no answer. An empty write to the pipe waits until the driver reads again.
+	if _, err := n.in.Write(nil); err != nil {
+		n.t.Fatalf("wait for the driver: %v", err)
+	}
 }
 
 // Own asks for Ensure in an epoch, with a lease of a minute.
