@@ -22,10 +22,9 @@ import (
 // attack has whoever holds a cluster's secret do to its witness what it can, until ctx ends:
 // beats and requests without end, messages that announce more than they have, and
 // connections that stand still.
-// from is the node whose certificate and address are used. It returns how many bytes the
-// attackers were answered once they have ended: what the witness has done for them.
-func attack(ctx context.Context, t *testing.T, address string, secret pki.Secret, from *pairNode) (wait func() int64) {
-	var answered atomic.Int64
+// from is the node whose certificate and address are used. answered counts the bytes that the
+// witness sends to the attackers.
+func attack(ctx context.Context, t *testing.T, address string, secret pki.Secret, from *pairNode, answered *byteCount) (wait func()) {
 	home := net.TCPAddrFromAddrPort(netip.AddrPortFrom(netip.MustParseAddrPort(from.address).Addr(), 0))
 	authority, err := pki.NewAuthority(secret)
 	if err != nil {
@@ -42,10 +41,7 @@ func attack(ctx context.Context, t *testing.T, address string, secret pki.Secret
 					continue
 				}
 				stop := context.AfterFunc(ctx, func() { conn.NetConn().Close() })
-				go func() {
-					n, _ := io.Copy(io.Discard, conn)
-					answered.Add(n)
-				}()
+				all.Go(func() { io.Copy(answered, conn) })
 				speak(conn)
 				stop()
 				conn.NetConn().Close()
@@ -87,7 +83,15 @@ func attack(ctx context.Context, t *testing.T, address string, secret pki.Secret
 			}
 		})
 	}
-	return func() int64 { all.Wait(); return answered.Load() }
+	return all.Wait
+}
+
+// A byteCount is a writer that only counts.
+type byteCount struct{ atomic.Int64 }
+
+func (c *byteCount) Write(p []byte) (int, error) {
+	c.Add(int64(len(p)))
+	return len(p), nil
 }
 
 // One cluster's members do their worst, and the witness is all that another cluster has: its
@@ -110,11 +114,14 @@ func TestHostileClusterCannotCostAnotherItsLease(t *testing.T) {
 	}
 	group := leader.Group(state.DefaultGroup)
 	before := group.Standing()
-	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	wait := attack(ctx, t, s.Listen, bad.secret, bad.nodes[1])
+	var count byteCount
+	wait := attack(ctx, t, s.Listen, bad.secret, bad.nodes[1], &count)
+	// On a busy machine the attackers need longer to get this much out of the witness.
+	const enough = 32 << 10
 	most := int64(0)
-	for ctx.Err() == nil {
+	for began := time.Now(); ctx.Err() == nil && (time.Since(began) < 12*time.Second || count.Load() < enough); {
 		if now := group.Standing(); !now.Leading || now.Term != before.Term || now.LeaseUntil < before.LeaseUntil {
 			t.Errorf("the lease is lost: %+v, before %+v", now, before)
 			break
@@ -125,9 +132,10 @@ func TestHostileClusterCannotCostAnotherItsLease(t *testing.T) {
 		time.Sleep(10 * time.Millisecond)
 	}
 	cancel()
-	answered := wait()
+	wait()
+	answered := count.Load()
 	t.Logf("%d KiB were answered; at most %d MiB were held, attackers and nodes included", answered>>10, most>>20)
-	if answered < 32<<10 || answered > 8<<20 {
+	if answered < enough || answered > 8<<20 {
 		t.Error("that was no attack, or one that had what it wanted")
 	}
 	if most > 512<<20 {

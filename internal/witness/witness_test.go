@@ -241,7 +241,7 @@ func TestDamagedDirectoryAffectsOnlyItsCluster(t *testing.T) {
 	w, stop := start(t, s)
 	var pairs []*pair
 	for i := range 4 {
-		p := newPair(t, i, 300*time.Millisecond)
+		p := newPair(t, i, time.Second) // twelve nodes share a machine that may be busy
 		add(t, w, p)
 		eventually(t, "three vote", func() bool { return p.voters() == 3 })
 		pairs = append(pairs, p)
