@@ -112,12 +112,15 @@ UNRACED_TESTS    := $(UNRACED_TESTS)|TestOnlyTheFirstTwoPauses|TestLastStepOutla
 UNRACED_TESTS    := $(UNRACED_TESTS)|TestFailoverTakesOneHeartbeatTimeout|TestFailoverWithSlowDisks|TestLeaderThatCannotOwnStepsDownASecondTime
 UNRACED_TESTS    := $(UNRACED_TESTS)|TestSimulationOfGroups|TestARPStaysWithinTheBudget|TestTakeoverTimes|TestOwnerOutlastsItsGateway|TestOneOwnerInOneWayLoss
 UNRACED_TESTS    := $(UNRACED_TESTS)|TestTiebreakChangeRightAfterACut|TestDeathOfTheTargetOfAHandOver|TestGroupThatFailsEverywhere
+# The arithmetic of a TLS handshake shares no memory. With the detector it takes half of a test's
+# processor time, and on a busy machine handshakes then time out and are repeated without end.
+UNRACED_CODE     := crypto/internal/fips140/edwards25519/... crypto/internal/fips140/mlkem
 
 # test-race runs the tests that need no root with the race detector, also those in real time. The
 # tests mostly wait, so more packages run at once than there are processors.
 test-race:
 	CGO_ENABLED=1 GORACE="suppressions=$(CURDIR)/.ci/race" $(GOTEST) -allow-skip 'make test-|RAFTVIP_NETNS|needs root|only as a child' -- \
-		-race -vet=off -p 4 -timeout 25m -skip '$(UNRACED_TESTS)' $$($(GO) list ./... | grep -vE '$(UNRACED_PACKAGES)')
+		-race $(foreach p,$(UNRACED_CODE),-gcflags=$(p)=-race=false) -vet=off -p 4 -timeout 25m -skip '$(UNRACED_TESTS)' $$($(GO) list ./... | grep -vE '$(UNRACED_PACKAGES)')
 
 # The packages with tests that need root are found, not listed, so that none is forgotten.
 PRIVILEGED = $(addprefix ./,$(sort $(dir $(shell grep -rlE 'RAFTVIP_NETNS|netlab\.(Require|ForTest)|^package netlab' --include='*_test.go' cluster cmd internal vip vrrpcompat))))
