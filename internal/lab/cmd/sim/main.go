@@ -72,17 +72,20 @@ func run(ctx context.Context, o options) error {
 	if err != nil {
 		return err
 	}
-	var failed []int
-	for seed := o.seed; seed < o.seed+o.seeds; seed++ {
-		out, err := simulate(ctx, program, seed, o)
+	var seeds, failed []int
+	for i := range o.seeds {
+		seeds = append(seeds, o.seed+i)
+	}
+	play := func(ctx context.Context, seed int) ([]byte, error) { return simulate(ctx, program, seed, o) }
+	for seed, got := range inParallel(ctx, seeds, play) {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		os.Stdout.Write(out)
-		if err != nil {
+		os.Stdout.Write(got.out)
+		if got.err != nil {
 			failed = append(failed, seed)
 		} else if seed == o.seed {
-			if again, _ := simulate(ctx, program, seed, o); !bytes.Equal(out, again) {
+			if again, _ := play(ctx, seed); !bytes.Equal(got.out, again) {
 				return fmt.Errorf("seed %d is not deterministic; its second run says:\n%s", seed, again)
 			}
 		}

@@ -26,18 +26,21 @@ func compareWithVRRP(ctx context.Context, o vrrpOptions, verbose bool) error {
 	if err != nil {
 		return err
 	}
-	play := func(args ...string) error {
+	play := func(ctx context.Context, args ...string) ([]byte, error) {
 		cmd, cancel := simulation(ctx, 20*time.Minute, program, append([]string{"-test.run=^TestRange$", fmt.Sprint("-shrink=", o.shrink)}, args...)...)
 		defer cancel()
 		if verbose {
 			cmd.Env = append(cmd.Env, "RAFTVIP_TEST_LOG=1")
 		}
 		out, err := cmd.CombinedOutput()
-		os.Stdout.Write(bytes.TrimSuffix(out, []byte("PASS\n")))
+		return bytes.TrimSuffix(out, []byte("PASS\n")), err
+	}
+	show := func(out []byte, err error) error {
+		os.Stdout.Write(out)
 		return err
 	}
 	if o.sequence != "" {
-		return play("-sequence", o.sequence)
+		return show(play(ctx, "-sequence", o.sequence))
 	}
 	cmd, cancel := simulation(ctx, time.Minute, program, "-test.run=^TestCount$")
 	defer cancel()
@@ -50,16 +53,22 @@ func compareWithVRRP(ctx context.Context, o vrrpOptions, verbose bool) error {
 		return fmt.Errorf("count the sequences: %w", err)
 	}
 	if o.to == 0 {
-		if err := play("-test.run=^TestFormerFindings$"); err != nil {
+		if err := show(play(ctx, "-test.run=^TestFormerFindings$")); err != nil {
 			return fmt.Errorf("former findings: %w", err)
 		}
 		o.to = short + o.longer
 	}
-	var failed []int
-	played := 0
+	var batches, failed []int
 	for from := o.from; from < o.to; from += batch * max(o.every, 1) {
-		to := min(from+batch, o.to)
-		err := play(fmt.Sprint("-from=", from), fmt.Sprint("-to=", to))
+		batches = append(batches, from)
+	}
+	end := func(from int) int { return min(from+batch, o.to) }
+	playBatch := func(ctx context.Context, from int) ([]byte, error) {
+		return play(ctx, fmt.Sprint("-from=", from), fmt.Sprint("-to=", end(from)))
+	}
+	played := 0
+	for from, got := range inParallel(ctx, batches, playBatch) {
+		to, err := end(from), show(got.out, got.err)
 		if ctx.Err() != nil {
 			return fmt.Errorf("%w; go on with -from %d", context.Cause(ctx), from)
 		}
