@@ -43,7 +43,9 @@ type Owner struct {
 	requests chan *Request
 	// leaving is set when this node is about to be removed and must not get the group back.
 	leaving atomic.Bool
-	views   publisher
+	// announcedAt is the time of the last takeover or call of Announce, as Config.Now.
+	announcedAt atomic.Int64
+	views       publisher
 
 	// Only the loop's goroutine uses the following fields, so they need no lock.
 	state      ownership
@@ -199,19 +201,17 @@ func (o *Owner) step(ctx context.Context) time.Duration {
 	case state == owning:
 		took := o.state != owning
 		if took {
-			o.reannounce.quiet = quietSpell{until: now + quietAfterTake}
+			o.announcedAt.Store(int64(now))
+			o.reannounce.held = ""
 		}
 		if o.becomeOwner(standing.Term, why, addrs, schedule); took && o.yield() {
 			return 0
 		}
-		if reason := o.reannounce.check(now, o.unreachablePeers(s), standing.LeaseUntil-now); reason != "" {
-			o.reannounce.quiet.held = reason
-		}
-		if q := &o.reannounce.quiet; q.held != "" && now < q.until {
-			next = min(next, q.until-now)
-		} else if q.held != "" {
-			o.cfg.Keeper.Announce(q.held)
-			q.held = ""
+		reason := o.reannounce.check(now, o.unreachablePeers(s), standing.LeaseUntil-now)
+		if due, quiet := o.reannounce.schedule(reason, now, time.Duration(o.announcedAt.Load())); due != "" {
+			o.Announce(due)
+		} else if quiet > 0 {
+			next = min(next, quiet)
 		}
 		// The sink's timer already covers the expiry that the gates know.
 		if left := standing.LeaseUntil - o.cfg.Now(); left > 0 && standing.LeaseUntil != o.cfg.Sink.until() {

@@ -1,6 +1,7 @@
 package owner
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -16,17 +17,30 @@ type reannouncer struct {
 	checked     time.Duration
 	unreachable []string
 	low         bool
-	quiet       quietSpell
+	// held is a reason that waits for quietAfterBurst.
+	held string
 }
 
-// quietAfterTake is how long a new owner puts off further announcements. Its takeover has used most
-// of the 15 frames a second that switches with ARP inspection allow.
-const quietAfterTake = time.Second
+// quietAfterBurst is how long a precautionary announcement waits after another one. A burst and the
+// probes of a takeover use all of the 15 frames a second that switches with ARP inspection allow.
+const quietAfterBurst = time.Second
 
-// A quietSpell holds a reason to announce until an instant.
-type quietSpell struct {
-	until time.Duration
-	held  string
+// Announce announces the addresses at once, because another node may have answered for them. Any
+// goroutine may call it.
+func (o *Owner) Announce(reason string) {
+	o.announcedAt.Store(int64(o.cfg.Now()))
+	o.cfg.Keeper.Announce(reason)
+}
+
+// schedule takes a result of check. It returns the reason to announce now, or else how long a held
+// reason still waits. announcedAt is the time of the last announcement.
+func (d *reannouncer) schedule(reason string, now, announcedAt time.Duration) (due string, wait time.Duration) {
+	d.held = cmp.Or(reason, d.held)
+	if wait = announcedAt + quietAfterBurst - now; d.held != "" && wait > 0 {
+		return "", wait
+	}
+	due, d.held = d.held, ""
+	return due, 0
 }
 
 // check returns the reason to announce again, or "". The owner calls it in each iteration. left is
@@ -34,7 +48,7 @@ type quietSpell struct {
 func (d *reannouncer) check(now time.Duration, unreachable []string, left time.Duration) string {
 	before := *d
 	slices.Sort(unreachable)
-	*d = reannouncer{checked: now, unreachable: unreachable, low: left < lowLease, quiet: before.quiet}
+	*d = reannouncer{checked: now, unreachable: unreachable, low: left < lowLease, held: before.held}
 	switch {
 	case before.checked != 0 && now-before.checked > frozenFor:
 		return "this process was paused"

@@ -30,3 +30,24 @@ func TestReannouncementTriggers(t *testing.T) {
 		}
 	}
 }
+
+func TestPrecautionaryAnnouncementWaitsForASecond(t *testing.T) {
+	const ms = time.Millisecond
+	var d reannouncer
+	for _, tt := range []struct {
+		now, announcedAt time.Duration
+		reason, due      string
+		wait             time.Duration
+	}{
+		{now: 5000 * ms, announcedAt: 4900 * ms},
+		{now: 5030 * ms, announcedAt: 5000 * ms, reason: "lb2 is back", wait: 970 * ms},
+		{now: 5500 * ms, announcedAt: 5000 * ms, wait: 500 * ms},
+		{now: 6000 * ms, announcedAt: 5000 * ms, due: "lb2 is back"},
+		{now: 7000 * ms, announcedAt: 6000 * ms},
+		{now: 7100 * ms, announcedAt: 6000 * ms, reason: "lb3 is back", due: "lb3 is back"},
+	} {
+		if due, wait := d.schedule(tt.reason, tt.now, tt.announcedAt); due != tt.due || wait != tt.wait {
+			t.Errorf("at %s: got %q and a wait of %s, want %q and %s", tt.now, due, wait, tt.due, tt.wait)
+		}
+	}
+}

@@ -99,7 +99,7 @@ func (o pairOwner) answers(matches func(netip.Addr) bool) bool {
 }
 
 // Announce implements lan.Owner.
-func (o pairOwner) Announce(reason string) { o.t.Kept.Announce(reason) }
+func (o pairOwner) Announce(reason string) { o.t.Owner.Announce(reason) }
 
 // Reconsider implements lan.Owner.
 func (o pairOwner) Reconsider() { o.inputs.Notify() }

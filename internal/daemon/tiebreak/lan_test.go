@@ -340,6 +340,34 @@ func TestARPStaysWithinTheBudget(t *testing.T) {
 	}
 }
 
+// The peer's advertisements and its heartbeats both show that it is back.
+func TestReturnOfThePeerAddsNoFrameToABurst(t *testing.T) {
+	const burst = 5
+	bothWays(t, dt.LANFaults{}, func(p lanPair) {
+		heal := p.standby.Isolate()
+		time.Sleep(20 * time.Second)
+		p.owner.Events()
+		heal()
+		var sent []time.Time
+		for range 5000 {
+			time.Sleep(time.Millisecond)
+			for _, e := range p.owner.Events() {
+				if strings.HasPrefix(e, "announce") {
+					sent = append(sent, time.Now())
+				}
+			}
+		}
+		if len(sent) < burst {
+			p.t.Errorf("the owner sends %d announcements, want a burst", len(sent))
+		}
+		for i := burst; i < len(sent); i++ {
+			if within := sent[i].Sub(sent[i-burst]); within < time.Second {
+				p.t.Fatalf("the owner sends %d announcements within %v", burst+1, within)
+			}
+		}
+	})
+}
+
 func TestIdlePairSendsOnlyItsTests(t *testing.T) {
 	onLAN(t, dt.LANFaults{}, func(p lanPair) {
 		p.LAN.Requests(p.owner)
