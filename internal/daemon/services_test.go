@@ -57,6 +57,29 @@ func TestCrashLoopOfTheServiceMovesTheAddressOnce(t *testing.T) {
 	})
 }
 
+// The standby's report is unchanged when it returns, so only the owner's own timer can notice it.
+func TestDeadServiceIsLeftAsSoonAsTheStandbyReturns(t *testing.T) {
+	for _, away := range []time.Duration{1500 * time.Millisecond, 4100 * time.Millisecond, 4400 * time.Millisecond, 4700 * time.Millisecond} {
+		t.Run(away.String(), func(t *testing.T) {
+			daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
+				all := startServed(w, daemontest.File(150, tracks), daemontest.File(100, tracks))
+				resume := all[1].Stall()
+				time.Sleep(away - 200*time.Millisecond)
+				all[0].Units.Set(haproxy, false)
+				time.Sleep(200 * time.Millisecond)
+				resume()
+				back := time.Now()
+				for w.Owner(daemontest.VIP) != all[1] && time.Since(back) < 5*time.Second {
+					time.Sleep(time.Millisecond)
+				}
+				if took := time.Since(back); took > daemontest.Heartbeat {
+					t.Errorf("the standby takes over after %v, want at most %v", took, daemontest.Heartbeat)
+				}
+			})
+		})
+	}
+}
+
 func TestServiceDownEverywhereKeepsTheAddressAndIsAnOutage(t *testing.T) {
 	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
 		all := startServed(w, daemontest.File(150, tracks), daemontest.File(100, tracks))

@@ -131,6 +131,11 @@ func Eligible(n Node) (bool, string) {
 	return true, ""
 }
 
+// mayReturn reports whether the node is ineligible only for its silence or its log.
+func (n Node) mayReturn() bool {
+	return n.barred() == "" && n.Voter && (!n.Connected || n.ReportAge > MaxReportAge || !n.CaughtUp)
+}
+
 // ServicesDown says which of the node's services are down.
 func (n Node) ServicesDown() string {
 	return "service " + strings.Join(n.Down, ", ") + " is down on " + n.name()

@@ -15,6 +15,9 @@ const (
 	idleCheck = time.Second
 	// freshCheck is the time to the next step while newer reports are awaited.
 	freshCheck = 50 * time.Millisecond
+	// returnCheck is that time while a leader that does not serve everything waits for a silent node.
+	// The node may return with an unchanged report, which wakes nobody.
+	returnCheck = 200 * time.Millisecond
 	// ReadyGrace is how long a leader that owns nothing yet waits for its own
 	// checks before it hands over to a node that is ready. When all nodes start
 	// at once it prevents two moves in the first moments.
@@ -150,6 +153,9 @@ func Step(s State, now time.Duration, owner string, owning bool, nodes []Node) (
 	}
 	if awaiting && !d.Transfer {
 		d.NextCheck = min(d.NextCheck, freshCheck)
+	}
+	if !d.Transfer && !witness && fitnessOf([]Node{self}) != servesAll && slices.ContainsFunc(nodes, func(n Node) bool { return n.ID != owner && n.mayReturn() }) {
+		d.NextCheck = min(d.NextCheck, returnCheck)
 	}
 	return s, d
 }

@@ -255,6 +255,26 @@ func TestPreemptDelayCountsFromWhenTheNodeBecameBetter(t *testing.T) {
 	}
 }
 
+func TestLeaderThatMustLeaveLooksSoonForASilentNode(t *testing.T) {
+	serviceDown := func(n *Node) { n.Down = []string{"haproxy"} }
+	for name, tt := range map[string]struct {
+		leader, other Node
+		next          time.Duration
+	}{
+		"a fault, and no connection":       {node("a", 100, faulty("x")), node("b", 100, disconnected), returnCheck},
+		"a service down, and no report":    {node("a", 100, serviceDown), node("b", 100, aged(5*sec)), returnCheck},
+		"a drain, and a short log":         {node("a", 100, drained), node("b", 100, behind), returnCheck},
+		"the leader serves everything":     {node("a", 100), node("b", 150, disconnected), idleCheck},
+		"the silent node could not own":    {node("a", 100, serviceDown), node("b", 100, disconnected, witness), idleCheck},
+		"the other node reports its fault": {node("a", 100, serviceDown), node("b", 100, faulty("x")), idleCheck},
+	} {
+		_, d := Step(Elected(sec), time.Minute, "a", true, []Node{tt.leader, tt.other})
+		if d.Transfer || d.NextCheck != tt.next {
+			t.Errorf("%s: got %+v, want no move and a check in %s", name, d, tt.next)
+		}
+	}
+}
+
 // TestStepDoesNotModifyItsInput: a decision is a function of its arguments.
 func TestStepDoesNotModifyItsInput(t *testing.T) {
 	up := []Node{node("a", 101), node("b", 106, delayed(10*sec))}
