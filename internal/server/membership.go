@@ -425,7 +425,7 @@ func (srv *Server) LeaveCluster(ctx context.Context, in api.LeaveRequest) (api.D
 	}
 	srv.Connections.Finish(ctx) // the new owner listens only to members
 	api.Progress(ctx, "asking the leader to remove %s", self.Name)
-	done, err := askToLeave(self.Name, srv.outlookWithout(self.NodeID, srv.votersWithout(self.NodeID)), func() (api.Done, error) {
+	done, err := askToLeave(ctx, self.Name, srv.outlookWithout(self.NodeID, srv.votersWithout(self.NodeID)), func() (api.Done, error) {
 		return askLeader(ctx, srv, api.PathRemove, api.NodeRequest{Node: self.NodeID, Force: in.Force}, srv.nodeRemove)
 	})
 	if err != nil {
@@ -452,16 +452,24 @@ func retryHandOver(ctx context.Context, move func() error) error {
 	}
 }
 
-// askToLeave requests this node's removal, and repeats the request if it gets no answer. The leader
-// disconnects a removed node, possibly before the answer is sent.
-func askToLeave(name, outlook string, ask func() (api.Done, error)) (api.Done, error) {
+// askToLeave requests this node's removal, and repeats the request for about three seconds if it gets
+// no answer. The leader disconnects a removed node, possibly before the answer is sent. It closes the
+// connections one by one, so a repetition may be cut off too.
+func askToLeave(ctx context.Context, name, outlook string, ask func() (api.Done, error)) (api.Done, error) {
 	done, err := ask()
 	if _, refused := errors.AsType[*state.Refusal](err); err == nil || refused {
 		return done, err
 	}
-	_, again := ask()
-	if r, refused := errors.AsType[*state.Refusal](again); again == nil || refused && (r.Code == state.CodeRemoved || r.Code == state.CodeNotFound) {
-		return removalDone(name, nil, outlook), nil
+	end := time.Now().Add(3 * time.Second)
+	for pause := 20 * time.Millisecond; wait.Sleep(ctx, pause) == nil; pause *= 2 {
+		_, again := ask()
+		r, refused := errors.AsType[*state.Refusal](again)
+		if again == nil || refused && (r.Code == state.CodeRemoved || r.Code == state.CodeNotFound) {
+			return removalDone(name, nil, outlook), nil
+		}
+		if time.Now().Add(2 * pause).After(end) {
+			break
+		}
 	}
 	return done, err
 }

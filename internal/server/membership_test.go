@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster"
@@ -107,24 +108,32 @@ func TestQuorumAfterRemovingAVoter(t *testing.T) {
 	}
 }
 
-func TestLeaveWhoseAnswerIsLost(t *testing.T) {
+func TestLeaveWhoseAnswerIsLost(t *testing.T) { synctest.Test(t, leaveWhoseAnswerIsLost) }
+
+func leaveWhoseAnswerIsLost(t *testing.T) {
 	removed, noLeader := state.Refuse(state.CodeRemoved, "", "removed"), state.Refuse(state.CodeNoLeader, "", "no leader")
 	for _, tt := range []struct {
-		answers []error
+		answers []error // the last one is repeated
 		want    error
 	}{
 		{[]error{nil}, nil},
 		{[]error{noLeader}, noLeader},
 		{[]error{io.EOF, removed}, nil},
 		{[]error{io.EOF, nil}, nil},
+		{[]error{io.EOF, io.EOF, removed}, nil},
+		{[]error{io.EOF, noLeader, removed}, nil},
+		{[]error{io.EOF}, io.EOF},
 		{[]error{io.EOF, noLeader}, io.EOF}, // it may have been done all the same
 	} {
 		asked := 0
-		done, err := askToLeave("lb1", SurvivalWarning(2), func() (api.Done, error) { asked++; return api.Done{}, tt.answers[asked-1] })
+		done, err := askToLeave(t.Context(), "lb1", SurvivalWarning(2), func() (api.Done, error) {
+			asked++
+			return api.Done{}, tt.answers[min(asked, len(tt.answers))-1]
+		})
 		if err != tt.want {
 			t.Errorf("%v: %v, want %v", tt.answers, err, tt.want)
 		}
-		if err == nil && asked == 2 && !strings.Contains(done.Message, SurvivalWarning(2)) {
+		if err == nil && asked > 1 && !strings.Contains(done.Message, SurvivalWarning(2)) {
 			t.Errorf("%v: the warning was lost with the answer: %q", tt.answers, done.Message)
 		}
 	}
