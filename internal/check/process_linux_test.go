@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // TestProcessMatchingFollowsKeepalived: keepalived.conf(5), vrrp_track_process.
@@ -95,9 +96,7 @@ func countProcesses(t *testing.T, byName bool, prepare func() error) {
 		t.Fatal(err)
 	}
 	path := filepath.Join(t.TempDir(), "rv-"+strconv.Itoa(os.Getpid())+"-tracked") // longer than the kernel keeps
-	if err := os.WriteFile(path, program, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	testutil.WriteFile(t, path, string(program), 0o755)
 	block, others := &config.Process{Command: path, Params: []string{"60"}, ParamMatch: config.MatchExact, FullCommand: true}, path
 	if byName {
 		block, others = &config.Process{Command: filepath.Base(path)}, sleep

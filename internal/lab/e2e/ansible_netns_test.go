@@ -4,12 +4,12 @@ package e2e
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
+	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
@@ -28,7 +28,7 @@ func newControlNode(t *testing.T, machines int) *controlNode {
 	for _, m := range c.machines {
 		ssh += fmt.Sprintf("%v) exec '%s' \"$2\" ;;\n", m.Host.Addr4(netlab.Front), strings.Join(m.Shell(), "' '"))
 	}
-	must(t, os.WriteFile(filepath.Join(c.dir, "ssh"), []byte(ssh+"esac\nexit 255\n"), 0o755))
+	testutil.WriteFile(t, filepath.Join(c.dir, "ssh"), ssh+"esac\nexit 255\n", 0o755)
 	return c
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
@@ -83,7 +84,7 @@ func TestNodeVotesWhileInterfacesOrScriptsAreMissing(t *testing.T) {
 	seen(t, c, n.Name, "lacks a script", func(m api.Node) bool {
 		return votes(m) && !m.Eligible && strings.Contains(m.Why, "check.sh")
 	})
-	must(t, os.WriteFile(script, []byte("#!/bin/sh\nexit 0\n"), 0o755))
+	testutil.WriteFile(t, script, "#!/bin/sh\nexit 0\n", 0o755)
 	seen(t, c, n.Name, "may own", able)
 
 	// The interface goes while it owns, and comes back.
@@ -169,7 +170,7 @@ func TestStartWithAReadOnlyDiskOrANewHostName(t *testing.T) {
 	get[time.Duration](t)(n.Stop())
 	ballast := exec1(t, n.Host, "sh", "-c", "cat /dev/zero > "+n.DataDir+"/ballast || true")
 	renamed := filepath.Join(c.Lab.Dir(), "renamed")
-	must(t, os.WriteFile(renamed, []byte("#!/bin/sh\nexec unshare --uts sh -c 'hostname elsewhere; exec \"$0\" \"$@\"' "+n.binary+" \"$@\"\n"), 0o755))
+	testutil.WriteFile(t, renamed, "#!/bin/sh\nexec unshare --uts sh -c 'hostname elsewhere; exec \"$0\" \"$@\"' "+n.binary+" \"$@\"\n", 0o755)
 	plain := n.binary
 	n.binary = renamed
 	must(t, n.Start())

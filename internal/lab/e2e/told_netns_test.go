@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
@@ -40,7 +41,7 @@ func listen(t *testing.T, h *netlab.Host, dir string) *listener {
 	must(t, os.MkdirAll(dir, 0o700))
 	l := &listener{dir: dir, stop: make(chan struct{})}
 	script := fmt.Sprintf("#!/bin/sh\nenv | grep ^RAFTVIP_ > %s/env\necho \"call $*\" >> %s/calls\n", dir, dir)
-	must(t, os.WriteFile(filepath.Join(dir, "told"), []byte(script), 0o700))
+	testutil.WriteFile(t, filepath.Join(dir, "told"), script, 0o700)
 	var ln net.Listener
 	must(t, h.Do(func() (err error) {
 		ln, err = net.Listen("tcp4", fmt.Sprintf("127.0.0.1:%d", mailPort))

@@ -20,6 +20,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
@@ -86,7 +87,7 @@ func TestScriptsAreNotReplicatedToOtherNodes(t *testing.T) {
 	c := newCluster(t, setup{nodes: 2})
 	author, other := c.Nodes[0], c.Nodes[1]
 	script := filepath.Join(c.Lab.Dir(), "authors-script")
-	must(t, os.WriteFile(script, []byte("#!/bin/sh\nip -o -4 address show eth0 permanent >> $0.ran\necho '{\"ok\": true, \"here\": true}'\n"), 0o755))
+	testutil.WriteFile(t, script, "#!/bin/sh\nip -o -4 address show eth0 permanent >> $0.ran\necho '{\"ok\": true, \"here\": true}'\n", 0o755)
 	in := Instance{Name: "V", VRID: 51, Priority: 150, VIPs: []netip.Addr{vip4}, More: []string{
 		"track_script {\n well\n }", "notify " + script, "announce arp", `announce exec "/bin/sh ` + script + `"`,
 	}}
