@@ -6,13 +6,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // A removed node votes in a group until that group's leader has removed it there, too: with
@@ -108,7 +108,7 @@ func TestQuorumAfterRemovingAVoter(t *testing.T) {
 	}
 }
 
-func TestLeaveWhoseAnswerIsLost(t *testing.T) { synctest.Test(t, leaveWhoseAnswerIsLost) }
+func TestLeaveWhoseAnswerIsLost(t *testing.T) { testutil.Synctest(t, leaveWhoseAnswerIsLost) }
 
 func leaveWhoseAnswerIsLost(t *testing.T) {
 	removed, noLeader := state.Refuse(state.CodeRemoved, "", "removed"), state.Refuse(state.CodeNoLeader, "", "no leader")
