@@ -453,13 +453,14 @@ func retryHandOver(ctx context.Context, move func() error) error {
 }
 
 // askToLeave requests this node's removal, and repeats the request for about three seconds if it gets
-// no answer. The leader disconnects a removed node, possibly before the answer is sent. It closes the
-// connections one by one, so a repetition may be cut off too.
+// no answer. The leader disconnects a removed node, possibly before the answer is sent. A repetition can
+// fail too while the removal takes effect.
 func askToLeave(ctx context.Context, name, outlook string, ask func() (api.Done, error)) (api.Done, error) {
 	done, err := ask()
 	if _, refused := errors.AsType[*state.Refusal](err); err == nil || refused {
 		return done, err
 	}
+	api.Progress(ctx, "the leader has not answered; asking again whether %s is removed", name)
 	end := time.Now().Add(3 * time.Second)
 	for pause := 20 * time.Millisecond; wait.Sleep(ctx, pause) == nil; pause *= 2 {
 		_, again := ask()
