@@ -55,6 +55,7 @@ func TestFormerFindings(t *testing.T) {
 		"the gateway is found when a link returns":              "no forwarding: n2 is stopped; n2 is started; after 136ms n2 loses its carrier and address; n1 dies for good",
 		"a peer that connects is dialled at once":               "two groups: n2 freezes; the check of n1 fails; after 24ms the tie-breaker is set",
 		"a test sends no frame beyond the budget":               "no forwarding: n2 loses its carrier and address; after 182ms the ports are isolated; after 38ms n2 regains its carrier and address",
+		"a new process of the peer is greeted at once":          "no forwarding: n2 is killed; n1 freezes; n2 is restarted; after 300ms n1 thaws; after 1.4s n2 is killed",
 		"a stand-in needs no disk":                              "IPv6: the disk of n2 is read-only; after 488ms n2 freezes; after 279ms n2 thaws; n1 freezes",
 	} {
 		s := parse(t, text)
