@@ -67,10 +67,10 @@ func (n *Node) beatAnswered(id string, took time.Duration) {
 // HeartbeatPath returns how this node's heartbeats reach a member: "udp", "tcp", or "" if unknown.
 func (n *Node) HeartbeatPath(nodeID string) string { return n.beats.Path(nodeID) }
 
-// ledWithoutOwning returns the groups that this node leads but does not serve.
+// ledWithoutOwning returns the groups that this node leads, and that no node is known to serve.
 func (n *Node) ledWithoutOwning() (groups []beat.Led) {
 	for _, g := range n.all() {
-		if s := g.Standing(); s.Leading && (n.opts.Owns == nil || !n.opts.Owns(g.Name())) {
+		if s := g.Standing(); s.Leading && !g.Contested() && (n.opts.Owns == nil || !n.opts.Owns(g.Name())) {
 			groups = append(groups, beat.Led{Group: g.Name(), Term: s.Term})
 		}
 	}

@@ -16,6 +16,8 @@ type pairing struct {
 	lateness time.Duration // Options.Lateness
 	// contactAt is when the peer last supported this leader, or obtained this voter's promise.
 	contactAt time.Duration
+	// contestedUntil is when the peer's newest reply as a stand-in is as old as a lease.
+	contestedUntil time.Duration
 	// lanUntil is the end of the lease that the LAN has given, and lanTerm the term of its gate.
 	lanTerm  uint64
 	lanUntil time.Duration
@@ -96,6 +98,24 @@ func (f *fence) contactLocked(at time.Duration) {
 	if p.vote.Grant().Voter != "" && !p.closed && !f.outgrewPairLocked() {
 		f.timers.peer.Reset(p.contactAt + pair.QuietAfter(f.paceLocked()) - f.now())
 	}
+}
+
+// contested records a reply of a stand-in to a request that was sent at an instant.
+func (f *fence) contested(sent time.Duration) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.pair.contestedUntil = max(f.pair.contestedUntil, sent+f.length)
+}
+
+// receivesUntil returns for how long a node of a pair is not isolated although no reply supports its lease.
+// It hears the gateway, or a peer that stands in.
+func (f *fence) receivesUntil() (until time.Duration) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if until = max(f.pair.lanUntil, f.pair.contestedUntil); until <= f.now() {
+		return 0
+	}
+	return until
 }
 
 // outgrewPairLocked reports whether the group has enough voters without a tie-breaker.
@@ -214,6 +234,7 @@ func (f *fence) pairView() pair.View {
 		Voter: thirdVoterOf(f.votersLocked()), Leader: f.leaders[0].NodeID, Leading: f.leading != 0,
 		Blocked: f.startupHold || f.fencedOut != "" || f.pair.closed,
 		Backed:  f.untilLocked() > now, OnLAN: f.onLANLocked(), Silence: now - f.pair.contactAt,
-		Bound: f.promise.Bound(now, f.self), Promise: f.promise.Length(), Pace: f.paceLocked(), Retiming: now < f.longUntil,
+		Contested: f.leading != 0 && f.pair.contestedUntil > max(now, f.pair.contactAt+f.length),
+		Bound:     f.promise.Bound(now, f.self), Promise: f.promise.Length(), Pace: f.paceLocked(), Retiming: now < f.longUntil,
 	}
 }

@@ -209,6 +209,24 @@ func TestRepliesOfAStandInDoNotExtendALease(t *testing.T) {
 	}
 }
 
+func TestLeaderKnowsOfAStandInUntilAnotherReplyOrForALease(t *testing.T) {
+	for name, end := range map[string]func(r *rig){
+		"an ordinary reply": func(r *rig) { r.pass(time.Millisecond); r.fence.acknowledged(2, "b", r.now()) },
+		"no reply":          func(r *rig) { r.pass(rigLength) },
+	} {
+		r := newPairRig(t, heldOnLAN)
+		r.fence.lead(2)
+		r.pass(time.Millisecond)
+		err := r.trans.answer("b", 2, 0, r.now(), 0, markStandIn(&raft.AppendEntriesResponse{Term: 2, Success: true}))
+		if err != nil || !r.fence.pairView().Contested || r.fence.receivesUntil() != r.now()+rigLength {
+			t.Errorf("after a marked reply: %+v, %v", r.fence.pairView(), err)
+		}
+		if end(r); r.fence.pairView().Contested {
+			t.Errorf("%s: the lease is still contested", name)
+		}
+	}
+}
+
 func TestDeposedLeaderIsAStandInUntilItsGateShuts(t *testing.T) {
 	r := newPairRig(t, heldOnLAN).standsIn()
 	r.pass(rigLength / 2)

@@ -108,8 +108,7 @@ func (g *Group) watchLease(ctx context.Context) {
 		}
 		term, until := g.fence.until()
 		promise, length := g.fence.timing()
-		_, onLAN := g.fence.lanLease() // a node that hears the gateway is not isolated
-		probe, isolated, next := h.step(g.now(), term, max(fullLeaseEnd(until, promise, length), onLAN), promise)
+		probe, isolated, next := h.step(g.now(), term, max(fullLeaseEnd(until, promise, length), g.fence.receivesUntil()), promise)
 		if probe && until != probed.lease {
 			probed.lease, probed.replyBy = until, g.now()+promise/2
 		}

@@ -210,6 +210,7 @@ func (t *leaseTransport) answer(id string, term, index uint64, sent time.Duratio
 	}
 	agreed := resp.Success && resp.Term == term
 	if fromStandIn(resp) {
+		t.fence.contested(sent)
 		defer Signal(t.standIn)
 	} else if agreed {
 		t.fence.acknowledged(term, id, sent)

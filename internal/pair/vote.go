@@ -40,6 +40,8 @@ type View struct {
 	Backed, OnLAN bool
 	// Silence is the time since the peer last supported this leader, or was heard as leader.
 	Silence time.Duration
+	// Contested is set on a leader whose peer's last reply is recent, and says that it stands in.
+	Contested bool
 	// Bound is how long this node's promise to its peer still runs. Zero or less means that it has ended.
 	Bound time.Duration
 	// Promise is the heartbeat timeout, and Pace the time between two heartbeats.

@@ -150,6 +150,21 @@ func TestRivalsSettleWhenTheyHearEachOther(t *testing.T) {
 	}
 }
 
+// TCP may stay in its backoff for seconds after a split, and the leader cannot hand over until then.
+func TestRivalsSettleWhenOnlyHeartbeatsReturn(t *testing.T) {
+	bothWays(t, dt.LANFaults{}, func(p lanPair) {
+		healLAN, heal := p.LAN.Split(), p.owner.CutFrom(p.standby)
+		time.Sleep(5 * time.Second)
+		healStreams := p.Net.CutStreams(p.towardsStandby(), p.towardsStandby().Reverse())
+		if gap := p.gap(dt.VIP, 2*timeout, heal); gap > 0 {
+			p.t.Errorf("a gap of %v", gap)
+		}
+		p.ForgetOverlaps()
+		p.expect(p.Owner(dt.VIP), 0, func() {})
+		p.expect(p.owner, timeout/5, func() { healLAN(); healStreams() })
+	})
+}
+
 func TestProbesAloneKeepOneOwner(t *testing.T) {
 	bothWays(t, dt.LANFaults{}, func(p lanPair) {
 		p.expect(p.owner, 0, func() { p.LAN.Set(dt.LANFaults{OnlyARP: true}); p.owner.CutFrom(p.standby) })

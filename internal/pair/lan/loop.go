@@ -291,7 +291,7 @@ func (l *loop) evidenceFor(g watched) time.Duration {
 // sightOf completes the sight of one group.
 func (l *loop) sightOf(r round, g watched, s sight, seen []sighting) sight {
 	v, role, e := g.view, g.owner.Role(), l.episode
-	s.leased, s.alone, s.bound = v.Backed || v.OnLAN, !v.Backed, v.Bound
+	s.leased, s.alone, s.bound, s.contested = v.Backed || v.OnLAN, !v.Backed, v.Bound, v.Contested
 	s.silent, s.preempts, s.own = max(r.now-v.Silence, l.wire.since, e.reach.since), role.Preempts, post{missing: role.Missing, priority: role.Priority}
 	// Only answers hold back a peer that knows no advertisements.
 	s.answers = role.Answers || role.Owning && (len(g.targets) == 0 || !s.legacy)

@@ -49,6 +49,8 @@ type rival struct {
 	// advertises means that the peer's advertisements are known to arrive, and legacy that its
 	// version sends none.
 	advertises, legacy bool
+	// contested means that the peer stands in, according to its replies to this leader's heartbeats.
+	contested bool
 	// Since the last iteration, the peer has answered for an address (claimed), has probed for one
 	// (probed), or has probed for one that this node does not serve (wanted).
 	claimed, probed, wanted bool
@@ -150,6 +152,8 @@ func (c contest) yields(s sight) string {
 		return "the peer does not hear this node, and takes the addresses"
 	case stance == ready && s.mutual && s.peer.missing < s.own.missing, s.now < c.pauseUntil:
 		return "the peer can serve more of the addresses"
+	case stance == unknown && s.alone && s.contested:
+		return "the peer stands in too, and answers this leader again" // the hand-over would wait for TCP
 	case stance == unknown && s.alone && !s.lower && s.claimed:
 		return "another machine answers for the addresses too"
 	}
@@ -231,7 +235,7 @@ func (c contest) take(s sight) (contest, actions) {
 			next = lapse // unless its last known lease gave the answer
 		}
 	}
-	defers := s.peer.stance == ready && s.credible && s.outranked() || s.peer.stance == unknown && s.probed && !s.lower
+	defers := s.peer.stance == ready && s.credible && s.outranked() || s.peer.stance == unknown && (s.contested || s.probed && !s.lower)
 	// A probe whose answer this node could have missed proves nothing.
 	if !s.claimed && c.probes > 0 && s.now > next+s.promise/2 {
 		c.probes, c.refuted = 0, c.refuted && s.evidence

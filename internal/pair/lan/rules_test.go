@@ -57,6 +57,7 @@ func TestWhenAStandbyTakesOver(t *testing.T) {
 		"the owner answers once":            {func(at time.Duration, probed bool, s *sight) { s.claimed = probed && at < timeout }, 300*ms + 2*timeout + slow/2},
 		"advertisements are not known":      {func(_ time.Duration, _ bool, s *sight) { s.advertises = false }, timeout*3/2 + slow/2},
 		"the same, and the daemon is dead":  {func(at time.Duration, probed bool, s *sight) { s.advertises, s.claimed = false, probed && at < 297*ms }, 300*ms + timeout + slow/2},
+		"the peer replies as a stand-in":    {func(_ time.Duration, _ bool, s *sight) { s.contested, s.lower = true, true }, never},
 		"both probe, higher ID":             {func(_ time.Duration, _ bool, s *sight) { s.probed = true }, never},
 		"both probe, lower ID":              {func(_ time.Duration, _ bool, s *sight) { s.probed, s.lower = true, true }, timeout},
 		"a better peer is ready":            {func(_ time.Duration, _ bool, s *sight) { s.says(ready, always); s.credible = true }, never},
@@ -104,6 +105,8 @@ func TestWhenAnOwnerYields(t *testing.T) {
 		"the peer takes and hears this node": {sight{rival: rival{peer: post{stance: taking}, mutual: true, credible: true}}, never},
 		"the peer takes and does not":        {sight{lower: true, rival: rival{peer: post{stance: taking}, credible: true}}, timeout / 2},
 		"an answer, higher ID":               {sight{rival: rival{claimed: true}}, timeout / 2},
+		"the peer replies as a stand-in":     {sight{lower: true, rival: rival{contested: true}}, timeout / 2},
+		"the same, but it advertises":        {sight{lower: true, rival: rival{contested: true, peer: post{stance: serving}}}, never},
 		"an answer, lower ID":                {sight{lower: true, rival: rival{claimed: true}}, never},
 	} {
 		got := first(func(_ time.Duration, _ bool, s *sight) {
