@@ -194,7 +194,8 @@ func Open(p Options) (*Group, error) {
 	g.trans = newLeaseTransport(withHedging(p), f, view, func() time.Duration { promise, _ := f.timing(); return promise })
 	config := raftConfig(p.Self, p.Heartbeat.Promise())
 	config.NotifyCh = g.wake.leadership
-	config.Logger = raftlog.New(p.RaftLog)
+	repair := &raftRepair{Logger: raftlog.New(p.RaftLog), logs: p.Logs}
+	config.Logger = repair
 	var trans raft.Transport = yieldingTransport{g.trans, view}
 	if p.between != nil {
 		trans = p.between(g.trans)
@@ -212,7 +213,8 @@ func Open(p Options) (*Group, error) {
 	}
 	g.machine.opening.Store(false)
 	g.raft = r
-	if g.timers, err = newRaftTimers(r); err != nil {
+	g.timers, err = newRaftTimers(r)
+	if err = errors.Join(err, repair.attach(r)); err != nil {
 		return nil, errors.Join(fmt.Errorf("open group %s: %w", p.Name, err), r.Shutdown().Error())
 	}
 	g.timers.set(config.HeartbeatTimeout)

@@ -1,11 +1,12 @@
 package group
 
-// This file is the only one that touches private fields of hashicorp/raft. DESIGN.md, "Private
+// Only this file and raft_repair.go touch private fields of hashicorp/raft. DESIGN.md, "Private
 // fields", explains why the public API is not enough and what to check before an upgrade.
 
 import (
 	"fmt"
 	"reflect"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -60,13 +61,26 @@ func newRaftTimers(r *raft.Raft) (*raftTimers, error) {
 	return &raftTimers{raft: r, conf: conf, follower: *follower, leader: *leader, token: make(chan struct{}, 1)}, nil
 }
 
-// privateField returns a pointer to the named field of r, which must have type T.
+// privateField returns a pointer to the named field of r, which must have type T. A dot selects a field of a field.
 func privateField[T any](r *raft.Raft, name string) (*T, error) {
-	f, want := reflect.ValueOf(r).Elem().FieldByName(name), reflect.TypeFor[T]()
+	f, want := reflect.ValueOf(r).Elem(), reflect.TypeFor[T]()
+	for part := range strings.SplitSeq(name, ".") {
+		if f.Kind() != reflect.Struct {
+			f = reflect.Value{}
+			break
+		}
+		f = f.FieldByName(part)
+	}
 	if !f.IsValid() || f.Type() != want {
 		return nil, fmt.Errorf("hashicorp/raft %s is required: this version has no field %s of type %v", raftVersion, name, want)
 	}
 	return (*T)(f.Addr().UnsafePointer()), nil
+}
+
+// bindField sets to to the result of privateField.
+func bindField[T any](r *raft.Raft, name string, to **T) (err error) {
+	*to, err = privateField[T](r, name)
+	return err
 }
 
 func (t *raftTimers) lock()   { t.token <- struct{}{} }
