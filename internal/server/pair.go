@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/display"
@@ -72,10 +73,15 @@ func (srv *Server) awayPeer() *api.AwayPeer {
 	return nil
 }
 
+// followsPeer reports whether the peer leads a group. It counts as away while it is silent in any other group.
+func followsPeer(s group.Standing, timeout time.Duration) bool {
+	return !s.Leading && s.LeaderID != "" && s.Heard < timeout
+}
+
 // askForToken creates a token. A survivor that cannot commit one keeps it for its peer's replacement.
 func (srv *Server) askForToken(ctx context.Context, in api.TokenRequest) (api.Token, error) {
-	peer := srv.awayPeer()
-	if peer == nil || srv.Node.Group(state.DefaultGroup).Current() {
+	peer, g := srv.awayPeer(), srv.Node.Group(state.DefaultGroup)
+	if peer == nil || g.Current() || followsPeer(g.Standing(), srv.Node.State().Heartbeat.Current) {
 		return askChange(ctx, srv, api.PathToken, in, asLeader(srv, srv.tokenCreate))
 	}
 	in.TTL, in.Uses = min(in.TTL, survivorTokenTTL), min(in.Uses, 1)
