@@ -197,7 +197,7 @@ func (f *fence) promiseLeft(candidate string) time.Duration {
 		return max(f.promise.Length(), time.Second) // never counts down
 	}
 	if f.startupHold && nodeOf(candidate) == f.self {
-		return max(f.promise.Length(), time.Second) // until endStartupHold
+		return max(f.promise.Length(), time.Second, f.promise.Bound(f.now(), candidate)) // at least until endStartupHold
 	}
 	return f.promise.Bound(f.now(), candidate)
 }

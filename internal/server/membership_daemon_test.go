@@ -132,6 +132,24 @@ func TestRecoveryRestartsTheClusterOnTheSurvivor(t *testing.T) {
 	})
 }
 
+// The first leader has no lease for 10 s. It must not take that for a fault once it has a second voter.
+func TestRecoveredClusterKeepsItsFirstLeader(t *testing.T) {
+	dt.Run(t, func(t *testing.T, w *dt.World) {
+		all := w.Start(dt.File(100), dt.File(100), dt.File(100), dt.File(100))
+		all[0].PowerOff()
+		all[1].PowerOff()
+		time.Sleep(10 * time.Second)
+		dt.Must[api.Recovered](all[2], api.PathRecover, api.RecoverRequest{Survivors: []string{"n3", "n4"}})
+		time.Sleep(2 * time.Second)
+		first := all[2].Node().Group(state.DefaultGroup).Standing()
+		w.AwaitOwner(dt.VIP, all[2])
+		time.Sleep(time.Second)
+		if now := all[2].Node().Group(state.DefaultGroup).Standing(); !now.Leading || now.Term != first.Term {
+			t.Errorf("the leader of term %d is now %+v", first.Term, now)
+		}
+	})
+}
+
 func TestBackupHasTheSecretOnlyOnRequest(t *testing.T) {
 	withThree(t, func(t *testing.T, _ *dt.World, _, n2, _ *dt.Machine) {
 		for _, secret := range []bool{false, true} {
