@@ -244,6 +244,10 @@ func (s *Sender) Exchange(group, node, address string, term uint64) (Result, err
 		l = &listed{}
 		p.groups[group] = l
 	}
+	if term < l.term { // Raft's heartbeats of an earlier term go on while an append of that term hangs
+		s.mu.Unlock()
+		return Result{}, ErrNotLed
+	}
 	if l.term != term {
 		l.answer(outcome{err: ErrNotLed})
 		l.term = term

@@ -130,6 +130,26 @@ func TestLateReplyDoesNotAcknowledgeALaterBeat(t *testing.T) {
 	})
 }
 
+func TestHeartbeatOfAnEarlierTermDoesNotEndTheBeats(t *testing.T) {
+	run(t, func(t *testing.T) {
+		l := newLab(t, "b")
+		defer l.end()
+		l.sender.Follow("g", &leader{term: 4})
+		if _, err := l.sender.Exchange("g", "b", "b", 4); err != nil {
+			t.Fatal(err)
+		}
+		current := make(chan error, 1)
+		go func() { _, err := l.sender.Exchange("g", "b", "b", 4); current <- err }()
+		synctest.Wait()
+		if _, err := l.sender.Exchange("g", "b", "b", 2); !errors.Is(err, ErrNotLed) {
+			t.Errorf("the earlier term: %v", err)
+		}
+		if err := <-current; err != nil {
+			t.Errorf("the current term: %v", err)
+		}
+	})
+}
+
 func TestBeatListsOnlyGroupsThatTheNodeLeads(t *testing.T) {
 	run(t, func(t *testing.T) {
 		l := newLab(t, "b")

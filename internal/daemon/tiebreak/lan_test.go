@@ -153,7 +153,8 @@ func TestRivalsSettleWhenTheyHearEachOther(t *testing.T) {
 // TCP may stay in its backoff for seconds after a split, and the leader cannot hand over until then.
 func TestRivalsSettleWhenOnlyHeartbeatsReturn(t *testing.T) {
 	bothWays(t, dt.LANFaults{}, func(p lanPair) {
-		healLAN, heal := p.LAN.Split(), p.owner.CutFrom(p.standby)
+		p.LAN.Split()
+		heal := p.owner.CutFrom(p.standby)
 		time.Sleep(5 * time.Second)
 		healStreams := p.Net.CutStreams(p.towardsStandby(), p.towardsStandby().Reverse())
 		if gap := p.gap(dt.VIP, 2*timeout, heal); gap > 0 {
@@ -161,7 +162,7 @@ func TestRivalsSettleWhenOnlyHeartbeatsReturn(t *testing.T) {
 		}
 		p.ForgetOverlaps()
 		p.expect(p.Owner(dt.VIP), 0, func() {})
-		p.expect(p.owner, timeout/5, func() { healLAN(); healStreams() })
+		p.expect(p.owner, timeout/5, healStreams)
 	})
 }
 
