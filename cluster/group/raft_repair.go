@@ -59,7 +59,7 @@ func (p *raftRepair) Info(msg string, args ...any) {
 func (p *raftRepair) Error(msg string, args ...any) {
 	if v := p.view.Load(); v != nil && msg == "failed to append to logs" {
 		if err := v.shortenTo(p.logs); err != nil {
-			p.Logger.Error("cannot read the end of the log", "error", err)
+			p.Debug("cannot read the end of the log", "error", err)
 		}
 	}
 	p.Logger.Error(msg, args...)

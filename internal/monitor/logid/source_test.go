@@ -38,6 +38,7 @@ var spelledOut = map[string][]string{
 	"vip/route *":          {"info added", "info removed"},
 	"vrrpcompat/vrrpnet *": nil, // writes what Router.say has queued
 	"cluster/raftlog *":    nil, // Raft's own log, all at level debug
+	"cluster/group *":      nil, // raftRepair passes that log on
 }
 
 // A usage is how the source logs one text.
