@@ -72,8 +72,9 @@ func TestDeadServiceIsLeftAsSoonAsTheStandbyReturns(t *testing.T) {
 				for w.Owner(daemontest.VIP) != all[1] && time.Since(back) < 5*time.Second {
 					time.Sleep(time.Millisecond)
 				}
-				if took := time.Since(back); took > daemontest.Heartbeat {
-					t.Errorf("the standby takes over after %v, want at most %v", took, daemontest.Heartbeat)
+				const most = (100 + 200 + 10) * time.Millisecond // the next heartbeat, the owner's next look, and the hand-over
+				if took := time.Since(back); took > most {
+					t.Errorf("the standby takes over after %v, want at most %v", took, most)
 				}
 			})
 		})
