@@ -70,7 +70,7 @@ func (n *Node) HeartbeatPath(nodeID string) string { return n.beats.Path(nodeID)
 // ledWithoutOwning returns the groups that this node leads, and that no node is known to serve.
 func (n *Node) ledWithoutOwning() (groups []beat.Led) {
 	for _, g := range n.all() {
-		if s := g.Standing(); s.Leading && !g.Contested() && (n.opts.Owns == nil || !n.opts.Owns(g.Name())) {
+		if s := g.Standing(); s.Leading && !n.peerStandsIn(g.Name()) && (n.opts.Owns == nil || !n.opts.Owns(g.Name())) {
 			groups = append(groups, beat.Led{Group: g.Name(), Term: s.Term})
 		}
 	}

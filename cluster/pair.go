@@ -75,6 +75,15 @@ func (n *Node) handlePair(ctx context.Context, in pair.Note) (any, error) {
 	return n.opts.Pair.Answer(port.PeerFromContext(ctx), in)
 }
 
+// peerStandsIn reports whether this node leads a group, and its peer has just replied that it stands in there.
+func (n *Node) peerStandsIn(name string) bool {
+	if n.opts.Pair == nil {
+		return false
+	}
+	g := n.opts.Pair.Vote().Groups()[name]
+	return g != nil && g.View().Contested
+}
+
 // nodeVoters returns the voters of a configuration that are nodes, sorted.
 func nodeVoters(c raft.Configuration) (ids []string) {
 	for _, s := range c.Servers {

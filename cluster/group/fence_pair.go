@@ -16,7 +16,7 @@ type pairing struct {
 	lateness time.Duration // Options.Lateness
 	// contactAt is when the peer last supported this leader, or obtained this voter's promise.
 	contactAt time.Duration
-	// contestedUntil is when the peer's newest reply as a stand-in is as old as a lease.
+	// contestedUntil is one lease length after the newest request that the peer answered as a stand-in.
 	contestedUntil time.Duration
 	// lanUntil is the end of the lease that the LAN has given, and lanTerm the term of its gate.
 	lanTerm  uint64
@@ -107,8 +107,8 @@ func (f *fence) contested(sent time.Duration) {
 	f.pair.contestedUntil = max(f.pair.contestedUntil, sent+f.length)
 }
 
-// receivesUntil returns for how long a node of a pair is not isolated although no reply supports its lease.
-// It hears the gateway, or a peer that stands in.
+// receivesUntil returns until when a node of a pair is not isolated although no reply supports its lease, or 0.
+// The node hears the gateway, or a peer that stands in.
 func (f *fence) receivesUntil() (until time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -59,9 +59,6 @@ func (g *Group) Apart() bool {
 	return v.Voter != "" && (v.Quiet() || v.OnLAN)
 }
 
-// Contested reports whether this node leads a pair whose other node has just replied that it stands in.
-func (g *Group) Contested() bool { return g.fence.pairView().Contested }
-
 // tentativeState caches the state at the end of the log.
 type tentativeState struct {
 	mu      sync.Mutex

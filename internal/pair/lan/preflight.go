@@ -133,7 +133,7 @@ func (w *Watcher) preflight(ctx context.Context, s pair.Status) (result pair.Pre
 		result.Silent = unreached != nil && s.Own.Preflight.Silent
 		return result, cmp.Or(unreached, fmt.Errorf("%w: the peer does not respond", ErrUndecided))
 	}
-	// The rest takes a second. Until a new process of the peer has replied, a takeover needs the slow probes.
+	// The other tests take a second. Until a new process of the peer has replied, a takeover needs the slow probes.
 	wait.Notify(w.hello)
 	t := w.newTest()
 	defer t.wire.close()
