@@ -34,7 +34,7 @@ func TestFeatureLevelRisesWhenAllMembersSupportIt(t *testing.T) {
 		{"silent", nil, 0},
 		{"silent for long", report(2, time.Minute), 0},
 		{"older", report(0, 0), 1},
-		{"newer", report(9, 0), state.FeatureLevel},
+		{"newer", report(99, 0), state.FeatureLevel},
 	} {
 		if got, _ := commonLevel(s, "lb1-00000001", tt.reports); got != tt.want {
 			t.Errorf("%s: level %d, want %d", tt.name, got, tt.want)

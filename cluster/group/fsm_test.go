@@ -39,7 +39,7 @@ func TestNewerEntriesStopTheNode(t *testing.T) {
 	for name, data := range map[string]string{
 		"command": `{"at":"2026-01-01T00:00:00Z","teleport":{}}`,
 		"field":   `{"at":"2026-01-01T00:00:00Z","drain":{"node_id":"lb1-00000001","drained":true,"softly":true}}`,
-		"level":   `{"at":"2026-01-01T00:00:00Z","level":9,"drain":{"node_id":"lb1-00000001","drained":true}}`,
+		"level":   `{"at":"2026-01-01T00:00:00Z","level":99,"drain":{"node_id":"lb1-00000001","drained":true}}`,
 		"type":    `{"at":"2026-01-01T00:00:00Z","drain":{"node_id":["lb1-00000001"],"drained":true}}`,
 	} {
 		var log bytes.Buffer
@@ -81,7 +81,7 @@ func TestRefusedSnapshotsAreLogged(t *testing.T) {
 		newer      bool
 	}{
 		"format":  {`{"format":4,"cluster_id":"c"}`, "it has format 4, this version knows up to 3", true},
-		"level":   {`{"format":2,"level":9,"cluster_id":"c"}`, "it needs feature level 9", true},
+		"level":   {`{"format":2,"level":99,"cluster_id":"c"}`, "it needs feature level 99", true},
 		"field":   {`{"format":2,"cluster_id":"c","moods":[]}`, `unknown field "moods"`, true},
 		"damaged": {`{"format":1,"cluster_id":`, "unexpected EOF", false},
 	} {

@@ -17,7 +17,7 @@ import (
 //
 // The state's level is the lowest level of its members. The leader raises it when all members
 // report a higher one; see AutomaticLevel.
-const FeatureLevel = 8
+const FeatureLevel = 9
 
 // AutomaticLevel is the highest level that the leader sets on its own. A higher level is set when
 // an operator first uses one of its features, so an upgrade can be undone until then.
