@@ -55,7 +55,7 @@ groups:
           description: Repair its disk. docs/troubleshooting.md "A disk is read-only or slow".
 
       - alert: RaftvipNoFailover
-        expr: count by (job) (max by (job, member) (raftvip_member_eligible) == 1) < 2
+        expr: count by (job) (max by (job, member) (raftvip_member_eligible == 1 or raftvip_member_unselected == 1)) < 2
         for: 5m
         labels: {severity: warning}
         annotations:

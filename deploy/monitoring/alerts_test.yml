@@ -73,6 +73,17 @@ tests:
         eval_time: 10m
         exp_samples: [{labels: 'ALERTS{alertname="RaftvipNoFailover", alertstate="firing", job="lb", severity="warning"}', value: 1}]
 
+  # The replica of a database pair is a healthy standby.
+  - interval: 15s
+    input_series:
+      - {series: 'raftvip_member_eligible{job="lb", instance="a", member="lb1"}', values: '1x40'}
+      - {series: 'raftvip_member_eligible{job="lb", instance="a", member="lb2"}', values: '0x40'}
+      - {series: 'raftvip_member_unselected{job="lb", instance="a", member="lb2"}', values: '1x40'}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 10m
+        exp_samples: []
+
   - interval: 15s
     input_series:
       - {series: 'raftvip_member_alive{job="lb", instance="a", member="lb1"}', values: '1x40'}

@@ -144,6 +144,9 @@ type GroupNode struct {
 	Why        string `json:"why,omitempty"` // the reason if it is not eligible
 	// Fault is true if that reason is a fault, such as a failed check.
 	Fault bool `json:"fault,omitempty"`
+	// Unselected is true if only checks with selects_owner keep the node from owning the whole group.
+	// Such a node is a healthy standby.
+	Unselected bool `json:"unselected,omitempty"`
 	// Missing counts the group's addresses that the node could not serve.
 	Missing int `json:"missing,omitempty"`
 	// Services are the systemd services that the node tracks for the group.
@@ -234,6 +237,8 @@ type Node struct {
 	Eligible bool   `json:"eligible"`
 	Why      string `json:"why,omitempty"`
 	Priority int    `json:"priority"`
+	// Unselected is true if only checks with selects_owner keep the node from owning; see GroupNode.
+	Unselected bool `json:"unselected,omitempty"`
 	// Missing is the number of addresses that the node fails to add as the owner, or is known to be
 	// unable to add. MissingWhy says which and why. A node that can add more addresses is
 	// preferred.

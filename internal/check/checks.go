@@ -360,6 +360,7 @@ func (k *Checks) evaluate() Report {
 			}
 		}
 		r := evaluate(in, states, trackers, k.ifs)
+		r.markSelectors(defined)
 		for _, m := range k.missing {
 			if slices.Contains(m.Instances, in.Name) {
 				r.Terms = append(r.Terms, Term{Kind: KindStatic, Name: m.Name, Known: true, Detail: "cannot be installed: " + m.Why})

@@ -27,6 +27,8 @@ type Term struct {
 	// Reverse inverts the sign of the applied weight, and with weight 0 makes OK the fault.
 	Weight  int  `json:"weight"`
 	Reverse bool `json:"reverse,omitempty"`
+	// SelectsOwner: the script is expected to pass only on the node that should own.
+	SelectsOwner bool `json:"selects_owner,omitempty"`
 	// Known is false before the first result; then OK is false too.
 	Known bool `json:"known"`
 	// OK: the script succeeds (after rise and fall), the interface is up, as many processes

@@ -312,7 +312,7 @@ func printNodes(w io.Writer, st api.Status) {
 		}
 		for _, in := range n.Checks {
 			for _, t := range in.Terms {
-				if t.Failing() && !strings.Contains(n.Why, t.Name) { // or the table has it
+				if t.Broken() && (n.Owner || !strings.Contains(n.Why, t.Name)) { // or the table has it
 					fmt.Fprintf(w, "%s: %s %s %s\n", n.Name, t.Kind, t.Name, display.Line(t.Detail))
 				}
 			}
@@ -359,6 +359,8 @@ func nodeState(n api.Node) string {
 		return "owner"
 	case n.Drained:
 		return "drained"
+	case n.Unselected:
+		return "standby, not selected"
 	case !n.Eligible:
 		return "not eligible: " + strings.TrimPrefix(n.Why, "is ")
 	}

@@ -32,6 +32,7 @@ func (s *Script) keywords() keywords {
 		scalar("interval", &s.Interval, (*loader).runTime, formatSeconds),
 		scalar("timeout", &s.Timeout, (*loader).runTime, formatSeconds),
 		weight(&s.Weight, &s.Reverse, trackScript.maxWeight()),
+		flag("selects_owner", &s.SelectsOwner),
 		scalar("rise", &s.Rise, (*loader).positive, strconv.Itoa),
 		scalar("fall", &s.Fall, (*loader).positive, strconv.Itoa),
 		userAndGroup("user", &s.User, &s.Group),

@@ -136,6 +136,9 @@ type Script struct {
 	// negative; -253..253. 0: failing is a fault. Reverse swaps success and failure.
 	Weight  int
 	Reverse bool
+	// SelectsOwner means that the script tests for a role, such as a database's primary, and is
+	// expected to fail on the other nodes. It changes how results are judged, not which node owns.
+	SelectsOwner bool
 	// Rise and Fall are the numbers of consecutive results that change the state.
 	Rise int
 	Fall int

@@ -128,6 +128,7 @@ func (srv *Server) groupStatus(t GroupView, seen ownershipView, reports map[stri
 	switch {
 	case view.Owning:
 		g.State, g.StandIn = "owner", standing.StandIn
+	case unselectedIn(g, srv.Node.Self().Name): // a standby
 	case len(view.Faults) > 0, len(now.Checks.Faults) > 0 && view.Outage.Addresses == 0:
 		g.State = "fault"
 	}
@@ -192,6 +193,7 @@ func (srv *Server) groupNodes(t GroupView, ownPriority int, owner string, report
 		}
 		if h := inGroup[n.ID]; h.Known {
 			v.Arithmetic = h.Check.Arithmetic()
+			v.Unselected = !v.Owner && unselected(n, h.Check.Instances, t.State().Instances)
 			for _, s := range h.Services {
 				s.Name, s.Error = doctor.Clean(s.Name), doctor.Clean(s.Error)
 				v.Services = append(v.Services, s)
@@ -287,6 +289,7 @@ func (srv *Server) nodeStatus(s *state.State, standing group.Standing, groups []
 			v.Announcers = srv.Announcers.Status()
 		}
 		v.Eligible, v.Why = policy.Eligible(views[n.ID])
+		v.Unselected = unselectedIn(groups[0], n.Name)
 		out = append(out, v)
 	}
 	return out

@@ -37,8 +37,12 @@ func survives(groups []reserve) int {
 	return max(n, 0)
 }
 
-// replaces reports whether a node could serve as much of a group as any other.
+// replaces reports whether a node could serve as much of a group as any other. An unselected
+// node can once the application has given it the role.
 func replaces(n api.GroupNode, all []api.GroupNode) bool {
+	if n.Unselected {
+		return n.Serves()
+	}
 	return n.Eligible && n.Serves() && !slices.ContainsFunc(all, func(o api.GroupNode) bool { return o.Eligible && o.Missing < n.Missing })
 }
 

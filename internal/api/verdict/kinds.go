@@ -41,6 +41,7 @@ var (
 	addressDown        = kind("address-down", outage, 8, "").fails("address")
 	deliveredElsewhere = kind("delivered-elsewhere", outage, 8, checkAnnouncer).fails("address")
 	vrrpAddressDown    = kind("vrrp-address-down", outage, 8, "see the log of NODE")
+	ownerUnselected    = kind("owner-unselected", outage, 8, "", addressDown)
 	ownerServiceDown   = kind("owner-service-down", outage, 0, "")
 
 	NoIdentity   = kind("no-identity", unknown, 4, "create a cluster with raftvip init --now, or paste the line that raftvip token create prints on a member")
@@ -96,6 +97,7 @@ var (
 	ARPIgnored       = kind("arp-ignored", warning, 0, "").fails("address")
 	RouteFailed      = kind("route-failed", warning, 0, "")
 	weakCheck        = kind("weak-check", warning, 0, "").warns("config")
+	allSelected      = kind("all-selected", warning, 0, "if only one node may have that role, repair the application now; otherwise remove selects_owner")
 	checkStale       = kind("check-stale", warning, 0, "")
 	configDrift      = kind("config-drift", warning, 0, "run raftvip status on NODE to list them")
 	OppositeOwners   = kind("opposite-owners", warning, 0, "")

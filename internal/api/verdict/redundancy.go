@@ -127,13 +127,13 @@ func (j *judge) unfit(g api.Group, n api.GroupNode) string {
 	if Fenced(j.Findings, j.member(n.Name).ID) {
 		return n.Name + " has an identity problem"
 	}
-	if !n.Eligible {
+	if !n.Eligible && !n.Unselected {
 		return n.Name + " " + n.Why
 	}
 	if checks := j.failingIn(g, n.Name); len(checks) > 0 {
 		return checks[0] + " fails on " + n.Name
 	}
-	if m := j.member(n.Name); m.Missing > 0 {
+	if m := j.member(n.Name); m.Missing > 0 && !n.Unselected {
 		return n.Name + " " + m.MissingWhy
 	}
 	return ""

@@ -84,7 +84,8 @@ func addressFaults(j *judge) {
 		for _, t := range g.Troubles { // the first group lists those of all groups
 			switch {
 			case t.Kind == api.TroubleDown:
-				j.Add(addressDown, t.Node, "%s is the owner, but %s", t.Node, t.Why).Groups = j.groups(func(g api.Group) bool { return g.Owner == t.Node })
+				p := j.Add(addressDown, t.Node, "%s is the owner, but %s", t.Node, t.Why)
+				p.Groups, p.Fix = j.groups(func(g api.Group) bool { return g.Owner == t.Node }), j.separateFix(g)
 			case t.Address.IsValid():
 				j.locate(j.Add(strayCopy, t.Node, "%s ANSWERS FOR %s even when it is not the owner: %s", t.Node, t.Address, t.Why), t.Address, "")
 			default:
@@ -102,7 +103,7 @@ func addressFaults(j *judge) {
 		for _, f := range n.Foreign {
 			j.locate(j.Add(foreignCopy, n.Name, "%s: %s", n.Name, f.Why), f.Prefix.Addr(), f.Link)
 		}
-		if n.Missing > 0 {
+		if n.Missing > 0 && !n.Unselected {
 			j.Add(cannotAdd, n.Name, "%s is not preferred as owner because it %s", n.Name, n.MissingWhy)
 		}
 	}
@@ -158,9 +159,9 @@ func routers(j *judge) {
 		switch {
 		case v.Up && len(missing) > 0:
 			j.Add(vrrpAddressDown, here, "%s is the VRRP master, but does not serve %s", here, named(missing))
-		case v.State == "fault":
+		case v.State == "fault" && !awaitsRole(v):
 			j.Add(fault, here, "%s is in fault on %s: %s", v.Instance, here, v.Why)
-		case !v.Up && v.Master == nil && len(v.Addresses) > 0:
+		case v.State != "fault" && !v.Up && v.Master == nil && len(v.Addresses) > 0:
 			j.Add(noVRRPMaster, here, "this node has not heard a VRRP master of %s", named(v.Addresses))
 		case v.Mode == "only" && v.Check != nil:
 			for _, name := range failing(*v.Check) {
@@ -184,7 +185,8 @@ func routers(j *judge) {
 func ownerChecks(j *judge) {
 	for _, g := range j.Groups {
 		for _, name := range j.failingIn(g, g.Owner) {
-			j.Add(checkFails, g.Owner, "%s fails on the owner %s", name, g.Owner).Groups = []string{g.Name}
+			p := j.Add(checkFails, g.Owner, "%s fails on the owner %s", name, g.Owner)
+			p.Groups, p.Fix = []string{g.Name}, j.separateFix(g)
 		}
 	}
 }
@@ -230,7 +232,7 @@ func (j *judge) locate(p *api.Problem, ip netip.Addr, link string) {
 	})
 }
 
-// failingIn names the checks of a group's instances that fail on a node.
+// failingIn names the checks of a group's instances that fail on a node, and should not.
 func (j *judge) failingIn(g api.Group, node string) (names []string) {
 	for _, in := range j.member(node).Checks {
 		if includes(g, in.Name) {
@@ -242,7 +244,7 @@ func (j *judge) failingIn(g api.Group, node string) (names []string) {
 
 func failing(in check.InstanceReport) (names []string) {
 	for _, t := range in.Terms {
-		if t.Failing() {
+		if t.Broken() {
 			names = append(names, t.Kind+" "+t.Name)
 		}
 	}

@@ -89,6 +89,7 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 			s.Tiebreak = &api.Tiebreak{Ready: ready, Problems: []api.TiebreakProblem{{What: "WHAT"}}}
 		}
 	}
+	selecting := func(s status) { term(s, 0).SelectsOwner, term(s, 1).SelectsOwner = true, true }
 	nobody := func(s status) { s.Groups[0].Owner = "" }
 	unknown := func(s status) { s.Groups[0].Owner, s.Groups[0].Unknown = "", true }
 	leaderless := func(s status) { s.Cluster = api.Cluster{Voters: 3} }
@@ -106,6 +107,10 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 		{"", 0, well, func(s status) { term(s, 0).OK, term(s, 0).Reverse = false, true }},
 		{"", 0, well, func(s status) { term(s, 0).OK, s.Nodes[0].Checks[0].Name = false, "of another group" }},
 		{"", 0, "healthy: there is no virtual address", func(s status) { s.Groups[0].Addresses, s.Groups[0].Owner = nil, "" }},
+		{"", 0, well, all(selecting, func(s status) { term(s, 1).OK = false })},
+		{"all-selected", 0, well, selecting},
+		{"owner-unselected", 8, "outage: lb1 serves 192.0.2.10 without having the role: script chk fails there",
+			all(selecting, func(s status) { term(s, 0).OK, term(s, 1).OK = false, false })},
 		{"past-conflict", 0, well, claimed(time.Minute, "")},
 		{"vrrp-only", 0, well, plain(api.VirtualRouter{Up: true}, "present")},
 		{"vrrp-only", 0, "healthy: the VRRP router 192.0.2.2 serves 192.0.2.10", plain(api.VirtualRouter{Master: peer}, "absent")},

@@ -102,6 +102,7 @@ var (
 	memberDiskOK     = gauge("member_disk_writable", "1 unless the member reports that it cannot write its data directory.", "member")
 	memberDiskSync   = gauge("member_disk_sync_seconds", "Duration of the member's periodic test write and its sync.", "member")
 	memberEligible   = gauge("member_eligible", "1 if the member is eligible to own addresses.", "member")
+	memberUnselected = gauge("member_unselected", "1 if only checks with selects_owner keep the member from owning addresses.", "member")
 	memberAge        = gauge("member_report_age_seconds", "Age of the member's newest report.", "member")
 	memberClock      = gauge("member_clock_offset_seconds", "How far the member's wall clock is ahead of the leader's.", "member")
 	memberDrained    = gauge("member_drained", "1 if an operator has drained the member.", "member")
@@ -282,6 +283,7 @@ func putCluster(put putter, st api.Status) {
 	for _, n := range st.Nodes {
 		put(memberAlive, truth(n.Alive), n.Name)
 		put(memberEligible, truth(n.Eligible), n.Name)
+		put(memberUnselected, truth(n.Unselected), n.Name)
 		put(memberDiskOK, truth(n.DiskFault == ""), n.Name)
 		if n.DiskSync > 0 {
 			put(memberDiskSync, n.DiskSync, n.Name)

@@ -95,7 +95,7 @@ function groupCard(g, st) {
   const server = (a) => otherMaster(a.instance, st) ??
     (g.owner ? ["on " + g.owner + (a.state === "present" ? ", interface " + a.link : ""), ""] : [g.owner_unknown ? "no owner known" : "not served", "bad"]);
   return addressCard(g.addresses, server, (several ? `Group ${g.name} · ` : "") + (g.owner && g.why ? "Last move: " : "") + g.why, [
-    several && (g.nodes ?? []).map((n) => (n.eligible ? row("Priority of " + n.name, n.arithmetic ?? String(n.priority)) : row(n.name, n.why, "warn"))),
+    several && (g.nodes ?? []).map((n) => (n.eligible ? row("Priority of " + n.name, n.arithmetic ?? String(n.priority)) : n.unselected ? row(n.name, "not selected", "soft") : row(n.name, n.why, "warn"))),
   ]);
 }
 
@@ -111,6 +111,7 @@ function checkRow(t) {
   if (!t.known) return row(name, "no result yet", "warn");
   // A weight on a file has its direction in ok already; elsewhere reverse turns it round.
   const reversed = Boolean(t.reverse) && !(t.kind === "file" && t.weight);
+  if (t.selects_owner && t.ok === reversed) return row(name, "does not select this node", "soft");
   return row(name, t.detail ?? (t.ok ? "ok" : "failing"), t.ok === reversed ? "bad" : "good");
 }
 
@@ -131,7 +132,7 @@ function nodeState(n) {
   if (n.owner) return ["owner", n.checks?.some((i) => i.degraded) ? "warn" : "good"];
   if (n.role === "witness") return ["witness", "soft"];
   if (n.drained) return ["drained", "warn"];
-  return n.eligible ? ["standby", "soft"] : ["cannot own", "warn"];
+  return n.eligible || n.unselected ? ["standby", "soft"] : ["cannot own", "warn"];
 }
 
 function nodeCard(n, st) {
@@ -141,7 +142,7 @@ function nodeCard(n, st) {
   if (n.role === "witness") return card(n.name, nodeState(n), note, [row("Votes, but never owns an address")]);
   const checks = new Map((n.checks ?? []).flatMap((i) => i.terms ?? []).map((t) => [t.kind + " " + t.name, t]));
   return card(n.name, nodeState(n), note, [
-    !n.eligible && !n.drained && row("Cannot own", n.why, "warn"),
+    !n.eligible && !n.unselected && !n.drained && row("Cannot own", n.why, "warn"),
     n.arithmetic && row("Priority", n.arithmetic),
     n.connections && connectionsRow(n.connections),
     [...checks.values()].map(checkRow),

@@ -1,0 +1,90 @@
+package verdict
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/check"
+)
+
+// The rules in this file ask whether each address is on the node that has its role.
+
+// selectors judges the owners' checks with selects_owner. Only one with a weight can fail there:
+// without a weight the group has no owner, which is an outage already.
+func selectors(j *judge) {
+	for _, g := range j.Groups {
+		for _, t := range j.selectorsIn(g, g.Owner) {
+			switch {
+			case t.Failing():
+				p := j.Add(ownerUnselected, g.Owner, "%s serves %s without having the role: %s %s fails there", g.Owner, named(g.Addresses), t.Kind, t.Name)
+				p.Groups, p.Fix = []string{g.Name}, j.separateFix(g)
+			case j.passesEverywhere(g, t.Name):
+				j.Add(allSelected, "", "%s %s should select the owner, but passes on every node", t.Kind, t.Name).Groups = []string{g.Name}
+			}
+		}
+	}
+}
+
+// selectorsIn returns a node's checks with selects_owner for the addresses of a group that the cluster serves.
+func (j *judge) selectorsIn(g api.Group, node string) (terms []check.Term) {
+	for _, in := range j.member(node).Checks {
+		for _, t := range in.Terms {
+			if t.SelectsOwner && len(g.Addresses) > 0 && includes(g, in.Name) && j.otherMaster(in.Name) == "" {
+				terms = append(terms, t)
+			}
+		}
+	}
+	return terms
+}
+
+// passesEverywhere reports whether a check selects each of several nodes.
+func (j *judge) passesEverywhere(g api.Group, name string) bool {
+	passes := func(t check.Term) bool { return t.Name == name && t.Known && !t.Failing() }
+	selected := 0
+	for _, n := range j.Nodes {
+		if n.Alive && slices.ContainsFunc(j.selectorsIn(g, n.Name), passes) {
+			selected++
+		} else if n.Role != "witness" {
+			return false
+		}
+	}
+	return selected > 1
+}
+
+// awaitsRole reports whether a virtual router is in fault only by checks with selects_owner.
+func awaitsRole(v api.VirtualRouter) bool {
+	return v.Check != nil && v.Check.OnlyUnselected() && v.Why == strings.Join(v.Check.Faults, "; ")
+}
+
+// separateFix advises "ownership separate" if the checks want the instances of one owner on different
+// nodes. Otherwise it returns "".
+func (j *judge) separateFix(g api.Group) string {
+	if g.Name != state.DefaultGroup {
+		return ""
+	}
+	owner := j.member(g.Owner)
+	for _, other := range j.Nodes {
+		if here, there := passesOnlyOn(g, owner, other), passesOnlyOn(g, other, owner); other.Alive && here != "" && there != "" {
+			return fmt.Sprintf(`the checks want %s on %s and %s on %s; write "ownership separate" into the raft block on every node, and run: raftvip reload`,
+				here, owner.Name, there, other.Name)
+		}
+	}
+	return ""
+}
+
+// passesOnlyOn names an instance of a group whose checks pass on node a and fail on node b, or returns "".
+func passesOnlyOn(g api.Group, a, b api.Node) string {
+	fails := make(map[string]bool)
+	for _, in := range b.Checks {
+		fails[in.Name] = slices.ContainsFunc(in.Terms, check.Term.Failing)
+	}
+	for _, in := range a.Checks {
+		if fails[in.Name] && includes(g, in.Name) && !slices.ContainsFunc(in.Terms, check.Term.Failing) {
+			return in.Name
+		}
+	}
+	return ""
+}
