@@ -177,7 +177,8 @@ func (n *Node) found(ctx context.Context) error {
 	err = n.Apply(ctx, state.Command{Found: &state.Founding{
 		ClusterID: id.ClusterID,
 		Node:      state.NodeRecord{ID: id.NodeID, Name: id.Name, Address: n.Advertise(), Witness: id.Witness},
-		Heartbeat: n.opts.Heartbeat, Instances: instances, Tokens: seed.Tokens, Level: state.FeatureLevel, Tiebreak: n.opts.Tiebreak, Services: seed.Services,
+		Heartbeat: n.opts.Heartbeat, Instances: instances, Tokens: seed.Tokens, Level: state.FeatureLevel,
+		Tiebreak: n.opts.Tiebreak, Services: seed.Services, Settings: seed.Settings,
 	}})
 	if err != nil {
 		return fmt.Errorf("bootstrap cluster: %w", err)

@@ -38,6 +38,7 @@ type Command struct {
 	Tiebreak   *Tiebreak      `json:"tiebreak,omitempty" level:"7"`
 	Pair       *PairCommand   `json:"pair,omitempty" level:"7"`
 	Track      *TrackCommand  `json:"track,omitempty" level:"8"`
+	Set        *SetCommand    `json:"set,omitempty" level:"9"`
 
 	// Voters are the node IDs of the initial voters of any group that the command creates.
 	Voters []string `json:"voters,omitempty" level:"3,drop"`
@@ -56,6 +57,8 @@ type Founding struct {
 	Tiebreak Tiebreak `json:"tiebreak,omitzero" level:"7"`
 	// Services are the initial State.Services.
 	Services []string `json:"services,omitempty" level:"8"`
+	// Settings are the initial State.Settings.
+	Settings Settings `json:"settings,omitzero" level:"9"`
 }
 
 // A JoinCommand admits a node.
@@ -178,6 +181,8 @@ func (s *State) Apply(c Command, index uint64) (*State, error) {
 		err = n.setTiebreak(*c.Tiebreak)
 	case c.Track != nil:
 		err = n.track(*c.Track)
+	case c.Set != nil:
+		err = n.setSettings(c.Set.appliedTo(s.Settings))
 	case c.Pair != nil:
 		err = n.pair(*c.Pair)
 	default:
@@ -218,6 +223,9 @@ func (s *State) found(f Founding, at time.Time) error {
 	s.Level, s.Format = f.Level, formatOf(f.Level)
 	s.Heartbeat = HeartbeatSetting{Configured: f.Heartbeat, Current: f.Heartbeat, Previous: f.Heartbeat}
 	if err := s.setTiebreak(f.Tiebreak); err != nil {
+		return err
+	}
+	if err := s.setSettings(f.Settings); err != nil {
 		return err
 	}
 	for _, name := range f.Services {

@@ -58,6 +58,8 @@ type State struct {
 	// Services are the systemd services that a node tracks for each group for which its file names
 	// none. They are sorted.
 	Services []string `json:"services,omitempty" level:"8"`
+	// Settings are what commands have set for all nodes.
+	Settings Settings `json:"settings,omitzero" level:"9"`
 }
 
 // A HeartbeatSetting is the failure detection time, including a change in progress. Until every

@@ -120,6 +120,7 @@ type Seed struct {
 	Instances []state.Instance    `json:"instances,omitempty"`
 	Tokens    []state.TokenRecord `json:"tokens,omitempty"`
 	Services  []string            `json:"services,omitempty"`
+	Settings  state.Settings      `json:"settings,omitzero"`
 }
 
 // A DataDir is a node's data directory.
