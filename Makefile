@@ -21,18 +21,19 @@ PACKAGES_race    := gcc libc6-dev
 PACKAGES_netns   := iproute2 nftables tcpdump iputils-arping procps util-linux e2fsprogs curl tmux
 PACKAGES_interop := $(PACKAGES_netns) keepalived frr bird2 openssh-server dropbear-bin etcd-server etcd-client postgresql conntrackd conntrack dnsmasq-base
 PACKAGES_deploy  := $(PACKAGES_interop) systemd man-db prometheus chromium fonts-dejavu-core openapi-specification
-PACKAGES_deploy  += haproxy podman crun busybox-static
+PACKAGES_deploy  += haproxy podman crun busybox-static redis-server
+PACKAGES_recipes := $(PACKAGES_deploy) nginx dnsmasq bind9-dnsutils patroni python3-etcd iptables ipvsadm wrk
 PACKAGES_all     := $(PACKAGES_race) $(PACKAGES_deploy) spin qemu-system-x86 cpio kmod xz-utils
-PACKAGES_nightly := $(PACKAGES_all) debootstrap lintian rpm awscli neutron-server exabgp qemu-system-arm wrk nginx ansible-core python3-apt
+PACKAGES_nightly := $(PACKAGES_all) $(PACKAGES_recipes) debootstrap lintian rpm awscli neutron-server exabgp qemu-system-arm ansible-core python3-apt
 # cloud-init needs these. cloud-init itself is not installed: see bin/cloud-init.deb.
 PACKAGES_nightly += python3-configobj python3-jsonpatch python3-jsonschema python3-netifaces python3-oauthlib python3-requests python3-serial python3-yaml
 FOR              ?= all
-PACKAGES          = $(or $(PACKAGES_$(FOR)),$(error FOR=$(FOR): must be race, netns, interop, deploy, all or nightly))
+PACKAGES          = $(or $(PACKAGES_$(FOR)),$(error FOR=$(FOR): must be race, netns, interop, deploy, recipes, all or nightly))
 
 # Nothing of the machine or the folder is in what is built.
 GO_BUILD = CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -tags grpcnotrace -ldflags "-s -w -X main.version=$(VERSION)"
 
-.PHONY: build setup check lint compat vuln site lint-kubernetes test test-race test-netns test-interop test-deploy test-privileged test-all fuzz model sim sim-nodes sim-vrrp kernels connections soak hostile linearizable cloud-faults mutations year demo chaos bench nightly clean
+.PHONY: build setup check lint compat vuln site lint-kubernetes test test-race test-netns test-interop test-deploy test-privileged test-all fuzz model sim sim-nodes sim-vrrp kernels recipes connections soak hostile linearizable cloud-faults mutations year demo chaos bench nightly clean
 
 # at_most fails where a program has more bytes than it may.
 at_most = size=$$(stat -c %s bin/$(1) 2>/dev/null || echo 0); [ $$size -le $(2) ] || \
@@ -175,6 +176,12 @@ kernels:
 	$(GO) run ./internal/lab/cmd/vmtest $(ARGS)
 
 E2E = RAFTVIP_NETNS=1 $(GO) test ./internal/lab/e2e -v -timeout 0
+
+# recipes takes each page of docs/recipes through all events, beside keepalived; needs root and "make setup FOR=recipes".
+# RECIPE and EVENTS are patterns, such as RECIPE=Redis EVENTS=power.
+EVENTS ?= .
+recipes:
+	RAFTVIP_RECIPE_EVENTS='$(EVENTS)' $(E2E) -tags nightly -count=1 -parallel 3 -run '^TestRecipe$(RECIPE)'
 
 # connections runs the tests of open connections in each setting, with the variants that CI leaves out; needs root.
 connections:

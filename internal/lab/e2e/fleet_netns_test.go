@@ -34,8 +34,15 @@ func newFleet(t *testing.T, n int) *fleet {
 	t.Helper()
 	binary(t)
 	t.Parallel()
+	return bootFleet(t, netlab.Options{Nodes: n})
+}
+
+// bootFleet boots a machine in each node of a new lab.
+func bootFleet(t *testing.T, o netlab.Options) *fleet {
+	t.Helper()
+	o.Subnet4 = netip.PrefixFrom(documentedVIP, 24).Masked()
 	f := &fleet{t: t, ctx: bounded(t, 20*time.Minute)}
-	f.lab = netlab.ForTest(t, netlab.Options{Nodes: n, Subnet4: netip.PrefixFrom(documentedVIP, 24).Masked()})
+	f.lab = netlab.ForTest(t, o)
 	f.machines = get[[]*netlab.Machine](t)(BootFrom(f.ctx, f.lab, "/", func(m *netlab.Machine) error {
 		// Reading package lists and indexing man pages would take seconds at each installation.
 		// Images for containers tell dpkg to leave /usr/share/doc out.

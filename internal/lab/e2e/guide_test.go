@@ -101,7 +101,7 @@ func TestEveryGuideHasATestThatRunsIt(t *testing.T) {
 	for _, pattern := range []string{"README.md", "docs/*.md", "docs/*/*.md"} {
 		for _, file := range get[[]string](t)(filepath.Glob(filepath.Join(repository, pattern))) {
 			page := get[string](t)(filepath.Rel(repository, file))
-			if strings.Contains(tests.String(), `.guide("`+page+`")`) {
+			if regexp.MustCompile(`(\.guide\(|page: +)"` + regexp.QuoteMeta(page) + `"`).MatchString(tests.String()) {
 				continue
 			}
 			for _, c := range slices.Concat(runnableBlocks(t, file)...) {

@@ -30,6 +30,7 @@ type Machine struct {
 
 	cgroup string
 	init   *Proc
+	disk   *os.File // keeps its changed files while it is off; see keepDisk
 }
 
 // An Output is what a command in a machine did.
@@ -87,14 +88,14 @@ func (m *Machine) start() error {
 		}
 	}
 	dir := filepath.Join(l.dir, m.Host.name+"-machine")
-	if err := os.Mkdir(dir, 0o755); err != nil {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
 	script := dir + ".sh"
 	if err := os.WriteFile(script, []byte(machineScript), 0o600); err != nil {
 		return err
 	}
-	if m.init, err = m.Host.Start(Cmd{Name: "systemd", Args: []string{"sh", script, m.cgroup, dir, m.Name, m.Root}, machine: true}); err == nil {
+	if m.init, err = m.Host.Start(Cmd{Name: "systemd", Args: []string{"sh", script, m.cgroup, dir, m.Name, m.Root, m.diskPath()}, machine: true}); err == nil {
 		l.onClose(func() { _ = m.PowerOff() })
 	}
 	return err

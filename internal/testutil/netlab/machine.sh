@@ -1,14 +1,16 @@
-# machine.sh CGROUP DIR NAME FILES: become systemd, process 1 of a machine that has the files
+# machine.sh CGROUP DIR NAME FILES DISK: become systemd, process 1 of a machine that has the files
 # below FILES and keeps its changes in memory, at DIR. The caller has made the process, mount,
 # IPC and UTS namespaces, and the network namespace is that of a host of the lab.
+# DISK is empty, or is /dev/.disk of the machine's previous boot.
 set -e
 if [ "$1" != in ]; then
 	echo 0 >"$1/cgroup.procs"
-	exec unshare --cgroup sh "$0" in "$2" "$3" "$4"
+	exec unshare --cgroup sh "$0" in "$2" "$3" "$4" "$5"
 fi
-top=$2 name=$3 files=$4 root=$2/root
+top=$2 name=$3 files=$4 disk=$5 root=$2/root
 mount -t tmpfs -o mode=755 tmpfs "$top"
 mkdir "$top/upper" "$top/work" "$root"
+[ -z "$disk" ] || cp -a "$disk/." "$top/upper"
 mount -t overlay -o "lowerdir=$files,upperdir=$top/upper,workdir=$top/work" overlay "$root"
 
 # What is global in the kernel is not the machine's: of /proc/sys it may change its network.
@@ -24,7 +26,8 @@ for node in null zero full random urandom tty; do
 	: >"$root/dev/$node"
 	mount --bind "/dev/$node" "$root/dev/$node"
 done
-mkdir "$root/dev/pts" "$root/dev/shm"
+mkdir "$root/dev/pts" "$root/dev/shm" "$root/dev/.disk"
+mount --bind "$top/upper" "$root/dev/.disk"
 mount -t devpts -o newinstance,ptmxmode=0666,mode=620 devpts "$root/dev/pts"
 mount -t tmpfs -o mode=1777 tmpfs "$root/dev/shm"
 ln -s pts/ptmx "$root/dev/ptmx"
@@ -32,20 +35,25 @@ ln -s /proc/self/fd "$root/dev/fd"
 mount -t tmpfs -o mode=755 tmpfs "$root/run"
 mount -t tmpfs -o mode=1777 tmpfs "$root/tmp"
 
-# No service that somebody has enabled out here, and none that is about hardware.
-rm -rf "$root/etc/systemd/system" "$root/var/log/journal" "$root/etc/raftvip" "$root/var/lib/raftvip"
-rm -f "$root/usr/sbin/policy-rc.d" # of images for containers: packages start and stop nothing
-mkdir -p "$root/etc/systemd/system"
-for unit in systemd-udevd.service systemd-udev-trigger.service systemd-udevd-kernel.socket systemd-udevd-control.socket \
-	systemd-modules-load.service systemd-sysctl.service systemd-binfmt.service systemd-hwdb-update.service \
-	systemd-networkd.service systemd-resolved.service systemd-timesyncd.service systemd-firstboot.service \
-	systemd-logind.service systemd-update-utmp.service getty.target dbus.service dbus.socket sys-kernel-debug.mount \
-	sys-kernel-tracing.mount dev-hugepages.mount; do
-	ln -s /dev/null "$root/etc/systemd/system/$unit"
-done
-: >"$root/etc/fstab"
-tr -d - </proc/sys/kernel/random/uuid >"$root/etc/machine-id"
-echo "$name" >"$root/etc/hostname"
+if [ -z "$disk" ]; then
+	# No service that somebody has enabled out here, and none that is about hardware.
+	rm -rf "$root/etc/systemd/system" "$root/var/log/journal" "$root/etc/raftvip" "$root/var/lib/raftvip"
+	rm -f "$root/usr/sbin/policy-rc.d" # of images for containers: packages start and stop nothing
+	mkdir -p "$root/etc/systemd/system"
+	for unit in systemd-udevd.service systemd-udev-trigger.service systemd-udevd-kernel.socket systemd-udevd-control.socket \
+		systemd-modules-load.service systemd-sysctl.service systemd-binfmt.service systemd-hwdb-update.service \
+		systemd-networkd.service systemd-resolved.service systemd-timesyncd.service systemd-firstboot.service \
+		systemd-logind.service systemd-update-utmp.service getty.target dbus.service dbus.socket sys-kernel-debug.mount \
+		sys-kernel-tracing.mount dev-hugepages.mount; do
+		ln -s /dev/null "$root/etc/systemd/system/$unit"
+	done
+	: >"$root/etc/fstab"
+	tr -d - </proc/sys/kernel/random/uuid >"$root/etc/machine-id"
+	echo "$name" >"$root/etc/hostname"
+else
+	cat /proc/sys/kernel/random/uuid >"$top/boot_id"
+	mount --bind "$top/boot_id" "$root/proc/sys/kernel/random/boot_id"
+fi
 hostname "$name"
 
 mkdir "$root/run/outside"

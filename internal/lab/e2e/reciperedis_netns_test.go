@@ -1,0 +1,118 @@
+package e2e
+
+import (
+	"fmt"
+	"io"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
+)
+
+func TestRecipeRedis(t *testing.T) {
+	runRecipe(t, recipe{
+		page: "docs/recipes/redis.md", service: "redis-server", prefersFirst: true, short: "crash",
+		client:     func(s *site) appClient { return &redisClient{host: s.lab.Client(0)} },
+		keepalived: fileOfThePage,
+		redundant: func(s *site) error {
+			_, err := s.pair[1].Must(s.ctx, "redis-cli info replication | grep master_link_status:up")
+			return err
+		},
+		edit: func(s *site, command string) string {
+			if s.manager == byPrevious { // it preempts before Redis has synchronised, and so fails the page's own test
+				return strings.Replace(command, "state BACKUP", "state BACKUP\n preempt_delay 4", 1)
+			}
+			return command
+		},
+	})
+}
+
+// fileOfThePage returns the configuration that a page writes, if keepalived can read it too.
+func fileOfThePage(s *site, _ int) string {
+	for _, c := range slices.Concat(runnableBlocks(s.t, filepath.Join(repository, s.recipe.page))...) {
+		if file, ok := strings.CutPrefix(c.line, "cat >"+ownFile+" <<END\n"); ok {
+			return strings.TrimSuffix(file, "END")
+		}
+	}
+	s.t.Fatalf("%s does not write %s", s.recipe.page, ownFile)
+	return ""
+}
+
+// A redisClient writes keys through the virtual address, and remembers which process acknowledged each.
+type redisClient struct {
+	host *netlab.Host
+
+	mu      sync.Mutex
+	written []redisKey // in the order of their acknowledgements
+}
+
+type redisKey struct {
+	name, server string
+	at           time.Time
+}
+
+// replicatesWithin is the time that a key needs to reach the replica.
+const replicatesWithin = 500 * time.Millisecond
+
+var redisRunID = regexp.MustCompile(`run_id:\w+`)
+
+// send sends inline commands, and returns all replies.
+func (c *redisClient) send(commands ...string) (string, error) {
+	conn, err := dialFromHost(c.host, "tcp", documentedVIP.String()+":6379")
+	if err != nil {
+		return "", err
+	}
+	defer conn.Close()
+	if err := conn.SetDeadline(time.Now().Add(time.Second)); err != nil {
+		return "", err
+	}
+	if _, err := io.WriteString(conn, strings.Join(commands, "\r\n")+"\r\nQUIT\r\n"); err != nil {
+		return "", err
+	}
+	replies, err := io.ReadAll(conn)
+	return string(replies), err
+}
+
+func (c *redisClient) request() error {
+	name := time.Now().Format("15:04:05.000000000")
+	replies, err := c.send("SET "+name+" 1", "INFO server")
+	if err != nil || !strings.HasPrefix(replies, "+OK") {
+		return fmt.Errorf("SET: %.60q, %v", replies, err)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.written = append(c.written, redisKey{name, redisRunID.FindString(replies), time.Now()})
+	return nil
+}
+
+func (c *redisClient) hold() func() error { return c.findLostKeys }
+
+// findLostKeys reports each lost key once, unless it was among the last writes of a primary.
+func (c *redisClient) findLostKeys() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	stored, err := c.send("KEYS *")
+	if err != nil {
+		return err
+	}
+	var lost []string
+	var last redisKey // of the same period as primary
+	for _, key := range slices.Backward(c.written) {
+		if key.server != last.server {
+			last = key
+		}
+		if last.at.Sub(key.at) >= replicatesWithin && !strings.Contains(stored, key.name) {
+			lost = append(lost, key.name)
+		}
+	}
+	c.written = slices.DeleteFunc(c.written, func(key redisKey) bool { return !strings.Contains(stored, key.name) })
+	if len(lost) > 0 {
+		return fmt.Errorf("%d acknowledged keys are gone, from %s to %s", len(lost), lost[len(lost)-1], lost[0])
+	}
+	return nil
+}
