@@ -82,7 +82,7 @@ behaves differently and what to do next.
 
 With --out, each file is copied unchanged to a directory, with a raft block added. The
 block lists the nodes' addresses if the file has them (unicast_peer), and sets
-"ownership separate" if the nodes share the load.`,
+"ownership separate" if the priorities or the checks want several owners.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return importFiles(cmd.OutOrStdout(), g, args, dir) },
 	}

@@ -25,7 +25,7 @@ type Imported struct {
 // Options.AllVRRP.
 func Import(nodes, spoken []NodeFile) (out []Imported, ok bool) {
 	peers := peersOf(spoken)
-	separate := slices.ContainsFunc(Compare(nodes), func(line string) bool { return strings.Contains(line, "write ownership separate") })
+	separate := needSeparate(nodes)
 	for _, n := range nodes {
 		id := nodeIDOf(n, nodes)
 		for k, base := 2, id; slices.ContainsFunc(out, func(o Imported) bool { return o.NodeID == id }); k++ {
@@ -44,6 +44,17 @@ func Import(nodes, spoken []NodeFile) (out []Imported, ok bool) {
 		out = append(out, Imported{NodeID: id, Raft: b.String()})
 	}
 	return out, len(peers) > 0
+}
+
+// needSeparate reports whether the files want their instances on different nodes. The priorities in
+// one file decide only if there is no other to compare them with.
+func needSeparate(nodes []NodeFile) bool {
+	for _, n := range nodes {
+		if a, ok := n.Config.Apart(); a.ByChecks || ok && len(nodes) == 1 {
+			return true
+		}
+	}
+	return slices.ContainsFunc(Compare(nodes), func(line string) bool { return strings.Contains(line, "write ownership separate") })
 }
 
 // peersOf are the nodes' own addresses, as far as all of them are written.

@@ -223,9 +223,11 @@ func (l *loader) load(tree *syntax.Tree, problems []syntax.Problem) (*Config, []
 func rootKeywords(c *Config) keywords {
 	processes := namedBlocks("vrrp_track_process", c.Processes, (*loader).trackProcess, func(p *Process) (string, keywords) { return p.Name, p.keywords() })
 	files := namedBlocks("track_file", c.TrackedFiles, (*loader).trackFile, func(f *File) (string, keywords) { return f.Name, f.keywords() })
+	raft := singleBlock("raft", (*loader).raft, func() keywords { return raftKeywords(&c.Raft, &c.Mail) })
+	raft.many = true // one in each file
 	return keywords{
 		{name: "global_defs", block: true, many: true, read: (*loader).globalDefs, show: c.showGlobalDefs},
-		singleBlock("raft", (*loader).raft, func() keywords { return raftKeywords(&c.Raft, &c.Mail) }),
+		raft,
 		namedBlocks("vrrp_script", c.Scripts, (*loader).vrrpScript, func(s *Script) (string, keywords) { return s.Name, s.keywords() }),
 		processes, processes.alias("track_process"),
 		files, files.alias("vrrp_track_file"),

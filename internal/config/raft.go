@@ -20,7 +20,18 @@ const DefaultPort = "7355"
 // maxSocketPath is the longest path that fits a Unix socket address.
 const maxSocketPath = 107
 
+// raft reads a raft block. Each file may have one, so that "raftvip migrate" can add a setting
+// without editing the operator's files.
 func (l *loader) raft(n *syntax.Node) {
+	if first := l.cfg.Raft.Pos; first.Line > 0 && first.File == n.Pos.File {
+		l.errorf(n.Pos, "raft: second block; the first is at %s", first)
+		return
+	}
+	for _, line := range n.Block {
+		if first, ok := l.cfg.Written["raft/"+line.Keyword()]; ok && line.Keyword() != "peers" {
+			l.warnf(line.Pos, "%s: already set at %s; the last one counts", line.Keyword(), first)
+		}
+	}
 	l.noMore(n, 0)
 	l.cfg.Raft.Pos, l.block = n.Pos, "raft"
 	l.statements(ctxRaft, n.Block, raftKeywords(&l.cfg.Raft, &l.cfg.Mail))

@@ -3,7 +3,6 @@ package config
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/raftvip/raftvip/internal/config/syntax"
 )
@@ -238,35 +237,5 @@ func (l *loader) checkGroups(at Pos) {
 	}
 	if n := len(groups); n > maxGroups {
 		l.errorf(at, "ownership separate: %d groups, and each is a separate Raft group; must be at most %d, combine instances with vrrp_sync_group", n, maxGroups)
-	}
-}
-
-// warnApart warns once if the instances seem intended for different nodes, where keepalived would
-// put them.
-func (l *loader) warnApart() {
-	var first *Instance
-	for _, in := range l.cfg.Instances {
-		if !in.Shared() {
-			continue
-		}
-		if first == nil {
-			first = in
-			continue
-		}
-		if in.OwnershipGroup() == first.OwnershipGroup() {
-			continue
-		}
-		var differ []string
-		if (in.InitialState == "MASTER") != (first.InitialState == "MASTER") {
-			differ = append(differ, "state")
-		}
-		if in.Priority != first.Priority {
-			differ = append(differ, "priority")
-		}
-		if len(differ) > 0 {
-			l.warnf(in.Pos, "vrrp_instance %s: another %s than %s, but all instances move together; in the raft block, write ownership separate to give each its own owner, or ownership together to silence this warning",
-				shorten(in.Name), strings.Join(differ, " and "), shorten(first.Name))
-			return
-		}
 	}
 }

@@ -187,7 +187,8 @@ const raftTakeover = 2
 func (l *loader) vrrpHybrid(in *instanceBlock, r *VRRP) {
 	// The wait of a peer with the highest priority below 255, which has the shortest skew time.
 	down := time.Duration(r.DownTimerAdverts) * in.AdvertInt
-	if need := raftTakeover * l.cfg.Raft.HeartbeatTimeout; down < need {
+	migrating := l.cfg.Staged(in.Instance) // VRRP ends when the cluster gets a second node
+	if need := raftTakeover * l.cfg.Raft.HeartbeatTimeout; down < need && !migrating {
 		l.warnf(r.Pos, "vrrp hybrid: a VRRP peer takes over %ss after the owner fails, and a new Raft owner may need %ss: the addresses may move to the peer and back; "+
 			"make advert_int at least %s, or heartbeat_timeout shorter", formatSeconds(down), formatSeconds(need),
 			formatSeconds(max(in.AdvertInt, ceilTo(need/time.Duration(r.DownTimerAdverts), 10*time.Millisecond))))
