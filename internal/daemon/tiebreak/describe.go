@@ -15,6 +15,7 @@ import (
 
 const (
 	ownerFix   = `run "raftvip tiebreak set lan", or name a register: raftvip tiebreak set ssh://USER@HOST/DIR (docs/pair.md)`
+	emptyFix   = "lan needs a virtual address; add one, or name a register: raftvip tiebreak set ssh://USER@HOST/DIR (docs/pair.md)"
 	waitFix    = "wait a moment before you stop either node"
 	toRegister = "; a register rules that out (docs/pair.md)"
 	// claimShare is the part of the heartbeat timeout that an owner has to claim the vote: from the
@@ -137,10 +138,13 @@ func (d *description) nodes(t state.Tiebreak) {
 
 // risks finds the reasons why one node could not go on without the other.
 func (d *description) risks(t state.Tiebreak) {
-	s := d.status
+	s, fix := d.status, ownerFix
+	if d.empty {
+		fix = emptyFix
+	}
 	switch {
 	case t.Mode == state.TiebreakOff:
-		d.problem(ownerFix, "this pair has no tie-breaker, so the addresses are silent while either node is down")
+		d.problem(fix, "this pair has no tie-breaker, so the addresses are silent while either node is down")
 	case s.Active && s.Away:
 		d.alone(t)
 	case !s.Complete || !s.Recorded(s.Pair) || t != d.setting.Effective():
@@ -152,7 +156,6 @@ func (d *description) risks(t state.Tiebreak) {
 			"if %s fails, the other node cannot take over (tiebreak owner): %s", cmp.Or(d.Holder, "the owner"), d.lanFault)
 	case t.Mode == state.TiebreakOwner:
 		d.Pending = d.choosing && d.fileFault == "" || d.Holder == ""
-		fix := ownerFix
 		if t, err := config.ParseTiebreak(d.lanPassed); err == nil && t.Mode == state.TiebreakLAN { // the peer may have sent it
 			fix = "the LAN passes its test; to survive the loss of either node, run: raftvip tiebreak set " + t.String()
 		} else if d.lanFault != "" {
