@@ -48,6 +48,8 @@ type recipe struct {
 	events func(common []recipeEvent) []recipeEvent
 	// migrateFlags are added to "raftvip migrate" on both machines.
 	migrateFlags string
+	// degradedBefore means that the previous release never calls the site healthy.
+	degradedBefore bool
 	// short is a pattern of the events that CI runs.
 	short string
 }
@@ -178,8 +180,8 @@ func (s *site) awaitServed() {
 // awaitWhole waits until the site is at rest, and could lose either machine.
 func (s *site) awaitWhole() {
 	s.t.Helper()
-	if s.manager == byKeepalived {
-		time.Sleep(5 * time.Second) // keepalived cannot be asked; a check and the master-down interval pass
+	if s.manager == byKeepalived || s.manager == byPrevious && s.recipe.degradedBefore {
+		time.Sleep(5 * time.Second) // the daemon cannot be asked; a check and the master-down interval pass
 	} else {
 		for _, m := range s.pair {
 			s.prints(m, "raftvip status --check", "RAFTVIP OK")
