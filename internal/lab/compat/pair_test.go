@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -97,11 +98,26 @@ func (n pairNode) await(t *testing.T, what string, ok func(pair.Status) bool) {
 	}
 }
 
+// requireRaisedTimeout waits until a node has read the pauses that the old version recorded. Without
+// them it would have no floor. The sample ages, so the floor may have fallen by a step.
+func requireRaisedTimeout(t *testing.T, n *cluster.Node, said api.Cluster) {
+	t.Helper()
+	raised := func(r cluster.SeenReport) bool { return r.Auto.Floor.Seconds() >= said.HeartbeatTimeout/2 }
+	for end := time.Now().Add(time.Minute); !slices.ContainsFunc(n.Reports(), raised); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("the pauses that raised the timeout to %vs are lost: %+v", said.HeartbeatTimeout, n.Reports())
+		}
+	}
+}
+
 // TestOldPairDataDirectoriesOpen opens both nodes of a pair in which lb1 failed and lb2 then stopped. lb2
 // must still hold the third vote, and lb1 must rejoin the same pair.
 func TestOldPairDataDirectoriesOpen(t *testing.T) {
 	// Under a register, lb1 failed before it could learn that it had lost the vote.
-	for version, other := range map[string]pair.Stance{"6c70adf5-lan": pair.Out, "6c70adf5-register": pair.Shared} {
+	for version, other := range map[string]pair.Stance{
+		"6c70adf5-lan": pair.Out, "6c70adf5-register": pair.Shared,
+		"663eb8be-lan": pair.Out, "663eb8be-register": pair.Shared, "663eb8be-service": pair.Out,
+	} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			dir := unpack(t, "testdata/written/"+version+".tar.gz")
@@ -116,6 +132,9 @@ func TestOldPairDataDirectoriesOpen(t *testing.T) {
 			requireCommit(t, lb1.Node, lb2.Node)
 			for _, n := range []pairNode{lb1, lb2} {
 				n.await(t, "the recorded pair", func(s pair.Status) bool { return s.InTouch && s.Pair == recorded })
+			}
+			if said := readReport(t, dir).status.Cluster; !said.Heartbeat.FallsAfter.IsZero() {
+				requireRaisedTimeout(t, lb2.Node, said)
 			}
 			if recorded.Tiebreak.Register == "" {
 				return

@@ -102,6 +102,9 @@ func (r report) content() []string {
 	for _, g := range r.status.Groups {
 		facts = append(facts, "group "+g.Name)
 	}
+	for _, s := range r.status.Nodes[0].Services {
+		facts = append(facts, "service "+s.Name)
+	}
 	for _, v := range r.vips {
 		facts = append(facts, fmt.Sprintf("address %s of %s", v.Prefix, v.Instance))
 	}
@@ -133,6 +136,9 @@ func requireFacts(t *testing.T, b *backup.Backup, want []string) {
 	facts := []string{"cluster " + s.ClusterID, fmt.Sprint("heartbeat ", s.Heartbeat.Current.Seconds()), "tiebreak " + s.Tiebreak.String()}
 	for _, n := range s.Nodes {
 		facts = append(facts, fmt.Sprintf("node %s %s at %s drained %t", n.Name, n.ID, n.Address, n.Drained))
+	}
+	for _, name := range s.Services {
+		facts = append(facts, "service "+name)
 	}
 	for _, d := range s.GroupDrains {
 		facts = append(facts, "node "+d.Node+" drained in "+d.Group)
@@ -179,8 +185,9 @@ func (n network) open(t *testing.T, dir, address string, keeper *pair.Keeper) (n
 	n[address] = must(net.Listen("tcp", "127.0.0.1:0"))(t)
 	node = must(cluster.OpenNode(cluster.Options{
 		DataDir: data, Identity: must(data.Identity())(t), Advertise: address, Listener: n[address], Dial: n.dial, Pair: keeper,
-		Machine: func() machine.Facts { return machine.Facts{} }, // matches any recorded machine
-		Log:     slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
+		AutoHeartbeat: func() time.Duration { return cluster.AutoHeartbeatMax },
+		Machine:       func() machine.Facts { return machine.Facts{} }, // matches any recorded machine
+		Log:           slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}))(t)
 	return node, func() {
 		done := make(chan error, 1)
@@ -213,7 +220,7 @@ func requireCommit(t *testing.T, nodes ...*cluster.Node) {
 // TestOldDataDirectoriesOpen opens the data directories of each old version, finds all that the old
 // version reported, and runs the cluster from them.
 func TestOldDataDirectoriesOpen(t *testing.T) {
-	for _, version := range []string{"c9b7863", "262af67", "5ed6bda", "6c70adf5-voters"} {
+	for _, version := range []string{"c9b7863", "262af67", "5ed6bda", "6c70adf5-voters", "663eb8be-voters"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			dir := unpack(t, "testdata/written/"+version+".tar.gz")
@@ -240,6 +247,9 @@ func TestOldBackupsRecover(t *testing.T) {
 	for _, name := range []string{
 		"5ed6bda/backup", "6c70adf5-voters/lb1.backup", "6c70adf5-voters/lb2.backup", "6c70adf5-voters/lb3.backup",
 		"6c70adf5-lan/lb1.backup", "6c70adf5-lan/lb2.backup", "6c70adf5-register/lb1.backup", "6c70adf5-register/lb2.backup",
+		"663eb8be-voters/lb1.backup", "663eb8be-voters/lb2.backup", "663eb8be-voters/lb3.backup",
+		"663eb8be-lan/lb1.backup", "663eb8be-lan/lb2.backup", "663eb8be-register/lb1.backup", "663eb8be-register/lb2.backup",
+		"663eb8be-service/lb1.backup", "663eb8be-service/lb2.backup",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -1,10 +1,11 @@
 #!/bin/bash
 # record.sh DIRECTORY KIND ARCHIVE runs a cluster of the raftvip programs in DIRECTORY and packs what
 # it wrote: each node's data directory and backup, the register, and the cluster's own JSON reports.
-# KIND is "voters" for three voters, or "lan" or "register" for a pair.
+# KIND is "voters" for three voters, or "lan" or "register" for a pair. "service" is a pair under lan
+# that tracks services, and whose timeout was raised by pauses.
 #
 #   git worktree add /tmp/old COMMIT && go -C /tmp/old build -o /tmp/old/bin/ ./cmd/...
-#   for kind in voters lan register; do sudo ./record.sh /tmp/old/bin $kind COMMIT-$kind.tar.gz; done
+#   for kind in voters lan register service; do sudo ./record.sh /tmp/old/bin $kind COMMIT-$kind.tar.gz; done
 #
 # It needs root, iproute2 and curl, and runs in private namespaces. It takes up to five minutes,
 # because Raft looks for a due snapshot only every two to four minutes.
@@ -13,11 +14,13 @@ programs=$(realpath "$1") kind=$2 archive=$(realpath "$3")
 [ -n "${RECORD_INSIDE:-}" ] ||
 	RECORD_INSIDE=1 exec unshare --net --mount --pid --fork --kill-child --mount-proc "$0" "$programs" "$kind" "$archive"
 
+timeout=1s
 case $kind in
 voters) nodes=(lb1 lb2 lb3) ;;
 lan) nodes=(lb1 lb2) tiebreak=lan ;;
+service) nodes=(lb1 lb2) tiebreak=lan timeout=auto ;;
 register) nodes=(lb1 lb2) tiebreak=file:///run/out/register ;;
-*) echo "error: KIND is voters, lan or register" >&2 && exit 2 ;;
+*) echo "error: KIND is voters, lan, register or service" >&2 && exit 2 ;;
 esac
 
 mount -t tmpfs -o mode=755 tmpfs /run
@@ -52,7 +55,7 @@ raft {
 	advertise 192.0.2.${n#lb}:7355
 	data_dir /run/out/$n
 	socket /run/$n.sock
-	heartbeat_timeout 1s
+	heartbeat_timeout $timeout
 	ownership separate
 	guard off
 }
@@ -87,6 +90,15 @@ on lb1 vip add 192.0.2.11/24@eth0 --instance web
 [ "$kind" != register ] || mkdir register
 [ "$kind" = voters ] || retry on lb1 tiebreak set "$tiebreak"
 
+pause_until_raised() {
+	kill -STOP "${pids[lb2]}" && sleep 0.8 && kill -CONT "${pids[lb2]}" && sleep 5
+	{ on lb1 status --json || true; } | grep '"heartbeat_timeout_seconds": *2.4' >/dev/null
+}
+if [ "$kind" = service ]; then
+	retry pause_until_raised
+	on lb1 service track haproxy # there is no systemd here, so it is down on both nodes
+fi
+
 # A snapshot is due after 1024 log entries.
 drain_often() {
 	for _ in $(seq 530); do for drained in true false; do
@@ -102,8 +114,8 @@ for n in "${nodes[@]}"; do retry snapshot "$n"; done
 # These changes are only in the log, after the snapshot.
 on lb1 token create --ttl 24h --uses 5 >/dev/null
 on lb1 vip add 192.0.2.21/24@eth0 --instance db
-retry on lb1 transfer lb2 --group web
-on lb1 drain lb1
+if [ "$kind" = service ]; then on lb1 service track nginx; else retry on lb1 transfer lb2 --group web; fi
+on lb1 drain lb1 --force
 on lb1 drain lb2 --group db --force
 sleep 5
 
