@@ -80,7 +80,7 @@ func (s *Service) facts() facts {
 		return f
 	}
 	f.peer, f.status, f.gateway = peer.Name, s.keeper.Status(), s.lan.Gateway().Addr
-	f.choosing = f.setting.Mode == state.TiebreakAuto && len(known.VirtualAddresses()) > 0
+	f.choosing = f.setting.Mode == state.TiebreakAuto && (len(known.VirtualAddresses()) > 0 || s.cfg.File().Raft.Tiebreak != "")
 	if f.empty = len(known.VirtualAddresses()) == 0; f.status.Away {
 		f.solitude = s.solitude()
 	}
