@@ -14,6 +14,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/node/keepalived"
 	"github.com/raftvip/raftvip/internal/testutil"
@@ -56,6 +57,9 @@ type fakeHost struct {
 	// serves is true while the virtual address is here. peerPreempts says whether the other machine
 	// takes it when this one joins or hands back.
 	serves, peerPreempts bool
+	// addresses are those of the machine beside that one.
+	addresses []netip.Addr
+	cloud     machine.Platform
 	// vrrp is true while the cluster speaks VRRP, and paired while it has the other machine.
 	vrrp, paired bool
 	// spoil changes each status, if it is not nil.
@@ -105,10 +109,12 @@ func (h *fakeHost) Keepalived() []keepalived.Process {
 
 func (h *fakeHost) Addresses() ([]netip.Addr, error) {
 	if h.serves {
-		return []netip.Addr{vip.Addr()}, nil
+		return append(h.addresses, vip.Addr()), nil
 	}
-	return nil, nil
+	return h.addresses, nil
 }
+
+func (h *fakeHost) Platform() machine.Platform { return h.cloud }
 
 func (h *fakeHost) step(words ...string) error {
 	step := strings.ReplaceAll(strings.TrimSpace(strings.Join(words, " ")), ".service", "")
@@ -187,6 +193,9 @@ func (h *fakeHost) call(_ context.Context, path string, in, out any) error {
 		out.(*api.Token).Text = "TOKEN"
 		return h.step("token")
 	case api.LeaveRequest:
+		if in.Force {
+			return h.step("leave --force")
+		}
 		return h.step("leave")
 	case api.ReloadRequest:
 		err := h.step("stage", string(in.Stage))
@@ -207,7 +216,7 @@ func (h *fakeHost) status() (st api.Status) {
 	st.Node.ID, st.Node.Name, st.Node.Address = "1", "here", "192.0.2.2:7355"
 	st.Cluster.Leader, st.Config.File = "here", configfile.MigratedPath
 	st.Nodes = []api.Node{{ID: "1", Name: "here", Role: "voter", Eligible: true}}
-	st.Groups = []api.Group{{Name: "main", Owner: "here", Addresses: []api.Address{{Prefix: vip}}}}
+	st.Groups = []api.Group{{Name: "main", Owner: "here", Addresses: []api.Address{{Prefix: vip, Instance: "V"}}}}
 	if h.paired {
 		st.Nodes = append(st.Nodes, api.Node{ID: "2", Name: "there", Role: "voter", Eligible: true})
 		st.Groups[0].Owner = "there"

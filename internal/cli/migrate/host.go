@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/netip"
 
+	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/node/keepalived"
 )
 
@@ -14,6 +15,8 @@ type Host interface {
 	Keepalived() []keepalived.Process
 	// Addresses omits loopback, where a real server of LVS has the virtual address permanently.
 	Addresses() ([]netip.Addr, error)
+	// Platform names the cloud that the machine runs in if it ignores ARP, or is "".
+	Platform() machine.Platform
 }
 
 // ThisHost returns the machine that the command runs on.
@@ -24,6 +27,8 @@ type thisHost struct{}
 func (thisHost) Path(standard string) string { return standard }
 
 func (thisHost) Keepalived() []keepalived.Process { return keepalived.Find() }
+
+func (thisHost) Platform() machine.Platform { return machine.OnPlatform() }
 
 func (thisHost) Addresses() (all []netip.Addr, err error) {
 	links, err := net.Interfaces()

@@ -1,8 +1,9 @@
 // Package migrate replaces a running keepalived with raftvip, and brings it back.
 //
 // The backup goes first, and becomes a cluster of one node that speaks VRRP. When the master joins,
-// that node preempts it (configfile.StageIn), so keepalived is only ever stopped as a backup. Every
-// step can be repeated, and an interrupted command continues when it is run again.
+// that node preempts it (configfile.StageIn), so keepalived is only ever stopped as a backup, unless
+// a check ties an address to its machine. Every step can be repeated, and an interrupted command
+// continues when it is run again.
 package migrate
 
 import (
@@ -12,7 +13,6 @@ import (
 	"io"
 	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
@@ -25,7 +25,7 @@ import (
 type Options struct {
 	// Peer is the machine that went first, and Token is what it printed. Both are "" on that machine.
 	Peer, Token string
-	// Force accepts a gap.
+	// Force accepts a gap, and the loss of failover.
 	Force                      bool
 	DryRun, KeepName, KeepVRRP bool
 }
@@ -44,14 +44,16 @@ type Migration struct {
 
 	old     service
 	file    *config.Config
-	withOwn bool
+	invited invitation
+	// withOwn and separate say what configfile.MigratedPath has beside keepalived's file.
+	withOwn, separate bool
 }
 
-// digestMark separates the token from the digest of the first machine's file.
-const digestMark = "+"
+const goOn = `"raftvip doctor" may show the cause; repeat this command to continue, or go back with "raftvip migrate --undo"`
 
 // Run replaces keepalived.
 func (m *Migration) Run(ctx context.Context) error {
+	m.invited = parseInvitation(m.Token)
 	begun, err := m.resume()
 	if err == nil && !begun {
 		err = m.survey(ctx)
@@ -60,6 +62,10 @@ func (m *Migration) Run(ctx context.Context) error {
 		return err
 	}
 	if !m.retired() && !m.running(ctx) {
+		// The losses come first, because the --force that checkOrder suggests accepts them too.
+		if err := m.checkLosses(); err != nil {
+			return err
+		}
 		if err := m.checkOrder(); err != nil {
 			return err
 		}
@@ -72,9 +78,8 @@ func (m *Migration) Run(ctx context.Context) error {
 	if err := m.enrol(ctx); err != nil {
 		return err
 	}
-	const goOn = `"raftvip doctor" may show the cause; repeat this command to continue, or go back with "raftvip migrate --undo"`
 	if m.Peer != "" {
-		return api.WithHint(m.second(ctx), goOn)
+		return m.second(ctx)
 	}
 	// After an earlier swap the cluster may have turned VRRP off, so only this run's swap is rolled back.
 	swaps := m.oldSpeaksVRRP() && !m.running(ctx)
@@ -96,21 +101,24 @@ func (m *Migration) running(ctx context.Context) bool {
 
 // checkOrder refuses a start that would cost the clients an address.
 func (m *Migration) checkOrder() error {
-	if m.Peer != "" {
-		if _, theirs, ok := strings.Cut(strings.TrimSpace(m.Token), digestMark); ok && theirs != digest(m.file) {
-			return api.WithHint(fmt.Errorf("the files here and on %s differ in their instances, addresses, garp settings or raft block", m.Peer),
-				`compare "raftvip config show FILE" on both, and make them agree; after a change there, run "raftvip reload" and "raftvip migrate" there again`)
-		}
-		return nil
+	if !m.invited.matches(m.file) {
+		return api.WithHint(fmt.Errorf("the files here and on %s differ in their instances, addresses, garp settings or raft block", m.Peer),
+			`compare "raftvip config show FILE" on both, and make them agree; after a change there, run "raftvip reload" and "raftvip migrate" there again`)
 	}
-	addr, err := m.served()
-	if err != nil || !addr.IsValid() || m.Force && !m.old.KeepsAddresses {
+	// keepalived will be stopped as the master of these instances.
+	staying, _, err := m.locate()
+	if m.Peer != "" {
+		staying = slices.DeleteFunc(staying, func(in *config.Instance) bool { return !m.barred(in) })
+	}
+	accepted := m.Force || m.Peer != "" // the invitation came with a notice
+	if err != nil || len(staying) == 0 || accepted && !m.old.KeepsAddresses {
 		return err
 	}
-	if m.Force {
+	addr := staying[0].Addresses[0].Prefix.Addr()
+	if accepted {
 		return api.WithHint(fmt.Errorf("%s runs with -V, and would leave %s on this machine", m.old.Unit, addr), "remove -V from its options, restart it, and try again")
 	}
-	return state.Refuse(state.CodeSilences, `run "raftvip migrate" on the backup first; if each machine serves some address, --force accepts a VRRP failover`,
+	return state.Refuse(state.CodeSilences, `run "raftvip migrate" on the backup first; if each machine serves some address, --force accepts a gap of some seconds`,
 		"this machine serves %s, and stopping %s would interrupt that", addr, m.old.Unit)
 }
 
@@ -125,7 +133,7 @@ func (m *Migration) enrol(ctx context.Context) error {
 			return err
 		}
 	}
-	token, _, _ := strings.Cut(m.Token, digestMark)
+	token := m.invited.token
 	if exists(m.confPath()) {
 		return m.Enrol(ctx, token)
 	}
@@ -158,7 +166,7 @@ func (m *Migration) first(ctx context.Context) error {
 			return err
 		}
 	}
-	return m.awaitStatus(ctx, "raftvip is ready to take over", fit, hearsMaster)
+	return m.awaitStatus(ctx, "raftvip is ready to take over", fit, hearsMaster, served)
 }
 
 // invite prints the command for the next machine.
@@ -167,6 +175,7 @@ func (m *Migration) invite(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	m.tell(m.roleNotices(st)...)
 	if len(st.VRRP) == 0 {
 		fmt.Fprintln(m.Out, "The migration is complete.")
 		return nil
@@ -175,23 +184,67 @@ func (m *Migration) invite(ctx context.Context) error {
 	if err := m.Call(ctx, api.PathToken, api.TokenRequest{TTL: time.Hour, Uses: 1}, &token); err != nil {
 		return err
 	}
+	next, barred := invitation{token: token.Text, digest: digest(m.file)}, barredOn(m.file, append(others(st), self(st)))
+	for _, in := range barred {
+		next.barred = append(next.barred, numberOf(m.file, in))
+	}
+	m.tell(append(pauseNotices(barred, st.Node.Name), visitNotices(self(st))...)...)
 	flags := ""
+	if _, lost := lostFailover(m.file, m.Host.Platform()); lost && m.Force {
+		flags = " --force"
+	}
 	if m.old.Alias {
-		flags = " --keep-name"
+		flags += " --keep-name"
 	}
 	fmt.Fprintf(m.Out, "\nraftvip has replaced %s here, and speaks VRRP. Within 1h, on the next machine:\n\n    echo %s | raftvip migrate %s --token-file -%s\n\n",
-		m.old.Unit, token.Text+digestMark+digest(m.file), st.Node.Address, flags)
+		m.old.Unit, next, st.Node.Address, flags)
 	return nil
 }
 
 // second waits until the cluster has the addresses, and makes this machine a node of it.
 func (m *Migration) second(ctx context.Context) error {
-	if !m.running(ctx) {
-		if err := m.await(ctx, m.Peer+" has taken over the addresses", m.vacated); err != nil && m.old.KeepsAddresses {
-			return fmt.Errorf("%w; --force cannot stop keepalived here, because it runs with -V", err)
-		} else if err != nil && !m.Force {
-			return fmt.Errorf("%w; --force stops keepalived anyway, which costs a VRRP failover", err)
+	swaps := !m.running(ctx)
+	if swaps {
+		if err := m.awaitTakeover(ctx); err != nil {
+			return api.WithHint(err, goOn)
 		}
+	}
+	staying, _, err := m.locate()
+	if err != nil {
+		return api.WithHint(err, goOn)
+	}
+	switch err := m.enter(ctx, swaps); {
+	case err != nil && swaps && slices.ContainsFunc(staying, m.barred):
+		m.step("going back to %s, because no other machine can serve its addresses", m.old.Unit)
+		return errors.Join(err, m.goBack(ctx, false))
+	case err != nil:
+		return api.WithHint(err, goOn)
+	case m.KeepVRRP:
+		return api.WithHint(m.invite(ctx), goOn)
+	}
+	st, err := m.status(ctx)
+	if err != nil {
+		return api.WithHint(err, goOn)
+	}
+	m.tell(m.roleNotices(st)...)
+	fmt.Fprintf(m.Out, "\nThe migration is complete. After an edit of %s, run: raftvip reload\n", m.old.File)
+	return nil
+}
+
+// awaitTakeover waits until keepalived has lost all addresses that the cluster can serve.
+func (m *Migration) awaitTakeover(ctx context.Context) error {
+	switch err := m.await(ctx, m.Peer+" has taken over the addresses", func() error { return m.vacated(m.barred) }); {
+	case err != nil && m.old.KeepsAddresses:
+		return fmt.Errorf("%w; --force cannot stop keepalived here, because it runs with -V", err)
+	case err != nil && !m.Force:
+		return fmt.Errorf("%w; --force stops keepalived anyway, which costs a VRRP failover", err)
+	}
+	return nil
+}
+
+// enter starts raftvip as a further node, and returns when the cluster serves every address.
+func (m *Migration) enter(ctx context.Context, swaps bool) error {
+	if swaps {
 		if err := m.swap(ctx); err != nil {
 			return err
 		}
@@ -199,27 +252,24 @@ func (m *Migration) second(ctx context.Context) error {
 	if err := m.awaitStatus(ctx, "this node votes and can own the addresses", fit); err != nil {
 		return err
 	}
-	if m.KeepVRRP {
-		return m.invite(ctx)
+	if !m.KeepVRRP {
+		if err := m.await(ctx, "VRRP is off", func() error { return m.stage(ctx, config.StageDone) }); err != nil {
+			return err
+		}
 	}
-	if err := m.await(ctx, "VRRP is off", func() error { return m.stage(ctx, config.StageDone) }); err != nil {
-		return err
-	}
-	fmt.Fprintf(m.Out, "\nThe migration is complete. After an edit of %s, run: raftvip reload\n", m.old.File)
-	return nil
-}
-
-// vacated returns an error while a virtual address is on this machine.
-func (m *Migration) vacated() error {
-	addr, err := m.served()
-	if addr.IsValid() {
-		return fmt.Errorf("%s is still on this machine", addr)
-	}
-	return err
+	return m.awaitStatus(ctx, "every address is served", served)
 }
 
 func (m *Migration) stage(ctx context.Context, to config.Stage) error {
 	return m.Call(ctx, api.PathReload, api.ReloadRequest{Stage: to}, new(api.ReloadResult))
+}
+
+// self returns this node, or the zero value if it is not a member.
+func self(st api.Status) (n api.Node) {
+	if i := slices.IndexFunc(st.Nodes, func(n api.Node) bool { return n.ID == st.Node.ID }); i >= 0 {
+		n = st.Nodes[i]
+	}
+	return n
 }
 
 // others returns the other members that vote and can own addresses.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,7 +13,6 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/node/configfile"
-	"github.com/raftvip/raftvip/internal/placement"
 )
 
 // survey finds keepalived and reads its file. It changes nothing.
@@ -52,6 +50,9 @@ func (m *Migration) survey(ctx context.Context) error {
 		}
 	}
 	if err := m.load(m.conf()); err != nil {
+		return err
+	}
+	if err := m.chooseOwnership(); err != nil {
 		return err
 	}
 	if p.LVS && len(m.file.VirtualServers) > 0 {
@@ -107,31 +108,17 @@ func (m *Migration) member() bool {
 	return err == nil
 }
 
-// served returns a virtual address that is on this machine, or the zero Addr.
-func (m *Migration) served() (netip.Addr, error) {
-	here, err := m.Host.Addresses()
-	for _, addr := range placement.FileAddresses(m.file) {
-		if slices.Contains(here, addr) {
-			return addr, nil
-		}
-	}
-	return netip.Addr{}, err
-}
-
-// digest identifies the cluster-wide part of a file. It travels with the token, so that the second
-// machine finds a difference before any address has moved.
-func digest(c *config.Config) string {
-	return placement.ContentOf(placement.InstancesOf(c), placement.HeartbeatOf(c)).Hash()[:8]
-}
-
 // printPlan says what Run will do.
 func (m *Migration) printPlan() {
 	s := m.old
 	fmt.Fprintf(m.Out, "%s runs %s. raftvip will read that file, and not change it.\n", s.Unit, s.File)
 	item := func(format string, args ...any) { fmt.Fprintf(m.Out, "  - "+format+"\n", args...) }
 	item("write %s", configfile.MigratedPath)
+	if m.separate {
+		item("set ownership separate there, so that each instance or sync group has its own owner, as under keepalived")
+	}
 	if m.Peer != "" {
-		item("join %s, which takes over the addresses", m.Peer)
+		item("join %s, which takes over the addresses that it can serve", m.Peer)
 	}
 	switch {
 	case s.Checker != nil:

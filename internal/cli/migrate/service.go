@@ -71,6 +71,9 @@ func (m *Migration) conf() []byte {
 	record, _ := json.Marshal(m.old) // strings and flags always encode
 	text := "# Written by \"raftvip migrate\", and removed by \"raftvip migrate --undo\".\n" +
 		"# raftvip starts from this file while it exists. Edit the files that it includes.\n" + recordMark + string(record) + "\n"
+	if m.separate {
+		text += "raft {\n    ownership separate\n}\n"
+	}
 	if m.withOwn {
 		text += "include " + m.Host.Path(configfile.DefaultConfigPath) + "\n"
 	}

@@ -31,7 +31,12 @@ func (m *Migration) Undo(ctx context.Context) error {
 		fmt.Fprintln(m.Out, "dry run; nothing was changed")
 		return nil
 	}
-	if !m.Force {
+	return m.goBack(ctx, m.Force)
+}
+
+// goBack hands over unless forced, and restores keepalived.
+func (m *Migration) goBack(ctx context.Context, force bool) error {
+	if !force {
 		if err := m.withdraw(ctx); err != nil {
 			return state.Refuse(state.CodeSilences, `fix that, or run "raftvip migrate --undo --force" on every machine; until then two may answer`,
 				"cannot hand over: %s", err)
@@ -74,8 +79,10 @@ func (m *Migration) withdraw(ctx context.Context) error {
 	if err := m.awaitStatus(ctx, "another node can take over with VRRP", hearsMaster, succeeded); err != nil {
 		return err
 	}
+	barred := barredOn(m.file, others(st))
+	m.tell(pauseNotices(barred, others(st)[0].Name)...)
 	m.step("leaving the cluster")
-	if err := m.Call(ctx, api.PathLeave, api.LeaveRequest{}, new(api.Done)); err != nil {
+	if err := m.Call(ctx, api.PathLeave, api.LeaveRequest{Force: len(barred) > 0}, new(api.Done)); err != nil {
 		return err
 	}
 	fmt.Fprintf(m.Out, "%s still runs raftvip, and speaks VRRP. Run raftvip migrate --undo there next.\n", others(st)[0].Name)
@@ -99,14 +106,20 @@ func (m *Migration) turnVRRPOn(ctx context.Context) error {
 // handBack lets the other machine's keepalived preempt the last node. With nopreempt it never
 // does, and takes over only when raftvip stops.
 func (m *Migration) handBack(ctx context.Context, st api.Status) error {
-	if m.vacated() == nil {
+	vacated := func() error { return m.vacated(m.selected) }
+	here, _, err := m.locate()
+	if err != nil {
+		return err
+	}
+	m.tell(pauseNotices(slices.DeleteFunc(here, func(in *config.Instance) bool { return !m.selected(in) }), "the other machine")...)
+	if vacated() == nil {
 		return nil
 	}
 	if len(st.VRRP) > 0 && !slices.ContainsFunc(m.file.Instances, func(in *config.Instance) bool { return in.NoPreempt }) {
 		if err := m.stage(ctx, config.StageHandBack); err != nil {
 			return err
 		}
-		if m.await(ctx, "keepalived has taken over the addresses", m.vacated) == nil {
+		if m.await(ctx, "keepalived has taken over the addresses", vacated) == nil {
 			return nil
 		}
 	}

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -72,23 +74,24 @@ func (m *Migration) awaitStatus(ctx context.Context, what string, conditions ...
 	})
 }
 
-// fit requires that this node agrees with the cluster, votes, and can own.
+// fit requires that this node agrees with the cluster, votes, and can own what its role allows.
 func fit(st api.Status) error {
-	i := slices.IndexFunc(st.Nodes, func(n api.Node) bool { return n.ID == st.Node.ID })
-	switch {
+	switch n := self(st); {
 	case st.Cluster.Leader == "":
 		return errors.New("the cluster has no leader")
-	case i < 0 || st.Nodes[i].Role != "voter":
+	case n.Role != "voter":
 		return errors.New("this node has no vote")
 	case len(st.Config.Drift) > 0:
 		return errors.New(st.Config.Drift[0])
-	case !st.Nodes[i].Eligible:
-		return fmt.Errorf("%s %s", st.Node.Name, st.Nodes[i].Why)
+	case !standsBy(n):
+		return fmt.Errorf("%s %s", st.Node.Name, n.Why)
+	case slices.ContainsFunc(n.Checks, func(in check.InstanceReport) bool { return !in.Ready }):
+		return errors.New("a check has no result yet")
 	}
 	return nil
 }
 
-// hearsMaster requires that each virtual router is the master or understands it.
+// hearsMaster requires that each virtual router is the master or understands it, if there can be one.
 func hearsMaster(st api.Status) error {
 	for _, v := range st.VRRP {
 		for _, p := range v.Problems {
@@ -96,11 +99,58 @@ func hearsMaster(st api.Status) error {
 				return fmt.Errorf("%s: %s %s", v.Instance, p.From, p.Text)
 			}
 		}
-		if v.Master == nil && !v.Up {
+		if v.Master == nil && !v.Up && !unownable(st, v.Instance) {
 			return fmt.Errorf("%s has no VRRP master: %s", v.Instance, v.Why)
 		}
 	}
 	return nil
+}
+
+// unownable reports whether an instance is in fault on every member.
+func unownable(st api.Status, instance string) bool {
+	return !slices.ContainsFunc(append(others(st), self(st)), func(n api.Node) bool { return faultOf(n, instance) == "" })
+}
+
+// faultOf returns why a node's checks keep it from serving an instance, or "".
+func faultOf(n api.Node, instance string) string {
+	for _, in := range n.Checks {
+		if in.Name == instance && len(in.Faults) > 0 {
+			return in.Faults[0]
+		}
+	}
+	return ""
+}
+
+// served requires that a member or a VRRP master serves each address.
+func served(st api.Status) error {
+	for _, g := range st.Groups {
+		for _, a := range g.Addresses {
+			if why := unserved(st, g, a); why != "" {
+				return fmt.Errorf("no machine serves %s: %s", a.Prefix.Addr(), why)
+			}
+		}
+	}
+	return nil
+}
+
+// unserved says why an address of a group is not served, or returns "".
+func unserved(st api.Status, g api.Group, a api.Address) string {
+	if slices.ContainsFunc(st.VRRP, func(v api.VirtualRouter) bool { return v.Instance == a.Instance && !v.Up && v.Master != nil }) {
+		return ""
+	}
+	i := slices.IndexFunc(st.Nodes, func(n api.Node) bool { return n.Name == g.Owner })
+	if i < 0 {
+		return cmp.Or(g.Why, "it has no owner")
+	}
+	switch owner := st.Nodes[i]; {
+	case faultOf(owner, a.Instance) != "":
+		return faultOf(owner, a.Instance) + " on the owner " + owner.Name
+	case owner.ID == st.Node.ID && a.State != "present":
+		return cmp.Or(a.Problem, "this node has not added it yet")
+	case owner.ID != st.Node.ID && slices.ContainsFunc(g.Nodes, func(n api.GroupNode) bool { return n.Owner && n.Missing > 0 }):
+		return "the owner " + owner.Name + " " + owner.MissingWhy
+	}
+	return ""
 }
 
 // succeeded requires that the other members have followed to VRRP, and that one can take over.
@@ -110,7 +160,7 @@ func succeeded(st api.Status) error {
 		if len(n.Drift) > 0 {
 			return fmt.Errorf("%s: %s", n.Name, n.Drift[0])
 		}
-		if n.Eligible {
+		if standsBy(n) {
 			err = nil
 		}
 	}

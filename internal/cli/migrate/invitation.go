@@ -1,0 +1,52 @@
+package migrate
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/placement"
+)
+
+// An invitation is what one machine prints for the next. A plain join token is a valid invitation.
+type invitation struct {
+	token string
+	// digest lets the next machine find a difference between the files before any address has moved.
+	digest string
+	// barred has the numbers of the instances that the cluster cannot take over; see numberOf.
+	barred []string
+}
+
+const invitationMark = "+"
+
+func parseInvitation(text string) (in invitation) {
+	parts := strings.Split(strings.TrimSpace(text), invitationMark)
+	if in.token = parts[0]; len(parts) > 1 {
+		in.digest, in.barred = parts[1], parts[2:]
+	}
+	return in
+}
+
+func (in invitation) String() string {
+	return strings.Join(append([]string{in.token, in.digest}, in.barred...), invitationMark)
+}
+
+// matches reports whether a file agrees with that of the inviting machine, as far as is known.
+func (in invitation) matches(c *config.Config) bool { return in.digest == "" || in.digest == digest(c) }
+
+// bars reports whether the cluster cannot take over an instance of a matching file.
+func (in invitation) bars(c *config.Config, instance *config.Instance) bool {
+	return len(in.barred) > 0 && slices.Contains(in.barred, numberOf(c, instance))
+}
+
+// numberOf identifies an instance in all files with the same digest. Its name may not be safe in a shell.
+func numberOf(c *config.Config, in *config.Instance) string {
+	return strconv.Itoa(slices.Index(slices.Sorted(maps.Keys(c.InstancesByName())), in.Name))
+}
+
+// digest identifies the cluster-wide part of a file.
+func digest(c *config.Config) string {
+	return placement.ContentOf(placement.InstancesOf(c), placement.HeartbeatOf(c)).Hash()[:8]
+}

@@ -1,0 +1,113 @@
+package migrate
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/machine"
+	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/placement"
+)
+
+// A notice is something that works under keepalived and would not afterwards. fix prevents that, or is "".
+type notice struct{ loss, fix string }
+
+const (
+	intoRaftBlock = "into the raft block of " + configfile.DefaultConfigPath + " on both machines"
+	maxTimeout    = 10 * time.Second // of heartbeat_timeout
+)
+
+func (m *Migration) tell(all ...notice) {
+	for _, n := range all {
+		fmt.Fprintln(m.Progress, "warning:", n.loss)
+		if n.fix != "" {
+			fmt.Fprintln(m.Progress, "hint:", n.fix)
+		}
+	}
+}
+
+// checkLosses says what the site would lose, and refuses a loss of failover without --force.
+func (m *Migration) checkLosses() error {
+	present, err := m.Host.Addresses()
+	if err != nil {
+		return err
+	}
+	barred := slices.DeleteFunc(slices.Clone(m.file.Instances), func(in *config.Instance) bool { return !m.barred(in) })
+	m.tell(slices.Concat(timeoutNotices(m.file), deprecationNotices(m.file, present), pauseNotices(barred, m.Peer))...)
+	switch n, lost := lostFailover(m.file, m.Host.Platform()); {
+	case lost && !m.Force && !m.DryRun:
+		return state.Refuse(state.CodeSilences, n.fix+"; or accept the loss with --force", "%s; nothing was changed", n.loss)
+	case lost:
+		m.tell(n)
+	}
+	return nil
+}
+
+// lostFailover finds a pair that the tie-breaker lan cannot serve, unless the file names another.
+func lostFailover(c *config.Config, cloud machine.Platform) (n notice, lost bool) {
+	if t, err := config.ParseTiebreak(c.Raft.Tiebreak); err == nil && t.Mode != state.TiebreakLAN {
+		return n, false
+	}
+	const loss = "a pair would not fail over when its owner loses power, because "
+	n.fix = `write "tiebreak ssh://USER@HOST/DIR" ` + intoRaftBlock + ", and give them its key (docs/registers.md)"
+	if cloud != "" {
+		n.loss = fmt.Sprintf(loss+"the %s network ignores ARP", cloud)
+		return n, true
+	}
+	byName := c.InstancesByName()
+	for _, g := range placement.GroupsOf(c) {
+		if !slices.ContainsFunc(g.Instances, func(name string) bool { return len(byName[name].Addresses) > 0 }) {
+			in := byName[g.Instances[0]]
+			n.loss = fmt.Sprintf("%s: "+loss+"vrrp_instance %s has no address to look for on the LAN", in.Pos, in.Name)
+			return n, true
+		}
+	}
+	return n, false
+}
+
+// timeoutNotices warns if a pause that keepalived rides out would now cause a failover.
+func timeoutNotices(c *config.Config) []notice {
+	waits, effect := maxTimeout, "moves the addresses"
+	promotes := func(h config.Hooks) bool { return h.Master != nil || h.Any != nil }
+	hooked := slices.ContainsFunc(c.SyncGroups, func(g *config.SyncGroup) bool { return promotes(g.Hooks) })
+	for _, in := range c.Instances {
+		hooked = hooked || promotes(in.Hooks)
+		if in.VRRP != nil {
+			waits = min(waits, time.Duration(in.VRRP.DownTimerAdverts)*in.AdvertInt)
+		}
+	}
+	if c.Raft.HeartbeatPos.Line > 0 || waits <= c.Raft.HeartbeatTimeout {
+		return nil
+	}
+	if hooked {
+		effect = "promotes the standby and runs its notify scripts"
+	}
+	return []notice{{
+		loss: fmt.Sprintf("a pause of the owner of %v now %s; keepalived waits at least %v", c.Raft.HeartbeatTimeout, effect, waits),
+		fix:  fmt.Sprintf(`if a needless failover costs more than a slow one, write "heartbeat_timeout %v" %s`, waits, intoRaftBlock),
+	}}
+}
+
+// deprecationNotices names the IPv6 addresses that raftvip deprecates and keepalived does not. present
+// are the machine's addresses.
+func deprecationNotices(c *config.Config, present []netip.Addr) (all []notice) {
+	virtual := placement.FileAddresses(c)
+	own := slices.DeleteFunc(slices.Clone(present), func(a netip.Addr) bool { return slices.Contains(virtual, a) })
+	for _, in := range c.Instances {
+		for _, a := range in.Addresses {
+			ip, chosen := a.Prefix.Addr(), a.Deprecated || a.Options.Preferred
+			if ip.Is4() || ip.IsLinkLocalUnicast() || chosen || !slices.ContainsFunc(own, a.Prefix.Contains) {
+				continue
+			}
+			all = append(all, notice{
+				loss: fmt.Sprintf("%s: %s will be deprecated, so a UDP server on a wildcard socket, such as unbound, replies from another address", a.Pos, ip),
+				fix:  fmt.Sprintf(`write "%s preferred_lft forever" there on both machines, or bind the server to the address`, a.Prefix),
+			})
+		}
+	}
+	return all
+}
