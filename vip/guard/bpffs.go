@@ -133,7 +133,7 @@ func isBPFFS(dir string) error {
 	if err := unix.Statfs(dir, &st); err != nil {
 		return fmt.Errorf("%s: %w", dir, err)
 	}
-	if int64(st.Type) != unix.BPF_FS_MAGIC {
+	if uint32(st.Type) != unix.BPF_FS_MAGIC { // Type is signed on 32-bit machines
 		return fmt.Errorf("%s is not a bpffs", dir)
 	}
 	return nil
