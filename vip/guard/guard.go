@@ -93,6 +93,8 @@ type Guard struct {
 	pinPath  string
 	refused  []Refusal
 	warnings []string
+	// foundTable means that Open found an nftables table of the instance.
+	foundTable bool
 
 	// placing is read-locked while addresses are added to an interface (see Hold), and write-locked
 	// while the guard detaches from one.

@@ -24,6 +24,7 @@ type residue struct {
 	// could be read.
 	guarded bool
 	addrs   []netip.Addr
+	table   bool               // there is an nftables table
 	fences  map[netip.Addr]int // the links of its fenced addresses
 	// until is when the last lease of an armed address expires, on CLOCK_BOOTTIME, or 0 if there is
 	// no lease. It is unreliable if unread is not nil.
@@ -71,6 +72,7 @@ func survey(nl *netlink.Handle, ns *netNS, pinDir, instance string, now func() t
 	}
 	errs = append(errs, err)
 	addrs, left, found, err := nftResidue(ns, nftTableName(instance))
+	e.table = found
 	if found {
 		until := time.Duration(0)
 		if left > 0 {
@@ -88,6 +90,7 @@ func survey(nl *netlink.Handle, ns *netNS, pinDir, instance string, now func() t
 // takes over the fences, and fences the links of those addresses for the time after their removal.
 func (g *Guard) inherit() ([]netip.Addr, error) {
 	e := survey(g.nl, g.ns, g.opts.PinDir, g.opts.Instance, g.opts.Now)
+	g.foundTable = e.table
 	candidates := slices.Concat(g.opts.Leftovers, e.addrs)
 	if len(candidates)+len(e.fences) == 0 {
 		return nil, e.unread

@@ -65,6 +65,7 @@ type nftBackend struct {
 	sockets []*covered      // the sockets in the guard_sockets chain
 	devs    map[int]string  // interface -> name, as in the base chains
 	vmacs   map[int]uint32  // interface -> group of its virtual MAC, as in the base chains
+	links   map[int]device  // interface -> its description in the other rules
 	ticket  uint16
 }
 
@@ -85,6 +86,7 @@ func openNFT(ns *netNS, opts Options, log *slog.Logger, damaged func(string), in
 		groups:  map[uint32]bool{},
 		devs:    map[int]string{},
 		vmacs:   map[int]uint32{},
+		links:   map[int]device{},
 	}
 	for a, link := range fenced {
 		b.armed[a] = fenceFlag | fenceRouting | uint32(link)
@@ -200,7 +202,10 @@ func (b *nftBackend) armChunk(group uint32, addrs []netip.Addr) error {
 				return err
 			}
 		}
-		return b.addAddresses(group, append(moved, fresh...))
+		if err := b.addAddresses(group, append(moved, fresh...)); err != nil {
+			return err
+		}
+		return b.changeIPv6(addrs, func(armed groupsOf, a netip.Addr) { armed[a] = group })
 	})
 	if err != nil {
 		return err
@@ -248,7 +253,7 @@ func (b *nftBackend) disarmChunk(addrs []netip.Addr) error {
 				return err
 			}
 		}
-		return nil
+		return b.changeIPv6(addrs, func(armed groupsOf, a netip.Addr) { delete(armed, a) })
 	})
 	if err != nil {
 		return err
@@ -406,6 +411,7 @@ func (b *nftBackend) ensure(dev device) (change, error) {
 	if complete && same {
 		return unchanged, nil
 	}
+	b.links[dev.index] = dev
 	if len(have) == 0 {
 		if err := b.restore("table missing"); err != nil {
 			return unchanged, err
@@ -425,7 +431,7 @@ func (b *nftBackend) ensure(dev device) (change, error) {
 		}
 		b.delDevice(dev.index, have)
 		b.addDevice(dev)
-		return nil
+		return b.writeLinkRules(dev.index)
 	})
 	if err != nil {
 		return unchanged, err
@@ -452,14 +458,18 @@ func (b *nftBackend) detach(ifindex int, _ bool) error {
 		return nil
 	}
 	delete(b.devs, ifindex)
+	delete(b.links, ifindex)
 	delete(b.vmacs, ifindex)
 	have, err := b.chains() // The kernel may have removed them with the device.
 	if err != nil {
 		return err
 	}
 	return b.transact("detach", func() error {
+		if len(have) == 0 {
+			return nil
+		}
 		b.delDevice(ifindex, have)
-		return nil
+		return b.writeLinkRules(ifindex)
 	})
 }
 
@@ -553,8 +563,9 @@ func nftResidue(ns *netNS, table string) (addrs groupsOf, left time.Duration, fo
 				return ignoreMissing(fmt.Errorf("nft: list sets: %w", err))
 			}
 			for _, s := range sets {
-				lease := strings.HasPrefix(s.Name, leasePrefix)
-				if _, ok := addressKeys[s.Name]; !ok && !lease {
+				// The sets of earlier releases have no suffix.
+				name, lease := strings.TrimSuffix(s.Name, liveSuffix), strings.HasPrefix(s.Name, leasePrefix)
+				if _, ok := addressKeys[name]; !ok && !lease {
 					continue
 				}
 				elems, err := c.GetSetElements(s)
@@ -564,7 +575,7 @@ func nftResidue(ns *netNS, table string) (addrs groupsOf, left time.Duration, fo
 				for _, e := range elems {
 					if lease {
 						left = max(left, e.Expires)
-					} else if a, ok := nftAddr(s.Name, e.Key); ok {
+					} else if a, ok := nftAddr(name, e.Key); ok {
 						addrs[a] = fenceIn(e)
 					}
 				}

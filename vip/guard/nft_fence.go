@@ -1,7 +1,6 @@
 package guard
 
 import (
-	"encoding/binary"
 	"fmt"
 	"time"
 
@@ -11,15 +10,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The fences in the table, here for IPv4 and interface 2. nftables cannot tag a packet, so a router
+// The fences in the table, here for IPv4 and eth0 with index 2. nftables cannot tag a packet, so a router
 // sends from the address only to those for whom it has just received a packet from it.
 //
 //	map addr4 { elements = { 10.0.0.1 : jump fence_80000002, 10.0.0.2 : jump fence_c0000002 } }
 //	set routed4 { type ipv4_addr; elements = { 10.0.0.2 } }
 //	set heard4 { type ipv4_addr . ipv4_addr; flags dynamic,timeout; timeout 5s }
 //	chain guard_in { ip saddr @routed4 update @heard4 { ip saddr . ip daddr } }
-//	chain fence_80000002 { iif 2 counter drop; oif 2 counter drop }
-//	chain fence_c0000002 { oif 2 ip saddr . ip daddr @heard4 return; oif 2 counter drop }
+//	chain fence_80000002 { iifname eth0 counter drop; oifname eth0 counter drop }
+//	chain fence_c0000002 { oifname eth0 ip saddr . ip daddr @heard4 return; oifname eth0 counter drop }
 const fenceChain = "fence_%x"
 
 // heardFor outlasts the time for which a forwarded packet can wait for its neighbour.
@@ -35,18 +34,14 @@ type nftFamily struct {
 func (b *nftBackend) families() (all []nftFamily) {
 	for _, f := range []nftFamily{{family: familyIPv4, etherType: unix.ETH_P_IP}, {family: familyIPv6, etherType: unix.ETH_P_IPV6}} {
 		key := addressKeys["addr"+f.name]
-		f.routed = &nftables.Set{Table: b.table, Name: "routed" + f.name, KeyType: key}
+		f.routed = &nftables.Set{Table: b.table, Name: "routed" + f.name + liveSuffix, KeyType: key}
 		f.heard = &nftables.Set{
-			Table: b.table, Name: "heard" + f.name, KeyType: nftables.MustConcatSetType(key, key),
+			Table: b.table, Name: "heard" + f.name + liveSuffix, KeyType: nftables.MustConcatSetType(key, key),
 			Dynamic: true, HasTimeout: true, Timeout: heardFor,
 		}
 		all = append(all, f)
 	}
 	return all
-}
-
-func metaIs(key expr.MetaKey, value []byte) []expr.Any {
-	return []expr.Any{&expr.Meta{Key: key, Register: 1}, &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: value}}
 }
 
 // load puts the source address (0) or the destination address (1) into its place in a concatenation.
@@ -73,21 +68,25 @@ func (b *nftBackend) addHearing() error {
 	return nil
 }
 
-func (b *nftBackend) addFence(fence uint32) {
-	c := b.conn.AddChain(&nftables.Chain{Name: gateChain(fence), Table: b.table})
-	on := func(link expr.MetaKey, then ...expr.Any) {
-		b.conn.AddRule(&nftables.Rule{Table: b.table, Chain: c, Exprs: append(metaIs(link, binary.NativeEndian.AppendUint32(nil, fence&fenceLink)), then...)})
+// writeFence creates or replaces a fence's chain. It stays empty until the guard attaches to the link.
+func (b *nftBackend) writeFence(fence uint32) {
+	chain := gateChain(fence)
+	b.conn.FlushChain(b.conn.AddChain(b.chain(chain)))
+	link, known := b.links[int(fence&fenceLink)]
+	if !known {
+		return
 	}
-	drop := []expr.Any{&expr.Counter{}, &expr.Verdict{Kind: expr.VerdictDrop}}
+	in, out := nameIs(expr.MetaKeyIIFNAME, link.name), nameIs(expr.MetaKeyOIFNAME, link.name)
 	if fence&fenceRouting == 0 {
-		on(expr.MetaKeyIIF, drop...)
+		b.rule(chain, in, thenDrop)
 	} else {
 		for _, f := range b.families() {
-			on(expr.MetaKeyOIF, append(metaIs(expr.MetaKeyPROTOCOL, be16(f.etherType)), f.load(0), f.load(1),
-				&expr.Lookup{SourceRegister: unix.NFT_REG32_00, SetName: f.heard.Name}, &expr.Verdict{Kind: expr.VerdictReturn})...)
+			heard := []expr.Any{f.load(0), f.load(1), &expr.Lookup{SourceRegister: unix.NFT_REG32_00, SetName: f.heard.Name}}
+			b.rule(chain, out, protocolIs(f.etherType), heard, thenReturn)
 		}
 	}
-	on(expr.MetaKeyOIF, drop...)
+	b.rule(chain, out, thenDrop)
+	b.seal(chain)
 }
 
 // fenceIn returns the fence that an element of an address map jumps to, or 0.

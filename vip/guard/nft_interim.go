@@ -11,14 +11,22 @@ import (
 const interimSuffix = ".interim"
 
 // takeOver replaces the table of an earlier process, on the same devices.
+func (b *nftBackend) takeOver() error {
+	devs := b.oldDevices()
+	for index, name := range devs {
+		b.links[index] = device{index: index, name: name}
+	}
+	return b.replace(devs)
+}
+
+// replace is rebuild for a table that is in use.
 //
 // The transaction is atomic, but a packet's path through two tables is not. A packet can pass the
 // new table just before the commit and the old table just after it, and be checked by neither. So
-// an interim table silences the inherited addresses from before the replacement until after it.
-func (b *nftBackend) takeOver() error {
-	devs := b.oldDevices()
+// an interim table silences the addresses from before the replacement until after it.
+func (b *nftBackend) replace(devs map[int]string) error {
 	interim := &nftBackend{
-		ns: b.ns, armed: b.armed,
+		ns: b.ns, log: b.log, armed: b.armed, links: b.links,
 		table: &nftables.Table{Family: b.table.Family, Name: b.table.Name + interimSuffix},
 	}
 	var err error

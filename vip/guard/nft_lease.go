@@ -75,11 +75,6 @@ func (b *nftBackend) writeDirty() error {
 	return errors.Join(errs...)
 }
 
-func (b *nftBackend) tableMissing() bool {
-	have, err := b.chains()
-	return err == nil && len(have) == 0
-}
-
 // leaseElements returns the elements of a lease, one per protocol.
 func leaseElements(timeout time.Duration) []nftables.SetElement {
 	var out []nftables.SetElement
@@ -195,6 +190,7 @@ func (b *nftBackend) selfTest() error {
 		b.conn.FlushChain(c)
 		b.conn.DelChain(c)
 		b.conn.DelSet(b.leaseSet(group))
+		b.conn.DelSet(b.twinSet(group))
 		return nil
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -20,13 +21,13 @@ import (
 //	table netdev raftvip_NAME {
 //	    map addr4 { type ipv4_addr : verdict; elements = { 10.0.0.1 : jump gate_0 } }
 //	    map addr6 { type ipv6_addr : verdict }
-//	    map link6 { type iface_index . ipv6_addr : verdict }    link-local ones
+//	    map link6 { type mark . ipv6_addr : verdict }    link-local ones by interface index; only the next process reads it
 //	    set lease_0 { type ether_type; flags timeout; elements = { ip, arp, ip6 } }
 //	    set ticket { type ether_type; flags timeout }
-//	    chain gate_0 { meta protocol @lease_0 return; counter drop }
-//	    chain guard_in { ip daddr vmap @addr4; ip6 daddr vmap @addr6; iif . ip6 daddr vmap @link6 }
+//	    chain gate_0 { meta protocol @lease_0 return; counter drop }    see twinSet
+//	    chain guard_in { ip daddr vmap @addr4; ip6 daddr vmap @addr6; jump local_in }
 //	    chain guard_sockets { ip saddr 10.0.0.11 tcp sport 61000 tcp flags & rst == 0 jump gate_0 }
-//	    chain guard_out { jump guard_sockets; arp saddr ip vmap @addr4; ip saddr vmap @addr4; ip6 saddr vmap @addr6; NA target vmap @addr6; the same by oif in link6 }
+//	    chain guard_out { jump guard_sockets; arp saddr ip vmap @addr4; ip saddr vmap @addr4; ip6 saddr vmap @addr6; jump local_out; NA jump adverts }
 //	    chain in_2 { type filter hook ingress device "eth0" priority -500; jump guard_in }
 //	    chain out_2 { type filter hook egress device "eth0" priority -500; jump guard_out }
 //	    chain out_3 { type filter hook egress device "vrrp.51" priority -500; jump gate_0; jump guard_out }
@@ -38,8 +39,7 @@ import (
 // would also drop the new owner's announcement. Neighbour solicitations are treated in the same
 // way: the reply is dropped.
 //
-// The rule for the target of a neighbour advertisement is listed as "@th,64,128", which nft 1.0.6
-// cannot parse again. Without that rule, an announcement from another source address would get out.
+// The target of a neighbour advertisement is checked because an announcement can have another source address.
 const (
 	nftIn    = "guard_in"
 	nftOut   = "guard_out"
@@ -66,11 +66,11 @@ func gateChain(group uint32) string {
 var addressKeys = map[string]nftables.SetDatatype{
 	"addr4": nftables.TypeIPAddr,
 	"addr6": nftables.TypeIP6Addr,
-	"link6": nftables.MustConcatSetType(nftables.TypeIFIndex, nftables.TypeIP6Addr),
+	"link6": nftables.MustConcatSetType(nftables.TypeMark, nftables.TypeIP6Addr),
 }
 
 func addressMap(t *nftables.Table, name string) *nftables.Set {
-	return &nftables.Set{Table: t, Name: name, IsMap: true, KeyType: addressKeys[name], DataType: nftables.TypeVerdict}
+	return &nftables.Set{Table: t, Name: name + liveSuffix, IsMap: true, KeyType: addressKeys[name], DataType: nftables.TypeVerdict}
 }
 
 // nftKey returns the map that an address is in, and its key there.
@@ -93,7 +93,7 @@ func nftAddr(name string, key []byte) (netip.Addr, bool) {
 }
 
 func timeoutSet(t *nftables.Table, name string) *nftables.Set {
-	return &nftables.Set{Table: t, Name: name, HasTimeout: true, KeyType: nftables.TypeEtherType, KeyByteOrder: binaryutil.BigEndian}
+	return &nftables.Set{Table: t, Name: name + liveSuffix, HasTimeout: true, KeyType: nftables.TypeEtherType, KeyByteOrder: binaryutil.BigEndian}
 }
 
 func (b *nftBackend) leaseSet(group uint32) *nftables.Set {
@@ -133,6 +133,7 @@ func (b *nftBackend) rebuild(devs map[int]string) error {
 		if err := b.addHearing(); err != nil {
 			return err
 		}
+		b.seal(nftIn, nftOut)
 		for group := range groups {
 			if err := b.addGate(group); err != nil {
 				return err
@@ -150,11 +151,11 @@ func (b *nftBackend) rebuild(devs map[int]string) error {
 			group, vmac := b.vmacs[ifindex]
 			b.addDevice(device{index: ifindex, name: name, vmac: vmac, group: group})
 		}
-		return nil
+		return b.writeIPv6(b.armed)
 	})
 	if errors.Is(err, unix.ENOBUFS) && missing {
-		// Only acknowledgements were lost. The transaction is atomic, so any chain proves its success.
-		if have, listErr := b.chains(); listErr == nil && len(have) > 0 {
+		// Only acknowledgements were lost. The transaction is atomic, so any set proves its success.
+		if sets, listErr := b.sets(); listErr == nil && slices.ContainsFunc(sets, isLive) {
 			err = nil
 		}
 	}
@@ -218,91 +219,56 @@ func (b *nftBackend) restore(why string) error {
 		return err
 	}
 	b.damaged(why)
+	b.rewriteLeases()
+	return nil
+}
+
+func (b *nftBackend) rewriteLeases() {
 	for group := range b.dirty {
 		if b.deadlines[group].Load() != 0 {
 			b.touch(uint32(group))
 		}
 	}
-	return nil
 }
 
 func (b *nftBackend) addGate(group uint32) error {
 	if isFence(group) {
-		b.addFence(group)
+		b.writeFence(group)
 		return nil
 	}
-	lease := b.leaseSet(group)
-	if err := b.conn.AddSet(lease, nil); err != nil {
+	lease, twin := b.leaseSet(group), b.twinSet(group)
+	if err := errors.Join(b.conn.AddSet(lease, nil), b.conn.AddSet(twin, nil)); err != nil {
 		return err
 	}
 	c := b.conn.AddChain(&nftables.Chain{Name: gateChain(group), Table: b.table})
 	b.conn.AddRule(&nftables.Rule{Table: b.table, Chain: c, Exprs: []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyPROTOCOL, Register: 1},
 		&expr.Lookup{SourceRegister: 1, SetName: lease.Name, SetID: lease.ID},
+		&expr.Meta{Key: expr.MetaKeyPROTOCOL, Register: 1},
+		&expr.Lookup{SourceRegister: 1, SetName: twin.Name, SetID: twin.ID, Invert: true},
 		&expr.Verdict{Kind: expr.VerdictReturn},
 	}})
-	b.conn.AddRule(&nftables.Rule{Table: b.table, Chain: c, Exprs: []expr.Any{
-		&expr.Counter{},
-		&expr.Verdict{Kind: expr.VerdictDrop},
-	}})
+	b.rule(c.Name, thenDrop)
 	return nil
 }
 
 // addRules writes the chains that filter packets. Offsets are from RFC 826, 791, 8200 and 4861.
 func (b *nftBackend) addRules() {
-	var (
-		network   = expr.PayloadBaseNetworkHeader
-		transport = expr.PayloadBaseTransportHeader
-		ip4       = be16(unix.ETH_P_IP)
-		ip6       = be16(unix.ETH_P_IPV6)
-		arp       = be16(unix.ETH_P_ARP)
-		in        = b.conn.AddChain(&nftables.Chain{Name: nftIn, Table: b.table})
-		out       = b.conn.AddChain(&nftables.Chain{Name: nftOut, Table: b.table})
-	)
-	field := func(base expr.PayloadBase, off, n uint32, value []byte) []expr.Any {
-		return []expr.Any{
-			&expr.Payload{DestRegister: 1, Base: base, Offset: off, Len: n},
-			&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: value},
-		}
+	for _, name := range append([]string{nftIn, nftOut, nftSockets}, ipv6Chains...) {
+		b.conn.AddChain(b.chain(name))
 	}
-	vmap := func(base expr.PayloadBase, off, n uint32) []expr.Any {
-		name := "addr4"
-		if n == 16 {
-			name = "addr6"
-		}
-		return []expr.Any{
-			&expr.Payload{DestRegister: 1, Base: base, Offset: off, Len: n},
-			&expr.Lookup{SourceRegister: 1, DestRegister: 0, IsDestRegSet: true, SetName: name},
-		}
-	}
-	rule := func(c *nftables.Chain, parts ...[]expr.Any) {
-		r := &nftables.Rule{Table: b.table, Chain: c}
-		for _, p := range parts {
-			r.Exprs = append(r.Exprs, p...)
-		}
-		b.conn.AddRule(r)
-	}
-	// byLink is like vmap, for a link-local address on the packet's interface.
-	byLink := func(link expr.MetaKey, base expr.PayloadBase, off uint32) []expr.Any {
-		return []expr.Any{
-			&expr.Meta{Key: link, Register: unix.NFT_REG32_00},
-			&expr.Payload{DestRegister: unix.NFT_REG32_01, Base: base, Offset: off, Len: 16},
-			&expr.Lookup{SourceRegister: unix.NFT_REG32_00, DestRegister: 0, IsDestRegSet: true, SetName: "link6"},
-		}
-	}
-	advert := append(metaIs(expr.MetaKeyL4PROTO, []byte{unix.IPPROTO_ICMPV6}), field(transport, 0, 1, []byte{136})...)
-	rule(in, metaIs(expr.MetaKeyPROTOCOL, ip4), vmap(network, 16, 4))
-	rule(in, metaIs(expr.MetaKeyPROTOCOL, ip6), vmap(network, 24, 16))
-	rule(in, metaIs(expr.MetaKeyPROTOCOL, ip6), byLink(expr.MetaKeyIIF, network, 24))
+	ip4, ip6, arp := protocolIs(unix.ETH_P_IP), protocolIs(unix.ETH_P_IPV6), protocolIs(unix.ETH_P_ARP)
+	addr4, addr6 := addressMap(b.table, "addr4"), addressMap(b.table, "addr6")
+	b.rule(nftIn, ip4, mapField(networkHeader, 16, addr4))
+	b.rule(nftIn, ip6, mapField(networkHeader, 24, addr6))
+	b.rule(nftIn, ip6, jumpTo(nftLocalIn))
 
-	b.conn.AddChain(&nftables.Chain{Name: nftSockets, Table: b.table})
-	rule(out, []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: nftSockets}})
-	rule(out, metaIs(expr.MetaKeyPROTOCOL, arp), vmap(network, 14, 4))
-	rule(out, metaIs(expr.MetaKeyPROTOCOL, ip4), vmap(network, 12, 4))
-	rule(out, metaIs(expr.MetaKeyPROTOCOL, ip6), vmap(network, 8, 16))
-	rule(out, metaIs(expr.MetaKeyPROTOCOL, ip6), byLink(expr.MetaKeyOIF, network, 8))
-	rule(out, metaIs(expr.MetaKeyPROTOCOL, ip6), advert, vmap(transport, 8, 16))
-	rule(out, metaIs(expr.MetaKeyPROTOCOL, ip6), advert, byLink(expr.MetaKeyOIF, transport, 8))
+	b.rule(nftOut, jumpTo(nftSockets))
+	b.rule(nftOut, arp, mapField(networkHeader, 14, addr4))
+	b.rule(nftOut, ip4, mapField(networkHeader, 12, addr4))
+	b.rule(nftOut, ip6, mapField(networkHeader, 8, addr6))
+	b.rule(nftOut, ip6, jumpTo(nftLocalOut))
+	b.rule(nftOut, ip6, metaIs(expr.MetaKeyL4PROTO, []byte{unix.IPPROTO_ICMPV6}), fieldIs(transportHeader, 0, []byte{136}), jumpTo(nftAdverts))
 }
 
 func (b *nftBackend) addAddresses(group uint32, addrs []netip.Addr) error {
@@ -367,6 +333,21 @@ func (b *nftBackend) addDevice(dev device) {
 			}})
 		}
 	}
+}
+
+// writeLinkRules writes the rules that name an interface again.
+func (b *nftBackend) writeLinkRules(ifindex int) error {
+	for group := range b.groups {
+		if isFence(group) && int(group&fenceLink) == ifindex {
+			b.writeFence(group)
+		}
+	}
+	for a := range b.armed {
+		if isLinkLocal(a) && int(linkOf(a)) == ifindex {
+			return b.writeIPv6(b.armed)
+		}
+	}
+	return nil
 }
 
 // delDevice deletes those base chains of a device that exist.

@@ -57,26 +57,16 @@ func TestNFTCanListOurTable(t *testing.T) {
 	out := run(t, ns, "nft", "list", "ruleset")
 	t.Log(out)
 	for _, want := range []string{
-		vip4.String() + " : jump gate_1", vip6.String() + " : jump gate_1", "@lease_1 return", "hook egress device \"eth0\"", "ip saddr vmap @addr4",
+		vip4.String() + " : jump gate_1", vip6.String() + " : jump gate_1", "@lease_1   return", "hook egress device \"eth0\"", "ip saddr vmap @addr4",
 		"ip saddr 127.0.0.1 tcp sport 61000", "ip6 saddr ::1 tcp sport 61002",
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("listing lacks %q", want)
 		}
 	}
-	// What nft lists, nft takes, but for the target of an advertisement (nft 1.0.6).
-	var lines []string
-	for _, l := range strings.Split(out, "\n") {
-		if !strings.Contains(l, "nd-neighbor-advert") {
-			lines = append(lines, l)
-		}
-	}
-	if n := strings.Count(out, "\n") + 1 - len(lines); n != 2 {
-		t.Errorf("%d rules for advertisements, want 2", n)
-	}
 	again := newNS(t)
 	addDevice(t, again, "eth0")
-	cmd := fmt.Sprintf("nft -f - <<'EOF'\n%s\nEOF", strings.Join(lines, "\n"))
+	cmd := fmt.Sprintf("nft -f - <<'EOF'\n%s\nEOF", out)
 	run(t, again, "sh", "-c", cmd)
 }
 

@@ -115,7 +115,7 @@ func (g *Guard) Check() error {
 	if !g.attaches() {
 		return g.retire(nil)
 	}
-	return errors.Join(g.reconcile(), g.sweep(), g.checkFences())
+	return errors.Join(g.removeCopy(), g.reconcile(), g.sweep(), g.checkFences())
 }
 
 // reconcile attaches to the devices that are wanted and detaches from the others.
