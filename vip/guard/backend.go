@@ -10,7 +10,7 @@ import (
 // A backend is one guard mechanism.
 //
 // setDeadline, settle, attached and cover may be called at any time, and setDeadline never blocks.
-// Guard serialises arm and disarm under one lock, and ensure, detach, finish and close under
+// Guard serialises arm, disarm and exempt under one lock, and ensure, detach, finish and close under
 // another.
 type backend interface {
 	kind() Kind
@@ -19,6 +19,8 @@ type backend interface {
 	arm(group uint32, addrs []netip.Addr) error
 	// disarm stops guarding the addresses. It ignores addresses that are not armed.
 	disarm(group uint32, addrs []netip.Addr) error
+	// exempt replaces the exceptions to all fences.
+	exempt(exemptions) error
 	setDeadline(group uint32, sinceBoot time.Duration)
 	// settle returns when the kernel enforces the group's latest deadline, or when every deadline
 	// ever set for the group has passed.
@@ -37,6 +39,8 @@ type backend interface {
 	// closed.
 	cover(group uint32, at netip.AddrPort) (attach func(fd int) error, uncover func() error, err error)
 	drops() (Drops, error)
+	// fenceDrops counts the packets that fences have dropped. It may start again from 0.
+	fenceDrops() (uint64, error)
 	// run does the mechanism's background work until ctx ends.
 	run(ctx context.Context) error
 	// close removes everything from the kernel.
@@ -92,6 +96,8 @@ func (nullBackend) detach(int, bool) error            { return nil }
 func (nullBackend) finish() error                     { return nil }
 func (nullBackend) vmacSupported() bool               { return false }
 func (nullBackend) drops() (Drops, error)             { return Drops{}, nil }
+func (nullBackend) fenceDrops() (uint64, error)       { return 0, nil }
+func (nullBackend) exempt(exemptions) error           { return nil }
 func (nullBackend) close() error                      { return nil }
 func (nullBackend) abandon()                          {}
 func (nullBackend) run(ctx context.Context) error     { <-ctx.Done(); return nil }

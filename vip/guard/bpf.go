@@ -33,11 +33,12 @@ type attacher interface {
 
 // A bpfBackend is the eBPF gate: maps, programs, and a way to attach them.
 type bpfBackend struct {
-	name   Kind
-	maps   *gateMaps
-	progs  [2]*program
-	tunnel [2]*program // in place of progs on devices without Ethernet headers
-	att    attacher
+	name     Kind
+	maps     *gateMaps
+	progs    [2]*program
+	tunnel   [2]*program // in place of progs on devices without Ethernet headers
+	att      attacher
+	exempted exemptions
 
 	mu      sync.Mutex
 	vmac    map[uint32]*program      // egress programs by group
@@ -190,6 +191,8 @@ func (b *bpfBackend) drops() (Drops, error) {
 	out, err2 := b.maps.dropped(egress)
 	return Drops{Ingress: in, Egress: out, Total: in + out}, errors.Join(err1, err2)
 }
+
+func (b *bpfBackend) fenceDrops() (uint64, error) { return b.maps.dropped(byFences) }
 
 func (b *bpfBackend) close() error {
 	err := b.att.close()

@@ -83,7 +83,7 @@ func (g *gate) checkDraining(open, plain string, fenced, exempt func()) {
 // checkIP is checkDraining for the address of an IP packet.
 func (g *gate) checkIP(f family, open string) {
 	plain := f.label("plain")
-	g.checkDraining(open, plain, func() { g.fencedIP(open) }, func() {
+	g.checkDraining(open, plain, func() { g.fencedIP(f, open) }, func() {
 		if g.dir == egress {
 			g.finishOut(f, plain)
 			return

@@ -29,11 +29,12 @@ type fences struct {
 	inheritedUntil    time.Duration
 	// written has the fence of each address. It is in the kernel unless the address is armed.
 	written map[netip.Addr]uint32
+	exempt  exemptions
 }
 
 // Fence replaces the set of addresses that this node must not answer for while they are not armed. Each
 // is given with the index of its link, and is silent only there. Without a fence, a NAT rule or a local
-// route answers for an address that is on no interface. Packets to and from the owner still pass.
+// route answers for an address that is on no interface. Packets of other machines still pass.
 //
 // Do not fence an address that other software has put on an interface. Fences outlive a crash, and Close
 // and Cleanup remove them. Lifetime and Off have none.
@@ -68,7 +69,7 @@ func (g *Guard) checkFences() error {
 	if g.opts.Now() >= g.fences.inheritedUntil {
 		g.fences.inherited = nil
 	}
-	return g.writeFences()
+	return errors.Join(g.writeFences(), g.watchDrops())
 }
 
 // writeFences writes the fences that differ from the kernel's. The caller holds arming.

@@ -19,6 +19,7 @@ func (g *gate) ifFenced(name, open string, judge func()) {
 		asm.LoadMem(asm.R0, rSkb, skbIfindex, asm.Word),
 		asm.JNE.Reg(asm.R0, asm.R1, open),
 	)
+	g.passGuests("own " + name)
 	judge()
 	g.at(armed)
 }
@@ -29,15 +30,44 @@ func (g *gate) fencedClaim() {
 }
 
 // fencedIP judges an IP packet. On a link that forwards, a packet for the address is tagged (see
-// checkTag), and one from the address may leave if it came in by the same link.
-func (g *gate) fencedIP(open string) {
-	g.add(asm.And.Imm(rVal, int32(fenceRouting)), asm.JEq.Imm(rVal, 0, "drop"))
+// checkTag), and one from the address may leave if it came in by the same link or with that source.
+func (g *gate) fencedIP(f family, open string) {
+	g.ifAdmitted(f, open)
+	g.add(asm.And.Imm(rVal, int32(fenceRouting)), asm.JEq.Imm(rVal, 0, "fenced"))
 	if g.dir == ingress {
 		g.add(asm.Mov.Imm(asm.R0, g.maps.tag), asm.StoreMem(rSkb, skbTCIndex, asm.R0, asm.Word))
 	} else {
-		g.add(asm.LoadMem(asm.R1, rSkb, skbIngressIfindex, asm.Word), asm.JNE.Reg(asm.R0, asm.R1, "drop"))
+		g.add(
+			asm.LoadMem(asm.R0, rSkb, skbTCIndex, asm.Word),
+			asm.JEq.Imm(asm.R0, g.maps.tag|transitBit, open),
+			asm.LoadMem(asm.R0, rSkb, skbIfindex, asm.Word),
+			asm.LoadMem(asm.R1, rSkb, skbIngressIfindex, asm.Word),
+			asm.JNE.Reg(asm.R0, asm.R1, "fenced"),
+		)
 	}
 	g.add(asm.Ja.Label(open))
+}
+
+// transitBit turns the guard's tag into that of tagTransit.
+const transitBit = 0x1000
+
+// tagTransit marks an incoming packet from a fenced address as another machine's. Unlike the index of
+// the incoming link, the tag survives when conntrack has an IPv6 packet fragmented again.
+func (g *gate) tagTransit(f family) {
+	next := f.label("destination")
+	if f == familyIPv4 {
+		g.key4(f.source)
+	} else {
+		g.key6(f.source, "source")
+	}
+	g.armed(next)
+	g.add(
+		asm.And.Imm(asm.R1, int32(fenceRouting)),
+		asm.JEq.Imm(asm.R1, 0, next),
+		asm.Mov.Imm(asm.R0, g.maps.tag|transitBit),
+		asm.StoreMem(rSkb, skbTCIndex, asm.R0, asm.Word),
+	)
+	g.at(next)
 }
 
 // checkTag drops an outgoing packet that came in for a fenced address and has another destination now.
@@ -50,7 +80,7 @@ func (g *gate) checkTag(f family) {
 	} else {
 		g.key6(f.source+f.size, "tagged")
 	}
-	g.lookup(g.maps.vips, stackKey, "drop")
+	g.lookup(g.maps.vips, stackKey, "fenced")
 	g.add(asm.Mov.Imm(asm.R0, 0), asm.StoreMem(rSkb, skbTCIndex, asm.R0, asm.Word))
 	g.at(untagged)
 }

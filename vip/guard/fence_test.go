@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -20,6 +21,7 @@ type fenceLab struct {
 	mu       sync.Mutex
 	received map[string]string // question -> server
 	asked    int
+	padding  int // blanks after each question; the answer has as many
 }
 
 func newFenceLab(t *testing.T) *fenceLab {
@@ -68,12 +70,12 @@ func (l *fenceLab) serve(ns *netNS, name string, addrs ...string) {
 		})
 		var running sync.WaitGroup
 		running.Go(func() {
-			b := make([]byte, 16)
+			b := make([]byte, 4096)
 			for n, from, err := c.ReadFrom(b); err == nil; n, from, err = c.ReadFrom(b) {
 				l.mu.Lock()
 				l.received[string(b[:n])] = name
 				l.mu.Unlock()
-				c.WriteTo([]byte(name), from) // the guard may refuse it
+				c.WriteTo([]byte(name+strings.TrimLeft(string(b[:n]), "0123456789")), from) // the guard may refuse it
 			}
 		})
 		l.t.Cleanup(func() { c.Close(); running.Wait() })
@@ -97,11 +99,11 @@ func (l *fenceLab) ask(from *netNS, to netip.Addr) string {
 	in(l.t, from, func() (err error) { c, err = net.Dial("udp", netip.AddrPortFrom(to, 7).String()); return err })
 	defer c.Close()
 	l.asked++
-	question, b := fmt.Sprint(l.asked), make([]byte, 16)
+	question, b := fmt.Sprint(l.asked)+strings.Repeat(" ", l.padding), make([]byte, 16)
 	c.Write([]byte(question)) // a refusal shows as silence
 	c.SetReadDeadline(time.Now().Add(30 * time.Millisecond))
 	if n, err := c.Read(b); err == nil {
-		return string(b[:n])
+		return strings.TrimSpace(string(b[:n]))
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -116,10 +116,11 @@ type Guard struct {
 	closed    bool
 
 	// state protects the fields that Status reports. It is never held during a system call.
-	state   sync.Mutex
-	devices map[int]*InterfaceStatus
-	checked time.Duration
-	repairs int
+	state      sync.Mutex
+	devices    map[int]*InterfaceStatus
+	checked    time.Duration
+	repairs    int
+	fenceDrops dropSeries
 }
 
 // Open attaches the best mechanism that Options.Kind allows and that works on this machine. All

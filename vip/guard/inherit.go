@@ -180,10 +180,10 @@ func programResidue(id ebpf.ProgramID) (groupsOf, time.Duration, error) {
 			return nil, 0, fmt.Errorf("bpf: open map %d of an earlier process: %w", id, err)
 		}
 		defer m.Close()
-		switch m.Type() {
-		case ebpf.Hash:
+		switch {
+		case m.Type() == ebpf.Hash && m.ValueSize() == vipsEntryGroup:
 			vips = m
-		case ebpf.Array:
+		case m.Type() == ebpf.Array:
 			deadlines = m
 		}
 	}
@@ -277,7 +277,7 @@ func (g *Guard) sweep() error {
 	if len(g.inheritedNow()) == 0 {
 		return nil
 	}
-	present, err := presentAddresses(g.nl)
+	present, err := g.claimedAddresses()
 	if err != nil {
 		return err
 	}

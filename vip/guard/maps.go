@@ -32,7 +32,9 @@ const (
 type gateMaps struct {
 	vips      *ebpf.Map // address (keyOf) -> group or fence
 	deadlines *ebpf.Map // group -> deadline, ns of CLOCK_BOOTTIME
-	drops     *ebpf.Map // direction -> packets, per CPU
+	drops     *ebpf.Map // direction or byFences -> packets, per CPU
+	// macs and services are sets; see exemptions.
+	macs, services *ebpf.Map
 	// detours has, by direction, the program that takes over while an address drains. It is never
 	// pinned, so the kernel empties it when this process ends.
 	detours *ebpf.Map
@@ -53,6 +55,10 @@ func newMap(spec ebpf.MapSpec) (*ebpf.Map, error) {
 	return mp, nil
 }
 
+func newSet(name string, keySize, limit uint32) (*ebpf.Map, error) {
+	return newMap(ebpf.MapSpec{Name: name, Type: ebpf.Hash, KeySize: keySize, ValueSize: 1, MaxEntries: limit, Flags: unix.BPF_F_NO_PREALLOC})
+}
+
 func newGateMaps() (_ *gateMaps, err error) {
 	m := &gateMaps{tag: 0xe000 + rand.Int32N(0x1000)}
 	defer func() {
@@ -68,10 +74,16 @@ func newGateMaps() (_ *gateMaps, err error) {
 	if m.deadlines, err = newMap(ebpf.MapSpec{Name: "raftvip_dline", Type: ebpf.Array, KeySize: 4, ValueSize: 8, MaxEntries: slots, Flags: unix.BPF_F_MMAPABLE}); err != nil {
 		return nil, err
 	}
-	if m.drops, err = newMap(ebpf.MapSpec{Name: "raftvip_drops", Type: ebpf.PerCPUArray, KeySize: 4, ValueSize: 8, MaxEntries: 2}); err != nil {
+	if m.drops, err = newMap(ebpf.MapSpec{Name: "raftvip_drops", Type: ebpf.PerCPUArray, KeySize: 4, ValueSize: 8, MaxEntries: 3}); err != nil {
 		return nil, err
 	}
 	if m.detours, err = newMap(ebpf.MapSpec{Name: "raftvip_detour", Type: ebpf.ProgramArray, KeySize: 4, ValueSize: 4, MaxEntries: 2}); err != nil {
+		return nil, err
+	}
+	if m.macs, err = newSet("raftvip_macs", 6, maxMACs); err != nil {
+		return nil, err
+	}
+	if m.services, err = newSet("raftvip_admit", 20, 2*MaxAddresses); err != nil {
 		return nil, err
 	}
 	p, err := unix.MmapPtr(m.deadlines.FD(), 0, nil, cellsSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
@@ -161,7 +173,7 @@ func (m *gateMaps) close() {
 		_, err := unix.MmapPtr(-1, 0, unsafe.Pointer(m.cells), cellsSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_FIXED)
 		_ = err // On failure the old page stays mapped, which is equally safe.
 	}
-	for _, mp := range []*ebpf.Map{m.vips, m.deadlines, m.drops, m.detours} {
+	for _, mp := range []*ebpf.Map{m.vips, m.deadlines, m.drops, m.detours, m.macs, m.services} {
 		if mp != nil {
 			mp.Close()
 		}

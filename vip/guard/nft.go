@@ -57,16 +57,17 @@ type nftBackend struct {
 	settledMu       sync.Mutex
 	settled         chan struct{}
 
-	mu      sync.Mutex // protects the following fields and the connection
-	conn    *nftables.Conn
-	socket  *netlink.Conn // the socket of conn
-	armed   map[netip.Addr]uint32
-	groups  map[uint32]bool // groups that have a gate
-	sockets []*covered      // the sockets in the guard_sockets chain
-	devs    map[int]string  // interface -> name, as in the base chains
-	vmacs   map[int]uint32  // interface -> group of its virtual MAC, as in the base chains
-	links   map[int]device  // interface -> its description in the other rules
-	ticket  uint16
+	mu       sync.Mutex // protects the following fields and the connection
+	conn     *nftables.Conn
+	socket   *netlink.Conn // the socket of conn
+	armed    map[netip.Addr]uint32
+	groups   map[uint32]bool // groups that have a gate
+	sockets  []*covered      // the sockets in the guard_sockets chain
+	devs     map[int]string  // interface -> name, as in the base chains
+	vmacs    map[int]uint32  // interface -> group of its virtual MAC, as in the base chains
+	links    map[int]device  // interface -> its description in the other rules
+	exempted exemptions
+	ticket   uint16
 }
 
 // openNFT creates the table with the inherited addresses silenced, replacing the table of an

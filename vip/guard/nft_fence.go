@@ -78,6 +78,7 @@ func (b *nftBackend) writeFence(fence uint32) {
 	}
 	in, out := nameIs(expr.MetaKeyIIFNAME, link.name), nameIs(expr.MetaKeyOIFNAME, link.name)
 	if fence&fenceRouting == 0 {
+		b.rule(chain, in, jumpTo(exemptChains[ingress]))
 		b.rule(chain, in, thenDrop)
 	} else {
 		for _, f := range b.families() {
@@ -85,6 +86,7 @@ func (b *nftBackend) writeFence(fence uint32) {
 			b.rule(chain, out, protocolIs(f.etherType), heard, thenReturn)
 		}
 	}
+	b.rule(chain, out, jumpTo(exemptChains[egress]))
 	b.rule(chain, out, thenDrop)
 	b.seal(chain)
 }

@@ -26,7 +26,7 @@ func (b *nftBackend) takeOver() error {
 // an interim table silences the addresses from before the replacement until after it.
 func (b *nftBackend) replace(devs map[int]string) error {
 	interim := &nftBackend{
-		ns: b.ns, log: b.log, armed: b.armed, links: b.links,
+		ns: b.ns, log: b.log, armed: b.armed, links: b.links, exempted: b.exempted,
 		table: &nftables.Table{Family: b.table.Family, Name: b.table.Name + interimSuffix},
 	}
 	var err error

@@ -50,8 +50,8 @@ func (b *nftBackend) writeIPv6(armed groupsOf) error {
 		}
 	}
 	for part := range slices.Chunk(targets, nftChunk) {
-		set := &nftables.Set{Table: b.table, Anonymous: true, Constant: true, IsMap: true, KeyType: nftables.TypeInteger, DataType: nftables.TypeVerdict}
-		set.KeyType.Bytes = 16
+		set := b.rawSet(16)
+		set.IsMap, set.DataType = true, nftables.TypeVerdict
 		if err := b.conn.AddSet(set, part); err != nil {
 			return err
 		}

@@ -15,6 +15,7 @@ const (
 
 var (
 	thenReturn = []expr.Any{&expr.Verdict{Kind: expr.VerdictReturn}}
+	thenAccept = []expr.Any{&expr.Verdict{Kind: expr.VerdictAccept}}
 	thenDrop   = []expr.Any{&expr.Counter{}, &expr.Verdict{Kind: expr.VerdictDrop}}
 )
 
@@ -34,6 +35,13 @@ func (b *nftBackend) seal(chains ...string) {
 	}
 }
 
+// rawSet describes an anonymous set for a field that nft lists as a raw offset.
+func (b *nftBackend) rawSet(keySize uint32) *nftables.Set {
+	set := &nftables.Set{Table: b.table, Anonymous: true, Constant: true, KeyType: nftables.TypeInteger}
+	set.KeyType.Bytes = keySize
+	return set
+}
+
 func jumpTo(chain string) []expr.Any {
 	return []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: chain}}
 }
@@ -51,14 +59,15 @@ func nameIs(key expr.MetaKey, link string) []expr.Any {
 func protocolIs(etherType uint16) []expr.Any { return metaIs(expr.MetaKeyPROTOCOL, be16(etherType)) }
 
 func fieldIs(base expr.PayloadBase, offset uint32, value []byte) []expr.Any {
-	return compareField(base, offset, expr.CmpOpEq, value)
-}
-
-func compareField(base expr.PayloadBase, offset uint32, op expr.CmpOp, value []byte) []expr.Any {
 	return []expr.Any{
 		&expr.Payload{DestRegister: 1, Base: base, Offset: offset, Len: uint32(len(value))},
-		&expr.Cmp{Op: op, Register: 1, Data: value},
+		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: value},
 	}
+}
+
+// isAdvert matches a neighbour advertisement.
+func isAdvert() []expr.Any {
+	return slices.Concat(protocolIs(unix.ETH_P_IPV6), metaIs(expr.MetaKeyL4PROTO, []byte{unix.IPPROTO_ICMPV6}), fieldIs(transportHeader, 0, []byte{136}))
 }
 
 // mapField gives the verdict that a map has for a field.

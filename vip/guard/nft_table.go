@@ -130,7 +130,7 @@ func (b *nftBackend) rebuild(devs map[int]string) error {
 			return err
 		}
 		b.addRules()
-		if err := b.addHearing(); err != nil {
+		if err := errors.Join(b.addHearing(), b.writeExemptions()); err != nil {
 			return err
 		}
 		b.seal(nftIn, nftOut)
@@ -254,7 +254,7 @@ func (b *nftBackend) addGate(group uint32) error {
 
 // addRules writes the chains that filter packets. Offsets are from RFC 826, 791, 8200 and 4861.
 func (b *nftBackend) addRules() {
-	for _, name := range append([]string{nftIn, nftOut, nftSockets}, ipv6Chains...) {
+	for _, name := range slices.Concat([]string{nftIn, nftOut, nftSockets}, ipv6Chains, exemptChains[:]) {
 		b.conn.AddChain(b.chain(name))
 	}
 	ip4, ip6, arp := protocolIs(unix.ETH_P_IP), protocolIs(unix.ETH_P_IPV6), protocolIs(unix.ETH_P_ARP)
@@ -268,7 +268,7 @@ func (b *nftBackend) addRules() {
 	b.rule(nftOut, ip4, mapField(networkHeader, 12, addr4))
 	b.rule(nftOut, ip6, mapField(networkHeader, 8, addr6))
 	b.rule(nftOut, ip6, jumpTo(nftLocalOut))
-	b.rule(nftOut, ip6, metaIs(expr.MetaKeyL4PROTO, []byte{unix.IPPROTO_ICMPV6}), fieldIs(transportHeader, 0, []byte{136}), jumpTo(nftAdverts))
+	b.rule(nftOut, isAdvert(), jumpTo(nftAdverts))
 }
 
 func (b *nftBackend) addAddresses(group uint32, addrs []netip.Addr) error {
@@ -402,27 +402,36 @@ func (b *nftBackend) oldDevices() map[int]string {
 	return devs
 }
 
-// drops sums the counters of all gates.
 func (b *nftBackend) drops() (Drops, error) {
+	total, err := b.count(func(uint32) bool { return true })
+	return Drops{Total: total}, err
+}
+
+func (b *nftBackend) fenceDrops() (uint64, error) { return b.count(isFence) }
+
+// count sums the counters of the gates and fences that match.
+func (b *nftBackend) count(match func(group uint32) bool) (total uint64, _ error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	var d Drops
 	if err := b.connect(); err != nil {
-		return d, err
+		return 0, err
 	}
 	for group := range b.groups {
+		if !match(group) {
+			continue
+		}
 		rules, err := b.conn.GetRules(b.table, &nftables.Chain{Name: gateChain(group), Table: b.table})
 		if err != nil {
 			b.disconnect()
-			return d, fmt.Errorf("nft: read counters: %w", err)
+			return 0, fmt.Errorf("nft: read counters: %w", err)
 		}
 		for _, r := range rules {
 			for _, e := range r.Exprs {
 				if c, ok := e.(*expr.Counter); ok {
-					d.Total += c.Packets
+					total += c.Packets
 				}
 			}
 		}
 	}
-	return d, nil
+	return total, nil
 }

@@ -26,6 +26,8 @@ type direction uint32
 const (
 	ingress direction = 0
 	egress  direction = 1
+	// byFences is the index at which the IP packets that fences drop are counted again.
+	byFences = 2
 )
 
 func (d direction) String() string {
@@ -49,6 +51,7 @@ const (
 	stackIndex   = -20 // array index, 4 bytes
 	stackScratch = -24 // header field just read, up to 4 bytes
 	stackSPA     = -28 // ARP sender protocol address
+	stackMAC     = -28 // MAC address, 6 bytes; it overwrites the two above
 )
 
 // maxTags is the number of in-band VLAN tags that the program skips. The kernel strips any number
@@ -250,6 +253,8 @@ func (g *gate) ip4() {
 	if g.dir == egress {
 		off = 12
 		g.checkTag(familyIPv4)
+	} else {
+		g.tagTransit(familyIPv4)
 	}
 	g.key4(off)
 	g.checkIP(familyIPv4, "pass")
@@ -264,6 +269,8 @@ func (g *gate) ip6() {
 	if g.dir == egress {
 		off, ndType = 8, 136
 		g.checkTag(familyIPv6)
+	} else {
+		g.tagTransit(familyIPv6)
 	}
 	g.key6(off, "address")
 	g.checkIP(familyIPv6, "nd")
@@ -282,16 +289,21 @@ func (g *gate) ip6() {
 	g.check("nd", "pass")
 }
 
-// end emits the code of the two verdicts.
-func (g *gate) end() {
-	g.at("drop")
-	g.add(asm.StoreImm(asm.RFP, stackIndex, int64(g.dir), asm.Word))
-	g.lookup(g.maps.drops, stackIndex, "dropped")
+// count increments a drop counter. The caller labels the following instruction next.
+func (g *gate) count(index direction, next string) {
+	g.add(asm.StoreImm(asm.RFP, stackIndex, int64(index), asm.Word))
+	g.lookup(g.maps.drops, stackIndex, next)
 	g.add(
 		asm.LoadMem(asm.R1, asm.R0, 0, asm.DWord),
 		asm.Add.Imm(asm.R1, 1),
 		asm.StoreMem(asm.R0, 0, asm.R1, asm.DWord),
 	)
+}
+
+// end emits the code of the two verdicts.
+func (g *gate) end() {
+	g.at("drop")
+	g.count(g.dir, "dropped")
 	g.at("dropped")
 	g.add(asm.Mov.Imm(asm.R0, int32(g.drop)), asm.Return())
 	g.at("pass")
@@ -320,6 +332,8 @@ func (g *gate) filter() {
 	g.ip4()
 	g.at("ip6")
 	g.ip6()
+	g.at("fenced")
+	g.count(byFences, "drop")
 	g.end()
 }
 

@@ -130,6 +130,7 @@ func (g *Guard) reconcile() error {
 		exists[l.Attrs().Index] = true
 	}
 	wanted := map[int]bool{}
+	learnErr := g.learnMACs(links) // before a fence sees a device's frames
 	var errs []error
 	devices, err := g.withInherited(links, selectDevices(links, g.opts.Interfaces, !g.opts.NoLocal))
 	if err != nil {
@@ -161,7 +162,7 @@ func (g *Guard) reconcile() error {
 	g.state.Lock()
 	g.checked = g.opts.Now()
 	g.state.Unlock()
-	return errors.Join(errs...)
+	return errors.Join(append(errs, learnErr)...)
 }
 
 // withInherited adds to wanted the devices that have an address inherited from an earlier process.
