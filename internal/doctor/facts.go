@@ -58,6 +58,10 @@ type Facts struct {
 	// LegacyTables are the tables of iptables-legacy in use, as "ip filter"; what is
 	// in them cannot be read.
 	LegacyTables []string `json:"legacy_tables,omitempty"`
+	// RuleConflicts are NAT rules and saved rules that conflict with raftvip.
+	RuleConflicts []Problem `json:"rule_conflicts,omitempty"`
+	// NoSocketDestroy means that the kernel cannot abort other programs' sockets.
+	NoSocketDestroy bool `json:"no_socket_destroy,omitempty"`
 }
 
 // An Interface is one network interface of a node.
@@ -139,6 +143,13 @@ type Problem struct {
 	Do   string `json:"do,omitempty"`
 }
 
+func (p Problem) result() Result {
+	if p.Serious {
+		return Fail
+	}
+	return Warn
+}
+
 // Sync says whether a clock is kept right by NTP or the like.
 type Sync string
 
@@ -180,7 +191,7 @@ func (f Facts) Validate() error {
 	for _, l := range f.Filters {
 		t.add(l.Packet, l.Rule)
 	}
-	for _, a := range f.Problems {
+	for _, a := range slices.Concat(f.Problems, f.RuleConflicts) {
 		t.add(a.Interface, a.Seen, a.Do)
 	}
 	if f.File != nil {

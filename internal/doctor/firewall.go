@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
@@ -69,14 +68,16 @@ func (r ruleset) drops(p packet) (dropped, certain bool, where string) {
 
 // sees reports whether a base chain is on the packet's way. Chains of type nat judge
 // nothing.
-func (c *ruleChain) sees(p packet) bool {
-	if c.Hooknum == nil || c.Type == nftables.ChainTypeNAT {
+func (c *ruleChain) sees(p packet) bool { return c.Type != nftables.ChainTypeNAT && c.onPathOf(p) }
+
+func (c *ruleChain) onPathOf(p packet) bool {
+	if c.Hooknum == nil {
 		return false
 	}
 	hook := int(*c.Hooknum)
 	switch f := c.Table.Family; {
 	case f == nftables.TableFamilyNetdev:
-		return !strings.HasPrefix(c.Table.Name, "raftvip_") && (c.Device == "" || c.Device == p.iface) &&
+		return (c.Device == "" || c.Device == p.iface) &&
 			(p.in && hook == unix.NF_NETDEV_INGRESS || !p.in && hook == unix.NF_NETDEV_EGRESS)
 	case f == nftables.TableFamilyIPv4 && p.six(), f == nftables.TableFamilyIPv6 && !p.six():
 		return false
@@ -172,19 +173,27 @@ func (w *walk) chain(c *ruleChain, depth int) end {
 	return fellThrough
 }
 
+// sibling returns the chain of that name in c's table, or nil.
+func (r ruleset) sibling(c *ruleChain, name string) *ruleChain {
+	for _, o := range r {
+		if o.Name == name && o.Table.Name == c.Table.Name && o.Table.Family == c.Table.Family {
+			return o
+		}
+	}
+	return nil
+}
+
 // jump walks another chain; over is true if this chain has ended.
 func (w *walk) jump(c *ruleChain, verdict *expr.Verdict, m match, depth int) (e end, over bool) {
-	i := slices.IndexFunc(w.rules, func(o *ruleChain) bool {
-		return o.Name == verdict.Chain && o.Table.Name == c.Table.Name && o.Table.Family == c.Table.Family
-	})
-	if i < 0 || depth >= maxJumps {
+	next := w.rules.sibling(c, verdict.Chain)
+	if next == nil || depth >= maxJumps {
 		w.uncertain = true
 		return fellThrough, false
 	}
 	if m == maybe {
 		// Whatever it does there may happen or not.
 		inner := walk{rules: w.rules, packet: w.packet, uncertain: true}
-		if inner.chain(w.rules[i], depth+1) == accepted || inner.uncertain {
+		if inner.chain(next, depth+1) == accepted || inner.uncertain {
 			w.uncertain = true
 		}
 		if inner.dropped != "" {
@@ -192,7 +201,7 @@ func (w *walk) jump(c *ruleChain, verdict *expr.Verdict, m match, depth int) (e 
 		}
 		return fellThrough, false
 	}
-	e = w.chain(w.rules[i], depth+1)
+	e = w.chain(next, depth+1)
 	return e, e != fellThrough || verdict.Kind == expr.VerdictGoto
 }
 
@@ -212,6 +221,8 @@ func (w *walk) rule(c *ruleChain, rule *nftables.Rule) (m match, verdict *expr.V
 			regs[e.Register] = w.meta(e.Key)
 		case *expr.Payload:
 			regs[e.DestRegister] = w.payload(e)
+		case *expr.Fib:
+			regs[e.Register] = w.packet.fib(e)
 		case *expr.Immediate:
 			regs[e.Register] = e.Data
 		case *expr.Ct:
@@ -259,6 +270,17 @@ func (w *walk) extension(e *expr.Match) match {
 	switch info := e.Info.(type) {
 	case *xt.Comment:
 		return yes
+	case *xt.AddrTypeV1:
+		return w.packet.hasTypes(info)
+	case *xt.Unknown:
+		if e.Name == "multiport" && e.Rev == 1 {
+			return w.packet.hasPort(*info)
+		}
+	case *xt.Udp:
+		if info.SrcPorts == [2]uint16{0, math.MaxUint16} {
+			inside := w.packet.dport >= info.DstPorts[0] && w.packet.dport <= info.DstPorts[1]
+			return matches(inside != (info.InvFlags&xt.UdpInvDestPorts != 0))
+		}
 	case *xt.Tcp:
 		if w.packet.proto != unix.IPPROTO_TCP {
 			return no

@@ -17,6 +17,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/sys/tcpconn"
 )
 
 // Gather checks this node. What cannot be checked is noted in the facts; the error
@@ -46,7 +48,9 @@ func Gather(s Subject) (Facts, error) {
 		f.FilterError = Clean(err.Error())
 	default:
 		f.Filters = rules.judge(questions(f.Interfaces, s.Local, s.Peers))
+		f.RuleConflicts = append(rules.natConflicts(s, all), savedGuards(rulesetFiles)...)
 	}
+	f.NoSocketDestroy = !s.Witness && !tcpconn.CanAbort()
 	f.LegacyTables = legacyTables()
 	return f, nil
 }

@@ -64,11 +64,7 @@ func (n *notes) interfaces(f Facts) {
 // addresses passes on what the daemon finds wrong with virtual addresses.
 func (n *notes) addresses(f Facts) {
 	for _, a := range f.Problems {
-		result := Warn
-		if a.Serious {
-			result = Fail
-		}
-		n.add(CheckAddress, a.Interface, result, a.Do, "%s", a.Seen)
+		n.add(CheckAddress, a.Interface, a.result(), a.Do, "%s", a.Seen)
 	}
 	if len(f.Problems) == 0 && !f.Witness {
 		n.add(CheckAddress, "", OK, "", "no problem with virtual addresses is known on this node")
@@ -162,6 +158,9 @@ func (n *notes) arpIgnore(i Interface, do string) {
 }
 
 func (n *notes) firewall(f Facts) {
+	for _, c := range f.RuleConflicts {
+		n.add(CheckFirewall, c.Interface, c.result(), c.Do, "%s", c.Seen)
+	}
 	dropped := 0
 	for _, l := range f.Filters {
 		switch {
@@ -190,6 +189,10 @@ func (n *notes) firewall(f Facts) {
 }
 
 func (n *notes) guard(f Facts) {
+	if f.NoSocketDestroy {
+		n.add(CheckGuard, "", Warn, "give the service a timeout for idle clients, or use a kernel with that option",
+			"the kernel lacks CONFIG_INET_DIAG_DESTROY: after a planned move, the previous owner's sockets stay open")
+	}
 	if f.Guard == nil {
 		return
 	}

@@ -6,12 +6,14 @@ import (
 	"strings"
 
 	"github.com/google/nftables"
+	"github.com/mdlayher/netlink"
 )
 
 // readRules reads the rules of all tables that judge IP packets. It needs
 // CAP_NET_ADMIN.
 func readRules() (ruleset, error) {
-	conn, err := nftables.New(nftables.AsLasting())
+	var socket *netlink.Conn
+	conn, err := nftables.New(nftables.AsLasting(), nftables.WithSockOptions(func(c *netlink.Conn) error { socket = c; return nil }))
 	if err != nil {
 		return nil, fmt.Errorf("open nftables: %w", err)
 	}
@@ -28,8 +30,11 @@ func readRules() (ruleset, error) {
 		default:
 			continue
 		}
+		if c.Table.Family == nftables.TableFamilyNetdev && strings.HasPrefix(c.Table.Name, "raftvip_") {
+			continue // the guard, whose sets come and go
+		}
 		r := &ruleChain{Chain: c}
-		if r.rules, err = conn.GetRules(c.Table, c); err != nil {
+		if r.rules, err = rulesOf(conn, socket, c); err != nil {
 			return nil, fmt.Errorf("list rules of %s: %w", r.where(), err)
 		}
 		key := familyName(c.Table.Family) + " " + c.Table.Name
@@ -77,7 +82,7 @@ func legacyTables() []string {
 			continue // the module is not loaded
 		}
 		for _, table := range strings.Fields(string(b)) {
-			if table != "nat" && len(out) < maxTexts/8 {
+			if len(out) < maxTexts/8 {
 				out = append(out, f.family+" "+Clean(table))
 			}
 		}

@@ -19,10 +19,10 @@ type packet struct {
 	iface    string
 	index    int
 	src, dst netip.Addr // the zero Addr is not known
-	dport    uint16     // TCP
+	dport    uint16     // TCP or UDP
 }
 
-func (p packet) six() bool { return p.dst.Is6() }
+func (p packet) six() bool { return p.dst.Is6() || p.src.Is6() }
 
 // headers returns the network and transport header with a mask of the known bytes.
 func (p packet) headers() (network, networkKnown, transport, transportKnown []byte) {
@@ -48,8 +48,10 @@ func (p packet) headers() (network, networkKnown, transport, transportKnown []by
 		set(network, networkKnown, 16, p.dst.AsSlice()...)
 	}
 	transport, transportKnown = make([]byte, 20), make([]byte, 20)
-	if p.proto == unix.IPPROTO_TCP {
+	if p.dport != 0 {
 		set(transport, transportKnown, 2, byte(p.dport>>8), byte(p.dport))
+	}
+	if p.proto == unix.IPPROTO_TCP {
 		set(transport, transportKnown, 13, 2) // SYN (RFC 9293 3.1)
 	}
 	return network, networkKnown, transport, transportKnown
