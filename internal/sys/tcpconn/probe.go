@@ -23,14 +23,18 @@ type Probe struct {
 	Nonce    uint32
 }
 
-const etherSize = 14
+const (
+	etherSize = 14
+	// probePort is an ordinary client's port. Some switches drop segments from port 0.
+	probePort = 49152
+)
 
 func (p Probe) frame() []byte {
 	client, etherType := netip.MustParseAddr("2001:db8::1"), uint16(unix.ETH_P_IPV6)
 	if p.Address.Is4() {
 		client, etherType = netip.MustParseAddr("198.51.100.1"), unix.ETH_P_IP
 	}
-	flow := Flow{netip.AddrPortFrom(client, 0), netip.AddrPortFrom(p.Address, 9)}
+	flow := Flow{netip.AddrPortFrom(client, probePort), netip.AddrPortFrom(p.Address, 9)}
 	return slices.Concat(p.To[:], p.From[:], binary.BigEndian.AppendUint16(nil, etherType), segment(flow, p.Nonce, flagRST))
 }
 
