@@ -110,7 +110,7 @@ func (d *drain) step() (pause time.Duration, more bool) {
 	}
 	now := d.cfg.Now()
 	p := planDrain(d.deadlines(now), list.conns, now, needed || list.conns == nil || now < d.movedAt+handshakeWait)
-	remote, local := splitOwn(p.reset, interfaces(d.cfg.Kernel.Links()).own())
+	remote, local := splitOwn(d.withoutPortable(p.reset), interfaces(d.cfg.Kernel.Links()).own())
 	// The successor stops relaying before the addresses leave this node.
 	draining, ended := slices.Collect(maps.Keys(p.draining)), d.abort(remote)
 	d.report(draining, p.open, ended)
@@ -213,7 +213,7 @@ func (d *drain) report(draining []netip.Addr, open []tcpconn.Conn, e ending) {
 	tickled := min(len(e.unreached), maxFlows)
 	r := report{Group: d.group, Move: d.move, Draining: draining, Reset: pack(reset), Uncounted: min(len(reset), maxFlows) - tickled}
 	if !d.hasList {
-		r.Open = pack(open)
+		r.Open = pack(d.withoutPortable(open))
 	}
 	var reply receipt
 	switch err := d.call(context.Background(), d.to, pathReport, r, &reply); {

@@ -104,7 +104,7 @@ func TestConnectionsGuideHAProxy(t *testing.T) {
 	}
 }
 
-// A connection through a strict firewall survives a move, and the crash that brings the addresses back.
+// A routed and a port-forwarded connection through a strict firewall survive a move, and the crash that brings the addresses back.
 func TestConnectionsGuideConntrackd(t *testing.T) {
 	netlab.Require(t, netlab.Interop)
 	c := newCluster(t, setup{nodes: 2, rivals: 1})
@@ -115,26 +115,29 @@ func TestConnectionsGuideConntrackd(t *testing.T) {
 	serveName(t, server, "inside")
 	for i, n := range c.Nodes {
 		exec1(t, n.Host, "nft", "add table ip t; add chain ip t c { type filter hook forward priority 0; policy drop; };"+
-			"add rule ip t c ct state established accept; add rule ip t c tcp flags == syn accept")
+			"add rule ip t c ct state established accept; add rule ip t c tcp flags == syn accept;"+
+			fmt.Sprintf("add chain ip t n { type nat hook prerouting priority 0; }; add rule ip t n ip daddr %v tcp dport %d dnat to %v", vip4, namePort, inside))
 		exec1(t, n.Host, "sysctl", "-w", "net.ipv4.ip_forward=1", "net.ipv4.conf.all.send_redirects=0", "net.ipv4.conf.eth0.send_redirects=0",
 			"net.netfilter.nf_conntrack_tcp_be_liberal=1")
 		n.Config = get[string](t)(n.WriteFile("raftvip.conf", fmt.Sprintf(
-			"raft {\n tiebreak lan gateway none\n}\nvrrp_instance GW {\n interface eth0\n priority %d\n virtual_ipaddress {\n  %v/24\n  198.51.100.1/24\n }\n}\n", 150-i, vip4)))
+			"raft {\n tiebreak lan gateway none\n}\nvrrp_instance GW {\n interface eth0\n priority %d\n tickle_connections\n"+
+				" virtual_ipaddress {\n  %v/24\n  198.51.100.1/24\n }\n}\n", 150-i, vip4)))
 		here := strings.NewReplacer("192.0.2.1", n.Host.Addr4(netlab.Front).String(), "192.0.2.2", c.Nodes[1-i].Host.Addr4(netlab.Front).String(), "/run", n.Dir)
 		file := get[string](t)(n.WriteFile("conntrackd.conf", here.Replace(recipeFile(t, "Sync"))))
 		get[*netlab.Proc](t)(n.Host.Start(netlab.Cmd{Name: "conntrackd", Args: []string{"conntrackd", "-C", file}}))
 	}
 	must(t, c.Found(bounded(t, time.Minute)))
 	owner(t, c, a)
-	through := clients{t, "inside", []net.Conn{get[net.Conn](t)(dialName(t, client, inside))}}
+	through := clients{t, "inside", []net.Conn{get[net.Conn](t)(dialName(t, client, inside)), get[net.Conn](t)(dialName(t, client, vip4))}}
 	through.served()
 	netlab.MustWait(t, connectionWait, "the entry on the standby", func() error {
-		if out := exec1(t, b.Host, "conntrack", "-L", "-d", inside.String()); !strings.Contains(out, "ESTABLISHED") {
+		if out := exec1(t, b.Host, "conntrack", "-L", "--reply-src", inside.String()); strings.Count(out, "ESTABLISHED") < len(through.conns) {
 			return errors.New(out)
 		}
 		return nil
 	})
 	insistOnTransfer(t, b)
+	must(t, c.WaitHeldBy(bounded(t, connectionWait), b, vip4)) // the previous owner has sent its resets, if any
 	through.served()
 	// Leave the window that the first node remembers.
 	const requests = 20000

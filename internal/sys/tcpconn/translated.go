@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 )
@@ -25,6 +26,18 @@ func (c Conn) Backend() (_ Flow, translated bool) {
 		return Flow{}, false
 	}
 	return c.nat.backend, true
+}
+
+// Forwarded reports whether the connection is translated, and its socket is not in this namespace.
+func (c Conn) Forwarded() bool { return c.nat != nil && c.family == 0 }
+
+// LinkTo returns the index of the link that leads to a backend, or 0 if the backend is unreachable.
+func LinkTo(backend netip.Addr) int {
+	routes, err := netlink.RouteGet(backend.AsSlice())
+	if err != nil || len(routes) == 0 {
+		return 0
+	}
+	return routes[0].LinkIndex
 }
 
 // ServedBy returns the translated connection c with the local socket that serves it.
