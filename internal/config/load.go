@@ -201,6 +201,7 @@ func (l *loader) load(tree *syntax.Tree, problems []syntax.Problem) (*Config, []
 	}
 	known := rootKeywords(l.cfg)
 	l.statements(ctxRoot, append(global, rest...), known)
+	l.cfg.Balanced = balancedRanges(rest)
 	if !anyKnown(tree.Nodes, known) && !HasErrors(l.diags) && len(tree.Files) > 0 {
 		l.diags = nil // each line is unknown
 		l.errorf(Pos{File: tree.Files[0], Line: 1}, "no known block, such as vrrp_instance or raft: the file is empty or is not a configuration file")

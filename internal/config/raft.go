@@ -55,6 +55,7 @@ func raftKeywords(r *Raft, m *Mail) keywords {
 		enum("guard", &r.Guard, "auto", "bpf", "bpf-tcx", "bpf-clsact", "nft", "lifetime", "off").needsRestart(),
 		scalar("metrics_listen", &r.MetricsListen, (*loader).metricsListen, verbatim).needsRestart(),
 		absolutePath("guard_pin_dir", &r.GuardPinDir).needsRestart(),
+		directRoutingKeyword(r),
 		flag("witness", &r.Witness),
 		duration("remove_dead_after", &r.RemoveDeadAfter, "10s", "8760h").shownIf(r.RemoveDeadAfter > 0),
 		number("dscp", &r.DSCP, 0, 63).needsRestart(),

@@ -70,6 +70,8 @@ type Config struct {
 	Absent []Absence
 	// VirtualServers are the virtual_server blocks, which only keepalived can run.
 	VirtualServers []Pos
+	// Balanced has the addresses of those whose real servers answer from a virtual address.
+	Balanced []BalancedRange
 	// Stage is Options.Stage.
 	Stage Stage
 }
@@ -407,6 +409,8 @@ type Raft struct {
 	// GuardPinDir is a directory in a bpffs for the guard's pins, or empty for the
 	// default /sys/fs/bpf/raftvip.
 	GuardPinDir string
+	// DirectRouting has the services for which this node is a real server.
+	DirectRouting []DirectService
 	// HookTimeout is the time after which a hook is killed, 1 s to 1 h. Default 60 s.
 	HookTimeout time.Duration
 	// DSCP marks the packets between members, 0 to 63.

@@ -17,6 +17,8 @@ type Address struct {
 	Up, Borrowed bool
 	// Instance is the address's instance in this node's file. It is empty if the file has none.
 	Instance *config.Instance
+	// Direct are its services with direct routing.
+	Direct []config.DirectService
 }
 
 // A site is where this node meets its peers for an address.
@@ -30,10 +32,18 @@ type site struct {
 // interfaces are this node's links with only the addresses that other software has configured.
 type interfaces []vip.Link
 
-// elsewhere reports whether another link has the address too. A load balancer's real server has it on
-// the loopback, and its connections outlive a move.
+// realServer reports whether the file makes this node a real server for the address.
+func (links interfaces) realServer(a Address) bool {
+	return slices.ContainsFunc(a.Direct, func(s config.DirectService) bool {
+		own := links.own()
+		return len(s.Servers) == 0 || slices.ContainsFunc(s.Servers, func(server netip.Addr) bool { return own[server] })
+	})
+}
+
+// elsewhere reports whether this node answers for the address without owning it. A load balancer's real
+// server has it on the loopback or in a NAT rule, and its connections outlive a move.
 func (links interfaces) elsewhere(a Address) bool {
-	return slices.ContainsFunc(links, func(l vip.Link) bool {
+	return links.realServer(a) || slices.ContainsFunc(links, func(l vip.Link) bool {
 		return l.Name != a.Link && slices.ContainsFunc(l.Addresses, func(k vip.KernelAddress) bool { return k.Prefix.Addr() == a.Addr() })
 	})
 }
@@ -53,6 +63,9 @@ func (links interfaces) own() map[netip.Addr]bool {
 func (links interfaces) siteOf(a Address) (site, error) {
 	if why := a.Instance.DrainObstacle(); why != "" {
 		return site{}, errors.New(why)
+	}
+	if links.realServer(a) {
+		return site{}, fmt.Errorf("the node is a real server for %v", a.Addr())
 	}
 	if a.Borrowed || links.elsewhere(a) {
 		return site{}, fmt.Errorf("other software has configured %v too", a.Addr())

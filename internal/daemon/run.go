@@ -85,6 +85,7 @@ func (d *Daemon) clusterTasks(s *supervisor, ready func()) []task {
 			task{"addresses", phaseAddresses, k.Keeper.Run},
 			task{"address conflicts", phaseAddresses, d.conflicts.Run},
 			task{"guard", phaseAddresses, k.Guard.Run},
+			task{"direct routing", phaseAddresses, infallible(d.admitDirectServices)},
 			task{"virtual MAC addresses", phaseAddresses, infallible(func(ctx context.Context) { k.VMACs.Run(ctx, d.inputs.Notify) })},
 		)
 	}

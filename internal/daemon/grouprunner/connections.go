@@ -47,7 +47,8 @@ func (s *Set) Addresses(group string) (all []connections.Address) {
 	}
 	for _, a := range t.Kept.Status().Addresses {
 		if in := instances[a.Addr()]; in != nil && a.Wanted { // the zone keeps link-local addresses out
-			all = append(all, connections.Address{Address: a.Address, Up: a.Up(), Borrowed: a.State == vip.StateBorrowed, Instance: in})
+			direct := s.file.Config().DirectServicesOf(a.Addr())
+			all = append(all, connections.Address{Address: a.Address, Up: a.Up(), Borrowed: a.State == vip.StateBorrowed, Instance: in, Direct: direct})
 		}
 	}
 	return all
