@@ -14,6 +14,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/node/keepalived"
@@ -60,6 +61,7 @@ type fakeHost struct {
 	// addresses are those of the machine beside that one.
 	addresses []netip.Addr
 	cloud     machine.Platform
+	nat       []doctor.Problem
 	// vrrp is true while the cluster speaks VRRP, and paired while it has the other machine.
 	vrrp, paired bool
 	// spoil changes each status, if it is not nil.

@@ -4,6 +4,8 @@ import (
 	"net"
 	"net/netip"
 
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/node/keepalived"
 )
@@ -17,6 +19,8 @@ type Host interface {
 	Addresses() ([]netip.Addr, error)
 	// Platform names the cloud that the machine runs in if it ignores ARP, or is "".
 	Platform() machine.Platform
+	// NATConflicts checks the way to a peer, or to any neighbour if that is "".
+	NATConflicts(c *config.Config, peer string) ([]doctor.Problem, error)
 }
 
 // ThisHost returns the machine that the command runs on.

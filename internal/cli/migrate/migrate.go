@@ -62,6 +62,9 @@ func (m *Migration) Run(ctx context.Context) error {
 		return err
 	}
 	if !m.retired() && !m.running(ctx) {
+		if err := m.checkNAT(); err != nil {
+			return err
+		}
 		// The losses come first, because the --force that checkOrder suggests accepts them too.
 		if err := m.checkLosses(); err != nil {
 			return err
