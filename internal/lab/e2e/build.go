@@ -12,6 +12,8 @@ import (
 const (
 	// EnvBinary names a program that is built already.
 	EnvBinary = "RAFTVIP_BINARY"
+	// EnvBuildDir names a directory that keeps the package and the previous release, for a guest that cannot build them.
+	EnvBuildDir = "RAFTVIP_BUILD_DIR"
 	// EnvRace is set to 1 for the race detector.
 	EnvRace = "RAFTVIP_E2E_RACE"
 )

@@ -29,6 +29,10 @@ func binary(t *testing.T) string {
 	t.Helper()
 	netlab.Require(t, netlab.Netns)
 	built.once.Do(func() {
+		if built.dir = os.Getenv(EnvBuildDir); built.dir != "" {
+			built.path, built.err = Build(context.Background(), built.dir)
+			return
+		}
 		if built.dir, built.err = os.MkdirTemp("", "raftvip-e2e-"); built.err != nil {
 			return
 		}
@@ -50,7 +54,7 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	code := m.Run()
-	if built.dir != "" {
+	if built.dir != "" && os.Getenv(EnvBuildDir) == "" {
 		_ = os.RemoveAll(built.dir)
 	}
 	os.Exit(code)

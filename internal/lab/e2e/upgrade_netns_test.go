@@ -40,6 +40,9 @@ func buildCommit(dir, commit string, programs ...string) (string, error) {
 // previousRelease builds the previous release with its register driver. Call binary first.
 var previousRelease = sync.OnceValues(func() (string, error) {
 	dir := filepath.Join(built.dir, "previous")
+	if _, err := os.Stat(filepath.Join(dir, "raftvip")); err == nil { // see EnvBuildDir
+		return filepath.Join(dir, "raftvip"), nil
+	}
 	commit, err := os.ReadFile("../../../deploy/previous-release")
 	if err := errors.Join(err, os.Mkdir(dir, 0o755)); err != nil {
 		return "", err
