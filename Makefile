@@ -18,13 +18,13 @@ CLOUD_MAX   := 16600000
 
 # The Debian packages that each suite needs; "make setup FOR=netns" installs those of one suite.
 PACKAGES_race    := gcc libc6-dev
-PACKAGES_netns   := iproute2 nftables tcpdump iputils-arping procps util-linux e2fsprogs curl tmux
+PACKAGES_netns   := iproute2 nftables iptables tcpdump iputils-arping procps util-linux e2fsprogs curl tmux
 PACKAGES_interop := $(PACKAGES_netns) keepalived frr bird2 openssh-server dropbear-bin etcd-server etcd-client postgresql conntrackd conntrack dnsmasq-base
 PACKAGES_deploy  := $(PACKAGES_interop) systemd man-db prometheus chromium fonts-dejavu-core openapi-specification
 PACKAGES_deploy  += haproxy podman crun busybox-static redis-server
-PACKAGES_recipes := $(PACKAGES_deploy) nginx dnsmasq bind9-dnsutils patroni python3-etcd iptables ipvsadm wrk
+PACKAGES_recipes := $(PACKAGES_deploy) nginx dnsmasq bind9-dnsutils patroni python3-etcd debootstrap ipvsadm wrk
 PACKAGES_all     := $(PACKAGES_race) $(PACKAGES_deploy) spin qemu-system-x86 cpio kmod xz-utils
-PACKAGES_nightly := $(PACKAGES_all) $(PACKAGES_recipes) debootstrap lintian rpm awscli neutron-server exabgp qemu-system-arm ansible-core python3-apt
+PACKAGES_nightly := $(PACKAGES_all) $(PACKAGES_recipes) lintian rpm awscli neutron-server exabgp qemu-system-arm ansible-core python3-apt
 # cloud-init needs these. cloud-init itself is not installed: see bin/cloud-init.deb.
 PACKAGES_nightly += python3-configobj python3-jsonpatch python3-jsonschema python3-netifaces python3-oauthlib python3-requests python3-serial python3-yaml
 FOR              ?= all

@@ -174,6 +174,7 @@ func (n *Node) found(ctx context.Context) error {
 			instances = append(instances, in)
 		}
 	}
+	seed.Settings.DrainProxies = true
 	err = n.Apply(ctx, state.Command{Found: &state.Founding{
 		ClusterID: id.ClusterID,
 		Node:      state.NodeRecord{ID: id.NodeID, Name: id.Name, Address: n.Advertise(), Witness: id.Witness},

@@ -23,6 +23,9 @@ type Settings struct {
 	Require string `json:"require,omitempty" level:"9"`
 	// NoKnock keeps the nodes from testing each other's service ports.
 	NoKnock bool `json:"no_knock,omitempty" level:"9"`
+	// DrainProxies makes connections drain where only HAProxy or nginx is tracked. It is set when a cluster
+	// is founded, so an upgraded cluster keeps resetting them.
+	DrainProxies bool `json:"drain_proxies,omitempty" level:"9"`
 }
 
 // A SetCommand changes the Settings for which it has a value, so that concurrent commands do not undo each other.

@@ -32,12 +32,13 @@ func (in *Instance) DrainObstacle() string {
 	return ""
 }
 
-func (l *loader) drainTime(n *syntax.Node) (time.Duration, bool) {
+func (in *instanceBlock) drainTime(l *loader, n *syntax.Node) (time.Duration, bool) {
 	d, ok := l.duration(n, allowedDrain+", with unit, or without one in seconds", 0, maxDrain)
 	if err := CheckDrain(d); ok && err != nil {
 		l.errorf(n.Pos, "drain_connections %v", err)
 		return 0, false
 	}
+	in.DrainWritten = ok
 	return d, ok
 }
 

@@ -82,7 +82,7 @@ func (in *instanceBlock) keywords() keywords {
 		bareFlag("use_vmac_addr", &in.vmacAddr),
 		bareFlag("no_virtual_ipaddress", &in.noAddresses),
 		{name: "promote_secondaries", read: (*loader).noValue}, // always so
-		scalar("drain_connections", &in.DrainConnections, (*loader).drainTime, formatSeconds).shownIf(in.DrainConnections > 0),
+		scalar("drain_connections", &in.DrainConnections, in.drainTime, formatSeconds).shownIf(in.DrainWritten),
 		flag("tickle_connections", &in.TickleConnections),
 		enum("on_announce_failure", &in.OnAnnounceFailure, FailureTransfer, FailureKeep, FailureFault).shownIf(in.NeedsAnnouncers()),
 		in.announceKeyword(),

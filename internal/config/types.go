@@ -325,6 +325,8 @@ type Instance struct {
 	OnAnnounceFailure OnFailure
 	// DrainConnections is how long this node finishes its TCP connections after a planned move, or 0.
 	DrainConnections time.Duration
+	// DrainWritten tells "drain_connections 0" from no such line.
+	DrainWritten bool
 	// TickleConnections makes the owner tell the standbys its connections, for resets after a failover.
 	TickleConnections bool
 }

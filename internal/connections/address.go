@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/vip"
@@ -19,6 +20,8 @@ type Address struct {
 	Instance *config.Instance
 	// Direct are its services with direct routing.
 	Direct []config.DirectService
+	// Drain is the result of DrainTime.
+	Drain time.Duration
 }
 
 // A site is where this node meets its peers for an address.

@@ -21,7 +21,7 @@ func (s *Service) Depart(group, to string, fault bool) (done func(moved bool)) {
 		if overridden {
 			return override
 		}
-		return a.Instance.DrainConnections
+		return a.Drain
 	}
 	var draining []Address
 	links, kind := interfaces(s.cfg.Kernel.Links()), s.cfg.Kernel.Kind()

@@ -151,7 +151,7 @@ func (n *fakeNode) Peers() []string {
 
 func (n *fakeNode) Addresses(string) []Address {
 	m := n.now()
-	return []Address{{Address: vip.Address{Prefix: netip.PrefixFrom(testVIP, 24), Link: "eth0"}, Up: m.role.Owning || m.retains, Instance: &n.instance}}
+	return []Address{{Address: vip.Address{Prefix: netip.PrefixFrom(testVIP, 24), Link: "eth0"}, Up: m.role.Owning || m.retains, Instance: &n.instance, Drain: n.instance.DrainConnections}}
 }
 
 func (n *fakeNode) Links() []vip.Link {

@@ -97,7 +97,7 @@ func (d *Daemon) openRunners(listen string) {
 		Node: d.node, Checks: d.checks, Resolver: d.resolver, Describe: d.describe, Watchdog: d.watch, IsVirtual: d.isVirtual,
 		Claims:     func(group string) owner.Listener { return d.conflicts.Of(group) },
 		Loss:       func() owner.QuorumLoss { return d.member.Quorum.Loss(boottime.Now()) },
-		Announcers: d.observers.Announcers, Inputs: &d.inputs, Snapshots: &d.snapshots,
+		Announcers: d.observers.Announcers, Hooks: d.observers.Hooks.Activity, Inputs: &d.inputs, Snapshots: &d.snapshots,
 	}
 	if !d.kernel.Witness() {
 		d.kernel.Keep(d.memberAt)

@@ -37,6 +37,7 @@ type follower struct {
 	settings func() *config.Config
 	log      *slog.Logger
 	record   *record
+	activity *activity
 	wake     chan struct{} // cap 1
 	ended    chan struct{} // closed when it runs nothing more
 
@@ -46,7 +47,10 @@ type follower struct {
 }
 
 func newFollower(h *Hooks) *follower {
-	return &follower{runner: h.Runner, settings: h.File, log: h.Log, record: h.record, wake: make(chan struct{}, 1), ended: make(chan struct{})}
+	return &follower{
+		runner: h.Runner, settings: h.File, log: h.Log, record: h.record, activity: h.activity,
+		wake: make(chan struct{}, 1), ended: make(chan struct{}),
+	}
 }
 
 // update passes the subject's current state to the follower. It does not block.
@@ -102,7 +106,11 @@ func (f *follower) follow(ctx, final context.Context) {
 		}
 		next := d
 		all, newer := true, false
-		for _, c := range due(d, now) {
+		calls, ended := due(d, now), func() {}
+		if retry := pause > 0; len(calls) > 0 && !retry {
+			ended = f.activity.begin(now.OwnedBy)
+		}
+		for _, c := range calls {
 			if newer = !first && f.present().State != now.State; newer {
 				break
 			}
@@ -112,6 +120,7 @@ func (f *follower) follow(ctx, final context.Context) {
 				all = false
 			}
 		}
+		ended()
 		d = next
 		if first && now.State != Unknown {
 			first = false

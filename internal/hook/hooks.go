@@ -33,7 +33,9 @@ type Config struct {
 	Present func() []Present
 	// Snapshots says when the result of Present may have changed.
 	Snapshots *wait.Signal
-	Runner    Runner
+	// Changed is notified when the result of Activity has changed. It may be nil.
+	Changed *wait.Signal
+	Runner  Runner
 	// Say sends a one-line status to the service manager.
 	Say func(string)
 	// Started is called when startup_script has ended.
@@ -46,6 +48,7 @@ type Config struct {
 type Hooks struct {
 	Config
 	record      *record
+	activity    *activity
 	woken       chan struct{} // cap 1
 	transitions transitions
 
@@ -64,7 +67,7 @@ func New(c Config) *Hooks {
 		c.Say = func(string) {}
 	}
 	h := &Hooks{
-		Config: c, record: openRecord(c.Path, c.Log), woken: make(chan struct{}, 1),
+		Config: c, record: openRecord(c.Path, c.Log), activity: newActivity(c.Changed), woken: make(chan struct{}, 1),
 		known: make(map[Subject]Present), followers: make(map[Subject]*follower),
 	}
 	c.Snapshots.Subscribe(wait.Token(h.woken))

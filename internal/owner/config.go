@@ -112,6 +112,9 @@ type Report struct {
 	Coverage   *policy.Coverage
 	Foreign    []vip.AddressStatus
 	NotRemoved int
+	// GaveUp is that of policy.Node, and Loop that of this leader's policy.Decision.
+	GaveUp int
+	Loop   string
 }
 
 // Config holds the dependencies and settings of an Owner.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/policy"
@@ -54,9 +53,9 @@ func (o *Owner) handOver(ctx context.Context, to, reason string, manual bool) (e
 	defer o.keepAlive(handoverLimit(o.cfg.Members.State().Heartbeat.Promise()))()
 	defer func() {
 		if err != nil {
-			o.retries.Fail(began, o.cfg.Now(), to)
+			o.damping.retries.Fail(began, o.cfg.Now(), to)
 		} else {
-			o.retries = policy.Retries{}
+			o.damping.retries = policy.Retries{}
 		}
 	}()
 	if err := o.cfg.Group.Prepare(ctx, to); err != nil {
@@ -86,9 +85,12 @@ func (o *Owner) handOver(ctx context.Context, to, reason string, manual bool) (e
 		}
 	}
 	o.cfg.Log.Info("handing over", "to", s.Nodes[to].Name, "reason", reason)
+	o.damping.handedIn = o.leader.term
 	if err := o.cfg.Group.Transfer(ctx, to, reason, manual); err != nil {
+		o.damping.misses.Refused(o.cfg.Now(), to, o.candidates(s))
 		return err
 	}
+	o.damping.misses.Tried(o.cfg.Now(), to)
 	o.lapse = lapse{}
 	// This node advertised itself as VRRP master until now, and the new owner does from now on, so
 	// the VRRP peers see one master throughout.
@@ -117,6 +119,9 @@ func (o *Owner) request(ctx context.Context, r *Request) {
 		o.publishReport([]string{Leaving})
 	}
 	to, err := chooseTarget(s, nodes, r.To)
+	if optional := !r.Leaves && !r.Anyone; err == nil && optional {
+		to, err = chooseTarget(s, nodes, to) // the best other node must pass the same test as a named one
+	}
 	if err != nil && r.Anyone {
 		if to = anyVoter(nodes); to != "" {
 			err = nil
@@ -136,7 +141,7 @@ func (o *Owner) request(ctx context.Context, r *Request) {
 func chooseTarget(s *state.State, nodes []policy.Node, to string) (string, error) {
 	if to == "" {
 		for _, id := range policy.Rank(nodes, "") {
-			if !isSelf(nodes, id) {
+			if id != selfIn(nodes).ID {
 				return id, nil
 			}
 		}
@@ -161,12 +166,8 @@ func chooseTarget(s *state.State, nodes []policy.Node, to string) (string, error
 		if ok, why := policy.Eligible(n); !ok {
 			return "", state.Refuse(state.CodeTransfer, `see "raftvip status"`, "%s cannot take over: it %s", n.Name, why)
 		}
-		// The policy would move the group straight back.
-		if n.Coverage.Missing > missingHere(nodes) {
-			return "", state.Refuse(state.CodeTransfer, `fix that first; see "raftvip status"`, "%s %s, fewer than this node", n.Name, n.Coverage)
-		}
-		if slices.ContainsFunc(nodes, func(self policy.Node) bool { return self.Self && len(self.Down) < len(n.Down) }) {
-			return "", state.Refuse(state.CodeTransfer, "on "+n.Name+", run: systemctl start "+strings.Join(n.Down, " "), "%s", n.ServicesDown())
+		if harm, harmful := policy.HarmOf(selfIn(nodes), n); harmful {
+			return "", state.Refuse(state.CodeTransfer, harm.Fix, "%s", harm.Why)
 		}
 		return to, nil
 	}
@@ -183,23 +184,14 @@ func anyVoter(nodes []policy.Node) string {
 	return ""
 }
 
-// missingHere returns how many addresses this node cannot bring up.
-func missingHere(nodes []policy.Node) int {
+// selfIn returns this node, or the zero Node if it is no member.
+func selfIn(nodes []policy.Node) policy.Node {
 	for _, n := range nodes {
 		if n.Self {
-			return n.Coverage.Missing
+			return n
 		}
 	}
-	return 0
-}
-
-func isSelf(nodes []policy.Node, id string) bool {
-	for _, n := range nodes {
-		if n.ID == id {
-			return n.Self
-		}
-	}
-	return false
+	return policy.Node{}
 }
 
 // shutdown releases the addresses and hands over, so that other nodes need not wait for the lease

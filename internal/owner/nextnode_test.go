@@ -28,7 +28,7 @@ func TestDrainedOwnerAsksTheNextNode(t *testing.T) {
 	if want := []string{"prepare, others wait", "transfer to id2, saying nothing, others wait"}; !slices.Equal(g.did, want) {
 		t.Errorf("did %q, want %q", g.did, want)
 	}
-	if !reflect.DeepEqual(g.o.retries, policy.Retries{}) {
-		t.Errorf("failures are remembered when this node leads again: %+v", g.o.retries)
+	if !reflect.DeepEqual(g.o.damping.retries, policy.Retries{}) {
+		t.Errorf("failures are remembered when this node leads again: %+v", g.o.damping.retries)
 	}
 }

@@ -54,7 +54,7 @@ type Owner struct {
 	leader     leadership
 	periods    periods
 	slot       handoverSlot
-	retries    policy.Retries
+	damping    damping
 	monitor    addressMonitor
 	reannounce reannouncer
 	outage     policy.Outage
@@ -144,6 +144,7 @@ func (o *Owner) step(ctx context.Context) time.Duration {
 	o.checkAddresses(addrs, placed.Unannounced)
 	o.publishReport(faults)
 	o.periods.latest = heardOwner(o.periods.latest, s, o.cfg.Name, o.cfg.Group.HeardLeaders(), o.cfg.Advice.Owns)
+	o.noteLeaders()
 	now := o.cfg.Now()
 	in := ownInputs{standing: standing, now: now, founded: s.Founded(), was: o.state}
 	o.followLease(in, s)
@@ -166,23 +167,9 @@ func (o *Owner) step(ctx context.Context) time.Duration {
 	next := pollInterval
 	if mayOwn(standing) && s.Founded() {
 		o.logUnreachable(o.unreachablePeers(s))
-		nodes := o.candidates(s)
-		release, _ := o.cfg.Group.LastRelease()
-		for i, n := range nodes {
-			nodes[i].HandedOver = n.ID == release.From && release.Term+1 == standing.Term
-			if n.Self {
-				in.self = n
-			}
-		}
-		// The target of a manual transfer is not preempted, even before its lease is confirmed and
-		// it owns the group.
-		holds := o.state == owning || o.lapse.active() || o.leader.pinned
-		o.leader.policy, in.decision = policy.Step(o.leader.policy, now, self, holds, nodes)
-		if in.decision.Transfer {
-			in.decision, in.handover = o.retries.Next(in.decision, o.leader.policy, now, self, holds, o.state == owning, nodes)
-		}
-		next = min(next, in.decision.NextCheck)
+		next = min(next, o.advise(&in, s))
 	}
+	o.damping.decision = in.decision
 	if in.handover && standing.LeaseUntil > now && o.state == owning && !o.slot.ready(now) {
 		in.handover, in.waits = false, true
 		next = min(next, o.slot.waitingSince+slotWait-now)
@@ -195,10 +182,16 @@ func (o *Owner) step(ctx context.Context) time.Duration {
 		if err := o.handOver(ctx, in.decision.To, in.decision.Reason, false); err != nil {
 			o.cfg.Log.Warn("cannot hand over", "reason", in.decision.Reason, "error", err)
 		} else {
+			if in.was == owning {
+				o.damping.patience.Left(now, in.self, in.decision)
+			}
 			o.yield()
 		}
 		return 10 * time.Millisecond
 	case state == owning:
+		if in.was != owning {
+			o.damping.patience.Took(now, in.self)
+		}
 		took := o.state != owning
 		if took {
 			o.announcedAt.Store(int64(now))
@@ -327,6 +320,7 @@ func (o *Owner) publishReport(faults []string) {
 	t := Report{
 		Faults: faults, Out: o.outage.Instances, Owning: o.state == owning,
 		Coverage: o.coverage(), Foreign: o.monitor.foreign, NotRemoved: o.monitor.notRemoved,
+		GaveUp: o.damping.patience.GaveUp(o.cfg.Now()), Loop: o.damping.decision.Loop,
 	}
 	if t.Owning {
 		t.Term = o.periods.latest.term

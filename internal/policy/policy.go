@@ -60,14 +60,28 @@ type Node struct {
 	// it, such as "chk_lb failing: 106 to 101", or is empty.
 	Priority int
 	Lowered  string
+	// Penalty is what its failing checks take off the priority.
+	Penalty int
+	// Failing names its services and checks that fail, without details, or is "".
+	Failing string
+	// GaveUp counts how often in a row it gave the group up because the same things were failing.
+	GaveUp int
+	// CheckCycle is the longest time that one of its checks needs to change its state.
+	CheckCycle time.Duration
+	Hooks      Hooks
+	// HasMasterHook: it runs a command when it takes over, which may start what a check looks for.
+	HasMasterHook bool
+	// Lacks says which checks, hooks or routes of another node its file does not have, or is "".
+	Lacks string
 	// NoPreempt: the node does not take over from a healthy owner, however low
 	// that one's priority is.
 	NoPreempt bool
 	// Held: an operator moved the group to its owner, from which the node does not
 	// take it either.
 	Held bool
-	// PreemptDelay is the time for which the node must have been better than a
-	// healthy owner before it takes over.
+	// MasterDown and PreemptDelay add up to the time for which the node must have been better
+	// than a healthy owner before it takes over.
+	MasterDown   time.Duration
 	PreemptDelay time.Duration
 	// Tie orders nodes that are equally good where nobody owns: the smaller one is first,
 	// before the IDs are looked at.
@@ -76,6 +90,19 @@ type Node struct {
 	// PreemptDelay are taken. A report that came over another node is as old as
 	// that node said, plus the time since it came.
 	ReportAge time.Duration
+}
+
+// Hooks says what a node's commands for its changes of state are doing.
+type Hooks struct {
+	Running bool `json:"running,omitempty"`
+	// Ended is when they last ended, on the clock of [Step], or 0. A node knows it only of itself.
+	Ended time.Duration `json:"-"`
+}
+
+// failsMoreThan reports whether weighted checks fail on n, and cost it more than those of the other node.
+// A check that fails everywhere does not make an owner a failure.
+func (n Node) failsMoreThan(other Node) bool {
+	return n.Degraded && (!other.Degraded || n.Penalty > other.Penalty)
 }
 
 // name returns what people call the node.
@@ -151,7 +178,8 @@ func (n Node) waits() string {
 
 // Rank returns the IDs of the eligible nodes, the best first: those that clients are
 // known to reach, of these those that can put up
-// most addresses, of these those with the fewest services down, and of these the one with the highest priority. Among equal
+// most addresses, of these those with the fewest services down, then those whose file lacks nothing,
+// and of these the one with the highest priority. Among equal
 // priorities the owner (an ID, or "" if there is none) comes first, because
 // nothing moves to a node that is not better; after it the order of the IDs
 // decides, so that all nodes agree.
@@ -174,13 +202,13 @@ func ranked(nodes []Node, owner string) []Node {
 		}
 	}
 	slices.SortFunc(out, func(a, b Node) int {
-		if unsettled := a.Settling != ""; unsettled != (b.Settling != "") {
-			if unsettled {
-				return 1
-			}
-			return -1
-		}
-		if c := cmp.Or(cmp.Compare(a.Coverage.Missing, b.Coverage.Missing), cmp.Compare(len(a.Down), len(b.Down)), cmp.Compare(b.Priority, a.Priority)); c != 0 {
+		if c := cmp.Or(
+			emptyFirst(a.Settling, b.Settling),
+			cmp.Compare(a.Coverage.Missing, b.Coverage.Missing),
+			cmp.Compare(len(a.Down), len(b.Down)),
+			emptyFirst(a.Lacks, b.Lacks),
+			cmp.Compare(b.Priority, a.Priority),
+		); c != 0 {
 			return c
 		}
 		if (a.ID == owner) != (b.ID == owner) {
@@ -193,6 +221,8 @@ func ranked(nodes []Node, owner string) []Node {
 	})
 	return out
 }
+
+func emptyFirst(a, b string) int { return cmp.Compare(min(len(a), 1), min(len(b), 1)) }
 
 // inSeconds formats a duration of a minute or more in whole seconds, the unit of preempt_delay:
 // "300s" instead of "5m0s".

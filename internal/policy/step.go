@@ -1,7 +1,6 @@
 package policy
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -54,6 +53,12 @@ type Decision struct {
 	// NextCheck is the time after which Step must be called again, though no
 	// input has changed. Always positive.
 	NextCheck time.Duration
+	// Postponed: the rules ask for a hand-over, but [Patience] holds it back.
+	Postponed bool
+	// Loop describes moves that repeat without helping, or is "".
+	Loop string
+
+	cause cause // of a Transfer
 }
 
 // Step decides for the leader with the ID owner. owning says whether it owns the
@@ -76,9 +81,12 @@ type Decision struct {
 //     tracked services count likewise: the leader hands over at once to a node with fewer
 //     of them down. A node takes nothing by priority from an owner while one of its own
 //     is down or has just started.
-//  4. A node with a strictly higher effective priority takes over, at once or
-//     after it has been better for its preempt_delay. If the best one still
-//     waits, the next best that need not wait takes over, as in keepalived.
+//  4. A node with a strictly higher effective priority takes over from a working owner
+//     when its hooks have ended, and it has since been better for its master-down interval
+//     and its preempt_delay. An application can synchronise in that time, as under
+//     keepalived. The node waits longer if it has failed as the owner twice in a row. If the
+//     best one still waits, the next best that need not wait takes over. No node waits for
+//     an owner whose weighted checks fail more than its own.
 //  5. A node with nopreempt does not take over from a healthy owner. An owner
 //     with a failing weighted check is not healthy: then nopreempt and
 //     preempt_delay of the better node do not hold it back. (keepalived holds it
@@ -96,8 +104,8 @@ type Decision struct {
 // after this node became leader. The second condition prevents ping-pong: A's
 // check fails and A hands over to B within milliseconds, before B has heard of
 // the failure. B, now leader, still has A's old and better report and would hand
-// back. It is the only damping; whatever flaps on good information is for the
-// rise and fall of the check or for preempt_delay to damp. A witness, under which
+// back. [Patience] and [Misses] damp the moves that repeat on good information.
+// A witness, under which
 // nobody owns, waits only for the report of a node that has handed over to it.
 func Step(s State, now time.Duration, owner string, owning bool, nodes []Node) (State, Decision) {
 	if s.owner != owner || owner == "" {
@@ -148,6 +156,7 @@ func Step(s State, now time.Duration, owner string, owning bool, nodes []Node) (
 	} else if len(candidates) > 0 && candidates[0].Coverage.Missing == self.Coverage.Missing && len(candidates[0].Down) < len(self.Down) && (candidates[0].Settling == "" || !owning) {
 		s.better = nil
 		d = leave(self.ServicesDown(), candidates)
+		d.cause = ranksLower
 	} else {
 		d = compare(&s, now, self, owning, candidates)
 	}
@@ -204,75 +213,5 @@ func notReady(self Node, led time.Duration, owning bool, candidates, all []Node)
 	}
 	d := leave(why, candidates)
 	d.Release = !d.Transfer
-	return d
-}
-
-// compare decides for a leader that is able to own. candidates are the nodes
-// that can be handed to, the best first.
-func compare(s *State, now time.Duration, self Node, owning bool, candidates []Node) Decision {
-	better := make(map[string]time.Duration)
-	d := Decision{NextCheck: idleCheck}
-	waiting, unable := "", ""
-	for _, n := range candidates { // those that clients reach, of these those that can put up most, come first
-		if n.Priority <= self.Priority {
-			continue
-		}
-		if n.Coverage.Missing > self.Coverage.Missing {
-			if unable == "" {
-				unable = "; " + n.name() + " " + n.Coverage.can()
-			}
-			continue
-		}
-		if len(n.Down) > len(self.Down) || len(n.Down) > 0 && owning {
-			unable = cmp.Or(unable, "; "+n.ServicesDown())
-			continue
-		}
-		since, known := s.better[n.ID]
-		if !known {
-			since = now
-		}
-		better[n.ID] = since
-		if d.Transfer {
-			continue
-		}
-		held, left := "", n.PreemptDelay-(now-since)
-		switch {
-		case n.Settling != "" && (owning || self.Settling == ""):
-			held = n.Settling
-		case n.JustStarted != "" && (owning || self.JustStarted == ""):
-			held = "its service " + n.JustStarted + " has only just started"
-		case !owning || self.Degraded:
-		case n.Held:
-			held = fmt.Sprintf("an operator moved the addresses to %s: they stay until a check fails or the next move", self.name())
-		case n.NoPreempt:
-			held = "is configured with nopreempt"
-		case left > 0:
-			held = fmt.Sprintf("must wait %s more (preempt_delay %s)", inSeconds(left.Round(time.Millisecond)), inSeconds(n.PreemptDelay))
-			d.NextCheck = min(d.NextCheck, left)
-		}
-		what := fmt.Sprintf("%s has priority %d, higher than %d of %s", n.name(), n.Priority, self.Priority, self.name())
-		if self.Lowered != "" {
-			what += " (" + self.Lowered + ")"
-		}
-		if held == "" {
-			d.Transfer, d.To, d.Reason, d.NextCheck = true, n.ID, what, idleCheck
-		} else if waiting == "" {
-			waiting = what + ", but " + held
-		}
-	}
-	s.better = better
-	if d.Transfer {
-		return d
-	}
-	d.Reason = waiting
-	switch {
-	case waiting != "":
-	case self.Coverage.Missing > 0:
-		d.Reason = fmt.Sprintf("%s %s; no eligible node can add more", self.name(), self.Coverage.asOf(owning))
-	case len(self.Down) > 0:
-		d.Reason = self.ServicesDown() + "; no eligible node has it up"
-	default:
-		d.Reason = fmt.Sprintf("no eligible node is better than %s with priority %d%s", self.name(), self.Priority, unable)
-	}
 	return d
 }

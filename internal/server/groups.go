@@ -142,7 +142,8 @@ func (srv *Server) ownerID(t GroupView) string {
 	return ""
 }
 
-// refuseSilences refuses a change that would remove the last eligible node of any of the groups.
+// refuseSilences refuses a change that would remove the last eligible node of any of the groups,
+// or move one to a node that serves it worse.
 func (srv *Server) refuseSilences(groups []GroupView, id, what string, force bool) error {
 	several := len(srv.Daemon.Groups()) > 1
 	for _, t := range groups {
@@ -150,7 +151,14 @@ func (srv *Server) refuseSilences(groups []GroupView, id, what string, force boo
 		if several {
 			where = " of group " + t.Name
 		}
-		if err := refuseSilence(t.State(), srv.electable(t, srv.defaultRaft()), srv.ownerID(t), id, what, where, force); err != nil {
+		nodes, owner := srv.electable(t, srv.defaultRaft()), srv.ownerID(t)
+		if err := refuseSilence(t.State(), nodes, owner, id, what, where, force); err != nil {
+			return err
+		}
+		if owner != id || force {
+			continue
+		}
+		if err := refuseHarm(nodes, owner, what, where); err != nil {
 			return err
 		}
 	}

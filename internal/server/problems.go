@@ -45,6 +45,8 @@ func (srv *Server) judge(st *api.Status) {
 			found.Add(verdict.NoQuorum, "", "no quorum").Fix = noQuorumFix
 		}
 		srv.findMemberProblems(&found, s)
+		srv.findLoops(&found, s)
+		srv.findLacks(&found, s)
 		srv.findTrustProblems(&found, s)
 		srv.findServiceProblems(&found, s)
 		findFailoverRisks(&found, s, srv.Node.Reports())

@@ -44,7 +44,7 @@ func (srv *Server) serviceStop(_ context.Context, in api.ServiceStopRequest) (ou
 		if !slices.Contains(names, in.Service) {
 			continue
 		}
-		if t.Owner.View().Owning || t.Group.Standing().Leading {
+		if view := t.Owner.View(); (view.Owning || t.Group.Standing().Leading) && !view.Postponed {
 			down, _ := health.ServiceStates(srv.Services.States(names))
 			out.Moving = out.Moving || slices.ContainsFunc(srv.electable(t, t.Group), func(n policy.Node) bool {
 				eligible, _ := policy.Eligible(n)

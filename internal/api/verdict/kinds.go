@@ -66,6 +66,7 @@ var (
 	ServiceIgnored   = kind("service-ignored", degraded, 0, "upgrade raftvip on NODE")
 	checkFails       = kind("check-fails", degraded, 0, "")
 	masterHookFailed = kind("notify-master-failed", degraded, 0, "")
+	FileLacks        = kind("file-lacks-instance", degraded, 0, "").warns("config")
 	tiebreakUnready  = kind("tiebreak-not-ready", degraded, 0, "").warns("tiebreak")
 	NoQuorum         = kind("no-quorum", degraded, 4, "")
 	NoLeader         = kind("no-leader", degraded, 4, "", NoIdentity, noCluster, NoQuorum)
@@ -79,6 +80,7 @@ var (
 	guardOff         = kind("guard-off", degraded, 0, `remove "guard off" from the file of NODE, and restart its daemon`)
 	configNotInForce = kind("config-not-in-force", degraded, 0, "fix the file, then run raftvip reload on NODE")
 
+	MoveLoop         = kind("move-loop", warning, 0, "look for a check or a hook that fails only on the owner; see raftvip history")
 	pastConflict     = kind("past-conflict", warning, 0, removeConflict).fails("address")
 	tiebreakWarning  = kind("tiebreak-warning", warning, 0, "").warns("tiebreak")
 	LogFault         = kind("log-fault", warning, 0, "", identityConflict, diskFault)

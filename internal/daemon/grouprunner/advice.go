@@ -25,6 +25,8 @@ type advice struct {
 	*Set
 	id      string // of the group
 	members *members
+	name    string // of the group
+	duties  cachedDuties
 }
 
 func (a *advice) report() check.Report { return a.reportOf(a.id) }
@@ -105,6 +107,7 @@ func (a *advice) Publish(t owner.Report) {
 	of := health.GroupReport{
 		Check: a.report(), Faults: t.Faults, Out: t.Out, Owning: t.Owning, OwningTerm: t.Term,
 		Coverage: t.Coverage, Foreign: foreignCopies(t.Foreign), NotRemoved: t.NotRemoved, Services: a.services(),
+		Duties: a.duties.of(a.file.Config(), a.members.State().Instances), Hooks: a.Hooks(a.name), GaveUp: t.GaveUp, Loop: t.Loop,
 	}
 	// The default group's owner publishes the rest in each iteration of its loop.
 	if a.id != state.DefaultGroup && a.own.has(a.id, of) {

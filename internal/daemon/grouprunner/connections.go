@@ -5,6 +5,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/connections"
+	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -45,10 +46,15 @@ func (s *Set) Addresses(group string) (all []connections.Address) {
 			instances[a.Prefix.Addr()] = own
 		}
 	}
+	cluster := s.Node.Known()
+	services := service.Of(t.State().Instances, s.file.Config(), cluster)
 	for _, a := range t.Kept.Status().Addresses {
 		if in := instances[a.Addr()]; in != nil && a.Wanted { // the zone keeps link-local addresses out
 			direct := s.file.Config().DirectServicesOf(a.Addr())
-			all = append(all, connections.Address{Address: a.Address, Up: a.Up(), Borrowed: a.State == vip.StateBorrowed, Instance: in, Direct: direct})
+			all = append(all, connections.Address{
+				Address: a.Address, Up: a.Up(), Borrowed: a.State == vip.StateBorrowed, Instance: in,
+				Drain: connections.DrainTime(in, cluster.Settings, services), Direct: direct,
+			})
 		}
 	}
 	return all

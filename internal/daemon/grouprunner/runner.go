@@ -128,7 +128,7 @@ func (s *Set) open(t *Runner) {
 	t.Kept = kept
 	s.mu.Unlock()
 	t.members = &members{Node: s.Node, group: g, id: t.ID, undrained: &s.undrained}
-	t.advice = &advice{s, t.ID, t.members}
+	t.advice = &advice{Set: s, id: t.ID, name: name, members: t.members}
 	patience := ownPatience
 	if t.ID == state.DefaultGroup {
 		patience = 0

@@ -21,6 +21,7 @@ import (
 	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/placement"
+	"github.com/raftvip/raftvip/internal/policy"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -48,6 +49,8 @@ type Parts struct {
 	Resolver *placement.Resolver // nil on a witness
 	// Claims returns the listener for address conflicts in a group.
 	Claims func(group string) owner.Listener
+	// Hooks says what the hooks of a group, by name, are doing.
+	Hooks func(group string) policy.Hooks
 	// Describe adds the fields that belong to no group to this node's health report.
 	Describe func(*health.NodeReport)
 	// Loss is the last time without a majority of the voters.

@@ -79,7 +79,7 @@ func New(c Config) *Observers {
 	o := &Observers{Config: c, runner: script.NewExecutor()}
 	o.Hooks = hook.New(hook.Config{
 		Log: c.Log, File: c.File, Present: o.presentForHooks, Snapshots: c.Snapshots, Runner: o.runner, Started: c.Checks.Started, Say: c.Service.Status,
-		Path: filepath.Join(c.DataDir, hooksFile),
+		Path: filepath.Join(c.DataDir, hooksFile), Changed: c.Inputs,
 	})
 	if !c.Witness {
 		o.Routes = route.NewKeeper(route.Config{Kernel: c.Kernel, Wanted: o.items, Log: c.Log, Looked: o.Hooks.Wake, Told: func(all []route.Problem) {

@@ -122,6 +122,9 @@ func TestOwnerOfThreeHandsOverWhenItsPortIsBlocked(t *testing.T) {
 		for _, want := range w.machines[:2] { // the port is blocked, and forwards again
 			w.apply(s.steps[0].event, false)
 			w.wait(5 * Timeout)
+			if want == w.machines[1] {
+				w.wait(4 * time.Second) // the move back waits for the master-down interval
+			}
 			if got := w.daemons.Owner(w.addr(0, firstVirtual)); got != want {
 				t.Errorf("%v answers, want %v", got, want)
 			}

@@ -86,7 +86,7 @@ func (c webClient) fetch(path string, timeout time.Duration) error {
 		return errors.New(response.Status)
 	}
 	if _, err := io.Copy(io.Discard, response.Body); err != nil {
-		return fmt.Errorf("%w at %s: %w", errCut, time.Now().Format(time.StampMilli), err)
+		return fmt.Errorf("%w at %s: %w", errCut, time.Now().UTC().Format(time.RFC3339Nano), err)
 	}
 	return nil
 }

@@ -38,6 +38,12 @@ type GroupReport struct {
 	Foreign  []ForeignCopy    `json:"foreign,omitempty"`
 	// NotRemoved is how many addresses the node cannot take off its kernel.
 	NotRemoved int `json:"not_removed,omitempty"`
+	// Duties and Hooks are what the node runs for the group.
+	Duties Duties       `json:"duties,omitzero"`
+	Hooks  policy.Hooks `json:"hooks,omitzero"`
+	// GaveUp and Loop are those of owner.Report.
+	GaveUp int    `json:"gave_up,omitempty"`
+	Loop   string `json:"loop,omitempty"`
 	// Services are the systemd services that the node tracks for the group.
 	Services []api.Service `json:"services,omitempty"`
 }
@@ -211,8 +217,11 @@ func Candidates(s *state.State, group, self string, reports map[string]Seen, vot
 			Ready: h.Known && h.Check.Ready, Awaited: doctor.Clean(h.Check.Awaited()), Faults: h.faults(), Degraded: h.Check.Degraded,
 			Priority: h.Check.Priority, Lowered: h.Check.Lowered(), NoPreempt: h.Check.NoPreempt, Held: held, PreemptDelay: h.Check.PreemptDelay,
 			ReportAge: h.Age, Tie: tieOf(group, id),
+			MasterDown: cmp.Or(h.Duties.MasterDown, defaultMasterDown), CheckCycle: h.Duties.CheckCycle,
+			Hooks: h.Hooks, HasMasterHook: h.Duties.MasterHook, GaveUp: h.GaveUp, Lacks: LackOf(s, id, reports).String(),
 		}
 		p.Down, p.JustStarted = ServiceStates(h.Services)
+		p.Failing, p.Penalty = failing(h.Check, p.Down)
 		p.Settling = doctor.Clean(h.Settling)
 		if h.Coverage != nil {
 			p.Coverage = *h.Coverage

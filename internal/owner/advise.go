@@ -1,0 +1,55 @@
+package owner
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/policy"
+)
+
+// damping is what the loop remembers across terms to hold back hand-overs that do not help.
+type damping struct {
+	retries  policy.Retries
+	patience policy.Patience
+	misses   policy.Misses
+	// handedIn is the term of this node's last hand-over.
+	handedIn uint64
+	// decision is the policy's last one, or zero if this node cannot have a lease.
+	decision policy.Decision
+}
+
+// advise asks the policy whether the group should move, and completes in with the answer. It returns
+// the time after which the policy must be asked again.
+func (o *Owner) advise(in *ownInputs, s *state.State) time.Duration {
+	self, nodes := o.cfg.Members.Self().NodeID, o.candidates(s)
+	release, _ := o.cfg.Group.LastRelease()
+	for i, n := range nodes {
+		nodes[i].HandedOver = n.ID == release.From && release.Term+1 == in.standing.Term
+		if n.Self {
+			in.self = n
+		}
+	}
+	nodes, missed := o.damping.misses.Without(in.now, nodes)
+	// The target of a manual transfer is not preempted, even before its lease is confirmed and
+	// it owns the group.
+	holds := in.was == owning || o.leader.pinned
+	o.leader.policy, in.decision = policy.Step(o.leader.policy, in.now, self, holds, nodes)
+	if in.was == owning {
+		in.decision = o.damping.patience.Review(in.now, in.decision, in.self, nodes)
+	}
+	if in.decision.Transfer {
+		in.decision, in.handover = o.damping.retries.Next(in.decision, o.leader.policy, in.now, self, holds, o.state == owning, nodes)
+	}
+	in.decision.Loop = cmp.Or(in.decision.Loop, missed)
+	return in.decision.NextCheck
+}
+
+// noteLeaders clears the misses of the nodes that have led since this node's last hand-over.
+func (o *Owner) noteLeaders() {
+	for _, heard := range o.cfg.Group.HeardLeaders() {
+		if heard.Term > o.damping.handedIn {
+			o.damping.misses.Led(heard.NodeID)
+		}
+	}
+}

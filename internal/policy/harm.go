@@ -1,0 +1,40 @@
+package policy
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// A Harm is why clients would be served worse after a planned move, and what to do about it.
+type Harm struct{ Why, Fix string }
+
+// HarmOf is the test for every move that an operator asks for, between two nodes that may own.
+// Unless the owner is barred afterwards, [Step] would undo a harmful move at once.
+func HarmOf(owner, target Node) (_ Harm, harmful bool) {
+	const fixFirst = `fix that first; see "raftvip status"`
+	switch {
+	case target.Coverage.Missing > owner.Coverage.Missing:
+		return Harm{fmt.Sprintf("%s %s, fewer than %s", target.name(), target.Coverage, owner.name()), fixFirst}, true
+	case len(target.Down) > len(owner.Down):
+		units := slices.DeleteFunc(slices.Clone(target.Down), func(name string) bool { return strings.Contains(name, "://") })
+		if len(units) == 0 { // only the cluster's check URL fails
+			return Harm{target.ServicesDown(), fixFirst}, true
+		}
+		// A restart also helps a service that hangs.
+		return Harm{target.ServicesDown(), "on " + target.name() + ", run: systemctl restart " + strings.Join(units, " ")}, true
+	case target.failsMoreThan(owner) && target.Priority < owner.Priority && !target.HasMasterHook:
+		return Harm{fmt.Sprintf("a check fails on %s (%s)", target.name(), target.Lowered), fixFirst}, true
+	}
+	return Harm{}, false
+}
+
+// HarmOfLeaving is HarmOf for the node that would get the group if its owner, an ID, gave it up.
+func HarmOfLeaving(nodes []Node, owner string) (_ Harm, harmful bool) {
+	isOwner := func(n Node) bool { return n.ID == owner }
+	at, successors := slices.IndexFunc(nodes, isOwner), slices.DeleteFunc(ranked(nodes, ""), isOwner)
+	if at < 0 || len(successors) == 0 {
+		return Harm{}, false
+	}
+	return HarmOf(nodes[at], successors[0])
+}

@@ -1,0 +1,110 @@
+package policy
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+)
+
+// compare decides by priority for a leader that is able to own. candidates are the nodes that can be
+// handed to, the best first.
+func compare(s *State, now time.Duration, self Node, owning bool, candidates []Node) Decision {
+	better := make(map[string]time.Duration)
+	d := Decision{NextCheck: idleCheck}
+	waiting, unable := "", ""
+	for _, n := range candidates { // those that clients reach, of these those that can put up most, come first
+		if n.Priority <= self.Priority {
+			continue
+		}
+		if n.Coverage.Missing > self.Coverage.Missing {
+			unable = cmp.Or(unable, "; "+n.name()+" "+n.Coverage.can())
+			continue
+		}
+		if len(n.Down) > len(self.Down) || len(n.Down) > 0 && owning {
+			unable = cmp.Or(unable, "; "+n.ServicesDown())
+			continue
+		}
+		since, known := s.better[n.ID]
+		if !known {
+			since = now
+		}
+		if !n.Hooks.Running { // the wait begins after the hooks, which may start a synchronisation
+			better[n.ID] = since
+		}
+		if d.Transfer {
+			continue
+		}
+		what := fmt.Sprintf("%s has priority %d, higher than %d of %s", n.name(), n.Priority, self.Priority, self.name())
+		if self.Lowered != "" {
+			what += " (" + self.Lowered + ")"
+		}
+		held := holdOn(n, self, owning, now-since)
+		if held.why == "" {
+			d = Decision{Transfer: true, To: n.ID, Reason: what, NextCheck: idleCheck, cause: preempted}
+			if self.failsMoreThan(n) {
+				d.cause = ranksLower
+			}
+			continue
+		}
+		waiting, d.Loop = cmp.Or(waiting, what+", but "+held.why), cmp.Or(d.Loop, held.loop)
+		if held.left > 0 {
+			d.NextCheck = min(d.NextCheck, held.left)
+		}
+	}
+	s.better = better
+	switch {
+	case d.Transfer:
+	case waiting != "":
+		d.Reason = waiting
+	case self.Coverage.Missing > 0:
+		d.Reason = fmt.Sprintf("%s %s; no eligible node can add more", self.name(), self.Coverage.asOf(owning))
+	case len(self.Down) > 0:
+		d.Reason = self.ServicesDown() + "; no eligible node has it up"
+	default:
+		d.Reason = fmt.Sprintf("no eligible node is better than %s with priority %d%s", self.name(), self.Priority, unable)
+	}
+	return d
+}
+
+// A hold keeps a node with a higher priority from taking over. The zero value is none.
+type hold struct {
+	why  string
+	left time.Duration // if it ends by itself
+	loop string        // for Decision.Loop
+}
+
+// holdOn returns what holds back n, which has been better than the leader for a time.
+func holdOn(n, leader Node, owning bool, betterFor time.Duration) hold {
+	healthy := !leader.Degraded
+	switch {
+	case n.Settling != "" && (owning || leader.Settling == ""):
+		return hold{why: n.Settling}
+	case n.JustStarted != "" && (owning || leader.JustStarted == ""):
+		return hold{why: "its service " + n.JustStarted + " has only just started"}
+	case n.Lacks != "" && leader.Lacks == "" && healthy:
+		return hold{why: "its file lacks " + n.Lacks}
+	case !owning || leader.failsMoreThan(n):
+		return hold{}
+	case n.Held && healthy:
+		return hold{why: fmt.Sprintf("an operator moved the addresses to %s: they stay until a check fails or the next move", leader.name())}
+	case n.NoPreempt && healthy:
+		return hold{why: "is configured with nopreempt"}
+	case n.Hooks.Running:
+		return hold{why: "its hooks are still running"}
+	}
+	h, reason := hold{left: n.MasterDown - betterFor}, "as a backup"
+	if healthy && n.PreemptDelay > 0 {
+		h.left += n.PreemptDelay
+		reason = "(preempt_delay " + inSeconds(n.PreemptDelay) + ")"
+	}
+	// Each round of such a loop is two moves, so its pause is twice as long.
+	if pause := doubled(2*firstLoopPause, n.GaveUp-2); pause > 0 {
+		h.left += pause
+		h.loop = fmt.Sprintf("%s failed as the owner %d times in a row; its next takeover waits %s", n.name(), n.GaveUp, inSeconds(pause))
+	}
+	if h.left <= 0 {
+		return hold{}
+	}
+	h.why = fmt.Sprintf("must wait %s more %s", inSeconds(h.left.Round(time.Millisecond)), reason)
+	return h
+}

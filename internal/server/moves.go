@@ -1,0 +1,28 @@
+package server
+
+import (
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api/verdict"
+	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/policy"
+)
+
+// refuseHarm refuses a change that takes a group from its owner, if a transfer to the successor would be refused.
+func refuseHarm(nodes []policy.Node, owner, what, where string) error {
+	if harm, harmful := policy.HarmOfLeaving(nodes, owner); harmful {
+		return state.Refuse(state.CodeSilences, "repeat with --force, or "+harm.Fix, "%s would move the addresses%s, but %s", what, where, harm.Why)
+	}
+	return nil
+}
+
+// findLoops reports the moves that a leader holds back because they do not help.
+func (srv *Server) findLoops(found *verdict.List, s *state.State) {
+	reports := srv.Reports.Seen()
+	for _, t := range srv.Daemon.Groups() {
+		leader := t.Group.Standing().LeaderID
+		if loop := health.In(t.ID, reports)[leader].Loop; loop != "" {
+			found.Add(verdict.MoveLoop, s.Nodes[leader].Name, "the addresses move in a loop: %s", doctor.Clean(loop)).Groups = []string{t.Name}
+		}
+	}
+}
