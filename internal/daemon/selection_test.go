@@ -97,3 +97,18 @@ func TestStatusNamesSeparateForAWriterAndAReader(t *testing.T) {
 		})
 	}
 }
+
+// No other node takes the address, so the sessions can go on when the daemon is back, as under keepalived.
+func TestRestartOfThePrimarysDaemonResetsNoConnection(t *testing.T) {
+	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
+		all, _, _ := startDatabases(t, w, 0, "")
+		w.AwaitHealthy(all...)
+		all[0].Connect(daemontest.VIP)
+		all[0].Stop()
+		if events := strings.Join(all[0].Events(), "; "); strings.Contains(events, "reset connection") {
+			t.Errorf("the stop has reset a connection: %s", events)
+		}
+		all[0].Start()
+		w.AwaitOwner(daemontest.VIP, all[0])
+	})
+}

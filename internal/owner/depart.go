@@ -11,11 +11,14 @@ import (
 // depart calls Config.Depart, and returns the context for the rest of the handover. Depart may wait for
 // the target, and that time must not use up the short deadline of a shutdown.
 func (o *Owner) depart(ctx context.Context, to string) (_ context.Context, done func(moved bool)) {
-	if o.cfg.Depart == nil {
+	nodes := o.candidates(o.cfg.Members.State())
+	// Such a target takes no address, so the connections can go on when this node returns.
+	onlyLeads := func(n policy.Node) bool { return n.ID == to && (n.Witness || n.Drained || len(n.Faults) > 0) }
+	if o.cfg.Depart == nil || slices.ContainsFunc(nodes, onlyLeads) {
 		return ctx, func(bool) {}
 	}
 	began := time.Now()
-	departed := o.cfg.Depart(to, slices.ContainsFunc(o.candidates(o.cfg.Members.State()), brokenSelf))
+	departed := o.cfg.Depart(to, slices.ContainsFunc(nodes, brokenSelf))
 	deadline, bounded := ctx.Deadline()
 	if !bounded {
 		return ctx, departed
