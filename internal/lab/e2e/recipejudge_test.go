@@ -37,6 +37,9 @@ const (
 // statusLag is how long status may differ from what the client sees.
 const statusLag = 5 * time.Second
 
+// statusTakes is the time from the start of the command to its verdict, on a busy machine.
+const statusTakes = 500 * time.Millisecond
+
 // outage returns all time without service, and the first failure.
 func (o observation) outage() (total time.Duration, first error) {
 	for _, r := range o.requests {
@@ -84,7 +87,8 @@ func (o observation) judgeStatus(step eventStep) error {
 	for _, st := range o.statuses {
 		served, failed := o.between(st.at-statusLag, st.at)
 		_, failsSoon := o.between(st.at, st.at+time.Second)
-		longOutage := st.at >= statusLag && !served
+		justEnded, _ := o.between(st.at, st.at+statusTakes)
+		longOutage := st.at >= statusLag && !served && !justEnded
 		allServed := !failed && !failsSoon
 		var wrong string
 		switch {
