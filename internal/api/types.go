@@ -264,7 +264,9 @@ type Node struct {
 	ClockOffset float64  `json:"clock_offset_seconds"`
 	Drift       []string `json:"drift,omitempty"`
 	ConfigError string   `json:"config_error,omitempty"`
-	Program     string   `json:"program,omitempty"`
+	// Dropping means that its guard keeps dropping packets of virtual addresses that it does not own.
+	Dropping bool   `json:"dropping,omitempty"`
+	Program  string `json:"program,omitempty"`
 	// Guard is the kind of the node's guard.
 	Guard string `json:"guard,omitempty"`
 	// Services are the systemd services that the node tracks for any group. It is empty unless the node is alive.

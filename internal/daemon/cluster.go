@@ -135,7 +135,7 @@ func (d *Daemon) describe(h *health.NodeReport) {
 	h.Announcers = d.observers.Announcers.Status()
 	h.Connections = d.connections.Status()
 	if d.kernel.Guard != nil {
-		h.Guard = string(d.kernel.Guard.Kind())
+		h.Guard, h.Dropping = string(d.kernel.Guard.Kind()), d.kernel.KeepsDropping()
 	}
 	h.VRRP = d.runners.RoutersHere()
 	h.Conflicts, h.DuplicateIPs = d.conflicts.Reported(), d.conflicts.ReportedDuplicateIPs()

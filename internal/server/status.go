@@ -245,6 +245,7 @@ func (srv *Server) nodeStatus(s *state.State, standing group.Standing, groups []
 			Leader: n.ID == standing.LeaderID, Owner: len(owns[n.Name]) > 0, Owns: owns[n.Name], Drained: n.Drained, DrainedIn: s.DrainedIn(n),
 			ReportAge: -1, Priority: h.Check.Priority, Checks: h.Check.Instances,
 			ClockOffset: h.Offset.Seconds(), Drift: h.Drift, ConfigError: h.ConfigError, Program: h.Program, Guard: doctor.Clean(h.Guard),
+			Dropping:  h.Dropping,
 			DiskFault: doctor.Clean(h.DiskFault), Announcers: cleanAnnouncers(h.Announcers), Connections: h.Connections,
 		}
 		if n.ID == self {

@@ -26,7 +26,9 @@ const (
 	degraded = api.Severity(api.Degraded)
 	warning  = api.Warning
 
-	checkAnnouncer = "fix the cause, then run raftvip announce check on NODE"
+	checkAnnouncer  = "fix the cause, then run raftvip announce check on NODE"
+	admitRealServer = `if NODE is a real server, write "direct_routing" and the address in its raft block and reload; ` +
+		"otherwise look for a stale ARP entry, and run raftvip doctor"
 	removeConflict = "find that machine and remove the address from it"
 )
 
@@ -100,6 +102,7 @@ var (
 	RouteFailed      = kind("route-failed", warning, 0, "")
 	weakCheck        = kind("weak-check", warning, 0, "").warns("config")
 	allSelected      = kind("all-selected", warning, 0, "if only one node may have that role, repair the application now; otherwise remove selects_owner")
+	standbyDrops     = kind("standby-drops", warning, 0, admitRealServer)
 	checkStale       = kind("check-stale", warning, 0, "")
 	configDrift      = kind("config-drift", warning, 0, "run raftvip status on NODE to list them")
 	OppositeOwners   = kind("opposite-owners", warning, 0, "")

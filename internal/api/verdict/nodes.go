@@ -58,6 +58,9 @@ func members(j *judge) {
 				}
 			}
 		}
+		if n.Dropping && n.Alive {
+			j.Add(standbyDrops, n.Name, "%s: its guard keeps dropping packets of a virtual address that it does not own", n.Name)
+		}
 		if len(n.Drift) > 0 {
 			j.Add(configDrift, n.Name, "%s: its file differs from the cluster (differences: %d)", n.Name, len(n.Drift))
 		}

@@ -122,6 +122,7 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 		{"member-silent", 0, well, func(s status) { s.Nodes = append(s.Nodes, api.Node{Name: "new", Role: "nonvoter", ReportAge: 9}) }},
 		{"group-lacks-voters", 0, well, func(s status) { s.Groups[0].Voters = 2 }},
 		{"weak-check", 0, well, func(s status) { s.Nodes[0].Checks[0].Base = 150 }},
+		{"standby-drops", 0, well, func(s status) { s.Nodes[1].Dropping = true }},
 		{"check-stale config-drift clock-offset", 0, well, func(s status) {
 			term(s, 1).Stale, s.Nodes[1].Drift, s.Nodes[1].ClockOffset = "cannot run", []string{"a"}, -11
 		}},

@@ -74,6 +74,7 @@ type NodeReport struct {
 	Drift       []string        `json:"drift,omitempty"`
 	ConfigError string          `json:"config_error,omitempty"`
 	Guard       string          `json:"guard,omitempty"`
+	Dropping    bool            `json:"dropping,omitempty"`
 	Announcers  []api.Announcer `json:"announcers,omitempty"`
 	Connections api.Connections `json:"connections,omitzero"`
 }
