@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -122,8 +123,10 @@ func TestConnectionsGuideConntrackd(t *testing.T) {
 		n.Config = get[string](t)(n.WriteFile("raftvip.conf", fmt.Sprintf(
 			"raft {\n tiebreak lan gateway none\n}\nvrrp_instance GW {\n interface eth0\n priority %d\n tickle_connections\n"+
 				" virtual_ipaddress {\n  %v/24\n  198.51.100.1/24\n }\n}\n", 150-i, vip4)))
-		here := strings.NewReplacer("192.0.2.1", n.Host.Addr4(netlab.Front).String(), "192.0.2.2", c.Nodes[1-i].Host.Addr4(netlab.Front).String(), "/run", n.Dir)
-		file := get[string](t)(n.WriteFile("conntrackd.conf", here.Replace(recipeFile(t, "Sync"))))
+		here := strings.NewReplacer("10.0.0.11", n.Host.Addr4(netlab.Front).String(), "10.0.0.12", c.Nodes[1-i].Host.Addr4(netlab.Front).String(),
+			"eth1", "eth0", "/run/lock", n.Dir, "/run", n.Dir)
+		page := get[[]byte](t)(os.ReadFile(filepath.Join(repository, "docs/recipes/firewall.md")))
+		file := get[string](t)(n.WriteFile("conntrackd.conf", here.Replace(string(regexp.MustCompile(`(?s)(Sync .*?)END`).FindSubmatch(page)[1]))))
 		get[*netlab.Proc](t)(n.Host.Start(netlab.Cmd{Name: "conntrackd", Args: []string{"conntrackd", "-C", file}}))
 	}
 	must(t, c.Found(bounded(t, time.Minute)))
