@@ -2,6 +2,7 @@ package api
 
 import (
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -24,7 +25,41 @@ const (
 	ServiceNew ServiceState = "new"
 )
 
-// A Service is a tracked systemd service on one node.
+// A ServiceCause says why a service is down.
+type ServiceCause string
+
+// The causes.
+const (
+	ServiceCrashed   ServiceCause = "crashed"
+	ServiceHung      ServiceCause = "hung"
+	ServiceRestarted ServiceCause = "restarted"
+	ServiceStopped   ServiceCause = "stopped"
+	ServiceShutDown  ServiceCause = "shutdown"
+	ServiceStarting  ServiceCause = "starting"
+	ServiceAbsent    ServiceCause = "absent"
+	// ServiceFailed is the cause of a URL.
+	ServiceFailed ServiceCause = "failed"
+)
+
+// Phrase returns words that read well after the service's name.
+func (c ServiceCause) Phrase() string {
+	switch c {
+	case ServiceRestarted, ServiceStopped:
+		return "was " + string(c)
+	case ServiceShutDown:
+		return "went down with its machine"
+	case ServiceStarting:
+		return "is still starting"
+	case ServiceAbsent:
+		return "is not installed"
+	}
+	return string(c)
+}
+
+// IsURL reports whether the name of a Service is the URL of the cluster's check.
+func IsURL(name string) bool { return strings.Contains(name, "://") }
+
+// A Service is a tracked systemd service on one node, or the URL of the cluster's check.
 type Service struct {
 	Name  string       `json:"name"`
 	State ServiceState `json:"state"`
@@ -32,6 +67,24 @@ type Service struct {
 	Since time.Time `json:"since,omitzero"`
 	// Error says why the service cannot be tracked. It then counts as down.
 	Error string `json:"error,omitempty"`
+	// Checking is set for a new service whose state is not known yet.
+	Checking bool `json:"checking,omitempty"`
+	// Cause is why the service is down, or why a new one was: "crashed", "hung", "restarted", "stopped", "shutdown",
+	// "starting", "absent" or, for a URL, "failed". Detail says how a URL has failed.
+	Cause  ServiceCause `json:"cause,omitempty"`
+	Detail string       `json:"detail,omitempty"`
+	// Unnoticed is for how long it was seen to hang or fail before it counted as down.
+	Unnoticed float64 `json:"unnoticed_seconds,omitempty"`
+	// Full is set for a service that does not hang, but accepts no connections on a port.
+	Full bool `json:"full,omitempty"`
+}
+
+// WhatHappened describes the Cause for the history.
+func (s Service) WhatHappened() string {
+	if IsURL(s.Name) {
+		return "the check failed (" + s.Detail + ")"
+	}
+	return s.Name + " " + s.Cause.Phrase()
 }
 
 // Serves reports whether none of the node's tracked services is down.
@@ -43,6 +96,8 @@ func (n GroupNode) Serves() bool {
 type TrackRequest struct {
 	Service string `json:"service"`
 	Tracked bool   `json:"tracked"`
+	// Force tracks a service that no node has.
+	Force bool `json:"force,omitempty"`
 }
 
 // A ServiceStopRequest names a service of the asked node.

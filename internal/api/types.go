@@ -151,6 +151,8 @@ type GroupNode struct {
 	Missing int `json:"missing,omitempty"`
 	// Services are the systemd services that the node tracks for the group.
 	Services []Service `json:"services,omitempty"`
+	// Ports are the TCP ports on which it serves the group, or would.
+	Ports []Port `json:"ports,omitempty"`
 }
 
 // Kinds of troubles.
@@ -271,6 +273,8 @@ type Node struct {
 	Guard string `json:"guard,omitempty"`
 	// Services are the systemd services that the node tracks for any group. It is empty unless the node is alive.
 	Services []Service `json:"services,omitempty"`
+	// Ports are likewise its TCP ports.
+	Ports []Port `json:"ports,omitempty"`
 }
 
 // Claim is an address conflict: another machine uses an address that belongs to the node.
@@ -409,6 +413,9 @@ type Move struct {
 	// Loss is true if the cluster had no quorum from At on. The entry is recorded when the quorum
 	// is back, so its sequence number may be higher than those of later events.
 	Loss bool `json:"loss,omitempty"`
+	// Outage marks an entry in which not the quorum was lost, but the service on the owner From. Loss is true as well,
+	// because the owner did not change. Seq is 0 until the outage is over and all nodes have the entry.
+	Outage bool `json:"outage,omitempty"`
 }
 
 // VIP is one address of the replicated state.

@@ -110,6 +110,8 @@ func (t Term) fault() string {
 // An InstanceReport is the state of one vrrp_instance on this node.
 type InstanceReport struct {
 	Name string `json:"name"`
+	// Unfiled: the node's file lacks the instance, so its priority does not count.
+	Unfiled bool `json:"unfiled,omitempty"`
 	// Base is the configured priority. Effective is that with all weights, limited
 	// to 1..254; a base of 255 is never changed. Total is the sum before the limit.
 	Base      int    `json:"base"`
@@ -325,6 +327,7 @@ func (r Report) Arithmetic() string {
 	if r.Omitted > 0 {
 		return fmt.Sprintf("%d = sum of %d instances", r.Priority, len(r.Instances)+r.Omitted)
 	}
+	r.Instances = r.filed()
 	switch len(r.Instances) {
 	case 0:
 		return fmt.Sprintf("%d (default)", r.Priority)

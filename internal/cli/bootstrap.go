@@ -26,6 +26,7 @@ import (
 	"github.com/raftvip/raftvip/internal/doctor/dialerr"
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/node/advertise"
+	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/server"
@@ -125,7 +126,8 @@ func otherCluster(err *store.OtherClusterError) error {
 
 func initCommand(g *globals) *cobra.Command {
 	var n nodeFlags
-	var vips, services []string
+	var follow followFlags
+	var vips []string
 	var force bool
 	var ttl time.Duration
 	var uses int
@@ -137,20 +139,20 @@ directory. The cluster starts when the daemon runs. Virtual addresses come from 
 and from the configuration file, if there is one.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return initCluster(cmd, g, &n, vips, services, force, ttl, uses)
+			return initCluster(cmd, g, &n, vips, &follow, force, ttl, uses)
 		},
 	}
 	n.register(c)
 	c.Flags().StringArrayVar(&vips, "vip", nil, "virtual `ADDRESS[/LENGTH][@INTERFACE]`; may be repeated")
-	c.Flags().StringArrayVar(&services, "service", nil, "systemd `SERVICE` that the owner must have up; may be repeated")
-	c.Flags().BoolVar(&force, "force", false, "use the virtual addresses even if another machine answers for them")
+	follow.register(c)
+	c.Flags().BoolVar(&force, "force", false, "use the virtual addresses even if another machine answers for them, and a service that is not installed")
 	c.Flags().DurationVar(&ttl, "token-ttl", time.Hour, "how long the printed join token is valid")
 	c.Flags().Lookup("token-ttl").DefValue = display.Duration(ttl)
 	c.Flags().IntVar(&uses, "token-uses", 2, "how many nodes can join with the printed token")
 	return c
 }
 
-func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips, services []string, force bool, ttl time.Duration, uses int) error {
+func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, follow *followFlags, force bool, ttl time.Duration, uses int) error {
 	if ttl <= 0 || ttl > server.MaxTokenTTL || uses < 1 || uses > server.MaxTokenUses {
 		return usageError{fmt.Errorf("--token-ttl must be more than 0 and at most %s, and --token-uses must be 1 to %d", display.Duration(server.MaxTokenTTL), server.MaxTokenUses)}
 	}
@@ -158,7 +160,7 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips, services []
 	if err != nil {
 		return err
 	}
-	if services, err = parseServices(services); err != nil {
+	if err := follow.parse(); err != nil {
 		return err
 	}
 	data, c, err := n.prepare(g)
@@ -167,6 +169,10 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips, services []
 	}
 	defer data.Close()
 	if _, err := server.LoadTLS(c.Raft.TLS, n.name); err != nil {
+		return err
+	}
+	caveats, err := follow.try(cmd.Context(), service.Systemd{}, n.name, force)
+	if err != nil {
 		return err
 	}
 	out := cmd.OutOrStdout()
@@ -217,8 +223,8 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips, services []
 	if err := ownPort(id, c); err != nil {
 		warnings = append(warnings, err.Error()+"; "+hintOf(err))
 	}
-	warnings = append(warnings, warnUnknownServices(cmd.Context(), services)...)
-	s := store.Seed{Tokens: []state.TokenRecord{record}, Services: services}
+	warnings = append(warnings, caveats...)
+	s := store.Seed{Tokens: []state.TokenRecord{record}, Services: follow.services, Settings: follow.settings}
 	if len(seed) > 0 {
 		s.Instances = []state.Instance{placement.DefaultInstance(seed)}
 	}
@@ -229,7 +235,7 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips, services []
 	for _, a := range probes {
 		fmt.Fprintf(out, "virtual address %s\n", a.Prefix)
 	}
-	printLines(out, "tracked service ", services)
+	follow.print(out)
 	printLines(out, "virtual address ", spoken)
 	if len(probes)+len(spoken) == 0 {
 		fmt.Fprintln(out, "no virtual address yet; add one with: raftvip vip add 192.0.2.10/24@eth0")

@@ -147,7 +147,8 @@ func printReport(w io.Writer, r doctor.Report, asJSON, all bool) error {
 	var advice []string
 	for _, result := range []doctor.Result{doctor.Fail, doctor.Warn, doctor.OK} {
 		for _, f := range r.Findings {
-			if f.Result != result || result == doctor.OK && !all {
+			unverified := f.Check == doctor.CheckPort && f.Do != ""
+			if f.Result != result || result == doctor.OK && !all && !unverified {
 				continue
 			}
 			where := dash(f.Node)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"time"
 
@@ -98,6 +99,8 @@ func printHistory(w io.Writer, moves []api.Move, withGroup bool) {
 // ownerChange shows who owned before and after an entry. A quorum loss or a recovery names no new owner.
 func ownerChange(m api.Move) string {
 	switch {
+	case m.Outage:
+		return m.From
 	case m.Loss:
 		return "-"
 	case m.From == "", m.From == m.To:
@@ -111,6 +114,8 @@ func ownerChange(m api.Move) string {
 func gapText(m api.Move) string {
 	most, least := seconds(m.Gap), seconds(m.GapLeast)
 	switch {
+	case m.Outage:
+		return "about " + seconds(math.Round(10*m.GapLeast)/10)
 	case m.To == "" || m.From == "" && m.Gap == 0:
 		return "-"
 	case m.Gap == 0:

@@ -117,6 +117,7 @@ func printDetails(w io.Writer, st api.Status) {
 		fmt.Fprintln(w)
 	}
 	printNodes(w, st)
+	printPorts(w, st.Nodes)
 	printConnections(w, st.Nodes)
 	printAnnouncers(w, st.Announcers)
 	printHooks(w, st.Hooks)

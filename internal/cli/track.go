@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -14,7 +13,6 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/node/service"
-	"github.com/raftvip/raftvip/internal/sys/systemctl"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -37,15 +35,26 @@ func serviceCommand(g *globals) *cobra.Command {
 }
 
 func trackCommand(g *globals, use, short string, tracked bool) *cobra.Command {
+	request := api.TrackRequest{Tracked: tracked}
 	c := &cobra.Command{
 		Use: use, Short: short, Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			name, err := config.ParseService(args[0])
+			request.Service = strings.TrimSuffix(args[0], ".service")
+			_, err := config.ParseService(args[0])
+			if !tracked { // an older version also tracked other types of units
+				err = state.CheckService(request.Service)
+			}
 			if err != nil {
 				return usageError{err}
 			}
-			return call(cmd, g, api.PathTrack, api.TrackRequest{Service: name, Tracked: tracked}, func(d api.Done) string { return d.Message })
+			return list(cmd, g, api.PathTrack, request, func(w io.Writer, d api.Done) {
+				fmt.Fprintln(w, d.Message)
+				printLines(cmd.ErrOrStderr(), "warning: ", d.Warnings)
+			})
 		},
+	}
+	if tracked {
+		c.Flags().BoolVar(&request.Force, "force", false, "track the service even if no node has it yet")
 	}
 	g.jsonFlag(c)
 	return c
@@ -85,41 +94,4 @@ func awaitMove(ctx context.Context, daemon caller, name string, stopSoftly func(
 		}
 		_ = wait.Sleep(ctx, stopPoll) // the loop tests ctx
 	}
-}
-
-func servicesText(all []api.Service) string {
-	var texts []string
-	for _, s := range all {
-		texts = append(texts, s.Name+" "+strings.Replace(string(s.State), string(api.ServiceNew), "just started", 1))
-	}
-	return strings.Join(texts, ", ")
-}
-
-// parseServices reads the values of init --service.
-func parseServices(units []string) (names []string, _ error) {
-	for _, unit := range units {
-		name, err := config.ParseService(unit)
-		if err != nil {
-			return nil, usageError{fmt.Errorf("--service: %w", err)}
-		}
-		names = append(names, name)
-	}
-	switch {
-	case len(names) > state.MaxServices:
-		return nil, usageError{fmt.Errorf("--service: at most %d services are allowed", state.MaxServices)}
-	case len(names) > 0 && !systemctl.Booted():
-		return nil, api.WithHint(errors.New("--service needs systemd, which this machine does not run"),
-			"omit --service, and use vrrp_track_process or a vrrp_script in the configuration file")
-	}
-	return names, nil
-}
-
-// warnUnknownServices catches a typing error. The service may also be installed later.
-func warnUnknownServices(ctx context.Context, names []string) (warnings []string) {
-	for _, name := range names {
-		if out, _ := systemctl.Run(ctx, "show", "--property=LoadState", name+".service"); out == "LoadState=not-found" {
-			warnings = append(warnings, fmt.Sprintf("this machine has no service %s; if the name is wrong, run later: raftvip service untrack %[1]s", name))
-		}
-	}
-	return warnings
 }

@@ -38,7 +38,8 @@ func Keywords() map[string][]string {
 	}
 	for _, block := range []string{"top level", "vrrp_instance"} {
 		out[block] = slices.DeleteFunc(out[block], func(k string) bool {
-			return context(k).own() || slices.Contains([]string{"vrrp", "announce", "on_announce_failure", "drain_connections", "tickle_connections"}, k)
+			own := []string{"vrrp", "announce", "on_announce_failure", "drain_connections", "tickle_connections", "knock_ports"}
+			return context(k).own() || slices.Contains(own, k)
 		})
 	}
 	return out

@@ -83,6 +83,7 @@ func (in *instanceBlock) keywords() keywords {
 		bareFlag("no_virtual_ipaddress", &in.noAddresses),
 		{name: "promote_secondaries", read: (*loader).noValue}, // always so
 		scalar("drain_connections", &in.DrainConnections, in.drainTime, formatSeconds).shownIf(in.DrainWritten),
+		scalar("knock_ports", &in.KnockPorts, (*loader).knockPorts, formatPorts),
 		flag("tickle_connections", &in.TickleConnections),
 		enum("on_announce_failure", &in.OnAnnounceFailure, FailureTransfer, FailureKeep, FailureFault).shownIf(in.NeedsAnnouncers()),
 		in.announceKeyword(),

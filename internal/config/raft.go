@@ -59,6 +59,7 @@ func raftKeywords(r *Raft, m *Mail) keywords {
 		flag("witness", &r.Witness),
 		duration("remove_dead_after", &r.RemoveDeadAfter, "10s", "8760h").shownIf(r.RemoveDeadAfter > 0),
 		number("dscp", &r.DSCP, 0, 63).needsRestart(),
+		enum("knock", &r.Knock, "on", "off"),
 		duration("hook_timeout", &r.HookTimeout, "1s", "1h"),
 		enum("smtp_tls", &m.TLS, TLSAuto, TLSRequired, TLSImplicit, TLSOff),
 		word("smtp_user", &m.User, "a name"),

@@ -59,6 +59,7 @@ func (l *loader) resolve() {
 		if l.trackers[trackScript][s.Name].used {
 			l.checkScript(s)
 			l.suggestService(s)
+			l.warnSelfCheck(s)
 		} else {
 			l.warnf(s.Pos, "vrrp_script %s: not used by any vrrp_instance; it is not run", shorten(s.Name))
 		}

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -162,8 +163,14 @@ func (l *loader) trackerName(block trackBlock, keyword string, n *syntax.Node) (
 	return name, ok
 }
 
+// otherUnitTypes are the suffixes of the units that are no services (systemd.unit(5)).
+var otherUnitTypes = []string{".socket", ".target", ".timer", ".path", ".mount", ".automount", ".swap", ".device", ".slice", ".scope"}
+
 // ParseService returns the name of a systemd service without its optional suffix.
 func ParseService(unit string) (string, error) {
+	if kind := filepath.Ext(unit); slices.Contains(otherUnitTypes, kind) {
+		return "", fmt.Errorf("unit %.80q: is a %s unit; must be a service, such as the one that this unit starts", unit, kind[1:])
+	}
 	name := strings.TrimSuffix(unit, ".service")
 	return name, state.CheckService(name)
 }
@@ -186,6 +193,9 @@ func (lines trackLines) serviceKeyword(in *Instance) keyword {
 }
 
 func (l *loader) resolveServices(in *instanceBlock) {
+	if len(in.KnockPorts) > 0 && !in.Shared() {
+		l.warnf(l.pos(in, "knock_ports"), "knock_ports: has no effect with vrrp only")
+	}
 	for _, line := range in.tracked[trackService] {
 		in.TrackServices = append(in.TrackServices, line.TrackRef)
 		starts := func(h *Hook) bool {

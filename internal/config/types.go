@@ -329,6 +329,8 @@ type Instance struct {
 	DrainWritten bool
 	// TickleConnections makes the owner tell the standbys its connections, for resets after a failover.
 	TickleConnections bool
+	// KnockPorts are TCP ports that the other nodes test, besides those of the tracked services.
+	KnockPorts []uint16
 }
 
 // trackers returns the instance's track_* lines that either pass or fail. It omits track_file,
@@ -417,4 +419,6 @@ type Raft struct {
 	HookTimeout time.Duration
 	// DSCP marks the packets between members, 0 to 63.
 	DSCP int
+	// Knock is "on", "off", or "" for the cluster's setting; see Knocks.
+	Knock string
 }

@@ -18,7 +18,6 @@ import (
 	"github.com/raftvip/raftvip/internal/daemon/tiebreak"
 	"github.com/raftvip/raftvip/internal/node/advertise"
 	"github.com/raftvip/raftvip/internal/node/health"
-	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/placement"
@@ -102,9 +101,7 @@ func (d *Daemon) openRunners(listen string) {
 	if !d.kernel.Witness() {
 		d.kernel.Keep(d.memberAt)
 		d.kernel.Hearing.Tell(func(int) { d.inputs.Notify() })
-		d.services = service.New(d.env.Units, &d.inputs, d.log)
-		d.file.Applied.Subscribe(d.services)
-		d.runners.ClusterChanged.Subscribe(d.services)
+		d.openServices()
 		parts.Services = d.services
 		d.openPlain()
 		d.runners.ClusterChanged.Subscribe(d.plain)
@@ -130,6 +127,7 @@ func (d *Daemon) describe(h *health.NodeReport) {
 	h.Program = d.settings.Program
 	if d.node != nil {
 		h.DiskFault = d.node.DiskFault()
+		h.NoKnock, h.Knocks = !d.file.Config().Raft.Knocks(d.node.Known().Settings), d.knocker.Results()
 	}
 	h.Drift, h.ConfigError = d.file.LastDrift(), d.file.Refused()
 	h.Announcers = d.observers.Announcers.Status()

@@ -24,6 +24,7 @@ import (
 	"github.com/raftvip/raftvip/internal/dataplane"
 	"github.com/raftvip/raftvip/internal/node/advertise"
 	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/node/knock"
 	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/placement"
@@ -61,6 +62,7 @@ type Daemon struct {
 	beside    beside
 
 	connections *connections.Service // nil on a witness and without a cluster
+	knocker     *knock.Knocker       // likewise
 	services    *service.Tracker     // likewise
 
 	// inputs is notified when something changes that ownership is decided from, and snapshots when

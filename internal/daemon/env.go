@@ -13,9 +13,11 @@ import (
 	"github.com/raftvip/raftvip/internal/node/advertise"
 	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/node/keepalived"
+	"github.com/raftvip/raftvip/internal/node/knock"
 	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/server"
 	"github.com/raftvip/raftvip/internal/sys/systemd"
+	"github.com/raftvip/raftvip/internal/sys/tcpport"
 )
 
 // An Env is everything through which a daemon touches its machine, apart from the paths that its
@@ -29,6 +31,8 @@ type Env struct {
 	Inspector server.Host
 	Service   systemd.Manager
 	Units     service.Manager
+	Sockets   service.Sockets
+	Knocks    knock.Network
 
 	// For the fields below, the zero value means the real machine.
 	Files    *config.Options
@@ -55,7 +59,10 @@ type Network interface {
 
 // Linux returns the Env of this machine.
 func Linux(log *slog.Logger) Env {
-	return Env{Log: log, Machine: linux{}, Network: linux{}, Addresses: advertise.Linux{}, Inspector: server.Linux{}, Service: systemd.Socket{}, Units: service.Systemd{}}
+	return Env{
+		Log: log, Machine: linux{}, Network: linux{}, Addresses: advertise.Linux{}, Inspector: server.Linux{},
+		Service: systemd.Socket{}, Units: service.Systemd{}, Sockets: &tcpport.Diag{}, Knocks: knock.Linux{},
+	}
 }
 
 type linux struct{}

@@ -80,7 +80,9 @@ func (d *Daemon) clusterTasks(s *supervisor, ready func()) []task {
 	}
 	if k := d.kernel; !k.Witness() {
 		tasks = append(tasks,
-			task{"services", phaseOwnership, infallible(func(ctx context.Context) { d.services.Run(ctx, d.file, d.node) })},
+			task{"services", phaseOwnership, infallible(d.services.Run)},
+			task{"knocks", phaseConnections, infallible(d.knocker.Run)},
+			task{"outages", phaseConnections, infallible(d.server.RecordOutages)},
 			task{"connections", phaseConnections, infallible(d.connections.Run)},
 			task{"addresses", phaseAddresses, k.Keeper.Run},
 			task{"address conflicts", phaseAddresses, d.conflicts.Run},

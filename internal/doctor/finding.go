@@ -21,6 +21,7 @@ const (
 	CheckMTU        Check = "mtu"
 	CheckMulticast  Check = "multicast"
 	CheckUnicast    Check = "unicast"
+	CheckPort       Check = "port"
 	CheckFirewall   Check = "firewall"
 	CheckInterface  Check = "interface"
 	CheckAddress    Check = "address"
@@ -34,7 +35,7 @@ const (
 
 var checkOrder = []Check{
 	CheckDaemon, CheckHealth, CheckOwner, CheckTiebreak, CheckMember, CheckTCP, CheckHeartbeat, CheckClock, CheckMTU, CheckMulticast, CheckUnicast,
-	CheckFirewall, CheckInterface, CheckAddress, CheckSysctl, CheckGuard, CheckPrivileges, CheckDisk, CheckConfig, CheckIdentity,
+	CheckPort, CheckFirewall, CheckInterface, CheckAddress, CheckSysctl, CheckGuard, CheckPrivileges, CheckDisk, CheckConfig, CheckIdentity,
 }
 
 // A Result judges a finding.

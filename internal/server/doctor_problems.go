@@ -37,6 +37,7 @@ func (srv *Server) addStatus(ctx context.Context, r *doctor.Report) {
 		}
 	}
 	addHeartbeatFindings(r, st.Nodes)
+	addPortFindings(r, st.Nodes)
 	AddProblems(r, st)
 }
 

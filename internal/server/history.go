@@ -2,7 +2,9 @@ package server
 
 import (
 	"slices"
+	"time"
 
+	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 )
 
@@ -17,6 +19,9 @@ func (srv *Server) History() []api.Move {
 	var out []api.Move
 	for _, t := range srv.Daemon.Groups() {
 		out = append(out, historyOf(t)...)
+		for _, o := range srv.outages.unrecorded(t.Name, t.State().Moves, time.Now()) {
+			out = append(out, apiMove(o.entry()))
+		}
 	}
 	// Each group's entries are already in order. Merge the groups by their leaders' clocks.
 	if len(srv.Daemon.Groups()) > 1 {
@@ -37,15 +42,19 @@ func historyOf(t GroupView) (out []api.Move) {
 		moves = append(slices.Clip(moves), m)
 	}
 	for _, m := range moves {
-		out = append(out, api.Move{
-			Seq: m.Seq, At: m.At, Group: m.Group, Term: m.Term, From: m.From, To: m.To, Reason: m.Reason,
-			Gap: m.Gap.Seconds(), GapLeast: m.GapLeast.Seconds(), Loss: m.Loss,
-		})
+		out = append(out, apiMove(m))
 	}
 	return out
 }
 
-// inOrder moves each quorum loss, which is recorded late, to the time at which it began.
+func apiMove(m state.Move) api.Move {
+	return api.Move{
+		Seq: m.Seq, At: m.At, Group: m.Group, Term: m.Term, From: m.From, To: m.To, Reason: m.Reason,
+		Gap: m.Gap.Seconds(), GapLeast: m.GapLeast.Seconds(), Loss: m.Loss, Outage: isOutage(m),
+	}
+}
+
+// inOrder moves each quorum loss or outage, which is recorded late, to the time at which it began.
 func inOrder(moves []api.Move) {
 	for i, m := range moves {
 		for k := i; m.Loss && k > 0 && moves[k-1].At.After(m.At); k-- {

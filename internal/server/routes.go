@@ -79,6 +79,7 @@ func (srv *Server) Routes(node, control *http.ServeMux) {
 	api.Handle(control, api.PathDrain, srv.drainWithLimit)
 	srv.connectionRoutes(node, control)
 	leaderDoes(srv, node, control, api.PathTrack, srv.track)
+	api.HandlePeer(node, pathUnit, srv.describeUnit)
 	api.Handle(control, api.PathServiceStop, srv.serviceStop)
 	leaderDoes(srv, node, control, api.PathVIPAdd, srv.vipAdd)
 	leaderDoes(srv, node, control, api.PathVIPDel, srv.vipDel)

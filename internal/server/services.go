@@ -2,39 +2,29 @@ package server
 
 import (
 	"context"
+	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/verdict"
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/node/service"
+	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/policy"
 )
 
-// track changes the services that the cluster tracks.
-func (srv *Server) track(ctx context.Context, in api.TrackRequest) (api.Done, error) {
-	done := api.Done{Message: "the nodes now track " + in.Service}
-	if !in.Tracked {
-		done.Message = "the nodes no longer track " + in.Service
-		if !slices.Contains(srv.Node.State().Services, in.Service) {
-			return api.Done{}, state.Refuse(state.CodeNotFound, "if a file has it in track_service, remove it there and run raftvip reload", "the cluster does not track service %.80q", in.Service)
-		}
-	}
-	if err := srv.Node.RaiseLevel(ctx, state.ServicesLevel); err != nil {
-		return api.Done{}, err
-	}
-	return done, srv.Node.Apply(ctx, state.Command{Track: &state.TrackCommand{Service: in.Service, Tracked: in.Tracked}})
-}
-
 func (srv *Server) servicesOf(t GroupView) []string {
-	return service.Of(t.State().Instances, srv.File.Config(), srv.Node.Known())
+	return service.Ranking(t.State().Instances, srv.File.Config(), srv.Node.Known())
 }
 
 // serviceStop says what the stop of a service on this node must wait for.
-func (srv *Server) serviceStop(_ context.Context, in api.ServiceStopRequest) (out api.ServiceStop, _ error) {
+func (srv *Server) serviceStop(ctx context.Context, in api.ServiceStopRequest) (out api.ServiceStop, _ error) {
 	if srv.Services == nil {
 		return out, nil
 	}
@@ -54,6 +44,11 @@ func (srv *Server) serviceStop(_ context.Context, in api.ServiceStopRequest) (ou
 		// Draining begins before the ownership ends, so it is read second.
 		out.Draining = out.Draining || srv.Connections.Progress(t.ID).Busy
 	}
+	if !out.Moving {
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		srv.Services.Explain(ctx, in.Service)
+	}
 	return out, nil
 }
 
@@ -69,16 +64,34 @@ func (srv *Server) findServiceProblems(found *verdict.List, s *state.State) {
 	}
 }
 
-// serviceCaveats names the tracked services whose state says little.
+// serviceCaveats names the tracked services and the checks whose state says little.
 func (srv *Server) serviceCaveats(ctx context.Context) (out []doctor.Problem) {
 	var names []string
 	for _, t := range srv.Daemon.Groups() {
 		names = append(names, srv.servicesOf(t)...)
 	}
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-		if why := srv.Services.Caveat(ctx, name); why != "" {
-			out = append(out, doctor.Problem{Seen: doctor.Clean("service " + name + ": " + why), Do: "track the unit of the server itself, or add a vrrp_script with raftvip check-url"})
+	for _, name := range slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(names))), api.IsURL) {
+		if why, fix := srv.Services.Caveat(ctx, name); why != "" {
+			out = append(out, doctor.Problem{Seen: "service " + name + ": " + why, Do: fix})
 		}
+	}
+	file := srv.File.Config()
+	for _, s := range file.Scripts {
+		ip, named := s.NamedAddress(func(ip netip.Addr) bool { return placement.IsVirtual(ip, file, srv.Node.Known()) })
+		if named && file.Tracks(s) {
+			seen := fmt.Sprintf("vrrp_script %s names the virtual address %s; %s", s.Name, ip, config.SelfCheckRisk)
+			out = append(out, doctor.Problem{Seen: seen, Do: config.SelfCheckFix})
+		}
+	}
+	return out
+}
+
+// cleanServices makes another member's services safe to display.
+func cleanServices(all []api.Service) (out []api.Service) {
+	for _, s := range all {
+		s.Name, s.Error, s.Detail = doctor.Clean(s.Name), doctor.Clean(s.Error), doctor.Clean(s.Detail)
+		s.Cause = api.ServiceCause(doctor.Clean(string(s.Cause)))
+		out = append(out, s)
 	}
 	return out
 }

@@ -194,10 +194,7 @@ func (srv *Server) groupNodes(t GroupView, ownPriority int, owner string, report
 		if h := inGroup[n.ID]; h.Known {
 			v.Arithmetic = h.Check.Arithmetic()
 			v.Unselected = !v.Owner && unselected(n, h.Check.Instances, t.State().Instances)
-			for _, s := range h.Services {
-				s.Name, s.Error = doctor.Clean(s.Name), doctor.Clean(s.Error)
-				v.Services = append(v.Services, s)
-			}
+			v.Services, v.Ports = cleanServices(h.Services), srv.portsOf(n.ID, v.Owner, t.State(), inGroup)
 		}
 		v.Eligible, v.Why = policy.Eligible(n)
 		out = append(out, v)
@@ -263,7 +260,7 @@ func (srv *Server) nodeStatus(s *state.State, standing group.Standing, groups []
 			v.Arithmetic = arithmetic(groups, n.Name, h.Check.Arithmetic())
 		}
 		if v.Alive {
-			v.Services = servicesIn(groups, n.Name)
+			v.Services, v.Ports = servicesIn(groups, n.Name), portsIn(groups, n.Name)
 		}
 		v.Answers = !v.Alive && answers[n.ID]
 		for _, in := range h.All() {

@@ -40,10 +40,11 @@ func survives(groups []reserve) int {
 // replaces reports whether a node could serve as much of a group as any other. An unselected
 // node can once the application has given it the role.
 func replaces(n api.GroupNode, all []api.GroupNode) bool {
+	serves := n.Serves() && n.Reachable()
 	if n.Unselected {
-		return n.Serves()
+		return serves
 	}
-	return n.Eligible && n.Serves() && !slices.ContainsFunc(all, func(o api.GroupNode) bool { return o.Eligible && o.Missing < n.Missing })
+	return n.Eligible && serves && !slices.ContainsFunc(all, func(o api.GroupNode) bool { return o.Eligible && o.Missing < n.Missing })
 }
 
 // tolerates applies survives to a status. It returns nil if the answering voters are unknown.

@@ -45,6 +45,7 @@ var (
 	vrrpAddressDown    = kind("vrrp-address-down", outage, 8, "see the log of NODE")
 	ownerUnselected    = kind("owner-unselected", outage, 8, "", addressDown)
 	ownerServiceDown   = kind("owner-service-down", outage, 0, "")
+	ownerPortClosed    = kind("owner-port-closed", outage, 0, "", addressDown, deliveredElsewhere, ownerServiceDown)
 
 	NoIdentity   = kind("no-identity", unknown, 4, "create a cluster with raftvip init --now, or paste the line that raftvip token create prints on a member")
 	noCluster    = kind("no-cluster", unknown, 4, "", NoIdentity)
@@ -65,6 +66,8 @@ var (
 	vrrpOnlyFault    = kind("vrrp-only-fault", degraded, 8, "")
 	vrrpFault        = kind("vrrp-fault", degraded, 0, "")
 	serviceDown      = kind("service-down", degraded, 0, "")
+	serviceFull      = kind("service-full", degraded, 0, "")
+	portClosed       = kind("port-closed", degraded, 0, "", serviceDown)
 	ServiceIgnored   = kind("service-ignored", degraded, 0, "upgrade raftvip on NODE")
 	checkFails       = kind("check-fails", degraded, 0, "")
 	masterHookFailed = kind("notify-master-failed", degraded, 0, "")
@@ -78,7 +81,7 @@ var (
 	oneVoter         = kind("one-voter", degraded, 0, "to add a second node, run: raftvip token create")
 	twoVoters        = kind("two-voters", degraded, 0, "see raftvip tiebreak show")
 	noStandby        = kind("no-standby", degraded, 0, "")
-	noReserve        = kind("no-reserve", degraded, 0, "", noOwner, noneEligible, noStandby, serviceDown, ownerServiceDown)
+	noReserve        = kind("no-reserve", degraded, 0, "", noOwner, noneEligible, noStandby, serviceDown, ownerServiceDown, portClosed, ownerPortClosed)
 	guardOff         = kind("guard-off", degraded, 0, `remove "guard off" from the file of NODE, and restart its daemon`)
 	configNotInForce = kind("config-not-in-force", degraded, 0, "fix the file, then run raftvip reload on NODE")
 

@@ -29,10 +29,26 @@ type advice struct {
 	duties  cachedDuties
 }
 
-func (a *advice) report() check.Report { return a.reportOf(a.id) }
+// report is what the file's checks and the cluster's required URL say about the group.
+func (a *advice) report() check.Report {
+	term, required := a.Services.Required()
+	if !required {
+		return a.reportOf(a.id)
+	}
+	var names []string
+	for _, in := range a.members.State().Instances {
+		names = append(names, in.Name)
+	}
+	return a.reportOf(a.id).Requiring(term, names)
+}
+
+// hangs reports whether a service of the group hangs. Its connections would never drain.
+func (a *advice) hangs() bool {
+	return slices.ContainsFunc(a.services(), func(s api.Service) bool { return s.State == api.ServiceDown && s.Cause == api.ServiceHung })
+}
 
 func (a *advice) services() []api.Service {
-	return a.Services.States(service.Of(a.members.State().Instances, a.file.Config(), a.Node.Known()))
+	return a.Services.States(service.Ranking(a.members.State().Instances, a.file.Config(), a.Node.Known()))
 }
 
 // ownReport is this node's health report, with one part for each group.
@@ -106,7 +122,8 @@ func (a *advice) here() map[string]health.Seen { return health.In(a.id, a.Seen()
 func (a *advice) Publish(t owner.Report) {
 	of := health.GroupReport{
 		Check: a.report(), Faults: t.Faults, Out: t.Out, Owning: t.Owning, OwningTerm: t.Term,
-		Coverage: t.Coverage, Foreign: foreignCopies(t.Foreign), NotRemoved: t.NotRemoved, Services: a.services(),
+		Coverage: t.Coverage, Foreign: foreignCopies(t.Foreign), NotRemoved: t.NotRemoved,
+		Services: a.services(), Ports: a.Services.Ports(a.members.State()),
 		Duties: a.duties.of(a.file.Config(), a.members.State().Instances), Hooks: a.Hooks(a.name), GaveUp: t.GaveUp, Loop: t.Loop,
 	}
 	// The default group's owner publishes the rest in each iteration of its loop.

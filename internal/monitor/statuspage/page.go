@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/verdict"
 )
 
 //go:embed static
@@ -125,7 +126,7 @@ func (s *server) owner(w http.ResponseWriter, r *http.Request) {
 const maxOutages = 64
 
 // An Outage is a period in which an address did not answer although no owner was lost. The
-// replicated history has only changes of owner.
+// replicated history has only changes of owner and the outages of services.
 type Outage struct {
 	From time.Time `json:"from"`
 	// Until is zero while the outage lasts.
@@ -150,7 +151,8 @@ func (o *Outages) Note(st api.Status, now time.Time) {
 			listed[a.Prefix.Addr()], owned = true, owned && g.Owner != ""
 		}
 	}
-	failing, recorded := owned && st.Health.State == api.Outage, false
+	inHistory := len(st.Problems) > 0 && verdict.ServiceOutage(st.Problems[0])
+	failing, recorded := owned && st.Health.State == api.Outage && !inHistory, false
 
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -42,6 +42,7 @@ func (h NodeReport) abridge(keep int) NodeReport {
 	}
 	h.GroupReport, h.Groups = h.GroupReport.abridge(keep), groups
 	h.Drift, h.ConfigError = first(h.Drift, keep), h.ConfigError[:min(len(h.ConfigError), keptText)]
+	h.Knocks = first(slices.DeleteFunc(slices.Clone(h.Knocks), func(k Knock) bool { return k.State != api.PortClosed }), keep)
 	h.Announcers = first(slices.DeleteFunc(slices.Clone(h.Announcers), func(a api.Announcer) bool {
 		return a.Error == "" && a.Unready == "" && a.Warning == "" && a.Wanted == a.Here
 	}), keep)
@@ -53,6 +54,7 @@ func (h GroupReport) abridge(keep int) GroupReport {
 	h.Check.Instances = first(slices.DeleteFunc(slices.Clone(all), func(in check.InstanceReport) bool {
 		return in.Ready && !in.Degraded && len(in.Faults) == 0
 	}), keep)
+	h.Ports = first(h.Ports, keep)
 	h.Check.Omitted += len(all) - len(h.Check.Instances)
 	h.Check.Faults, h.Faults, h.Out, h.Foreign = first(h.Check.Faults, keep), first(h.Faults, keep), first(h.Out, keep), first(h.Foreign, keep)
 	return h

@@ -18,6 +18,7 @@ import (
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/policy"
 )
 
@@ -46,6 +47,8 @@ type GroupReport struct {
 	Loop   string `json:"loop,omitempty"`
 	// Services are the systemd services that the node tracks for the group.
 	Services []api.Service `json:"services,omitempty"`
+	// Ports are where the other nodes may knock.
+	Ports []service.Port `json:"ports,omitempty"`
 }
 
 // A NodeReport is a node's health report.
@@ -69,6 +72,9 @@ type NodeReport struct {
 	VRRP map[string]VirtualRouter `json:"vrrp,omitempty"`
 	// DiskFault says why the node cannot write its log, or is empty.
 	DiskFault string `json:"disk_fault,omitempty"`
+	// NoKnock is set if the node neither knocks nor wants knocks. Knocks are its results.
+	NoKnock bool    `json:"no_knock,omitempty"`
+	Knocks  []Knock `json:"knocks,omitempty"`
 	// What follows is for status only.
 	Program     string          `json:"program,omitempty"`
 	Drift       []string        `json:"drift,omitempty"`

@@ -24,66 +24,104 @@ type Systemd struct{}
 
 func trackingUnit(name string) string { return "raftvip-track@" + name + ".service" }
 
-// A unit is what systemd says about a unit.
-type unit struct {
-	load, active, kind, job string
-	mainPID                 int
-	wants                   []string
-}
+const shownProperties = "--property=LoadState,ActiveState,SubState,Result,Job,MainPID,ControlGroup," +
+	"Type,RestartMode,UnitFileState,RemainAfterExit,TriggeredBy,ExecStart,Wants"
 
-func show(ctx context.Context, name string) (u unit, err error) {
-	out, err := systemctl.Run(ctx, "show", "--property=LoadState,ActiveState,Type,Job,MainPID,Wants", name)
-	for line := range strings.Lines(out) {
-		switch key, value, _ := strings.Cut(strings.TrimSpace(line), "="); key {
-		case "LoadState":
-			u.load = value
-		case "ActiveState":
-			u.active = value
-		case "Type":
-			u.kind = value
-		case "Job":
-			u.job = strings.TrimPrefix(value, "0") // older versions say 0 for none
-		case "MainPID":
-			u.mainPID, _ = strconv.Atoi(value) // 0 for none
-		case "Wants":
-			u.wants = strings.Fields(value)
-		}
+// Show implements Manager.
+func (Systemd) Show(ctx context.Context, name string) (Unit, error) {
+	if !systemctl.Booted() {
+		return Unit{}, errors.New("this machine does not run systemd")
+	}
+	out, err := systemctl.Run(ctx, "show", shownProperties, name+".service")
+	if err != nil {
+		return Unit{}, err
+	}
+	u, job, cgroup := parseUnit(out)
+	u.Cgroups = cgroupsBelow(cgroup)
+	if job != "" {
+		out, err = systemctl.Run(ctx, "list-jobs", "--no-legend", "--full")
+		u.Job, u.Shutdown = parseJobs(out, job)
 	}
 	return u, err
 }
 
-// Track implements Manager.
-func (Systemd) Track(ctx context.Context, name string) error {
-	if !systemctl.Booted() {
-		return errors.New("this machine does not run systemd")
+// parseUnit reads the output of systemctl show. It also returns the ID of the unit's job and the path of its cgroup.
+func parseUnit(out string) (u Unit, job, cgroup string) {
+	texts := map[string]*string{
+		"LoadState": &u.LoadState, "ActiveState": &u.ActiveState, "SubState": &u.SubState, "Result": &u.Result,
+		"Type": &u.Type, "RestartMode": &u.RestartMode, "UnitFileState": &u.UnitFileState, "ControlGroup": &cgroup,
 	}
+	for line := range strings.Lines(out) {
+		switch key, value, _ := strings.Cut(strings.TrimSpace(line), "="); key {
+		case "Job":
+			job = strings.TrimPrefix(value, "0") // older versions say 0 for none
+		case "MainPID":
+			u.MainPID, _ = strconv.Atoi(value) // 0 for none
+		case "RemainAfterExit":
+			u.RemainAfterExit = value == "yes"
+		case "TriggeredBy":
+			for trigger := range strings.FieldsSeq(value) {
+				if strings.HasSuffix(trigger, ".socket") {
+					u.Socket = trigger
+				}
+			}
+		case "ExecStart":
+			u.Conmon = strings.Contains(value, "--sdnotify=conmon")
+		case "Wants":
+			u.Wants = strings.Fields(value)
+		default:
+			if to := texts[key]; to != nil {
+				*to = value
+			}
+		}
+	}
+	return u, job, cgroup
+}
+
+// parseJobs finds a job in the lines "ID UNIT TYPE STATE" of systemctl list-jobs.
+func parseJobs(out, id string) (kind string, shutdown bool) {
+	kind = "ended" // since the unit was read, whose state is then out of date
+	for line := range strings.Lines(out) {
+		switch job := strings.Fields(line); {
+		case len(job) < 3:
+		case job[0] == id:
+			kind = job[2]
+		case job[1] == "shutdown.target" && job[2] == "start":
+			shutdown = true
+		}
+	}
+	return kind, shutdown
+}
+
+// Track implements Manager.
+func (m Systemd) Track(ctx context.Context, name string) error {
 	tracking := trackingUnit(name)
-	service, err := show(ctx, name+".service")
+	service, err := m.Show(ctx, name)
 	if err != nil {
 		return err
 	}
 	// Also for a service that is not installed yet, so that its first start is tracked.
-	if !slices.Contains(service.wants, tracking) {
+	if !slices.Contains(service.Wants, tracking) {
 		if _, err := systemctl.Run(ctx, "enable", "--quiet", tracking); err != nil {
 			return err
 		}
-		if service, err = show(ctx, name+".service"); err != nil {
+		if service, err = m.Show(ctx, name); err != nil {
 			return err
 		}
 	}
 	switch {
-	case service.load == "not-found":
+	case service.Absent():
 		return ErrNotFound
 	case !service.settledUp():
 		return nil
 	}
 	// With the default job mode, BindsTo= would start a service that was stopped just now.
-	_, err = systemctl.Run(ctx, "start", "--job-mode=ignore-requirements", tracking)
-	return err
+	if _, err := systemctl.Run(ctx, "start", "--job-mode=ignore-requirements", tracking); err != nil || !m.Marker(name).IsZero() {
+		return err
+	}
+	// The unit was active, and something else has removed its marker.
+	return os.WriteFile(filepath.Join(markerDir, name), nil, 0o644)
 }
-
-// settledUp reports whether the unit runs and is not about to stop.
-func (u unit) settledUp() bool { return u.active == "reloading" || u.active == "active" && u.job == "" }
 
 // softStops are the signals at which a server closes each keep-alive connection between two
 // requests, and then exits.
@@ -92,13 +130,13 @@ var softStops = map[string]syscall.Signal{"haproxy": syscall.SIGUSR1, "hapee-lb"
 // StopSoftly starts the graceful shutdown of a known server that systemd is about to stop. Its
 // keep-alive connections would otherwise never drain.
 func StopSoftly(ctx context.Context, name string) error {
-	u, err := show(ctx, name+".service")
-	if err != nil || u.active != "active" || u.job == "" || u.mainPID <= 1 {
+	u, err := Systemd{}.Show(ctx, name)
+	if err != nil || u.ActiveState != "active" || u.Job == "" || u.MainPID <= 1 {
 		return err
 	}
-	program, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", u.mainPID))
+	program, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", u.MainPID))
 	if signal, known := softStops[strings.TrimSpace(string(program))]; known {
-		return syscall.Kill(u.mainPID, signal)
+		return syscall.Kill(u.MainPID, signal)
 	}
 	return err
 }
@@ -109,26 +147,13 @@ func (Systemd) Untrack(ctx context.Context, name string) error {
 	return err
 }
 
-// Caveat implements Manager.
-func (Systemd) Caveat(ctx context.Context, name string) string {
-	switch u, err := show(ctx, name+".service"); {
-	case err != nil:
-		return err.Error()
-	case u.kind == "simple", u.kind == "exec", u.kind == "idle":
-		return fmt.Sprintf("it has Type=%s, so it counts as up before it accepts connections", u.kind)
-	case u.kind == "oneshot":
-		return "it has Type=oneshot, so it stays up when the server that it started dies"
-	}
-	return ""
-}
-
-// UpSince implements Manager.
-func (Systemd) UpSince(name string) (time.Time, bool) {
+// Marker implements Manager.
+func (Systemd) Marker(name string) time.Time {
 	info, err := os.Stat(filepath.Join(markerDir, name))
 	if err != nil {
-		return time.Time{}, false
+		return time.Time{}
 	}
-	return info.ModTime(), true
+	return info.ModTime()
 }
 
 // Watch implements Manager.

@@ -1,135 +1,93 @@
-// Package service follows the systemd services that decide which node should own.
+// Package service follows the systemd services and URLs that decide which node should own.
 //
 // The unit raftvip-track@.service keeps a marker file while its service is up. systemd stops that
-// unit before the service, so the addresses can move while the service still works. The states are
-// advice: they can start a hand-over, and never grant one.
+// unit before the service, so the addresses can move while the service still works. The marker is only the
+// fast signal: systemd's own state overrules it, and the service's sockets show whether it hangs. The states are
+// advice: they can start a hand-over, and never grant one. DESIGN.md gives the reasons.
 package service
 
 import (
 	"context"
 	"errors"
+	"iter"
 	"log/slog"
-	"maps"
+	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
 const (
-	// NewFor is how long a node does not preempt after its service has started. A restart then moves
-	// the addresses once and not twice, and so does a crash loop.
-	NewFor = 10 * time.Second
 	// setUpWithin limits the calls of systemctl for one service.
 	setUpWithin = 30 * time.Second
-	// retryAfter is the pause before tracking is set up again, or the markers are watched again.
+	// retryAfter is the pause before the markers are watched again.
 	retryAfter = 5 * time.Second
 )
 
 // ErrNotFound means that the machine has no such service. It is tracked as soon as it is installed.
 var ErrNotFound = errors.New("the machine has no such service")
 
-// A Manager is the service manager.
+// A Manager knows the services of a machine.
 type Manager interface {
 	// Track sets up the tracking of a service, and never starts the service. Untrack undoes that.
 	Track(ctx context.Context, name string) error
 	Untrack(ctx context.Context, name string) error
-	// UpSince reports whether a tracked service is up, and since when.
-	UpSince(name string) (time.Time, bool)
-	// Watch calls changed once, and then whenever UpSince may have changed, until ctx ends.
+	// Marker returns when the marker of a tracked service was made, or zero if there is none.
+	Marker(name string) time.Time
+	// Watch calls changed once, and then whenever a marker may have changed, until ctx ends.
 	Watch(ctx context.Context, changed func()) error
-	// Caveat says why "up" says little about a service, or returns "".
-	Caveat(ctx context.Context, name string) string
+	// Show asks systemd about any service.
+	Show(ctx context.Context, name string) (Unit, error)
+	// Stopped yields for each process in some cgroups whether it is stopped or frozen.
+	Stopped([]Cgroup) iter.Seq[bool]
+	// Request checks a URL on the loopback once.
+	Request(ctx context.Context, url string) error
 }
 
-// Of returns the services that count for some instances: those that the file tracks for them, or
-// else those of the cluster. The result is sorted.
-func Of(instances []state.Instance, file *config.Config, cluster *state.State) (names []string) {
-	var filed map[string]*config.Instance
-	if slices.ContainsFunc(file.Instances, func(in *config.Instance) bool { return len(in.TrackServices) > 0 }) {
-		filed = file.InstancesByName()
-	}
-	for _, in := range instances {
-		if own := filed[in.Name]; own != nil {
-			for _, ref := range own.TrackServices {
-				names = append(names, ref.Name)
-			}
-		}
-	}
-	if len(names) == 0 && len(instances) > 0 {
-		return cluster.Services
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
-}
-
-// A File has the configuration in force.
-type File interface{ Config() *config.Config }
-
-// A Cluster has the replicated state, also before a leader has confirmed it.
-type Cluster interface{ Known() *state.State }
-
-// wanted returns each service that the file or the cluster names.
-func wanted(file *config.Config, cluster *state.State) []string {
-	names := slices.Clone(cluster.Services)
-	for _, in := range file.Instances {
-		for _, ref := range in.TrackServices {
-			if in.Shared() && !slices.Contains(names, ref.Name) {
-				names = append(names, ref.Name)
-			}
-		}
-	}
-	return names
+// A Config holds the dependencies of a Tracker.
+type Config struct {
+	Manager   Manager
+	Sockets   Sockets
+	File      File
+	Cluster   Cluster
+	IsVirtual func(netip.Addr) bool
+	// Owning reports whether this node owns any addresses.
+	Owning func() bool
+	// Changed is notified when a state or a port has changed.
+	Changed *wait.Signal
+	Log     *slog.Logger
 }
 
 // A Tracker knows the state of this node's tracked services.
 type Tracker struct {
-	Manager
-	log     *slog.Logger
-	changed *wait.Signal
-	woken   wait.Token
+	Config
+	woken             wait.Token
+	ports             portList
+	checked, required urlWatch
+	// unattributed is set if the kernel does not say which service a socket belongs to.
+	unattributed atomic.Bool
 
 	mu  sync.Mutex
 	all map[string]*tracked
 }
 
-// tracked is what is known about one service.
-type tracked struct {
-	// setUp is true once Track has returned, and err is its error.
-	setUp bool
-	err   error
-	up    bool
-	// since is when up last changed, or zero before the first look.
-	since time.Time
-}
-
-// describe returns the service's state at now.
-func (t *tracked) describe(name string, now time.Time) api.Service {
-	s := api.Service{Name: name, State: api.ServiceDown, Since: t.since.Round(0)}
-	switch {
-	case t.up && now.Sub(t.since) >= NewFor:
-		s.State = api.ServiceUp
-	case t.up, !t.setUp:
-		s.State = api.ServiceNew
-	case t.err != nil:
-		s.Error = t.err.Error()
-	}
-	return s
-}
-
-// New returns a Tracker, which notifies changed when a service goes up or down.
-func New(m Manager, changed *wait.Signal, log *slog.Logger) *Tracker {
-	return &Tracker{Manager: m, log: log, changed: changed, woken: make(wait.Token, 1), all: make(map[string]*tracked)}
+// New returns a Tracker.
+func New(c Config) *Tracker {
+	t := &Tracker{Config: c, woken: make(wait.Token, 1), all: make(map[string]*tracked), ports: portList{overflowed: make(map[uint16]time.Time)}}
+	t.checked = urlWatch{of: func(s state.Settings) string { return s.Check }, timeout: checkTimeout, busy: t.ports.queueing}
+	t.required = urlWatch{of: func(s state.Settings) string { return s.Require }, timeout: requireTimeout, busy: func() bool { return false }}
+	return t
 }
 
 // Notify tells the Tracker that the file or the cluster may have changed.
 func (t *Tracker) Notify() { t.woken.Notify() }
 
-// States returns the states of services. The caller asks at least once a second, so a service
+// States returns the states of what Ranking has named. The caller asks at least once a second, so a service
 // ceases to be new without a timer.
 func (t *Tracker) States(names []string) (out []api.Service) {
 	if t == nil || len(names) == 0 {
@@ -138,117 +96,204 @@ func (t *Tracker) States(names []string) (out []api.Service) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, name := range names {
-		out = append(out, t.getLocked(name).describe(name, time.Now()))
+		if api.IsURL(name) {
+			out = append(out, describe(t.checked.stateOf(name).Service, time.Now()))
+		} else {
+			out = append(out, describe(t.getLocked(name).shown, time.Now()))
+		}
 	}
 	return out
 }
 
 func (t *Tracker) getLocked(name string) *tracked {
 	if t.all[name] == nil {
-		s, now := &tracked{}, time.Now()
-		if began, up := t.UpSince(name); up { // a restart of the daemon does not make it new
-			s.up, s.since = true, now.Add(-max(now.Sub(began), 0))
+		s, now := &tracked{marker: t.Manager.Marker(name), shown: api.Service{Name: name}}, time.Now()
+		if !s.marker.IsZero() { // a restart of the daemon does not make it new
+			s.shown.Since = now.Add(-max(now.Sub(s.marker), 0))
 		}
+		s.judge(now)
 		t.all[name] = s
 		t.Notify()
 	}
 	return t.all[name]
 }
 
-// Refresh reads all markers now.
-func (t *Tracker) Refresh() {
+// copies returns what is known about all services.
+func (t *Tracker) copies() (all []tracked) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for name, s := range t.all {
-		_, up := t.UpSince(name)
-		if up == s.up && (!s.since.IsZero() || !s.setUp) {
+	for _, s := range t.all {
+		all = append(all, *s)
+	}
+	return all
+}
+
+// update reads the marker of a service, applies a change, and announces what follows. It returns a copy of the result.
+func (t *Tracker) update(name string, change func(*tracked)) tracked {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s, now := t.getLocked(name), time.Now()
+	before := *s
+	s.see(t.Manager.Marker(name), now)
+	change(s)
+	s.judge(now)
+	if s.askAt.Before(before.askAt) {
+		t.Notify()
+	}
+	if s.shown != before.shown {
+		t.Changed.Notify()
+		t.logChange(before.shown, s.shown)
+	}
+	return *s
+}
+
+func (t *Tracker) logChange(before, now api.Service) {
+	switch {
+	case now.State == before.State:
+	case now.State == api.ServiceUp:
+		t.Log.Info("tracked service is up", "service", now.Name)
+	case now.Cause == api.ServiceHung:
+		t.Log.Warn("tracked service hangs", "service", now.Name)
+	default:
+		t.Log.Warn("tracked service is down", "service", now.Name)
+	}
+}
+
+// Refresh reads all markers now.
+func (t *Tracker) Refresh() {
+	for _, s := range t.copies() {
+		t.update(s.shown.Name, func(*tracked) {})
+	}
+}
+
+// Explain asks systemd why a service is down, unless that is known. systemd knows it only while the stop is pending.
+func (t *Tracker) Explain(ctx context.Context, name string) {
+	unexplained := func(s tracked) bool { return s.shown.Name == name && s.marker.IsZero() && !s.answer.marker.IsZero() }
+	if slices.ContainsFunc(t.copies(), unexplained) {
+		t.ask(ctx, name)
+	}
+}
+
+// Caveat says what the Tracker cannot see of a service, and what to do. Both are "" if it sees all.
+func (t *Tracker) Caveat(ctx context.Context, name string) (why, fix string) {
+	u, err := t.Manager.Show(ctx, name)
+	if err != nil {
+		return err.Error(), "fix that, or track another service"
+	}
+	if why, fix = u.Caveat(name); why == "" && t.unattributed.Load() {
+		return "its ports are unknown, because that needs Linux 5.8 and cgroup v2", "name them in knock_ports, and check a URL to find a hang"
+	}
+	return why, fix
+}
+
+// Run tracks what the file and the cluster name until ctx ends. It costs nothing until they name something.
+func (t *Tracker) Run(ctx context.Context) {
+	var loops sync.WaitGroup
+	defer loops.Wait()
+	onDemand := func(loop func()) func(needed bool) {
+		var once sync.Once
+		return func(needed bool) {
+			if needed {
+				once.Do(func() { loops.Go(loop) })
+			}
+		}
+	}
+	watch, inspect := onDemand(func() { t.watch(ctx) }), onDemand(func() { t.inspect(ctx) })
+	check, require := onDemand(func() { t.watchURL(ctx, &t.checked) }), onDemand(func() { t.watchURL(ctx, &t.required) })
+	for ctx.Err() == nil {
+		file, cluster := t.File.Config(), t.Cluster.Known()
+		names := wanted(file, cluster)
+		watch(len(names) > 0)
+		inspect(len(names) > 0 || namesPorts(file))
+		check(cluster.Settings.Check != "")
+		require(cluster.Settings.Require != "")
+		t.dropOthers(ctx, names)
+		select {
+		case <-time.After(t.verifyDue(ctx, names)):
+		case <-t.woken:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// dropOthers ends the tracking of all but the wanted services.
+func (t *Tracker) dropOthers(ctx context.Context, wanted []string) {
+	for _, s := range t.copies() {
+		name := s.shown.Name
+		if slices.Contains(wanted, name) {
 			continue
 		}
-		if s.up, s.since = up, time.Now(); up {
-			s.err = nil
-			t.log.Info("tracked service is up", "service", name)
-		} else {
-			t.log.Warn("tracked service is down", "service", name)
-		}
-		t.changed.Notify()
-	}
-}
-
-// Run tracks the services of the file and the cluster until ctx ends. Without a service it costs nothing.
-func (t *Tracker) Run(ctx context.Context, file File, cluster Cluster) {
-	var watching sync.WaitGroup
-	defer watching.Wait()
-	watch := sync.OnceFunc(func() { watching.Go(func() { t.watch(ctx) }) })
-	for {
-		var retry <-chan time.Time
-		names := wanted(file.Config(), cluster.Known())
-		if len(names) > 0 {
-			watch()
-		}
-		if !t.reconcile(ctx, names) {
-			retry = time.After(retryAfter)
-		}
-		select {
-		case <-t.woken:
-		case <-retry:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// reconcile sets up what is wanted and ends the rest. It returns false if it must be retried.
-func (t *Tracker) reconcile(ctx context.Context, wanted []string) (done bool) {
-	t.mu.Lock()
-	unwanted := slices.DeleteFunc(slices.Collect(maps.Keys(t.all)), func(name string) bool { return slices.Contains(wanted, name) })
-	due := slices.DeleteFunc(slices.Clone(wanted), func(name string) bool {
-		s := t.getLocked(name)
-		return s.setUp && (s.err == nil || errors.Is(s.err, ErrNotFound))
-	})
-	for _, name := range unwanted {
+		t.mu.Lock()
 		delete(t.all, name)
-	}
-	t.mu.Unlock()
-	done = true
-	for _, name := range due {
-		done = t.setUp(ctx, name) && done
-	}
-	for _, name := range unwanted {
+		t.mu.Unlock()
 		bounded, cancel := context.WithTimeout(ctx, setUpWithin)
-		if err := t.Untrack(bounded, name); err != nil {
-			t.log.Warn("cannot stop tracking a service", "service", name, "error", err)
+		if err := t.Manager.Untrack(bounded, name); err != nil {
+			t.Log.Warn("cannot stop tracking a service", "service", name, "error", err)
 		}
 		cancel()
 	}
-	return done
 }
 
-func (t *Tracker) setUp(ctx context.Context, name string) (done bool) {
+// verifyDue compares the markers with systemd where that is due, and returns the time until it is due again.
+func (t *Tracker) verifyDue(ctx context.Context, names []string) time.Duration {
+	var untracked []string
+	for _, name := range names {
+		if t.dueIn(name) <= 0 && t.ask(ctx, name).needsTracking() {
+			untracked = append(untracked, name)
+		}
+	}
+	for _, name := range untracked { // after the questions, because it can take seconds
+		t.setUp(ctx, name)
+	}
+	next := askRarely
+	for _, name := range names {
+		next = min(next, t.dueIn(name))
+	}
+	return next
+}
+
+func (t *Tracker) dueIn(name string) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return time.Until(t.getLocked(name).askAt)
+}
+
+// ask asks systemd about a service. While systemd does not answer, the marker counts alone.
+func (t *Tracker) ask(ctx context.Context, name string) *tracked {
+	ctx, cancel := context.WithTimeout(ctx, setUpWithin)
+	defer cancel()
+	before := t.update(name, func(s *tracked) { s.askAt = time.Now().Add(askRarely) })
+	u, err := t.Manager.Show(ctx, name)
+	return new(t.update(name, func(s *tracked) {
+		if err == nil {
+			s.hear(u, before.marker)
+		}
+		if now := time.Now(); err != nil || s.unsettled(now) {
+			s.askBy(now.Add(askOften))
+		}
+	}))
+}
+
+func (t *Tracker) setUp(ctx context.Context, name string) {
 	bounded, cancel := context.WithTimeout(ctx, setUpWithin)
 	defer cancel()
-	err := t.Track(bounded, name)
+	err := t.Manager.Track(bounded, name)
 	if ctx.Err() != nil {
-		return true
+		return
 	}
-	t.mu.Lock()
-	s := t.getLocked(name)
-	if err != nil && s.err == nil {
-		t.log.Warn("cannot track a service", "service", name, "error", err)
-	}
-	if _, up := t.UpSince(name); up && !s.up { // before a reader can take it for down
-		s.up, s.since = true, time.Now()
-	}
-	s.setUp, s.err = true, err
-	t.mu.Unlock()
-	t.Refresh()
-	t.changed.Notify()
-	return err == nil || errors.Is(err, ErrNotFound)
+	t.update(name, func(s *tracked) {
+		if err != nil && s.err == nil {
+			t.Log.Warn("cannot track a service", "service", name, "error", err)
+		}
+		s.setUp, s.err = true, err
+		s.askBy(time.Now().Add(askOften)) // it may have begun to start meanwhile
+	})
 }
 
 func (t *Tracker) watch(ctx context.Context) {
 	for logged := false; ctx.Err() == nil; logged = true {
-		if err := t.Watch(ctx, t.Refresh); err != nil && !logged {
-			t.log.Warn("cannot watch the tracked services; polling instead", "error", err, "again_in", retryAfter)
+		if err := t.Manager.Watch(ctx, t.Refresh); err != nil && !logged {
+			t.Log.Warn("cannot watch the tracked services; polling instead", "error", err, "again_in", retryAfter)
 		}
 		if wait.Sleep(ctx, retryAfter) == nil {
 			t.Refresh()

@@ -1,10 +1,13 @@
 package daemontest
 
 import (
+	"cmp"
 	"context"
+	"net/netip"
 	"sync"
 	"time"
 
+	tracker "github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -15,11 +18,24 @@ type Units struct {
 	changed wait.Signal
 	// setUpTakes is how long Track takes.
 	setUpTakes time.Duration
+	passes     func(to netip.AddrPort) bool
+	response   error
 }
 
 type unit struct {
-	runs, tracked bool
-	since         time.Time // of the marker
+	installed, runs, frozen, tracked bool
+	marker                           time.Time
+	cgroup                           uint64
+	port                             uint16
+}
+
+// mark does what the tracking unit does.
+func (s *unit) mark() {
+	if !s.runs || !s.tracked {
+		s.marker = time.Time{}
+	} else if s.marker.IsZero() {
+		s.marker = time.Now()
+	}
 }
 
 func (u *Units) change(name string, apply func(*unit)) {
@@ -30,17 +46,18 @@ func (u *Units) change(name string, apply func(*unit)) {
 		u.all = map[string]*unit{}
 	}
 	if u.all[name] == nil {
-		u.all[name] = &unit{}
+		u.all[name] = &unit{cgroup: uint64(100 + len(u.all))}
 	}
-	s := u.all[name]
-	before := s.runs && s.tracked
-	if apply(s); !before {
-		s.since = time.Now()
-	}
+	apply(u.all[name])
 }
 
-// Set starts or stops a service.
-func (u *Units) Set(name string, runs bool) { u.change(name, func(s *unit) { s.runs = runs }) }
+// Set installs a service, and starts or stops it.
+func (u *Units) Set(name string, runs bool) {
+	u.change(name, func(s *unit) { s.installed, s.runs = true, runs; s.mark() })
+}
+
+// SetUnmarked starts or crashes a service, and leaves its marker as it is.
+func (u *Units) SetUnmarked(name string, runs bool) { u.change(name, func(s *unit) { s.runs = runs }) }
 
 // SlowDown makes each later set-up of tracking take that long.
 func (u *Units) SlowDown(by time.Duration) { u.change("", func(*unit) { u.setUpTakes = by }) }
@@ -60,24 +77,28 @@ func (u *Units) Track(ctx context.Context, name string) error {
 	if err := wait.Sleep(ctx, takes); err != nil {
 		return err
 	}
-	u.change(name, func(s *unit) { s.tracked = true })
+	u.change(name, func(s *unit) {
+		s.tracked = true
+		if s.runs {
+			s.mark()
+		}
+	})
 	return nil
 }
 
 // Untrack implements service.Manager.
 func (u *Units) Untrack(_ context.Context, name string) error {
-	u.change(name, func(s *unit) { s.tracked = false })
+	u.change(name, func(s *unit) { s.tracked = false; s.mark() })
 	return nil
 }
 
-// UpSince implements service.Manager.
-func (u *Units) UpSince(name string) (time.Time, bool) {
+// Marker implements service.Manager.
+func (u *Units) Marker(name string) time.Time { return u.get(name).marker }
+
+func (u *Units) get(name string) unit {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if s := u.all[name]; s != nil && s.runs && s.tracked {
-		return s.since, true
-	}
-	return time.Time{}, false
+	return *cmp.Or(u.all[name], &unit{})
 }
 
 // Watch implements service.Manager.
@@ -93,5 +114,17 @@ func (u *Units) Watch(ctx context.Context, changed func()) error {
 	}
 }
 
-// Caveat implements service.Manager.
-func (*Units) Caveat(context.Context, string) string { return "" }
+// Show implements service.Manager.
+func (u *Units) Show(_ context.Context, name string) (tracker.Unit, error) {
+	s := u.get(name)
+	out := tracker.Unit{ActiveState: "inactive", Cgroups: []tracker.Cgroup{{ID: s.cgroup, Dir: name}}}
+	switch {
+	case !s.installed:
+		return tracker.Unit{LoadState: "not-found"}, nil
+	case s.runs:
+		out.ActiveState = "active"
+	case !s.marker.IsZero():
+		out.Result = "signal"
+	}
+	return out, nil
+}

@@ -71,9 +71,17 @@ function clusterText({ standalone, phase, cluster }) {
   ].join(" · ");
 }
 
-function showTiebreak(t) {
+// promiseText states the tie-breaker's promise only while the pair could keep it.
+function promiseText({ tiebreak, health }) {
+  if (tiebreak.away) return `${tiebreak.away.name} is missing, so the pair survives no further loss`;
+  if (health.state === "healthy") return tiebreak.promise;
+  return tiebreak.ready ? "ready" : "not ready";
+}
+
+function showTiebreak(st) {
+  const t = st.tiebreak;
   document.getElementById("tiebreak").hidden = !t;
-  if (t) setText("tiebreak", `Tie-breaker ${t.setting}${t.holder ? ` (${t.holder} holds the third vote)` : ""}: ${t.promise}`);
+  if (t) setText("tiebreak", `Tie-breaker ${t.setting}${t.holder ? ` (${t.holder} holds the third vote)` : ""}: ${promiseText(st)}`);
 }
 
 // addressCard leads with the addresses. server says who answers for an address, and how well.
@@ -115,6 +123,22 @@ function checkRow(t) {
   return row(name, t.detail ?? (t.ok ? "ok" : "failing"), t.ok === reversed ? "bad" : "good");
 }
 
+const DOWN = { hung: "hangs", restarted: "restarting", shutdown: "down with its machine", absent: "not installed" };
+
+function serviceRow(s) {
+  const url = s.name.includes("://"), name = (url ? "check " : "service ") + s.name;
+  if (s.state === "down") return row(name, s.detail ?? DOWN[s.cause] ?? s.cause ?? s.error ?? "down", "bad");
+  if (s.checking) return row(name, "no result yet", "warn");
+  if (s.full) return row(name, "accepts no new connections", "warn");
+  return row(name, url ? "passes" : s.state === "new" ? "just started" : "up", "good");
+}
+
+function portRow(p) {
+  const name = "port " + p.number;
+  if (p.state === "open") return row(name, "answers " + p.from, "good");
+  return p.state === "closed" ? row(name, `closed to ${p.from}: ${p.detail}`, "bad") : row(name, "not verified", "soft");
+}
+
 function announcerRow(a) {
   const name = `announcer ${a.announcer} (${a.instance})`;
   if (a.error) return row(name, a.error, "bad");
@@ -129,6 +153,8 @@ function connectionsRow(c) {
 
 function nodeState(n) {
   if (!n.alive) return ["silent", "bad"];
+  const fails = n.services?.some((s) => s.state === "down") || n.ports?.some((p) => p.state === "closed");
+  if (fails && !n.drained) return n.owner ? ["owner", "bad"] : ["standby", "warn"];
   if (n.owner) return ["owner", n.checks?.some((i) => i.degraded) ? "warn" : "good"];
   if (n.role === "witness") return ["witness", "soft"];
   if (n.drained) return ["drained", "warn"];
@@ -144,6 +170,8 @@ function nodeCard(n, st) {
   return card(n.name, nodeState(n), note, [
     !n.eligible && !n.unselected && !n.drained && row("Cannot own", n.why, "warn"),
     n.arithmetic && row("Priority", n.arithmetic),
+    (n.services ?? []).map(serviceRow),
+    (n.ports ?? []).map(portRow),
     n.connections && connectionsRow(n.connections),
     [...checks.values()].map(checkRow),
     (n.announcers ?? []).map(announcerRow),
@@ -167,6 +195,9 @@ function spansOf(group, history, now) {
     // Without a quorum no node records when the last owner stopped.
     else if (next ? next.to : !group.owner) gaps.push(span("maybe", begin, end, `${m.to} may have stopped owning in this period`));
   });
+  for (const m of history.filter((m) => m.group === group.name && m.outage)) {
+    gaps.push(span("gap", Date.parse(m.at), Date.parse(m.at) + 1000 * m.gap_seconds, m.reason));
+  }
   return { tenures, gaps };
 }
 
@@ -220,6 +251,7 @@ function timeline(groups, history, outages, from, to) {
 }
 
 function gapText(m) {
+  if (m.outage) return "about " + duration(m.gap_least_seconds);
   if (!m.to || (!m.from && !m.gap_seconds)) return "–";
   if (!m.gap_seconds) return "not known";
   const most = duration(m.gap_seconds), least = duration(m.gap_least_seconds);
@@ -234,7 +266,7 @@ function showHistory() {
   const groups = [...latest.status.groups].sort((a, b) => a.name.localeCompare(b.name)), outages = latest.outages ?? [];
   setSection("timeline", timeline(groups, history, outages.filter(isGap).map(outageSpan), from, now));
   const moved = (m) => ({
-    at: Date.parse(m.at), owner: (groups.length > 1 ? m.group + ": " : "") + (m.loss ? "no quorum" : m.to || "nobody"),
+    at: Date.parse(m.at), owner: (groups.length > 1 ? m.group + ": " : "") + (m.outage ? m.from : m.loss ? "no quorum" : m.to || "nobody"),
     gap: gapText(m), long: 1000 * m.gap_least_seconds >= LONG_GAP_MS, reason: m.reason,
   });
   const failed = (o) => {
@@ -263,7 +295,7 @@ function show() {
   showVerdict(st.health, true);
   setText("viewpoint", `as ${st.node.name} sees it`);
   setText("cluster", clusterText(st));
-  showTiebreak(st.tiebreak);
+  showTiebreak(st);
   setText("about", `raftvip ${st.program} · guard ${st.guard.kind}` + (st.standalone ? "" : " · heartbeat timeout " + duration(st.cluster.heartbeat_timeout_seconds)));
   setSection("warnings", (st.warnings ?? []).map((w) => el("li", {}, localTimes(w))));
   setSection("groups", [...(st.groups ?? []).map((g) => groupCard(g, st)), ...(st.vrrp ?? []).map((v) => routerCard(v, st))]);

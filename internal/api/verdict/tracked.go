@@ -1,0 +1,74 @@
+package verdict
+
+import (
+	"fmt"
+
+	"github.com/raftvip/raftvip/internal/api"
+)
+
+// The rules in this file ask whether the servers behind the addresses work. On an owner, a failure is an outage.
+
+// ServiceOutage reports whether a problem is an outage of the owner's service, and not of an address.
+func ServiceOutage(p api.Problem) bool {
+	return p.Code == ownerServiceDown.code || p.Code == ownerPortClosed.code
+}
+
+func trackedServices(j *judge) {
+	for _, g := range j.Groups {
+		for _, n := range g.Nodes {
+			if !j.member(n.Name).Alive {
+				continue
+			}
+			for _, s := range n.Services {
+				j.judgeService(g, n.Name, s)
+			}
+			for _, p := range n.Ports {
+				j.judgePort(g, n.Name, p)
+			}
+		}
+	}
+}
+
+func (j *judge) judgeService(g api.Group, node string, s api.Service) {
+	kind, where := serviceDown, node
+	if node == g.Owner {
+		kind, where = ownerServiceDown, "the owner "+node
+	}
+	text, fix := fmt.Sprintf("service %s is down on %s", s.Name, where), "on "+node+", run: systemctl start "+s.Name
+	switch {
+	case s.Full:
+		kind, text = serviceFull, fmt.Sprintf("service %s on %s keeps its connections, but accepts no new ones", s.Name, where)
+		fix = "raise its limit of connections, such as HAProxy's maxconn"
+	case s.State != api.ServiceDown:
+		return
+	case s.Error != "":
+		text, fix = fmt.Sprintf("service %s cannot be tracked on %s", s.Name, where), s.Error+"; fix that on "+node+", or track another service"
+	case s.Cause == api.ServiceFailed:
+		text, fix = fmt.Sprintf("check %s fails on %s (%s)", s.Name, where, s.Detail), "see the log of that server on "+node
+	case s.Cause == api.ServiceHung:
+		text = fmt.Sprintf("service %s hangs on %s", s.Name, where)
+		fix = fmt.Sprintf("on %s, run: systemctl kill --signal KILL %s; systemctl restart %[2]s", node, s.Name)
+	case s.Cause == api.ServiceCrashed: // "start" does nothing if the unit has stayed active
+		text, fix = text+": it crashed", "on "+node+", run: systemctl restart "+s.Name
+	case s.Cause != "":
+		text += ": it " + s.Cause.Phrase()
+	}
+	p := j.Add(kind, node, "%s", text)
+	p.Groups, p.Fix = []string{g.Name}, fix
+}
+
+func (j *judge) judgePort(g api.Group, node string, port api.Port) {
+	if port.State != api.PortClosed {
+		return
+	}
+	kind, where := portClosed, node
+	if node == g.Owner {
+		where = "the owner " + node
+	}
+	if node == g.Owner && !port.Partly {
+		kind = ownerPortClosed
+	}
+	p := j.Add(kind, node, "port %d of %s on %s has stopped answering %s: %s", port.Number, port.Host, where, port.From, port.Detail)
+	p.Groups = []string{g.Name}
+	p.Fix = fmt.Sprintf("check the firewalls of %s and %s; if the port is closed to %[2]s on purpose, run there: systemctl restart raftvip", node, port.From)
+}

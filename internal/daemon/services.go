@@ -1,0 +1,34 @@
+package daemon
+
+import (
+	"slices"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/daemon/grouprunner"
+	"github.com/raftvip/raftvip/internal/node/knock"
+	"github.com/raftvip/raftvip/internal/node/service"
+)
+
+// openServices builds the parts that watch this node's services and the other nodes' ports.
+func (d *Daemon) openServices() {
+	d.services = service.New(service.Config{
+		Manager: d.env.Units, Sockets: d.env.Sockets, File: d.file, Cluster: d.node,
+		IsVirtual: d.isVirtual, Owning: d.ownsAddresses, Changed: &d.inputs, Log: d.log,
+	})
+	d.file.Applied.Subscribe(d.services)
+	d.runners.ClusterChanged.Subscribe(d.services)
+	d.knocker = knock.New(d.env.Knocks, d.knockView, &d.inputs, d.log)
+	d.runners.ClusterChanged.Subscribe(d.knocker)
+}
+
+func (d *Daemon) ownsAddresses() bool {
+	return slices.ContainsFunc(d.runners.All(), func(t *grouprunner.Runner) bool { return t.Owner.View().Owning && len(t.State().Instances) > 0 })
+}
+
+func (d *Daemon) knockView() knock.View {
+	v := knock.View{Self: d.node.Self().NodeID, Nodes: d.node.Known().Nodes, Reports: d.runners.Seen(), Groups: make(map[string][]state.Instance)}
+	for _, t := range d.runners.All() {
+		v.Groups[t.ID] = t.State().Instances
+	}
+	return v
+}

@@ -1,0 +1,151 @@
+package knock
+
+import (
+	"cmp"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/node/service"
+)
+
+const (
+	// ownerEvery and standbyEvery are how often a port of an owner and of a standby is tested.
+	ownerEvery, standbyEvery = 2 * time.Second, 10 * time.Second
+	// maxTargets limits the ports that one node tests.
+	maxTargets = 64
+	// freshReport is the age up to which a report shows that its node runs. A dead node is another problem.
+	freshReport = 2 * time.Second
+)
+
+// A View is what this node knows about its cluster.
+type View struct {
+	Self string // node ID
+	// Nodes and Reports are by node ID, and Groups has the instances by group ID.
+	Nodes   map[string]state.NodeRecord
+	Reports map[string]health.Seen
+	Groups  map[string][]state.Instance
+}
+
+// A target is a port of a member, at a virtual address or at the member's own.
+type target struct {
+	node, host string
+	port       uint16
+	virtual    bool
+}
+
+func (t target) String() string { return net.JoinHostPort(t.host, strconv.Itoa(int(t.port))) }
+
+// A task is a target that is to be tested now.
+type task struct {
+	target
+	every time.Duration
+	// rank orders the tasks if there are too many: each port comes before the second address of any.
+	rank int
+}
+
+// plan returns what this node should knock on. The hosts come from the replicated state, and never from a report.
+// verified reports whether knocks on a target say anything.
+func plan(v View, verified func(target) bool) (tasks []task) {
+	for group, instances := range v.Groups {
+		self := v.Reports[v.Self].In(group)
+		for id, node := range v.Nodes {
+			peer := v.Reports[id].In(group)
+			if id == v.Self || !takesPart(self) || !takesPart(peer) {
+				continue
+			}
+			for _, port := range peer.Ports {
+				switch {
+				case explained(port, peer.GroupReport):
+				case peer.Owning && !self.Owning:
+					tasks = append(tasks, onOwner(node, port, served(instances, peer), verified)...)
+				case self.Owning:
+					tasks = append(tasks, atOwnAddress(node, port, standbyEvery)...)
+				}
+			}
+		}
+	}
+	return bounded(tasks)
+}
+
+// takesPart reports whether a node wants knocks, and has no known fault that would make them fail.
+func takesPart(h health.Seen) bool {
+	linksWork := h.Settling == "" && len(h.Faults) == 0
+	lacksAddresses := h.Owning && h.Coverage != nil && h.Coverage.Missing > 0
+	return h.Known && h.Age < freshReport && !h.NoKnock && linksWork && !lacksAddresses
+}
+
+// explained reports whether the node itself says that a port may not answer.
+func explained(port service.Port, h health.GroupReport) bool {
+	return slices.ContainsFunc(h.Ports, func(p service.Port) bool { return p.Number == port.Number && p.Overflows }) ||
+		slices.ContainsFunc(h.Services, func(s api.Service) bool { return s.Name == port.Service && s.State == api.ServiceDown })
+}
+
+// served returns the first addresses that an owner answers for.
+func served(instances []state.Instance, owner health.Seen) (all []netip.Addr) {
+	for _, in := range instances {
+		if in.VRRP != "" && !owner.VRRP[in.Name].Master {
+			continue
+		}
+		for _, a := range in.Addresses {
+			if ip := a.Prefix.Addr(); !ip.IsLinkLocalUnicast() && len(all) < maxTargets {
+				all = append(all, ip)
+			}
+		}
+	}
+	return all
+}
+
+// onOwner knocks on the virtual addresses. Where they say nothing, as in some clouds, it adds the owner's own address.
+func onOwner(owner state.NodeRecord, port service.Port, addresses []netip.Addr, verified func(target) bool) (tasks []task) {
+	reached := false
+	for _, ip := range addresses {
+		if port.Covers(ip) {
+			at := target{owner.ID, ip.String(), port.Number, true}
+			tasks, reached = append(tasks, task{at, ownerEvery, len(tasks)}), reached || verified(at)
+		}
+	}
+	if reached || len(tasks) == 0 {
+		return tasks
+	}
+	return append(tasks, atOwnAddress(owner, port, ownerEvery)...)
+}
+
+func atOwnAddress(node state.NodeRecord, port service.Port, every time.Duration) []task {
+	host := hostOf(node)
+	listens := port.Addr.IsUnspecified()
+	if ip, err := netip.ParseAddr(host); err == nil {
+		listens = port.Listens(ip)
+	}
+	if !listens {
+		return nil
+	}
+	return []task{{target: target{node.ID, host, port.Number, false}, every: every}}
+}
+
+func hostOf(node state.NodeRecord) string {
+	host, _, _ := net.SplitHostPort(node.Address) // the state has validated it
+	return host
+}
+
+// bounded sorts the tasks, keeps each target once, and slows them down if they are many.
+func bounded(tasks []task) (kept []task) {
+	slices.SortFunc(tasks, func(a, b task) int {
+		return cmp.Or(a.rank-b.rank, cmp.Compare(a.every, b.every), cmp.Compare(a.port, b.port), cmp.Compare(a.host, b.host), cmp.Compare(a.node, b.node))
+	})
+	for _, t := range tasks {
+		if len(kept) < maxTargets && !slices.ContainsFunc(kept, func(o task) bool { return o.target == t.target }) {
+			kept = append(kept, t)
+		}
+	}
+	rounds := time.Duration((len(kept) + atOnce - 1) / atOnce)
+	for i := range kept {
+		kept[i].every = max(kept[i].every, rounds*ownerEvery)
+	}
+	return kept
+}

@@ -1,0 +1,146 @@
+package service
+
+import (
+	"errors"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/api"
+)
+
+const (
+	// NewFor is how long a node does not preempt after its service has started. A restart then moves
+	// the addresses once and not twice, and so does a crash loop.
+	NewFor = 10 * time.Second
+
+	// systemd is asked askSoon after a marker has changed, which leaves the processor to the hand-over. It is asked
+	// every askOften while the service is new or changing, and otherwise every askRarely: each question starts a process.
+	askSoon, askOften, askRarely = 100 * time.Millisecond, 3 * time.Second, 10 * time.Minute
+)
+
+// An answer is what systemd said last.
+type answer struct {
+	Unit
+	given bool
+	// marker is the marker that existed before the question. The answer says nothing about a later one.
+	marker time.Time
+	// ran is set if the service has had processes under that marker.
+	ran bool
+}
+
+// died reports whether the server of a unit with RemainAfterExit=yes has ended.
+func (a answer) died() bool { return a.ran && a.SubState == "exited" }
+
+// refutes reports whether a marker has outlived its service.
+func (a answer) refutes(marker time.Time) bool {
+	return a.given && a.marker.Equal(marker) && (!a.active() || a.died())
+}
+
+// tracked is what is known about one service. Its methods have no effects.
+type tracked struct {
+	// marker is when the marker was made, or zero if there is none.
+	marker time.Time
+	answer answer
+	askAt  time.Time
+	// setUp is true once Track has returned, and err is its error.
+	setUp bool
+	err   error
+	stall stall
+	// shown is the state that follows from the rest. Its State is never api.ServiceNew.
+	shown api.Service
+}
+
+// see takes the present marker.
+func (t *tracked) see(marker, now time.Time) {
+	if marker.Equal(t.marker) {
+		return
+	}
+	t.marker, t.stall = marker, stall{}
+	t.askBy(now.Add(askSoon))
+	if !marker.IsZero() {
+		t.err, t.shown.Since = nil, now
+	}
+}
+
+func (t *tracked) askBy(at time.Time) {
+	if at.Before(t.askAt) {
+		t.askAt = at
+	}
+}
+
+// hear takes systemd's answer to a question that was asked under a marker.
+func (t *tracked) hear(u Unit, marker time.Time) {
+	ranBefore := t.answer.ran && t.answer.marker.Equal(marker)
+	if len(u.Cgroups) == 0 { // processes that appear there are a reason to ask again
+		u.Cgroups = t.answer.Cgroups
+	}
+	if errors.Is(t.err, ErrNotFound) && !u.Absent() {
+		t.err = nil
+	}
+	t.answer = answer{Unit: u, given: true, marker: marker, ran: !marker.IsZero() && (ranBefore || u.SubState == "running")}
+}
+
+func (t *tracked) broken() bool { return t.err != nil && !errors.Is(t.err, ErrNotFound) }
+
+// needsTracking reports whether the tracking unit must be enabled or started. systemd does not start it for a
+// service that was already starting when it was enabled.
+func (t *tracked) needsTracking() bool {
+	return !t.setUp || t.broken() || t.marker.IsZero() && t.answer.marker.IsZero() && t.answer.settledUp()
+}
+
+// unsettled reports whether systemd may soon say something else, without a change of the marker.
+func (t *tracked) unsettled(now time.Time) bool {
+	return t.broken() || t.answer.changing() || now.Sub(t.shown.Since) < NewFor-askOften
+}
+
+// runs reports whether the marker and systemd agree that the service is up.
+func (t *tracked) runs() bool { return !t.marker.IsZero() && !t.answer.refutes(t.marker) }
+
+// judge updates shown.
+func (t *tracked) judge(now time.Time) {
+	s := &t.shown
+	awaitsMarker := t.marker.IsZero() && t.answer.settledUp()
+	s.Checking = !t.setUp && (!t.answer.given || awaitsMarker)
+	s.Full, s.Error = t.stall.full(), ""
+	if s.Checking || t.runs() && !t.stall.hung {
+		if s.State == api.ServiceDown {
+			s.Since = now
+		}
+		s.State = api.ServiceUp
+		return
+	}
+	if s.State != api.ServiceDown {
+		*s = api.Service{Name: s.Name, State: api.ServiceDown, Since: now, Unnoticed: t.stall.silent.Seconds()}
+	}
+	if t.err != nil {
+		s.Error = t.err.Error()
+	}
+	// The start that follows a crash or a restart does not explain it.
+	if cause := t.cause(); s.Cause == "" || cause != "" && cause != api.ServiceStarting {
+		s.Cause = cause
+	}
+}
+
+func (t *tracked) cause() api.ServiceCause {
+	switch {
+	case t.runs():
+		return api.ServiceHung
+	case !t.answer.given || !t.answer.marker.Equal(t.marker):
+		return ""
+	case t.answer.died():
+		return api.ServiceCrashed
+	}
+	return t.answer.cause()
+}
+
+// describe returns the state of a service or URL at now, from its state at the last change.
+func describe(s api.Service, now time.Time) api.Service {
+	switch {
+	case s.State == api.ServiceDown:
+	case s.Checking, now.Sub(s.Since) < NewFor:
+		s.State = api.ServiceNew
+	default:
+		s.Cause, s.Detail, s.Unnoticed = "", "", 0
+	}
+	s.Since = s.Since.Round(0)
+	return s
+}

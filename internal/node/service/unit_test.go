@@ -1,0 +1,77 @@
+package service
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/api"
+)
+
+// shown parses properties of systemctl show that are separated by blanks, and the lines of list-jobs.
+func shown(properties, jobs string) Unit {
+	u, job, _ := parseUnit(strings.ReplaceAll(properties, " ", "\n"))
+	if job != "" {
+		u.Job, u.Shutdown = parseJobs(jobs, job)
+	}
+	return u
+}
+
+func TestCauseFollowsFromSystemd(t *testing.T) {
+	for _, tt := range []struct {
+		properties, jobs string
+		want             api.ServiceCause
+	}{
+		{"ActiveState=active Result=success Job=", "", ""},
+		{"ActiveState=active Job=0", "", ""},
+		{"ActiveState=active Job=7", "7 haproxy.service stop waiting", api.ServiceStopped},
+		{"ActiveState=active Job=7", "8 raftvip-track@haproxy.service stop running\n7 haproxy.service restart waiting", api.ServiceRestarted},
+		{"ActiveState=active Job=7", "7 haproxy.service stop waiting\n3 shutdown.target start waiting", api.ServiceShutDown},
+		{"ActiveState=activating Result=signal Job=7", "7 haproxy.service restart waiting", api.ServiceCrashed},
+		{"ActiveState=activating SubState=start Result=success", "", api.ServiceStarting},
+		{"LoadState=not-found ActiveState=inactive", "", api.ServiceAbsent},
+	} {
+		if got := shown(tt.properties, tt.jobs).cause(); got != tt.want {
+			t.Errorf("%s with %q: %q, want %q", tt.properties, tt.jobs, got, tt.want)
+		}
+	}
+}
+
+func TestUnitsThatCannotBeTrustedAreNamed(t *testing.T) {
+	for _, tt := range []struct{ name, properties, want string }{
+		{"haproxy", "Type=notify", ""},
+		{"haproxy", "Type=notify ActiveState=failed", "is down on lb1"},
+		{"isc-dhcp-server", "Type=forking RemainAfterExit=yes", "RemainAfterExit"},
+		{"web", "Type=notify RestartMode=direct", "RestartMode"},
+		{"ssh", "Type=notify TriggeredBy=ssh.socket UnitFileState=disabled", "enable the service itself"},
+		{"ssh", "Type=notify TriggeredBy=ssh.socket UnitFileState=enabled", ""},
+		{"docker", "Type=notify", "container dies"},
+		{"web", "Type=notify ExecStart=podman--sdnotify=conmon", "Notify=healthy"},
+		{"pihole-FTL", "Type=simple", "before it accepts"},
+	} {
+		got := strings.Join(shown("ActiveState=active "+tt.properties, "").Warnings(tt.name, "lb1"), "\n")
+		if !strings.Contains(got, tt.want) || tt.want == "" && got != "" {
+			t.Errorf("%s with %s: %q, want %q", tt.name, tt.properties, got, tt.want)
+		}
+	}
+}
+
+func TestAnswerCountsOnlyForItsMarker(t *testing.T) {
+	first, second := time.Unix(1, 0), time.Unix(2, 0)
+	s := tracked{marker: first}
+	for _, step := range []struct {
+		what, properties string
+		marker           time.Time
+		runs             bool
+	}{
+		{"a script without a daemon", "ActiveState=active SubState=exited", first, true},
+		{"its daemon runs", "ActiveState=active SubState=running", first, true},
+		{"its daemon has died", "ActiveState=active SubState=exited", first, false},
+		{"it has started since the question", "ActiveState=failed", second, true},
+	} {
+		s.see(step.marker, time.Now())
+		if s.hear(shown(step.properties, ""), first); s.runs() != step.runs {
+			t.Errorf("%s: runs is %t", step.what, s.runs())
+		}
+	}
+}

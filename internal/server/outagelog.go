@@ -1,0 +1,87 @@
+package server
+
+import (
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+)
+
+const (
+	// outagePrefix begins the reason of a service's outage in the history. Like a loss of quorum, the entry has
+	// Loss set, so that older members store it and take it for no change of the owner.
+	outagePrefix = "outage: "
+	// shortestOutage leaves out the moment between a failure and the move that it causes.
+	shortestOutage = 500 * time.Millisecond
+	// outagesApart is the pause that separates two outages. A crash loop is then one entry.
+	outagesApart = 10 * time.Second
+	// outageSlack is the difference up to which two nodes have seen the same outage.
+	outageSlack = 3 * time.Second
+	// maxUnrecorded limits the outages that a node keeps while the history cannot be written.
+	maxUnrecorded = 64
+)
+
+func isOutage(m state.Move) bool { return m.Loss && strings.HasPrefix(m.Reason, outagePrefix) }
+
+// An outage is a period in which the owner of a group did not serve its clients.
+type outage struct {
+	group, node, reason string
+	from, until         time.Time
+	// served is the time within the period in which the node did serve.
+	served time.Duration
+}
+
+func (o outage) entry() state.Move {
+	length := o.until.Sub(o.from)
+	return state.Move{Group: o.group, From: o.node, At: o.from.Round(0), Loss: true, Reason: outagePrefix + o.reason, Gap: length, GapLeast: length - o.served}
+}
+
+func (o outage) recordedIn(history []state.Move) bool {
+	return slices.ContainsFunc(history, func(m state.Move) bool {
+		return isOutage(m) && m.From == o.node && m.At.Before(o.from.Add(outageSlack)) && m.At.Add(m.Gap+outageSlack).After(o.until)
+	})
+}
+
+// An outageLog has the outages that this node has seen, until the history has them.
+type outageLog struct {
+	mu  sync.Mutex
+	all []outage
+}
+
+// add notes an outage, or extends a recent one of the same node.
+func (l *outageLog) add(next outage) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	i := slices.IndexFunc(l.all, func(o outage) bool {
+		return o.group == next.group && o.node == next.node && next.from.Sub(o.until) < outagesApart
+	})
+	if i < 0 {
+		l.all = append(l.all[max(len(l.all)+1-maxUnrecorded, 0):], next)
+		return
+	}
+	o := &l.all[i]
+	if !o.notable() { // the cause is known a moment after the failure
+		o.reason = next.reason
+	}
+	o.served += max(next.from.Sub(o.until), 0)
+	if next.from.Before(o.from) {
+		o.from = next.from
+	}
+	if next.until.After(o.until) {
+		o.until = next.until
+	}
+}
+
+func (o outage) notable() bool           { return o.until.Sub(o.from)-o.served >= shortestOutage }
+func (o outage) over(now time.Time) bool { return now.Sub(o.until) >= outagesApart }
+
+// unrecorded returns the outages that a group's history lacks, and forgets the others once they are over.
+func (l *outageLog) unrecorded(group string, history []state.Move, now time.Time) []outage {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	needless := func(o outage) bool { return !o.notable() || o.recordedIn(history) }
+	l.all = slices.DeleteFunc(l.all, func(o outage) bool { return o.group == group && o.over(now) && needless(o) })
+	return slices.DeleteFunc(slices.Clone(l.all), func(o outage) bool { return o.group != group || needless(o) })
+}

@@ -1,0 +1,132 @@
+package server
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/verdict"
+	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/wait"
+)
+
+const (
+	// outagePoll is how often an outage is looked at while it lasts.
+	outagePoll = 250 * time.Millisecond
+	// explainWithin is for how long after a move its cause is awaited, and recordWithin limits a write to the history.
+	explainWithin, recordWithin = 30 * time.Second, 5 * time.Second
+)
+
+// An outageRecorder adds to the history what happened to the services. Each node watches, and the leader writes.
+type outageRecorder struct {
+	*Server
+	// failing is when each group was last seen in an outage that still lasts.
+	failing map[string]time.Time
+	// explained is the sequence number of each group's last move whose cause is known.
+	explained map[string]uint64
+}
+
+// RecordOutages keeps the history of the services until ctx ends.
+func (srv *Server) RecordOutages(ctx context.Context) {
+	r := outageRecorder{Server: srv, explained: make(map[string]uint64)}
+	for ctx.Err() == nil {
+		changed, reports := srv.Node.Changed(), srv.Reports.Seen()
+		var again <-chan time.Time
+		r.observe(reports)
+		for _, t := range srv.Daemon.Groups() {
+			r.explainMove(ctx, t, reports)
+			if pending := r.record(ctx, t); pending {
+				again = time.After(time.Second)
+			}
+		}
+		if wait.Sleep(ctx, outagePoll) == nil && len(r.failing) == 0 {
+			select {
+			case <-changed:
+			case <-again:
+			case <-ctx.Done():
+			}
+		}
+	}
+}
+
+// observe notes the outages that the status shows.
+func (r *outageRecorder) observe(reports map[string]health.Seen) {
+	before, now := r.failing, time.Now()
+	r.failing = make(map[string]time.Time)
+	if !anyTrouble(reports) {
+		return
+	}
+	for _, p := range r.StatusHere().Problems {
+		for _, group := range p.Groups {
+			if _, noted := r.failing[group]; noted || !verdict.ServiceOutage(p) {
+				continue
+			}
+			from, lasts := before[group]
+			if !lasts {
+				from = now
+			}
+			r.outages.add(outage{group: group, node: p.Node, reason: p.Text, from: from, until: now})
+			r.failing[group] = now
+		}
+	}
+}
+
+// anyTrouble reports whether a service is down or a port closed. It costs far less than the status.
+func anyTrouble(reports map[string]health.Seen) bool {
+	for _, h := range reports {
+		down := slices.ContainsFunc(h.All(), func(g health.GroupReport) bool { return !(api.GroupNode{Services: g.Services}).Serves() })
+		if down || slices.ContainsFunc(h.Knocks, func(k health.Knock) bool { return k.State == api.PortClosed }) {
+			return true
+		}
+	}
+	return false
+}
+
+// explainMove adds the cause to a move away from a service. The move itself does not wait until that is known.
+func (r *outageRecorder) explainMove(ctx context.Context, t GroupView, reports map[string]health.Seen) {
+	m, _ := t.State().LastMove(t.Name)
+	names, _, byService := strings.Cut(m.Reason, " is down on "+m.From)
+	if !byService || r.explained[t.ID] == m.Seq || time.Since(m.At) > explainWithin {
+		return
+	}
+	from, _ := r.Node.Known().NodeByName(m.From)
+	var causes []string
+	for _, s := range cleanServices(reports[from.ID].In(t.ID).Services) {
+		if s.Cause == "" || !strings.Contains(names, s.Name) {
+			continue
+		}
+		causes, r.explained[t.ID] = append(causes, s.WhatHappened()), m.Seq
+		began := m.At.Add(-time.Duration(s.Unnoticed * float64(time.Second)))
+		r.outages.add(outage{group: t.Name, node: m.From, reason: "on the owner " + m.From + ", " + s.WhatHappened(), from: began, until: m.At})
+	}
+	if note := strings.Join(causes, ", "); !strings.Contains(m.Reason, note) {
+		r.write(ctx, t, state.Command{Note: &state.NoteCommand{Group: t.Name, To: m.To, Note: note}})
+	}
+}
+
+// record writes the outages that are over, and reports whether this node has to come back to any.
+func (r *outageRecorder) record(ctx context.Context, t GroupView) (pending bool) {
+	all := r.outages.unrecorded(t.Name, t.State().Moves, time.Now())
+	for _, o := range all {
+		if o.over(time.Now()) {
+			r.write(ctx, t, state.Command{Move: new(o.entry())})
+		}
+	}
+	return len(all) > 0 && t.Group.Standing().Leading
+}
+
+// write changes the history, if this node leads.
+func (r *outageRecorder) write(ctx context.Context, t GroupView, c state.Command) {
+	if standing := t.Group.Standing(); !standing.Leading || standing.StandIn {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, recordWithin)
+	defer cancel()
+	c.At = time.Now()
+	if err := t.Apply(ctx, c); err != nil {
+		r.Log.Debug("cannot record what happened to a service", "group", t.Name, "error", err)
+	}
+}

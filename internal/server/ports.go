@@ -1,0 +1,70 @@
+package server
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/node/health"
+)
+
+// portsOf returns the ports of a node, by ID, as the other nodes see them. reports are narrowed to the group.
+func (srv *Server) portsOf(id string, owns bool, group *state.State, reports map[string]health.Seen) []api.Port {
+	if len(reports[id].Ports) == 0 {
+		return nil
+	}
+	var knocks []health.NamedKnock
+	untested := "no other node can knock on it now"
+	for _, from := range srv.Node.Known().SortedNodes() {
+		h := reports[from.ID]
+		if h.NoKnock {
+			untested = "knocks are off on " + from.Name
+		}
+		for _, k := range h.Knocks {
+			ip, _ := netip.ParseAddr(k.Host) // a name is no virtual address
+			_, _, inGroup := group.AddressOf(ip)
+			if current := !k.Virtual || owns && inGroup; k.Node == id && current && alive(h) {
+				knocks = append(knocks, health.NamedKnock{Knock: k, From: from.Name})
+			}
+		}
+	}
+	return health.JudgePorts(reports[id].Ports, knocks, untested)
+}
+
+// portsIn returns the ports of a node in all groups, each once and in its worst state.
+func portsIn(groups []api.Group, node string) (all []api.Port) {
+	for _, g := range groups {
+		if i := slices.IndexFunc(g.Nodes, func(n api.GroupNode) bool { return n.Name == node }); i >= 0 {
+			all = append(all, g.Nodes[i].Ports...)
+		}
+	}
+	order := []api.PortState{api.PortClosed, api.PortOpen, api.PortUnverified}
+	slices.SortStableFunc(all, func(a, b api.Port) int {
+		return cmp.Or(cmp.Compare(a.Number, b.Number), slices.Index(order, a.State)-slices.Index(order, b.State))
+	})
+	return slices.CompactFunc(all, func(a, b api.Port) bool { return a.Number == b.Number })
+}
+
+// addPortFindings lists the ports that are no problem of the status. One that is not verified may be closed to
+// the other nodes on purpose, so it is no warning.
+func addPortFindings(r *doctor.Report, nodes []api.Node) {
+	for _, n := range nodes {
+		for _, p := range n.Ports {
+			f := doctor.Finding{Check: doctor.CheckPort, Node: n.Name, Result: doctor.OK}
+			switch p.State {
+			case api.PortClosed:
+				continue
+			case api.PortOpen:
+				f.Seen = fmt.Sprintf("port %d answers %s at %s", p.Number, p.From, p.Host)
+			default:
+				f.Do = "if clients use that port, test it from a client, and again after: raftvip transfer"
+				f.Seen = fmt.Sprintf("port %d is not verified: %s", p.Number, p.Detail)
+			}
+			r.Add(f)
+		}
+	}
+}

@@ -1,0 +1,78 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/doctor"
+)
+
+const (
+	// pathUnit asks a member about a service that is not tracked yet.
+	pathUnit   = "/v1/service/unit"
+	unitWithin = 3 * time.Second
+)
+
+// A unitAnswer is what a member says about a service.
+type unitAnswer struct {
+	Absent   bool     `json:"absent,omitempty"`
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// track changes the services that the cluster tracks.
+func (srv *Server) track(ctx context.Context, in api.TrackRequest) (done api.Done, err error) {
+	switch {
+	case in.Tracked:
+		done.Message = "the nodes now track " + in.Service
+		done.Warnings, err = srv.surveyService(ctx, in)
+	case slices.Contains(srv.Node.State().Services, in.Service):
+		done.Message = "the nodes no longer track " + in.Service
+	default:
+		err = state.Refuse(state.CodeNotFound, "if a file has it in track_service, remove it there and run raftvip reload",
+			"the cluster does not track service %.80q", in.Service)
+	}
+	if err != nil {
+		return api.Done{}, err
+	}
+	if err := srv.Node.RaiseLevel(ctx, state.ServicesLevel); err != nil {
+		return api.Done{}, err
+	}
+	return done, srv.Node.Apply(ctx, state.Command{Track: &state.TrackCommand{Service: in.Service, Tracked: in.Tracked}})
+}
+
+// surveyService asks the members about a service. It refuses one that none of them is known to have.
+func (srv *Server) surveyService(ctx context.Context, in api.TrackRequest) (warnings []string, _ error) {
+	if err := state.CheckService(in.Service); err != nil {
+		return nil, state.Refuse(state.CodeBadRequest, "", "%s", err)
+	}
+	owners := slices.DeleteFunc(srv.Node.State().SortedNodes(), func(n state.NodeRecord) bool { return n.Witness })
+	answers := inParallel(owners, func(n state.NodeRecord) (out unitAnswer) {
+		member := doctor.Member{ID: n.ID, Name: n.Name, Address: n.Address}
+		if err := askMember(ctx, srv, &member, unitWithin, pathUnit, in, &out, srv.describeUnit); err != nil {
+			return unitAnswer{Absent: true, Warnings: []string{fmt.Sprintf("cannot ask %s about service %s: %s", n.Name, in.Service, oneLine(err))}}
+		}
+		return out
+	})
+	if found := slices.ContainsFunc(answers, func(a unitAnswer) bool { return !a.Absent }); !found && !in.Force {
+		hint := "find its name with: systemctl list-unit-files --type service; if it is installed later, run: raftvip service track --force " + in.Service
+		return nil, state.Refuse(state.CodeNotFound, hint, "found the systemd service %s on no node", in.Service)
+	}
+	for _, a := range answers {
+		for _, text := range a.Warnings {
+			warnings = append(warnings, doctor.Clean(text))
+		}
+	}
+	return warnings, nil
+}
+
+func (srv *Server) describeUnit(ctx context.Context, in api.TrackRequest) (unitAnswer, error) {
+	if err := state.CheckService(in.Service); err != nil || srv.Services == nil {
+		return unitAnswer{Absent: true}, err
+	}
+	u, err := srv.Services.Manager.Show(ctx, in.Service)
+	return unitAnswer{Absent: u.Absent(), Warnings: u.Warnings(in.Service, srv.Node.Self().Name)}, err
+}

@@ -1,0 +1,100 @@
+package daemontest
+
+import (
+	"context"
+	"iter"
+	"net/netip"
+	"slices"
+	"time"
+
+	tracker "github.com/raftvip/raftvip/internal/node/service"
+	"github.com/raftvip/raftvip/internal/sys/tcpport"
+)
+
+// Listen makes a service listen on a port of all addresses while it runs.
+func (u *Units) Listen(name string, port uint16) { u.change(name, func(s *unit) { s.port = port }) }
+
+// Freeze stops a service's process while a client waits, or continues it.
+func (u *Units) Freeze(name string, frozen bool) { u.change(name, func(s *unit) { s.frozen = frozen }) }
+
+// Filter sets the firewall, which says whether a new connection may pass. With nil, all may.
+func (u *Units) Filter(passes func(to netip.AddrPort) bool) {
+	u.change("", func(*unit) { u.passes = passes })
+}
+
+// Respond sets the result of each later request for a URL.
+func (u *Units) Respond(result error) { u.change("", func(*unit) { u.response = result }) }
+
+// Request implements service.Manager.
+func (u *Units) Request(context.Context, string) error {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.response
+}
+
+// Stopped implements service.Manager.
+func (u *Units) Stopped(cgroups []tracker.Cgroup) iter.Seq[bool] {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	var all []bool
+	for _, c := range cgroups {
+		if s := u.all[c.Dir]; s.runs {
+			all = append(all, s.frozen)
+		}
+	}
+	return slices.Values(all)
+}
+
+// Listeners implements service.Sockets.
+func (u *Units) Listeners() (all []tcpport.Listener, _ error) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for _, s := range u.all {
+		l := tcpport.Listener{Addr: netip.AddrPortFrom(netip.IPv4Unspecified(), s.port), Cgroup: s.cgroup, Backlog: 128}
+		if s.frozen {
+			l.Queued = 1
+		}
+		if s.runs && s.port != 0 {
+			all = append(all, l)
+		}
+	}
+	return all, nil
+}
+
+// Conns implements service.Sockets.
+func (*Units) Conns([]uint16) (tcpport.Conns, error) { return tcpport.Conns{}, nil }
+
+// Close implements service.Sockets.
+func (*Units) Close() {}
+
+func (u *Units) answer(to netip.AddrPort) tcpport.Answer {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.passes != nil && !u.passes(to) {
+		return tcpport.Dropped
+	}
+	for _, s := range u.all {
+		if s.runs && s.port == to.Port() {
+			return tcpport.Accepted
+		}
+	}
+	return tcpport.Refused
+}
+
+// knocks is the knock.Network of a machine. Only the other machine's firewall can stop a knock.
+type knocks struct{ *Machine }
+
+func (k knocks) Local(ip netip.Addr) bool { return k.w.Owner(ip) == k.Machine }
+
+func (k knocks) Knock(_ netip.Addr, to netip.AddrPort, timeout time.Duration) (tcpport.Answer, error) {
+	answer := tcpport.Dropped
+	for _, m := range k.w.Machines {
+		if m.IP == to.Addr() || m == k.w.Owner(to.Addr()) {
+			answer = m.Units.answer(to)
+		}
+	}
+	if answer == tcpport.Dropped {
+		time.Sleep(timeout)
+	}
+	return answer, nil
+}
