@@ -15,7 +15,10 @@ import (
 )
 
 func haproxyRecipe() recipe {
-	return recipe{page: "docs/recipes/haproxy.md", service: "haproxy", client: newWebClient, keepalived: webKeepalived, short: "restart|power"}
+	return recipe{
+		page: "docs/recipes/haproxy.md", service: "haproxy", client: newWebClient, keepalived: webKeepalived,
+		events: withHiddenFaults, short: "restart|power|hang",
+	}
 }
 
 func TestRecipeHAProxy(t *testing.T) { runRecipe(t, haproxyRecipe()) }

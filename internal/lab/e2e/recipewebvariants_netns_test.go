@@ -20,5 +20,7 @@ func TestRecipeHAProxyOnAllAddresses(t *testing.T) {
 }
 
 func TestRecipeNginx(t *testing.T) {
-	runRecipe(t, recipe{page: "docs/recipes/nginx.md", service: "nginx", prefersFirst: true, client: newWebClient, keepalived: webKeepalived})
+	runRecipe(t, recipe{
+		page: "docs/recipes/nginx.md", service: "nginx", prefersFirst: true, client: newWebClient, keepalived: webKeepalived, events: withHiddenFaults,
+	})
 }
