@@ -16,8 +16,8 @@ const (
 	PauseMemory = 8 * 24 * time.Hour
 )
 
-// A Pause is a time in which a member's heartbeats or replies were overdue, after which the same
-// process was heard again.
+// A Pause is a time in which a member's heartbeats or replies were overdue, because its process or
+// its machine stood still.
 type Pause struct {
 	Node   string        `json:"node"` // node ID
 	Length time.Duration `json:"length"`

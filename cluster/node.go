@@ -55,6 +55,8 @@ type Options struct {
 	// AutoHeartbeat, if not nil, lets repeated pauses of members raise a configured timeout of
 	// AutoHeartbeatMin. It returns how far. The lowest limit of all members applies.
 	AutoHeartbeat func() (limit time.Duration)
+	// PauseClock, if not nil, replaces the clock by which pauses are measured, so that a simulation can stop it.
+	PauseClock func() time.Duration
 	// Machine returns the facts that identify this machine. Nil means machine.Read.
 	Machine func() machine.Facts
 	// Content returns the instances of a new cluster, if this node bootstraps one. Nil means none.
@@ -302,6 +304,7 @@ func (n *Node) Run(ctx context.Context) error {
 	tasks.Go(func() error { n.keepPushing(ctx); return nil })
 	tasks.Go(func() error { n.keepWarm(ctx); return nil })
 	tasks.Go(func() error { n.keepBeats(ctx); return nil })
+	tasks.Go(func() error { n.keepConfirmingPauses(ctx); return nil })
 	tasks.Go(func() error { n.keepIdentities(ctx); return nil })
 	tasks.Go(func() error { n.keepEpochs(ctx); return nil })
 	tasks.Go(func() error { keepPair(ctx); return nil })

@@ -97,6 +97,7 @@ func (n *Node) apiHandler() http.Handler {
 	port.Handle(mux, pathHolders, n.handleHolders)
 	port.Handle(mux, pathFree, n.handleFree)
 	port.Handle(mux, pathPair, n.handlePair)
+	port.Handle(mux, pathRunTime, n.handleRunTime)
 	port.Handle(mux, pathYield, n.handleYield)
 	port.Handle(mux, pathStage, n.handleStage)
 	port.Handle(mux, pathEpoch, n.handleHello)

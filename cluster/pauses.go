@@ -11,9 +11,11 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/beat"
+	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/sys/atomicfile"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // pausesFile keeps this node's AutoHeartbeat across restarts. Losing it only lowers the timeout.
@@ -26,6 +28,11 @@ const reconnectWithin = 500 * time.Millisecond
 // A pauseWatch measures the pauses of members. The leader of the default group exchanges heartbeats
 // with every member, so each pause is seen by that leader or by its followers.
 type pauseWatch struct {
+	own runTime
+	// reread wakes keepConfirmingPauses. Its client is separate, so that it never occupies the connection of a hand-over.
+	reread chan struct{}
+	client *port.Client
+
 	mu    sync.Mutex
 	peers map[string]*heardPeer // by node ID
 	fresh []Pause               // not yet in auto
@@ -41,6 +48,9 @@ type heardPeer struct {
 	back time.Duration
 	// pace is the time until its next message, or 0 if none is due.
 	pace time.Duration
+	// silence may have been a pause, or is zero. reading is from before it.
+	silence Pause
+	reading reading
 }
 
 // met records a handshake. The silence before a new process is a restart, and no pause.
@@ -52,16 +62,16 @@ func (w *pauseWatch) met(id, boot string) {
 	}
 }
 
-// heard records a message from a member, and reports whether that has ended a pause. leader is ""
+// heard records a message from a member, and reports whether that has ended a silence. leader is ""
 // if unknown, and pace is the time between two beats.
-func (w *pauseWatch) heard(id, self, leader string, now, pace time.Duration) (paused bool) {
+func (w *pauseWatch) heard(id, self, leader string, now, pace time.Duration) (silent bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if p := w.peers[id]; p != nil {
 		overdue := now - p.at - max(p.pace, pace)
-		silent := overdue > AutoHeartbeatMin/2
-		if paused = silent && p.pace > 0 && p.at-p.back > reconnectWithin && len(w.fresh) < state.MaxNodes; paused {
-			w.fresh = append(w.fresh, Pause{Node: id, Length: overdue.Round(time.Millisecond), End: time.Now().UTC()})
+		silent = overdue > AutoHeartbeatMin/2
+		if silent && p.pace > 0 && p.at-p.back > reconnectWithin {
+			p.silence = Pause{Node: id, Length: overdue.Round(time.Millisecond), End: time.Now().UTC()}
 		}
 		if silent {
 			p.back = now
@@ -77,6 +87,36 @@ func (w *pauseWatch) heard(id, self, leader string, now, pace time.Duration) (pa
 			}
 		}
 	}
+	return silent
+}
+
+// takeSilence returns a member's last silence once. heard is false unless this node exchanges heartbeats with it.
+func (w *pauseWatch) takeSilence(id string) (silence Pause, heard bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	p := w.peers[id]
+	if p == nil {
+		return Pause{}, false
+	}
+	silence, p.silence = p.silence, Pause{}
+	return silence, w.own.now()-p.at < AutoHeartbeatMax
+}
+
+// judge stores a member's reading, and reports whether its silence was a pause.
+func (w *pauseWatch) judge(id string, silence Pause, r reading) (paused bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	p := w.peers[id]
+	if p == nil {
+		return false
+	}
+	paused = silence.Length > 0 && r.confirms(silence, p.reading) && len(w.fresh) < state.MaxNodes
+	if paused {
+		w.fresh = append(w.fresh, silence)
+	}
+	if p.silence.Length == 0 { // a silence that has ended during the call needs the earlier reading
+		p.reading = r
+	}
 	return paused
 }
 
@@ -86,8 +126,10 @@ func (n *Node) heardFrom(id string) {
 		return
 	}
 	leader, _ := n.group.Leader()
-	if n.pauses.heard(id, n.opts.Identity.NodeID, leader, boottime.Now(), beat.Interval(n.State().Heartbeat.Promise()/3)) {
-		n.wake()
+	pace := beat.Interval(n.State().Heartbeat.Promise() / 3)
+	n.pauses.own.heard(pace)
+	if n.pauses.heard(id, n.opts.Identity.NodeID, leader, n.pauses.own.now(), pace) {
+		wait.Notify(n.pauses.reread)
 	}
 }
 
@@ -145,7 +187,11 @@ func (n *Node) pausesPath() string {
 
 // loadPauses reads what the previous process has saved.
 func (n *Node) loadPauses() {
-	n.pauses.peers = make(map[string]*heardPeer)
+	n.pauses.peers, n.pauses.reread = make(map[string]*heardPeer), make(chan struct{}, 1)
+	n.pauses.own.now, n.pauses.own.timer = boottime.Now, time.NewTimer(0)
+	if n.opts.PauseClock != nil {
+		n.pauses.own.now = n.opts.PauseClock
+	}
 	var a AutoHeartbeat
 	b, err := os.ReadFile(n.pausesPath())
 	if err == nil {

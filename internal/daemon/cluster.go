@@ -60,7 +60,7 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) (err error)
 		Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 			return d.env.Network.Dial(ctx, qos.Dialer(c.Raft.DSCP, placement.Source(d.node.Advertise(), d.isVirtual).Control), network, address)
 		},
-		Pair: d.tiebreak.Keeper(), Tiebreak: tiebreak.Initial(c),
+		Pair: d.tiebreak.Keeper(), Tiebreak: tiebreak.Initial(c), PauseClock: d.env.PauseClock,
 		Log: d.log.With("node", id.Name),
 	}, d.env.Addresses, d.file.Config)
 	if err != nil {

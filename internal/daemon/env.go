@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"time"
 
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
@@ -38,6 +39,8 @@ type Env struct {
 	Files    *config.Options
 	Tracked  check.LinkSource
 	Tiebreak tiebreak.Env
+	// PauseClock is cluster.Options.PauseClock.
+	PauseClock func() time.Duration
 }
 
 // A Machine has a daemon's kernel, identity and neighbouring processes.

@@ -10,10 +10,10 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
 
-// pause cuts a machine off, which is how its peers see a pause. It reports whether another machine
+// pause pauses a machine. It reports whether another machine
 // answered for the address meanwhile.
 func pause(w *daemontest.World, m *daemontest.Machine, length time.Duration) (moved bool) {
-	owner, heal := w.Owner(daemontest.VIP), m.Isolate()
+	owner, heal := w.Owner(daemontest.VIP), m.Pause()
 	defer time.AfterFunc(length, heal).Stop()
 	for end := time.Now().Add(length + 6037*time.Millisecond); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		now := w.Owner(daemontest.VIP)
@@ -79,13 +79,13 @@ func TestLastStepOutlastsAPauseThatBeginsAtAnyInstant(t *testing.T) {
 				all := w.Start(files...)
 				w.AwaitHealthy(all...)
 				pause(w, all[1], length)
-				heal := all[1].Isolate()
+				heal := all[1].Pause()
 				time.Sleep(length)
 				heal()
 				time.Sleep(1800 * time.Millisecond) // the new timeout must be in force by then
 				owner, takeovers := w.Owner(daemontest.VIP), w.Takeovers()
 				for i := range 8 { // each begins 100 ms later between two heartbeats
-					heal := owner.Isolate()
+					heal := owner.Pause()
 					time.Sleep(length)
 					if w.Owner(daemontest.VIP) != owner {
 						t.Errorf("the lease has ended in pause %d", i+3)
@@ -120,6 +120,37 @@ func TestRestartsOutagesAndTransfersAreNoPauses(t *testing.T) {
 			t.Errorf("a pause of %v s was recorded", h.LongestPause)
 		}
 	})
+}
+
+func TestNetworkFaultsAndWitnessesRaiseNoTimeout(t *testing.T) {
+	type machines = []*daemontest.Machine
+	for name, fault := range map[string]func(*daemontest.World, machines) (heal func()){
+		"the standby's cable": func(_ *daemontest.World, all machines) func() { return all[1].Isolate() },
+		"the owner's cable":   func(w *daemontest.World, _ machines) func() { return w.Owner(daemontest.VIP).Isolate() },
+		"only replies are lost": func(w *daemontest.World, all machines) func() {
+			return w.Net.Cut(daemontest.Direction{From: all[1].IP, To: all[0].IP})
+		},
+		"a witness pauses": func(_ *daemontest.World, all machines) func() { return all[2].Pause() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
+				all := append(w.Start(daemontest.File(150), daemontest.File(100)), w.Add(""))
+				if err := all[2].Join(all[0], daemontest.JoinOptions{Witness: true}); err != nil {
+					t.Fatal(err)
+				}
+				all[2].Start()
+				w.AwaitVoters(all...)
+				time.Sleep(5 * time.Second)
+				for range 3 {
+					time.AfterFunc(1500*time.Millisecond, fault(w, all))
+					time.Sleep(8 * time.Second)
+				}
+				if h := awaitTimeout(w, all[0], 0.3, api.HeartbeatAuto); h.LongestPause != 0 {
+					t.Errorf("a pause of %v s was recorded", h.LongestPause)
+				}
+			})
+		})
+	}
 }
 
 func TestRaisedTimeoutSurvivesRestartsUntilOneFileHasANumber(t *testing.T) {

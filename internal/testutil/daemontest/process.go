@@ -23,6 +23,7 @@ import (
 type process struct {
 	*Machine
 	kernel *kernel
+	clock  pauseClock
 	daemon atomic.Pointer[daemon.Daemon]
 	// term is SIGTERM. started is called when the daemon is built, has to wait, or has failed.
 	term, started context.CancelFunc
@@ -74,7 +75,7 @@ func (p *process) run(ctx context.Context) error {
 		Log: slog.New(slog.NewTextHandler(queue, nil)).With("on", p.Name), Machine: p, Network: p, Addresses: hostAddresses{p}, Inspector: inspector{p},
 		Service: service{p}, Units: &p.Units, Sockets: &p.Units, Knocks: knocks{p.Machine},
 		Files:   &config.Options{HostName: p.Name, FS: syntax.Rooted(&p.files)},
-		Tracked: p.Tracked, Tiebreak: tiebreak.Env{Network: p.frames(), Register: registerClient{p}},
+		Tracked: p.Tracked, Tiebreak: tiebreak.Env{Network: p.frames(), Register: registerClient{p}}, PauseClock: p.clock.now,
 	}
 	for {
 		d, err := daemon.Start(ctx, configfile.Settings{ConfigPath: p.ConfigPath, DataDir: p.Dir, Program: "test"}, env, nil)
@@ -202,7 +203,7 @@ func (m *Machine) Started() bool { return m.current() != nil }
 // late. Unlike under SIGSTOP, its timers go on. The daemon stalls with mutexes held, so this needs
 // the runtime of internal/lab/cmd/sim, in which time passes then.
 func (m *Machine) Stall() (resume func()) {
-	reconnect, k := m.Isolate(), m.process.kernel
+	reconnect, k := m.Pause(), m.process.kernel
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
 	k.thawed = make(chan struct{})
