@@ -63,7 +63,7 @@ func (f *fence) shuns() bool { return f.pair.vote.Grant().LAN && f.pair.vote.Shu
 // grant, so no such support is younger than the start of a rest.
 func (f *fence) countThirdVoterLocked() {
 	now := f.now()
-	if grant := f.grantLocked(); grant.Held && !grant.LAN {
+	if grant := f.grantLocked(); grant.Backs() {
 		f.ledger.Acknowledge(f.leading, grant.Voter, now, f.leaseLengthLocked(now))
 	}
 }
@@ -73,7 +73,7 @@ func (f *fence) countThirdVoterLocked() {
 func (f *fence) withdrawRelease() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if grant := f.grantLocked(); grant.Held && !grant.LAN {
+	if grant := f.grantLocked(); grant.Backs() {
 		f.ledger.Withdraw(f.leading)
 		f.renewLocked()
 	}

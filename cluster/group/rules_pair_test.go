@@ -58,6 +58,8 @@ func TestThirdVoterSupportsOnlyItsHolder(t *testing.T) {
 		want  time.Duration
 	}{
 		"held":               {held, nil, rigLength},
+		"unsaved":            {pair.Grant{Voter: rigThird, Unsaved: true}, nil, rigLength},
+		"unsaved under lan":  {pair.Grant{Voter: rigThird, Unsaved: true, LAN: true}, nil, 0},
 		"not held":           {notHeld, nil, 0},
 		"of another pair":    {pair.Grant{Voter: "tiebreak.2", Held: true}, nil, 0},
 		"under lan":          {heldOnLAN, nil, 0},
@@ -98,6 +100,10 @@ func TestThirdVoterRepliesOnlyToItsHolder(t *testing.T) {
 				go func() { result <- request(r.trans) }()
 				if synctest.Wait(); len(result) > 0 {
 					t.Fatalf("%s: a reply without the vote: %v", name, <-result)
+				}
+				r.grant(pair.Grant{Voter: rigThird, Unsaved: true})
+				if synctest.Wait(); len(result) > 0 {
+					t.Fatalf("%s: a reply to an unsaved holder: %v", name, <-result)
 				}
 				happen(r)
 				r.grant(heldOnLAN)

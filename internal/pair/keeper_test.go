@@ -148,6 +148,28 @@ func TestStanceIsSyncedBeforeItIsTold(t *testing.T) {
 	})
 }
 
+func TestUnsavedHolderHasLeasesThatItsSuccessorAwaits(t *testing.T) {
+	inLab(t, byRegister, func(l *lab, a, b *machine) {
+		a.saveFails = true
+		l.cut()
+		l.expect(aWhile, "", "a cannot record its win")
+		if !a.unsaved {
+			t.Fatal("the vote does not support the owner's lease")
+		}
+		a.kill()
+		a.record.Stance, a.saveFails = Out, false // an earlier save had failed, and reached the disk all the same
+		a.start()
+		l.pass(labTimeout * 9 / 10)
+		if told := a.keeper.Status().Own.Position; told != (Position{}) {
+			t.Errorf("the new process says %v while the lease may run", told)
+		}
+		l.pass(labTimeout / 5)
+		if told := a.keeper.Status().Own.Stance; told != Out {
+			t.Errorf("after the lease it says %q", told)
+		}
+	})
+}
+
 func TestFailedReturnMayBeOnDisk(t *testing.T) {
 	inLab(t, byOwner, func(l *lab, a, b *machine) {
 		a.saveFails = true

@@ -68,6 +68,8 @@ type machine struct {
 	// deaf loses the register's replies.
 	deaf           bool
 	unfit, outdone bool
+	// unsaved is Grant.Unsaved.
+	unsaved bool
 	// pausedUntil is when the heartbeats that followed a pause of the process are answered.
 	pausedUntil time.Time
 	// held is the last grant. usedAt is when the vote was last usable.
@@ -180,10 +182,12 @@ func (m *machine) lead() { m.view.Leading, m.peer.view.Leading = true, false }
 
 // follow reads the grant.
 func (m *machine) follow() {
-	if m.held {
+	if m.held || m.unsaved {
 		m.usedAt = time.Now()
 	}
-	if m.held = m.keeper.Vote().Grant().Held; m.held && (m.peer.held || time.Since(m.peer.usedAt) < labTimeout) {
+	grant := m.keeper.Vote().Grant()
+	m.held, m.unsaved = grant.Held, grant.Unsaved
+	if (m.held || m.unsaved) && (m.peer.held || m.peer.unsaved || time.Since(m.peer.usedAt) < labTimeout) {
 		m.t.Errorf("%s may use the vote while a lease of its peer may rely on it", m.id)
 	}
 }

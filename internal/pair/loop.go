@@ -56,6 +56,10 @@ func newLoop(k *Keeper) *loop {
 	} else if slices.Contains(record.Nodes[:], l.self) {
 		l.record = record
 	}
+	// The last process may have had a lease as an unsaved holder. This one tells no other stance until that has ended.
+	if r := l.record; r.Series != 0 && r.Stance != Holder && r.Tiebreak.Mode != state.TiebreakLAN {
+		l.saving.retryAt = k.cfg.Now() + surveyOf(k.vote.Groups(), r.Voter()).promise
+	}
 	return l
 }
 
@@ -108,6 +112,9 @@ func (l *loop) step(ctx context.Context) time.Duration {
 	seen := surveyOf(l.vote.Groups(), l.record.Voter())
 	status := l.status(s, in, seen)
 	next := wait.UntilAligned(idlePoll)
+	if left := l.saving.retryAt - l.cfg.Now(); left > 0 {
+		next = min(next, left)
+	}
 	if status.Active {
 		next = min(next, l.decide(in, status, seen))
 		status = l.status(s, in, seen)
@@ -148,6 +155,10 @@ func (l *loop) decide(in inputs, status Status, seen survey) time.Duration {
 			l.cfg.Log.Info("the third vote has moved", "stance", next.Stance, "round", next.Round, "reason", reason)
 			return 0
 		}
+		// The cell or the peer's record keeps the peer from this round's vote, whatever this disk says.
+		if entitled := f.own.Stance == Shared && next == (Position{f.own.Round, Holder}); entitled {
+			l.record.Position = next
+		}
 	}
 	if returning || seen.quiet {
 		return seen.promise / busyShare
@@ -184,9 +195,10 @@ func (l *loop) grant(in inputs) {
 	}
 	sole := in.dismissed == r.Series && r.Stance == Holder && needsThirdVoter(surveyOf(l.vote.Groups(), r.Voter()).paired)
 	outdated := in.peer.Series == r.Series && in.peer.Round > r.Round
+	holds := r.Stance == Holder && !l.rest.running && in.tried && !outdated
 	l.vote.Set(Grant{
 		Voter: r.Voter(), LAN: r.Tiebreak.Mode == state.TiebreakLAN && !sole,
-		Held: r.Stance == Holder && l.saving.synced && !l.rest.running && in.tried && !outdated,
+		Held: holds && l.saving.synced, Unsaved: holds && !l.saving.synced,
 	})
 }
 

@@ -62,9 +62,14 @@ type Grant struct {
 	Voter string
 	// Held means that the third voter grants this node's votes and acknowledges its entries.
 	Held bool
+	// Unsaved means that this node holds the vote, but cannot record that. The vote then only supports its leases.
+	Unsaved bool
 	// LAN means that the third voter supports no lease, and that the LAN may give one.
 	LAN bool
 }
+
+// Backs reports whether the third voter supports this node's leases.
+func (g Grant) Backs() bool { return (g.Held || g.Unsaved) && !g.LAN }
 
 // A Vote connects a Keeper to this node's groups. The nil Vote grants nothing.
 type Vote struct {

@@ -128,7 +128,8 @@ run overlap NO_VERSION -DNO_VERSION -DCHANGES=3
 
 # The third vote of a pair.
 model=pair
-run holds 'pair: all rules'
+run holds 'pair: all rules' -DBAD_DISK
+run unsafe NO_WAIT_AT_START -DBAD_DISK -DNO_WAIT_AT_START
 for rule in NO_PROMISE NO_REST NO_WAIT NO_TERM NO_INDEX NO_WRITE_FIRST NO_OUT_ON_DISK HOLDER_GIVES NO_OUT_IS_FINAL \
 	NO_LOWER_ID NO_ROUND_OF_ANSWER CELL_LOST; do
 	entries=1

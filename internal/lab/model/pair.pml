@@ -49,6 +49,17 @@
 #else
 #define USES(i) (stance[i] == HOLDER && !rests[i])
 #endif
+/* With BAD_DISK a holder may be slow to write its stance. Until then the vote supports only its lease. */
+#ifdef BAD_DISK
+#define WRITTEN(i) (!unwritten[i])
+#else
+#define WRITTEN(i) true
+#endif
+#if defined(BAD_DISK) && !defined(NO_WAIT_AT_START)
+#define AT_START P
+#else
+#define AT_START 0
+#endif
 
 byte term[2], role[2], lg[2], promise[2], lease[2];
 bit voted[2];
@@ -89,8 +100,8 @@ inline own(t) {
 }
 inline take() {
 	stance[i] = HOLDER;
-#ifdef NO_WRITE_FIRST
-	unwritten[i] = 1;
+#if defined(NO_WRITE_FIRST) || defined(BAD_DISK)
+	unwritten[i] = !(saidOut[i] & (1 << round[i]));
 #endif
 }
 
@@ -115,9 +126,12 @@ end:	do
 		own(P - aAge[i]); aT[i] = 0; aLog[i] = 0; aAge[i] = 0; aAck[i] = 0 }
 	:: d_step { role[i] == LEAD -> follow(0) }
 	/* the third voter */
-	:: d_step { USES(i) && role[i] == CAND -> win() }
+	:: d_step { USES(i) && WRITTEN(i) && role[i] == CAND -> win() }
 	:: d_step { USES(i) && role[i] == LEAD -> own(P) }
-	:: d_step { USES(i) && role[i] == LEAD && LAST(lg[i]) == term[i] -> commit(lg[i]) }
+	:: d_step { USES(i) && WRITTEN(i) && role[i] == LEAD && LAST(lg[i]) == term[i] -> commit(lg[i]) }
+#ifdef BAD_DISK
+	:: d_step { unwritten[i] -> unwritten[i] = 0 }
+#endif
 	/* claim */
 	/* A create may land at any time, whatever its sender has done since: a cell is decided when it is first read. */
 	:: d_step { stance[i] == SHARED && !cell[round[i]] -> cell[round[i]] = 1 + i }
@@ -134,7 +148,7 @@ end:	do
 	:: d_step { cell[round[i]] -> cell[round[i]] = 0 }
 #endif
 	/* give */
-	:: d_step { stance[i] == SHARED || HOLDER_GIVES && stance[i] == HOLDER ->
+	:: d_step { stance[i] == SHARED && wait[i] == 0 || HOLDER_GIVES && stance[i] == HOLDER ->
 		stance[i] = OUT; saidOut[i] = saidOut[i] | (1 << round[i]);
 #ifdef NO_OUT_ON_DISK
 		unwritten[i] = 1
@@ -155,7 +169,8 @@ end:	do
 		}
 	/* restart */
 	:: d_step { true -> follow(0); promise[i] = P; rests[i] = 0; wait[i] = 0;
-		if :: unwritten[i] -> stance[i] = SHARED; unwritten[i] = 0 :: else fi }
+		if :: unwritten[i] -> stance[i] = SHARED; unwritten[i] = 0 :: else fi;
+		wait[i] = (stance[i] == SHARED -> AT_START : 0) }
 	/* time */
 	:: d_step { i == 0 ->
 #define DOWN(x) x = (x > 0 -> x - 1 : 0)
