@@ -32,6 +32,8 @@ type Preflight struct {
 	// Silent means that the gateway did not answer. Forwards means that it passes advertisements on.
 	Silent   bool `json:"silent,omitempty"`
 	Forwards bool `json:"forwards,omitempty"`
+	// Guest is the bridge port of the gateway, if that is a guest of the node's machine.
+	Guest string `json:"guest,omitempty"`
 	// Passed is the setting that passed, if the test was of another one than is in force.
 	Passed string `json:"passed,omitempty"`
 	// Remark is a finding that does not prevent a takeover.
@@ -79,7 +81,8 @@ func (n Note) check() error {
 		return errors.New("its stance is unknown")
 	case n.Round > identity.MaxTerm:
 		return errors.New("its round is out of range")
-	case max(len(n.Preflight.Fault), len(n.Preflight.Remark), len(n.Preflight.Passed), len(n.DiskFault)) > 2*maxFault || max(len(n.Process), len(n.Relieves)) > 64:
+	case max(len(n.Preflight.Fault), len(n.Preflight.Remark), len(n.Preflight.Passed), len(n.DiskFault)) > 2*maxFault,
+		max(len(n.Preflight.Guest), len(n.Process), len(n.Relieves)) > 64:
 		return errors.New("a text is too long")
 	}
 	return nil

@@ -96,11 +96,10 @@ func (k *Keeper) Dismiss(ctx context.Context, name string) (done func(), err err
 	})
 	switch now := k.Status(); {
 	case gone:
-	case !now.Guessing(), now.Own.Stance == Holder:
+	case !now.Guessing():
 		return nothing, nil // the ordinary rules of a removal decide
 	default:
-		return nothing, state.Refuse(state.CodeBadRequest, "repair the connection between the nodes, or switch "+name+" off and try again",
-			"%s is not gone: its frames arrive on the LAN", name)
+		return nothing, NotGone(name)
 	}
 	set := func(series uint64) {
 		k.board.update(func(in *inputs) { in.dismissed = series })
@@ -121,6 +120,12 @@ func (k *Keeper) Dismiss(ctx context.Context, name string) (done func(), err err
 		return nothing, state.Refuse(state.CodeNoLeader, `see "raftvip status", and try again`, "this node could not take the place of %s", name)
 	}
 	return done, nil
+}
+
+// NotGone refuses the removal of a peer that runs. It could not be told, and would stand in one day.
+func NotGone(name string) error {
+	return state.Refuse(state.CodeBadRequest, "repair the connection between the nodes, or switch "+name+" off and try again",
+		"%s is not gone: its frames arrive on the LAN", name)
 }
 
 // poll reports whether holds became true in time. The groups do not signal the length of a silence.

@@ -23,6 +23,9 @@ func (srv *Server) addStatus(ctx context.Context, r *doctor.Report) {
 		if t := st.Tiebreak; len(t.Problems) == 0 {
 			r.Add(doctor.Finding{Check: doctor.CheckTiebreak, Node: r.Node, Result: doctor.OK, Seen: t.Setting + ": " + t.Promise})
 		}
+		for _, c := range srv.Tiebreaker.Cautions() {
+			r.Add(doctor.Finding{Check: doctor.CheckTiebreak, Node: r.Node, Result: doctor.Warn, Seen: c.What, Do: c.Fix})
+		}
 	}
 	for _, g := range st.Groups {
 		f := doctor.Finding{Check: doctor.CheckOwner, Node: r.Node, Result: doctor.OK, Seen: g.Owner + " owns the addresses"}

@@ -19,6 +19,8 @@ type Tiebreaker interface {
 	Status() *api.Tiebreak
 	// Test tests the tie-breaker from both nodes.
 	Test(context.Context) api.Tiebreak
+	// Cautions returns what doctor warns about, although the test passes.
+	Cautions() []api.TiebreakProblem
 	// Outlook says what the cluster will survive as a pair.
 	Outlook() string
 	// RefuseRemoval refuses to remove a peer that may be standing in.

@@ -22,6 +22,8 @@ type solitude struct {
 	// hindrance says why it could not, or is "". drained is one such reason.
 	hindrance string
 	drained   bool
+	// waive says how to serve without the gateway, if that is the hindrance.
+	waive string
 }
 
 func (s *Service) solitude() solitude {
@@ -39,8 +41,12 @@ func (s *Service) solitude() solitude {
 		out.hindrance = "it is not eligible"
 	case err != nil:
 		out.hindrance = err.Error()
-	case s.lan.Gateway().Addr.IsValid():
-		out.hindrance = fmt.Sprintf("it must reach the gateway %s, or it may be the one that is cut off", s.lan.Gateway().Addr)
+	case !s.waived() && s.keeper.Status().Pair.Tiebreak.Gateway != state.NoGateway:
+		gateway := "a gateway"
+		if addr := s.lan.Gateway().Addr; addr.IsValid() {
+			gateway = "the gateway " + addr.String()
+		}
+		out.hindrance, out.waive = "it must reach "+gateway+", or it may be the one that is cut off", s.howToWaive()
 	}
 	return out
 }
@@ -69,6 +75,9 @@ func (d *description) alone(t state.Tiebreak) {
 		d.problem(start, "%s; %s stands in for it", peer, d.self)
 	case (onLAN || holds) && d.drained:
 		d.problem("raftvip undrain "+d.self, "%s, and %s is drained", peer, d.self)
+	case onLAN && !d.Away.Runs && d.waive != "":
+		d.problem(fmt.Sprintf("start %s or the gateway; or serve without both, at the risk of two owners if %[1]s is only cut off: %s", d.peer, d.waive),
+			"%s, and %s cannot stand in: %s", peer, d.self, d.hindrance)
 	case onLAN && !d.Away.Runs:
 		d.problem(fmt.Sprintf("fix that, or start %s; only if %[1]s is off for good, run: raftvip node remove %[1]s --force", d.peer),
 			"%s, and %s cannot stand in: %s", peer, d.self, cmp.Or(d.hindrance, "it has no carrier, or another machine answers for the addresses"))
@@ -81,11 +90,15 @@ func (d *description) alone(t state.Tiebreak) {
 	}
 }
 
-// RefuseRemoval refuses to remove a peer that may be standing in. This node would become the only
+// RefuseRemoval refuses to remove a peer that may be standing in, now or later. This node would become the only
 // voter, and own beside it.
 func (s *Service) RefuseRemoval(removed state.NodeRecord) error {
-	if status := s.keeper.Status(); status.PeerID != removed.ID || !s.keeper.Vote().Grant().LAN {
+	status := s.keeper.Status()
+	if status.PeerID != removed.ID || !s.keeper.Vote().Grant().LAN {
 		return nil
+	}
+	if status.Absent && s.keeper.Sighting().Runs {
+		return pair.NotGone(removed.Name)
 	}
 	if !slices.ContainsFunc(slices.Collect(maps.Values(s.keeper.Vote().Groups())), func(g pair.Group) bool {
 		v := g.View()

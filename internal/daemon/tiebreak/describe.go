@@ -84,6 +84,7 @@ func describe(f facts) api.Tiebreak {
 	if f.peer == "" {
 		return d.Tiebreak
 	}
+	d.Promise += f.arpRate()
 	if f.status.Active {
 		d.nodes(t)
 	}

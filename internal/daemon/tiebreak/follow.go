@@ -59,7 +59,7 @@ func (s *Service) nextPause(last time.Duration) time.Duration {
 
 // followOnce returns false if it must be retried. persists means that it has failed twice already.
 func (s *Service) followOnce(ctx context.Context, persists bool) bool {
-	now, written := s.node.State(), s.cfg.File().Raft.Tiebreak
+	now, written := s.node.State(), s.wanted()
 	differs := written != "" && written != now.Tiebreak.String()
 	s.loginFailed = false
 	if !differs {
@@ -71,7 +71,7 @@ func (s *Service) followOnce(ctx context.Context, persists bool) bool {
 	if !now.Founded() || !differs && now.Tiebreak.Mode != state.TiebreakAuto {
 		return true
 	}
-	if _, paired := s.peer(); !paired || s.node.LeaderAddress() == "" {
+	if _, paired := s.peer(); !paired || s.node.LeaderAddress() == "" || s.waived() && s.keeper.Status().Away {
 		return true
 	}
 	if differs {
@@ -98,6 +98,9 @@ func (s *Service) applyFile(ctx context.Context, written string, from state.Tieb
 	if err == nil {
 		_, err = s.change(ctx, t, &from)
 	}
+	if overruled := refusedWith(err, state.CodeAlreadyExists) && s.cfg.File().Raft.Tiebreak == ""; overruled {
+		err = s.waiver.set(state.Pair{}) // the peer's file has another setting
+	}
 	at, _ := register.Parse(t.Register) // the zero value for another tie-breaker
 	s.loginFailed = at.Kind == register.SSH && refusedWith(err, state.CodeBadRequest)
 	// The peer may have applied the same line first.
@@ -115,7 +118,7 @@ func (s *Service) applyFile(ctx context.Context, written string, from state.Tieb
 func (s *Service) chooseDefault(ctx context.Context, from state.Tiebreak) error {
 	_, err := s.change(ctx, state.Tiebreak{Mode: state.TiebreakLAN}, &from)
 	if refusedWith(err, codeNoGateway) {
-		_, err = s.change(ctx, state.Tiebreak{Mode: state.TiebreakLAN, Gateway: state.NoGateway}, &from)
+		_, err = s.change(ctx, withoutGateway, &from)
 	}
 	return err
 }
@@ -129,7 +132,7 @@ func (s *Service) retestLAN(ctx context.Context, now *state.State) bool {
 	}
 	t, err := s.tryWith(ctx, peer, state.Tiebreak{Mode: state.TiebreakLAN})
 	if refusedWith(err, codeNoGateway) {
-		t, err = s.tryWith(ctx, peer, state.Tiebreak{Mode: state.TiebreakLAN, Gateway: state.NoGateway})
+		t, err = s.tryWith(ctx, peer, withoutGateway)
 	}
 	if err != nil && !refusedWith(err, state.CodeBadRequest) {
 		return false // no result yet

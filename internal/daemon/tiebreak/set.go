@@ -37,7 +37,13 @@ func (s *Service) set(ctx context.Context, in api.TiebreakRequest) (api.Tiebreak
 	if err != nil {
 		return api.Tiebreak{}, state.Refuse(state.CodeBadRequest, `see "raftvip tiebreak set --help"`, "tiebreak: %s", err)
 	}
+	if done, err := s.setAlone(t); done {
+		return s.awaitStandIn(ctx), err
+	}
 	if t, err = s.change(ctx, t, nil); err != nil {
+		return api.Tiebreak{}, err
+	}
+	if err := s.waiver.set(state.Pair{}); err != nil {
 		return api.Tiebreak{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, inForceWithin)
@@ -194,7 +200,8 @@ func (s *Service) tryHere(ctx context.Context, t state.Tiebreak) (api.Done, erro
 	defer cancel()
 	switch t.Mode {
 	case state.TiebreakLAN:
-		return api.Done{}, s.unusable(t, s.lan.Try(ctx, t.Gateway))
+		peer, _ := s.peer()
+		return api.Done{}, s.unusable(t, s.lan.Try(ctx, peer.ID, t.Gateway))
 	case state.TiebreakRegister:
 		store, err := s.openRegister(t.Register)
 		if err == nil {

@@ -81,6 +81,9 @@ func (s *Service) facts() facts {
 	}
 	f.peer, f.status, f.gateway = peer.Name, s.keeper.Status(), s.lan.Gateway().Addr
 	f.choosing = f.setting.Mode == state.TiebreakAuto && (len(known.VirtualAddresses()) > 0 || s.cfg.File().Raft.Tiebreak != "")
+	if s.waived() && f.status.Away {
+		f.status.Pair.Tiebreak, f.gateway = withoutGateway, netip.Addr{}
+	}
 	if f.empty = len(known.VirtualAddresses()) == 0; f.status.Away {
 		f.solitude = s.solitude()
 	}

@@ -74,6 +74,7 @@ type Service struct {
 	keeper *pair.Keeper
 	lan    *lan.Watcher
 	trial  trial
+	waiver waiver
 	// setting serializes the changes of the tie-breaker that start on this node, and committing those
 	// that it commits as leader. preparing serializes the writes of ssh keys.
 	setting, committing, preparing wait.Mutex
@@ -88,6 +89,9 @@ type Service struct {
 func New(c Config) *Service {
 	s := &Service{cfg: c, reloaded: make(chan struct{}, 1)}
 	s.keeper = pair.NewKeeper(pair.Config{Log: c.Log, Now: boottime.Now, Open: s.openRegister, Fit: c.Owners.Fit})
+	if err := s.waiver.load(c.DataDir); err != nil {
+		c.Log.Warn("this node cannot use the tie-breaker", "error", err, "hint", "repair or delete that file")
+	}
 	return s
 }
 
@@ -100,7 +104,7 @@ func (s *Service) Attach(n *cluster.Node) {
 	s.node, s.lan = n, lan.New(lan.Config{
 		Log: c.Log, Now: boottime.Now, Keeper: s.keeper, Node: n, Owner: c.Owners.OwnerOnLAN, Unreached: c.Owners.SetUnreached,
 		Network: cmp.Or[lan.Network](c.Network, lan.Kernel{}), Links: c.Links, Changed: c.Changed, IsVirtual: c.IsVirtual, OfPair: s.ofPair,
-		Obstacle: func() error { return onlyARP(c.File()) },
+		Obstacle: func() error { return onlyARP(c.File()) }, Waived: s.waived,
 	})
 }
 

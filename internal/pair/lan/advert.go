@@ -23,6 +23,8 @@ const (
 	advertEtherType = 0x88b5
 	// advertPort is BFD's echo port (RFC 5881 4), which routers expect to send back to its link.
 	advertPort = 3785
+	// sourcePort differs from it, because some switches drop packets with equal ports as an attack.
+	sourcePort = 53785
 	// advertHops lets one router forward an advertisement.
 	advertHops       = 2
 	protoUDP, udpLen = 17, 8
@@ -52,7 +54,7 @@ type post struct {
 type flags uint8
 
 const (
-	// fromLower marks the node with the lower ID. It tells an echo from the peer's advertisement.
+	// fromLower marks the node with the lower ID. It tells a reflected frame from the peer's advertisement.
 	fromLower flags = 1 << iota
 	wantsReply
 	// overdue means that the sender misses the heartbeats, or stands in.
@@ -63,6 +65,8 @@ const (
 	justAnswered
 	cutOff
 	stopping
+	// named means that a second tag follows, which names the pair. Older versions ignore both.
+	named
 )
 
 func (f flags) has(g flags) bool { return f&g != 0 }
@@ -90,7 +94,20 @@ func tagOf(key, body []byte) []byte {
 	return mac.Sum(nil)[:tagLen]
 }
 
-func (a advert) seal(key []byte) []byte {
+// pairTagOf tells a pair from others that have the same secret. nodes are the IDs of its nodes.
+func pairTagOf(key, body []byte, nodes [2]string) []byte {
+	return tagOf(key, append([]byte(nodes[0]+" "+nodes[1]+" "), body...))
+}
+
+// tagsOf returns what follows the body of an advertisement with these flags.
+func (f flags) tagsOf(key, body []byte, nodes [2]string) []byte {
+	if !f.has(named) {
+		return tagOf(key, body)
+	}
+	return slices.Concat(tagOf(key, body), pairTagOf(key, body, nodes))
+}
+
+func (a advert) seal(key []byte, nodes [2]string) []byte {
 	b := append([]byte(advertMagic), byte(a.flags), byte(len(a.posts)))
 	b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, a.seq), a.ack)
 	for group, p := range a.posts {
@@ -99,17 +116,20 @@ func (a advert) seal(key []byte) []byte {
 			b = binary.BigEndian.AppendUint16(b, uint16(min(max(n, 0), math.MaxUint16)))
 		}
 	}
-	return append(b, tagOf(key, b)...)
+	return append(b, a.tagsOf(key, b, nodes)...)
 }
 
-// openAdvert reads an advertisement that one of the keys has sealed. Padding may follow it.
-func openAdvert(b []byte, keys [][]byte) (advert, bool) {
+// openAdvert reads an advertisement that one of the keys has sealed, unless it names another pair. Padding may follow it.
+func openAdvert(b []byte, keys [][]byte, nodes [2]string) (advert, bool) {
 	if len(b) < headLen || string(b[:len(advertMagic)]) != advertMagic {
 		return advert{}, false
 	}
 	end := headLen + int(b[5])*postLen
-	sealed := func(key []byte) bool { return hmac.Equal(tagOf(key, b[:end]), b[end:end+tagLen]) }
-	if len(b) < end+tagLen || !slices.ContainsFunc(keys, sealed) {
+	sealed := func(key []byte) bool {
+		tags := flags(b[4]).tagsOf(key, b[:end], nodes)
+		return len(b) >= end+len(tags) && hmac.Equal(tags, b[end:end+len(tags)])
+	}
+	if len(b) < end || !slices.ContainsFunc(keys, sealed) {
 		return advert{}, false
 	}
 	a := advert{flags: flags(b[4]), seq: binary.BigEndian.Uint64(b[6:]), ack: binary.BigEndian.Uint64(b[14:]), posts: map[uint32]post{}}
@@ -126,7 +146,7 @@ func etherFrame(to, from net.HardwareAddr, etherType ethernet.EtherType, payload
 // routedFrame returns the frame with which a router forwards an advertisement to dst.
 func routedFrame(router, from net.HardwareAddr, src, dst netip.Addr, payload []byte) []byte {
 	be, size, addrs := binary.BigEndian, uint16(udpLen+len(payload)), slices.Concat(src.AsSlice(), dst.AsSlice())
-	udp := append(be.AppendUint16(be.AppendUint16(be.AppendUint16(nil, advertPort), advertPort), size), 0, 0)
+	udp := append(be.AppendUint16(be.AppendUint16(be.AppendUint16(nil, sourcePort), advertPort), size), 0, 0)
 	udp = append(udp, payload...)
 	be.PutUint16(udp[6:], checksum(slices.Concat(addrs, be.AppendUint16([]byte{0, protoUDP}, size), udp)))
 	if src.Is6() {

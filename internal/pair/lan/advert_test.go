@@ -12,43 +12,59 @@ import (
 )
 
 var (
-	key, oldKey = []byte("key"), []byte("old key")
-	example     = advert{flags: fromLower | connected, seq: 2, ack: 1, posts: map[uint32]post{keyOf("default"): {serving, 3, 150}}}
+	key, oldKey  = []byte("key"), []byte("old key")
+	example      = advert{flags: fromLower | connected, seq: 2, ack: 1, posts: map[uint32]post{keyOf("default"): {serving, 3, 150}}}
+	namedExample = advert{flags: example.flags | named, seq: 2, ack: 1, posts: example.posts}
+	nodes        = [2]string{"a-1", "b-2"}
 )
 
 // Nodes of different versions exchange this format.
 func TestFormatOfAnAdvertisement(t *testing.T) {
 	const want = "52565031" + "09" + "01" + "0000000000000002" + "0000000000000001" + "e35e00df" + "04" + "0003" + "0096"
-	if got := hex.EncodeToString(example.seal(key)); got[:len(got)-2*tagLen] != want {
+	if got := hex.EncodeToString(example.seal(key, nodes)); got[:len(got)-2*tagLen] != want {
 		t.Errorf("%s, want %s and a tag", got, want)
 	}
 }
 
+func TestAdvertisementNamesItsPairAndOlderVersionsReadIt(t *testing.T) {
+	sealed, keys := namedExample.seal(key, nodes), [][]byte{key}
+	if _, ok := openAdvert(sealed, keys, [2]string{"a-1", "c-3"}); ok {
+		t.Error("another pair reads it")
+	}
+	// An older version checks the first tag, and takes the rest for padding.
+	if end := headLen + postLen; !slices.Equal(sealed[end:end+tagLen], tagOf(key, sealed[:end])) {
+		t.Error("an older version refuses it")
+	}
+	if got, ok := openAdvert(example.seal(key, [2]string{}), keys, nodes); !ok || !reflect.DeepEqual(got, example) {
+		t.Errorf("that of an older version is read as %+v, %t", got, ok)
+	}
+}
+
 func TestOnlyWholeAuthenticAdvertisementsAreRead(t *testing.T) {
-	sealed, keys := example.seal(oldKey), [][]byte{key, oldKey}
-	if got, ok := openAdvert(append(slices.Clone(sealed), 0, 0), keys); !ok || !reflect.DeepEqual(got, example) {
+	sealed, keys := namedExample.seal(oldKey, nodes), [][]byte{key, oldKey}
+	if got, ok := openAdvert(append(slices.Clone(sealed), 0, 0), keys, nodes); !ok || !reflect.DeepEqual(got, namedExample) {
 		t.Errorf("with padding: %+v, %t", got, ok)
 	}
-	if _, ok := openAdvert(sealed, keys[:1]); ok {
+	if _, ok := openAdvert(sealed, keys[:1], nodes); ok {
 		t.Error("another cluster's advertisement was read")
 	}
 	for i := range sealed {
 		changed := slices.Clone(sealed)
 		changed[i] ^= 1
-		_, forged := openAdvert(changed, keys)
-		if _, short := openAdvert(sealed[:i:i], keys); forged || short {
+		_, forged := openAdvert(changed, keys, nodes)
+		if _, short := openAdvert(sealed[:i:i], keys, nodes); forged || short {
 			t.Errorf("byte %d: read if changed %t, if missing %t", i, forged, short)
 		}
 	}
 }
 
 func TestAdvertisementOfAllGroupsFitsAFrame(t *testing.T) {
-	a, addr, mac := advert{posts: map[uint32]post{}}, netip.MustParseAddr("2001:db8::1"), make([]byte, 6)
+	a, addr, mac := advert{flags: named, posts: map[uint32]post{}}, netip.MustParseAddr("2001:db8::1"), make([]byte, 6)
 	for i := range uint32(state.MaxGroups + 1) {
 		a.posts[i] = post{}
 	}
-	frame := routedFrame(mac, mac, addr, addr, a.seal(key))
-	if got, ok := openAdvert(payloadOf(frame, Routed6), [][]byte{key}); !ok || len(got.posts) != len(a.posts) || len(frame) > maxFrame {
+	frame := routedFrame(mac, mac, addr, addr, a.seal(key, nodes))
+	if got, ok := openAdvert(payloadOf(frame, Routed6), [][]byte{key}, nodes); !ok || len(got.posts) != len(a.posts) || len(frame) > maxFrame {
 		t.Errorf("%d groups in %d bytes", len(got.posts), len(frame))
 	}
 }

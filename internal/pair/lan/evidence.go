@@ -16,10 +16,8 @@ const (
 	// goneAfter is how long the gateway must have answered without the peer, before the peer counts
 	// as gone. The ports of a failing switch do not all stop at the same instant.
 	goneAfter = 2 * time.Second
-	// maxARP limits the questions and probes in any second. A burst of five announcements still fits
-	// under the 15 frames at which switches with ARP inspection disable a port. Frames that can wait
-	// stop at spareARP, so that a takeover always has enough.
-	maxARP, spareARP = 10, 5
+	// askMargin is how long before the end of a lease the next question is due, at least.
+	askMargin = 20 * time.Millisecond
 )
 
 // timing is the heartbeat timeout, and the time between two heartbeats.
@@ -27,19 +25,27 @@ type timing struct{ promise, pace time.Duration }
 
 func (t timing) tick() time.Duration { return t.promise / tickShare }
 
-// askEvery is the longest time between questions that sustains a lease: 0.7 timeouts.
-func (t timing) askEvery() time.Duration { return t.pace * 21 / 10 }
+// answerLasts is the longest time between questions that sustains a lease: 0.7 timeouts.
+func (t timing) answerLasts() time.Duration { return t.pace * 21 / 10 }
+
+// askEvery is the time between those questions. Under a very short timeout they are as frequent as
+// heartbeats, so that the lease outlasts the same delays of the process.
+func (t timing) askEvery() time.Duration {
+	return max(t.pace, min(t.answerLasts(), t.pace*27/10-askMargin))
+}
 
 // recent reports whether an instant is at most 0.8 timeouts old. A lease that starts then still runs.
 func (t timing) recent(now, at time.Duration) bool { return at != 0 && now-at <= t.pace*12/5 }
 
 // reach tracks whether the gateway answers.
 type reach struct {
-	// answered is when the newest answered question or echo was sent.
+	// answered is when the newest answered question was sent.
 	answered time.Duration
 	// since is when the gateway answered again after it had not. Until then this node may have been
 	// cut off, and may have missed its peer.
 	since time.Duration
+	// steadySince is the same, but overlooks a gateway that is only too slow for a short timeout.
+	steadySince time.Duration
 	// pending is when the oldest unanswered question was sent, and asked when the newest was.
 	pending, asked time.Duration
 	// credit is the question that an answer counts for. ARP cannot tell, so it is the first of a
@@ -53,21 +59,25 @@ type reach struct {
 	serving bool
 }
 
-// answer records that the gateway has answered what was sent at an instant.
-func (r reach) answer(now, sent time.Duration, t timing) reach {
-	if sent <= r.answered {
+// answer records an answer of the gateway.
+func (r reach) answer(now time.Duration, t timing) reach {
+	if r.pending == 0 {
 		return r
 	}
 	late := now - r.pending - 2*t.tick()
-	if r.pending != 0 && late > 0 && (r.answered == 0 || now-r.answered > t.promise) {
+	missedFor := func(d time.Duration) bool { return late > 0 && (r.answered == 0 || now-r.answered > d) }
+	if missedFor(t.promise) {
 		r.since = now
 	}
-	if r.pending != 0 && (r.answered == 0 || r.tries == 1) {
+	if missedFor(max(t.promise, slowAsk)) {
+		r.steadySince = now
+	}
+	if r.answered == 0 || r.tries == 1 {
 		r.delay = min(max(late, 0), t.pace*3/5)
-	} else if r.pending != 0 && r.tries <= retries+1 {
+	} else if r.tries <= retries+1 {
 		r.delay = min(max(late, 0), t.pace*3/5, r.delay+3*t.tick())
 	}
-	r.answered, r.pending, r.credit, r.tries = sent, 0, 0, 0
+	r.answered, r.pending, r.credit, r.tries = r.credit, 0, 0, 0
 	return r
 }
 
@@ -88,6 +98,17 @@ func (r reach) due(t timing, urgent bool) time.Duration {
 	return max(r.asked, r.answered) + idleAsk
 }
 
+// share returns the share of the budget for a question that is due.
+func (r reach) share(now time.Duration, t timing, urgent bool) int {
+	switch {
+	case !urgent:
+		return spareShare
+	case r.pending != 0 && now-r.asked < retries*2*t.tick():
+		return retryShare
+	}
+	return needed
+}
+
 // resume makes a question due at once if this process was paused, or a link has returned. A question
 // from before a pause may never have been sent.
 func (r reach) resume(paused, replugged bool) reach {
@@ -105,7 +126,7 @@ func (r reach) ask(now time.Duration, t timing) reach {
 	if r.pending == 0 {
 		r.pending = now
 	}
-	if r.credit == 0 || now-r.credit > t.askEvery() {
+	if r.credit == 0 || now-r.credit > t.answerLasts() {
 		r.credit = now
 	}
 	r.asked, r.tries = now, r.tries+1
@@ -129,29 +150,8 @@ func (s solitude) step(seen time.Duration, r reach, t timing) solitude {
 	if seen > s.seen {
 		s = solitude{seen: seen}
 	}
-	s.gone = s.gone || r.answered-max(s.seen, r.since) >= max(goneAfter, 2*t.promise)
+	s.gone = s.gone || r.answered-max(s.seen, r.steadySince) >= max(goneAfter, 2*t.promise)
 	return s
-}
-
-// A budget holds the times of the last questions and probes, newest first.
-type budget [maxARP]time.Duration
-
-// spend records a frame, unless limit frames were sent in the last second.
-func (b *budget) spend(now time.Duration, limit int) bool {
-	if at := b[limit-1]; at != 0 && now-at <= time.Second {
-		return false
-	}
-	copy(b[1:], b[:])
-	b[0] = now
-	return true
-}
-
-// shareOf returns the limit for a frame, which is lower if no lease waits for it.
-func shareOf(urgent bool, limit int) int {
-	if urgent {
-		return limit
-	}
-	return spareARP
 }
 
 // A dialogue is the exchange of advertisements with the peer.

@@ -8,18 +8,18 @@ import (
 func TestAnswerCountsFromTheFirstQuickRepetition(t *testing.T) {
 	r := reach{}.ask(start, usual)
 	r = r.ask(r.due(usual, true), usual)
-	if r = r.answer(r.asked+ms, r.credit, usual); r.answered != start || r.since == 0 {
+	if r = r.answer(r.asked+ms, usual); r.answered != start || r.since == 0 {
 		t.Errorf("after a repetition: %+v", r)
 	}
 	r = r.ask(start+time.Second, usual).ask(start+2*time.Second, usual)
-	if r = r.answer(start+time.Minute, r.credit, usual); r.answered != start+2*time.Second {
+	if r = r.answer(start+time.Minute, usual); r.answered != start+2*time.Second {
 		t.Errorf("after a lost question and a pause of the process: %+v", r)
 	}
 }
 
 func TestSlowGatewayIsAskedEarlier(t *testing.T) {
 	for _, took := range []time.Duration{ms, 40 * ms, 100 * ms} {
-		r := reach{}.ask(start, usual).answer(start+took, start, usual)
+		r := reach{}.ask(start, usual).answer(start+took, usual)
 		if answer := r.due(usual, true) + took - start; answer >= timeout*9/10 {
 			t.Errorf("a gateway that needs %v answers again after %v", took, answer)
 		}
@@ -33,7 +33,7 @@ func TestWhenThePeerCountsAsGone(t *testing.T) {
 	}{
 		"the gateway has answered for long": {reach{answered: start + goneAfter}, true},
 		"it failed soon after the peer":     {reach{answered: start + goneAfter/2}, false},
-		"this node was cut off":             {reach{answered: start + goneAfter, since: start + goneAfter/2}, false},
+		"this node was cut off":             {reach{answered: start + goneAfter, steadySince: start + goneAfter/2}, false},
 	} {
 		if got := (solitude{}).step(start, tt.reach, usual).gone; got != tt.want {
 			t.Errorf("%s: %t", name, got)
@@ -55,6 +55,18 @@ func TestBudgetCountsAnySecond(t *testing.T) {
 	}
 	if sent != maxARP || !b.spend(start+time.Second+ms, maxARP) {
 		t.Errorf("%d frames in a second", sent)
+	}
+}
+
+func TestBudgetHoldsBackNoFrameOfALease(t *testing.T) {
+	var b budget
+	for i := range 3 * maxARP {
+		if !b.spend(start, needed) {
+			t.Fatalf("frame %d is held back", i+1)
+		}
+	}
+	if b.spend(start, maxARP) {
+		t.Error("those frames do not count")
 	}
 }
 
@@ -81,16 +93,16 @@ func TestDialogueCountsFromTheAcknowledgedAdvertisement(t *testing.T) {
 	}
 }
 
-// Repeating each question would use up the budget of ARP frames, and the lease would end.
+// Repeating each question would exceed the budget of ARP frames.
 func TestGatewayThatBecomesSlowIsAskedOnceAgain(t *testing.T) {
 	for _, took := range []time.Duration{35 * ms, 55 * ms, 75 * ms} {
-		r, tries := reach{}.ask(start, usual).answer(start+ms, start, usual), 0
+		r, tries := reach{}.ask(start, usual).answer(start+ms, usual), 0
 		for range 3 {
 			first := r.due(usual, true)
 			for r = r.ask(first, usual); r.due(usual, true) < first+took; {
 				r = r.ask(r.due(usual, true), usual)
 			}
-			tries, r = r.tries, r.answer(first+took, r.credit, usual)
+			tries, r = r.tries, r.answer(first+took, usual)
 		}
 		if tries != 1 {
 			t.Errorf("a gateway that needs %v is still asked %d times", took, tries)

@@ -112,10 +112,8 @@ func (Kernel) Listen(l vip.Link, kind Kind, arrived func()) (Socket, error) {
 		return nil, err
 	}
 	raw, err := conn.SyscallConn()
-	if err := errors.Join(err,
-		packetsock.SetOption(conn, unix.SOL_PACKET, unix.PACKET_IGNORE_OUTGOING, 1), // saves a copy of each frame sent
-		packetsock.SetOption(conn, unix.SOL_SOCKET, unix.SO_PRIORITY, 7),            // TC_PRIO_CONTROL passes the queue of a full link
-	); err != nil {
+	const control = 7 // TC_PRIO_CONTROL passes the queue of a full link
+	if err := errors.Join(err, ignoreOutgoing(conn), packetsock.SetOption(conn, unix.SOL_SOCKET, unix.SO_PRIORITY, control)); err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
 	s := &packetSocket{conn: conn, raw: raw, closed: make(chan struct{})}
@@ -123,6 +121,15 @@ func (Kernel) Listen(l vip.Link, kind Kind, arrived func()) (Socket, error) {
 		s.watching.Go(func() { s.watch(arrived) })
 	}
 	return s, nil
+}
+
+// ignoreOutgoing saves a copy of each frame that is sent. Before Linux 4.20 the filter drops those copies.
+func ignoreOutgoing(conn *packet.Conn) error {
+	err := packetsock.SetOption(conn, unix.SOL_PACKET, unix.PACKET_IGNORE_OUTGOING, 1)
+	if errors.Is(err, unix.ENOPROTOOPT) {
+		return nil
+	}
+	return err
 }
 
 // watch reports each arrival, and reads nothing. A process that was paused therefore finds every

@@ -3,7 +3,6 @@ package lan
 import (
 	"errors"
 	"maps"
-	"net"
 	"slices"
 	"time"
 
@@ -146,22 +145,20 @@ func (l *loop) survey() round {
 // receive reads the advertisements, and reports whether one wants a reply.
 func (l *loop) receive(r round) (replies bool) {
 	l.wire.drain(func(key socketKey, frame []byte) {
-		a, ok := openAdvert(payloadOf(frame, key.kind), l.cfg.Keeper.AdvertKeys())
-		if !ok {
+		a, ok := openAdvert(payloadOf(frame, key.kind), l.cfg.Keeper.AdvertKeys(), r.status.Pair.Nodes)
+		sender := senderOf(frame).String()
+		reflected := a.has(fromLower) == r.lower()
+		// An older version names no pair, so only the sender of its broadcast tells it from another pair.
+		foreign := !a.has(named) && key.kind == Direct && r.known.peer.MACs != nil && !slices.Contains(r.known.peer.MACs, sender)
+		if !ok || reflected || foreign {
 			return
 		}
-		switch own := a.has(fromLower) == r.lower(); {
-		case !own:
-			if key.kind == Direct {
-				l.macs[key.link] = net.HardwareAddr(frame[6:12]).String()
-			}
-			if l.hear(r.now, a) {
-				l.process, replies = r.status.PeerProcess, replies || a.has(wantsReply)
-			}
-		case key.kind != Direct && l.episode != nil && l.sentAt(a.seq) >= l.episode.began:
-			l.episode.reach = l.episode.reach.answer(r.now, l.sentAt(a.seq), r.timing)
+		if l.hear(r.now, a) {
+			l.process, replies = r.status.PeerProcess, replies || a.has(wantsReply)
 		}
-		if key.kind != Direct {
+		if key.kind == Direct {
+			l.macs[key.link] = sender
+		} else {
 			l.learn(func(k *knowledge) { k.routedAt = r.now })
 		}
 	}, Direct, Routed4, Routed6)
@@ -170,7 +167,7 @@ func (l *loop) receive(r round) (replies bool) {
 
 // advertise sends an advertisement on every path. An error changes nothing: the probes remain.
 func (l *loop) advertise(r round, posts map[uint32]post, ask bool) {
-	f := flagIf(r.lower(), fromLower) | flagIf(ask, wantsReply) | flagIf(r.overdue, overdue) | flagIf(r.status.Own.Stopping, stopping)
+	f := named | flagIf(r.lower(), fromLower) | flagIf(ask, wantsReply) | flagIf(r.overdue, overdue) | flagIf(r.status.Own.Stopping, stopping)
 	if l.episode != nil {
 		f |= l.episode.reach.flags(r.now, r.timing)
 	}
@@ -178,14 +175,12 @@ func (l *loop) advertise(r round, posts map[uint32]post, ask bool) {
 	if l.said = a; ask {
 		l.saidAt = r.now
 	}
-	payload := a.seal(l.cfg.Keeper.AdvertKeys()[0])
+	payload := a.seal(l.cfg.Keeper.AdvertKeys()[0], r.status.Pair.Nodes)
 	for _, link := range r.links {
 		l.debug("cannot advertise", l.wire.broadcast(link, payload))
 	}
-	gateway, peer := l.Gateway(), l.addrOf(r.status.PeerID)
-	if !l.cfg.onLink(gateway.Link, peer) || peer.Is4() != gateway.Addr.Is4() {
-		peer = r.known.peer.Addr
-	}
+	gateway := l.Gateway()
+	peer := l.routedAddrOf(r.status.PeerID, gateway, r.known.peer)
 	l.debug("cannot advertise through the gateway", l.wire.route(gateway, peer, payload))
 }
 
@@ -208,7 +203,8 @@ func (l *loop) contend(r round, hello, replies bool) (due time.Duration) {
 		s := l.sightOf(r, g, base, seen)
 		s.evidence = carrierSuffices || r.recent(r.now, l.evidenceFor(g))
 		sights[i], todo[i] = s, l.decide(r, g, s)
-		if claims := s.claimed && !s.leased; claims || r.recent(r.now, l.heardAt) {
+		claims, advertises := s.claimed && !s.leased, r.recent(r.now, l.heardAt) && !l.peer.has(stopping)
+		if claims || advertises || s.probed {
 			l.cfg.Keeper.Sight(g.id, claims || s.peer.stance == serving)
 		}
 		posts[keyOf(g.id)] = post{todo[i].stance, s.own.missing, s.own.priority}
@@ -250,7 +246,7 @@ func (l *loop) contend(r round, hello, replies bool) (due time.Duration) {
 func (l *loop) assess(r round) (s sight, carrierSuffices bool) {
 	e, gateway := l.episode, r.known.gateway
 	if mac := l.wire.gatewayAnswer(gateway); mac != nil {
-		e.reach = e.reach.answer(r.now, e.reach.credit, r.timing)
+		e.reach = e.reach.answer(r.now, r.timing)
 		l.learn(func(k *knowledge) { k.gateway.mac = mac })
 	}
 	own, heard := e.reach.flags(r.now, r.timing), r.recent(r.now, l.heardAt)
@@ -271,7 +267,7 @@ func (l *loop) assess(r round) (s sight, carrierSuffices bool) {
 	if l.heardAt > e.began {
 		excused = l.peer.has(stopping) || l.peer.has(cutOff) && own.has(cutOff)
 	}
-	noArbiter := gateway.Link != "" && !gateway.Addr.IsValid()
+	noArbiter := gateway.Link != "" && !gateway.Addr.IsValid() || l.cfg.Waived()
 	return s, (noArbiter || excused || e.solitude.gone) && len(r.links) > 0
 }
 
@@ -345,11 +341,13 @@ func (l *loop) decide(r round, g watched, s sight) actions {
 	if do.probe && len(g.targets) > 0 {
 		e.turn++
 		targets := sample(g.targets, e.turn)
-		// The rest is for the questions that keep a lease. Several groups must not wait for each other,
-		// and the announcements of three addresses exceed the budget anyway.
-		alone := len(g.targets) < 3 && !slices.ContainsFunc(r.groups, func(o watched) bool { return o.id != g.id && len(o.targets) > 0 })
-		if alone && !l.spend(shareOf(!s.leased, maxARP-1)) {
-			c, do = c.unsent(s, do)
+		// The announcements of several groups, or of three addresses, exceed the budget anyway.
+		small := len(g.targets) < 3 && !slices.ContainsFunc(r.groups, func(o watched) bool { return o.id != g.id && len(o.targets) > 0 })
+		share := needed
+		if do.confirms {
+			share = spareShare
+		}
+		if small && !l.afford(r, share) {
 			targets = nil
 		}
 		for _, t := range targets {
@@ -386,14 +384,17 @@ func (l *loop) act(g watched, s sight, do actions, from time.Duration) {
 	}
 }
 
-// askGateway sends a question if one is due, and reports whether it did. Echoes make most unnecessary.
+// afford reports whether a question or a round of probes may be sent.
+func (l *loop) afford(r round, share int) bool { return r.promise < BudgetFrom || l.spend(share) }
+
+// askGateway sends a question if one is due, and reports whether it did.
 func (l *loop) askGateway(r round, urgent bool) bool {
 	reach, gateway := &l.episode.reach, l.Gateway()
 	if !gateway.Addr.IsValid() || r.now < reach.due(r.timing, urgent) {
 		return false
 	}
 	// Without a carrier no frame leaves, and a takeover may need the budget when it returns.
-	if _, down := l.cfg.link(gateway.Link); down == nil && !l.spend(shareOf(urgent, maxARP)) {
+	if _, down := l.cfg.link(gateway.Link); down == nil && !l.afford(r, reach.share(r.now, r.timing, urgent)) {
 		return false
 	}
 	if reach.pending != 0 || reach.answered == 0 {

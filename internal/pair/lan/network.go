@@ -1,6 +1,7 @@
 package lan
 
 import (
+	"net"
 	"net/netip"
 
 	"github.com/mdlayher/ethernet"
@@ -15,6 +16,13 @@ type Network interface {
 	// Listen opens a socket. If arrived is not nil, it is called when a frame has been queued. It
 	// does not block.
 	Listen(l vip.Link, kind Kind, arrived func()) (Socket, error)
+}
+
+// A Hypervisor is a Network that can have guests.
+type Hypervisor interface {
+	// GuestPort returns the bridge port of a host that is a guest of this machine, or "". peer has the
+	// hardware addresses of the other node.
+	GuestPort(host net.HardwareAddr, peer []string) (string, error)
 }
 
 // A Socket sends any frame, and queues the frames of its Kind that other machines send to this

@@ -35,7 +35,7 @@ type patrol struct {
 
 func (w *Watcher) keepPatrolling(ctx context.Context) {
 	p := patrol{test: w.newTest()}
-	p.limit = maxARP - 2 // it must not wait for a preflight
+	p.limit = patrolShare
 	defer p.wire.close()
 	for timer := time.NewTimer(0); ctx.Err() == nil; p.wire.sweep(w.cfg.Now()) {
 		var roused chan struct{}
@@ -80,7 +80,7 @@ func (p *patrol) round(ctx context.Context) time.Duration {
 			tries = 1
 		}
 		if p.missed = suspected || !p.answered(ctx, target, tries, v.Promise/15); p.missed && !g.View().Quiet() {
-			in, reached := Suspicion{target.Addr, p.askGateway(ctx, &gateway, 1, tries, answerWithin*2/3) > 0}, false
+			in, reached := Suspicion{target.Addr, p.reaches(ctx, &gateway, tries, answerWithin*2/3)}, false
 			p.debug("cannot ask the owner to test its gateway", p.call(ctx, v.Leader, PathSuspect, in, &reached))
 			if reached && !in.Connected {
 				p.checkReach(ctx, in.Addr, testTries, true)
@@ -93,14 +93,14 @@ func (p *patrol) round(ctx context.Context) time.Duration {
 }
 
 // answered is false if no other node answers a probe for an address. Proxy ARP and third machines do not count.
-func (p *patrol) answered(ctx context.Context, target Target, tries int, within time.Duration) bool {
-	k, paired := p.knowledge(), p.cfg.Keeper.Status().Active
+func (t *test) answered(ctx context.Context, target Target, tries int, within time.Duration) bool {
+	k, paired := t.knowledge(), t.cfg.Keeper.Status().Active
 	answers := func(f sighting) bool {
 		stranger := paired && k.peer.MACs != nil && !f.shared && !slices.Contains(k.peer.MACs, f.mac)
 		return f.of(target) && !f.probe && !f.own && !stranger && f.mac != k.gateway.mac.String()
 	}
-	for p.wire.sightings(); tries > 0; tries-- {
-		if p.await(ctx) != nil || p.wire.probe(target) != nil || wait.Sleep(ctx, within) != nil || slices.ContainsFunc(p.wire.sightings(), answers) {
+	for t.wire.sightings(); tries > 0; tries-- {
+		if t.await(ctx) != nil || t.wire.probe(target) != nil || wait.Sleep(ctx, within) != nil || slices.ContainsFunc(t.wire.sightings(), answers) {
 			return true
 		}
 	}
@@ -110,7 +110,7 @@ func (p *patrol) answered(ctx context.Context, target Target, tries int, within 
 // Suspect is called by a node that gets no answer from this one. It reports whether the gateway answers here.
 func (w *Watcher) Suspect(ctx context.Context, in Suspicion) (reached bool, _ error) {
 	t := w.newTest()
-	t.limit = maxARP - 1
+	t.limit = patrolShare + 1
 	defer t.wire.close()
 	tries := 1
 	if in.Connected {
@@ -130,7 +130,7 @@ func (t *test) checkReach(ctx context.Context, addr netip.Addr, tries int, answe
 		return !now.IsValid()
 	}
 	g, err := t.cfg.gatewayOf(t.cfg.Node.Known().Tiebreak.Gateway, slices.DeleteFunc(t.targets(), func(o Target) bool { return o.Addr != addr }))
-	reached := err == nil && t.askGateway(ctx, &g, 1, tries, answerWithin) > 0
+	reached := err == nil && (t.cfg.Waived() || t.reaches(ctx, &g, tries, answerWithin))
 	if reached || err != nil || !answersOthers || ctx.Err() != nil {
 		addr = netip.Addr{}
 	}

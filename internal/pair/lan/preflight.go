@@ -6,9 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
@@ -23,10 +21,14 @@ const (
 	testEvery = 210 * time.Millisecond
 	// testTries is how often the test with the peer must fail. The addresses may move during one.
 	testTries = 3
+	// gatewayTries is how many questions a silent gateway has missed.
+	gatewayTries = 4
 	// PathListen and PathSuspect are where the members serve Listen and Suspect. CallWithin limits a call.
 	PathListen, PathSuspect, CallWithin = "/peer/tiebreak-listen", "/peer/gateway-test", 2 * time.Second
 	// undecidedRetry is the pause after a preflight without a result.
 	undecidedRetry = time.Second
+	// sideLinksEvery is how often a standby probes the links that nothing else watches.
+	sideLinksEvery = 5 * time.Second
 )
 
 // ErrUndecided marks a preflight that could not be completed, and so says nothing about the LAN.
@@ -35,52 +37,61 @@ var ErrUndecided = errors.New("the LAN cannot be tested now")
 // errUnheard marks the result that would let this node take the addresses from a live owner.
 var errUnheard = errors.New("ARP or neighbour discovery does not pass between the nodes")
 
-// A Request names the address that a call of Listen is about.
-type Request struct {
-	Addr netip.Addr `json:"addr"`
-}
-
-// Heard is the reply of Listen.
-type Heard struct {
-	// Probe is set if the probe arrived. Answers is set if the node answered for the address meanwhile.
-	Probe   bool     `json:"probe"`
-	Answers bool     `json:"answers"`
-	MACs    []string `json:"macs"`
-	// Advertises is false in versions without advertisements. Addr is where the gateway can send them.
-	Advertises bool       `json:"advertises,omitempty"`
-	Addr       netip.Addr `json:"addr,omitzero"`
-}
-
 // keepTesting runs the preflight for each new pair, when the peer has restarted or has news of the
-// gateway, when a link with addresses has failed or returned, and periodically.
+// gateway, when a link with addresses has failed, returned or fallen silent, and periodically.
 func (w *Watcher) keepTesting(ctx context.Context) {
 	var tested pair.Status
 	var links []string
 	var due <-chan time.Time
+	var pause time.Duration // of due
+	sideLinks := wait.NewTicker(sideLinksEvery)
+	defer sideLinks.Stop()
 	rewired := make(wait.Token, 1)
 	w.cfg.Changed.Subscribe(rewired)
 	for {
 		changed, s := w.cfg.Keeper.Changed(), w.cfg.Keeper.Status()
-		if s.Pair.Tiebreak.Mode != state.TiebreakLAN {
+		onLAN := s.Pair.Tiebreak.Mode == state.TiebreakLAN
+		news := s.Pair != tested.Pair || s.PeerProcess != tested.PeerProcess || s.Peer.Preflight.Silent != tested.Peer.Preflight.Silent
+		switch {
+		case !onLAN:
 			due = nil
-		} else if now := w.runningLinks(); !slices.Equal(now, links) || s.Pair != tested.Pair || s.PeerProcess != tested.PeerProcess || s.Peer.Preflight.Silent != tested.Peer.Preflight.Silent {
-			pause := pair.PreflightEvery
+		case news || !slices.Equal(w.runningLinks(), links):
+			tested, links, pause = s, w.runningLinks(), pair.PreflightEvery
 			if result := w.Preflight(ctx); !result.Done || s.Away { // no frame is sent while the peer is away
 				pause = undecidedRetry
 			} else if result.Fault != "" {
 				pause = pair.PreflightRetry
 			}
-			tested, links, due = s, now, time.After(pause)
+			due = time.After(pause)
+		case s.Own.Preflight.Fault != "" && pause == pair.PreflightEvery: // an operator's test has found it
+			pause, due = pair.PreflightRetry, time.After(pair.PreflightRetry)
 		}
 		select {
 		case <-changed:
 		case <-rewired:
+		case <-sideLinks.C:
+			passed := onLAN && s.InTouch && s.Own.Preflight.Fault == ""
+			if passed && !w.sideLinksAnswer(ctx, s.PeerID) {
+				tested = pair.Status{}
+			}
 		case <-due:
 			tested = pair.Status{}
 		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+// sideLinksAnswer probes the peer's addresses on the links that have neither the heartbeats nor the
+// patrol. The owner's kernel answers, so its daemon stays idle.
+func (w *Watcher) sideLinksAnswer(ctx context.Context, peer string) bool {
+	t, gateway := w.newTest(), w.Gateway()
+	defer t.wire.close()
+	others, _ := w.targetsByRole()
+	return !slices.ContainsFunc(perLink(others), func(o Target) bool {
+		watched := w.cfg.onLink(o.Link, w.addrOf(peer)) || o.Link == gateway.Link && gateway.Addr.IsValid()
+		return !watched && !t.answered(ctx, o, 2, answerWithin)
+	})
 }
 
 // runningLinks returns the links that have addresses and a carrier.
@@ -98,6 +109,8 @@ func (w *Watcher) runningLinks() (names []string) {
 // Preflight tests the LAN of the current pair, and reports the result to the Keeper. The result is
 // zero if the test could not be completed.
 func (w *Watcher) Preflight(ctx context.Context) pair.Preflight {
+	w.testing.Lock()
+	defer w.testing.Unlock()
 	s := w.cfg.Keeper.Status()
 	result, err := w.preflight(ctx, s)
 	switch {
@@ -127,7 +140,9 @@ func (w *Watcher) preflight(ctx context.Context, s pair.Status) (result pair.Pre
 		return result, cmp.Or(err, unreached)
 	}
 	if s.Active && s.Away { // the loop asks the gateway, and the peer would take probes for a takeover
-		if unreached == nil && w.knowledge().silent {
+		if w.cfg.Waived() {
+			unreached = nil
+		} else if unreached == nil && w.knowledge().silent {
 			unreached = silentError(gateway)
 		}
 		result.Silent = unreached != nil && s.Own.Preflight.Silent
@@ -137,33 +152,51 @@ func (w *Watcher) preflight(ctx context.Context, s pair.Status) (result pair.Pre
 	wait.Notify(w.hello)
 	t := w.newTest()
 	defer t.wire.close()
-	steady := unreached != nil || t.askGateway(ctx, &gateway, 2, 2*testTries, testEvery) == 2
-	if w.learn(use); !steady && gateway.mac == nil {
-		unreached = silentError(gateway)
+	if unreached == nil && !t.reaches(ctx, &gateway, gatewayTries, testEvery) {
+		unreached = t.unanswered(gateway)
 	}
-	link, err := t.probePeer(ctx)
-	advertised, forwards := w.greet(ctx)
-	if advertised && errors.Is(err, errUnheard) {
-		err = nil
-	}
+	w.learn(use)
+	slow := unreached == nil && !t.keepsUp(ctx, &gateway)
+	link, err := t.probePeer(ctx, s.PeerID, gateway)
 	w.learn(func(k *knowledge) {
 		if t.peer.MACs != nil {
 			k.peer = t.peer
 		}
-		// Heartbeats that pass where probes do not show a filter. On a cable of their own they show
-		// nothing: the owner's port may be the faulty one, and its peer must be able to replace it.
-		peer := w.addrOf(s.PeerID)
-		if errors.Is(err, errUnheard) && (!t.peer.Advertises || !peer.IsValid() || w.cfg.onLink(link, peer)) {
+	})
+	advertised, forwards := w.greet(ctx)
+	unheard, peer := errors.Is(err, errUnheard), w.addrOf(s.PeerID)
+	// Heartbeats that pass where probes do not show a filter. On a cable of their own they show
+	// nothing: the owner's port may be the faulty one, and its peer must be able to replace it.
+	filtered := unheard && (!t.peer.Advertises || !peer.IsValid() || w.cfg.onLink(link, peer))
+	w.learn(func(k *knowledge) {
+		if filtered && !advertised {
 			k.unheard = err
-		} else if err == nil || errors.Is(err, errUnheard) {
+		} else if err == nil || unheard {
 			k.unheard = nil
 		}
 	})
-	result = pair.Preflight{Silent: unreached != nil, Forwards: forwards, Remark: t.stranger}
-	if !steady && !forwards && unreached == nil {
-		result.Remark = fmt.Sprintf("the gateway %s misses requests, so the addresses may pause for %s when a node fails", gateway.Addr, goneAfter)
+	if unheard && advertised && !t.peer.Beacons {
+		err = nil // an older peer cannot show on which link its advertisements pass
+	} else if unheard && !filtered {
+		err = fmt.Errorf("clients on %s may not reach one of the nodes, so check both switch ports: %w", link, err)
+	}
+	result = pair.Preflight{Silent: unreached != nil, Forwards: forwards, Remark: t.stranger, Guest: w.guestPort(gateway, t.peer)}
+	if slow {
+		result.Remark = fmt.Sprintf("the gateway %s misses requests or is slow for this heartbeat_timeout, so the addresses may pause for %s when a node fails",
+			gateway.Addr, goneAfter)
 	}
 	return result, cmp.Or(unreached, err)
+}
+
+// guestPort returns the port behind which the gateway is a guest of this machine, or "".
+func (w *Watcher) guestPort(g Gateway, peer Heard) string {
+	host, ok := w.cfg.Network.(Hypervisor)
+	if !ok || g.mac == nil || peer.MACs == nil {
+		return ""
+	}
+	port, err := host.GuestPort(g.mac, peer.MACs)
+	w.debug("cannot tell whether the gateway is a guest", err)
+	return port
 }
 
 // greet has the loop exchange advertisements with the peer. It reports whether the peer replied,
@@ -180,177 +213,19 @@ func (w *Watcher) greet(ctx context.Context) (replied, forwarded bool) {
 	return replied, forwarded
 }
 
-// Try tests a setting that is not in force yet.
-func (w *Watcher) Try(ctx context.Context, setting string) error {
+// Try tests a setting that is not in force yet, as the preflight does. peer is the ID of the other node.
+func (w *Watcher) Try(ctx context.Context, peer, setting string) error {
 	gateway, err := w.cfg.gatewayOf(setting, w.targets())
 	if err := cmp.Or(w.cfg.Obstacle(), err); err != nil {
 		return err
 	}
 	t := w.newTest()
 	defer t.wire.close()
-	if t.askGateway(ctx, &gateway, 1, testTries, testEvery) == 0 {
-		return silentError(gateway)
+	if !t.reaches(ctx, &gateway, gatewayTries, testEvery) {
+		return t.unanswered(gateway)
 	}
-	_, err = t.probePeer(ctx)
+	_, err = t.probePeer(ctx, peer, gateway)
 	return err
-}
-
-// A test is one run of the questions and probes that a takeover needs.
-type test struct {
-	*Watcher
-	wire *wire
-	// limit is its share of the budget.
-	limit int
-	peer  Heard
-	// stranger names a third machine that answers for an address, or is "".
-	stranger string
-}
-
-func (w *Watcher) newTest() *test {
-	return &test{Watcher: w, wire: newWire(&w.cfg, nil), limit: spareARP - 1}
-}
-
-// spend reports whether the test may send a frame. It leaves nearly all frames to a takeover that may be due.
-func (t *test) spend() bool {
-	for _, g := range t.cfg.Keeper.Vote().Groups() {
-		if v := g.View(); v.Voter != "" && v.Quiet() && !v.Backed && !v.OnLAN && !t.knowledge().unreached.IsValid() {
-			return t.Watcher.spend(min(t.limit, spareARP-2))
-		}
-	}
-	return t.Watcher.spend(t.limit)
-}
-
-// await waits until a frame leaves room for a takeover in the budget.
-func (t *test) await(ctx context.Context) error {
-	for ctx.Err() == nil && !t.spend() {
-		_ = wait.Sleep(ctx, testPause)
-	}
-	return ctx.Err()
-}
-
-func silentError(g Gateway) error {
-	return fmt.Errorf("the gateway %s does not answer on %s", g.Addr, g.Link)
-}
-
-// askGateway fills in the gateway's hardware address. It asks until it has the wanted number of
-// answers in a row, and returns how many it has. Where a carrier is enough, it asks nothing.
-func (t *test) askGateway(ctx context.Context, g *Gateway, want, tries int, every time.Duration) (inRow int) {
-	t.wire.gatewayAnswer(*g)
-	for try := 0; try < tries && inRow < want; try++ {
-		if inRow++; !g.Addr.IsValid() {
-			continue
-		}
-		if t.await(ctx) != nil {
-			return 0
-		}
-		t.debug("cannot ask the gateway", cmp.Or(t.wire.askGateway(*g, nil), wait.Sleep(ctx, every)))
-		if mac := t.wire.gatewayAnswer(*g); mac != nil {
-			g.mac = mac
-		} else {
-			inRow = 0
-		}
-	}
-	return inRow
-}
-
-// probePeer tests each link and family, and returns the first link that fails.
-func (t *test) probePeer(ctx context.Context) (link string, err error) {
-	for _, target := range perLink(t.targets()) {
-		for range testTries {
-			if err = t.probeOnce(ctx, target); err == nil || errors.Is(err, ErrUndecided) {
-				break
-			}
-		}
-		if err != nil {
-			return target.Link, err
-		}
-	}
-	return "", nil
-}
-
-// probeOnce probes for an address while the peer listens. An answer alone would prove nothing:
-// hypervisors and some switches answer in the owner's name, even after its death.
-func (t *test) probeOnce(ctx context.Context, target Target) error {
-	if _, err := t.wire.listen(target.Link, Tap); err != nil {
-		return err
-	}
-	if err := t.await(ctx); err != nil {
-		return err
-	}
-	var heard Heard
-	var askErr, probeErr error
-	var asking sync.WaitGroup
-	listening, done := context.WithCancel(ctx)
-	asking.Go(func() {
-		defer done()
-		askErr = t.call(listening, t.cfg.Keeper.Status().PeerID, PathListen, Request{target.Addr}, &heard)
-	})
-	for pause := 2 * testPause; probeErr == nil && wait.Sleep(listening, pause) == nil; pause = testEvery {
-		if pause != testEvery || t.spend() {
-			probeErr = t.wire.probe(target)
-		}
-	}
-	asking.Wait()
-	if probeErr != nil {
-		return probeErr
-	}
-	if err := errors.Join(askErr, wait.Sleep(ctx, testPause)); err != nil {
-		return fmt.Errorf("%w: %w", ErrUndecided, err)
-	}
-	stranger, err := judge(target, heard, t.wire.sightings())
-	t.peer, t.stranger = heard, cmp.Or(stranger, t.stranger)
-	return err
-}
-
-// judge evaluates the frames that this node received while the peer listened for its probes.
-func judge(t Target, peer Heard, frames []sighting) (stranger string, err error) {
-	answered := false
-	for _, f := range frames {
-		switch {
-		case !f.of(t) || f.probe:
-		case slices.Contains(peer.MACs, f.mac):
-			answered = true
-		case !f.own:
-			stranger = fmt.Sprintf("%s, which is neither node, answers for %s on %s (proxy ARP or a duplicate address)", f.mac, t.Addr, t.Link)
-		}
-	}
-	switch {
-	case !peer.Probe:
-		err = fmt.Errorf("%w: the peer did not receive a probe for %s from %s", errUnheard, t.Addr, t.Link)
-	case peer.Answers && !answered:
-		err = fmt.Errorf("%w: the peer's answer for %s did not arrive on %s", errUnheard, t.Addr, t.Link)
-	}
-	return stranger, err
-}
-
-// Listen is the peer's side of a preflight. It returns as soon as the probe has arrived.
-func (w *Watcher) Listen(ctx context.Context, in Request) (Heard, error) {
-	wait.Notify(w.wake) // an advertisement follows, perhaps on a link that is new
-	wire := newWire(&w.cfg, nil)
-	defer wire.close()
-	targets := w.targets()
-	at := slices.IndexFunc(targets, func(t Target) bool { return t.Addr == in.Addr })
-	if at < 0 {
-		return Heard{}, state.Refuse(state.CodeNotReady, "", "the peer has no working interface for %s", in.Addr)
-	}
-	if _, err := wire.listen(targets[at].Link, Tap); err != nil {
-		return Heard{}, err
-	}
-	answers := func() bool { return slices.ContainsFunc(w.owners(), func(o Owner) bool { return o.Answers(in.Addr) }) }
-	out := Heard{Answers: answers(), Advertises: true, Addr: w.cfg.routedAddr(w.Gateway())}
-	for round := 0; round < testRounds && !out.Probe; round++ {
-		if err := wait.Sleep(ctx, testPause); err != nil {
-			return Heard{}, err
-		}
-		out.Probe = slices.ContainsFunc(wire.sightings(), func(f sighting) bool { return f.probe && !f.own && f.addr == in.Addr })
-	}
-	for _, l := range w.cfg.Links() {
-		if len(l.MAC) == 6 {
-			out.MACs = append(out.MACs, l.MAC.String())
-		}
-	}
-	out.Answers = out.Answers && answers()
-	return out, nil
 }
 
 func (w *Watcher) owners() (out []Owner) {
@@ -365,7 +240,11 @@ func (w *Watcher) owners() (out []Owner) {
 // targets returns the addresses of all groups. Those that this node does not own come first,
 // because only they show whether the peer's answers arrive.
 func (w *Watcher) targets() []Target {
-	var others, owned []Target
+	others, owned := w.targetsByRole()
+	return append(others, owned...)
+}
+
+func (w *Watcher) targetsByRole() (others, owned []Target) {
 	for _, owner := range w.owners() {
 		if owner.Role().Owning {
 			owned = append(owned, owner.Targets()...)
@@ -373,5 +252,5 @@ func (w *Watcher) targets() []Target {
 			others = append(others, owner.Targets()...)
 		}
 	}
-	return append(others, owned...)
+	return others, owned
 }

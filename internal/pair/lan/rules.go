@@ -15,6 +15,9 @@ const (
 	// conflictEvery is how often an owner that hears no advertisements looks for a second owner, and
 	// how often an owner may announce because of one.
 	conflictEvery = time.Second
+	// insistsAfter is how long a second owner must answer before the lower ID yields. A stand-in with the
+	// higher ID has yielded by then.
+	insistsAfter = conflictEvery * 3 / 2
 )
 
 // A sight is what one iteration knows about one group. Instants are 0 for never.
@@ -72,6 +75,8 @@ func (s sight) tolerates() bool {
 type actions struct {
 	stance                      stance
 	probe, keep, take, announce bool
+	// confirms means that the probe only confirms an earlier one, and may be left out.
+	confirms bool
 	// shun means that the peer's heartbeats must no longer renew this node's promise.
 	shun bool
 	// yield is the reason to give up the lease, or "".
@@ -104,6 +109,8 @@ type contest struct {
 type tenure struct {
 	// rivalSince is since when the peer advertises that it serves too.
 	rivalSince time.Duration
+	// answeredSince and answeredAt are the first and the last of a series of answers of a second owner.
+	answeredSince, answeredAt time.Duration
 	// metAt is when the peer last advertised, and probeSeenAt when it last probed.
 	metAt, probeSeenAt time.Duration
 	// owed means that clients may have the peer's hardware address.
@@ -114,11 +121,14 @@ type tenure struct {
 func (c contest) step(s sight) (contest, actions) {
 	c, a := c.contend(s)
 	// A leader that only sends keeps its peer bound by heartbeats, although it serves nobody.
-	if s.leased || !s.able || !s.evidence || s.peer.stance == unknown || s.credible || s.peer.stance >= taking && s.tolerates() {
-		c.deafSince = 0
-	} else {
+	couldTake := !s.leased && s.able && s.evidence
+	peerIsDeaf := s.peer.stance != unknown && !s.credible
+	leftToPeer := s.peer.stance >= taking && s.tolerates()
+	if couldTake && peerIsDeaf && !leftToPeer {
 		c.deafSince = cmp.Or(c.deafSince, s.now)
 		a.shun = s.now-c.deafSince >= s.pace
+	} else {
+		c.deafSince = 0
 	}
 	return c, a
 }
@@ -140,21 +150,39 @@ func (c contest) contend(s sight) (contest, actions) {
 // pause gives the peer a turn. The lower ID would otherwise keep it from taking over for ever.
 func pause(s sight) contest { return contest{pauseUntil: s.now + s.promise*3/2} }
 
-// yields returns why an owner must give up its lease from the LAN, or "".
+// byProbesAlone reports whether this node has neither heartbeats nor advertisements to go by.
+func (s sight) byProbesAlone() bool { return s.alone && s.peer.stance == unknown }
+
+// yields returns why an owner must give up its lease from the LAN, or "". The names are those of the
+// table "Yield" in ../DESIGN.md.
 func (c contest) yields(s sight) string {
-	switch stance := s.peer.stance; {
-	case !s.fit && !s.answers:
+	var (
+		unfit          = !s.fit && !s.answers
+		bothServe      = s.peer.stance == serving && s.credible
+		betterRival    = bothServe && s.outranked()
+		lastingRival   = bothServe && s.now-c.rivalSince >= s.promise/2
+		unheard        = s.peer.stance == taking && s.credible && !s.mutual
+		noArbiter      = !s.credible && !s.connected
+		lowerPriority  = noArbiter && s.peer.stance >= taking && s.peer.priority > s.own.priority
+		outdone        = s.peer.stance == ready && s.mutual && s.peer.missing < s.own.missing
+		peersTurn      = s.now < c.pauseUntil
+		markedReply    = s.byProbesAlone() && s.contested
+		answered       = s.byProbesAlone() && s.claimed
+		losesTie       = answered && !s.lower
+		keepsAnswering = answered && s.now-c.answeredSince >= insistsAfter
+	)
+	switch {
+	case unfit:
 		return "this node cannot serve the addresses"
-	case stance == serving && s.credible && (s.outranked() || s.now-c.rivalSince >= s.promise/2):
+	case betterRival, lastingRival:
 		return "the peer serves the addresses too"
-	case stance >= taking && !s.mutual && (stance == taking && s.credible || !s.credible && !s.connected && s.peer.priority > s.own.priority):
-		// Without an arbiter, either node may be the faulty one. Priorities decide, as in VRRP.
+	case unheard, lowerPriority:
 		return "the peer does not hear this node, and takes the addresses"
-	case stance == ready && s.mutual && s.peer.missing < s.own.missing, s.now < c.pauseUntil:
+	case outdone, peersTurn:
 		return "the peer can serve more of the addresses"
-	case stance == unknown && s.alone && s.contested:
+	case markedReply:
 		return "the peer stands in too, and answers this leader again" // the hand-over would wait for TCP
-	case stance == unknown && s.alone && !s.lower && s.claimed:
+	case losesTie, keepsAnswering:
 		return "another machine answers for the addresses too"
 	}
 	return ""
@@ -162,7 +190,7 @@ func (c contest) yields(s sight) string {
 
 // keep is the step of a node with a lease.
 func (c contest) keep(s sight) (contest, actions) {
-	c.probes, c.refuted = 0, false
+	c.probes, c.refuted, c.probedAt = 0, false, cmp.Or(c.probedAt, s.now)
 	if s.answers {
 		c.tookAt = 0
 	}
@@ -177,8 +205,7 @@ func (c contest) keep(s sight) (contest, actions) {
 		a.due = s.now + s.tick() // the peer waits to hear that the lease has ended
 		return c, a
 	}
-	// Without advertisements only the higher ID yields, so only that node probes.
-	if s.alone && !s.lower && s.peer.stance == unknown && s.now-c.probedAt >= conflictEvery {
+	if s.byProbesAlone() && s.now-c.probedAt >= conflictEvery {
 		a.probe, c.probedAt = true, s.now
 	}
 	if c.owed && s.now-c.announcedAt >= conflictEvery {
@@ -200,7 +227,13 @@ func (t tenure) observe(s sight) tenure {
 	} else if s.probed {
 		t.owed, t.probeSeenAt = t.owed || t.probeSeenAt == 0 || s.now-t.probeSeenAt > 3*conflictEvery, s.now
 	}
-	t.owed = t.owed || s.claimed
+	if s.claimed {
+		// Only the first answer is contradicted. If more follow, this node yields, and clients must stay with the other.
+		if s.now-t.answeredAt > insistsAfter || !s.byProbesAlone() {
+			t.answeredSince, t.owed = s.now, true
+		}
+		t.answeredAt = s.now
+	}
 	return t
 }
 
@@ -255,7 +288,7 @@ func (c contest) take(s sight) (contest, actions) {
 	case !s.evidence && !(c.refuted && c.probes == 0):
 		// The probes of a node that only sends would keep its peer from taking over.
 	case c.probes < need:
-		a.probe, a.due = true, s.now+gap
+		a.probe, a.confirms, a.due = true, need == quickProbes && c.probes > 0, s.now+gap
 		c.probes, c.probedAt = c.probes+1, s.now
 	case s.now >= end && s.bound <= 0:
 		a.take = true
@@ -265,15 +298,6 @@ func (c contest) take(s sight) (contest, actions) {
 	// An owner that answers the first probe need not hear of this attempt.
 	if c.probes > 1 {
 		a.stance = taking
-	}
-	return c, a
-}
-
-// unsent corrects a step whose probe does not fit into the budget. The quick probes only confirm the
-// silence of the advertisements, so their first one is enough.
-func (c contest) unsent(s sight, a actions) (contest, actions) {
-	if c.probes <= 1 || c.refuted || !s.advertises {
-		c.probes, a.due = max(c.probes-1, 0), s.now+s.tick()
 	}
 	return c, a
 }

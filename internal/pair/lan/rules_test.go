@@ -107,7 +107,7 @@ func TestWhenAnOwnerYields(t *testing.T) {
 		"an answer, higher ID":               {sight{rival: rival{claimed: true}}, timeout / 2},
 		"the peer replies as a stand-in":     {sight{lower: true, rival: rival{contested: true}}, timeout / 2},
 		"the same, but it advertises":        {sight{lower: true, rival: rival{contested: true, peer: post{stance: serving}}}, never},
-		"an answer, lower ID":                {sight{lower: true, rival: rival{claimed: true}}, never},
+		"answers go on, lower ID":            {sight{lower: true, rival: rival{claimed: true}}, timeout/2 + insistsAfter},
 	} {
 		got := first(func(_ time.Duration, _ bool, s *sight) {
 			s.leased, s.alone, s.answers = true, true, true
@@ -176,7 +176,8 @@ func TestOwnerAnnouncesOnceWhenThePeerAppears(t *testing.T) {
 		"it serves":           {func(s *sight) { s.peer.stance = serving }, 0, 1},
 		"it was never away":   {func(s *sight) { s.peer.stance = ready }, 0, 0},
 		"it is back":          {func(s *sight) { s.peer.stance = ready }, time.Second, 1},
-		"it keeps announcing": {func(s *sight) { s.claimed = true }, 0, 10},
+		"it keeps announcing": {func(s *sight) { s.claimed, s.peer.stance = true, serving }, 0, 10},
+		"it keeps answering":  {func(s *sight) { s.claimed = true }, 0, 1},
 	} {
 		got := 0
 		first(func(at time.Duration, _ bool, s *sight) {
@@ -195,19 +196,10 @@ func TestOwnerAnnouncesOnceWhenThePeerAppears(t *testing.T) {
 	}
 }
 
-func TestWhichProbesMustWaitForTheBudget(t *testing.T) {
-	for name, tt := range map[string]struct {
-		contest
-		advertises, waits bool
-	}{
-		"the first quick probe":          {contest{probes: 1}, true, true},
-		"a further quick probe":          {contest{probes: 2}, true, false},
-		"the peer has answered before":   {contest{probes: 2, refuted: true}, true, true},
-		"its advertisements may be lost": {contest{probes: 2}, false, true},
-	} {
-		c, _ := tt.unsent(sight{timing: usual, now: start, rival: rival{advertises: tt.advertises}}, actions{})
-		if waits := c.probes < tt.probes; waits != tt.waits {
-			t.Errorf("%s: waits %t", name, waits)
+func TestOnlyTheLaterQuickProbesMayBeLeftOut(t *testing.T) {
+	for advertises, want := range map[bool]time.Duration{true: timeout - 20*ms, false: never} {
+		if got := first(func(_ time.Duration, _ bool, s *sight) { s.advertises = advertises }, func(a actions) bool { return a.confirms }); got != want {
+			t.Errorf("the peer advertises: %t; the first such probe is after %v, want %v", advertises, got, want)
 		}
 	}
 }

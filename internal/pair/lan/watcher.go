@@ -58,6 +58,8 @@ type Config struct {
 	Owner func(group string) Owner
 	// Obstacle returns why ARP cannot decide for this node's configuration, or nil.
 	Obstacle func() error
+	// Waived reports whether an operator has told this node that a carrier is enough, before the pair could agree on it.
+	Waived func() bool
 	// Unreached receives the addresses at which clients cannot reach this node, with the reasons.
 	Unreached func(map[netip.Addr]string)
 }
@@ -71,6 +73,8 @@ type Watcher struct {
 	wake, hello, roused chan struct{}
 	// checking holds a token during checkReach.
 	checking chan struct{}
+	// testing is held during a preflight. Two at once would share the frames, and both be late.
+	testing wait.Mutex
 
 	mu     sync.Mutex
 	known  knowledge
@@ -135,17 +139,25 @@ func (w *Watcher) learn(change func(*knowledge)) {
 	change(&w.known)
 }
 
-// spend reports whether another question or probe may be sent, with limit of them in a second.
-func (w *Watcher) spend(limit int) bool {
+// spend reports whether another question or probe fits into its share of the budget.
+func (w *Watcher) spend(share int) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.budget.spend(w.cfg.Now(), limit)
+	return w.budget.spend(w.cfg.Now(), share)
 }
 
 // addrOf returns the IP address of a member. A name is not resolved.
 func (w *Watcher) addrOf(id string) netip.Addr {
 	at, _ := netip.ParseAddrPort(w.cfg.Node.Known().Nodes[id].Address)
 	return at.Addr().Unmap().WithZone("")
+}
+
+// routedAddrOf returns where a gateway can send frames for a member. told is what that member has said.
+func (w *Watcher) routedAddrOf(id string, g Gateway, told Heard) netip.Addr {
+	if addr := w.addrOf(id); w.cfg.onLink(g.Link, addr) && addr.Is4() == g.Addr.Is4() {
+		return addr
+	}
+	return told.Addr
 }
 
 func (w *Watcher) call(ctx context.Context, id, path string, in, out any) error {

@@ -165,6 +165,8 @@ func (w *wire) sightings() (out []sighting) {
 	return out
 }
 
+func senderOf(frame []byte) net.HardwareAddr { return slices.Clone(frame[6:12]) }
+
 func isUnicast(frame []byte) bool { return frame[0]&1 == 0 }
 
 // kindsOf returns the sockets for a gateway's answers and for what it forwards.
@@ -207,8 +209,7 @@ func (w *wire) broadcast(link string, payload []byte) error {
 	return s.Send(etherFrame(ethernet.Broadcast, s.link.MAC, advertEtherType, payload))
 }
 
-// route sends an advertisement through the gateway, if that is possible: to the peer, and back to
-// this node as an echo.
+// route sends an advertisement to the peer through the gateway, if that is possible.
 func (w *wire) route(g Gateway, peer netip.Addr, payload []byte) error {
 	src := w.cfg.routedAddr(g)
 	if g.mac == nil || !src.IsValid() {
@@ -216,10 +217,8 @@ func (w *wire) route(g Gateway, peer netip.Addr, payload []byte) error {
 	}
 	_, kind := kindsOf(g)
 	s, err := w.listen(g.Link, kind)
-	for _, dst := range []netip.Addr{peer, src} {
-		if err == nil && dst.BitLen() == src.BitLen() {
-			err = s.Send(routedFrame(g.mac, s.link.MAC, src, dst, payload))
-		}
+	if err != nil || peer.BitLen() != src.BitLen() {
+		return err
 	}
-	return err
+	return s.Send(routedFrame(g.mac, s.link.MAC, src, peer, payload))
 }
