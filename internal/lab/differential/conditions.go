@@ -1,10 +1,17 @@
 package differential
 
-import "slices"
+import (
+	"slices"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/testutil/daemontest"
+)
 
 // conditions are the faults in force. Both copies of the network obey them.
 type conditions struct {
 	*layout
+	// timeout is the longest heartbeat timeout that a node has had.
+	timeout time.Duration
 	nodes   [maxNodes]nodeFaults
 	gateway gatewayFaults
 	// isolated means that the switch passes nothing between the nodes' ports on the first link.
@@ -14,7 +21,8 @@ type conditions struct {
 	daemonsBlocked, advertsDropped bool
 	lossy                          bool
 	// stranger means that a third machine answers for the first address.
-	stranger bool
+	stranger      bool
+	registerFault daemontest.RegisterFault
 }
 
 type nodeFaults struct {
@@ -55,6 +63,11 @@ func (c *conditions) reachable(node, link int) bool {
 	return c.sends(node, link) && c.receives(node, link)
 }
 
+// blocked reports whether a port is faulty although it has a carrier.
+func (c *conditions) blocked(node, link int) bool {
+	return c.carrier(node, link) && !c.reachable(node, link)
+}
+
 func (c *conditions) passes(from, to, link int) bool {
 	return c.sends(from, link) && c.receives(to, link) && !c.nodes[from].ports[link].unheard && !(c.isolated && link == 0)
 }
@@ -71,11 +84,26 @@ func (c *conditions) forwards() bool {
 	return !c.noGateway && !c.gateway.off && !c.noForwarding && !c.gateway.stopsForwarding
 }
 
+// filtered reports whether port security leaves neither probes nor advertisements.
+func (c *conditions) filtered() bool {
+	return c.securesARP && (c.advertsDropped || c.securesTypes && !c.forwards())
+}
+
+// gatewayLags reports whether the gateway answers too late or too rarely for a short timeout.
+func (c *conditions) gatewayLags() bool {
+	return c.timeout < Timeout && (c.gateway.slow || c.gateway.limited)
+}
+
+// together reports whether both daemons run and can connect to each other.
+func (c *conditions) together() bool {
+	return c.runs(0) && c.runs(1) && c.daemonsPass(0, 1) && c.daemonsPass(1, 0)
+}
+
 // hasPeer reports whether both daemons run and hear each other, by heartbeats or by advertisements.
 func (c *conditions) hasPeer() bool {
 	advertised := func(from int) bool {
 		return !c.advertsDropped && (c.forwards() && c.sends(from, 0) && c.receives(1-from, 0) ||
-			slices.ContainsFunc(c.instances, func(in instance) bool { return c.passes(from, 1-from, in.link) }))
+			!c.securesTypes && slices.ContainsFunc(c.instances, func(in instance) bool { return c.passes(from, 1-from, in.link) }))
 	}
 	return c.runs(0) && c.runs(1) && (c.daemonsPass(0, 1) && c.daemonsPass(1, 0) || advertised(0) && advertised(1))
 }

@@ -57,6 +57,17 @@ func TestFormerFindings(t *testing.T) {
 		"a test sends no frame beyond the budget":               "no forwarding: n2 loses its carrier and address; after 182ms the ports are isolated; after 38ms n2 regains its carrier and address",
 		"a new process of the peer is greeted at once":          "no forwarding: n2 is killed; n1 freezes; n2 is restarted; after 300ms n1 thaws; after 1.4s n2 is killed",
 		"a stand-in needs no disk":                              "IPv6: the disk of n2 is read-only; after 488ms n2 freezes; after 279ms n2 thaws; n1 freezes",
+		"no budget ends a new owner's lease":                    "no forwarding at 100ms: n2 loses power",
+		"nor that of an owner whose standby dies":               "no forwarding at 100ms: n1 loses power",
+		"a pulled cable is no pause":                            "one LAN at auto: n2 loses its carrier twice",
+		"another pair does not hold back a standby":             "one LAN with a second pair: n5 loses power; n1 loses power",
+		"a removed node with the lower ID yields":               "one LAN: n1 is removed and returns",
+		"port security drops the probes":                        "no forwarding with port security: n2 loses power",
+		"only the gateway passes advertisements":                "one LAN with strict port security: the daemons' port is blocked; n1 loses power",
+		"an owner without a disk outlasts its standby":          "register: the disk of n1 is read-only; n2 loses power",
+		"it also outlasts a clean stop":                         "register: the disk of n1 is read-only; n2 is stopped",
+		"status notices the owner's second port":                "two LANs with heartbeats on the first: the port of n1 is blocked on the second link",
+		"status notices the standby's second port":              "two LANs with heartbeats on the first: the port of n2 is blocked on the second link",
 	} {
 		s := parse(t, text)
 		if !playable(s) {

@@ -82,6 +82,7 @@ func (w *wiring) Answers(m *daemontest.Machine, addr netip.Addr, yes bool) {
 	node := nodeOf(m)
 	a := w.judge.addresses[addr]
 	if a.answers[node] = yes; yes {
+		a.lastOwner = node
 		a.takes[node] = append(lastSecond(a.takes[node]), time.Now())
 	} else if !yes {
 		a.ends[node] = append(lastSecond(a.ends[node]), time.Now())
@@ -120,7 +121,10 @@ func (w *wiring) Send(m *daemontest.Machine, name string, frame []byte) {
 	if f.etherType == ethernet.EtherTypeARP && w.carrier(from, link) {
 		w.judge.countARP(from)
 	}
-	if !w.sends(from, link) || w.advertsDropped && !f.neighbor {
+	if f.routedTo == w.addr(0, from+1) {
+		w.judge.find(Alarming, time.Now(), "%s sends the gateway a packet whose source is its destination", m.Name)
+	}
+	if !w.sends(from, link) || w.advertsDropped && !f.neighbor || w.portSecurityDrops(f) {
 		return
 	}
 	answer := func(delay time.Duration, mac net.HardwareAddr) {
@@ -140,6 +144,11 @@ func (w *wiring) Send(m *daemontest.Machine, name string, frame []byte) {
 	if link == 0 && !w.noGateway && !w.gateway.off && (f.broadcast || bytes.HasPrefix(frame, w.gatewayMAC())) {
 		w.atGateway(f, frame, answer)
 	}
+}
+
+func (l *layout) portSecurityDrops(f fields) bool {
+	knownType := f.neighbor || f.routedTo.IsValid()
+	return l.securesARP && f.anonymous || l.securesTypes && !knownType
 }
 
 func (c *conditions) gatewayMAC() net.HardwareAddr {
@@ -194,6 +203,8 @@ type fields struct {
 	etherType ethernet.EtherType
 	// neighbor is set for ARP and neighbour discovery.
 	broadcast, neighbor bool
+	// anonymous is set for ARP from 0.0.0.0.
+	anonymous bool
 	// asked is the target of a request. Its answer goes to answerTo, or to all if that is nil.
 	asked    netip.Addr
 	answerTo net.HardwareAddr
@@ -205,6 +216,7 @@ func dissect(frame []byte) fields {
 	f := fields{etherType: ethernet.EtherType(binary.BigEndian.Uint16(frame[12:])), broadcast: frame[0]&1 != 0, answerTo: frame[6:12]}
 	switch p := frame[neighbor.EtherLen:]; {
 	case f.etherType == ethernet.EtherTypeARP:
+		f.anonymous = [4]byte(p[14:]) == [4]byte{}
 		if f.neighbor = true; !bytes.Equal(p[14:18], p[24:28]) {
 			f.asked = netip.AddrFrom4([4]byte(p[24:]))
 		}

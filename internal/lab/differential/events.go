@@ -2,6 +2,7 @@ package differential
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
@@ -13,6 +14,10 @@ type event struct {
 	begins, ends string
 	// slot names what the event changes. It cannot begin while another fault of that slot lasts.
 	slot string
+	// parts are the faults of an event that hits several things.
+	parts []*event
+	// sampled means that only some sequences of two events have it.
+	sampled bool
 	// apply begins or ends it.
 	apply func(w *world, begins bool)
 	// repeat, if not nil, is a command that ends the event, and may have been refused during a fault.
@@ -22,6 +27,18 @@ type event struct {
 	node int
 	// patched means that it needs the runtime of internal/lab/cmd/sim.
 	patched bool
+}
+
+const testWords = "the tie-breaker is tested"
+
+// excludes reports whether two events change the same thing.
+func (e *event) excludes(other *event) bool {
+	return e.slot == other.slot || slices.ContainsFunc(e.parts, other.excludes) || slices.ContainsFunc(other.parts, e.excludes)
+}
+
+// named returns the event that begins with these words.
+func named(all []*event, words string) *event {
+	return all[slices.IndexFunc(all, func(e *event) bool { return e.begins == words })]
 }
 
 // toggle returns a fault that is one field of the conditions.
@@ -57,7 +74,7 @@ func eventsOf(l *layout) (all []*event) {
 	case !l.noGateway:
 		all = append(all, gatewayEvents(l)...)
 	}
-	return all
+	return append(all, sampledEvents(l, all)...)
 }
 
 func machineEvents(node int) []*event {
@@ -88,7 +105,7 @@ func machineEvents(node int) []*event {
 		{begins: "%s freezes", ends: "%s thaws", slot: "daemon", loss: true, patched: true, apply: freeze},
 		{begins: "%s pauses", slot: "daemon", patched: true, apply: func(w *world, _ bool) {
 			freeze(w, true)
-			w.wait(Timeout * 17 / 30) // long enough to miss a heartbeat, and too short to lose the lease
+			w.wait(w.now().timeout * 17 / 30) // long enough to miss a heartbeat, and too short to lose the lease
 			freeze(w, false)
 		}},
 		patched(toggle("the disk of %s is read-only", "the disk of %s is writable", "disk", func(c *conditions) *bool { return &c.nodes[node].readOnly })),
@@ -139,10 +156,10 @@ func lanEvents() []*event {
 		toggle("the switch drops the advertisements", "the switch passes the advertisements", "filter", func(c *conditions) *bool { return &c.advertsDropped }),
 		toggle("the LAN loses frames", "the LAN loses no frames", "loss", func(c *conditions) *bool { return &c.lossy }),
 		toggle("a third machine answers", "the third machine is gone", "stranger", func(c *conditions) *bool { return &c.stranger }),
-		{begins: "the tie-breaker is tested", slot: "test", apply: func(w *world, _ bool) {
+		{begins: testWords, slot: "test", apply: func(w *world, _ bool) {
 			if m := w.operator(0); m != nil && call(m, api.PathTiebreak, struct{}{}) == nil {
 				w.locked(func() {
-					w.judge.tested = w.runs(0) && w.runs(1) && w.daemonsPass(0, 1) && w.daemonsPass(1, 0)
+					w.judge.tested = w.together()
 					w.judge.warned = w.judge.tested && w.gateway.off
 				})
 			}
@@ -169,9 +186,12 @@ func gatewayEvents(l *layout) []*event {
 func registerEvents() []*event {
 	fault := func(begins, ends string, f daemontest.RegisterFault) *event {
 		return &event{begins: begins, ends: ends, slot: "register", apply: func(w *world, on bool) {
+			inForce := f
 			if heal := w.daemons.Register.Break(f); !on {
 				heal()
+				inForce = daemontest.RegisterFault{}
 			}
+			w.changeRouters(func(c *conditions) { c.registerFault = inForce })
 		}}
 	}
 	return []*event{

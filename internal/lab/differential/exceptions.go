@@ -9,11 +9,13 @@ import (
 
 // goneAfter is how long a node must have had its gateway without its peer: the 2 s of the table, and
 // the time to notice both.
-const goneAfter = 2*time.Second + 2*Timeout
+func goneAfter(timeout time.Duration) time.Duration {
+	return max(2*time.Second, 2*timeout) + 2*max(timeout, Timeout)
+}
 
 // startupHold is how long a daemon that starts without its peer waits to hear of a recovery, and
 // then for its peer.
-const startupHold = 2*time.Second + Timeout
+func (c *conditions) startupHold() time.Duration { return 2*time.Second + c.timeout }
 
 // diskRetest is how soon a daemon notices that its disk can be written again.
 const diskRetest = 2 * time.Second
@@ -42,8 +44,12 @@ type history struct {
 	// settings counts the runs of "tiebreak set". interrupted means that the daemons have been apart since one.
 	settings    int
 	interrupted bool
-	// faults counts the events of the sequence.
-	faults int
+	// hindered means that a test may have found neither probes nor advertisements, and that no later one has passed.
+	hindered spell
+	// paused means that a machine has been frozen.
+	paused bool
+	// unregistered lasts while a node cannot use the register, and ahead while it may obtain the third vote.
+	unregistered, ahead [2]spell
 }
 
 // note records a change of the conditions.
@@ -54,9 +60,11 @@ func (h *history) note(before *conditions) {
 			h.startedAt[node] = time.Now()
 		}
 		h.distrusted[node] = !c.hasGateway(node) && (h.distrusted[node] || c.hasGateway(1-node))
-		h.free[node] = h.free[node] || min(h.alone[node].length(), time.Since(h.startedAt[node])-startupHold) >= goneAfter ||
+		h.free[node] = h.free[node] || min(h.alone[node].length(), time.Since(h.startedAt[node])-c.startupHold()) >= goneAfter(c.timeout) ||
 			before.hasPeer() && c.nodes[1-node].stopped && before.daemonsPass(1-node, node) || before.hasPeer() && h.warned
 		h.free[node] = h.free[node] && c.runs(node) && c.carrier(node, 0) && !c.hasPeer()
+		h.paused = h.paused || c.nodes[node].frozen
+		h.noteRegister(node)
 		h.unwritable[node].set(c.nodes[node].readOnly)
 		h.alone[node].set(c.runs(node) && c.hasGateway(node) && !c.hasPeer())
 		h.met[node] = !c.nodes[node].down && (h.met[node] || before.hasPeer() && time.Since(h.rewiredAt) > time.Second)
@@ -64,21 +72,27 @@ func (h *history) note(before *conditions) {
 			h.rewiredAt = time.Now()
 		}
 	}
-	h.interrupted = (h.interrupted || h.settings > 0) && !(c.runs(0) && c.runs(1) && c.daemonsPass(0, 1) && c.daemonsPass(1, 0))
+	h.interrupted = (h.interrupted || h.settings > 0) && !c.together()
 	h.bridged.set(c.forwards() && !c.advertsDropped && c.runs(0) && c.runs(1) && c.hasGateway(0) && c.hasGateway(1))
+	h.hindered.set(c.filtered() && c.together() || h.hindered.within(retest) && !c.together())
 	h.warned = h.warned && c.gateway.off
+}
+
+// aloneFor is how long a node has had its gateway without its peer, with no change of the wiring.
+func (h *history) aloneFor(node int) time.Duration {
+	return min(h.alone[node].length(), time.Since(h.rewiredAt), time.Since(h.startedAt[node])-h.c.startupHold())
 }
 
 // slack is the extra time for a takeover by probes alone, and for an election that waits for a disk.
 func (h *history) slack() (d time.Duration) {
 	if h.c.advertsDropped {
-		d += Timeout / 2
+		d += h.c.timeout / 2
 	}
 	if h.c.nodes[0].slowDisk || h.c.nodes[1].slowDisk {
 		d += 4 * slowSync
 	}
 	if h.c.nodes[0].readOnly || h.c.nodes[1].readOnly {
-		d += Timeout
+		d += h.c.timeout
 	}
 	return d
 }
@@ -86,9 +100,6 @@ func (h *history) slack() (d time.Duration) {
 // maySilence reports whether raftvip need not serve an address that VRRP serves.
 func (j *judge) maySilence(a *address) bool {
 	c := j.c
-	if c.register { // a register promises to survive one failure, and may wait where VRRP guesses
-		return j.faults > 1 || !c.nodes[0].down && !c.nodes[1].down && !c.nodes[0].frozen && !c.nodes[1].frozen
-	}
 	partial := func(node int) bool {
 		return j.distrusted[node] || slices.ContainsFunc(j.ordered, func(o *address) bool { return !c.fit(node, o.instance) || !c.reachable(node, o.link) })
 	}
@@ -97,15 +108,19 @@ func (j *judge) maySilence(a *address) bool {
 			continue
 		}
 		switch peer := 1 - node; {
-		case !c.noGateway && !c.forwards() && len(lastSecond(a.takes[node])) > 0:
-			return true // its last takeover has used the budget of ARP frames
+		case c.register:
+			return j.waitsForVote(a, node)
+		case j.hindered.within(retest) && a.lastOwner != node:
+			return true // it would not notice a live owner
+		case c.gatewayLags() && !c.together() && (c.runs(peer) || j.aloneFor(node) < goneAfter(c.timeout)+time.Second):
+			return true // its lease waits for the gateway until the peer is gone
 		case j.interrupted:
 			return true // one pair may be replacing another
-		case time.Since(j.startedAt[node]) < startupHold:
+		case time.Since(j.startedAt[node]) < c.startupHold():
 			return true // it has just started
 		case j.unwritable[node].within(diskRetest) && (c.hasPeer() || j.unwritable[node].since.Before(j.startedAt[node])):
 			return true // it cannot be elected, or cannot start
-		case !c.noGateway && !c.hasGateway(node) && (!c.hasPeer() || time.Since(j.startedAt[peer]) < startupHold) && !j.free[node]:
+		case !c.noGateway && !c.hasGateway(node) && (!c.hasPeer() || time.Since(j.startedAt[peer]) < c.startupHold()) && !j.free[node]:
 			return true // it has lost its peer and its gateway
 		case a.answers[peer] && c.carrier(peer, a.link) && c.hasPeer() && (a.link != 0 || !c.hasGateway(node)):
 			return true // the owner's port stops forwarding on a LAN without the gateway
@@ -118,10 +133,30 @@ func (j *judge) maySilence(a *address) bool {
 	return false
 }
 
+// catchUp is how long a holder may need to return the third vote to a peer that is back, and
+// retest how soon a node uses a tie-breaker that works again.
+const catchUp, retest = 2 * time.Second, 7 * time.Second
+
+func (h *history) noteRegister(node int) {
+	c := h.c
+	h.unregistered[node].set(!c.hasGateway(node) || c.registerFault.Absent || c.registerFault.Unmounted)
+	canReturn := c.together() && !c.nodes[0].readOnly && !c.nodes[1].readOnly
+	h.ahead[node].set(c.runs(node) && !c.together() || h.ahead[node].within(catchUp+h.slack()) && !canReturn)
+}
+
+// waitsForVote reports whether a node of a pair with a register may be silent where VRRP guesses.
+func (j *judge) waitsForVote(a *address, node int) bool {
+	peer := 1 - node
+	unwritable := j.unwritable[node].within(diskRetest) || j.unwritable[peer].within(diskRetest)
+	needsElection := a.lastOwner != node || j.unwritable[node].since.Before(j.startedAt[node])
+	return time.Since(j.startedAt[node]) < j.c.startupHold() || j.unregistered[node].within(retest) ||
+		j.ahead[peer].within(catchUp) || unwritable && needsElection
+}
+
 // probesFail reports whether only probes are left, and those or their answers are lost. VRRP would have
 // two masters too if the switch dropped its advertisements.
 func (j *judge) probesFail(a *address) bool {
-	return j.c.advertsDropped && !(j.c.passes(0, 1, a.link) && j.c.passes(1, 0, a.link))
+	return j.c.filtered() || j.c.advertsDropped && !(j.c.passes(0, 1, a.link) && j.c.passes(1, 0, a.link))
 }
 
 // deafOwner reports whether a node takes its peer for gone, and cannot learn otherwise because it

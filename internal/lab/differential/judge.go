@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-const (
-	// servedWithin is how long VRRP may serve an address that raftvip does not. That time starts no
-	// earlier than a timeout after an event: VRRP needs as long unless its master happens to be elsewhere.
-	servedWithin = 2 * Timeout
-	// settledWithin is how long two nodes may answer after VRRP has had two masters.
-	settledWithin = 2 * Timeout
-	// maxARP is the most ARP frames that a node with one address may send in a second.
-	maxARP = 15
-)
+// maxARP is the most ARP frames that a node with one address may send in a second, from the default timeout up.
+const maxARP = 15
+
+// servedWithin is how long VRRP may serve an address that raftvip does not. That time starts no
+// earlier than a timeout after an event: VRRP needs as long unless its master happens to be elsewhere.
+func (c *conditions) servedWithin() time.Duration { return 2 * c.timeout }
+
+// settledWithin is how long two nodes may answer after VRRP has had two masters.
+func (c *conditions) settledWithin() time.Duration { return 2 * c.timeout }
 
 // A Kind is a promise that was broken.
 type Kind string
@@ -26,6 +26,8 @@ const (
 	TwoOwners Kind = "two owners"
 	Misled    Kind = "status misled"
 	Noisy     Kind = "too much ARP"
+	Alarming  Kind = "looks like an attack"
+	Slowed    Kind = "slower failover"
 	Stuck     Kind = "no recovery"
 )
 
@@ -63,6 +65,7 @@ type address struct {
 	netip.Addr
 	instance, link int
 	answers        [maxNodes]bool
+	lastOwner      int
 	// takes and ends have the times at which each node last began and ceased to answer.
 	takes, ends [maxNodes][]time.Time
 	// promised means that status has said that the last event would be survived.
@@ -142,7 +145,7 @@ func (j *judge) master(a *address, node int) bool {
 func (j *judge) observe() {
 	for _, a := range j.ordered {
 		d := a.unserved.length()
-		late := min(d, time.Since(a.faultAt)-Timeout) > servedWithin+j.slack()
+		late := min(d, time.Since(a.faultAt)-j.c.timeout) > j.c.servedWithin()+j.slack()
 		if late && a.promised {
 			j.find(Misled, a.unserved.since, "status said that the pair survives a loss, but nobody serves %v for %v", a.Addr, d)
 		} else if late {
@@ -159,7 +162,7 @@ func (j *judge) observe() {
 		if j.splits(a) || j.probesFail(a) { // VRRP has two masters, or will within a timeout
 			theirs = j.count(a, func(node int) bool { return node < 2 })
 		}
-		if j.bridged.length() > settledWithin { // the pair promises more than VRRP
+		if j.bridged.length() > j.c.settledWithin() { // the pair promises more than VRRP
 			theirs = count{}
 		}
 		a.contested.set(theirs.plugged > 1)
@@ -186,16 +189,19 @@ func (j *judge) tolerated(a *address) time.Duration {
 	switch {
 	case j.w.register:
 		return 0
-	case a.doubled.since.Sub(a.contested.until) <= settledWithin:
-		return settledWithin + j.slack()
-	case a.doubled.since.Sub(j.rewiredAt) <= 2*Timeout:
-		return Timeout // a link has failed or returned during a takeover
+	case a.doubled.since.Sub(a.contested.until) <= j.c.settledWithin():
+		return j.c.settledWithin() + j.slack()
+	case a.doubled.since.Sub(j.rewiredAt) <= 2*j.c.timeout:
+		return j.c.timeout // a link has failed or returned during a takeover
 	}
 	return 0
 }
 
 // countARP records a frame of a node. A node that loses the address and regains it has to announce that too.
 func (j *judge) countARP(node int) {
+	if j.c.timeout < Timeout || node >= firstNeighbour {
+		return
+	}
 	earlier := func(at time.Time) bool { return at.Before(j.startedAt[node]) } // a daemon knows only its own frames
 	j.arp[node] = append(slices.DeleteFunc(lastSecond(j.arp[node]), earlier), time.Now())
 	first := j.ordered[0]

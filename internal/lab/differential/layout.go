@@ -1,11 +1,13 @@
 package differential
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
@@ -13,8 +15,10 @@ import (
 // A layout is how two machines are connected and configured.
 type layout struct {
 	name string
-	// subnets has one entry for each link. The gateway is on the first, and the daemons talk on the last.
-	subnets []netip.Prefix
+	// subnets has one entry for each link. The gateway is on the first, and the daemons talk on the last,
+	// unless talkOnFirst is set.
+	subnets     []netip.Prefix
+	talkOnFirst bool
 	// cable means that the last link joins the machines back to back.
 	cable bool
 	// noGateway means that the machines have no default route, and noForwarding that the gateway only answers.
@@ -22,6 +26,15 @@ type layout struct {
 	// synced puts the instances into a sync group, and separate gives each an ownership group.
 	synced, separate, register bool
 	instances                  []instance
+	// fixed is the heartbeat timeout, if it is not Timeout. auto lets pauses raise it.
+	fixed time.Duration
+	auto  bool
+	// securesARP is port security that drops ARP probes. securesTypes drops unknown EtherTypes too.
+	securesARP, securesTypes bool
+	// neighbours adds a second pair with the same secret.
+	neighbours bool
+	// sampled means that only some sequences of two events run.
+	sampled bool
 }
 
 // An instance is a vrrp_instance. The first of a layout has a check.
@@ -38,7 +51,7 @@ var (
 )
 
 // The preferred node varies, because the rules tell the lower ID from the higher.
-var layouts = []*layout{
+var basicLayouts = []*layout{
 	{name: "one LAN", subnets: []netip.Prefix{front}, instances: []instance{{0, 1, 0}}},
 	{name: "no forwarding", subnets: []netip.Prefix{front}, noForwarding: true, instances: []instance{{0, 1, 1}}},
 	{name: "two LANs", subnets: []netip.Prefix{front, back}, instances: []instance{{0, 4, 0}, {1, 1, 0}}},
@@ -50,11 +63,31 @@ var layouts = []*layout{
 	{name: "register", subnets: []netip.Prefix{front}, register: true, instances: []instance{{0, 1, 0}}},
 }
 
+var layouts = append(slices.Clip(basicLayouts),
+	variant("one LAN", "at 30ms", func(l *layout) { l.fixed = 30 * time.Millisecond }),
+	variant("no forwarding", "at 100ms", func(l *layout) { l.fixed = 100 * time.Millisecond }),
+	variant("no forwarding", "at 1s", func(l *layout) { l.fixed = time.Second }),
+	variant("one LAN", "at auto", func(l *layout) { l.auto = true }),
+	variant("two LANs", "with heartbeats on the first", func(l *layout) { l.talkOnFirst = true }),
+	variant("one LAN", "with a second pair", func(l *layout) { l.neighbours = true }),
+	variant("no forwarding", "with port security", func(l *layout) { l.securesARP = true }),
+	variant("one LAN", "with strict port security", func(l *layout) { l.securesARP, l.securesTypes = true, true }),
+)
+
+// variant returns a basic layout that differs in one dimension.
+func variant(basic, suffix string, change func(*layout)) *layout {
+	l := *basicLayouts[slices.IndexFunc(basicLayouts, func(l *layout) bool { return l.name == basic })]
+	l.name, l.sampled = basic+" "+suffix, true
+	change(&l)
+	return &l
+}
+
 const (
-	// Hosts are numbered within their subnet. The nodes are 1, 2 and 3.
-	gatewayHost, strangerHost, firstVirtual = 254, 253, 100
-	// maxNodes counts the third node, which only visits.
-	maxNodes, maxLinks = 3, 2
+	// Hosts are numbered within their subnet. The nodes are 1 to 5.
+	gatewayHost, strangerHost, firstVirtual, neighboursVirtual = 254, 253, 100, 200
+	// maxNodes counts the third node, which only visits, and the second pair.
+	maxNodes, maxLinks = 5, 2
+	firstNeighbour     = 3
 	// checked is the interface whose loss is a failed check.
 	checked = "backend"
 )
@@ -63,7 +96,14 @@ var linkNames = [maxLinks]string{daemontest.Link, "simlan1"}
 
 func linkOf(name string) int { return slices.Index(linkNames[:], name) }
 
-func (l *layout) daemonsLink() int { return len(l.subnets) - 1 }
+func (l *layout) daemonsLink() int {
+	if l.talkOnFirst {
+		return 0
+	}
+	return len(l.subnets) - 1
+}
+
+func (l *layout) firstTimeout() time.Duration { return cmp.Or(l.fixed, Timeout) }
 
 func (l *layout) addr(link, host int) netip.Addr {
 	b := l.subnets[link].Addr().AsSlice()
@@ -104,7 +144,10 @@ func (in instance) priority(node int, raised bool) uint8 {
 // file returns the configuration of a node.
 func (l *layout) file(node int, raised bool) string {
 	var text strings.Builder
-	fmt.Fprintf(&text, "raft {\n heartbeat_timeout %v\n", Timeout)
+	text.WriteString("raft {\n")
+	if !l.auto {
+		fmt.Fprintf(&text, " heartbeat_timeout %v\n", l.firstTimeout())
+	}
 	if l.separate {
 		text.WriteString(" ownership separate\n")
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
@@ -13,7 +14,7 @@ import (
 // play applies a sequence, ends its faults in the order in which they began, and waits for a healthy
 // pair. The world can be used again if it returns nil.
 func (w *world) play(s Sequence, seen func(Outcome)) *Finding {
-	w.locked(func() { w.judge.active, w.judge.faults = true, 0 })
+	w.locked(func() { w.judge.active = true })
 	for i, step := range s.steps {
 		if i > 0 {
 			w.pause(step.after, seen)
@@ -22,9 +23,11 @@ func (w *world) play(s Sequence, seen func(Outcome)) *Finding {
 			return w.finding()
 		}
 	}
-	for w.pause(0, seen); len(w.lasting) > 0 && w.finding() == nil; {
+	w.pause(0, seen)
+	w.checkBlockedPorts(s)
+	for len(w.lasting) > 0 && w.finding() == nil {
 		if w.apply(w.lasting[0], false); len(w.lasting) > 0 {
-			w.settle(2 * Timeout)
+			w.settle(2 * max(Timeout, w.now().timeout))
 		}
 	}
 	if w.finding() == nil {
@@ -37,13 +40,31 @@ func (w *world) play(s Sequence, seen func(Outcome)) *Finding {
 	return w.finding()
 }
 
+// noticedWithin is how soon status must show a port that has stopped forwarding.
+const noticedWithin = 15 * time.Second
+
+// checkBlockedPorts demands that both nodes notice a blocked port on any link, if that is the only fault.
+func (w *world) checkBlockedPorts(s Sequence) {
+	now := w.now()
+	blocked := slices.ContainsFunc(w.instances, func(in instance) bool { return now.blocked(0, in.link) || now.blocked(1, in.link) })
+	if len(s.steps) > 1 || !blocked {
+		return
+	}
+	w.wait(noticedWithin - goneAfter(now.timeout))
+	for node := range 2 {
+		if w.promises(node) == nil {
+			w.locked(func() { w.judge.find(Misled, time.Now(), "n%d does not notice the port", node+1) })
+		}
+	}
+}
+
 // pause waits before a step: for the given time, or until the last event has settled.
 func (w *world) pause(d time.Duration, seen func(Outcome)) {
 	if d != 0 {
 		w.wait(d)
 		return
 	}
-	if w.settle(goneAfter); seen != nil {
+	if w.settle(goneAfter(w.now().timeout)); seen != nil {
 		w.locked(func() {
 			ours, theirs := w.judge.owners(w.judge.ordered[0])
 			seen(Outcome{Raftvip: ours.reached, VRRP: theirs.reached})
@@ -79,7 +100,6 @@ func (w *world) apply(e *event, settled bool) {
 		j := w.judge
 		j.observe()
 		j.step, j.stepAt, j.tested = words, time.Now(), false
-		j.faults++
 		for _, a := range j.ordered {
 			ours, _ := j.owners(a)
 			a.promised = promised && ours.reached > 0
@@ -92,10 +112,17 @@ func (w *world) apply(e *event, settled bool) {
 func (w *world) promised(lost int) bool {
 	var hidden bool
 	w.locked(func() {
-		unpatrolled := w.noGateway && !w.reachable(1-lost, 0) && w.carrier(1-lost, 0)
-		hidden = !w.runs(1-lost) || !w.judge.tested && (w.gateway.off || unpatrolled || w.register && len(w.lasting) > 0)
+		unpatrolled := w.noGateway && w.blocked(1-lost, 0) || w.talkOnFirst && w.blocked(1-lost, 1)
+		// No test asks at the rate of a short lease. The promise names that rate.
+		untestable := w.gatewayLags() && w.gateway.limited
+		hidden = !w.runs(1-lost) || untestable || !w.judge.tested && (w.gateway.off || w.gatewayLags() || w.filtered() || unpatrolled || w.register && len(w.lasting) > 0)
 	})
-	return !hidden && w.promises(1-lost) == nil
+	return !hidden && w.promises(1-lost) == nil && !w.warnsOfAPause(1-lost)
+}
+
+func (w *world) warnsOfAPause(node int) bool {
+	now := w.now()
+	return now.gatewayLags() && slices.ContainsFunc(w.machines[node].Status().Warnings, func(text string) bool { return strings.Contains(text, "may pause") })
 }
 
 // promises reports whether the status of a node says that the pair survives the loss of either node.

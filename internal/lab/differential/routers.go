@@ -7,8 +7,13 @@ import (
 	"github.com/raftvip/raftvip/vrrpcompat"
 )
 
-// AdvertEvery makes VRRP take over about as soon as raftvip does.
+// AdvertEvery makes VRRP take over about as soon as raftvip does at the default timeout.
 const AdvertEvery = Timeout / 3
+
+// advertEvery is the same for the layout's timeout. VRRP counts in centiseconds.
+func (l *layout) advertEvery() time.Duration {
+	return (l.firstTimeout() / 3).Round(10 * time.Millisecond)
+}
 
 // A router is one node's side of a virtual router, on VRRP's copy of the Ethernet. A sync group is one
 // router that advertises on several links. The world's mutex guards it.
@@ -36,7 +41,7 @@ func (w *world) addRouters() {
 		var both [2]*router
 		for node := range both {
 			r := &router{w: w, node: node, instance: i, links: []int{in.link}, machine: vrrpcompat.NewMachine(vrrpcompat.MachineConfig{
-				Version: vrrpcompat.V3, Priority: in.priority(node, false), Interval: AdvertEvery, Source: w.addr(in.link, node+1),
+				Version: vrrpcompat.V3, Priority: in.priority(node, false), Interval: w.advertEvery(), Source: w.addr(in.link, node+1),
 			})}
 			r.timer = time.AfterFunc(time.Hour, func() { r.step(func() []vrrpcompat.Action { return r.machine.Expire(boottime.Now()) }) })
 			both[node] = r
@@ -79,7 +84,7 @@ func (r *router) act(actions []vrrpcompat.Action) {
 		send, ok := action.(vrrpcompat.SendAdvertisement)
 		for _, link := range r.links {
 			if ok && r.w.passes(r.node, r.peer.node, link) && !r.w.loses() {
-				advert, from := vrrpcompat.Advertisement{Version: vrrpcompat.V3, Priority: send.Priority, Interval: AdvertEvery}, r.w.addr(r.links[0], r.node+1)
+				advert, from := vrrpcompat.Advertisement{Version: vrrpcompat.V3, Priority: send.Priority, Interval: r.w.advertEvery()}, r.w.addr(r.links[0], r.node+1)
 				time.AfterFunc(hop, func() {
 					r.peer.step(func() []vrrpcompat.Action { return r.peer.machine.Receive(boottime.Now(), advert, from) })
 				})

@@ -30,11 +30,11 @@ func (f Failure) String() string { return fmt.Sprintf("%v\n\t%v", f.Sequence, f.
 const collectEvery = 10
 
 // PlayAll runs sequences and returns those that fail. Forming a pair costs more than a sequence, so
-// one pair goes through all of a layout until one fails.
+// one pair goes through all of a layout until one fails or raises the timeout.
 func PlayAll(t *testing.T, all []Sequence) (failures []Failure) {
 	for len(all) > 0 {
 		inWorld(t, all[0].layout, func(w *world) {
-			for len(all) > 0 && all[0].layout == w.layout {
+			for len(all) > 0 && all[0].layout == w.layout && w.now().timeout == w.firstTimeout() {
 				s := all[0]
 				if all = all[1:]; len(all)%collectEvery == 0 {
 					runtime.GC()

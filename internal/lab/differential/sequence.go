@@ -44,7 +44,7 @@ func (s Sequence) lasting() (all []*event) {
 
 // then returns the sequence with a further step, and false if that cannot follow.
 func (s Sequence) then(next step) (Sequence, bool) {
-	possible := !slices.ContainsFunc(s.lasting(), func(e *event) bool { return e != next.event && e.slot == next.slot })
+	possible := !slices.ContainsFunc(s.lasting(), func(e *event) bool { return e != next.event && e.excludes(next.event) })
 	return Sequence{s.layout, append(slices.Clip(s.steps), next)}, possible
 }
 
@@ -110,19 +110,44 @@ func Parse(text string) (Sequence, error) {
 	return s, nil
 }
 
-// Short returns all sequences of one and two events, layout by layout.
+// sampleEvery is how many sequences of two events stand for one, if their layout or an event is sampled.
+const sampleEvery = 40
+
+// Short returns the sequences of one and two events, and those of a fault, a test and a power loss, layout by layout.
 func Short() (all []Sequence) {
+	r := rand.New(rand.NewPCG(1, 8))
 	for _, l := range layouts {
-		for _, first := range catalogue()[l] {
+		events := catalogue()[l]
+		for _, first := range events {
 			all = append(all, Sequence{l, []step{{event: first}}})
 		}
-		for _, one := range all[len(all)-len(catalogue()[l]):] {
-			for _, second := range catalogue()[l] {
+		singles := all[len(all)-len(events):]
+		for _, one := range singles {
+			all = append(all, one.testedLosses()...)
+		}
+		for _, one := range singles {
+			for _, second := range events {
+				if sampled := l.sampled || one.steps[0].sampled || second.sampled; sampled && r.IntN(sampleEvery) > 0 {
+					continue
+				}
 				// Each sequence ends its faults anyway.
 				if two, possible := one.then(step{event: second}); possible && one.wordsOf(second) == second.begins {
 					all = append(all, two)
 				}
 			}
+		}
+	}
+	return all
+}
+
+// testedLosses continues a lasting fault with a test of the tie-breaker, and the loss of either node.
+func (s Sequence) testedLosses() (all []Sequence) {
+	events := catalogue()[s.layout]
+	tested, _ := s.then(step{event: named(events, testWords)})
+	for _, words := range []string{"n1 loses power", "n2 loses power"} {
+		loss := named(events, words)
+		if three, possible := tested.then(step{event: loss}); possible && len(three.lasting()) == 2 {
+			all = append(all, three)
 		}
 	}
 	return all

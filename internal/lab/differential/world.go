@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// Timeout is the heartbeat timeout of the daemons.
+	// Timeout is the default heartbeat timeout.
 	Timeout = daemontest.Heartbeat
 	// recoverWithin is how long the pair may take to be healthy again after all faults have ended.
 	recoverWithin = 90 * time.Second
@@ -47,11 +47,11 @@ type world struct {
 // inWorld forms a pair as init and join do, and passes it to use.
 func inWorld(t *testing.T, l *layout, use func(*world)) {
 	daemontest.Run(t, func(t *testing.T, daemons *daemontest.World) {
-		w := &world{t: t, daemons: daemons, heals: map[daemontest.Direction]func(){}, conditions: conditions{layout: l}, random: rand.New(rand.NewPCG(1, 1))}
+		w := &world{t: t, daemons: daemons, heals: map[daemontest.Direction]func(){}, conditions: conditions{layout: l, timeout: l.firstTimeout()}, random: rand.New(rand.NewPCG(1, 1))}
 		w.judge, daemons.Wiring = newJudge(w), &wiring{world: w}
 		w.addRouters()
 		hookDisks(w.useDisk)
-		for node := range maxNodes {
+		for node := range firstNeighbour {
 			m := daemons.Add(l.file(node, false))
 			m.IP = l.addr(l.daemonsLink(), node+1)
 			w.machines, w.nodes[node].down = append(w.machines, m), true
@@ -67,6 +67,9 @@ func inWorld(t *testing.T, l *layout, use func(*world)) {
 			daemons.Await(daemontest.Patience, func() error {
 				return call(w.machines[0], api.PathTiebreakSet, api.TiebreakRequest{Setting: registerAt})
 			})
+		}
+		if l.neighbours {
+			w.addNeighbours()
 		}
 		if err := w.awaitHealth(); err != nil {
 			t.Fatalf("%s: the pair does not form: %v", l.name, err)
@@ -212,13 +215,30 @@ func command[In any](w *world, node int, path string, in In, done func(error)) {
 // wait lets time pass. A router is drained while its node knows itself to be.
 func (w *world) wait(d time.Duration) {
 	for end := time.Now().Add(d); time.Now().Before(end); {
-		time.Sleep(min(time.Until(end), AdvertEvery))
+		time.Sleep(min(time.Until(end), AdvertEvery, w.firstTimeout()))
 		for node, m := range w.machines[:2] {
 			if now := w.now(); now.runs(node) && m.Daemon() != nil && drained(m) != now.nodes[node].drained {
 				w.change(func(c *conditions) { c.nodes[node].drained = !c.nodes[node].drained })
 			}
 		}
+		w.followTimeout()
 		w.locked(w.judge.observe) // some exceptions end with time
+	}
+}
+
+// followTimeout tells the judge of a timeout that has risen.
+func (w *world) followTimeout() {
+	for node, m := range w.machines[:2] {
+		if now := w.now(); !w.auto || !now.runs(node) || m.Daemon() == nil {
+			continue
+		}
+		timeout := m.Node().Known().Heartbeat.Promise()
+		w.locked(func() {
+			if timeout > w.timeout && !w.judge.paused {
+				w.judge.find(Slowed, time.Now(), "the timeout rises to %v, although no machine has paused", timeout)
+			}
+			w.timeout = max(w.timeout, timeout)
+		})
 	}
 }
 

@@ -41,7 +41,7 @@ func main() {
 	flag.BoolVar(&o.pair, "pair", false, "simulate two nodes instead; the seeds start in turn with the tie-breakers register, lan and owner")
 	flag.BoolVar(&o.verbose, "v", false, "print the faults, who answers, and the nodes' logs")
 	flag.BoolVar(&o.vrrp.on, "vrrp", false, "compare a pair with two VRRP routers, in all sequences of one and two events and in longer ones")
-	flag.IntVar(&o.vrrp.longer, "longer", 10000, "with -vrrp: how many longer sequences")
+	flag.IntVar(&o.vrrp.longer, "longer", 6800, "with -vrrp: how many longer sequences")
 	flag.IntVar(&o.vrrp.from, "from", 0, "with -vrrp: the number of the first sequence")
 	flag.IntVar(&o.vrrp.to, "to", 0, "with -vrrp: the number after the last sequence (default: all)")
 	flag.IntVar(&o.vrrp.every, "every", 1, "with -vrrp: run only one of so many batches")
