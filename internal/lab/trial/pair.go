@@ -101,12 +101,16 @@ func loseGatewayAndStandby(ctx context.Context, r *Rig, o *netlab.Host) (undo, e
 }
 
 // prepareTiebreak sets up what a tie-breaker needs, and returns its lines for the raft block.
-func (r *Rig) prepareTiebreak(ctx context.Context, tiebreak string) (string, error) {
+func (r *Rig) prepareTiebreak(ctx context.Context, tiebreak string, forwards bool) (string, error) {
 	switch tiebreak {
 	case "":
 		return "", nil
 	case "lan":
-		_, err := r.Gateway().Exec(ctx, "sysctl", "-qw", "net.ipv4.ip_forward=1")
+		setting := "net.ipv4.ip_forward=0"
+		if forwards {
+			setting = "net.ipv4.ip_forward=1"
+		}
+		_, err := r.Gateway().Exec(ctx, "sysctl", "-qw", setting)
 		return "", errors.Join(err, r.Lab.RouteVia(ctx, r.Gateway())) // lan is then the default
 	case "register":
 		sshd, err := r.Lab.StartSSHD(ctx, r.Gateway())

@@ -26,6 +26,8 @@ type Raftvip struct {
 	Older string
 	// Tiebreak, one of Tiebreaks, makes the cluster a pair.
 	Tiebreak string
+	// NoForwarding gives tiebreak lan a gateway that only answers ARP.
+	NoForwarding bool
 	// Ranked gives the nodes a file each with an instance: the first has the highest
 	// priority and gets the addresses back. Without it the cluster has no file but
 	// for the raft block, and all nodes are equal.
@@ -52,6 +54,9 @@ func (p Raftvip) Name() string {
 	}
 	if p.Tiebreak != "" {
 		parts = append(parts, p.Tiebreak)
+	}
+	if p.NoForwarding {
+		parts = append(parts, "without forwarding")
 	}
 	if p.Variant != "" {
 		parts = append(parts, p.Variant)
@@ -102,7 +107,7 @@ func (p Raftvip) config(r *Rig, h *netlab.Host, priority int, tiebreak string) s
 func (p Raftvip) priority(i int) int { return vrrpBase - 10*i }
 
 func (p Raftvip) deploy(ctx context.Context, r *Rig) (System, error) {
-	tiebreak, err := r.prepareTiebreak(ctx, p.Tiebreak)
+	tiebreak, err := r.prepareTiebreak(ctx, p.Tiebreak, !p.NoForwarding)
 	if err != nil {
 		return nil, err
 	}

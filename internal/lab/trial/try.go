@@ -37,6 +37,8 @@ type Result struct {
 	// of those that began later, as when the addresses go back.
 	Gap     time.Duration `json:"gap_ns"`
 	HealGap time.Duration `json:"heal_gap_ns"`
+	// OtherGaps is the sum of the other outages that began before healing, however short.
+	OtherGaps time.Duration `json:"other_gaps_ns"`
 	// Silent is the sum of the outages over steadyGap, between the fault and its healing.
 	Silent time.Duration `json:"silent_ns"`
 	// Blind is the longest time in which the client sent nothing during Gap.
@@ -255,7 +257,9 @@ func (r *Rig) judge(res *Result, from, healed, to time.Duration) {
 		case o.From >= healed:
 			res.HealGap = max(res.HealGap, o.Gap)
 		case o.Gap > res.Gap:
-			res.Gap, res.Blind = o.Gap, o.Blind
+			res.Gap, res.Blind, res.OtherGaps = o.Gap, o.Blind, res.OtherGaps+res.Gap
+		default:
+			res.OtherGaps += o.Gap
 		}
 	}
 	res.Stall, res.FaultStall = r.Control.Within(from, to), r.Control.Within(from, healed)

@@ -41,16 +41,20 @@ const holdFault = 300 * time.Millisecond
 // gapSeries is a step: one fault done several times to one product. The faults of
 // one product make one step, so that they share its cluster.
 func (b *bench) gapSeries(section string, p trial.Product, detection time.Duration, faults []trial.Fault, n int) step {
-	per := b.trialTakes(p, detection)
+	hold := holdFault
+	if section == pairSection {
+		hold = holdPairFault
+	}
+	per := b.trialTakes(p, detection) + hold - holdFault
 	return step{
 		section: section, theirs: !ours(p), name: p.Name(), takes: opening + per*time.Duration(n*len(faults)),
 		run: func(ctx context.Context) error {
 			s := trial.Series{
 				Product: p, Setup: trial.Setup{Check: hasFault(faults, "check")}, Faults: faults, Trials: n,
-				Hold: holdFault, HoldThaws: holdFault,
+				Hold: hold, HoldThaws: holdFault,
 				Report: func(r trial.Result) {
 					b.plan.advance(per)
-					b.plan.note("%-24s %-9s gap %s ms, overlap %s ms, stall %s ms, took %s s %s", r.Product, r.Fault, trial.Millis(r.Gap), trial.Millis(r.Overlap), trial.Millis(r.FaultStall), fmt.Sprintf("%.1f", r.Took.Seconds()), r.Problem)
+					b.plan.note("%-24s %-9s gap %s ms, overlap %s ms, stall %s ms, took %s s %s", r.Product, r.Fault, trial.Millis(r.Gap+r.OtherGaps), trial.Millis(r.Overlap), trial.Millis(r.FaultStall), fmt.Sprintf("%.1f", r.Took.Seconds()), r.Problem)
 				},
 			}
 			rs, err := s.Run(ctx)
@@ -74,7 +78,7 @@ var moveBack = trial.Fault{Name: "move-back", Title: "move back to a restarted n
 // healing returns the results with the figures of their second half in place of the first.
 func healing(rs []trial.Result) (out []trial.Result) {
 	for _, r := range rs {
-		r.Gap, r.FaultStall, r.FaultOverlap = r.HealGap, r.Stall, r.Overlap-r.FaultOverlap
+		r.Gap, r.OtherGaps, r.FaultStall, r.FaultOverlap = r.HealGap, 0, r.Stall, r.Overlap-r.FaultOverlap
 		out = append(out, r)
 	}
 	return out
@@ -101,7 +105,7 @@ func gapOf(p trial.Product, f trial.Fault, rs []trial.Result, threshold time.Dur
 		if r.Moves == 0 {
 			g.Stayed++
 		}
-		samples = append(samples, sample{r.Gap, r.FaultStall})
+		samples = append(samples, sample{r.Gap + r.OtherGaps, r.FaultStall})
 	}
 	g.Gap = timingOf(samples, threshold)
 	// A trial with a problem may have had two owners all the same.

@@ -2,7 +2,6 @@ package main
 
 import (
 	"errors"
-	"time"
 
 	"github.com/raftvip/raftvip/internal/lab/trial"
 )
@@ -11,11 +10,8 @@ import (
 var (
 	pairName   = trial.Raftvip{Tiebreak: "lan"}.Name()
 	threeName  = trial.Raftvip{}.Name()
-	fastName   = trial.Raftvip{Tiebreak: "lan", Heartbeat: fastHeartbeat}.Name()
 	theirsName = sameDetection.Name()
 )
-
-const fastHeartbeat = 100 * time.Millisecond
 
 // manualSteps measure every figure of the manual. The README's figures come first, so that an
 // interrupted run has them. -n is the number of trials of the default pair.
@@ -35,8 +31,8 @@ func (b *bench) manualSteps() (out []step, err error) {
 		other.n = max(1, n)
 		return &other
 	}
-	three, two, fast := b.raftvip(0), b.raftvip(0), b.raftvip(fastHeartbeat)
-	two.Tiebreak, fast.Tiebreak = "lan", "lan"
+	three, two := b.raftvip(0), b.raftvip(0)
+	two.Tiebreak = "lan"
 
 	all := []string{"power", "link", "kill", "freeze", "deaf", "term", "transfer"}
 	series(two, b.n, all...)
@@ -66,7 +62,8 @@ func (b *bench) manualSteps() (out []step, err error) {
 		}
 	}
 
-	series(fast, b.n/4, "power", "kill")
+	pairs, pairErr := withTrials(b.n / 4).pairSteps(fastestKeepalived)
+	out, err = append(out, pairs...), errors.Join(err, pairErr)
 	out = append(out, b.ownersStep(three, defaultHeartbeat, 64, max(1, b.n/4)))
 	return append(out, withTrials(b.n/4).connectionSteps()...), err
 }

@@ -109,7 +109,7 @@ func (r *report) gapCell(product, fault string) cell {
 	switch {
 	case g.Hidden:
 		c.text = "both nodes answer"
-	case g.Stayed == c.n && c.n > 0:
+	case g.Stayed == c.n && c.n > 0 && fault != standbyDies:
 		c.text = "no failover"
 	}
 	return c
@@ -163,8 +163,7 @@ func (r *report) publishFailover(w io.Writer) {
 	t.add(r.gapRow("has its daemon frozen", "freeze", cell.withN)...)
 	t.add(r.gapRow("receives nothing", "deaf", cell.withN)...)
 	t.write(w)
-	fmt.Fprintf(w, "With H = %d ms, the pair's gap is %s after a power loss, and %s after kill -9.\n\n",
-		fastHeartbeat.Milliseconds(), r.gapCell(fastName, "power").withN(), r.gapCell(fastName, "kill").withN())
+	r.publishPairs(w)
 }
 
 func (r *report) publishMoves(w io.Writer) {

@@ -96,6 +96,13 @@ func (b *bench) steps() ([]step, error) {
 			add(b.gapSeries("gaps", k, k.Detection(), faults[0], b.trialsOf(k)))
 		}
 	}
+	if b.has(pairSection) {
+		pairs, err := b.pairSteps(fastestKeepalived, sameDetection)
+		if err != nil {
+			return nil, err
+		}
+		add(pairs...)
+	}
 	if b.has("moves") {
 		for _, p := range b.builds(0) {
 			add(b.gapSeries("moves", p, defaultHeartbeat, faults[1], b.n))
