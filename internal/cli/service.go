@@ -172,9 +172,10 @@ func installProgram(from, to string, talk io.Writer) error {
 }
 
 // fitForUnit reports whether a unit may run program from its present path. The service runs as
-// root, so only root may be able to replace the file. The path must also need no quoting.
+// root, so only root may be able to replace the file. The path must also need no quoting. SELinux lets
+// systemd start programs only from the system's own directories.
 func fitForUnit(program string) bool {
-	if !regexp.MustCompile(`^/[\w./-]+$`).MatchString(program) {
+	if !regexp.MustCompile(`^(/usr(/[\w.-]+)*)?/s?bin/[\w.-]+$`).MatchString(program) {
 		return false
 	}
 	for path := program; path != "/"; path = filepath.Dir(path) {

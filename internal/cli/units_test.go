@@ -100,7 +100,7 @@ func TestProgramThatOthersCanWriteIsUnfitForAUnit(t *testing.T) {
 	if err := os.Chmod(filepath.Dir(writable), 0o777); err != nil {
 		t.Fatal(err)
 	}
-	for program, want := range map[string]bool{"/bin/sh": true, writable: false, "/no/such/file": false} {
+	for program, want := range map[string]bool{"/bin/sh": true, writable: false, "/etc/passwd": false, "/no/such/file": false} {
 		if got := fitForUnit(program); got != want {
 			t.Errorf("%s: got %t, want %t", program, got, want)
 		}

@@ -78,6 +78,8 @@ type Interface struct {
 	VIPs      []netip.Prefix `json:"vips,omitempty"`
 	// VMAC: all of these have virtual MAC addresses, and are answered for elsewhere.
 	VMAC bool `json:"vmac,omitempty"`
+	// Wireless: it is a Wi-Fi interface.
+	Wireless bool `json:"wireless,omitempty"`
 	// Shaper: a qdisc limits the rate of the interface.
 	Shaper bool `json:"shaper,omitempty"`
 	// The settings in effect (ip-sysctl: the greater of "all" and the interface's).

@@ -89,7 +89,7 @@ func listInterfaces(s Subject) ([]Interface, error) {
 			continue // it has just gone, or cannot be shown
 		}
 		i := Interface{
-			Name: l.Name, Index: l.Index, MTU: l.MTU,
+			Name: l.Name, Index: l.Index, MTU: l.MTU, Wireless: isWireless(l.Name),
 			Up: l.Flags&net.FlagUp != 0, Running: l.Flags&net.FlagRunning != 0, Multicast: l.Flags&net.FlagMulticast != 0,
 			RPFilter: effective("rp_filter", l.Name), ARPIgnore: effective("arp_ignore", l.Name), ARPAnnounce: effective("arp_announce", l.Name),
 			ARPFilter: effective("arp_filter", l.Name), AcceptLocal: effective("accept_local", l.Name),
@@ -108,6 +108,11 @@ func listInterfaces(s Subject) ([]Interface, error) {
 		out = append(out, i)
 	}
 	return out, nil
+}
+
+func isWireless(name string) bool {
+	_, err := os.Stat(filepath.Join("/sys/class/net", name, "phy80211"))
+	return err == nil
 }
 
 // sysctl reads a setting of this network namespace; 0 if there is none.

@@ -46,6 +46,9 @@ func (n *notes) interfaces(f Facts) {
 			n.add(CheckInterface, i.Name, Fail, "ip link set "+i.Name+" up", "the interface is down")
 		case !i.Running:
 			n.add(CheckInterface, i.Name, Fail, "check the cable, or the virtual machine's network", "the interface has no carrier")
+		case i.Wireless && len(i.VIPs) > 0:
+			n.add(CheckInterface, i.Name, Warn, "put the virtual addresses on a wired interface",
+				"the interface is wireless: access points delay broadcasts and some firmware answers ARP by itself, so two nodes may answer")
 		default:
 			n.add(CheckInterface, i.Name, OK, "", "up, MTU %d%s", i.MTU, vipCount(i.VIPs))
 		}

@@ -34,6 +34,7 @@ func TestJudgeNode(t *testing.T) {
 		do     string
 	}{
 		{"interface down", func(f *Facts) { f.Interfaces[0].Up = false }, CheckInterface, Fail, "is down", "ip link set eth0 up"},
+		{"Wi-Fi", func(f *Facts) { f.Interfaces[0].Wireless = true }, CheckInterface, Warn, "is wireless", "wired"},
 		{"no carrier", func(f *Facts) { f.Interfaces[0].Running = false }, CheckInterface, Fail, "no carrier", "cable"},
 		{"no interface for an address", func(f *Facts) { f.Missing = []string{"10.1.0.1: no interface"} }, CheckInterface, Fail, "virtual address 10.1.0.1", "dev"},
 		{"an address answers in two places", func(f *Facts) { f.Problems = []Problem{{Interface: "eth0", Serious: true, Seen: "two", Do: "ip"}} }, CheckAddress, Fail, "two", "ip"},
