@@ -170,6 +170,8 @@ type Token struct {
 	Join string `json:"join,omitempty"`
 	// Replaces names the silent peer of a pair, if the token admits only its replacement.
 	Replaces string `json:"replaces,omitempty"`
+	// Files are the asked node's configuration files and programs with checks, hooks or routes, which the new node needs too.
+	Files []string `json:"files,omitempty"`
 }
 
 // TokenRevoke names a token.

@@ -425,6 +425,9 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 	if !n.now {
 		fmt.Fprintf(out, "\nStart it:\n\n    raftvip run            (or: systemctl enable --now raftvip)\n\n")
 	}
+	if !id.Witness {
+		fmt.Fprint(cmd.ErrOrStderr(), offerKeepalivedFile(os.DirFS("/"), c, n.now))
+	}
 	paired := voters == 2 && !slices.ContainsFunc(got.Nodes, func(m state.NodeRecord) bool { return m.Witness })
 	if text := server.SurvivalWarning(voters); text != "" && !paired {
 		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", text)

@@ -144,6 +144,7 @@ func tokenCreateCommand(g *globals) *cobra.Command {
 			if g.json {
 				return printJSON(cmd.OutOrStdout(), t)
 			}
+			fmt.Fprint(cmd.OutOrStdout(), filesToCopy(t.Files))
 			where := "On the new node"
 			if name != "" {
 				where = "Make sure that the old " + name + " is off for good. Then, on its replacement"

@@ -76,8 +76,8 @@ type Resolved struct {
 	Outage policy.Outage
 	// Unannounced holds, by address, why the network does not or would not deliver it here.
 	Unannounced map[netip.Addr]string
-	// Unreached means that some of those reasons are a gateway that does not answer. A standby goes on
-	// testing it, so the node need not be avoided once it answers again.
+	// Unreached means that some of those reasons are a silent gateway or a lost own address. A standby
+	// sees those end, so the node need not be avoided afterwards.
 	Unreached bool
 }
 

@@ -84,6 +84,9 @@ type Resolver struct {
 	// sites are where the cluster's addresses were placed, plainSites those of instances
 	// with "vrrp only".
 	sites, plainSites Sites
+	// own is as of the interfaces ownOf.
+	own   ownAddresses
+	ownOf []vip.Link
 }
 
 // New returns a Resolver with no addresses.

@@ -1,10 +1,16 @@
 package server
 
 import (
+	"context"
 	"fmt"
+	"path/filepath"
+	"slices"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/verdict"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/node/health"
 )
 
@@ -24,7 +30,46 @@ func (srv *Server) findLacks(found *verdict.List, s *state.State) {
 		}
 		p := found.Add(verdict.FileLacks, n.Name, "the file of %s lacks %s", n.Name, lack)
 		p.Groups = in
-		p.Fix = fmt.Sprintf("copy %s of %s to /etc/raftvip/raftvip.conf on %s, with its scripts; adapt the priority, then run there: raftvip reload",
-			lack.File, lack.Node, n.Name)
+		p.Fix = fmt.Sprintf("copy %s of %s to %s on %s, with its scripts; adapt the priority, then run there: raftvip reload",
+			lack.File, lack.Node, configfile.DefaultConfigPath, n.Name)
 	}
+}
+
+// tokenWithFiles creates a token, and names what the new node needs from this one.
+func (srv *Server) tokenWithFiles(ctx context.Context, in api.TokenRequest) (api.Token, error) {
+	token, err := srv.askForToken(ctx, in)
+	if file := srv.File.Config(); len(health.DutiesOf(file, srv.Node.Known().Instances).Instances) > 0 {
+		token.Files = slices.Concat(file.Files, ownPrograms(file))
+	}
+	return token, err
+}
+
+// ownPrograms returns the scripts of a file, without the programs that packages install.
+func ownPrograms(file *config.Config) (paths []string) {
+	add := func(argv []string) {
+		if len(argv) == 0 || !filepath.IsAbs(argv[0]) {
+			return
+		}
+		if !slices.Contains([]string{"/bin", "/sbin", "/usr/bin", "/usr/sbin"}, filepath.Dir(argv[0])) {
+			paths = append(paths, argv[0])
+		}
+	}
+	addHooks := func(all config.Hooks) {
+		for _, h := range []*config.Hook{all.Master, all.Backup, all.Fault, all.Stop, all.Deleted, all.LowerPriority, all.Any} {
+			if h != nil {
+				add(h.Argv)
+			}
+		}
+	}
+	for _, s := range file.Scripts {
+		add(s.Argv)
+	}
+	for _, in := range file.Instances {
+		addHooks(in.Hooks)
+	}
+	for _, g := range file.SyncGroups {
+		addHooks(g.Hooks)
+	}
+	slices.Sort(paths)
+	return slices.Compact(paths)
 }

@@ -37,6 +37,7 @@ func (srv *Server) judge(st *api.Status) {
 	if !st.Standalone {
 		s, file := srv.Node.Known(), srv.File.Config()
 		addEach(verdict.LogFault, srv.Node.LogFault(), srv.Node.Unkept())
+		addEach(verdict.OwnAddressLost, srv.Resolver.LostAddresses()...)
 		addEach(verdict.Placement, srv.Resolver.Warnings()...)
 		if file.Raft.OwnershipPos == (config.Pos{}) { // otherwise the operator chose it
 			addEach(verdict.OppositeOwners, oppositeOwners(*st))

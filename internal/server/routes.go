@@ -87,7 +87,7 @@ func (srv *Server) Routes(node, control *http.ServeMux) {
 	api.Handle(control, api.PathRemove, srv.askToRemove)
 	leaderDoes(srv, node, control, api.PathPromote, srv.nodePromote)
 	api.HandlePeer(node, api.PathToken, asLeader(srv, srv.tokenCreate))
-	api.Handle(control, api.PathToken, srv.askForToken)
+	api.Handle(control, api.PathToken, srv.tokenWithFiles)
 	leaderDoes(srv, node, control, api.PathRevoke, srv.tokenRevoke)
 	leaderDoes(srv, node, control, api.PathConfig, srv.configure)
 }

@@ -56,6 +56,7 @@ var (
 	identityConflict = kind("identity-conflict", degraded, 1, "").fails("identity")
 	stateDiverged    = kind("state-diverged", degraded, 1, "").fails("identity")
 	diskFault        = kind("disk-fault", degraded, 0, "free space on that disk, or repair it")
+	OwnAddressLost   = kind("own-address-lost", degraded, 0, "repair the network configuration of NODE; if the loss is intended, restart raftvip there")
 	lvsNotRunning    = kind("lvs-not-running", degraded, 0, "")
 	keepalivedRuns   = kind("keepalived-runs", degraded, 0, "stop either it or raftvip")
 	vrrpNoOwner      = kind("vrrp-peer-no-owner", degraded, 5, "").fails("owner")

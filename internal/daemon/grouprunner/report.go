@@ -2,6 +2,7 @@ package grouprunner
 
 import (
 	"maps"
+	"net/netip"
 	"slices"
 	"sync"
 
@@ -32,6 +33,12 @@ func (s *Set) placed(t *Runner, list *state.State) (p owner.Resolved) {
 		}
 	}
 	p.Addresses, p.Schedule, p.Faults, p.Outage = s.Resolver.Addresses(t.ID, t.gate.Group(), list, routers, checks)
+	if stranded := s.Resolver.Stranded(t.ID, s.IsVirtual); len(stranded) > 0 {
+		why := make(map[netip.Addr]string)
+		maps.Copy(why, p.Unannounced)
+		maps.Copy(why, stranded) // it is also why the gateway does not answer
+		p.Unannounced, p.Unreached = why, true
+	}
 	if t.holding != nil {
 		t.holding.Fence(s.Resolver.Listed(t.ID))
 	}

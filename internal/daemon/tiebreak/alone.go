@@ -60,7 +60,7 @@ func (d *description) alone(t state.Tiebreak) {
 	switch {
 	case d.Away.Runs:
 		peer = d.peer + " runs, but no connection to it works"
-		start = "open the daemons' port between the nodes, or repair that link; see: raftvip doctor"
+		start = "check that both nodes still have their own addresses; then open the daemons' port between the nodes, or repair that link; see: raftvip doctor"
 	case d.Away.Stopped:
 		peer = d.peer + " was stopped"
 		start = "start raftvip on " + d.peer + " again: systemctl start raftvip"

@@ -19,6 +19,7 @@ func TestRecipeRedis(t *testing.T) {
 		page: "docs/recipes/redis.md", service: "redis-server", prefersFirst: true, short: "crash",
 		client:     func(s *site) appClient { return &redisClient{host: s.lab.Client(0)} },
 		keepalived: fileOfThePage,
+		events:     func(common []recipeEvent) []recipeEvent { return append(common, replacementEvent()) },
 		redundant: func(s *site) error {
 			_, err := s.pair[1].Must(s.ctx, "redis-cli info replication | grep master_link_status:up")
 			return err

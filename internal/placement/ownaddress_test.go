@@ -1,0 +1,39 @@
+package placement
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/vip"
+)
+
+func TestLossOfTheOwnAddress(t *testing.T) {
+	isVirtual := func(ip netip.Addr) bool { return ip.String() == "192.0.2.10" }
+	// Each history lists the addresses of eth0 at intervals of 2 s.
+	for history, want := range map[string]bool{
+		"192.0.2.11|||":            true,
+		"192.0.2.11||":             false, // within the grace period
+		"192.0.2.11||||192.0.2.99": false,
+		"192.0.2.11|||192.0.2.11|": false,
+		"|||":                      false,
+		"192.0.2.10|||":            false,
+		"192.0.2.11|||169.254.1.1 192.0.2.10 2001:db8::11": true,
+		"2001:db8::11 fe80::1|||fe80::1":                   true,
+	} {
+		var own ownAddresses
+		var now time.Duration
+		for look := range strings.SplitSeq(history, "|") {
+			link := vip.Link{Name: "eth0"}
+			for ip := range strings.FieldsSeq(look) {
+				link.Addresses = append(link.Addresses, vip.KernelAddress{Prefix: netip.MustParsePrefix(ip + "/24")})
+			}
+			now += 2 * time.Second
+			own = own.seeing(now, []vip.Link{link}, isVirtual)
+		}
+		if got := own.lost(now)["eth0"].IsValid(); got != want {
+			t.Errorf("%s: lost is %v", history, got)
+		}
+	}
+}
