@@ -96,7 +96,7 @@ pause_until_raised() {
 }
 if [ "$kind" = service ]; then
 	retry pause_until_raised
-	on lb1 service track haproxy # there is no systemd here, so it is down on both nodes
+	on lb1 service track --force haproxy # there is no systemd here, so it is down on both nodes
 fi
 
 # A snapshot is due after 1024 log entries.
@@ -114,7 +114,7 @@ for n in "${nodes[@]}"; do retry snapshot "$n"; done
 # These changes are only in the log, after the snapshot.
 on lb1 token create --ttl 24h --uses 5 >/dev/null
 on lb1 vip add 192.0.2.21/24@eth0 --instance db
-if [ "$kind" = service ]; then on lb1 service track nginx; else retry on lb1 transfer lb2 --group web; fi
+if [ "$kind" = service ]; then on lb1 service track --force nginx; else retry on lb1 transfer lb2 --group web; fi
 on lb1 drain lb1 --force
 on lb1 drain lb2 --group db --force
 sleep 5
