@@ -109,3 +109,21 @@ func TestNodeWithoutTheFileIsNoFullStandby(t *testing.T) {
 		w.AwaitHealthy(all...)
 	})
 }
+
+func TestTrackedProxyDrainsByDefaultUnlessItHasCrashed(t *testing.T) {
+	for _, crash := range []bool{false, true} {
+		daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
+			all := startServed(w, daemontest.File(150, tracks), daemontest.File(100, tracks))
+			defer all[0].Connect(daemontest.VIP)()
+			if crash {
+				all[0].Units.Set(haproxy, false)
+			} else {
+				daemontest.Must[api.TransferResult](all[0], api.PathTransfer, api.TransferRequest{})
+			}
+			time.Sleep(5 * time.Second)
+			if events := all[0].Events(); mentions(events, "reset") != crash {
+				t.Errorf("crash is %v, and the events are %q", crash, events)
+			}
+		})
+	}
+}

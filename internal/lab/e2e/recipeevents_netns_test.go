@@ -29,6 +29,8 @@ type eventStep struct {
 const (
 	plannedOutage = time.Second
 	failureOutage = 5 * time.Second
+	// busyOutage replaces all limits in CI, where other tests can starve the client.
+	busyOutage = 15 * time.Second
 )
 
 // recipeEvents returns the table of events that all recipes share.

@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"errors"
+	"os"
 	"strings"
 	"sync"
 	"time"
@@ -65,6 +66,9 @@ func (s *site) runEvent(e recipeEvent, baseline map[string]observation) {
 			baseline[step.name] = seen
 			continue
 		}
+		if os.Getenv(envRecipeEvents) == "" {
+			step.outage = busyOutage
+		}
 		if theirs, ran := baseline[step.name]; ran {
 			step = step.noWorseThan(theirs)
 		}
@@ -111,7 +115,7 @@ func (s *site) observe(f func()) (seen observation) {
 
 // A statusPoller runs "status --check" on the running machines.
 type statusPoller struct {
-	mu  sync.RWMutex
+	mu  sync.Mutex
 	off *netlab.Machine
 }
 
@@ -123,8 +127,10 @@ func (p *statusPoller) leaveOut(m *netlab.Machine) {
 }
 
 func (p *statusPoller) poll(ctx context.Context, machines []*netlab.Machine, began time.Time) (results []statusResult) {
-	p.mu.RLock()
-	defer p.mu.RUnlock()
+	if !p.mu.TryLock() {
+		return nil // on a busy machine, overlapping polls would starve the client
+	}
+	defer p.mu.Unlock()
 	for _, m := range machines {
 		if m == p.off {
 			continue

@@ -71,3 +71,18 @@ func head(path string) string {
 	}
 	return string(buffer[:bytes.LastIndexByte(buffer[:], '\n')+1])
 }
+
+// Exited reports whether a service is down and has no process left. It tells a crash from a pending stop
+// without the time that a question to systemd takes.
+func (t *Tracker) Exited(name string) bool {
+	t.mu.Lock()
+	s := *t.getLocked(name)
+	t.mu.Unlock()
+	if s.runs() || len(s.answer.Cgroups) == 0 {
+		return false
+	}
+	for range t.Manager.Stopped(s.answer.Cgroups) {
+		return false
+	}
+	return true
+}
