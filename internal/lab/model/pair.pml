@@ -137,7 +137,7 @@ end:	do
 	:: d_step { stance[i] == SHARED && !cell[round[i]] -> cell[round[i]] = 1 + i }
 	:: d_step { stance[i] == SHARED && !cell[round[i]] && round[o] >= round[i] -> cell[round[i]] = 1 + o }
 	:: d_step { stance[i] == SHARED && cell[round[i]] == 1 + i -> take() }
-	:: d_step { stance[i] == SHARED && cell[round[i]] == 1 + o -> stance[i] = OUT; saidOut[i] = saidOut[i] | (1 << round[i]) }
+	:: d_step { stance[i] == SHARED && wait[i] == 0 && cell[round[i]] == 1 + o -> stance[i] = OUT; saidOut[i] = saidOut[i] | (1 << round[i]) }
 #ifdef NO_ROUND_OF_ANSWER
 	:: d_step { stance[i] == SHARED && round[i] > 0 && cell[round[i]-1] == 1 + i -> take() }
 #endif
