@@ -37,7 +37,7 @@ var ErrUndecided = errors.New("the LAN cannot be tested now")
 // errUnheard marks the result that would let this node take the addresses from a live owner.
 var errUnheard = errors.New("ARP or neighbour discovery does not pass between the nodes")
 
-// keepTesting runs the preflight for each new pair, when the peer has restarted or has news of the
+// keepTesting runs the preflight for each new pair, when the peer is back or has news of the
 // gateway, when a link with addresses has failed, returned or fallen silent, and periodically.
 func (w *Watcher) keepTesting(ctx context.Context) {
 	var tested pair.Status
@@ -51,7 +51,8 @@ func (w *Watcher) keepTesting(ctx context.Context) {
 	for {
 		changed, s := w.cfg.Keeper.Changed(), w.cfg.Keeper.Status()
 		onLAN := s.Pair.Tiebreak.Mode == state.TiebreakLAN
-		news := s.Pair != tested.Pair || s.PeerProcess != tested.PeerProcess || s.Peer.Preflight.Silent != tested.Peer.Preflight.Silent
+		peerIsBack := s.PeerProcess != tested.PeerProcess || tested.Away && !s.Away
+		news := s.Pair != tested.Pair || peerIsBack || s.Peer.Preflight.Silent != tested.Peer.Preflight.Silent
 		switch {
 		case !onLAN:
 			due = nil
