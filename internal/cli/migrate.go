@@ -85,7 +85,7 @@ func newMigration(cmd *cobra.Command, g *globals, n *nodeFlags, o migrate.Option
 				return join(quiet, g, n, o.Peer, tokenFlags{text: token}, false, false)
 			}
 			quiet.SetErr(io.Discard)
-			return initCluster(quiet, g, n, nil, nil, false, time.Second, 1) // its token is never shown
+			return initCluster(quiet, g, n, nil, new(followFlags), false, time.Second, 1) // its token is never shown
 		},
 	}
 }
