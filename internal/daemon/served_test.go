@@ -217,7 +217,8 @@ func TestOneSettingTurnsKnocksOff(t *testing.T) {
 				for _, m := range p.Machines {
 					m.Units.Filter(func(netip.AddrPort) bool { return knocked.Swap(true) })
 				}
-				if p.staysHealthy(20 * time.Second); knocked.Load() {
+				p.staysHealthy(20 * time.Second)
+				if knocked.Load() {
 					t.Error("a node still knocks")
 				}
 			})
@@ -236,7 +237,8 @@ func TestFailingURLRanksItsNodeLast(t *testing.T) {
 		p.after(3*time.Second, p.first, "outage: check "+healthz+" fails on the owner n1 (status 503)")
 		p.second.Units.Respond(nil)
 		p.first.Units.Respond(nil)
-		if p.after(15*time.Second, p.first, "healthy"); p.Takeovers() != before {
+		p.after(15*time.Second, p.first, "healthy")
+		if p.Takeovers() != before {
 			t.Error("a failure on both nodes has moved the address")
 		}
 
@@ -263,7 +265,8 @@ func TestRequiredURLSelectsTheOwnerWithoutAFile(t *testing.T) {
 
 		before := w.Takeovers()
 		p.first.PowerOff()
-		if time.Sleep(5 * time.Second); w.Takeovers() != before {
+		time.Sleep(5 * time.Second)
+		if w.Takeovers() != before {
 			t.Error("the replica stands in")
 		}
 		p.second.Units.Respond(nil)

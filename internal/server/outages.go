@@ -10,6 +10,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/node/knock"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -65,7 +66,11 @@ func (r *outageRecorder) observe(reports map[string]health.Seen) {
 				continue
 			}
 			from, lasts := before[group]
-			if !lasts {
+			switch {
+			case lasts:
+			case verdict.PortOutage(p):
+				from = now.Add(-knock.ClosedAfter)
+			default:
 				from = now
 			}
 			r.outages.add(outage{group: group, node: p.Node, reason: p.Text, from: from, until: now})

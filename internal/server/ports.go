@@ -19,6 +19,9 @@ func (srv *Server) portsOf(id string, owns bool, group *state.State, reports map
 	}
 	var knocks []health.NamedKnock
 	untested := "no other node can knock on it now"
+	if !owns {
+		untested = "no owner can knock on it at the standby's own address"
+	}
 	for _, from := range srv.Node.Known().SortedNodes() {
 		h := reports[from.ID]
 		if h.NoKnock {

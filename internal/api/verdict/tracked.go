@@ -3,6 +3,7 @@ package verdict
 import (
 	"fmt"
 
+	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 )
 
@@ -10,8 +11,11 @@ import (
 
 // ServiceOutage reports whether a problem is an outage of the owner's service, and not of an address.
 func ServiceOutage(p api.Problem) bool {
-	return p.Code == ownerServiceDown.code || p.Code == ownerPortClosed.code
+	return p.Code == ownerServiceDown.code || PortOutage(p)
 }
+
+// PortOutage reports whether a problem is such an outage that the knocks have found.
+func PortOutage(p api.Problem) bool { return p.Code == ownerPortClosed.code }
 
 func trackedServices(j *judge) {
 	for _, g := range j.Groups {
@@ -65,7 +69,9 @@ func (j *judge) judgePort(g api.Group, node string, port api.Port) {
 	if node == g.Owner {
 		where = "the owner " + node
 	}
-	if node == g.Owner && !port.Partly {
+	// If the nodes of a pair miss each other on a LAN, the link of the knocking one may be the one that has failed.
+	lanInDoubt := j.Tiebreak != nil && j.Tiebreak.Mode == string(state.TiebreakLAN) && !j.Tiebreak.Ready
+	if node == g.Owner && !port.Partly && !lanInDoubt {
 		kind = ownerPortClosed
 	}
 	p := j.Add(kind, node, "port %d of %s on %s has stopped answering %s: %s", port.Number, port.Host, where, port.From, port.Detail)

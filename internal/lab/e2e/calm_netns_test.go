@@ -152,7 +152,7 @@ func TestPausedMachineIsNoHungService(t *testing.T) {
 // It counts the whole unit, so that the daemon's calls of systemctl are included.
 func TestIdleCostOfATrackedService(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
-	length, r := lengthOf(t, "RAFTVIP_IDLE", "2m"), haproxyRecipe()
+	length, r := lengthOf(t, "RAFTVIP_IDLE", "10m"), haproxyRecipe()
 	r.edit = func(_ *site, command string) string {
 		return strings.Replace(command, "bind 192.0.2.10:80", "bind :80", 1)
 	}

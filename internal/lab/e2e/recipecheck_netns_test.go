@@ -13,7 +13,10 @@ import (
 func checkedHAProxy() recipe {
 	r := haproxyRecipe()
 	r.edit = func(_ *site, command string) string {
-		return strings.NewReplacer("bind 192.0.2.10:80", "bind :80\n    retries 0", "--service haproxy", "--service haproxy --check http://127.0.0.1/").Replace(command)
+		return strings.NewReplacer(
+			"bind 192.0.2.10:80", "bind :80\n    retries 0",
+			"--service haproxy", "--service haproxy --check http://127.0.0.1/",
+		).Replace(command)
 	}
 	r.events = func(common []recipeEvent) []recipeEvent {
 		own := []manager{byRaftvip}

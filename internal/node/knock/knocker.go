@@ -84,27 +84,31 @@ func (k *Knocker) Run(ctx context.Context) {
 		v := k.view()
 		tasks := plan(v, k.verified)
 		k.rest(tasks)
-		notBefore := time.Now()
-		notBefore = notBefore.Add(spacing * time.Duration(k.round(ctx, v, tasks)))
+		began := time.Now()
+		sent := k.round(ctx, v, tasks)
 		k.publish(tasks)
-		// A silent node returns with an unchanged report, which wakes nobody.
-		pause := wait.UntilAligned(standbyEvery)
-		if len(tasks) == 0 && len(k.records) > 0 {
-			pause = wait.UntilAligned(ownerEvery)
-		}
-		for _, t := range tasks {
-			pause = min(pause, time.Until(k.due(t)))
-		}
 		select {
-		case <-time.After(pause):
+		case <-time.After(k.pause(tasks)):
 		case <-k.woken:
 			_ = wait.Sleep(ctx, spacing) // a move comes first; the loop tests ctx
 		case <-ctx.Done():
 		}
-		if early := time.Until(notBefore); early > 0 {
+		if early := time.Duration(sent)*spacing - time.Since(began); early > 0 {
 			_ = wait.Sleep(ctx, early) // the loop tests ctx
 		}
 	}
+}
+
+// pause returns the time until the next knock or plan. A silent node returns with an unchanged report, which wakes nobody.
+func (k *Knocker) pause(tasks []task) time.Duration {
+	pause := wait.UntilAligned(standbyEvery)
+	if len(tasks) == 0 && len(k.records) > 0 {
+		pause = wait.UntilAligned(ownerEvery)
+	}
+	for _, t := range tasks {
+		pause = min(pause, time.Until(k.due(t)))
+	}
+	return pause
 }
 
 func (k *Knocker) due(t task) time.Time { return k.records[t.target].due(t.every) }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/node/service"
 )
@@ -75,9 +76,13 @@ func plan(v View, verified func(target) bool) (tasks []task) {
 
 // takesPart reports whether a node wants knocks, and has no known fault that would make them fail.
 func takesPart(h health.Seen) bool {
-	linksWork := h.Settling == "" && len(h.Faults) == 0
-	lacksAddresses := h.Owning && h.Coverage != nil && h.Coverage.Missing > 0
+	linksWork := h.Settling == "" && len(h.Faults) == 0 && !slices.ContainsFunc(h.Check.Instances, linkDown)
+	lacksAddresses := h.Coverage != nil && h.Coverage.Missing > 0
 	return h.Known && h.Age < freshReport && !h.NoKnock && linksWork && !lacksAddresses
+}
+
+func linkDown(in check.InstanceReport) bool {
+	return slices.ContainsFunc(in.Terms, func(t check.Term) bool { return t.Kind == check.KindInterface && t.Failing() })
 }
 
 // explained reports whether the node itself says that a port may not answer.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/node/service"
 )
@@ -49,7 +50,10 @@ func TestPlanKnocksOnlyWhereAnAnswerIsDue(t *testing.T) {
 		"silent peer":             {func(_, peer seen) { peer.Age = freshReport }, ""},
 		"full queue":              {func(_, peer seen) { peer.Ports[0].Overflows = true }, ""},
 		"service is down":         {func(_, peer seen) { peer.Services = []api.Service{{Name: "haproxy", State: api.ServiceDown}} }, ""},
-		"own link has a fault":    {func(self, _ seen) { self.Faults = []string{"eth0 is down"} }, ""},
+		"own cable is pulled": {func(self, _ seen) {
+			self.Check.Instances = []check.InstanceReport{{Terms: []check.Term{{Kind: check.KindInterface, Name: "eth1", Known: true}}}}
+		}, ""},
+		"own link has a fault": {func(self, _ seen) { self.Faults = []string{"eth0 is down"} }, ""},
 	} {
 		var got []string
 		for _, one := range plan(pairView(tt.edit), always) {

@@ -12,6 +12,8 @@ const (
 	timeout = 400 * time.Millisecond
 	// maxMisses is how many knocks in a row must fail. Fewer can be a reload, a move or packet loss.
 	maxMisses = 5
+	// ClosedAfter is for how long a port has failed when it is reported as closed.
+	ClosedAfter = maxMisses * timeout
 	// probation is how many knocks a port must answer in quick succession. A firewall that limits the rate of
 	// connections then shows at once, and does not pass for an outage later. iptables' "recent" counts up to 20.
 	probation = 21

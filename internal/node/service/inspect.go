@@ -63,7 +63,8 @@ func (in *inspector) lookAtAll(ctx context.Context) error {
 		if failure != nil {
 			l, err = look{}, failure
 		}
-		if in.step(ctx, s, l); l.suspicious() {
+		in.step(ctx, s, l)
+		if l.suspicious() {
 			next = lookClosely * time.Duration(1+len(l.conns)/connsPerLook)
 		}
 		ports = append(ports, in.ports.of(s.shown.Name, own)...)

@@ -92,7 +92,8 @@ func (t *Tracker) watchURL(ctx context.Context, w *urlWatch) {
 			t.Log.Info("the cluster's check has a new result", "url", s.Name, "passes", next.State == api.ServiceUp, "reason", next.failure())
 		}
 		// Aligned requests let all nodes see a change of their backends at the same time.
-		if pause = wait.UntilAligned(urlInterval); !next.doubted.IsZero() {
+		pause = wait.UntilAligned(urlInterval)
+		if !next.doubted.IsZero() {
 			pause = urlRetry
 		}
 	}

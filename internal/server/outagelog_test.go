@@ -1,0 +1,24 @@
+package server
+
+import (
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+)
+
+func TestCrashLoopIsOneOutageAndIsRecordedOnce(t *testing.T) {
+	at := func(ms int64) time.Time { return time.UnixMilli(ms) }
+	var log outageLog
+	for _, period := range [][2]int64{{0, 1000}, {4000, 5000}, {8000, 9000}, {60000, 60020}} {
+		log.add(outage{group: "web", node: "lb1", from: at(period[0]), until: at(period[1])})
+	}
+	all := log.unrecorded("web", nil, at(99000))
+	if len(all) != 1 || all[0].entry().Gap != 9*time.Second || all[0].entry().GapLeast != 3*time.Second {
+		t.Fatalf("the outages are %+v", all)
+	}
+	byAnotherNode := outage{group: "web", node: "lb1", from: at(700), until: at(8800)}.entry()
+	if left := log.unrecorded("web", []state.Move{byAnotherNode}, at(99000)); len(left)+len(log.all) > 0 {
+		t.Errorf("%+v would be recorded again", log.all)
+	}
+}
