@@ -121,7 +121,8 @@ func (m *Migration) checkOrder() error {
 	if accepted {
 		return api.WithHint(fmt.Errorf("%s runs with -V, and would leave %s on this machine", m.old.Unit, addr), "remove -V from its options, restart it, and try again")
 	}
-	return state.Refuse(state.CodeSilences, `run "raftvip migrate" on the backup first; if each machine serves some address, --force accepts a gap of some seconds`,
+	return state.Refuse(state.CodeSilences,
+		`run "raftvip migrate" on the backup first; if each machine serves some address, --force accepts a gap of some seconds`,
 		"this machine serves %s, and stopping %s would interrupt that", addr, m.old.Unit)
 }
 

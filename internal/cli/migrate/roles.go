@@ -69,7 +69,8 @@ func (m *Migration) roleNotices(st api.Status) (all []notice) {
 			}
 			n := notice{loss: fmt.Sprintf("%s %s fails on this machine, so raftvip status counts the pair as degraded", t.Kind, t.Name)}
 			if t.Kind == check.KindScript {
-				n.fix = fmt.Sprintf(`if it should pass on one machine only, add "selects_owner" to its block (%s) on both, and run: raftvip reload`, m.script(t.Name).Pos)
+				n.fix = fmt.Sprintf(`if it should pass on one machine only, add "selects_owner" to its block (%s) on both, and run: raftvip reload`,
+					m.script(t.Name).Pos)
 			}
 			n.fix = cmp.Or(n.fix, `if it should pass on one machine only, replace it by a vrrp_script with "selects_owner"`)
 			if !slices.Contains(all, n) {
@@ -83,8 +84,8 @@ func (m *Migration) roleNotices(st api.Status) (all []notice) {
 // pauseNotices says of each instance that it cannot be handed to a node.
 func pauseNotices(barred []*config.Instance, node string) (all []notice) {
 	for _, in := range barred {
-		all = append(all, notice{loss: fmt.Sprintf("a check keeps %s from taking over %s, so its addresses pause for some seconds while their machine changes daemons",
-			node, in.Name)})
+		const loss = "a check keeps %s from taking over instance %s, whose addresses pause for some seconds while their machine changes daemons"
+		all = append(all, notice{loss: fmt.Sprintf(loss, node, in.Name)})
 	}
 	return all
 }

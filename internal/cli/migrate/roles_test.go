@@ -27,7 +27,8 @@ func failsOn(kind string, nodes ...int) func(*api.Status) {
 		for _, i := range nodes {
 			n := &st.Nodes[i]
 			n.Alive, n.Eligible, n.Why = true, false, "is in fault"
-			n.Checks = []check.InstanceReport{{Name: "V", Ready: true, Faults: []string{"primary failed"}, Terms: []check.Term{{Kind: kind, Name: "primary", Known: true}}}}
+			terms := []check.Term{{Kind: kind, Name: "primary", Known: true}}
+			n.Checks = []check.InstanceReport{{Name: "V", Ready: true, Faults: []string{"primary failed"}, Terms: terms}}
 		}
 	}
 }
@@ -44,7 +45,7 @@ func TestDatabasePairMigratesFromItsReplica(t *testing.T) {
 		h.spoil = failsOn(check.KindScript, 0)
 		testutil.Must(t, h.run(Options{}))
 		h.wantRaftvip()
-		wantText(t, h.talk.String(), `add "selects_owner" to its block (`+h.Path(oldFile)+":1)", "its addresses pause")
+		wantText(t, h.talk.String(), `add "selects_owner" to its block (`+h.Path(oldFile)+":1)", "addresses pause")
 		next = h.invited()
 	})
 	onBackup(t, "a weight does not keep the address away", writer, func(t *testing.T, h *fakeHost) {
@@ -72,7 +73,7 @@ func TestDatabasePairMigratesFromItsReplica(t *testing.T) {
 
 		testutil.Must(t, h.undo(Options{}))
 		h.wantSteps(slices.Concat([]string{"stage beside", "leave --force"}, restoreSteps)...)
-		wantText(t, h.talk.String(), "a check keeps there from taking over V")
+		wantText(t, h.talk.String(), "a check keeps there from taking over instance V")
 	})
 	onBackup(t, "the check fails under raftvip", writer, func(t *testing.T, h *fakeHost) {
 		h.serves, h.peerPreempts, h.spoil = true, false, failsOn(check.KindScript, 0, 1)
