@@ -37,9 +37,6 @@ const (
 // statusLag is how long status may differ from what the client sees.
 const statusLag = 5 * time.Second
 
-// statusTakes is the time from the start of the command to its verdict, on a busy machine.
-const statusTakes = 500 * time.Millisecond
-
 // outage returns all time without service, and the first failure.
 func (o observation) outage() (total time.Duration, first error) {
 	for _, r := range o.requests {
@@ -87,8 +84,7 @@ func (o observation) judgeStatus(step eventStep) error {
 	for _, st := range o.statuses {
 		served, failed := o.between(st.at-statusLag, st.at)
 		_, failsSoon := o.between(st.at, st.at+time.Second)
-		justEnded, _ := o.between(st.at, st.at+statusTakes)
-		longOutage := st.at >= statusLag && !served && !justEnded
+		longOutage := st.at >= statusLag && !served && !o.clearsEarly(st)
 		allServed := !failed && !failsSoon
 		var wrong string
 		switch {
@@ -104,6 +100,15 @@ func (o observation) judgeStatus(step eventStep) error {
 		return fmt.Errorf("%s: after %v, %s said %q", wrong, st.at.Round(time.Millisecond), st.node, st.text)
 	}
 	return nil
+}
+
+// clearsEarly reports whether status has shown the outage, and the client is served within statusLag of
+// its last alarm. A database passes its check a moment before it commits again.
+func (o observation) clearsEarly(st statusResult) bool {
+	return slices.ContainsFunc(o.statuses, func(alarm statusResult) bool {
+		served, _ := o.between(st.at, alarm.at+statusLag)
+		return alarm.code != checkHealthy && alarm.at < st.at && served
+	})
 }
 
 // saidBefore reports whether the node's previous verdict was the same. A single verdict can fall into a
@@ -137,6 +142,8 @@ func TestJudgeOfTheRecipes(t *testing.T) {
 	}{
 		{"status follows an outage", ".xxxxxxx..", "0002222220", nil, patient, "<nil>"},
 		{"status misses an outage", ".xxxxxxx..", "0000000000", nil, patient, "green outage"},
+		{"status clears a moment early", ".xxxxxxx..", "0022220000", nil, patient, "<nil>"},
+		{"status clears far too early", ".xxxxxxxx.", "0022000000", nil, patient, "green outage"},
 		{"status invents an outage", "..........", "0000220000", nil, patient, "no client saw"},
 		{"a harmless step alarms", "...", "010", nil, eventStep{quiet: true}, "without a cause"},
 		{"a long outage", ".x.", "000", nil, eventStep{}, "without service"},
