@@ -1,12 +1,14 @@
 package daemon_test
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/testutil"
@@ -43,14 +45,19 @@ func TestReturningNodeWaitsAsABackup(t *testing.T) {
 	}
 }
 
-func TestServiceThatDiesOnEachOwnerMovesTheAddressEverLessOften(t *testing.T) {
-	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
-		all := startServed(w, daemontest.File(150, tracks), daemontest.File(100, tracks))
+func TestURLThatFailsOnEachOwnerMovesTheAddressEverLessOften(t *testing.T) {
+	withServedPair(t, nil, func(t *testing.T, p servedPair) {
+		w, all := p.World, []*daemontest.Machine{p.first, p.second}
+		p.set(state.SetCommand{Check: new(healthz)})
+		time.Sleep(3 * time.Second)
 		before := w.Takeovers()
 		for range 40 {
-			owner := w.Owner(daemontest.VIP)
 			for _, m := range all {
-				m.Units.Set(haproxy, m != owner)
+				var result error
+				if m == w.Owner(daemontest.VIP) {
+					result = errors.New("status 503")
+				}
+				m.Units.Respond(result)
 			}
 			time.Sleep(500 * time.Millisecond)
 		}

@@ -17,7 +17,7 @@ func HarmOf(owner, target Node) (_ Harm, harmful bool) {
 	case target.Coverage.Missing > owner.Coverage.Missing:
 		return Harm{fmt.Sprintf("%s %s, fewer than %s", target.name(), target.Coverage, owner.name()), fixFirst}, true
 	case len(target.Down) > len(owner.Down):
-		units := slices.DeleteFunc(slices.Clone(target.Down), func(name string) bool { return strings.Contains(name, "://") })
+		units := target.unitsDown()
 		if len(units) == 0 { // only the cluster's check URL fails
 			return Harm{target.ServicesDown(), fixFirst}, true
 		}

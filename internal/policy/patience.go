@@ -97,7 +97,7 @@ func (p *Patience) Review(now time.Duration, d Decision, self Node, nodes []Node
 		return d.postponed(until-now, self.name()+" has only just taken over, and waits for its hooks and checks")
 	}
 	target := nodes[slices.IndexFunc(nodes, func(n Node) bool { return n.ID == d.To })]
-	bothFail := d.cause == ranksLower && p.relapsed(self) && target.GaveUp > 0
+	bothFail := d.cause == ranksLower && p.relapsed(self) && target.GaveUp > 0 && self.mayFailByTakeover()
 	pause := doubled(firstLoopPause, p.gaveUp+target.GaveUp-loopAfter)
 	if until := p.failingSince + pause; bothFail && now < until {
 		d.Loop = fmt.Sprintf("%s, and %s failed as the owner too; the next move waits %s", p.describeLoop(self), target.name(), inSeconds(pause))
@@ -105,6 +105,10 @@ func (p *Patience) Review(now time.Duration, d Decision, self Node, nodes []Node
 	}
 	return d
 }
+
+// mayFailByTakeover reports whether the takeover can have caused the owner's failure. Only a hook can stop
+// a service. Without one, each move away from a dead service serves the clients again.
+func (n Node) mayFailByTakeover() bool { return n.HasMasterHook || len(n.unitsDown()) == 0 }
 
 // graceEnds returns the time until which a new owner keeps the group.
 func (p *Patience) graceEnds(self Node, d Decision) time.Duration {

@@ -129,11 +129,11 @@ func TestOnlyMovesAwayFromAFailureAreFast(t *testing.T) {
 
 func TestLoopsBackOff(t *testing.T) {
 	for name, describe := range map[string]scene{
-		"a check fails on each holder":   func(n *Node, _, owned time.Duration) { n.failCheck(owned > 0) },
-		"a slow check":                   func(n *Node, _, owned time.Duration) { n.failCheck(owned > 3*sec) },
-		"only on the preferred holder":   func(n *Node, _, owned time.Duration) { n.failCheck(owned > 0 && n.ID == "a") },
-		"a fault of the preferred one":   func(n *Node, _, owned time.Duration) { n.fault(owned > 0 && n.ID == "a") },
-		"the service dies under traffic": func(n *Node, _, owned time.Duration) { n.failService(owned > 0) },
+		"a check fails on each holder": func(n *Node, _, owned time.Duration) { n.failCheck(owned > 0) },
+		"a slow check":                 func(n *Node, _, owned time.Duration) { n.failCheck(owned > 3*sec) },
+		"only on the preferred holder": func(n *Node, _, owned time.Duration) { n.failCheck(owned > 0 && n.ID == "a") },
+		"a fault of the preferred one": func(n *Node, _, owned time.Duration) { n.fault(owned > 0 && n.ID == "a") },
+		"a hook breaks the service":    func(n *Node, _, owned time.Duration) { n.HasMasterHook = true; n.failService(owned > 0) },
 	} {
 		for _, count := range []int{2, 3} {
 			moves, loop := play(count, describe)
@@ -142,6 +142,13 @@ func TestLoopsBackOff(t *testing.T) {
 				t.Errorf("%s, %d nodes: moves at %v; loop %q", name, count, moves, loop)
 			}
 		}
+	}
+}
+
+func TestServiceThatNoHookTouchesIsAlwaysLeft(t *testing.T) {
+	moves, loop := play(2, func(n *Node, now, owned time.Duration) { n.failService(owned >= 900*ms && now < 10*sec) })
+	if len(moves) != 10 || loop == "" {
+		t.Errorf("moves at %v, want one a second; loop %q", moves, loop)
 	}
 }
 

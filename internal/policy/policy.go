@@ -168,6 +168,11 @@ func (n Node) ServicesDown() string {
 	return "service " + strings.Join(n.Down, ", ") + " is down on " + n.name()
 }
 
+// unitsDown is Down without the cluster's check URL.
+func (n Node) unitsDown() []string {
+	return slices.DeleteFunc(slices.Clone(n.Down), func(name string) bool { return strings.Contains(name, "://") })
+}
+
 // waits says that the node's checks have not all given a result.
 func (n Node) waits() string {
 	if n.Awaited == "" {

@@ -24,7 +24,7 @@ func TestHookThatRestartsTheServiceKeepsTheAddress(t *testing.T) {
 	f.run(lb1, "raftvip transfer lb2")
 	f.prints(lb2, "cat /root/states", "MASTER")
 	time.Sleep(2 * time.Second)
-	if owner := f.waitOwner(documentedVIP, lb1, lb2); owner != lb2 || strings.Contains(f.run(lb2, "raftvip history"), "is down on") {
+	if owner := f.waitOwner(documentedVIP, lb1, lb2); owner != lb2 || strings.Contains(f.run(lb2, "raftvip history"), "the best eligible node") {
 		t.Fatalf("%s owns after:\n%s", owner.Name, f.run(lb2, "raftvip history"))
 	}
 	f.becameMaster("the transfer", 0, 1)

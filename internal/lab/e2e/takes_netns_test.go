@@ -99,7 +99,7 @@ func TestIPv6DisabledOnTheOwner(t *testing.T) {
 		t.Errorf("reason %q", m.Reason)
 	}
 	// An operator cannot send it there, and the next failure does not lead there.
-	fails(t, second, 1, []string{first.Name + " can add 1 of 2 addresses", "fewer than this node"}, "transfer", first.Name)
+	fails(t, second, 1, []string{first.Name + " can add 1 of 2 addresses", "fewer than n2"}, "transfer", first.Name)
 	disableIPv6(t, second, true)
 	third := settled(t, c, first, second)
 	get[any](t)(c.Lab.WaitOwner(bounded(t, 10*time.Second), vip6, third.Host))

@@ -38,6 +38,8 @@ type Fault struct {
 	// Pair: it needs a lab of two nodes, which has a gateway.
 	Pair bool
 
+	// rest is how long a raftvip owner works before the fault. A check that fails after each takeover would count as a loop.
+	rest   time.Duration
 	inject func(ctx context.Context, r *Rig, owner *netlab.Host) (undo, error)
 }
 
@@ -80,7 +82,7 @@ func Faults() []Fault {
 		{Name: "term", Title: "SIGTERM", Moves: true, Planned: true, inject: term},
 		{Name: "transfer", Title: "planned move", Moves: true, Planned: true, inject: move},
 		{Name: "drain", Title: "drain", Moves: true, Planned: true, Ours: true, inject: drain},
-		{Name: "check", Title: "failed check", Moves: true, Planned: true, inject: failCheck},
+		{Name: "check", Title: "failed check", Moves: true, Planned: true, rest: 7 * time.Second, inject: failCheck},
 		{Name: "priority", Title: "priority change", Moves: true, Planned: true, inject: demote},
 		{Name: "locked-transfer", Title: "planned move, 600 addresses, nftables locked", MayRefuse: true, Many: true, Ours: true, inject: locked(move)},
 		{Name: "locked-drain", Title: "drain, 600 addresses, nftables locked", Moves: true, Many: true, Ours: true, inject: locked(drain)},

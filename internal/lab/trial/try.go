@@ -81,6 +81,9 @@ func (r Result) OK() bool {
 func (r *Rig) Try(ctx context.Context, f Fault, hold time.Duration) (res Result, err error) {
 	res = Result{Product: r.Product.Name(), Fault: f.Name, Detection: r.System.Detection()}
 	owner, err := r.Settle(ctx)
+	if err == nil && r.System.Strict() {
+		err = sleep(ctx, f.rest)
+	}
 	if err != nil {
 		return res, fmt.Errorf("%s: before %s: %w", res.Product, f.Name, err)
 	}
