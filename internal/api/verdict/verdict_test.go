@@ -135,6 +135,15 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 		{"config-not-in-force", 0, "degraded: lb2: its configuration file is not in force: WHY", func(s status) { s.Nodes[1].ConfigError = "WHY" }},
 		{"lvs-not-running keepalived-runs", 0, "degraded: LVS", func(s status) { s.Config = api.Config{Rival: "VRRP", Unbalanced: "LVS"} }},
 		{"check-fails no-standby", 0, "degraded: script chk fails on the owner lb1", func(s status) { term(s, 0).OK, term(s, 1).OK = false, false }},
+		{"owner-port-closed", 0, "outage: port 80 of HOST on the owner lb1 has stopped answering lb2: WHY", func(s status) {
+			s.Groups[0].Nodes[0].Ports = []api.Port{{Number: 80, State: api.PortClosed, Host: "HOST", From: "lb2", Detail: "WHY"}}
+		}},
+		{"port-closed", 0, "degraded: port 80 of HOST on lb2 has stopped answering lb1: WHY", func(s status) {
+			s.Groups[0].Nodes[1].Ports = []api.Port{{Number: 80, State: api.PortClosed, Host: "HOST", From: "lb1", Detail: "WHY"}}
+		}},
+		{"service-full", 0, "degraded: service haproxy on the owner lb1 keeps its connections, but accepts no new ones", func(s status) {
+			s.Groups[0].Nodes[0].Services = []api.Service{{Name: "haproxy", State: api.ServiceUp, Full: true}}
+		}},
 		{"service-down", 0, "degraded: service haproxy is down on lb2", func(s status) {
 			s.Groups[0].Nodes[1].Services, s.Cluster.Tolerates = []api.Service{{Name: "haproxy", State: api.ServiceDown}}, new(0)
 		}},
