@@ -143,6 +143,13 @@ func TestTrackSaysAtOnceWhatIsWrongWithAService(t *testing.T) {
 			}
 		}
 		daemontest.Must[api.Done](all[1], api.PathTrack, api.TrackRequest{Service: "later", Tracked: true, Force: true})
+
+		all[1].Stop() // it may have the service
+		w.AwaitOwner(daemontest.VIP, all[0])
+		track.Service = "nginx"
+		if said := daemontest.Must[api.Done](all[0], api.PathTrack, track).Warnings; !mentions(said, "cannot ask n2") {
+			t.Errorf("the warnings are %q", said)
+		}
 	})
 }
 

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -9,12 +10,13 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/node/service"
 )
 
 const (
 	// pathUnit asks a member about a service that is not tracked yet.
 	pathUnit   = "/v1/service/unit"
-	unitWithin = 3 * time.Second
+	unitWithin = 10 * time.Second
 )
 
 // A unitAnswer is what a member says about a service.
@@ -44,16 +46,17 @@ func (srv *Server) track(ctx context.Context, in api.TrackRequest) (done api.Don
 	return done, srv.Node.Apply(ctx, state.Command{Track: &state.TrackCommand{Service: in.Service, Tracked: in.Tracked}})
 }
 
-// surveyService asks the members about a service. It refuses one that none of them is known to have.
+// surveyService asks the members about a service. It refuses one that all of them say they lack.
 func (srv *Server) surveyService(ctx context.Context, in api.TrackRequest) (warnings []string, _ error) {
 	if err := state.CheckService(in.Service); err != nil {
 		return nil, state.Refuse(state.CodeBadRequest, "", "%s", err)
 	}
 	owners := slices.DeleteFunc(srv.Node.State().SortedNodes(), func(n state.NodeRecord) bool { return n.Witness })
+	api.Progress(ctx, "asking the nodes about service %s", in.Service)
 	answers := inParallel(owners, func(n state.NodeRecord) (out unitAnswer) {
 		member := doctor.Member{ID: n.ID, Name: n.Name, Address: n.Address}
 		if err := askMember(ctx, srv, &member, unitWithin, pathUnit, in, &out, srv.describeUnit); err != nil {
-			return unitAnswer{Absent: true, Warnings: []string{fmt.Sprintf("cannot ask %s about service %s: %s", n.Name, in.Service, oneLine(err))}}
+			return unitAnswer{Warnings: []string{fmt.Sprintf("cannot ask %s about service %s: %s", n.Name, in.Service, oneLine(err))}}
 		}
 		return out
 	})
@@ -74,5 +77,8 @@ func (srv *Server) describeUnit(ctx context.Context, in api.TrackRequest) (unitA
 		return unitAnswer{Absent: true}, err
 	}
 	u, err := srv.Services.Manager.Show(ctx, in.Service)
+	if errors.Is(err, service.ErrNoSystemd) {
+		return unitAnswer{Absent: true, Warnings: []string{srv.Node.Self().Name + " does not run systemd, so the service counts as down there"}}, nil
+	}
 	return unitAnswer{Absent: u.Absent(), Warnings: u.Warnings(in.Service, srv.Node.Self().Name)}, err
 }

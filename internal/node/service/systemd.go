@@ -19,6 +19,9 @@ import (
 // markerDir is where raftvip-track@.service keeps a file for each service that is up.
 const markerDir = "/run/raftvip-track"
 
+// ErrNoSystemd means that the machine can have no tracked service.
+var ErrNoSystemd = errors.New("this machine does not run systemd")
+
 // Systemd is the real Manager.
 type Systemd struct{}
 
@@ -30,7 +33,7 @@ const shownProperties = "--property=LoadState,ActiveState,SubState,Result,Job,Ma
 // Show implements Manager.
 func (Systemd) Show(ctx context.Context, name string) (Unit, error) {
 	if !systemctl.Booted() {
-		return Unit{}, errors.New("this machine does not run systemd")
+		return Unit{}, ErrNoSystemd
 	}
 	out, err := systemctl.Run(ctx, "show", shownProperties, name+".service")
 	if err != nil {
