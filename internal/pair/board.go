@@ -20,6 +20,8 @@ type Status struct {
 	// InTouch means that the peer responds in every group. Away means that it has been silent for a
 	// whole timeout in some group, and Absent that it has in all groups.
 	InTouch, Away, Absent bool
+	// Blocked is View.Blocked of some group.
+	Blocked bool
 	// FollowsOwner means that no register decides: there is none, or neither node can use it.
 	FollowsOwner bool
 }

@@ -225,6 +225,7 @@ func (l *loop) status(s *state.State, in inputs, seen survey) Status {
 	out.Complete = out.Active && seen.complete
 	out.InTouch = out.Active && out.Recorded(r.Pair) && !gone && !seen.quiet && !seen.blocked
 	out.Away = gone || seen.silence >= seen.promise
+	out.Blocked = seen.blocked
 	out.Absent = gone || !seen.heard
 	out.FollowsOwner = r.Tiebreak.Mode != state.TiebreakRegister || in.preflight.Fault != "" && in.peer.Preflight.Fault != ""
 	return out

@@ -46,7 +46,10 @@ func (s *Service) solitude() solitude {
 		if addr := s.lan.Gateway().Addr; addr.IsValid() {
 			gateway = "the gateway " + addr.String()
 		}
-		out.hindrance, out.waive = "it must reach "+gateway+", or it may be the one that is cut off", s.howToWaive()
+		out.hindrance = "it must reach " + gateway + ", or it may be the one that is cut off"
+		if s.lan.GatewayIsSilent() || s.keeper.Status().Own.Preflight.Fault != "" {
+			out.waive = s.howToWaive()
+		}
 	}
 	return out
 }

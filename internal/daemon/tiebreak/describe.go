@@ -185,6 +185,8 @@ func (d *description) settling(t state.Tiebreak) {
 	switch {
 	case !d.Nodes[0].Tested || !d.Nodes[1].Tested:
 		d.problem(waitFix, "the tie-breaker has not been tested from both nodes yet")
+	case d.status.Blocked:
+		d.problem(waitFix, "%s may not own yet", d.self)
 	case t.Mode == state.TiebreakRegister && (d.Holder != "" || d.status.Own.Position != d.status.Peer.Position):
 		d.problem(waitFix, "if %s fails now, the other node cannot take over, because it has not caught up yet", cmp.Or(d.Holder, d.self))
 	default:

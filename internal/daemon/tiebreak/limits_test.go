@@ -109,6 +109,20 @@ func TestLoneNodeCanDoWithoutItsGateway(t *testing.T) {
 	}
 }
 
+func TestNodeThatBootsWithoutARouteIsToldTheWayOut(t *testing.T) {
+	onLAN(t, dt.LANFaults{}, func(p lanPair) {
+		p.owner.PowerOff()
+		p.LAN.Set(dt.LANFaults{GatewayOff: true, NoRoute: true})
+		p.expect(nil, time.Hour, p.standby.PowerOff())
+		if got := p.warnings(); !strings.Contains(got, "raftvip tiebreak set lan gateway none") {
+			p.t.Errorf("warnings: %s", got)
+		}
+		p.expect(p.standby, 0, func() {
+			dt.Must[api.Tiebreak](p.standby, api.PathTiebreakSet, api.TiebreakRequest{Setting: "lan gateway none"})
+		})
+	})
+}
+
 func TestPairWithoutATiebreakerCanSetLAN(t *testing.T) {
 	onLAN(t, dt.LANFaults{}, func(p lanPair) {
 		for _, setting := range []string{"off", "lan"} {

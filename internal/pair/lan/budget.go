@@ -13,7 +13,7 @@ const (
 	// spareShare is for the loop's frames that no lease waits for.
 	spareShare = 5
 	testShare  = 4
-	// takeoverShare replaces the shares of the patrol and the preflight while a takeover may be due.
+	// takeoverShare replaces the share of the patrol while a takeover may be due.
 	takeoverShare = 3
 	// needed is for a frame that a lease waits for. It is counted, and never held back.
 	needed = maxARP + 1

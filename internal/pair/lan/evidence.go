@@ -77,6 +77,7 @@ func (r reach) answer(now time.Duration, t timing) reach {
 	} else if r.tries <= retries+1 {
 		r.delay = min(max(late, 0), t.pace*3/5, r.delay+3*t.tick())
 	}
+	r.asked = max(r.asked, r.credit) // resume needs no further question
 	r.answered, r.pending, r.credit, r.tries = r.credit, 0, 0, 0
 	return r
 }
@@ -90,9 +91,11 @@ func (r reach) due(t timing, urgent bool) time.Duration {
 		return r.asked + r.delay + 2*t.tick()
 	case r.pending != 0 && (urgent || r.tries <= retries):
 		return r.asked + min(slowAsk, t.promise)
-	case r.pending == 0 && urgent:
+	case r.pending != 0:
+		return r.asked + idleAsk/2 // the peer may be cut off too, and must soon learn of a recovery
+	case urgent:
 		return r.answered + t.askEvery() - r.delay
-	case r.pending == 0 && r.serving:
+	case r.serving:
 		return r.answered + max(slowAsk, t.promise)
 	}
 	return max(r.asked, r.answered) + idleAsk

@@ -111,7 +111,7 @@ func TestGatewayThatBecomesSlowIsAskedOnceAgain(t *testing.T) {
 }
 
 func TestGatewayIsAskedAtOnceAfterAPauseOrALinksReturn(t *testing.T) {
-	r, now := reach{}, start+time.Second
+	r, now := reach{}, start+idleAsk/2
 	for range retries + 2 {
 		r = r.ask(start, usual)
 	}

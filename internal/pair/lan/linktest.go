@@ -39,7 +39,9 @@ type test struct {
 	wire *wire
 	// limit is its share of the budget.
 	limit int
-	peer  Heard
+	// abandon, if not nil, ends the test when a takeover may be due.
+	abandon context.CancelFunc
+	peer    Heard
 	// stranger names a third machine that answers for an address, or is "".
 	stranger string
 	// unsent says why the last question to the gateway could not be sent, or is nil.
@@ -50,14 +52,26 @@ func (w *Watcher) newTest() *test {
 	return &test{Watcher: w, wire: newWire(&w.cfg, nil), limit: testShare}
 }
 
-// spend reports whether the test may send a frame. It leaves nearly all frames to a takeover that may be due.
-func (t *test) spend() bool {
-	for _, g := range t.cfg.Keeper.Vote().Groups() {
-		if v := g.View(); v.Voter != "" && v.Quiet() && !v.Backed && !v.OnLAN && !t.knowledge().unreached.IsValid() {
-			return t.Watcher.spend(min(t.limit, takeoverShare))
+// takeoverMayBeDue reports whether some group misses its peer, and has no lease here.
+func (w *Watcher) takeoverMayBeDue() bool {
+	for _, g := range w.cfg.Keeper.Vote().Groups() {
+		if v := g.View(); v.Voter != "" && v.Quiet() && !v.Backed && !v.OnLAN {
+			return !w.knowledge().unreached.IsValid()
 		}
 	}
-	return t.Watcher.spend(t.limit)
+	return false
+}
+
+// spend reports whether the test may send a frame. A takeover can need the whole budget.
+func (t *test) spend() bool {
+	switch {
+	case !t.takeoverMayBeDue():
+		return t.Watcher.spend(t.limit)
+	case t.abandon != nil:
+		t.abandon()
+		return false
+	}
+	return t.Watcher.spend(takeoverShare)
 }
 
 // await waits until a frame leaves room for a takeover in the budget.

@@ -113,7 +113,9 @@ func (w *Watcher) Preflight(ctx context.Context) pair.Preflight {
 	w.testing.Lock()
 	defer w.testing.Unlock()
 	s := w.cfg.Keeper.Status()
-	result, err := w.preflight(ctx, s)
+	ctx, abandon := context.WithCancel(ctx)
+	defer abandon()
+	result, err := w.preflight(ctx, abandon, s)
 	switch {
 	case ctx.Err() != nil:
 		return pair.Preflight{}
@@ -128,7 +130,7 @@ func (w *Watcher) Preflight(ctx context.Context) pair.Preflight {
 	return result
 }
 
-func (w *Watcher) preflight(ctx context.Context, s pair.Status) (result pair.Preflight, err error) {
+func (w *Watcher) preflight(ctx context.Context, abandon context.CancelFunc, s pair.Status) (result pair.Preflight, err error) {
 	gateway, unreached := w.cfg.gatewayOf(s.Pair.Tiebreak.Gateway, w.targets())
 	use := func(k *knowledge) {
 		if gateway.mac != nil || unreached == nil && (k.gateway.Link != gateway.Link || k.gateway.Addr != gateway.Addr) {
@@ -152,6 +154,7 @@ func (w *Watcher) preflight(ctx context.Context, s pair.Status) (result pair.Pre
 	// The other tests take a second. Until a new process of the peer has replied, a takeover needs the slow probes.
 	wait.Notify(w.hello)
 	t := w.newTest()
+	t.abandon = abandon
 	defer t.wire.close()
 	if unreached == nil && !t.reaches(ctx, &gateway, gatewayTries, testEvery) {
 		unreached = t.unanswered(gateway)
@@ -165,6 +168,9 @@ func (w *Watcher) preflight(ctx context.Context, s pair.Status) (result pair.Pre
 		}
 	})
 	advertised, forwards := w.greet(ctx)
+	if ctx.Err() != nil {
+		return result, ctx.Err()
+	}
 	unheard, peer := errors.Is(err, errUnheard), w.addrOf(s.PeerID)
 	// Heartbeats that pass where probes do not show a filter. On a cable of their own they show
 	// nothing: the owner's port may be the faulty one, and its peer must be able to replace it.

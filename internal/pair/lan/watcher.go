@@ -175,6 +175,9 @@ func (w *Watcher) debug(what string, err error) {
 // Gateway returns the gateway that was last found, or the zero value.
 func (w *Watcher) Gateway() Gateway { return w.knowledge().gateway }
 
+// GatewayIsSilent reports whether the gateway fails to answer while the peer is overdue.
+func (w *Watcher) GatewayIsSilent() bool { return w.knowledge().silent }
+
 // Hindrance returns why this node would not take over from a dead peer, or nil. The takeover uses
 // the same function.
 func (w *Watcher) Hindrance() error { return errors.Join(w.cfg.Obstacle(), w.knowledge().unheard) }
