@@ -47,7 +47,8 @@ type world struct {
 // inWorld forms a pair as init and join do, and passes it to use.
 func inWorld(t *testing.T, l *layout, use func(*world)) {
 	daemontest.Run(t, func(t *testing.T, daemons *daemontest.World) {
-		w := &world{t: t, daemons: daemons, heals: map[daemontest.Direction]func(){}, conditions: conditions{layout: l, timeout: l.firstTimeout()}, random: rand.New(rand.NewPCG(1, 1))}
+		w := &world{t: t, daemons: daemons, heals: map[daemontest.Direction]func(){}, random: rand.New(rand.NewPCG(1, 1))}
+		w.conditions = conditions{layout: l, timeout: l.firstTimeout()}
 		w.judge, daemons.Wiring = newJudge(w), &wiring{world: w}
 		w.addRouters()
 		hookDisks(w.useDisk)

@@ -54,7 +54,8 @@ func (b *bench) gapSeries(section string, p trial.Product, detection time.Durati
 				Hold: hold, HoldThaws: holdFault,
 				Report: func(r trial.Result) {
 					b.plan.advance(per)
-					b.plan.note("%-24s %-9s gap %s ms, overlap %s ms, stall %s ms, took %s s %s", r.Product, r.Fault, trial.Millis(r.Gap+r.OtherGaps), trial.Millis(r.Overlap), trial.Millis(r.FaultStall), fmt.Sprintf("%.1f", r.Took.Seconds()), r.Problem)
+					b.plan.note("%-24s %-9s gap %s ms, overlap %s ms, stall %s ms, took %s s %s", r.Product, r.Fault, trial.Millis(r.Gap+r.OtherGaps),
+						trial.Millis(r.Overlap), trial.Millis(r.FaultStall), fmt.Sprintf("%.1f", r.Took.Seconds()), r.Problem)
 				},
 			}
 			rs, err := s.Run(ctx)
