@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# fetch.sh kernel|userland RELEASE ARCH DIR
+# fetch.sh kernel|userland|system RELEASE ARCH DIR
 #
 # Makes DIR with files.cpio, a part of an initramfs, and for a kernel with vmlinuz. Packages come
 # from the Debian mirror that this machine uses, checked by apt. Nothing is installed.
@@ -8,7 +8,9 @@ part=$1 release=$2 arch=$3 dir=$4
 
 programs="busybox-static bash kmod util-linux iproute2 nftables keepalived libteam-utils nfs-kernel-server"
 modules="veth bridge nf_tables nft_counter nft_meta_bridge sch_ingress sch_tbf sch_netem cls_bpf unix_diag tun
-	macvlan ipvlan 8021q bonding team team_mode_activebackup dummy vrf vxlan nfsd nfsv3 nfsv4"
+	macvlan ipvlan 8021q bonding team team_mode_activebackup dummy vrf vxlan nfsd nfsv3 nfsv4
+	overlay inet_diag tcp_diag nf_conntrack_netlink nft_chain_nat nft_ct nft_fib_ipv4 nft_redir ip_vs ip_vs_sh"
+services=systemd-sysv,iproute2,procps,kmod,nftables,curl,keepalived,ipvsadm,nginx
 
 work=$dir.part
 rm -rf "$work"
@@ -31,6 +33,12 @@ userland() {
 		case $deb in archives/perl* | archives/*python*) ;; *) dpkg-deb --extract "$deb" tree ;; esac
 	done
 	rm -rf tree/usr/share tree/usr/lib/*/{gconv,perl}
+}
+
+# system installs Debian below /debian, for tests that boot machines with systemd. It needs root.
+system() {
+	debootstrap --variant=minbase --arch="$arch" --include="$services" "$release" tree/debian "$mirror"
+	rm -rf tree/debian/{usr/share/{doc,locale,man}/*,var/cache/apt/archives/*.deb,var/lib/apt/lists/*}
 }
 
 # with_parts prints a package and the versioned linux-* packages that it depends on: newer

@@ -72,15 +72,41 @@ func assemble(ctx context.Context, o options, k kernel, suites []suite, work str
 		if o.run != "" {
 			s.run = o.run
 		}
-		script = fmt.Appendf(script, "suite %s /%s '%s'\n", s.name, programs[0], s.run)
+		enter := ""
+		if s.needs == machines {
+			if err := addSystem(ctx, o, k, s, built, work); err != nil {
+				return err
+			}
+			enter = "in_debian"
+		}
+		script = fmt.Appendf(script, "suite %s /%s '%s' %s\n", s.name, programs[0], s.run, enter)
 	}
 	if err := os.WriteFile(filepath.Join(work, "init"), append(script, "finish\n"...), 0o755); err != nil {
 		return err
 	}
 	// Linux unpacks archives that follow one another into one tree.
 	const pack = `set -eo pipefail; ln -s "$1/vmlinuz" .
-{ cat "$1/files.cpio" "$2/files.cpio"; echo init | cpio -oH newc; printf '%s\n' "${@:4}" | sort -u | cpio -oH newc -D "$3"; } > initramfs`
+{ cat "$1/files.cpio" "$2/files.cpio"; echo init | cpio -oH newc; printf '%s\n' "${@:4}" | sort -u | cpio -oH newc -D "$3"; } >> initramfs`
 	_, err = command(ctx, work, append([]string{"bash", "-c", pack, "pack", linux, userland, built}, files...)...)
+	return err
+}
+
+// addSystem begins the initramfs with Debian below /debian. A guest has no compiler, so the suite's tests
+// first run here to build the package and the previous release.
+func addSystem(ctx context.Context, o options, k kernel, s suite, built, work string) error {
+	system, err := fetch(ctx, o.dir, "system", userlandRelease, k.arch)
+	if err != nil {
+		return err
+	}
+	const pack = `set -eo pipefail; system=$1 built=$2 work=$3 pkg=$4
+mkdir -p "$work"/debian/{built,src/$pkg}
+cp -r --parents docs/recipes "$work/debian/src"
+cd "$pkg"
+RAFTVIP_NETNS=1 RAFTVIP_BINARY=$built/raftvip RAFTVIP_BUILD_DIR=$work/debian/built "$built/${pkg##*/}.test" -test.run '^TestBuildsForAGuest$' >&2
+cd "$work"
+rm -r debian/built/{stage,programs}
+{ cat "$system/files.cpio"; find debian | cpio -oH newc; } > initramfs`
+	_, err = command(ctx, "", "bash", "-c", pack, "pack", system, built, work, s.pkg)
 	return err
 }
 
@@ -92,7 +118,7 @@ func build(ctx context.Context, s suite, arch, dir string) ([]string, error) {
 		return err
 	}
 	tests := filepath.Base(s.pkg) + ".test"
-	if err := compile(tests, s.pkg, "test", "-c", "-vet=off"); err != nil || !s.daemon {
+	if err := compile(tests, s.pkg, "test", "-c", "-vet=off"); err != nil || s.needs == nothing {
 		return []string{tests}, err
 	}
 	return []string{tests, "raftvip"}, compile("raftvip", "cmd/raftvip", "build")

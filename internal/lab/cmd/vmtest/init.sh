@@ -19,11 +19,23 @@ ip link set lo up
 
 export RAFTVIP_NETNS=1 RAFTVIP_VM=1 RAFTVIP_BINARY=/raftvip
 
-# suite NAME PROGRAM PATTERN
+# in_debian runs a test program with /debian as the root of its mount namespace, which pivot_root needs.
+in_debian() {
+	ln -f "$1" /raftvip /debian/
+	modprobe ip_vs # a machine cannot load modules
+	RAFTVIP_BUILD_DIR=/built RAFTVIP_RECIPE_EVENTS=. /usr/bin/unshare --mount /bin/bash -ec '
+		mount --bind /debian /debian
+		cd /debian
+		for dir in proc sys dev run tmp; do mount --rbind /$dir $dir; done
+		mount --move . /
+		exec chroot . /usr/bin/env -C /src/internal/lab/e2e "$@"' bash "$@"
+}
+
+# suite NAME PROGRAM PATTERN [WRAPPER]
 suite() {
 	echo "vmtest: begin $1 $(uname -r)"
 	# Through a pipe, so that a test does not wait for the serial line.
-	{ "$2" -test.v -test.parallel 1 -test.run "$3" 2>&1; echo "vmtest: end $1 $?"; } | cat
+	{ $4 "$2" -test.v -test.parallel 1 -test.run "$3" 2>&1; echo "vmtest: end $1 $?"; } | cat
 }
 
 finish() {

@@ -28,7 +28,7 @@ const usualSuites = "guard,vip,route,promises,daemon"
 
 var kernels = []kernel{
 	{"5.10", "bullseye", "amd64", usualSuites + ",devices,clock"},
-	{"6.1", "bookworm", "amd64", usualSuites + ",nfs"},
+	{"6.1", "bookworm", "amd64", usualSuites + ",nfs,ipvs"},
 	{"6.12", "trixie", "amd64", usualSuites + ",devices,clock"},
 	{"6.12-backports", "bookworm-backports", "amd64", "guard,promises"},
 	{"newest", "sid", "amd64", usualSuites},
@@ -38,20 +38,29 @@ var kernels = []kernel{
 // A suite is the tests of a package that match a pattern of go test -run.
 type suite struct {
 	name, pkg, run string
-	// daemon: the tests start raftvip.
-	daemon bool
+	needs          needs
 }
 
+// needs says what a suite's tests start.
+type needs int
+
+const (
+	nothing needs = iota
+	daemons
+	machines // with systemd and raftvip's package
+)
+
 var suites = []suite{
-	{"guard", "vip/guard", ".", false},
-	{"vip", "vip", "^TestNetns|OnKernel$", false},
-	{"route", "vip/route", "^Test", false},
-	{"promises", "internal/lab/trial", "^TestPromisesHoldWithEveryGuard$", true},
-	{"devices", "internal/lab/trial", "^TestFrozenOwnerIsSilentOnEveryDeviceKind$", true},
-	{"clock", "internal/lab/trial", "^TestClockStepsDoNotDisturbOwnership$", true},
-	{"netem", "internal/lab/trial", "^TestNetemMeasuresABadNetwork$", true},
-	{"daemon", "internal/lab/e2e", "^(TestCleanupRemovesOnlyADeadDaemonsAddresses|TestSIGTERMHandsOverAndCleansUp|TestKilledOwnerIsReplaced)$", true},
-	{"nfs", "cmd/raftvip-register", "^TestRegisterOnNFS$", false},
+	{"guard", "vip/guard", ".", nothing},
+	{"vip", "vip", "^TestNetns|OnKernel$", nothing},
+	{"route", "vip/route", "^Test", nothing},
+	{"promises", "internal/lab/trial", "^TestPromisesHoldWithEveryGuard$", daemons},
+	{"devices", "internal/lab/trial", "^TestFrozenOwnerIsSilentOnEveryDeviceKind$", daemons},
+	{"clock", "internal/lab/trial", "^TestClockStepsDoNotDisturbOwnership$", daemons},
+	{"netem", "internal/lab/trial", "^TestNetemMeasuresABadNetwork$", daemons},
+	{"daemon", "internal/lab/e2e", "^(TestCleanupRemovesOnlyADeadDaemonsAddresses|TestSIGTERMHandsOverAndCleansUp|TestKilledOwnerIsReplaced)$", daemons},
+	{"nfs", "cmd/raftvip-register", "^TestRegisterOnNFS$", nothing},
+	{"ipvs", "internal/lab/e2e", "^TestRecipeIPVS", machines},
 }
 
 type options struct {

@@ -25,7 +25,7 @@ func boot(ctx context.Context, o options, k kernel, suites []suite) (string, err
 		args, console = []string{"qemu-system-aarch64", "-machine", "virt", "-cpu", "cortex-a57"}, "ttyAMA0"
 	}
 	// One processor: with two, QEMU 7.2 goes on running code that the kernel has patched.
-	args = append(args, "-accel", "tcg", "-m", "2G", "-nodefaults", "-display", "none", "-no-reboot",
+	args = append(args, "-accel", "tcg", "-m", "3G", "-nodefaults", "-display", "none", "-no-reboot",
 		"-serial", "file:"+log, "-kernel", "vmlinuz", "-initrd", "initramfs",
 		// A kernel that stalls or has a fault ends the guest. Without random addresses QEMU
 		// translates a library once; mitigations only slow emulation down.
