@@ -188,7 +188,7 @@ func (n *Node) pausesPath() string {
 // loadPauses reads what the previous process has saved.
 func (n *Node) loadPauses() {
 	n.pauses.peers, n.pauses.reread = make(map[string]*heardPeer), make(chan struct{}, 1)
-	n.pauses.own.now, n.pauses.own.timer = boottime.Now, time.NewTimer(0)
+	n.pauses.own.now, n.pauses.own.timer = boottime.Now, n.opts.Deadlines.NewTimer(n.pauses.own.woken)
 	if n.opts.PauseClock != nil {
 		n.pauses.own.now = n.opts.PauseClock
 	}

@@ -27,7 +27,7 @@ type runTime struct {
 	now func() time.Duration
 
 	mu    sync.Mutex
-	timer *time.Timer
+	timer wait.Timer
 	// ranAt is when the process last ran, and heardAt when it last had a heartbeat or a reply.
 	ranAt, heardAt time.Duration
 	// pace is the time between two heartbeats, or 0 while the timer is off.
@@ -71,17 +71,6 @@ func (r *runTime) read() time.Duration {
 	return r.ranAt - r.stalled
 }
 
-func (r *runTime) keepCounting(ctx context.Context) {
-	for {
-		select {
-		case <-r.timer.C:
-			r.woken()
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
 // A runTimeRequest asks a member for its reading.
 type runTimeRequest struct {
 	// Silent means that the member was silent. If its clock stood still, its readings of the others are void.
@@ -111,14 +100,12 @@ func (n *Node) handleRunTime(_ context.Context, in runTimeRequest) (any, error) 
 
 // keepConfirmingPauses reads the members' run times, and passes on the silences that were pauses.
 func (n *Node) keepConfirmingPauses(ctx context.Context) {
+	defer n.pauses.own.timer.Stop()
 	if n.opts.AutoHeartbeat == nil {
 		return
 	}
 	n.pauses.client = n.port.Client()
 	defer n.pauses.client.Close()
-	var tasks sync.WaitGroup
-	defer tasks.Wait()
-	tasks.Go(func() { n.pauses.own.keepCounting(ctx) })
 	for members, changed := 0, n.Changed(); ; {
 		select {
 		case <-n.pauses.reread:
