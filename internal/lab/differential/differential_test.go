@@ -68,6 +68,7 @@ func TestFormerFindings(t *testing.T) {
 		"and a lapse of its lease":                                "register: the register is slow; the disk of n1 is read-only; after 119ms n2 loses power",
 		"a test leaves the frames to a node that boots alone":     "own cable: the rack loses power; the rack boots; after 325ms n2 loses power",
 		"of two nodes without clients, the first one back serves": "two LANs with heartbeats on the first: n1 sends nothing; the port of n2 is blocked",
+		"probes alone follow a short timeout":                     "one LAN at 30ms: the switch drops the advertisements; the daemons' port is blocked; n1 loses power",
 		"it also outlasts a clean stop":                           "register: the disk of n1 is read-only; n2 is stopped",
 		"status notices the owner's second port":                  "two LANs with heartbeats on the first: the port of n1 is blocked on the second link",
 		"status notices the standby's second port":                "two LANs with heartbeats on the first: the port of n2 is blocked on the second link",

@@ -263,7 +263,7 @@ func (c contest) take(s sight) (contest, actions) {
 	start := max(end, s.now+s.bound) - time.Duration(need)*gap
 	next := c.probedAt + gap
 	if c.refuted && (c.probes == 0 || s.claimed) {
-		next = c.probedAt + max(s.promise, slowAsk) // the owner is alive, so there is no hurry
+		next = c.probedAt + s.promise // the owner is alive, so there is no hurry
 		if lapse := end - quickProbes*s.promise/quickShare; c.probedAt < lapse {
 			next = lapse // unless its last known lease gave the answer
 		}
