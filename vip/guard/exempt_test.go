@@ -94,6 +94,9 @@ func TestFencePassesWhatItOnlyForwards(t *testing.T) {
 		run(t, l.node, "nft", "table inet t { chain c { type filter hook forward priority 0; ct state invalid drop; }; }")
 		l.padding = 3000
 		l.expect("fragments", l.client, "owner")
+		// A write beyond the first fragment merges them, so that the kernel makes new ones. Older kernels refuse the offset.
+		l.sh(l.node, "nft add rule inet t c udp sport 7 @th,16000,16 set 0x2020 || true")
+		l.expect("new fragments", l.client, "owner")
 
 		l.sh(l.container, fmt.Sprintf("ip a add %v dev lo; ip a add %v dev lo", vip4, vip6))
 		l.sh(l.node, fmt.Sprintf("ip r add %v via 10.2.0.2; ip r add %v via fd02::2", vip4, vip6))
