@@ -10,7 +10,6 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/node/health"
 )
 
@@ -30,8 +29,8 @@ func (srv *Server) findLacks(found *verdict.List, s *state.State) {
 		}
 		p := found.Add(verdict.FileLacks, n.Name, "the file of %s lacks %s", n.Name, lack)
 		p.Groups = in
-		p.Fix = fmt.Sprintf("copy %s of %s to %s on %s, with its scripts; adapt the priority, then run there: raftvip reload",
-			lack.File, lack.Node, configfile.DefaultConfigPath, n.Name)
+		p.Fix = fmt.Sprintf("copy %s of %s to /etc/raftvip/raftvip.conf on %s, with its scripts; adapt the priority, then run there: raftvip reload",
+			lack.File, lack.Node, n.Name)
 	}
 }
 
