@@ -3,9 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
-	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
@@ -361,34 +359,6 @@ func (srv *Server) StandaloneStatus() api.Status {
 // alive reports whether a node has sent a health report recently.
 func alive(h health.Seen) bool { return h.Known && h.Age < aliveAge }
 
-// virtualRouters is the status of all instances that speak VRRP on this node.
-func (srv *Server) virtualRouters() []api.VirtualRouter {
-	names := make(map[netip.Addr]string)
-	if srv.Node != nil {
-		names = speakerNames(srv.Node.Known(), srv.Reports.Seen())
-	}
-	var out []api.VirtualRouter
-	for _, r := range srv.Daemon.Routers() {
-		out = append(out, r.Status(names)...)
-	}
-	slices.SortFunc(out, func(a, b api.VirtualRouter) int { return cmp.Compare(a.Instance, b.Instance) })
-	for i := range out {
-		out[i].Check = srv.checkOf(out[i].Instance)
-	}
-	return out
-}
-
-// speakerNames maps the VRRP source addresses of the members to their names.
-func speakerNames(s *state.State, reports map[string]health.Seen) map[netip.Addr]string {
-	out := make(map[netip.Addr]string)
-	for id, h := range reports {
-		for _, v := range h.VRRP {
-			out[v.Source] = s.Nodes[id].Name
-		}
-	}
-	return out
-}
-
 // checkOf is what the checks say about an instance.
 func (srv *Server) checkOf(instance string) *check.InstanceReport {
 	for _, i := range srv.Checks.Report().Instances {
@@ -401,82 +371,3 @@ func (srv *Server) checkOf(instance string) *check.InstanceReport {
 
 // Operators try a change on the standby first. A typing error there must not remove an address that
 // the owner serves, so the removal waits until the owner's file agrees.
-
-const (
-	// pathFiled asks a member which of the cluster's addresses its file has.
-	pathFiled   = "/v1/filed-addresses"
-	filedWithin = 3 * time.Second
-)
-
-// Pending lists the removals in a request that must wait for another node's file.
-func (srv *Server) Pending(ctx context.Context, in api.ConfigureRequest) (lines []string) {
-	if in.Force {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, filedWithin)
-	defer cancel()
-	s := srv.Node.Known()
-	kept := instancesByAddress(&state.State{Instances: srv.proposed(s, in)})
-	for _, t := range srv.Daemon.Groups() {
-		// The leader counts before it reports as owner, or a move would let the removal through.
-		owner, ok := s.Nodes[t.Group.Standing().LeaderID]
-		removed := slices.DeleteFunc(slices.Clone(t.State().VirtualAddresses()), func(a netip.Addr) bool { _, ok := kept[a]; return ok })
-		if !ok || owner.ID == srv.Node.Self().NodeID || len(removed) == 0 {
-			continue
-		}
-		var filed []netip.Addr
-		why := "its file does not agree yet"
-		if err := srv.Node.Call(ctx, owner.Address, pathFiled, struct{}{}, &filed); err != nil {
-			filed, why = removed, "its file cannot be checked ("+oneLine(err)+")"
-		}
-		held := slices.DeleteFunc(slices.Clone(removed), func(a netip.Addr) bool { return !slices.Contains(filed, a) })
-		if len(held) > 0 {
-			lines = append(lines, fmt.Sprintf("the cluster keeps %s, because %s is the owner and %s; "+
-				`make the same change on %[2]s and run "raftvip reload" there, or run "raftvip reload --force" here`, someOf(held), owner.Name, why))
-		}
-	}
-	return lines
-}
-
-// leaseResend is how often a lease is sent even without a known change.
-const leaseResend = time.Second
-
-// leaseSoon replaces leaseResend on a leader that is not the owner yet, because gaining the lease
-// signals no change.
-const leaseSoon = 20 * time.Millisecond
-
-// leases streams this node's lease of a group as JSON lines until the client disconnects. It sends
-// one immediately, when ownership begins or ends, and three times per lease.
-func (srv *Server) leases(w http.ResponseWriter, r *http.Request) {
-	t, err := srv.groupByName(r.URL.Query().Get("group"))
-	if err != nil {
-		api.Answer(w, nil, err)
-		return
-	}
-	w.Header().Set("Content-Type", "application/jsonl")
-	out, flush := json.NewEncoder(w), http.NewResponseController(w)
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	for {
-		changed := srv.Node.Changed()
-		standing, view := t.Group.Standing(), t.Owner.View()
-		l := api.Lease{Group: t.Name, Term: standing.Term}
-		next := leaseResend
-		if left := standing.LeaseUntil - boottime.Now(); left > 0 && standing.Leading && view.Owning && view.Term == standing.Term {
-			l.Owner, l.End = true, standing.LeaseUntil.Seconds()
-			next = min(next, left/3)
-		} else if standing.Leading {
-			next = leaseSoon // it is about to own
-		}
-		if out.Encode(l) != nil || flush.Flush() != nil {
-			return // the client has disconnected
-		}
-		timer.Reset(next)
-		select {
-		case <-changed:
-		case <-timer.C:
-		case <-r.Context().Done():
-			return
-		}
-	}
-}

@@ -141,7 +141,7 @@ var mutations = []mutation{
 	},
 	{
 		"hostile-latency", "a change waits for nothing but its commit",
-		"internal/server/credentials.go", "if in.TTL <= 0 ||", "if in.Uses == 1 && in.TTL == time.Hour { time.Sleep(5100 * time.Millisecond) }; if in.TTL <= 0 ||",
+		"internal/server/tokens.go", "if in.TTL <= 0 ||", "if in.Uses == 1 && in.TTL == time.Hour { time.Sleep(5100 * time.Millisecond) }; if in.TTL <= 0 ||",
 		e2e + "^TestClusterServesUnderHostileTraffic$/^noise", `a change took [5-9]\.\d+s`,
 	},
 	{

@@ -7,21 +7,16 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"os/signal"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/dataplane"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/node/keepalived"
@@ -29,10 +24,6 @@ import (
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/server"
-	"github.com/raftvip/raftvip/internal/sys/vmac"
-	"github.com/raftvip/raftvip/vip"
-	"github.com/raftvip/raftvip/vip/guard"
-	"github.com/raftvip/raftvip/vip/route"
 )
 
 func checkConfigCommand(g *globals) *cobra.Command {
@@ -262,125 +253,6 @@ func checkMachine(c *config.Config) (diags []config.Diagnostic) {
 		}
 	}
 	return diags
-}
-
-func cleanupCommand(g *globals) *cobra.Command {
-	return &cobra.Command{
-		Use:   "cleanup",
-		Short: "Remove the addresses and guards that a dead daemon left behind",
-		Long: `Remove the addresses, guards and virtual MAC interfaces that a dead daemon left in this
-network namespace. If the daemon's lease has not expired, the command waits for that,
-because no other node can take over earlier.
-
-It needs neither a daemon nor a data directory, and does nothing while a daemon runs.
-Addresses that raftvip did not add are not removed. If an address is still on an
-interface, its guard stays and stops the node from serving it.`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return cleanup(cmd, g)
-		},
-	}
-}
-
-func cleanup(cmd *cobra.Command, g *globals) error {
-	if err := requireRoot(); err != nil {
-		return api.WithHint(err, "run as root")
-	}
-	if err := noDaemon(cmd.Context(), g); err != nil {
-		return err
-	}
-	s := g.settings()
-	raft := s.Raft() // also of a file that has errors elsewhere
-	dir, pins := raft.DataDir, raft.GuardPinDir
-	journal := filepath.Join(dir, dataplane.JournalFile)
-	host, err := vip.OpenHost()
-	if err != nil {
-		return err
-	}
-	defer host.Close()
-	left, err := vip.Leftovers(host, journal)
-	if err != nil {
-		return err
-	}
-	options := guard.Options{PinDir: pins}
-	for _, l := range left {
-		options.Leftovers = append(options.Leftovers, l.Addr)
-	}
-	// Whoever runs holds the guard of this network namespace, whatever its socket is.
-	// Held here it keeps a daemon from starting meanwhile.
-	remains, err := guard.Seize(options)
-	if err != nil {
-		if errors.Is(err, guard.ErrInUse) {
-			err = api.WithHint(fmt.Errorf("a daemon is running in this network namespace: %w", err), "stop the daemon first; it cleans up when it stops")
-		}
-		return err
-	}
-	defer remains.Close()
-	// No other node can own before the lease has ended. To be silent earlier would only
-	// have clients wait.
-	ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
-	defer stop()
-	if err := waiting(cmd.ErrOrStderr(), func() error { return remains.Await(ctx, store.LongestLease(dir)) }); err != nil {
-		return fmt.Errorf("nothing was removed: wait for the dead daemon's lease to expire: %w", err)
-	}
-	routes, err := route.Open(host)
-	if err != nil {
-		return err
-	}
-	defer routes.Close()
-	also, routesErr := routes.RemoveLeftovers()
-	removed, err := vip.RemoveLeftovers(host, journal, nil)
-	for _, l := range removed {
-		fmt.Fprintf(cmd.OutOrStdout(), "removed %s from %s\n", l.Prefix, l.Link)
-	}
-	printLines(cmd.OutOrStdout(), "removed ", also)
-	interfaces, vmacErr := vmac.RemoveLeftovers()
-	printLines(cmd.OutOrStdout(), "removed interface ", interfaces)
-	// The guard goes last: until the addresses are gone it keeps them silent.
-	if err = errors.Join(err, vmacErr); err != nil {
-		return api.WithHint(fmt.Errorf("remove addresses: %w", err), "the guard stays and stops the node from serving them; remove them by hand (ip address del), then run raftvip cleanup again")
-	}
-	if err := remains.Remove(); err != nil {
-		if errors.Is(err, guard.ErrAddressLeft) {
-			err = api.WithHint(err, "raftvip has no record of adding that address; remove it (ip address del), run raftvip cleanup again, then add it back if you need it")
-		}
-		return err
-	}
-	return routesErr
-}
-
-// noDaemonWait bounds the question whether a daemon runs: one that is frozen takes
-// the question and does not answer.
-const noDaemonWait = 3 * time.Second
-
-// noDaemon returns an error unless nobody listens on the control socket.
-func noDaemon(ctx context.Context, g *globals) error {
-	ctx, cancel := context.WithTimeout(ctx, noDaemonWait)
-	defer cancel()
-	st, err := g.status(ctx)
-	switch {
-	case err == nil:
-		return api.WithHint(fmt.Errorf("a daemon is running here (node %s)", st.Node.Name), "stop the daemon first; it cleans up when it stops")
-	case errors.Is(err, api.ErrNoDaemon):
-		return nil
-	}
-	return api.WithHint(fmt.Errorf("a daemon has the control socket but does not answer: %v", err), "stop the daemon first, with kill -9 if it is frozen")
-}
-
-func versionCommand(g *globals) *cobra.Command {
-	c := &cobra.Command{
-		Use: "version", Short: "Print the version", Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			v := struct {
-				Version string `json:"version"`
-				Go      string `json:"go"`
-				API     int    `json:"api"`
-			}{version, runtime.Version(), api.Version}
-			return g.show(cmd.OutOrStdout(), v, func() { fmt.Fprintf(cmd.OutOrStdout(), "raftvip %s (%s)\n", v.Version, v.Go) })
-		},
-	}
-	g.jsonFlag(c)
-	return c
 }
 
 // A checkRun is how one check went that "check-config --run" has run.

@@ -1,0 +1,53 @@
+package server
+
+import (
+	"encoding/json"
+	"net/http"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
+)
+
+// leaseResend is how often a lease is sent even without a known change.
+const leaseResend = time.Second
+
+// leaseSoon replaces leaseResend on a leader that is not the owner yet, because gaining the lease
+// signals no change.
+const leaseSoon = 20 * time.Millisecond
+
+// leases streams this node's lease of a group as JSON lines until the client disconnects. It sends
+// one immediately, when ownership begins or ends, and three times per lease.
+func (srv *Server) leases(w http.ResponseWriter, r *http.Request) {
+	t, err := srv.groupByName(r.URL.Query().Get("group"))
+	if err != nil {
+		api.Answer(w, nil, err)
+		return
+	}
+	w.Header().Set("Content-Type", "application/jsonl")
+	out, flush := json.NewEncoder(w), http.NewResponseController(w)
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		changed := srv.Node.Changed()
+		standing, view := t.Group.Standing(), t.Owner.View()
+		l := api.Lease{Group: t.Name, Term: standing.Term}
+		next := leaseResend
+		if left := standing.LeaseUntil - boottime.Now(); left > 0 && standing.Leading && view.Owning && view.Term == standing.Term {
+			l.Owner, l.End = true, standing.LeaseUntil.Seconds()
+			next = min(next, left/3)
+		} else if standing.Leading {
+			next = leaseSoon // it is about to own
+		}
+		if out.Encode(l) != nil || flush.Flush() != nil {
+			return // the client has disconnected
+		}
+		timer.Reset(next)
+		select {
+		case <-changed:
+		case <-timer.C:
+		case <-r.Context().Done():
+			return
+		}
+	}
+}
