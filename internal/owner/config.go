@@ -46,6 +46,11 @@ type Gate interface {
 	Settle()
 }
 
+func isOpenIn(g Gate, term uint64) bool {
+	open, ok := g.Term()
+	return ok && open == term
+}
+
 // A Keeper adds and removes the addresses. It combines the group's vip.Holding values.
 type Keeper interface {
 	Set(vip.Wanted)

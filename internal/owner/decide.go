@@ -50,7 +50,8 @@ func decide(in ownInputs) (ownership, string) {
 	case in.waits && in.was == owning:
 		return owning, in.decision.Reason
 	}
-	if ok, why := policy.Eligible(in.self); !ok && (in.was != owning || in.self.Ready) {
+	ownerAwaitsChecks := in.was == owning && !in.self.Ready
+	if ok, why := policy.Eligible(in.self); !ok && !ownerAwaitsChecks {
 		return standby, in.self.Name + " " + why
 	}
 	return owning, in.decision.Reason

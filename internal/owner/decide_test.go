@@ -29,7 +29,8 @@ func TestOwningNeedsLeadershipLeaseAndEligibility(t *testing.T) {
 		{"leading is not owning: no evidence yet", with(func(in *ownInputs) { in.standing.LeaseUntil = 0 }), standby, "no majority has acknowledged"},
 		{"lease given up early", with(func(in *ownInputs) { in.standing.LeaseUntil, in.was = 0, owning }), standby, "no longer backed"},
 		{"lease ends at this instant", with(func(in *ownInputs) { in.standing.LeaseUntil = now }), standby, "lease has expired"},
-		{"lease without leadership", with(func(in *ownInputs) { in.standing.Leading, in.standing.LeaderID = false, "b" }), standby, "another node is the leader"},
+		{"lease without leadership", with(func(in *ownInputs) { in.standing.Leading, in.standing.LeaderID = false, "b" }), standby,
+			"another node is the leader"},
 		{"elected without what it takes to own", with(func(in *ownInputs) {
 			in.standing = group.Standing{Term: 3, LeaderID: "a", Obstacle: "its log cannot be applied"}
 		}), standby, "elected but cannot own: its log cannot be applied"},
@@ -41,7 +42,8 @@ func TestOwningNeedsLeadershipLeaseAndEligibility(t *testing.T) {
 		{"in fault", with(func(in *ownInputs) { in.self.Faults = []string{"eth0 is down"} }), standby, "eth0 is down"},
 		{"drained", with(func(in *ownInputs) { in.self.Drained = true }), standby, "drained"},
 		{"drained, though owning", with(func(in *ownInputs) { in.self.Drained, in.was = true, owning }), standby, "drained"},
-		{"drained, and other groups are handed over first", with(func(in *ownInputs) { in.self.Drained, in.was, in.waits = true, owning, true }), owning, "best"},
+		{"drained, and other groups are handed over first",
+			with(func(in *ownInputs) { in.self.Drained, in.was, in.waits = true, owning, true }), owning, "best"},
 		{"the same, not owning", with(func(in *ownInputs) { in.self.Drained, in.waits = true, true }), standby, "drained"},
 		{"the same, and the lease has ended", with(func(in *ownInputs) {
 			in.was, in.waits, in.standing.LeaseUntil = owning, true, now

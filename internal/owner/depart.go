@@ -13,7 +13,7 @@ import (
 func (o *Owner) depart(ctx context.Context, to string) (_ context.Context, done func(moved bool)) {
 	nodes := o.candidates(o.cfg.Members.State())
 	// Such a target takes no address, so the connections can go on when this node returns.
-	onlyLeads := func(n policy.Node) bool { return n.ID == to && (n.Witness || n.Drained || len(n.Faults) > 0) }
+	onlyLeads := func(n policy.Node) bool { return n.ID == to && (n.Witness || isUnfit(n)) }
 	if o.cfg.Depart == nil || slices.ContainsFunc(nodes, onlyLeads) {
 		return ctx, func(bool) {}
 	}
@@ -31,3 +31,6 @@ func (o *Owner) depart(ctx context.Context, to string) (_ context.Context, done 
 func brokenSelf(n policy.Node) bool {
 	return n.Self && (n.Coverage.Missing > 0 || slices.ContainsFunc(n.Faults, func(f string) bool { return f != policy.Stopping && f != Leaving }))
 }
+
+// isUnfit reports whether a node must not own for now.
+func isUnfit(n policy.Node) bool { return n.Drained || len(n.Faults) > 0 }

@@ -36,7 +36,9 @@ type periods struct {
 
 // later returns the newer of t and o.
 func (t period) later(o period) period {
-	if o.term > t.term || o.term == t.term && (t.id == "" || o.id == t.id && o.last > t.last) {
+	heardAgain := o.id == t.id && o.last > t.last
+	knowsMoreOfTerm := o.term == t.term && (t.id == "" || heardAgain)
+	if o.term > t.term || knowsMoreOfTerm {
 		return o
 	}
 	return t
@@ -49,7 +51,8 @@ func OwnedIn(s *state.State, name, id string, term uint64, says func(nodeID stri
 		return false
 	}
 	for _, m := range slices.Backward(s.Moves) {
-		if m.Group != name || m.Loss || m.Term > term {
+		isMoveOfGroup := m.Group == name && !m.Loss
+		if !isMoveOfGroup || m.Term > term {
 			continue
 		}
 		if m.Term < term {
@@ -116,8 +119,9 @@ func (t takeover) summarize() summary {
 	var a summary
 	// Either source can be newer. The history may name an owner that this node never heard from,
 	// and this node may know an owner that could no longer write its entry.
+	newerThanHistory := !recorded || t.before.term > last.Term
 	switch {
-	case t.before.id != "" && (!recorded || t.before.term > last.Term):
+	case t.before.id != "" && newerThanHistory:
 		a.from = NameOf(t.state, t.before.id)
 	case recorded:
 		a.from = last.To
@@ -125,7 +129,8 @@ func (t takeover) summarize() summary {
 	known := t.before.id != "" && (!recorded || t.before.term >= last.Term)
 	if known {
 		a.gap = t.arrived - t.before.last
-		if a.least = a.gap; t.before.id != t.self {
+		a.least = a.gap
+		if t.before.id != t.self {
 			a.least = max(a.gap-t.lease, 0)
 		}
 		if t.lease < 0 {
@@ -137,11 +142,15 @@ func (t takeover) summarize() summary {
 	planned := t.release.To == t.self && t.release.Term+1 == t.term && !again
 	lost := t.loss.Missing != nil && known && t.loss.Until > t.before.last
 	heard := t.heard[0]
+	releasedByOwner := known && t.release.From == t.before.id && t.release.Term == t.before.term
+	recordedNoOwner := recorded && last.To == ""
+	leaseRegained := known && t.before.id == t.self && heard.Term <= t.before.term
+	anotherLedBefore := heard.NodeID != "" && heard.NodeID != t.self && heard.Term < t.term
 	switch {
 	case t.standIn:
 		a.reason = "stand-in: the peer was silent, and did not answer for the addresses"
 		return a
-	case planned && known && t.release.From == t.before.id && t.release.Term == t.before.term:
+	case planned && releasedByOwner:
 		a.gap = t.arrived - t.releasedAt
 		a.least = a.gap
 		a.reason = t.release.Reason
@@ -155,18 +164,18 @@ func (t takeover) summarize() summary {
 		if t.group != state.DefaultGroup {
 			a.reason = "first owner of the group"
 		}
-	case again && recorded && last.To == "":
+	case again && recordedNoOwner:
 		// This node kept its lease: without one, it could not have recorded that it stopped.
 		a.reason = "owns again: the group had no owner since this node stopped owning it"
 		if t.stopped != "" {
 			a.reason += " (" + t.stopped + ")"
 		}
-	case t.before.id == t.self && known && heard.Term <= t.before.term:
+	case leaseRegained:
 		a.reason = "lease regained: no other node took over in the meantime"
 		if t.stopped != "" {
 			a.reason += " (" + t.stopped + ")"
 		}
-	case heard.NodeID != "" && heard.NodeID != t.self && heard.Term < t.term:
+	case anotherLedBefore:
 		who := NameOf(t.state, heard.NodeID)
 		if heard.NodeID != t.before.id || heard.Term != t.before.term {
 			who += ", which led without owning,"

@@ -82,7 +82,8 @@ func TestHistoryEntryExplainsAMove(t *testing.T) {
 		{"undrained in the term that was handed over to it", with(members(moved(9, "lb2", "lb1"), moved(9, "lb1", "")), func(in *takeover) {
 			in.before, in.heard, in.stopped = period{"id1", 9, up - 3*time.Second}, heard("id2", 8, 60*time.Second), "lb1 is drained; no other node is eligible"
 			in.release, in.releasedAt = group.Release{Term: 8, From: "id2", To: "id1", Reason: "requested with raftvip transfer"}, up-60*time.Second
-		}), "", "owns again: the group had no owner since this node stopped owning it (lb1 is drained; no other node is eligible)", 3 * time.Second, 3 * time.Second},
+		}), "", "owns again: the group had no owner since this node stopped owning it (lb1 is drained; no other node is eligible)",
+			3 * time.Second, 3 * time.Second},
 		{"had owned, and another led in between: that is no regaining", with(members(moved(7, "", "lb1")), func(in *takeover) {
 			in.before, in.heard, in.stopped = period{"id1", 7, up - 5*time.Second}, heard("id2", 8, 330*ms), "x"
 		}), "lb1", "election: lb2, which led without owning, was silent for 330ms", 5 * time.Second, 5 * time.Second},

@@ -7,7 +7,6 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/internal/policy"
 )
 
 // lapseGrace is how long silenced addresses, their routes and the hooks wait for a lost lease to
@@ -39,20 +38,26 @@ func (l lapse) superseded(s *state.State, heard [2]group.HeardLeader) bool {
 func (o *Owner) followLease(in ownInputs, s *state.State) {
 	if o.state == owning {
 		why := withoutLease(in)
-		if why == "" && in.standing.Term != o.periods.term && !o.continues(in) {
+		leasedInNewTerm := why == "" && in.standing.Term != o.periods.term
+		if leasedInNewTerm && !o.continues(in) {
 			why = "a new term has begun" // the election took place between two iterations
 		}
 		if why != "" {
 			o.beginLapse(why)
 		}
 	}
-	if !o.lapse.active() {
-		return
-	}
-	unfit := func(n policy.Node) bool { return n.Self && (n.Drained || len(n.Faults) > 0) }
-	if in.now >= o.lapse.until || !o.cfg.Silent || o.lapse.superseded(s, o.cfg.Group.HeardLeaders()) || slices.ContainsFunc(o.candidates(s), unfit) {
+	if o.lapse.active() && !o.mayResume(in.now, s) {
 		o.endLapse(o.periods.stopReason)
 	}
+}
+
+// mayResume reports whether this node could still end its lapse without a transition.
+func (o *Owner) mayResume(now time.Duration, s *state.State) bool {
+	inGracePeriod := o.cfg.Silent && now < o.lapse.until
+	if !inGracePeriod || o.lapse.superseded(s, o.cfg.Group.HeardLeaders()) {
+		return false
+	}
+	return !isUnfit(selfIn(o.candidates(s)))
 }
 
 // beginLapse silences the addresses and records that this node has stopped owning.
@@ -62,7 +67,9 @@ func (o *Owner) beginLapse(why string) {
 	if until := o.cfg.Sink.until(); until > 0 {
 		since = min(since, until) // the kernel stopped answering then
 	}
-	o.state, o.periods.stopReason, o.periods.latest.last = standby, why, since
+	o.state = standby
+	o.periods.stopReason = why
+	o.periods.latest.last = since
 	o.lapse = lapse{term: o.periods.term, since: since, until: since, pinned: o.leader.pinned}
 	if o.cfg.Silent {
 		o.lapse.until += lapseGrace

@@ -80,12 +80,15 @@ const monitorInterval = time.Second
 func (t *addressMonitor) check(now time.Duration, owns bool, addrs []vip.Address, unannounced map[netip.Addr]string, links []vip.Link, keeper Keeper) {
 	changed := keeper.Changed()
 	known := same(t.addrs, addrs) && same(t.links, links)
-	if known && owns == t.owned && changed == t.kept && now < t.until && maps.Equal(t.unannounced, unannounced) {
+	sameStatus := owns == t.owned && changed == t.kept && maps.Equal(t.unannounced, unannounced)
+	isCached := known && sameStatus && now < t.until
+	if isCached {
 		return
 	}
 	t.unannounced = unannounced
 	if !known {
-		t.addrs, t.links, t.cause = addrs, links, causeOf(addrs, links)
+		t.addrs, t.links = addrs, links
+		t.cause = causeOf(addrs, links)
 	}
 	t.owned, t.kept = owns, changed
 	st := keeper.Status()
@@ -95,7 +98,9 @@ func (t *addressMonitor) check(now time.Duration, owns bool, addrs []vip.Address
 	if owns {
 		seen = t.failed(now, unannounced, links, kept, keeper.Waits)
 	} else {
-		seen, t.unsettled, t.missed, t.up = predict(addrs, unannounced, links, kept), 0, nil, 0
+		seen = predict(addrs, unannounced, links, kept)
+		t.unsettled, t.up = 0, 0
+		t.missed = nil
 	}
 	t.memory, t.now = t.memory.Update(now, owns, t.cause+strconv.FormatBool(t.unreached), seen)
 	t.foreign = foreignCopies(kept)
@@ -129,7 +134,8 @@ type obstacles struct {
 }
 
 func (o *obstacles) add(ip netip.Addr, why string) {
-	if o.n++; o.n == 1 {
+	o.n++
+	if o.n == 1 {
 		o.first = ip.String() + ": " + why
 	}
 }
@@ -144,7 +150,8 @@ func (o obstacles) coverage(wanted int) policy.Coverage {
 
 // failed returns the owner's addresses that are still down after timeoutFor, counted from when
 // each was first seen down.
-func (t *addressMonitor) failed(now time.Duration, unannounced map[netip.Addr]string, links []vip.Link, kept []vip.AddressStatus, waits func(netip.Addr) bool) policy.Coverage {
+func (t *addressMonitor) failed(now time.Duration, unannounced map[netip.Addr]string, links []vip.Link, kept []vip.AddressStatus,
+	waits func(netip.Addr) bool) policy.Coverage {
 	var in obstacles
 	byName := linksByName(links)
 	wanted := 0
@@ -161,12 +168,15 @@ func (t *addressMonitor) failed(now time.Duration, unannounced map[netip.Addr]st
 	t.up = up
 	for _, a := range kept {
 		ip := a.Prefix.Addr()
-		if !a.Wanted || a.NoTrack || waits(ip) {
+		tracked := a.Wanted && !a.NoTrack
+		if !tracked || waits(ip) {
 			continue
 		}
 		wanted++
 		why := AddressFault(a)
-		if l, ok := byName[a.Carrier()]; why == "" && ok && !l.Running {
+		l, exists := byName[a.Carrier()]
+		linkDown := exists && !l.Running
+		if why == "" && linkDown {
 			why = "interface " + l.Name + " is down"
 		}
 		if text := unannounced[ip]; why == "" && text != "" {
@@ -177,12 +187,15 @@ func (t *addressMonitor) failed(now time.Duration, unannounced map[netip.Addr]st
 			continue
 		}
 		since, known := before[a.Addr()]
-		if !known || comes && Coming(a) {
+		queued := comes && Coming(a)
+		if !known || queued {
 			since = now
 		}
 		t.missed[a.Addr()] = since
-		switch until := since + timeoutFor(a); {
-		case now < until && !a.Contested && !a.Up():
+		until := since + timeoutFor(a)
+		mayStillComeUp := now < until && !a.Contested && !a.Up()
+		switch {
+		case mayStillComeUp:
 			if t.unsettled == 0 || until < t.unsettled {
 				t.unsettled = until
 			}
@@ -202,8 +215,10 @@ func coming(kept []vip.AddressStatus, waits func(netip.Addr) bool) bool {
 // Coming reports whether an owner's address is not up yet and has no known obstacle. An interface
 // with a virtual MAC address may still be waiting to be created.
 func Coming(a vip.AddressStatus) bool {
-	open := a.Why == "" || a.State == vip.StateWaiting || a.State == vip.StateNoLink && a.OnDemand
-	return a.Wanted && !a.Up() && a.Err == nil && open
+	awaitsLink := a.State == vip.StateNoLink && a.OnDemand
+	unhindered := a.Why == "" || a.State == vip.StateWaiting || awaitsLink
+	pending := a.Wanted && !a.Up() && a.Err == nil
+	return pending && unhindered
 }
 
 // AddressFault returns why an owner's address is not served properly, or "".
@@ -238,7 +253,8 @@ func predict(addrs []vip.Address, unannounced map[netip.Addr]string, links []vip
 	byName := linksByName(links)
 	foreign := make(map[netip.Addr]string)
 	for _, a := range kept {
-		if a.Wanted && a.Foreign.IsValid() && (!a.Silent || a.Mute != "") {
+		copyInterferes := a.Foreign.IsValid() && (!a.Silent || a.Mute != "")
+		if a.Wanted && copyInterferes {
 			foreign[a.Addr()] = a.Why
 		}
 	}
@@ -249,10 +265,11 @@ func predict(addrs []vip.Address, unannounced map[netip.Addr]string, links []vip
 		ip := a.Prefix.Addr()
 		l, ok := byName[a.Link]
 		below, known := byName[a.Carrier()]
+		ipv6Disabled := ok && l.NoIPv6
 		switch why := foreign[a.Addr()]; {
 		case why != "":
 			in.add(ip, why)
-		case ok && ip.Is6() && l.NoIPv6:
+		case ip.Is6() && ipv6Disabled:
 			in.add(ip, "IPv6 is disabled on "+a.Link+" (net.ipv6.conf."+a.Link+".disable_ipv6)")
 		case known && !below.Running: // an unknown interface is a fault, or is created on takeover
 			in.add(ip, "interface "+below.Name+" is down")

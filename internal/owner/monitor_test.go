@@ -37,7 +37,8 @@ func TestOwnersAddressFailsAfterItsTimeout(t *testing.T) {
 		{name: "up", at: long, a: vip.AddressStatus{State: vip.StatePresent, Present: true}},
 		{name: "someone else's copy serves", at: long, a: vip.AddressStatus{State: vip.StateBorrowed, Why: "x"}},
 		{name: "still coming", a: vip.AddressStatus{State: vip.StateAbsent}, unsettled: 15000 * ms},
-		{name: "still coming, and seen again", at: []time.Duration{10000 * ms, 10400 * ms}, a: vip.AddressStatus{State: vip.StateAbsent}, unsettled: 15000 * ms},
+		{name: "still coming, and seen again", at: []time.Duration{10000 * ms, 10400 * ms}, a: vip.AddressStatus{State: vip.StateAbsent},
+			unsettled: 15000 * ms},
 		{name: "merely slow", at: []time.Duration{10000 * ms, 14900 * ms}, a: vip.AddressStatus{State: vip.StateAbsent}, unsettled: 15000 * ms},
 		{name: "never came", at: stuck, a: vip.AddressStatus{State: vip.StateAbsent}, missing: "fd00::1: not added yet"},
 		{name: "failed a moment ago", a: vip.AddressStatus{State: vip.StateFailed, Err: denied}, unsettled: 10500 * ms},
@@ -45,9 +46,12 @@ func TestOwnersAddressFailsAfterItsTimeout(t *testing.T) {
 		{name: "foreign and cannot serve", at: long, a: vip.AddressStatus{State: vip.StateForeign, Why: "foreign"}, missing: "fd00::1: foreign"},
 		{name: "no link", at: long, a: vip.AddressStatus{State: vip.StateNoLink, Why: "interface eth0 is down"}, missing: "fd00::1: interface eth0 is down"},
 		{name: "contested, there just now", a: vip.AddressStatus{State: vip.StatePresent, Present: true, Contested: true, Why: "tug"}, missing: "fd00::1: tug"},
-		{name: "one announcement failed", at: long, a: vip.AddressStatus{State: vip.StatePresent, Present: true, AnnounceErr: errors.New("no"), AnnounceFailures: 1}},
-		{name: "announcements fail", a: vip.AddressStatus{State: vip.StatePresent, Present: true, AnnounceErr: errors.New("no"), AnnounceFailures: announceTries}, missing: "fd00::1: no"},
-		{name: "there, but the link is down", link: vip.Link{Name: "eth0", Up: true}, a: vip.AddressStatus{State: vip.StatePresent, Present: true}, missing: "fd00::1: interface eth0 is down"},
+		{name: "one announcement failed", at: long,
+			a: vip.AddressStatus{State: vip.StatePresent, Present: true, AnnounceErr: errors.New("no"), AnnounceFailures: 1}},
+		{name: "announcements fail", a: vip.AddressStatus{State: vip.StatePresent, Present: true, AnnounceErr: errors.New("no"),
+			AnnounceFailures: announceTries}, missing: "fd00::1: no"},
+		{name: "there, but the link is down", link: vip.Link{Name: "eth0", Up: true},
+			a: vip.AddressStatus{State: vip.StatePresent, Present: true}, missing: "fd00::1: interface eth0 is down"},
 		{name: "the lease is to come", a: vip.AddressStatus{State: vip.StateWaiting, Why: "x"}, unsettled: 15000 * ms},
 		{name: "the guard is to come", a: vip.AddressStatus{State: vip.StateWaiting, Why: "x", Unguarded: true}, unsettled: 15000 * ms},
 		{name: "the guard does not come", at: stuck, a: vip.AddressStatus{State: vip.StateWaiting, Why: "x", Unguarded: true}, missing: "fd00::1: x"},
@@ -82,7 +86,8 @@ func TestOwnersAddressFailsAfterItsTimeout(t *testing.T) {
 		at      time.Duration
 		waits   bool
 		missing int
-	}{{10 * time.Second, true, 0}, {20 * time.Second, true, 0}, {30 * time.Second, false, 0}, {30*time.Second + 4999*ms, false, 0}, {30*time.Second + 5000*ms, false, 1}} {
+	}{{10 * time.Second, true, 0}, {20 * time.Second, true, 0}, {30 * time.Second, false, 0}, {30*time.Second + 4999*ms, false, 0},
+		{30*time.Second + 5000*ms, false, 1}} {
 		waits = st.waits
 		if got := tk.failed(st.at, nil, nil, []vip.AddressStatus{a}, func(netip.Addr) bool { return waits }); got.Missing != st.missing {
 			t.Errorf("at %v: %+v, want %d missing", st.at, got, st.missing)
@@ -155,7 +160,8 @@ func TestUndeliveredAddressCountsAsDown(t *testing.T) {
 	for _, a := range addrs {
 		kept = append(kept, vip.AddressStatus{Address: a, Wanted: true, Present: true, State: vip.StatePresent})
 	}
-	if got := tk.failed(time.Second, why, []vip.Link{upLink()}, kept, func(netip.Addr) bool { return false }); got.Missing != 1 || got.Reason != want || tk.unsettled != 0 {
+	got := tk.failed(time.Second, why, []vip.Link{upLink()}, kept, func(netip.Addr) bool { return false })
+	if got.Missing != 1 || got.Reason != want || tk.unsettled != 0 {
 		t.Errorf("as owner: %+v", got)
 	}
 }
@@ -169,7 +175,8 @@ func TestUntrackedAddressCausesNoMove(t *testing.T) {
 	}
 	var tk addressMonitor
 	for _, now := range []time.Duration{time.Second, time.Minute} {
-		if got := tk.failed(now, nil, nil, []vip.AddressStatus{{Address: a, Wanted: true, State: vip.StateFailed}}, func(netip.Addr) bool { return false }); got.Missing != 0 {
+		got := tk.failed(now, nil, nil, []vip.AddressStatus{{Address: a, Wanted: true, State: vip.StateFailed}}, func(netip.Addr) bool { return false })
+		if got.Missing != 0 {
 			t.Errorf("at %v: %+v", now, got)
 		}
 	}

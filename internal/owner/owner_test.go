@@ -268,7 +268,8 @@ func TestLeavingNodeReportsBeforeItHandsOver(t *testing.T) {
 		"transfer to id2, saying it is leaving the cluster": {Leaves: true},
 		"transfer to id2, saying nothing, to stay there":    {Manual: true},
 	} {
-		g := &fakeGroup{state: state.State{ClusterID: "c", Nodes: map[string]state.NodeRecord{"id1": {ID: "id1", Name: "lb1"}, "id2": {ID: "id2", Name: "lb2"}}}}
+		g := &fakeGroup{state: state.State{ClusterID: "c",
+			Nodes: map[string]state.NodeRecord{"id1": {ID: "id1", Name: "lb1"}, "id2": {ID: "id2", Name: "lb2"}}}}
 		gate := oneGate{vip.NewGate(&viptest.Guard{}, 1, nil)}
 		g.o = New(Config{
 			Name: "default", Group: g, Members: g, Gate: gate, Sink: NewSink(gate, 0, nil), Keeper: noAddresses{}, Consent: g, Advice: g,

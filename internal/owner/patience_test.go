@@ -35,7 +35,8 @@ func TestChangesElsewhereAreBatched(t *testing.T) {
 			gate := oneGate{vip.NewGate(&viptest.Guard{}, 1, nil)}
 			iterations := 0
 			g.o = New(Config{
-				Name: "web", Group: elsewhere{g, group.NewBroadcast()}, Members: cluster, Gate: gate, Sink: NewSink(gate, 0, nil), Keeper: noAddresses{}, Consent: g, Advice: g, Claims: deaf{},
+				Name: "web", Group: elsewhere{g, group.NewBroadcast()}, Members: cluster, Gate: gate, Sink: NewSink(gate, 0, nil),
+				Keeper: noAddresses{}, Consent: g, Advice: g, Claims: deaf{},
 				Log: slog.New(slog.DiscardHandler), Now: func() time.Duration { return time.Minute }, Silent: true, Patience: tt.patience,
 				Addresses: func(*state.State) Resolved { return Resolved{} },
 				Beat:      func() { iterations++ },

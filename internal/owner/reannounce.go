@@ -36,7 +36,8 @@ func (o *Owner) Announce(reason string) {
 // reason still waits. announcedAt is the time of the last announcement.
 func (d *reannouncer) schedule(reason string, now, announcedAt time.Duration) (due string, wait time.Duration) {
 	d.held = cmp.Or(reason, d.held)
-	if wait = announcedAt + quietAfterBurst - now; d.held != "" && wait > 0 {
+	wait = announcedAt + quietAfterBurst - now
+	if d.held != "" && wait > 0 {
 		return "", wait
 	}
 	due, d.held = d.held, ""

@@ -49,7 +49,7 @@ func (s *Sink) Renew(term uint64, until time.Duration) {
 	if latest := s.latest.Load(); int64(until) > latest {
 		s.latest.CompareAndSwap(latest, int64(until)) // only one goroutine renews at a time
 	}
-	if open, ok := s.gate.Term(); !ok || open != term {
+	if !isOpenIn(s.gate, term) {
 		// This node does not own in this term. The loop decides whether to open the gate.
 		s.Notify()
 		return

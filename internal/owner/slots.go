@@ -62,7 +62,8 @@ func (s *handoverSlot) ready(now time.Duration) bool {
 	if s.waitingSince == 0 {
 		s.waitingSince = now
 	}
-	if s.held = s.held || s.slots.tryAcquire(); !s.held && now-s.waitingSince < slotWait {
+	s.held = s.held || s.slots.tryAcquire()
+	if !s.held && now-s.waitingSince < slotWait {
 		return false
 	}
 	s.waitingSince = 0

@@ -30,11 +30,13 @@ func (o *Owner) continues(in ownInputs) bool {
 
 // recordStandIn writes the waiting history entry once this node leads.
 func (o *Owner) recordStandIn(term uint64) {
-	if o.standIn.unrecorded == nil && !o.standIn.crossed || !o.periods.recorded || !o.cfg.Group.Standing().Leading {
+	entryWaits := o.periods.recorded && (o.standIn.unrecorded != nil || o.standIn.crossed)
+	if !entryWaits || !o.cfg.Group.Standing().Leading {
 		return
 	}
 	move := cmp.Or(o.standIn.unrecorded, outlasted(o.cfg.Members.State().Moves, o.cfg.Name, o.cfg.Members.Self().Name))
-	if o.standIn.unrecorded, o.standIn.crossed = nil, false; move != nil {
+	o.standIn.unrecorded, o.standIn.crossed = nil, false
+	if move != nil {
 		entry := *move
 		entry.Term = term
 		o.cfg.Record(entry)

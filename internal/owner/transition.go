@@ -15,7 +15,7 @@ import (
 // becomeOwner opens the gate for the term and brings the addresses up. If this node already owns in
 // that term, it only applies changes of the address list.
 func (o *Owner) becomeOwner(term uint64, why string, addrs []vip.Address, schedule vip.Schedule) {
-	if open, ok := o.cfg.Gate.Term(); !ok || open != term {
+	if !isOpenIn(o.cfg.Gate, term) {
 		o.cfg.Gate.Open(term)
 		o.cfg.Group.RefreshLease()
 	}
@@ -140,5 +140,5 @@ func (o *Owner) becomeStandby(why string, addrs []vip.Address, schedule vip.Sche
 		}
 	}
 	o.cfg.Keeper.Set(vip.Wanted{Own: false, Addresses: addrs, Schedule: schedule})
-	o.cfg.Consent.Decide(false, !standing.Leading && standing.LeaderID != "", nil)
+	o.cfg.Consent.Decide(false, anotherLeads(standing), nil)
 }

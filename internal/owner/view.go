@@ -62,9 +62,11 @@ func (v View) differs(old View) bool {
 	if v.Owning && !v.Announced {
 		return false
 	}
-	return old.LastIteration == 0 || v.Owning != old.Owning || v.Owner != old.Owner || v.Term != old.Term ||
-		v.GraceUntil != old.GraceUntil || v.Owning && (v.Version != old.Version || v.ListVersion != old.ListVersion) ||
-		!slices.Equal(v.Faults, old.Faults) || !slices.Equal(v.Outage.Instances, old.Outage.Instances)
+	newOwner := v.Owning != old.Owning || v.Owner != old.Owner || v.Term != old.Term
+	newRole := old.LastIteration == 0 || newOwner || v.GraceUntil != old.GraceUntil
+	newAddresses := v.Owning && (v.Version != old.Version || v.ListVersion != old.ListVersion)
+	newFaults := !slices.Equal(v.Faults, old.Faults) || !slices.Equal(v.Outage.Instances, old.Outage.Instances)
+	return newRole || newAddresses || newFaults
 }
 
 // A publisher holds the latest View and wakes the observers that wait for a newer one.

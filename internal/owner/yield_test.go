@@ -39,7 +39,8 @@ func TestTimeOfTheLastAddressToComeUp(t *testing.T) {
 		kept []vip.AddressStatus
 		want time.Duration
 	}{
-		"the later of two":     {[]vip.AddressStatus{{State: vip.StatePresent, Present: true, Since: 12}, {State: vip.StatePresent, Present: true, Since: 11}}, 12},
+		"the later of two": {[]vip.AddressStatus{{State: vip.StatePresent, Present: true, Since: 12},
+			{State: vip.StatePresent, Present: true, Since: 11}}, 12},
 		"kept through a lapse": {[]vip.AddressStatus{{State: vip.StatePresent, Present: true, Since: 5}}, now},
 		"an empty group":       {nil, began},
 		"none is up":           {[]vip.AddressStatus{{State: vip.StateFailed, Since: 12}}, now},

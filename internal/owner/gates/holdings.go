@@ -150,7 +150,9 @@ func (hs *Holdings) Status() vip.Status {
 		st.Applied = st.Applied && more.Applied
 		st.NotRemoved += more.NotRemoved
 		st.Addresses = append(st.Addresses, more.Addresses...)
-		if more.Err != nil && (st.Err == nil || st.Err.Error() != more.Err.Error()) { // every set repeats the reconciler's error
+		// Every set repeats the reconciler's error.
+		isNewError := more.Err != nil && (st.Err == nil || st.Err.Error() != more.Err.Error())
+		if isNewError {
 			st.Err = errors.Join(st.Err, more.Err)
 		}
 	}
