@@ -23,9 +23,7 @@ const (
 	// releaseWait limits how long a handover waits for the addresses to be deleted when no guard
 	// silences them.
 	releaseWait = 2 * time.Second
-	// shutdownHandover limits the handover at shutdown.
-	shutdownHandover = 500 * time.Millisecond
-	// shutdownSlotWait limits how long that handover waits for the handovers of other groups.
+	// shutdownSlotWait limits how long the handover at shutdown waits for the handovers of other groups.
 	shutdownSlotWait = 3 * time.Second
 	// successorWait limits how long shutdown then waits for the new owner's history entry.
 	successorWait = 500 * time.Millisecond

@@ -4,11 +4,18 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/policy"
 	"github.com/raftvip/raftvip/vip"
 )
+
+// shutdownLimit limits the handover at shutdown. A long timeout means that the machines stall, and
+// giving up early would cost the clients that whole timeout.
+func shutdownLimit(timeout time.Duration) time.Duration {
+	return min(max(timeout, 500*time.Millisecond), 3*time.Second)
+}
 
 // shutdown releases the addresses and hands over, so that other nodes need not wait for the lease
 // to expire.
@@ -32,7 +39,7 @@ func (o *Owner) shutdown() {
 	queued, cancel := context.WithTimeout(context.Background(), shutdownSlotWait)
 	defer cancel()
 	o.slot.held = o.slot.slots.acquire(queued)
-	ctx, cancel := context.WithTimeout(context.Background(), shutdownHandover)
+	ctx, cancel := context.WithTimeout(context.Background(), shutdownLimit(s.Heartbeat.Current))
 	defer cancel()
 	to, err := o.handOverToAny(ctx, s)
 	o.slot.release()

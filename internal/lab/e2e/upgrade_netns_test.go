@@ -153,6 +153,7 @@ func rollThrice(t *testing.T, c *Cluster, previous string, mixed func(*Node)) {
 	t.Helper()
 	for _, n := range c.Nodes {
 		n.binary, n.Env = previous, []string{"RAFTVIP_RT_PRIORITY=1"} // as the unit has it
+		smallDisk(t, n)                                               // in memory: the control probe cannot see a sync that waits for other tests
 	}
 	foundWith(t, c, "")
 	prober := get[*netlab.Prober](t)(c.Lab.StartProber(netlab.ProberOptions{VIPs: []netip.Addr{vip4}}))
@@ -186,6 +187,10 @@ func rollThrice(t *testing.T, c *Cluster, previous string, mixed func(*Node)) {
 	judgePlannedMoves(t, prober.Answers(), control, 9, patientHeartbeat)
 }
 
+// stopPatience is how long a stopping daemon of 0.3.0 tries to hand over. A longer stall of the machine
+// turns its move into a failover.
+const stopPatience = 500 * time.Millisecond
+
 // judgePlannedMoves holds the gap at each change of the answering node against 50 ms, beside what
 // the machine stalled. The control probe misses stalls of the disk, so two moves may take longer.
 // No silence, with or without a move, may be as long as a failover.
@@ -196,7 +201,11 @@ func judgePlannedMoves(t *testing.T, answers []netlab.Answer, control *netlab.Co
 	for i := 1; i < len(answers); i++ {
 		last, first := answers[i-1], answers[i]
 		if first.At-last.At > longest {
-			longest = max(longest, first.At-last.At-control.Total(last.At, first.At))
+			excused := control.Total(last.At, first.At)
+			if excused >= stopPatience {
+				excused += timeout
+			}
+			longest = max(longest, first.At-last.At-excused)
 		}
 		if last.Holder != first.Holder {
 			gaps = append(gaps, first.At-last.At)
