@@ -24,6 +24,8 @@ type eventStep struct {
 	cuts bool
 	// quiet means that status has no cause for an alarm.
 	quiet bool
+	// lag replaces statusLag as the time in which status must notice an outage.
+	lag time.Duration
 }
 
 const (

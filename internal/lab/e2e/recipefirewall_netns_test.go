@@ -21,9 +21,17 @@ func TestRecipeFirewall(t *testing.T) {
 		lab: netlab.Options{Nodes: 3, PeerNetwork: true, PeerSubnet4: netip.MustParsePrefix("10.0.0.0/24")},
 		events: func(events []recipeEvent) []recipeEvent {
 			events[slices.IndexFunc(events, func(e recipeEvent) bool { return e.name == "upgrade" })].steps[0].do = upgradeFirewall
-			return events
+			return append(events, recipeEvent{"second LAN", []manager{byRaftvip}, []eventStep{
+				{name: "the owner's inside port stops forwarding", do: blockInsidePort, outage: time.Minute, lag: 15 * time.Second},
+			}})
 		},
 	})
+}
+
+func blockInsidePort(s *site) {
+	must(s.t, s.lab.Isolate(s.first.Host, netlab.Peer))
+	s.noticed(s.first, "degraded")
+	must(s.t, s.lab.Heal())
 }
 
 // upgradeFirewall follows the changelog: the previous release deletes entries when it hands over.

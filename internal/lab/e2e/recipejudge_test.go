@@ -81,10 +81,11 @@ func (o observation) judge(step eventStep) error {
 
 // judgeStatus holds status to the client's log, in both directions.
 func (o observation) judgeStatus(step eventStep) error {
+	lag := max(step.lag, statusLag)
 	for _, st := range o.statuses {
-		served, failed := o.between(st.at-statusLag, st.at)
+		served, failed := o.between(st.at-lag, st.at)
 		_, failsSoon := o.between(st.at, st.at+time.Second)
-		longOutage := st.at >= statusLag && !served && !o.clearsEarly(st)
+		longOutage := st.at >= lag && !served && !o.clearsEarly(st)
 		allServed := !failed && !failsSoon
 		var wrong string
 		switch {
