@@ -13,9 +13,8 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// LinkPoll is how often the interfaces are polled for address resolution. The address reconciler
-// and the guard use kernel events instead.
-const LinkPoll = 2 * time.Second
+// linkPoll is how often the interfaces are polled, for the few settings that change without a kernel event.
+const linkPoll = 10 * time.Second
 
 // linkPause is the shortest time between two queries that events cause.
 const linkPause = 100 * time.Millisecond
@@ -39,7 +38,7 @@ func NewLinks(host interface{ Links() ([]vip.Link, error) }, logger *slog.Logger
 // Run refreshes the list of interfaces until ctx ends, so that a takeover need not query the kernel
 // first.
 func (l *Links) Run(ctx context.Context) {
-	ticks := wait.NewTicker(LinkPoll)
+	ticks := wait.NewTicker(linkPoll)
 	defer ticks.Stop()
 	for {
 		select {
@@ -76,6 +75,7 @@ func (h watchedHost) Watch(ctx context.Context, sink func(vip.Event)) error {
 func (l *Links) Refresh() []vip.Link {
 	links, err := l.host.Links()
 	if nldump.Interrupted(err) {
+		wait.Notify(l.stale)
 		return l.known() // many addresses are changing, as in a takeover
 	}
 	if err != nil {
@@ -103,7 +103,7 @@ func (l *Links) known() []vip.Link {
 	return l.list
 }
 
-// Current returns the interfaces, at most LinkPoll old, and asks the kernel if they
+// Current returns the interfaces as of the last event or poll, and asks the kernel if they
 // never were seen.
 func (l *Links) Current() []vip.Link {
 	if links := l.known(); links != nil {

@@ -288,9 +288,11 @@ func (f *File) noteAgreement(s *state.State, c *config.Config) {
 	}
 }
 
+const compareEvery = 2 * time.Second
+
 // Follow compares the file with the cluster and notes when they agree, until ctx ends.
 func (f *File) Follow(ctx context.Context) {
-	ticks := wait.NewTicker(placement.LinkPoll)
+	ticks := wait.NewTicker(compareEvery)
 	defer ticks.Stop()
 	var seen struct {
 		instances []state.Instance
