@@ -2,7 +2,8 @@
 # "make demo" install packages.
 
 GO          ?= go
-VERSION     ?= $(shell git describe --tags --always --dirty --abbrev=9 2>/dev/null || echo devel)
+RELEASE     := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' internal/sys/buildinfo/buildinfo.go)
+VERSION     ?= $(PACKAGE_VERSION)
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.11.0
 FUZZTIME    ?= 5s

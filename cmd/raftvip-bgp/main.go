@@ -15,8 +15,8 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/buildinfo"
 )
 
-// version is set by the linker.
-var version = buildinfo.Unknown
+// The linker can set another version.
+var version = buildinfo.Version
 
 const usage = `raftvip-bgp is started by the raftvip daemon for each "bgp" block of its configuration.
 It reads requests from standard input and writes answers to standard output, a JSON object on a line.

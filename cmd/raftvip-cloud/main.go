@@ -22,8 +22,8 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/buildinfo"
 )
 
-// version is set by the linker.
-var version = buildinfo.Unknown
+// The linker can set another version.
+var version = buildinfo.Version
 
 // providers are those that a "cloud" block can name as its driver.
 var providers = map[string]cloud.Maker{

@@ -13,8 +13,8 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/buildinfo"
 )
 
-// version is set by the linker.
-var version = buildinfo.Unknown
+// The linker can set another version.
+var version = buildinfo.Version
 
 const usage = `raftvip-register is started by the raftvip daemon of a pair whose tie-breaker is a register.
 It reads requests from standard input and writes answers to standard output.

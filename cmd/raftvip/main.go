@@ -10,12 +10,12 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/buildinfo"
 )
 
-// version is set by the linker.
-var version = buildinfo.Unknown
+// The linker can set another version.
+var version = buildinfo.Version
 
 func main() {
 	// Go samples allocations in any program that can dump its goroutines. Nothing reads the
 	// samples here, and their tables never shrink.
 	runtime.MemProfileRate = 0
-	os.Exit(cli.Main(buildinfo.Version(version), os.Args[1:]))
+	os.Exit(cli.Main(version, os.Args[1:]))
 }

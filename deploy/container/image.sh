@@ -62,7 +62,6 @@ cat >"$work/config" <<END
     "Labels": {
       "org.opencontainers.image.title": "raftvip",
       "org.opencontainers.image.version": "$version",
-      "org.opencontainers.image.source": "https://github.com/raftvip/raftvip",
       "org.opencontainers.image.licenses": "Apache-2.0"
     }
   },

@@ -21,7 +21,7 @@ mkdir -p "$dir"
 gzip -9n >"$dir/changelog.gz" <<END
 $program ($PACKAGE_VERSION) stable; urgency=medium
 
-  * See https://github.com/raftvip/raftvip/blob/main/CHANGELOG.md
+  * See CHANGELOG.md in the documentation of raftvip.
 
  -- $MAINTAINER  $(date --utc --rfc-email --date="@$SOURCE_DATE_EPOCH")
 END

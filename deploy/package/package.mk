@@ -23,10 +23,9 @@ MAINTAINER ?= raftvip maintainers <maintainers@raftvip.example>
 NFPM       := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 GOMOD_SBOM := github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0
 
-# A tag v1.2.0 is version 1.2.0, three commits later it is 1.2.0+3.gCOMMIT, and v1.2.0-rc1 was
-# 1.2.0~rc1: package managers order them so. Without a tag the date tells what is newer.
-PACKAGE_VERSION ?= $(shell git describe --tags --abbrev=9 --match 'v[0-9]*' 2>/dev/null | sed 's/^v//; s/-\([0-9]*\)-g/+\1.g/; s/-/~/' | grep . || \
-	git log -1 --abbrev=9 --format=0.0.0+%cd.%h --date=format:%Y%m%d%H%M%S)
+# Between releases, 1.2.0-dev becomes 1.2.0~dev.DATE.COMMIT. Package managers sort that by its date, and before 1.2.0.
+DEV_SUFFIX       = $(shell git log -1 --abbrev=9 --format=.%cd.%h --date=format:%Y%m%d%H%M%S)
+PACKAGE_VERSION ?= $(subst -,~,$(RELEASE))$(if $(filter %-dev,$(RELEASE)),$(DEV_SUFFIX))
 # The time of every file in what is released, so that the same commit gives the same bytes.
 SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct)
 export PACKAGE_VERSION SOURCE_DATE_EPOCH MAINTAINER
@@ -102,7 +101,6 @@ packages: manual
 
 package: export STAGE = bin/stage/$(PACKAGE_ARCH)/$(PROGRAM)
 package: export PACKAGE_ARCH := $(PACKAGE_ARCH)
-package: VERSION = $(PACKAGE_VERSION)
 package: export DESCRIPTION = $(WHAT_$(PROGRAM))
 package: export PROGRAM := $(PROGRAM)
 package:
@@ -114,7 +112,6 @@ package:
 	for format in $(FORMATS); do $(GO) run $(NFPM) package --config deploy/package/$(if $(filter raftvip,$(PROGRAM)),raftvip,driver).yaml --packager $$format --target $(DIST) || exit 1; done
 
 # images writes a container image with all PROGRAMS, for each of ARCHES, to DIST.
-images: VERSION = $(PACKAGE_VERSION)
 images:
 	mkdir -p $(DIST) bin/image
 	for program in $(ALL_PROGRAMS); do \

@@ -7,7 +7,6 @@ version_schema: none
 section: net
 priority: optional
 maintainer: ${MAINTAINER}
-homepage: https://github.com/raftvip/raftvip
 license: Apache-2.0
 description: |
   virtual IP addresses that survive without multicast

@@ -60,7 +60,7 @@ func TestAbandonedCommandIsStopped(t *testing.T) {
 
 func TestMissingProgramsAreExplained(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
-	registertest.WantError(t, registertest.Start(t, "file:///mnt", register.Local{}), "go install github.com/raftvip/raftvip/cmd/raftvip-register@")
+	registertest.WantError(t, registertest.Start(t, "file:///mnt", register.Local{}), "go install ./cmd/raftvip-register")
 	registertest.WantError(t, registertest.Start(t, "exec:true", register.Local{}), `add command true "PROGRAM"`)
 	registertest.WantError(t, registertest.Start(t, "file:///mnt", register.Local{Driver: t.TempDir() + "/none"}), "no such file")
 }

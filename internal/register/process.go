@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/script"
-	"github.com/raftvip/raftvip/internal/sys/buildinfo"
 )
 
 const (
@@ -92,17 +91,9 @@ func (c *Client) driver() ([]string, error) {
 	if name := argv[0]; c.local.Driver != "" {
 		argv[0] = c.local.Driver
 	} else if argv[0], err = script.LookupBundled(name); err != nil {
-		return nil, fmt.Errorf("%w; install the package %s, or run: %s", err, pkg, goInstall(name, buildinfo.Version(buildinfo.Unknown)))
+		return nil, fmt.Errorf("%w; install the package %s, or run in raftvip's source directory: GOBIN=/usr/local/sbin go install ./cmd/%s", err, pkg, name)
 	}
 	return argv, nil
-}
-
-// goInstall returns the command that installs a driver of the daemon's version where the daemon finds it.
-func goInstall(name, version string) string {
-	if !strings.HasPrefix(version, "v") || strings.Contains(version, "+") {
-		version = "latest"
-	}
-	return fmt.Sprintf("GOBIN=/usr/local/sbin go install github.com/raftvip/raftvip/cmd/%s@%s", name, version)
 }
 
 // A process is a running command with pipes to its standard input and output.

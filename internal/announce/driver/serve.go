@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/announce/message"
-	"github.com/raftvip/raftvip/internal/sys/buildinfo"
 )
 
 // A Driver moves addresses in the network. Its methods may be called concurrently. A *message.Error
@@ -136,7 +135,7 @@ func (p Program) Run(args []string, out, talk io.Writer) int {
 	case len(args) == 1 && (args[0] == "--help" || args[0] == "-h"):
 		fmt.Fprint(out, p.Usage)
 	case len(args) == 1 && args[0] == "--version":
-		fmt.Fprintln(out, p.Name, buildinfo.Version(p.Version))
+		fmt.Fprintln(out, p.Name, p.Version)
 	case len(args) > 0:
 		fmt.Fprintf(talk, "error: %q is not known\nhint: see \"%s --help\"\n", args[0], p.Name)
 		return 2

@@ -1,25 +1,20 @@
 package buildinfo
 
 import (
-	"runtime/debug"
+	"os"
+	"strings"
 	"testing"
 )
 
-func TestVersionComesFromLinkerOrBuildInfo(t *testing.T) {
-	module := func(version string) *debug.BuildInfo { return &debug.BuildInfo{Main: debug.Module{Version: version}} }
-	for _, c := range []struct {
-		name, linked string
-		info         *debug.BuildInfo
-		want         string
-	}{
-		{"go install", Unknown, module("v1.2.0"), "v1.2.0"},
-		{"the linker wins", "1.2.0+3.gabc", module("v1.2.0"), "1.2.0+3.gabc"},
-		{"go build outside a repository", Unknown, module("(devel)"), Unknown},
-		{"no module version", Unknown, module(""), Unknown},
-		{"no build information", Unknown, nil, Unknown},
-	} {
-		if got := choose(c.linked, c.info); got != c.want {
-			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+func TestDocsNameThisRelease(t *testing.T) {
+	number := strings.TrimSuffix(Version, "-dev")
+	for page, want := range map[string]string{"CHANGELOG.md": "\n## " + number + " ", "docs/upgrading.md": "\n| " + number + " |"} {
+		text, err := os.ReadFile("../../../" + page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(string(text), want) {
+			t.Errorf("%s lacks %q", page, want)
 		}
 	}
 }
