@@ -66,7 +66,8 @@ func (b *board) update(change func(*inputs)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	before := b.in.preflights
-	if change(&b.in); b.in.preflights != before {
+	change(&b.in)
+	if b.in.preflights != before {
 		b.notifyLocked()
 	}
 }
@@ -85,9 +86,11 @@ func (b *board) publish(s Status) (changed, tell bool) {
 		return false, false
 	}
 	if s.PeerID != old.PeerID {
-		b.in.peer, b.in.logs, s.Peer, s.PeerProcess = Note{}, Logs{}, Condition{}, ""
+		b.in.peer, b.in.logs = Note{}, Logs{}
+		s.Peer, s.PeerProcess = Condition{}, ""
 	}
-	if tell = s.Own != old.Own || s.PeerID != old.PeerID; tell {
+	tell = s.Own != old.Own || s.PeerID != old.PeerID
+	if tell {
 		b.seq++
 	}
 	b.status = s

@@ -71,7 +71,7 @@ func (c *claimant) read() (demand, outcome) {
 func (c *claimant) learn(o outcome) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if o.round > c.outcome.round || o.round == c.outcome.round && !c.outcome.won && !c.outcome.lost {
+	if o.round >= c.outcome.round && !c.outcome.decides(o.round) {
 		c.outcome = o
 	}
 }
@@ -96,7 +96,7 @@ func (c *claimant) keepClaiming(ctx context.Context) {
 	var markedUntil, lookedUntil, pause time.Duration
 	for ctx.Err() == nil {
 		d, known := c.read()
-		open := known.round != d.round || !known.won && !known.lost
+		open := !known.decides(d.round)
 		var err error
 		switch {
 		case open && d.prepare && c.now() >= markedUntil:

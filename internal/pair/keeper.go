@@ -180,12 +180,14 @@ func (k *Keeper) Leave(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
 		return k.await(ctx, func(s Status, _ inputs) bool {
-			return s.Own.Stopping && (done(s) || !s.Active || s.Absent || s.Peer.Stopping)
+			noSuccessor := !s.Active || s.Absent || s.Peer.Stopping
+			return s.Own.Stopping && (done(s) || noSuccessor)
 		})
 	}
 	// A holder that has not heard of this stop may be about to return the vote.
 	passed := func(s Status) bool {
-		return s.Peer.Position == Position{s.Own.Round, Holder} && (s.Peer.Relieves == k.board.process || s.Absent || s.Peer.Stopping)
+		peerKeeps := s.Peer.Relieves == k.board.process || s.Absent || s.Peer.Stopping
+		return s.Peer.Position == Position{s.Own.Round, Holder} && peerKeeps
 	}
 	k.cfg.Log.Info("passing the third vote to the peer before stopping")
 	// The rest before a return lasts one promise.
@@ -193,7 +195,8 @@ func (k *Keeper) Leave(ctx context.Context) {
 		within(confirmWithin, passed)
 	}
 	if s := k.Status(); s.Active && !passed(s) {
-		k.cfg.Log.Warn("stopping without having passed the third vote to the peer", "stance", s.Own.Stance, "hint", "start this node first, or both nodes together")
+		k.cfg.Log.Warn("stopping without having passed the third vote to the peer", "stance", s.Own.Stance,
+			"hint", "start this node first, or both nodes together")
 	}
 }
 

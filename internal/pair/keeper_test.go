@@ -110,11 +110,13 @@ func TestReturnWaits(t *testing.T) {
 				l.expect(aWhile, "a", "apart")
 				remove := obstacle(a, b)
 				l.heal()
-				if l.pass(aWhile); a.record.Position != (Position{0, Holder}) {
+				l.pass(aWhile)
+				if a.record.Position != (Position{0, Holder}) {
 					t.Errorf("returned too early: %v", a.record.Position)
 				}
 				remove()
-				if l.pass(aWhile); b.record.Position != (Position{1, Shared}) {
+				l.pass(aWhile)
+				if b.record.Position != (Position{1, Shared}) {
 					t.Errorf("not returned: %v", b.record.Position)
 				}
 			})
@@ -142,7 +144,8 @@ func TestStanceIsSyncedBeforeItIsTold(t *testing.T) {
 		b.record.Stance, b.saveFails = Out, true
 		b.start()
 		l.heal()
-		if l.pass(aWhile); a.record.Position != (Position{0, Shared}) {
+		l.pass(aWhile)
+		if a.record.Position != (Position{0, Shared}) {
 			t.Errorf("a has accepted a gift that may not be on disk: %v", a.record.Position)
 		}
 	})
@@ -187,7 +190,8 @@ func TestLostRecordDoesNotBeginAgain(t *testing.T) {
 		b.start()
 		l.expect(aWhile, "a", "b has forgotten its gift")
 		l.heal()
-		if l.pass(aWhile); a.keeper.Status().Peer.Lost != l.pair.Series {
+		l.pass(aWhile)
+		if a.keeper.Status().Peer.Lost != l.pair.Series {
 			t.Error("the leader does not learn that the pair must be replaced")
 		}
 	})
@@ -309,7 +313,8 @@ func TestBothStopAtOnce(t *testing.T) {
 			for _, k := range []*Keeper{a.keeper, b.keeper} {
 				stopping.Go(func() { k.Leave(context.Background()) })
 			}
-			if l.during(stopping.Wait); time.Since(began) > labTimeout {
+			l.during(stopping.Wait)
+			if time.Since(began) > labTimeout {
 				t.Errorf("%s: the nodes waited %v for each other", mode, time.Since(began))
 			}
 			a.kill()

@@ -232,7 +232,8 @@ func (m *machine) Save(r Record) error {
 	time.Sleep(took)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.record = r; m.saveFails {
+	m.record = r
+	if m.saveFails {
 		return errLab
 	}
 	return nil
@@ -248,7 +249,8 @@ func (g labGroup) GrantChanged() { g.m.locked(g.m.follow) }
 
 func (g labGroup) View() (v View) {
 	g.m.locked(func() {
-		if v = g.m.view; !g.m.cutAt.IsZero() {
+		v = g.m.view
+		if !g.m.cutAt.IsZero() {
 			v.Silence = time.Since(g.m.cutAt)
 		}
 	})
@@ -297,14 +299,16 @@ func (r labRegister) Create(ctx context.Context, cell, value string) (created bo
 	var storing time.Duration
 	defer func() { time.Sleep(storing) }()
 	err = r.request(ctx, func() bool {
-		if r.creates++; r.full {
+		r.creates++
+		if r.full {
 			return false
 		}
 		if r.lateBy != 0 && !strings.Contains(cell, "scratch") {
 			time.AfterFunc(r.lateBy, func() { r.locked(func() { create() }) })
 			return false
 		}
-		if created = create(); created {
+		created = create()
+		if created {
 			storing = r.storeTime
 		}
 		return true

@@ -76,7 +76,8 @@ func (l *loop) save(r Record) bool {
 		l.saving = saving{fault: display.Truncate(err.Error(), maxFault), retryAt: l.cfg.Now() + idlePoll}
 		return false
 	}
-	l.record, l.rest, l.saving = r, rest{}, saving{synced: true, took: l.cfg.Now() - began}
+	l.record, l.rest = r, rest{}
+	l.saving = saving{synced: true, took: l.cfg.Now() - began}
 	return true
 }
 
@@ -171,7 +172,8 @@ func (l *loop) prepareReturn(wanted bool, in inputs, seen survey) bool {
 	now, caughtUp := l.cfg.Now(), false
 	if wanted {
 		_, current := logsOf(l.vote.Groups(), l.host.State().Version)
-		if caughtUp = in.logs.covers(current); !caughtUp && now >= l.askAt {
+		caughtUp = in.logs.covers(current)
+		if !caughtUp && now >= l.askAt {
 			l.askAt = now + seen.promise/busyShare
 			wait.Notify(l.send)
 		}
@@ -195,7 +197,8 @@ func (l *loop) grant(in inputs) {
 	}
 	sole := in.dismissed == r.Series && r.Stance == Holder && needsThirdVoter(surveyOf(l.vote.Groups(), r.Voter()).paired)
 	outdated := in.peer.Series == r.Series && in.peer.Round > r.Round
-	holds := r.Stance == Holder && !l.rest.running && in.tried && !outdated
+	current := in.tried && !outdated
+	holds := r.Stance == Holder && !l.rest.running && current
 	l.vote.Set(Grant{
 		Voter: r.Voter(), LAN: r.Tiebreak.Mode == state.TiebreakLAN && !sole,
 		Held: holds && l.saving.synced, Unsaved: holds && !l.saving.synced,
@@ -223,11 +226,13 @@ func (l *loop) status(s *state.State, in inputs, seen survey) Status {
 		out.Pair, out.PeerID = r.Pair, r.Peer(l.self)
 	}
 	out.Complete = out.Active && seen.complete
-	out.InTouch = out.Active && out.Recorded(r.Pair) && !gone && !seen.quiet && !seen.blocked
+	responds := !gone && !seen.quiet && !seen.blocked
+	out.InTouch = out.Active && out.Recorded(r.Pair) && responds
 	out.Away = gone || seen.silence >= seen.promise
 	out.Blocked = seen.blocked
 	out.Absent = gone || !seen.heard
-	out.FollowsOwner = r.Tiebreak.Mode != state.TiebreakRegister || in.preflight.Fault != "" && in.peer.Preflight.Fault != ""
+	unusable := in.preflight.Fault != "" && in.peer.Preflight.Fault != ""
+	out.FollowsOwner = r.Tiebreak.Mode != state.TiebreakRegister || unusable
 	return out
 }
 
@@ -243,7 +248,8 @@ func (l *loop) useRegister(ctx context.Context, in inputs, status Status, seen s
 	}
 	d, next := demand{round: r.Round, markerFresh: seen.promise}, idlePoll
 	now := l.cfg.Now()
-	if l.quietAt = cmp.Or(l.quietAt, now); !seen.quiet {
+	l.quietAt = cmp.Or(l.quietAt, now)
+	if !seen.quiet {
 		l.quietAt = 0
 	}
 	// The vote follows the owner only when both nodes have found the fault.
@@ -252,7 +258,9 @@ func (l *loop) useRegister(ctx context.Context, in inputs, status Status, seen s
 		wait.Notify(l.recheck)
 	}
 	l.register.peerFaulty = faulty
-	if r.Stance == Shared && seen.quiet && !seen.blocked && l.saving.synced && !in.stopping && !in.removed {
+	mayClaim := r.Stance == Shared && l.saving.synced
+	mayOwn := !seen.blocked && !in.stopping && !in.removed
+	if seen.quiet && mayClaim && mayOwn {
 		fit, outdone := l.cfg.Fit()
 		for _, v := range seen.paired {
 			claimIn, prepare := urgency(v, fit, outdone, now-l.quietAt)

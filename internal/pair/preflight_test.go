@@ -47,7 +47,8 @@ func TestExpiredScratchCellIsNoFault(t *testing.T) {
 	inLab(t, byRegister, func(l *lab, a, _ *machine) {
 		maps.DeleteFunc(l.cells, func(cell, _ string) bool { return strings.HasPrefix(cell, "scratch/") })
 		for range PreflightEvery / time.Second {
-			if l.pass(time.Second); a.preflight().Fault != "" {
+			l.pass(time.Second)
+			if a.preflight().Fault != "" {
 				l.t.Fatal(a.preflight().Fault)
 			}
 		}
@@ -82,7 +83,8 @@ func TestTimeoutAppliesToEachRequest(t *testing.T) {
 	inLab(t, byRegister, func(l *lab, a, _ *machine) {
 		for slow, fails := range map[time.Duration]bool{requestWithin / 2: false, requestWithin: true} {
 			l.slow = slow
-			if l.pass(2 * PreflightEvery); (a.preflight().Fault != "") != fails {
+			l.pass(2 * PreflightEvery)
+			if (a.preflight().Fault != "") != fails {
 				t.Errorf("requests of %s give the fault %q", slow, a.preflight().Fault)
 			}
 		}

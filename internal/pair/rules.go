@@ -34,6 +34,9 @@ type verdict struct {
 	won, lost bool
 }
 
+// decides reports whether the cell of a round is known.
+func (v verdict) decides(round uint64) bool { return v.round == round && (v.won || v.lost) }
+
 // facts are the inputs of the protocol's rules.
 type facts struct {
 	own, peer Position // peer is zero until the peer has been heard
@@ -140,8 +143,9 @@ type rest struct {
 // step starts, continues or ends a rest. wanted means that the holder would return the vote. A rest
 // ends if the peer stays behind, because nothing can be committed without the peer meanwhile.
 func (r rest) step(now, promise time.Duration, wanted, caughtUp bool) rest {
+	staysBehind := r.running && !caughtUp && now-r.since > 2*promise
 	switch {
-	case !wanted, r.running && !caughtUp && now-r.since > 2*promise:
+	case !wanted, staysBehind:
 		return rest{}
 	case !r.running && caughtUp:
 		return rest{running: true, since: now}

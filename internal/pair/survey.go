@@ -32,7 +32,9 @@ func surveyOf(groups map[string]Group, voter string) survey {
 			continue
 		}
 		s.paired = append(s.paired, v)
-		s.quiet, s.blocked, s.silence = s.quiet || v.Quiet(), s.blocked || v.Blocked, max(s.silence, v.Silence)
+		s.quiet = s.quiet || v.Quiet()
+		s.blocked = s.blocked || v.Blocked
+		s.silence = max(s.silence, v.Silence)
 		s.heard = s.heard || v.Silence < v.Promise
 		weight := 0
 		if v.Serves {

@@ -40,7 +40,8 @@ func (k *Keeper) Sight(group string, serves bool) {
 	s := &k.survivor
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.seenAt = k.cfg.Now(); serves {
+	s.seenAt = k.cfg.Now()
+	if serves {
 		s.servesAt[group] = s.seenAt
 	} else if s.seenAt-s.servesAt[group] > k.sightingLasts() {
 		delete(s.servesAt, group)

@@ -145,7 +145,8 @@ func etherFrame(to, from net.HardwareAddr, etherType ethernet.EtherType, payload
 
 // routedFrame returns the frame with which a router forwards an advertisement to dst.
 func routedFrame(router, from net.HardwareAddr, src, dst netip.Addr, payload []byte) []byte {
-	be, size, addrs := binary.BigEndian, uint16(udpLen+len(payload)), slices.Concat(src.AsSlice(), dst.AsSlice())
+	be := binary.BigEndian
+	size, addrs := uint16(udpLen+len(payload)), slices.Concat(src.AsSlice(), dst.AsSlice())
 	udp := append(be.AppendUint16(be.AppendUint16(be.AppendUint16(nil, sourcePort), advertPort), size), 0, 0)
 	udp = append(udp, payload...)
 	be.PutUint16(udp[6:], checksum(slices.Concat(addrs, be.AppendUint16([]byte{0, protoUDP}, size), udp)))

@@ -100,7 +100,10 @@ func TestPreflightJudgesTheAnswers(t *testing.T) {
 
 func TestProbesCoverEachInstanceLinkAndFamily(t *testing.T) {
 	at := func(instance, link, addr string) Target { return Target{instance, link, netip.MustParseAddr(addr)} }
-	all := []Target{at("a", "eth0", "192.0.2.1"), at("a", "eth0", "192.0.2.2"), at("a", "eth0", "2001:db8::1"), at("a", "eth1", "198.51.100.1"), at("b", "eth0", "192.0.2.3")}
+	all := []Target{
+		at("a", "eth0", "192.0.2.1"), at("a", "eth0", "192.0.2.2"), at("a", "eth0", "2001:db8::1"),
+		at("a", "eth1", "198.51.100.1"), at("b", "eth0", "192.0.2.3"),
+	}
 	if got := sample(all, 1); !slices.Equal(got, all[1:]) {
 		t.Errorf("%v, want %v", got, all[1:])
 	}

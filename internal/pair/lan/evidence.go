@@ -78,7 +78,8 @@ func (r reach) answer(now time.Duration, t timing) reach {
 		r.delay = min(max(late, 0), t.pace*3/5, r.delay+3*t.tick())
 	}
 	r.asked = max(r.asked, r.credit) // resume needs no further question
-	r.answered, r.pending, r.credit, r.tries = r.credit, 0, 0, 0
+	r.answered, r.credit = r.credit, 0
+	r.pending, r.tries = 0, 0
 	return r
 }
 
@@ -137,8 +138,11 @@ func (r reach) ask(now time.Duration, t timing) reach {
 }
 
 func (r reach) flags(now time.Duration, t timing) flags {
-	return flagIf(r.answered != 0 && (r.pending == 0 || now-r.pending < t.pace), connected) |
-		flagIf(r.answered != 0 && now-r.answered <= t.promise, justAnswered) | flagIf(r.pending != 0 && now-r.pending > t.promise, cutOff)
+	waited := now - r.pending
+	inTime := r.pending == 0 || waited < t.pace
+	return flagIf(r.answered != 0 && inTime, connected) |
+		flagIf(r.answered != 0 && now-r.answered <= t.promise, justAnswered) |
+		flagIf(r.pending != 0 && waited > t.promise, cutOff)
 }
 
 // A solitude decides whether the peer is gone. A node that then loses its gateway is not the one
@@ -172,7 +176,8 @@ type dialogue struct {
 // send numbers an advertisement.
 func (d *dialogue) send(now time.Duration, a advert) advert {
 	d.seq++
-	d.sent[d.seq%uint64(len(d.sent))], a.seq, a.ack = now, d.seq, d.peer.seq
+	d.sent[d.seq%uint64(len(d.sent))] = now
+	a.seq, a.ack = d.seq, d.peer.seq
 	return a
 }
 
@@ -189,6 +194,7 @@ func (d *dialogue) hear(now time.Duration, a advert) bool {
 	if d.heardAt != 0 && d.peer.seq-a.seq < 1<<40 {
 		return false
 	}
-	d.peer, d.heardAt, d.ackedAt = a, now, max(d.ackedAt, d.sentAt(a.ack))
+	d.peer, d.heardAt = a, now
+	d.ackedAt = max(d.ackedAt, d.sentAt(a.ack))
 	return true
 }

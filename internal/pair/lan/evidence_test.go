@@ -8,11 +8,13 @@ import (
 func TestAnswerCountsFromTheFirstQuickRepetition(t *testing.T) {
 	r := reach{}.ask(start, usual)
 	r = r.ask(r.due(usual, true), usual)
-	if r = r.answer(r.asked+ms, usual); r.answered != start || r.since == 0 {
+	r = r.answer(r.asked+ms, usual)
+	if r.answered != start || r.since == 0 {
 		t.Errorf("after a repetition: %+v", r)
 	}
 	r = r.ask(start+time.Second, usual).ask(start+2*time.Second, usual)
-	if r = r.answer(start+time.Minute, usual); r.answered != start+2*time.Second {
+	r = r.answer(start+time.Minute, usual)
+	if r.answered != start+2*time.Second {
 		t.Errorf("after a lost question and a pause of the process: %+v", r)
 	}
 }

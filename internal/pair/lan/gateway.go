@@ -65,7 +65,9 @@ func (c *Config) gatewayOf(setting string, targets []Target) (Gateway, error) {
 		if err == nil && setting == "" {
 			addr, err = c.Network.DefaultGateway(l)
 		}
-		if failure = cmp.Or(failure, err); err == nil && addr.IsValid() && !c.OfPair(addr) && (setting == "" || c.onLink(t.Link, addr)) {
+		failure = cmp.Or(failure, err)
+		outsidePair := err == nil && addr.IsValid() && !c.OfPair(addr)
+		if outsidePair && (setting == "" || c.onLink(t.Link, addr)) {
 			return Gateway{Link: t.Link, Addr: addr}, nil
 		}
 	}
@@ -89,6 +91,7 @@ func (c *Config) ownAddr(link string, fits func(netip.Prefix) bool) netip.Addr {
 // routedAddr returns this machine's address for the frames that the gateway forwards, or the zero value.
 func (c *Config) routedAddr(g Gateway) netip.Addr {
 	return c.ownAddr(g.Link, func(p netip.Prefix) bool {
-		return p.Addr().IsGlobalUnicast() && (p.Contains(g.Addr) || g.Addr.Is6() && p.Addr().Is6())
+		routable := p.Contains(g.Addr) || g.Addr.Is6() && p.Addr().Is6()
+		return p.Addr().IsGlobalUnicast() && routable
 	})
 }

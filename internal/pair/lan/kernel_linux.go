@@ -49,7 +49,8 @@ func (Kernel) DefaultGateway(l vip.Link) (netip.Addr, error) {
 
 // noRoute reports whether a lookup failed because the family is disabled or has no usable route.
 func noRoute(err error) bool {
-	return slices.ContainsFunc([]error{unix.ENETUNREACH, unix.EHOSTUNREACH, unix.EOPNOTSUPP, unix.EINVAL, unix.EACCES}, func(e error) bool { return errors.Is(err, e) })
+	causes := []error{unix.ENETUNREACH, unix.EHOSTUNREACH, unix.EOPNOTSUPP, unix.EINVAL, unix.EACCES}
+	return slices.ContainsFunc(causes, func(e error) bool { return errors.Is(err, e) })
 }
 
 // filterOf passes the frames of a kind that arrive on the link's own VLAN. A test that fails jumps

@@ -55,7 +55,9 @@ func (w *Watcher) newTest() *test {
 // takeoverMayBeDue reports whether some group misses its peer, and has no lease here.
 func (w *Watcher) takeoverMayBeDue() bool {
 	for _, g := range w.cfg.Keeper.Vote().Groups() {
-		if v := g.View(); v.Voter != "" && v.Quiet() && !v.Backed && !v.OnLAN {
+		v := g.View()
+		missesPeer, leased := v.Voter != "" && v.Quiet(), v.Backed || v.OnLAN
+		if missesPeer && !leased {
 			return !w.knowledge().unreached.IsValid()
 		}
 	}

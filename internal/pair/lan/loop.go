@@ -75,6 +75,19 @@ type watched struct {
 	targets []Target
 }
 
+func (g watched) isStandby() bool { return len(g.targets) > 0 && !g.view.Backed }
+
+// hearsPeer reports whether the peer's last advertisement is recent.
+func (l *loop) hearsPeer(r round) bool { return r.recent(r.now, l.heardAt) }
+
+// isCutOff reports whether the gateway has not answered for a timeout.
+func (e *episode) isCutOff(r round) bool { return e.reach.flags(r.now, r.timing).has(cutOff) }
+
+// gatewayIsSilent also believes the last test, until the gateway answers.
+func (e *episode) gatewayIsSilent(r round) bool {
+	return e.isCutOff(r) || e.reach.answered == 0 && r.status.Own.Preflight.Silent
+}
+
 // step runs one iteration, and returns when the next is due. It reads the clock before the sockets,
 // so a process that was paused knows of every frame up to that instant.
 func (l *loop) step(hello bool) (due time.Duration) {
@@ -82,8 +95,9 @@ func (l *loop) step(hello bool) (due time.Duration) {
 	replies := l.receive(r)
 	l.heedStop(r)
 	due = r.now + time.Hour
+	apart := r.overdue || l.peer.has(overdue) && l.hearsPeer(r)
 	switch {
-	case len(r.groups) > 0 && (r.overdue || l.peer.has(overdue) && r.recent(r.now, l.heardAt)):
+	case len(r.groups) > 0 && apart:
 		due = l.contend(r, hello, replies)
 	case r.promise != 0 && (hello || replies):
 		l.advertise(r, nil, hello)
@@ -95,8 +109,8 @@ func (l *loop) step(hello bool) (due time.Duration) {
 		due = min(due, r.now+linger)
 	}
 	l.learn(func(k *knowledge) {
-		e := l.episode
-		k.ackedAt, k.silent = l.ackedAt, e != nil && (e.reach.flags(r.now, r.timing).has(cutOff) || e.reach.answered == 0 && r.status.Own.Preflight.Silent)
+		k.ackedAt = l.ackedAt
+		k.silent = l.episode != nil && l.episode.gatewayIsSilent(r)
 	})
 	return due
 }
@@ -105,7 +119,8 @@ func (l *loop) step(hello bool) (due time.Duration) {
 // because its hand-over has failed. The refusal is short, so that the log can catch up afterwards.
 func (l *loop) heedStop(r round) {
 	stops := r.status.Peer.Stopping
-	if stops && !l.peerStops && slices.ContainsFunc(r.groups, func(g watched) bool { return len(g.targets) > 0 && !g.view.Leading }) {
+	follows := func(g watched) bool { return len(g.targets) > 0 && !g.view.Leading }
+	if stops && !l.peerStops && slices.ContainsFunc(r.groups, follows) {
 		l.cfg.Keeper.Vote().Shun(r.now + 2*r.promise)
 	}
 	l.peerStops = stops
@@ -128,9 +143,11 @@ func (l *loop) survey() round {
 				r.links = append(r.links, t.Link)
 			}
 		}
+		standby = standby || w.isStandby()
 		// A process that has just started says nothing of a group. Its predecessor's lease may still run.
-		if standby = standby || len(w.targets) > 0 && !w.view.Backed; w.view.Voter == grant.Voter && !w.view.Blocked {
-			r.groups, r.overdue = append(r.groups, w), r.overdue || w.view.Quiet() || w.view.OnLAN
+		if w.view.Voter == grant.Voter && !w.view.Blocked {
+			r.groups = append(r.groups, w)
+			r.overdue = r.overdue || w.view.Quiet() || w.view.OnLAN
 		}
 	}
 	// This socket sees every packet, which an owner with a healthy peer is spared.
@@ -149,12 +166,14 @@ func (l *loop) receive(r round) (replies bool) {
 		sender := senderOf(frame).String()
 		reflected := a.has(fromLower) == r.lower()
 		// An older version names no pair, so only the sender of its broadcast tells it from another pair.
-		foreign := !a.has(named) && key.kind == Direct && r.known.peer.MACs != nil && !slices.Contains(r.known.peer.MACs, sender)
+		stranger := r.known.peer.MACs != nil && !slices.Contains(r.known.peer.MACs, sender)
+		foreign := !a.has(named) && key.kind == Direct && stranger
 		if !ok || reflected || foreign {
 			return
 		}
 		if l.hear(r.now, a) {
-			l.process, replies = r.status.PeerProcess, replies || a.has(wantsReply)
+			l.process = r.status.PeerProcess
+			replies = replies || a.has(wantsReply)
 		}
 		if key.kind == Direct {
 			l.macs[key.link] = sender
@@ -172,7 +191,8 @@ func (l *loop) advertise(r round, posts map[uint32]post, ask bool) {
 		f |= l.episode.reach.flags(r.now, r.timing)
 	}
 	a := l.send(r.now, advert{flags: f, posts: posts})
-	if l.said = a; ask {
+	l.said = a
+	if ask {
 		l.saidAt = r.now
 	}
 	payload := a.seal(l.cfg.Keeper.AdvertKeys()[0], r.status.Pair.Nodes)
@@ -194,21 +214,22 @@ func (l *loop) contend(r round, hello, replies bool) (due time.Duration) {
 	if r.quiet() > e.last.quiet() {
 		r.groups[0].owner.Reconsider()
 	}
-	e.reach, e.last = e.reach.resume(r.now-e.last.now > r.promise, len(r.links) > len(e.last.links)), r
+	paused, replugged := r.now-e.last.now > r.promise, len(r.links) > len(e.last.links)
+	e.reach = e.reach.resume(paused, replugged)
+	e.last = r
 	base, carrierSuffices := l.assess(r)
-	due = r.now + r.pace
-	posts, urgent := map[uint32]post{}, l.peer.has(cutOff) && r.recent(r.now, l.heardAt) && !e.reach.flags(r.now, r.timing).has(cutOff)
+	posts := map[uint32]post{}
+	// A peer that is cut off must soon learn whether this node has the gateway.
+	urgent := l.peer.has(cutOff) && l.hearsPeer(r) && !e.isCutOff(r)
 	sights, todo := make([]sight, len(r.groups)), make([]actions, len(r.groups))
 	for i, g := range r.groups {
 		s := l.sightOf(r, g, base, seen)
 		s.evidence = carrierSuffices || r.recent(r.now, l.evidenceFor(g))
 		sights[i], todo[i] = s, l.decide(r, g, s)
-		claims, advertises := s.claimed && !s.leased, r.recent(r.now, l.heardAt) && !l.peer.has(stopping)
-		if claims || advertises || s.probed {
-			l.cfg.Keeper.Sight(g.id, claims || s.peer.stance == serving)
-		}
+		l.reportSighting(r, g, s)
 		posts[keyOf(g.id)] = post{todo[i].stance, s.own.missing, s.own.priority}
-		urgent = urgent || todo[i].urgent && !carrierSuffices && r.now-l.ackFor(g) > r.pace*3/2
+		needsGateway := !carrierSuffices && r.now-l.ackFor(g) > r.pace*3/2
+		urgent = urgent || todo[i].urgent && needsGateway
 	}
 	e.reach.serving = slices.ContainsFunc(sights, func(s sight) bool { return s.leased && s.alone })
 	asked := l.askGateway(r, urgent)
@@ -216,7 +237,7 @@ func (l *loop) contend(r round, hello, replies bool) (due time.Duration) {
 		return r.now // after such a pause, the posts would claim a lease that has ended
 	}
 	periodic := r.overdue && r.now-l.saidAt >= r.pace-r.tick()/2
-	news := !maps.Equal(posts, l.said.posts) || slices.ContainsFunc(todo, func(a actions) bool { return a.probe && a.stance == taking || a.announce })
+	news := !maps.Equal(posts, l.said.posts) || slices.ContainsFunc(todo, actions.concernPeer)
 	// A renewal counts from an advertisement, so each question comes with one.
 	if ask := hello || periodic || news || asked; ask || replies {
 		l.advertise(r, posts, ask)
@@ -227,107 +248,36 @@ func (l *loop) contend(r round, hello, replies bool) (due time.Duration) {
 			from = r.now
 		}
 		l.act(g, sights[i], todo[i], min(from, l.sentAt(l.seq)))
-		if at := todo[i].due; at > r.now {
-			due = min(due, at)
+	}
+	return l.nextDue(r, todo, urgent)
+}
+
+// reportSighting tells the Keeper that the LAN shows the peer, if it does.
+func (l *loop) reportSighting(r round, g watched, s sight) {
+	claims := s.claimed && !s.leased
+	advertises := l.hearsPeer(r) && !l.peer.has(stopping)
+	if claims || advertises || s.probed {
+		l.cfg.Keeper.Sight(g.id, claims || s.peer.stance == serving)
+	}
+}
+
+// nextDue returns when a group, an advertisement or the gateway needs the next iteration.
+func (l *loop) nextDue(r round, todo []actions, urgent bool) time.Duration {
+	due, reach := r.now+r.pace, l.episode.reach
+	for _, do := range todo {
+		if do.due > r.now {
+			due = min(due, do.due)
 		}
 	}
 	if r.overdue {
 		due = min(due, l.saidAt+r.pace)
 	}
-	if at := e.reach.due(r.timing, urgent); e.reach.pending != 0 && r.now-e.reach.asked < r.pace {
+	if awaitsAnswer := reach.pending != 0 && r.now-reach.asked < r.pace; awaitsAnswer {
 		due = min(due, r.now+r.tick())
 	} else if r.known.gateway.Addr.IsValid() {
-		due = min(due, max(at, r.now+r.tick()))
+		due = min(due, max(reach.due(r.timing, urgent), r.now+r.tick()))
 	}
 	return due
-}
-
-// assess returns what holds for all groups, and whether a carrier is evidence enough.
-func (l *loop) assess(r round) (s sight, carrierSuffices bool) {
-	e, gateway := l.episode, r.known.gateway
-	if mac := l.wire.gatewayAnswer(gateway); mac != nil {
-		e.reach = e.reach.answer(r.now, r.timing)
-		l.learn(func(k *knowledge) { k.gateway.mac = mac })
-	}
-	own, heard := e.reach.flags(r.now, r.timing), r.recent(r.now, l.heardAt)
-	s = sight{timing: r.timing, now: r.now, lower: r.lower(), connected: own.has(connected), rival: rival{
-		heardAt: l.heardAt, mutual: r.recent(r.now, l.ackedAt), legacy: r.known.peer.MACs != nil && !r.known.peer.Advertises && !heard,
-		advertises: l.heardAt != 0 && r.now-l.heardAt < provenFor && l.process == r.status.PeerProcess,
-	}}
-	seen := e.began // when the peer last showed that it could take over
-	if s.credible = s.mutual || heard && l.peer.has(connected); s.credible {
-		seen = max(seen, l.heardAt)
-	}
-	if len(r.links) == 0 || r.quiet() < len(r.groups) {
-		seen = r.now // without a carrier this node learns nothing
-	}
-	e.solitude = e.solitude.step(seen, e.reach, r.timing)
-	// The peer has said that it stops, or both nodes knew that the gateway is away.
-	excused := r.status.Peer.Stopping || r.status.Own.Preflight.Silent && r.status.Peer.Preflight.Silent
-	if l.heardAt > e.began {
-		excused = l.peer.has(stopping) || l.peer.has(cutOff) && own.has(cutOff)
-	}
-	noArbiter := gateway.Link != "" && !gateway.Addr.IsValid() || l.cfg.Waived()
-	return s, (noArbiter || excused || e.solitude.gone) && len(r.links) > 0
-}
-
-// ackFor returns when this node sent an advertisement that the peer has acknowledged without wanting
-// the group, or 0. The peer waits a timeout after it, as after a heartbeat.
-func (l *loop) ackFor(g watched) time.Duration {
-	if l.peer.posts[keyOf(g.id)].stance >= taking {
-		return 0
-	}
-	return l.ackedAt
-}
-
-func (l *loop) evidenceFor(g watched) time.Duration {
-	return max(l.episode.reach.answered, l.ackFor(g))
-}
-
-// sightOf completes the sight of one group.
-func (l *loop) sightOf(r round, g watched, s sight, seen []sighting) sight {
-	v, role, e := g.view, g.owner.Role(), l.episode
-	s.leased, s.alone, s.bound, s.contested = v.Backed || v.OnLAN, !v.Backed, v.Bound, v.Contested
-	s.silent, s.preempts, s.own = max(r.now-v.Silence, l.wire.since, e.reach.since), role.Preempts, post{missing: role.Missing, priority: role.Priority}
-	// Only answers hold back a peer that knows no advertisements.
-	s.answers = role.Answers || role.Owning && (len(g.targets) == 0 || !s.legacy)
-	// A group without addresses needs a lease only on its leader, which would otherwise step down.
-	s.fit = role.Fit && (s.leased || (v.Quiet() || v.Bound <= 0) && (len(g.targets) > 0 || v.Leading && !v.Serves) && l.Hindrance() == nil)
-	s.able = len(g.targets) > 0 && l.Hindrance() == nil
-	if r.recent(r.now, l.heardAt) {
-		s.peer = l.peer.posts[keyOf(g.id)]
-	}
-	// Reaching the clients is part of being fit.
-	behind := s.peer.stance != unknown && l.peer.has(justAnswered) && e.reach.flags(r.now, r.timing).has(cutOff)
-	for _, t := range g.targets {
-		if behind && t.Link == r.known.gateway.Link {
-			s.own.missing++
-			if !l.cfg.onLink(t.Link, l.addrOf(r.status.PeerID)) && !l.knowledge().unreached.IsValid() {
-				l.setUnreached(t.Addr, r.known.gateway) // heartbeats may return without that link, and the peer must not hand back
-			}
-		}
-		if slices.Contains(r.links, t.Link) {
-			_, err := l.wire.listen(t.Link, Tap)
-			l.debug("cannot listen for probes", err)
-		}
-		for _, f := range seen {
-			if f.unasked && !f.probe && !s.leased && s.peer.stance == serving {
-				continue // like its advertisement, this does not show that the peer receives
-			}
-			// A node without a lease claims nothing, so such a claim is the peer's, from a shared virtual MAC.
-			if f.of(t) && (!f.own || !f.probe && !s.leased) && l.mayBePeer(r, f) {
-				s.claimed, s.probed = s.claimed || !f.probe, s.probed || f.probe
-				s.wanted = s.wanted || f.probe && !g.owner.Answers(t.Addr)
-			}
-		}
-	}
-	return s
-}
-
-// mayBePeer is false for a third machine, which must not keep the pair from serving.
-func (l *loop) mayBePeer(r round, f sighting) bool {
-	unknown := r.known.peer.MACs == nil && l.macs[f.link] == ""
-	return f.mac == l.macs[f.link] || slices.Contains(r.known.peer.MACs, f.mac) || (f.shared || unknown) && f.mac != r.known.gateway.mac.String()
 }
 
 // decide runs the step of one group, and sends its probes.

@@ -64,7 +64,8 @@ func (p *patrol) round(ctx context.Context) time.Duration {
 	suspected := s.Peer.Preflight.Silent && !s.Own.Preflight.Silent
 	for id, g := range p.cfg.Keeper.Vote().Groups() { // in random order
 		v, owner := g.View(), p.cfg.Owner(id)
-		if v.Leading || v.OnLAN || v.Quiet() || owner == nil {
+		follows := !v.Leading && !v.OnLAN && !v.Quiet()
+		if !follows || owner == nil {
 			continue
 		}
 		targets := slices.DeleteFunc(perLink(owner.Targets()), func(o Target) bool { return !suspected && p.cfg.onLink(o.Link, p.addrOf(v.Leader)) })
@@ -79,7 +80,8 @@ func (p *patrol) round(ctx context.Context) time.Duration {
 		if p.missed {
 			tries = 1
 		}
-		if p.missed = suspected || !p.answered(ctx, target, tries, v.Promise/15); p.missed && !g.View().Quiet() {
+		p.missed = suspected || !p.answered(ctx, target, tries, v.Promise/15)
+		if p.missed && !g.View().Quiet() {
 			in, reached := Suspicion{target.Addr, p.reaches(ctx, &gateway, tries, answerWithin*2/3)}, false
 			p.debug("cannot ask the owner to test its gateway", p.call(ctx, v.Leader, PathSuspect, in, &reached))
 			if reached && !in.Connected {
@@ -94,13 +96,16 @@ func (p *patrol) round(ctx context.Context) time.Duration {
 
 // answered is false if no other node answers a probe for an address. Proxy ARP and third machines do not count.
 func (t *test) answered(ctx context.Context, target Target, tries int, within time.Duration) bool {
-	k, paired := t.knowledge(), t.cfg.Keeper.Status().Active
+	k := t.knowledge()
+	knowsPeer := t.cfg.Keeper.Status().Active && k.peer.MACs != nil
 	answers := func(f sighting) bool {
-		stranger := paired && k.peer.MACs != nil && !f.shared && !slices.Contains(k.peer.MACs, f.mac)
-		return f.of(target) && !f.probe && !f.own && !stranger && f.mac != k.gateway.mac.String()
+		stranger := knowsPeer && !f.shared && !slices.Contains(k.peer.MACs, f.mac)
+		fromMember := !f.own && !stranger && f.mac != k.gateway.mac.String()
+		return f.of(target) && !f.probe && fromMember
 	}
 	for t.wire.sightings(); tries > 0; tries-- {
-		if t.await(ctx) != nil || t.wire.probe(target) != nil || wait.Sleep(ctx, within) != nil || slices.ContainsFunc(t.wire.sightings(), answers) {
+		untested := t.await(ctx) != nil || t.wire.probe(target) != nil || wait.Sleep(ctx, within) != nil
+		if untested || slices.ContainsFunc(t.wire.sightings(), answers) {
 			return true
 		}
 	}
@@ -131,7 +136,8 @@ func (t *test) checkReach(ctx context.Context, addr netip.Addr, tries int, answe
 	}
 	g, err := t.cfg.gatewayOf(t.cfg.Node.Known().Tiebreak.Gateway, slices.DeleteFunc(t.targets(), func(o Target) bool { return o.Addr != addr }))
 	reached := err == nil && (t.cfg.Waived() || t.reaches(ctx, &g, tries, answerWithin))
-	if reached || err != nil || !answersOthers || ctx.Err() != nil {
+	untested := err != nil || ctx.Err() != nil
+	if reached || untested || !answersOthers {
 		addr = netip.Addr{}
 	}
 	t.setUnreached(addr, g)

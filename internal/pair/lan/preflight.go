@@ -57,7 +57,8 @@ func (w *Watcher) keepTesting(ctx context.Context) {
 		case !onLAN:
 			due = nil
 		case news || !slices.Equal(w.runningLinks(), links):
-			tested, links, pause = s, w.runningLinks(), pair.PreflightEvery
+			tested, links = s, w.runningLinks()
+			pause = pair.PreflightEvery
 			if result := w.Preflight(ctx); !result.Done || s.Away { // no frame is sent while the peer is away
 				pause = undecidedRetry
 			} else if result.Fault != "" {
@@ -133,7 +134,8 @@ func (w *Watcher) Preflight(ctx context.Context) pair.Preflight {
 func (w *Watcher) preflight(ctx context.Context, abandon context.CancelFunc, s pair.Status) (result pair.Preflight, err error) {
 	gateway, unreached := w.cfg.gatewayOf(s.Pair.Tiebreak.Gateway, w.targets())
 	use := func(k *knowledge) {
-		if gateway.mac != nil || unreached == nil && (k.gateway.Link != gateway.Link || k.gateway.Addr != gateway.Addr) {
+		replaced := unreached == nil && (k.gateway.Link != gateway.Link || k.gateway.Addr != gateway.Addr)
+		if gateway.mac != nil || replaced {
 			k.gateway = gateway
 			wait.Notify(w.wake)
 		}
@@ -174,7 +176,8 @@ func (w *Watcher) preflight(ctx context.Context, abandon context.CancelFunc, s p
 	unheard, peer := errors.Is(err, errUnheard), w.addrOf(s.PeerID)
 	// Heartbeats that pass where probes do not show a filter. On a cable of their own they show
 	// nothing: the owner's port may be the faulty one, and its peer must be able to replace it.
-	filtered := unheard && (!t.peer.Advertises || !peer.IsValid() || w.cfg.onLink(link, peer))
+	ownCable := peer.IsValid() && !w.cfg.onLink(link, peer)
+	filtered := unheard && !(ownCable && t.peer.Advertises)
 	w.learn(func(k *knowledge) {
 		if filtered && !advertised {
 			k.unheard = err
@@ -211,7 +214,8 @@ func (w *Watcher) guestPort(g Gateway, peer Heard) string {
 func (w *Watcher) greet(ctx context.Context) (replied, forwarded bool) {
 	began := w.cfg.Now()
 	for try := 0; try < testTries && !(replied && forwarded); try++ {
-		if wait.Notify(w.hello); wait.Sleep(ctx, testPause<<try) != nil {
+		wait.Notify(w.hello)
+		if wait.Sleep(ctx, testPause<<try) != nil {
 			break
 		}
 		k := w.knowledge()

@@ -87,6 +87,9 @@ type actions struct {
 	due time.Duration
 }
 
+// concernPeer reports whether the peer must get an advertisement at once.
+func (a actions) concernPeer() bool { return a.announce || a.probe && a.stance == taking }
+
 // A contest is this node's attempt to own one group without its peer.
 type contest struct {
 	// heldAt is when the peer last advertised that it serves or takes the group.
@@ -118,33 +121,45 @@ type tenure struct {
 	announcedAt time.Duration
 }
 
+// step applies the rules of "The LAN" in ../DESIGN.md: Keep and Yield with a lease, Take and Shun without one.
 func (c contest) step(s sight) (contest, actions) {
-	c, a := c.contend(s)
-	// A leader that only sends keeps its peer bound by heartbeats, although it serves nobody.
-	couldTake := !s.leased && s.able && s.evidence
-	peerIsDeaf := s.peer.stance != unknown && !s.credible
-	leftToPeer := s.peer.stance >= taking && s.tolerates()
-	if couldTake && peerIsDeaf && !leftToPeer {
-		c.deafSince = cmp.Or(c.deafSince, s.now)
-		a.shun = s.now-c.deafSince >= s.pace
+	var a actions
+	if s.leased {
+		c, a = c.keep(s)
 	} else {
-		c.deafSince = 0
+		c, a = c.standBy(s)
 	}
+	c, a.shun = c.shun(s)
 	return c, a
 }
 
-func (c contest) contend(s sight) (contest, actions) {
-	if s.leased {
-		return c.keep(s)
-	}
-	if c.tookAt != 0 {
+// standBy is the step of a node without a lease.
+func (c contest) standBy(s sight) (contest, actions) {
+	if servedNothing := c.tookAt != 0; servedNothing {
 		c = pause(s)
 	}
-	if c.tenure = (tenure{}); !s.fit || s.now < c.pauseUntil {
+	c.tenure = tenure{}
+	peersTurn := s.now < c.pauseUntil
+	if !s.fit || peersTurn {
 		c.probes = 0
 		return c.listen(s), actions{stance: idle, due: c.pauseUntil}
 	}
 	return c.listen(s).take(s)
+}
+
+// shun reports whether to refuse the heartbeats of a leader that only sends, and so serves nobody.
+func (c contest) shun(s sight) (contest, bool) {
+	var (
+		couldTake  = !s.leased && s.able && s.evidence
+		peerIsDeaf = s.peer.stance != unknown && !s.credible
+		leftToPeer = s.peer.stance >= taking && s.tolerates()
+	)
+	if !couldTake || !peerIsDeaf || leftToPeer {
+		c.deafSince = 0
+		return c, false
+	}
+	c.deafSince = cmp.Or(c.deafSince, s.now)
+	return c, s.now-c.deafSince >= s.pace
 }
 
 // pause gives the peer a turn. The lower ID would otherwise keep it from taking over for ever.
@@ -190,7 +205,8 @@ func (c contest) yields(s sight) string {
 
 // keep is the step of a node with a lease.
 func (c contest) keep(s sight) (contest, actions) {
-	c.probes, c.refuted, c.probedAt = 0, false, cmp.Or(c.probedAt, s.now)
+	c.probes, c.refuted = 0, false
+	c.probedAt = cmp.Or(c.probedAt, s.now)
 	if s.answers {
 		c.tookAt = 0
 	}
@@ -200,8 +216,10 @@ func (c contest) keep(s sight) (contest, actions) {
 	c.tenure = c.observe(s)
 	a := actions{stance: serving, yield: c.yields(s)}
 	// A lease that serves nothing would only keep the peer from serving.
-	a.keep = a.yield == "" && (s.answers || c.tookAt != 0 && s.now-c.tookAt < s.promise)
-	if a.urgent = a.keep; !a.keep {
+	justTook := c.tookAt != 0 && s.now-c.tookAt < s.promise
+	a.keep = a.yield == "" && (s.answers || justTook)
+	a.urgent = a.keep
+	if !a.keep {
 		a.due = s.now + s.tick() // the peer waits to hear that the lease has ended
 		return c, a
 	}
@@ -209,7 +227,8 @@ func (c contest) keep(s sight) (contest, actions) {
 		a.probe, c.probedAt = true, s.now
 	}
 	if c.owed && s.now-c.announcedAt >= conflictEvery {
-		a.announce, c.owed, c.announcedAt = true, false, s.now
+		a.announce = true
+		c.owed, c.announcedAt = false, s.now
 	}
 	return c, a
 }
@@ -223,9 +242,13 @@ func (t tenure) observe(s sight) tenure {
 		t.rivalSince, t.owed = s.now, true
 	}
 	if s.peer.stance != unknown {
-		t.owed, t.metAt = t.owed || s.now-t.metAt > s.promise, s.now
+		wasApart := s.now-t.metAt > s.promise
+		t.owed = t.owed || wasApart
+		t.metAt = s.now
 	} else if s.probed {
-		t.owed, t.probeSeenAt = t.owed || t.probeSeenAt == 0 || s.now-t.probeSeenAt > 3*conflictEvery, s.now
+		wasApart := t.probeSeenAt == 0 || s.now-t.probeSeenAt > 3*conflictEvery
+		t.owed = t.owed || wasApart
+		t.probeSeenAt = s.now
 	}
 	if s.claimed {
 		// Only the first answer is contradicted. If more follow, this node yields, and clients must stay with the other.
@@ -235,74 +258,4 @@ func (t tenure) observe(s sight) tenure {
 		t.answeredAt = s.now
 	}
 	return t
-}
-
-// listen notes an advertisement that keeps this node from taking over.
-func (c contest) listen(s sight) contest {
-	holds := s.peer.stance == serving || s.peer.stance == taking && (c.probes <= 1 || s.outranked() || !s.mutual)
-	if holds && s.tolerates() && s.heardAt > c.heldAt {
-		c.heldAt, c.probes, c.refuted = s.heardAt, 0, false
-	}
-	return c
-}
-
-// take is the step of a fit node without a lease. It ends with a series of unanswered probes, and
-// at least one timeout after the peer can last have renewed a lease.
-func (c contest) take(s sight) (contest, actions) {
-	free := s.peer.stance == idle || s.peer.stance == ready // the peer says that it has no lease
-	c.refuted = c.refuted && !free || s.claimed
-	need, gap, end := quickProbes, s.promise/quickShare, max(s.silent, c.heldAt)+s.promise
-	switch {
-	case free && c.heldAt != 0:
-		end = 0
-	case free:
-		end += s.promise / 2 // both nodes run, and may be in an election
-	case c.refuted || !s.advertises:
-		need, gap = slowProbes, s.promise/slowProbes
-	}
-	start := max(end, s.now+s.bound) - time.Duration(need)*gap
-	next := c.probedAt + gap
-	if c.refuted && (c.probes == 0 || s.claimed) {
-		next = c.probedAt + s.promise // the owner is alive, so there is no hurry
-		if lapse := end - quickProbes*s.promise/quickShare; c.probedAt < lapse {
-			next = lapse // unless its last known lease gave the answer
-		}
-	}
-	defers := s.peer.stance == ready && s.credible && s.outranked() || s.peer.stance == unknown && (s.contested || s.probed && !s.lower)
-	// A probe whose answer this node could have missed proves nothing.
-	if !s.claimed && c.probes > 0 && s.now > next+s.promise/2 {
-		c.probes, c.refuted = 0, c.refuted && s.evidence
-	}
-	if s.claimed || defers || start > s.now || !s.evidence && !(c.refuted && c.probes == 1) {
-		c.probes = 0
-	}
-	a := actions{stance: ready, due: max(start, next), urgent: s.now-c.heldAt > s.pace*3/2 && (!c.refuted || c.probes > 0)}
-	switch {
-	case s.bound > 0 && free:
-		a.due = min(a.due, s.now+s.tick()) // the peer may release this node from its promise
-	case c.heldAt != 0 && !a.urgent && !c.refuted:
-		a.due = min(a.due, c.heldAt+s.pace*3/2+s.tick())
-	}
-	switch {
-	case defers || s.now < max(start, next):
-	case !s.evidence && !(c.refuted && c.probes == 0):
-		// The probes of a node that only sends would keep its peer from taking over.
-	case c.probes < need:
-		a.probe, a.confirms, a.due = true, need == quickProbes && c.probes > 0, s.now+gap
-		c.probes, c.probedAt = c.probes+1, s.now
-	case s.now >= end && s.bound <= 0:
-		a.take = true
-	default:
-		a.due = max(end, s.now+s.bound)
-	}
-	// An owner that answers the first probe need not hear of this attempt.
-	if c.probes > 1 {
-		a.stance = taking
-	}
-	return c, a
-}
-
-// took returns the contest of a node that has just taken a lease, and so announces the addresses.
-func took(s sight) contest {
-	return contest{tookAt: s.now, probedAt: s.now, tenure: tenure{announcedAt: s.now}}
 }

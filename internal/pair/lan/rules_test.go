@@ -21,7 +21,8 @@ func first(vary func(elapsed time.Duration, probed bool, s *sight), action func(
 	for elapsed := timeout / 2; elapsed < 10*time.Second; elapsed += ms {
 		s := sight{timing: usual, now: start + elapsed, silent: start, bound: timeout - elapsed, fit: true, evidence: true, rival: rival{advertises: true}}
 		vary(elapsed, a.probe, &s)
-		if c, a = c.step(s); action(a) {
+		c, a = c.step(s)
+		if action(a) {
 			return elapsed
 		}
 	}
@@ -54,19 +55,27 @@ func TestWhenAStandbyTakesOver(t *testing.T) {
 		}, 2*timeout + 31*ms},
 		"the owner only answers": {func(_ time.Duration, probed bool, s *sight) { s.claimed = probed }, never},
 		// The owner may have renewed its lease until the first unanswered probe.
-		"the owner answers once":            {func(at time.Duration, probed bool, s *sight) { s.claimed = probed && at < timeout }, 300*ms + 2*timeout + slow/2},
-		"advertisements are not known":      {func(_ time.Duration, _ bool, s *sight) { s.advertises = false }, timeout*3/2 + slow/2},
-		"the same, and the daemon is dead":  {func(at time.Duration, probed bool, s *sight) { s.advertises, s.claimed = false, probed && at < 297*ms }, 300*ms + timeout + slow/2},
-		"the peer replies as a stand-in":    {func(_ time.Duration, _ bool, s *sight) { s.contested, s.lower = true, true }, never},
-		"both probe, higher ID":             {func(_ time.Duration, _ bool, s *sight) { s.probed = true }, never},
-		"both probe, lower ID":              {func(_ time.Duration, _ bool, s *sight) { s.probed, s.lower = true, true }, timeout},
-		"a better peer is ready":            {func(_ time.Duration, _ bool, s *sight) { s.says(ready, always); s.credible = true }, never},
-		"a better peer receives nothing":    {func(_ time.Duration, _ bool, s *sight) { s.says(ready, always) }, timeout * 3 / 2},
-		"a peer that can serve less":        {func(_ time.Duration, _ bool, s *sight) { s.says(ready, always); s.credible, s.peer.missing = true, 1 }, timeout * 3 / 2},
+		"the owner answers once": {
+			func(at time.Duration, probed bool, s *sight) { s.claimed = probed && at < timeout }, 300*ms + 2*timeout + slow/2,
+		},
+		"advertisements are not known": {func(_ time.Duration, _ bool, s *sight) { s.advertises = false }, timeout*3/2 + slow/2},
+		"the same, and the daemon is dead": {
+			func(at time.Duration, probed bool, s *sight) { s.advertises, s.claimed = false, probed && at < 297*ms }, 300*ms + timeout + slow/2,
+		},
+		"the peer replies as a stand-in": {func(_ time.Duration, _ bool, s *sight) { s.contested, s.lower = true, true }, never},
+		"both probe, higher ID":          {func(_ time.Duration, _ bool, s *sight) { s.probed = true }, never},
+		"both probe, lower ID":           {func(_ time.Duration, _ bool, s *sight) { s.probed, s.lower = true, true }, timeout},
+		"a better peer is ready":         {func(_ time.Duration, _ bool, s *sight) { s.says(ready, always); s.credible = true }, never},
+		"a better peer receives nothing": {func(_ time.Duration, _ bool, s *sight) { s.says(ready, always) }, timeout * 3 / 2},
+		"a peer that can serve less": {
+			func(_ time.Duration, _ bool, s *sight) { s.says(ready, always); s.credible, s.peer.missing = true, 1 }, timeout * 3 / 2,
+		},
 		"a peer takes without hearing this": {func(_ time.Duration, _ bool, s *sight) { s.says(taking, always); s.lower = true }, never},
 		"a worse peer has begun to take":    {func(_ time.Duration, _ bool, s *sight) { s.says(taking, timeout); s.lower, s.mutual = true, true }, 2 * timeout},
-		"a deaf owner of lower priority":    {func(_ time.Duration, _ bool, s *sight) { s.says(serving, always); s.preempts, s.own.priority = true, 1 }, timeout},
-		"the same, with nopreempt":          {func(_ time.Duration, _ bool, s *sight) { s.says(serving, always); s.own.priority = 1 }, never},
+		"a deaf owner of lower priority": {
+			func(_ time.Duration, _ bool, s *sight) { s.says(serving, always); s.preempts, s.own.priority = true, 1 }, timeout,
+		},
+		"the same, with nopreempt": {func(_ time.Duration, _ bool, s *sight) { s.says(serving, always); s.own.priority = 1 }, never},
 	} {
 		if got := first(tt.vary, func(a actions) bool { return a.take }); got != tt.want {
 			t.Errorf("%s: taken after %v, want %v", name, got, tt.want)
@@ -92,9 +101,11 @@ func TestWhenAnOwnerYields(t *testing.T) {
 		sight
 		want time.Duration
 	}{
-		"alone":                              {sight{}, never},
-		"the peer stands by":                 {sight{rival: rival{peer: post{stance: ready}, mutual: true, credible: true}}, never},
-		"the peer can serve more":            {sight{own: post{missing: 1}, rival: rival{peer: post{stance: ready}, mutual: true, credible: true}}, timeout / 2},
+		"alone":              {sight{}, never},
+		"the peer stands by": {sight{rival: rival{peer: post{stance: ready}, mutual: true, credible: true}}, never},
+		"the peer can serve more": {
+			sight{own: post{missing: 1}, rival: rival{peer: post{stance: ready}, mutual: true, credible: true}}, timeout / 2,
+		},
 		"the same, but it does not hear":     {sight{own: post{missing: 1}, rival: rival{peer: post{stance: ready}, credible: true}}, never},
 		"an old peer probes for the rest":    {sight{own: post{missing: 1}, rival: rival{legacy: true, wanted: true}}, timeout / 2},
 		"a rival wins the tie":               {sight{rival: rival{peer: post{stance: serving}, credible: true}}, timeout / 2},
@@ -157,11 +168,13 @@ func TestLeaseThatServesNothingGivesThePeerATurn(t *testing.T) {
 		t.Error("the addresses get no time to come up")
 	}
 	s.now += timeout
-	if c, a = c.step(s); a.keep {
+	c, a = c.step(s)
+	if a.keep {
 		t.Error("the lease is kept")
 	}
 	s.leased = false
-	if _, a = c.step(s); a.stance != idle || a.due < s.now+timeout {
+	_, a = c.step(s)
+	if a.stance != idle || a.due < s.now+timeout {
 		t.Errorf("after the lease: %+v", a)
 	}
 }
@@ -181,7 +194,8 @@ func TestOwnerAnnouncesOnceWhenThePeerAppears(t *testing.T) {
 	} {
 		got := 0
 		first(func(at time.Duration, _ bool, s *sight) {
-			if s.leased, s.alone, s.answers, s.lower = true, true, true, true; at >= tt.from {
+			s.leased, s.alone, s.answers, s.lower = true, true, true, true
+			if at >= tt.from {
 				tt.appear(s)
 			}
 		}, func(a actions) bool {

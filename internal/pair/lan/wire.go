@@ -67,7 +67,8 @@ func (w *wire) listen(link string, kind Kind) (*socket, error) {
 		if err != nil {
 			return nil, fmt.Errorf("listen on %s: %w", link, err)
 		}
-		if w.sockets[key] = (&socket{Socket: s}); kind >= Direct {
+		w.sockets[key] = &socket{Socket: s}
+		if kind >= Direct {
 			w.since = w.cfg.Now()
 		}
 	}
@@ -159,7 +160,12 @@ func (w *wire) sightings() (out []sighting) {
 		if m, ok := neighbor.Parse(frame); ok {
 			own := slices.ContainsFunc(links, func(l vip.Link) bool { return bytes.Equal(l.MAC, m.MAC) })
 			virtual := bytes.HasPrefix(m.MAC, []byte{0, 0, 0x5e, 0}) // RFC 9568 7.3
-			out = append(out, sighting{key.link, m.Addr, m.MAC.String(), m.Probe, own && !(virtual && isUnicast(frame)), own || virtual, m.Addr.Is4() && !isUnicast(frame)})
+			out = append(out, sighting{
+				link: key.link, addr: m.Addr, mac: m.MAC.String(), probe: m.Probe,
+				own:     own && !(virtual && isUnicast(frame)),
+				shared:  own || virtual,
+				unasked: m.Addr.Is4() && !isUnicast(frame),
+			})
 		}
 	}, Tap)
 	return out
@@ -190,10 +196,14 @@ func (w *wire) askGateway(g Gateway, to net.HardwareAddr) error {
 // gatewayAnswer returns the hardware address in an answer since the last call, or nil.
 func (w *wire) gatewayAnswer(g Gateway) (mac net.HardwareAddr) {
 	w.drain(func(key socketKey, frame []byte) {
+		m, ok := neighbor.Parse(frame)
+		fromGateway := ok && key.link == g.Link && m.Addr == g.Addr
+		if !fromGateway || m.Probe {
+			return
+		}
 		// The gateway's own broadcasts do not show that it hears this node. Only the answer to a
 		// solicitation without a source is a multicast (RFC 4861 7.2.4).
-		m, ok := neighbor.Parse(frame)
-		if ok && key.link == g.Link && m.Addr == g.Addr && !m.Probe && (isUnicast(frame) || g.Addr.Is6() && !w.sourceFor(g).IsValid()) {
+		if isUnicast(frame) || g.Addr.Is6() && !w.sourceFor(g).IsValid() {
 			mac = slices.Clone(m.MAC)
 		}
 	}, ARP, ND)

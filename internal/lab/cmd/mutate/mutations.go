@@ -187,7 +187,7 @@ var mutations = []mutation{
 	},
 	{
 		"sim-P8", "a node whose peer is gone needs no gateway",
-		"internal/pair/lan/loop.go", "noArbiter || excused || e.solitude.gone", "noArbiter || excused && !excused",
+		"internal/pair/lan/sight.go", "noArbiter || excused || e.solitude.gone", "noArbiter || excused && !excused",
 		inSimulation + "-vrrp -shrink=false -to 300", `unserved, .*`,
 	},
 	{
