@@ -82,8 +82,12 @@ lint-kubernetes:
 
 check: lint compat
 
+# A reviewer compares these packages with their designs line by line. A tab counts as four columns.
+SAFETY_PATH := cluster/group internal/owner internal/pair
+
 lint:
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$unformatted" ]; then echo "gofmt would change:"; echo "$$unformatted"; exit 1; fi
+	@git ls-files $(SAFETY_PATH:%='%/*.go') | xargs awk '{ gsub(/\t/, "    ") } length > 160 { print FILENAME ":" FNR ": over 160 columns"; bad = 1 } END { exit bad }'
 	$(GO) vet -tags vm,sim,nightly,compat ./...
 	$(GO) run $(STATICCHECK) -tags vm,sim,nightly,compat ./...
 	$(GO) mod tidy -diff
@@ -139,13 +143,33 @@ test-netns test-interop test-deploy: test-%:
 # test-privileged runs the suites that SUITES lists; the default is all three. LEAVE_OUT is a pattern of
 # end-to-end tests.
 test-privileged:
-	@[ "$$(id -u)" = 0 ] || { echo "error: these tests make network namespaces and need root" >&2; exit 1; }
-	$(AS_ROOT) -p 2 $(filter-out $(E2E_DIR),$(PRIVILEGED)); status=$$?; \
-	$(AS_ROOT) -parallel $(PARALLEL) -skip '$(LEAVE_OUT)' $(E2E_DIR) && exit $$status
+	@$(MAKE) --no-print-directory -k -j1 test-kernel-packages test-e2e
 
-# test-all is everything that CI runs. It needs root and "make setup".
+.PHONY: need-root test-kernel-packages test-e2e test-simulations quick-kernel quick-simulations
+need-root:
+	@[ "$$(id -u)" = 0 ] || { echo "error: these tests make network namespaces and need root" >&2; exit 1; }
+
+test-kernel-packages: need-root
+	$(AS_ROOT) -p 3 $(filter-out $(E2E_DIR),$(PRIVILEGED))
+
+test-e2e: need-root
+	$(AS_ROOT) -parallel $(PARALLEL) -skip '$(LEAVE_OUT)' $(E2E_DIR)
+
+# test-simulations is CI's sample of the long suites. Its two halves can run at once.
+test-simulations: quick-kernel quick-simulations
+
+quick-kernel:
+	$(MAKE) kernels ARGS='-timeout 30m -kernels 5.10 -suites guard,vip -run "TestFrozen|TestNetnsTakeAndRelease"'
+	$(MAKE) model ARGS=quick
+
+quick-simulations:
+	$(MAKE) sim-nodes ARGS="-seed 1 -seeds 2"
+	$(MAKE) sim-nodes ARGS="-pair -seed 1 -seeds 6 -faults 60"
+	$(MAKE) mutations ARGS=sim-P1
+
+# test-all is everything that CI runs, or the STAGES of .ci/all. It needs root and "make setup".
 test-all:
-	.ci/all
+	.ci/all $(STAGES)
 
 # fuzz gives each target FUZZTIME, a duration or a count such as 1000x. FuzzAPI runs a daemon, and needs root.
 fuzz:

@@ -35,6 +35,7 @@ var (
 func TestPackageInstallsUpgradesAndPurges(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
 	files := packagesOf(t, "deb", "1.0", "1.1")
+	t.Parallel() // only now, because the build would stall other tests
 	t.Run("here", func(t *testing.T) { livesWith(t, "/", dpkg, files) })
 	for _, root := range filepath.SplitList(os.Getenv(EnvRoots)) {
 		t.Run(filepath.Base(root), func(t *testing.T) { livesWith(t, root, dpkg, files) })

@@ -54,8 +54,10 @@ var previousRelease = sync.OnceValues(func() (string, error) {
 // again, each while it owns. A cluster of both versions can use all of the release's features.
 func TestRollingUpgrade(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
+	binary(t)
+	previous := get[string](t)(previousRelease()) // before the parallel tests, which a compiler would stall
 	c := newCluster(t, setup{nodes: 3})
-	rollThrice(t, c, get[string](t)(previousRelease()), func(n *Node) { run(t, n, "secret", "rotate") })
+	rollThrice(t, c, previous, func(n *Node) { run(t, n, "secret", "rotate") })
 }
 
 // TestRollingUpgradeOfAPair takes a pair from the previous release to this version and back. The
@@ -124,8 +126,8 @@ func TestRollingUpgradeOfAPair(t *testing.T) {
 // is refused while such a node is a member, and its first use ends the way back.
 func TestUpgradeAcrossAFeatureLevel(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
-	c := newCluster(t, setup{nodes: 3})
 	previous := get[string](t)(buildCommit(t.TempDir(), beforeSecretLevel, "./cmd/raftvip"))
+	c := newCluster(t, setup{nodes: 3})
 	rollThrice(t, c, previous, func(n *Node) {
 		fails(t, n, 1, []string{c.Nodes[0].Name + " runs an older raftvip"}, "secret", "rotate")
 	})
