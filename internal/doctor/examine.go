@@ -105,6 +105,7 @@ func Examine(self string, members []Member) Report {
 	e.multicast()
 	e.unicast()
 	e.binding()
+	e.excuseVRRP()
 	sortFindings(e.findings)
 	r.Findings = e.findings
 	r.Transport, r.Verdict = e.verdict(r.Silent)
@@ -294,29 +295,15 @@ func unicastFamily(from, to numbered) (six, ok bool) {
 	return false, false
 }
 
-// binding names services that could not start on a standby: they listen on a virtual
-// address alone, which only the owner has.
-func (e *examination) binding() {
-	for _, owner := range e.members {
-		for _, service := range owner.Facts.Services {
-			for _, m := range e.members {
-				allowed, setting := m.Facts.NonlocalBind4, "net.ipv4.ip_nonlocal_bind"
-				if service.Addr().Is6() {
-					allowed, setting = m.Facts.NonlocalBind6, "net.ipv6.ip_nonlocal_bind"
-				}
-				if m.ID == owner.ID || m.Witness || allowed || slices.Contains(m.Facts.Services, service) {
-					continue
-				}
-				e.add(Finding{Check: CheckSysctl, Node: m.Name, Peer: owner.Name, Result: Warn,
-					Seen: fmt.Sprintf("%s is 0, and a service on %s listens only on %s: on this node that service cannot start until the node owns the address", setting, owner.Name, service),
-					Do:   "sysctl -w " + setting + "=1, or make the service listen on all addresses"})
-			}
-		}
+// excuseVRRP turns the warnings about VRRP's packets into information, unless a member speaks VRRP.
+func (e *examination) excuseVRRP() {
+	if slices.ContainsFunc(e.members, func(m numbered) bool { return m.Facts.VRRP }) {
+		return
 	}
-	for _, m := range e.members {
-		if !m.Witness {
-			e.add(Finding{Check: CheckSysctl, Node: m.Name, Result: OK,
-				Seen: fmt.Sprintf("ip_nonlocal_bind is %d for IPv4, %d for IPv6", bit(m.Facts.NonlocalBind4), bit(m.Facts.NonlocalBind6))})
+	for i := range e.findings {
+		if f := &e.findings[i]; f.onlyVRRP && f.Result == Warn {
+			f.Result, f.Do = OK, ""
+			f.Seen += "; no instance uses VRRP"
 		}
 	}
 }

@@ -16,6 +16,7 @@ func cluster(n int) []Member {
 	var out []Member
 	for i := range n {
 		f := healthy()
+		f.VRRP = true
 		f.Name, f.Address = fmt.Sprintf("lb%d", i+1), fmt.Sprintf("10.0.0.%d:7355", i+1)
 		f.Interfaces[0].Addresses = prefixes(fmt.Sprintf("10.0.0.%d/24", i+1), fmt.Sprintf("fd00::%d/64", i+1))
 		m := Member{ID: "id" + fmt.Sprint(i+1), Name: f.Name, Address: f.Address, Facts: f}
@@ -328,5 +329,41 @@ func TestReadClock(t *testing.T) {
 	got := ReadClock(sent, sent.Add(20*time.Millisecond), sent.Add(time.Minute).UTC())
 	if got.Within != 10*time.Millisecond || got.Ahead != time.Minute-10*time.Millisecond {
 		t.Errorf("%+v", got)
+	}
+}
+
+func TestBlockedVRRPIsAWarningOnlyWhereItIsSpoken(t *testing.T) {
+	for speaks, want := range map[bool]int{false: 0, true: 8} {
+		m := cluster(2)
+		for i := range m {
+			lose(&m[i], -1, MulticastVRRP, UnicastVRRP)
+			m[i].Facts.Filters = []Filter{{Packet: "protocol 112", Certain: true, Rule: "r"}}
+			m[i].Facts.VRRP = speaks && i == 1
+		}
+		if r := Examine("id1", m); r.Count(Warn) != want || r.Transport != TransportTCP {
+			t.Errorf("VRRP is spoken: %t: %d warnings, want %d; transport %s", speaks, r.Count(Warn), want, r.Transport)
+		}
+	}
+}
+
+func TestServiceOnAVirtualAddressMustStartAtEveryBoot(t *testing.T) {
+	for name, tt := range map[string]struct {
+		ownerOn, standbyOn bool
+		unsaved            []string
+		warnings           int
+	}{
+		"saved on both":        {true, true, nil, 0},
+		"missing on the owner": {false, true, nil, 1},
+		"set by hand":          {true, true, []string{"net.ipv4.ip_nonlocal_bind"}, 2},
+		"IP_FREEBIND":          {false, false, nil, 0},
+	} {
+		m := cluster(2)
+		for i, on := range []bool{tt.ownerOn, tt.standbyOn} {
+			m[i].Facts.Services = []netip.AddrPort{netip.MustParseAddrPort("10.0.0.100:80")}
+			m[i].Facts.NonlocalBind4, m[i].Facts.Unsaved = on, tt.unsaved
+		}
+		if got := Examine("id1", m).Count(Warn); got != tt.warnings {
+			t.Errorf("%s: %d warnings, want %d", name, got, tt.warnings)
+		}
 	}
 }

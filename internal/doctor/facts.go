@@ -32,6 +32,10 @@ type Facts struct {
 	// NonlocalBind4 and NonlocalBind6 are net.ipv4.ip_nonlocal_bind and its sibling.
 	NonlocalBind4 bool `json:"nonlocal_bind4"`
 	NonlocalBind6 bool `json:"nonlocal_bind6"`
+	// Unsaved names those of the two that no file sets at boot.
+	Unsaved []string `json:"unsaved,omitempty"`
+	// VRRP means that an instance speaks VRRP on this node.
+	VRRP bool `json:"vrrp,omitempty"`
 	// Services listen on a virtual address alone, not on all addresses.
 	Services []netip.AddrPort `json:"services,omitempty"`
 	// Lacking are the capabilities that raftvip uses and the process does not have.
@@ -171,6 +175,8 @@ type Filter struct {
 	Certain bool `json:"certain"`
 	// Rule says where the rule is, such as "table inet filter, chain input, policy".
 	Rule string `json:"rule"`
+	// Fix says how to open raftvip's port for good.
+	Fix string `json:"fix,omitempty"`
 }
 
 // Limits of what a node may say of itself.
@@ -192,6 +198,9 @@ func (f Facts) Validate() error {
 	t.add(f.LegacyTables...)
 	for _, l := range f.Filters {
 		t.add(l.Packet, l.Rule)
+		if l.Port {
+			t.add(l.Fix)
+		}
 	}
 	for _, a := range slices.Concat(f.Problems, f.RuleConflicts) {
 		t.add(a.Interface, a.Seen, a.Do)

@@ -64,6 +64,9 @@ type Finding struct {
 	// Seen says in words what was seen, Do what to do about it, or is "".
 	Seen string `json:"seen"`
 	Do   string `json:"do,omitempty"`
+
+	// onlyVRRP is set for a finding about packets that only VRRP needs.
+	onlyVRRP bool
 }
 
 // A Transport is what works between all nodes that may own.

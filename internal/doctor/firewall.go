@@ -44,8 +44,8 @@ func familyName(f nftables.TableFamily) string {
 	return fmt.Sprintf("family %d", f)
 }
 
-// drops reports whether the rules drop the packet, whether that is certain, and where.
-func (r ruleset) drops(p packet) (dropped, certain bool, where string) {
+// drops returns the base chain that drops the packet or nil, whether that is certain, and where.
+func (r ruleset) drops(p packet) (base *ruleChain, certain bool, where string) {
 	for _, c := range r {
 		if !c.sees(p) {
 			continue
@@ -57,13 +57,13 @@ func (r ruleset) drops(p packet) (dropped, certain bool, where string) {
 			w.drop(c.where() + ", policy drop")
 		}
 		if w.dropped != "" {
-			dropped, where = true, w.dropped
+			base, where = c, w.dropped
 			if w.certain {
-				return true, true, where
+				return base, true, where
 			}
 		}
 	}
-	return dropped, false, where
+	return base, false, where
 }
 
 // sees reports whether a base chain is on the packet's way. Chains of type nat judge
@@ -467,12 +467,18 @@ func find(elements []nftables.SetElement, v []byte, interval bool) *nftables.Set
 
 // judge asks the rules about packets and returns those that they drop, each packet
 // once.
-func (r ruleset) judge(packets []packet) []Filter {
+func (r ruleset) judge(packets []packet, saved savedRules) []Filter {
 	var out []Filter
 	for _, p := range packets {
-		dropped, certain, where := r.drops(p)
+		base, certain, where := r.drops(p)
+		if base == nil {
+			continue
+		}
 		f := Filter{Packet: Clean(p.text), Port: p.port, Certain: certain, Rule: Clean(where)}
-		if dropped && !slices.Contains(out, f) && len(out) < maxTexts/4 {
+		if p.port {
+			f.Fix = Clean(r.opening(base, p, saved))
+		}
+		if !slices.Contains(out, f) && len(out) < maxTexts/4 {
 			out = append(out, f)
 		}
 	}

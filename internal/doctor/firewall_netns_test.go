@@ -88,7 +88,7 @@ func TestFirewall(t *testing.T) {
 		var got []Filter
 		if err := h.Do(func() error {
 			rules, err := readRules()
-			got = rules.judge(questions(interfaces, local, peers))
+			got = rules.judge(questions(interfaces, local, peers), savedRules{})
 			return err
 		}); err != nil {
 			t.Errorf("%s: %v", c.name, err)

@@ -64,12 +64,12 @@ func TestFirewallReadsIptablesMatches(t *testing.T) {
 			want string
 		}{{port, c.port}, {vrrp, c.vrrp}} {
 			got := passes
-			switch is, certain, where := rules.drops(q.p); {
-			case is && where != "table ip filter, chain INPUT, policy drop":
+			switch base, certain, where := rules.drops(q.p); {
+			case base != nil && where != "table ip filter, chain INPUT, policy drop":
 				t.Errorf("%s: at %q", c.name, where)
-			case is && certain:
+			case base != nil && certain:
 				got = dropped
-			case is:
+			case base != nil:
 				got = perhaps
 			}
 			if got != q.want {
@@ -80,7 +80,7 @@ func TestFirewallReadsIptablesMatches(t *testing.T) {
 	refuse := ruleset{{Chain: &nftables.Chain{
 		Name: "INPUT", Table: &nftables.Table{Name: "filter", Family: nftables.TableFamilyIPv4}, Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookInput,
 	}, rules: []*nftables.Rule{{Exprs: []expr.Any{tcp(7355, 7355, 0), &expr.Target{Name: "REJECT"}}}}}}
-	if is, certain, where := refuse.drops(port); !is || !certain || where != "table ip filter, chain INPUT, rule 1" {
-		t.Errorf("REJECT: %v, %v, %q", is, certain, where)
+	if base, certain, where := refuse.drops(port); base == nil || !certain || where != "table ip filter, chain INPUT, rule 1" {
+		t.Errorf("REJECT: %v, %v, %q", base, certain, where)
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/raftvip/raftvip/internal/sys/systemctl"
 	"github.com/raftvip/raftvip/internal/sys/tcpconn"
 )
 
@@ -30,12 +31,15 @@ func Gather(s Subject) (Facts, error) {
 	}
 	f := Facts{
 		Name: s.Name, Address: s.Address, Witness: s.Witness, Guard: s.Guard, Heartbeat: s.Heartbeat, DataDir: s.DataDir,
-		NonlocalBind4: sysctl("ipv4/ip_nonlocal_bind") > 0, NonlocalBind6: sysctl("ipv6/ip_nonlocal_bind") > 0,
-		Lacking: lacking(), ClockSource: clockSource(), Sync: synchronized(),
+		NonlocalBind4: netSetting("ipv4/ip_nonlocal_bind") > 0, NonlocalBind6: netSetting("ipv6/ip_nonlocal_bind") > 0,
+		Lacking: lacking(), ClockSource: clockSource(), Sync: synchronized(), VRRP: s.VRRP,
 	}
 	f.Interfaces, f.Others, f.Missing = s.choose(all)
 	markShapers(f.Interfaces)
 	f.Services = services(s)
+	if systemctl.Booted() { // a container does not see the files of its host
+		f.Unsaved = f.unsavedBinding(os.DirFS("/"))
+	}
 	f.Fsync, err = fsyncTime(s.DataDir)
 	if f.NoDataDir = s.Fresh && errors.Is(err, os.ErrNotExist); err != nil && !f.NoDataDir {
 		f.FsyncError = Clean(err.Error())
@@ -47,7 +51,7 @@ func Gather(s Subject) (Facts, error) {
 	case err != nil:
 		f.FilterError = Clean(err.Error())
 	default:
-		f.Filters = rules.judge(questions(f.Interfaces, s.Local, s.Peers))
+		f.Filters = rules.judge(questions(f.Interfaces, s.Local, s.Peers), s.saved)
 		f.RuleConflicts = append(rules.natConflicts(s, all), savedGuards(rulesetFiles)...)
 	}
 	f.NoSocketDestroy = !s.Witness && !tcpconn.CanAbort()
@@ -115,8 +119,8 @@ func isWireless(name string) bool {
 	return err == nil
 }
 
-// sysctl reads a setting of this network namespace; 0 if there is none.
-func sysctl(name string) int {
+// netSetting reads a setting of this network namespace; 0 if there is none.
+func netSetting(name string) int {
 	b, err := os.ReadFile("/proc/sys/net/" + name)
 	if err != nil {
 		return 0
@@ -131,7 +135,7 @@ func sysctl(name string) int {
 // effective is a setting of an interface as the kernel uses it: all those looked at
 // here are the greater of the interface's own and that of "all" (ip-sysctl).
 func effective(setting, iface string) int {
-	return max(sysctl("ipv4/conf/all/"+setting), sysctl("ipv4/conf/"+iface+"/"+setting))
+	return max(netSetting("ipv4/conf/all/"+setting), netSetting("ipv4/conf/"+iface+"/"+setting))
 }
 
 // lacking returns the capabilities that raftvip uses and this process has not.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/display"
+	"github.com/raftvip/raftvip/internal/sys/sysctl"
 )
 
 // judgeNode finds what there is to say of one node alone.
@@ -26,6 +27,8 @@ func judgeNode(f Facts) []Finding {
 	return n.all
 }
 
+const onThatNode = "on that node, run: "
+
 // notes gathers findings about a node.
 type notes struct {
 	node string
@@ -43,7 +46,7 @@ func (n *notes) interfaces(f Facts) {
 	for _, i := range f.Interfaces {
 		switch {
 		case !i.Up:
-			n.add(CheckInterface, i.Name, Fail, "ip link set "+i.Name+" up", "the interface is down")
+			n.add(CheckInterface, i.Name, Fail, "enable it at boot in the network configuration, and run: ip link set "+i.Name+" up", "the interface is down")
 		case !i.Running:
 			n.add(CheckInterface, i.Name, Fail, "check the cable, or the virtual machine's network", "the interface has no carrier")
 		case i.Wireless && len(i.VIPs) > 0:
@@ -99,19 +102,15 @@ func (n *notes) sysctls(f Facts) {
 		if f.Witness || placed && len(i.VIPs) == 0 {
 			continue
 		}
-		set := func(name string, value int) string {
-			return fmt.Sprintf("sysctl -w net.ipv4.conf.%s.%s=%d", i.Name, name, value)
+		turnOff := func(name string) string { // the kernel uses the greater of the two values
+			return onThatNode + sysctl.Command(sysctl.OfInterface("all", name)+"=0", sysctl.OfInterface(i.Name, name)+"=0")
 		}
 		add := func(result Result, do, format string, args ...any) {
 			n.add(CheckSysctl, i.Name, result, do, format, args...)
 		}
-		allOf := func(name string) string {
-			return ` (and net.ipv4.conf.all.` + name + `; the kernel uses the greater of the two values)`
-		}
-
 		switch several := f.Others > 0 || len(f.Interfaces) > 1; {
 		case i.RPFilter == 1 && several:
-			add(Warn, set("rp_filter", 2)+allOf("rp_filter"),
+			add(Warn, onThatNode+sysctl.Command(sysctl.OfInterface(i.Name, "rp_filter")+"=2"),
 				"rp_filter is 1 (strict) and the node has other interfaces: packets to a virtual address are dropped if the route back to the sender uses another interface")
 		case i.RPFilter == 1:
 			add(OK, "", "rp_filter is 1 (strict), which is harmless with one interface")
@@ -121,10 +120,10 @@ func (n *notes) sysctls(f Facts) {
 		if i.VMAC {
 			continue // raftvip sets what follows, here and where they are answered for
 		}
-		n.arpIgnore(i, set("arp_ignore", 0)+allOf("arp_ignore"))
+		n.arpIgnore(i, turnOff("arp_ignore"))
 		switch {
 		case i.ARPFilter > 0 && (f.Others > 0 || len(f.Interfaces) > 1):
-			add(Warn, set("arp_filter", 0)+allOf("arp_filter"),
+			add(Warn, turnOff("arp_filter"),
 				"arp_filter is 1 and the node has other interfaces: ARP requests for a virtual address get no reply if the route back to the sender uses another interface")
 		default:
 			add(OK, "", "arp_filter is %d", i.ARPFilter)
@@ -168,12 +167,13 @@ func (n *notes) firewall(f Facts) {
 	for _, l := range f.Filters {
 		switch {
 		case !l.Certain:
-			n.add(CheckFirewall, "", OK, "", "%s may be dropped by %s; the network probes show whether it is", l.Packet, l.Rule)
+			n.add(CheckFirewall, "", OK, "", "%s; the network probes show whether it is", l.Seen())
 			continue
 		case l.Port:
-			n.add(CheckFirewall, "", Fail, "allow raftvip's TCP port between the nodes", "%s is dropped by %s", l.Packet, l.Rule)
+			n.add(CheckFirewall, "", Fail, l.Do(), "%s", l.Seen())
 		default:
-			n.add(CheckFirewall, "", Warn, "for VRRP, allow protocol 112 between the nodes; raftvip itself does not need it", "%s is dropped by %s", l.Packet, l.Rule)
+			n.add(CheckFirewall, "", Warn, "for VRRP, allow protocol 112 between the nodes; raftvip itself does not need it", "%s", l.Seen())
+			n.all[len(n.all)-1].onlyVRRP = true
 		}
 		dropped++
 	}

@@ -42,7 +42,7 @@ func TestJudgeNode(t *testing.T) {
 		{"behind NAT", func(f *Facts) { f.Interfaces = nil }, CheckInterface, Warn, "no interface has the address 10.0.0.1:7355", "NAT"},
 		{"no address", func(f *Facts) { f.Interfaces, f.Address = nil, "" }, CheckInterface, Warn, "no address at which other nodes can reach it", "advertise"},
 		{"strict rp_filter, alone", func(f *Facts) { f.Interfaces[0].RPFilter = 1 }, CheckSysctl, OK, "harmless with one interface", ""},
-		{"strict rp_filter, others", func(f *Facts) { f.Interfaces[0].RPFilter, f.Others = 1, 1 }, CheckSysctl, Warn, "rp_filter is 1 (strict)", "net.ipv4.conf.eth0.rp_filter=2 (and net.ipv4.conf.all.rp_filter"},
+		{"strict rp_filter, others", func(f *Facts) { f.Interfaces[0].RPFilter, f.Others = 1, 1 }, CheckSysctl, Warn, "rp_filter is 1 (strict)", "net.ipv4.conf.eth0.rp_filter=2 | tee -a /etc/sysctl.d/"},
 		{"loose rp_filter", func(f *Facts) { f.Interfaces[0].RPFilter, f.Others = 2, 1 }, CheckSysctl, OK, "rp_filter is 2", ""},
 		{"arp_ignore 1", func(f *Facts) { f.Interfaces[0].ARPIgnore = 1 }, CheckSysctl, OK, "arp_ignore is 1", ""},
 		{"arp_ignore 2, /24", func(f *Facts) { f.Interfaces[0].ARPIgnore = 2 }, CheckSysctl, Warn, "only to ARP requests from the subnet", "arp_ignore=0"},

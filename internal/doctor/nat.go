@@ -139,22 +139,21 @@ func (h natHit) problem(s Subject, p packet) Problem {
 	}
 	return Problem{
 		Interface: p.iface, Serious: h.certain && p.proto == unix.IPPROTO_TCP, // heartbeats fall back from UDP to TCP
-		Seen: Clean("NAT: " + seen), Do: Clean("exempt raftvip's port now and in the saved firewall rules: " + h.exemption(p)),
+		Seen: Clean("NAT: " + seen), Do: Clean("to exempt raftvip's port, " + h.exemption(p, s.saved)),
 	}
 }
 
-// exemption returns a command that lets the daemons' packets pass the base chain unchanged.
-func (h natHit) exemption(p packet) string {
-	family, tool, side, own := "ip", "iptables", "s", p.src
+// exemption says how to let the daemons' packets pass the base chain unchanged.
+func (h natHit) exemption(p packet, saved savedRules) string {
+	family, side, own := "ip", "s", p.src
 	if p.six() {
-		family, tool = "ip6", "ip6tables"
+		family = "ip6"
 	}
 	if p.in {
 		side, own = "d", p.dst
 	}
 	if h.iptables {
-		return fmt.Sprintf("for p in tcp udp; do %s -t nat -I %s -%s %v -p $p --dport %d -j ACCEPT; done", tool, h.base.Name, side, own, p.dport)
+		return saved.insertIptables(h.base, fmt.Sprintf("-%s %v --dport %d", side, own, p.dport))
 	}
-	return fmt.Sprintf("nft insert rule %s %s %s %s %saddr %v th dport %d accept",
-		familyName(h.base.Table.Family), h.base.Table.Name, h.base.Name, family, side, own, p.dport)
+	return saved.insertNft(h.base, fmt.Sprintf("%s %saddr %v th dport %d", family, side, own, p.dport))
 }

@@ -62,6 +62,7 @@ func TestNATConflictsAreNamedAndCured(t *testing.T) {
 		after := func(script string) (found []Problem) {
 			_, err := h.Exec(t.Context(), "sh", "-ec", script)
 			if err == nil {
+				s.saved.root = t.TempDir() // the cure must not write to this machine's files
 				err = h.Do(func() (err error) { found, err = NATConflicts(s); return err })
 			}
 			if err != nil {

@@ -22,6 +22,9 @@ type Subject struct {
 	Fresh     bool          // neither init nor join has run
 	Heartbeat time.Duration // 0 is not known
 	Guard     *Guard        // nil: no daemon, or a witness
+	VRRP      bool          // an instance speaks VRRP
+
+	saved savedRules
 }
 
 // A VIP is a virtual address and the interface that it belongs on; an empty one is

@@ -75,7 +75,7 @@ func (e *examination) multicast() {
 		}
 	}
 	for _, w := range ways {
-		f := Finding{Check: CheckMulticast, Node: w.from.Name, Peer: w.to.Name, Interface: w.out.Name, Result: Warn}
+		f := Finding{Check: CheckMulticast, Node: w.from.Name, Peer: w.to.Name, Interface: w.out.Name, Result: Warn, onlyVRRP: true}
 		vrrp, udp := w.arrived(MulticastVRRP), w.arrived(MulticastUDP)
 		group := w.group()
 		switch why := w.untested(MulticastVRRP); {
@@ -131,7 +131,7 @@ func (e *examination) unicast() {
 		if from.Witness || to.Witness || from.ProbeError != "" || to.ProbeError != "" {
 			continue
 		}
-		f := Finding{Check: CheckUnicast, Node: from.Name, Peer: to.Name, Result: Warn}
+		f := Finding{Check: CheckUnicast, Node: from.Name, Peer: to.Name, Result: Warn, onlyVRRP: true}
 		six, ok := unicastFamily(from, to)
 		why := ""
 		for _, end := range []numbered{from, to} {
@@ -264,6 +264,7 @@ func ExamineAlone(why Finding, self Member, peers []Member) Report {
 		}
 	}
 	e.clocks()
+	e.excuseVRRP()
 	sortFindings(e.findings)
 	r := Report{Node: self.Name, Members: []string{self.Name}, Findings: e.findings, Transport: TransportUnknown}
 	for _, p := range peers {

@@ -214,7 +214,7 @@ func (srv *Server) doctorSubject(ctx context.Context) doctor.Subject {
 	self := srv.Node.Self()
 	out := doctor.Subject{
 		Name: self.Name, Address: srv.Node.Advertise(), Witness: self.Witness,
-		DataDir: srv.Data.Path(), Heartbeat: s.Heartbeat.Current, Guard: srv.doctorGuard(),
+		DataDir: srv.Data.Path(), Heartbeat: s.Heartbeat.Current, Guard: srv.doctorGuard(), VRRP: speaksVRRP(srv.File.Config()),
 	}
 	out.Local, _ = resolve(ctx, srv.Node.Advertise())
 	for _, n := range s.SortedNodes() {

@@ -42,7 +42,7 @@ func DoctorAlone(ctx context.Context, c *config.Config, advertise func(id store.
 	}
 	a.peers = append(cache.Addresses, c.Raft.Peers...)
 	a.advertise = advertise(a.id, a.peers)
-	a.subject = doctor.Subject{DataDir: c.Raft.DataDir, Fresh: a.id.ClusterID == "", Heartbeat: cache.Heartbeat.Current, VIPs: fileVIPs(c)}
+	a.subject = doctor.Subject{DataDir: c.Raft.DataDir, Fresh: a.id.ClusterID == "", Heartbeat: cache.Heartbeat.Current, VIPs: fileVIPs(c), VRRP: speaksVRRP(c)}
 	a.file = new(doctor.File)
 	if len(c.Files) > 0 {
 		a.file.Path = doctor.Clean(c.Files[0])
@@ -67,13 +67,17 @@ func (srv *Server) doctorBeforeBootstrap(ctx context.Context) (doctor.Report, er
 	a := alone{
 		host: srv.Host, id: srv.Node.Self(), secret: secret, external: srv.Node.External(), trusted: true, advertise: srv.Node.Advertise(), peers: append(cache.Addresses, c.Raft.Peers...),
 		file:    srv.File.OnDisk(),
-		subject: doctor.Subject{DataDir: srv.Data.Path(), Guard: srv.doctorGuard(), VIPs: fileVIPs(c)},
+		subject: doctor.Subject{DataDir: srv.Data.Path(), Guard: srv.doctorGuard(), VIPs: fileVIPs(c), VRRP: speaksVRRP(c)},
 	}
 	why := cmp.Or(srv.Node.Phase(), "it is waiting for the other nodes to bootstrap the cluster, or for a leader")
 	return a.examine(ctx, doctor.Finding{
 		Check: doctor.CheckDaemon, Node: a.id.Name, Result: doctor.Warn,
 		Seen: "this node is not in a cluster yet: " + doctor.Clean(why), Do: "run raftvip doctor again when the node has joined; only this node and its connections to the others were checked",
 	})
+}
+
+func speaksVRRP(c *config.Config) bool {
+	return slices.ContainsFunc(c.Instances, func(in *config.Instance) bool { return in.VRRP != nil })
 }
 
 // fileVIPs are the virtual addresses of a file, where the node would put them.

@@ -64,6 +64,8 @@ func CauseOf(err error) Cause {
 	return ""
 }
 
+const doctorThere = "; raftvip doctor on that machine prints the command for its firewall"
+
 // Advice says what to do about it; address is HOST:PORT of the node.
 func (c Cause) Advice(address string) string {
 	_, port, err := net.SplitHostPort(address)
@@ -72,13 +74,14 @@ func (c Cause) Advice(address string) string {
 	}
 	switch c {
 	case Refused:
-		return "nothing listens at " + address + ": start the daemon there (systemctl start raftvip), or give the port that it listens on"
+		return "nothing listens at " + address + ": start the daemon there (systemctl enable --now raftvip), or give the port that it listens on"
 	case Silent:
-		return "check that the machine at " + address + " is up, and that every firewall on the path allows TCP port " + port
+		return "check that the machine at " + address + " is up, and that every firewall on the path allows TCP port " + port + doctorThere
 	case Stalled:
 		return "the port is open: check that the daemon at " + address + " is not frozen or overloaded, that no other program has its port, and that the path carries packets of 1280 bytes"
 	case Unreachable:
-		return "check that the machine at " + address + " is up and that there is a route to it; a firewall can also cause this error, so allow TCP port " + port
+		return "check that the machine at " + address + " is up and that there is a route to it; " +
+			"a firewall can also cause this error, so allow TCP port " + port + doctorThere
 	case Name:
 		return "check why the host name does not resolve (DNS, /etc/hosts), or give an IP address instead"
 	case Closed:

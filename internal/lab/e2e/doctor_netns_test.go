@@ -147,20 +147,20 @@ func TestDoctorNamesTheBlockedTransport(t *testing.T) {
 	// Multicast does not pass, though unicast does.
 	unblock := block(t, n2, "ip daddr 224.0.0.18 drop", "ip6 daddr ff02::12 drop")
 	says(t, n1, expectation{transport: doctor.TransportUnicast, verdict: "only unicast VRRP works", findings: []finding{
-		{Check: doctor.CheckMulticast, Node: n1.Name, Peer: n2.Name, Interface: "eth0", Result: doctor.Warn, Seen: "nothing sent to 224.0.0.18 arrives"},
+		{Check: doctor.CheckMulticast, Node: n1.Name, Peer: n2.Name, Interface: "eth0", Result: doctor.OK, Seen: "nothing sent to 224.0.0.18 arrives"},
 		{Check: doctor.CheckMulticast, Node: n2.Name, Peer: n1.Name, Interface: "eth0", Result: doctor.OK, Seen: "224.0.0.18"},
-		{Check: doctor.CheckFirewall, Node: n2.Name, Result: doctor.Warn, Seen: "table inet test, chain in, rule 1"},
+		{Check: doctor.CheckFirewall, Node: n2.Name, Result: doctor.OK, Seen: "table inet test, chain in, rule 1; no instance uses VRRP"},
 	}})
 	unblock()
 
 	// Protocol 112 does not pass, multicast or not; UDP to the same group does.
 	unblock = block(t, n2, "meta l4proto 112 drop")
 	says(t, n3, expectation{transport: doctor.TransportTCP, verdict: "only TCP (raftvip's own) works", findings: []finding{
-		{Check: doctor.CheckMulticast, Node: n1.Name, Peer: n2.Name, Result: doctor.Warn, Seen: "something drops protocol 112"},
-		{Check: doctor.CheckUnicast, Node: n3.Name, Peer: n2.Name, Result: doctor.Warn, Seen: "does not arrive"},
+		{Check: doctor.CheckMulticast, Node: n1.Name, Peer: n2.Name, Result: doctor.OK, Seen: "something drops protocol 112"},
+		{Check: doctor.CheckUnicast, Node: n3.Name, Peer: n2.Name, Result: doctor.OK, Seen: "does not arrive"},
 	}, more: func(r doctor.Report) string {
-		if r.Count(doctor.Fail) > 0 {
-			return "raftvip does not need protocol 112, but there are failures"
+		if len(wrong(r)) > 0 {
+			return "raftvip does not need protocol 112, but there are warnings"
 		}
 		return ""
 	}})

@@ -1,0 +1,89 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+)
+
+// ClosedPorts returns this machine's rules that drop raftvip's port, or may, with the certain ones first.
+// It uses the subject's Local and Peers.
+func ClosedPorts(s Subject) ([]Filter, error) {
+	interfaces, err := listInterfaces(s)
+	if err != nil {
+		return nil, err
+	}
+	rules, err := readRules()
+	found := rules.judge(slices.DeleteFunc(questions(interfaces, s.Local, s.Peers), func(p packet) bool { return !p.port }), s.saved)
+	slices.SortStableFunc(found, func(a, b Filter) int { return bit(b.Certain) - bit(a.Certain) })
+	return found, err
+}
+
+// Between returns a Subject with the Local and Peers that some HOST:PORT resolve to.
+func Between(own string, peers ...string) (Subject, error) {
+	var all []netip.AddrPort
+	for _, address := range append([]string{own}, peers...) {
+		at, err := net.ResolveTCPAddr("tcp", address)
+		if err != nil {
+			return Subject{}, err
+		}
+		all = append(all, netip.AddrPortFrom(at.AddrPort().Addr().Unmap(), at.AddrPort().Port()))
+	}
+	return Subject{Local: all[0], Peers: all[1:]}, nil
+}
+
+// Seen says what the rule does.
+func (f Filter) Seen() string {
+	if f.Certain {
+		return f.Packet + " is dropped by " + f.Rule
+	}
+	return f.Packet + " may be dropped by " + f.Rule
+}
+
+// Do says how to open raftvip's port. An older node sends no Fix.
+func (f Filter) Do() string { return cmp.Or(f.Fix, "allow raftvip's TCP port between the nodes") }
+
+// Outgoing reports whether the packet is one that this node sends.
+func (f Filter) Outgoing() bool { return strings.Contains(f.Packet, goingOut) }
+
+const (
+	openPort = "to open raftvip's port, "
+	ufwAllow = openPort + "run: ufw allow "
+)
+
+// opening says how to let a packet and its UDP twin pass a base chain, with the tool that manages that chain.
+func (r ruleset) opening(base *ruleChain, p packet, saved savedRules) string {
+	byUFW := r.sibling(base, "ufw-user-input") != nil || r.sibling(base, "ufw6-user-input") != nil
+	switch {
+	case base.Table.Name == "firewalld" && p.in:
+		zone := fmt.Sprintf(`--zone="$(firewall-cmd --get-zone-of-interface=%s 2>/dev/null)"`, p.iface) // empty for the default zone
+		return fmt.Sprintf(openPort+"run: firewall-cmd --permanent %s --add-port=%d/tcp --add-port=%[2]d/udp && firewall-cmd --reload", zone, p.dport)
+	case byUFW && p.in:
+		return fmt.Sprint(ufwAllow, p.dport)
+	case byUFW:
+		return fmt.Sprint(ufwAllow, "out ", p.dport)
+	case base.ofIptables():
+		return openPort + saved.insertIptables(base, fmt.Sprintf("--dport %d", p.dport))
+	}
+	return openPort + saved.insertNft(base, fmt.Sprintf("meta l4proto { tcp, udp } th dport %d", p.dport))
+}
+
+// ofIptables reports whether a base chain has the family and the kind of name that iptables-nft gives it.
+func (c *ruleChain) ofIptables() bool {
+	return strings.HasPrefix(familyName(c.Table.Family), "ip") && c.Name == strings.ToUpper(c.Name)
+}
+
+// LegacyOpening says how to open a port in iptables-legacy, whose rules cannot be read. It is "" if that is not in use.
+func LegacyOpening(port string) string {
+	if len(legacyTables()) == 0 {
+		return ""
+	}
+	if text, err := os.ReadFile("/etc/ufw/ufw.conf"); err == nil && strings.Contains(string(text), "\nENABLED=yes") {
+		return ufwAllow + port
+	}
+	return fmt.Sprintf("allow TCP and UDP port %s in iptables-legacy, and in its saved rules", port)
+}
