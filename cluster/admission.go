@@ -246,15 +246,19 @@ func (n *Node) forwardJoin(ctx context.Context, req JoinRequest) (any, error) {
 	return got, nil
 }
 
-// handleNewcomer is handleJoin for an unauthenticated peer. Failed attempts are rate-limited, and
-// so is their logging.
+// handleNewcomer is handleJoin for an unauthenticated peer.
 func (n *Node) handleNewcomer(ctx context.Context, req JoinRequest) (any, error) {
+	return n.limitGuesses(ctx, req, n.handleJoin)
+}
+
+// limitGuesses handles a request with a token. Failed attempts are rate-limited, and so is their logging.
+func (n *Node) limitGuesses(ctx context.Context, req JoinRequest, handle func(context.Context, JoinRequest) (any, error)) (any, error) {
 	now := time.Now()
 	source, from := port.CallerFrom(ctx)
 	if !n.guesses.Allows(source, now) {
 		return nil, state.Refuse(state.CodeTooMany, "wait a minute, then try again with the right token", "too many joins have failed")
 	}
-	out, err := n.handleJoin(ctx, req)
+	out, err := handle(ctx, req)
 	var r *state.Refusal
 	if errors.As(err, &r) && (r.Code == state.CodeWrongToken || r.Code == state.CodeExpiredToken || r.Code == state.CodeBadRequest) {
 		n.guesses.Spend(source, now)

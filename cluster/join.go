@@ -32,7 +32,11 @@ func Join(ctx context.Context, address string, token pki.Token, external *pki.Ex
 		},
 		DisableKeepAlives: true,
 	}}
-	if err := port.PostJSON(ctx, client, address, pathJoin, req, &got); err != nil {
+	path := pathJoin
+	if req.TestOnly {
+		path = pathCallBack
+	}
+	if err := port.PostJSON(ctx, client, address, path, req, &got); err != nil {
 		if errors.Is(err, pki.ErrOtherCluster) {
 			return JoinAnswer{}, pki.Secret{}, fmt.Errorf("join %s: %w", address, ErrOtherToken)
 		}
@@ -41,6 +45,9 @@ func Join(ctx context.Context, address string, token pki.Token, external *pki.Ex
 				"%s demands a certificate from the ca in its tls block, and this node presented none", address)
 		}
 		return JoinAnswer{}, pki.Secret{}, err
+	}
+	if req.TestOnly {
+		return JoinAnswer{}, pki.Secret{}, nil
 	}
 	secret, err = pki.ParseSecret(got.Secret)
 	if err != nil {

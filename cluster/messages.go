@@ -80,6 +80,9 @@ type JoinRequest struct {
 	Clock time.Time `json:"clock"`
 	// Level is the feature level that the node supports. 0 means the first level.
 	Level int `json:"level,omitempty"`
+	// TestOnly makes Join ask the member to connect to Address, and nothing else. The token is not used up.
+	// The error matches errors.ErrUnsupported if the member is too old for that.
+	TestOnly bool `json:"-"`
 }
 
 // A JoinAnswer holds what an admitted node needs to start.

@@ -140,5 +140,8 @@ func (n *Node) membersOnly(h http.Handler) http.Handler {
 func (n *Node) joinHandler() http.Handler {
 	mux := http.NewServeMux()
 	port.HandleWithin(mux, pathJoin, port.MaxJoinBody, n.handleNewcomer)
+	port.HandleWithin(mux, pathCallBack, port.MaxJoinBody, func(ctx context.Context, req JoinRequest) (any, error) {
+		return n.limitGuesses(ctx, req, n.handleCallBack)
+	})
 	return mux
 }
