@@ -84,7 +84,7 @@ type view struct {
 
 // deletion returns the command that removes the foreign copy.
 func (v view) deletion() string {
-	return fmt.Sprintf("ip address del %s dev %s (if keepalived manages it, stop keepalived instead)", v.foreign, v.linkName)
+	return fmt.Sprintf("ip address del %s dev %s # also from the network configuration; if keepalived manages it, stop keepalived instead", v.foreign, v.linkName)
 }
 
 // A step is what to do about one address.

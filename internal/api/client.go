@@ -144,6 +144,8 @@ type Lease struct {
 	// End is when the lease expires unless it is renewed, in seconds since boot as in /proc/uptime.
 	// It is 0 if this node is not the owner.
 	End float64 `json:"lease_end"`
+	// Unfenced is true in a pair under the tie-breaker lan. The Term of a stand-in is no fencing token.
+	Unfenced bool `json:"unfenced,omitempty"`
 }
 
 // Leases calls f with the lease of a group when ownership begins or ends, and as the lease is

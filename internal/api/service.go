@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/sys/sysctl"
 )
 
 const (
@@ -73,6 +75,8 @@ type Service struct {
 	// "starting", "absent" or, for a URL, "failed". Detail says how a URL has failed.
 	Cause  ServiceCause `json:"cause,omitempty"`
 	Detail string       `json:"detail,omitempty"`
+	// Unbound is an address on which the service has failed to listen, because the node lacks it and ip_nonlocal_bind is off.
+	Unbound string `json:"unbound,omitempty"`
 	// Unnoticed is for how long it was seen to hang or fail before it counted as down.
 	Unnoticed float64 `json:"unnoticed_seconds,omitempty"`
 	// Full is set for a service that does not hang, but accepts no connections on a port.
@@ -85,6 +89,11 @@ func (s Service) WhatHappened() string {
 		return "the check failed (" + s.Detail + ")"
 	}
 	return s.Name + " " + s.Cause.Phrase()
+}
+
+// BindCommand returns a line of shell that starts a service with an Unbound address, now and at every boot.
+func (s Service) BindCommand() string {
+	return sysctl.Command(sysctl.NonlocalBindFor(s.Unbound)+"=1") + " && systemctl reset-failed " + s.Name + " && systemctl enable --now " + s.Name
 }
 
 // Serves reports whether none of the node's tracked services is down.

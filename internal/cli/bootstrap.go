@@ -67,6 +67,8 @@ func parseNewVIP(text string) (prefix netip.Prefix, dev string, err error) {
 type nodeFlags struct {
 	name, advertise string
 	now             bool
+	// untested makes join skip the test of connections to this node.
+	untested bool
 }
 
 func (n *nodeFlags) register(c *cobra.Command) {
@@ -92,7 +94,7 @@ func (n *nodeFlags) prepare(g *globals) (*store.DataDir, *config.Config, error) 
 	data, err := store.OpenDataDir(c.Raft.DataDir)
 	if err != nil {
 		if errors.Is(err, store.ErrDataDirInUse) {
-			err = api.WithHint(err, "a daemon is running with this data directory; choose another directory with --data-dir")
+			err = api.WithHint(fmt.Errorf("raftvip already runs on this machine: %w", err), alreadyANode)
 		}
 		return nil, nil, err
 	}
@@ -120,9 +122,9 @@ func ownPort(id store.Identity, c *config.Config) error {
 	return nil // an address that is not there yet may come
 }
 
-func otherCluster(err *store.OtherClusterError) error {
-	return api.WithHint(err, fmt.Sprintf(`to continue as that node, run "raftvip run"; to create a new node, leave that cluster first (raftvip leave) and move %s away`, err.Path))
-}
+const alreadyANode = `this machine is already a node: see "raftvip status"; to start again, run: raftvip reset`
+
+func otherCluster(err *store.OtherClusterError) error { return api.WithHint(err, alreadyANode) }
 
 func initCommand(g *globals) *cobra.Command {
 	var n nodeFlags
@@ -223,7 +225,7 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, fo
 	if err := ownPort(id, c); err != nil {
 		warnings = append(warnings, err.Error()+"; "+hintOf(err))
 	}
-	warnings = append(warnings, caveats...)
+	warnings = slices.Concat(warnings, caveats, closedPortWarnings(id.Chosen))
 	s := store.Seed{Tokens: []state.TokenRecord{record}, Services: follow.services, Settings: follow.settings}
 	if len(seed) > 0 {
 		s.Instances = []state.Instance{placement.DefaultInstance(seed)}
@@ -322,8 +324,8 @@ func joinCommand(g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "join HOST[:PORT] --token-file FILE",
 		Short: "Make this node a member of a running cluster",
-		Long: `Join a cluster by presenting a join token to any running member. The command prepares
-the data directory; the node starts voting when its daemon runs.
+		Long: `Join a cluster by presenting a join token to any running member. The command tests the
+port in both directions and prepares the data directory; the node votes when its daemon runs.
 
 The token is read from a file, or from standard input if FILE is "-". With --token,
 every user of the machine can see it while the command runs.
@@ -342,6 +344,7 @@ of nodes survive a failure.`,
 	}
 	n.register(c)
 	from.register(c)
+	c.Flags().BoolVar(&n.untested, "no-port-test", false, "join even if the member cannot connect to this node yet")
 	c.Flags().BoolVar(&witness, "witness", false, "vote, but never own an address")
 	c.Flags().BoolVar(&replace, "replace", false, "replace a dead member of the same name; it must be off for good")
 	return c
@@ -369,35 +372,38 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(cmd.Context(), 10*time.Second)
 	defer cancel()
 	fmt.Fprintf(cmd.ErrOrStderr(), "asking %s to admit %s ...\n", address, n.name)
 	if replace {
 		fmt.Fprintf(cmd.ErrOrStderr(), "a member of that name is replaced only after it has been silent for %s\n", cluster.LostAfter)
 	}
-	err = cluster.Reach(ctx, address)
-	if err != nil {
-		return api.WithHint(err, dialerr.CauseOf(err).Advice(address))
-	}
 	id := store.Identity{
 		NodeID: store.NewNodeID(n.name), Name: n.name, Advertise: n.advertise, Local: advertise.Local(advertise.Linux{}, n.advertise),
 		Witness: witness || c.Raft.Witness, Origin: store.OriginJoin,
 	}
-	if err := ownPort(id, c); err != nil {
+	id.Chosen, err = advertise.Address(advertise.Linux{}, id, c, []string{address}, nil)
+	test := portTest{listen: advertise.Listen(id, c), own: id.Chosen, member: address, talk: cmd.ErrOrStderr()}
+	if err := cmp.Or(test.outward(ctx), ownPort(id, c), err); err != nil {
 		return err // before the token is used up
-	}
-	if id.Chosen, err = advertise.Address(advertise.Linux{}, id, c, []string{address}, nil); err != nil {
-		return err
 	}
 	var got cluster.JoinAnswer
 	var secret pki.Secret
 	req := cluster.JoinRequest{NodeID: id.NodeID, Name: id.Name, Address: id.Chosen, Witness: id.Witness, Replace: replace}
-	err = waiting(cmd.ErrOrStderr(), func() error {
+	send := func(testOnly bool) error {
 		return waitOut(cmd.Context(), cmd.ErrOrStderr(), func(ctx context.Context) (err error) {
-			req.Clock = time.Now()
+			req.Clock, req.TestOnly = time.Now(), testOnly
 			got, secret, err = cluster.Join(ctx, address, token, external, req)
 			return err
 		})
+	}
+	err = waiting(cmd.ErrOrStderr(), func() error {
+		if !n.untested {
+			if err := test.inward(func() error { return send(true) }); err != nil {
+				return err
+			}
+		}
+		return send(false)
 	})
 	switch {
 	case errors.Is(err, cluster.ErrOtherToken):

@@ -182,6 +182,9 @@ func checkConfig(ctx context.Context, w io.Writer, g *globals, path string, run 
 		}
 	})
 	if err == nil && !r.OK {
+		if os.Geteuid() != 0 && slices.ContainsFunc(r.Errors, saysDenied) {
+			return fmt.Errorf("check %s: %w", path, fs.ErrPermission)
+		}
 		return quietError{exitError}
 	}
 	return err

@@ -86,7 +86,12 @@ func exitWith(code int) error {
 }
 
 // report prints "error:" and "hint:" lines to stderr.
-func report(err error) { printError(os.Stderr, inJournal(), err) }
+func report(err error) {
+	if os.Geteuid() != 0 && !inJournal() {
+		err = withSudo(err, os.Args)
+	}
+	printError(os.Stderr, inJournal(), err)
+}
 
 func printError(w io.Writer, journal bool, err error) {
 	if _, quiet := errors.AsType[quietError](err); quiet {
@@ -118,7 +123,7 @@ func hintOf(err error) string {
 	case errors.Is(err, api.ErrNoDaemon) && slices.ContainsFunc(keepalived.Find(), func(p keepalived.Process) bool { return p.VRRP }):
 		return "keepalived runs on this machine; to see how raftvip would replace it, run: raftvip migrate --dry-run"
 	case errors.Is(err, api.ErrNoDaemon):
-		return "start it with: systemctl start raftvip (or: raftvip run); if it uses another control socket, give that with --socket"
+		return "start it with: systemctl enable --now raftvip (or: raftvip run); if it uses another control socket, give that with --socket"
 	case errors.Is(err, pki.ErrOpenPermissions):
 		return "make the file readable only by its owner: chmod 600"
 	case errors.Is(err, fs.ErrPermission):
@@ -211,7 +216,7 @@ func commandsOn(g *globals) *cobra.Command {
 	addGroup(root, "Set up", initCommand(g), joinCommand(g), tokenCommand(g), migrateCommand(g), serviceCommand(g), tiebreakCommand(g), vipCommand(g))
 	addGroup(root, "Inspect", statusCommand(g), doctorCommand(g), historyCommand(g), announceCommand(g), debugCommand(g), versionCommand(g))
 	addGroup(root, "Maintain", drainCommand(g), undrainCommand(g), transferCommand(g), drillCommand(g), reloadCommand(g), nodeCommand(g), leaveCommand(g), secretCommand(g))
-	addGroup(root, "Recover", backupCommand(g), recoverCommand(g), cleanupCommand(g))
+	addGroup(root, "Recover", backupCommand(g), recoverCommand(g), cleanupCommand(g), resetCommand(g))
 	addGroup(root, "Work with files", checkConfigCommand(g), configCommand(g), importCommand(g))
 	addGroup(root, "Run", runCommand(g), witnessCommand(g), runWhileOwnerCommand(g), checkURLCommand(), manualCommand(), serveScriptsCommand())
 	addExamples(root)

@@ -93,7 +93,7 @@ func examine(ctx context.Context, talk io.Writer, g *globals, members []string) 
 		return r, api.WithHint(err, api.HintNoAccess+"; doctor needs access to the daemon's control socket")
 	case errors.Is(err, api.ErrNoDaemon):
 		finding.Seen = "no daemon is running here: only this node and its connections to the others were checked"
-		finding.Do = "start it (systemctl start raftvip, or raftvip run) and run doctor again"
+		finding.Do = "start it (systemctl enable --now raftvip, or raftvip run) and run doctor again"
 	case errors.Is(err, api.ErrNoAnswer):
 		finding.Result, finding.Seen = doctor.Fail, "the daemon does not answer: only this node and its connections to the others were checked"
 		finding.Do = "the daemon is frozen or short of CPU; check it with ps, or restart it"
@@ -148,7 +148,8 @@ func printReport(w io.Writer, r doctor.Report, asJSON, all bool) error {
 	for _, result := range []doctor.Result{doctor.Fail, doctor.Warn, doctor.OK} {
 		for _, f := range r.Findings {
 			unverified := f.Check == doctor.CheckPort && f.Do != ""
-			if f.Result != result || result == doctor.OK && !all && !unverified {
+			shown := all || result != doctor.OK || unverified
+			if f.Result != result || !shown {
 				continue
 			}
 			where := dash(f.Node)

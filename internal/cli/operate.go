@@ -310,7 +310,7 @@ func leaveCommand(g *globals) *cobra.Command {
 		Use: "leave", Short: "Leave the cluster and stop the daemon",
 		Long: `Leave the cluster and stop the daemon. The node's identity cannot be used again: if the
 daemon is restarted, by hand or by systemd, it only reports that the node has left. To
-join again later, move the data directory away first.`,
+join again later, run "raftvip reset" first.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return call(cmd, g, api.PathLeave, in, func(d api.Done) string {
@@ -370,7 +370,7 @@ The removal of an address stays pending while the owner's file still has that ad
 
 func requireRoot() error {
 	if os.Geteuid() != 0 {
-		return errors.New("not permitted: this command must run as root")
+		return errNeedsRoot
 	}
 	return nil
 }

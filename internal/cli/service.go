@@ -71,7 +71,8 @@ func (n *nodeFlags) startService(ctx context.Context, g *globals, data *store.Da
 			return err
 		}
 		if waits := notYet(st); waits != "" {
-			return state.Refuse(state.CodeNoLeader, `the daemon keeps trying; see "raftvip status"`, "the daemon is running, but %s", waits)
+			return state.Refuse(state.CodeNoLeader, `the daemon keeps trying; "raftvip doctor" on a member shows whether a firewall blocks this node`,
+				"the daemon is running, but %s", waits)
 		}
 		fmt.Fprintf(out, "%s runs and votes\n", st.Node.Name)
 		return nil

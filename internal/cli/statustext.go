@@ -59,7 +59,7 @@ func printSummary(w io.Writer, st api.Status) {
 		fmt.Fprintln(w, noAddresses)
 	} else if len(g) == 1 && g[0].Takeover != nil {
 		m := g[0].Takeover
-		fmt.Fprintf(w, "owner     %s since %s\nwhy       %s\n", m.To, display.Time(m.At), display.Truncate(display.Line(m.Reason), reasonWidth))
+		fmt.Fprintf(w, "owner     %s since %s\nwhy       %s\n", m.To, display.Time(m.At), wrapValue(display.Line(m.Reason)))
 	}
 	cluster := votersText(st.Cluster)
 	if t := st.Tiebreak; t != nil {
@@ -78,8 +78,19 @@ func printSummary(w io.Writer, st api.Status) {
 	fmt.Fprintln(w, "details   raftvip status --verbose")
 }
 
-// reasonWidth keeps the summary within 80 columns.
-const reasonWidth = 67
+// wrapValue breaks the text after a label between words, so that the summary stays within 80 columns.
+func wrapValue(text string) string {
+	const indent, width = 10, 70
+	var lines []string
+	for word := range strings.FieldsSeq(text) {
+		if last := len(lines) - 1; last >= 0 && len(lines[last])+len(word) < width {
+			lines[last] += " " + word
+		} else {
+			lines = append(lines, word)
+		}
+	}
+	return strings.Join(lines, "\n"+strings.Repeat(" ", indent))
+}
 
 const noAddresses = "no virtual addresses; add one with: raftvip vip add ADDRESS/LENGTH@INTERFACE"
 
@@ -101,7 +112,7 @@ func printDetails(w io.Writer, st api.Status) {
 		fmt.Fprintf(w, "waiting   %s\n", st.Phase)
 	}
 	fmt.Fprintf(w, "cluster   %s, leader %s, term %d, %s\n", st.Cluster.ID, cmp.Or(st.Cluster.Leader, "none"), st.Cluster.Term, votersText(st.Cluster))
-	printTiebreak(w, st.Tiebreak)
+	printTiebreak(w, st.Tiebreak, st.Health.State == api.Healthy)
 	printTimeout(w, st.Cluster)
 	if text := versionsText(st); text != "" {
 		fmt.Fprintln(w, "versions ", text)

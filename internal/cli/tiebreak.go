@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/register"
@@ -83,7 +84,7 @@ Without a register:
 }
 
 // printTiebreak writes the lines that status has for a pair.
-func printTiebreak(w io.Writer, t *api.Tiebreak) {
+func printTiebreak(w io.Writer, t *api.Tiebreak, healthy bool) {
 	if t == nil {
 		return
 	}
@@ -94,12 +95,24 @@ func printTiebreak(w io.Writer, t *api.Tiebreak) {
 	if len(t.Nodes) > 0 {
 		setting += ", " + cmp.Or(t.Holder, "neither node") + " holds the third vote"
 	}
-	fmt.Fprintf(w, "tiebreak  %s\npromise   %s\n", setting, t.Promise)
+	fmt.Fprintf(w, "tiebreak  %s\npromise   %s\n", setting, promiseNow(t, healthy))
+}
+
+// promiseNow states the tie-breaker's promise as a fact only while the pair could keep it.
+func promiseNow(t *api.Tiebreak, healthy bool) string {
+	coversEitherNode := t.Mode == string(state.TiebreakLAN) || t.Mode == string(state.TiebreakRegister)
+	switch {
+	case t.Away != nil:
+		return t.Away.Name + " is missing, so the pair survives no further loss"
+	case coversEitherNode && !healthy:
+		return "a healthy pair " + t.Promise
+	}
+	return t.Promise
 }
 
 func tiebreakText(t api.Tiebreak) string {
 	var b strings.Builder
-	printTiebreak(&b, &t)
+	printTiebreak(&b, &t, t.Ready)
 	if !t.Ready && len(t.Problems) == 0 {
 		b.WriteString("This cluster is not a pair. The setting applies when it has exactly two nodes.\n")
 	}
@@ -120,10 +133,8 @@ func tiebreakText(t api.Tiebreak) string {
 }
 
 // newPair is what join says about a pair that does not run yet.
-const newPair = `The two nodes form a pair. Unless a tie-breaker is set, a new pair tests its LAN and uses
-"lan": it survives the loss of either node, but both nodes can answer if they cannot hear each
-other at all. While the test fails it acts as "owner", which does not survive the loss of the owner.
-"raftvip status" shows which applies. A register removes both limits: raftvip tiebreak set --help`
+const newPair = `The two nodes form a pair, which survives the loss of either node if its tie-breaker passes
+its test (docs/pair.md). "raftvip status" shows the result.`
 
 // pairWithin limits how long join waits for a new pair to choose its tie-breaker.
 const pairWithin = 15 * time.Second

@@ -34,7 +34,11 @@ SIGTERM and SIGINT are passed on to it.
 Another node may become the owner immediately after a planned move, and run-while-owner
 may itself be frozen. A resource that must never have two writers therefore has to
 compare RAFTVIP_TERM, which increases with each owner. RAFTVIP_GROUP holds the name of
-the group.`,
+the group.
+
+In a pair with "tiebreak lan", the default, RAFTVIP_TERM is no fencing token: a node that
+stands in for its peer is not elected, and both nodes can run the command. Such a resource
+needs a register ("raftvip tiebreak set --help") or a third node.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			w.argv, w.talk, w.client = args, cmd.ErrOrStderr(), g.client()
@@ -59,6 +63,7 @@ type whileOwner struct {
 	job    *job          // nil: none runs
 	until  time.Duration // end of the lease, as boottime.Now
 	expiry *time.Timer   // of the lease, or of the grace
+	warned bool          // that the term is no fencing token
 }
 
 // A job is one run of the command. It lasts until no process of its group is left: a shell may end
@@ -169,6 +174,11 @@ func (w *whileOwner) follow(ctx context.Context, leases chan<- api.Lease) error 
 
 // applyLease starts or ends the command as a lease says.
 func (w *whileOwner) applyLease(l api.Lease) error {
+	if l.Unfenced && !w.warned {
+		fmt.Fprintln(w.talk, "warning: under tiebreak lan both nodes can run the command, and a stand-in's RAFTVIP_TERM is no fencing token")
+		fmt.Fprintln(w.talk, "hint: if it must never run twice, give the pair a register; see: raftvip tiebreak set --help")
+	}
+	w.warned = l.Unfenced
 	w.until = time.Duration(l.End * float64(time.Second))
 	left := w.until - boottime.Now()
 	switch owns := l.Owner && left > 0; {

@@ -196,7 +196,7 @@ func showWitness(w io.Writer, st api.WitnessStatus) {
 		printLines(w, "warning: cluster "+c.Cluster+": ", c.Faults)
 	}
 	if !st.Running {
-		fmt.Fprintln(w, "the witness is not running, so it votes in no cluster; start it with: systemctl start raftvip-witness (or: raftvip witness run)")
+		fmt.Fprintln(w, "the witness is not running, so it votes in no cluster; start it with: systemctl enable --now raftvip-witness (or: raftvip witness run)")
 	}
 }
 

@@ -3,8 +3,11 @@ package server
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 	"unicode"
@@ -226,15 +229,24 @@ func probe(ctx context.Context, host Host, links []vip.Link, a state.Address, fo
 	}
 	mac, found, err := host.ProbeConflict(ctx, link, a.Prefix.Addr())
 	switch {
+	case errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0:
+		return "", fmt.Errorf("cannot check whether %s is in use on the network: %w", a.Prefix.Addr(), err)
 	case err != nil:
 		return "", state.Refuse(state.CodeBadRequest, "repeat with --force to add it without this check",
 			"cannot check whether %s is in use on the network: %s", a.Prefix.Addr(), err)
 	case found:
-		return "", state.Refuse(state.CodeAddressInUse, "remove it from that machine first, or repeat with --force",
+		return "", state.Refuse(state.CodeAddressInUse, inUseHint,
 			"address %s is already on another machine: %s answers for it on %s", a.Prefix.Addr(), mac, link)
 	}
 	return link, nil
 }
+
+// What to do about an address that another machine has: in a cluster, and at init.
+const (
+	inUseHint       = "remove it from that machine first, or repeat with --force"
+	inUseAtInitHint = "if that machine runs raftvip, join it: run there \"raftvip token create\", and paste here the line that it prints; " +
+		"if it runs keepalived, use raftvip migrate; otherwise choose a free address"
+)
 
 // ProbeAddresses is probe for commands that run without a daemon. It returns the error of the first
 // unusable address, and a warning for each address outside its interface's subnets.
@@ -252,7 +264,10 @@ func ProbeAddresses(ctx context.Context, addrs []state.Address, force bool) (war
 			return err
 		})
 	}
-	if err := tasks.Wait(); err != nil {
+	switch err := tasks.Wait(); {
+	case api.HintOf(err) == inUseHint:
+		return nil, api.WithHint(err, inUseAtInitHint)
+	case err != nil:
 		return nil, err
 	}
 	for i, a := range addrs {

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
@@ -31,7 +32,8 @@ func (srv *Server) leases(w http.ResponseWriter, r *http.Request) {
 	for {
 		changed := srv.Node.Changed()
 		standing, view := t.Group.Standing(), t.Owner.View()
-		l := api.Lease{Group: t.Name, Term: standing.Term}
+		known := srv.Node.Known()
+		l := api.Lease{Group: t.Name, Term: standing.Term, Unfenced: known.Tiebreak.Mode == state.TiebreakLAN && len(known.Nodes) == 2}
 		next := leaseResend
 		if left := standing.LeaseUntil - boottime.Now(); left > 0 && standing.Leading && view.Owning && view.Term == standing.Term {
 			l.Owner, l.End = true, standing.LeaseUntil.Seconds()

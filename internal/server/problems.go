@@ -220,7 +220,7 @@ func (srv *Server) localRouteProblems() (out []doctor.Problem) {
 		if route, found := srv.Host.LocalRoute(addr); found {
 			out = append(out, doctor.Problem{
 				Serious: true, Seen: fmt.Sprintf("a route of type local covers %s, so as a standby this node answers for it wherever the guard does not reach, as for its own programs", addr),
-				Do: "ip route del " + route,
+				Do: "remove the route from the network configuration, and run: ip route del " + route,
 			})
 		}
 	}

@@ -90,6 +90,7 @@ func (srv *Server) serviceCaveats(ctx context.Context) (out []doctor.Problem) {
 func cleanServices(all []api.Service) (out []api.Service) {
 	for _, s := range all {
 		s.Name, s.Error, s.Detail = doctor.Clean(s.Name), doctor.Clean(s.Error), doctor.Clean(s.Detail)
+		s.Unbound = doctor.Clean(s.Unbound)
 		s.Cause = api.ServiceCause(doctor.Clean(string(s.Cause)))
 		out = append(out, s)
 	}

@@ -38,7 +38,7 @@ func (j *judge) judgeService(g api.Group, node string, s api.Service) {
 	if node == g.Owner {
 		kind, where = ownerServiceDown, "the owner "+node
 	}
-	text, fix := fmt.Sprintf("service %s is down on %s", s.Name, where), "on "+node+", run: systemctl start "+s.Name
+	text, fix := fmt.Sprintf("service %s is down on %s", s.Name, where), "on "+node+", run: systemctl enable --now "+s.Name
 	switch {
 	case s.Full:
 		kind, text = serviceFull, fmt.Sprintf("service %s on %s keeps its connections, but accepts no new ones", s.Name, where)
@@ -47,6 +47,9 @@ func (j *judge) judgeService(g api.Group, node string, s api.Service) {
 		return
 	case s.Error != "":
 		text, fix = fmt.Sprintf("service %s cannot be tracked on %s", s.Name, where), s.Error+"; fix that on "+node+", or track another service"
+	case s.Unbound != "":
+		text += ": it cannot listen on " + s.Unbound + " without ip_nonlocal_bind"
+		fix = "on every node, run: " + s.BindCommand()
 	case s.Cause == api.ServiceFailed:
 		text, fix = fmt.Sprintf("check %s fails on %s (%s)", s.Name, where, s.Detail), "see the log of that server on "+node
 	case s.Cause == api.ServiceHung:

@@ -62,6 +62,7 @@ type fakeHost struct {
 	addresses []netip.Addr
 	cloud     machine.Platform
 	nat       []doctor.Problem
+	closed    []doctor.Filter
 	// vrrp is true while the cluster speaks VRRP, and paired while it has the other machine.
 	vrrp, paired bool
 	// spoil changes each status, if it is not nil.

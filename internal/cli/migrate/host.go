@@ -21,6 +21,8 @@ type Host interface {
 	Platform() machine.Platform
 	// NATConflicts checks the way to a peer, or to any neighbour if that is "".
 	NATConflicts(c *config.Config, peer string) ([]doctor.Problem, error)
+	// ClosedPorts returns the firewall rules that drop raftvip's port on that way.
+	ClosedPorts(c *config.Config, peer string) ([]doctor.Filter, error)
 }
 
 // ThisHost returns the machine that the command runs on.

@@ -62,6 +62,9 @@ func (m *Migration) Run(ctx context.Context) error {
 		return err
 	}
 	if !m.retired() && !m.running(ctx) {
+		if err := m.checkPort(); err != nil {
+			return err
+		}
 		if err := m.checkNAT(); err != nil {
 			return err
 		}
@@ -114,7 +117,8 @@ func (m *Migration) checkOrder() error {
 		staying = slices.DeleteFunc(staying, func(in *config.Instance) bool { return !m.barred(in) })
 	}
 	accepted := m.Force || m.Peer != "" // the invitation came with a notice
-	if err != nil || len(staying) == 0 || accepted && !m.old.KeepsAddresses {
+	mayStop := len(staying) == 0 || accepted && !m.old.KeepsAddresses
+	if err != nil || mayStop {
 		return err
 	}
 	addr := staying[0].Addresses[0].Prefix.Addr()

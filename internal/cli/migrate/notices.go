@@ -100,7 +100,8 @@ func deprecationNotices(c *config.Config, present []netip.Addr) (all []notice) {
 	for _, in := range c.Instances {
 		for _, a := range in.Addresses {
 			ip, chosen := a.Prefix.Addr(), a.Deprecated || a.Options.Preferred
-			if ip.Is4() || ip.IsLinkLocalUnicast() || chosen || !slices.ContainsFunc(own, a.Prefix.Contains) {
+			deprecatedByDefault := ip.Is6() && !ip.IsLinkLocalUnicast() && !chosen
+			if !deprecatedByDefault || !slices.ContainsFunc(own, a.Prefix.Contains) {
 				continue
 			}
 			all = append(all, notice{

@@ -17,12 +17,15 @@ func (m *Migration) chooseOwnership() error {
 	}
 	apart, wanted := m.file.Apart()
 	split := len(here) > 0 && len(elsewhere) > 0
-	switch r := m.file.Raft; {
-	case r.OwnershipPos.Line > 0 && r.Ownership == config.Together && split && apart.ByChecks:
+	needsSeveralOwners := split && apart.ByChecks
+	r := m.file.Raft
+	setInFile := r.OwnershipPos.Line > 0
+	switch {
+	case setInFile && r.Ownership == config.Together && needsSeveralOwners:
 		err := fmt.Errorf("%s: ownership together: %s and %s have different checks, and the machines share the addresses now, so one owner may not serve all",
 			r.OwnershipPos, apart.First.Name, apart.Second.Name)
 		return api.WithHint(err, "nothing was changed; write ownership separate there, on both machines")
-	case r.OwnershipPos.Line > 0:
+	case setInFile:
 		return nil
 	case m.invited.digest != "":
 		m.separate = !m.invited.matches(m.file)
@@ -33,7 +36,7 @@ func (m *Migration) chooseOwnership() error {
 		return nil
 	}
 	// A file can have too many groups. Priorities only express a preference, so one owner will do for them.
-	if err := m.load(m.conf()); err == nil || split && apart.ByChecks {
+	if err := m.load(m.conf()); err == nil || needsSeveralOwners {
 		return err
 	}
 	m.separate = false

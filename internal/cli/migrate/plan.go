@@ -59,8 +59,7 @@ func (m *Migration) survey(ctx context.Context) error {
 		m.old.Checker = append(slices.DeleteFunc(p.Argv, func(a string) bool { return a == "-P" || a == "--vrrp" }), "--check")
 	}
 	if m.member() {
-		return api.WithHint(errors.New("this machine already belongs to a raftvip cluster"),
-			fmt.Sprintf(`to start afresh, run "systemctl stop raftvip" and move %s away`, m.file.Raft.DataDir))
+		return api.WithHint(errors.New("this machine already belongs to a raftvip cluster"), `see "raftvip status"; to start afresh, run: raftvip reset`)
 	}
 	if err := m.checkAlias(ctx); err != nil {
 		return err

@@ -26,7 +26,10 @@ func lacksRole(in check.InstanceReport) bool {
 
 // standsBy reports whether a node can own addresses, or could with the right role.
 func standsBy(n api.Node) bool {
-	return n.Eligible || n.Alive && !n.Drained && n.DiskFault == "" && n.ConfigError == "" && slices.ContainsFunc(n.Checks, lacksRole)
+	available := n.Alive && !n.Drained
+	intact := n.DiskFault == "" && n.ConfigError == ""
+	lacksOnlyRole := available && intact && slices.ContainsFunc(n.Checks, lacksRole)
+	return n.Eligible || lacksOnlyRole
 }
 
 // barredOn returns the instances for which none of the nodes has the role. A sync group fails as a whole.

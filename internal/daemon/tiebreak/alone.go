@@ -66,7 +66,7 @@ func (d *description) alone(t state.Tiebreak) {
 		start = "check that both nodes still have their own addresses; then open the daemons' port between the nodes, or repair that link; see: raftvip doctor"
 	case d.Away.Stopped:
 		peer = d.peer + " was stopped"
-		start = "start raftvip on " + d.peer + " again: systemctl start raftvip"
+		start = "start raftvip on " + d.peer + " again: systemctl enable --now raftvip"
 	}
 	onLAN, holds := t.Mode == state.TiebreakLAN, d.Holder == d.self
 	switch {

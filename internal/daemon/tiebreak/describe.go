@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	ownerFix   = `run "raftvip tiebreak set lan", or name a register: raftvip tiebreak set ssh://USER@HOST/DIR (docs/pair.md)`
-	emptyFix   = "lan needs a virtual address; add one, or name a register: raftvip tiebreak set ssh://USER@HOST/DIR (docs/pair.md)"
-	waitFix    = "wait a moment before you stop either node"
-	toRegister = "; a register rules that out (docs/pair.md)"
+	ownerFix  = `run "raftvip tiebreak set lan", or name a register: raftvip tiebreak set ssh://USER@HOST/DIR (docs/pair.md)`
+	emptyFix  = "lan needs a virtual address; add one, or name a register: raftvip tiebreak set ssh://USER@HOST/DIR (docs/pair.md)"
+	waitFix   = "wait a moment before you stop either node"
+	seeLimits = " (docs/safety.md#pairs)"
 	// claimShare is the part of the heartbeat timeout that an owner has to claim the vote: from the
 	// claim at 0.57 to the end of its lease at 0.9.
 	claimShare = 1.0 / 3
@@ -50,14 +50,11 @@ func promiseOf(t state.Tiebreak, forwards bool) string {
 	case t.Mode == state.TiebreakRegister:
 		return "survives the loss of either node; two nodes never answer"
 	case t.Gateway == state.NoGateway:
-		return "survives the loss of either node; no gateway arbitrates, so as with VRRP both nodes can answer if both have a carrier but one cannot hear the other " +
-			"(a split LAN, isolated ports, one-way or heavy loss)" + toRegister
+		return "survives the loss of either node; as with VRRP, both nodes can answer if one cannot hear the other" + seeLimits
 	case t.Mode == state.TiebreakLAN && forwards:
-		return "survives the loss of either node; both nodes can answer if they hear each other neither directly nor through the gateway, which forwards for them " +
-			"(a gateway on each side of a split, heavy loss)" + toRegister
+		return "survives the loss of either node; both nodes can answer if they cannot hear each other, even through the gateway" + seeLimits
 	case t.Mode == state.TiebreakLAN:
-		return "survives the loss of either node; both nodes can answer if both reach the gateway but cannot hear each other, because it was not seen to forward for them " +
-			"(isolated ports, a gateway on each side of a split, heavy loss)" + toRegister
+		return "survives the loss of either node; both nodes can answer if they cannot hear each other" + seeLimits
 	}
 	return "survives a clean stop of either node and the loss of the standby, but not the loss of the owner; two nodes never answer"
 }

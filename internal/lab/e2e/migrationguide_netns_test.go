@@ -106,8 +106,8 @@ func TestMigrationGuide(t *testing.T) {
 	f.unnoticed("a start beside keepalived", documentedVIP, func() {
 		f.run(lb1, "cp "+ownFile+" /root/own && cp "+keepalivedFile+" "+ownFile+" && raftvip init --force && systemctl start raftvip")
 		f.prints(lb1, "raftvip status | head -1", "keepalived.service is running on this machine and manages 192.0.2.10")
-		f.prints(lb1, "raftvip migrate", `run "systemctl stop raftvip" and move /var/lib/raftvip away`)
-		f.run(lb1, "systemctl stop raftvip && mv /var/lib/raftvip /root/ && cp /root/own "+ownFile+" && systemctl start raftvip")
+		f.prints(lb1, "raftvip migrate", "run: raftvip reset")
+		f.run(lb1, "raftvip reset --yes && cp /root/own "+ownFile+" && systemctl start raftvip")
 		f.prints(lb1, "raftvip migrate", "on the backup first")
 	})
 	f.unnoticed("the migration", documentedVIP, func() {

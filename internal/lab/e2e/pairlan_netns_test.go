@@ -83,7 +83,7 @@ func TestPairLANKeepsOneOwnerOnIsolatedPorts(t *testing.T) {
 		t.Run(addr.String(), func(t *testing.T) {
 			p := newPair(t, pairSetup{vips: []netip.Addr{addr}, gateway: true, forwards: true})
 			p.form("lan")
-			if out := run(t, p.b, "tiebreak", "show"); !strings.Contains(out, "which forwards for them") {
+			if out := run(t, p.b, "tiebreak", "show"); !strings.Contains(out, "even through the gateway") {
 				t.Errorf("tiebreak show printed:\n%s", out)
 			}
 			p.undisturbed(p.a, func() { must(t, p.Lab.Cut(p.a.Host, p.b.Host)) })
@@ -110,7 +110,7 @@ func TestPairLANKeepsOneOwnerInOneWayLoss(t *testing.T) {
 func TestPairWithoutAGatewaySurvivesItsOwner(t *testing.T) {
 	p := newPair(t, pairSetup{instance: "use_vmac"})
 	p.form("lan")
-	if out := run(t, p.b, "status", "--verbose"); !strings.Contains(out, "lan gateway none") || !strings.Contains(out, "no gateway arbitrates") {
+	if out := run(t, p.b, "status", "--verbose"); !strings.Contains(out, "lan gateway none") || !strings.Contains(out, "as with VRRP") {
 		t.Errorf("status printed:\n%s", out)
 	}
 	p.undisturbed(p.a, func() { p.blockPort() })

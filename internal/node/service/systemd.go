@@ -41,6 +41,9 @@ func (Systemd) Show(ctx context.Context, name string) (Unit, error) {
 	}
 	u, job, cgroup := parseUnit(out)
 	u.Cgroups = cgroupsBelow(cgroup)
+	if u.failedToStart() {
+		u.Unbound = unboundAddress(ctx, name)
+	}
 	if job != "" {
 		out, err = systemctl.Run(ctx, "list-jobs", "--no-legend", "--full")
 		u.Job, u.Shutdown = parseJobs(out, job)

@@ -15,6 +15,8 @@ const (
 	// systemd is asked askSoon after a marker has changed, which leaves the processor to the hand-over. It is asked
 	// every askOften while the service is new or changing, and otherwise every askRarely: each question starts a process.
 	askSoon, askOften, askRarely = 100 * time.Millisecond, 3 * time.Second, 10 * time.Minute
+	// askWhileDown finds the reason of a start that fails, which changes no marker.
+	askWhileDown = 10 * time.Second
 )
 
 // An answer is what systemd said last.
@@ -101,6 +103,7 @@ func (t *tracked) judge(now time.Time) {
 	awaitsMarker := t.marker.IsZero() && t.answer.settledUp()
 	s.Checking = !t.setUp && (!t.answer.given || awaitsMarker)
 	s.Full, s.Error = t.stall.full(), ""
+	s.Unbound = ""
 	if s.Checking || t.runs() && !t.stall.hung {
 		if s.State == api.ServiceDown {
 			s.Since = now
@@ -111,6 +114,7 @@ func (t *tracked) judge(now time.Time) {
 	if s.State != api.ServiceDown {
 		*s = api.Service{Name: s.Name, State: api.ServiceDown, Since: now, Unnoticed: t.stall.silent.Seconds()}
 	}
+	s.Unbound = t.answer.Unbound
 	if t.err != nil {
 		s.Error = t.err.Error()
 	}

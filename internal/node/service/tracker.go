@@ -270,6 +270,8 @@ func (t *Tracker) ask(ctx context.Context, name string) *tracked {
 		}
 		if now := time.Now(); err != nil || s.unsettled(now) {
 			s.askBy(now.Add(askOften))
+		} else if !u.active() && !u.Absent() {
+			s.askBy(now.Add(askWhileDown))
 		}
 	}))
 }

@@ -16,6 +16,8 @@ type Unit struct {
 	Shutdown bool
 	// Cgroups are the service's cgroup and those below it.
 	Cgroups []Cgroup
+	// Unbound is as in api.Service.
+	Unbound string
 	UnitFile
 }
 
@@ -94,6 +96,9 @@ func (u Unit) Warnings(name, node string) (all []string) {
 	switch {
 	case u.Absent():
 		all = append(all, fmt.Sprintf("%s has no service %s; it counts as down there until it is installed", node, name))
+	case u.Unbound != "":
+		fix := api.Service{Name: name, Unbound: u.Unbound}.BindCommand()
+		all = append(all, fmt.Sprintf("service %s cannot listen on %s without ip_nonlocal_bind; on %s, run: %s", name, u.Unbound, node, fix))
 	case !u.active():
 		all = append(all, fmt.Sprintf("service %s is down on %s; run there: systemctl enable --now %[1]s", name, node))
 	}

@@ -2,7 +2,6 @@ package migrate
 
 import (
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 
@@ -30,28 +29,54 @@ func (m *Migration) checkNAT() error {
 	return state.Refuse(state.CodeSilences, "add the exemption above, and run this command again", "a NAT rule would keep the pair from forming; nothing was changed")
 }
 
+// checkPort refuses to begin on a first machine that the next one could not reach. The next machine
+// tests both directions with real connections when it joins, so only its dry run needs the rules.
+func (m *Migration) checkPort() error {
+	if m.Peer != "" && !m.DryRun {
+		return nil
+	}
+	switch closed, err := m.Host.ClosedPorts(m.file, m.Peer); {
+	case err != nil:
+		m.tell(notice{loss: fmt.Sprint("the firewall was not checked: ", err)})
+	case len(closed) == 0:
+	case m.Force, m.DryRun, !closed[0].Certain:
+		m.tell(notice{loss: closed[0].Seen(), fix: closed[0].Do()})
+	default:
+		return state.Refuse(state.CodeSilences, closed[0].Do(), "the next machine could not join: %s; nothing was changed", closed[0].Seen())
+	}
+	return nil
+}
+
 func (thisHost) NATConflicts(c *config.Config, peer string) ([]doctor.Problem, error) {
-	var s doctor.Subject
+	s, err := subjectOf(c, peer)
+	if err != nil {
+		return nil, err
+	}
+	return doctor.NATConflicts(s)
+}
+
+func (thisHost) ClosedPorts(c *config.Config, peer string) ([]doctor.Filter, error) {
+	s, err := subjectOf(c, peer)
+	if err != nil {
+		return nil, err
+	}
+	return doctor.ClosedPorts(s)
+}
+
+// subjectOf returns the addresses that this machine would use as a node.
+func subjectOf(c *config.Config, peer string) (doctor.Subject, error) {
 	var peers []string
 	if peer != "" {
 		peers = []string{advertise.WithPort(peer)}
 	}
 	virtual := placement.FileAddresses(c)
+	own, err := advertise.Address(advertise.Linux{}, store.Identity{}, c, peers, virtual)
+	if err != nil {
+		return doctor.Subject{}, err
+	}
+	s, err := doctor.Between(own, peers...)
 	for _, a := range virtual {
 		s.VIPs = append(s.VIPs, doctor.VIP{Prefix: netip.PrefixFrom(a, a.BitLen())})
 	}
-	own, err := advertise.Address(advertise.Linux{}, store.Identity{}, c, peers, virtual)
-	if err != nil {
-		return nil, err
-	}
-	var members []netip.AddrPort
-	for _, address := range append([]string{own}, peers...) {
-		at, err := net.ResolveTCPAddr("tcp", address)
-		if err != nil {
-			return nil, err
-		}
-		members = append(members, netip.AddrPortFrom(at.AddrPort().Addr().Unmap(), at.AddrPort().Port()))
-	}
-	s.Local, s.Peers = members[0], members[1:]
-	return doctor.NATConflicts(s)
+	return s, err
 }

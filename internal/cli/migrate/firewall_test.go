@@ -21,3 +21,17 @@ func TestOnlyACertainNATConflictStopsTheMigration(t *testing.T) {
 		testutil.Must(t, h.run(Options{}))
 	})
 }
+
+func (h *fakeHost) ClosedPorts(*config.Config, string) ([]doctor.Filter, error) { return h.closed, nil }
+
+func TestClosedPortStopsTheMigrationBeforeAnyChange(t *testing.T) {
+	onBackup(t, "ufw", instance, func(t *testing.T, h *fakeHost) {
+		h.closed = []doctor.Filter{{Packet: "TCP port 7355", Certain: true, Fix: "ufw allow 7355"}}
+		wantError(t, h.run(Options{}), "nothing was changed", "hint: ufw allow 7355")
+		h.wantSteps()
+		h.wantFiles()
+		h.closed[0].Certain = false
+		testutil.Must(t, h.run(Options{}))
+		wantText(t, h.talk.String(), "may be dropped")
+	})
+}

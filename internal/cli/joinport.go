@@ -1,0 +1,97 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+
+	"github.com/raftvip/raftvip/cluster"
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/doctor/dialerr"
+)
+
+// A portTest tries raftvip's port in both directions before a node joins. Its addresses are HOST:PORT.
+type portTest struct {
+	listen, own, member string
+	talk                io.Writer
+}
+
+// outward connects to the member.
+func (p portTest) outward(ctx context.Context) error {
+	err := waiting(p.talk, func() error { return cluster.Reach(ctx, p.member) })
+	if err == nil {
+		return nil
+	}
+	for _, rule := range closedPorts(p.own, p.member) {
+		if rule.Certain && rule.Outgoing() {
+			return api.WithHint(fmt.Errorf("%w; %s", err, rule.Seen()), rule.Do())
+		}
+	}
+	return api.WithHint(err, dialerr.CauseOf(err).Advice(p.member))
+}
+
+// inward listens on the daemon's port while callBack makes the member connect to it.
+func (p portTest) inward(callBack func() error) error {
+	ln, err := net.Listen("tcp", p.listen)
+	if err != nil { // the address may come later
+		fmt.Fprintln(p.talk, "warning: connections to this node were not tested:", err)
+		return nil
+	}
+	defer ln.Close()
+	err = callBack()
+	refusal, refused := errors.AsType[*state.Refusal](err)
+	switch {
+	case errors.Is(err, errors.ErrUnsupported):
+		return p.judgeRules()
+	case refused && refusal.Code == cluster.CodeUnreachable:
+		return p.explain(err)
+	case refused && refusal.Code == state.CodeExpiredToken: // the leader's clock decides that
+		return nil
+	}
+	return err
+}
+
+// judgeRules replaces the test with a member that is too old for it.
+func (p portTest) judgeRules() error {
+	switch rules := closedPorts(p.own, p.member); {
+	case len(rules) == 0:
+	case rules[0].Certain:
+		return p.explain(fmt.Errorf("%s could not connect to this node", p.member))
+	default:
+		fmt.Fprintf(p.talk, "warning: %s\nhint: %s\n", rules[0].Seen(), rules[0].Do())
+	}
+	return nil
+}
+
+// explain adds the cause and the fix to the member's failure to connect.
+func (p portTest) explain(err error) error {
+	const unchanged = "nothing was changed; repeat this command when the port is open"
+	if rules := closedPorts(p.own, p.member); len(rules) > 0 {
+		return api.WithHint(fmt.Errorf("%w\n%s\n%s", err, rules[0].Seen(), unchanged), rules[0].Do())
+	}
+	_, port, _ := net.SplitHostPort(p.own) // the member has accepted the address
+	elsewhere := "allow TCP and UDP port " + port + " to this machine in each firewall or security group on the path; if its address is wrong, give --advertise"
+	return api.WithHint(fmt.Errorf("%w\n%s", err, unchanged), cmp.Or(doctor.LegacyOpening(port), elsewhere))
+}
+
+// closedPorts returns the rules of this machine that drop the port. They only select advice, so
+// rules that cannot be read count as none.
+func closedPorts(own string, peers ...string) (rules []doctor.Filter) {
+	if s, err := doctor.Between(own, peers...); err == nil {
+		rules, _ = doctor.ClosedPorts(s)
+	}
+	return rules
+}
+
+// closedPortWarnings tells the first node of a cluster that its firewall keeps the others out.
+func closedPortWarnings(own string) []string {
+	if rules := closedPorts(own); len(rules) > 0 && rules[0].Certain {
+		return []string{"no node can join, because " + rules[0].Seen() + "\nhint: " + rules[0].Do()}
+	}
+	return nil
+}
