@@ -41,6 +41,8 @@ type AutoHeartbeat struct {
 	Recent [autoSteps]Pause `json:"recent,omitzero"`
 	// Longest is the longest pause that still counts.
 	Longest Pause `json:"longest,omitzero"`
+	// Resets is the state.Settings.PauseResets under which the pauses were recorded.
+	Resets int `json:"resets,omitempty"`
 }
 
 // paused returns the state after a pause. elsewhere are the Recent pauses of other nodes, by this

@@ -141,7 +141,9 @@ func (n *Node) updateAutoHeartbeat() AutoHeartbeat {
 	}
 	own := n.opts.AutoHeartbeat()
 	limit, responding := own, 1
-	if s.Founded() && s.Version >= n.start.version && s.Heartbeat.Configured != AutoHeartbeatMin {
+	replayed := s.Founded() && s.Version >= n.start.version
+	fixed := s.Heartbeat.Configured != AutoHeartbeatMin || s.Settings.Timeout != 0
+	if replayed && fixed {
 		limit = AutoHeartbeatMin
 	}
 	var elsewhere [][autoSteps]Pause
@@ -158,6 +160,9 @@ func (n *Node) updateAutoHeartbeat() AutoHeartbeat {
 		if r.Auto.Limit > 0 {
 			limit = min(limit, r.Auto.Limit)
 		}
+		if r.Auto.Resets != s.Settings.PauseResets {
+			continue
+		}
 		for i := range r.Auto.Recent {
 			r.Auto.Recent[i].End = r.Auto.Recent[i].End.Add(offset - r.ClockOffset)
 		}
@@ -165,6 +170,9 @@ func (n *Node) updateAutoHeartbeat() AutoHeartbeat {
 	}
 	w := &n.pauses
 	w.mu.Lock()
+	if replayed && w.auto.Resets != s.Settings.PauseResets {
+		w.auto, w.fresh = AutoHeartbeat{Resets: s.Settings.PauseResets}, nil
+	}
 	before := w.auto.Floor
 	for _, p := range w.fresh {
 		w.auto = w.auto.paused(p, elsewhere)
@@ -176,7 +184,7 @@ func (n *Node) updateAutoHeartbeat() AutoHeartbeat {
 	w.mu.Unlock()
 	if a.Floor > before {
 		n.log.Warn("raising heartbeat_timeout after repeated pauses", "to", a.Floor, "member", n.nameOf(a.Cause.Node), "pause", a.Cause.Length,
-			"hint", "failover is now slower; a number for heartbeat_timeout in the file keeps it fixed")
+			"hint", "failover is now slower; to forget the pauses, run: raftvip set --timeout auto")
 	}
 	return a
 }

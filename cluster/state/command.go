@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -182,7 +183,7 @@ func (s *State) Apply(c Command, index uint64) (*State, error) {
 	case c.Track != nil:
 		err = n.track(*c.Track)
 	case c.Set != nil:
-		err = n.setSettings(c.Set.appliedTo(s.Settings))
+		err = n.set(*c.Set)
 	case c.Pair != nil:
 		err = n.pair(*c.Pair)
 	default:
@@ -221,13 +222,14 @@ func (s *State) found(f Founding, at time.Time) error {
 	}
 	s.ClusterID = f.ClusterID
 	s.Level, s.Format = f.Level, formatOf(f.Level)
-	s.Heartbeat = HeartbeatSetting{Configured: f.Heartbeat, Current: f.Heartbeat, Previous: f.Heartbeat}
+	s.Heartbeat = HeartbeatSetting{Configured: cmp.Or(f.Settings.Timeout, f.Heartbeat), Current: f.Heartbeat, Previous: f.Heartbeat}
 	if err := s.setTiebreak(f.Tiebreak); err != nil {
 		return err
 	}
-	if err := s.setSettings(f.Settings); err != nil {
+	if err := f.Settings.check(); err != nil {
 		return err
 	}
+	s.Settings = f.Settings
 	for _, name := range f.Services {
 		if err := s.track(TrackCommand{name, true}); err != nil {
 			return err
@@ -377,7 +379,7 @@ func (s *State) configure(c Configuration) error {
 	}
 	s.Instances = slices.Clone(c.Instances)
 	if c.Heartbeat > 0 {
-		s.Heartbeat.Configured = c.Heartbeat
+		s.Heartbeat.Configured, s.Settings.Timeout = c.Heartbeat, 0
 	}
 	return nil
 }

@@ -1,11 +1,14 @@
 package state
 
 import (
+	"cmp"
 	"errors"
+	"net"
 	"net/netip"
 	"net/url"
 	"strconv"
 	"strings"
+	"time"
 )
 
 const (
@@ -13,10 +16,14 @@ const (
 	SettingsLevel = 9
 	// maxURL limits the URL of a check.
 	maxURL = 200
+	// autoHeartbeat is the configured timeout that pauses may raise.
+	autoHeartbeat = 300 * time.Millisecond
 )
 
 // Settings hold for every node whose file does not say otherwise. The zero value of a field is its default.
 type Settings struct {
+	// Prefer is the name of the node that should own. The node need not be a member.
+	Prefer string `json:"prefer,omitempty" level:"9"`
 	// Check is a URL on the loopback. A node on which it fails ranks as if a service were down.
 	Check string `json:"check,omitempty" level:"9"`
 	// Require is a URL on the loopback. Only a node on which it passes may own.
@@ -26,20 +33,44 @@ type Settings struct {
 	// DrainProxies makes connections drain where only HAProxy or nginx is tracked. It is set when a cluster
 	// is founded, so an upgraded cluster keeps resetting them.
 	DrainProxies bool `json:"drain_proxies,omitempty" level:"9"`
+	// Drain is how long connections drain after a planned move. NoDrain overrules it and DrainProxies.
+	Drain   time.Duration `json:"drain,omitempty" level:"9"`
+	NoDrain bool          `json:"no_drain,omitempty" level:"9"`
+	// StatusPage is the HOST:PORT of the status page and the metrics.
+	StatusPage string `json:"status_page,omitempty" level:"9"`
+	// Timeout is a fixed heartbeat timeout. A Configuration with a timeout of its own clears it.
+	Timeout time.Duration `json:"timeout,omitempty" level:"9"`
+	// PauseResets counts how often the nodes were told to forget their recorded pauses.
+	PauseResets int `json:"pause_resets,omitempty" level:"9"`
 }
 
 // A SetCommand changes the Settings for which it has a value, so that concurrent commands do not undo each other.
 type SetCommand struct {
-	Check   *string `json:"check,omitempty" level:"9"`
-	Require *string `json:"require,omitempty" level:"9"`
-	NoKnock *bool   `json:"no_knock,omitempty" level:"9"`
+	Prefer     *string        `json:"prefer,omitempty" level:"9"`
+	Check      *string        `json:"check,omitempty" level:"9"`
+	Require    *string        `json:"require,omitempty" level:"9"`
+	NoKnock    *bool          `json:"no_knock,omitempty" level:"9"`
+	Drain      *time.Duration `json:"drain,omitempty" level:"9"`
+	NoDrain    *bool          `json:"no_drain,omitempty" level:"9"`
+	StatusPage *string        `json:"status_page,omitempty" level:"9"`
+	// Timeout 0 is the automatic timeout, which starts again without recorded pauses.
+	Timeout *time.Duration `json:"timeout,omitempty" level:"9"`
 }
 
-func (c SetCommand) appliedTo(s Settings) Settings {
+// AppliedTo returns the settings after the command, and a refusal if they are not valid.
+func (c SetCommand) AppliedTo(s Settings) (Settings, error) {
+	override(&s.Prefer, c.Prefer)
 	override(&s.Check, c.Check)
 	override(&s.Require, c.Require)
 	override(&s.NoKnock, c.NoKnock)
-	return s
+	override(&s.Drain, c.Drain)
+	override(&s.NoDrain, c.NoDrain)
+	override(&s.StatusPage, c.StatusPage)
+	override(&s.Timeout, c.Timeout)
+	if c.Timeout != nil && *c.Timeout == 0 {
+		s.PauseResets++
+	}
+	return s, s.check()
 }
 
 func override[T any](setting, value *T) {
@@ -48,23 +79,62 @@ func override[T any](setting, value *T) {
 	}
 }
 
-func (s *State) setSettings(next Settings) error {
-	for _, target := range []string{next.Check, next.Require} {
-		if target == "" {
-			continue
-		}
-		if err := CheckURL(target); err != nil {
-			return Refuse(CodeBadRequest, "", "%s", err)
-		}
+func (s *State) set(c SetCommand) (err error) {
+	if c.Timeout != nil {
+		s.Heartbeat.Configured = cmp.Or(*c.Timeout, autoHeartbeat)
 	}
-	s.Settings = next
+	s.Settings, err = c.AppliedTo(s.Settings)
+	return err
+}
+
+func (s Settings) check() error {
+	err := cmp.Or(
+		checkIfSet(s.Prefer, CheckName),
+		checkIfSet(s.Check, checkURL),
+		checkIfSet(s.Require, checkURL),
+		checkIfSet(s.Drain, checkDrainTime),
+		checkIfSet(s.StatusPage, checkStatusPage),
+		checkIfSet(s.Timeout, checkHeartbeat),
+	)
+	if err != nil {
+		return Refuse(CodeBadRequest, "", "%s", err)
+	}
 	return nil
 }
 
-// CheckURL returns an error unless every node may request the URL as a check. A replicated URL must not make
+func checkIfSet[T comparable](value T, check func(T) error) error {
+	var unset T
+	if value == unset {
+		return nil
+	}
+	return check(value)
+}
+
+func checkDrainTime(d time.Duration) error {
+	if d < time.Second || d > 24*time.Hour {
+		return errors.New("the time for draining must be between 1s and 24h")
+	}
+	return nil
+}
+
+// checkStatusPage returns an error unless every node can listen at the address.
+func checkStatusPage(address string) error {
+	host, port, err := net.SplitHostPort(address)
+	if err != nil || !validPort(port) {
+		return errors.New("the address must be like 127.0.0.1:7356, or :7356 for all addresses")
+	}
+	everywhere := host == "" || host == "0.0.0.0" || host == "::"
+	if !everywhere && !loopback(host) {
+		return errors.New("every node listens there, so the host must be the loopback or empty; for one node's address, write metrics_listen in its file")
+	}
+	return nil
+}
+
+// checkURL returns an error unless every node may request the URL as a check. A replicated URL must not make
 // the nodes send requests to other machines. The error does not repeat the URL, which may hold a password.
-func CheckURL(target string) error {
-	if len(target) > maxURL || strings.ContainsFunc(target, func(r rune) bool { return r <= ' ' || r > '~' }) {
+func checkURL(target string) error {
+	blankOrNotASCII := func(r rune) bool { return r <= ' ' || r > '~' }
+	if len(target) > maxURL || strings.ContainsFunc(target, blankOrNotASCII) {
 		return errors.New("the URL must have at most " + strconv.Itoa(maxURL) + " ASCII characters, and no blank")
 	}
 	u, err := url.Parse(target)
@@ -84,11 +154,19 @@ func checkable(u *url.URL) bool {
 	if u.Port() == "" {
 		return web
 	}
-	port, err := strconv.ParseUint(u.Port(), 10, 16)
-	return err == nil && port > 0 && (web || u.Scheme == "tcp")
+	knownScheme := web || u.Scheme == "tcp"
+	return knownScheme && validPort(u.Port())
+}
+
+func validPort(text string) bool {
+	_, err := strconv.ParseUint(text, 10, 16)
+	return err == nil && !strings.HasPrefix(text, "0")
 }
 
 func loopback(host string) bool {
 	ip, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && ip.IsLoopback() && ip.Zone() == ""
+	if err != nil {
+		return host == "localhost"
+	}
+	return ip.IsLoopback() && ip.Zone() == ""
 }

@@ -20,7 +20,7 @@ func TestURLOfACheckNamesOnlyTheLoopback(t *testing.T) {
 		"127.0.0.1/healthz":              "must be like",
 		"http://127.0.0.1/a b":           "no blank",
 	} {
-		if err := CheckURL(target); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if err := checkURL(target); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", target, err, want)
 		}
 	}

@@ -272,6 +272,8 @@ type Report struct {
 	Degraded bool `json:"degraded"`
 	// Priority is the effective priority of the group on this node; see [Combine].
 	Priority int `json:"priority"`
+	// Preferred is true if Priority includes the cluster's preference for this node.
+	Preferred bool `json:"preferred,omitempty"`
 	// NoPreempt: some instance has nopreempt. PreemptDelay is the longest one.
 	NoPreempt    bool             `json:"nopreempt"`
 	PreemptDelay time.Duration    `json:"preempt_delay"` // nanoseconds
@@ -324,6 +326,9 @@ func (r Report) Lowered() string {
 
 // Arithmetic shows how Priority comes about, in one line.
 func (r Report) Arithmetic() string {
+	if r.Preferred {
+		return fmt.Sprintf("%d = %d + %d preferred", r.Priority, r.Priority-preference, preference)
+	}
 	if r.Omitted > 0 {
 		return fmt.Sprintf("%d = sum of %d instances", r.Priority, len(r.Instances)+r.Omitted)
 	}

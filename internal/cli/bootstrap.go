@@ -173,7 +173,7 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, fo
 	if _, err := server.LoadTLS(c.Raft.TLS, n.name); err != nil {
 		return err
 	}
-	caveats, err := follow.try(cmd.Context(), service.Systemd{}, n.name, force)
+	caveats, err := follow.try(cmd.Context(), service.Systemd{}, c, n.name, force)
 	if err != nil {
 		return err
 	}

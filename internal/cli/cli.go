@@ -213,7 +213,7 @@ func commandsOn(g *globals) *cobra.Command {
 	p.StringVar(&g.socket, "socket", "", "control socket `PATH` (default /run/raftvip/raftvip.sock; RAFTVIP_SOCKET)")
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return usageError{err} })
 	legacy.register(root)
-	addGroup(root, "Set up", initCommand(g), joinCommand(g), tokenCommand(g), migrateCommand(g), serviceCommand(g), tiebreakCommand(g), vipCommand(g))
+	addGroup(root, "Set up", initCommand(g), joinCommand(g), tokenCommand(g), migrateCommand(g), setCommand(g), serviceCommand(g), tiebreakCommand(g), vipCommand(g))
 	addGroup(root, "Inspect", statusCommand(g), doctorCommand(g), historyCommand(g), announceCommand(g), debugCommand(g), versionCommand(g))
 	addGroup(root, "Maintain", drainCommand(g), undrainCommand(g), transferCommand(g), drillCommand(g), reloadCommand(g), nodeCommand(g), leaveCommand(g), secretCommand(g))
 	addGroup(root, "Recover", backupCommand(g), recoverCommand(g), cleanupCommand(g), resetCommand(g))

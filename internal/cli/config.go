@@ -6,12 +6,14 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 func configCommand(g *globals) *cobra.Command {
@@ -24,7 +26,8 @@ func configShowCommand(g *globals) *cobra.Command {
 		Short: "Print a configuration with all defaults, and where each value comes from",
 		Long: `Print the configuration of this node, or that of FILE, with all definitions, includes
 and conditions resolved. Each value is marked with the file and line that set it, or
-with "default". The output is itself a valid configuration. Passwords are omitted.`,
+with "default". Without FILE, the cluster's addresses, services and settings follow as
+comments. The output is itself a valid configuration. Passwords are omitted.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
@@ -34,9 +37,27 @@ with "default". The output is itself a valid configuration. Passwords are omitte
 			if err != nil {
 				return err
 			}
-			return config.Show(cmd.OutOrStdout(), c)
+			if len(args) == 1 {
+				return config.Show(cmd.OutOrStdout(), c)
+			}
+			return showInForce(cmd, g, cmd.OutOrStdout(), c)
 		},
 	}
+}
+
+// showInForce prints this node's file, and then what the cluster adds to it.
+func showInForce(cmd *cobra.Command, g *globals, w io.Writer, file *config.Config) error {
+	var cluster api.Settings
+	if err := ask(cmd, g, api.PathSettings, struct{}{}, &cluster); err != nil {
+		fmt.Fprintf(w, "# What commands have set is not shown: %s\n", display.Line(err.Error()))
+		return config.Show(w, file)
+	}
+	if err := config.Show(w, file, "heartbeat_timeout"); err != nil { // the cluster's line has the timeout in force
+		return err
+	}
+	fmt.Fprintln(w, "\n# In the cluster:")
+	printSources(w, "#   ", slices.Concat(cluster.Addresses, cluster.Services, cluster.Settings))
+	return nil
 }
 
 // diffResult is what config diff prints with --json.

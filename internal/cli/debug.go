@@ -17,7 +17,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/config"
 )
 
 func debugCommand(g *globals) *cobra.Command {
@@ -102,7 +101,7 @@ func (g *globals) evidence(cmd *cobra.Command) []piece {
 				return nil, err
 			}
 			var out bytes.Buffer
-			err = config.Show(&out, c)
+			err = showInForce(cmd, g, &out, c)
 			return out.Bytes(), err
 		}},
 		ran("journalctl", "--no-pager", "-o", "short-iso-precise", "-n", "20000", "-u", "raftvip", "-u", "raftvip-scripts"),

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/check/urlcheck"
 	dt "github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
 
@@ -94,6 +95,31 @@ var situations = map[string]func(s *terminal){
 		s.show(s.n2, "transfer")
 		s.after("a moment later")
 		s.show(s.n2, "status", "history")
+	},
+	"set": func(s *terminal) {
+		s.n1.Units.Set("haproxy", true)
+		s.n2.Units.Set("haproxy", false)
+		s.run(s.n1, "service track haproxy")
+		s.show(s.n2, "set --prefer n2", "set --drain 30s --check http://127.0.0.1/healthz", "set --status-page 127.0.0.1:7356 --timeout auto",
+			"set --status-page :7356 --drain=", "set")
+		s.after("a moment later")
+		s.show(s.n2, "service list")
+	},
+	"set-refused": func(s *terminal) {
+		s.n1.Units.Respond(urlcheck.StatusError(404))
+		s.n2.Units.Respond(urlcheck.StatusError(404))
+		s.show(s.n2, "set --knock off --prefer n9", "set --knock off --drain soon", "set --knock off --require http://127.0.0.1/typo",
+			"set --knock off --check http://127.0.0.1/typo")
+		s.n1.PowerOff()
+		s.after("n1 loses power")
+		s.show(s.n2, "set --knock off", "set")
+	},
+	"reload-after-transfer": func(s *terminal) {
+		s.run(s.n1, "transfer n2")
+		s.n1.WriteConfig(dt.File(200))
+		s.show(s.n1, "reload")
+		s.n2.WriteConfig(dt.File(250))
+		s.show(s.n2, "reload")
 	},
 	"owner-drained": func(s *terminal) {
 		s.show(s.n1, "drain")

@@ -434,7 +434,7 @@ func printTimeout(w io.Writer, c api.Cluster) {
 		text += "; falls after " + h.FallsAfter.Local().Format("2 January")
 	}
 	if h.Mode == api.HeartbeatAuto {
-		text += fmt.Sprintf("; to keep it fixed, set heartbeat_timeout %v", timeout)
+		text += fmt.Sprintf("; to keep it fixed, run: raftvip set --timeout %v", timeout)
 	}
 	fmt.Fprintf(w, "timeout   %v (%s)\n", timeout, text)
 }

@@ -24,6 +24,7 @@ const softStopAfter = 200 * time.Millisecond
 
 func serviceCommand(g *globals) *cobra.Command {
 	return parentCommand("service", "Make the addresses follow a systemd service",
+		serviceListCommand(g),
 		trackCommand(g, "track SERVICE", "Keep the addresses on a node where this service is up", true),
 		trackCommand(g, "untrack SERVICE", "Stop tracking a service", false),
 		&cobra.Command{

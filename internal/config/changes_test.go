@@ -88,7 +88,7 @@ func TestNeedRestartNamesOnlyWhatAReloadCannotApply(t *testing.T) {
 	for line, values := range map[string][2]string{
 		"listen :1": {":1", ":7355"}, "peers a b": {"a:7355 b:7355", ""}, "guard nft": {"nft", "auto"}, "guard_pin_dir /p": {"/p", ""},
 		"socket_group ops": {"ops", ""}, "socket_read_all": {"true", "false"}, "data_dir /d": {"/d", "/var/lib/raftvip"},
-		"socket /s": {"/s", "/run/raftvip/raftvip.sock"}, "dscp 0": {"0", "48"}, "secret_file /f": {"/f", ""}, "metrics_listen :2": {":2", ""},
+		"socket /s": {"/s", "/run/raftvip/raftvip.sock"}, "dscp 0": {"0", "48"}, "secret_file /f": {"/f", ""},
 	} {
 		want := fmt.Sprintf("%s: %q takes effect when the daemon is started again; the value in use is %q", strings.Fields(line)[0], values[0], values[1])
 		if got := config.NeedRestart(raft(""), raft(line)); !slices.Equal(got, []string{want}) {

@@ -53,7 +53,7 @@ func raftKeywords(r *Raft, m *Mail) keywords {
 		{name: "on_quorum_loss", read: (*loader).onQuorumLoss},
 		scalar("tiebreak", &r.Tiebreak, (*loader).tiebreak, verbatim).at(&r.TiebreakPos),
 		enum("guard", &r.Guard, "auto", "bpf", "bpf-tcx", "bpf-clsact", "nft", "lifetime", "off").needsRestart(),
-		scalar("metrics_listen", &r.MetricsListen, (*loader).metricsListen, verbatim).needsRestart(),
+		scalar("metrics_listen", &r.MetricsListen, (*loader).metricsListen, verbatim),
 		absolutePath("guard_pin_dir", &r.GuardPinDir).needsRestart(),
 		directRoutingKeyword(r),
 		flag("witness", &r.Witness),

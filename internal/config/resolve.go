@@ -40,7 +40,8 @@ func (l *loader) resolve() {
 		l.resolveAnnouncers(in)
 		l.checkConnections(in)
 		l.resolveServices(in)
-		if in.VirtualRouterID == 0 && l.pos(in, "virtual_router_id") == (Pos{}) && in.vrrp == nil && !l.brokenWithin(in.Pos, in.end) {
+		lacksID := in.VirtualRouterID == 0 && l.pos(in, "virtual_router_id") == (Pos{})
+		if lacksID && in.vrrp == nil && !in.Attaches() && !l.brokenWithin(in.Pos, in.end) {
 			l.notef(in.Pos, "vrrp_instance %s: no virtual_router_id; raftvip does not need it, keepalived and VRRP do (1 to 255)", shorten(in.Name))
 		}
 	}
@@ -283,8 +284,13 @@ func (l *loader) checkFamilies(in *instanceBlock) {
 		l.errorf(in.Pos, "vrrp_instance %s: no virtual_ipaddress; VRRP version 3 needs one, or no_virtual_ipaddress if that is intended", shorten(in.Name))
 		return
 	}
+	if in.Attaches() {
+		l.checkAttached(in)
+		return
+	}
 	if len(in.Addresses) == 0 && !in.noAddresses {
-		l.warnf(in.Pos, "vrrp_instance %s: no address; write virtual_ipaddress, or no_virtual_ipaddress if that is intended", shorten(in.Name))
+		l.warnf(in.Pos, "vrrp_instance %s: no address; write virtual_ipaddress, or no_virtual_ipaddress if that is intended, "+
+			"or name the instance %s for the addresses of init --vip", shorten(in.Name), DefaultInstance)
 		return
 	}
 	var first *Address

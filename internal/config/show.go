@@ -8,14 +8,14 @@ import (
 )
 
 // Show writes the parsed configuration in the configuration language. Each value is annotated with
-// its position or "default". Passwords are omitted.
-func Show(w io.Writer, c *Config) error {
-	_, err := io.WriteString(w, show(c).text.String())
+// its position or "default". Passwords are omitted, and so are the defaults of the keywords in noDefault.
+func Show(w io.Writer, c *Config, noDefault ...string) error {
+	_, err := io.WriteString(w, show(c, noDefault...).text.String())
 	return err
 }
 
-func show(c *Config) *shower {
-	s := &shower{written: c.Written, settings: map[string][]setting{}, secrets: map[string]string{}}
+func show(c *Config, noDefault ...string) *shower {
+	s := &shower{written: c.Written, noDefault: noDefault, settings: map[string][]setting{}, secrets: map[string]string{}}
 	s.all(rootKeywords(c))
 	return s
 }
@@ -23,12 +23,13 @@ func show(c *Config) *shower {
 // A shower walks the keywords of a configuration. It collects the text for Show, and the settings
 // for Changes.
 type shower struct {
-	written map[string]Pos
-	text    strings.Builder
-	depth   int
-	block   string  // such as "bgp edge neighbor 192.0.2.1"
-	keyword keyword // the one that is shown
-	inList  string  // the keyword of the list inside block, or ""
+	written   map[string]Pos
+	noDefault []string
+	text      strings.Builder
+	depth     int
+	block     string  // such as "bgp edge neighbor 192.0.2.1"
+	keyword   keyword // the one that is shown
+	inList    string  // the keyword of the list inside block, or ""
 
 	blocks   []string             // in order
 	settings map[string][]setting // by block
@@ -81,7 +82,12 @@ func (s *shower) braces(head string, body func()) {
 }
 
 // value shows the keyword with a value.
-func (s *shower) value(v string) { s.line(s.keyword.name, v, s.where()) }
+func (s *shower) value(v string) {
+	omitted := s.where() == byDefault && slices.Contains(s.noDefault, s.keyword.name)
+	if !omitted {
+		s.line(s.keyword.name, v, s.where())
+	}
+}
 
 // item shows a line that has a position of its own.
 func (s *shower) item(text string, pos Pos) {
@@ -108,9 +114,11 @@ func (s *shower) where() string {
 	return position(s.written["global_defs/"+s.keyword.global])
 }
 
+const byDefault = "default"
+
 func position(pos Pos) string {
 	if pos == (Pos{}) {
-		return "default"
+		return byDefault
 	}
 	return pos.String()
 }

@@ -20,6 +20,8 @@ type Address struct {
 	Instance *config.Instance
 	// Direct are its services with direct routing.
 	Direct []config.DirectService
+	// ClusterDrains is true if "raftvip set" has given a time for draining.
+	ClusterDrains bool
 	// Drain is the result of DrainTime.
 	Drain time.Duration
 }
@@ -96,4 +98,10 @@ func (links interfaces) siteOf(a Address) (site, error) {
 		return site{}, fmt.Errorf("%s has no address of its own in the subnet of %v", at.name, a.Addr())
 	}
 	return at, nil
+}
+
+// drainsOnRequest reports whether an operator has asked for draining, and so must hear of an obstacle.
+func (a Address) drainsOnRequest() bool {
+	asked := a.ClusterDrains || a.Instance.DrainConnections > 0
+	return asked && a.Drain > 0
 }

@@ -21,8 +21,13 @@ func DrainTime(in *config.Instance, cluster state.Settings, services []string) t
 	onlyProxies := len(services) > 0 && !slices.ContainsFunc(services, func(name string) bool { return !proxyUnit.MatchString(name) })
 	selectsWriter := cluster.Require != ""
 	byDefault := cluster.DrainProxies && onlyProxies && !selectsWriter
-	if byDefault && !in.DrainWritten && in.DrainObstacle() == "" {
+	switch {
+	case in.DrainWritten, in.DrainObstacle() != "":
+		return in.DrainConnections
+	case cluster.NoDrain:
+		return 0
+	case byDefault && cluster.Drain == 0:
 		return proxyDrain
 	}
-	return in.DrainConnections
+	return cluster.Drain
 }

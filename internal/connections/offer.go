@@ -153,7 +153,7 @@ func (s *Service) Obstacles(ctx context.Context) []string {
 	if s == nil {
 		return nil
 	}
-	addrs := slices.DeleteFunc(s.addresses(""), func(a Address) bool { return a.Instance.DrainConnections == 0 })
+	addrs := slices.DeleteFunc(s.addresses(""), func(a Address) bool { return !a.drainsOnRequest() })
 	if len(addrs) == 0 {
 		return nil
 	}

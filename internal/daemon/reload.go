@@ -26,6 +26,8 @@ type reloadPlan struct {
 	changes []string
 	// doubt says why the comparison with the cluster may be out of date, or is "".
 	doubt string
+	// idle names the parts of the file that will have no effect for now.
+	idle []string
 }
 
 // Reload reads the file again, and applies all of it or nothing. Cluster-wide settings apply when
@@ -75,6 +77,9 @@ func (d *Daemon) planHere(ctx context.Context, in api.ReloadRequest) (p *reloadP
 			p.doubt = fmt.Sprintf("no change was proposed to the cluster, because this node's state may be out of date: %s", err)
 		}
 		p.shared = d.node.Known().Founded()
+	}
+	if p.shared && p.doubt == "" {
+		p.idle = append(d.server.PinWarnings(ctx, p.Config), unattached(d.node.Known(), p.Config)...)
 	}
 	if err := d.server.RefuseUnfit(p.Config, in.Force); err != nil || d.node == nil {
 		return p, err
@@ -154,9 +159,18 @@ func (d *Daemon) delays(p *reloadPlan) (lines []string) {
 	for _, a := range p.Config.Absent {
 		lines = append(lines, a.String())
 	}
-	lines = append(lines, config.NeedRestart(d.initial, p.Config.Raft)...)
+	lines = slices.Concat(lines, config.NeedRestart(d.initial, p.Config.Raft), p.idle)
 	if p.doubt != "" && len(p.changes) == 0 { // otherwise the leader has judged the file
 		lines = append(lines, p.doubt)
 	}
 	return lines
+}
+
+// unattached warns if the file attaches to an instance that the cluster does not have.
+func unattached(s *state.State, file *config.Config) []string {
+	exists := slices.ContainsFunc(s.Instances, func(in state.Instance) bool { return in.Name == config.DefaultInstance })
+	if exists || !slices.ContainsFunc(file.Instances, (*config.Instance).Attaches) {
+		return nil
+	}
+	return []string{"vrrp_instance default has no address yet, so its hooks do not run; add one with: raftvip vip add ADDRESS"}
 }

@@ -40,9 +40,7 @@ func (d *Daemon) Again() bool { return d.member != nil && d.member.MustRestart()
 func (d *Daemon) commonTasks(s *supervisor, ln net.Listener) []task {
 	tasks := []task{
 		{"control socket", phaseCluster, func(ctx context.Context) error { return api.Serve(ctx, ln, audit.Requests(d.log, d.socket)) }},
-		{"status page", phaseCluster, infallible(func(ctx context.Context) {
-			d.observers.ServePage(ctx, d.initial.MetricsListen, d.env.Network.ListenPage)
-		})},
+		{"status page", phaseCluster, infallible(d.servePage)},
 		{"configuration file", phaseCluster, infallible(func(ctx context.Context) { d.awaitFile(ctx); <-ctx.Done() })},
 		{"hooks", phaseAddresses, infallible(func(ctx context.Context) {
 			d.observers.Hooks.Run(s.context(phaseOwnership), ctx.Done())

@@ -14,7 +14,7 @@ func (d *Daemon) openServer() {
 	c := server.Config{
 		Host: d.env.Inspector, Daemon: serverDaemon{d}, File: serverFile{d.file, d}, Observers: d.observers,
 		Resolver: d.resolver, Links: d.kernel.Links, Checks: d.checks, Connections: d.connections, Services: d.services,
-		Program: d.settings.Program, Started: d.started, Log: d.log,
+		ListenPage: d.env.Network.ListenPage, Program: d.settings.Program, Started: d.started, Log: d.log,
 	}
 	if d.member == nil {
 		d.server = server.New(c)

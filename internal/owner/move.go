@@ -106,7 +106,7 @@ func (o *Owner) request(ctx context.Context, r *Request) {
 	s := o.cfg.Members.State()
 	if r.To == o.cfg.Members.Self().NodeID && o.state == owning {
 		// The target already owns the group. It keeps the group as if it had been moved here.
-		o.leader.pinned, r.Moved = o.leader.pinned || r.Manual, r.To
+		o.leader.pinned, r.Moved = r.Manual, r.To
 		r.done <- nil
 		return
 	}

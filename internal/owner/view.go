@@ -32,6 +32,8 @@ type View struct {
 	Announced bool
 	// Postponed is set while this owner holds back a hand-over, as for a service that its hook restarts.
 	Postponed bool
+	// Pinned is set while this node leads because an operator moved the group to it.
+	Pinned bool
 	// Version and ListVersion identify the state whose addresses were last passed to the Keeper.
 	Version, ListVersion uint64
 	// Addresses are those addresses. The caller must not modify them.
@@ -107,7 +109,7 @@ func (o *Owner) setView(why string, faults []string) {
 		Owning: o.state == owning, Why: why, Since: since, LastIteration: now, Faults: faults, Outage: o.outage,
 		Owner: o.periods.latest.id, Term: o.periods.latest.term, Announced: o.state == owning && o.periods.upAt > 0,
 		Version: o.version, ListVersion: o.listVersion, FirstTerm: o.periods.firstTerm, GraceUntil: o.lapse.until,
-		Addresses: o.addresses, Unrecorded: o.standIn.unrecorded, Postponed: o.damping.decision.Postponed,
+		Addresses: o.addresses, Unrecorded: o.standIn.unrecorded, Postponed: o.damping.decision.Postponed, Pinned: o.leader.pinned,
 	}
 }
 

@@ -21,6 +21,9 @@ func InstancesOf(c *config.Config) []state.Instance {
 		if !in.Shared() {
 			continue // the cluster does not manage this instance
 		}
+		if in.Attaches() {
+			continue
+		}
 		i := InstanceOf(in)
 		i.Group = GroupOf(c, in)
 		out = append(out, i)
@@ -200,7 +203,7 @@ func (p Placement) options() vipaddr.Options {
 
 // DefaultInstance is the instance that addresses without a file belong to.
 func DefaultInstance(addrs []state.Address) state.Instance {
-	return state.Instance{Name: "default", Group: state.DefaultGroup, GARP: DefaultGARP(), Addresses: addrs}
+	return state.Instance{Name: config.DefaultInstance, Group: state.DefaultGroup, GARP: DefaultGARP(), Addresses: addrs}
 }
 
 // DefaultGARP is the announcement schedule of an instance that no file brought in.

@@ -119,7 +119,7 @@ func (srv *Server) NoteTerm(ctx context.Context, group string, term uint64, text
 // drainProblems tests whether this node's connections could drain.
 func (srv *Server) drainProblems(ctx context.Context) (out []doctor.Problem) {
 	for _, why := range srv.Connections.Obstacles(ctx) {
-		out = append(out, doctor.Problem{Seen: "a planned move would reset connections instead of draining them: " + why, Do: "remove the cause, or remove drain_connections"})
+		out = append(out, doctor.Problem{Seen: "a planned move would reset connections instead of draining them: " + why, Do: "remove the cause, or run: raftvip set --drain off (and remove drain_connections if a file has it)"})
 	}
 	return out
 }

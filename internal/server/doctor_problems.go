@@ -94,7 +94,7 @@ func printable(all []doctor.Problem) []doctor.Problem {
 // explainHeartbeat says why the timeout has its value.
 func explainHeartbeat(s *state.State, reports []cluster.SeenReport) api.Heartbeat {
 	h := api.Heartbeat{Mode: api.HeartbeatAuto}
-	if s.Heartbeat.Configured != cluster.AutoHeartbeatMin {
+	if s.Heartbeat.Configured != cluster.AutoHeartbeatMin || s.Settings.Timeout != 0 {
 		h.Mode = api.HeartbeatFixed
 	}
 	need := s.Heartbeat.Configured

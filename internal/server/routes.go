@@ -78,6 +78,7 @@ func (srv *Server) Routes(node, control *http.ServeMux) {
 	api.HandlePeer(node, api.PathDrain, asLeader(srv, srv.drain))
 	api.Handle(control, api.PathDrain, srv.drainWithLimit)
 	srv.connectionRoutes(node, control)
+	srv.settingsRoutes(node, control)
 	leaderDoes(srv, node, control, api.PathTrack, srv.track)
 	api.HandlePeer(node, pathUnit, srv.describeUnit)
 	api.Handle(control, api.PathServiceStop, srv.serviceStop)

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"log/slog"
+	"net"
 	"net/netip"
 	"sync"
 	"time"
@@ -95,6 +96,8 @@ type Config struct {
 	// Connections and Services are nil on a witness.
 	Connections *connections.Service
 	Services    *service.Tracker
+	// ListenPage opens a port for the status page. It is nil on a shared witness.
+	ListenPage func(address string) (net.Listener, error)
 	// Tiebreaker is nil on a shared witness.
 	Tiebreaker Tiebreaker
 	// Platform is where this node runs, "" on a witness.

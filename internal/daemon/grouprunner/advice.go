@@ -13,6 +13,7 @@ import (
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/node/service"
+	"github.com/raftvip/raftvip/internal/node/settings"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/policy"
 	"github.com/raftvip/raftvip/vip"
@@ -29,17 +30,20 @@ type advice struct {
 	duties  cachedDuties
 }
 
-// report is what the file's checks and the cluster's required URL say about the group.
+// report is what the file's checks and the cluster's settings say about the group.
 func (a *advice) report() check.Report {
-	term, required := a.Services.Required()
-	if !required {
-		return a.reportOf(a.id)
+	r, instances := a.reportOf(a.id), a.members.State().Instances
+	if term, required := a.Services.Required(); required {
+		var names []string
+		for _, in := range instances {
+			names = append(names, in.Name)
+		}
+		r = r.Requiring(term, names)
 	}
-	var names []string
-	for _, in := range a.members.State().Instances {
-		names = append(names, in.Name)
+	if settings.Prefers(a.Node.Known().Settings, a.Node.Self().Name, a.file.Config(), instances) {
+		return r.Preferring()
 	}
-	return a.reportOf(a.id).Requiring(term, names)
+	return r
 }
 
 // hangs reports whether a service of the group hangs. Its connections would never drain.

@@ -56,7 +56,7 @@ func (s *Set) Addresses(group string) (all []connections.Address) {
 			direct := s.file.Config().DirectServicesOf(a.Addr())
 			all = append(all, connections.Address{
 				Address: a.Address, Up: a.Up(), Borrowed: a.State == vip.StateBorrowed, Instance: in,
-				Drain: connections.DrainTime(in, cluster.Settings, running), Direct: direct,
+				Drain: connections.DrainTime(in, cluster.Settings, running), ClusterDrains: cluster.Settings.Drain > 0, Direct: direct,
 			})
 		}
 	}

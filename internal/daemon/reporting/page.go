@@ -61,7 +61,7 @@ func (o *Observers) alive() error {
 	return nil
 }
 
-// ServePage serves Page at address, which is metrics_listen, until ctx ends. It retries if it cannot listen, because
+// ServePage serves Page at address until ctx ends. It retries if it cannot listen, because
 // that is no reason to stop owning addresses.
 func (o *Observers) ServePage(ctx context.Context, address string, listen func(string) (net.Listener, error)) {
 	var watching sync.WaitGroup

@@ -25,6 +25,8 @@ var calls = []call{
 	{api.PathDoctor, "Examine the members and the network", none, doctor.Report{}},
 	{api.PathReload, "Read the configuration file again", api.ReloadRequest{}, api.ReloadResult{}},
 	{api.PathCheck, "List the problems of a configuration file", api.CheckRequest{}, api.Checked{}},
+	{api.PathSet, "Change the cluster's settings", api.SetRequest{}, api.SetResult{}},
+	{api.PathSettings, "List the settings, addresses and services with their sources", none, api.Settings{}},
 	{api.PathTrack, "Track a systemd service, or stop tracking it", api.TrackRequest{}, api.Done{}},
 	{api.PathServiceStop, "What the stop of a tracked service waits for", api.ServiceStopRequest{}, api.ServiceStop{}},
 	{api.PathVIPAdd, "Add a virtual address", api.VIPRequest{}, api.Done{}},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
@@ -91,7 +92,8 @@ func (f *File) settle() {
 
 // differs reports whether a configuration would change the cluster.
 func differs(s *state.State, c *config.Config) bool {
-	return len(placement.Released(s.Instances, c)) > 0 ||
+	overridesSet := s.Settings.Timeout != 0 && placement.HeartbeatOf(c) != 0
+	return overridesSet || len(placement.Released(s.Instances, c)) > 0 ||
 		len(placement.Difference(s.Instances, placement.InstancesIn(c, s.Instances), s.Heartbeat.Configured, placement.HeartbeatOf(c))) > 0
 }
 
@@ -114,7 +116,11 @@ func (f *File) Request(s *state.State, c *config.Config, force bool) (*api.Confi
 		judged = &state.State{Heartbeat: s.Heartbeat}
 	}
 	in.Seen = placement.ClusterContent(s).Hash()
-	return in, placement.RefuseOlder(f.agreed(), judged, placement.ContentOf(instances, heartbeat))
+	base := maps.Clone(f.agreed())
+	if s.Settings.Timeout != 0 { // a file wins over "raftvip set", however old it is
+		delete(base, placement.HeartbeatKey)
+	}
+	return in, placement.RefuseOlder(base, judged, placement.ContentOf(instances, heartbeat))
 }
 
 // errNotReleased is the result of asking a leader of the first release to give up the last instance.

@@ -35,6 +35,7 @@ var actions = map[string]action{
 	api.PathTransfer:      {name: "transfer"},
 	api.PathDrill:         {name: "drill"},
 	api.PathDrain:         {name: "drain"},
+	api.PathSet:           {name: "set"},
 	api.PathTrack:         {name: "service-track"},
 	api.PathVIPAdd:        {name: "vip-add"},
 	api.PathVIPDel:        {name: "vip-del"},

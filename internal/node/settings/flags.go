@@ -1,0 +1,153 @@
+// Package settings translates the cluster's settings to and from the words of "raftvip set", and says where a
+// node's file wins over them. It is pure.
+package settings
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/display"
+)
+
+const (
+	off  = "off"
+	auto = "auto"
+	// maxTimeout is the limit that heartbeat_timeout has in a file.
+	maxTimeout = 10 * time.Second
+)
+
+// A Flag is one setting.
+type Flag struct {
+	Name, Usage string
+	// keywords are the lines of a file that win over the setting.
+	keywords []string
+	// read puts a value into a command, and named reports whether a command has one. The empty text unsets.
+	read  func(c *state.SetCommand, text string) error
+	named func(state.SetCommand) bool
+	// text returns "" if the setting is not set. unset is the value that then applies, if it has a name.
+	text  func(state.Settings) string
+	unset string
+	// effect, if not nil, explains a value.
+	effect func(value string) string
+}
+
+// Flags are all settings, in the order in which they are shown.
+var Flags = []Flag{{
+	Name: "prefer", Usage: "keep the addresses on this `NODE` while it is healthy", keywords: []string{"priority", "nopreempt"},
+	read:  func(c *state.SetCommand, text string) error { c.Prefer = &text; return nil },
+	named: func(c state.SetCommand) bool { return c.Prefer != nil },
+	text:  func(s state.Settings) string { return s.Prefer },
+}, {
+	Name: "drain", Usage: "let connections finish for this `TIME` after a planned move, or off", keywords: []string{"drain_connections"},
+	read:  readDrain,
+	named: func(c state.SetCommand) bool { return c.Drain != nil },
+	text:  drainText,
+}, {
+	Name: "check", Usage: "prefer a node on which this `URL` of the loopback passes", unset: off,
+	read:  func(c *state.SetCommand, text string) error { c.Check = unlessOff(text); return nil },
+	named: func(c state.SetCommand) bool { return c.Check != nil },
+	text:  func(s state.Settings) string { return s.Check },
+}, {
+	Name: "require", Usage: "let only a node own on which this `URL` of the loopback passes, such as a database's primary", unset: off,
+	read:  func(c *state.SetCommand, text string) error { c.Require = unlessOff(text); return nil },
+	named: func(c state.SetCommand) bool { return c.Require != nil },
+	text:  func(s state.Settings) string { return s.Require },
+}, {
+	Name: "knock", Usage: "whether the nodes test each other's service ports; `STATE` is on or off", keywords: []string{"knock"}, unset: "on",
+	read:  readKnock,
+	named: func(c state.SetCommand) bool { return c.NoKnock != nil },
+	text:  knockText,
+}, {
+	Name: "status-page", Usage: "serve the status page and the metrics at `HOST:PORT`", keywords: []string{"metrics_listen"}, unset: off,
+	read:   func(c *state.SetCommand, text string) error { c.StatusPage = unlessOff(text); return nil },
+	named:  func(c state.SetCommand) bool { return c.StatusPage != nil },
+	text:   func(s state.Settings) string { return s.StatusPage },
+	effect: pageAudience,
+}, timeout}
+
+var timeout = Flag{
+	Name: "timeout", Usage: "`TIME` after which a silent owner counts as failed, or auto", keywords: []string{"heartbeat_timeout"}, unset: auto,
+	read:  readTimeout,
+	named: func(c state.SetCommand) bool { return c.Timeout != nil },
+	text:  func(s state.Settings) string { return timeText(s.Timeout) },
+}
+
+// Parse adds the flag's value to a command.
+func (f Flag) Parse(c *state.SetCommand, text string) error {
+	if f.named(*c) {
+		return errors.New("only one value is allowed")
+	}
+	if err := f.read(c, text); err != nil {
+		return err
+	}
+	_, err := c.AppliedTo(state.Settings{})
+	return err
+}
+
+func unlessOff(text string) *string {
+	if text == off {
+		return new("")
+	}
+	return &text
+}
+
+func readDrain(c *state.SetCommand, text string) error {
+	d, err := parseTime(text, off)
+	c.Drain, c.NoDrain = &d, new(d == 0 && text != "")
+	return err
+}
+
+func drainText(s state.Settings) string {
+	if s.NoDrain {
+		return off
+	}
+	return timeText(s.Drain)
+}
+
+func readKnock(c *state.SetCommand, text string) error {
+	switch text {
+	case "", "on", off:
+		c.NoKnock = new(text == off)
+		return nil
+	}
+	return errors.New("must be on or off")
+}
+
+func knockText(s state.Settings) string {
+	if s.NoKnock {
+		return off
+	}
+	return ""
+}
+
+func readTimeout(c *state.SetCommand, text string) error {
+	d, err := parseTime(text, auto)
+	meansAuto := text == auto || text == ""
+	inRange := d >= state.MinHeartbeat && d <= maxTimeout
+	if err == nil && !meansAuto && !inRange {
+		return fmt.Errorf("must be auto, or between %s and %s", state.MinHeartbeat, maxTimeout)
+	}
+	c.Timeout = &d
+	return err
+}
+
+// parseTime reads a duration with its unit. The word zero and the empty text give 0.
+func parseTime(text, zero string) (time.Duration, error) {
+	if text == "" || text == zero {
+		return 0, nil
+	}
+	d, err := time.ParseDuration(text)
+	if err != nil {
+		return 0, fmt.Errorf("must be %s, or a time with its unit, such as 2s", zero)
+	}
+	return d, nil
+}
+
+func timeText(d time.Duration) string {
+	if d == 0 {
+		return ""
+	}
+	return display.Duration(d)
+}

@@ -1,0 +1,87 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/connections"
+	"github.com/raftvip/raftvip/internal/display"
+	"github.com/raftvip/raftvip/internal/node/service"
+	"github.com/raftvip/raftvip/internal/node/settings"
+)
+
+func (srv *Server) settingsRoutes(node, control *http.ServeMux) {
+	api.Handle(control, api.PathSettings, srv.settingsHere)
+	api.Handle(control, api.PathSet, srv.set)
+	api.HandlePeer(node, api.PathSet, asLeader(srv, srv.commitSet))
+	api.HandlePeer(node, pathTrial, srv.tryHere)
+	api.HandlePeer(node, pathPin, srv.pin)
+}
+
+// settingsHere describes the cluster's configuration as it applies to this node. It needs no leader.
+func (srv *Server) settingsHere(context.Context, struct{}) (api.Settings, error) {
+	s, file := srv.Node.Known(), srv.File.Config()
+	if !s.Founded() {
+		return api.Settings{}, srv.noLeader()
+	}
+	groups := make(map[string][]state.Instance)
+	for _, in := range s.Instances {
+		groups[in.Group] = append(groups[in.Group], in)
+	}
+	tracked := make(map[string][]string)
+	for name, instances := range groups {
+		tracked[name] = service.Of(instances, file, s)
+	}
+	return api.Settings{Settings: settings.InForce(s, file), Addresses: addressSources(s, file, tracked), Services: serviceSources(s, tracked)}, nil
+}
+
+// addressSources describes the cluster's addresses. tracked has the services of each group.
+func addressSources(s *state.State, file *config.Config, tracked map[string][]string) (out []api.Setting) {
+	filed := file.InstancesByName()
+	for _, in := range s.Instances {
+		own := cmp.Or(filed[in.Name], &config.Instance{})
+		notes := []string{"instance " + in.Name, "does not drain"}
+		if d := connections.DrainTime(own, s.Settings, tracked[in.Group]); d > 0 {
+			notes[1] = "drains for " + display.Duration(d)
+		}
+		for _, a := range in.Addresses {
+			value := a.Prefix.String()
+			if a.Dev != "" {
+				value += "@" + a.Dev
+			}
+			out = append(out, api.Setting{Name: "vip", Value: value, Source: addressSource(a, in, own), Notes: notes})
+		}
+	}
+	return out
+}
+
+func addressSource(a state.Address, in state.Instance, own *config.Instance) string {
+	switch i := slices.IndexFunc(own.Addresses, func(line config.Address) bool { return line.Prefix == a.Prefix }); {
+	case a.Added:
+		return "raftvip vip add"
+	case !in.FromFile:
+		return "raftvip init"
+	case i >= 0:
+		return own.Addresses[i].Pos.String()
+	}
+	return "a node's file"
+}
+
+func serviceSources(s *state.State, tracked map[string][]string) (out []api.Setting) {
+	for _, name := range s.Services {
+		one := api.Setting{Name: "service", Value: name, Source: "raftvip service track"}
+		for group, services := range tracked {
+			if !slices.Contains(services, name) {
+				one.Notes = append(one.Notes, "this node's file wins: it has track_service for group "+group)
+			}
+		}
+		slices.Sort(one.Notes)
+		out = append(out, one)
+	}
+	return out
+}

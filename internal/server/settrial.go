@@ -1,0 +1,129 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/node/service"
+	"github.com/raftvip/raftvip/internal/node/settings"
+)
+
+const (
+	// pathTrial asks a member what new settings would do there.
+	pathTrial   = "/v1/settings/trial"
+	trialWithin = 6 * time.Second
+)
+
+// A trial is what new settings would do on one node.
+type trial struct {
+	// Check, Require and Page say why a URL fails or the port cannot be opened, or are "".
+	Check   string `json:"check,omitempty"`
+	Require string `json:"require,omitempty"`
+	Page    string `json:"page,omitempty"`
+	// Conflicts and KeepsTimeout are about the node's file.
+	Conflicts    []string `json:"conflicts,omitempty"`
+	KeepsTimeout bool     `json:"keeps_timeout,omitempty"`
+
+	node state.NodeRecord
+	// unasked says why the node gave no answer, or is "".
+	unasked string
+}
+
+// tryEverywhere asks the nodes that can own.
+func (srv *Server) tryEverywhere(ctx context.Context, c state.SetCommand) []trial {
+	owners := slices.DeleteFunc(srv.Node.State().SortedNodes(), func(n state.NodeRecord) bool { return n.Witness })
+	api.Progress(ctx, "trying the settings on each node")
+	return inParallel(owners, func(n state.NodeRecord) (t trial) {
+		member := doctor.Member{ID: n.ID, Name: n.Name, Address: n.Address}
+		if err := askMember(ctx, srv, &member, trialWithin, pathTrial, c, &t, srv.tryHere); err != nil {
+			t = trial{unasked: oneLine(err)}
+		}
+		t.node = n
+		return t
+	})
+}
+
+func (srv *Server) tryHere(ctx context.Context, c state.SetCommand) (t trial, _ error) {
+	asked, err := c.AppliedTo(state.Settings{})
+	if err != nil || srv.Services == nil {
+		return t, err
+	}
+	file := srv.File.Config()
+	t.Conflicts, t.KeepsTimeout = settings.Conflicts(c, file, srv.Node.Self().Name), settings.KeepsTimeout(c, file)
+	t.Check, t.Require = service.TryURLs(ctx, srv.Services.Manager, asked)
+	if err := srv.tryPage(settings.PageAddress(srv.Node.Known().Settings, file), settings.PageAddress(asked, file)); err != nil {
+		t.Page = err.Error()
+	}
+	return t, nil
+}
+
+// tryPage opens the page's next address, unless the page itself has that port.
+func (srv *Server) tryPage(now, next string) error {
+	_, has, _ := net.SplitHostPort(now) // "" has no port
+	_, wants, _ := net.SplitHostPort(next)
+	if wants == "" || wants == has {
+		return nil
+	}
+	ln, err := srv.ListenPage(next)
+	if err != nil {
+		return err
+	}
+	return ln.Close()
+}
+
+func (t trial) warnings() (out []string) {
+	add := func(format, why string) {
+		if why != "" {
+			out = append(out, fmt.Sprintf(format, t.node.Name, doctor.Clean(why)))
+		}
+	}
+	add("cannot try the settings on %s (%s); it gets them when it is back", t.unasked)
+	add("the URL of --check fails on %s (%s)", t.Check)
+	add("%s does not own while the URL of --require fails there (%s)", t.Require)
+	add("%s cannot serve the status page: %s", t.Page)
+	for _, text := range t.Conflicts {
+		out = append(out, doctor.Clean(text))
+	}
+	return out
+}
+
+// refuseUntenable refuses what is probably a typing error.
+func refuseUntenable(c state.SetCommand, trials []trial) error {
+	const hint = "correct the value, or repeat with --force"
+	if why := failsEverywhere(trials, func(t trial) string { return t.Require }); why != "" && valueOf(c.Require) != "" {
+		return state.Refuse(state.CodeSilences, hint, "--require would silence all addresses: its URL passes on no node that may own (%s)", why)
+	}
+	if why := failsEverywhere(trials, func(t trial) string { return t.Check }); why != "" && valueOf(c.Check) != "" {
+		return state.Refuse(state.CodeBadRequest, hint, "the URL of --check passes on no node that may own (%s)", why)
+	}
+	for _, t := range trials {
+		if t.Page != "" {
+			return state.Refuse(state.CodeAddressInUse, hint, "%s cannot serve the status page: %s", t.node.Name, doctor.Clean(t.Page))
+		}
+	}
+	return nil
+}
+
+// failsEverywhere returns each node's failure, or "" if a node that may own has none.
+func failsEverywhere(trials []trial, failure func(trial) string) string {
+	var all []string
+	for _, t := range trials {
+		why := cmp.Or(t.unasked, failure(t))
+		if t.node.Drained {
+			why = "drained"
+		}
+		if why == "" {
+			return ""
+		}
+		all = append(all, t.node.Name+": "+doctor.Clean(why))
+	}
+	return strings.Join(all, "; ")
+}
