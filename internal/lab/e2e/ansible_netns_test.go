@@ -69,5 +69,8 @@ func TestAnsibleRoleBuildsAClusterIdempotently(t *testing.T) {
 	// The inventory's check outweighs the priority of lb1.
 	c.run(c.machines[2], "cp /bin/sleep /usr/local/bin/haproxy && systemd-run haproxy infinity")
 	c.waitOwner(documentedVIP, c.machines[2])
-	c.changesNothing("")
+	const settings = `-e '{raftvip_settings: {drain: 30s, knock: off, status_page: "127.0.0.1:7356", timeout: auto, check: ""}}'`
+	get[string](t)(c.play(settings))
+	c.run(c.machines[1], "raftvip set | grep -c '# raftvip set' | grep -x 3")
+	c.changesNothing(settings)
 }

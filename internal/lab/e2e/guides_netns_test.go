@@ -20,14 +20,6 @@ func (f *fleet) found(machines []*netlab.Machine, initArgs string) {
 	f.waitVoters(machines[0], "raftvip", len(machines))
 }
 
-func TestTutorial(t *testing.T) {
-	netlab.Require(t, netlab.Deploy)
-	f := newFleet(t, 2)
-	must(t, f.lab.RouteVia(t.Context(), f.lab.Client(0)))
-	f.distribute(quickDeb(t, "1.0"), "/raftvip_VERSION_amd64.deb")
-	f.guide("docs/tutorial.md").rest()
-}
-
 func TestTutorialInNamespaces(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
 	f := newFleet(t, 1)
@@ -45,7 +37,7 @@ func TestOperationsGuide(t *testing.T) {
 	f := newFleet(t, 4)
 	f.install()
 	lb1, lb2, lb3, lb4 := f.machines[0], f.machines[1], f.machines[2], f.machines[3]
-	f.found(f.machines[:3], "--vip 192.0.2.10/24")
+	f.found(f.machines[:3], "--vip 192.0.2.10/24 --drain 7s --timeout 500ms")
 	g := f.guide("docs/operations.md")
 	g.next()
 	f.run(lb1, "systemctl show --property Id keepalived | grep raftvip && systemctl reload keepalived")
@@ -56,7 +48,7 @@ func TestOperationsGuide(t *testing.T) {
 	g.next()
 	f.waitOwner(documentedVIP, lb3)
 
-	must(t, lb3.WriteFile(ownFile, "vrrp_instance VI_1 {\n notify_master \"/bin/touch /run/hooked\"\n virtual_ipaddress { 192.0.2.10/24 }\n}\n", 0o640))
+	must(t, lb3.WriteFile(ownFile, "vrrp_instance default {\n notify_master \"/bin/touch /run/hooked\"\n}\n", 0o640))
 	f.run(lb3, "raftvip reload")
 	g.next()
 	must(t, lb4.Install(lb3.Path("/root/lb.backup"), "/root/lb.backup", 0o600))
@@ -65,6 +57,8 @@ func TestOperationsGuide(t *testing.T) {
 	g.next()
 	f.waitOwner(documentedVIP, lb4)
 	f.prints(lb4, "ls /run", "hooked") // the backup has brought the hook
+	f.prints(lb4, "raftvip set", "drain 7s")
+	f.prints(lb4, "raftvip status --verbose", "500ms (fixed)")
 	g.on[""] = g.on["new"]
 	g.next()
 }

@@ -16,8 +16,9 @@ import (
 
 // The third machine is the inside server.
 func TestRecipeFirewall(t *testing.T) {
+	const instance instanceLines = "interface eth0\nvirtual_router_id 51\nvirtual_ipaddress {\n192.0.2.10/24\n10.0.0.1/24 dev eth1\n}\n"
 	runRecipe(t, recipe{
-		page: "docs/recipes/firewall.md", service: "conntrackd", client: newFirewallClient, keepalived: fileOfThePage,
+		page: "docs/recipes/firewall.md", service: "conntrackd", client: newFirewallClient, keepalived: instance.forKeepalived, edit: instance.editForPrevious,
 		lab: netlab.Options{Nodes: 3, PeerNetwork: true, PeerSubnet4: netip.MustParsePrefix("10.0.0.0/24")},
 		events: func(events []recipeEvent) []recipeEvent {
 			events[slices.IndexFunc(events, func(e recipeEvent) bool { return e.name == "upgrade" })].steps[0].do = upgradeFirewall

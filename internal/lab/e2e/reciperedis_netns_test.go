@@ -18,22 +18,40 @@ func TestRecipeRedis(t *testing.T) {
 	runRecipe(t, recipe{
 		page: "docs/recipes/redis.md", service: "redis-server", prefersFirst: true, short: "crash",
 		client:     func(s *site) appClient { return &redisClient{host: s.lab.Client(0)} },
-		keepalived: fileOfThePage,
+		keepalived: preferredInstance.forKeepalived,
 		events:     func(common []recipeEvent) []recipeEvent { return append(common, replacementEvent()) },
 		redundant: func(s *site) error {
 			_, err := s.pair[1].Must(s.ctx, "redis-cli info replication | grep master_link_status:up")
 			return err
 		},
-		edit: func(s *site, command string) string {
-			if s.manager == byPrevious { // it preempts before Redis has synchronised, and so fails the page's own test
-				return strings.Replace(command, "state BACKUP", "state BACKUP\n preempt_delay 4", 1)
-			}
-			return command
-		},
+		// The previous release preempts before Redis has synchronised, and so would fail the page's own test.
+		edit: (preferredInstance + "preempt_delay 4\n").editForPrevious,
 	})
 }
 
-// fileOfThePage returns the configuration that a page writes, if keepalived can read it too.
+// instanceLines say in a vrrp_instance what a page gives to init. keepalived and the previous release need them.
+type instanceLines string
+
+const preferredInstance instanceLines = "state BACKUP\ninterface eth0\nvirtual_router_id 51\n@lb1 priority 100\n@lb2 priority 98\n" +
+	"virtual_ipaddress {\n192.0.2.10/24\n}\n"
+
+func (l instanceLines) into(file string) string {
+	return strings.Replace(file, "vrrp_instance default {\n", "vrrp_instance VI_1 {\n"+string(l), 1)
+}
+
+// editForPrevious moves the addresses and the preference from init into the file.
+func (l instanceLines) editForPrevious(s *site, command string) string {
+	if s.manager != byPrevious {
+		return command
+	}
+	return l.into(regexp.MustCompile(` --(vip|prefer) \S+`).ReplaceAllString(command, ""))
+}
+
+func (l instanceLines) forKeepalived(s *site, machine int) string {
+	return l.into(fileOfThePage(s, machine))
+}
+
+// fileOfThePage returns the configuration that a page writes.
 func fileOfThePage(s *site, _ int) string {
 	for _, c := range slices.Concat(runnableBlocks(s.t, filepath.Join(repository, s.recipe.page))...) {
 		if file, ok := strings.CutPrefix(c.line, "cat >"+ownFile+" <<END\n"); ok {

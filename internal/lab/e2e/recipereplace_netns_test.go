@@ -7,7 +7,7 @@ import (
 )
 
 // replacementEvent replaces the preferred machine by one that has neither its service running nor raftvip's file.
-// The default priority of 100 must be above that of the survivor.
+// Its priority without a file must be above that of the survivor.
 func replacementEvent() recipeEvent {
 	var hint string
 	wipe := func(s *site) {

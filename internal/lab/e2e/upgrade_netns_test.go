@@ -102,6 +102,10 @@ func TestRollingUpgradeOfAPair(t *testing.T) {
 			}
 			judgePlannedMoves(t, prober.Answers(), control, 4, pairTimeout)
 
+			if o := get[Result](t)(p.b.Run(t.Context(), "set", "--drain", "30s")); o.Code == 0 || !strings.Contains(o.Stderr, "feature level 9") {
+				t.Errorf("set beside the previous release: %v", o)
+			}
+
 			// The owner is the previous release, and then the standby is.
 			cutAndKill := func() {
 				var unblock func()

@@ -124,13 +124,16 @@ func knockText(s state.Settings) string {
 
 func readTimeout(c *state.SetCommand, text string) error {
 	d, err := parseTime(text, auto)
+	if err != nil {
+		return err
+	}
 	meansAuto := text == auto || text == ""
 	inRange := d >= state.MinHeartbeat && d <= maxTimeout
-	if err == nil && !meansAuto && !inRange {
+	if !meansAuto && !inRange {
 		return fmt.Errorf("must be auto, or between %s and %s", state.MinHeartbeat, maxTimeout)
 	}
 	c.Timeout = &d
-	return err
+	return nil
 }
 
 // parseTime reads a duration with its unit. The word zero and the empty text give 0.

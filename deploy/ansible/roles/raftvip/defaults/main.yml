@@ -6,7 +6,9 @@ raftvip_secret: ""
 # The inventory group with all members of the cluster. They reach each other at their host variable
 # raftvip_address, else at ansible_host, else by their names in the inventory.
 raftvip_group: raftvip
-# Further keywords of the raft block, such as {heartbeat_timeout: 500ms}.
+# The flags of "raftvip set", such as {prefer: lb1, drain: 30s}. An empty value restores a default.
+raftvip_settings: {}
+# Further keywords of the raft block, such as {tiebreak: lan}.
 raftvip_raft: {}
 # A witness votes and never owns an address.
 raftvip_witness: false

@@ -50,3 +50,7 @@
       when:
         - raftvip_turn == inventory_hostname
         - raftvip_reload.stdout is search('takes effect when the daemon is started again')
+
+    - name: Apply the cluster's settings
+      ansible.builtin.import_tasks: settings.yml
+      when: raftvip_settings | length > 0 and inventory_hostname == ansible_play_batch | first
