@@ -96,7 +96,7 @@ func describe(f facts) api.Tiebreak {
 	for _, n := range d.Nodes {
 		if claim := time.Duration(n.Claim * float64(time.Second)); n.Claim > claimShare*f.timeout.Seconds() {
 			fits := time.Duration(float64(claim)/claimShare).Truncate(100*time.Millisecond) + 100*time.Millisecond
-			d.problem(fmt.Sprintf("use a closer register or a faster disk, or set heartbeat_timeout %s", fits),
+			d.problem(fmt.Sprintf("use a closer register or a faster disk, or run: raftvip set --timeout %s", fits),
 				"%s needs %s to claim the third vote, so its addresses pause when the standby fails", n.Name, display.Duration(claim.Round(time.Millisecond)))
 		}
 	}

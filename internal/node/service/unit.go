@@ -70,7 +70,7 @@ var containerEngines = []string{"docker", "containerd", "podman", "crio", "k3s",
 
 // Caveat says why the state of the named service cannot be trusted, and what to do. Both are "" if it can.
 func (u Unit) Caveat(name string) (why, fix string) {
-	const addCheck = "check a URL too, with init --check or a vrrp_script with raftvip check-url"
+	const addCheck = "check a URL too: raftvip set --check URL"
 	startsOnDemand := u.Socket != "" && (u.UnitFileState != "enabled" || !u.active())
 	switch {
 	case u.Absent():
