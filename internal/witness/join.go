@@ -22,7 +22,7 @@ const joinWithin = 20 * time.Second
 
 // join exchanges a token for a place in one more cluster, and prepares its directory.
 // listen is where this witness listens. It returns the cluster's ID and what to say of it.
-func (r *root) join(ctx context.Context, in api.WitnessAdd, host, listen string) (string, error) {
+func (r *root) join(ctx context.Context, in api.WitnessAdd, host, listen string, running bool) (string, error) {
 	token, err := pki.ParseToken(in.Token)
 	if err != nil {
 		return "", api.WithHint(err, `copy the whole token as "raftvip init" or "raftvip token create" printed it`)
@@ -55,10 +55,16 @@ func (r *root) join(ctx context.Context, in api.WitnessAdd, host, listen string)
 	if err != nil {
 		return "", err
 	}
-	got, secret, err := cluster.Join(ctx, member, token, external, cluster.JoinRequest{
-		NodeID: id.NodeID, Name: id.Name, Address: id.Chosen, Witness: true, Replace: in.Replace, Clock: time.Now(),
-	})
-	switch {
+	req := cluster.JoinRequest{NodeID: id.NodeID, Name: id.Name, Address: id.Chosen, Witness: true, Replace: in.Replace, Clock: time.Now()}
+	req.TestOnly = running // only a witness that runs can be reached
+	got, secret, err := cluster.Join(ctx, member, token, external, req)
+	if passed := err == nil || errors.Is(err, errors.ErrUnsupported); running && passed {
+		req.TestOnly = false
+		got, secret, err = cluster.Join(ctx, member, token, external, req)
+	}
+	switch refusal, refused := errors.AsType[*state.Refusal](err); {
+	case refused && refusal.Code == cluster.CodeUnreachable:
+		return "", state.Refuse(refusal.Code, "open that port, and repeat this command; raftvip doctor --all prints the command for this machine's firewall", "%s", err)
 	case errors.Is(err, cluster.ErrOtherToken):
 		return "", api.WithHint(err, fmt.Sprintf("create a token on a member of that cluster: raftvip token create (on %s)", in.Host))
 	case errors.Is(err, pki.ErrClock):

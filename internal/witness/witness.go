@@ -155,7 +155,7 @@ func (w *Witness) begin(id string) *member {
 func (w *Witness) Add(ctx context.Context, in api.WitnessAdd) (api.WitnessCluster, error) {
 	w.changing.Lock()
 	defer w.changing.Unlock()
-	id, err := w.root.join(ctx, in, w.settings.Host, w.settings.Listen)
+	id, err := w.root.join(ctx, in, w.settings.Host, w.settings.Listen, true)
 	if err != nil {
 		return api.WitnessCluster{}, err
 	}
