@@ -93,7 +93,7 @@ func (s Service) WhatHappened() string {
 
 // BindCommand returns a line of shell that starts a service with an Unbound address, now and at every boot.
 func (s Service) BindCommand() string {
-	return sysctl.Command(sysctl.NonlocalBindFor(s.Unbound)+"=1") + " && systemctl reset-failed " + s.Name + " && systemctl enable --now " + s.Name
+	return sysctl.Command(sysctl.NonlocalBindFor(s.Unbound)+"=1") + " && systemctl reset-failed " + s.Name + "; systemctl enable --now " + s.Name
 }
 
 // Serves reports whether none of the node's tracked services is down.

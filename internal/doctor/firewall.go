@@ -227,8 +227,11 @@ func (w *walk) rule(c *ruleChain, rule *nftables.Rule) (m match, verdict *expr.V
 			regs[e.Register] = e.Data
 		case *expr.Ct:
 			regs[e.Register] = nil
-			if e.Key == expr.CtKeySTATE {
+			switch e.Key {
+			case expr.CtKeySTATE:
 				regs[e.Register] = binary.NativeEndian.AppendUint32(nil, expr.CtStateBitNEW)
+			case expr.CtKeySTATUS: // not translated; natConflicts reports it otherwise
+				regs[e.Register] = make([]byte, 4)
 			}
 		case *expr.Bitwise:
 			regs[e.DestRegister] = bitwise(regs[e.SourceRegister], e)
@@ -476,7 +479,7 @@ func (r ruleset) judge(packets []packet, saved savedRules) []Filter {
 		}
 		f := Filter{Packet: Clean(p.text), Port: p.port, Certain: certain, Rule: Clean(where)}
 		if p.port {
-			f.Fix = Clean(r.opening(base, p, saved))
+			f.Fix = Clean(r.opening(base, where, p, saved))
 		}
 		if !slices.Contains(out, f) && len(out) < maxTexts/4 {
 			out = append(out, f)

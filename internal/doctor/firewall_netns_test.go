@@ -47,6 +47,7 @@ func TestFirewall(t *testing.T) {
 		{"empty chain", in("accept", ""), "", "", ""},
 		{"policy drop", in("drop", ""), allIn, "", policy},
 		{"usual server", in("drop", `ct state established,related accept; ct state invalid drop; iifname "lo" accept; meta l4proto { icmp, ipv6-icmp } accept; tcp dport { 22, 80, 443 } accept;`), allIn, "", policy},
+		{"as firewalld begins", in("drop", "ct state { established, related } accept; ct status dnat accept;"), allIn, "", policy},
 		{"port in a set", in("drop", "tcp dport { 22, 7355 } accept;"), vrrpIn + "," + groupIn + "," + group6In, "", policy},
 		{"port in a range", in("drop", "tcp dport 7000-8000 accept; tcp dport { 1-100, 200-300 } accept;"), vrrpIn + "," + groupIn + "," + group6In, "", policy},
 		{"port in a range of a set", in("drop", "tcp dport { 1-100, 7355-7360 } accept; ip protocol vrrp accept; ip6 nexthdr 112 accept;"), "", "", ""},

@@ -167,7 +167,7 @@ func (n *notes) firewall(f Facts) {
 	for _, l := range f.Filters {
 		switch {
 		case !l.Certain:
-			n.add(CheckFirewall, "", OK, "", "%s; the network probes show whether it is", l.Seen())
+			n.add(CheckFirewall, "", OK, l.Fix, "%s; the network probes show whether it is", l.Seen())
 			continue
 		case l.Port:
 			n.add(CheckFirewall, "", Fail, l.Do(), "%s", l.Seen())

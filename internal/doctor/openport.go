@@ -56,16 +56,19 @@ const (
 )
 
 // opening says how to let a packet and its UDP twin pass a base chain, with the tool that manages that chain.
-func (r ruleset) opening(base *ruleChain, p packet, saved savedRules) string {
+// where names the rule that drops it.
+func (r ruleset) opening(base *ruleChain, where string, p packet, saved savedRules) string {
 	byUFW := r.sibling(base, "ufw-user-input") != nil || r.sibling(base, "ufw6-user-input") != nil
 	switch {
 	case base.Table.Name == "firewalld" && p.in:
 		zone := fmt.Sprintf(`--zone="$(firewall-cmd --get-zone-of-interface=%s 2>/dev/null)"`, p.iface) // empty for the default zone
 		return fmt.Sprintf(openPort+"run: firewall-cmd --permanent %s --add-port=%d/tcp --add-port=%[2]d/udp && firewall-cmd --reload", zone, p.dport)
+	case byUFW && strings.Contains(where, "-user-input"): // a plain "allow" would come after the operator's "deny"
+		return fmt.Sprintf(openPort+"run: ufw prepend allow in on %s to any port %d", p.iface, p.dport)
 	case byUFW && p.in:
 		return fmt.Sprint(ufwAllow, p.dport)
 	case byUFW:
-		return fmt.Sprint(ufwAllow, "out ", p.dport)
+		return fmt.Sprintf(openPort+"run: ufw prepend allow out on %s to any port %d", p.iface, p.dport)
 	case base.ofIptables():
 		return openPort + saved.insertIptables(base, fmt.Sprintf("--dport %d", p.dport))
 	}

@@ -64,7 +64,7 @@ func CauseOf(err error) Cause {
 	return ""
 }
 
-const doctorThere = "; raftvip doctor on that machine prints the command for its firewall"
+const doctorThere = "; raftvip doctor --all on that machine prints the command for its firewall"
 
 // Advice says what to do about it; address is HOST:PORT of the node.
 func (c Cause) Advice(address string) string {
