@@ -65,7 +65,9 @@ func (r reach) answer(now time.Duration, t timing) reach {
 		return r
 	}
 	late := now - r.pending - 2*t.tick()
-	missedFor := func(d time.Duration) bool { return late > 0 && (r.answered == 0 || now-r.answered > d) }
+	// A late answer to a single question shows a busy process or gateway, and no lost frame.
+	repeated := r.asked != r.pending && late > 0
+	missedFor := func(d time.Duration) bool { return repeated && (r.answered == 0 || now-r.answered > d) }
 	if missedFor(t.promise) {
 		r.since = now
 	}

@@ -19,6 +19,14 @@ func TestAnswerCountsFromTheFirstQuickRepetition(t *testing.T) {
 	}
 }
 
+// Opening the sockets takes a few milliseconds, which is long under a short timeout.
+func TestAnswerThatIsReadLateDoesNotDelayATakeover(t *testing.T) {
+	short := timing{30 * ms, 10 * ms}
+	if r := (reach{}).ask(start, short).answer(start+3*ms, short); r.since != 0 {
+		t.Errorf("the node takes itself for cut off: %+v", r)
+	}
+}
+
 func TestSlowGatewayIsAskedEarlier(t *testing.T) {
 	for _, took := range []time.Duration{ms, 40 * ms, 100 * ms} {
 		r := reach{}.ask(start, usual).answer(start+took, usual)

@@ -50,6 +50,8 @@ type round struct {
 	groups []watched
 	// links have addresses and a carrier.
 	links []string
+	// plugged means that the link of the gateway has a carrier.
+	plugged bool
 	// overdue means that some group misses its heartbeats, or stands in.
 	overdue bool
 }
@@ -130,6 +132,8 @@ func (l *loop) heedStop(r round) {
 // because the owner renews its lease with it.
 func (l *loop) survey() round {
 	r := round{now: l.cfg.Now(), status: l.cfg.Keeper.Status(), known: l.knowledge()}
+	_, down := l.cfg.link(r.known.gateway.Link)
+	r.plugged = down == nil
 	vote, standby := l.cfg.Keeper.Vote(), false
 	grant := vote.Grant()
 	for id, g := range vote.Groups() {
@@ -214,7 +218,7 @@ func (l *loop) contend(r round, hello, replies bool) (due time.Duration) {
 	if r.quiet() > e.last.quiet() {
 		r.groups[0].owner.Reconsider()
 	}
-	paused, replugged := r.now-e.last.now > r.promise, len(r.links) > len(e.last.links)
+	paused, replugged := r.now-e.last.now > r.promise, r.plugged && !e.last.plugged
 	e.reach = e.reach.resume(paused, replugged)
 	e.last = r
 	base, carrierSuffices := l.assess(r)
@@ -344,7 +348,7 @@ func (l *loop) askGateway(r round, urgent bool) bool {
 		return false
 	}
 	// Without a carrier no frame leaves, and a takeover may need the budget when it returns.
-	if _, down := l.cfg.link(gateway.Link); down == nil && !l.afford(r, reach.share(r.now, r.timing, urgent)) {
+	if r.plugged && !l.afford(r, reach.share(r.now, r.timing, urgent)) {
 		return false
 	}
 	if reach.pending != 0 || reach.answered == 0 {

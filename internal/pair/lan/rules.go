@@ -34,8 +34,8 @@ type sight struct {
 	own                          post
 	// bound is how long this node's promise to the peer still runs.
 	bound time.Duration
-	// silent is since when this node has heard no heartbeat, although it could have heard one.
-	silent time.Duration
+	// silent is since when this node has heard no heartbeat. Before reconnected it may have been cut off.
+	silent, reconnected time.Duration
 	// evidence means that this node has recently been shown not to be cut off. connected means that
 	// the gateway has shown it.
 	evidence, connected bool

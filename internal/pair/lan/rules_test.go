@@ -45,10 +45,13 @@ func TestWhenAStandbyTakesOver(t *testing.T) {
 		"nobody answers":        {func(time.Duration, bool, *sight) {}, timeout},
 		"this node is unfit":    {func(_ time.Duration, _ bool, s *sight) { s.fit = false }, never},
 		"this node is cut off":  {func(_ time.Duration, _ bool, s *sight) { s.evidence = false }, never},
-		"this node was cut off": {func(_ time.Duration, _ bool, s *sight) { s.silent += timeout }, 2 * timeout},
-		"a promise runs":        {func(at time.Duration, _ bool, s *sight) { s.bound = 3*timeout - at }, 3 * timeout},
-		"the owner advertises":  {func(_ time.Duration, _ bool, s *sight) { s.says(serving, always) }, never},
-		"the owner then dies":   {func(_ time.Duration, _ bool, s *sight) { s.says(serving, 2*timeout) }, 3 * timeout},
+		"this node was cut off": {func(_ time.Duration, _ bool, s *sight) { s.reconnected = start + timeout }, 2 * timeout},
+		"the same, and its peer is idle": {
+			func(_ time.Duration, _ bool, s *sight) { s.says(idle, always); s.reconnected = start + timeout }, 2 * timeout,
+		},
+		"a promise runs":       {func(at time.Duration, _ bool, s *sight) { s.bound = 3*timeout - at }, 3 * timeout},
+		"the owner advertises": {func(_ time.Duration, _ bool, s *sight) { s.says(serving, always) }, never},
+		"the owner then dies":  {func(_ time.Duration, _ bool, s *sight) { s.says(serving, 2*timeout) }, 3 * timeout},
 		"the owner's lease ends": {func(_ time.Duration, _ bool, s *sight) {
 			s.says(idle, always)
 			s.says(serving, 2*timeout)

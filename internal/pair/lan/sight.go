@@ -64,7 +64,8 @@ func (l *loop) sightOf(r round, g watched, s sight, seen []sighting) sight {
 	v, role := g.view, g.owner.Role()
 	s.leased, s.alone = v.Backed || v.OnLAN, !v.Backed
 	s.bound, s.contested = v.Bound, v.Contested
-	s.silent = max(r.now-v.Silence, l.wire.since, l.episode.reach.since)
+	s.silent = max(r.now-v.Silence, l.wire.since)
+	s.reconnected = l.episode.reach.since
 	s.preempts = role.Preempts
 	s.own = post{missing: role.Missing, priority: role.Priority}
 	// Only answers hold back a peer that knows no advertisements.

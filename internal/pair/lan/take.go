@@ -45,12 +45,12 @@ func (c contest) plan(s sight) series {
 		slowPath      = c.refuted || !s.advertises
 		ownerAnswered = c.refuted && (c.probes == 0 || s.claimed)
 	)
-	p := series{need: quickProbes, gap: s.promise / quickShare, end: max(s.silent, c.heldAt) + s.promise}
+	p := series{need: quickProbes, gap: s.promise / quickShare, end: max(s.silent, s.reconnected, c.heldAt) + s.promise}
 	switch {
 	case released:
 		p.end = 0
 	case mayBeElecting:
-		p.end += s.promise / 2
+		p.end = max(p.end, s.silent+s.promise*3/2)
 	case slowPath:
 		p.need, p.gap = slowProbes, s.promise/slowProbes
 	}
