@@ -17,6 +17,8 @@ type Series struct {
 	// Hold is how long a fault lasts at least; HoldThaws where the daemon wakes up
 	// again, which should be long after.
 	Hold, HoldThaws time.Duration
+	// Spread delays the trials by even shares of this time, so that the faults do not all hit one phase of the heartbeats.
+	Spread time.Duration
 	// Report is called after each trial.
 	Report func(Result)
 }
@@ -40,7 +42,7 @@ func (s Series) Run(ctx context.Context) ([]Result, error) {
 	}
 	defer func() { _ = shut() }()
 	for _, f := range faults {
-		for range s.Trials {
+		for i := range s.Trials {
 			setup := s.Setup
 			setup.PeerNetwork, setup.Spare = f.PeerNetwork, f.Spare
 			if f.Many && setup.V4+setup.V6 == 0 {
@@ -60,6 +62,9 @@ func (s Series) Run(ctx context.Context) ([]Result, error) {
 			hold := s.Hold
 			if f.Thaws {
 				hold = s.HoldThaws
+			}
+			if err := sleep(ctx, s.Spread*time.Duration(i)/time.Duration(s.Trials)); err != nil {
+				return out, err
 			}
 			res, err := r.Try(ctx, f, hold)
 			if ctx.Err() != nil {

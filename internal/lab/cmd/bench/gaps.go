@@ -41,24 +41,29 @@ const holdFault = 300 * time.Millisecond
 // gapSeries is a step: one fault done several times to one product. The faults of
 // one product make one step, so that they share its cluster.
 func (b *bench) gapSeries(section string, p trial.Product, detection time.Duration, faults []trial.Fault, n int) step {
-	hold := holdFault
+	hold, per := holdFault, b.trialTakes(p, detection)
 	if section == pairSection {
-		hold = holdPairFault
+		hold, per = holdPairFault, holdPairFault+3*time.Second
 	}
-	per := b.trialTakes(p, detection) + hold - holdFault
 	return step{
 		section: section, theirs: !ours(p), name: p.Name(), takes: opening + per*time.Duration(n*len(faults)),
 		run: func(ctx context.Context) error {
+			var done time.Duration
 			s := trial.Series{
 				Product: p, Setup: trial.Setup{Check: hasFault(faults, "check")}, Faults: faults, Trials: n,
-				Hold: hold, HoldThaws: holdFault,
+				Hold: hold, HoldThaws: holdFault, Spread: detection / 3,
 				Report: func(r trial.Result) {
-					b.plan.advance(per)
+					b.recording.Lock()
+					defer b.recording.Unlock()
+					done += per
+					b.plan.reach(done)
 					b.plan.note("%-24s %-9s gap %s ms, overlap %s ms, stall %s ms, took %s s %s", r.Product, r.Fault, trial.Millis(r.Gap+r.OtherGaps),
 						trial.Millis(r.Overlap), trial.Millis(r.FaultStall), fmt.Sprintf("%.1f", r.Took.Seconds()), r.Problem)
 				},
 			}
 			rs, err := s.Run(ctx)
+			b.recording.Lock()
+			defer b.recording.Unlock()
 			for _, f := range faults {
 				if mine := trial.Select(rs, f.Name); len(mine) > 0 {
 					b.rep.Gaps = append(b.rep.Gaps, gapOf(p, f, mine, b.threshold))

@@ -15,6 +15,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -48,6 +49,8 @@ type bench struct {
 	pins   string
 	plan   *plan
 	rep    *report
+	// recording guards plan and rep while several series run.
+	recording *sync.Mutex
 }
 
 func run(ctx context.Context, o options) (err error) {
@@ -67,7 +70,7 @@ func run(ctx context.Context, o options) (err error) {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	b := &bench{options: o, dir: dir}
+	b := &bench{options: o, dir: dir, recording: new(sync.Mutex)}
 	b.rep = &report{Env: env, Dirty: env.Dirty(), Flags: o.args, Threshold: o.threshold}
 	fmt.Fprintln(os.Stderr, "building raftvip ...")
 	if b.binary, err = release(ctx, dir); err != nil {

@@ -27,6 +27,8 @@ const defaultHeartbeat = 300 * time.Millisecond
 type options struct {
 	sections       []string
 	n              int
+	pairN          int // 0: n
+	labs           int
 	keepalivedN    int // 0: see trialsOf
 	elections      int
 	heartbeats     []time.Duration
@@ -78,6 +80,8 @@ func parseOptions(args []string, out io.Writer) (options, error) {
 	f.SetOutput(out)
 	f.StringVar(&sections, "sections", strings.Join(sectionNames, ","), "what to measure, separated by commas")
 	f.IntVar(&o.n, "n", 20, "trials of each")
+	f.IntVar(&o.pairN, "pair-n", 0, "trials of each in the section pair; 0: as -n")
+	f.IntVar(&o.labs, "labs", 4, "how many labs of the section pair may run at once")
 	f.IntVar(&o.keepalivedN, "keepalived-n", 0, "trials of each with keepalived; 0: half of -n, or a quarter where it takes a second or more to notice a failure")
 	f.IntVar(&o.elections, "elections", 200, "how many elections there must be; failures of the section gaps count")
 	f.StringVar(&heartbeats, "heartbeats", "1s,300ms,200ms,100ms,50ms,30ms", "heartbeat `TIMEOUTS` of raftvip for gaps after failures")
@@ -130,6 +134,8 @@ func parseOptions(args []string, out io.Writer) (options, error) {
 	}
 	bound(len(list(sections)) > 0, "-sections: must name one at least")
 	bound(o.n >= 1, "-n: must be at least 1")
+	bound(o.pairN >= 0, "-pair-n: must not be negative")
+	bound(o.labs >= 1, "-labs: must be at least 1")
 	bound(o.keepalivedN >= 0 && o.elections >= 0, "-keepalived-n, -elections: must not be negative")
 	bound(o.busyFor >= time.Second && o.idleFor >= time.Second, "-busy, -idle: must be at least 1s")
 	bound((o.lossFor == 0 || o.lossFor >= time.Second) && o.linkFor >= time.Second, "-loss, -link: must be at least 1s")

@@ -1,11 +1,17 @@
 package main
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/lab/trial"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 const (
@@ -29,24 +35,69 @@ func pairsOf(p trial.Raftvip) []trial.Raftvip {
 }
 
 // pairSteps cut the power of either node of a pair, at each timeout and with each kind of gateway.
-func (b *bench) pairSteps(rivals ...trial.Keepalived) (out []step, _ error) {
+// A trial mostly waits, so several labs run at once. The shortest timeout has fewer, because it tolerates the least delay.
+func (b *bench) pairSteps() (out []step, _ error) {
 	faults, err := trial.Find("power", standbyDies)
 	if err != nil {
 		return nil, err
 	}
 	owner, standby := faults[:1], faults[1:]
 	standby[0].Steady = false // a gap is a figure here, and no failed trial
-	for _, h := range pairHeartbeats {
-		for _, p := range pairsOf(b.raftvip(h)) {
-			out = append(out, b.gapSeries(pairSection, p, h, owner, b.n), b.gapSeries(pairSection, p, h, standby, (b.n+3)/4))
+	n := cmp.Or(b.pairN, b.n)
+	add := func(series []step) {
+		for some := range slices.Chunk(series, b.labs) {
+			out = append(out, together(some))
 		}
 	}
-	for _, k := range rivals {
-		if len(b.adverts) > 0 {
-			out = append(out, b.gapSeries(pairSection, k, k.Detection(), owner, b.n))
+	for _, h := range pairHeartbeats {
+		var owners, standbys []step
+		for _, p := range pairsOf(b.raftvip(h)) {
+			owners = append(owners, b.gapSeries(pairSection, p, h, owner, n))
+			standbys = append(standbys, b.gapSeries(pairSection, p, h, standby, n))
 		}
+		if h > pairHeartbeats[0] {
+			add(append(owners, standbys...))
+			continue
+		}
+		if len(b.adverts) > 0 {
+			owners = append(owners, b.gapSeries(pairSection, fastestKeepalived, fastestKeepalived.Detection(), owner, n))
+		}
+		add(owners)
+		add(standbys)
 	}
 	return out, nil
+}
+
+// together runs series of equal length at once. They start in turn, so that their faults rarely coincide.
+func together(all []step) step {
+	s := all[0]
+	for _, other := range all[1:] {
+		s.name += "; " + other.name
+	}
+	s.run = func(ctx context.Context) error {
+		var labs sync.WaitGroup
+		errs := make([]error, len(all))
+		for i, one := range all {
+			labs.Go(func() {
+				if wait.Sleep(ctx, holdPairFault*time.Duration(i)/time.Duration(len(all))) == nil {
+					errs[i] = one.run(ctx)
+				}
+			})
+		}
+		labs.Wait()
+		return errors.Join(errs...)
+	}
+	return s
+}
+
+// shortestRow is the README's row for the shortest timeout of each product.
+func (r *report) shortestRow() []string {
+	three := trial.Raftvip{Heartbeat: pairHeartbeats[0]}
+	row := []string{"power loss at a timeout of 30 ms, or adverts of 10 ms"}
+	for _, p := range []trial.Product{pairsOf(three)[0], three, fastestKeepalived} {
+		row = append(row, r.gapCell(p.Name(), "power").short())
+	}
+	return row
 }
 
 func (r *report) publishPairs(w io.Writer) {

@@ -61,6 +61,9 @@ func (p *plan) note(format string, args ...any) {
 // advance says that a part of the current step is done.
 func (p *plan) advance(d time.Duration) { p.within += d }
 
+// reach says how much of the current step is done. Of several labs, the fastest counts.
+func (p *plan) reach(d time.Duration) { p.within = max(p.within, d) }
+
 // run does the steps. save is called after each, also after the one that was
 // interrupted; failed with what a step could not do. An error is that of the
 // context or of save.

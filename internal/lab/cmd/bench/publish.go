@@ -118,10 +118,14 @@ func (r *report) gapCell(product, fault string) cell {
 func (r *report) serviceCell(product, event string) cell {
 	for _, e := range r.Service {
 		if e.Product == product && e.Event == event && len(e.Gaps) > 0 {
-			return cell{text: pair(trial.Summarize(e.Gaps)), n: len(e.Gaps)}
+			return cell{text: e.gapText(), n: len(e.Gaps)}
 		}
 	}
 	return cell{text: notMeasured}
+}
+
+func (r *report) serviceRow(title, ours, theirs string) []string {
+	return []string{title, r.serviceCell(servedPair, ours).short(), r.serviceCell(servedThree, ours).short(), r.serviceCell(servedTheirs, theirs).short()}
 }
 
 func compared(first string) *grid { return table(first, servedPair, servedThree, servedTheirs) }
@@ -134,7 +138,9 @@ func (r *report) gapRow(title, fault string, format func(cell) string) []string 
 func (r *report) publishHeadline(w io.Writer) {
 	t := compared("")
 	t.add(r.gapRow("dead machine: power loss", "power", cell.short)...)
-	t.add("dead service: HAProxy is killed", r.serviceCell(servedPair, killed).short(), r.serviceCell(servedThree, killed).short(), r.serviceCell(servedTheirs, killedForGood).short())
+	t.add(r.shortestRow()...)
+	t.add(r.serviceRow("dead service: HAProxy is killed", killed, killedForGood)...)
+	t.add(r.serviceRow("hung service: HAProxy gets SIGSTOP; keepalived checks it with curl", hung, hung+byCurl)...)
 	t.add(r.gapRow("dead daemon: kill -9", "kill", cell.short)...)
 	t.add(r.gapRow("planned move: the daemon is stopped", "term", cell.short)...)
 	t.write(w)

@@ -20,13 +20,11 @@ import (
 
 var serviceVIP = netip.MustParseAddr("10.99.0.100")
 
-// keepalivedWithCheck has the most common check of public files.
 const keepalivedWithCheck = `global_defs {
     vrrp_version 3
 }
 vrrp_script haproxy {
-    script "/usr/bin/pgrep -x haproxy"
-    interval 2
+    %s
     weight 2
 }
 vrrp_instance WEB {
@@ -61,6 +59,8 @@ type serviceEvent struct {
 	Refused int             `json:"refused"`
 	Reset   int             `json:"reset"`
 	Moves   int             `json:"moves"`
+	// Stayed counts the trials in which the client failed until the end.
+	Stayed int `json:"stayed,omitempty"`
 	// Requests and Errors are those of wrk in the Loaded trials.
 	Loaded   int `json:"wrk_trials,omitempty"`
 	Requests int `json:"wrk_requests,omitempty"`
@@ -73,6 +73,9 @@ type serviceEvent struct {
 	command             string
 	theirs, wrk, pauses bool
 	trials              int
+	// mend ends a fault that "systemctl start" does not. url makes the product request checkedURL.
+	mend string
+	url  bool
 	// lasts is how long the client goes on after the command. final ends the machine.
 	lasts time.Duration
 	final bool
@@ -105,9 +108,12 @@ func (b *bench) serviceSteps() (steps []step) {
 		{Event: "is restarted under wrk, with drain_connections", command: "sleep 1; systemctl restart haproxy", trials: few, lasts: time.Second, wrk: true},
 		{Event: "its machine shuts down", command: "systemctl --no-block poweroff", trials: few, lasts: 2 * time.Second, final: true},
 		{Event: "keeps running, and the standby shuts down", command: "systemctl --no-block poweroff", trials: few, lasts: 2 * time.Second, final: true, standby: true},
+	}
+	events = append(events, stuckEvents(max(1, b.n/4), len(b.adverts) > 0)...)
+	events = append(events, serviceResults{
 		{Event: "crashes every 2 s for a minute", command: loop, trials: 1},
 		{Event: paused, trials: 10, lasts: 3 * time.Second, pauses: true},
-	}
+	}...)
 	if len(b.adverts) > 0 {
 		// Debian's unit restarts HAProxy before keepalived's check notices, so this one stays down.
 		events = append(events, &serviceEvent{Product: servedTheirs, Event: killedForGood, command: kill + "; systemctl stop haproxy", trials: few, lasts: 3500 * time.Millisecond, theirs: true},
@@ -116,7 +122,7 @@ func (b *bench) serviceSteps() (steps []step) {
 	}
 	// Events share a pair of machines, unless they need another file or end a machine. The pauses come
 	// last, because they raise the timeout.
-	var shared [2]serviceResults
+	var shared []serviceResults
 	add := func(name string, trials func(*serviceEvent) int, all ...*serviceEvent) {
 		takes := 2 * opening
 		for _, e := range all {
@@ -130,26 +136,27 @@ func (b *bench) serviceSteps() (steps []step) {
 	planned := func(e *serviceEvent) int { return e.trials }
 	for _, e := range events {
 		e.Product = cmp.Or(e.Product, map[bool]string{false: servedPair, true: "keepalived, 1 s"}[e.theirs])
-		switch {
+		switch at := slices.IndexFunc(shared, e.canShare); {
 		case e.final:
 			for range e.trials {
 				add(e.Event, func(*serviceEvent) int { return 1 }, e)
 			}
-		case e.wrk, e.Product == servedThree, e.Product == servedTheirs:
-			add("HAProxy "+e.Event, planned, e)
-		case e.theirs:
-			shared[1] = append(shared[1], e)
+		case at >= 0:
+			shared[at] = append(shared[at], e)
 		default:
-			shared[0] = append(shared[0], e)
+			shared = append(shared, serviceResults{e})
 		}
 	}
 	for _, all := range shared {
-		if len(all) > 0 {
-			add("faults of HAProxy, and pauses", planned, all...)
-		}
+		add("faults of HAProxy", planned, all...)
 	}
 	b.rep.Service = events
 	return steps
+}
+
+// canShare reports whether the machines of some events suit this one too.
+func (e *serviceEvent) canShare(with serviceResults) bool {
+	return e.Product == with[0].Product && e.wrk == with[0].wrk && e.url == with[0].url
 }
 
 // withServedPair runs trials on two or three machines with systemd and HAProxy.
@@ -194,8 +201,12 @@ func (e *serviceEvent) start(ctx context.Context, machines []*netlab.Machine) er
 		if e.Product == servedTheirs {
 			advert = 0.1
 		}
+		check := pgrepCheck
+		if e.url {
+			check = curlCheck
+		}
 		for i, m := range machines {
-			file := fmt.Sprintf(keepalivedWithCheck, "eth0", 101-i, advert, serviceVIP)
+			file := fmt.Sprintf(keepalivedWithCheck, check, "eth0", 101-i, advert, serviceVIP)
 			if _, err := m.Must(ctx, "echo '"+file+"' >/etc/keepalived/keepalived.conf && systemctl restart keepalived"); err != nil {
 				return err
 			}
@@ -203,6 +214,9 @@ func (e *serviceEvent) start(ctx context.Context, machines []*netlab.Machine) er
 		return nil
 	}
 	args := fmt.Sprintf("--vip %v/24", serviceVIP)
+	if e.url {
+		args += " --check " + checkedURL
+	}
 	if e.wrk {
 		args = ""
 		for _, m := range machines {
@@ -230,11 +244,14 @@ func (e *serviceEvent) settled(ctx context.Context, lab *netlab.Lab, machines []
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	ready := "sleep 0.3; raftvip status --check"
+	otherPhase := fmt.Sprintf(" && sleep 0.%02d", len(e.Gaps)*37%100) // of a periodic check
 	switch back := fmt.Sprintf("ip address | grep -q %v", serviceVIP); {
 	case e.theirs && e.pauses:
 		ready = back
 	case e.theirs:
-		ready = fmt.Sprintf("%s && sleep 0.%02d", back, len(e.Gaps)*37%100) // at another phase of its check
+		ready = back + otherPhase
+	case e.mend != "":
+		ready += otherPhase
 	}
 	for _, m := range machines {
 		if _, err := m.Must(ctx, "systemctl start haproxy"); err != nil {
@@ -285,9 +302,32 @@ func (e *serviceEvent) try(ctx context.Context, lab *netlab.Lab, machines []*net
 	if err := countMoves(-1); err != nil {
 		return err
 	}
-	got, err := e2e.RequestDuring(lab.Client(0), serviceVIP, time.Millisecond, happen)
+	interval := time.Millisecond
+	if e.mend != "" {
+		interval *= 10 // each request that hangs occupies a thread
+	}
+	got, err := e2e.RequestDuring(lab.Client(0), serviceVIP, interval, happen)
 	e.Gaps, e.Refused, e.Reset = append(e.Gaps, got.Gap), e.Refused+got.Refused, e.Reset+got.Reset
-	return errors.Join(err, countMoves(1))
+	err = errors.Join(err, countMoves(1))
+	if err != nil || e.mend == "" {
+		return err
+	}
+	if got.Gap > e.lasts*95/100 {
+		e.Stayed++
+	}
+	_, err = owner.Must(ctx, e.mend)
+	return err
+}
+
+func (e *serviceEvent) gapText() string {
+	switch text := pair(trial.Summarize(e.Gaps)); e.Stayed {
+	case 0:
+		return text
+	case len(e.Gaps):
+		return "no failover"
+	default:
+		return fmt.Sprintf("%s; %d without a failover", text, e.Stayed)
+	}
 }
 
 func (e *serviceEvent) underWrk(lab *netlab.Lab, happen func() error) error {
@@ -324,7 +364,7 @@ func (events serviceResults) table() *grid {
 			moves = "-"
 			fallthrough
 		default:
-			t.add(e.Product, e.Event, fmt.Sprint(len(e.Gaps)), pair(trial.Summarize(e.Gaps)), fmt.Sprint(e.Refused), fmt.Sprint(e.Reset), moves)
+			t.add(e.Product, e.Event, fmt.Sprint(len(e.Gaps)), e.gapText(), fmt.Sprint(e.Refused), fmt.Sprint(e.Reset), moves)
 		}
 	}
 	return t

@@ -97,7 +97,7 @@ func (b *bench) steps() ([]step, error) {
 		}
 	}
 	if b.has(pairSection) {
-		pairs, err := b.pairSteps(fastestKeepalived, sameDetection)
+		pairs, err := b.pairSteps()
 		if err != nil {
 			return nil, err
 		}
