@@ -41,7 +41,9 @@ func withFiles(t *testing.T, faults dt.LANFaults, first, second string, test fun
 // bothWays runs a test with the owner on the node with the lower ID, and on the other.
 func bothWays(t *testing.T, faults dt.LANFaults, test func(p lanPair)) {
 	t.Run("n1 owns", func(t *testing.T) { onLAN(t, faults, test) })
-	t.Run("n2 owns", func(t *testing.T) { withFiles(t, faults, dt.File(100), dt.File(150), test) })
+	if !testing.Short() {
+		t.Run("n2 owns", func(t *testing.T) { withFiles(t, faults, dt.File(100), dt.File(150), test) })
+	}
 }
 
 // gap returns for how long nobody answers for an address in the time after a fault.
@@ -83,8 +85,8 @@ func (p lanPair) awaitSetting(want string) {
 func (p lanPair) warnings() string { return strings.Join(p.standby.Status().Warnings, "\n") }
 
 func TestTakeoverTimes(t *testing.T) {
-	for gateway, faults := range map[string]dt.LANFaults{"forwards": {}, "only answers ARP": {NoForwarding: true}} {
-		for name, tt := range map[string]struct {
+	for gateway, faults := range namedSettings(map[string]dt.LANFaults{"forwards": {}, "only answers ARP": {NoForwarding: true}}) {
+		for name, tt := range namedSettings(map[string]struct {
 			fault func(p lanPair)
 			most  time.Duration
 		}{
@@ -94,7 +96,7 @@ func TestTakeoverTimes(t *testing.T) {
 				_, in := p.owner.Directions()
 				p.Net.Cut(in...)
 			}, timeout * 3 / 10}, // after its lease, which lasts for up to 0.9 timeouts more
-		} {
+		}) {
 			t.Run(name+", the gateway "+gateway, func(t *testing.T) {
 				onLAN(t, faults, func(p lanPair) { p.expect(p.standby, tt.most, func() { tt.fault(p) }) })
 			})
@@ -103,11 +105,11 @@ func TestTakeoverTimes(t *testing.T) {
 }
 
 func TestOneOwnerWhileBothReachAGatewayThatForwards(t *testing.T) {
-	for name, lost := range map[string]func(d dt.Direction) []dt.Direction{
+	for name, lost := range namedSettings(map[string]func(d dt.Direction) []dt.Direction{
 		"isolated ports":            func(d dt.Direction) []dt.Direction { return []dt.Direction{d, d.Reverse()} },
 		"the standby hears nothing": func(d dt.Direction) []dt.Direction { return []dt.Direction{d} },
 		"the owner hears nothing":   func(d dt.Direction) []dt.Direction { return []dt.Direction{d.Reverse()} },
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			onLAN(t, dt.LANFaults{}, func(p lanPair) {
 				p.expect(p.owner, 0, func() {
@@ -129,7 +131,7 @@ func TestOneOwnerInOneWayLossWithoutForwarding(t *testing.T) {
 }
 
 func TestRivalsSettleWhenTheyHearEachOther(t *testing.T) {
-	for name, healed := range map[string]dt.LANFaults{"by advertisements": {}, "by ARP alone": {OnlyARP: true}} {
+	for name, healed := range namedSettings(map[string]dt.LANFaults{"by advertisements": {}, "by ARP alone": {OnlyARP: true}}) {
 		t.Run(name, func(t *testing.T) {
 			bothWays(t, dt.LANFaults{}, func(p lanPair) {
 				p.LAN.Split()
@@ -217,12 +219,12 @@ func TestManyGroupsAreTakenOverAtOnce(t *testing.T) {
 
 func TestOwnerOutlastsItsGatewayOnceThePeerIsGone(t *testing.T) {
 	gatewayOff := dt.LANFaults{GatewayOff: true}
-	for name, faults := range map[string]func(p lanPair){
+	for name, faults := range namedSettings(map[string]func(p lanPair){
 		"the standby has stopped":     func(p lanPair) { p.standby.Stop(); p.LAN.Set(gatewayOff) },
 		"the standby has lost power":  func(p lanPair) { p.standby.PowerOff(); time.Sleep(3 * time.Second); p.LAN.Set(gatewayOff) },
 		"only the daemons are cut":    func(p lanPair) { p.standby.CutFrom(p.owner); p.LAN.Set(gatewayOff) },
 		"both knew that it is silent": func(p lanPair) { p.LAN.Set(gatewayOff); time.Sleep(65 * time.Second); p.standby.PowerOff() },
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			onLAN(t, dt.LANFaults{}, func(p lanPair) {
 				p.expect(p.owner, 0, func() { faults(p) })
@@ -275,7 +277,7 @@ func TestFailedFirstTestIsRepeated(t *testing.T) {
 }
 
 func TestClusterThatShrinksKeepsItsSetting(t *testing.T) {
-	for _, setting := range []string{"lan", "owner"} {
+	for _, setting := range settings("lan", "owner") {
 		dt.Run(t, func(t *testing.T, w *dt.World) {
 			all := w.Start(dt.File(150), dt.File(100))
 			dt.Must[api.Tiebreak](all[0], api.PathTiebreakSet, api.TiebreakRequest{Setting: setting})
@@ -304,7 +306,7 @@ func TestThreeNodesThatShrinkGetTheDefault(t *testing.T) {
 }
 
 func TestOwnerWithoutItsGatewayHandsOver(t *testing.T) {
-	for name, daemonsCut := range map[string]bool{"with heartbeats": false, "without": true} {
+	for name, daemonsCut := range namedSettings(map[string]bool{"with heartbeats": false, "without": true}) {
 		t.Run(name, func(t *testing.T) {
 			onLAN(t, dt.LANFaults{}, func(p lanPair) {
 				if daemonsCut {
@@ -323,7 +325,7 @@ func TestOwnerWithoutItsGatewayHandsOver(t *testing.T) {
 
 func TestARPStaysWithinTheBudget(t *testing.T) {
 	const burst = 5 // announcements
-	for name, fault := range map[string]func(p lanPair){
+	for name, fault := range namedSettings(map[string]func(p lanPair){
 		"the owner dies":      func(p lanPair) { p.owner.PowerOff() },
 		"the standby dies":    func(p lanPair) { p.standby.PowerOff() },
 		"the daemons are cut": func(p lanPair) { p.owner.CutFrom(p.standby) },
@@ -333,7 +335,7 @@ func TestARPStaysWithinTheBudget(t *testing.T) {
 			p.LAN.Set(dt.LANFaults{GatewayOff: true, Split: true})
 			dt.Must[api.Tiebreak](p.owner, api.PathTiebreak, struct{}{})
 		},
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			onLAN(t, dt.LANFaults{NoForwarding: true}, func(p lanPair) {
 				fault(p)

@@ -16,7 +16,7 @@ func set(m *daemontest.Machine, setting string) (api.Tiebreak, error) {
 }
 
 func TestEachSettingKeepsTheAddressUpAndItsPromise(t *testing.T) {
-	for setting, survives := range map[string]bool{"owner": false, "lan": true, register: true} {
+	for setting, survives := range namedSettings(map[string]bool{"owner": false, "lan": true, register: true}) {
 		t.Run(setting, func(t *testing.T) {
 			daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
 				all := w.Start(daemontest.File(150), daemontest.File(100))
@@ -41,7 +41,7 @@ func TestEachSettingKeepsTheAddressUpAndItsPromise(t *testing.T) {
 }
 
 func TestRefusedSettingChangesNothing(t *testing.T) {
-	for name, tt := range map[string]struct {
+	for name, tt := range namedSettings(map[string]struct {
 		peerFile, setting string
 		fault             func(*daemontest.World)
 		want              string
@@ -51,7 +51,7 @@ func TestRefusedSettingChangesNothing(t *testing.T) {
 		"unmounted register": {setting: register, fault: func(w *daemontest.World) { w.Register.Break(daemontest.RegisterFault{Unmounted: true}) }, want: "cannot use"},
 		"stopped peer":       {setting: register, fault: func(w *daemontest.World) { w.Machines[1].Stop() }, want: "n2 does not respond"},
 		"the peer's file":    {setting: register, peerFile: "raft {\n tiebreak lan\n}\n", want: "raftvip.conf:2 on n2"},
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
 				m := w.Start(daemontest.File(150), tt.peerFile+daemontest.File(100))[0]
