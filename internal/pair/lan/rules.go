@@ -31,7 +31,9 @@ type sight struct {
 	// answers means that this node serves the group, able that it could, and fit that it
 	// may try now. preempts means that it has no nopreempt.
 	answers, able, fit, preempts bool
-	own                          post
+	// eligible means that neither a check nor a drain keeps this node from owning.
+	eligible bool
+	own      post
 	// bound is how long this node's promise to the peer still runs.
 	bound time.Duration
 	// silent is since when this node has heard no heartbeat. Before reconnected it may have been cut off.
@@ -49,6 +51,8 @@ type rival struct {
 	heardAt time.Duration
 	// mutual means that the peer hears this node. credible means that it hears this node or its gateway.
 	mutual, credible bool
+	// stranded means that the peer has lost the gateway on the link of the heartbeats.
+	stranded bool
 	// advertises means that the peer's advertisements are known to arrive, and legacy that its
 	// version sends none.
 	advertises, legacy bool
@@ -153,8 +157,10 @@ func (c contest) shun(s sight) (contest, bool) {
 		couldTake  = !s.leased && s.able && s.evidence
 		peerIsDeaf = s.peer.stance != unknown && !s.credible
 		leftToPeer = s.peer.stance >= taking && s.tolerates()
+		outdoes    = s.eligible && s.connected && s.own.missing < s.peer.missing
+		replaces   = peerIsDeaf && !leftToPeer || s.stranded && outdoes
 	)
-	if !couldTake || !peerIsDeaf || leftToPeer {
+	if !couldTake || !replaces {
 		c.deafSince = 0
 		return c, false
 	}

@@ -140,6 +140,11 @@ func TestWhenAnOwnerYields(t *testing.T) {
 
 func TestWhenAStandbyShunsItsLeader(t *testing.T) {
 	const soon = timeout/2 + timeout/3
+	strand := func(s *sight) {
+		s.credible, s.stranded = true, true
+		s.eligible, s.connected = true, true
+		s.peer.missing = 1
+	}
 	for name, tt := range map[string]struct {
 		vary func(*sight)
 		want time.Duration
@@ -151,6 +156,9 @@ func TestWhenAStandbyShunsItsLeader(t *testing.T) {
 		"it serves and is outranked":     {func(s *sight) { s.peer.stance = serving }, soon},
 		"the same with nopreempt":        {func(s *sight) { s.peer.stance, s.preempts = serving, false }, never},
 		"this node is cut off":           {func(s *sight) { s.evidence = false }, never},
+		"it hears only its second link":  {strand, soon},
+		"the same, and this is drained":  {func(s *sight) { strand(s); s.eligible = false }, never},
+		"the same, and both miss a link": {func(s *sight) { strand(s); s.own.missing = 1 }, never},
 		"this node would not take over":  {func(s *sight) { s.able = false }, never},
 	} {
 		got := first(func(_ time.Duration, _ bool, s *sight) {

@@ -41,6 +41,7 @@ func (l *loop) rival(r round) rival {
 		heardAt:    l.heardAt,
 		mutual:     mutual,
 		credible:   mutual || l.hearsPeer(r) && l.peer.has(connected),
+		stranded:   l.peer.has(cutOff) && l.cfg.onLink(r.known.gateway.Link, l.addrOf(r.status.PeerID)),
 		legacy:     r.known.peer.MACs != nil && !r.known.peer.Advertises && !l.hearsPeer(r),
 		advertises: l.heardAt != 0 && r.now-l.heardAt < provenFor && l.process == r.status.PeerProcess,
 	}
@@ -66,7 +67,7 @@ func (l *loop) sightOf(r round, g watched, s sight, seen []sighting) sight {
 	s.bound, s.contested = v.Bound, v.Contested
 	s.silent = max(r.now-v.Silence, l.wire.since)
 	s.reconnected = l.episode.reach.since
-	s.preempts = role.Preempts
+	s.eligible, s.preempts = role.Fit, role.Preempts
 	s.own = post{missing: role.Missing, priority: role.Priority}
 	// Only answers hold back a peer that knows no advertisements.
 	mustAnswer := s.legacy && len(g.targets) > 0
