@@ -1,6 +1,7 @@
 package differential
 
 import (
+	"maps"
 	"runtime"
 	"slices"
 	"strings"
@@ -33,8 +34,9 @@ func parse(t *testing.T, text string) Sequence {
 }
 
 // TestFormerFindings has sequences in which a pair was worse than VRRP. Each runs on a new pair.
+// With -short, one runs for each tie-breaker.
 func TestFormerFindings(t *testing.T) {
-	for name, text := range map[string]string{
+	sequences := map[string]string{
 		"bursts of announcements do not add up":                   "one LAN: n1 is killed; n1 is restarted",
 		"a standby knows that its link has returned":              "one LAN: n2 loses its carrier and address; after 1.5s n2 regains its carrier and address; after 100ms n1 is killed",
 		"a lost question does not slow the gateway":               "no forwarding: n2 loses its carrier and address; n1 loses power",
@@ -69,17 +71,23 @@ func TestFormerFindings(t *testing.T) {
 		"a test leaves the frames to a node that boots alone":     "own cable: the rack loses power; the rack boots; after 325ms n2 loses power",
 		"of two nodes without clients, the first one back serves": "two LANs with heartbeats on the first: n1 sends nothing; the port of n2 is blocked",
 		"probes alone follow a short timeout":                     "one LAN at 30ms: the switch drops the advertisements; the daemons' port is blocked; n1 loses power",
+		"a lone boot stays within the budget":                     "one LAN: the rack loses power; the rack boots; after 1.337s n2 is lost",
+		"the owner dies while the timeout falls":                  "one LAN at auto: the timeout rises and falls; after 1ms n1 loses power",
+		"a leader that hears only its second link gives way":      "two LANs with heartbeats on the first: the check of n1 fails; the check of n1 recovers; after 544ms n2 receives nothing",
 		"it also outlasts a clean stop":                           "register: the disk of n1 is read-only; n2 is stopped",
 		"status notices the owner's second port":                  "two LANs with heartbeats on the first: the port of n1 is blocked on the second link",
 		"status notices the standby's second port":                "two LANs with heartbeats on the first: the port of n2 is blocked on the second link",
-	} {
-		s := parse(t, text)
-		if !playable(s) {
+	}
+	played := map[bool]bool{} // by layout.register
+	for _, name := range slices.Sorted(maps.Keys(sequences)) {
+		s := parse(t, sequences[name])
+		if !playable(s) || testing.Short() && played[s.layout.register] {
 			continue
 		}
+		played[s.layout.register] = true
 		t.Run(name, func(t *testing.T) {
 			if finding, _ := Play(t, s); finding != nil {
-				t.Errorf("%s\n%v", text, finding)
+				t.Errorf("%v\n%v", s, finding)
 			}
 		})
 	}
@@ -94,6 +102,9 @@ func TestSampleOfSequences(t *testing.T) {
 		if i%every == 0 && playable(s) {
 			sample = append(sample, s)
 		}
+	}
+	if testing.Short() {
+		sample = sample[:1]
 	}
 	for _, f := range PlayAll(t, sample) {
 		t.Error(f.Shrink(t))

@@ -128,7 +128,10 @@ func (w *wiring) Send(m *daemontest.Machine, name string, frame []byte) {
 		return
 	}
 	answer := func(delay time.Duration, mac net.HardwareAddr) {
-		w.deliver(hop+delay, from, link, w.claim(mac, f.asked, f.answerTo))
+		delivered := w.deliver(hop+delay, from, link, w.claim(mac, f.asked, f.answerTo))
+		if !delivered && w.receives(from, link) {
+			w.judge.lost[from] = append(lastSecond(w.judge.lost[from]), time.Now())
+		}
 	}
 	for to := range w.machines {
 		if to != from && f.broadcast && w.passes(from, to, link) && w.deliver(hop, to, link, frame) {

@@ -7,6 +7,26 @@ import (
 
 // This file is the table of exceptions in docs/safety.md. Change both together.
 
+// An exception is a row of that table. A test shows that the pair needs each.
+type exception int
+
+const (
+	lostPeerAndGateway exception = iota + 1
+	untestedGateway
+	loneStart
+	portWithoutArbiter
+	partialGroup
+	deafSurvivor
+	filteredLAN
+	thirdMachine
+	interruptedChange
+	laggingGateway
+	faultyDisk
+	droppedAdverts
+)
+
+func (h *history) allows(e exception) bool { return e != h.denied }
+
 // goneAfter is how long a node must have had its gateway without its peer: the 2 s of the table, and
 // the time to notice both.
 func goneAfter(timeout time.Duration) time.Duration {
@@ -23,6 +43,10 @@ const diskRetest = 2 * time.Second
 // A history is what the exceptions need to know of the past.
 type history struct {
 	c *conditions
+	// denied is an exception that a test does not allow, or 0.
+	denied exception
+	// united lasts while the daemons can connect to each other, and gatewayOff while the gateway has failed.
+	united, gatewayOff spell
 	// alone lasts while a node runs with its gateway and without its peer.
 	alone [2]spell
 	// free means that a node has had reason to think its peer gone, and so needs no gateway.
@@ -75,6 +99,8 @@ func (h *history) note(before *conditions) {
 	h.interrupted = (h.interrupted || h.settings > 0) && !c.together()
 	h.bridged.set(c.forwards() && !c.advertsDropped && c.runs(0) && c.runs(1) && c.hasGateway(0) && c.hasGateway(1))
 	h.hindered.set(c.filtered() && c.together() || h.hindered.within(retest) && !c.together())
+	h.united.set(c.together())
+	h.gatewayOff.set(c.gateway.off)
 	h.warned = h.warned && c.gateway.off
 }
 
@@ -85,7 +111,7 @@ func (h *history) aloneFor(node int) time.Duration {
 
 // slack is the extra time for a takeover by probes alone, and for an election that waits for a disk.
 func (h *history) slack() (d time.Duration) {
-	if h.c.advertsDropped {
+	if h.c.advertsDropped && h.allows(droppedAdverts) {
 		d += h.c.timeout / 2
 	}
 	if h.c.nodes[0].slowDisk || h.c.nodes[1].slowDisk {
@@ -99,35 +125,51 @@ func (h *history) slack() (d time.Duration) {
 
 // maySilence reports whether raftvip need not serve an address that VRRP serves.
 func (j *judge) maySilence(a *address) bool {
-	c := j.c
-	partial := func(node int) bool {
-		return j.distrusted[node] || slices.ContainsFunc(j.ordered, func(o *address) bool { return !c.fit(node, o.instance) || !c.reachable(node, o.link) })
-	}
 	for node := range 2 {
-		if !j.master(a, node) || !c.reachable(node, a.link) {
-			continue
-		}
-		switch peer := 1 - node; {
-		case c.register:
+		switch {
+		case !j.master(a, node) || !j.c.reachable(node, a.link):
+		case j.c.register:
 			return j.waitsForVote(a, node)
-		case j.hindered.within(retest) && a.lastOwner != node:
-			return true // it would not notice a live owner
-		case c.gatewayLags() && !c.together() && (c.runs(peer) || j.aloneFor(node) < goneAfter(c.timeout)+time.Second):
-			return true // its lease waits for the gateway until the peer is gone
-		case j.interrupted:
-			return true // one pair may be replacing another
-		case time.Since(j.startedAt[node]) < c.startupHold():
-			return true // it has just started
-		case j.unwritable[node].within(diskRetest) && (c.hasPeer() || j.unwritable[node].since.Before(j.startedAt[node])):
-			return true // it cannot be elected, or cannot start
-		case !c.noGateway && !c.hasGateway(node) && (!c.hasPeer() || time.Since(j.startedAt[peer]) < c.startupHold()) && !j.free[node]:
-			return true // it has lost its peer and its gateway
-		case a.answers[peer] && c.carrier(peer, a.link) && c.hasPeer() && (a.link != 0 || !c.hasGateway(node)):
-			return true // the owner's port stops forwarding on a LAN without the gateway
-		case !c.separate && (partial(node) || c.advertsDropped && !c.hasPeer()) && c.runs(peer) && slices.ContainsFunc(j.ordered, func(o *address) bool { return o.answers[peer] }):
-			return true // each node can serve only a part of the group, or cannot learn that its peer could serve more
-		case (c.stranger || c.gateway.proxies) && !j.met[node]:
-			return true // it takes a third machine for its peer
+		case j.reconnects(), j.excuses(a, node):
+			return true
+		}
+	}
+	return false
+}
+
+// reconnects reports whether the daemons have just met again. A short timeout does not speed up their connections.
+func (j *judge) reconnects() bool {
+	return j.c.timeout < Timeout && j.united.on && j.united.length() < Timeout
+}
+
+// excuses reports whether an exception lets a node be silent under the LAN tie-breaker.
+func (j *judge) excuses(a *address, node int) bool {
+	c, peer := j.c, 1-node
+	starts := func(node int) bool { return time.Since(j.startedAt[node]) < c.startupHold() }
+	cannotServe := func(o *address) bool { return !c.fit(node, o.instance) || !c.reachable(node, o.link) }
+	var (
+		needsGateway     = !c.noGateway && !j.free[node] && (!c.hasPeer() || starts(peer))
+		peerIsGone       = !c.runs(peer) && j.aloneFor(node) >= goneAfter(c.timeout)+time.Second
+		peerSeemsWell    = a.answers[peer] && c.carrier(peer, a.link) && c.hasPeer()
+		peerHasGroup     = !c.separate && c.runs(peer) && slices.ContainsFunc(j.ordered, func(o *address) bool { return o.answers[peer] })
+		cannotStart      = j.unwritable[node].since.Before(j.startedAt[node])
+		failedLongBefore = j.united.until.Sub(j.gatewayOff.since) > 2*time.Second
+	)
+	for e, applies := range [...]bool{
+		lostPeerAndGateway: needsGateway && !c.hasGateway(node) && !failedLongBefore,
+		untestedGateway:    needsGateway && !c.hasGateway(node) && failedLongBefore,
+		loneStart:          starts(node),
+		portWithoutArbiter: peerSeemsWell && (a.link != 0 || !c.hasGateway(node)),
+		partialGroup:       peerHasGroup && (j.distrusted[node] || slices.ContainsFunc(j.ordered, cannotServe)),
+		filteredLAN:        j.hindered.within(retest) && a.lastOwner != node,
+		thirdMachine:       (c.stranger || c.gateway.proxies) && !j.met[node],
+		interruptedChange:  j.interrupted,
+		laggingGateway:     c.gatewayLags() && !c.together() && !peerIsGone,
+		faultyDisk:         j.unwritable[node].within(diskRetest) && (c.hasPeer() || cannotStart),
+		droppedAdverts:     peerHasGroup && c.advertsDropped && !c.hasPeer(),
+	} {
+		if applies && j.allows(exception(e)) {
+			return true
 		}
 	}
 	return false
@@ -156,12 +198,13 @@ func (j *judge) waitsForVote(a *address, node int) bool {
 // probesFail reports whether only probes are left, and those or their answers are lost. VRRP would have
 // two masters too if the switch dropped its advertisements.
 func (j *judge) probesFail(a *address) bool {
-	return j.c.filtered() || j.c.advertsDropped && !(j.c.passes(0, 1, a.link) && j.c.passes(1, 0, a.link))
+	passes := j.c.passes(0, 1, a.link) && j.c.passes(1, 0, a.link)
+	return j.c.filtered() || j.c.advertsDropped && !passes && j.allows(droppedAdverts)
 }
 
 // deafOwner reports whether a node takes its peer for gone, and cannot learn otherwise because it
 // receives nothing. It keeps the address, but gets no request to answer.
 func (j *judge) deafOwner(a *address) bool {
 	deaf := func(node int) bool { return j.free[node] && !j.c.receives(node, a.link) }
-	return deaf(0) || deaf(1)
+	return j.allows(deafSurvivor) && (deaf(0) || deaf(1))
 }

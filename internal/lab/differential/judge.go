@@ -8,7 +8,8 @@ import (
 )
 
 // maxARP is the most ARP frames that a node with one address may send in a second, from the default timeout up.
-const maxARP = 15
+// No frame that a lease waits for is held back, so several faults within a second may add crowdedARP.
+const maxARP, crowdedARP = 15, 3
 
 // servedWithin is how long VRRP may serve an address that raftvip does not. That time starts no
 // earlier than a timeout after an event: VRRP needs as long unless its master happens to be elsewhere.
@@ -53,8 +54,10 @@ type judge struct {
 	// step is the last event, which happened at stepAt.
 	step   string
 	stepAt time.Time
-	// arp has the times of each node's last frames.
-	arp [maxNodes][]time.Time
+	// crowdedAt is when an event last followed another, or its takeover, within a second.
+	crowdedAt time.Time
+	// arp has the times of each node's last frames, and lost those of the answers that a lossy LAN kept from it.
+	arp, lost [maxNodes][]time.Time
 	// finding is nil while all promises hold. Nothing is judged unless active is set.
 	finding *Finding
 	active  bool
@@ -197,7 +200,8 @@ func (j *judge) tolerated(a *address) time.Duration {
 	return 0
 }
 
-// countARP records a frame of a node. A node that loses the address and regains it has to announce that too.
+// countARP records a frame of a node. A node that loses the address and regains it has to announce that too, and a
+// lease waits for the repetition of a question whose answer was lost.
 func (j *judge) countARP(node int) {
 	if j.c.timeout < Timeout || node >= firstNeighbour {
 		return
@@ -205,7 +209,12 @@ func (j *judge) countARP(node int) {
 	earlier := func(at time.Time) bool { return at.Before(j.startedAt[node]) } // a daemon knows only its own frames
 	j.arp[node] = append(slices.DeleteFunc(lastSecond(j.arp[node]), earlier), time.Now())
 	first := j.ordered[0]
-	if retakes := min(len(lastSecond(first.takes[node])), len(lastSecond(first.ends[node]))); len(j.ordered) == 1 && len(j.arp[node]) > maxARP+retakes {
+	retakes := min(len(lastSecond(first.takes[node])), len(lastSecond(first.ends[node])))
+	most := maxARP + retakes + len(lastSecond(j.lost[node]))
+	if time.Since(j.crowdedAt) < time.Second+j.c.servedWithin() {
+		most += crowdedARP
+	}
+	if len(j.ordered) == 1 && len(j.arp[node]) > most {
 		j.find(Noisy, time.Now(), "n%d sends %d frames in a second", node+1, len(j.arp[node]))
 	}
 }

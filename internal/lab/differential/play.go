@@ -88,7 +88,7 @@ func (w *world) finding() *Finding {
 
 // apply begins a fault, or ends it if it is in force. settled means that status has had time to notice the last one.
 func (w *world) apply(e *event, settled bool) {
-	at := slices.Index(w.lasting, e)
+	at, first := slices.Index(w.lasting, e), len(w.lasting) == 0
 	words, promised := e.begins, settled && at < 0 && e.loss && w.promised(e.node)
 	if at >= 0 {
 		words, w.lasting = e.ends, slices.Delete(w.lasting, at, at+1)
@@ -99,6 +99,11 @@ func (w *world) apply(e *event, settled bool) {
 	w.locked(func() {
 		j := w.judge
 		j.observe()
+		takes := j.ordered[0].takes
+		justTaken := len(lastSecond(takes[0]))+len(lastSecond(takes[1])) > 0
+		if justTaken && !first || !settled && time.Since(j.stepAt) < time.Second {
+			j.crowdedAt = time.Now()
+		}
 		j.step, j.stepAt, j.tested = words, time.Now(), false
 		for _, a := range j.ordered {
 			ours, _ := j.owners(a)

@@ -1,6 +1,7 @@
 package differential
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -44,6 +45,9 @@ func sampledEvents(l *layout, basic []*event) (all []*event) {
 	for _, e := range all {
 		e.sampled = true
 	}
+	if l.auto {
+		all = append(all, falling(named(all, "n2 freezes twice")))
+	}
 	return all
 }
 
@@ -57,6 +61,38 @@ func twice(e *event) *event {
 			w.wait(rest)
 		}
 	}}
+}
+
+const fallWords = "the timeout rises and falls"
+
+// falling lets pauses raise the timeout of a healthy pair. By itself it would fall after eight days, so a
+// reload sets a limit, which lowers the same floor. The next event may fall into that change.
+func falling(pauses *event) *event {
+	reload := func(w *world, auto bool) error {
+		l, m := *w.layout, w.machines[0]
+		l.auto = auto
+		m.WriteConfig(l.file(0, false))
+		return call(m, api.PathReload, api.ReloadRequest{})
+	}
+	apply := func(w *world, _ bool) {
+		if len(w.lasting) > 0 || w.awaitHealth() != nil {
+			return
+		}
+		err := reload(w, true)
+		w.wait(2 * time.Second) // until the peer knows that the limit is lifted
+		pauses.apply(w, true)
+		w.wait(5 * time.Second)
+		node := w.machines[0].Node()
+		raised := node.Known().Heartbeat
+		err = errors.Join(err, reload(w, false))
+		for began := time.Now(); node.Known().Heartbeat == raised; w.wait(5 * time.Millisecond) {
+			if err != nil || time.Since(began) > recoverWithin {
+				w.t.Errorf("the timeout does not fall from %v: %v", raised.Current, err)
+				return
+			}
+		}
+	}
+	return &event{begins: fallWords, slot: pauses.slot, patched: true, apply: apply, repeat: func(w *world) error { return reload(w, true) }}
 }
 
 // addNeighbours forms a second pair, which has the same secret and another address. It is not judged.

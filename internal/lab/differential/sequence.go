@@ -124,6 +124,7 @@ func Short() (all []Sequence) {
 		singles := all[len(all)-len(events):]
 		for _, one := range singles {
 			all = append(all, one.testedLosses()...)
+			all = append(all, one.interruptedFalls()...)
 		}
 		for _, one := range singles {
 			for _, second := range events {
@@ -149,6 +150,18 @@ func (s Sequence) testedLosses() (all []Sequence) {
 		if three, possible := tested.then(step{event: loss}); possible && len(three.lasting()) == 2 {
 			all = append(all, three)
 		}
+	}
+	return all
+}
+
+// interruptedFalls lets each event hit a falling timeout, at some point of the change.
+func (s Sequence) interruptedFalls() (all []Sequence) {
+	if s.steps[0].begins != fallWords {
+		return nil
+	}
+	for i, e := range catalogue()[s.layout] {
+		two, _ := s.then(step{event: e, after: time.Millisecond << (i % 12)})
+		all = append(all, two)
 	}
 	return all
 }
