@@ -53,7 +53,7 @@ func compareWithVRRP(ctx context.Context, o vrrpOptions, verbose bool) error {
 		return fmt.Errorf("count the sequences: %w", err)
 	}
 	if o.to == 0 {
-		if err := show(play(ctx, "-test.run=^TestFormerFindings$")); err != nil {
+		if err := show(play(ctx, "-test.run=^Test(FormerFindings|EachExceptionIsNeeded)$")); err != nil {
 			return fmt.Errorf("former findings: %w", err)
 		}
 		o.to = short + o.longer
