@@ -183,9 +183,10 @@ model:
 	internal/lab/model/check.sh $(ARGS)
 
 # sim runs 10 000 faults against real Raft in virtual time, and as many each against many groups
-# and against short logs.
+# and against short logs. A seed replays exactly: ARGS="-seed 7 -seeds 1 -v".
 sim:
-	RAFTVIP_SIM_FAULTS=$${RAFTVIP_SIM_FAULTS:-10000} $(GO) test -count=1 -v -run 'TestSimulation' -timeout 30m ./cluster/group
+	$(GO) test -count=1 -run TestSimulationFinds ./cluster/group
+	$(GO) run ./internal/lab/cmd/sim -group -seed $${RAFTVIP_SEED:-1} -faults 100 -seeds $$((($${RAFTVIP_SIM_FAULTS:-10000} + 99) / 100)) $(ARGS)
 
 # sim-nodes runs whole nodes in virtual time, deterministically; ARGS are its flags, such as "-seed 7 -v".
 sim-nodes:

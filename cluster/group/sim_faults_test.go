@@ -29,6 +29,7 @@ func (s *sim) fault() {
 		{"frozen-transfer", 6, s.frozenTransfer},
 		{"member", 3, s.member},
 		{"disk", 5, s.disk},
+		{"failed-write", 8, s.failWrites},
 		{"heartbeat", 5, s.heartbeat},
 	}
 	if s.o.many {
@@ -261,6 +262,26 @@ func (s *sim) disk(h *simHost) {
 	s.note("disk of %s hangs for %v", h.name, d)
 	h.hangDisk()
 	s.after(d, h.freeDisk)
+}
+
+// failWrites makes the writes of entries fail for a while. It aims at the two writes after which Raft's
+// memory differs from its log: a leader's change of the voters, and a follower's replacement of entries.
+func (s *sim) failWrites(h *simHost) {
+	if s.o.raw || h.proc == nil { // bare Raft does not recover from them
+		return
+	}
+	if s.rng.IntN(2) == 0 {
+		s.note("isolate %s with entries that are not committed", h.name)
+		s.others(h, 1, func(o *simHost) { s.alter(h, o, 3*s.hb, func(l *simLink) { l.cut(false) }) })
+		s.propose()
+		s.advance(2 * s.hb)
+	} else if !s.o.many {
+		s.member(s.hosts[s.rng.IntN(len(s.hosts))])
+	}
+	d, disk := s.hb+s.span(12), h.store
+	s.note("writes of %s fail for %v", h.name, d)
+	disk.failing.Store(true)
+	s.after(d, func() { disk.failing.Store(false) })
 }
 
 // heartbeat changes the heartbeat timeout, up or down.

@@ -26,6 +26,8 @@ type memStore struct {
 	unreadable atomic.Bool
 	// full: the next write of entries fails.
 	full atomic.Bool
+	// failing: every write of entries fails. Deletions succeed, as they can on a full disk.
+	failing atomic.Bool
 	// syncTime is the duration of one sync. As on a real disk, a vote takes one and entries two.
 	syncTime atomic.Int64
 
@@ -92,7 +94,7 @@ func (s *memStore) StoreLog(log *raft.Log) error { return s.StoreLogs([]*raft.Lo
 
 // StoreLogs implements raft.LogStore.
 func (s *memStore) StoreLogs(logs []*raft.Log) error {
-	if s.full.Swap(false) {
+	if s.full.Swap(false) || s.failing.Load() {
 		return syscall.ENOSPC
 	}
 	s.sync(2)

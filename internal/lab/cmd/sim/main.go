@@ -1,6 +1,6 @@
 // Command sim runs whole daemons through random faults in virtual time, on the simulated machines of
 // internal/testutil/daemontest. The simulation itself is this package's test with the tag sim.
-// With -vrrp it runs internal/lab/differential instead.
+// With -vrrp it runs internal/lab/differential instead, and with -group the simulation of cluster/group.
 //
 // It is compiled with a deterministic Go runtime, so a seed replays exactly; the first seed runs
 // twice to prove that. Run sim in the root of the repository with an installed Go. A toolchain that
@@ -26,10 +26,10 @@ import (
 )
 
 type options struct {
-	seed, seeds, faults int
-	only                string
-	pair, verbose       bool
-	vrrp                vrrpOptions
+	seed, seeds, faults  int
+	only                 string
+	pair, group, verbose bool
+	vrrp                 vrrpOptions
 }
 
 func main() {
@@ -39,6 +39,7 @@ func main() {
 	flag.IntVar(&o.faults, "faults", 100, "how many faults for each seed")
 	flag.StringVar(&o.only, "only", "", "do only the faults whose name contains this text, one at a time")
 	flag.BoolVar(&o.pair, "pair", false, "simulate two nodes instead; the seeds start in turn with the tie-breakers register, lan and owner")
+	flag.BoolVar(&o.group, "group", false, "simulate only Raft and the lease: with one group, with many groups, and with short logs")
 	flag.BoolVar(&o.verbose, "v", false, "print the faults, who answers, and the nodes' logs")
 	flag.BoolVar(&o.vrrp.on, "vrrp", false, "compare a pair with two VRRP routers, in all sequences of one and two events and in longer ones")
 	flag.IntVar(&o.vrrp.longer, "longer", 6800, "with -vrrp: how many longer sequences")
@@ -64,11 +65,18 @@ func run(ctx context.Context, o options) error {
 	if o.pair && o.only != "" {
 		return errors.New("-only does not work with -pair")
 	}
+	if o.group && (o.pair || o.only != "") {
+		return errors.New("-group does not work with -pair or -only")
+	}
 	fmt.Fprintln(os.Stderr, "building the simulation ...")
 	if o.vrrp.on {
 		return compareWithVRRP(ctx, o.vrrp, o.verbose)
 	}
-	program, err := build(ctx, "./internal/lab/cmd/sim", "sim.test")
+	pkg, mode := "./internal/lab/cmd/sim", fmt.Sprintf("-pair=%t -only=%q", o.pair, o.only)
+	if o.group {
+		pkg, mode = "./cluster/group", "-group"
+	}
+	program, err := build(ctx, pkg, filepath.Base(pkg)+".test")
 	if err != nil {
 		return err
 	}
@@ -91,7 +99,7 @@ func run(ctx context.Context, o options) error {
 		}
 	}
 	if len(failed) > 0 {
-		return fmt.Errorf("seeds %v have failed; replay one with: go run ./internal/lab/cmd/sim -v -pair=%t -only=%q -faults %d -seed %d", failed, o.pair, o.only, o.faults, failed[0])
+		return fmt.Errorf("seeds %v have failed; replay one with: go run ./internal/lab/cmd/sim -v %s -faults %d -seed %d", failed, mode, o.faults, failed[0])
 	}
 	return nil
 }
@@ -122,9 +130,16 @@ func build(ctx context.Context, pkg, name string) (string, error) {
 
 // simulate runs a seed in a process of its own, as what libraries cache would differ in a second run.
 func simulate(ctx context.Context, program string, seed int, o options) ([]byte, error) {
-	cmd, cancel := simulation(ctx, time.Minute+time.Duration(o.faults)*3*time.Second, program, "-test.run=^TestNodes$", fmt.Sprint("-pair=", o.pair),
-		fmt.Sprint("-seed=", seed), fmt.Sprint("-faults=", o.faults), fmt.Sprint("-trace=", o.verbose), "-only="+o.only)
+	args := []string{"-test.run=^TestNodes$", fmt.Sprint("-pair=", o.pair), fmt.Sprint("-trace=", o.verbose), "-only=" + o.only}
+	if o.group {
+		args = []string{"-test.run=^TestSeed$"}
+	}
+	args = append(args, fmt.Sprint("-seed=", seed), fmt.Sprint("-faults=", o.faults))
+	cmd, cancel := simulation(ctx, time.Minute+time.Duration(o.faults)*3*time.Second, program, args...)
 	defer cancel()
+	if o.group && o.verbose {
+		cmd.Env = append(cmd.Env, "RAFTVIP_TEST_LOG=1")
+	}
 	out, err := cmd.CombinedOutput()
 	return bytes.TrimSuffix(out, []byte("PASS\n")), err
 }
