@@ -12,7 +12,4 @@
 // The subpackages state, store, group, lease and backup have what such a program needs. The
 // subpackages beat, port, identity and raftlog are parts of a node, and are not meant for other
 // programs. Wherever these packages take a logger, nil discards the messages.
-//
-// The package requires github.com/hashicorp/raft v1.8.0; see package
-// [github.com/raftvip/raftvip/cluster/group].
 package cluster

@@ -62,7 +62,7 @@ type Options struct {
 	// Content returns the instances of a new cluster, if this node bootstraps one. Nil means none.
 	Content func() []state.Instance
 	// Order returns the eligible nodes of a group, best first, without the lost leader (a node ID,
-	// or ""). The best node campaigns first. If Order is nil, Raft's own timers decide.
+	// or ""). The best node campaigns first. If Order is nil, random delays decide.
 	Order func(group, lost string) []string
 	// Lateness is the time by which the sinks shorten a lease.
 	Lateness time.Duration

@@ -27,8 +27,8 @@ const (
 	// An unanswered beat is repeated after 1/repeatShare of the interval. A lost segment would
 	// otherwise wait for TCP's retransmission timer of 200 ms.
 	repeatShare = 3
-	// askedFor is for how many intervals a group stays listed after its Raft has asked for a
-	// heartbeat. Beats from a live node must not hide a Raft that hangs.
+	// askedFor is for how many intervals a group stays listed after it has asked for a
+	// heartbeat. Beats from a live node must not hide a group that hangs.
 	askedFor = 2
 	// dialPause is the time between two attempts to connect to a node. ordinaryFor is the time
 	// until a node without support for beats is tried again.
@@ -244,7 +244,7 @@ func (s *Sender) Exchange(group, node, address string, term uint64) (Result, err
 		l = &listed{}
 		p.groups[group] = l
 	}
-	if term < l.term { // Raft's heartbeats of an earlier term go on while an append of that term hangs
+	if term < l.term { // a late heartbeat of an earlier term
 		s.mu.Unlock()
 		return Result{}, ErrNotLed
 	}
@@ -399,7 +399,7 @@ func (s *Sender) beatLocked(p *pair, now time.Duration) {
 			delete(p.groups, name)
 		case len(groups) < MaxGroups:
 			if len(l.waiters) > 0 {
-				l.asked = now // a waiting Raft counts as asking
+				l.asked = now // a waiting group counts as asking
 			}
 			groups = append(groups, Led{name, l.term})
 		}

@@ -127,6 +127,9 @@ func TestOnlyHeartbeatsAreCoalescedIntoBeats(t *testing.T) {
 	var resp raft.AppendEntriesResponse
 	send := func(req *raft.AppendEntriesRequest) error {
 		resp = raft.AppendEntriesResponse{}
+		if isHeartbeat(req) {
+			return r.trans.sendHeartbeat("b", "b", req, &resp)
+		}
 		return r.trans.AppendEntries("b", "b", req, &resp)
 	}
 	heartbeat := &raft.AppendEntriesRequest{RPCHeader: from("a"), Term: 2}

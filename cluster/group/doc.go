@@ -3,9 +3,7 @@
 // addresses originates here: only the group's [LeaseSink] is told when the lease is renewed or
 // revoked.
 //
-// The package requires github.com/hashicorp/raft v1.8.0 exactly. It does not fork that library,
-// but it writes three of its private fields through reflection, and it replaces its failure
-// detection, leader lease and network transport. A program that resolves another version still
-// compiles. [Open] then fails if one of the fields was renamed or changed its type, but it cannot
-// detect a change in their meaning. DESIGN.md in this directory has the details.
+// The package uses github.com/hashicorp/raft through its public API. It stops that library's timers,
+// and replaces its failure detection, heartbeats, leader lease and network transport. DESIGN.md in
+// this directory has the details.
 package group

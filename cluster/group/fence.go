@@ -422,13 +422,6 @@ func (f *fence) release(term uint64, voters []string) (seq uint64) {
 	return seq
 }
 
-// released reports whether the lease of term was given up, so that leadership may be transferred.
-func (f *fence) released(term uint64) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.ledger.Released(term)
-}
-
 // releasedVoters returns the term, the sequence number of its last release, and the voters that
 // have not renewed their promises since.
 func (f *fence) releasedVoters() (term, seq uint64, voters []string) {

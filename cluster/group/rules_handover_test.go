@@ -2,6 +2,7 @@ package group
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"testing"
 	"time"
@@ -13,72 +14,67 @@ import (
 
 // Planned moves: what is said, and what counts of it.
 
+// A releaseWatcher calls before ahead of each release.
+type releaseWatcher struct {
+	PeerCaller
+	before func()
+}
+
+func (w releaseWatcher) CallRelease(ctx context.Context, id, address string, r Release) error {
+	w.before()
+	return w.PeerCaller.CallRelease(ctx, id, address, r)
+}
+
 func TestNoHandOverBeforeRelease(t *testing.T) {
-	r := newRig(t, 1).awake().leads(2)
-	timeoutNow := func() error {
-		r.trans.transfer.Store(&pendingTransfer{to: "b", release: func() (func(), error) { return func() {}, nil }})
-		return r.trans.TimeoutNow("b", "b", &raft.TimeoutNowRequest{}, &raft.TimeoutNowResponse{})
-	}
-	if err := timeoutNow(); !errors.Is(err, errNotReleased) {
-		t.Errorf("with a lease: %v", err)
-	}
-	seq := r.fence.release(2, []string{"b", "c"})
-	if r.sink.revoked != 2 || r.sink.until != 0 {
-		t.Error("released, and still answering")
-	}
-	if err := timeoutNow(); err != nil {
-		t.Errorf("released: %v", err)
-	}
-	r.fence.promiseRenewed(2, seq, "c", r.now())
-	if err := timeoutNow(); !errors.Is(err, errNotReleased) {
-		t.Errorf("after the release was taken back: %v", err)
-	}
+	directed(t, 3, func(s *sim, owner *simHost, others []*simHost) {
+		g := owner.proc.group
+		g.peers = releaseWatcher{g.peers, func() {
+			if owner.answers() {
+				t.Error("a voter is released while the leader answers")
+			}
+		}}
+		testutil.Must(s.t, g.Transfer(s.t.Context(), others[0].id, "test", false))
+		s.within(s.hb, "the target owns", others[0].answers)
+	})
 }
 
-// Raft may ask late, when the hand-over was given up and the voters are bound again.
-func TestNoReleaseAfterTheHandOverIsOver(t *testing.T) {
-	freed, stopped := 0, 0
-	h := &pendingTransfer{to: "b", release: func() (func(), error) { freed++; return func() { stopped++ }, nil }}
+func TestTimeoutNowIsNeitherSentNorAccepted(t *testing.T) {
 	r := newRig(t, 1).awake().leads(2)
-	timeoutNow := func(id raft.ServerID) error {
-		return r.trans.TimeoutNow(id, "b", &raft.TimeoutNowRequest{}, &raft.TimeoutNowResponse{})
-	}
-	r.trans.transfer.Store(h)
-	if err := timeoutNow("b"); !errors.Is(err, errNotReleased) || freed != 0 {
-		t.Errorf("with a lease: %v, freed %d times", err, freed)
-	}
 	r.fence.release(2, []string{"b", "c"})
-	if err := timeoutNow("b"); err != nil || freed != 1 || len(r.net.sent) != 1 {
-		t.Errorf("released: %v, freed %d times, sent %v", err, freed, r.net.sent[1:])
+	if err := r.trans.TimeoutNow("b", "b", &raft.TimeoutNowRequest{}, &raft.TimeoutNowResponse{}); !errors.Is(err, errNotReleased) || len(r.net.sent) != 1 {
+		t.Errorf("%v, sent %v", err, r.net.sent[1:])
 	}
-	if err := timeoutNow("c"); !errors.Is(err, errNotReleased) {
-		t.Errorf("to a node that nothing is handed to: %v", err)
-	}
-	h.end()()
-	if err := timeoutNow("b"); !errors.Is(err, errNotReleased) || freed != 1 || stopped != 1 {
-		t.Errorf("over: %v, freed %d times, calls ended %d times", err, freed, stopped)
-	}
-	r.trans.transfer.Store(nil)
-	if err := timeoutNow("b"); !errors.Is(err, errNotReleased) || len(r.net.sent) != 1 {
-		t.Errorf("nothing under way: %v, sent %v", err, r.net.sent[1:])
+	if a := r.ask(&raft.TimeoutNowRequest{RPCHeader: from("b")}); a.Error == nil || r.raftAsked() > 0 {
+		t.Errorf("Raft was asked, and the reply is %+v", a)
 	}
 }
 
-// Raft would stand again, and give up what it has just won.
-func TestLateTimeoutNowStartsNoElection(t *testing.T) {
-	r := newRig(t, 1).awake()
-	for _, following := range []bool{true, false} {
-		r.mu.Lock()
-		r.following = following
-		r.mu.Unlock()
-		before := r.raftAsked()
-		if a := r.ask(&raft.TimeoutNowRequest{}); a.Error != nil {
-			t.Error(a.Error)
+// Raft would campaign again, and give up what it has just won.
+func TestRepeatedReleaseStartsNoElection(t *testing.T) {
+	directed(t, 3, func(s *sim, owner *simHost, others []*simHost) {
+		term, target := owner.proc.raft.CurrentTerm(), others[0].proc.group
+		s.move(owner, others[0])
+		target.takeOver(term)
+		if !target.leads(term + 1) {
+			t.Errorf("%v in term %d, after term %d", target.role(), target.raft.CurrentTerm(), term)
 		}
-		if asked := r.raftAsked() > before; asked != following {
-			t.Errorf("following %v: Raft was asked: %v", following, asked)
+	})
+}
+
+func TestTransferAmidWritesNeedsOneElection(t *testing.T) {
+	directed(t, 3, func(s *sim, owner *simHost, others []*simHost) {
+		g, term := owner.proc.group, owner.proc.raft.CurrentTerm()
+		owner.store.syncTime.Store(int64(time.Millisecond))
+		for range 3 {
+			go func() {
+				for g.Barrier(s.t.Context()) == nil {
+				}
+			}()
 		}
-	}
+		s.advance(time.Millisecond)
+		testutil.Must(s.t, g.Transfer(s.t.Context(), others[0].id, "test", false))
+		s.within(s.hb/2, "the target wins", func() bool { return others[0].proc.group.leads(term + 1) })
+	})
 }
 
 func TestLeaseReturnsAfterAFailedHandOverOnlyWithNewPromises(t *testing.T) {

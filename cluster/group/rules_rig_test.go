@@ -51,6 +51,10 @@ func (g *rigGroup) termSaved() bool     { return g.saved == nil || g.saved() }
 func (g *rigGroup) logView() logView    { return logView{term: g.leader} }
 func (g *rigGroup) sendingAlone(string) {}
 
+func (g *rigGroup) deliver(t turn, rpc raft.RPC) raft.RPCResponse { return t.ask(rpc) }
+
+func (g *rigGroup) collects(req *raft.RequestPreVoteRequest) bool { return g.campaigns(req.Term - 1) }
+
 func (g *rigGroup) campaigns(term uint64) bool { return term != 0 && term == g.candidate }
 
 func (g *rigGroup) replicatesTo(raft.ServerID, raft.ServerAddress) bool { return g.leader != 0 }

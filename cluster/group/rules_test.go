@@ -41,7 +41,7 @@ package group
 // Planned moves, and leaders that give up (rules_handover_test.go)
 //
 //	hand-over while the old lease runs         TestNoHandOverBeforeRelease, TestTransferWithLateReplies
-//	release that begins after it was undone    TestNoReleaseAfterTheHandOverIsOver
+//	release that begins after it was undone    TestTimeoutNowIsNeitherSentNorAccepted
 //	released term bound again by heartbeats    lease.TestReleaseEndsThePromiseOfItsTerm
 //	failed hand-over, voters still free        TestLeaseReturnsAfterAFailedHandOverOnlyWithNewPromises
 //	release that arrives after its rebind      lease.TestWithdrawnReleaseDoesNotEndAPromise

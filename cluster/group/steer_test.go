@@ -17,7 +17,7 @@ func TestCampaignDelayFollowsRank(t *testing.T) {
 		delay      time.Duration
 		stand      bool
 	}{
-		{"nothing known: Raft's own timers", nil, "a", 3, h, 0, true},
+		{"nothing known", nil, "a", 3, h, 0, true},
 		{"the best goes at once", order, "a", 3, h, 0, true},
 		{"the next waits a step", order, "b", 3, h, rankStep, true},
 		{"and the next two", order, "c", 3, h, 2 * rankStep, true},

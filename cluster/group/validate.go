@@ -47,8 +47,6 @@ func validate(command any, own logView) error {
 		return errors.Join(validateHeader(req.RPCHeader), validateTerm(req.Term, own), validatePosition(req.LastLogIndex, req.LastLogTerm))
 	case *raft.RequestPreVoteRequest:
 		return errors.Join(validateHeader(req.RPCHeader), validateTerm(req.Term, own), validatePosition(req.LastLogIndex, req.LastLogTerm))
-	case *raft.TimeoutNowRequest:
-		return nil // generated locally; see Group.Released
 	}
 	return fmt.Errorf("%w: unknown request %T", errMessage, command)
 }

@@ -8,6 +8,7 @@ import (
 // wakeups are the channels that wake the loops of Run. All but leadership are used with Signal.
 type wakeups struct {
 	leadership chan bool     // Raft's NotifyCh
+	observed   chan struct{} // the role, the leader or the peers have changed: Run
 	role       chan struct{} // Raft's role or leader may have changed: detectLeaderFailure
 	renew      chan struct{} // this node began to lead, or was fenced out: Run
 	pace       chan struct{} // extra heartbeats may be needed: sendExtraHeartbeats
@@ -20,6 +21,7 @@ func newWakeups() wakeups {
 	signal := func() chan struct{} { return make(chan struct{}, 1) }
 	return wakeups{
 		leadership: make(chan bool, 16),
+		observed:   signal(),
 		role:       signal(), renew: signal(), pace: signal(), lease: signal(), released: signal(), campaign: signal(),
 	}
 }

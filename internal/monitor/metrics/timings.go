@@ -144,7 +144,7 @@ type raftSink struct {
 
 // IncrCounterWithLabels implements gometrics.MetricSink.
 func (s *raftSink) IncrCounterWithLabels(key []string, n float32, _ []gometrics.Label) {
-	if slices.Equal(key, []string{"raft", "state", "candidate"}) {
+	if slices.Equal(key, []string{"raftvip", "election"}) { // from cluster/group
 		s.elections.Add(float64(n))
 	}
 }

@@ -119,11 +119,11 @@ func (w *world) begin(n *node, choice []fault) (f fault, heal func()) {
 }
 
 // checkWaiters finds requests to the third voter that have outlived their term or their pair. Only
-// each leader's heartbeat and append may wait.
+// each leader's append may wait.
 func (w *world) checkWaiters() {
 	stacks := make([]byte, 4<<20)
 	waiting := bytes.Count(stacks[:runtime.Stack(stacks, true)], []byte("(*thirdVoter).await("))
-	if groups := len(w.nodes[0].Node().Groups()); waiting == 0 || waiting > 2*groups {
+	if groups := len(w.nodes[0].Node().Groups()); waiting > groups {
 		w.fail("%d requests wait for the third voter in %d groups", waiting, groups)
 	}
 }

@@ -45,3 +45,20 @@ func TestFollowerCatchesUpAfterItCouldNotReplaceEntries(t *testing.T) {
 		s.awaitLog(deposed, next)
 	})
 }
+
+func TestConfigurationIsRestoredFromASnapshot(t *testing.T) {
+	directed(t, 1, func(s *sim, owner *simHost, _ []*simHost) {
+		g, added := owner.proc.group, raft.Server{Suffrage: raft.Voter, ID: "new", Address: "new:1"}
+		s.write(owner, beyondTrailing)
+		s.compact(owner)
+		owner.store.full.Store(true)
+		if err := g.SetServer(added, time.Second); !errors.Is(err, syscall.ENOSPC) {
+			t.Fatalf("the addition: %v", err)
+		}
+		s.quiet()
+		added.Suffrage = raft.Nonvoter
+		if err := g.SetServer(added, time.Second); err != nil || len(g.Voters()) != 1 {
+			t.Errorf("the next change: %v; voters %v", err, g.Voters())
+		}
+	})
+}
