@@ -13,7 +13,7 @@
     # YAML reads on and off as booleans.
     wanted: "{{ item.value | ternary('on', 'off') if item.value is boolean else '' if item.value is none else item.value }}"
     present: "{{ (raftvip_in_force.stdout | from_json).settings | selectattr('name', 'eq', flag) | first | default({'value': '', 'source': ''}) }}"
-  when: present.value != wanted if wanted != '' else present.source != 'default'
+  when: (present.value != wanted if wanted != '' else present.source != 'default')
   register: raftvip_set
   changed_when: raftvip_set.rc == 0 and (raftvip_set.stdout | from_json).changed
   until: raftvip_set.rc != 4
