@@ -74,6 +74,7 @@ func TestFormerFindings(t *testing.T) {
 		"a lone boot stays within the budget":                     "one LAN: the rack loses power; the rack boots; after 1.337s n2 is lost",
 		"the owner dies while the timeout falls":                  "one LAN at auto: the timeout rises and falls; after 1ms n1 loses power",
 		"a leader that hears only its second link gives way":      "two LANs with heartbeats on the first: the check of n1 fails; the check of n1 recovers; after 544ms n2 receives nothing",
+		"a node that boots in that change takes over":             "one LAN at auto: the timeout rises and falls; after 260ms n1 sends nothing; after 76ms n1 loses power; after 98ms n1 boots; after 121ms the port of n2 is blocked",
 		"it also outlasts a clean stop":                           "register: the disk of n1 is read-only; n2 is stopped",
 		"status notices the owner's second port":                  "two LANs with heartbeats on the first: the port of n1 is blocked on the second link",
 		"status notices the standby's second port":                "two LANs with heartbeats on the first: the port of n2 is blocked on the second link",

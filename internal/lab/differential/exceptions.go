@@ -40,6 +40,9 @@ func (c *conditions) startupHold() time.Duration { return 2*time.Second + c.time
 // diskRetest is how soon a daemon notices that its disk can be written again.
 const diskRetest = 2 * time.Second
 
+// linksEvery is how often a daemon reads its links at most.
+const linksEvery = 100 * time.Millisecond
+
 // A history is what the exceptions need to know of the past.
 type history struct {
 	c *conditions
@@ -63,8 +66,8 @@ type history struct {
 	// tested means that both nodes have tested the LAN since it last changed, and warned that such a
 	// test has found the gateway silent.
 	tested, warned bool
-	// rewiredAt is when a link last failed or returned.
-	rewiredAt time.Time
+	// rewiredAt is when a link last failed or returned, and flappedAt when a carrier returned within linksEvery of that.
+	rewiredAt, flappedAt time.Time
 	// settings counts the runs of "tiebreak set". interrupted means that the daemons have been apart since one.
 	settings    int
 	interrupted bool
@@ -92,6 +95,9 @@ func (h *history) note(before *conditions) {
 		h.unwritable[node].set(c.nodes[node].readOnly)
 		h.alone[node].set(c.runs(node) && c.hasGateway(node) && !c.hasPeer())
 		h.met[node] = !c.nodes[node].down && (h.met[node] || before.hasPeer() && time.Since(h.rewiredAt) > time.Second)
+		if !before.carrier(node, 0) && c.carrier(node, 0) && time.Since(h.rewiredAt) < linksEvery {
+			h.flappedAt = time.Now()
+		}
 		if before.nodes[node].ports != c.nodes[node].ports || before.isolated != c.isolated || before.runs(node) != c.runs(node) {
 			h.rewiredAt = time.Now()
 		}
@@ -137,22 +143,27 @@ func (j *judge) maySilence(a *address) bool {
 	return false
 }
 
-// reconnects reports whether the daemons have just met again. A short timeout does not speed up their connections.
+// reconnects reports whether the daemons have just met again, or a link has flapped. A short timeout speeds up
+// neither their connections nor their reading of the links.
 func (j *judge) reconnects() bool {
-	return j.c.timeout < Timeout && j.united.on && j.united.length() < Timeout
+	justMet := j.united.on && j.united.length() < Timeout
+	return j.c.timeout < Timeout && (justMet || time.Since(j.flappedAt) < linksEvery)
 }
 
 // excuses reports whether an exception lets a node be silent under the LAN tie-breaker.
 func (j *judge) excuses(a *address, node int) bool {
 	c, peer := j.c, 1-node
 	starts := func(node int) bool { return time.Since(j.startedAt[node]) < c.startupHold() }
+	cannotStart := func(node int) bool {
+		return j.unwritable[node].within(diskRetest) && j.unwritable[node].since.Before(j.startedAt[node])
+	}
 	cannotServe := func(o *address) bool { return !c.fit(node, o.instance) || !c.reachable(node, o.link) }
 	var (
-		needsGateway     = !c.noGateway && !j.free[node] && (!c.hasPeer() || starts(peer))
+		needsGateway     = !c.noGateway && !j.free[node] && (!c.hasPeer() || starts(peer) || cannotStart(peer))
 		peerIsGone       = !c.runs(peer) && j.aloneFor(node) >= goneAfter(c.timeout)+time.Second
 		peerSeemsWell    = a.answers[peer] && c.carrier(peer, a.link) && c.hasPeer()
 		peerHasGroup     = !c.separate && c.runs(peer) && slices.ContainsFunc(j.ordered, func(o *address) bool { return o.answers[peer] })
-		cannotStart      = j.unwritable[node].since.Before(j.startedAt[node])
+		apart            = !c.together() || starts(peer) || cannotStart(peer)
 		failedLongBefore = j.united.until.Sub(j.gatewayOff.since) > 2*time.Second
 	)
 	for e, applies := range [...]bool{
@@ -164,8 +175,8 @@ func (j *judge) excuses(a *address, node int) bool {
 		filteredLAN:        j.hindered.within(retest) && a.lastOwner != node,
 		thirdMachine:       (c.stranger || c.gateway.proxies) && !j.met[node],
 		interruptedChange:  j.interrupted,
-		laggingGateway:     c.gatewayLags() && !c.together() && !peerIsGone,
-		faultyDisk:         j.unwritable[node].within(diskRetest) && (c.hasPeer() || cannotStart),
+		laggingGateway:     c.gatewayLags() && apart && !peerIsGone,
+		faultyDisk:         j.unwritable[node].within(diskRetest) && c.hasPeer() || cannotStart(node),
 		droppedAdverts:     peerHasGroup && c.advertsDropped && !c.hasPeer(),
 	} {
 		if applies && j.allows(exception(e)) {

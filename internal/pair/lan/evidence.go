@@ -23,7 +23,8 @@ const (
 // timing is the heartbeat timeout, and the time between two heartbeats.
 type timing struct{ promise, pace time.Duration }
 
-func (t timing) tick() time.Duration { return t.promise / tickShare }
+// tick follows the pace while the timeout changes. A promise is then the longer one, and a lease the shorter.
+func (t timing) tick() time.Duration { return min(t.promise/tickShare, t.pace/9) }
 
 // answerLasts is the longest time between questions that sustains a lease: 0.7 timeouts.
 func (t timing) answerLasts() time.Duration { return t.pace * 21 / 10 }

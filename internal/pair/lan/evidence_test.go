@@ -36,6 +36,14 @@ func TestSlowGatewayIsAskedEarlier(t *testing.T) {
 	}
 }
 
+func TestAnswerRenewsALeaseInTimeWhileTheTimeoutChanges(t *testing.T) {
+	changing := timing{8 * timeout, usual.pace}
+	// The loop may send the question a tick late, and reads the answer after another.
+	if renewed := changing.askEvery() + 2*changing.tick(); !changing.recent(start+renewed, start) {
+		t.Errorf("the next answer counts after %v", renewed)
+	}
+}
+
 func TestWhenThePeerCountsAsGone(t *testing.T) {
 	for name, tt := range map[string]struct {
 		reach reach
