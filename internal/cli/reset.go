@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,14 +55,19 @@ type reset struct {
 	cmd        *cobra.Command
 	raft       config.Raft
 	yes, force bool
+
+	// What the data directory says.
+	id      store.Identity
+	secret  pki.Secret
+	members []string
 }
 
 // A resetPlan says how a node gets out of its cluster.
 type resetPlan struct {
 	// live means that the daemon runs as a member, and leaves that there is another member to ask.
 	live, leaves bool
-	// listed means that the other members will go on listing the node.
-	listed bool
+	// listed means that the other members will go on listing the node, and removed that one has said that they do not.
+	listed, removed bool
 	// risk says why the reset may cause an outage, or is "". instead avoids that.
 	risk, instead string
 }
@@ -76,6 +82,7 @@ func (r *reset) run(ctx context.Context) error {
 	case errors.Is(unreadable, os.ErrPermission):
 		return unreadable
 	}
+	r.id, r.secret, r.members = id, secret, cache.Addresses
 	var st api.Status
 	silent := ask(r.cmd, r.g, api.PathStatus, struct{}{}, &st)
 	var plan resetPlan
@@ -89,7 +96,7 @@ func (r *reset) run(ctx context.Context) error {
 	case isLiveMember(st):
 		plan = planOfMember(st)
 	default:
-		plan = r.planOfAbsentee(ctx, id, secret, cache.Addresses)
+		plan = r.planOfAbsentee(ctx)
 	}
 	if plan.risk != "" && !r.force {
 		return refuseReset(plan.risk, plan.instead)
@@ -97,7 +104,7 @@ func (r *reset) run(ctx context.Context) error {
 	if err := r.confirm(plan); err != nil {
 		return err
 	}
-	return r.apply(ctx, plan, id.Name)
+	return r.apply(ctx, plan)
 }
 
 func refuseReset(risk, instead string) error {
@@ -120,25 +127,25 @@ func planOfMember(st api.Status) resetPlan {
 }
 
 // planOfAbsentee asks the other members whether they can do without a node that serves nothing now.
-func (r *reset) planOfAbsentee(ctx context.Context, id store.Identity, secret pki.Secret, members []string) resetPlan {
-	plan := resetPlan{listed: len(members) > 0}
-	if !plan.listed || !id.HasLog { // it has never voted
+func (r *reset) planOfAbsentee(ctx context.Context) resetPlan {
+	plan := resetPlan{listed: len(r.members) > 0}
+	if !plan.listed || !r.id.HasLog { // it has never voted
 		return plan
 	}
 	external, _ := pki.LoadExternal(r.raft.TLS.CA, r.raft.TLS.Cert, r.raft.TLS.Key) // without it no member answers
-	for _, address := range members {
+	for _, address := range r.members {
 		r.g.progress(r.cmd, "asking "+address+" whether the cluster needs this node")
 		ctx, cancel := context.WithTimeout(ctx, noDaemonWait)
-		hello, err := cluster.Ask(ctx, address, secret, external, id.NodeID)
+		hello, err := cluster.Ask(ctx, address, r.secret, external, r.id.NodeID)
 		cancel()
-		switch ledByAnother := hello.LeaderID != "" && hello.LeaderID != id.NodeID; {
+		switch ledByAnother := hello.LeaderID != "" && hello.LeaderID != r.id.NodeID; {
 		case wasRemoved(err):
-			return resetPlan{}
+			return resetPlan{removed: true}
 		case ledByAnother:
 			return plan
 		}
 	}
-	plan.risk = id.Name + " does not take part in its cluster now, and no member confirms a majority without it"
+	plan.risk = r.id.Name + " does not take part in its cluster now, and no member confirms a majority without it"
 	plan.instead = "start raftvip here and on the other nodes, so that this one can leave"
 	return plan
 }
@@ -159,7 +166,7 @@ func (r *reset) confirm(plan resetPlan) error {
 	if plan.leaves {
 		fmt.Fprintln(talk, "This node will hand its addresses over and leave the cluster.")
 	}
-	fmt.Fprintf(talk, "raftvip will be stopped and disabled here. A backup stays in %s.\nReset %s? Type yes: ", r.raft.DataDir, r.raft.NodeID)
+	fmt.Fprintf(talk, "raftvip will be stopped and disabled here. A backup stays in %s.\nReset %s? Type yes: ", r.raft.DataDir, cmp.Or(r.id.Name, r.raft.NodeID))
 	line, err := bufio.NewReader(io.LimitReader(r.cmd.InOrStdin(), 4096)).ReadString('\n')
 	fmt.Fprintln(talk)
 	switch {
@@ -171,7 +178,7 @@ func (r *reset) confirm(plan resetPlan) error {
 	return errors.New("not confirmed: nothing was changed")
 }
 
-func (r *reset) apply(ctx context.Context, plan resetPlan, name string) error {
+func (r *reset) apply(ctx context.Context, plan resetPlan) error {
 	// The operator's ssh session may use an address that is about to move.
 	signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE)
 	daemon, err := r.findDaemon(ctx)
@@ -182,7 +189,7 @@ func (r *reset) apply(ctx context.Context, plan resetPlan, name string) error {
 	if err != nil {
 		return fmt.Errorf("make the directory of the backup: %w", err)
 	}
-	switch err := r.backUpAndLeave(plan, kept); {
+	switch err := r.backUpAndLeave(ctx, plan, kept); {
 	case err != nil && !r.force:
 		return errors.Join(refuseReset(err.Error(), `fix what "raftvip status" shows`), os.RemoveAll(kept))
 	case err != nil:
@@ -202,20 +209,24 @@ func (r *reset) apply(ctx context.Context, plan resetPlan, name string) error {
 		fmt.Fprintln(out, "hint: keepalived stays off; when no node runs raftvip any more, bring it back with: raftvip migrate --undo --force")
 	}
 	if plan.listed {
-		fmt.Fprintf(out, "hint: the cluster still lists %s; on another member, run: raftvip node remove %[1]s --force\n", name)
+		fmt.Fprintf(out, "hint: the cluster still lists %s; on another member, run: raftvip node remove %[1]s --force\n", r.id.Name)
 	}
 	return nil
 }
 
-func (r *reset) backUpAndLeave(plan resetPlan, kept string) error {
+func (r *reset) backUpAndLeave(ctx context.Context, plan resetPlan, kept string) error {
 	if !plan.live {
 		return nil
 	}
-	if err := writeBackup(r.cmd, r.g, filepath.Join(kept, "state.backup"), api.BackupRequest{Secret: true}); err != nil || !plan.leaves {
-		return err
+	err := writeBackup(r.cmd, r.g, filepath.Join(kept, "state.backup"), api.BackupRequest{Secret: true})
+	if err != nil && r.force {
+		fmt.Fprintln(r.cmd.ErrOrStderr(), "warning:", err)
+		err = nil
 	}
-	err := call(r.cmd, r.g, api.PathLeave, api.LeaveRequest{Force: r.force}, func(d api.Done) string { return d.Message })
-	if wasRemoved(err) {
+	if err == nil && plan.leaves {
+		err = call(r.cmd, r.g, api.PathLeave, api.LeaveRequest{Force: r.force}, func(d api.Done) string { return d.Message })
+	}
+	if err != nil && r.planOfAbsentee(ctx).removed { // the daemon may not know of its removal yet
 		return nil
 	}
 	return err
