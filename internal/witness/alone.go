@@ -36,7 +36,7 @@ func AddAlone(ctx context.Context, s Settings, in api.WitnessAdd) (api.WitnessCl
 		return api.WitnessCluster{}, err
 	}
 	defer r.Close()
-	id, err := r.join(ctx, in, s.Host, s.Listen, false)
+	id, err := r.join(ctx, in, s, false)
 	if err := errors.Join(err, r.handBack()); err != nil {
 		return api.WitnessCluster{}, err
 	}

@@ -21,13 +21,13 @@ import (
 const joinWithin = 20 * time.Second
 
 // join exchanges a token for a place in one more cluster, and prepares its directory.
-// listen is where this witness listens. It returns the cluster's ID and what to say of it.
-func (r *root) join(ctx context.Context, in api.WitnessAdd, host, listen string, running bool) (string, error) {
+// It returns the cluster's ID.
+func (r *root) join(ctx context.Context, in api.WitnessAdd, s Settings, running bool) (string, error) {
 	token, err := pki.ParseToken(in.Token)
 	if err != nil {
 		return "", api.WithHint(err, `copy the whole token as "raftvip init" or "raftvip token create" printed it`)
 	}
-	in.Name = cmp.Or(in.Name, host)
+	in.Name = cmp.Or(in.Name, s.Host)
 	if err := state.CheckName(in.Name); err != nil {
 		return "", state.Refuse(state.CodeBadRequest, "choose another name with --name", "%s", err)
 	}
@@ -43,12 +43,15 @@ func (r *root) join(ctx context.Context, in api.WitnessAdd, host, listen string,
 	}
 	ctx, cancel := context.WithTimeout(ctx, joinWithin)
 	defer cancel()
-	if err := cluster.Reach(ctx, member); err != nil {
+	via := s.network()
+	if err := via.reach(ctx, member); err != nil {
 		_, port, _ := net.SplitHostPort(member)
 		return "", api.WithHint(err, "check that the daemon is running there, and that every firewall on the path allows TCP port "+port)
 	}
-	id := store.Identity{NodeID: store.NewNodeID(in.Name), Name: in.Name, Advertise: in.Advertise, Local: advertise.Local(advertise.Linux{}, in.Advertise), Witness: true, Origin: store.OriginJoin}
-	if id.Chosen, err = reachedAt(id, listen, []string{member}); err != nil {
+	id := store.Identity{NodeID: store.NewNodeID(in.Name), Name: in.Name, Advertise: in.Advertise, Witness: true, Origin: store.OriginJoin}
+	id.Local = advertise.Local(via.addresses, in.Advertise)
+	file := &config.Config{Raft: config.Raft{Listen: s.Listen}}
+	if id.Chosen, err = advertise.Address(via.addresses, id, file, []string{member}, nil); err != nil {
 		return "", err
 	}
 	external, err := loadTLS(r.path, "")
@@ -57,10 +60,10 @@ func (r *root) join(ctx context.Context, in api.WitnessAdd, host, listen string,
 	}
 	req := cluster.JoinRequest{NodeID: id.NodeID, Name: id.Name, Address: id.Chosen, Witness: true, Replace: in.Replace, Clock: time.Now()}
 	req.TestOnly = running // only a witness that runs can be reached
-	got, secret, err := cluster.Join(ctx, member, token, external, req)
+	got, secret, err := via.join(ctx, member, token, external, req)
 	if passed := err == nil || errors.Is(err, errors.ErrUnsupported); running && passed {
 		req.TestOnly = false
-		got, secret, err = cluster.Join(ctx, member, token, external, req)
+		got, secret, err = via.join(ctx, member, token, external, req)
 	}
 	switch refusal, refused := errors.AsType[*state.Refusal](err); {
 	case refused && refusal.Code == cluster.CodeUnreachable:
@@ -85,10 +88,4 @@ func (r *root) join(ctx context.Context, in api.WitnessAdd, host, listen string,
 	}
 	defer data.Close()
 	return id.ClusterID, data.Create(id, secret, cache, nil)
-}
-
-// reachedAt is HOST:PORT at which members of a cluster reach this witness, which listens at
-// listen. peers are some of them.
-func reachedAt(id store.Identity, listen string, peers []string) (string, error) {
-	return advertise.Address(advertise.Linux{}, id, &config.Config{Raft: config.Raft{Listen: listen}}, peers, nil)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // attack has whoever holds a cluster's secret do to its witness what it can, until ctx ends:
@@ -97,10 +98,12 @@ func (c *byteCount) Write(p []byte) (int, error) {
 // One cluster's members do their worst, and the witness is all that another cluster has: its
 // leader owns by the witness's word alone, and must not lose that.
 func TestHostileClusterCannotCostAnotherItsLease(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel() // runs last: yamux's timers outlive this test, and would enter the virtual time of the next
 	s := settings(t)
 	w, _ := start(t, s)
 	// Long enough for a machine that is busy with other tests, and with the attack itself.
-	good, bad := newPair(t, 0, 3*time.Second), newPair(t, 1, 3*time.Second)
+	good, bad := newPair(t, loopback, 0, 3*time.Second), newPair(t, loopback, 1, 3*time.Second)
 	for _, p := range []*pair{good, bad} {
 		add(t, w, p)
 		eventually(t, "three vote", func() bool { return p.voters() == 3 })

@@ -30,7 +30,6 @@ import (
 	nodes "github.com/raftvip/raftvip/internal/daemon/member"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/machine"
-	"github.com/raftvip/raftvip/internal/node/advertise"
 	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/pki"
@@ -50,6 +49,7 @@ const (
 // A shared is what the nodes of all clusters use.
 type shared struct {
 	port    *port.Shared
+	network *network
 	listen  string
 	dscp    int
 	machine func() machine.Facts
@@ -198,8 +198,8 @@ func (m *member) open() (_ *store.DataDir, _ *running, err error) {
 	file := &config.Config{Raft: config.Raft{Listen: m.listen}}
 	r.Member, err = nodes.Open(cluster.Options{
 		DataDir: data, Identity: id, External: external, Listener: branch, MaxLogs: maxLogs, DSCP: m.dscp,
-		Machine: m.machine, Order: r.order, Log: m.log,
-	}, advertise.Linux{}, func() *config.Config { return file })
+		Dial: m.network.dial, Machine: m.machine, Order: r.order, Log: m.log,
+	}, m.network.addresses, func() *config.Config { return file })
 	if err != nil {
 		branch.Close()
 		return nil, nil, withHint(err)

@@ -23,6 +23,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/testutil"
+	"github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
 
 // A pair is a cluster of two nodes that wants a third vote. Each has an address of its own,
@@ -38,6 +39,7 @@ type pair struct {
 type pairNode struct {
 	*cluster.Node
 	dir, address string
+	network      *network
 	cancel       context.CancelFunc
 	done         chan error
 	// stalled: the node's own Raft requests are lost, and all else passes.
@@ -45,7 +47,7 @@ type pairNode struct {
 }
 
 func (n *pairNode) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	conn, err := (&net.Dialer{ControlContext: from(n.address)}).DialContext(ctx, network, address)
+	conn, err := n.network.dial(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}
@@ -69,12 +71,23 @@ func (c *stallable) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// newPair founds the n-th pair, whose two nodes are started.
-func newPair(t testing.TB, n int, heartbeat time.Duration, groups ...string) *pair {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("runs nodes in real time: make test-race")
+// loopback stands for the real network, where a test needs the kernel's sockets or real load.
+var loopback *daemontest.Network
+
+// networkAt returns the network of the program at HOST:PORT.
+func networkAt(sim *daemontest.Network, address string) *network {
+	if sim == loopback {
+		bound := *hostNetwork
+		bound.dial = (&net.Dialer{ControlContext: from(address)}).DialContext
+		return &bound
 	}
+	e := sim.Endpoint(netip.MustParseAddrPort(address).Addr())
+	return &network{addresses: e, listen: e.Listen, dial: e.Dial, reach: e.Reach, join: e.Join}
+}
+
+// newPair founds the n-th pair, whose two nodes are started.
+func newPair(t testing.TB, sim *daemontest.Network, n int, heartbeat time.Duration, groups ...string) *pair {
+	t.Helper()
 	p := &pair{t: t, secret: pki.NewSecret(), dir: t.TempDir()}
 	authority, err := pki.NewAuthority(p.secret)
 	if err != nil {
@@ -92,6 +105,7 @@ func newPair(t testing.TB, n int, heartbeat time.Duration, groups ...string) *pa
 			dir:     filepath.Join(p.dir, fmt.Sprintf("lb%d", i+1)),
 			address: fmt.Sprintf("127.%d.%d.%d:7355", 1+os.Getpid()%250, n, i+1), // n is below 256
 		}
+		p.nodes[i].network = networkAt(sim, p.nodes[i].address)
 	}
 	name := func(i int) string { return fmt.Sprintf("lb%d-%d", i+1, n) }
 	first := store.Identity{ClusterID: p.secret.ClusterID(), NodeID: store.NewNodeID(name(0)), Name: name(0), Origin: store.OriginInit}
@@ -103,7 +117,7 @@ func newPair(t testing.TB, n int, heartbeat time.Duration, groups ...string) *pa
 	var secret pki.Secret
 	eventually(t, "the second node is admitted", func() (ok bool) {
 		var err error
-		got, secret, err = cluster.Join(context.Background(), p.nodes[0].address, p.token, nil, cluster.JoinRequest{
+		got, secret, err = p.nodes[1].network.join(context.Background(), p.nodes[0].address, p.token, nil, cluster.JoinRequest{
 			NodeID: second.NodeID, Name: second.Name, Address: p.nodes[1].address, Clock: time.Now(),
 		})
 		return err == nil
@@ -149,9 +163,13 @@ func (p *pair) start(i int, heartbeat time.Duration) {
 	if err != nil {
 		p.t.Fatal(err)
 	}
+	ln, err := n.network.listen(n.address)
+	if err != nil {
+		p.t.Fatal(err)
+	}
 	log := testutil.Logger(p.t, id.Name)
 	n.Node, err = cluster.OpenNode(cluster.Options{
-		DataDir: data, Identity: id, Listen: n.address, Advertise: n.address, Heartbeat: heartbeat,
+		DataDir: data, Identity: id, Listener: ln, Advertise: n.address, Heartbeat: heartbeat,
 		Content: func() []state.Instance { return nil }, Dial: n.dial, Log: log, RaftLog: log,
 	})
 	if err != nil {

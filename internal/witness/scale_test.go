@@ -62,7 +62,7 @@ func TestScaleToManyIdlePairs(t *testing.T) {
 	opening.SetLimit(4)
 	for i := range pairs {
 		opening.Go(func() error {
-			p := newPair(t, i, heartbeat)
+			p := newPair(t, loopback, i, heartbeat)
 			pairs[i] = p
 			in := p.adds()
 			for end := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {

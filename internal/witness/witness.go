@@ -17,7 +17,6 @@ import (
 	sd "github.com/coreos/go-systemd/v22/daemon"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/machine"
@@ -43,6 +42,9 @@ type Settings struct {
 	Host string
 	// Program is the version of raftvip.
 	Program string
+
+	// simulated replaces the host's network in tests.
+	simulated *network
 }
 
 // A Witness is one process that votes in many clusters.
@@ -66,7 +68,7 @@ func New(s Settings, log *slog.Logger) (*Witness, error) {
 	if err != nil {
 		return nil, err
 	}
-	ln, err := cluster.Listen(s.Listen)
+	ln, err := s.network().listen(s.Listen)
 	if err != nil {
 		r.Close()
 		return nil, api.WithHint(err, "choose another port with --listen, or find the process that uses it: ss -ltnp")
@@ -75,7 +77,7 @@ func New(s Settings, log *slog.Logger) (*Witness, error) {
 		settings: s, log: log, root: r, members: make(map[string]*member),
 		shared: shared{
 			port: port.NewShared(ln, log), listen: s.Listen, dscp: s.DSCP, machine: (&machineCache{read: machine.Read}).facts,
-			program: s.Program, started: time.Now(), log: log, opening: make(chan struct{}, openAtOnce),
+			network: s.network(), program: s.Program, started: time.Now(), log: log, opening: make(chan struct{}, openAtOnce),
 		},
 	}, nil
 }
@@ -155,7 +157,7 @@ func (w *Witness) begin(id string) *member {
 func (w *Witness) Add(ctx context.Context, in api.WitnessAdd) (api.WitnessCluster, error) {
 	w.changing.Lock()
 	defer w.changing.Unlock()
-	id, err := w.root.join(ctx, in, w.settings.Host, w.settings.Listen, true)
+	id, err := w.root.join(ctx, in, w.settings, true)
 	if err != nil {
 		return api.WitnessCluster{}, err
 	}

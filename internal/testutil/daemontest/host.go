@@ -9,8 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vishvananda/netlink"
-
 	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/machine"
@@ -45,16 +43,6 @@ func (p *process) Dial(ctx context.Context, _ *net.Dialer, _, address string) (n
 	}
 	return conn, err
 }
-
-// hostAddresses is the advertise.Host of a machine, whose own address never changes.
-type hostAddresses struct{ *process }
-
-func (h hostAddresses) List() ([]netlink.Addr, error) {
-	return []netlink.Addr{{IPNet: &net.IPNet{IP: h.IP.AsSlice(), Mask: net.CIDRMask(h.IP.BitLen()-8, h.IP.BitLen())}, LinkIndex: 1}}, nil
-}
-
-func (h hostAddresses) Watch(ctx context.Context, _ func()) error { <-ctx.Done(); return nil }
-func (h hostAddresses) SourceTowards(string) (netip.Addr, bool)   { return h.IP, true }
 
 // service is the systemd.Manager of a machine.
 type service struct{ *process }

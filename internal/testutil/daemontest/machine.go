@@ -2,14 +2,12 @@ package daemontest
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"maps"
 	"net"
-	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -19,8 +17,6 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster"
-	"github.com/raftvip/raftvip/cluster/port"
-	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check/checktest"
@@ -85,6 +81,13 @@ func (m *Machine) String() string {
 // Address is the HOST:PORT of the node.
 func (m *Machine) Address() string { return netip.AddrPortFrom(m.IP, Port).String() }
 
+// Renumber gives the machine another IP address. Its daemon must have ended.
+func (m *Machine) Renumber(ip netip.Addr) {
+	m.w.mu.Lock()
+	defer m.w.mu.Unlock()
+	m.IP = ip
+}
+
 // WriteConfig replaces the configuration file. It does not reload it.
 func (m *Machine) WriteConfig(text string) { m.WriteFile(m.ConfigPath, text) }
 
@@ -134,27 +137,12 @@ func (m *Machine) Join(member *Machine, o JoinOptions) error {
 	if err != nil {
 		return err
 	}
-	client := &http.Client{Transport: &http.Transport{
-		DisableKeepAlives: true,
-		DialTLSContext: func(ctx context.Context, _, address string) (net.Conn, error) {
-			conn, err := m.w.Net.dial(ctx, m.IP, address)
-			if err != nil {
-				return nil, err
-			}
-			return tls.Client(conn, pki.JoinClient(token.Pin, nil, time.Now)), nil
-		},
-	}}
 	ctx, cancel := context.WithTimeout(context.Background(), Patience)
 	defer cancel()
 	id := m.identity(store.OriginJoin, o.Witness)
-	var got cluster.JoinAnswer
-	if err := port.PostJSON(ctx, client, member.Address(), "/peer/join", cluster.JoinRequest{
-		NodeID: id.NodeID, Name: id.Name, Address: m.Address(), Witness: o.Witness, Replace: o.Replace,
-		TokenID: token.ID, Proof: token.Proof(), Level: state.FeatureLevel, Clock: time.Now(),
-	}, &got); err != nil {
-		return err
-	}
-	secret, err := pki.ParseSecret(got.Secret)
+	got, secret, err := m.w.Net.Endpoint(m.IP).Join(ctx, member.Address(), token, nil, cluster.JoinRequest{
+		NodeID: id.NodeID, Name: id.Name, Address: m.Address(), Witness: o.Witness, Replace: o.Replace, Clock: time.Now(),
+	})
 	if err != nil {
 		return err
 	}

@@ -72,8 +72,8 @@ func (p *process) run(ctx context.Context) error {
 	queue := logqueue.New(p)
 	defer queue.Start(func(dropped int) { p.w.Say("%s dropped %d log lines", p.Name, dropped) })(time.Millisecond)
 	env := daemon.Env{
-		Log: slog.New(slog.NewTextHandler(queue, nil)).With("on", p.Name), Machine: p, Network: p, Addresses: hostAddresses{p}, Inspector: inspector{p},
-		Service: service{p}, Units: &p.Units, Sockets: &p.Units, Knocks: knocks{p.Machine},
+		Log: slog.New(slog.NewTextHandler(queue, nil)).With("on", p.Name), Machine: p, Network: p, Addresses: p.w.Net.Endpoint(p.IP),
+		Inspector: inspector{p}, Service: service{p}, Units: &p.Units, Sockets: &p.Units, Knocks: knocks{p.Machine},
 		Files:   &config.Options{HostName: p.Name, FS: syntax.Rooted(&p.files)},
 		Tracked: p.Tracked, Tiebreak: tiebreak.Env{Network: p.frames(), Register: registerClient{p}}, PauseClock: p.clock.now,
 	}

@@ -88,7 +88,7 @@ func Run(t *testing.T, test func(*testing.T, *World)) {
 	}
 	testutil.Synctest(t, func(t *testing.T) {
 		w := NewWorld(t, dir, rand.New(rand.NewPCG(1, 2)), trace)
-		defer w.end()
+		t.Cleanup(w.end)
 		test(t, w)
 		w.CheckOneOwner()
 	})

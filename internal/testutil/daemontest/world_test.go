@@ -2,10 +2,12 @@ package daemontest
 
 import (
 	"testing"
+
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 func TestClustersSurviveEachWayToLoseTheOwner(t *testing.T) {
-	for size, files := range map[string][]string{"pair": {File(150), File(100)}, "three voters": {File(150), File(100), File(50)}} {
+	for size, files := range testutil.SampleNamed(map[string][]string{"pair": {File(150), File(100)}, "three voters": {File(150), File(100), File(50)}}) {
 		t.Run(size, func(t *testing.T) {
 			Run(t, func(t *testing.T, w *World) {
 				all := w.Start(files...)
