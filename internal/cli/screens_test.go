@@ -12,6 +12,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check/urlcheck"
+	"github.com/raftvip/raftvip/internal/testutil"
 	dt "github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
 
@@ -286,7 +287,7 @@ func onTerminal(t *testing.T, test func(s *terminal)) {
 
 // Read a changed screen as an operator would before you accept it with -update-screens.
 func TestScreensOfAPairMatchGoldenFiles(t *testing.T) {
-	for name, situation := range situations {
+	for name, situation := range testutil.SampleNamed(situations) {
 		t.Run(name, func(t *testing.T) {
 			onTerminal(t, func(s *terminal) {
 				situation(s)

@@ -69,6 +69,7 @@ var lists = map[string]string{
 // Nothing is accepted and ignored: what a keyword says is read by something outside this
 // package, or the keyword is known to act here.
 func TestNothingIsAcceptedAndIgnored(t *testing.T) {
+	testutil.Long(t)
 	read := selectedOutside(t)
 	fields := config.Fields(t)
 	for _, all := range []map[string][]string{config.Supported(), config.SupportedVRRP()} {

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // A row of testdata/keywords/table is one thing that keepalived has.
@@ -51,6 +52,7 @@ func table(t *testing.T) (rows []row) {
 // TestKeywordTableIsComplete: the table has each keyword that the loader knows, and each row names a
 // class and a test that exists.
 func TestKeywordTableIsComplete(t *testing.T) {
+	testutil.Long(t)
 	there := map[string]bool{}
 	for _, r := range table(t) {
 		there[r.block+"/"+r.keyword()] = true

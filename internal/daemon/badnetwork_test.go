@@ -32,6 +32,7 @@ func silentWithin(w *daemontest.World, d time.Duration) (silent time.Duration) {
 
 // RAFTVIP_LOSS_TRIALS sets the number of trials; -v prints the gaps.
 func TestFailoverUnderPacketLoss(t *testing.T) {
+	testutil.Long(t)
 	trials, err := strconv.Atoi(cmp.Or(os.Getenv("RAFTVIP_LOSS_TRIALS"), "5"))
 	testutil.Must(t, err)
 	const h = daemontest.Heartbeat
@@ -92,6 +93,7 @@ func TestRepeatedAndLateDatagramsDuringElectionsGiveOneOwner(t *testing.T) {
 }
 
 func TestGroupThatFailsEverywhereLeavesOthersTheirToleranceOfLoss(t *testing.T) {
+	testutil.Long(t)
 	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
 		broken := netip.MustParseAddr("192.0.2.101")
 		file := func(priority int) string {
@@ -132,7 +134,7 @@ func TestFaultyOwnerWithoutTCPLetsTheOthersElect(t *testing.T) {
 }
 
 func TestFirewallThatForgetsConnectionsMovesNothingWithoutUDP(t *testing.T) {
-	for _, nodes := range []int{2, 3} {
+	for _, nodes := range testutil.Sample(2, 3) {
 		daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
 			w.Net.SetUsualWeather(daemontest.Weather{Lost: 100})
 			all := w.Start(slices.Repeat([]string{fixedTimeout + daemontest.File(100)}, nodes)...)

@@ -18,13 +18,13 @@ import (
 // Neither a hand-over nor an election may give a returning node the address before keepalived would.
 func TestReturningNodeWaitsAsABackup(t *testing.T) {
 	const masterDown = 3400 * time.Millisecond // at priority 150
-	for name, leave := range map[string]func(*daemontest.Machine) (back func()){
+	for name, leave := range testutil.SampleNamed(map[string]func(*daemontest.Machine) (back func()){
 		"stop":      func(m *daemontest.Machine) func() { m.Stop(); return m.Start },
 		"kill":      func(m *daemontest.Machine) func() { m.Kill(); return m.Start },
 		"power":     (*daemontest.Machine).PowerOff,
 		"partition": (*daemontest.Machine).Isolate,
-	} {
-		for _, nodes := range []int{2, 3} {
+	}) {
+		for _, nodes := range testutil.Sample(2, 3) {
 			t.Run(fmt.Sprint(name, nodes), func(t *testing.T) {
 				daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
 					all := w.Start([]string{daemontest.File(150), daemontest.File(100), daemontest.File(50)}[:nodes]...)
@@ -118,7 +118,7 @@ func TestNodeWithoutTheFileIsNoFullStandby(t *testing.T) {
 }
 
 func TestTrackedProxyDrainsByDefaultUnlessItHasCrashed(t *testing.T) {
-	for _, crash := range []bool{false, true} {
+	for _, crash := range testutil.Sample(false, true) {
 		daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
 			all := startServed(w, daemontest.File(150, tracks), daemontest.File(100, tracks))
 			defer all[0].Connect(daemontest.VIP)()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
 
@@ -36,8 +37,8 @@ func awaitTimeout(w *daemontest.World, m *daemontest.Machine, seconds float64, m
 func TestOnlyTheFirstTwoPausesMoveTheAddress(t *testing.T) {
 	plain := daemontest.File(100)
 	register := "raft {\n tiebreak file:///mnt/share\n}\n" + plain
-	for name, files := range map[string][]string{"lan": {plain, plain}, "register": {register, register}, "three voters": {plain, plain, plain}} {
-		for _, ofOwner := range []bool{true, false} {
+	for name, files := range testutil.SampleNamed(map[string][]string{"lan": {plain, plain}, "register": {register, register}, "three voters": {plain, plain, plain}}) {
+		for _, ofOwner := range testutil.Sample(true, false) {
 			t.Run(fmt.Sprint(name, ", owner pauses: ", ofOwner), func(t *testing.T) {
 				daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
 					all := w.Start(files...)
@@ -73,7 +74,7 @@ func TestLastStepOutlastsAPauseThatBeginsAtAnyInstant(t *testing.T) {
 	const length = 1700 * time.Millisecond // a pause of 1.5 s, and a slow wake-up
 	plain := daemontest.File(100)
 	register := "raft {\n tiebreak file:///mnt/share\n}\n" + plain
-	for name, files := range map[string][]string{"lan": {plain, plain}, "register": {register, register}, "three voters": {plain, plain, plain}} {
+	for name, files := range testutil.SampleNamed(map[string][]string{"lan": {plain, plain}, "register": {register, register}, "three voters": {plain, plain, plain}}) {
 		t.Run(name, func(t *testing.T) {
 			daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
 				all := w.Start(files...)
@@ -102,6 +103,7 @@ func TestLastStepOutlastsAPauseThatBeginsAtAnyInstant(t *testing.T) {
 }
 
 func TestRestartsOutagesAndTransfersAreNoPauses(t *testing.T) {
+	testutil.Long(t)
 	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
 		all := w.Start(daemontest.File(100), daemontest.File(100), daemontest.File(100))
 		for i := range 6 {
@@ -124,14 +126,14 @@ func TestRestartsOutagesAndTransfersAreNoPauses(t *testing.T) {
 
 func TestNetworkFaultsAndWitnessesRaiseNoTimeout(t *testing.T) {
 	type machines = []*daemontest.Machine
-	for name, fault := range map[string]func(*daemontest.World, machines) (heal func()){
+	for name, fault := range testutil.SampleNamed(map[string]func(*daemontest.World, machines) (heal func()){
 		"the standby's cable": func(_ *daemontest.World, all machines) func() { return all[1].Isolate() },
 		"the owner's cable":   func(w *daemontest.World, _ machines) func() { return w.Owner(daemontest.VIP).Isolate() },
 		"only replies are lost": func(w *daemontest.World, all machines) func() {
 			return w.Net.Cut(daemontest.Direction{From: all[1].IP, To: all[0].IP})
 		},
 		"a witness pauses": func(_ *daemontest.World, all machines) func() { return all[2].Pause() },
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
 				all := append(w.Start(daemontest.File(150), daemontest.File(100)), w.Add(""))

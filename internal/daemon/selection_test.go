@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
 
@@ -49,7 +50,7 @@ func startDatabases(t *testing.T, w *daemontest.World, weight int, rest string) 
 }
 
 func TestDatabasePairIsJudgedByItsRoles(t *testing.T) {
-	for name, tt := range map[string]struct {
+	for name, tt := range testutil.SampleNamed(map[string]struct {
 		weight int
 		rest   string
 	}{
@@ -57,7 +58,7 @@ func TestDatabasePairIsJudgedByItsRoles(t *testing.T) {
 		"with a weight":           {weight: 20},
 		"beside another instance": {rest: secondInstance("alive")},
 		"writer and reader":       {rest: secondInstance("replica") + "raft {\n ownership separate\n}\n"},
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
 				all, a, b := startDatabases(t, w, tt.weight, tt.rest)
@@ -85,7 +86,7 @@ func TestDatabasePairIsJudgedByItsRoles(t *testing.T) {
 }
 
 func TestStatusNamesSeparateForAWriterAndAReader(t *testing.T) {
-	for _, weight := range []int{0, 20} {
+	for _, weight := range testutil.Sample(0, 20) {
 		daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
 			all, _, _ := startDatabases(t, w, weight, secondInstance("replica"))
 			time.Sleep(30 * time.Second)

@@ -184,14 +184,14 @@ func limitRate() func(netip.AddrPort) bool {
 }
 
 func TestFirewallsAndCloudsCauseNoFalseAlarm(t *testing.T) {
-	for name, tt := range map[string]struct {
+	for name, tt := range testutil.SampleNamed(map[string]struct {
 		firewall func(netip.AddrPort) bool
 		want     api.PortState
 	}{
 		"closed to the peer":          {dropAll, api.PortUnverified},
 		"rate limit":                  {limitRate(), api.PortUnverified},
 		"virtual address unreachable": {func(to netip.AddrPort) bool { return to.Addr() != daemontest.VIP }, api.PortOpen},
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			withServedPair(t, tt.firewall, func(t *testing.T, p servedPair) {
 				p.staysHealthy(200 * time.Second)
@@ -212,10 +212,10 @@ func TestAlarmForANewRateLimitEnds(t *testing.T) {
 }
 
 func TestOneSettingTurnsKnocksOff(t *testing.T) {
-	for name, turnOff := range map[string]func(servedPair){
+	for name, turnOff := range testutil.SampleNamed(map[string]func(servedPair){
 		"cluster": func(p servedPair) { p.set(state.SetCommand{NoKnock: new(true)}) },
 		"file":    func(p servedPair) { mustReload(p.t, p.first, "raft {\n knock off\n}\n"+daemontest.File(150, tracks)) },
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			withServedPair(t, nil, func(t *testing.T, p servedPair) {
 				turnOff(p)

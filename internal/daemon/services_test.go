@@ -59,7 +59,7 @@ func TestCrashLoopOfTheServiceMovesTheAddressOnce(t *testing.T) {
 
 // The standby's report is unchanged when it returns, so only the owner's own timer can notice it.
 func TestDeadServiceIsLeftAsSoonAsTheStandbyReturns(t *testing.T) {
-	for _, away := range []time.Duration{1500 * time.Millisecond, 4100 * time.Millisecond, 4400 * time.Millisecond, 4700 * time.Millisecond} {
+	for _, away := range testutil.Sample(1500*time.Millisecond, 4100*time.Millisecond, 4400*time.Millisecond, 4700*time.Millisecond) {
 		t.Run(away.String(), func(t *testing.T) {
 			daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
 				all := startServed(w, daemontest.File(150, tracks), daemontest.File(100, tracks))
