@@ -102,6 +102,11 @@ func TestDeadVoterIsRemovedWhileThreeRemain(t *testing.T) {
 			}
 			return nil
 		})
+		all[2].Kill()
+		time.Sleep(100 * time.Second)
+		if got := memberNames(all[0]); got != "n1 n2 n3" {
+			t.Errorf("after the death of one of three: %s", got)
+		}
 	})
 }
 

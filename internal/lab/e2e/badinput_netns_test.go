@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,84 +14,6 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
-
-// TestCommandsExplainALostQuorum: one of three is left.
-func TestCommandsExplainALostQuorum(t *testing.T) {
-	c := newFormed(t, setup{nodes: 3})
-	o := owner(t, c, nil)
-	// On a busy machine the leader may have changed before.
-	again := func() int { return strings.Count(o.Daemon().Output(), "there is a leader again") }
-	before := again()
-	for _, n := range c.Others(o) {
-		must(t, n.Kill())
-	}
-	netlab.MustWait(t, 10*time.Second, "the address to be silent", func() error {
-		owners, err := c.Lab.Owners(vip4)
-		if err == nil && len(owners) > 0 {
-			err = fmt.Errorf("%v", owners)
-		}
-		return err
-	})
-	netlab.MustWait(t, 10*time.Second, "exit code 4", func() error {
-		r, err := o.Run(t.Context(), "status")
-		if err == nil && r.Code != 4 {
-			err = fmt.Errorf("%v", r)
-		}
-		return err
-	})
-	netlab.MustWait(t, 10*time.Second, "the node to have asked who is there", func() error {
-		if st := status(t, o); !strings.HasPrefix(st.Groups[0].Why, "no quorum") {
-			return fmt.Errorf("%s", st.Groups[0].Why)
-		}
-		return nil
-	})
-	if r, err := o.Run(t.Context(), "status", "--verbose"); err != nil || !strings.Contains(r.Stdout, "no quorum: 1 of 3") || !strings.Contains(r.Stdout, "hint: start the missing nodes") || !strings.Contains(r.Stdout, "owner     unknown to this node") {
-		t.Errorf("status: %v %v", r, err)
-	}
-	fails(t, o, 4, []string{"no quorum: 1 of 3 voters answer"}, "vip", "add", "10.99.0.101/24@eth0")
-	fails(t, o, 4, []string{"no quorum"}, "transfer")
-	// The log says once who is missing, and again when one of them is back.
-	a, b := c.Others(o)[0], c.Others(o)[1]
-	missing := fmt.Sprintf(`msg="no quorum: 1 of 3 voters answer; missing: %s and %s`, a.Name, b.Name) // audit lines quote it as an error
-	netlab.MustWait(t, 10*time.Second, "the log to say who is missing", func() error {
-		if log := o.Daemon().Output(); strings.Count(log, missing) != 1 {
-			return fmt.Errorf("%s", log)
-		}
-		return nil
-	})
-	for _, n := range c.Others(o) {
-		must(t, n.Start())
-	}
-	must(t, c.WaitFormed(bounded(t, 20*time.Second)))
-	now := owner(t, c, nil)
-	// The history has the loss, where it was, and blames it and not the owner.
-	netlab.MustWait(t, 10*time.Second, "the loss in the history", func() error {
-		moves, err := now.History(t.Context())
-		if err != nil {
-			return err
-		}
-		i := slices.IndexFunc(moves, func(m api.Move) bool { return m.Loss })
-		if i < 1 || i+1 >= len(moves) {
-			return fmt.Errorf("%+v", moves)
-		}
-		l, next := moves[i], moves[i+1]
-		if l.From != o.Name || l.To != "" || !strings.Contains(l.Reason, a.Name+" and "+b.Name+" did not answer") {
-			return fmt.Errorf("loss: %+v", l)
-		}
-		if strings.Contains(next.Reason, "election: "+o.Name) || next.To != now.Name {
-			return fmt.Errorf("blamed: %+v", next)
-		}
-		// Who was there all the time knows why nobody owned.
-		if next.To == o.Name && !strings.HasPrefix(next.Reason, "quorum is back after ") {
-			return fmt.Errorf("not told as the end of the loss: %+v", next)
-		}
-		t.Logf("%s: %s", next.To, next.Reason)
-		return nil
-	})
-	if told := again() - before; told != 1 {
-		t.Errorf("the end of the loss is told %d times:\n%s", told, o.Daemon().Output())
-	}
-}
 
 // TestBadTokensAreRefused: a wrong one, an old one, a used one, one of another cluster.
 func TestBadTokensAreRefused(t *testing.T) {

@@ -98,10 +98,14 @@ func TestEveryGuideHasATestThatRunsIt(t *testing.T) {
 	for _, file := range get[[]string](t)(filepath.Glob("*_netns_test.go")) {
 		tests.Write(get[[]byte](t)(os.ReadFile(file)))
 	}
+	opened := map[string]bool{}
+	for _, m := range regexp.MustCompile(`(?:\.guide\(|page: +)"([^"]+)"`).FindAllStringSubmatch(tests.String(), -1) {
+		opened[m[1]] = true
+	}
 	for _, pattern := range []string{"README.md", "docs/*.md", "docs/*/*.md"} {
 		for _, file := range get[[]string](t)(filepath.Glob(filepath.Join(repository, pattern))) {
 			page := get[string](t)(filepath.Rel(repository, file))
-			if regexp.MustCompile(`(\.guide\(|page: +)"` + regexp.QuoteMeta(page) + `"`).MatchString(tests.String()) {
+			if opened[page] {
 				continue
 			}
 			for _, c := range slices.Concat(runnableBlocks(t, file)...) {

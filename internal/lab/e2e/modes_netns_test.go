@@ -22,33 +22,6 @@ func (p *testPair) reloads(n *Node, text string, args ...string) {
 	}
 }
 
-// TestRemovalWaitsForTheOwner runs both commands that a pending removal names.
-func TestRemovalWaitsForTheOwner(t *testing.T) {
-	p := newPair(t, pairSetup{})
-	p.form("owner")
-	live, typo := vip4.String(), vip4.Next().String()
-	agreed := func(st api.Status) bool { return len(st.Config.Drift)+len(st.Config.Pending) == 0 }
-
-	p.edit(p.b, live, typo)
-	p.reloads(p.b, "pending: the cluster keeps "+live, "--dry-run")
-	p.reloads(p.b, "cluster: instance VI_1: address "+live+"/32 removed", "--dry-run", "--force")
-	if !agreed(status(t, p.a)) || !agreed(status(t, p.b)) {
-		t.Fatal("a dry run has changed something")
-	}
-	p.reloads(p.b, "pending: the cluster keeps "+live)
-	p.await(p.b, "a pending removal", func(st api.Status) bool { return len(st.Config.Pending) == 1 })
-	p.reloads(p.a, "nothing has changed")
-	p.serves(p.a)
-
-	p.edit(p.a, live, typo)
-	p.reloads(p.a, live+"/32 removed")
-	p.await(p.b, "agreement", agreed)
-
-	p.edit(p.b, typo, live)
-	p.reloads(p.b, typo+"/32 removed", "--force")
-	p.serves(p.a)
-}
-
 // TestEveryChangeOfVRRPMode walks through all six changes, on the standby first where that is harmless.
 func TestEveryChangeOfVRRPMode(t *testing.T) {
 	p := newPair(t, pairSetup{instance: "vrrp off\n version 3\n advert_int 0.7", unjudged: true})

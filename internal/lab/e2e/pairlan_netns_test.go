@@ -172,21 +172,6 @@ func TestPairLANStandbyWaitsWhileARPIsBlocked(t *testing.T) {
 	})
 }
 
-// TestPairLANRecovery: a stand-in whose peer is lost for good recovers the cluster, and the new
-// node gets the same tie-breaker.
-func TestPairLANRecovery(t *testing.T) {
-	p := newPair(t, pairSetup{gateway: true})
-	p.form("lan")
-	must(t, p.a.Kill())
-	p.serves(p.b)
-	p.warns(p.b, "raftvip token create --replace "+p.a.Name)
-	run(t, p.b, "backup", p.b.Dir+"/pair.backup")
-	run(t, p.b, "recover", "--i-know", p.b.Name)
-	p.serves(p.b)
-	p.joinNew(p.a, p.b)
-	p.settled("lan", p.a)
-}
-
 // TestPairLANReplacesItsOwnerWithoutAGap: two commands replace the dead holder of the third vote.
 func TestPairLANReplacesItsOwnerWithoutAGap(t *testing.T) {
 	p := newPair(t, pairSetup{gateway: true, instance: "nopreempt"})

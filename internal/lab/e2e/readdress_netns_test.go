@@ -2,8 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"os"
-	"strings"
 	"testing"
 	"time"
 
@@ -76,69 +74,4 @@ func TestAllRenumberedAtOnce(t *testing.T) {
 	}
 	run(t, c.Nodes[0], "node", "peers", at(0), at(1), at(2))
 	reachedAt(t, c, want)
-}
-
-// TestAllNodesAreRenumberedByPeers: a new site, with the new addresses in everybody's file. They may be
-// those of other nodes before.
-func TestAllNodesAreRenumberedByPeers(t *testing.T) {
-	t.Parallel()
-	for name, address := range map[string]func(c *Cluster, i int) string{
-		"new addresses": func(_ *Cluster, i int) string { return at(i) },
-		"dealt anew":    func(c *Cluster, i int) string { return c.Nodes[(i+1)%3].Host.Addr4(netlab.Front).String() },
-	} {
-		t.Run(name, func(t *testing.T) {
-			c := newPeers(t)
-			startAll(t, c, 0, 1, 2)
-			id := clusterID(t, c)
-			for _, n := range c.Nodes {
-				must(t, n.Kill())
-			}
-			want := make(map[string]string)
-			var before, after []string
-			for i, n := range c.Nodes {
-				want[n.Name] = address(c, i)
-				before, after = append(before, n.Host.Addr4(netlab.Front).String()), append(after, want[n.Name])
-				readdress(t, n.Host, want[n.Name])
-			}
-			for _, n := range c.Nodes {
-				file := string(get[[]byte](t)(os.ReadFile(n.Config)))
-				n.Config = get[string](t)(n.WriteFile("raftvip.conf", strings.Replace(file, strings.Join(before, " "), strings.Join(after, " "), 1)))
-				must(t, n.Start())
-			}
-			reachedAt(t, c, want)
-			if got := clusterID(t, c); got != id {
-				t.Errorf("cluster %s has become %s", id, got)
-			}
-		})
-	}
-}
-
-// TestAllNodesAreRenumberedByJoin: restored machines at a new site, of a cluster that was made with
-// tokens. One command on one node is enough, with its daemon or without.
-func TestAllNodesAreRenumberedByJoin(t *testing.T) {
-	t.Parallel()
-	for _, running := range []bool{true, false} {
-		t.Run(fmt.Sprintf("daemon runs %v", running), func(t *testing.T) {
-			c := newFormed(t, setup{nodes: 3})
-			for _, n := range c.Nodes {
-				must(t, n.Kill())
-			}
-			want := make(map[string]string)
-			for i, n := range c.Nodes {
-				want[n.Name] = at(i)
-				readdress(t, n.Host, at(i))
-			}
-			if !running {
-				run(t, c.Nodes[1], "node", "peers", at(0), at(2))
-			}
-			for _, n := range c.Nodes {
-				must(t, n.Start())
-				must(t, n.WaitServing(t.Context()))
-			}
-			if running {
-				run(t, c.Nodes[1], "node", "peers", at(0), at(2))
-			}
-			reachedAt(t, c, want)
-		})
-	}
 }

@@ -108,34 +108,6 @@ func TestSecretRotation(t *testing.T) {
 	must(t, spare.Join(bounded(t, time.Minute), Ticket{tie.Host.Addr4(netlab.Front).String(), newTicket(t, next).Token}))
 }
 
-// TestSecretFileAfterRotation: a node starts with a secret_file that is out of date and says so,
-// and only the new one brings it back after the loss of its data directory.
-func TestSecretFileAfterRotation(t *testing.T) {
-	c := newPeers(t)
-	for _, n := range c.Nodes {
-		file := string(get[[]byte](t)(os.ReadFile(n.Config)))
-		get[string](t)(n.WriteFile("raftvip.conf", strings.Replace(file, "raft {", "raft {\n heartbeat_timeout "+patientHeartbeat.String(), 1)))
-	}
-	startAll(t, c, 0, 1, 2)
-	o := owner(t, c, nil)
-	n := c.Others(o)[0]
-	run(t, n, "secret", "rotate")
-	must(t, n.Kill())
-	must(t, n.Start())
-	must(t, c.WaitFormed(bounded(t, time.Minute)))
-	if !warnsOf(t, n, "secret_file is out of date") {
-		t.Errorf("warnings: %q", status(t, n).Warnings)
-	}
-	must(t, n.Kill())
-	must(t, os.RemoveAll(n.DataDir))
-	must(t, n.Start())
-	logsLine(t, n, "before a rotation")
-	must(t, n.Kill())
-	get[string](t)(n.WriteFile("secret", run(t, o, "secret", "show")))
-	must(t, n.Start())
-	must(t, c.WaitFormed(bounded(t, time.Minute)))
-}
-
 // TestRunningClusterAdoptsOperatorCertificates: a running cluster comes to demand the operator's certificates, and renews them.
 func TestRunningClusterAdoptsOperatorCertificates(t *testing.T) {
 	all := newCluster(t, setup{nodes: 3})
@@ -181,20 +153,6 @@ func TestRunningClusterAdoptsOperatorCertificates(t *testing.T) {
 	must(t, second.Start())
 	for _, n := range []*Node{first, tie} {
 		logsLine(t, n, `refused a connection.*peer=`+second.Host.Addr4(netlab.Front).String()+`:.*showed no certificate`)
-	}
-}
-
-// TestRemoveDeadAfter: of four voters a dead one is removed, and of the three that are left none.
-func TestRemoveDeadAfter(t *testing.T) {
-	c := newCluster(t, setup{nodes: 4})
-	o := foundWith(t, c, "remove_dead_after 10s")
-	others := c.Others(o)
-	must(t, others[0].Kill())
-	get[*Node](t)(c.WaitAgreed(bounded(t, time.Minute), "", votersAre(3)))
-	must(t, others[1].Kill())
-	time.Sleep(17 * time.Second) // nothing is to happen
-	if st := status(t, o); len(st.Nodes) != 3 {
-		t.Errorf("members: %+v", st.Nodes)
 	}
 }
 

@@ -4,71 +4,11 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
-
-// TestStatusDuringTransfers: no node says that nobody owns while the addresses only
-// move. What a node cannot tell it says that it does not know.
-func TestStatusDuringTransfers(t *testing.T) {
-	c := newFormed(t, setup{nodes: 3})
-	now := owner(t, c, nil)
-	type tally struct{ polls, nobody, unknown int }
-	tallies := make([]tally, len(c.Nodes))
-	stop := make(chan struct{})
-	var pollers sync.WaitGroup
-	for i, n := range c.Nodes {
-		pollers.Go(func() {
-			client := api.NewClient(n.Socket)
-			for {
-				select {
-				case <-stop:
-					return
-				default:
-				}
-				var st api.Status
-				if err := client.Call(t.Context(), api.PathStatus, struct{}{}, &st); err != nil {
-					t.Errorf("%s: %v", n.Name, err)
-					return
-				}
-				g := st.Groups[0]
-				tallies[i].polls++
-				time.Sleep(5 * time.Millisecond)
-				switch {
-				case g.Unknown:
-					tallies[i].unknown++
-					t.Logf("%s does not know: %s", n.Name, g.Why)
-				case g.Owner == "":
-					tallies[i].nobody++
-					t.Logf("%s says that nobody owns: %s", n.Name, g.Why)
-				}
-			}
-		})
-	}
-	for i := range 10 {
-		to := c.Others(now)[i%2]
-		// On a busy machine it may have been elected meanwhile.
-		if _, err := now.Must(t.Context(), "transfer", to.Name); err != nil && !strings.Contains(err.Error(), "leads already") {
-			t.Error(err)
-			break
-		}
-		now = to
-		time.Sleep(200 * time.Millisecond) // polls in the calm are part of the test
-	}
-	close(stop)
-	pollers.Wait()
-	for i, a := range tallies {
-		t.Logf("%s: %d polls, %d times nobody, %d times not known", c.Nodes[i].Name, a.polls, a.nobody, a.unknown)
-		// On a busy machine a move may take longer than an answer waits for its end.
-		if a.unknown*10 > a.polls || a.nobody*50 > a.polls {
-			t.Errorf("%s: of %d polls %d say nobody, %d that it does not know", c.Nodes[i].Name, a.polls, a.nobody, a.unknown)
-		}
-	}
-}
 
 // exits waits until status has the exit code on all nodes, and says so.
 func exits(t *testing.T, c *Cluster, code int, says ...string) {

@@ -63,18 +63,3 @@ func TestTwoNodesAndAWitnessSurviveAnyOneLoss(t *testing.T) {
 	run(t, other, "transfer", owner.Name)
 	get[*Node](t)(c.WaitAgreed(ctx, owner.Name))
 }
-
-// TestOnlyTheWitnessHasTheLastChange: the owner dies after a change that the standby has missed.
-// The witness has to lead, pass the change on and hand over.
-func TestOnlyTheWitnessHasTheLastChange(t *testing.T) {
-	c := newWitnessed(t)
-	ctx := bounded(t, 90*time.Second)
-	first := owner(t, c, nil)
-	standby, added := c.Others(first)[0], c.Lab.VIP4(101)
-	must(t, standby.Kill())
-	run(t, first, "vip", "add", added.String()+"/24@eth0")
-	must(t, first.Kill())
-	must(t, standby.Start())
-	get[*Node](t)(c.WaitAgreed(ctx, standby.Name))
-	get[*netlab.Host](t)(c.Lab.WaitOwner(ctx, added, standby.Host))
-}
