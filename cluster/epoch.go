@@ -154,7 +154,7 @@ func (n *Node) outdated() *identity.Finding {
 		from = from[:i] // strip the suffix that makes the name an ID
 	}
 	f.Text = fmt.Sprintf("the cluster was recovered without this node (recovery %d, reported by %s on %s)", s.Epoch.Number, from, display.UTC(s.At))
-	if n.opts.Listener != nil { // a witness shared by several clusters
+	if n.opts.Listener != nil && n.opts.Identity.Witness { // a witness shared by several clusters
 		f.Hint = "raftvip witness remove --force, then raftvip witness add --replace"
 		return f
 	}
