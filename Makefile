@@ -34,7 +34,7 @@ PACKAGES          = $(or $(PACKAGES_$(FOR)),$(error FOR=$(FOR): must be race, ne
 # Nothing of the machine or the folder is in what is built.
 GO_BUILD = CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -tags grpcnotrace -ldflags "-s -w -X main.version=$(VERSION)"
 
-.PHONY: build setup check lint compat vuln site lint-kubernetes test test-race test-netns test-interop test-deploy test-privileged test-all fuzz model sim sim-nodes sim-vrrp kernels recipes connections soak hostile linearizable cloud-faults mutations year demo chaos bench nightly clean
+.PHONY: build setup check lint compat vuln site lint-kubernetes test test-full test-race test-netns test-interop test-deploy test-privileged test-all fuzz model sim sim-nodes sim-vrrp kernels recipes connections soak hostile linearizable cloud-faults mutations year demo chaos bench nightly clean
 
 # at_most fails where a program has more bytes than it may.
 at_most = size=$$(stat -c %s bin/$(1) 2>/dev/null || echo 0); [ $$size -le $(2) ] || \
@@ -81,6 +81,7 @@ lint-kubernetes:
 	cd deploy/kubernetes/lint && $(GO) test -count=1 .
 
 check: lint compat
+	$(GO) test -count=1 ./internal/testutil/archtest
 
 # A reviewer compares these packages with their designs line by line. A tab counts as four columns.
 SAFETY_PATH := cluster/group internal/owner internal/pair
@@ -102,31 +103,40 @@ compat:
 vuln:
 	$(GO) run $(GOVULNCHECK) ./cmd/...
 
-# test needs only Go. -short leaves out the tests that run several nodes in real time.
+# Linking and simulated clusters make much garbage, and collecting it less often saves processor time.
+test test-full test-race: export GOGC = 400
+
+# "make check" has the import rules and compat, and test-full the rest of the lab.
+PRODUCT = $(shell $(GO) list ./... | grep -vE '/internal/(lab/|testutil/archtest)')
+LAB     = $(filter-out %/compat,$(shell $(GO) list ./internal/lab/...))
+
+# test needs only Go. With -short, a scenario has one seed and one setting, and the longest are left out.
+# Many tests only wait, so more packages run at once than there are processors.
 test:
-	$(GO) test -short ./...
+	@$(GO) test -short -vet=off -p 6 $(PRODUCT)
 
 # GOTEST is go test that also fails on a skip, unless -allow-skip accepts the reason.
 GOTEST = $(GO) run ./internal/lab/cmd/gotest
+NEEDS_ROOT := RAFTVIP_NETNS|needs root|only as a child
 
-# These take minutes with the race detector, and "make test" runs them whole. They test pure code, or
-# repeat what other tests run with the detector.
-UNRACED_PACKAGES := /(cluster/state|internal/(config|config/syntax|policy|testutil/archtest|lab/(compat|openapi|differential)))$$
-UNRACED_TESTS    := TestSimulationFindsBrokenRules|TestGossipConvergesAfterManyRestarts|TestRestartsAreDistinguishedFromClones|TestScreensOfAPair
-# These repeat one scenario with many settings or seeds, in virtual time.
-UNRACED_TESTS    := $(UNRACED_TESTS)|TestOnlyTheFirstTwoPauses|TestLastStepOutlastsAPause|TestRestartsOutagesAndTransfers|TestFailoverUnderPacketLoss
-UNRACED_TESTS    := $(UNRACED_TESTS)|TestFailoverTakesOneHeartbeatTimeout|TestFailoverWithSlowDisks|TestLeaderThatCannotOwnStepsDownASecondTime
-UNRACED_TESTS    := $(UNRACED_TESTS)|TestSimulationOfGroups|TestARPStaysWithinTheBudget|TestTakeoverTimes|TestOwnerOutlastsItsGateway|TestOneOwnerInOneWayLoss
-UNRACED_TESTS    := $(UNRACED_TESTS)|TestTiebreakChangeRightAfterACut|TestDeathOfTheTargetOfAHandOver|TestGroupThatFailsEverywhere
+# The packages in which -short leaves something out are found, not listed, so that none is forgotten.
+SIZED = $(addprefix ./,$(sort $(dir $(shell grep -rlE 'testing\.Short|testutil\.(Long|Sample|Size)' --include='*_test.go' cluster cmd internal vip vrrpcompat))))
+# These packages are pure code, which the race detector only slows down.
+UNRACED := cluster/state internal/config internal/config/syntax internal/policy
+
+# test-full runs at full size each package of which test or test-race leaves something out.
+test-full:
+	@$(GOTEST) -allow-skip '$(NEEDS_ROOT)' -- -vet=off -p 4 -timeout 25m $(SIZED) $(UNRACED:%=./%) $(LAB)
+
 # The arithmetic of a TLS handshake shares no memory. With the detector it takes half of a test's
 # processor time, and on a busy machine handshakes then time out and are repeated without end.
-UNRACED_CODE     := crypto/internal/fips140/edwards25519/... crypto/internal/fips140/mlkem
+UNRACED_CODE := crypto/internal/fips140/edwards25519/... crypto/internal/fips140/mlkem
 
-# test-race runs the tests that need no root with the race detector, also those in real time. The
-# tests mostly wait, so more packages run at once than there are processors.
+# test-race is test with the race detector. FULL=1 runs the tests at full size.
 test-race:
-	CGO_ENABLED=1 GORACE="suppressions=$(CURDIR)/.ci/race" $(GOTEST) -allow-skip 'make test-|RAFTVIP_NETNS|needs root|only as a child' -- \
-		-race $(foreach p,$(UNRACED_CODE),-gcflags=$(p)=-race=false) -vet=off -p 4 -timeout 25m -skip '$(UNRACED_TESTS)' $$($(GO) list ./... | grep -vE '$(UNRACED_PACKAGES)')
+	@CGO_ENABLED=1 GORACE="suppressions=$(CURDIR)/.ci/race atexit_sleep_ms=0" $(GOTEST) -allow-skip 'make test-|$(NEEDS_ROOT)' -- \
+		-race $(foreach p,$(UNRACED_CODE),-gcflags=$(p)=-race=false) $(if $(FULL),,-short) -vet=off -p 4 -timeout 40m \
+		$(filter-out $(addprefix %/,$(UNRACED)),$(PRODUCT))
 
 # The packages with tests that need root are found, not listed, so that none is forgotten.
 PRIVILEGED = $(addprefix ./,$(sort $(dir $(shell grep -rlE 'RAFTVIP_NETNS|netlab\.(Require|ForTest)|^package netlab' --include='*_test.go' cluster cmd internal vip vrrpcompat))))
