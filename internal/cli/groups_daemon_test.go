@@ -3,8 +3,6 @@ package cli_test
 import (
 	"fmt"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -255,11 +253,6 @@ func TestGroupsChangeWhileANodeIsAway(t *testing.T) {
 		n3.Start()
 		o.awaitFinding(identity.FindingBack, n1, n2, n3)
 		o.awaitStatus(o.serve(owners{"a": n1, "b": n2, "e": n1}), n1, n2)
-		o.await(func() error {
-			_, err := os.Stat(filepath.Join(n3.Dir, "void.json"))
-			return err
-		})
-		n3.Kill()
-		o.refusesToStart(n3, "older than what its node has acknowledged", "--replace")
+		o.staysOut(n3)
 	})
 }

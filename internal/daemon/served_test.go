@@ -204,6 +204,7 @@ func TestFirewallsAndCloudsCauseNoFalseAlarm(t *testing.T) {
 }
 
 func TestAlarmForANewRateLimitEnds(t *testing.T) {
+	testutil.Long(t)
 	withServedPair(t, nil, func(_ *testing.T, p servedPair) {
 		p.first.Units.Filter(limitRate())
 		time.Sleep(90 * time.Second)

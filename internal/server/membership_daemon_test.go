@@ -11,6 +11,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/backup"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/testutil"
 	dt "github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
 
@@ -88,6 +89,7 @@ func TestLastEligibleNodeCannotLeave(t *testing.T) {
 }
 
 func TestDeadVoterIsRemovedWhileThreeRemain(t *testing.T) {
+	testutil.Long(t)
 	dt.Run(t, func(t *testing.T, w *dt.World) {
 		const raft = "raft {\n remove_dead_after 1m\n heartbeat_timeout 2s\n}\n"
 		all := w.Start(raft+dt.File(150), raft+dt.File(100), raft+dt.File(90), raft+dt.File(80))
@@ -139,6 +141,7 @@ func TestRecoveryRestartsTheClusterOnTheSurvivor(t *testing.T) {
 
 // The first leader has no lease for 10 s. It must not take that for a fault once it has a second voter.
 func TestRecoveredClusterKeepsItsFirstLeader(t *testing.T) {
+	testutil.Long(t)
 	dt.Run(t, func(t *testing.T, w *dt.World) {
 		all := w.Start(dt.File(100), dt.File(100), dt.File(100), dt.File(100))
 		all[0].PowerOff()

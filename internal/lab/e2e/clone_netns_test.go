@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -155,46 +154,6 @@ func TestCloneBehindAPartitionRefusesToStart(t *testing.T) {
 	must(t, err)
 	must(t, c.Lab.Heal())
 	must(t, c.WaitFormed(bounded(t, 30*time.Second)))
-}
-
-// TestRolledBackNodeIsDetected: a node is put back to an older state of its disk.
-func TestRolledBackNodeIsDetected(t *testing.T) {
-	c := newFormed(t, setup{nodes: 3})
-	old := owner(t, c, nil)
-	back := c.Others(old)[0]
-	must(t, back.Kill())
-	older := back.DataDir + ".older"
-	copyData(t, back.DataDir, older)
-	must(t, back.Start())
-	must(t, c.WaitFormed(bounded(t, 20*time.Second)))
-	run(t, old, "vip", "add", "10.99.0.101/24@eth0")
-	run(t, old, "vip", "add", "10.99.0.102/24@eth0")
-	netlab.MustWait(t, 20*time.Second, "the node has it all and others know", func() error {
-		for _, n := range c.Nodes {
-			st, err := n.Status(bg)
-			if err != nil {
-				return err
-			}
-			if len(st.Groups) == 0 || len(st.Groups[0].Addresses) != 3 {
-				return errors.New(n.Name + " lacks an address")
-			}
-		}
-		return nil
-	})
-	time.Sleep(2500 * time.Millisecond) // two reports
-	must(t, back.Kill())
-	copyData(t, older, back.DataDir)
-	must(t, back.Start())
-	for _, n := range c.Nodes {
-		netlab.MustWait(t, 20*time.Second, n.Name+" says that the node went back", sees(n, identity.FindingBack))
-	}
-	netlab.MustWait(t, 20*time.Second, "it is written down", func() error {
-		_, err := os.Stat(filepath.Join(back.DataDir, "void.json"))
-		return err
-	})
-	must(t, back.Kill())
-	must(t, back.Start())
-	ends(t, back, "older than what its node has acknowledged", "--replace")
 }
 
 // TestCloneWithTheSameIPAddressIsDetected: a machine is cloned on its own network, and the two have

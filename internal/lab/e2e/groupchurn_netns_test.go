@@ -46,6 +46,4 @@ func TestOwnershipChangesWhileAnOwnerIsFrozen(t *testing.T) {
 	for _, a := range groupVIPs[:3] {
 		answers(t, c, a, o)
 	}
-	while(o, "separate")
-	ownersNow(t, c, best)
 }

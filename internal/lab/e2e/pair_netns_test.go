@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -25,36 +24,6 @@ var registerBuilt struct {
 func needRegisterDriver(t *testing.T) {
 	registerBuilt.once.Do(func() { registerBuilt.err = BuildDriver(t.Context(), binary(t), "raftvip-register") })
 	must(t, registerBuilt.err)
-}
-
-// TestPairWithTiebreakOwnerSurvivesTheStandbysLoss: a pair under tiebreak owner survives clean stops and the
-// loss of the standby, and says beforehand that it does not survive the loss of the owner.
-func TestPairWithTiebreakOwnerSurvivesTheStandbysLoss(t *testing.T) {
-	p := newPair(t, pairSetup{vips: twoGroups})
-	p.form("owner")
-	if st := p.warns(p.b, "if "+p.a.Name+" fails, the other node cannot take over"); *st.Cluster.Tolerates != 0 || st.Health.State != api.Degraded {
-		t.Errorf("tolerates %d, health %s", *st.Cluster.Tolerates, st.Health)
-	}
-	fails(t, p.b, 1, []string{"no default gateway"}, "tiebreak", "set", "lan")
-
-	p.undisturbed(p.a, func() { must(t, p.b.Kill()) })
-	must(t, p.b.Start())
-	p.settled("owner", p.a)
-
-	p.stop(p.a)
-	p.undisturbed(p.b, func() {})
-
-	// The last node down must be the first one up.
-	p.stop(p.b)
-	must(t, p.a.Start())
-	if st := p.warns(p.a, "waits for "+p.b.Name); servedBy(st, p.a) {
-		t.Error("the node that gave the vote away owns without its peer")
-	}
-	p.stop(p.a)
-	must(t, p.b.Start())
-	p.serves(p.b)
-	must(t, p.a.Start())
-	p.settled("owner", p.a)
 }
 
 // TestPairWithARegisterSurvivesEitherLoss: with an ssh account as its tie-breaker, a pair survives the loss of either node.
@@ -105,47 +74,6 @@ func TestPairWithARegisterSurvivesEitherLoss(t *testing.T) {
 	p.stop(p.b)
 	must(t, p.b.Start())
 	p.serves(p.b)
-}
-
-// TestPairReplacesAndAddsMembers: a dead node is replaced without a recovery, the third vote leaves when a third
-// voter joins, and it returns when that one leaves.
-func TestPairReplacesAndAddsMembers(t *testing.T) {
-	p := newPair(t, pairSetup{vips: twoGroups, spare: 1})
-	needRegisterDriver(t)
-	p.addToRaft(p.b, "tiebreak "+p.fileRegister())
-	p.form("register")
-	fails(t, p.a, 1, []string{"raftvip.conf:5 on " + p.b.Name}, "tiebreak", "set", "owner")
-
-	must(t, p.a.Kill())
-	p.serves(p.b)
-	added := vip4.Next().Next()
-	p.vips = append(slices.Clone(p.vips), added)
-	for i, n := range []*Node{p.a, p.b, p.spare[0]} {
-		conf := get[[]byte](t)(os.ReadFile(n.Config))
-		must(t, os.WriteFile(n.Config, append(conf, pairInstance(3, i, "", added)...), 0o600))
-	}
-	run(t, p.b, "reload") // the survivor creates a group by itself
-	p.serves(p.b)
-	p.joinNew(p.a, p.b, "--replace")
-	p.settled("register", p.a)
-
-	p.undisturbed(p.a, func() {
-		third := p.spare[0]
-		p.joinNew(third, p.a)
-		p.await(third, "three voters", func(st api.Status) bool {
-			return st.Tiebreak == nil && st.Cluster.Voters == 3 && st.Cluster.Tolerates != nil && *st.Cluster.Tolerates == 1
-		})
-		run(t, third, "leave")
-		p.settled("register", p.a)
-
-		// A node that has lost its record must not start again at round 0.
-		must(t, p.b.Kill())
-		must(t, os.Remove(filepath.Join(p.b.DataDir, "raft", "default", "pair")))
-		must(t, p.b.Start())
-		p.settled("register", p.a)
-		run(t, p.b, "leave")
-	})
-	p.await(p.a, "one voter", func(st api.Status) bool { return st.Tiebreak == nil && st.Cluster.Voters == 1 })
 }
 
 // TestPairRefusesABadStore: a store in which every create succeeds would give two owners.

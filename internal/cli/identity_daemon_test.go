@@ -1,0 +1,83 @@
+package cli_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
+
+	"github.com/raftvip/raftvip/cluster/identity"
+	"github.com/raftvip/raftvip/internal/testutil"
+	dt "github.com/raftvip/raftvip/internal/testutil/daemontest"
+)
+
+func TestRolledBackNodeIsDetected(t *testing.T) {
+	testutil.Long(t)
+	operate(t, func(o operator) {
+		n1, n2, _ := o.startThree(oneAddress)
+		o.crash(n2)
+		o.must(n2.CopyDir(n2.Dir + ".old"))
+		n2.Start()
+		o.awaitFormed()
+		o.run(n1, "vip add 192.0.2.101/24@simlan0")
+		o.run(n1, "vip add 192.0.2.102/24@simlan0")
+		time.Sleep(3 * time.Second) // two reports
+		o.crash(n2)
+		o.must(n2.RestoreDir(n2.Dir + ".old"))
+		n2.Start()
+		o.awaitFinding(identity.FindingBack, o.Machines...)
+		o.staysOut(n2)
+	})
+}
+
+// staysOut checks that a node remembers across a crash that it was rolled back.
+func (o operator) staysOut(m *dt.Machine) {
+	o.t.Helper()
+	o.await(func() error {
+		_, err := os.Stat(filepath.Join(m.Dir, "void.json"))
+		return err
+	})
+	m.Kill()
+	o.refusesToStart(m, "older than what its node has acknowledged", "--replace")
+}
+
+func TestDivergedStateFailsStatusAndDoctor(t *testing.T) {
+	testutil.Long(t)
+	operate(t, func(o operator) {
+		n1, n2, n3 := o.startThree(oneAddress)
+		o.run(n1, "vip add 192.0.2.101/24@simlan0")
+		time.Sleep(time.Second)
+		n2.Stop()
+		o.forge(n2, "192.0.2.101", "192.0.2.109")
+		n2.Start()
+		o.awaitFinding(identity.FindingDiverged, o.Machines...)
+		for _, m := range o.Machines {
+			o.must(try(m, "doctor").is(1, "replicated state of"))
+		}
+		o.awaitStatus(warns("replicated state of n2"), n1, n3)
+	})
+}
+
+// forge replaces text in the commands in the log of a node whose daemon has ended.
+func (o operator) forge(m *dt.Machine, from, to string) {
+	o.t.Helper()
+	store, err := raftboltdb.NewBoltStore(filepath.Join(m.Dir, "raft", "default", "raft.db"))
+	o.must(err)
+	defer store.Close()
+	first, err := store.FirstIndex()
+	o.must(err)
+	last, err := store.LastIndex()
+	o.must(err)
+	for i := first; i <= last; i++ {
+		var entry raft.Log
+		o.must(store.GetLog(i, &entry))
+		if entry.Type == raft.LogCommand {
+			entry.Data = []byte(strings.ReplaceAll(string(entry.Data), from, to))
+			o.must(store.StoreLog(&entry))
+		}
+	}
+}
