@@ -63,6 +63,9 @@ func (e Endpoint) Join(
 		},
 	}}
 	request.TokenID, request.Proof, request.Level = token.ID, token.Proof(), state.FeatureLevel
+	if request.TestOnly {
+		return got, secret, port.PostJSON(ctx, client, address, "/peer/call-back", request, new(cluster.JoinAnswer))
+	}
 	if err := port.PostJSON(ctx, client, address, "/peer/join", request, &got); err != nil {
 		return got, secret, err
 	}
