@@ -46,7 +46,7 @@ func TestDoctorsCureForSourceNATLetsThePairForm(t *testing.T) {
 	for _, n := range c.Nodes {
 		exec1(t, n.Host, "nft", fmt.Sprintf("table ip t { chain c { type nat hook postrouting priority 0; oifname eth0 snat to %v; }; }", vip4))
 		said := get[Result](t)(n.Run(t.Context(), "doctor")).Stdout
-		cure := regexp.MustCompile(`nft insert .* accept`).FindString(said)
+		cure := regexp.MustCompile(`nft 'insert .* accept'`).FindString(said)
 		if cure == "" || !strings.Contains(said, "table ip t, chain c, rule 1") {
 			t.Fatalf("doctor says:\n%s", said)
 		}
