@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/testutil"
 	dt "github.com/raftvip/raftvip/internal/testutil/daemontest"
 	"github.com/raftvip/raftvip/internal/wait"
 )
@@ -46,8 +47,8 @@ func (p lanPair) replacementOf(dead *dt.Machine, file string) *dt.Machine {
 
 func TestEitherDeadMachineIsReplacedWithoutAGap(t *testing.T) {
 	const second = "vrrp_instance B {\n interface " + dt.Link + "\n virtual_ipaddress { 192.0.2.101/24 }\n}\nraft {\n ownership separate\n}\n"
-	for name, more := range namedSettings(map[string]string{"one group": "", "two groups": second}) {
-		for _, role := range settings("owner", "standby") {
+	for name, more := range testutil.SampleNamed(map[string]string{"one group": "", "two groups": second}) {
+		for _, role := range testutil.Sample("owner", "standby") {
 			t.Run(name+", the "+role, func(t *testing.T) {
 				withFiles(t, dt.LANFaults{}, dt.File(150)+more, dt.File(100)+more, func(p lanPair) {
 					p.AwaitHealthy(p.owner, p.standby)
@@ -91,7 +92,7 @@ func TestRemovedOwnerThatComesBackOwnsNothing(t *testing.T) {
 }
 
 func TestOwnerBehindAFirewallIsNotReplaced(t *testing.T) {
-	for name, faults := range namedSettings(map[string]dt.LANFaults{"it advertises": {}, "it only answers ARP": {OnlyARP: true}}) {
+	for name, faults := range testutil.SampleNamed(map[string]dt.LANFaults{"it advertises": {}, "it only answers ARP": {OnlyARP: true}}) {
 		t.Run(name, func(t *testing.T) {
 			onLAN(t, faults, func(p lanPair) {
 				p.owner.CutFrom(p.standby)
@@ -169,7 +170,7 @@ func TestDrainOfAnUndrainedSurvivorLasts(t *testing.T) {
 }
 
 func TestSurvivorWithoutAGatewayServesOnceItsPeerIsRemoved(t *testing.T) {
-	for _, role := range settings("owner", "standby") {
+	for _, role := range testutil.Sample("owner", "standby") {
 		t.Run("the "+role+" dies", func(t *testing.T) {
 			onLAN(t, dt.LANFaults{}, func(p lanPair) {
 				dead, survivor := p.owner, p.standby
@@ -187,7 +188,7 @@ func TestSurvivorWithoutAGatewayServesOnceItsPeerIsRemoved(t *testing.T) {
 }
 
 func TestPairWithAStoredOwnerIsTestedAgainAndKeepsIt(t *testing.T) {
-	for advice, faults := range namedSettings(map[string]dt.LANFaults{
+	for advice, faults := range testutil.SampleNamed(map[string]dt.LANFaults{
 		"run: raftvip tiebreak set lan":              {},
 		"run: raftvip tiebreak set lan gateway none": {NoRoute: true},
 		"name a register":                            {Split: true},
@@ -213,7 +214,7 @@ func TestTiebreakChangeRightAfterACutLeavesNoGap(t *testing.T) {
 	second := func(priority int) string {
 		return fmt.Sprintf("vrrp_instance B {\n interface %s\n priority %d\n virtual_ipaddress { 192.0.2.101/24 }\n}\nraft {\n ownership separate\n}\n", dt.Link, priority)
 	}
-	for _, ms := range settings(2600, 3200, 3800, 4400) {
+	for _, ms := range testutil.Sample(2600, 3200, 3800, 4400) {
 		cut := time.Duration(ms) * time.Millisecond
 		t.Run(cut.String(), func(t *testing.T) {
 			withFiles(t, dt.LANFaults{}, dt.File(150)+second(100), dt.File(100)+second(150), func(p lanPair) {

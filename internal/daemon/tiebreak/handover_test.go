@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/testutil"
 	dt "github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
 
 // The owner has given up its lease by then, and must not wait for the dead target to return it.
 func TestDeathOfTheTargetOfAHandOverCostsOneFailover(t *testing.T) {
 	const latency = 5 * time.Millisecond
-	for _, setting := range settings("lan", register) {
+	for _, setting := range testutil.Sample("lan", register) {
 		unreleased := 0
 		for after := 6 * latency; after < 10*latency; after += latency {
 			t.Run(fmt.Sprint(setting, ", after ", after), func(t *testing.T) {

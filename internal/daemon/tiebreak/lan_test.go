@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/testutil"
 	dt "github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
 
@@ -85,8 +86,8 @@ func (p lanPair) awaitSetting(want string) {
 func (p lanPair) warnings() string { return strings.Join(p.standby.Status().Warnings, "\n") }
 
 func TestTakeoverTimes(t *testing.T) {
-	for gateway, faults := range namedSettings(map[string]dt.LANFaults{"forwards": {}, "only answers ARP": {NoForwarding: true}}) {
-		for name, tt := range namedSettings(map[string]struct {
+	for gateway, faults := range testutil.SampleNamed(map[string]dt.LANFaults{"forwards": {}, "only answers ARP": {NoForwarding: true}}) {
+		for name, tt := range testutil.SampleNamed(map[string]struct {
 			fault func(p lanPair)
 			most  time.Duration
 		}{
@@ -105,7 +106,7 @@ func TestTakeoverTimes(t *testing.T) {
 }
 
 func TestOneOwnerWhileBothReachAGatewayThatForwards(t *testing.T) {
-	for name, lost := range namedSettings(map[string]func(d dt.Direction) []dt.Direction{
+	for name, lost := range testutil.SampleNamed(map[string]func(d dt.Direction) []dt.Direction{
 		"isolated ports":            func(d dt.Direction) []dt.Direction { return []dt.Direction{d, d.Reverse()} },
 		"the standby hears nothing": func(d dt.Direction) []dt.Direction { return []dt.Direction{d} },
 		"the owner hears nothing":   func(d dt.Direction) []dt.Direction { return []dt.Direction{d.Reverse()} },
@@ -131,7 +132,7 @@ func TestOneOwnerInOneWayLossWithoutForwarding(t *testing.T) {
 }
 
 func TestRivalsSettleWhenTheyHearEachOther(t *testing.T) {
-	for name, healed := range namedSettings(map[string]dt.LANFaults{"by advertisements": {}, "by ARP alone": {OnlyARP: true}}) {
+	for name, healed := range testutil.SampleNamed(map[string]dt.LANFaults{"by advertisements": {}, "by ARP alone": {OnlyARP: true}}) {
 		t.Run(name, func(t *testing.T) {
 			bothWays(t, dt.LANFaults{}, func(p lanPair) {
 				p.LAN.Split()
@@ -219,7 +220,7 @@ func TestManyGroupsAreTakenOverAtOnce(t *testing.T) {
 
 func TestOwnerOutlastsItsGatewayOnceThePeerIsGone(t *testing.T) {
 	gatewayOff := dt.LANFaults{GatewayOff: true}
-	for name, faults := range namedSettings(map[string]func(p lanPair){
+	for name, faults := range testutil.SampleNamed(map[string]func(p lanPair){
 		"the standby has stopped":     func(p lanPair) { p.standby.Stop(); p.LAN.Set(gatewayOff) },
 		"the standby has lost power":  func(p lanPair) { p.standby.PowerOff(); time.Sleep(3 * time.Second); p.LAN.Set(gatewayOff) },
 		"only the daemons are cut":    func(p lanPair) { p.standby.CutFrom(p.owner); p.LAN.Set(gatewayOff) },
@@ -277,7 +278,7 @@ func TestFailedFirstTestIsRepeated(t *testing.T) {
 }
 
 func TestClusterThatShrinksKeepsItsSetting(t *testing.T) {
-	for _, setting := range settings("lan", "owner") {
+	for _, setting := range testutil.Sample("lan", "owner") {
 		dt.Run(t, func(t *testing.T, w *dt.World) {
 			all := w.Start(dt.File(150), dt.File(100))
 			dt.Must[api.Tiebreak](all[0], api.PathTiebreakSet, api.TiebreakRequest{Setting: setting})
@@ -306,7 +307,7 @@ func TestThreeNodesThatShrinkGetTheDefault(t *testing.T) {
 }
 
 func TestOwnerWithoutItsGatewayHandsOver(t *testing.T) {
-	for name, daemonsCut := range namedSettings(map[string]bool{"with heartbeats": false, "without": true}) {
+	for name, daemonsCut := range testutil.SampleNamed(map[string]bool{"with heartbeats": false, "without": true}) {
 		t.Run(name, func(t *testing.T) {
 			onLAN(t, dt.LANFaults{}, func(p lanPair) {
 				if daemonsCut {
@@ -325,7 +326,7 @@ func TestOwnerWithoutItsGatewayHandsOver(t *testing.T) {
 
 func TestARPStaysWithinTheBudget(t *testing.T) {
 	const burst = 5 // announcements
-	for name, fault := range namedSettings(map[string]func(p lanPair){
+	for name, fault := range testutil.SampleNamed(map[string]func(p lanPair){
 		"the owner dies":      func(p lanPair) { p.owner.PowerOff() },
 		"the standby dies":    func(p lanPair) { p.standby.PowerOff() },
 		"the daemons are cut": func(p lanPair) { p.owner.CutFrom(p.standby) },

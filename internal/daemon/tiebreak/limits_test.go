@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/testutil"
 	dt "github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
 
@@ -16,7 +17,7 @@ func atTimeout(t *testing.T, h time.Duration, faults dt.LANFaults, test func(p l
 }
 
 func TestAllSilenceAfterALossFitsIntoEachTimeout(t *testing.T) {
-	for _, h := range settings(30*time.Millisecond, 100*time.Millisecond, 200*time.Millisecond, time.Second) {
+	for _, h := range testutil.Sample(30*time.Millisecond, 100*time.Millisecond, 200*time.Millisecond, time.Second) {
 		t.Run(h.String(), func(t *testing.T) {
 			atTimeout(t, h, dt.LANFaults{NoForwarding: true}, func(p lanPair) {
 				var boot func()
@@ -41,7 +42,7 @@ func TestGatewayThatIsTooSlowForTheTimeoutCostsOnlyTheWaitForThePeer(t *testing.
 }
 
 func TestHolderDoesNotRemoveAStandbyThatRuns(t *testing.T) {
-	for name, faults := range namedSettings(map[string]dt.LANFaults{"it advertises": {}, "it only probes": {OnlyARP: true}}) {
+	for name, faults := range testutil.SampleNamed(map[string]dt.LANFaults{"it advertises": {}, "it only probes": {OnlyARP: true}}) {
 		t.Run(name, func(t *testing.T) {
 			onLAN(t, faults, func(p lanPair) {
 				p.owner.CutFrom(p.standby)
@@ -66,7 +67,7 @@ func TestHolderDoesNotRemoveAStandbyThatRuns(t *testing.T) {
 
 func TestLoneNodeCanDoWithoutItsGateway(t *testing.T) {
 	const none = "lan gateway none"
-	for way, set := range namedSettings(map[string]func(lanPair, *dt.Machine, string){
+	for way, set := range testutil.SampleNamed(map[string]func(lanPair, *dt.Machine, string){
 		"command": func(_ lanPair, m *dt.Machine, setting string) {
 			dt.Must[api.Tiebreak](m, api.PathTiebreakSet, api.TiebreakRequest{Setting: setting})
 		},
@@ -76,7 +77,7 @@ func TestLoneNodeCanDoWithoutItsGateway(t *testing.T) {
 			}
 		},
 	}) {
-		for _, role := range settings("owner", "standby") {
+		for _, role := range testutil.Sample("owner", "standby") {
 			t.Run(way+", the "+role+" dies", func(t *testing.T) {
 				onLAN(t, dt.LANFaults{}, func(p lanPair) {
 					dead, lone := p.owner, p.standby

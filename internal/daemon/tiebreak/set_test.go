@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
 
@@ -16,7 +17,7 @@ func set(m *daemontest.Machine, setting string) (api.Tiebreak, error) {
 }
 
 func TestEachSettingKeepsTheAddressUpAndItsPromise(t *testing.T) {
-	for setting, survives := range namedSettings(map[string]bool{"owner": false, "lan": true, register: true}) {
+	for setting, survives := range testutil.SampleNamed(map[string]bool{"owner": false, "lan": true, register: true}) {
 		t.Run(setting, func(t *testing.T) {
 			daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
 				all := w.Start(daemontest.File(150), daemontest.File(100))
@@ -41,7 +42,7 @@ func TestEachSettingKeepsTheAddressUpAndItsPromise(t *testing.T) {
 }
 
 func TestRefusedSettingChangesNothing(t *testing.T) {
-	for name, tt := range namedSettings(map[string]struct {
+	for name, tt := range testutil.SampleNamed(map[string]struct {
 		peerFile, setting string
 		fault             func(*daemontest.World)
 		want              string

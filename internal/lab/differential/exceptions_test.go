@@ -4,6 +4,7 @@ package differential
 
 import (
 	"testing"
+	"time"
 )
 
 // examples has a sequence that needs each exception.
@@ -16,7 +17,7 @@ var examples = map[exception]string{
 	deafSurvivor:       "one LAN: n2 loses power; n1 receives nothing; n2 gets the higher priority; n2 boots; n2 gets its old priority",
 	filteredLAN:        "no forwarding with port security: the switch drops the advertisements; the tie-breaker is tested; n2 loses power",
 	thirdMachine:       "one LAN: a third machine answers; n2 loses power; n1 is killed; n1 is restarted; the tie-breaker is tested",
-	interruptedChange:  "one LAN: the disk of n2 is slow; the tie-breaker is set; after 2.5s the daemons' port is blocked",
+	interruptedChange:  "one LAN: the disk of n2 is slow; the tie-breaker is set; after 1s the daemons' port is blocked",
 	laggingGateway:     "one LAN at 30ms: the gateway is slow; n2 loses power",
 	faultyDisk:         "one LAN: the disk of n2 is read-only; the check of n1 fails",
 	droppedAdverts:     "one LAN: the switch drops the advertisements; the peer does not hear n2",
@@ -26,13 +27,23 @@ var examples = map[exception]string{
 func TestEachExceptionIsNeeded(t *testing.T) {
 	for e, text := range examples {
 		s := parse(t, text)
-		inWorld(t, s.layout, func(w *world) {
-			w.locked(func() { w.judge.denied = e })
-			finding := w.play(s, nil)
-			if finding == nil {
-				t.Errorf("%s passes without row %d", text, e)
-			}
-			t.Logf("without row %d: %v", e, finding)
-		})
+		needed := failsWithout(t, e, s)
+		// A timed event must fall into a change, whose moment depends on the daemons' phase.
+		for last := &s.steps[len(s.steps)-1]; !needed && last.after != 0 && last.after < 5*time.Second; {
+			last.after += slowSync
+			needed = failsWithout(t, e, s)
+		}
+		if !needed {
+			t.Errorf("%s passes without row %d", text, e)
+		}
 	}
+}
+
+func failsWithout(t *testing.T, e exception, s Sequence) bool {
+	var finding *Finding
+	inWorld(t, s.layout, func(w *world) {
+		w.locked(func() { w.judge.denied = e })
+		finding = w.play(s, nil)
+	})
+	return finding != nil
 }
