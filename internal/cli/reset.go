@@ -166,7 +166,8 @@ func (r *reset) confirm(plan resetPlan) error {
 	if plan.leaves {
 		fmt.Fprintln(talk, "This node will hand its addresses over and leave the cluster.")
 	}
-	fmt.Fprintf(talk, "raftvip will be stopped and disabled here. A backup stays in %s.\nReset %s? Type yes: ", r.raft.DataDir, cmp.Or(r.id.Name, r.raft.NodeID))
+	fmt.Fprintf(talk, "raftvip will be stopped and disabled here. A backup stays in %s.\nReset %s? Type yes: ",
+		r.raft.DataDir, cmp.Or(r.id.Name, r.raft.NodeID))
 	line, err := bufio.NewReader(io.LimitReader(r.cmd.InOrStdin(), 4096)).ReadString('\n')
 	fmt.Fprintln(talk)
 	switch {

@@ -60,7 +60,8 @@ func (e *examination) bindingOf(listener string, service netip.AddrPort) {
 			continue
 		}
 		f := Finding{Check: CheckSysctl, Node: m.Name, Result: Warn, Do: onThatNode + sysctl.Command(setting+"=1")}
-		f.Seen = fmt.Sprintf("%s %s, and a service on %s listens only on %s: without the setting, it can start only on the owner", setting, value, listener, service)
+		f.Seen = fmt.Sprintf("%s %s, and a service on %s listens only on %s: without the setting, it can start only on the owner",
+			setting, value, listener, service)
 		if m.Name != listener {
 			f.Peer = listener
 		}

@@ -67,7 +67,7 @@ func (r *root) join(ctx context.Context, in api.WitnessAdd, s Settings, running 
 	}
 	switch refusal, refused := errors.AsType[*state.Refusal](err); {
 	case refused && refusal.Code == cluster.CodeUnreachable:
-		return "", state.Refuse(refusal.Code, "open that port, and repeat this command; raftvip doctor --all prints the command for this machine's firewall", "%s", err)
+		return "", state.Refuse(refusal.Code, "open that port, and repeat this command; raftvip doctor --all prints the line for this firewall", "%s", err)
 	case errors.Is(err, cluster.ErrOtherToken):
 		return "", api.WithHint(err, fmt.Sprintf("create a token on a member of that cluster: raftvip token create (on %s)", in.Host))
 	case errors.Is(err, pki.ErrClock):

@@ -44,7 +44,8 @@ func IsOff(name string) bool {
 // AtBoot returns the value that the files of sysctl.d(5) give a global setting, or "".
 func AtBoot(root fs.FS, name string) (value string) {
 	byName := make(map[string]string)
-	for _, pattern := range []string{"lib/sysctl.d/*.conf", "usr/lib/sysctl.d/*.conf", "usr/local/lib/sysctl.d/*.conf", "etc/sysctl.d/*.conf", "etc/sysctl.conf"} {
+	patterns := []string{"lib/sysctl.d/*.conf", "usr/lib/sysctl.d/*.conf", "usr/local/lib/sysctl.d/*.conf", "etc/sysctl.d/*.conf", "etc/sysctl.conf"}
+	for _, pattern := range patterns {
 		found, _ := fs.Glob(root, pattern) // the patterns are valid
 		for _, file := range found {
 			byName[path.Base(file)] = file
