@@ -44,7 +44,7 @@ func TestDescribe(t *testing.T) {
 		"the holder is away":         {owner, func(f *facts) { f.status.Away = true }, false, "raftvip recover"},
 		"a stand-in":                 {lan, func(f *facts) { f.status.Away, f.serving = true, true }, false, "lb1 stands in for it"},
 		"a hindered standby":         {lan, func(f *facts) { f.status.Away, f.hindrance = true, "ARP is blocked" }, false, "lb1 cannot stand in: ARP is blocked"},
-		"a distant register":         {register, func(f *facts) { f.status.Own.Preflight.Took = 370 * time.Millisecond }, true, "heartbeat_timeout 1.2s"},
+		"a distant register":         {register, func(f *facts) { f.status.Own.Preflight.Took = 370 * time.Millisecond }, true, "raftvip set --timeout 1.2s"},
 	} {
 		f := healthy(tt.mode)
 		tt.change(&f)
