@@ -56,7 +56,8 @@ func (t *leaseTransport) TimeoutNow(raft.ServerID, raft.ServerAddress, *raft.Tim
 // does not catch up. Raft would refuse all entries until the term ends, so this node is elected again.
 func (g *Group) endStalledTransfer() {
 	term := g.raft.CurrentTerm()
-	if !g.embedder.active.Load() || !g.leads(term) || g.embedder.checking.Swap(true) {
+	mayTransfer := g.embedder.active.Load() && g.leads(term)
+	if !mayTransfer || g.embedder.checking.Swap(true) {
 		return
 	}
 	g.activity.background(func() {

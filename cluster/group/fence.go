@@ -231,7 +231,8 @@ func (f *fence) grants(term uint64, candidate string, follow bool) (send, promis
 		return false, false
 	}
 	// A voter that knows a newer term cannot promise anything in this one.
-	if follow && term == f.newest && !f.onLANLocked() && f.promise.Voted(now, term, candidate) {
+	mayPromise := follow && term == f.newest && !f.onLANLocked()
+	if mayPromise && f.promise.Voted(now, term, candidate) {
 		f.heardAt = now
 		f.contactLocked(now)
 		return true, true
@@ -245,7 +246,8 @@ func (f *fence) grants(term uint64, candidate string, follow bool) (send, promis
 func (f *fence) campaigns(term uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.fencedOut != "" || f.startupHold || f.promise.Bound(f.now(), f.self) > 0 {
+	blocked := f.fencedOut != "" || f.startupHold
+	if blocked || f.promise.Bound(f.now(), f.self) > 0 {
 		return false
 	}
 	f.newest = max(f.newest, term)
@@ -471,7 +473,8 @@ func (f *fence) nextRelease() <-chan struct{} {
 func (f *fence) renewPromise(term, seq uint64, leader string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.fencedOut == "" && !f.onLANLocked() && f.isMember(nodeOf(leader)) && f.promise.Rebind(f.now(), term, seq, f.newest, leader)
+	mayPromise := f.fencedOut == "" && !f.onLANLocked() && f.isMember(nodeOf(leader))
+	return mayPromise && f.promise.Rebind(f.now(), term, seq, f.newest, leader)
 }
 
 // contact returns the age of the newest request that voter acknowledged in the term that this node

@@ -38,7 +38,8 @@ func thirdVoterOf(voters []string) string {
 // grantLocked returns what this node may do with the group's third voter.
 func (f *fence) grantLocked() pair.Grant {
 	grant := f.pair.vote.Grant()
-	if grant.Voter == "" || f.pair.closed || f.fencedOut != "" {
+	hasLeft := f.pair.closed || f.fencedOut != ""
+	if grant.Voter == "" || hasLeft {
 		return pair.Grant{}
 	}
 	voters := f.votersLocked()
@@ -86,7 +87,9 @@ func (f *fence) outliveReleaseLocked() {
 		return
 	}
 	voters := f.votersLocked()
-	if _, released := f.ledger.Unbound(f.leading); len(released) > 0 && !slices.ContainsFunc(released, func(v string) bool { return slices.Contains(voters, v) }) {
+	_, released := f.ledger.Unbound(f.leading)
+	allRemoved := !slices.ContainsFunc(released, func(v string) bool { return slices.Contains(voters, v) })
+	if len(released) > 0 && allRemoved {
 		f.ledger.Withdraw(f.leading)
 	}
 }
@@ -95,7 +98,8 @@ func (f *fence) outliveReleaseLocked() {
 func (f *fence) contactLocked(at time.Duration) {
 	p := &f.pair
 	p.contactAt = max(p.contactAt, at)
-	if p.vote.Grant().Voter != "" && !p.closed && !f.outgrewPairLocked() {
+	inPair := p.vote.Grant().Voter != "" && !p.closed && !f.outgrewPairLocked()
+	if inPair {
 		f.timers.peer.Reset(p.contactAt + pair.QuietAfter(f.paceLocked()) - f.now())
 	}
 }
@@ -112,7 +116,8 @@ func (f *fence) contested(sent time.Duration) {
 func (f *fence) receivesUntil() (until time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if until = max(f.pair.lanUntil, f.pair.contestedUntil); until <= f.now() {
+	until = max(f.pair.lanUntil, f.pair.contestedUntil)
+	if until <= f.now() {
 		return 0
 	}
 	return until
@@ -178,8 +183,9 @@ func (f *fence) leaseFromLAN(asked time.Duration, take bool) bool {
 	defer f.mu.Unlock()
 	p, now := &f.pair, f.now()
 	until := min(asked, now) + f.length
+	permitted := f.grantLocked().LAN && !f.startupHold
 	switch {
-	case !f.grantLocked().LAN || f.startupHold || until <= now:
+	case !permitted || until <= now:
 		return false
 	case f.onLANLocked():
 	case f.untilLocked() > now, take && f.promise.Bound(now, f.self) <= 0:

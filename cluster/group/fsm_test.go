@@ -22,7 +22,8 @@ func machineAt(t *testing.T, log io.Writer) *stateMachine {
 	t.Helper()
 	m := newStateMachine(state.New(), NewBroadcast(), slog.New(slog.NewTextHandler(log, nil)))
 	m.opening.Store(false)
-	b, err := state.EncodeCommand(state.Command{Found: &state.Founding{ClusterID: "c", Node: state.NodeRecord{ID: "lb1-00000001", Name: "lb1", Address: "192.0.2.1:7946"}, Heartbeat: time.Second, Level: 2}}, 1)
+	b, err := state.EncodeCommand(state.Command{Found: &state.Founding{ClusterID: "c",
+		Node: state.NodeRecord{ID: "lb1-00000001", Name: "lb1", Address: "192.0.2.1:7946"}, Heartbeat: time.Second, Level: 2}}, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,7 +101,8 @@ func TestRefusedSnapshotsAreLogged(t *testing.T) {
 	if err := m.Restore(io.NopCloser(strings.NewReader(`{"format":1,"cluster_id":"c","nodes":null,"removed":null,"tokens":null}`))); err != nil {
 		t.Fatal(err)
 	}
-	b := []byte(`{"at":"2026-01-01T00:00:00Z","join":{"node":{"id":"lb9-00000009","name":"lb9","address":"192.0.2.9:7946","joined":"2026-01-01T00:00:00Z"},"trusted":true}}`)
+	b := []byte(`{"at":"2026-01-01T00:00:00Z","join":{"node":{"id":"lb9-00000009","name":"lb9",` +
+		`"address":"192.0.2.9:7946","joined":"2026-01-01T00:00:00Z"},"trusted":true}}`)
 	if err := m.Apply(&raft.Log{Index: 9, Data: b}); err != nil {
 		t.Errorf("a command after null maps: %v", err)
 	}
@@ -116,7 +118,8 @@ func TestOlderVersionExplainsWhyItCannotReadNewerData(t *testing.T) {
 	}
 	_, trans := raft.NewInmemTransport("192.0.2.1:7946")
 	write := func(index uint64, state string) {
-		sink, err := snaps.Create(raft.SnapshotVersionMax, index, 1, raft.Configuration{Servers: []raft.Server{{ID: "lb1-00000001", Address: "192.0.2.1:7946"}}}, 1, trans)
+		sink, err := snaps.Create(raft.SnapshotVersionMax, index, 1,
+			raft.Configuration{Servers: []raft.Server{{ID: "lb1-00000001", Address: "192.0.2.1:7946"}}}, 1, trans)
 		if err != nil {
 			t.Fatal(err)
 		}

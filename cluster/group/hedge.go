@@ -143,7 +143,8 @@ func (in *inbound) answerCall(from Speaker, request []byte) (answer raft.RPCResp
 		return raft.RPCResponse{Error: err}
 	}
 	req, appends := command.(*raft.AppendEntriesRequest)
-	if kind == wireInstallSnapshot || appends && !isHeartbeat(req) {
+	replicates := kind == wireInstallSnapshot || appends && !isHeartbeat(req)
+	if replicates {
 		return raft.RPCResponse{Error: fmt.Errorf("%w: a call may be only a pre-vote, a vote or a heartbeat", errMessage)}
 	}
 	return in.dispatch(raft.RPC{Command: command, Reader: &senderReader{Reader: r, from: from}}, appends)

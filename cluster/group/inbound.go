@@ -141,7 +141,8 @@ func (in *inbound) begin(conn net.Conn) {
 	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.closed || from.ID == "" || in.count(from.ID) >= maxStreams {
+	admitted := from.ID != "" && in.count(from.ID) < maxStreams
+	if in.closed || !admitted {
 		conn.Close()
 		return
 	}
@@ -315,8 +316,9 @@ func clip(s string) string { return display.Truncate(s, 64) }
 
 // isHeartbeat reports whether raft.NetworkTransport would treat a request as a heartbeat.
 func isHeartbeat(req *raft.AppendEntriesRequest) bool {
-	return req.Term != 0 && len(req.Addr) > 0 &&
-		req.PrevLogEntry == 0 && req.PrevLogTerm == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0
+	fromLeader := req.Term != 0 && len(req.Addr) > 0
+	namesEntry := req.PrevLogEntry != 0 || req.PrevLogTerm != 0 || req.LeaderCommitIndex != 0
+	return fromLeader && !namesEntry && len(req.Entries) == 0
 }
 
 // readSnapshot reads size bytes. It fails if the sender pauses or takes too long.

@@ -14,9 +14,11 @@ import (
 // and Raft can follow what is let through.
 func FuzzRequest(f *testing.F) {
 	servers := raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: "b", Address: "192.0.2.1:7355"}}})
-	f.Add(wireAppendEntries, packed(f, &raft.AppendEntriesRequest{RPCHeader: from("b"), Term: 7, Entries: []*raft.Log{{Index: 1, Term: 7, Type: raft.LogConfiguration, Data: servers}}}))
+	f.Add(wireAppendEntries, packed(f, &raft.AppendEntriesRequest{RPCHeader: from("b"), Term: 7,
+		Entries: []*raft.Log{{Index: 1, Term: 7, Type: raft.LogConfiguration, Data: servers}}}))
 	f.Add(wireRequestVote, packed(f, &raft.RequestVoteRequest{RPCHeader: from("b"), Term: 8}))
-	f.Add(wireInstallSnapshot, append(packed(f, &raft.InstallSnapshotRequest{RPCHeader: from("b"), Term: 7, Configuration: servers, Size: 14}), `{"nodes":null}`...))
+	f.Add(wireInstallSnapshot, append(packed(f,
+		&raft.InstallSnapshotRequest{RPCHeader: from("b"), Term: 7, Configuration: servers, Size: 14}), `{"nodes":null}`...))
 	f.Add(wireTimeoutNow, []byte{})
 	f.Add(byte(200), []byte{})
 	conn, _ := net.Pipe() // only takes deadlines
@@ -43,7 +45,8 @@ func FuzzRequest(f *testing.F) {
 // FuzzAnswer: an answer that Raft gets to see is of the node that was asked, in a term within reach.
 func FuzzAnswer(f *testing.F) {
 	const own = 7
-	for _, resp := range []raft.AppendEntriesResponse{{RPCHeader: from("b"), Term: own, Success: true}, {RPCHeader: from("c"), Term: own}, {Term: math.MaxUint64}} {
+	for _, resp := range []raft.AppendEntriesResponse{{RPCHeader: from("b"), Term: own, Success: true}, {RPCHeader: from("c"), Term: own},
+		{Term: math.MaxUint64}} {
 		f.Add(append(packed(f, ""), packed(f, &resp)...))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {

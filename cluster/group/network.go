@@ -22,7 +22,8 @@ type network struct {
 // advertised address. heartbeat is the current heartbeat timeout; see Retime. Invalid messages from
 // members are logged to log.
 func NewNetwork(stream *port.StreamLayer, self string, address func() string, heartbeat time.Duration, log *slog.Logger) *network {
-	return &network{receiveOn(stream, cmp.Or(log, slog.New(slog.DiscardHandler)), checkSnapshot), newOutbound(stream.Dial, heartbeat), raft.ServerID(self), address}
+	in := receiveOn(stream, cmp.Or(log, slog.New(slog.DiscardHandler)), checkSnapshot)
+	return &network{in, newOutbound(stream.Dial, heartbeat), raft.ServerID(self), address}
 }
 
 // Close implements raft.WithClose. It waits until the connections have ended.

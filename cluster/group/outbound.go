@@ -67,12 +67,12 @@ func (o *outbound) timeout() time.Duration { return answerTimeout(time.Duration(
 func (o *outbound) get(node raft.ServerID, address raft.ServerAddress) (*stream, error) {
 	o.mu.Lock()
 	for s, idle := range o.open {
-		if e, ok := s.Conn.(interface{ Ended() bool }); idle && ok && e.Ended() {
+		if idle && s.ended() {
 			delete(o.open, s)
 			s.Close()
 			continue
 		}
-		if idle && s.node == node && s.address == address {
+		if idle && s.leadsTo(node, address) {
 			o.open[s] = false
 			o.mu.Unlock()
 			return s, nil
@@ -94,22 +94,32 @@ func (o *outbound) get(node raft.ServerID, address raft.ServerAddress) (*stream,
 	return s, nil
 }
 
+func (s *stream) leadsTo(node raft.ServerID, address raft.ServerAddress) bool {
+	return s.node == node && s.address == address
+}
+
+func (s *stream) ended() bool {
+	e, ok := s.Conn.(interface{ Ended() bool })
+	return ok && e.Ended()
+}
+
 // put returns a stream to the pool. It closes the stream if it is unusable or the pool is full.
 func (o *outbound) put(s *stream, good bool) {
 	o.mu.Lock()
 	idle := 0
 	for other, is := range o.open {
-		if is && other.node == s.node && other.address == s.address {
+		if is && other.leadsTo(s.node, s.address) {
 			idle++
 		}
 	}
-	if good = good && idle < poolSize && !o.closed; good {
+	keep := good && idle < poolSize && !o.closed
+	if keep {
 		o.open[s] = true
 	} else {
 		delete(o.open, s)
 	}
 	o.mu.Unlock()
-	if !good {
+	if !keep {
 		s.Close() // outside the lock, because closing may write to the peer
 	}
 }
@@ -186,7 +196,8 @@ func (o *outbound) RequestPreVote(id raft.ServerID, target raft.ServerAddress, a
 }
 
 // InstallSnapshot implements raft.Transport. The timeout grows with the size of the snapshot.
-func (o *outbound) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (o *outbound) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest,
+	resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	return o.call(id, target, wireInstallSnapshot, args, resp, data, o.timeout()+min(time.Duration(args.Size)*time.Second/slowestLink, snapshotTimeout))
 }
 

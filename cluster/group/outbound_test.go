@@ -176,7 +176,8 @@ func TestSnapshotArrivesOverASlowLink(t *testing.T) {
 		o := newOutbound(func(string, string, time.Duration) (net.Conn, error) { return slowConn{near}, nil }, 300*time.Millisecond)
 		ended := make(chan error)
 		go func() {
-			ended <- o.InstallSnapshot("b", "b:1", &raft.InstallSnapshotRequest{Size: size}, &raft.InstallSnapshotResponse{}, bytes.NewReader(make([]byte, size)))
+			ended <- o.InstallSnapshot("b", "b:1", &raft.InstallSnapshotRequest{Size: size}, &raft.InstallSnapshotResponse{},
+				bytes.NewReader(make([]byte, size)))
 		}()
 		n, err := io.CopyN(io.Discard, far, size)
 		far.Close()

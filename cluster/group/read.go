@@ -5,5 +5,9 @@ package group
 // replaced without knowing it (Raft thesis, 6.4.1).
 func (g *Group) Current() bool {
 	term, until := g.fence.until()
-	return g.now() < until || term != 0 && (len(g.Voters()) == 1 || g.fence.grant().Held)
+	if g.now() < until {
+		return true
+	}
+	majorityAlone := len(g.Voters()) == 1 || g.fence.grant().Held
+	return term != 0 && majorityAlone
 }

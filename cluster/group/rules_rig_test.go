@@ -245,7 +245,8 @@ func (n *rigNet) RequestPreVote(_ raft.ServerID, _ raft.ServerAddress, args *raf
 	return nil
 }
 
-func (n *rigNet) InstallSnapshot(_ raft.ServerID, _ raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, _ io.Reader) error {
+func (n *rigNet) InstallSnapshot(_ raft.ServerID, _ raft.ServerAddress, args *raft.InstallSnapshotRequest,
+	resp *raft.InstallSnapshotResponse, _ io.Reader) error {
 	n.under(args)
 	*resp = raft.InstallSnapshotResponse{Term: args.Term, Success: true}
 	return nil

@@ -29,7 +29,8 @@ package group
 //	leader heard between grant and sending     TestVoteIsWithheldAfterHearingALeader
 //	bound again while asking for votes         TestCandidateMakesNoPromiseInAnOlderTerm
 //	copy of the leader, helped at once         TestPromiseIsMadeToAProcessNotToItsClone
-//	two hold an identity, or it forgot votes   TestFencedOutNodeNeitherCampaignsNorAcknowledges, identity.TestRestartsAreDistinguishedFromClones, identity.TestRolledBackNodeIsFound
+//	two hold an identity, or it forgot votes   TestFencedOutNodeNeitherCampaignsNorAcknowledges, identity.TestRestartsAreDistinguishedFromClones,
+//	                                           identity.TestRolledBackNodeIsFound
 //	majority of an earlier epoch that is back  cluster.TestOldMajorityDoesNotOwnAfterARecovery, TestNodeInStartUpHoldNeitherCampaignsNorOwns
 //	own vote counted before it is on disk      TestCandidateDoesNotWinBeforeItsVoteIsOnDisk
 //	vote written ahead, forgotten by a crash   store.TestVoteWrittenAheadIsNotSyncedAgain
@@ -117,15 +118,18 @@ package group
 //	lease of an unsaved holder that restarts   pair.TestUnsavedHolderHasLeasesThatItsSuccessorAwaits
 //	record lost                                pair.TestLostRecordDoesNotBeginAgain
 //	record restored from a snapshot            pair.TestRestoredHolderAsksItsPeerFirst, pair.TestRestoredNodeLearnsOfItsGift
-//	store emptied or not mounted               pair.TestStoreWithoutTheMarkerIsNotUsed, pair.TestStoreThatVanishesAfterTheMarkerWasRead, found by the simulation
+//	store emptied or not mounted               pair.TestStoreWithoutTheMarkerIsNotUsed, pair.TestStoreThatVanishesAfterTheMarkerWasRead,
+//	                                           found by the simulation
 //	cells of an earlier cluster                state.TestRebuiltPairUsesNewRegisterCells
 //	other register or node in a round          pair.TestNewPairEndsTheOldVote, cluster.TestNewPairNeedsBothNodes
 //	both give the vote                         pair.TestBothStopAtOnce, pair.TestAdvance
 //	deaf or unfit node wins the cell           pair.TestDeafNodeDoesNotClaim, pair.TestOwnerWinsUnlessItIsUnfit (no overlap, no owner)
 //	create that takes effect late              pair.TestFailedCreateIsReadBack, pair.TestCreateInDoubtEndsTheRound (the same)
-//	stop leaves the peer without the vote      pair.TestCleanStopPassesTheVote, pair.TestCleanStopDuringAReturn, pair.TestLateNoteOfAnEarlierProcess (the same)
+//	stop leaves the peer without the vote      pair.TestCleanStopPassesTheVote, pair.TestCleanStopDuringAReturn,
+//	                                           pair.TestLateNoteOfAnEarlierProcess (the same)
 //	stop while the peer reconnects             pair.TestCleanStopWaitsForAPeerThatIsComingBack (the same)
-//	register needed when it should not be      pair.TestHealthyPairSendsOnlyPreflights, pair.TestSurvivorNeedsNoRegister, pair.TestVoteFollowsTheOwnerWithoutARegister (the same)
+//	register needed when it should not be      pair.TestHealthyPairSendsOnlyPreflights, pair.TestSurvivorNeedsNoRegister,
+//	                                           pair.TestVoteFollowsTheOwnerWithoutARegister (the same)
 //
 // Leases from the LAN (rules_pair_test.go)
 //

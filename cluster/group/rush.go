@@ -28,7 +28,9 @@ type yieldingLog struct {
 // StoreLogs implements raft.LogStore.
 func (l *yieldingLog) StoreLogs(logs []*raft.Log) error {
 	g := l.view.g
-	if len(logs) == 1 && logs[0].Type == raft.LogNoop && l.view.opened.Load() && g.leads(logs[0].Term) && g.appliedAll() {
+	emptyEntry := len(logs) == 1 && logs[0].Type == raft.LogNoop
+	beginsTerm := emptyEntry && l.view.opened.Load() && g.leads(logs[0].Term)
+	if beginsTerm && g.appliedAll() {
 		g.extendRush()
 		<-g.rush.Over()
 	}
@@ -46,7 +48,9 @@ type yieldingTransport struct {
 func (t yieldingTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	g := t.view.g
 	first := !isHeartbeat(args) && len(args.Entries) == 0 && args.PrevLogTerm < args.Term
-	if first && !isThirdVoter(id) && g.rush.Running() && t.view.opened.Load() && g.appliedAll() {
+	firstToNode := first && !isThirdVoter(id)
+	competesWithTakeover := firstToNode && g.rush.Running() && t.view.opened.Load()
+	if competesWithTakeover && g.appliedAll() {
 		if left := t.fence.supportLeft(args.Term); left > 0 {
 			select {
 			case <-g.rush.Over():

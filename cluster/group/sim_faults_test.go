@@ -35,7 +35,8 @@ func (s *sim) fault() {
 	if s.o.many {
 		// Members are the same all the while.
 		kinds = slices.DeleteFunc(kinds, func(k kind) bool { return k.name == "wipe" || k.name == "member" })
-		kinds = append(kinds, kind{"deal", 30, s.deal}, kind{"behind", 12, s.behind}, kind{"away", 5, s.away}, kind{"stuck", 8, s.stuck}, kind{"slow", 8, s.slow},
+		kinds = append(kinds, kind{"deal", 30, s.deal}, kind{"behind", 12, s.behind}, kind{"away", 5, s.away}, kind{"stuck", 8, s.stuck},
+			kind{"slow", 8, s.slow},
 			kind{"hang", 4, s.hang}, kind{"break", 5, s.breakConns})
 		s.about = s.anyGroup()
 	}

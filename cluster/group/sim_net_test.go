@@ -316,7 +316,8 @@ func (t *simTransport) RequestPreVote(_ raft.ServerID, target raft.ServerAddress
 }
 
 // InstallSnapshot implements raft.Transport.
-func (t *simTransport) InstallSnapshot(_ raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (t *simTransport) InstallSnapshot(_ raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest,
+	resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	b, err := io.ReadAll(data)
 	if err != nil {
 		return err

@@ -22,7 +22,8 @@ type groupSnapshots struct {
 
 // Create implements raft.SnapshotStore. For a snapshot from the leader, Raft's main loop calls it,
 // so installations and appends are ordered. A local snapshot changes no configuration.
-func (s groupSnapshots) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
+func (s groupSnapshots) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
+	configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
 	sink, err := s.SnapshotStore.Create(version, index, term, configuration, configurationIndex, trans)
 	switch {
 	case err != nil:
@@ -84,7 +85,8 @@ func endOf(r io.ReadCloser) identity.Position {
 // snapshot.
 func dropReplaced(logs raft.LogStore, end identity.Position) error {
 	first, err := logs.FirstIndex()
-	if err != nil || first == 0 || first > end.Index {
+	nothingReplaced := first == 0 || first > end.Index
+	if err != nil || nothingReplaced {
 		return err
 	}
 	var entry raft.Log
@@ -121,7 +123,9 @@ func afterSnapshot(req *raft.AppendEntriesRequest, end identity.Position) *raft.
 		return req // from a deposed leader: Raft rejects it
 	}
 	rest := *req
-	rest.PrevLogEntry, rest.PrevLogTerm, rest.Entries = 0, 0, req.Entries[known:]
+	rest.PrevLogEntry = 0
+	rest.PrevLogTerm = 0
+	rest.Entries = req.Entries[known:]
 	// Local entries beyond the request may be from another leader, and must not be committed.
 	rest.LeaderCommitIndex = min(req.LeaderCommitIndex, req.PrevLogEntry+uint64(len(req.Entries)))
 	return &rest
@@ -153,7 +157,8 @@ func (i *installs) begin(term, index uint64) (end func()) {
 		if i.sent == nil {
 			i.sent = make(map[[2]uint64]int)
 		}
-		if i.sent[key] += n; i.sent[key] == 0 {
+		i.sent[key] += n
+		if i.sent[key] == 0 {
 			delete(i.sent, key)
 		}
 	}

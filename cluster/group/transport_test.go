@@ -22,7 +22,8 @@ func TestVoteIsAskedForOnANewConnection(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	trans := newLeaseTransport(inner, newFence("n1", func() time.Duration { return time.Hour }, 0, 0, 1, &recordingSink{}), &rigGroup{}, func() time.Duration { return time.Second })
+	trans := newLeaseTransport(inner, newFence("n1", func() time.Duration { return time.Hour }, 0, 0, 1, &recordingSink{}), &rigGroup{},
+		func() time.Duration { return time.Second })
 	defer trans.Close()
 	ask := func() error {
 		return trans.RequestVote("n2", address, &raft.RequestVoteRequest{Term: 2}, &raft.RequestVoteResponse{})

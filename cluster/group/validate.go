@@ -72,7 +72,8 @@ func validateAddress(a string) error {
 
 // validateTerm checks that elections could have reached term.
 func validateTerm(term uint64, own logView) error {
-	if term > identity.MaxTerm || own.term > 0 && term > own.term && term-own.term > termReach {
+	outOfReach := own.term > 0 && term > own.term && term-own.term > termReach
+	if term > identity.MaxTerm || outOfReach {
 		return fmt.Errorf("%w: term %d cannot be reached from term %d", errMessage, term, own.term)
 	}
 	return nil
@@ -100,7 +101,7 @@ func validateAppend(req *raft.AppendEntriesRequest, own logView) error {
 			return fmt.Errorf("%w: entry %d of %d is missing", errMessage, i+1, len(req.Entries))
 		case e.Index != req.PrevLogEntry+uint64(i)+1:
 			return fmt.Errorf("%w: entry %d follows entry %d", errMessage, e.Index, req.PrevLogEntry+uint64(i))
-		case e.Term < term || e.Term > req.Term || e.Term == 0:
+		case e.Term < max(term, firstTerm) || e.Term > req.Term:
 			return fmt.Errorf("%w: an entry of term %d after term %d, from the leader of term %d", errMessage, e.Term, term, req.Term)
 		case len(e.Data) > maxEntry || len(e.Extensions) > maxEntry:
 			return fmt.Errorf("%w: an entry of %d bytes; the limit is %d", errMessage, max(len(e.Data), len(e.Extensions)), maxEntry)
@@ -128,12 +129,13 @@ func validateAppend(req *raft.AppendEntriesRequest, own logView) error {
 func validateSnapshot(req *raft.InstallSnapshotRequest, own logView) error {
 	err := errors.Join(validateHeader(req.RPCHeader), validateTerm(req.Term, own), validatePosition(req.LastLogIndex, req.LastLogTerm),
 		validatePosition(req.ConfigurationIndex, 0), validateConfiguration(req.Configuration))
+	impossibleEnd := req.LastLogTerm > req.Term || req.LastLogIndex == 0 || req.ConfigurationIndex > req.LastLogIndex
 	switch {
 	case err != nil:
 		return err
 	case req.SnapshotVersion != raft.SnapshotVersionMax:
 		return fmt.Errorf("%w: a snapshot of version %d", errMessage, req.SnapshotVersion)
-	case req.LastLogTerm > req.Term || req.LastLogIndex == 0 || req.ConfigurationIndex > req.LastLogIndex:
+	case impossibleEnd:
 		return fmt.Errorf("%w: a snapshot up to entry %d of term %d, from the leader of term %d", errMessage, req.LastLogIndex, req.LastLogTerm, req.Term)
 	}
 	return nil
@@ -158,7 +160,9 @@ func validateConfiguration(b []byte) (err error) {
 	voters := 0
 	ids, addresses := make(map[raft.ServerID]bool), make(map[raft.ServerAddress]bool)
 	for _, s := range c.Servers {
-		if s.Suffrage < raft.Voter || s.Suffrage > raft.Staging || !state.NodeID.MatchString(string(s.ID)) || s.Address == "" {
+		unknownSuffrage := s.Suffrage < raft.Voter || s.Suffrage > raft.Staging
+		unnamed := !state.NodeID.MatchString(string(s.ID)) || s.Address == ""
+		if unknownSuffrage || unnamed {
 			return fmt.Errorf("%w: a configuration with server %q", errMessage, clip(string(s.ID)))
 		}
 		if err := validateAddress(string(s.Address)); err != nil {

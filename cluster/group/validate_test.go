@@ -46,7 +46,8 @@ func TestMalformedRaftRequestsAreRefused(t *testing.T) {
 		{"address with a line in it", &raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte("b"), Addr: []byte("a\nb")}, Term: 7}, false},
 		{"no name", &raft.RequestVoteRequest{Term: 7}, false},
 		{"snapshot", snapshotOf(7, "b"), true},
-		{"snapshot of a later term than its leader's", &raft.InstallSnapshotRequest{RPCHeader: from("b"), SnapshotVersion: 1, Term: 7, LastLogIndex: 3, LastLogTerm: 8, Configuration: snapshotOf(1, "b").Configuration}, false},
+		{"snapshot of a later term than its leader's", &raft.InstallSnapshotRequest{RPCHeader: from("b"), SnapshotVersion: 1, Term: 7,
+			LastLogIndex: 3, LastLogTerm: 8, Configuration: snapshotOf(1, "b").Configuration}, false},
 	} {
 		if err := validate(tt.req, own); (err == nil) != tt.ok || err != nil && !errors.Is(err, errMessage) {
 			t.Errorf("%s: %v", tt.name, err)

@@ -48,7 +48,8 @@ func readValue(r io.Reader, limit int, grow func() error) ([]byte, error) {
 		if n < 0 || n > limit-at {
 			return nil, fmt.Errorf("%w: over %d bytes", errWireSize, limit)
 		}
-		if at <= maxSmall && at+n > maxSmall && grow != nil {
+		outgrows := at <= maxSmall && at+n > maxSmall
+		if outgrows && grow != nil {
 			if err := grow(); err != nil {
 				return nil, err
 			}
@@ -128,7 +129,9 @@ func readValue(r io.Reader, limit int, grow func() error) ([]byte, error) {
 		if _, err := take(body); err != nil {
 			return nil, err
 		}
-		if elements += children; elements > maxWireElements || children > maxWireElements || len(left) > maxWireDepth {
+		elements += children
+		tooMany := elements > maxWireElements || children > maxWireElements
+		if tooMany || len(left) > maxWireDepth {
 			return nil, fmt.Errorf("%w: the limits are %d elements and a depth of %d", errWireShape, maxWireElements, maxWireDepth)
 		}
 		left = append(left, children)
