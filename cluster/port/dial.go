@@ -4,11 +4,8 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"maps"
 	"net"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/pki"
@@ -153,123 +150,4 @@ func delayKeepAlive(conn net.Conn) {
 	if tcp, ok := conn.(*net.TCPConn); ok {
 		_ = tcp.SetKeepAlivePeriod(keepAliveAfter) // the default only costs packets
 	}
-}
-
-// A handshake is a node's most expensive operation, and all groups want a connection to a member at
-// the same moment. So only one of them dials, and after a failure all of them back off. Otherwise
-// the retries of many groups would take the CPU time that the leases need.
-const (
-	dialPauseMin = 50 * time.Millisecond
-	dialPauseMax = time.Second
-)
-
-var errJustFailed = errors.New("the node was unreachable a moment ago")
-
-// A dialGate serializes the dials to one member.
-type dialGate struct {
-	busy  chan struct{} // holds a token during a dial
-	pause time.Duration // backoff after the last failure
-	next  time.Time     // earliest time of the next attempt
-	// called means that the member has connected to this node since the last dial, which ends the backoff.
-	called atomic.Bool
-}
-
-// dialGates holds the dialGate of each member, by node ID.
-type dialGates struct {
-	now func() time.Time
-
-	mu sync.Mutex
-	of map[string]*dialGate
-}
-
-func (g *dialGates) gate(node string) *dialGate {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.of == nil {
-		g.of = make(map[string]*dialGate)
-	}
-	if g.of[node] == nil {
-		g.of[node] = &dialGate{busy: make(chan struct{}, 1)}
-	}
-	return g.of[node]
-}
-
-// ForgetRemoved drops the dial state of removed nodes.
-func (p *Port) ForgetRemoved(removed func(id string) bool) {
-	p.dials.mu.Lock()
-	maps.DeleteFunc(p.dials.of, func(id string, _ *dialGate) bool { return removed(id) })
-	p.dials.mu.Unlock()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	maps.DeleteFunc(p.earlier, func(id string, _ time.Time) bool { return removed(id) })
-}
-
-// through calls dial once no other dial to the node is running, unless ctx ends first or the node
-// is in backoff.
-func (g *dialGates) through(ctx context.Context, node string, dial func() error) error {
-	d := g.gate(node)
-	select {
-	case d.busy <- struct{}{}:
-		defer func() { <-d.busy }()
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-	if !d.called.Swap(false) && g.now().Before(d.next) {
-		return errJustFailed
-	}
-	err := dial()
-	if err == nil {
-		d.pause, d.next = 0, time.Time{}
-		return nil
-	}
-	d.pause = min(max(2*d.pause, dialPauseMin), dialPauseMax)
-	d.next = g.now().Add(d.pause)
-	return err
-}
-
-// clockFaultLasts is how long a handshake failure due to clocks is reported. A node calls each
-// member more often than that.
-const clockFaultLasts = time.Minute
-
-// ClockFaults records the members whose certificates are not valid by this node's wall clock. Open
-// connections keep working, so such nodes look half alive to each other.
-type ClockFaults struct {
-	mu   sync.Mutex
-	last map[string]clockFault // by node ID
-}
-
-type clockFault struct {
-	err error
-	at  time.Time
-}
-
-// note records the result of dialling a node, and reports whether it is a new clock fault.
-func (c *ClockFaults) note(nodeID string, err error, now time.Time) (news bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.forgetLocked(now)
-	if err == nil {
-		delete(c.last, nodeID)
-	}
-	if nodeID == "" || !errors.Is(err, pki.ErrClock) {
-		return false
-	}
-	if c.last == nil {
-		c.last = make(map[string]clockFault)
-	}
-	_, known := c.last[nodeID]
-	c.last[nodeID] = clockFault{err, now}
-	return !known
-}
-
-func (c *ClockFaults) forgetLocked(now time.Time) {
-	maps.DeleteFunc(c.last, func(_ string, f clockFault) bool { return now.Sub(f.at) >= clockFaultLasts })
-}
-
-// Of returns the pki.ErrClock that recently prevented a connection to a node, or nil.
-func (c *ClockFaults) Of(nodeID string, now time.Time) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.forgetLocked(now)
-	return c.last[nodeID].err
 }

@@ -1,0 +1,45 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// bootFile is in the directory of the log. It holds the machine's boot ID from when the group was
+// last opened.
+const bootFile = "boot"
+
+// sameBoot reports whether the machine has not rebooted since the group was last opened. If so,
+// writes without a sync have survived. In doubt it returns false.
+func sameBoot(dir string) bool {
+	boot, err := bootID()
+	if err != nil {
+		return false
+	}
+	last, err := os.ReadFile(filepath.Join(dir, bootFile))
+	return err == nil && strings.TrimSpace(string(last)) == boot
+}
+
+// noteBoot records the boot ID for sameBoot. If the record is lost, a reserved vote counts as cast.
+func noteBoot(dir string) error {
+	boot, err := bootID()
+	if err != nil {
+		return nil // without a boot ID, the next start assumes a reboot
+	}
+	if err := os.WriteFile(filepath.Join(dir, bootFile), []byte(boot+"\n"), 0o600); err != nil {
+		return fmt.Errorf("note boot: %w", err)
+	}
+	return nil
+}
+
+// bootID returns the ID of the machine's current boot (random(4)).
+func bootID() (string, error) {
+	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	if err == nil && strings.TrimSpace(string(b)) == "" {
+		err = errors.New("empty boot ID")
+	}
+	return strings.TrimSpace(string(b)), err
+}
