@@ -12,7 +12,7 @@ import (
 )
 
 func TestCallBackNeedsAValidTokenAndChangesNothing(t *testing.T) {
-	t.Parallel()
+	inRealTime(t)
 	var token pki.Token
 	lb1, secret := startFirst(t, &token)
 	eventually(t, "founded", func() bool { return lb1.State().Founded() })

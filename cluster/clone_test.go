@@ -41,6 +41,7 @@ func kindOf(m *member, node string) identity.FindingKind {
 // A copy of a node's data directory runs beside the node, on the same machine and at
 // another address.
 func TestClonedNodeIsDetectedByAllMembers(t *testing.T) {
+	inRealTime(t)
 	for _, which := range []string{"leader", "follower"} {
 		t.Run(which, func(t *testing.T) {
 			all, _ := threeNodes(t)
@@ -133,90 +134,96 @@ func TestClonedNodeIsDetectedByAllMembers(t *testing.T) {
 
 // A node may be found to have gone back while it is connected.
 func TestConnectionsOfAFencedOutNodeAreClosed(t *testing.T) {
-	all, _ := threeNodes(t)
-	m, other := all[0], all[1].Self().NodeID
-	eventually(t, "a connection", func() bool { return m.group.Streams(other) > 0 })
-	m.holders.Lost(other)
-	eventually(t, "it is cut", func() bool { return m.group.Streams(other) == 0 })
+	inVirtualTime(t, func(t *testing.T) {
+		all, _ := threeNodes(t)
+		m, other := all[0], all[1].Self().NodeID
+		eventually(t, "a connection", func() bool { return m.group.Streams(other) > 0 })
+		m.holders.Lost(other)
+		eventually(t, "it is cut", func() bool { return m.group.Streams(other) == 0 })
+	})
 }
 
 // Members are asked what they know of a node's holders. One that is silent must not keep
 // this node from acting on what it knows itself.
 func TestUnresponsiveMemberDoesNotDelayFencing(t *testing.T) {
-	var token pki.Token
-	m, _ := startFirst(t, &token)
-	eventually(t, "founded", func() bool { return m.State().Founded() })
-	m.stop() // its own loop
-	barred := func() bool { return m.group.Barred() != "" }
-	m.meanwhile(make(map[identity.Finding]bool), func() {
-		m.holders.Met(m.Self().NodeID, identity.Run{Boot: identity.NewBoot()}, boottime.Now(), "")
-		for end := time.Now().Add(20 * time.Second); !barred() && time.Now().Before(end); {
-			time.Sleep(time.Millisecond)
-		}
-		if !barred() {
-			t.Error("not barred while a member is waited for")
-		}
+	inVirtualTime(t, func(t *testing.T) {
+		var token pki.Token
+		m, _ := startFirst(t, &token)
+		eventually(t, "founded", func() bool { return m.State().Founded() })
+		m.stop() // its own loop
+		barred := func() bool { return m.group.Barred() != "" }
+		m.meanwhile(make(map[identity.Finding]bool), func() {
+			m.holders.Met(m.Self().NodeID, identity.Run{Boot: identity.NewBoot()}, boottime.Now(), "")
+			for end := time.Now().Add(20 * time.Second); !barred() && time.Now().Before(end); {
+				time.Sleep(time.Millisecond)
+			}
+			if !barred() {
+				t.Error("not barred while a member is waited for")
+			}
+		})
 	})
 }
 
 func TestOlderDataDirIsNotTrusted(t *testing.T) {
-	all, _ := threeNodes(t)
-	var leader, back *member
-	eventually(t, "a leader", func() bool { leader = leading(all[:]...); return leader != nil })
-	for _, m := range all {
-		if m != leader {
-			back = m
-		}
-	}
-	id := back.Self().NodeID
-	change := func(drained bool) {
-		eventually(t, "a change is applied everywhere", func() bool {
-			l := leading(all[:]...)
-			if l == nil || l.Apply(context.Background(), state.Command{Drain: &state.DrainCommand{NodeID: id, Drained: drained}}) != nil {
-				return false
+	inVirtualTime(t, func(t *testing.T) {
+		all, _ := threeNodes(t)
+		var leader, back *member
+		eventually(t, "a leader", func() bool { leader = leading(all[:]...); return leader != nil })
+		for _, m := range all {
+			if m != leader {
+				back = m
 			}
-			time.Sleep(100 * time.Millisecond)
-			return back.State().Nodes[id].Drained == drained
-		})
-	}
-	change(true)
-	back.stop()
-	old := copyDir(t, back.dir)
-	again, err := openMember(t, back.dir, back.Advertise())
-	if err != nil {
-		t.Fatal(err)
-	}
-	back = again
-	for i, m := range all {
-		if m.Self().NodeID == id {
-			all[i] = back
 		}
-	}
-	change(false)
-	change(true)
-	eventually(t, "the leader knows what it has acknowledged", func() bool {
-		l := leading(all[:]...)
-		return l != nil && l.holders.Pasts()[id].Acknowledged.Index >= back.State().Version
-	})
-	if f := back.Barred(); f != nil {
-		t.Fatalf("a plain restart: %+v", f)
-	}
-	back.stop()
+		id := back.Self().NodeID
+		change := func(drained bool) {
+			eventually(t, "a change is applied everywhere", func() bool {
+				l := leading(all[:]...)
+				if l == nil || l.Apply(context.Background(), state.Command{Drain: &state.DrainCommand{NodeID: id, Drained: drained}}) != nil {
+					return false
+				}
+				time.Sleep(100 * time.Millisecond)
+				return back.State().Nodes[id].Drained == drained
+			})
+		}
+		change(true)
+		back.stop()
+		old := copyDir(t, back.dir)
+		again, err := openMember(t, back.dir, back.Advertise())
+		if err != nil {
+			t.Fatal(err)
+		}
+		back = again
+		for i, m := range all {
+			if m.Self().NodeID == id {
+				all[i] = back
+			}
+		}
+		change(false)
+		change(true)
+		eventually(t, "the leader knows what it has acknowledged", func() bool {
+			l := leading(all[:]...)
+			return l != nil && l.holders.Pasts()[id].Acknowledged.Index >= back.State().Version
+		})
+		if f := back.Barred(); f != nil {
+			t.Fatalf("a plain restart: %+v", f)
+		}
+		back.stop()
 
-	// The machine is put back to an older snapshot.
-	lost, err := openMember(t, old, back.Advertise())
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, m := range []*member{lost, leader} {
-		eventually(t, m.Self().Name+" knows that the node went back", func() bool { return kindOf(m, id) == identity.FindingBack })
-	}
-	eventually(t, "it neither votes nor owns", func() bool { return lost.Barred() != nil && lost.group.Bound("anyone") > 0 })
-	eventually(t, "it is written down", func() bool { _, err := os.Stat(filepath.Join(old, store.VoidFile)); return err == nil })
-	lost.stop()
-	if _, err := openMember(t, old, back.Advertise()); !errors.Is(err, store.ErrRolledBack) {
-		t.Errorf("started once more: %v", err)
-	}
+		// The machine is put back to an older snapshot.
+		lost, err := openMember(t, old, back.Advertise())
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range []*member{lost, leader} {
+			eventually(t, m.Self().Name+" knows that the node went back", func() bool { return kindOf(m, id) == identity.FindingBack })
+		}
+		eventually(t, "it neither votes nor owns", func() bool { return lost.Barred() != nil && lost.group.Bound("anyone") > 0 })
+		eventually(t, "it is written down", func() bool { _, err := os.Stat(filepath.Join(old, store.VoidFile)); return err == nil })
+		lost.stop()
+		if _, err := openMember(t, old, back.Advertise()); !errors.Is(err, store.ErrRolledBack) {
+			t.Errorf("started once more: %v", err)
+		}
+	})
 }
 
 func TestDataDirIsBoundToItsMachine(t *testing.T) {

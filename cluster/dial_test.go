@@ -13,6 +13,7 @@ import (
 
 // A machine that stands still takes connections, and never answers.
 func TestDialToAFrozenMemberTimesOut(t *testing.T) {
+	inRealTime(t)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

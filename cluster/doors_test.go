@@ -54,6 +54,7 @@ func stallHandshakes(t *testing.T, address string, source func(i int) string) {
 // Connections that are opened and never say anything keep no member out: a voter that
 // is restarted in the midst of them is heard.
 func TestStalledHandshakesKeepNoMemberOut(t *testing.T) {
+	inRealTime(t)
 	for name, source := range map[string]func(int) string{
 		"from one address":     func(int) string { return "127.0.0.66" },
 		"from many":            func(i int) string { return fmt.Sprintf("127.1.%d.%d", i/250%250, i%250+1) },
@@ -107,6 +108,7 @@ func joinTLS(source, address string) (net.Conn, error) {
 
 // Newcomers' connections are few, short, and hold little.
 func TestJoinConnectionsAreBounded(t *testing.T) {
+	inRealTime(t)
 	var token pki.Token
 	lb1, _ := startFirst(t, &token)
 	eventually(t, "founded", func() bool { return lb1.State().Founded() })
@@ -159,6 +161,7 @@ func TestJoinConnectionsAreBounded(t *testing.T) {
 
 // Wrong tokens are counted, and slowed down, but not for others.
 func TestWrongTokensAreRateLimited(t *testing.T) {
+	inRealTime(t)
 	var token pki.Token
 	lb1, secret := startFirst(t, &token)
 	eventually(t, "founded", func() bool { return lb1.State().Founded() })
@@ -191,32 +194,35 @@ func TestWrongTokensAreRateLimited(t *testing.T) {
 
 // A follower does not bother the leader with a token that it can see is wrong.
 func TestFollowerRefusesAWrongTokenItself(t *testing.T) {
-	var token pki.Token
-	lb1, secret := startFirst(t, &token)
-	eventually(t, "founded", func() bool { return lb1.State().Founded() })
-	lb2 := joinMember(t, "lb2", lb1, token)
-	eventually(t, "both vote", func() bool { return voters(lb2) == 2 && len(lb2.State().Tokens) == 1 })
-	authority, err := pki.NewAuthority(secret)
-	if err != nil {
-		t.Fatal(err)
-	}
-	lb1.stop()
-	eventually(t, "no leader", func() bool { return lb2.LeaderAddress() == "" })
-	ask := func(id, proof string) error {
-		_, err := lb2.handleJoin(context.Background(), JoinRequest{
-			NodeID: store.NewNodeID("lb3"), Name: "lb3", Address: "127.0.0.1:1", Clock: time.Now(), TokenID: id, Proof: proof,
-		})
-		return err
-	}
-	// With nobody to ask, only what is answered here can be wrong_token.
-	refusedWith(t, ask(token.ID, pki.NewToken(authority).Proof()), state.CodeWrongToken)
-	refusedWith(t, ask(token.ID, token.Proof()), state.CodeNoLeader)
-	refusedWith(t, ask("0123456789", token.Proof()), state.CodeNoLeader)
+	inVirtualTime(t, func(t *testing.T) {
+		var token pki.Token
+		lb1, secret := startFirst(t, &token)
+		eventually(t, "founded", func() bool { return lb1.State().Founded() })
+		lb2 := joinMember(t, "lb2", lb1, token)
+		eventually(t, "both vote", func() bool { return voters(lb2) == 2 && len(lb2.State().Tokens) == 1 })
+		authority, err := pki.NewAuthority(secret)
+		if err != nil {
+			t.Fatal(err)
+		}
+		lb1.stop()
+		eventually(t, "no leader", func() bool { return lb2.LeaderAddress() == "" })
+		ask := func(id, proof string) error {
+			_, err := lb2.handleJoin(context.Background(), JoinRequest{
+				NodeID: store.NewNodeID("lb3"), Name: "lb3", Address: "127.0.0.1:1", Clock: time.Now(), TokenID: id, Proof: proof,
+			})
+			return err
+		}
+		// With nobody to ask, only what is answered here can be wrong_token.
+		refusedWith(t, ask(token.ID, pki.NewToken(authority).Proof()), state.CodeWrongToken)
+		refusedWith(t, ask(token.ID, token.Proof()), state.CodeNoLeader)
+		refusedWith(t, ask("0123456789", token.Proof()), state.CodeNoLeader)
+	})
 }
 
 // Who takes a lost member's place is decided by the entry that uses the token, and
 // nobody takes a living one's.
 func TestReplacementOfALostMemberIsDecidedInTheLog(t *testing.T) {
+	inRealTime(t)
 	all, secret := threeNodes(t)
 	authority, err := pki.NewAuthority(secret)
 	if err != nil {
@@ -290,26 +296,28 @@ func TestReplacementOfALostMemberIsDecidedInTheLog(t *testing.T) {
 // After a restart of all a new leader has heard of nobody, and a member that is alive may
 // not be where it was.
 func TestNewLeaderWaitsBeforeItCountsAMemberAsLost(t *testing.T) {
-	all, _ := threeNodes(t)
-	absent := all[2].Self().NodeID
-	for _, m := range all {
-		m.stop()
-	}
-	for i, m := range all[:2] {
-		again, err := openMember(t, m.dir, m.Advertise())
-		if err != nil {
-			t.Fatal(err)
+	inVirtualTime(t, func(t *testing.T) {
+		all, _ := threeNodes(t)
+		absent := all[2].Self().NodeID
+		for _, m := range all {
+			m.stop()
 		}
-		all[i] = again
-	}
-	eventually(t, "a leader takes the third one for lost", func() bool {
-		leader := leading(all[:2]...)
-		if leader == nil || leader.lost(context.Background(), leader.State().Nodes[absent]) != nil {
-			return false
+		for i, m := range all[:2] {
+			again, err := openMember(t, m.dir, m.Advertise())
+			if err != nil {
+				t.Fatal(err)
+			}
+			all[i] = again
 		}
-		if led := leader.ledFor(); led > 0 && led < reportFresh {
-			t.Errorf("after %v", led)
-		}
-		return true
+		eventually(t, "a leader takes the third one for lost", func() bool {
+			leader := leading(all[:2]...)
+			if leader == nil || leader.lost(context.Background(), leader.State().Nodes[absent]) != nil {
+				return false
+			}
+			if led := leader.ledFor(); led > 0 && led < reportFresh {
+				t.Errorf("after %v", led)
+			}
+			return true
+		})
 	})
 }

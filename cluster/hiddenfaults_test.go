@@ -29,83 +29,86 @@ func withGroup(t *testing.T) (all []*member, id string) {
 }
 
 func TestRollbackOfAnotherGroupIsFound(t *testing.T) {
-	t.Parallel()
-	all, id := withGroup(t)
-	restart := func() {
-		var err error
-		if all[2], err = openMember(t, all[2].dir, all[2].Advertise()); err != nil {
+	inVirtualTime(t, func(t *testing.T) {
+		all, id := withGroup(t)
+		restart := func() {
+			var err error
+			if all[2], err = openMember(t, all[2].dir, all[2].Advertise()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		node, before := all[2].Self().NodeID, all[2].Group(id).Position().Index
+		all[2].stop()
+		groups := all[2].opts.DataDir.GroupDir("groups")
+		old := copyDir(t, groups)
+		restart()
+		eventually(t, "it has applied later entries of the group", func() bool {
+			for _, m := range all {
+				_ = m.Group(id).Apply(t.Context(), state.Command{Move: &state.Move{To: "lb1"}}) // only the leader can
+			}
+			return all[2].Group(id).State().Version > before+3
+		})
+		if f := all[2].Barred(); f != nil {
+			t.Fatalf("a plain restart: %+v", f)
+		}
+		// Without a second voter the group has no leader that could notice the short log.
+		all[2].exchange(t.Context(), true)
+		all[2].stop()
+		all[1].stop()
+		eventually(t, "no leader", func() bool { return !all[0].Group(id).Standing().Leading })
+		// The only node that knows must remember it across a restart.
+		all[0].persisted.mu.Lock()
+		all[0].persisted.at = time.Time{}
+		all[0].persisted.mu.Unlock()
+		all[0].keep()
+		all[0].stop()
+		first, err := openMember(t, all[0].dir, all[0].Advertise())
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	node, before := all[2].Self().NodeID, all[2].Group(id).Position().Index
-	all[2].stop()
-	groups := all[2].opts.DataDir.GroupDir("groups")
-	old := copyDir(t, groups)
-	restart()
-	eventually(t, "it has applied later entries of the group", func() bool {
-		for _, m := range all {
-			_ = m.Group(id).Apply(t.Context(), state.Command{Move: &state.Move{To: "lb1"}}) // only the leader can
+		if err := errors.Join(os.RemoveAll(groups), os.Rename(old, groups)); err != nil {
+			t.Fatal(err)
 		}
-		return all[2].Group(id).State().Version > before+3
+		restart()
+		for _, m := range []*member{all[2], first} {
+			eventually(t, m.Self().Name+" knows of the rollback", func() bool { return kindOf(m, node) == identity.FindingBack })
+		}
 	})
-	if f := all[2].Barred(); f != nil {
-		t.Fatalf("a plain restart: %+v", f)
-	}
-	// Without a second voter the group has no leader that could notice the short log.
-	all[2].exchange(t.Context(), true)
-	all[2].stop()
-	all[1].stop()
-	eventually(t, "no leader", func() bool { return !all[0].Group(id).Standing().Leading })
-	// The only node that knows must remember it across a restart.
-	all[0].persisted.mu.Lock()
-	all[0].persisted.at = time.Time{}
-	all[0].persisted.mu.Unlock()
-	all[0].keep()
-	all[0].stop()
-	first, err := openMember(t, all[0].dir, all[0].Advertise())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(os.RemoveAll(groups), os.Rename(old, groups)); err != nil {
-		t.Fatal(err)
-	}
-	restart()
-	for _, m := range []*member{all[2], first} {
-		eventually(t, m.Self().Name+" knows of the rollback", func() bool { return kindOf(m, node) == identity.FindingBack })
-	}
 }
 
 func TestDivergenceInAnotherGroupIsFound(t *testing.T) {
-	t.Parallel()
-	all, id := withGroup(t)
-	if all[2].exchange(t.Context(), true); len(all[0].Findings()) > 0 {
-		t.Fatalf("equal states: %+v", all[0].Findings())
-	}
-	eventually(t, "the other state is found", func() bool {
-		states := all[2].Group(id).States()
-		index, _ := states.Newest()
-		states.Keep(index, state.New())
-		all[2].exchange(t.Context(), true)
-		return kindOf(all[0], all[2].Self().NodeID) == identity.FindingDiverged
+	inVirtualTime(t, func(t *testing.T) {
+		all, id := withGroup(t)
+		if all[2].exchange(t.Context(), true); len(all[0].Findings()) > 0 {
+			t.Fatalf("equal states: %+v", all[0].Findings())
+		}
+		eventually(t, "the other state is found", func() bool {
+			states := all[2].Group(id).States()
+			index, _ := states.Newest()
+			states.Keep(index, state.New())
+			all[2].exchange(t.Context(), true)
+			return kindOf(all[0], all[2].Self().NodeID) == identity.FindingDiverged
+		})
+		if text := all[0].Findings()[0].Text; !strings.HasSuffix(text, "of group a") {
+			t.Errorf("the finding does not name the group: %s", text)
+		}
 	})
-	if text := all[0].Findings()[0].Text; !strings.HasSuffix(text, "of group a") {
-		t.Errorf("the finding does not name the group: %s", text)
-	}
 }
 
 func TestVoterThatIsSilentInOneGroupIsReported(t *testing.T) {
-	t.Parallel()
-	all, id := withGroup(t)
-	follower := all[slices.IndexFunc(all, func(m *member) bool { return !m.Group(id).Standing().Leading })]
-	follower.Group(id).Bar("test")
-	want := Unheard{Node: follower.Self().NodeID, Group: id}
-	eventually(t, "it is reported", func() bool {
-		return slices.ContainsFunc(all[1].Reports(), func(r SeenReport) bool { return slices.Contains(r.Unheard, want) })
+	inVirtualTime(t, func(t *testing.T) {
+		all, id := withGroup(t)
+		follower := all[slices.IndexFunc(all, func(m *member) bool { return !m.Group(id).Standing().Leading })]
+		follower.Group(id).Bar("test")
+		want := Unheard{Node: follower.Self().NodeID, Group: id}
+		eventually(t, "it is reported", func() bool {
+			return slices.ContainsFunc(all[1].Reports(), func(r SeenReport) bool { return slices.Contains(r.Unheard, want) })
+		})
 	})
 }
 
 func TestReportsDoNotWaitForTheDisk(t *testing.T) {
-	t.Parallel()
+	inRealTime(t)
 	var token pki.Token
 	m, _ := startFirst(t, &token)
 	eventually(t, "founded", func() bool { return m.State().Founded() })
@@ -121,22 +124,23 @@ func TestReportsDoNotWaitForTheDisk(t *testing.T) {
 
 // A group that still needs the removed member's vote would never have a leader again.
 func TestOneOfTwoVotersLeavesEveryGroupFirst(t *testing.T) {
-	t.Parallel()
-	var token pki.Token
-	first, _ := startFirst(t, &token)
-	eventually(t, "founded", func() bool { return first.State().Founded() })
-	lengthen(t, []*member{first}, 3*time.Second) // so that the first node stays the leader
-	configure(t, []*member{first}, instancesIn("a", "b", "c"))
-	eventually(t, "four groups", func() bool { return len(owners([]*member{first})) == 4 })
-	id := joinMember(t, "lb2", first, token).Self().NodeID
-	have := func(voters int) bool {
-		return !slices.ContainsFunc(first.all(), func(g *group.Group) bool { return len(g.Voters()) != voters })
-	}
-	eventually(t, "two voters in every group", func() bool { return have(2) })
-	if err := first.WithdrawAndRemove(t.Context(), id); err != nil {
-		t.Fatal(err)
-	}
-	if _, removed := first.State().Removed[id]; !removed || !have(1) {
-		t.Errorf("removed: %v; out of every group: %v", removed, have(1))
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		var token pki.Token
+		first, _ := startFirst(t, &token)
+		eventually(t, "founded", func() bool { return first.State().Founded() })
+		lengthen(t, []*member{first}, 3*time.Second) // so that the first node stays the leader
+		configure(t, []*member{first}, instancesIn("a", "b", "c"))
+		eventually(t, "four groups", func() bool { return len(owners([]*member{first})) == 4 })
+		id := joinMember(t, "lb2", first, token).Self().NodeID
+		have := func(voters int) bool {
+			return !slices.ContainsFunc(first.all(), func(g *group.Group) bool { return len(g.Voters()) != voters })
+		}
+		eventually(t, "two voters in every group", func() bool { return have(2) })
+		if err := first.WithdrawAndRemove(t.Context(), id); err != nil {
+			t.Fatal(err)
+		}
+		if _, removed := first.State().Removed[id]; !removed || !have(1) {
+			t.Errorf("removed: %v; out of every group: %v", removed, have(1))
+		}
+	})
 }

@@ -109,6 +109,7 @@ func (a *attacker) append(term uint64, entries ...*raft.Log) *raft.AppendEntries
 // What one member may do with one message. Before messages were examined each of
 // these ended the process, the cluster's elections, or the next start.
 func TestHostileMemberIsContained(t *testing.T) {
+	inRealTime(t)
 	all, secret := threeNodes(t)
 	var leader *member
 	eventually(t, "a leader with a lease", func() bool { leader = leading(all[:]...); return leader != nil })
@@ -231,43 +232,45 @@ func TestHostileMemberIsContained(t *testing.T) {
 // Another node may have the address of the one that is asked, which is then found where it
 // is, or not at all.
 func TestAnotherNodeAtTheDialledAddressIsRefused(t *testing.T) {
-	all, _ := threeNodes(t)
-	eventually(t, "all have answered for themselves", func() bool {
-		leader := leading(all[:]...)
-		if leader == nil {
-			return false
-		}
-		g, calls := leader.group, memberCalls{leader.client, leader.releases}
-		var others []*member
-		for _, m := range all {
-			if m != leader {
-				others = append(others, m)
+	inVirtualTime(t, func(t *testing.T) {
+		all, _ := threeNodes(t)
+		eventually(t, "all have answered for themselves", func() bool {
+			leader := leading(all[:]...)
+			if leader == nil {
+				return false
 			}
-		}
-		const nobody = "lb9-00000000"
-		r := group.Release{Group: state.DefaultGroup, Term: g.Standing().Term, From: leader.Self().NodeID}
-		for i, m := range others {
-			id, at := m.Self().NodeID, m.Advertise()
-			if calls.CallRebind(context.Background(), id, at, r) != nil || g.Warm(id, at) != nil {
-				return false // the leader has changed, or one does not know it yet
+			g, calls := leader.group, memberCalls{leader.client, leader.releases}
+			var others []*member
+			for _, m := range all {
+				if m != leader {
+					others = append(others, m)
+				}
 			}
-			if err := calls.CallRebind(context.Background(), nobody, at, r); err == nil {
-				t.Errorf("%s has promised for %s", id, nobody)
+			const nobody = "lb9-00000000"
+			r := group.Release{Group: state.DefaultGroup, Term: g.Standing().Term, From: leader.Self().NodeID}
+			for i, m := range others {
+				id, at := m.Self().NodeID, m.Advertise()
+				if calls.CallRebind(context.Background(), id, at, r) != nil || g.Warm(id, at) != nil {
+					return false // the leader has changed, or one does not know it yet
+				}
+				if err := calls.CallRebind(context.Background(), nobody, at, r); err == nil {
+					t.Errorf("%s has promised for %s", id, nobody)
+				}
+				if err := g.Warm(nobody, at); err == nil {
+					t.Errorf("%s has answered for %s on a Raft connection", id, nobody)
+				}
+				other := others[1-i].Self().NodeID
+				conn, err := leader.port.DialNode(context.Background(), pki.ProtoAPI, at, other)
+				if err != nil {
+					t.Errorf("%s is not found where it is: %v", other, err)
+					continue
+				}
+				if got := conn.(*port.Conn).Peer; got != other {
+					t.Errorf("%s has answered for %s", got, other)
+				}
+				conn.Close()
 			}
-			if err := g.Warm(nobody, at); err == nil {
-				t.Errorf("%s has answered for %s on a Raft connection", id, nobody)
-			}
-			other := others[1-i].Self().NodeID
-			conn, err := leader.port.DialNode(context.Background(), pki.ProtoAPI, at, other)
-			if err != nil {
-				t.Errorf("%s is not found where it is: %v", other, err)
-				continue
-			}
-			if got := conn.(*port.Conn).Peer; got != other {
-				t.Errorf("%s has answered for %s", got, other)
-			}
-			conn.Close()
-		}
-		return true
+			return true
+		})
 	})
 }

@@ -13,55 +13,57 @@ import (
 // TestReturningVoterFollowsALeaderThatJoinedMeanwhile: a voter comes back that has never heard of the
 // node that leads now, and knows the members of before from its snapshot.
 func TestReturningVoterFollowsALeaderThatJoinedMeanwhile(t *testing.T) {
-	all, secret := threeNodes(t)
-	// The newcomer has to keep its leadership, for which it needs each node that is there.
-	lengthen(t, all[:], 3*time.Second)
-	absent := all[2]
-	eventually(t, "the voter has its state in a snapshot", func() bool {
-		leader := leading(all[:]...)
-		if leader == nil {
-			return false
+	inVirtualTime(t, func(t *testing.T) {
+		all, secret := threeNodes(t)
+		// The newcomer has to keep its leadership, for which it needs each node that is there.
+		lengthen(t, all[:], 3*time.Second)
+		absent := all[2]
+		eventually(t, "the voter has its state in a snapshot", func() bool {
+			leader := leading(all[:]...)
+			if leader == nil {
+				return false
+			}
+			err := leader.Apply(context.Background(), state.Command{PutNode: new(leader.State().Nodes[leader.Self().NodeID])})
+			t.Logf("applied: %v", err)
+			return absent.group.Raft().Snapshot().Error() == nil
+		})
+		address := absent.Advertise()
+		absent.stop()
+		present := all[:2]
+		authority, err := pki.NewAuthority(secret)
+		if err != nil {
+			t.Fatal(err)
 		}
-		err := leader.Apply(context.Background(), state.Command{PutNode: new(leader.State().Nodes[leader.Self().NodeID])})
-		t.Logf("applied: %v", err)
-		return absent.group.Raft().Snapshot().Error() == nil
-	})
-	address := absent.Advertise()
-	absent.stop()
-	present := all[:2]
-	authority, err := pki.NewAuthority(secret)
-	if err != nil {
-		t.Fatal(err)
-	}
-	token := pki.NewToken(authority)
-	record := state.TokenRecord{ID: token.ID, Hash: token.Hash(), Expires: time.Now().Add(time.Hour), Uses: 1}
-	var leader *member
-	eventually(t, "the token is known", func() bool {
-		leader = leading(present...)
-		return leader != nil && leader.Apply(context.Background(), state.Command{PutToken: &record}) == nil
-	})
-	newcomer := joinMember(t, "lb4", leader, token)
-	id := newcomer.Self().NodeID
-	eventually(t, "the newcomer leads", func() bool {
-		if leader = leading(present...); leader != nil && leader.Suffrages()[id] == SuffrageVoter {
-			err := leader.Group(state.DefaultGroup).Transfer(context.Background(), id, "test", false)
-			t.Logf("handed over: %v", err)
+		token := pki.NewToken(authority)
+		record := state.TokenRecord{ID: token.ID, Hash: token.Hash(), Expires: time.Now().Add(time.Hour), Uses: 1}
+		var leader *member
+		eventually(t, "the token is known", func() bool {
+			leader = leading(present...)
+			return leader != nil && leader.Apply(context.Background(), state.Command{PutToken: &record}) == nil
+		})
+		newcomer := joinMember(t, "lb4", leader, token)
+		id := newcomer.Self().NodeID
+		eventually(t, "the newcomer leads", func() bool {
+			if leader = leading(present...); leader != nil && leader.Suffrages()[id] == SuffrageVoter {
+				err := leader.Group(state.DefaultGroup).Transfer(context.Background(), id, "test", false)
+				t.Logf("handed over: %v", err)
+			}
+			return leading(newcomer) != nil
+		})
+		back, err := openMember(t, absent.dir, address)
+		if err != nil {
+			t.Fatal(err)
 		}
-		return leading(newcomer) != nil
-	})
-	back, err := openMember(t, absent.dir, address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "the voter that was absent follows it", func() bool {
-		_, knows := back.State().Nodes[id]
-		return knows && back.Group(state.DefaultGroup).Standing().LeaderID == id
-	})
-	// It counts: three of the four are left.
-	present[0].stop()
-	eventually(t, "a lease", func() bool {
-		leader = leading(newcomer, present[1], back)
-		return leader != nil && leader.Group(state.DefaultGroup).Standing().LeaseUntil > 0
+		eventually(t, "the voter that was absent follows it", func() bool {
+			_, knows := back.State().Nodes[id]
+			return knows && back.Group(state.DefaultGroup).Standing().LeaderID == id
+		})
+		// It counts: three of the four are left.
+		present[0].stop()
+		eventually(t, "a lease", func() bool {
+			leader = leading(newcomer, present[1], back)
+			return leader != nil && leader.Group(state.DefaultGroup).Standing().LeaseUntil > 0
+		})
 	})
 }
 

@@ -56,33 +56,35 @@ func TestFeatureLevelRisesWhenAllMembersSupportIt(t *testing.T) {
 // A node that has met something newer keeps its log and its vote, but does not lead,
 // also after a restart.
 func TestNodeThatIsTooOldDoesNotLead(t *testing.T) {
-	var token pki.Token
-	lb1, _ := startFirst(t, &token)
-	eventually(t, "leads", func() bool { return leading(lb1) != nil && lb1.State().Founded() })
-	if level := lb1.State().Level; level != state.FeatureLevel {
-		t.Errorf("founded at level %d", level)
-	}
-	future := lb1.group.Raft().Apply([]byte(`{"at":"2026-01-01T00:00:00Z","teleport":{}}`), 5*time.Second)
-	if err := future.Error(); err != nil {
-		t.Fatal(err)
-	}
-	check := func(m *member) {
-		t.Helper()
-		eventually(t, "says why", func() bool { return strings.Contains(m.LogFault(), `unknown field "teleport"`) })
-		if why := m.group.Unfit(); !strings.Contains(why, "older than its cluster") {
-			t.Errorf("stands for election: %q", why)
+	inVirtualTime(t, func(t *testing.T) {
+		var token pki.Token
+		lb1, _ := startFirst(t, &token)
+		eventually(t, "leads", func() bool { return leading(lb1) != nil && lb1.State().Founded() })
+		if level := lb1.State().Level; level != state.FeatureLevel {
+			t.Errorf("founded at level %d", level)
 		}
-	}
-	check(lb1)
-	dir, address := lb1.dir, lb1.Advertise()
-	lb1.stop()
-	lb1, err := openMember(t, dir, address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	// The lone voter asks nobody for its vote: it wins, reads its log, and stops there.
-	check(lb1)
-	if leading(lb1) != nil {
-		t.Error("it leads with a log that it does not understand")
-	}
+		future := lb1.group.Raft().Apply([]byte(`{"at":"2026-01-01T00:00:00Z","teleport":{}}`), 5*time.Second)
+		if err := future.Error(); err != nil {
+			t.Fatal(err)
+		}
+		check := func(m *member) {
+			t.Helper()
+			eventually(t, "says why", func() bool { return strings.Contains(m.LogFault(), `unknown field "teleport"`) })
+			if why := m.group.Unfit(); !strings.Contains(why, "older than its cluster") {
+				t.Errorf("stands for election: %q", why)
+			}
+		}
+		check(lb1)
+		dir, address := lb1.dir, lb1.Advertise()
+		lb1.stop()
+		lb1, err := openMember(t, dir, address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		// The lone voter asks nobody for its vote: it wins, reads its log, and stops there.
+		check(lb1)
+		if leading(lb1) != nil {
+			t.Error("it leads with a log that it does not understand")
+		}
+	})
 }

@@ -30,7 +30,7 @@ type leaseEnd struct{ until atomic.Int64 }
 func (e *leaseEnd) Renew(_ uint64, until time.Duration) { e.until.Store(int64(until)) }
 func (e *leaseEnd) Revoke(uint64)                       { e.until.Store(0) }
 
-// member is one node of a test cluster on the loopback interface.
+// member is one node of a test cluster on the loopback interface, or in memory.
 type member struct {
 	*Node
 	api  http.ServeMux // the operator's API
@@ -47,6 +47,9 @@ type member struct {
 
 func freeAddress(t testing.TB) string {
 	t.Helper()
+	if isVirtual() {
+		return newMemoryAddress()
+	}
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -58,9 +61,6 @@ func freeAddress(t testing.TB) string {
 // openMember starts the node whose data directory is dir.
 func openMember(t testing.TB, dir, address string, peers ...string) (*member, error) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("runs nodes in real time: make test-race")
-	}
 	data, err := store.OpenDataDir(dir)
 	if err != nil {
 		return nil, err
@@ -71,7 +71,7 @@ func openMember(t testing.TB, dir, address string, peers ...string) (*member, er
 		return nil, err
 	}
 	m := &member{t: t, dir: dir, sink: &leaseEnd{}, done: make(chan error, 1), again: make(chan struct{}, 1)}
-	m.Node, err = OpenNode(Options{
+	o := Options{
 		DataDir: data, Identity: id, Listen: address, Advertise: address, Peers: peers,
 		Heartbeat: 200 * time.Millisecond, Content: func() []state.Instance { return nil },
 		Sink: func(id string) group.LeaseSink {
@@ -84,7 +84,11 @@ func openMember(t testing.TB, dir, address string, peers ...string) (*member, er
 		Restart:  func() { group.Signal(m.again) },
 		Released: func(string, uint64, []netip.Addr) bool { return !m.keeps.Load() },
 		Log:      testutil.Logger(t, id.Name), RaftLog: testutil.Logger(t, id.Name),
-	})
+	}
+	if isVirtual() {
+		o.Listener, o.Dial = listenInMemory(address), dialInMemory
+	}
+	m.Node, err = OpenNode(o)
 	if err != nil {
 		data.Close()
 		return nil, err
@@ -155,7 +159,7 @@ func joinMember(t *testing.T, name string, via *member, token pki.Token) *member
 	var secret pki.Secret
 	eventually(t, name+" is admitted", func() (done bool) {
 		var err error
-		got, secret, err = Join(context.Background(), via.Advertise(), token, nil, JoinRequest{
+		got, secret, err = joinThrough(via, token, JoinRequest{
 			NodeID: id.NodeID, Name: name, Address: address, Clock: time.Now(),
 		})
 		var r *state.Refusal
@@ -234,111 +238,116 @@ func threeNodes(t *testing.T) (all [3]*member, secret pki.Secret) {
 }
 
 func TestInitJoinTransferRestart(t *testing.T) {
-	all, _ := threeNodes(t)
-	lb1, lb2, lb3 := all[0], all[1], all[2]
-	for _, m := range all {
-		if got := len(m.State().Instances); got != 1 {
-			t.Errorf("%s: %d instances, want the seed's 1", m.Self().Name, got)
+	inVirtualTime(t, func(t *testing.T) {
+		all, _ := threeNodes(t)
+		lb1, lb2, lb3 := all[0], all[1], all[2]
+		for _, m := range all {
+			if got := len(m.State().Instances); got != 1 {
+				t.Errorf("%s: %d instances, want the seed's 1", m.Self().Name, got)
+			}
+			if len(m.State().Tokens) != 0 {
+				t.Errorf("%s: the token was good for two nodes and is still there", m.Self().Name)
+			}
 		}
-		if len(m.State().Tokens) != 0 {
-			t.Errorf("%s: the token was good for two nodes and is still there", m.Self().Name)
+		var leader *member
+		eventually(t, "a leader", func() bool { leader = leading(all[:]...); return leader != nil })
+		target := lb2
+		if leader == lb2 {
+			target = lb3
 		}
-	}
-	var leader *member
-	eventually(t, "a leader", func() bool { leader = leading(all[:]...); return leader != nil })
-	target := lb2
-	if leader == lb2 {
-		target = lb3
-	}
-	// On a busy machine a hand-over may fail, and the leader goes on, or the target
-	// may lose the leadership at once; it can be asked for again.
-	eventually(t, "target leads with a lease", func() bool {
-		if leader = leading(all[:]...); leader != nil && leader != target {
-			err := leader.Group(state.DefaultGroup).Transfer(context.Background(), target.Self().NodeID, "test", false)
-			t.Logf("handed over: %v", err)
+		// On a busy machine a hand-over may fail, and the leader goes on, or the target
+		// may lose the leadership at once; it can be asked for again.
+		eventually(t, "target leads with a lease", func() bool {
+			if leader = leading(all[:]...); leader != nil && leader != target {
+				err := leader.Group(state.DefaultGroup).Transfer(context.Background(), target.Self().NodeID, "test", false)
+				t.Logf("handed over: %v", err)
+			}
+			s := target.Group(state.DefaultGroup).Standing()
+			return s.Leading && s.LeaseUntil > 0
+		})
+		if r, _ := target.Group(state.DefaultGroup).LastRelease(); r.Reason != "test" || r.To != target.Self().NodeID {
+			t.Errorf("last release: %+v", r)
 		}
-		s := target.Group(state.DefaultGroup).Standing()
-		return s.Leading && s.LeaseUntil > 0
-	})
-	if r, _ := target.Group(state.DefaultGroup).LastRelease(); r.Reason != "test" || r.To != target.Self().NodeID {
-		t.Errorf("last release: %+v", r)
-	}
 
-	// A restarted member needs no operator, also on another address.
-	address := freeAddress(t)
-	dir := lb1.dir
-	lb1.stop()
-	lb1, err := openMember(t, dir, address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	id := lb1.Self().NodeID
-	eventually(t, "new address is known everywhere", func() bool {
-		return lb1.State().Nodes[id].Address == address && lb2.State().Nodes[id].Address == address && lb3.State().Nodes[id].Address == address
-	})
-	eventually(t, "moved member follows a leader", func() bool {
-		return lb1.Group(state.DefaultGroup).Standing().LeaderID != ""
-	})
-
-	// All at once.
-	dirs := []string{lb1.dir, lb2.dir, lb3.dir}
-	addresses := []string{address, lb2.Advertise(), lb3.Advertise()}
-	for _, m := range []*member{lb1, lb2, lb3} {
-		m.stop()
-	}
-	var again []*member
-	for i, dir := range dirs {
-		m, err := openMember(t, dir, addresses[i])
+		// A restarted member needs no operator, also on another address.
+		address := freeAddress(t)
+		dir := lb1.dir
+		lb1.stop()
+		lb1, err := openMember(t, dir, address)
 		if err != nil {
 			t.Fatal(err)
 		}
-		again = append(again, m)
-	}
-	eventually(t, "a leader after a restart of all", func() bool { return leading(again...) != nil })
+		id := lb1.Self().NodeID
+		eventually(t, "new address is known everywhere", func() bool {
+			return lb1.State().Nodes[id].Address == address && lb2.State().Nodes[id].Address == address && lb3.State().Nodes[id].Address == address
+		})
+		eventually(t, "moved member follows a leader", func() bool {
+			return lb1.Group(state.DefaultGroup).Standing().LeaderID != ""
+		})
+
+		// All at once.
+		dirs := []string{lb1.dir, lb2.dir, lb3.dir}
+		addresses := []string{address, lb2.Advertise(), lb3.Advertise()}
+		for _, m := range []*member{lb1, lb2, lb3} {
+			m.stop()
+		}
+		var again []*member
+		for i, dir := range dirs {
+			m, err := openMember(t, dir, addresses[i])
+			if err != nil {
+				t.Fatal(err)
+			}
+			again = append(again, m)
+		}
+		eventually(t, "a leader after a restart of all", func() bool { return leading(again...) != nil })
+	})
 }
 
 func TestPeersFormOneCluster(t *testing.T) {
-	secret := pki.NewSecret()
-	var addresses []string
-	for range 3 {
-		addresses = append(addresses, freeAddress(t))
-	}
-	var all []*member
-	start := func(i int) *member {
-		name := fmt.Sprintf("lb%d", i+1)
-		dir := filepath.Join(t.TempDir(), "data")
-		prepare(t, dir, store.Identity{ClusterID: secret.ClusterID(), NodeID: store.NewNodeID(name), Name: name, Origin: store.OriginPeers}, secret, store.Cache{}, nil)
-		m, err := openMember(t, dir, addresses[i], addresses...)
-		if err != nil {
-			t.Fatal(err)
+	inVirtualTime(t, func(t *testing.T) {
+		secret := pki.NewSecret()
+		var addresses []string
+		for range 3 {
+			addresses = append(addresses, freeAddress(t))
 		}
-		return m
-	}
-	all = append(all, start(1), start(0))
-	eventually(t, "says whom it waits for", func() bool { return strings.Contains(all[0].Phase(), addresses[2]) })
-	all = append(all, start(2))
-	eventually(t, "three voters everywhere", func() bool {
-		return voters(all[0]) == 3 && voters(all[1]) == 3 && voters(all[2]) == 3
-	})
+		var all []*member
+		start := func(i int) *member {
+			name := fmt.Sprintf("lb%d", i+1)
+			dir := filepath.Join(t.TempDir(), "data")
+			prepare(t, dir, store.Identity{ClusterID: secret.ClusterID(), NodeID: store.NewNodeID(name), Name: name, Origin: store.OriginPeers}, secret, store.Cache{}, nil)
+			m, err := openMember(t, dir, addresses[i], addresses...)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return m
+		}
+		all = append(all, start(1), start(0))
+		eventually(t, "says whom it waits for", func() bool { return strings.Contains(all[0].Phase(), addresses[2]) })
+		all = append(all, start(2))
+		eventually(t, "three voters everywhere", func() bool {
+			return voters(all[0]) == 3 && voters(all[1]) == 3 && voters(all[2]) == 3
+		})
 
-	// A member whose data directory was lost comes back as somebody else, and the old
-	// identity is gone.
-	old := all[0].Self().NodeID
-	all[0].stop()
-	survivors := all[1:]
-	eventually(t, "survivors have a leader", func() bool { return leading(survivors...) != nil })
-	fresh := start(1)
-	if fresh.Self().NodeID == old {
-		t.Fatal("identity was used again")
-	}
-	eventually(t, "replaced", func() bool {
-		s := survivors[0].State()
-		_, gone := s.Removed[old]
-		return gone && voters(survivors[0]) == 3 && voters(fresh) == 3
+		// A member whose data directory was lost comes back as somebody else, and the old
+		// identity is gone.
+		old := all[0].Self().NodeID
+		all[0].stop()
+		survivors := all[1:]
+		eventually(t, "survivors have a leader", func() bool { return leading(survivors...) != nil })
+		fresh := start(1)
+		if fresh.Self().NodeID == old {
+			t.Fatal("identity was used again")
+		}
+		eventually(t, "replaced", func() bool {
+			s := survivors[0].State()
+			_, gone := s.Removed[old]
+			return gone && voters(survivors[0]) == 3 && voters(fresh) == 3
+		})
 	})
 }
 
 func TestJoinRefusals(t *testing.T) {
+	inRealTime(t)
 	var token pki.Token
 	lb1, secret := startFirst(t, &token)
 	eventually(t, "founded", func() bool { return lb1.State().Founded() })
@@ -395,61 +404,66 @@ func TestJoinRefusals(t *testing.T) {
 }
 
 func TestRemovedNodeIsCutOff(t *testing.T) {
-	all, _ := threeNodes(t)
-	// The leader may change at any time on a busy machine.
-	var leader, gone, stays *member
-	eventually(t, "removed", func() bool {
-		if leader = leading(all[:]...); leader == nil || leader == gone {
-			return false
-		}
-		for _, m := range all {
-			if m != leader && gone == nil {
-				gone = m
-			} else if m != leader && m != gone {
-				stays = m
+	inVirtualTime(t, func(t *testing.T) {
+		all, _ := threeNodes(t)
+		// The leader may change at any time on a busy machine.
+		var leader, gone, stays *member
+		eventually(t, "removed", func() bool {
+			if leader = leading(all[:]...); leader == nil || leader == gone {
+				return false
 			}
-		}
-		id := gone.Self().NodeID
-		err := leader.Apply(context.Background(), state.Command{RemoveNode: &id})
-		if err != nil {
-			t.Logf("remove: %v", err)
-		}
-		_, is := leader.State().Nodes[id]
-		return !is && voters(leader) == 2
+			for _, m := range all {
+				if m != leader && gone == nil {
+					gone = m
+				} else if m != leader && m != gone {
+					stays = m
+				}
+			}
+			id := gone.Self().NodeID
+			err := leader.Apply(context.Background(), state.Command{RemoveNode: &id})
+			if err != nil {
+				t.Logf("remove: %v", err)
+			}
+			_, is := leader.State().Nodes[id]
+			return !is && voters(leader) == 2
+		})
+		// A connection that was open is cut, perhaps in the middle of a call; a new one
+		// brings the reason.
+		var err error
+		eventually(t, "an answer on a new connection", func() bool {
+			_, err = gone.hello(context.Background(), leader.Advertise())
+			return !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE)
+		})
+		refusedWith(t, err, state.CodeRemoved)
+		eventually(t, "the removed node says so", func() bool { return strings.Contains(gone.Phase(), "was removed from the cluster") })
+		eventually(t, "others still agree", func() bool { return stays.Group(state.DefaultGroup).Standing().LeaderID != "" })
 	})
-	// A connection that was open is cut, perhaps in the middle of a call; a new one
-	// brings the reason.
-	var err error
-	eventually(t, "an answer on a new connection", func() bool {
-		_, err = gone.hello(context.Background(), leader.Advertise())
-		return !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE)
-	})
-	refusedWith(t, err, state.CodeRemoved)
-	eventually(t, "the removed node says so", func() bool { return strings.Contains(gone.Phase(), "was removed from the cluster") })
-	eventually(t, "others still agree", func() bool { return stays.Group(state.DefaultGroup).Standing().LeaderID != "" })
 }
 
 func TestLostLogKeepsTheNodeFromStarting(t *testing.T) {
-	var token pki.Token
-	lb1, _ := startFirst(t, &token)
-	eventually(t, "founded", func() bool { return lb1.State().Founded() })
-	dir := lb1.dir
-	lb1.stop()
-	if err := os.RemoveAll(filepath.Join(dir, store.RaftDir)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := openMember(t, dir, freeAddress(t)); !errors.Is(err, store.ErrLogLost) {
-		t.Fatalf("got %v, want ErrLogLost", err)
-	}
-	if err := os.WriteFile(filepath.Join(dir, store.RaftDir, state.DefaultGroup, "raft.db"), make([]byte, 65536), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := openMember(t, dir, freeAddress(t)); !errors.Is(err, store.ErrLogLost) {
-		t.Fatalf("damaged file: got %v, want ErrLogLost", err)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		var token pki.Token
+		lb1, _ := startFirst(t, &token)
+		eventually(t, "founded", func() bool { return lb1.State().Founded() })
+		dir := lb1.dir
+		lb1.stop()
+		if err := os.RemoveAll(filepath.Join(dir, store.RaftDir)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := openMember(t, dir, freeAddress(t)); !errors.Is(err, store.ErrLogLost) {
+			t.Fatalf("got %v, want ErrLogLost", err)
+		}
+		if err := os.WriteFile(filepath.Join(dir, store.RaftDir, state.DefaultGroup, "raft.db"), make([]byte, 65536), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := openMember(t, dir, freeAddress(t)); !errors.Is(err, store.ErrLogLost) {
+			t.Fatalf("damaged file: got %v, want ErrLogLost", err)
+		}
+	})
 }
 
 func TestPortInUseFailsTheStart(t *testing.T) {
+	inRealTime(t)
 	var token pki.Token
 	lb1, secret := startFirst(t, &token)
 	dir := filepath.Join(t.TempDir(), "data")

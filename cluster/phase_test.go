@@ -31,17 +31,19 @@ func TestWaitingIsLoggedOnce(t *testing.T) {
 
 // A cluster that cannot be founded says why, instead of trying again and again in silence.
 func TestFailedBootstrapIsReported(t *testing.T) {
-	secret, dir := pki.NewSecret(), t.TempDir()
-	twice := []state.Address{{Prefix: netip.MustParsePrefix("192.0.2.10/24")}, {Prefix: netip.MustParsePrefix("192.0.2.10/24")}}
-	prepare(t, dir, store.Identity{ClusterID: secret.ClusterID(), NodeID: store.NewNodeID("lb1"), Name: "lb1", Origin: store.OriginInit}, secret, store.Cache{},
-		&store.Seed{Instances: []state.Instance{{Name: "default", Addresses: twice}}})
-	m, err := openMember(t, dir, freeAddress(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "the reason", func() bool { return strings.Contains(m.Phase(), "192.0.2.10 is in instance default") })
-	m.report(t.Context())
-	if m.Phase() == "" {
-		t.Error("the reason is gone at the next report")
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		secret, dir := pki.NewSecret(), t.TempDir()
+		twice := []state.Address{{Prefix: netip.MustParsePrefix("192.0.2.10/24")}, {Prefix: netip.MustParsePrefix("192.0.2.10/24")}}
+		prepare(t, dir, store.Identity{ClusterID: secret.ClusterID(), NodeID: store.NewNodeID("lb1"), Name: "lb1", Origin: store.OriginInit}, secret, store.Cache{},
+			&store.Seed{Instances: []state.Instance{{Name: "default", Addresses: twice}}})
+		m, err := openMember(t, dir, freeAddress(t))
+		if err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the reason", func() bool { return strings.Contains(m.Phase(), "192.0.2.10 is in instance default") })
+		m.report(t.Context())
+		if m.Phase() == "" {
+			t.Error("the reason is gone at the next report")
+		}
+	})
 }

@@ -11,35 +11,37 @@ import (
 // Each new leader of a group hears from the other nodes directly after its election, and again when
 // their health changes.
 func TestGroupLeaderGetsReportsDirectly(t *testing.T) {
-	all := patientNodes(t)
-	configure(t, all, instancesIn("a"))
-	eventually(t, "the group has its list", func() bool { return listed(all, map[string]string{"a": "192.0.2.1 "}) })
-	id, _ := all[0].State().GroupByName("a")
-	from := leading(all...)
-	from.SetHint(json.RawMessage(`"well"`))
-	for _, to := range all {
-		if to == from {
-			continue
-		}
-		eventually(t, "the group has moved", func() bool {
-			for _, m := range all {
-				if m != to && m.Group(id).Standing().Leading {
-					t.Logf("transfer: %v", m.Group(id).Transfer(t.Context(), to.Self().NodeID, "test", false))
-				}
+	inVirtualTime(t, func(t *testing.T) {
+		all := patientNodes(t)
+		configure(t, all, instancesIn("a"))
+		eventually(t, "the group has its list", func() bool { return listed(all, map[string]string{"a": "192.0.2.1 "}) })
+		id, _ := all[0].State().GroupByName("a")
+		from := leading(all...)
+		from.SetHint(json.RawMessage(`"well"`))
+		for _, to := range all {
+			if to == from {
+				continue
 			}
-			return to.Group(id).Standing().Leading
-		})
-		for _, hint := range []string{`"well"`, `"failing"`, `"well"`} {
-			from.SetHint(json.RawMessage(hint))
-			eventually(t, "a push of "+hint, func() bool {
-				elected := to.Group(id).Standing().Since
-				to.reports.mu.Lock()
-				defer to.reports.mu.Unlock()
-				p := to.reports.pushed[from.Self().NodeID]
-				return string(p.Hint) == hint && p.at >= elected
+			eventually(t, "the group has moved", func() bool {
+				for _, m := range all {
+					if m != to && m.Group(id).Standing().Leading {
+						t.Logf("transfer: %v", m.Group(id).Transfer(t.Context(), to.Self().NodeID, "test", false))
+					}
+				}
+				return to.Group(id).Standing().Leading
 			})
+			for _, hint := range []string{`"well"`, `"failing"`, `"well"`} {
+				from.SetHint(json.RawMessage(hint))
+				eventually(t, "a push of "+hint, func() bool {
+					elected := to.Group(id).Standing().Since
+					to.reports.mu.Lock()
+					defer to.reports.mu.Unlock()
+					p := to.reports.pushed[from.Self().NodeID]
+					return string(p.Hint) == hint && p.at >= elected
+				})
+			}
 		}
-	}
+	})
 }
 
 func TestNewerOfPushedAndRegularReportWins(t *testing.T) {
@@ -58,12 +60,14 @@ func TestNewerOfPushedAndRegularReportWins(t *testing.T) {
 
 // The leader would otherwise decide by the old report until the next second.
 func TestReportThatDoesNotArriveIsDueAgain(t *testing.T) {
-	all := patientNodes(t)
-	leader := leading(all...)
-	from := all[(slices.Index(all, leader)+1)%len(all)]
-	ended, cancel := context.WithCancel(t.Context())
-	cancel()
-	if from.sendReport(ended, Report{}, leader.Self().NodeID, leader.Advertise()) {
-		t.Error("a report counts as heard although its call has failed")
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		all := patientNodes(t)
+		leader := leading(all...)
+		from := all[(slices.Index(all, leader)+1)%len(all)]
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		if from.sendReport(ended, Report{}, leader.Self().NodeID, leader.Advertise()) {
+			t.Error("a report counts as heard although its call has failed")
+		}
+	})
 }

@@ -165,6 +165,7 @@ func openAndForgetEpoch(t *testing.T, dir string) {
 }
 
 func TestOldMajorityDoesNotOwnAfterARecovery(t *testing.T) {
+	inRealTime(t)
 	survivor, back, leases := recovered(t, true)
 	for _, m := range back {
 		eventually(t, m.Self().Name+" finds out", func() bool {
@@ -200,8 +201,10 @@ func TestOldMajorityDoesNotOwnAfterARecovery(t *testing.T) {
 
 // The same without the rule has two owners: the checker would see them.
 func TestCheckerFindsTwoOwnersWithoutRecoveryGenerations(t *testing.T) {
-	_, _, leases := recovered(t, false)
-	eventually(t, "two own at once", func() bool { return leases.seen() != "" })
+	inVirtualTime(t, func(t *testing.T) {
+		_, _, leases := recovered(t, false)
+		eventually(t, "two own at once", func() bool { return leases.seen() != "" })
+	})
 }
 
 // fiveNodes are a cluster of as many voters, and how to change its state.
@@ -239,6 +242,7 @@ func fiveNodes(t *testing.T) (all []*member, apply func(state.Command)) {
 
 // Two of five are left, and the one that is asked has less than the other.
 func TestRecoverTakesTheNewestLog(t *testing.T) {
+	inRealTime(t)
 	leases := watchLeases(t)
 	all, apply := fiveNodes(t)
 	leases.add(all...)
@@ -293,85 +297,90 @@ func TestRecoverTakesTheNewestLog(t *testing.T) {
 
 // Where the file names the peers, lost nodes that return take part again by themselves.
 func TestPeersComeBackToARecoveredCluster(t *testing.T) {
-	secret := pki.NewSecret()
-	addresses := []string{freeAddress(t), freeAddress(t), freeAddress(t)}
-	var all []*member
-	leases := watchLeases(t)
-	for i, address := range addresses {
-		name := fmt.Sprintf("lb%d", i+1)
-		dir := filepath.Join(t.TempDir(), "data")
-		prepare(t, dir, store.Identity{ClusterID: secret.ClusterID(), NodeID: store.NewNodeID(name), Name: name, Origin: store.OriginPeers}, secret, store.Cache{}, nil)
-		m, err := openMember(t, dir, address, addresses...)
-		if err != nil {
+	inVirtualTime(t, func(t *testing.T) {
+		secret := pki.NewSecret()
+		addresses := []string{freeAddress(t), freeAddress(t), freeAddress(t)}
+		var all []*member
+		leases := watchLeases(t)
+		for i, address := range addresses {
+			name := fmt.Sprintf("lb%d", i+1)
+			dir := filepath.Join(t.TempDir(), "data")
+			prepare(t, dir, store.Identity{ClusterID: secret.ClusterID(), NodeID: store.NewNodeID(name), Name: name, Origin: store.OriginPeers}, secret, store.Cache{}, nil)
+			m, err := openMember(t, dir, address, addresses...)
+			if err != nil {
+				t.Fatal(err)
+			}
+			all = append(all, m)
+		}
+		leases.add(all...)
+		eventually(t, "three voters everywhere", func() bool {
+			return voters(all[0]) == 3 && voters(all[1]) == 3 && voters(all[2]) == 3
+		})
+		all[0].stop()
+		all[1].stop()
+		if _, err := all[2].Recover(context.Background(), nil, "test"); err != nil {
 			t.Fatal(err)
 		}
-		all = append(all, m)
-	}
-	leases.add(all...)
-	eventually(t, "three voters everywhere", func() bool {
-		return voters(all[0]) == 3 && voters(all[1]) == 3 && voters(all[2]) == 3
-	})
-	all[0].stop()
-	all[1].stop()
-	if _, err := all[2].Recover(context.Background(), nil, "test"); err != nil {
-		t.Fatal(err)
-	}
-	survivor := reopened(t, all[2])
-	leases.add(survivor)
-	for i, m := range all[:2] {
-		m, err := openMember(t, m.dir, m.Advertise(), addresses...)
-		if err != nil {
-			t.Fatal(err)
+		survivor := reopened(t, all[2])
+		leases.add(survivor)
+		for i, m := range all[:2] {
+			m, err := openMember(t, m.dir, m.Advertise(), addresses...)
+			if err != nil {
+				t.Fatal(err)
+			}
+			leases.add(m)
+			all[i] = reopened(t, m)
+			leases.add(all[i])
 		}
-		leases.add(m)
-		all[i] = reopened(t, m)
-		leases.add(all[i])
-	}
-	eventually(t, "three voters again", func() bool {
-		return voters(survivor) == 3 && voters(all[0]) == 3 && voters(all[1]) == 3
+		eventually(t, "three voters again", func() bool {
+			return voters(survivor) == 3 && voters(all[0]) == 3 && voters(all[1]) == 3
+		})
+		if own, _ := all[0].Epoch(); own != survivor.State().Epoch || len(survivor.State().Lost) != 0 {
+			t.Errorf("epoch %v, lost %v", own, survivor.State().Lost)
+		}
+		if two := leases.seen(); two != "" {
+			t.Errorf("two leases at once: %s", two)
+		}
 	})
-	if own, _ := all[0].Epoch(); own != survivor.State().Epoch || len(survivor.State().Lost) != 0 {
-		t.Errorf("epoch %v, lost %v", own, survivor.State().Lost)
-	}
-	if two := leases.seen(); two != "" {
-		t.Errorf("two leases at once: %s", two)
-	}
 }
 
 // Two survivors that do not hear each other are both recovered: when they do, one of the two
 // clusters ends.
 func TestOnlyOneOfTwoConcurrentRecoveriesSurvives(t *testing.T) {
-	all, _ := threeNodes(t)
-	all[0].stop()
-	lb2, lb3 := all[1], all[2]
-	lb3.stop()
-	if _, err := lb2.Recover(context.Background(), nil, "lb3 is off"); err != nil {
-		t.Fatal(err)
-	}
-	lb2.stop()
-	lb3, err := openMember(t, lb3.dir, lb3.Advertise())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := lb3.Recover(context.Background(), nil, "lb2 is off"); err != nil {
-		t.Fatal(err)
-	}
-	lb2, lb3 = reopened(t, lb2), reopened(t, lb3)
-	eventually(t, "one of the two is out", func() bool { return lb2.Barred() != nil || lb3.Barred() != nil })
-	out, in := lb2, lb3
-	if lb3.Barred() != nil {
-		out, in = lb3, lb2
-	}
-	eventually(t, "the other one owns", func() bool { return owns(in) })
-	time.Sleep(time.Second)
-	if owns(out) || in.Barred() != nil {
-		t.Errorf("owns %v, barred %v", owns(out), in.Barred())
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		all, _ := threeNodes(t)
+		all[0].stop()
+		lb2, lb3 := all[1], all[2]
+		lb3.stop()
+		if _, err := lb2.Recover(context.Background(), nil, "lb3 is off"); err != nil {
+			t.Fatal(err)
+		}
+		lb2.stop()
+		lb3, err := openMember(t, lb3.dir, lb3.Advertise())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := lb3.Recover(context.Background(), nil, "lb2 is off"); err != nil {
+			t.Fatal(err)
+		}
+		lb2, lb3 = reopened(t, lb2), reopened(t, lb3)
+		eventually(t, "one of the two is out", func() bool { return lb2.Barred() != nil || lb3.Barred() != nil })
+		out, in := lb2, lb3
+		if lb3.Barred() != nil {
+			out, in = lb3, lb2
+		}
+		eventually(t, "the other one owns", func() bool { return owns(in) })
+		time.Sleep(time.Second)
+		if owns(out) || in.Barred() != nil {
+			t.Errorf("owns %v, barred %v", owns(out), in.Barred())
+		}
+	})
 }
 
 // Something with the cluster's secret has ended the epoch, as a copy for a test would, and is
 // gone: the nodes that it has silenced begin the next one.
 func TestClusterRecoversFromAnAbandonedGeneration(t *testing.T) {
+	inRealTime(t)
 	leases := watchLeases(t)
 	all, secret := threeNodes(t)
 	leases.add(all[:]...)
@@ -426,6 +435,7 @@ func TestClusterRecoversFromAnAbandonedGeneration(t *testing.T) {
 // A node that has yielded does not tell of the epoch, which may never begin: whoever heard of
 // it would be out for good. Once it has, everybody is told.
 func TestSurvivorDoesNotSpreadAGenerationBeforeItStarts(t *testing.T) {
+	inRealTime(t)
 	var token pki.Token
 	lb1, secret := startFirst(t, &token)
 	eventually(t, "founded", func() bool { return lb1.State().Founded() })
@@ -463,31 +473,33 @@ func TestSurvivorDoesNotSpreadAGenerationBeforeItStarts(t *testing.T) {
 // The survivor that was to begin the epoch dies when the other one has yielded to it: that one
 // is recovered in turn, and the first finds out when it is back.
 func TestRecoveryIsRepeatedWhenItsFirstNodeDies(t *testing.T) {
-	leases := watchLeases(t)
-	all, _ := fiveNodes(t)
-	leases.add(all...)
-	lb2, lb3 := all[1], all[2]
-	for _, m := range []*member{all[0], all[3], all[4]} {
-		m.stop()
-	}
-	eventually(t, "no leader is left", func() bool {
-		return lb2.Group(state.DefaultGroup).Standing().LeaderID == "" && lb3.Group(state.DefaultGroup).Standing().LeaderID == ""
+	inVirtualTime(t, func(t *testing.T) {
+		leases := watchLeases(t)
+		all, _ := fiveNodes(t)
+		leases.add(all...)
+		lb2, lb3 := all[1], all[2]
+		for _, m := range []*member{all[0], all[3], all[4]} {
+			m.stop()
+		}
+		eventually(t, "no leader is left", func() bool {
+			return lb2.Group(state.DefaultGroup).Standing().LeaderID == "" && lb3.Group(state.DefaultGroup).Standing().LeaderID == ""
+		})
+		if _, err := lb2.Recover(context.Background(), []string{lb3.Self().NodeID}, "three are gone"); err != nil {
+			t.Fatal(err)
+		}
+		lb2.stop()
+		if _, err := lb3.Recover(context.Background(), nil, "lb2 is gone too"); err != nil {
+			t.Fatal(err)
+		}
+		lb3 = reopened(t, lb3)
+		leases.add(lb3)
+		eventually(t, "lb3 owns", func() bool { return owns(lb3) })
+		lb2 = reopened(t, lb2)
+		leases.add(lb2)
+		eventually(t, "lb2 is out", func() bool { f := lb2.Barred(); return f != nil && f.Kind == identity.FindingSucceeded })
+		time.Sleep(time.Second)
+		if own, _ := lb3.Epoch(); own.Number != 2 || lb3.Barred() != nil || leases.seen() != "" {
+			t.Errorf("epoch %v, barred %v, two leases at once: %q", own, lb3.Barred(), leases.seen())
+		}
 	})
-	if _, err := lb2.Recover(context.Background(), []string{lb3.Self().NodeID}, "three are gone"); err != nil {
-		t.Fatal(err)
-	}
-	lb2.stop()
-	if _, err := lb3.Recover(context.Background(), nil, "lb2 is gone too"); err != nil {
-		t.Fatal(err)
-	}
-	lb3 = reopened(t, lb3)
-	leases.add(lb3)
-	eventually(t, "lb3 owns", func() bool { return owns(lb3) })
-	lb2 = reopened(t, lb2)
-	leases.add(lb2)
-	eventually(t, "lb2 is out", func() bool { f := lb2.Barred(); return f != nil && f.Kind == identity.FindingSucceeded })
-	time.Sleep(time.Second)
-	if own, _ := lb3.Epoch(); own.Number != 2 || lb3.Barred() != nil || leases.seen() != "" {
-		t.Errorf("epoch %v, barred %v, two leases at once: %q", own, lb3.Barred(), leases.seen())
-	}
 }

@@ -70,16 +70,19 @@ func awaitRotated(t *testing.T, fingerprint string, all ...*member) {
 }
 
 func TestRotationOutlivesRestarts(t *testing.T) {
-	all, _ := threeNodes(t)
-	next := rotateWithout(t, all)
-	all[1].stop()
-	all[0], all[1] = all[0].restarted(), all[1].restarted()
-	awaitWaits(t, all[0], next.Fingerprint(), "^lb3 ")
-	all[2] = all[2].restarted()
-	awaitRotated(t, next.Fingerprint(), all[:]...)
+	inVirtualTime(t, func(t *testing.T) {
+		all, _ := threeNodes(t)
+		next := rotateWithout(t, all)
+		all[1].stop()
+		all[0], all[1] = all[0].restarted(), all[1].restarted()
+		awaitWaits(t, all[0], next.Fingerprint(), "^lb3 ")
+		all[2] = all[2].restarted()
+		awaitRotated(t, next.Fingerprint(), all[:]...)
+	})
 }
 
 func TestRotationCutsOffTheOldSecret(t *testing.T) {
+	inRealTime(t)
 	all, old := threeNodes(t)
 	authority, err := pki.NewAuthority(old)
 	if err != nil {
@@ -111,58 +114,62 @@ func TestRotationCutsOffTheOldSecret(t *testing.T) {
 
 // Nodes that were given up hear of the next epoch only while their secret is accepted.
 func TestRecoveryInMidRotationKeepsTheOldSecret(t *testing.T) {
-	all, old := threeNodes(t)
-	next := rotateWithout(t, all)
-	all[1].stop()
-	if _, err := all[0].Recover(t.Context(), nil, "test"); err != nil {
-		t.Fatal(err)
-	}
-	survivor := all[0].restarted()
-	awaitWaits(t, survivor, next.Fingerprint(), "--force")
-	_, err := survivor.RotateSecret(t.Context(), false)
-	refusedWith(t, err, state.CodeNotReady)
-	lost := all[2].restarted()
-	eventually(t, "the lost node is barred", func() bool { return lost.Barred() != nil })
-	if !slices.Contains(survivor.trust.keyring.Load().Others, old) {
-		t.Error("the old secret is gone")
-	}
-	eventually(t, "the operator's word is taken", func() bool { _, err := survivor.RotateSecret(t.Context(), true); return err == nil })
-	awaitRotated(t, next.Fingerprint(), survivor)
+	inVirtualTime(t, func(t *testing.T) {
+		all, old := threeNodes(t)
+		next := rotateWithout(t, all)
+		all[1].stop()
+		if _, err := all[0].Recover(t.Context(), nil, "test"); err != nil {
+			t.Fatal(err)
+		}
+		survivor := all[0].restarted()
+		awaitWaits(t, survivor, next.Fingerprint(), "--force")
+		_, err := survivor.RotateSecret(t.Context(), false)
+		refusedWith(t, err, state.CodeNotReady)
+		lost := all[2].restarted()
+		eventually(t, "the lost node is barred", func() bool { return lost.Barred() != nil })
+		if !slices.Contains(survivor.trust.keyring.Load().Others, old) {
+			t.Error("the old secret is gone")
+		}
+		eventually(t, "the operator's word is taken", func() bool { _, err := survivor.RotateSecret(t.Context(), true); return err == nil })
+		awaitRotated(t, next.Fingerprint(), survivor)
+	})
 }
 
 // A node replaces its connections after a reload of its certificates and after a rotation. The
 // operator's next command may be using one of them.
 func TestReplacingConnectionsLetsCallsFinish(t *testing.T) {
-	all, _ := threeNodes(t)
-	caller, callee := all[0], all[1]
-	arrived, proceed := make(chan string, 2), make(chan struct{})
-	callee.api.HandleFunc("POST /slow", func(w http.ResponseWriter, r *http.Request) {
-		arrived <- r.RemoteAddr
-		<-proceed
-		port.Answer(w, nil, nil)
+	inVirtualTime(t, func(t *testing.T) {
+		all, _ := threeNodes(t)
+		caller, callee := all[0], all[1]
+		arrived, proceed := make(chan string, 2), make(chan struct{})
+		callee.api.HandleFunc("POST /slow", func(w http.ResponseWriter, r *http.Request) {
+			arrived <- r.RemoteAddr
+			<-proceed
+			port.Answer(w, nil, nil)
+		})
+		client := caller.port.Client()
+		defer client.Close()
+		call := func() error {
+			return client.CallNode(t.Context(), callee.Self().NodeID, callee.Advertise(), "/slow", nil, nil)
+		}
+		result := make(chan error, 1)
+		go func() { result <- call() }()
+		var first string
+		select {
+		case first = <-arrived:
+		case err := <-result:
+			t.Fatalf("the call did not arrive: %v", err)
+		}
+		caller.replaceConnections(t.Context())
+		close(proceed)
+		if err := <-result; err != nil {
+			t.Errorf("the running call failed: %v", err)
+		}
+		if err := call(); err != nil {
+			t.Fatalf("the next call failed: %v", err)
+		}
+		if second := <-arrived; second == first {
+			t.Errorf("the next call used the old connection, from %s", first)
+		}
 	})
-	client := caller.port.Client()
-	defer client.Close()
-	call := func() error {
-		return client.CallNode(t.Context(), callee.Self().NodeID, callee.Advertise(), "/slow", nil, nil)
-	}
-	result := make(chan error, 1)
-	go func() { result <- call() }()
-	var first string
-	select {
-	case first = <-arrived:
-	case err := <-result:
-		t.Fatalf("the call did not arrive: %v", err)
-	}
-	caller.replaceConnections(t.Context())
-	close(proceed)
-	if err := <-result; err != nil {
-		t.Errorf("the running call failed: %v", err)
-	}
-	if err := call(); err != nil {
-		t.Fatalf("the next call failed: %v", err)
-	}
-	if second := <-arrived; second == first {
-		t.Errorf("the next call used the old connection, from %s", first)
-	}
 }

@@ -103,6 +103,7 @@ func TestReportIsSentOnlyWhenItChanges(t *testing.T) {
 
 // Idle nodes stop sending their reports, which stay fresh on all nodes. A change still arrives.
 func TestIdleReportsTravelAsStamps(t *testing.T) {
+	inRealTime(t)
 	nodes, _ := threeNodes(t)
 	all := nodes[:]
 	lengthen(t, all, stampsUpTo)

@@ -137,9 +137,9 @@ func TestFailoverTakesOneHeartbeatTimeout(t *testing.T) {
 			}
 		}},
 	}
-	for _, fault := range faults {
-		for _, nodes := range []int{3, 5} {
-			for _, hb := range []time.Duration{50 * time.Millisecond, 300 * time.Millisecond} {
+	for _, fault := range testutil.Sample(faults...) {
+		for _, nodes := range testutil.Sample(3, 5) {
+			for _, hb := range testutil.Sample(300*time.Millisecond, 50*time.Millisecond) {
 				t.Run(fmt.Sprintf("%s-%d-%v", fault.name, nodes, hb), func(t *testing.T) {
 					gaps, bestFirst := failovers(t, nodes, hb, n, fault.do)
 					median, worst := gaps[len(gaps)/2], gaps[len(gaps)-1]

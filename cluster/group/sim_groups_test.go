@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // simAddresses are dealt among the groups of simNames, of which some come and go.
@@ -26,7 +27,7 @@ var (
 func TestSimulationOfGroups(t *testing.T) {
 	faults, err := strconv.Atoi(os.Getenv("RAFTVIP_SIM_FAULTS"))
 	if err != nil {
-		faults = simFaults
+		faults = testutil.Size(simFaults, simBatch)
 	}
 	seed := simSeed(t)
 	var mu sync.Mutex
@@ -52,6 +53,7 @@ func TestSimulationOfGroups(t *testing.T) {
 // TestSimulationFindsBrokenRulesOfGroups: the same faults must find two owners of an address
 // when a rule is not followed. Half of them are of the kind that the rule is for.
 func TestSimulationFindsBrokenRulesOfGroups(t *testing.T) {
+	testutil.Long(t)
 	seed := simSeed(t)
 	for _, c := range []struct {
 		name  string

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // Peers meet the runs of one node, and tell one another. However the handshakes and
@@ -13,7 +15,7 @@ import (
 // holders nor to have lost what they acknowledged, and two that live at the same time are
 // found once both have spoken after the other was known.
 func TestRestartsAreDistinguishedFromClones(t *testing.T) {
-	for seed := range uint64(200) {
+	for seed := range testutil.Size[uint64](200, 1) {
 		rng := rand.New(rand.NewPCG(seed, 7))
 		var now time.Duration
 		clock := func() time.Duration { now++; return now }
@@ -232,7 +234,7 @@ func FuzzLearn(f *testing.F) {
 // News makes a node tell all others at once, so peers that have forgotten different runs must not
 // go on teaching them to one another. What forgotten runs had acknowledged still counts.
 func TestGossipConvergesAfterManyRestarts(t *testing.T) {
-	for seed := range uint64(100) {
+	for seed := range testutil.Size[uint64](100, 1) {
 		rng := rand.New(rand.NewPCG(seed, 8))
 		var now time.Duration
 		clock := func() time.Duration { now++; return now }

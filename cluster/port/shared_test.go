@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // A tenant is a cluster whose port is a part of a shared one. It answers each connection
@@ -181,6 +182,7 @@ func TestThrottleLimitsTheReadRate(t *testing.T) {
 
 // A member that sends without end is read at its cluster's pace, and others at theirs.
 func TestSharedPortThrottlesEachCluster(t *testing.T) {
+	testutil.Long(t)
 	s := runShared(t)
 	read := make(map[string]chan time.Duration)
 	creds := make(map[string]*pki.Credentials)

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // grouped is a cluster of three nodes at the newest level.
@@ -283,6 +285,7 @@ func TestGroupOwnsOnlyItsCommittedAddressList(t *testing.T) {
 // An address is in the log of one group at most, whatever is asked for, in whatever order
 // groups let go, and however far the leader of a group lags in the log of the default one.
 func TestAddressIsInAtMostOneGroupsLog(t *testing.T) {
+	testutil.Long(t)
 	const seed = 1
 	moved := 0
 	for run := range uint64(300) {
