@@ -61,6 +61,7 @@ func (f *fleet) costsAtMost(most time.Duration, what string, vip netip.Addr, ste
 	control := netlab.StartControl(0)
 	defer control.Stop()
 	steps()
+	time.Sleep(time.Second) // until the last requests of the steps are overdue
 	client.Stop()
 	f.t.Logf("client during %s: %+v, outages %v, longest stall %v", what, client.Stats(), client.Outages(0), control.Max())
 	if gap := client.Gap(); gap > most+4*control.Max() {
