@@ -40,6 +40,9 @@ func (c *conditions) startupHold() time.Duration { return 2*time.Second + c.time
 // diskRetest is how soon a daemon notices that its disk can be written again.
 const diskRetest = 2 * time.Second
 
+// startRetry is how often a daemon tries to start without a disk.
+const startRetry = time.Second
+
 // linksEvery is how often a daemon reads its links at most.
 const linksEvery = 100 * time.Millisecond
 
@@ -83,8 +86,10 @@ type history struct {
 func (h *history) note(before *conditions) {
 	c := h.c
 	for node := range 2 {
-		if before.nodes[node].down || before.nodes[node].readOnly && h.unwritable[node].since.Before(h.startedAt[node]) {
+		if before.nodes[node].down {
 			h.startedAt[node] = time.Now()
+		} else if before.nodes[node].readOnly && h.unwritable[node].since.Before(h.startedAt[node]) {
+			h.startedAt[node] = time.Now().Add(startRetry)
 		}
 		h.distrusted[node] = !c.hasGateway(node) && (h.distrusted[node] || c.hasGateway(1-node))
 		h.free[node] = h.free[node] || min(h.alone[node].length(), time.Since(h.startedAt[node])-c.startupHold()) >= goneAfter(c.timeout) ||
