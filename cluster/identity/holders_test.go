@@ -6,8 +6,6 @@ import (
 	"slices"
 	"testing"
 	"time"
-
-	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // Peers meet the runs of one node, and tell one another. However the handshakes and
@@ -15,7 +13,7 @@ import (
 // holders nor to have lost what they acknowledged, and two that live at the same time are
 // found once both have spoken after the other was known.
 func TestRestartsAreDistinguishedFromClones(t *testing.T) {
-	for seed := range testutil.Size[uint64](200, 1) {
+	for seed := range seeds(200) {
 		rng := rand.New(rand.NewPCG(seed, 7))
 		var now time.Duration
 		clock := func() time.Duration { now++; return now }
@@ -234,7 +232,7 @@ func FuzzLearn(f *testing.F) {
 // News makes a node tell all others at once, so peers that have forgotten different runs must not
 // go on teaching them to one another. What forgotten runs had acknowledged still counts.
 func TestGossipConvergesAfterManyRestarts(t *testing.T) {
-	for seed := range testutil.Size[uint64](100, 1) {
+	for seed := range seeds(100) {
 		rng := rand.New(rand.NewPCG(seed, 8))
 		var now time.Duration
 		clock := func() time.Duration { now++; return now }
@@ -278,4 +276,12 @@ func TestGossipConvergesAfterManyRestarts(t *testing.T) {
 			t.Fatalf("seed %d: a run that lacks an entry: %v", seed, f)
 		}
 	}
+}
+
+// seeds returns full, or 1 under -short.
+func seeds(full uint64) uint64 {
+	if testing.Short() {
+		return 1
+	}
+	return full
 }

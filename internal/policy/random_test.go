@@ -7,8 +7,6 @@ import (
 	"strconv"
 	"testing"
 	"time"
-
-	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // seed returns the seed of a random test, from RAFTVIP_SEED if set.
@@ -104,7 +102,9 @@ func TestRandomDecisionsKeepTheInvariants(t *testing.T) {
 // TestRandomInputsSettleWithoutPingPong carries decisions out with constant inputs: after few moves
 // nothing moves any more, and no two nodes play ping-pong.
 func TestRandomInputsSettleWithoutPingPong(t *testing.T) {
-	testutil.Long(t)
+	if testing.Short() {
+		t.Skip("slow: make test-full")
+	}
 	r := rand.New(rand.NewPCG(seed(t), 2))
 	moved := 0
 	for range 5000 {
