@@ -265,7 +265,7 @@ chaos:
 
 # bench measures beside keepalived in the same run and writes bin/bench/DATE-COMMIT.md
 # and .json; ARGS are its flags, such as -quick. OLDER is a git revision to measure too. See
-# docs/performance.md.
+# docs/benchmark.md.
 OLDER_BINARY = $(if $(OLDER),bin/older/raftvip-$(or $(shell git rev-parse -q --verify --short=7 '$(OLDER)^{commit}'),$(error OLDER=$(OLDER): not a git revision)))
 bench: $(OLDER_BINARY)
 	$(GO) run ./internal/lab/cmd/bench $(OLDER_BINARY:%=-older %) $(ARGS)
