@@ -43,7 +43,12 @@ func (w *world) commit(n *node, g *group.Group) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	had, acknowledged := g.State().Version, w.commits.acknowledged[g.Name()]
+	acknowledged := w.commits.acknowledged[g.Name()]
+	// A new leader does not wait until the notes in its log are applied.
+	if g.State().Version < acknowledged && g.Barrier(ctx) != nil {
+		return
+	}
+	had := g.State().Version
 	if g.Apply(ctx, state.Command{Note: &state.NoteCommand{Group: g.Name(), To: n.Name, Note: fmt.Sprint(w.step)}}) != nil {
 		return // nothing was promised
 	}
