@@ -204,7 +204,10 @@ func (r *report) publishLoss(w io.Writer) {
 func (r *report) publishIdle(w io.Writer) {
 	t := table("Program", "Nodes", "Role", "CPU, % of one processor", "Own memory, MiB", "RSS, MiB", "Packets sent per second")
 	for _, c := range r.Costs {
-		t.add(strings.TrimPrefix(strings.TrimSuffix(c.Product, " lan"), "older "), fmt.Sprint(c.Voters), c.role(),
+		if strings.HasPrefix(c.Product, "older ") { // only the report compares releases
+			continue
+		}
+		t.add(strings.TrimSuffix(c.Product, " lan"), fmt.Sprint(c.Voters), c.role(),
 			fmt.Sprintf("%.2f", c.CPU), fmt.Sprintf("%.1f", mib(c.Own)), fmt.Sprintf("%.1f", mib(c.RSS)), fmt.Sprintf("%.1f", c.Sent))
 	}
 	t.write(w)
