@@ -40,6 +40,8 @@ type Options struct {
 	// DiskFault says why this node cannot persist Raft's state, or returns "". It is nil if the
 	// disk is not monitored.
 	DiskFault func() string
+	// TryDisk, if not nil, makes a quick test write, and says why it has failed or returns "".
+	TryDisk func() string
 	// Reserve writes a vote ahead of a planned election; see store.VoteStore. It is nil if the
 	// store cannot do that.
 	Reserve func(term uint64, candidate []byte) error
@@ -132,13 +134,14 @@ func Open(p Options) (*Group, error) {
 	g := &Group{
 		name: p.Name, self: p.Self, log: log, now: p.Now, changed: p.Changed,
 		logs: p.Logs, peers: p.Peers, siblings: p.Siblings, rush: p.Rush,
-		election: electionOptions{order: p.Order, reserve: p.Reserve, bootstrapped: p.Begun, preferred: p.Heir},
-		beats:    beatOptions{sender: p.Beats, lateness: p.Lateness},
-		wake:     newWakeups(),
-		fence:    f,
-		machine:  newStateMachine(p.First, p.Changed, log),
-		retiming: retiming{notify: p.Retimed, current: p.Heartbeat.Promise(), changed: NewBroadcast()},
-		activity: activity{ended: make(chan struct{})},
+		election:  electionOptions{order: p.Order, reserve: p.Reserve, bootstrapped: p.Begun, preferred: p.Heir},
+		beats:     beatOptions{sender: p.Beats, lateness: p.Lateness},
+		proposals: proposals{tryDisk: p.TryDisk},
+		wake:      newWakeups(),
+		fence:     f,
+		machine:   newStateMachine(p.First, p.Changed, log),
+		retiming:  retiming{notify: p.Retimed, current: p.Heartbeat.Promise(), changed: NewBroadcast()},
+		activity:  activity{ended: make(chan struct{})},
 	}
 	f.timers = newContactTimers(p.Deadlines, g.wake, p.Vote)
 	g.members, g.machine.logs = g.State, p.Logs

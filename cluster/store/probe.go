@@ -17,11 +17,14 @@ import (
 )
 
 const (
+	probeFile = "probe"
 	// probeEvery is the interval of the test write. It overwrites one block, 24 MB a day, which
 	// suits an SD card.
 	probeEvery = 15 * time.Second
 	// probeHangs is how long a test write may take before the disk counts as failed.
 	probeHangs = 10 * time.Second
+	// tryWithin is how long Try waits. A read-only disk refuses a write at once.
+	tryWithin = 50 * time.Millisecond
 	// SlowSync is the duration of a sync from which it delays a failover noticeably.
 	SlowSync = 250 * time.Millisecond
 )
@@ -43,6 +46,8 @@ type DiskProbe struct {
 	log *slog.Logger
 	// check finds a read-only file system without writing. write is the test write.
 	check, write func() error
+	// tries carries the requests of Try to Run, so that a disk that hangs holds up no caller.
+	tries chan chan error
 
 	mu    sync.Mutex
 	began time.Time // of the test in progress, or zero
@@ -54,9 +59,9 @@ type DiskProbe struct {
 // waits for it.
 func ProbeDisk(dir string, log *slog.Logger) *DiskProbe {
 	return &DiskProbe{
-		dir: dir, log: cmp.Or(log, slog.New(slog.DiscardHandler)),
+		dir: dir, log: cmp.Or(log, slog.New(slog.DiscardHandler)), tries: make(chan chan error),
 		check: func() error { return checkWritable(filepath.Join(dir, "vote")) },
-		write: func() error { return writeBlock(filepath.Join(dir, "probe")) },
+		write: func() error { return writeBlock(filepath.Join(dir, probeFile), true) },
 	}
 }
 
@@ -69,13 +74,13 @@ func checkWritable(path string) error {
 }
 
 // writeBlock writes a file in the way that a vote is written.
-func writeBlock(path string) error {
+func writeBlock(path string, sync bool) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {
 		return err
 	}
 	// Some file systems skip a write that changes nothing.
-	if _, err = f.WriteAt([]byte(time.Now().UTC().Format(time.RFC3339)), 0); err == nil {
+	if _, err = f.WriteAt([]byte(time.Now().UTC().Format(time.RFC3339)), 0); err == nil && sync {
 		err = unix.Fdatasync(int(f.Fd()))
 	}
 	return errors.Join(err, f.Close())
@@ -91,11 +96,45 @@ func (p *DiskProbe) Run(ctx context.Context) {
 		} else if write {
 			due = time.Now().Add(probeEvery)
 		}
+		p.serveTries(ctx, ticks.C)
+	}
+}
+
+func (p *DiskProbe) serveTries(ctx context.Context, until <-chan time.Time) {
+	for {
 		select {
-		case <-ticks.C:
+		case result := <-p.tries:
+			if mayBeRepaired := p.Health().Fault != ""; mayBeRepaired {
+				p.test(true)
+			}
+			result <- cmp.Or(p.check(), writeBlock(filepath.Join(p.dir, probeFile), false))
+		case <-until:
+			return
 		case <-ctx.Done():
+			return
 		}
 	}
+}
+
+// Try makes a test write now, without a sync. It returns DiskHealth.Fault, which is "" for a disk that is only slow.
+func (p *DiskProbe) Try() (fault string) {
+	result, late := make(chan error, 1), time.After(tryWithin)
+	for request := p.tries; ; request = nil {
+		select {
+		case request <- result:
+		case err := <-result:
+			if err != nil {
+				return p.faultOf(err)
+			}
+			return p.Health().Fault
+		case <-late:
+			return p.Health().Fault
+		}
+	}
+}
+
+func (p *DiskProbe) faultOf(err error) string {
+	return fmt.Sprintf("a test write in %s failed: %s", p.dir, reasonOf(err))
 }
 
 // test checks the disk, and makes a test write if write is set. It returns false if the result
@@ -131,7 +170,7 @@ func (p *DiskProbe) Health() DiskHealth {
 	h := DiskHealth{Sync: min(p.took[0], p.took[1])}
 	switch {
 	case p.err != nil:
-		h.Fault = fmt.Sprintf("a test write in %s failed: %s", p.dir, reasonOf(p.err))
+		h.Fault = p.faultOf(p.err)
 	case p.took[0] > probeHangs || !p.began.IsZero() && time.Since(p.began) > probeHangs:
 		h.Fault = fmt.Sprintf("a test write in %s takes more than %s", p.dir, probeHangs)
 	}

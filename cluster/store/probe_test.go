@@ -147,3 +147,26 @@ func TestElectionStartsDuringAReservation(t *testing.T) {
 		t.Errorf("after a restart: %+v", r)
 	}
 }
+
+func TestTryFindsAFaultAtOnceAndDoesNotWaitForASlowDisk(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
+		dir := t.TempDir()
+		p := ProbeDisk(dir, testutil.Logger(t, "a"))
+		synced := make(chan error)
+		p.write = func() error { return <-synced }
+		go p.Run(t.Context())
+		if fault := p.Try(); fault != "" {
+			t.Errorf("during a sync: %s", fault)
+		}
+		close(synced)
+		if fault := p.Try(); fault != "" {
+			t.Errorf("a healthy disk: %s", fault)
+		}
+		if err := os.RemoveAll(dir); err != nil {
+			t.Fatal(err)
+		}
+		if p.Try() == "" {
+			t.Error("a failed write is not reported")
+		}
+	})
+}
