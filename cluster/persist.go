@@ -52,7 +52,8 @@ func (n *Node) keepPersisted(ctx context.Context) {
 	for {
 		changed := n.Changed()
 		version := n.keep()
-		if n.persisted.reported.Swap(version) != version && n.leaderAwaitsVersion() {
+		before := n.persisted.reported.Swap(version)
+		if version != before && (n.leaderAwaitsVersion() || n.reports.understate(version)) {
 			n.wake()
 		}
 		select {

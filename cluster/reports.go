@@ -31,6 +31,8 @@ const (
 	reportSpacing = time.Millisecond
 	// reportPatience is how long a report may take before a change of leader cancels it.
 	reportPatience = 50 * time.Millisecond
+	// reportLag is how many applied entries may wait for the next report. A leader tolerates twice as many.
+	reportLag = 8
 	// callTimeout limits one call of the node API.
 	callTimeout = 2 * time.Second
 )
@@ -70,7 +72,8 @@ func (t *reportTable) put(r SeenReport) bool {
 		return false
 	}
 	t.seen[r.NodeID] = seenAt{r, at}
-	return !ok || !bytes.Equal(old.report.Hint, r.Hint) || old.report.Address != r.Address || old.report.Leaving != r.Leaving
+	caughtUp := r.Applied > old.report.Applied+reportLag
+	return !ok || caughtUp || !bytes.Equal(old.report.Hint, r.Hint) || old.report.Address != r.Address || old.report.Leaving != r.Leaving
 }
 
 // all returns the reports, sorted by node ID.
@@ -85,6 +88,13 @@ func (t *reportTable) all() []SeenReport {
 	}
 	slices.SortFunc(out, func(a, b SeenReport) int { return cmp.Compare(a.NodeID, b.NodeID) })
 	return out
+}
+
+// understate reports whether this node's last report is so far behind a version that a leader may not hand over to it.
+func (t *reportTable) understate(version uint64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return version > t.own.Applied+reportLag
 }
 
 // keepOnly drops the reports of nodes that are no longer members.

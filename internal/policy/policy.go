@@ -158,9 +158,9 @@ func Eligible(n Node) (bool, string) {
 	return true, ""
 }
 
-// mayReturn reports whether the node is ineligible only for its silence or its log.
+// mayReturn reports whether the node is ineligible only for its silence, its log or its pending promotion.
 func (n Node) mayReturn() bool {
-	return n.barred() == "" && n.Voter && (!n.Connected || n.ReportAge > MaxReportAge || !n.CaughtUp)
+	return n.barred() == "" && (!n.Voter || !n.Connected || n.ReportAge > MaxReportAge || !n.CaughtUp)
 }
 
 // ServicesDown says which of the node's services are down.
