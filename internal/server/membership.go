@@ -208,7 +208,8 @@ func (srv *Server) removeNode(ctx context.Context, in api.NodeRequest) (n state.
 		}
 	}
 	left = srv.votersWithout(n.ID)
-	if slices.ContainsFunc(srv.Node.Groups(), func(id string) bool {
+	stopped := srv.Tiebreaker != nil && srv.Tiebreaker.HasRelieved(n.ID) // its last reply may still be recent
+	if !stopped && slices.ContainsFunc(srv.Node.Groups(), func(id string) bool {
 		return neededForMajority(answering(s, srv.Node.Self().NodeID, srv.Node.SuffragesIn(id), srv.defaultRaft().Contact), n.Name)
 	}) {
 		api.Progress(ctx, "removing %s from the voters of every group", n.Name)

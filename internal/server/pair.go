@@ -25,6 +25,8 @@ type Tiebreaker interface {
 	Outlook() string
 	// RefuseRemoval refuses to remove a peer that may be standing in.
 	RefuseRemoval(state.NodeRecord) error
+	// HasRelieved reports whether a node has stopped, and left the third vote to this one.
+	HasRelieved(nodeID string) bool
 	// Dismiss takes the third vote from the silent peer. Call done after removing that peer.
 	Dismiss(ctx context.Context, name string) (done func(), err error)
 	// KeepToken keeps a join token that cannot be committed.

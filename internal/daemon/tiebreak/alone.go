@@ -113,6 +113,12 @@ func (s *Service) RefuseRemoval(removed state.NodeRecord) error {
 		"%s does not respond, but may be serving the addresses", removed.Name)
 }
 
+// HasRelieved reports whether a node has stopped, and left the third vote to this one.
+func (s *Service) HasRelieved(nodeID string) bool {
+	status := s.keeper.Status()
+	return status.Active && status.PeerID == nodeID && status.Peer.Stopping && status.Own.Stance == pair.Holder
+}
+
 // Dismiss is pair.Keeper.Dismiss.
 func (s *Service) Dismiss(ctx context.Context, name string) (done func(), err error) {
 	return s.keeper.Dismiss(ctx, name)

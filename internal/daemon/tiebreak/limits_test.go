@@ -133,3 +133,18 @@ func TestPairWithoutATiebreakerCanSetLAN(t *testing.T) {
 		p.expect(p.standby, timeout*105/100, func() { p.owner.PowerOff() })
 	})
 }
+
+func TestStandbyIsRemovedJustAfterItsStop(t *testing.T) {
+	for _, after := range testutil.Sample(0, timeout) {
+		onLAN(t, dt.LANFaults{}, func(p lanPair) {
+			p.LongestGap()
+			p.standby.Stop()
+			time.Sleep(after)
+			dt.Must[api.Done](p.owner, api.PathRemove, api.NodeRequest{Node: p.standby.Name})
+			time.Sleep(time.Second)
+			if gap := p.LongestGap(); gap > 0 {
+				p.t.Errorf("a gap of %v", gap)
+			}
+		})
+	}
+}
