@@ -182,6 +182,9 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, fo
 	var spoken []string // with VRRP: a master may well have them
 	given := slices.Clone(addrs)
 	for _, in := range c.Instances {
+		if replacesSeed := len(seed) > 0 && in.Name == config.DefaultInstance && len(in.Addresses) > 0; replacesSeed {
+			return usageError{fmt.Errorf("%s: vrrp_instance %s has addresses, so --vip cannot add any; list them all there, or rename that instance", in.Pos, in.Name)}
+		}
 		for _, a := range in.Addresses {
 			if slices.Contains(given, a.Prefix.Addr()) {
 				return usageError{fmt.Errorf("--vip %s: the address is also in the configuration file; omit it here", a.Prefix.Addr())}
