@@ -84,6 +84,9 @@ func (k *Keeper) send(e *entry, now time.Duration) {
 	} else {
 		e.announce.fullAt = now
 	}
+	if repeat > 1 && k.cfg.Crowding != nil {
+		repeat = max(repeat-k.cfg.Crowding(), 1)
+	}
 	k.announceTimes(e, repeat)
 	e.announce.secondAt, e.announce.refreshAt = 0, 0
 	if s := k.schedule(e); s.Refresh > 0 {

@@ -68,6 +68,9 @@ type KeeperConfig struct {
 	// Fence receives the addresses of Holding.Fence with the indexes of their links, as guard.Guard.Fence
 	// does. It may be nil.
 	Fence func(links map[netip.Addr]int) error
+	// Crowding returns how many repetitions a burst leaves out, because other ARP frames have nearly
+	// used up the switch's limit. It must not block, and may be nil.
+	Crowding func() int
 	// Now is the clock. Nil means CLOCK_BOOTTIME.
 	Now func() time.Duration
 }

@@ -369,6 +369,23 @@ func TestBurstWithinASecondOfAnotherIsOneFrame(t *testing.T) {
 	})
 }
 
+func TestCrowdedBurstLeavesOutOnlyRepetitions(t *testing.T) {
+	for crowding, want := range map[int]uint64{0: 5, 2: 3, 9: 1} {
+		testutil.Synctest(t, func(t *testing.T) {
+			b := newBench(t, func(_ *bench, c *vip.KeeperConfig) { c.Crowding = func() int { return crowding } })
+			b.gate.Open(1)
+			b.gate.Renew(1, b.now()+time.Hour)
+			w := b.wanted(true, 1, "10.0.0.5/24")
+			w.Schedule = vip.Schedule{Repeat: 5}
+			b.h.Set(w)
+			time.Sleep(time.Second)
+			if s := b.expectState("10.0.0.5", vip.StatePresent); s.Announced != want {
+				t.Errorf("crowding %d: %d announcements, want %d", crowding, s.Announced, want)
+			}
+		})
+	}
+}
+
 func TestAnnounceErrorsAreReportedAndRetriedBySchedule(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		var fail atomic.Pointer[error]
