@@ -136,6 +136,9 @@ package group
 //	lease kept after it had ended              TestLANKeepsOnlyARunningLease
 //	gateway's answer counted by arrival        TestLANKeepsOnlyARunningLease, lan.TestAnswerCountsFromTheFirstQuickRepetition
 //	acknowledgement counted by arrival         lan.TestDialogueCountsFromTheAcknowledgedAdvertisement
+//	acknowledgement of a test counted          lan.TestWhichAcknowledgementIsEvidence, found by the simulation
+//	election during a shortened start          TestOnlyTheLANSkipsTheStartupHold
+//	early start beside a recovered owner       tiebreak.TestEarlyStartLeavesTheAddressToAnUnknownOwner
 //	forged advertisement                       lan.TestOnlyWholeAuthenticAdvertisementsAreRead
 //	taken during a promise, or not under lan   TestLANGivesNoLeaseUnlessAllConditionsHold
 //	silence that proves nothing                lan.TestWhenAStandbyTakesOver, lan.TestPreflightJudgesTheAnswers,

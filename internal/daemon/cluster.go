@@ -99,7 +99,7 @@ func (d *Daemon) openRunners(listen string) {
 		Announcers: d.observers.Announcers, Hooks: d.observers.Hooks.Activity, Inputs: &d.inputs, Snapshots: &d.snapshots,
 	}
 	if !d.kernel.Witness() {
-		d.kernel.Keep(d.memberAt)
+		d.kernel.Keep(d.memberAt, d.tiebreak.Crowding)
 		d.kernel.Hearing.Tell(func(int) { d.inputs.Notify() })
 		d.openServices()
 		parts.Services = d.services

@@ -117,13 +117,14 @@ func (k *Keeper) Run(ctx context.Context) {
 	}
 }
 
-// Report records the result of testing the tie-breaker of a series from this node.
+// Report records the result of testing the tie-breaker of a series from this node. Only ReportGateway changes Silent.
 func (k *Keeper) Report(series uint64, p Preflight) {
 	if k.Status().Pair.Series != series {
 		return
 	}
 	var before Preflight
 	k.board.update(func(in *inputs) {
+		p.Silent = in.preflight.Silent
 		before, in.preflight = in.preflight, p
 		in.preflights++
 	})
@@ -134,6 +135,16 @@ func (k *Keeper) Report(series uint64, p Preflight) {
 	case p.Fault == "" && before.Fault != "":
 		k.cfg.Log.Info("this node can use the tie-breaker again")
 	}
+}
+
+// ReportGateway records whether the gateway is silent for this node. The peer hears of a change at once.
+func (k *Keeper) ReportGateway(silent bool) {
+	k.board.update(func(in *inputs) {
+		if in.preflight.Silent != silent {
+			in.preflight.Silent = silent
+			wait.Notify(k.wake)
+		}
+	})
 }
 
 // TestRegister runs the register's preflight now. It returns the last result when ctx ends.

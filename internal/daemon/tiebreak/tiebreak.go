@@ -19,6 +19,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/pair"
 	"github.com/raftvip/raftvip/internal/pair/lan"
 	"github.com/raftvip/raftvip/internal/register"
@@ -38,6 +39,9 @@ const (
 
 // testWithin limits a preflight that an operator waits for.
 const testWithin = 6 * time.Second
+
+// stationFile is lan.Config.StationFile in the data directory.
+const stationFile = "peer-addresses.json"
 
 // Owners are this node's ownership loops: a grouprunner.Set.
 type Owners interface {
@@ -105,8 +109,12 @@ func (s *Service) Attach(n *cluster.Node) {
 		Log: c.Log, Now: boottime.Now, Keeper: s.keeper, Node: n, Owner: c.Owners.OwnerOnLAN, Unreached: c.Owners.SetUnreached,
 		Network: cmp.Or[lan.Network](c.Network, lan.Kernel{}), Links: c.Links, Changed: c.Changed, IsVirtual: c.IsVirtual, OfPair: s.ofPair,
 		Obstacle: func() error { return onlyARP(c.File()) }, Waived: s.waived,
+		MasterDown: func() time.Duration { return health.ShortestMasterDown(c.File()) }, StationFile: filepath.Join(c.DataDir, stationFile),
 	})
 }
+
+// Crowding is lan.Watcher.Crowding. Call Attach first.
+func (s *Service) Crowding() int { return s.lan.Crowding() }
 
 // Initial returns the setting of a new cluster. One that needs a test follows when the peer has joined.
 func Initial(c *config.Config) state.Tiebreak {

@@ -16,10 +16,10 @@ type conditions struct {
 	gateway gatewayFaults
 	// isolated means that the switch passes nothing between the nodes' ports on the first link.
 	isolated bool
-	// daemonsBlocked is a firewall rule on the daemons' port, and advertsDropped a switch that drops
-	// the advertisements of raftvip. Neither affects VRRP.
-	daemonsBlocked, advertsDropped bool
-	lossy                          bool
+	// daemonsBlocked is a firewall rule on the daemons' port. onlyVRRP is a switch that passes no protocol of the
+	// advertisements but VRRP's, and advertsDropped one that drops that too. The routers' copy obeys none of them.
+	daemonsBlocked, onlyVRRP, advertsDropped bool
+	lossy                                    bool
 	// stranger means that a third machine answers for the first address.
 	stranger      bool
 	registerFault daemontest.RegisterFault
@@ -84,14 +84,18 @@ func (c *conditions) forwards() bool {
 	return !c.noGateway && !c.gateway.off && !c.noForwarding && !c.gateway.stopsForwarding
 }
 
+// relays reports whether advertisements pass through the gateway.
+func (c *conditions) relays() bool { return c.forwards() && !c.onlyVRRP && !c.advertsDropped }
+
 // filtered reports whether port security leaves neither probes nor advertisements.
 func (c *conditions) filtered() bool {
-	return c.securesARP && (c.advertsDropped || c.securesTypes && !c.forwards())
+	return c.securesARP && c.advertsDropped
 }
 
-// gatewayLags reports whether the gateway answers too late or too rarely for a short timeout.
+// gatewayLags reports whether the gateway answers too late or too rarely for a short timeout, or for two pairs at once.
 func (c *conditions) gatewayLags() bool {
-	return c.timeout < Timeout && (c.gateway.slow || c.gateway.limited)
+	neighboursAsk := c.neighbours && (c.isolated || c.nodes[firstNeighbour].down || c.nodes[firstNeighbour+1].down)
+	return c.timeout < Timeout && (c.gateway.slow || c.gateway.limited) || neighboursAsk && c.gateway.limited
 }
 
 // together reports whether both daemons run and can connect to each other.
@@ -102,8 +106,8 @@ func (c *conditions) together() bool {
 // hasPeer reports whether both daemons run and hear each other, by heartbeats or by advertisements.
 func (c *conditions) hasPeer() bool {
 	advertised := func(from int) bool {
-		return !c.advertsDropped && (c.forwards() && c.sends(from, 0) && c.receives(1-from, 0) ||
-			!c.securesTypes && slices.ContainsFunc(c.instances, func(in instance) bool { return c.passes(from, 1-from, in.link) }))
+		direct := slices.ContainsFunc(c.instances, func(in instance) bool { return c.passes(from, 1-from, in.link) })
+		return direct && !c.advertsDropped || c.relays() && c.sends(from, 0) && c.receives(1-from, 0)
 	}
 	return c.runs(0) && c.runs(1) && (c.daemonsPass(0, 1) && c.daemonsPass(1, 0) || advertised(0) && advertised(1))
 }

@@ -70,7 +70,7 @@ func TestFormerFindings(t *testing.T) {
 		"and a lapse of its lease":                                "register: the register is slow; the disk of n1 is read-only; after 119ms n2 loses power",
 		"a test leaves the frames to a node that boots alone":     "own cable: the rack loses power; the rack boots; after 325ms n2 loses power",
 		"of two nodes without clients, the first one back serves": "two LANs with heartbeats on the first: n1 sends nothing; the port of n2 is blocked",
-		"probes alone follow a short timeout":                     "one LAN at 30ms: the switch drops the advertisements; the daemons' port is blocked; n1 loses power",
+		"probes alone follow a short timeout":                     "one LAN at 30ms: the switch drops VRRP too; the daemons' port is blocked; n1 loses power",
 		"a lone boot stays within the budget":                     "one LAN: the rack loses power; the rack boots; after 1.337s n2 is lost",
 		"the owner dies while the timeout falls":                  "one LAN at auto: the timeout rises and falls; after 1ms n1 loses power",
 		"a leader that hears only its second link gives way":      "two LANs with heartbeats on the first: the check of n1 fails; the check of n1 recovers; after 544ms n2 receives nothing",
@@ -78,6 +78,15 @@ func TestFormerFindings(t *testing.T) {
 		"it also outlasts a clean stop":                           "register: the disk of n1 is read-only; n2 is stopped",
 		"status notices the owner's second port":                  "two LANs with heartbeats on the first: the port of n1 is blocked on the second link",
 		"status notices the standby's second port":                "two LANs with heartbeats on the first: the port of n2 is blocked on the second link",
+		"the pair knows of a gateway that failed earlier":         "one LAN: the gateway fails; n2 loses power",
+		"a lone start follows the file":                           "one LAN: n2 loses power; n1 is killed; n1 is restarted",
+		"a LAN for VRRP lets a standby take over":                 "no forwarding with port security: the switch passes only VRRP; the tie-breaker is tested; n2 loses power",
+		"and keeps one owner in one-way loss":                     "one LAN: the switch passes only VRRP; the peer does not hear n2",
+		"an owner without a disk refuses a change":                "register: n1 is drained; the disk of n2 is read-only",
+		"a burst makes room for a slow gateway":                   "no forwarding: n2 is killed; the gateway is slow; n2 is restarted; after 145ms n1 loses power",
+		"the poll leaves a slow gateway to the lease":             "one LAN: the gateway is slow; n1 receives nothing",
+		"the gateway returns for both nodes":                      "two LANs: the gateway fails; n1 loses its carrier and address on the second link; after 163ms the gateway returns",
+		"nodes that boot find each other through the gateway":     "own cable: the ports are isolated; the rack loses power",
 	}
 	played := map[bool]bool{} // by layout.register
 	for _, name := range slices.Sorted(maps.Keys(sequences)) {

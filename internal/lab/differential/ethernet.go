@@ -14,6 +14,7 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/daemontest"
 	"github.com/raftvip/raftvip/vip"
 	"github.com/raftvip/raftvip/vip/viptest"
+	"github.com/raftvip/raftvip/vrrpcompat"
 )
 
 const (
@@ -124,7 +125,7 @@ func (w *wiring) Send(m *daemontest.Machine, name string, frame []byte) {
 	if f.routedTo == w.addr(0, from+1) {
 		w.judge.find(Alarming, time.Now(), "%s sends the gateway a packet whose source is its destination", m.Name)
 	}
-	if !w.sends(from, link) || w.advertsDropped && !f.neighbor || w.portSecurityDrops(f) {
+	if !w.sends(from, link) || w.switchDrops(f) || w.portSecurityDrops(f) {
 		return
 	}
 	answer := func(delay time.Duration, mac net.HardwareAddr) {
@@ -134,7 +135,8 @@ func (w *wiring) Send(m *daemontest.Machine, name string, frame []byte) {
 		}
 	}
 	for to := range w.machines {
-		if to != from && f.broadcast && w.passes(from, to, link) && w.deliver(hop, to, link, frame) {
+		addressed := to != from && f.broadcast || bytes.HasPrefix(frame, macOf(link, to+1))
+		if addressed && w.passes(from, to, link) && w.deliver(hop, to, link, frame) {
 			// A kernel answers even without a daemon.
 			if a := w.judge.addresses[f.asked]; a != nil && a.answers[to] && w.passes(to, from, link) {
 				answer(hop, macOf(link, to+1))
@@ -147,6 +149,10 @@ func (w *wiring) Send(m *daemontest.Machine, name string, frame []byte) {
 	if link == 0 && !w.noGateway && !w.gateway.off && (f.broadcast || bytes.HasPrefix(frame, w.gatewayMAC())) {
 		w.atGateway(f, frame, answer)
 	}
+}
+
+func (c *conditions) switchDrops(f fields) bool {
+	return !f.neighbor && (c.advertsDropped || c.onlyVRRP && !f.vrrp)
 }
 
 func (l *layout) portSecurityDrops(f fields) bool {
@@ -208,6 +214,8 @@ type fields struct {
 	broadcast, neighbor bool
 	// anonymous is set for ARP from 0.0.0.0.
 	anonymous bool
+	// vrrp is set for a packet with the protocol number of VRRP.
+	vrrp bool
 	// asked is the target of a request. Its answer goes to answerTo, or to all if that is nil.
 	asked    netip.Addr
 	answerTo net.HardwareAddr
@@ -224,7 +232,7 @@ func dissect(frame []byte) fields {
 			f.asked = netip.AddrFrom4([4]byte(p[24:]))
 		}
 	case f.etherType == ethernet.EtherTypeIPv4:
-		f.routedTo = netip.AddrFrom4([4]byte(p[16:]))
+		f.routedTo, f.vrrp = netip.AddrFrom4([4]byte(p[16:])), p[9] == vrrpcompat.Protocol
 	case f.etherType == ethernet.EtherTypeIPv6 && p[6] == neighbor.ProtoICMPv6:
 		if f.neighbor = true; p[40] == solicitation {
 			f.asked = netip.AddrFrom16([16]byte(p[48:]))
@@ -233,7 +241,7 @@ func dissect(frame []byte) fields {
 			f.answerTo = nil
 		}
 	case f.etherType == ethernet.EtherTypeIPv6:
-		f.routedTo = netip.AddrFrom16([16]byte(p[24:]))
+		f.routedTo, f.vrrp = netip.AddrFrom16([16]byte(p[24:])), p[6] == vrrpcompat.Protocol
 	}
 	return f
 }

@@ -153,7 +153,8 @@ func lanEvents() []*event {
 	return []*event{
 		toggle("the ports are isolated", "the ports are joined", "isolation", func(c *conditions) *bool { return &c.isolated }),
 		toggle("the daemons' port is blocked", "the daemons' port is opened", "firewall", func(c *conditions) *bool { return &c.daemonsBlocked }),
-		toggle("the switch drops the advertisements", "the switch passes the advertisements", "filter", func(c *conditions) *bool { return &c.advertsDropped }),
+		toggle("the switch passes only VRRP", "the switch passes all advertisements", "filter", func(c *conditions) *bool { return &c.onlyVRRP }),
+		toggle("the switch drops VRRP too", "the switch drops nothing", "filter", func(c *conditions) *bool { return &c.advertsDropped }),
 		toggle("the LAN loses frames", "the LAN loses no frames", "loss", func(c *conditions) *bool { return &c.lossy }),
 		toggle("a third machine answers", "the third machine is gone", "stranger", func(c *conditions) *bool { return &c.stranger }),
 		{begins: testWords, slot: "test", apply: func(w *world, _ bool) {

@@ -12,17 +12,13 @@ type exception int
 
 const (
 	lostPeerAndGateway exception = iota + 1
-	untestedGateway
-	loneStart
 	portWithoutArbiter
 	partialGroup
 	deafSurvivor
-	filteredLAN
 	thirdMachine
 	interruptedChange
 	laggingGateway
 	faultyDisk
-	droppedAdverts
 )
 
 func (h *history) allows(e exception) bool { return e != h.denied }
@@ -34,14 +30,22 @@ func goneAfter(timeout time.Duration) time.Duration {
 }
 
 // startupHold is how long a daemon that starts without its peer waits to hear of a recovery, and
-// then for its peer.
-func (c *conditions) startupHold() time.Duration { return 2*time.Second + c.timeout }
+// then for its peer. With the advert_int of the routers it gets no more time than for a takeover.
+func (c *conditions) startupHold() time.Duration {
+	if c.defaultAdverts {
+		return 2*time.Second + c.timeout
+	}
+	return 0
+}
 
 // diskRetest is how soon a daemon notices that its disk can be written again.
 const diskRetest = 2 * time.Second
 
 // startRetry is how often a daemon tries to start without a disk.
 const startRetry = time.Second
+
+// startSyncs is how many syncs a daemon may wait for at its start.
+const startSyncs = 10
 
 // linksEvery is how often a daemon reads its links at most.
 const linksEvery = 100 * time.Millisecond
@@ -85,6 +89,7 @@ type history struct {
 // note records a change of the conditions.
 func (h *history) note(before *conditions) {
 	c := h.c
+	bothKnowOfGateway := h.warned || min(h.gatewayOff.length(), h.united.length()) >= max(2*time.Second, 2*c.timeout)
 	for node := range 2 {
 		if before.nodes[node].down {
 			h.startedAt[node] = time.Now()
@@ -93,7 +98,7 @@ func (h *history) note(before *conditions) {
 		}
 		h.distrusted[node] = !c.hasGateway(node) && (h.distrusted[node] || c.hasGateway(1-node))
 		h.free[node] = h.free[node] || min(h.alone[node].length(), time.Since(h.startedAt[node])-c.startupHold()) >= goneAfter(c.timeout) ||
-			before.hasPeer() && c.nodes[1-node].stopped && before.daemonsPass(1-node, node) || before.hasPeer() && h.warned
+			before.hasPeer() && c.nodes[1-node].stopped && before.daemonsPass(1-node, node) || before.hasPeer() && bothKnowOfGateway
 		h.free[node] = h.free[node] && c.runs(node) && c.carrier(node, 0) && !c.hasPeer()
 		h.paused = h.paused || c.nodes[node].frozen
 		h.noteRegister(node)
@@ -108,7 +113,7 @@ func (h *history) note(before *conditions) {
 		}
 	}
 	h.interrupted = (h.interrupted || h.settings > 0) && !c.together()
-	h.bridged.set(c.forwards() && !c.advertsDropped && c.runs(0) && c.runs(1) && c.hasGateway(0) && c.hasGateway(1))
+	h.bridged.set(c.relays() && c.runs(0) && c.runs(1) && c.hasGateway(0) && c.hasGateway(1))
 	h.hindered.set(c.filtered() && c.together() || h.hindered.within(retest) && !c.together())
 	h.united.set(c.together())
 	h.gatewayOff.set(c.gateway.off)
@@ -122,11 +127,11 @@ func (h *history) aloneFor(node int) time.Duration {
 
 // slack is the extra time for a takeover by probes alone, and for an election that waits for a disk.
 func (h *history) slack() (d time.Duration) {
-	if h.c.advertsDropped && h.allows(droppedAdverts) {
+	if h.c.advertsDropped {
 		d += h.c.timeout / 2
 	}
 	if h.c.nodes[0].slowDisk || h.c.nodes[1].slowDisk {
-		d += 4 * slowSync
+		d += 6 * slowSync // two each for the last entry, the command and the vote
 	}
 	if h.c.nodes[0].readOnly || h.c.nodes[1].readOnly {
 		d += h.c.timeout
@@ -164,25 +169,26 @@ func (j *judge) excuses(a *address, node int) bool {
 	}
 	cannotServe := func(o *address) bool { return !c.fit(node, o.instance) || !c.reachable(node, o.link) }
 	var (
-		needsGateway     = !c.noGateway && !j.free[node] && (!c.hasPeer() || starts(peer) || cannotStart(peer))
-		peerIsGone       = !c.runs(peer) && j.aloneFor(node) >= goneAfter(c.timeout)+time.Second
-		peerSeemsWell    = a.answers[peer] && c.carrier(peer, a.link) && c.hasPeer()
-		peerHasGroup     = !c.separate && c.runs(peer) && slices.ContainsFunc(j.ordered, func(o *address) bool { return o.answers[peer] })
-		apart            = !c.together() || starts(peer) || cannotStart(peer)
-		failedLongBefore = j.united.until.Sub(j.gatewayOff.since) > 2*time.Second
+		needsGateway  = !c.noGateway && !j.free[node] && (!c.hasPeer() || starts(peer) || cannotStart(peer))
+		peerIsGone    = !c.runs(peer) && j.aloneFor(node) >= goneAfter(c.timeout)+time.Second
+		peerSeemsWell = a.answers[peer] && c.carrier(peer, a.link) && c.hasPeer()
+		peerHasGroup  = !c.separate && c.runs(peer) && slices.ContainsFunc(j.ordered, func(o *address) bool { return o.answers[peer] })
+		apart         = !c.together() || starts(peer) || cannotStart(peer)
+		startsSlowly  = c.nodes[node].slowDisk && time.Since(j.startedAt[node]) < startSyncs*slowSync
+		// Probes do not say who can serve more. VRRP itself would not work on such a LAN.
+		probesFallShort = j.hindered.within(retest) && a.lastOwner != node || peerHasGroup && c.advertsDropped && !c.hasPeer()
 	)
+	if starts(node) || probesFallShort {
+		return true
+	}
 	for e, applies := range [...]bool{
-		lostPeerAndGateway: needsGateway && !c.hasGateway(node) && !failedLongBefore,
-		untestedGateway:    needsGateway && !c.hasGateway(node) && failedLongBefore,
-		loneStart:          starts(node),
+		lostPeerAndGateway: needsGateway && !c.hasGateway(node),
 		portWithoutArbiter: peerSeemsWell && (a.link != 0 || !c.hasGateway(node)),
 		partialGroup:       peerHasGroup && (j.distrusted[node] || slices.ContainsFunc(j.ordered, cannotServe)),
-		filteredLAN:        j.hindered.within(retest) && a.lastOwner != node,
 		thirdMachine:       (c.stranger || c.gateway.proxies) && !j.met[node],
 		interruptedChange:  j.interrupted,
 		laggingGateway:     c.gatewayLags() && apart && !peerIsGone,
-		faultyDisk:         j.unwritable[node].within(diskRetest) && c.hasPeer() || cannotStart(node),
-		droppedAdverts:     peerHasGroup && c.advertsDropped && !c.hasPeer(),
+		faultyDisk:         j.unwritable[node].within(diskRetest) && c.hasPeer() || cannotStart(node) || startsSlowly,
 	} {
 		if applies && j.allows(exception(e)) {
 			return true
@@ -215,7 +221,8 @@ func (j *judge) waitsForVote(a *address, node int) bool {
 // two masters too if the switch dropped its advertisements.
 func (j *judge) probesFail(a *address) bool {
 	passes := j.c.passes(0, 1, a.link) && j.c.passes(1, 0, a.link)
-	return j.c.filtered() || j.c.advertsDropped && !passes && j.allows(droppedAdverts)
+	bothStart := max(time.Since(j.startedAt[0]), time.Since(j.startedAt[1])) < 2*time.Second // no heartbeats flow yet
+	return j.c.filtered() || j.c.advertsDropped && (!passes || bothStart && a.contested.on)
 }
 
 // deafOwner reports whether a node takes its peer for gone, and cannot learn otherwise because it

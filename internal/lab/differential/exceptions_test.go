@@ -10,17 +10,13 @@ import (
 // examples has a sequence that needs each exception.
 var examples = map[exception]string{
 	lostPeerAndGateway: "one LAN: the host of n1 and the gateway dies",
-	untestedGateway:    "one LAN: the gateway fails; n2 loses power",
-	loneStart:          "one LAN: n2 loses power; n1 is killed; n1 is restarted",
 	portWithoutArbiter: "two LANs with heartbeats on the first: the port of n1 is blocked on the second link",
 	partialGroup:       "two LANs: the check of n1 fails; n2 loses its carrier and address on the second link",
 	deafSurvivor:       "one LAN: n2 loses power; n1 receives nothing; n2 gets the higher priority; n2 boots; n2 gets its old priority",
-	filteredLAN:        "no forwarding with port security: the switch drops the advertisements; the tie-breaker is tested; n2 loses power",
 	thirdMachine:       "one LAN: a third machine answers; n2 loses power; n1 is killed; n1 is restarted; the tie-breaker is tested",
 	interruptedChange:  "one LAN: the disk of n2 is slow; the tie-breaker is set; after 1s the daemons' port is blocked",
 	laggingGateway:     "one LAN at 30ms: the gateway is slow; n2 loses power",
 	faultyDisk:         "one LAN: the disk of n2 is read-only; the check of n1 fails",
-	droppedAdverts:     "one LAN: the switch drops the advertisements; the peer does not hear n2",
 }
 
 // TestEachExceptionIsNeeded fails when the cause of an exception has gone. Remove its row then.

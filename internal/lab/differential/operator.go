@@ -23,8 +23,10 @@ func operatorEvents(node int) []*event {
 		begins: "%s is drained", ends: "%s is undrained", slot: "drain",
 		apply: func(w *world, on bool) {
 			command(w, node, api.PathDrain, api.DrainRequest{Node: name, Drained: on}, func(err error) {
-				if err == nil && !on {
-					w.changeRouters(func(c *conditions) { c.nodes[node].drained = false })
+				// The test's goroutine follows a drain too, unless it waits for another command.
+				m := w.machines[node]
+				if err == nil && (!on || m == w.operator(node) && m.Daemon() != nil && drained(m)) {
+					w.changeRouters(func(c *conditions) { c.nodes[node].drained = on })
 				}
 			})
 		},

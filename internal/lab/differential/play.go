@@ -120,7 +120,7 @@ func (w *world) promised(lost int) bool {
 		unpatrolled := w.noGateway && w.blocked(1-lost, 0) || w.talkOnFirst && w.blocked(1-lost, 1)
 		// No test asks at the rate of a short lease. The promise names that rate.
 		untestable := w.gatewayLags() && w.gateway.limited
-		needsTest := w.gateway.off || w.gatewayLags() || w.filtered() || unpatrolled || w.register && len(w.lasting) > 0
+		needsTest := w.gatewayLags() || w.filtered() || unpatrolled || w.register && len(w.lasting) > 0
 		hidden = !w.runs(1-lost) || untestable || needsTest && !w.judge.tested
 	})
 	return !hidden && w.promises(1-lost) == nil && !w.warnsOfAPause(1-lost)

@@ -80,9 +80,11 @@ func falling(pauses *event) *event {
 		}
 		err := reload(w, true)
 		w.wait(2 * time.Second) // until the peer knows that the limit is lifted
-		pauses.apply(w, true)
-		w.wait(5 * time.Second)
 		node := w.machines[0].Node()
+		for try := 0; try < 2 && node.Known().Heartbeat.Current == Timeout; try++ { // a new leader may miss the first pause
+			pauses.apply(w, true)
+			w.wait(5 * time.Second)
+		}
 		raised := node.Known().Heartbeat
 		err = errors.Join(err, reload(w, false))
 		for began := time.Now(); node.Known().Heartbeat == raised; w.wait(5 * time.Millisecond) {

@@ -175,6 +175,7 @@ func (w *world) start(node int) {
 		w.daemons.Say("the last daemon of %s has ended: %v", m.Name, m.Wait())
 	}
 	w.change(func(c *conditions) {
+		w.judge.stepAt = time.Now() // the last process may have taken a while to end
 		n := &c.nodes[node]
 		n.off, n.down, n.stopped, n.raised = false, false, false, n.raisedInFile
 	})

@@ -161,7 +161,7 @@ func TestPairLANStandbyWaitsWhileARPIsBlocked(t *testing.T) {
 	p := newPair(t, pairSetup{gateway: true})
 	p.form("lan")
 	exec1(t, p.a.Host, "nft", "table arp deaf { chain in { type filter hook input priority 0; ether saddr "+p.b.Host.MAC(netlab.Front).String()+" arp saddr ip 0.0.0.0 drop; }; }")
-	exec1(t, p.a.Host, "nft", "table netdev mute { chain out { type filter hook egress device eth0 priority 0; ether type 0x88b5 drop; }; }")
+	exec1(t, p.a.Host, "nft", "table netdev mute { chain out { type filter hook egress device eth0 priority 0; ether type 0x88b5 drop; ip protocol 112 drop; }; }")
 	run(t, p.b, "tiebreak", "show")
 	if st := p.warns(p.a, "does not pass between the nodes"); st.Health.State != api.Degraded {
 		t.Errorf("health: %s", st.Health)

@@ -43,14 +43,20 @@ func TestPairOpensItsSocketsBeforeLinux420(t *testing.T) {
 }
 
 // TestPairFormsBehindPortSecurity: the ports pass neither ARP from 0.0.0.0 nor unknown EtherTypes, as on OpenStack.
+// One path of the advertisements is left.
 func TestPairFormsBehindPortSecurity(t *testing.T) {
-	p := newPair(t, pairSetup{gateway: true, forwards: true})
-	for _, n := range p.Nodes {
-		exec1(t, n.Host, "nft", "table netdev secure { chain in { type filter hook ingress device eth0 priority 0; "+
-			"ether type 0x88b5 drop; arp saddr ip 0.0.0.0 drop; }; }")
+	t.Parallel()
+	for name, dropped := range map[string]string{"through the gateway": "ip protocol 112", "by unicast": "udp dport 3785"} {
+		t.Run(name, func(t *testing.T) {
+			p := newPair(t, pairSetup{gateway: true, forwards: true})
+			for _, n := range p.Nodes {
+				exec1(t, n.Host, "nft", "table netdev secure { chain in { type filter hook ingress device eth0 priority 0; "+
+					"ether type 0x88b5 drop; arp saddr ip 0.0.0.0 drop; "+dropped+" drop; }; }")
+			}
+			p.form("lan")
+			p.undisturbed(p.a, func() { p.blockPort() })
+			must(t, p.a.Kill())
+			p.serves(p.b)
+		})
 	}
-	p.form("lan")
-	p.undisturbed(p.a, func() { p.blockPort() })
-	must(t, p.a.Kill())
-	p.serves(p.b)
 }

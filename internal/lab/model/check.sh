@@ -142,7 +142,7 @@ model=lan
 run holds 'lan: all rules'
 run reached '  the standby takes over' -DREACH
 for rule in LEASE_NOT_SHORTER NO_ADVERT_FIRST NO_WAIT_AFTER_ADVERT NO_WAIT_AFTER_CUT NO_LEASE_ENDED NO_FIRST_COME NO_RUNNING_LEASE NO_EVIDENCE \
-	NO_OPERATORS_WORD NO_SILENCE_FIRST; do
+	NO_WAIT_AFTER_START TEST_IS_EVIDENCE NO_OPERATORS_WORD NO_SILENCE_FIRST; do
 	run overlap $rule -D$rule
 done
 model=lease

@@ -36,6 +36,8 @@ byte stance[2];
 bit announced[2];   /* it has advertised TAKING for a tick */
 bit rival[2];       /* the peer's newest advertisement wants the group */
 bit gone[2];        /* its daemon has ended for good */
+byte fresh[2];      /* how long a new process still says nothing of the group */
+byte orphan[2];     /* the lease of its predecessor */
 bit dismisser[2];   /* it has dismissed its peer, and the third voter supports its lease */
 #ifdef REACH
 bit secondowner = 1;
@@ -66,7 +68,7 @@ inline advertise() {
 }
 inline own(t) {
 	if :: t > lease[i] -> lease[i] = t :: else fi;
-	assert(lease[o] == 0)   /* P1 */
+	assert(lease[o] == 0 && orphan[o] == 0)   /* P1 */
 }
 #define EVIDENCE (question[i] > 0 || acked[i] > 0)
 
@@ -87,6 +89,9 @@ end:	do
 #ifdef NO_EVIDENCE /* as without an arbiter, or once the peer counts as gone */
 	:: d_step { lease[i] > 0 -> advertise(); own(L) }
 #endif
+#ifdef TEST_IS_EVIDENCE /* the advertisement of a test lists no group, so the peer does not wait after it */
+	:: d_step { linked[i] && linked[o] -> acked[i] = L }
+#endif
 #ifdef NO_RUNNING_LEASE
 	:: d_step { EVIDENCE -> stance[i] = SERVING; own(question[i]); own(acked[i]) }
 #endif
@@ -101,8 +106,15 @@ end:	do
 	/* faults */
 	:: d_step { !gone[i] -> gone[i] = 1; linked[i] = 0; question[i] = 0; acked[i] = 0 }
 	:: d_step { linked[i] -> linked[i] = 0 }
+	/* The daemon restarts, with the shortest start-up hold. */
+	:: d_step { i == 0 && !gone[i] && !dismisser[i] && lease[i] > orphan[i] ->
+		orphan[i] = lease[i]; lease[i] = 0; stance[i] = IDLE; linked[i] = 0; question[i] = 0; acked[i] = 0;
+#ifndef NO_WAIT_AFTER_START
+		fresh[i] = H
+#endif
+		}
 	/* A node that was cut off notices it by a question without an answer, and starts its wait again. */
-	:: d_step { !linked[i] && !gone[i] -> linked[i] = 1;
+	:: d_step { !linked[i] && !gone[i] && fresh[i] == 0 -> linked[i] = 1;
 		if :: stance[i] == TAKING -> stance[i] = IDLE; announced[i] = 0 :: else fi;
 #ifndef NO_WAIT_AFTER_CUT
 		wait[i] = H
@@ -110,7 +122,8 @@ end:	do
 		}
 	:: d_step { i == 0 ->
 #define DOWN(x) x = (x > 0 -> x - 1 : 0)
-#define TICK(k) DOWN(lease[k]); DOWN(wait[k]); DOWN(question[k]); DOWN(acked[k]); announced[k] = (stance[k] == TAKING); \
+#define TICK(k) DOWN(lease[k]); DOWN(wait[k]); DOWN(question[k]); DOWN(acked[k]); DOWN(fresh[k]); DOWN(orphan[k]); \
+		announced[k] = (stance[k] == TAKING); \
 		stance[k] = (stance[k] == SERVING && lease[k] == 0 -> IDLE : stance[k])
 		TICK(0); TICK(1) }
 #ifdef REACH /* not vacuous: the standby takes over */

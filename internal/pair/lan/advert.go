@@ -6,29 +6,10 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 	"math"
-	"net"
-	"net/netip"
 	"slices"
-
-	"github.com/mdlayher/ethernet"
-	"golang.org/x/net/ipv4"
-	"golang.org/x/net/ipv6"
-
-	"github.com/raftvip/raftvip/internal/sys/neighbor"
 )
 
 const (
-	// advertEtherType is IEEE 802's first local experimental EtherType. A socket for it sees no
-	// other traffic, so it can stay open on a busy owner.
-	advertEtherType = 0x88b5
-	// advertPort is BFD's echo port (RFC 5881 4), which routers expect to send back to its link.
-	advertPort = 3785
-	// sourcePort differs from it, because some switches drop packets with equal ports as an attack.
-	sourcePort = 53785
-	// advertHops lets one router forward an advertisement.
-	advertHops       = 2
-	protoUDP, udpLen = 17, 8
-
 	advertMagic              = "RVP1"
 	headLen, postLen, tagLen = len(advertMagic) + 2 + 2*8, 9, 16
 )
@@ -137,46 +118,4 @@ func openAdvert(b []byte, keys [][]byte, nodes [2]string) (advert, bool) {
 		a.posts[binary.BigEndian.Uint32(p)] = post{min(stance(p[4]), serving), int(binary.BigEndian.Uint16(p[5:])), int(binary.BigEndian.Uint16(p[7:]))}
 	}
 	return a, true
-}
-
-func etherFrame(to, from net.HardwareAddr, etherType ethernet.EtherType, payload ...[]byte) []byte {
-	return slices.Concat(to, from, binary.BigEndian.AppendUint16(nil, uint16(etherType)), slices.Concat(payload...))
-}
-
-// routedFrame returns the frame with which a router forwards an advertisement to dst.
-func routedFrame(router, from net.HardwareAddr, src, dst netip.Addr, payload []byte) []byte {
-	be := binary.BigEndian
-	size, addrs := uint16(udpLen+len(payload)), slices.Concat(src.AsSlice(), dst.AsSlice())
-	udp := append(be.AppendUint16(be.AppendUint16(be.AppendUint16(nil, sourcePort), advertPort), size), 0, 0)
-	udp = append(udp, payload...)
-	be.PutUint16(udp[6:], checksum(slices.Concat(addrs, be.AppendUint16([]byte{0, protoUDP}, size), udp)))
-	if src.Is6() {
-		ip := append(be.AppendUint16([]byte{ipv6.Version << 4, 0, 0, 0}, size), protoUDP, advertHops)
-		return etherFrame(router, from, ethernet.EtherTypeIPv6, ip, addrs, udp)
-	}
-	ip := be.AppendUint16([]byte{ipv4.Version<<4 | ipv4.HeaderLen/4, 0}, ipv4.HeaderLen+size)
-	ip = append(append(ip, 0, 0, byte(ipv4.DontFragment)<<5, 0, advertHops, protoUDP, 0, 0), addrs...)
-	be.PutUint16(ip[10:], checksum(ip))
-	return etherFrame(router, from, ethernet.EtherTypeIPv4, ip, udp)
-}
-
-// checksum is that of RFC 1071. It is never 0, which UDP reads as "none".
-func checksum(b []byte) uint16 {
-	var sum uint32
-	for i, octet := range b {
-		sum += uint32(octet) << (8 * (1 - i%2))
-	}
-	return math.MaxUint16 - uint16(sum%math.MaxUint16)
-}
-
-// payloadOf returns where a frame of this kind has its advertisement. The tag rejects anything else.
-func payloadOf(frame []byte, kind Kind) []byte {
-	start := neighbor.EtherLen
-	switch kind {
-	case Routed4:
-		start += ipv4.HeaderLen + udpLen
-	case Routed6:
-		start += ipv6.HeaderLen + udpLen
-	}
-	return frame[min(start, len(frame)):]
 }

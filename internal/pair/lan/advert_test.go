@@ -64,7 +64,8 @@ func TestAdvertisementOfAllGroupsFitsAFrame(t *testing.T) {
 		a.posts[i] = post{}
 	}
 	frame := routedFrame(mac, mac, addr, addr, a.seal(key, nodes))
-	if got, ok := openAdvert(payloadOf(frame, Routed6), [][]byte{key}, nodes); !ok || len(got.posts) != len(a.posts) || len(frame) > maxFrame {
+	payload, _ := unwrap(frame, IPv6)
+	if got, ok := openAdvert(payload, [][]byte{key}, nodes); !ok || len(got.posts) != len(a.posts) || len(frame) > maxFrame {
 		t.Errorf("%d groups in %d bytes", len(got.posts), len(frame))
 	}
 }

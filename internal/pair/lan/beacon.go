@@ -16,13 +16,15 @@ type Beacon struct {
 	// Gateway may forward the beacon, and its return to From. Both are zero on a link without the gateway.
 	Gateway netip.Addr `json:"gateway,omitzero"`
 	From    netip.Addr `json:"from,omitzero"`
+	// Station is where the peer returns a beacon that came by unicast.
+	Station Station `json:"station,omitzero"`
 }
 
 // A beacon starts with its direction, because a switch can reflect a frame.
 const outward, back = "RVB>", "RVB<"
 
 func (c *Config) newBeacon(g Gateway) Beacon {
-	return Beacon{Nonce: rand.Uint32(), Gateway: g.Addr, From: c.routedAddr(g)}
+	return Beacon{Nonce: rand.Uint32(), Gateway: g.Addr, From: c.routedAddr(g), Station: c.station(g.Link)}
 }
 
 func (b Beacon) frame(direction string) []byte {
@@ -32,31 +34,29 @@ func (b Beacon) frame(direction string) []byte {
 // listenForTest opens the sockets for probes and beacons on the link of g.
 func (w *wire) listenForTest(g Gateway) error {
 	kinds := []Kind{Tap, Direct}
-	if _, routed := kindsOf(g); g.Addr.IsValid() {
-		kinds = append(kinds, routed)
+	if g.Addr.IsValid() {
+		kinds = append(kinds, packetsOf(g.Addr))
 	}
 	for _, kind := range kinds {
 		if _, err := w.listen(g.Link, kind); err != nil {
 			return err
 		}
 	}
-	return nil
+	return w.listenAtStation(g.Link)
 }
 
-func (w *wire) sendBeacon(payload []byte, g Gateway, peer netip.Addr) error {
-	return errors.Join(w.broadcast(g.Link, payload), w.route(g, peer, payload))
+// sendBeacon sends a beacon on each path that is known. routed is the peer's address for the gateway.
+func (w *wire) sendBeacon(payload []byte, g Gateway, routed netip.Addr, peer Station) error {
+	return errors.Join(w.broadcast(g.Link, payload), w.route(g, routed, payload), w.unicast(g.Link, peer, payload))
 }
 
-// gotBeacon reports whether a beacon has arrived on a link, and which router has forwarded it, if any.
-func (w *wire) gotBeacon(payload []byte, link string) (arrived bool, router net.HardwareAddr) {
+// beaconSenders returns the paths on which a beacon has arrived on a link, each with the sender of its frame.
+func (w *wire) beaconSenders(beacon []byte, link string) map[path]net.HardwareAddr {
+	senders := map[path]net.HardwareAddr{}
 	w.drain(func(key socketKey, frame []byte) {
-		if key.link != link || !bytes.HasPrefix(payloadOf(frame, key.kind), payload) {
-			return
+		if payload, via := unwrap(frame, key.kind); key.link == link && bytes.HasPrefix(payload, beacon) {
+			senders[via] = senderOf(frame)
 		}
-		arrived = true
-		if key.kind != Direct {
-			router = senderOf(frame)
-		}
-	}, Direct, Routed4, Routed6)
-	return arrived, router
+	}, Direct, IPv4, IPv6)
+	return senders
 }

@@ -6,13 +6,17 @@ import "time"
 // Each share is how many questions and probes of the last second hold back a frame of its kind.
 const (
 	maxARP = 10
-	// patrolShare lets the patrol pass a preflight.
-	patrolShare = 8
+	// patrolShare is the whole budget, because a hand-over may wait for the patrol.
+	patrolShare = maxARP
+	// pollShare lets the poll pass a preflight.
+	pollShare = 8
 	// retryShare is for the repetition of a question, while there is time for a later one.
 	retryShare = 6
+	// burstShare is for a whole burst. The questions of a new owner follow it.
+	burstShare = 6
 	// spareShare is for the loop's frames that no lease waits for.
 	spareShare = 5
-	testShare  = 4
+	testShare  = 5
 	// takeoverShare replaces the share of the patrol while a takeover may be due.
 	takeoverShare = 3
 	// needed is for a frame that a lease waits for. It is counted, and never held back.
@@ -30,9 +34,17 @@ func QuestionRate(timeout time.Duration) int {
 // A budget holds the times of the last questions and probes, newest first.
 type budget [maxARP]time.Duration
 
+// spent counts the frames of the last second.
+func (b *budget) spent(now time.Duration) (n int) {
+	for n < len(b) && b[n] != 0 && now-b[n] <= time.Second {
+		n++
+	}
+	return n
+}
+
 // spend records a frame, unless its share is used up.
 func (b *budget) spend(now time.Duration, share int) bool {
-	if share != needed && b[share-1] != 0 && now-b[share-1] <= time.Second {
+	if b.spent(now) >= share {
 		return false
 	}
 	copy(b[1:], b[:])

@@ -45,7 +45,7 @@ type reach struct {
 	// since is when the gateway answered again after it had not. Until then this node may have been
 	// cut off, and may have missed its peer.
 	since time.Duration
-	// steadySince is the same, but overlooks a gateway that is only too slow for a short timeout.
+	// steadySince is the same, but overlooks a gateway that is only too slow for a short timeout, or loses one answer.
 	steadySince time.Duration
 	// pending is when the oldest unanswered question was sent, and asked when the newest was.
 	pending, asked time.Duration
@@ -53,9 +53,9 @@ type reach struct {
 	// series of quick repetitions.
 	credit time.Duration
 	tries  int
-	// delay is how much longer than a quick gateway this one needed for its last answer. A repeated
-	// question may have been lost, so its answer raises the delay only by a step.
-	delay time.Duration
+	// delay is how much longer than a quick gateway this one needs. If a question was repeated, the first
+	// may have been lost or refused. The delay is then only apparent, until the repetition is answered too.
+	delay, apparent time.Duration
 	// serving means that this node has a lease. Its peer must soon learn that it was cut off.
 	serving bool
 }
@@ -63,6 +63,7 @@ type reach struct {
 // answer records an answer of the gateway.
 func (r reach) answer(now time.Duration, t timing) reach {
 	if r.pending == 0 {
+		r.delay = r.apparent
 		return r
 	}
 	late := now - r.pending - 2*t.tick()
@@ -72,13 +73,12 @@ func (r reach) answer(now time.Duration, t timing) reach {
 	if missedFor(t.promise) {
 		r.since = now
 	}
-	if missedFor(max(t.promise, slowAsk)) {
+	if missedFor(max(t.promise, 2*slowAsk)) {
 		r.steadySince = now
 	}
-	if r.answered == 0 || r.tries == 1 {
-		r.delay = min(max(late, 0), t.pace*3/5)
-	} else if r.tries <= retries+1 {
-		r.delay = min(max(late, 0), t.pace*3/5, r.delay+3*t.tick())
+	r.apparent = min(max(late, 0), t.pace*3/5)
+	if r.tries == 1 {
+		r.delay = r.apparent
 	}
 	r.asked = max(r.asked, r.credit) // resume needs no further question
 	r.answered, r.credit = r.credit, 0
@@ -116,7 +116,7 @@ func (r reach) share(now time.Duration, t timing, urgent bool) int {
 	return needed
 }
 
-// resume makes a question due at once if this process was paused, or a link has returned. A question
+// resume makes a question due at once if this process was paused, or a link or the gateway has returned. A question
 // from before a pause may never have been sent.
 func (r reach) resume(paused, replugged bool) reach {
 	if paused {

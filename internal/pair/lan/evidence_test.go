@@ -63,6 +63,27 @@ func TestWhenThePeerCountsAsGone(t *testing.T) {
 	}
 }
 
+func TestOneLostAnswerOfARationedGatewayDoesNotRestartTheWaitForThePeer(t *testing.T) {
+	short := timing{100 * ms, 33 * ms}
+	for silence, restarts := range map[time.Duration]bool{400 * ms: false, time.Second: true} {
+		r := reach{answered: start}.ask(start+short.askEvery(), short).ask(start+silence, short).answer(start+silence+ms, short)
+		if (r.steadySince != 0) != restarts {
+			t.Errorf("after %v: %+v", silence, r)
+		}
+	}
+}
+
+// A gateway that rations its answers would refuse each early question, and the lease would lapse again and again.
+func TestGatewayThatRefusedQuestionsIsNotTakenForSlow(t *testing.T) {
+	r := reach{}.ask(start, usual)
+	for range retries + 1 {
+		r = r.ask(r.due(usual, true), usual)
+		if got := r.answer(r.asked+ms, usual); got.delay != 0 {
+			t.Errorf("after %d questions: %+v", r.tries, got)
+		}
+	}
+}
+
 func TestBudgetCountsAnySecond(t *testing.T) {
 	var b budget
 	sent := 0
@@ -111,6 +132,24 @@ func TestDialogueCountsFromTheAcknowledgedAdvertisement(t *testing.T) {
 	}
 }
 
+func TestWhichAcknowledgementIsEvidence(t *testing.T) {
+	for name, tt := range map[string]struct {
+		sentAt time.Duration
+		peer   stance
+		want   time.Duration
+	}{
+		"one of the episode":            {start, ready, start},
+		"one of a test before it":       {start - ms, unknown, 0},
+		"one of a peer that takes over": {start, taking, 0},
+	} {
+		peer := advert{posts: map[uint32]post{keyOf("g"): {stance: tt.peer}}}
+		l := loop{episode: &episode{began: start}, dialogue: dialogue{ackedAt: tt.sentAt, peer: peer}}
+		if got := l.ackFor(watched{id: "g"}); got != tt.want {
+			t.Errorf("%s: %v, want %v", name, got, tt.want)
+		}
+	}
+}
+
 // Repeating each question would exceed the budget of ARP frames.
 func TestGatewayThatBecomesSlowIsAskedOnceAgain(t *testing.T) {
 	for _, took := range []time.Duration{35 * ms, 55 * ms, 75 * ms} {
@@ -121,6 +160,9 @@ func TestGatewayThatBecomesSlowIsAskedOnceAgain(t *testing.T) {
 				r = r.ask(r.due(usual, true), usual)
 			}
 			tries, r = r.tries, r.answer(first+took, usual)
+			if tries > 1 {
+				r = r.answer(r.asked+took, usual)
+			}
 		}
 		if tries != 1 {
 			t.Errorf("a gateway that needs %v is still asked %d times", took, tries)

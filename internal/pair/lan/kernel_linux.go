@@ -56,9 +56,12 @@ func noRoute(err error) bool {
 // filterOf passes the frames of a kind that arrive on the link's own VLAN. A test that fails jumps
 // to the last instruction.
 func filterOf(kind Kind) []bpf.Instruction {
-	udp := func(protocolAt, header uint32) []bpf.Instruction {
+	addressed := func(protocolAt, header uint32) []bpf.Instruction {
 		return []bpf.Instruction{
 			bpf.LoadAbsolute{Off: neighbor.EtherLen + protocolAt, Size: 1},
+			bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: protoVRRP, SkipTrue: 2},
+			bpf.LoadAbsolute{Off: neighbor.EtherLen + header, Size: 1},
+			bpf.JumpIf{Cond: bpf.JumpEqual, Val: notVRRP, SkipTrue: 3, SkipFalse: 4},
 			bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: protoUDP, SkipTrue: 3},
 			bpf.LoadAbsolute{Off: neighbor.EtherLen + header + 2, Size: 2},
 			bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: advertPort, SkipTrue: 1},
@@ -66,10 +69,10 @@ func filterOf(kind Kind) []bpf.Instruction {
 	}
 	var tests []bpf.Instruction
 	switch kind {
-	case Routed4:
-		tests = udp(9, ipv4.HeaderLen)
-	case Routed6:
-		tests = udp(6, ipv6.HeaderLen)
+	case IPv4:
+		tests = addressed(protocolAt4, ipv4.HeaderLen)
+	case IPv6:
+		tests = addressed(protocolAt6, ipv6.HeaderLen)
 	case Tap, ND:
 		tests = []bpf.Instruction{
 			bpf.LoadAbsolute{Off: 12, Size: 2},

@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/wait"
@@ -31,6 +31,8 @@ type Heard struct {
 	Addr       netip.Addr `json:"addr,omitzero"`
 	// Beacons is false in versions that return no Beacon.
 	Beacons bool `json:"beacons,omitempty"`
+	// Station is the node's on the link of the test. It is zero in versions without unicasts.
+	Station Station `json:"station,omitzero"`
 }
 
 // A test is one run of the questions and probes that a takeover needs.
@@ -39,7 +41,7 @@ type test struct {
 	wire *wire
 	// limit is its share of the budget.
 	limit int
-	// abandon, if not nil, ends the test when a takeover may be due.
+	// abandon, if not nil, ends the test when the peer is overdue.
 	abandon context.CancelFunc
 	peer    Heard
 	// stranger names a third machine that answers for an address, or is "".
@@ -52,28 +54,30 @@ func (w *Watcher) newTest() *test {
 	return &test{Watcher: w, wire: newWire(&w.cfg, nil), limit: testShare}
 }
 
-// takeoverMayBeDue reports whether some group misses its peer, and has no lease here.
-func (w *Watcher) takeoverMayBeDue() bool {
+// urgency reports whether some group misses its peer, and whether such a group has no lease here.
+func (w *Watcher) urgency() (missesPeer, mayTake bool) {
+	if w.knowledge().unreached.IsValid() {
+		return false, false // only a test makes this node fit again
+	}
 	for _, g := range w.cfg.Keeper.Vote().Groups() {
-		v := g.View()
-		missesPeer, leased := v.Voter != "" && v.Quiet(), v.Backed || v.OnLAN
-		if missesPeer && !leased {
-			return !w.knowledge().unreached.IsValid()
+		if v := g.View(); v.Voter != "" && v.Quiet() {
+			leased := v.Backed || v.OnLAN
+			missesPeer, mayTake = true, mayTake || !leased
 		}
 	}
-	return false
+	return missesPeer, mayTake
 }
 
-// spend reports whether the test may send a frame. A takeover can need the whole budget.
+// spend reports whether the test may send a frame. A lease can need all answers of the gateway, and a takeover the whole budget.
 func (t *test) spend() bool {
-	switch {
-	case !t.takeoverMayBeDue():
-		return t.Watcher.spend(t.limit)
-	case t.abandon != nil:
+	switch missesPeer, mayTake := t.urgency(); {
+	case missesPeer && t.abandon != nil:
 		t.abandon()
 		return false
+	case mayTake:
+		return t.Watcher.spend(takeoverShare)
 	}
-	return t.Watcher.spend(takeoverShare)
+	return t.Watcher.spend(t.limit)
 }
 
 // await waits until a frame leaves room for a takeover in the budget.
@@ -84,59 +88,15 @@ func (t *test) await(ctx context.Context) error {
 	return ctx.Err()
 }
 
-func silentError(g Gateway) error {
-	return fmt.Errorf("the gateway %s does not answer on %s", g.Addr, g.Link)
-}
-
-// unanswered explains why reaches got no answer.
-func (t *test) unanswered(g Gateway) error { return cmp.Or(t.unsent, silentError(g)) }
-
-// reaches asks the gateway until it answers, and fills in its hardware address. Where a carrier is
-// enough, it asks nothing.
-func (t *test) reaches(ctx context.Context, g *Gateway, tries int, within time.Duration) bool {
-	t.wire.gatewayAnswer(*g)
-	for ; tries > 0 && g.Addr.IsValid() && t.await(ctx) == nil; tries-- {
-		t.unsent = t.wire.askGateway(*g, nil)
-		if t.hears(ctx, g, within) {
-			return true
-		}
-	}
-	return !g.Addr.IsValid()
-}
-
-// hears waits, and reports whether the gateway has answered meanwhile.
-func (t *test) hears(ctx context.Context, g *Gateway, within time.Duration) bool {
-	if wait.Sleep(ctx, within) != nil {
-		return false
-	}
-	mac := t.wire.gatewayAnswer(*g)
-	if mac != nil {
-		g.mac = mac
-	}
-	return mac != nil
-}
-
-// keepsUp reports whether a gateway that has just answered does so twice in a row, in time for a lease.
-func (t *test) keepsUp(ctx context.Context, g *Gateway) bool {
-	within := min(testEvery, t.cfg.Node.Known().Heartbeat.Current/3)
-	for try, answered := 0, true; try < gatewayTries && ctx.Err() == nil; try++ {
-		before := answered
-		answered = t.reaches(ctx, g, 1, within)
-		if before && answered {
-			return true
-		}
-		t.hears(ctx, g, testEvery-within) // a late answer must not count for the next question
-	}
-	return false
-}
-
 // probePeer tests each link and family by itself, and returns the first link that fails.
 func (t *test) probePeer(ctx context.Context, peer string, g Gateway) (link string, err error) {
 	for _, target := range perLink(t.targets()) {
+		var station Station // the first try does without a unicast, which a firewall might log
 		for range testTries {
-			if err = t.probeOnce(ctx, peer, g, target); err == nil || errors.Is(err, ErrUndecided) {
+			if err = t.probeOnce(ctx, peer, g, target, station); err == nil || errors.Is(err, ErrUndecided) {
 				break
 			}
+			station = t.knowledge().stations.of(peer, target.Link)
 		}
 		if err != nil {
 			return target.Link, err
@@ -148,7 +108,7 @@ func (t *test) probePeer(ctx context.Context, peer string, g Gateway) (link stri
 // probeOnce probes for an address while the peer listens. An answer alone would prove nothing:
 // hypervisors and some switches answer in the owner's name, even after its death.
 // A beacon that returns makes up for a probe that port security drops.
-func (t *test) probeOnce(ctx context.Context, peer string, g Gateway, target Target) error {
+func (t *test) probeOnce(ctx context.Context, peer string, g Gateway, target Target, station Station) error {
 	if g.Link != target.Link {
 		g = Gateway{Link: target.Link}
 	}
@@ -171,7 +131,7 @@ func (t *test) probeOnce(ctx context.Context, peer string, g Gateway, target Tar
 		if pause != testEvery || t.spend() {
 			probeErr = t.wire.probe(target)
 		}
-		t.debug("cannot send a beacon", t.wire.sendBeacon(beacon.frame(outward), g, t.routedAddrOf(peer, g, t.peer)))
+		t.debug("cannot send a beacon", t.wire.sendBeacon(beacon.frame(outward), g, t.routedAddrOf(peer, g, t.peer), station))
 	}
 	asking.Wait()
 	if probeErr != nil {
@@ -182,7 +142,8 @@ func (t *test) probeOnce(ctx context.Context, peer string, g Gateway, target Tar
 	}
 	stranger, err := judge(target, heard, t.wire.sightings())
 	t.peer, t.stranger = heard, cmp.Or(stranger, t.stranger)
-	if returned, _ := t.wire.gotBeacon(beacon.frame(back), g.Link); returned {
+	t.learn(func(k *knowledge) { k.stations = k.stations.with(peer, target.Link, heard.Station) })
+	if returned := len(t.wire.beaconSenders(beacon.frame(back), g.Link)) > 0; returned {
 		return nil
 	}
 	return err
@@ -225,16 +186,22 @@ func (w *Watcher) Listen(ctx context.Context, in Request) (Heard, error) {
 	}
 	answers := func() bool { return slices.ContainsFunc(w.owners(), func(o Owner) bool { return o.Answers(in.Addr) }) }
 	out := Heard{Answers: answers(), Advertises: true, Beacons: true, Addr: cmp.Or(w.cfg.routedAddr(w.Gateway()), w.cfg.routedAddr(g))}
-	beacon := false
-	for round := 0; round < testRounds && !out.Probe && !beacon; round++ {
+	out.Station = w.cfg.station(g.Link)
+	var senders map[path]net.HardwareAddr
+	for round := 0; round < testRounds && !out.Probe && len(senders) == 0; round++ {
 		if err := wait.Sleep(ctx, testPause); err != nil {
 			return Heard{}, err
 		}
 		out.Probe = slices.ContainsFunc(wire.sightings(), func(f sighting) bool { return f.probe && !f.own && f.addr == in.Addr })
-		beacon, g.mac = wire.gotBeacon(in.Beacon.frame(outward), g.Link)
+		senders = wire.beaconSenders(in.Beacon.frame(outward), g.Link)
 	}
-	if beacon {
-		w.debug("cannot send a beacon", wire.sendBeacon(in.Beacon.frame(back), g, in.Beacon.From))
+	if len(senders) > 0 {
+		var station Station
+		if senders[byUnicast] != nil {
+			station = in.Beacon.Station
+		}
+		g.mac = senders[byGateway]
+		w.debug("cannot send a beacon", wire.sendBeacon(in.Beacon.frame(back), g, in.Beacon.From, station))
 	}
 	for _, l := range w.cfg.Links() {
 		if len(l.MAC) == 6 {

@@ -24,6 +24,8 @@ type loop struct {
 	// said is this node's last advertisement, sent at saidAt.
 	said   advert
 	saidAt time.Duration
+	// unicastAt is when a unicast of the peer last arrived.
+	unicastAt time.Duration
 	// peerStops is whether the peer had said that it stops, at the last iteration.
 	peerStops bool
 	// episode is nil while the pair is well.
@@ -37,6 +39,9 @@ type episode struct {
 	solitude solitude
 	contests map[string]contest
 	turn     int // of sample
+	// peerCutOff is the flag in the peer's last advertisement, and peerRegainedAt when it was last cleared.
+	peerCutOff     bool
+	peerRegainedAt time.Duration
 	// last is the previous iteration, or zero.
 	last round
 }
@@ -85,6 +90,11 @@ func (l *loop) hearsPeer(r round) bool { return r.recent(r.now, l.heardAt) }
 // isCutOff reports whether the gateway has not answered for a timeout.
 func (e *episode) isCutOff(r round) bool { return e.reach.flags(r.now, r.timing).has(cutOff) }
 
+// staysCutOff also needs a question after the peer has regained the gateway. It may have returned for both nodes.
+func (e *episode) staysCutOff(r round) bool {
+	return e.isCutOff(r) && r.now-e.peerRegainedAt >= r.pace/2
+}
+
 // gatewayIsSilent also believes the last test, until the gateway answers.
 func (e *episode) gatewayIsSilent(r round) bool {
 	return e.isCutOff(r) || e.reach.answered == 0 && r.status.Own.Preflight.Silent
@@ -93,14 +103,14 @@ func (e *episode) gatewayIsSilent(r round) bool {
 // step runs one iteration, and returns when the next is due. It reads the clock before the sockets,
 // so a process that was paused knows of every frame up to that instant.
 func (l *loop) step(hello bool) (due time.Duration) {
+	due = l.endHold()
 	r := l.survey()
 	replies := l.receive(r)
 	l.heedStop(r)
-	due = r.now + time.Hour
 	apart := r.overdue || l.peer.has(overdue) && l.hearsPeer(r)
 	switch {
 	case len(r.groups) > 0 && apart:
-		due = l.contend(r, hello, replies)
+		due = min(due, l.contend(r, hello, replies))
 	case r.promise != 0 && (hello || replies):
 		l.advertise(r, nil, hello)
 		fallthrough
@@ -112,8 +122,26 @@ func (l *loop) step(hello bool) (due time.Duration) {
 	}
 	l.learn(func(k *knowledge) {
 		k.ackedAt = l.ackedAt
-		k.silent = l.episode != nil && l.episode.gatewayIsSilent(r)
+		k.apart = l.episode != nil
+		k.silent = k.apart && l.episode.gatewayIsSilent(r)
 	})
+	return due
+}
+
+// endHold lets a new process stand in as soon as a VRRP router with its file would take over, and returns
+// when that is due. The probes take one timeout, and a lease of the last process may run for another.
+func (l *loop) endHold() (due time.Duration) {
+	vote, now := l.cfg.Keeper.Vote(), l.cfg.Now()
+	if vote.SkipsHold() {
+		return now + time.Hour
+	}
+	var promise time.Duration
+	for _, g := range vote.Groups() {
+		promise = max(promise, g.View().Promise)
+	}
+	if due = l.started + max(promise, l.cfg.MasterDown()-promise); now >= due {
+		vote.SkipHold()
+	}
 	return due
 }
 
@@ -149,63 +177,15 @@ func (l *loop) survey() round {
 		}
 		standby = standby || w.isStandby()
 		// A process that has just started says nothing of a group. Its predecessor's lease may still run.
-		if w.view.Voter == grant.Voter && !w.view.Blocked {
+		if w.view.Voter == grant.Voter && !w.view.BlockedOnLAN {
 			r.groups = append(r.groups, w)
 			r.overdue = r.overdue || w.view.Quiet() || w.view.OnLAN
 		}
 	}
-	// This socket sees every packet, which an owner with a healthy peer is spared.
-	if g := r.known.gateway; g.Addr.IsValid() && (standby || r.overdue) {
-		_, kind := kindsOf(g)
-		_, err := l.wire.listen(g.Link, kind)
-		l.debug("cannot listen for advertisements", err)
+	if standby || r.overdue {
+		l.listenForPackets(r)
 	}
 	return r
-}
-
-// receive reads the advertisements, and reports whether one wants a reply.
-func (l *loop) receive(r round) (replies bool) {
-	l.wire.drain(func(key socketKey, frame []byte) {
-		a, ok := openAdvert(payloadOf(frame, key.kind), l.cfg.Keeper.AdvertKeys(), r.status.Pair.Nodes)
-		sender := senderOf(frame).String()
-		reflected := a.has(fromLower) == r.lower()
-		// An older version names no pair, so only the sender of its broadcast tells it from another pair.
-		stranger := r.known.peer.MACs != nil && !slices.Contains(r.known.peer.MACs, sender)
-		foreign := !a.has(named) && key.kind == Direct && stranger
-		if !ok || reflected || foreign {
-			return
-		}
-		if l.hear(r.now, a) {
-			l.process = r.status.PeerProcess
-			replies = replies || a.has(wantsReply)
-		}
-		if key.kind == Direct {
-			l.macs[key.link] = sender
-		} else {
-			l.learn(func(k *knowledge) { k.routedAt = r.now })
-		}
-	}, Direct, Routed4, Routed6)
-	return replies
-}
-
-// advertise sends an advertisement on every path. An error changes nothing: the probes remain.
-func (l *loop) advertise(r round, posts map[uint32]post, ask bool) {
-	f := named | flagIf(r.lower(), fromLower) | flagIf(ask, wantsReply) | flagIf(r.overdue, overdue) | flagIf(r.status.Own.Stopping, stopping)
-	if l.episode != nil {
-		f |= l.episode.reach.flags(r.now, r.timing)
-	}
-	a := l.send(r.now, advert{flags: f, posts: posts})
-	l.said = a
-	if ask {
-		l.saidAt = r.now
-	}
-	payload := a.seal(l.cfg.Keeper.AdvertKeys()[0], r.status.Pair.Nodes)
-	for _, link := range r.links {
-		l.debug("cannot advertise", l.wire.broadcast(link, payload))
-	}
-	gateway := l.Gateway()
-	peer := l.routedAddrOf(r.status.PeerID, gateway, r.known.peer)
-	l.debug("cannot advertise through the gateway", l.wire.route(gateway, peer, payload))
 }
 
 // contend is the iteration of an episode.
@@ -219,7 +199,12 @@ func (l *loop) contend(r round, hello, replies bool) (due time.Duration) {
 		r.groups[0].owner.Reconsider()
 	}
 	paused, replugged := r.now-e.last.now > r.promise, r.plugged && !e.last.plugged
-	e.reach = e.reach.resume(paused, replugged)
+	gatewayIsBack := e.peerCutOff && l.peer.has(justAnswered) && e.isCutOff(r)
+	if gatewayIsBack {
+		e.peerRegainedAt = r.now
+	}
+	e.peerCutOff = l.peer.has(cutOff)
+	e.reach = e.reach.resume(paused, replugged || gatewayIsBack)
 	e.last = r
 	base, carrierSuffices := l.assess(r)
 	posts := map[uint32]post{}

@@ -47,15 +47,15 @@ const (
 	ND
 	// Direct is the advertisements that the peer broadcasts.
 	Direct
-	// Routed4 and Routed6 are the advertisements that the gateway forwards.
-	Routed4
-	Routed6
+	// IPv4 and IPv6 are the advertisements to this machine's address, from the peer or through the gateway.
+	IPv4
+	IPv6
 )
 
 // EtherType returns the protocol of the frames, or 0 for all protocols.
 func (k Kind) EtherType() ethernet.EtherType {
 	return [...]ethernet.EtherType{
 		ARP: ethernet.EtherTypeARP, ND: ethernet.EtherTypeIPv6,
-		Direct: advertEtherType, Routed4: ethernet.EtherTypeIPv4, Routed6: ethernet.EtherTypeIPv6,
+		Direct: advertEtherType, IPv4: ethernet.EtherTypeIPv4, IPv6: ethernet.EtherTypeIPv6,
 	}[k]
 }

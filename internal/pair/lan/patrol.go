@@ -61,7 +61,8 @@ func (p *patrol) round(ctx context.Context) time.Duration {
 		return slowAsk - answerWithin
 	}
 	s, known := p.cfg.Keeper.Status(), p.cfg.Node.Known()
-	suspected := s.Peer.Preflight.Silent && !s.Own.Preflight.Silent
+	peerFailedTest := s.Peer.Preflight.Silent && s.Peer.Preflight.Fault != "" // a poll alone moves nothing
+	suspected := peerFailedTest && !s.Own.Preflight.Silent
 	for id, g := range p.cfg.Keeper.Vote().Groups() { // in random order
 		v, owner := g.View(), p.cfg.Owner(id)
 		follows := !v.Leading && !v.OnLAN && !v.Quiet()
@@ -115,7 +116,7 @@ func (t *test) answered(ctx context.Context, target Target, tries int, within ti
 // Suspect is called by a node that gets no answer from this one. It reports whether the gateway answers here.
 func (w *Watcher) Suspect(ctx context.Context, in Suspicion) (reached bool, _ error) {
 	t := w.newTest()
-	t.limit = patrolShare + 1
+	t.limit = patrolShare
 	defer t.wire.close()
 	tries := 1
 	if in.Connected {
@@ -144,8 +145,8 @@ func (t *test) checkReach(ctx context.Context, addr netip.Addr, tries int, answe
 	return reached
 }
 
-// setUnreached makes the addresses on the gateway's link count as missing, until the patrol gets an
-// answer there. addr is one of them, or zero to end that.
+// setUnreached makes the addresses on the gateway's link count as missing, until the gateway
+// answers there. addr is one of them, or zero to end that.
 func (w *Watcher) setUnreached(addr netip.Addr, g Gateway) {
 	if w.knowledge().unreached == addr {
 		return

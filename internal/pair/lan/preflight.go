@@ -37,7 +37,7 @@ var ErrUndecided = errors.New("the LAN cannot be tested now")
 // errUnheard marks the result that would let this node take the addresses from a live owner.
 var errUnheard = errors.New("ARP or neighbour discovery does not pass between the nodes")
 
-// keepTesting runs the preflight for each new pair, when the peer is back or has news of the
+// keepTesting runs the preflight for each new pair, when the peer is back, when either node has news of the
 // gateway, when a link with addresses has failed, returned or fallen silent, and periodically.
 func (w *Watcher) keepTesting(ctx context.Context) {
 	var tested pair.Status
@@ -52,7 +52,8 @@ func (w *Watcher) keepTesting(ctx context.Context) {
 		changed, s := w.cfg.Keeper.Changed(), w.cfg.Keeper.Status()
 		onLAN := s.Pair.Tiebreak.Mode == state.TiebreakLAN
 		peerIsBack := s.PeerProcess != tested.PeerProcess || tested.Away && !s.Away
-		news := s.Pair != tested.Pair || peerIsBack || s.Peer.Preflight.Silent != tested.Peer.Preflight.Silent
+		gatewayChanged := s.Own.Preflight.Silent != tested.Own.Preflight.Silent || s.Peer.Preflight.Silent != tested.Peer.Preflight.Silent
+		news := s.Pair != tested.Pair || peerIsBack || gatewayChanged
 		switch {
 		case !onLAN:
 			due = nil
@@ -128,19 +129,17 @@ func (w *Watcher) Preflight(ctx context.Context) pair.Preflight {
 	}
 	result.Done, result.Fault = true, pair.PreflightOf(0, err).Fault
 	w.cfg.Keeper.Report(s.Pair.Series, result)
+	if err := w.saveStations(); err != nil {
+		w.cfg.Log.Error("cannot write the data directory", "error", err)
+	}
 	return result
 }
 
 func (w *Watcher) preflight(ctx context.Context, abandon context.CancelFunc, s pair.Status) (result pair.Preflight, err error) {
 	gateway, unreached := w.cfg.gatewayOf(s.Pair.Tiebreak.Gateway, w.targets())
-	use := func(k *knowledge) {
-		replaced := unreached == nil && (k.gateway.Link != gateway.Link || k.gateway.Addr != gateway.Addr)
-		if gateway.mac != nil || replaced {
-			k.gateway = gateway
-			wait.Notify(w.wake)
-		}
+	if unreached == nil {
+		w.useGateway(gateway)
 	}
-	w.learn(use)
 	if err := w.cfg.Obstacle(); err != nil || errors.Is(unreached, ErrUndecided) {
 		return result, cmp.Or(err, unreached)
 	}
@@ -150,7 +149,9 @@ func (w *Watcher) preflight(ctx context.Context, abandon context.CancelFunc, s p
 		} else if unreached == nil && w.knowledge().silent {
 			unreached = silentError(gateway)
 		}
-		result.Silent = unreached != nil && s.Own.Preflight.Silent
+		if unreached == nil {
+			w.cfg.Keeper.ReportGateway(false)
+		}
 		return result, cmp.Or(unreached, fmt.Errorf("%w: the peer does not respond", ErrUndecided))
 	}
 	// The other tests take a second. Until a new process of the peer has replied, a takeover needs the slow probes.
@@ -158,11 +159,14 @@ func (w *Watcher) preflight(ctx context.Context, abandon context.CancelFunc, s p
 	t := w.newTest()
 	t.abandon = abandon
 	defer t.wire.close()
-	if unreached == nil && !t.reaches(ctx, &gateway, gatewayTries, testEvery) {
-		unreached = t.unanswered(gateway)
+	var slow bool
+	if unreached == nil {
+		slow, unreached = t.testGateway(ctx, &gateway)
 	}
-	w.learn(use)
-	slow := unreached == nil && !t.keepsUp(ctx, &gateway)
+	if ctx.Err() != nil {
+		return result, ctx.Err()
+	}
+	w.cfg.Keeper.ReportGateway(unreached != nil)
 	link, err := t.probePeer(ctx, s.PeerID, gateway)
 	w.learn(func(k *knowledge) {
 		if t.peer.MACs != nil {
@@ -190,12 +194,22 @@ func (w *Watcher) preflight(ctx context.Context, abandon context.CancelFunc, s p
 	} else if unheard && !filtered {
 		err = fmt.Errorf("clients on %s may not reach one of the nodes, so check both switch ports: %w", link, err)
 	}
-	result = pair.Preflight{Silent: unreached != nil, Forwards: forwards, Remark: t.stranger, Guest: w.guestPort(gateway, t.peer)}
+	result = pair.Preflight{Forwards: forwards, Remark: t.stranger, Guest: w.guestPort(gateway, t.peer)}
 	if slow {
 		result.Remark = fmt.Sprintf("the gateway %s misses requests or is slow for this heartbeat_timeout, so the addresses may pause for %s when a node fails",
 			gateway.Addr, goneAfter)
 	}
 	return result, cmp.Or(unreached, err)
+}
+
+// useGateway gives the loop another gateway, or the hardware address of the present one.
+func (w *Watcher) useGateway(g Gateway) {
+	w.learn(func(k *knowledge) {
+		if replaced := k.gateway.Link != g.Link || k.gateway.Addr != g.Addr; replaced || g.mac != nil {
+			k.gateway = g
+			wait.Notify(w.wake)
+		}
+	})
 }
 
 // guestPort returns the port behind which the gateway is a guest of this machine, or "".

@@ -139,10 +139,11 @@ func (c contest) step(s sight) (contest, actions) {
 
 // standBy is the step of a node without a lease.
 func (c contest) standBy(s sight) (contest, actions) {
-	if servedNothing := c.tookAt != 0; servedNothing {
+	// A lease that has ended sooner was interrupted, and shows no fault of the addresses.
+	if servedNothing := c.tookAt != 0 && s.now-c.tookAt >= s.promise; servedNothing {
 		c = pause(s)
 	}
-	c.tenure = tenure{}
+	c.tookAt, c.tenure = 0, tenure{}
 	peersTurn := s.now < c.pauseUntil
 	if !s.fit || peersTurn {
 		c.probes = 0

@@ -190,6 +190,15 @@ func TestLeaseThatServesNothingGivesThePeerATurn(t *testing.T) {
 	}
 }
 
+func TestNodeThatPausesJustAfterItsTakeoverTriesAgainAtOnce(t *testing.T) {
+	s := sight{timing: usual, now: start, alone: true, fit: true, evidence: true}
+	c := took(s)
+	s.now += timeout / 2
+	if _, a := c.step(s); !a.probe {
+		t.Errorf("%+v", a)
+	}
+}
+
 func TestOwnerAnnouncesOnceWhenThePeerAppears(t *testing.T) {
 	for name, tt := range map[string]struct {
 		appear func(*sight)

@@ -1,6 +1,7 @@
 package lan
 
 import (
+	"net/netip"
 	"slices"
 	"time"
 )
@@ -13,6 +14,7 @@ func (l *loop) assess(r round) (s sight, carrierSuffices bool) {
 	if mac := l.wire.gatewayAnswer(gateway); mac != nil {
 		e.reach = e.reach.answer(r.now, r.timing)
 		l.learn(func(k *knowledge) { k.gateway.mac = mac })
+		l.setUnreached(netip.Addr{}, gateway)
 	}
 	s = sight{timing: r.timing, now: r.now, lower: r.lower(), connected: e.reach.flags(r.now, r.timing).has(connected), rival: l.rival(r)}
 	seen := e.began // when the peer last showed that it could take over
@@ -48,9 +50,10 @@ func (l *loop) rival(r round) rival {
 }
 
 // ackFor returns when this node sent an advertisement that the peer has acknowledged without wanting
-// the group, or 0. The peer waits a timeout after it, as after a heartbeat.
+// the group, or 0. The peer waits a timeout after it, as after a heartbeat. It does not after that of a test.
 func (l *loop) ackFor(g watched) time.Duration {
-	if l.peer.posts[keyOf(g.id)].stance >= taking {
+	ofATest, peerWants := l.ackedAt < l.episode.began, l.peer.posts[keyOf(g.id)].stance >= taking
+	if ofATest || peerWants {
 		return 0
 	}
 	return l.ackedAt
@@ -82,7 +85,7 @@ func (l *loop) sightOf(r round, g watched, s sight, seen []sighting) sight {
 		s.peer = l.peer.posts[keyOf(g.id)]
 	}
 	// Reaching the clients is part of being fit.
-	behind := s.peer.stance != unknown && l.peer.has(justAnswered) && l.episode.isCutOff(r)
+	behind := s.peer.stance != unknown && l.peer.has(justAnswered) && l.episode.staysCutOff(r)
 	for _, t := range g.targets {
 		if behind && t.Link == r.known.gateway.Link {
 			s.own.missing++

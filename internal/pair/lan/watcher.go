@@ -1,6 +1,7 @@
 package lan
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -60,6 +61,10 @@ type Config struct {
 	Obstacle func() error
 	// Waived reports whether an operator has told this node that a carrier is enough, before the pair could agree on it.
 	Waived func() bool
+	// MasterDown returns how long a VRRP router with this node's file would wait for its peer after a start.
+	MasterDown func() time.Duration
+	// StationFile is where the peer's Stations are stored.
+	StationFile string
 	// Unreached receives the addresses at which clients cannot reach this node, with the reasons.
 	Unreached func(map[netip.Addr]string)
 }
@@ -67,7 +72,8 @@ type Config struct {
 // A Watcher obtains leases from the LAN while the peer is quiet. Under any other tie-breaker
 // it only patrols.
 type Watcher struct {
-	cfg Config
+	cfg     Config
+	started time.Duration
 	// wake wakes the loop, and hello makes it exchange an advertisement with the peer. roused tells the
 	// patrol that the roles may have changed.
 	wake, hello, roused chan struct{}
@@ -85,21 +91,31 @@ type Watcher struct {
 type knowledge struct {
 	// gateway is the result of the last lookup that succeeded. The route is gone while a link is down.
 	gateway Gateway
+	// prompt means that it has answered two questions in quick succession, so a poll uses up no answer that a lease needs.
+	prompt bool
 	// unreached is an address on a link whose gateway answers another node and not this one, or zero.
 	unreached netip.Addr
 	// peer is the peer's reply in the last test.
-	peer Heard
+	peer     Heard
+	stations stations
 	// unheard is the result of the last test, if that keeps this node from taking over.
 	unheard error
 	// ackedAt is dialogue.ackedAt. routedAt is when the gateway last forwarded an advertisement.
 	ackedAt, routedAt time.Duration
-	// silent is set while the peer is overdue and the gateway does not answer.
-	silent bool
+	// apart is set during an episode, and silent if the gateway does not answer then.
+	apart, silent bool
 }
 
 // New returns a Watcher. It starts nothing; call Run.
 func New(c Config) *Watcher {
-	return &Watcher{cfg: c, wake: c.Keeper.Vote().Alarms(), hello: make(chan struct{}, 1), roused: make(chan struct{}, 1), checking: make(chan struct{}, 1)}
+	stations, err := loadStations(c.StationFile)
+	if err != nil {
+		c.Log.Warn("cannot read the peer's addresses; the next test of the LAN replaces them", "error", err)
+	}
+	return &Watcher{
+		cfg: c, started: c.Now(), known: knowledge{stations: stations},
+		wake: c.Keeper.Vote().Alarms(), hello: make(chan struct{}, 1), roused: make(chan struct{}, 1), checking: make(chan struct{}, 1),
+	}
 }
 
 // Run watches the LAN and runs the preflights until ctx ends.
@@ -107,6 +123,7 @@ func (w *Watcher) Run(ctx context.Context) {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	tasks.Go(func() { w.keepTesting(ctx) })
+	tasks.Go(func() { w.keepPolling(ctx) })
 	tasks.Go(func() { w.keepPatrolling(ctx) })
 	l := &loop{Watcher: w, wire: newWire(&w.cfg, func() { wait.Notify(w.wake) }), dialogue: dialogue{seq: rand.Uint64()}, macs: map[string]string{}}
 	defer l.wire.close()
@@ -146,6 +163,13 @@ func (w *Watcher) spend(share int) bool {
 	return w.budget.spend(w.cfg.Now(), share)
 }
 
+// Crowding returns how many repetitions a burst of announcements must leave out to stay within the budget.
+func (w *Watcher) Crowding() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return max(w.budget.spent(w.cfg.Now())-burstShare, 0)
+}
+
 // addrOf returns the IP address of a member. A name is not resolved.
 func (w *Watcher) addrOf(id string) netip.Addr {
 	at, _ := netip.ParseAddrPort(w.cfg.Node.Known().Nodes[id].Address)
@@ -157,7 +181,7 @@ func (w *Watcher) routedAddrOf(id string, g Gateway, told Heard) netip.Addr {
 	if addr := w.addrOf(id); w.cfg.onLink(g.Link, addr) && addr.Is4() == g.Addr.Is4() {
 		return addr
 	}
-	return told.Addr
+	return cmp.Or(told.Addr, w.knowledge().stations.of(id, g.Link).Addr)
 }
 
 func (w *Watcher) call(ctx context.Context, id, path string, in, out any) error {

@@ -175,12 +175,12 @@ func senderOf(frame []byte) net.HardwareAddr { return slices.Clone(frame[6:12]) 
 
 func isUnicast(frame []byte) bool { return frame[0]&1 == 0 }
 
-// kindsOf returns the sockets for a gateway's answers and for what it forwards.
-func kindsOf(g Gateway) (answers, routed Kind) {
-	if g.Addr.Is4() {
-		return ARP, Routed4
+// packetsOf returns the socket for the advertisements in the family of an address.
+func packetsOf(addr netip.Addr) Kind {
+	if addr.Is4() {
+		return IPv4
 	}
-	return ND, Routed6
+	return IPv6
 }
 
 func (w *wire) sourceFor(g Gateway) netip.Addr {
@@ -189,7 +189,10 @@ func (w *wire) sourceFor(g Gateway) netip.Addr {
 
 // askGateway asks the gateway for its hardware address, by broadcast if to is nil.
 func (w *wire) askGateway(g Gateway, to net.HardwareAddr) error {
-	kind, _ := kindsOf(g)
+	kind := ND
+	if g.Addr.Is4() {
+		kind = ARP
+	}
 	return w.ask(g.Link, kind, w.sourceFor(g), g.Addr, to)
 }
 
@@ -225,8 +228,7 @@ func (w *wire) route(g Gateway, peer netip.Addr, payload []byte) error {
 	if g.mac == nil || !src.IsValid() {
 		return nil
 	}
-	_, kind := kindsOf(g)
-	s, err := w.listen(g.Link, kind)
+	s, err := w.listen(g.Link, packetsOf(g.Addr))
 	if err != nil || peer.BitLen() != src.BitLen() {
 		return err
 	}

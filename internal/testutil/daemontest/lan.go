@@ -13,6 +13,7 @@ import (
 	"github.com/raftvip/raftvip/internal/pair/lan"
 	"github.com/raftvip/raftvip/internal/sys/neighbor"
 	"github.com/raftvip/raftvip/vip"
+	"github.com/raftvip/raftvip/vrrpcompat"
 )
 
 // Router is the switch and the gateway. Frames pass through it, so a cut between two machines blocks
@@ -37,7 +38,8 @@ type LAN struct {
 	// answeredAt is when the gateway last answered ARP.
 	answeredAt time.Time
 	// asked has the times of each machine's ARP requests.
-	asked map[*Machine][]time.Time
+	asked    map[*Machine][]time.Time
+	unicasts int
 }
 
 // LANFaults are the ways in which a LAN differs from a healthy one with a gateway that forwards.
@@ -56,6 +58,8 @@ type LANFaults struct {
 	Lost []Direction
 	// OnlyARP means that all other frames are lost.
 	OnlyARP bool
+	// OnlyVRRP is port security that passes VRRP's protocol, and ARP unless it is a probe.
+	OnlyVRRP bool
 	// Stranger is an address for which a third machine answers.
 	Stranger netip.Addr
 }
@@ -76,6 +80,13 @@ func (l *LAN) Requests(m *Machine) []time.Time {
 	defer l.w.mu.Unlock()
 	defer delete(l.asked, m)
 	return l.asked[m]
+}
+
+// Unicasts counts the frames that have gone straight from one daemon to another.
+func (l *LAN) Unicasts() int {
+	l.w.mu.Lock()
+	defer l.w.mu.Unlock()
+	return l.unicasts
 }
 
 func (l *LAN) sends(m *Machine) bool    { return l.w.Net.cuts[Direction{m.IP, Router}] <= 0 }
@@ -117,7 +128,10 @@ func (l *LAN) reply(to *Machine, from net.HardwareAddr, addr netip.Addr) {
 // carry takes a frame from a machine to all that receive it. Kernels answer even without a process.
 func (l *LAN) carry(from *Machine, frame []byte) {
 	f, isARP := l.faults, etherTypeOf(frame) == ethernet.EtherTypeARP
-	if !l.sends(from) || f.OnlyARP && !isARP {
+	isVRRP := etherTypeOf(frame) == ethernet.EtherTypeIPv4 && frame[23] == vrrpcompat.Protocol
+	hasSender := isARP && [4]byte(frame[28:]) != [4]byte{}
+	filtered := f.OnlyARP && !isARP || f.OnlyVRRP && !isVRRP && !hasSender
+	if !l.sends(from) || filtered {
 		return
 	}
 	f.GatewayOff = f.GatewayOff || f.GatewayIgnores == from
@@ -127,6 +141,9 @@ func (l *LAN) carry(from *Machine, frame []byte) {
 	}
 	for _, to := range l.w.Machines {
 		switch {
+		case bytes.HasPrefix(frame, to.MAC) && l.passes(from, to):
+			l.unicasts++
+			l.deliver(to, frame)
 		case bytes.HasPrefix(frame, ethernet.Broadcast) && to != from && l.passes(from, to):
 			if l.deliver(to, frame); slices.Contains(l.w.holders[asked], to) && l.passes(to, from) {
 				l.reply(from, to.MAC, asked)

@@ -1,0 +1,58 @@
+package tiebreak_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/api"
+	dt "github.com/raftvip/raftvip/internal/testutil/daemontest"
+)
+
+func withFastAdverts(t *testing.T, test func(p lanPair)) {
+	fast := strings.NewReplacer(" priority", " version 3\n advert_int 0.1\n priority")
+	withFiles(t, dt.LANFaults{}, fast.Replace(dt.File(150)), fast.Replace(dt.File(100)), test)
+}
+
+func TestLoneStartFollowsAShortAdvertInt(t *testing.T) {
+	withFastAdverts(t, func(p lanPair) {
+		p.owner.PowerOff()
+		p.expect(p.standby, timeout*21/10, p.standby.PowerOff())
+	})
+}
+
+// A service manager starts two daemons a moment apart. keepalived's default would not run the hooks on the first.
+func TestLoneStartWaitsForThePeerByDefault(t *testing.T) {
+	onLAN(t, dt.LANFaults{}, func(p lanPair) {
+		p.owner.PowerOff()
+		if gap := p.gap(dt.VIP, 4*time.Second, p.standby.PowerOff()); gap < 2*time.Second || gap > 3*time.Second {
+			p.t.Errorf("the node serves after %v, want 2 to 3 s", gap)
+		}
+	})
+}
+
+// A cluster that was recovered on another machine may need a second to make contact.
+func TestEarlyStartLeavesTheAddressToAnUnknownOwner(t *testing.T) {
+	withFastAdverts(t, func(p lanPair) {
+		p.owner.PowerOff()
+		p.LAN.Set(dt.LANFaults{Stranger: dt.VIP})
+		if gap := p.gap(dt.VIP, 3*time.Second, p.standby.PowerOff()); gap < 3*time.Second {
+			p.t.Errorf("the node answers for %v", 3*time.Second-gap)
+		}
+	})
+}
+
+func TestLeaderThatCannotServeHandsOverAsSoonAsItsPeerHasStarted(t *testing.T) {
+	tracking := strings.Replace(dt.File(150), " priority", " track_interface {\n backend\n }\n priority", 1)
+	withFiles(t, dt.LANFaults{}, tracking, dt.File(100), func(p lanPair) {
+		for range 20 { // a longer log than a leader lets its successor lack
+			dt.Must[api.Token](p.owner, api.PathToken, api.TokenRequest{TTL: time.Hour, Uses: 1})
+		}
+		for range 10 { // either node may be elected first
+			bootOwner, bootStandby := p.owner.PowerOff(), p.standby.PowerOff()
+			p.owner.Tracked.Set("backend", false)
+			sleepUntil(10 * time.Millisecond) // the next periodic report is far away
+			p.expect(p.standby, 2*time.Second+2*timeout, func() { bootOwner(); bootStandby() })
+		}
+	})
+}

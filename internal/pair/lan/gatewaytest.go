@@ -1,0 +1,80 @@
+package lan
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/wait"
+)
+
+// This file has the questions of a test to the gateway.
+
+func silentError(g Gateway) error {
+	return fmt.Errorf("the gateway %s does not answer on %s", g.Addr, g.Link)
+}
+
+// unanswered explains why reaches got no answer.
+func (t *test) unanswered(g Gateway) error { return cmp.Or(t.unsent, silentError(g)) }
+
+// reaches asks the gateway until it answers, and fills in its hardware address. Where a carrier is
+// enough, it asks nothing. Only the first question goes to a known hardware address, which may have changed.
+func (t *test) reaches(ctx context.Context, g *Gateway, tries int, within time.Duration) bool {
+	t.wire.gatewayAnswer(*g)
+	for to := g.mac; tries > 0 && g.Addr.IsValid() && t.await(ctx) == nil; tries, to = tries-1, nil {
+		t.unsent = t.wire.askGateway(*g, to)
+		if t.hears(ctx, g, within) {
+			return true
+		}
+	}
+	return !g.Addr.IsValid()
+}
+
+// hears waits, and reports whether the gateway has answered meanwhile.
+func (t *test) hears(ctx context.Context, g *Gateway, within time.Duration) bool {
+	if wait.Sleep(ctx, within) != nil {
+		return false
+	}
+	mac := t.wire.gatewayAnswer(*g)
+	if mac != nil {
+		g.mac = mac
+	}
+	return mac != nil
+}
+
+// keepsUp reports whether a gateway that has just answered does so twice in a row, in time for a lease.
+func (t *test) keepsUp(ctx context.Context, g *Gateway) bool {
+	within := min(testEvery, t.cfg.Node.Known().Heartbeat.Current/3)
+	for try, answered := 0, true; try < gatewayTries && ctx.Err() == nil; try++ {
+		before := answered
+		answered = t.reaches(ctx, g, 1, within)
+		if before && answered {
+			return true
+		}
+		t.hears(ctx, g, testEvery-within) // a late answer must not count for the next question
+	}
+	return false
+}
+
+// isPrompt reports whether the gateway answers two questions in quick succession. Each may be repeated once.
+func (t *test) isPrompt(ctx context.Context, g *Gateway) bool {
+	within := min(answerWithin, t.cfg.Node.Known().Heartbeat.Current/3) / 2
+	hurried := *t // a wait for the budget would hide a rate limit
+	hurried.limit = pollShare
+	return t.reaches(ctx, g, 2, within) && hurried.reaches(ctx, g, 2, within)
+}
+
+// testGateway fails if the gateway is silent. slow means that it cannot sustain a lease.
+func (t *test) testGateway(ctx context.Context, g *Gateway) (slow bool, err error) {
+	prompt := t.isPrompt(ctx, g)
+	if !prompt && !t.reaches(ctx, g, gatewayTries, testEvery) {
+		return false, t.unanswered(*g)
+	}
+	t.useGateway(*g)
+	prompt = prompt || t.isPrompt(ctx, g) // it may have returned only now
+	if ctx.Err() == nil {
+		t.learn(func(k *knowledge) { k.prompt = prompt })
+	}
+	return !prompt && !t.keepsUp(ctx, g), nil
+}
