@@ -87,6 +87,10 @@ func TestFormerFindings(t *testing.T) {
 		"the poll leaves a slow gateway to the lease":             "one LAN: the gateway is slow; n1 receives nothing",
 		"the gateway returns for both nodes":                      "two LANs: the gateway fails; n1 loses its carrier and address on the second link; after 163ms the gateway returns",
 		"nodes that boot find each other through the gateway":     "own cable: the ports are isolated; the rack loses power",
+		"the poll follows the gateway's address":                  "own cable: the gateway gets a new MAC address; the tie-breaker is set",
+		"a late answer does not pass the test":                    "one LAN at 30ms: the gateway is slow; the tie-breaker is tested; n1 loses power",
+		"a deaf standby does not revive the gateway":              "no forwarding: the gateway fails; n1 receives nothing",
+		"a standby patrols from its start":                        "own cable: n1 is stopped; the port of n2 is blocked",
 	}
 	played := map[bool]bool{} // by layout.register
 	for _, name := range slices.Sorted(maps.Keys(sequences)) {

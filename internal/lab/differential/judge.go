@@ -200,7 +200,7 @@ func (j *judge) tolerated(a *address) time.Duration {
 	return 0
 }
 
-// countARP records a frame of a node. A node that loses the address and regains it has to announce that too, and a
+// countARP records a frame of a node. A node that loses the address and regains it has to probe and announce again, and a
 // lease waits for the repetition of a question whose answer was lost.
 func (j *judge) countARP(node int) {
 	if j.c.timeout < Timeout || node >= firstNeighbour {
@@ -210,7 +210,7 @@ func (j *judge) countARP(node int) {
 	j.arp[node] = append(slices.DeleteFunc(lastSecond(j.arp[node]), earlier), time.Now())
 	first := j.ordered[0]
 	retakes := min(len(lastSecond(first.takes[node])), len(lastSecond(first.ends[node])))
-	most := maxARP + retakes + len(lastSecond(j.lost[node]))
+	most := maxARP + 2*retakes + len(lastSecond(j.lost[node]))
 	if time.Since(j.crowdedAt) < time.Second+j.c.servedWithin() {
 		most += crowdedARP
 	}

@@ -10,8 +10,6 @@ const (
 	patrolShare = maxARP
 	// pollShare lets the poll pass a preflight.
 	pollShare = 8
-	// retryShare is for the repetition of a question, while there is time for a later one.
-	retryShare = 6
 	// burstShare is for a whole burst. The questions of a new owner follow it.
 	burstShare = 6
 	// spareShare is for the loop's frames that no lease waits for.

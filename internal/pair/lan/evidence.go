@@ -105,17 +105,6 @@ func (r reach) due(t timing, urgent bool) time.Duration {
 	return max(r.asked, r.answered) + idleAsk
 }
 
-// share returns the share of the budget for a question that is due.
-func (r reach) share(now time.Duration, t timing, urgent bool) int {
-	switch {
-	case !urgent:
-		return spareShare
-	case r.pending != 0 && now-r.asked < retries*2*t.tick():
-		return retryShare
-	}
-	return needed
-}
-
 // resume makes a question due at once if this process was paused, or a link or the gateway has returned. A question
 // from before a pause may never have been sent.
 func (r reach) resume(paused, replugged bool) reach {

@@ -45,6 +45,8 @@ func (t *test) hears(ctx context.Context, g *Gateway, within time.Duration) bool
 
 // keepsUp reports whether a gateway that has just answered does so twice in a row, in time for a lease.
 func (t *test) keepsUp(ctx context.Context, g *Gateway) bool {
+	t.asking.Lock()
+	defer t.asking.Unlock()
 	within := min(testEvery, t.cfg.Node.Known().Heartbeat.Current/3)
 	for try, answered := 0, true; try < gatewayTries && ctx.Err() == nil; try++ {
 		before := answered
@@ -59,10 +61,13 @@ func (t *test) keepsUp(ctx context.Context, g *Gateway) bool {
 
 // isPrompt reports whether the gateway answers two questions in quick succession. Each may be repeated once.
 func (t *test) isPrompt(ctx context.Context, g *Gateway) bool {
+	t.asking.Lock()
+	defer t.asking.Unlock()
 	within := min(answerWithin, t.cfg.Node.Known().Heartbeat.Current/3) / 2
-	hurried := *t // a wait for the budget would hide a rate limit
+	hurried := *t // a wait for the budget would hide a rate limit or a late answer
 	hurried.limit = pollShare
-	return t.reaches(ctx, g, 2, within) && hurried.reaches(ctx, g, 2, within)
+	answered := hurried.reaches(ctx, g, 2, within)
+	return answered && hurried.reaches(ctx, g, 2, within)
 }
 
 // testGateway fails if the gateway is silent. slow means that it cannot sustain a lease.
@@ -72,9 +77,12 @@ func (t *test) testGateway(ctx context.Context, g *Gateway) (slow bool, err erro
 		return false, t.unanswered(*g)
 	}
 	t.useGateway(*g)
-	prompt = prompt || t.isPrompt(ctx, g) // it may have returned only now
+	if !prompt {
+		slow = !t.keepsUp(ctx, g)
+		prompt = !slow && t.isPrompt(ctx, g) // it may have returned only now
+	}
 	if ctx.Err() == nil {
 		t.learn(func(k *knowledge) { k.prompt = prompt })
 	}
-	return !prompt && !t.keepsUp(ctx, g), nil
+	return slow, nil
 }

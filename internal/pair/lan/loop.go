@@ -332,8 +332,12 @@ func (l *loop) askGateway(r round, urgent bool) bool {
 	if !gateway.Addr.IsValid() || r.now < reach.due(r.timing, urgent) {
 		return false
 	}
+	share := spareShare
+	if urgent {
+		share = needed
+	}
 	// Without a carrier no frame leaves, and a takeover may need the budget when it returns.
-	if r.plugged && !l.afford(r, reach.share(r.now, r.timing, urgent)) {
+	if r.plugged && !l.afford(r, share) {
 		return false
 	}
 	if reach.pending != 0 || reach.answered == 0 {

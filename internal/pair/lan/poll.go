@@ -61,7 +61,16 @@ func (t *test) poll(ctx context.Context, wasSilent bool) {
 	if wasSilent {
 		tries, k.gateway.mac = 1, nil // its successor may have another hardware address
 	}
-	if answered := t.reaches(ctx, &k.gateway, tries, answerWithin); ctx.Err() == nil {
-		t.cfg.Keeper.ReportGateway(!answered)
+	t.asking.Lock()
+	defer t.asking.Unlock()
+	answered := t.reaches(ctx, &k.gateway, tries, answerWithin)
+	if ctx.Err() != nil {
+		return
 	}
+	t.learn(func(now *knowledge) {
+		if answered && now.gateway.Addr == k.gateway.Addr {
+			now.gateway.mac = k.gateway.mac
+		}
+	})
+	t.cfg.Keeper.ReportGateway(!answered)
 }

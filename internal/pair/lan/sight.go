@@ -29,7 +29,8 @@ func (l *loop) assess(r round) (s sight, carrierSuffices bool) {
 	bothMissGateway := r.status.Own.Preflight.Silent && r.status.Peer.Preflight.Silent
 	if l.heardAt > e.began { // an advertisement is newer than the notes
 		peerStops = l.peer.has(stopping)
-		bothMissGateway = l.peer.has(cutOff) && e.isCutOff(r)
+		answeredNeither := e.reach.answered == 0 && !l.peer.has(connected|justAnswered)
+		bothMissGateway = bothMissGateway && answeredNeither || l.peer.has(cutOff) && e.isCutOff(r)
 	}
 	excused := peerStops || bothMissGateway
 	noArbiter := gateway.Link != "" && !gateway.Addr.IsValid() || l.cfg.Waived()

@@ -80,7 +80,8 @@ type Watcher struct {
 	// checking holds a token during checkReach.
 	checking chan struct{}
 	// testing is held during a preflight. Two at once would share the frames, and both be late.
-	testing wait.Mutex
+	// asking keeps the answer to a poll out of a measurement of the gateway.
+	testing, asking wait.Mutex
 
 	mu     sync.Mutex
 	known  knowledge
