@@ -92,6 +92,9 @@ func (p *patrol) round(ctx context.Context) time.Duration {
 		return max(v.Promise, slowAsk) * time.Duration(len(known.Nodes)-1)
 	}
 	p.missed = false
+	if s.Active && p.cfg.Now()-p.started < patrolIdle {
+		return answerWithin // nothing rouses the patrol when a new process has read its addresses
+	}
 	return 0
 }
 
