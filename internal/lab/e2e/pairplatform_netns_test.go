@@ -3,12 +3,16 @@ package e2e
 import (
 	"net"
 	"runtime"
+	"slices"
+	"strings"
 	"testing"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/raftvip/raftvip/internal/pair/lan"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -58,5 +62,28 @@ func TestPairFormsBehindPortSecurity(t *testing.T) {
 			must(t, p.a.Kill())
 			p.serves(p.b)
 		})
+	}
+}
+
+// TestKeepalivedIgnoresThePairsUnicasts: a site may keep keepalived for other addresses on the same machines.
+func TestKeepalivedIgnoresThePairsUnicasts(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
+	p := newPair(t, pairSetup{gateway: true, unjudged: true})
+	other := vip4.Next()
+	keepalived := get[*netlab.Proc](t)(p.Lab.StartKeepalived(p.b.Host, pairInstance(9, 0, "version 3\n advert_int 0.1", other)))
+	get[*netlab.Host](t)(p.Lab.WaitOwner(bounded(t, 30*time.Second), other, p.b.Host))
+	exec1(t, p.b.Host, "nft", "table ip count { chain in { type filter hook input priority 0; ip protocol 112 meta pkttype host counter; }; }")
+	p.form("lan")
+	p.blockPort()
+	time.Sleep(2 * pairTimeout)
+	if counted := exec1(t, p.b.Host, "nft", "list", "table", "ip", "count"); strings.Contains(counted, "packets 0 ") {
+		t.Errorf("no unicast has arrived:\n%s", counted)
+	}
+	_, since, isMaster := strings.Cut(keepalived.Output(), "Entering MASTER STATE")
+	complains := func(line string) bool {
+		return strings.TrimSpace(line) != "" && !strings.Contains(line, "gratuitous ARP") && !strings.Contains(line, "setting VIPs")
+	}
+	if !isMaster || slices.ContainsFunc(strings.Split(since, "\n"), complains) {
+		t.Errorf("keepalived has logged:\n%s", keepalived.Output())
 	}
 }
