@@ -199,20 +199,40 @@ func (n *Node) askFirst(ctx context.Context) {
 	bounded, cancel := context.WithTimeout(ctx, askWithin)
 	defer cancel()
 	var calls sync.WaitGroup
-	for _, address := range n.knownAddresses() {
-		calls.Go(func() {
-			if h, err := n.helloOf(bounded, address); err == nil && h.Current { // an unresponsive node proves nothing
-				cancel()
-			}
-		})
+	ask := func(address string) {
+		if h, err := n.helloOf(bounded, address); err == nil && h.Current { // an unresponsive node proves nothing
+			cancel()
+		}
 	}
-	calls.Wait()
+	for _, address := range n.knownAddresses() {
+		calls.Go(func() { ask(address) })
+	}
 	if n.opts.Identity.HasLog {
+		// A leader has completed its wait. It may not have when it was first asked, or been out of reach.
+		if address := n.awaitLeaderAddress(bounded); address != "" {
+			ask(address)
+		}
 		<-bounded.Done()
 	}
+	calls.Wait()
 	n.epochs.asked.Store(true)
 	for _, g := range n.all() {
 		g.Unhold()
+	}
+}
+
+// awaitLeaderAddress returns the address of the first leader that this node hears, or "" when ctx ends.
+func (n *Node) awaitLeaderAddress(ctx context.Context) string {
+	for {
+		changed := n.Changed()
+		if _, address := n.leader(); address != "" {
+			return address
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return ""
+		}
 	}
 }
 
