@@ -62,8 +62,8 @@ type history struct {
 	// free means that a node has had reason to think its peer gone, and so needs no gateway.
 	free      [2]bool
 	startedAt [maxNodes]time.Time
-	// unwritable lasts while a node's disk is read-only.
-	unwritable [2]spell
+	// unwritable lasts while a node's disk is read-only, and slow while it is slow.
+	unwritable, slow [2]spell
 	// distrusted means that the gateway has answered only the other node, and not this one since.
 	distrusted [2]bool
 	// met means that a node has heard its peer since it started.
@@ -100,8 +100,14 @@ func (h *history) note(before *conditions) {
 		h.free[node] = h.free[node] || min(h.alone[node].length(), time.Since(h.startedAt[node])-c.startupHold()) >= goneAfter(c.timeout) ||
 			before.hasPeer() && c.nodes[1-node].stopped && before.daemonsPass(1-node, node) || before.hasPeer() && bothKnowOfGateway
 		h.free[node] = h.free[node] && c.runs(node) && c.carrier(node, 0) && !c.hasPeer()
+		// The last packets of a peer that has stopped unheard show it once more.
+		if c.nodes[1-node].stopped && !before.daemonsPass(1-node, node) && c.daemonsPass(1-node, node) {
+			h.free[node] = false
+			h.alone[node].set(false)
+		}
 		h.paused = h.paused || c.nodes[node].frozen
 		h.noteRegister(node)
+		h.slow[node].set(c.nodes[node].slowDisk)
 		h.unwritable[node].set(c.nodes[node].readOnly)
 		h.alone[node].set(c.runs(node) && c.hasGateway(node) && !c.hasPeer())
 		h.met[node] = !c.nodes[node].down && (h.met[node] || before.hasPeer() && time.Since(h.rewiredAt) > time.Second)
@@ -174,7 +180,7 @@ func (j *judge) excuses(a *address, node int) bool {
 		peerSeemsWell = a.answers[peer] && c.carrier(peer, a.link) && c.hasPeer()
 		peerHasGroup  = !c.separate && c.runs(peer) && slices.ContainsFunc(j.ordered, func(o *address) bool { return o.answers[peer] })
 		apart         = !c.together() || starts(peer) || cannotStart(peer)
-		startsSlowly  = c.nodes[node].slowDisk && time.Since(j.startedAt[node]) < startSyncs*slowSync
+		startsSlowly  = j.slow[node].within(slowSync) && time.Since(j.startedAt[node]) < startSyncs*slowSync
 		// Probes do not say who can serve more. VRRP itself would not work on such a LAN.
 		probesFallShort = j.hindered.within(retest) && a.lastOwner != node || peerHasGroup && c.advertsDropped && !c.hasPeer()
 	)

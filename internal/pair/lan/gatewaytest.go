@@ -61,10 +61,15 @@ func (t *test) keepsUp(ctx context.Context, g *Gateway) bool {
 
 // isPrompt reports whether the gateway answers two questions in quick succession. Each may be repeated once.
 func (t *test) isPrompt(ctx context.Context, g *Gateway) bool {
+	for g.Addr.IsValid() && t.spent() >= t.limit {
+		if missesPeer, _ := t.urgency(); missesPeer || wait.Sleep(ctx, testPause) != nil {
+			return false
+		}
+	}
 	t.asking.Lock()
 	defer t.asking.Unlock()
 	within := min(answerWithin, t.cfg.Node.Known().Heartbeat.Current/3) / 2
-	hurried := *t // a wait for the budget would hide a rate limit or a late answer
+	hurried := *t // a further wait for the budget would hide a rate limit or a late answer
 	hurried.limit = pollShare
 	answered := hurried.reaches(ctx, g, 2, within)
 	return answered && hurried.reaches(ctx, g, 2, within)

@@ -164,12 +164,15 @@ func (w *Watcher) spend(share int) bool {
 	return w.budget.spend(w.cfg.Now(), share)
 }
 
-// Crowding returns how many repetitions a burst of announcements must leave out to stay within the budget.
-func (w *Watcher) Crowding() int {
+// spent counts the questions and probes of the last second.
+func (w *Watcher) spent() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return max(w.budget.spent(w.cfg.Now())-burstShare, 0)
+	return w.budget.spent(w.cfg.Now())
 }
+
+// Crowding returns how many repetitions a burst of announcements must leave out to stay within the budget.
+func (w *Watcher) Crowding() int { return max(w.spent()-burstShare, 0) }
 
 // addrOf returns the IP address of a member. A name is not resolved.
 func (w *Watcher) addrOf(id string) netip.Addr {
