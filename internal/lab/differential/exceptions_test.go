@@ -12,7 +12,7 @@ var examples = map[exception]string{
 	lostPeerAndGateway: "one LAN: the host of n1 and the gateway dies",
 	portWithoutArbiter: "two LANs with heartbeats on the first: the port of n1 is blocked on the second link",
 	partialGroup:       "two LANs: the check of n1 fails; n2 loses its carrier and address on the second link",
-	deafSurvivor:       "one LAN: n2 loses power; n1 receives nothing; n2 gets the higher priority; n2 boots; n2 gets its old priority",
+	deafSurvivor:       "one LAN: n2 loses power; n1 receives nothing; n2 gets the higher priority; n2 boots; after 15s n2 gets its old priority",
 	thirdMachine:       "one LAN: a third machine answers; n2 loses power; n1 is killed; n1 is restarted; the tie-breaker is tested",
 	interruptedChange:  "one LAN: the disk of n2 is slow; the tie-breaker is set; after 1s the daemons' port is blocked",
 	laggingGateway:     "one LAN at 30ms: the gateway is slow; n2 loses power",
