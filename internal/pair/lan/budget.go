@@ -8,7 +8,7 @@ const (
 	maxARP = 10
 	// patrolShare is the whole budget, because a hand-over may wait for the patrol.
 	patrolShare = maxARP
-	// pollShare lets the poll pass a preflight.
+	// pollShare lets the periodic questions pass a preflight.
 	pollShare = 8
 	// burstShare is for a whole burst. The questions of a new owner follow it.
 	burstShare = 6

@@ -43,14 +43,25 @@ func (t *test) hears(ctx context.Context, g *Gateway, within time.Duration) bool
 	return mac != nil
 }
 
-// keepsUp reports whether a gateway that has just answered does so twice in a row, in time for a lease.
-func (t *test) keepsUp(ctx context.Context, g *Gateway) bool {
+// measure waits for the test's share of the budget, and then runs questions without a further wait and without
+// a poll beside them. Either would hide a rate limit or a late answer.
+func (t *test) measure(ctx context.Context, questions func(*test) bool) bool {
+	for t.spent() >= t.limit {
+		if missesPeer, _ := t.urgency(); missesPeer || wait.Sleep(ctx, testPause) != nil {
+			break // the first question ends the test
+		}
+	}
 	t.asking.Lock()
 	defer t.asking.Unlock()
+	return questions(t.withShare(pollShare))
+}
+
+// keepsUp reports whether a gateway that has just answered does so twice in a row, in time for a lease.
+func (t *test) keepsUp(ctx context.Context, g *Gateway) bool {
 	within := min(testEvery, t.cfg.Node.Known().Heartbeat.Current/3)
 	for try, answered := 0, true; try < gatewayTries && ctx.Err() == nil; try++ {
 		before := answered
-		answered = t.reaches(ctx, g, 1, within)
+		answered = t.measure(ctx, func(t *test) bool { return t.reaches(ctx, g, 1, within) })
 		if before && answered {
 			return true
 		}
@@ -61,33 +72,28 @@ func (t *test) keepsUp(ctx context.Context, g *Gateway) bool {
 
 // isPrompt reports whether the gateway answers two questions in quick succession. Each may be repeated once.
 func (t *test) isPrompt(ctx context.Context, g *Gateway) bool {
-	for g.Addr.IsValid() && t.spent() >= t.limit {
-		if missesPeer, _ := t.urgency(); missesPeer || wait.Sleep(ctx, testPause) != nil {
-			return false
-		}
-	}
-	t.asking.Lock()
-	defer t.asking.Unlock()
 	within := min(answerWithin, t.cfg.Node.Known().Heartbeat.Current/3) / 2
-	hurried := *t // a further wait for the budget would hide a rate limit or a late answer
-	hurried.limit = pollShare
-	answered := hurried.reaches(ctx, g, 2, within)
-	return answered && hurried.reaches(ctx, g, 2, within)
+	return t.measure(ctx, func(t *test) bool {
+		answered := t.reaches(ctx, g, 2, within)
+		return answered && t.reaches(ctx, g, 2, within)
+	})
 }
 
 // testGateway fails if the gateway is silent. slow means that it cannot sustain a lease.
 func (t *test) testGateway(ctx context.Context, g *Gateway) (slow bool, err error) {
-	prompt := t.isPrompt(ctx, g)
+	prompt := !g.Addr.IsValid() || t.isPrompt(ctx, g)
 	if !prompt && !t.reaches(ctx, g, gatewayTries, testEvery) {
 		return false, t.unanswered(*g)
 	}
 	t.useGateway(*g)
+	t.cfg.Keeper.ReportGateway(false)
 	if !prompt {
 		slow = !t.keepsUp(ctx, g)
 		prompt = !slow && t.isPrompt(ctx, g) // it may have returned only now
 	}
-	if ctx.Err() == nil {
-		t.learn(func(k *knowledge) { k.prompt = prompt })
+	if failedMeanwhile := !prompt && !t.reaches(ctx, g, gatewayTries, testEvery); failedMeanwhile {
+		return false, t.unanswered(*g)
 	}
+	t.learn(func(k *knowledge) { k.prompt = prompt })
 	return slow, nil
 }

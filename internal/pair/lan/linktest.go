@@ -54,6 +54,13 @@ func (w *Watcher) newTest() *test {
 	return &test{Watcher: w, wire: newWire(&w.cfg, nil), limit: testShare}
 }
 
+// withShare returns a test on the same sockets, with another share of the budget.
+func (t *test) withShare(share int) *test {
+	other := *t
+	other.limit = share
+	return &other
+}
+
 // urgency reports whether some group misses its peer, and whether such a group has no lease here.
 func (w *Watcher) urgency() (missesPeer, mayTake bool) {
 	if w.knowledge().unreached.IsValid() {

@@ -34,8 +34,7 @@ type patrol struct {
 }
 
 func (w *Watcher) keepPatrolling(ctx context.Context) {
-	p := patrol{test: w.newTest()}
-	p.limit = patrolShare
+	p := patrol{test: w.newTest().withShare(patrolShare)}
 	defer p.wire.close()
 	for timer := time.NewTimer(0); ctx.Err() == nil; p.wire.sweep(w.cfg.Now()) {
 		var roused chan struct{}
@@ -57,7 +56,7 @@ func (w *Watcher) keepPatrolling(ctx context.Context) {
 // round probes the leader of one group, and returns the time until the next round or 0. If the leader
 // does not answer, the gateway shows which of the two nodes has the faulty port.
 func (p *patrol) round(ctx context.Context) time.Duration {
-	if addr := p.knowledge().unreached; addr.IsValid() && !p.checkReach(ctx, addr, 1, true) {
+	if addr := p.knowledge().unreached; addr.IsValid() && !p.withShare(pollShare).checkReach(ctx, addr, 1, true) {
 		return slowAsk - answerWithin
 	}
 	s, known := p.cfg.Keeper.Status(), p.cfg.Node.Known()
@@ -118,8 +117,7 @@ func (t *test) answered(ctx context.Context, target Target, tries int, within ti
 
 // Suspect is called by a node that gets no answer from this one. It reports whether the gateway answers here.
 func (w *Watcher) Suspect(ctx context.Context, in Suspicion) (reached bool, _ error) {
-	t := w.newTest()
-	t.limit = patrolShare
+	t := w.newTest().withShare(patrolShare)
 	defer t.wire.close()
 	tries := 1
 	if in.Connected {

@@ -23,8 +23,7 @@ func polls(s pair.Status) bool {
 // keepPolling asks the gateway while the pair is well. Nodes that both know it to be silent need no answer
 // of it when one of them fails.
 func (w *Watcher) keepPolling(ctx context.Context) {
-	t := w.newTest()
-	t.limit = pollShare
+	t := w.newTest().withShare(pollShare)
 	defer t.wire.close()
 	var due <-chan time.Time // nil asks at once
 	for peerMisses := false; ; {

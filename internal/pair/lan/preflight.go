@@ -166,7 +166,9 @@ func (w *Watcher) preflight(ctx context.Context, abandon context.CancelFunc, s p
 	if ctx.Err() != nil {
 		return result, ctx.Err()
 	}
-	w.cfg.Keeper.ReportGateway(unreached != nil)
+	if unreached != nil {
+		w.cfg.Keeper.ReportGateway(true)
+	}
 	link, err := t.probePeer(ctx, s.PeerID, gateway)
 	w.learn(func(k *knowledge) {
 		if t.peer.MACs != nil {
