@@ -92,6 +92,7 @@ func TestFormerFindings(t *testing.T) {
 		"a deaf standby does not revive the gateway":              "no forwarding: the gateway fails; n1 receives nothing",
 		"a standby patrols from its start":                        "own cable: n1 is stopped; the port of n2 is blocked",
 		"a leader that appears ends the start-up hold":            "one LAN: n1 is stopped; n2 loses its carrier; the check of n2 fails; n1 is started; after 273ms n2 regains its carrier",
+		"a slow start finds the gateway at once":                  "one LAN at 30ms: n2 is killed; the disk of n2 is slow; the port of n1 is blocked",
 	}
 	played := map[bool]bool{} // by layout.register
 	for _, name := range slices.Sorted(maps.Keys(sequences)) {

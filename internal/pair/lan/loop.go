@@ -194,6 +194,9 @@ func (l *loop) contend(r round, hello, replies bool) (due time.Duration) {
 	if l.episode == nil {
 		l.episode, seen = &episode{began: r.now, contests: map[string]contest{}}, nil
 	}
+	if len(r.links) > len(l.episode.last.links) && r.known.gateway.Link == "" {
+		wait.Notify(l.rewired) // a new process has just read its addresses, and only a preflight finds their gateway
+	}
 	e := l.episode
 	if r.quiet() > e.last.quiet() {
 		r.groups[0].owner.Reconsider()

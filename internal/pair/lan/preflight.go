@@ -46,8 +46,7 @@ func (w *Watcher) keepTesting(ctx context.Context) {
 	var pause time.Duration // of due
 	sideLinks := wait.NewTicker(sideLinksEvery)
 	defer sideLinks.Stop()
-	rewired := make(wait.Token, 1)
-	w.cfg.Changed.Subscribe(rewired)
+	w.cfg.Changed.Subscribe(w.rewired)
 	for {
 		changed, s := w.cfg.Keeper.Changed(), w.cfg.Keeper.Status()
 		onLAN := s.Pair.Tiebreak.Mode == state.TiebreakLAN
@@ -71,7 +70,7 @@ func (w *Watcher) keepTesting(ctx context.Context) {
 		}
 		select {
 		case <-changed:
-		case <-rewired:
+		case <-w.rewired:
 		case <-sideLinks.C:
 			passed := onLAN && s.InTouch && s.Own.Preflight.Fault == ""
 			if passed && !w.sideLinksAnswer(ctx, s.PeerID) {

@@ -77,6 +77,8 @@ type Watcher struct {
 	// wake wakes the loop, and hello makes it exchange an advertisement with the peer. roused tells the
 	// patrol that the roles may have changed.
 	wake, hello, roused chan struct{}
+	// rewired tells the preflights that the links with addresses may have changed.
+	rewired wait.Token
 	// checking holds a token during checkReach.
 	checking chan struct{}
 	// testing is held during a preflight. Two at once would share the frames, and both be late.
@@ -114,7 +116,7 @@ func New(c Config) *Watcher {
 		c.Log.Warn("cannot read the peer's addresses; the next test of the LAN replaces them", "error", err)
 	}
 	return &Watcher{
-		cfg: c, started: c.Now(), known: knowledge{stations: stations},
+		cfg: c, started: c.Now(), known: knowledge{stations: stations}, rewired: make(wait.Token, 1),
 		wake: c.Keeper.Vote().Alarms(), hello: make(chan struct{}, 1), roused: make(chan struct{}, 1), checking: make(chan struct{}, 1),
 	}
 }
