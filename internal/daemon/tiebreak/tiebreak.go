@@ -19,7 +19,6 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/pair"
 	"github.com/raftvip/raftvip/internal/pair/lan"
 	"github.com/raftvip/raftvip/internal/register"
@@ -62,6 +61,8 @@ type Config struct {
 	// Changed is notified when the interfaces may have changed.
 	Changed   *wait.Signal
 	IsVirtual func(netip.Addr) bool
+	// MasterDown is that of lan.Config.
+	MasterDown func() time.Duration
 	Env
 }
 
@@ -109,7 +110,7 @@ func (s *Service) Attach(n *cluster.Node) {
 		Log: c.Log, Now: boottime.Now, Keeper: s.keeper, Node: n, Owner: c.Owners.OwnerOnLAN, Unreached: c.Owners.SetUnreached,
 		Network: cmp.Or[lan.Network](c.Network, lan.Kernel{}), Links: c.Links, Changed: c.Changed, IsVirtual: c.IsVirtual, OfPair: s.ofPair,
 		Obstacle: func() error { return onlyARP(c.File()) }, Waived: s.waived,
-		MasterDown: func() time.Duration { return health.ShortestMasterDown(c.File()) }, StationFile: filepath.Join(c.DataDir, stationFile),
+		MasterDown: c.MasterDown, StationFile: filepath.Join(c.DataDir, stationFile),
 	})
 }
 

@@ -59,6 +59,7 @@ func (t *test) poll(ctx context.Context, wasSilent bool) {
 	tries := testTries
 	if wasSilent {
 		tries, k.gateway.mac = 1, nil // its successor may have another hardware address
+		t = t.withShare(testShare)    // failed preflights are repeated meanwhile
 	}
 	t.asking.Lock()
 	defer t.asking.Unlock()
