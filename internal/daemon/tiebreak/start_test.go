@@ -17,7 +17,7 @@ func withFastAdverts(t *testing.T, test func(p lanPair)) {
 func TestLoneStartFollowsAShortAdvertInt(t *testing.T) {
 	withFastAdverts(t, func(p lanPair) {
 		p.owner.PowerOff()
-		p.expect(p.standby, timeout*21/10, p.standby.PowerOff())
+		p.expect(p.standby, timeout*5/2, p.standby.PowerOff()) // the loop may see the addresses one iteration late
 	})
 }
 

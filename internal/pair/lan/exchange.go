@@ -47,7 +47,7 @@ func (l *loop) receive(r round) (replies bool) {
 // needsUnicast is false in the routine test of a LAN that passes the other paths. A firewall might log each unicast.
 func (l *loop) needsUnicast(r round) bool {
 	var (
-		unanswered   = l.saidAt > l.ackedAt
+		unanswered   = l.saidAt > l.ackedAt && r.now-l.saidAt >= testPause/2
 		newPeer      = l.process != r.status.PeerProcess
 		repliesToOne = l.unicastAt == r.now
 	)
