@@ -182,7 +182,7 @@ func TestHybridYieldsToKeepalivedWithoutAQuorum(t *testing.T) {
 		must(t, n.Start())
 	}
 	must(t, c.WaitFormed(bounded(t, 20*time.Second)))
-	owner(t, c, nil)
+	owner(t, c, c.Nodes[0]) // another node may be elected first, and hand over as soon as it is master
 }
 
 // TestHybridLastNodeSendsPriorityZero: a cluster that is shut down says so.
