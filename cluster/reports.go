@@ -73,7 +73,8 @@ func (t *reportTable) put(r SeenReport) bool {
 	}
 	t.seen[r.NodeID] = seenAt{r, at}
 	caughtUp := r.Applied > old.report.Applied+reportLag
-	return !ok || caughtUp || !bytes.Equal(old.report.Hint, r.Hint) || old.report.Address != r.Address || old.report.Leaving != r.Leaving
+	hasNews := !bytes.Equal(old.report.Hint, r.Hint) || old.report.Address != r.Address || old.report.Leaving != r.Leaving
+	return !ok || caughtUp || hasNews
 }
 
 // all returns the reports, sorted by node ID.

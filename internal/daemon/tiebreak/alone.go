@@ -116,7 +116,8 @@ func (s *Service) RefuseRemoval(removed state.NodeRecord) error {
 // HasRelieved reports whether a node has stopped, and left the third vote to this one.
 func (s *Service) HasRelieved(nodeID string) bool {
 	status := s.keeper.Status()
-	return status.Active && status.PeerID == nodeID && status.Peer.Stopping && status.Own.Stance == pair.Holder
+	isPeer := status.Active && status.PeerID == nodeID
+	return isPeer && status.Peer.Stopping && status.Own.Stance == pair.Holder
 }
 
 // Dismiss is pair.Keeper.Dismiss.
