@@ -3,4 +3,4 @@ package buildinfo
 
 // Version is in the source, so that every way to build has it. The Makefile reads it for the packages.
 // Between two releases it is the next number with "-dev".
-const Version = "0.4.0"
+const Version = "0.5.0-dev"
