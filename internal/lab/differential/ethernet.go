@@ -125,6 +125,9 @@ func (w *wiring) Send(m *daemontest.Machine, name string, frame []byte) {
 	if f.routedTo == w.addr(0, from+1) {
 		w.judge.find(Alarming, time.Now(), "%s sends the gateway a packet whose source is its destination", m.Name)
 	}
+	if probes := f.anonymous || f.answerTo == nil; probes && w.judge.addresses[f.asked] == nil {
+		w.judge.find(Alarming, time.Now(), "%s probes for %v, which is another machine's address", m.Name, f.asked)
+	}
 	if !w.sends(from, link) || w.switchDrops(f) || w.portSecurityDrops(f) {
 		return
 	}

@@ -81,11 +81,37 @@ func (c *Config) gatewayOf(setting string, targets []Target) (Gateway, error) {
 func (c *Config) ownAddr(link string, fits func(netip.Prefix) bool) netip.Addr {
 	l, _ := c.link(link) // a link that is down has no usable address
 	for _, a := range l.Addresses {
-		if fits(a.Prefix) && !c.IsVirtual(a.Prefix.Addr()) {
+		if fits(a.Prefix) && !a.DADFailed && !c.IsVirtual(a.Prefix.Addr()) {
 			return a.Prefix.Addr()
 		}
 	}
 	return netip.Addr{}
+}
+
+// sourceFor returns the sender of the questions to a gateway. A question without one would be a probe,
+// which makes a router that boots give up its address (RFC 4862 5.4.3, RFC 5227 2.1.1).
+func (c *Config) sourceFor(g Gateway) (netip.Addr, error) {
+	if _, err := c.link(g.Link); err != nil {
+		return netip.Addr{}, err
+	}
+	sameFamily := func(p netip.Prefix) bool { return p.Addr().Is4() == g.Addr.Is4() }
+	src := cmp.Or(
+		c.ownAddr(g.Link, func(p netip.Prefix) bool { return p.Contains(g.Addr) }),
+		c.ownAddr(g.Link, func(p netip.Prefix) bool { return g.Addr.Is6() && sameFamily(p) && p.Addr().IsLinkLocalUnicast() }),
+		c.ownAddr(g.Link, sameFamily),
+	)
+	if src.IsValid() {
+		return src, nil
+	}
+	// An unnumbered link borrows the node's address in the cluster. Other machines may share any other.
+	for _, l := range c.Links() {
+		for _, a := range l.Addresses {
+			if addr := a.Prefix.Addr(); sameFamily(a.Prefix) && c.Node.IsMemberAt(addr) {
+				return addr, nil
+			}
+		}
+	}
+	return netip.Addr{}, fmt.Errorf("this node has no address of its own from which to ask the gateway %s on %s", g.Addr, g.Link)
 }
 
 // routedAddr returns this machine's address for the frames that the gateway forwards, or the zero value.

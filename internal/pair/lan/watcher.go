@@ -39,6 +39,7 @@ type Role struct {
 // A Node is the cluster.Node.
 type Node interface {
 	Known() *state.State
+	IsMemberAt(netip.Addr) bool
 	Call(ctx context.Context, address, path string, in, out any) error
 }
 

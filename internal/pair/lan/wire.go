@@ -183,17 +183,17 @@ func packetsOf(addr netip.Addr) Kind {
 	return IPv6
 }
 
-func (w *wire) sourceFor(g Gateway) netip.Addr {
-	return w.cfg.ownAddr(g.Link, func(p netip.Prefix) bool { return p.Contains(g.Addr) })
-}
-
 // askGateway asks the gateway for its hardware address, by broadcast if to is nil.
 func (w *wire) askGateway(g Gateway, to net.HardwareAddr) error {
 	kind := ND
 	if g.Addr.Is4() {
 		kind = ARP
 	}
-	return w.ask(g.Link, kind, w.sourceFor(g), g.Addr, to)
+	src, err := w.cfg.sourceFor(g)
+	if err != nil {
+		return err
+	}
+	return w.ask(g.Link, kind, src, g.Addr, to)
 }
 
 // gatewayAnswer returns the hardware address in an answer since the last call, or nil.
@@ -204,9 +204,8 @@ func (w *wire) gatewayAnswer(g Gateway) (mac net.HardwareAddr) {
 		if !fromGateway || m.Probe {
 			return
 		}
-		// The gateway's own broadcasts do not show that it hears this node. Only the answer to a
-		// solicitation without a source is a multicast (RFC 4861 7.2.4).
-		if isUnicast(frame) || g.Addr.Is6() && !w.sourceFor(g).IsValid() {
+		// The gateway's own broadcasts do not show that it hears this node.
+		if isUnicast(frame) {
 			mac = slices.Clone(m.MAC)
 		}
 	}, ARP, ND)
