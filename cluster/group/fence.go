@@ -277,9 +277,7 @@ func (f *fence) endStartupHold() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.startupHold = false
-	if onLANAlready := f.pair.vote.SkipsHold() && f.grantLocked().LAN; !onLANAlready {
-		f.contactLocked(f.now()) // a peer that started at the same time gets a timeout to show itself
-	}
+	f.contactLocked(f.now()) // a peer that started at the same time gets a timeout to show itself
 	f.renewLocked()
 }
 

@@ -176,9 +176,6 @@ func (f *fence) onLAN() bool {
 	return until != 0
 }
 
-// heldOnLANLocked reports whether the start-up hold still covers the leases from the LAN.
-func (f *fence) heldOnLANLocked() bool { return f.startupHold && !f.pair.vote.SkipsHold() }
-
 // leaseFromLAN gives a lease that starts at asked. Unless take is set, another lease must still run:
 // once the addresses were silent, the peer may have taken them.
 func (f *fence) leaseFromLAN(asked time.Duration, take bool) bool {
@@ -186,7 +183,7 @@ func (f *fence) leaseFromLAN(asked time.Duration, take bool) bool {
 	defer f.mu.Unlock()
 	p, now := &f.pair, f.now()
 	until := min(asked, now) + f.length
-	permitted := f.grantLocked().LAN && !f.heldOnLANLocked()
+	permitted := f.grantLocked().LAN && !f.startupHold
 	switch {
 	case !permitted || until <= now:
 		return false
@@ -239,11 +236,10 @@ func (f *fence) pairView() pair.View {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := f.now()
-	hasLeft := f.fencedOut != "" || f.pair.closed
 	return pair.View{
 		Voter: thirdVoterOf(f.votersLocked()), Leader: f.leaders[0].NodeID, Leading: f.leading != 0,
-		Blocked: f.startupHold || hasLeft, BlockedOnLAN: f.heldOnLANLocked() || hasLeft,
-		Backed: f.untilLocked() > now, OnLAN: f.onLANLocked(), Silence: now - f.pair.contactAt,
+		Blocked: f.startupHold || f.fencedOut != "" || f.pair.closed,
+		Backed:  f.untilLocked() > now, OnLAN: f.onLANLocked(), Silence: now - f.pair.contactAt,
 		Contested: f.leading != 0 && f.pair.contestedUntil > max(now, f.pair.contactAt+f.length),
 		Bound:     f.promise.Bound(now, f.self), Promise: f.promise.Length(), Pace: f.paceLocked(), Retiming: now < f.longUntil,
 	}

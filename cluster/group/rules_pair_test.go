@@ -159,18 +159,6 @@ func TestLANGivesNoLeaseUnlessAllConditionsHold(t *testing.T) {
 	}
 }
 
-func TestOnlyTheLANSkipsTheStartupHold(t *testing.T) {
-	r := newPairRig(t, heldOnLAN)
-	r.fence.startupHold = true
-	r.fence.pair.vote.SkipHold()
-	if r.fence.campaigns(5) {
-		t.Error("the node campaigns")
-	}
-	if !r.fence.leaseFromLAN(r.now(), true) {
-		t.Error("the LAN gives no lease")
-	}
-}
-
 func TestStandInPromisesNothing(t *testing.T) {
 	r := newPairRig(t, heldOnLAN).standsIn()
 	r.trans.SetHeartbeatHandler(r.respond)

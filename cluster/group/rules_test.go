@@ -137,8 +137,7 @@ package group
 //	gateway's answer counted by arrival        TestLANKeepsOnlyARunningLease, lan.TestAnswerCountsFromTheFirstQuickRepetition
 //	acknowledgement counted by arrival         lan.TestDialogueCountsFromTheAcknowledgedAdvertisement
 //	acknowledgement of a test counted          lan.TestWhichAcknowledgementIsEvidence, found by the simulation
-//	election during a shortened start          TestOnlyTheLANSkipsTheStartupHold
-//	early start beside a recovered owner       tiebreak.TestEarlyStartLeavesTheAddressToAnUnknownOwner
+//	LAN lease during the start-up hold         tiebreak.TestLoneStartWaitsWhateverTheAdvertInt
 //	forged advertisement                       lan.TestOnlyWholeAuthenticAdvertisementsAreRead
 //	taken during a promise, or not under lan   TestLANGivesNoLeaseUnlessAllConditionsHold
 //	silence that proves nothing                lan.TestWhenAStandbyTakesOver, lan.TestPreflightJudgesTheAnswers,

@@ -35,8 +35,7 @@ type View struct {
 	// Leading is set on the leader. Serves is set if the group has addresses.
 	Leading, Serves bool
 	// Blocked is set while this node may not own: it has just started, or it is fenced out.
-	// BlockedOnLAN is the same for a lease from the LAN; see Vote.SkipHold.
-	Blocked, BlockedOnLAN bool
+	Blocked bool
 	// Backed is set while a lease from the voters runs, and OnLAN while one from the LAN runs.
 	Backed, OnLAN bool
 	// Silence is the time since the peer last supported this leader, or was heard as leader.
@@ -77,7 +76,6 @@ type Vote struct {
 	grant atomic.Pointer[Grant]
 	// shunUntil is an instant of boottime.Now.
 	shunUntil atomic.Int64
-	skipsHold atomic.Bool
 
 	mu     sync.Mutex
 	groups map[string]Group // replaced, never modified
@@ -111,13 +109,6 @@ func (v *Vote) Shun(until time.Duration) { v.shunUntil.Store(max(v.shunUntil.Loa
 
 // Shuns reports whether the peer's heartbeats are refused now. It does not block.
 func (v *Vote) Shuns(now time.Duration) bool { return v != nil && int64(now) < v.shunUntil.Load() }
-
-// SkipHold lets the LAN give leases before the start-up hold has ended. That hold waits for news of a
-// recovery, and a recovered owner answers the probes of a takeover.
-func (v *Vote) SkipHold() { v.skipsHold.Store(true) }
-
-// SkipsHold reports whether SkipHold was called. It does not block.
-func (v *Vote) SkipsHold() bool { return v != nil && v.skipsHold.Load() }
 
 // Attach adds a group. The group must not use the grant before that.
 func (v *Vote) Attach(id string, g Group) {

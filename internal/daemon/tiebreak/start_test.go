@@ -9,35 +9,26 @@ import (
 	dt "github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
 
-func withFastAdverts(t *testing.T, test func(p lanPair)) {
-	fast := strings.NewReplacer(" priority", " version 3\n advert_int 0.1\n priority")
-	withFiles(t, dt.LANFaults{}, fast.Replace(dt.File(150)), fast.Replace(dt.File(100)), test)
-}
-
-func TestLoneStartFollowsAShortAdvertInt(t *testing.T) {
-	withFastAdverts(t, func(p lanPair) {
-		p.owner.PowerOff()
-		p.expect(p.standby, timeout*5/2, p.standby.PowerOff()) // the loop may see the addresses one iteration late
-	})
-}
-
-// A service manager starts two daemons a moment apart. keepalived's default would not run the hooks on the first.
-func TestLoneStartWaitsForThePeerByDefault(t *testing.T) {
-	onLAN(t, dt.LANFaults{}, func(p lanPair) {
-		p.owner.PowerOff()
-		if gap := p.gap(dt.VIP, 4*time.Second, p.standby.PowerOff()); gap < 2*time.Second || gap > 3*time.Second {
-			p.t.Errorf("the node serves after %v, want 2 to 3 s", gap)
-		}
-	})
+// The node may have been removed meanwhile, or a service manager starts its peer a moment later.
+func TestLoneStartWaitsWhateverTheAdvertInt(t *testing.T) {
+	for _, interval := range []string{"1", "0.1"} {
+		r := strings.NewReplacer(" priority", " version 3\n advert_int "+interval+"\n priority")
+		withFiles(t, dt.LANFaults{}, r.Replace(dt.File(150)), r.Replace(dt.File(100)), func(p lanPair) {
+			p.owner.PowerOff()
+			if gap := p.gap(dt.VIP, 4*time.Second, p.standby.PowerOff()); gap < 2*time.Second || gap > 3*time.Second {
+				p.t.Errorf("advert_int %s: the node serves after %v, want 2 to 3 s", interval, gap)
+			}
+		})
+	}
 }
 
 // A cluster that was recovered on another machine may need a second to make contact.
-func TestEarlyStartLeavesTheAddressToAnUnknownOwner(t *testing.T) {
-	withFastAdverts(t, func(p lanPair) {
+func TestLoneStartLeavesTheAddressToAnUnknownOwner(t *testing.T) {
+	onLAN(t, dt.LANFaults{}, func(p lanPair) {
 		p.owner.PowerOff()
 		p.LAN.Set(dt.LANFaults{Stranger: dt.VIP})
-		if gap := p.gap(dt.VIP, 3*time.Second, p.standby.PowerOff()); gap < 3*time.Second {
-			p.t.Errorf("the node answers for %v", 3*time.Second-gap)
+		if gap := p.gap(dt.VIP, 5*time.Second, p.standby.PowerOff()); gap < 5*time.Second {
+			p.t.Errorf("the node answers for %v", 5*time.Second-gap)
 		}
 	})
 }

@@ -61,8 +61,6 @@ type Config struct {
 	// Changed is notified when the interfaces may have changed.
 	Changed   *wait.Signal
 	IsVirtual func(netip.Addr) bool
-	// MasterDown is that of lan.Config.
-	MasterDown func() time.Duration
 	Env
 }
 
@@ -110,7 +108,7 @@ func (s *Service) Attach(n *cluster.Node) {
 		Log: c.Log, Now: boottime.Now, Keeper: s.keeper, Node: n, Owner: c.Owners.OwnerOnLAN, Unreached: c.Owners.SetUnreached,
 		Network: cmp.Or[lan.Network](c.Network, lan.Kernel{}), Links: c.Links, Changed: c.Changed, IsVirtual: c.IsVirtual, OfPair: s.ofPair,
 		Obstacle: func() error { return onlyARP(c.File()) }, Waived: s.waived,
-		MasterDown: c.MasterDown, StationFile: filepath.Join(c.DataDir, stationFile),
+		StationFile: filepath.Join(c.DataDir, stationFile),
 	})
 }
 

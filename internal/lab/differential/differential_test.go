@@ -79,7 +79,6 @@ func TestFormerFindings(t *testing.T) {
 		"status notices the owner's second port":                  "two LANs with heartbeats on the first: the port of n1 is blocked on the second link",
 		"status notices the standby's second port":                "two LANs with heartbeats on the first: the port of n2 is blocked on the second link",
 		"the pair knows of a gateway that failed earlier":         "one LAN: the gateway fails; n2 loses power",
-		"a lone start follows the file":                           "one LAN: n2 loses power; n1 is killed; n1 is restarted",
 		"a LAN for VRRP lets a standby take over":                 "no forwarding with port security: the switch passes only VRRP; the tie-breaker is tested; n2 loses power",
 		"and keeps one owner in one-way loss":                     "one LAN: the switch passes only VRRP; the peer does not hear n2",
 		"an owner without a disk refuses a change":                "register: n1 is drained; the disk of n2 is read-only",

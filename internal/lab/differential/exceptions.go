@@ -12,6 +12,7 @@ type exception int
 
 const (
 	lostPeerAndGateway exception = iota + 1
+	loneStart
 	portWithoutArbiter
 	partialGroup
 	deafSurvivor
@@ -30,13 +31,8 @@ func goneAfter(timeout time.Duration) time.Duration {
 }
 
 // startupHold is how long a daemon that starts without its peer waits to hear of a recovery, and
-// then for its peer. With the advert_int of the routers it gets no more time than for a takeover.
-func (c *conditions) startupHold() time.Duration {
-	if c.defaultAdverts {
-		return 2*time.Second + c.timeout
-	}
-	return 0
-}
+// then for its peer.
+func (c *conditions) startupHold() time.Duration { return 2*time.Second + c.timeout }
 
 // diskRetest is how soon a daemon notices that its disk can be written again.
 const diskRetest = 2 * time.Second
@@ -184,11 +180,12 @@ func (j *judge) excuses(a *address, node int) bool {
 		// Probes do not say who can serve more. VRRP itself would not work on such a LAN.
 		probesFallShort = j.hindered.within(retest) && a.lastOwner != node || peerHasGroup && c.advertsDropped && !c.hasPeer()
 	)
-	if starts(node) || probesFallShort {
+	if probesFallShort {
 		return true
 	}
 	for e, applies := range [...]bool{
 		lostPeerAndGateway: needsGateway && !c.hasGateway(node),
+		loneStart:          starts(node),
 		portWithoutArbiter: peerSeemsWell && (a.link != 0 || !c.hasGateway(node)),
 		partialGroup:       peerHasGroup && (j.distrusted[node] || slices.ContainsFunc(j.ordered, cannotServe)),
 		thirdMachine:       (c.stranger || c.gateway.proxies) && !j.met[node],

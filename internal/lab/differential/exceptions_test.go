@@ -10,6 +10,7 @@ import (
 // examples has a sequence that needs each exception.
 var examples = map[exception]string{
 	lostPeerAndGateway: "one LAN: the host of n1 and the gateway dies",
+	loneStart:          "one LAN: n2 loses power; n1 is killed; n1 is restarted",
 	portWithoutArbiter: "two LANs with heartbeats on the first: the port of n1 is blocked on the second link",
 	partialGroup:       "two LANs: the check of n1 fails; n2 loses its carrier and address on the second link",
 	deafSurvivor:       "one LAN: n2 loses power; n1 receives nothing; n2 gets the higher priority; n2 boots; after 15s n2 gets its old priority",

@@ -29,9 +29,8 @@ type layout struct {
 	// fixed is the heartbeat timeout, if it is not Timeout. auto lets pauses raise it.
 	fixed time.Duration
 	auto  bool
-	// defaultAdverts means that the file lacks the advert_int of the routers. keepalived would then wait over 3 s
-	// after its start, so the pair may too.
-	defaultAdverts bool
+	// fastAdverts means that the file has the advert_int of the routers instead of the default.
+	fastAdverts bool
 	// securesARP is port security that drops ARP probes. securesTypes drops unknown EtherTypes too.
 	securesARP, securesTypes bool
 	// neighbours adds a second pair with the same secret.
@@ -61,16 +60,16 @@ var basicLayouts = []*layout{
 	{name: "own cable", subnets: []netip.Prefix{front, back}, cable: true, instances: []instance{{0, 1, 1}}},
 	{name: "routers", subnets: []netip.Prefix{front, back}, noGateway: true, synced: true, instances: []instance{{0, 1, 1}, {1, 1, 1}}},
 	{name: "no gateway", subnets: []netip.Prefix{front}, noGateway: true, instances: []instance{{0, 1, 0}}},
-	{name: "IPv6", subnets: []netip.Prefix{front6}, instances: []instance{{0, 2, 1}}},
+	{name: "IPv6", subnets: []netip.Prefix{front6}, fastAdverts: true, instances: []instance{{0, 2, 1}}},
 	{name: "two groups", subnets: []netip.Prefix{front}, separate: true, instances: []instance{{0, 1, 0}, {0, 19, 1}}},
-	{name: "register", subnets: []netip.Prefix{front}, register: true, defaultAdverts: true, instances: []instance{{0, 1, 0}}},
+	{name: "register", subnets: []netip.Prefix{front}, register: true, instances: []instance{{0, 1, 0}}},
 }
 
 var layouts = append(slices.Clip(basicLayouts),
 	variant("one LAN", "at 30ms", func(l *layout) { l.fixed = 30 * time.Millisecond }),
-	variant("no forwarding", "at 100ms", func(l *layout) { l.fixed = 100 * time.Millisecond }),
+	variant("no forwarding", "at 100ms", func(l *layout) { l.fixed, l.fastAdverts = 100*time.Millisecond, true }),
 	variant("no forwarding", "at 1s", func(l *layout) { l.fixed = time.Second }),
-	variant("one LAN", "at auto", func(l *layout) { l.auto, l.defaultAdverts = true, true }),
+	variant("one LAN", "at auto", func(l *layout) { l.auto = true }),
 	variant("two LANs", "with heartbeats on the first", func(l *layout) { l.talkOnFirst = true }),
 	variant("one LAN", "with a second pair", func(l *layout) { l.neighbours = true }),
 	variant("no forwarding", "with port security", func(l *layout) { l.securesARP = true }),
@@ -160,7 +159,7 @@ func (l *layout) file(node int, raised bool) string {
 	}
 	for i, in := range l.instances {
 		fmt.Fprintf(&text, "vrrp_instance V%d {\n interface %s\n virtual_router_id %d\n priority %d\n", i, linkNames[in.link], i+1, in.priority(node, raised))
-		if !l.defaultAdverts { // a move back waits as long as by default
+		if l.fastAdverts { // a move back waits as long as by default
 			fmt.Fprintf(&text, " version 3\n advert_int %.2f\n preempt_delay 3\n", l.advertEvery().Seconds())
 		}
 		if i == 0 {

@@ -106,7 +106,7 @@ end:	do
 	/* faults */
 	:: d_step { !gone[i] -> gone[i] = 1; linked[i] = 0; question[i] = 0; acked[i] = 0 }
 	:: d_step { linked[i] -> linked[i] = 0 }
-	/* The daemon restarts, with the shortest start-up hold. */
+	/* The daemon restarts, and waits for at least a timeout. */
 	:: d_step { i == 0 && !gone[i] && !dismisser[i] && lease[i] > orphan[i] ->
 		orphan[i] = lease[i]; lease[i] = 0; stance[i] = IDLE; linked[i] = 0; question[i] = 0; acked[i] = 0;
 #ifndef NO_WAIT_AFTER_START

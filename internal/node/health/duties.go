@@ -38,16 +38,6 @@ func masterDown(in *config.Instance) time.Duration {
 	return time.Duration(adverts)*in.AdvertInt + time.Duration(256-in.Priority)*in.AdvertInt/256
 }
 
-// ShortestMasterDown returns how soon after its start keepalived would serve some instance of a file alone,
-// if that is sooner than by default.
-func ShortestMasterDown(file *config.Config) time.Duration {
-	shortest := defaultMasterDown
-	for _, in := range file.InstancesByName() {
-		shortest = min(shortest, masterDown(in))
-	}
-	return shortest
-}
-
 // DutiesOf reads the duties for the instances of a group from a file.
 func DutiesOf(file *config.Config, instances []state.Instance) (d Duties) {
 	filed := file.InstancesByName()

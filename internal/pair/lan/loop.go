@@ -103,14 +103,14 @@ func (e *episode) gatewayIsSilent(r round) bool {
 // step runs one iteration, and returns when the next is due. It reads the clock before the sockets,
 // so a process that was paused knows of every frame up to that instant.
 func (l *loop) step(hello bool) (due time.Duration) {
-	due = l.endHold()
 	r := l.survey()
+	due = r.now + time.Hour
 	replies := l.receive(r)
 	l.heedStop(r)
 	apart := r.overdue || l.peer.has(overdue) && l.hearsPeer(r)
 	switch {
 	case len(r.groups) > 0 && apart:
-		due = min(due, l.contend(r, hello, replies))
+		due = l.contend(r, hello, replies)
 	case r.promise != 0 && (hello || replies):
 		l.advertise(r, nil, hello)
 		fallthrough
@@ -125,23 +125,6 @@ func (l *loop) step(hello bool) (due time.Duration) {
 		k.apart = l.episode != nil
 		k.silent = k.apart && l.episode.gatewayIsSilent(r)
 	})
-	return due
-}
-
-// endHold lets a new process stand in as soon as a VRRP router with its file would take over, and returns
-// when that is due. The probes take one timeout, and a lease of the last process may run for another.
-func (l *loop) endHold() (due time.Duration) {
-	vote, now := l.cfg.Keeper.Vote(), l.cfg.Now()
-	if vote.SkipsHold() {
-		return now + time.Hour
-	}
-	var promise time.Duration
-	for _, g := range vote.Groups() {
-		promise = max(promise, g.View().Promise)
-	}
-	if due = l.started + max(promise, l.cfg.MasterDown()-promise); now >= due {
-		vote.SkipHold()
-	}
 	return due
 }
 
@@ -177,7 +160,7 @@ func (l *loop) survey() round {
 		}
 		standby = standby || w.isStandby()
 		// A process that has just started says nothing of a group. Its predecessor's lease may still run.
-		if w.view.Voter == grant.Voter && !w.view.BlockedOnLAN {
+		if w.view.Voter == grant.Voter && !w.view.Blocked {
 			r.groups = append(r.groups, w)
 			r.overdue = r.overdue || w.view.Quiet() || w.view.OnLAN
 		}

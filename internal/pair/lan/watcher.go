@@ -62,8 +62,6 @@ type Config struct {
 	Obstacle func() error
 	// Waived reports whether an operator has told this node that a carrier is enough, before the pair could agree on it.
 	Waived func() bool
-	// MasterDown returns how long a VRRP router with this node's file would wait for its peer after a start.
-	MasterDown func() time.Duration
 	// StationFile is where the peer's Stations are stored.
 	StationFile string
 	// Unreached receives the addresses at which clients cannot reach this node, with the reasons.
