@@ -126,7 +126,7 @@ func (f pairFacts) allCurrent(voters []string) bool {
 func (f pairFacts) peerMayStandIn(c raft.Configuration) bool {
 	p := f.state.Pair
 	onLAN := func(s raft.Server) bool {
-		return state.IsThirdVoter(string(s.ID)) && (string(s.ID) != p.Voter() || p.Tiebreak.Mode == state.TiebreakLAN)
+		return state.IsThirdVoter(string(s.ID)) && (string(s.ID) != p.Voter() || p.Tiebreak.Mode.StandsIn())
 	}
 	return slices.ContainsFunc(c.Servers, onLAN) && !f.allCurrent(nodeVoters(c))
 }
@@ -135,7 +135,7 @@ func (f pairFacts) peerMayStandIn(c raft.Configuration) bool {
 // address would be silent until the peer has the old group's new list.
 func (f pairFacts) refuseRegrouping(c state.Command) error {
 	s := f.state
-	if s.Pair.Tiebreak.Mode != state.TiebreakLAN || !f.status.Active || f.status.InTouch {
+	if !s.Pair.Tiebreak.Mode.StandsIn() || !f.status.Active || f.status.InTouch {
 		return nil
 	}
 	next, err := s.Apply(c, s.Version+1) // an invalid command gets its own refusal from the log

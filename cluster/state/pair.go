@@ -26,7 +26,12 @@ const (
 	TiebreakLAN TiebreakMode = "lan"
 	// TiebreakRegister gives the vote to the node that first creates a cell in a store.
 	TiebreakRegister TiebreakMode = "register"
+	// TiebreakCloud is like TiebreakLAN, but a cloud provider's API decides. It needs CloudLevel.
+	TiebreakCloud TiebreakMode = "cloud"
 )
+
+// StandsIn reports whether a node may own without its peer and without the third vote.
+func (m TiebreakMode) StandsIn() bool { return m == TiebreakLAN || m == TiebreakCloud }
 
 // NoGateway is the Tiebreak.Gateway with which a carrier on the interface is enough.
 const NoGateway = "none"
@@ -71,7 +76,7 @@ var randomName = regexp.MustCompile(`^[A-Za-z0-9]{8,64}$`)
 
 func (t Tiebreak) valid() bool {
 	switch t.Mode {
-	case TiebreakOff, TiebreakAuto, TiebreakOwner:
+	case TiebreakOff, TiebreakAuto, TiebreakOwner, TiebreakCloud:
 		return t == Tiebreak{Mode: t.Mode}
 	case TiebreakLAN:
 		ip, err := netip.ParseAddr(t.Gateway)

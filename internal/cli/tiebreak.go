@@ -100,7 +100,7 @@ func printTiebreak(w io.Writer, t *api.Tiebreak, healthy bool) {
 
 // promiseNow states the tie-breaker's promise as a fact only while the pair could keep it.
 func promiseNow(t *api.Tiebreak, healthy bool) string {
-	coversEitherNode := t.Mode == string(state.TiebreakLAN) || t.Mode == string(state.TiebreakRegister)
+	coversEitherNode := state.TiebreakMode(t.Mode).StandsIn() || t.Mode == string(state.TiebreakRegister)
 	switch {
 	case t.Away != nil:
 		return t.Away.Name + " is missing, so the pair survives no further loss"

@@ -57,7 +57,7 @@ func newLoop(k *Keeper) *loop {
 		l.record = record
 	}
 	// The last process may have had a lease as an unsaved holder. This one tells no other stance until that has ended.
-	if r := l.record; r.Series != 0 && r.Stance != Holder && r.Tiebreak.Mode != state.TiebreakLAN {
+	if r := l.record; r.Series != 0 && r.Stance != Holder && !r.Tiebreak.Mode.StandsIn() {
 		l.saving.retryAt = k.cfg.Now() + surveyOf(k.vote.Groups(), r.Voter()).promise
 	}
 	return l
@@ -200,7 +200,7 @@ func (l *loop) grant(in inputs) {
 	current := in.tried && !outdated
 	holds := r.Stance == Holder && !l.rest.running && current
 	l.vote.Set(Grant{
-		Voter: r.Voter(), LAN: r.Tiebreak.Mode == state.TiebreakLAN && !sole,
+		Voter: r.Voter(), LAN: r.Tiebreak.Mode.StandsIn() && !sole,
 		Held: holds && l.saving.synced, Unsaved: holds && !l.saving.synced,
 	})
 }

@@ -61,9 +61,9 @@ func (k *Keeper) sightingLasts() time.Duration {
 	return max(sightingLasts, 2*k.host.State().Heartbeat.Current)
 }
 
-// Guessing reports whether the peer is silent under the LAN tie-breaker.
+// Guessing reports whether the peer is silent under a tie-breaker with stand-ins.
 func (s Status) Guessing() bool {
-	return s.Active && s.Absent && s.Pair.Tiebreak.Mode == state.TiebreakLAN
+	return s.Active && s.Absent && s.Pair.Tiebreak.Mode.StandsIn()
 }
 
 // KeepToken keeps a join token that this node cannot commit without its peer. It replaces an earlier one.

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
@@ -33,7 +32,7 @@ func (srv *Server) leases(w http.ResponseWriter, r *http.Request) {
 		changed := srv.Node.Changed()
 		standing, view := t.Group.Standing(), t.Owner.View()
 		known := srv.Node.Known()
-		l := api.Lease{Group: t.Name, Term: standing.Term, Unfenced: known.Tiebreak.Mode == state.TiebreakLAN && len(known.Nodes) == 2}
+		l := api.Lease{Group: t.Name, Term: standing.Term, Unfenced: known.Tiebreak.Mode.StandsIn() && len(known.Nodes) == 2}
 		next := leaseResend
 		if left := standing.LeaseUntil - boottime.Now(); left > 0 && standing.Leading && view.Owning && view.Term == standing.Term {
 			l.Owner, l.End = true, standing.LeaseUntil.Seconds()

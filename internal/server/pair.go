@@ -69,9 +69,9 @@ func (srv *Server) viewWithoutPeer(t GroupView, seen ownershipView) ownershipVie
 // survivorTokenTTL limits a token that is only in this process's memory, and cannot be revoked.
 const survivorTokenTTL = time.Hour
 
-// awayPeer returns the silent peer of a pair under the LAN tie-breaker, or nil.
+// awayPeer returns the silent peer of a pair under a tie-breaker with stand-ins, or nil.
 func (srv *Server) awayPeer() *api.AwayPeer {
-	if t := srv.tiebreak(); t != nil && t.Mode == string(state.TiebreakLAN) {
+	if t := srv.tiebreak(); t != nil && state.TiebreakMode(t.Mode).StandsIn() {
 		return t.Away
 	}
 	return nil
