@@ -89,7 +89,8 @@ func New(s configfile.Settings, env Env) (_ *Daemon, err error) {
 	if d.data, err = store.OpenDataDir(d.file.Config().Raft.DataDir); err != nil {
 		return nil, dataDirHint(err)
 	}
-	d.file.Keep(d.data)
+	stored, err := d.data.Identity() // ownIdentity reports the error
+	d.file.Keep(d.data, err == nil && stored.HasLog)
 	c := d.file.Config()
 	d.initial = c.Raft
 	opened := d // a return with an error sets d to nil

@@ -47,18 +47,27 @@ func (d *Daemon) Reload(ctx context.Context, in api.ReloadRequest) (api.ReloadRe
 	plan, err := d.planHere(ctx, in)
 	if err == nil {
 		err = d.apply(ctx, plan)
+		if err != nil && in.Stage == "" && mayPassLater(err) {
+			d.file.Defer(plan.Reading)
+			err = deferred(err)
+		}
 	}
 	if err != nil {
 		d.file.Refuse(err)
 		d.log.Error("reload changed nothing", "file", plan.Path, "error", err)
 		return d.resultOf(plan, err)
 	}
+	return d.reloaded(plan), nil
+}
+
+// reloaded logs and describes a plan that is in force.
+func (d *Daemon) reloaded(plan *reloadPlan) api.ReloadResult {
 	result, _ := d.resultOf(plan, nil)
 	d.log.Info("reloaded", "file", plan.Path, "changes", strings.Join(result.Here, "; "), "cluster_changes", strings.Join(result.Changes, "; "))
 	for _, w := range slices.Concat(d.delays(plan), plan.Pending) { // an operator who sent SIGHUP sees only the log
 		d.log.Warn("configuration", "reason", w)
 	}
-	return result, nil
+	return result
 }
 
 // planHere reads the file and runs the checks that need no leader. The plan is never nil.

@@ -159,6 +159,7 @@ func TestPriorityReloadsWithoutAQuorum(t *testing.T) {
 		if _, err := all[2].Reload(withSecond(10)); err == nil {
 			t.Error("a new address was accepted without a leader")
 		}
+		all[2].WriteConfig(daemontest.File(200)) // the operator takes the edit back
 		heal()
 		w.AwaitOwner(daemontest.VIP, all[2])
 	})

@@ -66,6 +66,7 @@ func (d *Daemon) clusterTasks(s *supervisor, ready func()) []task {
 		{"restart", phaseOwnership, infallible(d.member.AwaitRestart)},
 		{"lease timers", phaseCluster, infallible(d.runners.Deadlines.Run)},
 		{"configuration base", phaseCluster, infallible(d.file.Follow)},
+		{"edited file", phaseOwnership, infallible(d.proposeEdits)},
 		{"migration", phaseCluster, infallible(d.followMigration)},
 		{"dead nodes", phaseCluster, infallible(d.server.RemoveDead)},
 		{"announcers", phaseConnections, infallible(func(ctx context.Context) { d.observers.Announcers.Run(ctx.Done()); <-ctx.Done() })},

@@ -12,6 +12,8 @@ import (
 // loops take File.mu.
 type drift struct {
 	last atomic.Pointer[[]string]
+	// ahead is set while the differences come from an edit of the file.
+	ahead atomic.Bool
 
 	mu    sync.Mutex
 	cache placement.Drift
@@ -25,12 +27,14 @@ func (f *File) Drift() (lines []string) {
 	f.drift.mu.Lock()
 	s := f.cluster.State()
 	f.mu.Lock()
-	c, path := f.config, f.path
+	c, path, unshared := f.config, f.path, f.read.Unshared
 	f.mu.Unlock()
 	if s.Founded() && path != "" {
 		lines = f.drift.cache.Lines(s, c, placement.HeartbeatOf(c))
 	}
-	same := slices.Equal(f.LastDrift(), lines)
+	migrating := Migrated(c) && c.Stage.SpeaksVRRP() // each stage reads the file differently
+	ahead := (len(lines) > 0 || unshared) && !migrating && f.aheadOfCluster(c, unshared)
+	same := f.drift.ahead.Swap(ahead) == ahead && slices.Equal(f.LastDrift(), lines)
 	f.drift.last.Store(new(lines))
 	f.drift.mu.Unlock()
 	if !same {

@@ -11,7 +11,7 @@ import (
 
 func TestDriftIsComparedOutsideTheOwnerLoop(t *testing.T) {
 	f := Open(Settings{ConfigPath: writeFile(t, "vrrp_instance A {\nvirtual_router_id 1\n}\n")}, slog.New(slog.DiscardHandler))
-	f.Keep(&memory{})
+	f.Keep(&memory{}, true)
 	if err := f.Join(&leader{state: &state.State{ClusterID: "c"}}); err != nil {
 		t.Fatal(err)
 	}

@@ -37,7 +37,7 @@ type Store interface {
 // while they call other components.
 type File struct {
 	// Applied is notified when a configuration takes effect. Changed is notified then too, and when
-	// the result of Refused or LastDrift changes.
+	// the result of NotInForce or LastDrift changes.
 	Applied, Changed wait.Signal
 
 	settings Settings
@@ -62,6 +62,7 @@ type File struct {
 	offered *offer
 	// pending is Reading.Pending of the configuration in effect.
 	pending []string
+	edit    edit
 }
 
 // Open reads the file for the first time. Errors and missing items do not prevent the node from
@@ -77,33 +78,42 @@ func Open(s Settings, log *slog.Logger) *File {
 }
 
 // Keep saves the configuration in effect to the data directory. If the file has errors, Keep loads
-// the last good configuration from there.
-func (f *File) Keep(kept Store) {
+// the last good configuration from there. member says that the node has run in its cluster before.
+func (f *File) Keep(kept Store, member bool) {
 	f.store = kept
+	var last Snapshot
+	if err := kept.LastConfig(&last); err != nil {
+		last = Snapshot{} // keep replaces it
+	}
 	if f.refused == nil {
+		if f.read.Unshared = member && f.editedSince(last, f.config); f.read.Unshared {
+			f.edit.due = new(f.read)
+		}
 		f.keep(f.read)
 		return
 	}
-	var last Snapshot
-	if err := kept.LastConfig(&last); err != nil || len(last.Files) == 0 {
+	if len(last.Files) == 0 {
 		return
 	}
-	options := f.settings.options()
-	options.FS, options.MayCome = replay{last}, true
-	c, diags := config.Load(last.Path, options)
-	if c == nil {
-		f.log.Error("the last configuration cannot be used either", "error", &ConfigError{last.Path, diags})
+	c, err := f.replayed(last, f.settings.Stage)
+	if err != nil {
+		f.log.Error("the last configuration cannot be used either", "error", err)
 		return
 	}
-	f.config, f.read, f.unusable = f.settings.override(c), last, false
+	f.config, f.read, f.unusable = c, last, false
 	f.fallback = "this node runs with its last good configuration, of " + last.At.UTC().Format("2006-01-02 15:04:05 MST")
 }
 
 // keep writes a snapshot to the data directory if it has changed.
 func (f *File) keep(now Snapshot) {
 	var last Snapshot
-	if err := f.store.LastConfig(&last); err == nil && last.same(now) || len(now.Files) == 0 {
+	stored := f.store.LastConfig(&last) == nil && !last.At.IsZero()
+	unchanged := last.same(now) && last.Unshared == now.Unshared
+	if stored && (unchanged || len(now.Files) == 0) {
 		return
+	}
+	if now.At.IsZero() { // the node has no file, so a later one is an edit
+		now.At = time.Now().Round(time.Second)
 	}
 	if err := f.store.WriteLastConfig(now); err != nil {
 		f.log.Error("cannot save the last good configuration", "error", err)
@@ -132,7 +142,7 @@ func (f *File) Fault() string {
 // accepts it. It reports whether the file was applied.
 func (f *File) ApplyIfFixed(fit func(*config.Config) bool) bool {
 	f.mu.Lock()
-	waits := f.fallback != ""
+	waits, last := f.fallback != "", f.read
 	f.mu.Unlock()
 	if !waits {
 		return false
@@ -141,7 +151,11 @@ func (f *File) ApplyIfFixed(fit func(*config.Config) bool) bool {
 	if err != nil || !fit(r.Config) {
 		return false
 	}
+	r.of.Unshared = f.cluster != nil && f.editedSince(last, r.Config)
 	f.Apply(r)
+	if r.of.Unshared {
+		f.Defer(r)
+	}
 	return true
 }
 
@@ -199,6 +213,7 @@ func (f *File) Config() *config.Config {
 
 // Apply applies a configuration that Read returned.
 func (f *File) Apply(r Reading) {
+	r.of.Unshared = r.of.Unshared || len(r.Pending) > 0
 	f.mu.Lock()
 	f.takeLocked(r)
 	f.mu.Unlock()
@@ -208,6 +223,7 @@ func (f *File) Apply(r Reading) {
 func (f *File) takeLocked(r Reading) {
 	f.config, f.path, f.read, f.loadedAt = r.Config, r.Path, r.of, time.Now()
 	f.refused, f.fallback, f.unusable, f.offered, f.pending = nil, "", false, nil, r.Pending
+	f.edit = edit{}
 }
 
 func (f *File) taken(r Reading) {
@@ -221,7 +237,7 @@ func (f *File) Refuse(err error) {
 	defer f.Changed.Notify()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.refused = err
+	f.refused, f.edit.obstacle = err, ""
 }
 
 // Status returns the state of the file for operators.
@@ -303,7 +319,8 @@ func (f *File) Follow(ctx context.Context) {
 		changed := f.cluster.Changed()
 		s, c := f.cluster.State(), f.Config()
 		f.Drift()
-		if s.Founded() && (seen.config != c || !placement.Same(seen.instances, s.Instances) || seen.heartbeat != s.Heartbeat.Configured) {
+		// A starting node replays old states, and an edit that reverts a change matches one of them.
+		if s.Founded() && !f.HasDue() && (seen.config != c || !placement.Same(seen.instances, s.Instances) || seen.heartbeat != s.Heartbeat.Configured) {
 			seen.instances, seen.config, seen.heartbeat = s.Instances, c, s.Heartbeat.Configured
 			f.noteAgreement(s, c)
 		}

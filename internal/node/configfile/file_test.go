@@ -56,7 +56,7 @@ func (m *memory) LastConfig(into any) error {
 // those who have the file's must not wait for them.
 func TestFileLockIsNotHeldDuringCallbacks(t *testing.T) {
 	f := Open(Settings{ConfigPath: writeFile(t, "vrrp_instance A {\nvirtual_router_id 1\n}\n")}, slog.New(slog.DiscardHandler))
-	f.Keep(&memory{})
+	f.Keep(&memory{}, true)
 	if err := f.Join(curious{t, f}); err != nil {
 		t.Fatal(err)
 	}
@@ -108,7 +108,7 @@ func TestBrokenFileStartsWithTheLastGoodConfiguration(t *testing.T) {
 	write(t, part, "vrrp_script chk {\nscript /not/there/yet\n}\n")
 	open := func(m *memory) *File {
 		f := Open(Settings{ConfigPath: path}, slog.New(slog.DiscardHandler))
-		f.Keep(m)
+		f.Keep(m, true)
 		return f
 	}
 	kept := &memory{}

@@ -58,7 +58,7 @@ func TestFileAppliesAtomicallyWithTheClusterChange(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			path := writeFile(t, old)
 			f := Open(Settings{ConfigPath: path}, slog.New(slog.DiscardHandler))
-			f.Keep(&memory{})
+			f.Keep(&memory{}, true)
 			l := tt.leader
 			l.state, l.f = &state.State{ClusterID: "c"}, f
 			if err := f.Join(&l); err != nil {

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
@@ -15,6 +16,8 @@ type Snapshot struct {
 	At    time.Time           `json:"at"` // when it first took effect
 	Files map[string]string   `json:"files"`
 	Globs map[string][]string `json:"globs,omitempty"` // patterns of includes
+	// Unshared is set if the text took effect on this node before the cluster had accepted it.
+	Unshared bool `json:"unshared,omitempty"`
 }
 
 func (s Snapshot) same(o Snapshot) bool {
@@ -45,6 +48,17 @@ func (r *recorder) Glob(pattern string) ([]string, error) {
 		r.Globs[pattern] = names
 	}
 	return names, err
+}
+
+// replayed loads the configuration of a snapshot.
+func (f *File) replayed(s Snapshot, stage config.Stage) (*config.Config, error) {
+	options := f.settings.options()
+	options.FS, options.MayCome, options.Stage = replay{s}, true, stage
+	c, diags := config.Load(s.Path, options)
+	if c == nil {
+		return nil, &ConfigError{s.Path, diags}
+	}
+	return f.settings.override(c), nil
 }
 
 // replay is a file system that serves only the files of a snapshot.

@@ -48,13 +48,8 @@ func (f *File) Staged(stage config.Stage) (Reading, error) {
 	f.mu.Lock()
 	read := f.read
 	f.mu.Unlock()
-	options := f.settings.options()
-	options.FS, options.MayCome, options.Stage = replay{read}, true, stage
-	c, diags := config.Load(read.Path, options)
-	if c == nil {
-		return Reading{}, &ConfigError{read.Path, diags}
-	}
-	return Reading{Config: f.settings.override(c), Path: read.Path, of: read}, nil
+	c, err := f.replayed(read, stage)
+	return Reading{Config: c, Path: read.Path, of: read}, err
 }
 
 // Restage changes the stage on this node only. It must not run during a reload.
