@@ -24,8 +24,10 @@ func (n *Node) handleHello(ctx context.Context, in Greeting) (any, error) {
 	if leader != "" {
 		at = n.port.Book.Where(leader, at)
 	}
+	// A node of a pair that stops lets its starting peer wait, because both may be restarting.
+	current := successor == nil && n.epochs.asked.Load() && !n.opts.Pair.Status().Own.Stopping
 	return Hello{
-		Epoch: own, Founding: n.epochs.founds(), Out: successor != nil, Current: successor == nil && n.epochs.asked.Load(),
+		Epoch: own, Founding: n.epochs.founds(), Out: successor != nil, Current: current,
 
 		NodeID: id.NodeID, Name: id.Name, ClusterID: id.ClusterID, Level: state.FeatureLevel,
 		Founded: n.start.hasLog || n.State().Founded() || n.group.Position().Index > 0,

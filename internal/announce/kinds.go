@@ -1,6 +1,7 @@
 package announce
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -73,7 +74,7 @@ func (a *Announcers) kindOf(file *config.Config, by config.Announcer, instance s
 			}
 		}
 	case config.AnnounceExec:
-		k.timeout = file.Raft.HookTimeout
+		k.timeout = cmp.Or(file.Raft.HookTimeout, time.Minute)
 		k.settings = [2]any{by.Driver.Argv, file.Global}
 		k.open = func() Driver {
 			p := a.process(title(by), k.timeout, message.Settings{}, func() (script.Command, error) {

@@ -73,25 +73,17 @@ func TestReloadOfAnInvalidFileChangesNothingAndIsReported(t *testing.T) {
 	})
 }
 
-func TestOnlyAReloadOfANewerFileChangesTheCluster(t *testing.T) {
+func TestOnlyANewerFileChangesTheCluster(t *testing.T) {
 	testutil.Long(t)
 	const added, removed = "instance WEB: address 192.0.2.101/24 added", "instance WEB: address 192.0.2.101/24 removed"
 	operate(t, func(o operator) {
 		n1, n2, n3 := o.startThree(oneAddress)
-		n2.WriteConfig(twoAddresses)
-		n2.Stop()
-		n2.Start()
-		o.awaitMember(n2, drifts("192.0.2.101/24"))
-		o.run(n2, "status", "drift: instance WEB: address 192.0.2.101/24 is in the file only")
-		if m := o.Owner(vip(1)); m != nil {
-			o.t.Errorf("a start has put the new address on %v", m)
-		}
-
 		o.reload(n2, twoAddresses, added)
 		o.AwaitOwner(vip(1), n1)
 		o.awaitMember(n2, func(n api.Node) bool { return len(n.Drift) == 0 })
 		o.awaitMember(n1, drifts("in the cluster only"))
 		o.awaitMember(n3, drifts("in the cluster only"))
+		o.run(n3, "status", "drift: instance WEB: address 192.0.2.101/24 is in the cluster only")
 
 		// An older file needs --force, also after a restart and another edit.
 		older := []string{"the file would undo changes of the cluster", added, "--force"}

@@ -116,7 +116,7 @@ func Default(hostName string) *Config {
 			HeartbeatTimeout: defaultHeartbeat,
 			Guard:            "auto",
 			Ownership:        Together,
-			HookTimeout:      time.Minute,
+			HookWait:         10 * time.Second,
 			DSCP:             qos.NetworkControl,
 		},
 		Startup:  Once{Timeout: 10 * time.Second},

@@ -415,8 +415,10 @@ type Raft struct {
 	GuardPinDir string
 	// DirectRouting has the services for which this node is a real server.
 	DirectRouting []DirectService
-	// HookTimeout is the time after which a hook is killed, 1 s to 1 h. Default 60 s.
+	// HookTimeout is the time after which a hook is killed, 1 s to 1 h. It is 0 if the file has none.
 	HookTimeout time.Duration
+	// HookWait limits how long the hooks of a successor wait for those of the previous owner.
+	HookWait time.Duration
 	// DSCP marks the packets between members, 0 to 63.
 	DSCP int
 	// Knock is "on", "off", or "" for the cluster's setting; see Knocks.

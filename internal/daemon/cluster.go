@@ -129,7 +129,7 @@ func (d *Daemon) describe(h *health.NodeReport) {
 		h.DiskFault = d.node.DiskFault()
 		h.NoKnock, h.Knocks = !d.file.Config().Raft.Knocks(d.node.Known().Settings), d.knocker.Results()
 	}
-	h.Drift, h.ConfigError = d.file.LastDrift(), d.file.Refused()
+	h.Drift, h.ConfigError = d.file.LastDrift(), d.file.NotInForce()
 	h.Announcers = d.observers.Announcers.Status()
 	h.Connections = d.connections.Status()
 	if d.kernel.Guard != nil {

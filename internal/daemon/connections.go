@@ -20,6 +20,7 @@ func (d *Daemon) openConnections() {
 		File: d.file.Config, Log: d.log, Now: boottime.Now, Snapshots: &d.snapshots,
 	})
 	d.connections.Routes(d.member.Peers)
+	d.observers.HookRoutes(d.member.Peers, func(group string) bool { return d.stopping.Load() && d.connections.Progress(group).Draining > 0 })
 }
 
 // connectionsNode implements connections.Node.

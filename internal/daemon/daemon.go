@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/netip"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster"
@@ -70,6 +71,7 @@ type Daemon struct {
 	inputs, snapshots wait.Signal
 
 	leave     context.CancelFunc
+	stopping  atomic.Bool
 	reloading wait.Mutex // one reload at a time: the last one wins everywhere
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/raftvip/raftvip/internal/node/knock"
 	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/server"
+	"github.com/raftvip/raftvip/internal/sys/systemctl"
 	"github.com/raftvip/raftvip/internal/sys/systemd"
 	"github.com/raftvip/raftvip/internal/sys/tcpport"
 )
@@ -34,6 +35,8 @@ type Env struct {
 	Units     service.Manager
 	Sockets   service.Sockets
 	Knocks    knock.Network
+	// ShuttingDown, which may be nil, reports whether the whole machine is stopping.
+	ShuttingDown func(context.Context) bool
 
 	// For the fields below, the zero value means the real machine.
 	Files    *config.Options
@@ -65,6 +68,7 @@ func Linux(log *slog.Logger) Env {
 	return Env{
 		Log: log, Machine: linux{}, Network: linux{}, Addresses: advertise.Linux{}, Inspector: server.Linux{},
 		Service: systemd.Socket{}, Units: service.Systemd{}, Sockets: &tcpport.Diag{}, Knocks: knock.Linux{},
+		ShuttingDown: systemctl.ShuttingDown,
 	}
 }
 

@@ -21,9 +21,9 @@ func (d *Daemon) Run(ctx context.Context, ready func()) error {
 		return err
 	}
 	defer d.observers.ServeHooks()()
-	s := newSupervisor(ctx)
+	s := newSupervisor(context.WithoutCancel(ctx))
 	d.leave = s.shutDown
-	tasks := d.commonTasks(s, ln)
+	tasks := append(d.commonTasks(s, ln), task{"stop", phaseOwnership, infallible(func(running context.Context) { d.awaitStop(running, ctx.Done()) })})
 	if d.node != nil {
 		tasks = append(tasks, d.clusterTasks(s, ready)...)
 	} else {

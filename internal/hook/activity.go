@@ -10,7 +10,7 @@ import (
 )
 
 // activity knows in which ownership groups the commands of a new state are running. Retries do not
-// count, so a command that never succeeds delays a move by one hook_timeout at most.
+// count, so a command that keeps failing delays a move only once.
 type activity struct {
 	changed *wait.Signal // may be nil
 

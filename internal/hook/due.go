@@ -20,6 +20,12 @@ func newCall(h *config.Hook, words ...string) call {
 	return call{hook: h, words: words, key: strings.Join(parts, "\x00")}
 }
 
+// stillDue reports whether a command that was started for one state is also wanted in another.
+func (c call) stillDue(then, now Present) bool {
+	fresh := done{state: then.State, owned: then.Ownership}
+	return fresh.is(now) && slices.ContainsFunc(due(fresh, now), func(d call) bool { return d.key == c.key })
+}
+
 // done records the state for which commands have completed.
 type done struct {
 	state State

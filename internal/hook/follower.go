@@ -2,6 +2,7 @@ package hook
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -23,7 +24,11 @@ const (
 	// exitTempFail is the exit status with which a command asks to be retried (EX_TEMPFAIL in
 	// sysexits.h).
 	exitTempFail = 75
+	// outdatedAfter is how long a command may run, without hook_timeout, if it is no longer wanted.
+	outdatedAfter = time.Minute
 )
+
+var errOutdated = errors.New("a newer state or command waits")
 
 // A Runner runs commands: a script.Executor.
 type Runner interface {
@@ -38,17 +43,21 @@ type follower struct {
 	log      *slog.Logger
 	record   *record
 	activity *activity
+	order    *order
+	released AwaitRelease
 	wake     chan struct{} // cap 1
 	ended    chan struct{} // closed when it runs nothing more
 
 	mu      sync.Mutex
 	initial Present // the first state
 	now     Present
+	// watch, if not nil, is called with each new state.
+	watch func(Present)
 }
 
 func newFollower(h *Hooks) *follower {
 	return &follower{
-		runner: h.Runner, settings: h.File, log: h.Log, record: h.record, activity: h.activity,
+		runner: h.Runner, settings: h.File, log: h.Log, record: h.record, activity: h.activity, order: h.order, released: h.AwaitRelease,
 		wake: make(chan struct{}, 1), ended: make(chan struct{}),
 	}
 }
@@ -60,6 +69,9 @@ func (f *follower) update(now Present) {
 	f.now = now
 	if f.initial.State == Unknown {
 		f.initial = now
+	}
+	if f.watch != nil {
+		f.watch(now)
 	}
 	f.mu.Unlock()
 	if old.State == now.State && old.Ownership == now.Ownership && old.Lower == now.Lower && old.Last == now.Last && old.Hooks == now.Hooks {
@@ -74,6 +86,35 @@ func (f *follower) present() Present {
 	return f.now
 }
 
+// while returns a context that ends when the state no longer fulfils wanted, but no sooner than least from now.
+func (f *follower) while(ctx context.Context, least time.Duration, wanted func(Present) bool) (_ context.Context, done func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	timer := time.AfterFunc(least, func() {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		if ctx.Err() != nil {
+			return
+		}
+		f.watch = func(now Present) {
+			if !wanted(now) {
+				cancel(errOutdated)
+			}
+		}
+		f.watch(f.now)
+	})
+	return ctx, func() { timer.Stop(); cancel(nil) }
+}
+
+// awaitTurn waits for the hooks of the previous owner. It reports whether the ownership period still lasts.
+func (f *follower) awaitTurn(running context.Context, now Present) bool {
+	ctx, done := f.while(running, 0, func(p Present) bool { return p.State == Master && p.Ownership == now.Ownership })
+	defer done()
+	if f.released != nil {
+		f.order.await(ctx, now, f.released)
+	}
+	return ctx.Err() == nil
+}
+
 // nextState returns the state to run commands for. A subject that starts as BACKUP is reported as
 // BACKUP first, as in keepalived, however soon it becomes MASTER.
 func (f *follower) nextState(first bool) Present {
@@ -86,8 +127,9 @@ func (f *follower) nextState(first bool) Present {
 }
 
 // follow runs the pending commands until those of the subject's last state have run, or final ends.
-// ctx applies to the commands of all earlier states.
-func (f *follower) follow(ctx, final context.Context) {
+// ctx applies to the commands of all earlier states. running ends when the daemon begins to stop.
+func (f *follower) follow(running, ctx, final context.Context) {
+	defer f.order.setHolds(f, false)
 	var d done
 	var pause time.Duration
 	timer := time.NewTimer(time.Hour)
@@ -110,6 +152,13 @@ func (f *follower) follow(ctx, final context.Context) {
 		if retry := pause > 0; len(calls) > 0 && !retry {
 			ended = f.activity.begin(now.OwnedBy)
 		}
+		if now.State == Master {
+			if len(calls) == 0 || f.awaitTurn(running, now) {
+				f.order.setHolds(f, true)
+			} else {
+				calls, all = nil, false
+			}
+		}
 		for _, c := range calls {
 			if newer = !first && f.present().State != now.State; newer {
 				break
@@ -121,6 +170,9 @@ func (f *follower) follow(ctx, final context.Context) {
 			}
 		}
 		ended()
+		if now.State != Master && !newer {
+			f.order.setHolds(f, false)
+		}
 		d = next
 		if first && now.State != Unknown {
 			first = false
@@ -151,6 +203,11 @@ func (f *follower) follow(ctx, final context.Context) {
 // run runs a command and reports the result. It returns false if the command must be retried.
 func (f *follower) run(ctx context.Context, now Present, c call) (ended bool) {
 	file := f.settings()
+	if file.Raft.HookTimeout == 0 {
+		var done func()
+		ctx, done = f.while(ctx, outdatedAfter, func(p Present) bool { return c.stillDue(now, p) })
+		defer done()
+	}
 	entry := api.Hook{Kind: now.Kind, Name: now.Name, Hook: c.hook.Keyword, State: string(now.State)}
 	r, took := f.record.run(ctx, f.runner, entry, script.Command{
 		Argv: append(c.hook.Argv[:len(c.hook.Argv):len(c.hook.Argv)], c.words...), User: c.hook.User, Group: c.hook.Group,

@@ -36,6 +36,8 @@ type Config struct {
 	// Changed is notified when the result of Activity has changed. It may be nil.
 	Changed *wait.Signal
 	Runner  Runner
+	// AwaitRelease is nil without a cluster.
+	AwaitRelease AwaitRelease
 	// Say sends a one-line status to the service manager.
 	Say func(string)
 	// Started is called when startup_script has ended.
@@ -49,6 +51,7 @@ type Hooks struct {
 	Config
 	record      *record
 	activity    *activity
+	order       *order
 	woken       chan struct{} // cap 1
 	transitions transitions
 
@@ -68,7 +71,7 @@ func New(c Config) *Hooks {
 	}
 	h := &Hooks{
 		Config: c, record: openRecord(c.Path, c.Log), activity: newActivity(c.Changed), woken: make(chan struct{}, 1),
-		known: make(map[Subject]Present), followers: make(map[Subject]*follower),
+		known: make(map[Subject]Present), followers: make(map[Subject]*follower), order: newOrder(),
 	}
 	c.Snapshots.Subscribe(wait.Token(h.woken))
 	h.mailer = newMailer(c.Log, func() (config.Mail, string) { f := c.File(); return f.Mail, f.Global.RouterID })
@@ -107,7 +110,7 @@ func (h *Hooks) Run(ctx context.Context, released <-chan struct{}) {
 	for ctx.Err() == nil {
 		file := h.File()
 		h.followPipes(final, file)
-		h.notifyChanges(ordinary, final, file)
+		h.notifyChanges(ctx, ordinary, final, file)
 		timer.Stop()
 		if wanted(file) {
 			timer.Reset(wait.UntilAligned(time.Second))
@@ -118,6 +121,7 @@ func (h *Hooks) Run(ctx context.Context, released <-chan struct{}) {
 		case <-timer.C:
 		}
 	}
+	h.order.stop()
 	<-released
 	defer time.AfterFunc(stopGrace, cut).Stop()
 	defer time.AfterFunc(stopWithin, end).Stop()
@@ -139,7 +143,7 @@ func wanted(file *config.Config) bool {
 }
 
 // notifyChanges sends notifications for the changes since its last call.
-func (h *Hooks) notifyChanges(ordinary, final context.Context, file *config.Config) {
+func (h *Hooks) notifyChanges(running, ordinary, final context.Context, file *config.Config) {
 	instances, configured := h.Present(), file.InstancesByName()
 	for i := range instances {
 		if in := configured[instances[i].Name]; in != nil {
@@ -167,7 +171,7 @@ func (h *Hooks) notifyChanges(ordinary, final context.Context, file *config.Conf
 				if before != nil {
 					<-before.ended
 				}
-				f.follow(ordinary, final)
+				f.follow(running, ordinary, final)
 			})
 		}
 		h.notify(p)

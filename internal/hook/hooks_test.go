@@ -15,6 +15,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/testutil"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // A fakeRunner plays commands: each takes its time, or hangs, and has its status.
@@ -72,6 +73,8 @@ type bench struct {
 	released chan struct{}
 	stop     context.CancelFunc
 	ended    chan struct{}
+	// predecessor is how long the hooks of the previous owner take.
+	predecessor time.Duration
 
 	mu   sync.Mutex
 	file *config.Config
@@ -103,6 +106,7 @@ func newBench(t *testing.T, play func(command string, run int) (time.Duration, i
 		File:    func() *config.Config { b.mu.Lock(); defer b.mu.Unlock(); return b.file },
 		Present: func() []Present { b.mu.Lock(); defer b.mu.Unlock(); return append([]Present(nil), b.now...) },
 	})
+	b.AwaitRelease = func(ctx context.Context, _ string, _ uint64) { _ = wait.Sleep(ctx, b.predecessor) }
 	ctx, stop := context.WithCancel(t.Context())
 	b.stop = stop
 	go func() { defer close(b.ended); b.Hooks.Run(ctx, b.released) }()
@@ -186,7 +190,7 @@ func TestBackupHookRunsBeforeTheFirstMasterHook(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan struct{})
-		go func() { defer close(ended); f.follow(ctx, ctx) }()
+		go func() { defer close(ended); f.follow(ctx, ctx, ctx) }()
 		time.Sleep(5 * time.Second)
 		b.want("0s B backup", "1s B master")
 		cancel()
@@ -204,7 +208,7 @@ func TestHangingHookIsKilledAndRetried(t *testing.T) {
 				return hangs, 0
 			}
 			return 0, 0
-		})
+		}, func(c *config.Config) { c.Raft.HookTimeout = time.Minute })
 		b.is(Master, 1, 70*time.Second)
 		b.want("0s A master", "1m1s A master")
 		b.is(Backup, 1, 80*time.Second)

@@ -30,6 +30,7 @@ func (o *Owner) advise(in *ownInputs, s *state.State) time.Duration {
 			in.self = n
 		}
 	}
+	o.leader.successor = successorAmong(nodes)
 	nodes, missed := o.damping.misses.Without(in.now, nodes)
 	// The target of a manual transfer is not preempted, even before its lease is confirmed and
 	// it owns the group.
@@ -37,6 +38,9 @@ func (o *Owner) advise(in *ownInputs, s *state.State) time.Duration {
 	o.leader.policy, in.decision = policy.Step(o.leader.policy, in.now, self, holds, nodes)
 	if in.was == owning {
 		in.decision = o.damping.patience.Review(in.now, in.decision, in.self, nodes)
+	}
+	if last, ok := o.ownerBeforeRestart(in.standing, s, nodes); ok && !holds {
+		in.decision = policy.AfterRestart(in.decision, in.now-o.leader.since, in.self, last)
 	}
 	if in.decision.Transfer {
 		in.decision, in.handover = o.damping.retries.Next(in.decision, o.leader.policy, in.now, self, holds, o.state == owning, nodes)

@@ -36,11 +36,14 @@ type Owner struct {
 	requests chan *Request
 	// leaving is set when this node is about to be removed and must not get the group back.
 	leaving atomic.Bool
+	// stopping is set when the daemon is about to stop.
+	stopping atomic.Bool
 	// announcedAt is the time of the last takeover or call of Announce, as Config.Now.
 	announcedAt atomic.Int64
 	views       publisher
 
 	// Only the loop's goroutine uses the following fields, so they need no lock.
+	startedAt  time.Duration
 	state      ownership
 	lapse      lapse
 	standIn    standIn
@@ -64,6 +67,7 @@ type leadership struct {
 	leading     bool
 	since       time.Duration // when the loop first saw this term and role, or resumed after a lapse
 	policy      policy.State
+	successor   Successor
 	pinned      bool     // an operator moved the group here, so it is not preempted
 	unreachable []string // members that were not responding in the last iteration as leader
 }
@@ -80,6 +84,7 @@ func New(c Config) *Owner {
 
 // Run runs the loop. When ctx ends, it releases the addresses, hands over and returns.
 func (o *Owner) Run(ctx context.Context) error {
+	o.startedAt = o.cfg.Now()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {

@@ -17,6 +17,26 @@ func shutdownLimit(timeout time.Duration) time.Duration {
 	return min(max(timeout, 500*time.Millisecond), 3*time.Second)
 }
 
+// A Successor describes the nodes that could take a group over.
+type Successor struct{ Exists, HasMasterHook bool }
+
+func successorAmong(nodes []policy.Node) (s Successor) {
+	for _, n := range nodes {
+		if eligible, _ := policy.Eligible(n); eligible && !n.Self {
+			s = Successor{true, s.HasMasterHook || n.HasMasterHook}
+		}
+	}
+	return s
+}
+
+// TakeNothing says that the daemon is about to stop. The loop keeps a group that it owns, but takes none.
+func (o *Owner) TakeNothing() {
+	o.stopping.Store(true)
+	o.Wake()
+}
+
+func isStopping(n policy.Node) bool { return slices.Contains(n.Faults, policy.Stopping) }
+
 // shutdown releases the addresses and hands over, so that other nodes need not wait for the lease
 // to expire.
 func (o *Owner) shutdown() {
@@ -62,7 +82,7 @@ func (o *Owner) handOverToAny(ctx context.Context, s *state.State) (to string, e
 	if err != nil {
 		o.cfg.Log.Warn("stopping with no eligible successor; the addresses are down until this node returns", "reason", err)
 		// No node is eligible to own, but one can lead in the meantime.
-		to = anyVoter(nodes)
+		to = anyVoter(slices.DeleteFunc(slices.Clone(nodes), isStopping))
 		if to == "" {
 			return "", err
 		}

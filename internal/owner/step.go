@@ -65,6 +65,9 @@ func (o *Owner) read() iteration {
 	if o.leaving.Load() {
 		placed.Faults = append(placed.Faults, Leaving)
 	}
+	if o.stopping.Load() && o.state != owning {
+		placed.Faults = append(placed.Faults, policy.Stopping)
+	}
 	o.monitor.unreached = placed.Unreached
 	o.checkAddresses(placed.Addresses, placed.Unannounced)
 	o.publishReport(placed.Faults)

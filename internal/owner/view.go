@@ -34,6 +34,8 @@ type View struct {
 	Postponed bool
 	// Pinned is set while this node leads because an operator moved the group to it.
 	Pinned bool
+	// Successor is zero unless this node owns.
+	Successor Successor
 	// Version and ListVersion identify the state whose addresses were last passed to the Keeper.
 	Version, ListVersion uint64
 	// Addresses are those addresses. The caller must not modify them.
@@ -110,6 +112,9 @@ func (o *Owner) setView(why string, faults []string) {
 		Owner: o.periods.latest.id, Term: o.periods.latest.term, Announced: o.state == owning && o.periods.upAt > 0,
 		Version: o.version, ListVersion: o.listVersion, FirstTerm: o.periods.firstTerm, GraceUntil: o.lapse.until,
 		Addresses: o.addresses, Unrecorded: o.standIn.unrecorded, Postponed: o.damping.decision.Postponed, Pinned: o.leader.pinned,
+	}
+	if o.state == owning {
+		o.views.latest.Successor = o.leader.successor
 	}
 }
 

@@ -84,7 +84,7 @@ var (
 	noStandby        = kind("no-standby", degraded, 0, "")
 	noReserve        = kind("no-reserve", degraded, 0, "", noOwner, noneEligible, noStandby, serviceDown, ownerServiceDown, portClosed, ownerPortClosed)
 	guardOff         = kind("guard-off", degraded, 0, `remove "guard off" from the file of NODE, and restart its daemon`)
-	configNotInForce = kind("config-not-in-force", degraded, 0, "fix the file, then run raftvip reload on NODE")
+	configNotInForce = kind("config-not-in-force", degraded, 0, "fix the cause, then run raftvip reload on NODE")
 
 	MoveLoop         = kind("move-loop", warning, 0, "look for a check or a hook that fails only on the owner; see raftvip history")
 	pastConflict     = kind("past-conflict", warning, 0, removeConflict).fails("address")
@@ -121,6 +121,7 @@ var (
 	vrrpMismatch     = kind("vrrp-mismatch", warning, 0, "")
 	vrrpOnly         = kind("vrrp-only", warning, 0, "")
 	hookFailed       = kind("hook-failed", warning, 0, "")
+	hookRunsLong     = kind("hook-runs-long", warning, 0, "later hooks and preemption wait for it; if it hangs, end its process and set hook_timeout")
 	guardWarning     = kind("guard-warning", warning, 0, "", guardOff)
 	olderDaemon      = kind("older-daemon-warning", warning, 0, "")
 )

@@ -7,6 +7,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 // The rules in this file ask whether clients are served now.
@@ -193,6 +194,9 @@ func ownerChecks(j *judge) {
 
 // hooks finds hooks whose last run failed. That does not affect ownership, but notify_master often
 // starts the service. Hook results are not shared, so only this node sees them.
+// longHook is the time after which a running hook is reported.
+const longHook = 10 * time.Second
+
 func hooks(j *judge) {
 	for _, h := range j.Hooks {
 		name, output := h.Hook, ""
@@ -205,6 +209,8 @@ func hooks(j *judge) {
 		owned := j.groups(func(g api.Group) bool { return g.State == "owner" && includes(g, h.Name) })
 		master := slices.ContainsFunc(j.VRRP, func(v api.VirtualRouter) bool { return v.Up && v.Instance == h.Name })
 		switch {
+		case h.Running && j.now.Sub(h.At) >= longHook:
+			j.Add(hookRunsLong, j.Node.Name, "%s has been running on %s since %s", name, j.Node.Name, display.UTC(h.At))
 		case h.Running, h.Exited && h.Status == 0:
 		case h.Hook == "notify_master" && (master || len(owned) > 0):
 			j.Add(masterHookFailed, j.Node.Name, "%s %s on the owner %s%s", name, h.Result, j.Node.Name, output).Groups = owned

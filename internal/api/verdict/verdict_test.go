@@ -126,7 +126,10 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 		{"check-stale config-drift clock-offset", 0, well, func(s status) {
 			term(s, 1).Stale, s.Nodes[1].Drift, s.Nodes[1].ClockOffset = "cannot run", []string{"a"}, -11
 		}},
-		{"hook-failed", 0, well, func(s status) { s.Hooks = []api.Hook{{Hook: "notify_backup"}, {Running: true}, {Exited: true}} }},
+		{"hook-failed", 0, well, func(s status) {
+			s.Hooks = []api.Hook{{Hook: "notify_backup"}, {Running: true, At: now}, {Exited: true}}
+		}},
+		{"hook-runs-long", 0, well, func(s status) { s.Hooks = []api.Hook{{Running: true, At: now.Add(-time.Minute)}} }},
 		{"guard-warning", 0, well, func(s status) { s.Guard.Warnings = []string{"weak"} }},
 
 		{"guard-off", 0, "degraded: lb1 runs with guard off", func(s status) { s.Guard = api.Guard{Kind: "off", Warnings: []string{"off"}} }},

@@ -12,6 +12,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/hook"
 	"github.com/raftvip/raftvip/internal/owner"
+	"github.com/raftvip/raftvip/internal/policy"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -101,7 +102,7 @@ func (c view) present(in *config.Instance, p *hook.Present, v api.VirtualRouter,
 	p.OwnedBy, p.Ownership.Term, p.Reason = s.GroupName(g.ID), view.Term, view.Why
 	facts := hook.Facts{
 		Owns: view.Holds(c.At) && !shared.awaited && !slices.Contains(view.Outage.Instances, in.Name), Announced: view.Announced, Ready: checks.Ready && view.LastIteration > 0,
-		Faults: slices.DeleteFunc(slices.Clone(view.FaultsOf(in.Name, checks.Faults)), func(f string) bool { return f == owner.Leaving }),
+		Faults: slices.DeleteFunc(slices.Clone(view.FaultsOf(in.Name, checks.Faults)), func(f string) bool { return f == owner.Leaving || f == policy.Stopping }),
 	}
 	if speaks {
 		facts.Owns, facts.Announced = facts.Owns && (v.Up || v.Continuing), facts.Announced && v.Up && settled(kept)

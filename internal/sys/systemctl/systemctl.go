@@ -18,6 +18,15 @@ func Booted() bool {
 	return err == nil
 }
 
+// ShuttingDown reports whether systemd says that it is stopping the machine.
+func ShuttingDown(ctx context.Context) bool {
+	if !Booted() {
+		return false
+	}
+	state, err := Run(ctx, "show", "--property=SystemState", "--value")
+	return err == nil && state == "stopping"
+}
+
 // Run runs a systemctl command and returns its output.
 func Run(ctx context.Context, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, "systemctl", args...)

@@ -1,0 +1,50 @@
+package daemon
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/daemon/grouprunner"
+	"github.com/raftvip/raftvip/internal/wait"
+)
+
+const (
+	// stopTogether is how far apart two stops may be to count as one. A VRRP backup with the default
+	// settings waits that long after its master has resigned.
+	stopTogether = 600 * time.Millisecond
+	stopPoll     = 10 * time.Millisecond
+)
+
+// awaitStop returns when the shutdown is to begin. An owner first serves on for a moment, because all
+// daemons may be restarting at once. A hand-over would then end its connections and promote a standby for nothing.
+func (d *Daemon) awaitStop(running context.Context, asked <-chan struct{}) {
+	defer d.stopping.Store(true)
+	select {
+	case <-running.Done():
+		return
+	case <-asked:
+	}
+	if d.connections == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(running, stopTogether)
+	defer cancel()
+	costly := slices.DeleteFunc(slices.Clone(d.runners.All()), func(r *grouprunner.Runner) bool { return !d.moveCosts(r) })
+	// While the machine shuts down, a service that is not tracked may have stopped already.
+	if len(costly) == 0 || d.env.ShuttingDown != nil && d.env.ShuttingDown(ctx) {
+		return
+	}
+	for _, r := range d.runners.All() {
+		r.Owner.TakeNothing()
+	}
+	wouldMove := func(r *grouprunner.Runner) bool { return r.Owner.View().Successor.Exists }
+	for slices.ContainsFunc(costly, wouldMove) && wait.Sleep(ctx, stopPoll) == nil {
+	}
+}
+
+// moveCosts reports whether a hand-over of a group would run a hook on the successor, or end connections.
+func (d *Daemon) moveCosts(r *grouprunner.Runner) bool {
+	next := r.Owner.View().Successor
+	return next.Exists && (next.HasMasterHook || d.connections.InUse(r.ID))
+}

@@ -1,0 +1,66 @@
+package hook
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/testutil"
+)
+
+func TestMasterWaitsForThePredecessorOnlyWhileItOwns(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
+		b := newBench(t, at(0, 0))
+		b.predecessor = 3 * time.Second
+		b.is(Backup, 1, time.Second)
+		b.is(Master, 2, 5*time.Second)
+		b.is(Master, 4, time.Second)
+		b.is(Fault, 5, time.Second)
+		b.is(Master, 6, time.Second)
+		b.end()
+		b.want("0s A backup", "4s A master", "7s A fault", "9s A stop")
+	})
+}
+
+func TestReleasingLastsFromMasterToTheEndOfTheNextCommands(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
+		b := newBench(t, at(2*time.Second, 1))
+		defer b.end()
+		for i, step := range []struct {
+			state State
+			lasts time.Duration
+			want  bool
+		}{{Backup, time.Second, false}, {Master, 5 * time.Second, true}, {Backup, time.Second, true}, {Backup, time.Second, false}} {
+			b.is(step.state, 1, step.lasts)
+			if got := b.Releasing("default"); got != step.want || b.Releasing("other") {
+				t.Errorf("step %d: releasing is %v", i, got)
+			}
+		}
+	})
+}
+
+func TestStopWithoutNotifyStopReleasesNothing(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
+		b := newBench(t, at(0, 0), func(c *config.Config) { c.Instances[0].Hooks.Stop = nil })
+		defer b.end()
+		b.is(Master, 1, time.Second)
+		b.stop()
+		if synctest.Wait(); b.Releasing("default") {
+			t.Error("the successor would wait")
+		}
+	})
+}
+
+func TestLongCommandIsEndedOnlyForANewerState(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
+		b := newBench(t, at(time.Hour, 0))
+		defer b.end()
+		b.is(Backup, 1, 30*time.Minute)
+		b.is(Backup, 2, 90*time.Minute) // another owner is no new state
+		b.is(Fault, 2, 5*time.Minute)
+		b.is(Backup, 2, time.Second)
+		b.is(Master, 3, 5*time.Minute)
+		b.want("0s A backup", "2h0m0s A fault", "2h5m0s A backup", "2h6m0s A master")
+	})
+}

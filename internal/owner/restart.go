@@ -1,0 +1,29 @@
+package owner
+
+import (
+	"slices"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/group"
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/policy"
+)
+
+// restartOverlap is how long after its own start a node may still hear a leader that restarts with it.
+const restartOverlap = 2 * time.Second
+
+// ownerBeforeRestart returns the last owner, if this node is the first leader after a restart of all nodes.
+func (o *Owner) ownerBeforeRestart(standing group.Standing, s *state.State, nodes []policy.Node) (_ policy.Node, ok bool) {
+	heard := o.cfg.Group.HeardLeaders()[0]
+	leftAtStart := heard.At < o.startedAt+restartOverlap && standing.Since-heard.At > 2*s.Heartbeat.Current
+	firstLeader := standing.Leading && !standing.StandIn && (heard.NodeID == "" || leftAtStart)
+	if hasOwned := o.periods.firstTerm != 0; hasOwned || !firstLeader {
+		return policy.Node{}, false
+	}
+	last, _ := s.LastMove(o.cfg.Name)
+	i := slices.IndexFunc(nodes, func(n policy.Node) bool { return n.Name == last.To && !n.Self })
+	if i < 0 {
+		return policy.Node{}, false
+	}
+	return nodes[i], true
+}

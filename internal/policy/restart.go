@@ -1,0 +1,27 @@
+package policy
+
+import "time"
+
+const (
+	// lastOwnerReplies is how long the first leader waits for a heartbeat reply of the last owner, and
+	// lastOwnerReports how long for its report and its checks.
+	lastOwnerReplies = 50 * time.Millisecond
+	lastOwnerReports = time.Second
+)
+
+// AfterRestart amends a decision of the first leader after a restart of all nodes, which has led for the
+// given time. Chance decides that election. The last owner still has the connections and the newest
+// data, so it gets the group back unless it is worse.
+func AfterRestart(d Decision, led time.Duration, self, last Node) Decision {
+	eligible, _ := Eligible(last)
+	_, harmful := HarmOf(self, last)
+	starting := led < lastOwnerReplies || last.Connected && led < lastOwnerReports
+	switch {
+	case d.Transfer || d.Release || last.barred() != "":
+	case eligible && !harmful && last.Priority >= self.Priority && last.Settling == "":
+		return Decision{Transfer: true, To: last.ID, Reason: last.name() + " was the owner before the restart", NextCheck: idleCheck}
+	case !eligible && starting:
+		return Decision{Release: true, Reason: "waiting for " + last.name() + ", which was the owner before the restart", NextCheck: lastOwnerReplies / 5}
+	}
+	return d
+}
