@@ -84,7 +84,7 @@ func (p program) discover(t *testing.T, command string) []string {
 		short, long, value := m[1], m[2], ""
 		if m[3] != "" {
 			// The most demanding sample that the flag accepts identifies its type.
-			for _, value = range []string{"=text", "=1s", "=1"} {
+			for _, value = range []string{"=text", "=1s", "=1", "=off"} {
 				if _, code := p.run(t, append(strings.Fields(command)[1:], "--help", long+value)...); code == 0 {
 					break
 				}

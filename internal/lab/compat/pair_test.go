@@ -117,6 +117,7 @@ func TestOldPairDataDirectoriesOpen(t *testing.T) {
 	for version, other := range map[string]pair.Stance{
 		"6c70adf5-lan": pair.Out, "6c70adf5-register": pair.Shared,
 		"663eb8be-lan": pair.Out, "663eb8be-register": pair.Shared, "663eb8be-service": pair.Out,
+		"55039196-lan": pair.Out, "55039196-register": pair.Shared, "55039196-service": pair.Out, "55039196-settings": pair.Out,
 	} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
@@ -124,6 +125,7 @@ func TestOldPairDataDirectoriesOpen(t *testing.T) {
 			members, lan, cells := readReport(t, dir).status.Nodes, network{}, &share{dir: filepath.Join(dir, "register")}
 			lb1 := openPairNode(t, lan, dir, cells, members[0], other)
 			lb2 := openPairNode(t, lan, dir, cells, members[1], pair.Holder)
+			requireSettings(t, version, lb1.Node, lb2.Node)
 			recorded := must(lb2.Backup())(t).Default().State.Pair
 
 			lb2.start()

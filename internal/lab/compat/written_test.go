@@ -103,7 +103,9 @@ func (r report) content() []string {
 		facts = append(facts, "group "+g.Name)
 	}
 	for _, s := range r.status.Nodes[0].Services {
-		facts = append(facts, "service "+s.Name)
+		if !api.IsURL(s.Name) { // see requireSettings
+			facts = append(facts, "service "+s.Name)
+		}
 	}
 	for _, v := range r.vips {
 		facts = append(facts, fmt.Sprintf("address %s of %s", v.Prefix, v.Instance))
@@ -166,6 +168,20 @@ func requireFacts(t *testing.T, b *backup.Backup, want []string) {
 	}
 }
 
+// requireSettings wants what record.sh gives to "raftvip set", if the archive is of that kind.
+func requireSettings(t *testing.T, archive string, nodes ...*cluster.Node) {
+	t.Helper()
+	want := state.Settings{
+		Prefer: "lb2", Check: "http://127.0.0.1:7356/metrics", Require: "tcp://127.0.0.1:7355", NoKnock: true, DrainProxies: true,
+		Drain: 45 * time.Second, StatusPage: "127.0.0.1:7356", Timeout: 1500 * time.Millisecond, PauseResets: 1,
+	}
+	for _, n := range nodes {
+		if got := must(n.Backup())(t).Default().State.Settings; strings.HasSuffix(archive, "-settings") && got != want {
+			t.Errorf("the settings are %+v, want %+v", got, want)
+		}
+	}
+}
+
 // A network maps the recorded addresses of the nodes to listeners on the loopback interface.
 type network map[string]net.Listener
 
@@ -220,7 +236,7 @@ func requireCommit(t *testing.T, nodes ...*cluster.Node) {
 // TestOldDataDirectoriesOpen opens the data directories of each old version, finds all that the old
 // version reported, and runs the cluster from them.
 func TestOldDataDirectoriesOpen(t *testing.T) {
-	for _, version := range []string{"c9b7863", "262af67", "5ed6bda", "6c70adf5-voters", "663eb8be-voters"} {
+	for _, version := range []string{"c9b7863", "262af67", "5ed6bda", "6c70adf5-voters", "663eb8be-voters", "55039196-voters"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			dir := unpack(t, "testdata/written/"+version+".tar.gz")
@@ -250,6 +266,9 @@ func TestOldBackupsRecover(t *testing.T) {
 		"663eb8be-voters/lb1.backup", "663eb8be-voters/lb2.backup", "663eb8be-voters/lb3.backup",
 		"663eb8be-lan/lb1.backup", "663eb8be-lan/lb2.backup", "663eb8be-register/lb1.backup", "663eb8be-register/lb2.backup",
 		"663eb8be-service/lb1.backup", "663eb8be-service/lb2.backup",
+		"55039196-voters/lb1.backup", "55039196-voters/lb2.backup", "55039196-voters/lb3.backup",
+		"55039196-lan/lb1.backup", "55039196-lan/lb2.backup", "55039196-register/lb1.backup", "55039196-register/lb2.backup",
+		"55039196-service/lb1.backup", "55039196-service/lb2.backup", "55039196-settings/lb1.backup", "55039196-settings/lb2.backup",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -272,6 +291,7 @@ func TestOldBackupsRecover(t *testing.T) {
 			}
 			node, start := network{}.open(t, data.Path(), member.Address, nil)
 			requireFacts(t, must(node.Backup())(t), r.content())
+			requireSettings(t, version, node)
 			start()
 			requireCommit(t, node)
 		})

@@ -38,18 +38,18 @@ type recipe struct {
 
 	// The following fields are optional.
 
+	// setUp takes the place of a page.
+	setUp func(s *site)
 	// network sets up a machine's interfaces and routes, also before each later boot.
 	network func(s *site, m *netlab.Machine)
 	// redundant returns an error until the application itself could lose a machine.
 	redundant func(s *site) error
-	// edit changes a command of the page, for a variant that the page describes or for the previous release.
+	// edit changes a command of the page, for a variant that the page describes.
 	edit func(s *site, command string) string
 	// events changes the common table, where an event has other steps or limits for this application.
 	events func(common []recipeEvent) []recipeEvent
 	// migrateFlags are added to "raftvip migrate" on both machines.
 	migrateFlags string
-	// degradedBefore means that the previous release never calls the site healthy.
-	degradedBefore bool
 	// short is a pattern of the events that CI runs.
 	short string
 }
@@ -121,7 +121,11 @@ func newSite(t *testing.T, r recipe, by manager) *site {
 		s.installPrevious()
 	}
 	s.client = r.client(s)
-	s.typePage()
+	if r.setUp != nil {
+		r.setUp(s)
+	} else {
+		s.typePage()
+	}
 	if by == byKeepalived {
 		for i, m := range s.pair {
 			must(t, m.WriteFile(keepalivedFile, r.keepalived(s, i), 0o644))
@@ -180,7 +184,7 @@ func (s *site) awaitServed() {
 // awaitWhole waits until the site is at rest, and could lose either machine.
 func (s *site) awaitWhole() {
 	s.t.Helper()
-	if s.manager == byKeepalived || s.manager == byPrevious && s.recipe.degradedBefore {
+	if s.manager == byKeepalived {
 		time.Sleep(5 * time.Second) // the daemon cannot be asked; a check and the master-down interval pass
 	} else {
 		for _, m := range s.pair {

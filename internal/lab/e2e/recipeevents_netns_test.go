@@ -51,8 +51,8 @@ func recipeEvents() []recipeEvent {
 			{name: "the power fails", do: (*site).losePower, outage: failureOutage, cuts: true},
 			{name: "the power returns", do: func(s *site) { s.powerOn(s.first) }, outage: plannedOutage},
 		}},
-		// The previous release does not drain by default, and neither does VRRP.
-		{"upgrade", []manager{byPrevious}, []eventStep{{name: "rolling upgrade", do: (*site).upgradeBoth, outage: plannedOutage, cuts: true}}},
+		{"upgrade", []manager{byPrevious}, []eventStep{{name: "rolling upgrade", do: (*site).upgradeBoth, outage: plannedOutage}}},
+		// VRRP does not drain.
 		{"migrate", []manager{byKeepalived}, []eventStep{
 			{name: "migrate", do: (*site).migrate, outage: failureOutage, cuts: true},
 			{name: "migrate --undo", do: (*site).undoMigration, outage: failureOutage, cuts: true},

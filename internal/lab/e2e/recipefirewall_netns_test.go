@@ -18,10 +18,9 @@ import (
 func TestRecipeFirewall(t *testing.T) {
 	const instance instanceLines = "interface eth0\nvirtual_router_id 51\nvirtual_ipaddress {\n192.0.2.10/24\n10.0.0.1/24 dev eth1\n}\n"
 	runRecipe(t, recipe{
-		page: "docs/recipes/firewall.md", service: "conntrackd", client: newFirewallClient, keepalived: instance.forKeepalived, edit: instance.editForPrevious,
+		page: "docs/recipes/firewall.md", service: "conntrackd", client: newFirewallClient, keepalived: instance.forKeepalived,
 		lab: netlab.Options{Nodes: 3, PeerNetwork: true, PeerSubnet4: netip.MustParsePrefix("10.0.0.0/24")},
 		events: func(events []recipeEvent) []recipeEvent {
-			events[slices.IndexFunc(events, func(e recipeEvent) bool { return e.name == "upgrade" })].steps[0].do = upgradeFirewall
 			return append(events, recipeEvent{"second LAN", []manager{byRaftvip}, []eventStep{
 				{name: "the owner's inside port stops forwarding", do: blockInsidePort, outage: time.Minute, lag: 15 * time.Second},
 			}})
@@ -33,14 +32,6 @@ func blockInsidePort(s *site) {
 	must(s.t, s.lab.Isolate(s.first.Host, netlab.Peer))
 	s.noticed(s.first, "degraded")
 	must(s.t, s.lab.Heal())
-}
-
-// upgradeFirewall follows the changelog: the previous release deletes entries when it hands over.
-func upgradeFirewall(s *site) {
-	s.manager = byRaftvip
-	s.run(s.second, "dpkg --install /tmp/raftvip.deb")
-	s.awaitWhole()
-	s.run(s.first, "systemctl stop conntrackd && dpkg --install /tmp/raftvip.deb && systemctl start conntrackd")
 }
 
 // A firewallClient connects from outside to the forwarded port, and from inside to a host that has no route back.

@@ -25,10 +25,9 @@ const patronictl = "patronictl -c /etc/patroni/config.yml "
 func TestRecipePostgreSQL(t *testing.T) {
 	runRecipe(t, recipe{
 		page: "docs/recipes/postgresql.md", service: "patroni", lab: netlab.Options{Nodes: 3}, short: "transfer",
-		migrateFlags:   "--force", // each machine serves an address
-		degradedBefore: true,
-		client:         func(s *site) appClient { return &postgresClient{host: s.lab.Client(0)} },
-		events:         patroniEvents,
+		migrateFlags: "--force", // each machine serves an address
+		client:       func(s *site) appClient { return &postgresClient{host: s.lab.Client(0)} },
+		events:       patroniEvents,
 		keepalived: func(s *site, machine int) string {
 			_, withoutRaft, _ := strings.Cut(fileOfThePage(s, machine), "}\n")
 			return withoutRaft
@@ -36,12 +35,6 @@ func TestRecipePostgreSQL(t *testing.T) {
 		redundant: func(s *site) error {
 			_, err := s.pair[0].Must(s.ctx, "curl -fsS http://lb1:8008/synchronous || curl -fsS http://lb2:8008/synchronous")
 			return err
-		},
-		edit: func(s *site, command string) string {
-			if s.manager == byPrevious {
-				return strings.NewReplacer("selects_owner", "#selects_owner", "status --check", "status").Replace(command)
-			}
-			return command
 		},
 	})
 }

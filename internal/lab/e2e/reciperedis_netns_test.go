@@ -24,12 +24,10 @@ func TestRecipeRedis(t *testing.T) {
 			_, err := s.pair[1].Must(s.ctx, "redis-cli info replication | grep master_link_status:up")
 			return err
 		},
-		// The previous release preempts before Redis has synchronised, and so would fail the page's own test.
-		edit: (preferredInstance + "preempt_delay 4\n").editForPrevious,
 	})
 }
 
-// instanceLines say in a vrrp_instance what a page gives to init. keepalived and the previous release need them.
+// instanceLines say in a vrrp_instance what a page gives to init. keepalived needs them.
 type instanceLines string
 
 const preferredInstance instanceLines = "state BACKUP\ninterface eth0\nvirtual_router_id 51\n@lb1 priority 100\n@lb2 priority 98\n" +
@@ -37,14 +35,6 @@ const preferredInstance instanceLines = "state BACKUP\ninterface eth0\nvirtual_r
 
 func (l instanceLines) into(file string) string {
 	return strings.Replace(file, "vrrp_instance default {\n", "vrrp_instance VI_1 {\n"+string(l), 1)
-}
-
-// editForPrevious moves the addresses and the preference from init into the file.
-func (l instanceLines) editForPrevious(s *site, command string) string {
-	if s.manager != byPrevious {
-		return command
-	}
-	return l.into(regexp.MustCompile(` --(vip|prefer) \S+`).ReplaceAllString(command, ""))
 }
 
 func (l instanceLines) forKeepalived(s *site, machine int) string {

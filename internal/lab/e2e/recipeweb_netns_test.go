@@ -54,11 +54,6 @@ func dialFromHost(h *netlab.Host, network, address string) (conn net.Conn, err e
 
 // startWebBackend serves a short page and a slow download on port 8080.
 func startWebBackend(t *testing.T, on *netlab.Host) {
-	var listener net.Listener
-	must(t, on.Do(func() (err error) {
-		listener, err = net.Listen("tcp", ":8080")
-		return err
-	}))
 	mux := http.NewServeMux()
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "backend") })
 	mux.HandleFunc("/download", func(w http.ResponseWriter, _ *http.Request) {
@@ -70,6 +65,16 @@ func startWebBackend(t *testing.T, on *netlab.Host) {
 			time.Sleep(downloadPause)
 		}
 	})
+	serveBackend(t, on, mux)
+}
+
+// serveBackend serves port 8080 until the test ends.
+func serveBackend(t *testing.T, on *netlab.Host, mux http.Handler) {
+	var listener net.Listener
+	must(t, on.Do(func() (err error) {
+		listener, err = net.Listen("tcp", ":8080")
+		return err
+	}))
 	server, ended := &http.Server{Handler: mux}, make(chan error)
 	go func() { ended <- server.Serve(listener) }()
 	t.Cleanup(func() {

@@ -22,11 +22,5 @@ func TestRecipeHAProxyOnAllAddresses(t *testing.T) {
 func TestRecipeNginx(t *testing.T) {
 	runRecipe(t, recipe{
 		page: "docs/recipes/nginx.md", service: "nginx", prefersFirst: true, client: newWebClient, keepalived: webKeepalived, events: withHiddenFaults,
-		edit: func(s *site, command string) string {
-			if s.manager == byPrevious && strings.HasPrefix(command, "systemctl enable nginx") {
-				command += " && echo 'vrrp_instance default {\n}' >" + ownFile
-			}
-			return preferredInstance.editForPrevious(s, command)
-		},
 	})
 }

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -37,7 +38,8 @@ func buildCommit(dir, commit string, programs ...string) (string, error) {
 	return filepath.Join(dir, "raftvip"), nil
 }
 
-// previousRelease builds the previous release with its register driver. Call binary first.
+// previousRelease builds the previous release with its register driver, or the commit in RAFTVIP_PREVIOUS.
+// Call binary first.
 var previousRelease = sync.OnceValues(func() (string, error) {
 	dir := filepath.Join(built.dir, "previous")
 	if _, err := os.Stat(filepath.Join(dir, "raftvip")); err == nil { // see EnvBuildDir
@@ -47,7 +49,7 @@ var previousRelease = sync.OnceValues(func() (string, error) {
 	if err := errors.Join(err, os.Mkdir(dir, 0o755)); err != nil {
 		return "", err
 	}
-	return buildCommit(dir, strings.TrimSpace(string(commit)), "./cmd/raftvip", "./cmd/raftvip-register")
+	return buildCommit(dir, cmp.Or(os.Getenv("RAFTVIP_PREVIOUS"), strings.TrimSpace(string(commit))), "./cmd/raftvip", "./cmd/raftvip-register")
 })
 
 // TestRollingUpgrade takes three nodes from the previous release to this version, back, and forth
@@ -102,9 +104,7 @@ func TestRollingUpgradeOfAPair(t *testing.T) {
 			}
 			judgePlannedMoves(t, prober.Answers(), control, 4, pairTimeout)
 
-			if o := get[Result](t)(p.b.Run(t.Context(), "set", "--drain", "30s")); o.Code == 0 || !strings.Contains(o.Stderr, "feature level 9") {
-				t.Errorf("set beside the previous release: %v", o)
-			}
+			run(t, p.b, "set", "--drain", "30s") // a cluster of both versions has the features of the release
 
 			// The owner is the previous release, and then the standby is.
 			cutAndKill := func() {
@@ -193,10 +193,6 @@ func rollThrice(t *testing.T, c *Cluster, previous string, mixed func(*Node)) {
 	judgePlannedMoves(t, prober.Answers(), control, 9, patientHeartbeat)
 }
 
-// stopPatience is how long a stopping daemon of 0.3.0 tries to hand over. A longer stall of the machine
-// turns its move into a failover.
-const stopPatience = 500 * time.Millisecond
-
 // judgePlannedMoves holds the gap at each change of the answering node against 50 ms, beside what
 // the machine stalled. The control probe misses stalls of the disk, so two moves may take longer.
 // No silence, with or without a move, may be as long as a failover.
@@ -207,11 +203,7 @@ func judgePlannedMoves(t *testing.T, answers []netlab.Answer, control *netlab.Co
 	for i := 1; i < len(answers); i++ {
 		last, first := answers[i-1], answers[i]
 		if first.At-last.At > longest {
-			excused := control.Total(last.At, first.At)
-			if excused >= stopPatience {
-				excused += timeout
-			}
-			longest = max(longest, first.At-last.At-excused)
+			longest = max(longest, first.At-last.At-control.Total(last.At, first.At))
 		}
 		if last.Holder != first.Holder {
 			gaps = append(gaps, first.At-last.At)

@@ -2,10 +2,11 @@
 # record.sh DIRECTORY KIND ARCHIVE runs a cluster of the raftvip programs in DIRECTORY and packs what
 # it wrote: each node's data directory and backup, the register, and the cluster's own JSON reports.
 # KIND is "voters" for three voters, or "lan" or "register" for a pair. "service" is a pair under lan
-# that tracks services, and whose timeout was raised by pauses.
+# that tracks services, and whose timeout was raised by pauses. "settings" is such a pair with every setting
+# of "raftvip set".
 #
 #   git worktree add /tmp/old COMMIT && go -C /tmp/old build -o /tmp/old/bin/ ./cmd/...
-#   for kind in voters lan register service; do sudo ./record.sh /tmp/old/bin $kind COMMIT-$kind.tar.gz; done
+#   for kind in voters lan register service settings; do sudo ./record.sh /tmp/old/bin $kind COMMIT-$kind.tar.gz; done
 #
 # It needs root, iproute2 and curl, and runs in private namespaces. It takes up to five minutes,
 # because Raft looks for a due snapshot only every two to four minutes.
@@ -19,8 +20,9 @@ case $kind in
 voters) nodes=(lb1 lb2 lb3) ;;
 lan) nodes=(lb1 lb2) tiebreak=lan ;;
 service) nodes=(lb1 lb2) tiebreak=lan timeout=auto ;;
+settings) nodes=(lb1 lb2) tiebreak=lan timeout= ;; # a file would win
 register) nodes=(lb1 lb2) tiebreak=file:///run/out/register ;;
-*) echo "error: KIND is voters, lan, register or service" >&2 && exit 2 ;;
+*) echo "error: KIND is voters, lan, register, service or settings" >&2 && exit 2 ;;
 esac
 
 mount -t tmpfs -o mode=755 tmpfs /run
@@ -55,7 +57,7 @@ raft {
 	advertise 192.0.2.${n#lb}:7355
 	data_dir /run/out/$n
 	socket /run/$n.sock
-	heartbeat_timeout $timeout
+	${timeout:+heartbeat_timeout $timeout}
 	ownership separate
 	guard off
 }
@@ -99,6 +101,11 @@ if [ "$kind" = service ]; then
 	on lb1 service track --force haproxy # there is no systemd here, so it is down on both nodes
 fi
 
+if [ "$kind" = settings ]; then
+	on lb1 set --timeout auto
+	on lb1 set --force --prefer lb2 --drain 45s --knock off --check http://127.0.0.1:7356/metrics
+fi
+
 # A snapshot is due after 1024 log entries.
 drain_often() {
 	for _ in $(seq 530); do for drained in true false; do
@@ -115,6 +122,9 @@ for n in "${nodes[@]}"; do retry snapshot "$n"; done
 on lb1 token create --ttl 24h --uses 5 >/dev/null
 on lb1 vip add 192.0.2.21/24@eth0 --instance db
 if [ "$kind" = service ]; then on lb1 service track --force nginx; else retry on lb1 transfer lb2 --group web; fi
+if [ "$kind" = settings ]; then
+	on lb1 set --force --status-page 127.0.0.1:7356 --require tcp://127.0.0.1:7355 --timeout 1500ms
+fi
 on lb1 drain lb1 --force
 on lb1 drain lb2 --group db --force
 sleep 5
