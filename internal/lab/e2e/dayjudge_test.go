@@ -1,0 +1,169 @@
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"text/tabwriter"
+	"time"
+)
+
+// A client is clearly worse off if it has lost a margin and a quarter more. dayMargin covers the phases of checks
+// and retransmissions, which differ between the sites. busyMargin is for a machine that runs other tests too.
+const dayMargin, busyMargin = 2 * time.Second, 6 * time.Second
+
+// An experience is what the clients of one site saw during an episode.
+type experience struct {
+	losses   []loss
+	stall    time.Duration // the longest of the test's machine
+	journals string
+}
+
+// A loss is what one kind of client has lost.
+type loss struct {
+	client   string
+	served   bool
+	unserved time.Duration
+	// cut is set if a connection with a state has ended.
+	cut   bool
+	first error
+}
+
+// record counts a request that stands for a time. A success counts as far as it took over a second.
+func (l *loss) record(lasted time.Duration, err error) {
+	if err == nil {
+		l.served, l.unserved = true, l.unserved+max(lasted-time.Second, 0)
+		return
+	}
+	l.unserved += lasted
+	if l.first == nil {
+		l.first = fmt.Errorf("at %s: %w", time.Now().UTC().Format("15:04:05.000"), err)
+	}
+}
+
+func (l loss) String() string {
+	if l.cut {
+		return fmt.Sprintf("%.1f s, cut", l.unserved.Seconds())
+	}
+	return fmt.Sprintf("%.1f s", l.unserved.Seconds())
+}
+
+// lossTable shows the episode with a number at all sites.
+func lossTable(managers []manager, days [][]experience, n int) string {
+	rows := []string{"without service"}
+	for _, l := range days[0][n].losses {
+		rows = append(rows, l.client)
+	}
+	for i, day := range days {
+		if n >= len(day) {
+			continue
+		}
+		rows[0] += "\t" + string(managers[i])
+		for row, l := range day[n].losses {
+			rows[row+1] += "\t" + l.String()
+		}
+	}
+	var text strings.Builder
+	table := tabwriter.NewWriter(&text, 0, 0, 3, ' ', 0)
+	fmt.Fprint(table, strings.Join(rows, "\n"))
+	_ = table.Flush() // a Builder does not fail
+	return text.String()
+}
+
+// A comparison is one kind of client in one episode, beside another manager.
+type comparison struct {
+	server dayServer
+	episode
+	client string
+	beside manager
+}
+
+// has reports whether one of some events happens to a machine.
+func (e episode) has(on role, events ...*dayEvent) bool {
+	return slices.ContainsFunc(e, func(in incident) bool { return in.on == on && slices.Contains(events, in.dayEvent) })
+}
+
+func (e episode) hasAnywhere(events ...*dayEvent) bool {
+	return e.has(theOwner, events...) || e.has(theStandby, events...)
+}
+
+// A difference is a deliberate reason why a client can be worse off. docs/testing.md explains each.
+type difference struct {
+	name    string
+	applies func(comparison) bool
+	// costs is the time that it may add. It may also cut a connection.
+	costs time.Duration
+}
+
+var differences = []difference{{
+	name:    "a pause moves the address sooner than keepalived's default",
+	applies: func(c comparison) bool { return c.beside == byKeepalived && c.has(theOwner, pauseMachine) },
+	costs:   slowRequest,
+}, {
+	name: "a failed check resets the connections, where 0.4.0 drains or stays",
+	applies: func(c comparison) bool {
+		return c.beside == byPrevious && c.server.checks && c.hasAnywhere(loseBackend, slowBackend, fillFrontend)
+	},
+	costs: slowRequest,
+}}
+
+// A dayJudge compares the sites of one day.
+type dayJudge struct {
+	server  dayServer
+	margin  time.Duration
+	applied map[string]int // by the name of the difference
+}
+
+func (j dayJudge) compare(e episode, ours, theirs experience, beside manager) error {
+	var errs []error
+	for i, our := range ours.losses {
+		their := theirs.losses[i]
+		excess := our.unserved - their.unserved*5/4 - j.margin - 4*ours.stall
+		onlyOursCut := our.cut && !their.cut
+		switch {
+		case !our.served || !their.served:
+			errs = append(errs, fmt.Errorf("%s: never served at one site: %v", our.client, errors.Join(our.first, their.first)))
+		case excess <= 0 && !onlyOursCut:
+		case !j.excuse(comparison{j.server, e, our.client, beside}, excess):
+			errs = append(errs, fmt.Errorf("%s: %v, but under %s %v; first %v", our.client, our, beside, their, our.first))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// excuse reports whether a deliberate difference explains a loss, and counts it.
+func (j dayJudge) excuse(c comparison, excess time.Duration) bool {
+	i := slices.IndexFunc(differences, func(d difference) bool { return d.applies(c) && excess <= d.costs })
+	if i >= 0 {
+		j.applied[differences[i].name]++
+	}
+	return i >= 0
+}
+
+func TestJudgeOfTheOrdinaryDay(t *testing.T) {
+	lost := func(seconds time.Duration, cut bool) loss {
+		return loss{client: "websocket", served: true, unserved: seconds * time.Second, cut: cut}
+	}
+	for _, c := range []struct {
+		name         string
+		event        *dayEvent
+		ours, theirs loss
+		passes       bool
+		applied      int
+	}{
+		{"within the margin", losePower, lost(6, true), lost(4, true), true, 0},
+		{"clearly worse", losePower, lost(8, true), lost(4, true), false, 0},
+		{"only our connection is cut", slowBackend, lost(0, true), lost(3, false), false, 0},
+		{"a client that never worked", losePower, lost(0, false), loss{unserved: time.Minute}, false, 0},
+		{"a deliberate difference", pauseMachine, lost(1, true), lost(0, false), true, 1},
+		{"more than that difference", pauseMachine, lost(9, true), lost(0, false), false, 0},
+	} {
+		j := dayJudge{server: haproxyServer, margin: dayMargin, applied: make(map[string]int)}
+		err := j.compare(episode{{c.event, theOwner, 0}}, experience{losses: []loss{c.ours}}, experience{losses: []loss{c.theirs}}, byKeepalived)
+		if (err == nil) != c.passes || len(j.applied) != c.applied {
+			t.Errorf("%s: %v; differences %v", c.name, err, j.applied)
+		}
+	}
+}
