@@ -9,6 +9,8 @@ import (
 const (
 	// afterHooks is how long a service may take to return after the hooks that restarted it.
 	afterHooks = time.Second
+	// servedAfter is how long a new owner must work for the move to have helped.
+	servedAfter = time.Second
 	// maxGrace limits how long a new owner keeps the group for its hooks and checks.
 	maxGrace = 10 * time.Second
 	// probation is the time after a takeover, its hooks and a cycle of the checks, in which a
@@ -45,6 +47,8 @@ type Patience struct {
 	gaveUp    int
 	gaveUpFor string
 	gaveUpAt  time.Duration
+	// inVain counts the last of those, since the node last served between a takeover and that failure.
+	inVain int
 }
 
 // Took notes that this node has become the owner.
@@ -59,8 +63,13 @@ func (p *Patience) Left(now time.Duration, self Node, d Decision) {
 		p.gaveUp = 0
 		return
 	}
-	if !p.relapsed(self) {
-		p.gaveUp = 0
+	switch {
+	case !p.relapsed(self):
+		p.gaveUp, p.inVain = 0, 1
+	case p.served(self):
+		p.inVain = 0
+	default:
+		p.inVain++
 	}
 	p.gaveUp++
 	p.gaveUpFor, p.gaveUpAt = p.failing, now
@@ -78,8 +87,8 @@ func (p *Patience) GaveUp(now time.Duration) int {
 //
 //  1. A new owner keeps the group while its hooks run, and until its checks have run again. A hook may
 //     restart the service, and a check may need the address.
-//  2. If the owner fails again as it did the last time, and the target has failed as the owner too,
-//     the move waits for a pause that doubles each time. Any other failure is left at once.
+//  2. If the owner fails again as it did the last time, before it has served, and the target has failed
+//     as the owner too, the move waits for a pause that doubles each time. Any other failure is left at once.
 func (p *Patience) Review(now time.Duration, d Decision, self Node, nodes []Node) Decision {
 	if self.Failing != p.failing {
 		p.failing, p.failingSince = self.Failing, now
@@ -97,8 +106,10 @@ func (p *Patience) Review(now time.Duration, d Decision, self Node, nodes []Node
 		return d.postponed(until-now, self.name()+" has only just taken over, and waits for its hooks and checks")
 	}
 	target := nodes[slices.IndexFunc(nodes, func(n Node) bool { return n.ID == d.To })]
-	bothFail := d.cause == ranksLower && p.relapsed(self) && target.GaveUp > 0 && self.mayFailByTakeover()
-	pause := doubled(firstLoopPause, p.gaveUp+target.GaveUp-loopAfter)
+	failsByTakeover := p.relapsed(self) && !p.served(self) && self.mayFailByTakeover()
+	bothFail := d.cause == ranksLower && failsByTakeover && target.GaveUp > 0
+	// The target's count includes the moves after which it served. The nodes take turns, so it is at most one ahead.
+	pause := doubled(firstLoopPause, p.inVain+min(target.GaveUp, p.inVain+1)-loopAfter)
 	if until := p.failingSince + pause; bothFail && now < until {
 		d.Loop = fmt.Sprintf("%s, and %s failed as the owner too; the next move waits %s", p.describeLoop(self), target.name(), inSeconds(pause))
 		return d.postponed(until-now, "the last moves did not help")
@@ -135,6 +146,16 @@ func (p *Patience) probationEnds(self Node) time.Duration {
 // relapsed reports whether the failure for which the node last gave up has returned with the group.
 func (p *Patience) relapsed(self Node) bool {
 	return p.gaveUp > 0 && p.failing == p.gaveUpFor && p.failingSince <= p.probationEnds(self)
+}
+
+// served reports whether the owner was known to work for a time after its takeover and its hooks. The move to it
+// has then helped the clients.
+func (p *Patience) served(self Node) bool {
+	unnoticed := self.Unnoticed
+	if self.Degraded {
+		unnoticed = max(unnoticed, self.CheckCycle)
+	}
+	return p.failingSince-unnoticed >= max(p.tookAt, self.Hooks.Ended)+servedAfter
 }
 
 func (p *Patience) describeLoop(self Node) string {

@@ -130,7 +130,12 @@ func TestOnlyMovesAwayFromAFailureAreFast(t *testing.T) {
 func TestLoopsBackOff(t *testing.T) {
 	for name, describe := range map[string]scene{
 		"a check fails on each holder": func(n *Node, _, owned time.Duration) { n.failCheck(owned > 0) },
-		"a slow check":                 func(n *Node, _, owned time.Duration) { n.failCheck(owned > 3*sec) },
+		"a slow check":                 func(n *Node, _, owned time.Duration) { n.CheckCycle = 3 * sec; n.failCheck(owned > 3*sec) },
+		"a slow URL": func(n *Node, _, owned time.Duration) {
+			n.HasMasterHook, n.Unnoticed = true, 3*sec
+			n.failService(owned > 3*sec)
+		},
+		"the preferred one, after 3 s": func(n *Node, _, owned time.Duration) { n.failCheck(owned > 3*sec && n.ID == "a") },
 		"only on the preferred holder": func(n *Node, _, owned time.Duration) { n.failCheck(owned > 0 && n.ID == "a") },
 		"a fault of the preferred one": func(n *Node, _, owned time.Duration) { n.fault(owned > 0 && n.ID == "a") },
 		"a hook breaks the service":    func(n *Node, _, owned time.Duration) { n.HasMasterHook = true; n.failService(owned > 0) },
@@ -149,6 +154,19 @@ func TestServiceThatNoHookTouchesIsAlwaysLeft(t *testing.T) {
 	moves, loop := play(2, func(n *Node, now, owned time.Duration) { n.failService(owned >= 900*ms && now < 10*sec) })
 	if len(moves) != 10 || loop == "" {
 		t.Errorf("moves at %v, want one a second; loop %q", moves, loop)
+	}
+}
+
+func TestMoveAfterWhichTheOwnerServedIsNoLoop(t *testing.T) {
+	for name, fail := range map[string]func(*Node, bool){"service": (*Node).failService, "weighted check": (*Node).failCheck} {
+		moves, _ := play(2, func(n *Node, now, owned time.Duration) {
+			n.HasMasterHook = true
+			n.masterHook(now, owned, 100*ms)
+			fail(n, owned >= 2900*ms && now < time.Minute)
+		})
+		if len(moves) != 20 {
+			t.Errorf("%s: moves at %v, want one every 3 s", name, moves)
+		}
 	}
 }
 

@@ -52,6 +52,8 @@ type Node struct {
 	// with fewer of them. JustStarted names a service that has only just started, or is "".
 	Down        []string
 	JustStarted string
+	// Unnoticed is how long before they counted as down its services were last seen to work.
+	Unnoticed time.Duration
 	// Degraded: some weighted check of it fails and lowers its priority. It does
 	// not prevent owning. For keepalived's nopreempt to the letter
 	// (nopreempt_strict) the caller leaves this false for the owner.

@@ -3,7 +3,9 @@ package health
 import (
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/doctor"
 )
@@ -25,4 +27,16 @@ func failing(r check.Report, down []string) (names string, penalty int) {
 	}
 	slices.Sort(all)
 	return doctor.Clean(strings.Join(first(slices.Compact(all), keptDetails), ", ")), penalty
+}
+
+// unnoticed returns Unnoticed of a policy.Node. systemd reports a failure at once. One that took time to confirm was
+// found by a poll, and may have begun just after the poll before.
+func unnoticed(all []api.Service) (longest time.Duration) {
+	const poll = time.Second
+	for _, s := range all {
+		if s.State == api.ServiceDown && s.Unnoticed > 0 {
+			longest = max(longest, poll+time.Duration(s.Unnoticed*float64(time.Second)))
+		}
+	}
+	return longest
 }

@@ -228,6 +228,7 @@ func Candidates(s *state.State, group, self string, reports map[string]Seen, vot
 			Hooks: h.Hooks, HasMasterHook: h.Duties.MasterHook, GaveUp: h.GaveUp, Lacks: LackOf(s, id, reports).String(),
 		}
 		p.Down, p.JustStarted = ServiceStates(h.Services)
+		p.Unnoticed = unnoticed(h.Services)
 		p.Failing, p.Penalty = failing(h.Check, p.Down)
 		p.Settling = doctor.Clean(h.Settling)
 		if h.Coverage != nil {
