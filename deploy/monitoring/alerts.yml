@@ -3,6 +3,15 @@
 groups:
   - name: raftvip
     rules:
+      - alert: RaftvipOutage
+        # A node that is cut off can report an outage while the others serve.
+        expr: max by (job) (raftvip_health{state="outage"}) == 1 unless max by (job) (raftvip_health{state=~"healthy|degraded"}) == 1
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: Clients are not served
+          description: The first line of "raftvip status" says why, such as a service that is down on all nodes.
+
       - alert: RaftvipNoOwner
         expr: max by (job, group) (raftvip_group_has_owner) == 0
         for: 15s

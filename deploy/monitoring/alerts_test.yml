@@ -242,6 +242,19 @@ tests:
         eval_time: 10m
         exp_samples: [{labels: 'ALERTS{alertname="RaftvipDiskNotWritable", alertstate="firing", job="lb", member="lb2", severity="critical"}', value: 1}]
 
+  - name: the service is down on both nodes of lb, and one node of db is cut off
+    interval: 15s
+    input_series:
+      - {series: 'raftvip_health{job="lb", instance="a", state="outage"}', values: '1x40'}
+      - {series: 'raftvip_health{job="lb", instance="b", state="outage"}', values: '1x40'}
+      - {series: 'raftvip_health{job="lb", instance="b", state="degraded"}', values: '0x40'}
+      - {series: 'raftvip_health{job="db", instance="c", state="outage"}', values: '1x40'}
+      - {series: 'raftvip_health{job="db", instance="d", state="degraded"}', values: '1x40'}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 1m
+        exp_samples: [{labels: 'ALERTS{alertname="RaftvipOutage", alertstate="firing", job="lb", severity="critical"}', value: 1}]
+
   - name: a node of a pair stands in
     interval: 15s
     input_series:
