@@ -29,7 +29,11 @@ func noteBoot(dir string) error {
 	if err != nil {
 		return nil // without a boot ID, the next start assumes a reboot
 	}
-	if err := os.WriteFile(filepath.Join(dir, bootFile), []byte(boot+"\n"), 0o600); err != nil {
+	f, err := os.OpenFile(filepath.Join(dir, bootFile), os.O_WRONLY|os.O_CREATE, 0o600)
+	if err == nil {
+		err = errors.Join(overwrite(f, []byte(boot+"\n")), f.Close())
+	}
+	if err != nil {
 		return fmt.Errorf("note boot: %w", err)
 	}
 	return nil

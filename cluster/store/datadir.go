@@ -340,8 +340,20 @@ func (d *DataDir) LastConfig(into any) error {
 // WriteLastConfig stores the value that LastConfig decodes.
 func (d *DataDir) WriteLastConfig(c any) error { return d.write(configFile, c) }
 
-// WriteCache stores the cache.
-func (d *DataDir) WriteCache(c Cache) error { return d.write(cacheFile, c) }
+// WriteCache stores the cache. Only the first call in a directory needs free space.
+func (d *DataDir) WriteCache(c Cache) error {
+	b, err := json.MarshalIndent(c, "", "  ")
+	if err == nil {
+		err = swapIn(d.file(cacheFile), append(b, '\n'))
+	}
+	if err == nil {
+		err = syncDir(d.path)
+	}
+	if err != nil {
+		return fmt.Errorf("write %s: %w", d.file(cacheFile), err)
+	}
+	return nil
+}
 
 // MarkLog records in the identity that a Raft log exists from now on.
 func (d *DataDir) MarkLog() error {

@@ -67,7 +67,9 @@ func (d *DataDir) Claim(node string, now machine.Facts) (uint64, error) {
 		return 0, &OtherMachineError{Path: d.path, Node: node, Differs: why}
 	}
 	if merged := machine.Merge(b.Facts, now); merged.MachineID != b.MachineID || merged.ProductUUID != b.ProductUUID || !slices.Equal(merged.Hardware, b.Hardware) {
-		return b.Claim, d.bind(merged, b.Claim)
+		if err := d.bind(merged, b.Claim); !isNoSpace(err) { // the old record still recognises this machine
+			return b.Claim, err
+		}
 	}
 	return b.Claim, nil
 }

@@ -36,11 +36,13 @@ type DiskHealth struct {
 	// Sync is the duration of a write and its sync: the shorter of the last two, so that a single
 	// slow one raises no alarm. It is 0 before the second.
 	Sync time.Duration `json:"sync,omitempty"`
+	// Full means that the file system has almost no free space. The logs then use their reserved room.
+	Full bool `json:"full,omitempty"`
 }
 
 // A DiskProbe tests the disk of an idle voter, which would otherwise write nothing until its vote
 // is needed. Unlike a DiskWatch it only reports. An owner needs no disk to keep its lease, and must
-// keep its addresses when all disks fail at once.
+// keep its addresses when all disks fail at once. Each test write also renews the room of the logs.
 type DiskProbe struct {
 	dir string
 	log *slog.Logger
@@ -52,6 +54,7 @@ type DiskProbe struct {
 	mu    sync.Mutex
 	began time.Time // of the test in progress, or zero
 	err   error
+	full  bool
 	took  [2]time.Duration // newest first
 }
 
@@ -61,7 +64,13 @@ func ProbeDisk(dir string, log *slog.Logger) *DiskProbe {
 	return &DiskProbe{
 		dir: dir, log: cmp.Or(log, slog.New(slog.DiscardHandler)), tries: make(chan chan error),
 		check: func() error { return checkWritable(filepath.Join(dir, "vote")) },
-		write: func() error { return writeBlock(filepath.Join(dir, probeFile), true) },
+		write: func() error {
+			return cmp.Or(
+				writeBlock(filepath.Join(dir, probeFile), true),
+				reserveLog(filepath.Join(dir, "raft.db")),
+				reserveLog(filepath.Join(filepath.Dir(dir), groupsDir, groupLogsFile)),
+			)
+		},
 	}
 }
 
@@ -144,7 +153,7 @@ func (p *DiskProbe) test(write bool) (settled bool) {
 	p.mu.Lock()
 	p.began = began
 	p.mu.Unlock()
-	err := p.check()
+	full, err := isFull(p.dir), p.check()
 	if err == nil && write {
 		err = p.write()
 	}
@@ -159,7 +168,7 @@ func (p *DiskProbe) test(write bool) (settled bool) {
 	case err == nil && p.err != nil:
 		p.log.Info("the disk can be written again", "dir", p.dir)
 	}
-	p.began, p.err = time.Time{}, err
+	p.began, p.err, p.full = time.Time{}, err, full
 	return err == nil && p.took[1] > 0 && (p.took[0] < SlowSync || p.took[1] >= SlowSync)
 }
 
@@ -167,7 +176,7 @@ func (p *DiskProbe) test(write bool) (settled bool) {
 func (p *DiskProbe) Health() DiskHealth {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	h := DiskHealth{Sync: min(p.took[0], p.took[1])}
+	h := DiskHealth{Sync: min(p.took[0], p.took[1]), Full: p.full}
 	switch {
 	case p.err != nil:
 		h.Fault = p.faultOf(p.err)

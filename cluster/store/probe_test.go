@@ -43,13 +43,13 @@ func TestDiskProbeWritesPeriodically(t *testing.T) {
 			after time.Duration
 			want  DiskHealth
 		}{
-			{"read-only", disk{check: syscall.EROFS}, 2 * time.Second, DiskHealth{"a test write in /data failed: read-only file system", ms}},
-			{"one slow write", disk{sync: 2 * time.Second}, 3500 * ms, DiskHealth{"", ms}},
-			{"slow", disk{sync: 2 * time.Second}, 3 * time.Second, DiskHealth{"", 2 * time.Second}},
-			{"fast again", disk{sync: ms}, 17 * time.Second, DiskHealth{"", ms}},
-			{"syncs fail", disk{write: syscall.EIO}, 17 * time.Second, DiskHealth{"a test write in /data failed: input/output error", ms}},
-			{"repaired", disk{sync: ms}, 2 * time.Second, DiskHealth{"", ms}},
-			{"hangs", disk{sync: time.Hour}, 27 * time.Second, DiskHealth{"a test write in /data takes more than 10s", ms}},
+			{"read-only", disk{check: syscall.EROFS}, 2 * time.Second, DiskHealth{Fault: "a test write in /data failed: read-only file system", Sync: ms}},
+			{"one slow write", disk{sync: 2 * time.Second}, 3500 * ms, DiskHealth{Sync: ms}},
+			{"slow", disk{sync: 2 * time.Second}, 3 * time.Second, DiskHealth{Sync: 2 * time.Second}},
+			{"fast again", disk{sync: ms}, 17 * time.Second, DiskHealth{Sync: ms}},
+			{"syncs fail", disk{write: syscall.EIO}, 17 * time.Second, DiskHealth{Fault: "a test write in /data failed: input/output error", Sync: ms}},
+			{"repaired", disk{sync: ms}, 2 * time.Second, DiskHealth{Sync: ms}},
+			{"hangs", disk{sync: time.Hour}, 27 * time.Second, DiskHealth{Fault: "a test write in /data takes more than 10s", Sync: ms}},
 		} {
 			now.Store(&step.disk)
 			time.Sleep(step.after)

@@ -39,7 +39,8 @@ func usedIn(path string, s bbolt.Stats) int64 {
 	if err := unix.Stat(path, &at); err != nil {
 		return 0
 	}
-	return at.Blocks*512 - int64(s.FreeAlloc) // the file size is only what bbolt has mapped
+	// The size includes all that bbolt has mapped, and the blocks include the room of reserveLog.
+	return min(at.Size, at.Blocks*statBlock) - int64(s.FreeAlloc)
 }
 
 // UsedBy returns the bytes that the log in a group's directory uses.

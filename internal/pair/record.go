@@ -97,6 +97,8 @@ func (f *File) Save(r Record) error {
 	case err != nil:
 	case r.Pair == f.written:
 		err = writeSynced(f.Path, 0, head)
+	case f.has(body): // a full disk has no room for a new file
+		err = errors.Join(writeSynced(f.Path, 0, head), f.syncDir())
 	default:
 		err = f.replace(append(head, body...))
 	}
@@ -108,6 +110,15 @@ func (f *File) Save(r Record) error {
 	return nil
 }
 
+// has reports whether the file is an intact record with this second line.
+func (f *File) has(body []byte) bool {
+	data, err := os.ReadFile(f.Path)
+	if err == nil {
+		_, err = decodeRecord(data)
+	}
+	return err == nil && bytes.HasSuffix(data, body)
+}
+
 func (f *File) replace(content []byte) error {
 	if err := writeSynced(f.Path+".new", os.O_CREATE|os.O_TRUNC, content); err != nil {
 		return err
@@ -115,6 +126,10 @@ func (f *File) replace(content []byte) error {
 	if err := os.Rename(f.Path+".new", f.Path); err != nil {
 		return err
 	}
+	return f.syncDir()
+}
+
+func (f *File) syncDir() error {
 	dir, err := os.Open(filepath.Dir(f.Path))
 	if err != nil {
 		return err

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
@@ -32,7 +34,7 @@ func smallDisk(t *testing.T, n *Node) {
 // fill takes all that the node's disk has left, and returns the file.
 func fill(t *testing.T, n *Node) string {
 	t.Helper()
-	f, err := os.Create(filepath.Join(n.Dir, "ballast"))
+	f, err := os.OpenFile(filepath.Join(n.Dir, "ballast"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	must(t, err)
 	defer f.Close()
 	for size := 1 << 20; size > 0; size /= 2 {
@@ -45,6 +47,16 @@ func fill(t *testing.T, n *Node) string {
 		err = nil
 	}
 	return f.Name()
+}
+
+// useUpRoom gives the room that a node has reserved for its log to the ballast. The daemon may win some of it back.
+func useUpRoom(t *testing.T, n *Node) {
+	t.Helper()
+	log := filepath.Join(n.DataDir, "raft", "default", "raft.db")
+	f := get[*os.File](t)(os.OpenFile(log, os.O_WRONLY, 0))
+	defer f.Close()
+	must(t, unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, get[os.FileInfo](t)(f.Stat()).Size(), 1<<30))
+	fill(t, n)
 }
 
 // TestOwnerWithAFullDiskHandsOver: an owner that cannot write its log gives the address up, says why
@@ -79,6 +91,7 @@ func TestOwnerWithAFullDiskHandsOver(t *testing.T) {
 	ballast := fill(t, full)
 	// What is freed within the log takes a few more changes.
 	netlab.MustWait(t, 30*time.Second, "a write that fails", func() error {
+		useUpRoom(t, full)
 		_, err := full.Run(t.Context(), "token", "create")
 		return errors.Join(err, unfit(full))
 	})
