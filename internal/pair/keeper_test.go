@@ -173,6 +173,18 @@ func TestUnsavedHolderHasLeasesThatItsSuccessorAwaits(t *testing.T) {
 	})
 }
 
+func TestLeaseDoesNotWaitForTheRecordOfAWin(t *testing.T) {
+	inLab(t, byRegister, func(l *lab, a, b *machine) {
+		a.syncTime = 2 * aWhile
+		l.cut()
+		l.expect(aWhile, "", "a has not recorded its win yet")
+		if !a.unsaved {
+			t.Error("the vote does not support the owner's lease")
+		}
+		l.expect(2*aWhile, "a", "the disk has returned")
+	})
+}
+
 func TestFailedReturnMayBeOnDisk(t *testing.T) {
 	inLab(t, byOwner, func(l *lab, a, b *machine) {
 		a.saveFails = true

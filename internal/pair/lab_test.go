@@ -68,7 +68,7 @@ type machine struct {
 	// deaf loses the register's replies.
 	deaf           bool
 	unfit, outdone bool
-	// unsaved is Grant.Unsaved.
+	// unsaved is Grant.Unsaved or Grant.Saving.
 	unsaved bool
 	// pausedUntil is when the heartbeats that followed a pause of the process are answered.
 	pausedUntil time.Time
@@ -186,7 +186,7 @@ func (m *machine) follow() {
 		m.usedAt = time.Now()
 	}
 	grant := m.keeper.Vote().Grant()
-	m.held, m.unsaved = grant.Held, grant.Unsaved
+	m.held, m.unsaved = grant.Held, grant.Unsaved || grant.Saving
 	if (m.held || m.unsaved) && (m.peer.held || m.peer.unsaved || time.Since(m.peer.usedAt) < labTimeout) {
 		m.t.Errorf("%s may use the vote while a lease of its peer may rely on it", m.id)
 	}

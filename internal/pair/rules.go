@@ -170,7 +170,7 @@ const graceShare = 15
 func urgency(v View, fit, outdone bool, noticed time.Duration) (claimIn time.Duration, prepare bool) {
 	if !fit {
 		v.Silence -= unfitDelay
-	} else if outdone {
+	} else if cannotElect := v.Stalled && !v.Leading; outdone || cannotElect {
 		v.Silence -= v.Promise * 3 / 2
 	}
 	after := v.Promise

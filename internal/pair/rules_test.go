@@ -120,3 +120,12 @@ func TestUrgency(t *testing.T) {
 		}
 	}
 }
+
+func TestNodeThatWaitsForItsDiskClaimsLaterUnlessItLeads(t *testing.T) {
+	for _, leading := range []bool{true, false} {
+		v := View{Leading: leading, Stalled: true, Silence: timeout, Promise: timeout, Pace: timeout / 3}
+		if claimIn, _ := urgency(v, true, false, timeout); (claimIn <= 0) != leading {
+			t.Errorf("leading %t: claim in %v", leading, claimIn)
+		}
+	}
+}

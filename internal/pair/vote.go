@@ -36,6 +36,8 @@ type View struct {
 	Leading, Serves bool
 	// Blocked is set while this node may not own: it has just started, or it is fenced out.
 	Blocked bool
+	// Stalled is set while the group waits for its disk, so that this node could not finish an election.
+	Stalled bool
 	// Backed is set while a lease from the voters runs, and OnLAN while one from the LAN runs.
 	Backed, OnLAN bool
 	// Silence is the time since the peer last supported this leader, or was heard as leader.
@@ -63,13 +65,14 @@ type Grant struct {
 	// Held means that the third voter grants this node's votes and acknowledges its entries.
 	Held bool
 	// Unsaved means that this node holds the vote, but cannot record that. The vote then only supports its leases.
-	Unsaved bool
+	// Saving is the same while the record is being written, which may never end.
+	Unsaved, Saving bool
 	// LAN means that the third voter supports no lease, and that the LAN may give one.
 	LAN bool
 }
 
 // Backs reports whether the third voter supports this node's leases.
-func (g Grant) Backs() bool { return (g.Held || g.Unsaved) && !g.LAN }
+func (g Grant) Backs() bool { return (g.Held || g.Unsaved || g.Saving) && !g.LAN }
 
 // A Vote connects a Keeper to this node's groups. The nil Vote grants nothing.
 type Vote struct {
