@@ -2,6 +2,7 @@ package group
 
 import (
 	"math"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -18,8 +19,9 @@ const never = 10 * 365 * 24 * time.Hour
 // A mainLoop gives requests to Raft's main loop, one caller at a time. During a caller's turn no peer
 // can change Raft's state by a request, so the caller can check that state and then act on it.
 type mainLoop struct {
-	requests chan raft.RPC // Raft's consumer
-	turn     chan struct{} // holds a token during a turn
+	requests chan raft.RPC             // Raft's consumer
+	turn     chan struct{}             // holds a token during a turn
+	began    atomic.Pointer[time.Time] // of the present turn, or nil
 	done     <-chan struct{}
 }
 
@@ -35,9 +37,31 @@ func (l *mainLoop) inTurn(f func(turn)) {
 	select {
 	case l.turn <- struct{}{}:
 		defer func() { <-l.turn }()
+		l.began.Store(new(time.Now()))
+		defer l.began.Store(nil)
 		f(turn{l})
 	case <-l.done:
 	}
+}
+
+// turnAge returns how long the present turn has lasted, or 0. Only a disk makes a turn long.
+func (l *mainLoop) turnAge() time.Duration {
+	if began := l.began.Load(); began != nil {
+		return time.Since(*began)
+	}
+	return 0
+}
+
+// flushWithin is turn.flush with a limit, and reports whether it has finished. Its request changes
+// nothing, so it needs no turn.
+func (l *mainLoop) flushWithin(limit time.Duration) bool {
+	select {
+	case l.requests <- raft.RPC{Command: leaderlessAppend(0), RespChan: make(chan raft.RPCResponse, 1)}:
+		return true
+	case <-time.After(limit):
+	case <-l.done:
+	}
+	return false
 }
 
 // ask returns Raft's reply to a request.

@@ -2,6 +2,7 @@ package group
 
 import (
 	"errors"
+	"fmt"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
@@ -13,7 +14,10 @@ import (
 //   - A leader adopts a configuration that it could not store. It would count votes by it.
 //   - A follower still counts the entries that it deleted to make room. It would refuse every append.
 
-var errNotRepaired = errors.New("an earlier write of the log has failed")
+var (
+	errNotStored   = errors.New("cannot write the log")
+	errNotRepaired = errors.New("an earlier write of the log has failed")
+)
 
 // A failedWrite is one of those writes.
 type failedWrite struct {
@@ -50,7 +54,7 @@ func (l *repairingLog) StoreLogs(logs []*raft.Log) error {
 		l.failed.Store(&failedWrite{index: first.Index, configuration: changesVoters})
 		g.activity.background(func() { g.trans.loop.inTurn(func(t turn) { l.repair(t) }) })
 	}
-	return err
+	return fmt.Errorf("%w: %w", errNotStored, err)
 }
 
 // repair makes Raft's memory match the log, if it does not. While it returns false, Raft must get no request.

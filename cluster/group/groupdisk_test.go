@@ -74,3 +74,49 @@ func TestLeaseContinuesWhileTheOwnersDiskHangs(t *testing.T) {
 		}
 	})
 }
+
+func TestTransferLeavesAHungWriteBehind(t *testing.T) {
+	directed(t, 3, func(s *sim, owner *simHost, others []*simHost) {
+		owner.hangDisk()
+		defer owner.freeDisk()
+		owner.proc.raft.Apply([]byte("{}"), time.Second)
+		done := s.handOver(owner, others[0])
+		s.within(s.hb*3/2, "the target owns", others[0].answers)
+		s.advance(s.hb)
+		if err := <-done; err != nil || owner.proc.group.Standing().Leading {
+			t.Errorf("the old leader says %v, %+v", err, owner.proc.group.Standing())
+		}
+	})
+}
+
+func TestLeaderWithAHungWriteKeepsItsTermWithoutASuccessor(t *testing.T) {
+	for name, nodes := range map[string]int{"its vote is needed": 2, "all disks hang": 3} {
+		directed(t, nodes, func(s *sim, owner *simHost, others []*simHost) {
+			for _, h := range s.hosts {
+				if h == owner || nodes == 3 {
+					h.hangDisk()
+					defer h.freeDisk()
+				}
+			}
+			owner.proc.raft.Apply([]byte("{}"), time.Second)
+			done := s.handOver(owner, others[0])
+			s.advance(4 * s.hb)
+			if len(done) == 0 || <-done == nil || !owner.answers() {
+				t.Errorf("%s: the transfer has not failed, or the owner does not serve again", name)
+			}
+		})
+	}
+}
+
+func TestTransferDuringASlowWrite(t *testing.T) {
+	for _, sync := range []time.Duration{50 * time.Millisecond, 200 * time.Millisecond, time.Second} {
+		checkGaps(t, 3, 2*defaultTimeout+3*sync, func(s *sim, owner *simHost, others []*simHost) time.Duration {
+			for _, h := range s.hosts {
+				h.store.syncTime.Store(int64(sync))
+			}
+			owner.proc.raft.Apply([]byte("{}"), time.Second)
+			s.handOver(owner, others[0])
+			return s.unownedDuring(10 * time.Second)
+		})
+	}
+}

@@ -42,6 +42,9 @@ type Options struct {
 	DiskFault func() string
 	// TryDisk, if not nil, makes a quick test write, and says why it has failed or returns "".
 	TryDisk func() string
+	// Replaceable reports whether another node could be elected, and own, without the vote of this
+	// leader. If it is nil, the number of voters decides.
+	Replaceable func(*Group) bool
 	// Reserve writes a vote ahead of a planned election; see store.VoteStore. It is nil if the
 	// store cannot do that.
 	Reserve func(term uint64, candidate []byte) error
@@ -134,14 +137,14 @@ func Open(p Options) (*Group, error) {
 	g := &Group{
 		name: p.Name, self: p.Self, log: log, now: p.Now, changed: p.Changed,
 		logs: p.Logs, peers: p.Peers, siblings: p.Siblings, rush: p.Rush,
-		election:  electionOptions{order: p.Order, reserve: p.Reserve, bootstrapped: p.Begun, preferred: p.Heir},
-		beats:     beatOptions{sender: p.Beats, lateness: p.Lateness},
-		proposals: proposals{tryDisk: p.TryDisk},
-		wake:      newWakeups(),
-		fence:     f,
-		machine:   newStateMachine(p.First, p.Changed, log),
-		retiming:  retiming{notify: p.Retimed, current: p.Heartbeat.Promise(), changed: NewBroadcast()},
-		activity:  activity{ended: make(chan struct{})},
+		election: electionOptions{order: p.Order, reserve: p.Reserve, bootstrapped: p.Begun, preferred: p.Heir},
+		beats:    beatOptions{sender: p.Beats, lateness: p.Lateness},
+		disk:     diskOptions{try: p.TryDisk, replaceable: p.Replaceable},
+		wake:     newWakeups(),
+		fence:    f,
+		machine:  newStateMachine(p.First, p.Changed, log),
+		retiming: retiming{notify: p.Retimed, current: p.Heartbeat.Promise(), changed: NewBroadcast()},
+		activity: activity{ended: make(chan struct{})},
 	}
 	f.timers = newContactTimers(p.Deadlines, g.wake, p.Vote)
 	g.members, g.machine.logs = g.State, p.Logs

@@ -97,6 +97,7 @@ func (t *leaseTransport) vote(rpc raft.RPC, req *raft.RequestVoteRequest) {
 	// candidate then owns one round trip sooner. In other elections the cost is too high: a promise
 	// to a losing candidate would keep this voter out of the next election.
 	follow := req.LeadershipTransfer && string(req.ID) != t.fence.self
+	t.askedTerm.Store(req.Term)
 	t.pass(rpc, func(r raft.RPCResponse) raft.RPCResponse {
 		resp, ok := r.Response.(*raft.RequestVoteResponse)
 		granted := ok && r.Error == nil && resp.Granted
