@@ -162,8 +162,11 @@ func (n *Node) outdated() *identity.Finding {
 	return f
 }
 
-// overText returns the text of outdated, or "".
+// overText returns why the data directory fences this node out, or "".
 func (n *Node) overText() string {
+	if n.start.rolledBack {
+		return store.ErrRolledBack.Error()
+	}
 	if f := n.outdated(); f != nil {
 		return f.Text
 	}

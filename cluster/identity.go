@@ -69,6 +69,9 @@ func (n *Node) openIdentity(creds *pki.Credentials, claim uint64) {
 	run := identity.Run{Boot: identity.NewBoot(), Claim: claim, Start: n.group.Position()}
 	run.Start.Term = max(run.Start.Term, n.votes.MayHaveVotedIn())
 	n.holders = identity.New(n.opts.Identity.NodeID, run, boottime.Now, func() { group.Signal(n.findings.urgent); group.Signal(n.findings.changed) })
+	if n.start.rolledBack {
+		n.holders.Lost(n.opts.Identity.NodeID)
+	}
 	for id, p := range n.persisted.cache.Load().Past {
 		if n.member(id) {
 			n.holders.Remember(id, p)

@@ -84,6 +84,9 @@ type Options struct {
 	// Dial connects to a member like net.Dialer.DialContext, from a source address that stays on
 	// this node. If it is nil, the kernel chooses the source.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// OpenRolledBack opens a data directory that was found rolled back, instead of failing with
+	// store.ErrRolledBack. The node neither votes nor owns, but can take part in a recovery.
+	OpenRolledBack bool
 	// Restart asks for the node to be closed and reopened from its data directory. It does not
 	// wait. If it is nil, the node stays as it is, and Recover fails.
 	Restart func()
@@ -160,6 +163,8 @@ type startup struct {
 	addresses []string
 	// hasLog is set if the default group's log was not empty.
 	hasLog bool
+	// rolledBack is set if an earlier process has found the data directory rolled back.
+	rolledBack bool
 	// groups are the positions of the ownership groups on disk.
 	groups identity.Positions
 }
@@ -198,7 +203,8 @@ func OpenNode(o Options) (*Node, error) {
 		o.Machine = machine.Read
 	}
 	claim, err := o.DataDir.Claim(o.Identity.Name, o.Machine())
-	if err != nil {
+	rolledBack := o.OpenRolledBack && errors.Is(err, store.ErrRolledBack)
+	if err != nil && !rolledBack {
 		return nil, err
 	}
 	heartbeat := cache.Heartbeat
@@ -218,6 +224,7 @@ func OpenNode(o Options) (*Node, error) {
 		opts:     o, log: o.Log, changed: group.NewBroadcast(), reports: newReportTable(boottime.Now),
 		kick: make(chan struct{}, 1), members: make(chan struct{}, 1), unheard: make(unheardSince),
 	}
+	n.start.rolledBack, n.findings.voided = rolledBack, rolledBack
 	n.start.promise = heartbeat.Promise()
 	n.start.promiseEnd = boottime.Now() + n.start.promise
 	n.address.Store(&o.Advertise)

@@ -107,8 +107,9 @@ func (n *Node) handleYield(ctx context.Context, in YieldRequest) (any, error) {
 	if !member {
 		return nil, state.Refuse(state.CodeNotMember, "", "node %s is not a member", peer)
 	}
-	if err := n.believed(ctx); err != nil {
-		return nil, err
+	// A node that was rolled back may ask: the new epoch uses none of its votes, and the newest log.
+	if f := n.holders.Barred(peer, port.BootFromContext(ctx)); f != nil && f.Kind != identity.FindingBack {
+		return nil, state.Refuse(state.CodeIdentity, f.Hint, "node %s does not take part: %s", from.Name, f.Text)
 	}
 	if err := errors.Join(state.CheckAddress(in.Founder), state.CheckOwnID(n.opts.Identity.Name, in.NodeID)); err != nil {
 		return nil, state.Refuse(state.CodeBadRequest, "", "%s", err)

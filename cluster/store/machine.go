@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"slices"
+	"reflect"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/identity"
@@ -43,19 +43,29 @@ var ErrRolledBack = errors.New("the data directory is older than what its node h
 
 // bind ties the directory to this machine.
 func (d *DataDir) bind(now machine.Facts, claim uint64) error {
+	now.Directory = machine.DirectoryID(d.path)
 	return d.write(machineFile, binding{Facts: now, Claim: claim, At: time.Now().UTC()})
 }
 
 // Claim checks that the directory is on its own machine, records any new facts about the machine,
 // and returns the directory's claim: the number of moves to another machine. A directory from a
-// version without bindings is bound to the current machine.
+// version without bindings is bound to the current machine. The claim is also valid with ErrRolledBack.
 func (d *DataDir) Claim(node string, now machine.Facts) (uint64, error) {
+	claim, err := d.checkBinding(node, now)
+	if err != nil {
+		return 0, err
+	}
 	var f identity.Finding
 	if err := d.read(VoidFile, &f); err == nil {
-		return 0, fmt.Errorf("%s: %w: %s", d.path, ErrRolledBack, f.Text)
+		return claim, fmt.Errorf("%s: %w: %s", d.path, ErrRolledBack, f.Text)
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return 0, err
 	}
+	return claim, nil
+}
+
+func (d *DataDir) checkBinding(node string, now machine.Facts) (claim uint64, _ error) {
+	now.Directory = machine.DirectoryID(d.path)
 	var b binding
 	err := d.read(machineFile, &b)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -66,10 +76,8 @@ func (d *DataDir) Claim(node string, now machine.Facts) (uint64, error) {
 	if why := machine.Differs(b.Facts, now); why != "" {
 		return 0, &OtherMachineError{Path: d.path, Node: node, Differs: why}
 	}
-	if merged := machine.Merge(b.Facts, now); merged.MachineID != b.MachineID || merged.ProductUUID != b.ProductUUID || !slices.Equal(merged.Hardware, b.Hardware) {
-		if err := d.bind(merged, b.Claim); !isNoSpace(err) { // the old record still recognises this machine
-			return b.Claim, err
-		}
+	if merged := machine.Merge(b.Facts, now); !reflect.DeepEqual(merged, b.Facts) {
+		_ = d.bind(merged, b.Claim) // the old record still recognises this machine, and NoteMachine tries again
 	}
 	return b.Claim, nil
 }
@@ -81,7 +89,8 @@ func (d *DataDir) NoteMachine(now machine.Facts) error {
 	if err := d.read(machineFile, &b); err != nil {
 		return err
 	}
-	if merged := machine.Merge(b.Facts, now); !slices.Equal(merged.Hardware, b.Hardware) {
+	now.Directory = machine.DirectoryID(d.path)
+	if merged := machine.Merge(b.Facts, now); !reflect.DeepEqual(merged, b.Facts) {
 		b.Facts = merged
 		return d.write(machineFile, b)
 	}

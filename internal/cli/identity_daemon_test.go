@@ -42,7 +42,40 @@ func (o operator) staysOut(m *dt.Machine) {
 		return err
 	})
 	m.Kill()
-	o.refusesToStart(m, "older than what its node has acknowledged", "--replace")
+	defer m.Isolate()() // so that no member can tell it again
+	m.Start()
+	o.awaitStatus(warns("rolled back", "--replace"), m)
+	for _, id := range m.Node().Groups() {
+		if m.Node().Group(id).Barred() == "" {
+			o.t.Errorf("%v may vote in group %s", m, id)
+		}
+	}
+}
+
+func TestPrintedCommandRecoversAPairThatWasRolledBackInTurn(t *testing.T) {
+	operate(t, func(o operator) {
+		all := o.Start(oneAddress, oneAddress)
+		o.AwaitHealthy(all...)
+		restart := func(between func(*dt.Machine) error) {
+			for _, m := range all {
+				m.Stop()
+				o.must(between(m))
+				m.Start()
+				time.Sleep(15 * time.Second)
+			}
+		}
+		restart(func(m *dt.Machine) error { return m.CopyDir(m.Dir + ".old") })
+		restart(func(*dt.Machine) error { return nil })
+		restart(func(m *dt.Machine) error { return m.RestoreDir(m.Dir + ".old") })
+		const command = "recover --i-know n1,n2"
+		o.awaitStatus(warns("raftvip "+command), all...)
+		t.Log(try(all[0], "status"))
+		restart(func(*dt.Machine) error { return nil })
+		o.awaitStatus(warns("raftvip "+command), all...)
+		t.Log(try(all[1], command))
+		o.awaitAnswer(dt.VIP, all...)
+		o.AwaitHealthy(all...)
+	})
 }
 
 func TestDivergedStateFailsStatusAndDoctor(t *testing.T) {

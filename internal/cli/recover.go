@@ -168,7 +168,9 @@ func recoverHere(cmd *cobra.Command, g *globals, iKnow []string) error {
 		fmt.Fprintf(out, "owner of %s (%s): %s\n", gr.Name, addressesOf(len(gr.Addresses)), ownerText(gr))
 	}
 	printLines(cmd.ErrOrStderr(), "warning: ", st.Warnings)
-	fmt.Fprintln(cmd.ErrOrStderr(), `to add new machines, or the lost ones with an empty data directory, start with: raftvip token create`)
+	if len(p.Lost) > 0 {
+		fmt.Fprintln(cmd.ErrOrStderr(), `to add new machines, or the lost ones with an empty data directory, start with: raftvip token create`)
+	}
 	return nil
 }
 
@@ -201,7 +203,10 @@ func explainRecovery(w io.Writer, p api.RecoveryPlan, now time.Time) {
 			older = append(older, m.Name)
 		}
 	}
-	fmt.Fprintf(w, `
+	if len(p.Lost) == 0 {
+		fmt.Fprintf(w, "\n%s will restart the cluster with all members, from the newest state among them.\n", p.Node)
+	} else {
+		fmt.Fprintf(w, `
 %s will restart the cluster with the surviving nodes, and own its %s.
 The lost nodes are removed from the cluster. If one comes back with its data, it cannot
 vote or own addresses, and has to join again.
@@ -210,6 +215,7 @@ THIS IS WRONG if the lost nodes are running and only cut off from this node: the
 serving the addresses, so two machines serve them until those nodes learn of the
 recovery. Make sure that they are off.
 `, p.Node, addressesOf(len(p.Addresses)))
+	}
 	if len(older) > 0 {
 		fmt.Fprintf(w, "\nwarning: %s may run an older raftvip that cannot learn of a recovery; keep it off until it is upgraded\n", strings.Join(older, ", "))
 	}

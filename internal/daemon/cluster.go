@@ -53,9 +53,10 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) (err error)
 		AutoHeartbeat: func() time.Duration {
 			return d.file.Config().HeartbeatLimit(cluster.AutoHeartbeatMin, cluster.AutoHeartbeatMax)
 		},
-		Content: func() []state.Instance { return placement.InstancesOf(d.file.Config()) },
-		Order:   d.runners.Order,
-		Sink:    d.runners.Sink, Released: d.runners.Released, RoundTrip: d.timings.RoundTrip,
+		Content:        func() []state.Instance { return placement.InstancesOf(d.file.Config()) },
+		OpenRolledBack: true,
+		Order:          d.runners.Order,
+		Sink:           d.runners.Sink, Released: d.runners.Released, RoundTrip: d.timings.RoundTrip,
 		Owns: d.runners.Owns, Rush: &d.runners.Rush, Deadlines: d.runners.Deadlines, DSCP: c.Raft.DSCP,
 		Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 			return d.env.Network.Dial(ctx, qos.Dialer(c.Raft.DSCP, placement.Source(d.node.Advertise(), d.isVirtual).Control), network, address)
@@ -151,7 +152,7 @@ func nodeHint(err error) error {
 		return api.WithHint(err, "set another address with listen in the raft block, or find the process that uses this one: ss -ltnp")
 	case errors.As(err, &moved):
 		return api.WithHint(err, `if the node no longer runs on the other machine, run "raftvip node move-here"; otherwise join this machine as a new node, with an empty data directory`)
-	case errors.Is(err, store.ErrRolledBack), errors.Is(err, store.ErrLogLost):
+	case errors.Is(err, store.ErrLogLost):
 		return api.WithHint(err, `this node must not vote under its old identity: move the data directory away, and paste here the line that "raftvip token create --replace" prints on a member (with peers and secret_file, just start the daemon)`)
 	}
 	return err

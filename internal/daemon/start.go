@@ -68,7 +68,7 @@ func ends(err error, waited, isService bool) bool {
 	case errors.As(err, &moved), errors.As(err, &other), errors.Is(err, fs.ErrPermission):
 		return true
 	}
-	for _, end := range []error{store.ErrDamaged, store.ErrLogLost, store.ErrRolledBack, guard.ErrInUse, dataplane.ErrNotPermitted, errOtherSecret} {
+	for _, end := range []error{store.ErrDamaged, store.ErrLogLost, guard.ErrInUse, dataplane.ErrNotPermitted, errOtherSecret} {
 		if errors.Is(err, end) {
 			return true
 		}

@@ -5,6 +5,10 @@ import "testing"
 func TestAnotherMachineIsDetected(t *testing.T) {
 	host := Facts{MachineID: "m1", ProductUUID: "u1", Hardware: []string{"a", "b"}, Device: true}
 	with := func(change func(*Facts)) Facts { f := host; change(&f); return f }
+	board := func(serial, mac string) Facts {
+		return Facts{Serial: serial, Directory: "d", Hardware: []string{mac}, Device: true}
+	}
+	container := func(dir, mac string) Facts { return Facts{Serial: "s", Directory: dir, Hardware: []string{mac}} }
 	for _, tt := range []struct {
 		name       string
 		bound, now Facts
@@ -21,6 +25,12 @@ func TestAnotherMachineIsDetected(t *testing.T) {
 		{"not root any more", host, with(func(f *Facts) { f.ProductUUID = "" }), true},
 		{"not root any more, other interfaces", host, with(func(f *Facts) { f.ProductUUID = ""; f.Hardware = []string{"c"} }), false},
 		{"no interfaces yet", host, with(func(f *Facts) { f.Hardware = nil }), true},
+		{"a board with a random address", board("s1", "a"), board("s1", "b"), true},
+		{"its card's clone in another board", board("s1", "a"), board("s2", "b"), false},
+		{"a board without a serial number", board("", "a"), board("", "b"), false},
+		{"a container that was created again", container("d1", "a"), container("d1", "b"), true},
+		{"a container with a copy", container("d1", "a"), container("d2", "b"), false},
+		{"a container without birth times", container("", "a"), container("", "b"), false},
 		{"nothing known", Facts{}, host, true},
 		{"nothing to be read", host, Facts{}, true},
 	} {

@@ -1,12 +1,14 @@
 package machine
 
 import (
+	"fmt"
 	"net"
 	"os"
 	"slices"
 	"strings"
 
 	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
 
 	"github.com/raftvip/raftvip/internal/sys/nldump"
 	"github.com/raftvip/raftvip/internal/sys/vmac"
@@ -17,6 +19,8 @@ func Read() Facts {
 	f := Facts{
 		MachineID:   first("/etc/machine-id", "/var/lib/dbus/machine-id"),
 		ProductUUID: strings.ToLower(first("/sys/class/dmi/id/product_uuid")),
+		// A board without a number reports zeros.
+		Serial: strings.TrimLeft(strings.TrimRight(first("/sys/firmware/devicetree/base/serial-number"), "\x00"), "0"),
 	}
 	links, err := nldump.Retry(netlink.LinkList)
 	if err != nil {
@@ -38,6 +42,21 @@ func Read() Facts {
 	}
 	slices.Sort(f.Hardware)
 	return f
+}
+
+// DirectoryID returns the volume, inode and birth time of a directory, or "" if its file system has no
+// birth times. A copy of the files has another inode, and a snapshot beside the original another volume.
+func DirectoryID(path string) string {
+	var file unix.Statx_t
+	var fs unix.Statfs_t
+	if unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_INO|unix.STATX_BTIME, &file) != nil || file.Mask&unix.STATX_BTIME == 0 || unix.Statfs(path, &fs) != nil {
+		return ""
+	}
+	volume := fmt.Sprintf("%d:%d", file.Dev_major, file.Dev_minor)
+	if file.Dev_major == 0 { // ZFS, Btrfs and overlays get another number at each mount
+		volume = fmt.Sprintf("%08x%08x", uint32(fs.Fsid.Val[0]), uint32(fs.Fsid.Val[1]))
+	}
+	return fmt.Sprintf("%s %d %d.%09d", volume, file.Ino, file.Btime.Sec, file.Btime.Nsec)
 }
 
 // physical tells whether an interface of this type may be what a machine or a container

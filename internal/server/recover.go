@@ -42,7 +42,7 @@ func refuseRecovery(in recoverySurvey) error {
 	case in.later != "":
 		return state.Refuse(state.CodeAlreadyExists, fmt.Sprintf("clear this node's data directory, and paste here the line that %s prints for: raftvip token create --replace %s", in.later, in.self),
 			"the cluster was recovered already: %s is a member of the recovered cluster", in.later)
-	case in.barred != nil && in.barred.Kind != identity.FindingSucceeded:
+	case in.barred != nil && in.barred.Kind != identity.FindingSucceeded && in.barred.Kind != identity.FindingBack:
 		return state.Refuse(state.CodeIdentity, in.barred.Hint, "%s cannot recover the cluster: %s", in.self, in.barred.Text)
 	case in.leader != "":
 		return state.Refuse(state.CodeAlreadyExists, `see "raftvip status"; remove lost members with "raftvip node remove"`,
@@ -102,9 +102,14 @@ func (srv *Server) surveyRecovery(ctx context.Context) recoverySurvey {
 	}
 	for _, id := range voterIDs(srv.Node.Suffrages()) {
 		h, answers := hellos[id]
-		in.voters[owner.NameOf(s, id)] = id == self.NodeID && in.barred == nil || answers && h.NodeID == id && !h.Out
+		otherVotes := answers && h.NodeID == id && !h.Out && !isRolledBack(srv.Node.Findings(), id)
+		in.voters[owner.NameOf(s, id)] = id == self.NodeID && in.barred == nil || otherVotes
 	}
 	return in
+}
+
+func isRolledBack(findings []identity.Finding, id string) bool {
+	return slices.ContainsFunc(findings, func(f identity.Finding) bool { return f.Node == id && f.Kind == identity.FindingBack })
 }
 
 // recoveryPlan says what it would mean to recover the cluster here.
@@ -117,10 +122,10 @@ func (srv *Server) recoveryPlan(ctx context.Context) (api.RecoveryPlan, error) {
 		return api.RecoveryPlan{}, err
 	}
 	p := api.RecoveryPlan{Node: in.self, Cluster: s.ClusterID, Voters: len(in.voters), Survivors: in.survivors(), Started: srv.Started}
-	if peer := srv.awayPeer(); peer != nil {
+	if peer := srv.awayPeer(); peer != nil && in.barred == nil {
 		p.Replaceable = peer.Name
 	}
-	if in.barred != nil {
+	if in.barred != nil && in.barred.Kind == identity.FindingSucceeded {
 		p.Ended = in.barred.Text
 	}
 	reports := make(map[string]cluster.SeenReport)

@@ -128,3 +128,19 @@ func TestHabitRestartBoth(t *testing.T) {
 	d.takenBy(d.a)
 	get[string](t)(askName(session))
 }
+
+func TestHabitNewHardwareAddresses(t *testing.T) {
+	p := newPair(t, pairSetup{gateway: true, unjudged: true})
+	p.form("lan")
+	p.stop(p.b)
+	p.stop(p.a)
+	for i, n := range p.Nodes {
+		exec1(t, n.Host, "ip", "link", "set", "eth0", "address", fmt.Sprint("02:00:00:00:77:0", i))
+		serveName(t, n.Host, n.Name)
+		must(t, n.Start())
+	}
+	netlab.MustWait(t, 30*time.Second, "a connection to the address", func() error {
+		_, err := dialName(t, p.Lab.Client(0), vip4)
+		return err
+	})
+}
