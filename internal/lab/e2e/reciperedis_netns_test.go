@@ -16,12 +16,12 @@ import (
 
 func TestRecipeRedis(t *testing.T) {
 	runRecipe(t, recipe{
-		page: "docs/recipes/redis.md", service: "redis-server", prefersFirst: true, short: "crash",
+		page: "docs/recipes/redis.md", service: "redis-server", short: "crash",
 		client:     func(s *site) appClient { return &redisClient{host: s.lab.Client(0)} },
-		keepalived: preferredInstance.forKeepalived,
+		keepalived: (preferredInstance + "nopreempt\n").forKeepalived,
 		events:     func(common []recipeEvent) []recipeEvent { return append(common, replacementEvent()) },
 		redundant: func(s *site) error {
-			_, err := s.pair[1].Must(s.ctx, "redis-cli info replication | grep master_link_status:up")
+			_, err := s.pair[1].Must(s.ctx, "for h in lb1 lb2; do redis-admin -h $h info replication; done | grep master_link_status:up")
 			return err
 		},
 	})
@@ -80,11 +80,11 @@ func (c *redisClient) send(commands ...string) (string, error) {
 	if err := conn.SetDeadline(time.Now().Add(time.Second)); err != nil {
 		return "", err
 	}
-	if _, err := io.WriteString(conn, strings.Join(commands, "\r\n")+"\r\nQUIT\r\n"); err != nil {
+	if _, err := io.WriteString(conn, "AUTH secret\r\n"+strings.Join(commands, "\r\n")+"\r\nQUIT\r\n"); err != nil {
 		return "", err
 	}
 	replies, err := io.ReadAll(conn)
-	return string(replies), err
+	return strings.TrimPrefix(string(replies), "+OK\r\n"), err
 }
 
 func (c *redisClient) request() error {

@@ -11,6 +11,7 @@ import (
 func replacementEvent() recipeEvent {
 	var hint string
 	wipe := func(s *site) {
+		s.run(s.first, "raftvip set --prefer "+s.first.Name)
 		s.run(s.first, "systemctl stop raftvip "+s.recipe.service+" && rm -r /var/lib/raftvip && "+
 			"mv "+ownFile+" "+keepalivedFile+" && cp /usr/share/raftvip/raftvip.conf "+ownFile)
 	}
