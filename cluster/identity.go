@@ -140,6 +140,7 @@ func (n *Node) keepIdentities(ctx context.Context) {
 				}
 			})
 		}
+		n.meanwhile(said, func() { n.askStrangers(ctx) })
 		for id, node := range n.State().Nodes {
 			n.port.Book.Settle(id, node.Address)
 		}
@@ -318,6 +319,9 @@ func (n *Node) exchange(ctx context.Context, witnesses bool) (allReplied bool) {
 			if err := caller.Call(ctx, address, pathHolders, note, &got); err != nil {
 				n.log.Debug("cannot compare identities", "address", address, "error", err)
 				failed.Store(true)
+				if refusal, ok := errors.AsType[*state.Refusal](err); ok && refusal.Code == state.CodeNotMember {
+					n.strangers.met(address)
+				}
 				return
 			}
 			n.learn(got)
@@ -339,6 +343,7 @@ func (n *Node) learn(got HoldersNote) {
 
 func (n *Node) handleHolders(ctx context.Context, in HoldersNote) (any, error) {
 	if !n.member(port.PeerFromContext(ctx)) {
+		n.strangers.met(in.Address)
 		return nil, state.Refuse(state.CodeNotMember, "", "this node is not a member")
 	}
 	n.learn(in)

@@ -137,6 +137,7 @@ type Node struct {
 	holders   *identity.Holders // which processes hold the members' identities
 	diverged  *state.Divergence
 	findings  findingWatch
+	strangers strangers
 	reports   *reportTable
 	persisted persisted
 	known     knownState
