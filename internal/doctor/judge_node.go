@@ -102,8 +102,8 @@ func (n *notes) sysctls(f Facts) {
 		if f.Witness || placed && len(i.VIPs) == 0 {
 			continue
 		}
-		turnOff := func(name string) string { // the kernel uses the greater of the two values
-			return onThatNode + sysctl.Command(sysctl.OfInterface("all", name)+"=0", sysctl.OfInterface(i.Name, name)+"=0")
+		lower := func(name, to string) string { // the kernel uses the greater of the two values
+			return onThatNode + sysctl.Command(sysctl.OfInterface("all", name)+"=0", sysctl.OfInterface(i.Name, name)+"="+to)
 		}
 		add := func(result Result, do, format string, args ...any) {
 			n.add(CheckSysctl, i.Name, result, do, format, args...)
@@ -120,10 +120,10 @@ func (n *notes) sysctls(f Facts) {
 		if i.VMAC {
 			continue // raftvip sets what follows, here and where they are answered for
 		}
-		n.arpIgnore(i, turnOff("arp_ignore"))
+		n.arpIgnore(i, lower("arp_ignore", "1")) // with 0, a real server would answer for the addresses on its loopback
 		switch {
 		case i.ARPFilter > 0 && (f.Others > 0 || len(f.Interfaces) > 1):
-			add(Warn, turnOff("arp_filter"),
+			add(Warn, lower("arp_filter", "0"),
 				"arp_filter is 1 and the node has other interfaces: ARP requests for a virtual address get no reply if the route back to the sender uses another interface")
 		default:
 			add(OK, "", "arp_filter is %d", i.ARPFilter)

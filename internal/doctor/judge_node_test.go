@@ -45,13 +45,13 @@ func TestJudgeNode(t *testing.T) {
 		{"strict rp_filter, others", func(f *Facts) { f.Interfaces[0].RPFilter, f.Others = 1, 1 }, CheckSysctl, Warn, "rp_filter is 1 (strict)", "net.ipv4.conf.eth0.rp_filter=2 | tee -a /etc/sysctl.d/"},
 		{"loose rp_filter", func(f *Facts) { f.Interfaces[0].RPFilter, f.Others = 2, 1 }, CheckSysctl, OK, "rp_filter is 2", ""},
 		{"arp_ignore 1", func(f *Facts) { f.Interfaces[0].ARPIgnore = 1 }, CheckSysctl, OK, "arp_ignore is 1", ""},
-		{"arp_ignore 2, /24", func(f *Facts) { f.Interfaces[0].ARPIgnore = 2 }, CheckSysctl, Warn, "only to ARP requests from the subnet", "arp_ignore=0"},
+		{"arp_ignore 2, /24", func(f *Facts) { f.Interfaces[0].ARPIgnore = 2 }, CheckSysctl, Warn, "only to ARP requests from the subnet", "eth0.arp_ignore=1"},
 		{"arp_ignore 2, /32", func(f *Facts) {
 			f.Interfaces[0].ARPIgnore, f.Interfaces[0].VIPs = 2, prefixes("10.0.0.100/32", "fd00::100/128")
-		}, CheckSysctl, Fail, "10.0.0.100/32 has no other host in its subnet", "arp_ignore=0"},
-		{"arp_ignore 3", func(f *Facts) { f.Interfaces[0].ARPIgnore = 3 }, CheckSysctl, Warn, "scope host", "arp_ignore=0"},
-		{"arp_ignore 5", func(f *Facts) { f.Interfaces[0].ARPIgnore = 5 }, CheckSysctl, Warn, "arp_ignore is 5", "arp_ignore=0"},
-		{"arp_ignore 8", func(f *Facts) { f.Interfaces[0].ARPIgnore = 8 }, CheckSysctl, Fail, "replies to no ARP request", "arp_ignore=0"},
+		}, CheckSysctl, Fail, "10.0.0.100/32 has no other host in its subnet", "eth0.arp_ignore=1"},
+		{"arp_ignore 3", func(f *Facts) { f.Interfaces[0].ARPIgnore = 3 }, CheckSysctl, Warn, "scope host", "eth0.arp_ignore=1"},
+		{"arp_ignore 5", func(f *Facts) { f.Interfaces[0].ARPIgnore = 5 }, CheckSysctl, Warn, "arp_ignore is 5", "eth0.arp_ignore=1"},
+		{"arp_ignore 8", func(f *Facts) { f.Interfaces[0].ARPIgnore = 8 }, CheckSysctl, Fail, "replies to no ARP request", "eth0.arp_ignore=1"},
 		{"arp_filter, alone", func(f *Facts) { f.Interfaces[0].ARPFilter = 1 }, CheckSysctl, OK, "arp_filter is 1", ""},
 		{"arp_filter, others, virtual MAC", func(f *Facts) { f.Interfaces[0].ARPFilter, f.Interfaces[0].VMAC, f.Others = 1, true, 1 }, CheckSysctl, OK, "rp_filter is", ""},
 		{"arp_filter, others", func(f *Facts) { f.Interfaces[0].ARPFilter, f.Others = 1, 1 }, CheckSysctl, Warn, "arp_filter is 1 and", "arp_filter=0"},

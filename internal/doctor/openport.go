@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -61,8 +62,8 @@ func (r ruleset) opening(base *ruleChain, where string, p packet, saved savedRul
 	byUFW := r.sibling(base, "ufw-user-input") != nil || r.sibling(base, "ufw6-user-input") != nil
 	switch {
 	case base.Table.Name == "firewalld" && p.in:
-		zone := fmt.Sprintf(`--zone="$(firewall-cmd --get-zone-of-interface=%s 2>/dev/null)"`, p.iface) // empty for the default zone
-		return fmt.Sprintf(openPort+"run: firewall-cmd --permanent %s --add-port=%d/tcp --add-port=%[2]d/udp && firewall-cmd --reload", zone, p.dport)
+		// A reload would close the ports that other programs have opened at run time.
+		return fmt.Sprintf(openPort+`run: for p in "" --permanent; do firewall-cmd $p --zone=%s --add-port=%d/tcp --add-port=%[2]d/udp; done`, firewalldZone(where, p.iface), p.dport)
 	case byUFW && strings.Contains(where, "-user-input"): // a plain "allow" would come after the operator's "deny"
 		return fmt.Sprintf(openPort+"run: ufw prepend allow in on %s to any port %d", p.iface, p.dport)
 	case byUFW && p.in:
@@ -73,6 +74,17 @@ func (r ruleset) opening(base *ruleChain, where string, p packet, saved savedRul
 		return openPort + saved.insertIptables(base, fmt.Sprintf("--dport %d", p.dport))
 	}
 	return openPort + saved.insertNft(base, fmt.Sprintf("meta l4proto { tcp, udp } th dport %d", p.dport))
+}
+
+var zoneChain = regexp.MustCompile(`chain filter_IN_([\w-]+?)(_pre|_deny|_post)?,`)
+
+// firewalldZone returns the zone of the chain that drops a packet, as a word of shell. A zone that is bound
+// to the sender wins over that of the interface.
+func firewalldZone(where, iface string) string {
+	if m := zoneChain.FindStringSubmatch(where); m != nil && !strings.HasPrefix(m[1], "policy_") {
+		return m[1]
+	}
+	return fmt.Sprintf(`"$(firewall-cmd --get-zone-of-interface=%s 2>/dev/null)"`, iface) // empty for the default zone
 }
 
 // ofIptables reports whether a base chain has the family and the kind of name that iptables-nft gives it.

@@ -38,6 +38,12 @@ func TestPrintedCommandOpensThePortAlsoAfterABoot(t *testing.T) {
 				t.Fatalf("%+v", closed)
 			}
 			_, command, _ := strings.Cut(closed[0].Fix, "run: ")
+			closedAfter("iptables -N OF-ANOTHER-PROGRAM; ip6tables -N OF-ANOTHER-PROGRAM")
+			defer func() {
+				if saved, err := os.ReadFile(file); err != nil || strings.Contains(string(saved), "ANOTHER") {
+					t.Errorf("the live rules were saved: %s, %v", saved, err)
+				}
+			}()
 			for _, line := range []string{command, boot} {
 				if left := closedAfter(line); len(left) > 0 {
 					t.Errorf("after %s: %+v", line, left)

@@ -66,17 +66,19 @@ func declares(text string, c *ruleChain) bool {
 	})
 }
 
-// insertIptables is insertNft for TCP and UDP in a chain of iptables.
+// insertIptables is insertNft for TCP and UDP in a chain of iptables. It never saves the live rules: one that
+// another program has added may need an ipset, without which the whole file fails to load.
 func (s savedRules) insertIptables(base *ruleChain, match string) string {
 	tool, debianFile := "iptables", "/etc/iptables/rules.v4"
 	if familyName(base.Table.Family) == "ip6" {
 		tool, debianFile = "ip6tables", "/etc/iptables/rules.v6"
 	}
-	insert := fmt.Sprintf("for p in tcp udp; do %s -t %s -I %s -p $p %s -j ACCEPT; done", tool, base.Table.Name, base.Name, match)
+	rule := fmt.Sprintf("-I %s -p $p %s -j ACCEPT", base.Name, match)
+	insert := fmt.Sprintf("for p in tcp udp; do %s -t %s %s", tool, base.Table.Name, rule)
 	for _, file := range []string{debianFile, "/etc/sysconfig/" + tool} {
-		if _, err := os.Stat(s.root + file); err == nil {
-			return fmt.Sprintf("run: %s && %s-save >%s", insert, tool, s.root+file)
+		if text, err := os.ReadFile(s.root + file); err == nil && strings.Contains("\n"+string(text), "\n*"+base.Table.Name+"\n") {
+			return fmt.Sprintf(`run: %s && sed -i --follow-symlinks "/^[*]%s/,/^COMMIT/s/^COMMIT/%s\n&/" %s; done`, insert, base.Table.Name, rule, s.root+file)
 		}
 	}
-	return unsaved + insert
+	return unsaved + insert + "; done"
 }

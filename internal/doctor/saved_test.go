@@ -29,3 +29,12 @@ func TestRuleIsSavedOnlyInAFileThatHasItsChain(t *testing.T) {
 		}
 	}
 }
+
+func TestFirewalldZoneIsThatOfTheDroppingChain(t *testing.T) {
+	for chain, want := range map[string]string{"filter_IN_my_lan": "my_lan", "filter_IN_dmz_deny": "dmz", "filter_INPUT": "", "filter_IN_policy_x": ""} {
+		got := firewalldZone("table inet firewalld, chain "+chain+", rule 9", "eth0")
+		if byInterface := strings.Contains(got, "interface=eth0"); got != want && !(byInterface && want == "") {
+			t.Errorf("%s: %s", chain, got)
+		}
+	}
+}

@@ -22,25 +22,25 @@ func (f *fleet) powerCycle(m *netlab.Machine) {
 	}))
 }
 
-// installFirewall installs a Debian package only in the machines. On the host it would filter at the next boot.
-func (f *fleet) installFirewall(name string) {
+// installInside installs Debian packages only in the machines. On the host, a firewall or Docker would start at the next boot.
+func (f *fleet) installInside(name string) {
 	dir := f.t.TempDir()
 	get[string](f.t)(shell(f.ctx, dir, `apt-get download -q $(apt-get install -s --reinstall --no-install-recommends `+name+` | awk '/^Inst/ { print $2 }')`))
 	for _, deb := range get[[]os.DirEntry](f.t)(os.ReadDir(dir)) {
-		f.distribute(filepath.Join(dir, deb.Name()), "/tmp/firewall/"+deb.Name())
+		f.distribute(filepath.Join(dir, deb.Name()), "/tmp/packages/"+deb.Name())
 	}
-	f.runAll("systemctl unmask dbus.service dbus.socket && systemctl start dbus && DEBIAN_FRONTEND=noninteractive dpkg --install /tmp/firewall/*")
+	f.runAll("systemctl unmask dbus.service dbus.socket && systemctl start dbus && DEBIAN_FRONTEND=noninteractive dpkg --install /tmp/packages/*")
 }
 
 func TestFirstHourCaseOfAFirewall(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
 	for name, enable := range map[string]string{
 		"ufw":       "ufw --force enable && { [ $(hostname) = lb1 ] || ufw deny 7355/tcp; }",
-		"firewalld": "systemctl enable --now firewalld && { [ $(hostname) = lb1 ] || firewall-cmd --permanent --zone=dmz --add-interface=eth0; } && firewall-cmd --reload",
+		"firewalld": "systemctl enable --now firewalld && { [ $(hostname) = lb1 ] || firewall-cmd --permanent --zone=dmz --add-source=192.0.2.0/24; } && firewall-cmd --reload && firewall-cmd --add-port=99/tcp",
 	} {
 		t.Run(name, func(t *testing.T) {
 			f, lb1, lb2 := newPairFleet(t)
-			f.installFirewall(name)
+			f.installInside(name)
 			f.runAll(enable)
 			f.says(lb1, firstInit, "no node can join")
 			join := f.joinLine(lb1)
@@ -48,6 +48,9 @@ func TestFirstHourCaseOfAFirewall(t *testing.T) {
 			f.run(lb1, f.hinted(lb1, "raftvip doctor", "to open raftvip's port"))
 			f.run(lb2, f.hinted(lb2, join, "lb1 cannot connect to lb2"))
 			f.says(lb2, join, "survives the loss of either node")
+			if name == "firewalld" {
+				f.runAll("firewall-cmd --query-port=99/tcp")
+			}
 			f.powerCycle(lb2)
 			f.run(lb2, "systemctl is-active "+name)
 			f.awaitHealthyPair()

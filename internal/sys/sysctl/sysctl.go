@@ -41,10 +41,11 @@ func IsOff(name string) bool {
 	return err == nil && strings.TrimSpace(string(value)) == "0"
 }
 
-// AtBoot returns the value that the files of sysctl.d(5) give a global setting, or "".
+// AtBoot returns the value that the files of sysctl.d(5) give a global setting, or "". systemd reads
+// /etc/sysctl.conf only through a link among them, which Debian 13 no longer has.
 func AtBoot(root fs.FS, name string) (value string) {
 	byName := make(map[string]string)
-	patterns := []string{"lib/sysctl.d/*.conf", "usr/lib/sysctl.d/*.conf", "usr/local/lib/sysctl.d/*.conf", "etc/sysctl.d/*.conf", "etc/sysctl.conf"}
+	patterns := []string{"lib/sysctl.d/*.conf", "usr/lib/sysctl.d/*.conf", "usr/local/lib/sysctl.d/*.conf", "etc/sysctl.d/*.conf"}
 	for _, pattern := range patterns {
 		found, _ := fs.Glob(root, pattern) // the patterns are valid
 		for _, file := range found {

@@ -11,7 +11,8 @@ func TestTheLastFileDecidesAtBoot(t *testing.T) {
 		{"etc/sysctl.d/10-a.conf", "#net.ipv4.ip_nonlocal_bind=1\nnet.ipv6.ip_nonlocal_bind=1", ""},
 		{"usr/lib/sysctl.d/30-b.conf", "-net/ipv4/ip_nonlocal_bind = 1\n", "1"},
 		{"etc/sysctl.d/30-b.conf", "", ""},
-		{"etc/sysctl.conf", "net.ipv4.ip_nonlocal_bind=0", "0"},
+		{"etc/sysctl.conf", "net.ipv4.ip_nonlocal_bind=1", ""},
+		{"etc/sysctl.d/99-sysctl.conf", "net.ipv4.ip_nonlocal_bind=0", "0"},
 		{file[1:], "net.ipv4.ip_nonlocal_bind=1", "1"},
 	} {
 		root[step.file] = &fstest.MapFile{Data: []byte(step.text)}
