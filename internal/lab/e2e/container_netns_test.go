@@ -18,8 +18,8 @@ const (
 	imageFile = "/raftvip-VERSION-linux-amd64.oci.tar"
 )
 
-// withPodman readies Podman on all machines, and puts the image at imageFile.
-func (f *fleet) withPodman() {
+// withImage puts the image at imageFile on all machines.
+func (f *fleet) withImage() {
 	f.t.Helper()
 	// These are the flags of "make build", whose compiled packages are in the cache.
 	get[string](f.t)(shell(f.ctx, repository, `
@@ -30,6 +30,12 @@ func (f *fleet) withPodman() {
 		SOURCE_DATE_EPOCH=1700000000 deploy/container/image.sh "$ARCH" VERSION "$DIR/image.tar" "$DIR/static/raftvip"`,
 		"DIR="+built.dir, "ARCH="+runtime.GOARCH))
 	f.distribute(filepath.Join(built.dir, "image.tar"), imageFile)
+}
+
+// withPodman readies Podman and the image on all machines.
+func (f *fleet) withPodman() {
+	f.t.Helper()
+	f.withImage()
 	for _, m := range f.machines {
 		// A machine has no D-Bus and no cgroup controllers, and its root is an overlay already.
 		must(f.t, m.WriteFile("/etc/containers/containers.conf",

@@ -111,8 +111,8 @@ func fakeAPIServer(t *testing.T, m *netlab.Machine) *atomic.Bool {
 	return ready
 }
 
-// TestKubernetesGuideWithPodman follows docs/kubernetes.md with Podman in the kubelet's place. The first node
-// answers alone and before its API server is ready; later the address follows a ready one.
+// TestKubernetesGuideWithPodman follows docs/kubernetes-pods.md with Podman in the kubelet's place. The address
+// answers before an API server is ready, and later follows a ready one.
 func TestKubernetesGuideWithPodman(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
 	f := newFleet(t, 3)
@@ -129,12 +129,8 @@ func TestKubernetesGuideWithPodman(t *testing.T) {
 	}
 	const staticPod = "/etc/kubernetes/manifests/raftvip.yaml"
 
-	g := f.guide("docs/kubernetes.md")
-	g.next()
-	g.next()
+	f.guide("docs/kubernetes-pods.md").rest()
 	f.runPod(f.machines[0], staticPod)
-	f.waitOwner(documentedVIP, f.machines[0])
-	g.next()
 	f.runPod(f.machines[1], staticPod)
 	f.runPod(f.machines[2], "/daemonset.yaml")
 	for _, m := range f.machines {
@@ -142,6 +138,7 @@ func TestKubernetesGuideWithPodman(t *testing.T) {
 			t.Errorf("%s: guard %+v", m.Name, guard)
 		}
 	}
+	f.waitOwner(documentedVIP, f.machines...)
 	f.judgeP1()
 	for _, i := range []int{2, 1} {
 		ready[i].Store(true)
