@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -20,6 +21,9 @@ const (
 	beforePrefix = "before-" // the old content; it is kept
 	unfinished   = ".new"
 )
+
+// replacement tells those directories from the files of other programs.
+var replacement = regexp.MustCompile(`^(next|coming)-\d{8}-\d{6}\.\d{3}(\.new)?$`)
 
 // ofNode lists the files that belong to a node's identity. The other files belong to the machine,
 // such as the record of what is configured in its kernel.
@@ -59,6 +63,9 @@ func (d *DataDir) settle() error {
 		return err
 	}
 	for _, e := range entries {
+		if !replacement.MatchString(e.Name()) {
+			continue
+		}
 		if stamp, ok := strings.CutPrefix(e.Name(), nextPrefix); ok && strings.HasSuffix(stamp, unfinished) {
 			err = os.RemoveAll(d.file(e.Name()))
 		} else if ok {

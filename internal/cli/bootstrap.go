@@ -236,7 +236,7 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, fo
 	if err := data.Create(id, secret, store.Cache{}, &s); err != nil {
 		return err
 	}
-	warnOfBinding(cmd.ErrOrStderr(), data.Path())
+	noteDataDir(cmd.ErrOrStderr(), data.Path())
 	fmt.Fprintf(out, "cluster %s: first node %s at %s, data in %s\n", id.ClusterID, id.Name, id.Chosen, data.Path())
 	for _, a := range probes {
 		fmt.Fprintf(out, "virtual address %s\n", a.Prefix)
@@ -431,7 +431,7 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 		return err
 	}
 	out := cmd.OutOrStdout()
-	warnOfBinding(cmd.ErrOrStderr(), data.Path())
+	noteDataDir(cmd.ErrOrStderr(), data.Path())
 	fmt.Fprintf(out, "%s is admitted to cluster %s at %s; data in %s\n", id.Name, id.ClusterID, id.Chosen, data.Path())
 	if !n.now {
 		fmt.Fprintf(out, "\nStart it:\n\n    raftvip run            (or: systemctl enable --now raftvip)\n\n")

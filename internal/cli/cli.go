@@ -12,6 +12,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -126,6 +127,10 @@ func hintOf(err error) string {
 		return "start it with: systemctl enable --now raftvip (or: raftvip run); if it uses another control socket, give that with --socket"
 	case errors.Is(err, pki.ErrOpenPermissions):
 		return "make the file readable only by its owner: chmod 600"
+	case errors.Is(err, syscall.EACCES) && os.Geteuid() == 0:
+		return "root has no privilege over other users' files here, as in a container; make root the owner of the file and its directory"
+	case errors.Is(err, fs.ErrPermission) && os.Geteuid() == 0:
+		return "root lacks a capability here; a container needs NET_ADMIN and NET_RAW"
 	case errors.Is(err, fs.ErrPermission):
 		return "run as root"
 	}

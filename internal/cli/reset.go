@@ -77,7 +77,10 @@ func (r *reset) run(ctx context.Context) error {
 	id, secret, cache, unreadable := store.PeekDataDir(dir)
 	switch {
 	case errors.Is(unreadable, store.ErrEmptyDataDir):
-		fmt.Fprintln(out, "this machine is in no cluster; nothing was changed")
+		if st, err := r.g.status(ctx); err == nil && st.Node.ID != "" {
+			return api.WithHint(fmt.Errorf("%s has no node, but %s runs at %s", dir, st.Node.Name, r.raft.Socket), "give the --data-dir of that daemon")
+		}
+		fmt.Fprintf(out, "the data directory %s is in no cluster; nothing was changed\n", dir)
 		return nil
 	case errors.Is(unreadable, os.ErrPermission):
 		return unreadable

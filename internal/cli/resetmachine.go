@@ -15,6 +15,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/node/datafiles"
 	"github.com/raftvip/raftvip/internal/sys/systemctl"
 )
 
@@ -123,26 +124,5 @@ func (r *reset) putAside(ctx context.Context, kept string) error {
 			fmt.Fprintf(r.cmd.ErrOrStderr(), "warning: %s\nhint: fix that, and run: raftvip cleanup\n", err)
 		}
 	}
-	return moveData(data.Path(), kept)
-}
-
-// moveData moves the identity last, so that an interrupted reset can be repeated, and a new node never finds an old log.
-func moveData(dir, kept string) error {
-	const identity = "node.json"
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		return err
-	}
-	var names []string
-	for _, e := range entries {
-		if !slices.Contains([]string{identity, "lock", "lost+found"}, e.Name()) && !strings.HasPrefix(e.Name(), keptPrefix) {
-			names = append(names, e.Name())
-		}
-	}
-	for _, name := range append(names, identity) {
-		if err := os.Rename(filepath.Join(dir, name), filepath.Join(kept, name)); err != nil {
-			return err
-		}
-	}
-	return nil
+	return datafiles.Move(data.Path(), kept)
 }

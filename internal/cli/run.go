@@ -6,12 +6,14 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/cli/migrate"
 	"github.com/raftvip/raftvip/internal/daemon"
 	"github.com/raftvip/raftvip/internal/server/audit"
 	"github.com/raftvip/raftvip/internal/sys/atomicfile"
@@ -93,6 +95,9 @@ func runOnce(ctx context.Context, g *globals, o runOptions, log *slog.Logger, hu
 	if err != nil {
 		return false, err
 	}
+	if o.pidFile == "" && (systemd.Socket{}).Listens() {
+		o.pidFile = migrate.InheritedPIDFile(os.DirFS("/"))
+	}
 	if o.pidFile != "" {
 		// The daemon has its data directory to itself from here on, so that the file of one
 		// that runs is never overwritten.
@@ -129,5 +134,8 @@ func runOnce(ctx context.Context, g *globals, o runOptions, log *slog.Logger, hu
 
 // writePID replaces the file as a whole: whoever reads it meanwhile gets a number.
 func writePID(path string) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
 	return atomicfile.Write(path, fmt.Appendln(nil, os.Getpid()), 0o644)
 }

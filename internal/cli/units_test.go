@@ -22,7 +22,7 @@ func TestEmbeddedUnitsAreCurrent(t *testing.T) {
 	for _, name := range unitNames {
 		want := regexp.MustCompile(`(?m)^#.*\n`).ReplaceAllString(fileText(t, "../../deploy/"+name), "")
 		if fileText(t, "units/"+name) != want {
-			t.Errorf("units/%s differs from deploy/%s: run go generate ./internal/cli", name, name)
+			t.Errorf("units/%s differs from deploy/%s: copy that file without its comments", name, name)
 		}
 	}
 }

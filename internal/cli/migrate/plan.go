@@ -38,7 +38,7 @@ func (m *Migration) survey(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	m.old = service{Unit: p.Unit, File: p.File, Enabled: enabled == "enabled", Alias: m.KeepName, KeepsAddresses: p.KeepsAddresses}
+	m.old = service{Unit: p.Unit, File: p.File, Enabled: enabled == "enabled", Alias: m.KeepName, PIDFile: p.PIDFile, KeepsAddresses: p.KeepsAddresses}
 	if path := m.Host.Path(configfile.DefaultConfigPath); exists(path) {
 		own, _, err := configfile.Settings{ConfigPath: path}.LoadConfig()
 		if err != nil {

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -36,6 +37,8 @@ type service struct {
 	KeepsAddresses bool `json:"keeps_addresses,omitempty"`
 	// Alias is true if its name becomes a name of raftvip's service.
 	Alias bool `json:"alias,omitempty"`
+	// PIDFile is its PID file, or "" for the default.
+	PIDFile string `json:"pid_file,omitempty"`
 	// Dependents are the running services that systemd stops with it.
 	Dependents []string `json:"dependents,omitempty"`
 }
@@ -88,11 +91,31 @@ func (m *Migration) resume() (begun bool, err error) {
 	if err != nil {
 		return false, ignoreMissing(err)
 	}
-	_, record, _ := strings.Cut(string(text), recordMark)
-	if err := json.NewDecoder(strings.NewReader(record)).Decode(&m.old); err != nil {
+	if m.old, err = recorded(text); err != nil {
 		return false, fmt.Errorf("%s: the line %q is missing or damaged: %w", configfile.MigratedPath, recordMark, err)
 	}
 	return true, m.load(text)
+}
+
+// recorded returns the service in the content of configfile.MigratedPath.
+func recorded(conf []byte) (s service, err error) {
+	_, record, _ := strings.Cut(string(conf), recordMark)
+	err = json.NewDecoder(strings.NewReader(record)).Decode(&s)
+	return s, err
+}
+
+// InheritedPIDFile returns the PID file of the service whose name raftvip has taken, or "". Scripts send
+// their signals by it. root is "/".
+func InheritedPIDFile(root fs.FS) string {
+	conf, _ := fs.ReadFile(root, configfile.MigratedPath[1:])
+	s, err := recorded(conf)
+	if err != nil { // an operator may have made the link
+		s = service{Unit: "keepalived.service"}
+	}
+	if target, _ := fs.ReadLink(root, filepath.Join(unitDir[1:], s.Unit)); filepath.Base(target) != ownUnit {
+		return ""
+	}
+	return cmp.Or(s.PIDFile, "/run/keepalived.pid")
 }
 
 // override returns the path of the one file that migrate gives to systemd.

@@ -13,6 +13,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/node/datafiles"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/wait"
 )
@@ -162,10 +163,24 @@ func (m *Migration) restore(ctx context.Context) error {
 			fmt.Fprintf(m.Progress, "warning: %s\n", err)
 		}
 	}
-	kept := dataDir + ".undone-" + time.Now().UTC().Format("20060102-150405")
-	if err := errors.Join(ignoreMissing(os.Rename(dataDir, kept)), os.Remove(m.confPath())); err != nil {
+	kept, err := putAside(dataDir)
+	if err := errors.Join(err, os.Remove(m.confPath())); err != nil {
 		return fmt.Errorf("%s runs again, but cleaning up failed: %w", s.Unit, err)
 	}
 	fmt.Fprintf(m.Out, "%s runs again. raftvip's data is in %s, and can be deleted.\n", s.Unit, kept)
 	return nil
+}
+
+// putAside moves raftvip's data away, and returns where it is. The files of other programs stay.
+func putAside(dir string) (kept string, err error) {
+	name := "undone-" + time.Now().UTC().Format("20060102-150405")
+	_, foreign, err := datafiles.List(dir)
+	if kept = dir + "." + name; err != nil {
+		return kept, ignoreMissing(err)
+	}
+	if len(foreign) == 0 {
+		return kept, os.Rename(dir, kept)
+	}
+	kept = filepath.Join(dir, name)
+	return kept, datafiles.Move(dir, kept)
 }

@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"net/netip"
 	"os"
 	"regexp"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
 func TestLongHabitSnapshotsInTurn(t *testing.T) {
@@ -49,4 +51,26 @@ func TestLongHabitHookOfOverAMinute(t *testing.T) {
 		return slices.ContainsFunc(st.Hooks, func(h api.Hook) bool { return h.Exited && h.Status == 0 })
 	})
 	p.serves(p.a)
+}
+
+func TestLongHabitPIDFileAndBootWithoutTheTime(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
+	f, lb1, lb2 := newPairFleet(t)
+	for i, m := range f.machines {
+		in := Instance{Name: "VI_1", VRID: 51, Priority: 150 - 50*i, AdvertInt: "1", Version: 2, VIPs: []netip.Addr{documentedVIP}}
+		must(t, m.WriteFile(keepalivedFile, in.Conf(), 0o644))
+		must(t, m.WriteFile("/etc/systemd/system/time-wait.service",
+			"[Unit]\nBefore=time-sync.target\nWants=time-sync.target\n[Service]\nType=oneshot\nExecStart=sleep infinity\n", 0o644))
+	}
+	f.runAll("systemctl enable --now keepalived")
+	f.waitOwner(documentedVIP, lb1)
+	f.run(lb1, regexp.MustCompile(`echo rvt1.*`).FindString(f.run(lb2, "raftvip migrate --keep-name")))
+	f.awaitHealthyPair()
+	for _, m := range f.machines {
+		f.prints(m, "kill -USR1 $(cat /run/keepalived.pid) && cat /tmp/keepalived.data", "VI_1")
+	}
+
+	f.runAll("systemctl stop raftvip && systemctl start --no-block time-wait")
+	f.runAll("systemctl start --no-block raftvip")
+	f.waitOwner(documentedVIP, f.machines...)
 }

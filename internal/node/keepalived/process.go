@@ -46,6 +46,8 @@ type Process struct {
 	Unit string
 	// File is its configuration file, and ConfigID the value of -i.
 	File, ConfigID string
+	// PIDFile is the value of -p.
+	PIDFile string
 	// OtherFiles are further files that exist and that it may have read in place of File.
 	OtherFiles []string
 	// Root is where the files of its container are seen, or "" if it has this machine's.
@@ -144,7 +146,8 @@ func parse(name string, argv []string) (p Process, ok bool) {
 	file, id := flags.StringP("use-file", "f", "", ""), flags.StringP("config-id", "i", "", "")
 	vrrp, lvs := flags.BoolP("vrrp", "P", false, ""), flags.BoolP("check", "C", false, "")
 	test, keeps := flags.BoolP("config-test", "t", false, ""), flags.BoolP("dont-release-vrrp", "V", false, "")
-	for _, short := range strings.Split("prcbsuSA", "") { // a value may be attached to these
+	pidFile := flags.StringP("pid", "p", "", "")
+	for _, short := range strings.Split("rcbsuSA", "") { // a value may be attached to these
 		flags.StringP(short, short, "", "")
 	}
 	for _, short := range strings.Split("nlDdRIXxGBeam", "") { // these may be grouped with -f
@@ -153,7 +156,7 @@ func parse(name string, argv []string) (p Process, ok bool) {
 	args := slices.DeleteFunc(slices.Clone(argv[1:]), func(a string) bool { return strings.HasPrefix(a, "-g") })
 	ok = flags.Parse(args) == nil && !*test && argv[0] != ""
 	return Process{
-		Name: name, Argv: argv, File: *file, ConfigID: *id, KeepsAddresses: *keeps,
+		Name: name, Argv: argv, File: *file, ConfigID: *id, PIDFile: *pidFile, KeepsAddresses: *keeps,
 		VRRP: *vrrp || !*lvs, LVS: *lvs || !*vrrp,
 	}, ok
 }
