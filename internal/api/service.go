@@ -11,6 +11,8 @@ import (
 const (
 	// PathTrack makes the cluster track a service, or stop tracking it.
 	PathTrack = PathLeader + "service-track"
+	// PathAcceptClosed ends the alarm about a port that was closed to the other nodes on purpose.
+	PathAcceptClosed = "/v1/service/accept-closed"
 	// PathServiceStop asks whether a service that is about to stop must wait.
 	PathServiceStop = "/v1/service/stop"
 )
@@ -79,8 +81,13 @@ type Service struct {
 	Unbound string `json:"unbound,omitempty"`
 	// Unnoticed is for how long it was seen to hang or fail before it counted as down.
 	Unnoticed float64 `json:"unnoticed_seconds,omitempty"`
-	// Full is set for a service that does not hang, but accepts no connections on a port.
+	// Full is set for a service that does not hang, but whose queue of new connections does not shrink.
 	Full bool `json:"full,omitempty"`
+}
+
+// Failed reports whether the service is down although nobody has asked for that.
+func (s Service) Failed() bool {
+	return s.State == ServiceDown && slices.Contains([]ServiceCause{ServiceCrashed, ServiceHung, ServiceFailed}, s.Cause)
 }
 
 // WhatHappened describes the Cause for the history.
@@ -109,6 +116,11 @@ type TrackRequest struct {
 	Force bool `json:"force,omitempty"`
 }
 
+// An AcceptClosedRequest names a TCP port.
+type AcceptClosedRequest struct {
+	Port uint16 `json:"port"`
+}
+
 // A ServiceStopRequest names a service of the asked node.
 type ServiceStopRequest struct {
 	Service string `json:"service"`
@@ -118,6 +130,8 @@ type ServiceStopRequest struct {
 type ServiceStop struct {
 	// Moving is true while the node owns a group that it is about to hand over because of the service.
 	Moving bool `json:"moving"`
-	// Draining is true until the connections of the node's last moves have finished or are reset.
-	Draining bool `json:"draining"`
+	// Draining is true until the connections of the node's last moves have finished or are reset, or until no
+	// other node serves. Connections counts them.
+	Draining    bool `json:"draining"`
+	Connections int  `json:"connections,omitempty"`
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
 	"time"
 
@@ -19,18 +20,19 @@ import (
 // The limits for which the stop of a service waits, and the interval at which it asks the daemon.
 const moveWithin, drainWithin, stopPoll = 2 * time.Second, 25 * time.Second, 10 * time.Millisecond
 
-// softStopAfter leaves a server the time to accept the connections that were opening during the move.
-const softStopAfter = 200 * time.Millisecond
+// reloadAfter leaves a server the time to accept the connections that were opening during the move.
+const reloadAfter = 200 * time.Millisecond
 
 func serviceCommand(g *globals) *cobra.Command {
 	return parentCommand("service", "Make the addresses follow a systemd service",
 		serviceListCommand(g),
 		trackCommand(g, "track SERVICE", "Keep the addresses on a node where this service is up", true),
 		trackCommand(g, "untrack SERVICE", "Stop tracking a service", false),
+		acceptClosedCommand(g),
 		&cobra.Command{
 			Use: "await-move SERVICE", Short: "Wait until a service of this node may stop", Args: cobra.ExactArgs(1), Hidden: true,
 			Run: func(cmd *cobra.Command, args []string) {
-				awaitMove(cmd.Context(), g.client(), args[0], service.StopSoftly, cmd.ErrOrStderr())
+				awaitMove(cmd.Context(), g.client(), args[0], service.EndKeepAlives, cmd.ErrOrStderr())
 			},
 		})
 }
@@ -48,10 +50,7 @@ func trackCommand(g *globals, use, short string, tracked bool) *cobra.Command {
 			if err != nil {
 				return usageError{err}
 			}
-			return list(cmd, g, api.PathTrack, request, func(w io.Writer, d api.Done) {
-				fmt.Fprintln(w, d.Message)
-				printLines(cmd.ErrOrStderr(), "warning: ", d.Warnings)
-			})
+			return list(cmd, g, api.PathTrack, request, doneWithWarnings(cmd))
 		},
 	}
 	if tracked {
@@ -61,6 +60,28 @@ func trackCommand(g *globals, use, short string, tracked bool) *cobra.Command {
 	return c
 }
 
+func acceptClosedCommand(g *globals) *cobra.Command {
+	c := &cobra.Command{
+		Use: "accept-closed PORT", Short: "End the alarm about a port that you have closed to the other nodes", Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			port, err := strconv.ParseUint(args[0], 10, 16)
+			if err != nil || port == 0 {
+				return usageError{fmt.Errorf("port %q: must be a number from 1 to 65535", args[0])}
+			}
+			return list(cmd, g, api.PathAcceptClosed, api.AcceptClosedRequest{Port: uint16(port)}, doneWithWarnings(cmd))
+		},
+	}
+	g.jsonFlag(c)
+	return c
+}
+
+func doneWithWarnings(cmd *cobra.Command) func(io.Writer, api.Done) {
+	return func(w io.Writer, d api.Done) {
+		fmt.Fprintln(w, d.Message)
+		printLines(cmd.ErrOrStderr(), "warning: ", d.Warnings)
+	}
+}
+
 // A caller is an *api.Client.
 type caller interface {
 	Call(ctx context.Context, path string, in, out any) error
@@ -68,7 +89,7 @@ type caller interface {
 
 // awaitMove holds up the stop of a service until this node has handed over and its connections have
 // drained. It never fails, because the service must stop in any case.
-func awaitMove(ctx context.Context, daemon caller, name string, stopSoftly func(context.Context, string) error, talk io.Writer) {
+func awaitMove(ctx context.Context, daemon caller, name string, endKeepAlives func(context.Context, string) error, talk io.Writer) {
 	began, moved, told := time.Now(), time.Now(), false
 	for ctx.Err() == nil {
 		var stop api.ServiceStop
@@ -86,11 +107,11 @@ func awaitMove(ctx context.Context, daemon caller, name string, stopSoftly func(
 			return
 		case stop.Moving:
 			moved = time.Now()
-		case !told && time.Since(moved) >= softStopAfter:
+		case !told && stop.Connections > 0 && time.Since(moved) >= reloadAfter:
 			told = true
 			fmt.Fprintf(talk, "waiting up to %s for the connections of %s to drain\n", drainWithin, name)
-			if err := stopSoftly(ctx, name); err != nil {
-				fmt.Fprintf(talk, "cannot ask %s to end its keep-alive connections: %v\n", name, err)
+			if err := endKeepAlives(ctx, name); err != nil {
+				fmt.Fprintf(talk, "%s is not reloaded, so its keep-alive connections stay until then: %v\n", name, err)
 			}
 		}
 		_ = wait.Sleep(ctx, stopPoll) // the loop tests ctx

@@ -15,6 +15,7 @@ type stoppingDaemon struct {
 	began          time.Time
 	moves, drains  time.Duration
 	frozen, absent bool
+	open           int
 }
 
 func (d stoppingDaemon) Call(ctx context.Context, _ string, _, out any) error {
@@ -25,7 +26,7 @@ func (d stoppingDaemon) Call(ctx context.Context, _ string, _, out any) error {
 		<-ctx.Done()
 		return ctx.Err()
 	}
-	*out.(*api.ServiceStop) = api.ServiceStop{Moving: time.Since(d.began) < d.moves, Draining: time.Since(d.began) < d.drains}
+	*out.(*api.ServiceStop) = api.ServiceStop{Moving: time.Since(d.began) < d.moves, Draining: time.Since(d.began) < d.drains, Connections: d.open}
 	return nil
 }
 
@@ -39,15 +40,16 @@ func TestStopOfAServiceIsNeverBlockedForLong(t *testing.T) {
 		"frozen daemon":        {stoppingDaemon{frozen: true}, 2 * time.Second},
 		"a move":               {stoppingDaemon{moves: 20 * time.Millisecond}, 20 * time.Millisecond},
 		"a move that fails":    {stoppingDaemon{moves: time.Hour, drains: time.Hour}, 2 * time.Second},
-		"draining":             {stoppingDaemon{drains: 7 * time.Second}, 7 * time.Second},
-		"draining without end": {stoppingDaemon{drains: time.Hour}, 25 * time.Second},
+		"draining":             {stoppingDaemon{drains: 7 * time.Second, open: 1}, 7 * time.Second},
+		"draining without end": {stoppingDaemon{drains: time.Hour, open: 1}, 25 * time.Second},
+		"nothing to drain":     {stoppingDaemon{drains: time.Second}, time.Second},
 	} {
 		testutil.Synctest(t, func(t *testing.T) {
 			tt.daemon.began = time.Now()
-			softStop := false
-			awaitMove(t.Context(), tt.daemon, "haproxy", func(context.Context, string) error { softStop = true; return nil }, io.Discard)
-			if got := time.Since(tt.daemon.began); got != tt.want || softStop != (tt.want > moveWithin) {
-				t.Errorf("%s: waited %v, want %v; soft stop: %t", name, got, tt.want, softStop)
+			reloaded := false
+			awaitMove(t.Context(), tt.daemon, "haproxy", func(context.Context, string) error { reloaded = true; return nil }, io.Discard)
+			if got := time.Since(tt.daemon.began); got != tt.want || reloaded != (tt.want > moveWithin) {
+				t.Errorf("%s: waited %v, want %v; reloaded: %t", name, got, tt.want, reloaded)
 			}
 		})
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // Depart prepares a planned move of a group while this node still owns it. Call done after the hand-over.
-// The connections of a node with a fault do not drain, because its service may hang. Depart waits for
+// The connections of a node with a fault do not drain, because their clients would not be served. Depart waits for
 // the other node only if an address is to drain.
 func (s *Service) Depart(group, to string, fault bool) (done func(moved bool)) {
 	d := &departure{to: to, move: rand.Uint32(), until: make(map[netip.Addr]time.Duration), staying: make(map[netip.Addr]site)}

@@ -33,6 +33,8 @@ type drain struct {
 	group   string
 	term    uint64 // the first in which the successor can own
 	movedAt time.Duration
+	// ownAtMove has the connections that this machine's programs had at the move.
+	ownAtMove map[tcpconn.Flow]bool
 	successor
 	outcome
 }
@@ -41,6 +43,8 @@ type drain struct {
 type successor struct {
 	offered  bool          // it may be relaying
 	hasList  bool          // it has the list of open connections
+	missed   bool          // it has not answered the last report
+	down     int           // as in its last receipt
 	silentAt time.Duration // when it counts as lost
 }
 
@@ -104,13 +108,18 @@ func (d *drain) step() (pause time.Duration, more bool) {
 	// Read the role after the list, which then has no connection of a later period of ownership.
 	owning := d.cfg.Node.Role(d.group).Owning
 	current, needed := d.relays.state(d.group, d.departure)
+	if owning && current && d.cfg.Node.Outlook(d.group).Stopping > 0 {
+		d.clearForStop(list)
+		return 0, false
+	}
 	if owning || !current {
 		d.report(nil, nil, ending{})
 		return 0, false
 	}
-	now := d.cfg.Now()
-	p := planDrain(d.deadlines(now), list.conns, now, needed || list.conns == nil || now < d.movedAt+handshakeWait)
-	remote, local := splitOwn(d.withoutPortable(p.reset), interfaces(d.cfg.Kernel.Links()).own())
+	now, own := d.cfg.Now(), interfaces(d.cfg.Kernel.Links()).own()
+	linger := needed || list.conns == nil || now < d.movedAt+handshakeWait
+	p := planDrain(d.deadlines(now), list.conns, d.awaited(list, own), now, linger)
+	remote, local := splitOwn(d.withoutPortable(p.reset), own)
 	// The successor stops relaying before the addresses leave this node.
 	draining, ended := slices.Collect(maps.Keys(p.draining)), d.abort(remote)
 	d.report(draining, p.open, ended)
@@ -137,7 +146,37 @@ func (d *drain) step() (pause time.Duration, more bool) {
 	if changed {
 		d.cfg.Node.Publish()
 	}
+	if _, ends := d.limit(d.cfg.Now()); ends != nil { // by the news in the receipt
+		return 0, len(p.draining) > 0
+	}
 	return min(list.pause(drainPoll), silenceLimit/3, p.next-d.cfg.Now()), len(p.draining) > 0
+}
+
+// clearForStop resets the connections when the addresses have returned during the stop of a service. nginx would
+// otherwise close its listeners and then wait for them.
+func (d *drain) clearForStop(list listing) {
+	var conns []tcpconn.Conn
+	for ip := range d.until {
+		conns = append(conns, list.conns[ip]...)
+	}
+	ended := d.abort(d.withoutPortable(conns))
+	d.open, d.reset, d.obstacle = 0, d.reset+ended.reset, errNeededHere
+	d.count(0, ended.reset, 0)
+}
+
+// awaited returns the test for a connection that keeps its address draining. A SYN flood must not prolong the
+// wait. Nor must this machine's own programs, which can go on connecting.
+func (d *drain) awaited(list listing, own map[netip.Addr]bool) func(tcpconn.Conn) bool {
+	if d.ownAtMove == nil {
+		d.ownAtMove = make(map[tcpconn.Flow]bool)
+		for _, conns := range list.conns {
+			_, local := splitOwn(conns, own)
+			for _, c := range local {
+				d.ownAtMove[c.Flow] = true
+			}
+		}
+	}
+	return func(c tcpconn.Conn) bool { return !c.Opening && (!isOwn(c, own) || d.ownAtMove[c.Flow]) }
 }
 
 // deadlines returns when the connections of each address are reset.
@@ -166,7 +205,11 @@ func (d *drain) limit(now time.Duration) (time.Duration, error) {
 	d.mu.Lock()
 	stopBy, leaveBy := d.stopBy, d.leaveBy
 	d.mu.Unlock()
-	switch {
+	outlook := d.cfg.Node.Outlook(d.group)
+	outlook.OtherServes = outlook.OtherServes && !d.missed && d.down <= outlook.Down
+	switch harm := outlook.harm(stopBy != 0); {
+	case harm != nil:
+		return 0, harm
 	case now >= d.silentAt:
 		return 0, fmt.Errorf("%s has stopped relaying", d.cfg.Node.Name(d.to))
 	case stopBy == 0:
@@ -186,11 +229,11 @@ type drainPlan struct {
 }
 
 // planDrain ends the addresses whose deadline has passed. Unless linger is set, it also ends those
-// without an established connection: a SYN flood must not prolong the wait.
-func planDrain(deadlines map[netip.Addr]time.Duration, conns map[netip.Addr][]tcpconn.Conn, now time.Duration, linger bool) drainPlan {
+// without an awaited connection.
+func planDrain(deadlines map[netip.Addr]time.Duration, conns map[netip.Addr][]tcpconn.Conn, awaited func(tcpconn.Conn) bool, now time.Duration, linger bool) drainPlan {
 	p := drainPlan{draining: make(map[netip.Addr]bool), next: never, last: now}
 	for ip, deadline := range deadlines {
-		open := established(conns[ip])
+		open := slices.DeleteFunc(slices.Clone(conns[ip]), func(c tcpconn.Conn) bool { return !awaited(c) })
 		if now >= deadline || len(open) == 0 && !linger {
 			p.reset = append(p.reset, conns[ip]...)
 			continue
@@ -216,7 +259,12 @@ func (d *drain) report(draining []netip.Addr, open []tcpconn.Conn, e ending) {
 		r.Open = pack(d.withoutPortable(open))
 	}
 	var reply receipt
-	switch err := d.call(context.Background(), d.to, pathReport, r, &reply); {
+	err := errNeededHere
+	if gaveUp := d.missed && errors.Is(d.obstacle, errNeededHere); !gaveUp {
+		err = d.call(context.Background(), d.to, pathReport, r, &reply)
+	}
+	d.missed, d.down = err != nil, reply.Down
+	switch {
 	case err == nil && reply.Relaying:
 		d.hasList, d.silentAt = true, d.cfg.Now()+silenceLimit
 	case err == nil:

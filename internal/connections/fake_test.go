@@ -45,6 +45,7 @@ type fakeNode struct {
 	mux     *http.ServeMux
 	id      string
 	stop    func()
+	outlook Outlook
 	machine
 }
 
@@ -61,7 +62,7 @@ func inWorld(t *testing.T, instance config.Instance, test func(*world)) {
 	testutil.Synctest(t, func(t *testing.T) {
 		w, began := &world{t: t, instance: instance, nodes: map[string]*fakeNode{}}, time.Now()
 		node := func(id string) *fakeNode {
-			n := &fakeNode{world: w, id: id, mux: http.NewServeMux()}
+			n := &fakeNode{world: w, id: id, mux: http.NewServeMux(), outlook: Outlook{OtherServes: true}}
 			n.service = New(Config{
 				Node: n, Kernel: n, Log: slog.New(slog.DiscardHandler), Now: func() time.Duration { return time.Hour + time.Since(began) },
 				File: func() *config.Config { return &config.Config{Instances: []*config.Instance{&w.instance}} },
@@ -197,6 +198,11 @@ func (n *fakeNode) Kind() guard.Kind {
 func (n *fakeNode) Tickle(flows []tcpconn.Flow, _ int) error {
 	n.do(func() { n.tickles += len(flows) })
 	return nil
+}
+
+func (n *fakeNode) Outlook(string) (o Outlook) {
+	n.do(func() { o = n.outlook })
+	return o
 }
 
 func (n *fakeNode) Retain(_ string, addrs []netip.Addr)         { n.do(func() { n.retains = len(addrs) > 0 }) }

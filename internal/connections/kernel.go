@@ -12,7 +12,7 @@ import (
 	"github.com/raftvip/raftvip/vip/guard"
 )
 
-// A Guard is the part of the kernel guard that drains. It cannot make an address answer ARP or a SYN.
+// A Guard is the part of the kernel guard that drains. It cannot make an address answer ARP or another machine's SYN.
 type Guard interface {
 	Kind() guard.Kind
 	CanDrain() error

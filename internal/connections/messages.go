@@ -64,6 +64,8 @@ type report struct {
 // A receipt answers a report.
 type receipt struct {
 	Relaying bool `json:"relaying"`
+	// Down counts the services that are down on the sender, if it owns. Its health report says so up to a second later.
+	Down int `json:"down,omitempty"`
 }
 
 // A share has an owner's connections, by group.

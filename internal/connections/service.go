@@ -28,6 +28,7 @@ type Node interface {
 	Call(ctx context.Context, member, path string, in, out any) error
 	Groups() []string
 	Role(group string) Role
+	Outlook(group string) Outlook
 	Addresses(group string) []Address
 	// Retain keeps addresses in the kernel after their release.
 	Retain(group string, addrs []netip.Addr)

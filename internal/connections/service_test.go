@@ -115,6 +115,47 @@ func TestConnectionsLeftAfterEachKindOfMove(t *testing.T) {
 	}
 }
 
+func TestSecondEventDuringADrain(t *testing.T) {
+	stopping := Outlook{Stopping: 1, OtherServes: true}
+	cutOff := func(w *world) { w.b.do(func() { w.b.cut = true }) }
+	for name, tc := range map[string]struct {
+		outlook Outlook
+		act     func(*world)
+		left    int // connections on a, 1.5 s later
+	}{
+		"this node fails":                    {outlook: Outlook{Failure: "the check failed", OtherServes: true}},
+		"a stop waits":                       {outlook: stopping, left: 3},
+		"the successor fails":                {left: 3},
+		"the successor fails during a stop":  {outlook: Outlook{Stopping: 1}},
+		"only its receipt says so":           {outlook: stopping, act: func(w *world) { w.b.do(func() { w.b.outlook.Down = 1 }) }},
+		"the successor dies during a stop":   {outlook: stopping, act: cutOff},
+		"the address returns during a stop":  {outlook: stopping, act: func(w *world) { w.a.own(true) }},
+		"the daemon stops beside a failure":  {act: func(w *world) { w.a.stop() }},
+		"the daemon stops beside a dead one": {outlook: Outlook{OtherServes: true}, act: func(w *world) { cutOff(w); w.a.stop() }},
+		"only new local programs are left": {outlook: stopping, act: func(w *world) {
+			w.a.serve(1)
+			w.a.do(func() { w.a.conns[0].Remote = w.a.conns[0].Local })
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, draining, func(w *world) {
+				w.a.serve(3)
+				w.move(w.a, w.b)
+				time.Sleep(time.Second)
+				due := time.Now().Add(1500 * time.Millisecond)
+				w.a.do(func() { w.a.outlook = tc.outlook })
+				if tc.act != nil {
+					tc.act(w)
+				}
+				expect(w, "a stop has taken too long", time.Now().After(due), false)
+				time.Sleep(time.Until(due))
+				expect(w, "connections", len(w.a.now().conns), tc.left)
+				expect(w, "draining", w.a.service.Progress("").Busy, tc.left > 0)
+			})
+		})
+	}
+}
+
 func TestMiddleNodeRelaysWithoutConnections(t *testing.T) {
 	inWorld(t, draining, func(w *world) {
 		w.a.serve(3)

@@ -103,8 +103,13 @@ func (s *Service) hear(ctx context.Context, r report) (receipt, error) {
 		return receipt{}, err
 	}
 	from := s.cfg.Node.Caller(ctx)
-	relaying := s.relays.renew(from, r, open, s.cfg.Node.Role(r.Group).Owning)
-	return receipt{relaying}, s.tickles.add(&batch{group: r.Group, from: from, flows: reset, uncounted: max(r.Uncounted, 0), reported: true, expires: s.cfg.Now() + takeoverWait})
+	owning := s.cfg.Node.Role(r.Group).Owning
+	reply := receipt{Relaying: s.relays.renew(from, r, open, owning)}
+	if owning {
+		outlook := s.cfg.Node.Outlook(r.Group)
+		reply.Down = outlook.Stopping + outlook.Down
+	}
+	return reply, s.tickles.add(&batch{group: r.Group, from: from, flows: reset, uncounted: max(r.Uncounted, 0), reported: true, expires: s.cfg.Now() + takeoverWait})
 }
 
 // flowsIn returns the listed connections to the addresses of a group. A member cannot make this node

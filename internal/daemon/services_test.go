@@ -110,7 +110,7 @@ func TestStopOfTheServiceWaitsForTheMoveAndTheDrain(t *testing.T) {
 	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
 		all := startServed(w, daemontest.File(150, tracks, drains), daemontest.File(100, tracks, drains))
 		finish := all[0].Connect(daemontest.VIP)
-		all[0].Units.Set(haproxy, false)
+		all[0].Units.BeginStop(haproxy)
 		for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 			if stop := stopWaitsFor(all[0]); !stop.Moving && !stop.Draining {
 				t.Fatalf("the service may stop while %v owns and a connection is open", w.Owner(daemontest.VIP))

@@ -19,6 +19,7 @@ import (
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/node/knock"
 	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/wait"
@@ -93,9 +94,10 @@ type Config struct {
 	Observers Observers
 	// Announcers holds this node's announcers other than ARP. It may be nil.
 	Announcers *announce.Announcers
-	// Connections and Services are nil on a witness.
+	// Connections, Services and Knocker are nil on a witness.
 	Connections *connections.Service
 	Services    *service.Tracker
+	Knocker     *knock.Knocker
 	// ListenPage opens a port for the status page. It is nil on a shared witness.
 	ListenPage func(address string) (net.Listener, error)
 	// Tiebreaker is nil on a shared witness.

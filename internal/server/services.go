@@ -42,7 +42,9 @@ func (srv *Server) serviceStop(ctx context.Context, in api.ServiceStopRequest) (
 			})
 		}
 		// Draining begins before the ownership ends, so it is read second.
-		out.Draining = out.Draining || srv.Connections.Progress(t.ID).Busy
+		if p := srv.Connections.Progress(t.ID); p.Busy && srv.Connections.OtherServes(t.ID) {
+			out.Draining, out.Connections = true, out.Connections+p.Draining
+		}
 	}
 	if !out.Moving {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)

@@ -20,7 +20,7 @@ type Draining struct {
 	Link int
 	MAC  [6]byte
 	// Until FinishUntil, on CLOCK_BOOTTIME, this node serves its connections without a lease. It relays
-	// other segments, and every SYN, to Successor.
+	// other segments, and every SYN, to Successor. Its own programs still reach the address here.
 	Successor   [6]byte
 	FinishUntil time.Duration
 	// Until ResetUntil, this node sends resets without a lease. That lets no packet in.

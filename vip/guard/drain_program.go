@@ -84,6 +84,7 @@ func (g *gate) checkDraining(open, plain string, fenced, exempt func()) {
 func (g *gate) checkIP(f family, open string) {
 	plain := f.label("plain")
 	g.checkDraining(open, plain, func() { g.fencedIP(f, open) }, func() {
+		g.finishLocally(f)
 		if g.dir == egress {
 			g.finishOut(f, plain)
 			return
@@ -95,6 +96,17 @@ func (g *gate) checkIP(f family, open string) {
 		g.ownerIn(f)
 		g.relays(f)
 	})
+}
+
+// finishLocally passes the packets of this machine's own programs while it finishes connections. The address is
+// still local, so they cannot reach the owner.
+func (g *gate) finishLocally(f family) {
+	other := f.label("notLocal")
+	g.add(asm.LoadMem(asm.R0, rSkb, skbIfindex, asm.Word), asm.JNE.Imm(asm.R0, loopbackIndex, other))
+	g.ifLeased(other)
+	g.ifPast(entryFinishUntil, other)
+	g.add(asm.Ja.Label("pass"))
+	g.at(other)
 }
 
 // ownerIn judges an incoming segment under a lease.

@@ -220,6 +220,22 @@ func TestDrainVerdicts(t *testing.T) {
 	})
 }
 
+func TestOwnProgramsReachTheAddressOnlyWhileItDrains(t *testing.T) {
+	forDrainRigs(t, func(t *testing.T, r *drainRig) {
+		r.link = loopbackIndex
+		later := boottime.Now() + time.Hour
+		for d, want := range map[Draining]string{
+			{FinishUntil: later}: "pass", {FinishUntil: boottime.Now()}: "drop", {ResetUntil: later}: "drop", {RelayUntil: later}: "drop",
+		} {
+			r.must(r.guard.Drain(r.vip, d))
+			in, _ := r.judge(ingress, r.request(clientMAC, 1, tcpSYN))
+			if out, _ := r.judge(egress, r.reply(1, tcpSYN|flagACK)); in != want || out != want {
+				t.Errorf("%+v: %s in and %s out, want %s", d, in, out, want)
+			}
+		}
+	})
+}
+
 func TestOnlyResetsLeaveAfterAMoveWithoutDraining(t *testing.T) {
 	forDrainRigs(t, func(t *testing.T, r *drainRig) {
 		for left, reset := range map[time.Duration]string{time.Hour: "pass", 0: "drop"} {

@@ -2,6 +2,7 @@ package verdict
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
@@ -27,7 +28,7 @@ func trackedServices(j *judge) {
 				j.judgeService(g, n.Name, s)
 			}
 			for _, p := range n.Ports {
-				j.judgePort(g, n.Name, p)
+				j.judgePort(g, n, p)
 			}
 		}
 	}
@@ -41,8 +42,8 @@ func (j *judge) judgeService(g api.Group, node string, s api.Service) {
 	text, fix := fmt.Sprintf("service %s is down on %s", s.Name, where), "on "+node+", run: systemctl enable --now "+s.Name
 	switch {
 	case s.Full:
-		kind, text = serviceFull, fmt.Sprintf("service %s on %s keeps its connections, but accepts no new ones", s.Name, where)
-		fix = "raise its limit of connections, such as HAProxy's maxconn"
+		kind, text = serviceFull, fmt.Sprintf("new clients wait for service %s on %s: it is busy, full or blocked", s.Name, where)
+		fix = "look at its load, and its limit of connections or workers; only --check moves the addresses for this, see: raftvip set --help"
 	case s.State != api.ServiceDown:
 		return
 	case s.Error != "":
@@ -53,8 +54,8 @@ func (j *judge) judgeService(g api.Group, node string, s api.Service) {
 	case s.Cause == api.ServiceFailed:
 		text, fix = fmt.Sprintf("check %s fails on %s (%s)", s.Name, where, s.Detail), "see the log of that server on "+node
 	case s.Cause == api.ServiceHung:
-		text = fmt.Sprintf("service %s hangs on %s", s.Name, where)
-		fix = fmt.Sprintf("on %s, run: systemctl kill --signal KILL %s; systemctl restart %[2]s", node, s.Name)
+		text = fmt.Sprintf("service %s hangs on %s: its processes are stopped or frozen", s.Name, where)
+		fix = fmt.Sprintf("on %s, end any debugger, and run: systemctl thaw %s; systemctl kill --signal CONT %[2]s", node, s.Name)
 	case s.Cause == api.ServiceCrashed: // "start" does nothing if the unit has stayed active
 		text, fix = text+": it crashed", "on "+node+", run: systemctl restart "+s.Name
 	case s.Cause == api.ServiceShutDown, s.Cause == api.ServiceStarting: // no command helps
@@ -66,20 +67,22 @@ func (j *judge) judgeService(g api.Group, node string, s api.Service) {
 	p.Groups, p.Fix = []string{g.Name}, fix
 }
 
-func (j *judge) judgePort(g api.Group, node string, port api.Port) {
+func (j *judge) judgePort(g api.Group, n api.GroupNode, port api.Port) {
 	if port.State != api.PortClosed {
 		return
 	}
-	kind, where := portClosed, node
+	kind, node, where := portClosed, n.Name, n.Name
 	if node == g.Owner {
 		where = "the owner " + node
 	}
 	// If the nodes of a pair miss each other on a LAN, the link of the knocking one may be the one that has failed.
 	lanInDoubt := j.Tiebreak != nil && j.Tiebreak.Mode == string(state.TiebreakLAN) && !j.Tiebreak.Ready
-	if node == g.Owner && !port.Partly && !lanInDoubt {
+	// A port that is closed alone may be one for administrators.
+	someAnswer := port.Partly || slices.ContainsFunc(n.Ports, func(p api.Port) bool { return p.State == api.PortOpen })
+	if node == g.Owner && !someAnswer && !lanInDoubt {
 		kind = ownerPortClosed
 	}
 	p := j.Add(kind, node, "port %d of %s on %s has stopped answering %s: %s", port.Number, port.Host, where, port.From, port.Detail)
 	p.Groups = []string{g.Name}
-	p.Fix = fmt.Sprintf("check the firewalls of %s and %s; if the port is closed to %[2]s on purpose, run there: systemctl restart raftvip", node, port.From)
+	p.Fix = fmt.Sprintf("check the firewalls of %s and %s; if the port is closed to %[2]s on purpose, run: raftvip service accept-closed %[3]d", node, port.From, port.Number)
 }

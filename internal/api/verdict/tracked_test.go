@@ -10,15 +10,18 @@ func TestClosedPortIsAnOutageUnlessTheKnockerIsInDoubt(t *testing.T) {
 	for name, tt := range map[string]struct {
 		owner            string
 		partly, lanFails bool
+		other            api.PortState
 		want             *Kind
 	}{
-		"owner":                {owner: "lb1", want: ownerPortClosed},
-		"standby":              {owner: "lb2", want: portClosed},
-		"answers a third node": {owner: "lb1", partly: true, want: portClosed},
-		"the LAN has a fault":  {owner: "lb1", lanFails: true, want: portClosed},
+		"owner":                 {owner: "lb1", want: ownerPortClosed},
+		"another port answers":  {owner: "lb1", other: api.PortOpen, want: portClosed},
+		"another is unverified": {owner: "lb1", other: api.PortUnverified, want: ownerPortClosed},
+		"standby":               {owner: "lb2", want: portClosed},
+		"answers a third node":  {owner: "lb1", partly: true, want: portClosed},
+		"the LAN has a fault":   {owner: "lb1", lanFails: true, want: portClosed},
 	} {
 		j := judge{Status: &api.Status{Tiebreak: &api.Tiebreak{Mode: "lan", Ready: !tt.lanFails}}}
-		j.judgePort(api.Group{Owner: tt.owner}, "lb1", api.Port{Number: 80, State: api.PortClosed, Partly: tt.partly})
+		j.judgePort(api.Group{Owner: tt.owner}, api.GroupNode{Name: "lb1", Ports: []api.Port{{State: tt.other}}}, api.Port{Number: 80, State: api.PortClosed, Partly: tt.partly})
 		if !tt.want.In(j.List) {
 			t.Errorf("%s: %+v, want %s", name, j.List, tt.want.code)
 		}

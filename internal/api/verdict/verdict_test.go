@@ -144,7 +144,7 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 		{"port-closed", 0, "degraded: port 80 of HOST on lb2 has stopped answering lb1: WHY", func(s status) {
 			s.Groups[0].Nodes[1].Ports = []api.Port{{Number: 80, State: api.PortClosed, Host: "HOST", From: "lb1", Detail: "WHY"}}
 		}},
-		{"service-full", 0, "degraded: service haproxy on the owner lb1 keeps its connections, but accepts no new ones", func(s status) {
+		{"service-full", 0, "degraded: new clients wait for service haproxy on the owner lb1: it is busy, full or blocked", func(s status) {
 			s.Groups[0].Nodes[0].Services = []api.Service{{Name: "haproxy", State: api.ServiceUp, Full: true}}
 		}},
 		{"service-down", 0, "degraded: service haproxy is down on lb2", func(s status) {

@@ -46,11 +46,6 @@ func (a *advice) report() check.Report {
 	return r
 }
 
-// hangs reports whether a service of the group hangs. Its connections would never drain.
-func (a *advice) hangs() bool {
-	return slices.ContainsFunc(a.services(), func(s api.Service) bool { return s.State == api.ServiceDown && s.Cause == api.ServiceHung })
-}
-
 func (a *advice) services() []api.Service {
 	return a.Services.States(service.Ranking(a.members.State().Instances, a.file.Config(), a.Node.Known()))
 }

@@ -2,7 +2,6 @@ package grouprunner
 
 import (
 	"net/netip"
-	"slices"
 
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/connections"
@@ -49,14 +48,12 @@ func (s *Set) Addresses(group string) (all []connections.Address) {
 	}
 	cluster := s.Node.Known()
 	services := service.Of(t.State().Instances, s.file.Config(), cluster)
-	// A crashed proxy has nothing to drain, and the negotiation would prolong its outage.
-	running := slices.DeleteFunc(slices.Clone(services), s.Services.Exited)
 	for _, a := range t.Kept.Status().Addresses {
 		if in := instances[a.Addr()]; in != nil && a.Wanted { // the zone keeps link-local addresses out
 			direct := s.file.Config().DirectServicesOf(a.Addr())
 			all = append(all, connections.Address{
 				Address: a.Address, Up: a.Up(), Borrowed: a.State == vip.StateBorrowed, Instance: in,
-				Drain: connections.DrainTime(in, cluster.Settings, running), ClusterDrains: cluster.Settings.Drain > 0, Direct: direct,
+				Drain: connections.DrainTime(in, cluster.Settings, services), ClusterDrains: cluster.Settings.Drain > 0, Direct: direct,
 			})
 		}
 	}

@@ -148,7 +148,7 @@ func (s *Set) open(t *Runner) {
 		t.hybrid = s.newHybrid(t, name, !c.Silent)
 	}
 	if s.Depart != nil {
-		c.Depart = func(to string, fault bool) func(bool) { return s.Depart(t.ID, to, fault || t.advice.hangs()) }
+		c.Depart = func(to string, fault bool) func(bool) { return s.Depart(t.ID, to, fault || t.advice.failsBeside(to)) }
 	}
 	c.Consent, c.Claims = t.hybrid, s.Claims(t.ID) // nil ones, on a witness, do nothing
 	s.mu.Lock()

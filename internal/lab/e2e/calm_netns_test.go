@@ -32,6 +32,8 @@ type strain struct {
 	alarm string
 }
 
+const clientsWait = "new clients wait"
+
 var strains = []strain{
 	{name: "wrk", do: func(s *site) { s.wrk("/", 20) }},
 	{name: "reloads", do: func(s *site) {
@@ -43,9 +45,9 @@ var strains = []strain{
 		})
 	}},
 	{name: "planned moves", moves: 2, do: func(s *site) { s.underLoad(s.transferAndBack) }},
-	{name: "overload that fills the queue", do: func(s *site) { s.wrk("/", 600, "--header", "Connection: close") }},
-	{name: "all sessions in use", alarm: "accepts no new ones", do: func(s *site) { s.wrk("/download", 110) }},
-	{name: "all sessions idle", alarm: "accepts no new ones", do: func(s *site) {
+	{name: "overload that fills the queue", alarm: clientsWait, do: func(s *site) { s.wrk("/", 600, "--header", "Connection: close") }},
+	{name: "all sessions in use", alarm: clientsWait, do: func(s *site) { s.wrk("/download", 110) }},
+	{name: "all sessions idle", alarm: clientsWait, do: func(s *site) {
 		for range 110 {
 			conn, err := dialFromHost(s.lab.Client(0), "tcp", documentedVIP.String()+":80")
 			must(s.t, err)
@@ -82,6 +84,7 @@ func newStrainedSite(t *testing.T, timeout string) *site {
 	checked := r.edit
 	r.edit = func(s *site, command string) string {
 		return strings.NewReplacer(
+			" --check http://127.0.0.1/", "", // it would time out, and rightly move the address
 			"maxconn 4000", "maxconn 100",
 			"retries 0", "backlog 128\n    tcp-request inspect-delay 200ms\n    tcp-request content accept if WAIT_END",
 			"systemctl enable haproxy", fmt.Sprintf("printf 'raft {\\n heartbeat_timeout %s\\n}\\n' >%s && systemctl enable haproxy", timeout, ownFile),
@@ -159,8 +162,7 @@ func TestIdleCostOfATrackedService(t *testing.T) {
 	machines := slices.Concat(newSite(t, r, byPrevious).pair, newSite(t, r, byRaftvip).pair)
 	used := func() (all []time.Duration) {
 		for _, m := range machines {
-			stat := get[string](t)(m.Must(t.Context(), "grep usage_usec /sys/fs/cgroup/system.slice/raftvip.service/cpu.stat"))
-			all = append(all, get[time.Duration](t)(time.ParseDuration(strings.Fields(stat)[1]+"us")))
+			all = append(all, daemonTime(t, m))
 		}
 		return all
 	}
@@ -176,4 +178,36 @@ func TestIdleCostOfATrackedService(t *testing.T) {
 			t.Errorf("the %s uses more than 10 %% more processor time", role)
 		}
 	}
+}
+
+// TestCostOfAWaitingClient fills HAProxy while another program on the owner has 100 000 connections.
+func TestCostOfAWaitingClient(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
+	const length, holder = 20 * time.Second, `import resource, socket, time
+resource.setrlimit(resource.RLIMIT_NOFILE, (11000, 11000))
+listener = socket.create_server(("127.0.0.1", 0))
+held = [(socket.create_connection(listener.getsockname()), listener.accept()) for _ in range(5000)]
+time.sleep(600)`
+	s := newStrainedSite(t, "1s")
+	must(t, s.first.WriteFile("/run/hold.py", holder, 0o644))
+	s.run(s.first, "for i in $(seq 20); do python3 /run/hold.py >/dev/null 2>&1 & done")
+	s.prints(s.first, "awk '/^TCP:/ && $3 >= 200000 { print \"all open\" }' /proc/net/sockstat", "all open")
+	for range 110 {
+		conn, err := dialFromHost(s.lab.Client(0), "tcp", documentedVIP.String()+":80")
+		must(t, err)
+		defer conn.Close()
+	}
+	before := daemonTime(t, s.first)
+	time.Sleep(length)
+	share := 100 * float64(daemonTime(t, s.first)-before) / float64(length)
+	if t.Logf("the daemon took %.1f %% of a processor", share); share >= 2 {
+		t.Fatal("want under 2 %")
+	}
+	s.noticed(s.first, clientsWait)
+}
+
+// daemonTime returns the processor time of a machine's raftvip.service.
+func daemonTime(t *testing.T, m *netlab.Machine) time.Duration {
+	stat := get[string](t)(m.Must(t.Context(), "grep usage_usec /sys/fs/cgroup/system.slice/raftvip.service/cpu.stat"))
+	return get[time.Duration](t)(time.ParseDuration(strings.Fields(stat)[1] + "us"))
 }

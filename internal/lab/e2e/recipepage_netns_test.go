@@ -43,14 +43,18 @@ func TestRecipeHAProxyInPageAndHistory(t *testing.T) {
 		"ct original proto-dst 8000":                 "port 8000",
 		"meta nfproto ipv6 ct original proto-dst 80": "port 80 of 2001:db8::10",
 	} {
-		time.Sleep(12 * time.Second) // closer outages are one entry
 		undo := s.filter(lb2, "input", "meta l4proto tcp "+rule+" drop")
 		b.shows("#nodes", "closed to lb1")
-		bothSay("outage: " + text)
+		s.noticed(lb1, "degraded: "+text) // the other port answers
 		b.look("port", "light", 1100)
 		undo()
 		s.awaitWhole()
 	}
+
+	undo := s.filter(lb2, "input", dropNewWebClients)
+	bothSay("outage: port 80")
+	undo()
+	s.awaitWhole()
 
 	s.first = lb2
 	s.crashService()

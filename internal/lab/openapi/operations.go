@@ -28,6 +28,7 @@ var calls = []call{
 	{api.PathSet, "Change the cluster's settings", api.SetRequest{}, api.SetResult{}},
 	{api.PathSettings, "List the settings, addresses and services with their sources", none, api.Settings{}},
 	{api.PathTrack, "Track a systemd service, or stop tracking it", api.TrackRequest{}, api.Done{}},
+	{api.PathAcceptClosed, "End the alarm about a port that is closed on purpose", api.AcceptClosedRequest{}, api.Done{}},
 	{api.PathServiceStop, "What the stop of a tracked service waits for", api.ServiceStopRequest{}, api.ServiceStop{}},
 	{api.PathVIPAdd, "Add a virtual address", api.VIPRequest{}, api.Done{}},
 	{api.PathVIPDel, "Delete a virtual address", api.VIPRequest{}, api.Done{}},

@@ -5,7 +5,10 @@ import (
 	"io/fs"
 	"iter"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -37,13 +40,29 @@ func cgroupsBelow(path string) (all []Cgroup) {
 	return all
 }
 
-// Stopped implements Manager.
-func (Systemd) Stopped(cgroups []Cgroup) iter.Seq[bool] {
-	return func(yield func(bool) bool) {
+// A Process is a process of a service.
+type Process struct {
+	PID, Parent int
+	Name        string
+	// Stopped is set if a signal, a debugger or the freezer has stopped it.
+	Stopped bool
+	// Ticks is the processor time that it has used, and Started is on the clock of package boottime.
+	Ticks   uint
+	Started time.Duration
+}
+
+// hasWorker reports whether p is the master of another process.
+func (p Process) hasWorker(other Process) bool { return other.Parent == p.PID && other.Name == p.Name }
+
+// Processes implements Manager.
+func (Systemd) Processes(cgroups []Cgroup) iter.Seq[Process] {
+	return func(yield func(Process) bool) {
 		for _, c := range cgroups {
 			frozen := strings.Contains(head(c.Dir+"/cgroup.events"), "frozen 1")
-			for pid := range strings.FieldsSeq(head(c.Dir + "/cgroup.procs")) {
-				if !yield(frozen || stoppedBySignal(head("/proc/"+pid+"/stat"))) {
+			for _, pid := range slices.Backward(strings.Fields(head(c.Dir + "/cgroup.procs"))) {
+				p, exists := parseStat(head("/proc/" + pid + "/stat"))
+				p.Stopped = p.Stopped || frozen
+				if exists && !yield(p) {
 					return
 				}
 			}
@@ -51,10 +70,23 @@ func (Systemd) Stopped(cgroups []Cgroup) iter.Seq[bool] {
 	}
 }
 
-// stoppedBySignal reads the state in /proc/PID/stat, which follows the program's name in parentheses.
-func stoppedBySignal(stat string) bool {
-	state := stat[strings.LastIndexByte(stat, ')')+1:]
-	return strings.HasPrefix(state, " T") || strings.HasPrefix(state, " t")
+// parseStat reads /proc/PID/stat, which is empty if the process has ended. The numbers are those of proc_pid_stat(5).
+func parseStat(stat string) (_ Process, exists bool) {
+	const state, parent, userTime, systemTime, startTime, tick = 3, 4, 14, 15, 22, 10 * time.Millisecond
+	end := max(strings.LastIndexByte(stat, ')'), 0)
+	pid, name, _ := strings.Cut(stat[:end], " (")
+	fields := append([]string{1: pid}, strings.Fields(stat[end:])...)
+	if len(fields) <= startTime {
+		return Process{}, false
+	}
+	number := func(field int) int {
+		n, _ := strconv.Atoi(fields[field]) // the kernel has written it
+		return n
+	}
+	return Process{
+		PID: number(1), Parent: number(parent), Name: name, Stopped: fields[state] == "T" || fields[state] == "t",
+		Ticks: uint(number(userTime) + number(systemTime)), Started: time.Duration(number(startTime)) * tick,
+	}, true
 }
 
 // head returns the first lines of a kernel's file, or "" if its process or cgroup has ended. It needs a third of
@@ -81,8 +113,14 @@ func (t *Tracker) Exited(name string) bool {
 	if s.runs() || len(s.answer.Cgroups) == 0 {
 		return false
 	}
-	for range t.Manager.Stopped(s.answer.Cgroups) {
+	for range t.Manager.Processes(s.answer.Cgroups) {
 		return false
 	}
 	return true
+}
+
+// StopPending reports whether a service has lost its marker and still has processes.
+func (t *Tracker) StopPending(name string) bool {
+	unmarked := func(s tracked) bool { return s.shown.Name == name && s.marker.IsZero() && len(s.answer.Cgroups) > 0 }
+	return slices.ContainsFunc(t.copies(), unmarked) && !t.Exited(name)
 }

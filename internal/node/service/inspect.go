@@ -10,18 +10,15 @@ import (
 )
 
 const (
-	// The queues are read every lookIdle, and every lookClosely while a connection waits in one. Each
-	// connsPerLook connections add as much again, because listing them takes time.
+	// A service is looked at every lookIdle, and every lookClosely while it is stopped or a connection waits for it.
 	lookIdle, lookClosely = time.Second, 250 * time.Millisecond
-	connsPerLook          = 20000
-	// processesEvery is at every how many idle looks the processes are read.
-	processesEvery = 4
+	// standbyEvery is at every how many idle looks a standby reads the processes.
+	standbyEvery = 4
 )
 
-// Sockets lists this machine's TCP sockets: a *tcpport.Diag.
+// Sockets lists this machine's listening TCP sockets: a *tcpport.Diag.
 type Sockets interface {
 	Listeners() ([]tcpport.Listener, error)
-	Conns(ports []uint16) (tcpport.Conns, error)
 	Close()
 }
 
@@ -41,15 +38,15 @@ func (t *Tracker) inspect(ctx context.Context) {
 	defer t.Sockets.Close()
 	in := inspector{Tracker: t, planned: lookIdle, signs: make(map[string]signs)}
 	for failed := false; wait.Sleep(ctx, wait.UntilAligned(in.planned)) == nil; in.looks++ {
-		err := in.lookAtAll(ctx)
+		err := in.lookAtAll()
 		if err != nil && !failed {
-			t.Log.Warn("cannot list the sockets; a service that hangs is not noticed", "error", err)
+			t.Log.Warn("cannot list the sockets; the services' ports and queues are unknown", "error", err)
 		}
 		failed = err != nil
 	}
 }
 
-func (in *inspector) lookAtAll(ctx context.Context) error {
+func (in *inspector) lookAtAll() error {
 	listeners, err := in.Sockets.Listeners()
 	const rootCgroup = 1
 	in.unattributed.Store(len(listeners) > 0 && !slices.ContainsFunc(listeners, func(l tcpport.Listener) bool { return l.Cgroup > rootCgroup }))
@@ -59,13 +56,10 @@ func (in *inspector) lookAtAll(ctx context.Context) error {
 		own := slices.DeleteFunc(slices.Clone(listeners), func(l tcpport.Listener) bool {
 			return !slices.ContainsFunc(s.answer.Cgroups, func(c Cgroup) bool { return c.ID == l.Cgroup })
 		})
-		l, failure := in.look(s, own)
-		if failure != nil {
-			l, err = look{}, failure
-		}
-		in.step(ctx, s, l)
+		l := in.look(s, own)
+		in.step(s, l)
 		if l.suspicious() {
-			next = lookClosely * time.Duration(1+len(l.conns)/connsPerLook)
+			next = lookClosely
 		}
 		ports = append(ports, in.ports.of(s.shown.Name, own)...)
 	}
@@ -76,64 +70,47 @@ func (in *inspector) lookAtAll(ctx context.Context) error {
 	return err
 }
 
-// look observes one service, and looks closely only if it must.
-func (in *inspector) look(s tracked, listeners []tcpport.Listener) (l look, err error) {
-	l.queued = make(map[uint16]int)
-	var ports []uint16
+// look observes one service.
+func (in *inspector) look(s tracked, listeners []tcpport.Listener) look {
+	l := look{queued: make(map[uint16]int)}
 	for _, one := range listeners {
-		ports = append(ports, one.Addr.Port())
 		if ip := one.Addr.Addr(); one.Queued > 0 && (ip.IsUnspecified() || in.IsVirtual(ip)) {
 			l.queued[one.Addr.Port()] += one.Queued
 		}
 	}
 	name := s.shown.Name
 	now := signs{len(listeners) > 0, in.signs[name].hasProcesses}
-	if in.looks%processesEvery == 0 || s.stall.last.suspicious() {
-		now.hasProcesses, l.allStopped = in.processes(s.answer.Cgroups)
+	if in.looks%standbyEvery == 0 || s.stall.last.suspicious() || in.Owning() {
+		l.processes, now.hasProcesses = in.processes(s.answer.Cgroups)
 	}
 	if now != in.signs[name] {
 		in.signs[name] = now
 		in.update(name, func(s *tracked) { s.askBy(time.Now()) })
 	}
 	if !s.runs() {
-		return look{}, nil
+		return look{}
 	}
-	if l.stuckSince(s.stall.last) {
-		l.someStopped = slices.Contains(slices.Collect(in.Manager.Stopped(s.answer.Cgroups)), true)
-		l.conns, err = in.Sockets.Conns(ports)
-	}
-	return l, err
+	return l
 }
 
-func (in *inspector) processes(cgroups []Cgroup) (exist, allStopped bool) {
-	for stopped := range in.Manager.Stopped(cgroups) {
-		if !stopped {
-			return true, false
+// processes reads those of a look. The youngest is no master, so the service does not hang while that one runs.
+func (in *inspector) processes(cgroups []Cgroup) (all []Process, exist bool) {
+	for p := range in.Manager.Processes(cgroups) {
+		if all == nil && !p.Stopped {
+			return nil, true
 		}
-		exist = true
+		all = append(all, p)
 	}
-	return exist, exist
+	return all, all != nil
 }
 
-func (in *inspector) step(ctx context.Context, s tracked, l look) {
+func (in *inspector) step(s tracked, l look) {
 	if !l.suspicious() && !s.stall.last.suspicious() {
 		return
 	}
-	next := s.stall.step(l, in.planned)
-	if next.hung && !s.stall.hung && !l.someStopped && in.reloads(ctx, s.shown.Name) {
-		next.hung, next.silent = false, 0
-	}
 	in.update(s.shown.Name, func(now *tracked) {
 		if now.marker.Equal(s.marker) {
-			now.stall = next
+			now.stall = s.stall.step(l, in.planned)
 		}
 	})
-}
-
-// reloads reports whether a service is reading its configuration. Some servers do nothing else meanwhile.
-func (in *inspector) reloads(ctx context.Context, name string) bool {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	u, err := in.Manager.Show(ctx, name)
-	return err == nil && u.reloading()
 }

@@ -40,7 +40,6 @@ type portList struct {
 	mu         sync.Mutex
 	all        []Port
 	overflowed map[uint16]time.Time
-	queuedAt   time.Time // when a connection last waited for a service
 }
 
 // of converts the listeners of a service, or of "", and remembers their queues.
@@ -48,9 +47,6 @@ func (p *portList) of(service string, listeners []tcpport.Listener) (ports []Por
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, l := range listeners {
-		if l.Queued > 0 && service != "" {
-			p.queuedAt = time.Now()
-		}
 		if l.Queued > 0 && l.Queued >= l.Backlog {
 			p.overflowed[l.Addr.Port()] = time.Now()
 		}
@@ -82,13 +78,6 @@ func (p *portList) get() []Port {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.all
-}
-
-// queueing reports whether connections have just waited for a tracked service.
-func (p *portList) queueing() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return time.Since(p.queuedAt) < queueMemory
 }
 
 func namesPorts(file *config.Config) bool {

@@ -3,65 +3,43 @@ package service
 import (
 	"testing"
 	"time"
-
-	"github.com/raftvip/raftvip/internal/sys/tcpport"
 )
 
-var (
-	waiting = tcpport.Conn{Port: 80, Unread: true}
-	idle    = tcpport.Conn{Port: 80, Accepted: true}
-	ignored = tcpport.Conn{Port: 80, Accepted: true, Unread: true}
-)
-
-func queue(length uint64, conns tcpport.Conns) look {
-	return look{queued: map[uint16]int{80: int(length)}, conns: conns}
-}
-
-func TestHangIsToldFromOverload(t *testing.T) {
+func TestOnlyStoppedProcessesHang(t *testing.T) {
+	master, worker := Process{PID: 10, Parent: 1, Name: "nginx"}, Process{PID: 11, Parent: 10, Name: "nginx"}
+	helper := Process{PID: 12, Parent: 10, Name: "logger"}
+	stopped := func(p Process) Process { p.Stopped = true; return p }
+	queue := func(length int, all ...Process) look { return look{map[uint16]int{80: length}, all} }
+	idle := func(all ...Process) look { return look{processes: all} }
 	for name, tt := range map[string]struct {
-		at   func(i uint64) look // the look with that number
-		hung time.Duration       // 0 for never
+		at   func(i int) look // the look with that number
+		hung time.Duration    // 0 for never
 		full bool
 	}{
-		"stopped, with idle connections": {func(uint64) look {
-			l := queue(1, tcpport.Conns{1: waiting, 2: idle})
-			l.someStopped = true
-			return l
-		}, stoppedAfter, false},
-		"stopped, without a client":        {func(uint64) look { return look{someStopped: true, allStopped: true} }, stoppedAfter, false},
-		"only the master process stopped":  {func(uint64) look { return look{someStopped: true} }, 0, false},
-		"deadlocked, without a connection": {func(uint64) look { return queue(1, tcpport.Conns{1: waiting}) }, hungAfter, false},
-		"deadlocked, with unread requests": {func(uint64) look { return queue(1, tcpport.Conns{1: waiting, 2: ignored, 3: idle}) }, hungAfter, false},
-		"deadlocked, and clients reset":    {func(i uint64) look { return queue(1+i, tcpport.Conns{i: waiting}) }, hungAfter, false},
-		"at maxconn, with idle sessions":   {func(uint64) look { return queue(1, tcpport.Conns{1: waiting, 2: idle, 3: idle, 4: ignored}) }, 0, true},
-		"at maxconn, with a slow upload": {func(i uint64) look {
-			return queue(1, tcpport.Conns{1: waiting, 2: {Port: 80, Accepted: true, Unread: true, Handled: i / 4}})
-		}, 0, true},
-		"at maxconn, by another port":          {func(uint64) look { return queue(1, tcpport.Conns{1: waiting, 2: {Port: 443, Accepted: true}}) }, 0, true},
-		"overloaded, with a growing queue":     {func(i uint64) look { return queue(1+i, tcpport.Conns{i: ignored}) }, 0, false},
-		"one short connection in each second":  {func(i uint64) look { return queue(2, tcpport.Conns{i / 4: waiting, i/4 + 1: waiting}) }, 0, false},
-		"works off connections that are reset": {func(i uint64) look { return queue(100-i/4, tcpport.Conns{}) }, 0, false},
+		"all stopped":                         {func(i int) look { return queue(1+i, stopped(master), stopped(worker)) }, hungAfter, false},
+		"all stopped, without a client":       {func(int) look { return idle(stopped(master), stopped(worker)) }, hungAfter, false},
+		"the only worker stopped":             {func(int) look { return queue(1, master, stopped(worker)) }, hungAfter, false},
+		"a stopped child of a forking server": {func(int) look { return idle(master, stopped(worker)) }, 0, false},
+		"the same under load":                 {func(i int) look { return queue(1+i%3, master, stopped(worker)) }, 0, false},
+		"only the master stopped":             {func(int) look { return queue(1, stopped(master), worker) }, 0, true},
+		"one of two workers stopped":          {func(int) look { return queue(1, master, worker, stopped(worker)) }, 0, true},
+		"busy, beside a stopped helper":       {func(int) look { return queue(1, master, stopped(helper)) }, 0, true},
+		"busy, full or deadlocked":            {func(i int) look { return queue(1 + i) }, 0, true},
+		"works its queue off":                 {func(i int) look { return queue(100 - i/4) }, 0, false},
+		"traced":                              {func(i int) look { return idle(Process{Stopped: true, Ticks: uint(i / 2)}) }, 0, false},
 	} {
 		var s stall
 		var hung time.Duration
-		for i := range uint64(40) {
-			if s = s.step(tt.at(i), lookClosely); s.hung && hung == 0 {
+		for i := range 40 {
+			if s = s.step(tt.at(i), lookClosely); s.hung() && hung == 0 {
 				hung = time.Duration(i) * lookClosely
 			}
 		}
 		if hung != tt.hung || s.full() != tt.full {
 			t.Errorf("%s: hung after %v, full %t; want %v and %t", name, hung, s.full(), tt.hung, tt.full)
 		}
-	}
-}
-
-func TestHangLastsUntilTheServiceAccepts(t *testing.T) {
-	s := stall{hung: true, last: queue(2, tcpport.Conns{1: waiting, 2: waiting, 3: ignored, 4: idle})}
-	// The move resets the connections, which stay in the queue.
-	if s = s.step(queue(2, tcpport.Conns{4: idle}), lookClosely); !s.hung {
-		t.Error("the reset of its connections has ended the hang")
-	}
-	if s = s.step(queue(1, nil), lookClosely); s.hung {
-		t.Error("the service accepts, and still counts as hung")
+		if s.step(queue(100), lookClosely).hung() {
+			t.Errorf("%s: the service runs again, and still counts as hung", name)
+		}
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/fsnotify/fsnotify"
@@ -127,24 +126,6 @@ func (m Systemd) Track(ctx context.Context, name string) error {
 	}
 	// The unit was active, and something else has removed its marker.
 	return os.WriteFile(filepath.Join(markerDir, name), nil, 0o644)
-}
-
-// softStops are the signals at which a server closes each keep-alive connection between two
-// requests, and then exits.
-var softStops = map[string]syscall.Signal{"haproxy": syscall.SIGUSR1, "hapee-lb": syscall.SIGUSR1, "nginx": syscall.SIGQUIT}
-
-// StopSoftly starts the graceful shutdown of a known server that systemd is about to stop. Its
-// keep-alive connections would otherwise never drain.
-func StopSoftly(ctx context.Context, name string) error {
-	u, err := Systemd{}.Show(ctx, name)
-	if err != nil || u.ActiveState != "active" || u.Job == "" || u.MainPID <= 1 {
-		return err
-	}
-	program, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", u.MainPID))
-	if signal, known := softStops[strings.TrimSpace(string(program))]; known {
-		return syscall.Kill(u.MainPID, signal)
-	}
-	return err
 }
 
 // Untrack implements Manager.

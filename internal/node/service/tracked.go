@@ -104,7 +104,7 @@ func (t *tracked) judge(now time.Time) {
 	s.Checking = !t.setUp && (!t.answer.given || awaitsMarker)
 	s.Full, s.Error = t.stall.full(), ""
 	s.Unbound = ""
-	if s.Checking || t.runs() && !t.stall.hung {
+	if s.Checking || t.runs() && !t.stall.hung() {
 		if s.State == api.ServiceDown {
 			s.Since = now
 		}
@@ -112,7 +112,7 @@ func (t *tracked) judge(now time.Time) {
 		return
 	}
 	if s.State != api.ServiceDown {
-		*s = api.Service{Name: s.Name, State: api.ServiceDown, Since: now, Unnoticed: t.stall.silent.Seconds()}
+		*s = api.Service{Name: s.Name, State: api.ServiceDown, Since: now, Unnoticed: t.stall.stopped.Seconds()}
 	}
 	s.Unbound = t.answer.Unbound
 	if t.err != nil {

@@ -2,7 +2,7 @@
 //
 // The unit raftvip-track@.service keeps a marker file while its service is up. systemd stops that
 // unit before the service, so the addresses can move while the service still works. The marker is only the
-// fast signal: systemd's own state overrules it, and the service's sockets show whether it hangs. The states are
+// fast signal: systemd's own state overrules it, and the service's processes show whether it hangs. The states are
 // advice: they can start a hand-over, and never grant one. DESIGN.md gives the reasons.
 package service
 
@@ -43,8 +43,8 @@ type Manager interface {
 	Watch(ctx context.Context, changed func()) error
 	// Show asks systemd about any service.
 	Show(ctx context.Context, name string) (Unit, error)
-	// Stopped yields for each process in some cgroups whether it is stopped or frozen.
-	Stopped([]Cgroup) iter.Seq[bool]
+	// Processes yields the processes in some cgroups, the youngest of each first.
+	Processes([]Cgroup) iter.Seq[Process]
 	// Request checks a URL on the loopback once.
 	Request(ctx context.Context, url string) error
 }
@@ -79,8 +79,8 @@ type Tracker struct {
 // New returns a Tracker.
 func New(c Config) *Tracker {
 	t := &Tracker{Config: c, woken: make(wait.Token, 1), all: make(map[string]*tracked), ports: portList{overflowed: make(map[uint16]time.Time)}}
-	t.checked = urlWatch{of: func(s state.Settings) string { return s.Check }, timeout: checkTimeout, busy: t.ports.queueing}
-	t.required = urlWatch{of: func(s state.Settings) string { return s.Require }, timeout: requireTimeout, busy: func() bool { return false }}
+	t.checked = urlWatch{of: func(s state.Settings) string { return s.Check }, timeout: checkTimeout}
+	t.required = urlWatch{of: func(s state.Settings) string { return s.Require }, timeout: requireTimeout}
 	return t
 }
 
@@ -181,7 +181,7 @@ func (t *Tracker) Caveat(ctx context.Context, name string) (why, fix string) {
 		return err.Error(), "fix that, or track another service"
 	}
 	if why, fix = u.Caveat(name); why == "" && t.unattributed.Load() {
-		return "its ports are unknown, because that needs Linux 5.8 and cgroup v2", "name them in knock_ports, and check a URL to find a hang"
+		return "its ports are unknown, because that needs Linux 5.8 and cgroup v2", "name them in knock_ports"
 	}
 	return why, fix
 }

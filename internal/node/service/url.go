@@ -67,9 +67,7 @@ func (s urlState) step(failure string, began, now time.Time, owning bool) urlSta
 type urlWatch struct {
 	of      func(state.Settings) string
 	timeout time.Duration
-	// busy reports whether a timeout is due to load. The sockets then show whether the service hangs.
-	busy  func() bool
-	state atomic.Pointer[urlState]
+	state   atomic.Pointer[urlState]
 }
 
 func (w *urlWatch) stateOf(url string) urlState {
@@ -111,7 +109,7 @@ func (t *Tracker) request(ctx context.Context, w *urlWatch, s urlState) urlState
 	bounded, cancel := context.WithTimeout(ctx, w.timeout)
 	defer cancel()
 	err := t.Manager.Request(bounded, s.Name)
-	if ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded) && w.busy() {
+	if ctx.Err() != nil {
 		return urlState{Service: s.Service}
 	}
 	return s.step(Failure(err), began, time.Now(), t.Owning())

@@ -37,6 +37,7 @@ var actions = map[string]action{
 	api.PathDrain:         {name: "drain"},
 	api.PathSet:           {name: "set"},
 	api.PathTrack:         {name: "service-track"},
+	api.PathAcceptClosed:  {name: "service-accept-closed"},
 	api.PathVIPAdd:        {name: "vip-add"},
 	api.PathVIPDel:        {name: "vip-del"},
 	api.PathRemove:        {name: "node-remove"},

@@ -8,7 +8,6 @@ import (
 	"net/netip"
 	"slices"
 	"syscall"
-	"unsafe"
 
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
@@ -26,29 +25,15 @@ type Listener struct {
 	Queued, Backlog int
 }
 
-// A Conn is a connection to a Listener.
-type Conn struct {
-	Port uint16
-	// Accepted is false while the connection waits in the queue.
-	Accepted bool
-	// Unread is set if the server has not read all that the client sent.
-	Unread bool
-	// Handled counts the bytes that the server's program has read and written.
-	Handled uint64
-}
-
-// Conns are connections by their socket's cookie, which the kernel never reuses.
-type Conns map[uint64]Conn
-
 // From linux/inet_diag.h.
 const (
-	getSockets                          = 18 // TCPDIAG_GETSOCK lists both families in one pass over the kernel's table
-	attrInfo, attrV6Only, attrCgroupID  = 2, 11, 21
-	requestExt, requestStates           = 3, 52 // offsets in struct inet_diag_req
-	requestSize                         = 60
-	msgPort, msgAddr, msgCookie         = 4, 8, 44 // offsets in struct inet_diag_msg
-	msgReadQueue, msgSendQueue, msgNode = 56, 60, 68
-	msgSize                             = 72
+	getSockets                 = 18 // TCPDIAG_GETSOCK lists both families in one pass over the kernel's table
+	attrV6Only, attrCgroupID   = 11, 21
+	requestStates              = 52 // offset in struct inet_diag_req
+	requestSize                = 60
+	msgPort, msgAddr           = 4, 8 // offsets in struct inet_diag_msg
+	msgReadQueue, msgSendQueue = 56, 60
+	msgSize                    = 72
 )
 
 // A message is a struct inet_diag_msg with its attributes.
@@ -75,12 +60,12 @@ func (m message) attr(kind uint16) []byte {
 	return nil
 }
 
-// counter reads 64 bits of an attribute. It returns 0 if the kernel is too old to have them.
-func counter(attr []byte, offset uintptr) uint64 {
-	if len(attr) < int(offset)+8 {
-		return 0
+// cgroup returns 0 if the kernel is too old to name it.
+func (m message) cgroup() uint64 {
+	if id := m.attr(attrCgroupID); len(id) >= 8 {
+		return binary.NativeEndian.Uint64(id)
 	}
-	return binary.NativeEndian.Uint64(attr[offset:])
+	return 0
 }
 
 // A Diag lists the sockets of its network namespace (sock_diag(7)). It keeps its socket and buffer, because
@@ -98,37 +83,21 @@ func (d *Diag) Close() {
 	}
 }
 
-// Listeners returns all listening sockets.
+// Listeners returns all listening sockets. Its cost does not grow with the connections.
 func (d *Diag) Listeners() (all []Listener, _ error) {
-	err := d.dump(1<<unix.BPF_TCP_LISTEN, 0, func(m message) {
+	err := d.dump(func(m message) {
 		all = append(all, Listener{
 			Addr:      netip.AddrPortFrom(m.addr(), m.port()),
 			DualStack: m.addr() == netip.IPv6Unspecified() && slices.Equal(m.attr(attrV6Only), []byte{0}),
-			Cgroup:    counter(m.attr(attrCgroupID), 0),
+			Cgroup:    m.cgroup(),
 			Queued:    int(m.number(msgReadQueue)), Backlog: int(m.number(msgSendQueue)),
 		})
 	})
 	return all, err
 }
 
-// Conns returns the connections to some ports that the server has not closed. Its cost grows with all
-// connections of the machine.
-func (d *Diag) Conns(ports []uint16) (Conns, error) {
-	all := make(Conns)
-	err := d.dump(1<<unix.BPF_TCP_ESTABLISHED|1<<unix.BPF_TCP_CLOSE_WAIT, 1<<(attrInfo-1), func(m message) {
-		if !slices.Contains(ports, m.port()) {
-			return
-		}
-		info, unread := m.attr(attrInfo), uint64(m.number(msgReadQueue))
-		read := counter(info, unsafe.Offsetof(unix.TCPInfo{}.Bytes_received)) - unread
-		written := counter(info, unsafe.Offsetof(unix.TCPInfo{}.Bytes_acked)) + uint64(m.number(msgSendQueue))
-		all[counter(m, msgCookie)] = Conn{Port: m.port(), Accepted: m.number(msgNode) != 0, Unread: unread > 0, Handled: read + written}
-	})
-	return all, err
-}
-
-func (d *Diag) dump(states uint32, extensions byte, each func(message)) error {
-	err := d.request(states, extensions)
+func (d *Diag) dump(each func(message)) error {
+	err := d.request()
 	for more := true; more && err == nil; {
 		more, err = d.receive(each)
 	}
@@ -139,7 +108,7 @@ func (d *Diag) dump(states uint32, extensions byte, each func(message)) error {
 	return nil
 }
 
-func (d *Diag) request(states uint32, extensions byte) (err error) {
+func (d *Diag) request() (err error) {
 	if d.buffer == nil {
 		if d.fd, err = unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG); err != nil {
 			return err
@@ -147,8 +116,7 @@ func (d *Diag) request(states uint32, extensions byte) (err error) {
 		d.buffer = make([]byte, 8<<10) // the kernel sends no more than this to a reader with a small buffer
 	}
 	body := make([]byte, requestSize)
-	body[requestExt] = extensions
-	binary.NativeEndian.PutUint32(body[requestStates:], states)
+	binary.NativeEndian.PutUint32(body[requestStates:], 1<<unix.BPF_TCP_LISTEN)
 	request := nl.NewNetlinkRequest(getSockets, unix.NLM_F_DUMP)
 	request.AddRawData(body)
 	_, err = unix.Write(d.fd, request.Serialize())

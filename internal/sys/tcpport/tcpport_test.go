@@ -1,8 +1,6 @@
 package tcpport
 
 import (
-	"io"
-	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -48,34 +46,24 @@ func TestKnockCompletesNoHandshake(t *testing.T) {
 	}
 }
 
-func TestDiagFollowsAConnectionThroughTheServer(t *testing.T) {
+func TestDiagCountsAConnectionUntilItIsAccepted(t *testing.T) {
 	ln, at := listen(t)
 	var d Diag
 	defer d.Close()
-	await := func(queue int, want Conn) {
+	await := func(want int) {
 		t.Helper()
-		want.Port = at.Port()
-		for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
-			all, err := d.Conns([]uint16{at.Port()})
-			if slices.Equal(slices.Collect(maps.Values(all)), []Conn{want}) && queued(t, &d, at) == queue {
-				return
-			}
+		for began := time.Now(); queued(t, &d, at) != want; time.Sleep(10 * time.Millisecond) {
 			if time.Since(began) > 10*time.Second {
-				t.Fatalf("%+v, %v; want %+v and a queue of %d", all, err, want, queue)
+				t.Fatalf("the queue has %d connections, want %d", queued(t, &d, at), want)
 			}
 		}
 	}
 	client, err := net.Dial("tcp", at.String())
 	testutil.Must(t, err)
 	defer client.Close()
-	_, err = io.WriteString(client, "ping")
-	testutil.Must(t, err)
-	await(1, Conn{Unread: true})
+	await(1)
 	server, err := ln.Accept()
 	testutil.Must(t, err)
 	defer server.Close()
-	await(0, Conn{Accepted: true, Unread: true})
-	_, err = io.CopyN(server, server, 4)
-	testutil.Must(t, err)
-	await(0, Conn{Accepted: true, Handled: 8})
+	await(0)
 }

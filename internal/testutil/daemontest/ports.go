@@ -11,11 +11,16 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/tcpport"
 )
 
-// Listen makes a service listen on a port of all addresses while it runs.
-func (u *Units) Listen(name string, port uint16) { u.change(name, func(s *unit) { s.port = port }) }
+// Listen makes a service listen on ports of all addresses while it runs.
+func (u *Units) Listen(name string, ports ...uint16) {
+	u.change(name, func(s *unit) { s.ports = ports })
+}
 
-// Freeze stops a service's process while a client waits, or continues it.
+// Freeze stops a service's process, or continues it.
 func (u *Units) Freeze(name string, frozen bool) { u.change(name, func(s *unit) { s.frozen = frozen }) }
+
+// Occupy lets a client wait in the queue of a service, or lets the service accept it.
+func (u *Units) Occupy(name string, busy bool) { u.change(name, func(s *unit) { s.busy = busy }) }
 
 // Filter sets the firewall, which says whether a new connection may pass. With nil, all may.
 func (u *Units) Filter(passes func(to netip.AddrPort) bool) {
@@ -32,14 +37,14 @@ func (u *Units) Request(context.Context, string) error {
 	return u.response
 }
 
-// Stopped implements service.Manager.
-func (u *Units) Stopped(cgroups []tracker.Cgroup) iter.Seq[bool] {
+// Processes implements service.Manager.
+func (u *Units) Processes(cgroups []tracker.Cgroup) iter.Seq[tracker.Process] {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	var all []bool
+	var all []tracker.Process
 	for _, c := range cgroups {
 		if s := u.all[c.Dir]; s.runs {
-			all = append(all, s.frozen)
+			all = append(all, tracker.Process{Stopped: s.frozen, Parent: 1})
 		}
 	}
 	return slices.Values(all)
@@ -50,19 +55,18 @@ func (u *Units) Listeners() (all []tcpport.Listener, _ error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for _, s := range u.all {
-		l := tcpport.Listener{Addr: netip.AddrPortFrom(netip.IPv4Unspecified(), s.port), Cgroup: s.cgroup, Backlog: 128}
-		if s.frozen {
-			l.Queued = 1
-		}
-		if s.runs && s.port != 0 {
-			all = append(all, l)
+		for _, port := range s.ports {
+			l := tcpport.Listener{Addr: netip.AddrPortFrom(netip.IPv4Unspecified(), port), Cgroup: s.cgroup, Backlog: 128}
+			if s.busy {
+				l.Queued = 1
+			}
+			if s.runs {
+				all = append(all, l)
+			}
 		}
 	}
 	return all, nil
 }
-
-// Conns implements service.Sockets.
-func (*Units) Conns([]uint16) (tcpport.Conns, error) { return tcpport.Conns{}, nil }
 
 // Close implements service.Sockets.
 func (*Units) Close() {}
@@ -74,7 +78,7 @@ func (u *Units) answer(to netip.AddrPort) tcpport.Answer {
 		return tcpport.Dropped
 	}
 	for _, s := range u.all {
-		if s.runs && s.port == to.Port() {
+		if s.runs && slices.Contains(s.ports, to.Port()) {
 			return tcpport.Accepted
 		}
 	}

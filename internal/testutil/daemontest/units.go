@@ -23,15 +23,16 @@ type Units struct {
 }
 
 type unit struct {
-	installed, runs, frozen, tracked bool
-	marker                           time.Time
-	cgroup                           uint64
-	port                             uint16
+	installed, runs, tracked bool
+	frozen, busy, stopping   bool
+	marker                   time.Time
+	cgroup                   uint64
+	ports                    []uint16
 }
 
 // mark does what the tracking unit does.
 func (s *unit) mark() {
-	if !s.runs || !s.tracked {
+	if !s.runs || !s.tracked || s.stopping {
 		s.marker = time.Time{}
 	} else if s.marker.IsZero() {
 		s.marker = time.Now()
@@ -53,8 +54,11 @@ func (u *Units) change(name string, apply func(*unit)) {
 
 // Set installs a service, and starts or stops it.
 func (u *Units) Set(name string, runs bool) {
-	u.change(name, func(s *unit) { s.installed, s.runs = true, runs; s.mark() })
+	u.change(name, func(s *unit) { s.installed, s.runs, s.stopping = true, runs, false; s.mark() })
 }
+
+// BeginStop lets a service run on while its stop waits for the tracking unit. Set ends that.
+func (u *Units) BeginStop(name string) { u.change(name, func(s *unit) { s.stopping = true; s.mark() }) }
 
 // SetUnmarked starts or crashes a service, and leaves its marker as it is.
 func (u *Units) SetUnmarked(name string, runs bool) { u.change(name, func(s *unit) { s.runs = runs }) }
@@ -121,6 +125,8 @@ func (u *Units) Show(_ context.Context, name string) (tracker.Unit, error) {
 	switch {
 	case !s.installed:
 		return tracker.Unit{LoadState: "not-found"}, nil
+	case s.stopping:
+		out.ActiveState, out.Job = "active", "stop"
 	case s.runs:
 		out.ActiveState = "active"
 	case !s.marker.IsZero():

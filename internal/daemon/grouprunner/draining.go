@@ -1,0 +1,50 @@
+package grouprunner
+
+import (
+	"slices"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/connections"
+	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/policy"
+)
+
+// failsBeside reports whether this node leaves the group to a member because of a failure. A service that has
+// exited counts before systemd says that it crashed, because the negotiation of a drain would prolong its outage.
+func (a *advice) failsBeside(member string) bool {
+	own, other := health.GroupReport{Check: a.report(), Services: a.services()}, a.here()[member].GroupReport
+	for i, s := range own.Services {
+		if !api.IsURL(s.Name) && a.Services.Exited(s.Name) {
+			own.Services[i].Cause = api.ServiceCrashed
+		}
+	}
+	return own.FailsBeside(other)
+}
+
+// Outlook implements connections.Node.
+func (s *Set) Outlook(group string) (o connections.Outlook) {
+	t := s.running(group)
+	if t == nil {
+		return o
+	}
+	own := health.GroupReport{Services: t.advice.services()}
+	for _, one := range own.Services {
+		switch {
+		case one.State != api.ServiceDown:
+		case s.Services.StopPending(one.Name):
+			o.Stopping++
+		default:
+			o.Down++
+		}
+	}
+	if owner, known := t.advice.here()[t.members.group.Standing().LeaderID]; known {
+		o.Failure = own.FailureAfterMove(owner.GroupReport)
+	}
+	// Only a leader knows which members are connected, so the age of a report decides.
+	o.OtherServes = slices.ContainsFunc(t.advice.Candidates(t.State(), func(string) bool { return true }, false), func(n policy.Node) bool {
+		n.Ready = true // an owner serves on while its checks start anew after a reload
+		eligible, _ := policy.Eligible(n)
+		return eligible && !n.Self && len(n.Down) <= o.Down
+	})
+	return o
+}

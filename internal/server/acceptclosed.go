@@ -1,0 +1,39 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/doctor"
+)
+
+// acceptClosed makes all members forget that a port has ever answered. Nothing is stored, because a daemon that
+// starts knows no port either.
+func (srv *Server) acceptClosed(ctx context.Context, in api.AcceptClosedRequest) (done api.Done, _ error) {
+	hasPort := func(n api.Node) bool {
+		return slices.ContainsFunc(n.Ports, func(p api.Port) bool { return p.Number == in.Port })
+	}
+	if !slices.ContainsFunc(srv.StatusHere().Nodes, hasPort) {
+		return done, state.Refuse(state.CodeNotFound, "see the ports with: raftvip status --verbose", "no node serves port %d", in.Port)
+	}
+	owners := slices.DeleteFunc(srv.Node.Known().SortedNodes(), func(n state.NodeRecord) bool { return n.Witness })
+	api.Progress(ctx, "telling the nodes about port %d", in.Port)
+	errs := inParallel(owners, func(n state.NodeRecord) error {
+		member := doctor.Member{ID: n.ID, Name: n.Name, Address: n.Address}
+		return askMember(ctx, srv, &member, unitWithin, api.PathAcceptClosed, in, new(struct{}), srv.forgetPort)
+	})
+	for i, err := range errs {
+		if err != nil {
+			done.Warnings = append(done.Warnings, fmt.Sprintf("%s may report the port until its daemon restarts: %s", owners[i].Name, oneLine(err)))
+		}
+	}
+	done.Message = fmt.Sprintf("port %d is no alarm where it is closed now; the nodes watch it again once it answers", in.Port)
+	return done, nil
+}
+
+func (srv *Server) forgetPort(ctx context.Context, in api.AcceptClosedRequest) (struct{}, error) {
+	return struct{}{}, srv.Knocker.Forget(ctx, in.Port)
+}
