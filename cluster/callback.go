@@ -36,5 +36,8 @@ func (n *Node) handleCallBack(ctx context.Context, req JoinRequest) (any, error)
 	if err != nil {
 		return nil, state.Refuse(CodeUnreachable, "", "%s cannot connect to %s at %s: %s", n.opts.Identity.Name, req.Name, req.Address, reason(err))
 	}
+	if s := n.Known(); s.Settings.Cloud != "" {
+		return JoinAnswer{Cloud: s.Settings.Cloud, Instances: s.Instances}, conn.Close()
+	}
 	return struct{}{}, conn.Close()
 }

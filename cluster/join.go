@@ -47,7 +47,7 @@ func Join(ctx context.Context, address string, token pki.Token, external *pki.Ex
 		return JoinAnswer{}, pki.Secret{}, err
 	}
 	if req.TestOnly {
-		return JoinAnswer{}, pki.Secret{}, nil
+		return got, pki.Secret{}, nil
 	}
 	secret, err = pki.ParseSecret(got.Secret)
 	if err != nil {

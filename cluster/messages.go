@@ -93,6 +93,10 @@ type JoinAnswer struct {
 	Nodes     []state.NodeRecord     `json:"nodes"`
 	// Epoch is the recovery generation to which the node is admitted.
 	Epoch identity.Epoch `json:"epoch,omitzero"`
+	// Cloud and Instances are the whole answer to a request with TestOnly, if the cluster has state.Settings.Cloud.
+	// The node can then test its access to the provider before it joins.
+	Cloud     string           `json:"cloud,omitempty"`
+	Instances []state.Instance `json:"instances,omitempty"`
 }
 
 // A Report is a node's status, which it sends to the leader every second and after each change.

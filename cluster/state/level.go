@@ -17,7 +17,7 @@ import (
 //
 // The state's level is the lowest level of its members. The leader raises it when all members
 // report a higher one; see AutomaticLevel.
-const FeatureLevel = 9
+const FeatureLevel = 10
 
 // AutomaticLevel is the highest level that the leader sets on its own. A higher level is set when
 // an operator first uses one of its features, so an upgrade can be undone until then.
@@ -180,6 +180,9 @@ func EncodeCommand(c Command, level int) ([]byte, error) {
 	needs, field := levelOf(reflect.ValueOf(c))
 	if name := c.group(); name != "" && needs < groupsLevel {
 		needs, field = groupsLevel, "ownership group "+name
+	}
+	if c.Tiebreak != nil && c.Tiebreak.Mode == TiebreakCloud {
+		needs, field = max(needs, CloudLevel), "tiebreak cloud"
 	}
 	if needs > level && c.Found == nil {
 		return nil, Refuse(CodeOlderMember, `"raftvip status" names the nodes that run an older version; upgrade or remove them`,

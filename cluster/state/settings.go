@@ -6,6 +6,8 @@ import (
 	"net"
 	"net/netip"
 	"net/url"
+	"reflect"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -14,6 +16,8 @@ import (
 const (
 	// SettingsLevel is the first feature level that has Settings.
 	SettingsLevel = 9
+	// CloudLevel is the first feature level that has Settings.Cloud and TiebreakCloud.
+	CloudLevel = 10
 	// maxURL limits the URL of a check.
 	maxURL = 200
 	// autoHeartbeat is the configured timeout that pauses may raise.
@@ -42,6 +46,9 @@ type Settings struct {
 	Timeout time.Duration `json:"timeout,omitempty" level:"9"`
 	// PauseResets counts how often the nodes were told to forget their recorded pauses.
 	PauseResets int `json:"pause_resets,omitempty" level:"9"`
+	// Cloud is the provider whose API moves the addresses, such as "aws" or "aws route rtb-1". It names neither
+	// credentials nor an endpoint.
+	Cloud string `json:"cloud,omitempty" level:"10"`
 }
 
 // A SetCommand changes the Settings for which it has a value, so that concurrent commands do not undo each other.
@@ -55,6 +62,13 @@ type SetCommand struct {
 	StatusPage *string        `json:"status_page,omitempty" level:"9"`
 	// Timeout 0 is the automatic timeout, which starts again without recorded pauses.
 	Timeout *time.Duration `json:"timeout,omitempty" level:"9"`
+	Cloud   *string        `json:"cloud,omitempty" level:"10"`
+}
+
+// Level returns the feature level that the command needs.
+func (c SetCommand) Level() int {
+	level, _ := levelOf(reflect.ValueOf(c))
+	return max(level, SettingsLevel)
 }
 
 // AppliedTo returns the settings after the command, and a refusal if they are not valid.
@@ -67,6 +81,7 @@ func (c SetCommand) AppliedTo(s Settings) (Settings, error) {
 	override(&s.NoDrain, c.NoDrain)
 	override(&s.StatusPage, c.StatusPage)
 	override(&s.Timeout, c.Timeout)
+	override(&s.Cloud, c.Cloud)
 	if c.Timeout != nil && *c.Timeout == 0 {
 		s.PauseResets++
 	}
@@ -95,6 +110,7 @@ func (s Settings) check() error {
 		checkIfSet(s.Drain, checkDrainTime),
 		checkIfSet(s.StatusPage, checkStatusPage),
 		checkIfSet(s.Timeout, checkHeartbeat),
+		checkIfSet(s.Cloud, checkCloud),
 	)
 	if err != nil {
 		return Refuse(CodeBadRequest, "", "%s", err)
@@ -108,6 +124,16 @@ func checkIfSet[T comparable](value T, check func(T) error) error {
 		return nil
 	}
 	return check(value)
+}
+
+// cloudWords leaves the names of providers open, so that a later version can add one.
+var cloudWords = regexp.MustCompile(`^[a-z][A-Za-z0-9_./: -]{0,499}$`)
+
+func checkCloud(words string) error {
+	if !cloudWords.MatchString(words) {
+		return errors.New("the cloud must be a provider and its arguments, with at most 500 letters, digits and _./:-")
+	}
+	return nil
 }
 
 func checkDrainTime(d time.Duration) error {
