@@ -83,7 +83,7 @@ func chooseAdvertised(machine Host, id store.Identity, c *config.Config, peers [
 			}
 		}
 	}
-	best, err := here.best()
+	best, err := here.best(machine.SourceTowards)
 	if err != nil {
 		if id.Chosen != "" && notVirtual(id.Chosen, vips) == nil {
 			return id.Chosen, nil // its interface may come back

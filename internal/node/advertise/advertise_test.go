@@ -39,12 +39,12 @@ func TestChooseAddress(t *testing.T) {
 		{"no temporary one", slices.Concat(passing(on(2, ever, "2001:db8::abcd/64")), on(2, soon, "2001:db8::1/64")), "2001:db8::1"},
 		{"another subnet is not the same network", slices.Concat(on(2, soon, "10.0.0.12/24"), on(2, ever, "192.0.2.1/24")), "10.0.0.12"},
 	} {
-		if got, err := (addresses{tt.own, vips}).best(); err != nil || got.String() != tt.want {
+		if got, err := (addresses{tt.own, vips}).best(noRoutes); err != nil || got.String() != tt.want {
 			t.Errorf("%s: got %v, %v; want %s", tt.name, got, err, tt.want)
 		}
 	}
 	for name, own := range map[string][]hostAddress{"virtual only": on(2, ever, "10.0.0.50/24"), "passing only": passing(on(2, ever, "10.0.0.11/24"))} {
-		if a, err := (addresses{own, vips}).best(); err == nil {
+		if a, err := (addresses{own, vips}).best(noRoutes); err == nil {
 			t.Errorf("%s: %v", name, a)
 		}
 	}
@@ -81,7 +81,19 @@ func TestAdvertiseIsNeverVirtual(t *testing.T) {
 func TestLeasedAddressBeatsAPermanentSecondary(t *testing.T) {
 	leased := hostAddress{prefix: netip.MustParsePrefix("192.0.2.1/24"), preferred: 3600}
 	virtual := hostAddress{prefix: netip.MustParsePrefix("192.0.2.10/24"), preferred: math.MaxUint32, secondary: true}
-	if got, err := (addresses{own: []hostAddress{leased, virtual}}).best(); got != leased.prefix.Addr() {
+	if got, err := (addresses{own: []hostAddress{leased, virtual}}).best(noRoutes); got != leased.prefix.Addr() {
 		t.Errorf("advertises %v, %v", got, err)
+	}
+}
+
+func noRoutes(string) (netip.Addr, bool) { return netip.Addr{}, false }
+
+func TestRoutedAddressWithoutSubnetBeatsABridge(t *testing.T) {
+	single, docker := hostAddress{prefix: netip.MustParsePrefix("198.51.100.1/32")}, hostAddress{prefix: netip.MustParsePrefix("172.17.0.1/16")}
+	byDefault := func(string) (netip.Addr, bool) { return single.prefix.Addr(), true }
+	for _, own := range [][]hostAddress{{single}, {docker, single}} {
+		if got, err := (addresses{own: own}).best(byDefault); got != single.prefix.Addr() {
+			t.Errorf("of %v it advertises %v, %v", own, got, err)
+		}
 	}
 }

@@ -64,8 +64,8 @@ func (s addresses) longestLived(source netip.Addr) (netip.Addr, bool) {
 }
 
 // best picks an address without knowing of a peer: in the subnet of a virtual address,
-// else the first IPv4 one, else the first.
-func (s addresses) best() (netip.Addr, error) {
+// else one without a subnet that the routes select, else the first IPv4 one, else the first.
+func (s addresses) best(sourceTowards routes) (netip.Addr, error) {
 	var fallback netip.Addr
 	for _, h := range s.own {
 		if !s.lasting(h) || h.prefix.IsSingleIP() {
@@ -82,12 +82,33 @@ func (s addresses) best() (netip.Addr, error) {
 			fallback = h.prefix.Addr()
 		}
 	}
+	if a, ok := s.routedSingle(sourceTowards); ok && (a.Is4() || !fallback.Is4()) {
+		return a, nil
+	}
 	if !fallback.IsValid() {
 		return netip.Addr{}, api.WithHint(errors.New("this host has no address that other nodes could reach it at"),
 			"name one with --advertise HOST, or with advertise in the raft block")
 	}
 	a, _ := s.longestLived(fallback)
 	return a, nil
+}
+
+// routes is Host.SourceTowards.
+type routes func(address string) (netip.Addr, bool)
+
+// beyondDefaultRoute are documentation addresses. Looking up their route sends nothing.
+var beyondDefaultRoute = []netip.Addr{netip.MustParseAddr("203.0.113.1"), netip.MustParseAddr("2001:db8:ffff::1")}
+
+// routedSingle returns the source towards a virtual address or on the default route, if it has no subnet. Many
+// clouds configure a machine so, and its only subnets then belong to bridges such as Docker's.
+func (s addresses) routedSingle(sourceTowards routes) (netip.Addr, bool) {
+	for _, to := range slices.Concat(s.vips[:min(len(s.vips), 1)], beyondDefaultRoute) {
+		source, _ := sourceTowards(WithPort(to.String())) // invalid without a route
+		if h, ok := s.at(WithPort(source.String())); ok && s.lasting(h) {
+			return source, h.prefix.IsSingleIP()
+		}
+	}
+	return netip.Addr{}, false
 }
 
 // Local tells whether HOST or HOST:PORT is an address that this host has now.
