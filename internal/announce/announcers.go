@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"log/slog"
 	"reflect"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -49,8 +48,17 @@ type Config struct {
 	// Note adds text to the group's newest history entry, which names this node as the owner.
 	Note func(group, text string)
 	// Snapshots says when the results of File and Instances may have changed. Changed is notified
-	// when the result of Obstacles changes.
+	// when the result of Obstacles changes, or the progress of a cloud's move.
 	Snapshots, Changed *wait.Signal
+
+	// The fields below may be nil.
+
+	// Peers returns the announcers of the other nodes that can own, by node name.
+	Peers func() map[string][]api.Announcer
+	// Apart reports whether a group misses its peer under tiebreak cloud.
+	Apart func(group string) bool
+	// OpenCloud replaces the program raftvip-cloud in a simulation.
+	OpenCloud func(message.Cloud) Driver
 }
 
 // Announcers runs the announcers of one node.
@@ -58,7 +66,8 @@ type Announcers struct {
 	Config
 	woken   chan struct{} // cap 1
 	running sync.WaitGroup
-	// obstacles and status are snapshots for readers that must not block.
+	// obstacles, status and sights are snapshots for readers that must not block.
+	sights    atomic.Pointer[map[string]Sight]
 	obstacles atomic.Pointer[Obstacles]
 	status    atomic.Pointer[[]api.Announcer]
 
@@ -74,6 +83,7 @@ type Announcers struct {
 	polled   time.Duration // time of the last call of Instances
 	needed   bool          // the file configures announcers
 	closed   bool
+	peers    map[string][]api.Announcer // as of the last read
 }
 
 // An opened is a driver that a task uses.
@@ -99,6 +109,7 @@ func New(c Config) *Announcers {
 	a := &Announcers{Config: c, woken: make(chan struct{}, 1), tasks: make(map[string]*task), drivers: make(map[string]*opened), renewals: make(map[string]renewal)}
 	c.Snapshots.Subscribe(wait.Token(a.woken))
 	a.obstacles.Store(&Obstacles{})
+	a.sights.Store(new(map[string]Sight))
 	a.status.Store(new([]api.Announcer))
 	return a
 }
@@ -172,6 +183,7 @@ func (a *Announcers) iterate(refresh bool) time.Duration {
 	for key, t := range a.tasks {
 		now = a.advance(t, false)
 		next = min(next, a.step(t, now))
+		t.followHolder(a.Node, a.peers)
 		if t.gone && t.schedule.next == "" && t.schedule.asked == "" {
 			t.cancel()
 			delete(a.tasks, key)
@@ -194,9 +206,14 @@ func (a *Announcers) read() {
 	defer a.reading.Unlock()
 	file := a.File()
 	units := unitsOf(file, a.Instances())
+	var peers map[string][]api.Announcer
+	if a.Peers != nil && len(units) > 0 {
+		peers = a.Peers()
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if !a.closed {
+		a.peers = peers
 		a.follow(file, units)
 	}
 }
@@ -221,7 +238,7 @@ func (a *Announcers) Withdrawn(group string) bool {
 
 // follow updates the tasks to match the units. The caller holds mu.
 func (a *Announcers) follow(file *config.Config, units []unit) {
-	a.needed = slices.ContainsFunc(file.Instances, (*config.Instance).NeedsAnnouncers)
+	a.needed = !file.OnlyARP()
 	for _, t := range a.tasks {
 		t.gone = true
 	}
@@ -239,7 +256,7 @@ func (a *Announcers) follow(file *config.Config, units []unit) {
 		}
 		t.unit, t.kind, t.driver, t.gone = u, k, d, false
 		if changed {
-			t.flight.at, t.takeovers = 0, policy.Takeovers{}
+			t.flight.at, t.takeovers, t.report.Confirmed = 0, policy.Takeovers{}, api.Confirmed{}
 		}
 		a.advance(t, changed)
 	}
@@ -298,6 +315,7 @@ func (a *Announcers) leaseOf(group string) ownership {
 func (a *Announcers) advance(t *task, changed bool) time.Duration {
 	l := a.ownershipOf(t)
 	now := a.Now()
+	t.followPeer(now, a.Apart != nil && t.byProvider && a.Apart(t.group))
 	t.update(now, l, changed)
 	return now
 }

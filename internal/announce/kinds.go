@@ -37,6 +37,9 @@ type kind struct {
 	open  func() Driver
 }
 
+// CloudProgram is the driver of all clouds, and the name of its package.
+const CloudProgram = "raftvip-cloud"
+
 // bgpTimeout limits a request to raftvip-bgp, which answers without waiting for its neighbors.
 const bgpTimeout = 10 * time.Second
 
@@ -45,12 +48,12 @@ func (a *Announcers) kindOf(file *config.Config, by config.Announcer, instance s
 	k := kind{timeout: bgpTimeout, verify: config.DefaultVerifyInterval, ready: preflightInterval}
 	switch by.Kind {
 	case config.AnnounceCloud:
-		for _, c := range file.Clouds {
-			if c.Settings.Name == by.Name {
-				k.timeout, k.verify = c.Timeout, c.VerifyInterval
-				return a.bundled(k, by, "raftvip-cloud", message.Settings{Cloud: &c.Settings})
-			}
+		c := file.CloudOf(by)
+		k.timeout, k.verify = c.Timeout, c.VerifyInterval
+		if k = a.bundled(k, by, CloudProgram, message.Settings{Cloud: &c.Settings}); a.OpenCloud != nil {
+			k.open = func() Driver { return a.OpenCloud(c.Settings) }
 		}
+		return k
 	case config.AnnounceBGP:
 		for _, b := range file.BGPs {
 			if b.Settings.Name == by.Name {

@@ -193,6 +193,7 @@ type preflight struct {
 	failed int // times in a row
 	// unfit: the last check that was not throttled has failed.
 	unfit bool
+	class message.Class // of the last failure
 }
 
 func (p preflight) due(now time.Duration) (preflight, bool) {
@@ -212,7 +213,7 @@ func (p preflight) answered(now time.Duration, a message.Answer, interval time.D
 		p.at = now + interval
 		return p
 	}
-	p.failed++
+	p.failed, p.class = p.failed+1, a.Error.Class
 	p.unfit = p.unfit || a.Error.Class != message.Throttled
 	p.at = now + max(doubled(preflightAgain, p.failed, interval), time.Duration(a.Error.RetryAfterMS)*time.Millisecond)
 	return p

@@ -15,6 +15,9 @@ import (
 	"github.com/raftvip/raftvip/internal/policy"
 )
 
+// settleTime is how long a network gets to follow its API, where nothing shows when it has.
+const settleTime = 10 * time.Second
+
 // Obstacles lists the reasons why addresses cannot be announced on this node. It is immutable.
 type Obstacles struct {
 	// Addresses gives the reason for each address. A node that can announce it is preferred.
@@ -61,19 +64,25 @@ func (a *Announcers) publish(now time.Duration) {
 		}
 	}
 	status := a.statusNow()
-	a.status.Store(&status)
-	if !reflect.DeepEqual(all, *a.obstacles.Load()) {
+	a.sights.Store(new(a.sightsNow()))
+	progressed := !slices.EqualFunc(status, *a.status.Swap(&status), sameProgress)
+	if progressed || !reflect.DeepEqual(all, *a.obstacles.Load()) {
 		a.obstacles.Store(&all)
 		a.Changed.Notify()
 	}
 }
 
+// sameProgress compares what other nodes and the tie-breaker wait for.
+func sameProgress(a, b api.Announcer) bool {
+	return !a.ByAPI || a.Wanted == b.Wanted && a.Here == b.Here && a.Settling == b.Settling && a.Class == b.Class && a.Checked.Equal(b.Checked)
+}
+
 // obstacle returns why the addresses are not, or could not be, delivered to this node, or "".
 func (t *task) obstacle() string {
 	switch {
-	case t.schedule.failing():
-		return "not announced: " + title(t.by) + ": " + t.failed
-	case t.schedule.epoch == 0 && t.flight.unfit:
+	case t.schedule.failing() && !t.excuses(t.failed.Class):
+		return "not announced: " + title(t.by) + ": " + t.failed.Text
+	case t.schedule.epoch == 0 && t.flight.unfit && !t.excuses(t.flight.class):
 		return "preflight check failed: " + title(t.by) + ": " + t.report.Unready
 	}
 	return ""
@@ -157,6 +166,8 @@ func (a *Announcers) statusNow() []api.Announcer {
 
 func (t *task) status() api.Announcer {
 	s := t.report
+	s.Settling = t.lags && s.Here && s.Changed && time.Since(s.Ensured).Abs() < settleTime
+	s.ByAPI, s.ByProvider = t.by.MovesByAPI(), t.byProvider
 	s.Instance, s.Announcer, s.Wanted, s.Errors = t.instance, title(t.by), t.schedule.epoch != 0, maps.Clone(t.errors)
 	for _, at := range t.addresses {
 		s.Addresses = append(s.Addresses, at.Address)

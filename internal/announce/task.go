@@ -26,11 +26,16 @@ type task struct {
 	schedule  schedule
 	flight    preflight
 	report    api.Announcer
-	failed    string                            // error of the last failed ensure request
-	errors    map[string]uint64                 // by class
-	warnings  struct{ preflight, other string } // of the last answers
+	turn      turn
+	// holds: this node is the last confirmed holder. onlyPeerHolds: the only other node is.
+	holds, onlyPeerHolds bool
+	failed               message.Error                     // of the last failed ensure request
+	errors               map[string]uint64                 // by class
+	warnings             struct{ preflight, other string } // of the last answers
 	// noted is the last epoch whose move duration was added to the history.
+	// unnoted is the duration of a stand-in's move, in seconds, until then.
 	noted     uint64
+	unnoted   float64
 	takeovers policy.Takeovers // how this node's attempts ended, for on_announce_failure fault
 
 	round  context.Context // context of this round's requests
@@ -47,6 +52,7 @@ func (t *task) update(now time.Duration, l ownership, changed bool) {
 	if t.round != nil {
 		t.cancel()
 	}
+	t.turn = t.turn.restart(now, changed)
 	t.round, t.cancel = context.WithCancel(context.Background())
 	t.report.Here, t.report.Holder, t.report.Error, t.report.Class = false, "", "", ""
 	if t.schedule.next == message.Ensure {
@@ -72,14 +78,17 @@ func (a *Announcers) step(t *task, now time.Duration) time.Duration {
 		// A lapse sends no release, and the group's next lease would let the port answer again.
 		t.schedule.next, t.schedule.at = message.Release, now
 	}
+	var due bool
+	if t.flight, due = t.flight.due(now); due && !t.gone {
+		a.ask(context.Background(), t, message.Preflight)
+	}
+	if t.turn.onlyLooks(t.schedule.epoch != 0) && t.schedule.next != message.Release {
+		return a.look(t, now)
+	}
 	var verb message.Verb
 	if t.schedule, verb = t.schedule.due(now); verb != "" {
 		t.mayListen = t.mayListen || verb == message.Ensure && t.by.Kind == config.AnnounceProbe
 		a.ask(t.round, t, verb)
-	}
-	var due bool
-	if t.flight, due = t.flight.due(now); due && !t.gone {
-		a.ask(context.Background(), t, message.Preflight)
 	}
 	if t.schedule.next != "" && t.schedule.asked == "" {
 		return t.schedule.at - now
@@ -146,9 +155,9 @@ func (a *Announcers) applyAnswer(t *task, round uint64, verb message.Verb, answe
 		}
 		t.errors[string(answer.Error.Class)]++
 	}
-	if verb == message.Observe && answer.Here && t.noted != t.schedule.epoch {
-		t.noted = t.schedule.epoch
-		a.Note(t.group, fmt.Sprintf("%s moved %s here in %s", title(t.by), t.instance, rounded(t.report.Took)))
+	if verb == message.Observe && answer.Here && t.noted != t.schedule.epoch && !t.turn.apart { // a stand-in cannot write
+		a.Note(t.group, fmt.Sprintf("%s moved %s here in %s", title(t.by), t.instance, rounded(max(t.report.Took, t.unnoted))))
+		t.noted, t.unnoted = t.schedule.epoch, 0
 	}
 }
 
@@ -197,6 +206,12 @@ func (t *task) answered(now time.Duration, verb message.Verb, answer message.Ans
 	if verb == message.Observe && answer.Here && t.schedule.failed > 0 { // the move has ended without a successful ensure
 		t.report.Ensured, t.report.Took = time.Now().Round(0), (now - t.schedule.since).Seconds()
 	}
+	if movedBefore := t.schedule.failed > 0 && t.report.Changed; answer.OK && (answer.Here || verb == message.Ensure) {
+		t.turn = t.turn.delivered(now, answer.Changed || movedBefore, t.timeout)
+	}
+	if answer.Changed && t.turn.apart {
+		t.unnoted = took.Seconds()
+	}
 	t.schedule = t.schedule.answered(now, answer, t.verify+rand.N(t.verify/10), t.timeout)
 	t.mayListen = t.mayListen && verb != message.Release
 	before := t.report.Error
@@ -204,7 +219,10 @@ func (t *task) answered(now time.Duration, verb message.Verb, answer message.Ans
 	if e := answer.Error; e != nil {
 		t.report.Error, t.report.Class = e.Text, string(e.Class)
 		if verb == message.Ensure {
-			t.failed = e.Text
+			t.failed = *e
+			if t.by.MovesByAPI() && t.schedule.failing() && !t.flight.unfit {
+				t.flight.at = now // an outdated result would bring the group back to this node
+			}
 			t.report.Changed = answer.Changed || t.report.Changed && t.schedule.failed > 1
 		}
 		if e.Text != before {

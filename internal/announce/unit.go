@@ -33,6 +33,8 @@ type unit struct {
 	addresses       []message.Address
 	beside          []message.Address // as message.Request.Beside
 	onFailure       config.OnFailure
+	byProvider      bool // all addresses have config.ByProvider
+	lags            bool // message.Lags holds for some address
 }
 
 // key identifies the instance, group and announcer, regardless of the addresses. It includes the
@@ -73,12 +75,14 @@ func unitsOf(file *config.Config, instances []Instance) (out []unit) {
 				if by.Kind == config.AnnounceARP || by.Kind == config.AnnounceNone {
 					continue
 				}
-				u := unit{instance: in.Name, group: in.Group, by: by, owned: in.Owned, onFailure: onFailure}
+				u := unit{instance: in.Name, group: in.Group, by: by, owned: in.Owned, onFailure: onFailure, byProvider: true}
 				i := slices.IndexFunc(out[own:], func(o unit) bool { return o.key() == u.key() })
 				if i < 0 {
 					i, out = len(out)-own, append(out, u)
 				}
 				at := &out[own+i]
+				at.lags = at.lags || len(by.Words) > 0 && message.Lags(file.CloudOf(by).Settings.Driver, by.Words[0])
+				at.byProvider = at.byProvider && index.Delivery(in.Name, a.Prefix.Addr(), a.Dev) == config.ByProvider
 				at.addresses = append(at.addresses, message.Address{Address: a.Prefix.Addr(), Length: a.Prefix.Bits(), Device: a.Link, Words: by.Words})
 			}
 		}
@@ -94,15 +98,11 @@ const maxBeside = 512
 // then refuses only the instances that no longer fit. Other groups may stay on other nodes, so their
 // addresses count only once the driver sees them here.
 func setBeside(file *config.Config, units []unit) {
-	providers := make(map[string]string)
-	for _, c := range file.Clouds {
-		providers[c.Settings.Name] = c.Settings.Driver
-	}
 	type scope struct{ group, provider string }
 	taken := make(map[scope][]message.Address)
 	for i, u := range units {
 		if u.by.Kind == config.AnnounceCloud {
-			at := scope{u.group, providers[u.by.Name]}
+			at := scope{u.group, file.CloudOf(u.by).Settings.Driver}
 			units[i].beside = taken[at][:min(len(taken[at]), maxBeside)]
 			taken[at] = append(taken[at], u.addresses...)
 		}

@@ -104,8 +104,10 @@ type Backup struct {
 
 // TransferResult says what a planned move did.
 type TransferResult struct {
-	From string `json:"from"`
-	To   string `json:"to"`
+	// Unconfirmed is true if a cloud provider may still deliver to the previous owner.
+	Unconfirmed bool   `json:"unconfirmed,omitempty"`
+	From        string `json:"from"`
+	To          string `json:"to"`
 	// Took is the time from the request to the hand-over.
 	Took float64 `json:"took_seconds"`
 }
@@ -307,3 +309,6 @@ type Rotated struct {
 	// out of date.
 	SecretFile string `json:"secret_file,omitempty"`
 }
+
+// UnconfirmedMove tells an operator not to stop the previous owner yet.
+const UnconfirmedMove = "not verified: the cloud provider has not confirmed the move, so clients may still reach the previous owner; see raftvip status"

@@ -59,6 +59,8 @@ type Tiebreak struct {
 	Round uint64 `json:"round"`
 	// Gateway is the host that this node asks in mode lan, or "".
 	Gateway string `json:"gateway,omitempty"`
+	// FiltersARP is true if the network drops or answers the nodes' ARP probes, as in many clouds.
+	FiltersARP bool `json:"filters_arp,omitempty"`
 	// Nodes has this node first. It is empty unless the cluster is a pair with a third vote.
 	Nodes []TiebreakNode `json:"nodes,omitempty"`
 	// Away is set while the other node of a pair with a third vote does not respond.

@@ -323,6 +323,21 @@ type Announcer struct {
 	Unready string    `json:"unready,omitempty"`
 	// Errors counts the errors since the daemon started, by class.
 	Errors map[string]uint64 `json:"errors,omitempty"`
+	// ByAPI is true if a cloud provider's API moves the addresses. ByProvider is true if every node then answers
+	// for them, so that only the provider selects the machine.
+	ByAPI      bool `json:"by_api,omitempty"`
+	ByProvider bool `json:"by_provider,omitempty"`
+	// Settling is true for 10 s after a move that the provider's API shows at once, such as that of a route.
+	Settling bool `json:"settling,omitempty"`
+	// Confirmed is the node that the provider has last confirmed as the holder.
+	Confirmed Confirmed `json:"confirmed,omitzero"`
+}
+
+// Confirmed names the last confirmed holder of a cloud's addresses.
+type Confirmed struct {
+	// Node is "" if the addresses were seen elsewhere since. Seq grows with each change.
+	Node string `json:"node,omitempty"`
+	Seq  uint64 `json:"seq"`
 }
 
 // AnnouncerPlan is the request that an announcer would get if this node became the owner.

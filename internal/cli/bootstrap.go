@@ -24,7 +24,6 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor/dialerr"
-	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/node/advertise"
 	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/pki"
@@ -147,7 +146,7 @@ and from the configuration file, if there is one.`,
 	n.register(c)
 	c.Flags().StringArrayVar(&vips, "vip", nil, "virtual `ADDRESS[/LENGTH][@INTERFACE]`; may be repeated")
 	follow.register(c)
-	c.Flags().BoolVar(&force, "force", false, "use the virtual addresses even if another machine answers for them, and a service that is not installed")
+	c.Flags().BoolVar(&force, "force", false, "use the virtual addresses even if another machine answers for them or the cloud fails its test, and a service that is not installed")
 	c.Flags().DurationVar(&ttl, "token-ttl", time.Hour, "how long the printed join token is valid")
 	c.Flags().Lookup("token-ttl").DefValue = display.Duration(ttl)
 	c.Flags().IntVar(&uses, "token-uses", 2, "how many nodes can join with the printed token")
@@ -197,14 +196,8 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, fo
 			addrs = append(addrs, a.Prefix.Addr())
 		}
 	}
-	switch {
-	case len(probes) == 0:
-	case len(probes) == 1:
-		fmt.Fprintf(cmd.ErrOrStderr(), "asking the network whether %s is in use ...\n", probes[0].Prefix.Addr())
-	default:
-		fmt.Fprintf(cmd.ErrOrStderr(), "asking the network whether any of %d addresses is in use ...\n", len(probes))
-	}
-	warnings, err := server.ProbeAddresses(cmd.Context(), probes, force)
+	instances := append(placement.InstancesOf(c), placement.DefaultInstance(seed))
+	warnings, err := follow.tryNetwork(cmd, c, n.name, instances, probes, force)
 	if err != nil {
 		return err
 	}
@@ -253,9 +246,6 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, fo
 		fmt.Fprintf(out, "\nStart it here:\n\n    raftvip run            (or: systemctl enable --now raftvip)\n")
 	}
 	fmt.Fprintf(out, "\nThen, within %s, on up to %s:\n\n    %s\n\n", display.Duration(ttl), count(uses, "other node"), join)
-	if text := server.PlatformWarning(machine.OnPlatform(), c, append(s.Instances, placement.InstancesOf(c)...)); text != "" {
-		warnings = append(warnings, text)
-	}
 	printLines(cmd.ErrOrStderr(), "warning: ", append(warnings, server.SurvivalWarning(1)))
 	return n.startService(cmd.Context(), g, data, out, cmd.ErrOrStderr())
 }
@@ -348,7 +338,7 @@ of nodes survive a failure.`,
 	}
 	n.register(c)
 	from.register(c)
-	c.Flags().BoolVar(&n.untested, "no-port-test", false, "join even if the member cannot connect to this node yet")
+	c.Flags().BoolVar(&n.untested, "no-port-test", false, "join without testing connections to this node, or its access to the cloud")
 	c.Flags().BoolVar(&witness, "witness", false, "vote, but never own an address")
 	c.Flags().BoolVar(&replace, "replace", false, "replace a dead member of the same name; it must be off for good")
 	return c
@@ -404,6 +394,11 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 	err = waiting(cmd.ErrOrStderr(), func() error {
 		if !n.untested {
 			if err := test.inward(func() error { return send(true) }); err != nil {
+				return err
+			}
+		}
+		if !id.Witness {
+			if err := tryCloud(cmd.Context(), server.CloudTrial{Cloud: got.Cloud, File: c, Instances: got.Instances}, n.name, cmd.ErrOrStderr()); err != nil {
 				return err
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/dataplane"
+	"github.com/raftvip/raftvip/internal/dataplane/loopback"
 	"github.com/raftvip/raftvip/internal/sys/vmac"
 	"github.com/raftvip/raftvip/vip"
 	"github.com/raftvip/raftvip/vip/guard"
@@ -21,7 +22,8 @@ import (
 )
 
 func cleanupCommand(g *globals) *cobra.Command {
-	return &cobra.Command{
+	var all bool
+	c := &cobra.Command{
 		Use:   "cleanup",
 		Short: "Remove the addresses and guards that a dead daemon left behind",
 		Long: `Remove the addresses, guards and virtual MAC interfaces that a dead daemon left in this
@@ -33,9 +35,30 @@ Addresses that raftvip did not add are not removed. If an address is still on an
 interface, its guard stays and stops the node from serving it.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if all {
+				return cleanupAll(cmd, g)
+			}
 			return cleanup(cmd, g)
 		},
 	}
+	c.Flags().BoolVar(&all, "all", false, "also remove a cloud's addresses from lo, where they serve clients while the daemon is down")
+	return c
+}
+
+func cleanupAll(cmd *cobra.Command, g *globals) error {
+	if err := cleanup(cmd, g); err != nil {
+		return err
+	}
+	host, err := vip.OpenHost()
+	if err != nil {
+		return err
+	}
+	defer host.Close()
+	removed, _, err := loopback.Set(host, g.settings().Raft().DataDir, nil)
+	for _, ip := range removed {
+		fmt.Fprintf(cmd.OutOrStdout(), "removed %s from lo\n", ip)
+	}
+	return err
 }
 
 func cleanup(cmd *cobra.Command, g *globals) error {

@@ -42,6 +42,7 @@ func (f *followFlags) parse() (err error) {
 		return api.WithHint(errors.New("--service needs systemd, which this machine does not run"),
 			"omit --service, and use --check, or vrrp_track_process in the configuration file")
 	}
+	f.set = settings.WithCloudTimeout(f.set, state.Settings{})
 	f.settings, err = f.set.AppliedTo(state.Settings{})
 	return err
 }

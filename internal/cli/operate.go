@@ -37,6 +37,9 @@ With "ownership separate" each group has its own owner; choose the group with --
 				if r.From == r.To {
 					return r.To + " is already the owner; nothing was moved"
 				}
+				if r.Unconfirmed {
+					return r.To + " is now the owner\n" + api.UnconfirmedMove
+				}
 				return fmt.Sprintf("moved from %s to %s; handing over took %s", r.From, r.To, seconds(r.Took))
 			})
 		},

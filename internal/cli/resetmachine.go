@@ -120,8 +120,8 @@ func (r *reset) putAside(ctx context.Context, kept string) error {
 	}
 	defer data.Close()
 	if id, err := data.Identity(); err == nil && id.HasLog && !id.Witness {
-		if err := cleanup(r.cmd, r.g); err != nil {
-			fmt.Fprintf(r.cmd.ErrOrStderr(), "warning: %s\nhint: fix that, and run: raftvip cleanup\n", err)
+		if err := cleanupAll(r.cmd, r.g); err != nil {
+			fmt.Fprintf(r.cmd.ErrOrStderr(), "warning: %s\nhint: fix that, and run: raftvip cleanup --all\n", err)
 		}
 	}
 	return datafiles.Move(data.Path(), kept)

@@ -18,7 +18,7 @@ func setCommand(g *globals) *cobra.Command {
 	var request api.SetRequest
 	c := &cobra.Command{
 		Use:   "set",
-		Short: "Change the preferred node, draining, checks, the status page or the timeout",
+		Short: "Change the preferred node, draining, checks, the status page, the timeout or the cloud",
 		Long: `Change settings on all nodes, including those that join later. Only the settings that
 you name change, and an empty value (--prefer=) restores the default. A node's
 configuration file wins where it has the same setting. Without flags, print the settings.`,
@@ -34,7 +34,7 @@ configuration file wins where it has the same setting. Without flags, print the 
 		},
 	}
 	settingFlags(c, &request.Set)
-	c.Flags().BoolVar(&request.Force, "force", false, "accept a node that has not joined, a URL that passes on no node, and a port that is in use")
+	c.Flags().BoolVar(&request.Force, "force", false, "accept a node that has not joined, a URL that passes on no node, a port that is in use, and a cloud that fails its test")
 	g.jsonFlag(c)
 	return c
 }

@@ -66,6 +66,7 @@ func printSummary(w io.Writer, st api.Status) {
 		cluster += ", tiebreak " + t.Setting
 	}
 	fmt.Fprintln(w, "cluster  ", cluster)
+	printDelivery(w, st.Announcers)
 	if st.Cluster.Heartbeat.Why != "" { // it was raised
 		printTimeout(w, st.Cluster)
 	}
@@ -113,6 +114,7 @@ func printDetails(w io.Writer, st api.Status) {
 	}
 	fmt.Fprintf(w, "cluster   %s, leader %s, term %d, %s\n", st.Cluster.ID, cmp.Or(st.Cluster.Leader, "none"), st.Cluster.Term, votersText(st.Cluster))
 	printTiebreak(w, st.Tiebreak, st.Health.State == api.Healthy)
+	printDelivery(w, st.Announcers)
 	printTimeout(w, st.Cluster)
 	if text := versionsText(st); text != "" {
 		fmt.Fprintln(w, "versions ", text)

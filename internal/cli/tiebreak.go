@@ -58,10 +58,11 @@ both through your own ssh login. If that fails, it prints one line to run on the
 Without a register:
 
   lan [gateway ADDRESS|none]   the gateway and ARP decide; some faults give two owners
+  cloud                        the provider's API decides; needs --cloud or fencing provider
   owner                        survives clean stops and the loss of the standby
   off                          the pair needs both nodes`,
 		Args:      cobra.MinimumNArgs(1),
-		ValidArgs: []string{"lan", "owner", "off"},
+		ValidArgs: []string{"lan", "cloud", "owner", "off"},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t, err := config.ParseTiebreak(strings.Join(args, " "))
 			if err != nil {

@@ -24,7 +24,21 @@ type Cloud struct {
 	// VerifyInterval is how often the owner checks that the network still routes the addresses to
 	// it, 5 s to 1 h. Default 30 s, or longer where the provider's quota needs that.
 	VerifyInterval time.Duration
+	// Fencing is "" unless the block has the keyword.
+	Fencing Fencing
 }
+
+// Fencing says what keeps clients from a node that is no longer the owner.
+type Fencing string
+
+// Values of fencing.
+const (
+	FencingFast     Fencing = "fast"     // the guard
+	FencingStrict   Fencing = "strict"   // the guard, and the provider refuses a late request
+	FencingProvider Fencing = "provider" // only the provider's delivery
+)
+
+const defaultMaxMoves = 20
 
 // DefaultVerifyInterval is how often the owner checks that the network still routes the addresses
 // to it.
@@ -37,18 +51,28 @@ func (l *loader) cloud(n *syntax.Node) {
 	if !ok {
 		return
 	}
-	c := &Cloud{Pos: n.Pos, Settings: message.Cloud{Name: name, MaxMoves: 20}}
+	c := &Cloud{Pos: n.Pos, Settings: message.Cloud{Name: name, MaxMoves: defaultMaxMoves}}
 	s := &c.Settings
 	before := len(l.diags)
 	l.statements(ctxCloud, n.Block, c.keywords())
+	s.Strict = c.Fencing == FencingStrict
+	if name == s.Driver && message.CloudDrivers[name].Keyed {
+		s.Credentials = cmp.Or(s.Credentials, CloudCredentials)
+	}
 	if !l.written("driver") {
 		l.errorf(n.Pos, "cloud %s: no driver; a line driver NAME is required, %s", shorten(name), cloudDrivers)
 	} else if err := s.Check(); err != nil && !HasErrors(l.diags[before:]) {
 		l.errorf(n.Pos, "cloud %s: %v", shorten(name), err)
 	}
-	c.Timeout = cmp.Or(c.Timeout, message.CloudDrivers[s.Driver].Timeout)
-	c.VerifyInterval = cmp.Or(c.VerifyInterval, message.CloudDrivers[s.Driver].Verify, DefaultVerifyInterval)
+	c.completeTimes()
+	l.announcerBlocks[AnnounceCloud][name].used = name == s.Driver // by --cloud
 	l.cfg.Clouds = append(l.cfg.Clouds, c)
+}
+
+func (c *Cloud) completeTimes() {
+	driver := message.CloudDrivers[c.Settings.Driver]
+	c.Timeout = cmp.Or(c.Timeout, driver.Timeout)
+	c.VerifyInterval = cmp.Or(c.VerifyInterval, driver.Verify, DefaultVerifyInterval)
 }
 
 func (c *Cloud) keywords() keywords {
@@ -62,7 +86,7 @@ func (c *Cloud) keywords() keywords {
 		scalar("endpoint", &s.Endpoint, (*loader).url, verbatim),
 		scalar("metadata", &s.Metadata, (*loader).url, verbatim),
 		number("max_moves", &s.MaxMoves, 1, 3600),
-		either("fencing", &s.Strict, "fast", "strict"),
+		enum("fencing", &c.Fencing, FencingFast, FencingStrict, FencingProvider),
 		duration("timeout", &c.Timeout, "1s", "10m"),
 		duration("verify_interval", &c.VerifyInterval, "5s", "1h"),
 	}

@@ -1,10 +1,14 @@
 package config
 
-import "net/netip"
+import (
+	"net/netip"
+	"slices"
+)
 
 // An Index finds a configuration's instances and addresses in constant time. Build one before a
 // loop over the cluster's addresses, of which there may be thousands.
 type Index struct {
+	file      *Config
 	instances map[string]*Instance
 	lines     map[addressKey][]*Address // a link-local address may be on several links
 }
@@ -16,7 +20,7 @@ type addressKey struct {
 
 // Index returns a new index of the configuration.
 func (c *Config) Index() Index {
-	x := Index{instances: c.InstancesByName(), lines: make(map[addressKey][]*Address)}
+	x := Index{file: c, instances: c.InstancesByName(), lines: make(map[addressKey][]*Address)}
 	for _, in := range c.Instances {
 		for i := range in.Addresses {
 			key := addressKey{in.Name, in.Addresses[i].Prefix.Addr()}
@@ -38,12 +42,12 @@ func (c *Config) InstancesByName() map[string]*Instance {
 // Instance returns the named instance, or nil.
 func (x Index) Instance(name string) *Instance { return x.instances[name] }
 
-// Announcers returns the announcers of a cluster address with interface dev, which may be empty. An
-// instance that is not in the file is announced by ARP.
+// Announcers returns the announcers of a cluster address with interface dev, which may be empty.
+// Without an announce line in the file, that is the cluster's cloud or else ARP.
 func (x Index) Announcers(instance string, ip netip.Addr, dev string) []Announcer {
 	in := x.instances[instance]
 	if in == nil {
-		return []Announcer{{Kind: AnnounceARP}}
+		return x.file.impliedAnnouncers(ip)
 	}
 	var line Address
 	for i, a := range x.lines[addressKey{instance, ip}] {
@@ -51,5 +55,14 @@ func (x Index) Announcers(instance string, ip netip.Addr, dev string) []Announce
 			line = *a
 		}
 	}
-	return in.AnnouncersOf(line)
+	filed := in.AnnouncersOf(line)
+	if x.file.cluster.cloud == "" || !in.Shared() || slices.ContainsFunc(filed, Announcer.written) {
+		return filed
+	}
+	return x.file.impliedAnnouncers(ip)
+}
+
+func (x Index) speaksVRRP(instance string) bool {
+	in := x.instances[instance]
+	return in != nil && in.VRRP != nil
 }

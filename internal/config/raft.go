@@ -214,7 +214,7 @@ func ParseTiebreak(text string) (state.Tiebreak, error) {
 	switch text = strings.Join(words, " "); {
 	case text == "off":
 		return state.Tiebreak{}, nil
-	case text == "owner", text == "lan":
+	case text == "owner", text == "lan", text == "cloud":
 		return state.Tiebreak{Mode: state.TiebreakMode(text)}, nil
 	case text == "lan gateway "+state.NoGateway:
 		return state.Tiebreak{Mode: state.TiebreakLAN, Gateway: state.NoGateway}, nil
@@ -228,7 +228,7 @@ func ParseTiebreak(text string) (state.Tiebreak, error) {
 		location, err := register.Parse(text)
 		return state.Tiebreak{Mode: state.TiebreakRegister, Register: location.String()}, err
 	}
-	return state.Tiebreak{}, errors.New("must be off, owner, lan, lan gateway ADDRESS, or a register such as ssh://USER@HOST/DIR")
+	return state.Tiebreak{}, errors.New("must be off, owner, lan, lan gateway ADDRESS, cloud, or a register such as ssh://USER@HOST/DIR")
 }
 
 func (l *loader) tiebreak(n *syntax.Node) (string, bool) {

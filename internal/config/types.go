@@ -74,6 +74,8 @@ type Config struct {
 	Balanced []BalancedRange
 	// Stage is Options.Stage.
 	Stage Stage
+
+	cluster fromCluster // set by Under
 }
 
 // Global holds what is used of the global_defs block.

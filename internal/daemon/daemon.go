@@ -161,8 +161,11 @@ func (d *Daemon) openObservers() {
 	d.observers = reporting.New(reporting.Config{
 		Log: d.log, File: d.file.Config, DataDir: d.data.Path(), Checks: d.checks, Node: d.node, Runners: d.runners, Timings: d.timings,
 		Routers: d.virtualRouters, Kernel: d.kernel.Routes, IsVirtual: d.isVirtual, Witness: d.kernel.Witness(), Service: d.env.Service,
-		Snapshots: &d.snapshots, Inputs: &d.inputs,
+		Snapshots: &d.snapshots, Inputs: &d.inputs, OpenCloud: d.env.OpenCloud, Apart: d.tiebreak.Apart,
 	})
+	if d.tiebreak != nil {
+		d.tiebreak.UseAnnouncers(d.observers.Announcers)
+	}
 }
 
 // Node returns the cluster node, or nil without a cluster.

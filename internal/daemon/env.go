@@ -6,6 +6,8 @@ import (
 	"net"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/announce"
+	"github.com/raftvip/raftvip/internal/announce/message"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/daemon/tiebreak"
@@ -42,6 +44,8 @@ type Env struct {
 	Files    *config.Options
 	Tracked  check.LinkSource
 	Tiebreak tiebreak.Env
+	// OpenCloud is that of announce.Config.
+	OpenCloud func(message.Cloud) announce.Driver
 	// PauseClock is cluster.Options.PauseClock.
 	PauseClock func() time.Duration
 }

@@ -84,6 +84,8 @@ func (d *Daemon) clusterTasks(s *supervisor, ready func()) []task {
 			task{"outages", phaseConnections, infallible(d.server.RecordOutages)},
 			task{"connections", phaseConnections, infallible(d.connections.Run)},
 			task{"addresses", phaseAddresses, k.Keeper.Run},
+			task{"delivery", phaseAddresses, infallible(func(ctx context.Context) { d.runners.FollowDelivery(ctx, d.data.Path()) })},
+			task{"last move", phaseConnections, infallible(func(ctx context.Context) { <-ctx.Done(); d.server.AwaitProvider(context.WithoutCancel(ctx)) })},
 			task{"address conflicts", phaseAddresses, d.conflicts.Run},
 			task{"guard", phaseAddresses, k.Guard.Run},
 			task{"direct routing", phaseAddresses, infallible(d.admitDirectServices)},

@@ -1,10 +1,13 @@
 package daemon
 
 import (
+	"net/netip"
 	"slices"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/daemon/grouprunner"
+	"github.com/raftvip/raftvip/internal/node/advertise"
 	"github.com/raftvip/raftvip/internal/node/knock"
 	"github.com/raftvip/raftvip/internal/node/service"
 )
@@ -29,6 +32,11 @@ func (d *Daemon) knockView() knock.View {
 	v := knock.View{Self: d.node.Self().NodeID, Nodes: d.node.Known().Nodes, Reports: d.runners.Seen(), Groups: make(map[string][]state.Instance)}
 	for _, t := range d.runners.All() {
 		v.Groups[t.ID] = t.State().Instances
+	}
+	inDoubt := d.server.Platform != "" || d.tiebreak.FiltersARP()
+	if file := d.file.Config(); inDoubt && len(file.Delivered(d.node.Known().Instances, config.ByARP)) > 0 {
+		everywhere, _ := netip.ParseAddrPort("0.0.0.0" + advertise.Listen(d.node.Self(), file)) // port 0 if it names a host
+		v.DaemonPort = everywhere.Port()
 	}
 	return v
 }

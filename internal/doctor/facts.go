@@ -36,6 +36,8 @@ type Facts struct {
 	Unsaved []string `json:"unsaved,omitempty"`
 	// VRRP means that an instance speaks VRRP on this node.
 	VRRP bool `json:"vrrp,omitempty"`
+	// Routed is set if ARP moves none of the addresses, so that the nodes need no common subnet.
+	Routed bool `json:"routed,omitempty"`
 	// Services listen on a virtual address alone, not on all addresses.
 	Services []netip.AddrPort `json:"services,omitempty"`
 	// Lacking are the capabilities that raftvip uses and the process does not have.

@@ -68,7 +68,8 @@ func (e *examination) multicast() {
 	owners := e.owners()
 	for i, a := range owners {
 		for _, b := range owners[i+1:] {
-			if a.ProbeError == "" && b.ProbeError == "" && !slices.ContainsFunc(ways, func(w way) bool { return w.from.ID == a.ID && w.to.ID == b.ID }) {
+			needSubnet := a.ProbeError == "" && b.ProbeError == "" && !a.Facts.Routed
+			if needSubnet && !slices.ContainsFunc(ways, func(w way) bool { return w.from.ID == a.ID && w.to.ID == b.ID }) {
 				e.add(Finding{Check: CheckMulticast, Node: a.Name, Peer: b.Name, Result: Warn, Seen: "the two nodes share no subnet: multicast cannot pass, and a virtual address cannot move between them",
 					Do: "put the nodes that own addresses into one subnet; a witness may be anywhere"})
 			}

@@ -52,19 +52,10 @@ func platformOf(read func(name string) string) Platform {
 	return ""
 }
 
-// deliveries gives each platform's configuration for moving an address, and its manual page.
-var deliveries = map[Platform]struct{ lines, page string }{
-	AWS:          {"a block \"cloud aws { driver aws }\", and in the instance \"announce cloud aws private_ip\"", "aws.md"},
-	Azure:        {"a block \"probe lb { listen 0.0.0.0:61000 }\", and in the instance \"announce probe lb\"", "azure.md"},
-	DigitalOcean: {"a block \"cloud do { driver digitalocean  credentials FILE }\", and in the instance \"announce cloud do reserved_ip\"", "digitalocean.md"},
-	GoogleCloud:  {"a block \"probe lb { listen 0.0.0.0:61000 }\", and in the instance \"announce probe lb\"", "gcp.md"},
-	HetznerCloud: {"a block \"cloud hz { driver hetzner  credentials FILE }\", and in the instance \"announce cloud hz floating_ip\"", "hetzner.md"},
-	OracleCloud:  {"a block \"cloud oci { driver oci }\", and in the instance \"announce cloud oci private_ip\"", "oci.md"},
-}
+var drivers = map[Platform]string{AWS: "aws", Azure: "azure", DigitalOcean: "digitalocean", GoogleCloud: "gcp", HetznerCloud: "hetzner", OracleCloud: "oci"}
 
-// Deliver says what to write into the configuration so that the platform's network delivers
-// an address to its owner.
-func (p Platform) Deliver() string {
-	d := deliveries[p]
-	return "write " + d.lines + ": docs/cloud/" + d.page
-}
+// Driver returns the platform's value of --cloud.
+func (p Platform) Driver() string { return drivers[p] }
+
+// Page returns the platform's page in the manual.
+func (p Platform) Page() string { return "docs/cloud/" + p.Driver() + ".md" }

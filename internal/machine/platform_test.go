@@ -3,7 +3,6 @@ package machine
 import (
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 )
 
@@ -31,9 +30,9 @@ func TestCloudPlatformIsDetected(t *testing.T) {
 
 // What an operator is told to read is there.
 func TestPlatformAdviceNamesExistingPages(t *testing.T) {
-	for p, d := range deliveries {
-		if _, err := os.Stat(filepath.Join("..", "..", "docs", "cloud", d.page)); err != nil || !strings.Contains(p.Deliver(), d.page) {
-			t.Errorf("%s: %q: %v", p, p.Deliver(), err)
+	for p := range drivers {
+		if _, err := os.Stat(filepath.Join("..", "..", p.Page())); err != nil {
+			t.Errorf("%s: %v", p, err)
 		}
 	}
 }

@@ -84,6 +84,8 @@ type Resolved struct {
 	// Unreached means that some of those reasons are a silent gateway or a lost own address. A standby
 	// sees those end, so the node need not be avoided afterwards.
 	Unreached bool
+	// DeliveredLater means that a cloud provider moves the addresses after a takeover, whose gap is thus unknown.
+	DeliveredLater bool
 }
 
 // A Listener watches for address conflicts on the owned addresses. Follow(nil) stops it.

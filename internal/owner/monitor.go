@@ -52,8 +52,8 @@ type addressMonitor struct {
 	// unannounced holds, by address, why the network does not deliver it here, as of the last
 	// check.
 	unannounced map[netip.Addr]string
-	// unreached is Resolved.Unreached.
-	unreached bool
+	// unreached and deliveredLater are those of Resolved.
+	unreached, deliveredLater bool
 
 	// cause caches causeOf(addrs, links) until either slice is replaced.
 	cause string

@@ -78,6 +78,9 @@ func (o *Owner) recordTakeover(term uint64) {
 		entry.reason += fmt.Sprintf("; %d of %d addresses up; %s", coverage.Wanted-coverage.Missing, coverage.Wanted, coverage.Reason)
 		o.cfg.Log.Error("not all addresses are up", "term", term, "up", coverage.Wanted-coverage.Missing, "wanted", coverage.Wanted, "reason", coverage.Reason)
 	}
+	if o.monitor.deliveredLater {
+		entry.gap, entry.least = 0, 0
+	}
 	move := state.Move{
 		Group: o.cfg.Name, Term: term, From: entry.from, To: o.cfg.Members.Self().Name,
 		Reason: entry.reason, Gap: entry.gap, GapLeast: entry.least,

@@ -32,6 +32,8 @@ type Preflight struct {
 	// Silent means that the gateway did not answer. Forwards means that it passes advertisements on.
 	Silent   bool `json:"silent,omitempty"`
 	Forwards bool `json:"forwards,omitempty"`
+	// FiltersARP means that the network has kept a probe from the peer, or has answered it itself.
+	FiltersARP bool `json:"filters_arp,omitempty"`
 	// Guest is the bridge port of the gateway, if that is a guest of the node's machine.
 	Guest string `json:"guest,omitempty"`
 	// Passed is the setting that passed, if the test was of another one than is in force.

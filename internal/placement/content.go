@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -137,6 +138,7 @@ func Resolve(instances []state.Instance, c *config.Config, links []vip.Link, sit
 		}
 		own[in.Name] = l
 	}
+	byAPI := c.Delivered(instances, config.ByCloud, config.ByProvider)
 	var out []Placement
 	for _, in := range instances {
 		for _, a := range in.Addresses {
@@ -160,6 +162,10 @@ func Resolve(instances []state.Instance, c *config.Config, links []vip.Link, sit
 				if other, warning, err := sites.resolve(in.Name, a.Prefix, "", l.iface, links); err == nil {
 					p.Link, p.Warning, p.Err = other, warning, nil
 				}
+			}
+			if unplaced := p.Err != nil && p.Link == ""; unplaced && slices.Contains(byAPI, a.Prefix.Addr()) {
+				p.Link, p.Err = Loopback, nil // the provider needs no subnet to deliver it
+				p.Address.Prefix = netip.PrefixFrom(a.Prefix.Addr(), a.Prefix.Addr().BitLen())
 			}
 			if !ok && !strings.HasPrefix(a.Label, p.Link+":") {
 				p.Address.Label = "" // that of another node's interface

@@ -13,6 +13,10 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
+// Loopback has the addresses with config.ByProvider on every node. LoopbackProtocol marks them, as
+// vip.AddrProtocol marks the others, and must never change.
+const Loopback, LoopbackProtocol = "lo", vip.AddrProtocol + 2
+
 // linkPoll is how often the interfaces are polled, for the few settings that change without a kernel event.
 const linkPoll = 10 * time.Second
 
@@ -86,7 +90,9 @@ func (l *Links) Refresh() []vip.Link {
 		for k := range links[i].Addresses {
 			links[i].Addresses[k].Lifetime = 0 // it counts down, and nothing here depends on it
 		}
-		links[i].Addresses = slices.DeleteFunc(links[i].Addresses, func(a vip.KernelAddress) bool { return a.Protocol == vip.AddrProtocol })
+		links[i].Addresses = slices.DeleteFunc(links[i].Addresses, func(a vip.KernelAddress) bool {
+			return a.Protocol == vip.AddrProtocol || a.Protocol == LoopbackProtocol
+		})
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -41,6 +41,9 @@ type resolvedGroup struct {
 	of     []string            // the instance of each
 	on     []string            // interfaces that have some
 	faults map[string][]string // by instance
+	// ungated has the addresses with config.ByProvider, and gated the others.
+	ungated map[netip.Addr]bool
+	gated   []vip.Address
 	// warnings describe addresses that stay on their interface although resolution is now
 	// ambiguous.
 	warnings []string
@@ -122,7 +125,7 @@ func (p *Resolver) Addresses(group string, gate uint32, s *state.State, routers,
 				p.Log.Warn("keeping an address on its current interface", "reason", w)
 			}
 		}
-		p.listenOn("group "+group, now.addrs, now.vmacs)
+		p.listenOn("group "+group, now.gated, now.vmacs)
 		p.mu.Lock()
 		if p.resolved == nil {
 			p.resolved = make(map[string]resolvedGroup)
@@ -181,6 +184,13 @@ func (p *Resolver) Listed(group string) []vip.Address {
 	return p.resolved[group].addrs
 }
 
+// Gated divides the result of Listed into the addresses that the lease silences, and those that it does not.
+func (p *Resolver) Gated(group string) (gated []vip.Address, ungated map[netip.Addr]bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.resolved[group].gated, p.resolved[group].ungated
+}
+
 // Drop forgets a group.
 func (p *Resolver) Drop(group string) {
 	if p == nil {
@@ -227,6 +237,11 @@ func (p *resolvedGroup) fill(placements []Placement, usual vip.Schedule) {
 			p.on = addNew(p.on, a.Link)
 		}
 	}
+	p.ungated = make(map[netip.Addr]bool)
+	for _, ip := range p.config.Delivered(p.instances, config.ByProvider) {
+		p.ungated[ip] = true
+	}
+	p.gated = slices.DeleteFunc(slices.Clone(p.addrs), func(a vip.Address) bool { return p.ungated[a.Addr()] })
 	for _, why := range slices.Sorted(maps.Keys(unclear)) {
 		which := unclear[why][0].String()
 		if n := len(unclear[why]) - 1; n > 0 {

@@ -1,11 +1,13 @@
 package server
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"net/netip"
 	"os"
 	"slices"
@@ -108,7 +110,7 @@ func (srv *Server) probeNew(ctx context.Context, s *state.State, instances []sta
 	}
 	var tasks errgroup.Group
 	tasks.SetLimit(probesAtOnce)
-	known := instancesByAddress(s)
+	known, byAPI := instancesByAddress(s), srv.File.Config().Delivered(instances, config.ByCloud, config.ByProvider)
 	speaks := make(map[string]bool)
 	for _, in := range instances {
 		speaks[in.Name] = in.VRRP != ""
@@ -117,7 +119,7 @@ func (srv *Server) probeNew(ctx context.Context, s *state.State, instances []sta
 		if speaks[p.Instance] {
 			continue // its VRRP master may well have the addresses, and VRRP decides
 		}
-		if _, ok := known[p.Address.Prefix.Addr()]; ok || p.Err != nil {
+		if _, ok := known[p.Address.Prefix.Addr()]; ok || p.Err != nil || slices.Contains(byAPI, p.Address.Prefix.Addr()) {
 			continue
 		}
 		a := p.Address
@@ -178,7 +180,13 @@ func (srv *Server) vipAdd(ctx context.Context, in api.VIPRequest) (api.Done, err
 	}
 	address := state.Address{Prefix: in.Prefix, Dev: in.Dev, Added: true}
 	var done api.Done
-	if srv.Resolver != nil {
+	switch {
+	case srv.Resolver == nil:
+	case srv.File.Config().Index().Delivery(in.Instance, in.Prefix.Addr(), in.Dev).ByAPI():
+		if err := srv.tryCloud(ctx, s.Settings.Cloud, []state.Instance{{Name: in.Instance, Addresses: []state.Address{address}}}); err != nil && !in.Force {
+			return api.Done{}, state.Refuse(state.CodeBadRequest, api.HintOf(err), "%s", err)
+		}
+	default:
 		links := srv.Links.Current()
 		link, err := probe(ctx, srv.Host, links, address, in.Force)
 		if err != nil {
@@ -209,7 +217,7 @@ func (srv *Server) vipAdd(ctx context.Context, in api.VIPRequest) (api.Done, err
 func probe(ctx context.Context, host Host, links []vip.Link, a state.Address, force bool) (string, error) {
 	link, err := vip.Resolve(a.Prefix, a.Dev, "", links)
 	if err != nil {
-		return "", state.Refuse(state.CodeBadRequest, "give the interface: "+a.Prefix.String()+"@INTERFACE", "%s", err)
+		return "", state.Refuse(state.CodeBadRequest, "give the interface: "+a.Prefix.String()+"@INTERFACE; in a cloud, use --cloud PROVIDER", "%s", err)
 	}
 	if force {
 		return link, nil
@@ -234,11 +242,25 @@ func probe(ctx context.Context, host Host, links []vip.Link, a state.Address, fo
 	case err != nil:
 		return "", state.Refuse(state.CodeBadRequest, "repeat with --force to add it without this check",
 			"cannot check whether %s is in use on the network: %s", a.Prefix.Addr(), err)
-	case found:
+	case found && !answersAll(ctx, host, link, a.Prefix.Addr(), mac):
 		return "", state.Refuse(state.CodeAddressInUse, inUseHint,
 			"address %s is already on another machine: %s answers for it on %s", a.Prefix.Addr(), mac, link)
 	}
 	return link, nil
+}
+
+// answersAll reports whether the machine that has answered for an address does so for three scattered others. It is
+// then the network itself, and its answer says nothing.
+func answersAll(ctx context.Context, host Host, link string, ip netip.Addr, mac net.HardwareAddr) bool {
+	for _, bits := range []byte{0x2b, 0x55, 0x66} {
+		raw := ip.AsSlice()
+		raw[len(raw)-1] ^= bits
+		other, _ := netip.AddrFromSlice(raw)
+		if from, found, err := host.ProbeConflict(ctx, link, other); err != nil || !found || !bytes.Equal(from, mac) {
+			return false
+		}
+	}
+	return true
 }
 
 // What to do about an address that another machine has: in a cluster, and at init.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/vip"
@@ -30,7 +31,11 @@ func (srv *Server) clientLinkProblems(ctx context.Context) (out []doctor.Problem
 	instances := instancesByAddress(s)
 	ask := make(map[string]netip.Addr)
 	virtual := make(map[netip.Addr]string) // interfaces with a virtual MAC address
+	index := srv.File.Config().Index()
 	for _, p := range placements {
+		if index.Delivery(p.Instance, p.Address.Prefix.Addr(), p.Given).ByAPI() && p.Err == nil {
+			continue // neither ARP nor a subnet delivers it
+		}
 		if p.Base != "" {
 			virtual[p.Address.Prefix.Addr()] = p.Link
 		}
@@ -84,7 +89,7 @@ func (srv *Server) clientLinkProblems(ctx context.Context) (out []doctor.Problem
 			if err != nil {
 				return // the interface's own checks say more
 			}
-			if t, bad := judgeProbeReply(owner, macs, link, ip, mac, found); bad && !moved() {
+			if t, bad := judgeProbeReply(owner, macs, link, ip, mac, found); bad && !moved() && !srv.networkHidesOwner(ctx, link, ip, mac) {
 				mu.Lock()
 				defer mu.Unlock()
 				out = append(out, t)
@@ -92,6 +97,31 @@ func (srv *Server) clientLinkProblems(ctx context.Context) (out []doctor.Problem
 		})
 	}
 	all.Wait()
+	return out
+}
+
+// networkHidesOwner reports whether the network itself has dropped a probe, or has answered it from mac.
+func (srv *Server) networkHidesOwner(ctx context.Context, link string, ip netip.Addr, mac net.HardwareAddr) bool {
+	if mac == nil {
+		return filtersARP(srv.tiebreak())
+	}
+	return answersAll(ctx, srv.Host, link, ip, mac)
+}
+
+// fencingAdvice names the keyword with which a cloud's planned moves are no outage.
+func (srv *Server) fencingAdvice() (out []doctor.Problem) {
+	file := srv.File.Config()
+	if file.SelectsWriter() || len(file.Delivered(srv.Node.Known().Instances, config.ByCloud)) == 0 {
+		return nil
+	}
+	for _, c := range file.Clouds {
+		if c.Fencing == "" {
+			out = append(out, doctor.Problem{
+				Seen: fmt.Sprintf("%s: with cloud %s, even a planned move is an outage until the provider has finished", c.Pos, c.Settings.Name),
+				Do:   `write "fencing provider" in that block on all nodes, or "fencing fast" for a single writer such as a database (docs/cloud/README.md)`,
+			})
+		}
+	}
 	return out
 }
 

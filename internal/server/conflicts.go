@@ -70,6 +70,8 @@ type conflictRecord struct {
 	// lines counts the log lines until linesEnd; the key is whether they are about members.
 	lines    map[bool]int
 	linesEnd time.Duration
+	// network is the hardware address that answers for every address, or "".
+	network string
 }
 
 // mayLog counts a log line, and reports whether it is within maxConflictLines.
@@ -88,7 +90,7 @@ func (b *conflictRecord) exhausted(member bool) bool { return b.lines[member] >=
 // name or "", and took is when this node became the owner. counts is false for a claim that a
 // hand-over explains. logIt is true if the claim should be logged.
 func (b *conflictRecord) note(now, took time.Duration, at time.Time, by claimant, link, member string) (seen *conflict, counts, logIt bool) {
-	if member != "" && now-took < handoverClaims {
+	if member != "" && now-took < handoverClaims || by.mac == b.network {
 		return nil, false, false
 	}
 	b.total++
@@ -164,6 +166,9 @@ type ConflictDetector struct {
 	// hybrid is as in ConflictConfig; the claims of such addresses wait in deferred.
 	hybrid   func(netip.Addr) bool
 	deferred chan deferredClaim
+	// suspects has the first claims of machines that are no members, which host then probes.
+	suspects chan deferredClaim
+	host     Host
 
 	owned sync.Mutex
 	addrs map[string][]vip.Address // the last argument of Follow, by group
@@ -217,7 +222,7 @@ func NewConflictDetector(c ConflictConfig) *ConflictDetector {
 	out := &ConflictDetector{
 		log: c.Log, serves: c.Keeper.Serves, defend: c.Keeper.Defend, member: c.Member, took: c.Took,
 		reached: c.Reached, isVirtual: c.IsVirtual, moved: make(chan struct{}, 1),
-		hybrid: c.Hybrid, deferred: make(chan deferredClaim, maxConflicts),
+		hybrid: c.Hybrid, deferred: make(chan deferredClaim, maxConflicts), suspects: make(chan deferredClaim, 1), host: c.Host,
 		port: func(link int, mac []byte) string { return vip.BridgePort(link, mac) },
 		links: func(fresh bool) []vip.Link {
 			if fresh {
@@ -238,6 +243,7 @@ func (c *ConflictDetector) Run(ctx context.Context) error {
 	defer cancel()
 	all.Go(func() { c.followOwn(ctx) })
 	all.Go(func() { c.judgeDeferred(ctx) })
+	all.Go(func() { c.excuseNetwork(ctx) })
 	return c.listener.Run(ctx)
 }
 
@@ -343,6 +349,12 @@ func (c *ConflictDetector) judge(claim vip.Claim, link string) {
 	c.mu.Unlock()
 	if !counts {
 		return
+	}
+	if logIt && count == 1 && member == "" {
+		select {
+		case c.suspects <- deferredClaim{Claim: claim, link: link}:
+		default: // one test at a time bounds the probes
+		}
 	}
 	c.defend(claim.Link, claim.Addr)
 	if !logIt {

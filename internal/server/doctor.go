@@ -200,9 +200,10 @@ func (srv *Server) doctorFacts(ctx context.Context) (doctor.Facts, error) {
 	if fault := srv.Node.DiskHealth().Fault; fault != "" {
 		f.FsyncError = doctor.Clean(fault)
 	}
+	f.Routed = len(onlyByARP(srv.File.Config(), srv.Node.Known().Instances)) == 0 && !srv.File.Config().OnlyARP()
 	addOwnProblems(&f, srv.StatusHere())
 	if err == nil && srv.Resolver != nil {
-		probed := slices.Concat(srv.guestProblems(), srv.localRouteProblems(), srv.drainProblems(ctx), srv.serviceCaveats(ctx), srv.clientLinkProblems(ctx))
+		probed := slices.Concat(srv.guestProblems(), srv.fencingAdvice(), srv.localRouteProblems(), srv.drainProblems(ctx), srv.serviceCaveats(ctx), srv.clientLinkProblems(ctx))
 		f.Problems = append(f.Problems, probed[:min(len(probed), maxProblems)]...)
 	}
 	f.Problems, f.Identities = printable(f.Problems), printable(f.Identities)

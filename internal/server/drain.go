@@ -25,6 +25,9 @@ func (srv *Server) askToDrain(ctx context.Context, in api.DrainRequest) (api.Don
 	if err == nil && srv.Tiebreaker != nil && srv.namesWholeSelf(in) {
 		srv.Tiebreaker.IgnoreDrain(false) // an earlier undrain must not be committed after this request
 	}
+	if err == nil && in.Drained && !srv.AwaitProvider(ctx) {
+		done.Message += "\n" + api.UnconfirmedMove
+	}
 	return done, err
 }
 

@@ -103,10 +103,14 @@ func watched(s *state.State, file *config.Config) (subject, error) {
 			if slices.ContainsFunc(index.Announcers(in.Name, a.Prefix.Addr(), a.Dev), func(by config.Announcer) bool { return by.Kind == config.AnnounceARP }) {
 				return subject{Address: a}, nil
 			}
-			if first == nil {
+			if first == nil && index.Delivery(in.Name, a.Prefix.Addr(), a.Dev) != config.ByProvider {
 				first = &subject{a, true}
 			}
 		}
+	}
+	if all := s.VirtualAddresses(); first == nil && len(all) > 0 {
+		return subject{}, state.Refuse(state.CodeBadRequest, "watch from a client, and run: raftvip announce test "+all[0].String(),
+			"no node can watch %s, because each has it on lo", all[0])
 	}
 	if first == nil {
 		return subject{}, state.Refuse(state.CodeNotReady, "add one with: raftvip vip add", "there is no virtual address")

@@ -10,7 +10,7 @@ import (
 	"github.com/raftvip/raftvip/internal/machine"
 )
 
-func TestPlatformWarning(t *testing.T) {
+func TestIgnoredARP(t *testing.T) {
 	arp, probe := config.Announcer{Kind: config.AnnounceARP}, config.Announcer{Kind: config.AnnounceProbe, Name: "lb"}
 	web := []state.Instance{{Name: "WEB", Addresses: []state.Address{{Prefix: netip.MustParsePrefix("10.0.0.50/24")}, {Prefix: netip.MustParsePrefix("fe80::5/64"), Dev: "eth0"}}}}
 	for _, tt := range []struct {
@@ -20,7 +20,7 @@ func TestPlatformWarning(t *testing.T) {
 		want string
 	}{
 		{"ARP on AWS", machine.AWS, []config.Announcer{arp}, "10.0.0.50 is announced only by ARP, which the AWS network ignores"},
-		{"an address of a command", machine.AWS, nil, "announce cloud aws private_ip"},
+		{"an address of a command", machine.AWS, nil, "10.0.0.50 is announced only by ARP"},
 		{"a probe beside it", machine.Azure, []config.Announcer{arp, probe}, ""},
 		{"another network", "", []config.Announcer{arp}, ""},
 	} {
@@ -28,7 +28,7 @@ func TestPlatformWarning(t *testing.T) {
 		if tt.by != nil {
 			file.Instances = []*config.Instance{{Name: "WEB", Announcers: tt.by}}
 		}
-		if got := PlatformWarning(tt.p, file, web); !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") {
+		if got := IgnoredARP(tt.p, file, web); !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") {
 			t.Errorf("%s: %q, want %q", tt.name, got, tt.want)
 		}
 	}

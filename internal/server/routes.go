@@ -71,7 +71,10 @@ func (srv *Server) Routes(node, control *http.ServeMux) {
 			return moved, err
 		}
 		api.Progress(ctx, "waiting until %s owns the addresses", moved.To)
-		return moved, srv.ownsSoon(ctx, t, moved.To)
+		if err = srv.ownsSoon(ctx, t, moved.To); err == nil {
+			moved.Unconfirmed = !srv.AwaitProvider(ctx)
+		}
+		return moved, err
 	})
 	api.HandlePeer(node, api.PathRotate, srv.beginRotation)
 	api.Handle(control, api.PathRotate, srv.rotateSecret)
@@ -81,6 +84,8 @@ func (srv *Server) Routes(node, control *http.ServeMux) {
 	srv.settingsRoutes(node, control)
 	leaderDoes(srv, node, control, api.PathTrack, srv.track)
 	api.HandlePeer(node, pathUnit, srv.describeUnit)
+	api.HandlePeer(node, api.PathAcceptClosed, srv.forgetPort)
+	api.Handle(control, api.PathAcceptClosed, srv.acceptClosed)
 	api.Handle(control, api.PathServiceStop, srv.serviceStop)
 	leaderDoes(srv, node, control, api.PathVIPAdd, srv.vipAdd)
 	leaderDoes(srv, node, control, api.PathVIPDel, srv.vipDel)

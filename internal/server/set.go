@@ -14,6 +14,7 @@ func (srv *Server) set(ctx context.Context, in api.SetRequest) (out api.SetResul
 	if err := srv.admitSet(ctx, in); err != nil {
 		return out, err
 	}
+	in.Set = settings.WithCloudTimeout(in.Set, srv.Node.State().Settings)
 	trials := srv.tryEverywhere(ctx, in.Set)
 	if err := refuseUntenable(in.Set, trials); err != nil && !in.Force {
 		return out, err
@@ -28,6 +29,9 @@ func (srv *Server) set(ctx context.Context, in api.SetRequest) (out api.SetResul
 	for _, t := range trials {
 		out.Warnings = append(out.Warnings, t.warnings()...)
 	}
+	s := srv.Node.State()
+	after, _ := in.Set.AppliedTo(s.Settings) // the leader has accepted them
+	out.Warnings = append(out.Warnings, settings.CloudWarnings(in.Set, srv.File.Config().Under(after), s.Instances, s.Tiebreak)...)
 	if valueOf(in.Set.Prefer) != "" {
 		out.Warnings = append(out.Warnings, srv.unpinAll(ctx)...)
 	}
@@ -45,7 +49,7 @@ func (srv *Server) admitSet(ctx context.Context, in api.SetRequest) error {
 	if err := srv.CatchUp(ctx); err != nil {
 		return err
 	}
-	if err := srv.Node.Understood(state.SettingsLevel); err != nil {
+	if err := srv.Node.Understood(in.Set.Level()); err != nil {
 		return err
 	}
 	s, name := srv.Node.State(), valueOf(in.Set.Prefer)
@@ -60,7 +64,7 @@ func (srv *Server) admitSet(ctx context.Context, in api.SetRequest) error {
 
 // commitSet is the leader's side of set.
 func (srv *Server) commitSet(ctx context.Context, in api.SetRequest) (api.SetResult, error) {
-	if err := srv.Node.RaiseLevel(ctx, state.SettingsLevel); err != nil {
+	if err := srv.Node.RaiseLevel(ctx, in.Set.Level()); err != nil {
 		return api.SetResult{}, err
 	}
 	before := srv.Node.State()

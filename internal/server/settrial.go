@@ -28,6 +28,9 @@ type trial struct {
 	Check   string `json:"check,omitempty"`
 	Require string `json:"require,omitempty"`
 	Page    string `json:"page,omitempty"`
+	// Cloud says why the provider's preflight fails, and CloudFix what to do.
+	Cloud    string `json:"cloud,omitempty"`
+	CloudFix string `json:"cloud_fix,omitempty"`
 	// Conflicts and KeepsTimeout are about the node's file.
 	Conflicts    []string `json:"conflicts,omitempty"`
 	KeepsTimeout bool     `json:"keeps_timeout,omitempty"`
@@ -62,6 +65,9 @@ func (srv *Server) tryHere(ctx context.Context, c state.SetCommand) (t trial, _ 
 	if err := srv.tryPage(settings.PageAddress(srv.Node.Known().Settings, file), settings.PageAddress(asked, file)); err != nil {
 		t.Page = err.Error()
 	}
+	if err := srv.tryCloud(ctx, asked.Cloud, srv.Node.Known().Instances); err != nil {
+		t.Cloud, t.CloudFix = err.Error(), api.HintOf(err)
+	}
 	return t, nil
 }
 
@@ -89,6 +95,7 @@ func (t trial) warnings() (out []string) {
 	add("the URL of --check fails on %s (%s)", t.Check)
 	add("%s does not own while the URL of --require fails there (%s)", t.Require)
 	add("%s cannot serve the status page: %s", t.Page)
+	add("%s: %s", t.Cloud)
 	for _, text := range t.Conflicts {
 		out = append(out, doctor.Clean(text))
 	}
@@ -105,6 +112,9 @@ func refuseUntenable(c state.SetCommand, trials []trial) error {
 		return state.Refuse(state.CodeBadRequest, hint, "the URL of --check passes on no node that may own (%s)", why)
 	}
 	for _, t := range trials {
+		if t.Cloud != "" {
+			return state.Refuse(state.CodeBadRequest, "on "+t.node.Name+", "+doctor.Clean(t.CloudFix), "%s: %s", t.node.Name, doctor.Clean(t.Cloud))
+		}
 		if t.Page != "" {
 			return state.Refuse(state.CodeAddressInUse, hint, "%s cannot serve the status page: %s", t.node.Name, doctor.Clean(t.Page))
 		}

@@ -83,6 +83,23 @@ var CloudDrivers = map[string]CloudDriver{
 	"openstack":     {Uses: []string{"region", "credentials", "profile", "metadata", "fencing"}, Keyed: true, Timeout: quick, Ways: []Way{{"floating_ip", "", 0, 0}, {"allowed_address_pair", "", 0, 0}}},
 }
 
+// Lags reports whether a provider's API shows a Way's move as done, and gives no sign of when its network follows.
+func Lags(driver, way string) bool {
+	return way == "route" || way == "elastic_ip" || driver == "openstack" && way == "floating_ip"
+}
+
+// UsualWay returns the word of the Way in which a driver moves an address if the operator names none.
+func UsualWay(driver string, ip netip.Addr) string {
+	ways := CloudDrivers[driver].Ways
+	switch {
+	case driver == "hetzner" && ip.IsPrivate(): // its networks are private, and its floating IPs public
+		return "alias_ip"
+	case len(ways) == 0:
+		return ""
+	}
+	return ways[0].Word
+}
+
 // Check returns an error where c has a setting that its driver would ignore, or lacks one that it
 // needs.
 func (c Cloud) Check() error {

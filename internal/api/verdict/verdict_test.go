@@ -207,6 +207,9 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 		{"address-conflict", 7, "outage: SEEN; lb1 owns and defends the address", claimed(time.Second, "")},
 		{"two-owners", 7, "outage: TWO NODES CLAIM 192.0.2.10: lb1 owns it", all(claimed(time.Minute, "lb2"), trouble("lb1", api.TroubleStray, ip))},
 		{"vrrp-address-down vrrp-only", 8, "outage: lb1 is the VRRP master, but does not serve 192.0.2.10", plain(api.VirtualRouter{Up: true}, "absent")},
+		{"move-unfinished", 0, "outage: not verified", announcer(0, api.Announcer{Wanted: true, ByAPI: true, Confirmed: api.Confirmed{Node: "lb2"}})},
+		{"move-unconfirmed", 0, "degraded: not verified", announcer(0, api.Announcer{Wanted: true, ByAPI: true, ByProvider: true, Confirmed: api.Confirmed{Node: "lb2"}})},
+		{"move-unconfirmed", 0, "degraded: not verified", announcer(0, api.Announcer{Wanted: true, ByAPI: true, Here: true, Settling: true})},
 		{"delivered-elsewhere", 8, "outage: the network delivers the addresses of web to i-2, not to the owner lb1", announcer(0, api.Announcer{Wanted: true, Holder: "i-2"})},
 	} {
 		st := healthy()

@@ -37,13 +37,22 @@ func (s *Set) Addresses(group string) (all []connections.Address) {
 		return nil
 	}
 	filed, instances := s.file.Config().InstancesByName(), make(map[netip.Addr]*config.Instance)
+	index := s.file.Config().Index()
 	for _, in := range t.State().Instances {
 		own := filed[in.Name]
 		if own == nil {
 			own = &config.Instance{}
 		}
 		for _, a := range in.Addresses {
-			instances[a.Prefix.Addr()] = own
+			switch ip := a.Prefix.Addr(); index.Delivery(in.Name, ip, a.Dev) {
+			case config.ByProvider: // its connections work until the provider has moved it
+			case config.ByCloud:
+				announced := *own // the announcer may come from the cluster, and rules out draining
+				announced.Announcers = index.Announcers(in.Name, ip, a.Dev)
+				instances[ip] = &announced
+			default:
+				instances[ip] = own
+			}
 		}
 	}
 	cluster := s.Node.Known()

@@ -22,7 +22,7 @@ func (s *Set) placed(t *Runner, list *state.State) (p owner.Resolved) {
 		}
 	}
 	unannounced := s.Announcers.Obstacles()
-	p.Unannounced = unannounced.Addresses
+	p.Unannounced, p.DeliveredLater = unannounced.Addresses, s.movesByAPI(list.Instances)
 	if why := s.unreached.Load(); why != nil && len(*why) > 0 {
 		p.Unannounced, p.Unreached = maps.Clone(*why), true
 		maps.Copy(p.Unannounced, unannounced.Addresses)
@@ -39,8 +39,14 @@ func (s *Set) placed(t *Runner, list *state.State) (p owner.Resolved) {
 		maps.Copy(why, stranded) // it is also why the gateway does not answer
 		p.Unannounced, p.Unreached = why, true
 	}
+	if why := maps.Clone(s.missingOnLoopback()); len(why) > 0 {
+		maps.Copy(why, p.Unannounced)
+		p.Unannounced = why
+	}
 	if t.holding != nil {
-		t.holding.Fence(s.Resolver.Listed(t.ID))
+		gated, ungated := s.Resolver.Gated(t.ID)
+		t.holding.Fence(gated)
+		t.Kept.Ungate(ungated)
 	}
 	if fault := s.file.Fault(); fault != "" {
 		p.Faults = append(p.Faults, fault)

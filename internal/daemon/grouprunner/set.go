@@ -33,6 +33,7 @@ type File interface {
 	Config() *config.Config
 	// Fault says why the node cannot own whatever its checks say, or is "".
 	Fault() string
+	Adopt(state.Settings)
 }
 
 // A Watchdog is fed while each group's loop runs: a systemd.Watchdog.
@@ -79,6 +80,10 @@ type Set struct {
 	ranked  rankedReports
 	// unreached is the argument of SetUnreached.
 	unreached atomic.Pointer[map[netip.Addr]string]
+	// logged is the state at the end of the log when the daemon started, or nil.
+	logged *state.State
+	// notOnLoopback has the addresses that FollowDelivery cannot add, with the reasons.
+	notOnLoopback atomic.Pointer[map[netip.Addr]string]
 	// undrained is the argument of IgnoreDrain.
 	undrained atomic.Bool
 	Parts
@@ -108,6 +113,10 @@ func New(k *dataplane.Kernel, file File, log *slog.Logger) *Set {
 // runner, which exists from the start.
 func (s *Set) Open(p Parts) {
 	s.Parts = p
+	if last, err := p.Node.Group(state.DefaultGroup).Last(); err == nil { // the log's fault is reported elsewhere
+		s.logged = last.State
+	}
+	s.adoptSettings()
 	s.open(s.get(state.DefaultGroup))
 }
 
@@ -142,6 +151,9 @@ func (s *Set) All() []*Runner {
 	s.sorted = out
 	return out
 }
+
+// Reconsider makes the owners and their observers read the state again.
+func (s *Set) Reconsider() { s.Inputs.Notify() }
 
 // HasTurned reports whether the default group's loop has run once.
 func (s *Set) HasTurned() bool { return s.get(state.DefaultGroup).Owner.View().LastIteration != 0 }

@@ -6,24 +6,30 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/announce"
-	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/vip"
 )
 
 // announced returns the cluster's instances that this node announces by other means than ARP.
 func (o *Observers) announced() (out []announce.Instance) {
-	if !slices.ContainsFunc(o.File().Instances, (*config.Instance).NeedsAnnouncers) {
+	if o.File().OnlyARP() {
 		return nil
 	}
 	s := o.snapshot()
-	file := s.File.InstancesByName()
+	filed := make(map[string]bool) // whether this node owns, which VRRP may decide too
 	for _, p := range o.present(s) {
-		in := s.instances[p.Name]
-		if f := file[p.Name]; f == nil || !f.NeedsAnnouncers() || in.group == nil {
+		filed[p.Name] = p.Owns
+	}
+	for _, listed := range s.Cluster.Instances {
+		in := s.instances[listed.Name]
+		if in.group == nil {
 			continue
 		}
+		owned, inFile := filed[in.Name]
+		if !inFile {
+			owned = in.group.Owner.Holds(s.At) && !in.awaited && !slices.Contains(in.group.Owner.Outage.Instances, in.Name)
+		}
 		out = append(out, announce.Instance{
-			Name: in.Name, Group: in.group.ID, Owned: p.Owns, Addresses: announcedAddresses(in.Instance, in.group.kept),
+			Name: in.Name, Group: in.group.ID, Owned: owned, Addresses: announcedAddresses(in.Instance, in.group.kept),
 		})
 	}
 	return out

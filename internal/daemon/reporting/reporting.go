@@ -13,6 +13,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/internal/announce"
+	"github.com/raftvip/raftvip/internal/announce/message"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
@@ -52,6 +53,9 @@ type Config struct {
 	Service systemd.Manager
 	// Timings are what the parts of the daemon measure for the metrics.
 	Timings Timings
+	// OpenCloud and Apart are those of announce.Config.
+	OpenCloud func(message.Cloud) announce.Driver
+	Apart     func(group string) bool
 }
 
 // Observers are the parts that follow this node's state.
@@ -91,7 +95,7 @@ func New(c Config) *Observers {
 		o.Hooks.AwaitRelease = o.awaitRelease
 		o.Announcers = announce.New(announce.Config{
 			Log: c.Log, Node: c.Node.Self().Name, File: c.File, Instances: o.announced, Lease: c.Runners.Lease, Runner: o.runner, Sockets: c.Runners,
-			Note: c.Runners.Note, Snapshots: c.Snapshots, Changed: c.Inputs,
+			Note: c.Runners.Note, Snapshots: c.Snapshots, Changed: c.Inputs, Peers: c.Runners.PeerAnnouncers, Apart: c.Apart, OpenCloud: c.OpenCloud,
 		})
 	}
 	return o

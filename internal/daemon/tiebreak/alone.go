@@ -24,6 +24,8 @@ type solitude struct {
 	drained   bool
 	// waive says how to serve without the gateway, if that is the hindrance.
 	waive string
+	// lost means that the peer has taken the addresses through the provider's API.
+	lost bool
 }
 
 func (s *Service) solitude() solitude {
@@ -39,6 +41,8 @@ func (s *Service) solitude() solitude {
 	switch err := s.lan.Hindrance(); {
 	case !fit:
 		out.hindrance = "it is not eligible"
+	case s.inCloud():
+		out.hindrance, out.lost = s.cloudHindrance()
 	case err != nil:
 		out.hindrance = err.Error()
 	case !s.waived() && s.keeper.Status().Pair.Tiebreak.Gateway != state.NoGateway:
@@ -68,10 +72,13 @@ func (d *description) alone(t state.Tiebreak) {
 		peer = d.peer + " was stopped"
 		start = "start raftvip on " + d.peer + " again: systemctl enable --now raftvip"
 	}
-	onLAN, holds := t.Mode == state.TiebreakLAN, d.Holder == d.self
+	onLAN, holds := t.Mode.StandsIn(), d.Holder == d.self
 	switch {
 	case len(d.Away.Serves) > 0 && !d.serving:
 		d.problem(start, "%s serves the addresses, but no connection to it works", d.peer)
+	case d.lost:
+		d.problem(fmt.Sprintf("repair the connection between the nodes; only if %s is off, take them back with: systemctl restart raftvip", d.peer),
+			"%s, and the provider has moved the addresses away from %s", peer, d.self)
 	case holds && (d.serving || d.empty):
 		d.problem(start, "%s; %s serves alone", peer, d.self)
 	case onLAN && (d.serving || d.empty):

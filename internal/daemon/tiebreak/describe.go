@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	ownerFix  = `run "raftvip tiebreak set lan", or name a register: raftvip tiebreak set ssh://USER@HOST/DIR (docs/pair.md)`
+	ownerFix  = `run "raftvip tiebreak set %s", or name a register: raftvip tiebreak set ssh://USER@HOST/DIR (docs/pair.md)`
 	emptyFix  = "lan needs a virtual address; add one, or name a register: raftvip tiebreak set ssh://USER@HOST/DIR (docs/pair.md)"
 	waitFix   = "wait a moment before you stop either node"
 	seeLimits = " (docs/safety.md#pairs)"
@@ -29,7 +29,9 @@ type facts struct {
 	self, peer string
 	setting    state.Tiebreak
 	// choosing means that the default of a new pair is being tested.
+	// usual is the mode that it tests: lan or cloud.
 	choosing  bool
+	usual     state.TiebreakMode
 	timeout   time.Duration
 	status    pair.Status
 	gateway   netip.Addr
@@ -49,6 +51,8 @@ func promiseOf(t state.Tiebreak, forwards bool) string {
 		return "the addresses are silent while either node is down; two nodes never answer"
 	case t.Mode == state.TiebreakRegister:
 		return "survives the loss of either node; two nodes never answer"
+	case t.Mode == state.TiebreakCloud:
+		return "survives the loss of either node while the provider's API works; in a split, clients reach one node, but both may have run notify_master" + seeLimits
 	case t.Gateway == state.NoGateway:
 		return "survives the loss of either node; as with VRRP, both nodes can answer if one cannot hear the other" + seeLimits
 	case t.Mode == state.TiebreakLAN && forwards:
@@ -82,6 +86,7 @@ func describe(f facts) api.Tiebreak {
 		return d.Tiebreak
 	}
 	d.Promise += f.arpRate()
+	d.FiltersARP = filtersARP(f.status)
 	if f.status.Active {
 		d.nodes(t)
 	}
@@ -136,7 +141,8 @@ func (d *description) nodes(t state.Tiebreak) {
 
 // risks finds the reasons why one node could not go on without the other.
 func (d *description) risks(t state.Tiebreak) {
-	s, fix := d.status, ownerFix
+	s, usual := d.status, string(cmp.Or(d.usual, state.TiebreakLAN))
+	fix := fmt.Sprintf(ownerFix, usual)
 	if d.empty {
 		fix = emptyFix
 	}
@@ -150,14 +156,14 @@ func (d *description) risks(t state.Tiebreak) {
 		d.problem("start both nodes, and "+waitFix, "the tie-breaker is not in force yet, so the pair needs both nodes")
 	case t.Mode == state.TiebreakOwner && d.choosing && d.lanFault != "":
 		d.Pending = d.Holder == ""
-		d.problem("fix that, and the pair switches to lan within a minute; or name a register: raftvip tiebreak set ssh://USER@HOST/DIR (docs/pair.md)",
+		d.problem("fix that, and the pair switches to "+usual+" within a minute; or name a register: raftvip tiebreak set ssh://USER@HOST/DIR (docs/pair.md)",
 			"if %s fails, the other node cannot take over (tiebreak owner): %s", cmp.Or(d.Holder, "the owner"), d.lanFault)
 	case t.Mode == state.TiebreakOwner:
 		d.Pending = d.choosing && d.fileFault == "" || d.Holder == ""
 		if t, err := config.ParseTiebreak(d.lanPassed); err == nil && t.Mode == state.TiebreakLAN { // the peer may have sent it
 			fix = "the LAN passes its test; to survive the loss of either node, run: raftvip tiebreak set " + t.String()
 		} else if d.lanFault != "" {
-			fix = "lan fails its test (" + display.Line(d.lanFault) + "); name a register: raftvip tiebreak set ssh://USER@HOST"
+			fix = usual + " fails its test (" + display.Line(d.lanFault) + "); name a register: raftvip tiebreak set ssh://USER@HOST"
 		}
 		d.problem(fix, "if %s fails, the other node cannot take over (tiebreak owner)", cmp.Or(d.Holder, "the owner"))
 	}

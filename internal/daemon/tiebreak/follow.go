@@ -68,7 +68,8 @@ func (s *Service) followOnce(ctx context.Context, persists bool) bool {
 	if written == "" && now.Tiebreak.Mode == state.TiebreakOwner {
 		return s.retestLAN(ctx, now)
 	}
-	if !now.Founded() || !differs && now.Tiebreak.Mode != state.TiebreakAuto {
+	outgrown := written == "" && s.obstacle(now.Tiebreak.Mode) != nil
+	if settled := !differs && !outgrown && now.Tiebreak.Mode != state.TiebreakAuto; settled || !now.Founded() {
 		return true
 	}
 	if _, paired := s.peer(); !paired || s.node.LeaderAddress() == "" || s.waived() && s.keeper.Status().Away {
@@ -76,6 +77,12 @@ func (s *Service) followOnce(ctx context.Context, persists bool) bool {
 	}
 	if differs {
 		return s.applyFile(ctx, written, now.Tiebreak)
+	}
+	if outgrown { // the addresses are now delivered in another way, so the pair chooses again
+		if _, err := s.change(ctx, state.Tiebreak{Mode: state.TiebreakAuto}, &now.Tiebreak); err != nil {
+			s.cfg.Log.Debug("cannot choose the tie-breaker yet", "error", err)
+		}
+		return false
 	}
 	if !s.leads() || !s.keeper.Status().Complete || len(now.VirtualAddresses()) == 0 {
 		return true
@@ -113,10 +120,24 @@ func (s *Service) applyFile(ctx context.Context, written string, from state.Tieb
 	return false // the next attempt sees the result in the state
 }
 
-// chooseDefault sets lan if its test passes, without an arbiter if a node has no gateway. A test that
+// usual returns the setting that suits the way in which the addresses are delivered.
+func (s *Service) usual() state.Tiebreak {
+	if len(s.cfg.File().Delivered(s.node.Known().Instances, config.ByCloud, config.ByProvider)) > 0 {
+		return byCloud
+	}
+	return state.Tiebreak{Mode: state.TiebreakLAN}
+}
+
+// chooseDefault sets the usual setting if its test passes, and lan without an arbiter if a node has no gateway. A test that
 // fails settles nothing: the pair acts as under owner, and the test is repeated.
 func (s *Service) chooseDefault(ctx context.Context, from state.Tiebreak) error {
-	_, err := s.change(ctx, state.Tiebreak{Mode: state.TiebreakLAN}, &from)
+	t := s.usual()
+	// Earlier releases refused lan beside allowed_address_pair. An upgrade must not weaken such a pair's guarantee.
+	wasRefused := t != byCloud && !s.cfg.File().OnlyARP() && s.obstacle(t.Mode) == nil
+	if wasRefused && s.node.State().FeatureLevel() < state.CloudLevel {
+		t = state.Tiebreak{Mode: state.TiebreakOwner}
+	}
+	_, err := s.change(ctx, t, &from)
 	if refusedWith(err, codeNoGateway) {
 		_, err = s.change(ctx, withoutGateway, &from)
 	}
@@ -130,7 +151,7 @@ func (s *Service) retestLAN(ctx context.Context, now *state.State) bool {
 	if status := s.keeper.Status(); !paired || !s.leads() || !status.InTouch || status.Own.Preflight.Done || len(now.VirtualAddresses()) == 0 {
 		return true
 	}
-	t, err := s.tryWith(ctx, peer, state.Tiebreak{Mode: state.TiebreakLAN})
+	t, err := s.tryWith(ctx, peer, s.usual())
 	if refusedWith(err, codeNoGateway) {
 		t, err = s.tryWith(ctx, peer, withoutGateway)
 	}

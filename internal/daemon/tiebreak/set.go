@@ -28,7 +28,14 @@ const codeNoGateway = state.CodeNotFound
 
 // needsTest reports whether a setting depends on something outside the two nodes.
 func needsTest(t state.Tiebreak) bool {
-	return t.Mode == state.TiebreakLAN || t.Mode == state.TiebreakRegister
+	return t.Mode.StandsIn() || t.Mode == state.TiebreakRegister
+}
+
+func levelOf(t state.Tiebreak) int {
+	if t == byCloud {
+		return state.CloudLevel
+	}
+	return state.PairLevel
 }
 
 // set serves "raftvip tiebreak set".
@@ -73,7 +80,7 @@ func (s *Service) change(ctx context.Context, t state.Tiebreak, from *state.Tieb
 	defer s.setting.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, changeWithin)
 	defer cancel()
-	if err := errors.Join(s.checkFile(t), s.node.Understood(state.PairLevel)); err != nil {
+	if err := errors.Join(s.checkFile(t), s.node.Understood(levelOf(t))); err != nil {
 		return t, err
 	}
 	switch peer, paired := s.peer(); {
@@ -111,7 +118,7 @@ func (s *Service) commitHere(ctx context.Context, in commitRequest) (api.Done, e
 	case in.To == was:
 		return api.Done{}, nil // without raising the feature level
 	}
-	if err := s.node.RaiseLevel(ctx, state.PairLevel); err != nil {
+	if err := s.node.RaiseLevel(ctx, levelOf(in.To)); err != nil {
 		return api.Done{}, err
 	}
 	if err := s.node.Apply(ctx, state.Command{Tiebreak: &in.To}); err != nil {
@@ -202,6 +209,8 @@ func (s *Service) tryHere(ctx context.Context, t state.Tiebreak) (api.Done, erro
 	case state.TiebreakLAN:
 		peer, _ := s.peer()
 		return api.Done{}, s.unusable(t, s.lan.Try(ctx, peer.ID, t.Gateway))
+	case state.TiebreakCloud: // a fault of the API is only reported: without it, no tie-breaker could move an address
+		return api.Done{}, s.unusable(t, s.obstacle(t.Mode))
 	case state.TiebreakRegister:
 		store, err := s.openRegister(t.Register)
 		if err == nil {
@@ -224,7 +233,7 @@ func (s *Service) unusable(t state.Tiebreak, err error) error {
 		return state.Refuse(state.CodeNotReady, `nothing has changed; see "raftvip status", and try again`, "%s", text)
 	case errors.Is(err, lan.ErrNoGateway):
 		return state.Refuse(codeNoGateway, "nothing has changed; run raftvip tiebreak set lan gateway none, or name a host on that LAN in place of none", "%s", text)
-	case t.Mode == state.TiebreakLAN:
+	case t.Mode.StandsIn():
 		return state.Refuse(state.CodeBadRequest, "nothing has changed; fix that, or use a register (docs/pair.md)", "%s", text)
 	}
 	return state.Refuse(state.CodeBadRequest, "nothing has changed; docs/registers.md says what each store needs", "%s", text)

@@ -22,11 +22,16 @@ func (s *Service) Status() *api.Tiebreak {
 	return nil
 }
 
+// FiltersARP reports whether the last test of the LAN has shown a network that is no plain Ethernet.
+func (s *Service) FiltersARP() bool { return filtersARP(s.keeper.Status()) }
+
+func filtersARP(s pair.Status) bool { return s.Own.Preflight.FiltersARP || s.Peer.Preflight.FiltersARP }
+
 // Outlook says what the cluster will survive as a pair.
 func (s *Service) Outlook() string {
 	t, how := s.node.Known().Tiebreak, "with tiebreak %s, which %s"
 	if t.Mode == state.TiebreakAuto {
-		t, how = state.Tiebreak{Mode: state.TiebreakLAN}, "that uses tiebreak %s if its test passes, and then %s"
+		t, how = s.usual(), "that uses tiebreak %s if its test passes, and then %s"
 	}
 	survives, _, _ := strings.Cut(promiseOf(t, false), ";")
 	if t.Mode == state.TiebreakOff {
@@ -68,6 +73,8 @@ func (s *Service) testHere(ctx context.Context) pair.Preflight {
 		return s.keeper.TestRegister(ctx)
 	case state.TiebreakLAN:
 		return s.lan.Preflight(ctx)
+	case state.TiebreakCloud:
+		return s.testCloud(ctx)
 	}
 	return pair.Preflight{}
 }
@@ -80,6 +87,7 @@ func (s *Service) facts() facts {
 		return f
 	}
 	f.peer, f.status, f.gateway = peer.Name, s.keeper.Status(), s.lan.Gateway().Addr
+	f.usual = s.usual().Mode
 	f.choosing = f.setting.Mode == state.TiebreakAuto && (len(known.VirtualAddresses()) > 0 || s.cfg.File().Raft.Tiebreak != "")
 	if s.waived() && f.status.Away {
 		f.status.Pair.Tiebreak, f.gateway = withoutGateway, netip.Addr{}

@@ -5,7 +5,6 @@ package tiebreak
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"log/slog"
 	"net/http"
 	"net/netip"
@@ -17,9 +16,11 @@ import (
 
 	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/announce"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/pair"
+	"github.com/raftvip/raftvip/internal/pair/cloud"
 	"github.com/raftvip/raftvip/internal/pair/lan"
 	"github.com/raftvip/raftvip/internal/register"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
@@ -46,6 +47,8 @@ const stationFile = "peer-addresses.json"
 type Owners interface {
 	Fit() (fit, outdone bool)
 	OwnerOnLAN(group string) lan.Owner
+	RoleInCloud(group string) cloud.Role
+	Reconsider()
 	SetUnreached(map[netip.Addr]string)
 	IgnoreDrain(bool)
 	IgnoresDrain() bool
@@ -72,12 +75,13 @@ type Env struct {
 
 // A Service runs the tie-breakers of one daemon.
 type Service struct {
-	cfg    Config
-	node   *cluster.Node
-	keeper *pair.Keeper
-	lan    *lan.Watcher
-	trial  trial
-	waiver waiver
+	cfg        Config
+	node       *cluster.Node
+	keeper     *pair.Keeper
+	lan        *lan.Watcher
+	announcers *announce.Announcers
+	trial      trial
+	waiver     waiver
 	// setting serializes the changes of the tie-breaker that start on this node, and committing those
 	// that it commits as leader. preparing serializes the writes of ssh keys.
 	setting, committing, preparing wait.Mutex
@@ -105,9 +109,9 @@ func (s *Service) Keeper() *pair.Keeper { return s.keeper }
 func (s *Service) Attach(n *cluster.Node) {
 	c := s.cfg
 	s.node, s.lan = n, lan.New(lan.Config{
-		Log: c.Log, Now: boottime.Now, Keeper: s.keeper, Node: n, Owner: c.Owners.OwnerOnLAN, Unreached: c.Owners.SetUnreached,
+		Log: c.Log, Now: boottime.Now, Keeper: s.keeper, Node: n, Owner: s.ownerOnLAN, Unreached: c.Owners.SetUnreached,
 		Network: cmp.Or[lan.Network](c.Network, lan.Kernel{}), Links: c.Links, Changed: c.Changed, IsVirtual: c.IsVirtual, OfPair: s.ofPair,
-		Obstacle: func() error { return onlyARP(c.File()) }, Waived: s.waived,
+		Obstacle: func() error { return s.obstacle(state.TiebreakLAN) }, Waived: s.waived,
 		StationFile: filepath.Join(c.DataDir, stationFile),
 	})
 }
@@ -129,6 +133,8 @@ func (s *Service) Run(ctx context.Context) {
 	defer s.trial.close()
 	defer tasks.Wait()
 	tasks.Go(func() { s.lan.Run(ctx) })
+	tasks.Go(func() { s.watchCloud(ctx) })
+	tasks.Go(func() { s.reportCloud(ctx) })
 	s.follow(ctx)
 }
 
@@ -167,20 +173,6 @@ func (s *Service) client(at register.Location) *register.Client {
 	local := s.cfg.File().Raft.Register.Local
 	local.Dir, _ = filepath.Abs(s.cfg.DataDir) // the driver runs in another directory
 	return register.New(at, local, s.cfg.Log)
-}
-
-// onlyARP refuses a file in which something other than ARP delivers an address.
-func onlyARP(c *config.Config) error {
-	for _, in := range c.Instances {
-		for _, a := range in.Addresses {
-			for _, by := range in.AnnouncersOf(a) {
-				if by.Kind != config.AnnounceARP {
-					return fmt.Errorf("%s: instance %s is announced by %s, so ARP cannot show who serves it", by.Pos, in.Name, by.Kind)
-				}
-			}
-		}
-	}
-	return nil
 }
 
 // ofPair reports whether an address fails together with one of the nodes.

@@ -56,6 +56,9 @@ type File struct {
 	fallback string
 	unusable bool
 	read     Snapshot // source of the configuration in effect
+	// clusterSettings is the argument of Adopt. inForce is inForceOf under them.
+	clusterSettings    state.Settings
+	inForce, inForceOf *config.Config
 	// base is what the file and the cluster last agreed on, nil for never.
 	base placement.Content
 	// offered, if not nil, takes effect when the cluster applies it.
@@ -208,7 +211,22 @@ func (f *File) Config() *config.Config {
 	f.settle()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.config
+	if f.inForceOf != f.config {
+		f.inForce, f.inForceOf = f.config, f.config
+	}
+	f.inForce = f.inForce.Under(f.clusterSettings)
+	return f.inForce
+}
+
+// Adopt applies the cluster's settings, which can change how the addresses are delivered.
+func (f *File) Adopt(settings state.Settings) {
+	before := f.Config()
+	f.mu.Lock()
+	f.clusterSettings = settings
+	f.mu.Unlock()
+	if f.Config() != before {
+		f.Applied.Notify()
+	}
 }
 
 // Apply applies a configuration that Read returned.

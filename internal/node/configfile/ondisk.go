@@ -26,7 +26,7 @@ func (f *File) OnDisk(s Settings) *doctor.File {
 			out.Error, out.Errors = doctor.Clean(lines[0]), len(lines)
 		}
 	} else {
-		out.Unread = !reflect.DeepEqual(c, f.Config())
+		out.Unread = !reflect.DeepEqual(c, f.Config().Under(state.Settings{}))
 	}
 	for _, text := range f.Drift() {
 		if len(out.Drift) < maxDrift {

@@ -2,6 +2,7 @@ package health
 
 import (
 	"cmp"
+	"net/netip"
 	"slices"
 
 	"github.com/raftvip/raftvip/internal/api"
@@ -18,6 +19,8 @@ type Knock struct {
 	Port    uint16        `json:"port"`
 	State   api.PortState `json:"state"`
 	Detail  string        `json:"detail,omitempty"`
+	// Unanswered is set for a port that has failed several knocks, and has never answered one.
+	Unanswered bool `json:"unanswered,omitempty"`
 }
 
 // A NamedKnock is a Knock with the name of the node that has reported it.
@@ -61,4 +64,23 @@ func judgePort(number uint16, all []NamedKnock, untested string) api.Port {
 		}
 	}
 	return api.Port{Number: number, State: api.PortUnverified, Detail: untested}
+}
+
+// Answers reports whether a knock on a virtual address shows that the network delivers it.
+func Answers(knocks []NamedKnock, ip netip.Addr) bool {
+	return slices.ContainsFunc(knocks, func(k NamedKnock) bool { return k.Virtual && k.Host == ip.String() && k.State == api.PortOpen })
+}
+
+// Unanswered returns a knock on a virtual address that has never been answered, although the same port answers at
+// the owner's own address.
+func Unanswered(knocks []NamedKnock, ip netip.Addr) (NamedKnock, bool) {
+	for _, k := range knocks {
+		answersItself := func(own NamedKnock) bool {
+			return !own.Virtual && own.Node == k.Node && own.Port == k.Port && own.From == k.From && own.State == api.PortOpen
+		}
+		if k.Unanswered && k.Host == ip.String() && slices.ContainsFunc(knocks, answersItself) {
+			return k, true
+		}
+	}
+	return NamedKnock{}, false
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -54,6 +55,7 @@ type Knocker struct {
 	changed *wait.Signal
 	log     *slog.Logger
 	woken   wait.Token
+	forget  chan uint16
 	records map[target]record // belongs to Run
 
 	mu      sync.Mutex
@@ -62,11 +64,24 @@ type Knocker struct {
 
 // New returns a Knocker, which notifies changed when its results change.
 func New(n Network, view func() View, changed *wait.Signal, log *slog.Logger) *Knocker {
-	return &Knocker{network: n, view: view, changed: changed, log: log, woken: make(wait.Token, 1), records: make(map[target]record)}
+	return &Knocker{network: n, view: view, changed: changed, log: log, woken: make(wait.Token, 1), forget: make(chan uint16), records: make(map[target]record)}
 }
 
 // Notify tells the Knocker that its view may have changed.
 func (k *Knocker) Notify() { k.woken.Notify() }
+
+// Forget makes the Knocker start afresh with a port. A port that has never answered is no alarm.
+func (k *Knocker) Forget(ctx context.Context, port uint16) error {
+	if k == nil {
+		return nil
+	}
+	select {
+	case k.forget <- port:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
 
 // Results returns the state of each port that this node tests. The caller must not modify them.
 func (k *Knocker) Results() []health.Knock {
@@ -89,6 +104,9 @@ func (k *Knocker) Run(ctx context.Context) {
 		k.publish(tasks)
 		select {
 		case <-time.After(k.pause(tasks)):
+		case port := <-k.forget:
+			maps.DeleteFunc(k.records, func(t target, _ record) bool { return t.port == port })
+			k.publish(tasks)
 		case <-k.woken:
 			_ = wait.Sleep(ctx, spacing) // a move comes first; the loop tests ctx
 		case <-ctx.Done():
@@ -198,7 +216,9 @@ func (k *Knocker) publish(tasks []task) {
 	var results []health.Knock
 	for _, t := range tasks {
 		state, detail := k.records[t.target].state()
-		results = append(results, health.Knock{Node: t.node, Host: t.host, Port: t.port, Virtual: t.virtual, State: state, Detail: detail})
+		results = append(results, health.Knock{
+			Node: t.node, Host: t.host, Port: t.port, Virtual: t.virtual, State: state, Detail: detail, Unanswered: t.virtual && k.records[t.target].unanswered(),
+		})
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -31,6 +31,9 @@ type View struct {
 	Nodes   map[string]state.NodeRecord
 	Reports map[string]health.Seen
 	Groups  map[string][]state.Instance
+	// DaemonPort, if not 0, is a port of every owner. It is set where the network may ignore ARP, so that the
+	// addresses are tested even without a service.
+	DaemonPort uint16
 }
 
 // A target is a port of a member, at a virtual address or at the member's own.
@@ -59,6 +62,11 @@ func plan(v View, verified func(target) bool) (tasks []task) {
 			peer := v.Reports[id].In(group)
 			if id == v.Self || !takesPart(self) || !takesPart(peer) {
 				continue
+			}
+			if v.DaemonPort != 0 && peer.Owning && !self.Owning {
+				for _, all := range []netip.Addr{netip.IPv4Unspecified(), netip.IPv6Unspecified()} {
+					tasks = append(tasks, onOwner(node, service.Port{Number: v.DaemonPort, Addr: all}, served(instances, peer), verified)...)
+				}
 			}
 			for _, port := range peer.Ports {
 				switch {

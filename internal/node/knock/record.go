@@ -59,6 +59,9 @@ func (r record) step(answer tcpport.Answer, obstacle error, at time.Time) record
 
 func (r record) onProbation() bool { return 0 < r.answers && r.answers < probation && !r.limited }
 
+// unanswered allows for one knock that is lost in a move.
+func (r record) unanswered() bool { return r.obstacle == "" && r.answers == 0 && r.misses > 1 }
+
 // resting returns the record of a target that is not planned now.
 func (r record) resting() record {
 	return record{answers: r.answers, limited: r.limited, stopped: r.stopped}

@@ -5,9 +5,13 @@ package settings
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/announce/message"
 	"github.com/raftvip/raftvip/internal/display"
 )
 
@@ -16,6 +20,8 @@ const (
 	auto = "auto"
 	// maxTimeout is the limit that heartbeat_timeout has in a file.
 	maxTimeout = 10 * time.Second
+	// cloudTimeout lets a machine pause for a second. A needless move would take a provider longer than that.
+	cloudTimeout = 2 * time.Second
 )
 
 // A Flag is one setting.
@@ -65,7 +71,15 @@ var Flags = []Flag{{
 	named:  func(c state.SetCommand) bool { return c.StatusPage != nil },
 	text:   func(s state.Settings) string { return s.StatusPage },
 	effect: pageAudience,
-}, timeout}
+}, timeout, {
+	Name: "cloud", Usage: "move the addresses through the API of this `PROVIDER`, such as aws or \"aws route TABLE\"", keywords: []string{"announce"}, unset: off,
+	read:  readCloud,
+	named: func(c state.SetCommand) bool { return c.Cloud != nil },
+	text:  func(s state.Settings) string { return s.Cloud },
+	effect: func(string) string {
+		return "a database or other single writer also needs --require and a register (docs/cloud/README.md)"
+	},
+}}
 
 var timeout = Flag{
 	Name: "timeout", Usage: "`TIME` after which a silent owner counts as failed, or auto", keywords: []string{"heartbeat_timeout"}, unset: auto,
@@ -104,6 +118,31 @@ func drainText(s state.Settings) string {
 		return off
 	}
 	return timeText(s.Drain)
+}
+
+// readCloud reads a provider, and optionally the words that "announce cloud NAME" takes.
+func readCloud(c *state.SetCommand, text string) error {
+	words := strings.Fields(*unlessOff(text))
+	if c.Cloud = new(strings.Join(words, " ")); len(words) == 0 {
+		return nil
+	}
+	driver, known := message.CloudDrivers[words[0]]
+	switch {
+	case !known:
+		return fmt.Errorf("must be off, or one of %s", strings.Join(slices.Sorted(maps.Keys(message.CloudDrivers)), ", "))
+	case len(words) > 1:
+		return driver.CheckWords(words[1:])
+	}
+	return nil
+}
+
+// WithCloudTimeout adds cloudTimeout to a command that brings a cluster into a cloud, unless an operator has chosen a timeout.
+func WithCloudTimeout(c state.SetCommand, before state.Settings) state.SetCommand {
+	entersCloud := c.Cloud != nil && *c.Cloud != "" && before.Cloud == ""
+	if entersCloud && c.Timeout == nil && before.Timeout == 0 {
+		c.Timeout = new(cloudTimeout)
+	}
+	return c
 }
 
 func readKnock(c *state.SetCommand, text string) error {

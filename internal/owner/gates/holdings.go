@@ -30,8 +30,9 @@ type Holdings struct {
 	// refresh gives the current lease to a gate that has just been opened.
 	refresh func()
 
-	mu sync.Mutex
-	of map[netip.Addr]*Slot // each address's slot; nil for the group's main set
+	mu      sync.Mutex
+	of      map[netip.Addr]*Slot // each address's slot; nil for the group's main set
+	ungated ungated
 }
 
 // NewHoldings returns the Holdings of a group. main holds the addresses that depend on Raft alone,
@@ -66,6 +67,7 @@ func (hs *Holdings) all() []Holding {
 // Set distributes the wanted addresses over the sets. A slot is owned only if VRRP also permits it,
 // and only while the group's gate is open.
 func (hs *Holdings) Set(w vip.Wanted) {
+	w.Addresses = hs.setAside(w.Addresses)
 	slots := hs.Gates.Slots()
 	if len(slots) == 0 {
 		hs.main.Set(w)
@@ -144,7 +146,7 @@ func (hs *Holdings) Release(ctx context.Context) error {
 
 // Status returns the combined status of all sets.
 func (hs *Holdings) Status() vip.Status {
-	st := hs.main.Status()
+	st := hs.withUngated(hs.main.Status())
 	for _, s := range hs.Gates.Slots() {
 		more := s.Holding.Status()
 		st.Applied = st.Applied && more.Applied

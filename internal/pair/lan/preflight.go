@@ -35,7 +35,7 @@ const (
 var ErrUndecided = errors.New("the LAN cannot be tested now")
 
 // errUnheard marks the result that would let this node take the addresses from a live owner.
-var errUnheard = errors.New("ARP or neighbour discovery does not pass between the nodes")
+var errUnheard = errors.New("IP protocol 112 does not pass between the nodes, nor does ARP; in a security group, allow that protocol between them")
 
 // keepTesting runs the preflight for each new pair, when the peer is back, when either node has news of the
 // gateway, when a link with addresses has failed, returned or fallen silent, and periodically.
@@ -196,6 +196,7 @@ func (w *Watcher) preflight(ctx context.Context, abandon context.CancelFunc, s p
 		err = fmt.Errorf("clients on %s may not reach one of the nodes, so check both switch ports: %w", link, err)
 	}
 	result = pair.Preflight{Forwards: forwards, Remark: t.stranger, Guest: w.guestPort(gateway, t.peer)}
+	result.FiltersARP = t.peer.MACs != nil && !t.peer.Probe || t.stranger != ""
 	if slow {
 		result.Remark = fmt.Sprintf("the gateway %s misses requests or is slow for this heartbeat_timeout, so the addresses may pause for %s when a node fails",
 			gateway.Addr, goneAfter)

@@ -329,10 +329,11 @@ func TestInternalPackagesHaveOnlyListedImporters(t *testing.T) {
 	}{
 		"internal/owner":       {[]string{"internal/node/snapshot", "internal/daemon/reporting", "internal/server", "internal/daemon/grouprunner", "internal/daemon", "internal/witness"}, "what owns is built in one place, and looked at and asked to move in one other"},
 		"internal/owner/gates": {[]string{"internal/vrrp", "internal/daemon/grouprunner"}, "whoever has the gates of a group can renew its deadline"},
-		"internal/pair":        {[]string{"cluster", "cluster/group", "internal/pair/lan", "internal/daemon/tiebreak", "internal/lab/compat"}, "whoever has the Vote can grant the third vote, and a lease from the LAN"},
+		"internal/pair":        {[]string{"cluster", "cluster/group", "internal/pair/lan", "internal/pair/cloud", "internal/daemon/tiebreak", "internal/lab/compat"}, "whoever has the Vote can grant the third vote, and a lease from the LAN"},
 		"internal/node/health": {[]string{"internal/server", "internal/daemon/grouprunner", "internal/daemon", "internal/witness", "internal/node/knock"},
 			"hints are advice: they reach the owner as what the policy makes of them"},
-		"internal/placement":          {[]string{"internal/dataplane", "internal/node/configfile", "internal/vrrp", "internal/daemon/grouprunner", "internal/daemon/member", "internal/daemon/reporting", "internal/server", "internal/daemon", "internal/cli", "internal/cli/migrate"}, "the owner is given addresses, not where they come from"},
+		"internal/dataplane/loopback": {[]string{"internal/daemon/grouprunner", "internal/cli"}, "its addresses answer without a lease"},
+		"internal/placement":          {[]string{"internal/dataplane", "internal/dataplane/loopback", "internal/node/configfile", "internal/vrrp", "internal/daemon/grouprunner", "internal/daemon/member", "internal/daemon/reporting", "internal/server", "internal/daemon", "internal/cli", "internal/cli/migrate"}, "the owner is given addresses, not where they come from"},
 		"internal/vrrp":               {[]string{"internal/server", "internal/daemon/grouprunner", "internal/daemon"}, "the owner asks for consent, and does not know whose"},
 		"internal/dataplane":          {[]string{"internal/daemon/grouprunner", "internal/daemon", "internal/cli"}, "whoever holds the kernel can put an address on it"},
 		"internal/hook":               {[]string{"internal/daemon/reporting", "internal/monitor/dump"}, "observers are given what is, in one place"},

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // AWS is a subnet of Amazon VPC, as its API of 2016-11-15 has it, with the metadata of the machine
@@ -40,6 +41,7 @@ type awsMachine struct {
 	Machine
 	addresses []netip.Addr // without the machine's own
 	pending   int          // so often one has to ask the metadata until they have them
+	arrives   time.Time    // and they have them no sooner
 }
 
 func (m *awsMachine) nic() string { return "eni-" + m.Name }
@@ -130,6 +132,9 @@ func (c *AWS) tell(r *http.Request) answer {
 		shown := append([]netip.Addr{m.Address}, m.addresses...)
 		if m.pending != 0 {
 			m.pending--
+			shown = shown[:1]
+		}
+		if time.Now().Before(m.arrives) {
 			shown = shown[:1]
 		}
 		var all []string
@@ -280,7 +285,7 @@ func (c *AWS) assign(r *http.Request) (object, *awsError) {
 		m.addresses = append(m.addresses, a)
 		c.moved(a, m.nic())
 	}
-	m.pending = c.faults.Steps
+	m.pending, m.arrives = c.faults.Steps, time.Now().Add(c.faults.Delay)
 	return object{"return": true, "networkInterfaceId": m.nic()}, nil
 }
 

@@ -35,6 +35,8 @@ type Faults struct {
 	// Steps is how often one has to ask for a change that goes on after its answer until it is over;
 	// less than 0: it never is.
 	Steps int
+	// Delay is how long such a change goes on, however often one asks. AWS and Hetzner have it.
+	Delay time.Duration
 	Stale int // so many reads are answered as they were before
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // Hetzner is a project of Hetzner Cloud (https://docs.hetzner.cloud) with the servers 1, 2 and 3, all in
@@ -125,9 +126,21 @@ func (h *Hetzner) changeAliases(r *http.Request) answer {
 }
 
 func (h *Hetzner) start(command, on string, carryOut func()) answer {
-	a := h.actions.start(h.faults.Steps, command, on, carryOut)
+	steps := h.faults.Steps
+	if h.faults.Delay > 0 {
+		steps = -1
+	}
+	a := h.actions.start(steps, command, on, carryOut)
 	if a == nil {
 		return h.busy
+	}
+	if h.faults.Delay > 0 {
+		time.AfterFunc(h.faults.Delay, func() {
+			h.mu.Lock()
+			defer h.mu.Unlock()
+			a.left = 0
+			a.step()
+		})
 	}
 	return says(http.StatusCreated, object{"action": a.as("running", "success")})
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/dataplane"
+	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/vip"
 	"github.com/raftvip/raftvip/vip/guard"
@@ -43,6 +44,10 @@ func newKernel(p *process) *kernel {
 	} else {
 		k.ChangeLink(Link, func(l *vip.Link) { l.MAC = p.MAC })
 		k.Configure(Link, p.IP.String()+"/24")
+	}
+	if p.w.Loopbacks {
+		k.AddLink(placement.Loopback)
+		k.ChangeLink(placement.Loopback, func(l *vip.Link) { l.MAC, l.NoARP = nil, true })
 	}
 	k.expiry = time.AfterFunc(time.Hour, func() {
 		p.w.mu.Lock()
@@ -128,6 +133,9 @@ func (k *kernel) Change(changes []vip.Change) (errs []error) {
 	k.call(func() {
 		errs = k.Host.Change(changes)
 		for i, c := range changes {
+			if c.Address.Protocol == placement.LoopbackProtocol {
+				continue // Cloud.Holder says which copy clients reach
+			}
 			// An address that changes its prefix length is added before it is deleted.
 			a := c.Address.Prefix.Addr()
 			present := c.Kind != vip.DeleteAddress || k.has(a)

@@ -50,6 +50,9 @@ type World struct {
 	Net      *Network
 	LAN      *LAN
 	Register *Register
+	Cloud    *Cloud
+	// Loopbacks gives each machine the interface lo. Set it before the first machine starts.
+	Loopbacks bool
 	// Wiring, if not nil, replaces LAN. Set it before the first machine starts.
 	Wiring Wiring
 	// Machines are in the order in which they were added.
@@ -105,6 +108,7 @@ func emptyPools() {
 func NewWorld(judge Judge, dir string, random *rand.Rand, trace io.Writer) *World {
 	w := &World{judge: judge, dir: dir, trace: trace, secret: pki.NewSecret(), holders: map[netip.Addr][]*Machine{}, silentSince: map[netip.Addr]time.Time{}}
 	w.Net, w.LAN, w.Register = newNetwork(&w.mu, random), &LAN{w: w, asked: map[*Machine][]time.Time{}}, &Register{w: w, cells: map[string]string{}}
+	w.Cloud = &Cloud{w: w, holders: map[netip.Addr]*Machine{}, next: map[netip.Addr]*Machine{}}
 	return w
 }
 

@@ -1,0 +1,70 @@
+package announce
+
+import (
+	"context"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/announce/message"
+)
+
+// Sight returns what the provider has shown of a group while the peer is missing. It never blocks.
+func (a *Announcers) Sight(group string) Sight { return (*a.sights.Load())[group] }
+
+func (a *Announcers) sightsNow() map[string]Sight {
+	all := make(map[string]Sight)
+	for _, t := range a.tasks {
+		if t.gone {
+			continue
+		}
+		s := t.turn.sight()
+		if other, ok := all[t.group]; ok {
+			s = s.and(other)
+		}
+		all[t.group] = s
+	}
+	return all
+}
+
+// followPeer applies whether the peer is missing. When it is back, an owner checks the delivery at once.
+func (t *task) followPeer(now time.Duration, apart bool) {
+	met := t.turn.apart && !apart
+	t.turn = t.turn.follow(now, apart, t.report.Here, t.timeout)
+	switch {
+	case !met:
+	case t.schedule.epoch == 0:
+		t.turn = t.turn.restart(now, false)
+	case t.schedule.asked == "":
+		t.schedule.next, t.schedule.at = message.Ensure, now
+	}
+}
+
+// look reads the holder if that is due, and returns the delay until the next read. The caller holds mu.
+func (a *Announcers) look(t *task, now time.Duration) time.Duration {
+	t.report.Here = t.turn.here && t.schedule.epoch != 0
+	if t.turn.asked {
+		return pollInterval
+	}
+	if now < t.turn.at {
+		return t.turn.at - now
+	}
+	t.turn.asked = true
+	ctx, r, d := t.round, a.request(t, message.Observe), t.driver
+	a.running.Go(func() {
+		defer a.Wake()
+		a.applyLook(ctx, t, d.Ask(ctx, r))
+	})
+	return pollInterval
+}
+
+func (a *Announcers) applyLook(round context.Context, t *task, answer message.Answer) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if t.turn.asked = false; round.Err() != nil || !t.turn.apart {
+		return
+	}
+	t.turn = t.turn.looked(a.Now(), answer, t.verify)
+	t.report.Holder, t.report.Error, t.report.Class = answer.Holder, "", ""
+	if e := answer.Error; e != nil {
+		t.report.Error, t.report.Class = e.Text, string(e.Class)
+	}
+}

@@ -1,0 +1,42 @@
+package verdict
+
+import (
+	"slices"
+
+	"github.com/raftvip/raftvip/internal/api"
+)
+
+// pendingMoves finds the owners that a cloud provider has not confirmed yet.
+func pendingMoves(j *judge) {
+	for _, n := range j.Nodes {
+		for _, a := range n.Announcers {
+			if !n.Alive || !a.ByAPI || !a.Wanted || a.Here && !a.Settling {
+				continue
+			}
+			groups := j.groups(func(g api.Group) bool { return includes(g, a.Instance) })
+			kind, meanwhile := moveUnfinished, "clients are not served until it has"
+			switch holder := j.member(a.Confirmed.Node); {
+			case a.Settling:
+				kind, meanwhile = moveUnconfirmed, "it has accepted the move, but its network may need some seconds more"
+			case holder.Name == "":
+				kind, meanwhile = moveUnconfirmed, "no earlier holder is known"
+			case holder.Name == n.Name, a.ByProvider && holder.Alive && !slices.ContainsFunc(holder.Services, hasEnded):
+				kind, meanwhile = moveUnconfirmed, "it last delivered to "+holder.Name+", which still answers"
+			}
+			j.Add(kind, n.Name, "not verified: %s has not confirmed the move of %s to %s; %s", a.Announcer, firstOf(a), n.Name, meanwhile).Groups = groups
+		}
+	}
+}
+
+// hasEnded is false for a service whose stop waits for the move.
+func hasEnded(s api.Service) bool {
+	waits := s.Cause == "" || s.Cause == api.ServiceStopped || s.Cause == api.ServiceShutDown
+	return s.State == api.ServiceDown && !waits
+}
+
+func firstOf(a api.Announcer) string {
+	if len(a.Addresses) == 1 {
+		return a.Addresses[0].String()
+	}
+	return "the addresses of " + a.Instance
+}

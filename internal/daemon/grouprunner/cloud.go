@@ -1,0 +1,42 @@
+package grouprunner
+
+import (
+	"slices"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/pair/cloud"
+)
+
+// RoleInCloud returns this node's role in a group for tiebreak cloud.
+func (s *Set) RoleInCloud(group string) cloud.Role {
+	t := s.running(group)
+	if t == nil {
+		return cloud.Role{}
+	}
+	role, sight, own := pairOwner{t, s.Inputs}.Role(), s.Announcers.Sight(group), s.Seen()[s.Node.Self().NodeID].In(group)
+	allDown := len(own.Services) > 0 && !slices.ContainsFunc(own.Services, func(s api.Service) bool { return s.State != api.ServiceDown })
+	return cloud.Role{
+		Empty: len(t.State().VirtualAddresses()) == 0, Owning: role.Owning, Fit: role.Fit,
+		Useless: allDown && !own.Duties.MasterHook, // the hook may start them
+		Here:    sight.Here, MayAsk: sight.MayAsk, Lost: sight.Lost,
+	}
+}
+
+// PeerAnnouncers returns the announcers of the other nodes that can own, by node name.
+func (s *Set) PeerAnnouncers() map[string][]api.Announcer {
+	peers, reports := make(map[string][]api.Announcer), s.Seen()
+	for id, n := range s.Node.Known().Nodes {
+		if id != s.Node.Self().NodeID && !n.Witness {
+			peers[n.Name] = reports[id].Announcers
+		}
+	}
+	return peers
+}
+
+// movesByAPI reports whether a provider's API moves some address of the instances.
+func (s *Set) movesByAPI(instances []state.Instance) bool {
+	return slices.ContainsFunc(s.Announcers.Status(), func(a api.Announcer) bool {
+		return a.ByAPI && slices.ContainsFunc(instances, func(in state.Instance) bool { return in.Name == a.Instance })
+	})
+}

@@ -1,0 +1,151 @@
+package tiebreak
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/announce"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/pair"
+	"github.com/raftvip/raftvip/internal/pair/cloud"
+	"github.com/raftvip/raftvip/internal/pair/lan"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/wait"
+)
+
+var byCloud = state.Tiebreak{Mode: state.TiebreakCloud}
+
+// UseAnnouncers gives the Service the node's announcers, before anything runs. A witness has none.
+func (s *Service) UseAnnouncers(a *announce.Announcers) { s.announcers = a }
+
+func (s *Service) inCloud() bool { return s.keeper.Status().Pair.Tiebreak == byCloud }
+
+// Apart reports whether a group misses its peer under tiebreak cloud.
+func (s *Service) Apart(group string) bool {
+	g := s.keeper.Vote().Groups()[group]
+	if g == nil || !s.inCloud() || !s.keeper.Vote().Grant().LAN {
+		return false
+	}
+	v := g.View()
+	return v.Voter != "" && cloud.Apart(v)
+}
+
+// ownerOnLAN hides the groups from the LAN's watcher while the cloud gives the leases.
+func (s *Service) ownerOnLAN(group string) lan.Owner {
+	if s.inCloud() {
+		return nil
+	}
+	return s.cfg.Owners.OwnerOnLAN(group)
+}
+
+// watchCloud gives leases under tiebreak cloud until ctx ends.
+func (s *Service) watchCloud(ctx context.Context) {
+	w := cloud.Watcher{
+		Log: s.cfg.Log, Now: boottime.Now, Vote: s.keeper.Vote(), Role: s.cfg.Owners.RoleInCloud, Changed: s.cfg.Owners.Reconsider,
+		Applies: func() bool { return s.inCloud() && s.obstacle(state.TiebreakCloud) == nil },
+	}
+	w.Run(ctx)
+}
+
+// reportCloud passes the results of the announcers' preflights on to the peer until ctx ends.
+func (s *Service) reportCloud(ctx context.Context) {
+	woken := make(wait.Token, 1)
+	s.cfg.Changed.Subscribe(woken)
+	for {
+		changed, status := s.keeper.Changed(), s.keeper.Status()
+		if status.Pair.Tiebreak == byCloud {
+			if result := s.cloudPreflight(s.announcers.Status()); result != status.Own.Preflight {
+				s.keeper.Report(status.Pair.Series, result)
+				changed = s.keeper.Changed() // the report itself is no news
+			}
+			s.keeper.Vote().Alarm() // the watcher may apply now
+		}
+		select {
+		case <-changed:
+		case <-woken:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (s *Service) cloudPreflight(announcers []api.Announcer) pair.Preflight {
+	err := s.obstacle(state.TiebreakCloud)
+	for _, a := range announcers {
+		switch {
+		case err != nil:
+		case a.Checked.IsZero():
+			return pair.Preflight{}
+		case a.Unready != "":
+			err = errors.New(a.Announcer + ": " + a.Unready)
+		}
+	}
+	return pair.PreflightOf(0, err)
+}
+
+func (s *Service) testCloud(ctx context.Context) pair.Preflight {
+	announcers, err := s.announcers.Check(ctx)
+	if err != nil {
+		return pair.PreflightOf(0, fmt.Errorf("wait for the provider's API: %w", err))
+	}
+	return s.cloudPreflight(announcers)
+}
+
+// obstacle returns why the way in which the addresses reach this node rules out a tie-breaker, or nil.
+func (s *Service) obstacle(mode state.TiebreakMode) error {
+	known := s.node.Known()
+	return obstacle(mode, s.cfg.File().Under(known.Settings), known.Instances) // the file may not have followed yet
+}
+
+func obstacle(mode state.TiebreakMode, file *config.Config, instances []state.Instance) error {
+	if !mode.StandsIn() || mode == state.TiebreakLAN && file.OnlyARP() {
+		return nil
+	}
+	index := file.Index()
+	for _, in := range instances {
+		for _, a := range in.Addresses {
+			ip := a.Prefix.Addr()
+			switch by := index.Delivery(in.Name, ip, a.Dev); {
+			case mode == state.TiebreakLAN && by != config.ByARP:
+				return notByARP(in.Name, index.Announcers(in.Name, ip, a.Dev))
+			case mode == state.TiebreakLAN, by == config.ByProvider:
+			case file.SelectsWriter():
+				return errors.New("--require or selects_owner marks a single writer, which needs a register")
+			default:
+				return fmt.Errorf("%s has neither --cloud nor a cloud block with fencing provider", ip)
+			}
+		}
+	}
+	return nil
+}
+
+func notByARP(instance string, announcers []config.Announcer) error {
+	by, where := announcers[0], "--cloud"
+	for _, other := range announcers {
+		if by.Kind == config.AnnounceARP {
+			by = other
+		}
+	}
+	if by.Pos != (config.Pos{}) {
+		where = by.Pos.String()
+	}
+	return fmt.Errorf("%s: instance %s is announced by %s, so ARP cannot show who serves it", where, instance, by.Kind)
+}
+
+// cloudHindrance says why this node does not stand in. lost means that its peer has taken addresses from it.
+func (s *Service) cloudHindrance() (why string, lost bool) {
+	if err := s.obstacle(state.TiebreakCloud); err != nil {
+		return err.Error(), false
+	}
+	why = "it must reach the provider's API"
+	for id := range s.keeper.Vote().Groups() {
+		role := s.cfg.Owners.RoleInCloud(id)
+		if lost = lost || role.Lost; role.Useless && !role.Empty {
+			why = "its services are down"
+		}
+	}
+	return why, lost
+}

@@ -1,0 +1,52 @@
+// Package cloud gives a node of a pair leases while its peer is missing, by what the cloud provider shows.
+// "The cloud" in ../DESIGN.md has the rules.
+package cloud
+
+import (
+	"time"
+
+	"github.com/raftvip/raftvip/internal/pair"
+)
+
+// A Role is what a node does for a group, what it could do, and what the provider has shown it.
+type Role struct {
+	// Empty means that the group has no addresses. Useless means that all of its services are down on this node.
+	Empty, Owning, Fit, Useless bool
+	// Here, MayAsk and Lost are those of announce.Sight.
+	Here, MayAsk, Lost bool
+}
+
+// Apart reports whether a group has neither its peer's heartbeats nor a lease that the peer supports.
+func Apart(v pair.View) bool { return v.Quiet() || v.OnLAN && !v.Backed }
+
+type action int
+
+const (
+	standBy action = iota
+	take
+	keep
+	yield
+)
+
+// decide returns what a node does for a group while it is Apart. watched is how long this process has seen
+// that, so that its own pause does not pass for the peer's silence.
+func decide(v pair.View, r Role, watched time.Duration) action {
+	var (
+		leased   = v.Backed || v.OnLAN
+		peerHas  = r.Lost || v.Contested
+		peerGone = v.Silence >= v.Promise && watched >= v.Pace
+		// A leader without a lease steps down, so even a group without addresses needs one.
+		wants = r.Here || r.MayAsk && !r.Useless || r.Empty && v.Leading
+	)
+	switch {
+	case peerHas && v.OnLAN:
+		return yield
+	case peerHas:
+		return standBy
+	case leased && (r.Owning || r.Fit):
+		return keep
+	case !leased && r.Fit && peerGone && wants:
+		return take
+	}
+	return standBy
+}

@@ -1,0 +1,69 @@
+package server
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/announce/message"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/policy"
+	"github.com/raftvip/raftvip/internal/wait"
+)
+
+const (
+	// ProviderWithin limits each wait for a cloud provider's move. It fits into the units' TimeoutStopSec.
+	ProviderWithin = 20 * time.Second
+	providerPoll   = 50 * time.Millisecond
+)
+
+func confirmed(a api.Announcer) bool { return a.Here && !a.Settling }
+
+func confirmedOrFailed(a api.Announcer) bool {
+	return confirmed(a) || a.Error != "" && !message.Class(a.Class).Passing()
+}
+
+// awaitsProvider reports whether the move of a group's addresses has not ended. The previous owner answers
+// meanwhile. It is false if no node could make that move.
+func (srv *Server) awaitsProvider(t GroupView, ended func(api.Announcer) bool) bool {
+	addresses := srv.File.Config().Delivered(t.State().Instances, config.ByProvider)
+	if len(addresses) == 0 {
+		return false
+	}
+	reports, standing := srv.Reports.Seen(), t.Group.Standing()
+	mayOwn := func(n policy.Node) bool {
+		eligible, _ := policy.Eligible(n)
+		return eligible && (n.ID == standing.LeaderID || standing.LeaderID == "" && !n.Self)
+	}
+	if !slices.ContainsFunc(srv.reporting(t, reports), mayOwn) {
+		return false
+	}
+	return slices.ContainsFunc(addresses, func(ip netip.Addr) bool {
+		return !slices.ContainsFunc(reports[standing.LeaderID].Announcers, func(a api.Announcer) bool {
+			return a.Wanted && ended(a) && slices.Contains(a.Addresses, ip)
+		})
+	})
+}
+
+// AwaitProvider waits while a provider moves addresses, so that whatever follows may stop the previous owner.
+// It returns false if a move has failed or still goes on.
+func (srv *Server) AwaitProvider(ctx context.Context) bool {
+	all := func(ended func(api.Announcer) bool) bool {
+		return !slices.ContainsFunc(srv.Daemon.Groups(), func(t GroupView) bool { return srv.awaitsProvider(t, ended) })
+	}
+	if all(confirmed) {
+		return true
+	}
+	srv.Log.Info("waiting until the cloud provider confirms the move", "limit", ProviderWithin)
+	api.Progress(ctx, "waiting until the cloud provider confirms the move")
+	ctx, cancel := context.WithTimeout(ctx, ProviderWithin)
+	defer cancel()
+	for !all(confirmedOrFailed) {
+		if wait.Sleep(ctx, providerPoll) != nil {
+			break
+		}
+	}
+	return all(confirmed)
+}

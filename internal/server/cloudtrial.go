@@ -1,0 +1,115 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/announce"
+	"github.com/raftvip/raftvip/internal/announce/message"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/placement"
+	"github.com/raftvip/raftvip/internal/script"
+	"github.com/raftvip/raftvip/vip"
+)
+
+// A CloudTrial asks whether this machine could move addresses under a value of --cloud. It changes nothing.
+type CloudTrial struct {
+	Cloud     string
+	File      *config.Config
+	Instances []state.Instance
+}
+
+// Run is for commands that run without a daemon. Its error has a hint.
+func (t CloudTrial) Run(ctx context.Context, node string) error {
+	links, err := machineLinks()
+	if err != nil {
+		return err
+	}
+	runner := script.NewExecutor()
+	var serving sync.WaitGroup
+	defer serving.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	serving.Go(func() { runner.Serve(ctx) })
+	return t.run(ctx, announce.Config{Node: node, Runner: runner}, links)
+}
+
+func (t CloudTrial) run(ctx context.Context, drivers announce.Config, links []vip.Link) error {
+	provider, _, _ := strings.Cut(t.Cloud, " ")
+	file, page := t.File.Under(state.Settings{Cloud: t.Cloud}), "docs/cloud/"+strings.TrimSuffix(provider, "_robot")+".md"
+	if _, err := script.LookupBundled(announce.CloudProgram); err != nil && drivers.OpenCloud == nil {
+		return api.WithHint(err, "install the package "+announce.CloudProgram)
+	}
+	if path := file.CloudOf(config.Announcer{Name: provider}).Settings.Credentials; path != "" {
+		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+			return api.WithHint(fmt.Errorf("%s needs %s in %s", provider, credentialsOf(provider), path),
+				fmt.Sprintf("paste it into this command, and end with Ctrl-D (%s): install -D -m 600 /dev/stdin %s", page, path))
+		}
+	}
+	failure := announce.TryClouds(ctx, drivers, file, announcedOn(links, file, t.Instances))
+	if failure == nil {
+		return nil
+	}
+	hint := "let this machine reach the provider's API and metadata service"
+	switch failure.Class {
+	case message.Auth:
+		hint = "give this machine's role or token the permissions that it needs"
+	case message.Config:
+		hint = "correct that" + otherWays(provider)
+	}
+	return api.WithHint(fmt.Errorf("cannot move the addresses through %s: %w", provider, failure), hint+"; see "+page)
+}
+
+func credentialsOf(provider string) string {
+	switch provider {
+	case "openstack":
+		return "a clouds.yaml"
+	case "hetzner_robot":
+		return "the webservice's USER:PASSWORD"
+	case "hetzner", "digitalocean":
+		return "an API token"
+	}
+	return "its credentials"
+}
+
+// otherWays continues a hint, if the provider has several ways to move an address.
+func otherWays(provider string) string {
+	var all []string
+	for _, w := range message.CloudDrivers[provider].Ways {
+		all = append(all, fmt.Sprintf("--cloud %q", strings.TrimSpace(provider+" "+w.Word+" "+w.More)))
+	}
+	if len(all) < 2 {
+		return ""
+	}
+	return ", or name the way: " + strings.Join(all, ", ")
+}
+
+// announcedOn returns the instances as a daemon with these interfaces would pass them to its announcers.
+func announcedOn(links []vip.Link, file *config.Config, instances []state.Instance) (out []announce.Instance) {
+	for one := range slices.Chunk(instances, 1) {
+		in := announce.Instance{Name: one[0].Name, Group: one[0].Group}
+		for _, p := range placement.Resolve(one, file, links, nil) {
+			in.Addresses = append(in.Addresses, announce.Address{Prefix: p.Address.Prefix, Dev: p.Given, Link: p.Link})
+		}
+		out = append(out, in)
+	}
+	return out
+}
+
+// tryCloud runs a CloudTrial in the daemon.
+func (srv *Server) tryCloud(ctx context.Context, cloud string, instances []state.Instance) error {
+	if cloud == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, trialWithin*2/3) // the answer must still reach the caller
+	defer cancel()
+	return CloudTrial{cloud, srv.File.Config(), instances}.run(ctx, srv.Announcers.Config, srv.Links.Current())
+}
