@@ -122,7 +122,7 @@ func (v dayServer) script() string {
 	if v.checks {
 		return `script "/usr/bin/curl -fsS -o /dev/null --max-time 1 ` + dayCheck + "\"\n fall 2\n timeout 2"
 	}
-	return `script "/usr/bin/systemctl is-active --quiet ` + v.service + `"`
+	return `script "/usr/bin/grep -qs . /sys/fs/cgroup/system.slice/` + v.service + `.service/cgroup.procs"` // pgrep for a unit
 }
 
 func (v dayServer) keepalived(*site, int) string { return v.vrrpFile(v.script()) }
