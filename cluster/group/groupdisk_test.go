@@ -1,6 +1,7 @@
 package group
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -119,4 +120,18 @@ func TestTransferDuringASlowWrite(t *testing.T) {
 			return s.unownedDuring(10 * time.Second)
 		})
 	}
+}
+
+func TestLateCallerDoesNotWaitForAHungDisk(t *testing.T) {
+	directed(t, 3, func(s *sim, owner *simHost, _ []*simHost) {
+		owner.hangDisk()
+		defer owner.freeDisk()
+		owner.proc.raft.Apply([]byte("{}"), time.Second)
+		s.advance(s.hb)
+		ctx, cancel := context.WithTimeout(context.Background(), 0)
+		defer cancel()
+		done := make(chan error, 1)
+		go func() { done <- owner.proc.group.Barrier(ctx) }()
+		s.within(s.hb, "the call ends", func() bool { return len(done) > 0 })
+	})
 }
