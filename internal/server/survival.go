@@ -130,6 +130,9 @@ func findFailoverRisks(found *verdict.List, s *state.State, reports []cluster.Se
 				found.Add(verdict.AbsentFromGroup, other.Name, "%s does not take part in group %s, and does not count towards its majority", other.Name, g.Name).Groups = []string{g.Name}
 			}
 		}
+		if r.Disk.Fault == "" && r.Disk.Full {
+			found.Add(verdict.DiskFull, n.Name, "the disk of %s is full: failovers work only while the room that raftvip has reserved lasts", n.Name)
+		}
 		if r.Disk.Fault == "" && r.Disk.Sync >= store.SlowSync {
 			found.Add(verdict.SlowDisk, n.Name, "%s has a slow disk: a write takes %s, and delays a failover that needs its vote", n.Name, display.Duration(r.Disk.Sync.Round(10*time.Millisecond)))
 		}

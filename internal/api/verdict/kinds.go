@@ -63,6 +63,7 @@ var (
 	AddressUnanswered = kind("address-unanswered", degraded, 0, testFromClient).fails("address")
 	moveUnconfirmed   = kind("move-unconfirmed", degraded, 0, awaitProvider, addressDown, deliveredElsewhere)
 	diskFault         = kind("disk-fault", degraded, 0, "free space on that disk, or repair it")
+	DiskFull          = kind("disk-full", degraded, 0, "free space on the file system of its data directory")
 	OwnAddressLost    = kind("own-address-lost", degraded, 0, "repair the network configuration of NODE; if the loss is intended, restart raftvip there")
 	lvsNotRunning     = kind("lvs-not-running", degraded, 0, "")
 	keepalivedRuns    = kind("keepalived-runs", degraded, 0, "stop either it or raftvip")
