@@ -38,6 +38,8 @@ type View struct {
 	Blocked bool
 	// Stalled is set while the group waits for its disk, so that this node could not finish an election.
 	Stalled bool
+	// Retired is set if this node was the last leader, and its disk has failed or stalls.
+	Retired bool
 	// Backed is set while a lease from the voters runs, and OnLAN while one from the LAN runs.
 	Backed, OnLAN bool
 	// Silence is the time since the peer last supported this leader, or was heard as leader.

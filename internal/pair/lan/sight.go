@@ -73,6 +73,9 @@ func (l *loop) sightOf(r round, g watched, s sight, seen []sighting) sight {
 	s.reconnected = l.episode.reach.since
 	s.eligible, s.preempts = role.Fit, role.Preempts
 	s.own = post{missing: role.Missing, priority: role.Priority}
+	if v.Retired && s.mutual && !s.leased {
+		s.own.priority = 0 // it would otherwise take back the group that it has tried to give up
+	}
 	// Only answers hold back a peer that knows no advertisements.
 	mustAnswer := s.legacy && len(g.targets) > 0
 	s.answers = role.Answers || role.Owning && !mustAnswer
