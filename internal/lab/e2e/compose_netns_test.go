@@ -65,9 +65,6 @@ func TestEngineCompose(t *testing.T) {
 	f.prints(lb2, "docker compose run --rm --no-deps -T raftvip run 2>&1 || true", "make root the owner")
 	f.run(lb2, "chown root raftvip/secret && docker compose up --detach")
 	f.prints(lb2, status+" --check", "RAFTVIP OK")
-	if out := f.run(lb2, status+" --verbose"); strings.Contains(out, "earlier process") {
-		t.Errorf("status has a warning that needs no action:\n%s", out)
-	}
 	f.run(lb1, "docker rm --force site-raftvip-1")
 	servedBy("192.0.2.20", "lb2")
 	g.next()

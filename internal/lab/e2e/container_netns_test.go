@@ -80,7 +80,7 @@ func TestContainerGuide(t *testing.T) {
 	others := slices.DeleteFunc(slices.Clone(f.machines), func(m *netlab.Machine) bool { return m == killed })
 	f.waitOwner(documentedVIP, others...)
 	f.run(killed, "podman start raftvip")
-	if guard := f.waitVoters(killed, raftvip, 3).Guard; guard.Kind != "bpf-clsact" {
+	if guard := f.waitVoters(killed, raftvip, 3).Guard; guard.Kind != "bpf-clsact" || strings.Contains(strings.Join(guard.Warnings, " "), "earlier process") {
 		t.Errorf("after the restart: guard %+v", guard)
 	}
 	// The filters of the killed container must not keep its successor silent.

@@ -74,3 +74,7 @@ func TestLongHabitPIDFileAndBootWithoutTheTime(t *testing.T) {
 	f.runAll("systemctl start --no-block raftvip")
 	f.waitOwner(documentedVIP, f.machines...)
 }
+
+func TestLongHabitsOnAnOrdinaryDay(t *testing.T) {
+	runDay(t, redisServer.logging(), dayMargin, []episode{{{restartBoth, theOwner, 0}}, {{handDiskOver, theOwner, 0}}, {{editAndRestart, theOwner, 0}}})
+}
