@@ -12,7 +12,7 @@ import (
 func (g *Guard) selectBackend() error {
 	inherited, err := g.inherit()
 	if err != nil {
-		g.warn(fmt.Sprintf("cannot read all addresses that an earlier process armed; only addresses marked as raftvip's are kept silent: %v", err))
+		g.log.Info("cannot read all addresses that an earlier process armed; only addresses marked as raftvip's are kept silent", "reason", err)
 	}
 	var (
 		errs   []error
