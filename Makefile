@@ -64,6 +64,11 @@ setup:
 	micromamba create --yes --quiet --prefix $(CURDIR)/bin/seaweedfs --override-channels --channel conda-forge seaweedfs=4.18
 	install bin/seaweedfs/bin/weed $@
 
+# Only the machines of the tests run these programs, which Debian 12 lacks.
+bin/containers:
+	micromamba create --yes --quiet --prefix $(CURDIR)/$@ --override-channels --channel conda-forge \
+		docker-compose kubernetes-node=1.34 kubernetes-server=1.34 kubernetes-client=1.34 etcd=3.4
+
 # Only the machines of the tests unpack cloud-init. Installed here, it would reconfigure this
 # machine at its next boot.
 bin/cloud-init.deb:

@@ -88,12 +88,13 @@ func (v dayServer) logging() dayServer {
 
 // events returns those that can happen to the server. Redis has no backend.
 func (v dayServer) events() []*dayEvent {
-	return slices.DeleteFunc(slices.Clone(dayEvents), func(e *dayEvent) bool { return e == loseBackend && v.speaks == resp{} })
+	return slices.DeleteFunc(slices.Concat(dayEvents, v.habits()), func(e *dayEvent) bool { return e == loseBackend && v.speaks == resp{} })
 }
 
 // setUp starts the server, and then follows the quick start.
 func (v dayServer) setUp(s *site) {
 	for _, m := range s.pair {
+		must(s.t, m.WriteFile(dayHookPath, dayHook, 0o755))
 		must(s.t, m.WriteFile(v.path, v.file, 0o644))
 		must(s.t, m.WriteFile("/etc/systemd/system/"+v.service+".service.d/lab.conf", "[Unit]\nStartLimitIntervalSec=0\n", 0o644))
 		s.run(m, "systemctl enable --quiet --now "+v.service)
@@ -135,7 +136,7 @@ func (v dayServer) vrrpFile(script string) string {
 		instance += " track_script {\n alive\n }\n"
 	}
 	if v.logs {
-		instance += " notify /usr/bin/logger\n"
+		instance += " notify " + dayHookPath + "\n"
 	}
 	return file + "vrrp_instance MAIN {\n " + instance + "}\n"
 }

@@ -75,6 +75,7 @@ func TestEngineKubeadm(t *testing.T) {
 	f.run(lb3, "raftvip transfer lb3")
 	typeIn(reset)
 	served("after a reset of the owner")
+	f.run(lb1, "kubectl delete node lb3")
 	f.run(lb3, join)
 
 	// The pods use the data of the package.
