@@ -36,7 +36,7 @@ may itself be frozen. A resource that must never have two writers therefore has 
 compare RAFTVIP_TERM, which increases with each owner. RAFTVIP_GROUP holds the name of
 the group.
 
-In a pair with "tiebreak lan", the default, RAFTVIP_TERM is no fencing token: a node that
+In a default pair (tiebreak lan or cloud), RAFTVIP_TERM is no fencing token: a node that
 stands in for its peer is not elected, and both nodes can run the command. Such a resource
 needs a register ("raftvip tiebreak set --help") or a third node.`,
 		Args: cobra.MinimumNArgs(1),
@@ -175,7 +175,7 @@ func (w *whileOwner) follow(ctx context.Context, leases chan<- api.Lease) error 
 // applyLease starts or ends the command as a lease says.
 func (w *whileOwner) applyLease(l api.Lease) error {
 	if l.Unfenced && !w.warned {
-		fmt.Fprintln(w.talk, "warning: under tiebreak lan both nodes can run the command, and a stand-in's RAFTVIP_TERM is no fencing token")
+		fmt.Fprintln(w.talk, "warning: under tiebreak lan or cloud, both nodes can run the command, and a stand-in's RAFTVIP_TERM is no fencing token")
 		fmt.Fprintln(w.talk, "hint: if it must never run twice, give the pair a register; see: raftvip tiebreak set --help")
 	}
 	w.warned = l.Unfenced

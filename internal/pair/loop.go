@@ -155,7 +155,7 @@ func (l *loop) decide(in inputs, status Status, seen survey) time.Duration {
 		// The cell or the peer's record keeps the peer from this round's vote, whatever this disk says.
 		entitled := f.own.Stance == Shared && next == Position{f.own.Round, Holder}
 		if entitled && in.tried && !in.removed {
-			l.vote.Set(Grant{Voter: l.record.Voter(), LAN: l.record.Tiebreak.Mode == state.TiebreakLAN, Saving: true})
+			l.vote.Set(Grant{Voter: l.record.Voter(), LAN: l.record.Tiebreak.Mode.StandsIn(), Saving: true})
 		}
 		if l.save(Record{Pair: l.record.Pair, Position: next}) {
 			l.cfg.Log.Info("the third vote has moved", "stance", next.Stance, "round", next.Round, "reason", reason)
