@@ -130,6 +130,8 @@ type ServiceStopRequest struct {
 type ServiceStop struct {
 	// Moving is true while the node owns a group that it is about to hand over because of the service.
 	Moving bool `json:"moving"`
+	// Delivering is true while a cloud provider may still deliver to the node.
+	Delivering bool `json:"delivering,omitempty"`
 	// Draining is true until the connections of the node's last moves have finished or are reset, or until no
 	// other node serves. Connections counts them.
 	Draining    bool `json:"draining"`

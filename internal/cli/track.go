@@ -6,6 +6,7 @@ import (
 	"io"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,6 +15,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/node/service"
+	"github.com/raftvip/raftvip/internal/server"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -87,10 +89,13 @@ type caller interface {
 	Call(ctx context.Context, path string, in, out any) error
 }
 
-// awaitMove holds up the stop of a service until this node has handed over and its connections have
-// drained. It never fails, because the service must stop in any case.
+// awaitMove holds up the stop of a service until this node has handed over, a cloud provider has followed,
+// and the connections have drained. It never fails, because the service must stop in any case.
 func awaitMove(ctx context.Context, daemon caller, name string, endKeepAlives func(context.Context, string) error, talk io.Writer) {
 	began, moved, told := time.Now(), time.Now(), false
+	tellProvider := sync.OnceFunc(func() {
+		fmt.Fprintf(talk, "waiting up to %s until the cloud provider confirms the move\n", server.ProviderWithin)
+	})
 	for ctx.Err() == nil {
 		var stop api.ServiceStop
 		bounded, cancel := context.WithTimeout(ctx, moveWithin)
@@ -103,6 +108,8 @@ func awaitMove(ctx context.Context, daemon caller, name string, endKeepAlives fu
 		case stop.Moving && waited >= moveWithin:
 			fmt.Fprintf(talk, "%s stops, although the addresses have not moved within %s\n", name, moveWithin)
 			return
+		case stop.Delivering && waited < server.ProviderWithin:
+			tellProvider()
 		case !stop.Moving && (!stop.Draining || waited >= drainWithin):
 			return
 		case stop.Moving:

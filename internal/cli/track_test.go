@@ -14,6 +14,7 @@ import (
 type stoppingDaemon struct {
 	began          time.Time
 	moves, drains  time.Duration
+	delivers       time.Duration
 	frozen, absent bool
 	open           int
 }
@@ -26,7 +27,8 @@ func (d stoppingDaemon) Call(ctx context.Context, _ string, _, out any) error {
 		<-ctx.Done()
 		return ctx.Err()
 	}
-	*out.(*api.ServiceStop) = api.ServiceStop{Moving: time.Since(d.began) < d.moves, Draining: time.Since(d.began) < d.drains, Connections: d.open}
+	now := time.Since(d.began)
+	*out.(*api.ServiceStop) = api.ServiceStop{Moving: now < d.moves, Delivering: now < d.delivers, Draining: now < d.drains, Connections: d.open}
 	return nil
 }
 
@@ -35,20 +37,22 @@ func TestStopOfAServiceIsNeverBlockedForLong(t *testing.T) {
 		daemon stoppingDaemon
 		want   time.Duration
 	}{
-		"nothing to wait for":  {},
-		"no daemon":            {daemon: stoppingDaemon{absent: true}},
-		"frozen daemon":        {stoppingDaemon{frozen: true}, 2 * time.Second},
-		"a move":               {stoppingDaemon{moves: 20 * time.Millisecond}, 20 * time.Millisecond},
-		"a move that fails":    {stoppingDaemon{moves: time.Hour, drains: time.Hour}, 2 * time.Second},
-		"draining":             {stoppingDaemon{drains: 7 * time.Second, open: 1}, 7 * time.Second},
-		"draining without end": {stoppingDaemon{drains: time.Hour, open: 1}, 25 * time.Second},
-		"nothing to drain":     {stoppingDaemon{drains: time.Second}, time.Second},
+		"nothing to wait for":   {},
+		"no daemon":             {daemon: stoppingDaemon{absent: true}},
+		"frozen daemon":         {stoppingDaemon{frozen: true}, 2 * time.Second},
+		"a move":                {stoppingDaemon{moves: 20 * time.Millisecond}, 20 * time.Millisecond},
+		"a move that fails":     {stoppingDaemon{moves: time.Hour, drains: time.Hour}, 2 * time.Second},
+		"draining":              {stoppingDaemon{drains: 7 * time.Second, open: 1}, 7 * time.Second},
+		"draining without end":  {stoppingDaemon{drains: time.Hour, open: 1}, 25 * time.Second},
+		"a slow provider":       {stoppingDaemon{delivers: 5 * time.Second}, 5 * time.Second},
+		"a provider that hangs": {stoppingDaemon{delivers: time.Hour}, 20 * time.Second},
+		"nothing to drain":      {stoppingDaemon{drains: time.Second}, time.Second},
 	} {
 		testutil.Synctest(t, func(t *testing.T) {
 			tt.daemon.began = time.Now()
 			reloaded := false
 			awaitMove(t.Context(), tt.daemon, "haproxy", func(context.Context, string) error { reloaded = true; return nil }, io.Discard)
-			if got := time.Since(tt.daemon.began); got != tt.want || reloaded != (tt.want > moveWithin) {
+			if got := time.Since(tt.daemon.began); got != tt.want || reloaded != (tt.daemon.open > 0) {
 				t.Errorf("%s: waited %v, want %v; reloaded: %t", name, got, tt.want, reloaded)
 			}
 		})

@@ -136,6 +136,11 @@ func (c *Config) Delivered(instances []state.Instance, by ...Delivery) (out []ne
 	return out
 }
 
+// MovesSlowly reports whether a provider's API alone moves some address of the instances.
+func (c *Config) MovesSlowly(instances []state.Instance) bool {
+	return len(c.Delivered(instances, ByCloud, ByProvider)) > 0
+}
+
 func (c *Config) leavesToProvider(by Announcer) bool {
 	byDefault := FencingProvider
 	if by.written() {

@@ -29,13 +29,23 @@ func (srv *Server) serviceStop(ctx context.Context, in api.ServiceStopRequest) (
 		return out, nil
 	}
 	srv.Services.Refresh() // the request may have overtaken the event of the marker
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
 	for _, t := range srv.Daemon.Groups() {
 		names := srv.servicesOf(t)
 		if !slices.Contains(names, in.Service) {
 			continue
 		}
-		if view := t.Owner.View(); (view.Owning || t.Group.Standing().Leading) && !view.Postponed {
-			down, _ := health.ServiceStates(srv.Services.States(names))
+		slowMove := srv.File.Config().MovesSlowly(t.State().Instances)
+		if slowMove {
+			srv.Services.Explain(ctx, in.Service) // a restart moves nothing
+		}
+		states := srv.Services.States(names, slowMove)
+		if view := t.Owner.View(); !view.Owning && !t.Group.Standing().Leading {
+			serves := !srv.Services.States([]string{in.Service}, false)[0].Failed()
+			out.Delivering = out.Delivering || serves && srv.awaitsProvider(t, confirmedOrFailed)
+		} else if !view.Postponed {
+			down, _ := health.ServiceStates(states)
 			out.Moving = out.Moving || slices.ContainsFunc(srv.electable(t, t.Group), func(n policy.Node) bool {
 				eligible, _ := policy.Eligible(n)
 				return eligible && !n.Self && len(n.Down) < len(down)
@@ -47,8 +57,6 @@ func (srv *Server) serviceStop(ctx context.Context, in api.ServiceStopRequest) (
 		}
 	}
 	if !out.Moving {
-		ctx, cancel := context.WithTimeout(ctx, time.Second)
-		defer cancel()
 		srv.Services.Explain(ctx, in.Service)
 	}
 	return out, nil

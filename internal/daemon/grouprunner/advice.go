@@ -47,7 +47,9 @@ func (a *advice) report() check.Report {
 }
 
 func (a *advice) services() []api.Service {
-	return a.Services.States(service.Ranking(a.members.State().Instances, a.file.Config(), a.Node.Known()))
+	instances, file := a.members.State().Instances, a.file.Config()
+	names := service.Ranking(instances, file, a.Node.Known())
+	return a.Services.States(names, len(names) > 0 && file.MovesSlowly(instances))
 }
 
 // ownReport is this node's health report, with one part for each group.

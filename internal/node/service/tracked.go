@@ -11,6 +11,8 @@ const (
 	// NewFor is how long a node does not preempt after its service has started. A restart then moves
 	// the addresses once and not twice, and so does a crash loop.
 	NewFor = 10 * time.Second
+	// restartWithin is how long a restart may take before even a slow move is the better choice.
+	restartWithin = 2 * time.Second
 
 	// systemd is asked askSoon after a marker has changed, which leaves the processor to the hand-over. It is asked
 	// every askOften while the service is new or changing, and otherwise every askRarely: each question starts a process.
@@ -47,6 +49,8 @@ type tracked struct {
 	setUp bool
 	err   error
 	stall stall
+	// lastRun is for how long the previous marker existed, or zero if there was none.
+	lastRun time.Duration
 	// shown is the state that follows from the rest. Its State is never api.ServiceNew.
 	shown api.Service
 }
@@ -55,6 +59,9 @@ type tracked struct {
 func (t *tracked) see(marker, now time.Time) {
 	if marker.Equal(t.marker) {
 		return
+	}
+	if !t.marker.IsZero() {
+		t.lastRun = now.Sub(t.marker)
 	}
 	t.marker, t.stall = marker, stall{}
 	t.askBy(now.Add(askSoon))
@@ -134,6 +141,23 @@ func (t *tracked) cause() api.ServiceCause {
 		return api.ServiceCrashed
 	}
 	return t.answer.cause()
+}
+
+// returnsSoon reports whether a service has just gone down, and systemd may be restarting it.
+func (t *tracked) returnsSoon(now time.Time) bool {
+	if t.shown.State != api.ServiceDown || t.lastRun == 0 || now.Sub(t.shown.Since) >= restartWithin {
+		return false
+	}
+	starts, loops := t.answer.changing() || t.answer.settledUp(), t.lastRun < NewFor
+	switch t.shown.Cause {
+	case "": // systemd has not answered yet
+		return true
+	case api.ServiceRestarted:
+		return starts
+	case api.ServiceCrashed, api.ServiceStarting:
+		return starts && !loops
+	}
+	return false
 }
 
 // describe returns the state of a service or URL at now, from its state at the last change.

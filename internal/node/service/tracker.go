@@ -88,8 +88,8 @@ func New(c Config) *Tracker {
 func (t *Tracker) Notify() { t.woken.Notify() }
 
 // States returns the states of what Ranking has named. The caller asks at least once a second, so a service
-// ceases to be new without a timer.
-func (t *Tracker) States(names []string) (out []api.Service) {
+// ceases to be new without a timer. With slowMove, a move takes longer than a restart, so a service counts as new during one.
+func (t *Tracker) States(names []string, slowMove bool) (out []api.Service) {
 	if t == nil || len(names) == 0 {
 		return nil
 	}
@@ -98,9 +98,14 @@ func (t *Tracker) States(names []string) (out []api.Service) {
 	for _, name := range names {
 		if api.IsURL(name) {
 			out = append(out, describe(t.checked.stateOf(name).Service, time.Now()))
-		} else {
-			out = append(out, describe(t.getLocked(name).shown, time.Now()))
+			continue
 		}
+		s := t.getLocked(name)
+		shown := describe(s.shown, time.Now())
+		if slowMove && s.returnsSoon(time.Now()) {
+			shown.State = api.ServiceNew
+		}
+		out = append(out, shown)
 	}
 	return out
 }

@@ -75,3 +75,27 @@ func TestAnswerCountsOnlyForItsMarker(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAQuickRestartIsAwaited(t *testing.T) {
+	const pending, autoRestart = "ActiveState=active Job=7", "ActiveState=activating SubState=auto-restart Result=signal"
+	for _, tt := range []struct {
+		what, properties, jobs string
+		ran, down              time.Duration
+		want                   bool
+	}{
+		{"a restart", pending, "7 web.service restart waiting", time.Second, 0, true},
+		{"a slow restart", pending, "7 web.service restart waiting", time.Hour, restartWithin, false},
+		{"a stop", pending, "7 web.service stop waiting", time.Hour, 0, false},
+		{"a crash with Restart=", autoRestart, "", time.Hour, 0, true},
+		{"a crash loop", autoRestart, "", time.Second, 0, false},
+		{"a crash without Restart=", "ActiveState=failed Result=signal", "", time.Hour, 0, false},
+	} {
+		now := time.Now()
+		s := tracked{marker: now.Add(-tt.ran), setUp: true}
+		s.see(time.Time{}, now)
+		s.hear(shown(tt.properties, tt.jobs), time.Time{})
+		if s.judge(now); s.returnsSoon(now.Add(tt.down)) != tt.want {
+			t.Errorf("%s: returnsSoon is %t", tt.what, !tt.want)
+		}
+	}
+}
