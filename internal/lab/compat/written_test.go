@@ -114,7 +114,9 @@ func (r report) content() []string {
 		facts = append(facts, tokenFact(token.ID, token.Expires, token.Uses))
 	}
 	for _, m := range r.history {
-		facts = append(facts, moveFact(m.Group, m.Seq, m.Term, m.At, m.From, m.To, m.Reason))
+		if m.Seq > 0 { // an outage that still lasts is not stored
+			facts = append(facts, moveFact(m.Group, m.Seq, m.Term, m.At, m.From, m.To, m.Reason))
+		}
 	}
 	return facts
 }
