@@ -154,7 +154,7 @@ func TestAPIMatchesTheOpenAPIDocument(t *testing.T) {
 		return e
 	}
 	before := told(lb1)
-	conforms(t, "post", api.PathTransfer, "application/json", insistOnTransfer(t, lb2, "--json").Stdout)
+	conforms(t, "post", api.PathTransfer, "application/json", transferWhenEligible(t, lb2, "--json").Stdout)
 	if after := told(lb2); after.Term <= before.Term {
 		t.Errorf("%+v follows %+v", after, before)
 	}

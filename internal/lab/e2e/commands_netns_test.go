@@ -41,7 +41,7 @@ func TestStatusWatch(t *testing.T) {
 		})
 	}
 	shows(`^raftvip: .*108 = 102 \+ 6 chk_haproxy.*owner +lb1.*q quit`)
-	insistOnTransfer(t, lb2)
+	transferWhenEligible(t, lb2)
 	shows(`owner +lb2.*lb1 -> lb2`)
 	get[time.Duration](t)(lb3.Stop())
 	shows(`^raftvip: no status.*error: no raftvip daemon`)

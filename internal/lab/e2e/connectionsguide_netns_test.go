@@ -139,7 +139,7 @@ func TestConnectionsGuideConntrackd(t *testing.T) {
 		}
 		return nil
 	})
-	insistOnTransfer(t, b)
+	transferWhenEligible(t, b)
 	must(t, c.WaitHeldBy(bounded(t, connectionWait), b, vip4)) // the previous owner has sent its resets, if any
 	through.served()
 	// Leave the window that the first node remembers.

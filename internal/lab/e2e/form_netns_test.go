@@ -44,7 +44,7 @@ func TestAddressLooksAsUnderKeepalived(t *testing.T) {
 	if from := conn.LocalAddr().(*net.TCPAddr).AddrPort().Addr().Unmap(); from != o.Host.Addr4(netlab.Front) {
 		t.Fatalf("a local program connects from %s", from)
 	}
-	insistOnTransfer(t, c.Others(o)[0])
+	transferWhenEligible(t, c.Others(o)[0])
 	must(t, c.WaitHeldBy(bounded(t, time.Minute), c.Others(o)[0], vip4))
 	must(t, conn.SetDeadline(time.Now().Add(time.Minute)))
 	_, err := conn.Write([]byte("x")) // the move itself may have reset the connection already

@@ -65,15 +65,19 @@ vrrp_instance web {
 	return c
 }
 
-// insistOnTransfer moves the addresses to a node. It asks again while the leader refuses, as it does
-// when a busy machine has made the node late.
-func insistOnTransfer(t *testing.T, n *Node, args ...string) (r Result) {
+// transferWhenEligible waits until a node is eligible, and then moves the addresses to it.
+func transferWhenEligible(t *testing.T, n *Node, args ...string) Result {
 	t.Helper()
-	netlab.MustWait(t, time.Minute, "a transfer to "+n.Name, func() (err error) {
-		r, err = n.Must(t.Context(), append([]string{"transfer", n.Name}, args...)...)
-		return err
+	netlab.MustWait(t, time.Minute, n.Name+" to be eligible", func() error {
+		st, err := n.Status(t.Context())
+		for _, member := range st.Nodes {
+			if member.Name == n.Name && member.Eligible && st.Cluster.Leader != "" {
+				return err
+			}
+		}
+		return fmt.Errorf("%+v: %v", st.Nodes, err)
 	})
-	return r
+	return get[Result](t)(n.Must(t.Context(), append([]string{"transfer", n.Name}, args...)...))
 }
 
 // listenerOf is the HOST:PORT of metrics_listen.

@@ -53,5 +53,5 @@ func TestDoctorsCureForSourceNATLetsThePairForm(t *testing.T) {
 		exec1(t, n.Host, "sh", "-ec", cure)
 	}
 	must(t, c.Found(bounded(t, time.Minute), "--vip", vip4.String()+"/24@eth0"))
-	insistOnTransfer(t, c.Nodes[1])
+	transferWhenEligible(t, c.Nodes[1])
 }

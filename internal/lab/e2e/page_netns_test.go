@@ -33,7 +33,7 @@ func TestStatusPageFollowsAFailover(t *testing.T) {
 		serveName(t, n.Host, n.Name)
 	}
 	get[string](t)(askName(get[net.Conn](t)(dialName(t, c.Lab.Client(0), vip4))))
-	insistOnTransfer(t, lb3)
+	transferWhenEligible(t, lb3)
 	b.shows("h1", "lb3 serves")
 	b.shows("#nodes", "0 draining, 0 finished, 0 reset, 1 tickled") // an instance with an announcer sends no resets
 	get[string](t)(lb3.WriteFile("down", ""))

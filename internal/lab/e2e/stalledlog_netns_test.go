@@ -28,8 +28,8 @@ func TestStalledLogReaderDoesNotBlockFailover(t *testing.T) {
 	stalled.Wrapper = []string{"sh", "-c", `exec "$@" 2>"$0"`, fifo}
 	must(t, stalled.Start())
 	must(t, c.WaitFormed(bounded(t, 20*time.Second)))
-	insistOnTransfer(t, stalled)
+	transferWhenEligible(t, stalled)
 	owner(t, c, stalled)
-	insistOnTransfer(t, first)
+	transferWhenEligible(t, first)
 	owner(t, c, first)
 }
