@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -44,6 +45,8 @@ type pairSetup struct {
 	// instance has further lines for each instance.
 	instance string
 	unjudged bool
+	// timeout replaces pairTimeout, unless it is 0.
+	timeout time.Duration
 }
 
 // newPair prepares a pair. Call form next.
@@ -61,7 +64,7 @@ func newPair(t *testing.T, s pairSetup) *testPair {
 		if s.gateway {
 			p.routeVia(n, c.Lab.Client(0))
 		}
-		conf := fmt.Sprintf("global_defs {\n script_user root\n}\nraft {\n heartbeat_timeout %s\n}\n", pairTimeout)
+		conf := fmt.Sprintf("global_defs {\n script_user root\n}\nraft {\n heartbeat_timeout %s\n}\n", cmp.Or(s.timeout, pairTimeout))
 		if len(s.vips) > 1 {
 			conf = strings.Replace(conf, "raft {", "raft {\n ownership separate", 1)
 		}

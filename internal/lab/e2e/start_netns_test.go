@@ -155,7 +155,7 @@ func TestStartWithAReadOnlyDiskOrANewHostName(t *testing.T) {
 	must(t, os.Mkdir(n.DataDir, 0o700))
 	mount := func(flags uintptr) {
 		t.Helper()
-		must(t, syscall.Mount("raftvip-e2e", n.DataDir, "tmpfs", flags, "size=4m,mode=0700"))
+		must(t, syscall.Mount("raftvip-e2e", n.DataDir, "tmpfs", flags, "size=16m,mode=0700"))
 	}
 	mount(0)
 	t.Cleanup(func() { must(t, syscall.Unmount(n.DataDir, syscall.MNT_DETACH)) })
@@ -177,7 +177,7 @@ func TestStartWithAReadOnlyDiskOrANewHostName(t *testing.T) {
 	n.binary = plain
 	netlab.MustWait(t, 20*time.Second, n.Name+" to say that its disk is full", func() error {
 		st, err := n.Status(t.Context())
-		if err == nil && (st.Node.Name != n.Name || !strings.Contains(strings.Join(st.Warnings, "\n"), "no space left on device")) {
+		if err == nil && (st.Node.Name != n.Name || !strings.Contains(strings.Join(st.Warnings, "\n"), "the disk of "+n.Name+" is full")) {
 			err = fmt.Errorf("%s: %q %s", st.Node.Name, st.Warnings, ballast)
 		}
 		return err
@@ -186,7 +186,7 @@ func TestStartWithAReadOnlyDiskOrANewHostName(t *testing.T) {
 	seen(t, c, n.Name, "may own again", able)
 	netlab.MustWait(t, 20*time.Second, "nothing to be said", func() error {
 		st, err := n.Status(t.Context())
-		if err == nil && strings.Contains(strings.Join(st.Warnings, "\n"), "no space left on device") {
+		if err == nil && strings.Contains(strings.Join(st.Warnings, "\n"), "the disk of "+n.Name+" is full") {
 			err = fmt.Errorf("%q", st.Warnings)
 		}
 		return err
