@@ -26,6 +26,7 @@ PACKAGES_deploy  += haproxy podman crun busybox-static redis-server
 PACKAGES_recipes := $(PACKAGES_deploy) nginx dnsmasq bind9-dnsutils patroni python3-etcd debootstrap ipvsadm wrk
 PACKAGES_all     := $(PACKAGES_race) $(PACKAGES_deploy) spin qemu-system-x86 cpio kmod xz-utils
 PACKAGES_nightly := $(PACKAGES_all) $(PACKAGES_recipes) lintian rpm awscli neutron-server exabgp qemu-system-arm ansible-core python3-apt
+PACKAGES_nightly += ovn-central ovn-host openvswitch-switch ethtool
 # cloud-init needs these. cloud-init itself is not installed: see bin/cloud-init.deb.
 PACKAGES_nightly += python3-configobj python3-jsonpatch python3-jsonschema python3-netifaces python3-oauthlib python3-requests python3-serial python3-yaml
 FOR              ?= all
@@ -68,6 +69,10 @@ setup:
 bin/containers:
 	micromamba create --yes --quiet --prefix $(CURDIR)/$@ --override-channels --channel conda-forge \
 		docker-compose kubernetes-node=1.34 kubernetes-server=1.34 kubernetes-client=1.34 etcd=3.4
+
+# moto is an independent fake of EC2, for a nightly test.
+bin/moto:
+	micromamba create --yes --quiet --prefix $(CURDIR)/$@ --override-channels --channel conda-forge moto=5.1.22
 
 # Only the machines of the tests unpack cloud-init. Installed here, it would reconfigure this
 # machine at its next boot.

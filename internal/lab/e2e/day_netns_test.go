@@ -52,6 +52,9 @@ func runDay(t *testing.T, server dayServer, margin time.Duration, episodes []epi
 	binary(t)
 	t.Parallel()
 	managers := []manager{byRaftvip, byKeepalived, byPrevious}
+	if server.inCloud { // 0.4.0 has no --cloud
+		managers = managers[:2]
+	}
 	days := make([][]experience, len(managers))
 	var sites sync.WaitGroup
 	for i, by := range managers {
@@ -88,15 +91,20 @@ type day struct {
 	*site
 	server   dayServer
 	backend  *dayBackend
+	cloud    *Cloud // nil on a LAN
 	programs map[*netlab.Machine]*localPrograms
 }
 
 func newDay(t *testing.T, server dayServer, by manager) *day {
 	d := &day{server: server, programs: make(map[*netlab.Machine]*localPrograms)}
-	newSite(t, recipe{service: server.service, setUp: server.setUp, keepalived: server.keepalived, client: func(s *site) appClient {
+	r := recipe{service: server.service, setUp: server.setUp, keepalived: server.keepalived, client: func(s *site) appClient {
 		d.site, d.backend = s, startDayBackend(t, s.lab.Client(1))
 		return requestsOnly(func() error { return server.speaks.short(d.remote(), time.Second) })
-	}}, by)
+	}}
+	if server.inCloud {
+		r = d.inCloud(r)
+	}
+	newSite(t, r, by)
 	for _, m := range d.pair {
 		d.programs[m] = &localPrograms{host: m.Host}
 	}
@@ -124,7 +132,11 @@ func (d *day) peerOf(m *netlab.Machine) *netlab.Machine {
 }
 
 func (d *day) findRoles() {
-	d.first = d.waitOwner(documentedVIP, d.pair...)
+	if d.cloud != nil {
+		d.first = d.holder()
+	} else {
+		d.first = d.waitOwner(documentedVIP, d.pair...)
+	}
 	d.second = d.peerOf(d.first)
 }
 

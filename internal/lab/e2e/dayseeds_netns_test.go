@@ -17,10 +17,15 @@ import (
 const episodesPerDay = 5
 
 // TestRecipeOrdinaryDay runs the days that RAFTVIP_DAY_SEEDS draws. A seed also selects the server.
-func TestRecipeOrdinaryDay(t *testing.T) {
-	for text := range strings.FieldsSeq(cmp.Or(os.Getenv("RAFTVIP_DAY_SEEDS"), "0 1 2 3 4 5 6 7 8 9")) {
+func TestRecipeOrdinaryDay(t *testing.T) { runSeededDays(t, "0 1 2 3 4 5 6 7 8 9", false) }
+
+func TestOrdinaryDayInTheCloud(t *testing.T) { runSeededDays(t, "0 1 2", true) }
+
+func runSeededDays(t *testing.T, defaultSeeds string, inCloud bool) {
+	for text := range strings.FieldsSeq(cmp.Or(os.Getenv("RAFTVIP_DAY_SEEDS"), defaultSeeds)) {
 		seed := get[uint64](t)(strconv.ParseUint(text, 10, 64))
 		server, random := dayServers[seed%uint64(len(dayServers))], rand.New(rand.NewPCG(seed, 0))
+		server.inCloud = inCloud
 		var episodes []episode
 		for range episodesPerDay {
 			episodes = append(episodes, drawEpisode(random, server))

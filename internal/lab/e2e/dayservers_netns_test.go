@@ -19,6 +19,8 @@ type dayServer struct {
 	checks, logs bool
 	// fewWorkers means that long requests would occupy it for good, so it gets only short ones.
 	fewWorkers bool
+	// inCloud means that a slow provider moves the address.
+	inCloud bool
 }
 
 const dayCheck = "http://127.0.0.1/"
@@ -108,12 +110,15 @@ func (v dayServer) setUp(s *site) {
 	} else if v.checks {
 		script = v.script()
 	}
+	if v.inCloud {
+		flags += " --cloud aws"
+	}
 	if script == "" && !v.logs {
 		s.found(s.pair, flags+" --vip 192.0.2.10/24")
 		return
 	}
 	for _, m := range s.pair {
-		must(s.t, m.WriteFile(ownFile, v.vrrpFile(script), 0o640))
+		must(s.t, m.WriteFile(ownFile, s.run(m, "cat "+ownFile)+v.vrrpFile(script), 0o640)) // it may point to the test's provider
 	}
 	s.found(s.pair, flags)
 }

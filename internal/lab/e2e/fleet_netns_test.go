@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -40,7 +41,7 @@ func newFleet(t *testing.T, n int) *fleet {
 // bootFleet boots a machine in each node of a new lab.
 func bootFleet(t *testing.T, o netlab.Options) *fleet {
 	t.Helper()
-	o.Subnet4 = netip.PrefixFrom(documentedVIP, 24).Masked()
+	o.Subnet4 = cmp.Or(o.Subnet4, netip.PrefixFrom(documentedVIP, 24).Masked())
 	f := &fleet{t: t, ctx: bounded(t, 20*time.Minute)}
 	f.lab = netlab.ForTest(t, o)
 	f.machines = get[[]*netlab.Machine](t)(BootFrom(f.ctx, f.lab, "/", func(m *netlab.Machine) error {
