@@ -45,6 +45,7 @@ func (b *bench) manualSteps() (out []step, err error) {
 	pairs, pairErr := b.pairSteps()
 	out, err = append(out, pairs...), errors.Join(err, pairErr)
 	out = append(out, withTrials(b.n*3/2).serviceSteps()...)
+	out = append(out, b.cloudSteps()...)
 
 	for _, tiebreak := range []string{"lan", ""} {
 		for _, p := range b.builds(0) {

@@ -88,6 +88,7 @@ no processor stood still for longer than %s ms; "all" has every trial. docs/benc
 	r.writeGaps(w)
 	r.Connections.write(w)
 	r.Service.write(w)
+	r.Cloud.write(w)
 	r.writeElections(w)
 	r.writeNetwork(w)
 	r.writeAddresses(w)

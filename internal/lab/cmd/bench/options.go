@@ -17,7 +17,7 @@ import (
 
 // sectionNames are what a run consists of, in this order.
 var sectionNames = []string{
-	"gaps", pairSection, "moves", "connections", "service", "elections", "loss", "link", "addresses", "load", "idle", "groups", "scale", "growth", "size",
+	"gaps", pairSection, "moves", "connections", "service", "cloud", "elections", "loss", "link", "addresses", "load", "idle", "groups", "scale", "growth", "size",
 }
 
 // defaultHeartbeat is that of a cluster whose configuration does not say.

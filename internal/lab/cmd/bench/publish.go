@@ -55,7 +55,7 @@ func (r *report) fill(page string) (_ string, err error) {
 	writers := map[string]func(io.Writer){
 		"headline": r.publishHeadline, "run": r.publishRun, "failover": r.publishFailover, "moves": r.publishMoves,
 		"service": r.Service.table().write, "loss": r.publishLoss, "idle": r.publishIdle, "groups": r.publishGroups,
-		"connections": r.Connections.writeTables,
+		"connections": r.Connections.writeTables, "cloud": r.Cloud.table().write,
 	}
 	if !block.MatchString(page) {
 		return "", errors.New("no block to fill")

@@ -25,6 +25,7 @@ type report struct {
 
 	Connections connectionResults `json:"connections,omitzero"`
 	Service     serviceResults    `json:"service,omitempty"`
+	Cloud       cloudResults      `json:"cloud,omitempty"`
 
 	Gaps      []gap            `json:"gaps,omitempty"`
 	Elections []election       `json:"elections,omitempty"`

@@ -117,6 +117,9 @@ func (b *bench) steps() ([]step, error) {
 	if b.has("service") {
 		add(b.serviceSteps()...)
 	}
+	if b.has("cloud") {
+		add(b.cloudSteps()...)
+	}
 	if b.has("elections") {
 		add(b.moreElections(b.elections, sofar))
 	}
