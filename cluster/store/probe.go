@@ -153,7 +153,7 @@ func (p *DiskProbe) test(write bool) (settled bool) {
 	p.mu.Lock()
 	p.began = began
 	p.mu.Unlock()
-	full, err := isFull(p.dir), p.check()
+	full, err := freeSpace(p.dir) < logRoom, p.check()
 	if err == nil && write {
 		err = p.write()
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io/fs"
+	"math"
 	"os"
 
 	"golang.org/x/sys/unix"
@@ -17,6 +18,8 @@ const (
 	logRoom, maxLogStep = 4 << 20, 16 << 20
 	// leastLogRoom is what a failover may need.
 	leastLogRoom = 64 << 10
+	// leftFree is not taken for a log, because the other files need room too.
+	leftFree = 1 << 20
 	// cacheRoom is allocated for each of the two files of the cache.
 	cacheRoom = 64 << 10
 	// statBlock is the unit of Stat_t.Blocks.
@@ -39,7 +42,9 @@ func reserveLog(path string) error {
 	} else if err != nil {
 		return err
 	}
-	has, want := st.Blocks*statBlock, st.Size+min(st.Size, maxLogStep)+logRoom
+	has, least := st.Blocks*statBlock, st.Size+leastLogRoom
+	lacks := st.Size + min(st.Size, maxLogStep) + logRoom - has
+	want := max(least, has+min(lacks, freeSpace(path)-leftFree))
 	if has >= want {
 		return nil
 	}
@@ -48,19 +53,20 @@ func reserveLog(path string) error {
 		return err
 	}
 	defer f.Close()
-	least := st.Size + leastLogRoom
-	if !isNoSpace(allocate(f, want)) || has >= least {
-		return nil
+	if err := allocate(f, want); isNoSpace(err) && has < least {
+		return allocate(f, least)
 	}
-	return allocate(f, least)
+	return nil
 }
 
-// isFull reports whether the file system of dir could not renew a log's room. Like df, it leaves out
-// the blocks that only root may use.
-func isFull(dir string) bool {
+// freeSpace returns the free bytes of a file system, or the maximum if it does not say. Like df, it leaves
+// out the blocks that only root may use.
+func freeSpace(path string) int64 {
 	var st unix.Statfs_t
-	hasSize := unix.Statfs(dir, &st) == nil && st.Blocks > 0
-	return hasSize && st.Bavail*uint64(st.Bsize) < logRoom
+	if unix.Statfs(path, &st) != nil || st.Blocks == 0 {
+		return math.MaxInt64
+	}
+	return int64(min(st.Bavail*uint64(st.Bsize), math.MaxInt64))
 }
 
 // overwrite replaces the text in a file, and pads it with spaces. Truncating the file would free its blocks.
