@@ -22,6 +22,9 @@ import (
 // The limits for which the stop of a service waits, and the interval at which it asks the daemon.
 const moveWithin, drainWithin, stopPoll = 2 * time.Second, 25 * time.Second, 10 * time.Millisecond
 
+// longPoll replaces stopPoll while connections drain.
+const longPoll = 50 * time.Millisecond
+
 // reloadAfter leaves a server the time to accept the connections that were opening during the move.
 const reloadAfter = 200 * time.Millisecond
 
@@ -121,6 +124,10 @@ func awaitMove(ctx context.Context, daemon caller, name string, endKeepAlives fu
 				fmt.Fprintf(talk, "%s is not reloaded, so its keep-alive connections stay until then: %v\n", name, err)
 			}
 		}
-		_ = wait.Sleep(ctx, stopPoll) // the loop tests ctx
+		pause := stopPoll
+		if told {
+			pause = longPoll
+		}
+		_ = wait.Sleep(ctx, pause) // the loop tests ctx
 	}
 }

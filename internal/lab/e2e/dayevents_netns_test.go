@@ -3,7 +3,6 @@ package e2e
 import (
 	"errors"
 	"fmt"
-	"net"
 	"strings"
 	"time"
 
@@ -108,10 +107,8 @@ func (d *day) pause(m *netlab.Machine) error {
 func (d *day) fillFrontend(m *netlab.Machine) error {
 	own := dialer{from: d.lab.Client(0), to: m.Host.Addr4(netlab.Front), port: d.server.speaks.port()}
 	for range daySessions {
-		conn, err := own.dial(100 * time.Millisecond)
-		if overflow, ok := errors.AsType[net.Error](err); ok && overflow.Timeout() {
-			break
-		} else if err != nil {
+		conn, err := own.dial(longPatience)
+		if err != nil {
 			return fmt.Errorf("fill the frontend of %s: %w", m.Name, err)
 		}
 		defer conn.Close()

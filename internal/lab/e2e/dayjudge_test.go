@@ -89,6 +89,11 @@ func (e episode) hasAnywhere(events ...*dayEvent) bool {
 	return e.has(theOwner, events...) || e.has(theStandby, events...)
 }
 
+// hasUnseenFault reports whether a machine fails its clients in a way that only a check would find.
+func (c comparison) hasUnseenFault(on role) bool {
+	return !c.server.checks && c.has(on, loseBackend, slowBackend, fillFrontend)
+}
+
 // A difference is a deliberate reason why a client can be worse off. docs/testing.md explains each.
 type difference struct {
 	name    string
@@ -96,6 +101,9 @@ type difference struct {
 	// costs is the time that it may add. It may also cut a connection.
 	costs time.Duration
 }
+
+// stops are the events before which an owner hands over.
+var stops = []*dayEvent{restartService, stopService, interruptStop, restartDaemon, stopDaemon, reboot}
 
 var differences = []difference{{
 	name:    "a pause moves the address sooner than keepalived's default",
@@ -107,6 +115,27 @@ var differences = []difference{{
 		return c.beside == byPrevious && c.server.checks && c.hasAnywhere(loseBackend, slowBackend, fillFrontend)
 	},
 	costs: slowRequest,
+}, {
+	name: "the address leaves before a stop, and meets a fault that no check sees",
+	applies: func(c comparison) bool {
+		return c.beside == byKeepalived && c.has(theOwner, stops...) && c.hasUnseenFault(theStandby)
+	},
+	costs: backendLostFor,
+}, {
+	name: "clients stay on a draining node that has a fault that no check sees",
+	applies: func(c comparison) bool {
+		stays := c.client == "address from "+string(theOwner) || c.client == "keep-alive"
+		return stays && c.has(theOwner, stops...) && c.hasUnseenFault(theOwner)
+	},
+	costs: backendLostFor,
+}, {
+	name: "a stop no longer waits when the peer fails, where 0.4.0 keeps a websocket open",
+	applies: func(c comparison) bool {
+		peerFails := c.has(theStandby, losePower) || c.has(theStandby, stops...)
+		stopEndsEarly := c.has(theOwner, stops...) && peerFails
+		return c.beside == byPrevious && c.client == "websocket" && stopEndsEarly
+	},
+	costs: eventLasts,
 }}
 
 // A dayJudge compares the sites of one day.

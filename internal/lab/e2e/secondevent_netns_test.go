@@ -22,6 +22,7 @@ func TestRecipeSecondEventDuringARestart(t *testing.T) {
 			for _, second := range []*dayEvent{losePower, stopService} {
 				d.duringRestart(second.name+" on the peer", func() error { return second.do(d, d.second) })
 			}
+			d.restartDaemon()
 			d.restartBesideOwnClient()
 			d.interruptWithEditedFile("stop", `sed -i 's/\b80\b/81/' `)
 			d.interruptWithEditedFile("restart", "echo broken >>")
@@ -56,6 +57,16 @@ func (d *day) duringRestart(what string, second func() error) {
 		within(d.t, what+", "+l.client, l.unserved, time.Second, control.Max())
 	}
 	must(d.t, err)
+}
+
+// restartDaemon drains for longer than the watchdog's limit, and then the peer fails.
+func (d *day) restartDaemon() {
+	websocket := d.openWebsocket(false)
+	defer websocket.Close()
+	d.run(d.first, "systemctl restart --no-block raftvip && sleep 13")
+	must(d.t, websocket.exchange())
+	got := get[Requests](d.t)(RequestDuring(d.lab.Client(0), documentedVIP, 20*time.Millisecond, func() error { return d.losePower(d.second) }))
+	within(d.t, "the gap when the peer of a restarting daemon loses power", got.Gap, failureOutage, 0)
 }
 
 func (d *day) restartBesideOwnClient() {

@@ -40,10 +40,13 @@ func (Socket) Ready() {
 }
 
 func (Socket) Reloading()          { notify(sd.SdNotifyReloading) }
-func (Socket) Stopping()           { notify(sd.SdNotifyStopping) }
 func (Socket) Alive()              { notify(sd.SdNotifyWatchdog) }
 func (Socket) Waiting(text string) { notify(sd.SdNotifyReady + "\nSTATUS=" + text) }
 func (Socket) Listens() bool       { return listens() }
+
+// Stopping also turns the watchdog off, because no ownership loop is left to feed it. systemd does that itself when a
+// stop begins, but starts it again if a loop has fed it since. TimeoutStopSec limits the rest.
+func (Socket) Stopping() { notify(sd.SdNotifyStopping + "\nWATCHDOG_USEC=0") }
 
 func (Socket) Status(text string) {
 	shown.Lock()
