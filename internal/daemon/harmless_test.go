@@ -124,3 +124,17 @@ func TestPortThatIsClosedOnPurposeCanBeAccepted(t *testing.T) {
 		p.after(5*time.Second, p.second, "outage: port 80")
 	})
 }
+
+func TestStoppingDaemonEndsItsDrainWhenItsCheckFails(t *testing.T) {
+	withServedPair(t, nil, func(t *testing.T, p servedPair) {
+		p.set(state.SetCommand{Check: new(healthz)})
+		p.staysHealthy(3 * time.Second)
+		p.first.Connect(daemontest.VIP)
+		began := time.Now()
+		defer time.AfterFunc(3*time.Second, func() { p.first.Units.Respond(unavailable) }).Stop()
+		p.first.Stop()
+		if took := time.Since(began); took < 3*time.Second || took > 6*time.Second {
+			t.Errorf("the daemon stopped after %v, and its check failed after 3 s", took)
+		}
+	})
+}

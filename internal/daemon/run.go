@@ -79,7 +79,7 @@ func (d *Daemon) clusterTasks(s *supervisor, ready func()) []task {
 	}
 	if k := d.kernel; !k.Witness() {
 		tasks = append(tasks,
-			task{"services", phaseOwnership, infallible(d.services.Run)},
+			task{"services", phaseAddresses, infallible(d.services.Run)}, // a failure must end a drain
 			task{"knocks", phaseConnections, infallible(d.knocker.Run)},
 			task{"outages", phaseConnections, infallible(d.server.RecordOutages)},
 			task{"connections", phaseConnections, infallible(d.connections.Run)},

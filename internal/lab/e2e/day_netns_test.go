@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"strings"
 	"errors"
 	"fmt"
 	"sync"
@@ -140,6 +141,13 @@ func (d *day) findRoles() {
 	d.second = d.peerOf(d.first)
 }
 
+// reviveServices does what the operator of 0.4.0 must do after an interrupted stop, which leaves a proxy without listeners.
+func (d *day) reviveServices() {
+	for _, m := range d.pair {
+		must(d.t, d.enter(m, fmt.Sprintf("ss -Htl sport = %d | grep -q . || systemctl restart SERVICE", d.server.speaks.port())))
+	}
+}
+
 // live lets an episode happen, and returns what the clients saw until the site was whole again.
 func (d *day) live(e episode) experience {
 	d.findRoles()
@@ -161,11 +169,17 @@ func (d *day) live(e episode) experience {
 	if err := errors.Join(errs...); err != nil {
 		d.t.Fatalf("%v: %v", e, err)
 	}
+	if d.manager == byPrevious && e.hasAnywhere(interruptStop) {
+		d.reviveServices()
+	}
 	d.awaitWhole()
 	time.Sleep(time.Second)
 
 	seen := experience{losses: finish(), stall: control.Max()}
 	for _, m := range d.pair {
+		if journal := get[string](d.t)(m.Journal(d.ctx, "raftvip")); d.manager == byRaftvip && strings.Contains(journal, "Failed with result") {
+			d.t.Fatalf("%v: the daemon of %s has failed", e, m.Name)
+		}
 		seen.journals += d.run(m, fmt.Sprintf("journalctl --no-pager -o short-precise -n 80 --since @%d -u 'raftvip*' -u %s", began.Unix(), d.server.service))
 	}
 	return seen
