@@ -176,7 +176,7 @@ groups:
           description: The node may not vote. docs/operations.md "A node moves to another machine, or was copied".
 
       - alert: RaftvipMovesOften
-        expr: max by (job, group) (increase(raftvip_group_moves_total[1h])) > 6
+        expr: max by (job, group) (sum without (reason) (increase(raftvip_group_takeovers_total[1h]))) > 6
         labels: {severity: warning}
         annotations:
           summary: Group {{ $labels.group }} has moved {{ $value | humanize }} times within an hour

@@ -13,7 +13,7 @@ tests:
       - {series: 'raftvip_group_has_owner{job="lb", instance="a", group="default"}', values: '1x40'}
       - {series: 'raftvip_group_owner{job="lb", instance="a", group="default"}', values: '1x40'}
       - {series: 'raftvip_group_owner{job="lb", instance="b", group="default"}', values: '0x40'}
-      - {series: 'raftvip_group_moves_total{job="lb", instance="a", group="default"}', values: '3x40'}
+      - {series: 'raftvip_group_moves_total{job="lb", instance="a", group="default"}', values: '3+1x40'} # outages are no moves
       - {series: 'raftvip_group_addresses_not_removed{job="lb", instance="a", group="default"}', values: '0x40'}
       - {series: 'raftvip_address_up{job="lb", instance="a", group="default", address="192.0.2.10"}', values: '1x40'}
       - {series: 'raftvip_address_up{job="lb", instance="b", group="default", address="192.0.2.10"}', values: '0x40'}
@@ -178,7 +178,7 @@ tests:
 
   - interval: 15s
     input_series:
-      - {series: 'raftvip_group_moves_total{job="lb", instance="a", group="default"}', values: '1+1x40'}
+      - {series: 'raftvip_group_takeovers_total{job="lb", instance="a", group="default", reason="stand-in"}', values: '1+1x40'}
     promql_expr_test:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 10m

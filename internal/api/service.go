@@ -60,9 +60,6 @@ func (c ServiceCause) Phrase() string {
 	return string(c)
 }
 
-// IsURL reports whether the name of a Service is the URL of the cluster's check.
-func IsURL(name string) bool { return strings.Contains(name, "://") }
-
 // A Service is a tracked systemd service on one node, or the URL of the cluster's check.
 type Service struct {
 	Name  string       `json:"name"`
@@ -85,6 +82,9 @@ type Service struct {
 	Full bool `json:"full,omitempty"`
 }
 
+// IsCheck reports whether it is the URL of the cluster's check. No unit can have such a name.
+func (s Service) IsCheck() bool { return strings.Contains(s.Name, "://") }
+
 // Failed reports whether the service is down although nobody has asked for that.
 func (s Service) Failed() bool {
 	return s.State == ServiceDown && slices.Contains([]ServiceCause{ServiceCrashed, ServiceHung, ServiceFailed}, s.Cause)
@@ -92,7 +92,7 @@ func (s Service) Failed() bool {
 
 // WhatHappened describes the Cause for the history.
 func (s Service) WhatHappened() string {
-	if IsURL(s.Name) {
+	if s.IsCheck() {
 		return "the check failed (" + s.Detail + ")"
 	}
 	return s.Name + " " + s.Cause.Phrase()

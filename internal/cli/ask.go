@@ -2,15 +2,21 @@ package cli
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
+	"github.com/raftvip/raftvip/internal/node/datafiles"
 )
 
 // talkEvery is how often a command that waits says that it does.
@@ -48,7 +54,25 @@ func ask(cmd *cobra.Command, g *globals, path string, in, out any) error {
 	if err == nil && !g.json {
 		display.Each(out, display.LocalizeTimes)
 	}
+	if errors.Is(err, api.ErrNoDaemon) && g.inNoCluster() {
+		return notSetUp{err}
+	}
 	return err
+}
+
+// notSetUp is a missing daemon that would have nothing to run.
+type notSetUp struct{ error }
+
+func (n notSetUp) Unwrap() error { return n.error }
+
+// inNoCluster reports whether this machine has neither a node's data nor a file that works without init.
+func (g *globals) inNoCluster() bool {
+	c, _, err := g.settings().LoadConfig()
+	if err != nil || len(c.Raft.Peers) > 0 || slices.ContainsFunc(c.Instances, func(in *config.Instance) bool { return !in.Shared() }) {
+		return false
+	}
+	own, _, err := datafiles.List(c.Raft.DataDir)
+	return len(own) == 0 && !errors.Is(err, fs.ErrPermission)
 }
 
 // list runs one request and prints its answer, for people through text.

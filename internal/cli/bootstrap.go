@@ -234,7 +234,7 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, fo
 	for _, a := range probes {
 		fmt.Fprintf(out, "virtual address %s\n", a.Prefix)
 	}
-	follow.print(out)
+	follow.print(out, c)
 	printLines(out, "virtual address ", spoken)
 	if len(probes)+len(spoken) == 0 {
 		fmt.Fprintln(out, "no virtual address yet; add one with: raftvip vip add 192.0.2.10/24@eth0")
@@ -324,8 +324,8 @@ port in both directions and prepares the data directory; the node votes when its
 The token is read from a file, or from standard input if FILE is "-". With --token,
 every user of the machine can see it while the command runs.
 
-A witness votes but never owns an address. It is a small third machine that lets a pair
-of nodes survive a failure.`,
+A witness votes but never owns an address. A pair survives a failure without one; with
+one, two nodes can never answer at once.`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return api.WithHint(errors.New("the address of a member is missing"), `"raftvip token create" on a member prints the whole line; add --replace there to replace a node`)

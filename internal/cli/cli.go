@@ -123,6 +123,8 @@ func hintOf(err error) string {
 		return `see "raftvip help"`
 	case errors.Is(err, api.ErrNoDaemon) && slices.ContainsFunc(keepalived.Find(), func(p keepalived.Process) bool { return p.VRRP }):
 		return "keepalived runs on this machine; to see how raftvip would replace it, run: raftvip migrate --dry-run"
+	case errors.As(err, new(notSetUp)):
+		return "this machine is in no cluster; create one with raftvip init (see: raftvip init --help), or paste the line that raftvip token create prints on a member"
 	case errors.Is(err, api.ErrNoDaemon):
 		return "start it with: systemctl enable --now raftvip (or: raftvip run); if it uses another control socket, give that with --socket"
 	case errors.Is(err, pki.ErrOpenPermissions):

@@ -26,7 +26,7 @@ func configShowCommand(g *globals) *cobra.Command {
 		Short: "Print a configuration with all defaults, and where each value comes from",
 		Long: `Print the configuration of this node, or that of FILE, with all definitions, includes
 and conditions resolved. Each value is marked with the file and line that set it, or
-with "default". Without FILE, the cluster's addresses, services and settings follow as
+with "default". Without FILE, the cluster's addresses, services and settings come first, as
 comments. The output is itself a valid configuration. Passwords are omitted.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -45,19 +45,17 @@ comments. The output is itself a valid configuration. Passwords are omitted.`,
 	}
 }
 
-// showInForce prints this node's file, and then what the cluster adds to it.
+// showInForce prints what the cluster has, and then this node's file.
 func showInForce(cmd *cobra.Command, g *globals, w io.Writer, file *config.Config) error {
 	var cluster api.Settings
 	if err := ask(cmd, g, api.PathSettings, struct{}{}, &cluster); err != nil {
 		fmt.Fprintf(w, "# What commands have set is not shown: %s\n", display.Line(err.Error()))
 		return config.Show(w, file)
 	}
-	if err := config.Show(w, file, "heartbeat_timeout"); err != nil { // the cluster's line has the timeout in force
-		return err
-	}
-	fmt.Fprintln(w, "\n# In the cluster:")
+	fmt.Fprintln(w, "# In the cluster:")
 	printSources(w, "#   ", slices.Concat(cluster.Addresses, cluster.Services, cluster.Settings))
-	return nil
+	fmt.Fprintln(w, "\n# On this node:")
+	return config.Show(w, file, "heartbeat_timeout") // the cluster's line has the timeout in force
 }
 
 // diffResult is what config diff prints with --json.

@@ -24,7 +24,7 @@ type followFlags struct {
 }
 
 func (f *followFlags) register(c *cobra.Command) {
-	c.Flags().StringArrayVar(&f.services, "service", nil, "systemd `SERVICE` that the owner must have up; may be repeated")
+	c.Flags().StringArrayVar(&f.services, "service", nil, "prefer a node on which this systemd `SERVICE` is up; may be repeated")
 	settingFlags(c, &f.set)
 }
 
@@ -74,7 +74,7 @@ func (f *followFlags) try(ctx context.Context, m service.Manager, file *config.C
 	return warnings, nil
 }
 
-func (f *followFlags) print(w io.Writer) {
+func (f *followFlags) print(w io.Writer, file *config.Config) {
 	printLines(w, "tracked service ", f.services)
-	printSettings(w, settings.Named(f.set, f.settings))
+	printSettings(w, settings.View{State: &state.State{Settings: f.settings, Services: f.services}, File: file}.Named(f.set))
 }

@@ -6,12 +6,14 @@ import (
 	"io"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/display"
+	"github.com/raftvip/raftvip/internal/policy/cause"
 )
 
 func historyCommand(g *globals) *cobra.Command {
@@ -83,17 +85,65 @@ func printHistory(w io.Writer, moves []api.Move, withGroup bool) {
 	if withGroup {
 		head = "GROUP\t" + head
 	}
-	var rows [][]string
+	var rows, details [][]string
 	for _, m := range moves {
+		why, more := splitReason(m.Reason)
+		details = append(details, more)
 		row := []string{
-			display.TimeMillis(m.At), ownerChange(m), gapText(m), m.Reason,
+			display.TimeMillis(m.At), ownerChange(m), gapText(m), why,
 		}
 		if withGroup {
 			row = append([]string{m.Group}, row...)
 		}
 		rows = append(rows, row)
 	}
-	table(w, head, rows)
+	var text strings.Builder
+	table(&text, head, rows)
+	for i, line := range slices.Collect(strings.Lines(text.String())) {
+		fmt.Fprint(w, line)
+		if i > 0 {
+			printLines(w, "    ", details[i-1])
+		}
+	}
+}
+
+// whyWidth keeps a row with short names within historyWidth.
+const whyWidth, historyWidth = 56, 116
+
+// splitReason returns the part of a reason that stands in its row, and the lines below that.
+func splitReason(reason string) (why string, lines []string) {
+	clauses := strings.Split(display.Line(reason), "; ")
+	// What happened to a service is added late, and begins with its name.
+	if words := strings.Fields(clauses[0]); cause.Of(clauses[0]) == cause.ServiceDown {
+		if i := slices.IndexFunc(clauses, func(c string) bool { return strings.HasPrefix(c, strings.TrimSuffix(words[1], ",")+" ") }); i > 0 {
+			clauses = slices.Concat(clauses[i:i+1], clauses[:i], clauses[i+1:])
+		}
+	}
+	why, rest := cutClause(clauses[0])
+	for _, clause := range slices.Concat(rest, clauses[1:]) {
+		if last := len(lines) - 1; last >= 0 && len(lines[last]+"; "+clause) <= historyWidth {
+			lines[last] += "; " + clause
+		} else {
+			lines = append(lines, wrap(clause, historyWidth)...)
+		}
+	}
+	return why, lines
+}
+
+// cutClause breaks a clause that is wider than its column, at a pause in the sentence if it has one.
+func cutClause(clause string) (first string, rest []string) {
+	if len(clause) <= whyWidth {
+		return clause, nil
+	}
+	fits := clause[:whyWidth]
+	at := max(strings.LastIndex(fits, " ("), strings.LastIndex(fits, ", ")+1, strings.LastIndex(fits, ": ")+1)
+	if at < whyWidth/2 {
+		at = strings.LastIndex(fits, " ")
+	}
+	if at <= 0 {
+		return clause, nil
+	}
+	return clause[:at], []string{clause[at+1:]}
 }
 
 // ownerChange shows who owned before and after an entry. A quorum loss or a recovery names no new owner.

@@ -19,11 +19,11 @@ func servicesText(all []api.Service) string {
 
 func serviceText(s api.Service) string {
 	switch down := s.State == api.ServiceDown; {
-	case api.IsURL(s.Name) && s.Checking:
+	case s.IsCheck() && s.Checking:
 		return "check pending"
-	case api.IsURL(s.Name) && down:
+	case s.IsCheck() && down:
 		return "check fails"
-	case api.IsURL(s.Name):
+	case s.IsCheck():
 		return "check passes"
 	case s.Checking:
 		return s.Name + " being checked"
@@ -44,7 +44,7 @@ func printPorts(w io.Writer, nodes []api.Node) {
 			rows = append(rows, []string{n.Name, strconv.Itoa(int(p.Number)), dash(p.Service), portText(p)})
 		}
 		for _, s := range n.Services {
-			if api.IsURL(s.Name) {
+			if s.IsCheck() {
 				url = s.Name
 			}
 		}

@@ -4,17 +4,11 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/config/syntax"
 )
 
 // MaxKnockPorts limits the knock_ports of an instance.
 const MaxKnockPorts = 16
-
-// Knocks reports whether this node tests the other nodes' ports, and has its own tested. The file wins where it speaks.
-func (r Raft) Knocks(cluster state.Settings) bool {
-	return r.Knock == "on" || r.Knock == "" && !cluster.NoKnock
-}
 
 func (l *loader) knockPorts(n *syntax.Node) (ports []uint16, _ bool) {
 	if len(n.Args()) == 0 || len(n.Args()) > MaxKnockPorts {

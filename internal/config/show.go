@@ -10,8 +10,22 @@ import (
 // Show writes the parsed configuration in the configuration language. Each value is annotated with
 // its position or "default". Passwords are omitted, and so are the defaults of the keywords in noDefault.
 func Show(w io.Writer, c *Config, noDefault ...string) error {
-	_, err := io.WriteString(w, show(c, noDefault...).text.String())
+	_, err := io.WriteString(w, writtenFirst(show(c, noDefault...).text.String()))
 	return err
+}
+
+// writtenFirst moves the blocks that have only defaults to the end. They have no order among the others.
+func writtenFirst(text string) string {
+	var written, defaults strings.Builder
+	for block := range strings.SplitAfterSeq(text, "\n}\n") {
+		unnamed := strings.HasPrefix(block, "global_defs {") || strings.HasPrefix(block, "raft {")
+		if unnamed && strings.Count(block, " # ") == strings.Count(block, " # "+byDefault+"\n") {
+			defaults.WriteString(block)
+		} else {
+			written.WriteString(block)
+		}
+	}
+	return written.String() + defaults.String()
 }
 
 func show(c *Config, noDefault ...string) *shower {

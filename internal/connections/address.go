@@ -22,7 +22,7 @@ type Address struct {
 	Direct []config.DirectService
 	// ClusterDrains is true if "raftvip set" has given a time for draining.
 	ClusterDrains bool
-	// Drain is the result of DrainTime.
+	// Drain is how long its connections drain after a planned move.
 	Drain time.Duration
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/raftvip/raftvip/internal/daemon/tiebreak"
 	"github.com/raftvip/raftvip/internal/node/advertise"
 	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/node/settings"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/placement"
@@ -128,7 +129,7 @@ func (d *Daemon) describe(h *health.NodeReport) {
 	h.Program = d.settings.Program
 	if d.node != nil {
 		h.DiskFault = d.node.DiskFault()
-		h.NoKnock, h.Knocks = !d.file.Config().Raft.Knocks(d.node.Known().Settings), d.knocker.Results()
+		h.NoKnock, h.Knocks = settings.Node{Cluster: d.node.Known().Settings, File: d.file.Config()}.NoKnock().Is, d.knocker.Results()
 	}
 	h.Drift, h.ConfigError = d.file.LastDrift(), d.file.NotInForce()
 	h.Announcers = d.observers.Announcers.Status()

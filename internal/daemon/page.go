@@ -37,5 +37,5 @@ func (d *Daemon) pageAddress() string {
 	if d.node != nil && !d.kernel.Witness() { // a witness often stands in another network
 		cluster = d.node.Known().Settings
 	}
-	return settings.PageAddress(cluster, d.file.Config())
+	return settings.Node{Cluster: cluster, File: d.file.Config()}.Page().Is
 }

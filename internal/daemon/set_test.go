@@ -120,3 +120,20 @@ func TestSetTimeoutForgetsPausesAndYieldsToAFile(t *testing.T) {
 		pauses(0, 0.3, api.HeartbeatAuto)
 	})
 }
+
+func TestPreferSaysWhenTheAddressMovesOrWhyItDoesNot(t *testing.T) {
+	withBarePair(t, func(t *testing.T, p servedPair) {
+		for _, m := range []*dt.Machine{p.second, p.first} {
+			if r := setOn(p.first, state.SetCommand{Prefer: &m.Name}); len(r.Warnings) > 0 || !mentions(r.Settings[0].Notes, "move to "+m.Name+" in about 4s") {
+				t.Errorf("set says %+v", r)
+			}
+			p.after(5*time.Second, m, "healthy")
+		}
+		mustReload(t, p.first, "vrrp_instance default {\n state MASTER\n}\n")
+		time.Sleep(2 * time.Second)
+		if r := setOn(p.second, state.SetCommand{Prefer: new("n2")}); !mentions(r.Warnings, "moves nothing") || len(r.Settings[0].Notes) > 0 {
+			t.Errorf("set says %+v", r)
+		}
+		p.after(10*time.Second, p.first, "healthy")
+	})
+}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/policy/cause"
 )
 
 // This file builds the history entry of a takeover: the previous owner, how long clients went
@@ -112,8 +113,7 @@ type summary struct {
 	gap, least time.Duration
 }
 
-// summarize explains how this node became the owner. The metrics package classifies reasons by
-// their first words, including reasons stored by older versions, so those words must not change.
+// summarize explains how this node became the owner.
 func (t takeover) summarize() summary {
 	last, recorded := t.state.LastMove(t.group)
 	var a summary
@@ -148,7 +148,7 @@ func (t takeover) summarize() summary {
 	anotherLedBefore := heard.NodeID != "" && heard.NodeID != t.self && heard.Term < t.term
 	switch {
 	case t.standIn:
-		a.reason = "stand-in: the peer was silent, and did not answer for the addresses"
+		a.reason = cause.StandIn.Text() + ": the peer did not respond, and did not serve"
 		return a
 	case planned && releasedByOwner:
 		a.gap = t.arrived - t.releasedAt
@@ -156,22 +156,22 @@ func (t takeover) summarize() summary {
 		a.reason = t.release.Reason
 		return a
 	case planned:
-		a.reason = fmt.Sprintf("handed over by %s, which led without owning: %s", NameOf(t.state, t.release.From), t.release.Reason)
+		a.reason = cause.Relayed.Text(NameOf(t.state, t.release.From)) + ": " + t.release.Reason
 	case lost:
 		// The reason is added below.
 	case !recorded && t.before.id == "":
-		a.reason = "first owner of the cluster"
+		a.reason = cause.First.Text() + " of the cluster"
 		if t.group != state.DefaultGroup {
-			a.reason = "first owner of the group"
+			a.reason = cause.First.Text() + " of the group"
 		}
 	case again && recordedNoOwner:
 		// This node kept its lease: without one, it could not have recorded that it stopped.
-		a.reason = "owns again: the group had no owner since this node stopped owning it"
+		a.reason = cause.OwnsAgain.Text() + ": the group had no owner since this node stopped owning it"
 		if t.stopped != "" {
 			a.reason += " (" + t.stopped + ")"
 		}
 	case leaseRegained:
-		a.reason = "lease regained: no other node took over in the meantime"
+		a.reason = cause.LeaseRegained.Text() + ": no other node took over in the meantime"
 		if t.stopped != "" {
 			a.reason += " (" + t.stopped + ")"
 		}
@@ -180,12 +180,12 @@ func (t takeover) summarize() summary {
 		if heard.NodeID != t.before.id || heard.Term != t.before.term {
 			who += ", which led without owning,"
 		}
-		a.reason = fmt.Sprintf("election: %s was silent for %s", who, (t.took - heard.At).Round(time.Millisecond))
+		a.reason = cause.Election.Text() + fmt.Sprintf(": %s was silent for %s", who, (t.took-heard.At).Round(time.Millisecond))
 	default:
-		a.reason = "election after a restart of " + NameOf(t.state, t.self)
+		a.reason = cause.Election.Text() + " after a restart of " + NameOf(t.state, t.self)
 	}
 	if lost {
-		back := fmt.Sprintf("quorum is back after %s: %s had been unreachable", RoundTime(t.loss.Until-t.loss.Since), ListOf(t.loss.Missing))
+		back := cause.QuorumBack.Text() + fmt.Sprintf(" after %s: %s had been unreachable", RoundTime(t.loss.Until-t.loss.Since), ListOf(t.loss.Missing))
 		a.reason = strings.TrimSuffix(back+"; "+a.reason, "; ")
 	}
 	return a

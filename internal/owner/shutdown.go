@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/policy"
+	"github.com/raftvip/raftvip/internal/policy/cause"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -88,7 +89,7 @@ func (o *Owner) handOverToAny(ctx context.Context, s *state.State) (to string, e
 		}
 	}
 	for {
-		err = o.handOver(ctx, to, o.cfg.Members.Self().Name+" is stopping", false)
+		err = o.handOver(ctx, to, cause.Stop.Text(o.cfg.Members.Self().Name), false)
 		if err == nil || ctx.Err() != nil {
 			return to, err
 		}

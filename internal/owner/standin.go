@@ -6,6 +6,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/policy/cause"
 )
 
 // standIn is the loop's state for a lease from the LAN tie-breaker of a pair. Such a lease needs no
@@ -51,7 +52,7 @@ func outlasted(history []state.Move, group, self string) *state.Move {
 		case m.To == self:
 			return nil
 		default:
-			return &state.Move{Group: group, From: m.To, To: self, Reason: self + " kept serving the addresses while the nodes were apart"}
+			return &state.Move{Group: group, From: m.To, To: self, Reason: cause.KeptServing.Text(self) + " the addresses while the nodes were apart"}
 		}
 	}
 	return nil

@@ -13,16 +13,16 @@ type Harm struct{ Why, Fix string }
 // Unless the owner is barred afterwards, [Step] would undo a harmful move at once.
 func HarmOf(owner, target Node) (_ Harm, harmful bool) {
 	const fixFirst = `fix that first; see "raftvip status"`
-	switch {
-	case target.Coverage.Missing > owner.Coverage.Missing:
+	switch short := target.shortOf(owner); {
+	case short.addresses > 0:
 		return Harm{fmt.Sprintf("%s %s, fewer than %s", target.name(), target.Coverage, owner.name()), fixFirst}, true
-	case len(target.Down) > len(owner.Down):
-		units := target.unitsDown()
+	case short.services > 0:
+		units := target.Failures.Names(Service)
 		if len(units) == 0 { // only the cluster's check URL fails
-			return Harm{target.ServicesDown(), fixFirst}, true
+			return Harm{target.whyDown(), fixFirst}, true
 		}
 		// A restart also helps a service that hangs.
-		return Harm{target.ServicesDown(), "on " + target.name() + ", run: systemctl restart " + strings.Join(units, " ")}, true
+		return Harm{target.whyDown(), "on " + target.name() + ", run: systemctl restart " + strings.Join(units, " ")}, true
 	case target.failsMoreThan(owner) && target.Priority < owner.Priority && !target.HasMasterHook:
 		return Harm{fmt.Sprintf("a check fails on %s (%s)", target.name(), target.Lowered), fixFirst}, true
 	}

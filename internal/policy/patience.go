@@ -26,13 +26,13 @@ const (
 	forgetAfter = 3 * maxLoopPause
 )
 
-// A cause is why [Step] hands over.
-type cause int
+// A motive is why [Step] hands over.
+type motive int
 
 const (
-	unavoidable cause = iota // the leader may not own, or cannot add an address
-	ranksLower               // its service or its weighted check fails
-	preempted                // it works, and another node has a higher priority
+	unavoidable motive = iota // the leader may not own, or cannot add an address
+	ranksLower                // its service or its weighted check fails
+	preempted                 // it works, and another node has a higher priority
 )
 
 // Patience holds back the hand-overs of one node in one group that would not help. Unlike [State], it
@@ -40,7 +40,7 @@ const (
 // dead or faulty owner is replaced at once. The zero value remembers nothing.
 type Patience struct {
 	tookAt time.Duration
-	// failing is the owner's Node.Failing, and failingSince is when that last changed.
+	// failing names the owner's unexpected failures, and failingSince is when that last changed.
 	failing      string
 	failingSince time.Duration
 	// gaveUp counts how often in a row the node gave the group up for the failure gaveUpFor.
@@ -53,13 +53,13 @@ type Patience struct {
 
 // Took notes that this node has become the owner.
 func (p *Patience) Took(now time.Duration, self Node) {
-	p.tookAt, p.failing, p.failingSince = now, self.Failing, now
+	p.tookAt, p.failing, p.failingSince = now, self.Failures.unexpected(), now
 	p.gaveUp = p.GaveUp(now)
 }
 
 // Left notes that this node, as the owner, has carried out a decision to hand over.
 func (p *Patience) Left(now time.Duration, self Node, d Decision) {
-	if d.cause == preempted || self.Drained || p.failing == "" {
+	if d.motive == preempted || self.Drained || p.failing == "" {
 		p.gaveUp = 0
 		return
 	}
@@ -90,8 +90,8 @@ func (p *Patience) GaveUp(now time.Duration) int {
 //  2. If the owner fails again as it did the last time, before it has served, and the target has failed
 //     as the owner too, the move waits for a pause that doubles each time. Any other failure is left at once.
 func (p *Patience) Review(now time.Duration, d Decision, self Node, nodes []Node) Decision {
-	if self.Failing != p.failing {
-		p.failing, p.failingSince = self.Failing, now
+	if failing := self.Failures.unexpected(); failing != p.failing {
+		p.failing, p.failingSince = failing, now
 	}
 	if p.failing == "" && now > p.probationEnds(self) {
 		p.gaveUp = 0
@@ -99,7 +99,7 @@ func (p *Patience) Review(now time.Duration, d Decision, self Node, nodes []Node
 	if p.gaveUp >= loopAfter && d.Loop == "" {
 		d.Loop = p.describeLoop(self)
 	}
-	if !d.Transfer || d.cause == unavoidable {
+	if !d.Transfer || d.motive == unavoidable {
 		return d
 	}
 	if until := p.graceEnds(self, d); now < until {
@@ -107,7 +107,7 @@ func (p *Patience) Review(now time.Duration, d Decision, self Node, nodes []Node
 	}
 	target := nodes[slices.IndexFunc(nodes, func(n Node) bool { return n.ID == d.To })]
 	failsByTakeover := p.relapsed(self) && !p.served(self) && self.mayFailByTakeover()
-	bothFail := d.cause == ranksLower && failsByTakeover && target.GaveUp > 0
+	bothFail := d.motive == ranksLower && failsByTakeover && target.GaveUp > 0
 	// The target's count includes the moves after which it served. The nodes take turns, so it is at most one ahead.
 	pause := doubled(firstLoopPause, p.inVain+min(target.GaveUp, p.inVain+1)-loopAfter)
 	if until := p.failingSince + pause; bothFail && now < until {
@@ -119,12 +119,12 @@ func (p *Patience) Review(now time.Duration, d Decision, self Node, nodes []Node
 
 // mayFailByTakeover reports whether the takeover can have caused the owner's failure. Only a hook can stop
 // a service. Without one, each move away from a dead service serves the clients again.
-func (n Node) mayFailByTakeover() bool { return n.HasMasterHook || len(n.unitsDown()) == 0 }
+func (n Node) mayFailByTakeover() bool { return n.HasMasterHook || len(n.Failures.Names(Service)) == 0 }
 
 // graceEnds returns the time until which a new owner keeps the group.
 func (p *Patience) graceEnds(self Node, d Decision) time.Duration {
 	var recheck time.Duration
-	if d.cause == ranksLower && self.Degraded {
+	if d.motive == ranksLower && self.Degraded {
 		recheck = self.CheckCycle
 	}
 	limit := p.failingSince + maxGrace
@@ -151,9 +151,11 @@ func (p *Patience) relapsed(self Node) bool {
 // served reports whether the owner was known to work for a time after its takeover and its hooks. The move to it
 // has then helped the clients.
 func (p *Patience) served(self Node) bool {
-	unnoticed := self.Unnoticed
-	if self.Degraded {
-		unnoticed = max(unnoticed, self.CheckCycle)
+	var unnoticed time.Duration
+	for _, f := range self.Failures {
+		if unnoticed = max(unnoticed, f.Unnoticed); f.Source == Script {
+			unnoticed = max(unnoticed, self.CheckCycle)
+		}
 	}
 	return p.failingSince-unnoticed >= max(p.tookAt, self.Hooks.Ended)+servedAfter
 }

@@ -51,19 +51,27 @@ func play(count int, describe scene) (moves []time.Duration, loop string) {
 
 func (n *Node) failCheck(when bool) {
 	if when {
-		n.Degraded, n.Priority, n.Penalty, n.Failing = true, n.Priority-20, n.Penalty+20, n.Failing+"script chk"
+		n.Degraded, n.Priority, n.Penalty = true, n.Priority-20, n.Penalty+20
+		n.Failures = append(n.Failures, Failure{Source: Script, Name: "chk", Effect: LowersPriority})
 	}
 }
 
 func (n *Node) failService(when bool) {
 	if when {
-		n.Down, n.Failing = []string{"haproxy"}, n.Failing+"service haproxy"
+		down("haproxy")(n)
+	}
+}
+
+func (n *Node) failURL(when bool) {
+	if when {
+		n.Failures = append(n.Failures, Failure{URL, "http://localhost/", RanksLast, 3 * sec})
 	}
 }
 
 func (n *Node) fault(when bool) {
 	if when {
-		n.Faults, n.Failing = []string{"script alive failed"}, n.Failing+"script alive"
+		n.Faults = []string{"script alive failed"}
+		n.Failures = append(n.Failures, Failure{Source: Script, Name: "alive", Effect: MayNotOwn})
 	}
 }
 
@@ -131,10 +139,7 @@ func TestLoopsBackOff(t *testing.T) {
 	for name, describe := range map[string]scene{
 		"a check fails on each holder": func(n *Node, _, owned time.Duration) { n.failCheck(owned > 0) },
 		"a slow check":                 func(n *Node, _, owned time.Duration) { n.CheckCycle = 3 * sec; n.failCheck(owned > 3*sec) },
-		"a slow URL": func(n *Node, _, owned time.Duration) {
-			n.HasMasterHook, n.Unnoticed = true, 3*sec
-			n.failService(owned > 3*sec)
-		},
+		"a slow URL":                   func(n *Node, _, owned time.Duration) { n.failURL(owned > 3*sec) },
 		"the preferred one, after 3 s": func(n *Node, _, owned time.Duration) { n.failCheck(owned > 3*sec && n.ID == "a") },
 		"only on the preferred holder": func(n *Node, _, owned time.Duration) { n.failCheck(owned > 0 && n.ID == "a") },
 		"a fault of the preferred one": func(n *Node, _, owned time.Duration) { n.fault(owned > 0 && n.ID == "a") },
@@ -213,6 +218,7 @@ func TestHarmOfAPlannedMove(t *testing.T) {
 	}{
 		{"", func(*Node) {}},
 		{"service haproxy is down on b", func(n *Node) { n.failService(true) }},
+		{"check http://localhost/ fails on b", func(n *Node) { n.failURL(true) }},
 		{"b can add 1 of 2 addresses (no link), fewer than a", func(n *Node) { n.Coverage = Coverage{2, 1, "no link"} }},
 		{"a check fails on b (chk)", func(n *Node) { n.failCheck(true); n.Lowered = "chk" }},
 		{"", func(n *Node) { n.failCheck(true); n.HasMasterHook = true }},

@@ -48,12 +48,10 @@ type Node struct {
 	Settling string
 	// Coverage is how many of the group's addresses it has up, or could put up.
 	Coverage Coverage
-	// Down names its tracked services that are down. It may still own, but ranks below the nodes
-	// with fewer of them. JustStarted names a service that has only just started, or is "".
-	Down        []string
+	// Failures are its health signals that fail, in a fixed order.
+	Failures Failures
+	// JustStarted names a service or check that has only just begun to work, or is "".
 	JustStarted string
-	// Unnoticed is how long before they counted as down its services were last seen to work.
-	Unnoticed time.Duration
 	// Degraded: some weighted check of it fails and lowers its priority. It does
 	// not prevent owning. For keepalived's nopreempt to the letter
 	// (nopreempt_strict) the caller leaves this false for the owner.
@@ -64,8 +62,6 @@ type Node struct {
 	Lowered  string
 	// Penalty is what its failing checks take off the priority.
 	Penalty int
-	// Failing names its services and checks that fail, without details, or is "".
-	Failing string
 	// GaveUp counts how often in a row it gave the group up because the same things were failing.
 	GaveUp int
 	// CheckCycle is the longest time that one of its checks needs to change its state.
@@ -118,8 +114,6 @@ func (n Node) name() string {
 // Stopping is the fault that a node reports while its daemon stops.
 const Stopping = "it is stopping"
 
-const inFault = "is in fault: "
-
 // barred returns why the node must not own an address whatever the others do,
 // or "". Such a node gives up its addresses even if nobody else can take them.
 func (n Node) barred() string {
@@ -131,7 +125,7 @@ func (n Node) barred() string {
 	case slices.Contains(n.Faults, Stopping):
 		return "is stopping"
 	case len(n.Faults) > 0:
-		return inFault + strings.Join(n.Faults, ", ")
+		return "is in fault: " + strings.Join(n.Faults, ", ")
 	}
 	return ""
 }
@@ -163,16 +157,6 @@ func Eligible(n Node) (bool, string) {
 // mayReturn reports whether the node is ineligible only for its silence, its log or its pending promotion.
 func (n Node) mayReturn() bool {
 	return n.barred() == "" && (!n.Voter || !n.Connected || n.ReportAge > MaxReportAge || !n.CaughtUp)
-}
-
-// ServicesDown says which of the node's services are down.
-func (n Node) ServicesDown() string {
-	return "service " + strings.Join(n.Down, ", ") + " is down on " + n.name()
-}
-
-// unitsDown is Down without the cluster's check URL.
-func (n Node) unitsDown() []string {
-	return slices.DeleteFunc(slices.Clone(n.Down), func(name string) bool { return strings.Contains(name, "://") })
 }
 
 // waits says that the node's checks have not all given a result.
@@ -211,8 +195,7 @@ func ranked(nodes []Node, owner string) []Node {
 	slices.SortFunc(out, func(a, b Node) int {
 		if c := cmp.Or(
 			emptyFirst(a.Settling, b.Settling),
-			cmp.Compare(a.Coverage.Missing, b.Coverage.Missing),
-			cmp.Compare(len(a.Down), len(b.Down)),
+			a.shortOf(b).order(),
 			emptyFirst(a.Lacks, b.Lacks),
 			cmp.Compare(b.Priority, a.Priority),
 		); c != 0 {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/policy/cause"
 )
 
 // compare decides by priority for a leader that is able to own. candidates are the nodes that can be
@@ -16,12 +18,14 @@ func compare(s *State, now time.Duration, self Node, owning bool, candidates []N
 		if n.Priority <= self.Priority {
 			continue
 		}
-		if n.Coverage.Missing > self.Coverage.Missing {
+		short := n.shortOf(self)
+		if short.addresses > 0 {
 			unable = cmp.Or(unable, "; "+n.name()+" "+n.Coverage.can())
 			continue
 		}
-		if len(n.Down) > len(self.Down) || len(n.Down) > 0 && owning {
-			unable = cmp.Or(unable, "; "+n.ServicesDown())
+		// A move from one dead service to another would only cut what still works.
+		if pointless := owning && len(n.Failures.Down()) > 0; short.services > 0 || pointless {
+			unable = cmp.Or(unable, "; "+n.whyDown())
 			continue
 		}
 		since, known := s.better[n.ID]
@@ -34,15 +38,15 @@ func compare(s *State, now time.Duration, self Node, owning bool, candidates []N
 		if d.Transfer {
 			continue
 		}
-		what := fmt.Sprintf("%s has priority %d, higher than %d of %s", n.name(), n.Priority, self.Priority, self.name())
+		what := cause.Priority.Text(n.name(), fmt.Sprint(n.Priority)) + fmt.Sprintf(" than %d of %s", self.Priority, self.name())
 		if self.Lowered != "" {
 			what += " (" + self.Lowered + ")"
 		}
 		held := holdOn(n, self, owning, now-since)
 		if held.why == "" {
-			d = Decision{Transfer: true, To: n.ID, Reason: what, NextCheck: idleCheck, cause: preempted}
+			d = Decision{Transfer: true, To: n.ID, Reason: what, NextCheck: idleCheck, motive: preempted}
 			if self.failsMoreThan(n) {
-				d.cause = ranksLower
+				d.motive = ranksLower
 			}
 			continue
 		}
@@ -58,8 +62,8 @@ func compare(s *State, now time.Duration, self Node, owning bool, candidates []N
 		d.Reason = waiting
 	case self.Coverage.Missing > 0:
 		d.Reason = fmt.Sprintf("%s %s; no eligible node can add more", self.name(), self.Coverage.asOf(owning))
-	case len(self.Down) > 0:
-		d.Reason = self.ServicesDown() + "; no eligible node has it up"
+	case len(self.Failures.Down()) > 0:
+		d.Reason = self.whyDown() + "; no eligible node has it up"
 	default:
 		d.Reason = fmt.Sprintf("no eligible node is better than %s with priority %d%s", self.name(), self.Priority, unable)
 	}
@@ -80,7 +84,7 @@ func holdOn(n, leader Node, owning bool, betterFor time.Duration) hold {
 	case n.Settling != "" && (owning || leader.Settling == ""):
 		return hold{why: n.Settling}
 	case n.JustStarted != "" && (owning || leader.JustStarted == ""):
-		return hold{why: "its service " + n.JustStarted + " has only just started"}
+		return hold{why: "its " + n.JustStarted + " has only just started"}
 	case n.Lacks != "" && leader.Lacks == "" && healthy:
 		return hold{why: "its file lacks " + n.Lacks}
 	case !owning || leader.failsMoreThan(n):

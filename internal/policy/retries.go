@@ -32,7 +32,7 @@ const (
 
 func fitnessOf(nodes []Node) fitness {
 	for _, n := range nodes {
-		if ok, _ := Eligible(n); n.Self && ok && (n.Coverage.Missing > 0 || len(n.Down) > 0) {
+		if ok, _ := Eligible(n); n.Self && ok && n.shortOf(Node{}).order() > 0 {
 			return servesPart
 		} else if n.Self && ok {
 			return servesAll

@@ -5,8 +5,15 @@ import (
 	"testing"
 )
 
-func down(names ...string) func(*Node) { return func(n *Node) { n.Down = names } }
-func justStarted(n *Node)              { n.JustStarted = "haproxy" }
+func down(names ...string) func(*Node) {
+	return func(n *Node) {
+		for _, name := range names {
+			n.Failures = append(n.Failures, Failure{Source: Service, Name: name, Effect: RanksLast})
+		}
+	}
+}
+
+func justStarted(n *Node) { n.JustStarted = "haproxy" }
 
 func TestServicesRankBeforePriorities(t *testing.T) {
 	for name, tt := range map[string]struct {

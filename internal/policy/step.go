@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/policy/cause"
 )
 
 // Times of the decision that are not configured by anybody.
@@ -58,7 +60,7 @@ type Decision struct {
 	// Loop describes moves that repeat without helping, or is "".
 	Loop string
 
-	cause cause // of a Transfer
+	motive motive // of a Transfer
 }
 
 // Step decides for the leader with the ID owner. owning says whether it owns the
@@ -143,21 +145,22 @@ func Step(s State, now time.Duration, owner string, owning bool, nodes []Node) (
 	candidates = ranked(candidates, owner)
 
 	var d Decision
-	if why := self.barred(); why != "" {
-		s.better = nil
-		d = leave(aboutLeader(self, why), candidates)
+	var ahead shortfall // of the best candidate, if clients can reach it
+	if len(candidates) > 0 && (candidates[0].Settling == "" || !owning) {
+		ahead = candidates[0].shortOf(self)
+	}
+	switch {
+	case self.barred() != "":
+		s.better, d = nil, leave(whyBarred(self), candidates)
 		d.Release = !d.Transfer
-	} else if !self.Ready {
-		s.better = nil
-		d = notReady(self, now-s.since, owning, candidates, nodes)
-	} else if len(candidates) > 0 && candidates[0].Coverage.Missing < self.Coverage.Missing && (candidates[0].Settling == "" || !owning) {
-		s.better = nil
-		d = leave(self.name()+" "+self.Coverage.asOf(owning), candidates)
-	} else if len(candidates) > 0 && candidates[0].Coverage.Missing == self.Coverage.Missing && len(candidates[0].Down) < len(self.Down) && (candidates[0].Settling == "" || !owning) {
-		s.better = nil
-		d = leave(self.ServicesDown(), candidates)
-		d.cause = ranksLower
-	} else {
+	case !self.Ready:
+		s.better, d = nil, notReady(self, now-s.since, owning, candidates, nodes)
+	case ahead.addresses < 0:
+		s.better, d = nil, leave(self.name()+" "+self.Coverage.asOf(owning), candidates)
+	case ahead.order() < 0:
+		s.better, d = nil, leave(self.whyDown(), candidates)
+		d.motive = ranksLower
+	default:
 		d = compare(&s, now, self, owning, candidates)
 	}
 	if awaiting && !d.Transfer {
@@ -169,13 +172,17 @@ func Step(s State, now time.Duration, owner string, owning bool, nodes []Node) (
 	return s, d
 }
 
-// aboutLeader turns the reason of barred into the beginning of a sentence about the
-// leader. It is read on other nodes too, so that it names the leader.
-func aboutLeader(self Node, why string) string {
-	if faults, ok := strings.CutPrefix(why, inFault); ok {
-		return "fault of " + self.name() + ": " + faults
+// whyBarred is barred as the reason of a move. It is read on other nodes too, so it names the leader.
+func whyBarred(self Node) string {
+	switch {
+	case self.Witness:
+		return self.name() + " " + self.barred()
+	case self.Drained:
+		return cause.Drain.Text(self.name())
+	case slices.Contains(self.Faults, Stopping):
+		return cause.Stop.Text(self.name())
 	}
-	return self.name() + " " + why
+	return cause.Fault.Text(self.name()) + ": " + strings.Join(self.Faults, ", ")
 }
 
 // leave hands over to the best candidate, if there is one.

@@ -256,7 +256,7 @@ func TestPreemptDelayCountsFromWhenTheNodeBecameBetter(t *testing.T) {
 }
 
 func TestLeaderThatMustLeaveLooksSoonForASilentNode(t *testing.T) {
-	serviceDown := func(n *Node) { n.Down = []string{"haproxy"} }
+	serviceDown := down("haproxy")
 	for name, tt := range map[string]struct {
 		leader, other Node
 		next          time.Duration

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
@@ -95,13 +96,20 @@ func (srv *Server) drainedText(ctx context.Context, n state.NodeRecord, groups [
 
 // undrainedText returns the message for the operator, which says whether the node is eligible.
 func (srv *Server) undrainedText(n state.NodeRecord, groups []GroupView, where string) string {
+	coming := ""
 	for _, t := range groups {
-		for _, c := range srv.electable(t, srv.defaultRaft()) {
-			c.Drained = false // this node's state may not have the undrain yet
-			if ok, why := policy.Eligible(c); c.ID == n.ID && !ok {
-				return fmt.Sprintf("%s is no longer drained%s, but cannot own addresses yet (%s)", n.Name, where, why)
-			}
+		nodes := srv.electable(t, srv.defaultRaft())
+		i := slices.IndexFunc(nodes, func(c policy.Node) bool { return c.ID == n.ID })
+		if i < 0 {
+			continue
+		}
+		nodes[i].Drained = false // this node's state may not have the undrain yet
+		if ok, why := policy.Eligible(nodes[i]); !ok {
+			return fmt.Sprintf("%s is no longer drained%s, but cannot own addresses yet (%s)", n.Name, where, why)
+		}
+		if note := srv.comingMove(t, nodes[i], nodes); note != "" && len(t.State().Instances) > 0 && !t.Owner.View().Pinned {
+			coming = "; " + note
 		}
 	}
-	return n.Name + " may own addresses again" + where
+	return n.Name + " may own addresses again" + where + coming
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/policy"
+	"github.com/raftvip/raftvip/internal/policy/cause"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/vip"
 )
@@ -172,7 +173,7 @@ func (srv *Server) drillLeg(ctx context.Context, t GroupView, observer state.Nod
 	case <-ctx.Done():
 		return leg, ctx.Err()
 	}
-	_, err := inGroup(ctx, srv, t, api.PathTransfer, api.TransferRequest{Group: t.named(), Node: to, Reason: "drill", Preemptible: home}, srv.transfer)
+	_, err := inGroup(ctx, srv, t, api.PathTransfer, api.TransferRequest{Group: t.named(), Node: to, Reason: cause.Drill.Text(), Preemptible: home}, srv.transfer)
 	s := <-answers
 	if err != nil {
 		return leg, fmt.Errorf("move to %s: %w", to, err)

@@ -1,11 +1,12 @@
 package server
 
 import (
+	"context"
 	"slices"
-	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/server/outage"
 )
 
 // maxHistoryText is the longest text that a request may add to the history.
@@ -19,8 +20,8 @@ func (srv *Server) History() []api.Move {
 	var out []api.Move
 	for _, t := range srv.Daemon.Groups() {
 		out = append(out, historyOf(t)...)
-		for _, o := range srv.outages.unrecorded(t.Name, t.State().Moves, time.Now()) {
-			out = append(out, apiMove(o.entry()))
+		for _, m := range srv.outages.Entries(t.Name, t.State().Moves) {
+			out = append(out, apiMove(m))
 		}
 	}
 	// Each group's entries are already in order. Merge the groups by their leaders' clocks.
@@ -29,6 +30,19 @@ func (srv *Server) History() []api.Move {
 	}
 	inOrder(out)
 	return out
+}
+
+// RecordOutages keeps the history of the services until ctx ends.
+func (srv *Server) RecordOutages(ctx context.Context) {
+	groups := func() (all []outage.Group) {
+		for _, t := range srv.Daemon.Groups() {
+			standing := t.Group.Standing()
+			all = append(all, outage.Group{ID: t.ID, Name: t.Name, State: t.State(), Leading: standing.Leading, StandIn: standing.StandIn, Apply: t.Apply})
+		}
+		return all
+	}
+	problems := func() []api.Problem { return srv.StatusHere().Problems }
+	srv.outages.Record(ctx, outage.Source{Changed: srv.Node.Changed, Cluster: srv.Node.Known, Groups: groups, Reports: srv.Reports.Seen, Problems: problems}, srv.Log)
 }
 
 // historyOf returns the history of a group, with a takeover that a stand-in could not record yet.
@@ -50,7 +64,7 @@ func historyOf(t GroupView) (out []api.Move) {
 func apiMove(m state.Move) api.Move {
 	return api.Move{
 		Seq: m.Seq, At: m.At, Group: m.Group, Term: m.Term, From: m.From, To: m.To, Reason: m.Reason,
-		Gap: m.Gap.Seconds(), GapLeast: m.GapLeast.Seconds(), Loss: m.Loss, Outage: isOutage(m),
+		Gap: m.Gap.Seconds(), GapLeast: m.GapLeast.Seconds(), Loss: m.Loss, Outage: outage.Is(m),
 	}
 }
 

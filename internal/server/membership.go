@@ -16,13 +16,14 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/policy"
+	"github.com/raftvip/raftvip/internal/policy/cause"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // transfer hands a group to a node.
 func (srv *Server) transfer(ctx context.Context, in api.TransferRequest) (api.TransferResult, error) {
 	started := time.Now()
-	r := &owner.Request{Reason: cmp.Or(in.Reason, "requested with raftvip transfer"), Manual: !in.Preemptible}
+	r := &owner.Request{Reason: cmp.Or(in.Reason, cause.Transfer.Text()+" raftvip transfer"), Manual: !in.Preemptible}
 	if len(in.Reason) > maxHistoryText {
 		return api.TransferResult{}, state.Refuse(state.CodeBadRequest, "", "reason: must be at most %d bytes", maxHistoryText)
 	}
@@ -418,7 +419,7 @@ func (srv *Server) LeaveCluster(ctx context.Context, in api.LeaveRequest) (api.D
 			if !t.Group.Standing().Leading {
 				return nil
 			}
-			return t.Owner.Move(ctx, &owner.Request{Reason: self.Name + " leaves the cluster", Leaves: true, Anyone: in.Force})
+			return t.Owner.Move(ctx, &owner.Request{Reason: cause.Leave.Text(self.Name), Leaves: true, Anyone: in.Force})
 		}); err != nil {
 			srv.stay()
 			return api.Done{}, err

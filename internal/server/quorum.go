@@ -14,6 +14,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/owner"
+	"github.com/raftvip/raftvip/internal/server/outage"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/wait"
 )
@@ -270,7 +271,7 @@ func lossMove(s *state.State, group string, in api.LossRequest, own owner.Quorum
 	var before state.Move
 	for _, m := range s.Moves {
 		switch {
-		case m.Group != group, isOutage(m):
+		case m.Group != group, outage.Is(m):
 		case m.Loss:
 			if m.At.After(in.At.Add(-lossSlack)) && m.At.Before(end) {
 				return state.Move{}, nil

@@ -22,6 +22,7 @@ import (
 	"github.com/raftvip/raftvip/internal/node/knock"
 	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/placement"
+	"github.com/raftvip/raftvip/internal/server/outage"
 	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip/guard"
 )
@@ -115,7 +116,7 @@ type Server struct {
 
 	changes  changeWatches
 	asking   leaderLimits
-	outages  outageLog
+	outages  outage.Log
 	changing wait.Mutex // serialises requests that change or may silence the addresses
 	probing  sync.Mutex // one network probe at a time, to bound what a member can request
 	// observing is a semaphore for the running observations.

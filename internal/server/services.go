@@ -20,7 +20,7 @@ import (
 )
 
 func (srv *Server) servicesOf(t GroupView) []string {
-	return service.Ranking(t.State().Instances, srv.File.Config(), srv.Node.Known())
+	return service.Of(t.State().Instances, srv.File.Config(), srv.Node.Known())
 }
 
 // serviceStop says what the stop of a service on this node must wait for.
@@ -40,15 +40,14 @@ func (srv *Server) serviceStop(ctx context.Context, in api.ServiceStopRequest) (
 		if slowMove {
 			srv.Services.Explain(ctx, in.Service) // a restart moves nothing
 		}
-		states := srv.Services.States(names, slowMove)
 		if view := t.Owner.View(); !view.Owning && !t.Group.Standing().Leading {
 			serves := !srv.Services.States([]string{in.Service}, false)[0].Failed()
 			out.Delivering = out.Delivering || serves && srv.awaitsProvider(t, confirmedOrFailed)
 		} else if !view.Postponed {
-			down, _ := health.ServiceStates(states)
+			down := health.GroupReport{Services: srv.Services.Ranking(t.State().Instances)}.Failures().Down()
 			out.Moving = out.Moving || slices.ContainsFunc(srv.electable(t, t.Group), func(n policy.Node) bool {
 				eligible, _ := policy.Eligible(n)
-				return eligible && !n.Self && len(n.Down) < len(down)
+				return eligible && !n.Self && len(n.Failures.Down()) < len(down)
 			})
 		}
 		// Draining begins before the ownership ends, so it is read second.
@@ -80,7 +79,7 @@ func (srv *Server) serviceCaveats(ctx context.Context) (out []doctor.Problem) {
 	for _, t := range srv.Daemon.Groups() {
 		names = append(names, srv.servicesOf(t)...)
 	}
-	for _, name := range slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(names))), api.IsURL) {
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		if why, fix := srv.Services.Caveat(ctx, name); why != "" {
 			out = append(out, doctor.Problem{Seen: "service " + name + ": " + why, Do: fix})
 		}

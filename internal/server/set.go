@@ -32,8 +32,16 @@ func (srv *Server) set(ctx context.Context, in api.SetRequest) (out api.SetResul
 	s := srv.Node.State()
 	after, _ := in.Set.AppliedTo(s.Settings) // the leader has accepted them
 	out.Warnings = append(out.Warnings, settings.CloudWarnings(in.Set, srv.File.Config().Under(after), s.Instances, s.Tiebreak)...)
-	if valueOf(in.Set.Prefer) != "" {
-		out.Warnings = append(out.Warnings, srv.unpinAll(ctx)...)
+	here := *s // the leader has described the settings with its own file
+	here.Settings = after
+	if in.Set.Timeout != nil {
+		here.Heartbeat.Configured = 0 // this node may not have applied the new one yet
+	}
+	out.Settings = srv.settingsView(&here).Named(in.Set)
+	if name := valueOf(in.Set.Prefer); name != "" {
+		notes, warnings := srv.foreseePreference(name, trials)
+		out.Settings[0].Notes = append(out.Settings[0].Notes, notes...)
+		out.Warnings = slices.Concat(out.Warnings, warnings, srv.unpinAll(ctx))
 	}
 	return out, nil
 }
@@ -72,7 +80,7 @@ func (srv *Server) commitSet(ctx context.Context, in api.SetRequest) (api.SetRes
 		return api.SetResult{}, err
 	}
 	after := srv.Node.State().Settings
-	return api.SetResult{Settings: settings.Named(in.Set, after), Changed: after != before.Settings}, nil
+	return api.SetResult{Settings: srv.settingsView(srv.Node.State()).Named(in.Set), Changed: after != before.Settings}, nil
 }
 
 func valueOf(setting *string) string {

@@ -9,7 +9,6 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/connections"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/node/settings"
@@ -25,10 +24,15 @@ func (srv *Server) settingsRoutes(node, control *http.ServeMux) {
 
 // settingsHere describes the cluster's configuration as it applies to this node. It needs no leader.
 func (srv *Server) settingsHere(context.Context, struct{}) (api.Settings, error) {
-	s, file := srv.Node.Known(), srv.File.Config()
-	if !s.Founded() {
+	v := srv.settingsView(srv.Node.Known())
+	if !v.State.Founded() {
 		return api.Settings{}, srv.noLeader()
 	}
+	return api.Settings{Settings: v.InForce(), Addresses: addressSources(v), Services: serviceSources(v.State, v.Tracked)}, nil
+}
+
+func (srv *Server) settingsView(s *state.State) settings.View {
+	file := srv.File.Config()
 	groups := make(map[string][]state.Instance)
 	for _, in := range s.Instances {
 		groups[in.Group] = append(groups[in.Group], in)
@@ -37,19 +41,19 @@ func (srv *Server) settingsHere(context.Context, struct{}) (api.Settings, error)
 	for name, instances := range groups {
 		tracked[name] = service.Of(instances, file, s)
 	}
-	return api.Settings{Settings: settings.InForce(s, file), Addresses: addressSources(s, file, tracked), Services: serviceSources(s, tracked)}, nil
+	return settings.View{State: s, File: file, Tracked: tracked}
 }
 
-// addressSources describes the cluster's addresses. tracked has the services of each group.
-func addressSources(s *state.State, file *config.Config, tracked map[string][]string) (out []api.Setting) {
-	filed := file.InstancesByName()
-	for _, in := range s.Instances {
+// addressSources describes the cluster's addresses.
+func addressSources(v settings.View) (out []api.Setting) {
+	filed, drains := v.File.InstancesByName(), v.Drains()
+	for _, in := range v.State.Instances {
 		own := cmp.Or(filed[in.Name], &config.Instance{})
-		notes := []string{"instance " + in.Name, "does not drain"}
-		if d := connections.DrainTime(own, s.Settings, tracked[in.Group]); d > 0 {
-			notes[1] = "drains for " + display.Duration(d)
-		}
 		for _, a := range in.Addresses {
+			notes := []string{"instance " + in.Name, "does not drain"}
+			if d := drains[a.Prefix].Is; d > 0 {
+				notes[1] = "drains for " + display.Duration(d)
+			}
 			value := a.Prefix.String()
 			if a.Dev != "" {
 				value += "@" + a.Dev

@@ -34,6 +34,8 @@ type trial struct {
 	// Conflicts and KeepsTimeout are about the node's file.
 	Conflicts    []string `json:"conflicts,omitempty"`
 	KeepsTimeout bool     `json:"keeps_timeout,omitempty"`
+	// Raised has the IDs of the groups in which the preference would raise its priority.
+	Raised []string `json:"raised,omitempty"`
 
 	node state.NodeRecord
 	// unasked says why the node gave no answer, or is "".
@@ -62,7 +64,9 @@ func (srv *Server) tryHere(ctx context.Context, c state.SetCommand) (t trial, _ 
 	file := srv.File.Config()
 	t.Conflicts, t.KeepsTimeout = settings.Conflicts(c, file, srv.Node.Self().Name), settings.KeepsTimeout(c, file)
 	t.Check, t.Require = service.TryURLs(ctx, srv.Services.Manager, asked)
-	if err := srv.tryPage(settings.PageAddress(srv.Node.Known().Settings, file), settings.PageAddress(asked, file)); err != nil {
+	now, next := settings.Node{Cluster: srv.Node.Known().Settings, File: file}, settings.Node{Cluster: asked, File: file}
+	t.Raised = srv.raisedIn(next)
+	if err := srv.tryPage(now.Page().Is, next.Page().Is); err != nil {
 		t.Page = err.Error()
 	}
 	if err := srv.tryCloud(ctx, asked.Cloud, srv.Node.Known().Instances); err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/raftvip/raftvip/internal/node/snapshot"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/policy"
+	"github.com/raftvip/raftvip/internal/policy/cause"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/vip"
 )
@@ -171,7 +172,7 @@ func (l *lead) stop() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), stopWithin)
 	defer cancel()
-	if err := l.Move(ctx, &owner.Request{Reason: l.node.Self().Name + " is stopping", Anyone: true}); err != nil {
+	if err := l.Move(ctx, &owner.Request{Reason: cause.Stop.Text(l.node.Self().Name), Anyone: true}); err != nil {
 		l.log.Warn("stopping without a hand-over: the other nodes elect a leader after the heartbeat timeout", "group", l.id, "error", err)
 	}
 }

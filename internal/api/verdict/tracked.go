@@ -58,7 +58,7 @@ func (j *judge) judgeService(g api.Group, node string, s api.Service) {
 		fix = fmt.Sprintf("on %s, end any debugger, and run: systemctl thaw %s; systemctl kill --signal CONT %[2]s", node, s.Name)
 	case s.Cause == api.ServiceCrashed: // "start" does nothing if the unit has stayed active
 		text, fix = text+": it crashed", "on "+node+", run: systemctl restart "+s.Name
-	case s.Cause == api.ServiceShutDown, s.Cause == api.ServiceStarting: // no command helps
+	case s.Cause == api.ServiceShutDown, s.Cause == api.ServiceStarting, s.Cause == api.ServiceRestarted: // no command helps
 		text, fix = text+": it "+s.Cause.Phrase(), ""
 	case s.Cause != "":
 		text += ": it " + s.Cause.Phrase()

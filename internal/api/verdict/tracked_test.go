@@ -27,3 +27,11 @@ func TestClosedPortIsAnOutageUnlessTheKnockerIsInDoubt(t *testing.T) {
 		}
 	}
 }
+
+func TestRestartingServiceGetsNoHint(t *testing.T) {
+	j := judge{Status: &api.Status{}}
+	j.judgeService(api.Group{}, "lb1", api.Service{Name: "haproxy", State: api.ServiceDown, Cause: api.ServiceRestarted})
+	if len(j.List) != 1 || j.List[0].Fix != "" {
+		t.Errorf("the problems are %+v", j.List)
+	}
+}

@@ -104,6 +104,9 @@ func (p *parser) file(name string, data []byte) {
 	base := len(p.open)
 
 	data = bytes.TrimPrefix(data, []byte("\xef\xbb\xbf"))
+	if classicMac := !bytes.Contains(bytes.TrimRight(data, "\r\n"), []byte("\n")); classicMac {
+		data = bytes.ReplaceAll(data, []byte("\r"), []byte("\n"))
+	}
 	lines := bytes.Split(data, []byte("\n"))
 	nul := false
 	for i := 0; i < len(lines) && !p.halted; i++ {

@@ -289,3 +289,14 @@ func FuzzParse(f *testing.F) {
 		check(tree.Nodes, 0)
 	})
 }
+
+func TestAllLineEndsGiveTheSameTree(t *testing.T) {
+	const file = "# a comment\nraft {\n node_id lb1\n}\n"
+	want, _ := syntax.ParseBytes("f", []byte(file), syntax.Options{})
+	for _, end := range []string{"\r\n", "\r"} {
+		got, list := syntax.ParseBytes("f", []byte(strings.ReplaceAll(file, "\n", end)), syntax.Options{})
+		if len(list) > 0 || len(got.Nodes) != 1 || dump(got.Nodes, "") != dump(want.Nodes, "") {
+			t.Errorf("%q: %s%s", end, dump(got.Nodes, ""), problems(list))
+		}
+	}
+}

@@ -12,7 +12,6 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/node/health"
-	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/node/settings"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/policy"
@@ -40,17 +39,17 @@ func (a *advice) report() check.Report {
 		}
 		r = r.Requiring(term, names)
 	}
-	if settings.Prefers(a.Node.Known().Settings, a.Node.Self().Name, a.file.Config(), instances) {
+	if a.settings().Preferred(a.Node.Self().Name, instances).Is {
 		return r.Preferring()
 	}
 	return r
 }
 
-func (a *advice) services() []api.Service {
-	instances, file := a.members.State().Instances, a.file.Config()
-	names := service.Ranking(instances, file, a.Node.Known())
-	return a.Services.States(names, len(names) > 0 && file.MovesSlowly(instances))
+func (s *Set) settings() settings.Node {
+	return settings.Node{Cluster: s.Node.Known().Settings, File: s.file.Config()}
 }
+
+func (a *advice) services() []api.Service { return a.Services.Ranking(a.members.State().Instances) }
 
 // ownReport is this node's health report, with one part for each group.
 type ownReport struct {

@@ -37,14 +37,15 @@ func (s *Set) Addresses(group string) (all []connections.Address) {
 		return nil
 	}
 	filed, instances := s.file.Config().InstancesByName(), make(map[netip.Addr]*config.Instance)
-	index := s.file.Config().Index()
+	index, delivery := s.file.Config().Index(), make(map[netip.Addr]config.Delivery)
 	for _, in := range t.State().Instances {
 		own := filed[in.Name]
 		if own == nil {
 			own = &config.Instance{}
 		}
 		for _, a := range in.Addresses {
-			switch ip := a.Prefix.Addr(); index.Delivery(in.Name, ip, a.Dev) {
+			ip := a.Prefix.Addr()
+			switch delivery[ip] = index.Delivery(in.Name, ip, a.Dev); delivery[ip] {
 			case config.ByProvider: // its connections work until the provider has moved it
 			case config.ByCloud:
 				announced := *own // the announcer may come from the cluster, and rules out draining
@@ -62,7 +63,7 @@ func (s *Set) Addresses(group string) (all []connections.Address) {
 			direct := s.file.Config().DirectServicesOf(a.Addr())
 			all = append(all, connections.Address{
 				Address: a.Address, Up: a.Up(), Borrowed: a.State == vip.StateBorrowed, Instance: in,
-				Drain: connections.DrainTime(in, cluster.Settings, services), ClusterDrains: cluster.Settings.Drain > 0, Direct: direct,
+				Drain: s.settings().Drain(in, delivery[a.Addr()], services).Is, ClusterDrains: cluster.Settings.Drain > 0, Direct: direct,
 			})
 		}
 	}

@@ -14,7 +14,7 @@ import (
 func (a *advice) failsBeside(member string) bool {
 	own, other := health.GroupReport{Check: a.report(), Services: a.services()}, a.here()[member].GroupReport
 	for i, s := range own.Services {
-		if !api.IsURL(s.Name) && a.Services.Exited(s.Name) {
+		if !s.IsCheck() && a.Services.Exited(s.Name) {
 			own.Services[i].Cause = api.ServiceCrashed
 		}
 	}
@@ -44,7 +44,7 @@ func (s *Set) Outlook(group string) (o connections.Outlook) {
 	o.OtherServes = slices.ContainsFunc(t.advice.Candidates(t.State(), func(string) bool { return true }, false), func(n policy.Node) bool {
 		n.Ready = true // an owner serves on while its checks start anew after a reload
 		eligible, _ := policy.Eligible(n)
-		return eligible && !n.Self && len(n.Down) <= o.Down
+		return eligible && !n.Self && len(n.Failures.Down()) <= o.Down
 	})
 	return o
 }

@@ -103,7 +103,7 @@ func (r report) content() []string {
 		facts = append(facts, "group "+g.Name)
 	}
 	for _, s := range r.status.Nodes[0].Services {
-		if !api.IsURL(s.Name) { // see requireSettings
+		if !s.IsCheck() { // see requireSettings
 			facts = append(facts, "service "+s.Name)
 		}
 	}

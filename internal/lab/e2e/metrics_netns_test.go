@@ -116,28 +116,7 @@ func TestPrometheusRulesFollowMoves(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
 	c := newObserved(t, setup{serial: true}, "")
 	lb1, lb2, lb3, client := c.Nodes[0], c.Nodes[1], c.Nodes[2], c.Lab.Client(0)
-	config := fmt.Sprintf("global: {scrape_interval: 1s, evaluation_interval: 1s}\nrule_files: [%q]\nscrape_configs:\n- job_name: lb\n  static_configs:\n",
-		get[string](t)(filepath.Abs("../../../deploy/monitoring/alerts.yml")))
-	for _, n := range c.Nodes {
-		config += fmt.Sprintf("  - {targets: [%q], labels: {instance: %s}}\n", listenerOf(n), n.Name)
-	}
-	get[*netlab.Proc](t)(client.Start(netlab.Cmd{Args: []string{
-		"prometheus", "--config.file", get[string](t)(lb1.WriteFile("prometheus.yml", config)),
-		"--storage.tsdb.path", filepath.Join(c.Lab.Dir(), "tsdb"), "--web.listen-address", "127.0.0.1:9090",
-	}}))
-	holds := func(queries ...string) {
-		t.Helper()
-		for _, q := range queries {
-			netlab.MustWait(t, 90*time.Second, q, func() error {
-				body, err := httpGet(client, "127.0.0.1:9090/api/v1/query?query="+url.QueryEscape(q), http.StatusOK)
-				var answer struct{ Data struct{ Result []any } }
-				if err == nil && (json.Unmarshal([]byte(body), &answer) != nil || len(answer.Data.Result) == 0) {
-					err = fmt.Errorf("no series: %s", body)
-				}
-				return err
-			})
-		}
-	}
+	holds := startPrometheus(t, c)
 	holds(
 		`count(raftvip_build_info) == 3`, `sum(raftvip_group_owner) == 1`, `raftvip_guard_info`,
 		`raftvip_group_lease_remaining_seconds{instance="lb1"} > 0 < 2`,
@@ -176,4 +155,53 @@ func TestPrometheusRulesFollowMoves(t *testing.T) {
 		`raftvip_move_gap_seconds_count{kind="failure"} > 0`, `sum(promhttp_metric_handler_errors_total) == 0`,
 		`ALERTS{alertname="RaftvipNotScraped",instance="lb1"}`, `ALERTS{alertname="RaftvipQuorumNearlyLost"}`,
 	)
+}
+
+func TestAlertsOfTheDefaultPair(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
+	p := newPair(t, pairSetup{gateway: true})
+	p.form("lan")
+	run(t, p.a, "set", "--status-page", ":7356")
+	holds := startPrometheus(t, p.Cluster)
+	holds(`count(raftvip_build_info) == 2`)
+
+	run(t, p.a, "set", "--force", "--check", "tcp://127.0.0.1:1")
+	holds(`ALERTS{alertname="RaftvipOutage",severity="critical"}`)
+	run(t, p.a, "set", "--check", "off")
+	p.settled("lan", p.a)
+
+	must(t, p.a.Kill())
+	p.serves(p.b)
+	holds(
+		`increase(raftvip_group_takeovers_total{reason="stand-in"}[5m]) > 0`, `increase(raftvip_move_gap_seconds_count{kind="failure"}[5m]) > 0`,
+		`sum(raftvip_group_takeovers_total{reason="other"}) == 0`,
+		`ALERTS{alertname="RaftvipNotScraped"}`, `absent(ALERTS{alertname=~"RaftvipOutage|RaftvipNoOwner|RaftvipNoLeader"})`,
+	)
+}
+
+// startPrometheus scrapes a cluster, with the shipped rules. holds waits until each query has a result.
+func startPrometheus(t *testing.T, c *Cluster) (holds func(queries ...string)) {
+	client := c.Lab.Client(0)
+	config := fmt.Sprintf("global: {scrape_interval: 1s, evaluation_interval: 1s}\nrule_files: [%q]\nscrape_configs:\n- job_name: lb\n  static_configs:\n",
+		get[string](t)(filepath.Abs("../../../deploy/monitoring/alerts.yml")))
+	for _, n := range c.Nodes {
+		config += fmt.Sprintf("  - {targets: [%q], labels: {instance: %s}}\n", listenerOf(n), n.Name)
+	}
+	get[*netlab.Proc](t)(client.Start(netlab.Cmd{Args: []string{
+		"prometheus", "--config.file", get[string](t)(c.Nodes[0].WriteFile("prometheus.yml", config)),
+		"--storage.tsdb.path", filepath.Join(c.Lab.Dir(), "tsdb"), "--web.listen-address", "127.0.0.1:9090",
+	}}))
+	return func(queries ...string) {
+		t.Helper()
+		for _, q := range queries {
+			netlab.MustWait(t, 90*time.Second, q, func() error {
+				body, err := httpGet(client, "127.0.0.1:9090/api/v1/query?query="+url.QueryEscape(q), http.StatusOK)
+				var answer struct{ Data struct{ Result []any } }
+				if err == nil && (json.Unmarshal([]byte(body), &answer) != nil || len(answer.Data.Result) == 0) {
+					err = fmt.Errorf("no series: %s", body)
+				}
+				return err
+			})
+		}
+	}
 }

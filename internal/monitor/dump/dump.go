@@ -13,6 +13,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/hook"
 	"github.com/raftvip/raftvip/internal/sys/atomicfile"
+	"github.com/raftvip/raftvip/vrrpcompat"
 )
 
 // Default paths, which are keepalived's.
@@ -163,19 +164,19 @@ func (in Instance) stats() stats {
 	s := stats{Became: in.Transition.Became, Left: in.Transition.Left}
 	if v := in.VRRP; v != nil {
 		s.Received, s.Sent = v.Received, v.Sent
-		for reason, n := range v.Dropped {
-			switch {
-			case strings.Contains(reason, "length"):
+		for _, reason := range vrrpcompat.Drops() {
+			switch n := v.Dropped[reason.String()]; reason {
+			case vrrpcompat.DropLength:
 				s.LengthErrors += n
-			case strings.Contains(reason, "interval"):
+			case vrrpcompat.DropInterval:
 				s.IntervalErrors += n
-			case strings.Contains(reason, "ttl"):
+			case vrrpcompat.DropTTL, vrrpcompat.DropPeerTTL:
 				s.TTLErrors += n
-			case strings.Contains(reason, "type"):
+			case vrrpcompat.DropType:
 				s.TypeErrors += n
-			case strings.Contains(reason, "address"):
+			case vrrpcompat.DropAddressList:
 				s.ListErrors += n
-			case strings.Contains(reason, "auth"):
+			case vrrpcompat.DropAuthType, vrrpcompat.DropAuthData, vrrpcompat.DropUnsigned, vrrpcompat.DropHMAC:
 				s.AuthFailures += n
 			}
 		}

@@ -106,3 +106,10 @@ func TestWriteFollowsNoLink(t *testing.T) {
 		t.Errorf("%q", b)
 	}
 }
+
+func TestEachDropIsCountedByItsName(t *testing.T) {
+	s := Instance{VRRP: &api.VirtualRouter{Dropped: map[string]uint64{"auth_type": 1, "type": 2, "address_owner": 4, "address_list": 8}}}.stats()
+	if s.AuthFailures != 1 || s.TypeErrors != 2 || s.ListErrors != 8 {
+		t.Errorf("the counters are %+v", s)
+	}
+}

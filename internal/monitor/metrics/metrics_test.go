@@ -12,6 +12,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/monitor/logqueue"
+	"github.com/raftvip/raftvip/internal/policy/cause"
 )
 
 func scrape(t *testing.T, s Source) string {
@@ -113,8 +114,8 @@ func TestMoveReasonGivesTheMetricsLabels(t *testing.T) {
 		"a is stopping":            "stop planned",
 		"what an API client wrote": "other planned",
 	} {
-		if c := causeOf(api.Move{Reason: text}); c.reason+" "+c.kind != want {
-			t.Errorf("%q: %s %s, want %s", text, c.reason, c.kind, want)
+		if c := cause.Of(text); c.Label()+" "+string(c.Kind()) != want {
+			t.Errorf("%q: %s %s, want %s", text, c.Label(), c.Kind(), want)
 		}
 	}
 }

@@ -1,48 +1,14 @@
 package metrics
 
 import (
-	"regexp"
 	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/policy/cause"
 )
-
-// A cause is a class of moves. The history has their reasons as sentences (internal/owner and
-// internal/policy write them), which as a label would have no bound.
-type cause struct {
-	reason string
-	// kind is "planned" where the last owner gave the addresses up, else "failure".
-	kind string
-	text *regexp.Regexp
-}
-
-// causes are tried in order; the last one takes everything.
-var causes = []cause{
-	{"first", "planned", regexp.MustCompile(`^first owner`)},
-	{"election", "failure", regexp.MustCompile(`^(election|handed over by \S+ which led without owning)`)},
-	{"quorum", "failure", regexp.MustCompile(`^quorum is back`)},
-	{"regained", "failure", regexp.MustCompile(`^(owns again|lease regained)`)},
-	{"fault", "planned", regexp.MustCompile(`^fault of `)},
-	{"service", "planned", regexp.MustCompile(`^service .* is down on`)},
-	{"priority", "planned", regexp.MustCompile(`^\S+ has priority \d+, higher`)},
-	{"transfer", "planned", regexp.MustCompile(`^requested with`)},
-	{"drill", "planned", regexp.MustCompile(`^drill`)},
-	{"drain", "planned", regexp.MustCompile(`^\S+ is drained`)},
-	{"stop", "planned", regexp.MustCompile(`^\S+ (is stopping|leaves the cluster)`)},
-	{"other", "planned", regexp.MustCompile(``)},
-}
-
-func causeOf(m api.Move) (c cause) {
-	for _, c = range causes {
-		if c.text.MatchString(m.Reason) {
-			break
-		}
-	}
-	return c
-}
 
 // moves counts the entries of the history as they appear.
 type moves struct {
@@ -77,10 +43,10 @@ func (c *moves) collect(out chan<- prometheus.Metric, put putter, history func()
 		if m.Seq <= c.seen[m.Group] || m.Loss || m.To == "" || m.At.Before(started) {
 			continue
 		}
-		cause := causeOf(m)
-		c.takeovers.WithLabelValues(m.Group, cause.reason).Inc()
+		why := cause.Of(m.Reason)
+		c.takeovers.WithLabelValues(m.Group, why.Label()).Inc()
 		if m.Gap > 0 {
-			c.gaps.WithLabelValues(m.Group, cause.kind).Observe(m.Gap)
+			c.gaps.WithLabelValues(m.Group, string(why.Kind())).Observe(m.Gap)
 		}
 	}
 	for group := range c.seen {
@@ -93,9 +59,9 @@ func (c *moves) collect(out chan<- prometheus.Metric, put putter, history func()
 	for group, seq := range newest {
 		put(groupMoves, float64(seq), group)
 		// increase() misses the first move unless its series was there before, with 0.
-		for _, cause := range causes {
-			c.takeovers.WithLabelValues(group, cause.reason)
-			c.gaps.WithLabelValues(group, cause.kind)
+		for _, why := range cause.All() {
+			c.takeovers.WithLabelValues(group, why.Label())
+			c.gaps.WithLabelValues(group, string(why.Kind()))
 		}
 	}
 	c.takeovers.Collect(out)

@@ -10,6 +10,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/node/settings"
 	"github.com/raftvip/raftvip/internal/placement"
 )
 
@@ -92,7 +93,7 @@ func (f *File) settle() {
 
 // differs reports whether a configuration would change the cluster.
 func differs(s *state.State, c *config.Config) bool {
-	overridesSet := s.Settings.Timeout != 0 && placement.HeartbeatOf(c) != 0
+	overridesSet := settings.Node{Cluster: s.Settings, File: c}.OverridesTimeout()
 	return overridesSet || len(placement.Released(s.Instances, c)) > 0 ||
 		len(placement.Difference(s.Instances, placement.InstancesIn(c, s.Instances), s.Heartbeat.Configured, placement.HeartbeatOf(c))) > 0
 }

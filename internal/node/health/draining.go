@@ -5,7 +5,7 @@ import (
 	"syscall"
 
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/check"
+	"github.com/raftvip/raftvip/internal/policy"
 )
 
 // Connections never drain on a node that has failed. A failure that the other node shares does not count, because a
@@ -14,8 +14,11 @@ import (
 // FailsBeside reports whether a service, the URL, a script or a process fails on this node and not on another.
 // A tracked file is left out, because operators use it as a switch for maintenance.
 func (h GroupReport) FailsBeside(other GroupReport) bool {
-	theirs := other.failingChecks()
-	return len(h.failedBeside(other)) > 0 || slices.ContainsFunc(h.failingChecks(), func(name string) bool { return !slices.Contains(theirs, name) })
+	theirs := other.Failures()
+	return len(h.failedBeside(other)) > 0 || slices.ContainsFunc(h.Failures(), func(f policy.Failure) bool {
+		isCheck := f.Source == policy.Script || f.Source == policy.Process
+		return isCheck && !slices.Contains(theirs.Names(f.Source), f.Name)
+	})
 }
 
 // FailureAfterMove says which service or URL has failed on a previous owner, or returns "". A script may fail just
@@ -30,22 +33,11 @@ func (h GroupReport) FailureAfterMove(owner GroupReport) string {
 }
 
 func (h GroupReport) failedBeside(other GroupReport) (failed []api.Service) {
-	theirs, _ := ServiceStates(other.Services)
+	theirs := other.Failures().Down()
 	for _, s := range h.Services {
-		if s.Failed() && !slices.Contains(theirs, s.Name) {
+		if f := failureOfService(s); s.Failed() && !slices.Contains(theirs.Names(f.Source), f.Name) {
 			failed = append(failed, s)
 		}
 	}
 	return failed
-}
-
-func (h GroupReport) failingChecks() (names []string) {
-	for _, in := range h.Check.Instances {
-		for _, t := range in.Terms {
-			if t.Failing() && (t.Kind == check.KindScript || t.Kind == check.KindProcess) {
-				names = append(names, t.Kind+" "+t.Name)
-			}
-		}
-	}
-	return names
 }

@@ -1,42 +1,76 @@
 package health
 
 import (
+	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/policy"
 )
 
-// failing returns Failing and Penalty of a policy.Node. down are its services that are down.
-func failing(r check.Report, down []string) (names string, penalty int) {
-	var all []string
-	for _, name := range down {
-		all = append(all, "service "+name)
+// On the wire, the check URL is one of the services and the required URL is a term of each instance, because
+// older members read them there. This file gives all signals one shape.
+
+// Failures returns the signals that fail in a report, each once.
+func (h GroupReport) Failures() (all policy.Failures) {
+	for _, s := range h.Services {
+		if s.State == api.ServiceDown {
+			all = append(all, failureOfService(s))
+		}
 	}
-	for _, in := range r.Instances {
-		penalty += in.Healthy() - in.Effective
+	for _, in := range h.Check.Instances {
 		for _, t := range in.Terms {
-			// A move does not take a link down, and a check that selects the owner fails by design.
-			if t.Failing() && t.Kind != check.KindInterface && !t.SelectsOwner {
-				all = append(all, t.Kind+" "+t.Name)
+			if t.Failing() {
+				all = append(all, failureOfTerm(t))
 			}
 		}
 	}
-	slices.Sort(all)
-	return doctor.Clean(strings.Join(first(slices.Compact(all), keptDetails), ", ")), penalty
+	slices.SortFunc(all, func(a, b policy.Failure) int {
+		return cmp.Or(cmp.Compare(a.Source, b.Source), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Effect, b.Effect))
+	})
+	return slices.Compact(all)
 }
 
-// unnoticed returns Unnoticed of a policy.Node. systemd reports a failure at once. One that took time to confirm was
-// found by a poll, and may have begun just after the poll before.
-func unnoticed(all []api.Service) (longest time.Duration) {
-	const poll = time.Second
-	for _, s := range all {
-		if s.State == api.ServiceDown && s.Unnoticed > 0 {
-			longest = max(longest, poll+time.Duration(s.Unnoticed*float64(time.Second)))
-		}
+func failureOfService(s api.Service) policy.Failure {
+	f := policy.Failure{Source: policy.Service, Name: doctor.Clean(s.Name), Effect: policy.RanksLast}
+	if s.IsCheck() {
+		f.Source = policy.URL
 	}
-	return longest
+	// systemd reports a failure at once. One that took time to confirm was found by a poll, and may have begun
+	// just after the poll before.
+	if poll := time.Second; s.Unnoticed > 0 {
+		f.Unnoticed = poll + time.Duration(s.Unnoticed*float64(time.Second))
+	}
+	return f
+}
+
+// failureOfTerm relies on the kinds of terms being the words of the sources.
+func failureOfTerm(t check.Term) policy.Failure {
+	f := policy.Failure{Source: policy.Source(doctor.Clean(t.Kind)), Name: doctor.Clean(t.Name), Effect: policy.MayNotOwn}
+	switch {
+	case t.SelectsOwner:
+		f.Effect = policy.Unselected
+	case t.Weight != 0:
+		f.Effect = policy.LowersPriority
+	}
+	return f
+}
+
+// penalty returns what the failing checks take off the priority.
+func (h GroupReport) penalty() (sum int) {
+	for _, in := range h.Check.Instances {
+		sum += in.Healthy() - in.Effective
+	}
+	return sum
+}
+
+// justStarted names a service or check that is new, or returns "".
+func (h GroupReport) justStarted() string {
+	if i := slices.IndexFunc(h.Services, func(s api.Service) bool { return s.State == api.ServiceNew }); i >= 0 {
+		return failureOfService(h.Services[i]).String()
+	}
+	return ""
 }

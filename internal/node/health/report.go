@@ -227,9 +227,7 @@ func Candidates(s *state.State, group, self string, reports map[string]Seen, vot
 			MasterDown: cmp.Or(h.Duties.MasterDown, defaultMasterDown), CheckCycle: h.Duties.CheckCycle,
 			Hooks: h.Hooks, HasMasterHook: h.Duties.MasterHook, GaveUp: h.GaveUp, Lacks: LackOf(s, id, reports).String(),
 		}
-		p.Down, p.JustStarted = ServiceStates(h.Services)
-		p.Unnoticed = unnoticed(h.Services)
-		p.Failing, p.Penalty = failing(h.Check, p.Down)
+		p.Failures, p.Penalty, p.JustStarted = h.Failures(), h.penalty(), h.justStarted()
 		p.Settling = doctor.Clean(h.Settling)
 		if h.Coverage != nil {
 			p.Coverage = *h.Coverage
@@ -241,19 +239,6 @@ func Candidates(s *state.State, group, self string, reports map[string]Seen, vot
 	}
 	slices.SortFunc(nodes, func(a, b policy.Node) int { return cmp.Compare(a.ID, b.ID) })
 	return nodes
-}
-
-// ServiceStates returns the services that are down, and one that is new.
-func ServiceStates(all []api.Service) (down []string, justStarted string) {
-	for _, s := range all {
-		switch s.State {
-		case api.ServiceDown:
-			down = append(down, doctor.Clean(s.Name))
-		case api.ServiceNew:
-			justStarted = doctor.Clean(s.Name)
-		}
-	}
-	return down, justStarted
 }
 
 // tieOf breaks ties between equally good nodes. The default group, which may be the only group,

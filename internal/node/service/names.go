@@ -28,15 +28,6 @@ func Of(instances []state.Instance, file *config.Config, cluster *state.State) (
 	return slices.Compact(names)
 }
 
-// Ranking returns all that ranks a node last while it is down: the services, and the URL of the cluster's check.
-func Ranking(instances []state.Instance, file *config.Config, cluster *state.State) []string {
-	names := Of(instances, file, cluster)
-	if url := cluster.Settings.Check; url != "" && len(instances) > 0 {
-		return append(slices.Clip(names), url)
-	}
-	return names
-}
-
 // A File has the configuration in force.
 type File interface{ Config() *config.Config }
 

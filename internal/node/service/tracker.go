@@ -87,7 +87,21 @@ func New(c Config) *Tracker {
 // Notify tells the Tracker that the file or the cluster may have changed.
 func (t *Tracker) Notify() { t.woken.Notify() }
 
-// States returns the states of what Ranking has named. The caller asks at least once a second, so a service
+// Ranking returns all that ranks this node last for some instances while it is down: the services, and the cluster's check.
+func (t *Tracker) Ranking(instances []state.Instance) []api.Service {
+	if t == nil || len(instances) == 0 {
+		return nil
+	}
+	file, cluster := t.File.Config(), t.Cluster.Known()
+	names := Of(instances, file, cluster)
+	all := t.States(names, len(names) > 0 && file.MovesSlowly(instances))
+	if url := cluster.Settings.Check; url != "" {
+		all = append(all, describe(t.checked.stateOf(url).Service, time.Now()))
+	}
+	return all
+}
+
+// States returns the states of some services. The caller asks at least once a second, so a service
 // ceases to be new without a timer. With slowMove, a move takes longer than a restart, so a service counts as new during one.
 func (t *Tracker) States(names []string, slowMove bool) (out []api.Service) {
 	if t == nil || len(names) == 0 {
@@ -96,10 +110,6 @@ func (t *Tracker) States(names []string, slowMove bool) (out []api.Service) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, name := range names {
-		if api.IsURL(name) {
-			out = append(out, describe(t.checked.stateOf(name).Service, time.Now()))
-			continue
-		}
 		s := t.getLocked(name)
 		shown := describe(s.shown, time.Now())
 		if slowMove && s.returnsSoon(time.Now()) {

@@ -1,24 +1,106 @@
 package settings
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"net"
+	"net/netip"
+	"slices"
+	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 )
 
-func (f Flag) describe(s state.Settings) api.Setting {
-	value := f.text(s)
-	if value == "" {
-		return api.Setting{Name: f.Name, Value: f.unset, Source: "default"}
-	}
-	out := api.Setting{Name: f.Name, Value: value, Source: "raftvip set"}
-	if f.effect != nil {
-		out.Notes = []string{f.effect(value)}
+// A View is a cluster as one node sees it.
+type View struct {
+	State *state.State
+	File  *config.Config
+	// Tracked has the services of each group.
+	Tracked map[string][]string
+}
+
+func (v View) node() Node { return Node{v.State.Settings, v.File} }
+
+// InForce describes all settings.
+func (v View) InForce() (out []api.Setting) {
+	for _, f := range Flags {
+		out = append(out, f.describe(v))
 	}
 	return out
+}
+
+// Named describes the settings that a command names.
+func (v View) Named(c state.SetCommand) []api.Setting {
+	out := []api.Setting{}
+	for _, f := range Flags {
+		if f.named(c) {
+			out = append(out, f.describe(v))
+		}
+	}
+	return out
+}
+
+func (f Flag) describe(v View) api.Setting {
+	var notes []string
+	set := f.text(v.State.Settings)
+	value := resolve(config.Pos{}, "", set, "")
+	if f.resolved != nil {
+		value = f.resolved(v)
+	} else if line := f.overriddenBy(v.File); line != "" && set != "" {
+		notes = append(notes, "this node's file wins: it has "+line)
+	}
+	shown := cmp.Or(value.Is, f.unset)
+	if set != "" && set != shown {
+		notes = append(notes, bySet+" has "+set)
+	}
+	if f.effect != nil && value.Is != "" {
+		notes = append(notes, f.effect(value.Is))
+	}
+	return api.Setting{Name: f.Name, Value: shown, Source: value.Source, Notes: notes}
+}
+
+func (v View) page() Value[string] { return v.node().Page() }
+
+func (v View) knock() Value[string] {
+	value := v.node().NoKnock()
+	return Value[string]{knockText(state.Settings{NoKnock: value.Is}), value.Source}
+}
+
+// timeout also finds that of another node's file, because all nodes share one.
+func (v View) timeout() Value[string] {
+	value, shared := v.node().Timeout(), v.State.Heartbeat.Configured
+	if foreign := shared != 0 && shared != v.File.Raft.HeartbeatTimeout; foreign && value.Source != bySet {
+		return Value[string]{timeText(shared), "a node's file"}
+	}
+	return Value[string]{timeText(value.Is), value.Source}
+}
+
+// Drains returns the time for draining of each address.
+func (v View) Drains() map[netip.Prefix]Value[time.Duration] {
+	all, filed, index := make(map[netip.Prefix]Value[time.Duration]), v.File.InstancesByName(), v.File.Under(v.State.Settings).Index()
+	for _, in := range v.State.Instances {
+		for _, a := range in.Addresses {
+			all[a.Prefix] = v.node().Drain(cmp.Or(filed[in.Name], &config.Instance{}), index.Delivery(in.Name, a.Prefix.Addr(), a.Dev), v.Tracked[in.Group])
+		}
+	}
+	return all
+}
+
+// drain returns the longest time of any address.
+func (v View) drain() Value[string] {
+	all := slices.SortedFunc(maps.Values(v.Drains()), func(a, b Value[time.Duration]) int {
+		return cmp.Or(cmp.Compare(b.Is, a.Is), cmp.Compare(a.Source, b.Source))
+	})
+	if len(all) == 0 {
+		all = append(all, v.node().Drain(&config.Instance{}, config.ByARP, v.State.Services))
+	}
+	if all[0].Is != all[len(all)-1].Is {
+		all[0].Source += ", not for all addresses"
+	}
+	return Value[string]{timeText(all[0].Is), all[0].Source}
 }
 
 func pageAudience(address string) string {
@@ -26,36 +108,8 @@ func pageAudience(address string) string {
 	if host == "" || net.ParseIP(host).IsUnspecified() {
 		return fmt.Sprintf("anyone who reaches port %s of a node or of a virtual address can read it, without a password", port)
 	}
+	if ip := net.ParseIP(host); host != "localhost" && !ip.IsLoopback() { // only a file can have that
+		return fmt.Sprintf("anyone who reaches %s can read it, without a password", address)
+	}
 	return fmt.Sprintf("only the users of each node can read it, at http://%s/", address)
-}
-
-// Named describes the settings that a command names.
-func Named(c state.SetCommand, s state.Settings) []api.Setting {
-	out := []api.Setting{}
-	for _, f := range Flags {
-		if f.named(c) {
-			out = append(out, f.describe(s))
-		}
-	}
-	return out
-}
-
-// InForce describes all settings for a node with this file.
-func InForce(s *state.State, file *config.Config) (out []api.Setting) {
-	for _, f := range Flags {
-		one := f.describe(s.Settings)
-		if f.Name == timeout.Name && timeoutIsFiled(s, file) {
-			one.Value, one.Source = timeText(s.Heartbeat.Configured), "a node's file"
-		}
-		if line := f.overriddenBy(file); line != "" {
-			one.Notes = []string{"this node's file wins: it has " + line}
-		}
-		out = append(out, one)
-	}
-	return out
-}
-
-func timeoutIsFiled(s *state.State, file *config.Config) bool {
-	fixed := file.Raft.HeartbeatFixed || s.Heartbeat.Configured != file.Raft.HeartbeatTimeout
-	return fixed && s.Settings.Timeout == 0
 }

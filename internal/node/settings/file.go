@@ -1,9 +1,7 @@
 package settings
 
 import (
-	"cmp"
 	"fmt"
-	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/config"
@@ -16,17 +14,12 @@ func (f Flag) overriddenBy(file *config.Config) string {
 			return fmt.Sprintf("%s at %s", keyword, pos)
 		}
 		for _, in := range file.Instances {
-			if pos, ok := writtenIn(file, in.Name, keyword); ok && in.Shared() {
+			if pos := (Node{File: file}).lineOf(in.Name, keyword); pos.Line > 0 && in.Shared() {
 				return fmt.Sprintf("%s of instance %s at %s", keyword, in.Name, pos)
 			}
 		}
 	}
 	return ""
-}
-
-func writtenIn(file *config.Config, instance, keyword string) (config.Pos, bool) {
-	pos, ok := file.Written["vrrp_instance "+instance+"/"+keyword]
-	return pos, ok
 }
 
 // Conflicts returns a warning for each part of a command that a node's file overrides or does not suit.
@@ -48,30 +41,5 @@ func Conflicts(c state.SetCommand, file *config.Config, node string) (warnings [
 // KeepsTimeout reports whether a file asks for another timeout than the command. All nodes share one timeout, so
 // such a file wins for the whole cluster.
 func KeepsTimeout(c state.SetCommand, file *config.Config) bool {
-	if c.Timeout == nil || timeout.overriddenBy(file) == "" {
-		return false
-	}
-	var filed time.Duration
-	if file.Raft.HeartbeatFixed {
-		filed = file.Raft.HeartbeatTimeout
-	}
-	return filed != *c.Timeout
-}
-
-// Prefers reports whether the cluster's preference counts for a node in a group with these instances.
-func Prefers(cluster state.Settings, node string, file *config.Config, instances []state.Instance) bool {
-	if cluster.Prefer != node {
-		return false
-	}
-	for _, in := range instances {
-		if _, ok := writtenIn(file, in.Name, "priority"); ok {
-			return false
-		}
-	}
-	return true
-}
-
-// PageAddress returns where a node serves the status page, or "".
-func PageAddress(cluster state.Settings, file *config.Config) string {
-	return cmp.Or(file.Raft.MetricsListen, cluster.StatusPage)
+	return c.Timeout != nil && Node{state.Settings{Timeout: *c.Timeout}, file}.Timeout().Is != *c.Timeout
 }

@@ -1,5 +1,5 @@
-// Package settings translates the cluster's settings to and from the words of "raftvip set", and says where a
-// node's file wins over them. It is pure.
+// Package settings translates the cluster's settings to and from the words of "raftvip set", and resolves
+// them with a node's file. It is pure.
 package settings
 
 import (
@@ -35,6 +35,8 @@ type Flag struct {
 	// text returns "" if the setting is not set. unset is the value that then applies, if it has a name.
 	text  func(state.Settings) string
 	unset string
+	// resolved, if not nil, replaces text where more than the cluster decides the value.
+	resolved func(View) Value[string]
 	// effect, if not nil, explains a value.
 	effect func(value string) string
 }
@@ -49,7 +51,7 @@ var Flags = []Flag{{
 	Name: "drain", Usage: "let connections finish for this `TIME` after a planned move, or off", keywords: []string{"drain_connections"},
 	read:  readDrain,
 	named: func(c state.SetCommand) bool { return c.Drain != nil },
-	text:  drainText,
+	text:  drainText, resolved: View.drain, unset: off,
 }, {
 	Name: "check", Usage: "prefer a node on which this `URL` of the loopback passes", unset: off,
 	read:  func(c *state.SetCommand, text string) error { c.Check = unlessOff(text); return nil },
@@ -64,13 +66,13 @@ var Flags = []Flag{{
 	Name: "knock", Usage: "whether the nodes test each other's service ports; `STATE` is on or off", keywords: []string{"knock"}, unset: "on",
 	read:  readKnock,
 	named: func(c state.SetCommand) bool { return c.NoKnock != nil },
-	text:  knockText,
+	text:  knockText, resolved: View.knock,
 }, {
 	Name: "status-page", Usage: "serve the status page and the metrics at `HOST:PORT`", keywords: []string{"metrics_listen"}, unset: off,
 	read:   func(c *state.SetCommand, text string) error { c.StatusPage = unlessOff(text); return nil },
 	named:  func(c state.SetCommand) bool { return c.StatusPage != nil },
 	text:   func(s state.Settings) string { return s.StatusPage },
-	effect: pageAudience,
+	effect: pageAudience, resolved: View.page,
 }, timeout, {
 	Name: "cloud", Usage: "move the addresses through the API of this `PROVIDER`, such as aws or \"aws route TABLE\"", keywords: []string{"announce"}, unset: off,
 	read:  readCloud,
@@ -85,7 +87,7 @@ var timeout = Flag{
 	Name: "timeout", Usage: "`TIME` after which a silent owner counts as failed, or auto", keywords: []string{"heartbeat_timeout"}, unset: auto,
 	read:  readTimeout,
 	named: func(c state.SetCommand) bool { return c.Timeout != nil },
-	text:  func(s state.Settings) string { return timeText(s.Timeout) },
+	text:  func(s state.Settings) string { return timeText(s.Timeout) }, resolved: View.timeout,
 }
 
 // Parse adds the flag's value to a command.

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/testutil"
 )
 
@@ -27,8 +28,8 @@ func TestEachValueIsShownAsTypedAndCanBeUnset(t *testing.T) {
 			next, err := c.AppliedTo(s)
 			testutil.Must(t, err)
 			s = next
-			if f.text(s) != text || len(Named(c, s)) != 1 {
-				t.Errorf("--%s=%s gives %+v", f.Name, text, Named(c, s))
+			if named := (View{State: &state.State{Settings: s}, File: config.Default("lb1")}).Named(c); f.text(s) != text || len(named) != 1 {
+				t.Errorf("--%s=%s gives %+v", f.Name, text, named)
 			}
 		}
 	}

@@ -1,7 +1,9 @@
-package server
+// Package outage adds to the history what happened to the services. Each node watches, and the leader writes.
+package outage
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
@@ -9,8 +11,10 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/verdict"
+	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/node/knock"
+	"github.com/raftvip/raftvip/internal/policy/cause"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -21,23 +25,42 @@ const (
 	explainWithin, recordWithin = 30 * time.Second, 5 * time.Second
 )
 
-// An outageRecorder adds to the history what happened to the services. Each node watches, and the leader writes.
-type outageRecorder struct {
-	*Server
+// A Group is an ownership group as this node sees it now.
+type Group struct {
+	ID, Name string
+	State    *state.State
+	// Leading and StandIn are as in group.Standing.
+	Leading, StandIn bool
+	Apply            func(context.Context, state.Command) error
+}
+
+// A Source is what this node knows about its cluster.
+type Source struct {
+	Changed  func() <-chan struct{}
+	Cluster  func() *state.State
+	Groups   func() []Group
+	Reports  func() map[string]health.Seen
+	Problems func() []api.Problem
+}
+
+type recorder struct {
+	Source
+	outages *Log
+	log     *slog.Logger
 	// failing is when each group was last seen in an outage that still lasts.
 	failing map[string]time.Time
 	// explained is the sequence number of each group's last move whose cause is known.
 	explained map[string]uint64
 }
 
-// RecordOutages keeps the history of the services until ctx ends.
-func (srv *Server) RecordOutages(ctx context.Context) {
-	r := outageRecorder{Server: srv, explained: make(map[string]uint64)}
+// Record keeps the history of the services until ctx ends.
+func (l *Log) Record(ctx context.Context, from Source, log *slog.Logger) {
+	r := recorder{Source: from, outages: l, log: log, explained: make(map[string]uint64)}
 	for ctx.Err() == nil {
-		changed, reports := srv.Node.Changed(), srv.Reports.Seen()
+		changed, reports := r.Changed(), r.Reports()
 		var again <-chan time.Time
 		r.observe(reports)
-		for _, t := range srv.Daemon.Groups() {
+		for _, t := range r.Groups() {
 			r.explainMove(ctx, t, reports)
 			if pending := r.record(ctx, t); pending {
 				again = time.After(time.Second)
@@ -54,13 +77,13 @@ func (srv *Server) RecordOutages(ctx context.Context) {
 }
 
 // observe notes the outages that the status shows.
-func (r *outageRecorder) observe(reports map[string]health.Seen) {
+func (r *recorder) observe(reports map[string]health.Seen) {
 	before, now := r.failing, time.Now()
 	r.failing = make(map[string]time.Time)
 	if !anyTrouble(reports) {
 		return
 	}
-	for _, p := range r.StatusHere().Problems {
+	for _, p := range r.Problems() {
 		for _, group := range p.Groups {
 			if _, noted := r.failing[group]; noted || !verdict.ServiceOutage(p) {
 				continue
@@ -91,21 +114,21 @@ func anyTrouble(reports map[string]health.Seen) bool {
 }
 
 // explainMove adds the cause to a move away from a service. The move itself does not wait until that is known.
-func (r *outageRecorder) explainMove(ctx context.Context, t GroupView, reports map[string]health.Seen) {
-	m, _ := t.State().LastMove(t.Name)
-	names, _, byService := strings.Cut(m.Reason, " is down on "+m.From)
-	if !byService || r.explained[t.ID] == m.Seq || time.Since(m.At) > explainWithin {
+func (r *recorder) explainMove(ctx context.Context, t Group, reports map[string]health.Seen) {
+	m, _ := t.State.LastMove(t.Name)
+	if !cause.Of(m.Reason).ByService() || r.explained[t.ID] == m.Seq || time.Since(m.At) > explainWithin {
 		return
 	}
-	from, _ := r.Node.Known().NodeByName(m.From)
+	from, _ := r.Cluster().NodeByName(m.From)
 	var causes []string
-	for _, s := range cleanServices(reports[from.ID].In(t.ID).Services) {
-		if s.Cause == "" || !strings.Contains(names, s.Name) {
+	for _, s := range reports[from.ID].In(t.ID).Services {
+		if s.Cause == "" || !strings.Contains(m.Reason, s.Name) {
 			continue
 		}
-		causes, r.explained[t.ID] = append(causes, s.WhatHappened()), m.Seq
+		happened := doctor.Clean(s.WhatHappened())
+		causes, r.explained[t.ID] = append(causes, happened), m.Seq
 		began := m.At.Add(-time.Duration(s.Unnoticed * float64(time.Second)))
-		r.outages.add(outage{group: t.Name, node: m.From, reason: "on the owner " + m.From + ", " + s.WhatHappened(), from: began, until: m.At})
+		r.outages.add(outage{group: t.Name, node: m.From, reason: "on the owner " + m.From + ", " + happened, from: began, until: m.At})
 	}
 	if note := strings.Join(causes, ", "); !strings.Contains(m.Reason, note) {
 		r.write(ctx, t, state.Command{Note: &state.NoteCommand{Group: t.Name, To: m.To, Note: note}})
@@ -113,25 +136,25 @@ func (r *outageRecorder) explainMove(ctx context.Context, t GroupView, reports m
 }
 
 // record writes the outages that are over, and reports whether this node has to come back to any.
-func (r *outageRecorder) record(ctx context.Context, t GroupView) (pending bool) {
-	all := r.outages.unrecorded(t.Name, t.State().Moves, time.Now())
+func (r *recorder) record(ctx context.Context, t Group) (pending bool) {
+	all := r.outages.unrecorded(t.Name, t.State.Moves, time.Now())
 	for _, o := range all {
 		if o.over(time.Now()) {
 			r.write(ctx, t, state.Command{Move: new(o.entry())})
 		}
 	}
-	return len(all) > 0 && t.Group.Standing().Leading
+	return len(all) > 0 && t.Leading
 }
 
 // write changes the history, if this node leads.
-func (r *outageRecorder) write(ctx context.Context, t GroupView, c state.Command) {
-	if standing := t.Group.Standing(); !standing.Leading || standing.StandIn {
+func (r *recorder) write(ctx context.Context, t Group, c state.Command) {
+	if !t.Leading || t.StandIn {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, recordWithin)
 	defer cancel()
 	c.At = time.Now()
 	if err := t.Apply(ctx, c); err != nil {
-		r.Log.Debug("cannot record what happened to a service", "group", t.Name, "error", err)
+		r.log.Debug("cannot record what happened to a service", "group", t.Name, "error", err)
 	}
 }

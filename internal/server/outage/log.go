@@ -1,29 +1,29 @@
-package server
+package outage
 
 import (
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/policy/cause"
 )
 
 const (
-	// outagePrefix begins the reason of a service's outage in the history. Like a loss of quorum, the entry has
-	// Loss set, so that older members store it and take it for no change of the owner.
-	outagePrefix = "outage: "
 	// shortestOutage leaves out the moment between a failure and the move that it causes.
 	shortestOutage = 500 * time.Millisecond
-	// outagesApart is the pause that separates two outages. A crash loop is then one entry.
-	outagesApart = 10 * time.Second
-	// outageSlack is the difference up to which two nodes have seen the same outage.
+	// outageSlack is the difference up to which two nodes have seen the same outage. A longer pause separates two
+	// outages, so a crash loop is one entry.
 	outageSlack = 3 * time.Second
+	// recordAfter is how long an outage must be over. A closed port is found only seconds after it has closed.
+	recordAfter = 10 * time.Second
 	// maxUnrecorded limits the outages that a node keeps while the history cannot be written.
 	maxUnrecorded = 64
 )
 
-func isOutage(m state.Move) bool { return m.Loss && strings.HasPrefix(m.Reason, outagePrefix) }
+// Is reports whether an entry of the history is an outage. Like a loss of quorum, it has Loss set, so that older
+// members store it and take it for no change of the owner.
+func Is(m state.Move) bool { return m.Loss && cause.Of(m.Reason) == cause.Outage }
 
 // An outage is a period in which the owner of a group did not serve its clients.
 type outage struct {
@@ -35,27 +35,27 @@ type outage struct {
 
 func (o outage) entry() state.Move {
 	length := o.until.Sub(o.from)
-	return state.Move{Group: o.group, From: o.node, At: o.from.Round(0), Loss: true, Reason: outagePrefix + o.reason, Gap: length, GapLeast: length - o.served}
+	return state.Move{Group: o.group, From: o.node, At: o.from.Round(0), Loss: true, Reason: cause.Outage.Text() + o.reason, Gap: length, GapLeast: length - o.served}
 }
 
 func (o outage) recordedIn(history []state.Move) bool {
 	return slices.ContainsFunc(history, func(m state.Move) bool {
-		return isOutage(m) && m.From == o.node && m.At.Before(o.from.Add(outageSlack)) && m.At.Add(m.Gap+outageSlack).After(o.until)
+		return Is(m) && m.From == o.node && m.At.Before(o.from.Add(outageSlack)) && m.At.Add(m.Gap+outageSlack).After(o.until)
 	})
 }
 
-// An outageLog has the outages that this node has seen, until the history has them.
-type outageLog struct {
+// A Log has the outages that this node has seen, until the history has them.
+type Log struct {
 	mu  sync.Mutex
 	all []outage
 }
 
 // add notes an outage, or extends a recent one of the same node.
-func (l *outageLog) add(next outage) {
+func (l *Log) add(next outage) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	i := slices.IndexFunc(l.all, func(o outage) bool {
-		return o.group == next.group && o.node == next.node && next.from.Sub(o.until) < outagesApart
+		return o.group == next.group && o.node == next.node && o.goesOnAt(next.from)
 	})
 	if i < 0 {
 		l.all = append(l.all[max(len(l.all)+1-maxUnrecorded, 0):], next)
@@ -74,11 +74,26 @@ func (l *outageLog) add(next outage) {
 	}
 }
 
+// goesOnAt reports whether a failure at a time belongs to this outage. A moment that was no outage by itself
+// must not become the beginning of a later one.
+func (o outage) goesOnAt(at time.Time) bool {
+	pause := at.Sub(o.until)
+	return pause <= shortestOutage || pause <= outageSlack && o.notable()
+}
+
 func (o outage) notable() bool           { return o.until.Sub(o.from)-o.served >= shortestOutage }
-func (o outage) over(now time.Time) bool { return now.Sub(o.until) >= outagesApart }
+func (o outage) over(now time.Time) bool { return now.Sub(o.until) >= recordAfter }
+
+// Entries returns the outages that a group's history lacks so far.
+func (l *Log) Entries(group string, history []state.Move) (entries []state.Move) {
+	for _, o := range l.unrecorded(group, history, time.Now()) {
+		entries = append(entries, o.entry())
+	}
+	return entries
+}
 
 // unrecorded returns the outages that a group's history lacks, and forgets the others once they are over.
-func (l *outageLog) unrecorded(group string, history []state.Move, now time.Time) []outage {
+func (l *Log) unrecorded(group string, history []state.Move, now time.Time) []outage {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	needless := func(o outage) bool { return !o.notable() || o.recordedIn(history) }

@@ -1,6 +1,7 @@
-package server
+package outage
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -9,7 +10,7 @@ import (
 
 func TestCrashLoopIsOneOutageAndIsRecordedOnce(t *testing.T) {
 	at := func(ms int64) time.Time { return time.UnixMilli(ms) }
-	var log outageLog
+	var log Log
 	for _, period := range [][2]int64{{0, 1000}, {4000, 5000}, {8000, 9000}, {60000, 60020}} {
 		log.add(outage{group: "web", node: "lb1", from: at(period[0]), until: at(period[1])})
 	}
@@ -20,5 +21,19 @@ func TestCrashLoopIsOneOutageAndIsRecordedOnce(t *testing.T) {
 	byAnotherNode := outage{group: "web", node: "lb1", from: at(700), until: at(8800)}.entry()
 	if left := log.unrecorded("web", []state.Move{byAnotherNode}, at(99000)); len(left)+len(log.all) > 0 {
 		t.Errorf("%+v would be recorded again", log.all)
+	}
+}
+
+func TestRepeatedOutagesKeepTheirOwnBeginnings(t *testing.T) {
+	var log Log
+	for _, period := range [][2]int64{{0, 20}, {2000, 3000}, {8000, 9000}, {14000, 15000}} {
+		log.add(outage{group: "web", node: "lb1", from: time.UnixMilli(period[0]), until: time.UnixMilli(period[1])})
+	}
+	var began []int64
+	for _, m := range log.Entries("web", nil) {
+		began = append(began, m.At.UnixMilli())
+	}
+	if want := []int64{2000, 8000, 14000}; !slices.Equal(began, want) {
+		t.Errorf("the outages began at %v, want %v", began, want)
 	}
 }

@@ -1,0 +1,37 @@
+package health
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/check"
+	"github.com/raftvip/raftvip/internal/policy"
+)
+
+func TestEachSignalBecomesOneFailure(t *testing.T) {
+	in := check.InstanceReport{Terms: []check.Term{
+		{Kind: check.KindScript, Name: "passes", Known: true, OK: true},
+		{Kind: check.KindScript, Name: "s", Known: true, Weight: -20},
+		{Kind: check.KindProcess, Name: "p", Known: true},
+		{Kind: check.KindFile, Name: "f", Known: true},
+		{Kind: check.KindInterface, Name: "eth1", Known: true},
+		{Kind: check.KindURL, Name: "http://localhost/primary", Known: true, SelectsOwner: true},
+	}}
+	got := GroupReport{Check: check.Report{Instances: []check.InstanceReport{in, in}}, Services: []api.Service{
+		{Name: "nginx", State: api.ServiceNew}, {Name: "haproxy", State: api.ServiceDown}, {Name: "http://localhost/", State: api.ServiceDown, Unnoticed: 2},
+	}}.Failures()
+	want := policy.Failures{
+		{Source: policy.URL, Name: "http://localhost/", Effect: policy.RanksLast, Unnoticed: 3 * time.Second},
+		{Source: policy.URL, Name: "http://localhost/primary", Effect: policy.Unselected},
+		{Source: policy.File, Name: "f", Effect: policy.MayNotOwn},
+		{Source: policy.Link, Name: "eth1", Effect: policy.MayNotOwn},
+		{Source: policy.Process, Name: "p", Effect: policy.MayNotOwn},
+		{Source: policy.Script, Name: "s", Effect: policy.LowersPriority},
+		{Source: policy.Service, Name: "haproxy", Effect: policy.RanksLast},
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %#v, want %#v", got, want)
+	}
+}

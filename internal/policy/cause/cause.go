@@ -1,0 +1,123 @@
+// Package cause writes and classifies the reasons in the history. It is pure.
+//
+// A history stores only text, which nodes of other versions read and write too. The first words of a reason are
+// therefore its type, and must never change. Any text may follow them.
+package cause
+
+import (
+	"regexp"
+	"strings"
+)
+
+// A Cause is why the history has an entry.
+type Cause int
+
+// The causes.
+const (
+	Other Cause = iota
+	First
+	Election
+	// Relayed is a hand-over by a node that won an election and did not own.
+	Relayed
+	StandIn
+	QuorumBack
+	OwnsAgain
+	LeaseRegained
+	// KeptServing is the entry of an owner beside which its peer had stood in.
+	KeptServing
+	Fault
+	ServiceDown
+	CheckFails
+	Priority
+	Transfer
+	Drill
+	Drain
+	Stop
+	Leave
+	// Outage is no move: the owner's service did not serve.
+	Outage
+)
+
+// A Kind says whether the last owner gave the addresses up.
+type Kind string
+
+// The kinds, as the metrics name them.
+const (
+	Planned Kind = "planned"
+	Failure Kind = "failure"
+)
+
+// In a wording, <word> stands for a name or a number, and <text> for a list of names.
+var table = [...]struct {
+	wording, label string
+	kind           Kind
+}{
+	Other:         {"", "other", Planned},
+	First:         {"first owner", "first", Planned},
+	Election:      {"election", "election", Failure},
+	Relayed:       {"handed over by <word>, which led without owning", "election", Failure},
+	StandIn:       {"stand-in", "stand-in", Failure},
+	QuorumBack:    {"quorum is back", "quorum", Failure},
+	OwnsAgain:     {"owns again", "regained", Failure},
+	LeaseRegained: {"lease regained", "regained", Failure},
+	KeptServing:   {"<word> kept serving", "regained", Failure},
+	Fault:         {"fault of <word>", "fault", Planned},
+	ServiceDown:   {"service <text> is down on <word>", "service", Planned},
+	CheckFails:    {"check <word> fails on <word>", "service", Planned},
+	Priority:      {"<word> has priority <word>, higher", "priority", Planned},
+	Transfer:      {"requested with", "transfer", Planned},
+	Drill:         {"drill", "drill", Planned},
+	Drain:         {"<word> is drained", "drain", Planned},
+	Stop:          {"<word> is stopping", "stop", Planned},
+	Leave:         {"<word> leaves the cluster", "stop", Planned},
+	Outage:        {"outage: ", "other", Planned},
+}
+
+var placeholder = regexp.MustCompile(`<word>|<text>`)
+
+var patterns = func() (all [len(table)]*regexp.Regexp) {
+	holes := strings.NewReplacer("<word>", `\S+`, "<text>", `.+`)
+	for c, row := range table {
+		all[c] = regexp.MustCompile("^" + holes.Replace(regexp.QuoteMeta(row.wording)))
+	}
+	return all
+}()
+
+// All returns every cause.
+func All() (all []Cause) {
+	for c := range table {
+		all = append(all, Cause(c))
+	}
+	return all
+}
+
+// Text returns the first words of a reason, with the values in the order of the wording.
+func (c Cause) Text(values ...string) (text string) {
+	for i, part := range placeholder.Split(table[c].wording, -1) {
+		if text += part; i < len(values) {
+			text += values[i]
+		}
+	}
+	return text
+}
+
+// Of returns the cause of a reason that any version has written. The longest match counts, because a node may be
+// named like a cause.
+func Of(reason string) (found Cause) {
+	longest := 0
+	for c, pattern := range patterns {
+		if length := len(pattern.FindString(reason)); length > longest {
+			found, longest = Cause(c), length
+		}
+	}
+	return found
+}
+
+// Label returns the cause's value in the metrics. Similar causes share one.
+func (c Cause) Label() string { return table[c].label }
+
+// Kind returns the kind of a move with this cause.
+func (c Cause) Kind() Kind { return table[c].kind }
+
+// ByService reports whether a service or the cluster's check has caused the move.
+func (c Cause) ByService() bool { return c == ServiceDown || c == CheckFails }

@@ -1,0 +1,35 @@
+package cause
+
+import (
+	"slices"
+	"testing"
+)
+
+func TestEveryCauseSurvivesItsText(t *testing.T) {
+	for _, c := range All() {
+		for _, name := range []string{"lb1", "drill-2", "election", "stand-in.example"} {
+			values := slices.Repeat([]string{name}, len(placeholder.FindAllString(table[c].wording, -1)))
+			for _, rest := range []string{"", ": lb2 is drained; service x is down on lb2"} {
+				if text := c.Text(values...) + rest; c != Other && Of(text) != c {
+					t.Errorf("%q has the cause %d, want %d", text, Of(text), c)
+				}
+			}
+		}
+	}
+}
+
+func TestReasonsOfEarlierReleasesKeepTheirMeaning(t *testing.T) {
+	for text, want := range map[string]Cause{
+		"stand-in: the peer was silent, and did not answer for the addresses": StandIn,
+		"lb1 kept serving the addresses while the nodes were apart":           KeptServing,
+		"service haproxy, http://127.0.0.1/ is down on lb1; the best":         ServiceDown,
+		"quorum is back after 3s: lb2 had been unreachable; election":         QuorumBack,
+		"election: lb2 was not heard for 300ms":                               Election,
+		"outage: service haproxy is down on the owner lb1":                    Outage,
+		"kernel upgrade, ticket 7":                                            Other,
+	} {
+		if got := Of(text); got != want {
+			t.Errorf("%q has the cause %d, want %d", text, got, want)
+		}
+	}
+}
