@@ -57,6 +57,8 @@ type Config struct {
 	Peers func() map[string][]api.Announcer
 	// Apart reports whether a group misses its peer under tiebreak cloud.
 	Apart func(group string) bool
+	// Useless reports whether this node could serve no client of a group.
+	Useless func(group string) bool
 	// OpenCloud replaces the program raftvip-cloud in a simulation.
 	OpenCloud func(message.Cloud) Driver
 }

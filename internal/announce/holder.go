@@ -30,8 +30,13 @@ func (t *task) followHolder(self string, peers map[string][]api.Announcer) {
 	case elsewhere && last.Node == self:
 		*last = api.Confirmed{Seq: last.Seq + 1}
 	}
-	_, peerHolds := peers[last.Node]
-	t.holds, t.onlyPeerHolds = last.Node == self, peerHolds && len(peers) == 1
+	_, t.peerHolds = peers[last.Node]
+	t.holds, t.onlyPeerHolds = last.Node == self, t.peerHolds && len(peers) == 1
+}
+
+// leavesWithHolder reports whether this node would serve nobody, while the holder may still answer without its daemon.
+func (a *Announcers) leavesWithHolder(t *task) bool {
+	return t.byProvider && t.peerHolds && a.Useless != nil && a.Useless(t.group)
 }
 
 // excuses reports whether a failure of the API is no reason to prefer another node.

@@ -27,11 +27,11 @@ type task struct {
 	flight    preflight
 	report    api.Announcer
 	turn      turn
-	// holds: this node is the last confirmed holder. onlyPeerHolds: the only other node is.
-	holds, onlyPeerHolds bool
-	failed               message.Error                     // of the last failed ensure request
-	errors               map[string]uint64                 // by class
-	warnings             struct{ preflight, other string } // of the last answers
+	// holds: this node is the last confirmed holder. peerHolds: another is. onlyPeerHolds: the only other node is.
+	holds, peerHolds, onlyPeerHolds bool
+	failed                          message.Error                     // of the last failed ensure request
+	errors                          map[string]uint64                 // by class
+	warnings                        struct{ preflight, other string } // of the last answers
 	// noted is the last epoch whose move duration was added to the history.
 	// unnoted is the duration of a stand-in's move, in seconds, until then.
 	noted     uint64
@@ -84,6 +84,9 @@ func (a *Announcers) step(t *task, now time.Duration) time.Duration {
 	}
 	if t.turn.onlyLooks(t.schedule.epoch != 0) && t.schedule.next != message.Release {
 		return a.look(t, now)
+	}
+	if t.schedule.next == message.Ensure && a.leavesWithHolder(t) {
+		return pollInterval
 	}
 	var verb message.Verb
 	if t.schedule, verb = t.schedule.due(now); verb != "" {

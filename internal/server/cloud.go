@@ -35,7 +35,8 @@ func (srv *Server) awaitsProvider(t GroupView, ended func(api.Announcer) bool) b
 	reports, standing := srv.Reports.Seen(), t.Group.Standing()
 	mayOwn := func(n policy.Node) bool {
 		eligible, _ := policy.Eligible(n)
-		return eligible && (n.ID == standing.LeaderID || standing.LeaderID == "" && !n.Self)
+		next := n.ID == standing.LeaderID || standing.LeaderID == "" && !n.Self
+		return eligible && next && !reports[n.ID].In(t.ID).Useless()
 	}
 	if !slices.ContainsFunc(srv.reporting(t, reports), mayOwn) {
 		return false

@@ -5,6 +5,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/pair/cloud"
 )
 
@@ -14,13 +15,16 @@ func (s *Set) RoleInCloud(group string) cloud.Role {
 	if t == nil {
 		return cloud.Role{}
 	}
-	role, sight, own := pairOwner{t, s.Inputs}.Role(), s.Announcers.Sight(group), s.Seen()[s.Node.Self().NodeID].In(group)
-	allDown := len(own.Services) > 0 && !slices.ContainsFunc(own.Services, func(s api.Service) bool { return s.State != api.ServiceDown })
+	role, sight := pairOwner{t, s.Inputs}.Role(), s.Announcers.Sight(group)
 	return cloud.Role{
 		Empty: len(t.State().VirtualAddresses()) == 0, Owning: role.Owning, Fit: role.Fit,
-		Useless: allDown && !own.Duties.MasterHook, // the hook may start them
-		Here:    sight.Here, MayAsk: sight.MayAsk, Lost: sight.Lost,
+		Useless: s.Useless(group), Here: sight.Here, MayAsk: sight.MayAsk, Lost: sight.Lost,
 	}
+}
+
+// Useless reports whether this node could serve no client of a group.
+func (s *Set) Useless(group string) bool {
+	return health.Seen{NodeReport: s.own.last(), Known: true}.In(group).Useless()
 }
 
 // PeerAnnouncers returns the announcers of the other nodes that can own, by node name.

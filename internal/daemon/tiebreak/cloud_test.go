@@ -158,6 +158,21 @@ func TestCloudPair(t *testing.T) {
 			p.a.Stop()
 			p.ends(0, p.b, 1)
 		},
+		"leaves the address with a stopped daemon while the peer's service is down": func(p cloudPair) {
+			p.a.Units.Set("haproxy", true)
+			p.b.Units.Set("haproxy", false)
+			daemontest.Must[api.Done](p.a, api.PathTrack, api.TrackRequest{Service: "haproxy", Tracked: true})
+			time.Sleep(15 * time.Second)
+			began := time.Now()
+			if p.a.Stop(); time.Since(began) > 3*time.Second {
+				p.t.Error("the stop has waited for a move")
+			}
+			p.a.Start()
+			p.ends(20*time.Second, p.a, 0)
+			p.a.Stop()
+			p.b.Units.Set("haproxy", true)
+			p.ends(10*time.Second, p.b, 1)
+		},
 		"says that a move has failed, and keeps trying": func(p cloudPair) {
 			p.Cloud.Set(daemontest.CloudFails)
 			if r := daemontest.Must[api.TransferResult](p.a, api.PathTransfer, api.TransferRequest{}); !r.Unconfirmed {

@@ -43,11 +43,9 @@ func (c *Cloud) failsOverAsPrinted(t *testing.T, g *guide) {
 		t.Fatal("the service has stopped before the provider has moved the address")
 	}
 	g.prints(lb1, "raftvip status --check", "RAFTVIP OK")
-	moves, began := c.Moves(), time.Now()
-	c.gapDuring(t, "a restart of the service", func() { g.run(lb2, "systemctl restart haproxy") })
-	// A busy machine can make the restart so slow that a move is right. The service has not waited for that one.
-	if c.Moves() != moves && c.Holder() != lb2.Host {
-		t.Errorf("a restart has moved the address, and has taken %v", time.Since(began))
+	gap := c.gapDuring(t, "a restart of the service", func() { g.run(lb2, "systemctl restart haproxy") })
+	if c.Holder() != lb2.Host && gap < time.Second { // a busy machine can make the restart so slow that a move is right
+		t.Error("a quick restart has moved the address")
 	}
 	must(t, lb2.LosePower())
 	c.reaches(t, lb1.Host)

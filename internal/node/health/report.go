@@ -241,6 +241,17 @@ func Candidates(s *state.State, group, self string, reports map[string]Seen, vot
 	return nodes
 }
 
+// Useless reports whether systemd shows all of the group's services as down, and no hook may start them.
+// A failed URL does not count, because clients may be served nevertheless.
+func (g GroupReport) Useless() bool {
+	isUnit := func(s api.Service) bool { return !s.IsCheck() }
+	mayServe := func(s api.Service) bool {
+		untracked := s.Error != "" && s.Cause != api.ServiceAbsent
+		return isUnit(s) && (s.State != api.ServiceDown || untracked)
+	}
+	return slices.ContainsFunc(g.Services, isUnit) && !slices.ContainsFunc(g.Services, mayServe) && !g.Duties.MasterHook
+}
+
 // tieOf breaks ties between equally good nodes. The default group, which may be the only group,
 // orders nodes by name. The other groups are spread over the nodes.
 func tieOf(group, node string) string {
