@@ -46,6 +46,7 @@ func (srv *Server) judge(st *api.Status) {
 			found.Add(verdict.NoQuorum, "", "no quorum").Fix = noQuorumFix
 		}
 		srv.findMemberProblems(&found, s)
+		findSecondCluster(&found, s, srv.Node.Strangers())
 		srv.findLoops(&found, s)
 		srv.findLacks(&found, s)
 		srv.findTrustProblems(&found, s)

@@ -32,6 +32,7 @@ const (
 	testFromClient = "test it from a client; a cloud needs raftvip set --cloud PROVIDER, or the address allowed on the port of NODE (docs/cloud/README.md); " +
 		"if clients do reach it, run: raftvip set --knock off"
 	awaitProvider  = "if this lasts, see: raftvip announce status"
+	leaveSecond    = "on each node of the cluster that lists fewer nodes, run raftvip reset --force (in a container, delete its data), write all nodes in peers, and start raftvip"
 	removeConflict = "find that machine and remove the address from it"
 )
 
@@ -40,6 +41,7 @@ const (
 var (
 	noOwner            = kind("no-owner", outage, 5, "").fails("owner")
 	noneEligible       = kind("none-eligible", outage, 6, "see why in the list of nodes of raftvip status").fails("owner")
+	SecondCluster      = kind("second-cluster", outage, 7, leaveSecond).fails("identity")
 	twoOwners          = kind("two-owners", outage, 7, "").fails("address")
 	strayCopy          = kind("stray-copy", outage, 7, "", twoOwners).fails("address")
 	addressConflict    = kind("address-conflict", outage, 7, removeConflict).fails("address")
