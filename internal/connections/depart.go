@@ -4,6 +4,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -41,6 +42,7 @@ func (s *Service) Depart(group, to string, fault bool) (done func(moved bool)) {
 	if len(d.until) == 0 {
 		return func(bool) {}
 	}
+	run.byDefault = !overridden && !slices.ContainsFunc(draining, Address.drainsOnRequest)
 	if run.offered = len(draining) > 0; run.offered {
 		d.routes, run.obstacle = s.negotiate(context.Background(), to, offer{Group: group, Move: d.move, Chained: s.relays.chain(group, to)}, draining)
 	}

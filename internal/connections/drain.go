@@ -33,6 +33,8 @@ type drain struct {
 	group   string
 	term    uint64 // the first in which the successor can own
 	movedAt time.Duration
+	// byDefault means that no operator has asked for the draining.
+	byDefault bool
 	// ownAtMove has the connections that this machine's programs had at the move.
 	ownAtMove map[tcpconn.Flow]bool
 	successor
@@ -95,9 +97,14 @@ func (d *drain) run() {
 	noting.Wait()
 	if d.outcome != (outcome{}) {
 		d.cfg.Log.Info("the connections of a move have ended", "finished", d.finished, "reset", d.reset, "tickled", d.tickled, "kept", d.open)
-		d.note(d.group, d.term, d.outcome.String())
+		if !d.hurries() {
+			d.note(d.group, d.term, d.outcome.String())
+		}
 	}
 }
+
+// hurries reports whether the successor has gone while a stop waits. Each further message would prolong the outage.
+func (d *drain) hurries() bool { return d.missed && errors.Is(d.obstacle, errNeededHere) }
 
 // step counts the connections, resets those whose time is over, and reports to the successor.
 func (d *drain) step() (pause time.Duration, more bool) {
@@ -128,6 +135,7 @@ func (d *drain) step() (pause time.Duration, more bool) {
 		d.open, d.finished, d.reset = len(p.open), d.finished+finished, d.reset+ended.reset
 		d.count(finished, ended.reset, 0)
 	}
+	drained := slices.DeleteFunc(slices.Collect(maps.Keys(d.routes)), func(ip netip.Addr) bool { return p.draining[ip] })
 	changed := d.shown.Draining != d.open
 	d.relays.update(d.group, func(*groupRelays) {
 		d.shown.Draining = d.open
@@ -139,9 +147,11 @@ func (d *drain) step() (pause time.Duration, more bool) {
 		maps.DeleteFunc(d.staying, func(ip netip.Addr, _ site) bool { return !p.draining[ip] })
 		d.resetUntil = nil
 	})
-	if len(local) > 0 {
+	if len(local) > 0 || len(drained) > 0 {
 		time.Sleep(takeoverPause)
-		d.report(draining, p.open, d.abort(local))
+		if local = d.withLatecomers(local, drained, own); len(local) > 0 {
+			d.report(draining, p.open, d.abort(local))
+		}
 	}
 	if changed {
 		d.cfg.Node.Publish()
@@ -162,21 +172,6 @@ func (d *drain) clearForStop(list listing) {
 	ended := d.abort(d.withoutPortable(conns))
 	d.open, d.reset, d.obstacle = 0, d.reset+ended.reset, errNeededHere
 	d.count(0, ended.reset, 0)
-}
-
-// awaited returns the test for a connection that keeps its address draining. A SYN flood must not prolong the
-// wait. Nor must this machine's own programs, which can go on connecting.
-func (d *drain) awaited(list listing, own map[netip.Addr]bool) func(tcpconn.Conn) bool {
-	if d.ownAtMove == nil {
-		d.ownAtMove = make(map[tcpconn.Flow]bool)
-		for _, conns := range list.conns {
-			_, local := splitOwn(conns, own)
-			for _, c := range local {
-				d.ownAtMove[c.Flow] = true
-			}
-		}
-	}
-	return func(c tcpconn.Conn) bool { return !c.Opening && (!isOwn(c, own) || d.ownAtMove[c.Flow]) }
 }
 
 // deadlines returns when the connections of each address are reset.
@@ -217,6 +212,9 @@ func (d *drain) limit(now time.Duration) (time.Duration, error) {
 	case slices.ContainsFunc(d.cfg.Node.Groups(), func(id string) bool { return d.cfg.Node.Role(id).Leading }):
 		// Its ownership loops have ended, so that group has no owner until this daemon exits.
 		return 0, errors.New("the stopping node leads a group")
+	}
+	if d.byDefault {
+		return stopBy - stopLimit + defaultStopLimit, nil
 	}
 	return stopBy, nil
 }
@@ -260,7 +258,7 @@ func (d *drain) report(draining []netip.Addr, open []tcpconn.Conn, e ending) {
 	}
 	var reply receipt
 	err := errNeededHere
-	if gaveUp := d.missed && errors.Is(d.obstacle, errNeededHere); !gaveUp {
+	if !d.hurries() {
 		err = d.call(context.Background(), d.to, pathReport, r, &reply)
 	}
 	d.missed, d.down = err != nil, reply.Down

@@ -58,20 +58,3 @@ func (d *drain) abort(conns []tcpconn.Conn) (e ending) {
 	}
 	return e
 }
-
-// splitOwn separates the connections of this machine's own programs. They are ended only when the address
-// has left, because a program that reconnects would still reach it here.
-func splitOwn(conns []tcpconn.Conn, own map[netip.Addr]bool) (remote, local []tcpconn.Conn) {
-	for _, c := range conns {
-		if isOwn(c, own) {
-			local = append(local, c)
-		} else {
-			remote = append(remote, c)
-		}
-	}
-	return remote, local
-}
-
-func isOwn(c tcpconn.Conn, own map[netip.Addr]bool) bool {
-	return own[c.Remote.Addr()] || c.Remote.Addr() == c.Local.Addr()
-}

@@ -18,6 +18,10 @@ import (
 // unit's TimeoutStopSec.
 const stopLimit = 25 * time.Second
 
+// defaultStopLimit replaces it unless an operator has asked for draining, because a stopping daemon cannot take over
+// again. A restart takes keepalived out for as long.
+const defaultStopLimit = 3600 * time.Millisecond
+
 // A Node is this member of the cluster. Groups and members are named by their IDs.
 type Node interface {
 	// Peers returns the other members that can own addresses.

@@ -156,6 +156,19 @@ func TestSecondEventDuringADrain(t *testing.T) {
 	}
 }
 
+func TestLocalConnectionOfTheLastMomentIsEnded(t *testing.T) {
+	inWorld(t, draining, func(w *world) {
+		w.move(w.a, w.b)
+		for w.a.now().retains {
+			time.Sleep(time.Millisecond)
+		}
+		w.a.serve(1)
+		w.a.do(func() { w.a.conns[0].Remote = w.a.conns[0].Local })
+		time.Sleep(time.Second)
+		expect(w, "connections", len(w.a.now().conns), 0)
+	})
+}
+
 func TestMiddleNodeRelaysWithoutConnections(t *testing.T) {
 	inWorld(t, draining, func(w *world) {
 		w.a.serve(3)
@@ -195,7 +208,7 @@ func TestDrainAtShutdownIsBounded(t *testing.T) {
 			w.a.do(func() { w.a.role.Leading = elected })
 			began := time.Now()
 			w.a.stop()
-			expect(w, "time to stop", time.Since(began), want)
+			expect(w, "time to stop", time.Since(began), want+takeoverPause) // the last look for local connections
 			expect(w, "status", w.a.service.Status(), api.Connections{Reset: 3})
 		})
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/netip"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -125,16 +126,31 @@ func TestPortThatIsClosedOnPurposeCanBeAccepted(t *testing.T) {
 	})
 }
 
-func TestStoppingDaemonEndsItsDrainWhenItsCheckFails(t *testing.T) {
-	withServedPair(t, nil, func(t *testing.T, p servedPair) {
-		p.set(state.SetCommand{Check: new(healthz)})
-		p.staysHealthy(3 * time.Second)
-		p.first.Connect(daemontest.VIP)
-		began := time.Now()
-		defer time.AfterFunc(3*time.Second, func() { p.first.Units.Respond(unavailable) }).Stop()
-		p.first.Stop()
-		if took := time.Since(began); took < 3*time.Second || took > 6*time.Second {
-			t.Errorf("the daemon stopped after %v, and its check failed after 3 s", took)
-		}
-	})
+func TestStoppingDaemonDrainsOnlyWhileThatIsHarmless(t *testing.T) {
+	for name, tt := range testutil.SampleNamed(map[string]struct {
+		drain       time.Duration
+		after2s     func(servedPair)
+		least, most time.Duration // in seconds
+	}{
+		"by default":           {0, func(servedPair) {}, 3, 5},
+		"on request":           {time.Minute, func(servedPair) {}, 24, 27},
+		"its check fails":      {time.Minute, func(p servedPair) { p.first.Units.Respond(unavailable) }, 2, 4},
+		"its peer loses power": {time.Minute, func(p servedPair) { p.second.PowerOff() }, 2, 5},
+	}) {
+		t.Run(name, func(t *testing.T) {
+			withServedPair(t, nil, func(t *testing.T, p servedPair) {
+				p.set(state.SetCommand{Check: new(healthz), Drain: &tt.drain})
+				p.staysHealthy(3 * time.Second)
+				p.first.Connect(daemontest.VIP)
+				var event sync.WaitGroup
+				defer event.Wait()
+				event.Go(func() { time.Sleep(2 * time.Second); tt.after2s(p) })
+				began := time.Now()
+				p.first.Stop()
+				if took := time.Since(began); took < tt.least*time.Second || took > tt.most*time.Second {
+					t.Errorf("the daemon stopped after %v, want %d to %d s", took, tt.least, tt.most)
+				}
+			})
+		})
+	}
 }

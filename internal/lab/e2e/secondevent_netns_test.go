@@ -53,20 +53,17 @@ func (d *day) duringRestart(what string, second func() error) {
 	})
 	err := errors.Join(d.enter(d.first, "systemctl restart --no-block SERVICE && sleep 5"), second())
 	for _, l := range finish() {
-		d.t.Logf("%s: %s had %v without service", what, l.client, l.unserved)
-		within(d.t, what+", "+l.client, l.unserved, time.Second, control.Max())
+		within(d.t, d.server.name+", "+what+": the outage of "+l.client, l.unserved, time.Second, control.Max())
 	}
 	must(d.t, err)
 }
 
-// restartDaemon drains for longer than the watchdog's limit, and then the peer fails.
+// restartDaemon drains for longer than the watchdog's limit.
 func (d *day) restartDaemon() {
 	websocket := d.openWebsocket(false)
-	defer websocket.Close()
-	d.run(d.first, "systemctl restart --no-block raftvip && sleep 13")
-	must(d.t, websocket.exchange())
-	got := get[Requests](d.t)(RequestDuring(d.lab.Client(0), documentedVIP, 20*time.Millisecond, func() error { return d.losePower(d.second) }))
-	within(d.t, "the gap when the peer of a restarting daemon loses power", got.Gap, failureOutage, 0)
+	d.run(d.first, "raftvip set --drain 25s && systemctl restart --no-block raftvip && sleep 13")
+	must(d.t, errors.Join(websocket.exchange(), websocket.Close()))
+	d.run(d.first, "systemctl start raftvip")
 }
 
 func (d *day) restartBesideOwnClient() {
