@@ -103,6 +103,23 @@ func (n *Node) pushes() map[string]push {
 	return out
 }
 
+// FlushHint sends this node's health report to the leaders of all groups, and waits for their replies.
+// A node that is about to stop calls it, because its last report may not have left yet.
+func (n *Node) FlushHint(ctx context.Context) {
+	n.reports.mu.Lock()
+	last := push{Hint: n.reports.own.Hint, Clock: time.Now()}
+	n.reports.mu.Unlock()
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	told := map[string]bool{n.opts.Identity.NodeID: true}
+	for _, g := range n.all() {
+		if leader, _ := g.Leader(); leader != "" && !told[leader] {
+			told[leader] = true
+			calls.Go(func() { n.sendPush(ctx, leader, last, 0) })
+		}
+	}
+}
+
 // A pushTarget is what keepPushing knows about one leader.
 type pushTarget struct {
 	id    string

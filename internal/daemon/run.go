@@ -80,6 +80,7 @@ func (d *Daemon) clusterTasks(s *supervisor, ready func()) []task {
 	if k := d.kernel; !k.Witness() {
 		tasks = append(tasks,
 			task{"services", phaseAddresses, infallible(d.services.Run)}, // a failure must end a drain
+			task{"last report", phaseConnections, infallible(d.reportStop)},
 			task{"knocks", phaseConnections, infallible(d.knocker.Run)},
 			task{"outages", phaseConnections, infallible(d.server.RecordOutages)},
 			task{"connections", phaseConnections, infallible(d.connections.Run)},

@@ -43,6 +43,14 @@ func (d *Daemon) awaitStop(running context.Context, asked <-chan struct{}) {
 	}
 }
 
+// reportStop makes sure, when ctx ends, that an owner in awaitStop learns of this node's stop.
+func (d *Daemon) reportStop(ctx context.Context) {
+	<-ctx.Done()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTogether/2)
+	defer cancel()
+	d.node.FlushHint(ctx)
+}
+
 // moveCosts reports whether a hand-over of a group would run a hook on the successor, or end connections.
 func (d *Daemon) moveCosts(r *grouprunner.Runner) bool {
 	next := r.Owner.View().Successor

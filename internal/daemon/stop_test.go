@@ -2,9 +2,11 @@ package daemon_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
@@ -58,4 +60,25 @@ func TestRestartOfBothDaemonsKeepsTheOwnerAndItsConnections(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestRestartOfBothDaemonsKeepsTheOwnerOfEachGroup(t *testing.T) {
+	testutil.Long(t)
+	db := strings.NewReplacer("WEB", "DB", "51", "52").Replace(onlySecond(100))
+	file := "raft {\n ownership separate\n}\n" + daemontest.File(100) + db
+	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
+		all := w.Start(file, file)
+		w.AwaitHealthy(all...)
+		if w.Owner(second) == w.Owner(daemontest.VIP) {
+			daemontest.Must[api.TransferResult](all[0], api.PathTransfer, api.TransferRequest{Group: "DB"})
+		}
+		time.Sleep(5 * time.Second)
+		webOwner, dbOwner, before := w.Owner(daemontest.VIP), w.Owner(second), w.Takeovers()
+		webOwner.Connect(daemontest.VIP)
+		dbOwner.Connect(second)
+		restartTogether(20*time.Millisecond, all...)
+		if takeovers := w.Takeovers() - before; takeovers != 2 || w.Owner(daemontest.VIP) != webOwner || w.Owner(second) != dbOwner {
+			t.Errorf("%v and %v own after %d takeovers, want %v and %v", w.Owner(daemontest.VIP), w.Owner(second), takeovers, webOwner, dbOwner)
+		}
+	})
 }

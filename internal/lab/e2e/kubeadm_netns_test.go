@@ -88,7 +88,7 @@ func TestEngineKubeadm(t *testing.T) {
 	f.prints(lb3, "cat /var/log/pods/kube-system_raftvip-?????_*/*/*", "Entering BACKUP STATE")
 
 	for _, m := range []*netlab.Machine{lb3, f.machines[1], lb1} {
-		f.run(m, reset[0].line+" --skip-phases remove-etcd-member && systemctl start raftvip")
+		f.run(m, reset[0].line+" && systemctl start raftvip")
 	}
 	typeIn(initialise)
 	served("after a reset of all nodes and a new init")
