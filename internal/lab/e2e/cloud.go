@@ -78,7 +78,10 @@ func StartCloud(ctx context.Context, lab *netlab.Lab, o CloudOptions) (_ *Cloud,
 		return nil, err
 	}
 	var ln net.Listener
-	if err := c.Router.Do(func() (err error) { ln, err = net.Listen("tcp", c.Router.Addr4(netlab.Front).String()+":0"); return err }); err != nil {
+	if err := c.Router.Do(func() (err error) {
+		ln, err = net.Listen("tcp", c.Router.Addr4(netlab.Front).String()+":0")
+		return err
+	}); err != nil {
 		return nil, err
 	}
 	c.makeFake()

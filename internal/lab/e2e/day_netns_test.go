@@ -1,9 +1,9 @@
 package e2e
 
 import (
-	"strings"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
