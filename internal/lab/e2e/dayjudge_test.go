@@ -122,6 +122,10 @@ var differences = []difference{{
 	},
 	costs: backendLostFor,
 }, {
+	name:    "a cloud address leaves each killed service, and meets the next kill",
+	applies: func(c comparison) bool { return c.server.inCloud && c.hasAnywhere(testFailover) },
+	costs:   2 * cloudDelay, // keepalived stays, and so misses two of the kills
+}, {
 	name: "clients stay on a draining node that has a fault that no check sees",
 	applies: func(c comparison) bool {
 		stays := c.client == "address from "+string(theOwner) || c.client == "keep-alive"
