@@ -4,6 +4,7 @@
 GO          ?= go
 RELEASE     := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' internal/sys/buildinfo/buildinfo.go)
 VERSION     ?= $(PACKAGE_VERSION)
+COMMIT      ?= $(shell git rev-parse -q --short=9 HEAD 2>/dev/null)
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.11.0
 FUZZTIME    ?= 5s
@@ -33,7 +34,7 @@ FOR              ?= all
 PACKAGES          = $(or $(PACKAGES_$(FOR)),$(error FOR=$(FOR): must be race, netns, interop, deploy, recipes, all or nightly))
 
 # Nothing of the machine or the folder is in what is built.
-GO_BUILD = CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -tags grpcnotrace -ldflags "-s -w -X main.version=$(VERSION)"
+GO_BUILD = CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -tags grpcnotrace -ldflags "-s -w -X main.version=$(VERSION) -X github.com/raftvip/raftvip/internal/sys/buildinfo.commit=$(COMMIT)"
 
 .PHONY: build setup check lint compat vuln site lint-kubernetes test test-full test-race test-netns test-interop test-deploy test-privileged test-all fuzz model sim sim-nodes sim-vrrp kernels recipes connections soak hostile linearizable cloud-faults mutations year demo chaos bench nightly clean
 
@@ -281,6 +282,7 @@ bench: $(OLDER_BINARY)
 	$(GO) run ./internal/lab/cmd/bench $(OLDER_BINARY:%=-older %) $(ARGS)
 
 bin/older/raftvip-%: VERSION = $*
+bin/older/raftvip-%: COMMIT = $*
 bin/older/raftvip-%:
 	src=$$(mktemp -d) && trap 'rm -rf "$$src"' EXIT && git archive $* | tar -x -C "$$src" && \
 		cd "$$src" && $(GO_BUILD) -o "$(CURDIR)/$@" ./cmd/raftvip
