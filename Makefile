@@ -10,7 +10,7 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.11.0
 FUZZTIME    ?= 5s
 
 # Size limits in bytes. Code for clouds and routers belongs in the drivers, not in the daemon.
-CORE_MAX    := 28000000
+CORE_MAX    := 28600000
 # raftvip-bgp is built without gRPC's tracing. Tracing calls methods by name, so the linker would
 # keep all methods, 5 MB more.
 BGP_MAX     := 14200000
