@@ -64,7 +64,7 @@ http {
 	// twoWorkers has two processes, each of which forwards one request at a time.
 	twoWorkers = dayServer{name: "two workers", service: "web", speaks: web{}, fewWorkers: true, path: "/etc/systemd/system/web.service",
 		file: "[Install]\nWantedBy=multi-user.target\n[Service]\nExecStart=/usr/bin/python3 -I -S -c \"" + strings.ReplaceAll(`import contextlib, os, socket
-listener = socket.create_server(('', 80), backlog=128)
+listener = socket.create_server(('', 80), backlog=1024)
 os.fork()
 while True:
     with contextlib.suppress(OSError), listener.accept()[0] as client:

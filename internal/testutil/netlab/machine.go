@@ -180,7 +180,8 @@ func (m *Machine) Pause(d time.Duration) error {
 	freeze := func(value string) error {
 		return os.WriteFile(filepath.Join(m.cgroup, "cgroup.freeze"), []byte(value), 0)
 	}
-	err := errors.Join(freeze("1"), m.Host.lab.Isolate(m.Host))
+	// In the other order, its kernel would acknowledge requests that no process reads.
+	err := errors.Join(m.Host.lab.Isolate(m.Host), freeze("1"))
 	time.Sleep(d)
 	return errors.Join(err, m.Host.lab.Heal(), freeze("0"))
 }
