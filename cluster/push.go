@@ -107,7 +107,7 @@ func (n *Node) pushes() map[string]push {
 // A node that is about to stop calls it, because its last report may not have left yet.
 func (n *Node) FlushHint(ctx context.Context) {
 	n.reports.mu.Lock()
-	last := push{Hint: n.reports.own.Hint, Clock: time.Now()}
+	last := push{Hint: n.reports.own.Hint, Clock: time.Now().Add(time.Nanosecond)} // newer than a report of this instant
 	n.reports.mu.Unlock()
 	var calls sync.WaitGroup
 	defer calls.Wait()
