@@ -69,13 +69,7 @@ func powerLossInWrite(w *world, n *node) func() {
 	out, _ := n.Directions()
 	last := w.nodes[len(w.nodes)-1].IP
 	defer w.Net.Cut(slices.DeleteFunc(out, func(d daemontest.Direction) bool { return d.To == last })...)()
-	for _, id := range n.Node().Groups() {
-		if g := n.Node().Group(id); g != nil {
-			ctx, cancel := context.WithTimeout(context.Background(), 2*time.Millisecond)
-			_ = g.Apply(ctx, state.Command{Note: &state.NoteCommand{}}) // that it is refused or lost does not matter
-			cancel()
-		}
-	}
+	n.beginWrites()
 	return powerLoss(w, n)
 }
 

@@ -5,11 +5,8 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
-	"os"
 	"slices"
 	"strings"
-	"syscall"
 	"testing/synctest"
 	"time"
 
@@ -20,6 +17,8 @@ import (
 var hiddenFaults = []fault{
 	{"slow disk", false, func(w *world, n *node) func() { return n.setDisk(disk{sync: w.upTo(5 * time.Second >> w.r.IntN(4))}) }},
 	{"read-only disk", false, func(_ *world, n *node) func() { return n.setDisk(disk{readOnly: true}) }},
+	{"hung disk", false, hangDisk},
+	{"full disk", false, fillDisk},
 	{"log blocked", false, blockLog},
 	{"one link cut", false, cutOneLink},
 }
@@ -46,57 +45,10 @@ func (w *world) hiddenRound(all []fault) {
 	w.Say("fault %d: %s, %s", w.step, f.name, n.Name)
 	n.unfit = f.unfit
 	heal := f.inject(w, n)
-	w.checkSurvival(n, hiddenNoticed)
+	w.checkSurvival(n, n.noticedWithin())
 	w.Say("healed: %s, %s", f.name, n.Name)
 	heal()
 	n.unfit = false
-}
-
-// A disk is the condition of a node's disk. The zero value is healthy.
-type disk struct {
-	sync     time.Duration
-	readOnly bool
-}
-
-func (n *node) setDisk(d disk) (heal func()) {
-	n.disk = d
-	return func() { n.disk = disk{} }
-}
-
-func slowDisks(w *world, _ *node) func() {
-	set := func(d disk) {
-		for _, n := range w.nodes {
-			n.disk = d
-		}
-	}
-	set(disk{sync: w.upTo(5 * time.Second >> w.r.IntN(4))})
-	return func() { set(disk{}) }
-}
-
-// hookDisks has hook called before each sync and each positioned write.
-func hookDisks(hook func(fd int, sync bool) error) {
-	if hook != nil {
-		panic("the command sim replaces this line")
-	}
-}
-
-// useDisk applies the condition of a node's disk to an operation on one of its files.
-func (w *world) useDisk(fd int, sync bool) error {
-	for _, n := range w.nodes {
-		if n.disk == (disk{}) {
-			continue
-		}
-		path, err := os.Readlink(fmt.Sprint("/proc/self/fd/", fd))
-		switch {
-		case err != nil || !strings.HasPrefix(path, n.Dir):
-		case n.disk.readOnly:
-			return syscall.EROFS
-		case sync:
-			time.Sleep(n.disk.sync)
-			return nil
-		}
-	}
-	return nil
 }
 
 // Write is the reader of the node's log.

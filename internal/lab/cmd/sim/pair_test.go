@@ -131,7 +131,9 @@ func (w *world) checkWaiters() {
 func (w *world) pairRound() {
 	w.checkWaiters()
 	n := w.nodes[w.r.IntN(2)]
-	switch draw := w.r.IntN(20); {
+	switch draw := w.r.IntN(22); {
+	case draw >= 20:
+		w.diskRound(diskRounds)
 	case draw < 6:
 		w.singleFault(n)
 	case draw < 8:
@@ -168,7 +170,7 @@ func (w *world) singleFault(n *node) {
 // hiddenFault checks that a fault leaves the addresses up, and P7 while it lasts.
 func (w *world) hiddenFault(n *node) {
 	_, heal := w.begin(n, slices.Concat(hiddenFaults, storeFaults))
-	time.Sleep(hiddenNoticed)
+	time.Sleep(n.noticedWithin())
 	w.must(w.fitNodesAnswer())
 	asked := w.nodes[w.r.IntN(2)]
 	asked.Daemon().Tiebreak().Test(context.Background()) // instead of waiting for the next preflight

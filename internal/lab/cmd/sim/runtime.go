@@ -77,7 +77,7 @@ func patches(goroot string) (all []overlay.Patch) {
 	after(calls, "func Fdatasync(fd int) (err error) {", hook("true"))
 	after(calls, "func pwrite(fd int, p []byte, offset int64) (n int, err error) {", hook("false"))
 	patch(calls, "", "var DiskHook = func(fd int, sync bool) error { return nil }")
-	patch("internal/lab/cmd/sim/hidden_test.go", `panic("the command sim replaces this line")`, "syscall.DiskHook = hook")
+	patch("internal/lab/cmd/sim/disk_test.go", `panic("the command sim replaces this line")`, "syscall.DiskHook = hook")
 	patch("internal/lab/differential/disk.go", "_ = hook // the command sim replaces this line", "syscall.DiskHook = hook")
 	for _, file := range []string{"votestore.go", "groupvotes.go", "probe.go"} { // x/sys bypasses package syscall
 		patch("cluster/store/"+file, "unix.Fdatasync(int(f.Fd()))", "f.Sync()")

@@ -13,6 +13,14 @@ import (
 // Status may take silenceNoticed to show an ordinary fault, and hiddenNoticed for a hidden one.
 const silenceNoticed, hiddenNoticed = 2 * time.Second, 20 * time.Second
 
+// noticedWithin is hiddenNoticed, and the 10 s after which a test write counts as hung.
+func (n *node) noticedWithin() time.Duration {
+	if n.disk.thawed != nil {
+		return hiddenNoticed + 10*time.Second
+	}
+	return hiddenNoticed
+}
+
 // survives returns the N of "survives the loss of N" in the node's status, or 0, and its warnings.
 func (n *node) survives() (int, []string) {
 	st := n.Status()

@@ -89,9 +89,11 @@ func TestNodes(t *testing.T) {
 		hung := time.AfterFunc(roundWithin, func() { w.fail("a round has not ended after %v", roundWithin) })
 		for w.settle(); w.step < *howMany; w.settle() {
 			hung.Reset(roundWithin)
-			switch plain, hidden := selected(faults), selected(hiddenFaults, soleFaults); {
+			switch plain, hidden, disks := selected(faults), selected(hiddenFaults, soleFaults), selected(diskRounds); {
 			case *asPair:
 				w.pairRound()
+			case len(disks) > 0 && (len(plain)+len(hidden) == 0 || w.r.IntN(diskShare) == 0):
+				w.diskRound(disks)
 			case len(hidden) > 0 && (len(plain) == 0 || w.r.IntN(hiddenShare) == 0):
 				w.hiddenRound(hidden)
 			case len(plain) > 0:
