@@ -121,3 +121,8 @@ func (c *conditions) fit(node, instance int) bool {
 	}
 	return !c.nodes[node].down && !c.nodes[node].drained
 }
+
+// relinked reports whether a link of the pair has failed or returned.
+func (c *conditions) relinked(before *conditions) bool {
+	return c.nodes[0].ports != before.nodes[0].ports || c.nodes[1].ports != before.nodes[1].ports || c.isolated != before.isolated
+}

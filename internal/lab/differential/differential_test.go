@@ -121,7 +121,7 @@ func TestSampleOfSequences(t *testing.T) {
 	if testing.Short() {
 		sample = sample[:1]
 	}
-	for _, f := range PlayAll(t, sample) {
+	for _, f := range PlayAll(t, sample, t.Output()) {
 		t.Error(f.Shrink(t))
 	}
 }

@@ -3,7 +3,8 @@
 // Two real daemons and two state machines of package vrrpcompat each get a copy of one simulated
 // Ethernet, and go through the same events in virtual time. The pair must serve wherever the routers
 // do, and have one owner wherever they do (P8), apart from the exceptions in docs/safety.md. It must
-// survive what its status has promised (P7), and keep to its budget of ARP frames.
+// survive what its status has promised (P7), do what the manual's table of faults says, and keep
+// to its budget of ARP frames.
 //
 // A sequence is written in words, which Parse reads:
 //

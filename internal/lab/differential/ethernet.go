@@ -132,10 +132,7 @@ func (w *wiring) Send(m *daemontest.Machine, name string, frame []byte) {
 		return
 	}
 	answer := func(delay time.Duration, mac net.HardwareAddr) {
-		delivered := w.deliver(hop+delay, from, link, w.claim(mac, f.asked, f.answerTo))
-		if !delivered && w.receives(from, link) {
-			w.judge.lost[from] = append(lastSecond(w.judge.lost[from]), time.Now())
-		}
+		w.deliver(hop+delay, from, link, w.claim(mac, f.asked, f.answerTo))
 	}
 	for to := range w.machines {
 		addressed := to != from && f.broadcast || bytes.HasPrefix(frame, macOf(link, to+1))

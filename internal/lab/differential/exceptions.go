@@ -5,13 +5,16 @@ import (
 	"time"
 )
 
-// This file is the table of exceptions in docs/safety.md. Change both together.
+// This file has every case in which the judge lets a pair be worse than VRRP. docs/testing.md lists them.
 
-// An exception is a row of that table. A test shows that the pair needs each.
+// An exception is one such case. A test shows that the pair needs each.
 type exception int
 
 const (
-	lostPeerAndGateway exception = iota + 1
+	noException exception = iota
+
+	// The limits of the default pair in docs/safety.md.
+	lostPeerAndGateway
 	loneStart
 	portWithoutArbiter
 	partialGroup
@@ -19,218 +22,168 @@ const (
 	thirdMachine
 	interruptedChange
 	laggingGateway
-	faultyDisk
+	slowDisk
+	unwritableDisk
+	reconnection
+	flappingLink
+	rejoinedOwners
+
+	// A register waits where VRRP guesses.
+	lostRegister
+	peerHasVote
+	unwritableVote
+
+	// The switch drops all advertisements, although the routers' copy passes VRRP.
+	filteredProbes
+	unrankedProbes
+	lostProbes
+
+	// Frames beyond maxARP.
+	retakeFrames
+	crowdedFrames
+
+	exceptionCount
 )
 
-func (h *history) allows(e exception) bool { return e != h.denied }
-
-// goneAfter is how long a node must have had its gateway without its peer: the 2 s of the table, and
-// the time to notice both.
-func goneAfter(timeout time.Duration) time.Duration {
-	return max(2*time.Second, 2*timeout) + 2*max(timeout, Timeout)
+func (e exception) String() string {
+	return [exceptionCount]string{
+		lostPeerAndGateway: "lost-peer-and-gateway", loneStart: "lone-start", portWithoutArbiter: "port-without-arbiter",
+		partialGroup: "partial-group", deafSurvivor: "deaf-survivor", thirdMachine: "third-machine",
+		interruptedChange: "interrupted-change", laggingGateway: "lagging-gateway", slowDisk: "slow-disk", unwritableDisk: "unwritable-disk",
+		reconnection: "reconnection", flappingLink: "flapping-link", rejoinedOwners: "rejoined-owners",
+		lostRegister: "lost-register", peerHasVote: "peer-has-vote", unwritableVote: "unwritable-vote",
+		filteredProbes: "filtered-probes", unrankedProbes: "unranked-probes", lostProbes: "lost-probes",
+		retakeFrames: "retake-frames", crowdedFrames: "crowded-frames",
+	}[e]
 }
 
-// startupHold is how long a daemon that starts without its peer waits to hear of a recovery, and
-// then for its peer.
-func (c *conditions) startupHold() time.Duration { return 2*time.Second + c.timeout }
+// exceptions is a set, with one bit for each.
+type exceptions uint32
 
-// diskRetest is how soon a daemon notices that its disk can be written again.
-const diskRetest = 2 * time.Second
-
-// startRetry is how often a daemon tries to start without a disk.
-const startRetry = time.Second
-
-// startSyncs is how many syncs a daemon may wait for at its start.
-const startSyncs = 10
-
-// linksEvery is how often a daemon reads its links at most.
-const linksEvery = 100 * time.Millisecond
-
-// A history is what the exceptions need to know of the past.
-type history struct {
-	c *conditions
-	// denied is an exception that a test does not allow, or 0.
-	denied exception
-	// united lasts while the daemons can connect to each other, and gatewayOff while the gateway has failed.
-	united, gatewayOff spell
-	// alone lasts while a node runs with its gateway and without its peer.
-	alone [2]spell
-	// free means that a node has had reason to think its peer gone, and so needs no gateway.
-	free      [2]bool
-	startedAt [maxNodes]time.Time
-	// unwritable lasts while a node's disk is read-only, and slow while it is slow.
-	unwritable, slow [2]spell
-	// distrusted means that the gateway has answered only the other node, and not this one since.
-	distrusted [2]bool
-	// met means that a node has heard its peer since it started.
-	met [2]bool
-	// bridged lasts while both nodes can hear each other through the gateway.
-	bridged spell
-	// tested means that both nodes have tested the LAN since it last changed, and warned that such a
-	// test has found the gateway silent.
-	tested, warned bool
-	// rewiredAt is when a link last failed or returned, and flappedAt when a carrier returned within linksEvery of that.
-	rewiredAt, flappedAt time.Time
-	// settings counts the runs of "tiebreak set". interrupted means that the daemons have been apart since one.
-	settings    int
-	interrupted bool
-	// hindered means that a test may have found neither probes nor advertisements, and that no later one has passed.
-	hindered spell
-	// paused means that a machine has been frozen.
-	paused bool
-	// unregistered lasts while a node cannot use the register, and ahead while it may obtain the third vote.
-	unregistered, ahead [2]spell
-}
-
-// note records a change of the conditions.
-func (h *history) note(before *conditions) {
-	c := h.c
-	bothKnowOfGateway := h.warned || min(h.gatewayOff.length(), h.united.length()) >= max(2*time.Second, 2*c.timeout)
-	for node := range 2 {
-		if before.nodes[node].down {
-			h.startedAt[node] = time.Now()
-		} else if before.nodes[node].readOnly && h.unwritable[node].since.Before(h.startedAt[node]) {
-			h.startedAt[node] = time.Now().Add(startRetry)
-		}
-		h.distrusted[node] = !c.hasGateway(node) && (h.distrusted[node] || c.hasGateway(1-node))
-		h.free[node] = h.free[node] || min(h.alone[node].length(), time.Since(h.startedAt[node])-c.startupHold()) >= goneAfter(c.timeout) ||
-			before.hasPeer() && c.nodes[1-node].stopped && before.daemonsPass(1-node, node) || before.hasPeer() && bothKnowOfGateway
-		h.free[node] = h.free[node] && c.runs(node) && c.carrier(node, 0) && !c.hasPeer()
-		// The last packets of a peer that has stopped unheard show it once more.
-		if c.nodes[1-node].stopped && !before.daemonsPass(1-node, node) && c.daemonsPass(1-node, node) {
-			h.free[node] = false
-			h.alone[node].set(false)
-		}
-		h.paused = h.paused || c.nodes[node].frozen
-		h.noteRegister(node)
-		h.slow[node].set(c.nodes[node].slowDisk)
-		h.unwritable[node].set(c.nodes[node].readOnly)
-		h.alone[node].set(c.runs(node) && c.hasGateway(node) && !c.hasPeer())
-		h.met[node] = !c.nodes[node].down && (h.met[node] || before.hasPeer() && time.Since(h.rewiredAt) > time.Second)
-		if !before.carrier(node, 0) && c.carrier(node, 0) && time.Since(h.rewiredAt) < linksEvery {
-			h.flappedAt = time.Now()
-		}
-		if before.nodes[node].ports != c.nodes[node].ports || before.isolated != c.isolated || before.runs(node) != c.runs(node) {
-			h.rewiredAt = time.Now()
-		}
+// when returns the set of e if it applies, and otherwise the empty set.
+func (e exception) when(applies bool) exceptions {
+	if applies {
+		return 1 << e
 	}
-	h.interrupted = (h.interrupted || h.settings > 0) && !c.together()
-	h.bridged.set(c.relays() && c.runs(0) && c.runs(1) && c.hasGateway(0) && c.hasGateway(1))
-	h.hindered.set(c.filtered() && c.together() || h.hindered.within(retest) && !c.together())
-	h.united.set(c.together())
-	h.gatewayOff.set(c.gateway.off)
-	h.warned = h.warned && c.gateway.off
+	return 0
 }
 
-// aloneFor is how long a node has had its gateway without its peer, with no change of the wiring.
-func (h *history) aloneFor(node int) time.Duration {
-	return min(h.alone[node].length(), time.Since(h.rewiredAt), time.Since(h.startedAt[node])-h.c.startupHold())
+func (s exceptions) has(e exception) bool           { return s&(1<<e) != 0 }
+func (s exceptions) without(e exception) exceptions { return s &^ (1 << e) }
+
+// delays returns the exceptions that give a move more time.
+func (c *conditions) delays() exceptions {
+	return slowDisk.when(c.nodes[0].slowDisk || c.nodes[1].slowDisk) |
+		unwritableDisk.when(c.nodes[0].readOnly || c.nodes[1].readOnly)
 }
 
-// slack is the extra time for a takeover by probes alone, and for an election that waits for a disk.
-func (h *history) slack() (d time.Duration) {
-	if h.c.advertsDropped {
-		d += h.c.timeout / 2
-	}
-	if h.c.nodes[0].slowDisk || h.c.nodes[1].slowDisk {
+// delay returns that time.
+func (c *conditions) delay(s exceptions) (d time.Duration) {
+	if s.has(slowDisk) {
 		d += 6 * slowSync // two each for the last entry, the command and the vote
 	}
-	if h.c.nodes[0].readOnly || h.c.nodes[1].readOnly {
-		d += h.c.timeout
+	if s.has(unwritableDisk) {
+		d += c.timeout
 	}
 	return d
 }
 
-// maySilence reports whether raftvip need not serve an address that VRRP serves.
-func (j *judge) maySilence(a *address) bool {
+// silences returns the exceptions under which raftvip need not serve an address that VRRP serves.
+func (j *judge) silences(a *address) (s exceptions) {
 	for node := range 2 {
 		switch {
 		case !j.master(a, node) || !j.c.reachable(node, a.link):
 		case j.c.register:
 			return j.waitsForVote(a, node)
-		case j.reconnects(), j.excuses(a, node):
-			return true
+		default:
+			s |= j.waitsOnLAN(a, node)
 		}
 	}
-	return false
+	return s
 }
 
-// reconnects reports whether the daemons have just met again, or a link has flapped. A short timeout speeds up
-// neither their connections nor their reading of the links.
-func (j *judge) reconnects() bool {
-	justMet := j.united.on && j.united.length() < Timeout
-	return j.c.timeout < Timeout && (justMet || time.Since(j.flappedAt) < linksEvery)
-}
+func (j *judge) starts(node int) bool { return time.Since(j.startedAt[node]) < j.c.startupHold() }
 
-// excuses reports whether an exception lets a node be silent under the LAN tie-breaker.
-func (j *judge) excuses(a *address, node int) bool {
+// waitsOnLAN returns why a node may be silent under the LAN tie-breaker.
+func (j *judge) waitsOnLAN(a *address, node int) exceptions {
 	c, peer := j.c, 1-node
-	starts := func(node int) bool { return time.Since(j.startedAt[node]) < c.startupHold() }
 	cannotStart := func(node int) bool {
 		return j.unwritable[node].within(diskRetest) && j.unwritable[node].since.Before(j.startedAt[node])
 	}
 	cannotServe := func(o *address) bool { return !c.fit(node, o.instance) || !c.reachable(node, o.link) }
 	var (
-		needsGateway  = !c.noGateway && !j.free[node] && (!c.hasPeer() || starts(peer) || cannotStart(peer))
+		peerStarts    = j.starts(peer) || cannotStart(peer)
+		needsGateway  = !c.noGateway && !j.free[node] && (!c.hasPeer() || peerStarts)
 		peerIsGone    = !c.runs(peer) && j.aloneFor(node) >= goneAfter(c.timeout)+time.Second
 		peerSeemsWell = a.answers[peer] && c.carrier(peer, a.link) && c.hasPeer()
 		peerHasGroup  = !c.separate && c.runs(peer) && slices.ContainsFunc(j.ordered, func(o *address) bool { return o.answers[peer] })
-		apart         = !c.together() || starts(peer) || cannotStart(peer)
+		apart         = !c.together() || peerStarts
 		startsSlowly  = j.slow[node].within(slowSync) && time.Since(j.startedAt[node]) < startSyncs*slowSync
-		// Probes do not say who can serve more. VRRP itself would not work on such a LAN.
-		probesFallShort = j.hindered.within(retest) && a.lastOwner != node || peerHasGroup && c.advertsDropped && !c.hasPeer()
+		// A short timeout speeds up neither the daemons' connections nor their reading of the links.
+		short   = c.timeout < Timeout
+		justMet = j.united.on && j.united.length() < Timeout
 	)
-	if probesFallShort {
-		return true
-	}
-	for e, applies := range [...]bool{
-		lostPeerAndGateway: needsGateway && !c.hasGateway(node),
-		loneStart:          starts(node),
-		portWithoutArbiter: peerSeemsWell && (a.link != 0 || !c.hasGateway(node)),
-		partialGroup:       peerHasGroup && (j.distrusted[node] || slices.ContainsFunc(j.ordered, cannotServe)),
-		thirdMachine:       (c.stranger || c.gateway.proxies) && !j.met[node],
-		interruptedChange:  j.interrupted,
-		laggingGateway:     c.gatewayLags() && apart && !peerIsGone,
-		faultyDisk:         j.unwritable[node].within(diskRetest) && c.hasPeer() || cannotStart(node) || startsSlowly,
-	} {
-		if applies && j.allows(exception(e)) {
-			return true
-		}
-	}
-	return false
+	return lostPeerAndGateway.when(needsGateway && !c.hasGateway(node)) |
+		loneStart.when(j.starts(node)) |
+		portWithoutArbiter.when(peerSeemsWell && (a.link != 0 || !c.hasGateway(node))) |
+		partialGroup.when(peerHasGroup && (j.distrusted[node] || slices.ContainsFunc(j.ordered, cannotServe))) |
+		thirdMachine.when((c.stranger || c.gateway.proxies) && !j.met[node]) |
+		interruptedChange.when(j.interrupted) |
+		laggingGateway.when(c.gatewayLags() && apart && !peerIsGone) |
+		slowDisk.when(startsSlowly) |
+		unwritableDisk.when(j.unwritable[node].within(diskRetest) && c.hasPeer() || cannotStart(node)) |
+		reconnection.when(short && justMet) |
+		flappingLink.when(short && time.Since(j.flappedAt) < linksEvery) |
+		filteredProbes.when(j.hindered.within(retest) && a.lastOwner != node) |
+		unrankedProbes.when(peerHasGroup && c.advertsDropped && !c.hasPeer())
 }
 
-// catchUp is how long a holder may need to return the third vote to a peer that is back, and
-// retest how soon a node uses a tie-breaker that works again.
-const catchUp, retest = 2 * time.Second, 7 * time.Second
-
-func (h *history) noteRegister(node int) {
-	c := h.c
-	h.unregistered[node].set(!c.hasGateway(node) || c.registerFault.Absent || c.registerFault.Unmounted)
-	canReturn := c.together() && !c.nodes[0].readOnly && !c.nodes[1].readOnly
-	h.ahead[node].set(c.runs(node) && !c.together() || h.ahead[node].within(catchUp+h.slack()) && !canReturn)
-}
-
-// waitsForVote reports whether a node of a pair with a register may be silent where VRRP guesses.
-func (j *judge) waitsForVote(a *address, node int) bool {
+// waitsForVote returns why a node of a pair with a register may be silent.
+func (j *judge) waitsForVote(a *address, node int) exceptions {
 	peer := 1 - node
 	unwritable := j.unwritable[node].within(diskRetest) || j.unwritable[peer].within(diskRetest)
 	needsElection := a.lastOwner != node || j.unwritable[node].since.Before(j.startedAt[node])
-	return time.Since(j.startedAt[node]) < j.c.startupHold() || j.unregistered[node].within(retest) ||
-		j.ahead[peer].within(catchUp) || unwritable && needsElection
+	return loneStart.when(j.starts(node)) |
+		lostRegister.when(j.unregistered[node].within(retest)) |
+		peerHasVote.when(j.ahead[peer].within(catchUp)) |
+		unwritableVote.when(unwritable && needsElection)
 }
 
-// probesFail reports whether only probes are left, and those or their answers are lost. VRRP would have
-// two masters too if the switch dropped its advertisements.
-func (j *judge) probesFail(a *address) bool {
+// blindness returns the exceptions under which the nodes cannot see each other, although the routers can.
+func (j *judge) blindness(a *address) exceptions {
+	if !j.c.advertsDropped {
+		return 0
+	}
 	passes := j.c.passes(0, 1, a.link) && j.c.passes(1, 0, a.link)
-	bothStart := max(time.Since(j.startedAt[0]), time.Since(j.startedAt[1])) < 2*time.Second // no heartbeats flow yet
-	return j.c.filtered() || j.c.advertsDropped && (!passes || bothStart && a.contested.on)
+	return filteredProbes.when(j.c.filtered()) | lostProbes.when(!passes)
 }
 
-// deafOwner reports whether a node takes its peer for gone, and cannot learn otherwise because it
-// receives nothing. It keeps the address, but gets no request to answer.
-func (j *judge) deafOwner(a *address) bool {
+// overlaps returns the exceptions for a second owner. A deaf survivor keeps the address, but gets no request
+// to answer. Two owners of a group that meet again must first hear each other.
+func (j *judge) overlaps(a *address) exceptions {
 	deaf := func(node int) bool { return j.free[node] && !j.c.receives(node, a.link) }
-	return j.allows(deafSurvivor) && (deaf(0) || deaf(1))
+	return deafSurvivor.when(deaf(0) || deaf(1)) | rejoinedOwners.when(time.Since(j.rejoinedAt) <= linksEvery)
+}
+
+// noteRejoin records a change of a link while both nodes already own one group.
+func (j *judge) noteRejoin(before *conditions) {
+	owns := func(node int) bool {
+		return slices.ContainsFunc(j.ordered, func(a *address) bool { return a.answers[node] })
+	}
+	shareAddress := slices.ContainsFunc(j.ordered, func(a *address) bool { return a.answers[0] && a.answers[1] })
+	bothOwn := shareAddress || !j.c.separate && owns(0) && owns(1)
+	if bothOwn && j.c.relinked(before) {
+		j.rejoinedAt = time.Now()
+	}
+}
+
+// extraFrames returns how many frames beyond maxARP each exception gives a node. No frame that a lease
+// waits for is held back.
+func (j *judge) extraFrames(node int) (extra [exceptionCount]int) {
+	first := j.ordered[0]
+	extra[retakeFrames] = 2 * min(len(lastSecond(first.takes[node])), len(lastSecond(first.ends[node]))) // a probe and an announcement
+	if time.Since(j.crowdedAt) < time.Second+j.c.servedWithin() {
+		extra[crowdedFrames] = 3
+	}
+	return extra
 }

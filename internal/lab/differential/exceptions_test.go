@@ -13,16 +13,29 @@ var examples = map[exception]string{
 	loneStart:          "one LAN: n2 loses power; n1 is killed; n1 is restarted",
 	portWithoutArbiter: "two LANs with heartbeats on the first: the port of n1 is blocked on the second link",
 	partialGroup:       "two LANs: the check of n1 fails; n2 loses its carrier and address on the second link",
-	deafSurvivor:       "one LAN: n2 loses power; n1 receives nothing; n2 gets the higher priority; n2 boots; after 15s n2 gets its old priority",
+	deafSurvivor:       "one LAN: the tie-breaker is tested; n2 loses power; n1 receives nothing; n2 gets the higher priority; n2 boots; after 15s n2 gets its old priority",
 	thirdMachine:       "one LAN: a third machine answers; n2 loses power; n1 is killed; n1 is restarted; the tie-breaker is tested",
 	interruptedChange:  "one LAN: the disk of n2 is slow; the tie-breaker is set; after 1s the daemons' port is blocked",
 	laggingGateway:     "one LAN at 30ms: the gateway is slow; n2 loses power",
-	faultyDisk:         "one LAN: the disk of n2 is read-only; the check of n1 fails",
+	slowDisk:           "one LAN at 30ms: the disk of n2 is slow; the check of n1 fails",
+	reconnection:       "one LAN at 30ms: n2 receives nothing; after 118ms the gateway fails; after 20ms n1 is drained; after 557ms n2 receives again",
+	flappingLink:       "one LAN at 30ms: n2 loses power; n1 loses its carrier; after 2ms n1 regains its carrier",
+	rejoinedOwners:     "one LAN: the switch drops VRRP too; the daemons' port is blocked; after 3s n1 receives nothing",
+	lostRegister:       "register: the register is gone; n1 loses power",
+	peerHasVote:        "register: the daemons' port is blocked; n1 loses power",
+	unwritableVote:     "register: the tie-breaker is tested; after 10s the disk of n2 is read-only; n1 loses power",
+	filteredProbes:     "no forwarding with port security: the switch drops VRRP too; the tie-breaker is tested; n2 loses power",
+	unrankedProbes:     "two LANs: the switch drops VRRP too; n1 loses its carrier and address on the second link",
+	lostProbes:         "one LAN: the switch drops VRRP too; the peer does not hear n2",
+	retakeFrames:       "no forwarding: the gateway is slow; the LAN loses frames; n2 loses power",
+	crowdedFrames:      "no forwarding: n2 sends nothing; after 184ms the gateway is slow; after 829ms n2 sends again",
+	unwritableDisk:     "one LAN: the disk of n2 is read-only; the check of n1 fails",
 }
 
 // TestEachExceptionIsNeeded fails when the cause of an exception has gone. Remove its row then.
 func TestEachExceptionIsNeeded(t *testing.T) {
-	for e, text := range examples {
+	for e := noException + 1; e < exceptionCount; e++ {
+		text := examples[e]
 		s := parse(t, text)
 		needed := failsWithout(t, e, s)
 		// A timed event must fall into a change, whose moment depends on the daemons' phase.
@@ -31,16 +44,17 @@ func TestEachExceptionIsNeeded(t *testing.T) {
 			needed = failsWithout(t, e, s)
 		}
 		if !needed {
-			t.Errorf("%s passes without row %d", text, e)
+			t.Errorf("%s passes without %v", text, e)
 		}
 	}
 }
 
-func failsWithout(t *testing.T, e exception, s Sequence) bool {
-	var finding *Finding
+func failsWithout(t *testing.T, e exception, s Sequence) (fails bool) {
 	inWorld(t, s.layout, func(w *world) {
-		w.locked(func() { w.judge.denied = e })
-		finding = w.play(s, nil)
+		if finding := w.play(s, nil); finding != nil {
+			t.Errorf("%v\n%v", s, finding)
+		}
+		fails = w.needed().has(e)
 	})
-	return finding != nil
+	return fails
 }

@@ -5,6 +5,7 @@ package differential
 import (
 	"flag"
 	"fmt"
+	"os"
 	"testing"
 	"testing/cryptotest"
 )
@@ -33,7 +34,7 @@ func TestRange(t *testing.T) {
 	if *sequence != "" {
 		all = append(all, parse(t, *sequence))
 	}
-	for _, f := range PlayAll(t, all) {
+	for _, f := range PlayAll(t, all, os.Stdout) {
 		if t.Fail(); *shrink {
 			f = f.Shrink(t)
 		}

@@ -8,8 +8,7 @@ import (
 )
 
 // maxARP is the most ARP frames that a node with one address may send in a second, from the default timeout up.
-// No frame that a lease waits for is held back, so several faults within a second may add crowdedARP.
-const maxARP, crowdedARP = 15, 3
+const maxARP = 15
 
 // servedWithin is how long VRRP may serve an address that raftvip does not. That time starts no
 // earlier than a timeout after an event: VRRP needs as long unless its master happens to be elsewhere.
@@ -26,6 +25,7 @@ const (
 	Unserved  Kind = "unserved"
 	TwoOwners Kind = "two owners"
 	Misled    Kind = "status misled"
+	Untrue    Kind = "not as in the manual"
 	Noisy     Kind = "too much ARP"
 	Alarming  Kind = "looks like an attack"
 	Slowed    Kind = "slower failover"
@@ -56,11 +56,13 @@ type judge struct {
 	stepAt time.Time
 	// crowdedAt is when an event last followed another, or its takeover, within a second.
 	crowdedAt time.Time
-	// arp has the times of each node's last frames, and lost those of the answers that a lossy LAN kept from it.
-	arp, lost [maxNodes][]time.Time
+	// arp has the times of each node's last frames.
+	arp [maxNodes][]time.Time
 	// finding is nil while all promises hold. Nothing is judged unless active is set.
 	finding *Finding
 	active  bool
+	// needed are the exceptions without which the present sequence would have a finding.
+	needed exceptions
 }
 
 // An address is what the judge knows about one virtual address.
@@ -73,6 +75,16 @@ type address struct {
 	takes, ends [maxNodes][]time.Time
 	// promised means that status has said that the last event would be survived.
 	promised bool
+	// expected is the manual's row for the last event, or nil.
+	expected *row
+	// without has the comparison as it would be without each exception. That of noException counts.
+	without [exceptionCount]comparison
+}
+
+// A comparison is how raftvip differs from VRRP for one address.
+type comparison struct {
+	// rejoined means that rejoinedOwners applied when doubled began.
+	rejoined bool
 	// faultAt is the time of the last event before unserved began.
 	faultAt time.Time
 	// unserved and doubled last while raftvip is worse than VRRP. contested is VRRP's own double answer.
@@ -144,38 +156,92 @@ func (j *judge) master(a *address, node int) bool {
 	return node < 2 && j.w.routers[a.instance][node].master()
 }
 
+// findWithout records what the judge would find without an exception.
+func (j *judge) findWithout(e exception, kind Kind, at time.Time, format string, args ...any) {
+	if e == noException {
+		j.find(kind, at, format, args...)
+	} else {
+		j.needed |= e.when(j.active)
+	}
+}
+
 // observe ends the spells that have lasted until now, and begins the next.
 func (j *judge) observe() {
 	for _, a := range j.ordered {
-		d := a.unserved.length()
-		late := min(d, time.Since(a.faultAt)-j.c.timeout) > j.c.servedWithin()+j.slack()
-		if late && a.promised {
-			j.find(Misled, a.unserved.since, "status said that the pair survives a loss, but nobody serves %v for %v", a.Addr, d)
-		} else if late {
-			j.find(Unserved, a.unserved.since, "VRRP serves %v, and raftvip does not for %v", a.Addr, d)
-		}
-		if d := a.doubled.length(); d > j.tolerated(a) {
-			j.find(TwoOwners, a.doubled.since, "%v has two owners for %v", a.Addr, d)
-		}
-		ours, theirs := j.owners(a)
-		if !a.unserved.on {
-			a.faultAt = j.stepAt
-		}
-		a.unserved.set(ours.reached == 0 && (a.promised || theirs.reached > 0 && !j.maySilence(a)))
-		if j.splits(a) || j.probesFail(a) { // VRRP has two masters, or will within a timeout
-			theirs = j.count(a, func(node int) bool { return node < 2 })
-		}
-		if j.bridged.length() > j.c.settledWithin() { // the pair promises more than VRRP
-			theirs = count{}
-		}
-		a.contested.set(theirs.plugged > 1)
-		if j.w.register {
-			a.doubled.set(a.answers[0] && a.answers[1])
-		} else {
-			a.doubled.set(ours.plugged > 1 && theirs.plugged < 2 && !j.deafOwner(a) || ours.reached > 1 && theirs.reached < 2)
+		j.checkManual(a, false)
+		now := j.momentOf(a)
+		for e := range exceptionCount {
+			j.checkSpells(a, e)
+			j.compare(a, e, &now)
 		}
 	}
 }
+
+// A moment is who owns an address now, and which exceptions apply.
+type moment struct {
+	// both is what theirs would be with two masters.
+	ours, theirs, both count
+	// split means that VRRP has two masters, or will within a timeout. While bridged, the pair promises one all the same.
+	split, bridged                bool
+	silences, blindness, overlaps exceptions
+}
+
+func (j *judge) momentOf(a *address) moment {
+	m := moment{
+		both:  j.count(a, func(node int) bool { return node < 2 }),
+		split: j.splits(a), bridged: j.bridged.length() > j.c.settledWithin(), blindness: j.blindness(a), overlaps: j.overlaps(a),
+	}
+	if m.ours, m.theirs = j.owners(a); m.ours.reached == 0 {
+		m.silences = j.silences(a)
+	}
+	return m
+}
+
+// checkSpells finds the differences that have lasted too long, if one exception is denied.
+func (j *judge) checkSpells(a *address, denied exception) {
+	c := &a.without[denied]
+	if !c.differs() {
+		return
+	}
+	d, delay := c.unserved.length(), j.c.delay(j.c.delays().without(denied))
+	late := min(d, time.Since(c.faultAt)-j.c.timeout) > j.c.servedWithin()+delay
+	if late && a.promised {
+		j.findWithout(denied, Misled, c.unserved.since, "status said that the pair survives a loss, but nobody serves %v for %v", a.Addr, d)
+	} else if late {
+		j.findWithout(denied, Unserved, c.unserved.since, "VRRP serves %v, and raftvip does not for %v", a.Addr, d)
+	}
+	if d := c.doubled.length(); d > j.tolerated(c, delay) {
+		j.findWithout(denied, TwoOwners, c.doubled.since, "%v has two owners for %v", a.Addr, d)
+	}
+}
+
+// compare begins and ends the differences, if one exception is denied.
+func (j *judge) compare(a *address, denied exception, m *moment) {
+	c, ours, theirs, overlaps := &a.without[denied], m.ours, m.theirs, m.overlaps.without(denied)
+	if !c.unserved.on {
+		c.faultAt = j.stepAt
+	}
+	mustServe := a.promised || theirs.reached > 0 && m.silences.without(denied) == 0
+	c.unserved.set(ours.reached == 0 && mustServe)
+	if m.bridged {
+		theirs = count{}
+	} else if m.split || m.blindness.without(denied) != 0 {
+		theirs = m.both
+	}
+	c.contested.set(theirs.plugged > 1)
+	if !c.doubled.on {
+		c.rejoined = overlaps.has(rejoinedOwners)
+	}
+	bothHold := ours.plugged > 1 && theirs.plugged < 2 && !overlaps.has(deafSurvivor)
+	bothServe := ours.reached > 1 && theirs.reached < 2
+	if j.w.register {
+		c.doubled.set(a.answers[0] && a.answers[1])
+	} else {
+		c.doubled.set(bothHold || bothServe)
+	}
+}
+
+func (c *comparison) differs() bool { return c.unserved.on || c.doubled.on }
 
 // splits reports whether both routers of an address run, and the worse one does not hear the better.
 func (j *judge) splits(a *address) bool {
@@ -188,34 +254,33 @@ func (j *judge) splits(a *address) bool {
 }
 
 // tolerated is how long two nodes may answer although VRRP has one owner.
-func (j *judge) tolerated(a *address) time.Duration {
+func (j *judge) tolerated(c *comparison, delay time.Duration) time.Duration {
 	switch {
 	case j.w.register:
 		return 0
-	case a.doubled.since.Sub(a.contested.until) <= j.c.settledWithin():
-		return j.c.settledWithin() + j.slack()
-	case a.doubled.since.Sub(j.rewiredAt) <= 2*j.c.timeout:
-		return j.c.timeout // a link has failed or returned during a takeover
+	case c.doubled.since.Sub(c.contested.until) <= j.c.settledWithin():
+		return j.c.settledWithin() + delay
+	case c.rejoined:
+		return j.c.timeout
 	}
 	return 0
 }
 
-// countARP records a frame of a node. A node that loses the address and regains it has to probe and announce again, and a
-// lease waits for the repetition of a question whose answer was lost.
+// countARP records a frame of a node.
 func (j *judge) countARP(node int) {
-	if j.c.timeout < Timeout || node >= firstNeighbour {
+	if j.c.timeout < Timeout || node >= firstNeighbour || len(j.ordered) > 1 {
 		return
 	}
 	earlier := func(at time.Time) bool { return at.Before(j.startedAt[node]) } // a daemon knows only its own frames
 	j.arp[node] = append(slices.DeleteFunc(lastSecond(j.arp[node]), earlier), time.Now())
-	first := j.ordered[0]
-	retakes := min(len(lastSecond(first.takes[node])), len(lastSecond(first.ends[node])))
-	most := maxARP + 2*retakes + len(lastSecond(j.lost[node]))
-	if time.Since(j.crowdedAt) < time.Second+j.c.servedWithin() {
-		most += crowdedARP
+	most, extra := maxARP, j.extraFrames(node)
+	for _, frames := range extra {
+		most += frames
 	}
-	if len(j.ordered) == 1 && len(j.arp[node]) > most {
-		j.find(Noisy, time.Now(), "n%d sends %d frames in a second", node+1, len(j.arp[node]))
+	for e := range exceptionCount {
+		if sent := len(j.arp[node]); sent > most-extra[e] {
+			j.findWithout(e, Noisy, time.Now(), "n%d sends %d frames in a second", node+1, sent)
+		}
 	}
 }
 
@@ -228,5 +293,5 @@ func lastSecond(times []time.Time) []time.Time {
 
 // undecided reports whether a difference lasts that is no finding yet.
 func (j *judge) undecided() bool {
-	return j.finding == nil && slices.ContainsFunc(j.ordered, func(a *address) bool { return a.unserved.on || a.doubled.on })
+	return j.finding == nil && slices.ContainsFunc(j.ordered, func(a *address) bool { return a.without[noException].differs() })
 }

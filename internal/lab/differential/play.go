@@ -14,7 +14,7 @@ import (
 // play applies a sequence, ends its faults in the order in which they began, and waits for a healthy
 // pair. The world can be used again if it returns nil.
 func (w *world) play(s Sequence, seen func(Outcome)) *Finding {
-	w.locked(func() { w.judge.active = true })
+	w.locked(func() { w.judge.active, w.judge.needed, w.judge.step = true, 0, "" })
 	for i, step := range s.steps {
 		if i > 0 {
 			w.pause(step.after, seen)
@@ -64,12 +64,16 @@ func (w *world) pause(d time.Duration, seen func(Outcome)) {
 		w.wait(d)
 		return
 	}
-	if w.settle(goneAfter(w.now().timeout)); seen != nil {
-		w.locked(func() {
+	w.settle(goneAfter(w.now().timeout))
+	w.locked(func() {
+		for _, a := range w.judge.ordered {
+			w.judge.checkManual(a, true)
+		}
+		if seen != nil {
 			ours, theirs := w.judge.owners(w.judge.ordered[0])
 			seen(Outcome{Raftvip: ours.reached, VRRP: theirs.reached})
-		})
-	}
+		}
+	})
 }
 
 // settle waits for some time, and then until it is known whether a difference is a finding.
@@ -84,6 +88,12 @@ func (w *world) finding() *Finding {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.judge.finding
+}
+
+func (w *world) needed() exceptions {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.judge.needed
 }
 
 // apply begins a fault, or ends it if it is in force. settled means that status has had time to notice the last one.
@@ -104,11 +114,14 @@ func (w *world) apply(e *event, settled bool) {
 		if justTaken && !first || !settled && time.Since(j.stepAt) < time.Second {
 			j.crowdedAt = time.Now()
 		}
-		j.step, j.stepAt, j.tested = words, time.Now(), false
 		for _, a := range j.ordered {
 			ours, _ := j.owners(a)
-			a.promised = promised && ours.reached > 0
+			a.promised, a.expected = promised && ours.reached > 0, nil
 		}
+		if beginsSequence := j.step == ""; beginsSequence {
+			j.expect(e)
+		}
+		j.step, j.stepAt, j.tested = words, time.Now(), false
 	})
 	e.apply(w, at < 0)
 }

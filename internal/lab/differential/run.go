@@ -2,6 +2,7 @@ package differential
 
 import (
 	"fmt"
+	"io"
 	"runtime"
 	"testing"
 )
@@ -30,8 +31,9 @@ func (f Failure) String() string { return fmt.Sprintf("%v\n\t%v", f.Sequence, f.
 const collectEvery = 10
 
 // PlayAll runs sequences and returns those that fail. Forming a pair costs more than a sequence, so
-// one pair goes through all of a layout until one fails or raises the timeout.
-func PlayAll(t *testing.T, all []Sequence) (failures []Failure) {
+// one pair goes through all of a layout until one fails or raises the timeout. needs gets a line for each
+// exception without which a sequence would have failed.
+func PlayAll(t *testing.T, all []Sequence, needs io.Writer) (failures []Failure) {
 	for len(all) > 0 {
 		inWorld(t, all[0].layout, func(w *world) {
 			for len(all) > 0 && all[0].layout == w.layout && w.now().timeout == w.firstTimeout() {
@@ -43,6 +45,11 @@ func PlayAll(t *testing.T, all []Sequence) (failures []Failure) {
 				if finding := w.play(s, nil); finding != nil {
 					failures = append(failures, Failure{s, finding})
 					return
+				}
+				for e := range exceptionCount {
+					if w.needed().has(e) {
+						fmt.Fprintf(needs, "needs %v: %v\n", e, s)
+					}
 				}
 			}
 		})

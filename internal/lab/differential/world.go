@@ -124,6 +124,7 @@ func (w *world) changeRouters(alter func(*conditions)) (before, after conditions
 	before = w.conditions
 	alter(&w.conditions)
 	w.judge.note(&before)
+	w.judge.noteRejoin(&before)
 	for _, both := range w.routers {
 		both[0].follow()
 		both[1].follow()

@@ -196,6 +196,26 @@ var mutations = []mutation{
 		inSimulation + "-vrrp -shrink=false -to 100", `two owners, .*`,
 	},
 	{
+		"sim-moves", "a gateway counts as silent only if both nodes have found it so",
+		"internal/pair/lan/sight.go", "r.status.Own.Preflight.Silent && r.status.Peer.Preflight.Silent", "true",
+		inSimulation + "-vrrp -shrink=false -to 20", `not as in the manual, .* moves if .*`,
+	},
+	{
+		"sim-stays", "an owner keeps its lease when its standby dies",
+		"internal/pair/lan/loop.go", "case do.keep && from != 0:", "case do.keep && from != 0 && g.view.OnLAN:",
+		inSimulation + "-vrrp -shrink=false -from 18 -to 22", `not as in the manual, .* stays if .*`,
+	},
+	{
+		"sim-hung-disk", "a hand-over does not wait for a write that hangs",
+		"cluster/group/transfer.go", "flushWithin(g.trans.promise())", "flushWithin(never)",
+		inSimulation + "-seed 3 -faults 8 -only disk,", `P2: .*`,
+	},
+	{
+		"sim-full-disk", "a log has room beyond its end",
+		"cluster/store/room.go", "if has >= want {", "if true {",
+		inSimulation + "-seed 3 -faults 8 -only full", `P[2-7]: .*`,
+	},
+	{
 		"datagram", "a datagram is accepted only once",
 		"cluster/port/internal/datagram/datagram.go", "counter <= d.counter", "counter < d.counter",
 		unit + "./cluster/port/internal/datagram -run ^TestOnlyNewAuthenticDatagramsArrive$", `replayed: received .*`,

@@ -66,9 +66,10 @@ func compareWithVRRP(ctx context.Context, o vrrpOptions, verbose bool) error {
 	playBatch := func(ctx context.Context, from int) ([]byte, error) {
 		return play(ctx, fmt.Sprint("-from=", from), fmt.Sprint("-to=", end(from)))
 	}
-	played := 0
+	played, needed := 0, needs{}
+	defer needed.print()
 	for from, got := range inParallel(ctx, batches, playBatch) {
-		to, err := end(from), show(got.out, got.err)
+		to, err := end(from), show(needed.take(got.out), got.err)
 		if ctx.Err() != nil {
 			return fmt.Errorf("%w; go on with -from %d", context.Cause(ctx), from)
 		}
