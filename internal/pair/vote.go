@@ -36,6 +36,8 @@ type View struct {
 	Leading, Serves bool
 	// Blocked is set while this node may not own: it has just started, or it is fenced out.
 	Blocked bool
+	// BlockedOnLAN equals Blocked. It is part of the released API.
+	BlockedOnLAN bool
 	// Stalled is set while the group waits for its disk, so that this node could not finish an election.
 	Stalled bool
 	// Retired is set if this node was the last leader, and its disk has failed or stalls.
@@ -165,3 +167,13 @@ func (v *Vote) Alarm() {
 		wait.Notify(c)
 	}
 }
+
+// SkipHold does nothing.
+//
+// Deprecated: the start-up hold covers all leases. Other programs can reach this method through package group.
+func (*Vote) SkipHold() {}
+
+// SkipsHold returns false.
+//
+// Deprecated: see SkipHold.
+func (*Vote) SkipsHold() bool { return false }

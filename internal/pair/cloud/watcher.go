@@ -65,7 +65,8 @@ func (w *Watcher) step() (due <-chan time.Time) {
 			}
 		case yield:
 			g.YieldOnLAN()
-			w.Log.Warn("this node stops standing in", "group", id, "reason", "the peer has taken the addresses", "hint", "repair the connection between the nodes")
+			w.Log.Warn("this node stops standing in", "group", id, "reason", "the peer has taken the addresses",
+				"hint", "repair the connection between the nodes")
 		}
 	}
 	if len(w.since) != len(before) {
