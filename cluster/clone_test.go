@@ -234,7 +234,7 @@ func TestDataDirIsBoundToItsMachine(t *testing.T) {
 	}
 	defer d.Close()
 	here := machine.Facts{MachineID: "m1", Hardware: []string{"a"}}
-	there := machine.Facts{MachineID: "m1", Hardware: []string{"b"}}
+	there := machine.Facts{MachineID: "m1", Hardware: []string{"b"}, Device: true} // a cloned disk keeps its inodes
 	for _, step := range []struct {
 		name  string
 		at    machine.Facts
@@ -255,5 +255,18 @@ func TestDataDirIsBoundToItsMachine(t *testing.T) {
 		if err != nil && !errors.As(err, &other) {
 			t.Errorf("%s: %v", step.name, err)
 		}
+	}
+
+	copied := t.TempDir()
+	if err := os.CopyFS(copied, os.DirFS(dir)); err != nil {
+		t.Fatal(err)
+	}
+	other, err := store.OpenDataDir(copied)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer other.Close()
+	if _, err := other.Claim("n1", machine.Facts{MachineID: "m1", Hardware: []string{"b"}}); !errors.As(err, new(*store.OtherMachineError)) {
+		t.Errorf("a copy in another container: %v", err)
 	}
 }
