@@ -191,13 +191,16 @@ func (n *Node) meanwhile(said map[identity.Finding]bool, wait func()) {
 func (n *Node) actOnFindings(said map[identity.Finding]bool) {
 	self := n.opts.Identity.NodeID
 	findings, back := n.Findings(), false
+	recovering := !n.epochs.founds().IsZero() || n.outdated() != nil
 	for _, f := range findings {
+		// Such a node was cut off before. Another cut would break the calls of the recovery.
+		survivor := recovering && said[f] && f.Kind == identity.FindingBack
 		if f.Kind != identity.FindingDiverged {
 			if f.Node == self {
 				for _, g := range n.all() {
 					g.Bar(f.Text)
 				}
-			} else {
+			} else if !survivor {
 				n.port.CutOffRuns(f.Node, func(run string) bool {
 					r, ok := identity.ParseRun(run)
 					return ok && n.holders.Barred(f.Node, r.Boot) != nil
