@@ -2,11 +2,11 @@ package daemon_test
 
 import (
 	"fmt"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
@@ -30,55 +30,56 @@ func restartTogether(skew time.Duration, all ...*daemontest.Machine) {
 	}
 }
 
+// The priorities differ, because of two equal nodes either may stand in if the first election is slow.
 func TestRestartOfBothDaemonsKeepsTheOwnerAndItsConnections(t *testing.T) {
-	for _, priority := range []int{100, 150} {
-		for _, skew := range []time.Duration{-50, -10, 0, 10, 200, 500} {
-			skew *= time.Millisecond
-			t.Run(fmt.Sprint(priority, " standby after ", skew), func(t *testing.T) {
-				if skew.Abs() != 10*time.Millisecond {
-					testutil.Long(t)
+	for _, skew := range []time.Duration{-50, -10, 0, 10, 200, 500} {
+		skew *= time.Millisecond
+		t.Run(fmt.Sprint("standby after ", skew), func(t *testing.T) {
+			if skew.Abs() != 10*time.Millisecond {
+				testutil.Long(t)
+			}
+			daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
+				all := w.Start(daemontest.File(150, "nopreempt"), daemontest.File(100, "nopreempt"))
+				w.AwaitHealthy(all...)
+				owner, standby := all[0], all[1]
+				owner.Connect(daemontest.VIP)
+				if skew < 0 {
+					restartTogether(-skew, standby, owner)
+				} else {
+					restartTogether(skew, owner, standby)
 				}
-				daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
-					all := w.Start(daemontest.File(priority, "nopreempt"), daemontest.File(100, "nopreempt"))
-					w.AwaitHealthy(all...)
-					owner, standby := all[0], all[1]
-					owner.Connect(daemontest.VIP)
-					if skew < 0 {
-						restartTogether(-skew, standby, owner)
-					} else {
-						restartTogether(skew, owner, standby)
-					}
-					if events := standby.Events(); mentions(events, "answers") {
-						t.Fatalf("the standby was promoted: %q", events)
-					}
-					if events := owner.Events(); mentions(events, "reset connection") {
-						t.Errorf("the owner has ended its connection: %q", events)
-					}
-					w.AwaitOwner(daemontest.VIP, owner)
-					w.AwaitHealthy(all...)
-				})
+				if events := standby.Events(); mentions(events, "answers") {
+					t.Fatalf("the standby was promoted: %q", events)
+				}
+				if events := owner.Events(); mentions(events, "reset connection") {
+					t.Errorf("the owner has ended its connection: %q", events)
+				}
+				w.AwaitOwner(daemontest.VIP, owner)
+				w.AwaitHealthy(all...)
 			})
-		}
+		})
 	}
 }
 
 func TestRestartOfBothDaemonsKeepsTheOwnerOfEachGroup(t *testing.T) {
 	testutil.Long(t)
-	db := strings.NewReplacer("WEB", "DB", "51", "52").Replace(onlySecond(100))
-	file := "raft {\n ownership separate\n}\n" + daemontest.File(100) + db
+	file := func(web, db int) string {
+		return "raft {\n ownership separate\n}\n" + daemontest.File(web) + strings.NewReplacer("WEB", "DB", "51", "52").Replace(onlySecond(db))
+	}
 	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
-		all := w.Start(file, file)
-		w.AwaitHealthy(all...)
-		if w.Owner(second) == w.Owner(daemontest.VIP) {
-			daemontest.Must[api.TransferResult](all[0], api.PathTransfer, api.TransferRequest{Group: "DB"})
+		all, owned := w.Start(file(150, 100), file(100, 150)), []netip.Addr{daemontest.VIP, second}
+		time.Sleep(10 * time.Second)
+		for i, m := range all {
+			w.AwaitOwner(owned[i], m)
+			m.Connect(owned[i])
+			m.Events()
 		}
-		time.Sleep(5 * time.Second)
-		webOwner, dbOwner, before := w.Owner(daemontest.VIP), w.Owner(second), w.Takeovers()
-		webOwner.Connect(daemontest.VIP)
-		dbOwner.Connect(second)
 		restartTogether(20*time.Millisecond, all...)
-		if takeovers := w.Takeovers() - before; takeovers != 2 || w.Owner(daemontest.VIP) != webOwner || w.Owner(second) != dbOwner {
-			t.Errorf("%v and %v own after %d takeovers, want %v and %v", w.Owner(daemontest.VIP), w.Owner(second), takeovers, webOwner, dbOwner)
+		for i, m := range all {
+			if events := m.Events(); mentions(events, "answers "+owned[1-i].String()) {
+				t.Errorf("%v was promoted: %q", m, events)
+			}
+			w.AwaitOwner(owned[i], m)
 		}
 	})
 }
