@@ -13,10 +13,11 @@ import (
 func TestReloadOfHeartbeatAlone(t *testing.T) {
 	c := newFormed(t, setup{nodes: 1})
 	o := owner(t, c, nil)
-	o.Config = get[string](t)(o.WriteFile("raftvip.conf", "raft {\n    heartbeat_timeout 500ms\n}\n"))
+	o.Config = get[string](t)(o.WriteFile("raftvip.conf", "raft {\n}\n"))
 	get[time.Duration](t)(o.Stop())
 	must(t, o.Start())
 	owner(t, c, nil)
+	get[string](t)(o.WriteFile("raftvip.conf", "raft {\n    heartbeat_timeout 500ms\n}\n"))
 	if out := run(t, o, "reload"); !strings.Contains(out, "heartbeat_timeout changed from 300ms to 500ms") {
 		t.Errorf("reload says %q", out)
 	}
