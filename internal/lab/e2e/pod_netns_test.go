@@ -50,9 +50,9 @@ type podProbe struct {
 	Get struct{ Host, Port, Path string } `yaml:"httpGet"`
 }
 
-// runPod starts the container of a manifest on m as a kubelet would, and waits until its probes
+// runPod starts the container of a manifest on m as a kubelet would. awaitProbes waits until its probes
 // succeed. A kubelet, like "podman kube play", needs cgroup controllers, which machines lack.
-func (f *fleet) runPod(m *netlab.Machine, manifest string) {
+func (f *fleet) runPod(m *netlab.Machine, manifest string) (awaitProbes func()) {
 	f.t.Helper()
 	var object struct{ Spec podSpec }
 	must(f.t, yaml.Unmarshal(get[[]byte](f.t)(os.ReadFile(m.Path(manifest))), &object))
@@ -82,7 +82,11 @@ func (f *fleet) runPod(m *netlab.Machine, manifest string) {
 		line += fmt.Sprintf(" --mount type=bind,src=%s,dst=%s,ro=%t", sources[mount.Name], mount.Path, mount.ReadOnly)
 	}
 	f.run(m, "podman load --input "+imageFile+" && "+line+" "+c.Image)
-	for _, p := range []podProbe{c.Liveness, c.Readiness} {
+	return func() { f.awaitProbes(m, c.Liveness, c.Readiness) }
+}
+
+func (f *fleet) awaitProbes(m *netlab.Machine, probes ...podProbe) {
+	for _, p := range probes {
 		f.eventually("the probe "+p.Get.Path, func() error {
 			_, err := m.Must(f.ctx, "curl -fsS http://"+net.JoinHostPort(p.Get.Host, p.Get.Port)+p.Get.Path+" || { podman logs --latest; false; }")
 			return err
@@ -130,10 +134,10 @@ func TestKubernetesGuideWithPodman(t *testing.T) {
 	const staticPod = "/etc/kubernetes/manifests/raftvip.yaml"
 
 	f.guide("docs/kubernetes-pods.md").rest()
-	f.runPod(f.machines[0], staticPod)
-	f.runPod(f.machines[1], staticPod)
-	f.runPod(f.machines[2], "/daemonset.yaml")
-	for _, m := range f.machines {
+	// No pod is ready before all peers run.
+	awaitProbes := []func(){f.runPod(f.machines[0], staticPod), f.runPod(f.machines[1], staticPod), f.runPod(f.machines[2], "/daemonset.yaml")}
+	for i, m := range f.machines {
+		awaitProbes[i]()
 		if guard := f.waitVoters(m, "raftvip", 3).Guard; guard.Kind != "bpf-clsact" {
 			t.Errorf("%s: guard %+v", m.Name, guard)
 		}
