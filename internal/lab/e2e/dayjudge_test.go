@@ -110,6 +110,13 @@ var differences = []difference{{
 	applies: func(c comparison) bool { return c.beside == byKeepalived && c.has(theOwner, pauseMachine) },
 	costs:   slowRequest,
 }, {
+	name: "a request that a paused owner has acknowledged waits for its timeout",
+	applies: func(c comparison) bool {
+		keepsConnection := c.client == "keep-alive" || c.client == "websocket"
+		return keepsConnection && c.has(theOwner, pauseMachine) // chance decides at which site a request is under way
+	},
+	costs: longPatience,
+}, {
 	name: "a failed check resets the connections, where 0.4.0 drains or stays",
 	applies: func(c comparison) bool {
 		return c.beside == byPrevious && c.server.checks && c.hasAnywhere(loseBackend, slowBackend, fillFrontend)
