@@ -183,14 +183,13 @@ func limitRate() func(netip.AddrPort) bool {
 	}
 }
 
-func TestFirewallsAndCloudsCauseNoFalseAlarm(t *testing.T) {
+func TestFirewallsCauseNoFalseAlarm(t *testing.T) {
 	for name, tt := range testutil.SampleNamed(map[string]struct {
 		firewall func(netip.AddrPort) bool
 		want     api.PortState
 	}{
-		"closed to the peer":          {dropAll, api.PortUnverified},
-		"rate limit":                  {limitRate(), api.PortUnverified},
-		"virtual address unreachable": {func(to netip.AddrPort) bool { return to.Addr() != daemontest.VIP }, api.PortOpen},
+		"closed to the peer": {dropAll, api.PortUnverified},
+		"rate limit":         {limitRate(), api.PortUnverified},
 	}) {
 		t.Run(name, func(t *testing.T) {
 			withServedPair(t, tt.firewall, func(t *testing.T, p servedPair) {
@@ -201,6 +200,18 @@ func TestFirewallsAndCloudsCauseNoFalseAlarm(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAddressThatNeverAnswersBesideAWorkingPortIsNotVerified(t *testing.T) {
+	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
+		all := startServed(w, daemontest.File(150, tracks), daemontest.File(100, tracks))
+		p := servedPair{w, t, all[0], all[1]}
+		p.first.Units.Filter(func(to netip.AddrPort) bool { return to.Addr() != daemontest.VIP })
+		p.first.Units.Listen(haproxy, 80)
+		p.after(30*time.Second, p.first, "degraded: not verified")
+		p.first.Units.Filter(nil)
+		p.after(35*time.Second, p.first, "healthy")
+	})
 }
 
 func TestAlarmForANewRateLimitEnds(t *testing.T) {
