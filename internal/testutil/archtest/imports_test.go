@@ -330,7 +330,7 @@ func TestInternalPackagesHaveOnlyListedImporters(t *testing.T) {
 		"internal/owner":       {[]string{"internal/node/snapshot", "internal/daemon/reporting", "internal/server", "internal/daemon/grouprunner", "internal/daemon", "internal/witness"}, "what owns is built in one place, and looked at and asked to move in one other"},
 		"internal/owner/gates": {[]string{"internal/vrrp", "internal/daemon/grouprunner"}, "whoever has the gates of a group can renew its deadline"},
 		"internal/pair":        {[]string{"cluster", "cluster/group", "internal/pair/lan", "internal/pair/cloud", "internal/daemon/tiebreak", "internal/lab/compat"}, "whoever has the Vote can grant the third vote, and a lease from the LAN"},
-		"internal/node/health": {[]string{"internal/server", "internal/daemon/grouprunner", "internal/daemon", "internal/witness", "internal/node/knock"},
+		"internal/node/health": {[]string{"internal/server", "internal/server/outage", "internal/daemon/grouprunner", "internal/daemon", "internal/witness", "internal/node/knock"},
 			"hints are advice: they reach the owner as what the policy makes of them"},
 		"internal/dataplane/loopback": {[]string{"internal/daemon/grouprunner", "internal/cli"}, "its addresses answer without a lease"},
 		"internal/placement":          {[]string{"internal/dataplane", "internal/dataplane/loopback", "internal/node/configfile", "internal/vrrp", "internal/daemon/grouprunner", "internal/daemon/member", "internal/daemon/reporting", "internal/server", "internal/daemon", "internal/cli", "internal/cli/migrate"}, "the owner is given addresses, not where they come from"},
