@@ -133,5 +133,8 @@ func TestLateCallerDoesNotWaitForAHungDisk(t *testing.T) {
 		done := make(chan error, 1)
 		go func() { done <- owner.proc.group.Barrier(ctx) }()
 		s.within(s.hb, "the call ends", func() bool { return len(done) > 0 })
+		if <-done == nil {
+			t.Error("the barrier has succeeded without a disk")
+		}
 	})
 }
