@@ -170,8 +170,10 @@ test-privileged:
 need-root:
 	@[ "$$(id -u)" = 0 ] || { echo "error: these tests make network namespaces and need root" >&2; exit 1; }
 
+# In internal/daemon only FuzzAPI needs root, and test-full runs the rest.
 test-kernel-packages: need-root
-	$(AS_ROOT) -p 3 $(filter-out $(E2E_DIR),$(PRIVILEGED))
+	$(AS_ROOT) -p 3 $(filter-out $(E2E_DIR) ./internal/daemon/,$(PRIVILEGED))
+	$(AS_ROOT) -run FuzzAPI ./internal/daemon/
 
 test-e2e: need-root
 	$(AS_ROOT) -parallel $(PARALLEL) -skip '$(LEAVE_OUT)' $(E2E_DIR)
