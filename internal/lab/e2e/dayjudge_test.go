@@ -3,6 +3,8 @@ package e2e
 import (
 	"errors"
 	"fmt"
+	"net"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -76,7 +78,7 @@ func lossTable(managers []manager, days [][]experience, n int) string {
 type comparison struct {
 	server dayServer
 	episode
-	client string
+	loss   // at our site
 	beside manager
 }
 
@@ -113,7 +115,9 @@ var differences = []difference{{
 	name: "a request that a paused owner has acknowledged waits for its timeout",
 	applies: func(c comparison) bool {
 		keepsConnection := c.client == "keep-alive" || c.client == "websocket"
-		return keepsConnection && c.has(theOwner, pauseMachine) // chance decides at which site a request is under way
+		var failure net.Error
+		timedOut := keepsConnection && errors.As(c.first, &failure) && failure.Timeout()
+		return timedOut && c.has(theOwner, pauseMachine) // chance decides at which site a request is under way
 	},
 	costs: longPatience,
 }, {
@@ -166,7 +170,7 @@ func (j dayJudge) compare(e episode, ours, theirs experience, beside manager) er
 		case !our.served || !their.served:
 			errs = append(errs, fmt.Errorf("%s: never served at one site: %v", our.client, errors.Join(our.first, their.first)))
 		case excess <= 0 && !onlyOursCut:
-		case !j.excuse(comparison{j.server, e, our.client, beside}, excess):
+		case !j.excuse(comparison{j.server, e, our, beside}, excess):
 			errs = append(errs, fmt.Errorf("%s: %v, but under %s %v; first %v", our.client, our, beside, their, our.first))
 		}
 	}
@@ -186,6 +190,11 @@ func TestJudgeOfTheOrdinaryDay(t *testing.T) {
 	lost := func(seconds time.Duration, cut bool) loss {
 		return loss{client: "websocket", served: true, unserved: seconds * time.Second, cut: cut}
 	}
+	waited := func(lasted time.Duration) loss {
+		l := lost(0, true)
+		l.record(lasted, os.ErrDeadlineExceeded)
+		return l
+	}
 	for _, c := range []struct {
 		name         string
 		event        *dayEvent
@@ -199,6 +208,8 @@ func TestJudgeOfTheOrdinaryDay(t *testing.T) {
 		{"a client that never worked", losePower, lost(0, false), loss{unserved: time.Minute}, false, 0},
 		{"a deliberate difference", pauseMachine, lost(1, true), lost(0, false), true, 1},
 		{"more than that difference", pauseMachine, lost(9, true), lost(0, false), false, 0},
+		{"one timeout after a pause", pauseMachine, waited(longPatience), lost(0, false), true, 1},
+		{"two timeouts after a pause", pauseMachine, waited(2 * longPatience), lost(0, false), false, 0},
 	} {
 		j := dayJudge{server: haproxyServer, margin: dayMargin, applied: make(map[string]int)}
 		err := j.compare(episode{{c.event, theOwner, 0}}, experience{losses: []loss{c.ours}}, experience{losses: []loss{c.theirs}}, byKeepalived)
