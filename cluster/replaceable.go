@@ -30,7 +30,9 @@ func (s succession) peerGetsThirdVote() bool {
 	own, peer := s.pair.Own, s.pair.Peer
 	unclaimed := own.Stance == pair.Shared && peer.Position == own.Position
 	hasRegister := s.pair.Pair.Tiebreak.Mode == state.TiebreakRegister && peer.Preflight.Fault == ""
-	return s.pair.Complete && !peer.Stopping && (peer.Stance == pair.Holder || unclaimed && hasRegister)
+	canClaim := unclaimed && hasRegister
+	peerStays := s.pair.Complete && !peer.Stopping
+	return peerStays && (peer.Stance == pair.Holder || canClaim)
 }
 
 // replaceable is group.Options.Replaceable.

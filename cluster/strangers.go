@@ -40,7 +40,8 @@ func (n *Node) askStrangers(ctx context.Context) {
 		calls.Go(func() {
 			h, err := n.helloOf(ctx, address)
 			epoch, _ := n.Epoch()
-			second := err == nil && h.Epoch == epoch && !n.Removed() && inOtherCluster(h, n.Known())
+			answersInOurEpoch := err == nil && h.Epoch == epoch
+			second := answersInOurEpoch && !n.Removed() && inOtherCluster(h, n.Known())
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			if s.at[address] = &h; !second {

@@ -74,7 +74,9 @@ func (a *Announcers) publish(now time.Duration) {
 
 // sameProgress compares what other nodes and the tie-breaker wait for.
 func sameProgress(a, b api.Announcer) bool {
-	return !a.ByAPI || a.Wanted == b.Wanted && a.Here == b.Here && a.Settling == b.Settling && a.Class == b.Class && a.Checked.Equal(b.Checked)
+	sameMove := a.Wanted == b.Wanted && a.Here == b.Here && a.Settling == b.Settling
+	sameAnswer := a.Class == b.Class && a.Checked.Equal(b.Checked)
+	return !a.ByAPI || sameMove && sameAnswer
 }
 
 // obstacle returns why the addresses are not, or could not be, delivered to this node, or "".
@@ -166,7 +168,8 @@ func (a *Announcers) statusNow() []api.Announcer {
 
 func (t *task) status() api.Announcer {
 	s := t.report
-	s.Settling = t.lags && s.Here && s.Changed && time.Since(s.Ensured).Abs() < settleTime
+	justMovedHere := s.Here && s.Changed && time.Since(s.Ensured).Abs() < settleTime
+	s.Settling = t.lags && justMovedHere
 	s.ByAPI, s.ByProvider = t.by.MovesByAPI(), t.byProvider
 	s.Instance, s.Announcer, s.Wanted, s.Errors = t.instance, title(t.by), t.schedule.epoch != 0, maps.Clone(t.errors)
 	for _, at := range t.addresses {

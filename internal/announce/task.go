@@ -158,7 +158,8 @@ func (a *Announcers) applyAnswer(t *task, round uint64, verb message.Verb, answe
 		}
 		t.errors[string(answer.Error.Class)]++
 	}
-	if verb == message.Observe && answer.Here && t.noted != t.schedule.epoch && !t.turn.apart { // a stand-in cannot write
+	seenHere := verb == message.Observe && answer.Here
+	if seenHere && t.noted != t.schedule.epoch && !t.turn.apart { // a stand-in cannot write
 		a.Note(t.group, fmt.Sprintf("%s moved %s here in %s", title(t.by), t.instance, rounded(max(t.report.Took, t.unnoted))))
 		t.noted, t.unnoted = t.schedule.epoch, 0
 	}
@@ -209,7 +210,8 @@ func (t *task) answered(now time.Duration, verb message.Verb, answer message.Ans
 	if verb == message.Observe && answer.Here && t.schedule.failed > 0 { // the move has ended without a successful ensure
 		t.report.Ensured, t.report.Took = time.Now().Round(0), (now - t.schedule.since).Seconds()
 	}
-	if movedBefore := t.schedule.failed > 0 && t.report.Changed; answer.OK && (answer.Here || verb == message.Ensure) {
+	if delivered := answer.OK && (answer.Here || verb == message.Ensure); delivered {
+		movedBefore := t.schedule.failed > 0 && t.report.Changed
 		t.turn = t.turn.delivered(now, answer.Changed || movedBefore, t.timeout)
 	}
 	if answer.Changed && t.turn.apart {

@@ -85,7 +85,8 @@ var CloudDrivers = map[string]CloudDriver{
 
 // Lags reports whether a provider's API shows a Way's move as done, and gives no sign of when its network follows.
 func Lags(driver, way string) bool {
-	return way == "route" || way == "elastic_ip" || driver == "openstack" && way == "floating_ip"
+	movesNAT := way == "elastic_ip" || driver == "openstack" && way == "floating_ip"
+	return way == "route" || movesNAT
 }
 
 // UsualWay returns the word of the Way in which a driver moves an address if the operator names none.
