@@ -26,7 +26,7 @@ type Systemd struct{}
 
 func trackingUnit(name string) string { return "raftvip-track@" + name + ".service" }
 
-const shownProperties = "--property=LoadState,ActiveState,SubState,Result,Job,MainPID,ControlGroup," +
+const shownProperties = "--property=LoadState,ActiveState,SubState,Result,Job,MainPID,NRestarts,ControlGroup," +
 	"Type,RestartMode,UnitFileState,RemainAfterExit,TriggeredBy,ExecStart,Wants"
 
 // Show implements Manager.
@@ -62,6 +62,8 @@ func parseUnit(out string) (u Unit, job, cgroup string) {
 			job = strings.TrimPrefix(value, "0") // older versions say 0 for none
 		case "MainPID":
 			u.MainPID, _ = strconv.Atoi(value) // 0 for none
+		case "NRestarts":
+			u.NRestarts, _ = strconv.Atoi(value) // 0 if it is not set
 		case "RemainAfterExit":
 			u.RemainAfterExit = value == "yes"
 		case "TriggeredBy":

@@ -85,6 +85,9 @@ func (t *tracked) hear(u Unit, marker time.Time) {
 	if errors.Is(t.err, ErrNotFound) && !u.Absent() {
 		t.err = nil
 	}
+	if t.answer.given && u.NRestarts > t.answer.NRestarts { // the new start has cleared Result
+		t.shown.Cause = api.ServiceCrashed
+	}
 	t.answer = answer{Unit: u, given: true, marker: marker, ran: !marker.IsZero() && (ranBefore || u.SubState == "running")}
 }
 

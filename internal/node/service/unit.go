@@ -11,6 +11,8 @@ import (
 type Unit struct {
 	LoadState, ActiveState, SubState, Result string
 	MainPID                                  int
+	// NRestarts counts the restarts that systemd has made by itself.
+	NRestarts int
 	// Job is the type of the pending job, such as "restart", or "". Shutdown is set if the job is part of the machine's shutdown.
 	Job      string
 	Shutdown bool

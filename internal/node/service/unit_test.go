@@ -99,3 +99,32 @@ func TestOnlyAQuickRestartIsAwaited(t *testing.T) {
 		}
 	}
 }
+
+// On a busy machine, systemd restarts a service and forgets its result before it is asked.
+func TestCrashIsNamedAfterItsRestart(t *testing.T) {
+	first, second := time.Unix(1, 0), time.Unix(60, 0)
+	for _, tt := range []struct {
+		properties string
+		marker     time.Time
+		want       api.ServiceCause
+	}{
+		{"ActiveState=activating SubState=start NRestarts=3", time.Time{}, api.ServiceCrashed},
+		{"ActiveState=active NRestarts=3", time.Time{}, api.ServiceCrashed},
+		{"ActiveState=active NRestarts=3", second, api.ServiceCrashed},
+		{"ActiveState=activating SubState=start NRestarts=0", time.Time{}, api.ServiceStarting},
+		{"ActiveState=inactive NRestarts=2", time.Time{}, api.ServiceStopped},
+	} {
+		s := tracked{setUp: true, marker: first}
+		s.hear(shown("ActiveState=active NRestarts=2", ""), first)
+		if s.judge(first); s.shown.Cause != "" {
+			t.Errorf("restarts before the first answer count as %q", s.shown.Cause)
+		}
+		s.see(time.Time{}, second)
+		s.judge(second)
+		s.see(tt.marker, second)
+		s.hear(shown("Result=success "+tt.properties, ""), tt.marker)
+		if s.judge(second); s.shown.Cause != tt.want {
+			t.Errorf("%s: %q, want %q", tt.properties, s.shown.Cause, tt.want)
+		}
+	}
+}
