@@ -96,6 +96,8 @@ func (c comparison) hasUnseenFault(on role) bool {
 	return !c.server.checks && c.has(on, loseBackend, slowBackend, fillFrontend)
 }
 
+func (l loss) keepsConnection() bool { return l.client == "keep-alive" || l.client == "websocket" }
+
 // A difference is a deliberate reason why a client can be worse off. docs/testing.md explains each.
 type difference struct {
 	name    string
@@ -112,12 +114,11 @@ var differences = []difference{{
 	applies: func(c comparison) bool { return c.beside == byKeepalived && c.has(theOwner, pauseMachine) },
 	costs:   slowRequest,
 }, {
-	name: "a request that a paused owner has acknowledged waits for its timeout",
+	name: "a request that a paused or dead owner has acknowledged waits for its timeout",
 	applies: func(c comparison) bool {
-		keepsConnection := c.client == "keep-alive" || c.client == "websocket"
 		var failure net.Error
-		timedOut := keepsConnection && errors.As(c.first, &failure) && failure.Timeout()
-		return timedOut && c.has(theOwner, pauseMachine) // chance decides at which site a request is under way
+		timedOut := c.keepsConnection() && errors.As(c.first, &failure) && failure.Timeout()
+		return timedOut && c.has(theOwner, pauseMachine, losePower) // chance decides at which site a request is under way
 	},
 	costs: longPatience,
 }, {
@@ -149,6 +150,13 @@ var differences = []difference{{
 		peerFails := c.has(theStandby, losePower) || c.has(theStandby, stops...)
 		stopEndsEarly := c.has(theOwner, stops...) && peerFails
 		return c.beside == byPrevious && c.client == "websocket" && stopEndsEarly
+	},
+	costs: eventLasts,
+}, {
+	name: "a stopping daemon drains for 3.6 s, where 0.4.0 keeps open connections from a failed peer for 25 s",
+	applies: func(c comparison) bool {
+		peerFails := c.has(theStandby, stopService) || c.hasUnseenFault(theStandby)
+		return c.beside == byPrevious && c.keepsConnection() && c.has(theOwner, stopDaemon, restartDaemon) && peerFails
 	},
 	costs: eventLasts,
 }}
