@@ -47,6 +47,9 @@ if [ -z "$disk" ]; then
 		sys-kernel-tracing.mount dev-hugepages.mount; do
 		ln -s /dev/null "$root/etc/systemd/system/$unit"
 	done
+	# A network manager would start this target. At a shutdown, it keeps the firewall until the services have stopped.
+	mkdir "$root/etc/systemd/system/multi-user.target.wants"
+	ln -s /lib/systemd/system/network.target "$root/etc/systemd/system/multi-user.target.wants/"
 	: >"$root/etc/fstab"
 	tr -d - </proc/sys/kernel/random/uuid >"$root/etc/machine-id"
 	echo "$name" >"$root/etc/hostname"
