@@ -22,7 +22,8 @@ func checkedHAProxy() recipe {
 		own := []manager{byRaftvip}
 		return append(withHiddenFaults(slices.DeleteFunc(common, func(e recipeEvent) bool { return e.name != "restart" })),
 			recipeEvent{"standby", own, []eventStep{{name: "the standby drops the port", do: (*site).closeStandbysPort}}},
-			recipeEvent{"backend", own, []eventStep{{name: "the owner loses the backend", do: (*site).loseBackend, outage: 2 * time.Second}}},
+			// Connections do not drain after a failed check.
+			recipeEvent{"backend", own, []eventStep{{name: "the owner loses the backend", do: (*site).loseBackend, outage: 2 * time.Second, cuts: true}}},
 		)
 	}
 	return r
