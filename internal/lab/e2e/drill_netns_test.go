@@ -11,8 +11,10 @@ import (
 // TestDrillMovesAddressesAndMeasuresTheGap: the addresses go there and back, a third node measures, the history
 // has what it saw; whichever node is asked.
 func TestDrillMovesAddressesAndMeasuresTheGap(t *testing.T) {
-	c := newFormed(t, setup{nodes: 3})
-	home := owner(t, c, nil)
+	c := newCluster(t, setup{nodes: 3})
+	home := foundWith(t, c, "") // a lease that lapses would have an entry of its own
+	control := netlab.StartControl(0)
+	defer control.Stop()
 	drilled := func(r api.DrillResult) {
 		t.Helper()
 		if r.Address != vip4 || len(r.Moves) != 2 {
@@ -24,7 +26,7 @@ func TestDrillMovesAddressesAndMeasuresTheGap(t *testing.T) {
 			t.Errorf("drill: %+v", r)
 		}
 		for _, m := range r.Moves {
-			if m.Gap <= 0 || m.Gap > 1 || m.Holders != 2 {
+			if m.Gap <= 0 || m.Gap > 1+control.Max().Seconds() || m.Holders != 2 {
 				t.Errorf("%s -> %s: gap %v s, %d answered one after the other", m.From, m.To, m.Gap, m.Holders)
 			}
 		}
