@@ -25,13 +25,14 @@ PACKAGES_interop := $(PACKAGES_netns) keepalived frr bird2 openssh-server dropbe
 PACKAGES_deploy  := $(PACKAGES_interop) systemd man-db prometheus chromium fonts-dejavu-core openapi-specification
 PACKAGES_deploy  += haproxy podman crun busybox-static redis-server
 PACKAGES_recipes := $(PACKAGES_deploy) nginx dnsmasq bind9-dnsutils patroni python3-etcd debootstrap ipvsadm wrk
+PACKAGES_bench   := $(PACKAGES_netns) keepalived systemd haproxy wrk pacemaker pacemaker-cli-utils corosync resource-agents dbus
 PACKAGES_all     := $(PACKAGES_race) $(PACKAGES_deploy) spin qemu-system-x86 cpio kmod xz-utils
-PACKAGES_nightly := $(PACKAGES_all) $(PACKAGES_recipes) lintian rpm awscli neutron-server exabgp qemu-system-arm ansible-core python3-apt
+PACKAGES_nightly := $(PACKAGES_all) $(PACKAGES_recipes) $(PACKAGES_bench) lintian rpm awscli neutron-server exabgp qemu-system-arm ansible-core python3-apt
 PACKAGES_nightly += ovn-central ovn-host openvswitch-switch ethtool
 # cloud-init needs these. cloud-init itself is not installed: see bin/cloud-init.deb.
 PACKAGES_nightly += python3-configobj python3-jsonpatch python3-jsonschema python3-netifaces python3-oauthlib python3-requests python3-serial python3-yaml
 FOR              ?= all
-PACKAGES          = $(or $(PACKAGES_$(FOR)),$(error FOR=$(FOR): must be race, netns, interop, deploy, recipes, all or nightly))
+PACKAGES          = $(or $(PACKAGES_$(FOR)),$(error FOR=$(FOR): must be race, netns, interop, deploy, recipes, bench, all or nightly))
 
 # Nothing of the machine or the folder is in what is built.
 GO_BUILD = CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -tags grpcnotrace -ldflags "-s -w -X main.version=$(VERSION) -X github.com/raftvip/raftvip/internal/sys/buildinfo.commit=$(COMMIT)"

@@ -19,6 +19,20 @@ import (
 type Keepalived struct {
 	Version int // of VRRP: 2 or 3
 	Advert  time.Duration
+	// Tuned gives it KeepalivedRealTime and the highest VRRP priorities, which leave the backup almost no skew time.
+	Tuned bool
+}
+
+// KeepalivedRealTime are the lines of global_defs for the scheduling priority of raftvip's unit.
+// With its default limit of real time, the kernel would kill a keepalived that has many addresses.
+const KeepalivedRealTime = "    vrrp_rt_priority 1\n    vrrp_rlimit_rttime 10000000\n"
+
+// Priority is the VRRP priority of a node, by its number from 0.
+func (p Keepalived) Priority(node int) int {
+	if p.Tuned {
+		return vrrpHighest - node
+	}
+	return vrrpBase - vrrpStep*node
 }
 
 // Name implements Product.
@@ -34,13 +48,14 @@ func (p Keepalived) Detection() time.Duration {
 	if p.Version == 2 {
 		unit = time.Second
 	}
-	return 3*p.Advert + unit*(256-(vrrpBase-vrrpStep))/256
+	return 3*p.Advert + unit*time.Duration(256-p.Priority(1))/256
 }
 
 const (
-	vrrpBase = 150 // priority of the first node
-	vrrpStep = 50
-	demoted  = 10
+	vrrpBase    = 150 // priority of the first node
+	vrrpStep    = 50
+	vrrpHighest = 254
+	demoted     = 10
 )
 
 // Installed returns an error if there is no keepalived, and its version.
@@ -61,6 +76,9 @@ func (p Keepalived) config(r *Rig, i, priority int) string {
 	if r.Setup.Check {
 		b.WriteString("    script_user root\n")
 	}
+	if p.Tuned {
+		b.WriteString(KeepalivedRealTime)
+	}
 	b.WriteString("}\n")
 	var about strings.Builder
 	fmt.Fprintf(&about, "    version %d\n    advert_int %g\n    unicast_src_ip %v\n    unicast_peer {\n", p.Version, p.Advert.Seconds(), h.Addr4(r.Peers()))
@@ -78,7 +96,7 @@ func (p Keepalived) deploy(ctx context.Context, r *Rig) (System, error) {
 	}
 	s := &keepalived{product: p, rig: r, procs: map[*netlab.Host]*netlab.Proc{}, priority: map[*netlab.Host]int{}}
 	for i, h := range r.Lab.Nodes() {
-		s.priority[h] = vrrpBase - vrrpStep*i
+		s.priority[h] = p.Priority(i)
 		if err := errors.Join(s.Mend(h), s.Start(h)); err != nil {
 			return nil, err
 		}
@@ -172,7 +190,7 @@ func (s *keepalived) Demote(_ context.Context, h *netlab.Host) error {
 }
 
 func (s *keepalived) Promote(_ context.Context, h *netlab.Host) error {
-	return s.reload(h, vrrpBase-vrrpStep*s.rig.index(h))
+	return s.reload(h, s.product.Priority(s.rig.index(h)))
 }
 
 func (s *keepalived) reload(h *netlab.Host, priority int) error {

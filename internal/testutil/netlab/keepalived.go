@@ -11,6 +11,18 @@ import (
 // with other hosts of the lab. keepalived is a parent and a VRRP child; use
 // SignalTree to freeze or kill both.
 func (l *Lab) StartKeepalived(h *Host, config string) (*Proc, error) {
+	return l.startKeepalived(h, config, Cmd{})
+}
+
+// StartTrackingKeepalived is StartKeepalived for a file with vrrp_track_process. Linux reports process events only
+// in its initial namespaces, so this keepalived subscribes there and then enters the host. It sees the processes of all hosts.
+func (l *Lab) StartTrackingKeepalived(h *Host, config string) (*Proc, error) {
+	l.onClose(func() { _ = os.RemoveAll(filepath.Join("/run/keepalived", h.nsName)) }) // a killed keepalived leaves it
+	return l.startKeepalived(h, config, Cmd{Args: []string{"--namespace", h.nsName}, enters: true})
+}
+
+// startKeepalived takes the Args of c as further flags.
+func (l *Lab) startKeepalived(h *Host, config string, c Cmd) (*Proc, error) {
 	if err := l.WriteKeepalived(h, config); err != nil {
 		return nil, err
 	}
@@ -19,13 +31,14 @@ func (l *Lab) StartKeepalived(h *Host, config string) (*Proc, error) {
 	if err := os.RemoveAll(base + ".vrrp.pid"); err != nil {
 		return nil, err
 	}
-	return h.Start(Cmd{Args: []string{
+	c.Args = append([]string{
 		"keepalived", "--dont-fork", "--log-console", "--log-detail", "--vrrp",
 		"--use-file", base + ".conf",
 		"--pid", base + ".pid",
 		"--vrrp_pid", base + ".vrrp.pid",
 		"--checkers_pid", base + ".checkers.pid",
-	}})
+	}, c.Args...)
+	return h.Start(c)
 }
 
 // WriteKeepalived replaces the configuration of the keepalived that was started in

@@ -47,19 +47,21 @@ type Cmd struct {
 
 	pidInit bool // make it process 1 of a new process namespace
 	machine bool // and of a machine of its own, whose files it sees to itself
+	enters  bool // start it in our network namespace, because it enters the host's by itself
 }
 
 // Proc is a program running in a host. It is a direct child of this process, so
 // signals reach it and nothing between, and the kernel kills it when this process
 // dies, however that happens.
 type Proc struct {
-	name string
-	host *Host
-	cmd  *exec.Cmd
-	pids int // process namespace to start it in, or -1
-	out  string
-	done chan struct{}
-	err  error // set before done is closed
+	name   string
+	host   *Host
+	cmd    *exec.Cmd
+	enters bool // see Cmd
+	pids   int  // process namespace to start it in, or -1
+	out    string
+	done   chan struct{}
+	err    error // set before done is closed
 }
 
 // Start starts the program in the host's network namespace. The mount namespace
@@ -96,7 +98,7 @@ func (h *Host) Start(c Cmd) (*Proc, error) {
 		args = mountProc(args)
 	}
 	p := &Proc{
-		name: c.Name, host: h, pids: pids, done: make(chan struct{}),
+		name: c.Name, host: h, enters: c.enters, pids: pids, done: make(chan struct{}),
 		cmd: exec.Command(args[0], args[1:]...),
 		out: filepath.Join(l.dir, fmt.Sprintf("%s-%s-%d.log", h.name, c.Name, seq)),
 	}
@@ -116,7 +118,9 @@ func (h *Host) Start(c Cmd) (*Proc, error) {
 	if len(c.Env) > 0 {
 		p.cmd.Env = append(os.Environ(), c.Env...)
 	}
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
+	// Linux shares the processors between sessions first (autogroup in sched(7)), and each service of a Machine has one.
+	// In ours, all daemons and builds together would get the share of one such service, whatever their nice values.
+	p.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setsid: true}
 	if c.User != 0 {
 		p.cmd.SysProcAttr.Credential = &syscall.Credential{Uid: c.User, Gid: c.User}
 	}
@@ -166,7 +170,10 @@ func (p *Proc) run(started chan<- error) {
 		return
 	}
 	restored := true
-	if err = netns.Set(p.host.ns); err == nil {
+	if !p.enters {
+		err = netns.Set(p.host.ns)
+	}
+	if err == nil {
 		if p.pids < 0 {
 			err = p.cmd.Start()
 		} else {

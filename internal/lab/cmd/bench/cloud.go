@@ -18,30 +18,9 @@ import (
 // providerDelay is how long the provider takes for a move. The client watches each event for cloudWatch.
 const providerDelay, cloudWatch = 5 * time.Second, 10 * time.Second
 
-// keepalivedInCloud has its defaults, a hook that calls the API, and the address on lo of both machines.
-const keepalivedInCloud = `global_defs {
-    script_user root
-}
-vrrp_script haproxy {
-    %s
-    weight 2
-}
-vrrp_instance WEB {
-    interface eth0
-    virtual_router_id 51
-    priority %d
-    unicast_peer {
-        %v
-    }
-    virtual_ipaddress {
-        %v/24
-    }
-    track_script {
-        haproxy
-    }
-    notify_master /usr/local/bin/take
-}
-`
+// keepalivedInCloud notices a dead master after 2 s, as "--cloud" does.
+var keepalivedInCloud = byKeepalived{660 * time.Millisecond, `script "/usr/bin/pgrep -x haproxy"
+    interval 1`}
 
 // A cloudEvent is one thing that happens to the machine to which a slow provider delivers.
 type cloudEvent struct {
@@ -155,9 +134,10 @@ func (s cloudSite) startRaftvip(ctx context.Context, binary string) error {
 	return err
 }
 
+// startKeepalived gives both machines the address on lo, and a hook that calls the API.
 func (s cloudSite) startKeepalived(ctx context.Context) error {
 	for i, m := range s.machines {
-		file := fmt.Sprintf(keepalivedInCloud, pgrepCheck, 101-i, s.machines[1-i].Host.Addr4(netlab.Front), s.VIP)
+		file := keepalivedInCloud.file(s.machines, i, "notify_master /usr/local/bin/take")
 		err := errors.Join(e2e.StartHAProxy(ctx, m), m.WriteFile("/usr/local/bin/take", s.Hook(m.Host), 0o755), m.WriteFile("/etc/keepalived/keepalived.conf", file, 0o644))
 		if err == nil {
 			_, err = m.Must(ctx, fmt.Sprintf("ip address add %v dev lo && systemctl restart keepalived", s.VIP))

@@ -48,22 +48,16 @@ func (b *bench) gapSeries(section string, p trial.Product, detection time.Durati
 	return step{
 		section: section, theirs: !ours(p), name: p.Name(), takes: opening + per*time.Duration(n*len(faults)),
 		run: func(ctx context.Context) error {
-			var done time.Duration
 			s := trial.Series{
 				Product: p, Setup: trial.Setup{Check: hasFault(faults, "check")}, Faults: faults, Trials: n,
 				Hold: hold, HoldThaws: holdFault, Spread: detection / 3,
 				Report: func(r trial.Result) {
-					b.recording.Lock()
-					defer b.recording.Unlock()
-					done += per
-					b.plan.reach(done)
+					b.plan.advance(per)
 					b.plan.note("%-24s %-9s gap %s ms, overlap %s ms, stall %s ms, took %s s %s", r.Product, r.Fault, trial.Millis(r.Gap+r.OtherGaps),
 						trial.Millis(r.Overlap), trial.Millis(r.FaultStall), fmt.Sprintf("%.1f", r.Took.Seconds()), r.Problem)
 				},
 			}
 			rs, err := s.Run(ctx)
-			b.recording.Lock()
-			defer b.recording.Unlock()
 			for _, f := range faults {
 				if mine := trial.Select(rs, f.Name); len(mine) > 0 {
 					b.rep.Gaps = append(b.rep.Gaps, gapOf(p, f, mine, b.threshold))

@@ -209,9 +209,9 @@ func pause(ctx context.Context, d time.Duration) error {
 // with the heartbeat timeout: adverts are in hundredths of a second.
 func matching(h time.Duration) trial.Keepalived {
 	const unit = 10 * time.Millisecond
-	best := trial.Keepalived{Version: 3, Advert: unit}
+	best := keepalivedAt(unit)
 	for a := unit; a <= h; a += unit {
-		if k := (trial.Keepalived{Version: 3, Advert: a}); apart(k.Detection(), h) < apart(best.Detection(), h) {
+		if k := keepalivedAt(a); apart(k.Detection(), h) < apart(best.Detection(), h) {
 			best = k
 		}
 	}

@@ -1,4 +1,4 @@
-// Command bench measures raftvip and keepalived in one run: the gap that a client sees, elections,
+// Command bench measures raftvip, keepalived and Pacemaker in one run: the gap that a client sees, elections,
 // takeovers of many addresses, false failovers under load, and resource use. It needs root.
 //
 // It writes Markdown and JSON after each step. The exit code is 1 if two raftvip nodes answered for
@@ -15,7 +15,6 @@ import (
 	"os/signal"
 	"path/filepath"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
@@ -49,8 +48,6 @@ type bench struct {
 	pins   string
 	plan   *plan
 	rep    *report
-	// recording guards plan and rep while several series run.
-	recording *sync.Mutex
 }
 
 func run(ctx context.Context, o options) (err error) {
@@ -70,8 +67,13 @@ func run(ctx context.Context, o options) (err error) {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	b := &bench{options: o, dir: dir, recording: new(sync.Mutex)}
+	b := &bench{options: o, dir: dir}
 	b.rep = &report{Env: env, Dirty: env.Dirty(), Flags: o.args, Threshold: o.threshold}
+	if o.has(pacemakerSection) {
+		if b.rep.Pacemaker, err = pacemakerVersion(ctx); err != nil {
+			fmt.Fprintln(os.Stderr, "Pacemaker is left out:", err)
+		}
+	}
 	fmt.Fprintln(os.Stderr, "building raftvip ...")
 	if b.binary, err = release(ctx, dir); err != nil {
 		return err

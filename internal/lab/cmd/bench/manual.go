@@ -37,14 +37,13 @@ func (b *bench) manualSteps() (out []step, err error) {
 	all := []string{"power", "link", "kill", "freeze", "deaf", "term", "transfer"}
 	series(two, b.n, all...)
 	series(three, b.n/2, all...)
-	series(sameDetection, max(b.n, b.pairN), "power")
-	series(sameDetection, b.n, "link")
-	series(sameDetection, b.n/2, "term")
+	series(sameDetection, b.n, "power", "link", "term")
 	series(sameDetection, b.n/10, "kill", "freeze", "deaf") // the outcome does not vary
 	series(b.raftvip(pairHeartbeats[0]), b.n/2, "power")
 	pairs, pairErr := b.pairSteps()
 	out, err = append(out, pairs...), errors.Join(err, pairErr)
 	out = append(out, withTrials(b.n*3/2).serviceSteps()...)
+	out = append(out, withTrials(b.n/2).pacemakerSteps()...)
 	out = append(out, b.cloudSteps()...)
 
 	for _, tiebreak := range []string{"lan", ""} {

@@ -13,11 +13,13 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/lab/trial"
+	"github.com/raftvip/raftvip/internal/sys/sched"
 )
 
 // sectionNames are what a run consists of, in this order.
 var sectionNames = []string{
-	"gaps", pairSection, "moves", "connections", "service", "cloud", "elections", "loss", "link", "addresses", "load", "idle", "groups", "scale", "growth", "size",
+	"gaps", pairSection, "moves", "connections", "service", pacemakerSection, "cloud",
+	"elections", "loss", "link", "addresses", "load", "idle", "groups", "scale", "growth", "size",
 }
 
 // defaultHeartbeat is that of a cluster whose configuration does not say.
@@ -28,7 +30,6 @@ type options struct {
 	sections       []string
 	n              int
 	pairN          int // 0: n
-	labs           int
 	keepalivedN    int // 0: see trialsOf
 	elections      int
 	heartbeats     []time.Duration
@@ -80,14 +81,13 @@ func parseOptions(args []string, out io.Writer) (options, error) {
 	f.SetOutput(out)
 	f.StringVar(&sections, "sections", strings.Join(sectionNames, ","), "what to measure, separated by commas")
 	f.IntVar(&o.n, "n", 20, "trials of each")
-	f.IntVar(&o.pairN, "pair-n", 0, "trials of each in the section pair; 0: as -n")
-	f.IntVar(&o.labs, "labs", 4, "how many labs of the section pair may run at once")
+	f.IntVar(&o.pairN, "pair-n", 0, "trials of each in the section pair, except those beside keepalived; 0: as -n")
 	f.IntVar(&o.keepalivedN, "keepalived-n", 0, "trials of each with keepalived; 0: half of -n, or a quarter where it takes a second or more to notice a failure")
 	f.IntVar(&o.elections, "elections", 200, "how many elections there must be; failures of the section gaps count")
 	f.StringVar(&heartbeats, "heartbeats", "1s,300ms,200ms,100ms,50ms,30ms", "heartbeat `TIMEOUTS` of raftvip for gaps after failures")
 	f.StringVar(&loadHeartbeats, "load-heartbeats", "1s,500ms,300ms,200ms,100ms,50ms,30ms", "heartbeat `TIMEOUTS` for false failovers")
 	f.StringVar(&adverts, "adverts", "v2/1s,v3/100ms,v3/10ms", "VRRP versions and advert `INTERVALS` of keepalived; may be empty")
-	f.StringVar(&env, "env", "", "environment of raftvip, `KEY=VALUE`, separated by commas")
+	f.StringVar(&env, "env", sched.EnvRealTime+"=1", "environment of raftvip, `KEY=VALUE`, separated by commas")
 	f.DurationVar(&o.busyFor, "busy", time.Minute, "how long false failovers are counted")
 	f.DurationVar(&o.idleFor, "idle", 10*time.Second, "over how long idle processor time is measured")
 	f.DurationVar(&o.lossFor, "loss", 20*time.Second, "how long each rate of packet loss lasts; 0 leaves only the power losses")
@@ -135,7 +135,6 @@ func parseOptions(args []string, out io.Writer) (options, error) {
 	bound(len(list(sections)) > 0, "-sections: must name one at least")
 	bound(o.n >= 1, "-n: must be at least 1")
 	bound(o.pairN >= 0, "-pair-n: must not be negative")
-	bound(o.labs >= 1, "-labs: must be at least 1")
 	bound(o.keepalivedN >= 0 && o.elections >= 0, "-keepalived-n, -elections: must not be negative")
 	bound(o.busyFor >= time.Second && o.idleFor >= time.Second, "-busy, -idle: must be at least 1s")
 	bound((o.lossFor == 0 || o.lossFor >= time.Second) && o.linkFor >= time.Second, "-loss, -link: must be at least 1s")
@@ -195,7 +194,7 @@ func keepaliveds(s string) (ks []trial.Keepalived, err error) {
 		if err != nil || version == 0 || d < 10*time.Millisecond {
 			return nil, fmt.Errorf("-adverts: %q: must be like v3/100ms", text)
 		}
-		ks = append(ks, trial.Keepalived{Version: version, Advert: d})
+		ks = append(ks, trial.Keepalived{Version: version, Advert: d, Tuned: true})
 	}
 	return ks, nil
 }

@@ -36,7 +36,7 @@ func TestParseOptions(t *testing.T) {
 		t.Errorf("given: %+v", o)
 	}
 	o = parse(t, "-quick", "-n", "7")
-	if o.n != 7 || o.busyFor != 5*time.Second || len(o.heartbeats) != 2 || !slices.Equal(o.adverts, []trial.Keepalived{{Version: 3, Advert: 100 * ms}}) {
+	if o.n != 7 || o.busyFor != 5*time.Second || len(o.heartbeats) != 2 || !slices.Equal(o.adverts, []trial.Keepalived{{Version: 3, Advert: 100 * ms, Tuned: true}}) {
 		t.Errorf("quick: %+v", o)
 	}
 	for args, says := range map[string]string{
@@ -85,7 +85,7 @@ func TestKeepalivedGetsFewerTrials(t *testing.T) {
 // up to what was asked for.
 func TestEachSectionHasItsOwnSteps(t *testing.T) {
 	for _, s := range sectionNames {
-		b := &bench{options: parse(t, "-sections", s), rep: &report{}}
+		b := &bench{options: parse(t, "-sections", s), rep: &report{Pacemaker: "Pacemaker 2.1.5"}}
 		steps, err := b.steps()
 		if err != nil || len(steps) == 0 {
 			t.Errorf("%s: %d steps, %v", s, len(steps), err)

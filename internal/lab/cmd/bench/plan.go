@@ -14,11 +14,11 @@ type step struct {
 	// takes is about how long it takes on a quiet machine with two processors.
 	takes time.Duration
 	run   func(ctx context.Context) error
-	// theirs: it is about keepalived alone, whose failure is only a finding.
+	// theirs: it is about another product, whose failure is only a finding.
 	theirs bool
 }
 
-// bound is how long a step about keepalived alone may take.
+// bound is how long a step about another product may take.
 func (s step) bound() time.Duration { return 3*s.takes + time.Minute }
 
 // A plan is all steps of a run, and how far it has come.
@@ -60,9 +60,6 @@ func (p *plan) note(format string, args ...any) {
 
 // advance says that a part of the current step is done.
 func (p *plan) advance(d time.Duration) { p.within += d }
-
-// reach says how much of the current step is done. Of several labs, the fastest counts.
-func (p *plan) reach(d time.Duration) { p.within = max(p.within, d) }
 
 // run does the steps. save is called after each, also after the one that was
 // interrupted; failed with what a step could not do. An error is that of the

@@ -54,8 +54,8 @@ func publish(file, root string) error {
 func (r *report) fill(page string) (_ string, err error) {
 	writers := map[string]func(io.Writer){
 		"headline": r.publishHeadline, "run": r.publishRun, "failover": r.publishFailover, "moves": r.publishMoves,
-		"service": r.Service.table().write, "loss": r.publishLoss, "idle": r.publishIdle, "groups": r.publishGroups,
-		"connections": r.Connections.writeTables, "cloud": r.Cloud.table().write,
+		"service": r.Service.without(servedPacemaker).table().write, "loss": r.publishLoss, "idle": r.publishIdle, "groups": r.publishGroups,
+		"connections": r.Connections.writeTables, "cloud": r.Cloud.table().write, "pacemaker": r.publishPacemaker, "stages": r.Service.writeStages,
 	}
 	if !block.MatchString(page) {
 		return "", errors.New("no block to fill")
@@ -139,7 +139,7 @@ func (r *report) publishHeadline(w io.Writer) {
 	t := compared("")
 	t.add(r.gapRow("dead machine: power loss", "power", cell.short)...)
 	t.add(r.shortestRow()...)
-	t.add(r.serviceRow("dead service: HAProxy is killed", killed, killedForGood)...)
+	t.add(r.serviceRow("dead service: HAProxy is killed", killed, killed+byProcessEvents)...)
 	t.add(r.serviceRow("hung service: HAProxy gets SIGSTOP; keepalived checks it with curl", hung, hung+byCurl)...)
 	t.add(r.gapRow("dead daemon: kill -9", "kill", cell.short)...)
 	t.add(r.gapRow("planned move: the daemon is stopped", "term", cell.short)...)

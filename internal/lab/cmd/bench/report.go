@@ -17,6 +17,8 @@ type report struct {
 	Env   trial.Env `json:"environment"`
 	Dirty bool      `json:"dirty"`
 	Flags []string  `json:"flags"`
+	// Pacemaker is its version, or "" if it was not measured.
+	Pacemaker string `json:"pacemaker,omitempty"`
 	// Complete: all steps were done.
 	Complete bool          `json:"complete"`
 	Took     time.Duration `json:"took_ns"`

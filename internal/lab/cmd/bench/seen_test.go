@@ -104,7 +104,7 @@ func TestFailoverIsDetectedFromOutside(t *testing.T) {
 
 func TestKeepalivedIsMatchedByDetectionTime(t *testing.T) {
 	for h, advert := range map[time.Duration]time.Duration{
-		30 * ms: 10 * ms, 50 * ms: 10 * ms, 100 * ms: 30 * ms, 300 * ms: 80 * ms, 1000 * ms: 280 * ms,
+		30 * ms: 10 * ms, 50 * ms: 20 * ms, 100 * ms: 30 * ms, 300 * ms: 100 * ms, 1000 * ms: 330 * ms,
 	} {
 		if got := matching(h); got.Advert != advert || got.Version != 3 {
 			t.Errorf("%v: %+v with detection %v, want advert %v", h, got, got.Detection(), advert)
@@ -116,7 +116,7 @@ func TestKeepalivedIsMatchedByDetectionTime(t *testing.T) {
 func TestLoadWindowsPairRaftvipWithKeepalived(t *testing.T) {
 	b := &bench{options: options{
 		loadHeartbeats: []time.Duration{1000 * ms, 300 * ms, 30 * ms},
-		adverts:        []trial.Keepalived{{Version: 2, Advert: time.Second}, {Version: 3, Advert: 100 * ms}, {Version: 3, Advert: 10 * ms}},
+		adverts:        []trial.Keepalived{{Version: 2, Advert: time.Second}, keepalivedAt(80 * ms), keepalivedAt(10 * ms)},
 	}}
 	var got [][]string
 	for _, w := range b.windows() {
@@ -127,8 +127,8 @@ func TestLoadWindowsPairRaftvipWithKeepalived(t *testing.T) {
 		got = append(got, names)
 	}
 	want := [][]string{
-		{"raftvip H=1s", "keepalived v3 280ms", "keepalived v2 1s"},
-		{"raftvip H=300ms", "keepalived v3 80ms", "keepalived v3 100ms"},
+		{"raftvip H=1s", "keepalived v3 330ms", "keepalived v2 1s"},
+		{"raftvip H=300ms", "keepalived v3 100ms", "keepalived v3 80ms"},
 		{"raftvip H=30ms", "keepalived v3 10ms"}, // the match is the one asked for
 	}
 	if !slices.EqualFunc(got, want, slices.Equal) {

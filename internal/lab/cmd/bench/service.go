@@ -3,51 +3,24 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/netip"
 	"slices"
-	"strings"
-	"syscall"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/lab/e2e"
 	"github.com/raftvip/raftvip/internal/lab/trial"
-	"github.com/raftvip/raftvip/internal/testutil/netlab"
-	"github.com/raftvip/raftvip/internal/wait"
 )
 
 var serviceVIP = netip.MustParseAddr("10.99.0.100")
 
-const keepalivedWithCheck = `global_defs {
-    vrrp_version 3
-}
-vrrp_script haproxy {
-    %s
-    weight 2
-}
-vrrp_instance WEB {
-    interface %s
-    virtual_router_id 51
-    priority %d
-    advert_int %v
-    virtual_ipaddress {
-        %v/24
-    }
-    track_script {
-        haproxy
-    }
-}
-`
-
 // The products and events that the README's table quotes.
 const (
-	servedPair    = "default pair"
-	servedThree   = "three voters"
-	servedTheirs  = "keepalived, 100 ms"
-	killed        = "is killed"
-	killedForGood = "is killed and stays down"
+	servedPair      = "default pair"
+	servedThree     = "three voters"
+	servedTheirs    = "keepalived, 100 ms"
+	killed          = "is killed"
+	byProcessEvents = ", tracked by vrrp_track_process"
 )
 
 // A serviceEvent sums up the trials of one thing that happens to HAProxy on the owner.
@@ -60,7 +33,8 @@ type serviceEvent struct {
 	Reset   int             `json:"reset"`
 	Moves   int             `json:"moves"`
 	// Stayed counts the trials in which the client failed until the end.
-	Stayed int `json:"stayed,omitempty"`
+	Stayed int        `json:"stayed,omitempty"`
+	Stages stageTimes `json:"stages_ns,omitzero"`
 	// Requests and Errors are those of wrk in the Loaded trials.
 	Loaded   int `json:"wrk_trials,omitempty"`
 	Requests int `json:"wrk_requests,omitempty"`
@@ -70,12 +44,15 @@ type serviceEvent struct {
 	Paused  int `json:"pauses,omitempty"`
 	Cutting int `json:"pauses_that_cut,omitempty"`
 
-	command             string
-	theirs, wrk, pauses bool
-	trials              int
-	// mend ends a fault that "systemctl start" does not. url makes the product request checkedURL.
+	// by is the default pair if it is nil.
+	by                      manager
+	command                 string
+	wrk, pauses, losesPower bool
+	trials                  int
+	// mend ends a fault that "systemctl start" does not.
 	mend string
-	url  bool
+	// every is the time between two requests; 0 is a millisecond.
+	every time.Duration
 	// lasts is how long the client goes on after the command. final ends the machine.
 	lasts time.Duration
 	final bool
@@ -85,9 +62,10 @@ type serviceEvent struct {
 
 type serviceResults []*serviceEvent
 
-func (b *bench) serviceSteps() (steps []step) {
+const kill = "systemctl kill --signal KILL haproxy"
+
+func (b *bench) serviceSteps() []step {
 	const (
-		kill  = "systemctl kill --signal KILL haproxy"
 		loop  = "for i in $(seq 30); do " + kill + "; sleep 2; done"
 		brief = 200 * time.Millisecond
 		// What dpkg runs when it replaces the package. Debian reloads HAProxy, which an image may forbid.
@@ -100,12 +78,12 @@ func (b *bench) serviceSteps() (steps []step) {
 	few := max(1, b.n/6)
 	events := serviceResults{
 		{Event: killed, command: kill, trials: b.n, lasts: brief},
-		{Product: servedThree, Event: killed, command: kill, trials: max(1, b.n/3), lasts: brief},
+		{by: byRaftvip{three: true}, Event: killed, command: kill, trials: max(1, b.n/3), lasts: brief},
 		{Event: "is stopped", command: "systemctl stop haproxy", trials: b.n, lasts: brief},
 		{Event: "is restarted", command: "systemctl restart haproxy", trials: b.n, lasts: brief},
 		{Event: upgraded, command: upgrade, trials: few, lasts: brief},
 		{Event: "is reloaded", command: "systemctl reload haproxy", trials: few, lasts: brief},
-		{Event: "is restarted under wrk, with drain_connections", command: "sleep 1; systemctl restart haproxy", trials: few, lasts: time.Second, wrk: true},
+		{Event: "is restarted under wrk, with drain_connections", command: "sleep 1; systemctl restart haproxy", trials: few, lasts: time.Second, wrk: true, by: byRaftvip{drains: true}},
 		{Event: "its machine shuts down", command: "systemctl --no-block poweroff", trials: few, lasts: 2 * time.Second, final: true},
 		{Event: "keeps running, and the standby shuts down", command: "systemctl --no-block poweroff", trials: few, lasts: 2 * time.Second, final: true, standby: true},
 	}
@@ -115,11 +93,21 @@ func (b *bench) serviceSteps() (steps []step) {
 		{Event: paused, trials: 10, lasts: 3 * time.Second, pauses: true},
 	}...)
 	if len(b.adverts) > 0 {
-		// Debian's unit restarts HAProxy before keepalived's check notices, so this one stays down.
-		events = append(events, &serviceEvent{Product: servedTheirs, Event: killedForGood, command: kill + "; systemctl stop haproxy", trials: few, lasts: 3500 * time.Millisecond, theirs: true},
-			&serviceEvent{Event: upgraded, command: upgrade, trials: few, lasts: brief, theirs: true},
-			&serviceEvent{Event: paused, trials: 10, lasts: 3 * time.Second, pauses: true, theirs: true})
+		fast, usual := sameDetection.Advert, byKeepalived{time.Second, pgrepCheck}
+		events = append(events, serviceResults{
+			{by: byKeepalived{fast, processEvents}, Event: killed + byProcessEvents, command: kill, trials: b.n, lasts: brief},
+			{by: byKeepalived{fast, processEvents}, Event: "is stopped" + byProcessEvents, command: "systemctl stop haproxy", trials: b.n, lasts: brief},
+			// Debian's unit would restart HAProxy before this check notices.
+			{by: byKeepalived{fast, pgrepCheck}, Event: "is killed and stays down, checked by pgrep", command: kill + "; systemctl stop haproxy", trials: few, lasts: 3500 * time.Millisecond},
+			{by: usual, Event: upgraded, command: upgrade, trials: few, lasts: brief},
+			{by: usual, Event: paused, trials: 10, lasts: 3 * time.Second, pauses: true},
+		}...)
 	}
+	return b.eventSteps("service", events)
+}
+
+// eventSteps adds the events to the report, and returns the steps that measure them.
+func (b *bench) eventSteps(section string, events serviceResults) (steps []step) {
 	// Events share a pair of machines, unless they need another file or end a machine. The pauses come
 	// last, because they raise the timeout.
 	var shared []serviceResults
@@ -129,14 +117,15 @@ func (b *bench) serviceSteps() (steps []step) {
 			takes += time.Duration(trials(e)) * (e.lasts + time.Second)
 		}
 		steps = append(steps, step{
-			section: "service", name: all[0].Product + ": " + name, theirs: all[0].theirs, takes: takes,
+			section: section, name: all[0].Product + ": " + name, theirs: !all[0].ours(), takes: takes,
 			run: func(ctx context.Context) error { return b.withServedPair(ctx, all, trials) },
 		})
 	}
 	planned := func(e *serviceEvent) int { return e.trials }
 	for _, e := range events {
-		e.Product = cmp.Or(e.Product, map[bool]string{false: servedPair, true: "keepalived, 1 s"}[e.theirs])
-		switch at := slices.IndexFunc(shared, e.canShare); {
+		e.by = cmp.Or[manager](e.by, byRaftvip{})
+		e.Product = e.by.name()
+		switch at := slices.IndexFunc(shared, func(all serviceResults) bool { return all[0].by == e.by }); {
 		case e.final:
 			for range e.trials {
 				add(e.Event, func(*serviceEvent) int { return 1 }, e)
@@ -150,174 +139,11 @@ func (b *bench) serviceSteps() (steps []step) {
 	for _, all := range shared {
 		add("faults of HAProxy", planned, all...)
 	}
-	b.rep.Service = events
+	b.rep.Service = append(b.rep.Service, events...)
 	return steps
 }
 
-// canShare reports whether the machines of some events suit this one too.
-func (e *serviceEvent) canShare(with serviceResults) bool {
-	return e.Product == with[0].Product && e.wrk == with[0].wrk && e.url == with[0].url
-}
-
-// withServedPair runs trials on two or three machines with systemd and HAProxy.
-func (b *bench) withServedPair(ctx context.Context, events serviceResults, trials func(*serviceEvent) int) (err error) {
-	nodes := 2
-	if events[0].Product == servedThree {
-		nodes = 3
-	}
-	lab, err := netlab.New(ctx, netlab.Options{Nodes: nodes})
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, lab.Close()) }()
-	machines, err := e2e.Boot(ctx, lab, b.binary, "deploy/raftvip.service")
-	if err == nil {
-		err = lab.RouteVia(ctx, lab.Client(0))
-		for _, m := range machines {
-			err = errors.Join(err, e2e.StartHAProxy(ctx, m))
-		}
-	}
-	if err == nil {
-		err = events[0].start(ctx, machines)
-	}
-	if err != nil {
-		return err
-	}
-	for _, e := range events {
-		b.plan.note("%s: %s", e.Product, e.Event)
-		for range trials(e) {
-			if err := e.try(ctx, lab, machines); err != nil {
-				return fmt.Errorf("%s: %w", e.Event, err)
-			}
-			b.plan.advance(e.lasts + time.Second)
-		}
-	}
-	return nil
-}
-
-func (e *serviceEvent) start(ctx context.Context, machines []*netlab.Machine) error {
-	if e.theirs {
-		advert := 1.0
-		if e.Product == servedTheirs {
-			advert = 0.1
-		}
-		check := pgrepCheck
-		if e.url {
-			check = curlCheck
-		}
-		for i, m := range machines {
-			file := fmt.Sprintf(keepalivedWithCheck, check, "eth0", 101-i, advert, serviceVIP)
-			if _, err := m.Must(ctx, "echo '"+file+"' >/etc/keepalived/keepalived.conf && systemctl restart keepalived"); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
-	args := fmt.Sprintf("--vip %v/24", serviceVIP)
-	if e.url {
-		args += " --check " + checkedURL
-	}
-	if e.wrk {
-		args = ""
-		for _, m := range machines {
-			file := fmt.Sprintf("vrrp_instance WEB {\n virtual_ipaddress { %v/24 }\n drain_connections 20\n}\n", serviceVIP)
-			if err := m.WriteFile("/etc/raftvip/raftvip.conf", file, 0o640); err != nil {
-				return err
-			}
-		}
-	}
-	printed, err := machines[0].Must(ctx, "raftvip init --service haproxy --now "+args)
-	if err != nil {
-		return err
-	}
-	ticket, err := e2e.TicketFrom(printed)
-	for _, m := range machines[1:] {
-		if err == nil {
-			_, err = m.Must(ctx, "raftvip join lb1 --now --token "+ticket.Token)
-		}
-	}
-	return err
-}
-
-// settled returns the owner when the pair is ready for the next trial.
-func (e *serviceEvent) settled(ctx context.Context, lab *netlab.Lab, machines []*netlab.Machine) (*netlab.Machine, error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	ready := "sleep 0.3; raftvip status --check"
-	otherPhase := fmt.Sprintf(" && sleep 0.%02d", len(e.Gaps)*37%100) // of a periodic check
-	switch back := fmt.Sprintf("ip address | grep -q %v", serviceVIP); {
-	case e.theirs && e.pauses:
-		ready = back
-	case e.theirs:
-		ready = back + otherPhase
-	case e.mend != "":
-		ready += otherPhase
-	}
-	for _, m := range machines {
-		if _, err := m.Must(ctx, "systemctl start haproxy"); err != nil {
-			return nil, err
-		}
-	}
-	if err := netlab.WaitFor(ctx, "a healthy pair", func() error { _, err := machines[0].Must(ctx, ready); return err }); err != nil {
-		return nil, err
-	}
-	owner, err := lab.WaitOwner(ctx, serviceVIP, lab.Nodes()...)
-	if err != nil {
-		return nil, err
-	}
-	return machines[slices.Index(lab.Nodes(), owner)], nil
-}
-
-func (e *serviceEvent) try(ctx context.Context, lab *netlab.Lab, machines []*netlab.Machine) error {
-	owner, err := e.settled(ctx, lab, machines)
-	if err != nil {
-		return err
-	}
-	other := machines[map[bool]int{false: 0, true: 1}[owner == machines[0]]]
-	if e.standby {
-		owner, other = other, owner
-	}
-	happen := func() error {
-		_, err := owner.Must(ctx, e.command)
-		return errors.Join(err, wait.Sleep(ctx, e.lasts))
-	}
-	if e.wrk {
-		return e.underWrk(lab, happen)
-	}
-	if e.pauses {
-		return e.pause(ctx, lab, owner)
-	}
-	var moves int
-	countMoves := func(sign int) error {
-		if e.theirs {
-			return nil
-		}
-		out, err := other.Must(ctx, `raftvip history --json | grep -c '"to": *"lb' || true`)
-		if err == nil {
-			_, err = fmt.Sscan(out, &moves)
-		}
-		e.Moves += sign * moves
-		return err
-	}
-	if err := countMoves(-1); err != nil {
-		return err
-	}
-	interval := time.Millisecond
-	if e.mend != "" {
-		interval *= 10 // each request that hangs occupies a thread
-	}
-	got, err := e2e.RequestDuring(lab.Client(0), serviceVIP, interval, happen)
-	e.Gaps, e.Refused, e.Reset = append(e.Gaps, got.Gap), e.Refused+got.Refused, e.Reset+got.Reset
-	err = errors.Join(err, countMoves(1))
-	if err != nil || e.mend == "" {
-		return err
-	}
-	if got.Gap > e.lasts*95/100 {
-		e.Stayed++
-	}
-	_, err = owner.Must(ctx, e.mend)
-	return err
-}
+func (e *serviceEvent) ours() bool { return e.Product == servedPair || e.Product == servedThree }
 
 func (e *serviceEvent) gapText() string {
 	switch text := pair(trial.Summarize(e.Gaps)); e.Stayed {
@@ -330,24 +156,17 @@ func (e *serviceEvent) gapText() string {
 	}
 }
 
-func (e *serviceEvent) underWrk(lab *netlab.Lab, happen func() error) error {
-	wrk, err := lab.Client(0).Start(netlab.Cmd{Name: "wrk", Args: []string{"wrk", "-t1", "-c100", "-d10m", fmt.Sprintf("http://%v/", serviceVIP)}})
-	if err != nil {
-		return err
-	}
-	err = errors.Join(happen(), wrk.Signal(syscall.SIGINT))
-	_, exitErr := wrk.Wait(10 * time.Second)
-	requests, failed, parseErr := parseWrk(wrk.Output())
-	e.Loaded, e.Requests, e.Errors = e.Loaded+1, e.Requests+requests, e.Errors+failed
-	return errors.Join(err, exitErr, parseErr)
-}
-
 func (events serviceResults) write(out io.Writer) {
 	if len(events) == 0 {
 		return
 	}
 	fmt.Fprint(out, "## A tracked service\n\n")
 	events.table().write(out)
+	events.writeStages(out)
+}
+
+func (events serviceResults) without(product string) serviceResults {
+	return slices.DeleteFunc(slices.Clone(events), func(e *serviceEvent) bool { return e.Product == product })
 }
 
 // table leaves out the events that the run did not reach.
@@ -360,7 +179,7 @@ func (events serviceResults) table() *grid {
 		case e.Paused > 0:
 			t.add(e.Product, e.Event, "1", fmt.Sprintf("%d of %d pauses cut open connections", e.Cutting, e.Paused), "-", "-", "-")
 		case len(e.Gaps) == 0:
-		case strings.HasPrefix(e.Product, "keepalived"):
+		case !e.ours():
 			moves = "-"
 			fallthrough
 		default:

@@ -32,8 +32,13 @@ func (b *bench) builds(h time.Duration) []trial.Raftvip {
 	return out
 }
 
+// keepalivedAt returns keepalived with its best settings for an advert interval.
+func keepalivedAt(advert time.Duration) trial.Keepalived {
+	return trial.Keepalived{Version: 3, Advert: advert, Tuned: true}
+}
+
 // sameDetection is the keepalived that notices a failure about as soon as raftvip's default.
-var sameDetection = trial.Keepalived{Version: 3, Advert: 100 * time.Millisecond}
+var sameDetection = keepalivedAt(100 * time.Millisecond)
 
 // A contender is a product with its detection time and its number of trials.
 type contender struct {
@@ -117,6 +122,9 @@ func (b *bench) steps() ([]step, error) {
 	if b.has("service") {
 		add(b.serviceSteps()...)
 	}
+	if b.has(pacemakerSection) {
+		add(b.pacemakerSteps()...)
+	}
 	if b.has("cloud") {
 		add(b.cloudSteps()...)
 	}
@@ -159,7 +167,7 @@ func (b *bench) steps() ([]step, error) {
 // may never settle.
 func (b *bench) addressSteps() []step {
 	var out []step
-	theirs := trial.Keepalived{Version: 3, Advert: time.Second}
+	theirs := keepalivedAt(time.Second)
 	for _, m := range []many{{1000, "IPv4", false}, {1000, "IPv6", false}, {250, "IPv4", true}} {
 		out = append(out, b.manyAddresses(b.raftvip(0), defaultHeartbeat, m, b.n))
 		if len(b.adverts) > 0 {

@@ -8,39 +8,35 @@ const (
 	hung    = "hangs (SIGSTOP)"
 	rejects = "fails every request"
 	byCurl  = ", checked by curl"
-
-	checkedURL = "http://127.0.0.1/"
-	// pgrepCheck is the most common check of public files. curlCheck has the timing of "raftvip init --check".
-	pgrepCheck = `script "/usr/bin/pgrep -x haproxy"
-    interval 2`
-	curlCheck = `script "/usr/bin/curl -fsm1 -o /dev/null ` + checkedURL + `"
-    interval 1
-    fall 2`
 )
+
+// slowClient is the interval of a client whose requests may hang, because each occupies a thread.
+const slowClient = 10 * time.Millisecond
 
 // stuckEvents last until the trial mends them.
 func stuckEvents(trials int, withTheirs bool) serviceResults {
 	hang := func(e serviceEvent) *serviceEvent {
 		e.command, e.mend = "systemctl kill --signal STOP haproxy", "systemctl kill --signal CONT haproxy"
-		e.lasts = 4500 * time.Millisecond
+		e.lasts, e.every = 4500*time.Millisecond, slowClient
 		return &e
 	}
 	reject := func(e serviceEvent) *serviceEvent {
 		const reload = " /etc/haproxy/haproxy.cfg && systemctl reload haproxy"
 		e.command, e.mend = "sed -i 's/http-request /&reject #/'"+reload, "sed -i 's/reject #//'"+reload
-		e.lasts = 3500 * time.Millisecond
+		e.lasts, e.every = 3500*time.Millisecond, slowClient
 		return &e
 	}
 	events := serviceResults{
 		hang(serviceEvent{Event: hung, trials: trials}),
-		hang(serviceEvent{Product: servedThree, Event: hung, trials: trials}),
-		reject(serviceEvent{Event: rejects + ", with --check", trials: trials, url: true}),
+		hang(serviceEvent{by: byRaftvip{three: true}, Event: hung, trials: trials}),
+		reject(serviceEvent{Event: rejects + ", with --check", trials: trials, by: byRaftvip{checksURL: true}}),
 	}
 	if !withTheirs {
 		return events
 	}
+	pgrep, curl := byKeepalived{sameDetection.Advert, pgrepCheck}, byKeepalived{sameDetection.Advert, curlCheck}
 	return append(events,
-		hang(serviceEvent{Product: servedTheirs, Event: hung + ", checked by pgrep", trials: 1, theirs: true}), // the outcome does not vary
-		hang(serviceEvent{Product: servedTheirs, Event: hung + byCurl, trials: trials, theirs: true, url: true}),
-		reject(serviceEvent{Product: servedTheirs, Event: rejects + byCurl, trials: trials, theirs: true, url: true}))
+		hang(serviceEvent{by: pgrep, Event: hung + ", checked by pgrep", trials: 1}), // the outcome does not vary
+		hang(serviceEvent{by: curl, Event: hung + byCurl, trials: trials}),
+		reject(serviceEvent{by: curl, Event: rejects + byCurl, trials: trials}))
 }

@@ -1,0 +1,148 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/lab/e2e"
+	"github.com/raftvip/raftvip/internal/lab/trial"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
+)
+
+// A manager keeps serviceVIP in front of HAProxy, on machines with systemd. Events with equal managers share their machines.
+type manager interface {
+	name() string
+	start(ctx context.Context, lab *netlab.Lab, machines []*netlab.Machine) error
+	// ready is a command that succeeds on the first machine when a trial may begin.
+	ready() string
+}
+
+const checkedURL = "http://127.0.0.1/"
+
+// byRaftvip is the quick start, or a variant of it.
+type byRaftvip struct{ three, checksURL, drains bool }
+
+func (r byRaftvip) name() string {
+	if r.three {
+		return servedThree
+	}
+	return servedPair
+}
+
+func (byRaftvip) ready() string { return "sleep 0.3; raftvip status --check" }
+
+func (r byRaftvip) start(ctx context.Context, _ *netlab.Lab, machines []*netlab.Machine) error {
+	args := fmt.Sprintf("--vip %v/24", serviceVIP)
+	if r.checksURL {
+		args += " --check " + checkedURL
+	}
+	if r.drains {
+		args = ""
+		for _, m := range machines {
+			file := fmt.Sprintf("vrrp_instance WEB {\n virtual_ipaddress { %v/24 }\n drain_connections 20\n}\n", serviceVIP)
+			if err := m.WriteFile("/etc/raftvip/raftvip.conf", file, 0o640); err != nil {
+				return err
+			}
+		}
+	}
+	printed, err := machines[0].Must(ctx, "raftvip init --service haproxy --now "+args)
+	if err != nil {
+		return err
+	}
+	ticket, err := e2e.TicketFrom(printed)
+	for _, m := range machines[1:] {
+		if err == nil {
+			_, err = m.Must(ctx, "raftvip join lb1 --now --token "+ticket.Token)
+		}
+	}
+	return err
+}
+
+// A keepalivedCheck is the body of a vrrp_script, or processEvents.
+type keepalivedCheck string
+
+const (
+	processEvents keepalivedCheck = "vrrp_track_process"
+	// pgrepCheck is the most common check of public files.
+	pgrepCheck keepalivedCheck = `script "/usr/bin/pgrep -x haproxy"
+    interval 2`
+	// curlCheck has the timing of "raftvip init --check".
+	curlCheck keepalivedCheck = `script "/usr/bin/curl -fsm1 -o /dev/null ` + checkedURL + `"
+    interval 1
+    fall 2`
+)
+
+// With weight 0, a master whose check fails resigns at once. With another weight, its backup would wait for three adverts.
+const keepalivedFile = `global_defs {
+    vrrp_version 3
+    script_user root
+` + trial.KeepalivedRealTime + `}
+%s haproxy {
+    %s
+    weight 0
+}
+vrrp_instance WEB {
+    interface eth0
+    virtual_router_id 51
+    priority %d
+    advert_int %v
+    unicast_peer {
+        %v
+    }
+    virtual_ipaddress {
+        %v/24
+    }
+    %s {
+        haproxy
+    }
+    %s
+}
+`
+
+// byKeepalived is a pair with the settings of keepalivedAt.
+type byKeepalived struct {
+	advert time.Duration
+	check  keepalivedCheck
+}
+
+func (k byKeepalived) name() string {
+	if k.advert == sameDetection.Advert {
+		return servedTheirs
+	}
+	return fmt.Sprintf("keepalived, %v s", k.advert.Seconds())
+}
+
+func (byKeepalived) ready() string {
+	return fmt.Sprintf("sleep 0.3; ip address | grep -q %v", serviceVIP)
+}
+
+// file returns the configuration of one machine of a pair, with a further line for its instance.
+func (k byKeepalived) file(machines []*netlab.Machine, i int, further string) string {
+	block, body, tracker := "vrrp_script", string(k.check), "track_script"
+	if k.check == processEvents {
+		// HAProxy is a master and a worker, and the end of either counts.
+		block, body, tracker = "vrrp_track_process", "process haproxy-"+machines[i].Name+"\n    quorum 2", "track_process"
+	}
+	peer := machines[1-i].Host.Addr4(netlab.Front)
+	return fmt.Sprintf(keepalivedFile, block, body, keepalivedAt(k.advert).Priority(i), k.advert.Seconds(), peer, serviceVIP, tracker, further)
+}
+
+// nameHAProxy gives HAProxy's processes the name of their machine, because process events are those of all machines.
+const nameHAProxy = `ln -s haproxy /usr/sbin/haproxy-$(hostname) &&
+	sed "s,/usr/sbin/haproxy,&-$(hostname)," /lib/systemd/system/haproxy.service >/etc/systemd/system/haproxy.service &&
+	systemctl daemon-reload && systemctl restart haproxy`
+
+func (k byKeepalived) start(ctx context.Context, lab *netlab.Lab, machines []*netlab.Machine) (err error) {
+	for i, m := range machines {
+		if file := k.file(machines, i, ""); k.check != processEvents {
+			_, err = m.Must(ctx, "echo '"+file+"' >/etc/keepalived/keepalived.conf && systemctl restart keepalived")
+		} else if _, err = m.Must(ctx, nameHAProxy); err == nil {
+			_, err = lab.StartTrackingKeepalived(m.Host, file)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
