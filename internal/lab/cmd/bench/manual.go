@@ -35,7 +35,7 @@ func (b *bench) manualSteps() (out []step, err error) {
 	two.Tiebreak = "lan"
 
 	all := []string{"power", "link", "kill", "freeze", "deaf", "term", "transfer"}
-	series(two, b.n, all...)
+	series(two, b.n, all[1:]...) // pairSteps has its power loss
 	series(three, b.n/2, all...)
 	series(sameDetection, b.n, "power", "link", "term")
 	series(sameDetection, b.n/10, "kill", "freeze", "deaf") // the outcome does not vary

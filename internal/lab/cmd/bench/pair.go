@@ -24,12 +24,16 @@ var (
 // pairsOf returns a pair with each kind of gateway. Its nodes are equal, so no trial waits for a move back.
 func pairsOf(p trial.Raftvip) []trial.Raftvip {
 	p.Tiebreak, p.Ranked = "lan", false
+	if p.Heartbeat == defaultHeartbeat {
+		p.Heartbeat = 0 // all tables then quote one series for the default pair
+	}
 	other := p
 	other.NoForwarding = true
 	return []trial.Raftvip{p, other}
 }
 
 // pairSteps cut the power of either node of a pair, at each timeout and with each kind of gateway.
+// The series that stand beside keepalived in the README have all trials.
 func (b *bench) pairSteps() (out []step, _ error) {
 	faults, err := trial.Find("power", standbyDies)
 	if err != nil {
@@ -44,7 +48,7 @@ func (b *bench) pairSteps() (out []step, _ error) {
 	for _, h := range pairHeartbeats {
 		for _, p := range pairsOf(b.raftvip(h)) {
 			owners := n
-			if besideKeepalived := h == pairHeartbeats[0] && !p.NoForwarding; besideKeepalived {
+			if beside := h == pairHeartbeats[0] || h == defaultHeartbeat; beside && !p.NoForwarding {
 				owners = b.n
 			}
 			out = append(out, b.gapSeries(pairSection, p, h, owner, owners), b.gapSeries(pairSection, p, h, standby, n))
