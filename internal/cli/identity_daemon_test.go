@@ -53,6 +53,7 @@ func (o operator) staysOut(m *dt.Machine) {
 }
 
 func TestPrintedCommandRecoversAPairThatWasRolledBackInTurn(t *testing.T) {
+	testutil.Long(t)
 	operate(t, func(o operator) {
 		all := o.Start(oneAddress, oneAddress)
 		o.AwaitHealthy(all...)

@@ -179,6 +179,7 @@ func TestAllNodesAreRenumberedByOneCommand(t *testing.T) {
 
 // The witness has to lead, pass the change on and hand over.
 func TestOnlyTheWitnessHasTheLastChange(t *testing.T) {
+	testutil.Long(t)
 	operate(t, func(o operator) {
 		all := o.Start(oneAddress, oneAddress)
 		n1, n2 := all[0], all[1]

@@ -13,6 +13,7 @@ import (
 )
 
 func TestCommandsThatWouldCauseAnOutageNeedForce(t *testing.T) {
+	testutil.Long(t)
 	operate(t, func(o operator) {
 		all := o.Start(slices.Repeat([]string{raftBlock(slowBeat)}, 3)...)
 		n1, n2, n3 := all[0], all[1], all[2]

@@ -44,6 +44,7 @@ func drifts(text string) func(api.Node) bool {
 func noDrift(st api.Status) bool { return len(st.Config.Drift)+len(st.Config.Pending) == 0 }
 
 func TestReloadOfAnInvalidFileChangesNothingAndIsReported(t *testing.T) {
+	testutil.Long(t)
 	operate(t, func(o operator) {
 		_, n2, n3 := o.startThree(oneAddress)
 		log := restartWithLog(n2)
@@ -137,6 +138,7 @@ func (o operator) forceReload(m *dt.Machine) (done api.ReloadResult) {
 
 // A file is compared with the cluster's state, not with the copy of a node that has just started.
 func TestReloadOnANodeThatIsBehind(t *testing.T) {
+	testutil.Long(t)
 	operate(t, func(o operator) {
 		n1, _, n3 := o.startThree(oneAddress)
 		n3.Kill()

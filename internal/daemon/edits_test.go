@@ -59,6 +59,7 @@ func TestEditAndItsRevertTakeEffectAtAStart(t *testing.T) {
 }
 
 func TestRemovalAtTheStartOfAStandbyWaitsForTheOwnersFile(t *testing.T) {
+	testutil.Long(t)
 	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
 		all := w.Start(daemontest.File(150), daemontest.File(100))
 		restartWith(all[1], onlySecond(100))
@@ -73,6 +74,7 @@ func TestRemovalAtTheStartOfAStandbyWaitsForTheOwnersFile(t *testing.T) {
 }
 
 func TestEditWithoutThePeerTakesEffectWhenItReturns(t *testing.T) {
+	testutil.Long(t)
 	for name, edit := range map[string]func(*testing.T, *daemontest.Machine){
 		"reload": func(t *testing.T, m *daemontest.Machine) {
 			if _, err := m.Reload(withSecond(100)); err == nil {

@@ -81,6 +81,7 @@ func TestBusyServiceIsOnlyReportedUntilTheCheckFails(t *testing.T) {
 }
 
 func TestAlternatingFailuresOfTheCheckAreEachLeftAtOnce(t *testing.T) {
+	testutil.Long(t)
 	withServedPair(t, nil, func(_ *testing.T, p servedPair) {
 		p.set(state.SetCommand{Check: new(healthz)})
 		p.staysHealthy(3 * time.Second)

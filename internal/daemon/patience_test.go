@@ -46,6 +46,7 @@ func TestReturningNodeWaitsAsABackup(t *testing.T) {
 }
 
 func TestURLThatFailsOnEachOwnerMovesTheAddressEverLessOften(t *testing.T) {
+	testutil.Long(t)
 	withServedPair(t, nil, func(t *testing.T, p servedPair) {
 		w, all := p.World, []*daemontest.Machine{p.first, p.second}
 		p.set(state.SetCommand{Check: new(healthz)})
@@ -98,6 +99,7 @@ func TestNoPlannedMoveGoesToADeadService(t *testing.T) {
 }
 
 func TestNodeWithoutTheFileIsNoFullStandby(t *testing.T) {
+	testutil.Long(t)
 	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
 		all := startServed(w, daemontest.File(90, "virtual_routes {\n blackhole 10.9.0.0/16\n }"), "raft {\n}\n")
 		st := all[1].Status()

@@ -156,6 +156,7 @@ func TestNetworkFaultsAndWitnessesRaiseNoTimeout(t *testing.T) {
 }
 
 func TestRaisedTimeoutSurvivesRestartsUntilOneFileHasANumber(t *testing.T) {
+	testutil.Long(t)
 	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
 		file := daemontest.File(100)
 		all := w.Start(file, file, file)

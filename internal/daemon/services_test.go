@@ -160,6 +160,7 @@ func TestSettingUpTrackingMovesNothing(t *testing.T) {
 }
 
 func TestEachGroupFollowsItsOwnService(t *testing.T) {
+	testutil.Long(t)
 	file := func(priority int) string {
 		other := strings.NewReplacer("WEB", "DB", "51", "52", daemontest.VIP.String(), second.String(), haproxy, "pgbouncer").Replace(daemontest.File(priority, tracks))
 		return "raft {\n ownership separate\n}\n" + daemontest.File(priority, tracks) + other

@@ -59,6 +59,7 @@ func TestPreferredNodeOwnsUntilATransferOrItsFileSaysOtherwise(t *testing.T) {
 }
 
 func TestSettingsReachALaterNodeAndEveryGroup(t *testing.T) {
+	testutil.Long(t)
 	dt.Run(t, func(t *testing.T, w *dt.World) {
 		const file = "raft {\n ownership separate\n}\n"
 		first, other := w.Start(file, file)[0], dt.VIP.Next()
@@ -79,6 +80,7 @@ func TestSettingsReachALaterNodeAndEveryGroup(t *testing.T) {
 }
 
 func TestAddressOfVIPAddGetsTheClustersDraining(t *testing.T) {
+	testutil.Long(t)
 	withBarePair(t, func(t *testing.T, p servedPair) {
 		setOn(p.second, state.SetCommand{Drain: new(30 * time.Second)})
 		p.first.Connect(dt.VIP)
@@ -93,6 +95,7 @@ func TestAddressOfVIPAddGetsTheClustersDraining(t *testing.T) {
 }
 
 func TestSetTimeoutForgetsPausesAndYieldsToAFile(t *testing.T) {
+	testutil.Long(t)
 	withBarePair(t, func(t *testing.T, p servedPair) {
 		set := func(d time.Duration) []string { return setOn(p.first, state.SetCommand{Timeout: &d}).Warnings }
 		pauses := func(n int, seconds float64, mode string) {

@@ -12,6 +12,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/testutil"
 	dt "github.com/raftvip/raftvip/internal/testutil/daemontest"
 	"github.com/raftvip/raftvip/vip"
 )
@@ -93,6 +94,7 @@ func TestGuardOffAndARejectedFileDegradeEveryNode(t *testing.T) {
 }
 
 func TestAddressConflictIsAnOutageAndThenAWarning(t *testing.T) {
+	testutil.Long(t)
 	withThree(t, func(t *testing.T, w *dt.World, n1, n2, _ *dt.Machine) {
 		other := net.HardwareAddr{2, 0, 0, 0, 9, 9}
 		n1.HearClaim(vip.Claim{Addr: dt.VIP, MAC: other, Link: 1})

@@ -84,6 +84,7 @@ func (p cloudPair) beginTransfer(on *daemontest.Machine) {
 }
 
 func TestCloudPair(t *testing.T) {
+	testutil.Long(t)
 	for name, test := range map[string]func(cloudPair){
 		"survives the loss of either machine": func(p cloudPair) {
 			powerOn := p.b.PowerOff()
@@ -213,6 +214,7 @@ func TestCloudPair(t *testing.T) {
 const guardedCloud = "cloud eu {\n driver aws\n}\n"
 
 func TestLastConfirmedHolderOwnsWithoutTheAPI(t *testing.T) {
+	testutil.Long(t)
 	for fault, within := range map[daemontest.CloudFault]time.Duration{daemontest.CloudFails: 10 * time.Second, daemontest.CloudHangs: time.Minute} {
 		inCloud(t, guardedCloud+daemontest.File(100, "announce cloud eu private_ip"), func(p cloudPair) {
 			p.Cloud.Set(fault)

@@ -90,6 +90,7 @@ func TestSettingInAFileAppliesAtAReload(t *testing.T) {
 
 // Each attempt starts a new driver, which knows nothing of the logins that were refused before.
 func TestSSHSettingInAFileIsRetriedSlowly(t *testing.T) {
+	testutil.Long(t)
 	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
 		const setting = "ssh://raftvip@nas.example.net/cells"
 		const file = "raft {\n heartbeat_timeout 5s\n tiebreak " + setting + "\n}\n"

@@ -6,11 +6,13 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/testutil"
 	dt "github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
 
 // The node may have been removed meanwhile, or a service manager starts its peer a moment later.
 func TestLoneStartWaitsWhateverTheAdvertInt(t *testing.T) {
+	testutil.Long(t)
 	for _, interval := range []string{"1", "0.1"} {
 		r := strings.NewReplacer(" priority", " version 3\n advert_int "+interval+"\n priority")
 		withFiles(t, dt.LANFaults{}, r.Replace(dt.File(150)), r.Replace(dt.File(100)), func(p lanPair) {
@@ -34,6 +36,7 @@ func TestLoneStartLeavesTheAddressToAnUnknownOwner(t *testing.T) {
 }
 
 func TestLeaderThatCannotServeHandsOverAsSoonAsItsPeerHasStarted(t *testing.T) {
+	testutil.Long(t)
 	tracking := strings.Replace(dt.File(150), " priority", " track_interface {\n backend\n }\n priority", 1)
 	withFiles(t, dt.LANFaults{}, tracking, dt.File(100), func(p lanPair) {
 		for range 20 { // a longer log than a leader lets its successor lack

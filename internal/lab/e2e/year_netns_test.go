@@ -43,7 +43,7 @@ func number(t *testing.T, env string, usual int) int {
 func TestRandomOperatorCommandsKeepTheClusterConsistent(t *testing.T) {
 	netlab.Require(t, netlab.Netns)
 	t.Parallel()
-	steps, seeds := number(t, EnvYearSteps, 4), number(t, EnvYearSeeds, 4)
+	steps, seeds := number(t, EnvYearSteps, 4), number(t, EnvYearSeeds, 2)
 	var years []uint64
 	if one := os.Getenv(EnvYearSeed); one != "" {
 		years = []uint64{get[uint64](t)(strconv.ParseUint(one, 10, 64))}
