@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -99,6 +100,10 @@ protocol bgp lb6 from lb {
 	s := l.settings()
 	s.Neighbors[0].PasswordFile, s.Neighbors[0].TTLSecurity = file, 1
 	s.Neighbors[0].BFD = &message.BFD{Interval: 100 * time.Millisecond, Multiplier: 3}
+	// BFD must use source too. The router does not know the address that the kernel would choose.
+	s.Neighbors[0].Source = n1.Addr4(netlab.Front)
+	_, err := n1.Exec(t.Context(), "sh", "-ec", fmt.Sprintf("ip address add 10.0.0.77 dev eth0; ip route add %v dev eth0 src 10.0.0.77", s.Neighbors[0].Address))
+	l.must(err)
 	a := l.start(n1, s)
 	says := func(d *speaking, text string) {
 		t.Helper()
@@ -139,7 +144,19 @@ protocol bgp lb6 from lb {
 		return err
 	})
 
+	// Until a session is up, each end sends one packet a second. The timeout shows that n1 has sped up.
+	netlab.MustWait(t, 20*time.Second, "BFD to be up at both ends", func() error {
+		out, err := l.AskBIRD(t.Context(), l.router, "show bfd sessions")
+		if !regexp.MustCompile(`(?m) Up .* 0\.\d+$`).MatchString(out) {
+			return errors.Join(err, errors.New(out))
+		}
+		return nil
+	})
 	// The hold time is far away.
 	l.must(l.CutBoth(n1, l.router))
-	says(a, "BFD is down")
+	says(a, "is not up")
+	// The preflight waits for a new session, and then gives the reason of that attempt.
+	if log := a.Output(); !strings.Contains(log, "is not up any more: BFD is down") {
+		t.Errorf("BFD has not ended the session:\n%s", log)
+	}
 }

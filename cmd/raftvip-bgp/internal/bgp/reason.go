@@ -74,6 +74,8 @@ func reason(r slog.Record) string {
 		switch {
 		case code == bgp.BGP_ERROR_OPEN_MESSAGE_ERROR && sub == bgp.BGP_ERROR_SUB_BAD_PEER_AS:
 			return "the neighbor's AS differs from remote_as"
+		case code == bgp.BGP_ERROR_CEASE && sub == bgp.BGP_ERROR_SUB_BFD_DOWN: // RFC 9384
+			return "BFD is down"
 		case code == bgp.BGP_ERROR_FSM_ERROR:
 			return "the neighbor refuses the session; is local_as the AS that it expects?"
 		}

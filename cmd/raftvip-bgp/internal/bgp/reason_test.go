@@ -2,12 +2,8 @@ package bgp
 
 import (
 	"log/slog"
-	"net/netip"
-	"strings"
 	"testing"
 	"time"
-
-	"github.com/raftvip/raftvip/internal/announce/message"
 )
 
 func TestSessionErrorsAreShortened(t *testing.T) {
@@ -20,6 +16,7 @@ func TestSessionErrorsAreShortened(t *testing.T) {
 		{"failed to connect", []slog.Attr{slog.String("Error", "dial tcp 0.0.0.0:0->10.0.0.1:179: i/o timeout")}, "no answer; check the password and the firewall"},
 		{"sent notification", []slog.Attr{slog.Int("Code", 2), slog.Int("Subcode", 2)}, "the neighbor's AS differs from remote_as"},
 		{"sent notification", []slog.Attr{slog.Int("Code", 6), slog.Int("Subcode", 4), slog.String("Communicated-Reason", "BFD is down")}, "BFD is down"},
+		{"sent notification", []slog.Attr{slog.Int("Code", 6), slog.Int("Subcode", 10)}, "BFD is down"},
 		{"Peer Down", []slog.Attr{slog.String("Reason", "hold-timer-expired")}, "hold timer expired"},
 		{"Peer Down", []slog.Attr{slog.String("Reason", "notification-sent code 6(cease) subcode 4(administrative reset)")}, ""},
 		{"Peer Down", []slog.Attr{slog.String("Reason", "notification-received code 6(cease) subcode 4(administrative reset)")}, "the neighbor ended the session: cease, administrative reset"},
@@ -30,12 +27,5 @@ func TestSessionErrorsAreShortened(t *testing.T) {
 		if got := reason(r); got != c.want {
 			t.Errorf("%s %v: %q, not %q", c.message, c.attrs, got, c.want)
 		}
-	}
-}
-
-func TestBFDWarningSaysThatSourceIsIgnored(t *testing.T) {
-	n := message.Neighbor{Address: netip.MustParseAddr("192.0.2.1"), Source: netip.MustParseAddr("192.0.2.11")}
-	if got := bfdDown(n); !strings.Contains(got, `"ip route get 192.0.2.1" must show src 192.0.2.11`) {
-		t.Error(got)
 	}
 }

@@ -149,14 +149,9 @@ func (s *speaker) reach(all []netip.Addr) (warning string, err error) {
 	return warning, nil
 }
 
-// bfdDown says what can keep BFD from coming up. The library sends it from the kernel's choice of
-// address, and a router ignores BFD from another address than its neighbor's.
+// bfdDown says what can keep BFD from coming up.
 func bfdDown(n message.Neighbor) string {
-	text := fmt.Sprintf("BFD with neighbor %s is not up: enable it on the router, open UDP port 3784, and run no other BFD daemon or bgp block with bfd here", n.Name())
-	if n.Source.IsValid() {
-		text += fmt.Sprintf(`; BFD ignores source, so "ip route get %s" must show src %s`, n.Address, n.Source)
-	}
-	return text
+	return fmt.Sprintf("BFD with neighbor %s is not up: enable it on the router, open UDP port 3784, and run no other BFD daemon or bgp block with bfd here", n.Name())
 }
 
 // withoutBFD describes the neighbors whose BFD has not come up. Their BGP sessions work, but the
