@@ -1,6 +1,9 @@
 package policy
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 const (
 	// lastOwnerReplies is how long the first leader waits for a heartbeat reply of the last owner, and
@@ -16,8 +19,10 @@ func AfterRestart(d Decision, led time.Duration, self, last Node) Decision {
 	eligible, _ := Eligible(last)
 	_, harmful := HarmOf(self, last)
 	starting := led < lastOwnerReplies || last.Connected && led < lastOwnerReports
+	// A node that restarts sooner can still get the last report of the owner's previous process.
+	staysBarred := last.barred() != "" && !slices.Contains(last.Faults, Stopping)
 	switch {
-	case d.Transfer || d.Release || last.barred() != "":
+	case d.Transfer || d.Release || staysBarred:
 	case eligible && !harmful && last.Priority >= self.Priority && last.Settling == "":
 		return Decision{Transfer: true, To: last.ID, Reason: last.name() + " was the owner before the restart", NextCheck: idleCheck}
 	case !eligible && starting:

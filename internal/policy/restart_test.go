@@ -28,3 +28,12 @@ func TestLastOwnerGoesFirstAfterARestart(t *testing.T) {
 		}
 	}
 }
+
+func TestFirstLeaderOutwaitsTheReportOfTheOwnersStop(t *testing.T) {
+	last := Node{ID: "a", Priority: 150, Voter: true, Connected: true, Faults: []string{Stopping}}
+	for led, waits := range map[time.Duration]bool{0: true, lastOwnerReports / 2: true, lastOwnerReports: false} {
+		if d := AfterRestart(Decision{}, led, Node{ID: "b", Priority: 100}, last); d.Release != waits || d.Transfer {
+			t.Errorf("after %v: %+v", led, d)
+		}
+	}
+}
