@@ -144,11 +144,12 @@ test-full:
 # processor time, and on a busy machine handshakes then time out and are repeated without end.
 UNRACED_CODE := crypto/internal/fips140/edwards25519/... crypto/internal/fips140/mlkem
 
-# test-race is test with the race detector. FULL=1 runs the tests at full size.
+# test-race is test with the race detector. FULL=1 runs the tests at full size, and adds the many scenarios
+# of the tie-breakers. The other tests of whole daemons run pairs too.
 test-race:
 	@CGO_ENABLED=1 GORACE="suppressions=$(CURDIR)/.ci/race atexit_sleep_ms=0" $(GOTEST) -allow-skip 'make test-|$(NEEDS_ROOT)' -- \
 		-race $(foreach p,$(UNRACED_CODE),-gcflags=$(p)=-race=false) $(if $(FULL),,-short) -vet=off -p 4 -timeout 40m \
-		$(filter-out $(addprefix %/,$(UNRACED)),$(PRODUCT))
+		$(filter-out $(addprefix %/,$(UNRACED) $(if $(FULL),,internal/daemon/tiebreak)),$(PRODUCT))
 
 # The packages with tests that need root are found, not listed, so that none is forgotten.
 PRIVILEGED = $(addprefix ./,$(sort $(dir $(shell grep -rlE 'RAFTVIP_NETNS|netlab\.(Require|ForTest)|^package netlab' --include='*_test.go' cluster cmd internal vip vrrpcompat))))

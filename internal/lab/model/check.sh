@@ -2,8 +2,8 @@
 # Checks the models of the rules of leases, groups and pairs: exclusive ownership holds with
 # all of them, and fails when any one of them is taken away. README.md explains the rest.
 #
-#   check.sh quick   only with all rules, which is what CI runs
-#   check.sh         also without each rule
+#   check.sh quick   only with all rules and a fixed timeout, which is what CI runs
+#   check.sh         also with a timeout that changes, and without each rule
 #   check.sh deep    also larger bounds
 set -eu
 
@@ -63,7 +63,7 @@ check() {
 # run has a configuration checked beside others, and tell the results in order.
 run() {
 	case "$depth $*" in
-	quick*-DNO_* | 'quick overlap'* | 'quick unsafe'*) return ;;
+	quick*-DNO_* | quick*-DCHANGE=* | 'quick overlap'* | 'quick unsafe'*) return ;;
 	esac
 	started=$((started + 1))
 	mkdir "$work/$started"
