@@ -68,8 +68,9 @@ type sharedDisk struct {
 	dir string
 }
 
-func newSharedDisk(t *testing.T) sharedDisk {
-	d := sharedDisk{testPair: newPair(t, pairSetup{gateway: true, instance: "nopreempt"})}
+func newSharedDisk(t *testing.T, s pairSetup) sharedDisk {
+	s.gateway, s.instance = true, "nopreempt"
+	d := sharedDisk{testPair: newPair(t, s)}
 	d.dir = d.Lab.Dir()
 	for _, n := range d.Nodes {
 		script := get[string](t)(n.WriteFile("disk", fmt.Sprintf(`cd %s
@@ -105,7 +106,7 @@ func (d sharedDisk) takenBy(n *Node) {
 }
 
 func TestHabitHooksHandOverOneDisk(t *testing.T) {
-	d := newSharedDisk(t)
+	d := newSharedDisk(t, pairSetup{})
 	run(t, d.a, "transfer", d.b.Name)
 	d.takenBy(d.b)
 	d.settled("lan", d.b)
@@ -114,7 +115,7 @@ func TestHabitHooksHandOverOneDisk(t *testing.T) {
 }
 
 func TestHabitRestartBoth(t *testing.T) {
-	d := newSharedDisk(t)
+	d := newSharedDisk(t, pairSetup{serial: true}) // an overloaded owner loses its turn, as docs/hooks.md says
 	serveName(t, d.a.Host, d.a.Name)
 	session := get[net.Conn](t)(dialName(t, d.Lab.Client(0), vip4))
 	get[string](t)(askName(session))

@@ -45,6 +45,7 @@ type pairSetup struct {
 	// instance has further lines for each instance.
 	instance string
 	unjudged bool
+	serial   bool
 	// timeout replaces pairTimeout, unless it is 0.
 	timeout time.Duration
 }
@@ -55,7 +56,7 @@ func newPair(t *testing.T, s pairSetup) *testPair {
 	if s.vips == nil {
 		s.vips = []netip.Addr{vip4}
 	}
-	c := newCluster(t, setup{nodes: 2 + s.spare, vips: s.vips, unjudged: s.unjudged, peerNetwork: s.cable, interval: 2 * time.Millisecond})
+	c := newCluster(t, setup{nodes: 2 + s.spare, vips: s.vips, unjudged: s.unjudged, serial: s.serial, peerNetwork: s.cable, interval: 2 * time.Millisecond})
 	p := &testPair{Cluster: c, t: t, a: c.Nodes[0], b: c.Nodes[1], spare: c.Nodes[2:], vips: s.vips, vmac: s.instance == "use_vmac"}
 	if s.forwards {
 		exec1(t, c.Lab.Client(0), "sysctl", "-qw", "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1")
