@@ -33,6 +33,7 @@ func (l *Lab) startKeepalived(h *Host, config string, c Cmd) (*Proc, error) {
 	}
 	c.Args = append([]string{
 		"keepalived", "--dont-fork", "--log-console", "--log-detail", "--vrrp",
+		"--no-syslog", // without a syslog daemon, each line would wait for the system console
 		"--use-file", base + ".conf",
 		"--pid", base + ".pid",
 		"--vrrp_pid", base + ".vrrp.pid",
