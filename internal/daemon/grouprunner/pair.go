@@ -71,7 +71,7 @@ func (o pairOwner) Role() lan.Role {
 	fit, _ := policy.Eligible(self)
 	return lan.Role{
 		Owning: o.t.Owner.View().Owning, Answers: o.answers(func(netip.Addr) bool { return true }),
-		Fit: fit, Preempts: !self.NoPreempt, Missing: self.Coverage.Missing, Priority: self.Priority,
+		Fit: fit, Barred: !fit && self.Ready, Preempts: !self.NoPreempt, Missing: self.Coverage.Missing, Priority: self.Priority,
 	}
 }
 

@@ -84,6 +84,7 @@ func TestFormerFindings(t *testing.T) {
 		"an owner without a disk refuses a change":                "register: n1 is drained; the disk of n2 is read-only",
 		"a burst makes room for a slow gateway":                   "no forwarding: n2 is killed; the gateway is slow; n2 is restarted; after 145ms n1 loses power",
 		"the poll leaves a slow gateway to the lease":             "one LAN: the gateway is slow; n1 receives nothing",
+		"a router that leaves unheard renews no lease":            "routers: the ports are isolated; after 1.07s n2 loses its carrier and address on the second link",
 		"the gateway returns for both nodes":                      "two LANs: the gateway fails; n1 loses its carrier and address on the second link; after 163ms the gateway returns",
 		"nodes that boot find each other through the gateway":     "own cable: the ports are isolated; the rack loses power",
 		"the poll follows the gateway's address":                  "own cable: the gateway gets a new MAC address; the tie-breaker is set",

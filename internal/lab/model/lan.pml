@@ -85,7 +85,7 @@ end:	do
 		advertise();
 #endif
 		question[i] = L }
-	:: d_step { lease[i] > 0 && EVIDENCE -> own(question[i]); own(acked[i]) }
+	:: d_step { lease[i] > 0 && EVIDENCE -> own(question[i]); own(acked[i]) }   /* optional, which covers leavesUnheard */
 #ifdef NO_EVIDENCE /* as without an arbiter, or once the peer counts as gone */
 	:: d_step { lease[i] > 0 -> advertise(); own(L) }
 #endif

@@ -33,7 +33,9 @@ type sight struct {
 	answers, able, fit, preempts bool
 	// eligible means that neither a check nor a drain keeps this node from owning.
 	eligible bool
-	own      post
+	// barred means that this node must give the group up, and unplugged that a link of the group has no carrier.
+	barred, unplugged bool
+	own               post
 	// bound is how long this node's promise to the peer still runs.
 	bound time.Duration
 	// silent is since when this node has heard no heartbeat. Before reconnected it may have been cut off.
@@ -224,7 +226,9 @@ func (c contest) keep(s sight) (contest, actions) {
 	a := actions{stance: serving, yield: c.yields(s)}
 	// A lease that serves nothing would only keep the peer from serving.
 	justTook := c.tookAt != 0 && s.now-c.tookAt < s.promise
-	a.keep = a.yield == "" && (s.answers || justTook)
+	// The lost link may have carried all that the peer heard, and a hand-over to a deaf peer takes a timeout to fail.
+	leavesUnheard := s.barred && s.unplugged
+	a.keep = a.yield == "" && (s.answers || justTook) && !leavesUnheard
 	a.urgent = a.keep
 	if !a.keep {
 		a.due = s.now + s.tick() // the peer waits to hear that the lease has ended

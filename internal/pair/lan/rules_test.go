@@ -237,3 +237,17 @@ func TestOnlyTheLaterQuickProbesMayBeLeftOut(t *testing.T) {
 		}
 	}
 }
+
+func TestBarredOwnerWithoutALinkLetsItsLeaseRunOut(t *testing.T) {
+	for name, tt := range map[string]struct{ barred, unplugged, renews bool }{
+		"it hands over on working links": {barred: true, renews: true},
+		"it serves its other links":      {unplugged: true, renews: true},
+		"its sync group has lost a link": {barred: true, unplugged: true},
+	} {
+		s := sight{timing: usual, now: start, leased: true, alone: true, answers: true, fit: !tt.barred, barred: tt.barred, unplugged: tt.unplugged}
+		// A yield would also end a hand-over that works.
+		if _, a := (contest{}).step(s); a.keep != tt.renews || a.yield != "" {
+			t.Errorf("%s: got %+v, want keep %v and no yield", name, a, tt.renews)
+		}
+	}
+}

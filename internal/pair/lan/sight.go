@@ -71,7 +71,8 @@ func (l *loop) sightOf(r round, g watched, s sight, seen []sighting) sight {
 	s.bound, s.contested = v.Bound, v.Contested
 	s.silent = max(r.now-v.Silence, l.wire.since)
 	s.reconnected = l.episode.reach.since
-	s.eligible, s.preempts = role.Fit, role.Preempts
+	s.eligible, s.barred, s.preempts = role.Fit, role.Barred, role.Preempts
+	s.unplugged = slices.ContainsFunc(g.targets, func(t Target) bool { return !slices.Contains(r.links, t.Link) })
 	s.own = post{missing: role.Missing, priority: role.Priority}
 	if v.Retired && s.mutual && !s.leased {
 		s.own.priority = 0 // it would otherwise take back the group that it has tried to give up

@@ -32,6 +32,8 @@ type Owner interface {
 type Role struct {
 	// Answers means that its kernel answers for some address.
 	Owning, Answers, Fit, Preempts bool
+	// Barred means that the node is unfit although all its checks have reported.
+	Barred bool
 	// Missing counts the addresses that the node cannot serve.
 	Missing, Priority int
 }
