@@ -19,13 +19,13 @@ import (
 type Keepalived struct {
 	Version int // of VRRP: 2 or 3
 	Advert  time.Duration
-	// Tuned gives it KeepalivedRealTime and the highest VRRP priorities, which leave the backup almost no skew time.
+	// Tuned gives it KeepalivedTuning and the highest VRRP priorities, which leave the backup almost no skew time.
 	Tuned bool
 }
 
-// KeepalivedRealTime are the lines of global_defs for the scheduling priority of raftvip's unit.
+// KeepalivedTuning are lines of global_defs: the scheduling priority of raftvip's unit, and a new announcement after two masters.
 // With its default limit of real time, the kernel would kill a keepalived that has many addresses.
-const KeepalivedRealTime = "    vrrp_rt_priority 1\n    vrrp_rlimit_rttime 10000000\n"
+const KeepalivedTuning = "    vrrp_rt_priority 1\n    vrrp_rlimit_rttime 10000000\n    vrrp_higher_prio_send_advert true\n"
 
 // Priority is the VRRP priority of a node, by its number from 0.
 func (p Keepalived) Priority(node int) int {
@@ -77,7 +77,7 @@ func (p Keepalived) config(r *Rig, i, priority int) string {
 		b.WriteString("    script_user root\n")
 	}
 	if p.Tuned {
-		b.WriteString(KeepalivedRealTime)
+		b.WriteString(KeepalivedTuning)
 	}
 	b.WriteString("}\n")
 	var about strings.Builder

@@ -77,7 +77,7 @@ const (
 const keepalivedFile = `global_defs {
     vrrp_version 3
     script_user root
-` + trial.KeepalivedRealTime + `}
+` + trial.KeepalivedTuning + `}
 %s haproxy {
     %s
     weight 0
