@@ -7,7 +7,7 @@ import (
 
 const (
 	// lastOwnerReplies is how long the first leader waits for a heartbeat reply of the last owner, and
-	// lastOwnerReports how long for its report and its checks.
+	// lastOwnerReports how long for its report, its checks and the hand-over.
 	lastOwnerReplies = 50 * time.Millisecond
 	lastOwnerReports = time.Second
 )
@@ -24,9 +24,13 @@ func AfterRestart(d Decision, led time.Duration, self, last Node) Decision {
 	switch {
 	case d.Transfer || d.Release || staysBarred:
 	case eligible && !harmful && last.Priority >= self.Priority && last.Settling == "":
-		return Decision{Transfer: true, To: last.ID, Reason: last.name() + " was the owner before the restart", NextCheck: idleCheck}
+		d = Decision{Transfer: true, To: last.ID, Reason: last.name() + " was the owner before the restart", NextCheck: idleCheck}
 	case !eligible && starting:
-		return Decision{Release: true, Reason: "waiting for " + last.name() + ", which was the owner before the restart", NextCheck: lastOwnerReplies / 5}
+		d = Decision{Release: true, Reason: "waiting for " + last.name() + ", which was the owner before the restart", NextCheck: lastOwnerReplies / 5}
+	}
+	// A target refuses until its start-up hold ends, which takes one more exchange with this leader.
+	if left := lastOwnerReports - led; d.Transfer && left > 0 {
+		d.Release, d.NextCheck = true, min(d.NextCheck, left)
 	}
 	return d
 }

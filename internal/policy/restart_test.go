@@ -12,7 +12,8 @@ func TestLastOwnerGoesFirstAfterARestart(t *testing.T) {
 		change           func(*Node)
 		handsOver, waits bool
 	}{
-		{"equal", 0, func(*Node) {}, true, false},
+		{"equal", 0, func(*Node) {}, true, true},
+		{"equal, and keeps refusing", lastOwnerReports, func(*Node) {}, true, false},
 		{"lower priority", 0, func(n *Node) { n.Priority-- }, false, false},
 		{"fewer addresses", 0, func(n *Node) { n.Coverage.Missing++ }, false, false},
 		{"drained", 0, func(n *Node) { n.Drained = true }, false, false},

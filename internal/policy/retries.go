@@ -55,7 +55,11 @@ func (r *Retries) Fail(began, now time.Duration, to string) {
 // arguments, and returns the decision to act on. If that is not due yet, its NextCheck says when it
 // is. answers tells whether the leader answers for the addresses now.
 func (r *Retries) Next(d Decision, s State, now time.Duration, self string, owning, answers bool, nodes []Node) (_ Decision, due bool) {
-	return r.next(now, d, fitnessOf(nodes), answers, func(failed []string) Decision {
+	fit := fitnessOf(nodes)
+	if d.Release {
+		fit = servesNothing
+	}
+	return r.next(now, d, fit, answers, func(failed []string) Decision {
 		var others []Node
 		why := ""
 		for _, n := range nodes {

@@ -46,8 +46,8 @@ type Decision struct {
 	// Transfer: hand the group over to the node with the ID To.
 	Transfer bool
 	To       string
-	// Release: nobody may own now. This node must give up its addresses, or not
-	// take them, although there is no node to hand them to.
+	// Release: this node must give up its addresses, or not take them, even if
+	// no node takes them over.
 	Release bool
 	// Reason explains the decision to an operator, also that to stay. It is
 	// never empty.

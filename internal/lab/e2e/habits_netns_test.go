@@ -115,7 +115,7 @@ func TestHabitHooksHandOverOneDisk(t *testing.T) {
 }
 
 func TestHabitRestartBoth(t *testing.T) {
-	d := newSharedDisk(t, pairSetup{serial: true}) // an overloaded owner loses its turn, as docs/hooks.md says
+	d := newSharedDisk(t, pairSetup{serial: true}) // under overload, the stops would not be at once
 	serveName(t, d.a.Host, d.a.Name)
 	session := get[net.Conn](t)(dialName(t, d.Lab.Client(0), vip4))
 	get[string](t)(askName(session))
