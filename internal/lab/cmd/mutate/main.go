@@ -102,7 +102,11 @@ func (m mutation) try(ctx context.Context) (finding string, err error) {
 	if *compileOnly {
 		return "", m.compile(ctx, setting)
 	}
-	words := strings.Fields(m.command)
+	plain, quoted, hasQuotes := strings.Cut(m.command, "'")
+	words := strings.Fields(plain)
+	if hasQuotes {
+		words = append(words, strings.TrimSuffix(quoted, "'"))
+	}
 	first := slices.IndexFunc(words, func(w string) bool { return !strings.Contains(w, "=") })
 	cmd := exec.CommandContext(ctx, "go", words[first:]...)
 	cmd.Env = slices.Concat(os.Environ(), words[:first], []string{setting, "RAFTVIP_NETNS=1", "RAFTVIP_BINARY="})

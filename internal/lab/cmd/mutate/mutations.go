@@ -6,7 +6,7 @@ type mutation struct {
 	// old is replaced by new in the file.
 	file, old, new string
 	// command, the arguments of go after any NAME=VALUE for its environment, must fail with output
-	// that matches finding.
+	// that matches finding. Its last argument may be in single quotes.
 	command, finding string
 }
 
@@ -193,7 +193,8 @@ var mutations = []mutation{
 	{
 		"sim-routed", "advertisements also go through the gateway",
 		"internal/pair/lan/wire.go", "g.mac == nil || !src.IsValid()", "g.mac != nil || !src.IsValid() || g.mac == nil",
-		inSimulation + "-vrrp -shrink=false -to 100", `two owners, .*`,
+		// As a first event, the fault would be judged by the manual's table instead.
+		inSimulation + "-vrrp -shrink=false -sequence 'one LAN: the tie-breaker is tested; the ports are isolated'", `two owners, .*`,
 	},
 	{
 		"sim-moves", "a gateway counts as silent only if both nodes have found it so",
