@@ -9,17 +9,13 @@ import (
 	"github.com/raftvip/raftvip/internal/policy"
 )
 
-const (
-	// restartOverlap is how long after its own start a node may still hear a leader that restarts with it.
-	restartOverlap = 2 * time.Second
-	// restartSilence is longer than a hand-over, and shorter than the start-up hold. Two long timeouts outlast that hold.
-	restartSilence = time.Second
-)
+// restartOverlap is how long after its own start a node may still hear a leader that restarts with it.
+const restartOverlap = 2 * time.Second
 
 // ownerBeforeRestart returns the last owner, if this node is the first leader after a restart of all nodes.
 func (o *Owner) ownerBeforeRestart(standing group.Standing, s *state.State, nodes []policy.Node) (_ policy.Node, ok bool) {
 	heard := o.cfg.Group.HeardLeaders()[0]
-	leftAtStart := heard.At < o.startedAt+restartOverlap && standing.Since-heard.At > min(2*s.Heartbeat.Current, restartSilence)
+	leftAtStart := heard.At < o.startedAt+restartOverlap && standing.Since-heard.At > 2*s.Heartbeat.Current
 	firstLeader := standing.Leading && !standing.StandIn && (heard.NodeID == "" || leftAtStart)
 	if hasOwned := o.periods.firstTerm != 0; hasOwned || !firstLeader {
 		return policy.Node{}, false

@@ -66,16 +66,23 @@ func TestFirstLeaderOutwaitsARefusalOfTheLastOwner(t *testing.T) {
 	}
 }
 
-// A standby that restarts sooner hears the owner's previous process. A hand-over leaves no such silence as a restart.
-func TestRestartOfAllNodesIsRecognizedAtEachTimeout(t *testing.T) {
-	for _, timeout := range []time.Duration{300 * time.Millisecond, time.Second, 2 * time.Second} {
-		for silence, want := range map[time.Duration]bool{1900 * time.Millisecond: true, 100 * time.Millisecond: false} {
-			g := newRestartedGroup(120)
-			g.state.Heartbeat.Current = timeout
-			g.heard = group.HeardLeader{NodeID: "id2", Term: 6, At: g.since - silence}
-			if got := g.handsBack(t); got != want {
-				t.Errorf("timeout %v, silence of %v: handed back = %v, want %v", timeout, silence, got, want)
-			}
+// A standby that restarts sooner hears the owner's previous process. So does one that starts just before a failover.
+func TestOnlyALongSilenceCountsAsARestartOfAllNodes(t *testing.T) {
+	for _, c := range []struct {
+		name             string
+		timeout, silence time.Duration
+		handsBack        bool
+	}{
+		{"restart", 300 * time.Millisecond, 1900 * time.Millisecond, true},
+		{"hand-over", 300 * time.Millisecond, 10 * time.Millisecond, false},
+		{"failover", 300 * time.Millisecond, 300 * time.Millisecond, false},
+		{"failover at a long timeout", 2 * time.Second, 1900 * time.Millisecond, false},
+	} {
+		g := newRestartedGroup(120)
+		g.state.Heartbeat.Current = c.timeout
+		g.heard = group.HeardLeader{NodeID: "id2", Term: 6, At: g.since - c.silence}
+		if got := g.handsBack(t); got != c.handsBack {
+			t.Errorf("%s: handed back = %v, want %v", c.name, got, c.handsBack)
 		}
 	}
 }
