@@ -9,6 +9,8 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 // Facts are what a node says of itself. They come from another machine: Validate
@@ -187,7 +189,7 @@ const (
 	maxInterfaces = 64
 	maxAddresses  = 2048
 	maxTexts      = 256
-	maxText       = 500
+	maxText       = display.MaxLine
 )
 
 // Validate rejects facts that no node would state: they are shown on the terminal of
@@ -254,21 +256,6 @@ func (t *texts) add(list ...string) {
 			t.err = errors.New("a text with characters that cannot be printed")
 		}
 	}
-}
-
-// Clean makes a text of this machine, such as an error, fit to be sent and shown: one
-// printable line of limited length.
-func Clean(s string) string {
-	s = strings.Map(func(r rune) rune {
-		if !unicode.IsPrint(r) {
-			return ' '
-		}
-		return r
-	}, s)
-	if len(s) > maxText {
-		s = strings.ToValidUTF8(s[:maxText], "")
-	}
-	return s
 }
 
 // maxInterfaceName is the longest name of an interface (IFNAMSIZ without its zero).

@@ -12,6 +12,8 @@ import (
 	"github.com/google/nftables/expr"
 	"github.com/google/nftables/xt"
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 // A ruleset is what nftables has, as far as it could be read.
@@ -477,9 +479,9 @@ func (r ruleset) judge(packets []packet, saved savedRules) []Filter {
 		if base == nil {
 			continue
 		}
-		f := Filter{Packet: Clean(p.text), Port: p.port, Certain: certain, Rule: Clean(where)}
+		f := Filter{Packet: display.Clean(p.text), Port: p.port, Certain: certain, Rule: display.Clean(where)}
 		if p.port {
-			f.Fix = Clean(r.opening(base, where, p, saved))
+			f.Fix = display.Clean(r.opening(base, where, p, saved))
 		}
 		if !slices.Contains(out, f) && len(out) < maxTexts/4 {
 			out = append(out, f)

@@ -18,6 +18,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/sys/systemctl"
 	"github.com/raftvip/raftvip/internal/sys/tcpconn"
 )
@@ -42,14 +43,14 @@ func Gather(s Subject) (Facts, error) {
 	}
 	f.Fsync, err = fsyncTime(s.DataDir)
 	if f.NoDataDir = s.Fresh && errors.Is(err, os.ErrNotExist); err != nil && !f.NoDataDir {
-		f.FsyncError = Clean(err.Error())
+		f.FsyncError = display.Clean(err.Error())
 	}
 	rules, err := readRules()
 	switch {
 	case errors.Is(err, unix.EPERM):
 		f.FilterError = "not permitted (CAP_NET_ADMIN)"
 	case err != nil:
-		f.FilterError = Clean(err.Error())
+		f.FilterError = display.Clean(err.Error())
 	default:
 		f.Filters = rules.judge(questions(f.Interfaces, s.Local, s.Peers), s.saved)
 		f.RuleConflicts = append(rules.natConflicts(s, all), savedGuards(rulesetFiles)...)
@@ -163,7 +164,7 @@ func clockSource() string {
 	if err != nil {
 		return ""
 	}
-	return Clean(strings.TrimSpace(string(b)))
+	return display.Clean(strings.TrimSpace(string(b)))
 }
 
 // synchronized asks the kernel whether somebody keeps its clock right (adjtimex(2)).

@@ -9,6 +9,8 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 // maxNATConflicts keeps a node's facts within maxTexts.
@@ -139,7 +141,7 @@ func (h natHit) problem(s Subject, p packet) Problem {
 	}
 	return Problem{
 		Interface: p.iface, Serious: h.certain && p.proto == unix.IPPROTO_TCP, // heartbeats fall back from UDP to TCP
-		Seen: Clean("NAT: " + seen), Do: Clean("to exempt raftvip's port, " + h.exemption(p, s.saved)),
+		Seen: display.Clean("NAT: " + seen), Do: display.Clean("to exempt raftvip's port, " + h.exemption(p, s.saved)),
 	}
 }
 

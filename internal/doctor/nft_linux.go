@@ -7,6 +7,8 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/mdlayher/netlink"
+
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 // readRules reads the rules of all tables that judge IP packets. It needs
@@ -83,7 +85,7 @@ func legacyTables() []string {
 		}
 		for _, table := range strings.Fields(string(b)) {
 			if len(out) < maxTexts/8 {
-				out = append(out, f.family+" "+Clean(table))
+				out = append(out, f.family+" "+display.Clean(table))
 			}
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/net/ipv6"
 	"golang.org/x/sys/unix"
 
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -110,7 +111,7 @@ func (p *prober) unable(kind Kind, six bool, iface string, err error) {
 	if errors.Is(err, unix.EPERM) || errors.Is(err, unix.EACCES) {
 		why = "not permitted (CAP_NET_RAW)"
 	}
-	p.result.Unable = append(p.result.Unable, Unable{Kind: kind, Six: six, Interface: iface, Why: Clean(why)})
+	p.result.Unable = append(p.result.Unable, Unable{Kind: kind, Six: six, Interface: iface, Why: display.Clean(why)})
 }
 
 // openSocket opens a socket and joins the group on all interfaces; nil if it cannot.
@@ -331,7 +332,7 @@ func (p *prober) send(s *socket, round int, what Sent, to net.Addr, index int) {
 		i = len(p.result.Sent) - 1
 	}
 	if err != nil {
-		p.result.Sent[i].Error = Clean(err.Error())
+		p.result.Sent[i].Error = display.Clean(err.Error())
 		return
 	}
 	p.result.Sent[i].Rounds |= 1 << round

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 // A Subject is what the daemon or the command knows of a node before Gather checks it.
@@ -55,7 +57,7 @@ func (s Subject) choose(all []Interface) (chosen []Interface, others int, missin
 		case link == "":
 			missing = append(missing, fmt.Sprintf("%s: no interface has an address in its subnet", v.Prefix.Addr()))
 		case !slices.ContainsFunc(all, func(i Interface) bool { return i.Name == link }):
-			missing = append(missing, fmt.Sprintf("%s: there is no interface %s", v.Prefix.Addr(), Clean(link)))
+			missing = append(missing, fmt.Sprintf("%s: there is no interface %s", v.Prefix.Addr(), display.Clean(link)))
 		default:
 			placed[link] = append(placed[link], v.Prefix)
 			plain[link] = plain[link] || !v.VMAC

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
@@ -435,8 +435,8 @@ func apiConflicts(list []health.Conflict) []api.Claim {
 	var out []api.Claim
 	for _, c := range list[:min(len(list), maxReportedConflicts)] {
 		out = append(out, api.Claim{
-			Address: c.Addr, MAC: doctor.Clean(c.MAC), Link: doctor.Clean(c.Link), Port: doctor.Clean(c.Port), Member: doctor.Clean(c.Member),
-			Count: c.Count, First: c.First, Last: c.Last, Seen: doctor.Clean(c.Text()),
+			Address: c.Addr, MAC: display.Clean(c.MAC), Link: display.Clean(c.Link), Port: display.Clean(c.Port), Member: display.Clean(c.Member),
+			Count: c.Count, First: c.First, Last: c.Last, Seen: display.Clean(c.Text()),
 		})
 	}
 	return out

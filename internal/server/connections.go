@@ -11,6 +11,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor"
 )
 
@@ -100,7 +101,7 @@ func (srv *Server) NoteTerm(ctx context.Context, group string, term uint64, text
 	if err != nil {
 		return err
 	}
-	text = doctor.Clean(text)
+	text = display.Clean(text)
 	text = strings.ToValidUTF8(text[:min(len(text), maxHistoryText)], "")
 	for {
 		changed, moves := t.Group.Changed(), t.State().Moves

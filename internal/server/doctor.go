@@ -16,6 +16,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/doctor/dialerr"
 	"github.com/raftvip/raftvip/internal/wait"
@@ -114,7 +115,7 @@ func (srv *Server) doctor(ctx context.Context) (doctor.Report, error) {
 }
 
 // oneLine makes an error safe to display, because it may hold text from another machine.
-func oneLine(err error) string { return doctor.Clean(err.Error()) }
+func oneLine(err error) string { return display.Clean(err.Error()) }
 
 // eachMember calls f in parallel for all members that have answered so far.
 func (srv *Server) eachMember(members []doctor.Member, f func(*doctor.Member)) {
@@ -198,7 +199,7 @@ func (srv *Server) doctorFacts(ctx context.Context) (doctor.Facts, error) {
 	f, err := srv.Host.Gather(srv.doctorSubject(ctx))
 	f.File = srv.File.OnDisk()
 	if fault := srv.Node.DiskHealth().Fault; fault != "" {
-		f.FsyncError = doctor.Clean(fault)
+		f.FsyncError = display.Clean(fault)
 	}
 	f.Routed = len(onlyByARP(srv.File.Config(), srv.Node.Known().Instances)) == 0 && !srv.File.Config().OnlyARP()
 	addOwnProblems(&f, srv.StatusHere())
@@ -245,7 +246,7 @@ func (srv *Server) doctorGuard() *doctor.Guard {
 	out := &doctor.Guard{Kind: string(g.Kind), Guarantee: g.Guarantee, Weak: g.Kind == guard.Lifetime || g.Kind == guard.Off, Qdisc: g.Kind == guard.BPFClsact}
 	for _, i := range g.Interfaces {
 		if !i.Attached && g.Kind != guard.Off {
-			out.Problems = append(out.Problems, doctor.Clean(i.Name+": "+i.Error))
+			out.Problems = append(out.Problems, display.Clean(i.Name+": "+i.Error))
 		}
 	}
 	return out

@@ -13,6 +13,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/pki"
 )
@@ -45,7 +46,7 @@ func DoctorAlone(ctx context.Context, c *config.Config, advertise func(id store.
 	a.subject = doctor.Subject{DataDir: c.Raft.DataDir, Fresh: a.id.ClusterID == "", Heartbeat: cache.Heartbeat.Current, VIPs: fileVIPs(c), VRRP: speaksVRRP(c)}
 	a.file = new(doctor.File)
 	if len(c.Files) > 0 {
-		a.file.Path = doctor.Clean(c.Files[0])
+		a.file.Path = display.Clean(c.Files[0])
 	}
 	if unreadable != nil {
 		a.file.Error, a.file.Errors = oneLine(unreadable), 1
@@ -72,7 +73,7 @@ func (srv *Server) doctorBeforeBootstrap(ctx context.Context) (doctor.Report, er
 	why := cmp.Or(srv.Node.Phase(), "it is waiting for the other nodes to bootstrap the cluster, or for a leader")
 	return a.examine(ctx, doctor.Finding{
 		Check: doctor.CheckDaemon, Node: a.id.Name, Result: doctor.Warn,
-		Seen: "this node is not in a cluster yet: " + doctor.Clean(why), Do: "run raftvip doctor again when the node has joined; only this node and its connections to the others were checked",
+		Seen: "this node is not in a cluster yet: " + display.Clean(why), Do: "run raftvip doctor again when the node has joined; only this node and its connections to the others were checked",
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/verdict"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/owner"
 )
@@ -83,7 +84,7 @@ const maxProblems = 32
 // printable cleans problems in place. The node that runs doctor rejects long or unprintable text.
 func printable(all []doctor.Problem) []doctor.Problem {
 	for i, p := range all {
-		all[i].Seen, all[i].Do = doctor.Clean(p.Seen), doctor.Clean(p.Do)
+		all[i].Seen, all[i].Do = display.Clean(p.Seen), display.Clean(p.Do)
 		if doctor.CheckInterfaceName(p.Interface) != nil {
 			all[i].Interface = ""
 		}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/wait"
@@ -161,7 +161,7 @@ func (c *ConflictDetector) ownAddresses(ctx context.Context) (addrs []netip.Addr
 func apiDuplicateIPs(node, itself string, list []health.Conflict) []api.Claim {
 	out := apiConflicts(list)
 	for i := range out {
-		out[i].Seen = doctor.Clean(list[i].DuplicateIPText(node, itself))
+		out[i].Seen = display.Clean(list[i].DuplicateIPText(node, itself))
 	}
 	return out
 }

@@ -3,7 +3,7 @@ package server
 import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api/verdict"
-	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/policy"
 )
@@ -22,7 +22,7 @@ func (srv *Server) findLoops(found *verdict.List, s *state.State) {
 	for _, t := range srv.Daemon.Groups() {
 		leader := t.Group.Standing().LeaderID
 		if loop := health.In(t.ID, reports)[leader].Loop; loop != "" {
-			found.Add(verdict.MoveLoop, s.Nodes[leader].Name, "the addresses move in a loop: %s", doctor.Clean(loop)).Groups = []string{t.Name}
+			found.Add(verdict.MoveLoop, s.Nodes[leader].Name, "the addresses move in a loop: %s", display.Clean(loop)).Groups = []string{t.Name}
 		}
 	}
 }

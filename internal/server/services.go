@@ -12,6 +12,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/node/service"
@@ -98,9 +99,9 @@ func (srv *Server) serviceCaveats(ctx context.Context) (out []doctor.Problem) {
 // cleanServices makes another member's services safe to display.
 func cleanServices(all []api.Service) (out []api.Service) {
 	for _, s := range all {
-		s.Name, s.Error, s.Detail = doctor.Clean(s.Name), doctor.Clean(s.Error), doctor.Clean(s.Detail)
-		s.Unbound = doctor.Clean(s.Unbound)
-		s.Cause = api.ServiceCause(doctor.Clean(string(s.Cause)))
+		s.Name, s.Error, s.Detail = display.Clean(s.Name), display.Clean(s.Error), display.Clean(s.Detail)
+		s.Unbound = display.Clean(s.Unbound)
+		s.Cause = api.ServiceCause(display.Clean(string(s.Cause)))
 		out = append(out, s)
 	}
 	return out

@@ -11,6 +11,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/node/settings"
@@ -92,7 +93,7 @@ func (srv *Server) tryPage(now, next string) error {
 func (t trial) warnings() (out []string) {
 	add := func(format, why string) {
 		if why != "" {
-			out = append(out, fmt.Sprintf(format, t.node.Name, doctor.Clean(why)))
+			out = append(out, fmt.Sprintf(format, t.node.Name, display.Clean(why)))
 		}
 	}
 	add("cannot try the settings on %s (%s); it gets them when it is back", t.unasked)
@@ -101,7 +102,7 @@ func (t trial) warnings() (out []string) {
 	add("%s cannot serve the status page: %s", t.Page)
 	add("%s: %s", t.Cloud)
 	for _, text := range t.Conflicts {
-		out = append(out, doctor.Clean(text))
+		out = append(out, display.Clean(text))
 	}
 	return out
 }
@@ -117,10 +118,10 @@ func refuseUntenable(c state.SetCommand, trials []trial) error {
 	}
 	for _, t := range trials {
 		if t.Cloud != "" {
-			return state.Refuse(state.CodeBadRequest, "on "+t.node.Name+", "+doctor.Clean(t.CloudFix), "%s: %s", t.node.Name, doctor.Clean(t.Cloud))
+			return state.Refuse(state.CodeBadRequest, "on "+t.node.Name+", "+display.Clean(t.CloudFix), "%s: %s", t.node.Name, display.Clean(t.Cloud))
 		}
 		if t.Page != "" {
-			return state.Refuse(state.CodeAddressInUse, hint, "%s cannot serve the status page: %s", t.node.Name, doctor.Clean(t.Page))
+			return state.Refuse(state.CodeAddressInUse, hint, "%s cannot serve the status page: %s", t.node.Name, display.Clean(t.Page))
 		}
 	}
 	return nil
@@ -137,7 +138,7 @@ func failsEverywhere(trials []trial, failure func(trial) string) string {
 		if why == "" {
 			return ""
 		}
-		all = append(all, t.node.Name+": "+doctor.Clean(why))
+		all = append(all, t.node.Name+": "+display.Clean(why))
 	}
 	return strings.Join(all, "; ")
 }

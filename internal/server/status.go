@@ -15,7 +15,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
-	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/placement"
@@ -239,9 +239,9 @@ func (srv *Server) nodeStatus(s *state.State, standing group.Standing, groups []
 			Name: n.Name, ID: n.ID, Address: n.Address, Role: string(cluster.SuffrageNone),
 			Leader: n.ID == standing.LeaderID, Owner: len(owns[n.Name]) > 0, Owns: owns[n.Name], Drained: n.Drained, DrainedIn: s.DrainedIn(n),
 			ReportAge: -1, Priority: h.Check.Priority, Checks: h.Check.Instances,
-			ClockOffset: h.Offset.Seconds(), Drift: h.Drift, ConfigError: h.ConfigError, Program: h.Program, Guard: doctor.Clean(h.Guard),
+			ClockOffset: h.Offset.Seconds(), Drift: h.Drift, ConfigError: h.ConfigError, Program: h.Program, Guard: display.Clean(h.Guard),
 			Dropping:  h.Dropping,
-			DiskFault: doctor.Clean(h.DiskFault), Announcers: cleanAnnouncers(h.Announcers), Connections: h.Connections,
+			DiskFault: display.Clean(h.DiskFault), Announcers: cleanAnnouncers(h.Announcers), Connections: h.Connections,
 		}
 		if n.ID == self {
 			v.Connections = srv.Connections.Progress("").Connections
@@ -264,10 +264,10 @@ func (srv *Server) nodeStatus(s *state.State, standing group.Standing, groups []
 		for _, in := range h.All() {
 			if in.Coverage != nil {
 				v.Missing += in.Coverage.Missing
-				v.MissingWhy = cmp.Or(v.MissingWhy, doctor.Clean(in.Coverage.String()))
+				v.MissingWhy = cmp.Or(v.MissingWhy, display.Clean(in.Coverage.String()))
 			}
 			for _, f := range in.Foreign {
-				v.Foreign = append(v.Foreign, api.ForeignCopy{Prefix: f.Prefix, Link: f.Link, Silent: f.Silent, Serves: f.Serves, Why: doctor.Clean(f.Why)})
+				v.Foreign = append(v.Foreign, api.ForeignCopy{Prefix: f.Prefix, Link: f.Link, Silent: f.Silent, Serves: f.Serves, Why: display.Clean(f.Why)})
 			}
 		}
 		if len(groups) > 1 || h.Check.Instances == nil {
@@ -295,8 +295,8 @@ func (srv *Server) nodeStatus(s *state.State, standing group.Standing, groups []
 func cleanAnnouncers(all []api.Announcer) []api.Announcer {
 	out := make([]api.Announcer, len(all))
 	for i, a := range all {
-		a.Instance, a.Announcer, a.Holder = doctor.Clean(a.Instance), doctor.Clean(a.Announcer), doctor.Clean(a.Holder)
-		a.Error, a.Unready, a.Warning = doctor.Clean(a.Error), doctor.Clean(a.Unready), doctor.Clean(a.Warning)
+		a.Instance, a.Announcer, a.Holder = display.Clean(a.Instance), display.Clean(a.Announcer), display.Clean(a.Holder)
+		a.Error, a.Unready, a.Warning = display.Clean(a.Error), display.Clean(a.Unready), display.Clean(a.Warning)
 		out[i] = a
 	}
 	return out

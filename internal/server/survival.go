@@ -12,7 +12,6 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/display"
-	"github.com/raftvip/raftvip/internal/doctor"
 )
 
 // A reserve is what one group has left for a failover.
@@ -109,7 +108,7 @@ func ableNodes(st api.Status, silent []string, reports []cluster.SeenReport) map
 func addDiskHealth(nodes []api.Node, reports []cluster.SeenReport) {
 	for _, r := range reports {
 		if i := slices.IndexFunc(nodes, func(n api.Node) bool { return n.ID == r.NodeID }); i >= 0 {
-			nodes[i].DiskFault = cmp.Or(nodes[i].DiskFault, doctor.Clean(r.Disk.Fault))
+			nodes[i].DiskFault = cmp.Or(nodes[i].DiskFault, display.Clean(r.Disk.Fault))
 			nodes[i].DiskSync = r.Disk.Sync.Seconds()
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/node/service"
 )
@@ -66,7 +67,7 @@ func (srv *Server) surveyService(ctx context.Context, in api.TrackRequest) (warn
 	}
 	for _, a := range answers {
 		for _, text := range a.Warnings {
-			warnings = append(warnings, doctor.Clean(text))
+			warnings = append(warnings, display.Clean(text))
 		}
 	}
 	return warnings, nil

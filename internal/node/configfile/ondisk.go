@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/placement"
 )
@@ -18,19 +19,19 @@ const maxDrift = 10
 func (f *File) OnDisk(s Settings) *doctor.File {
 	s.Stage = f.Config().Stage
 	c, path, err := s.LoadConfig()
-	out := &doctor.File{Path: doctor.Clean(path)}
+	out := &doctor.File{Path: display.Clean(path)}
 	if err != nil {
-		out.Error, out.Errors = doctor.Clean(err.Error()), 1
+		out.Error, out.Errors = display.Clean(err.Error()), 1
 		if bad, ok := errors.AsType[*ConfigError](err); ok {
 			lines := strings.Split(bad.Error(), "\n")
-			out.Error, out.Errors = doctor.Clean(lines[0]), len(lines)
+			out.Error, out.Errors = display.Clean(lines[0]), len(lines)
 		}
 	} else {
 		out.Unread = !reflect.DeepEqual(c, f.Config().Under(state.Settings{}))
 	}
 	for _, text := range f.Drift() {
 		if len(out.Drift) < maxDrift {
-			out.Drift = append(out.Drift, doctor.Clean(text))
+			out.Drift = append(out.Drift, display.Clean(text))
 		}
 	}
 	return out

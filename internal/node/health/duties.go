@@ -9,7 +9,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 // Duties is what a node's file makes it run for one ownership group. The commands themselves are never sent.
@@ -130,7 +130,7 @@ func LackOf(s *state.State, id string, reports map[string]Seen) Lack {
 			return !slices.ContainsFunc(own.Check.Instances, func(in check.InstanceReport) bool { return in.Name == name })
 		})
 		if first := found.Node == "" || other.Name < found.Node; at >= 0 && first {
-			found = Lack{Instance: doctor.Clean(theirs.Instances[at]), Kinds: theirs.Beyond(Duties{}), Node: other.Name, File: doctor.Clean(theirs.File)}
+			found = Lack{Instance: display.Clean(theirs.Instances[at]), Kinds: theirs.Beyond(Duties{}), Node: other.Name, File: display.Clean(theirs.File)}
 		}
 	}
 	return found

@@ -7,7 +7,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
-	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/policy"
 )
 
@@ -35,7 +35,7 @@ func (h GroupReport) Failures() (all policy.Failures) {
 }
 
 func failureOfService(s api.Service) policy.Failure {
-	f := policy.Failure{Source: policy.Service, Name: doctor.Clean(s.Name), Effect: policy.RanksLast}
+	f := policy.Failure{Source: policy.Service, Name: display.Clean(s.Name), Effect: policy.RanksLast}
 	if s.IsCheck() {
 		f.Source = policy.URL
 	}
@@ -49,7 +49,7 @@ func failureOfService(s api.Service) policy.Failure {
 
 // failureOfTerm relies on the kinds of terms being the words of the sources.
 func failureOfTerm(t check.Term) policy.Failure {
-	f := policy.Failure{Source: policy.Source(doctor.Clean(t.Kind)), Name: doctor.Clean(t.Name), Effect: policy.MayNotOwn}
+	f := policy.Failure{Source: policy.Source(display.Clean(t.Kind)), Name: display.Clean(t.Name), Effect: policy.MayNotOwn}
 	switch {
 	case t.SelectsOwner:
 		f.Effect = policy.Unselected

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/node/service"
 )
 
@@ -37,7 +37,7 @@ func JudgePorts(ports []service.Port, knocks []NamedKnock, untested string) (out
 		if i < 0 {
 			i, out = len(out), append(out, judgePort(p.Number, knocks, untested))
 		}
-		out[i].Service = cmp.Or(out[i].Service, doctor.Clean(p.Service))
+		out[i].Service = cmp.Or(out[i].Service, display.Clean(p.Service))
 		if p.Overflows {
 			out[i] = api.Port{Number: p.Number, Service: out[i].Service, State: api.PortUnverified, Detail: "its queue of connections is full"}
 		}
@@ -59,8 +59,8 @@ func judgePort(number uint16, all []NamedKnock, untested string) api.Port {
 		k := all[i]
 		answers := slices.ContainsFunc(all, func(o NamedKnock) bool { return o.Port == number && o.Host == k.Host && o.State == api.PortOpen })
 		return api.Port{
-			Number: number, State: k.State, Detail: doctor.Clean(k.Detail),
-			From: k.From, Host: doctor.Clean(k.Host), Partly: k.State == api.PortClosed && answers,
+			Number: number, State: k.State, Detail: display.Clean(k.Detail),
+			From: k.From, Host: display.Clean(k.Host), Partly: k.State == api.PortClosed && answers,
 		}
 	}
 	return api.Port{Number: number, State: api.PortUnverified, Detail: untested}

@@ -17,7 +17,6 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/display"
-	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/policy"
 )
@@ -221,14 +220,14 @@ func Candidates(s *state.State, group, self string, reports map[string]Seen, vot
 			Voter: votes(id), Connected: connected(id),
 			CaughtUp: h.Applied+caughtUpSlack >= s.Version,
 			Witness:  n.Witness, Drained: s.Drained(n, group),
-			Ready: h.Known && h.Check.Ready, Awaited: doctor.Clean(h.Check.Awaited()), Faults: h.faults(), Degraded: h.Check.Degraded,
+			Ready: h.Known && h.Check.Ready, Awaited: display.Clean(h.Check.Awaited()), Faults: h.faults(), Degraded: h.Check.Degraded,
 			Priority: h.Check.Priority, Lowered: h.Check.Lowered(), NoPreempt: h.Check.NoPreempt, Held: held, PreemptDelay: h.Check.PreemptDelay,
 			ReportAge: h.Age, Tie: tieOf(group, id),
 			MasterDown: cmp.Or(h.Duties.MasterDown, defaultMasterDown), CheckCycle: h.Duties.CheckCycle,
 			Hooks: h.Hooks, HasMasterHook: h.Duties.MasterHook, GaveUp: h.GaveUp, Lacks: LackOf(s, id, reports).String(),
 		}
 		p.Failures, p.Penalty, p.JustStarted = h.Failures(), h.penalty(), h.justStarted()
-		p.Settling = doctor.Clean(h.Settling)
+		p.Settling = display.Clean(h.Settling)
 		if h.Coverage != nil {
 			p.Coverage = *h.Coverage
 		}
@@ -330,7 +329,7 @@ func (h NodeReport) AddressFaults(node string) []api.Trouble {
 	}
 	for _, c := range h.Conflicts {
 		if c.Member != "" { // a member that says so answers, too
-			out = append(out, api.Trouble{Node: node, Address: c.Addr, Kind: api.TroubleStray, Why: doctor.Clean(c.Text())})
+			out = append(out, api.Trouble{Node: node, Address: c.Addr, Kind: api.TroubleStray, Why: display.Clean(c.Text())})
 		}
 	}
 	return out
@@ -339,11 +338,11 @@ func (h NodeReport) AddressFaults(node string) []api.Trouble {
 func (h GroupReport) addressFaults(node string) (out []api.Trouble) {
 	if h.Owning && h.Coverage != nil && h.Coverage.Missing > 0 {
 		out = append(out, api.Trouble{Node: node, Kind: api.TroubleDown,
-			Why: fmt.Sprintf("%d of %d addresses do not answer: %s", h.Coverage.Missing, h.Coverage.Wanted, doctor.Clean(h.Coverage.Reason))})
+			Why: fmt.Sprintf("%d of %d addresses do not answer: %s", h.Coverage.Missing, h.Coverage.Wanted, display.Clean(h.Coverage.Reason))})
 	}
 	for _, f := range h.Foreign {
 		if !f.Silent && !f.Serves {
-			out = append(out, api.Trouble{Node: node, Address: f.Prefix.Addr(), Kind: api.TroubleStray, Why: doctor.Clean(f.Why)})
+			out = append(out, api.Trouble{Node: node, Address: f.Prefix.Addr(), Kind: api.TroubleStray, Why: display.Clean(f.Why)})
 		}
 	}
 	if h.NotRemoved > 0 {

@@ -11,7 +11,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/verdict"
-	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/node/knock"
 	"github.com/raftvip/raftvip/internal/policy/cause"
@@ -125,7 +125,7 @@ func (r *recorder) explainMove(ctx context.Context, t Group, reports map[string]
 		if s.Cause == "" || !strings.Contains(m.Reason, s.Name) {
 			continue
 		}
-		happened := doctor.Clean(s.WhatHappened())
+		happened := display.Clean(s.WhatHappened())
 		causes, r.explained[t.ID] = append(causes, happened), m.Seq
 		began := m.At.Add(-time.Duration(s.Unnoticed * float64(time.Second)))
 		r.outages.add(outage{group: t.Name, node: m.From, reason: "on the owner " + m.From + ", " + happened, from: began, until: m.At})
