@@ -42,6 +42,7 @@ type Checks struct {
 	log       *slog.Logger
 	runner    runner
 	ran       func(script string, ok bool, took time.Duration)
+	excuses   excuses
 
 	changed   *wait.Signal
 	reloaded  chan struct{} // a token: the configuration has changed
@@ -218,7 +219,7 @@ func (k *Checks) Run(ctx context.Context) error {
 			}
 			wctx, stop := context.WithCancel(ctx)
 			w := newWorker(name, r, k.log, func(s status) { k.setScript(wctx, name, s) }, cmd)
-			w.ran = k.ran
+			w.ran, w.excuses = k.ran, &k.excuses
 			workers[name] = running{w, stop}
 			wg.Go(func() { w.loop(wctx) })
 		}

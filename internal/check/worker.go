@@ -39,7 +39,8 @@ type worker struct {
 	log     *slog.Logger
 	publish func(status) // receives the new state; must not block
 	// ran is Config.Ran.
-	ran func(name string, ok bool, took time.Duration)
+	ran     func(name string, ok bool, took time.Duration)
+	excuses *excuses
 
 	cmd     command
 	count   counter
@@ -278,6 +279,9 @@ func (w *worker) result(out script.Outcome) {
 			w.state.stale = ""
 			w.publish(w.state)
 		}
+	}
+	if beginsToFail := w.count.ok && !out.OK; beginsToFail && w.excuses.covers(w.cmd.script, w.startedAt) {
+		return
 	}
 	changed := w.count.add(out.OK)
 	if out.OK != w.count.ok {

@@ -116,7 +116,7 @@ func Default(hostName string) *Config {
 			HeartbeatTimeout: defaultHeartbeat,
 			Guard:            "auto",
 			Ownership:        Together,
-			HookWait:         10 * time.Second,
+			HookWait:         time.Second,
 			DSCP:             qos.NetworkControl,
 		},
 		Startup:  Once{Timeout: 10 * time.Second},

@@ -14,31 +14,39 @@ import (
 type activity struct {
 	changed *wait.Signal // may be nil
 
-	mu      sync.Mutex
-	running map[string]int // followers, by the group's name
-	ended   map[string]time.Duration
+	mu sync.Mutex
+	// running includes waiting, the wait for the hooks of the previous owner.
+	running, waiting phase
+}
+
+// A phase has, by the name of a group, the number of followers in it and when the last one left it.
+type phase map[string]occupancy
+
+type occupancy struct {
+	followers int
+	ended     time.Duration
 }
 
 func newActivity(changed *wait.Signal) *activity {
-	return &activity{changed: changed, running: make(map[string]int), ended: make(map[string]time.Duration)}
+	return &activity{changed: changed, running: phase{}, waiting: phase{}}
 }
 
-// begin notes that a follower starts its commands.
-func (a *activity) begin(group string) (end func()) {
+// enter notes that a follower begins a phase. leave may be called more than once.
+func (a *activity) enter(p phase, group string) (leave func()) {
+	a.count(p, group, 1)
+	return sync.OnceFunc(func() { a.count(p, group, -1) })
+}
+
+func (a *activity) count(p phase, group string, change int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.running[group]++
-	if a.running[group] == 1 {
-		a.changed.Notify()
+	o := p[group]
+	wasEmpty := o.followers == 0
+	if o.followers += change; o.followers == 0 {
+		o.ended = boottime.Now()
 	}
-	return func() {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		a.running[group]--
-		if a.running[group] == 0 {
-			a.ended[group] = boottime.Now()
-			a.changed.Notify()
-		}
+	if p[group] = o; wasEmpty || o.followers == 0 {
+		a.changed.Notify()
 	}
 }
 
@@ -47,6 +55,9 @@ func (h *Hooks) Activity(group string) policy.Hooks {
 	a := h.activity
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	// The first hooks after a start can run before the node knows their group.
-	return policy.Hooks{Running: a.running[group]+a.running[""] > 0, Ended: a.ended[group]}
+	return policy.Hooks{
+		// The first hooks after a start can run before the node knows their group.
+		Running: a.running[group].followers+a.running[""].followers > 0, Ended: a.running[group].ended,
+		Waiting: a.waiting[group].followers > 0, Waited: a.waiting[group].ended,
+	}
 }

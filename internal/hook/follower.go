@@ -24,7 +24,7 @@ const (
 	// exitTempFail is the exit status with which a command asks to be retried (EX_TEMPFAIL in
 	// sysexits.h).
 	exitTempFail = 75
-	// outdatedAfter is how long a command may run, without hook_timeout, if it is no longer wanted.
+	// outdatedAfter is how long a command without hook_timeout may delay a move, or the commands of a newer state.
 	outdatedAfter = time.Minute
 )
 
@@ -110,6 +110,7 @@ func (f *follower) awaitTurn(running context.Context, now Present) bool {
 	ctx, done := f.while(running, 0, func(p Present) bool { return p.State == Master && p.Ownership == now.Ownership })
 	defer done()
 	if f.released != nil {
+		defer f.activity.enter(f.activity.waiting, now.OwnedBy)()
 		f.order.await(ctx, now, f.released)
 	}
 	return ctx.Err() == nil
@@ -150,7 +151,7 @@ func (f *follower) follow(running, ctx, final context.Context) {
 		all, newer := true, false
 		calls, ended := due(d, now), func() {}
 		if retry := pause > 0; len(calls) > 0 && !retry {
-			ended = f.activity.begin(now.OwnedBy)
+			ended = f.activity.enter(f.activity.running, now.OwnedBy)
 		}
 		if now.State == Master {
 			if len(calls) == 0 || f.awaitTurn(running, now) {
@@ -163,7 +164,7 @@ func (f *follower) follow(running, ctx, final context.Context) {
 			if newer = !first && f.present().State != now.State; newer {
 				break
 			}
-			if f.run(ctx, now, c) {
+			if f.run(ctx, now, c, ended) {
 				next = next.after(now, c)
 			} else {
 				all = false
@@ -201,12 +202,14 @@ func (f *follower) follow(running, ctx, final context.Context) {
 }
 
 // run runs a command and reports the result. It returns false if the command must be retried.
-func (f *follower) run(ctx context.Context, now Present, c call) (ended bool) {
+// It calls overdue if the command may never end, so that no move waits for it any longer.
+func (f *follower) run(ctx context.Context, now Present, c call, overdue func()) (ended bool) {
 	file := f.settings()
 	if file.Raft.HookTimeout == 0 {
 		var done func()
 		ctx, done = f.while(ctx, outdatedAfter, func(p Present) bool { return c.stillDue(now, p) })
 		defer done()
+		defer time.AfterFunc(outdatedAfter, overdue).Stop()
 	}
 	entry := api.Hook{Kind: now.Kind, Name: now.Name, Hook: c.hook.Keyword, State: string(now.State)}
 	r, took := f.record.run(ctx, f.runner, entry, script.Command{

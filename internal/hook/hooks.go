@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"net/netip"
 	"reflect"
 	"slices"
 	"sync"
@@ -155,21 +156,23 @@ func (h *Hooks) notifyChanges(running, ordinary, final context.Context, file *co
 	for _, p := range now {
 		here[p.Subject] = true
 	}
+	var removed []Present
 	for _, s := range slices.SortedFunc(maps.Keys(h.known), compareSubjects) {
 		if !here[s] {
+			removed = append(removed, h.known[s])
 			h.notify(gone(h.known[s]))
 			delete(h.known, s)
 		}
 	}
 	for _, p := range now {
 		if _, known := h.known[p.Subject]; !known {
-			before := h.followers[p.Subject] // it may still be running its final commands
+			before := h.predecessors(p, removed)
 			f := newFollower(h)
 			h.followers[p.Subject], h.known[p.Subject] = f, Present{Subject: p.Subject}
 			h.running.Go(func() {
 				defer close(f.ended)
-				if before != nil {
-					<-before.ended
+				for _, earlier := range before {
+					<-earlier.ended
 				}
 				f.follow(running, ordinary, final)
 			})
@@ -177,6 +180,20 @@ func (h *Hooks) notifyChanges(running, ordinary, final context.Context, file *co
 		h.notify(p)
 	}
 	h.sayStates()
+}
+
+// predecessors returns the followers whose final commands must end before those of a new subject begin:
+// that of the same name, and those that had its addresses under another name.
+func (h *Hooks) predecessors(p Present, removed []Present) (out []*follower) {
+	if f := h.followers[p.Subject]; f != nil {
+		out = append(out, f)
+	}
+	for _, old := range removed {
+		if slices.ContainsFunc(old.Addresses, func(a netip.Prefix) bool { return slices.Contains(p.Addresses, a) }) {
+			out = append(out, h.followers[old.Subject])
+		}
+	}
+	return out
 }
 
 // gone returns the final state of a subject that was removed from this node. keepalived reports

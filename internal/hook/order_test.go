@@ -1,6 +1,7 @@
 package hook
 
 import (
+	"net/netip"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -62,5 +63,19 @@ func TestLongCommandIsEndedOnlyForANewerState(t *testing.T) {
 		b.is(Backup, 2, time.Second)
 		b.is(Master, 3, 5*time.Minute)
 		b.want("0s A backup", "2h0m0s A fault", "2h5m0s A backup", "2h6m0s A master")
+	})
+}
+
+func TestRenamedInstanceStopsBeforeItStartsAgain(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
+		b := newBench(t, at(2*time.Second, 0), func(c *config.Config) {
+			c.Instances = append(c.Instances, &config.Instance{Name: "B", Hooks: hooksOf("B")})
+		})
+		defer b.end()
+		for _, name := range []string{"A", "B"} {
+			b.set(Present{Subject: Subject{Instance, name}, State: Master, Addresses: []netip.Prefix{netip.MustParsePrefix("192.0.2.10/24")}})
+			time.Sleep(5 * time.Second)
+		}
+		b.want("0s A master", "5s A fault", "7s B master")
 	})
 }

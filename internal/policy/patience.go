@@ -102,7 +102,7 @@ func (p *Patience) Review(now time.Duration, d Decision, self Node, nodes []Node
 	if !d.Transfer || d.motive == unavoidable {
 		return d
 	}
-	if until := p.graceEnds(self, d); now < until {
+	if until := p.graceEnds(now, self, d); now < until {
 		return d.postponed(until-now, self.name()+" has only just taken over, and waits for its hooks and checks")
 	}
 	target := nodes[slices.IndexFunc(nodes, func(n Node) bool { return n.ID == d.To })]
@@ -122,13 +122,15 @@ func (p *Patience) Review(now time.Duration, d Decision, self Node, nodes []Node
 func (n Node) mayFailByTakeover() bool { return n.HasMasterHook || len(n.Failures.Names(Service)) == 0 }
 
 // graceEnds returns the time until which a new owner keeps the group.
-func (p *Patience) graceEnds(self Node, d Decision) time.Duration {
+func (p *Patience) graceEnds(now time.Duration, self Node, d Decision) time.Duration {
 	var recheck time.Duration
 	if d.motive == ranksLower && self.Degraded {
 		recheck = self.CheckCycle
 	}
-	limit := p.failingSince + maxGrace
+	limit := max(p.failingSince, self.Hooks.Waited) + maxGrace
 	switch {
+	case self.Hooks.Waiting: // hook_wait limits that
+		return now + maxGrace
 	case self.Hooks.Running:
 		return limit
 	case self.Hooks.Ended >= p.tookAt:

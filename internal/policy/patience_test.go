@@ -32,6 +32,9 @@ func play(count int, describe scene) (moves []time.Duration, loop string) {
 			if n.Hooks.Ended > 0 {
 				n.Hooks.Ended += start
 			}
+			if n.Hooks.Waited > 0 {
+				n.Hooks.Waited += start
+			}
 		}
 		if now == took {
 			patience[owner].Took(now, nodes[owner])
@@ -124,6 +127,13 @@ func TestOnlyMovesAwayFromAFailureAreFast(t *testing.T) {
 			n.masterHook(now, owned, time.Minute)
 			n.failService(n.ID == "a" && now >= sec)
 		}, []time.Duration{11 * sec}},
+		{"the wait for the previous owner's hooks is no part of the limit", func(n *Node, now, owned time.Duration) {
+			n.masterHook(now, owned, time.Minute)
+			if n.Hooks.Waiting = now < 30*sec; !n.Hooks.Waiting {
+				n.Hooks.Waited = 30 * sec
+			}
+			n.failService(n.ID == "a")
+		}, []time.Duration{40 * sec}},
 		{"without hooks, a new owner's service is left at once", func(n *Node, now, _ time.Duration) {
 			n.failService(n.ID == "a" && now >= 100*ms)
 		}, []time.Duration{100 * ms}},

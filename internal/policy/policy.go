@@ -95,6 +95,10 @@ type Hooks struct {
 	Running bool `json:"running,omitempty"`
 	// Ended is when they last ended, on the clock of [Step], or 0. A node knows it only of itself.
 	Ended time.Duration `json:"-"`
+	// Waited is the last moment at which they waited for the hooks of the previous owner, likewise.
+	Waited time.Duration `json:"-"`
+	// Waiting is set while they do.
+	Waiting bool `json:"-"`
 }
 
 // failsMoreThan reports whether weighted checks fail on n, and cost it more than those of the other node.

@@ -1,6 +1,7 @@
 package reporting
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"sync"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/policy"
 	"github.com/raftvip/raftvip/internal/wait"
 )
@@ -41,6 +43,7 @@ func (o *Observers) awaitRelease(ctx context.Context, name string, term uint64) 
 		if handedOver := release.To == self && release.Term+1 == term; !handedOver || limit <= 0 {
 			return
 		}
+		defer o.Checks.Excuse(o.filedIn(s, name))()
 		// The node that handed over may only have passed the group on, so all that are alive are asked.
 		var asking sync.WaitGroup
 		for _, n := range s.Nodes {
@@ -52,6 +55,17 @@ func (o *Observers) awaitRelease(ctx context.Context, name string, term uint64) 
 		}
 		asking.Wait()
 	}
+}
+
+// filedIn returns the instances of this node's file that belong to a group, by name.
+func (o *Observers) filedIn(s *state.State, group string) (out []*config.Instance) {
+	filed := o.File().InstancesByName()
+	for _, shared := range s.Instances {
+		if in := filed[shared.Name]; in != nil && cmp.Or(shared.Group, state.DefaultGroup) == group {
+			out = append(out, in)
+		}
+	}
+	return out
 }
 
 func (o *Observers) awaitMember(ctx context.Context, n state.NodeRecord, group string, limit time.Duration) {
