@@ -83,3 +83,19 @@ func TestRestartOfBothDaemonsKeepsTheOwnerOfEachGroup(t *testing.T) {
 		}
 	})
 }
+
+func TestRestartOfThreeDaemonsPromotesNoStandbyThatReportsSooner(t *testing.T) {
+	testutil.Long(t)
+	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
+		all := w.Start(daemontest.File(150, "nopreempt"), daemontest.File(120, "nopreempt"), daemontest.File(100, "nopreempt"))
+		w.AwaitHealthy(all...)
+		time.Sleep(3 * time.Second)
+		all[0].Connect(daemontest.VIP)
+		restartTogether(10*time.Millisecond, all[2], all[1], all[0])
+		for _, m := range all[1:] {
+			if mentions(m.Events(), "answers") {
+				t.Errorf("%v was promoted", m)
+			}
+		}
+	})
+}

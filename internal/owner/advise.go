@@ -40,7 +40,7 @@ func (o *Owner) advise(in *ownInputs, s *state.State) time.Duration {
 		in.decision = o.damping.patience.Review(in.now, in.decision, in.self, nodes)
 	}
 	if last, ok := o.ownerBeforeRestart(in.standing, s, nodes); ok && !holds {
-		in.decision = policy.AfterRestart(in.decision, in.now-o.leader.since, in.self, last)
+		in.decision = policy.AfterRestart(in.decision, in.now-o.leader.since, nextOwner(in.decision, nodes), last)
 	}
 	if in.decision.Transfer {
 		in.decision, in.handover = o.damping.retries.Next(in.decision, o.leader.policy, in.now, self, holds, o.state == owning, nodes)

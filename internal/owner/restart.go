@@ -27,3 +27,11 @@ func (o *Owner) ownerBeforeRestart(standing group.Standing, s *state.State, node
 	}
 	return nodes[i], true
 }
+
+// nextOwner returns the target of a decision to hand over, or else this node.
+func nextOwner(d policy.Decision, nodes []policy.Node) policy.Node {
+	if i := slices.IndexFunc(nodes, func(n policy.Node) bool { return n.ID == d.To }); i >= 0 {
+		return nodes[i]
+	}
+	return selfIn(nodes)
+}

@@ -14,16 +14,16 @@ const (
 
 // AfterRestart amends a decision of the first leader after a restart of all nodes, which has led for the
 // given time. Chance decides that election. The last owner still has the connections and the newest
-// data, so it gets the group back unless it is worse.
-func AfterRestart(d Decision, led time.Duration, self, last Node) Decision {
+// data, so it gets the group back unless it is worse than its rival: the target of d, or else the leader.
+func AfterRestart(d Decision, led time.Duration, rival, last Node) Decision {
 	eligible, _ := Eligible(last)
-	_, harmful := HarmOf(self, last)
+	_, harmful := HarmOf(rival, last)
 	starting := led < lastOwnerReplies || last.Connected && led < lastOwnerReports
 	// A node that restarts sooner can still get the last report of the owner's previous process.
 	staysBarred := last.barred() != "" && !slices.Contains(last.Faults, Stopping)
 	switch {
-	case d.Transfer || d.Release || staysBarred:
-	case eligible && !harmful && last.Priority >= self.Priority && last.Settling == "":
+	case d.To == last.ID || d.Release || staysBarred:
+	case eligible && !harmful && last.Priority >= rival.Priority && last.Settling == "":
 		d = Decision{Transfer: true, To: last.ID, Reason: last.name() + " was the owner before the restart", NextCheck: idleCheck}
 	case !eligible && starting:
 		d = Decision{Release: true, Reason: "waiting for " + last.name() + ", which was the owner before the restart", NextCheck: lastOwnerReplies / 5}

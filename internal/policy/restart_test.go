@@ -38,3 +38,43 @@ func TestFirstLeaderOutwaitsTheReportOfTheOwnersStop(t *testing.T) {
 		}
 	}
 }
+
+func TestRefusalOfTheLastOwnerPromotesNoOtherStandby(t *testing.T) {
+	node := func(id string, priority int) Node {
+		return Node{ID: id, Name: id, Self: id == "c", Priority: priority, Voter: true, Connected: true, CaughtUp: true, Ready: true}
+	}
+	last, self := node("a", 150), node("c", 100)
+	nodes := []Node{last, node("b", 120), self}
+	const elected = time.Minute
+	for led, wantDue := range map[time.Duration]bool{0: false, firstPause: true} {
+		var r Retries
+		r.Fail(elected, elected, last.ID)
+		s, d := Step(Elected(elected), elected+led, self.ID, false, nodes)
+		d, due := r.Next(AfterRestart(d, led, last, last), s, elected+led, self.ID, false, false, nodes)
+		if d.To != last.ID || !d.Release || due != wantDue {
+			t.Errorf("after %v: due = %v, %+v", led, due, d)
+		}
+	}
+}
+
+// Step selects among the nodes that have reported since the election, and the last owner may report later.
+func TestLastOwnerGoesBeforeAStandbyThatReportsSooner(t *testing.T) {
+	for _, c := range []struct {
+		name     string
+		led      time.Duration
+		priority int
+		replies  bool
+		to       string
+	}{
+		{"better", 0, 150, true, "a"},
+		{"equal", 0, 120, true, "a"},
+		{"worse", 0, 110, true, "b"},
+		{"no reply yet", 0, 150, false, ""},
+		{"dead", lastOwnerReplies, 150, false, "b"},
+	} {
+		last := Node{ID: "a", Priority: c.priority, Voter: true, Connected: c.replies, CaughtUp: true, Ready: true}
+		if d := AfterRestart(Decision{Transfer: true, To: "b"}, c.led, Node{ID: "b", Priority: 120}, last); d.To != c.to || !d.Release {
+			t.Errorf("%s: %+v", c.name, d)
+		}
+	}
+}

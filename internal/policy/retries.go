@@ -56,8 +56,8 @@ func (r *Retries) Fail(began, now time.Duration, to string) {
 // is. answers tells whether the leader answers for the addresses now.
 func (r *Retries) Next(d Decision, s State, now time.Duration, self string, owning, answers bool, nodes []Node) (_ Decision, due bool) {
 	fit := fitnessOf(nodes)
-	if d.Release {
-		fit = servesNothing
+	if d.Release { // a leader that waits for its target retries soon, and asks no other node
+		fit = min(fit, servesPart)
 	}
 	return r.next(now, d, fit, answers, func(failed []string) Decision {
 		var others []Node
