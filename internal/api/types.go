@@ -425,6 +425,12 @@ type Move struct {
 	// as far as the new owner knows. Each is 0 if unknown.
 	Gap      float64 `json:"gap_seconds"`
 	GapLeast float64 `json:"gap_least_seconds"`
+	// Failing, Hooks and Delivery are times beside Gap in which clients may have waited too. Failing precedes it, and is
+	// the longest time that the failure behind the move can have lasted. The others begin with the takeover, and last until the new
+	// owner's hooks had ended, and until a cloud provider had confirmed the move. Each is omitted if it is short or unknown.
+	Failing  float64 `json:"failing_seconds,omitempty"`
+	Hooks    float64 `json:"hooks_seconds,omitempty"`
+	Delivery float64 `json:"delivery_seconds,omitempty"`
 	// Loss is true if the cluster had no quorum from At on. The entry is recorded when the quorum
 	// is back, so its sequence number may be higher than those of later events.
 	Loss bool `json:"loss,omitempty"`

@@ -115,7 +115,7 @@ func TestNoFalseAlarmOrMove(t *testing.T) {
 				for _, st := range results {
 					if strain.alarm != "" && strings.Contains(st.text, strain.alarm) {
 						alarmed = true
-					} else if st.code != checkHealthy {
+					} else if st.code != 0 {
 						t.Errorf("%s: after %v, %s said %q", strain.name, st.at, st.node, st.text)
 					}
 				}

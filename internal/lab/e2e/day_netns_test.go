@@ -153,7 +153,9 @@ func (d *day) live(e episode) experience {
 	d.findRoles()
 	began, control := time.Now(), netlab.StartControl(0)
 	defer control.Stop()
-	finish := sync.OnceValue(watchClients(d.clients()))
+	truth, clients := d.watchEpisode(e)
+	defer truth.stop()
+	finish := sync.OnceValue(watchClients(clients))
 	defer finish() // if the test ends
 	time.Sleep(slowRequest)
 
@@ -176,6 +178,9 @@ func (d *day) live(e episode) experience {
 	time.Sleep(time.Second)
 
 	seen := experience{losses: finish(), stall: control.Max()}
+	if err := d.judgeTruth(truth); err != nil {
+		d.t.Errorf("%v: %v", e, err)
+	}
 	for _, m := range d.pair {
 		if journal := get[string](d.t)(m.Journal(d.ctx, "raftvip")); d.manager == byRaftvip && strings.Contains(journal, "Failed with result") {
 			d.t.Fatalf("%v: the daemon of %s has failed", e, m.Name)

@@ -28,6 +28,7 @@ type fleet struct {
 	ctx      context.Context
 	lab      *netlab.Lab
 	machines []*netlab.Machine
+	truth    *truthTally // nil until a truthWatch has been judged
 }
 
 // newFleet boots n machines. Tests run in parallel.

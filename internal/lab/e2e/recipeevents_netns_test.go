@@ -24,8 +24,9 @@ type eventStep struct {
 	cuts bool
 	// quiet means that status has no cause for an alarm.
 	quiet bool
-	// lag replaces statusLag as the time in which status must notice an outage.
-	lag time.Duration
+	// blind is why raftvip cannot know of an outage in the first blindFor of the step, or "".
+	blind    blindSpot
+	blindFor time.Duration
 }
 
 const (

@@ -22,7 +22,7 @@ func TestRecipeFirewall(t *testing.T) {
 		lab: netlab.Options{Nodes: 3, PeerNetwork: true, PeerSubnet4: netip.MustParsePrefix("10.0.0.0/24")},
 		events: func(events []recipeEvent) []recipeEvent {
 			return append(events, recipeEvent{"second LAN", []manager{byRaftvip}, []eventStep{
-				{name: "the owner's inside port stops forwarding", do: blockInsidePort, outage: time.Minute, lag: 15 * time.Second},
+				{name: "the owner's inside port stops forwarding", do: blockInsidePort, outage: time.Minute, blind: secondLink, blindFor: 15 * time.Second},
 			}})
 		},
 	})

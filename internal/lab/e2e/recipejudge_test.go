@@ -3,7 +3,6 @@ package e2e
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +13,7 @@ type observation struct {
 	requests []requestResult
 	statuses []statusResult
 	lost     error         // of appClient.hold
+	untrue   error         // of truthWatch.judge
 	stall    time.Duration // the longest of the test's machine
 }
 
@@ -27,12 +27,6 @@ type statusResult struct {
 	node, text string
 	code       int
 }
-
-// Exit codes of "status --check".
-const (
-	checkHealthy = 0
-	checkOutage  = 2
-)
 
 // statusLag is how long status may differ from what the client sees.
 const statusLag = 5 * time.Second
@@ -76,63 +70,20 @@ func (o observation) judge(step eventStep) error {
 	if excused := step.cuts && errors.Is(o.lost, errCut); !excused {
 		errs = append(errs, o.lost)
 	}
-	return errors.Join(append(errs, o.judgeStatus(step))...)
+	return errors.Join(append(errs, o.untrue, o.judgeQuiet(step))...)
 }
 
-// judgeStatus holds status to the client's log, in both directions.
-func (o observation) judgeStatus(step eventStep) error {
-	lag := max(step.lag, statusLag)
+// judgeQuiet finds an alarm in a step that gives no cause for one.
+func (o observation) judgeQuiet(step eventStep) error {
 	for _, st := range o.statuses {
-		served, failed := o.between(st.at-lag, st.at)
-		_, failsSoon := o.between(st.at, st.at+time.Second)
-		longOutage := st.at >= lag && !served && !o.clearsEarly(st)
-		allServed := !failed && !failsSoon
-		var wrong string
-		switch {
-		case st.code == checkHealthy && longOutage:
-			wrong = "a green outage"
-		case st.code != checkHealthy && step.quiet:
-			wrong = "an alarm without a cause"
-		case st.code == checkOutage && allServed && o.saidBefore(st):
-			wrong = "an outage that no client saw"
-		default:
-			continue
+		if step.quiet && st.code != 0 {
+			return fmt.Errorf("an alarm without a cause: after %v, %s said %q", st.at.Round(time.Millisecond), st.node, st.text)
 		}
-		return fmt.Errorf("%s: after %v, %s said %q", wrong, st.at.Round(time.Millisecond), st.node, st.text)
 	}
 	return nil
 }
 
-// clearsEarly reports whether status has shown the outage, and the client is served within statusLag of
-// its last alarm. A database passes its check a moment before it commits again.
-func (o observation) clearsEarly(st statusResult) bool {
-	return slices.ContainsFunc(o.statuses, func(alarm statusResult) bool {
-		served, _ := o.between(st.at, alarm.at+statusLag)
-		return alarm.code != checkHealthy && alarm.at < st.at && served
-	})
-}
-
-// saidBefore reports whether the node's previous verdict was the same. A single verdict can fall into a
-// move that is shorter than the time between two requests.
-func (o observation) saidBefore(st statusResult) bool {
-	return slices.ContainsFunc(o.statuses, func(earlier statusResult) bool {
-		justBefore := earlier.at < st.at && st.at-earlier.at < 2*statusEvery
-		return justBefore && earlier.node == st.node && earlier.code == st.code
-	})
-}
-
-// between reports whether any request of a period succeeded, and whether any failed.
-func (o observation) between(from, to time.Duration) (served, failed bool) {
-	for _, r := range o.requests {
-		if from <= r.at && r.at <= to {
-			served, failed = served || r.err == nil, failed || r.err != nil
-		}
-	}
-	return served, failed
-}
-
 func TestJudgeOfTheRecipes(t *testing.T) {
-	patient := eventStep{outage: time.Minute}
 	for _, c := range []struct {
 		name string
 		// One character is a second: x for a failed request, and the exit code of status.
@@ -141,11 +92,6 @@ func TestJudgeOfTheRecipes(t *testing.T) {
 		step               eventStep
 		want               string
 	}{
-		{"status follows an outage", ".xxxxxxx..", "0002222220", nil, patient, "<nil>"},
-		{"status misses an outage", ".xxxxxxx..", "0000000000", nil, patient, "green outage"},
-		{"status clears a moment early", ".xxxxxxx..", "0022220000", nil, patient, "<nil>"},
-		{"status clears far too early", ".xxxxxxxx.", "0022000000", nil, patient, "green outage"},
-		{"status invents an outage", "..........", "0000220000", nil, patient, "no client saw"},
 		{"a harmless step alarms", "...", "010", nil, eventStep{quiet: true}, "without a cause"},
 		{"a long outage", ".x.", "000", nil, eventStep{}, "without service"},
 		{"a crash cuts", "...", "000", errCut, eventStep{cuts: true}, "<nil>"},

@@ -54,7 +54,7 @@ func (s *site) runEvent(e recipeEvent, baseline map[string]observation) {
 	}
 	for i, step := range e.steps {
 		before := s.manager
-		seen := s.observe(func() {
+		seen := s.observe(step, func() {
 			step.do(s)
 			if i == len(e.steps)-1 {
 				s.awaitWhole()
@@ -79,27 +79,26 @@ func (s *site) runEvent(e recipeEvent, baseline map[string]observation) {
 }
 
 // observe records what the client and status see while f runs, and for a second afterwards.
-func (s *site) observe(f func()) (seen observation) {
+func (s *site) observe(step eventStep, f func()) (seen observation) {
 	var mu sync.Mutex
 	control := netlab.StartControl(0)
 	defer control.Stop()
 	finish := sync.OnceValue(s.client.hold())
 	defer finish() // if f ends the test
-	began := time.Now()
-	stopRequests := repeatUntil(requestEvery, func() {
-		r := requestResult{at: time.Since(began)}
-		r.err = s.client.request()
-		mu.Lock()
-		defer mu.Unlock()
-		seen.requests = append(seen.requests, r)
-	})
+	truth := s.watchTruth(s.pair, s.inNeighbourCache)
+	defer truth.stop()
+	if step.blind != "" {
+		truth.blindFor(step.blind, 0, step.blindFor)
+	}
+	request := truth.recording(s.client.request)
+	stopRequests := repeatUntil(requestEvery, func() { _ = request() }) // the watch has the result
 	defer stopRequests()
 	asked := s.pair
-	if s.manager == byKeepalived {
+	if s.manager == byKeepalived || !step.quiet {
 		asked = nil
 	}
 	stopStatus := repeatUntil(statusEvery, func() {
-		results := s.status.poll(s.ctx, asked, began)
+		results := s.status.poll(s.ctx, asked, truth.began)
 		mu.Lock()
 		defer mu.Unlock()
 		seen.statuses = append(seen.statuses, results...)
@@ -109,7 +108,9 @@ func (s *site) observe(f func()) (seen observation) {
 	time.Sleep(time.Second)
 	stopRequests()
 	stopStatus()
+	truth.stop()
 	seen.lost, seen.stall = finish(), control.Max()
+	seen.untrue, seen.requests = s.judgeTruth(truth), truth.requests
 	return seen
 }
 

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -30,7 +31,8 @@ type Machine struct {
 
 	cgroup string
 	init   *Proc
-	disk   *os.File // keeps its changed files while it is off; see keepDisk
+	pid    atomic.Int64 // of init; Path may be called during a boot
+	disk   *os.File     // keeps its changed files while it is off; see keepDisk
 }
 
 // An Output is what a command in a machine did.
@@ -96,6 +98,7 @@ func (m *Machine) start() error {
 		return err
 	}
 	if m.init, err = m.Host.Start(Cmd{Name: "systemd", Args: []string{"sh", script, m.cgroup, dir, m.Name, m.Root, m.diskPath()}, machine: true}); err == nil {
+		m.pid.Store(int64(m.init.Pid()))
 		l.onClose(func() { _ = m.PowerOff() })
 	}
 	return err
@@ -142,7 +145,7 @@ func (m *Machine) Must(ctx context.Context, line string) (string, error) {
 
 // Path is where a file of the machine is seen from outside.
 func (m *Machine) Path(path string) string {
-	return filepath.Join("/proc", fmt.Sprint(m.init.Pid()), "root", path)
+	return filepath.Join("/proc", fmt.Sprint(m.pid.Load()), "root", path)
 }
 
 // WriteFile writes a file of the machine, and makes the directories above.

@@ -1,0 +1,291 @@
+package e2e
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/api"
+)
+
+// This file holds status and history to what a client saw. docs/testing.md has the rules.
+
+const (
+	// notableGap is the gap at a move above which the history must account for half of it.
+	notableGap = time.Second
+	// A client sees a move at most entryLeads after its entry, as in a slow cloud, and at most entryLags before it.
+	entryLeads, entryLags = 15 * time.Second, 3 * time.Second
+)
+
+// A period lies between two times since the beginning of an account.
+type period struct{ from, to time.Duration }
+
+func (p period) length() time.Duration           { return p.to - p.from }
+func (p period) widened(by time.Duration) period { return period{p.from - by, p.to + by} }
+func (p period) has(at time.Duration) bool       { return p.from <= at && at <= p.to }
+func (p period) meets(o period) bool             { return p.from <= o.to && o.from <= p.to }
+
+func (p period) String() string {
+	return fmt.Sprintf("from %.1f to %.1f s", p.from.Seconds(), p.to.Seconds())
+}
+
+// An account is what a client saw, and what the nodes said meanwhile. Each list is in the order of time.
+type account struct {
+	began    time.Time
+	requests []requestResult
+	arrivals []arrival
+	verdicts map[string][]saidVerdict // by node
+	history  map[string][]api.Move    // by node
+	// blind are the periods in which the test has done something that raftvip cannot know.
+	blind []blindPeriod
+}
+
+// An arrival is the moment at which the client's packets for an address begin to go to another machine.
+type arrival struct {
+	at      time.Duration
+	machine string
+}
+
+// A saidVerdict is the first line of a status. Its period lasts from the question to the answer.
+type saidVerdict struct {
+	period
+	api.Health
+}
+
+// A blindSpot is something that raftvip cannot know. docs/monitoring.md lists them in these words.
+type blindSpot string
+
+const (
+	untrackedFault blindSpot = "A fault that no check or tracked service shows"
+	passesEarly    blindSpot = "An application that passes its check before it serves"
+	secondLink     blindSpot = "A second link that stops forwarding"
+)
+
+var blindSpots = []blindSpot{untrackedFault, passesEarly, secondLink}
+
+type blindPeriod struct {
+	period
+	spot blindSpot
+}
+
+// An untruth is a difference between a client's and raftvip's account of a period.
+type untruth struct {
+	period
+	text   string
+	excuse blindSpot // "" for none
+}
+
+// gaps returns the periods without service, each from a failed request to the next successful one.
+func (a account) gaps() (all []period) {
+	open := false
+	for _, r := range a.requests {
+		switch {
+		case open:
+			all[len(all)-1].to = r.at
+		case r.err != nil:
+			all = append(all, period{r.at, r.at})
+		}
+		open = r.err != nil
+	}
+	return all
+}
+
+func (a account) untruths() (all []untruth) {
+	for _, node := range slices.Sorted(maps.Keys(a.verdicts)) {
+		all = slices.Concat(all, a.greenOutages(node), a.falseOutages(node))
+	}
+	return append(all, a.untruthsOfHistory()...)
+}
+
+func (a account) untruthsOfHistory() (all []untruth) {
+	for _, node := range slices.Sorted(maps.Keys(a.history)) {
+		all = slices.Concat(all, a.missedMoves(node), a.understatedGaps(node))
+	}
+	return all
+}
+
+func (a account) blindSpotIn(p period) blindSpot {
+	if i := slices.IndexFunc(a.blind, func(b blindPeriod) bool { return b.meets(p) }); i >= 0 {
+		return a.blind[i].spot
+	}
+	return ""
+}
+
+// greenOutages finds "healthy" after statusLag without service.
+func (a account) greenOutages(node string) (all []untruth) {
+	for _, gap := range a.gaps() {
+		var alarm saidVerdict // the last one in this gap
+		for _, v := range a.verdicts[node] {
+			switch {
+			case !gap.has(v.from) || !gap.has(v.to+shortEvery): // service returns between two requests
+			case v.State != api.Healthy:
+				alarm = v
+			case v.from-gap.from > statusLag:
+				u := untruth{gap, fmt.Sprintf("a green outage: no service %v, but at %.1f s %s said %q", gap, v.from.Seconds(), node, v.Health), a.blindSpotIn(v.period)}
+				if clearedEarly := alarm.State != "" && gap.to-alarm.to <= statusLag; clearedEarly && u.excuse == "" {
+					u.from, u.excuse = alarm.to, passesEarly
+				}
+				all = append(all, u)
+			}
+		}
+	}
+	return slices.CompactFunc(all, func(a, b untruth) bool { return a.period == b.period && a.excuse == b.excuse })
+}
+
+// falseOutages finds "outage" after statusLag of full service. It takes two such verdicts in a row, because
+// one can fall into a move that is shorter than the time between two requests.
+func (a account) falseOutages(node string) []untruth {
+	gaps, said := a.gaps(), a.verdicts[node]
+	for i := 1; i < len(said); i++ {
+		around := period{said[i].from - statusLag, said[i].to + statusEvery}
+		if said[i-1].State == api.Outage && said[i].State == api.Outage && !slices.ContainsFunc(gaps, around.meets) {
+			return []untruth{{text: fmt.Sprintf("an outage that no client saw: at %.1f s %s said %q", said[i].from.Seconds(), node, said[i].Health)}}
+		}
+	}
+	return nil
+}
+
+// missedMoves finds the arrivals that have no entry of their own.
+func (a account) missedMoves(node string) (all []untruth) {
+	unused := slices.Clone(a.history[node])
+	for _, seen := range a.arrivals {
+		due := period{max(seen.at-entryLeads, -entryLags), seen.at + entryLags}
+		if i := slices.IndexFunc(unused, func(m api.Move) bool { return m.To == seen.machine && due.has(m.At.Sub(a.began)) }); i >= 0 {
+			unused = slices.Delete(unused, i, i+1)
+			continue
+		}
+		all = append(all, untruth{text: fmt.Sprintf("a missed move: the client reached %s at %.1f s, but the history of %s lacks that", seen.machine, seen.at.Seconds(), node)})
+	}
+	return all
+}
+
+// understatedGaps finds the gaps at a move of which the history accounts for less than half.
+func (a account) understatedGaps(node string) (all []untruth) {
+	for _, gap := range a.gaps() {
+		near := gap.widened(time.Second)
+		if atMove := slices.ContainsFunc(a.arrivals, func(seen arrival) bool { return near.has(seen.at) }); !atMove || gap.length() <= notableGap {
+			continue
+		}
+		if stated := a.statedWithin(near, a.history[node]); stated < gap.length()/2 {
+			all = append(all, untruth{gap, fmt.Sprintf("an understated gap: no service %v, but the history of %s accounts for %v", gap, node, stated), a.blindSpotIn(gap)})
+		}
+	}
+	return all
+}
+
+// statedWithin returns how much of a period the figures of a history cover.
+func (a account) statedWithin(p period, history []api.Move) time.Duration {
+	duration := func(seconds float64) time.Duration { return time.Duration(seconds * float64(time.Second)) }
+	var all []period
+	for _, m := range history {
+		at := m.At.Sub(a.began)
+		stated := period{at - duration(m.Gap+m.Failing), at + duration(max(m.Hooks, m.Delivery))}
+		if m.Outage {
+			stated = period{at, at + duration(m.Gap)}
+		}
+		all = append(all, period{max(stated.from, p.from), min(stated.to, p.to)})
+	}
+	return covered(all)
+}
+
+// covered returns the length of the union of some periods.
+func covered(all []period) (sum time.Duration) {
+	end := -time.Hour
+	for _, p := range slices.SortedFunc(slices.Values(all), func(a, b period) int { return cmp.Compare(a.from, b.from) }) {
+		sum, end = sum+max(p.to-max(p.from, end), 0), max(end, p.to)
+	}
+	return sum
+}
+
+// A truthTally sums up the accounts of one site.
+type truthTally struct {
+	judged, excused time.Duration
+	moves, verdicts int
+	applied         []blindSpot // once for each account
+}
+
+// judge returns the untruths without an excuse, and counts the others.
+func (t *truthTally) judge(a account) error {
+	var errs []error
+	var excused []period
+	spots := make(map[blindSpot]bool)
+	for _, u := range a.untruths() {
+		if u.excuse == "" {
+			errs = append(errs, errors.New(u.text))
+		} else {
+			excused, spots[u.excuse] = append(excused, u.period), true
+		}
+	}
+	t.judged, t.excused, t.moves = t.judged+covered(a.gaps()), t.excused+covered(excused), t.moves+len(a.arrivals)
+	t.applied = slices.AppendSeq(t.applied, maps.Keys(spots))
+	for _, said := range a.verdicts {
+		t.verdicts += len(said)
+	}
+	return errors.Join(errs...)
+}
+
+func (t *truthTally) String() string {
+	text := fmt.Sprintf("truth: %.1f s of outage judged, %.1f s of them excused; %d moves, %d verdicts", t.judged.Seconds(), t.excused.Seconds(), t.moves, t.verdicts)
+	for _, spot := range blindSpots {
+		times := len(slices.DeleteFunc(slices.Clone(t.applied), func(s blindSpot) bool { return s != spot }))
+		text += fmt.Sprintf("\nexcuse applied %d times: %s", times, spot)
+	}
+	return text
+}
+
+func TestJudgeOfStatusAndHistory(t *testing.T) {
+	began := time.Now()
+	move := func(second time.Duration, m api.Move) []api.Move {
+		m.To, m.At = "lb2", began.Add(second*time.Second)
+		return []api.Move{m}
+	}
+	for _, c := range []struct {
+		name string
+		// One character is a second. In client, x is a failed request and 2 the first answer of lb2.
+		// status has the initial of the verdict, and H for "healthy" in a blind spot.
+		client, status string
+		history        []api.Move
+		want           string
+		excused        time.Duration
+	}{
+		{"status follows an outage", ".xxxxxxxx..", "hhhooodddhh", nil, "<nil>", 0},
+		{"status misses an outage", ".xxxxxxxx..", "hhhhhhhhhhh", nil, "green outage", 0},
+		{"a blind spot", ".xxxxxxxx..", "hHHHHHHHHhh", nil, "<nil>", 8},
+		{"the outage outlasts a blind spot", ".xxxxxxxx..", "hHHHHHHHhhh", nil, "green outage", 8},
+		{"status clears a moment early", ".xxxxxxxx..", "hhooooohhhh", nil, "<nil>", 3},
+		{"status clears far too early", ".xxxxxxxx..", "hhohhhhhhhh", nil, "green outage", 0},
+		{"status clears late", ".x.........", "hoooooooooh", nil, "no client saw", 0},
+		{"a recorded move", "..2.", "hhhh", move(2, api.Move{}), "<nil>", 0},
+		{"two moves with one entry", ".2.2", "hhhh", move(2, api.Move{}), "missed move", 0},
+		{"a true gap", ".xxxx2", "hhhhhh", move(5, api.Move{Gap: 3}), "<nil>", 0},
+		{"a small gap", ".xxxx2", "hhhhhh", move(5, api.Move{Gap: 0.003}), "understated", 0},
+		{"a slow check", ".xxxx2", "hhhhhh", move(5, api.Move{Failing: 3}), "<nil>", 0},
+		{"slow hooks", ".xxxx2", "hhhhhh", move(1, api.Move{Hooks: 3}), "<nil>", 0},
+		{"a figure for another time", ".xxxx2", "hhhhhh", move(5, api.Move{Hooks: 9}), "understated", 0},
+	} {
+		a := account{began: began, verdicts: make(map[string][]saidVerdict), history: map[string][]api.Move{"lb1": c.history}}
+		for i := range len(c.client) {
+			r := requestResult{at: time.Duration(i) * time.Second}
+			switch c.client[i] {
+			case 'x':
+				r.err = errors.New("refused")
+			case '2':
+				a.arrivals = append(a.arrivals, arrival{r.at, "lb2"})
+			}
+			now, state := period{r.at, r.at}, map[byte]api.HealthState{'o': api.Outage, 'd': api.Degraded}[c.status[i]]
+			if c.status[i] == 'H' {
+				a.blind = append(a.blind, blindPeriod{now, untrackedFault})
+			}
+			a.requests, a.verdicts["lb1"] = append(a.requests, r), append(a.verdicts["lb1"], saidVerdict{now, api.Health{State: cmp.Or(state, api.Healthy)}})
+		}
+		var tally truthTally
+		if got := fmt.Sprint(tally.judge(a)); !strings.Contains(got, c.want) || tally.excused != c.excused*time.Second {
+			t.Errorf("%s: got %q with %v excused, want %q", c.name, got, tally.excused, c.want)
+		}
+	}
+}
