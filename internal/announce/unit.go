@@ -66,11 +66,11 @@ func unitsOf(file *config.Config, instances []Instance) (out []unit) {
 	index := file.Index()
 	for _, in := range instances {
 		own := len(out)
-		onFailure := config.FailureTransfer
-		if f := index.Instance(in.Name); f != nil {
-			onFailure = f.OnAnnounceFailure
-		}
 		for _, a := range in.Addresses {
+			onFailure := config.FailureTransfer
+			if f := index.Instance(in.Name, a.Prefix.Addr()); f != nil {
+				onFailure = f.OnAnnounceFailure
+			}
 			for _, by := range index.Announcers(in.Name, a.Prefix.Addr(), a.Dev) {
 				if by.Kind == config.AnnounceARP || by.Kind == config.AnnounceNone {
 					continue

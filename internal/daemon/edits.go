@@ -48,7 +48,7 @@ func (d *Daemon) proposeEdit(ctx context.Context) {
 		return
 	}
 	if err == nil {
-		err = d.readyFor(ctx, plan)
+		err = d.seekConsent(ctx, plan)
 	}
 	if err == nil {
 		err = d.apply(ctx, plan)
@@ -64,8 +64,9 @@ func (d *Daemon) proposeEdit(ctx context.Context) {
 	}
 }
 
-// readyFor returns why the cluster cannot take all of a plan now.
-func (d *Daemon) readyFor(ctx context.Context, p *reloadPlan) error {
+// seekConsent returns why the cluster cannot take all of a plan now. If only removals must wait, an owner
+// proposes the rest.
+func (d *Daemon) seekConsent(ctx context.Context, p *reloadPlan) error {
 	if p.doubt != "" {
 		return errors.New(p.doubt)
 	}
@@ -73,7 +74,16 @@ func (d *Daemon) readyFor(ctx context.Context, p *reloadPlan) error {
 	if request == nil || err != nil {
 		return err
 	}
-	if pending := d.server.Pending(ctx, *request); len(pending) > 0 {
+	rest, pending := d.server.PendingUnattended(ctx, *request)
+	if rest != nil {
+		changes, err := d.file.ProposePart(ctx, d.server, p.Reading, *rest)
+		if err != nil {
+			return err
+		}
+		p.changes, p.Pending = changes, pending
+		d.reloaded(p)
+	}
+	if len(pending) > 0 {
 		return errors.New(pending[0])
 	}
 	return nil

@@ -112,7 +112,9 @@ func TestStartWithAnOldFileUndoesNothing(t *testing.T) {
 		all := w.Start(daemontest.File(150), daemontest.File(100))
 		mustReload(t, all[0], onlySecond(150))
 		restartWith(all[1], "# rewritten\n"+daemontest.File(200))
-		w.AwaitHealthy(all...)
+		if hasProblem(all[1], "config-not-in-force") || !hasProblem(all[1], "address-only-in-file") {
+			t.Errorf("an owner with an old file has the problems %q", all[1].Status().Warnings)
+		}
 		restartWith(all[1], daemontest.File(200, "virtual_ipaddress_excluded {", "192.0.2.102/24", "}"))
 		wantEditNotInForce(t, all[1], "would undo")
 		if w.Owner(second) == nil || w.Owner(daemontest.VIP) != nil {

@@ -121,7 +121,10 @@ func (d *Daemon) planInCluster(ctx context.Context, p *reloadPlan, dryRun bool) 
 	if request == nil || err != nil {
 		return err
 	}
-	if p.Pending = d.server.Pending(ctx, *request); len(p.Pending) > 0 {
+	if p.Pending, err = d.server.Pending(ctx, *request); err != nil {
+		return err
+	}
+	if len(p.Pending) > 0 {
 		_, _, err = d.server.Vet(ctx, s, *request)
 	} else if dryRun {
 		_, p.changes, err = d.server.Vet(ctx, s, *request)

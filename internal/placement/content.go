@@ -104,6 +104,8 @@ type Placement struct {
 	OnDemand bool
 	// Deprecated is set if this node's file says preferred_lft 0.
 	Deprecated bool
+	// Unlisted is set if another node's file gave the instance this address, and this node's file does not.
+	Unlisted bool
 	// VMAC is the MAC address that its interface is to have, or "" for its own.
 	VMAC string
 	// Warning explains why the interface is ambiguous. The address stays on its previous interface.
@@ -120,13 +122,10 @@ func Resolve(instances []state.Instance, c *config.Config, links []vip.Link, sit
 		iface string
 		lines map[netip.Addr]config.Address
 	}
-	asked := make(map[string]bool, len(instances))
-	for _, in := range instances {
-		asked[in.Name] = true
-	}
-	own := make(map[string]local)
-	for _, in := range c.Instances {
-		if !asked[in.Name] {
+	own, filed := make(map[string]local), c.InstancesFor(instances)
+	for _, shared := range instances {
+		in := filed[shared.Name]
+		if in == nil {
 			continue
 		}
 		l := local{iface: in.Interface, lines: make(map[netip.Addr]config.Address)}
@@ -136,7 +135,7 @@ func Resolve(instances []state.Instance, c *config.Config, links []vip.Link, sit
 				l.lines[a.Prefix.Addr().WithZone(a.Dev)] = a
 			}
 		}
-		own[in.Name] = l
+		own[shared.Name] = l
 	}
 	byAPI := c.Delivered(instances, config.ByCloud, config.ByProvider)
 	var out []Placement
@@ -152,7 +151,7 @@ func Resolve(instances []state.Instance, c *config.Config, links []vip.Link, sit
 				a.Dev, a.Label = line.Dev, line.Label
 			}
 			p := Placement{Instance: in.Name, Address: a, Given: given, VMAC: a.VMAC}
-			p.Deprecated = line.Deprecated
+			p.Deprecated, p.Unlisted = line.Deprecated, len(l.lines) > 0 && !ok && !a.Added
 			if given == "" {
 				p.VMAC = cmp.Or(a.VMAC, in.VMAC)
 			}

@@ -73,6 +73,17 @@ func Difference(have, want []state.Instance, heartbeatHave, heartbeatWant time.D
 	return lines
 }
 
+// OnlyInFile returns the first addresses that a file gives to the cluster, and that the cluster lacks.
+func OnlyInFile(s *state.State, c *config.Config) (out []netip.Addr) {
+	shared := s.VirtualAddresses()
+	for _, ip := range (&state.State{Instances: InstancesOf(c)}).VirtualAddresses() {
+		if len(out) < maxListed && !slices.Contains(shared, ip) {
+			out = append(out, ip)
+		}
+	}
+	return out
+}
+
 // addressDifference is the part of Difference about the addresses of one instance.
 func addressDifference(have, want state.Instance) (lines []string) {
 	if slices.Equal(have.Addresses, want.Addresses) {

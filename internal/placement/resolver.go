@@ -229,7 +229,8 @@ func (p *resolvedGroup) fill(placements []Placement, usual vip.Schedule) {
 			p.addrs, p.of = append(p.addrs, vip.Address{Prefix: at.Address.Prefix, Link: at.Link, Base: at.Base, OnDemand: at.OnDemand, Schedule: per, Options: at.options()}), append(p.of, at.Instance)
 			fallthrough
 		case err != nil:
-			if !at.options().NoTrack {
+			// An error in another node's file must not stop the addresses of this node's file.
+			if !at.options().NoTrack && !at.Unlisted {
 				p.faults[at.Instance] = addFault(p.faults[at.Instance], err.Error())
 			}
 		default:

@@ -34,6 +34,18 @@ func (srv *Server) findLacks(found *verdict.List, s *state.State) {
 	}
 }
 
+// findOnlyInFile reports each owner whose file has an address that the cluster lacks. keepalived would serve it.
+func (srv *Server) findOnlyInFile(found *verdict.List, s *state.State) {
+	all := srv.Reports.Seen()
+	for _, n := range s.SortedNodes() {
+		h := all[n.ID]
+		owns := slices.ContainsFunc(h.All(), func(g health.GroupReport) bool { return g.Owning })
+		if owns && len(h.OnlyInFile) > 0 {
+			found.Add(verdict.OnlyInFile, n.Name, "no node serves %s: the file of the owner %s has it, but the cluster does not", someOf(h.OnlyInFile), n.Name)
+		}
+	}
+}
+
 // tokenWithFiles creates a token, and names what the new node needs from this one.
 func (srv *Server) tokenWithFiles(ctx context.Context, in api.TokenRequest) (api.Token, error) {
 	token, err := srv.askForToken(ctx, in)

@@ -1,7 +1,9 @@
 package server
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -9,40 +11,130 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/display"
+	"github.com/raftvip/raftvip/internal/placement"
 )
 
 const (
-	// pathFiled asks a member which of the cluster's addresses its file has.
-	pathFiled   = "/v1/filed-addresses"
-	filedWithin = 3 * time.Second
+	// pathFiled asks a member for its placement.Filed. Releases before 0.6.0 know only pathFiledAddresses.
+	pathFiled          = "/v1/filed"
+	pathFiledAddresses = "/v1/filed-addresses"
+	filedWithin        = 3 * time.Second
 )
 
-// Pending lists the removals in a request that must wait for another node's file.
-func (srv *Server) Pending(ctx context.Context, in api.ConfigureRequest) (lines []string) {
-	if in.Force {
-		return nil
+// Pending explains the removals in an operator's reload that must wait for other nodes' files. The owner
+// of a group needs no consent.
+func (srv *Server) Pending(ctx context.Context, in api.ConfigureRequest) ([]string, error) {
+	s := srv.Node.Known()
+	removals := slices.DeleteFunc(placement.Removals(s.Instances, srv.proposed(s, in)), func(r placement.Removal) bool { return srv.leads(r.Group()) })
+	if in.Force || len(removals) == 0 {
+		return nil, nil
+	}
+	if srv.Node.LeaderAddress() == "" {
+		return nil, state.Refuse(state.CodeNoLeader, `see "raftvip status"`, "the file removes %s, and the cluster has no leader", describeRemovals(removals))
+	}
+	_, why := srv.heldBack(ctx, s, removals)
+	return why, nil
+}
+
+// PendingUnattended is Pending for an edit that the daemon proposes by itself, whoever owns. If a removal
+// must wait, rest is what an owner applies meanwhile, or nil.
+func (srv *Server) PendingUnattended(ctx context.Context, in api.ConfigureRequest) (rest *api.ConfigureRequest, why []string) {
+	s := srv.Node.Known()
+	held, why := srv.heldBack(ctx, s, placement.Removals(s.Instances, srv.proposed(s, in)))
+	owns := slices.ContainsFunc(s.Instances, func(in state.Instance) bool { return srv.leads(cmp.Or(in.Group, state.DefaultGroup)) })
+	if len(held) == 0 || !owns || len(in.Released) > 0 {
+		return nil, why
+	}
+	for i, r := range held {
+		// A VRRP peer would refuse a list with both the old and the new addresses.
+		held[i].Whole = r.Whole || r.From.VRRP != "" || !srv.leads(r.Group())
+	}
+	c := &in.Configuration
+	c.Instances = placement.Keeping(c.Instances, held)
+	if len(placement.Difference(s.Instances, c.Instances, s.Heartbeat.Configured, c.Heartbeat)) == 0 {
+		return nil, why
+	}
+	return &in, why
+}
+
+// leaderOf returns the ID of the leader of a group, by name. The leader counts as the owner before it reports so.
+func (srv *Server) leaderOf(group string) string {
+	for _, t := range srv.Daemon.Groups() {
+		if t.Name == group {
+			return t.Group.Standing().LeaderID
+		}
+	}
+	return ""
+}
+
+func (srv *Server) leads(group string) bool { return srv.leaderOf(group) == srv.Node.Self().NodeID }
+
+// An objection is the part of some removals that one member holds back.
+type objection struct {
+	member state.NodeRecord
+	held   []placement.Removal
+	path   string
+	err    error // why the member cannot be asked
+}
+
+// heldBack returns the removals that other members hold back, and a sentence for each such member.
+func (srv *Server) heldBack(ctx context.Context, s *state.State, removals []placement.Removal) (held []placement.Removal, why []string) {
+	if len(removals) == 0 {
+		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, filedWithin)
 	defer cancel()
-	s := srv.Node.Known()
-	kept := instancesByAddress(&state.State{Instances: srv.proposed(s, in)})
-	for _, t := range srv.Daemon.Groups() {
-		// The leader counts before it reports as owner, or a move would let the removal through.
-		owner, ok := s.Nodes[t.Group.Standing().LeaderID]
-		removed := slices.DeleteFunc(slices.Clone(t.State().VirtualAddresses()), func(a netip.Addr) bool { _, ok := kept[a]; return ok })
-		if !ok || owner.ID == srv.Node.Self().NodeID || len(removed) == 0 {
-			continue
-		}
-		var filed []netip.Addr
-		why := "its file does not agree yet"
-		if err := srv.Node.Call(ctx, owner.Address, pathFiled, struct{}{}, &filed); err != nil {
-			filed, why = removed, "its file cannot be checked ("+oneLine(err)+")"
-		}
-		held := slices.DeleteFunc(slices.Clone(removed), func(a netip.Addr) bool { return !slices.Contains(filed, a) })
-		if len(held) > 0 {
-			lines = append(lines, fmt.Sprintf("the cluster keeps %s, because %s is the owner and %s; "+
-				`make the same change on %[2]s and run "raftvip reload" there, or run "raftvip reload --force" here`, someOf(held), owner.Name, why))
+	others := slices.DeleteFunc(s.SortedNodes(), func(n state.NodeRecord) bool { return n.Witness || n.ID == srv.Node.Self().NodeID })
+	for _, o := range inParallel(others, func(n state.NodeRecord) objection { return srv.askAbout(ctx, s, n, removals) }) {
+		if len(o.held) > 0 {
+			held, why = append(held, o.held...), append(why, srv.explain(o))
 		}
 	}
-	return lines
+	return held, why
+}
+
+func (srv *Server) askAbout(ctx context.Context, s *state.State, n state.NodeRecord, removals []placement.Removal) objection {
+	var filed placement.Filed
+	err := srv.Node.Call(ctx, n.Address, pathFiled, struct{}{}, &filed)
+	if errors.Is(err, errors.ErrUnsupported) {
+		var addresses []netip.Addr
+		err = srv.Node.Call(ctx, n.Address, pathFiledAddresses, struct{}{}, &addresses)
+		filed = placement.FiledAsIn(s.Instances, addresses)
+	}
+	if err != nil {
+		return objection{member: n, held: removals, err: err}
+	}
+	return objection{member: n, held: filed.Holds(removals), path: display.Clean(filed.Path)}
+}
+
+// explain names both files and the command. Every node shows the sentence, so it does not say "here".
+func (srv *Server) explain(o objection) string {
+	self := srv.Node.Self().Name
+	own := srv.File.Filed().Path + " on " + self
+	keeps := fmt.Sprintf("the cluster keeps %s, which %s would remove", describeRemovals(o.held), own)
+	if o.err != nil {
+		return fmt.Sprintf(`%s, until the file of %s can be compared (%s); if the removal is intended, run "raftvip reload --force" on %s`,
+			keeps, o.member.Name, oneLine(o.err), self)
+	}
+	because := cmp.Or(o.path, "the file") + " on " + o.member.Name + " does not agree"
+	if srv.leaderOf(o.held[0].Group()) == o.member.ID {
+		because = o.member.Name + " is the owner and " + because
+	}
+	return keeps + ", because " + because + `; correct the wrong file, and run "raftvip reload" on its node`
+}
+
+// describeRemovals names the addresses that would go, or else the first instance that would change.
+func describeRemovals(all []placement.Removal) string {
+	var gone []netip.Addr
+	for _, r := range all {
+		gone = append(gone, r.Gone...)
+	}
+	switch {
+	case len(gone) > 0:
+		return someOf(gone)
+	case all[0].Whole:
+		return "instance " + all[0].From.Name
+	}
+	return someOf(all[0].Moved) + " in instance " + all[0].From.Name
 }

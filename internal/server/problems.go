@@ -49,6 +49,7 @@ func (srv *Server) judge(st *api.Status) {
 		findSecondCluster(&found, s, srv.Node.Strangers())
 		srv.findLoops(&found, s)
 		srv.findLacks(&found, s)
+		srv.findOnlyInFile(&found, s)
 		srv.findTrustProblems(&found, s)
 		srv.findServiceProblems(&found, s)
 		findFailoverRisks(&found, s, srv.Node.Reports())

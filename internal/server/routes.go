@@ -15,6 +15,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/doctor/dialerr"
+	"github.com/raftvip/raftvip/internal/placement"
 )
 
 // Routes registers the API. The control socket gets all of it, the node port only
@@ -32,7 +33,8 @@ func (srv *Server) Routes(node, control *http.ServeMux) {
 	api.Handle(control, api.PathReload, func(ctx context.Context, in api.ReloadRequest) (api.ReloadResult, error) {
 		return srv.Daemon.Reload(ctx, in)
 	})
-	api.HandlePeer(node, pathFiled, func(context.Context, struct{}) ([]netip.Addr, error) { return srv.File.Filed(), nil })
+	api.HandlePeer(node, pathFiled, func(context.Context, struct{}) (placement.Filed, error) { return srv.File.Filed(), nil })
+	api.HandlePeer(node, pathFiledAddresses, func(context.Context, struct{}) ([]netip.Addr, error) { return srv.File.Filed().Addresses(), nil })
 	api.Handle(control, api.PathLeave, srv.LeaveCluster)
 	api.Handle(control, api.PathPlan, func(ctx context.Context, _ struct{}) (api.RecoveryPlan, error) { return srv.recoveryPlan(ctx) })
 	api.Handle(control, api.PathRecover, srv.recoverHere)

@@ -54,8 +54,8 @@ type File interface {
 	Status() api.Config
 	// OnDisk checks the file as it is now on disk.
 	OnDisk() *doctor.File
-	// Filed returns the addresses that the file on disk gives to the cluster.
-	Filed() []netip.Addr
+	// Filed returns what the file on disk gives to the cluster.
+	Filed() placement.Filed
 	// Sources returns the files of the configuration in force.
 	Sources() []backup.File
 }

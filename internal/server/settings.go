@@ -46,7 +46,7 @@ func (srv *Server) settingsView(s *state.State) settings.View {
 
 // addressSources describes the cluster's addresses.
 func addressSources(v settings.View) (out []api.Setting) {
-	filed, drains := v.File.InstancesByName(), v.Drains()
+	filed, drains := v.File.InstancesFor(v.State.Instances), v.Drains()
 	for _, in := range v.State.Instances {
 		own := cmp.Or(filed[in.Name], &config.Instance{})
 		for _, a := range in.Addresses {

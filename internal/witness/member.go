@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
-	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -33,6 +32,7 @@ import (
 	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/server"
 	"github.com/raftvip/raftvip/internal/wait"
 )
@@ -438,5 +438,5 @@ type noFile struct{}
 func (noFile) Config() *config.Config { return &config.Config{} }
 func (noFile) Status() api.Config     { return api.Config{} }
 func (noFile) OnDisk() *doctor.File   { return nil }
-func (noFile) Filed() []netip.Addr    { return nil }
+func (noFile) Filed() placement.Filed { return placement.Filed{} }
 func (noFile) Sources() []backup.File { return nil }

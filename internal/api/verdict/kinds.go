@@ -33,6 +33,7 @@ const (
 		"if clients do reach it, run: raftvip set --knock off"
 	awaitProvider  = "if this lasts, see: raftvip announce status"
 	leaveSecond    = "on each node of the cluster that lists fewer nodes, run raftvip reset --force (in a container, delete its data), write all nodes in peers, and start raftvip"
+	settleFile     = "if that file is right, run raftvip reload --force on NODE; otherwise correct it, and run raftvip reload there"
 	removeConflict = "find that machine and remove the address from it"
 )
 
@@ -95,6 +96,7 @@ var (
 	noReserve         = kind("no-reserve", degraded, 0, "", noOwner, noneEligible, noStandby, serviceDown, ownerServiceDown, portClosed, ownerPortClosed)
 	guardOff          = kind("guard-off", degraded, 0, `remove "guard off" from the file of NODE, and restart its daemon`)
 	configNotInForce  = kind("config-not-in-force", degraded, 0, "fix the cause, then run raftvip reload on NODE")
+	OnlyInFile        = kind("address-only-in-file", degraded, 0, settleFile, configNotInForce).warns("config")
 
 	MoveLoop          = kind("move-loop", warning, 0, "look for a check or a hook that fails only on the owner; see raftvip history")
 	pastConflict      = kind("past-conflict", warning, 0, removeConflict).fails("address")

@@ -36,7 +36,7 @@ func (s *Set) Addresses(group string) (all []connections.Address) {
 	if t == nil {
 		return nil
 	}
-	filed, instances := s.file.Config().InstancesByName(), make(map[netip.Addr]*config.Instance)
+	filed, instances := s.file.Config().InstancesFor(t.State().Instances), make(map[netip.Addr]*config.Instance)
 	index, delivery := s.file.Config().Index(), make(map[netip.Addr]config.Delivery)
 	for _, in := range t.State().Instances {
 		own := filed[in.Name]

@@ -103,6 +103,14 @@ func groupReport(whole check.Report, file *config.Config, cluster *state.State, 
 			in[i.Name] = id
 		}
 	}
+	for _, own := range file.Instances {
+		if in[own.Name] != "" {
+			continue
+		}
+		if g, renamed := in[own.NameIn(cluster.Instances)]; renamed {
+			in[own.Name] = g
+		}
+	}
 	// A node that has just started knows no groups yet. If the priorities of all instances counted,
 	// it could look like the best node for the default group and be handed that group.
 	early := !cluster.Founded() && file.Raft.Ownership == config.Separate

@@ -52,12 +52,12 @@ func (o *Observers) present(s view) []hook.Present {
 		if s.Cluster == nil {
 			continue
 		}
-		if _, known := s.instances[in.Name]; !known && (!s.Cluster.Founded() || !s.HadLeader) {
+		if s.present(in, &p, v, speaks) {
+			out = append(out, p)
+		} else if !s.Cluster.Founded() || !s.HadLeader {
 			// A node that starts without a quorum cannot apply its log, but it certainly owns nothing.
 			p.State, p.Provisional = hook.StateOf(hook.Facts{Ready: checks.Ready, Faults: checks.Faults}), true
 			p.Reason = cmp.Or(strings.Join(checks.Faults, "; "), "this node is waiting for a quorum")
-			out = append(out, p)
-		} else if s.present(in, &p, v, speaks) {
 			out = append(out, p)
 		}
 	}
@@ -82,6 +82,9 @@ func (c view) present(in *config.Instance, p *hook.Present, v api.VirtualRouter,
 	s := c.Cluster
 	shared, ok := c.instances[in.Name]
 	if !ok {
+		shared, ok = c.instances[in.NameIn(s.Instances)]
+	}
+	if !ok {
 		return false
 	}
 	g := shared.group
@@ -101,8 +104,8 @@ func (c view) present(in *config.Instance, p *hook.Present, v api.VirtualRouter,
 	view, checks := g.Owner, g.Checks
 	p.OwnedBy, p.Ownership.Term, p.Reason = s.GroupName(g.ID), view.Term, view.Why
 	facts := hook.Facts{
-		Owns: view.Holds(c.At) && !shared.awaited && !slices.Contains(view.Outage.Instances, in.Name), Announced: view.Announced, Ready: checks.Ready && view.LastIteration > 0,
-		Faults: slices.DeleteFunc(slices.Clone(view.FaultsOf(in.Name, checks.Faults)), func(f string) bool { return f == owner.Leaving || f == policy.Stopping }),
+		Owns: view.Holds(c.At) && !shared.awaited && !slices.Contains(view.Outage.Instances, shared.Name), Announced: view.Announced, Ready: checks.Ready && view.LastIteration > 0,
+		Faults: slices.DeleteFunc(slices.Clone(view.FaultsOf(shared.Name, checks.Faults)), func(f string) bool { return f == owner.Leaving || f == policy.Stopping }),
 	}
 	if speaks {
 		facts.Owns, facts.Announced = facts.Owns && (v.Up || v.Continuing), facts.Announced && v.Up && settled(kept)

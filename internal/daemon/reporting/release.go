@@ -59,7 +59,7 @@ func (o *Observers) awaitRelease(ctx context.Context, name string, term uint64) 
 
 // filedIn returns the instances of this node's file that belong to a group, by name.
 func (o *Observers) filedIn(s *state.State, group string) (out []*config.Instance) {
-	filed := o.File().InstancesByName()
+	filed := o.File().InstancesFor(s.Instances)
 	for _, shared := range s.Instances {
 		if in := filed[shared.Name]; in != nil && cmp.Or(shared.Group, state.DefaultGroup) == group {
 			out = append(out, in)

@@ -1,6 +1,7 @@
 package configfile
 
 import (
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -12,6 +13,8 @@ import (
 // loops take File.mu.
 type drift struct {
 	last atomic.Pointer[[]string]
+	// onlyInFile has the first addresses of the file that the cluster lacks.
+	onlyInFile atomic.Pointer[[]netip.Addr]
 	// ahead is set while the differences come from an edit of the file.
 	ahead atomic.Bool
 
@@ -32,6 +35,11 @@ func (f *File) Drift() (lines []string) {
 	if s.Founded() && path != "" {
 		lines = f.drift.cache.Lines(s, c, placement.HeartbeatOf(c))
 	}
+	var onlyInFile []netip.Addr
+	if len(lines) > 0 {
+		onlyInFile = placement.OnlyInFile(s, c)
+	}
+	f.drift.onlyInFile.Store(&onlyInFile)
 	migrating := Migrated(c) && c.Stage.SpeaksVRRP() // each stage reads the file differently
 	ahead := (len(lines) > 0 || unshared) && !migrating && f.aheadOfCluster(c, unshared)
 	same := f.drift.ahead.Swap(ahead) == ahead && slices.Equal(f.LastDrift(), lines)
@@ -48,6 +56,14 @@ func (f *File) Drift() (lines []string) {
 func (f *File) LastDrift() []string {
 	if lines := f.drift.last.Load(); lines != nil {
 		return *lines
+	}
+	return nil
+}
+
+// OnlyInFile returns the first addresses of the file that the cluster lacked at the last Drift.
+func (f *File) OnlyInFile() []netip.Addr {
+	if addresses := f.drift.onlyInFile.Load(); addresses != nil {
+		return *addresses
 	}
 	return nil
 }

@@ -2,7 +2,6 @@ package configfile
 
 import (
 	"errors"
-	"net/netip"
 	"reflect"
 	"strings"
 
@@ -37,14 +36,14 @@ func (f *File) OnDisk(s Settings) *doctor.File {
 	return out
 }
 
-// Filed returns the addresses that the file on disk gives to the cluster. If it has errors, the
-// configuration in force counts.
-func (f *File) Filed() []netip.Addr {
-	c := f.Config()
-	if r, err := f.Read(); err == nil {
-		c = r.Config
+// Filed returns what the file on disk gives to the cluster. The configuration in force counts instead if
+// the file has errors, or is empty or missing, as it is for a moment while an editor saves it.
+func (f *File) Filed() placement.Filed {
+	if r, err := f.Read(); err == nil && len(r.Config.Instances) > 0 {
+		return placement.FiledIn(r.Config, r.Path)
 	}
-	return (&state.State{Instances: placement.InstancesOf(c)}).VirtualAddresses()
+	_, read := f.Snapshot()
+	return placement.FiledIn(f.Config(), read.Path)
 }
 
 // Snapshot returns the paths of the configuration in force, the main file first, and their content.

@@ -44,6 +44,24 @@ func (f *File) Propose(ctx context.Context, by Configurer, r Reading, force bool
 	return changes, nil
 }
 
+// ProposePart submits a part of the due edit, and returns the cluster's changes. The rest stays due.
+func (f *File) ProposePart(ctx context.Context, by Configurer, r Reading, part api.ConfigureRequest) ([]string, error) {
+	done, err := by.Configure(ctx, part)
+	if err != nil {
+		return nil, err
+	}
+	f.accepted(f.cluster.Known(), part.Configuration) // so this file may take its own additions back
+	r.of.Unshared = true
+	f.Apply(r)
+	f.Defer(r)
+	return done.Changes, nil
+}
+
+// accepted records what this node has proposed to a cluster in state s as the base of later edits.
+func (f *File) accepted(s *state.State, c state.Configuration) {
+	f.agree(placement.ContentOf(c.Instances, cmp.Or(c.Heartbeat, s.Heartbeat.Configured)))
+}
+
 // An offer is a configuration that the cluster has been asked to take.
 type offer struct {
 	Reading
@@ -144,11 +162,7 @@ func (f *File) propose(ctx context.Context, by Configurer, c *config.Config, for
 			return nil, errNotReleased
 		}
 		if err == nil {
-			agreed := placement.ContentOf(instances, heartbeat)
-			if heartbeat == 0 {
-				agreed[placement.HeartbeatKey] = s.Heartbeat.Configured.String()
-			}
-			f.agree(agreed)
+			f.accepted(s, in.Configuration)
 			if len(done.Changes) == 0 { // an older leader does not report the changes
 				want := placement.Proposal(s.Instances, instances, c)
 				done.Changes = placement.Changes(placement.ContentOf(s.Instances, s.Heartbeat.Configured), placement.ContentOf(want, cmp.Or(heartbeat, s.Heartbeat.Configured)), nil)

@@ -18,7 +18,7 @@ type Duties struct {
 	Hooks      bool `json:"hooks,omitempty"`
 	MasterHook bool `json:"master_hook,omitempty"`
 	Routes     bool `json:"routes,omitempty"`
-	// Instances names the first instances that have any of those, and File has the first of them.
+	// Instances names the first instances that have any of those, and File has the first of them. The names are the cluster's.
 	Instances []string `json:"instances,omitempty"`
 	File      string   `json:"file,omitempty"`
 	// MasterDown and CheckCycle are those of policy.Node. Only the node itself needs the second.
@@ -40,7 +40,7 @@ func masterDown(in *config.Instance) time.Duration {
 
 // DutiesOf reads the duties for the instances of a group from a file.
 func DutiesOf(file *config.Config, instances []state.Instance) (d Duties) {
-	filed := file.InstancesByName()
+	filed := file.InstancesFor(instances)
 	for _, shared := range instances {
 		in := filed[shared.Name]
 		if in == nil {
@@ -50,7 +50,7 @@ func DutiesOf(file *config.Config, instances []state.Instance) (d Duties) {
 		hooks, masterHook := hooksOf(file, in)
 		routes := len(in.Routes)+len(in.Rules) > 0
 		if hasDuty := checks || hooks || routes; hasDuty && len(d.Instances) < keptDetails {
-			d.Instances = append(d.Instances, in.Name)
+			d.Instances = append(d.Instances, shared.Name)
 			d.File = filed[d.Instances[0]].Pos.File
 		}
 		d.Checks, d.Routes = d.Checks || checks, d.Routes || routes
@@ -127,7 +127,7 @@ func LackOf(s *state.State, id string, reports map[string]Seen) Lack {
 		}
 		theirs := reports[otherID].Duties
 		at := slices.IndexFunc(theirs.Instances, func(name string) bool {
-			return !slices.ContainsFunc(own.Check.Instances, func(in check.InstanceReport) bool { return in.Name == name })
+			return !slices.Contains(own.Duties.Instances, name) && !slices.ContainsFunc(own.Check.Instances, func(in check.InstanceReport) bool { return in.Name == name })
 		})
 		if first := found.Node == "" || other.Name < found.Node; at >= 0 && first {
 			found = Lack{Instance: display.Clean(theirs.Instances[at]), Kinds: theirs.Beyond(Duties{}), Node: other.Name, File: display.Clean(theirs.File)}

@@ -77,6 +77,7 @@ type NodeReport struct {
 	// What follows is for status only.
 	Program     string          `json:"program,omitempty"`
 	Drift       []string        `json:"drift,omitempty"`
+	OnlyInFile  []netip.Addr    `json:"only_in_file,omitempty"`
 	ConfigError string          `json:"config_error,omitempty"`
 	Guard       string          `json:"guard,omitempty"`
 	Dropping    bool            `json:"dropping,omitempty"`

@@ -12,7 +12,7 @@ import (
 func Of(instances []state.Instance, file *config.Config, cluster *state.State) (names []string) {
 	var filed map[string]*config.Instance
 	if slices.ContainsFunc(file.Instances, func(in *config.Instance) bool { return len(in.TrackServices) > 0 }) {
-		filed = file.InstancesByName()
+		filed = file.InstancesFor(instances)
 	}
 	for _, in := range instances {
 		if own := filed[in.Name]; own != nil {

@@ -80,7 +80,7 @@ func (v View) timeout() Value[string] {
 
 // Drains returns the time for draining of each address.
 func (v View) Drains() map[netip.Prefix]Value[time.Duration] {
-	all, filed, index := make(map[netip.Prefix]Value[time.Duration]), v.File.InstancesByName(), v.File.Under(v.State.Settings).Index()
+	all, filed, index := make(map[netip.Prefix]Value[time.Duration]), v.File.InstancesFor(v.State.Instances), v.File.Under(v.State.Settings).Index()
 	for _, in := range v.State.Instances {
 		for _, a := range in.Addresses {
 			all[a.Prefix] = v.node().Drain(cmp.Or(filed[in.Name], &config.Instance{}), index.Delivery(in.Name, a.Prefix.Addr(), a.Dev), v.Tracked[in.Group])

@@ -1,0 +1,150 @@
+package placement
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/config"
+)
+
+// One node's file may be wrong, so it does not remove by itself what another node's file has. This file
+// finds such removals, and takes them out of an edit.
+
+// Filed is what a node's file gives to the cluster.
+type Filed struct {
+	Path      string                  `json:"path"`
+	Instances map[string][]netip.Addr `json:"instances"`
+}
+
+// FiledIn describes a file.
+func FiledIn(c *config.Config, path string) Filed {
+	f := Filed{Path: path, Instances: make(map[string][]netip.Addr)}
+	for _, in := range c.Instances {
+		if in.Shared() {
+			f.Instances[in.Name] = ipsOf(InstanceOf(in).Addresses)
+		}
+	}
+	return f
+}
+
+// FiledAsIn describes a file of which only the addresses are known, as if its names were the cluster's.
+func FiledAsIn(have []state.Instance, addresses []netip.Addr) Filed {
+	f := Filed{Instances: make(map[string][]netip.Addr)}
+	for _, in := range have {
+		if ips := slices.DeleteFunc(ipsOf(in.Addresses), func(ip netip.Addr) bool { return !slices.Contains(addresses, ip) }); len(ips) > 0 {
+			f.Instances[in.Name] = ips
+		}
+	}
+	return f
+}
+
+// Addresses returns those of all instances, in no order.
+func (f Filed) Addresses() (all []netip.Addr) {
+	for _, ips := range f.Instances {
+		all = append(all, ips...)
+	}
+	return all
+}
+
+// A Removal is what an edit takes from one instance of the cluster.
+type Removal struct {
+	From state.Instance
+	// Whole is set if the instance itself goes.
+	Whole bool
+	// Gone leave the cluster, and Moved go to another instance.
+	Gone, Moved []netip.Addr
+}
+
+// Group returns the name of the instance's ownership group.
+func (r Removal) Group() string { return groupName(r.From) }
+
+func (r Removal) isEmpty() bool { return !r.Whole && len(r.Gone)+len(r.Moved) == 0 }
+
+// covers reports whether the removal takes an address from its instance.
+func (r Removal) covers(a state.Address) bool {
+	ip := a.Prefix.Addr()
+	return r.Whole && hasAddress(r.From, ip) || slices.Contains(r.Gone, ip) || slices.Contains(r.Moved, ip)
+}
+
+// Removals compares the cluster's instances with those after an edit.
+func Removals(have, want []state.Instance) (out []Removal) {
+	after, kept := byName(want), (&state.State{Instances: want}).VirtualAddresses()
+	for _, in := range have {
+		edited, stays := after[in.Name]
+		r := Removal{From: in, Whole: !stays}
+		for _, ip := range ipsOf(in.Addresses) {
+			switch {
+			case hasAddress(edited, ip):
+			case slices.Contains(kept, ip):
+				r.Moved = append(r.Moved, ip)
+			default:
+				r.Gone = append(r.Gone, ip)
+			}
+		}
+		if !r.isEmpty() {
+			out = append(out, r)
+		}
+	}
+	return out
+}
+
+// Holds returns the parts of the removals that the file still has.
+func (f Filed) Holds(removals []Removal) (out []Removal) {
+	common := func(a, b []netip.Addr) []netip.Addr {
+		return slices.DeleteFunc(slices.Clone(a), func(ip netip.Addr) bool { return !slices.Contains(b, ip) })
+	}
+	all := f.Addresses()
+	for _, r := range removals {
+		own, named := f.Instances[r.From.Name]
+		if r.Whole, r.Gone, r.Moved = r.Whole && named, common(r.Gone, all), common(r.Moved, own); !r.isEmpty() {
+			out = append(out, r)
+		}
+	}
+	return out
+}
+
+// Keeping returns a file's instances without the removals. An instance whose removal is whole stays as
+// the cluster has it.
+func Keeping(file []state.Instance, removals []Removal) []state.Instance {
+	out := slices.Clone(file)
+	for _, r := range removals {
+		out = withoutAddressesOf(out, r)
+		for _, kept := range fromFiles([]state.Instance{r.From}) { // Proposal keeps what commands have added
+			kept.Addresses = slices.DeleteFunc(kept.Addresses, func(a state.Address) bool { return !r.covers(a) })
+			switch i := indexInstance(out, kept.Name); {
+			case i < 0:
+				out = append(out, kept)
+			case r.Whole:
+				out[i] = kept
+			default:
+				lacking := slices.DeleteFunc(kept.Addresses, func(a state.Address) bool { return hasAddress(out[i], a.Prefix.Addr()) })
+				out[i].Addresses = slices.Concat(lacking, out[i].Addresses)
+			}
+		}
+	}
+	return out
+}
+
+// withoutAddressesOf takes the addresses of a removal from the other instances, and omits those that have no more.
+// A link-local address stays in an instance that has others, because it may be on another link.
+func withoutAddressesOf(instances []state.Instance, r Removal) (out []state.Instance) {
+	for _, in := range instances {
+		if in.Name != r.From.Name && len(in.Addresses) > 0 {
+			hasOthers := slices.ContainsFunc(in.Addresses, func(a state.Address) bool { return !r.covers(a) })
+			if !hasOthers {
+				continue
+			}
+			in.Addresses = slices.DeleteFunc(slices.Clone(in.Addresses), func(a state.Address) bool { return r.covers(a) && !a.Prefix.Addr().IsLinkLocalUnicast() })
+		}
+		out = append(out, in)
+	}
+	return out
+}
+
+func ipsOf(addresses []state.Address) (out []netip.Addr) {
+	for _, a := range addresses {
+		out = append(out, a.Prefix.Addr())
+	}
+	return out
+}
