@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"net/netip"
 	"testing"
 
 	"github.com/raftvip/raftvip/cluster/state"
@@ -20,7 +21,7 @@ virtual_ipaddress {
 announce none
 }`)
 	instances := InstancesOf(c)
-	instances = append(instances, state.Instance{Name: "W", Addresses: []state.Address{{Prefix: instances[0].Addresses[0].Prefix, Dev: "eth0"}}})
+	instances = append(instances, state.Instance{Name: "W", Addresses: []state.Address{{Prefix: netip.MustParsePrefix("10.0.0.4/24"), Dev: "eth0"}}})
 	p := resolvedGroup{instances: instances, config: c}
 	p.fill(Resolve(instances, c, []vip.Link{{Index: 2, Name: "eth0", Up: true, Running: true}}, nil), vip.DefaultSchedule())
 	var got []bool

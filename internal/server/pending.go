@@ -78,7 +78,7 @@ type objection struct {
 	err    error // why the member cannot be asked
 }
 
-// heldBack returns the removals that other members hold back, and a sentence for each such member.
+// heldBack returns the removals that other members hold back, and a sentence about one such member: the owner if possible.
 func (srv *Server) heldBack(ctx context.Context, s *state.State, removals []placement.Removal) (held []placement.Removal, why []string) {
 	if len(removals) == 0 {
 		return nil, nil
@@ -87,12 +87,15 @@ func (srv *Server) heldBack(ctx context.Context, s *state.State, removals []plac
 	defer cancel()
 	others := slices.DeleteFunc(s.SortedNodes(), func(n state.NodeRecord) bool { return n.Witness || n.ID == srv.Node.Self().NodeID })
 	for _, o := range inParallel(others, func(n state.NodeRecord) objection { return srv.askAbout(ctx, s, n, removals) }) {
-		if len(o.held) > 0 {
-			held, why = append(held, o.held...), append(why, srv.explain(o))
+		if len(o.held) > 0 && (why == nil || srv.isOwners(o)) {
+			why = []string{srv.explain(o)}
 		}
+		held = append(held, o.held...)
 	}
 	return held, why
 }
+
+func (srv *Server) isOwners(o objection) bool { return srv.leaderOf(o.held[0].Group()) == o.member.ID }
 
 func (srv *Server) askAbout(ctx context.Context, s *state.State, n state.NodeRecord, removals []placement.Removal) objection {
 	var filed placement.Filed
@@ -118,7 +121,7 @@ func (srv *Server) explain(o objection) string {
 			keeps, o.member.Name, oneLine(o.err), self)
 	}
 	because := cmp.Or(o.path, "the file") + " on " + o.member.Name + " does not agree"
-	if srv.leaderOf(o.held[0].Group()) == o.member.ID {
+	if srv.isOwners(o) {
 		because = o.member.Name + " is the owner and " + because
 	}
 	return keeps + ", because " + because + `; correct the wrong file, and run "raftvip reload" on its node`
